@@ -479,7 +479,7 @@ func TestLookAtAllWaitsForSlowNodes(t *testing.T) {
 
 // The first miss on closed nodes only guesses how long they stay closed. The check that it starts knows, and may end
 // before the attempt does: the caller has to hear of it all the same.
-func TestAdmitKnowsACheckThatEndedFirst(t *testing.T) {
+func TestAwaitOpeningKnowsACheckThatEndedFirst(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		const left = 2 * sec
 		rules := &quorum.GuardRules{Guard: &quorum.Guard{MaxTTL: 30 * sec, Size: 3}}
@@ -498,14 +498,14 @@ func TestAdmitKnowsACheckThatEndedFirst(t *testing.T) {
 			synctest.Wait()
 			return miss
 		}
-		if !e.Admit(t.Context(), missed()) {
+		if !e.AwaitOpening(t.Context(), missed()) {
 			t.Error("after the first check: nothing new, want a retry")
 		}
 		again := missed()
 		if got := again.RetryAfter.Round(10 * ms); got != left {
 			t.Errorf("the retry says %v, want %v", got, left)
 		}
-		if e.Admit(t.Context(), again) {
+		if e.AwaitOpening(t.Context(), again) {
 			t.Error("no check has ended since, but a retry is advised")
 		}
 	})

@@ -381,9 +381,6 @@ func (e *Engine) open(decisions []openDecision, found []guardReport) (opened int
 	return opened
 }
 
-// Admit is the former name of [Engine.AwaitOpening].
-func (e *Engine) Admit(ctx context.Context, miss *MissError) bool { return e.AwaitOpening(ctx, miss) }
-
 // AwaitOpening waits until nodes whose quarantine is over vote again, for example in a new fleet. Call it after
 // [Engine.Acquire] has returned miss with reason [InQuarantine]. It returns false if a retry would fail in the same
 // way, and does not wait if it is known already that the quarantine goes on.

@@ -58,11 +58,6 @@ func (p *peer) announceOnList(list *List, timeout time.Duration) {
 	})
 }
 
-// PassTurnOn is PassTurn with the longest timeout.
-//
-// Deprecated: use PassTurn.
-func (e *Engine) PassTurnOn(key string) { e.PassTurn(key, MaxTimeout) }
-
 // PassTurn makes the key's home name the next waiter. It is for a waiter that was named and no longer wants the
 // key. It does not wait.
 func (e *Engine) PassTurn(key string, timeout time.Duration) {
