@@ -53,8 +53,8 @@ func (p *peer) admit(now clock.Instant, kind Kind, everybody bool) bool {
 }
 
 // send sends one operation, for which the node was admitted, and passes the answer to to by the deadline. to.Receive must
-// first call hear, updateHealth and updateClock, and finally p.engine.work.Done. A node that is no Sender is asked in a goroutine. The caller holds
-// no lock.
+// first call hear, updateHealth and updateClock, and finally p.engine.work.Done. A node that is no Sender is asked in a
+// goroutine. The caller holds no lock.
 func (p *peer) send(op Op, at moment, to Receiver) {
 	p.engine.work.Add(1)
 	if p.sender != nil {

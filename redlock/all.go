@@ -221,8 +221,8 @@ func (c *collector) wait(ctx context.Context, i int) (*Lease, error) {
 }
 
 // withRest is the target of a call that waits for one of a collector's locks. When it is the call's turn to have that, it also
-// tries to get those that come after it, with the same requests: somebody has just released some of them, too, if he
-// acquired them together.
+// tries to get those that come after it, with the same requests: somebody has just released some of them, too, if they
+// were acquired together.
 type withRest struct {
 	*Locker
 	collector *collector

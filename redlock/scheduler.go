@@ -214,7 +214,8 @@ func (s *scheduler) run() {
 	}
 }
 
-// takeDue calls recheck on all leases, if that is due, and returns the leases that are due. They stay in the heap, behind all others, until they have been handled.
+// takeDue calls recheck on all leases, if that is due, and returns the leases that are due. They stay in the heap, behind
+// all others, until they have been handled.
 func (s *scheduler) takeDue() []*Lease {
 	now := s.clock.Now()
 	s.mu.Lock()

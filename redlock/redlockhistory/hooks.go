@@ -18,8 +18,10 @@ import (
 )
 
 // Hooks returns hooks for [redlock.WithHooks] that write a line for each lock that is granted, renewed, released or lost, and
-// then call the own hooks; if these have none for lost locks, a loss is also a warning in the default logger. The name of the client must be different in each process; if it is empty, it is the host's name
-// with the ID of the process. Each line is one call of Write, and what that returns is ignored: a full disk ends no work.
+// then call the own hooks; if these have none for lost locks, a loss is also a warning in the default logger.
+//
+// The name of the client must be different in each process; if it is empty, it is the host's name with the ID of the
+// process. Each line is one call of Write, and what that returns is ignored: a full disk ends no work.
 func Hooks(w io.Writer, client string, own redlock.Hooks) redlock.Hooks {
 	if client == "" {
 		host, _ := os.Hostname() // the process still has its ID

@@ -27,8 +27,8 @@ func (s Streak) Next() Streak { return Streak{Since: s.Since, Hands: s.Hands + 1
 
 // Successor reserves the first call that waits for key to receive the lock, until [Queues.Deliver] is called. It
 // returns nil if there is none, if it is asking the nodes right now, or if it is the turn of other Lockers, of which some
-// wait. ttl is that of the lease that ends. If any of several locks will do, the next call receives this one while the first is asking, and only a release
-// shows whether other Lockers wait.
+// wait. ttl is that of the lease that ends. If any of several locks will do, the next call receives this one while the
+// first is asking, and only a release shows whether other Lockers wait.
 //
 // The hand-over counts as a call, which the caller ends with Calls.Done: the successor may leave while the lock is on
 // its way, and closing has to wait nevertheless.
