@@ -3,7 +3,10 @@
 package main
 
 import (
+	"strings"
 	"testing"
+
+	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // With --permits, as many commands run at once, and each has its own number.
@@ -37,4 +40,24 @@ func TestRunWithPermits(t *testing.T) {
 		p.prints(0, whatever, "")
 	}
 	run("exit 3", "--json").ends(3, `"slot":`)
+}
+
+// A release frees one permit. Whoever wants the lock to be free has to learn of the others, and how to free them.
+func TestReleaseNamesTheOtherPermits(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	for range 2 {
+		_, err := f.locker.Acquire(t.Context(), "pool", redlock.WithPermits(2))
+		check(t, err)
+	}
+	f.start(t, "release", "--force", "pool").ends(0, "was taken away", "only permit 0", "redlock release --force", "pool:permit:1  the test")
+	f.start(t, "release", "--force", "pool").ends(0, "was free already", "only permit 0", "pool:permit:1  the test")
+	d := decoded[struct{ Permits []permitDocument }](f.start(t, "release", "--force", "--json", "pool"), 0)
+	if len(d.Permits) != 1 || d.Permits[0].Name != "pool:permit:1" {
+		t.Errorf("release --json: %+v", d)
+	}
+	f.start(t, "release", "--force", "pool:permit:1").ends(0, "was taken away")
+	if stdout, stderr, code := f.start(t, "release", "--force", "pool").end(); code != 0 || strings.Contains(stdout, "permit") {
+		t.Errorf("without other permits: exit code %d\n%s%s", code, stdout, stderr)
+	}
 }

@@ -27,14 +27,17 @@ func (releaseCmd) Help() string {
 
 It also releases locks of other libraries. A key that holds no string or never expires is no lock, and stays as it is.
 
+Of a lock with permits, NAME is only permit 0. The others stay, and are listed if they are held: release each by its own name, NAME:permit:SLOT.
+
 Exit code: 0 if a majority of the nodes released the lock or had none, 1 if the key is no lock, and 75 if too few nodes answered. Then the lock may remain until its TTL ends.
 
 Examples:
 
     redlock release --force deploy
     redlock release --force --json deploy
+    redlock release --force reports:permit:2
 
-The JSON document has: name, taken_from (a list of holders), majority, nodes (a list of {node, outcome, holder, error}, where outcome is released, free, gone (it ended meanwhile), changed (another holder, who is named, acquired it meanwhile and keeps it), no-lock or error).`
+The JSON document has: name, taken_from (a list of holders), majority, nodes (a list of {node, outcome, holder, error}, where outcome is released, free, gone (it ended meanwhile), changed (another holder, who is named, acquired it meanwhile and keeps it), no-lock or error), and permits if others are still held (a list as in redlock status).`
 }
 
 // Run releases the lock, whoever holds it.
@@ -86,6 +89,10 @@ func release(ctx context.Context, nodes []quorum.Node, name string, opts ...redl
 		case n.Outcome == outcomeReleased && !slices.Contains(r.TakenFrom, n.Holder):
 			r.TakenFrom = append(r.TakenFrom, n.Holder)
 		}
+	}
+	if r.done() {
+		all, _ := permitStatuses(ctx, locker, name) // one that cannot be asked about is not known to be held
+		r.Permits = slices.DeleteFunc(newPermitsDocument(name, all, nil).Permits, func(p permitDocument) bool { return p.Slot == 0 })
 	}
 	return r, nil
 }
@@ -148,10 +155,11 @@ func (r nodeRemoval) failed(err error) nodeRemoval {
 
 // A removal is the result on all nodes, and the document of --json.
 type removal struct {
-	Name      string        `json:"name"`
-	TakenFrom []string      `json:"taken_from"`
-	Majority  int           `json:"majority"`
-	Nodes     []nodeRemoval `json:"nodes"`
+	Name      string           `json:"name"`
+	TakenFrom []string         `json:"taken_from"`
+	Majority  int              `json:"majority"`
+	Nodes     []nodeRemoval    `json:"nodes"`
+	Permits   []permitDocument `json:"permits,omitempty"` // the other permits that are held
 }
 
 func (r removal) count(outcomes ...nodeOutcome) int {
@@ -170,13 +178,24 @@ func (r removal) done() bool { return r.count(outcomeError, outcomeNoLock) < r.M
 // isNoLock reports whether another program uses the key.
 func (r removal) isNoLock() bool { return r.count(outcomeNoLock) >= r.Majority }
 
-// String returns the table of nodes and the result in words.
+// String returns the table of nodes, the result in words, and the permits that are left.
 func (r removal) String() string {
 	t := table{{"NODE", "OUTCOME", "HOLDER", "REASON"}}
 	for _, n := range r.Nodes {
 		t = append(t, []string{n.Node, string(n.Outcome), holderCell(n.Holder), n.Error})
 	}
-	return fmt.Sprintf("%s\n%s\n", t, r.sentence())
+	return fmt.Sprintf("%s\n%s\n%s", t, r.sentence(), r.permitsLeft())
+}
+
+func (r removal) permitsLeft() string {
+	if len(r.Permits) == 0 {
+		return ""
+	}
+	t := table{{"NAME", "HOLDER", "REMAINING"}}
+	for _, p := range r.Permits {
+		t = append(t, []string{printable(redact(p.Name)), holderCell(p.Holder), remaining(p.Remaining)})
+	}
+	return "That is only permit 0. These are still held; to take one away, run redlock release --force with its name:\n\n" + t.String()
 }
 
 func (r removal) sentence() string {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -41,8 +40,7 @@ The JSON document has: name, verdict (held, free, contended: not free, but nobod
 With --permits N there is a line for each permit, also if it is free. The JSON document then has: name, held, permits (a list of {slot, name, verdict, holder, remaining_ms}). A slot of N or more belongs to a client with a greater number. For what each node stores, ask for NAME:permit:SLOT.`
 }
 
-// Run asks the nodes and prints their answers. Each permit is a lock of its own, and only a look at all of them tells whether
-// there are any.
+// Run asks the nodes and prints their answers.
 func (c statusCmd) Run(env *environment) error {
 	nodes, err := c.openDistinct(env.ctx)
 	if err != nil {
@@ -53,15 +51,7 @@ func (c statusCmd) Run(env *environment) error {
 		return err
 	}
 	defer locker.Close() //nolint:errcheck // it has changed nothing
-	names := make([]string, redlock.MaxPermits)
-	for slot := range names {
-		names[slot] = redlock.PermitName(c.Name, slot)
-	}
-	found, errs := statusesOf(env.ctx, locker, names[:1]) // this waits for connections to all nodes, and the rest not
-	for some := range slices.Chunk(names[1:], holdersAtOnce) {
-		others, more := statusesOf(env.ctx, locker, some)
-		found, errs = append(found, others...), append(errs, more...)
-	}
+	found, errs := permitStatuses(env.ctx, locker, c.Name)
 	asked := 1
 	if c.Permits != nil {
 		asked = *c.Permits

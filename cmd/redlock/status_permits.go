@@ -1,11 +1,28 @@
 package main
 
 import (
+	"context"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/quorumlock/quorumlock/redlock"
 )
+
+// permitStatuses asks about all permits that a lock can have, by slot. Each is a lock of its own, and only a look at all of
+// them tells whether there are any.
+func permitStatuses(ctx context.Context, locker *redlock.Locker, name string) ([]redlock.Status, []error) {
+	names := make([]string, redlock.MaxPermits)
+	for slot := range names {
+		names[slot] = redlock.PermitName(name, slot)
+	}
+	found, errs := statusesOf(ctx, locker, names[:1]) // this waits for connections to all nodes, and the rest not
+	for some := range slices.Chunk(names[1:], holdersAtOnce) {
+		others, more := statusesOf(ctx, locker, some)
+		found, errs = append(found, others...), append(errs, more...)
+	}
+	return found, errs
+}
 
 // A permitsDocument is the document of status --permits --json.
 type permitsDocument struct {
