@@ -144,6 +144,17 @@ func TestListWatch(t *testing.T) {
 	p.prints(0, whatever, "")
 }
 
+// Ctrl-C is how --watch ends, also during the first search, which may take minutes.
+func TestListWatchEndsDuringItsFirstSearch(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	check(t, f.servers[1].Pause())
+	p := f.start(t, "list", "--watch", "--json")
+	p.line(p.stderr) // it waits for that server
+	p.signal(syscall.SIGINT)
+	p.ends(0)
+}
+
 // The page for operators lists the permissions that a list needs beyond those of a lock.
 func TestListNeedsTheDocumentedPermissions(t *testing.T) {
 	t.Parallel()

@@ -19,15 +19,21 @@ const refresh = 2 * time.Second
 // show prints what read returns: once, or again and again until Ctrl-C. An error ends it only at the beginning: who watches a
 // server wants to see it come back.
 func (f jsonFlag) show(env *environment, watch bool, pauses time.Duration, read func(context.Context) (fmt.Stringer, error)) error {
-	document, err := read(env.ctx)
-	if err != nil {
-		return err
+	ctx := env.ctx
+	if watch {
+		var stop context.CancelFunc
+		ctx, stop = untilSignal(ctx, syscall.SIGINT, syscall.SIGTERM)
+		defer stop()
 	}
-	if !watch {
+	document, err := read(ctx)
+	switch {
+	case watch && ctx.Err() != nil:
+		return nil
+	case err != nil:
+		return err
+	case !watch:
 		return f.print(env.stdout, document)
 	}
-	ctx, stop := untilSignal(env.ctx, syscall.SIGINT, syscall.SIGTERM)
-	defer stop()
 	display := display{env: env, jsonFlag: f}
 	if file, size := terminal(env.stdout); file != nil && !f.JSON {
 		display.screen = newScreen(file, size)
