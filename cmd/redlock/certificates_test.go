@@ -50,6 +50,12 @@ func TestNodesThatWantACertificate(t *testing.T) {
 			}
 		})
 	}
+	t.Run("from a pipe", func(t *testing.T) { // which can be read only once
+		p := start(t, environ, append([]string{"status", "--nodes-ca", "/dev/stdin", "job"}, flags...)...)
+		_, err := p.stdin.Write(must(os.ReadFile(ca.file)))
+		check(t, err)
+		p.ends(0)
+	})
 	t.Run("serve", func(t *testing.T) {
 		g := serve(t, append(environ, "REDLOCK_DATA=rediss://"+address, "REDLOCK_NODES_CERT="+ownCert, "REDLOCK_NODES_KEY="+ownKey))
 		c := g.client(t, redis.Options{})

@@ -142,6 +142,10 @@ func (f nodesFlag) open(observing bool) ([]quorum.Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	return newNodes(options, observing)
+}
+
+func newNodes(options []*redis.Options, observing bool) ([]quorum.Node, error) {
 	nodes := make([]quorum.Node, 0, len(options))
 	for i, o := range options {
 		node, err := redisnode.New(o, clock.System())
@@ -168,7 +172,7 @@ func (f nodesFlag) openDistinct(ctx context.Context) ([]quorum.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	return f.open(true)
+	return newNodes(options, true)
 }
 
 // guardPolicies are the values of --guard.
