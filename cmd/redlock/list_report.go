@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -41,7 +42,7 @@ type listDocument struct {
 
 // newListDocument returns the document. answered says that the nodes have told the holders of all names that were found.
 func newListDocument(locks []heldLock, nodes []searchedNode, answered bool) listDocument {
-	d := listDocument{Locks: append([]heldLock{}, locks...), Majority: len(nodes)/2 + 1, Nodes: nodes}
+	d := listDocument{Locks: append([]heldLock{}, locks...), Majority: quorum.Majority(len(nodes)), Nodes: nodes}
 	failed := 0
 	for _, n := range nodes {
 		if n.Error != "" {

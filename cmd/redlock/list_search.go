@@ -56,7 +56,7 @@ func (c listCmd) searchNodes(ctx context.Context, nodes []quorum.Node, messages 
 	for i, node := range nodes {
 		searches.Go(func() {
 			terms := redisnode.Scan{Match: c.Pattern, Rate: c.Rate}
-			server := node.(*redisnode.Node) //nolint:forcetypeassert // as open has made it
+			server := node.(*redisnode.Node) //nolint:forcetypeassert // as newNodes has made it
 			err := server.Scan(ctx, terms, func(page redisnode.ScanPage) { s.add(i, page) })
 			s.mu.Lock()
 			defer s.mu.Unlock()

@@ -198,8 +198,8 @@ func (f maxTTLFlag) Validate() error {
 	return refuse(f.MaxTTL < time.Millisecond, "--max-ttl %v is under 1ms", f.MaxTTL)
 }
 
-// newObserver returns a Locker for commands that acquire no locks. It owns the nodes, and gives each a second to
-// answer, which is the maximum.
+// newObserver returns a Locker for commands that acquire no locks. It owns the nodes, and gives each as long to
+// answer as maxTTL allows, up to a second.
 func newObserver(nodes []quorum.Node, maxTTL time.Duration, opts ...redlock.Option) (*redlock.Locker, error) {
 	ttl := min(maxTTL, observerTTL)
 	return redlock.NewWithNodes(nodes, append(opts, redlock.WithEvenNodes(), redlock.WithMaxTTL(maxTTL), redlock.WithTTL(ttl))...)

@@ -73,7 +73,7 @@ func release(ctx context.Context, nodes []quorum.Node, name string, opts ...redl
 	if err != nil && !errors.Is(err, redlock.ErrNoQuorum) { // otherwise the answers say which nodes have failed
 		return r, err
 	}
-	r = removal{Name: name, TakenFrom: []string{}, Majority: len(nodes)/2 + 1, Nodes: make([]nodeRemoval, len(nodes))}
+	r = removal{Name: name, TakenFrom: []string{}, Majority: quorum.Majority(len(nodes)), Nodes: make([]nodeRemoval, len(nodes))}
 	var asked sync.WaitGroup
 	for i, node := range nodes {
 		asked.Go(func() { r.Nodes[i] = takeFrom(ctx, node, name, found.Nodes[i]) })

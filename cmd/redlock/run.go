@@ -44,7 +44,7 @@ func (runCmd) Help() string {
 
 The command also inherits the environment, so REDLOCK_NODES and REDLOCK_DATA give it the passwords of the Redis servers, if they are set there. For a command that must not know them, or prints its environment, remove them: redlock run NAME -- env -u REDLOCK_NODES -u REDLOCK_DATA COMMAND.
 
-redlock forwards signals: INT, TERM, HUP and QUIT to the command and everything that it started, and USR1, USR2, WINCH and CONT to the command only. Signals that were ignored when redlock started, such as HUP under nohup, stay ignored, also by the command. Ctrl-Z has no effect, because a lock that is not renewed is lost. Background processes that outlive the command are no longer protected by the lock, and go on, unless redlock was asked to end or a signal has ended the command: then redlock asks them to end, kills them after --kill-after, and only then releases the lock.
+redlock forwards signals: INT, TERM, HUP and QUIT to the command and everything that it started, and USR1, USR2, WINCH and CONT to the command only. Signals that were ignored when redlock started, such as HUP under nohup, stay ignored, also by the command. On Linux, Ctrl-Z has no effect, because a lock that is not renewed is lost. Background processes that outlive the command are no longer protected by the lock, and go on, unless redlock was asked to end or a signal has ended the command: then redlock asks them to end, kills them after --kill-after, and only then releases the lock.
 
 If the lock is lost, because too few nodes renewed it in time or somebody released it by force, --on-lost=kill sends SIGTERM to the command and everything that it started, and after --kill-after SIGKILL to those that still run. Others may have the lock by then.
 

@@ -6,7 +6,7 @@ type child struct {
 	ended     chan struct{} // closed once it has ended, and exitCode and signalled are set
 	exitCode  int           // as a shell reports it
 	signalled bool          // a signal has ended it
-	stopped   chan struct{} // the terminal or somebody else has stopped it
+	stopped   chan struct{} // the terminal or somebody else has stopped it; only Linux reports that
 	terminal  foreground
 	family
 }

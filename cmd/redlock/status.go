@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -140,7 +141,7 @@ type nodeDocument struct {
 // newStatusDocument judges a lock. It counts as free only if nobody can have a majority, whatever the nodes that failed
 // store.
 func newStatusDocument(s redlock.Status) statusDocument {
-	d := statusDocument{Name: s.Name, Majority: len(s.Nodes)/2 + 1, Nodes: []nodeDocument{}}
+	d := statusDocument{Name: s.Name, Majority: quorum.Majority(len(s.Nodes)), Nodes: []nodeDocument{}}
 	value, votes := mostVotes(s.Nodes)
 	d.votes, d.foreign = votes, s.Held && !isOurs(value)
 	used := 0

@@ -31,7 +31,7 @@ type permitsDocument struct {
 	Permits []permitDocument `json:"permits"`
 
 	most  int  // --permits, or 0
-	known bool // whether each of these is held
+	known bool // for each of these, enough nodes have answered to tell whether it is held
 }
 
 type permitDocument struct {
