@@ -5,6 +5,7 @@ package main
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -59,5 +60,23 @@ func TestReleaseNamesTheOtherPermits(t *testing.T) {
 	f.start(t, "release", "--force", "pool:permit:1").ends(0, "was taken away")
 	if stdout, stderr, code := f.start(t, "release", "--force", "pool").end(); code != 0 || strings.Contains(stdout, "permit") {
 		t.Errorf("without other permits: exit code %d\n%s%s", code, stdout, stderr)
+	}
+}
+
+// The permits are asked about in several steps. A server that hangs must not cost a second in each.
+func TestPermitsWhileAServerHangs(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	for range 2 {
+		_, err := f.locker.Acquire(t.Context(), "pool", redlock.WithPermits(2))
+		check(t, err)
+	}
+	check(t, f.servers[0].Pause())
+	for _, args := range [][]string{{"status", "--json", "pool"}, {"release", "--force", "pool"}} {
+		began := time.Now()
+		f.start(t, args...).ends(0, "pool:permit:1")
+		if took := time.Since(began); took > 8*time.Second {
+			t.Errorf("%q took %v", args, took)
+		}
 	}
 }

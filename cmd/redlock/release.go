@@ -91,7 +91,7 @@ func release(ctx context.Context, nodes []quorum.Node, name string, opts ...redl
 		}
 	}
 	if r.done() {
-		all, _ := permitStatuses(ctx, locker, name) // one that cannot be asked about is not known to be held
+		all, _ := permitStatuses(ctx, locker, nodes, name) // one that cannot be asked about is not known to be held
 		r.Permits = slices.DeleteFunc(newPermitsDocument(name, all, nil).Permits, func(p permitDocument) bool { return p.Slot == 0 })
 	}
 	return r, nil

@@ -52,7 +52,7 @@ func (c statusCmd) Run(env *environment) error {
 		return err
 	}
 	defer locker.Close() //nolint:errcheck // it has changed nothing
-	found, errs := permitStatuses(env.ctx, locker, c.Name)
+	found, errs := permitStatuses(env.ctx, locker, nodes, c.Name)
 	asked := 1
 	if c.Permits != nil {
 		asked = *c.Permits

@@ -6,17 +6,24 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // permitStatuses asks about all permits that a lock can have, by slot. Each is a lock of its own, and only a look at all of
-// them tells whether there are any.
-func permitStatuses(ctx context.Context, locker *redlock.Locker, name string) ([]redlock.Status, []error) {
+// them tells whether there are any. It closes those of the Locker's nodes that fail at the first permit: one that hangs
+// would cost a second in each further step.
+func permitStatuses(ctx context.Context, locker *redlock.Locker, nodes []quorum.Node, name string) ([]redlock.Status, []error) {
 	names := make([]string, redlock.MaxPermits)
 	for slot := range names {
 		names[slot] = redlock.PermitName(name, slot)
 	}
 	found, errs := statusesOf(ctx, locker, names[:1]) // this waits for connections to all nodes, and the rest not
+	for i, node := range found[0].Nodes {
+		if node.Err != nil && noLock(node) == "" {
+			_ = nodes[i].Close() // a redisnode.Node then fails requests at once, which quorum.Node does not promise
+		}
+	}
 	for some := range slices.Chunk(names[1:], holdersAtOnce) {
 		others, more := statusesOf(ctx, locker, some)
 		found, errs = append(found, others...), append(errs, more...)
