@@ -3,6 +3,7 @@ package taskqueue
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
@@ -70,7 +71,7 @@ func (i *Inspector) placesOf(ctx context.Context, id string) (places []place, er
 	if err != nil {
 		return nil, err
 	}
-	entries, err := i.find(ctx, i.names.tasks, id)
+	entries, err := i.entriesOf(ctx, id)
 	if err != nil {
 		return nil, err
 	}
@@ -80,10 +81,27 @@ func (i *Inspector) placesOf(ctx context.Context, id string) (places []place, er
 			places = append(places, p)
 		}
 	}
-	for _, m := range entries {
-		places = append(places, place{entry: m.ID})
+	for _, entry := range entries {
+		places = append(places, place{entry: entry})
 	}
 	return places, err
+}
+
+// entriesOf returns the IDs of a task's entries. A task only moves to later entries, so it looks at the first one first, and keeps
+// those that have gone since: Cancel finds that out, and looks again.
+func (i *Inspector) entriesOf(ctx context.Context, id string) (ids []string, err error) {
+	if checkID(id) == nil {
+		first, err := i.entries(ctx, i.names.tasks, []string{id})
+		if err != nil {
+			return nil, err
+		}
+		ids = slices.Collect(maps.Keys(first))
+	}
+	err = i.search(ctx, i.names.tasks, "+", fieldTask, id, func(found []string) error {
+		ids = append(ids, found...)
+		return nil
+	})
+	return ids, err
 }
 
 // cancel cancels the task at a place.

@@ -149,3 +149,36 @@ func TestCancelWhatMoves(t *testing.T) {
 		t.Errorf("after Cancel, %+v are delivered", again)
 	}
 }
+
+// A task is cancelled although it is given back, and so gets another entry, after any step of the search for it.
+func TestCancelWhatMovesDuringTheSearch(t *testing.T) {
+	c := newClient(t)
+	q := newQueue(t, c)
+	take := func() []taskqueue.Entry {
+		entries, err := q.Consume(t.Context(), taskqueue.ConsumeArgs{Stream: tasksKey, Group: "workers", Consumer: "one", Count: 1})
+		must(t, err)
+		return entries
+	}
+	for before := range 2 { // how often it was given back before: only its first entry has its ID
+		for step := range 6 {
+			id := publish(t, c, "task")
+			for range before {
+				must(t, q.Release(t.Context(), take()[0].Attempt))
+			}
+			attempt, moving, steps := take()[0].Attempt, client(t, c.Options()), 0
+			must(t, moving.Ping(t.Context()).Err()) // the commands that open a connection are no steps
+			moving.AddHook(commandHook(func(ctx context.Context, cmd redis.Cmder, next redis.ProcessHook) error {
+				err := next(ctx, cmd)
+				if steps++; steps == step+1 {
+					_ = q.Release(ctx, attempt) // it may be cancelled by now
+				}
+				return err
+			}))
+			got, err := inspector(t, moving).Cancel(t.Context(), id)
+			must(t, err)
+			if again := take(); got == taskqueue.NotFound || len(again) > 0 {
+				t.Errorf("given back %d times, and after step %d: Cancel = %v, and %+v are delivered", before, step, got, again)
+			}
+		}
+	}
+}
