@@ -79,7 +79,7 @@ func (l *locks) takeOnce(ctx context.Context, t taking) (leases []*redlock.Lease
 	opts := libraryOptions(label, keptFor(t.ttl))
 	if len(t.names) == 1 {
 		name := t.names[0]
-		if l.knows(name) {
+		if l.known(name) != nil {
 			opts = append(opts, redlock.WithHomeFirst()) // it is probably held, which two nodes can tell
 		}
 		lease, err := l.locker.TryAcquire(ctx, name, opts...)
@@ -135,21 +135,18 @@ const errTooSlow resp.Error = "NOQUORUM the lock nodes took too long for this ex
 // giveBack releases leases without waiting for the nodes.
 func (l *locks) giveBack(leases []*redlock.Lease) {
 	for _, lease := range leases {
-		l.mu.Lock()
-		known := l.leases[lease.Name()]
-		l.mu.Unlock()
-		if known != nil && known.lease == lease {
+		if known := l.known(lease.Name()); known != nil && known.lease == lease {
 			l.detach(known)
 		}
 		l.releaseInBackground(lease)
 	}
 }
 
-// knows reports whether this gateway has seen somebody take the lock, who has not released it here.
-func (l *locks) knows(name string) bool {
+// known returns the lease of somebody whom this gateway has seen take the lock, and who has not released it here, or nil.
+func (l *locks) known(name string) *knownLease {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.leases[name] != nil
+	return l.leases[name]
 }
 
 // look returns who has a lock. That it is free is certain: no value can be on a majority of the nodes.
@@ -205,6 +202,7 @@ func (l *locks) left(ctx context.Context, name string) (time.Duration, error) {
 // releaseAny releases a lock that was taken through a gateway, whoever has it, and reports whether somebody had it. began is
 // when the command's execution started.
 func (l *locks) releaseAny(ctx context.Context, name string, began time.Time) (bool, error) {
+	known := l.known(name) // first, so that it is no later lease than the one that is released
 	s, err := l.lookAtOwned(ctx, name)
 	if err != nil || !s.Held {
 		return false, err
@@ -219,6 +217,9 @@ func (l *locks) releaseAny(ctx context.Context, name string, began time.Time) (b
 	}
 	if err != nil && isOver(err) { // its owner was quicker
 		return false, nil
+	}
+	if err == nil && known != nil && known.label == s.Holder {
+		l.giveBack([]*redlock.Lease{known.lease}) // this also closes a connection that it is tied to
 	}
 	return err == nil, err
 }

@@ -357,3 +357,19 @@ func TestPermissionsInDatabase1(t *testing.T) {
 		}
 	}
 }
+
+// DEL ends the lease that the gateway itself has, as LOCK.RELEASE does: its holder does not go on until the next renewal.
+func TestDELEndsTheGatewaysLease(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		s := f.gateway()
+		holder, l := s.holder("6000"), s.forLocks()
+		l.want("DEL job", ":1")
+		deleted := time.Now()
+		if got := l.ask(s, "LOCK.TOKEN job one"); got != "nil" {
+			t.Errorf("LOCK.TOKEN after DEL: %q, want nil", got)
+		}
+		if got := holder.read(); got != "closed" || time.Since(deleted) > 0 {
+			t.Errorf("the holder reads %q after %v, want the end of its connection at once", got, time.Since(deleted))
+		}
+	})
+}
