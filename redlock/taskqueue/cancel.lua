@@ -11,7 +11,7 @@
 --
 -- Retry-safe: a repeat returns 0.
 local stream, id = KEYS[1], ARGV[2]
-local fields, found = nil, nil
+local fields, found
 redis.call('XDEL', stream, '0-0') -- fails if the user may not
 if id == '' then
   fields, found = unpacked(ARGV[3]) or {}, redis.call('ZREM', KEYS[2], ARGV[3])
@@ -20,7 +20,7 @@ else
   if not fields then
     return 0
   end
-  for _, each in ipairs(redis.pcall('XINFO', 'GROUPS', stream)) do -- an error if there is no stream
+  for _, each in ipairs(groups_of(stream)) do
     if (field(fields, 'group') or each[2]) == each[2] then
       local pending, state = redis.call('XPENDING', stream, each[2], id, id, 1)[1], 0
       if pending then

@@ -13,7 +13,7 @@
 // # Guarantee
 //
 // At least once: a task for which [Producer.Publish] has returned a [Receipt] is delivered until it has an outcome:
-// done, or moved to the dead letters. This depends on no lock, leader or clock.
+// done, moved to the dead letters, or cancelled. This depends on no lock, leader or clock.
 //
 // One outcome: the server accepts the outcome of at most one attempt at a task. Each script that ends or extends an
 // attempt first compares its consumer and its delivery count with the server's list of pending entries. So if a process
@@ -24,8 +24,9 @@
 // again as long as the server can be reached within the visibility timeout. A publish is never retried implicitly; see
 // [ErrUnknown] and [Dedupe].
 //
-// Maintenance is fenced: each of its scripts carries the token of the leader's term, and a leader is rejected once a
-// newer one has acted on the queue. Each tick of a schedule adds exactly one task, even when the leader changes.
+// Maintenance is fenced: its scripts carry the token of the leader's term, and a leader is rejected once a newer one has
+// acted on the queue. Only letting in a task whose turn has come needs no token. Each tick of a schedule adds exactly one
+// task, even when the leader changes.
 //
 // # Figures
 //
@@ -110,7 +111,7 @@
 //
 // [Consumer.Run] uses as many goroutines as its concurrency, and five more. It waits for tasks on a connection of its own,
 // beside the client's pool: with the options of the client, but without its hooks.
-// [Maintainer.Run] uses those of its Elector. Both wait for them before they return.
+// [Maintainer.Run] uses those of its Elector, and one more. Both wait for them before they return.
 //
 // # The journey of a task, for developers of this package
 //

@@ -9,6 +9,7 @@
 --          0  not pending any more
 --         -1  delivered again
 --          4  it was deleted from the stream, which XCLAIM notices since Redis 7: it is not pending any more
+--          5  cancelled
 --
 -- Retry-safe: a repeat extends once more.
 local codes, claim = owned(KEYS[1], ARGV[1], ARGV[2])

@@ -14,6 +14,7 @@
 --         {2, due}  delayed until that time, in milliseconds since 1970
 --         {3, id}   moved to the dead letters, as that entry
 --         {4}       the entry had been deleted; it was acknowledged
+--         {5}       cancelled
 --         {0}       not pending any more, for example after an earlier call
 --         {-1}      delivered again
 --

@@ -28,7 +28,7 @@ const (
 // A fetcher is the state of fetchLoop.
 type fetcher struct {
 	*engine
-	base         context.Context // for commands; it does not end with the Consumer
+	base         context.Context // for commands; it ends stopPatience after the Consumer was told to stop
 	nextCheck    time.Time       // when to call checkQueue
 	checkOwn     bool            // this consumer may have pending entries that it does not know of
 	ownRecovered bool            // entries of an earlier process with the same name were taken over

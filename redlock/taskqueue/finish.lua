@@ -8,6 +8,7 @@
 --          1  acknowledged, and deleted if no other group reads the stream
 --          0  not pending any more, for example after an earlier call
 --         -1  delivered again
+--          5  cancelled
 --
 -- Retry-safe: a repeat returns 0 for what the first call has done.
 local codes, mine = owned(KEYS[1], ARGV[1], ARGV[2])

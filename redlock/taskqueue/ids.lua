@@ -1,6 +1,5 @@
 -- ids.lua: head of the scripts that compare the ids of entries.
 
--- less compares ids as strings, since their numbers can exceed what Lua represents exactly.
 local function split(id)
   local ms, number = string.match(id, '^(%d+)-(%d+)$')
   return ms, number
@@ -11,6 +10,8 @@ local function shorter(a, b)
   end
   return a < b
 end
+
+-- less compares ids as strings, since their numbers can exceed what Lua represents exactly.
 local function less(a, b)
   local ams, an = split(a)
   local bms, bn = split(b)

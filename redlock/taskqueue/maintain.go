@@ -93,8 +93,8 @@ func (c maintainerConfig) validate() error {
 }
 
 // A Maintainer does the work of a queue that exactly one process has to do: it moves delayed tasks when they are due,
-// adds scheduled tasks, and trims. It works while its Elector leads. Every script gets the token of the leader's term
-// and rejects it once a newer leader has acted.
+// adds scheduled tasks, and trims. It works while its Elector leads. Its scripts get the token of the leader's term
+// and reject it once a newer leader has acted.
 //
 // All Maintainers of a queue must use the same role, always, because the tokens of different roles cannot be compared.
 // To change the role, stop all Maintainers and delete the key of the newest token, tq:{Q}:fence.

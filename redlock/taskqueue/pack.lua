@@ -1,4 +1,4 @@
--- pack.lua: head of the scripts that keep entries in a sorted set, ordered by when they are due.
+-- pack.lua: head of the scripts that need the server's time, or keep entries in a sorted set.
 
 -- milliseconds returns this server's time since 1970, so that clients' clocks do not matter.
 local function milliseconds()

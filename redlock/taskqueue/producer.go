@@ -97,8 +97,8 @@ const MaxHeaders = 64
 type Receipt struct {
 	// ID identifies the task; its Handler sees it as [Task.ID].
 	ID string
-	// Already means that this task was not added, because an earlier one had the same key. ID is that of the earlier
-	// one.
+	// Already means that this task was not added, because an earlier one had the same deduplication key. ID is that of
+	// the earlier one.
 	Already bool
 }
 

@@ -10,7 +10,7 @@
 -- many deliveries in a row went to consumers that could not handle the task; 0 leaves it as it is. With -1, a consumer has
 -- handled the task, so both begin anew.
 --
--- Returns a list with a code for each entry: 1 given back, 0 not pending any more, -1 delivered again
+-- Returns a list with a code for each entry: 1 given back, 0 not pending any more, -1 delivered again, 5 cancelled
 --
 -- Retry-safe: a repeat returns 0 for what the first call has done.
 local stream, group, consumer = KEYS[1], ARGV[1], ARGV[2]

@@ -5,11 +5,11 @@
 --                    ARGV[2]  consumer
 --                    ARGV[3...]  entry id, delivery count and the group that the task is for, in turn
 --
--- Returns a list with a code for each entry: 1 acknowledged, 0 not pending any more, -1 delivered again
+-- Returns a list with a code for each entry: 1 acknowledged, 0 not pending any more, -1 delivered again, 5 cancelled
 --
 -- Retry-safe: a repeat returns 0 for what the first call has done.
 local stream, group, consumer = KEYS[1], ARGV[1], ARGV[2]
-local groups, exists = redis.pcall('XINFO', 'GROUPS', stream), {} -- an error if there is no stream
+local groups, exists = groups_of(stream), {} -- an error if there is no stream
 for _, each in ipairs(groups) do
   exists[each[2]] = true
 end
