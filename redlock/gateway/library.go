@@ -27,9 +27,9 @@ func (c *conn) hasLeft() bool {
 // foreignPrefix begins the reply to GET for locks that were not taken through a gateway. No owner's value begins with it.
 const foreignPrefix = "redlock:"
 
-// ownerOf returns the reply to GET: the value with which a lock was taken. Who knows it can release the lock, so others only
+// valueOf returns the reply to GET: the value with which a lock was taken. Who knows it can release the lock, so others only
 // see that somebody has it.
-func (c *conn) ownerOf(name string) (resp.Value, error) {
+func (c *conn) valueOf(name string) (resp.Value, error) {
 	s, err := c.g.locks.look(c.g.commandCtx, name)
 	if err != nil {
 		return nil, err

@@ -63,7 +63,7 @@ var libraryLockCommands = []command{
 		summary: "Returns the value with which a lock was taken, or nil if it is free.",
 		read: func(a *arguments) action {
 			name := a.lockName()
-			return func(c *conn) (resp.Value, error) { return c.ownerOf(name) }
+			return func(c *conn) (resp.Value, error) { return c.valueOf(name) }
 		},
 	},
 	{
@@ -161,12 +161,7 @@ var libraryLockCommands = []command{
 	},
 }
 
-func okIf(done bool, err error) (resp.Value, error) {
-	if done {
-		return resp.OK, err
-	}
-	return resp.Null{}, err
-}
+func okIf(done bool, err error) (resp.Value, error) { return either(done, ok, null), err }
 
 // countLocks returns an action that counts for how many names is returns true.
 func countLocks(names []string, is func(c *conn, name string) (bool, error)) action {

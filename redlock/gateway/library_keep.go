@@ -33,12 +33,12 @@ func (l *locks) keep(ctx context.Context, k keeping) (has bool, err error) {
 	return true, nil
 }
 
-// hasAll reports whether the owner has all locks. Of a single one, each command finds that out itself.
+// hasAll reports whether the owner has all locks. For a single one it returns true: each command finds that out itself.
 func (l *locks) hasAll(ctx context.Context, names []string, label string) (bool, error) {
+	if len(names) == 1 {
+		return true, nil
+	}
 	for _, name := range names {
-		if len(names) == 1 {
-			break
-		}
 		if s, err := l.look(ctx, name); err != nil || !s.Held || s.Holder != label {
 			return false, err
 		}
