@@ -17,7 +17,7 @@ type response struct {
 	http.ResponseWriter
 	http10 bool
 	status int // 0 until the handler has set it
-	last   []byte
+	kept   []byte
 }
 
 var (
@@ -28,7 +28,7 @@ var (
 // Write implements [http.ResponseWriter].
 func (r *response) Write(p []byte) (int, error) {
 	if r.endsWithConnection() {
-		r.last = append(r.last, p...)
+		r.kept = append(r.kept, p...)
 		return len(p), nil
 	}
 	if err := r.complete(); err != nil {
@@ -41,7 +41,7 @@ func (r *response) Write(p []byte) (int, error) {
 	if err != nil {
 		return n, err
 	}
-	r.last = append(r.last, p[len(p)-1])
+	r.kept = append(r.kept, p[len(p)-1])
 	return len(p), nil
 }
 
@@ -63,11 +63,11 @@ func (r *response) WriteHeader(status int) {
 
 // complete sends what was kept back.
 func (r *response) complete() error {
-	if len(r.last) == 0 {
+	if len(r.kept) == 0 {
 		return nil
 	}
-	_, err := r.ResponseWriter.Write(r.last)
-	r.last = r.last[:0]
+	_, err := r.ResponseWriter.Write(r.kept)
+	r.kept = r.kept[:0]
 	return err
 }
 
