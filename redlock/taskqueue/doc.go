@@ -78,8 +78,11 @@
 // Tasks without a key are not ordered, because of retries, releases and parallel workers. Those with one are stored for
 // each group that exists; a group that is created later gets none of them. Before there is any group, they are for all
 // groups, and the next one runs when all have done it. If a consumer dies, or a [Queue] ends a task, the next one with
-// its key may be late by some seconds. A payload has at most 8 MiB, as scripts copy it, and a batch 512 MiB. If a queue
-// has two groups, each group gets every task once. Finished tasks are deleted at once with one group, and within
+// its key may be late by some seconds, and by one more for every hundred keys that wait.
+//
+// A payload has at most 8 MiB, as scripts copy it, and a batch 512 MiB.
+//
+// If a queue has two groups, each group gets every task once. Finished tasks are deleted at once with one group, and within
 // minutes with several. A group that is created later sees what is left; see [Inspector.CreateGroup]. If a group was
 // destroyed, its delayed retries and its dead letters that are requeued are for all groups. Its other retries, and what
 // it has given back, are only for groups that were created after the task was first retried or given back, and that

@@ -98,8 +98,8 @@ func droppingClient(t *testing.T, c *redis.Client) (dropping *redis.Client, left
 	return dropping, left
 }
 
-// Q4. An outcome that has not reached the server is sent again. If that takes longer than the visibility timeout, another worker may have finished the task by
-// then. In that case, the first worker does not report it as done.
+// Q4. An outcome that has not reached the server is sent again. If that takes longer than the visibility timeout, another
+// worker may have finished the task by then. In that case, the first worker does not report it as done.
 func TestALateOutcomeIsNotTakenForItsOwn(t *testing.T) {
 	outcomes := map[string]error{"done": nil, "failed": errors.New("no")}
 	for name, outcome := range outcomes {

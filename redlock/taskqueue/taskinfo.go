@@ -86,7 +86,10 @@ func (i *Inspector) Consumers(ctx context.Context, group string) ([]ConsumerStat
 func isNoKey(err error) bool { return err != nil && strings.Contains(err.Error(), "no such key") }
 
 // Waiting returns up to count tasks that no consumer of the group has received yet, oldest first, and then those that wait for
-// their turn. If there is no such group, these are all tasks. There are fewer if they have more than [MaxPageBytes].
+// their turn. If there is no such group, these are all tasks. There are fewer if either kind has more than [MaxPageBytes].
+//
+// It looks at no more than count tasks, and some may be stored for another group only, which their field "group" names. Those
+// in the stream are listed, as this group has yet to pass over them. Those that wait for their turn are left out.
 func (i *Inspector) Waiting(ctx context.Context, group string, count int64) ([]TaskInfo, error) {
 	if err := configError(layer.CheckContext(ctx), checkKey("group", group), checkCount("count", count)); err != nil {
 		return nil, err

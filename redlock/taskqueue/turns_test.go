@@ -192,8 +192,8 @@ func onlyOne(t *testing.T, c *redis.Client) taskqueue.Entry {
 	return entries[0]
 }
 
-// A group does not wait for others. After one was replaced, its successor still does one task at a time, and what other groups have got by themselves does not
-// come to them again.
+// A group does not wait for others. After one was replaced, its successor still does one task at a time, and what other groups
+// have got by themselves does not come to them again.
 func TestTurnsOfAGroupThatWasReplaced(t *testing.T) {
 	const tasks = 3
 	c := newClient(t)
