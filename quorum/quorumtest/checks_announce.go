@@ -8,334 +8,226 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
-// Announcements are checked on a key that theirs holds, and for which others than its holder wait.
-var announceChecks = checks{
-	"who listens is told so first": func(a *client) {
-		e := a.listen(a.key)
+// Announcements are checked by somebody who listens to a key that theirs holds, and for which others than its holder wait.
+var announceChecks = given((*client).listen, map[string]func(*listener){
+	"who listens is told so first": func(e *listener) {
 		e.stop()
-		again := a.listen(a.key)
-		again.wantsSilence()
+		e.listen().wantsSilence()
 	},
-	"waiters are named oldest first": func(a *client) {
-		e := a.listen(a.key)
-		a.hold(a.key)
-		a.refused(a.key, "b", 2*time.Minute)
-		a.refused(a.key, "a", time.Minute)
-		a.refused(a.key, "c", 3*time.Minute)
-		for _, id := range []string{"c", "b", "a"} {
-			a.wantWaiting(true, a.free(a.key, ""))
-			e.wants(quorum.Freed, id)
-			a.hold(a.key)
-		}
-		a.wantWaiting(false, a.free(a.key, ""))
-		e.wantsSilence()
+	"waiters are named oldest first": func(e *listener) {
+		e.hold()
+		e.waits("b", 2*time.Minute)
+		e.waits("a", time.Minute)
+		e.waits("c", 3*time.Minute)
+		e.wantsInTurn("c", "b", "a")
+		e.hold()
+		e.wantsNobody(e.free(""))
 	},
-	"the order of their notes does not count": func(a *client) {
-		e := a.listen(a.key)
-		a.hold(a.key)
+	"the order of their notes does not count": func(e *listener) {
+		e.hold()
 		for i := range 20 {
-			a.refused(a.key, fmt.Sprint("w", i), time.Duration(i+1)*time.Minute)
+			e.waits(fmt.Sprint("w", i), time.Duration(i+1)*time.Minute)
 		}
-		a.refused(a.key, "w3", time.Hour) // it turns out to have waited for longer
-		a.wantWaiting(true, a.free(a.key, ""))
-		e.wants(quorum.Freed, "w3")
-		a.hold(a.key)
-		a.wantWaiting(true, a.free(a.key, ""))
-		e.wants(quorum.Freed, "w19")
+		e.waits("w3", time.Hour) // it turns out to have waited for longer
+		e.wantsInTurn("w3", "w19")
 	},
-	"who is noted again keeps its place": func(a *client) {
-		e := a.listen(a.key)
-		a.hold(a.key)
-		a.refused(a.key, "first", time.Hour)
-		a.refused(a.key, "second", time.Minute)
-		a.refused(a.key, "first", 0)
-		a.wantWaiting(true, a.free(a.key, ""))
-		e.wants(quorum.Freed, "first")
-		a.hold(a.key)
-		a.wantWaiting(true, a.free(a.key, ""))
-		e.wants(quorum.Freed, "second")
+	"who is noted again keeps its place": func(e *listener) {
+		e.hold("first", "second")
+		e.waits("first", 0)
+		e.wantsInTurn("first", "second")
 		e.wantsSilence() // and first was there once only
 	},
 	"who was not noted again for too long is passed over": deadWaiters,
-	"who is granted the key is taken off": func(a *client) {
-		e := a.listen(a.key)
-		a.hold(a.key)
-		a.refused(a.key, "w", time.Minute)
-		a.want(quorum.Mine, a.rival(quorum.Release, 0))
-		a.wantWaiting(false, a.try(a.key, "w", time.Minute))
-		release := a.free(a.key, "")
-		release.Value = a.mine + "w"
-		a.wantWaiting(false, release)
-		e.wantsSilence()
+	"who is granted the key is taken off": func(e *listener) {
+		e.hold("w")
+		e.want(quorum.Mine, e.rival(quorum.Release, 0))
+		e.wantWaiting(false, e.try("w", time.Minute))
+		e.wantsNobody(by(e.mine+"w", e.free("")))
 	},
-	"who is granted the key is told of, if others wait": func(a *client) {
-		e := a.listen(a.key)
-		a.hold(a.key)
-		a.refused(a.key, "first", time.Hour)
-		a.refused(a.key, "second", time.Minute)
-		a.wantWaiting(true, a.free(a.key, ""))
-		e.wants(quorum.Freed, "first")
-		a.wantWaiting(true, a.try(a.key, "first", time.Hour))
+	"who is granted the key is told of, if others wait": func(e *listener) {
+		e.hold("first", "second")
+		e.wantsNamed("first", e.free(""))
+		e.wantWaiting(true, e.try("first", time.Hour))
 		e.wants(quorum.Taken, "first")
 	},
-	"a grant without Announce tells nobody, and says that others wait": func(a *client) {
-		e := a.listen(a.key)
-		a.hold(a.key)
-		a.refused(a.key, "w", time.Minute)
-		a.want(quorum.Mine, a.rival(quorum.Release, 0))
-		grant := a.try(a.key, "other", 0)
+	"a grant without Announce tells nobody, and says that others wait": func(e *listener) {
+		e.hold("w")
+		e.want(quorum.Mine, e.rival(quorum.Release, 0))
+		grant := e.try("other", 0)
 		grant.Announce = false
-		a.wantWaiting(true, grant)
-		a.want(quorum.Mine, quorum.Op{Kind: quorum.Release, Key: a.key, Value: grant.Value})
+		e.wantWaiting(true, grant)
+		e.want(quorum.Mine, by(grant.Value, e.op(quorum.Release, 0)))
 		e.wantsSilence()
 	},
-	"an acquire without a waiter notes nobody and tells nobody": func(a *client) {
-		e := a.listen(a.key)
-		a.hold(a.key)
-		a.refused(a.key, "w", time.Minute)
-		plain := a.op(quorum.Acquire, long)
+	"an acquire without a waiter notes nobody and tells nobody": func(e *listener) {
+		e.hold("w")
+		plain := e.op(quorum.Acquire, long)
 		plain.Announce = true
-		a.wantOther(a.theirs, plain)
-		a.want(quorum.Mine, a.rival(quorum.Release, 0))
-		a.wantWaiting(false, plain)
-		a.want(quorum.Mine, a.op(quorum.Release, 0))
+		e.wantOther(e.theirs, plain)
+		e.want(quorum.Mine, e.rival(quorum.Release, 0))
+		e.wantWaiting(false, plain)
+		e.want(quorum.Mine, e.op(quorum.Release, 0))
 		e.wantsSilence()
 	},
-	"a late acquire notes nobody": func(a *client) {
-		e := a.listen(a.key)
-		a.hold(a.key)
-		a.want(quorum.Late, a.lateBy(time.Second, a.try(a.key, "w", time.Minute)))
-		a.wantWaiting(false, a.free(a.key, ""))
-		e.wantsSilence()
+	"a late acquire notes nobody": func(e *listener) {
+		e.hold()
+		e.want(quorum.Late, e.lateBy(time.Second, e.try("w", time.Minute)))
+		e.wantsNobody(e.free(""))
 	},
-	"where nobody waits nothing is told": func(a *client) {
-		e := a.listen(a.key)
-		a.wantWaiting(false, a.try(a.key, "w", time.Minute))
-		release := a.free(a.key, "")
-		release.Value = a.mine + "w"
-		a.wantWaiting(false, release)
-		e.wantsSilence()
+	"where nobody waits nothing is told": func(e *listener) {
+		e.wantWaiting(false, e.try("w", time.Minute))
+		e.wantsNobody(by(e.mine+"w", e.free("")))
 	},
-	"a release without Announce tells nobody": func(a *client) {
-		e := a.listen(a.key)
-		a.hold(a.key)
-		a.refused(a.key, "w", time.Minute)
-		quiet := a.free(a.key, "self")
+	"a release without Announce tells nobody": func(e *listener) {
+		e.hold("w")
+		quiet := e.free("self")
 		quiet.Announce = false
-		a.wantWaiting(false, quiet)
-		e.wantsSilence()
-		a.hold(a.key)
-		a.wantWaiting(true, a.free(a.key, ""))
-		e.wants(quorum.Freed, "w") // which is still there, and self is not
-		a.hold(a.key)
-		a.wantWaiting(false, a.free(a.key, ""))
+		e.wantsNobody(quiet)
+		e.wantsInTurn("w") // which is still there, and self is not
+		e.hold()
+		e.wantWaiting(false, e.free(""))
 	},
-	"a release that keeps the key for a while tells nobody": func(a *client) {
-		e := a.listen(a.key)
-		a.hold(a.key)
-		a.refused(a.key, "w", time.Minute)
-		keep := a.free(a.key, "self")
+	"a release that keeps the key for a while tells nobody": func(e *listener) {
+		e.hold("w")
+		keep := e.free("self")
 		keep.TTL = long
-		a.wantWaiting(false, keep)
-		a.want(quorum.Mine, a.rival(quorum.Release, 0))
+		e.wantWaiting(false, keep)
+		e.want(quorum.Mine, e.rival(quorum.Release, 0))
 		e.wantsSilence()
-		a.hold(a.key)
-		a.wantWaiting(true, a.free(a.key, ""))
-		e.wants(quorum.Freed, "w")
+		e.wantsInTurn("w")
 	},
-	"a release that finds nothing of its own tells nobody and notes nobody": func(a *client) {
-		e := a.listen(a.key)
-		a.want(quorum.Free, a.free(a.key, "self"))
-		a.hold(a.key)
-		foreign := a.free(a.key, "self")
-		foreign.Value = a.mine
-		a.wantOther(a.theirs, foreign)
-		a.wantWaiting(false, a.free(a.key, ""))
-		e.wantsSilence()
+	"a release that finds nothing of its own tells nobody and notes nobody": func(e *listener) {
+		e.want(quorum.Free, e.free("self"))
+		e.hold()
+		e.wantOther(e.theirs, by(e.mine, e.free("self")))
+		e.wantsNobody(e.free(""))
 	},
-	"a release that finds the key gone names who waits": func(a *client) {
-		e := a.listen(a.key)
-		a.hold(a.key)
-		a.refused(a.key, "w", time.Minute)
-		a.want(quorum.Mine, a.rival(quorum.Release, 0))
-		if got := a.ask(a.free(a.key, "self"))[0]; got.Verdict != quorum.Free || !got.Waiting {
-			a.Errorf("%v, others wait: %t; want free, and that they do", got.Verdict, got.Waiting)
+	"a release that finds the key gone names who waits": func(e *listener) {
+		e.hold("w")
+		e.want(quorum.Mine, e.rival(quorum.Release, 0))
+		if !e.want(quorum.Free, e.free("self")).Waiting {
+			e.Errorf("the release does not say that others wait")
 		}
 		e.wants(quorum.Freed, "w")
-		a.want(quorum.Free, a.free(a.key, ""))
+		e.want(quorum.Free, e.free(""))
 		e.wantsSilence() // and self is not noted
 	},
-	"a release that finds another value, perhaps a leftover, names who waits": func(a *client) {
-		e := a.listen(a.key)
-		a.hold(a.key)
-		a.refused(a.key, "w", time.Minute)
-		elsewhere := a.free(a.key, "self") // of a lock that was held without this node
-		elsewhere.Value = a.mine
-		a.wantOther(a.theirs, elsewhere)
+	"a release that finds another value, perhaps a leftover, names who waits": func(e *listener) {
+		e.hold("w")
+		e.wantOther(e.theirs, by(e.mine, e.free("self"))) // of a lock that was held without this node
 		e.wants(quorum.Freed, "w")
-		a.wantWaiting(false, a.free(a.key, "")) // nor is self noted
+		e.wantWaiting(false, e.free("")) // nor is self noted
 	},
-	"who waits on the releasing side is noted after the others": func(a *client) {
-		e := a.listen(a.key)
-		a.hold(a.key)
-		a.refused(a.key, "w", time.Minute)
-		a.wantWaiting(true, a.free(a.key, "self"))
-		e.wants(quorum.Freed, "w")
-		a.hold(a.key)
-		a.wantWaiting(true, a.free(a.key, ""))
-		e.wants(quorum.Freed, "self")
+	"who waits on the releasing side is noted after the others": func(e *listener) {
+		e.hold("w")
+		e.wantsNamed("w", e.free("self"))
+		e.wantsInTurn("self")
 	},
-	"who waits on the releasing side is not named by that release": func(a *client) {
-		e := a.listen(a.key)
-		a.hold(a.key)
-		a.refused(a.key, "self", time.Hour)
-		a.wantWaiting(false, a.free(a.key, "self"))
-		a.hold(a.key)
-		a.refused(a.key, "w", time.Minute)
-		a.wantWaiting(true, a.free(a.key, "self"))
-		e.wants(quorum.Freed, "w")
-		a.hold(a.key)
-		a.wantWaiting(true, a.free(a.key, ""))
-		e.wants(quorum.Freed, "self")
+	"who waits on the releasing side is not named by that release": func(e *listener) {
+		e.hold()
+		e.waits("self", time.Hour)
+		e.wantWaiting(false, e.free("self"))
+		e.hold("w")
+		e.wantsNamed("w", e.free("self"))
+		e.wantsInTurn("self")
 	},
-	"a hand-over tells nobody, and says whether others wait": func(a *client) {
-		e := a.listen(a.key)
-		a.want(quorum.Mine, a.op(quorum.Acquire, long))
-		a.wantWaiting(false, a.handOver(long))
-		a.refused(a.key, "w", time.Minute)
-		op := a.handOver(long)
-		a.wantWaiting(true, op)
-		op.Value, op.Next = a.theirs, a.mine
-		op.Announce = true
-		a.wantWaiting(true, op)
-		op.Value, op.Next = op.Next, op.Value
-		op.Waiter = &quorum.Waiter{ID: "another"}
-		a.wantWaiting(true, op)
-		a.wantWaiting(true, a.free(a.key, ""))
-		e.wants(quorum.Freed, "w")
+	"a hand-over tells nobody, and says whether others wait": func(e *listener) {
+		e.store(own(long))
+		forth, back := e.handOver(long), e.rival(quorum.HandOver, long)
+		e.wantWaiting(false, forth)
+		e.waits("w", time.Minute)
+		e.wantWaiting(true, forth)
+		forth.Announce, back.Announce = true, true
+		e.wantWaiting(true, back)
+		forth.Waiter = &quorum.Waiter{ID: "another"}
+		e.wantWaiting(true, forth)
+		e.wantsNamed("w", e.free(""))
 		e.wantsSilence()
 	},
-	"who is handed the key is taken off": func(a *client) {
-		e := a.listen(a.key)
-		op := quorum.Op{Kind: quorum.HandOver, Key: a.key, Value: a.theirs, Next: a.mine, TTL: long}
-		release := a.free(a.key, "")
-		release.Value = a.mine
-		a.hold(a.key)
-		a.refused(a.key, "first", time.Hour)
-		a.refused(a.key, "second", time.Minute)
+	"who is handed the key is taken off": func(e *listener) {
+		op, release := e.rival(quorum.HandOver, long), by(e.mine, e.free(""))
+		e.hold("first", "second")
 		op.Waiter = &quorum.Waiter{ID: "first"}
-		a.wantWaiting(true, op)
-		a.wantWaiting(true, release)
-		e.wants(quorum.Freed, "second")
-		a.hold(a.key)
-		a.refused(a.key, "third", time.Minute)
+		e.wantWaiting(true, op)
+		e.wantsNamed("second", release)
+		e.hold("third")
 		op.Waiter = nil
-		a.wantWaiting(true, op)
+		e.wantWaiting(true, op)
 		op.Waiter = &quorum.Waiter{ID: "third"}
-		a.wantWaiting(false, op) // also where the key was handed over before
-		a.wantWaiting(false, release)
-		e.wantsSilence()
+		e.wantWaiting(false, op) // also where the key was handed over before
+		e.wantsNobody(release)
 	},
-	"other keys are not told": func(a *client) {
-		e := a.listen(a.key)
-		for _, key := range []string{a.key + "\x00", a.key[:len(a.key)-1], a.key + " ", " " + a.key, strings.ToUpper(a.key)} {
-			a.hold(key)
-			a.refused(key, "w", time.Minute)
-			a.wantWaiting(true, a.free(key, ""))
+	"other keys are not told": func(e *listener) {
+		for _, key := range []string{e.key + "\x00", e.key[:len(e.key)-1], e.key + " ", " " + e.key, strings.ToUpper(e.key)} {
+			other := e.on(key)
+			other.hold("w")
+			other.wantWaiting(true, other.free(""))
 		}
 		e.wantsSilence()
 	},
-	"keys are told apart byte for byte": func(a *client) {
+	"keys are told apart byte for byte": func(e *listener) {
 		for _, s := range awkward {
-			e := a.listen(a.key + s)
-			a.hold(e.key)
-			a.refused(e.key, "w", time.Minute)
-			a.wantWaiting(true, a.free(e.key, ""))
-			e.wants(quorum.Freed, "w")
+			other := e.on(e.key + s).listen()
+			other.hold("w")
+			other.wantsNamed("w", other.free(""))
 		}
 	},
-	"a name may be as long as allowed": func(a *client) {
-		e := a.listen(a.key)
+	"a name may be as long as allowed": func(e *listener) {
 		id := strings.Repeat("aZ09-_xx", quorum.MaxWaiterID/8)
-		a.hold(a.key)
-		a.refused(a.key, id, time.Minute)
-		a.wantWaiting(true, a.free(a.key, ""))
-		e.wants(quorum.Freed, id)
+		e.hold(id)
+		e.wantsNamed(id, e.free(""))
 	},
-	"a name that cannot be fails its operation alone": func(a *client) {
-		_ = a.listen(a.key)
+	"a name that cannot be fails its operation alone": func(e *listener) {
 		for _, id := range []string{"", "a b", "a\n", "é", strings.Repeat("x", quorum.MaxWaiterID+1)} {
-			_ = a.wantBadAlone(fmt.Sprintf("waiter %q", id), a.try(a.key, id, 0))
+			_ = e.wantBadAlone(fmt.Sprintf("waiter %q", id), e.try(id, 0))
 		}
 	},
-	"every listener is told": func(a *client) {
-		first, second := a.listen(a.key), a.listen(a.key)
-		a.hold(a.key)
-		a.refused(a.key, "w", time.Minute)
-		a.wantWaiting(true, a.free(a.key, ""))
-		first.wants(quorum.Freed, "w")
+	"every listener is told": func(e *listener) {
+		second := e.listen()
+		e.hold("w")
+		e.wantsNamed("w", e.free(""))
 		second.wants(quorum.Freed, "w")
 	},
-	"who has stopped is not told, and the others are": func(a *client) {
-		stopped, other := a.listen(a.key), a.listen(a.key)
-		stopped.stop()
-		stopped.stop()
+	"who has stopped is not told, and the others are": func(e *listener) {
+		other := e.listen()
+		e.stop()
+		e.stop()
 		other.wantsSilence()
-		if len(stopped.heard) > 0 {
-			a.Errorf("a listener that has stopped was told %v", <-stopped.heard)
+		if len(e.heard) > 0 {
+			e.Errorf("a listener that has stopped was told %v", <-e.heard)
 		}
 	},
-	"a batch is told of in its order": func(a *client) {
-		e := a.listen(a.key)
-		a.hold(a.key)
-		a.refused(a.key, "first", time.Hour)
-		a.refused(a.key, "second", time.Minute)
-		again := a.free(a.key, "")
-		again.Value = a.mine + "first"
-		a.ask(a.free(a.key, ""), a.try(a.key, "first", time.Hour), again)
+	"a batch is told of in its order": func(e *listener) {
+		e.hold("first", "second")
+		e.ask(e.free(""), e.try("first", time.Hour), by(e.mine+"first", e.free("")))
 		e.wants(quorum.Freed, "first")
 		e.wants(quorum.Taken, "first")
 		e.wants(quorum.Freed, "second")
 	},
-	"what a flush took is not named": func(a *client) {
-		e := a.listen(a.key)
-		if a.Wipe == nil {
-			a.Skip("this node cannot be wiped")
-		}
-		a.hold(a.key)
-		a.refused(a.key, "w", time.Minute)
-		a.Wipe()
-		a.hold(a.key)
-		a.wantWaiting(false, a.free(a.key, ""))
-		e.wantsSilence()
+	"what a flush took is not named": func(e *listener) {
+		e.hold("w")
+		e.forgets()
+		e.hold()
+		e.wantsNobody(e.free(""))
 	},
-	"closing ends with somebody listening": func(a *client) {
-		_ = a.listen(a.key)
-		if err := a.Node.Close(); err != nil {
-			a.Errorf("Close: %v", err)
-		}
-	},
-}
+	"closing ends with somebody listening": (*listener).wantClosing,
+})
 
 // deadWaiters notes three, of whom one is noted again, and a fourth that waits alone. A busy machine may need too
 // long for that, and gets another try.
-func deadWaiters(a *client) {
+func deadWaiters(a *listener) {
 	for i := range 3 {
-		key, lonely := fmt.Sprint(a.key, i), fmt.Sprint(a.key, i, " lonely")
-		e, alone := a.listen(key), a.listen(lonely)
-		a.hold(key)
-		a.hold(lonely)
+		e, alone := a.on(fmt.Sprint(a.key, i)).listen(), a.on(fmt.Sprint(a.key, i, " lonely")).listen()
 		noted := a.Clock.Now()
-		a.refused(key, "dead", time.Hour)
-		a.refused(key, "renewed", 30*time.Minute)
-		a.refused(lonely, "dead", time.Hour)
+		e.hold("dead", "renewed")
+		alone.hold("dead")
 		a.outlast(fmt.Sprint("half ", i), quorum.WaiterTTL/2)
 		renewed := a.Clock.Now()
-		a.refused(key, "late", 5*time.Minute)
-		a.refused(key, "renewed", 0)
+		e.waits("late", 30*time.Second)
+		e.waits("renewed", 0)
 		inTime := a.Clock.Now().Sub(noted) < quorum.WaiterTTL
 		a.outlast(fmt.Sprint("whole ", i), quorum.WaiterTTL/2+10*time.Millisecond)
-		answers := a.ask(a.free(key, ""), a.free(lonely, ""))
+		answers := a.ask(e.free(""), alone.free(""))
 		if !inTime || a.Clock.Now().Sub(renewed) >= quorum.WaiterTTL {
 			continue
 		}

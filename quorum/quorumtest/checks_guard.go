@@ -8,11 +8,10 @@ import (
 )
 
 // guardChecks are made on nodes that have forgotten everything, and so were never open.
-var guardChecks = checks{
+var guardChecks = given((*client).forgets, checks{
 	"a node that was not opened grants nothing to those who ask with a guard": func(a *client) {
-		a.forgets()
 		a.wantClosed(a.op(quorum.Acquire, long))
-		a.Plant(a.key, a.mine)
+		a.store(own(endless))
 		a.wantClosed(a.op(quorum.Acquire, long))
 		a.wantClosed(a.op(quorum.Heal, long))
 		a.wantClosed(a.handOver(long))
@@ -20,19 +19,16 @@ var guardChecks = checks{
 		a.want(quorum.Mine, a.op(quorum.Inspect, 0))
 	},
 	"what is no vote is carried out in quarantine, too": func(a *client) {
-		a.forgets()
 		a.want(quorum.Free, a.guarded(a.op(quorum.Extend, long)))
-		a.Plant(a.key, a.mine)
+		a.store(own(endless))
 		a.want(quorum.Mine, a.guarded(a.op(quorum.Extend, long)))
-		a.want(quorum.Mine, a.raise(1000, a.op(quorum.Raise, 0)))
+		a.want(quorum.Mine, a.raiseTo(1000))
 		a.want(quorum.Mine, a.guarded(a.op(quorum.Release, 0)))
 	},
 	"who asks without a guard is served": func(a *client) {
-		a.forgets()
 		a.want(quorum.Mine, a.op(quorum.Acquire, long))
 	},
 	"hello tells the same again, and opens nothing": func(a *client) {
-		a.forgets()
 		first, again := a.hello(), a.hello()
 		if first.RunID == "" || first.RunID != again.RunID || first.FirstAsked <= 0 || first.FirstAsked != again.FirstAsked {
 			a.Errorf("hello = %+v, then %+v: want one run, born once", first, again)
@@ -42,7 +38,6 @@ var guardChecks = checks{
 		}
 	},
 	"an opened node grants": func(a *client) {
-		a.forgets()
 		a.wantClosed(a.op(quorum.Acquire, long))
 		a.open(quorum.Opening{})
 		for range 2 {
@@ -55,7 +50,6 @@ var guardChecks = checks{
 		}
 	},
 	"opening a node that is open changes nothing": func(a *client) {
-		a.forgets()
 		a.open(quorum.Opening{})
 		state := a.hello()
 		a.want(quorum.Mine, a.opening(state, quorum.Opening{Wait: time.Hour, Floor: 1000}))
@@ -64,7 +58,6 @@ var guardChecks = checks{
 		}
 	},
 	"a node that was judged in another run, or born at another time, stays closed": func(a *client) {
-		a.forgets()
 		state := a.hello()
 		run, born := state, state
 		run.RunID += "0"
@@ -74,7 +67,6 @@ var guardChecks = checks{
 		a.wantClosed(a.op(quorum.Acquire, long))
 	},
 	"a node stays closed until the wait is over": func(a *client) {
-		a.forgets()
 		a.guard.MaxTTL = 20 * time.Millisecond
 		state := a.hello()
 		a.want(quorum.Quarantined, a.opening(state, quorum.Opening{Wait: time.Hour}))
@@ -83,12 +75,10 @@ var guardChecks = checks{
 		a.want(quorum.Mine, a.opening(state, quorum.Opening{Wait: 25 * time.Millisecond}))
 	},
 	"a wait that is too short for somebody's leases opens nothing": func(a *client) {
-		a.forgets()
 		state := a.hello()
 		a.want(quorum.Quarantined, a.opening(state, quorum.Opening{Wait: time.Nanosecond}))
 	},
 	"the longest MaxTTL is remembered": func(a *client) {
-		a.forgets()
 		for _, turn := range []struct{ say, want time.Duration }{
 			{time.Minute, time.Minute}, {time.Second, time.Minute}, {2 * time.Minute, 2 * time.Minute},
 		} {
@@ -99,7 +89,6 @@ var guardChecks = checks{
 		}
 	},
 	"a node that forgets is closed, and marked if it was known open": func(a *client) {
-		a.forgets()
 		a.open(quorum.Opening{})
 		a.want(quorum.Mine, a.guarded(a.op(quorum.Acquire, long)))
 		before := a.hello()
@@ -115,7 +104,6 @@ var guardChecks = checks{
 		}
 	},
 	"opening raises all numbers": func(a *client) {
-		a.forgets()
 		a.wantToken(1000, a.hinted(1000, a.op(quorum.Acquire, long))) // kept over the quarantine, as by a snapshot
 		a.want(quorum.Mine, a.op(quorum.Release, 0))
 		a.open(quorum.Opening{Floor: 5000})
@@ -127,24 +115,21 @@ var guardChecks = checks{
 		}
 	},
 	"a client of a fleet of another size is refused, and one of another fleet is not": func(a *client) {
-		a.forgets()
 		a.open(quorum.Opening{})
 		guard := *a.guard
 		guard.Size += 2
-		refused := a.helloWith(&guard)
-		var fleet *quorum.FleetError
-		if refused.Verdict != quorum.Failed || !errors.As(refused.Err, &fleet) || fleet.Size != a.guard.Size || fleet.Mine != guard.Size {
-			a.Errorf("hello of a larger fleet = %v (%v), want a FleetError with sizes %d and %d",
-				refused.Verdict, refused.Err, a.guard.Size, guard.Size)
+		hello := quorum.Op{Kind: quorum.Hello, Guard: &guard}
+		err := a.want(quorum.Failed, hello).Err
+		if fleet, is := errors.AsType[*quorum.FleetError](err); !is || fleet.Size != a.guard.Size || fleet.Mine != guard.Size {
+			a.Errorf("hello of a larger fleet = %v, want a FleetError with sizes %d and %d", err, a.guard.Size, guard.Size)
 		}
-		a.wantPermanent(refused.Err)
+		a.wantPermanent(err)
 		guard.Fleet = "another"
-		if answer := a.helloWith(&guard); answer.Verdict != quorum.Mine || answer.Guard.Size != guard.Size {
-			a.Errorf("hello of another fleet = %v (%v)", answer.Verdict, answer.Err)
+		if size := a.want(quorum.Mine, hello).Guard.Size; size != guard.Size {
+			a.Errorf("hello of another fleet = size %d, want %d", size, guard.Size)
 		}
 	},
 	"those who have waited and get keys in one batch have numbers of their own": func(a *client) {
-		a.forgets()
 		a.open(quorum.Opening{})
 		last := a.want(quorum.Mine, a.guarded(a.hinted(1000, a.op(quorum.Acquire, long)))).Token
 		var batch []quorum.Op
@@ -156,26 +141,25 @@ var guardChecks = checks{
 		a.wantTokens([]uint64{last + 100, last + 200, last + 300}, batch...)
 	},
 	"questions about the guard fit into a batch": func(a *client) {
-		a.forgets()
 		hello := quorum.Op{Kind: quorum.Hello, Guard: a.guard}
 		waiting := a.guarded(a.hinted(1000, a.rival(quorum.Acquire, long)))
 		waiting.Waiter = &quorum.Waiter{ID: "w"}
-		got := a.ask(hello, a.op(quorum.Acquire, long), waiting, a.guarded(a.hinted(1000, a.handOver(long))),
-			a.hinted(2000, a.twin("unguarded", quorum.Acquire, long)), hello, a.op(quorum.Release, 0))
 		want := []quorum.Verdict{
 			quorum.Mine, quorum.Mine, quorum.Quarantined, quorum.Quarantined, quorum.Mine, quorum.Mine, quorum.Mine,
 		}
-		for i, verdict := range verdicts(got) {
-			if verdict != want[i] {
-				a.Errorf("operation %d = %v (%v), want %v", i, verdict, got[i].Err, want[i])
-			}
-		}
+		got := a.wantVerdicts("on a closed node", want,
+			hello, a.op(quorum.Acquire, long), waiting, a.guarded(a.hinted(1000, a.handOver(long))),
+			a.hinted(2000, a.twin("unguarded", quorum.Acquire, long)), hello, a.op(quorum.Release, 0))
 		if got[4].Token != 2000 {
 			a.Errorf("the grant behind refused ones has the number %d, want its hint, 2000", got[4].Token)
 		}
 	},
+})
+
+// badGuardChecks need no node that can forget.
+var badGuardChecks = checks{
 	"bad questions about the guard fail alone": func(a *client) {
-		for name, bad := range map[string]quorum.Op{
+		a.wantEachBad(map[string]quorum.Op{
 			"hello without a guard":   {Kind: quorum.Hello},
 			"hello without a MaxTTL":  {Kind: quorum.Hello, Guard: &quorum.Guard{Size: 3}},
 			"hello without a size":    {Kind: quorum.Hello, Guard: &quorum.Guard{MaxTTL: long}},
@@ -187,9 +171,7 @@ var guardChecks = checks{
 			"open with a floor of 2^53": {
 				Kind: quorum.Open, Guard: a.guard, Opening: &quorum.Opening{RunID: "x", Floor: quorum.MaxToken},
 			},
-		} {
-			_ = a.wantBadAlone(name, bad)
-		}
+		})
 	},
 }
 
@@ -222,12 +204,6 @@ func (a *client) hello() quorum.GuardState {
 	return *answer.Guard
 }
 
-// helloWith asks the same with another guard, whatever comes of it.
-func (a *client) helloWith(guard *quorum.Guard) quorum.Answer {
-	a.Helper()
-	return a.ask(quorum.Op{Kind: quorum.Hello, Guard: guard})[0]
-}
-
 // opening is what opens a node that is in the state.
 func (a *client) opening(s quorum.GuardState, o quorum.Opening) quorum.Op {
 	o.RunID, o.FirstAsked = s.RunID, s.FirstAsked
@@ -240,11 +216,4 @@ func (a *client) open(o quorum.Opening) {
 	if answer := a.want(quorum.Mine, a.opening(a.hello(), o)); answer.Guard == nil || !answer.Guard.Open {
 		a.Errorf("a node that was opened says %+v", answer.Guard)
 	}
-}
-
-// pass lets time pass on the node.
-func (a *client) pass(d time.Duration) {
-	timer := a.Clock.NewTimer(d)
-	defer timer.Stop()
-	<-timer.C()
 }

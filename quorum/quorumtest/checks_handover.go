@@ -3,115 +3,77 @@ package quorumtest
 import (
 	"time"
 
-	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
-// handOver is a hand-over of the client's key from its value to the other one.
-func (a *client) handOver(ttl time.Duration) quorum.Op {
-	op := a.op(quorum.HandOver, ttl)
-	op.Next = a.theirs
-	return op
-}
-
 var handOverChecks = checks{
-	"the next value is in the place of the old one": func(a *client) {
-		a.want(quorum.Mine, a.op(quorum.Acquire, long))
-		a.wantLeft(a.want(quorum.Mine, a.handOver(long)), nearlyLong, long)
-		a.wantLeft(a.want(quorum.Mine, a.rival(quorum.Inspect, 0)), nearlyLong, long)
-	},
+	"the next value is in the place of the old one": granted(own(long), quorum.HandOver, long, foreign(long)),
+	"the key lives for no longer than asked":        granted(own(3*long), quorum.HandOver, long, foreign(long)),
+	"the key lives for no less than asked":          granted(own(time.Minute), quorum.HandOver, 2*long, foreign(2*long)),
+	"a key without a TTL gets one":                  granted(own(endless), quorum.HandOver, long, foreign(long)),
+	"a free key stays free":                         refused(nothing, quorum.HandOver, long),
+
+	"a next value without a TTL keeps none, since that would shorten it": granted(foreign(endless), quorum.HandOver, time.Second, foreign(endless)),
+
 	"the old value is gone": func(a *client) {
-		a.want(quorum.Mine, a.op(quorum.Acquire, long))
+		a.store(own(long))
 		a.want(quorum.Mine, a.handOver(long))
 		a.wantOther(a.theirs, a.op(quorum.Inspect, 0))
 		a.wantOther(a.theirs, a.op(quorum.Extend, long))
 		a.wantOther(a.theirs, a.op(quorum.Release, 0))
 		a.want(quorum.Mine, a.rival(quorum.Release, 0))
-		a.want(quorum.Free, a.op(quorum.Inspect, 0))
-	},
-	"the key lives for no longer than asked": func(a *client) {
-		a.want(quorum.Mine, a.op(quorum.Acquire, 3*long))
-		a.wantLeft(a.want(quorum.Mine, a.handOver(long)), nearlyLong, long)
-		a.wantLeft(a.want(quorum.Mine, a.rival(quorum.Inspect, 0)), nearlyLong, long)
-	},
-	"the key lives for no less than asked": func(a *client) {
-		a.want(quorum.Mine, a.op(quorum.Acquire, time.Minute))
-		a.wantLeft(a.want(quorum.Mine, a.handOver(2*long)), nearlyLong+long, 2*long)
-		a.wantLeft(a.want(quorum.Mine, a.rival(quorum.Inspect, 0)), nearlyLong+long, 2*long)
-	},
-	"a key without a TTL gets one": func(a *client) {
-		a.Plant(a.key, a.mine)
-		a.wantLeft(a.want(quorum.Mine, a.handOver(long)), nearlyLong, long)
-		a.wantLeft(a.want(quorum.Mine, a.rival(quorum.Inspect, 0)), nearlyLong, long)
+		a.wantEntry(nothing)
 	},
 	"a second time is a vote again, so that a lost reply does no harm": func(a *client) {
-		a.want(quorum.Mine, a.op(quorum.Acquire, long))
+		a.store(own(long))
 		a.want(quorum.Mine, a.handOver(long))
-		a.wantLeft(a.want(quorum.Mine, a.handOver(time.Second)), nearlyLong, long)
-		a.wantLeft(a.want(quorum.Mine, a.handOver(2*long)), nearlyLong+long, 2*long)
-		a.wantLeft(a.want(quorum.Mine, a.rival(quorum.Inspect, 0)), nearlyLong+long, 2*long)
-	},
-	"a next value without a TTL keeps none, since that would shorten it": func(a *client) {
-		a.Plant(a.key, a.theirs)
-		a.wantEndless(a.want(quorum.Mine, a.handOver(time.Second)))
-		a.wantEndless(a.want(quorum.Mine, a.rival(quorum.Inspect, 0)))
-	},
-	"a free key stays free": func(a *client) {
-		a.want(quorum.Free, a.handOver(long))
-		a.want(quorum.Free, a.op(quorum.Inspect, 0))
+		a.wantGranted(a.handOver(time.Second), foreign(long))
+		a.wantGranted(a.handOver(2*long), foreign(2*long))
 	},
 	"a key of somebody else is left alone": func(a *client) {
-		third := a.rival(quorum.Acquire, long)
-		third.Value = "third:" + a.theirs
-		a.want(quorum.Mine, third)
-		a.wantLeft(a.wantOther(third.Value, a.handOver(2*long)), nearlyLong, long)
-		third.Kind = quorum.Inspect
-		a.wantLeft(a.want(quorum.Mine, third), nearlyLong, long)
+		a.store(foreign(long))
+		a.wantRefused(to("third:"+a.theirs, a.handOver(2*long)), foreign(long))
 	},
 	"it can go back and forth": func(a *client) {
-		a.want(quorum.Mine, a.op(quorum.Acquire, long))
-		back := a.handOver(long)
-		back.Value, back.Next = back.Next, back.Value
+		a.store(own(long))
 		for range 3 {
 			a.want(quorum.Mine, a.handOver(long))
-			a.want(quorum.Mine, back)
+			a.want(quorum.Mine, a.rival(quorum.HandOver, long))
 		}
 		a.want(quorum.Mine, a.op(quorum.Inspect, 0))
 	},
 	"after its time it is late and changes nothing": func(a *client) {
-		a.want(quorum.Mine, a.op(quorum.Acquire, long))
+		a.store(own(long))
 		a.want(quorum.Late, a.lateBy(time.Second, a.handOver(2*long)))
-		a.wantLeft(a.want(quorum.Mine, a.op(quorum.Inspect, 0)), nearlyLong, long)
+		a.wantEntry(own(long))
 		a.want(quorum.Mine, a.handOver(long))
 		a.want(quorum.Late, a.lateBy(time.Second, a.handOver(2*long)))
-		a.wantLeft(a.want(quorum.Mine, a.rival(quorum.Inspect, 0)), nearlyLong, long)
+		a.wantEntry(foreign(long))
 	},
 	"in time it is carried out, and slack is all that its limit may be missed by": func(a *client) {
-		a.want(quorum.Mine, a.op(quorum.Acquire, long))
-		slack := a.want(quorum.Mine, a.lateBy(-patience, a.handOver(long))).Slack
-		if slack > patience {
-			a.Fatalf("slack = %v on an undisturbed connection", slack)
-		}
-		a.want(quorum.Late, a.lateBy(slack+5*clock.Granularity, a.handOver(long)))
+		a.store(own(long))
+		a.wantSlack(a.handOver(long))
 	},
 	"the next value is kept byte for byte": func(a *client) {
 		for name, s := range awkward {
-			op := a.twin(name, quorum.Acquire, long)
-			a.want(quorum.Mine, op)
-			op.Kind, op.Next = quorum.HandOver, a.theirs+s
-			a.want(quorum.Mine, op)
-			op.Kind = quorum.Inspect
-			a.wantOther(a.theirs+s, op)
+			a.want(quorum.Mine, a.twin(name, quorum.Acquire, long))
+			a.want(quorum.Mine, to(a.theirs+s, a.twin(name, quorum.HandOver, long)))
+			a.wantOther(a.theirs+s, a.twin(name, quorum.Inspect, 0))
 		}
 	},
 	"one that cannot be does not take the others down": func(a *client) {
-		worthless, nobody, itself := a.handOver(long), a.handOver(long), a.handOver(long)
-		worthless.Value, nobody.Next, itself.Next = "", "", itself.Value
-		for name, bad := range map[string]quorum.Op{
-			"from nobody": worthless, "to nobody": nobody, "to itself": itself, "without TTL": a.handOver(0),
+		a.wantEachBad(map[string]quorum.Op{
+			"from nobody":            by("", a.handOver(long)),
+			"to nobody":              to("", a.handOver(long)),
+			"to itself":              to(a.mine, a.handOver(long)),
+			"without TTL":            a.handOver(0),
 			"for half a millisecond": a.handOver(time.Millisecond / 2),
-		} {
-			_ = a.wantBadAlone("hand-over "+name, bad)
-		}
+		})
 	},
+}
+
+// to returns the hand-over to another value.
+func to(next string, op quorum.Op) quorum.Op {
+	op.Next = next
+	return op
 }

@@ -10,7 +10,7 @@ import (
 var nodeChecks = checks{
 	"it has a name, and keeps it": func(a *client) {
 		name := a.Node.Name()
-		a.want(quorum.Free, a.op(quorum.Inspect, 0))
+		a.wantEntry(nothing)
 		if again := a.Node.Name(); name == "" || again != name {
 			a.Errorf("names = %q, then %q", name, again)
 		}
@@ -27,24 +27,19 @@ var nodeChecks = checks{
 	},
 	"closing ends": func(a *client) {
 		a.want(quorum.Mine, a.op(quorum.Acquire, time.Second))
-		closed := make(chan error, 1)
-		go func() { closed <- a.Node.Close() }()
-		timeout := a.Clock.NewTimer(patience)
-		defer timeout.Stop()
-		select {
-		case err := <-closed:
-			if err != nil {
-				a.Errorf("Close: %v", err)
-			}
-		case <-timeout.C():
-			a.Errorf("Close has not ended after %v", patience)
-		}
+		a.wantClosing()
 	},
-	"closing without ever asking ends": func(a *client) {
-		if err := a.Node.Close(); err != nil {
-			a.Errorf("Close: %v", err)
-		}
-	},
+	"closing without ever asking ends": (*client).wantClosing,
+}
+
+// wantClosing closes the node, which has to end in time and without an error.
+func (a *client) wantClosing() {
+	a.Helper()
+	closed := make(chan error, 1)
+	go func() { closed <- a.Node.Close() }()
+	if err := await(a, closed, "the end of Close"); err != nil {
+		a.Errorf("Close: %v", err)
+	}
 }
 
 // wantNoEffect asks with a context that has ended.
@@ -55,5 +50,5 @@ func (a *client) wantNoEffect(ended context.Context) {
 			a.Errorf("operation %d = %v (%v), want failed with an error", i, answer.Verdict, answer.Err)
 		}
 	}
-	a.want(quorum.Free, a.op(quorum.Inspect, 0))
+	a.wantEntry(nothing)
 }

@@ -12,8 +12,7 @@ var timeChecks = checks{
 	"a key goes when its TTL is over, and not before": func(a *client) {
 		const ttl = 50 * time.Millisecond
 		sent := a.Clock.Now()
-		a.want(quorum.Mine, a.op(quorum.Acquire, ttl))
-		a.untilFree(a.op(quorum.Inspect, 0))
+		a.outlast("", ttl)
 		if lived := a.Clock.Now().Sub(sent); lived < ttl-clock.Granularity {
 			a.Errorf("the key was gone %v after it was asked for, want %v", lived, ttl)
 		}
@@ -22,8 +21,7 @@ var timeChecks = checks{
 	"a key that is extended outlives its first TTL": extendedInTime,
 	"what is left goes down": func(a *client) {
 		first := a.want(quorum.Mine, a.op(quorum.Acquire, long)).Remaining
-		a.want(quorum.Mine, a.twin("twin", quorum.Acquire, 20*time.Millisecond))
-		a.untilFree(a.twin("twin", quorum.Inspect, 0))
+		a.outlast("twin", 20*time.Millisecond)
 		if left := a.want(quorum.Mine, a.op(quorum.Inspect, 0)).Remaining; left > first-15*time.Millisecond {
 			a.Errorf("remaining = %v more than 20ms after it was %v", left, first)
 		}
@@ -35,8 +33,7 @@ var timeChecks = checks{
 		if before < 29*year {
 			a.Errorf("node time = %v, want the time since 1970", before)
 		}
-		a.want(quorum.Mine, a.op(quorum.Acquire, 20*time.Millisecond))
-		a.untilFree(a.op(quorum.Inspect, 0))
+		a.outlast("", 20*time.Millisecond)
 		if after := a.want(quorum.Free, a.op(quorum.Inspect, 0)).NodeTime; after-before < 15*time.Millisecond {
 			a.Errorf("node time went from %v to %v while a key of 20ms ran out", before, after)
 		}
@@ -60,11 +57,6 @@ func extendedInTime(a *client) {
 	a.Errorf("no key could be extended before it ran out")
 }
 
-// twin is an operation of the client on a second key.
-func (a *client) twin(suffix string, kind quorum.Kind, ttl time.Duration) quorum.Op {
-	return quorum.Op{Kind: kind, Key: a.key + suffix, Value: a.mine, TTL: ttl}
-}
-
 // roundingUp tries several keys, because a node that lets a millisecond pass between storing the key
 // and looking at it may answer one less; a node that rounds down never gets above the floor.
 func roundingUp(a *client) {
@@ -81,29 +73,27 @@ func roundingUp(a *client) {
 var limitChecks = checks{
 	"an acquire after its time is late and writes nothing": func(a *client) {
 		a.want(quorum.Late, a.lateBy(time.Second, a.op(quorum.Acquire, long)))
-		a.want(quorum.Free, a.op(quorum.Inspect, 0))
+		a.wantEntry(nothing)
 	},
 	"a heal after its time is late and writes nothing": func(a *client) {
 		a.want(quorum.Late, a.lateBy(time.Second, a.op(quorum.Heal, long)))
-		a.want(quorum.Free, a.op(quorum.Inspect, 0))
+		a.wantEntry(nothing)
 	},
 	"a late acquire does not even lengthen": func(a *client) {
-		a.want(quorum.Mine, a.op(quorum.Acquire, long))
+		a.store(own(long))
 		a.want(quorum.Late, a.lateBy(time.Second, a.op(quorum.Acquire, 2*long)))
 		a.want(quorum.Late, a.lateBy(time.Second, a.op(quorum.Heal, 2*long)))
-		a.wantLeft(a.want(quorum.Mine, a.op(quorum.Inspect, 0)), nearlyLong, long)
+		a.wantEntry(own(long))
 	},
 	"an acquire in time is granted": func(a *client) {
 		a.want(quorum.Mine, a.lateBy(-patience, a.op(quorum.Acquire, long)))
 		a.want(quorum.Mine, a.lateBy(-patience, a.op(quorum.Heal, long)))
 	},
 	"no limit is no limit": func(a *client) {
-		op := a.op(quorum.Acquire, long)
-		op.NotAfter = 0
-		a.want(quorum.Mine, op)
+		a.want(quorum.Mine, quorum.Op{Kind: quorum.Acquire, Key: a.key, Value: a.mine, TTL: long, NotAfter: 0})
 	},
 	"the other kinds know no limit": func(a *client) {
-		a.want(quorum.Mine, a.op(quorum.Acquire, long))
+		a.store(own(long))
 		a.want(quorum.Mine, a.lateBy(time.Second, a.op(quorum.Inspect, 0)))
 		a.want(quorum.Mine, a.lateBy(time.Second, a.op(quorum.Extend, long)))
 		a.want(quorum.Mine, a.lateBy(time.Second, a.op(quorum.Release, 0)))
@@ -113,14 +103,19 @@ var limitChecks = checks{
 		a.want(quorum.Mine, a.lateBy(-patience, a.op(quorum.Acquire, long)))
 	},
 	"slack is all that a limit may be missed by": func(a *client) {
-		for _, kind := range []quorum.Kind{quorum.Acquire, quorum.Heal} {
-			slack := a.want(quorum.Mine, a.lateBy(-patience, a.op(kind, long))).Slack
-			if slack > patience {
-				a.Fatalf("slack = %v on an undisturbed connection", slack)
-			}
-			a.want(quorum.Late, a.lateBy(slack+5*clock.Granularity, a.op(kind, long)))
-		}
+		a.wantSlack(a.op(quorum.Acquire, long))
+		a.wantSlack(a.op(quorum.Heal, long))
 	},
+}
+
+// wantSlack sends an operation in time, and again when it is later than the slack of the first answer allows.
+func (a *client) wantSlack(op quorum.Op) {
+	a.Helper()
+	slack := a.want(quorum.Mine, a.lateBy(-patience, op)).Slack
+	if slack > patience {
+		a.Fatalf("slack = %v on an undisturbed connection", slack)
+	}
+	a.want(quorum.Late, a.lateBy(slack+5*clock.Granularity, op))
 }
 
 // lateBy returns op with a limit that is d in the past.

@@ -10,39 +10,26 @@ import (
 
 // tokenChecks are made on nodes that have forgotten everything, where small hints say all that is to be known
 // of a number. They count with TTLs of up to longest, unless they wait for counters to be forgotten.
-var tokenChecks = checks{
+var tokenChecks = given((*client).forgets, checks{
 	"the first grant takes the hint": func(a *client) {
-		a.forgets()
 		a.wantToken(1000, a.hinted(1000, a.op(quorum.Acquire, long)))
 	},
 	"later grants are larger, whatever the hint": func(a *client) {
-		a.forgets()
 		for _, turn := range []struct{ hint, want uint64 }{{1000, 1000}, {1000, 1001}, {1, 1002}, {5000, 5000}, {4999, 5001}} {
 			a.wantToken(turn.want, a.hinted(turn.hint, a.op(quorum.Acquire, long)))
 			a.want(quorum.Mine, a.op(quorum.Release, 0))
 		}
 	},
 	"a number outlives its lock": func(a *client) {
-		a.forgets()
 		a.wantToken(1000, a.hinted(1000, a.op(quorum.Acquire, 20*time.Millisecond)))
 		a.untilFree(a.op(quorum.Inspect, 0))
 		a.wantToken(1001, a.hinted(1, a.rival(quorum.Acquire, long)))
 	},
-	"a hand-over is a grant": func(a *client) {
-		a.forgets()
-		a.wantToken(1000, a.hinted(1000, a.op(quorum.Acquire, long)))
-		a.wantToken(1001, a.hinted(1, a.handOver(long)))
-		back := a.handOver(long)
-		back.Value, back.Next = back.Next, back.Value
-		a.wantToken(2000, a.hinted(2000, back))
-	},
 	"a hand-over of what has no number gives it one": func(a *client) {
-		a.forgets()
-		a.Plant(a.key, a.mine)
+		a.store(own(endless))
 		a.wantToken(1000, a.hinted(1000, a.handOver(long)))
 	},
 	"a value that is there already keeps its number, so that a lost reply does no harm": func(a *client) {
-		a.forgets()
 		for range 2 {
 			a.wantToken(1000, a.hinted(1000, a.op(quorum.Acquire, long)))
 			a.wantToken(1000, a.hinted(5000, a.op(quorum.Acquire, 2*long)))
@@ -54,48 +41,21 @@ var tokenChecks = checks{
 		a.wantToken(1001, a.hinted(5000, a.rival(quorum.Acquire, long)))
 	},
 	"a value that is there without a number gets one": func(a *client) {
-		a.forgets()
 		a.wantToken(0, a.op(quorum.Acquire, long))
 		a.wantToken(1000, a.hinted(1000, a.op(quorum.Acquire, long)))
-	},
-	"who asks for none gets none, and none is spent": func(a *client) {
-		a.forgets()
-		a.wantToken(1000, a.hinted(1000, a.op(quorum.Acquire, long)))
-		a.want(quorum.Mine, a.op(quorum.Release, 0))
-		a.wantToken(0, a.op(quorum.Acquire, long))
-		a.wantToken(0, a.handOver(long))
-		a.want(quorum.Mine, a.rival(quorum.Release, 0))
-		a.wantToken(1001, a.hinted(1, a.op(quorum.Acquire, long)))
-	},
-	"nothing else is numbered": func(a *client) {
-		a.forgets()
-		a.wantToken(1000, a.hinted(1000, a.op(quorum.Acquire, long)))
-		for _, kind := range []quorum.Kind{quorum.Extend, quorum.Inspect, quorum.Heal, quorum.Release, quorum.Heal} {
-			op := a.hinted(5000, a.op(kind, long))
-			if kind == quorum.Release {
-				op.TTL = 0
-			}
-			a.wantToken(0, op)
-		}
-		a.want(quorum.Mine, a.op(quorum.Release, 0))
-		a.wantToken(1001, a.hinted(1, a.op(quorum.Acquire, long)))
 	},
 	"who is refused gets none, and none is spent": func(a *client) {
-		a.forgets()
 		a.wantToken(1000, a.hinted(1000, a.rival(quorum.Acquire, long)))
 		a.wantOther(a.theirs, a.hinted(5000, a.op(quorum.Acquire, long)))
 		a.want(quorum.Late, a.lateBy(time.Second, a.hinted(5000, a.rival(quorum.Acquire, long))))
 		a.want(quorum.Late, a.lateBy(time.Second, a.hinted(5000, a.handOver(long))))
-		third := a.hinted(5000, a.handOver(long))
-		third.Next = "third:" + a.theirs
-		a.wantOther(a.theirs, third)
+		a.wantOther(a.theirs, a.hinted(5000, to("third:"+a.theirs, a.handOver(long))))
 		a.want(quorum.Mine, a.rival(quorum.Release, 0))
 		a.want(quorum.Free, a.hinted(5000, a.handOver(long)))
 		a.want(quorum.Late, a.lateBy(time.Second, a.hinted(5000, a.op(quorum.Acquire, long))))
 		a.wantToken(1001, a.hinted(1, a.op(quorum.Acquire, long)))
 	},
 	"a hint from the future counts as one second ahead of the node": func(a *client) {
-		a.forgets()
 		const second = uint64(time.Second / time.Microsecond)
 		before := microseconds(a.want(quorum.Free, a.op(quorum.Inspect, 0)))
 		answer := a.want(quorum.Mine, a.hinted(quorum.MaxToken-1, a.op(quorum.Acquire, long)))
@@ -107,64 +67,27 @@ var tokenChecks = checks{
 			a.Errorf("token %d after %d with a hint from the year 2255, want up to %d", handed.Token, answer.Token, latest)
 		}
 	},
-	"two keys do not share a counter": func(a *client) {
-		a.forgets()
-		a.wantToken(1000, a.hinted(1000, a.op(quorum.Acquire, long)))
-		for name, s := range awkward {
-			a.wantToken(5, a.hinted(5, a.twin(s, quorum.Acquire, long)))
-			a.Logf("key with %s: a counter of its own", name)
-		}
-	},
-	"a raise is exact": func(a *client) {
-		a.forgets()
-		a.wantToken(1000, a.hinted(1000, a.op(quorum.Acquire, long)))
-		a.wantLeft(a.wantToken(5000, a.raise(5000, a.op(quorum.Raise, 0))), nearlyLong, long)
-		a.wantToken(5000, a.hinted(9000, a.op(quorum.Acquire, long)))
-		a.want(quorum.Mine, a.op(quorum.Release, 0))
-		a.wantToken(5001, a.hinted(1, a.op(quorum.Acquire, long)))
-	},
-	"a raise never lowers": func(a *client) {
-		a.forgets()
-		a.wantToken(1000, a.hinted(1000, a.op(quorum.Acquire, long)))
-		a.wantToken(1000, a.raise(10, a.op(quorum.Raise, 0)))
-		a.wantToken(1000, a.raise(1000, a.op(quorum.Raise, 0)))
-		a.wantToken(1000, a.hinted(1, a.op(quorum.Acquire, long)))
-	},
-	"a raise needs the key to hold the value": func(a *client) {
-		a.forgets()
-		a.wantToken(1000, a.hinted(1000, a.op(quorum.Acquire, long)))
-		a.want(quorum.Mine, a.op(quorum.Release, 0))
-		a.want(quorum.Free, a.raise(5000, a.op(quorum.Raise, 0)))
-		a.want(quorum.Free, a.op(quorum.Inspect, 0))
-		a.wantToken(1001, a.hinted(1, a.rival(quorum.Acquire, long)))
-		a.wantLeft(a.wantOther(a.theirs, a.raise(5000, a.op(quorum.Raise, 0))), nearlyLong, long)
-		a.wantToken(1001, a.hinted(1, a.rival(quorum.Acquire, long)))
-	},
 	"a raise makes a counter where there is none": func(a *client) {
-		a.forgets()
-		a.Plant(a.key, a.mine)
-		a.wantEndless(a.wantToken(1000, a.raise(1000, a.op(quorum.Raise, 0))))
+		a.store(own(endless))
+		a.wantLeft(a.wantToken(1000, a.raiseTo(1000)), endless)
 		a.wantToken(1000, a.hinted(1, a.op(quorum.Acquire, long)))
 	},
 	"a raise knows no limit, and no TTL": func(a *client) {
-		a.forgets()
-		a.want(quorum.Mine, a.op(quorum.Acquire, long))
-		a.wantLeft(a.wantToken(1000, a.lateBy(time.Second, a.raise(1000, a.op(quorum.Raise, 2*long)))), nearlyLong, long)
-		a.wantLeft(a.want(quorum.Mine, a.op(quorum.Inspect, 0)), nearlyLong, long)
+		a.store(own(long))
+		a.wantLeft(a.wantToken(1000, a.lateBy(time.Second, a.raise(1000, a.op(quorum.Raise, 2*long)))), long)
+		a.wantEntry(own(long))
 	},
 	"forgotten numbers never come back": forgottenNumbers,
 	"large numbers are exact": func(a *client) {
-		a.forgets()
 		defer a.Wipe() // other keys would begin there one day
 		a.want(quorum.Mine, a.op(quorum.Acquire, long))
 		for _, n := range []uint64{1<<31 + 1, 99_999_999_999_999, 1_763_769_600_123_457, quorum.MaxToken - 2, quorum.MaxToken - 1} {
-			a.wantToken(n, a.raise(n, a.op(quorum.Raise, 0)))
+			a.wantToken(n, a.raiseTo(n))
 			a.wantToken(n, a.hinted(1, a.op(quorum.Acquire, long)))
 		}
 	},
 	"who cannot get a number gets nothing": numbersAtTheEnd,
 	"operations of a batch are numbered in turn": func(a *client) {
-		a.forgets()
 		mine, theirs := a.hinted(10, a.op(quorum.Acquire, long)), a.hinted(5, a.rival(quorum.Acquire, long))
 		far := a.hinted(100, a.twin("far", quorum.Acquire, long))
 		far.MaxTTL = time.Millisecond
@@ -173,41 +96,87 @@ var tokenChecks = checks{
 			a.rival(quorum.Release, 0), mine, a.rival(quorum.Release, 0), a.hinted(1, a.handOver(long)), a.op(quorum.Inspect, 0))
 	},
 	"those who wait are numbered like others": func(a *client) {
-		a.forgets()
 		known := a.twin("waiting", quorum.Acquire, long)
 		known.Waiter = &quorum.Waiter{ID: "w", Waited: time.Minute}
-		refused := a.hinted(7, a.op(quorum.Acquire, long))
-		refused.Waiter, refused.Announce = known.Waiter, true
+		turnedDown := a.hinted(7, a.op(quorum.Acquire, long))
+		turnedDown.Waiter, turnedDown.Announce = known.Waiter, true
 		release := a.twin("waiting", quorum.Release, 0)
 		release.Waiter, release.Announce = known.Waiter, true
 		a.wantTokens([]uint64{11, 0, 30, 0, 31, 12},
-			a.hinted(11, a.rival(quorum.Acquire, long)), refused, a.hinted(30, known), release, a.hinted(1, known),
-			a.hinted(1, quorum.Op{Kind: quorum.HandOver, Key: a.key, Value: a.theirs, Next: a.mine, TTL: long}))
+			a.hinted(11, a.rival(quorum.Acquire, long)), turnedDown, a.hinted(30, known), release, a.hinted(1, known),
+			a.hinted(1, a.rival(quorum.HandOver, long)))
 	},
-	"what cannot be asked for does not take the others down": func(a *client) {
-		acquire, raise := a.hinted(1, a.op(quorum.Acquire, long)), a.raise(1, a.op(quorum.Raise, 0))
-		endless, hurried, handed := a.hinted(quorum.MaxToken, acquire), acquire, a.hinted(quorum.MaxToken, a.handOver(long))
-		hurried.MaxTTL = time.Millisecond / 2
-		nameless, instant := raise, raise
-		nameless.Value, instant.MaxTTL = "", 0
-		for name, bad := range map[string]quorum.Op{
-			"acquire with too large a hint": endless, "acquire without MaxTTL": hurried, "hand-over with too large a hint": handed,
-			"raise to nothing": a.raise(0, raise), "raise to too much": a.raise(quorum.MaxToken, raise),
-			"raise without a value": nameless, "raise without MaxTTL": instant,
+})
+
+// numberedChecks are made on the same nodes, after the client has got the key with the number 1000.
+var numberedChecks = given((*client).holdsNumber, checks{
+	"a hand-over is a grant": func(a *client) {
+		a.wantToken(1001, a.hinted(1, a.handOver(long)))
+		a.wantToken(2000, a.hinted(2000, a.rival(quorum.HandOver, long)))
+	},
+	"who asks for none gets none, and none is spent": func(a *client) {
+		a.want(quorum.Mine, a.op(quorum.Release, 0))
+		a.wantToken(0, a.op(quorum.Acquire, long))
+		a.wantToken(0, a.handOver(long))
+		a.want(quorum.Mine, a.rival(quorum.Release, 0))
+		a.wantToken(1001, a.hinted(1, a.op(quorum.Acquire, long)))
+	},
+	"nothing else is numbered": func(a *client) {
+		for _, op := range []quorum.Op{
+			a.op(quorum.Extend, long), a.op(quorum.Inspect, long), a.op(quorum.Heal, long), a.op(quorum.Release, 0), a.op(quorum.Heal, long),
 		} {
-			_ = a.wantBadAlone(name, bad)
+			a.wantToken(0, a.hinted(5000, op))
 		}
-		a.want(quorum.Free, a.op(quorum.Inspect, 0))
+		a.want(quorum.Mine, a.op(quorum.Release, 0))
+		a.wantToken(1001, a.hinted(1, a.op(quorum.Acquire, long)))
+	},
+	"two keys do not share a counter": func(a *client) {
+		for name, s := range awkward {
+			a.wantToken(5, a.hinted(5, a.twin(s, quorum.Acquire, long)))
+			a.Logf("key with %s: a counter of its own", name)
+		}
+	},
+	"a raise is exact": func(a *client) {
+		a.wantLeft(a.wantToken(5000, a.raiseTo(5000)), long)
+		a.wantToken(5000, a.hinted(9000, a.op(quorum.Acquire, long)))
+		a.want(quorum.Mine, a.op(quorum.Release, 0))
+		a.wantToken(5001, a.hinted(1, a.op(quorum.Acquire, long)))
+	},
+	"a raise never lowers": func(a *client) {
+		a.wantToken(1000, a.raiseTo(10))
+		a.wantToken(1000, a.raiseTo(1000))
+		a.wantToken(1000, a.hinted(1, a.op(quorum.Acquire, long)))
+	},
+	"a raise needs the key to hold the value": func(a *client) {
+		a.want(quorum.Mine, a.op(quorum.Release, 0))
+		a.want(quorum.Free, a.raiseTo(5000))
+		a.wantEntry(nothing)
+		a.wantToken(1001, a.hinted(1, a.rival(quorum.Acquire, long)))
+		a.wantLeft(a.wantOther(a.theirs, a.raiseTo(5000)), long)
+		a.wantToken(1001, a.hinted(1, a.rival(quorum.Acquire, long)))
+	},
+})
+
+// badTokenChecks need no node that can forget.
+var badTokenChecks = checks{
+	"what cannot be asked for does not take the others down": func(a *client) {
+		acquire, raise := a.hinted(1, a.op(quorum.Acquire, long)), a.raiseTo(1)
+		hurried, instant := acquire, raise
+		hurried.MaxTTL, instant.MaxTTL = time.Millisecond/2, 0
+		a.wantEachBad(map[string]quorum.Op{
+			"acquire with too large a hint": a.hinted(quorum.MaxToken, acquire), "acquire without MaxTTL": hurried,
+			"hand-over with too large a hint": a.hinted(quorum.MaxToken, a.handOver(long)),
+			"raise to nothing":                a.raiseTo(0), "raise to too much": a.raiseTo(quorum.MaxToken),
+			"raise without a value": by("", raise), "raise without MaxTTL": instant,
+		})
 	},
 }
 
-// forgets lets the node forget every number.
-func (a *client) forgets() {
-	a.Helper()
-	if a.Wipe == nil {
-		a.Skip("this node cannot be wiped")
-	}
-	a.Wipe()
+// holdsNumber gets the key with the number 1000 from a node that has forgotten everything.
+func (a *client) holdsNumber() *client {
+	a.forgets()
+	a.wantToken(1000, a.hinted(1000, a.op(quorum.Acquire, long)))
+	return a
 }
 
 // longest is the MaxTTL of most operations that ask for a number.
@@ -224,6 +193,9 @@ func (a *client) raise(token uint64, op quorum.Op) quorum.Op {
 	op.Token, op.MaxTTL = token, longest
 	return op
 }
+
+// raiseTo is the client's raise of the counter to that token.
+func (a *client) raiseTo(token uint64) quorum.Op { return a.raise(token, a.op(quorum.Raise, 0)) }
 
 // wantToken asks for one operation and ends the check if it is not granted with that number.
 func (a *client) wantToken(want uint64, op quorum.Op) quorum.Answer {
@@ -244,7 +216,7 @@ func (a *client) wantTokens(want []uint64, batch ...quorum.Op) {
 		got[i] = answer.Token
 	}
 	if !slices.Equal(got, want) {
-		a.Errorf("tokens = %d (%v), want %d", got, verdicts(answers), want)
+		a.Errorf("tokens = %d (%+v), want %d", got, answers, want)
 	}
 }
 
@@ -254,11 +226,8 @@ func microseconds(answer quorum.Answer) uint64 { return uint64(answer.NodeTime /
 // forgottenNumbers takes a key again and again after ever longer breaks, during some of which its counter is
 // forgotten. The hint is taken once, so that later numbers come from what the node knows.
 func forgottenNumbers(a *client) {
-	a.forgets()
 	const maxTTL = 10 * time.Millisecond
 	hint, last := uint64(1_000_000), uint64(0)
-	pause := a.Clock.NewTimer(0)
-	defer pause.Stop()
 	for i := range 20 {
 		op := a.hinted(hint, a.op(quorum.Acquire, long))
 		op.Value, op.MaxTTL, hint = fmt.Sprint(a.mine, i), maxTTL, 1
@@ -269,17 +238,15 @@ func forgottenNumbers(a *client) {
 		last = token
 		op.Kind, op.TTL = quorum.Release, 0
 		a.want(quorum.Mine, op)
-		<-pause.C()
-		pause.Reset(time.Duration(i+1) * maxTTL / 4)
+		a.pass(time.Duration(i) * maxTTL / 4)
 	}
 }
 
 // numbersAtTheEnd brings a counter to the largest number that there is.
 func numbersAtTheEnd(a *client) {
-	a.forgets()
 	defer a.Wipe() // other keys would begin there one day
 	a.want(quorum.Mine, a.op(quorum.Acquire, long))
-	a.wantToken(quorum.MaxToken-1, a.raise(quorum.MaxToken-1, a.op(quorum.Raise, 0)))
+	a.wantToken(quorum.MaxToken-1, a.raiseTo(quorum.MaxToken-1))
 	a.wantPermanent(a.wantBadAlone("hand-over", a.hinted(1, a.handOver(long))))
 	a.want(quorum.Mine, a.op(quorum.Release, 0))
 	a.wantPermanent(a.wantBadAlone("acquire", a.hinted(1, a.rival(quorum.Acquire, long))))

@@ -14,8 +14,10 @@ const (
 	patience = 10 * time.Second
 	// long is a TTL that does not expire during a check.
 	long = 5 * time.Minute
-	// nearlyLong is the least time that must be left of long at the end of a check.
-	nearlyLong = long - time.Minute
+	// endless is the TTL of a key that has none.
+	endless = quorum.NoExpiry
+	// spent is the most of a TTL that may have passed at the end of a check.
+	spent = time.Minute
 	// wholeMillisecond is the most by which a TTL grows if it is rounded up to whole milliseconds.
 	wholeMillisecond = time.Millisecond
 )
@@ -36,14 +38,40 @@ func newClient(t *testing.T, f Fixture) *client {
 	}
 }
 
-// op returns an operation on the client's key, for its own value.
-func (a *client) op(kind quorum.Kind, ttl time.Duration) quorum.Op {
-	return quorum.Op{Kind: kind, Key: a.key, Value: a.mine, TTL: ttl}
+// on returns the same client for another key.
+func (a *client) on(key string) *client {
+	other := *a
+	other.key = key
+	return &other
 }
 
-// rival returns the same operation for the other value.
+// op returns an operation on the client's key, for its own value. A hand-over is one to the other value.
+func (a *client) op(kind quorum.Kind, ttl time.Duration) quorum.Op {
+	op := quorum.Op{Kind: kind, Key: a.key, Value: a.mine, TTL: ttl}
+	if kind == quorum.HandOver {
+		op.Next = a.theirs
+	}
+	return op
+}
+
+// rival returns the same operation with the two values exchanged.
 func (a *client) rival(kind quorum.Kind, ttl time.Duration) quorum.Op {
-	return quorum.Op{Kind: kind, Key: a.key, Value: a.theirs, TTL: ttl}
+	other := client{key: a.key, mine: a.theirs, theirs: a.mine}
+	return other.op(kind, ttl)
+}
+
+// twin returns the same operation on a second key.
+func (a *client) twin(suffix string, kind quorum.Kind, ttl time.Duration) quorum.Op {
+	return a.on(a.key+suffix).op(kind, ttl)
+}
+
+// handOver is short for the operation of that kind.
+func (a *client) handOver(ttl time.Duration) quorum.Op { return a.op(quorum.HandOver, ttl) }
+
+// by returns op for another value.
+func by(value string, op quorum.Op) quorum.Op {
+	op.Value = value
+	return op
 }
 
 // ask sends a batch, and checks what is true for all answers.
@@ -109,26 +137,68 @@ func (a *client) wantOther(holder string, op quorum.Op) quorum.Answer {
 	return answer
 }
 
-// wantLeft checks that the key's remaining time is from least to most. It may be a millisecond more, since nodes round
-// up.
-func (a *client) wantLeft(answer quorum.Answer, least, most time.Duration) {
+// wantLeft checks that the key's remaining time is what may be left of ttl, or that it has none if ttl is endless.
+// It may be a millisecond more, since nodes round up.
+func (a *client) wantLeft(answer quorum.Answer, ttl time.Duration) {
 	a.Helper()
-	if answer.Remaining < least || answer.Remaining > most+wholeMillisecond {
-		a.Fatalf("remaining = %v, want %v to %v", answer.Remaining, least, most)
+	if ttl == endless && answer.Remaining != ttl {
+		a.Fatalf("remaining = %v, want no expiry", answer.Remaining)
 	}
+	if least := max(ttl-spent, 0); answer.Remaining < least || answer.Remaining-wholeMillisecond > ttl {
+		a.Fatalf("remaining = %v, want %v to %v", answer.Remaining, least, ttl)
+	}
+}
+
+// wantVerdicts sends a batch whose answers have to have these verdicts. what names it.
+func (a *client) wantVerdicts(what string, want []quorum.Verdict, batch ...quorum.Op) []quorum.Answer {
+	a.Helper()
+	answers := a.ask(batch...)
+	for i, answer := range answers {
+		if answer.Verdict != want[i] {
+			a.Errorf("%s: operation %d of %d = %v (%v), want %v", what, i, len(batch), answer.Verdict, answer.Err, want[i])
+		}
+	}
+	return answers
 }
 
 // untilFree repeats the operation until the key is free.
 func (a *client) untilFree(op quorum.Op) {
 	a.Helper()
 	giveUpAt := a.Clock.Now().Add(patience)
-	pause := a.Clock.NewTimer(0)
-	defer pause.Stop()
 	for a.ask(op)[0].Verdict != quorum.Free {
 		if !a.Clock.Now().Before(giveUpAt) {
 			a.Fatalf("%v still finds something after %v", op.Kind, patience)
 		}
-		pause.Reset(time.Millisecond)
-		<-pause.C()
+		a.pass(time.Millisecond)
 	}
+}
+
+// await returns what comes next from a channel, and ends the check if that takes too long.
+func await[T any](a *client, from <-chan T, what string) (got T) {
+	a.Helper()
+	timeout := a.Clock.NewTimer(patience)
+	defer timeout.Stop()
+	select {
+	case got = <-from:
+	case <-timeout.C():
+		a.Fatalf("waited %v for %s", patience, what)
+	}
+	return got
+}
+
+// pass lets time pass on the node.
+func (a *client) pass(d time.Duration) {
+	timer := a.Clock.NewTimer(d)
+	defer timer.Stop()
+	<-timer.C()
+}
+
+// forgets lets the node forget everything. It skips the check if the node cannot.
+func (a *client) forgets() *client {
+	a.Helper()
+	if a.Wipe == nil {
+		a.Skip("this node cannot be wiped")
+	}
+	a.Wipe()
+	return a
 }

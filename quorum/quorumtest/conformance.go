@@ -56,6 +56,23 @@ func outside(t *testing.T, check func(t *testing.T)) {
 // checks maps a sentence that has to be true for every node to the check that proves it.
 type checks map[string]func(a *client)
 
+// given returns checks that all begin with setUp, and work with its result.
+func given[T any](setUp func(*client) T, rest map[string]func(T)) checks {
+	all := make(checks)
+	for sentence, check := range rest {
+		all[sentence] = func(a *client) { check(setUp(a)) }
+	}
+	return all
+}
+
+// topics has all checks, by the subtest that contains them.
+var topics = map[string][]checks{
+	"acquire": {acquireChecks}, "extend": {extendChecks}, "heal": {healChecks}, "handover": {handOverChecks},
+	"release": {releaseChecks}, "inspect": {inspectChecks}, "bytes": {byteChecks}, "announcements": {announceChecks},
+	"token": {tokenChecks, numberedChecks, badTokenChecks}, "guard": {guardChecks, badGuardChecks},
+	"time": {timeChecks}, "limit": {limitChecks}, "batch": {batchChecks}, "node": {nodeChecks},
+}
+
 // Conformance checks that a node does what its interface promises, in one subtest for each sentence. open is called
 // once per subtest, and registers its own cleanup.
 func Conformance(t *testing.T, open func(t *testing.T) Fixture, opts ...Option) {
@@ -63,22 +80,20 @@ func Conformance(t *testing.T, open func(t *testing.T) Fixture, opts ...Option) 
 	for _, o := range opts {
 		o.apply(&r)
 	}
-	topics := map[string]checks{
-		"acquire": acquireChecks, "extend": extendChecks, "heal": healChecks,
-		"release": releaseChecks, "inspect": inspectChecks, "bytes": byteChecks,
-		"handover": handOverChecks, "announcements": announceChecks, "token": tokenChecks, "guard": guardChecks,
-		"time": timeChecks, "limit": limitChecks, "batch": batchChecks, "node": nodeChecks,
-	}
 	for _, topic := range slices.Sorted(maps.Keys(topics)) {
-		t.Run(topic, func(t *testing.T) { r.all(t, topics[topic], open) })
+		t.Run(topic, func(t *testing.T) {
+			for _, group := range topics[topic] {
+				r.all(t, group, open)
+			}
+		})
 	}
 }
 
-// all runs the checks of one topic, in a stable order.
-func (r runner) all(t *testing.T, topic checks, open func(t *testing.T) Fixture) {
-	for _, sentence := range slices.Sorted(maps.Keys(topic)) {
+// all runs a group of checks, in a stable order.
+func (r runner) all(t *testing.T, group checks, open func(t *testing.T) Fixture) {
+	for _, sentence := range slices.Sorted(maps.Keys(group)) {
 		t.Run(sentence, func(t *testing.T) {
-			r.run(t, func(t *testing.T) { topic[sentence](newClient(t, open(t))) })
+			r.run(t, func(t *testing.T) { group[sentence](newClient(t, open(t))) })
 		})
 	}
 }

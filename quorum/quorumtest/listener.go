@@ -1,15 +1,15 @@
 package quorumtest
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
-// A listener receives the announcements of the node under test about one key.
+// A listener receives the announcements of the node under test about its client's key.
 type listener struct {
 	*client
-	key   string
 	heard chan quorum.Announcement
 	stop  func()
 }
@@ -18,18 +18,18 @@ type listener struct {
 const manyAnnouncements = 1000
 
 // listen returns a listener whose subscription is active. It skips the check if the node is no [quorum.Announcer].
-func (a *client) listen(key string) *listener {
+func (a *client) listen() *listener {
 	a.Helper()
 	node, announces := a.Node.(quorum.Announcer)
 	if !announces {
 		a.Skip("this node announces nothing")
 	}
-	e := &listener{client: a, key: key, heard: make(chan quorum.Announcement, manyAnnouncements)}
-	e.stop = node.Announcements(key, "", func(heard quorum.Announcement) {
+	e := &listener{client: a, heard: make(chan quorum.Announcement, manyAnnouncements)}
+	e.stop = node.Announcements(a.key, "", func(heard quorum.Announcement) {
 		select {
 		case e.heard <- heard:
 		default:
-			a.Errorf("more than %d announcements about %q", manyAnnouncements, key)
+			a.Errorf("more than %d announcements about %q", manyAnnouncements, a.key)
 		}
 	})
 	a.Cleanup(e.stop)
@@ -40,16 +40,9 @@ func (a *client) listen(key string) *listener {
 // wants waits for the next announcement, and checks it.
 func (e *listener) wants(kind quorum.AnnouncementKind, waiter string) {
 	e.Helper()
-	timeout := e.Clock.NewTimer(patience)
-	defer timeout.Stop()
-	want := quorum.Announcement{Kind: kind, Waiter: waiter}
-	select {
-	case heard := <-e.heard:
-		if heard != want {
-			e.Fatalf("about %q the node announced %v of %q, want %v of %q", e.key, heard.Kind, heard.Waiter, kind, waiter)
-		}
-	case <-timeout.C():
-		e.Fatalf("about %q the node announced nothing within %v, want %v of %q", e.key, patience, kind, waiter)
+	want := fmt.Sprintf("%v of %q about %q", kind, waiter, e.key)
+	if heard := await(e.client, e.heard, "the announcement "+want); heard != (quorum.Announcement{Kind: kind, Waiter: waiter}) {
+		e.Fatalf("the node announced %v of %q, want %s", heard.Kind, heard.Waiter, want)
 	}
 }
 
@@ -58,21 +51,47 @@ func (e *listener) wants(kind quorum.AnnouncementKind, waiter string) {
 func (e *listener) wantsSilence() {
 	e.Helper()
 	const mark = "mark"
-	e.hold(e.key)
-	e.refused(e.key, mark, 1000*time.Hour)
-	e.want(quorum.Mine, e.free(e.key, ""))
+	e.hold()
+	e.waits(mark, 1000*time.Hour)
+	e.want(quorum.Mine, e.free(""))
 	e.wants(quorum.Freed, mark)
 }
 
-// hold stores the rival's value under key.
-func (a *client) hold(key string) {
+// wantsNamed sends a release that has to name this waiter.
+func (e *listener) wantsNamed(waiter string, release quorum.Op) {
+	e.Helper()
+	e.wantWaiting(true, release)
+	e.wants(quorum.Freed, waiter)
+}
+
+// wantsInTurn lets the rival hold and release the key once for each of the waiters, who have to be named in this order.
+func (e *listener) wantsInTurn(waiters ...string) {
+	e.Helper()
+	for _, waiter := range waiters {
+		e.hold()
+		e.wantsNamed(waiter, e.free(""))
+	}
+}
+
+// wantsNobody sends a release that has to find no waiter, and to announce nothing.
+func (e *listener) wantsNobody(release quorum.Op) {
+	e.Helper()
+	e.wantWaiting(false, release)
+	e.wantsSilence()
+}
+
+// hold stores the rival's value, and lets others wait for the key: the last for a minute, each before it for one more.
+func (a *client) hold(waiters ...string) {
 	a.Helper()
-	a.want(quorum.Mine, quorum.Op{Kind: quorum.Acquire, Key: key, Value: a.theirs, TTL: long})
+	a.store(foreign(long))
+	for i, id := range waiters {
+		a.waits(id, time.Duration(len(waiters)-i)*time.Minute)
+	}
 }
 
 // free returns the rival's release, which is announced. self is the next waiter on its side, or "".
-func (a *client) free(key, self string) quorum.Op {
-	op := quorum.Op{Kind: quorum.Release, Key: key, Value: a.theirs, Announce: true}
+func (a *client) free(self string) quorum.Op {
+	op := quorum.Op{Kind: quorum.Release, Key: a.key, Value: a.theirs, Announce: true}
 	if self != "" {
 		op.Waiter = &quorum.Waiter{ID: self}
 	}
@@ -80,17 +99,17 @@ func (a *client) free(key, self string) quorum.Op {
 }
 
 // try returns the acquire of a waiter.
-func (a *client) try(key, id string, waited time.Duration) quorum.Op {
+func (a *client) try(id string, waited time.Duration) quorum.Op {
 	return quorum.Op{
-		Kind: quorum.Acquire, Key: key, Value: a.mine + id, TTL: long,
+		Kind: quorum.Acquire, Key: a.key, Value: a.mine + id, TTL: long,
 		Waiter: &quorum.Waiter{ID: id, Waited: waited}, Announce: true,
 	}
 }
 
-// refused sends the acquire of a waiter that is refused, which adds it to the node's list.
-func (a *client) refused(key, id string, waited time.Duration) {
+// waits sends the acquire of a waiter that is refused, which adds it to the node's list.
+func (a *client) waits(id string, waited time.Duration) {
 	a.Helper()
-	if a.wantOther(a.theirs, a.try(key, id, waited)).Waiting {
+	if a.wantOther(a.theirs, a.try(id, waited)).Waiting {
 		a.Errorf("a refused acquire says that others wait, which only a grant may")
 	}
 }
