@@ -3,8 +3,8 @@
 //
 // The tests build it with the released version, too, and let both use the same servers, in both directions, since people
 // upgrade step by step and roll back. So this program uses only what the release exports. The tests also read data that
-// the release has recorded, and compile a program that uses every name it exports. README.md says what is stored and
-// how it may change.
+// the release has recorded, and look for every name that it exports. README.md says what is stored and how it may
+// change.
 package main
 
 import (
