@@ -1,9 +1,9 @@
 package faultproxy
 
 import (
+	"context"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 )
 
@@ -65,17 +65,17 @@ func (p *Proxy) DropReply(count int, match Match, then AfterDrop) {
 	p.faults.drops = append(p.faults.drops, &replyDrop{left: count, match: match, then: then})
 }
 
-// takeDrop uses up one drop if one is armed for the command.
-func (p *Proxy) takeDrop(c Command) (then AfterDrop, hit bool) {
+// takeDrop uses up one drop and returns its fault, or nil if none is armed for the command.
+func (p *Proxy) takeDrop(c Command) *replyDrop {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, d := range p.faults.drops {
 		if d.left > 0 && d.match.picks(c) {
 			d.left--
-			return d.then, true
+			return d
 		}
 	}
-	return 0, false
+	return nil
 }
 
 // A HeldCommand is a fault armed by [Proxy.HoldCommand], and the handle on what it holds.
@@ -83,8 +83,8 @@ type HeldCommand struct {
 	match    Match
 	hold     time.Duration
 	caught   chan struct{}
-	released chan struct{}
-	once     sync.Once
+	released context.Context // ends with Release
+	release  context.CancelFunc
 
 	left int // guarded by the proxy's mu
 }
@@ -95,10 +95,8 @@ type HeldCommand struct {
 // is how an acquire comes to run after its connection was closed, and a release after the next
 // acquire.
 func (p *Proxy) HoldCommand(count int, match Match, d time.Duration) *HeldCommand {
-	h := &HeldCommand{
-		match: match, hold: d, left: count,
-		caught: make(chan struct{}), released: make(chan struct{}),
-	}
+	h := &HeldCommand{match: match, hold: d, left: count, caught: make(chan struct{})}
+	h.released, h.release = context.WithCancel(context.Background())
 	if count <= 0 {
 		close(h.caught)
 	}
@@ -112,23 +110,14 @@ func (p *Proxy) HoldCommand(count int, match Match, d time.Duration) *HeldComman
 func (h *HeldCommand) Caught() <-chan struct{} { return h.caught }
 
 // Release delivers what is held, and lets commands that match pass from now on.
-func (h *HeldCommand) Release() { h.once.Do(func() { close(h.released) }) }
-
-func (h *HeldCommand) isReleased() bool {
-	select {
-	case <-h.released:
-		return true
-	default:
-		return false
-	}
-}
+func (h *HeldCommand) Release() { h.release() }
 
 // takeHold returns what holds the command, if anything does, and until when.
 func (p *Proxy) takeHold(c Command) (*HeldCommand, time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, h := range p.faults.holds {
-		if h.left <= 0 || h.isReleased() || !h.match.picks(c) {
+		if h.left <= 0 || h.released.Err() != nil || !h.match.picks(c) {
 			continue
 		}
 		if h.left--; h.left == 0 {

@@ -24,9 +24,9 @@ type link struct {
 	ending         sync.Once
 
 	mu     sync.Mutex
-	asked  int       // commands read from the client so far
-	doomed int       // the number of the command whose reply is dropped; 0 for none
-	then   AfterDrop // what happens after that
+	asked  int        // commands read from the client so far
+	doomed int        // the number of the command whose reply is dropped
+	drop   *replyDrop // that drops it; nil for none
 }
 
 func newLink(p *Proxy, id int, client, server *net.TCPConn) *link {
@@ -92,16 +92,17 @@ func (l *link) count(c Command) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.asked++
-	if l.doomed == 0 {
-		if then, hit := l.proxy.takeDrop(c); hit {
-			l.doomed, l.then = l.asked, then
-		}
+	if l.drop == nil {
+		l.doomed, l.drop = l.asked, l.proxy.takeDrop(c)
 	}
 }
 
-// isDoomed reports whether the reply to the command of this number is to be dropped.
-func (l *link) isDoomed(number int) bool {
+// dropOf returns the fault that drops the reply to the command of this number, or nil.
+func (l *link) dropOf(number int) *replyDrop {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.doomed != 0 && number >= l.doomed
+	if number < l.doomed {
+		return nil
+	}
+	return l.drop
 }

@@ -16,10 +16,10 @@ const maxChunks = 256
 type chunk struct {
 	bytes   []byte
 	command string       // its name, for the log
-	due     time.Time    // not before that, if not zero
+	due     time.Time    // not before that, nor before the chunks ahead of it
 	held    *HeldCommand // not before that is released, if not nil
 	heldFor time.Time    // or not before that, if not zero
-	dropped bool         // a reply that must not arrive
+	dropped *replyDrop   // what keeps this reply from arriving, if not nil
 	end     bool
 	reset   bool // the stream ended by a reset
 }
@@ -33,8 +33,7 @@ type pipe struct {
 	chunks   chan chunk
 	rng      *rand.Rand
 
-	replies int       // read so far, in a pipe to the client
-	due     time.Time // of the latest chunk: none overtakes another
+	replies int // read so far, in a pipe to the client
 }
 
 // read takes bytes from src until that ends, or the link is over.
@@ -77,7 +76,7 @@ func (p *pipe) chunk(frame []byte, raw bool) chunk {
 		if !isPush(frame) {
 			p.replies++
 		}
-		c.dropped = p.link.isDoomed(p.replies)
+		c.dropped = p.link.dropOf(p.replies)
 	default:
 		p.inspect(&c)
 	}
@@ -97,25 +96,13 @@ func (p *pipe) inspect(c *chunk) {
 
 // push queues a chunk, unless the link is over.
 func (p *pipe) push(c chunk) bool {
-	c.due = p.schedule()
+	c.due = time.Now().Add(p.link.proxy.delay(p.dir, p.rng))
 	select {
 	case p.chunks <- c:
 		return true
 	case <-p.link.over:
 		return false
 	}
-}
-
-// schedule returns when the chunk that was just read may be delivered.
-func (p *pipe) schedule() time.Time {
-	delay := p.link.proxy.delay(p.dir, p.rng)
-	if delay <= 0 && p.due.IsZero() {
-		return time.Time{}
-	}
-	if due := time.Now().Add(delay); due.After(p.due) {
-		p.due = due
-	}
-	return p.due
 }
 
 // deliver writes to dst what was read, once its time has come.
@@ -129,9 +116,9 @@ func (p *pipe) deliver() {
 		case c.end:
 			p.deliverEnd(c.reset)
 		case deaf:
-		case c.dropped:
+		case c.dropped != nil:
 			deaf = true
-			p.drop()
+			p.drop(c.dropped.then)
 		default:
 			_, err := p.dst.Write(c.bytes)
 			deaf = err != nil // the other direction learns it from its own read
@@ -154,11 +141,8 @@ func (p *pipe) deliverEnd(wasReset bool) {
 }
 
 // drop does what happens instead of a reply.
-func (p *pipe) drop() {
+func (p *pipe) drop(then AfterDrop) {
 	p.link.proxy.log.add(Event{Fault: ReplyDropped, Conn: p.link.id, Direction: p.dir})
-	p.link.mu.Lock()
-	then := p.link.then
-	p.link.mu.Unlock()
 	if then == ThenReset {
 		p.link.end(resetting)
 	}
@@ -167,7 +151,7 @@ func (p *pipe) drop() {
 // awaitTurn returns once no fault keeps the chunk any more: its own delay first, then what holds the
 // command, then what holds the direction. It returns false if the link is over before.
 func (p *pipe) awaitTurn(c chunk) bool {
-	if wait := time.Until(c.due); !c.due.IsZero() && wait > 0 {
+	if time.Now().Before(c.due) {
 		p.note(Delayed, c)
 		if !p.await(nil, c.due) {
 			return false
@@ -175,7 +159,7 @@ func (p *pipe) awaitTurn(c chunk) bool {
 	}
 	if c.held != nil {
 		p.note(CommandHeld, c)
-		if !p.await(c.held.released, c.heldFor) {
+		if !p.await(c.held.released.Done(), c.heldFor) {
 			return false
 		}
 	}
@@ -184,15 +168,13 @@ func (p *pipe) awaitTurn(c chunk) bool {
 
 // awaitGate waits until the direction is open.
 func (p *pipe) awaitGate(c chunk) bool {
-	noted := false
-	for {
+	for first := true; ; first = false {
 		closed, until, changed := p.link.proxy.gate(p.dir)
 		if !closed {
 			return true
 		}
-		if !noted {
+		if first {
 			p.note(Held, c)
-			noted = true
 		}
 		if !p.await(changed, until) {
 			return false
@@ -205,9 +187,7 @@ func (p *pipe) awaitGate(c chunk) bool {
 func (p *pipe) await(signal <-chan struct{}, until time.Time) bool {
 	var timeout <-chan time.Time
 	if !until.IsZero() {
-		timer := time.NewTimer(time.Until(until))
-		defer timer.Stop()
-		timeout = timer.C
+		timeout = time.After(time.Until(until))
 	}
 	select {
 	case <-signal:

@@ -31,7 +31,9 @@ package faultproxy
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 	"time"
 )
@@ -112,20 +114,10 @@ func (p *Proxy) accept() {
 			}
 			return
 		case err != nil: // out of files, or of memory: both pass
-			p.pause(10 * time.Millisecond)
+			time.Sleep(10 * time.Millisecond)
 		default:
 			p.work.Go(func() { p.serve(conn.(*net.TCPConn)) })
 		}
-	}
-}
-
-// pause waits for d, or for Close.
-func (p *Proxy) pause(d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-p.ctx.Done():
 	}
 }
 
@@ -157,10 +149,7 @@ func (p *Proxy) open() (id int, upstream string, refused bool) {
 // endAll ends every connection that is open now.
 func (p *Proxy) endAll(how ending) int {
 	p.mu.Lock()
-	links := make([]*link, 0, len(p.links))
-	for l := range p.links {
-		links = append(links, l)
-	}
+	links := slices.Collect(maps.Keys(p.links))
 	p.mu.Unlock()
 	for _, l := range links {
 		if how == resetting {

@@ -49,35 +49,27 @@ func header(line []byte) (payload, parts int, err error) {
 	if len(line) == 0 {
 		return 0, 0, errForeign
 	}
-	switch line[0] {
-	case '+', '-', ':', '_', '#', ',', '(':
+	if strings.IndexByte("+-:_#,(", line[0]) >= 0 { // the line is all
 		return 0, 0, nil
+	}
+	n, err := strconv.Atoi(string(line[1:]))
+	if err != nil || n < -1 || n > maxFrame { // -1 stands for null
+		return 0, 0, errForeign
+	}
+	switch line[0] {
 	case '$', '!', '=':
-		n, err := size(line[1:])
-		if n < 0 { // null
-			return 0, 0, err
+		if n < 0 {
+			return 0, 0, nil
 		}
-		return n + 2, 0, err
+		return n + 2, 0, nil
 	case '*', '~', '>':
-		n, err := size(line[1:])
-		return 0, max(n, 0), err
+		return 0, max(n, 0), nil
 	case '%':
-		n, err := size(line[1:])
-		return 0, 2 * max(n, 0), err
+		return 0, 2 * max(n, 0), nil
 	case '|': // attributes come before the value they belong to
-		n, err := size(line[1:])
-		return 0, 2*max(n, 0) + 1, err
+		return 0, 2*max(n, 0) + 1, nil
 	}
 	return 0, 0, errForeign
-}
-
-// size reads a length, where -1 stands for null.
-func size(digits []byte) (int, error) {
-	n, err := strconv.Atoi(string(digits))
-	if err != nil || n < -1 || n > maxFrame {
-		return 0, errForeign
-	}
-	return n, nil
 }
 
 // requestLen is frameLen for what a client sends: arrays, or plain lines typed by hand.
