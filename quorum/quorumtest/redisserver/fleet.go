@@ -16,19 +16,14 @@ func StartFleet(ctx context.Context, n int, opts ...Option) ([]*Server, error) {
 		starts.Go(func() { fleet[i], errs[i] = Start(ctx, opts...) })
 	}
 	starts.Wait()
-	if err := errors.Join(errs...); err != nil {
-		return nil, errors.Join(err, closeAll(fleet))
+	err := errors.Join(errs...)
+	if err == nil {
+		return fleet, nil
 	}
-	return fleet, nil
-}
-
-// closeAll closes the servers that were started.
-func closeAll(fleet []*Server) error {
-	var errs []error
 	for _, s := range fleet {
 		if s != nil {
-			errs = append(errs, s.Close())
+			err = errors.Join(err, s.Close())
 		}
 	}
-	return errors.Join(errs...)
+	return nil, err
 }

@@ -35,14 +35,6 @@ func WithEnv(variables ...string) Option {
 	return optionFunc(func(s *settings) { s.env = append(s.env, variables...) })
 }
 
-func collect(opts []Option) settings {
-	var s settings
-	for _, o := range opts {
-		o.apply(&s)
-	}
-	return s
-}
-
 // arguments is the command line of a server. Redis takes the last of directives that repeat.
 func (s settings) arguments(port int, dir string) []string {
 	args := []string{"--bind", host, "--save", "", "--appendonly", "no"}

@@ -13,20 +13,28 @@ import (
 // errPortTaken means that somebody took the port before the server could.
 var errPortTaken = errors.New("the port was taken")
 
+// readyMark is what Redis and Valkey of all versions print once they have bound their port and
+// loaded their memory.
+const readyMark = "Ready to accept connections"
+
 // awaitReady returns once the process has said that it is ready and answers. Its own word comes
 // first, since a server of somebody else might answer at an address that this one failed to bind.
 func (p *launched) awaitReady(ctx context.Context, addr string) error {
-	select {
-	case <-p.out.ready:
-	case <-p.Ended():
-		return p.failed("start", p.exitReason())
-	case <-ctx.Done():
-		return p.failed("start", ctx.Err())
+	for step := "start"; ; {
+		if strings.Contains(p.out.String(), readyMark) {
+			step = "ping"
+		}
+		if step == "ping" && answers(ctx, addr) {
+			return nil
+		}
+		select {
+		case <-time.After(2 * time.Millisecond):
+		case <-p.Ended():
+			return p.failed(step, p.exitReason())
+		case <-ctx.Done():
+			return p.failed(step, ctx.Err())
+		}
 	}
-	if err := p.awaitPing(ctx, addr); err != nil {
-		return p.failed("ping", err)
-	}
-	return nil
 }
 
 func (p *launched) exitReason() error {
@@ -36,35 +44,13 @@ func (p *launched) exitReason() error {
 	return errors.New("the server exited")
 }
 
-// awaitPing asks until there is an answer.
-func (p *launched) awaitPing(ctx context.Context, addr string) error {
-	pause := time.NewTimer(0)
-	defer pause.Stop()
-	for {
-		select {
-		case <-pause.C:
-		case <-p.Ended():
-			return p.exitReason()
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-		if ping(ctx, addr) == nil {
-			return nil
-		}
-		pause.Reset(5 * time.Millisecond)
-	}
-}
-
-// ping succeeds if the server answers anything but that it is still loading: one that wants a
-// password answers with an error.
-func ping(ctx context.Context, addr string) error {
+// answers reports whether the server answers a PING with anything but that it is still loading: one
+// that wants a password answers with an error.
+func answers(ctx context.Context, addr string) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	said, err := say(ctx, addr, []string{"PING"})
-	if err == nil && strings.HasPrefix(said[0], "-LOADING") {
-		err = fmt.Errorf("server says %q", said[0])
-	}
-	return err
+	return err == nil && !strings.HasPrefix(said[0], "-LOADING")
 }
 
 // say sends commands to the server and returns the first line of each reply. ctx has a deadline.

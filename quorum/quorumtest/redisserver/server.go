@@ -44,8 +44,8 @@ const startLimit = 30 * time.Second
 // called from several goroutines.
 type Server struct {
 	binary, dir, addr string
-	args, env         []string
-	opened            bool
+	args              []string
+	wanted            settings
 
 	mu     sync.Mutex
 	proc   *launched // the latest process; exited ones stay until a restart
@@ -63,9 +63,11 @@ func Start(ctx context.Context, opts ...Option) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("redisserver: %w", err)
 	}
-	wanted := collect(opts)
-	s := &Server{binary: binary, dir: dir, env: wanted.env}
-	if err := s.startAnywhere(ctx, wanted); err != nil {
+	s := &Server{binary: binary, dir: dir}
+	for _, o := range opts {
+		o.apply(&s.wanted)
+	}
+	if err := s.startAnywhere(ctx); err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
 	return s, nil
@@ -75,16 +77,15 @@ func Start(ctx context.Context, opts ...Option) (*Server, error) {
 const portTries = 8
 
 // startAnywhere starts on the first port that nobody takes between the look at it and the bind.
-func (s *Server) startAnywhere(ctx context.Context, wanted settings) error {
+func (s *Server) startAnywhere(ctx context.Context) error {
 	var err error
-	s.opened = wanted.opened
 	for range portTries {
 		var port int
 		if port, err = freePort(); err != nil {
 			return err
 		}
 		s.addr = net.JoinHostPort(host, strconv.Itoa(port))
-		s.args = wanted.arguments(port, s.dir)
+		s.args = s.wanted.arguments(port, s.dir)
 		if err = s.run(ctx); !errors.Is(err, errPortTaken) {
 			return err
 		}
@@ -97,17 +98,15 @@ func (s *Server) startAnywhere(ctx context.Context, wanted settings) error {
 func (s *Server) run(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startLimit)
 	defer cancel()
-	proc, err := launch(s.binary, s.args, s.env)
+	proc, err := launch(s.binary, s.args, s.wanted.env)
 	if err != nil {
 		return fmt.Errorf("redisserver: %w", err)
 	}
-	if err := proc.awaitReady(ctx, s.addr); err != nil {
-		return errors.Join(err, proc.try("kill", proc.Kill))
+	if err = proc.awaitReady(ctx, s.addr); err == nil && s.wanted.opened {
+		err = proc.failed("open", open(ctx, s.addr, s.args))
 	}
-	if s.opened {
-		if err := open(ctx, s.addr, s.args); err != nil {
-			return errors.Join(proc.failed("open", err), proc.try("kill", proc.Kill))
-		}
+	if err != nil {
+		return errors.Join(err, proc.failed("kill", proc.Kill()))
 	}
 	s.proc = proc
 	return nil
@@ -132,25 +131,20 @@ func (s *Server) Alive() bool {
 
 // Pause stops the process where it is, with SIGSTOP: the kernel goes on accepting connections and
 // bytes in its name, and everything runs when it is resumed.
-func (s *Server) Pause() error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.proc.try("pause", s.proc.Suspend)
-}
+func (s *Server) Pause() error { return s.signal("pause", (*launched).Suspend) }
 
 // Resume lets a paused process run on. A running one does not notice.
-func (s *Server) Resume() error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.proc.try("resume", s.proc.Resume)
-}
+func (s *Server) Resume() error { return s.signal("resume", (*launched).Resume) }
 
 // Kill ends the process at once, with SIGKILL, and waits until it is gone: a crash, not a shutdown.
 // Killing a server that has exited does nothing.
-func (s *Server) Kill() error {
+func (s *Server) Kill() error { return s.signal("kill", (*launched).Kill) }
+
+// signal does something to the latest process.
+func (s *Server) signal(what string, send func(*launched) error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.proc.try("kill", s.proc.Kill)
+	return s.proc.failed(what, send(s.proc))
 }
 
 // Restart runs an exited server again, at the same address and in the same folder, and returns once
@@ -176,5 +170,5 @@ func (s *Server) Close() error {
 		return nil
 	}
 	s.closed = true
-	return errors.Join(s.proc.try("kill", s.proc.Kill), os.RemoveAll(s.dir))
+	return errors.Join(s.proc.failed("kill", s.proc.Kill()), os.RemoveAll(s.dir))
 }
