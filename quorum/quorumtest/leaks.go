@@ -68,18 +68,8 @@ func leakFree(m interface{ Run() int }, report io.Writer) int {
 
 // settle waits until no origin has more goroutines than before, or returns those that stay.
 func settle(before map[string][]string) []string {
-	timeout := time.NewTimer(leakPatience)
-	defer timeout.Stop()
-	pause := time.NewTicker(5 * time.Millisecond)
-	defer pause.Stop()
-	for {
-		leaked := extra(before, goroutines())
-		if len(leaked) == 0 {
-			return nil
-		}
-		select {
-		case <-pause.C:
-		case <-timeout.C:
+	for began := time.Now(); ; time.Sleep(5 * time.Millisecond) {
+		if leaked := extra(before, goroutines()); len(leaked) == 0 || time.Since(began) > leakPatience {
 			return leaked
 		}
 	}

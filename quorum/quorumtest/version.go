@@ -3,7 +3,6 @@ package quorumtest
 import (
 	"fmt"
 	"os/exec"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -43,12 +42,9 @@ var serverVersion = sync.OnceValue(func() version {
 	return parseVersion(string(out))
 })
 
-var versionWords = regexp.MustCompile(`^Redis server v=(\d+)\.(\d+)\.`)
-
-func parseVersion(text string) version {
-	v := version{major: 1 << 30}
-	if found := versionWords.FindStringSubmatch(text); found != nil {
-		_, _ = fmt.Sscan(found[1]+" "+found[2], &v.major, &v.minor)
+func parseVersion(text string) (v version) {
+	if _, err := fmt.Sscanf(text, "Redis server v=%d.%d.", &v.major, &v.minor); err != nil {
+		return version{major: 1 << 30}
 	}
 	return v
 }
