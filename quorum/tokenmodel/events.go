@@ -1,5 +1,7 @@
 package tokenmodel
 
+import "slices"
+
 // An Event is something that an exploration should have met, or else it shows little.
 type Event uint8
 
@@ -69,12 +71,7 @@ var always = [kinds]events{
 
 // holds reports whether the client has a key on some node.
 func (x *expansion) holds(a uint8) bool {
-	for _, n := range x.from.nodes[:x.w.Nodes] {
-		if n.holder == a+1 {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(x.from.nodes[:x.w.Nodes], func(n node) bool { return n.holder == a+1 })
 }
 
 func (x *expansion) atReturn(a uint8) events {

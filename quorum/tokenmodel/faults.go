@@ -1,6 +1,9 @@
 package tokenmodel
 
-import "math/bits"
+import (
+	"math/bits"
+	"slices"
+)
 
 // expire: a key vanishes, because its time is over or its client has released it.
 func (x *expansion) expire(j uint8) {
@@ -54,12 +57,7 @@ func (s *state) runs(holder uint8) bool { return holder != 0 && s.clients[holder
 
 // anyShut reports whether a node is in quarantine.
 func (s *state) anyShut(w *World) bool {
-	for _, n := range s.nodes[:w.Nodes] {
-		if n.shut {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(s.nodes[:w.Nodes], func(n node) bool { return n.shut })
 }
 
 // reopen: the quarantine of a node that forgot ends. Every vote from before is over by then. Its floor

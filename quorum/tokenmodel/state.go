@@ -1,5 +1,7 @@
 package tokenmodel
 
+import "math/bits"
+
 // The largest model that fits the encoding.
 const (
 	maxNodes   = 5
@@ -132,13 +134,17 @@ func (s *state) tidyClient(w *World, a int) {
 	}
 }
 
+// count returns how many votes of a client are such.
+func (s *state) count(w *World, a uint8, such func(vote) bool) (n int) {
+	for _, v := range s.votes[a][:w.Nodes] {
+		n += int(bit(such(v)))
+	}
+	return n
+}
+
 // doomed reports whether so many votes are over that a client can never return.
 func (s *state) doomed(w *World, a int) bool {
-	over := 0
-	for _, v := range s.votes[a][:w.Nodes] {
-		over += int(bit(v.over))
-	}
-	return w.Nodes-over < w.majority()
+	return s.count(w, uint8(a), func(v vote) bool { return !v.over }) < w.majority()
 }
 
 func (v *vote) tidy(w *World, token value) {
@@ -165,13 +171,5 @@ func (s *state) rank(w *World) {
 	var used uint64
 	s.eachValue(w, func(v *value) { used |= 1 << *v })
 	used &^= 1 << none
-	var ranks [64]value
-	next := none
-	for v := range ranks {
-		if used>>v&1 == 1 {
-			next++
-			ranks[v] = next
-		}
-	}
-	s.eachValue(w, func(v *value) { *v = ranks[*v] })
+	s.eachValue(w, func(v *value) { *v = value(bits.OnesCount64(used & (2<<*v - 1))) }) // how many are not larger
 }

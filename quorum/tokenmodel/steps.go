@@ -100,32 +100,21 @@ func (x *expansion) client(a uint8) {
 
 // votesHeard returns how many nodes the client knows to have voted for it.
 func (s *state) votesHeard(w *World, a uint8) int {
-	heard := 0
-	for j := range w.Nodes {
-		if s.votes[a][j].voted {
-			heard++
-		}
-	}
-	return heard
+	return s.count(w, a, func(v vote) bool { return v.voted })
 }
 
 // mayReturn decides whether a client may return its token now: a majority counts.
 func (x *expansion) mayReturn(a uint8) bool {
-	exact, alive, both := 0, 0, 0
-	for _, v := range x.from.votes[a][:x.w.Nodes] {
-		isAlive := v.voted && !v.over
-		exact += int(bit(v.exact))
-		alive += int(bit(isAlive))
-		both += int(bit(v.exact && isAlive))
-	}
-	q := x.w.majority()
+	most := func(such func(vote) bool) bool { return x.from.count(x.w, a, such) >= x.w.majority() }
+	exact := func(v vote) bool { return v.exact }
+	alive := func(v vote) bool { return v.voted && !v.over }
 	switch {
 	case x.w.Flaws.NoWriteBack:
-		return alive >= q
+		return most(alive)
 	case x.w.Flaws.CountExpired, x.w.Flaws.RaiseAnywhere:
-		return exact >= q && alive >= q
+		return most(exact) && most(alive)
 	}
-	return both >= q
+	return most(func(v vote) bool { return exact(v) && alive(v) })
 }
 
 // vote: a client's request for a vote arrives, for the first time or once more.

@@ -3,6 +3,7 @@ package tokenmodel
 import (
 	"errors"
 	"fmt"
+	"slices"
 )
 
 // An Order says which of two grants is the later one, whose token must be larger. In either order
@@ -105,9 +106,7 @@ func permutations(n int) [][]uint8 {
 	var all [][]uint8
 	for _, shorter := range permutations(n - 1) {
 		for at := range n {
-			order := append([]uint8(nil), shorter[:at]...)
-			order = append(order, uint8(n-1))
-			all = append(all, append(order, shorter[at:]...))
+			all = append(all, slices.Insert(slices.Clone(shorter), at, uint8(n-1)))
 		}
 	}
 	return all
