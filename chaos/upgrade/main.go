@@ -8,20 +8,19 @@
 package main
 
 import (
-	"errors"
+	"io"
 	"log"
 	"os"
 )
 
 func main() {
-	if err := serve(standardStreams{}); err != nil {
+	if err := serve(pipes{os.Stdin, os.Stdout}); err != nil {
 		log.Fatal(err)
 	}
 }
 
-// standardStreams is the connection to whoever has started this process.
-type standardStreams struct{}
-
-func (standardStreams) Read(p []byte) (int, error)  { return os.Stdin.Read(p) }
-func (standardStreams) Write(p []byte) (int, error) { return os.Stdout.Write(p) }
-func (standardStreams) Close() error                { return errors.Join(os.Stdin.Close(), os.Stdout.Close()) }
+// pipes are a connection to another process.
+type pipes struct {
+	io.Reader
+	io.WriteCloser
+}

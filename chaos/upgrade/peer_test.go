@@ -1,7 +1,6 @@
 package main
 
 import (
-	"io"
 	"net/rpc"
 	"net/rpc/jsonrpc"
 	"os"
@@ -57,11 +56,6 @@ func start(t *testing.T, name, program string, environ []string, at Addresses) *
 
 // in returns the peer for a subtest.
 func (p *peer) in(t *testing.T) *peer { return &peer{t, p.name, p.client, p.at} }
-
-type pipes struct {
-	io.Reader
-	io.WriteCloser
-}
 
 // call returns the result of a call that must succeed.
 func call[R any](p *peer, method string, args any) R {
