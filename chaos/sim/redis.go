@@ -36,8 +36,9 @@ func (r *SimulatedRedis) Start(_ context.Context, s experiment.Scenario, recorde
 	r.worked = make([]atomic.Int64, s.Nodes)
 	servers := make([]*fakeredis.Server, s.Nodes)
 	for i := range servers {
-		servers[i] = fakeredis.New(i, clock.Process(), fakeredis.WithSeed(r.seed), fakeredis.WithUptime(longUptime),
-			fakeredis.WithAudit(func(e fakeredis.Execution) { r.audit(i, e) }))
+		servers[i] = fakeredis.New(i, clock.Process(), fakeredis.Config{
+			Seed: r.seed, Uptime: longUptime, Audit: func(e fakeredis.Execution) { r.audit(i, e) },
+		})
 		r.addNode(redisServer{servers[i]})
 	}
 	r.populate(s, func(client, node int) link {

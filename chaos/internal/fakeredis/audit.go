@@ -36,52 +36,41 @@ type State struct {
 // look returns the state of a key.
 func (s store) look(key string, now int64) State {
 	e, found := s.get(key, now)
-	if !found {
-		return State{}
-	}
-	state := State{Exists: true, Value: e.value}
+	state := State{Exists: found, Value: e.text()}
 	if e.until != forever {
 		state.Expires = time.Duration(e.until) * time.Millisecond
 	}
 	return state
 }
 
-// about returns what is known about an execution before it begins. The caller holds mu.
-func (s *Server) about(from *session) Execution {
-	return Execution{Client: from.link.Client(), At: s.now()}
-}
+// A witness is told the states of a key before and after something was done.
+type witness func(key string, before, after State)
 
-// audited calls step, and reports its effect on the keys. The caller holds mu.
-func (s *Server) audited(about Execution, keys []string, step func() Reply) Reply {
-	if s.audit == nil || len(keys) == 0 {
-		return step()
-	}
-	now := s.millis()
+// watch returns a function that tells the witness what has happened to the keys since.
+func (s store) watch(keys []string, now int64, tell witness) (done func()) {
 	before := make([]State, len(keys))
 	for i, key := range keys {
-		before[i] = s.store.look(key, now)
+		before[i] = s.look(key, now)
 	}
-	reply := step()
-	about.At = s.now()
-	for i, key := range keys {
-		about.Key, about.Before, about.After = key, before[i], s.store.look(key, now)
-		s.audit(about)
+	return func() {
+		for i, key := range keys {
+			tell(key, before[i], s.look(key, now))
+		}
 	}
-	return reply
+}
+
+// auditor returns a witness that reports to the audit. Its caller holds mu.
+func (s *Server) auditor(client int, op, asked string) witness {
+	return func(key string, before, after State) {
+		if s.audit != nil {
+			s.audit(Execution{Client: client, At: s.now(), Op: op, Key: key, Asked: asked, Before: before, After: after})
+		}
+	}
 }
 
 // forget deletes all data, and reports that for each key. The caller holds mu.
-func (s *Server) forget(about Execution) {
+func (s *Server) forget(client int, op string) {
 	now := s.millis()
-	lost := s.store.keys(now)
-	before := s.store
-	s.store = make(store)
-	if s.audit == nil {
-		return
-	}
-	about.At = s.now()
-	for _, key := range lost {
-		about.Key, about.Before = key, before.look(key, now)
-		s.audit(about)
-	}
+	defer s.store.watch(s.store.keys(now), now, s.auditor(client, op, ""))()
+	clear(s.store)
 }

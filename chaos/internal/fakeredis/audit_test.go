@@ -15,11 +15,11 @@ import (
 func TestAudit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log []string
-		server := fakeredis.New(7, clock.Process(), fakeredis.WithAudit(func(e fakeredis.Execution) {
+		server := fakeredis.New(7, clock.Process(), fakeredis.Config{Audit: func(e fakeredis.Execution) {
 			changed := map[bool]string{true: " changed"}[e.Changed()]
 			log = append(log, fmt.Sprintf("%d: %s %s %q: %s -> %s%s",
 				e.Client, e.Op, e.Key, e.Asked, show(e, e.Before), show(e, e.After), changed))
-		}))
+		}})
 		defer server.Close()
 		c, lua := dial(t, server.Link(2)), scripts(t)
 		for _, args := range [][]string{

@@ -2,6 +2,7 @@ package fakeredis
 
 import (
 	"slices"
+	"strings"
 	"unsafe"
 )
 
@@ -10,40 +11,42 @@ type call struct {
 	*execution
 	script
 	keys, argv []string
-	effects    []effect // on each of keys; nil if there is no audit
+	effects    []effect // on each of keys
 }
 
 // An effect contains the states of a key before and after an operation. They are empty if it has not used the key.
 type effect struct{ before, after State }
 
-// do executes a command of the script.
-func (c *call) do(args []string) Reply {
-	_, known, problem := c.server.find(args)
-	if problem != "" {
-		return problem
+// newCall splits the arguments after the script into KEYS and ARGV.
+func newCall(e *execution) *call {
+	n, rest := integer(e.args[2]), e.args[3:]
+	require(n <= int64(len(rest)), "ERR Number of keys can't be greater than number of args")
+	require(n >= 0, "ERR Number of keys can't be negative")
+	c := &call{execution: e, argv: rest[n:], effects: make([]effect, n)}
+	for _, key := range rest[:n] {
+		c.keys = append(c.keys, strings.Clone(key)) // see position
 	}
-	inner := *c.execution
-	inner.args = args
-	if c.effects == nil || known.keys == nil {
-		return known.run(&inner)
-	}
-	used := known.keys(args)
-	before := make([]State, len(used))
-	for i, key := range used {
-		before[i] = c.look(key)
-	}
-	reply := known.run(&inner)
-	for i, key := range used {
-		if at := c.position(key); at >= 0 {
-			c.effects[at].add(before[i], c.look(key))
-		}
+	return c
+}
+
+// run runs the script, and tells the audit what it has done to each of its keys.
+func (c *call) run(s script) Reply {
+	c.script = s
+	reply := c.server.lua.run(c)
+	for i, key := range c.keys {
+		op, asked := c.request(i)
+		c.server.auditor(c.session.link.Client(), op, asked)(key, c.effects[i].before, c.effects[i].after)
 	}
 	return reply
 }
 
-func (c *call) look(key string) State { return c.server.store.look(key, c.now) }
-
-func (e *effect) add(before, after State) {
+// note adds what a command of the script has done to a key to the effect on it.
+func (c *call) note(key string, before, after State) {
+	at := c.position(key)
+	if at < 0 {
+		return
+	}
+	e := &c.effects[at]
 	if e.before == e.after {
 		e.before = before
 	}
@@ -59,16 +62,6 @@ func (c *call) position(key string) int {
 		return i
 	}
 	return slices.Index(c.keys, key)
-}
-
-// report tells the audit what the script has done to each of its keys.
-func (c *call) report() {
-	about := c.server.about(c.session)
-	for i, key := range c.keys {
-		about.Key, about.Before, about.After = key, c.effects[i].before, c.effects[i].after
-		about.Op, about.Asked = c.request(i)
-		c.server.audit(about)
-	}
 }
 
 // request returns what the script was asked to do to one of its keys, and the value in the request. That is an operation

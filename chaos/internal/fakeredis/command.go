@@ -2,17 +2,23 @@ package fakeredis
 
 import (
 	"fmt"
+	"math"
+	"strconv"
 	"strings"
-	"time"
 )
 
 // A command is a command that the server supports.
 type command struct {
 	// arity is the number of arguments including the name, as in Redis. If it is negative, it is the minimum.
 	arity int
-	run   func(e *execution) Reply
-	keys  func(args []string) []string
+	// run returns the reply, or nil if it has passed its replies to the session itself.
+	run func(e *execution) Reply
+	// keys is how many of the arguments after the name are keys.
+	keys int
 }
+
+// allKeys is the keys of a command whose arguments are all keys.
+const allKeys = math.MaxInt
 
 // An execution is a command while it is executed. The server's mu is held.
 type execution struct {
@@ -22,105 +28,105 @@ type execution struct {
 	now     int64    // wall clock in milliseconds, the same during the whole command
 }
 
-// commands returns all commands by their names in lower case. A subcommand has the name "container|subcommand".
+// commands returns all commands by their names in lower case.
 func commands() map[string]command {
 	return map[string]command{
-		"client|setinfo": {arity: 4, run: clientSetInfo},
-		"del":            {arity: -2, run: del, keys: allKeys},
-		"eval":           {arity: -3, run: eval},
-		"evalsha":        {arity: -3, run: evalSHA},
-		"exists":         {arity: -2, run: exists, keys: allKeys},
-		"flushall":       {arity: -1, run: flushAll},
-		"get":            {arity: 2, run: get, keys: firstKey},
-		"getrange":       {arity: 4, run: getRange, keys: firstKey},
-		"hdel":           {arity: -3, run: hdel, keys: firstKey},
-		"hello":          {arity: -1, run: hello},
-		"hgetall":        {arity: 2, run: hgetAll, keys: firstKey},
-		"hmget":          {arity: -3, run: hmget, keys: firstKey},
-		"hset":           {arity: -4, run: hset, keys: firstKey},
-		"info":           {arity: -1, run: info},
-		"mget":           {arity: -2, run: mget, keys: allKeys},
-		"pexpire":        {arity: 3, run: pexpire, keys: firstKey},
-		"ping":           {arity: -1, run: ping},
-		"publish":        {arity: 3, run: publish},
-		"pttl":           {arity: 2, run: pttl, keys: firstKey},
-		"script|flush":   {arity: -2, run: scriptFlush},
-		"script|load":    {arity: 3, run: scriptLoad},
-		"set":            {arity: -3, run: set, keys: firstKey},
-		"subscribe":      {arity: -2, run: subscribe},
-		"time":           {arity: 1, run: clockTime},
-		"unsubscribe":    {arity: -1, run: unsubscribe},
-		"zadd":           {arity: -4, run: zadd, keys: firstKey},
-		"zcard":          {arity: 2, run: zcard, keys: firstKey},
-		"zrange":         {arity: 4, run: zrange, keys: firstKey},
-		"zrangebyscore":  {arity: -4, run: zrangeByScore, keys: firstKey},
-		"zrem":           {arity: -3, run: zrem, keys: firstKey},
-		"zscore":         {arity: 3, run: zscore, keys: firstKey},
+		"client":        {arity: -2, run: unknownSubcommand},
+		"del":           {arity: -2, run: del, keys: allKeys},
+		"eval":          {arity: -3, run: eval},
+		"evalsha":       {arity: -3, run: evalSHA},
+		"exists":        {arity: -2, run: exists, keys: allKeys},
+		"flushall":      {arity: -1, run: flushAll},
+		"get":           {arity: 2, run: get, keys: 1},
+		"getrange":      {arity: 4, run: getRange, keys: 1},
+		"hdel":          {arity: -3, run: remove[string], keys: 1},
+		"hello":         {arity: -1, run: hello},
+		"hgetall":       {arity: 2, run: hgetAll, keys: 1},
+		"hmget":         {arity: -3, run: hmget, keys: 1},
+		"hset":          {arity: -4, run: hset, keys: 1},
+		"info":          {arity: -1, run: info},
+		"mget":          {arity: -2, run: mget, keys: allKeys},
+		"pexpire":       {arity: 3, run: pexpire, keys: 1},
+		"ping":          {arity: -1, run: ping},
+		"publish":       {arity: 3, run: publish},
+		"pttl":          {arity: 2, run: pttl, keys: 1},
+		"script":        {arity: -2, run: scriptCommand},
+		"set":           {arity: -3, run: set, keys: 1},
+		"subscribe":     {arity: -2, run: subscribe},
+		"time":          {arity: 1, run: clockTime},
+		"unsubscribe":   {arity: -1, run: unsubscribe},
+		"zadd":          {arity: -4, run: zadd, keys: 1},
+		"zcard":         {arity: 2, run: zcard, keys: 1},
+		"zrange":        {arity: 4, run: zrange, keys: 1},
+		"zrangebyscore": {arity: -4, run: zrangeByScore, keys: 1},
+		"zrem":          {arity: -3, run: remove[float64], keys: 1},
+		"zscore":        {arity: 3, run: zscore, keys: 1},
 	}
 }
-
-// containers are the commands whose first argument is a subcommand.
-var containers = map[string]bool{"client": true, "script": true}
-
-func allKeys(args []string) []string  { return args[1:] }
-func firstKey(args []string) []string { return args[1:2] }
 
 // execute executes one request of a session. alive is false if the server has been killed or closed since the session
 // started.
 func (s *Server) execute(from *session, args []string) (reply Reply, alive bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.shut || s.life != from.life {
+	if !s.serves(from) {
 		return nil, false
 	}
-	e := &execution{server: s, session: from, args: args, now: s.millis()}
-	name, c, problem := s.find(args)
-	switch {
-	case problem != "":
-		return problem, true
-	case len(from.channels) > 0 && from.protocol == 2 && !whileSubscribed[name]:
-		return notWhileSubscribed(name), true
-	case c.keys == nil:
-		return c.run(e), true
+	name, asked := strings.ToLower(args[0]), ""
+	if name == "set" && len(args) > 2 {
+		asked = args[2]
 	}
-	about := s.about(from)
-	about.Op = name
-	if name == "set" {
-		about.Asked = args[2]
-	}
-	return s.audited(about, c.keys(args), func() Reply { return c.run(e) }), true
+	e := execution{server: s, session: from, now: s.millis()}
+	return e.do(args, s.auditor(from.link.Client(), name, asked)), true
 }
 
-// find returns the command for args and its full name, or an error if there is none or the number of arguments is
-// wrong.
-func (s *Server) find(args []string) (name string, c command, problem Fault) {
-	name = strings.ToLower(args[0])
-	if containers[name] {
-		if len(args) < 2 {
-			return name, c, wrongNumber(name)
+// do executes a command of a client or of its script, and tells the witness about each of its keys.
+func (e execution) do(args []string, tell witness) (reply Reply) {
+	defer func() {
+		switch failed := recover().(type) {
+		case nil:
+		case Fault:
+			reply = failed
+		default:
+			panic(failed)
 		}
-		container := name
-		name += "|" + strings.ToLower(args[1])
-		if _, known := s.table[name]; !known {
-			return name, c, Fault(fmt.Sprintf("ERR unknown subcommand '%.128s'. Try %s HELP.", args[1], strings.ToUpper(container)))
-		}
-	}
-	c, known := s.table[name]
+	}()
+	name := strings.ToLower(args[0])
+	c, known := e.server.table[name]
 	switch {
 	case !known:
-		return name, c, Fault(fmt.Sprintf("ERR unknown command '%.128s'", args[0]))
+		return Fault(fmt.Sprintf("ERR unknown command '%.128s'", args[0]))
 	case c.arity > 0 && len(args) != c.arity || len(args) < -c.arity:
-		return name, c, wrongNumber(name)
+		return wrongNumber(name)
+	case e.session.onlyListens() && !whileSubscribed[name]:
+		return notWhileSubscribed(name)
 	}
-	return name, c, ""
+	e.args = args
+	defer e.server.store.watch(args[1:1+min(c.keys, len(args)-1)], e.now, tell)()
+	return c.run(&e)
 }
+
+// require ends the command that is being executed with the fault as its reply, unless all is fine. It does so by a panic,
+// which [execution.do] recovers, so that what reads an argument or a key need not return an error.
+func require(fine bool, otherwise Fault) {
+	if !fine {
+		panic(otherwise)
+	}
+}
+
+// integer parses an argument, which must be written exactly as Redis would write the number.
+func integer(text string) int64 {
+	n, err := strconv.ParseInt(text, 10, 64)
+	require(err == nil && strconv.FormatInt(n, 10) == text, "ERR value is not an integer or out of range")
+	return n
+}
+
+const badSyntax = Fault("ERR syntax error")
 
 func wrongNumber(name string) Fault {
-	return Fault(fmt.Sprintf("ERR wrong number of arguments for '%s' command", name))
+	return Fault("ERR wrong number of arguments for '" + name + "' command")
 }
 
-// time returns the wall clock as TIME does.
-func (e *execution) time() (seconds, micros int64) {
-	t := e.server.now()
-	return int64(t / time.Second), int64(t % time.Second / time.Microsecond)
+func unknownSubcommand(e *execution) Reply {
+	return Fault(fmt.Sprintf("ERR unknown subcommand '%.128s'. Try %s HELP.", e.args[1], strings.ToUpper(e.args[0])))
 }

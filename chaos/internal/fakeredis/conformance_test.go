@@ -31,7 +31,7 @@ func TestConformance(t *testing.T) {
 
 func fixture(t *testing.T, change func(*redis.Options)) quorumtest.Fixture {
 	clk := clock.Process()
-	server := fakeredis.New(0, clk)
+	server := fakeredis.New(0, clk, fakeredis.Config{})
 	t.Cleanup(func() { must(t, server.Close()) })
 	opts := server.Link(0).Options()
 	change(opts)

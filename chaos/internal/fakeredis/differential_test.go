@@ -26,8 +26,8 @@ type duel struct {
 	exact        bool     // the real server has the version that the fake imitates
 }
 
-func newDuel(t *testing.T, addr string, opts ...fakeredis.Option) *duel {
-	d := &duel{T: t, fake: fakeredis.New(0, clock.Process(), opts...)}
+func newDuel(t *testing.T, addr string) *duel {
+	d := &duel{T: t, fake: fakeredis.New(0, clock.Process(), fakeredis.Config{})}
 	t.Cleanup(func() { must(t, d.fake.Close()) })
 	d.ours, d.theirs, d.behind = dial(t, d.fake.Link(0)), dialReal(t, addr), dialReal(t, addr)
 	return d

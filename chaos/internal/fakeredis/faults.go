@@ -17,13 +17,13 @@ func (s *Server) Kill(keepData bool) {
 	s.down = true
 	s.die()
 	if !keepData {
-		s.forget(Execution{Op: "kill", Client: nobody})
+		s.forget(nobody, "kill")
 	}
 }
 
 // die ends the process. The caller holds mu.
 func (s *Server) die() {
-	s.life++
+	s.open = nil
 	s.resume()
 	clear(s.scripts)
 	for _, l := range s.links {
@@ -74,7 +74,7 @@ func (s *Server) resume() {
 func (s *Server) Wipe() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.forget(Execution{Op: "wipe", Client: nobody})
+	s.forget(nobody, "wipe")
 }
 
 // StepClock moves the server's clock forward by d, or back if d is negative. Keys then expire earlier or later by d.
@@ -106,13 +106,10 @@ func (s *Server) Successor(up time.Duration) (takeOver func()) {
 		s.die()
 		s.runs++
 		s.since = time.Now().Add(-up)
-		about := Execution{Op: "takeover", Client: nobody}
-		s.forget(about)
-		for _, key := range remembered.keys(s.millis()) {
-			s.audited(about, []string{key}, func() (none Reply) {
-				s.store[key] = remembered[key]
-				return none
-			})
-		}
+		s.forget(nobody, "takeover")
+		now := s.millis()
+		defer s.store.watch(remembered.keys(now), now, s.auditor(nobody, "takeover", ""))()
+		maps.Copy(s.store, remembered)
+		s.store.expire(now)
 	}
 }

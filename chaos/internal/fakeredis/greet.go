@@ -11,42 +11,28 @@ func hello(e *execution) Reply {
 	s := e.session
 	if len(e.args) > 1 {
 		n, err := strconv.Atoi(e.args[1])
-		switch {
-		case err != nil:
-			return Fault("ERR Protocol version is not an integer or out of range")
-		case n != 2 && n != 3:
-			return Fault("NOPROTO unsupported protocol version")
-		case len(e.args) > 2:
+		require(err == nil, "ERR Protocol version is not an integer or out of range")
+		require(n == 2 || n == 3, "NOPROTO unsupported protocol version")
+		if len(e.args) > 2 {
 			return Fault(fmt.Sprintf("ERR Syntax error in HELLO option '%s'", e.args[2]))
 		}
 		s.protocol = n
 	}
 	return pairs{
 		Bulk("server"), Bulk("redis"), Bulk("version"), Bulk(version), Bulk("proto"), Integer(s.protocol),
-		Bulk("id"), Integer(s.id), Bulk("mode"), Bulk("standalone"), Bulk("role"), Bulk("master"),
+		Bulk("id"), Integer(s.conn.Number()), Bulk("mode"), Bulk("standalone"), Bulk("role"), Bulk("master"),
 		Bulk("modules"),
 		Array{},
 	}
 }
 
-// clientSetInfo is a command of Redis 7.2. Its values are ignored.
-func clientSetInfo(e *execution) Reply {
-	switch strings.ToLower(e.args[2]) {
-	case "lib-name", "lib-ver":
-		return ok
-	}
-	return Fault("ERR Unrecognized option '" + e.args[2] + "'")
-}
-
 func ping(e *execution) Reply {
-	subscriber := len(e.session.channels) > 0 && e.session.protocol == 2
-	switch n := len(e.args); {
-	case subscriber && n < 3:
+	require(len(e.args) <= 2, wrongNumber("ping"))
+	switch {
+	case e.session.onlyListens():
 		return Array{Bulk("pong"), Bulk(strings.Join(e.args[1:], ""))}
-	case n == 1:
-		return Status("PONG")
-	case n == 2:
+	case len(e.args) == 2:
 		return Bulk(e.args[1])
 	}
-	return wrongNumber("ping")
+	return Status("PONG")
 }

@@ -16,7 +16,7 @@ func (s *Server) Keys() []Held {
 	var list []Held
 	for _, key := range s.store.keys(s.millis()) {
 		e := s.store[key]
-		list = append(list, Held{Key: key, Value: e.value, Remaining: s.remaining(e)})
+		list = append(list, Held{Key: key, Value: e.text(), Remaining: s.remaining(e)})
 	}
 	return list
 }
@@ -35,7 +35,7 @@ func (s *Server) Put(key, value string, ttl time.Duration) {
 	if ttl > 0 {
 		until = (s.Time() + ttl).Milliseconds()
 	}
-	s.putDirectly("put", key, entry{value: value, until: until})
+	s.putDirectly("put", key, entry{content: value, until: until})
 }
 
 // spoiled is the content of a key that no command can read.
@@ -43,14 +43,12 @@ type spoiled struct{}
 
 // Spoil stores a value that is not a string, such as a list, under a key.
 func (s *Server) Spoil(key string) {
-	s.putDirectly("spoil", key, entry{other: spoiled{}, until: forever})
+	s.putDirectly("spoil", key, entry{content: spoiled{}, until: forever})
 }
 
 func (s *Server) putDirectly(op, key string, e entry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.audited(Execution{Op: op, Client: nobody, Asked: e.value}, []string{key}, func() Reply {
-		s.store[key] = e
-		return ok
-	})
+	defer s.store.watch([]string{key}, s.millis(), s.auditor(nobody, op, e.text()))()
+	s.store[key] = e
 }

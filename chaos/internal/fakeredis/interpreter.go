@@ -93,11 +93,11 @@ func misread(source string) string {
 func (in *interpreter) run(c *call) Reply {
 	in.call = c
 	l := in.state
-	l.SetGlobal("KEYS", stringTable(l, c.keys))
-	l.SetGlobal("ARGV", stringTable(l, c.argv))
+	l.SetGlobal("KEYS", listTable(l, c.keys, luaString))
+	l.SetGlobal("ARGV", listTable(l, c.argv, luaString))
 	l.Push(l.NewFunctionFromProto(c.code))
 	err := l.PCall(0, 1, nil)
-	if raised := (*lua.ApiError)(nil); errors.As(err, &raised) {
+	if raised, is := errors.AsType[*lua.ApiError](err); is {
 		return scriptFault(raised.Object, c.sha)
 	}
 	result := l.Get(-1)
@@ -128,7 +128,7 @@ func (in *interpreter) protect(l *lua.LState) int {
 	}
 	err := inner.PCall(l.GetTop()-1, lua.MultRet, nil)
 	in.depth--
-	if raised := (*lua.ApiError)(nil); errors.As(err, &raised) {
+	if raised, is := errors.AsType[*lua.ApiError](err); is {
 		l.Push(lua.LFalse)
 		l.Push(raised.Object)
 		return 2
@@ -157,7 +157,7 @@ func (in *interpreter) command(l *lua.LState, raises bool) int {
 		}
 	}
 	if len(args) > 0 {
-		reply = in.call.do(args)
+		reply = in.call.do(args, in.call.note)
 	}
 	if fault, failed := reply.(Fault); failed && raises {
 		l.Error(faultTable(fault), 0)
@@ -194,19 +194,11 @@ func (in *interpreter) toLua(reply Reply) lua.LValue {
 	case Double:
 		return lua.LString(numberText(float64(r)))
 	case Array:
-		return in.listToLua(r)
+		return listTable(in.state, r, in.toLua)
 	case pairs:
-		return in.listToLua(r)
+		return listTable(in.state, r, in.toLua)
 	}
 	return lua.LFalse // Null
-}
-
-func (in *interpreter) listToLua(list []Reply) lua.LValue {
-	table := in.state.CreateTable(len(list), 0)
-	for i, r := range list {
-		table.RawSetInt(i+1, in.toLua(r))
-	}
-	return table
 }
 
 func statusTable(s Status) *lua.LTable { return namedTable("ok", string(s)) }
@@ -219,13 +211,15 @@ func namedTable(name, text string) *lua.LTable {
 	return table
 }
 
-func stringTable(l *lua.LState, texts []string) *lua.LTable {
-	table := l.CreateTable(len(texts), 0)
-	for i, text := range texts {
-		table.RawSetInt(i+1, lua.LString(text))
+func listTable[E any](l *lua.LState, list []E, convert func(E) lua.LValue) *lua.LTable {
+	table := l.CreateTable(len(list), 0)
+	for i, e := range list {
+		table.RawSetInt(i+1, convert(e))
 	}
 	return table
 }
+
+func luaString(text string) lua.LValue { return lua.LString(text) }
 
 // fromLua converts what a script returns to its reply. Lists end at the first nil, and numbers lose their fraction.
 func fromLua(v lua.LValue) Reply {

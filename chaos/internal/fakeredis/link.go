@@ -54,12 +54,10 @@ func (l *Link) Dial(ctx context.Context) (net.Conn, error) {
 func (l *Link) CutSubscribers() {
 	l.server.mu.Lock()
 	defer l.server.mu.Unlock()
-	for _, sessions := range l.server.channels {
-		for _, s := range sessions {
-			if s.link == l {
-				s.conn.Reset()
-				l.Count(network.SubscriberReset)
-			}
+	for _, s := range l.server.open {
+		if s.link == l && len(s.channels) > 0 {
+			s.conn.Reset()
+			l.Count(network.SubscriberReset)
 		}
 	}
 }

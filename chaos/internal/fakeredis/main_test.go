@@ -73,10 +73,10 @@ func inPlace(options string) string {
 }
 
 // inBubble runs a test with a new server inside a synctest bubble.
-func inBubble(t *testing.T, test func(t *testing.T, s *fakeredis.Server, l *fakeredis.Link), opts ...fakeredis.Option) {
+func inBubble(t *testing.T, test func(t *testing.T, s *fakeredis.Server, l *fakeredis.Link)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		server := fakeredis.New(0, clock.Process(), opts...)
+		server := fakeredis.New(0, clock.Process(), fakeredis.Config{})
 		t.Cleanup(func() { must(t, server.Close()) })
 		test(t, server, server.Link(0))
 	})

@@ -75,9 +75,6 @@ func TestMessagesCrossLinks(t *testing.T) {
 		l.Reset()
 		pass(moment)
 		publisher.want(t, ":0", "PUBLISH", "news", "unheard")
-		if n := s.Channels(); n > 0 {
-			t.Errorf("%d channels are left", n)
-		}
 	})
 }
 

@@ -29,9 +29,19 @@ type (
 
 	// pairs is a map, as alternating keys and values.
 	pairs []Reply
+	// pushed is a list that has a type of its own in RESP3, because it may arrive without a request.
+	pushed []Reply
 )
 
 const ok = Status("OK")
+
+// bulkIf returns the text if there is one, and Null otherwise.
+func bulkIf(text string, exists bool) Reply {
+	if !exists {
+		return Null{}
+	}
+	return Bulk(text)
+}
 
 func line(b []byte, kind byte, text string) []byte {
 	return append(append(append(b, kind), text...), '\r', '\n')
@@ -63,18 +73,16 @@ func (Null) encode(b []byte, protocol int) []byte {
 	return line(b, '_', "")
 }
 
-func (r Array) encode(b []byte, protocol int) []byte {
-	return each(head(b, '*', int64(len(r))), r, protocol)
-}
+func (r Array) encode(b []byte, protocol int) []byte  { return each(b, protocol, '*', len(r), r) }
+func (r pairs) encode(b []byte, protocol int) []byte  { return each(b, protocol, '%', len(r)/2, r) }
+func (r pushed) encode(b []byte, protocol int) []byte { return each(b, protocol, '>', len(r), r) }
 
-func (r pairs) encode(b []byte, protocol int) []byte {
+// each encodes a list, which has that type and size in RESP3. RESP2 has only arrays.
+func each(b []byte, protocol int, kind byte, size int, list []Reply) []byte {
 	if protocol == 2 {
-		return Array(r).encode(b, protocol)
+		kind, size = '*', len(list)
 	}
-	return each(head(b, '%', int64(len(r)/2)), r, protocol)
-}
-
-func each(b []byte, list []Reply, protocol int) []byte {
+	b = head(b, kind, int64(size))
 	for _, r := range list {
 		b = r.encode(b, protocol)
 	}

@@ -1,6 +1,7 @@
 package fakeredis
 
 import (
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -13,8 +14,6 @@ type session struct {
 	server *Server
 	link   *Link
 	conn   *network.Conn
-	id     int64
-	life   int // the server's life when it accepted the connection
 
 	pending []byte      // received data that was not processed yet
 	out     []byte      // replies that were not sent yet
@@ -48,7 +47,7 @@ func (s *session) end() {
 	_ = s.conn.Close() // it may already be closed
 	s.server.mu.Lock()
 	defer s.server.mu.Unlock()
-	s.server.unsubscribeAll(s)
+	s.server.open = slices.DeleteFunc(s.server.open, func(other *session) bool { return other == s })
 }
 
 // accept waits for the client's first message, and accepts the connection unless the server is down.
@@ -59,9 +58,7 @@ func (s *session) accept() bool {
 	srv := s.server
 	srv.mu.Lock()
 	defer srv.mu.Unlock()
-	s.life = srv.life
-	srv.clients++
-	s.id = srv.clients
+	srv.open = append(srv.open, s) // until the session ends, at once if the server is down
 	s.conn.Answer(!srv.down)
 	return !srv.down
 }
@@ -73,22 +70,17 @@ func (s *session) awaitRunning() bool {
 		if resumed == nil || !alive {
 			return alive
 		}
-		select {
-		case <-resumed:
-		case <-s.server.closed:
-			return false
-		}
+		<-resumed
 		time.Sleep(s.conn.OwnDelay()) // connections that were paused together continue in a fixed order
 	}
 }
 
-// state returns a channel to wait for if the server is paused, and whether the server has neither been closed nor
-// killed since it accepted the connection.
+// state returns a channel to wait for if the server is paused, and whether it still serves the session.
 func (s *session) state() (resumed <-chan struct{}, alive bool) {
 	srv := s.server
 	srv.mu.Lock()
 	defer srv.mu.Unlock()
-	return srv.resumed, !srv.shut && srv.life == s.life
+	return srv.resumed, srv.serves(s)
 }
 
 // work executes all complete commands, and sends their replies as one message.
@@ -121,11 +113,8 @@ func (s *session) flush() {
 // handle executes one command.
 func (s *session) handle(args []string) {
 	reply, alive := s.server.execute(s, args)
-	if !alive {
-		s.quit = true
-		return
-	}
-	if reply != (answered{}) {
+	s.quit = !alive
+	if reply != nil {
 		s.reply(args, reply)
 	}
 }
