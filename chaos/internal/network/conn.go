@@ -2,6 +2,7 @@ package network
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,11 +53,7 @@ func (l *Link) Connect(server string) (near, far *Conn) {
 
 // AwaitAnswer waits until the server has accepted the connection. Otherwise it closes the connection and returns why.
 func (c *Conn) AwaitAnswer(ctx context.Context) error {
-	answer, err := c.await(ctx)
-	if err == nil && answer != accepted {
-		err = syscall.ECONNREFUSED
-	}
-	if err != nil {
+	if err := c.await(ctx, accepted); err != nil {
 		_ = c.Close()
 		return &net.OpError{Op: "dial", Net: c.name.Network(), Addr: c.RemoteAddr(), Err: err}
 	}
@@ -64,10 +61,7 @@ func (c *Conn) AwaitAnswer(ctx context.Context) error {
 }
 
 // AwaitClient waits for the client's request for the connection.
-func (c *Conn) AwaitClient() error {
-	_, err := c.await(context.Background())
-	return err
-}
+func (c *Conn) AwaitClient() error { return c.await(context.Background(), opening) }
 
 // Answer accepts or refuses the connection.
 func (c *Conn) Answer(accept bool) {
@@ -126,62 +120,38 @@ func (c *Conn) failure(op string, err error) error {
 
 // Read returns data that has arrived, or blocks until there is some. At the end of the stream it returns a plain
 // [io.EOF].
-func (c *Conn) Read(b []byte) (int, error) {
+func (c *Conn) Read(b []byte) (n int, err error) {
 	if len(b) == 0 {
 		return 0, nil
 	}
 	c.reading <- struct{}{}
 	defer func() { <-c.reading }()
-	for {
-		n, again, err := c.tryRead(b)
-		if !again {
-			return n, err
-		}
-		c.in.wait(nil)
-	}
-}
-
-func (c *Conn) tryRead(b []byte) (n int, again bool, err error) {
 	c.link.mu.Lock()
 	defer c.link.mu.Unlock()
-	s, err := c.in.front()
-	if s != nil {
+	s, err := c.in.await(nil)
+	if err == nil {
 		n, err = c.in.take(s, b)
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
 		err = c.failure("read", err)
 	}
-	return n, s == nil && err == nil, err
+	return n, err
 }
 
-// await waits for the next signal until ctx ends.
-func (c *Conn) await(ctx context.Context) (signal, error) {
-	for {
-		s, err := c.trySignal()
-		if s != bytesOnly || err != nil {
-			return s, err
-		}
-		if c.in.wait(ctx.Done()) {
-			return bytesOnly, ctx.Err()
-		}
-	}
-}
-
-func (c *Conn) trySignal() (signal, error) {
+// await waits for the next message until ctx ends. It fails unless that has the wanted signal.
+func (c *Conn) await(ctx context.Context, want signal) error {
 	c.link.mu.Lock()
 	defer c.link.mu.Unlock()
-	s, err := c.in.front()
-	switch {
-	case err != nil:
-		return bytesOnly, err
+	switch s, err := c.in.await(ctx.Done()); {
 	case s == nil:
-		return bytesOnly, nil
+		return cmp.Or(err, ctx.Err())
 	case s.signal == resetting:
-		return bytesOnly, errReset
+		return errReset
+	case s.signal != want:
+		return syscall.ECONNREFUSED
 	}
-	said := s.signal
 	c.in.pop()
-	return said, nil
+	return nil
 }
 
 // Write sends b as one message. It never blocks.

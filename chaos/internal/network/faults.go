@@ -53,12 +53,8 @@ func (f *Faults) Start(fault experiment.Fault) (mend func(), err error) {
 	switch kind := fault.Kind; {
 	case kind == experiment.Delay, kind == experiment.SlowReply, kind == experiment.Lose && loses:
 		end = f.slowDown(fault)
-	case kind == experiment.CutAsks:
-		end = f.Hold(faultproxy.ToServer)
-	case kind == experiment.CutReply:
-		end = f.Hold(faultproxy.ToClient)
-	case kind == experiment.Cut, kind == experiment.Stall:
-		end = f.Hold(faultproxy.Both)
+	case effects[kind].fault == faultproxy.Held:
+		end = f.Hold(effects[kind].dir)
 	case kind == experiment.Reset:
 		f.line.Reset()
 	case kind == experiment.DropReply:

@@ -208,24 +208,15 @@ func (l *Link) Close() {
 // Carry carries one message that belongs to no connection, and reports whether it arrives. It blocks until then, or until
 // lost is closed. number identifies the message on this link, and later is how much longer than others it takes.
 func (l *Link) Carry(dir faultproxy.Direction, number uint64, later time.Duration, lost <-chan struct{}) bool {
-	var w *wire
-	l.alter(dir, func(way *way) {
-		w = l.newWire(way, number)
-		w.send(segment{}, later)
-	})
-	defer l.alter(dir, func(*way) { w.remove() })
-	for !w.delivers() {
-		if w.wait(lost) {
-			return false
-		}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	way := &l.up
+	if dir == faultproxy.ToClient {
+		way = &l.down
 	}
-	return true
-}
-
-// delivers reports whether the first message has arrived.
-func (w *wire) delivers() bool {
-	w.link.mu.Lock()
-	defer w.link.mu.Unlock()
-	arrived, _ := w.front()
+	w := l.newWire(way, number)
+	defer w.remove()
+	w.send(segment{}, later)
+	arrived, _ := w.await(lost) // only the wires of connections have errors
 	return arrived != nil
 }

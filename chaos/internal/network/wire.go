@@ -194,8 +194,20 @@ func (w *wire) front() (*segment, error) {
 	return nil, nil
 }
 
-// wait blocks until the reader should check again. It returns true if done was closed.
-func (w *wire) wait(done <-chan struct{}) bool {
+// await is [wire.front], but blocks until there is a message or an error, or until done is closed. It releases the link's mu
+// meanwhile.
+func (w *wire) await(done <-chan struct{}) (*segment, error) {
+	for {
+		if s, err := w.front(); s != nil || err != nil || w.sleep(done) {
+			return s, err
+		}
+	}
+}
+
+// sleep blocks until the reader should check again. It returns true if done was closed.
+func (w *wire) sleep(done <-chan struct{}) bool {
+	w.link.mu.Unlock()
+	defer w.link.mu.Lock()
 	select {
 	case <-w.timer.C:
 	case <-w.wake:
@@ -207,13 +219,8 @@ func (w *wire) wait(done <-chan struct{}) bool {
 
 // isReset reports whether this end knows that the connection is broken, so that writes fail.
 func (w *wire) isReset() bool {
-	present := now()
-	for i := range w.queue {
-		if s := &w.queue[i]; s.signal == resetting && w.hasArrived(s, present) {
-			return true
-		}
-	}
-	return w.ended == errReset //nolint:errorlint // it is set to this exact value
+	told := slices.ContainsFunc(w.queue, func(s segment) bool { return s.signal == resetting && w.hasArrived(&s, now()) })
+	return told || w.ended == errReset //nolint:errorlint // it is set to this exact value
 }
 
 // take copies data of the first message to b, or returns the error for its signal.
