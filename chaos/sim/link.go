@@ -50,10 +50,7 @@ func (d disturbance) fault(f experiment.Fault) (mend func(), err error) {
 func (d disturbance) halt() (goOn func()) {
 	release := d.faults.Hold(faultproxy.ToClient)
 	d.line.Halt()
-	return func() {
-		d.line.GoOn()
-		release()
-	}
+	return mends{d.line.GoOn, release}.mend
 }
 
 // without removes the first element that is equal to e.

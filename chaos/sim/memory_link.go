@@ -119,18 +119,30 @@ func (l *memLink) Close() error { return nil }
 // Ask sends the batch, and waits for the answers until ctx ends.
 func (l *memLink) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 	m := l.newRequest(batch)
+	answers, err := l.exchange(ctx, m)
+	if err != nil {
+		answers = slices.Repeat([]quorum.Answer{{Err: err}}, len(batch))
+	}
+	for i := range answers {
+		answers[i].Slack = m.slacks[i] // which is known without the node
+	}
+	l.finish(m, answers)
+	return answers
+}
+
+// exchange sends a request, and returns its answers or why there are none.
+func (l *memLink) exchange(ctx context.Context, m *memMessage) ([]quorum.Answer, error) {
 	if err := ctx.Err(); err != nil {
-		return l.finish(m, m.failed(err))
+		return nil, err
 	}
 	l.memory.inFlight.Go(func() { l.deliver(m) })
 	select {
 	case answers := <-m.reply:
-		l.updateSample(m, answers)
-		return l.finish(m, answers)
+		return answers, nil
 	case <-m.broken:
-		return l.finish(m, m.failed(errReset))
+		return nil, errReset
 	case <-ctx.Done():
-		return l.finish(m, m.failed(ctx.Err()))
+		return nil, ctx.Err()
 	}
 }
 
@@ -172,31 +184,14 @@ func (s memSample) limit(t clock.Instant) (limit clock.Instant, slack time.Durat
 	return clock.Instant(s.node + t.Sub(s.sent)), s.received.Sub(s.sent) + time.Duration(math.Ceil(float64(distance)*lost))
 }
 
-func (l *memLink) updateSample(m *memMessage, answers []quorum.Answer) {
+// finish ends a request. Answers with the node's time are the new sample.
+func (l *memLink) finish(m *memMessage, answers []quorum.Answer) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.waiting--
 	if len(answers) > 0 && answers[0].NodeTime != 0 && !m.sent.Before(l.sample.sent) {
 		l.sample = memSample{sent: m.sent, received: l.machine.Now(), node: answers[0].NodeTime}
 	}
-}
-
-// finish adds the slack to the answers, which is known without the node.
-func (l *memLink) finish(m *memMessage, answers []quorum.Answer) []quorum.Answer {
-	l.mu.Lock()
-	l.waiting--
-	l.mu.Unlock()
-	for i := range answers {
-		answers[i].Slack = m.slacks[i]
-	}
-	return answers
-}
-
-func (m *memMessage) failed(err error) []quorum.Answer {
-	answers := make([]quorum.Answer, len(m.ops))
-	for i := range answers {
-		answers[i].Err = err
-	}
-	return answers
 }
 
 // deliver carries the request to the node, and again for each [experiment.Duplicate] fault, and the answers back.

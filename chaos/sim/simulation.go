@@ -24,13 +24,6 @@ type Network struct {
 	Tail      time.Duration
 }
 
-func (n Network) orDefault() Network {
-	if n.Most == 0 {
-		n.Least, n.Most = 50*time.Microsecond, 500*time.Microsecond
-	}
-	return n
-}
-
 // A simulation is the common part of the simulated clusters: the clock, the nodes, the clients' machines, and the network
 // between them.
 type simulation struct {
@@ -44,7 +37,9 @@ type simulation struct {
 }
 
 func newSimulation(seed uint64, n Network) simulation {
-	n = n.orDefault()
+	if n.Most == 0 {
+		n.Least, n.Most = 50*time.Microsecond, 500*time.Microsecond
+	}
 	weather := network.Weather{Least: n.Least, Most: n.Most, TailShare: n.TailShare, Tail: n.Tail}
 	return simulation{seed: seed, weather: weather, epoch: time.Now()}
 }
@@ -125,22 +120,28 @@ var forgettingFaults = []experiment.FaultKind{
 
 // Inject implements [experiment.Cluster].
 func (s *simulation) Inject(_ context.Context, f experiment.Fault) (mend func() error, err error) {
-	var mends []func()
-	end := func() error {
-		for _, m := range mends {
-			m()
-		}
-		return nil
-	}
+	var all mends
 	for _, victim := range f.Victims(len(s.machines)) {
 		m, err := s.start(f, victim)
 		if err != nil {
-			_ = end()
+			all.mend()
 			return nil, err
 		}
-		mends = append(mends, m)
+		all = append(all, m)
 	}
-	return end, nil
+	return func() error {
+		all.mend()
+		return nil
+	}, nil
+}
+
+// mends are the functions that end the parts of a fault, in order.
+type mends []func()
+
+func (all mends) mend() {
+	for _, mend := range all {
+		mend()
+	}
 }
 
 // start starts the fault on one victim, and returns a function that ends it.
@@ -162,17 +163,11 @@ func (s *simulation) clientFault(client int, f experiment.Fault) (mend func(), e
 	m := s.machines[client]
 	switch f.Kind {
 	case experiment.StopClient, experiment.SuspendClient:
-		resume := m.Halt(f.Kind == experiment.SuspendClient)
-		releases := make([]func(), 0, len(s.links[client]))
+		all := mends{m.Halt(f.Kind == experiment.SuspendClient)}
 		for _, l := range s.links[client] {
-			releases = append(releases, l.halt())
+			all = append(all, l.halt())
 		}
-		return func() {
-			resume()
-			for _, release := range releases {
-				release()
-			}
-		}, nil
+		return all.mend, nil
 	case experiment.ClientRate:
 		m.SetRate(f.Amount)
 		return func() { m.SetRate(1) }, nil
