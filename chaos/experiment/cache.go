@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -46,25 +45,14 @@ type Source struct {
 // ErrSource is the error of a load that fails, see [Source].
 var ErrSource = errors.New("the source fails")
 
-// sourceVersions is the data source: the version number of each key.
-type sourceVersions struct {
-	mu   sync.Mutex
-	each map[string]int
-}
-
-// read passes the current version to note, which must record it. No change can happen in between.
-func (v *sourceVersions) read(key string, note func(version string)) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	note(strconv.Itoa(v.each[key]))
-}
-
-// change increments the version and passes it to note, which must record it. No read can happen in between.
-func (v *sourceVersions) change(key string, note func(version string)) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.each[key]++
-	note(strconv.Itoa(v.each[key]))
+// withVersion adds change to the source's version of the event's key. It records and returns the event with that version.
+func (r *Recorder) withVersion(e Event, change int) Event {
+	r.data.Lock()
+	defer r.data.Unlock()
+	r.versions[e.Name] += change
+	e.Data = strconv.Itoa(r.versions[e.Name])
+	r.Append(e)
+	return e
 }
 
 // Get requests a key from the cache, and records the call.
@@ -88,10 +76,7 @@ func (c *Client) read(ctx context.Context, key string, token uint64) (value stri
 	c.waitWhileHalted()
 	base := c.newEvent(key)
 	base.Token = token
-	c.recorder.source.read(key, func(version string) {
-		base.Data = version
-		c.recorder.Append(base.as(LoadBegan))
-	})
+	base = c.recorder.withVersion(base.as(LoadBegan), 0)
 	draws := dice.New(c.seed, loadDraws, uint64(base.Lease)) //nolint:gosec // not negative
 	source := c.load.Source
 	if !c.Sleep(ctx, draws.Between(source.Takes, max(source.Most, source.Takes))) {
@@ -116,11 +101,7 @@ const loadDraws = 2
 // Change changes the value of a key in the source, and then invalidates the key in the cache.
 func (c *Client) Change(ctx context.Context, key string) {
 	c.waitWhileHalted()
-	base := c.newEvent(key)
-	c.recorder.source.change(key, func(version string) {
-		base.Data = version
-		c.recorder.Append(base.as(Invalidating))
-	})
+	base := c.recorder.withVersion(c.newEvent(key).as(Invalidating), 1)
 	if err := c.cache.Invalidate(ctx, key); err != nil {
 		c.recorder.Append(base.failed(InvalidateFailed, err))
 		return
@@ -180,31 +161,27 @@ func Stampede(opts ...stampede.Option) func(Member) (Cache, error) {
 		if err != nil {
 			return nil, errors.Join(err, client.Close(), locker.Close())
 		}
-		return &stampedeCache{cache: cache, client: client, locker: locker, ttl: m.TTL}, nil
+		return &stampedeCache{Cache: cache, client: client, locker: locker, ttl: m.TTL}, nil
 	}
 }
 
 // stampedeCache adapts [stampede.Cache] to [Cache].
 type stampedeCache struct {
-	cache  *stampede.Cache[string]
+	*stampede.Cache[string]
 	client *redis.Client
 	locker *redlock.Locker
 	ttl    time.Duration // TTL of the lock
 }
 
 func (o *stampedeCache) Get(ctx context.Context, key string, load CacheLoader) (string, error) {
-	entry, err := o.cache.GetOrLoad(ctx, key, func(ctx context.Context, l *stampede.Load) (string, error) {
+	entry, err := o.GetOrLoad(ctx, key, func(ctx context.Context, l *stampede.Load) (string, error) {
 		return load(ctx, l.Token)
 	}, stampede.WithLockTTL(o.ttl))
 	return entry.Value, err
 }
 
-func (o *stampedeCache) Invalidate(ctx context.Context, key string) error {
-	return o.cache.Invalidate(ctx, key)
-}
-
 func (o *stampedeCache) Close() error {
-	err := o.cache.Close()
+	err := o.Cache.Close()
 	if failed := errors.Join(o.client.Close(), o.locker.Close()); failed != nil {
 		err = errors.Join(err, fmt.Errorf("closing the cache's clients: %w", failed))
 	}

@@ -48,19 +48,16 @@ func OpenClient(
 	}
 	c.member.Renewed, c.member.Jeopardized, c.member.Quarantined = c.renewed, c.jeopardized, c.quarantined
 	c.member.Unstored, c.member.TokenRaised, c.member.TTL = c.unstored, c.tokenRaised, load.TTL
+	what := "lock"
 	if load.Cache != nil {
-		cache, err := load.Cache(c.member)
-		if err != nil {
-			return nil, nil, fmt.Errorf("chaos: %s opens its cache: %w", c.name, err)
-		}
-		c.cache = cache
-		return c, c.close, nil
+		what = "cache"
+		c.cache, err = load.Cache(c.member)
+	} else {
+		c.lock, err = load.Open(c.member)
 	}
-	lock, err := load.Open(c.member)
 	if err != nil {
-		return nil, nil, fmt.Errorf("chaos: %s opens its lock: %w", c.name, err)
+		return nil, nil, fmt.Errorf("chaos: %s opens its %s: %w", c.name, what, err)
 	}
-	c.lock = lock
 	return c, c.close, nil
 }
 
@@ -179,7 +176,8 @@ func (c *Client) call(ctx context.Context, base Event, began, failed Kind, terms
 
 // hold records that the client has got a lease.
 func (c *Client) hold(base Event, lease Lease, terms Terms) *Held {
-	h := &Held{lease: lease, client: c, base: base, released: make(chan struct{})}
+	h := &Held{lease: lease, client: c, base: base}
+	h.used, h.stopWatching = context.WithCancel(context.Background())
 	if numbered, ok := lease.(interface{ Token() uint64 }); ok {
 		h.base.Token = numbered.Token()
 	}
@@ -252,8 +250,8 @@ type Held struct {
 	client *Client
 	base   Event // template for the lease's events
 
-	once     sync.Once
-	released chan struct{} // closed when the client no longer uses the lease
+	used         context.Context // ends when the client no longer uses the lease
+	stopWatching context.CancelFunc
 }
 
 func (e Event) as(kind Kind) Event {
@@ -342,20 +340,15 @@ func (h *Held) unregister() {
 	}
 }
 
-func (h *Held) stopWatching() { h.once.Do(func() { close(h.released) }) }
-
 // watch records the loss of the lease.
 func (h *Held) watch() {
 	select {
-	case <-h.released:
+	case <-h.used.Done():
 		return
 	case <-h.lease.Context().Done():
 	}
 	h.client.waitWhileHalted()
-	select {
-	case <-h.released:
-		return // released at the same time
-	default:
+	if h.used.Err() == nil { // otherwise it was released at the same time
+		h.client.recorder.Append(h.base.failed(Lost, context.Cause(h.lease.Context())))
 	}
-	h.client.recorder.Append(h.base.failed(Lost, context.Cause(h.lease.Context())))
 }

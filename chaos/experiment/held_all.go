@@ -9,23 +9,6 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// acquireAll acquires several locks with one call. It returns the leases in the order of names.
-func (o redlockLock) acquireAll(ctx context.Context, names []string, terms Terms) (*redlock.Leases, []Lease, error) {
-	acquire := o.TryAcquireAll
-	if terms.Wait {
-		acquire = o.AcquireAll
-	}
-	all, err := acquire(ctx, names, redlock.WithTTL(terms.TTL))
-	if err != nil {
-		return nil, nil, err
-	}
-	leases := make([]Lease, len(names))
-	for i, name := range names {
-		leases[i] = o.lease(all.Of(name))
-	}
-	return all, leases, nil
-}
-
 // A HeldAll is a set of leases that a client acquired together. It records what happens to them.
 type HeldAll struct {
 	leases *redlock.Leases
@@ -54,7 +37,11 @@ func (c *Client) AcquireAll(ctx context.Context, names []string, terms Terms) (*
 		bases[i] = Event{Client: c.name, Lease: first + i, Name: name}
 		c.recorder.Append(bases[i].as(AcquireInvoked))
 	}
-	all, leases, err := lock.acquireAll(ctx, names, terms)
+	acquire := lock.TryAcquireAll
+	if terms.Wait {
+		acquire = lock.AcquireAll
+	}
+	all, err := acquire(ctx, names, redlock.WithTTL(terms.TTL))
 	c.waitWhileHalted()
 	if err != nil {
 		for _, base := range bases {
@@ -65,16 +52,16 @@ func (c *Client) AcquireAll(ctx context.Context, names []string, terms Terms) (*
 	}
 	c.recorder.Observe(call.as(AllEnded), all.Remaining)
 	h := &HeldAll{leases: all, client: c}
-	for i, lease := range leases {
-		h.held = append(h.held, c.hold(bases[i], lease, Terms{Renew: true}))
+	for _, base := range bases {
+		h.held = append(h.held, c.hold(base, lock.lease(all.Of(base.Name)), Terms{Renew: true}))
 	}
 	seen := sync.OnceFunc(func() {
 		observed := call.as(AllObserved)
 		observed.Held = all.Context().Err() == nil
 		c.recorder.Append(observed)
 	})
-	for _, lease := range leases {
-		context.AfterFunc(lease.Context(), seen)
+	for _, held := range h.held {
+		context.AfterFunc(held.Context(), seen)
 	}
 	return h, nil
 }

@@ -17,9 +17,12 @@ import (
 
 // A Recorder records the events of a run. Its methods may be called from several goroutines.
 type Recorder struct {
-	now       func() time.Duration
-	registers registers
-	source    sourceVersions
+	now func() time.Duration
+
+	// data guards what the clients share. It is held until an access is recorded, so the history has them in their order.
+	data      sync.Mutex
+	registers map[string]register // by the name of their lock
+	versions  map[string]int      // of the keys in the source behind the caches
 
 	mu       sync.Mutex
 	events   History
@@ -31,10 +34,7 @@ type Recorder struct {
 // NewRecorder returns a Recorder that uses now as the run's clock, usually [Cluster].Now, and writes each event to
 // out immediately, as a line of JSON. If out is nil, it only keeps them in memory.
 func NewRecorder(now func() time.Duration, out io.Writer) *Recorder {
-	return &Recorder{
-		now: now, out: out,
-		registers: registers{each: make(map[string]*register)}, source: sourceVersions{each: make(map[string]int)},
-	}
+	return &Recorder{now: now, out: out, registers: make(map[string]register), versions: make(map[string]int)}
 }
 
 // Append records an event with the current time, which replaces event.At.
@@ -141,18 +141,14 @@ func (h History) WriteTo(w io.Writer) (int64, error) {
 // with the same time, which depends on the scheduler, and error texts, which may list simultaneous causes in any
 // order.
 func (h History) Hash() string {
-	lines := make([][]byte, len(h))
+	lines, from := make([][]byte, len(h)), 0
 	for i, event := range h {
 		event.Err = ""
 		lines[i] = line(event)
-	}
-	for from := 0; from < len(h); {
-		to := from + 1
-		for to < len(h) && h[to].At == h[from].At {
-			to++
+		if to := i + 1; to == len(h) || h[to].At != event.At {
+			slices.SortFunc(lines[from:to], bytes.Compare)
+			from = to
 		}
-		slices.SortFunc(lines[from:to], bytes.Compare)
-		from = to
 	}
 	sum := sha256.Sum256(bytes.Join(lines, nil))
 	return hex.EncodeToString(sum[:])

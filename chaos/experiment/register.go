@@ -1,10 +1,6 @@
 package experiment
 
-import (
-	"sync"
-
-	"github.com/quorumlock/quorumlock/redlock/fence"
-)
+import "github.com/quorumlock/quorumlock/redlock/fence"
 
 // Fencing selects the register that clients read and write under their leases, see load.LockUse.
 type Fencing uint8
@@ -18,54 +14,36 @@ const (
 	Fenced
 )
 
-// registers contains a register for each lock name. Each operation is recorded before the next one starts.
-type registers struct {
-	mu   sync.Mutex
-	each map[string]*register
-}
-
+// A register is what a lock protects.
 type register struct {
 	newest uint64
 	data   string
 }
 
-// access runs do on the register of a lease, and reports whether fencing allowed it.
-func (r *registers) access(h *Held, fencing Fencing, do func(*register) Event) bool {
+// access reads or writes the register of the lease, and reports whether fencing allowed it.
+func (h *Held) access(kind Kind, fencing Fencing) bool {
 	h.client.waitWhileHalted()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	reg := r.each[h.base.Name]
-	if reg == nil {
-		reg = new(register)
-		r.each[h.base.Name] = reg
+	r, e := h.client.recorder, h.base.as(kind)
+	r.data.Lock()
+	defer r.data.Unlock()
+	old := r.registers[e.Name]
+	allowed := fencing != Fenced || fence.Check(e.Name, e.Token, old.newest) == nil
+	e.Data = old.data
+	if kind == Wrote {
+		e.Data, e.Held = e.ID().String(), allowed
 	}
-	if fencing == Fenced && fence.Check(h.base.Name, h.base.Token, reg.newest) != nil {
-		return false
+	if allowed {
+		r.registers[e.Name] = register{newest: max(old.newest, e.Token), data: e.Data}
 	}
-	reg.newest = max(reg.newest, h.base.Token)
-	h.client.recorder.Append(do(reg))
-	return true
+	if allowed || kind == Wrote {
+		r.Append(e)
+	}
+	return allowed
 }
 
 // ReadRegister reads the register that the lease protects, and reports whether fencing allowed it.
-func (h *Held) ReadRegister(fencing Fencing) bool {
-	return h.client.recorder.registers.access(h, fencing, func(r *register) Event {
-		e := h.base.as(Read)
-		e.Data = r.data
-		return e
-	})
-}
+func (h *Held) ReadRegister(fencing Fencing) bool { return h.access(Read, fencing) }
 
 // WriteRegister writes a new value to the register, even if the lease is no longer valid: no client can check its lease
 // and write in one step. Rejected writes are recorded too.
-func (h *Held) WriteRegister(fencing Fencing) {
-	e := h.base.as(Wrote)
-	e.Data = h.base.ID().String()
-	taken := h.client.recorder.registers.access(h, fencing, func(r *register) Event {
-		r.data, e.Held = e.Data, true
-		return e
-	})
-	if !taken {
-		h.client.recorder.Append(e)
-	}
-}
+func (h *Held) WriteRegister(fencing Fencing) { h.access(Wrote, fencing) }

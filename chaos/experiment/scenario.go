@@ -1,6 +1,7 @@
 package experiment
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -116,9 +117,7 @@ const defaultTTL = 2 * time.Second
 // withDefaults returns the scenario with all defaults filled in.
 func (s Scenario) withDefaults() Scenario {
 	s.Load = s.Load.WithDefaults()
-	if s.Calm == 0 {
-		s.Calm = 3 * s.Load.TTL
-	}
+	s.Calm = cmp.Or(s.Calm, 3*s.Load.TTL)
 	return s
 }
 
@@ -127,9 +126,7 @@ func (l Load) WithDefaults() Load {
 	if len(l.Locks) == 0 {
 		l.Locks = []string{"job"}
 	}
-	if l.TTL == 0 {
-		l.TTL = defaultTTL
-	}
+	l.TTL = cmp.Or(l.TTL, defaultTTL)
 	if l.Open == nil {
 		l.Open = Redlock()
 	}

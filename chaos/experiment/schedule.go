@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -177,26 +176,13 @@ func outside(list []int, count int) bool {
 
 // String describes the fault in one line, such as "2s for 1s: pause of nodes [0 3]".
 func (f Fault) String() string {
-	var text strings.Builder
-	fmt.Fprint(&text, f.At)
-	if f.On != "" {
-		fmt.Fprintf(&text, " or later, on the next %q", string(f.On))
-	}
-	if f.For > 0 {
-		fmt.Fprintf(&text, " for %v", f.For)
-	}
-	fmt.Fprintf(&text, ": %s", f.Kind)
-	if len(f.Nodes) > 0 {
-		fmt.Fprintf(&text, " of nodes %v", f.Nodes)
-	}
-	if len(f.Clients) > 0 {
-		fmt.Fprintf(&text, " of clients %v", f.Clients)
-	}
-	if f.By != 0 {
-		fmt.Fprintf(&text, " by %v", f.By)
-	}
-	if f.Amount != 0 {
-		fmt.Fprintf(&text, " at %v", f.Amount)
-	}
-	return text.String()
+	text := sentence(f.At.String())
+	text.addIf(f.On != "", " or later, on the next %q", f.On)
+	text.addIf(f.For > 0, " for %v", f.For)
+	text += ": " + sentence(f.Kind)
+	text.addIf(len(f.Nodes) > 0, " of nodes %v", f.Nodes)
+	text.addIf(len(f.Clients) > 0, " of clients %v", f.Clients)
+	text.addIf(f.By != 0, " by %v", f.By)
+	text.addIf(f.Amount != 0, " at %v", f.Amount)
+	return string(text)
 }

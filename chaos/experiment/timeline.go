@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 )
 
@@ -32,38 +33,26 @@ func (e *Event) who() string {
 }
 
 // what describes the event in one line.
-func (e *Event) what() string {
-	text := string(e.Kind)
-	add := func(format string, args ...any) { text += fmt.Sprintf(" "+format, args...) }
-	if e.Fault != "" {
-		add("%s", e.Fault)
-	}
-	if e.Op != "" {
-		add("by %s of %.6s", e.Op, e.Value)
-	}
-	if e.Name != "" {
-		add("%q", e.Name)
-	}
-	if e.Before != "" && e.Before != e.Value {
-		add("(was %.6s)", e.Before)
-	}
-	if e.Next != "" {
-		add("(now %.6s)", e.Next)
-	}
-	if e.Token > 0 {
-		add("token %d", e.Token)
-	}
-	if e.Votes > 0 {
-		add("votes %d", e.Votes)
-	}
-	switch e.Kind {
-	case Acquired, Observed, Extended, ReleaseInvoked:
-		add("%v left", e.Remaining)
-	case Changed, Found:
-		add("kept for %v", e.Remaining)
-	}
-	if e.Err != "" {
-		add("(%s)", e.Err)
-	}
+func (e *Event) what() sentence {
+	text := sentence(e.Kind)
+	text.addIf(e.Fault != "", " %s", e.Fault)
+	text.addIf(e.Op != "", " by %s of %.6s", e.Op, e.Value)
+	text.addIf(e.Name != "", " %q", e.Name)
+	text.addIf(e.Before != "" && e.Before != e.Value, " (was %.6s)", e.Before)
+	text.addIf(e.Next != "", " (now %.6s)", e.Next)
+	text.addIf(e.Token > 0, " token %d", e.Token)
+	text.addIf(e.Votes > 0, " votes %d", e.Votes)
+	text.addIf(slices.Contains([]Kind{Acquired, Observed, Extended, ReleaseInvoked}, e.Kind), " %v left", e.Remaining)
+	text.addIf(e.Kind == Changed || e.Kind == Found, " kept for %v", e.Remaining)
+	text.addIf(e.Err != "", " (%s)", e.Err)
 	return text
+}
+
+// A sentence describes an event or a fault by those of its fields that apply.
+type sentence string
+
+func (s *sentence) addIf(applies bool, format string, args ...any) {
+	if applies {
+		*s += sentence(fmt.Sprintf(format, args...))
+	}
 }
