@@ -64,20 +64,22 @@ func provesValidity(e *event) bool {
 	return false
 }
 
+// A leaseOn identifies an attempt or its lease on one lock.
+type leaseOn struct {
+	id   experiment.LeaseID
+	name string
+}
+
 // attemptsByName returns the attempts for each lock name, ordered by their start.
 func attemptsByName(h history) map[string][]*attempt {
-	type key struct {
-		id   experiment.LeaseID
-		name string
-	}
-	byName, byKey := make(map[string][]*attempt), make(map[key]*attempt)
+	byName, byKey := make(map[string][]*attempt), make(map[leaseOn]*attempt)
 	for i := range h {
 		e := &h[i]
-		a := byKey[key{e.ID(), e.Name}]
+		a := byKey[leaseOn{e.ID(), e.Name}]
 		if e.Kind == experiment.AcquireInvoked || e.Kind == experiment.Acquired && (a == nil || a.given != nil) {
 			last := h[len(h)-1].At
 			a = &attempt{id: e.ID(), begin: e.At, outcome: last, free: last}
-			byName[e.Name], byKey[key{a.id, e.Name}] = append(byName[e.Name], a), a
+			byName[e.Name], byKey[leaseOn{a.id, e.Name}] = append(byName[e.Name], a), a
 		}
 		if a != nil {
 			a.take(e)

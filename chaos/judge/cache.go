@@ -213,12 +213,8 @@ const recentFailure = 2 * time.Second
 
 // endsEarly reports whether the clients were already being stopped at that time.
 func endsEarly(h history, at time.Duration) bool {
-	for _, e := range slices.Backward(h) {
-		if e.Kind == experiment.Ended {
-			return at >= e.At-stopWindow
-		}
-	}
-	return false
+	end := lastOf(h, experiment.Ended)
+	return end >= 0 && at >= h[end].At-stopWindow
 }
 
 // stopWindow is longer than a client keeps its cache open after it was told to stop, until the end of the run.

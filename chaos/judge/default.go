@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
@@ -33,26 +34,13 @@ type Bounds struct {
 	Search time.Duration
 }
 
-func (b Bounds) orDefault() Bounds {
-	if b.Votes == 0 {
-		b.Votes = b.Nodes/2 + 1
-	}
-	if b.Late == 0 {
-		b.Late = 250 * time.Millisecond
-	}
-	if b.Margin == 0 {
-		b.Margin = b.TTL / 50
-	}
-	if b.Search == 0 {
-		b.Search = time.Minute
-	}
-	return b
-}
-
 // Default returns the invariants that every run with a lock must satisfy, as long as faults stay within the lock's
 // assumptions. If the run uses [experiment.Fenced] registers, add [WritesFenced].
-func Default(bounds Bounds) []experiment.Invariant {
-	b := bounds.orDefault()
+func Default(b Bounds) []experiment.Invariant {
+	b.Votes = cmp.Or(b.Votes, b.Nodes/2+1)
+	b.Late = cmp.Or(b.Late, 250*time.Millisecond)
+	b.Margin = cmp.Or(b.Margin, b.TTL/50)
+	b.Search = cmp.Or(b.Search, time.Minute)
 	invariants := []experiment.Invariant{
 		WellFormed,
 		MutualExclusion,

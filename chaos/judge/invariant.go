@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"slices"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
@@ -36,4 +37,14 @@ func perEvent(describe func(event) string) func(history, reporter) {
 			}
 		}
 	}
+}
+
+// lastOf returns the index of the last event of a kind, or -1.
+func lastOf(h history, kind experiment.Kind) int {
+	for i, e := range slices.Backward(h) {
+		if e.Kind == kind {
+			return i
+		}
+	}
+	return -1
 }

@@ -38,24 +38,21 @@ func EveryKeyExpires(lifetime time.Duration) experiment.Invariant {
 //
 // A history without Ended, or without Looked after it, is a violation too.
 var NoOrphans = newInvariant("no-orphans", "no key remains after all clients have stopped", func(h history, report reporter) {
-	end, last := -1, time.Duration(0)
-	for i, e := range h {
-		if last = e.At; e.Kind == experiment.Ended {
-			end = i // keys found earlier may have been in use
-		}
+	var last time.Duration
+	if len(h) > 0 {
+		last = h[len(h)-1].At
 	}
+	end := lastOf(h, experiment.Ended) // keys found earlier may have been in use
 	if end < 0 {
 		report(last, "the history does not end, so nobody looked after its end")
 		return
 	}
-	looked := false
 	for _, e := range h[end:] {
-		looked = looked || e.Kind == experiment.Looked
 		if e.Kind == experiment.Found {
 			report(e.At, fmt.Sprintf("node %s still has %q with value %q, for %v more", e.Node, e.Name, e.Value, e.Remaining), e)
 		}
 	}
-	if !looked {
+	if lastOf(h, experiment.Looked) < end {
 		report(last, "nobody looked at all nodes after the end")
 	}
 })

@@ -26,8 +26,8 @@ func Liveness(idle time.Duration) experiment.Invariant {
 // afterHealing returns a check of what happens after all faults have ended. It is a violation if they do not end.
 func afterHealing(check func(h history, healed time.Duration, report reporter)) func(history, reporter) {
 	return func(h history, report reporter) {
-		if healed, ok := healing(h); ok {
-			check(h, healed, report)
+		if healed := lastOf(h, experiment.Healed); healed >= 0 {
+			check(h, h[healed].At, report)
 		} else {
 			report(0, "the faults never end, so nothing shows that the lock recovers")
 		}
@@ -58,24 +58,14 @@ func (w Wait) String() string {
 // LongestWait returns the longest wait after all faults have ended, or the zero Wait if there is none.
 func LongestWait(h experiment.History) Wait {
 	var longest Wait
-	if healed, ok := healing(h); ok {
-		for _, wait := range waits(h, healed, retryGap) {
+	if healed := lastOf(h, experiment.Healed); healed >= 0 {
+		for _, wait := range waits(h, h[healed].At, retryGap) {
 			if longest.Name == "" || wait.For > longest.For {
 				longest = wait
 			}
 		}
 	}
 	return longest
-}
-
-// healing returns when the last fault ended.
-func healing(h history) (time.Duration, bool) {
-	for _, e := range slices.Backward(h) {
-		if e.Kind == experiment.Healed {
-			return e.At, true
-		}
-	}
-	return 0, false
 }
 
 // waits returns the waits on all names after healed. A client that tries again within back after a failed attempt

@@ -24,50 +24,34 @@ func LostUpdates(h experiment.History) int {
 	return updates
 }
 
-// A registerLog is the state of one register after the events so far.
-type registerLog struct {
-	seen    event // event with the greatest token
-	content event // last accepted write; no Kind before the first
-	basis   map[experiment.LeaseID]string
-}
-
-// checkRegisters reports the stale writes that a register took, and the updates that were lost.
+// checkRegisters reports the stale writes that a register took, and the updates that were lost: a write overwrote data
+// that its lease had not read. Writes of leases that have read nothing lose no update.
 func checkRegisters(h history, stale, lost reporter) {
-	registers := make(map[string]*registerLog)
+	var (
+		greatest = make(map[string]event)   // the access with the greatest token, by register
+		written  = make(map[string]event)   // the last accepted write
+		knows    = make(map[leaseOn]string) // the data that a lease has last read or written
+	)
 	for _, e := range h {
-		if e.Kind != experiment.Read && (e.Kind != experiment.Wrote || !e.Held) {
+		wrote := e.Kind == experiment.Wrote && e.Held
+		if !wrote && e.Kind != experiment.Read {
 			continue
 		}
-		r := registers[e.Name]
-		if r == nil {
-			r = &registerLog{basis: make(map[experiment.LeaseID]string)}
-			registers[e.Name] = r
-		}
-		if e.Kind == experiment.Wrote && e.Token < r.seen.Token && e.Token != 0 {
+		seen, content := greatest[e.Name], written[e.Name]
+		if e.Token >= seen.Token {
+			greatest[e.Name] = e
+		} else if wrote && e.Token != 0 {
 			stale(e.At, fmt.Sprintf("the register of %q took %q from %v with token %d, after token %d of %v at %v",
-				e.Name, e.Data, e.ID(), e.Token, r.seen.Token, r.seen.ID(), r.seen.At), r.seen, e)
+				e.Name, e.Data, e.ID(), e.Token, seen.Token, seen.ID(), seen.At), seen, e)
 		}
-		if e.Kind == experiment.Wrote && r.loses(e) {
+		lease := leaseOn{e.ID(), e.Name}
+		if basis, known := knows[lease]; wrote && known && content.Kind != "" && basis != content.Data {
 			lost(e.At, fmt.Sprintf("the register of %q lost %q of %v: %v wrote %q without having read it",
-				e.Name, r.content.Data, r.content.ID(), e.ID(), e.Data), r.content, e)
+				e.Name, content.Data, content.ID(), e.ID(), e.Data), content, e)
 		}
-		r.take(e)
+		knows[lease] = e.Data
+		if wrote {
+			written[e.Name] = e
+		}
 	}
-}
-
-// loses reports whether the write overwrites data that its lease had not read. Writes of leases that have read
-// nothing are not judged.
-func (r *registerLog) loses(write event) bool {
-	basis, known := r.basis[write.ID()]
-	return known && r.content.Kind != "" && basis != r.content.Data
-}
-
-func (r *registerLog) take(e event) {
-	if e.Token >= r.seen.Token {
-		r.seen = e
-	}
-	if e.Kind == experiment.Wrote {
-		r.content = e
-	}
-	r.basis[e.ID()] = e.Data
 }

@@ -2,6 +2,7 @@ package judge
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -135,25 +136,17 @@ func (r Report) writeHead(text *bytes.Buffer) {
 
 // faults lists the kinds of faults that took effect or were required.
 func (r Report) faults() string {
-	kinds := maps.Clone(r.Covered.Faults)
-	if kinds == nil {
-		kinds = make(map[experiment.FaultKind]int)
-	}
-	for kind := range r.Least.Faults {
-		kinds[kind] = r.Covered.Faults[kind]
-	}
-	if len(kinds) == 0 {
-		return "none"
-	}
+	kinds := slices.AppendSeq(slices.Collect(maps.Keys(r.Covered.Faults)), maps.Keys(r.Least.Faults))
+	slices.Sort(kinds)
 	var list []string
-	for _, kind := range sortedKeys(kinds) {
-		entry := fmt.Sprintf("%s %d", kind, kinds[kind])
+	for _, kind := range slices.Compact(kinds) {
+		entry := fmt.Sprintf("%s %d", kind, r.Covered.Faults[kind])
 		if least := r.Least.Faults[kind]; least > 0 {
 			entry += fmt.Sprintf(" (least %d)", least)
 		}
 		list = append(list, entry)
 	}
-	return strings.Join(list, ", ")
+	return cmp.Or(strings.Join(list, ", "), "none")
 }
 
 func (v Verdict) writeText(text *bytes.Buffer) {

@@ -2,6 +2,7 @@ package judge
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 )
@@ -15,7 +16,7 @@ var WellFormed = newInvariant("well-formed", "the history is consistent", func(h
 	for _, e := range h {
 		if e.At < before.At {
 			report(e.At, fmt.Sprintf("%s at %v follows %s at %v", e.Kind, e.At, before.Kind, before.At), e)
-		} else if isLeaseEvent(e.Kind) {
+		} else if slices.Contains(leaseEvents, e.Kind) {
 			if text := checkLeaseEvent(lives, e); text != "" {
 				report(e.At, text, e)
 			}
@@ -31,16 +32,12 @@ type attemptState struct {
 	released bool
 }
 
-// isLeaseEvent reports whether events of the kind belong to an attempt or its lease.
-func isLeaseEvent(kind experiment.Kind) bool {
-	switch kind {
-	case experiment.AcquireInvoked, experiment.Acquired, experiment.Refused, experiment.Observed,
-		experiment.ExtendInvoked, experiment.Extended, experiment.ExtendFailed, experiment.Jeopardized,
-		experiment.Lost, experiment.ReleaseInvoked, experiment.Released, experiment.ReleaseFailed, experiment.Read,
-		experiment.Wrote:
-		return true
-	}
-	return false
+// leaseEvents are the kinds of events that belong to an attempt or its lease.
+var leaseEvents = []experiment.Kind{
+	experiment.AcquireInvoked, experiment.Acquired, experiment.Refused, experiment.Observed,
+	experiment.ExtendInvoked, experiment.Extended, experiment.ExtendFailed, experiment.Jeopardized,
+	experiment.Lost, experiment.ReleaseInvoked, experiment.Released, experiment.ReleaseFailed, experiment.Read,
+	experiment.Wrote,
 }
 
 // checkLeaseEvent processes the next event of an attempt, and describes what is wrong with it, if anything.
