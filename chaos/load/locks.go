@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -61,21 +62,24 @@ func WithWork(l experiment.Load) experiment.Load {
 func Contend(how LockUse) func(ctx context.Context, c *experiment.Client) {
 	return func(ctx context.Context, c *experiment.Client) {
 		m := how
-		if m.Rest == 0 {
-			m.Rest = c.Load().TTL / 20
-		}
-		if m.Hold == 0 {
-			m.Hold = c.Load().TTL / 10
-		}
-		atOnce(ctx, c, m.Calls, func(ctx context.Context, call int, _ time.Duration) {
-			w := contender{
-				LockUse: m, Client: c,
-				dice:    dice.New(c.Seed(), uint64(call)),              //nolint:gosec // not negative
-				options: dice.New(c.Seed(), uint64(call), optionDraws), //nolint:gosec // not negative
+		m.Rest, m.Hold = cmp.Or(m.Rest, c.Load().TTL/20), cmp.Or(m.Hold, c.Load().TTL/10)
+		m.contend(ctx, c, func(ctx context.Context, w *contender) {
+			for w.Sleep(ctx, w.untilNext()) {
+				w.round(ctx)
 			}
-			w.work(ctx)
 		})
 	}
+}
+
+// contend calls work with a contender for each of the client's concurrent calls.
+func (m LockUse) contend(ctx context.Context, c *experiment.Client, work func(context.Context, *contender)) {
+	atOnce(ctx, c, m.Calls, func(ctx context.Context, call int, _ time.Duration) {
+		work(ctx, &contender{
+			LockUse: m, Client: c,
+			dice:    dice.New(c.Seed(), uint64(call)),              //nolint:gosec // not negative
+			options: dice.New(c.Seed(), uint64(call), optionDraws), //nolint:gosec // not negative
+		})
+	})
 }
 
 // atOnce calls work in as many goroutines as the client has concurrent calls, which is one by default. apart is a time
@@ -120,12 +124,6 @@ type contender struct {
 // optionDraws separates the random numbers for a call's options from all others of its client.
 const optionDraws = 1
 
-func (w *contender) work(ctx context.Context) {
-	for w.Sleep(ctx, w.untilNext()) {
-		w.round(ctx)
-	}
-}
-
 // untilNext returns how long to wait before the next attempt.
 func (w *contender) untilNext() time.Duration {
 	if w.Beat > 0 {
@@ -148,13 +146,9 @@ const (
 func (w *contender) round(ctx context.Context) {
 	name := w.Load().Locks[w.dice.Pick(len(w.Load().Locks))]
 	use := w.use()
-	terms := experiment.Terms{TTL: w.Load().TTL, Renew: use == renewing, Wait: w.dice.Share(w.Wait)}
-	patience := w.Load().TTL
-	if w.dice.Share(w.Hurry) {
-		patience = w.dice.UpTo(min(w.Load().TTL/40, 50*time.Millisecond))
-	}
-	asking, cancel := context.WithTimeout(ctx, patience)
-	w.addOptions(&terms, &w.options)
+	terms := w.terms()
+	terms.Renew, terms.Wait = use == renewing, w.dice.Share(w.Wait)
+	asking, cancel := w.asking(ctx, w.Load().TTL)
 	held, err := w.Acquire(asking, name, terms)
 	cancel()
 	if err != nil {
@@ -169,15 +163,29 @@ func (w *contender) round(ctx context.Context) {
 		w.abandon(ctx, held)
 		return
 	}
-	// The lease is also released if ctx has ended.
-	release, cancel := context.WithTimeout(context.WithoutCancel(ctx), w.Load().TTL)
-	defer cancel()
-	_ = held.Release(release) // the history has the result
+	w.release(ctx, held.Release)
 }
 
-// addOptions draws the options of a call.
-func (m LockUse) addOptions(terms *experiment.Terms, d *dice.Dice) {
-	terms.HomeFirst, terms.Job = d.Share(m.HomeFirst), d.Share(m.Job)
+// terms draws the options of a call.
+func (w *contender) terms() experiment.Terms {
+	return experiment.Terms{TTL: w.Load().TTL, HomeFirst: w.options.Share(w.HomeFirst), Job: w.options.Share(w.Job)}
+}
+
+// asking returns the context of an attempt. It ends early for those that hurry, and otherwise after patience, unless that is 0.
+func (w *contender) asking(ctx context.Context, patience time.Duration) (context.Context, context.CancelFunc) {
+	if w.dice.Share(w.Hurry) {
+		patience = w.dice.UpTo(min(w.Load().TTL/40, 50*time.Millisecond))
+	} else if patience == 0 {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, patience)
+}
+
+// release calls a function that releases leases, also if ctx has ended.
+func (w *contender) release(ctx context.Context, release func(context.Context) error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), w.Load().TTL)
+	defer cancel()
+	_ = release(ctx) // the history has the result
 }
 
 // lateVotes is how long to wait for late votes, which prolong a lease. It is two node timeouts of a short lease.

@@ -2,10 +2,8 @@ package load
 
 import (
 	"context"
-	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
-	"github.com/quorumlock/quorumlock/chaos/internal/dice"
 )
 
 // ContendForPermits returns a function for [experiment.Load].Work that acquires and releases permits of the load's
@@ -13,35 +11,28 @@ import (
 // the fields Rest, Hold, Wait, Hurry, Abandon, Calls, HomeFirst and Job.
 func ContendForPermits(how LockUse, sizes ...int) func(ctx context.Context, c *experiment.Client) {
 	return func(ctx context.Context, c *experiment.Client) {
-		atOnce(ctx, c, how.Calls, func(ctx context.Context, call int, _ time.Duration) {
-			d := dice.New(c.Seed(), uint64(call))                    //nolint:gosec // not negative
-			options := dice.New(c.Seed(), uint64(call), optionDraws) //nolint:gosec // not negative
-			for c.Sleep(ctx, d.UpTo(how.Rest)) {
-				terms := experiment.Terms{TTL: c.Load().TTL, Permits: sizes[c.Number()%len(sizes)]}
-				how.addOptions(&terms, &options)
-				usePermit(ctx, c, how, d, terms)
+		how.contend(ctx, c, func(ctx context.Context, w *contender) {
+			for w.Sleep(ctx, w.dice.UpTo(w.Rest)) {
+				terms := w.terms()
+				terms.Permits = sizes[c.Number()%len(sizes)]
+				usePermit(ctx, *w, terms)
 			}
 		})
 	}
 }
 
-func usePermit(ctx context.Context, c *experiment.Client, m LockUse, d dice.Dice, terms experiment.Terms) {
-	asking, cancel := ctx, context.CancelFunc(func() {})
-	if d.Share(m.Hurry) {
-		asking, cancel = context.WithTimeout(ctx, d.UpTo(min(c.Load().TTL/40, 50*time.Millisecond)))
-	}
-	terms.Wait = d.Share(m.Wait)
-	held, err := c.AcquirePermit(asking, c.Load().Locks[0], terms)
+// usePermit makes one attempt. It draws from a copy of the contender's dice, which only the rests move on.
+func usePermit(ctx context.Context, w contender, terms experiment.Terms) {
+	asking, cancel := w.asking(ctx, 0)
+	terms.Wait = w.dice.Share(w.Wait)
+	held, err := w.AcquirePermit(asking, w.Load().Locks[0], terms)
 	cancel()
 	if err != nil {
 		return
 	}
-	c.Sleep(ctx, d.UpTo(m.Hold))
+	w.Sleep(ctx, w.dice.UpTo(w.Hold))
 	held.Observe()
-	if d.Share(m.Abandon) && !c.Calm() {
-		return
+	if !w.dice.Share(w.Abandon) || w.Calm() {
+		w.release(ctx, held.Release)
 	}
-	release, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.Load().TTL)
-	defer cancel()
-	_ = held.Release(release) // the history has the result
 }

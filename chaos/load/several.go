@@ -2,7 +2,6 @@ package load
 
 import (
 	"context"
-	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 	"github.com/quorumlock/quorumlock/chaos/internal/dice"
@@ -13,33 +12,30 @@ import (
 // one lock of some sets before the others.
 func ContendForSeveral(how LockUse) func(ctx context.Context, c *experiment.Client) {
 	return func(ctx context.Context, c *experiment.Client) {
-		d := dice.Dice(c.Seed())
-		for c.Sleep(ctx, d.UpTo(how.Rest)) {
-			useSeveral(ctx, c, how, &d)
+		w := contender{LockUse: how, Client: c, dice: dice.Dice(c.Seed())}
+		for w.Sleep(ctx, w.dice.UpTo(w.Rest)) {
+			w.useSeveral(ctx)
 		}
 	}
 }
 
-func useSeveral(ctx context.Context, c *experiment.Client, m LockUse, d *dice.Dice) {
+func (w *contender) useSeveral(ctx context.Context) {
 	var names []string
-	for _, i := range d.Some(1+d.Pick(len(c.Load().Locks)), len(c.Load().Locks)) {
-		names = append(names, c.Load().Locks[i])
+	for _, i := range w.dice.Some(1+w.dice.Pick(len(w.Load().Locks)), len(w.Load().Locks)) {
+		names = append(names, w.Load().Locks[i])
 	}
-	asking, cancel := ctx, context.CancelFunc(func() {})
-	if d.Share(m.Hurry) {
-		asking, cancel = context.WithTimeout(ctx, d.UpTo(min(c.Load().TTL/40, 50*time.Millisecond)))
-	}
-	held, err := c.AcquireAll(asking, names, experiment.Terms{TTL: c.Load().TTL, Wait: d.Share(m.Wait)})
+	asking, cancel := w.asking(ctx, 0)
+	held, err := w.AcquireAll(asking, names, experiment.Terms{TTL: w.Load().TTL, Wait: w.dice.Share(w.Wait)})
 	cancel()
 	if err != nil {
 		return
 	}
-	c.Sleep(ctx, d.UpTo(m.Hold))
+	w.Sleep(ctx, w.dice.UpTo(w.Hold))
 	held.Observe()
-	release, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.Load().TTL)
-	defer cancel()
-	if d.Share(0.2) {
-		_ = held.ReleaseOne(release, d.Pick(len(names))) // the history has the result
-	}
-	_ = held.Release(release)
+	w.release(ctx, func(ctx context.Context) error {
+		if w.dice.Share(0.2) {
+			_ = held.ReleaseOne(ctx, w.dice.Pick(len(names))) // the history has the result
+		}
+		return held.Release(ctx)
+	})
 }
