@@ -15,14 +15,14 @@ func ContendForPermits(how LockUse, sizes ...int) func(ctx context.Context, c *e
 			for w.Sleep(ctx, w.dice.UpTo(w.Rest)) {
 				terms := w.terms()
 				terms.Permits = sizes[c.Number()%len(sizes)]
-				usePermit(ctx, *w, terms)
+				usePermit(ctx, w, terms)
 			}
 		})
 	}
 }
 
-// usePermit makes one attempt. It draws from a copy of the contender's dice, which only the rests move on.
-func usePermit(ctx context.Context, w contender, terms experiment.Terms) {
+// usePermit makes one attempt.
+func usePermit(ctx context.Context, w *contender, terms experiment.Terms) {
 	asking, cancel := w.asking(ctx, 0)
 	terms.Wait = w.dice.Share(w.Wait)
 	held, err := w.AcquirePermit(asking, w.Load().Locks[0], terms)
