@@ -44,108 +44,131 @@ type Band struct {
 	Label    string
 }
 
-// A frame is the area of a chart's data, in the units of its SVG.
-type frame struct{ width, height, left, right, top, bottom float64 }
+// markup is HTML or SVG.
+type markup struct{ strings.Builder }
 
-func (c Chart) frame() frame {
-	if c.Small {
-		return frame{width: 400, height: 236, left: 74, right: 12, top: 12, bottom: 44}
-	}
-	return frame{width: 620, height: 360, left: 78, right: 16, top: 14, bottom: 48}
-}
-
-func (f frame) x(t float64) float64 { return f.left + t*(f.width-f.left-f.right) }
-func (f frame) y(t float64) float64 { return f.height - f.bottom - t*(f.height-f.top-f.bottom) }
-
-// SVG returns the chart as an SVG element.
-func (c Chart) SVG() string {
-	f := c.frame()
-	x, y := c.X.fit(c.values(func(p Point) []float64 { return []float64{p.X} })), c.Y.fit(c.values(spread))
-	var b strings.Builder
-	fmt.Fprintf(&b, `<svg viewBox="0 0 %.0f %.0f" role="img" aria-label="%s">`, f.width, f.height, html.EscapeString(c.Title))
-	c.drawBands(&b, f, x)
-	drawGrid(&b, f, x, y)
-	for _, s := range c.Series {
-		c.drawSeries(&b, f, x, y, s)
-	}
-	b.WriteString("</svg>")
-	return b.String()
-}
-
-// values returns all values for an axis.
-func (c Chart) values(of func(Point) []float64) []float64 {
-	var all []float64
-	for _, s := range c.Series {
-		for _, p := range s.Points {
-			all = append(all, of(p)...)
+// add adds formatted markup. It escapes all arguments that are strings.
+func (m *markup) add(format string, args ...any) {
+	for i, arg := range args {
+		if text, is := arg.(string); is {
+			args[i] = html.EscapeString(text)
 		}
 	}
-	return all
+	fmt.Fprintf(m, format, args...)
 }
 
-func spread(p Point) []float64 {
-	if p.Low == 0 && p.High == 0 {
-		return []float64{p.Y}
+// A canvas is a chart while it is drawn. Its sizes are in the units of the SVG.
+type canvas struct {
+	Chart
+	markup
+	class                    string
+	width, height            float64
+	left, right, top, bottom float64 // edges of the area of the data
+	xAxis, yAxis             fitted
+}
+
+// x and y return the position of a value, or NaN if the axis cannot show it.
+func (c *canvas) x(v float64) float64 { return c.left + c.xAxis.at(v)*(c.right-c.left) }
+func (c *canvas) y(v float64) float64 { return c.bottom - c.yAxis.at(v)*(c.bottom-c.top) }
+
+// Figure returns the chart with its title, legend and note as an HTML element.
+func (c Chart) Figure() string {
+	on := &canvas{Chart: c, class: "chart", width: 620, height: 360, left: 78, right: 604, top: 14, bottom: 312}
+	if c.Small {
+		on = &canvas{Chart: c, class: "chart small", width: 400, height: 236, left: 74, right: 388, top: 12, bottom: 192}
 	}
-	return []float64{p.Low, p.Y, p.High}
+	var xs, ys []float64
+	for _, s := range c.Series {
+		for _, p := range s.Points {
+			xs, ys = append(xs, p.X), append(ys, p.Y)
+			if p.Low != 0 || p.High != 0 {
+				ys = append(ys, p.Low, p.High)
+			}
+		}
+	}
+	on.xAxis, on.yAxis = c.X.fit(xs), c.Y.fit(ys)
+	on.add(`<figure class="%s" id="%s"><figcaption>%s</figcaption>`, on.class, c.ID, c.Title)
+	on.drawLegend()
+	on.add(`<svg viewBox="0 0 %.0f %.0f" role="img" aria-label="%s">`, on.width, on.height, c.Title)
+	on.drawGrid()
+	for _, s := range c.Series {
+		on.drawSeries(s)
+	}
+	on.add("</svg>")
+	if c.Note != "" {
+		on.add(`<p class="note">%s</p>`, c.Note)
+	}
+	return on.String() + "</figure>"
 }
 
-func (c Chart) drawBands(b *strings.Builder, f frame, x fitted) {
+// drawLegend lists the names of the series.
+func (c *canvas) drawLegend() {
+	c.add(`<ul class="legend">`)
+	for _, s := range c.Series {
+		c.add(`<li class="%s" data-legend="%s"><svg viewBox="0 0 26 14" aria-hidden="true"><path class="line" d="M1 7H25"/>`, s.class(), s.Name)
+		if !c.NoMarks {
+			c.add(`<path class="mark" d="%s" transform="translate(13 7)"/>`, shape(s.Class))
+		}
+		c.add("</svg>%s</li>", s.Name)
+	}
+	c.add("</ul>")
+}
+
+const (
+	lineElement = `<line class="%s" x1="%.1f" y1="%.1f" x2="%.1f" y2="%.1f"/>`
+	textElement = `<text class="%s" x="%.1f" y="%.1f">%s</text>`
+)
+
+// drawGrid draws the bands, the grid and the axes.
+func (c *canvas) drawGrid() {
 	for _, band := range c.Bands {
-		left, right := f.x(x.at(band.From)), f.x(x.at(band.To))
-		fmt.Fprintf(b, `<rect class="band" x="%.1f" y="%.1f" width="%.1f" height="%.1f"/>`, left, f.top, right-left, f.height-f.top-f.bottom)
-		fmt.Fprintf(b, `<text class="band-label" x="%.1f" y="%.1f">%s</text>`, left+5, f.top+13, html.EscapeString(band.Label))
+		left, right := c.x(band.From), c.x(band.To)
+		c.add(`<rect class="band" x="%.1f" y="%.1f" width="%.1f" height="%.1f"/>`, left, c.top, right-left, c.bottom-c.top)
+		c.add(textElement, "band-label", left+5, c.top+13, band.Label)
 	}
-}
-
-// drawGrid draws the axes and the grid.
-func drawGrid(b *strings.Builder, f frame, x, y fitted) {
-	for _, t := range y.ticks {
-		at := f.y(y.at(t))
-		fmt.Fprintf(b, `<line class="grid" x1="%.1f" y1="%.1f" x2="%.1f" y2="%.1f"/>`, f.left, at, f.width-f.right, at)
-		fmt.Fprintf(b, `<text class="tick y" x="%.1f" y="%.1f">%s</text>`, f.left-7, at+4, html.EscapeString(y.axis.format(t)))
+	for _, t := range c.yAxis.ticks {
+		c.add(lineElement, "grid", c.left, c.y(t), c.right, c.y(t))
+		c.add(textElement, "tick y", c.left-7, c.y(t)+4, c.Y.format(t))
 	}
-	base := f.height - f.bottom
-	fmt.Fprintf(b, `<line class="axis" x1="%.1f" y1="%.1f" x2="%.1f" y2="%.1f"/>`, f.left, base, f.width-f.right, base)
-	for _, t := range x.ticks {
-		at := f.x(x.at(t))
-		fmt.Fprintf(b, `<line class="axis" x1="%.1f" y1="%.1f" x2="%.1f" y2="%.1f"/>`, at, base, at, base+4)
-		fmt.Fprintf(b, `<text class="tick x" x="%.1f" y="%.1f">%s</text>`, at, base+17, html.EscapeString(x.axis.format(t)))
+	c.add(lineElement, "axis", c.left, c.bottom, c.right, c.bottom)
+	for _, t := range c.xAxis.ticks {
+		c.add(lineElement, "axis", c.x(t), c.bottom, c.x(t), c.bottom+4)
+		c.add(textElement, "tick x", c.x(t), c.bottom+17, c.X.format(t))
 	}
-	fmt.Fprintf(b, `<text class="label x" x="%.1f" y="%.1f">%s</text>`, f.x(0.5), f.height-6, html.EscapeString(x.axis.Label))
-	fmt.Fprintf(b, `<text class="label y" transform="translate(13 %.1f) rotate(-90)">%s</text>`, f.y(0.5), html.EscapeString(y.axis.Label))
+	c.add(textElement, "label x", (c.left+c.right)/2, c.height-6, c.X.Label)
+	c.add(`<text class="label y" transform="translate(13 %.1f) rotate(-90)">%s</text>`, (c.top+c.bottom)/2, c.Y.Label)
 }
 
 // drawSeries draws a line, its marks and their ranges. Marks show their values as tooltips.
-func (c Chart) drawSeries(b *strings.Builder, f frame, x, y fitted, s Series) {
-	var line, marks strings.Builder
+func (c *canvas) drawSeries(s Series) {
+	var line, marks markup
 	drawn, joined := 0, false
 	for _, p := range s.Points {
-		px, py := f.x(x.at(p.X)), f.y(y.at(p.Y))
-		if math.IsNaN(px) || math.IsNaN(py) {
+		x, y := c.x(p.X), c.y(p.Y)
+		if math.IsNaN(x) || math.IsNaN(y) {
 			joined = false
 			continue
 		}
 		if !joined {
-			fmt.Fprintf(&line, "M%.1f %.1f", px, py)
+			line.add("M%.1f %.1f", x, y)
 		}
-		fmt.Fprintf(&line, "L%.1f %.1f", px, py) // also after M, so that a point between two gaps is drawn as a dot
+		line.add("L%.1f %.1f", x, y) // also after M, so that a point between two gaps is drawn as a dot
 		drawn++
 		joined = true
 		if c.NoMarks {
 			continue
 		}
-		if low, high := f.y(y.at(p.Low)), f.y(y.at(p.High)); p.High > p.Low && !math.IsNaN(low) {
-			fmt.Fprintf(&marks, `<line class="spread" x1="%.1f" y1="%.1f" x2="%.1f" y2="%.1f"/>`, px, low, px, high)
+		if p.High > p.Low && !math.IsNaN(c.y(p.Low)) {
+			marks.add(lineElement, "spread", x, c.y(p.Low), x, c.y(p.High))
 		}
-		fmt.Fprintf(&marks, `<path class="mark" d="%s" transform="translate(%.1f %.1f)"><title>%s: %s, %s</title></path>`, shape(s.Class), px, py,
-			html.EscapeString(s.Name), html.EscapeString(x.axis.format(p.X)), html.EscapeString(y.axis.format(p.Y)))
+		marks.add(`<path class="mark" d="%s" transform="translate(%.1f %.1f)"><title>%s: %s, %s</title></path>`,
+			shape(s.Class), x, y, s.Name, c.X.format(p.X), c.Y.format(p.Y))
 	}
-	fmt.Fprintf(b, `<g class="%s" data-series="%s" data-points="%d">`, s.class(), html.EscapeString(s.Name), drawn)
+	c.add(`<g class="%s" data-series="%s" data-points="%d">`, s.class(), s.Name, drawn)
 	if drawn > 0 {
-		fmt.Fprintf(b, `<path class="line" d="%s"><title>%s</title></path>%s`, line.String(), html.EscapeString(s.Name), marks.String())
+		c.add(`<path class="line" d="%s"><title>%s</title></path>%s`, &line, s.Name, &marks)
 	}
-	b.WriteString("</g>")
+	c.add("</g>")
 }
 
 // shape returns the outline of a mark, centred at 0 0.
@@ -158,39 +181,4 @@ func shape(class int) string {
 		"M0 4.8L4.4 -3.4H-4.4z",
 	}
 	return shapes[class%len(shapes)]
-}
-
-// Legend returns the names of the series as an HTML list.
-func (c Chart) Legend() string {
-	var b strings.Builder
-	b.WriteString(`<ul class="legend">`)
-	for _, s := range c.Series {
-		mark := ""
-		if !c.NoMarks {
-			mark = `<path class="mark"` + attribute("d", shape(s.Class)) + ` transform="translate(13 7)"/>`
-		}
-		fmt.Fprintf(&b, `<li class="%s" data-legend="%s"><svg viewBox="0 0 26 14" aria-hidden="true"><path class="line" d="M1 7H25"/>%s</svg>%s</li>`,
-			s.class(), html.EscapeString(s.Name), mark, html.EscapeString(s.Name))
-	}
-	b.WriteString("</ul>")
-	return b.String()
-}
-
-// Figure returns the chart with its title, legend and note as an HTML element.
-func (c Chart) Figure() string {
-	size := "chart"
-	if c.Small {
-		size = "chart small"
-	}
-	note := ""
-	if c.Note != "" {
-		note = `<p class="note">` + html.EscapeString(c.Note) + `</p>`
-	}
-	return `<figure` + attribute("class", size) + attribute("id", c.ID) + `><figcaption>` + html.EscapeString(c.Title) + `</figcaption>` +
-		c.Legend() + c.SVG() + note + `</figure>`
-}
-
-// attribute returns an attribute of an element, with a leading space.
-func attribute(name, value string) string {
-	return " " + name + `="` + html.EscapeString(value) + `"`
 }
