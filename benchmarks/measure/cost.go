@@ -3,6 +3,8 @@ package measure
 import (
 	"context"
 	"runtime"
+	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -27,3 +29,52 @@ func CostOf(ctx context.Context, servers Servers, do func() error) (c Cost, err 
 	c.Allocs, c.Bytes = after.Mallocs-before.Mallocs, after.TotalAlloc-before.TotalAlloc
 	return c, err
 }
+
+// A Load is what the callers of [Repeat] have done, and its cost.
+type Load struct {
+	Cost
+	Done, Failed atomic.Int64
+	Failure      error // the first one
+	Goroutines   int   // halfway through, in addition to the callers and those that existed before
+}
+
+// Repeat makes callers repeat an operation as fast as possible for d, and each at least so many times. It allocates nothing
+// per operation.
+func Repeat(ctx context.Context, servers Servers, callers int, d time.Duration, least int, operation func(caller int) error) (l *Load, err error) {
+	var (
+		over atomic.Bool
+		all  sync.WaitGroup
+	)
+	l = new(Load)
+	repeat := func(caller int) {
+		done := int64(0)
+		for n := 0; n < least || !over.Load(); n++ {
+			err := operation(caller)
+			if err == nil {
+				done++
+				continue
+			}
+			if l.Failed.Add(1) == 1 {
+				l.Failure = err
+			}
+			time.Sleep(time.Millisecond) // a subject that fails immediately must not use the whole CPU
+		}
+		l.Done.Add(done)
+	}
+	goroutines := runtime.NumGoroutine() + callers
+	l.Cost, err = CostOf(ctx, servers, func() error {
+		for caller := range callers {
+			all.Go(func() { repeat(caller) })
+		}
+		time.Sleep(d / 2)
+		l.Goroutines = max(runtime.NumGoroutine()-goroutines, 0)
+		time.Sleep(d - d/2)
+		over.Store(true)
+		all.Wait()
+		return nil
+	})
+	return l, err
+}
+
+// Per returns the part of a total that falls on each operation that was done.
+func (l *Load) Per(total float64) float64 { return Ratio(total, float64(l.Done.Load())) }

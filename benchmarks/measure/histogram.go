@@ -65,10 +65,8 @@ func Milliseconds(d time.Duration) float64 { return d.Seconds() * 1000 }
 // Distribution summarizes the durations. A quantile beyond which there is less than one of them equals the maximum.
 func (h Histogram) Distribution() Distribution {
 	d := h.Summary()
-	for _, q := range Grid {
-		if d.Count > 0 {
-			d.AtQ = append(d.AtQ, h.at(q))
-		}
+	if d.Count > 0 {
+		d.AtQ = Mapped(Grid, h.at)
 	}
 	return d
 }

@@ -4,9 +4,9 @@ import (
 	"context"
 	"os"
 	"os/exec"
+	"regexp"
 	"runtime"
 	"runtime/debug"
-	"slices"
 	"strings"
 )
 
@@ -20,27 +20,23 @@ type Machine struct {
 	Load     string            `json:"load,omitempty"` // load averages of 1, 5 and 15 minutes at the start, which show other work on the machine
 	Go       string            `json:"go"`
 	Redis    string            `json:"redis"`
-	Revision string            `json:"revision,omitempty"`
-	Modules  map[string]string `json:"modules"` // versions of the measured libraries
+	Revision string            `json:"revision,omitempty"` // commit of the working directory, with a suffix if there are uncommitted changes
+	Modules  map[string]string `json:"modules"`            // versions of the measured libraries
 }
 
 // ThisMachine describes this machine.
 func ThisMachine(ctx context.Context) Machine {
 	m := Machine{
-		OS: runtime.GOOS, Arch: runtime.GOARCH, CPU: cpuModel(), Cores: runtime.NumCPU(), Go: runtime.Version(),
-		Kernel: strings.TrimSpace(readFile("/proc/sys/kernel/osrelease")), Modules: make(map[string]string),
-		Redis: "unknown", Revision: revision(ctx), Load: loadAverages(readFile("/proc/loadavg")),
-	}
-	if out, err := exec.CommandContext(ctx, "redis-server", "--version").Output(); err == nil {
-		for word := range strings.FieldsSeq(string(out)) {
-			if version, ok := strings.CutPrefix(word, "v="); ok {
-				m.Redis = version
-			}
-		}
+		OS: runtime.GOOS, Arch: runtime.GOARCH, Cores: runtime.NumCPU(), Go: runtime.Version(), Modules: make(map[string]string),
+		CPU:      find(`model name\s*: *(.*\S)`, readFile("/proc/cpuinfo")),
+		Kernel:   readFile("/proc/sys/kernel/osrelease"),
+		Load:     loadAverages(readFile("/proc/loadavg")),
+		Redis:    find(` v=(\S+)`, output(ctx, "redis-server", "--version")),
+		Revision: output(ctx, "git", "describe", "--always", "--dirty"),
 	}
 	if build, ok := debug.ReadBuildInfo(); ok {
 		for _, dep := range build.Deps {
-			if measured(dep.Path) {
+			if measured.MatchString(dep.Path) {
 				m.Modules[dep.Path] = dep.Version
 			}
 		}
@@ -48,18 +44,12 @@ func ThisMachine(ctx context.Context) Machine {
 	return m
 }
 
-// measured reports whether a module's version is relevant for the results.
-func measured(path string) bool {
-	libraries := []string{"go-redis", "redsync", "redislock", "sturdyc", "asynq", "watermill-redisstream", "etcd.io/etcd/client/v3", "etcd.io/etcd/server"}
-	return slices.ContainsFunc(libraries, func(part string) bool { return strings.Contains(path, part) })
-}
+// measured matches the modules whose versions are relevant for the results.
+var measured = regexp.MustCompile(`go-redis|redsync|redislock|sturdyc|asynq|watermill-redisstream|etcd\.io/etcd/(client/v3|server)`)
 
-// revision returns the commit of the working directory, with a suffix if there are uncommitted changes.
-func revision(ctx context.Context) string {
-	out, err := exec.CommandContext(ctx, "git", "describe", "--always", "--dirty").Output()
-	if err != nil {
-		return ""
-	}
+// output returns what a command prints.
+func output(ctx context.Context, command string, args ...string) string {
+	out, _ := exec.CommandContext(ctx, command, args...).Output() // one that is missing or fails prints nothing
 	return strings.TrimSpace(string(out))
 }
 
@@ -69,16 +59,15 @@ func loadAverages(text string) string {
 	return strings.Join(fields[:min(len(fields), 3)], " ")
 }
 
-func cpuModel() string {
-	for line := range strings.Lines(readFile("/proc/cpuinfo")) {
-		if name, value, ok := strings.Cut(line, ":"); ok && strings.TrimSpace(name) == "model name" {
-			return strings.TrimSpace(value)
-		}
+// find returns what the group of a pattern matches in a text.
+func find(pattern, text string) string {
+	if match := regexp.MustCompile(pattern).FindStringSubmatch(text); match != nil {
+		return match[1]
 	}
 	return "unknown"
 }
 
 func readFile(name string) string {
 	text, _ := os.ReadFile(name) // missing files are ignored
-	return string(text)
+	return strings.TrimSpace(string(text))
 }

@@ -30,6 +30,36 @@ func TestRoundsRotate(t *testing.T) {
 	}
 }
 
+// What was measured before an error is kept, and the error says where it happened.
+func TestCompareKeepsEarlierWays(t *testing.T) {
+	stop := errors.New("enough")
+	round := func(way int, subject named) (int, error) {
+		if way == 2 && subject == "b" {
+			return 0, stop
+		}
+		return way, nil
+	}
+	runs, err := Compare([]int{1, 2, 3}, "way %d", []named{"a", "b"}, 2, round, func(_ int, subject named, rounds []int) string {
+		return fmt.Sprintf("%s%v", subject, rounds)
+	})
+	if want := "[a[1 1] b[1 1]]"; fmt.Sprint(runs) != want || !errors.Is(err, stop) || err.Error() != "b, way 2: enough" {
+		t.Errorf("Compare = %v, %v; want %s and the error of b", runs, err, want)
+	}
+}
+
+func TestRepeatCountsFailures(t *testing.T) {
+	broken := errors.New("broken")
+	load, err := Repeat(t.Context(), new(Fleet), 3, 0, 2, func(caller int) error {
+		if caller == 1 {
+			return broken
+		}
+		return nil
+	})
+	if err != nil || load.Done.Load() < 4 || load.Failed.Load() < 2 || !errors.Is(load.Failure, broken) {
+		t.Errorf("%d done, %d failed with %v, error %v; want each caller twice at least", load.Done.Load(), load.Failed.Load(), load.Failure, err)
+	}
+}
+
 func TestUsage(t *testing.T) {
 	info := map[string]map[string]string{
 		"CPU": {"used_cpu_sys": "0.250000", "used_cpu_user": "1.5"}, "Stats": {"total_commands_processed": "12", "total_reads_processed": "7"},

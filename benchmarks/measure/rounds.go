@@ -8,8 +8,34 @@ import (
 	"sync/atomic"
 )
 
-// Each calls measure for every subject in each of some ways, and returns the results until the first error. format describes
-// a way, for error messages.
+// All calls measure for each value, and returns all results until the first error: a run takes an hour.
+func All[T, R any](values []T, measure func(T) ([]R, error)) (all []R, err error) {
+	for _, v := range values {
+		some, err := measure(v)
+		all = append(all, some...)
+		if err != nil {
+			return all, err
+		}
+	}
+	return all, nil
+}
+
+// Compare measures the subjects in [Rounds], in each of some ways. It returns what sum makes of the rounds of each way and
+// subject, until the first error. format describes a way, for error messages.
+func Compare[W any, S interface{ Name() string }, R, Run any](ways []W, format string, subjects []S, rounds int,
+	measure func(way W, subject S) (R, error), sum func(way W, subject S, rounds []R) Run,
+) ([]Run, error) {
+	return All(ways, func(way W) (runs []Run, err error) {
+		results, err := Rounds(rounds, subjects, fmt.Sprintf(format, way), func(_ int, subject S) (R, error) { return measure(way, subject) })
+		for i := range results {
+			runs = append(runs, sum(way, subjects[i], results[i]))
+		}
+		return runs, err
+	})
+}
+
+// Each calls measure once for every subject in each of some ways, and returns the results until the first error. format
+// describes a way, for error messages.
 func Each[W any, S interface{ Name() string }, R any](ways []W, format string, subjects []S, measure func(way W, subject S) (R, error)) ([]R, error) {
 	var results []R
 	for _, way := range ways {
@@ -50,13 +76,10 @@ func Median[R any, N ~int64 | ~float64](rounds []R, of func(R) N) N {
 func MedianOf[N ~int64 | ~float64](values []N) N {
 	sorted := slices.Sorted(slices.Values(values))
 	n := len(sorted)
-	switch {
-	case n == 0:
+	if n == 0 {
 		return 0
-	case n%2 == 1:
-		return sorted[n/2]
 	}
-	return (sorted[n/2-1] + sorted[n/2]) / 2
+	return (sorted[(n-1)/2] + sorted[n/2]) / 2
 }
 
 // Sum returns the sum of a figure over all values.
@@ -74,6 +97,25 @@ func Mapped[T, N any](values []T, of func(T) N) []N {
 		out[i] = of(v)
 	}
 	return out
+}
+
+// Where returns the values that are wanted.
+func Where[T any](values []T, wanted func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(values), func(v T) bool { return !wanted(v) })
+}
+
+// Is reports whether a subject has the methods of Mark.
+func Is[Mark, S any](subject S) bool {
+	_, is := any(subject).(Mark)
+	return is
+}
+
+// First returns the first value, or the zero value if there is none.
+func First[T any](values []T) (first T) {
+	if len(values) > 0 {
+		first = values[0]
+	}
+	return first
 }
 
 // Ratio returns v/of, or 0 if of is 0.
@@ -98,22 +140,26 @@ func Entries[S interface {
 	return Mapped(subjects, func(s S) Entry { return Entry{Name: s.Name(), About: s.About()} })
 }
 
-// InParallel calls do for 0 to n-1 in some goroutines, each of which stops after an error.
-func InParallel(goroutines, n int, do func(i int) error) error {
-	var (
-		next atomic.Int64
-		all  sync.WaitGroup
-	)
-	errs := make([]error, goroutines)
-	for g := range goroutines {
-		all.Go(func() {
-			for i := next.Add(1); i <= int64(n) && errs[g] == nil; i = next.Add(1) {
-				errs[g] = do(int(i - 1))
-			}
-		})
+// Together calls do for 0 to n-1, each in a goroutine of its own, and returns the results.
+func Together[R any](n int, do func(i int) R) []R {
+	results := make([]R, n)
+	var all sync.WaitGroup
+	for i := range n {
+		all.Go(func() { results[i] = do(i) })
 	}
 	all.Wait()
-	return errors.Join(errs...)
+	return results
+}
+
+// InParallel calls do for 0 to n-1 in some goroutines, each of which stops after an error.
+func InParallel(goroutines, n int, do func(i int) error) error {
+	var next atomic.Int64
+	return errors.Join(Together(goroutines, func(int) (err error) {
+		for i := next.Add(1); i <= int64(n) && err == nil; i = next.Add(1) {
+			err = do(int(i - 1))
+		}
+		return err
+	})...)
 }
 
 // Plural returns a word in the form for n things.

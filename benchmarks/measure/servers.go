@@ -137,10 +137,25 @@ func (u ServerUsage) ScriptCalls() (calls int64) {
 	return calls
 }
 
+// Closers end what a measurement has started.
+type Closers []func() error
+
+// Add adds one that is called before all that are there.
+func (c *Closers) Add(end func() error) { *c = append(*c, end) }
+
+// Close calls them, the last one first.
+func (c *Closers) Close() (err error) {
+	for _, end := range slices.Backward(*c) {
+		err = errors.Join(err, end())
+	}
+	return err
+}
+
 // A Fleet is a group of Redis servers on 127.0.0.1 that this process has started.
 type Fleet struct {
 	servers []*redisserver.Server
 	clients []*redis.Client
+	started Closers
 }
 
 // StartFleet starts n servers, and opens them for votes.
@@ -149,11 +164,12 @@ func StartFleet(ctx context.Context, n int) (*Fleet, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &Fleet{servers: servers}
+	f := &Fleet{servers: servers, started: Mapped(servers, func(s *redisserver.Server) func() error { return s.Close })}
 	for _, s := range servers {
 		// Each client opens its only connection now, so that reading the usage later takes a single command.
 		client := redis.NewClient(&redis.Options{Addr: s.Addr(), PoolSize: 1, DisableIdentity: true})
 		f.clients = append(f.clients, client)
+		f.started.Add(client.Close)
 		if err := client.Info(ctx, "server").Err(); err != nil {
 			return nil, errors.Join(err, f.Close())
 		}
@@ -202,12 +218,5 @@ func (f *Fleet) Close() error {
 	if f == nil {
 		return nil
 	}
-	var errs []error
-	for _, client := range f.clients {
-		errs = append(errs, client.Close())
-	}
-	for _, s := range f.servers {
-		errs = append(errs, s.Close())
-	}
-	return errors.Join(errs...)
+	return f.started.Close()
 }

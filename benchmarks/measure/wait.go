@@ -21,3 +21,12 @@ func Until(ctx context.Context, limit time.Duration, holds func() bool) error {
 	}
 	return nil
 }
+
+// Sleep waits for d. It returns an error if ctx has ended.
+func Sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return context.Cause(ctx)
+}

@@ -60,6 +60,34 @@ func Work[J Job[S], S interface{ Name() string }](subjects []S) (worked bool, er
 
 const readyLine = "ready"
 
+// Follow makes a worker obey each order, until its input ends.
+func Follow[O any](in *json.Decoder, obey func(order O) error) (err error) {
+	for err == nil && in.More() {
+		var order O
+		if err := in.Decode(&order); err != nil {
+			return fmt.Errorf("reading an order: %w", err)
+		}
+		err = obey(order)
+	}
+	return err
+}
+
+// Meanwhile makes a worker do work until its input ends, and call ordered for each order.
+func Meanwhile(ctx context.Context, in *json.Decoder, ordered func(), work func(context.Context) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		defer cancel()
+		for in.Decode(new(any)) == nil {
+			ordered()
+		}
+	}()
+	if err := work(ctx); ctx.Err() == nil {
+		return err
+	}
+	return nil
+}
+
 // Workers are processes that have the same job. They run this program again, which calls [Work].
 type Workers []*process.Worker
 
