@@ -11,7 +11,7 @@ import (
 
 // Page shows the results.
 func (r Results) Page(plan Plan) page.Section {
-	first, size := page.First(plan.Herds), page.First(plan.Hits.Bytes)
+	first, size := measure.First(plan.Herds), measure.First(plan.Hits.Bytes)
 	herd := func(id, title string, y plot.Axis, of func(HerdRound) float64) plot.Chart {
 		return plot.Chart{
 			ID: id, Title: fmt.Sprintf("%s, %d processes with %d callers, one cold key", title, first.Processes, first.Callers),
@@ -63,17 +63,14 @@ func (r Results) Page(plan Plan) page.Section {
 	}}
 }
 
-func (r Results) hitTable() *page.Table {
+func (r Results) hitTable() page.Table {
 	return page.TableOf("callers | bytes | <cache | per hit | × GET | allocs/hit | commands/hit | on lock nodes", r.Hits, func(c HitCell) []any {
-		floor := 0.0
-		for _, other := range r.Hits {
-			if other.Subject == BareGet().Name() && other.Callers == c.Callers && other.Bytes == c.Bytes {
-				floor = other.Median(HitRound.PerHit)
-			}
-		}
+		floor := measure.First(measure.Where(r.Hits, func(other HitCell) bool {
+			return other.Subject == BareGet().Name() && other.Callers == c.Callers && other.Bytes == c.Bytes
+		}))
 		per := c.Median(HitRound.PerHit)
 		return []any{
-			float64(c.Callers), float64(c.Bytes), c.Subject, measure.Micros(per), page.Times(per, floor),
+			float64(c.Callers), float64(c.Bytes), c.Subject, measure.Micros(per), page.Times(per, floor.Median(HitRound.PerHit)),
 			c.Median(func(r HitRound) float64 { return r.Allocs }), c.Median(func(r HitRound) float64 { return r.Commands }),
 			measure.Sum(c.Rounds, func(r HitRound) int64 { return r.Locks }),
 		}

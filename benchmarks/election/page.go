@@ -44,7 +44,7 @@ func (r Results) gapChart(event, title string) plot.Chart {
 func gapOf(r FailoverRound) measure.Micros { return r.Gap }
 
 // table lists the events. Figures that do not apply to an event are empty.
-func (r Results) table() *page.Table {
+func (r Results) table() page.Table {
 	byEvent := slices.SortedStableFunc(slices.Values(r.Failovers), func(a, b FailoverRun) int {
 		return cmp.Compare(slices.Index(events, a.Event), slices.Index(events, b.Event))
 	})

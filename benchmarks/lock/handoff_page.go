@@ -2,7 +2,9 @@ package lock
 
 import (
 	"fmt"
+	"math"
 	"slices"
+	"time"
 
 	"github.com/quorumlock/quorumlock/benchmarks/internal/page"
 	"github.com/quorumlock/quorumlock/benchmarks/internal/plot"
@@ -24,7 +26,7 @@ func HandOffPage(subjects []measure.Entry, rounds int, plan HandOffPlan, runs []
 			"figures are quoted for the first group. Hand-overs are those between processes, also as a share of the maximum, 1/hold. Those within a process are local. " +
 			"Script calls and PUBLISH commands are counted on all nodes, per hand-over of either kind. The fair share is the number of callers times the sum of the hold and the median gap. " +
 			"The worst wait includes those that were cut off by the end of the round. An overlap would mean that two callers held the lock at once.",
-		Table: handOffTable(plan, runs),
+		Table: handOffTable(runs),
 	}
 	for i, rivals := range plan.Rivals {
 		again := fmt.Sprintf("want it again after %v", rivals.Think)
@@ -51,30 +53,26 @@ func HandOffPage(subjects []measure.Entry, rounds int, plan HandOffPlan, runs []
 	return page.Section{ID: "hand-off", Title: "Hand-off", Parts: []page.Part{part}}
 }
 
-func handOffTable(plan HandOffPlan, runs []HandOffRun) *page.Table {
-	t := page.NewTable("<rivals | <lock | nodes | hand-overs/s | of 1/hold | × redsync | local/s | gap p50 | gap p99 | Jain index | " +
-		"worst wait | ÷ fair share | scripts each | PUBLISH each | overlaps | failures")
-	for _, rivals := range plan.Rivals {
-		base := 0.0
-		for _, run := range runs {
-			if run.By(rivals) && run.Subject == "redsync" {
-				base = run.Median(HandOffRound.PerSecond)
-			}
+// rivals describes who competed.
+func (r HandOffRun) rivals() string {
+	return fmt.Sprintf("%d × %d, %v", r.Processes, r.Callers, time.Duration(math.Round(r.Think*float64(time.Millisecond))))
+}
+
+func handOffTable(runs []HandOffRun) page.Table {
+	const columns = "<rivals | <lock | nodes | hand-overs/s | of 1/hold | × redsync | local/s | gap p50 | gap p99 | Jain index | " +
+		"worst wait | ÷ fair share | scripts each | PUBLISH each | overlaps | failures"
+	return page.TableOf(columns, runs, func(run HandOffRun) []any {
+		redsync := measure.First(measure.Where(runs, func(r HandOffRun) bool { return r.Subject == "redsync" && r.rivals() == run.rivals() }))
+		rate := run.Median(HandOffRound.PerSecond)
+		return []any{
+			run.rivals(), run.Subject, run.Nodes, rate, fmt.Sprintf("%.2f", run.Share()), page.Times(rate, redsync.Median(HandOffRound.PerSecond)),
+			run.Median(HandOffRound.LocalPerSecond), run.Gap.P50, run.Gap.P99,
+			fmt.Sprintf("%.2f", run.Median(func(r HandOffRound) float64 { return r.Jain })),
+			measure.Median(run.Rounds, func(r HandOffRound) measure.Micros { return r.WorstWait }), page.Times(run.Median(HandOffRound.WaitShares), 1),
+			known(run.Median(HandOffRound.ScriptsPerHandOver)), known(run.Median(HandOffRound.PublishesPerHandOver)),
+			measure.Sum(run.Rounds, func(r HandOffRound) int { return r.Overlaps }), measure.Sum(run.Rounds, func(r HandOffRound) int { return r.Failures }),
 		}
-		for _, run := range runs {
-			if !run.By(rivals) {
-				continue
-			}
-			t.Add(fmt.Sprintf("%d × %d, %v", run.Processes, run.Callers, rivals.Think), run.Subject, run.Nodes,
-				run.Median(HandOffRound.PerSecond), fmt.Sprintf("%.2f", run.Share()), page.Times(run.Median(HandOffRound.PerSecond), base),
-				run.Median(HandOffRound.LocalPerSecond), run.Gap.P50, run.Gap.P99,
-				fmt.Sprintf("%.2f", run.Median(func(r HandOffRound) float64 { return r.Jain })),
-				measure.Median(run.Rounds, func(r HandOffRound) measure.Micros { return r.WorstWait }), page.Times(run.Median(HandOffRound.WaitShares), 1),
-				known(run.Median(HandOffRound.ScriptsPerHandOver)), known(run.Median(HandOffRound.PublishesPerHandOver)),
-				measure.Sum(run.Rounds, func(r HandOffRound) int { return r.Overlaps }), measure.Sum(run.Rounds, func(r HandOffRound) int { return r.Failures }))
-		}
-	}
-	return t
+	})
 }
 
 // known returns a figure, or that there is none if it is 0.
@@ -100,15 +98,10 @@ func ranks(n int) []int {
 
 // shares returns the callers' shares of all holds, with the largest share of each round first.
 func shares(run HandOffRun) (points []plot.Point) {
-	rounds := measure.Mapped(run.Rounds, func(r HandOffRound) []float64 {
-		holds := page.Ticks(r.Holds)
-		slices.Sort(holds)
-		slices.Reverse(holds)
-		return holds
-	})
 	for rank := range run.Processes * run.Callers {
-		points = append(points, page.Median(float64(rank+1), rounds, func(holds []float64) float64 {
-			return measure.Ratio(holds[rank], measure.Sum(holds, func(n float64) float64 { return n }))
+		points = append(points, page.Median(float64(rank+1), run.Rounds, func(r HandOffRound) float64 {
+			holds := slices.Sorted(slices.Values(r.Holds))
+			return measure.Ratio(float64(holds[len(holds)-1-rank]), measure.Sum(holds, func(n int) float64 { return float64(n) }))
 		})...)
 	}
 	return points

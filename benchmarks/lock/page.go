@@ -20,7 +20,7 @@ const (
 // closest returns the value that is closest to the wanted one.
 func closest(values []int, wanted int) int {
 	distance := func(v int) int { return max(v-wanted, wanted-v) }
-	return page.First(slices.SortedStableFunc(slices.Values(values), func(a, b int) int { return distance(a) - distance(b) }))
+	return measure.First(slices.SortedStableFunc(slices.Values(values), func(a, b int) int { return distance(a) - distance(b) }))
 }
 
 // A LoadPage shows the results of [Suite.Load].
@@ -59,7 +59,7 @@ func (p LoadPage) Throughput() page.Section {
 // Latency compares the subjects, with one caller and with many.
 func (p LoadPage) Latency() page.Section {
 	part := page.Part{Text: "The latency of the same operations. With many callers, most of it is the wait for the machine's cores."}
-	for _, callers := range []int{page.First(p.Plan.Callers), closest(p.Plan.Callers, quotedCallers)} {
+	for _, callers := range []int{measure.First(p.Plan.Callers), closest(p.Plan.Callers, quotedCallers)} {
 		part.Charts = append(part.Charts, plot.Chart{
 			ID:    fmt.Sprintf("latency-%d", callers),
 			Title: fmt.Sprintf("Latency of acquire + release, %d %s, %d nodes", callers, measure.Plural("caller", callers), p.nodes()),
@@ -90,16 +90,12 @@ func (c LoadCell) figures() []any {
 }
 
 // glance compares all subjects on the quoted number of nodes.
-func (p LoadPage) glance() *page.Table {
-	quoted := slices.DeleteFunc(slices.Clone(p.Cells), func(c LoadCell) bool { return c.Nodes != p.nodes() })
+func (p LoadPage) glance() page.Table {
+	quoted := measure.Where(p.Cells, func(c LoadCell) bool { return c.Nodes == p.nodes() })
 	return page.TableOf("callers | <lock | × redsync | "+loadColumns, quoted, func(c LoadCell) []any {
-		base := 0.0
-		for _, other := range quoted {
-			if other.Subject == "redsync" && other.Callers == c.Callers {
-				base = other.Median(LoadRound.PerSecond)
-			}
-		}
-		return append([]any{float64(c.Callers), c.Subject, page.Times(c.Median(LoadRound.PerSecond), base)}, c.figures()...)
+		redsync := measure.First(measure.Where(quoted, func(other LoadCell) bool { return other.Subject == "redsync" && other.Callers == c.Callers }))
+		times := page.Times(c.Median(LoadRound.PerSecond), redsync.Median(LoadRound.PerSecond))
+		return append([]any{float64(c.Callers), c.Subject, times}, c.figures()...)
 	})
 }
 
@@ -175,10 +171,7 @@ func describe(fault string) string {
 // line returns the p99 of an operation over time.
 func (r SickRun) line(operation string) (points []plot.Point) {
 	last := 0.0
-	for _, b := range r.Timeline {
-		if b.Operation != operation {
-			continue
-		}
+	for _, b := range measure.Where(r.Timeline, func(b SickBucket) bool { return b.Operation == operation }) {
 		if b.At-last > 1.5*bucket.Seconds() { // no operation started meanwhile, so interrupt the line
 			points = append(points, plot.Point{X: last, Y: math.NaN()})
 		}
@@ -189,24 +182,26 @@ func (r SickRun) line(operation string) (points []plot.Point) {
 }
 
 // p99 returns the median over the rounds that have such operations.
-func (r SickRun) p99(of func(SickRound) measure.Distribution) measure.Micros {
-	rounds := slices.DeleteFunc(slices.Clone(r.Rounds), func(round SickRound) bool { return of(round).Count == 0 })
-	return measure.Median(rounds, func(round SickRound) measure.Micros { return of(round).P99 })
+func p99(rounds []measure.Distribution) measure.Micros {
+	rounds = measure.Where(rounds, func(d measure.Distribution) bool { return d.Count > 0 })
+	return measure.Median(rounds, func(d measure.Distribution) measure.Micros { return d.P99 })
 }
 
-func sickTable(runs []SickRun) *page.Table {
-	t := page.NewTable("<node | <lock | <operation | p99 healthy | p99 sick | sick ÷ healthy | longest | made while sick | failures")
+func sickTable(runs []SickRun) page.Table {
+	var rows [][]any
 	for _, run := range runs {
 		for _, operation := range Operations {
-			healthy := func(r SickRound) measure.Distribution { return r.Healthy[operation] }
-			sick := func(r SickRound) measure.Distribution { return r.Sick[operation] }
-			t.Add(describe(run.Fault), run.Subject, operation, run.p99(healthy), run.p99(sick), page.Times(run.Ratio(operation), 1),
-				slices.Max(measure.Mapped(run.Rounds, func(r SickRound) measure.Micros { return sick(r).Max })),
-				measure.Sum(run.Rounds, func(r SickRound) int64 { return sick(r).Count }),
-				measure.Sum(run.Rounds, func(r SickRound) int { return r.Failures }))
+			healthy := measure.Mapped(run.Rounds, func(r SickRound) measure.Distribution { return r.Healthy[operation] })
+			sick := measure.Mapped(run.Rounds, func(r SickRound) measure.Distribution { return r.Sick[operation] })
+			rows = append(rows, []any{
+				describe(run.Fault), run.Subject, operation, p99(healthy), p99(sick), page.Times(run.Ratio(operation), 1),
+				slices.Max(measure.Mapped(sick, func(d measure.Distribution) measure.Micros { return d.Max })),
+				measure.Sum(sick, func(d measure.Distribution) int64 { return d.Count }),
+				measure.Sum(run.Rounds, func(r SickRound) int { return r.Failures }),
+			})
 		}
 	}
-	return t
+	return page.NewTable("<node | <lock | <operation | p99 healthy | p99 sick | sick ÷ healthy | longest | made while sick | failures", rows)
 }
 
 // HeldPage shows the results of [Suite.Held].

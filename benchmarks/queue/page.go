@@ -64,7 +64,7 @@ func (r Results) charts(plan Plan) []plot.Chart {
 				}),
 		})
 	}
-	rate := page.First(plan.Rates)
+	rate := measure.First(plan.Rates)
 	return append(charts, plot.Chart{
 		ID: "queue-latency", Title: fmt.Sprintf("From publish to work, %d tasks a second", rate),
 		Note: "How large a share of all tasks waited at most so long. The scale stretches the slowest ones.",
@@ -75,7 +75,7 @@ func (r Results) charts(plan Plan) []plot.Chart {
 	})
 }
 
-func (r Results) drainTable() *page.Table {
+func (r Results) drainTable() page.Table {
 	return page.TableOf("at a time | <queue | tasks | tasks/s | published/s | commands/task | allocs/task | ran twice", r.Drains, func(run DrainRun) []any {
 		return []any{
 			fmt.Sprintf("%d × %gms", run.Concurrency, run.Handler), run.Subject, run.Rounds[0].Tasks, run.Median(DrainRound.PerSecond),

@@ -50,11 +50,3 @@ func Curve(d measure.Distribution) []plot.Point {
 func Ticks(values []int) []float64 {
 	return measure.Mapped(values, func(v int) float64 { return float64(v) })
 }
-
-// First returns the first value, or the zero value if there is none, because a plan leaves a scenario out.
-func First[T any](values []T) (first T) {
-	if len(values) > 0 {
-		first = values[0]
-	}
-	return first
-}

@@ -5,7 +5,6 @@ import (
 	_ "embed" // the template
 	"html/template"
 	"io"
-	"slices"
 	"strings"
 
 	"github.com/quorumlock/quorumlock/benchmarks/internal/plot"
@@ -39,7 +38,7 @@ type Part struct {
 	Text   string
 	Charts []plot.Chart // those without lines are left out
 	Small  bool         // three charts in a row
-	Table  *Table
+	Table  Table
 	Folded string // what the table shows, if it is hidden at first
 }
 
@@ -49,14 +48,10 @@ func (p Page) Write(out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	var shown []Section
-	for _, section := range p.Sections {
-		section.Parts = slices.DeleteFunc(section.Parts, func(part Part) bool { return part.Figures() == "" && !part.Table.any() })
-		if len(section.Parts) > 0 {
-			shown = append(shown, section)
-		}
+	for i := range p.Sections {
+		p.Sections[i].Parts = measure.Where(p.Sections[i].Parts, func(part Part) bool { return part.Figures() != "" || len(part.Table.Rows) > 0 })
 	}
-	p.Sections = shown
+	p.Sections = measure.Where(p.Sections, func(section Section) bool { return len(section.Parts) > 0 })
 	return page.Execute(out, p)
 }
 

@@ -26,37 +26,23 @@ type Row struct {
 	First bool
 }
 
-// NewTable returns a table without rows. header has the names of the columns, as in "<lock | op/s"; those of columns with
-// words begin with "<".
-func NewTable(header string) *Table {
-	t := &Table{}
+// NewTable returns a table. header has the names of the columns, as in "<lock | op/s"; those of columns with words begin
+// with "<". Consecutive rows with the same first cell form a group.
+func NewTable(header string, rows [][]any) (t Table) {
 	for column := range strings.SplitSeq(header, " | ") {
 		name, words := strings.CutPrefix(column, "<")
 		t.Columns = append(t.Columns, Column{name, words})
+	}
+	for i, row := range rows {
+		t.Rows = append(t.Rows, Row{Cells: measure.Mapped(row, text), First: i == 0 || text(rows[i-1][0]) != text(row[0])})
 	}
 	return t
 }
 
 // TableOf returns a table with a row for each run.
-func TableOf[R any](header string, runs []R, cells func(R) []any) *Table {
-	t := NewTable(header)
-	for _, run := range runs {
-		t.Add(cells(run)...)
-	}
-	return t
+func TableOf[R any](header string, runs []R, cells func(R) []any) Table {
+	return NewTable(header, measure.Mapped(runs, cells))
 }
-
-// Add appends a row. Consecutive rows with the same first cell form a group.
-func (t *Table) Add(cells ...any) {
-	row := Row{Cells: make([]string, len(cells))}
-	for i, cell := range cells {
-		row.Cells[i] = text(cell)
-	}
-	row.First = len(t.Rows) == 0 || t.Rows[len(t.Rows)-1].Cells[0] != row.Cells[0]
-	t.Rows = append(t.Rows, row)
-}
-
-func (t *Table) any() bool { return t != nil && len(t.Rows) > 0 }
 
 // None stands for a figure that does not exist.
 const None = "–"
