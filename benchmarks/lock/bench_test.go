@@ -28,12 +28,12 @@ func benchmark(b *testing.B, subject Subject) {
 	for _, nodes := range []int{1, 3, 5, 7} {
 		for _, callers := range []int{1, 64} {
 			b.Run(fmt.Sprintf("nodes=%d/callers=%d", nodes, callers), func(b *testing.B) {
-				err := with(b.Context(), nodes, 10*time.Second, []Subject{subject}, func(entrants []entrant) error {
+				_, err := with(b.Context(), nodes, 10*time.Second, []Subject{subject}, func(entrants []entrant) (any, error) {
 					b.ReportAllocs()
 					b.ResetTimer()
 					defer b.StopTimer()
 					var done atomic.Int64
-					return measure.InParallel(callers, callers, func(caller int) (err error) {
+					return nil, measure.InParallel(callers, callers, func(caller int) (err error) {
 						for err == nil && done.Add(1) <= int64(b.N) {
 							err = once(b.Context(), entrants[0].client, "benchmark:"+strconv.Itoa(caller))
 						}

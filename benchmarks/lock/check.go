@@ -14,39 +14,23 @@ import (
 // does not is irrelevant.
 func (s *Suite) Check(ctx context.Context, nodes []int) error {
 	for _, n := range nodes {
-		subjects := s.fitting(n)
-		if len(subjects) == 0 {
-			continue
-		}
-		err := with(ctx, n, s.TTL, subjects, func(entrants []entrant) error {
-			for _, e := range entrants {
+		names, err := with(ctx, n, s.TTL, s.fitting(n), func(entrants []entrant) ([]string, error) {
+			return measure.Each([]int{n}, "on %d nodes", entrants, func(_ int, e entrant) (string, error) {
 				second, err := e.Open(ctx, e.site)
-				if err == nil {
-					err = errors.Join(excludes(ctx, e.client, second), second.Close())
-				}
 				if err != nil {
-					return fmt.Errorf("%s on %d nodes: %w", e.Name(), n, err)
+					return "", err
 				}
-			}
-			s.Tell("on %d %s, mutual exclusion is provided by %s", n, measure.Plural("node", n),
-				strings.Join(measure.Mapped(subjects, Subject.Name), ", "))
-			return nil
+				return e.Name(), errors.Join(excludes(ctx, e.client, second), second.Close())
+			})
 		})
 		if err != nil {
 			return err
 		}
+		if len(names) > 0 {
+			s.Tell("on %d %s, mutual exclusion is provided by %s", n, measure.Plural("node", n), strings.Join(names, ", "))
+		}
 	}
 	return nil
-}
-
-// checkOwn verifies the lock in memory. It uses a single client, because each client has its own nodes.
-func checkOwn(ctx context.Context, nodes int, ttl time.Duration) (err error) {
-	client, err := InMemory().Open(ctx, measure.Site{Addrs: make([]string, nodes), TTL: ttl})
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, client.Close()) }()
-	return excludes(ctx, client, client)
 }
 
 const (

@@ -36,33 +36,32 @@ func (s *Suite) Endure(ctx context.Context, plan EndurePlan) ([]EndureRun, error
 	if len(subjects) == 0 {
 		return nil, nil
 	}
-	r := EndureRun{Subject: subjects[0].Name(), Nodes: plan.Nodes, Callers: plan.Callers, Operations: plan.Operations}
-	err := with(ctx, plan.Nodes, s.TTL, subjects[:1], func(entrants []entrant) error {
+	return with(ctx, plan.Nodes, s.TTL, subjects[:1], func(entrants []entrant) ([]EndureRun, error) {
 		e := entrants[0]
+		r := EndureRun{Subject: e.Name(), Nodes: plan.Nodes, Callers: plan.Callers, Operations: plan.Operations}
 		// Connections and their buffers are created on demand and remain, so the warm-up creates them before the first
 		// measurement.
 		if err := operate(ctx, e.client, plan.Callers, 10*plan.Callers); err != nil {
-			return err
+			return nil, err
 		}
 		r.HeapBefore, r.GoroutinesBefore = settledHeap(), runtime.NumGoroutine()
 		start := time.Now()
 		if err := operate(ctx, e.client, plan.Callers, int(plan.Operations)); err != nil {
-			return err
+			return nil, err
 		}
 		r.Seconds = time.Since(start).Seconds()
 		_ = measure.Until(ctx, time.Second, func() bool { return runtime.NumGoroutine() <= r.GoroutinesBefore }) // some are about to end
 		r.GoroutinesAfter = runtime.NumGoroutine()
 		r.HeapAfter = settledHeap()
 		keys, err := e.keys(ctx)
+		if err != nil {
+			return nil, err
+		}
 		r.KeysLeft = measure.Sum(keys, func(n int64) int64 { return n })
-		return err
+		s.Tell("%s after %d operations: heap %d -> %d bytes, goroutines %d -> %d", r.Subject, r.Operations,
+			r.HeapBefore, r.HeapAfter, r.GoroutinesBefore, r.GoroutinesAfter)
+		return []EndureRun{r}, nil
 	})
-	if err != nil {
-		return nil, err
-	}
-	s.Tell("%s after %d operations: heap %d -> %d bytes, goroutines %d -> %d", r.Subject, r.Operations,
-		r.HeapBefore, r.HeapAfter, r.GoroutinesBefore, r.GoroutinesAfter)
-	return []EndureRun{r}, nil
 }
 
 // operate runs n operations, each with a new lock name.

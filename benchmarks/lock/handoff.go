@@ -105,39 +105,36 @@ func (s *Suite) HandOff(ctx context.Context, plan HandOffPlan) ([]HandOffRun, er
 	if runtime.GOOS != "linux" {
 		return nil, nil
 	}
-	var runs []HandOffRun
-	subjects := s.contenders(plan.Nodes)
-	for _, rivals := range plan.Rivals {
-		gaps := make([][]time.Duration, len(subjects))
-		rounds, err := measure.Rounds(s.Rounds, subjects, "handed over", func(i int, subject Subject) (HandOffRound, error) {
-			reports, used, err := s.handOffRound(ctx, plan, subject, rivals)
-			round, between := judge(reports, plan)
-			round.Scripts, round.Publishes = used.ScriptCalls(), used.ByName["publish"]
-			gaps[i] = append(gaps[i], between...)
-			return round, err
-		})
-		if err != nil {
-			return runs, err
-		}
-		for i, subject := range subjects {
-			r := HandOffRun{
-				Subject: subject.Name(), Nodes: nodesOf(subject, plan.Nodes), Processes: rivals.Processes, Callers: max(rivals.Callers, 1),
-				Hold: measure.Milliseconds(plan.Hold), Think: measure.Milliseconds(rivals.Think),
-				Rounds: rounds[i], Gap: measure.NewHistogram(gaps[i]...).Distribution(),
-			}
-			runs = append(runs, r)
-			s.Tell("%s, %d processes with %d %s on one name, again after %v: %.0f hand-overs/s, %.2f of 1/hold, and %.0f local; gap p50 %.2f ms",
-				r.Subject, r.Processes, r.Callers, measure.Plural("caller", r.Callers), rivals.Think,
-				r.Median(HandOffRound.PerSecond), r.Share(), r.Median(HandOffRound.LocalPerSecond), float64(r.Gap.P50)/1000)
-		}
+	round := func(rivals Rivals, subject Subject) (contest, error) {
+		return s.handOffRound(ctx, plan, subject, rivals)
 	}
-	return runs, nil
+	return measure.Compare(plan.Rivals, "handed over among %v", s.contenders(plan.Nodes), s.Rounds, round, func(rivals Rivals, subject Subject, contests []contest) HandOffRun {
+		r := HandOffRun{
+			Subject: subject.Name(), Nodes: nodesOf(subject, plan.Nodes), Processes: rivals.Processes, Callers: max(rivals.Callers, 1),
+			Hold: measure.Milliseconds(plan.Hold), Think: measure.Milliseconds(rivals.Think),
+		}
+		var gaps []time.Duration
+		for _, c := range contests {
+			r.Rounds, gaps = append(r.Rounds, c.HandOffRound), append(gaps, c.gaps...)
+		}
+		r.Gap = measure.NewHistogram(gaps...).Distribution()
+		s.Tell("%s, %d processes with %d %s on one name, again after %v: %.0f hand-overs/s, %.2f of 1/hold, and %.0f local; gap p50 %.2f ms",
+			r.Subject, r.Processes, r.Callers, measure.Plural("caller", r.Callers), rivals.Think,
+			r.Median(HandOffRound.PerSecond), r.Share(), r.Median(HandOffRound.LocalPerSecond), float64(r.Gap.P50)/1000)
+		return r
+	})
+}
+
+// A contest is a round with its gaps between processes.
+type contest struct {
+	HandOffRound
+	gaps []time.Duration
 }
 
 // contenders returns the subjects that support that number of nodes, or a single node.
 func (s *Suite) contenders(nodes int) []Subject {
-	return slices.DeleteFunc(slices.Clone(s.Subjects), func(subject Subject) bool {
-		return loadOnly(subject) || !subject.Fits(nodes) && !subject.Fits(1)
+	return measure.Where(s.Subjects, func(subject Subject) bool {
+		return !measure.Is[LoadOnly](subject) && subject.Fits(nodesOf(subject, nodes))
 	})
 }
 
@@ -149,29 +146,30 @@ func nodesOf(s Subject, nodes int) int {
 	return 1
 }
 
-// handOffRound runs one round. It returns the reports of the workers, and what the servers did meanwhile.
-func (s *Suite) handOffRound(ctx context.Context, plan HandOffPlan, subject Subject, rivals Rivals) (reports []workerReport, used measure.ServerUsage, err error) {
+// handOffRound runs one round.
+func (s *Suite) handOffRound(ctx context.Context, plan HandOffPlan, subject Subject, rivals Rivals) (c contest, err error) {
 	servers, err := measure.Serve(ctx, subject, nodesOf(subject, plan.Nodes))
 	if err != nil {
-		return nil, used, err
+		return c, err
 	}
 	defer func() { err = errors.Join(err, servers.Close()) }()
-	workers, err := measure.StartWorkers(ctx, rivals.Processes, subject.Name(), workerJob{
-		Site: measure.Site{Addrs: servers.Addrs(), TTL: s.TTL},
-		Name: "benchmark:hand-off", Callers: rivals.Callers, Hold: plan.Hold, Think: rivals.Think, For: plan.For,
-	})
+	job := workerJob{Site: measure.Site{Addrs: servers.Addrs(), TTL: s.TTL}, Plan: plan, Rivals: rivals}
+	workers, err := measure.StartWorkers(ctx, rivals.Processes, subject.Name(), job)
 	if err != nil {
-		return nil, used, err
+		return c, err
 	}
 	defer workers.Kill()
-	used, err = measure.During(ctx, servers, func() error {
+	var reports []workerReport
+	used, err := measure.During(ctx, servers, func() error {
 		if err := workers.Order(measure.Soon()); err != nil {
 			return err
 		}
 		reports, err = measure.Reports[workerReport](workers)
 		return err
 	})
-	return reports, used, err
+	c.HandOffRound, c.gaps = judge(reports, plan)
+	c.Scripts, c.Publishes = used.ScriptCalls(), used.ByName["publish"]
+	return c, err
 }
 
 // A hold is one period in which a caller held the lock.
@@ -201,13 +199,10 @@ func gather(reports []workerReport, round *HandOffRound) []hold {
 func judge(reports []workerReport, plan HandOffPlan) (HandOffRound, []time.Duration) {
 	round := HandOffRound{Seconds: plan.For.Seconds()}
 	holds := gather(reports, &round)
-	var between, all, held []time.Duration
-	for i, after := range holds {
-		held = append(held, after.to.Sub(after.from))
-		if i == 0 {
-			continue
-		}
-		before := holds[i-1]
+	held := measure.Mapped(holds, func(h hold) time.Duration { return h.to.Sub(h.from) })
+	var between, all []time.Duration
+	for i := 1; i < len(holds); i++ {
+		before, after := holds[i-1], holds[i]
 		gap := after.from.Sub(before.to)
 		all = append(all, gap)
 		if gap < 0 {

@@ -2,7 +2,6 @@ package lock
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"runtime"
 	"strconv"
@@ -43,14 +42,17 @@ func (s *Suite) Held(ctx context.Context, plan HeldPlan) ([]HeldRun, error) {
 	for _, subject := range s.fitting(plan.Nodes) {
 		for i, count := range plan.Counts {
 			run := HeldRun{Subject: subject.Name(), Nodes: plan.Nodes, Leases: count, TTLSeconds: plan.TTL.Seconds(), Seconds: plan.For[i].Seconds()}
-			err := with(ctx, plan.Nodes, plan.TTL, []Subject{subject}, func(entrants []entrant) error {
-				return run.measure(ctx, entrants[0], plan.For[i])
+			renews, err := with(ctx, plan.Nodes, plan.TTL, []Subject{subject}, func(entrants []entrant) (bool, error) {
+				if renews, err := probeRenewal(ctx, entrants[0].client); !renews || err != nil {
+					return false, err
+				}
+				return true, run.measure(ctx, entrants[0], plan.For[i])
 			})
-			if errors.Is(err, errNotRenewed) {
-				break
-			}
 			if err != nil {
 				return runs, fmt.Errorf("%s holding %d: %w", subject.Name(), count, err)
+			}
+			if !renews {
+				break
 			}
 			s.Tell("%s holding %d: %d lost, %.0f bytes each, %.2f cores", subject.Name(), count, run.Lost, run.BytesPerLease, run.ClientCores)
 			runs = append(runs, run)
@@ -59,14 +61,14 @@ func (s *Suite) Held(ctx context.Context, plan HeldPlan) ([]HeldRun, error) {
 	return runs, nil
 }
 
-var errNotRenewed = errors.New("benchmarks: this lock does not renew itself")
-
 // takers is the number of goroutines that acquire and release the locks.
 const takers = 64
 
 // measure holds the locks for d.
 func (r *HeldRun) measure(ctx context.Context, e entrant, d time.Duration) error {
-	if err := probeRenewal(ctx, e.client, min(takers, r.Leases)); err != nil {
+	// A warm-up opens the connections, so that they are not counted as a cost of the locks.
+	callers := min(takers, r.Leases)
+	if err := operate(ctx, e.client, callers, 20*callers); err != nil {
 		return err
 	}
 	holds := make([]Renewed, r.Leases)
@@ -82,13 +84,7 @@ func (r *HeldRun) measure(ctx context.Context, e entrant, d time.Duration) error
 		return err
 	}
 	r.BytesPerLease = float64(settledHeap()-heap) / float64(r.Leases)
-	cost, err := measure.CostOf(ctx, e.servers, func() error {
-		select {
-		case <-time.After(d):
-		case <-ctx.Done():
-		}
-		return ctx.Err()
-	})
+	cost, err := measure.CostOf(ctx, e.servers, func() error { return measure.Sleep(ctx, d) })
 	if err != nil {
 		return err
 	}
@@ -110,20 +106,13 @@ func (r *HeldRun) measure(ctx context.Context, e entrant, d time.Duration) error
 	return ctx.Err()
 }
 
-// probeRenewal returns errNotRenewed if the client's locks do not renew themselves. It also opens the connections for
-// that many callers, so that they are not counted as a cost of the locks.
-func probeRenewal(ctx context.Context, client Client, callers int) error {
+// probeRenewal reports whether the client's locks renew themselves.
+func probeRenewal(ctx context.Context, client Client) (bool, error) {
 	hold, err := client.Acquire(ctx, "benchmark:probe")
 	if err != nil {
-		return err
+		return false, err
 	}
-	if err := hold.Release(ctx); err != nil {
-		return err
-	}
-	if _, ok := hold.(Renewed); !ok {
-		return errNotRenewed
-	}
-	return operate(ctx, client, callers, 20*callers)
+	return measure.Is[Renewed](hold), hold.Release(ctx)
 }
 
 // settledHeap returns the size of the heap after garbage collection.

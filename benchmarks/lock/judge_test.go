@@ -94,7 +94,7 @@ func TestSamplesAreSortedByWhatTheyMet(t *testing.T) {
 		{operation: 2, from: ms(210), to: ms(220)}, // after the fault
 		{operation: 2, from: ms(10), to: ms(11), failed: true},
 	}
-	got := all.judge(plan)
+	got := plan.judge(all)
 	for what, counts := range map[string][2]int64{
 		"healthy acquire": {got.Healthy["acquire"].Count, 1}, "sick acquire": {got.Sick["acquire"].Count, 1},
 		"healthy extend": {got.Healthy["extend"].Count, 0}, "sick extend": {got.Sick["extend"].Count, 2},
@@ -133,7 +133,7 @@ func TestFaultsMustShow(t *testing.T) {
 	}
 	defer fleet.Close()
 	for _, fault := range Faults {
-		node, err := newSickNode(fault, fleet, &measure.Site{Addrs: fleet.Addrs()})
+		node, err := newSickNode(fault, fleet)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -144,7 +144,7 @@ func TestFaultsMustShow(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "did not take effect") {
 			t.Errorf("%s: a healthy node counts as faulty: %v", fault, err)
 		}
-		if err := node.close(); err != nil {
+		if err := node.Close(); err != nil {
 			t.Error(err)
 		}
 	}

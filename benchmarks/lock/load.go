@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"runtime"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/quorumlock/benchmarks/measure"
@@ -78,195 +76,137 @@ func (c LoadCell) times(other LoadCell) float64 {
 
 // Load measures every subject under every load of the plan.
 func (s *Suite) Load(ctx context.Context, plan LoadPlan) ([]LoadCell, error) {
-	var cells []LoadCell
-	for _, nodes := range plan.Nodes {
-		err := with(ctx, nodes, s.TTL, s.fitting(nodes), func(entrants []entrant) error {
-			for _, callers := range plan.Callers {
-				some, err := s.underLoad(ctx, plan, entrants, callers)
-				if err != nil {
-					return err
-				}
-				for i, c := range some {
-					c.Nodes = nodes
-					compared := ""
-					if i > 0 {
-						compared = fmt.Sprintf("; %s makes %.2f times as many", some[0].Subject, some[0].times(c))
-					}
-					s.Tell("%s, %d %s, %d %s: %.0f op/s%s", c.Subject, nodes, measure.Plural("node", nodes), callers, measure.Plural("caller", callers),
-						c.Median(LoadRound.PerSecond), compared)
-					cells = append(cells, c)
-				}
-			}
-			return nil
+	return measure.All(plan.Nodes, func(nodes int) ([]LoadCell, error) {
+		return with(ctx, nodes, s.TTL, s.fitting(nodes), func(entrants []entrant) ([]LoadCell, error) {
+			return s.underLoads(ctx, plan, nodes, entrants)
 		})
-		if err != nil {
-			return cells, err
-		}
-	}
-	return cells, nil
+	})
 }
 
 // Own measures the cost of the library itself, without a network and Redis.
 func (s *Suite) Own(ctx context.Context, plan LoadPlan) ([]LoadCell, error) {
-	for _, nodes := range plan.Nodes {
-		if err := checkOwn(ctx, nodes, s.TTL); err != nil {
-			return nil, err
-		}
-	}
-	own := *s
-	own.Subjects = []Subject{InMemory()}
-	return own.Load(ctx, plan)
+	return measure.All(plan.Nodes, func(nodes int) ([]LoadCell, error) {
+		return with(ctx, nodes, s.TTL, []Subject{InMemory()}, func(entrants []entrant) ([]LoadCell, error) {
+			// The check uses a single client, because each client has its own nodes.
+			if err := excludes(ctx, entrants[0].client, entrants[0].client); err != nil {
+				return nil, err
+			}
+			return s.underLoads(ctx, plan, nodes, entrants)
+		})
+	})
 }
 
-// underLoad measures the entrants with that many callers, after a warm-up.
-func (s *Suite) underLoad(ctx context.Context, plan LoadPlan, entrants []entrant, callers int) ([]LoadCell, error) {
-	times := make([]operationTimes, len(entrants))
-	for i, e := range entrants {
-		if _, err := e.round(ctx, callers, plan.WarmUp, newOperationTimes()); err != nil {
-			return nil, err
+// underLoads measures the entrants with each number of callers, after a warm-up.
+func (s *Suite) underLoads(ctx context.Context, plan LoadPlan, nodes int, entrants []entrant) ([]LoadCell, error) {
+	return measure.All(plan.Callers, func(callers int) (cells []LoadCell, err error) {
+		times := make([]operationTimes, len(entrants))
+		for i, e := range entrants {
+			if _, err := e.round(ctx, callers, plan.WarmUp, newOperationTimes()); err != nil {
+				return nil, err
+			}
+			times[i] = newOperationTimes()
 		}
-		times[i] = newOperationTimes()
-	}
-	rounds, err := measure.Rounds(cmp.Or(plan.Rounds, s.Rounds), entrants, "load", func(i int, e entrant) (LoadRound, error) {
-		return e.round(ctx, callers, plan.For, times[i])
+		rounds, err := measure.Rounds(cmp.Or(plan.Rounds, s.Rounds), entrants, "load", func(i int, e entrant) (LoadRound, error) {
+			return e.round(ctx, callers, plan.For, times[i])
+		})
+		for i := range rounds {
+			all := times[i].merged()
+			c := LoadCell{
+				Subject: entrants[i].Name(), Callers: callers, Nodes: nodes, Rounds: rounds[i],
+				Acquire: all.acquire.Summary(), Release: all.release.Summary(), Both: all.both.Distribution(),
+			}
+			compared := ""
+			if i > 0 {
+				compared = fmt.Sprintf("; %s makes %.2f times as many", cells[0].Subject, cells[0].times(c))
+			}
+			s.Tell("%s, %d %s, %d %s: %.0f op/s%s", c.Subject, nodes, measure.Plural("node", nodes), callers, measure.Plural("caller", callers),
+				c.Median(LoadRound.PerSecond), compared)
+			cells = append(cells, c)
+		}
+		return cells, err
 	})
-	if err != nil {
-		return nil, err
-	}
-	cells := make([]LoadCell, len(entrants))
-	for i, e := range entrants {
-		all := times[i].merged()
-		cells[i] = LoadCell{
-			Subject: e.Name(), Callers: callers, Rounds: rounds[i],
-			Acquire: all.acquire.Summary(), Release: all.release.Summary(), Both: all.both.Distribution(),
-		}
-	}
-	return cells, nil
 }
 
 // stuckAfter is how much longer than planned operations may take before they are cancelled.
 const stuckAfter = time.Minute
 
-// round makes callers work for d, each with a lock of its own.
+// round makes callers acquire and release for d, each a lock of its own.
 func (e entrant) round(ctx context.Context, callers int, d time.Duration, times operationTimes) (LoadRound, error) {
-	var (
-		work       callerWork
-		all        sync.WaitGroup
-		goroutines = runtime.NumGoroutine() + callers
-		names      = make([]string, callers)
-	)
+	names := make([]string, callers)
 	for i := range names {
 		names[i] = fmt.Sprintf("benchmark:%s:%d", e.Name(), i)
 	}
-	cost, err := measure.CostOf(ctx, e.servers, func() error {
-		ctx, cancel := context.WithTimeout(ctx, d+stuckAfter)
-		defer cancel()
-		for i, name := range names {
-			all.Go(func() { work.repeat(ctx, e.client, name, &times[i%len(times)]) })
-		}
-		time.Sleep(d / 2)
-		goroutines = runtime.NumGoroutine() - goroutines
-		time.Sleep(d - d/2)
-		work.over.Store(true)
-		all.Wait()
-		return nil
+	limited, cancel := context.WithTimeout(ctx, d+stuckAfter)
+	defer cancel()
+	load, err := measure.Repeat(ctx, e.servers, callers, d, 1, func(caller int) error {
+		return times[caller%len(times)].time(limited, e.client, names[caller])
 	})
 	if err != nil {
 		return LoadRound{}, err
 	}
-	if work.done == 0 {
-		return LoadRound{}, fmt.Errorf("not one operation in %v, with %d callers: %w", d, callers, work.failure)
+	if load.Done.Load() == 0 {
+		return LoadRound{}, fmt.Errorf("not one operation in %v, with %d callers: %w", d, callers, load.Failure)
 	}
-	ops := float64(work.done)
+	scripts := float64(load.Servers.ScriptCalls())
 	r := LoadRound{
-		Operations: work.done, Failures: work.failed, Seconds: cost.Took.Seconds(),
-		Allocs:      float64(cost.Allocs) / ops,
-		Bytes:       float64(cost.Bytes) / ops,
-		ClientCPU:   measure.MicrosOf(cost.CPU) / measure.Micros(ops),
-		ServerCPU:   measure.MicrosOf(cost.Servers.CPU) / measure.Micros(ops),
-		Commands:    float64(cost.Servers.Commands) / ops,
-		Scripts:     float64(cost.Servers.ScriptCalls()) / ops,
-		ServerReads: float64(cost.Servers.Reads) / ops,
-		Goroutines:  max(goroutines, 0),
+		Operations: load.Done.Load(), Failures: load.Failed.Load(), Seconds: load.Took.Seconds(), Goroutines: load.Goroutines,
+		Allocs:      load.Per(float64(load.Allocs)),
+		Bytes:       load.Per(float64(load.Bytes)),
+		ClientCPU:   measure.Micros(load.Per(load.CPU.Seconds() * 1e6)),
+		ServerCPU:   measure.Micros(load.Per(load.Servers.CPU.Seconds() * 1e6)),
+		Commands:    load.Per(float64(load.Servers.Commands)),
+		Scripts:     load.Per(scripts),
+		ScriptTime:  measure.Micros(measure.Ratio(load.Servers.Scripts.Seconds()*1e6, scripts)),
+		ServerReads: load.Per(float64(load.Servers.Reads)),
 	}
-	if n := cost.Servers.ScriptCalls(); n > 0 {
-		r.ScriptTime = measure.MicrosOf(cost.Servers.Scripts) / measure.Micros(n)
-	}
-	if work.failure != nil {
-		r.Failure = work.failure.Error()
+	if load.Failure != nil {
+		r.Failure = load.Failure.Error()
 	}
 	return r, ctx.Err()
 }
 
-// callerWork is what the callers of one round have done.
-type callerWork struct {
-	over         atomic.Bool
-	mu           sync.Mutex
-	done, failed int64
-	failure      error // the first one
-}
-
-// repeat acquires and releases one lock, once at least, until the work is over.
-func (w *callerWork) repeat(ctx context.Context, client Client, name string, times *stripe) {
-	done := int64(0)
-	for over := false; !over && ctx.Err() == nil; over = w.over.Load() {
-		start := time.Now()
-		hold, err := client.Acquire(ctx, name)
-		acquired := time.Now()
-		if err == nil {
-			err = hold.Release(ctx)
-		}
-		if err != nil {
-			w.fail(err)
-			continue
-		}
-		times.note(acquired.Sub(start), time.Since(acquired))
-		done++
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.done += done
-}
-
-func (w *callerWork) fail(err error) {
-	w.mu.Lock()
-	w.failed++
-	w.failure = cmp.Or(w.failure, err)
-	w.mu.Unlock()
-	time.Sleep(time.Millisecond) // a lock that fails immediately must not use the whole CPU
-}
-
 // operationTimes are those of all callers, some of which share a stripe. One for each of hundreds of callers would need many
 // megabytes, and change how often garbage is collected; a single one would make them wait for each other.
-type operationTimes []stripe
+type operationTimes []*stripe
 
 type stripe struct {
 	mu                     sync.Mutex
 	acquire, release, both measure.Histogram
 }
 
-func newOperationTimes() operationTimes {
-	t := make(operationTimes, 8)
-	for i := range t {
-		t[i].acquire, t[i].release, t[i].both = measure.NewHistogram(), measure.NewHistogram(), measure.NewHistogram()
+func newOperationTimes() (t operationTimes) {
+	for range 8 {
+		t = append(t, &stripe{acquire: measure.NewHistogram(), release: measure.NewHistogram(), both: measure.NewHistogram()})
 	}
 	return t
 }
 
-func (s *stripe) note(acquire, release time.Duration) {
+// time acquires and releases a lock, and notes how long that takes if it succeeds.
+func (s *stripe) time(ctx context.Context, client Client, name string) error {
+	start := time.Now()
+	hold, err := client.Acquire(ctx, name)
+	acquired := time.Since(start)
+	if err == nil {
+		err = hold.Release(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	released := time.Since(start)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.acquire.Note(acquire)
-	s.release.Note(release)
-	s.both.Note(acquire + release)
+	s.acquire.Note(acquired)
+	s.release.Note(released - acquired)
+	s.both.Note(released)
+	return nil
 }
 
 // merged returns the first stripe, to which it adds all others.
 func (t operationTimes) merged() *stripe {
-	for i := range t[1:] {
-		t[0].acquire.Merge(t[i+1].acquire)
-		t[0].release.Merge(t[i+1].release)
-		t[0].both.Merge(t[i+1].both)
+	for _, other := range t[1:] {
+		t[0].acquire.Merge(other.acquire)
+		t[0].release.Merge(other.release)
+		t[0].both.Merge(other.both)
 	}
-	return &t[0]
+	return t[0]
 }

@@ -7,7 +7,6 @@ import (
 	"net"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/quorumlock/quorumlock/benchmarks/measure"
@@ -80,30 +79,18 @@ func (r SickRun) Ratio(operation string) float64 {
 
 // Sick measures every subject on Redis with every fault.
 func (s *Suite) Sick(ctx context.Context, plan SickPlan) ([]SickRun, error) {
-	var runs []SickRun
-	subjects := slices.DeleteFunc(s.fitting(plan.Nodes), loadOnly)
-	for _, fault := range Faults {
-		all := make([]samples, len(subjects))
-		rounds, err := measure.Rounds(s.Rounds, subjects, "a node "+fault, func(i int, subject Subject) (SickRound, error) {
-			seen, err := s.sickRound(ctx, plan, subject, fault)
-			all[i] = append(all[i], seen...)
-			return seen.judge(plan), err
-		})
-		if err != nil {
-			return runs, err
+	round := func(fault string, subject Subject) (samples, error) { return s.sickRound(ctx, plan, subject, fault) }
+	subjects := slices.DeleteFunc(s.fitting(plan.Nodes), measure.Is[LoadOnly])
+	return measure.Compare(Faults, "a node %s", subjects, s.Rounds, round, func(fault string, subject Subject, rounds []samples) SickRun {
+		r := SickRun{
+			Subject: subject.Name(), Fault: fault, Nodes: plan.Nodes, Callers: plan.Callers,
+			Healthy: plan.Healthy.Seconds(), Sick: plan.Sick.Seconds(), Healed: plan.Healed.Seconds(),
+			Rounds: measure.Mapped(rounds, plan.judge), Timeline: slices.Concat(rounds...).timeline(),
 		}
-		for i, subject := range subjects {
-			r := SickRun{
-				Subject: subject.Name(), Fault: fault, Nodes: plan.Nodes, Callers: plan.Callers,
-				Healthy: plan.Healthy.Seconds(), Sick: plan.Sick.Seconds(), Healed: plan.Healed.Seconds(),
-				Rounds: rounds[i], Timeline: all[i].timeline(),
-			}
-			runs = append(runs, r)
-			s.Tell("%s, one of %d nodes %s: p99 of acquire, extend, release %.2f, %.2f, %.2f times healthy", r.Subject,
-				r.Nodes, fault, r.Ratio("acquire"), r.Ratio("extend"), r.Ratio("release"))
-		}
-	}
-	return runs, nil
+		s.Tell("%s, one of %d nodes %s: p99 of acquire, extend, release %.2f, %.2f, %.2f times healthy", r.Subject,
+			r.Nodes, fault, r.Ratio("acquire"), r.Ratio("extend"), r.Ratio("release"))
+		return r
+	})
 }
 
 // sickRound runs callers on new servers, one of which fails.
@@ -113,13 +100,12 @@ func (s *Suite) sickRound(ctx context.Context, plan SickPlan, subject Subject, f
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, fleet.Close()) }()
-	site := measure.Site{Addrs: fleet.Addrs(), TTL: s.TTL}
-	node, err := newSickNode(fault, fleet, &site)
+	node, err := newSickNode(fault, fleet)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, node.close()) }()
-	client, err := subject.Open(ctx, site)
+	defer func() { err = errors.Join(err, node.Close()) }()
+	client, err := subject.Open(ctx, measure.Site{Addrs: node.addrs, TTL: s.TTL})
 	if err != nil {
 		return nil, err
 	}
@@ -135,73 +121,53 @@ func (s *Suite) sickRound(ctx context.Context, plan SickPlan, subject Subject, f
 
 // A sickNode is the node that fails. Clients of a slow one have a proxy in front of it.
 type sickNode struct {
+	measure.Closers
 	fault  string
 	server *redisserver.Server
 	proxy  *faultproxy.Proxy
-	addr   string // for clients
+	addrs  []string // of all nodes, for clients
 }
 
-// newSickNode prepares a fault of a node that is neither the first nor the last one that a subject contacts.
-func newSickNode(fault string, fleet *measure.Fleet, site *measure.Site) (n *sickNode, err error) {
-	const sick = 1
-	n = &sickNode{fault: fault, server: fleet.Server(sick), addr: site.Addrs[sick]}
+// sickIndex is that of a node that is neither the first nor the last one that a subject contacts.
+const sickIndex = 1
+
+// newSickNode prepares a fault.
+func newSickNode(fault string, fleet *measure.Fleet) (n *sickNode, err error) {
+	n = &sickNode{fault: fault, server: fleet.Server(sickIndex), addrs: fleet.Addrs()}
 	if fault == "slow" {
-		if n.proxy, err = faultproxy.Start(n.addr, 1); err != nil {
+		if n.proxy, err = faultproxy.Start(n.server.Addr(), 1); err != nil {
 			return nil, err
 		}
-		n.addr = n.proxy.Addr()
-		site.Addrs[sick] = n.addr
+		n.Add(n.proxy.Close)
+		n.addrs[sickIndex] = n.proxy.Addr()
 	}
 	return n, nil
 }
 
-func (n *sickNode) close() error {
-	if n.proxy == nil {
-		return nil
+// suffer starts the fault, checks it halfway through, and ends it.
+func (n *sickNode) suffer(ctx context.Context, plan SickPlan) error {
+	end := time.Now().Add(plan.Healthy + plan.Sick)
+	last := func() error {
+		time.Sleep(plan.Sick / 2)
+		err := n.check()
+		time.Sleep(time.Until(end))
+		return err
 	}
-	return n.proxy.Close()
-}
-
-func (n *sickNode) fail() error {
+	time.Sleep(plan.Healthy)
 	switch n.fault {
 	case "stopped":
-		return n.server.Pause()
+		return errors.Join(n.server.Pause(), last(), n.server.Resume())
 	case "killed":
-		return n.server.Kill()
+		return errors.Join(n.server.Kill(), last(), n.server.Restart(ctx))
 	}
 	n.proxy.Delay(faultproxy.ToClient, SlowBy, 0)
-	return nil
-}
-
-func (n *sickNode) heal(ctx context.Context) error {
-	switch n.fault {
-	case "stopped":
-		return n.server.Resume()
-	case "killed":
-		return n.server.Restart(ctx)
-	}
-	n.proxy.Heal()
-	return nil
-}
-
-// suffer starts and ends the fault.
-func (n *sickNode) suffer(ctx context.Context, plan SickPlan) error {
-	start := time.Now()
-	time.Sleep(plan.Healthy)
-	if err := n.fail(); err != nil {
-		return err
-	}
-	time.Sleep(plan.Sick / 2)
-	if err := n.check(); err != nil {
-		return err
-	}
-	time.Sleep(plan.Healthy + plan.Sick - time.Since(start))
-	return n.heal(ctx)
+	defer n.proxy.Heal()
+	return last()
 }
 
 // check returns an error if the fault did not take effect.
 func (n *sickNode) check() error {
-	took, err := ping(n.addr)
+	took, err := ping(n.addrs[sickIndex])
 	shows := err != nil
 	if n.fault == "slow" {
 		shows = took >= SlowBy // on a busy machine, the ping may even time out
@@ -228,20 +194,15 @@ func ping(addr string) (took time.Duration, err error) {
 // cycles makes every caller start a cycle once per pace, or as soon as the previous cycle has ended.
 func cycles(ctx context.Context, client Client, prefix string, plan SickPlan, d time.Duration) samples {
 	start := time.Now()
-	byCaller := make([]samples, plan.Callers)
-	var all sync.WaitGroup
-	for i := range byCaller {
-		all.Go(func() {
-			due := start.Add(plan.Pace * time.Duration(i) / time.Duration(plan.Callers))
-			for time.Since(start) < d && ctx.Err() == nil {
-				time.Sleep(time.Until(due))
-				byCaller[i] = append(byCaller[i], cycle(ctx, client, prefix+strconv.Itoa(i), start)...)
-				due = due.Add(max(plan.Pace, time.Since(due)))
-			}
-		})
-	}
-	all.Wait()
-	return slices.Concat(byCaller...)
+	return slices.Concat(measure.Together(plan.Callers, func(caller int) (seen samples) {
+		due := start.Add(plan.Pace * time.Duration(caller) / time.Duration(plan.Callers))
+		for time.Since(start) < d && ctx.Err() == nil {
+			time.Sleep(time.Until(due))
+			seen = append(seen, cycle(ctx, client, prefix+strconv.Itoa(caller), start)...)
+			due = due.Add(max(plan.Pace, time.Since(due)))
+		}
+		return seen
+	})...)
 }
 
 // cycle acquires, extends and releases a lock once. Failed operations are recorded, too, because the caller had to wait
@@ -285,18 +246,14 @@ func (s samples) times(operation int, chosen func(sample) bool) measure.Distribu
 }
 
 // judge sorts the samples of one round into those before and those during the fault.
-func (s samples) judge(plan SickPlan) SickRound {
+func (p SickPlan) judge(s samples) SickRound {
 	round := SickRound{Healthy: make(map[string]measure.Distribution), Sick: make(map[string]measure.Distribution)}
-	begin, end := plan.Healthy, plan.Healthy+plan.Sick
+	begin, end := p.Healthy, p.Healthy+p.Sick
 	for i, operation := range Operations {
 		round.Healthy[operation] = s.times(i, func(one sample) bool { return one.to <= begin })
 		round.Sick[operation] = s.times(i, func(one sample) bool { return one.to > begin && one.from < end })
 	}
-	for _, one := range s {
-		if one.failed {
-			round.Failures++
-		}
-	}
+	round.Failures = len(measure.Where(s, func(one sample) bool { return one.failed }))
 	return round
 }
 

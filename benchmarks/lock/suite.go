@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/quorumlock/quorumlock/benchmarks/measure"
@@ -20,12 +19,7 @@ type Suite struct {
 
 // fitting returns the subjects that support that number of nodes.
 func (s *Suite) fitting(nodes int) []Subject {
-	return slices.DeleteFunc(slices.Clone(s.Subjects), func(subject Subject) bool { return !subject.Fits(nodes) })
-}
-
-func loadOnly(s Subject) bool {
-	_, only := s.(LoadOnly)
-	return only
+	return measure.Where(s.Subjects, func(subject Subject) bool { return subject.Fits(nodes) })
 }
 
 // An entrant is a subject with its servers and a client.
@@ -38,34 +32,30 @@ type entrant struct {
 
 // with starts the servers for some subjects, which share those that are Redis, opens a client for each, and closes all of it
 // after do.
-func with(ctx context.Context, nodes int, ttl time.Duration, subjects []Subject, do func([]entrant) error) (err error) {
+func with[R any](ctx context.Context, nodes int, ttl time.Duration, subjects []Subject, do func([]entrant) (R, error)) (none R, err error) {
 	var (
 		entrants []entrant
 		shared   measure.Servers
-		closers  []func() error
+		started  measure.Closers
 	)
-	defer func() {
-		for _, closeOne := range slices.Backward(closers) {
-			err = errors.Join(err, closeOne())
-		}
-	}()
+	defer func() { err = errors.Join(err, started.Close()) }()
 	for _, subject := range subjects {
 		e := entrant{Subject: subject, servers: shared}
-		_, hosts := subject.(Hoster)
+		hosts := measure.Is[Hoster](subject)
 		if hosts || shared == nil {
 			if e.servers, err = measure.Serve(ctx, subject, nodes); err != nil {
-				return fmt.Errorf("servers of %s: %w", subject.Name(), err)
+				return none, fmt.Errorf("servers of %s: %w", subject.Name(), err)
 			}
-			closers = append(closers, e.servers.Close)
+			started.Add(e.servers.Close)
 		}
 		if !hosts {
 			shared = e.servers
 		}
 		e.site = measure.Site{Addrs: e.servers.Addrs(), TTL: ttl}
 		if e.client, err = subject.Open(ctx, e.site); err != nil {
-			return fmt.Errorf("opening %s: %w", subject.Name(), err)
+			return none, fmt.Errorf("opening %s: %w", subject.Name(), err)
 		}
-		closers = append(closers, e.client.Close)
+		started.Add(e.client.Close)
 		entrants = append(entrants, e)
 	}
 	return do(entrants)

@@ -4,10 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/quorumlock/quorumlock/benchmarks/measure"
@@ -16,13 +14,13 @@ import (
 
 // A workerJob tells a worker what to do.
 type workerJob struct {
-	Site    measure.Site
-	Name    string
-	Callers int
-	Hold    time.Duration
-	Think   time.Duration
-	For     time.Duration
+	Site   measure.Site
+	Plan   HandOffPlan
+	Rivals Rivals
 }
+
+// contested is the name of the lock.
+const contested = "benchmark:hand-off"
 
 // A workerReport contains the reports of all callers of a worker.
 type workerReport []callerReport
@@ -39,44 +37,32 @@ func Work(subjects []Subject) (worked bool, err error) {
 	return measure.Work[workerJob](subjects)
 }
 
-// Run connects, reports that it is ready, waits for the start time, competes, and reports its measurements.
+// Run connects, reports that it is ready, waits for the start time, lets all callers compete with the same client, and
+// reports their measurements.
 func (j workerJob) Run(ctx context.Context, subject Subject, in *json.Decoder, out *json.Encoder, ready func() error) error {
 	client, err := subject.Open(ctx, j.Site)
 	if err != nil {
 		return err
 	}
 	defer client.Close() //nolint:errcheck // the process ends
-	if err := errors.Join(once(ctx, client, j.Name+":warm-up:"+strconv.Itoa(os.Getpid())), ready()); err != nil {
+	if err := errors.Join(once(ctx, client, contested+":warm-up:"+strconv.Itoa(os.Getpid())), ready()); err != nil {
 		return err
 	}
-	var start clock.Instant
-	if err := in.Decode(&start); err != nil {
-		return fmt.Errorf("reading the start time: %w", err)
-	}
 	clk := clock.System()
-	time.Sleep(start.Sub(clk.Now()))
-	return out.Encode(j.competeAll(ctx, client, clk))
-}
-
-// competeAll runs all callers of this process, which share the client.
-func (j workerJob) competeAll(ctx context.Context, client Client, clk clock.Clock) workerReport {
-	report := make(workerReport, max(j.Callers, 1))
-	var callers sync.WaitGroup
-	for i := range report {
-		callers.Go(func() { report[i] = j.compete(ctx, client, clk) })
-	}
-	callers.Wait()
-	return report
+	return measure.Follow(in, func(start clock.Instant) error {
+		time.Sleep(start.Sub(clk.Now()))
+		return out.Encode(measure.Together(max(j.Rivals.Callers, 1), func(int) callerReport { return j.compete(ctx, client, clk) }))
+	})
 }
 
 // compete acquires the lock as often as possible. A wait that the end of the round cuts off counts, too.
 func (j workerJob) compete(ctx context.Context, client Client, clk clock.Clock) callerReport {
-	ctx, cancel := context.WithTimeout(ctx, j.For)
+	ctx, cancel := context.WithTimeout(ctx, j.Plan.For)
 	defer cancel()
 	var r callerReport
 	for ctx.Err() == nil {
 		asked := clk.Now()
-		hold, err := client.Acquire(ctx, j.Name)
+		hold, err := client.Acquire(ctx, contested)
 		from := clk.Now()
 		r.LongestWait = max(r.LongestWait, from.Sub(asked))
 		if err != nil {
@@ -85,12 +71,12 @@ func (j workerJob) compete(ctx context.Context, client Client, clk clock.Clock) 
 			}
 			continue
 		}
-		pause(j.Hold)
+		pause(j.Plan.Hold)
 		r.Holds = append(r.Holds, [2]clock.Instant{from, clk.Now()})
 		if err := hold.Release(context.WithoutCancel(ctx)); err != nil {
 			r.Failures++
 		}
-		pause(j.Think)
+		pause(j.Rivals.Think)
 	}
 	return r
 }
