@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/quorumlock/quorumlock/benchmarks/measure"
 )
 
@@ -51,32 +49,26 @@ func (r HerdRun) Median(of func(HerdRound) float64) float64 { return measure.Med
 // Herds measures a missing key that all callers request at once.
 func (s *Suite) Herds(ctx context.Context) ([]HerdRun, error) {
 	return measure.Each(s.Plan.Herds, "herd of %v", s.loading(), func(herd Herd, subject Subject) (HerdRun, error) {
-		run := HerdRun{Subject: subject.Name(), Herd: herd}
-		err := s.with(ctx, subject, herd.Processes, nil, func(p *processes) error {
+		return with(ctx, s, subject, herd.Processes, s.site(), func(p *processes) (HerdRun, error) {
+			run := HerdRun{Subject: subject.Name(), Herd: herd}
 			for i := range s.Plan.Rounds {
 				round, err := p.herd(ctx, order{Key: fmt.Sprint("cold:", i), Callers: herd.Callers, Load: herd.Load})
 				if err != nil {
-					return err
+					return run, err
 				}
 				run.Rounds = append(run.Rounds, round)
 			}
-			return nil
-		})
-		if err == nil {
 			s.Tell("%s, %v: %.0f loads, p99 %.1f ms, %.0f commands on the data server and %.0f script calls on lock nodes", run.Subject, herd,
 				run.Median(func(r HerdRound) float64 { return float64(r.Loads) }), run.Median(func(r HerdRound) float64 { return float64(r.P99) / 1000 }),
 				run.Median(func(r HerdRound) float64 { return float64(r.Data) }), run.Median(func(r HerdRound) float64 { return float64(r.Scripts) }))
-		}
-		return run, err
+			return run, nil
+		})
 	})
 }
 
 // loading returns the caches that load values.
 func (s *Suite) loading() []Subject {
-	return slices.DeleteFunc(slices.Clone(s.Subjects), func(c Subject) bool {
-		_, only := c.(HitsOnly)
-		return only
-	})
+	return slices.DeleteFunc(slices.Clone(s.Subjects), measure.Is[HitsOnly])
 }
 
 // processes are those that use one subject, with their servers.
@@ -85,20 +77,16 @@ type processes struct {
 	workers measure.Workers
 }
 
-// with starts the servers and processes of a subject, and ends them after do. change may change the settings.
-func (s *Suite) with(ctx context.Context, subject Subject, n int, change func(*Site), do func(*processes) error) (err error) {
+// with starts the servers and n processes of a subject, which have the settings of site, and ends them after do.
+func with[R any](ctx context.Context, s *Suite, subject Subject, n int, site Site, do func(*processes) (R, error)) (none R, err error) {
 	backend, err := measure.StartBackend(ctx, s.Plan.Nodes)
 	if err != nil {
-		return err
+		return none, err
 	}
 	defer func() { err = errors.Join(err, backend.Close()) }()
-	j := job{Site: s.site(backend), Source: backend.Tally.Addrs()[0]}
-	if change != nil {
-		change(&j.Site)
-	}
-	workers, err := measure.StartWorkers(ctx, n, subject.Name(), j)
+	workers, err := measure.StartWorkers(ctx, n, subject.Name(), job{Site: site.on(backend), Source: backend.Tally.Addrs()[0]})
 	if err != nil {
-		return err
+		return none, err
 	}
 	defer workers.Kill()
 	return do(&processes{backend, workers})
@@ -123,30 +111,27 @@ func send(workers measure.Workers, o order) error {
 	return workers.Order(o)
 }
 
-// collect returns the combined reports of the workers.
-func collect(workers measure.Workers) (all report, err error) {
-	reports, err := measure.Reports[report](workers)
-	for _, r := range reports {
+// collect waits for the workers' reports on an order. It returns those of all callers as one, and the loads so far.
+func (p *processes) collect(ctx context.Context, workers measure.Workers, o order) (all report, loads int, err error) {
+	reports, err := measure.Reports[[]report](workers)
+	if err != nil {
+		return all, 0, err
+	}
+	for _, r := range slices.Concat(reports...) {
 		all.Waits, all.Failed = append(all.Waits, r.Waits...), all.Failed+r.Failed
 	}
-	return all, err
+	loads, err = p.loads(ctx, o.Key)
+	return all, loads, err
 }
 
-// round waits for the workers' reports on an order. The first part of each wait does not count.
+// round sums up the workers' reports on an order. The first part of each wait does not count.
 func (p *processes) round(ctx context.Context, workers measure.Workers, o order, first time.Duration) (HerdRound, error) {
-	r, err := collect(workers)
-	if err != nil {
-		return HerdRound{}, err
-	}
+	r, loads, err := p.collect(ctx, workers, o)
 	waits := measure.NewHistogram(measure.Mapped(r.Waits, func(wait time.Duration) time.Duration { return wait - first })...).Summary()
-	loads, err := p.loads(ctx, o.Key)
 	return HerdRound{Loads: loads, Served: len(r.Waits), Failed: r.Failed, P50: waits.P50, P99: waits.P99, Max: waits.Max}, err
 }
 
 func (p *processes) loads(ctx context.Context, key string) (int, error) {
-	n, err := p.Counts.Get(ctx, "loads:"+key).Int()
-	if errors.Is(err, redis.Nil) {
-		return 0, nil
-	}
-	return n, err
+	n, err := p.Counts.IncrBy(ctx, "loads:"+key, 0).Result() // unlike GET, it reads a missing counter as 0
+	return int(n), err
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/quorumlock/quorumlock/benchmarks/measure"
@@ -48,96 +47,71 @@ func (s *Suite) Hits(ctx context.Context) (cells []HitCell, err error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, backend.Close()) }()
-	clients := make([]Client, 0, len(s.Subjects))
-	defer func() {
-		for _, c := range clients {
-			err = errors.Join(err, c.Close())
-		}
-	}()
+	started := measure.Closers{backend.Close}
+	defer func() { err = errors.Join(err, started.Close()) }()
+	var caches []opened
 	for _, subject := range s.Subjects {
-		c, err := subject.OpenCache(ctx, s.site(backend))
+		client, err := subject.OpenCache(ctx, s.site().on(backend))
 		if err != nil {
 			return nil, fmt.Errorf("opening %s: %w", subject.Name(), err)
 		}
-		clients = append(clients, c)
+		started.Add(client.Close)
+		caches = append(caches, opened{subject, client})
 	}
-	for _, size := range s.Plan.Hits.Bytes {
-		for _, callers := range s.Plan.Hits.Callers {
-			rounds, err := measure.Rounds(s.Rounds, s.Subjects, "hits", func(i int, subject Subject) (HitRound, error) {
-				return s.hitRound(ctx, backend, getter(ctx, clients[i], subject.Name(), size), callers)
-			})
-			if err != nil {
-				return cells, err
-			}
-			for i, subject := range s.Subjects {
-				c := HitCell{Subject: subject.Name(), Callers: callers, Bytes: size, Rounds: rounds[i]}
-				cells = append(cells, c)
-				s.Tell("%s, %d callers, a hit of %d bytes: %.1f µs, %.1f allocations, %.2f commands", c.Subject, callers, size,
-					c.Median(HitRound.PerHit), c.Median(func(r HitRound) float64 { return r.Allocs }), c.Median(func(r HitRound) float64 { return r.Commands }))
-			}
+	return measure.All(s.Plan.Hits.Bytes, func(size int) ([]HitCell, error) {
+		round := func(callers int, cache opened) (HitRound, error) {
+			return s.hitRound(ctx, backend, cache, size, callers)
 		}
-	}
-	return cells, nil
+		return measure.Compare(s.Plan.Hits.Callers, "hits of %d callers", caches, s.Rounds, round, func(callers int, cache opened, rounds []HitRound) HitCell {
+			c := HitCell{Subject: cache.Name(), Callers: callers, Bytes: size, Rounds: rounds}
+			s.Tell("%s, %d callers, a hit of %d bytes: %.1f µs, %.1f allocations, %.2f commands", c.Subject, callers, size,
+				c.Median(HitRound.PerHit), c.Median(func(r HitRound) float64 { return r.Allocs }), c.Median(func(r HitRound) float64 { return r.Commands }))
+			return c
+		})
+	})
 }
 
-// site returns what a subject needs to know about the servers.
-func (s *Suite) site(b *measure.Backend) Site {
-	return Site{Data: b.Data.Addrs()[0], Locks: b.Locks.Addrs(), TTL: s.Plan.TTL, LockTTL: s.Plan.LockTTL}
+// opened is a subject with a client.
+type opened struct {
+	Subject
+	client Client
 }
 
-// getter returns a function that requests a value of that size.
-func getter(ctx context.Context, client Client, subject string, size int) func() error {
-	key, value := fmt.Sprintf("%s:hot:%d", subject, size), strings.Repeat("x", size)
-	return func() error {
-		got, err := client.Get(ctx, key, func(context.Context) (string, error) { return value, nil })
+// site returns the settings of the plan.
+func (s *Suite) site() Site { return Site{TTL: s.Plan.TTL, LockTTL: s.Plan.LockTTL} }
+
+// on returns the site with the addresses of the servers.
+func (s Site) on(b *measure.Backend) Site {
+	s.Data, s.Locks = b.Data.Addrs()[0], b.Locks.Addrs()
+	return s
+}
+
+// leastHits of each caller outweigh the commands that open its connection, also on a busy machine.
+const leastHits = 16
+
+// hitRound measures callers that request a value of that size, after the first call has loaded it.
+func (s *Suite) hitRound(ctx context.Context, backend *measure.Backend, cache opened, size, callers int) (HitRound, error) {
+	key, value := fmt.Sprintf("%s:hot:%d", cache.Name(), size), strings.Repeat("x", size)
+	get := func(int) error {
+		got, err := cache.client.Get(ctx, key, func(context.Context) (string, error) { return value, nil })
 		if err == nil && len(got) != size {
 			err = fmt.Errorf("got %d bytes, want %d", len(got), size)
 		}
 		return err
 	}
-}
-
-// hitRound measures callers that call get, after the first call has loaded the value.
-func (s *Suite) hitRound(ctx context.Context, backend *measure.Backend, get func() error, callers int) (HitRound, error) {
 	for range 10 { // give background work time to finish
-		if err := get(); err != nil {
+		if err := get(0); err != nil {
 			return HitRound{}, err
 		}
 		time.Sleep(2 * time.Millisecond)
 	}
-	var (
-		cost measure.Cost
-		hits int64
-	)
+	hits := new(measure.Load)
 	locks, err := measure.During(ctx, backend.Locks, func() (err error) {
-		cost, err = measure.CostOf(ctx, backend.Data, func() (err error) {
-			hits, err = ask(get, callers, s.Plan.Hits.For)
-			return err
-		})
-		return err
+		hits, err = measure.Repeat(ctx, backend.Data, callers, s.Plan.Hits.For, leastHits, get)
+		return errors.Join(err, hits.Failure)
 	})
 	return HitRound{
-		Hits: hits, Seconds: cost.Took.Seconds(),
-		Allocs:   measure.Ratio(float64(cost.Allocs), float64(hits)),
-		Commands: measure.Ratio(float64(cost.Servers.Commands), float64(hits)),
-		Locks:    locks.Commands,
+		Hits: hits.Done.Load(), Seconds: hits.Took.Seconds(),
+		Allocs: hits.Per(float64(hits.Allocs)), Commands: hits.Per(float64(hits.Servers.Commands)), Locks: locks.Commands,
 	}, err
-}
-
-// ask makes callers call get for d. It returns the number of calls, and the errors that made callers stop.
-func ask(get func() error, callers int, d time.Duration) (int64, error) {
-	counts, errs := make([]int64, callers), make([]error, callers)
-	end := time.Now().Add(d)
-	var all sync.WaitGroup
-	for i := range callers {
-		all.Go(func() {
-			for over := false; errs[i] == nil && !over; over = counts[i]%16 == 0 && time.Now().After(end) {
-				errs[i] = get()
-				counts[i]++
-			}
-		})
-	}
-	all.Wait()
-	return measure.Sum(counts, func(n int64) int64 { return n }), errors.Join(errs...)
 }

@@ -42,6 +42,7 @@ func (ownCache) OpenCache(ctx context.Context, site Site) (Client, error) {
 		return nil, err
 	}
 	client := redis.NewClient(&redis.Options{Addr: site.Data})
+	started := measure.Closers{locker.Close, client.Close}
 	opts := append([]stampede.Option{
 		stampede.WithTTL(site.TTL), stampede.WithLockTTL(site.LockTTL), stampede.WithCodec(stampede.Raw[string]()),
 	}, manners[site.Manner]...)
@@ -50,22 +51,17 @@ func (ownCache) OpenCache(ctx context.Context, site Site) (Client, error) {
 	}
 	cache, err := stampede.New[string](client, locker, opts...)
 	if err != nil {
-		return nil, errors.Join(err, client.Close(), locker.Close())
+		return nil, errors.Join(err, started.Close())
 	}
-	return &ownCacheClient{cache, client, locker}, nil
+	return &ownCacheClient{append(started, cache.Close), cache}, nil
 }
 
 type ownCacheClient struct {
-	cache  *stampede.Cache[string]
-	client *redis.Client
-	locker *redlock.Locker
+	measure.Closers
+	cache *stampede.Cache[string]
 }
 
 func (c *ownCacheClient) Get(ctx context.Context, key string, load func(context.Context) (string, error)) (string, error) {
 	entry, err := c.cache.GetOrLoad(ctx, key, func(ctx context.Context, _ *stampede.Load) (string, error) { return load(ctx) })
 	return entry.Value, err
-}
-
-func (c *ownCacheClient) Close() error {
-	return errors.Join(c.cache.Close(), c.client.Close(), c.locker.Close())
 }

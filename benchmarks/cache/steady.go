@@ -2,7 +2,6 @@ package cache
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/quorumlock/quorumlock/benchmarks/measure"
@@ -34,51 +33,43 @@ type SteadyRun struct {
 
 // Steady measures a hot key whose TTL expires repeatedly.
 func (s *Suite) Steady(ctx context.Context) ([]SteadyRun, error) {
-	var runs []SteadyRun
-	for _, subject := range s.loading() {
+	plan := s.Plan.Steady
+	return measure.All(s.loading(), func(subject Subject) ([]SteadyRun, error) {
 		manners := []string{""}
 		if m, several := subject.(Mannered); several {
 			manners = m.Manners()
 		}
-		for _, manner := range manners {
-			run := SteadyRun{Subject: subject.Name(), Manner: manner}
-			settings := func(site *Site) { site.TTL, site.Manner = s.Plan.Steady.TTL, manner }
-			err := s.with(ctx, subject, s.Plan.Steady.Processes, settings, func(p *processes) error { return run.measure(ctx, p, s.Plan.Steady) })
-			if err != nil {
-				return runs, fmt.Errorf("%s, %s: %w", subject.Name(), manner, err)
-			}
-			runs = append(runs, run)
-			s.Tell("%s, hot key, %s: %.2f loads per TTL, p99.9 %.2f ms, %d of %d calls blocked",
-				run.Subject, manner, run.PerTTL, float64(run.P999)/1000, run.Blocked, run.Calls)
-		}
-	}
-	return runs, nil
+		return measure.Each(manners, "%s", []Subject{subject}, func(manner string, subject Subject) (SteadyRun, error) {
+			site := Site{TTL: plan.TTL, LockTTL: s.Plan.LockTTL, Manner: manner}
+			return with(ctx, s, subject, plan.Processes, site, func(p *processes) (SteadyRun, error) { return s.steady(ctx, p, subject, manner) })
+		})
+	})
 }
 
-// measure makes the processes use the key. The first miss does not count.
-func (r *SteadyRun) measure(ctx context.Context, p *processes, plan SteadyPlan) error {
+// steady makes the processes use the key. The first miss does not count.
+func (s *Suite) steady(ctx context.Context, p *processes, subject Subject, manner string) (r SteadyRun, err error) {
+	plan := s.Plan.Steady
 	o := order{Key: "hot", Callers: plan.Callers, Load: plan.Load}
 	first, err := p.herd(ctx, o)
 	if err != nil {
-		return err
+		return r, err
 	}
 	o.Pace, o.For = plan.Pace, plan.For
 	if err := send(p.workers, o); err != nil {
-		return err
+		return r, err
 	}
-	report, err := collect(p.workers)
+	report, loads, err := p.collect(ctx, p.workers, o)
 	if err != nil {
-		return err
+		return r, err
 	}
-	loads, err := p.loads(ctx, o.Key)
-	r.Loads = loads - first.Loads
-	r.PerTTL = float64(r.Loads) / (plan.For.Seconds() / plan.TTL.Seconds())
 	waits := measure.NewHistogram(report.Waits...).Summary()
-	r.Calls, r.Failed, r.P50, r.P999 = len(report.Waits), report.Failed, waits.P50, waits.P999
-	for _, wait := range report.Waits {
-		if wait >= plan.Load/2 {
-			r.Blocked++
-		}
+	r = SteadyRun{
+		Subject: subject.Name(), Manner: manner, Loads: loads - first.Loads,
+		Calls: len(report.Waits), Failed: report.Failed, P50: waits.P50, P999: waits.P999,
+		Blocked: len(measure.Where(report.Waits, func(wait time.Duration) bool { return wait >= plan.Load/2 })),
 	}
-	return err
+	r.PerTTL = float64(r.Loads) / (plan.For.Seconds() / plan.TTL.Seconds())
+	s.Tell("%s, hot key, %s: %.2f loads per TTL, p99.9 %.2f ms, %d of %d calls blocked",
+		r.Subject, manner, r.PerTTL, float64(r.P999)/1000, r.Blocked, r.Calls)
+	return r, nil
 }

@@ -35,29 +35,18 @@ func (r TroubleRun) Median(of func(HerdRound) float64) float64 { return measure.
 
 // Troubles measures herds whose load goes wrong.
 func (s *Suite) Troubles(ctx context.Context) ([]TroubleRun, error) {
-	var runs []TroubleRun
-	subjects := s.loading()
-	for _, trouble := range Troubles {
-		rounds, err := measure.Rounds(s.Rounds, subjects, trouble, func(_ int, subject Subject) (round HerdRound, err error) {
-			lockTTL := func(site *Site) { site.LockTTL = s.Plan.Trouble.LockTTL }
-			err = s.with(ctx, subject, s.Plan.Trouble.Processes, lockTTL, func(p *processes) error {
-				round, err = p.trouble(ctx, s.Plan.Trouble, trouble)
-				return err
-			})
-			return round, err
-		})
-		if err != nil {
-			return runs, err
-		}
-		for i, subject := range subjects {
-			run := TroubleRun{Subject: subject.Name(), Trouble: trouble, Rounds: rounds[i]}
-			runs = append(runs, run)
-			s.Tell("%s, %s: %.0f loads, the longest wait %.0f ms, %.0f callers failed", run.Subject, trouble,
-				run.Median(func(r HerdRound) float64 { return float64(r.Loads) }), run.Median(func(r HerdRound) float64 { return float64(r.Max) / 1000 }),
-				run.Median(func(r HerdRound) float64 { return float64(r.Failed) }))
-		}
+	plan := s.Plan.Trouble
+	round := func(trouble string, subject Subject) (HerdRound, error) {
+		site := Site{TTL: s.Plan.TTL, LockTTL: plan.LockTTL}
+		return with(ctx, s, subject, plan.Processes, site, func(p *processes) (HerdRound, error) { return p.trouble(ctx, plan, trouble) })
 	}
-	return runs, nil
+	return measure.Compare(Troubles, "%s", s.loading(), s.Rounds, round, func(trouble string, subject Subject, rounds []HerdRound) TroubleRun {
+		run := TroubleRun{Subject: subject.Name(), Trouble: trouble, Rounds: rounds}
+		s.Tell("%s, %s: %.0f loads, the longest wait %.0f ms, %.0f callers failed", run.Subject, trouble,
+			run.Median(func(r HerdRound) float64 { return float64(r.Loads) }), run.Median(func(r HerdRound) float64 { return float64(r.Max) / 1000 }),
+			run.Median(func(r HerdRound) float64 { return float64(r.Failed) }))
+		return run
+	})
 }
 
 func (p *processes) trouble(ctx context.Context, plan TroublePlan, trouble string) (HerdRound, error) {

@@ -5,9 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
-	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -22,7 +20,7 @@ type job struct {
 	Source string // address of the server that counts loads
 }
 
-// A order tells all callers of a process what to do at Start.
+// An order tells all callers of a process what to do at Start.
 type order struct {
 	Key     string
 	Callers int
@@ -36,7 +34,7 @@ type order struct {
 	FromStart bool
 }
 
-// A report is what the callers of a process measured, except those that gave up.
+// A report is what a caller has measured, unless it gave up.
 type report struct {
 	Waits  []time.Duration
 	Failed int
@@ -63,18 +61,11 @@ func (j job) Run(ctx context.Context, subject Subject, in *json.Decoder, out *js
 	if err := errors.Join(source.Ping(ctx).Err(), ready()); err != nil {
 		return err
 	}
-	for clk := clock.System(); ; {
-		var o order
-		if err := in.Decode(&o); errors.Is(err, io.EOF) {
-			return nil
-		} else if err != nil {
-			return fmt.Errorf("reading an order: %w", err)
-		}
+	clk := clock.System()
+	return measure.Follow(in, func(o order) error {
 		time.Sleep(o.Start.Sub(clk.Now()))
-		if err := out.Encode(o.follow(ctx, client, source)); err != nil {
-			return err
-		}
-	}
+		return out.Encode(measure.Together(o.Callers, func(caller int) report { return o.follow(ctx, client, source, clk, caller) }))
+	})
 }
 
 var errSource = errors.New("the source fails")
@@ -85,12 +76,8 @@ func (o order) load(ctx context.Context, source *redis.Client) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	timer := time.NewTimer(o.Load)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-		return "", context.Cause(ctx)
+	if err := measure.Sleep(ctx, o.Load); err != nil {
+		return "", err
 	}
 	if n <= o.Fail {
 		return "", errSource
@@ -98,44 +85,30 @@ func (o order) load(ctx context.Context, source *redis.Client) (string, error) {
 	return "value of " + o.Key, nil
 }
 
-// follow makes all callers call the cache, and returns what they measured.
-func (o order) follow(ctx context.Context, client Client, source *redis.Client) report {
-	var (
-		mu      sync.Mutex
-		all     report
-		callers sync.WaitGroup
-	)
-	load := func(ctx context.Context) (string, error) { return o.load(ctx, source) }
-	once := func(i int) {
-		own, cancel := ctx, context.CancelFunc(func() {})
-		if i == 0 && o.Cancel > 0 {
-			own, cancel = context.WithTimeout(ctx, o.Cancel)
-		}
+// follow makes one caller call the cache, and returns what it has measured.
+func (o order) follow(ctx context.Context, client Client, source *redis.Client, clk clock.Clock, caller int) (r report) {
+	if caller == 0 && o.Cancel > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, o.Cancel)
 		defer cancel()
-		began := time.Now()
-		value, err := client.Get(own, o.Key, load)
-		waited := time.Since(began)
+	}
+	load := func(ctx context.Context) (string, error) { return o.load(ctx, source) }
+	for end := clk.Now().Add(o.For); ; time.Sleep(o.Pace) {
+		began := clk.Now()
 		if o.FromStart {
-			waited = clock.System().Now().Sub(o.Start)
+			began = o.Start
 		}
-		mu.Lock()
-		defer mu.Unlock()
+		value, err := client.Get(ctx, o.Key, load)
+		now := clk.Now()
 		switch {
-		case own.Err() != nil:
+		case ctx.Err() != nil:
 		case err != nil || value != "value of "+o.Key:
-			all.Failed++
+			r.Failed++
 		default:
-			all.Waits = append(all.Waits, waited)
+			r.Waits = append(r.Waits, now.Sub(began))
+		}
+		if o.Pace == 0 || !now.Before(end) {
+			return r
 		}
 	}
-	end := time.Now().Add(o.For)
-	for i := range o.Callers {
-		callers.Go(func() {
-			for once(i); o.Pace > 0 && time.Now().Before(end); once(i) {
-				time.Sleep(o.Pace)
-			}
-		})
-	}
-	callers.Wait()
-	return all
 }
