@@ -2,7 +2,6 @@ package queue
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"runtime"
 	"strconv"
@@ -38,25 +37,18 @@ func (r DrainRun) Median(of func(DrainRound) float64) float64 { return measure.M
 
 // Drains measures how fast a full queue is processed.
 func (s *Suite) Drains(ctx context.Context) ([]DrainRun, error) {
-	var runs []DrainRun
-	for _, handler := range s.Plan.Handlers {
-		for _, concurrency := range s.Plan.Concurrency {
-			rounds, err := measure.Rounds(s.Rounds, s.Subjects, fmt.Sprintf("drain with %d", concurrency), func(_ int, subject Subject) (DrainRound, error) {
-				return s.drain(ctx, subject, handler, concurrency)
-			})
-			if err != nil {
-				return runs, err
-			}
-			for i, subject := range s.Subjects {
-				run := DrainRun{Subject: subject.Name(), Concurrency: concurrency, Handler: measure.Milliseconds(handler), Rounds: rounds[i]}
-				runs = append(runs, run)
-				s.Tell("%s, %d at a time that %s: %.0f tasks/s, published %.0f/s, %.1f commands and %.1f allocations a task", run.Subject,
-					concurrency, doing(handler), run.Median(DrainRound.PerSecond), run.Median(func(r DrainRound) float64 { return r.Published }),
-					run.Median(func(r DrainRound) float64 { return r.Commands }), run.Median(func(r DrainRound) float64 { return r.Allocs }))
-			}
+	return measure.All(s.Plan.Handlers, func(handler time.Duration) ([]DrainRun, error) {
+		round := func(concurrency int, subject Subject) (DrainRound, error) {
+			return with(ctx, s, subject, concurrency, func(l *line) (DrainRound, error) { return l.drain(ctx, handler, concurrency) })
 		}
-	}
-	return runs, nil
+		return measure.Compare(s.Plan.Concurrency, "drain with %d", s.Subjects, s.Rounds, round, func(concurrency int, subject Subject, rounds []DrainRound) DrainRun {
+			run := DrainRun{Subject: subject.Name(), Concurrency: concurrency, Handler: measure.Milliseconds(handler), Rounds: rounds}
+			s.Tell("%s, %d at a time that %s: %.0f tasks/s, published %.0f/s, %.1f commands and %.1f allocations a task", run.Subject,
+				concurrency, doing(handler), run.Median(DrainRound.PerSecond), run.Median(func(r DrainRound) float64 { return r.Published }),
+				run.Median(func(r DrainRound) float64 { return r.Commands }), run.Median(func(r DrainRound) float64 { return r.Allocs }))
+			return run
+		})
+	})
 }
 
 // doing describes what tasks do.
@@ -67,35 +59,27 @@ func doing(handler time.Duration) string {
 	return "take " + handler.String()
 }
 
-func (s *Suite) drain(ctx context.Context, subject Subject, handler time.Duration, concurrency int) (round DrainRound, err error) {
-	l, err := s.open(ctx, subject, concurrency)
-	if err != nil {
-		return round, err
-	}
-	defer func() { err = errors.Join(err, l.close()) }()
-	round.Tasks = s.Plan.tasksOf(handler, concurrency)
+func (l *line) drain(ctx context.Context, handler time.Duration, concurrency int) (round DrainRound, err error) {
+	round.Tasks = l.Plan.tasksOf(handler, concurrency)
 	began := time.Now()
-	if err := l.publish(ctx, round.Tasks, s.Plan.Publishers); err != nil {
+	if err := l.fill(ctx, round.Tasks, l.Plan.Publishers); err != nil {
 		return round, err
 	}
 	round.Published = measure.Ratio(float64(round.Tasks), time.Since(began).Seconds())
-	t := newTally(round.Tasks)
+	t := newTally(round.Tasks, handler)
 	used, err := measure.During(ctx, l.Data, func() error {
 		allocated := allocations()
 		began = time.Now()
-		l.consume(ctx, func(ctx context.Context, payload string) error {
-			time.Sleep(handler)
-			return t.note(ctx, payload)
-		})
+		stop := l.consume(ctx, l.client, t)
 		if err := measure.Until(ctx, patience, t.complete); err != nil {
 			return fmt.Errorf("%d of %d tasks ran: %w", t.distinct.Load(), round.Tasks, err)
 		}
 		round.Allocs = measure.Ratio(float64(allocations()-allocated), float64(round.Tasks))
-		if err := awaitSettled(ctx, l.client, patience); err != nil {
+		if err := l.awaitSettled(ctx, patience); err != nil {
 			return err
 		}
 		round.Seconds = time.Since(began).Seconds()
-		return l.stop()
+		return stop()
 	})
 	round.Commands, round.Twice = measure.Ratio(float64(used.Commands), float64(round.Tasks)), t.twice()
 	return round, err
@@ -108,16 +92,21 @@ func allocations() uint64 {
 	return m.Mallocs
 }
 
-// A tally counts the runs of tasks whose payloads are the numbers from 1, as publish creates them.
+// A tally counts the runs of the tasks that a line publishes.
 type tally struct {
+	takes         time.Duration // each run
 	runs          []atomic.Int32
+	first         []time.Time // when each task first ran; to be read once the tally is complete
 	all, distinct atomic.Int64
 }
 
-func newTally(tasks int) *tally { return &tally{runs: make([]atomic.Int32, tasks)} }
+func newTally(tasks int, takes time.Duration) *tally {
+	return &tally{takes: takes, runs: make([]atomic.Int32, tasks), first: make([]time.Time, tasks)}
+}
 
-// note is a handler.
-func (t *tally) note(_ context.Context, payload string) error {
+// handle runs a task.
+func (t *tally) handle(_ context.Context, payload string) error {
+	time.Sleep(t.takes)
 	n, err := strconv.Atoi(payload)
 	if err != nil {
 		return err
@@ -127,6 +116,7 @@ func (t *tally) note(_ context.Context, payload string) error {
 	}
 	t.all.Add(1)
 	if t.runs[n-1].Add(1) == 1 {
+		t.first[n-1] = time.Now()
 		t.distinct.Add(1)
 	}
 	return nil
@@ -134,9 +124,6 @@ func (t *tally) note(_ context.Context, payload string) error {
 
 // complete reports whether each task has run.
 func (t *tally) complete() bool { return t.distinct.Load() == int64(len(t.runs)) }
-
-// runsOf returns how often a task has run.
-func (t *tally) runsOf(task int) int { return int(t.runs[task-1].Load()) }
 
 // twice returns the number of repeated runs of all tasks.
 func (t *tally) twice() int { return int(t.all.Load() - t.distinct.Load()) }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"sync"
 	"time"
 
@@ -52,61 +51,45 @@ func (s *Suite) recovering() []Recovering {
 // Losses measures how long it takes until the outcome of a task is known after its acknowledgement was lost, and
 // how often the task runs.
 func (s *Suite) Losses(ctx context.Context) ([]LostRun, error) {
-	return measure.Each(Losses, "%s of an acknowledgement lost", s.recovering(), func(loss string, subject Recovering) (LostRun, error) {
-		run, err := s.loss(ctx, subject, loss)
-		if err == nil {
-			s.Tell("%s, %s of an acknowledgement lost: outcome %v after %.2f s, %d %s", run.Subject, loss, run.Settled, run.Seconds,
-				run.Runs, measure.Plural("run", run.Runs))
-		}
-		return run, err
-	})
+	return each(ctx, s, Losses, "%s of an acknowledgement lost", s.recovering(), 1, (*line).loss)
 }
 
-func (s *Suite) loss(ctx context.Context, subject Recovering, loss string) (run LostRun, err error) {
-	l, err := s.open(ctx, subject, 1)
+func (l *line) loss(ctx context.Context, loss string, subject Recovering) (run LostRun, err error) {
+	site := l.site(1)
+	proxy, err := faultproxy.Start(site.Data, 1)
 	if err != nil {
 		return run, err
 	}
-	defer func() { err = errors.Join(err, l.close()) }()
-	proxy, err := faultproxy.Start(l.Data.Addrs()[0], 1)
-	if err != nil {
-		return run, err
-	}
-	defer func() { err = errors.Join(err, proxy.Close()) }()
-	site := site(l.Backend, 1)
+	l.started.Add(proxy.Close)
 	site.Data = proxy.Addr()
-	client, err := subject.OpenQueue(ctx, site)
+	worker, err := subject.OpenQueue(ctx, site)
 	if err != nil {
 		return run, err
 	}
-	worker := &line{client: client}
-	defer func() { err = errors.Join(err, worker.stop(), client.Close()) }()
-	t := newTally(2)
-	worker.consume(ctx, t.note)
-	try := func(task int) error {
-		return errors.Join(l.client.Publish(ctx, strconv.Itoa(task)), measure.Until(ctx, patience, func() bool { return t.runsOf(task) > 0 }))
-	}
+	l.started.Add(worker.Close)
+	t := newTally(2, 0)
+	l.consume(ctx, worker, t)
 	// After the first task the server has all scripts, so the acknowledgement of the second one is a single command.
-	if err := errors.Join(try(1), awaitSettled(ctx, l.client, patience)); err != nil {
+	if err := errors.Join(l.try(ctx, t, 0), l.awaitSettled(ctx, patience)); err != nil {
 		return run, err
 	}
 	defer lose(proxy, loss, subject.Acknowledges)()
-	if err := try(2); err != nil {
+	if err := l.try(ctx, t, 1); err != nil {
 		return run, err
 	}
 	began := time.Now()
-	err = awaitSettled(ctx, l.client, s.Plan.Lost)
-	run = LostRun{Subject: subject.Name(), Lost: loss, Settled: err == nil, Seconds: time.Since(began).Seconds(), Runs: t.runsOf(2)}
-	return run, unlessLate(err)
+	err = l.awaitSettled(ctx, l.Plan.Lost)
+	if failed(err) {
+		return run, err
+	}
+	run = LostRun{Subject: subject.Name(), Lost: loss, Settled: err == nil, Seconds: time.Since(began).Seconds(), Runs: int(t.runs[1].Load())}
+	l.Tell("%s, %s of an acknowledgement lost: outcome %v after %.2f s, %d %s", run.Subject, loss, run.Settled, run.Seconds,
+		run.Runs, measure.Plural("run", run.Runs))
+	return run, nil
 }
 
-// unlessLate returns nil for measure.ErrTooLong, because a timeout is a result and not an error here.
-func unlessLate(err error) error {
-	if errors.Is(err, measure.ErrTooLong) {
-		return nil
-	}
-	return err
-}
+// failed reports whether a wait has failed. A timeout is a result and not an error here.
+func failed(err error) bool { return err != nil && !errors.Is(err, measure.ErrTooLong) }
 
 // lose loses the next matching commands, or their replies, until stop is called.
 func lose(proxy *faultproxy.Proxy, loss string, match faultproxy.Match) (stop func()) {
@@ -139,38 +122,30 @@ func lose(proxy *faultproxy.Proxy, loss string, match faultproxy.Match) (stop fu
 
 // Malformed measures how many tasks are done although there is a malformed entry among them.
 func (s *Suite) Malformed(ctx context.Context) ([]MalformedRun, error) {
-	return measure.Each([]int{s.Plan.Malformed.Tasks}, "a malformed entry among %d tasks", s.recovering(), func(_ int, subject Recovering) (MalformedRun, error) {
-		run, err := s.malformed(ctx, subject)
-		if err == nil {
-			s.Tell("%s, a malformed entry among %d tasks: %d done within %.2f s", run.Subject, run.Tasks, run.Done, run.Seconds)
-		}
-		return run, err
-	})
+	return each(ctx, s, []int{s.Plan.Malformed.Tasks}, "a malformed entry among %d tasks", s.recovering(), 1, (*line).malformed)
 }
 
-func (s *Suite) malformed(ctx context.Context, subject Recovering) (run MalformedRun, err error) {
-	plan := s.Plan.Malformed
-	l, err := s.open(ctx, subject, 1)
-	if err != nil {
-		return run, err
-	}
-	defer func() { err = errors.Join(err, l.close()) }()
+func (l *line) malformed(ctx context.Context, tasks int, subject Recovering) (run MalformedRun, err error) {
 	data := redis.NewClient(&redis.Options{Addr: l.Data.Addrs()[0]})
-	defer data.Close() //nolint:errcheck // it is only used to write one entry
-	for n := range plan.Tasks {
-		if n == plan.Tasks/2 {
+	l.started.Add(data.Close)
+	for task := range tasks {
+		if task == tasks/2 {
 			if err := subject.PublishMalformed(ctx, data); err != nil {
 				return run, err
 			}
 		}
-		if err := l.client.Publish(ctx, strconv.Itoa(n+1)); err != nil {
+		if err := l.publish(ctx, task); err != nil {
 			return run, err
 		}
 	}
-	t, began := newTally(plan.Tasks), time.Now()
-	l.consume(ctx, t.note)
-	err = unlessLate(measure.Until(ctx, plan.Limit, t.complete))
-	return MalformedRun{Subject: subject.Name(), Tasks: plan.Tasks, Done: int(t.distinct.Load()), Seconds: time.Since(began).Seconds()}, err
+	t, began := newTally(tasks, 0), time.Now()
+	l.consume(ctx, l.client, t)
+	if err := measure.Until(ctx, l.Plan.Malformed.Limit, t.complete); failed(err) {
+		return run, err
+	}
+	run = MalformedRun{Subject: subject.Name(), Tasks: tasks, Done: int(t.distinct.Load()), Seconds: time.Since(began).Seconds()}
+	l.Tell("%s, a malformed entry among %d tasks: %d done within %.2f s", run.Subject, run.Tasks, run.Done, run.Seconds)
+	return run, nil
 }
 
 // A RecoveryRun contains the measurements of one subject with a killed process.
@@ -193,47 +168,42 @@ const settleLimit = 3 * time.Second
 
 // Recoveries measures how long the tasks of a killed process wait for another one.
 func (s *Suite) Recoveries(ctx context.Context) ([]RecoveryRun, error) {
-	return measure.Each([]int{s.Plan.Killed.Tasks}, "killed with %d tasks", s.recovering(), func(_ int, subject Recovering) (RecoveryRun, error) {
-		round, err := s.recovery(ctx, subject)
-		if err == nil {
-			s.Tell("%s, killed with %d tasks: %d done again after %.1f s", subject.Name(), round.Tasks, round.Again, round.Seconds)
-		}
-		return RecoveryRun{Subject: subject.Name(), Rounds: []RecoveryRound{round}}, err
-	})
+	tasks := s.Plan.Killed.Tasks
+	return each(ctx, s, []int{tasks}, "killed with %d tasks", s.recovering(), tasks, (*line).recovery)
 }
 
-func (s *Suite) recovery(ctx context.Context, subject Subject) (round RecoveryRound, err error) {
-	plan := s.Plan.Killed
-	l, err := s.open(ctx, subject, plan.Tasks)
-	if err != nil {
-		return round, err
-	}
-	defer func() { err = errors.Join(err, l.close()) }()
-	work := job{Site: site(l.Backend, plan.Tasks), Source: l.Tally.Addrs()[0], Hang: true}
+func (l *line) recovery(ctx context.Context, tasks int, subject Recovering) (run RecoveryRun, err error) {
+	work := job{Site: l.site(tasks), Source: l.Tally.Addrs()[0], Hang: true}
 	victim, err := measure.StartWorkers(ctx, 1, subject.Name(), work)
 	if err != nil {
-		return round, err
+		return run, err
 	}
 	defer victim.Kill()
-	round.Tasks = plan.Tasks
-	if err := l.publish(ctx, plan.Tasks, 1); err != nil {
-		return round, err
+	if err := l.fill(ctx, tasks, 1); err != nil {
+		return run, err
 	}
-	count := func(key string) int { return int(l.Counts.SCard(ctx, key).Val()) }
-	all := func(key string) func() bool { return func() bool { return count(key) == plan.Tasks } }
-	_ = measure.Until(ctx, settleLimit, all(begunKey)) // what has happened by then, counts
-	if round.Begun = count(begunKey); round.Begun == 0 {
-		return round, fmt.Errorf("no task began: %w", measure.ErrTooLong)
+	// count waits until a set has all tasks, and returns how many it has by then, or by the limit.
+	count := func(key string, limit time.Duration) int {
+		size := func() int { return int(l.Counts.SCard(ctx, key).Val()) }
+		_ = measure.Until(ctx, limit, func() bool { return size() == tasks })
+		return size()
+	}
+	round := RecoveryRound{Tasks: tasks, Begun: count(begunKey, settleLimit)}
+	if round.Begun == 0 {
+		return run, fmt.Errorf("no task began: %w", measure.ErrTooLong)
 	}
 	work.Hang = false
 	heir, err := measure.StartWorkers(ctx, 1, subject.Name(), work)
 	if err != nil {
-		return round, err
+		return run, err
 	}
 	defer heir.Kill()
 	victim.Kill()
 	died := time.Now()
-	_ = measure.Until(ctx, plan.Limit, all(doneKey))
-	round.Seconds, round.Again = time.Since(died).Seconds(), count(doneKey)
-	return round, ctx.Err()
+	round.Again, round.Seconds = count(doneKey, l.Plan.Killed.Limit), time.Since(died).Seconds()
+	if err := ctx.Err(); err != nil {
+		return run, err
+	}
+	l.Tell("%s, killed with %d tasks: %d done again after %.1f s", subject.Name(), round.Tasks, round.Again, round.Seconds)
+	return RecoveryRun{Subject: subject.Name(), Rounds: []RecoveryRound{round}}, nil
 }

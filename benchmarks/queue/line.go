@@ -10,60 +10,77 @@ import (
 	"github.com/quorumlock/quorumlock/benchmarks/measure"
 )
 
-// A line is a queue with its servers and one consumer in this process.
+// A line is a queue with its servers, and a client in this process.
 type line struct {
+	*Suite
 	*measure.Backend
-	client Client
-	cancel context.CancelFunc
-	ended  chan error
+	client  Client
+	started measure.Closers
 }
 
-func (s *Suite) open(ctx context.Context, subject Subject, concurrency int) (*line, error) {
+// with starts the servers of a subject, opens a client, and ends all that the line has started after do.
+func with[R any](ctx context.Context, s *Suite, subject Subject, concurrency int, do func(*line) (R, error)) (none R, err error) {
 	backend, err := measure.StartBackend(ctx, s.Plan.Nodes)
 	if err != nil {
-		return nil, err
+		return none, err
 	}
-	client, err := subject.OpenQueue(ctx, site(backend, concurrency))
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("opening %s: %w", subject.Name(), err), backend.Close())
+	l := &line{Suite: s, Backend: backend, started: measure.Closers{backend.Close}}
+	defer func() { err = errors.Join(err, l.started.Close()) }()
+	if l.client, err = subject.OpenQueue(ctx, l.site(concurrency)); err != nil {
+		return none, fmt.Errorf("opening %s: %w", subject.Name(), err)
 	}
-	return &line{Backend: backend, client: client}, nil
+	l.started.Add(l.client.Close)
+	return do(l)
 }
 
-func site(b *measure.Backend, concurrency int) Site {
-	return Site{Data: b.Data.Addrs()[0], Locks: b.Locks.Addrs(), Concurrency: concurrency}
+// each is [measure.Each] with a new line for each measurement.
+func each[W any, S Subject, R any](ctx context.Context, s *Suite, ways []W, format string, subjects []S, concurrency int,
+	do func(*line, context.Context, W, S) (R, error),
+) ([]R, error) {
+	return measure.Each(ways, format, subjects, func(way W, subject S) (R, error) {
+		return with(ctx, s, subject, concurrency, func(l *line) (R, error) { return do(l, ctx, way, subject) })
+	})
 }
 
-// consume starts the consumer.
-func (l *line) consume(ctx context.Context, handle func(ctx context.Context, payload string) error) {
-	ctx, l.cancel = context.WithCancel(ctx)
-	l.ended = make(chan error, 1)
-	go func() { l.ended <- l.client.Consume(ctx, handle) }()
+func (l *line) site(concurrency int) Site {
+	return Site{Data: l.Data.Addrs()[0], Locks: l.Locks.Addrs(), Concurrency: concurrency}
 }
 
-// stop stops the consumer and waits until it has returned.
-func (l *line) stop() error {
-	if l.cancel == nil {
-		return nil
+// consume starts a consumer. stop, or the end of the line, stops it and waits until it has returned.
+func (l *line) consume(ctx context.Context, client Client, t *tally) (stop func() error) {
+	ctx, cancel := context.WithCancel(ctx)
+	ended := make(chan error, 1)
+	go func() {
+		ended <- client.Consume(ctx, t.handle)
+		close(ended)
+	}()
+	stop = func() error {
+		cancel()
+		return <-ended
 	}
-	l.cancel()
-	l.cancel = nil
-	return <-l.ended
+	l.started.Add(stop)
+	return stop
 }
 
-func (l *line) close() error {
-	return errors.Join(l.stop(), l.client.Close(), l.Backend.Close())
+// publish adds a task whose payload is its index in a tally, plus 1.
+func (l *line) publish(ctx context.Context, task int) error {
+	return l.client.Publish(ctx, strconv.Itoa(task+1))
 }
 
-// publish adds n tasks with the payloads "1" to n.
-func (l *line) publish(ctx context.Context, n, publishers int) error {
-	return measure.InParallel(publishers, n, func(i int) error { return l.client.Publish(ctx, strconv.Itoa(i+1)) })
+// fill publishes n tasks.
+func (l *line) fill(ctx context.Context, n, publishers int) error {
+	return measure.InParallel(publishers, n, func(task int) error { return l.publish(ctx, task) })
+}
+
+// try publishes a task, and waits until it has run.
+func (l *line) try(ctx context.Context, t *tally, task int) error {
+	return errors.Join(l.publish(ctx, task), measure.Until(ctx, patience, func() bool { return t.runs[task].Load() > 0 }))
 }
 
 // awaitSettled waits until the server knows the outcome of every task. It returns measure.ErrTooLong after limit.
-func awaitSettled(ctx context.Context, client Client, limit time.Duration) error {
+func (l *line) awaitSettled(ctx context.Context, limit time.Duration) error {
 	for end := time.Now().Add(limit); ; time.Sleep(time.Millisecond) {
-		left, err := client.Left(ctx)
+		left, err := l.client.Left(ctx)
 		if err != nil || left == 0 {
 			return err
 		}

@@ -2,9 +2,6 @@ package queue
 
 import (
 	"context"
-	"errors"
-	"strconv"
-	"sync"
 	"time"
 
 	"github.com/quorumlock/quorumlock/benchmarks/measure"
@@ -24,69 +21,44 @@ type PacedRun struct {
 // Paced measures how long a task waits in an idle queue, and the load of the queue on its server while there are
 // no tasks.
 func (s *Suite) Paced(ctx context.Context) ([]PacedRun, error) {
-	return measure.Each(s.Plan.Rates, "%d tasks a second", s.Subjects, func(rate int, subject Subject) (PacedRun, error) {
-		run, err := s.paced(ctx, subject, rate)
-		if err == nil {
-			s.Tell("%s, %d tasks a second: p50 %.2f ms, p99 %.2f ms; idle %.1f commands a second", run.Subject, rate,
-				float64(run.Latency.P50)/1000, float64(run.Latency.P99)/1000, run.Idle)
-		}
-		return run, err
-	})
+	return each(ctx, s, s.Plan.Rates, "%d tasks a second", s.Subjects, measure.First(s.Plan.Concurrency), (*line).paced)
 }
 
-func (s *Suite) paced(ctx context.Context, subject Subject, rate int) (run PacedRun, err error) {
-	plan := s.Plan
-	l, err := s.open(ctx, subject, plan.Concurrency[0])
-	if err != nil {
-		return run, err
-	}
-	defer func() { err = errors.Join(err, l.close()) }()
-	run.Subject, run.Rate = subject.Name(), rate
-	origin := time.Now()
-	var (
-		mu    sync.Mutex
-		waits []time.Duration // the first one is the warm-up
-	)
-	l.consume(ctx, func(_ context.Context, payload string) error {
-		waited := time.Since(origin)
-		published, err := strconv.ParseInt(payload, 10, 64)
-		mu.Lock()
-		defer mu.Unlock()
-		waits = append(waits, waited-time.Duration(published))
-		return err
-	})
-	publish := func() error { return l.client.Publish(ctx, strconv.FormatInt(int64(time.Since(origin)), 10)) }
-	handled := func(tasks int) error {
-		return measure.Until(ctx, patience, func() bool {
-			mu.Lock()
-			defer mu.Unlock()
-			return len(waits) >= tasks
-		})
-	}
-	if err := errors.Join(publish(), handled(1)); err != nil {
+func (l *line) paced(ctx context.Context, rate int, subject Subject) (run PacedRun, err error) {
+	plan := l.Plan
+	published := make([]time.Time, max(int(plan.For.Seconds()*float64(rate)), 1))
+	warmUp := len(published) // one more task
+	t := newTally(warmUp+1, 0)
+	l.consume(ctx, l.client, t)
+	if err := l.try(ctx, t, warmUp); err != nil {
 		return run, err
 	}
 	pace := time.NewTicker(time.Second / time.Duration(rate))
 	defer pace.Stop()
-	tasks := max(int(plan.For.Seconds()*float64(rate)), 1)
-	for range tasks {
+	for task := range published {
 		<-pace.C
-		if err := publish(); err != nil {
+		published[task] = time.Now()
+		if err := l.publish(ctx, task); err != nil {
 			return run, err
 		}
 	}
-	if err := handled(1 + tasks); err != nil {
+	if err := measure.Until(ctx, patience, t.complete); err != nil {
 		return run, err
 	}
-	mu.Lock()
-	run.Latency = measure.NewHistogram(waits[1 : 1+tasks]...).Distribution()
-	mu.Unlock()
+	waits := measure.NewHistogram()
+	for task, at := range published {
+		waits.Note(t.first[task].Sub(at))
+	}
 	// Nothing is published any more.
-	data, locks, err := l.During(ctx, func() error {
-		time.Sleep(plan.Idle)
-		return nil
-	})
-	run.Idle = measure.Ratio(float64(data.Commands), plan.Idle.Seconds())
-	run.Locks = measure.Ratio(float64(locks.Commands), plan.Idle.Seconds())
-	return run, err
+	data, locks, err := l.During(ctx, func() error { return measure.Sleep(ctx, plan.Idle) })
+	if err != nil {
+		return run, err
+	}
+	run = PacedRun{
+		Subject: subject.Name(), Rate: rate, Latency: waits.Distribution(),
+		Idle: measure.Ratio(float64(data.Commands), plan.Idle.Seconds()), Locks: measure.Ratio(float64(locks.Commands), plan.Idle.Seconds()),
+	}
+	l.Tell("%s, %d tasks a second: p50 %.2f ms, p99 %.2f ms; idle %.1f commands a second", run.Subject, rate,
+		float64(run.Latency.P50)/1000, float64(run.Latency.P99)/1000, run.Idle)
+	return run, nil
 }

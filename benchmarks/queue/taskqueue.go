@@ -46,22 +46,25 @@ func (ownQueue) OpenQueue(ctx context.Context, site Site) (Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &ownQueueClient{client: redis.NewClient(&redis.Options{Addr: site.Data}), locker: locker, concurrency: site.Concurrency}
-	var errs [3]error
-	c.producer, errs[0] = taskqueue.NewProducer[string](c.client, benchmarkQueue)
-	if c.elector, errs[1] = leader.New(locker, benchmarkQueue); errs[1] == nil {
-		c.maintainer, errs[2] = taskqueue.NewMaintainer(c.client, benchmarkQueue, c.elector)
+	c := &ownQueueClient{client: redis.NewClient(&redis.Options{Addr: site.Data}), concurrency: site.Concurrency}
+	c.Closers = measure.Closers{locker.Close, c.client.Close}
+	elector, err := leader.New(locker, benchmarkQueue)
+	if err == nil {
+		c.Add(elector.Close)
+		c.maintainer, err = taskqueue.NewMaintainer(c.client, benchmarkQueue, elector)
 	}
-	if err := errors.Join(errs[:]...); err != nil {
+	if err == nil {
+		c.producer, err = taskqueue.NewProducer[string](c.client, benchmarkQueue)
+	}
+	if err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil
 }
 
 type ownQueueClient struct {
+	measure.Closers
 	client      *redis.Client
-	locker      *redlock.Locker
-	elector     *leader.Elector
 	maintainer  *taskqueue.Maintainer
 	producer    *taskqueue.Producer[string]
 	concurrency int
@@ -91,12 +94,4 @@ func (c *ownQueueClient) Consume(ctx context.Context, handle func(ctx context.Co
 
 func (c *ownQueueClient) Left(ctx context.Context) (int64, error) {
 	return c.client.XLen(ctx, benchmarkTasks).Result() // finished tasks are deleted
-}
-
-func (c *ownQueueClient) Close() error {
-	var elector error
-	if c.elector != nil {
-		elector = c.elector.Close()
-	}
-	return errors.Join(elector, c.client.Close(), c.locker.Close())
 }

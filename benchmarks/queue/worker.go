@@ -29,8 +29,6 @@ func Work(subjects []Subject) (worked bool, err error) {
 
 // Run connects, reports that it is ready, and consumes tasks until it is killed or its input ends.
 func (j job) Run(ctx context.Context, subject Subject, in *json.Decoder, _ *json.Encoder, ready func() error) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
 	client, err := subject.OpenQueue(ctx, j.Site)
 	if err != nil {
 		return err
@@ -41,11 +39,7 @@ func (j job) Run(ctx context.Context, subject Subject, in *json.Decoder, _ *json
 	if err := ready(); err != nil {
 		return err
 	}
-	go func() {
-		defer cancel()
-		_ = in.Decode(new(any)) // there are no orders, so this returns at the end of the input
-	}()
-	err = client.Consume(ctx, func(ctx context.Context, payload string) error {
+	handle := func(ctx context.Context, payload string) error {
 		if err := source.SAdd(ctx, begunKey, payload).Err(); err != nil {
 			return err
 		}
@@ -54,9 +48,6 @@ func (j job) Run(ctx context.Context, subject Subject, in *json.Decoder, _ *json
 			return ctx.Err()
 		}
 		return source.SAdd(ctx, doneKey, payload).Err()
-	})
-	if ctx.Err() != nil {
-		return nil
 	}
-	return err
+	return measure.Meanwhile(ctx, in, func() {}, func(ctx context.Context) error { return client.Consume(ctx, handle) })
 }
