@@ -1,9 +1,11 @@
 package election
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -28,7 +30,7 @@ type election struct {
 	listening  sync.WaitGroup
 
 	mu    sync.Mutex
-	terms []term // in the order of the first report
+	terms map[string]term // by ID
 }
 
 // A term is the latest report about one term, with the candidate's number.
@@ -50,7 +52,7 @@ func (s *Suite) with(ctx context.Context, subject Subject, do func(*election) er
 	}
 	defer func() { err = errors.Join(err, data.Close()) }()
 	e := &election{
-		plan: s.Plan, subject: subject.Name(), servers: servers, clock: clock.System(),
+		plan: s.Plan, subject: subject.Name(), servers: servers, clock: clock.System(), terms: make(map[string]term),
 		job:    job{Site: measure.Site{Addrs: servers.Addrs(), TTL: s.Plan.TTL}, Data: data.Addrs()[0]},
 		client: redis.NewClient(&redis.Options{Addr: data.Addrs()[0]}),
 	}
@@ -89,18 +91,14 @@ func (e *election) enter(ctx context.Context) error {
 func (e *election) note(t term) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if i := slices.IndexFunc(e.terms, func(known term) bool { return known.ID == t.ID }); i >= 0 {
-		e.terms[i] = t
-		return
-	}
-	e.terms = append(e.terms, t)
+	e.terms[t.ID] = t
 }
 
-// known returns the latest reports about all terms.
+// known returns the latest reports about all terms, the earliest first.
 func (e *election) known() []term {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return slices.Clone(e.terms)
+	return slices.SortedFunc(maps.Values(e.terms), func(a, b term) int { return cmp.Compare(a.From, b.From) })
 }
 
 // failoverLimit is how long to wait for anything that must happen.
@@ -109,12 +107,8 @@ const failoverLimit = time.Minute
 // await waits for a term for which wanted returns true.
 func (e *election) await(ctx context.Context, what string, wanted func(term) bool) (t term, err error) {
 	err = measure.Until(ctx, failoverLimit, func() bool {
-		terms := e.known()
-		i := slices.IndexFunc(terms, wanted)
-		if i >= 0 {
-			t = terms[i]
-		}
-		return i >= 0
+		t = measure.First(measure.Where(e.known(), wanted))
+		return t.ID != ""
 	})
 	if err != nil {
 		return t, fmt.Errorf("waiting for %s: %w", what, err)

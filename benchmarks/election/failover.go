@@ -13,7 +13,7 @@ import (
 // A FailoverRun contains the measurements of one subject for one event.
 type FailoverRun struct {
 	Subject string          `json:"subject"`
-	Event   string          `json:"event"` // one of the constants above
+	Event   string          `json:"event"` // Resigned, Killed, Stopped or MinorityDown
 	Rounds  []FailoverRound `json:"rounds"`
 }
 
@@ -91,7 +91,7 @@ func (s *Suite) failover(ctx context.Context, subject Subject) (map[string][]Fai
 			Resigned: e.resign, Killed: e.kill, Stopped: e.stop, MinorityDown: e.loseNodes,
 		}
 		for _, event := range append(slices.Repeat([]string{Resigned}, s.Plan.Resignations), events[1:]...) {
-			if _, hosts := subject.(Hoster); hosts && event == MinorityDown {
+			if measure.Is[Hoster](subject) && event == MinorityDown {
 				continue // it has one node
 			}
 			// By then, the others are waiting for the role. The leader may be at any point between two renewals, which are TTL/3 apart.

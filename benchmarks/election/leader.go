@@ -29,21 +29,19 @@ func (ownLeader) OpenCandidate(ctx context.Context, site measure.Site) (Candidat
 	if err != nil {
 		return nil, errors.Join(err, locker.Close())
 	}
-	return ownCandidate{locker, elector}, nil
+	return &ownCandidate{measure.Closers{locker.Close, elector.Close}, elector}, nil
 }
 
 type ownCandidate struct {
-	locker  *redlock.Locker
+	measure.Closers
 	elector *leader.Elector
 }
 
-func (c ownCandidate) Run(ctx context.Context, lead func(ctx context.Context, token uint64)) error {
+func (c *ownCandidate) Run(ctx context.Context, lead func(ctx context.Context, token uint64)) error {
 	return c.elector.Run(ctx, func(ctx context.Context, term leader.Term) error {
 		lead(ctx, term.Token)
 		return nil
 	})
 }
 
-func (c ownCandidate) Resign() { _ = c.elector.Resign(context.Background()) } // if the release fails, the lease expires
-
-func (c ownCandidate) Close() error { return errors.Join(c.elector.Close(), c.locker.Close()) }
+func (c *ownCandidate) Resign() { _ = c.elector.Resign(context.Background()) } // if the release fails, the lease expires

@@ -45,8 +45,6 @@ func Work(subjects []Subject) (worked bool, err error) {
 
 // Run connects, reports that it is ready, and campaigns until its input ends. Each order makes it resign.
 func (j job) Run(ctx context.Context, subject Subject, in *json.Decoder, out *json.Encoder, ready func() error) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
 	candidate, err := subject.OpenCandidate(ctx, j.Site)
 	if err != nil {
 		return err
@@ -60,17 +58,7 @@ func (j job) Run(ctx context.Context, subject Subject, in *json.Decoder, out *js
 	if err := errors.Join(err1, err2, ready()); err != nil {
 		return err
 	}
-	go func() {
-		defer cancel()
-		for in.Decode(new(string)) == nil {
-			candidate.Resign()
-		}
-	}()
-	err = candidate.Run(ctx, a.lead)
-	if ctx.Err() != nil {
-		return nil
-	}
-	return err
+	return measure.Meanwhile(ctx, in, candidate.Resign, func(ctx context.Context) error { return candidate.Run(ctx, a.lead) })
 }
 
 // An actor performs the actions of a leader, and reports its terms.
