@@ -1,6 +1,9 @@
 package benchmarks
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // A Plan configures all measurements. Quoted figures are measured with [FullPlan].
 type Plan struct {
@@ -79,21 +82,12 @@ func QuickPlan() Plan {
 	p.Load.For, p.Load.WarmUp, p.Load.Rounds = 200*time.Millisecond, 50*time.Millisecond, 0
 	p.Sick.Healthy, p.Sick.Sick, p.Sick.Healed = time.Second, 1500*time.Millisecond, 500*time.Millisecond
 	p.HandOff.For = 1500 * time.Millisecond
-	p.HandOff.Rivals = []Rivals{
-		{Processes: 8, Callers: 1, Think: 2 * time.Millisecond},
-		{Processes: 8, Callers: 1},
-		{Processes: 3, Callers: 3, Think: 2 * time.Millisecond},
-	}
+	p.HandOff.Rivals[2].Processes, p.HandOff.Rivals[2].Callers = 3, 3
 	p.Held.TTL = 6 * time.Second
 	p.Held.Counts, p.Held.For = []int{1_000, 10_000}, []time.Duration{8 * time.Second, 8 * time.Second}
 	p.Endure.Operations = 20_000
 	p.Cache.Rounds, p.Cache.Hits.For = 3, 200*time.Millisecond
-	p.Cache.Herds = []Herd{
-		{Processes: 10, Callers: 10, Load: 5 * time.Millisecond},
-		{Processes: 10, Callers: 10, Load: 50 * time.Millisecond},
-		{Processes: 10, Callers: 10, Load: 500 * time.Millisecond},
-		{Processes: 10, Callers: 100, Load: 50 * time.Millisecond},
-	}
+	p.Cache.Herds = slices.DeleteFunc(p.Cache.Herds, func(h Herd) bool { return h.Processes != 10 || h.Callers > 100 })
 	p.Cache.Trouble.LockTTL, p.Cache.Trouble.Slow = time.Second, 2500*time.Millisecond
 	p.Cache.Steady.For, p.Cache.Steady.TTL = 6*time.Second, time.Second
 	p.Queue.Tasks, p.Queue.Concurrency, p.Queue.Rates = 10_000, []int{10}, []int{100}

@@ -32,25 +32,20 @@ type Suite struct {
 // A scenario is one part of a run.
 type scenario struct {
 	name     string
-	subjects int   // that the suite has for it
+	subjects bool  // whether the suite has any for it
 	nodes    []int // on which it measures locks of the suite: any of these numbers
 	run      func() error
 }
 
 func (s *Suite) scenarios(ctx context.Context, r *Results) []scenario {
-	caches, queues := len(s.Caches), len(s.Queues)
+	caches, queues := len(s.Caches) > 0, len(s.Queues) > 0
 	locks := func(name string, run func() error, nodes ...int) scenario {
-		fitting := 0
-		for _, subject := range s.Subjects {
-			if slices.ContainsFunc(nodes, subject.Fits) {
-				fitting++
-			}
-		}
-		return scenario{name, fitting, nodes, run}
+		fits := func(subject Subject) bool { return slices.ContainsFunc(nodes, subject.Fits) }
+		return scenario{name, slices.ContainsFunc(s.Subjects, fits), nodes, run}
 	}
 	return []scenario{
 		locks("load", into(ctx, &r.Load, s.Load), s.Plan.Load.Nodes...),
-		{"own", 1, nil, into(ctx, &r.Own, s.Own)}, // always this project's lock
+		{"own", true, nil, into(ctx, &r.Own, s.Own)}, // always this project's lock
 		locks("sick", into(ctx, &r.Sick, s.Sick), s.Plan.Sick.Nodes),
 		locks("hand-off", into(ctx, &r.HandOff, s.HandOff), s.Plan.HandOff.Nodes, 1),
 		locks("endure", into(ctx, &r.Endure, s.Endure), s.Plan.Endure.Nodes),
@@ -65,7 +60,7 @@ func (s *Suite) scenarios(ctx context.Context, r *Results) []scenario {
 			return errors.Join(into(ctx, &r.Queue.Recoveries, s.QueueRecoveries)(), into(ctx, &r.Queue.Lost, s.QueueLosses)(),
 				into(ctx, &r.Queue.Malformed, s.QueueMalformed)())
 		}},
-		{"leader-failover", len(s.Leaders), nil, into(ctx, &r.Leader.Failovers, s.LeaderFailovers)},
+		{"leader-failover", len(s.Leaders) > 0, nil, into(ctx, &r.Leader.Failovers, s.LeaderFailovers)},
 	}
 }
 
@@ -77,12 +72,12 @@ func (s *Suite) chosen(ctx context.Context, r *Results) ([]scenario, error) {
 		if i < 0 {
 			return nil, misuse{fmt.Errorf("benchmarks: unknown scenario %q: want some of %s", wanted, strings.Join(Scenarios(), ", "))}
 		}
-		if all[i].subjects == 0 {
+		if !all[i].subjects {
 			return nil, misuse{fmt.Errorf("benchmarks: scenario %q: the suite has nothing that it could measure", wanted)}
 		}
 	}
 	return slices.DeleteFunc(all, func(one scenario) bool {
-		return one.subjects == 0 || len(s.Only) > 0 && !slices.Contains(s.Only, one.name)
+		return !one.subjects || len(s.Only) > 0 && !slices.Contains(s.Only, one.name)
 	}), nil
 }
 
