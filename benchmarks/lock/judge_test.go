@@ -150,6 +150,14 @@ func TestFaultsMustShow(t *testing.T) {
 	}
 }
 
+// Faults are those of Redis servers. They would never reach a lock that has servers of its own.
+func TestSickIsForLocksOnRedis(t *testing.T) {
+	s := &Suite{Subjects: []Subject{InMemory()}, Rounds: 1, TTL: time.Second, Tell: t.Logf}
+	if runs, err := s.Sick(t.Context(), SickPlan{Nodes: 3, Callers: 1}); err != nil || len(runs) != 0 {
+		t.Errorf("Sick of a lock with its own servers: %d runs, %v; want none", len(runs), err)
+	}
+}
+
 // A line is interrupted while no operation could start. Otherwise a long wait would look like a slow improvement.
 func TestPageShowsGaps(t *testing.T) {
 	for missing, want := range map[int]int{-1: 5, 3: 5} { // 4 points and a gap

@@ -80,7 +80,7 @@ func (r SickRun) Ratio(operation string) float64 {
 // Sick measures every subject on Redis with every fault.
 func (s *Suite) Sick(ctx context.Context, plan SickPlan) ([]SickRun, error) {
 	round := func(fault string, subject Subject) (samples, error) { return s.sickRound(ctx, plan, subject, fault) }
-	subjects := slices.DeleteFunc(s.fitting(plan.Nodes), measure.Is[LoadOnly])
+	subjects := slices.DeleteFunc(s.fitting(plan.Nodes), func(one Subject) bool { return measure.Is[LoadOnly](one) || measure.Is[Hoster](one) })
 	return measure.Compare(Faults, "a node %s", subjects, s.Rounds, round, func(fault string, subject Subject, rounds []samples) SickRun {
 		r := SickRun{
 			Subject: subject.Name(), Fault: fault, Nodes: plan.Nodes, Callers: plan.Callers,
