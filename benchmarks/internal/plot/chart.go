@@ -54,7 +54,7 @@ func (m *markup) add(format string, args ...any) {
 			args[i] = html.EscapeString(text)
 		}
 	}
-	fmt.Fprintf(m, format, args...)
+	fmt.Fprintf(&m.Builder, format, args...)
 }
 
 // A canvas is a chart while it is drawn. Its sizes are in the units of the SVG.
