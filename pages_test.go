@@ -70,7 +70,7 @@ func hasHeading(text, anchor string) bool {
 	return false
 }
 
-// Go on the pages is a part of some file of Go, word for word, and so it compiles.
+// Go on the pages is a part of some file of Go, word for word, and so it compiles. The tests that they name exist.
 func TestThePagesCode(t *testing.T) {
 	var code strings.Builder
 	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
@@ -86,6 +86,11 @@ func TestThePagesCode(t *testing.T) {
 		for _, block := range regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(text, -1) {
 			if !strings.Contains(code.String(), "\n"+withoutIndent(block[1])) {
 				t.Errorf("%s shows what is in no file:\n%s", path, block[1])
+			}
+		}
+		for _, test := range regexp.MustCompile(`\bTest[A-Z]\w+`).FindAllString(text, -1) {
+			if !strings.Contains(code.String(), "\nfunc "+test) { // it may be the beginning of several names
+				t.Errorf("%s names %s, which is in no file", path, test)
 			}
 		}
 	}
