@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -22,7 +23,7 @@ const noise = 300 * time.Millisecond
 
 // compare measures the rows with each program in turn, and prints a table. The first program is this one: only its figures
 // can fail.
-func compare(ctx context.Context, chosen []row, programs []string, out io.Writer) error {
+func compare(ctx context.Context, chosen []row, out io.Writer, programs ...string) error {
 	heads := []string{"| | amount | cost | of one item | x | memory |", "| --- | --- | --- | --- | --- | --- |"}
 	if len(programs) > 1 {
 		heads = []string{"| | amount | cost | old | of one item | old | x | old | memory | old |", "|" + strings.Repeat(" --- |", 10)}
@@ -32,19 +33,18 @@ func compare(ctx context.Context, chosen []row, programs []string, out io.Writer
 	for _, r := range chosen {
 		before := make([]result, len(programs))
 		for _, n := range r.amounts {
-			cells := make([][]string, 4)
-			var notes strings.Builder
+			var notes, cost, ofOne, times, memory []string // one of each program
 			for i, program := range programs {
 				now, err := measureIn(ctx, program, r.name, n)
 				if err != nil {
 					return errors.Join(append(faults, err)...)
 				}
 				growth := now.growth(before[i])
-				cells[0] = append(cells[0], now.cost())
-				cells[1] = append(cells[1], now.costOfOne())
-				cells[2] = append(cells[2], fmt.Sprintf("%.1f", growth))
-				cells[3] = append(cells[3], fmt.Sprintf("%d MB", now.Memory>>20))
-				notes.WriteString(now.note(i))
+				notes = append(notes, now.note(i))
+				cost = append(cost, now.cost())
+				ofOne = append(ofOne, now.costOfOne())
+				times = append(times, fmt.Sprintf("%.1f", growth))
+				memory = append(memory, fmt.Sprintf("%d MB", now.Memory>>20))
 				if i == 0 && now.Fault != "" {
 					faults = append(faults, fmt.Errorf("%s, %d: %s", r.name, n, now.Fault))
 				}
@@ -53,11 +53,8 @@ func compare(ctx context.Context, chosen []row, programs []string, out io.Writer
 				}
 				before[i] = now
 			}
-			_, _ = fmt.Fprintf(out, "| %s%s | %d |", r.name, notes.String(), n)
-			for _, cell := range cells {
-				_, _ = fmt.Fprintf(out, " %s |", strings.Join(cell, " | "))
-			}
-			_, _ = fmt.Fprintln(out)
+			cells := slices.Concat(cost, ofOne, times, memory)
+			_, _ = fmt.Fprintf(out, "| %s%s | %d | %s |\n", r.name, strings.Join(notes, ""), n, strings.Join(cells, " | "))
 		}
 	}
 	return errors.Join(faults...)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -12,7 +13,16 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
-func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(m)) }
+// asCommand is the environment variable that makes the test binary the command.
+const asCommand = "GROWTH_TEST_AS_COMMAND"
+
+func TestMain(m *testing.M) {
+	if os.Getenv(asCommand) != "" {
+		main()
+		return
+	}
+	os.Exit(quorumtest.LeakFree(m))
+}
 
 // Each row works without a fault. What it costs is not judged here.
 func TestRowsWithoutFaults(t *testing.T) {
@@ -20,6 +30,9 @@ func TestRowsWithoutFaults(t *testing.T) {
 	for _, r := range rows() {
 		t.Run(r.name, func(t *testing.T) {
 			t.Parallel()
+			if found, err := rowsWith(r.name, true); len(found) != 1 {
+				t.Errorf("its name chooses %d rows (%v)", len(found), err)
+			}
 			if found := r.measure(t.Context(), r.amounts[0]/10+1, true); found.Fault != "" {
 				t.Error(found.Fault)
 			}
@@ -30,11 +43,13 @@ func TestRowsWithoutFaults(t *testing.T) {
 // Only errors of a measurement are its result. A crash ends the program.
 func TestCrashesAreNotSwallowed(t *testing.T) {
 	quorumtest.RedisServer(t)
-	for place, workers := range map[string]int{"at once": 0, "in a goroutine": 3} {
-		r := row{"a row", []int{1}, func(*stage, int) result {
-			each(workers, workers, func(int) { check(errors.New("a lost lease")) })
-			panic(failure{errors.New("a lost lease")})
-		}}
+	lose := func() { check(errors.New("a lost lease")) }
+	for place, work := range map[string]func(*stage, int){
+		"at once":           func(*stage, int) { lose() },
+		"in a goroutine":    func(*stage, int) { each(3, 3, func(int) { lose() }) },
+		"in the background": func(*stage, int) { meanwhile(lose)() },
+	} {
+		r := row{"a row", []int{1}, work}
 		if found := r.measure(t.Context(), 1, true); !strings.HasPrefix(found.Fault, "a lost lease") {
 			t.Errorf("%s: an error gives %+v", place, found)
 		}
@@ -56,7 +71,10 @@ func TestWrongCommands(t *testing.T) {
 		"needs the whole name":       {"-row", "cold", "-measure", "1"},
 	} {
 		var out, errs bytes.Buffer
-		if code := exitCode(run(t.Context(), args, &out), &errs); code != 2 || strings.Count(errs.String(), want) != 1 || out.Len() > 0 {
+		cmd := exec.CommandContext(t.Context(), must(os.Executable()), args...)
+		cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), asCommand+"=1"), &out, &errs
+		_ = cmd.Run() // the exit code tells
+		if code := cmd.ProcessState.ExitCode(); code != 2 || strings.Count(errs.String(), want) != 1 || out.Len() > 0 {
 			t.Errorf("%q ends with %d, and says %q; want 2, and %q once", args, code, &errs, want)
 		}
 	}

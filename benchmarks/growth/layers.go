@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/benchmarks/measure"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 	"github.com/quorumlock/quorumlock/redlock/stampede"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
@@ -19,18 +21,18 @@ import (
 
 const loadTime = 50 * time.Millisecond
 
-func loadColdKeys(s *stage, n int) (r result) {
+// cache returns a cache with its own connections.
+func (s *stage) cache(opts ...stampede.Option) *stampede.Cache[string] {
+	return own(s, must(stampede.New[string](s.client(), s.locker(), opts...)))
+}
+
+func loadColdKeys(s *stage, n int) {
 	var calls, loaded, failed atomic.Int64
-	caches := make([]*stampede.Cache[string], 2)
-	for i := range caches {
-		count := func(stampede.ErrorEvent) { failed.Add(1) }
-		opts := []stampede.Option{stampede.WithHooks(stampede.Hooks{Error: count})}
-		if s.short {
-			opts = append(opts, stampede.WithLockTTL(s.ttl()))
-		}
-		caches[i] = must(stampede.New[string](s.client(), s.locker(), opts...))
-		s.closers = append(s.closers, caches[i].Close)
+	opts := []stampede.Option{stampede.WithHooks(stampede.Hooks{Error: func(stampede.ErrorEvent) { failed.Add(1) }})}
+	if s.short {
+		opts = append(opts, stampede.WithLockTTL(s.ttl))
 	}
+	caches := []*stampede.Cache[string]{s.cache(opts...), s.cache(opts...)}
 	load := func(_ context.Context, loads []*stampede.Load) (map[string]string, error) { //nolint:unparam // a BatchLoader
 		calls.Add(1)
 		loaded.Add(int64(len(loads)))
@@ -41,23 +43,21 @@ func loadColdKeys(s *stage, n int) (r result) {
 		}
 		return values, nil
 	}
-	r.Time = took(func() {
+	s.Time = took(func() {
 		each(2, 2, func(i int) {
 			if got := must(caches[i].GetOrLoadMany(s.ctx, names(n), load)); len(got) != n {
 				check(fmt.Errorf("%d of %d values", len(got), n))
 			}
 		})
 	})
-	r.Note = fmt.Sprintf("%d loader calls, %d errors", calls.Load(), failed.Load())
-	r.want(calls.Load() <= 2 && loaded.Load() == int64(n), "%d loader calls loaded %d keys", calls.Load(), loaded.Load())
-	return r
+	s.Note = fmt.Sprintf("%d loader calls, %d errors", calls.Load(), failed.Load())
+	s.want(calls.Load() <= 2 && loaded.Load() == int64(n), "%d loader calls loaded %d keys", calls.Load(), loaded.Load())
 }
 
-func loadColdKey(s *stage, n int) (r result) {
-	cache := must(stampede.New[string](s.client(), s.locker()))
-	s.closers = append(s.closers, cache.Close)
+func loadColdKey(s *stage, n int) {
+	cache := s.cache()
 	var loads atomic.Int64
-	r.Time = took(func() {
+	s.Time = took(func() {
 		each(n, n, func(int) {
 			must(cache.GetOrLoad(s.ctx, "key", func(context.Context, *stampede.Load) (string, error) {
 				loads.Add(1)
@@ -66,8 +66,7 @@ func loadColdKey(s *stage, n int) (r result) {
 			}))
 		})
 	})
-	r.want(loads.Load() == 1, "%d loads", loads.Load())
-	return r
+	s.want(loads.Load() == 1, "%d loads", loads.Load())
 }
 
 // consume runs consumers until stop is called, which waits for them.
@@ -89,7 +88,7 @@ func (s *stage) publish(n int) {
 	}
 }
 
-func idleConsumers(s *stage, n int) (r result) {
+func idleConsumers(s *stage, n int) {
 	const each = 90
 	s.publish(n * each)
 	var started atomic.Int64
@@ -100,12 +99,11 @@ func idleConsumers(s *stage, n int) (r result) {
 		return nil
 	}, taskqueue.WithConcurrency(300))
 	s.await("all tasks run", func() bool { return started.Load() == int64(n*each) })
-	s.pause(s.window() / 5)
-	r.Time = s.cpu(s.data)
-	r.Note = fmt.Sprintf("%.0f %% of a core", 100*r.Time.Seconds()/s.window().Seconds())
+	s.pause(s.window / 5)
+	s.Time = s.cpu(s.data)
+	s.Note = fmt.Sprintf("%.0f %% of a core", 100*s.Time.Seconds()/s.window.Seconds())
 	close(end)
 	stop()
-	return r
 }
 
 // work runs a consumer until it has done n tasks, and returns when that was, and how many it has done in the end.
@@ -121,24 +119,23 @@ func (s *stage) work(n int) (end time.Time, tasks int64) {
 	return end, done.Load()
 }
 
-func drainTasks(s *stage, n int) (r result) {
+func drainTasks(s *stage, n int) {
 	began := time.Now()
 	s.publish(n)
 	end, done := s.work(n)
-	r.Time = end.Sub(began)
-	r.want(done == int64(n), "%d tasks were done %d times", n, done)
-	return r
+	s.Time = end.Sub(began)
+	s.want(done == int64(n), "%d tasks were done %d times", n, done)
 }
 
-func promoteTasks(s *stage, n int) result {
+func promoteTasks(s *stage, n int) {
 	p := must(taskqueue.NewProducer[string](s.client(), "q"))
 	due := time.Now().Add(time.Second + time.Duration(n)*100*time.Microsecond)
 	each(n, 64, func(int) { must(p.Publish(s.ctx, "", taskqueue.Delay(time.Until(due)))) })
 	end, _ := s.work(n)
-	return result{Time: end.Sub(due)}
+	s.Time = end.Sub(due)
 }
 
-func requeueDead(s *stage, n int) (r result) {
+func requeueDead(s *stage, n int) {
 	s.publish(n)
 	inspector := must(taskqueue.NewInspector(s.client(), "q"))
 	stop := s.consume(1, func(context.Context, taskqueue.Task[string]) error { return errors.New("no") },
@@ -146,103 +143,84 @@ func requeueDead(s *stage, n int) (r result) {
 	s.await("all tasks are dead letters", func() bool { return must(inspector.Stats(s.ctx)).Dead == int64(n) })
 	stop()
 	requeued := int64(0)
-	r.Time = took(func() {
+	s.Time = took(func() {
 		for letters := must(inspector.Dead(s.ctx, "", taskqueue.MaxCount)); len(letters) > 0; letters = must(inspector.Dead(s.ctx, "", taskqueue.MaxCount)) {
-			ids := make([]string, len(letters))
-			for i, letter := range letters {
-				ids[i] = letter.ID
-			}
+			ids := measure.Mapped(letters, func(letter taskqueue.DeadLetter) string { return letter.ID })
 			requeued += must(inspector.Requeue(s.ctx, ids...))
 		}
 	})
-	r.want(requeued == int64(n), "%d requeued", requeued)
-	return r
+	s.want(requeued == int64(n), "%d requeued", requeued)
 }
 
-func publishBytes(s *stage, n int) (r result) {
-	tasks := make([]string, taskqueue.MaxCount)
-	for i := range tasks {
-		tasks[i] = strings.Repeat("x", n<<10/len(tasks))
-	}
+func publishBytes(s *stage, n int) {
+	tasks := slices.Repeat([]string{strings.Repeat("x", n<<10/taskqueue.MaxCount)}, taskqueue.MaxCount)
 	p := must(taskqueue.NewProducer[string](s.client(), "q", taskqueue.WithCodec(taskqueue.Raw[string]())))
-	other, longest, published := s.client(), time.Duration(0), make(chan struct{})
-	var pings sync.WaitGroup
-	pings.Go(func() {
-		for {
+	other, longest := s.client(), time.Duration(0)
+	var published atomic.Bool
+	wait := meanwhile(func() {
+		for ; !published.Load(); s.pause(time.Millisecond) {
 			longest = max(longest, took(func() { check(other.Ping(s.ctx).Err()) }))
-			select {
-			case <-published:
-				return
-			case <-time.After(time.Millisecond):
-			}
 		}
 	})
-	r.Time = took(func() { must(p.PublishMany(s.ctx, tasks)) })
-	close(published)
-	pings.Wait()
-	r.Note = fmt.Sprintf("others wait %v for the server", longest.Round(time.Millisecond))
-	return r
+	s.Time = took(func() { must(p.PublishMany(s.ctx, tasks)) })
+	published.Store(true)
+	wait()
+	s.Note = fmt.Sprintf("others wait %v for the server", longest.Round(time.Millisecond))
 }
 
 // gateway serves a gateway, and returns clients with a connection each.
 func (s *stage) gateway(clients int, opts ...gateway.Option) []*redis.Client {
-	data := redis.NewClient(&redis.Options{Addr: s.data.Addrs()[0], ContextTimeoutEnabled: true})
-	s.closers = append(s.closers, data.Close)
-	g := must(gateway.New(s.locker(), data, opts...))
+	data := own(s, redis.NewClient(&redis.Options{Addr: s.data.Addrs()[0], ContextTimeoutEnabled: true}))
+	g := own(s, must(gateway.New(s.locker(), data, opts...)))
 	l := must(net.Listen("tcp", "127.0.0.1:0"))
 	go func() { _ = g.Serve(l) }() // ends with Close
-	s.closers = append(s.closers, g.Close)
 	all := make([]*redis.Client, clients)
 	for i := range all {
-		all[i] = redis.NewClient(&redis.Options{Addr: l.Addr().String(), PoolSize: 1, DisableIdentity: true, ReadTimeout: time.Minute})
-		s.closers = append(s.closers, all[i].Close)
+		all[i] = own(s, redis.NewClient(&redis.Options{Addr: l.Addr().String(), PoolSize: 1, DisableIdentity: true, ReadTimeout: time.Minute}))
 	}
 	return all
 }
 
-func lockThroughGateway(s *stage, n int) result {
+func lockThroughGateway(s *stage, n int) {
 	clients := s.gateway(n)
-	return result{Time: took(func() {
+	s.Time = took(func() {
 		each(n, 256, func(i int) {
 			name := fmt.Sprint("name-", i)
 			check(clients[i].Do(s.ctx, "lock.acquire", name, name, 10_000).Err())
 			check(clients[i].Do(s.ctx, "lock.release", name, name).Err())
 		})
-	})}
+	})
 }
 
-func waitAtGateway(s *stage, n int) (r result) {
+func waitAtGateway(s *stage, n int) {
 	clients := s.gateway(n+1, gateway.WithMaxBlocked(n))
 	check(clients[n].Do(s.ctx, "lock.acquire", "one", "first", 30_000).Err())
-	var got, refused atomic.Int64
-	var all sync.WaitGroup
-	all.Go(func() {
+	var refused atomic.Int64
+	wait := meanwhile(func() {
 		each(n, n, func(i int) {
 			owner := fmt.Sprint("owner-", i)
 			if n, err := clients[i].Do(s.ctx, "lock.acquire", "one", owner, 30_000, "wait", 60_000).Int(); err != nil || n != 1 {
 				refused.Add(1)
 				return
 			}
-			got.Add(1)
 			check(clients[i].Do(s.ctx, "lock.release", "one", owner).Err())
 		})
 	})
-	s.pause(s.window() / 2)
-	r.Time = took(func() {
+	s.pause(s.window / 2)
+	s.Time = took(func() {
 		check(clients[n].Do(s.ctx, "lock.release", "one", "first").Err())
-		all.Wait()
+		wait()
 	})
-	r.want(refused.Load() == 0, "%d clients were refused", refused.Load())
-	return r
+	s.want(refused.Load() == 0, "%d clients were refused", refused.Load())
 }
 
-func pipelineToGateway(s *stage, n int) result {
+func pipelineToGateway(s *stage, n int) {
 	client := s.gateway(1)[0]
-	return result{Time: took(func() {
+	s.Time = took(func() {
 		pipe := client.Pipeline()
 		for _, name := range names(n) {
 			pipe.Do(s.ctx, "lock.acquire", name, "owner", 10_000)
 		}
 		must(pipe.Exec(s.ctx))
-	})}
+	})
 }

@@ -15,7 +15,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
+	"log"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -24,73 +24,49 @@ import (
 )
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, os.Args[1:], os.Stdout)
-	stop()
-	os.Exit(exitCode(err, os.Stderr))
-}
-
-// A misuse is an error in the command.
-type misuse struct{ error }
-
-// exitCode prints the error, if there is one, and returns the exit code.
-func exitCode(err error, stderr io.Writer) int {
-	if err == nil || errors.Is(err, flag.ErrHelp) {
-		return 0
+	only := flag.String("row", "", "measure only rows whose name has this text")
+	old := flag.String("old", "", "a checkout of another version, which is measured beside this one")
+	amount := flag.Int("measure", 0, "measure the row -row once with this amount, and print the result as JSON")
+	flag.Parse()
+	log.SetFlags(0)
+	chosen, err := rowsWith(*only, *amount > 0)
+	if flag.NArg() > 0 {
+		err = fmt.Errorf("unexpected argument %q", flag.Arg(0))
 	}
-	_, _ = fmt.Fprintln(stderr, "growth:", err)
-	if errors.As(err, new(misuse)) {
-		return 2
-	}
-	return 1
-}
-
-func run(ctx context.Context, args []string, out io.Writer) error {
-	flags := flag.NewFlagSet("growth", flag.ContinueOnError)
-	only := flags.String("row", "", "measure only rows whose name has this text")
-	old := flags.String("old", "", "a checkout of another version, which is measured beside this one")
-	measure := flags.Int("measure", 0, "measure the row -row once with this amount, and print the result as JSON")
-	flags.SetOutput(io.Discard) // main prints the error
-	switch err := flags.Parse(args); {
-	case errors.Is(err, flag.ErrHelp):
-		flags.SetOutput(os.Stderr)
-		flags.Usage()
-		return err
-	case err != nil:
-		return misuse{err}
-	case flags.NArg() > 0:
-		return misuse{fmt.Errorf("unexpected argument %q", flags.Arg(0))}
-	}
-	chosen, err := rowsWith(*only)
 	if err != nil {
-		return misuse{err}
+		log.Print("growth: ", err)
+		os.Exit(2)
 	}
-	if *measure > 0 {
-		for _, r := range chosen {
-			if r.name == *only {
-				return json.NewEncoder(out).Encode(r.measure(ctx, *measure, false))
-			}
-		}
-		return misuse{fmt.Errorf("-measure needs the whole name of a row, not %q", *only)}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err = run(ctx, chosen, *amount, *old)
+	stop()
+	if err != nil {
+		log.Fatal("growth: ", err)
+	}
+}
+
+// run measures the first row if there is an amount. Otherwise it prints the table, with the checkout old if there is one.
+func run(ctx context.Context, chosen []row, amount int, old string) error {
+	if amount > 0 {
+		return json.NewEncoder(os.Stdout).Encode(chosen[0].measure(ctx, amount, false))
 	}
 	this, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	programs := []string{this}
-	if *old != "" {
-		folder, err := os.MkdirTemp("", "growth")
-		if err != nil {
-			return err
-		}
-		defer os.RemoveAll(folder) //nolint:errcheck // a temporary folder
-		program, err := buildIn(ctx, *old, folder)
-		if err != nil {
-			return err
-		}
-		programs = append(programs, program)
+	if old == "" {
+		return compare(ctx, chosen, os.Stdout, this)
 	}
-	return compare(ctx, chosen, programs, out)
+	folder, err := os.MkdirTemp("", "growth")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(folder) //nolint:errcheck // a temporary folder
+	other, err := buildIn(ctx, old, folder)
+	if err != nil {
+		return err
+	}
+	return compare(ctx, chosen, os.Stdout, this, other)
 }
 
 // buildIn builds this program with the packages of another checkout, in which it changes nothing.

@@ -2,26 +2,26 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
+
+	"github.com/quorumlock/quorumlock/benchmarks/measure"
 )
 
-// rowsWith returns the rows whose name has this text. It is an error if there are none.
-func rowsWith(text string) ([]row, error) {
-	var found []row
-	var names []string
-	for _, r := range rows() {
-		names = append(names, r.name)
-		if strings.Contains(r.name, text) {
-			found = append(found, r)
-		}
-	}
-	if len(found) == 0 {
-		return nil, fmt.Errorf("no row has %q in its name. The rows are:\n\t%s", text, strings.Join(names, "\n\t"))
+// rowsWith returns the rows whose name has this text, or the one whose whole name it is. It is an error if there are none.
+func rowsWith(text string, whole bool) ([]row, error) {
+	found := slices.DeleteFunc(rows(), func(r row) bool { return !strings.Contains(r.name, text) })
+	switch {
+	case len(found) == 0:
+		all := measure.Mapped(rows(), func(r row) string { return r.name })
+		return nil, fmt.Errorf("no row has %q in its name. The rows are:\n\t%s", text, strings.Join(all, "\n\t"))
+	case whole && found[0].name != text:
+		return nil, fmt.Errorf("-measure needs the whole name of a row, not %q", text)
 	}
 	return found, nil
 }
 
-// rows returns all kinds of work, in the order of the table.
+// rows returns all kinds of work, in the order of the table. No name is a part of another one.
 func rows() []row {
 	return []row{
 		{"names that another process holds and all of which one waits for", []int{300, 3_000, 30_000}, waitForNames},

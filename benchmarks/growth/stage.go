@@ -3,8 +3,10 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"runtime"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -17,51 +19,55 @@ import (
 type row struct {
 	name    string
 	amounts []int // each ten times the one before
-	work    func(s *stage, n int) result
+	work    func(s *stage, n int)
 }
 
-// measure does an amount of the work on new servers.
-func (r row) measure(ctx context.Context, n int, short bool) (found result) {
-	s := &stage{ctx: ctx, short: short}
+// measure does an amount of the work on new servers. A short measurement only looks for faults. The machine may be busy
+// then, so the servers get more time to answer.
+func (r row) measure(ctx context.Context, n int, short bool) result {
+	s := &stage{ctx: ctx, short: short, ttl: redlock.DefaultTTL, window: 10 * time.Second}
+	if short {
+		s.ttl, s.window = 30*time.Second, 100*time.Millisecond
+	}
 	defer s.close()
 	err := attempt(func() {
-		s.locks = must(measure.StartFleet(ctx, lockNodes))
-		s.data = must(measure.StartFleet(ctx, 1))
-		found = r.work(s, n)
+		s.locks = own(s, must(measure.StartFleet(ctx, lockNodes)))
+		s.data = own(s, must(measure.StartFleet(ctx, 1)))
+		r.work(s, n)
 	})
 	if err != nil {
-		found = result{Fault: fmt.Sprintf("%.300s", err.Error())}
+		s.result = result{Fault: fmt.Sprintf("%.300s", err.Error())}
 	}
 	var memory runtime.MemStats
 	runtime.ReadMemStats(&memory)
-	found.Amount, found.Memory = n, memory.Sys
-	return found
+	s.Amount, s.Memory = n, memory.Sys
+	return s.result
 }
 
 const lockNodes = 3
 
-// A stage has the servers and clients of one measurement.
+// A stage has the servers and clients of one measurement, and what it has shown.
 type stage struct {
+	result
 	ctx         context.Context //nolint:containedctx // of the measurement
 	locks, data *measure.Fleet
-	closers     []func() error
-	short       bool // look for faults only
+	owned       []io.Closer
+	short       bool
+	ttl         time.Duration // of locks
+	window      time.Duration // how long to watch what costs something all the time
 }
 
-// ttl returns the TTL of locks: longer if the machine may be busy, so that the servers have more time to answer.
-func (s *stage) ttl() time.Duration {
-	if s.short {
-		return 30 * time.Second
-	}
-	return redlock.DefaultTTL
+// own returns a server or a client, and closes it after the measurement.
+func own[C io.Closer](s *stage, c C) C {
+	s.owned = append(s.owned, c)
+	return c
 }
 
-// window returns how long to watch what costs something all the time.
-func (s *stage) window() time.Duration {
-	if s.short {
-		return 100 * time.Millisecond
+// close ends what the stage owns, the newest first.
+func (s *stage) close() {
+	for _, c := range slices.Backward(s.owned) {
+		_ = c.Close() // the measurement is over
 	}
-	return 10 * time.Second
 }
 
 // A failure is an error that ends a measurement. It is passed on as a panic, so that rows only show what is measured.
@@ -98,6 +104,24 @@ func each(n, workers int, work func(i int)) {
 	check(measure.InParallel(min(workers, n), n, func(i int) error { return attempt(func() { work(i) }) }))
 }
 
+// failures calls work with 0 to n-1 at the same moment, and returns how often it failed.
+func failures(n int, work func(i int) error) int64 {
+	var failed atomic.Int64
+	each(n, n, func(i int) {
+		if work(i) != nil {
+			failed.Add(1)
+		}
+	})
+	return failed.Load()
+}
+
+// meanwhile begins work in a goroutine. wait waits for its end, and passes on its failure.
+func meanwhile(work func()) (wait func()) {
+	done := make(chan error, 1)
+	go func() { done <- attempt(work) }()
+	return func() { check(<-done) }
+}
+
 // await waits until a condition holds.
 func (s *stage) await(what string, holds func() bool) {
 	if err := measure.Until(s.ctx, time.Minute, holds); err != nil {
@@ -107,29 +131,17 @@ func (s *stage) await(what string, holds func() bool) {
 
 // locker returns a Locker with its own connections, as another process would have.
 func (s *stage) locker(opts ...redlock.Option) *redlock.Locker {
-	l := must(redlock.Open(s.ctx, s.locks.Addrs(), append(opts, redlock.WithTTL(s.ttl()))...))
-	s.closers = append(s.closers, l.Close)
-	return l
+	return own(s, must(redlock.Open(s.ctx, s.locks.Addrs(), append(opts, redlock.WithTTL(s.ttl))...)))
 }
 
 // client returns a client of the data server with its own connections.
 func (s *stage) client() *redis.Client {
-	c := redis.NewClient(&redis.Options{Addr: s.data.Addrs()[0]})
-	s.closers = append(s.closers, c.Close)
-	return c
-}
-
-// close ends the clients, the newest first, and then the servers.
-func (s *stage) close() {
-	for _, closeClient := range slices.Backward(s.closers) {
-		_ = closeClient() // the measurement is over
-	}
-	_, _ = s.locks.Close(), s.data.Close()
+	return own(s, redis.NewClient(&redis.Options{Addr: s.data.Addrs()[0]}))
 }
 
 // cpu returns the processor time that the servers use while nothing happens but what goes on all the time.
 func (s *stage) cpu(f *measure.Fleet) time.Duration {
-	return must(measure.During(s.ctx, f, func() error { s.pause(s.window()); return nil })).CPU
+	return must(measure.During(s.ctx, f, func() error { s.pause(s.window); return nil })).CPU
 }
 
 // pause waits, unless the measurement is cancelled.
