@@ -82,10 +82,10 @@ var layering = map[string][]string{
 	"benchmarks/cache":                   {"clock", "redlock/...", "benchmarks/measure", "benchmarks/internal/..."},
 	"benchmarks/queue":                   {"quorum/...", "redlock/...", "benchmarks/measure", "benchmarks/internal/..."},
 	"benchmarks/election":                {"clock", "redlock/...", "benchmarks/measure", "benchmarks/internal/..."},
-	"benchmarks/growth":                  {"redlock/...", "benchmarks/measure"},
-	"benchmarks/way":                     {"redlock", "benchmarks/measure"},
-	"benchmarks/peers":                   {"clock", "quorum/...", "redlock/...", "benchmarks", "chaos"}, // runs its peers through chaos
-	"benchmarks/peers/chaos":             {},                                                            // a program as of any user
+	"benchmarks/growth":                  {"redlock/...", "benchmarks/measure", "benchmarks/internal/must"},
+	"benchmarks/way":                     {"redlock", "benchmarks/measure", "benchmarks/internal/must"},
+	"benchmarks/peers":                   {"clock", "quorum/...", "redlock/...", "benchmarks", "benchmarks/measure", "chaos"}, // runs its peers through chaos
+	"benchmarks/peers/chaos":             {},                                                                                  // a program as of any user
 	"benchmarks/peers/bench":             {"benchmarks", "benchmarks/peers"},
 	"benchmarks/peers/example":           {"benchmarks", "benchmarks/peers"},
 	"cmd/redlock":                        {"clock", "quorum/quorumtest/quantile", "quorum/...", "redlock/...", "chaos/experiment", "chaos/judge", "chaos/servers", "chaos/sim"}, // for its demo

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/quorumlock/benchmarks/internal/must"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
@@ -43,7 +44,7 @@ func TestRowsWithoutFaults(t *testing.T) {
 // Only errors of a measurement are its result. A crash ends the program.
 func TestCrashesAreNotSwallowed(t *testing.T) {
 	quorumtest.RedisServer(t)
-	lose := func() { check(errors.New("a lost lease")) }
+	lose := func() { must.Do(errors.New("a lost lease")) }
 	for place, work := range map[string]func(*stage, int){
 		"at once":           func(*stage, int) { lose() },
 		"in a goroutine":    func(*stage, int) { each(3, 3, func(int) { lose() }) },
@@ -60,7 +61,7 @@ func TestCrashesAreNotSwallowed(t *testing.T) {
 		}
 	}()
 	var nothing *row
-	t.Errorf("a crash gives the error %v", attempt(func() { nothing.name = "a nil pointer" }))
+	t.Errorf("a crash gives the error %v", must.Catch(func() { nothing.name = "a nil pointer" }))
 }
 
 func TestWrongCommands(t *testing.T) {
@@ -71,7 +72,7 @@ func TestWrongCommands(t *testing.T) {
 		"needs the whole name":       {"-row", "cold", "-measure", "1"},
 	} {
 		var out, errs bytes.Buffer
-		cmd := exec.CommandContext(t.Context(), must(os.Executable()), args...)
+		cmd := exec.CommandContext(t.Context(), must.Get(os.Executable()), args...)
 		cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), asCommand+"=1"), &out, &errs
 		_ = cmd.Run() // the exit code tells
 		if code := cmd.ProcessState.ExitCode(); code != 2 || strings.Count(errs.String(), want) != 1 || out.Len() > 0 {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/benchmarks/internal/must"
 	"github.com/quorumlock/quorumlock/benchmarks/measure"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 	"github.com/quorumlock/quorumlock/redlock/stampede"
@@ -23,7 +24,7 @@ const loadTime = 50 * time.Millisecond
 
 // cache returns a cache with its own connections.
 func (s *stage) cache(opts ...stampede.Option) *stampede.Cache[string] {
-	return own(s, must(stampede.New[string](s.client(), s.locker(), opts...)))
+	return own(s, must.Get(stampede.New[string](s.client(), s.locker(), opts...)))
 }
 
 func loadColdKeys(s *stage, n int) {
@@ -45,8 +46,8 @@ func loadColdKeys(s *stage, n int) {
 	}
 	s.Time = took(func() {
 		each(2, 2, func(i int) {
-			if got := must(caches[i].GetOrLoadMany(s.ctx, names(n), load)); len(got) != n {
-				check(fmt.Errorf("%d of %d values", len(got), n))
+			if got := must.Get(caches[i].GetOrLoadMany(s.ctx, names(n), load)); len(got) != n {
+				must.Do(fmt.Errorf("%d of %d values", len(got), n))
 			}
 		})
 	})
@@ -59,7 +60,7 @@ func loadColdKey(s *stage, n int) {
 	var loads atomic.Int64
 	s.Time = took(func() {
 		each(n, n, func(int) {
-			must(cache.GetOrLoad(s.ctx, "key", func(context.Context, *stampede.Load) (string, error) {
+			must.Get(cache.GetOrLoad(s.ctx, "key", func(context.Context, *stampede.Load) (string, error) {
 				loads.Add(1)
 				time.Sleep(loadTime)
 				return "value", nil
@@ -74,7 +75,7 @@ func (s *stage) consume(n int, handler taskqueue.Handler[string], opts ...taskqu
 	ctx, cancel := context.WithCancel(s.ctx)
 	var running sync.WaitGroup
 	for range n {
-		c := must(taskqueue.NewConsumer(s.client(), "q", handler, opts...))
+		c := must.Get(taskqueue.NewConsumer(s.client(), "q", handler, opts...))
 		running.Go(func() { _ = c.Run(ctx) }) // returns the error of ctx
 	}
 	return func() { cancel(); running.Wait() }
@@ -82,9 +83,9 @@ func (s *stage) consume(n int, handler taskqueue.Handler[string], opts ...taskqu
 
 // publish publishes n tasks in batches.
 func (s *stage) publish(n int) {
-	p := must(taskqueue.NewProducer[string](s.client(), "q"))
+	p := must.Get(taskqueue.NewProducer[string](s.client(), "q"))
 	for ; n > 0; n -= taskqueue.MaxCount {
-		must(p.PublishMany(s.ctx, make([]string, min(n, taskqueue.MaxCount))))
+		must.Get(p.PublishMany(s.ctx, make([]string, min(n, taskqueue.MaxCount))))
 	}
 }
 
@@ -128,25 +129,25 @@ func drainTasks(s *stage, n int) {
 }
 
 func promoteTasks(s *stage, n int) {
-	p := must(taskqueue.NewProducer[string](s.client(), "q"))
+	p := must.Get(taskqueue.NewProducer[string](s.client(), "q"))
 	due := time.Now().Add(time.Second + time.Duration(n)*100*time.Microsecond)
-	each(n, 64, func(int) { must(p.Publish(s.ctx, "", taskqueue.Delay(time.Until(due)))) })
+	each(n, 64, func(int) { must.Get(p.Publish(s.ctx, "", taskqueue.Delay(time.Until(due)))) })
 	end, _ := s.work(n)
 	s.Time = end.Sub(due)
 }
 
 func requeueDead(s *stage, n int) {
 	s.publish(n)
-	inspector := must(taskqueue.NewInspector(s.client(), "q"))
+	inspector := must.Get(taskqueue.NewInspector(s.client(), "q"))
 	stop := s.consume(1, func(context.Context, taskqueue.Task[string]) error { return errors.New("no") },
 		taskqueue.WithConcurrency(64), taskqueue.WithMaxRetries(0), taskqueue.WithHooks(taskqueue.Hooks{Failed: func(taskqueue.FailedEvent) {}}))
-	s.await("all tasks are dead letters", func() bool { return must(inspector.Stats(s.ctx)).Dead == int64(n) })
+	s.await("all tasks are dead letters", func() bool { return must.Get(inspector.Stats(s.ctx)).Dead == int64(n) })
 	stop()
 	requeued := int64(0)
 	s.Time = took(func() {
-		for letters := must(inspector.Dead(s.ctx, "", taskqueue.MaxCount)); len(letters) > 0; letters = must(inspector.Dead(s.ctx, "", taskqueue.MaxCount)) {
+		for letters := must.Get(inspector.Dead(s.ctx, "", taskqueue.MaxCount)); len(letters) > 0; letters = must.Get(inspector.Dead(s.ctx, "", taskqueue.MaxCount)) {
 			ids := measure.Mapped(letters, func(letter taskqueue.DeadLetter) string { return letter.ID })
-			requeued += must(inspector.Requeue(s.ctx, ids...))
+			requeued += must.Get(inspector.Requeue(s.ctx, ids...))
 		}
 	})
 	s.want(requeued == int64(n), "%d requeued", requeued)
@@ -154,15 +155,15 @@ func requeueDead(s *stage, n int) {
 
 func publishBytes(s *stage, n int) {
 	tasks := slices.Repeat([]string{strings.Repeat("x", n<<10/taskqueue.MaxCount)}, taskqueue.MaxCount)
-	p := must(taskqueue.NewProducer[string](s.client(), "q", taskqueue.WithCodec(taskqueue.Raw[string]())))
+	p := must.Get(taskqueue.NewProducer[string](s.client(), "q", taskqueue.WithCodec(taskqueue.Raw[string]())))
 	other, longest := s.client(), time.Duration(0)
 	var published atomic.Bool
 	wait := meanwhile(func() {
 		for ; !published.Load(); s.pause(time.Millisecond) {
-			longest = max(longest, took(func() { check(other.Ping(s.ctx).Err()) }))
+			longest = max(longest, took(func() { must.Do(other.Ping(s.ctx).Err()) }))
 		}
 	})
-	s.Time = took(func() { must(p.PublishMany(s.ctx, tasks)) })
+	s.Time = took(func() { must.Get(p.PublishMany(s.ctx, tasks)) })
 	published.Store(true)
 	wait()
 	s.Note = fmt.Sprintf("others wait %v for the server", longest.Round(time.Millisecond))
@@ -171,8 +172,8 @@ func publishBytes(s *stage, n int) {
 // gateway serves a gateway, and returns clients with a connection each.
 func (s *stage) gateway(clients int, opts ...gateway.Option) []*redis.Client {
 	data := own(s, redis.NewClient(&redis.Options{Addr: s.data.Addrs()[0], ContextTimeoutEnabled: true}))
-	g := own(s, must(gateway.New(s.locker(), data, opts...)))
-	l := must(net.Listen("tcp", "127.0.0.1:0"))
+	g := own(s, must.Get(gateway.New(s.locker(), data, opts...)))
+	l := must.Get(net.Listen("tcp", "127.0.0.1:0"))
 	go func() { _ = g.Serve(l) }() // ends with Close
 	all := make([]*redis.Client, clients)
 	for i := range all {
@@ -186,15 +187,15 @@ func lockThroughGateway(s *stage, n int) {
 	s.Time = took(func() {
 		each(n, 256, func(i int) {
 			name := fmt.Sprint("name-", i)
-			check(clients[i].Do(s.ctx, "lock.acquire", name, name, 10_000).Err())
-			check(clients[i].Do(s.ctx, "lock.release", name, name).Err())
+			must.Do(clients[i].Do(s.ctx, "lock.acquire", name, name, 10_000).Err())
+			must.Do(clients[i].Do(s.ctx, "lock.release", name, name).Err())
 		})
 	})
 }
 
 func waitAtGateway(s *stage, n int) {
 	clients := s.gateway(n+1, gateway.WithMaxBlocked(n))
-	check(clients[n].Do(s.ctx, "lock.acquire", "one", "first", 30_000).Err())
+	must.Do(clients[n].Do(s.ctx, "lock.acquire", "one", "first", 30_000).Err())
 	var refused atomic.Int64
 	wait := meanwhile(func() {
 		each(n, n, func(i int) {
@@ -203,12 +204,12 @@ func waitAtGateway(s *stage, n int) {
 				refused.Add(1)
 				return
 			}
-			check(clients[i].Do(s.ctx, "lock.release", "one", owner).Err())
+			must.Do(clients[i].Do(s.ctx, "lock.release", "one", owner).Err())
 		})
 	})
 	s.pause(s.window / 2)
 	s.Time = took(func() {
-		check(clients[n].Do(s.ctx, "lock.release", "one", "first").Err())
+		must.Do(clients[n].Do(s.ctx, "lock.release", "one", "first").Err())
 		wait()
 	})
 	s.want(refused.Load() == 0, "%d clients were refused", refused.Load())
@@ -221,6 +222,6 @@ func pipelineToGateway(s *stage, n int) {
 		for _, name := range names(n) {
 			pipe.Do(s.ctx, "lock.acquire", name, "owner", 10_000)
 		}
-		must(pipe.Exec(s.ctx))
+		must.Get(pipe.Exec(s.ctx))
 	})
 }

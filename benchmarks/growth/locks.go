@@ -8,6 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/benchmarks/internal/must"
 	"github.com/quorumlock/quorumlock/benchmarks/measure"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -15,7 +16,7 @@ import (
 // acquireAll returns leases on names, which nobody else has.
 func (s *stage) acquireAll(l *redlock.Locker, names []string) []*redlock.Lease {
 	leases := make([]*redlock.Lease, len(names))
-	each(len(names), 256, func(i int) { leases[i] = must(l.Acquire(s.ctx, names[i])) })
+	each(len(names), 256, func(i int) { leases[i] = must.Get(l.Acquire(s.ctx, names[i])) })
 	return leases
 }
 
@@ -63,15 +64,15 @@ func takeTurnsInside(s *stage, n int) {
 
 // turns measures how long it takes until n callers in some processes have had the lock once, after the first one has released it.
 func (s *stage) turns(first *redlock.Locker, processes []*redlock.Locker, n int) {
-	lease := must(first.Acquire(s.ctx, "one"))
+	lease := must.Get(first.Acquire(s.ctx, "one"))
 	wait := meanwhile(func() {
-		each(n, n, func(i int) { check(must(processes[i%len(processes)].Acquire(s.ctx, "one")).Release(s.ctx)) })
+		each(n, n, func(i int) { must.Do(must.Get(processes[i%len(processes)].Acquire(s.ctx, "one")).Release(s.ctx)) })
 	})
 	s.await("all wait", func() bool {
 		return measure.Sum(processes, func(l *redlock.Locker) int { return l.Stats().Waiting }) == n
 	})
 	s.pause(s.window / 10)
-	s.Time = took(func() { check(lease.Release(s.ctx)); wait() })
+	s.Time = took(func() { must.Do(lease.Release(s.ctx)); wait() })
 }
 
 func releaseAtOnce(s *stage, n int) {
@@ -92,12 +93,12 @@ func useOnce(s *stage, n int) {
 	server := own(s, redis.NewClient(&redis.Options{Addr: s.locks.Addrs()[0]}))
 	l := s.locker(redlock.WithMaxTTL(10 * time.Minute))
 	used := func() int64 {
-		memory := must(server.InfoMap(s.ctx, "memory").Result())["Memory"]
+		memory := must.Get(server.InfoMap(s.ctx, "memory").Result())["Memory"]
 		bytes, err := strconv.ParseInt(memory["used_memory_dataset"], 10, 64)
 		s.want(err == nil, "the server does not tell its memory")
 		return bytes
 	}
 	before := used()
-	each(n, 256, func(i int) { check(must(l.Acquire(s.ctx, fmt.Sprint("name-", i))).Release(s.ctx)) })
+	each(n, 256, func(i int) { must.Do(must.Get(l.Acquire(s.ctx, fmt.Sprint("name-", i))).Release(s.ctx)) })
 	s.Bytes = used() - before
 }

@@ -75,6 +75,7 @@ func buildIn(ctx context.Context, checkout, folder string) (program string, err 
 	if err != nil || len(sources) == 0 {
 		return "", errors.Join(err, errors.New("-old needs the checkout of this program as the working directory"))
 	}
+	sources = append(sources, "benchmarks/internal/must/must.go") // the other checkout may be older than that package
 	here, err1 := os.Getwd()
 	checkout, err2 := filepath.Abs(checkout)
 	replace := make(map[string]string)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/benchmarks/internal/must"
 	"github.com/quorumlock/quorumlock/benchmarks/measure"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -30,9 +31,9 @@ func (r row) measure(ctx context.Context, n int, short bool) result {
 		s.ttl, s.window = 30*time.Second, 100*time.Millisecond
 	}
 	defer s.close()
-	err := attempt(func() {
-		s.locks = own(s, must(measure.StartFleet(ctx, lockNodes)))
-		s.data = own(s, must(measure.StartFleet(ctx, 1)))
+	err := must.Catch(func() {
+		s.locks = own(s, must.Get(measure.StartFleet(ctx, lockNodes)))
+		s.data = own(s, must.Get(measure.StartFleet(ctx, 1)))
 		r.work(s, n)
 	})
 	if err != nil {
@@ -70,38 +71,9 @@ func (s *stage) close() {
 	}
 }
 
-// A failure is an error that ends a measurement. It is passed on as a panic, so that rows only show what is measured.
-type failure struct{ error }
-
-func must[T any](value T, err error) T {
-	check(err)
-	return value
-}
-
-func check(err error) {
-	if err != nil {
-		panic(failure{err})
-	}
-}
-
-// attempt returns the failure that ends work, if there is one. A crash is none: it ends the program.
-func attempt(work func()) (err error) {
-	defer func() {
-		switch failed := recover().(type) {
-		case nil:
-		case failure:
-			err = failed.error
-		default:
-			panic(failed)
-		}
-	}()
-	work()
-	return nil
-}
-
 // each calls work with 0 to n-1, and at most as many at a time as there are workers.
 func each(n, workers int, work func(i int)) {
-	check(measure.InParallel(min(workers, n), n, func(i int) error { return attempt(func() { work(i) }) }))
+	must.Do(measure.InParallel(min(workers, n), n, func(i int) error { return must.Catch(func() { work(i) }) }))
 }
 
 // failures calls work with 0 to n-1 at the same moment, and returns how often it failed.
@@ -118,20 +90,20 @@ func failures(n int, work func(i int) error) int64 {
 // meanwhile begins work in a goroutine. wait waits for its end, and passes on its failure.
 func meanwhile(work func()) (wait func()) {
 	done := make(chan error, 1)
-	go func() { done <- attempt(work) }()
-	return func() { check(<-done) }
+	go func() { done <- must.Catch(work) }()
+	return func() { must.Do(<-done) }
 }
 
 // await waits until a condition holds.
 func (s *stage) await(what string, holds func() bool) {
 	if err := measure.Until(s.ctx, time.Minute, holds); err != nil {
-		check(fmt.Errorf("waiting until %s: %w", what, err))
+		must.Do(fmt.Errorf("waiting until %s: %w", what, err))
 	}
 }
 
 // locker returns a Locker with its own connections, as another process would have.
 func (s *stage) locker(opts ...redlock.Option) *redlock.Locker {
-	return own(s, must(redlock.Open(s.ctx, s.locks.Addrs(), append(opts, redlock.WithTTL(s.ttl))...)))
+	return own(s, must.Get(redlock.Open(s.ctx, s.locks.Addrs(), append(opts, redlock.WithTTL(s.ttl))...)))
 }
 
 // client returns a client of the data server with its own connections.
@@ -141,7 +113,7 @@ func (s *stage) client() *redis.Client {
 
 // cpu returns the processor time that the servers use while nothing happens but what goes on all the time.
 func (s *stage) cpu(f *measure.Fleet) time.Duration {
-	return must(measure.During(s.ctx, f, func() error { s.pause(s.window); return nil })).CPU
+	return must.Get(measure.During(s.ctx, f, func() error { s.pause(s.window); return nil })).CPU
 }
 
 // pause waits, unless the measurement is cancelled.

@@ -18,6 +18,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumlock/quorumlock/benchmarks/internal/must"
 	"github.com/quorumlock/quorumlock/benchmarks/measure"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -27,7 +28,7 @@ const library = "github.com/quorumlock/quorumlock/"
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	err := run(ctx, os.Args[1:])
+	err := must.Catch(func() { run(ctx, os.Args[1:]) })
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "way:", err)
@@ -35,44 +36,24 @@ func main() {
 	}
 }
 
-// A failure is an error that ends the program. It is passed on as a panic, so that the rest only shows what is done.
-type failure struct{ error }
-
-func must[T any](value T, err error) T {
-	check(err)
-	return value
-}
-
-func check(err error) {
-	if err != nil {
-		panic(failure{err})
-	}
-}
-
-func run(ctx context.Context, args []string) (err error) {
-	defer func() {
-		if failed := recover(); failed != nil {
-			err = failed.(failure) //nolint:forcetypeassert // anything else is a crash
-		}
-	}()
+func run(ctx context.Context, args []string) {
 	switch {
 	case len(args) == 0:
 		show(ctx)
 	case len(args) == 2 && args[0] == "acquire": // the program that show has built
 		acquire(ctx, args[1])
 	default:
-		return fmt.Errorf("unknown arguments %q: want none", args)
+		must.Do(fmt.Errorf("unknown arguments %q: want none", args))
 	}
-	return nil
 }
 
 // output returns what a command prints.
-func output(ctx context.Context, environ []string, name string, args ...string) string {
+func output(ctx context.Context, name string, args ...string) string {
 	cmd := exec.CommandContext(ctx, name, args...)
-	cmd.Env, cmd.Stderr = append(os.Environ(), environ...), os.Stderr
+	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
-		check(fmt.Errorf("%s: %w", name, err))
+		must.Do(fmt.Errorf("%s: %w", name, err))
 	}
 	return string(out)
 }
@@ -82,31 +63,32 @@ const calls = 10
 
 // acquire writes the coverage counters of each Acquire to a folder of its own in dir.
 func acquire(ctx context.Context, dir string) {
-	fleet := must(measure.StartFleet(ctx, 3))
+	fleet := must.Get(measure.StartFleet(ctx, 3))
 	defer fleet.Close() //nolint:errcheck // nothing is left to do
-	locker := must(redlock.Open(ctx, fleet.Addrs()))
+	locker := must.Get(redlock.Open(ctx, fleet.Addrs()))
 	defer locker.Close() //nolint:errcheck // likewise
 	for i := range calls {
-		check(coverage.ClearCounters())
-		lease := must(locker.Acquire(ctx, "job"))
+		must.Do(coverage.ClearCounters())
+		lease := must.Get(locker.Acquire(ctx, "job"))
 		time.Sleep(5 * time.Millisecond) // the last node answers after the call has returned
 		one := path.Join(dir, fmt.Sprint(i))
-		check(errors.Join(os.Mkdir(one, 0o700), coverage.WriteCountersDir(one), coverage.WriteMetaDir(one), lease.Release(ctx)))
+		must.Do(errors.Join(os.Mkdir(one, 0o700), coverage.WriteCountersDir(one), coverage.WriteMetaDir(one), lease.Release(ctx)))
 		time.Sleep(50 * time.Millisecond)
 	}
 }
 
 // show builds this program with counters, runs it, and lists what it has passed.
 func show(ctx context.Context) {
-	dir := must(os.MkdirTemp("", "way"))
-	defer os.RemoveAll(dir) //nolint:errcheck // only a temporary folder is left
-	program, counters := path.Join(dir, "way"), []string{"GOCOVERDIR=" + os.TempDir()}
-	output(ctx, nil, "go", "build", "-cover", "-covermode=atomic", "-coverpkg=./clock/...,./quorum/...,./redlock/...,./benchmarks/way", "-o", program, "./benchmarks/way")
-	output(ctx, counters, program, "acquire", dir)
+	dir := must.Get(os.MkdirTemp("", "way"))
+	defer os.RemoveAll(dir)               //nolint:errcheck // only a temporary folder is left
+	must.Do(os.Setenv("GOCOVERDIR", dir)) // for what the program writes at its exit
+	program := path.Join(dir, "way")
+	output(ctx, "go", "build", "-cover", "-covermode=atomic", "-coverpkg=./clock/...,./quorum/...,./redlock/...,./benchmarks/way", "-o", program, "./benchmarks/way")
+	output(ctx, program, "acquire", dir)
 	var lines []string // file:line: function share
 	passed := make(map[string]int)
 	for i := range calls {
-		for line := range strings.Lines(output(ctx, nil, "go", "tool", "covdata", "func", "-i="+path.Join(dir, fmt.Sprint(i)))) {
+		for line := range strings.Lines(output(ctx, "go", "tool", "covdata", "func", "-i="+path.Join(dir, fmt.Sprint(i)))) {
 			fields := strings.Fields(line)
 			if len(fields) != 3 || fields[2] == "0.0%" || !strings.HasPrefix(fields[0], library) || strings.HasPrefix(fields[0], library+"benchmarks") {
 				continue
