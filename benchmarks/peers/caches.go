@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	"log/slog"
 	"time"
 
 	"github.com/bsm/redislock"
 	"github.com/go-redis/cache/v9"
+	"github.com/go-redsync/redsync/v4"
 	"github.com/redis/go-redis/v9"
 	"github.com/viccon/sturdyc"
 
@@ -23,73 +23,82 @@ func Caches() []benchmarks.CacheSubject {
 	}
 }
 
+// A loader loads a value that a cache does not have.
+type loader = func(context.Context) (string, error)
+
+// A getter returns the value of a key, and calls load if there is none.
+type getter func(ctx context.Context, key string, load loader) (string, error)
+
+// A cacheSubject is a cache that open makes for each client.
+type cacheSubject struct {
+	described
+	open func(c *cacheClient) getter
+}
+
+func (s cacheSubject) OpenCache(_ context.Context, site benchmarks.CacheSite) (benchmarks.CacheClient, error) {
+	c := &cacheClient{site: site}
+	c.data = c.connect(&redis.Options{Addr: site.Data})
+	c.get = s.open(c)
+	return c, nil
+}
+
+type cacheClient struct {
+	clients
+	site benchmarks.CacheSite
+	data *redis.Client
+	get  getter
+}
+
+func (c *cacheClient) Get(ctx context.Context, key string, load loader) (string, error) {
+	return c.get(ctx, key, load)
+}
+
 // GoRedisCache returns go-redis/cache without its local cache, so that it always serves the value from the server.
 func GoRedisCache() benchmarks.CacheSubject {
-	return goRedisCache{described{
+	return cacheSubject{described{
 		"go-redis/cache", "go-redis/cache v9 without a local cache: callers of one process share a call of Once, processes know nothing of each other",
-	}}
+	}, openGoRedisCache}
 }
 
-type goRedisCache struct{ described }
-
-func (goRedisCache) OpenCache(_ context.Context, site benchmarks.CacheSite) (benchmarks.CacheClient, error) {
-	client := redis.NewClient(&redis.Options{Addr: site.Data})
-	return &goRedisCacheClient{cache.New(&cache.Options{Redis: client}), client, site.TTL}, nil
+func openGoRedisCache(c *cacheClient) getter {
+	values := cache.New(&cache.Options{Redis: c.data})
+	return func(ctx context.Context, key string, load loader) (value string, err error) {
+		err = values.Once(&cache.Item{
+			Ctx: ctx, Key: key, Value: &value, TTL: c.site.TTL,
+			Do: func(item *cache.Item) (any, error) { return load(item.Context()) },
+		})
+		return value, err
+	}
 }
-
-type goRedisCacheClient struct {
-	cache  *cache.Cache
-	client *redis.Client
-	ttl    time.Duration
-}
-
-func (c *goRedisCacheClient) Get(ctx context.Context, key string, load func(context.Context) (string, error)) (string, error) {
-	var value string
-	err := c.cache.Once(&cache.Item{
-		Ctx: ctx, Key: key, Value: &value, TTL: c.ttl,
-		Do: func(item *cache.Item) (any, error) { return load(item.Context()) },
-	})
-	return value, err
-}
-
-func (c *goRedisCacheClient) Close() error { return c.client.Close() }
 
 // Sturdyc returns viccon/sturdyc. It stores values in the memory of each process and on the server.
 func Sturdyc() benchmarks.CacheSubject {
-	return sturdycSubject{described{
+	return sturdycSubject{cacheSubject{described{
 		"sturdyc", "sturdyc v1.1: values in the memory of each process for their TTL, and on the server as its distributed storage; " +
 			"with early refreshes from 80 % of the TTL on where it says so",
-	}}
+	}, openSturdyc}}
 }
 
-type sturdycSubject struct{ described }
+type sturdycSubject struct{ cacheSubject }
 
 func (sturdycSubject) Manners() []string { return []string{"waits", "early refreshes"} }
 
-func (sturdycSubject) OpenCache(_ context.Context, site benchmarks.CacheSite) (benchmarks.CacheClient, error) {
-	client := redis.NewClient(&redis.Options{Addr: site.Data})
+func openSturdyc(c *cacheClient) getter {
+	ttl := c.site.TTL
 	opts := []sturdyc.Option{
-		sturdyc.WithDistributedStorage(storage{client, site.TTL}),
+		sturdyc.WithDistributedStorage(storage{c.data, ttl}),
 		sturdyc.WithNoContinuousEvictions(), // they could not be stopped
-		sturdyc.WithLog(slog.New(slog.NewTextHandler(io.Discard, nil))),
+		sturdyc.WithLog(slog.New(slog.DiscardHandler)),
 	}
-	if site.Manner == "early refreshes" {
-		opts = append(opts, sturdyc.WithEarlyRefreshes(site.TTL*8/10, site.TTL*9/10, site.TTL, 10*time.Millisecond))
+	if c.site.Manner == "early refreshes" {
+		opts = append(opts, sturdyc.WithEarlyRefreshes(ttl*8/10, ttl*9/10, ttl, 10*time.Millisecond))
 	}
 	const capacity, shards, evicted = 10_000, 10, 10
-	return &sturdycClient{sturdyc.New[string](capacity, shards, site.TTL, evicted, opts...), client}, nil
+	values := sturdyc.New[string](capacity, shards, ttl, evicted, opts...)
+	return func(ctx context.Context, key string, load loader) (string, error) {
+		return values.GetOrFetch(ctx, key, load)
+	}
 }
-
-type sturdycClient struct {
-	cache  *sturdyc.Client[string]
-	client *redis.Client
-}
-
-func (c *sturdycClient) Get(ctx context.Context, key string, load func(context.Context) (string, error)) (string, error) {
-	return c.cache.GetOrFetch(ctx, key, load)
-}
-
-func (c *sturdycClient) Close() error { return c.client.Close() }
 
 // storage implements sturdyc's distributed storage with the server.
 type storage struct {
@@ -125,91 +134,63 @@ func (s storage) SetBatch(ctx context.Context, records map[string][]byte) {
 // RedislockPoll returns the cache that users often write themselves around a lock: read, lock, read again, load, store.
 // It uses redislock on the data server.
 func RedislockPoll() benchmarks.CacheSubject {
-	return poller{
-		described: described{"redislock-poll", "GET, and under a redislock on the data server, without renewal, GET again, load and SET; who has no lock looks again every 50 ms"},
-		open: func(site benchmarks.CacheSite, data *redis.Client) (tryLock, func() error) {
-			locks := redislock.New(data)
-			return func(ctx context.Context, key string) (func(), error) {
-				lock, err := locks.Obtain(ctx, "lock:"+key, site.LockTTL, nil)
-				if errors.Is(err, redislock.ErrNotObtained) {
-					return nil, errTaken
-				}
-				if err != nil {
-					return nil, err
-				}
-				return func() { _ = lock.Release(context.WithoutCancel(ctx)) }, nil // a lost lock needs no release
-			}, func() error { return nil }
-		},
-	}
+	return cacheSubject{described{
+		"redislock-poll", "GET, and under a redislock on the data server, without renewal, GET again, load and SET; who has no lock looks again every 50 ms",
+	}, openRedislockPoll}
+}
+
+func openRedislockPoll(c *cacheClient) getter {
+	locks := redislock.New(c.data)
+	return c.poll(func(ctx context.Context, name string) (benchmarks.Hold, error) {
+		lock, err := locks.Obtain(ctx, name, c.site.LockTTL, nil)
+		if errors.Is(err, redislock.ErrNotObtained) {
+			err = errTaken
+		}
+		return redislockHold{lock, c.site.LockTTL}, err
+	})
 }
 
 // RedsyncPoll returns the same cache with redsync on the lock nodes.
 func RedsyncPoll() benchmarks.CacheSubject {
-	return poller{
-		described: described{"redsync-poll", "the same with redsync on all lock nodes"},
-		open: func(site benchmarks.CacheSite, _ *redis.Client) (tryLock, func() error) {
-			c := newRedsync(optionsOf(site.Locks))
-			return func(ctx context.Context, key string) (func(), error) {
-				mutex := c.locks.NewMutex("lock:"+key, redsyncTries(site.LockTTL)...)
-				if mutex.TryLockContext(ctx) != nil {
-					return nil, cmp.Or(ctx.Err(), errTaken)
-				}
-				return func() { _, _ = mutex.UnlockContext(context.WithoutCancel(ctx)) }, nil // a lost lock needs no release
-			}, c.Close
-		},
-	}
+	return cacheSubject{described{"redsync-poll", "the same with redsync on all lock nodes"}, openRedsyncPoll}
+}
+
+func openRedsyncPoll(c *cacheClient) getter {
+	nodes := newRedsync(optionsOf(c.site.Locks))
+	c.clients = append(c.clients, nodes.clients...)
+	return c.poll(func(ctx context.Context, name string) (benchmarks.Hold, error) {
+		mutex := nodes.locks.NewMutex(name, redsync.WithExpiry(c.site.LockTTL), redsync.WithTries(1))
+		if mutex.TryLockContext(ctx) != nil {
+			return nil, cmp.Or(ctx.Err(), errTaken)
+		}
+		return redsyncHold{mutex}, nil
+	})
 }
 
 // errTaken means that another client has the lock.
 var errTaken = errors.New("taken")
 
-// A tryLock tries once to acquire a lock, and returns a function that releases it. It returns errTaken if another
-// client has the lock.
-type tryLock func(ctx context.Context, key string) (unlock func(), err error)
-
-type poller struct {
-	described
-	open func(site benchmarks.CacheSite, data *redis.Client) (tryLock, func() error)
-}
-
-func (p poller) OpenCache(_ context.Context, site benchmarks.CacheSite) (benchmarks.CacheClient, error) {
-	client := redis.NewClient(&redis.Options{Addr: site.Data})
-	c := &pollClient{data: client, ttl: site.TTL}
-	c.lock, c.closeLocks = p.open(site, client)
-	return c, nil
-}
-
-type pollClient struct {
-	data       *redis.Client
-	ttl        time.Duration
-	lock       tryLock
-	closeLocks func() error
-}
-
-func (c *pollClient) Get(ctx context.Context, key string, load func(context.Context) (string, error)) (string, error) {
-	for {
-		value, err := c.data.Get(ctx, key).Result()
-		if !errors.Is(err, redis.Nil) {
-			return value, err
+// poll returns the cache around a lock. tryLock tries once to acquire it, and returns errTaken if another client has it.
+func (c *cacheClient) poll(tryLock func(ctx context.Context, name string) (benchmarks.Hold, error)) getter {
+	return func(ctx context.Context, key string, load loader) (string, error) {
+		for going := true; going; going = pause(ctx, retryEvery) {
+			if value, err := c.data.Get(ctx, key).Result(); !errors.Is(err, redis.Nil) {
+				return value, err
+			}
+			switch hold, err := tryLock(ctx, "lock:"+key); {
+			case err == nil:
+				return c.load(ctx, key, load, hold)
+			case !errors.Is(err, errTaken):
+				return "", err
+			}
 		}
-		unlock, err := c.lock(ctx, key)
-		switch {
-		case err == nil:
-			return c.load(ctx, key, load, unlock)
-		case !errors.Is(err, errTaken):
-			return "", err
-		}
-		select {
-		case <-time.After(retryEvery):
-		case <-ctx.Done():
-			return "", ctx.Err()
-		}
+		return "", ctx.Err()
 	}
 }
 
-// load reads the value again under the lock, and loads it if it is still missing.
-func (c *pollClient) load(ctx context.Context, key string, load func(context.Context) (string, error), unlock func()) (string, error) {
-	defer unlock()
+// load reads the value again under the lock, loads it if it is still missing, and releases the lock.
+func (c *cacheClient) load(ctx context.Context, key string, load loader, hold benchmarks.Hold) (string, error) {
+	defer func() { _ = hold.Release(context.WithoutCancel(ctx)) }() // a lost lock needs no release
 	value, err := c.data.Get(ctx, key).Result()
 	if !errors.Is(err, redis.Nil) {
 		return value, err
@@ -217,7 +198,5 @@ func (c *pollClient) load(ctx context.Context, key string, load func(context.Con
 	if value, err = load(ctx); err != nil {
 		return "", err
 	}
-	return value, c.data.Set(ctx, key, value, c.ttl).Err()
+	return value, c.data.Set(ctx, key, value, c.site.TTL).Err()
 }
-
-func (c *pollClient) Close() error { return errors.Join(c.closeLocks(), c.data.Close()) }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -24,18 +25,13 @@ func Leaders() []benchmarks.LeaderSubject {
 const role = "benchmark"
 
 // A resigner can end the current term.
-type resigner struct {
-	mu  sync.Mutex
-	end context.CancelFunc
-}
+type resigner struct{ end atomic.Value } // the context.CancelFunc of the last term
 
 // term returns the context of a new term. It ends when the lease or run ends, or when the candidate resigns.
 func (r *resigner) term(run, lease context.Context) (context.Context, context.CancelFunc) {
 	ctx, end := context.WithCancel(lease)
 	stop := context.AfterFunc(run, end)
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.end = end
+	r.end.Store(end)
 	return ctx, func() {
 		stop()
 		end()
@@ -43,10 +39,8 @@ func (r *resigner) term(run, lease context.Context) (context.Context, context.Ca
 }
 
 func (r *resigner) Resign() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.end != nil {
-		r.end()
+	if end, ok := r.end.Load().(context.CancelFunc); ok {
+		end()
 	}
 }
 
@@ -114,29 +108,25 @@ func (redsyncLoop) OpenCandidate(ctx context.Context, site benchmarks.Site) (ben
 	if err != nil {
 		return nil, err
 	}
-	return &redsyncCandidate{client: client, ttl: site.TTL}, nil
+	return &redsyncCandidate{Client: client, ttl: site.TTL}, nil
 }
 
 type redsyncCandidate struct {
 	resigner
-	client benchmarks.Client
-	ttl    time.Duration
+	benchmarks.Client
+	ttl time.Duration
 }
 
 // Run waits for a second after each term, so that others can take the next one, like this project's election.
 func (c *redsyncCandidate) Run(ctx context.Context, lead func(ctx context.Context, token uint64)) error {
-	for {
-		hold, err := c.client.Acquire(ctx, role)
+	for going := true; going; going = pause(ctx, time.Second) {
+		hold, err := c.Acquire(ctx, role)
 		if err != nil {
 			return err
 		}
 		c.serve(ctx, hold.(redsyncHold), lead)
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
-			return ctx.Err()
-		}
 	}
+	return ctx.Err()
 }
 
 // serve leads for one term.
@@ -145,11 +135,10 @@ func (c *redsyncCandidate) serve(ctx context.Context, hold redsyncHold, lead fun
 	term, end := c.term(ctx, lease.Context())
 	var extending sync.WaitGroup
 	extending.Go(func() {
-		third := time.NewTicker(c.ttl / 3)
-		defer third.Stop()
+		third := time.Tick(c.ttl / 3)
 		for {
 			select {
-			case <-third.C:
+			case <-third:
 				_ = lease.Extend(term) // after an error, the term ends when the lease expires
 			case <-term.Done():
 				return
@@ -161,5 +150,3 @@ func (c *redsyncCandidate) serve(ctx context.Context, hold redsyncHold, lead fun
 	extending.Wait()
 	_ = lease.Release(context.WithoutCancel(ctx)) // if the release fails, the lease expires
 }
-
-func (c *redsyncCandidate) Close() error { return c.client.Close() }

@@ -54,10 +54,10 @@ type etcdClient struct {
 	sessions []*etcdSession
 }
 
-// An etcdSession is a session with the names for which it is in use. The client's mu guards names.
+// An etcdSession is a session with the names for which it is in use.
 type etcdSession struct {
 	*concurrency.Session
-	names map[string]bool
+	names sync.Map
 }
 
 // openSession opens a session, which takes two round trips. This only happens until there are enough sessions.
@@ -72,7 +72,7 @@ func (c *etcdClient) openSession(ctx context.Context) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.sessions = append(c.sessions, &etcdSession{session, make(map[string]bool)})
+	c.sessions = append(c.sessions, &etcdSession{Session: session})
 	return nil
 }
 
@@ -80,24 +80,17 @@ func (c *etcdClient) openSession(ctx context.Context) error {
 func (c *etcdClient) take(ctx context.Context, name string) (*etcdSession, error) {
 	for {
 		c.mu.Lock()
-		for _, s := range c.sessions {
-			if !s.names[name] {
-				s.names[name] = true
-				c.mu.Unlock()
+		sessions := c.sessions // only ever appended to
+		c.mu.Unlock()
+		for _, s := range sessions {
+			if _, inUse := s.names.LoadOrStore(name, true); !inUse {
 				return s, nil
 			}
 		}
-		c.mu.Unlock()
 		if err := c.openSession(ctx); err != nil {
 			return nil, err
 		}
 	}
-}
-
-func (c *etcdClient) giveBack(s *etcdSession, name string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(s.names, name)
 }
 
 func (c *etcdClient) Acquire(ctx context.Context, name string) (benchmarks.Hold, error) {
@@ -107,22 +100,20 @@ func (c *etcdClient) Acquire(ctx context.Context, name string) (benchmarks.Hold,
 	}
 	mutex := concurrency.NewMutex(session.Session, name)
 	if err := mutex.Lock(ctx); err != nil {
-		c.giveBack(session, name)
+		session.names.Delete(name)
 		return nil, err
 	}
-	return etcdHold{c, session, mutex, name}, nil
+	return etcdHold{session, mutex, name}, nil
 }
 
-func (c *etcdClient) Close() error {
-	var errs []error
+func (c *etcdClient) Close() (err error) {
 	for _, s := range c.sessions {
-		errs = append(errs, s.Close())
+		err = errors.Join(err, s.Close())
 	}
-	return errors.Join(append(errs, c.client.Close())...)
+	return errors.Join(err, c.client.Close())
 }
 
 type etcdHold struct {
-	client  *etcdClient
 	session *etcdSession
 	mutex   *concurrency.Mutex
 	name    string
@@ -130,11 +121,11 @@ type etcdHold struct {
 
 // Extend extends the session, on which all its locks depend.
 func (h etcdHold) Extend(ctx context.Context) error {
-	_, err := h.client.client.KeepAliveOnce(ctx, h.session.Lease())
+	_, err := h.session.Client().KeepAliveOnce(ctx, h.session.Lease())
 	return err
 }
 
 func (h etcdHold) Release(ctx context.Context) error {
-	defer h.client.giveBack(h.session, h.name)
+	defer h.session.names.Delete(h.name)
 	return h.mutex.Unlock(ctx)
 }

@@ -24,8 +24,7 @@ const memberVariable = "QUORUMLOCK_BENCHMARK_ETCD"
 // clients. It implements [measure.Server].
 type etcdHost struct{}
 
-func (etcdHost) Host(ctx context.Context, _ int) (benchmarks.Servers, error) { return startEtcd(ctx) }
-func (etcdHost) Serve() (served bool, err error)                             { return EtcdMember() }
+func (etcdHost) Serve() (served bool, err error) { return EtcdMember() }
 
 // EtcdMember runs an etcd member if this process was started as one, and reports whether it was.
 //
@@ -74,7 +73,7 @@ type etcdServers struct {
 // endLimit is how long a member may take to exit.
 const endLimit = 5 * time.Second
 
-func startEtcd(ctx context.Context) (benchmarks.Servers, error) {
+func (etcdHost) Host(ctx context.Context, _ int) (benchmarks.Servers, error) {
 	folder, err := os.MkdirTemp("", "etcd-")
 	if err != nil {
 		return nil, err

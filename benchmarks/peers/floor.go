@@ -42,22 +42,20 @@ var floorScript string
 func (s floorSubject) Open(ctx context.Context, site benchmarks.Site) (benchmarks.Client, error) {
 	c := &floorClient{ttl: site.TTL.Milliseconds(), prefix: strconv.FormatInt(time.Now().UnixNano(), 36) + "-"}
 	for _, addr := range site.Addrs {
-		n := &floorNode{
-			client: redis.NewClient(&redis.Options{Addr: addr, MaxRetries: -1, PoolSize: 1}),
-			queue:  make(chan floorOp, 4*mostInBatch), batches: s.batches,
-		}
-		c.nodes = append(c.nodes, n)
-		sha, err := n.client.ScriptLoad(ctx, floorScript).Result()
-		n.sha = sha
-		c.work.Go(n.serve)
+		client := c.connect(&redis.Options{Addr: addr, MaxRetries: -1, PoolSize: 1})
+		sha, err := client.ScriptLoad(ctx, floorScript).Result()
 		if err != nil {
 			return nil, errors.Join(err, c.Close())
 		}
+		n := &floorNode{client: client, sha: sha, queue: make(chan floorOp, 4*mostInBatch), batches: s.batches}
+		c.nodes = append(c.nodes, n)
+		c.work.Go(n.serve)
 	}
 	return c, nil
 }
 
 type floorClient struct {
+	clients
 	nodes  []*floorNode
 	ttl    int64
 	prefix string
@@ -77,7 +75,8 @@ var errNoMajority = errors.New("floor: no majority")
 func (c *floorClient) Acquire(_ context.Context, name string) (benchmarks.Hold, error) {
 	h := &floorHold{c, name, c.prefix + strconv.FormatInt(c.last.Add(1), 36)}
 	if err := h.ask("a"); err != nil {
-		return nil, errors.Join(err, h.giveUp())
+		_ = h.ask("r") // releases the votes of the attempt, which are never a majority
+		return nil, err
 	}
 	return h, nil
 }
@@ -87,11 +86,7 @@ func (c *floorClient) Close() error {
 		close(n.queue)
 	}
 	c.work.Wait()
-	var errs []error
-	for _, n := range c.nodes {
-		errs = append(errs, n.client.Close())
-	}
-	return errors.Join(errs...)
+	return c.clients.Close()
 }
 
 type floorHold struct {
@@ -102,14 +97,6 @@ type floorHold struct {
 func (h *floorHold) Extend(context.Context) error  { return h.ask("e") }
 func (h *floorHold) Release(context.Context) error { return h.ask("r") }
 
-// giveUp releases the votes of a failed attempt. These are never a majority, so it ignores errNoMajority.
-func (h *floorHold) giveUp() error {
-	if err := h.ask("r"); !errors.Is(err, errNoMajority) {
-		return err
-	}
-	return nil
-}
-
 // ask sends a request to every node, and waits until a majority has agreed or is impossible.
 func (h *floorHold) ask(kind string) error {
 	nodes := h.client.nodes
@@ -117,15 +104,12 @@ func (h *floorHold) ask(kind string) error {
 	for _, n := range nodes {
 		n.queue <- floorOp{kind: kind, key: h.key, value: h.held, ttl: h.client.ttl, answer: answers}
 	}
-	yes, no := 0, 0
-	for yes <= len(nodes)/2 {
-		if no > (len(nodes)-1)/2 {
+	for missing, left := len(nodes)/2+1, len(nodes); missing > 0; left-- {
+		if missing > left {
 			return errNoMajority
 		}
 		if <-answers {
-			yes++
-		} else {
-			no++
+			missing--
 		}
 	}
 	return nil
@@ -179,16 +163,13 @@ func (n *floorNode) call(ops []floorOp) {
 }
 
 func (n *floorNode) pipeline(ops []floorOp) {
-	cmds := make([]*redis.Cmd, len(ops))
-	_, _ = n.client.Pipelined(context.Background(), func(p redis.Pipeliner) error { // the errors are also in the commands
-		for i := range ops {
-			cmds[i] = n.command(ops[i : i+1])
-			_ = p.Process(context.Background(), cmds[i])
-		}
-		return nil
-	})
+	pipe := n.client.Pipeline()
 	for i := range ops {
-		answer(ops[i:i+1], cmds[i])
+		_ = pipe.Process(context.Background(), n.command(ops[i:i+1]))
+	}
+	cmds, _ := pipe.Exec(context.Background()) // the errors are also in the commands
+	for i, cmd := range cmds {
+		answer(ops[i:i+1], cmd.(*redis.Cmd))
 	}
 }
 

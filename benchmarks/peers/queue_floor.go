@@ -22,33 +22,26 @@ func BareStream() benchmarks.QueueSubject {
 type bareStream struct{ described }
 
 func (bareStream) OpenQueue(ctx context.Context, site benchmarks.QueueSite) (benchmarks.QueueClient, error) {
-	c := &bareClient{data: site.Data, client: redis.NewClient(&redis.Options{Addr: site.Data}), concurrency: site.Concurrency}
-	if err := c.client.XGroupCreateMkStream(ctx, bareKey, bareGroup, "0").Err(); err != nil {
-		return nil, errors.Join(err, c.client.Close())
+	c := bareClient{openStream(site)}
+	if err := c.client.XGroupCreateMkStream(ctx, streamKey, streamGroup, "0").Err(); err != nil {
+		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil
 }
 
-const (
-	bareKey   = "benchmark"
-	bareGroup = "workers"
-	bareBatch = 128 // maximum number of entries that are read or acknowledged at once
-)
+// bareBatch is the maximum number of entries that are read or acknowledged at once.
+const bareBatch = 128
 
-type bareClient struct {
-	data        string
-	client      *redis.Client
-	concurrency int
+type bareClient struct{ stream }
+
+func (c bareClient) Publish(ctx context.Context, payload string) error {
+	return c.client.XAdd(ctx, &redis.XAddArgs{Stream: streamKey, Values: []string{"payload", payload}}).Err()
 }
 
-func (c *bareClient) Publish(ctx context.Context, payload string) error {
-	return c.client.XAdd(ctx, &redis.XAddArgs{Stream: bareKey, Values: []string{"payload", payload}}).Err()
-}
-
-func (c *bareClient) Consume(ctx context.Context, handle func(ctx context.Context, payload string) error) error {
+func (c bareClient) Consume(ctx context.Context, handle func(ctx context.Context, payload string) error) error {
 	entries, done := make(chan redis.XMessage, bareBatch), make(chan string, bareBatch)
 	var working, acknowledging sync.WaitGroup
-	for range c.concurrency {
+	for range c.site.Concurrency {
 		working.Go(func() {
 			for entry := range entries {
 				payload, _ := entry.Values["payload"].(string)
@@ -70,13 +63,13 @@ func (c *bareClient) Consume(ctx context.Context, handle func(ctx context.Contex
 
 // read reads entries until ctx ends. It uses a separate client, because only closing the client ends the wait for an
 // entry.
-func (c *bareClient) read(ctx context.Context, entries chan<- redis.XMessage) error {
-	client := redis.NewClient(&redis.Options{Addr: c.data, MaxRetries: -1})
+func (c bareClient) read(ctx context.Context, entries chan<- redis.XMessage) error {
+	client := redis.NewClient(&redis.Options{Addr: c.site.Data, MaxRetries: -1})
 	stop := context.AfterFunc(ctx, func() { _ = client.Close() })
 	defer stop()
 	for {
 		streams, err := client.XReadGroup(ctx, &redis.XReadGroupArgs{
-			Group: bareGroup, Consumer: "bare", Streams: []string{bareKey, ">"}, Count: bareBatch,
+			Group: streamGroup, Consumer: "bare", Streams: []string{streamKey, ">"}, Count: bareBatch,
 		}).Result()
 		if ctx.Err() != nil {
 			return nil
@@ -91,20 +84,14 @@ func (c *bareClient) read(ctx context.Context, entries chan<- redis.XMessage) er
 }
 
 // acknowledge acknowledges finished tasks, as many at once as possible.
-func (c *bareClient) acknowledge(ctx context.Context, done <-chan string) error {
+func (c bareClient) acknowledge(ctx context.Context, done <-chan string) error {
 	var failed error
 	for id := range done {
 		ids := []string{id}
 		for len(ids) < bareBatch && len(done) > 0 {
 			ids = append(ids, <-done)
 		}
-		failed = errors.Join(failed, c.client.XAck(ctx, bareKey, bareGroup, ids...).Err())
+		failed = errors.Join(failed, c.client.XAck(ctx, streamKey, streamGroup, ids...).Err())
 	}
 	return failed
 }
-
-func (c *bareClient) Left(ctx context.Context) (int64, error) {
-	return pending(ctx, c.client, bareKey, bareGroup)
-}
-
-func (c *bareClient) Close() error { return c.client.Close() }

@@ -62,7 +62,7 @@ func (c *asynqClient) Publish(ctx context.Context, payload string) error {
 }
 
 func (c *asynqClient) Consume(ctx context.Context, handle func(ctx context.Context, payload string) error) error {
-	server := asynq.NewServer(c.opt, asynq.Config{Concurrency: c.concurrency, Logger: quiet{}})
+	server := asynq.NewServer(c.opt, asynq.Config{Concurrency: c.concurrency, LogLevel: asynq.FatalLevel})
 	err := server.Start(asynq.HandlerFunc(func(ctx context.Context, task *asynq.Task) error {
 		return handle(ctx, string(task.Payload()))
 	}))
@@ -84,15 +84,6 @@ func (c *asynqClient) Left(context.Context) (int64, error) {
 
 func (c *asynqClient) Close() error { return errors.Join(c.inspector.Close(), c.client.Close()) }
 
-// quiet is a logger for asynq that discards everything.
-type quiet struct{}
-
-func (quiet) Debug(...any)      {}
-func (quiet) Info(...any)       {}
-func (quiet) Warn(...any)       {}
-func (quiet) Error(...any)      {}
-func (quiet) Fatal(args ...any) { panic(fmt.Sprint(args...)) }
-
 // Watermill returns watermill-redisstream. Each of its subscribers handles one task at a time, so there is one for each
 // concurrent task.
 func Watermill() benchmarks.QueueSubject {
@@ -104,18 +95,13 @@ func Watermill() benchmarks.QueueSubject {
 type watermillSubject struct{ described }
 
 func (watermillSubject) OpenQueue(_ context.Context, site benchmarks.QueueSite) (benchmarks.QueueClient, error) {
-	client := redis.NewClient(&redis.Options{Addr: site.Data})
-	publisher, err := redisstream.NewPublisher(redisstream.PublisherConfig{Client: client}, watermill.NopLogger{})
+	s := openStream(site)
+	publisher, err := redisstream.NewPublisher(redisstream.PublisherConfig{Client: s.client}, watermill.NopLogger{})
 	if err != nil {
-		return nil, errors.Join(err, client.Close())
+		return nil, errors.Join(err, s.Close())
 	}
-	return &watermillClient{data: site.Data, client: client, publisher: publisher, concurrency: site.Concurrency}, nil
+	return watermillClient{s, publisher}, nil
 }
-
-const (
-	watermillTopic = "benchmark"
-	watermillGroup = "workers"
-)
 
 // Acknowledges matches XACK.
 func (watermillSubject) Acknowledges(command faultproxy.Command) bool {
@@ -124,52 +110,45 @@ func (watermillSubject) Acknowledges(command faultproxy.Command) bool {
 
 // PublishMalformed adds an entry without the fields of a message.
 func (watermillSubject) PublishMalformed(ctx context.Context, data *redis.Client) error {
-	return data.XAdd(ctx, &redis.XAddArgs{Stream: watermillTopic, Values: []string{"by", "somebody else"}}).Err()
+	return data.XAdd(ctx, &redis.XAddArgs{Stream: streamKey, Values: []string{"by", "somebody else"}}).Err()
 }
 
 type watermillClient struct {
-	data        string
-	client      *redis.Client // used by the publisher
-	publisher   *redisstream.Publisher
-	concurrency int
+	stream
+	publisher *redisstream.Publisher // closing it would only close the stream's client
 }
 
-func (c *watermillClient) Publish(_ context.Context, payload string) error {
-	return c.publisher.Publish(watermillTopic, message.NewMessage(watermill.NewUUID(), []byte(payload)))
+func (c watermillClient) Publish(_ context.Context, payload string) error {
+	return c.publisher.Publish(streamKey, message.NewMessage(watermill.NewUUID(), []byte(payload)))
 }
 
-func (c *watermillClient) Consume(ctx context.Context, handle func(ctx context.Context, payload string) error) error {
+func (c watermillClient) Consume(ctx context.Context, handle func(ctx context.Context, payload string) error) error {
 	var working sync.WaitGroup
-	subscribers := make([]*redisstream.Subscriber, 0, c.concurrency)
-	err := func() error {
-		for n := range c.concurrency {
-			s, err := redisstream.NewSubscriber(redisstream.SubscriberConfig{
-				Client:        redis.NewClient(&redis.Options{Addr: c.data}), // closed by the subscriber
-				ConsumerGroup: watermillGroup, Consumer: fmt.Sprintf("%d-%d", os.Getpid(), n), OldestId: "0",
-			}, watermill.NopLogger{})
-			if err != nil {
-				return err
-			}
-			subscribers = append(subscribers, s)
-			messages, err := s.Subscribe(ctx, watermillTopic)
-			if err != nil {
-				return err
-			}
-			working.Go(func() { work(messages, handle) })
+	defer working.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	for n := range c.site.Concurrency {
+		s, err := redisstream.NewSubscriber(redisstream.SubscriberConfig{
+			Client:        redis.NewClient(&redis.Options{Addr: c.site.Data}), // closed by the subscriber
+			ConsumerGroup: streamGroup, Consumer: fmt.Sprintf("%d-%d", os.Getpid(), n), OldestId: "0",
+		}, watermill.NopLogger{})
+		if err != nil {
+			return err
 		}
-		<-ctx.Done()
-		return nil
-	}()
-	var closing sync.WaitGroup // each one takes as long as its blocking read
-	for _, s := range subscribers {
-		closing.Go(func() { _ = s.Close() })
+		messages, err := s.Subscribe(ctx, streamKey)
+		working.Go(func() {
+			<-ctx.Done()
+			_ = s.Close() // takes as long as its blocking read
+		})
+		if errors.Is(err, context.Canceled) {
+			return nil // the tasks may be done before all subscribers have joined
+		} else if err != nil {
+			return err
+		}
+		working.Go(func() { work(messages, handle) })
 	}
-	closing.Wait()
-	working.Wait()
-	if errors.Is(err, context.Canceled) {
-		return nil // the tasks may be done before all subscribers have joined
-	}
-	return err
+	<-ctx.Done()
+	return nil
 }
 
 func work(messages <-chan *message.Message, handle func(ctx context.Context, payload string) error) {
@@ -182,19 +161,28 @@ func work(messages <-chan *message.Message, handle func(ctx context.Context, pay
 	}
 }
 
-func (c *watermillClient) Left(ctx context.Context) (int64, error) {
-	return pending(ctx, c.client, watermillTopic, watermillGroup)
+// A stream is what the clients of queues on a Redis stream have in common.
+type stream struct {
+	site   benchmarks.QueueSite
+	client *redis.Client
 }
 
-// pending returns the number of entries that were delivered to a group but not acknowledged.
-func pending(ctx context.Context, client *redis.Client, stream, group string) (int64, error) {
-	summary, err := client.XPending(ctx, stream, group).Result()
+const (
+	streamKey   = "benchmark"
+	streamGroup = "workers"
+)
+
+func openStream(site benchmarks.QueueSite) stream {
+	return stream{site, redis.NewClient(&redis.Options{Addr: site.Data})}
+}
+
+// Left returns the number of entries that were delivered to the group but not acknowledged.
+func (s stream) Left(ctx context.Context) (int64, error) {
+	summary, err := s.client.XPending(ctx, streamKey, streamGroup).Result()
 	if err != nil {
 		return 0, err
 	}
 	return summary.Count, nil
 }
 
-func (c *watermillClient) Close() error {
-	return c.publisher.Close() // also closes its client
-}
+func (s stream) Close() error { return s.client.Close() }

@@ -91,14 +91,7 @@ func (l *redislockLock) Acquire(ctx context.Context, name string, terms chaos.Te
 			}
 			return newTimed(asked.Add(terms.TTL), 1, refresh, lock.Release), nil
 		}
-		if !terms.Wait || !errors.Is(err, redislock.ErrNotObtained) {
-			return nil, err
-		}
-		pause := time.NewTimer(retryEvery)
-		select {
-		case <-pause.C:
-		case <-ctx.Done():
-			pause.Stop()
+		if !terms.Wait || !errors.Is(err, redislock.ErrNotObtained) || !pause(ctx, retryEvery) {
 			return nil, err
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/benchmarks"
+	"github.com/quorumlock/quorumlock/benchmarks/measure"
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
@@ -20,54 +21,39 @@ import (
 // soon as a majority has decided.
 func Redsync(failFast bool) benchmarks.Subject {
 	if failFast {
-		about := described{"redsync fail-fast", "redsync v4 with WithFailFast, go-redis clients with their defaults"}
-		return redsyncSubject{about, []redsync.Option{redsync.WithFailFast(true)}}
+		return redsyncSubject{described{"redsync fail-fast", "redsync v4 with WithFailFast, go-redis clients with their defaults"}, true}
 	}
-	return redsyncSubject{described: described{"redsync", "redsync v4 with its defaults, go-redis clients with theirs"}}
+	return redsyncSubject{described{"redsync", "redsync v4 with its defaults, go-redis clients with theirs"}, false}
 }
 
 type redsyncSubject struct {
 	described
-	options []redsync.Option
+	failFast bool
 }
 
 func (redsyncSubject) Fits(int) bool { return true }
 
 func (s redsyncSubject) Open(_ context.Context, site benchmarks.Site) (benchmarks.Client, error) {
 	c := newRedsync(optionsOf(site.Addrs))
-	c.options = append([]redsync.Option{redsync.WithExpiry(site.TTL)}, s.options...)
+	c.options = []redsync.Option{redsync.WithExpiry(site.TTL), redsync.WithFailFast(s.failFast)}
 	return c, nil
 }
 
 // optionsOf returns default settings for servers.
 func optionsOf(addrs []string) []*redis.Options {
-	options := make([]*redis.Options, len(addrs))
-	for i, addr := range addrs {
-		options[i] = &redis.Options{Addr: addr}
-	}
-	return options
+	return measure.Mapped(addrs, func(addr string) *redis.Options { return &redis.Options{Addr: addr} })
 }
 
 func newRedsync(servers []*redis.Options) *redsyncClient {
 	c := new(redsyncClient)
-	pools := make([]redsyncredis.Pool, len(servers))
-	for i, server := range servers {
-		client := redis.NewClient(server)
-		c.clients = append(c.clients, client)
-		pools[i] = goredis.NewPool(client)
-	}
+	pools := measure.Mapped(servers, func(server *redis.Options) redsyncredis.Pool { return goredis.NewPool(c.connect(server)) })
 	c.locks = redsync.New(pools...)
 	return c
 }
 
-// redsyncTries returns the options of a mutex that tries only once.
-func redsyncTries(ttl time.Duration) []redsync.Option {
-	return []redsync.Option{redsync.WithExpiry(ttl), redsync.WithTries(1)}
-}
-
 type redsyncClient struct {
+	clients
 	locks   *redsync.Redsync
-	clients []*redis.Client
 	options []redsync.Option
 }
 
@@ -83,14 +69,6 @@ func (c *redsyncClient) Acquire(ctx context.Context, name string) (benchmarks.Ho
 			return nil, fmt.Errorf("%w: %w", ctx.Err(), err)
 		}
 	}
-}
-
-func (c *redsyncClient) Close() error {
-	var errs []error
-	for _, client := range c.clients {
-		errs = append(errs, client.Close())
-	}
-	return errors.Join(errs...)
 }
 
 type redsyncHold struct{ mutex *redsync.Mutex }

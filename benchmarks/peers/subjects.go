@@ -1,6 +1,12 @@
 package peers
 
 import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
 	"github.com/quorumlock/quorumlock/benchmarks"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -22,5 +28,33 @@ func Subjects() []benchmarks.Subject {
 		benchmarks.Redlock("redlock", "this project's lock with its defaults: renewal is on, and leases have fencing tokens"),
 		benchmarks.Redlock("redlock without token", "the same, with leases that have no fencing token", redlock.WithoutToken()),
 		Redsync(false), Redsync(true), Redislock(), Etcd(), Floor(false), Floor(true),
+	}
+}
+
+// clients are the Redis clients that an adapter has opened.
+type clients []*redis.Client
+
+// connect adds a client.
+func (all *clients) connect(server *redis.Options) *redis.Client {
+	client := redis.NewClient(server)
+	*all = append(*all, client)
+	return client
+}
+
+// Close closes all of them.
+func (all *clients) Close() (err error) {
+	for _, client := range *all {
+		err = errors.Join(err, client.Close())
+	}
+	return err
+}
+
+// pause waits, and reports whether it did so before ctx ended.
+func pause(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
 	}
 }
