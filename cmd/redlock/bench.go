@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -64,7 +63,7 @@ func (c benchCmd) Run(env *environment) error {
 	ctx, stop := untilSignal(env.ctx, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
 	b := &bench{
-		open: c.newLocker, ttl: c.TTL, length: c.For, progress: newProgress(env.stderr),
+		open: c.newLocker, length: c.For, progress: newProgress(env.stderr),
 		prefix: "redlock-bench:" + strconv.FormatUint(rand.Uint64(), 36) + ":", //nolint:gosec // not a secret
 	}
 	p := benchReport{TTL: ms(c.TTL), For: ms(c.For)}
@@ -79,10 +78,10 @@ func (c benchCmd) Run(env *environment) error {
 
 // A bench has what all measurements share.
 type bench struct {
-	open        func(context.Context) (*redlock.Locker, error)
-	ttl, length time.Duration
-	prefix      string
-	progress    *progress
+	open     func(context.Context) (*redlock.Locker, error)
+	length   time.Duration
+	prefix   string
+	progress *progress
 }
 
 // newLocker returns a Locker with its own connections.
@@ -113,8 +112,8 @@ func (b *bench) measure(ctx context.Context, c benchCmd, p *benchReport) (err er
 	return err
 }
 
-// run lets callers take turns until the measurement ends, and returns how many a second were counted as done.
-func (b *bench) run(ctx context.Context, what string, callers int, done *atomic.Int64, turn func(ctx context.Context, caller int)) rate {
+// run lets callers take turns until the measurement ends, and returns how many a second were added to done.
+func (b *bench) run(ctx context.Context, what string, callers int, done *histogram, turn func(ctx context.Context, caller int)) rate {
 	ctx, cancel := context.WithTimeout(ctx, b.length)
 	defer cancel()
 	var all sync.WaitGroup
@@ -128,10 +127,10 @@ func (b *bench) run(ctx context.Context, what string, callers int, done *atomic.
 	}
 	for going := true; going; going = pause(ctx, frame) {
 		took := time.Since(start)
-		b.progress.say(fmt.Sprintf("%s: %v of %v, %s per second", what, took.Round(frame), b.length, perSecond(done.Load(), max(took, time.Millisecond))))
+		b.progress.say(fmt.Sprintf("%s: %v of %v, %s per second", what, took.Round(frame), b.length, perSecond(done.figures().Count, max(took, time.Millisecond))))
 	}
 	all.Wait()
-	return perSecond(done.Load(), time.Since(start))
+	return perSecond(done.figures().Count, time.Since(start))
 }
 
 // checkNodes acquires and releases one lock, so that an error is reported before the measurements. It returns the names

@@ -12,11 +12,10 @@ import (
 
 // A relay measures how fast one lock passes between clients.
 type relay struct {
-	name      string
-	gap       *histogram
-	handOvers atomic.Int64
-	failures  failures
-	last      atomic.Pointer[departure]
+	name     string
+	gap      *histogram // one for each hand-over
+	failures failures
+	last     atomic.Pointer[departure]
 }
 
 // A departure is when a client began to release the lock.
@@ -41,12 +40,12 @@ func (b *bench) handOff(ctx context.Context, clients int) (result *benchHandOff,
 		lockers = append(lockers, locker)
 	}
 	r := &relay{name: b.prefix + "hand-off", gap: newHistogram()}
-	perSecond := b.run(ctx, fmt.Sprintf("%d clients, one lock", clients), clients, &r.handOvers, func(ctx context.Context, client int) {
+	perSecond := b.run(ctx, fmt.Sprintf("%d clients, one lock", clients), clients, r.gap, func(ctx context.Context, client int) {
 		r.turn(ctx, lockers[client], client)
 	})
 	return &benchHandOff{
-		Clients: clients, PerSecond: perSecond, HandOvers: r.handOvers.Load(),
-		Failures: r.failures.count.Load(), Failure: r.failures.reason(), Gap: r.gap.figures(),
+		Clients: clients, PerSecond: perSecond, HandOvers: r.gap.figures().Count,
+		Failures: r.failures.count.Load(), Failure: r.failures.first, Gap: r.gap.figures(),
 	}, nil
 }
 
@@ -78,7 +77,6 @@ func (r *relay) turn(ctx context.Context, locker *redlock.Locker, client int) {
 func (r *relay) took(client int, at time.Time) {
 	if last := r.last.Load(); last != nil && last.client != client {
 		r.gap.record(at.Sub(last.at))
-		r.handOvers.Add(1)
 	}
 }
 

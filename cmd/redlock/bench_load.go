@@ -46,7 +46,7 @@ func (g *histogram) figures() benchTimes {
 // failures counts errors, and keeps the text of the first one.
 type failures struct {
 	count atomic.Int64
-	first atomic.Pointer[string]
+	first string // to be read after the measurement
 }
 
 // failed counts err, unless the measurement has ended.
@@ -58,36 +58,28 @@ func (f *failures) failed(ctx context.Context, err error) {
 
 // unreleased counts the error of a release, also after the end: the lock may remain on the nodes.
 func (f *failures) unreleased(ctx context.Context, err error) {
-	text := explain(err)
-	f.first.CompareAndSwap(nil, &text)
-	f.count.Add(1)
-	pause(ctx, time.Millisecond) // do not retry at full speed
-}
-
-func (f *failures) reason() string {
-	if first := f.first.Load(); first != nil {
-		return *first
+	if f.count.Add(1) == 1 {
+		f.first = explain(err)
 	}
-	return ""
+	pause(ctx, time.Millisecond) // do not retry at full speed
 }
 
 // A loader measures callers that each use their own lock.
 type loader struct {
 	locker                   *redlock.Locker
-	acquire, extend, release *histogram
-	cycles                   atomic.Int64
+	acquire, extend, release *histogram // a cycle is complete with its release
 	failures                 failures
 }
 
 // load measures callers that each use their own lock.
 func (b *bench) load(ctx context.Context, locker *redlock.Locker, callers int) benchLoad {
 	l := &loader{locker: locker, acquire: newHistogram(), extend: newHistogram(), release: newHistogram()}
-	perSecond := b.run(ctx, fmt.Sprintf("%d callers", callers), callers, &l.cycles, func(ctx context.Context, caller int) {
+	perSecond := b.run(ctx, fmt.Sprintf("%d callers", callers), callers, l.release, func(ctx context.Context, caller int) {
 		l.cycle(ctx, b.prefix+strconv.Itoa(caller))
 	})
 	return benchLoad{
-		Callers: callers, PerSecond: perSecond, Cycles: l.cycles.Load(),
-		Failures: l.failures.count.Load(), Failure: l.failures.reason(),
+		Callers: callers, PerSecond: perSecond, Cycles: l.release.figures().Count,
+		Failures: l.failures.count.Load(), Failure: l.failures.first,
 		Acquire: l.acquire.figures(), Extend: l.extend.figures(), Release: l.release.figures(),
 	}
 }
@@ -113,5 +105,4 @@ func (l *loader) cycle(ctx context.Context, name string) {
 		return
 	}
 	l.release.record(time.Since(releasing))
-	l.cycles.Add(1)
 }

@@ -60,7 +60,7 @@ func perSecond(count int64, took time.Duration) rate {
 // String returns the results as a table with explanations.
 func (p benchReport) String() string {
 	t := table{{"WHAT", "CALLERS", "PER SECOND", "P50", "P99", "LONGEST", "FAILED"}}
-	var reasons []string
+	var reasons []string // of the measurements that had failures
 	for _, l := range p.Loads {
 		callers := fmt.Sprint(l.Callers)
 		t = append(t,
@@ -74,6 +74,7 @@ func (p benchReport) String() string {
 		t = append(t, h.Gap.row("hand-over", fmt.Sprint(h.Clients), h.PerSecond.String(), fmt.Sprint(h.Failures)))
 		reasons = append(reasons, h.Failure)
 	}
+	reasons = slices.DeleteFunc(reasons, func(reason string) bool { return reason == "" })
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\n%d nodes, TTL %v. Each caller has its own lock", t, len(p.Nodes), time.Duration(p.TTL))
 	if p.HandOff != nil {
@@ -81,31 +82,18 @@ func (p benchReport) String() string {
 	}
 	b.WriteString(".\n")
 	switch {
-	case p.failures() > 0:
+	case len(reasons) > 0:
 		b.WriteString("Locks whose release failed remain until their TTL ends.\n")
 	case len(p.Loads) > 0 || p.HandOff != nil:
 		b.WriteString("All locks were released.\n")
 	}
 	for _, reason := range reasons {
-		if reason != "" {
-			fmt.Fprintf(&b, "First failure: %s\n", reason)
-		}
+		fmt.Fprintf(&b, "First failure: %s\n", reason)
 	}
 	if p.Interrupted {
 		b.WriteString("Ended early.\n")
 	}
 	return b.String()
-}
-
-func (p benchReport) failures() int64 {
-	sum := int64(0)
-	for _, l := range p.Loads {
-		sum += l.Failures
-	}
-	if p.HandOff != nil {
-		sum += p.HandOff.Failures
-	}
-	return sum
 }
 
 // answered reports whether every load has completed at least one cycle.
@@ -114,11 +102,10 @@ func (p benchReport) answered() bool {
 }
 
 func (b benchTimes) row(what, callers, perSecond, failed string) []string {
-	times := []string{"-", "-", "-"}
-	if b.Count > 0 {
-		times = []string{b.P50.short(), b.P99.short(), b.Max.short()}
+	if b.Count == 0 {
+		return []string{what, callers, perSecond, "-", "-", "-", failed}
 	}
-	return append(append([]string{what, callers, perSecond}, times...), failed)
+	return []string{what, callers, perSecond, b.P50.short(), b.P99.short(), b.Max.short(), failed}
 }
 
 // short formats a duration with about three digits.

@@ -42,16 +42,17 @@ func (k keeper) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 
 // The report must not say that all locks were released if the last releases have failed, after the end.
 func TestBenchCountsReleasesThatFailAfterTheEnd(t *testing.T) {
-	measurements := map[string]func(context.Context, *bench, *redlock.Locker) benchReport{
-		"callers with their own locks": func(ctx context.Context, b *bench, locker *redlock.Locker) benchReport {
-			return benchReport{Loads: []benchLoad{b.load(ctx, locker, 1)}}
+	measurements := map[string]func(context.Context, *bench, *redlock.Locker) (p benchReport, failures int64){
+		"callers with their own locks": func(ctx context.Context, b *bench, locker *redlock.Locker) (p benchReport, failures int64) {
+			result := b.load(ctx, locker, 1)
+			return benchReport{Loads: []benchLoad{result}}, result.Failures
 		},
-		"clients that compete for one": func(ctx context.Context, b *bench, _ *redlock.Locker) benchReport {
+		"clients that compete for one": func(ctx context.Context, b *bench, _ *redlock.Locker) (p benchReport, failures int64) {
 			result, err := b.handOff(ctx, 2)
 			if err != nil {
 				t.Error(err)
 			}
-			return benchReport{HandOff: result}
+			return benchReport{HandOff: result}, result.Failures
 		},
 	}
 	for name, measure := range measurements {
@@ -65,9 +66,9 @@ func TestBenchCountsReleasesThatFailAfterTheEnd(t *testing.T) {
 				}
 				locker := must(open(ctx))
 				defer locker.Close()
-				got := measure(ctx, &bench{open: open, length: time.Hour, progress: newProgress(io.Discard)}, locker)
-				if text := got.String(); got.failures() != 1 || !strings.Contains(text, "Locks whose release failed remain until their TTL ends.") {
-					t.Errorf("%d failures, want 1, in\n%s", got.failures(), text)
+				got, failures := measure(ctx, &bench{open: open, length: time.Hour, progress: newProgress(io.Discard)}, locker)
+				if text := got.String(); failures != 1 || !strings.Contains(text, "Locks whose release failed remain until their TTL ends.") {
+					t.Errorf("%d failures, want 1, in\n%s", failures, text)
 				}
 			})
 		})
@@ -82,7 +83,7 @@ func TestRelayCountsHandOvers(t *testing.T) {
 		r.took(client, now)
 		r.leaves(client)
 	}
-	if got := r.handOvers.Load(); got != 2 {
+	if got := r.gap.figures().Count; got != 2 {
 		t.Errorf("%d hand-overs, want 2", got)
 	}
 }

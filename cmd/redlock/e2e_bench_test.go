@@ -35,12 +35,12 @@ func TestBenchLeavesNoKeys(t *testing.T) {
 	f.put(t, "mine")
 	// A long TTL gives the nodes the maximum time to answer.
 	p := decoded[benchReport](f.start(t, "bench", "--json", "--for", "1s", "--ttl", "20s", "--callers", "1,4", "--clients", "2"), 0)
-	if len(p.Nodes) != 3 || len(p.Loads) != 2 || p.Interrupted || p.failures() != 0 || p.HandOff == nil || p.HandOff.HandOvers == 0 {
+	if len(p.Nodes) != 3 || len(p.Loads) != 2 || p.Interrupted || p.HandOff == nil || p.HandOff.Failures != 0 || p.HandOff.HandOvers == 0 {
 		t.Errorf("measured %+v", p)
 	}
 	for _, l := range p.Loads {
 		// A caller's last cycle is not counted if the measurement ends first.
-		if l.Cycles == 0 || l.Acquire.Count < l.Cycles || l.Extend.Count < l.Cycles || l.Release.Count != l.Cycles {
+		if l.Failures != 0 || l.Cycles == 0 || l.Acquire.Count < l.Cycles || l.Extend.Count < l.Cycles || l.Release.Count != l.Cycles {
 			t.Errorf("%d callers: %+v", l.Callers, l)
 		}
 	}
