@@ -9,7 +9,6 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/quantile"
-	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // frame is the time between two updates of the display.
@@ -196,15 +195,11 @@ func (d *demo) nodeState(i int) span {
 		words := faultWords[f.kind]
 		return span{words.mark.style, fmt.Sprintf(" %s, %s", strings.ToUpper(words.done), words.effect)}
 	}
-	node := redlock.NodeStatus{}
-	if i < len(d.status) {
-		node = d.status[i]
-	}
-	switch {
-	case node.Err != nil:
+	switch seen := i < len(d.status); {
+	case seen && d.status[i].Err != nil:
 		return span{yellow, " no answer"}
-	case node.Held:
-		return span{plain, fmt.Sprintf(" held by %s", node.Holder)}
+	case seen && d.status[i].Held:
+		return span{plain, " held by " + d.status[i].Holder}
 	}
 	return span{dim, " free"}
 }

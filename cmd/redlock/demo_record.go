@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -15,7 +16,8 @@ import (
 type record struct {
 	mu     sync.Mutex
 	asked  [workers + 1]time.Duration // when the current attempt of each worker began
-	holds  []hold                     // in the order of the acquisitions
+	last   [workers + 1]*hold         // the latest hold of each worker
+	holds  []*hold                    // in the order of the acquisitions
 	faults []faultReport
 	events []event
 
@@ -65,38 +67,28 @@ func (r *record) See(e experiment.Event) {
 		r.seeFault(e)
 		return
 	}
+	last := cmp.Or(r.last[worker], new(hold))
 	switch e.Kind {
 	case experiment.AcquireInvoked:
 		r.asked[worker] = e.At
 	case experiment.Acquired:
 		r.longestWait = max(r.longestWait, e.At-r.asked[worker])
-		if slices.ContainsFunc(r.holds, func(h hold) bool { return h.active && h.to > e.At }) {
+		if slices.ContainsFunc(r.holds, func(h *hold) bool { return h.active && h.to > e.At }) {
 			r.intrusions++
 			r.add(e.At, "worker %d got the lock while another one had it", worker)
 		}
-		r.holds = append(r.holds, hold{worker: worker, votes: e.Votes, from: e.At, to: e.At + e.Remaining, active: true})
+		r.last[worker] = &hold{worker: worker, votes: e.Votes, from: e.At, to: e.At + e.Remaining, active: true}
+		r.holds = append(r.holds, r.last[worker])
 	case experiment.Extended:
 		r.renewals++
 		r.add(e.At, "worker %d's lease is renewed, with %d votes", worker, e.Votes)
-		h := r.last(worker)
-		h.votes, h.to = e.Votes, max(h.to, e.At+e.Remaining)
+		last.votes, last.to = e.Votes, max(last.to, e.At+e.Remaining)
 	case experiment.Lost:
 		r.losses++
 		r.add(e.At, "worker %d lost its lease: %s", worker, explain(errors.New(e.Err)))
 	case experiment.ReleaseInvoked:
-		h := r.last(worker)
-		h.to, h.active, h.released = min(h.to, e.At), false, e.Held
+		last.to, last.active, last.released = min(last.to, e.At), false, e.Held
 	}
-}
-
-// last returns the last hold of a worker that has had the lock.
-func (r *record) last(worker int) *hold {
-	for i := range slices.Backward(r.holds) {
-		if r.holds[i].worker == worker {
-			return &r.holds[i]
-		}
-	}
-	return new(hold)
 }
 
 // seeFault takes an event of a fault.
