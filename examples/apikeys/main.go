@@ -18,12 +18,11 @@ import (
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	defer stop()
 	keys := strings.Split(os.Getenv("API_KEYS"), ",")
-	if err := run(ctx, strings.Split(os.Getenv("REDLOCK_NODES"), ","), keys, request); err != nil {
-		log.Print(err)
-		stop()
-		os.Exit(1) //nolint:gocritic // stop has been called
+	err := run(ctx, strings.Split(os.Getenv("REDLOCK_NODES"), ","), keys, request)
+	stop()
+	if err != nil {
+		log.Fatal(err)
 	}
 }
 

@@ -83,52 +83,44 @@ func runCases(ctx context.Context, w io.Writer, db *sql.DB) error {
 		if err != nil {
 			return err
 		}
-		if _, err := fmt.Fprintf(w, "%s:\n", a.title); err != nil {
-			return err
-		}
-		if err := overlap(ctx, w, a); err != nil {
+		outcome, err := overlap(ctx, a)
+		if err != nil {
 			return err
 		}
 		balance, err := b.plainRead(ctx, 0)
 		if err != nil {
 			return err
 		}
-		if _, err := fmt.Fprintf(w, "  the balance is %d\n", balance); err != nil {
+		if _, err := fmt.Fprintf(w, "%s:\n  %s\n  the balance is %d\n", a.title, outcome, balance); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// overlap runs the steps in order. The tokens are those of the two leases, as returned by Lease.Token.
-func overlap(ctx context.Context, w io.Writer, a access) error {
+// overlap runs the steps in order, and tells what became of the writes. The tokens are those of the two leases, as
+// returned by Lease.Token.
+func overlap(ctx context.Context, a access) (string, error) {
 	const paused, next = 33, 34
 
 	seenByPaused, err := a.read(ctx, paused)
 	if err != nil {
-		return err
+		return "", err
 	}
 	// The first holder is paused. Its lease ends, and the next holder acquires the lock.
 	seenByNext, err := a.read(ctx, next)
 	if err != nil {
-		return err
+		return "", err
 	}
 	// The first holder wakes up.
-	refused := a.write(ctx, paused, seenByPaused+10)
-	if refused != nil && !errors.Is(refused, fence.ErrStale) {
-		return refused
+	late := "taken"
+	if err := a.write(ctx, paused, seenByPaused+10); errors.Is(err, fence.ErrStale) {
+		late = "refused" // a rejected holder stops, and has to start again under a new lease
+	} else if err != nil {
+		return "", err
 	}
 	if err := a.write(ctx, next, seenByNext+5); err != nil {
-		return err
+		return "", err
 	}
-	// A rejected holder stops. It has to start again under a new lease.
-	_, err = fmt.Fprintf(w, "  the paused holder's +10: %s, the next one's +5: taken\n", outcome(refused))
-	return err
-}
-
-func outcome(refused error) string {
-	if refused != nil {
-		return "refused"
-	}
-	return "taken"
+	return fmt.Sprintf("the paused holder's +10: %s, the next one's +5: taken", late), nil
 }

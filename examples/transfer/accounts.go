@@ -53,22 +53,28 @@ var errTooPoor = errors.New("there is not enough money in the account")
 // move moves money between two accounts in one transaction, so that a program that dies has moved all of it or nothing. The
 // tokens are shown before the balances are read: if somebody else has had one of the locks since, nothing is written.
 func (a *accounts) move(ctx context.Context, cents int64, from, to account) error {
-	return inTransaction(ctx, a.db, func(tx *sql.Tx) error {
-		for _, account := range []account{from, to} {
-			if err := a.guard.Register(ctx, tx, account.name, account.token); err != nil {
-				return err
-			}
-		}
-		if balance, err := a.balance(ctx, tx, from.name); err != nil {
-			return err
-		} else if balance < cents {
-			return fmt.Errorf("%s: %w", from.name, errTooPoor)
-		}
-		if err := a.add(ctx, tx, from, -cents); err != nil {
+	tx, err := a.db.BeginTx(ctx, nil)
+	if err != nil {
+		return fmt.Errorf("beginning a transaction: %w", err)
+	}
+	defer tx.Rollback() //nolint:errcheck // after Commit it does nothing
+	for _, account := range []account{from, to} {
+		if err := a.guard.Register(ctx, tx, account.name, account.token); err != nil {
 			return err
 		}
-		return a.add(ctx, tx, to, cents)
-	})
+	}
+	if balance, err := a.balance(ctx, tx, from.name); err != nil {
+		return err
+	} else if balance < cents {
+		return fmt.Errorf("%s: %w", from.name, errTooPoor)
+	}
+	if err := a.add(ctx, tx, from, -cents); err != nil {
+		return err
+	}
+	if err := a.add(ctx, tx, to, cents); err != nil {
+		return err
+	}
+	return tx.Commit()
 }
 
 // add adds to the balance of an account. From an account to itself, a transfer reads what it has written.
@@ -84,17 +90,4 @@ func (a *accounts) add(ctx context.Context, tx *sql.Tx, to account, cents int64)
 func (*accounts) balance(ctx context.Context, from fence.Session, name string) (cents int64, err error) {
 	err = from.QueryRowContext(ctx, "SELECT cents FROM accounts WHERE name = ?", name).Scan(&cents)
 	return cents, err
-}
-
-// inTransaction runs do in a transaction, which is committed if do returns nil.
-func inTransaction(ctx context.Context, db *sql.DB, do func(tx *sql.Tx) error) error {
-	tx, err := db.BeginTx(ctx, nil)
-	if err != nil {
-		return fmt.Errorf("beginning a transaction: %w", err)
-	}
-	defer tx.Rollback() //nolint:errcheck // after Commit it does nothing
-	if err := do(tx); err != nil {
-		return err
-	}
-	return tx.Commit()
 }

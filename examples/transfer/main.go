@@ -17,11 +17,10 @@ import (
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	defer stop()
-	if err := run(ctx, strings.Split(os.Getenv("REDLOCK_NODES"), ","), "accounts.db"); err != nil {
-		log.Print(err)
-		stop()
-		os.Exit(1) //nolint:gocritic // stop has been called
+	err := run(ctx, strings.Split(os.Getenv("REDLOCK_NODES"), ","), "accounts.db")
+	stop()
+	if err != nil {
+		log.Fatal(err)
 	}
 }
 
