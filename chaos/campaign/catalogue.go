@@ -195,7 +195,7 @@ func mixed(p Plan, s *chaos.Scenario) {
 	d := newDraw(p, "mixed")
 	for i, at := 0, mixedHealthy; at < d.total; i++ {
 		kind := mixture[i%len(mixture)]
-		if !p.Makes(kind) {
+		if p.lacks(kind) {
 			continue
 		}
 		f := d.fault(kind, i, at)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/experiment"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/quantile"
 )
 
@@ -47,14 +48,6 @@ func share(part, whole int) float64 {
 	return float64(part) / float64(whole)
 }
 
-// add adds the counts of another run. Each run has its own Bound.
-func (a *Availability) add(b Availability) {
-	a.Attempts += b.Attempts
-	a.Within += b.Within
-	a.Healthy += b.Healthy
-	a.HealthyWithin += b.HealthyWithin
-}
-
 // nodeTimeout is how long a node may take to reply with the TTL of a campaign.
 const nodeTimeout = ttl / 20
 
@@ -84,31 +77,19 @@ func excused(end chaos.Event, began time.Duration, faults []interval) bool {
 		return true
 	}
 	return slices.ContainsFunc(faults, func(f interval) bool {
-		return f.client == end.Client && f.stops && f.from <= end.At && f.to >= began
+		return f.stops(end.Client) && f.from <= end.At && f.to >= began
 	})
 }
 
 // soloAttempts returns the attempts on uncontended locks, ordered by their start, without those that are excused.
-func soloAttempts(h chaos.History, faults []interval) []soloAttempt {
-	type key struct {
-		client string
-		lease  int
-	}
-	var list []soloAttempt
-	open := make(map[key]time.Duration)
+func soloAttempts(h chaos.History, faults []interval) (list []soloAttempt) {
+	open := make(map[experiment.LeaseID]time.Duration)
 	for _, e := range h {
-		k := key{e.Client, e.Lease}
-		switch e.Kind {
-		case chaos.AcquireInvoked:
-			if isOwn(e.Name) {
-				open[k] = e.At
-			}
-		case chaos.Acquired, chaos.Refused:
-			at, asked := open[k]
-			if !asked {
-				continue
-			}
-			delete(open, k)
+		switch at, asked := open[e.ID()]; {
+		case e.Kind == chaos.AcquireInvoked && isOwn(e.Name):
+			open[e.ID()] = e.At
+		case asked && (e.Kind == chaos.Acquired || e.Kind == chaos.Refused):
+			delete(open, e.ID())
 			if !excused(e, at, faults) {
 				list = append(list, soloAttempt{at: at, took: e.At - at, won: e.Kind == chaos.Acquired})
 			}
@@ -123,34 +104,30 @@ type interval struct {
 	kind         chaos.FaultKind
 	node, client string
 	from, to     time.Duration
-	stops        bool // the fault stops or kills the client
+	ended        bool
+}
+
+// stops reports whether the fault stops or kills the client.
+func (f interval) stops(client string) bool {
+	return f.client == client && states[f.kind] == stateStopped
 }
 
 // end returns until when attempts count as made during the fault. For short faults, that is as long as recovery.
 func (f interval) end() time.Duration { return max(f.to, f.from+recovery) }
 
 // intervals returns the intervals of all faults in order. One without an end lasts until the end of the history.
-func intervals(h chaos.History) []interval {
-	var list []interval
+func intervals(h chaos.History) (list []interval) {
 	for _, e := range h {
 		switch e.Kind {
 		case chaos.FaultBegan:
-			list = append(list, interval{
-				kind: e.Fault, node: e.Node, client: e.Client, from: e.At, to: -1,
-				stops: e.Fault == chaos.StopClient || e.Fault == chaos.KillClient,
-			})
+			list = append(list, interval{kind: e.Fault, node: e.Node, client: e.Client, from: e.At, to: h[len(h)-1].At})
 		case chaos.FaultEnded:
-			for i := range list {
-				if f := &list[i]; f.to < 0 && f.kind == e.Fault && f.node == e.Node && f.client == e.Client {
-					f.to = e.At
-					break
-				}
+			open := func(f interval) bool {
+				return !f.ended && f.kind == e.Fault && f.node == e.Node && f.client == e.Client
 			}
-		}
-	}
-	for i := range list {
-		if list[i].to < 0 {
-			list[i].to = h[len(h)-1].At
+			if i := slices.IndexFunc(list, open); i >= 0 {
+				list[i].to, list[i].ended = e.At, true
+			}
 		}
 	}
 	return list
@@ -189,26 +166,25 @@ func latencies(h chaos.History) ([]Phase, Availability) {
 	}
 }
 
-// within counts the attempts that succeeded within bound.
-func within(list []soloAttempt, bound time.Duration) int {
-	count := 0
-	for _, a := range list {
-		if a.won && a.took <= bound {
-			count++
-		}
-	}
-	return count
-}
-
-func newPhase(name string, list []soloAttempt) Phase {
-	p := Phase{Name: name, Attempts: len(list)}
-	var took []time.Duration
+// successes returns how long the attempts took that succeeded.
+func successes(list []soloAttempt) (took []time.Duration) {
 	for _, a := range list {
 		if a.won {
 			took = append(took, a.took)
 		}
 	}
-	p.Won = len(took)
-	p.P50, p.P90, p.P99, p.Max = quantile.Of(took, 0.5), quantile.Of(took, 0.9), quantile.Of(took, 0.99), quantile.Of(took, 1)
-	return p
+	return took
+}
+
+// within counts the attempts that succeeded within bound.
+func within(list []soloAttempt, bound time.Duration) int {
+	return len(slices.DeleteFunc(successes(list), func(took time.Duration) bool { return took > bound }))
+}
+
+func newPhase(name string, list []soloAttempt) Phase {
+	took := successes(list)
+	return Phase{
+		Name: name, Attempts: len(list), Won: len(took),
+		P50: quantile.Of(took, 0.5), P90: quantile.Of(took, 0.9), P99: quantile.Of(took, 0.99), Max: quantile.Of(took, 1),
+	}
 }

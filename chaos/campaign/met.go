@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/experiment"
 )
 
 // faultsMet holds if every fault of a link affected a message. A fault that affected nothing shows nothing. Other
@@ -14,7 +15,7 @@ var faultsMet = chaos.Invariant{
 	Check: func(h chaos.History) []chaos.Violation {
 		var violations []chaos.Violation
 		for _, f := range intervals(h) {
-			if !slices.Contains(linkFaults, f.kind) {
+			if f.kind.Target() != experiment.TargetLinks {
 				continue
 			}
 			did := slices.ContainsFunc(h, func(e chaos.Event) bool {
@@ -28,9 +29,4 @@ var faultsMet = chaos.Invariant{
 		}
 		return violations
 	},
-}
-
-// linkFaults are the kinds of faults that the proxies between clients and nodes inject.
-var linkFaults = []chaos.FaultKind{
-	chaos.Cut, chaos.CutAsks, chaos.CutReply, chaos.Stall, chaos.Delay, chaos.Lose, chaos.Reset, chaos.DropReply,
 }

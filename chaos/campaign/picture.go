@@ -123,7 +123,7 @@ func newPicture(s chaos.Scenario, nodes, clients []string, h chaos.History) Pict
 	for i := range p.Bands {
 		p.Bands[i].measure(asked)
 	}
-	p.Overlaps = overlaps(exclusionOf(s), h)
+	p.Overlaps = overlaps(s, h)
 	p.Latency = buckets(asked)
 	return p
 }
@@ -212,7 +212,7 @@ func quarantines(name string, h chaos.History) []Span {
 func clientLane(name string, locks []string, h chaos.History, faults []interval) Lane {
 	l := Lane{Name: name, Spans: []Span{}}
 	for _, f := range faults {
-		if f.client == name && f.stops {
+		if f.stops(name) {
 			l.Spans = append(l.Spans, span(f.from, f.to, stateStopped, string(f.kind)))
 		}
 	}
@@ -281,18 +281,12 @@ func truncate(text string) string {
 	return text
 }
 
-// exclusionOf returns the invariant of the scenario that finds overlaps.
-func exclusionOf(s chaos.Scenario) chaos.Invariant {
-	for _, i := range s.Holds {
-		if i.Name == chaos.MutualExclusion.Name {
-			return i
-		}
+// overlaps returns the overlaps that the scenario's own invariant of exclusion finds, or else the usual one.
+func overlaps(s chaos.Scenario, h chaos.History) []Overlap {
+	exclusion := chaos.MutualExclusion
+	if i := slices.IndexFunc(s.Holds, func(i chaos.Invariant) bool { return i.Name == exclusion.Name }); i >= 0 {
+		exclusion = s.Holds[i]
 	}
-	return chaos.MutualExclusion
-}
-
-// overlaps returns the overlaps that the invariant finds.
-func overlaps(exclusion chaos.Invariant, h chaos.History) []Overlap {
 	list := []Overlap{}
 	for _, v := range exclusion.Check(h) {
 		one, oneLast, other, otherLast := v.Events[0], v.Events[1], v.Events[2], v.Events[3]

@@ -1,6 +1,7 @@
 package campaign
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,14 +64,12 @@ const (
 )
 
 func (p Plan) orDefault() Plan {
-	if p.For == 0 {
-		p.For = 30 * time.Second
-	}
-	if p.Makes == nil {
-		p.Makes = func(chaos.FaultKind) bool { return true }
-	}
+	p.For = cmp.Or(p.For, 30*time.Second)
 	return p
 }
+
+// lacks reports whether the cluster does not support a kind of fault.
+func (p Plan) lacks(kind chaos.FaultKind) bool { return p.Makes != nil && !p.Makes(kind) }
 
 // Validate returns an error if the plan is invalid.
 func (p Plan) Validate() error {
@@ -109,57 +108,43 @@ func (p Plan) Scenarios() []chaos.Scenario {
 func (p Plan) Broken() []chaos.Scenario { return p.selected(func(e entry) bool { return e.breaks }) }
 
 // Omitted returns the names of the scenarios that the cluster does not support.
-func (p Plan) Omitted() []string {
-	p = p.orDefault()
-	p.Servers = 0
-	var names []string
+func (p Plan) Omitted() []string { return namesOf(p.omits) }
+
+func (p Plan) omits(e entry) bool { return slices.ContainsFunc(e.kinds, p.lacks) }
+
+// Named returns the scenario with that name. It returns [ErrUnknown] if there is none, and [chaos.ErrUnsupported] if the
+// cluster does not support its faults.
+func (p Plan) Named(name string) (chaos.Scenario, error) {
+	if list := p.selected(func(e entry) bool { return e.name == name }); len(list) > 0 {
+		return list[0], nil
+	}
+	if slices.Contains(p.Omitted(), name) {
+		others := namesOf(func(e entry) bool { return !p.omits(e) })
+		return chaos.Scenario{}, fmt.Errorf("campaign: scenario %q: %w; it can play %q", name, chaos.ErrUnsupported, others)
+	}
+	return chaos.Scenario{}, fmt.Errorf("%w: %q, of %q", ErrUnknown, name, Names())
+}
+
+// Names returns the names of all scenarios.
+func Names() []string { return namesOf(func(entry) bool { return true }) }
+
+func namesOf(wanted func(entry) bool) (names []string) {
 	for _, e := range catalogue {
-		if !e.supported(p) {
+		if wanted(e) {
 			names = append(names, e.name)
 		}
 	}
 	return names
 }
 
-// Named returns the scenario with that name. It returns [ErrUnknown] if there is none, and [chaos.ErrUnsupported] if the
-// cluster does not support its faults.
-func (p Plan) Named(name string) (chaos.Scenario, error) {
-	list := p.selected(func(e entry) bool { return e.name == name })
-	if len(list) == 0 {
-		if omitted := p.Omitted(); slices.Contains(omitted, name) {
-			others := slices.DeleteFunc(Names(), func(other string) bool { return slices.Contains(omitted, other) })
-			return chaos.Scenario{}, fmt.Errorf("campaign: scenario %q: %w; it can play %q", name, chaos.ErrUnsupported, others)
-		}
-		return chaos.Scenario{}, fmt.Errorf("%w: %q, of %q", ErrUnknown, name, Names())
-	}
-	return list[0], nil
-}
-
-// Names returns the names of all scenarios.
-func Names() []string {
-	var names []string
+func (p Plan) selected(wanted func(entry) bool) (list []chaos.Scenario) {
 	for _, e := range catalogue {
-		names = append(names, e.name)
-	}
-	return names
-}
-
-func (p Plan) selected(wanted func(entry) bool) []chaos.Scenario {
-	p = p.orDefault()
-	var list []chaos.Scenario
-	for _, e := range catalogue {
-		if wanted(e) && e.supported(p) {
-			list = append(list, e.scenario(p))
+		ownLock := e.breaks || e.opts != nil || e.votes > 0 // it is about this project's lock, and so not for programs
+		if wanted(e) && !p.omits(e) && (p.Servers <= 0 || !ownLock) {
+			list = append(list, e.scenario(p.orDefault()))
 		}
 	}
 	return list
-}
-
-func (e entry) supported(p Plan) bool {
-	if p.Servers > 0 && (e.breaks || e.opts != nil || e.votes > 0) {
-		return false
-	}
-	return !slices.ContainsFunc(e.kinds, func(kind chaos.FaultKind) bool { return !p.Makes(kind) })
 }
 
 // Loads returns the loads of all scenarios by name, for [chaos.RunClient]. open is [Plan].Open; nil selects this
@@ -179,10 +164,7 @@ func (e entry) load(open func(chaos.Member) (chaos.Lock, error)) chaos.Load {
 	case open == nil || e.breaks:
 		open = chaos.Redlock(e.options()...)
 	}
-	manner := e.manner
-	if manner == (load.LockUse{}) {
-		manner = usual
-	}
+	manner := cmp.Or(e.manner, usual)
 	does := work(manner)
 	if e.shared {
 		does = chaos.Contend(manner)
@@ -232,14 +214,11 @@ func (e entry) scenario(p Plan) chaos.Scenario {
 		s.Prepare = e.bootstrap
 	}
 	e.draw(p, &s)
-	if p.Servers > 0 {
-		forPrograms(&s, p.Servers)
-	}
 	for _, f := range certain(s.Schedule) {
 		s.Least.Faults[f.Kind] = 1
 	}
 	if p.Servers > 0 {
-		delete(s.Least.Faults, chaos.Reset) // a program that connects for each command may have no connection then
+		forPrograms(&s, p.Servers)
 		return s
 	}
 	if e.breaks {

@@ -20,6 +20,7 @@ const programClocks = 10 * time.Millisecond
 func forPrograms(s *chaos.Scenario, servers int) {
 	s.Nodes, s.Quarantine, s.Prepare = servers, 0, nil
 	s.Least.Acquired, s.Least.Contended = clients, 0
+	delete(s.Least.Faults, chaos.Reset) // a program that connects for each command may have no connection then
 	for i, f := range s.Schedule {
 		if f.Kind == chaos.StopClient { // a pause without a lock shows nothing
 			s.Schedule[i].On, s.Schedule[i].Clients = chaos.Acquired, nil

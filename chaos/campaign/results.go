@@ -136,12 +136,7 @@ func (r Run) Violations() []string {
 
 // OK reports whether the campaign did not end early, and all scenarios are OK.
 func (r *Results) OK() bool {
-	for _, run := range r.Runs {
-		if !run.OK() {
-			return false
-		}
-	}
-	return r.Err == "" && len(r.Runs) > 0
+	return r.Err == "" && len(r.Runs) > 0 && !slices.ContainsFunc(r.Runs, func(run Run) bool { return !run.OK() })
 }
 
 // Acquired returns the total number of leases.
@@ -153,11 +148,14 @@ func (r *Results) Acquired() int {
 	return sum
 }
 
-// Available returns the availability of all runs together.
+// Available returns the availability of all runs together, without a Bound: each run has its own.
 func (r *Results) Available() Availability {
 	var sum Availability
 	for _, run := range r.Runs {
-		sum.add(run.Availability)
+		sum.Attempts += run.Availability.Attempts
+		sum.Within += run.Availability.Within
+		sum.Healthy += run.Availability.Healthy
+		sum.HealthyWithin += run.Availability.HealthyWithin
 	}
 	return sum
 }
