@@ -16,10 +16,9 @@ import (
 // Use [NewClock], and close the Clock after use. Its methods may be called from several goroutines, but only one Clock
 // may write to a file.
 type Clock struct {
-	path string
+	file *os.File
 
 	mu   sync.Mutex
-	file *os.File
 	turn byte
 	now  setting
 }
@@ -51,7 +50,7 @@ func NewClock(path string) (*Clock, error) {
 	if err != nil {
 		return nil, fmt.Errorf("clockshim: %w", err)
 	}
-	c := &Clock{path: path, file: file}
+	c := &Clock{file: file}
 	if err := errors.Join(file.Truncate(fileSize), c.Set(0, 0)); err != nil {
 		_ = file.Close() // the first error matters
 		return nil, fmt.Errorf("clockshim: %w", err)
@@ -60,7 +59,7 @@ func NewClock(path string) (*Clock, error) {
 }
 
 // Path returns the absolute path of the file.
-func (c *Clock) Path() string { return c.path }
+func (c *Clock) Path() string { return c.file.Name() }
 
 // Set makes the clock show the true time plus offset, and from now on gain rate seconds per second: 0.02 gains 20 ms a
 // second, and -0.02 loses as much. A change of offset is a step. rate must be above -1, because the clock must not stop

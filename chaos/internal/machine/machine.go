@@ -51,11 +51,6 @@ func (m *Machine) SetRate(rate float64) {
 	m.skewed.SetRate(rate)
 }
 
-// realDuration returns how long d on the machine's clock takes in the simulation. The caller holds mu.
-func (m *Machine) realDuration(d time.Duration) time.Duration {
-	return time.Duration(math.Ceil(float64(max(d, 0)) / m.rate))
-}
-
 // WaitWhileHalted blocks while the machine is halted.
 func (m *Machine) WaitWhileHalted() {
 	for {
@@ -106,9 +101,7 @@ func (m *Machine) resume() {
 // NewTimer returns a timer that fires when d has passed on the machine's clock and the machine runs.
 func (m *Machine) NewTimer(d time.Duration) clock.Timer {
 	t := &machineTimer{machine: m, rings: make(chan time.Time, 1)}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	t.arm(d)
+	t.Reset(d)
 	return t
 }
 
@@ -117,33 +110,23 @@ type machineTimer struct {
 	machine *Machine
 	rings   chan time.Time
 
-	armed bool
-	round int           // counts the alarms, to ignore those that were replaced
+	alarm *time.Timer   // the latest; nil if the timer has fired or was stopped
 	at    time.Time     // when it fires, unless the machine sleeps meanwhile
 	slept time.Duration // total time asleep
-	alarm *time.Timer
 }
 
 func (t *machineTimer) C() <-chan time.Time { return t.rings }
 
-func (t *machineTimer) arm(d time.Duration) {
-	t.armed = true
-	t.slept = t.machine.slept
-	wait := t.machine.realDuration(d)
-	t.at = time.Now().Add(wait)
-	t.set(wait)
-}
-
 func (t *machineTimer) set(after time.Duration) {
-	t.round++
-	round := t.round
-	t.alarm = time.AfterFunc(after, func() {
+	var alarm *time.Timer
+	alarm = time.AfterFunc(after, func() {
 		t.machine.mu.Lock()
 		defer t.machine.mu.Unlock()
-		if t.armed && t.round == round {
+		if t.alarm == alarm {
 			t.ring()
 		}
 	})
+	t.alarm = alarm
 }
 
 func (t *machineTimer) ring() {
@@ -156,7 +139,7 @@ func (t *machineTimer) ring() {
 		t.at = t.at.Add(missed)
 		t.set(max(time.Until(t.at), resumeDelay))
 	default:
-		t.armed = false
+		t.alarm = nil
 		t.rings <- time.Now()
 	}
 }
@@ -169,10 +152,11 @@ func (t *machineTimer) Stop() bool {
 }
 
 func (t *machineTimer) disarm() bool {
-	was := t.armed
-	t.armed = false
-	t.round++
-	t.alarm.Stop()
+	was := t.alarm != nil
+	if was {
+		t.alarm.Stop()
+		t.alarm = nil
+	}
 	t.machine.due = slices.DeleteFunc(t.machine.due, func(other *machineTimer) bool { return other == t })
 	select {
 	case <-t.rings:
@@ -186,6 +170,8 @@ func (t *machineTimer) Reset(d time.Duration) bool {
 	t.machine.mu.Lock()
 	defer t.machine.mu.Unlock()
 	was := t.disarm()
-	t.arm(d)
+	wait := time.Duration(math.Ceil(float64(max(d, 0)) / t.machine.rate)) // in the simulation
+	t.at, t.slept = time.Now().Add(wait), t.machine.slept
+	t.set(wait)
 	return was
 }
