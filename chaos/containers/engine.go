@@ -144,9 +144,7 @@ func Sweep(ctx context.Context) (removed int, err error) {
 
 // removeAbandoned tries again while another process removes the same objects: the engine refuses both then.
 func removeAbandoned(ctx context.Context, engine *testcontainers.DockerClient) (removed int, err error) {
-	ctx, cancel := context.WithTimeout(ctx, engineLimit)
-	defer cancel()
-	err = wait.Until(ctx, func() error {
+	err = wait.Until(ctx, engineLimit, func(ctx context.Context) error {
 		now, err := sweep(ctx, engine, abandoned)
 		removed += now
 		return err

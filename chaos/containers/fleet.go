@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos"
 	"github.com/quorumlock/quorumlock/chaos/clockshim"
+	"github.com/quorumlock/quorumlock/chaos/internal/wait"
 )
 
 // Options configure a cluster. The zero value is valid.
@@ -41,10 +41,8 @@ type Fleet struct {
 	engine *testcontainers.DockerClient
 	run    string // identifies the fleet among those of this process
 	image  string
-	folder string // has a folder for each server, which is mounted into its container
-	shim   string // path of the clockshim library in that folder
+	folder string // has the clockshim library and the files of the servers, and is mounted into their containers
 	keeper string // id of the container that keeps the servers' file systems while they are down
-	made   bool   // there may be objects to remove
 }
 
 // NewFleet returns a fleet. It calls note before each step that takes long. note may be nil.
@@ -67,16 +65,12 @@ func (*Fleet) Can(kind chaos.FaultKind) bool {
 }
 
 // Start removes what killed runs have left, gets the image, and starts all servers concurrently.
-func (f *Fleet) Start(ctx context.Context, s chaos.Scenario) ([]chaos.Server, error) {
-	servers, err := f.start(ctx, s.Nodes)
-	if err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	return servers, nil
-}
-
-func (f *Fleet) start(ctx context.Context, nodes int) ([]chaos.Server, error) {
-	var err error
+func (f *Fleet) Start(ctx context.Context, s chaos.Scenario) (servers []chaos.Server, err error) {
+	defer func() {
+		if err != nil {
+			servers, err = nil, errors.Join(err, f.Close())
+		}
+	}()
 	if f.engine, err = connect(ctx); err != nil {
 		return nil, err
 	}
@@ -90,17 +84,25 @@ func (f *Fleet) start(ctx context.Context, nodes int) ([]chaos.Server, error) {
 		return nil, fmt.Errorf("containers: %w", err)
 	}
 	f.run = filepath.Base(f.folder)
-	if f.shim, err = clockshim.Build(ctx, f.folder); err != nil {
+	library, err := clockshim.Build(ctx, f.folder)
+	if err != nil {
 		return nil, err
 	}
 	if err := os.Chmod(f.folder, 0o755); err != nil { // servers run as other users
 		return nil, fmt.Errorf("containers: %w", err)
 	}
-	f.made = true
-	if err := f.prepare(ctx, nodes); err != nil {
+	if err := f.prepare(ctx, s.Nodes); err != nil {
 		return nil, err
 	}
-	return f.startServers(ctx, nodes)
+	servers = make([]chaos.Server, s.Nodes)
+	return servers, wait.All(s.Nodes, func(node int) error {
+		one := &server{fleet: f, name: chaos.NodeName(node)}
+		servers[node] = one
+		if err := one.create(ctx, f.disk(node), filepath.Base(library)); err != nil {
+			return fmt.Errorf("containers: starting %s: %w", one.name, err)
+		}
+		return nil
+	})
 }
 
 // labels returns the labels of everything that the fleet creates.
@@ -146,48 +148,17 @@ func (f *Fleet) prepare(ctx context.Context, nodes int) error {
 
 func (f *Fleet) disk(node int) string { return f.run + "-" + chaos.NodeName(node) }
 
-// startServers starts all servers concurrently.
-func (f *Fleet) startServers(ctx context.Context, nodes int) ([]chaos.Server, error) {
-	servers := make([]chaos.Server, nodes)
-	errs := make([]error, nodes)
-	var starts sync.WaitGroup
-	for node := range nodes {
-		starts.Go(func() {
-			s := &server{fleet: f, name: chaos.NodeName(node), folder: filepath.Join(f.folder, chaos.NodeName(node))}
-			if errs[node] = s.create(ctx, f.disk(node)); errs[node] != nil {
-				errs[node] = fmt.Errorf("containers: starting %s: %w", s.name, errs[node])
-			}
-			servers[node] = s
-		})
-	}
-	starts.Wait()
-	if err := errors.Join(errs...); err != nil {
-		return nil, err // Close removes what was created
-	}
-	return servers, nil
-}
-
 // Close removes everything that the fleet has created.
-func (f *Fleet) Close() error {
+func (f *Fleet) Close() (err error) {
 	if f.engine == nil {
 		return nil
 	}
-	var errs []error
-	if f.made {
+	if f.run != "" {
 		ctx, cancel := context.WithTimeout(context.Background(), engineLimit)
 		defer cancel()
-		errs = append(errs, f.remove(ctx))
+		_, err = sweep(ctx, f.engine, func(labels map[string]string) bool { return labels[fleetLabel] == f.run })
 	}
-	errs = append(errs, f.engine.Close())
+	err = errors.Join(err, f.engine.Close(), os.RemoveAll(f.folder))
 	f.engine = nil
-	if f.folder != "" {
-		errs = append(errs, os.RemoveAll(f.folder))
-	}
-	return errors.Join(errs...)
-}
-
-// remove removes everything with the fleet's label.
-func (f *Fleet) remove(ctx context.Context) error {
-	_, err := sweep(ctx, f.engine, func(labels map[string]string) bool { return labels[fleetLabel] == f.run })
 	return err
 }

@@ -12,6 +12,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/container"
@@ -28,9 +29,8 @@ import (
 
 // A server is one container. It implements [chaos.Server].
 type server struct {
-	fleet  *Fleet
-	name   string
-	folder string // mounted into the container as control
+	fleet *Fleet
+	name  string
 	*testcontainers.DockerContainer
 
 	clock  *clockshim.Clock
@@ -41,37 +41,26 @@ type server struct {
 }
 
 const (
-	control = "/chaos" // path of the server's folder in the container
+	control = "/chaos" // path of the fleet's folder in the container
 	port    = "6379/tcp"
 	// memoryLimit is the memory limit of a container, including its in-memory disk.
 	memoryLimit = 192 << 20
 )
 
-// create creates and starts the container.
-func (s *server) create(ctx context.Context, disk string) error {
-	if err := os.Mkdir(s.folder, 0o755); err != nil {
-		return err
-	}
+// create creates and starts the container. library is the name of clockshim's in the fleet's folder.
+func (s *server) create(ctx context.Context, disk, library string) (err error) {
 	if err := s.configure(); err != nil {
 		return err
 	}
-	var err error
-	if s.clock, err = clockshim.NewClock(filepath.Join(s.folder, "clock")); err != nil {
+	if s.clock, err = clockshim.NewClock(filepath.Join(s.fleet.folder, s.name+".clock")); err != nil {
 		return err
 	}
-	shim := control + "/clockshim.so"
-	preload := make(map[string]string)
-	for _, variable := range clockshim.Env(shim, control+"/clock") {
-		name, value, _ := bytes.Cut([]byte(variable), []byte("="))
-		preload[string(name)] = string(value)
-	}
-	if err := os.Link(s.fleet.shim, filepath.Join(s.folder, "clockshim.so")); err != nil {
-		return err
-	}
+	preload := clockshim.Env(control+"/"+library, control+"/"+s.name+".clock")
 	s.DockerContainer, err = testcontainers.Run(ctx, s.fleet.image,
 		testcontainers.WithName(s.fleet.run+"-"+s.name), testcontainers.WithLabels(s.fleet.labels()),
-		testcontainers.WithEnv(preload), testcontainers.WithExposedPorts(port),
-		testcontainers.WithCmd("redis-server", control+"/redis.conf"),
+		testcontainers.WithConfigModifier(func(config *container.Config) { config.Env = append(config.Env, preload...) }),
+		testcontainers.WithExposedPorts(port),
+		testcontainers.WithCmd("redis-server", control+"/"+s.name+".conf"),
 		testcontainers.CustomizeRequest(testcontainers.GenericContainerRequest{
 			ContainerRequest: testcontainers.ContainerRequest{Networks: []string{s.fleet.run}},
 		}),
@@ -79,7 +68,7 @@ func (s *server) create(ctx context.Context, disk string) error {
 			host.Memory, host.MemorySwap = memoryLimit, memoryLimit
 			host.Mounts = []mount.Mount{
 				{Type: mount.TypeVolume, Source: disk, Target: "/data"},
-				{Type: mount.TypeBind, Source: s.folder, Target: control, ReadOnly: true},
+				{Type: mount.TypeBind, Source: s.fleet.folder, Target: control, ReadOnly: true},
 			}
 			// Only this machine needs to reach the port.
 			host.PortBindings = network.PortMap{network.MustParsePort(port): {{HostIP: netip.MustParseAddr("127.0.0.1")}}}
@@ -103,40 +92,23 @@ appenddirname memory-%d
 auto-aof-rewrite-min-size 8mb
 enable-debug-command yes
 `, s.memory)
-	return os.WriteFile(filepath.Join(s.folder, "redis.conf"), []byte(text), 0o644)
+	return os.WriteFile(filepath.Join(s.fleet.folder, s.name+".conf"), []byte(text), 0o644)
 }
 
-// ready determines the server's address, and waits until it responds.
+// ready determines the server's address, which changes with each start, and waits until it responds.
 func (s *server) ready(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, engineLimit)
-	defer cancel()
-	err := wait.Until(ctx, func() error {
-		if err := s.find(ctx); err != nil {
+	err := wait.Until(ctx, engineLimit, func(ctx context.Context) error {
+		addr, err := s.PortEndpoint(ctx, port, "")
+		if err != nil {
 			return err
 		}
+		s.addr = strings.Replace(addr, "localhost:", "127.0.0.1:", 1) // the port is bound to this address; the name may resolve to another one
 		return s.ping(ctx)
 	})
 	if err != nil {
 		return errors.Join(fmt.Errorf("the server does not respond: %w", err), errors.New(s.lastLogs()))
 	}
 	s.alive = true
-	return nil
-}
-
-// find determines the address, which changes with each start.
-func (s *server) find(ctx context.Context) error {
-	host, err := s.Host(ctx)
-	if err != nil {
-		return err
-	}
-	if host == "localhost" {
-		host = "127.0.0.1" // the port is bound to this address; the name may resolve to another one
-	}
-	mapped, err := s.MappedPort(ctx, port)
-	if err != nil {
-		return err
-	}
-	s.addr = net.JoinHostPort(host, mapped.Port())
 	return nil
 }
 
@@ -166,16 +138,13 @@ func (s *server) Addr() string { return s.addr }
 // Alive reports whether the container runs.
 func (s *server) Alive() bool { return s.alive }
 
-func (s *server) id() string { return s.GetContainerID() }
-
 // Down stops the server as the kind of fault requires, and verifies the cause of its end.
-func (s *server) Down(ctx context.Context, kind chaos.FaultKind) error {
+func (s *server) Down(ctx context.Context, kind chaos.FaultKind) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, engineLimit)
 	defer cancel()
-	var err error
 	switch kind {
 	case chaos.Kill, chaos.KillWiped:
-		_, err = s.fleet.engine.ContainerKill(ctx, s.id(), client.ContainerKillOptions{Signal: "KILL"})
+		_, err = s.fleet.engine.ContainerKill(ctx, s.ID, client.ContainerKillOptions{Signal: "KILL"})
 	case chaos.Shutdown, chaos.ShutdownWiped:
 		err = s.Stop(ctx, nil)
 	case chaos.KillByMemory:
@@ -194,15 +163,11 @@ func (s *server) Down(ctx context.Context, kind chaos.FaultKind) error {
 // waitGone waits until the container has stopped, and checks how it ended.
 func (s *server) waitGone(ctx context.Context, kind chaos.FaultKind) error {
 	var state *container.State
-	err := wait.Until(ctx, func() error {
-		found, err := s.fleet.engine.ContainerInspect(ctx, s.id(), client.ContainerInspectOptions{})
-		if err != nil {
-			return err
+	err := wait.Until(ctx, engineLimit, func(ctx context.Context) (err error) {
+		if state, err = s.State(ctx); err == nil && state.Running {
+			err = fmt.Errorf("the container still runs after %s", kind)
 		}
-		if state = found.Container.State; state.Running {
-			return fmt.Errorf("the container still runs after %s", kind)
-		}
-		return nil
+		return err
 	})
 	if err != nil {
 		return err
@@ -234,7 +199,7 @@ func (s *server) Up(ctx context.Context, forget bool) error {
 		}
 		s.full = false
 	}
-	if _, err := s.fleet.engine.ContainerStart(ctx, s.id(), client.ContainerStartOptions{}); err != nil {
+	if _, err := s.fleet.engine.ContainerStart(ctx, s.ID, client.ContainerStartOptions{}); err != nil {
 		return err
 	}
 	return s.ready(ctx)
@@ -244,15 +209,13 @@ func (s *server) Up(ctx context.Context, forget bool) error {
 // engine fails to freeze the container, Pause tries again: on a busy machine, the engine gives up before all threads
 // are frozen, and lets them continue.
 func (s *server) Pause(ctx context.Context) error {
-	limited, cancel := context.WithTimeout(ctx, engineLimit)
-	defer cancel()
-	if err := wait.Until(limited, func() error {
-		_, err := s.fleet.engine.ContainerPause(limited, s.id(), client.ContainerPauseOptions{})
+	if err := wait.Until(ctx, engineLimit, func(ctx context.Context) error {
+		_, err := s.fleet.engine.ContainerPause(ctx, s.ID, client.ContainerPauseOptions{})
 		return err
 	}); err != nil {
 		return err
 	}
-	found, err := s.fleet.engine.ContainerInspect(ctx, s.id(), client.ContainerInspectOptions{})
+	found, err := s.fleet.engine.ContainerInspect(ctx, s.ID, client.ContainerInspectOptions{})
 	if err == nil && !found.Container.State.Paused {
 		err = errors.New("the container was paused, but still runs")
 	}
@@ -261,7 +224,7 @@ func (s *server) Pause(ctx context.Context) error {
 
 // Resume lets a paused container continue.
 func (s *server) Resume(ctx context.Context) error {
-	_, err := s.fleet.engine.ContainerUnpause(ctx, s.id(), client.ContainerUnpauseOptions{})
+	_, err := s.fleet.engine.ContainerUnpause(ctx, s.ID, client.ContainerUnpauseOptions{})
 	return err
 }
 
@@ -275,13 +238,13 @@ func (s *server) Inject(ctx context.Context, f chaos.Fault) (mend func() error, 
 
 // disconnect removes the container from its network, and verifies that the server does not respond any more.
 func (s *server) disconnect(ctx context.Context) (mend func() error, err error) {
-	_, err = s.fleet.engine.NetworkDisconnect(ctx, s.fleet.run, client.NetworkDisconnectOptions{Container: s.id()})
+	_, err = s.fleet.engine.NetworkDisconnect(ctx, s.fleet.run, client.NetworkDisconnectOptions{Container: s.ID})
 	if err != nil {
 		return nil, err
 	}
 	mend = func() error {
 		ctx := context.WithoutCancel(ctx)
-		_, err := s.fleet.engine.NetworkConnect(ctx, s.fleet.run, client.NetworkConnectOptions{Container: s.id()})
+		_, err := s.fleet.engine.NetworkConnect(ctx, s.fleet.run, client.NetworkConnectOptions{Container: s.ID})
 		if err != nil {
 			return err
 		}
@@ -316,7 +279,7 @@ func (s *server) fillDisk(ctx context.Context) error {
 	c := redis.NewClient(&redis.Options{Addr: s.addr, MaxRetries: -1, ContextTimeoutEnabled: true})
 	defer func() { _ = c.Close() }() // the server will exit
 	large := bytes.Repeat([]byte("x"), 1<<20)
-	return wait.Until(ctx, func() error {
+	return wait.Until(ctx, engineLimit, func(ctx context.Context) error {
 		if c.Set(ctx, "redlock:chaos", large, time.Millisecond).Err() == nil {
 			return errors.New("the disk is full, but the server still accepts writes")
 		}
@@ -351,19 +314,17 @@ func (zeros) Read(p []byte) (int, error) {
 func (s *server) lastLogs() string {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	logs, err := s.fleet.engine.ContainerLogs(ctx, s.id(), client.ContainerLogsOptions{ShowStdout: true, ShowStderr: true, Tail: "20"})
+	logs, err := s.fleet.engine.ContainerLogs(ctx, s.ID, client.ContainerLogsOptions{ShowStdout: true, ShowStderr: true, Tail: "20"})
 	if err != nil {
 		return err.Error()
 	}
 	defer func() { _ = logs.Close() }() // read as far as possible
-	var text bytes.Buffer
-	_, _ = text.ReadFrom(logs)
-	return text.String()
+	text, _ := io.ReadAll(logs)
+	return string(text)
 }
 
 // Close removes the container.
 func (s *server) Close() error {
 	s.alive = false
-	now := time.Duration(0)
-	return errors.Join(s.clock.Close(), s.Terminate(context.Background(), testcontainers.StopTimeout(now)))
+	return errors.Join(s.clock.Close(), s.Terminate(context.Background(), testcontainers.StopTimeout(0)))
 }

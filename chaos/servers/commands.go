@@ -32,7 +32,9 @@ func (n *processNode) injectByCommand(ctx context.Context, f experiment.Fault) (
 	case experiment.FlushScripts:
 		return noop, n.ask(ctx, flushScripts)
 	case experiment.KillConnections:
-		return noop, n.ask(ctx, func(ctx context.Context, c *redis.Client) error { return wait.Until(ctx, killConnections(ctx, c)) })
+		return noop, n.ask(ctx, func(ctx context.Context, c *redis.Client) error {
+			return wait.Until(ctx, answerLimit, killConnections(c))
+		})
 	case experiment.Sleep:
 		return n.reportCommands(f.Kind, n.debugSleep(ctx, f.For)), nil
 	}
@@ -112,8 +114,8 @@ func flushScripts(ctx context.Context, c *redis.Client) error {
 
 // killConnections returns a function that closes all other connections on the server. It returns an error if there
 // was none.
-func killConnections(ctx context.Context, c *redis.Client) func() error {
-	return func() error {
+func killConnections(c *redis.Client) func(context.Context) error {
+	return func(ctx context.Context) error {
 		killed, err := c.Do(ctx, "CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes").Int()
 		if err == nil && killed == 0 {
 			err = errors.New("no connection was there to be killed")
@@ -224,7 +226,7 @@ func (n *processNode) runEndlessScript(ctx context.Context) (*commandFault, erro
 	computed := make(chan error, 1)
 	end := func(ctx context.Context) error {
 		return errors.Join(n.ask(ctx, func(ctx context.Context, c *redis.Client) error {
-			return wait.Until(ctx, func() error { return c.ScriptKill(ctx).Err() })
+			return wait.Until(ctx, answerLimit, func(context.Context) error { return c.ScriptKill(ctx).Err() })
 		}), <-computed)
 	}
 	if err := n.ask(ctx, func(ctx context.Context, c *redis.Client) error {
@@ -242,7 +244,7 @@ func (n *processNode) runEndlessScript(ctx context.Context) (*commandFault, erro
 		computed <- err
 	}()
 	err := n.ask(ctx, func(ctx context.Context, c *redis.Client) error {
-		return wait.Until(ctx, func() error {
+		return wait.Until(ctx, answerLimit, func(context.Context) error {
 			if err := c.Ping(ctx).Err(); err == nil || !strings.HasPrefix(err.Error(), "BUSY") {
 				return fmt.Errorf("a busy server answered %w, want BUSY", orOK(err))
 			}

@@ -160,7 +160,7 @@ func TestClocksOfProcesses(t *testing.T) {
 	}
 	before := ahead(0)
 	mend := inject(t, p, experiment.Fault{Kind: experiment.ClockRate, Nodes: []int{0}, Amount: 1001})
-	if err := wait.Until(t.Context(), func() error {
+	if err := wait.Until(t.Context(), answerLimit, func(context.Context) error {
 		if ahead(0) < before+time.Second {
 			return errors.New("its clock runs as always")
 		}

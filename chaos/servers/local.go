@@ -128,7 +128,7 @@ func (s *localServer) Down(ctx context.Context, kind experiment.FaultKind) error
 	case experiment.Shutdown, experiment.ShutdownWiped:
 		err := askServer(ctx, s, func(ctx context.Context, c *redis.Client) error {
 			_ = c.Shutdown(ctx).Err() // closes the connection instead of replying
-			return wait.Until(ctx, func() error {
+			return wait.Until(ctx, answerLimit, func(context.Context) error {
 				if s.Alive() {
 					return errors.New("the server was told to stop and is alive")
 				}

@@ -1,37 +1,42 @@
-// Package wait waits for time to pass, or for something to happen.
+// Package wait waits for time to pass, for something to happen, or for concurrent work.
 package wait
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"sync"
 	"time"
 )
 
 // For waits for d, or returns an error when ctx ends.
 func For(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(d):
 		return nil
 	case <-ctx.Done():
 		return fmt.Errorf("chaos: the run was ended: %w", context.Cause(ctx))
 	}
 }
 
-// Until calls done every 5ms until it returns nil. If ctx ends first, it returns the last error of done.
-func Until(ctx context.Context, done func() error) error {
-	pause := time.NewTicker(5 * time.Millisecond)
-	defer pause.Stop()
+// Until calls done every 5ms until it returns nil. If ctx ends or the limit passes first, it returns the last error of done.
+func Until(ctx context.Context, limit time.Duration, done func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
 	for {
-		err := done()
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-pause.C:
-		case <-ctx.Done():
+		if err := done(ctx); err == nil || For(ctx, 5*time.Millisecond) != nil {
 			return err
 		}
 	}
+}
+
+// All calls do concurrently with each number from 0 to n-1, and returns all errors.
+func All(n int, do func(i int) error) error {
+	errs := make([]error, n)
+	var work sync.WaitGroup
+	for i := range n {
+		work.Go(func() { errs[i] = do(i) })
+	}
+	work.Wait()
+	return errors.Join(errs...)
 }
