@@ -92,14 +92,12 @@ func (r *stampReader) read(stamp time.Time) time.Duration {
 //	+1700000000.123456 [0 lua] "SET" "job" "value" "NX" "PX" "10000"
 func parseCommand(line string) (at time.Time, command []string) {
 	stamp, rest, _ := strings.Cut(strings.TrimPrefix(line, "+"), " ")
-	seconds, micros, _ := strings.Cut(stamp, ".")
-	s, _ := strconv.ParseInt(seconds, 10, 64)
-	us, _ := strconv.ParseInt(micros, 10, 64)
+	sinceEpoch, _ := time.ParseDuration(stamp + "s")
 	_, rest, _ = strings.Cut(rest, "] ")
 	for {
 		word, err := strconv.QuotedPrefix(rest)
 		if err != nil {
-			return time.Unix(s, us*1000), command
+			return time.Unix(0, int64(sinceEpoch)), command
 		}
 		rest = strings.TrimPrefix(rest[len(word):], " ")
 		word, _ = strconv.Unquote(word)
@@ -118,12 +116,14 @@ type watchedKey struct {
 // apply carries out a command, and returns what it has changed.
 func (w watchedKeys) apply(at time.Duration, command []string) (changes []experiment.Event) {
 	op, args := strings.ToLower(command[0]), command[1:]
-	change := func(name string, to func(watchedKey) watchedKey) {
-		before := w[name]
-		if before.until <= at+time.Millisecond { // the server counts whole milliseconds
-			before = watchedKey{}
+	current := func(name string) watchedKey {
+		if w[name].until <= at+time.Millisecond { // the server counts whole milliseconds
+			return watchedKey{}
 		}
-		after := to(before)
+		return w[name]
+	}
+	change := func(name string, after watchedKey) {
+		before := current(name)
 		if w[name] = after; after != before && !strings.HasPrefix(name, recordPrefix) {
 			changes = append(changes, experiment.Event{
 				Kind: experiment.Changed, At: at, Name: name, Op: op, Before: before.value, Next: after.value, Remaining: max(after.until-at, 0),
@@ -132,22 +132,14 @@ func (w watchedKeys) apply(at time.Duration, command []string) (changes []experi
 	}
 	switch {
 	case op == "set" && slices.Contains(args, "PX"):
-		change(args[0], func(before watchedKey) watchedKey {
-			if before.value != "" && slices.Contains(args, "NX") {
-				return before
-			}
-			return watchedKey{args[1], at + millis(args[slices.Index(args, "PX")+1])}
-		})
-	case op == "pexpire":
-		change(args[0], func(before watchedKey) watchedKey {
-			if before.value != "" {
-				before.until = at + millis(args[1])
-			}
-			return before
-		})
+		if current(args[0]).value == "" || !slices.Contains(args, "NX") {
+			change(args[0], watchedKey{args[1], at + millis(args[slices.Index(args, "PX")+1])})
+		}
+	case op == "pexpire" && current(args[0]).value != "":
+		change(args[0], watchedKey{current(args[0]).value, at + millis(args[1])})
 	case op == "del":
 		for _, name := range args {
-			change(name, func(watchedKey) watchedKey { return watchedKey{} })
+			change(name, watchedKey{})
 		}
 	}
 	return changes

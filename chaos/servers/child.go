@@ -1,15 +1,15 @@
 package servers
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"os/exec"
 	"slices"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
@@ -22,45 +22,55 @@ import (
 type child struct {
 	name     string
 	recorder *experiment.Recorder
-	program  *program      // nil if the child runs [RunClient]
-	started  chan struct{} // closed once the process runs, or failed to start
+	program  *program // nil if the child runs [RunClient]
+	worker   *process.Worker
+	stops    overlap       // guarded by its slot
+	told     atomic.Bool   // its end is expected
+	killed   atomic.Bool   // its exit code and its last line do not matter
 	ended    chan struct{} // closed once the process is gone and its events are recorded
 
-	worker *process.Worker // valid once started is closed; nil if it failed to start
-	done   bool            // the child has written its last line
+	done bool // the child has written its last line
 	// The following fields are valid once ended is closed: what was wrong with the events or the end of the process,
-	// the number of its attempts, and for each open attempt the event that closes it if the process was killed.
+	// the number of attempts of this client, and for each open attempt the event that closes it if the process was killed.
 	err      error
 	attempts int
 	open     map[int]experiment.Event
-
-	mu     sync.Mutex
-	stops  int
-	killed bool
 }
 
-func newChild(name string, r *experiment.Recorder) *child {
-	return &child{
-		name: name, recorder: r, started: make(chan struct{}), ended: make(chan struct{}), open: make(map[int]experiment.Event),
+// startChild starts the process of a client, and calls failed if that ends in a wrong way. The process does not end with
+// a context, but by kill or end.
+func (p *SeparateProcesses) startChild(spec clientSpec, failed func()) (c *child, err error) {
+	c = &child{
+		name: experiment.ClientName(spec.Client), recorder: p.recorder, ended: make(chan struct{}),
+		attempts: spec.Attempts, open: make(map[int]experiment.Event),
 	}
-}
-
-// start starts the command with the client's spec. The process does not end with a context, but by kill or end.
-func (c *child) start(command []string, spec clientSpec) (err error) {
-	c.worker, err = process.StartWorker(context.Background(), clientSpecVariable, spec, command...)
-	close(c.started)
-	if err != nil {
-		close(c.ended)
-		return err
+	command := p.command
+	if p.programs {
+		c.program, command = newProgram(c.name, spec), slices.Concat(spec.environment(), command)
+	}
+	if c.worker, err = process.StartWorker(context.Background(), clientSpecVariable, spec, command...); err != nil {
+		return nil, fmt.Errorf("chaos: starting %s: %w", c.name, err)
 	}
 	go func() {
 		defer close(c.ended)
-		c.err = c.adopt()
-		if err := c.worker.Err(); err != nil && !c.wasKilled() && (c.err == nil || c.program == nil) {
-			c.err = errors.Join(c.err, err)
+		if c.err = c.follow(); c.err != nil {
+			failed()
 		}
 	}()
-	return nil
+	return c, nil
+}
+
+// follow records the child's events until it is gone, and returns what was wrong with them or with its end. Of a program,
+// the first error says it all.
+func (c *child) follow() error {
+	err := c.adopt()
+	if exit := c.worker.Err(); !c.killed.Load() && (err == nil || c.program == nil) {
+		err = errors.Join(err, exit)
+	}
+	if !c.told.Load() && (err == nil || c.program == nil) {
+		err = errors.Join(errors.New("it ended before it was told to"), err)
+	}
+	return err
 }
 
 // adopt records the child's events until its output ends. It continues after an invalid event, because a child whose
@@ -72,7 +82,7 @@ func (c *child) adopt() error {
 		switch {
 		case err == nil:
 			failed = errors.Join(failed, c.adoptLine(text))
-		case c.wasKilled():
+		case c.killed.Load():
 			return failed
 		case len(text) > 0:
 			return errors.Join(failed, fmt.Errorf("its last event is cut off: %q", text))
@@ -91,14 +101,13 @@ func (c *child) adoptLine(text []byte) error {
 	}
 	if c.program != nil {
 		events, err := c.program.read(text)
-		for _, event := range events {
-			c.recorder.Adopt(event)
-			c.trackOpen(event)
-		}
 		if err != nil { // the rest of its lines would be wrong, too
-			err = errors.Join(err, c.worker.Kill())
+			return errors.Join(fmt.Errorf("it wrote %s: %w", bytes.TrimSpace(text), err), c.worker.Kill())
 		}
-		return err
+		for _, event := range events {
+			c.record(event)
+		}
+		return nil
 	}
 	event, err := experiment.ParseEvent(text)
 	switch {
@@ -107,13 +116,13 @@ func (c *child) adoptLine(text []byte) error {
 	case event.Client != c.name:
 		return fmt.Errorf("it wrote an event of %q", event.Client)
 	}
-	c.recorder.Adopt(event)
-	c.trackOpen(event)
+	c.record(event)
 	return nil
 }
 
-// trackOpen updates the list of open attempts.
-func (c *child) trackOpen(e experiment.Event) {
+// record records the event, and updates the list of open attempts.
+func (c *child) record(e experiment.Event) {
+	c.recorder.Adopt(e)
 	closing := func(kind experiment.Kind) experiment.Event {
 		return experiment.Event{Kind: kind, Client: e.Client, Lease: e.Lease, Name: e.Name, Token: e.Token, Err: errKilled.Error()}
 	}
@@ -132,13 +141,14 @@ func (c *child) trackOpen(e experiment.Event) {
 
 var errKilled = errors.New("the client was killed")
 
-// kill kills the process, which must have started, and records the end of its open attempts and leases.
+// stop suspends the process, and returns a function that lets it continue.
+func (c *child) stop() (resume func() error, err error) { return c.worker.Resume, c.worker.Suspend() }
+
+// kill kills the process, and records the end of its open attempts and leases.
 func (c *child) kill() error {
-	c.mu.Lock()
-	c.killed = true
-	err := c.signal((*process.Worker).Kill)
-	c.mu.Unlock()
-	if err != nil {
+	c.told.Store(true)
+	c.killed.Store(true)
+	if err := c.worker.Kill(); err != nil {
 		return err
 	}
 	<-c.ended
@@ -148,72 +158,24 @@ func (c *child) kill() error {
 	return nil
 }
 
-func (c *child) wasKilled() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.killed
-}
-
-// tellCalm tells the child that the faults are over. If writing fails, the child's end reports the reason.
-func (c *child) tellCalm() { _, _ = io.WriteString(c.worker.In, calmLine) }
-
-// end tells the child to stop, waits for it, and kills it if that takes longer than patience.
-func (c *child) end(patience time.Duration) error {
+// end tells the child to stop, waits for it, and kills it if that takes longer than patience. A program is ended whatever
+// it does about that. An error has the child's name, and its last output on standard error.
+func (c *child) end(patience time.Duration) (err error) {
+	c.told.Store(true)
 	if c.program != nil {
-		return c.endProgram()
+		c.killed.Store(true)
+		_ = c.worker.End(leave)
+	} else {
+		err = c.worker.End(patience)
 	}
-	err := c.worker.End(patience)
 	<-c.ended
-	if errors.Join(err, c.err) != nil {
-		return c.wrap(err)
-	}
-	return nil
-}
-
-// wrap adds the child's name, the error of its end, and its last output on standard error. Call it after the child
-// has ended.
-func (c *child) wrap(err error) error {
-	failed := c.worker.Failed(errors.Join(err, c.err))
-	if _, exited := errors.AsType[*exec.ExitError](c.err); exited && c.program != nil { // its last words say why
-		text := strings.TrimSpace(failed.Error())
-		return fmt.Errorf("chaos: %s: %s: %w", c.name, text[strings.LastIndex(text, "\n")+1:], failed)
-	}
-	return fmt.Errorf("chaos: %s: %w", c.name, failed)
-}
-
-// waitStarted blocks until the process runs or failed to start.
-func (c *child) waitStarted(ctx context.Context) error {
-	select {
-	case <-c.started:
+	if err = errors.Join(err, c.err); err == nil {
 		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
-}
-
-// stop suspends the process, which must have started, and returns a function that lets it continue.
-func (c *child) stop() (resume func() error, err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.stops == 0 {
-		if err := c.signal((*process.Worker).Suspend); err != nil {
-			return nil, err
-		}
+	err = c.worker.Failed(err)
+	if _, exited := errors.AsType[*exec.ExitError](c.err); exited && c.program != nil { // its last words say why
+		text := strings.TrimSpace(err.Error())
+		return fmt.Errorf("chaos: %s: %s: %w", c.name, text[strings.LastIndex(text, "\n")+1:], err)
 	}
-	c.stops++
-	return func() error {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		if c.stops--; c.stops > 0 {
-			return nil
-		}
-		return c.worker.Resume()
-	}, nil
-}
-
-func (c *child) signal(send func(*process.Worker) error) error {
-	if c.worker == nil {
-		return errors.New("the process could not be started")
-	}
-	return send(c.worker)
+	return fmt.Errorf("chaos: %s: %w", c.name, err)
 }

@@ -9,8 +9,6 @@ import (
 	"os"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 	"github.com/quorumlock/quorumlock/chaos/load"
 	"github.com/quorumlock/quorumlock/clock"
@@ -83,7 +81,8 @@ func (s clientSpec) run(own experiment.Load, stdin io.Reader, stdout io.Writer) 
 	own.Clients, own.Locks, own.TTL = s.Clients, s.Locks, s.TTL
 	own = load.WithWork(own.WithDefaults())
 	r := experiment.NewRecorder(func() time.Duration { return monotonic() - s.Origin }, stdout)
-	c, end, err := experiment.OpenClient(s.member(), own, s.Seed, r, calm)
+	member := experiment.Member{Client: s.Client, Clock: clock.System(), Attempts: s.Attempts, Redis: redisOptions(s.Addresses)}
+	c, end, err := experiment.OpenClient(member, own, s.Seed, r, calm)
 	if err != nil {
 		return err
 	}
@@ -95,15 +94,6 @@ func (s clientSpec) run(own experiment.Load, stdin io.Reader, stdout io.Writer) 
 	}
 	_, err = io.WriteString(stdout, doneLine)
 	return err
-}
-
-// member returns the client's [experiment.Member].
-func (s clientSpec) member() experiment.Member {
-	m := experiment.Member{Client: s.Client, Clock: clock.System(), Attempts: s.Attempts}
-	for _, addr := range s.Addresses {
-		m.Redis = append(m.Redis, &redis.Options{Addr: addr})
-	}
-	return m
 }
 
 // listen closes calm when the parent reports that the faults are over, and returns when the client has to stop.

@@ -142,7 +142,7 @@ func TestClocksOfProcesses(t *testing.T) {
 	}()
 	ahead := func(node int) time.Duration {
 		var shown time.Time
-		if err := p.nodes[node].ask(t.Context(), func(ctx context.Context, c *redis.Client) error {
+		if err := askServer(t.Context(), p.nodes[node].server, func(ctx context.Context, c *redis.Client) error {
 			var err error
 			shown, err = c.Time(ctx).Result()
 			return err

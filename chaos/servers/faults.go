@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
+	"github.com/quorumlock/quorumlock/chaos/internal/wait"
 )
 
 // can returns an error if the cluster does not support the fault.
@@ -37,14 +38,15 @@ func (p *Processes) Inject(ctx context.Context, f experiment.Fault) (mend func()
 		return nil, err
 	}
 	var mends []func() error
-	for _, victim := range f.Victims(len(p.links)) {
-		m, err := p.start(ctx, f, victim)
+	mend = func() error { return wait.All(len(mends), func(i int) error { return mends[i]() }) }
+	for _, victim := range f.Victims(len(p.clients)) {
+		end, err := p.start(ctx, f, victim)
 		if err != nil {
-			return nil, errors.Join(err, callAll(mends))
+			return nil, errors.Join(err, mend())
 		}
-		mends = append(mends, m)
+		mends = append(mends, end)
 	}
-	return func() error { return callAll(mends) }, nil
+	return mend, nil
 }
 
 // start starts the fault on one victim, and returns a function that ends it.
@@ -53,20 +55,11 @@ func (p *Processes) start(ctx context.Context, f experiment.Fault, v experiment.
 	case experiment.TargetNodes:
 		return p.nodes[v.Node].fault(ctx, f)
 	case experiment.TargetClients:
-		return p.clientFault(ctx, v.Client, f)
+		if mend, err = p.clients[v.Client].fault(ctx, f.Kind); err != nil {
+			return nil, fmt.Errorf("%s: %w", experiment.ClientName(v.Client), err)
+		}
+		return mend, nil
 	default:
-		return p.links[v.Client][v.Node].fault(f)
+		return p.nodes[v.Node].links[v.Client].fault(f)
 	}
-}
-
-func (p *Processes) clientFault(ctx context.Context, client int, f experiment.Fault) (mend func() error, err error) {
-	inject := p.clients[client].stop
-	if f.Kind == experiment.KillClient {
-		inject = p.clients[client].kill
-	}
-	resume, err := inject(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", experiment.ClientName(client), err)
-	}
-	return resume, nil
 }

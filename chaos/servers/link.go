@@ -16,15 +16,16 @@ type processLink struct {
 	seen  atomic.Int64 // commands from the client
 }
 
-func newProcessLink(client int, n *processNode, seed uint64, r *experiment.Recorder) (*processLink, error) {
+// connect starts the proxy of the next client.
+func (n *processNode) connect(client int, seed uint64) error {
 	proxy, err := faultproxy.Start(n.server.Addr(), seed)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	l := &processLink{Faults: network.NewFaults(proxy, experiment.ClientName(client), n.name, r), proxy: proxy}
+	l := &processLink{Faults: network.NewFaults(proxy, experiment.ClientName(client), n.name, n.recorder), proxy: proxy}
 	proxy.DropReply(math.MaxInt, l.drop, faultproxy.ThenReset)
 	n.links = append(n.links, l)
-	return l, nil
+	return nil
 }
 
 // greetings are the commands that set up a connection. Their replies are never dropped; otherwise the client would

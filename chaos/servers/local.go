@@ -34,65 +34,30 @@ func (*localFleet) Can(kind experiment.FaultKind) bool {
 
 // Start implements [Fleet]. If the schedule changes clocks, the servers get a clock of their own, which requires a C
 // compiler.
-func (f *localFleet) Start(ctx context.Context, s experiment.Scenario) ([]Server, error) {
-	opts := []redisserver.Option{redisserver.WithPersistence(), redisserver.WithConfig("--enable-debug-command", "local")}
-	if !turnsClocks(s.Schedule) {
-		servers, err := redisserver.StartFleet(ctx, s.Nodes, opts...)
-		return localServers(ctx, servers, make([]*clockshim.Clock, s.Nodes), err)
+func (f *localFleet) Start(ctx context.Context, s experiment.Scenario) (servers []Server, err error) {
+	library := ""
+	if turnsClocks(s.Schedule) {
+		if f.folder, err = os.MkdirTemp("", "redlock-chaos-"); err != nil {
+			return nil, fmt.Errorf("chaos: %w", err)
+		}
+		if library, err = clockshim.Build(ctx, f.folder); err != nil {
+			return nil, errors.Join(err, f.Close())
+		}
 	}
-	var err error
-	if f.folder, err = os.MkdirTemp("", "redlock-chaos-"); err != nil {
-		return nil, fmt.Errorf("chaos: %w", err)
-	}
-	library, err := clockshim.Build(ctx, f.folder)
+	servers = make([]Server, s.Nodes)
+	err = wait.All(s.Nodes, func(node int) error {
+		server := new(localServer)
+		servers[node] = server
+		return server.start(ctx, library, filepath.Join(f.folder, experiment.NodeName(node)))
+	})
 	if err != nil {
-		return nil, errors.Join(err, f.Close())
+		return nil, errors.Join(err, wait.All(s.Nodes, func(node int) error { return servers[node].Close() }), f.Close())
 	}
-	var (
-		servers []*redisserver.Server
-		clocks  []*clockshim.Clock
-	)
-	for node := range s.Nodes {
-		c, err := clockshim.NewClock(filepath.Join(f.folder, experiment.NodeName(node)))
-		if err != nil {
-			return localServers(ctx, servers, clocks, errors.Join(err, f.Close()))
-		}
-		clocks = append(clocks, c)
-		server, err := redisserver.Start(ctx, append(opts, redisserver.WithEnv(clockshim.Env(library, c.Path())...))...)
-		if err != nil {
-			return localServers(ctx, servers, clocks, errors.Join(err, f.Close()))
-		}
-		servers = append(servers, server)
-	}
-	return localServers(ctx, servers, clocks, nil)
+	return servers, nil
 }
 
-// localServers prepares the started servers. If that fails, or failed is set, it closes them and returns the error.
-func localServers(ctx context.Context, servers []*redisserver.Server, clocks []*clockshim.Clock, failed error) ([]Server, error) {
-	var list []Server
-	for i, server := range servers {
-		s := &localServer{Server: server, clock: clocks[i]}
-		list = append(list, s)
-		if failed == nil {
-			failed = s.prepare(ctx)
-		}
-	}
-	if failed != nil {
-		for _, s := range list {
-			failed = errors.Join(failed, s.Close())
-		}
-		return nil, failed
-	}
-	return list, nil
-}
-
-// Close deletes the files of the clocks.
-func (f *localFleet) Close() error {
-	if f.folder == "" {
-		return nil
-	}
-	return os.RemoveAll(f.folder)
-}
+// Close deletes the files of the clocks, if there are any.
+func (f *localFleet) Close() error { return os.RemoveAll(f.folder) }
 
 // turnsClocks reports whether a fault changes a server's clock.
 func turnsClocks(schedule experiment.Schedule) bool {
@@ -106,8 +71,18 @@ type localServer struct {
 	clock  *clockshim.Clock // or nil
 }
 
-// prepare asks the server where it stores its data.
-func (s *localServer) prepare(ctx context.Context) error {
+// start starts the process, and asks where it stores its data. With the library of clockshim, it has a clock in that file.
+func (s *localServer) start(ctx context.Context, library, clockFile string) (err error) {
+	opts := []redisserver.Option{redisserver.WithPersistence(), redisserver.WithConfig("--enable-debug-command", "local")}
+	if library != "" {
+		if s.clock, err = clockshim.NewClock(clockFile); err != nil {
+			return err
+		}
+		opts = append(opts, redisserver.WithEnv(clockshim.Env(library, s.clock.Path())...))
+	}
+	if s.Server, err = redisserver.Start(ctx, opts...); err != nil {
+		return err
+	}
 	return askServer(ctx, s, func(ctx context.Context, c *redis.Client) error {
 		config, err := c.ConfigGet(ctx, "*dir*").Result()
 		if err != nil {
@@ -126,14 +101,15 @@ func (s *localServer) Down(ctx context.Context, kind experiment.FaultKind) error
 	case experiment.Kill, experiment.KillWiped:
 		return s.Kill()
 	case experiment.Shutdown, experiment.ShutdownWiped:
-		err := askServer(ctx, s, func(ctx context.Context, c *redis.Client) error {
-			_ = c.Shutdown(ctx).Err() // closes the connection instead of replying
-			return wait.Until(ctx, answerLimit, func(context.Context) error {
-				if s.Alive() {
-					return errors.New("the server was told to stop and is alive")
-				}
-				return nil
-			})
+		if !s.Alive() {
+			return errDown
+		}
+		_ = tellServer(ctx, s, "SHUTDOWN") // closes the connection instead of replying
+		err := wait.Until(ctx, answerLimit, func(context.Context) error {
+			if s.Alive() {
+				return errors.New("the server was told to stop and is alive")
+			}
+			return nil
 		})
 		return errors.Join(err, s.Kill()) // which also waits
 	}
@@ -159,9 +135,11 @@ func (s *localServer) Inject(ctx context.Context, f experiment.Fault) (mend func
 	return TurnClock(ctx, s, s.clock, f)
 }
 
-// Close stops the process and closes its clock.
-func (s *localServer) Close() error {
-	err := s.Server.Close()
+// Close stops the process and closes its clock, as far as they were started.
+func (s *localServer) Close() (err error) {
+	if s.Server != nil {
+		err = s.Server.Close()
+	}
 	if s.clock != nil {
 		err = errors.Join(err, s.clock.Close())
 	}
@@ -176,7 +154,7 @@ func TurnClock(ctx context.Context, s Server, c *clockshim.Clock, f experiment.F
 		if err := c.Step(f.By); err != nil {
 			return nil, err
 		}
-		return func() error { return nil }, verifyClock(ctx, s, c)
+		return noop, verifyClock(ctx, s, c)
 	case experiment.ClockRate:
 		if err := c.Set(c.Offset(), f.Amount-1); err != nil {
 			return nil, err
@@ -221,6 +199,18 @@ func askServer(ctx context.Context, s Server, question func(context.Context, *re
 	c := redis.NewClient(directOptions(s))
 	defer func() { _ = c.Close() }() // the question was answered, so errors do not matter
 	return question(ctx, c)
+}
+
+// askServerUntil is like askServer, and repeats the question until it returns nil.
+func askServerUntil(ctx context.Context, s Server, question func(context.Context, *redis.Client) error) error {
+	return askServer(ctx, s, func(ctx context.Context, c *redis.Client) error {
+		return wait.Until(ctx, answerLimit, func(ctx context.Context) error { return question(ctx, c) })
+	})
+}
+
+// tellServer sends one command past the proxies, and returns its error.
+func tellServer(ctx context.Context, s Server, command ...any) error {
+	return askServer(ctx, s, func(ctx context.Context, c *redis.Client) error { return c.Do(ctx, command...).Err() })
 }
 
 var errDown = errors.New("the server is down")

@@ -20,75 +20,78 @@ type processNode struct {
 	name     string
 	server   Server
 	recorder *experiment.Recorder
-	links    []*processLink
+	links    []*processLink // by client
 
 	mu            sync.Mutex
-	dead          int
-	paused        int
-	wipe          bool                                   // its data must be deleted when it continues
-	commandFaults map[experiment.FaultKind]*commandFault // active faults that use commands
+	dead, paused  overlap
+	wipe          bool                              // its data must be deleted when it continues
+	commandFaults map[experiment.FaultKind]*overlap // those that last, since the server has started
+	dropKeeper    func()                            // closes the connection that ends MaxClients, if there is one
 }
 
-// ask calls question with a connection that bypasses the proxies.
-func (n *processNode) ask(ctx context.Context, question func(context.Context, *redis.Client) error) error {
-	return askServer(ctx, n.server, question)
+func newProcessNode(name string, server Server, r *experiment.Recorder) *processNode {
+	return &processNode{
+		name: name, server: server, recorder: r, commandFaults: make(map[experiment.FaultKind]*overlap), dropKeeper: func() {},
+	}
+}
+
+// close stops the proxies and the server.
+func (n *processNode) close() (err error) {
+	for _, l := range n.links {
+		err = errors.Join(err, l.proxy.Close())
+	}
+	n.forgetCommandFaults()
+	return errors.Join(err, n.server.Close())
 }
 
 func (n *processNode) fault(ctx context.Context, f experiment.Fault) (mend func() error, err error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
 	ctx = context.WithoutCancel(ctx) // faults are also ended if the run was cancelled
-	switch f.Kind {
-	case experiment.Kill, experiment.KillWiped, experiment.Shutdown, experiment.ShutdownWiped,
-		experiment.KillByMemory, experiment.FullDisk:
-		return n.kill(ctx, f.Kind)
-	case experiment.Wipe:
-		return noop, n.wipeData(ctx)
-	case experiment.Pause:
-		return n.pause(ctx)
-	case experiment.FlushScripts, experiment.KillConnections, experiment.RefuseWrites, experiment.MaxClients,
-		experiment.Sleep, experiment.SlowCommand:
-		return n.injectByCommand(ctx, f)
-	}
-	return n.inject(ctx, f)
+	return guarded(&n.mu, func() (func() error, error) {
+		switch f.Kind {
+		case experiment.Kill, experiment.KillWiped, experiment.Shutdown, experiment.ShutdownWiped,
+			experiment.KillByMemory, experiment.FullDisk:
+			return n.kill(ctx, f.Kind)
+		case experiment.Wipe:
+			return noop, n.wipeData(ctx)
+		case experiment.Pause:
+			return n.pause(ctx)
+		case experiment.FlushScripts, experiment.KillConnections, experiment.RefuseWrites, experiment.MaxClients,
+			experiment.Sleep, experiment.SlowCommand:
+			return n.injectByCommand(ctx, f)
+		}
+		return n.inject(ctx, f)
+	})
 }
 
-// noop ends a fault that is already over.
-func noop() error { return nil }
-
-// kill stops the server. The caller holds mu, also for the following methods.
+// kill stops the server. The caller holds mu, also for the following methods and for the functions that they return.
 func (n *processNode) kill(ctx context.Context, kind experiment.FaultKind) (mend func() error, err error) {
 	record := n.watch(kind, (*processLink).refused)
-	if n.dead == 0 {
-		if err := n.server.Down(ctx, kind); err != nil {
-			return nil, err
+	end, err := n.dead.add(func() (func() error, error) {
+		err := n.server.Down(ctx, kind)
+		if err == nil && n.server.Alive() {
+			err = errors.New("the server was brought down and is alive")
 		}
+		return func() error { return n.revive(ctx) }, err
+	})
+	if err != nil {
+		return nil, err
 	}
-	if n.server.Alive() {
-		return nil, errors.New("the server was brought down and is alive")
-	}
-	n.dead++
 	n.forgetCommandFaults()
 	n.wipe = n.wipe || kind == experiment.KillWiped || kind == experiment.ShutdownWiped
 	return func() error {
-		n.mu.Lock()
-		defer n.mu.Unlock()
 		defer record()
-		return n.revive(ctx)
+		return end()
 	}, nil
 }
 
-// revive ends a kill, and restarts the server if it was the last one.
+// revive restarts the server after the last kill.
 func (n *processNode) revive(ctx context.Context) error {
-	if n.dead--; n.dead > 0 {
-		return nil
-	}
 	if err := n.server.Up(ctx, n.wipe); err != nil {
 		return err
 	}
 	n.wipe = false
 	n.retarget()
-	if n.paused > 0 {
+	if n.paused.active() {
 		return n.server.Pause(ctx)
 	}
 	return nil
@@ -101,14 +104,15 @@ func (n *processNode) retarget() {
 	}
 }
 
+// hears reports whether the server handles commands now.
+func (n *processNode) hears() bool { return !n.dead.active() && !n.paused.active() }
+
 // wipeData deletes the server's data. If it is dead or paused, this happens when it continues.
 func (n *processNode) wipeData(ctx context.Context) error {
-	if n.dead > 0 || n.paused > 0 {
-		n.wipe = true
+	if n.wipe = !n.hears(); n.wipe {
 		return nil
 	}
-	n.wipe = false
-	return n.ask(ctx, func(ctx context.Context, c *redis.Client) error {
+	return askServer(ctx, n.server, func(ctx context.Context, c *redis.Client) error {
 		var left *redis.IntCmd
 		_, err := c.TxPipelined(ctx, func(pipe redis.Pipeliner) error {
 			pipe.FlushAll(ctx)
@@ -124,23 +128,21 @@ func (n *processNode) wipeData(ctx context.Context) error {
 
 func (n *processNode) pause(ctx context.Context) (mend func() error, err error) {
 	record := n.watch(experiment.Pause, (*processLink).commands)
-	if n.paused++; n.paused == 1 && n.dead == 0 {
-		if err := n.server.Pause(ctx); err != nil {
-			n.paused--
-			return nil, err
+	end, err := n.paused.add(func() (resume func() error, err error) {
+		if !n.dead.active() {
+			err = n.server.Pause(ctx)
 		}
-	}
+		return func() error { return n.resume(ctx) }, err
+	})
 	return func() error {
-		n.mu.Lock()
-		defer n.mu.Unlock()
 		record()
-		return n.resume(ctx)
-	}, nil
+		return end()
+	}, err
 }
 
-// resume ends a pause.
+// resume lets the server continue after the last pause.
 func (n *processNode) resume(ctx context.Context) error {
-	if n.paused--; n.paused > 0 || n.dead > 0 {
+	if n.dead.active() {
 		return nil
 	}
 	if err := n.server.Resume(ctx); err != nil {
@@ -149,24 +151,18 @@ func (n *processNode) resume(ctx context.Context) error {
 	if n.wipe {
 		return n.wipeData(ctx)
 	}
-	return n.ask(ctx, func(ctx context.Context, c *redis.Client) error { return c.Ping(ctx).Err() })
+	return tellServer(ctx, n.server, "PING")
 }
 
 // inject starts a fault that the server itself implements.
 func (n *processNode) inject(ctx context.Context, f experiment.Fault) (mend func() error, err error) {
 	record := n.watch(f.Kind, (*processLink).refused)
 	end, err := n.server.Inject(ctx, f)
-	if err != nil {
-		return nil, err
-	}
 	return func() error {
-		n.mu.Lock()
-		defer n.mu.Unlock()
+		defer n.retarget()
 		record()
-		err := end()
-		n.retarget()
-		return err
-	}, nil
+		return end()
+	}, err
 }
 
 // watch returns a function that records whether the fault has affected a link since: whether the sum of affected has grown.
@@ -190,7 +186,7 @@ const (
 
 // keys returns a [experiment.Found] event for each lock, and for each record that has no TTL but should have one.
 func (n *processNode) keys(ctx context.Context) (found []experiment.Event, err error) {
-	err = n.ask(ctx, func(ctx context.Context, c *redis.Client) error {
+	err = askServer(ctx, n.server, func(ctx context.Context, c *redis.Client) error {
 		list := c.Scan(ctx, 0, "", 0).Iterator()
 		for list.Next(ctx) {
 			e, err := n.key(ctx, c, list.Val())

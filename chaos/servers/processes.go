@@ -54,10 +54,8 @@ type Processes struct {
 	seed            uint64
 	origin          time.Duration
 	recorder        *experiment.Recorder
-	loadName        string
-	load            experiment.Load
+	scenario        experiment.Scenario
 	nodes           []*processNode
-	links           [][]*processLink // by client and node
 	clients         []processClient
 	clientsKillable bool // supports KillClient
 	recordsChanges  bool
@@ -66,10 +64,8 @@ type Processes struct {
 
 // A processClient is a client that can be stopped and perhaps killed.
 type processClient interface {
-	// stop suspends the client, and returns a function that lets it continue. Stops may overlap.
-	stop(ctx context.Context) (goOn func() error, err error)
-	// kill ends the client, and returns a function that starts a replacement. Kills may overlap.
-	kill(ctx context.Context) (revive func() error, err error)
+	// fault starts a fault of a kind that the cluster supports, and returns a function that ends it. Faults may overlap.
+	fault(ctx context.Context, kind experiment.FaultKind) (mend func() error, err error)
 }
 
 // NewProcesses returns a cluster whose clients run in this process. The seed determines the jitter of delays.
@@ -93,64 +89,46 @@ func (p *Processes) Start(ctx context.Context, s experiment.Scenario, r *experim
 			return err
 		}
 	}
-	p.recorder, p.loadName, p.load = r, s.Name, s.Load
+	p.recorder, p.scenario = r, s
 	servers, err := p.fleet.Start(ctx, s)
 	if err != nil {
 		return err
 	}
+	var direct []string
 	for i, server := range servers { // complete the list first: Close needs it
-		p.nodes = append(p.nodes, &processNode{name: experiment.NodeName(i), server: server, recorder: r})
+		p.nodes = append(p.nodes, newProcessNode(experiment.NodeName(i), server, r))
+		direct = append(direct, server.Addr())
 	}
 	for client := range s.Load.Clients {
 		if err := p.connect(client); err != nil {
 			return err
 		}
-		p.clients = append(p.clients, &localClient{machine: machine.New(), links: p.links[client]})
 	}
-	if err := prepare(ctx, s, servers); err != nil {
-		return err
+	if s.Prepare != nil {
+		if err := s.Prepare(ctx, redisOptions(direct)); err != nil {
+			return fmt.Errorf("chaos: preparing the servers: %w", err)
+		}
 	}
 	p.origin = monotonic() // the schedule starts when the servers are ready
-	for _, n := range p.nodes {
-		if !p.recordsChanges {
-			break
-		}
-		if err := p.watchChanges(ctx, n); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// prepare calls the scenario's Prepare with options that bypass the proxies.
-func prepare(ctx context.Context, s experiment.Scenario, servers []Server) error {
-	if s.Prepare == nil {
+	if !p.recordsChanges {
 		return nil
 	}
-	var ways []*redis.Options
-	for _, server := range servers {
-		ways = append(ways, &redis.Options{Addr: server.Addr()})
-	}
-	if err := s.Prepare(ctx, ways); err != nil {
-		return fmt.Errorf("chaos: preparing the servers: %w", err)
-	}
-	return nil
+	return wait.All(len(p.nodes), func(i int) error { return p.watchChanges(ctx, p.nodes[i]) })
 }
 
 // proxyDraws separates the random numbers of the proxies from all others of a run.
 const proxyDraws = 2
 
-// connect starts the client's proxies.
+// connect adds a client, and starts its proxies.
 func (p *Processes) connect(client int) error {
-	links := make([]*processLink, 0, len(p.nodes))
-	defer func() { p.links = append(p.links, links) }() // also an incomplete list, for Close
+	c := &localClient{machine: machine.New()}
+	p.clients = append(p.clients, c)
 	for i, n := range p.nodes {
 		seed := dice.New(p.seed, uint64(client), uint64(i), proxyDraws) //nolint:gosec // they are not negative
-		l, err := newProcessLink(client, n, uint64(seed), p.recorder)
-		if err != nil {
+		if err := n.connect(client, uint64(seed)); err != nil {
 			return err
 		}
-		links = append(links, l)
+		c.links = append(c.links, n.links[client])
 	}
 	return nil
 }
@@ -161,17 +139,21 @@ func (p *Processes) Join(client int, nodes []int) (experiment.Member, error) {
 	if !ok {
 		return experiment.Member{}, errors.New("chaos: the clients of this cluster are processes of their own")
 	}
-	member := experiment.Member{Client: client, Clock: s.machine, WaitWhileHalted: s.machine.WaitWhileHalted}
-	for _, addr := range p.addresses(client, nodes) {
-		member.Redis = append(member.Redis, &redis.Options{Addr: addr})
-	}
-	return member, nil
+	ways := redisOptions(p.addresses(client, nodes))
+	return experiment.Member{Client: client, Clock: s.machine, WaitWhileHalted: s.machine.WaitWhileHalted, Redis: ways}, nil
 }
 
-func (p *Processes) addresses(client int, nodes []int) []string {
-	var list []string
+// addresses returns those of the client's proxies for the nodes.
+func (p *Processes) addresses(client int, nodes []int) (list []string) {
 	for _, node := range nodes {
-		list = append(list, p.links[client][node].proxy.Addr())
+		list = append(list, p.nodes[node].links[client].proxy.Addr())
+	}
+	return list
+}
+
+func redisOptions(addresses []string) (list []*redis.Options) {
+	for _, addr := range addresses {
+		list = append(list, &redis.Options{Addr: addr})
 	}
 	return list
 }
@@ -180,7 +162,7 @@ func (p *Processes) addresses(client int, nodes []int) []string {
 // reach a server legitimately leaves its key there until its TTL, so Look waits for up to the load's TTL until no lock
 // is left. It ignores the lock's internal records.
 func (p *Processes) Look(ctx context.Context) error {
-	for patience := p.Now() + p.load.TTL + lookPause; ; {
+	for patience := p.Now() + p.scenario.Load.TTL + lookPause; ; {
 		found, err := p.foundKeys(ctx)
 		if err != nil {
 			return err
@@ -201,37 +183,22 @@ func (p *Processes) Look(ctx context.Context) error {
 const lookPause = 50 * time.Millisecond
 
 // foundKeys returns the locks that the servers store now.
-func (p *Processes) foundKeys(ctx context.Context) ([]experiment.Event, error) {
-	var (
-		found []experiment.Event
-		errs  []error
-	)
+func (p *Processes) foundKeys(ctx context.Context) (found []experiment.Event, err error) {
 	for _, n := range p.nodes {
-		keys, err := n.keys(ctx)
-		if err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", n.name, err))
+		keys, failed := n.keys(ctx)
+		if failed != nil {
+			err = errors.Join(err, fmt.Errorf("%s: %w", n.name, failed))
 		}
 		found = append(found, keys...)
 	}
-	return found, errors.Join(errs...)
+	return found, err
 }
 
 // Close stops the proxies and the servers, and deletes the servers' files.
 func (p *Processes) Close() error {
-	var errs []error
-	for _, links := range p.links {
-		for _, l := range links {
-			errs = append(errs, l.proxy.Close())
-		}
-	}
-	var servers []func() error
-	for _, n := range p.nodes {
-		n.forgetCommandFaults()
-		servers = append(servers, n.server.Close)
-	}
-	errs = append(errs, callAll(servers), p.fleet.Close())
-	p.watchers.Wait()
-	return errors.Join(errs...)
+	defer p.watchers.Wait()
+	err := wait.All(len(p.nodes), func(i int) error { return p.nodes[i].close() })
+	return errors.Join(err, p.fleet.Close())
 }
 
 // A localClient is a client in this process. While it is stopped, its messages are held, too.
@@ -240,33 +207,16 @@ type localClient struct {
 	links   []*processLink
 }
 
-func (s *localClient) stop(context.Context) (resume func() error, err error) {
-	wake := s.machine.Halt(false)
-	releases := make([]func(), 0, len(s.links))
+// fault stops the client: only processes can be killed.
+func (s *localClient) fault(context.Context, experiment.FaultKind) (resume func() error, err error) {
+	releases := []func(){s.machine.Halt(false)}
 	for _, l := range s.links {
 		releases = append(releases, l.Hold(faultproxy.Both))
 	}
 	return func() error {
-		wake()
 		for _, release := range releases {
 			release()
 		}
 		return nil
 	}, nil
-}
-
-// kill returns [experiment.ErrUnsupported]: only processes can be killed.
-func (s *localClient) kill(context.Context) (func() error, error) {
-	return nil, fmt.Errorf("%w: %s, of clients in this process", experiment.ErrUnsupported, experiment.KillClient)
-}
-
-// callAll calls all functions concurrently, and returns all errors.
-func callAll(functions []func() error) error {
-	errs := make([]error, len(functions))
-	var work sync.WaitGroup
-	for i, f := range functions {
-		work.Go(func() { errs[i] = f() })
-	}
-	work.Wait()
-	return errors.Join(errs...)
 }

@@ -172,7 +172,7 @@ func TestSeparateProcesses(t *testing.T) {
 		}) {
 			t.Logf("%s acquired nothing", experiment.ClientName(client))
 		}
-		if cluster.slots[client].child().worker.Alive() {
+		if cluster.clients[client].(*clientSlot).current.worker.Alive() {
 			t.Errorf("the process of %s was not waited for", experiment.ClientName(client))
 		}
 	}

@@ -59,41 +59,21 @@ func (p *program) read(text []byte) (experiment.History, error) {
 		return nil, nil
 	}
 	line, err := trace.ParseLine(text, p.client)
-	if err == nil && line.Event == "" {
-		return nil, nil
+	if err != nil || line.Event == "" {
+		return nil, err
 	}
 	if p.whole++; line.HasFraction() {
 		p.whole = 0
 	}
-	if err == nil && p.whole > maxWhole {
-		err = errors.New(`"time" has only seconds, want milliseconds`)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("it wrote %s: %w", bytes.TrimSpace(text), err)
+	if p.whole > maxWhole {
+		return nil, errors.New(`"time" has only seconds, want milliseconds`)
 	}
 	line.Client = p.client
 	if line.TTL == 0 { // it was told how long its locks last
 		line.TTL = p.ttl
 	}
-	events, err := p.lines.Translate(line, max(line.At.Sub(p.began), 0))
-	if err != nil {
-		return nil, fmt.Errorf("it wrote %s: %w", bytes.TrimSpace(text), err)
-	}
-	return events, nil
+	return p.lines.Translate(line, max(line.At.Sub(p.began), 0))
 }
 
 // leave is how long a program may take to end by itself.
 const leave = 2 * time.Second
-
-// endProgram ends a program, whatever it does about that.
-func (c *child) endProgram() error {
-	c.mu.Lock()
-	c.killed = true // so its exit code and its last line do not matter
-	c.mu.Unlock()
-	_ = c.worker.End(leave)
-	<-c.ended
-	if c.err != nil {
-		return c.wrap(nil)
-	}
-	return nil
-}

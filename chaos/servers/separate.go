@@ -1,11 +1,10 @@
 package servers
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"os"
-	"slices"
+	"io"
 	"sync"
 	"time"
 
@@ -34,7 +33,6 @@ type SeparateProcesses struct {
 
 	command  []string
 	programs bool // the clients know nothing of this package
-	slots    []*clientSlot
 }
 
 // NewSeparateProcesses returns a cluster whose clients are processes that run the command, which must call
@@ -59,79 +57,53 @@ func (p *SeparateProcesses) Start(ctx context.Context, s experiment.Scenario, r 
 	if errNoSharedClock != nil {
 		return errNoSharedClock
 	}
-	if len(p.command) == 0 {
-		self, err := os.Executable()
-		if err != nil {
-			return fmt.Errorf("chaos: finding this program: %w", err)
-		}
-		p.command = []string{self}
-	}
 	if err := p.Processes.Start(ctx, s, r); err != nil {
 		return err
 	}
 	for client := range p.clients {
-		c := newClientSlot(experiment.ClientName(client), r)
-		p.slots = append(p.slots, c)
-		p.clients[client] = c
+		p.clients[client] = &clientSlot{started: make(chan struct{})}
 	}
 	return nil
 }
 
 // Drive implements [experiment.Driver].
-func (p *SeparateProcesses) Drive(ctx context.Context, client int, nodes []int, calm <-chan struct{}) error {
-	slot := p.slots[client]
+func (p *SeparateProcesses) Drive(ctx context.Context, client int, nodes []int, calm <-chan struct{}) (err error) {
+	ctx, giveUp := context.WithCancel(ctx)
+	defer giveUp()
 	spec := clientSpec{
 		Client:    client,
-		Clients:   p.load.Clients,
-		Load:      p.loadName,
-		Locks:     p.load.Locks,
-		TTL:       p.load.TTL,
+		Clients:   p.scenario.Load.Clients,
+		Load:      p.scenario.Name,
+		Locks:     p.scenario.Load.Locks,
+		TTL:       p.scenario.Load.TTL,
 		Addresses: p.addresses(client, nodes),
 		Origin:    p.origin,
 		Seed:      p.seed,
 	}
-	command := p.command
-	if p.programs {
-		command = slices.Concat(spec.environment(), command)
-	}
-	for c := slot.child(); ; spec.Seed++ {
-		if p.programs {
-			c.program = newProgram(c.name, spec)
-		}
-		if err := c.start(command, spec); err != nil {
-			return fmt.Errorf("chaos: starting %s: %w", c.name, err)
-		}
-		if killed, err := supervise(ctx, c, calm, endTimeout+2*p.load.TTL); err != nil || !killed {
-			return err
-		}
-		spec.Attempts = max(spec.Attempts, c.attempts)
-		next := slot.nextChild(ctx)
-		if next == nil {
-			return nil // the run ended before a replacement started
-		}
-		c = next
-	}
-}
-
-// supervise waits until the child is killed by a fault, or tells it to stop when ctx ends.
-func supervise(ctx context.Context, c *child, calm <-chan struct{}, patience time.Duration) (killed bool, err error) {
-	for {
+	slot := p.clients[client].(*clientSlot)
+	slot.replace = func() error {
 		select {
-		case <-calm:
-			calm = nil
-			c.tellCalm()
-		case <-c.ended:
-			switch {
-			case c.wasKilled():
-				return true, c.err
-			case c.program != nil && c.err != nil: // which says it
-				return false, c.wrap(nil)
-			}
-			return false, c.wrap(errors.New("it ended before it was told to"))
-		case <-ctx.Done():
-			return false, c.end(patience)
+		case <-ctx.Done(): // nobody would end another process
+			return nil
+		default:
 		}
+		spec.Seed, spec.Attempts = spec.Seed+1, slot.current.attempts
+		next, err := p.startChild(spec, giveUp)
+		slot.current = cmp.Or(next, slot.current)
+		return err
 	}
+	slot.current, err = p.startChild(spec, giveUp)
+	close(slot.started)
+	if err != nil {
+		return err
+	}
+	select {
+	case <-calm:
+		_, _ = io.WriteString(slot.child().worker.In, calmLine) // if it fails, the child's end reports the reason
+		<-ctx.Done()
+	case <-ctx.Done():
+	}
+	return slot.child().end(endTimeout + 2*spec.TTL)
 }
 
 // endTimeout is how long a client may take to exit on a busy machine, in addition to the time that depends on its
@@ -140,17 +112,12 @@ const endTimeout = 20 * time.Second
 
 // A clientSlot is the place of one client in a run. When its process is killed, another one takes the slot.
 type clientSlot struct {
-	name         string
-	recorder     *experiment.Recorder
-	replacements chan *child // processes that replace a killed one
+	started chan struct{} // closed once the first process runs, or failed to start
+	replace func() error  // starts another process after a kill
 
 	mu      sync.Mutex
-	current *child
-	deaths  int // active KillClient faults
-}
-
-func newClientSlot(name string, r *experiment.Recorder) *clientSlot {
-	return &clientSlot{name: name, recorder: r, replacements: make(chan *child, 1), current: newChild(name, r)}
+	current *child // nil if the first process failed to start
+	deaths  overlap
 }
 
 func (s *clientSlot) child() *child {
@@ -159,63 +126,22 @@ func (s *clientSlot) child() *child {
 	return s.current
 }
 
-// nextChild waits for the replacement of a killed child. It returns nil if ctx ends first.
-func (s *clientSlot) nextChild(ctx context.Context) *child {
+// fault stops or kills the process. One that is dead cannot be stopped, so there is nothing to do.
+func (s *clientSlot) fault(ctx context.Context, kind experiment.FaultKind) (mend func() error, err error) {
 	select {
-	case c := <-s.replacements:
-		return c
+	case <-s.started:
 	case <-ctx.Done():
-		return nil
+		return nil, context.Cause(ctx)
 	}
-}
-
-// lockStarted locks mu once the current process has started. It does not wait while holding mu, because starting the
-// process needs it.
-func (s *clientSlot) lockStarted(ctx context.Context) error {
-	for {
-		c := s.child()
-		if err := c.waitStarted(ctx); err != nil {
-			return err
+	return guarded(&s.mu, func() (func() error, error) {
+		switch {
+		case s.current == nil:
+			return nil, errors.New("the process could not be started")
+		case kind == experiment.KillClient:
+			return s.deaths.add(func() (func() error, error) { return s.replace, s.current.kill() })
+		case s.deaths.active():
+			return noop, nil
 		}
-		s.mu.Lock()
-		if s.current == c {
-			return nil
-		}
-		s.mu.Unlock()
-	}
-}
-
-// stop suspends the process. If it is dead, there is nothing to do.
-func (s *clientSlot) stop(ctx context.Context) (resume func() error, err error) {
-	if err := s.lockStarted(ctx); err != nil {
-		return nil, err
-	}
-	defer s.mu.Unlock()
-	if s.deaths > 0 {
-		return noop, nil
-	}
-	return s.current.stop()
-}
-
-// kill kills the process, and returns a function that lets another one take its place.
-func (s *clientSlot) kill(ctx context.Context) (revive func() error, err error) {
-	if err := s.lockStarted(ctx); err != nil {
-		return nil, err
-	}
-	defer s.mu.Unlock()
-	if s.deaths == 0 {
-		if err := s.current.kill(); err != nil {
-			return nil, err
-		}
-	}
-	s.deaths++
-	return func() error {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		if s.deaths--; s.deaths == 0 {
-			s.current = newChild(s.name, s.recorder)
-			s.replacements <- s.current
-		}
-		return nil
-	}, nil
+		return s.current.stops.add(s.current.stop)
+	})
 }
