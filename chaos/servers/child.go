@@ -141,8 +141,15 @@ func (c *child) record(e experiment.Event) {
 
 var errKilled = errors.New("the client was killed")
 
-// stop suspends the process, and returns a function that lets it continue.
-func (c *child) stop() (resume func() error, err error) { return c.worker.Resume, c.worker.Suspend() }
+// stop suspends the process, and returns a function that lets it continue, unless it is gone by then.
+func (c *child) stop() (resume func() error, err error) {
+	return func() error {
+		if !c.worker.Alive() {
+			return nil
+		}
+		return c.worker.Resume()
+	}, c.worker.Suspend()
+}
 
 // kill kills the process, and records the end of its open attempts and leases.
 func (c *child) kill() error {

@@ -680,3 +680,14 @@ func writeHistory(t *testing.T, path string, h experiment.History) {
 		t.Fatal(err)
 	}
 }
+
+// A client that is killed while it is stopped cannot continue, and need not: another process takes its place.
+func TestAStoppedProcessIsKilled(t *testing.T) {
+	needsOneTimeLine(t)
+	s := stops()
+	s.Schedule = experiment.Schedule{
+		{Kind: experiment.StopClient, On: experiment.Acquired, Clients: []int{0}, For: time.Second},
+		{Kind: experiment.KillClient, At: 700 * time.Millisecond, Clients: []int{0}, For: 100 * time.Millisecond},
+	}
+	playEveryFault(t, s, func(seed uint64) *SeparateProcesses { return NewSeparateProcesses(seed) }, 1)
+}
