@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -173,4 +174,16 @@ func TestClocksOfProcesses(t *testing.T) {
 	if err := verifyClock(t.Context(), p.nodes[0].server, other.clock); err == nil {
 		t.Error("a server with another clock was not noticed")
 	}
+}
+
+// The end of a sleep waits for the server, and must not keep the end of a pause from letting it continue.
+func TestASleepingServerIsPaused(t *testing.T) {
+	p, _ := startProcesses(t)
+	awake := inject(t, p, experiment.Fault{Kind: experiment.Sleep, Nodes: []int{0}, For: 300 * time.Millisecond})
+	resume := inject(t, p, experiment.Fault{Kind: experiment.Pause, Nodes: []int{0}})
+	var ends sync.WaitGroup
+	ends.Go(awake)
+	time.Sleep(50 * time.Millisecond)
+	resume()
+	ends.Wait()
 }
