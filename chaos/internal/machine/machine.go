@@ -28,7 +28,9 @@ type Machine struct {
 	rate    float64
 	halts   int
 	resumed chan struct{} // closed when the last halt ends; nil while the machine runs
-	slept   time.Duration // in all
+	sleeps  int           // those of the halts that keep it asleep
+	slept   time.Duration // in all, until counted
+	counted time.Time
 	due     []*machineTimer
 }
 
@@ -71,17 +73,27 @@ func (m *Machine) Halt(asleep bool) (resume func()) {
 	if m.halts++; m.halts == 1 {
 		m.resumed = make(chan struct{})
 	}
-	since := time.Now()
+	if m.countSleep(); asleep {
+		m.sleeps++
+	}
 	return func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		if asleep {
-			m.slept += time.Since(since)
+		if m.countSleep(); asleep {
+			m.sleeps--
 		}
 		if m.halts--; m.halts == 0 {
 			m.resume()
 		}
 	}
+}
+
+// countSleep brings slept up to date. The caller holds mu.
+func (m *Machine) countSleep() {
+	if m.sleeps > 0 {
+		m.slept += time.Since(m.counted)
+	}
+	m.counted = time.Now()
 }
 
 // resumeDelay is how long a machine takes to continue. All timers that became due meanwhile fire together after it,
@@ -171,6 +183,7 @@ func (t *machineTimer) Reset(d time.Duration) bool {
 	defer t.machine.mu.Unlock()
 	was := t.disarm()
 	wait := time.Duration(math.Ceil(float64(max(d, 0)) / t.machine.rate)) // in the simulation
+	t.machine.countSleep()
 	t.at, t.slept = time.Now().Add(wait), t.machine.slept
 	t.set(wait)
 	return was

@@ -44,6 +44,7 @@ func TestMachineTimers(t *testing.T) {
 		"asleep and awake before it rings":          {halt(true, 2*s, 5*s), 13 * s},
 		"asleep when it should ring":                {halt(true, 8*s, 15*s), 17 * s},
 		"asleep twice":                              {both(halt(true, 2*s, 5*s), halt(true, 6*s, 8*s)), 15 * s},
+		"put to sleep again while asleep":           {both(halt(true, 2*s, 7*s), halt(true, 3*s, 8*s)), 16 * s},
 		"asleep, and stopped when it should ring":   {both(halt(true, 2*s, 5*s), halt(false, 12*s, 20*s)), 20*s + resumeDelay},
 		"stopped by two, and back after the second": {both(halt(false, 8*s, 12*s), halt(false, 9*s, 15*s)), 15*s + resumeDelay},
 		"asleep for longer than the timer, at once": {halt(true, 0, 100*s), 110 * s},
@@ -59,6 +60,19 @@ func TestMachineTimers(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Goroutines that read no link go on while the machine is halted, and may start timers.
+func TestATimerThatIsStartedAsleepCountsFromTheAwakening(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, begin := New(), time.Now()
+		time.AfterFunc(5*time.Second, m.Halt(true))
+		time.Sleep(4 * time.Second)
+		<-m.NewTimer(2 * time.Second).C()
+		if got := time.Since(begin); got != 7*time.Second {
+			t.Errorf("it rings after %v, want 7s", got)
+		}
+	})
 }
 
 func TestMachineRate(t *testing.T) {
