@@ -126,7 +126,9 @@ func (c *comparison) value(name string, was, is *types.Const) {
 // definition compares all that users can do with a type.
 func (c *comparison) definition(name string, was, is types.Type) {
 	if structure, ok := was.Underlying().(*types.Struct); ok {
-		c.fields(name, structure, was, is)
+		if _, still := is.Underlying().(*types.Struct); c.require(still, "%s is no struct any more", name) {
+			c.fields(name, structure, was, is)
+		}
 	} else if !isSealed(was) { // users convert it, or implement it
 		c.same("the definition of "+name, was.Underlying(), is.Underlying())
 	}

@@ -41,6 +41,10 @@ var changes = map[string]struct{ was, is, missing string }{
 	"a hidden type has another name": {"type t int\nfunc F() t { return 0 }", "type u int\nfunc F() u { return 0 }", ""},
 	"an enumeration is renumbered":   {"type E int\nconst A E = 1", "type E int\nconst A E = 2", ""},
 	"a constant has got a type":      {"const C = 5", "const C int = 5", "C is int"},
+	"an inner field has a new name":  {"type T struct { A []struct { B int `json:\"b\"` } }", "type T struct { A []struct { B int `json:\"c\"` } }", `json:\"c\"`},
+	"an inner one is not embedded":   {"type U int\nvar V struct{ U }", "type U int\nvar V struct{ U U }", "V is struct{U "},
+	"a struct is an interface":       {"type T struct{}\nfunc (*T) M() {}", "type T interface{ M() }", "T is no struct"},
+	"a struct is a pointer":          {"type T struct { A int }", "type U struct { A int }\ntype T = *U", "T is no struct"},
 }
 
 func TestMissing(t *testing.T) {

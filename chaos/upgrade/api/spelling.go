@@ -36,7 +36,7 @@ func (s spelling) of(t types.Type) string {
 	case *types.Signature:
 		return s.signature(t)
 	case *types.Struct:
-		return "struct{" + list(t.Fields(), func(f *types.Var) string { return f.Name() + " " + s.of(f.Type()) }) + "}"
+		return s.structure(t)
 	case *types.Interface:
 		if t.IsMethodSet() {
 			return "interface{" + list(t.Methods(), func(f *types.Func) string { return f.Name() + " " + s.of(f.Type()) }) + "}"
@@ -52,6 +52,19 @@ func (s spelling) signature(t *types.Signature) string {
 		params += "..."
 	}
 	return "func(" + params + ") (" + list(t.Results().Variables(), variable) + ")"
+}
+
+// structure also writes the tags, and which fields are embedded: both belong to the type, and decide its JSON.
+func (s spelling) structure(t *types.Struct) string {
+	fields := make([]string, t.NumFields())
+	for i := range fields {
+		f := t.Field(i)
+		fields[i] = fmt.Sprintf("%s %s %q", f.Name(), s.of(f.Type()), t.Tag(i))
+		if f.Embedded() {
+			fields[i] = "embedded " + fields[i]
+		}
+	}
+	return "struct{" + strings.Join(fields, ", ") + "}"
 }
 
 func list[T any](all iter.Seq[T], text func(T) string) string {
