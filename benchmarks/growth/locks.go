@@ -9,7 +9,6 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/benchmarks/internal/must"
-	"github.com/quorumlock/quorumlock/benchmarks/measure"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -69,7 +68,11 @@ func (s *stage) turns(first *redlock.Locker, processes []*redlock.Locker, n int)
 		each(n, n, func(i int) { must.Do(must.Get(processes[i%len(processes)].Acquire(s.ctx, "one")).Release(s.ctx)) })
 	})
 	s.await("all wait", func() bool {
-		return measure.Sum(processes, func(l *redlock.Locker) int { return l.Stats().Waiting }) == n
+		waiting := 0
+		for _, l := range processes {
+			waiting += l.Stats().Waiting
+		}
+		return waiting == n
 	})
 	s.pause(s.window / 10)
 	s.Time = took(func() { must.Do(lease.Release(s.ctx)); wait() })

@@ -69,7 +69,8 @@ func run(ctx context.Context, chosen []row, amount int, old string) error {
 	return compare(ctx, chosen, os.Stdout, this, other)
 }
 
-// buildIn builds this program with the packages of another checkout, in which it changes nothing.
+// buildIn builds this program with the packages of another checkout, in which it changes nothing. So this program must not
+// use what older checkouts lack, such as Sum, Sleep and Closers of package measure.
 func buildIn(ctx context.Context, checkout, folder string) (program string, err error) {
 	sources, err := filepath.Glob("benchmarks/growth/*.go")
 	if err != nil || len(sources) == 0 {
