@@ -54,10 +54,10 @@ type etcdClient struct {
 	sessions []*etcdSession
 }
 
-// An etcdSession is a session with the names for which it is in use.
+// An etcdSession is a session with the names for which it is in use. The client's mu guards names.
 type etcdSession struct {
 	*concurrency.Session
-	names sync.Map
+	names map[string]bool
 }
 
 // openSession opens a session, which takes two round trips. This only happens until there are enough sessions.
@@ -72,7 +72,7 @@ func (c *etcdClient) openSession(ctx context.Context) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.sessions = append(c.sessions, &etcdSession{Session: session})
+	c.sessions = append(c.sessions, &etcdSession{session, make(map[string]bool)})
 	return nil
 }
 
@@ -80,17 +80,24 @@ func (c *etcdClient) openSession(ctx context.Context) error {
 func (c *etcdClient) take(ctx context.Context, name string) (*etcdSession, error) {
 	for {
 		c.mu.Lock()
-		sessions := c.sessions // only ever appended to
-		c.mu.Unlock()
-		for _, s := range sessions {
-			if _, inUse := s.names.LoadOrStore(name, true); !inUse {
+		for _, s := range c.sessions {
+			if !s.names[name] {
+				s.names[name] = true
+				c.mu.Unlock()
 				return s, nil
 			}
 		}
+		c.mu.Unlock()
 		if err := c.openSession(ctx); err != nil {
 			return nil, err
 		}
 	}
+}
+
+func (c *etcdClient) giveBack(s *etcdSession, name string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(s.names, name)
 }
 
 func (c *etcdClient) Acquire(ctx context.Context, name string) (benchmarks.Hold, error) {
@@ -100,10 +107,10 @@ func (c *etcdClient) Acquire(ctx context.Context, name string) (benchmarks.Hold,
 	}
 	mutex := concurrency.NewMutex(session.Session, name)
 	if err := mutex.Lock(ctx); err != nil {
-		session.names.Delete(name)
+		c.giveBack(session, name)
 		return nil, err
 	}
-	return etcdHold{session, mutex, name}, nil
+	return etcdHold{c, session, mutex, name}, nil
 }
 
 func (c *etcdClient) Close() (err error) {
@@ -114,6 +121,7 @@ func (c *etcdClient) Close() (err error) {
 }
 
 type etcdHold struct {
+	client  *etcdClient
 	session *etcdSession
 	mutex   *concurrency.Mutex
 	name    string
@@ -121,11 +129,11 @@ type etcdHold struct {
 
 // Extend extends the session, on which all its locks depend.
 func (h etcdHold) Extend(ctx context.Context) error {
-	_, err := h.session.Client().KeepAliveOnce(ctx, h.session.Lease())
+	_, err := h.client.client.KeepAliveOnce(ctx, h.session.Lease())
 	return err
 }
 
 func (h etcdHold) Release(ctx context.Context) error {
-	defer h.session.names.Delete(h.name)
+	defer h.client.giveBack(h.session, h.name)
 	return h.mutex.Unlock(ctx)
 }
