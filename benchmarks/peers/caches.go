@@ -14,6 +14,7 @@ import (
 	"github.com/viccon/sturdyc"
 
 	"github.com/quorumlock/quorumlock/benchmarks"
+	"github.com/quorumlock/quorumlock/benchmarks/measure"
 )
 
 // Caches returns this project's cache, which is the first one, and those with which it is compared.
@@ -173,7 +174,7 @@ var errTaken = errors.New("taken")
 // poll returns the cache around a lock. tryLock tries once to acquire it, and returns errTaken if another client has it.
 func (c *cacheClient) poll(tryLock func(ctx context.Context, name string) (benchmarks.Hold, error)) getter {
 	return func(ctx context.Context, key string, load loader) (string, error) {
-		for going := true; going; going = pause(ctx, retryEvery) {
+		for going := true; going; going = measure.Sleep(ctx, retryEvery) == nil {
 			if value, err := c.data.Get(ctx, key).Result(); !errors.Is(err, redis.Nil) {
 				return value, err
 			}

@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 
 	"github.com/quorumlock/quorumlock/benchmarks"
+	"github.com/quorumlock/quorumlock/benchmarks/measure"
 )
 
 // Leaders returns this project's election, which is the first one, and those with which it is compared.
@@ -119,7 +120,7 @@ type redsyncCandidate struct {
 
 // Run waits for a second after each term, so that others can take the next one, like this project's election.
 func (c *redsyncCandidate) Run(ctx context.Context, lead func(ctx context.Context, token uint64)) error {
-	for going := true; going; going = pause(ctx, time.Second) {
+	for going := true; going; going = measure.Sleep(ctx, time.Second) == nil {
 		hold, err := c.Acquire(ctx, role)
 		if err != nil {
 			return err

@@ -9,6 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/benchmarks"
+	"github.com/quorumlock/quorumlock/benchmarks/measure"
 	"github.com/quorumlock/quorumlock/chaos"
 )
 
@@ -91,7 +92,7 @@ func (l *redislockLock) Acquire(ctx context.Context, name string, terms chaos.Te
 			}
 			return newTimed(asked.Add(terms.TTL), 1, refresh, lock.Release), nil
 		}
-		if !terms.Wait || !errors.Is(err, redislock.ErrNotObtained) || !pause(ctx, retryEvery) {
+		if !terms.Wait || !errors.Is(err, redislock.ErrNotObtained) || measure.Sleep(ctx, retryEvery) != nil {
 			return nil, err
 		}
 	}

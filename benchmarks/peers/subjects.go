@@ -1,9 +1,7 @@
 package peers
 
 import (
-	"context"
 	"errors"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -47,14 +45,4 @@ func (all *clients) Close() (err error) {
 		err = errors.Join(err, client.Close())
 	}
 	return err
-}
-
-// pause waits, and reports whether it did so before ctx ended.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
