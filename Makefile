@@ -69,7 +69,9 @@ prove: redis docker browser ### the figures this project claims, measured in ful
 # Packages that only simulate: one goroutine at a time does all of it, so the race detector would find nothing, in minutes.
 SIMULATORS := ./quorum/tokenmodel ./quorum/quorumtest ./chaos/internal/fakeredis
 
+# It does not inherit the flags of test-all: under the race detector, some of its tests skip themselves.
 .PHONY: simulate
+simulate: export GOFLAGS := $(shell go env GOFLAGS)
 simulate: redis ## the simulation, on seeds 1 to 100 of each kind; FIRST and LAST choose others
 	scripts/simulate
 	go test -skip '^TestProve' $(SIMULATORS)
