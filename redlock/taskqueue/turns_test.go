@@ -210,7 +210,11 @@ func TestTurnsOfAGroupThatWasReplaced(t *testing.T) {
 		return nil
 	}, taskqueue.WithGroup("audit"))
 	await(t, "the other group", func() bool { return audited.Load() == tasks })
-	must(t, c.XGroupDestroy(t.Context(), tasksKey, "bills").Err())
+	_, err := c.TxPipelined(t.Context(), func(both redis.Pipeliner) error { // while audit is alone, it deletes what it passes over
+		both.XGroupDestroy(t.Context(), tasksKey, "bills")
+		return both.XGroupCreate(t.Context(), tasksKey, "accounts", "0").Err()
+	})
+	must(t, err)
 	start(t, c, func(context.Context, taskqueue.Task[string]) error {
 		if paying.Add(1) > 1 {
 			t.Error("two tasks of one customer run at once")
@@ -220,7 +224,6 @@ func TestTurnsOfAGroupThatWasReplaced(t *testing.T) {
 		paid.Add(1)
 		return nil
 	}, taskqueue.WithGroup("accounts"), taskqueue.WithConcurrency(4))
-	await(t, "the new group", func() bool { return len(stats(t, c).Groups) == 2 })
 	publishSome()
 	await(t, "all tasks", func() bool { return paid.Load() == 2*tasks && c.Exists(t.Context(), turnsKey, delayedKey).Val() == 0 })
 	if n := audited.Load(); n != 2*tasks {
