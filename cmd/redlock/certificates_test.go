@@ -40,7 +40,7 @@ func TestNodesThatWantACertificate(t *testing.T) {
 	flags := []string{"--nodes-cert", ownCert, "--nodes-key", ownKey}
 	for name, args := range map[string][]string{
 		"run": {"run", "--ttl", "20s", "job", "--", "true"}, "status": {"status", "job"}, "release": {"release", "--force", "job"},
-		"doctor": {"doctor", "--for", "100ms"}, "bootstrap": {"bootstrap"}, "bench": {"bench", "--for", "10ms", "--ttl", "20s", "--callers", "1", "--clients", "0"},
+		"doctor": {"doctor", "--for", "100ms"}, "bootstrap": {"bootstrap"}, "bench": {"bench", "--for", "1s", "--ttl", "20s", "--callers", "1", "--clients", "0"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			start(t, environ, append(args[:1:1], append(flags, args[1:]...)...)...).ends(0)

@@ -101,7 +101,7 @@ func TestNodesWithoutInfo(t *testing.T) {
 	for _, args := range [][]string{
 		{"run", "--guard", "off", "--ttl", "20s", "job", "--", "true"},
 		{"doctor", "--guard", "off", "--for", "100ms"},
-		{"bench", "--guard", "off", "--for", "10ms", "--ttl", "20s", "--callers", "1", "--clients", "0"},
+		{"bench", "--guard", "off", "--for", "1s", "--ttl", "20s", "--callers", "1", "--clients", "0"},
 		{"status", "--guard", "off", "job"},
 		{"release", "--guard", "off", "--force", "job"},
 	} {
