@@ -54,9 +54,13 @@ test-long: redis databases clients history ### what make test leaves out, in sho
 	$(GO_TEST) -short ./cmd/... ./chaos/... ./benchmarks/...
 	for module in examples redlock/redlockotel redlock/redlockprom; do (cd $$module && $(GO_TEST) -short ./...); done
 
+# These do not inherit the race detector from test-all: under it some simulations skip themselves, and a test of watermill
+# has a race of its own.
+simulate suites: export GOFLAGS := $(shell go env GOFLAGS)
+
 .PHONY: test-all
-test-all: redis databases clients history docker simulate ## every test of every module, also the long ones: before a release
-	$(EACH) env $(GO_TEST) ./...
+test-all: redis databases clients history docker simulate suites ## every test of every module, also the long ones: before a release
+	$(EACH) env $(GO_TEST) -skip '^TestProveSuites' ./...
 
 .PHONY: race
 race: redis databases clients docker ## each test COUNT times (3), in random order and beside busy loops, and how often it failed; PACKAGES and TESTS pick some
@@ -69,9 +73,7 @@ prove: redis docker browser ### the figures this project claims, measured in ful
 # Packages that only simulate: one goroutine at a time does all of it, so the race detector would find nothing, in minutes.
 SIMULATORS := ./quorum/tokenmodel ./quorum/quorumtest ./chaos/internal/fakeredis
 
-# It does not inherit the flags of test-all: under the race detector, some of its tests skip themselves.
 .PHONY: simulate
-simulate: export GOFLAGS := $(shell go env GOFLAGS)
 simulate: redis ## the simulation, on seeds 1 to 100 of each kind; FIRST and LAST choose others
 	scripts/simulate
 	go test -skip '^TestProve' $(SIMULATORS)
