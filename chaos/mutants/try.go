@@ -149,6 +149,9 @@ func (m *mutant) overlay() (path string, clean func(), err error) {
 // run runs the suite with further flags, and reports whether it failed.
 func (s suite) run(ctx context.Context, limit time.Duration, flags []string) (out string, failed bool) {
 	var buf bytes.Buffer
+	if s.pkg != "./chaos" { // simulations compute for long; other tests take less time to run than to optimize
+		flags = append(slices.Clip(flags), "-gcflags=-dwarf=false -N -l")
+	}
 	args := slices.Concat([]string{"test", "-vet=off", "-count=1", "-failfast", "-timeout", limit.String()}, flags,
 		[]string{"-run", s.tests, s.pkg})
 	cmd := exec.CommandContext(ctx, "go", args...)
