@@ -85,15 +85,20 @@ func (t *tests) tested(ctx context.Context, m mutant, overlay string) (verdict, 
 func (t *tests) simulated(ctx context.Context, m mutant, overlay string, v verdict) (verdict, error) {
 	simulator, profile, _ := strings.Cut(m.seeds, "/")
 	s := suite{pkg: "./chaos", tests: fmt.Sprintf("^TestSimulation$/^%s$/^%s$", simulator, profile)}
-	out, failed := s.run(ctx, t.limit, []string{"-overlay", overlay})
+	flags := []string{"-v", "-overlay", overlay}
+	out, failed := s.run(ctx, t.limit, flags)
+	begun := begunSeed.FindAllStringSubmatch(out, -1)
+	if len(begun) == 0 {
+		return verdict{detail: fmt.Sprintf("the simulation of mutant %q does not begin:\n%s", m.name, out)}, nil
+	}
+	s.seed = begun[len(begun)-1][1]
+	if strings.Contains(out, "panic: test timed out") { // this seed hangs, or those before it have used up the time
+		_, failed = s.run(ctx, t.limit, flags)
+	}
 	if !failed {
-		return verdict{survived: true, detail: fmt.Sprintf("mutant %q passes the simulation %s", m.name, m.seeds)}, nil
+		return verdict{survived: true, detail: fmt.Sprintf("mutant %q passes the simulation %s, up to seed %s", m.name, m.seeds, s.seed)}, nil
 	}
-	v.seeds = "hangs"
-	if found := failedSeed.FindStringSubmatch(out); found != nil {
-		s.seed = found[1]
-		v.seeds = s.seed + " of " + m.seeds
-	}
+	v.seeds = s.seed + " of " + m.seeds
 	_, err := t.pass(ctx, s, nil)
 	return v, err
 }
@@ -165,10 +170,10 @@ func (s suite) run(ctx context.Context, limit time.Duration, flags []string) (ou
 }
 
 var (
-	failLine   = regexp.MustCompile(`(?m)^--- FAIL: (\S+)`)
-	panicLine  = regexp.MustCompile(`(?m)^panic: (test timed out|deadlock)`)
-	failedSeed = regexp.MustCompile(`seed (\d+) fails`)
-	inTest     = regexp.MustCompile(`(?m)^\s+(Test\S+) \(`)
+	failLine  = regexp.MustCompile(`(?m)^--- FAIL: (\S+)`)
+	panicLine = regexp.MustCompile(`(?m)^panic: (test timed out|deadlock)`)
+	begunSeed = regexp.MustCompile(`(?m)^=== RUN +TestSimulation/\w+/\w+/(\d+)$`)
+	inTest    = regexp.MustCompile(`(?m)^\s+(Test\S+) \(`)
 )
 
 // failedTest returns the name of the test that failed, according to the output of go test. It returns "" if there is
