@@ -96,14 +96,17 @@ func TestProveAClockThatIsSetBack(t *testing.T) {
 }
 
 // The server's clock is set forward, so that all tasks seem to be abandoned. Those of live consumers do not run again, and
-// one of a dead consumer does.
+// one of a dead consumer does, but no earlier than without the step.
 func TestProveAClockThatIsSetForward(t *testing.T) {
 	const tasks, visibility = 5, 3 * time.Second
 	c, clock := clockedClient(t, 0)
 	var runs, dead atomic.Int64
-	end := make(chan struct{})
+	end, began := make(chan struct{}), time.Now()
 	handler := func(ctx context.Context, task taskqueue.Task[string]) error {
 		if task.Payload == "of a dead consumer" {
+			if after := time.Since(began); after < visibility*9/10 {
+				t.Errorf("it is taken over after %v, when its consumer could still be at work", after)
+			}
 			dead.Add(1)
 			return nil
 		}
