@@ -320,6 +320,8 @@ func TestJudgesOnKnownHistories(t *testing.T) {
 		`, map[string]edit{
 			"longer than an answer may take": {"extended left=71ms", "extended left=70ms", "has no more than 70ms left"},
 			"late":                           {"54ms c1/1 extended left=71ms", "55ms c1/1 extended left=70ms", ""},
+			"while one of them is set":       {"54ms c1/1 extended left=71ms", "51ms - fault-began fault=clock-step\n 54ms c1/1 extended left=60ms", ""},
+			"after one of them was set":      {"50ms c1/1 extend-invoked", "29ms - fault-began fault=clock-step\n 50ms c1/1 extend-invoked\n 53ms c1/1 extended left=60ms", "has no more than 60ms left"},
 		}},
 		"a lease that is renewed": {RenewedLeasesKept, `
 			10ms - healed

@@ -2,6 +2,7 @@ package judge
 
 import (
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
@@ -15,14 +16,19 @@ import (
 //
 // margin is what clock drift subtracts from a TTL, plus the error of the clients' clocks over one TTL. answer is how
 // long a node may take to reply, if the lock learns the nodes' clocks from replies: the client must assume that the
-// node read its clock at the start of the request. A client that was paused meanwhile is excused.
+// node read its clock at the start of the request. A client that was paused meanwhile is excused. So is an extension
+// during which a node's clock was set: if that was back, its reply looks as if a later one had overtaken it.
 func LeasesLastAsPromised(ttl, margin, answer time.Duration) experiment.Invariant {
 	return newInvariant("promised", "a lease is valid for as long as it said, and an extension prolongs it",
 		func(h history, report reporter) {
 			pauses, states := pausesOf(h), make(map[experiment.LeaseID]*promiseState)
+			stepped := time.Duration(math.MinInt64) // when a node's clock was last set
 			for _, e := range h {
 				w := states[e.ID()]
 				switch {
+				case e.Kind == experiment.FaultBegan && e.Fault == experiment.ClockStep:
+					stepped = e.At
+					continue
 				case e.Kind == experiment.AcquireInvoked:
 					states[e.ID()] = &promiseState{least: ttl - margin - answer, margin: margin + answer}
 					continue
@@ -32,7 +38,7 @@ func LeasesLastAsPromised(ttl, margin, answer time.Duration) experiment.Invarian
 				case w == nil:
 					continue
 				}
-				if text := w.next(e); text != "" && !pauses.hit(e.Client, "", e.At-ttl, e.At) {
+				if text := w.next(e, stepped+answer); text != "" && !pauses.hit(e.Client, "", e.At-ttl, e.At) {
 					report(e.At, text, w.last, e)
 				}
 				w.last = e
@@ -49,8 +55,9 @@ type promiseState struct {
 	last          event
 }
 
-// next processes an event of the lease, and describes what is wrong with it, if anything.
-func (w *promiseState) next(e event) string {
+// next processes an event of the lease, and describes what is wrong with it, if anything. An extension that began
+// before unsteady may be short.
+func (w *promiseState) next(e event, unsteady time.Duration) string {
 	switch e.Kind {
 	case experiment.ExtendInvoked:
 		w.asked, w.extending = e.At, true
@@ -58,7 +65,7 @@ func (w *promiseState) next(e event) string {
 		w.extending = false
 	case experiment.Extended:
 		took := e.At - w.asked
-		short := w.extending && e.Remaining < w.least-took
+		short := w.extending && w.asked > unsteady && e.Remaining < w.least-took
 		w.extending = false
 		if short {
 			return fmt.Sprintf("%v on %q was extended within %v, and has no more than %v left", e.ID(), e.Name, took, e.Remaining)
