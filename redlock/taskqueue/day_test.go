@@ -81,7 +81,7 @@ func TestAGroupThatIsCreatedEarly(t *testing.T) {
 			awaitBlocked(t, c, 1)
 			stop()
 			var l log
-			start(t, c, l.payloads, taskqueue.WithGroup("audit"))
+			start(t, c, l.payloads, taskqueue.WithGroup("audit"), taskqueue.WithConcurrency(1)) // so the last one ends last
 			await(t, "the last task", func() bool { return l.count("late") == 1 })
 			if len(l.all()) != want {
 				t.Errorf("log %q, want %d tasks", l.all(), want)
