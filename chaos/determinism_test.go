@@ -34,7 +34,7 @@ const printHashes = "REDLOCK_PRINT_HASHES"
 // A seed produces the same history again, also in another process. There are exceptions, because the scheduler may
 // change the order of events with the same time, which also affects the order in which the client library reuses
 // connections.
-func TestSeedsRepeat(t *testing.T) {
+func TestProveSeedsRepeat(t *testing.T) {
 	if raceEnabled {
 		t.Skip("the race detector reorders goroutines on purpose")
 	}
@@ -47,7 +47,7 @@ func TestSeedsRepeat(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	command := exec.CommandContext(t.Context(), self, "-test.run=^TestSeedsRepeat$")
+	command := exec.CommandContext(t.Context(), self, "-test.run=^TestProveSeedsRepeat$")
 	command.Env = append(os.Environ(), printHashes+"=1")
 	out, err := command.CombinedOutput()
 	if err != nil {
