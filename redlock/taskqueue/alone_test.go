@@ -198,6 +198,23 @@ func TestWithoutTheRightToAskForGroups(t *testing.T) {
 	}
 }
 
+// Whoever may not ask for the groups cannot know the lines of a key, and would let a task run beside the one before it.
+func TestTurnsNeedTheRightToAskForGroups(t *testing.T) {
+	admin, turns := newClient(t), taskqueue.OneAtATime("ada")
+	createGroups(t, admin, "workers")
+	publish(t, admin, "first", turns)
+	must(t, admin.Do(t.Context(), "ACL", "SETUSER", "guest", "on", "nopass", "~*", "+@all", "-xinfo").Err())
+	p, err := taskqueue.NewProducer[string](client(t, &redis.Options{Addr: admin.Options().Addr, Username: "guest", Password: "any"}), "mail")
+	must(t, err)
+	before := contents(t, admin)
+	if _, err := p.Publish(t.Context(), "second", turns, taskqueue.Dedupe("k", time.Hour)); err == nil || errors.Is(err, taskqueue.ErrUnknown) {
+		t.Errorf("Publish: %v, want the server's refusal", err)
+	}
+	if after := contents(t, admin); !reflect.DeepEqual(after, before) {
+		t.Errorf("it has written: %q, and before there was %q", after, before)
+	}
+}
+
 // A task for a group that does not exist any more is for all, also for those who read the stream themselves.
 func TestATaskForAGroupThatIsGone(t *testing.T) {
 	c := newClient(t)

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
-	"github.com/quorumlock/quorumlock/redlock/internal/redisscript"
 )
 
 // A CancelResult says what [Inspector.Cancel] did.
@@ -39,6 +38,9 @@ const cancelledConsumer = "(cancelled)"
 
 // Cancel cancels the task with this [Task.ID], wherever it is: delayed, waiting for its turn or for a consumer, or running. With
 // several groups, it does so for all of them. A repeat does no harm.
+//
+// It searches in steps, as [Inspector.Find], while the queue goes on. So it can miss a task that is both delayed for a retry and
+// due again during the search, and then returns [NotFound]: with retries that quick, call it again.
 func (i *Inspector) Cancel(ctx context.Context, id string) (CancelResult, error) {
 	if err := configError(layer.CheckContext(ctx), checkKey("id", id)); err != nil {
 		return NotFound, err
@@ -106,15 +108,9 @@ func (i *Inspector) entriesOf(ctx context.Context, id string) (ids []string, err
 
 // cancel cancels the task at a place.
 func (i *Inspector) cancel(ctx context.Context, p place) (CancelResult, error) {
-	raw, err := run(ctx, i.client, redisscript.Call{
-		Script: cancelScript, Keys: []string{i.names.tasks, i.names.delayed}, Args: []any{cancelledConsumer, p.entry, p.delayed},
-	})
-	if err != nil {
-		return NotFound, err
+	n, err := i.run(ctx, 1, cancelScript, []string{i.names.tasks, i.names.delayed}, cancelledConsumer, p.entry, p.delayed)
+	if n[0] < 0 || n[0] > int64(Interrupted) {
+		return NotFound, replyError(cancelScript.Name, n)
 	}
-	found, ok := raw.(int64)
-	if !ok || found < 0 || found > int64(Interrupted) {
-		return NotFound, replyError(cancelScript.Name, raw)
-	}
-	return CancelResult(found), nil
+	return CancelResult(n[0]), err //nolint:gosec // it is in range
 }

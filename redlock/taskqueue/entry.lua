@@ -71,6 +71,12 @@ local function groups_of(stream)
   return groups
 end
 
+-- may_list_groups reports whether the user may ask for the groups.
+local function may_list_groups(stream)
+  local err = groups_of(stream).err
+  return not err or string.find(err, 'no such key')
+end
+
 -- name_others adds a field to the list set for each other group of the stream, when a group is about to add a task again for
 -- the first time. Those groups get the task by themselves, so what that group adds is never for them, even after it was
 -- destroyed; see skip.lua. Groups that are created later may only see what is for others, so they are never named.
@@ -97,16 +103,15 @@ end
 -- the task after a group was renamed. If a group has got the task by itself, the fields stay, and each group decides; see skip.lua.
 local function addressed(stream, fields)
   local group = field(fields, 'group')
-  local known = group and groups_of(stream) or {}
-  if known.err and not string.find(known.err, 'no such key') then
-    return fields -- the user may not ask, so the group may exist
+  if not group or not may_list_groups(stream) then
+    return fields -- if the user may not ask, the group may exist
   end
-  for _, each in ipairs(known) do
-    if each[2] == group or group and field(fields, 'other_group:' .. each[2]) then
+  for _, each in ipairs(groups_of(stream)) do
+    if each[2] == group or field(fields, 'other_group:' .. each[2]) then
       return fields
     end
   end
-  return group and without(without(fields, 'group'), 'turn') or fields
+  return without(without(fields, 'group'), 'turn')
 end
 
 -- earlier returns how often the task was delivered under earlier entry ids, to consumers that died.

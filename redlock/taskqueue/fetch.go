@@ -93,7 +93,7 @@ func (f *fetcher) step(ctx context.Context) {
 // would see that an idle consumer is there. After an error that happens later, and the next command tells why.
 func (f *fetcher) join() {
 	m := f.member
-	if _, err := makeGroup(f.base, f.client, m, AllTasks); err == nil {
+	if makeGroup(f.base, f.client, m) == nil {
 		f.client.XGroupCreateConsumer(f.base, m.stream, m.group, m.consumer)
 	}
 }

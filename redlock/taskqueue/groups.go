@@ -30,19 +30,17 @@ func (i *Inspector) CreateGroup(ctx context.Context, group string, start GroupSt
 	if err := configError(layer.CheckContext(ctx), checkKey("group", group), unknown); err != nil {
 		return false, err
 	}
-	return makeGroup(ctx, i.client, member{stream: i.names.tasks, group: group}, start)
+	n, err := i.run(ctx, 1, groupScript, []string{i.names.tasks}, group, string(start))
+	return n[0] == 1, err
 }
 
-// makeGroup creates a group, and the stream if there is none, and reports whether the group is new.
-func makeGroup(ctx context.Context, client redis.UniversalClient, m member, start GroupStart) (created bool, err error) {
-	switch err := client.XGroupCreateMkStream(ctx, m.stream, m.group, string(start)).Err(); {
-	case err == nil:
-		return true, nil
-	case redis.HasErrorPrefix(err, "BUSYGROUP"):
-		return false, nil
-	default:
-		return false, commandError("make a group of", m.stream, err)
+// makeGroup creates the group of a consumer, with [AllTasks], and the stream, unless they exist.
+func makeGroup(ctx context.Context, client redis.UniversalClient, m member) error {
+	err := client.XGroupCreateMkStream(ctx, m.stream, m.group, string(AllTasks)).Err()
+	if err != nil && !redis.HasErrorPrefix(err, "BUSYGROUP") {
+		return commandError("make a group of", m.stream, err)
 	}
+	return nil
 }
 
 // parseGroups parses the reply to XINFO GROUPS. go-redis would report a lag of 0 for a server that does not tell it.

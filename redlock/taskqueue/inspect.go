@@ -35,7 +35,7 @@ func NewInspector(client redis.UniversalClient, queue string, opts ...AdminOptio
 }
 
 // As returns an Inspector that acts for a term of the queue's leader. Its changes are rejected with [ErrStale] once a
-// newer leader has acted, except those of [Inspector.Cancel] and [Inspector.CreateGroup].
+// newer leader has acted.
 func (i *Inspector) As(term leader.Term) (*Inspector, error) {
 	if err := configError(checkToken(term)); err != nil {
 		return nil, err

@@ -19,7 +19,7 @@ func (f *fetcher) take(ctx context.Context, room int, block time.Duration) {
 		Args: []any{m.group, m.consumer, f.cfg.limit, room, ceilMilliseconds(block + permitMargin), ceilMilliseconds(maxReadBlock + permitMargin)},
 	})
 	if isNoGroup(err) {
-		_, err = makeGroup(f.base, f.client, m, AllTasks)
+		err = makeGroup(f.base, f.client, m)
 	} else if err == nil {
 		var jobs []*job
 		var permitted bool

@@ -112,6 +112,16 @@ func leaderActions(t *testing.T, c redis.UniversalClient) map[string]func(token 
 		"purge":   admin(func(i *taskqueue.Inspector) error { _, err := i.Purge(t.Context(), "1-1"); return err }),
 		"pause":   admin(func(i *taskqueue.Inspector) error { _, err := i.Pause(t.Context()); return err }),
 		"resume":  admin(func(i *taskqueue.Inspector) error { _, err := i.Resume(t.Context()); return err }),
+		"create a group": admin(func(i *taskqueue.Inspector) error {
+			_, err := i.CreateGroup(t.Context(), "audit", taskqueue.AllTasks)
+			return err
+		}),
+		"cancel": admin(func(i *taskqueue.Inspector) error {
+			delayed, err := i.Delayed(t.Context(), 1)
+			must(t, err)
+			_, err = i.Cancel(t.Context(), delayed[0].ID)
+			return err
+		}),
 	}
 }
 
@@ -143,6 +153,7 @@ func TestAStaleLeaderIsRefused(t *testing.T) {
 				t.Errorf("it has written: %q, and before there was %q", after, before)
 			}
 			for _, token := range []uint64{9007199254740000, 9007199254740001} {
+				publish(t, c, "p", taskqueue.Delay(time.Hour)) // to cancel
 				if err := act(token); errors.Is(err, taskqueue.ErrStale) {
 					t.Errorf("with token %d: %v", token, err)
 				}

@@ -67,7 +67,7 @@ func (r *reader) readOn(ctx context.Context, conn redisConn, count int64, block 
 		case created || !isNoGroup(err):
 			return nil, commandError("read", r.member.stream, err)
 		}
-		if _, err := makeGroup(ctx, r.client, r.member, AllTasks); err != nil {
+		if err := makeGroup(ctx, r.client, r.member); err != nil {
 			return nil, err
 		}
 	}

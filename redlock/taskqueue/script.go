@@ -37,7 +37,6 @@ var (
 	releaseScript = script("own"+move+"delay", "release")
 	skipScript    = script("own"+move, "skip")
 	reclaimScript = script("entry", "reclaim")
-	cancelScript  = script(move, "cancel")
 	takeScript    = script("pack", "take")
 	dropScript    = script("", "drop")
 	followScript  = script(move, "follow")
@@ -55,6 +54,8 @@ var (
 	trimScript      = script("fence ids", "trim")
 	requeueScript   = script("fence"+move, "requeue")
 	purgeScript     = script("fence", "purge")
+	cancelScript    = script("fence"+move, "cancel")
+	groupScript     = script("fence", "group")
 	pauseScript     = script("fence", "pause")
 )
 

@@ -68,10 +68,9 @@ func TestAScriptThatFailsWritesNothing(t *testing.T) {
 		"publish behind it":   publish(0, 0, "key", "ada"),
 		"follow":              {Script: followScript, Keys: []string{keys.tasks}, Args: []any{waits}},
 		"follow all":          {Script: sweepScript, Keys: []string{keys.tasks}, Args: []any{"-"}},
-		"cancel":              {Script: cancelScript, Keys: []string{keys.tasks, keys.delayed}, Args: []any{cancelledConsumer, "1-1", ""}},
-		"cancel a delayed one": {
-			Script: cancelScript, Keys: []string{keys.tasks, keys.delayed}, Args: []any{cancelledConsumer, "", "7:payload1:p"},
-		},
+		"cancel":              fenced(cancelScript, []string{keys.tasks, keys.delayed}, cancelledConsumer, "1-1", ""),
+		"cancel delayed":      fenced(cancelScript, []string{keys.tasks, keys.delayed}, cancelledConsumer, "", "7:payload1:p"),
+		"create a group":      fenced(groupScript, []string{keys.tasks}, "audit", "0"),
 		"take": {
 			Script: takeScript, Keys: []string{keys.tasks, keys.permits}, Args: []any{DefaultGroup, "one", 5, 10, 1000, 7000},
 		},
