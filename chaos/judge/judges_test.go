@@ -451,6 +451,10 @@ func TestJudgesOnKnownHistories(t *testing.T) {
 			"wait for each other":                   {"2s c1/1 all-ended", "2.001s c1/1 all-ended", "for 1.001s"},
 			"wait in a circle until one is stopped": {"2s c1/1 all-ended", "1h c1/1 all-ended err=cancelled", "for 59m59s"},
 		}},
+		"calls for several locks in an outage": {NoDeadlockAfter(time.Minute, time.Second), severalLocks, map[string]edit{
+			"wait until it is over": {"2s c1/1 all-ended", "61s c1/1 all-ended", ""},
+			"go on waiting":         {"2s c1/1 all-ended", "62s c1/1 all-ended err=cancelled", "for 2s"},
+		}},
 
 		"sense": {WellFormed, twoInTurn + "80ms c4/1 acquire-invoked\n90ms c4/1 refused\n91ms - ended", map[string]edit{
 			"time goes back":                {"91ms - ended", "89ms - ended", "ended at 89ms follows refused at 90ms"},

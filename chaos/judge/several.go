@@ -30,11 +30,15 @@ var CommonContextEndsFirst = newInvariant("common-context", "the context of seve
 
 // NoDeadlock holds if no call that acquires several locks takes longer than the given time. Calls that wait for each
 // other in a circle would take forever.
-func NoDeadlock(longest time.Duration) experiment.Invariant {
+func NoDeadlock(longest time.Duration) experiment.Invariant { return NoDeadlockAfter(0, longest) }
+
+// NoDeadlockAfter is [NoDeadlock] for a run in which calls may wait for a majority until the time healthy. The run must go on
+// for more than longest after that, or it proves nothing.
+func NoDeadlockAfter(healthy, longest time.Duration) experiment.Invariant {
 	return newInvariant("no-circle", fmt.Sprintf("calls for several locks end within %v", longest), func(h history, report reporter) {
 		began := make(map[experiment.LeaseID]event)
 		for _, e := range h {
-			switch took := e.At - began[e.ID()].At; {
+			switch took := e.At - max(began[e.ID()].At, healthy); {
 			case e.Kind == experiment.AllInvoked:
 				began[e.ID()] = e
 			case e.Kind == experiment.AllEnded && took > longest:

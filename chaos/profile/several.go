@@ -15,19 +15,18 @@ func severalScenario(seed uint64) experiment.Scenario {
 	d := newDraft("several", "overlapping sets of locks, while nodes and clients fail", seed, 9)
 	d.Nodes, d.Load.Clients = 5, 4+d.Pick(5)
 	d.Load.Locks = []string{"a", "b", "c", "d", "e", "f"}[:3+d.Pick(4)]
-	longest := severalBound
+	var outage time.Duration // how long a majority may fail
 	if d.Share(0.5) {
 		d.Load.TTL, d.Calm = 10*time.Second, 3*time.Second
 		d.failInTurn(nodeFaults...)
 	} else {
-		d.Load.TTL = time.Second
+		d.Load.TTL, d.Calm, outage = time.Second, severalBound+time.Second/2, d.For
 		for range 4 + d.Pick(6) {
 			d.Schedule = append(d.Schedule, d.fault([]experiment.FaultKind{
 				experiment.Kill, experiment.Pause, experiment.Cut, experiment.CutReply, experiment.DropReply,
 				experiment.Delay,
 			}, 2*d.Load.TTL))
 		}
-		longest += d.For
 	}
 	s := d.finish(load.LockUse{}, 0)
 	s.Load.Work = load.ContendForSeveral(load.LockUse{Rest: 60 * time.Millisecond, Hold: 20 * time.Millisecond, Wait: 0.8, Hurry: 0.1})
@@ -35,7 +34,7 @@ func severalScenario(seed uint64) experiment.Scenario {
 	// lease may be older than the call's return.
 	b := d.bounds(0)
 	b.TTL, b.Idle = 0, 0
-	s.Holds = append(judge.Default(b), judge.AllOrNone(s.Load.TTL/2), judge.CommonContextEndsFirst, judge.NoDeadlock(longest))
+	s.Holds = append(judge.Default(b), judge.AllOrNone(s.Load.TTL/2), judge.CommonContextEndsFirst, judge.NoDeadlockAfter(outage, severalBound))
 	return s
 }
 
