@@ -5,6 +5,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -86,6 +87,7 @@ func (a attacking) run(stdout, stderr io.Writer) int {
 	_, _ = fmt.Fprintf(stdout, "%s: done, and put back\n", name)
 	run := campaign.Run{Scenario: name}
 	verdicts := a.check(ctx, name)
+	var unsure error // why nobody can tell, if nothing is violated
 	if len(a.histories) > 0 {
 		t, err := readTrace(-1, a.histories)
 		if err != nil {
@@ -94,6 +96,11 @@ func (a attacking) run(stdout, stderr io.Writer) int {
 		run = campaign.Witnessed(name, t.Clocks, during(t, chaos.FaultKind(a.fault), a.targets, began, ended))
 		if run.Report.Covered.Acquired == 0 {
 			return report(stderr, fmt.Errorf("no line of %s says who had a lock during the attack", strings.Join(a.histories, ", ")))
+		}
+		if len(t.Faults) > 0 {
+			unsure = fmt.Errorf("cannot tell: %s left out, first %v", count(len(t.Faults), "line"), t.Faults[0])
+		} else if why := lacking(t); why != "" {
+			unsure = errors.New("cannot tell: " + why)
 		}
 	}
 	run.Report.Verdicts = append(run.Report.Verdicts, verdicts...)
@@ -107,6 +114,9 @@ func (a attacking) run(stdout, stderr io.Writer) int {
 		_, _ = fmt.Fprintf(stdout, "VIOLATION %s: %s\n", v.Invariant, v.Violations[0].Text)
 	}
 	err = a.write(&campaign.Results{Started: began.UTC(), Took: ended.Sub(began), For: a.lasts, Runs: []campaign.Run{run}})
+	if code == 0 {
+		err = errors.Join(err, unsure)
+	}
 	return max(code, report(stderr, err))
 }
 

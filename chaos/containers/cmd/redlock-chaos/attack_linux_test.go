@@ -100,6 +100,8 @@ func TestAnAttackOnAServiceWithAHistory(t *testing.T) {
 	}{
 		"held twice":              {long + now, exitBroken, "worker 1 and worker 2 had"},
 		"held once":               {long + line(0, "worker 1", "valid"), 0, "ok: mutual-exclusion"},
+		"a line that is wrong":    {long + line(0, "worker 1", "valid") + "b\n", exitFailed, "cannot tell: 1 line left out"},
+		"nothing but grants":      {line(0, "worker 1", "granted") + line(0, "worker 2", "granted"), exitFailed, "how long a lock was held"},
 		"nothing about that time": {line(-time.Hour, "former worker", "granted"), exitFailed, "during the attack"},
 	} {
 		code, stdout, stderr := called(t, "attack", "--for", "1ms", "--history", write(t, "history", tc.history), "--out", folder, "pause", "container:web")

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumlock/quorumlock/chaos/experiment"
 	"github.com/quorumlock/quorumlock/chaos/trace"
 )
 
@@ -128,8 +129,8 @@ func tellFindings(out io.Writer, t *trace.Trace) int {
 	case broken > 0:
 		_, _ = fmt.Fprintf(out, "BROKEN: %s in %s\n", count(broken, "finding"), did)
 		return exitBroken
-	case t.Granted == 0:
-		_, _ = fmt.Fprintln(out, "CANNOT TELL: no line says that a lock was granted")
+	case lacking(t) != "":
+		_, _ = fmt.Fprintln(out, "CANNOT TELL:", lacking(t))
 	case len(findings)+len(t.Faults) > 0:
 		_, _ = fmt.Fprintf(out, "CANNOT TELL: nothing is certain in %s\n", did)
 	default:
@@ -137,6 +138,20 @@ func tellFindings(out io.Writer, t *trace.Trace) int {
 		return 0
 	}
 	return exitFailed
+}
+
+// lacking returns why no overlap could show in a history, or "".
+func lacking(t *trace.Trace) string {
+	lasts := func(e experiment.Event) bool {
+		return e.Lease != 0 && !slices.Contains([]experiment.Kind{experiment.AcquireInvoked, experiment.Refused, experiment.Acquired}, e.Kind)
+	}
+	switch {
+	case t.Granted == 0:
+		return "no line says that a lock was granted"
+	case t.Granted > 1 && !slices.ContainsFunc(t.History, lasts):
+		return `no line says how long a lock was held, as "valid", "renewed" and "released" do`
+	}
+	return ""
 }
 
 // count returns the number with the noun, such as "1 lock" or "2 locks".

@@ -54,6 +54,7 @@ func TestJudgingHistories(t *testing.T) {
 	}{
 		"nothing was held twice":  {[]string{write(t, "a", held)}, 0, "ok: 1 lock given to 1 client,"},
 		"a file that is empty":    {[]string{write(t, "a", "")}, exitFailed, "no line says that a lock was granted"},
+		"nothing but grants":      {[]string{write(t, "a", held+strings.Replace(held, `"a"`, `"b"`, 1))}, exitFailed, "how long a lock was held"},
 		"a line that is wrong":    {[]string{write(t, "a", held+"b\n")}, exitFailed, "a:2: no object of JSON"},
 		"a file that is not":      {[]string{"nothing.jsonl"}, exitFailed, "nothing.jsonl"},
 		"no file":                 {nil, exitUsage, "which files"},

@@ -94,8 +94,8 @@ func junitOfTrace(t *trace.Trace) junit {
 	for _, f := range t.Faults {
 		s.add(fmt.Sprintf("%s:%d", f.File, f.Line), f.String())
 	}
-	if s.Tests == 0 && t.Granted == 0 {
-		s.add("locks", "no line says that a lock was granted")
+	if s.Tests == 0 && lacking(t) != "" {
+		s.add("locks", lacking(t))
 	} else if s.Tests == 0 {
 		s.add("locks")
 	}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -43,7 +44,7 @@ func (r *runner) choose(ctx context.Context) error {
 		r.fleet = chaos.LocalFleet
 	}
 	r.plan.Makes = chaos.NewSeparateServers(0, r.fleet()).Makes
-	if strings.Contains(r.scenarios, "all") { // otherwise nobody expects them
+	if slices.Contains(strings.Split(r.scenarios, ","), "all") { // otherwise nobody expects them
 		for _, name := range r.plan.Omitted() {
 			r.omitted = append(r.omitted, name+" needs containers")
 		}
