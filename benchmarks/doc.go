@@ -11,6 +11,9 @@
 // warms up first. Figures are stored per round; summaries use the median. Before anything is measured, [Suite.Check]
 // verifies that a subject's lock provides mutual exclusion: one that only pretends to would win every comparison.
 //
+// Herds of cache callers have their rounds one subject after the other. What takes long is measured once: held leases, a hot
+// key as it expires, and the queues' waits and faults.
+//
 // Latencies are recorded in HDR histograms, with an error below 1 %. Allocations are those of the whole process,
 // including the harness, which allocates nothing per operation. Client CPU is measured with getrusage. Server CPU and
 // commands are reported by the servers (INFO), including commands run by scripts, and excluding the INFO itself.

@@ -42,7 +42,7 @@ func (r *Results) facts() []page.Fact {
 	facts := []page.Fact{
 		{Name: "measured", Value: r.Started.Format("2 January 2006, 15:04 UTC")},
 		{Name: "duration", Value: r.Took},
-		{Name: "plan", Value: fmt.Sprintf("%s, %d rounds", r.Plan.Name, r.Plan.Rounds)},
+		{Name: "plan", Value: r.Plan.Name},
 		{Name: "machine", Value: fmt.Sprintf("%s, %d cores, %s/%s %s", m.CPU, m.Cores, m.OS, m.Arch, m.Kernel)},
 		{Name: "load average at the start", Value: m.Load},
 		{Name: "Redis", Value: m.Redis},

@@ -65,11 +65,10 @@ func (r *Results) Write(folder string) error {
 	if err := os.MkdirAll(folder, 0o755); err != nil {
 		return err
 	}
-	for name, write := range map[string]func(io.Writer) error{
-		JSONFile: r.writeJSON, TextFile: r.writeText, PageFile: r.WritePage,
-	} {
+	writers := map[string]func(io.Writer) error{JSONFile: r.writeJSON, TextFile: r.writeText, PageFile: r.WritePage}
+	for _, name := range []string{JSONFile, TextFile, PageFile} { // the others can be made again from the first
 		var text bytes.Buffer
-		if err := write(&text); err != nil {
+		if err := writers[name](&text); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 		if err := os.WriteFile(filepath.Join(folder, name), text.Bytes(), 0o644); err != nil { //nolint:gosec // for everybody

@@ -91,6 +91,8 @@ func (o order) follow(ctx context.Context, client Client, source *redis.Client, 
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, o.Cancel)
 		defer cancel()
+	} else {
+		time.Sleep(o.Cancel / 4) // so that it is the caller who gives up that starts the load
 	}
 	load := func(ctx context.Context) (string, error) { return o.load(ctx, source) }
 	for end := clk.Now().Add(o.For); ; time.Sleep(o.Pace) {

@@ -43,7 +43,7 @@ func compare(ctx context.Context, chosen []row, out io.Writer, programs ...strin
 				notes = append(notes, now.note(i))
 				cost = append(cost, now.cost())
 				ofOne = append(ofOne, now.costOfOne())
-				times = append(times, fmt.Sprintf("%.1f", growth))
+				times = append(times, now.times(before[i]))
 				memory = append(memory, fmt.Sprintf("%d MB", now.Memory>>20))
 				if i == 0 && now.Fault != "" {
 					faults = append(faults, fmt.Errorf("%s, %d: %s", r.name, n, now.Fault))
@@ -104,7 +104,16 @@ func (r result) costOfOne() string {
 	return fmt.Sprintf("%.1f µs", float64(r.Time.Nanoseconds())/1000/float64(r.Amount))
 }
 
-// growth returns how many times as much one item costs now as before, with fewer.
+// times returns how many times as much one item costs now as before, with fewer, as it was measured.
+func (r result) times(before result) string {
+	if before.Amount == 0 {
+		return ""
+	}
+	one := func(r result) float64 { return float64(r.Time+time.Duration(r.Bytes)) / float64(r.Amount) }
+	return fmt.Sprintf("%.1f", one(r)/one(before))
+}
+
+// growth returns that ratio without what may be noise.
 func (r result) growth(before result) float64 {
 	if before.Amount == 0 {
 		return 1

@@ -101,8 +101,8 @@ func TestGrowth(t *testing.T) {
 
 func TestTable(t *testing.T) {
 	r := result{Amount: 1000, Time: 2 * time.Second, Note: "2 loads", Fault: "a lease was lost"}
-	text := strings.Join([]string{r.cost(), r.costOfOne(), r.note(0), r.note(1)}, "|")
-	if want := "2.00 s|2000.0 µs| (2 loads; FAULT: a lease was lost)| (old: 2 loads; FAULT: a lease was lost)"; text != want {
+	text := strings.Join([]string{r.cost(), r.costOfOne(), r.times(result{Amount: 100, Time: 10 * time.Millisecond}), r.note(0), r.note(1)}, "|")
+	if want := "2.00 s|2000.0 µs|20.0| (2 loads; FAULT: a lease was lost)| (old: 2 loads; FAULT: a lease was lost)"; text != want {
 		t.Errorf("%s, want %s", text, want)
 	}
 }

@@ -94,7 +94,10 @@ func (p LoadPage) glance() page.Table {
 	quoted := measure.Where(p.Cells, func(c LoadCell) bool { return c.Nodes == p.nodes() })
 	return page.TableOf("callers | <lock | × redsync | "+loadColumns, quoted, func(c LoadCell) []any {
 		redsync := measure.First(measure.Where(quoted, func(other LoadCell) bool { return other.Subject == "redsync" && other.Callers == c.Callers }))
-		times := page.Times(c.Median(LoadRound.PerSecond), redsync.Median(LoadRound.PerSecond))
+		times := page.None
+		if len(redsync.Rounds) == len(c.Rounds) {
+			times = page.Times(c.times(redsync), 1)
+		}
 		return append([]any{float64(c.Callers), c.Subject, times}, c.figures()...)
 	})
 }

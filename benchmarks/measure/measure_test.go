@@ -18,10 +18,10 @@ func TestRoundsRotate(t *testing.T) {
 		fmt.Fprint(&order, subject)
 		return order.Len(), nil
 	})
-	if want := "abcbcacababc"; order.String() != want || err != nil {
+	if want := "abcbaccabacb"; order.String() != want || err != nil {
 		t.Errorf("measured %s, %v; want %s", order.String(), err, want)
 	}
-	if want := "[[1 6 8 10] [2 4 9 11] [3 5 7 12]]"; fmt.Sprint(results) != want {
+	if want := "[[1 5 8 10] [2 4 9 12] [3 6 7 11]]"; fmt.Sprint(results) != want {
 		t.Errorf("results by subject %v, want %s", results, want)
 	}
 	stop := errors.New("enough")

@@ -50,12 +50,15 @@ func Each[W any, S interface{ Name() string }, R any](ways []W, format string, s
 	return results, nil
 }
 
-// Rounds calls measure once per round and subject, and returns the results by subject. The order rotates from round to
-// round, so that no subject is always the first, or always follows the same other one. what is for error messages.
+// Rounds calls measure once per round and subject, and returns the results by subject. The order rotates and turns round
+// each time, so that no subject is always the first, or always follows the same other one. what is for error messages.
 func Rounds[S interface{ Name() string }, R any](rounds int, subjects []S, what string, measure func(i int, subject S) (R, error)) ([][]R, error) {
 	results := make([][]R, len(subjects))
 	for round := range rounds {
 		for turn := range subjects {
+			if round%2 == 1 {
+				turn = len(subjects) - turn
+			}
 			i := (round + turn) % len(subjects)
 			result, err := measure(i, subjects[i])
 			if err != nil {

@@ -16,16 +16,9 @@
 // runs of package chaos, and program chaos lets redlock-chaos test both. It is a separate module, so that no user of
 // the lock downloads the libraries it is compared with.
 //
-// # Rueidislock
-//
-// rueidislock uses client-side caching: Redis itself wakes it when a key that it has read changes. It is not a subject,
-// because its module was not available here. In a separate measurement, on one client with a majority of three keys, 8
-// clients held one name for 5 ms and wanted it again 5 ms later. The result was 167 hand-overs/s out of at most 200, a
-// gap of 0.4 ms (p50) and 2.7 ms (p99), a worst wait of 2.5 s, and between 15 and 422 holds per client; in 8 of 90
-// rounds it did not take a free lock. Its majority is of keys behind one client, not of independent nodes.
-//
 // # Limits
 //
 // Locks on one node, redislock and etcd with one member, do not survive a failure of that node: they are here as a
-// reference, not as equivalents. The floor leaves out everything that makes a lock safe.
+// reference, not as equivalents. The floor leaves out everything that makes a lock safe. rueidislock is no subject: its
+// majority is of keys behind one client, not of independent nodes.
 package peers
