@@ -49,7 +49,7 @@ test: redis ### tests of the library, race detector on, in three minutes: the co
 	@echo "All passed. The command, faults on real servers, databases and other languages are tested by: make test-long"
 
 .PHONY: test-long
-test-long: redis databases clients history ### what make test leaves out, in short forms: also the command, the examples and faults on real servers
+test-long: redis databases clients history ### what make test leaves out but containers, in short forms: also the command, the examples and faults on real servers
 	$(GO_TEST) -short -run '^TestProve' $(LIBRARY)
 	$(GO_TEST) -short ./cmd/... ./chaos/... ./benchmarks/...
 	for module in examples redlock/redlockotel redlock/redlockprom; do (cd $$module && $(GO_TEST) -short ./...); done
@@ -83,7 +83,7 @@ model: ## every state of larger models of the token protocol; about six minutes 
 	REDLOCK_PROVE=1 go test -count=1 -v -timeout 60m ./quorum/tokenmodel
 
 .PHONY: upgrade
-upgrade: redis history ## this version and the released one on the same servers, 20 times; and the list of what the release exports
+upgrade: redis history ## this version and the released one on the same servers, 20 times; and whether all its exports remain
 	REDLOCK_PROVE=1 GOWORK=off go test $(RACE) -count=1 -v $(TIMEOUT) ./chaos/upgrade
 
 .PHONY: versions

@@ -312,7 +312,7 @@ func TestSimulation(t *testing.T) {
 func TestProveSimulation(t *testing.T) {
 	prove(t)
 	const least, acquisitions = 5000, 200_000
-	all := simulateAll(t, least/16+8)
+	all := simulateAll(t, least/(len(simulators)*len(chaos.Profiles())))
 	t.Log("all together:", all)
 	if os.Getenv("REDLOCK_SEEDS") == "" && (all.seeds < least || all.acquired < acquisitions) {
 		t.Errorf("%d seeds and %d acquisitions, want at least %d and %d", all.seeds, all.acquired, least, acquisitions)
@@ -323,5 +323,17 @@ func prove(t *testing.T) {
 	t.Helper()
 	if os.Getenv("REDLOCK_PROVE") == "" {
 		t.Skip("takes minutes: set REDLOCK_PROVE=1, or make prove")
+	}
+}
+
+// make simulate has a process for each profile, so it has a list of them.
+func TestTheScriptPlaysEveryProfile(t *testing.T) {
+	var names []string
+	for _, p := range chaos.Profiles() {
+		names = append(names, p.Name)
+	}
+	script, err := os.ReadFile("../scripts/simulate")
+	if want := "for profile in " + strings.Join(names, " ") + ";"; err != nil || !strings.Contains(string(script), want) {
+		t.Errorf("scripts/simulate lacks %q: %v", want, err)
 	}
 }

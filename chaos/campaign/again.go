@@ -11,7 +11,7 @@ import (
 
 // JudgeAgain checks the saved histories of a campaign with the current invariants, without running the scenarios again.
 // What a run had to do, and its faults, are those of the old results, because they depend on the cluster. history opens
-// the saved history of a scenario, as written to [Stage].History. The campaign must have tested this project's lock.
+// the saved history of a scenario, as written to [Stage].History. The campaign must not have had [Plan].Open.
 func JudgeAgain(old *Results, history func(scenario string) (io.ReadCloser, error)) (*Results, error) {
 	again := *old
 	again.Runs = nil

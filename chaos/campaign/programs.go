@@ -12,9 +12,6 @@ import (
 // CheckPrefix begins what a [chaos.Verdict] of [Stage].Check is about. When histories are judged again, it is kept.
 const CheckPrefix = "the command succeeds: "
 
-// programClocks is how inexact the times of programs may be. Some write that they release a lock when they have done it.
-const programClocks = 10 * time.Millisecond
-
 // forPrograms makes the scenario one for programs whose lock uses so many servers. Nothing is known of the lock but who has
 // it, so no check is about its votes, or about what it stores.
 func forPrograms(s *chaos.Scenario, servers int) {
@@ -32,7 +29,7 @@ func forPrograms(s *chaos.Scenario, servers int) {
 		slices.Sort(victims)
 		s.Schedule[i].Nodes = slices.Compact(victims)
 	}
-	s.Holds = ofPrograms(programClocks)
+	s.Holds = ofPrograms(trace.DefaultClockError)
 }
 
 // ofPrograms returns what can be known of programs whose clocks differ by up to that.

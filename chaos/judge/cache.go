@@ -306,7 +306,7 @@ func StoredKeysNeverBlock(bound time.Duration) experiment.Invariant {
 // OperationsBounded holds if the lock nodes carried out no more operations than the loads justify. Let N be the number
 // of lock nodes, which are all nodes but the last. Each load may cost 2N operations, N per client, since who is
 // refused by one node asks others whether they say the same, and N for each renewal, that is, for each full period of
-// renewal that it lasts. Each raised token may cost N more.
+// renewal that it lasts. Each raised token may cost N more. Only the simulated Redis counts operations.
 func OperationsBounded(nodes, clients int, renewal time.Duration) experiment.Invariant {
 	return newInvariant("herd-cost", "a load costs the lock nodes 2N, N per client, and N for each renewal", func(h history, report reporter) {
 		locks, done, allowed := nodes-1, 0, 0

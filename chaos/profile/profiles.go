@@ -30,7 +30,7 @@ type Profile struct {
 	Scenario func(seed uint64) experiment.Scenario
 }
 
-// Profiles returns all profiles. Each finds bugs that the others do not, see README.md.
+// Profiles returns all profiles. Each finds bugs that the others do not.
 func Profiles() []Profile {
 	quick := sim.Network{Least: 50 * time.Microsecond, Most: 500 * time.Microsecond}
 	profiles := []Profile{
