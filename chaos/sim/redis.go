@@ -79,7 +79,7 @@ func changeOf(node int, e fakeredis.Execution) experiment.Event {
 	case e.After.Expires == 0:
 		event.Remaining = -1
 	default:
-		event.Remaining = e.After.Expires - e.At
+		event.Remaining = max(e.After.Expires-e.At, 0) // a key exists until the end of its last millisecond
 	}
 	return event
 }
