@@ -164,9 +164,10 @@ func TestAPermitThatWasFreeIsFoundAtOnce(t *testing.T) {
 func TestRefusedCallLearnsWhenTheFirstPermitIsFree(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		other := f.locker()
-		for _, ttl := range []time.Duration{9 * time.Second, 4 * time.Second, 7 * time.Second} {
-			releaseAtEnd(t, tryPermit(t, other, redlock.WithPermits(3), redlock.WithTTL(ttl)))
+		for slot, ttl := range []time.Duration{9 * time.Second, 4 * time.Second, 7 * time.Second} {
+			releaseAtEnd(t, mustTry(t, other, redlock.PermitName("pool", slot), redlock.WithTTL(ttl)))
 		}
+		synctest.Wait()
 		_, err := f.locker().TryAcquire(t.Context(), "pool", redlock.WithPermits(3))
 		held := new(redlock.HeldError)
 		if !errors.As(err, &held) || held.RetryAfter > 4*time.Second || held.RetryAfter < 3*time.Second {
