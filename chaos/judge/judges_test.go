@@ -199,6 +199,21 @@ func TestJudgesOnKnownHistories(t *testing.T) {
 			"which another's pause cannot help":    {"150ms c1/1 lost", "100ms c2 fault-began fault=stop-client\n 195ms c1/1 lost", "not lost"},
 			"which its own pause excuses":          {"150ms c1/1 lost", "100ms c1 fault-began fault=stop-client\n 195ms c1/1 lost", ""},
 		}},
+		"renewals that fail": {LossNoticedInTime(50 * time.Millisecond), `
+			1ms n1 changed op=acquire value=x.c1 left=110ms
+			1ms n2 changed op=acquire value=x.c1 left=110ms
+			1ms n3 changed op=acquire value=x.c1 left=110ms
+			10ms c1/1 acquired left=100ms
+			40ms c1/1 jeopardized
+			50ms c1/1 observed held left=60ms
+			60ms n1 changed op=extend value=x.c1 left=110ms
+			90ms n2 changed op=extend value=x.c1 left=110ms
+			220ms c1/1 lost
+		`, map[string]edit{
+			"prolong it no more than a majority has": {"220ms c1/1 lost", "221ms c1/1 lost", "not lost"},
+			"prolong nothing with a minority":        {"90ms n2", "90ms n1", "not lost"},
+			"are over when one succeeds":             {"50ms c1/1 observed", "50ms c1/1 extended", "not lost"},
+		}},
 		"a release": {LossNoticedInTime(50 * time.Millisecond), `
 			10ms c1/1 acquired left=100ms
 			40ms c1/1 release-invoked held left=70ms

@@ -3,6 +3,8 @@ package judge
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,7 +16,8 @@ import (
 //   - A lease is reported as Lost at most late after its last known validity ([experiment.Acquired],
 //     [experiment.Observed], [experiment.Extended]) has run out. If an extension was requested since, an
 //     earlier known validity or a node's later promise may count instead, because a few replies to the request can
-//     prolong the lease.
+//     prolong the lease. Of renewals that fail, only the first has an event ([experiment.Jeopardized]). So until one
+//     succeeds, what a majority of the nodes has extended may count, too.
 //
 // A client that was paused at that time ([experiment.StopClient], [experiment.SuspendClient]) may be late after it
 // continues. If its machine slept, it has at least 250ms.
@@ -28,11 +31,17 @@ func LossNoticedInTime(late time.Duration) experiment.Invariant {
 				stops    = pausesOf(h)
 				terms    = make(map[experiment.LeaseID]*term)
 				promised = promises{values: make(map[string]*promise), fresh: make(map[claimant][]*promise)}
+				nodes    = make(map[string]bool)
 			)
+			for _, e := range h {
+				if e.Kind == experiment.Changed {
+					nodes[e.Node] = true
+				}
+			}
 			for _, e := range h {
 				promised.note(e)
 				if e.Kind == experiment.Acquired {
-					terms[e.ID()] = &term{late: late, pauses: stops, promised: promised.take(e)}
+					terms[e.ID()] = &term{late: late, majority: len(nodes)/2 + 1, pauses: stops, promised: promised.take(e)}
 				}
 				if t := terms[e.ID()]; t != nil {
 					if text := t.next(e); text != "" {
@@ -46,18 +55,21 @@ func LossNoticedInTime(late time.Duration) experiment.Invariant {
 // A term is what a client knows about the validity of its lease.
 type term struct {
 	late     time.Duration
+	majority int
 	pauses   faultTimes
 	promised *promise
 
 	word    event         // last event that stated a validity
 	most    time.Duration // latest end of validity that any event stated
 	asked   bool          // an extension was requested since word
+	failing bool          // a renewal has failed, and none has succeeded since
 	ended   event         // first event that shows the end; no Kind before
 	settled bool          // it was lost or released, or was reported as overdue
 }
 
 // next processes an event of the lease, and describes what is wrong with it, if anything.
 func (t *term) next(e event) string {
+	t.failing = e.Kind == experiment.Jeopardized || t.failing && e.Kind != experiment.Extended
 	switch {
 	case provesValidity(&e) && t.ended.Kind != "":
 		return fmt.Sprintf("%v on %q was valid again after %s at %v", e.ID(), e.Name, t.ended.Kind, t.ended.At)
@@ -106,8 +118,17 @@ type promises struct {
 
 // A promise is the latest time until which a node keeps a value, and how many times nodes have granted it.
 type promise struct {
-	until time.Duration
-	times int
+	until    time.Duration
+	times    int
+	extended map[string]time.Duration // by node: until when its last extension keeps it; not part of until
+}
+
+// extendedBy returns until when so many nodes have extended the value, or 0.
+func (p *promise) extendedBy(nodes int) time.Duration {
+	if len(p.extended) < nodes {
+		return 0
+	}
+	return slices.Sorted(maps.Values(p.extended))[len(p.extended)-nodes]
 }
 
 type claimant struct{ client, name string }
@@ -116,12 +137,18 @@ type claimant struct{ client, name string }
 func (p promises) note(e event) {
 	value := cmp.Or(e.Next, e.Value)
 	dot := strings.LastIndexByte(value, '.')
-	if e.Kind != experiment.Changed || dot < 0 || e.Op == "release" || e.Op == "extend" {
-		return // successful extensions have their own events
+	if e.Kind != experiment.Changed || dot < 0 || e.Op == "release" {
+		return
 	}
 	made := p.values[value]
+	if e.Op == "extend" {
+		if made != nil {
+			made.extended[e.Node] = e.At + e.Remaining
+		}
+		return
+	}
 	if made == nil {
-		made = new(promise)
+		made = &promise{extended: make(map[string]time.Duration)}
 		p.values[value] = made
 		who := claimant{value[dot+1:], e.Name}
 		p.fresh[who] = append(p.fresh[who], made)
@@ -151,6 +178,9 @@ func (t *term) limit() time.Duration {
 	limit := t.word.At + t.word.Remaining + t.late
 	if t.asked {
 		limit = max(limit, t.most+t.late, t.promised.until+t.late)
+	}
+	if t.failing {
+		limit = max(limit, t.promised.extendedBy(t.majority)+t.late)
 	}
 	for _, p := range t.pauses {
 		late := t.late
