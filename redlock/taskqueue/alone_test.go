@@ -391,8 +391,8 @@ func TestADeletedEntryIsNoLostAttempt(t *testing.T) {
 				return tc.err
 			}, taskqueue.WithVisibility(taskqueue.MinVisibility), taskqueue.WithHooks(l.hooks()))
 			<-begun
+			before := calls(t, c, "xclaim") // only the first extension after the deletion claims the entry
 			must(t, c.XDel(t.Context(), tasksKey, id).Err())
-			before := calls(t, c, "xclaim")
 			await(t, "an extension", func() bool { return calls(t, c, "xclaim") > before })
 			<-time.After(2 * taskqueue.MinVisibility) // in which others are due, and the visibility timeout ends
 			close(end)
