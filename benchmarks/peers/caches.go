@@ -171,10 +171,14 @@ func openRedsyncPoll(c *cacheClient) getter {
 // errTaken means that another client has the lock.
 var errTaken = errors.New("taken")
 
+// pollFor is how long a caller polls before it fails. Thousands of them can keep each other from a majority without end.
+const pollFor = 20 * time.Second
+
 // poll returns the cache around a lock. tryLock tries once to acquire it, and returns errTaken if another client has it.
 func (c *cacheClient) poll(tryLock func(ctx context.Context, name string) (benchmarks.Hold, error)) getter {
 	return func(ctx context.Context, key string, load loader) (string, error) {
-		for going := true; going; going = measure.Sleep(ctx, retryEvery) == nil {
+		end := time.Now().Add(pollFor)
+		for going := true; going && time.Now().Before(end); going = measure.Sleep(ctx, retryEvery) == nil {
 			if value, err := c.data.Get(ctx, key).Result(); !errors.Is(err, redis.Nil) {
 				return value, err
 			}
@@ -185,7 +189,7 @@ func (c *cacheClient) poll(tryLock func(ctx context.Context, name string) (bench
 				return "", err
 			}
 		}
-		return "", ctx.Err()
+		return "", cmp.Or(ctx.Err(), errTaken)
 	}
 }
 
