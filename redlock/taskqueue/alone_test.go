@@ -202,17 +202,33 @@ func TestWithoutTheRightToAskForGroups(t *testing.T) {
 func TestTurnsNeedTheRightToAskForGroups(t *testing.T) {
 	admin, turns := newClient(t), taskqueue.OneAtATime("ada")
 	createGroups(t, admin, "workers")
-	publish(t, admin, "first", turns)
+	first := publish(t, admin, "first", turns)
 	must(t, admin.Do(t.Context(), "ACL", "SETUSER", "guest", "on", "nopass", "~*", "+@all", "-xinfo").Err())
-	p, err := taskqueue.NewProducer[string](client(t, &redis.Options{Addr: admin.Options().Addr, Username: "guest", Password: "any"}), "mail")
+	guest := client(t, &redis.Options{Addr: admin.Options().Addr, Username: "guest", Password: "any"})
+	p, err := taskqueue.NewProducer[string](guest, "mail")
 	must(t, err)
 	before := contents(t, admin)
-	if _, err := p.Publish(t.Context(), "second", turns, taskqueue.Dedupe("k", time.Hour)); err == nil || errors.Is(err, taskqueue.ErrUnknown) {
-		t.Errorf("Publish: %v, want the server's refusal", err)
+	_, err = p.Publish(t.Context(), "second", turns, taskqueue.Dedupe("k", time.Hour))
+	if !strings.Contains(fmt.Sprint(err), "needs the command XINFO") || errors.Is(err, taskqueue.ErrUnknown) {
+		t.Errorf("Publish: %v, want a refusal that names the command", err)
+	}
+	if _, err := inspector(t, guest).Cancel(t.Context(), first); !strings.Contains(fmt.Sprint(err), "needs the command XINFO") {
+		t.Errorf("Cancel: %v, want a refusal that names the command", err)
 	}
 	if after := contents(t, admin); !reflect.DeepEqual(after, before) {
 		t.Errorf("it has written: %q, and before there was %q", after, before)
 	}
+
+	// A leader ends no turn, and a task that was delayed stays so. The log says what to do, and that is enough.
+	log := noticetest.Capture(t)
+	publish(t, admin, "delayed", turns, taskqueue.Delay(time.Millisecond))
+	lead(t, guest, 1)
+	await(t, "a line in the log", func() bool { return log.String() != "" })
+	if text := log.String(); !strings.Contains(text, "grant the user") || !strings.Contains(text, "XINFO") || stats(t, admin).Delayed != 1 {
+		t.Errorf("the log is %q, and the stats are %+v", text, stats(t, admin))
+	}
+	must(t, admin.Do(t.Context(), "ACL", "SETUSER", "guest", "+xinfo").Err())
+	await(t, "the task to join its line", func() bool { return stats(t, admin).InTurn == 1 })
 }
 
 // A task for a group that does not exist any more is for all, also for those who read the stream themselves.
@@ -391,9 +407,12 @@ func TestADeletedEntryIsNoLostAttempt(t *testing.T) {
 				return tc.err
 			}, taskqueue.WithVisibility(taskqueue.MinVisibility), taskqueue.WithHooks(l.hooks()))
 			<-begun
-			before := calls(t, c, "xclaim") // only the first extension after the deletion claims the entry
-			must(t, c.XDel(t.Context(), tasksKey, id).Err())
-			await(t, "an extension", func() bool { return calls(t, c, "xclaim") > before })
+			_, err := c.TxPipelined(t.Context(), func(both redis.Pipeliner) error { // only one extension after it claims the entry
+				both.XDel(t.Context(), tasksKey, id)
+				return both.ConfigResetStat(t.Context()).Err()
+			})
+			must(t, err)
+			await(t, "an extension", func() bool { return calls(t, c, "xclaim") > 0 })
 			<-time.After(2 * taskqueue.MinVisibility) // in which others are due, and the visibility timeout ends
 			close(end)
 			await(t, "the outcome", func() bool { return l.count(tc.want+" "+id) == 1 })

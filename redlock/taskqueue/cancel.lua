@@ -15,6 +15,7 @@
 local stream, id = KEYS[2], ARGV[3]
 local fields, found
 redis.call('XDEL', stream, '0-0') -- fails if the user may not
+groups_of(stream) -- so does this
 if id == '' then
   fields, found = unpacked(ARGV[4]) or {}, redis.call('ZREM', KEYS[3], ARGV[4])
 else

@@ -104,8 +104,8 @@
 //
 // A Redis user needs these commands on the keys of the queue. A Consumer whose user may not run GET, SET, ZRANGE,
 // ZRANGEBYSCORE and ZREM leaves delayed tasks to others, and says so in the log. With +object, a Maintainer that waits also
-// notices if the leader works on another server. Without +xinfo, a task with a key is refused when it should join its line; if
-// it was delayed, the tasks that are due after it wait, too.
+// notices if the leader works on another server. Without +xinfo, whatever concerns tasks with a key fails and says so. For a
+// Maintainer, that holds up other delayed tasks, too.
 //
 //	+hello +client|id +client|unblock +eval +evalsha +time +exists +pttl +get +set +setnx +del +hget +hset
 //	+zadd +zcard +zrange +zrangebyscore +zrem +zscan

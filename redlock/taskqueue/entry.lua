@@ -64,17 +64,20 @@ local function without(fields, name)
   return out
 end
 
--- groups_of returns what XINFO GROUPS says of a stream, or an error, which has no items. It asks once.
+-- groups_error returns why the groups of a stream are unknown, such as that the user may not ask for them, or nil. It asks once.
 local groups
-local function groups_of(stream)
+local function groups_error(stream)
   groups = groups or redis.pcall('XINFO', 'GROUPS', stream)
-  return groups
+  return groups.err and not string.find(groups.err, 'no such key') and groups.err or nil
 end
 
--- may_list_groups reports whether the user may ask for the groups.
-local function may_list_groups(stream)
-  local err = groups_of(stream).err
-  return not err or string.find(err, 'no such key')
+-- groups_of returns what XINFO GROUPS says of a stream; without a stream an error, which has no items. It fails if the groups are
+-- unknown: they would be taken for destroyed, and tasks with one key would run at once.
+local function groups_of(stream)
+  if groups_error(stream) then
+    error('this needs the command XINFO: ' .. groups.err)
+  end
+  return groups
 end
 
 -- name_others adds a field to the list set for each other group of the stream, when a group is about to add a task again for
@@ -103,7 +106,7 @@ end
 -- the task after a group was renamed. If a group has got the task by itself, the fields stay, and each group decides; see skip.lua.
 local function addressed(stream, fields)
   local group = field(fields, 'group')
-  if not group or not may_list_groups(stream) then
+  if not group or groups_error(stream) then
     return fields -- if the user may not ask, the group may exist
   end
   for _, each in ipairs(groups_of(stream)) do

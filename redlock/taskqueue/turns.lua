@@ -98,9 +98,6 @@ local function join(stream, fields, task)
   local first = first_in(turns, pack({key}), 1)[1] -- of all groups
   local readers = {field(fields, 'group')}
   if not readers[1] then
-    if not may_list_groups(stream) then
-      redis.call('XINFO', 'GROUPS', stream) -- fails: in the line for all groups, the task would run beside those of a group's own
-    end
     for i, each in ipairs(groups_of(stream)) do
       readers[i] = each[2]
     end
