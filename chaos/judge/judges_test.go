@@ -212,6 +212,7 @@ func TestJudgesOnKnownHistories(t *testing.T) {
 		`, map[string]edit{
 			"prolong it no more than a majority has": {"220ms c1/1 lost", "221ms c1/1 lost", "not lost"},
 			"prolong nothing with a minority":        {"90ms n2", "90ms n1", "not lost"},
+			"prolong nothing without a reply":        {"90ms n2", "80ms c1 fault-began fault=cut-reply\n 90ms n2", "not lost"},
 			"are over when one succeeds":             {"50ms c1/1 observed", "50ms c1/1 extended", "not lost"},
 		}},
 		"a release": {LossNoticedInTime(50 * time.Millisecond), `

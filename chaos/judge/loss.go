@@ -17,7 +17,7 @@ import (
 //     [experiment.Observed], [experiment.Extended]) has run out. If an extension was requested since, an
 //     earlier known validity or a node's later promise may count instead, because a few replies to the request can
 //     prolong the lease. Of renewals that fail, only the first has an event ([experiment.Jeopardized]). So until one
-//     succeeds, what a majority of the nodes has extended may count, too.
+//     succeeds, what a majority of the nodes has extended may count, too, unless their replies were cut off.
 //
 // A client that was paused at that time ([experiment.StopClient], [experiment.SuspendClient]) may be late after it
 // continues. If its machine slept, it has at least 250ms.
@@ -33,6 +33,7 @@ func LossNoticedInTime(late time.Duration) experiment.Invariant {
 				promised = promises{values: make(map[string]*promise), fresh: make(map[claimant][]*promise)}
 				nodes    = make(map[string]bool)
 			)
+			promised.cuts = slices.DeleteFunc(faultsOf(h), func(f faultTime) bool { return f.kind != experiment.CutReply })
 			for _, e := range h {
 				if e.Kind == experiment.Changed {
 					nodes[e.Node] = true
@@ -114,6 +115,7 @@ func (t *term) end(e event) string {
 type promises struct {
 	values map[string]*promise
 	fresh  map[claimant][]*promise // not yet used by a lease of the claimant
+	cuts   faultTimes              // of replies
 }
 
 // A promise is the latest time until which a node keeps a value, and how many times nodes have granted it.
@@ -142,7 +144,7 @@ func (p promises) note(e event) {
 	}
 	made := p.values[value]
 	if e.Op == "extend" {
-		if made != nil {
+		if made != nil && !p.cuts.hit(value[dot+1:], e.Node, e.At, e.At) {
 			made.extended[e.Node] = e.At + e.Remaining
 		}
 		return
