@@ -113,11 +113,11 @@ func (a attacking) run(stdout, stderr io.Writer) int {
 		code = exitBroken
 		_, _ = fmt.Fprintf(stdout, "VIOLATION %s: %s\n", v.Invariant, v.Violations[0].Text)
 	}
-	err = a.write(&campaign.Results{Started: began.UTC(), Took: ended.Sub(began), For: a.lasts, Runs: []campaign.Run{run}})
-	if code == 0 {
-		err = errors.Join(err, unsure)
+	results := &campaign.Results{Started: began.UTC(), Took: ended.Sub(began), For: a.lasts, Runs: []campaign.Run{run}}
+	if code == 0 && unsure != nil {
+		code, results.Err = report(stderr, unsure), unsure.Error()
 	}
-	return max(code, report(stderr, err))
+	return max(code, report(stderr, a.write(results)))
 }
 
 // around is how much of a history is shown before an attack.

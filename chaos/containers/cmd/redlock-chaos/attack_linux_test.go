@@ -104,7 +104,11 @@ func TestAnAttackOnAServiceWithAHistory(t *testing.T) {
 		"nothing but grants":      {line(0, "worker 1", "granted") + line(0, "worker 2", "granted"), exitFailed, "how long a lock was held"},
 		"nothing about that time": {line(-time.Hour, "former worker", "granted"), exitFailed, "during the attack"},
 	} {
-		code, stdout, stderr := called(t, "attack", "--for", "1ms", "--history", write(t, "history", tc.history), "--out", folder, "pause", "container:web")
+		junit := filepath.Join(t.TempDir(), "junit.xml")
+		code, stdout, stderr := called(t, "attack", "--for", "1ms", "--history", write(t, "history", tc.history), "--out", folder, "--junit", junit, "pause", "container:web")
+		if text, err := os.ReadFile(junit); err == nil && bytes.Contains(text, []byte("<failure")) != (code != 0) {
+			t.Errorf("%s: exit code %d, but for CI it writes\n%s", name, code, text)
+		}
 		if code != tc.code || !strings.Contains(stdout+stderr, tc.says) {
 			t.Errorf("%s: exit code %d, want %d, and %q in\n%s%s", name, code, tc.code, tc.says, stdout, stderr)
 		}

@@ -75,6 +75,9 @@ func TestWithoutAnEngine(t *testing.T) {
 			t.Errorf("exit code %d, output without %q:\n%s", code, want, out)
 		}
 	}
+	if _, out, _ := called(t, "--list", "--scenario", "stall"); !strings.Contains(out, "stall") || strings.Contains(out, "full-disk") {
+		t.Errorf("stall is taken for all:\n%s", out)
+	}
 	t.Setenv("CI", "true")
 	if code, _, stderr := called(t, "--list"); code != exitFailed || !strings.Contains(stderr, "no Docker Engine") {
 		t.Errorf("with CI=true: exit code %d, output %q", code, stderr)
