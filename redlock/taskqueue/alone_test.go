@@ -222,6 +222,7 @@ func TestTurnsNeedTheRightToAskForGroups(t *testing.T) {
 	// A leader ends no turn, and a task that was delayed stays so. The log says what to do, and that is enough.
 	log := noticetest.Capture(t)
 	publish(t, admin, "delayed", turns, taskqueue.Delay(time.Millisecond))
+	await(t, "the time of the task", func() bool { return time.Now().After(stats(t, admin).NextDue) })
 	lead(t, guest, 1)
 	await(t, "a line in the log", func() bool { return log.String() != "" })
 	if text := log.String(); !strings.Contains(text, "grant the user") || !strings.Contains(text, "XINFO") || stats(t, admin).Delayed != 1 {
