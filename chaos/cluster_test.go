@@ -220,6 +220,35 @@ func TestAFaultThatAClusterCannotMakeFailsTheRun(t *testing.T) {
 	})
 }
 
+// A sleeper is a cluster that only notes for how long its nodes are told to sleep.
+type sleeper struct {
+	chaos.Cluster
+	told time.Duration
+}
+
+func (s *sleeper) Inject(_ context.Context, f chaos.Fault) (mend func() error, err error) {
+	s.told = f.For
+	return func() error { return nil }, nil
+}
+
+// Nothing wakes a server that sleeps, so it must be told beforehand when the fault ends.
+func TestASleepEndsWithTheFaults(t *testing.T) {
+	for name, tc := range map[string]struct{ planned, want time.Duration }{
+		"one that ends in time keeps its length": {time.Second, time.Second},
+		"one that is too long is cut":            {time.Hour, 3 * time.Second},
+		"one without a length lasts to the end":  {0, 3 * time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := plain(chaos.Fault{Kind: chaos.Sleep, Nodes: []int{0}, At: time.Second, For: tc.planned})
+			s.For = 4 * time.Second
+			cluster := &sleeper{Cluster: chaos.NewMemory(1, chaos.Network{})}
+			if _, _, err := chaos.Run(t.Context(), s, cluster, chaos.Settings{}); err != nil || cluster.told.Round(time.Millisecond) != tc.want {
+				t.Errorf("%s: told to sleep for %v, want %v; error %v", name, cluster.told, tc.want, err)
+			}
+		})
+	}
+}
+
 // If the context of a run ends, Run returns after it has ended all faults and closed everything. Otherwise the bubble
 // would fail.
 func TestARunCanBeEnded(t *testing.T) {

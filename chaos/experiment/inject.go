@@ -1,6 +1,7 @@
 package experiment
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -94,8 +95,8 @@ func (p *play) runFault(ctx context.Context, f Fault, end, delay time.Duration) 
 	if !began || err != nil {
 		return err
 	}
-	if f.Kind == Stall || f.Kind == Sleep { // these cannot be ended early
-		f.For = min(f.For, end-p.cluster.Now())
+	if left := end - p.cluster.Now(); f.Kind == Stall || f.Kind == Sleep { // a cluster may be unable to end these early
+		f.For = min(cmp.Or(f.For, left), left)
 	}
 	p.recordFault(FaultBegan, f)
 	mend, err := p.cluster.Inject(ctx, f)

@@ -155,7 +155,7 @@ func (s Scenario) Validate() error {
 	rule(s.For <= 0, "it lasts %v: want a positive duration", s.For)
 	rule(s.Apart < 0 || s.Quarantine < 0, "faults %v apart, and %v after restarts", s.Apart, s.Quarantine)
 	rule(s.Calm < 0, "calm of %v is negative", s.Calm)
-	rule(len(s.Holds)+len(s.Breaks) == 0, "it has nothing to judge by: name what holds, see Default")
+	rule(len(s.Holds)+len(s.Breaks) == 0, "it has nothing to judge by: name what holds, see judge.Default")
 	for i, f := range s.Schedule {
 		if err := f.validate(s.Nodes, s.Load.Clients); err != nil {
 			faults = append(faults, fmt.Errorf("fault %d (%s): %w", i, f.Kind, err))
