@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
+	"github.com/quorumlock/quorumlock/chaos/trace"
 )
 
 // A Stage defines where scenarios run, and who observes them.
@@ -61,16 +62,17 @@ func Play(ctx context.Context, p Plan, scenarios []chaos.Scenario, stage Stage) 
 			break
 		}
 		watched := &watch{stage: stage, progress: Progress{Scenario: s.Name, Number: i + 1, Count: len(scenarios), For: s.For}}
-		run, err := watched.play(ctx, p.Seed, s)
+		run, h, err := watched.play(ctx, p.Seed, s)
 		if err != nil {
 			run.Err = err.Error()
 			errs = append(errs, fmt.Errorf("campaign: scenario %s: %w", s.Name, err))
 		}
 		results.Runs = append(results.Runs, run)
 		watched.tell(&run)
-		if p.Servers > 0 && run.Report.Covered.Acquired == 0 { // another scenario would not change that
-			results.Err = silence(run)
-			break
+		if p.Servers > 0 {
+			if results.Err = silence(run, h); results.Err != "" { // another scenario would not change that
+				break
+			}
 		}
 	}
 	if err := ctx.Err(); err != nil {
@@ -82,9 +84,12 @@ func Play(ctx context.Context, p Plan, scenarios []chaos.Scenario, stage Stage) 
 	return results, errors.Join(errs...)
 }
 
-// silence says why nothing can be judged if no program has got a lock.
-func silence(run Run) string {
-	if run.Err != "" {
+// silence says why programs have written too little to be judged, or returns "".
+func silence(run Run, h chaos.History) string {
+	switch {
+	case run.Report.Covered.Acquired > 0:
+		return trace.Lacking(h)
+	case run.Err != "":
 		return "the program failed before it had got a lock"
 	}
 	return `no program has written that a lock was "granted" to it: does it write the lines of docs/histories.md, and flush its output after each?`
@@ -101,12 +106,12 @@ type watch struct {
 	start    time.Time
 }
 
-func (w *watch) play(ctx context.Context, seed uint64, s chaos.Scenario) (Run, error) {
+func (w *watch) play(ctx context.Context, seed uint64, s chaos.Scenario) (Run, chaos.History, error) {
 	w.start = time.Now()
 	if w.stage.History != nil {
 		var err error
 		if w.out, err = w.stage.History(s.Name); err != nil {
-			return Run{Scenario: s.Name, About: s.About}, err
+			return Run{Scenario: s.Name, About: s.About}, nil, err
 		}
 	}
 	settings := chaos.Settings{Seed: seed, Out: w}
@@ -122,7 +127,7 @@ func (w *watch) play(ctx context.Context, seed uint64, s chaos.Scenario) (Run, e
 	if w.stage.Check != nil && err == nil {
 		report.Verdicts = append(report.Verdicts, w.stage.Check(ctx, s.Name)...)
 	}
-	return newRun(s, report, h), err
+	return newRun(s, report, h), h, err
 }
 
 // everySecond reports the progress every second until stop is called.

@@ -99,7 +99,7 @@ func (a attacking) run(stdout, stderr io.Writer) int {
 		}
 		if len(t.Faults) > 0 {
 			unsure = fmt.Errorf("cannot tell: %s left out, first %v", count(len(t.Faults), "line"), t.Faults[0])
-		} else if why := lacking(t); why != "" {
+		} else if why := trace.Lacking(t.History); why != "" {
 			unsure = errors.New("cannot tell: " + why)
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorumlock/quorumlock/chaos/experiment"
 	"github.com/quorumlock/quorumlock/chaos/trace"
 )
 
@@ -125,12 +124,12 @@ func tellFindings(out io.Writer, t *trace.Trace) int {
 		_, _ = fmt.Fprintf(out, "left out: %v\n", f)
 	}
 	did := fmt.Sprintf("%s given to %s, whose clocks differ by up to %v", count(t.Granted, "lock"), count(t.Clients, "client"), t.Clocks.Round(time.Microsecond))
-	switch {
+	switch lacking := trace.Lacking(t.History); {
 	case broken > 0:
 		_, _ = fmt.Fprintf(out, "BROKEN: %s in %s\n", count(broken, "finding"), did)
 		return exitBroken
-	case lacking(t) != "":
-		_, _ = fmt.Fprintln(out, "CANNOT TELL:", lacking(t))
+	case lacking != "":
+		_, _ = fmt.Fprintln(out, "CANNOT TELL:", lacking)
 	case len(findings)+len(t.Faults) > 0:
 		_, _ = fmt.Fprintf(out, "CANNOT TELL: nothing is certain in %s\n", did)
 	default:
@@ -138,20 +137,6 @@ func tellFindings(out io.Writer, t *trace.Trace) int {
 		return 0
 	}
 	return exitFailed
-}
-
-// lacking returns why no overlap could show in a history, or "".
-func lacking(t *trace.Trace) string {
-	lasts := func(e experiment.Event) bool {
-		return e.Lease != 0 && !slices.Contains([]experiment.Kind{experiment.AcquireInvoked, experiment.Refused, experiment.Acquired}, e.Kind)
-	}
-	switch {
-	case t.Granted == 0:
-		return "no line says that a lock was granted"
-	case t.Granted > 1 && !slices.ContainsFunc(t.History, lasts):
-		return `no line says how long a lock was held, as "valid", "renewed" and "released" do`
-	}
-	return ""
 }
 
 // count returns the number with the noun, such as "1 lock" or "2 locks".

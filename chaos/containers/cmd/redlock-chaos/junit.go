@@ -94,8 +94,8 @@ func junitOfTrace(t *trace.Trace) junit {
 	for _, f := range t.Faults {
 		s.add(fmt.Sprintf("%s:%d", f.File, f.Line), f.String())
 	}
-	if s.Tests == 0 && lacking(t) != "" {
-		s.add("locks", lacking(t))
+	if lacking := trace.Lacking(t.History); s.Tests == 0 && lacking != "" {
+		s.add("locks", lacking)
 	} else if s.Tests == 0 {
 		s.add("locks")
 	}

@@ -66,7 +66,8 @@ func TestProgramsThatDoNotFollowTheProtocol(t *testing.T) {
 	program(t, "")
 	for client, want := range map[string]string{
 		"no-such-program": "not found",
-		`sh -c 'while echo "{\"event\":\"granted\"}"; do sleep 0.5; done'`: `"lock" is missing`,
+		`sh -c 'while echo "{\"event\":\"granted\"}"; do sleep 0.5; done'`:                                        `"lock" is missing`,
+		`sh -c 'while echo "{\"time\":$(date +%s.%N),\"event\":\"granted\",\"lock\":\"x\"}"; do sleep 0.5; done'`: "how long a lock was held",
 	} {
 		code, stdout, stderr := called(t, "run", "--client", client, "--scenario", "script-flush", "--for", "9s")
 		if code == 0 || !strings.Contains(stdout+stderr, want) {
