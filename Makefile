@@ -121,7 +121,7 @@ bench: redis ### this lock beside others: figures and plots in benchmarks/result
 	cd benchmarks/peers && go run ./bench -plan $(PLAN) -out ../results
 
 .PHONY: growth
-growth: redis ## whether ten and a hundred times as much work costs more than that, in ten minutes; OLD=DIR measures another checkout beside this one
+growth: redis ## whether ten and a hundred times as much work costs more than that, in five minutes; OLD=DIR measures another checkout beside this one
 	go run ./benchmarks/growth $(if $(OLD),-old $(OLD))
 
 .PHONY: microbench

@@ -1,7 +1,7 @@
 // Command growth shows whether the cost of work grows faster than the work. It runs each of its rows with an amount, ten
 // times as much and a hundred times as much, and compares the cost of one item:
 //
-//	go run ./benchmarks/growth                 # about ten minutes
+//	go run ./benchmarks/growth                 # about five minutes
 //	go run ./benchmarks/growth -row cold       # only rows whose name has this text
 //	go run ./benchmarks/growth -old DIR        # also measures another checkout, in turns
 //
