@@ -93,13 +93,14 @@ func (a attacking) run(stdout, stderr io.Writer) int {
 		if err != nil {
 			return report(stderr, err)
 		}
-		run = campaign.Witnessed(name, t.Clocks, during(t, chaos.FaultKind(a.fault), a.targets, began, ended))
+		h := during(t, chaos.FaultKind(a.fault), a.targets, began, ended)
+		run = campaign.Witnessed(name, t.Clocks, h)
 		if run.Report.Covered.Acquired == 0 {
 			return report(stderr, fmt.Errorf("no line of %s says who had a lock during the attack", strings.Join(a.histories, ", ")))
 		}
 		if len(t.Faults) > 0 {
 			unsure = fmt.Errorf("cannot tell: %s left out, first %v", count(len(t.Faults), "line"), t.Faults[0])
-		} else if why := trace.Lacking(t.History); why != "" {
+		} else if why := trace.Lacking(h); why != "" {
 			unsure = errors.New("cannot tell: " + why)
 		}
 	}

@@ -47,6 +47,7 @@ func TestTheHistoryOnThePage(t *testing.T) {
 
 func TestJudgingHistories(t *testing.T) {
 	const held = `{"time":1,"client":"a","event":"granted","lock":"x"}` + "\n"
+	const another = `{"time":9,"client":"a","event":"granted","lock":"y"}` + "\n"
 	const later = `{"time":5,"client":"b","event":"granted","lock":"x"}` + "\n" + `{"time":6,"client":"b","event":"released","lock":"x"}` + "\n"
 	for name, tc := range map[string]struct {
 		args []string
@@ -54,7 +55,8 @@ func TestJudgingHistories(t *testing.T) {
 		says string
 	}{
 		"a holder has died":       {[]string{write(t, "a", held+later)}, 0, "ok: 2 locks"},
-		"one writes only grants":  {[]string{write(t, "a", held+later+strings.Replace(held, "1", "9", 1))}, exitFailed, "no line of a says how long"},
+		"one writes only grants":  {[]string{write(t, "a", held+later+another)}, exitFailed, "no line of a says how long"},
+		"and their losses":        {[]string{write(t, "a", held+later+another+strings.Replace(another, "granted", "lost", 1))}, exitFailed, "no line of a"},
 		"nothing was held twice":  {[]string{write(t, "a", held)}, 0, "ok: 1 lock given to 1 client,"},
 		"a file that is empty":    {[]string{write(t, "a", "")}, exitFailed, "no line says that a lock was granted"},
 		"nothing but grants":      {[]string{write(t, "a", held+strings.Replace(held, `"a"`, `"b"`, 1))}, exitFailed, "how long a lock was held"},
