@@ -104,7 +104,7 @@ func fullBeforeTick(t *testing.T, ahead time.Duration) (*redis.Client, <-chan st
 			default:
 			}
 		}))
-	await(t, "the leader", func() bool { return stats(t, c).Token == 7 })
+	await(t, "the schedule", func() bool { return c.HExists(t.Context(), cronKey, "once").Val() })
 	fillMemory(t, c, func(redis.Pipeliner) {})
 	if time.Now().Before(tick.Time) {
 		return c, refused

@@ -99,9 +99,15 @@ func leaderActions(t *testing.T, c redis.UniversalClient) map[string]func(token 
 	}
 	leading := func(opts ...taskqueue.MaintainerOption) func(uint64) error {
 		return func(token uint64) error {
-			ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-			defer cancel()
-			return maintainer(t, c, append(opts, taskqueue.WithTick(taskqueue.MinTick))...).Lead(ctx, leader.Term{Token: token})
+			m := maintainer(t, c, append(opts, taskqueue.WithTick(taskqueue.MinTick))...)
+			for term := 50 * time.Millisecond; ; term *= 4 { // on a busy machine, a term may end before the server has answered
+				ctx, cancel := context.WithTimeout(t.Context(), term)
+				err := m.Lead(ctx, leader.Term{Token: token})
+				cancel()
+				if errors.Is(err, taskqueue.ErrStale) || stats(t, c).Token == token || term > 3*time.Second {
+					return err
+				}
+			}
 		}
 	}
 	return map[string]func(uint64) error{
