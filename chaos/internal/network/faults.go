@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
@@ -16,11 +17,11 @@ type Faults struct {
 	line     Line
 	recorder *experiment.Recorder
 	met      experiment.Event // template
+	drops    atomic.Int64     // not under mu: a line asks for it under its own mutex, which a change takes under mu
 
 	mu    sync.Mutex
 	slow  []*experiment.Fault // delays and losses
 	holds map[faultproxy.Direction]int
-	drops int
 }
 
 // A Line carries messages between a client and a node, and can be disturbed: a [Link] or a [faultproxy.Proxy].
@@ -58,7 +59,7 @@ func (f *Faults) Start(fault experiment.Fault) (mend func(), err error) {
 	case kind == experiment.Reset:
 		f.line.Reset()
 	case kind == experiment.DropReply:
-		end = f.change(func(by int) { f.drops += by })
+		end = f.change(func(by int) { f.drops.Add(int64(by)) })
 	default:
 		return nil, fmt.Errorf("%w: %s", experiment.ErrUnsupported, kind)
 	}
@@ -111,11 +112,7 @@ func (f *Faults) count(kind experiment.FaultKind) int {
 }
 
 // Drops reports whether replies are to be dropped now.
-func (f *Faults) Drops() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.drops > 0
-}
+func (f *Faults) Drops() bool { return f.drops.Load() > 0 }
 
 // Hold holds all messages in the given directions until the returned function is called and no other hold remains.
 func (f *Faults) Hold(dir faultproxy.Direction) (release func()) {
