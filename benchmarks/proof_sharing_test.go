@@ -215,8 +215,8 @@ func TestProveSeveralDisputedLocksBesideRetries(t *testing.T) {
 		t.Logf("%.0f times, the longest wait %v; with retries %.0f, %v", ours.total(), ours.longest, theirs.total(), theirs.longest)
 		ratios = append(ratios, ours.total()/max(theirs.total(), 1))
 	}
-	// Any two sets overlap, so holders take turns: as fast as for a single name, that would be less than 2.
-	atLeast(t, "4 of 6 disputed names, in times of releasing all and trying again", MedianOf(ratios), 1.2)
+	// Any two sets overlap, so holders take turns: as fast as for a single name, that would be about 1.75 on two cores.
+	atLeast(t, "4 of 6 disputed names, in times of releasing all and trying again", MedianOf(ratios), 1.4)
 }
 
 // anyPermit works with one of n permits, or with the ordinary lock if n is 1.
