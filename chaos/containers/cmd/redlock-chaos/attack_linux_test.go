@@ -102,7 +102,7 @@ func TestAnAttackOnAServiceWithAHistory(t *testing.T) {
 		"held once":               {long + line(0, "worker 1", "valid"), 0, "ok: mutual-exclusion"},
 		"a line that is wrong":    {long + line(0, "worker 1", "valid") + "b\n", exitFailed, "cannot tell: 1 line left out"},
 		"nothing but grants":      {line(0, "worker 1", "granted") + line(0, "worker 2", "granted"), exitFailed, "how long a lock was held"},
-		"releases only long ago":  {strings.Replace(long, "former worker", "worker 2", 2) + line(0, "worker 1", "granted") + line(0, "worker 2", "granted"), exitFailed, "how long a lock was held"},
+		"releases only long ago":  {line(-time.Hour, "worker 2", "granted") + line(-time.Hour, "worker 2", "released") + line(0, "worker 1", "granted") + line(0, "worker 2", "granted"), exitFailed, "how long a lock was held"},
 		"nothing about that time": {line(-time.Hour, "former worker", "granted"), exitFailed, "during the attack"},
 	} {
 		junit := filepath.Join(t.TempDir(), "junit.xml")
