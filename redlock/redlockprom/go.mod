@@ -7,8 +7,8 @@ toolchain go1.26.8
 require (
 	github.com/prometheus/client_golang v1.25.0
 	github.com/quorumlock/quorumlock v0.0.0-20261220160848-d27934656d4e
-	github.com/redis/go-redis/v9 v9.23.0
-	golang.org/x/sync v0.23.0
+	github.com/redis/go-redis/v9 v9.24.1
+	golang.org/x/sync v0.25.0
 )
 
 require (
@@ -19,7 +19,7 @@ require (
 	github.com/prometheus/common v0.72.0 // indirect
 	github.com/prometheus/procfs v0.22.0 // indirect
 	go.uber.org/atomic v1.12.0 // indirect
-	golang.org/x/sys v0.48.0 // indirect
+	golang.org/x/sys v0.51.0 // indirect
 	google.golang.org/protobuf v1.36.12 // indirect
 )
 
