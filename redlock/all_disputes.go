@@ -12,8 +12,8 @@ import (
 const (
 	// disputeTime is for how long a name counts as disputed after a call for several locks has found it held.
 	disputeTime = time.Second
-	// maxDisputes is the number of names from which on those are forgotten whose time is over.
-	maxDisputes = 128
+	// minDisputeSweep is the smallest number of names at which expired ones are removed.
+	minDisputeSweep = 128
 )
 
 // disputes are the names that calls for several locks of this Locker have lately found held. Another attempt to get all at
@@ -21,6 +21,9 @@ const (
 type disputes struct {
 	mu    sync.Mutex
 	until map[string]clock.Instant
+	// sweepAt is the number of names at which expired ones are removed next. It is twice the number that the last sweep
+	// left, so that sweeping costs a constant time per name.
+	sweepAt int
 }
 
 // note records that a name is held.
@@ -30,8 +33,9 @@ func (d *disputes) note(name string, now clock.Instant) {
 	if d.until == nil {
 		d.until = make(map[string]clock.Instant)
 	}
-	if len(d.until) >= maxDisputes {
+	if len(d.until) >= max(d.sweepAt, minDisputeSweep) {
 		maps.DeleteFunc(d.until, func(_ string, until clock.Instant) bool { return !now.Before(until) })
+		d.sweepAt = 2 * len(d.until)
 	}
 	d.until[name] = now.Add(disputeTime)
 }

@@ -3,10 +3,12 @@ package redlock
 import (
 	"errors"
 	"log/slog"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
@@ -114,5 +116,23 @@ func TestLogHooksSetEveryHook(t *testing.T) {
 	}
 	if got := strings.Count(out.String(), "level=WARN"); got != 6 {
 		t.Errorf("%d warnings, want 6:\n%s", got, out.String())
+	}
+}
+
+// A sweep reads the whole map, so sweeping on every insert would take quadratic time.
+func TestDisputedNamesAreSweptWhenTheirNumberHasDoubled(t *testing.T) {
+	var d disputes
+	for i := range 200 {
+		d.note("early "+strconv.Itoa(i), 0) // one sweep, at 128 names
+	}
+	later := clock.Instant(0).Add(disputeTime)
+	for i := range 56 {
+		d.note("late "+strconv.Itoa(i), later)
+	}
+	if len(d.until) != 256 {
+		t.Errorf("%d names before the number has doubled, want all 256", len(d.until))
+	}
+	if d.note("last", later); len(d.until) != 57 {
+		t.Errorf("%d names after the number has doubled, want the 57 that have not expired", len(d.until))
 	}
 }
