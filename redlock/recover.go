@@ -37,11 +37,12 @@ func (l *Locker) Recover(ctx context.Context, name string, opts ...AcquireOption
 	if !c.cfg.labelled || c.cfg.holder == "" {
 		return nil, errNoHolder
 	}
-	lock, before, left, err := l.findAnyOwn(ctx, name, c.cfg)
+	slot, before, left, err := l.findAnyOwn(ctx, name, c.cfg)
 	if err != nil {
 		return nil, err
 	}
-	if took := l.since(c.Started); took > nodeTimeout(c.cfg.ttl) {
+	lock, searches := PermitName(name, slot), 1+slot/keysPerSearch
+	if took := l.since(c.Started); took > time.Duration(searches)*nodeTimeout(c.cfg.ttl) {
 		// This process was paused. The owner may have given up on this call meanwhile, and acquired the lock again.
 		return nil, fmt.Errorf("%w for %q: the nodes' answers were processed only %v after the call", ErrNoQuorum, name, took)
 	}
@@ -97,10 +98,10 @@ var errNoHolder = configError(errors.New("the holder's label is missing or empty
 // keysPerSearch is the number of permits about which the nodes are asked at once.
 const keysPerSearch = 128
 
-// findAnyOwn is findOwn for any of the name's permits. It also returns the name of that lock.
+// findAnyOwn is findOwn for any of the name's permits. It also returns the slot of the permit that it found.
 func (l *Locker) findAnyOwn(
 	ctx context.Context, name string, cfg *leaseConfig,
-) (lock string, values []string, left time.Duration, err error) {
+) (slot int, values []string, left time.Duration, err error) {
 	var failed error
 	for first := 0; first < cfg.permits; first += keysPerSearch {
 		found := make([]struct {
@@ -114,14 +115,14 @@ func (l *Locker) findAnyOwn(
 		})
 		for i, f := range found {
 			if f.err == nil {
-				return PermitName(name, first+i), f.values, f.left, nil
+				return first + i, f.values, f.left, nil
 			}
 			if searchRank(f.err) > searchRank(failed) {
 				failed = f.err
 			}
 		}
 	}
-	return "", nil, 0, failed
+	return 0, nil, 0, failed
 }
 
 // searchRank orders the errors of a search. With a higher one, more may be true: all permits are held by others, some are

@@ -316,3 +316,17 @@ func TestRecoverOfAKeyWithoutATTL(t *testing.T) {
 		f.gone()
 	})
 }
+
+// Permits are searched 128 at a time, so the last of 1,024 takes eight round trips.
+func TestRecoverReachesEveryPermitOnDistantNodes(t *testing.T) {
+	inBubbles(t, map[string]int{"the first search": 5, "the last search": 1000}, func(t *testing.T, f *fleet, slot int) {
+		l := f.locker(redlock.WithHolder("worker"))
+		mustTry(t, l, redlock.PermitName("pool", slot))
+		f.each(5, func(n *memnode.Node) { n.Delay(35*time.Millisecond, 35*time.Millisecond) })
+		lease, err := l.Recover(t.Context(), "pool", redlock.WithPermits(1024))
+		must(t, err)
+		if want := redlock.PermitName("pool", slot); lease.Name() != want {
+			t.Errorf("recovered %q, want %q", lease.Name(), want)
+		}
+	})
+}
