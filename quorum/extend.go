@@ -52,10 +52,15 @@ func (c *Claim) extend(t *extending, done func(error)) *round {
 // extended returns the outcome of an extension that is decided.
 func (r *round) extended() error {
 	r.engine.updateLatency(r)
-	if r.votes.mine.Outcome() == Reached {
+	return r.votes.stillHeld()
+}
+
+// stillHeld returns nil if enough nodes have confirmed a value that was granted earlier, and otherwise a [*MissError].
+func (v *votes) stillHeld() error {
+	if v.mine.Outcome() == Reached {
 		return nil
 	}
-	miss := r.votes.miss()
+	miss := v.miss()
 	if miss.Reason != NoQuorum && miss.Reason != Busy {
 		miss.Reason, miss.Holder = Gone, ""
 	}

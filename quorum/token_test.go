@@ -380,9 +380,10 @@ func TestResumeIsNumbered(t *testing.T) {
 		want  uint64
 		asked string
 	}
+	const noRaise = "inspect extend|inspect extend|inspect extend"
 	inBubbles(t, map[string]test{
-		"with its token":                              {100, numbered(900), func(*fleet) {}, 100, "extend|extend|extend"},
-		"without, if none is asked":                   {0, terms, func(*fleet) {}, 0, "extend|extend|extend"},
+		"with its token":                              {100, numbered(900), func(*fleet) {}, 100, noRaise},
+		"without, if none is asked":                   {0, terms, func(*fleet) {}, 0, noRaise},
 		"without: a new one":                          {0, numbered(900), func(*fleet) {}, 900, ""},
 		"without: more than the nodes gave the other": {0, numbered(5), func(*fleet) {}, 101, ""},
 		"without, and the nodes differ": {0, numbered(900), func(f *fleet) {
@@ -402,7 +403,8 @@ func TestResumeIsNumbered(t *testing.T) {
 		if claim.Token() != tc.want {
 			t.Errorf("token %d, want %d", claim.Token(), tc.want)
 		}
-		if got := f.asked(); tc.asked != "" && got != tc.asked {
+		// The check that precedes the extension may reach the slowest node after it.
+		if got := strings.ReplaceAll(f.asked(), "extend inspect", "inspect extend"); tc.asked != "" && got != tc.asked {
 			t.Errorf("the nodes were asked to %q, want %q", got, tc.asked)
 		}
 		f.release(before)

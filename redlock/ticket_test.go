@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/quorumlock/quorum/memnode"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -109,5 +110,29 @@ func TestDetachEndsARenewalUnderWay(t *testing.T) {
 		if n := f.keys(); n != 4 {
 			t.Errorf("%d nodes have the key, want the 4 that had it", n)
 		}
+	})
+}
+
+// Leftovers that a failed Resume extended would keep their nodes from voting for anybody else.
+func TestAFailedResumeExtendsNothing(t *testing.T) {
+	type test struct {
+		fault func(*memnode.Node)
+		want  error
+	}
+	tests := map[string]test{
+		"a majority has lost the lock": {func(n *memnode.Node) { n.Drop("job") }, redlock.ErrLost},
+		"a majority does not answer":   {(*memnode.Node).Cut, redlock.ErrNoQuorum},
+	}
+	inBubbles(t, tests, func(t *testing.T, f *fleet, tc test) {
+		l := f.locker()
+		lease := mustTry(t, l, "job", redlock.WithTTL(2*time.Second))
+		sleep(time.Millisecond)
+		ticket, err := lease.Detach()
+		must(t, err)
+		f.each(3, tc.fault)
+		_, err = l.Resume(t.Context(), ticket, redlock.WithTTL(30*time.Second))
+		wantIs(t, "Resume", err, tc.want)
+		sleep(2 * time.Second)
+		f.gone()
 	})
 }
