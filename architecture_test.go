@@ -39,7 +39,8 @@ var layering = map[string][]string{
 	"quorum/quorumtest/faultproxy":  {},
 	"quorum/quorumtest/redisserver": {"quorum/quorumtest/process"},
 
-	"redlock": {"clock", "quorum", "quorum/redisnode"},
+	"redlock/internal/callbacks": {},
+	"redlock":                    {"clock", "quorum", "quorum/redisnode"},
 
 	// What operators need stays out of the way of the lock.
 	"quorum/redisnode/internal/operator": {"clock", "quorum"},
@@ -50,10 +51,10 @@ var layering = map[string][]string{
 	"redlock/redlocktest":     {"clock", "quorum", "quorum/memnode", "redlock"},
 	"redlock/fence":           {"redlock", "redlock/internal/layer", "redlock/internal/redisscript"},
 	"redlock/fence/fencetest": {"redlock/fence"},
-	"redlock/stampede":        {"clock", "redlock", "redlock/internal/layer", "redlock/internal/notice", "redlock/internal/redisscript"},
+	"redlock/stampede":        {"clock", "redlock", "redlock/internal/callbacks", "redlock/internal/layer", "redlock/internal/notice", "redlock/internal/redisscript"},
 	"redlock/leader":          {"redlock", "redlock/internal/layer", "redlock/internal/notice"},
 	"redlock/reconfigure":     {"clock", "quorum", "quorum/redisnode", "redlock/internal/layer"},
-	"redlock/taskqueue":       {"clock", "redlock", "redlock/leader", "redlock/internal/layer", "redlock/internal/notice", "redlock/internal/redisscript"},
+	"redlock/taskqueue":       {"clock", "redlock", "redlock/leader", "redlock/internal/callbacks", "redlock/internal/layer", "redlock/internal/notice", "redlock/internal/redisscript"},
 	"redlock/atomic":          {"redlock", "redlock/internal/layer", "redlock/internal/redisscript"},
 	"redlock/redlockprom":     {"redlock", "redlock/leader", "redlock/stampede", "redlock/taskqueue"},
 	"redlock/redlockotel":     {"redlock"},

@@ -273,15 +273,10 @@ func (l *Locker) acquired(c *call, lease *Lease, handedOver bool) {
 	}
 	hook := l.hooks.Acquired
 	if hook == nil {
+		lease.resumeHooks()
 		return
 	}
-	returned := false
-	defer func() {
-		if !returned { // the hook panicked: nobody gets the lease, and it would be renewed forever
-			_ = lease.Release(context.Background())
-		}
-	}()
-	hook(AcquiredEvent{
+	lease.reportAcquired(hook, AcquiredEvent{
 		Name:        lease.Name(),
 		Votes:       lease.claim.Votes(),
 		Validity:    lease.Remaining(),
@@ -291,7 +286,6 @@ func (l *Locker) acquired(c *call, lease *Lease, handedOver bool) {
 		Token:       token,
 		TokenRaised: raised,
 	})
-	returned = true
 }
 
 // raise makes an atomic number at least as great as to.

@@ -103,10 +103,7 @@ func (l *Locker) withAllFailures(miss *quorum.MissError) *quorum.MissError {
 // explainLoss writes to the log that a lease has ended although it should have been renewed. The holder may look at
 // neither the lease's context nor the error of Release.
 func (l *Lease) explainLoss(e LostEvent) {
-	l.mu.Lock()
-	byDesign := !l.cfg.renew || l.renewalStopped || l.cfg.maxHold > 0 && e.HeldFor >= l.cfg.maxHold
-	l.mu.Unlock()
-	if byDesign {
+	if !l.renews() || l.cfg.maxHold > 0 && e.HeldFor >= l.cfg.maxHold {
 		return
 	}
 	var silent []string

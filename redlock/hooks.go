@@ -11,10 +11,18 @@ import (
 // Hooks are functions that are called when something happens to a lock or a node. Leave those that you do not need
 // nil: they cost nothing.
 //
-// A hook may be called from several goroutines at once. It should return quickly, since it may delay the operation
-// that it reports. It never delays the end of a lease's context, and is never called from methods that only read,
-// such as [Lease.Valid]. A hook may use the Locker, but must not close it. If Acquired panics, the new lease is
-// released.
+// No hook delays a renewal or the end of a lease's context, however long it takes.
+//
+// The hooks of one lease (Acquired, Renewed, Jeopardy, and Lost or Released) are called one at a time, in the order of
+// the events, and none is dropped. So a slow hook delays the later hooks of its lease, including Lost: stop the work when
+// [Lease.Context] ends, not when Lost is called. The hooks about nodes, and Healed, form one such sequence for the whole
+// Locker. Hooks of different sequences may run at the same time. [Locker.Close] waits for all of them.
+//
+// Acquired, Held, Split, PermitsDiffer and Released run in the goroutine of the call that they report, and delay that
+// call. The other hooks run in the background, and so does Released if an earlier hook of its lease has not returned.
+// [Lease.Extend] and [Lease.Release] wait at most 100 ms for hooks that run in the background.
+//
+// A hook may use the Locker and the lease, but must not close the Locker. If Acquired panics, the new lease is released.
 type Hooks struct {
 	_ struct{}
 
@@ -98,14 +106,16 @@ type PermitsEvent struct {
 type RenewedEvent struct {
 	Name     string
 	Votes    int           // nodes whose promise has not ended
-	Validity time.Duration // how long the lease is valid now
+	Validity time.Duration // how long the lease is valid, counted from Time
+	Time     time.Time     // when it was extended; slow hooks can delay the call of Renewed
 }
 
 // A JeopardyEvent describes a lease that may soon be lost.
 type JeopardyEvent struct {
 	Name     string
-	Validity time.Duration // how long it is still valid
+	Validity time.Duration // how long it is still valid, counted from Time
 	Err      error         // why the extension failed, or that clocks have run ahead
+	Time     time.Time     // when that was noticed; slow hooks can delay the call of Jeopardy
 }
 
 // A LostEvent describes a lease that ended without a release.

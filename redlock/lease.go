@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/redlock/internal/callbacks"
 	"github.com/quorumlock/quorumlock/redlock/internal/waiting"
 )
 
@@ -32,12 +33,12 @@ type Lease struct {
 	acquired   clock.Instant
 	maxHoldEnd clock.Instant // when WithMaxHold ends the lease
 	streak     waiting.Streak
-	released   func(*Lease) // see the type call
+	released   func(*Lease)    // see the type call
+	hooks      callbacks.Queue // see lease_hooks.go
 
 	mu             sync.Mutex
 	state          state
 	cause          error                   // why the lease has ended
-	pendingLost    LostEvent               // not yet passed to the Lost hook
 	cancelWork     context.CancelCauseFunc // ends the work of Do; may be nil
 	renewing       bool
 	renewalStopped bool // by StopRenewing
@@ -60,6 +61,8 @@ const (
 // newLease returns the lease of a call that has got a claim, and starts its renewal. If the Locker is closed it returns
 // [ErrClosed], and the caller has to release the claim. Others may have the lease from [Locker.Leases] before newLease
 // returns, so all of it is set here.
+//
+// The lease's hooks are paused, so that none comes before Acquired. The caller resumes them.
 func (l *Locker) newLease(ctx context.Context, c *call, claim *quorum.Claim) (*Lease, error) {
 	now := l.clock.Now()
 	lease := &Lease{
@@ -77,8 +80,9 @@ func (l *Locker) newLease(ctx context.Context, c *call, claim *quorum.Claim) (*L
 		lease.maxHoldEnd = now.Add(c.cfg.maxHold)
 	}
 	if c.cfg.renew {
-		lease.renewAt = now.Add(c.cfg.ttl / 3)
+		lease.renewAt = nextRenewal(now, c.cfg.ttl, claim.ValidUntil())
 	}
+	lease.hooks.TryPause()
 	parent := c.cfg.parent
 	if parent == nil {
 		parent = context.WithoutCancel(ctx)
@@ -113,7 +117,7 @@ func (l *Lease) Remaining() time.Duration {
 	now := l.locker.clock.Now()
 	if !now.Before(l.until()) {
 		if l.expire(now) {
-			l.locker.sched.update(l) // makes the scheduler call the Lost hook
+			l.locker.sched.update(l) // makes the scheduler remove the lease
 		}
 		return 0
 	}
@@ -206,7 +210,9 @@ func (l *Lease) ended() error {
 }
 
 func (l *Lease) extend(ctx context.Context) error {
-	return l.finishExtend(l.claim.Extend(ctx))
+	err := l.finishExtend(l.claim.Extend(ctx))
+	l.hooks.Flush(min(hookTimeout, l.Remaining()/10)) // the caller needs the rest to extend the lease again
+	return err
 }
 
 // finishExtend records the result err of an extension. It returns why the lease has ended, if it has meanwhile, and
@@ -234,12 +240,11 @@ func (l *Lease) extendFailed(err error) error {
 		err = fmt.Errorf("%w for %q: %w", ErrNoQuorum, l.Name(), miss)
 	}
 	l.locker.counters.renewalsFailed.Add(1)
+	validity := l.Remaining()
 	l.mu.Lock()
-	l.failures++
-	first := l.failures == 1
-	l.mu.Unlock()
-	if hook := l.locker.hooks.Jeopardy; first && hook != nil {
-		hook(JeopardyEvent{Name: l.Name(), Validity: l.Remaining(), Err: err})
+	defer l.mu.Unlock()
+	if l.failures++; l.failures == 1 && l.state == stateHeld {
+		l.reportJeopardy(validity, err)
 	}
 	return err
 }
@@ -250,13 +255,13 @@ func (l *Lease) extended() {
 	l.mu.Lock()
 	l.failures = 0
 	if l.cfg.renew && !l.renewalStopped {
-		l.renewAt = now.Add(l.claim.TTL() / 3)
+		l.renewAt = nextRenewal(now, l.claim.TTL(), l.claim.ValidUntil())
+	}
+	if l.state == stateHeld {
+		l.reportRenewed(max(l.until().Sub(now), 0))
 	}
 	l.mu.Unlock()
 	l.locker.sched.update(l)
-	if hook := l.locker.hooks.Renewed; hook != nil {
-		hook(RenewedEvent{Name: l.Name(), Votes: l.Votes(), Validity: l.Remaining()})
-	}
 }
 
 // Release gives the lock back. It returns nil once a majority of the nodes has removed the lock, will keep it for the
@@ -297,13 +302,13 @@ func (l *Lease) release(ctx context.Context, exact bool) (held bool, err error) 
 	if !now.Before(l.until()) {
 		l.expire(now)
 	}
-	if l.end(stateReleased, ErrReleased, LostEvent{}) {
+	if l.end(stateReleased, ErrReleased) {
 		return l.releaseHeld(ctx, now, exact)
 	}
 	first, ended := l.markReleased()
-	l.callLostHook()
 	if first {
 		held, _ = l.releaseToWaiters(ctx, 0, exact) // the caller needs to know about the loss, not about this error
+		l.hooks.Flush(hookTimeout)
 	}
 	return held, ended
 }
@@ -325,9 +330,7 @@ func (l *Lease) releaseHeld(ctx context.Context, now clock.Instant, exact bool) 
 	if err != nil {
 		err = l.locker.fromEngine(l.Name(), err)
 	}
-	if hook := l.locker.hooks.Released; hook != nil {
-		hook(ReleasedEvent{Name: l.Name(), HeldFor: now.Sub(l.acquired), Err: err})
-	}
+	l.reportReleased(ReleasedEvent{HeldFor: now.Sub(l.acquired), Err: err})
 	return held, err
 }
 
@@ -362,13 +365,17 @@ func (l *Lease) markReleased() (first bool, ended error) {
 }
 
 // end moves a held lease to its last state, and ends its context with cause. It reports whether the lease was held.
-// pending is what the Lost hook still has to be called with; it is set together with the state, so that whoever sees
-// the new state also sees it.
-func (l *Lease) end(to state, cause error, pending LostEvent) bool {
+// A loss is counted and its hook is queued together with the change of state, so that Release and Close, which wait for
+// hooks, cannot miss it.
+func (l *Lease) end(to state, cause error) bool {
 	l.mu.Lock()
 	held := l.state == stateHeld
 	if held {
-		l.state, l.cause, l.pendingLost = to, cause, pending
+		l.state, l.cause = to, cause
+	}
+	if held && to == stateLost {
+		l.locker.counters.lost.Add(1)
+		l.reportLost(LostEvent{Name: l.Name(), HeldFor: l.locker.since(l.acquired), Err: cause})
 	}
 	cancelWork := l.cancelWork
 	l.mu.Unlock()
@@ -403,8 +410,7 @@ func (l *Lease) endedEarly() error {
 	return l.cause
 }
 
-// expire marks a lease as lost whose time is over, and reports whether it was held. It does not block: callLostHook
-// calls the hook later.
+// expire marks a lease as lost whose time is over, and reports whether it was held. It does not block.
 func (l *Lease) expire(now clock.Instant) bool {
 	why := "too few nodes confirmed it in time"
 	switch {
@@ -412,28 +418,15 @@ func (l *Lease) expire(now clock.Instant) bool {
 		why = fmt.Sprintf("held for its MaxHold of %v", l.cfg.maxHold)
 	case l.claim.ValidUntil() == clock.Never:
 		why = "too few nodes still have it"
-	case !l.cfg.renew:
+	case !l.renews():
 		why = "its TTL is used up"
 	}
-	err := fmt.Errorf("%w: %q: %s", ErrLost, l.Name(), why)
-	if !l.end(stateLost, err, LostEvent{Name: l.Name(), HeldFor: now.Sub(l.acquired), Err: err}) {
-		return false
-	}
-	l.locker.counters.lost.Add(1)
-	return true
+	return l.end(stateLost, fmt.Errorf("%w: %q: %s", ErrLost, l.Name(), why))
 }
 
-// callLostHook calls the Lost hook, unless that was done or the lease was not lost. Without a hook, it tells the log.
-func (l *Lease) callLostHook() {
+// renews reports whether automatic renewal is on.
+func (l *Lease) renews() bool {
 	l.mu.Lock()
-	event := l.pendingLost
-	l.pendingLost = LostEvent{}
-	l.mu.Unlock()
-	switch hook := l.locker.hooks.Lost; {
-	case event.Err == nil:
-	case hook != nil:
-		hook(event)
-	default:
-		l.explainLoss(event)
-	}
+	defer l.mu.Unlock()
+	return l.cfg.renew && !l.renewalStopped
 }

@@ -109,7 +109,7 @@ func joinOnce(errs []error) error { return errors.Join(slices.Compact(errs)...) 
 
 // restart replaces a held lease by one that begins now, with other settings. The lock stays held.
 func (l *Lease) restart(ctx context.Context, cfg *leaseConfig) (*Lease, error) {
-	if !l.end(stateReleased, ErrReleased, LostEvent{}) {
+	if !l.end(stateReleased, ErrReleased) {
 		return nil, l.ended()
 	}
 	l.locker.sched.remove(l)
@@ -117,6 +117,9 @@ func (l *Lease) restart(ctx context.Context, cfg *leaseConfig) (*Lease, error) {
 	if err != nil {
 		_ = l.claim.Release(ctx, 0) // if this fails, the lock expires
 		return nil, err
+	}
+	if !l.hooks.AddIfBusy(next.resumeHooks) { // users see one lease, so the hooks of the old one come first
+		next.resumeHooks()
 	}
 	if cfg.renew { // as early as before: the nodes have not made their promises just now
 		l.mu.Lock()

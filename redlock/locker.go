@@ -15,6 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
+	"github.com/quorumlock/quorumlock/redlock/internal/callbacks"
 	"github.com/quorumlock/quorumlock/redlock/internal/waiting"
 	"github.com/redis/go-redis/v9"
 )
@@ -36,12 +37,12 @@ type Locker struct {
 	maxToken atomic.Uint64 // the greatest fencing token seen
 	counters counters
 
-	closeMu    sync.Mutex     // serializes calls.Add with closing
-	ending     bool           // Close has been called
-	calls      sync.WaitGroup // for leases, under way; Close waits, so that an attempt that still succeeds is undone
-	background sync.WaitGroup // renewals and hooks started by the scheduler
-	closing    chan struct{}
-	closed     chan struct{} // closed once everything has ended
+	closeMu   sync.Mutex      // serializes calls.Add with closing
+	ending    bool            // Close has been called
+	calls     sync.WaitGroup  // for leases, under way; Close waits, so that an attempt that still succeeds is undone
+	hookCalls callbacks.Group // goroutines that call the hooks of leases
+	closing   chan struct{}
+	closed    chan struct{} // closed once everything has ended
 }
 
 // Open returns a Locker over the Redis servers at urls, one per node. A URL is redis://, rediss:// or unix://, or
@@ -214,12 +215,8 @@ func (l *Locker) Leases() []*Lease {
 	return held
 }
 
-// spawn runs f in a goroutine that Close waits for. Only the scheduler, which Close stops before it waits, and goroutines
-// that deliver the nodes' answers, which the engine's Close waits for, may call it.
-func (l *Locker) spawn(f func()) { l.background.Go(f) }
-
 // Close ends all leases and waiting calls with [ErrClosed], stops renewing, finishes the undoing of failed attempts,
-// and waits for every goroutine. This takes a few node timeouts at most.
+// and waits for every goroutine. This takes a few node timeouts at most, plus the time that queued hooks need.
 //
 // Close does not release the locks that are still held, since the work under them may still be running: they expire
 // after their TTL. The Lost hook is not called for them.
@@ -232,11 +229,11 @@ func (l *Locker) Close() error {
 	}
 	defer close(l.closed)
 	for _, lease := range l.sched.close() {
-		lease.end(stateClosed, ErrClosed, LostEvent{})
+		lease.end(stateClosed, ErrClosed)
 	}
 	l.calls.Wait()
-	err := l.engine.Close() // ends the renewals that the background waits for
-	l.background.Wait()
+	err := l.engine.Close()
+	l.hookCalls.Wait()
 	return err
 }
 

@@ -19,45 +19,41 @@ const (
 	renewalTurn = 2 * time.Millisecond
 )
 
+// nextRenewal returns when to renew a lease that was granted or extended just now: after a third of its TTL, or after two
+// thirds of its remaining validity if that is earlier. The validity can be much shorter than the TTL: with a large clock
+// drift, after slow replies, or if ExtendFor has raised the TTL but failed.
+func nextRenewal(now clock.Instant, ttl time.Duration, validUntil clock.Instant) clock.Instant {
+	// The lower bound prevents a busy loop if extensions succeed but add no validity, as when two nodes are one server.
+	return now.Add(min(ttl/3, max(validUntil.Sub(now)/3*2, time.Millisecond)))
+}
+
 // runDue ends the lease or starts its renewal, whichever is due, and reports whether the lease is still held.
 func (l *Lease) runDue(now clock.Instant) (again bool) {
 	if !now.Before(l.until()) {
 		l.expire(now)
 	}
 	l.mu.Lock()
-	held, told := l.state == stateHeld, l.pendingLost.Err == nil
+	held := l.state == stateHeld
 	start := held && !l.renewing && !l.renewalStopped && !now.Before(l.renewAt)
 	if start && l.locker.counters.renewing.Load() >= maxRenewing {
 		l.renewAt, start = now.Add(renewalTurn), false
 	}
 	l.renewing = l.renewing || start
 	l.mu.Unlock()
-	if !held {
-		if !told {
-			l.locker.spawn(l.callLostHook)
-		}
-		return false
-	}
 	if start {
 		l.renew()
 	}
-	return true
+	return held
 }
 
 // renew starts one extension of the lease, without waiting for the result.
 func (l *Lease) renew() {
 	l.locker.counters.renewing.Add(1)
-	l.claim.Renew(func(err error) {
-		if l.locker.hooks.Renewed == nil && l.locker.hooks.Jeopardy == nil {
-			l.renewed(err)
-			return
-		}
-		// A hook may block, but this goroutine delivers the nodes' replies.
-		l.locker.spawn(func() { l.renewed(err) })
-	})
+	l.claim.Renew(l.renewed)
 }
 
-// renewed records the result of a renewal, and schedules the next one.
+// renewed records the result of a renewal, and schedules the next one. It must not block: its goroutine delivers the
+// nodes' replies.
 func (l *Lease) renewed(err error) {
 	l.locker.counters.renewing.Add(-1)
 	err = l.finishExtend(err)
@@ -108,8 +104,7 @@ func (l *Lease) recheck(now clock.Instant) {
 		return
 	}
 	l.renewAt = now
-	if hook := l.locker.hooks.Jeopardy; hook != nil && now.Before(l.until()) {
-		event := JeopardyEvent{Name: l.Name(), Validity: l.until().Sub(now), Err: errClocksAhead}
-		l.locker.spawn(func() { hook(event) })
+	if now.Before(l.until()) {
+		l.reportJeopardy(l.until().Sub(now), errClocksAhead)
 	}
 }

@@ -75,7 +75,7 @@ func (l *Lease) due() clock.Instant {
 	defer l.mu.Unlock()
 	switch {
 	case l.state != stateHeld:
-		return clock.Never // at once, to call the Lost hook and remove the lease
+		return clock.Never // at once, to remove the lease
 	case l.renewing:
 		return l.until()
 	}

@@ -28,16 +28,14 @@ func (l *Lease) Detach() (ticket string, err error) {
 	if err := l.ended(); err != nil {
 		return "", err
 	}
-	if !l.end(stateReleased, ErrReleased, LostEvent{}) {
+	if !l.end(stateReleased, ErrReleased) {
 		return "", l.ended()
 	}
 	l.claim.Abandon()
 	l.locker.sched.remove(l)
 	l.locker.queues.Wake(l.queue) // it is not yet on the nodes' lists of waiters
 	l.locker.counters.released.Add(1)
-	if hook := l.locker.hooks.Released; hook != nil {
-		hook(ReleasedEvent{Name: l.Name(), HeldFor: l.locker.since(l.acquired), Detached: true})
-	}
+	l.reportReleased(ReleasedEvent{HeldFor: l.locker.since(l.acquired), Detached: true})
 	return l.Ticket(), nil
 }
 
@@ -51,6 +49,8 @@ func (l *Lease) Detach() (ticket string, err error) {
 // Resume a ticket only once: a second process that does so shares the lease and its token with the first, and neither
 // notices. If the ticket may arrive twice, as from a message queue, use [Locker.Recover] instead: the later call gets a
 // greater token, and the earlier lease ends.
+//
+// Resume takes two round trips: it extends the lease only after enough nodes have confirmed that they still have it.
 //
 // Errors: [ErrLost] if too few nodes still have the lease; [ErrNoQuorum]; [*ConfigError]; [ErrClosed]; the error of
 // ctx.
@@ -76,10 +76,14 @@ func (l *Locker) Resume(ctx context.Context, ticket string, opts ...AcquireOptio
 	}
 	c.Streak = waiting.Streak{Since: l.clock.Now()}
 	lease, err := l.newLease(ctx, c, claim)
-	if p, is := c.target.(*permits); is && err == nil {
+	if err != nil {
+		return nil, err
+	}
+	lease.resumeHooks()
+	if p, is := c.target.(*permits); is {
 		p.got(lease)
 	}
-	return lease, err
+	return lease, nil
 }
 
 // ticketVersion is the first byte of a ticket. Other versions are refused.

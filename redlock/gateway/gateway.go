@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/internal/callbacks"
 	"github.com/quorumlock/quorumlock/redlock/stampede"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
@@ -40,6 +42,9 @@ type Gateway struct {
 	waitSlots chan struct{} // one element per waiting command
 	replies   replyMemory
 	input     *semaphore.Weighted // the bytes of large commands that are arriving or executed
+
+	logLines callbacks.Queue // see logAsync
+	logCalls callbacks.Group
 
 	commandCtx     context.Context //nolint:containedctx // for all commands; Close cancels it
 	cancelCommands context.CancelCauseFunc
@@ -166,6 +171,12 @@ func (g *Gateway) removeListener(l net.Listener) {
 	_ = l.Close() // it has failed, or is closed already
 }
 
+// logAsync writes to the log without waiting for the logger. Use it where a logger that blocks would keep a client from
+// extending a lock, or from learning that it has lost one.
+func (g *Gateway) logAsync(level slog.Level, msg string, args ...any) {
+	g.logLines.Add(&g.logCalls, func() { g.cfg.log.Log(context.Background(), level, msg, args...) })
+}
+
 // Shutdown ends the Gateway gracefully: it stops accepting connections, ends waiting commands with an error, executes
 // the commands that have already arrived, and then closes each connection. Leases remain, so that their owners can
 // continue at another gateway, but leases tied to a connection are no longer renewed. If ctx ends first, Shutdown
@@ -218,6 +229,7 @@ func (g *Gateway) stop() {
 // finish waits for all connections, and then closes what they have used.
 func (g *Gateway) finish() {
 	defer close(g.closed)
+	defer g.logCalls.Wait()
 	g.serving.Wait()
 	g.cancelCommands(ErrClosed)
 	g.locks.close()

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"log/slog"
 	"sync/atomic"
 	"time"
 )
@@ -53,7 +54,7 @@ func (g *Gateway) cutSlowSenders() {
 	defer g.mu.Unlock()
 	for c := range g.conns {
 		if since := c.input.since.Load(); since != nil && time.Since(*since) > g.cfg.read {
-			g.cfg.log.Warn("connection closed: it sends a large command too slowly, and others wait", "client", c.id)
+			g.logAsync(slog.LevelWarn, "connection closed: it sends a large command too slowly, and others wait", "client", c.id)
 			c.cutOff()
 		}
 	}

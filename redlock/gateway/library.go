@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"cmp"
+	"log/slog"
 	"strings"
 	"time"
 
@@ -49,12 +50,16 @@ func (c *conn) valueOf(name string) (resp.Value, error) {
 	return resp.Bulk(value), nil
 }
 
+// refusalLogTimeout is how long a refusal waits for its line in the log, so that whoever sees the error finds the reason.
+const refusalLogTimeout = 100 * time.Millisecond
+
 // refused returns the error reply for a request. Some libraries take each error for a lock that somebody else has, so the log
 // has the first one of each client.
 func (c *conn) refused(why resp.Error) resp.Error {
 	if c.database == libraryDatabase && !c.refusalLogged {
 		c.refusalLogged = true
-		c.g.cfg.log.Warn("request refused in database 1", "client", c.id, "addr", c.nc.RemoteAddr().String(), "err", why)
+		c.g.logAsync(slog.LevelWarn, "request refused in database 1", "client", c.id, "addr", c.nc.RemoteAddr().String(), "err", why)
+		c.g.logLines.Flush(refusalLogTimeout)
 	}
 	return why
 }

@@ -42,3 +42,23 @@ func TestTheLogNamesAPROXYHeader(t *testing.T) {
 		}
 	}
 }
+
+// A blockedWriter is a log whose reader has stopped reading.
+type blockedWriter <-chan struct{}
+
+func (unblocked blockedWriter) Write(line []byte) (int, error) {
+	<-unblocked
+	return len(line), nil
+}
+
+// The end of its connection is how a client with RENEW learns that it has lost the lock.
+func TestABlockedLoggerDoesNotHideTheLossOfALock(t *testing.T) {
+	unblock := make(chan struct{})
+	defer close(unblock)
+	s := newFleet(t).gateway(gateway.WithLogger(slog.New(slog.NewTextHandler(blockedWriter(unblock), nil))))
+	holder := s.holder("60000")
+	s.dial().want("LOCK.RELEASE job one", ":1")
+	if got := holder.read(); got != "closed" {
+		t.Errorf("the holder reads %q, want the end of its connection", got)
+	}
+}

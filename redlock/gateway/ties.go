@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"log/slog"
 	"sync"
 
 	"github.com/quorumlock/quorumlock/redlock"
@@ -27,7 +28,8 @@ type ties struct {
 // tie ties a lease to the connection, and closes the connection if the lease has ended already.
 func (c *conn) tie(t *tie) {
 	ended := func() {
-		c.g.cfg.log.Warn("connection closed: its lease has ended", "client", c.id, "lock", t.lease.Name(), "err", context.Cause(t.lease.Context()))
+		c.g.logAsync(slog.LevelWarn, "connection closed: its lease has ended",
+			"client", c.id, "lock", t.lease.Name(), "err", context.Cause(t.lease.Context()))
 		_ = c.raw.Close()
 	}
 	t.stopWatch = context.AfterFunc(t.lease.Context(), ended)
@@ -46,7 +48,7 @@ func (c *conn) checkTies() {
 	defer c.ties.mu.Unlock()
 	for _, t := range c.ties.byName {
 		if t.lease.Remaining() > 0 && c.refuse(t.by) != "" {
-			c.g.cfg.log.Warn("connection closed: its user may no longer have the lock", "client", c.id, "lock", t.lease.Name())
+			c.g.logAsync(slog.LevelWarn, "connection closed: its user may no longer have the lock", "client", c.id, "lock", t.lease.Name())
 			c.cutOff()
 			return
 		}

@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -174,7 +175,7 @@ func (c *conn) follow(users *Users) {
 			continue // the client has just logged in as somebody else
 		}
 		if now == nil {
-			c.g.cfg.log.Info("connection closed: its user was removed, or has another password", "client", c.id)
+			c.g.logAsync(slog.LevelInfo, "connection closed: its user was removed, or has another password", "client", c.id)
 			c.cutOff()
 			return
 		}

@@ -121,9 +121,8 @@ func TestAWithdrawnPermissionEndsWhatItAllowed(t *testing.T) {
 				if got := l.read(); !strings.HasPrefix(got, now.refusal) {
 					t.Errorf("%s: %q, want %q", tc.command, got, now.refusal)
 				}
-				if got := doUntilVoted(other, tc.left[0]); !strings.Contains(got, tc.left[1]) {
-					t.Errorf("afterwards %s: %q, want %q", tc.left[0], got, tc.left[1])
-				}
+				// A lock that was handed over to the refused command is released in the background.
+				eventually(t, tc.left[0]+" returns "+tc.left[1], func() bool { return strings.Contains(do(other, tc.left[0]), tc.left[1]) })
 			})
 		}
 	}

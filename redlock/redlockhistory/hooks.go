@@ -6,6 +6,7 @@
 package redlockhistory
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -37,7 +38,7 @@ func Hooks(w io.Writer, client string, own redlock.Hooks) redlock.Hooks {
 		call(own.Acquired, e)
 	}
 	hooks.Renewed = func(e redlock.RenewedEvent) {
-		j.write(line{Time: time.Now(), Event: "renewed", Lock: e.Name, TTL: e.Validity.Seconds()})
+		j.write(line{Time: cmp.Or(e.Time, time.Now()), Event: "renewed", Lock: e.Name, TTL: e.Validity.Seconds()})
 		call(own.Renewed, e)
 	}
 	hooks.Released = func(e redlock.ReleasedEvent) {

@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/internal/callbacks"
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice"
 	"github.com/quorumlock/quorumlock/redlock/internal/redisscript"
@@ -38,7 +39,12 @@ type Cache[V any] struct {
 	codec      Codec[V]
 	faults     notice.Notice // see logFault
 	outdated   notice.Notice // see logOutdated
-	logsFaults bool          // there is no hook Error
+
+	// renewErrors calls the Error hook for failed renewals. The goroutine that notices them sends the next renewals, too,
+	// so it must not wait for a hook or a logger.
+	renewErrors callbacks.Queue
+	hookCalls   callbacks.Group
+	logsFaults  bool // there is no hook Error
 
 	closeCtx context.Context //nolint:containedctx // cancelled by Close, and with it all loads
 	cancel   context.CancelCauseFunc
@@ -112,6 +118,7 @@ func (c *Cache[V]) Close() error {
 	c.cancel(ErrClosed)
 	c.wg.Wait()
 	c.data.pipeline.close()
+	c.hookCalls.Wait()
 	c.subscriber.close()
 	return nil
 }

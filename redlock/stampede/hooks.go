@@ -7,7 +7,8 @@ import (
 )
 
 // Hooks are called when something happens. Each may be nil. They run in the goroutine where it happens, several
-// possibly at the same time. They must be quick and must not call the Cache.
+// possibly at the same time, and delay the call or load that they report. They never delay the renewal of a claim: failed
+// renewals are reported in the background, in order. Hooks must not call the Cache.
 type Hooks struct {
 	// Hit: a call got a fresh value without waiting.
 	Hit func(HitEvent)

@@ -125,7 +125,7 @@ func (cl *Claim[V]) renew() {
 		switch {
 		case cl.ctx.Err() != nil:
 		case err != nil: // the next renewal may succeed, and store.lua checks the claim in any case
-			c.cfg.hooks.reportError(cl.key, "renew", err)
+			c.renewErrors.Add(&c.hookCalls, func() { c.cfg.hooks.reportError(cl.key, "renew", err) })
 		case !mine:
 			cl.cancel(fmt.Errorf("%w: %q", ErrFenced, cl.key))
 		}

@@ -23,7 +23,8 @@ import (
 // - settleLoop, which sends outcomes to the server in batches;
 // - moveLoop, which moves delayed tasks, unless another consumer does;
 // - extendLoop, which extends every entry of this process until the server has its outcome;
-// - expiryLoop, which ends the contexts of tasks that could not be extended in time.
+// - expiryLoop, which ends the contexts of tasks that could not be extended in time;
+// - one that calls hooks, while there are calls to make.
 type engine struct {
 	client redis.UniversalClient
 	queue  string
@@ -41,6 +42,7 @@ type engine struct {
 	ready    chan *job
 	outcomes chan outcome
 	log      faultLog
+	hooks    *hookQueue
 
 	headcount headcount
 }
@@ -48,6 +50,8 @@ type engine struct {
 func newEngine(client redis.UniversalClient, queue string, cfg config, handle func(context.Context, *job) error) *engine {
 	keys := namesOf(cfg.prefix, queue)
 	m := member{keys.tasks, cfg.group, cfg.name}
+	hooks := new(hookQueue)
+	cfg.hooks = hooks.wrap(cfg.hooks)
 	return &engine{
 		client: client, queue: queue, names: keys, member: m, cfg: cfg, handle: handle, id: rand.Text(), clock: clock.System(),
 		jobs:     newJobTable(cfg.concurrency, cfg.prefetch),
@@ -55,13 +59,15 @@ func newEngine(client redis.UniversalClient, queue string, cfg config, handle fu
 		noMover:  make(chan struct{}, 1),
 		ready:    make(chan *job, cfg.concurrency+cfg.prefetch),
 		outcomes: make(chan outcome, MaxCount),
-		log:      faultLog{queue: queue},
+		log:      faultLog{queue: queue, calls: hooks},
+		hooks:    hooks,
 	}
 }
 
 // run works until ctx ends. Then it fetches nothing more, gives back jobs that have not started, waits for the running
 // ones, reports every outcome to the server, and leaves the group.
 func (e *engine) run(ctx context.Context) error {
+	defer e.hooks.group.Wait()
 	base := context.WithoutCancel(ctx)
 	tasks, cancelTasks := context.WithCancelCause(base)
 	defer cancelTasks(nil)
@@ -148,7 +154,7 @@ func (e *engine) forget(ctx context.Context, key string) {
 // reportError tells the hook Error of a failed command, or the log if there is no hook.
 func (e *engine) reportError(op string, err error) {
 	if e.cfg.hooks.Error == nil {
-		e.log.consumerFailed(op, err)
+		e.hooks.add(func() { e.log.consumerFailed(op, err) })
 		return
 	}
 	layer.CallHook(e.cfg.hooks.Error, ErrorEvent{Queue: e.queue, Op: op, Err: err})

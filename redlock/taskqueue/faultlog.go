@@ -10,6 +10,7 @@ import (
 // A faultLog tells the default logger why a Consumer or a Maintainer, whose Run does not return, cannot do its job.
 type faultLog struct {
 	queue     string
+	calls     *hookQueue    // of a Consumer; nil for a Maintainer
 	faults    notice.Notice // failed commands
 	unmoved   notice.Notice // those of moveLoop, which may fail while tasks are done
 	namesakes notice.Notice // see namesakeWatch
@@ -53,8 +54,10 @@ func (l *faultLog) unfit(j *job, err error) {
 
 // deadLetter tells of a task that became one. which names it.
 func (l *faultLog) deadLetter(err error, which ...any) {
-	l.dead.Warn(fmt.Sprintf("taskqueue: tasks of queue %s are now dead letters, which are not retried: the command redlock queue dead "+
-		"lists them, and redlock queue requeue gives them another try", l.queue), append(which, "err", err)...)
+	l.calls.add(func() {
+		l.dead.Warn(fmt.Sprintf("taskqueue: tasks of queue %s are now dead letters, which are not retried: the command redlock queue dead "+
+			"lists them, and redlock queue requeue gives them another try", l.queue), append(which, "err", err)...)
+	})
 }
 
 // maintainerFailed tells of a failed command of a Maintainer.

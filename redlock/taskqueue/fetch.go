@@ -65,7 +65,7 @@ func (f *fetcher) step(ctx context.Context) {
 	switch {
 	case f.jobs.stalled(now):
 		f.drainReady()
-	case room == 0:
+	case room == 0, f.hooks.Len() > maxSettling:
 		f.waitForRoom(ctx)
 	case !now.Before(f.nextCheck):
 		f.nextCheck = now.Add(f.checkQueue(ctx, room))
@@ -280,7 +280,13 @@ func (f *fetcher) reportReclaimed(reply reclaimReply) {
 	for _, j := range reply.jobs {
 		layer.CallHook(f.cfg.hooks.Reclaimed, ReclaimedEvent{Task: j.taskID(), Attempt: j.attempt})
 	}
+	if len(reply.jobs) > 0 && f.cfg.hooks.Reclaimed != nil {
+		f.hooks.Flush(min(reclaimedHookTimeout, f.cfg.visibility/10))
+	}
 }
+
+// reclaimedHookTimeout is how long reclaimed tasks wait, so that a quick Reclaimed hook comes before their handlers.
+const reclaimedHookTimeout = 100 * time.Millisecond
 
 // admit passes jobs to the workers. Other consumers cannot take them until the visibility timeout is over, counted
 // from sent, the time before the command was sent.

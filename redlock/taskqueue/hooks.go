@@ -1,9 +1,16 @@
 package taskqueue
 
-import "time"
+import (
+	"time"
 
-// Hooks are functions that a Consumer calls when something happens to a task. Each may be nil. They are called
-// concurrently and should return quickly, since they delay other tasks.
+	"github.com/quorumlock/quorumlock/redlock/internal/callbacks"
+)
+
+// Hooks are functions that a Consumer calls when something happens to a task. Each may be nil.
+//
+// A Consumer calls its hooks in the background, one at a time and in the order of the events, and drops none. So a slow hook
+// delays later hooks, but never the extension of a task, its outcome, or the end of its context. While thousands of calls
+// wait, the Consumer fetches no more tasks. [Consumer.Run] returns after the last call.
 type Hooks struct {
 	_ struct{}
 
@@ -32,6 +39,30 @@ type Hooks struct {
 	// live process has a consumer of the same name ([WithName]). Without this hook, the default logger of package slog gets
 	// a warning, at most one a minute.
 	Error func(ErrorEvent)
+}
+
+// A hookQueue calls the hooks and the logger of one Consumer, so that no goroutine that keeps tasks alive waits for them.
+type hookQueue struct {
+	callbacks.Queue
+	group callbacks.Group
+}
+
+func (q *hookQueue) add(call func()) { q.Add(&q.group, call) }
+
+// wrap returns hooks that only queue the calls of h.
+func (q *hookQueue) wrap(h Hooks) Hooks {
+	return Hooks{
+		Done: queued(q, h.Done), Failed: queued(q, h.Failed), Lost: queued(q, h.Lost), Refused: queued(q, h.Refused),
+		Reclaimed: queued(q, h.Reclaimed), Poisoned: queued(q, h.Poisoned), Deleted: queued(q, h.Deleted),
+		Released: queued(q, h.Released), Error: queued(q, h.Error),
+	}
+}
+
+func queued[E any](q *hookQueue, hook func(E)) func(E) {
+	if hook == nil {
+		return nil
+	}
+	return func(event E) { q.add(func() { hook(event) }) }
 }
 
 // A DoneEvent describes a task that is done.

@@ -1,0 +1,77 @@
+package redlock
+
+import (
+	"context"
+	"time"
+)
+
+// The hooks of one lease are called one at a time, in the order of the events, through the queue Lease.hooks. Nothing
+// that renews or ends the lease waits for that queue.
+//
+// An event that depends on the lease's state is queued while Lease.mu is held. Otherwise Renewed could follow Released.
+
+// hookTimeout is how long Extend and Release wait for queued hooks. It is long enough that quick hooks have seen the
+// call's event when the call returns, and short enough that slow hooks do not hold up the caller.
+const hookTimeout = 100 * time.Millisecond
+
+// reportAcquired calls the Acquired hook in the caller's goroutine. newLease has paused the lease's other hooks for it.
+func (l *Lease) reportAcquired(hook func(AcquiredEvent), event AcquiredEvent) {
+	returned := false
+	defer func() {
+		l.resumeHooks()
+		if !returned { // the hook panicked: nobody gets the lease, and it would be renewed forever
+			_ = l.Release(context.Background())
+		}
+	}()
+	hook(event)
+	returned = true
+}
+
+// resumeHooks ends a pause of the lease's hooks.
+func (l *Lease) resumeHooks() { l.hooks.Resume(&l.locker.hookCalls) }
+
+// reportRenewed queues the Renewed hook. The caller holds mu.
+func (l *Lease) reportRenewed(validity time.Duration) {
+	if hook := l.locker.hooks.Renewed; hook != nil {
+		event := RenewedEvent{Name: l.Name(), Votes: l.claim.Votes(), Validity: validity, Time: time.Now()}
+		l.hooks.Add(&l.locker.hookCalls, func() { hook(event) })
+	}
+}
+
+// reportJeopardy queues the Jeopardy hook. The caller holds mu.
+func (l *Lease) reportJeopardy(validity time.Duration, err error) {
+	if hook := l.locker.hooks.Jeopardy; hook != nil {
+		event := JeopardyEvent{Name: l.Name(), Validity: validity, Err: err, Time: time.Now()}
+		l.hooks.Add(&l.locker.hookCalls, func() { hook(event) })
+	}
+}
+
+// reportLost queues the Lost hook or, if there is none, a warning in the log. The caller holds mu, and cancels the
+// lease's context after unlocking it.
+func (l *Lease) reportLost(event LostEvent) {
+	hook := l.locker.hooks.Lost
+	if hook == nil {
+		hook = l.explainLoss
+	}
+	l.hooks.Add(&l.locker.hookCalls, func() {
+		<-l.ctx.Done() // the hook may rely on this
+		hook(event)
+	})
+}
+
+// reportReleased calls the Released hook: in the caller's goroutine, unless an earlier hook of the lease still runs.
+func (l *Lease) reportReleased(event ReleasedEvent) {
+	hook := l.locker.hooks.Released
+	if hook == nil {
+		return
+	}
+	event.Name = l.Name()
+	if l.hooks.TryPause() {
+		defer l.resumeHooks()
+		hook(event)
+		return
+	}
+	queued := event // a copy, so that only this path allocates
+	l.hooks.Add(&l.locker.hookCalls, func() { hook(queued) })
+	l.hooks.Flush(hookTimeout)
+}
