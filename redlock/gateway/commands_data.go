@@ -8,6 +8,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/redlock/gateway/internal/resp"
+	"github.com/quorumlock/quorumlock/redlock/internal/redisscript"
 )
 
 // dataCommands are passed to the data node unchanged: those that read keys and streams, and those that maintain them.
@@ -64,7 +65,7 @@ func (noRetryCmd) NoRetry() bool { return true }
 // forward sends a command to the data node and returns its reply.
 func (c *conn) forward(ctx context.Context, args []any) (resp.Value, error) {
 	cmd := noRetryCmd{redis.NewCmd(ctx, args...)}
-	_ = c.g.data.Process(ctx, cmd) // Result returns the same error
+	redisscript.NoteFailure(ctx, c.g.data, c.g.data.Process(ctx, cmd)) // Result returns the same error
 	reply, err := cmd.Result()
 	switch {
 	case errors.Is(err, redis.Nil):
@@ -85,6 +86,7 @@ func (c *conn) forwardLong(ctx context.Context, args []any) (resp.Value, error) 
 	reply := c.beginReply(until)
 	cmd := redis.NewRawWriteToCmd(ctx, reply, args...)
 	if err := c.g.data.Process(ctx, cmd); err != nil {
+		redisscript.NoteFailure(ctx, c.g.data, err)
 		if !reply.undo() {
 			c.g.cfg.log.Warn("connection closed: the data node did not send all of a long reply in time, or the client did not read it", "client", c.id, "err", err)
 			c.cutOff() // the client takes whatever follows for the rest of the reply

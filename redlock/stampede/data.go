@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/redlock/internal/redisscript"
 )
 
 // data provides the operations of this package on the data node. What loads need goes through the pipeline. What a call
@@ -36,7 +38,7 @@ type record struct {
 func (d data) read(ctx context.Context, n names) (record, error) {
 	pipe := d.client.Pipeline()
 	value, ttl := pipe.Get(ctx, n.value), pipe.PTTL(ctx, n.value)
-	_, err := pipe.Exec(ctx)
+	_, err := redisscript.Exec(ctx, d.client, pipe)
 	return parseRecord(value, ttl, err)
 }
 
@@ -127,7 +129,7 @@ func (d data) readSome(ctx context.Context, all []names) ([]record, []error) {
 	for i, n := range all {
 		values[i], ttls[i] = pipe.Get(ctx, n.value), pipe.PTTL(ctx, n.value)
 	}
-	_, err := pipe.Exec(ctx)
+	_, err := redisscript.Exec(ctx, d.client, pipe)
 	records, errs := make([]record, len(all)), make([]error, len(all))
 	for i := range all {
 		records[i], errs[i] = parseRecord(values[i], ttls[i], err)

@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/redlock/internal/redisscript"
 )
 
 // A pipeline sends what concurrent loads ask the data node for in few round trips: requests that come while others are
@@ -163,7 +165,7 @@ func (p *pipeline) exchange(ctx context.Context, requests []request) (answered b
 	for _, r := range requests {
 		r.add(ctx, pipe)
 	}
-	cmds, err := pipe.Exec(ctx)
+	cmds, err := redisscript.Exec(ctx, p.client, pipe)
 	return err == nil || slices.ContainsFunc(cmds, func(cmd redis.Cmder) bool { return cmd.Err() != nil }), err
 }
 

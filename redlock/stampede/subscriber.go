@@ -45,7 +45,7 @@ type subscriber struct {
 	connected   chan struct{}  // closed while there is a connection
 	connectedAt clock.Instant  // when the connection was opened
 	askedAt     clock.Instant  // when the first request was sent after the last reply, or clock.Never
-	dead        bool           // there was no reply in time, so pubsub was closed
+	dead        bool           // giveUpConnection has closed pubsub
 	closed      bool
 }
 
@@ -190,8 +190,7 @@ func (s *subscriber) checkConnection() bool {
 	}
 	if s.askedAt != clock.Never {
 		if s.clock.Now().Sub(s.askedAt) >= replyTimeout {
-			s.dead = true
-			_ = s.pubsub.Close()
+			s.giveUpConnection()
 		}
 		return true
 	}
@@ -205,6 +204,24 @@ func (s *subscriber) checkConnection() bool {
 		return true
 	}
 	return false
+}
+
+// giveUpConnection closes the connection, so that receive opens another one. The caller holds s.mu.
+func (s *subscriber) giveUpConnection() {
+	s.dead = true
+	_ = s.pubsub.Close()
+}
+
+// foundByPolling reports that a waiter has found a new value without a message. Unless one has come by now, the
+// connection may lead to a former primary, which still answers: go-redis does not move subscriptions at a failover. It
+// is replaced then. The message may also just be late, so that happens at most once per replyTimeout.
+func (l *listener) foundByPolling() {
+	s := l.subscriber
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(l.messages) == 0 && isClosed(l.topic.confirmed) && isClosed(s.connected) && s.clock.Now().Sub(s.connectedAt) >= replyTimeout {
+		s.giveUpConnection()
+	}
 }
 
 // subscribe subscribes to channels, and connects first if there is no connection. It reports false if it could not

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -17,6 +18,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/stampede"
 )
@@ -304,5 +306,48 @@ func TestADataNodeThatRefusesTheLogin(t *testing.T) {
 	t.Cleanup(func() { _ = stranger.Close() })
 	if entry, found, err := cacheOn(t, stranger, s.locker()).Get(t.Context(), "k"); err == nil || !strings.Contains(err.Error(), "WRONGPASS") {
 		t.Errorf("Get = %v, %v, %v, want the refusal", entry, found, err)
+	}
+}
+
+// The subscription stays on a former primary that still answers, while the client's commands go to the new one.
+func TestProveASubscriptionFollowsItsClientToANewPrimary(t *testing.T) {
+	s := newTestEnv(t)
+	former := quorumtest.RedisServer(t)
+	var addr atomic.Value
+	addr.Store(s.data.Addr())
+	client := redis.NewClient(&redis.Options{Addr: "primary:6379", PipelinePoolSize: -1, Dialer: func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, network, addr.Swap(s.data.Addr()).(string))
+	}})
+	t.Cleanup(func() { _ = client.Close() })
+	conns := []*redis.Conn{client.Conn(), client.Conn(), client.Conn(), client.Conn()}
+	for _, conn := range conns { // fills the pool, so that the next dial is for the subscription
+		must(t, conn.Ping(t.Context()).Err())
+	}
+	for _, conn := range conns {
+		must(t, conn.Close())
+	}
+	addr.Store(former.Addr())
+	stale := redis.NewClient(&redis.Options{Addr: former.Addr()})
+	t.Cleanup(func() { _ = stale.Close() })
+
+	loader, waiter, current := s.cache(), cacheOn(t, client, s.locker()), s.client()
+	subscribed := func(c *redis.Client) bool { return c.PubSubNumSub(t.Context(), "rl:{k}:n").Val()["rl:{k}:n"] > 0 }
+	rounds := 0
+	await(t, "the subscription to move", func() bool {
+		must(t, loader.Invalidate(t.Context(), "k"))
+		load, got := newBlockedLoad(t, loader), make(chan error, 1)
+		go func() {
+			_, err := waiter.GetOrLoad(t.Context(), "k", new(source).load)
+			got <- err
+		}()
+		await(t, "a subscription", func() bool { return subscribed(stale) || subscribed(current) })
+		moved := subscribed(current)
+		must(t, errors.Join(load.end("v", nil).err, <-got))
+		await(t, "the end of the subscription", func() bool { return !subscribed(stale) })
+		rounds++
+		return moved
+	})
+	if rounds == 1 {
+		t.Error("the subscription was never on the former primary, so nothing was tested")
 	}
 }

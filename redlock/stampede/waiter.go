@@ -14,7 +14,8 @@ type waiter[V any] struct {
 	task       task[V]
 	seen       string // mark of the value that is too old, if there is one
 	listener   *listener
-	emptyPolls int // reads in a row that found neither a value nor a claim
+	emptyPolls int  // reads in a row that found neither a value nor a claim
+	announced  bool // a message has come
 }
 
 // minPollInterval is the first pause while the lock is held but no claim has been written yet. At least half of it is
@@ -40,6 +41,9 @@ func (w *waiter[V]) await(ctx context.Context) outcome[V] {
 				return outcome[V]{err: fmt.Errorf("%w: reading %q: %w", ErrUnavailable, t.key, err)}
 			}
 		} else if out := t.outcomeOf(c.classify(t, r, err)); out.known() {
+			if paused && !w.announced {
+				w.listener.foundByPolling()
+			}
 			return out
 		}
 		if paused && r.claimTTL == 0 {
@@ -74,6 +78,7 @@ func (w *waiter[V]) sleep(ctx context.Context, d time.Duration) outcome[V] {
 	case <-ctx.Done():
 		return outcome[V]{err: context.Cause(ctx)}
 	case m := <-w.listener.messages:
+		w.announced = true
 		return w.handleMessage(m)
 	}
 }

@@ -113,9 +113,18 @@
 //
 // # Goroutines
 //
-// [Consumer.Run] uses as many goroutines as its concurrency, and five more. It waits for tasks on a connection of its own,
-// beside the client's pool: with the options of the client, but without its hooks.
-// [Maintainer.Run] uses those of its Elector, and one more. Both wait for them before they return.
+// [Consumer.Run] uses as many goroutines as its concurrency, and up to seven more. [Maintainer.Run] uses those of its
+// Elector, and one more. Both wait for them before they return.
+//
+// # Connections
+//
+// A Consumer waits for tasks on a connection of its own, beside the client's pool: with the options of the client, but
+// without its hooks. With a Sentinel client it waits on a connection of the pool instead, because only those follow a
+// failover at once. It does the same if only the client can connect, for example through a DialHook. Consumers wait on at
+// most half of a pool; any further ones poll every 50 ms while their queue is empty.
+//
+// When a server of a Cluster does not answer, the client is told to reload its slot map, so work continues within seconds
+// of the failover.
 //
 // # The journey of a task, for developers of this package
 //

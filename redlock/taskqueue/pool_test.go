@@ -26,7 +26,7 @@ func sentinel(t *testing.T, master string) string {
 	dir := t.TempDir()
 	config, socket := filepath.Join(dir, "sentinel.conf"), filepath.Join(dir, "socket")
 	host, port, _ := strings.Cut(master, ":")
-	must(t, os.WriteFile(config, fmt.Appendf(nil, "port 0\nunixsocket %s\nsentinel monitor main %s %s 1\n", socket, host, port), 0o600))
+	must(t, os.WriteFile(config, fmt.Appendf(nil, "port 0\nunixsocket %s\nsentinel monitor main %s %s 1\nsentinel failover-timeout main 1000\n", socket, host, port), 0o600))
 	p, err := process.Start(exec.Command("redis-server", config, "--sentinel"))
 	must(t, err)
 	t.Cleanup(func() { _ = p.Kill() })

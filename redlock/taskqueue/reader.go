@@ -9,49 +9,129 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 
+	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 	"github.com/quorumlock/quorumlock/redlock/internal/redisscript"
 )
 
-// A reader reads new entries on a connection of its own, so that CLIENT UNBLOCK can end its wait. With a client that
-// is neither standalone, Sentinel, Cluster nor Ring it uses the client itself, and a wait cannot be ended.
+// A reader reads new entries on a connection that it keeps, so that CLIENT UNBLOCK can end its wait.
+//
+// For [Queue.Consume] that is a connection of the client's pool; see wait. A [Consumer] waits all the time, so it has a
+// private connection beside the pool, except in the cases of reader_shared.go; see read.
 type reader struct {
 	client  redis.UniversalClient
 	member  member
 	private bool // the connection is none of the client's pool, which others need meanwhile
 
-	mu   sync.Mutex
-	node *redis.Client // the client, or one of its nodes; a client of the reader's own if it is private
-	conn *redis.Conn
-	id   int64 // of the connection; 0 if unknown
+	// sharedUntil is when to try a private connection again, after one has failed to open. opened is when conn was taken
+	// from node. Only the goroutine that reads uses them.
+	sharedUntil, opened time.Time
+
+	mu sync.Mutex
+	// server is the client, or its node that had the stream when the connection was opened. node is the client that conn
+	// comes from: server itself, or a private one with the same options.
+	server, node *redis.Client
+	conn         *redis.Conn
+	id           int64 // of the connection; 0 if unknown
 }
 
 // maxBlock is how long wait lets the server wait at a time. It bounds the wait if CLIENT UNBLOCK is not permitted.
 const maxBlock = time.Second
 
-// wait returns the next entries, or none after block. When ctx ends, it returns at once.
+// wait returns the next entries, or none after block. When ctx ends, it returns at once. With a client that is neither
+// standalone, Sentinel, Cluster nor Ring it uses the client itself, and a wait cannot be ended.
 func (r *reader) wait(ctx context.Context, count int64, block time.Duration) ([]redis.XMessage, error) {
 	deadline := time.Now().Add(block)
 	defer r.close()
 	defer r.interruptOn(ctx, context.WithoutCancel(ctx))()
+	var conn redisConn = r.client
+	if server := nodeFor(ctx, r.client, r.member.stream); server != nil {
+		conn, _ = r.connection(ctx, server) // if it is broken, the read says why
+	}
 	for {
-		messages, err := r.read(ctx, count, max(min(maxBlock, time.Until(deadline)), 0))
+		messages, err := r.readOn(ctx, conn, count, max(min(maxBlock, time.Until(deadline)), 0))
 		if err != nil || len(messages) > 0 || !time.Now().Before(deadline) {
 			return messages, err
 		}
 	}
 }
 
-// read returns new entries, or none after block or a call of interrupt.
+// read returns new entries for a Consumer, or none after a call of interrupt, or after block at the latest. It always
+// reads from the server to which the client sends the stream's other commands.
 func (r *reader) read(ctx context.Context, count int64, block time.Duration) ([]redis.XMessage, error) {
-	conn := r.connection(ctx)
-	if r.private && block > 0 { // the server ends waits by the time of day: later, if its clock is set back
+	server := nodeFor(ctx, r.client, r.member.stream)
+	if server != r.server {
+		r.close()
+	}
+	if server == nil || isSentinelClient(server) || time.Now().Before(r.sharedUntil) {
+		return r.readShared(ctx, server, count, block)
+	}
+	if needsUpkeep(server.Options()) {
+		block = min(block, upkeepInterval)
+		if time.Since(r.opened) >= upkeepInterval {
+			r.returnConn()
+		}
+	}
+	conn, err := r.connection(ctx, server)
+	if err != nil {
+		r.close()
+		messages, err := r.readShared(ctx, server, count, 0)
+		if err == nil { // the client can connect where the reader cannot
+			r.sharedUntil = time.Now().Add(privateRetryInterval)
+		}
+		return messages, err
+	}
+	if block > 0 {
+		// The server ends waits by the time of day: later, if its clock is set back.
 		defer time.AfterFunc(block+time.Second, func() { r.interrupt(ctx) }).Stop()
+		defer r.abortIfMoved(ctx)()
 	}
 	messages, err := r.readOn(ctx, conn, count, block)
+	if isRedirect(err) { // the stream's slot is moving, and only the client follows
+		return r.readShared(ctx, server, count, block)
+	}
 	if err != nil {
 		r.close()
 	}
 	return messages, err
+}
+
+func isRedirect(err error) bool {
+	return redis.HasErrorPrefix(err, "MOVED ") || redis.HasErrorPrefix(err, "ASK ")
+}
+
+// upkeepInterval is how long a private connection stays out of its pool if needsUpkeep says so.
+const upkeepInterval = time.Second
+
+// needsUpkeep reports whether connections with these options have to log in again or be replaced from time to time.
+// go-redis does that only while they are in their pool.
+func needsUpkeep(opts *redis.Options) bool {
+	return opts.StreamingCredentialsProvider != nil || opts.ConnMaxLifetime > 0
+}
+
+// movedCheckInterval is how often a waiting reader checks whether the stream has moved. That takes no I/O.
+const movedCheckInterval = 100 * time.Millisecond
+
+// abortIfMoved closes the private connection when a Cluster or Ring client sends the stream's commands to another server,
+// until stop is called. The old server may hang, so a wait there cannot be ended with a command.
+func (r *reader) abortIfMoved(ctx context.Context) (stop func()) {
+	if !redisscript.IsSharded(r.client) {
+		return func() {}
+	}
+	server, node := r.server, r.node
+	ctx, cancel := context.WithCancel(ctx)
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		for layer.Sleep(ctx, movedCheckInterval) == nil {
+			if now := nodeFor(ctx, r.client, r.member.stream); now != nil && now != server {
+				_ = node.Close() // what was delivered meanwhile is found later: see fetcher.checkOwn
+				return
+			}
+		}
+	})
+	return func() {
+		cancel()
+		watching.Wait()
+	}
 }
 
 // readOn reads new entries over conn, once. It creates the group if it is missing. With block 0 it does not wait;
@@ -87,6 +167,7 @@ func (r *reader) readGroup(ctx context.Context, conn redisConn, count int64, blo
 	})}
 	_ = conn.Process(ctx, cmd) // the result has the error
 	streams, err := cmd.Result()
+	redisscript.NoteFailure(ctx, r.client, err)
 	if err != nil || len(streams) == 0 {
 		return nil, err
 	}
@@ -105,22 +186,26 @@ type redisConn interface {
 	Pipeline() redis.Pipeliner
 }
 
-// connection returns the reader's connection. It opens one if necessary.
-func (r *reader) connection(ctx context.Context) redisConn {
+// connection returns the reader's connection to server, and opens it if necessary. The error means that the server has
+// not answered on it.
+func (r *reader) connection(ctx context.Context, server *redis.Client) (*redis.Conn, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.conn != nil {
-		return r.conn
+		return r.conn, nil
 	}
-	if r.node = nodeFor(ctx, r.client, r.member.stream); r.node == nil {
-		return r.client
+	if r.node == nil {
+		r.server, r.node = server, server
+		if r.private {
+			r.node = redis.NewClient(privateOptions(server.Options()))
+		}
 	}
-	if r.private {
-		r.node = redis.NewClient(privateOptions(r.node.Options()))
+	r.conn, r.opened = r.node.Conn(), time.Now()
+	id, err := r.conn.ClientID(ctx).Result()
+	if r.id = id; isServerError(err) {
+		return r.conn, nil // waits cannot be interrupted, and end by themselves
 	}
-	r.conn = r.node.Conn()
-	r.id = r.conn.ClientID(ctx).Val() // if this fails, waits cannot be interrupted and end by themselves
-	return r.conn
+	return r.conn, err
 }
 
 // privateOptions returns the options for a client with two connections to the server of another client: one waits, and one
@@ -202,15 +287,23 @@ func (r *reader) interrupt(ctx context.Context) {
 	}
 }
 
-// close returns the connection to the pool, or closes it if it is private.
-func (r *reader) close() {
+// returnConn returns the connection to its pool.
+func (r *reader) returnConn() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.conn != nil {
 		_ = r.conn.Close() // no writes are pending
-		if r.private {
-			_ = r.node.Close()
-		}
 	}
-	r.node, r.conn, r.id = nil, nil, 0
+	r.conn, r.id = nil, 0
+}
+
+// close returns the connection to the client's pool, or closes it if it is private.
+func (r *reader) close() {
+	r.returnConn()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.private && r.node != nil {
+		_ = r.node.Close()
+	}
+	r.server, r.node = nil, nil
 }

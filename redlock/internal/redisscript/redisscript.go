@@ -76,7 +76,7 @@ func RunAll(ctx context.Context, client redis.UniversalClient, calls []Call) ([]
 		cmds[i] = c.command(ctx, false)
 		_ = pipe.Process(ctx, cmds[i]) // only queues it
 	}
-	_, failed := pipe.Exec(ctx)
+	_, failed := Exec(ctx, client, pipe)
 	for i, c := range calls {
 		raws[i], errs[i] = cmds[i].Result()
 		switch {
@@ -103,7 +103,7 @@ func process(ctx context.Context, client redis.UniversalClient, cmd noRetryCmd) 
 	if err := ctx.Err(); err != nil {
 		return nil, notSentError{err}
 	}
-	_ = client.Process(ctx, cmd) // cmd.Result returns the error
+	NoteFailure(ctx, client, client.Process(ctx, cmd)) // cmd.Result returns the same error
 	return cmd.Result()
 }
 

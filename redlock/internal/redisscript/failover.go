@@ -1,0 +1,35 @@
+package redisscript
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// NoteFailure tells a Cluster client to reload its slot map, in the background, if err means that a server has not
+// answered. go-redis reloads the map by itself only after a redirection or once a minute, and a dead primary redirects
+// nobody. For other clients and errors NoteFailure does nothing.
+func NoteFailure(ctx context.Context, client redis.UniversalClient, err error) {
+	cluster, is := client.(*redis.ClusterClient)
+	if !is || err == nil {
+		return
+	}
+	// A deadline of a context is a net.Error, too.
+	if _, network := errors.AsType[net.Error](err); network || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		cluster.ReloadState(ctx)
+	}
+}
+
+// Exec sends a pipeline of client, and calls [NoteFailure] with the errors of its commands.
+func Exec(ctx context.Context, client redis.UniversalClient, pipe redis.Pipeliner) ([]redis.Cmder, error) {
+	cmds, err := pipe.Exec(ctx)
+	if err != nil {
+		for _, cmd := range cmds {
+			NoteFailure(ctx, client, cmd.Err())
+		}
+	}
+	return cmds, err
+}

@@ -1,0 +1,189 @@
+package taskqueue_test
+
+import (
+	"context"
+	"net"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/redlock/taskqueue"
+)
+
+// A sentinelPair is a primary and its replica under one Sentinel.
+type sentinelPair struct {
+	t        *testing.T
+	addr     string
+	sentinel *redis.SentinelClient
+	// primary and replica are clients of the servers that have these roles now.
+	primary, replica *redis.Client
+}
+
+func newSentinelPair(t *testing.T) *sentinelPair {
+	t.Helper()
+	servers := quorumtest.Fleet(t, 2, redisserver.WithConfig("--repl-diskless-sync-delay", "0"))
+	p := &sentinelPair{t: t, primary: client(t, &redis.Options{Addr: servers[0].Addr()}), replica: client(t, &redis.Options{Addr: servers[1].Addr()})}
+	host, port, _ := net.SplitHostPort(servers[0].Addr())
+	must(t, p.replica.Do(t.Context(), "REPLICAOF", host, port).Err())
+	p.awaitReplica()
+	p.addr = sentinel(t, servers[0].Addr())
+	p.sentinel = redis.NewSentinelClient(&redis.Options{Addr: p.addr})
+	t.Cleanup(func() { _ = p.sentinel.Close() })
+	return p
+}
+
+func (p *sentinelPair) awaitReplica() {
+	await(p.t, "the replica to be online", func() bool {
+		return strings.Contains(p.primary.Info(p.t.Context(), "replication").Val(), "state=online")
+	})
+}
+
+func (p *sentinelPair) client(poolSize int) *redis.Client {
+	c := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "main", SentinelAddrs: []string{p.addr}, PoolSize: poolSize})
+	p.t.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
+// failOver starts a planned failover and calls started. It returns when c has moved to the new primary. The old primary
+// still accepts writes then, until Sentinel demotes it some seconds later.
+func (p *sentinelPair) failOver(c *redis.Client, started func()) {
+	ctx := p.t.Context()
+	await(p.t, "Sentinel to accept a failover", func() bool { return p.sentinel.Failover(ctx, "main").Err() == nil })
+	started()
+	p.primary, p.replica = p.replica, p.primary
+	_, port, _ := net.SplitHostPort(p.primary.Options().Addr)
+	await(p.t, "the client to move", func() bool { return strings.Contains(c.Info(ctx, "server").Val(), "tcp_port:"+port+"\r") })
+}
+
+func TestProveAConsumerLeavesTheOldPrimaryWithItsClient(t *testing.T) {
+	for name, poolSize := range map[string]int{"waiting on the pool": 10, "polling, since the pool is too small": 1} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			pair := newSentinelPair(t)
+			c := pair.client(poolSize)
+			var l log
+			start(t, c, l.payloads, taskqueue.WithReclaim(time.Minute))
+			publish(t, c, "before")
+			await(t, "the first task", func() bool { return l.count("before") == 1 })
+
+			pair.failOver(c, func() {})
+			await(t, "the old primary to have no reader", func() bool {
+				return !strings.Contains(pair.replica.ClientList(t.Context()).Val(), "cmd=xreadgroup")
+			})
+			if role := pair.replica.Info(t.Context(), "replication").Val(); !strings.Contains(role, "role:master") {
+				t.Fatal("the consumer stayed with the old primary until Sentinel demoted it")
+			}
+			publish(t, c, "after")
+			await(t, "a task on the new primary", func() bool { return l.count("after") == 1 })
+		})
+	}
+}
+
+// Each round publishes tasks, waits until the replica has them, and fails over while they run. Redis loses what the old
+// primary accepts between the promotion and the move of the client, so only tasks from that time may run twice.
+func TestProveTasksThroughSentinelFailovers(t *testing.T) {
+	const perRound, concurrency = 2000, 8
+	rounds := 1
+	if os.Getenv("REDLOCK_PROVE") != "" {
+		rounds = 10
+	}
+	pair := newSentinelPair(t)
+	c := pair.client(0)
+	var runs, distinct atomic.Int64
+	var seen sync.Map
+	stop := start(t, c, func(_ context.Context, task taskqueue.Task[string]) error {
+		runs.Add(1)
+		if _, again := seen.LoadOrStore(task.Payload, nil); !again {
+			distinct.Add(1)
+		}
+		<-time.After(20 * time.Millisecond)
+		return nil
+	}, taskqueue.WithConcurrency(concurrency), taskqueue.WithVisibility(5*time.Second), taskqueue.WithReclaim(time.Second),
+		taskqueue.WithHooks(taskqueue.Hooks{Error: func(taskqueue.ErrorEvent) {}}))
+
+	var withTwoPrimaries int64
+	for round := range rounds {
+		tasks := make([]string, perRound)
+		for i := range tasks {
+			tasks[i] = strconv.Itoa(round*perRound + i)
+		}
+		await(t, "Sentinel to see the replica", func() bool {
+			replicas := pair.sentinel.Replicas(t.Context(), "main").Val()
+			return len(replicas) == 1 && replicas[0]["flags"] == "slave" && replicas[0]["master-link-status"] == "ok"
+		})
+		for some := range slices.Chunk(tasks, taskqueue.MaxCount) {
+			_, err := producer(t, c).PublishMany(t.Context(), some)
+			must(t, err)
+		}
+		must(t, c.Set(t.Context(), "round", round, 0).Err())
+		await(t, "the replica to have the tasks", func() bool { return pair.replica.Get(t.Context(), "round").Val() == strconv.Itoa(round) })
+
+		var before int64
+		pair.failOver(c, func() { before = runs.Load() })
+		withTwoPrimaries += runs.Load() - before
+		await(t, "every task to run", func() bool { return distinct.Load() == int64((round+1)*perRound) && idle(t, c) })
+		if round+1 < rounds {
+			pair.awaitReplica()
+		}
+	}
+	stop()
+	twice := runs.Load() - distinct.Load()
+	t.Logf("%d tasks through %d failovers: none lost, %d ran twice; %d ran during the failovers", distinct.Load(), rounds, twice, withTwoPrimaries)
+	if held := int64(rounds * (concurrency + taskqueue.DefaultPrefetch)); twice > withTwoPrimaries+held {
+		t.Errorf("%d tasks ran twice, want at most those that ran during the failovers and the %d that were prefetched", twice, held)
+	}
+}
+
+// go-redis reloads its slot map once a minute, unless it is told to.
+func TestProveAConsumerFollowsAClusterFailover(t *testing.T) {
+	tests := map[string]func(*redisserver.Server) error{
+		"the primary is killed": (*redisserver.Server).Kill,
+		"the primary hangs":     (*redisserver.Server).Pause,
+	}
+	for name, fault := range tests {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ctx := t.Context()
+			primary, replica := replicatedShard(t)
+			c := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{primary.Addr(), replica.Options().Addr}, ReadTimeout: time.Second})
+			t.Cleanup(func() { _ = c.Close() })
+			var l log
+			start(t, c, l.payloads, taskqueue.WithReclaim(taskqueue.DefaultReclaim), taskqueue.WithHooks(taskqueue.Hooks{Error: func(taskqueue.ErrorEvent) {}}))
+			publish(t, c, "before")
+			await(t, "the first task", func() bool { return l.count("before") == 1 && idle(t, c) })
+
+			must(t, fault(primary))
+			must(t, replica.Do(ctx, "CLUSTER", "FAILOVER", "TAKEOVER").Err())
+			began := time.Now()
+			publish(t, replica, "after")
+			await(t, "a task on the new primary", func() bool { return l.count("after") == 1 })
+			t.Logf("the consumer followed after %v", time.Since(began).Round(time.Millisecond))
+		})
+	}
+}
+
+// replicatedShard starts a Cluster of one primary and its replica.
+func replicatedShard(t *testing.T) (primary *redisserver.Server, replica *redis.Client) {
+	t.Helper()
+	ctx := t.Context()
+	servers := quorumtest.Fleet(t, 2, redisserver.WithConfig("--cluster-enabled", "yes", "--cluster-node-timeout", "60000", "--repl-diskless-sync-delay", "0"))
+	first, replica := client(t, &redis.Options{Addr: servers[0].Addr()}), client(t, &redis.Options{Addr: servers[1].Addr()})
+	must(t, first.ClusterAddSlotsRange(ctx, 0, 16383).Err())
+	host, port, _ := net.SplitHostPort(servers[0].Addr())
+	must(t, replica.ClusterMeet(ctx, host, port).Err())
+	await(t, "the replica to know its primary", func() bool { return replica.ClusterReplicate(ctx, first.ClusterMyID(ctx).Val()).Err() == nil })
+	await(t, "the Cluster", func() bool {
+		return strings.Contains(first.Info(ctx, "replication").Val(), "state=online") &&
+			strings.Contains(first.ClusterInfo(ctx).Val(), "cluster_state:ok") && strings.Contains(replica.ClusterInfo(ctx).Val(), "cluster_state:ok")
+	})
+	return servers[0], replica
+}
