@@ -15,6 +15,11 @@ type Examiner interface {
 	Examine(ctx context.Context) (Examination, error)
 }
 
+// A dialer is a node that can open a network connection in advance, within a time limit of its own.
+type dialer interface {
+	Dial(ctx context.Context) error
+}
+
 // An Examination is what a server reports about itself. Fields that it does not report are zero.
 type Examination struct {
 	// Product is "redis" or another server's name, and Version is its own version.
@@ -58,7 +63,7 @@ type NodeExamination struct {
 }
 
 // Examine asks each node for its configuration, and tries an acquire of key with ttl on it. It waits for all nodes,
-// at most timeout for each request. A trial leaves only a fencing counter, which expires. The error is that of ctx,
+// at most timeout for each request, plus the time that a node needs to dial. A trial leaves only a fencing counter, which expires. The error is that of ctx,
 // or [ErrClosed].
 func (e *Engine) Examine(ctx context.Context, key string, ttl, timeout time.Duration) ([]NodeExamination, error) {
 	if err := e.begin(); err != nil {
@@ -73,8 +78,6 @@ func (e *Engine) Examine(ctx context.Context, key string, ttl, timeout time.Dura
 }
 
 func (e *Engine) examineAll(ctx context.Context, key string, ttl, timeout time.Duration) []NodeExamination {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
 	found := make([]NodeExamination, len(e.peers))
 	var all sync.WaitGroup
 	for i, p := range e.peers {
@@ -86,7 +89,15 @@ func (e *Engine) examineAll(ctx context.Context, key string, ttl, timeout time.D
 
 func (p *peer) examine(ctx context.Context, key string, ttl, timeout time.Duration) NodeExamination {
 	x := NodeExamination{Node: p.node.Name()}
+	if d, ok := p.node.(dialer); ok {
+		if x.Err = d.Dial(ctx); x.Err != nil {
+			x.Tried, x.Plain = Answer{Err: x.Err}, Answer{Err: x.Err}
+			return x
+		}
+	}
 	if examiner, ok := p.node.(Examiner); ok {
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
 		x.Examination, x.Err = examiner.Examine(ctx)
 		x.Told = x.Err == nil
 	}

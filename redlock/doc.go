@@ -115,6 +115,7 @@
 // # Goroutines
 //
 // A Locker renews all its leases in one goroutine. It runs one more while a node is in quarantine, and two per
-// connected Redis server, or four while calls wait and for a few seconds after. [Locker.Close] waits for all of them.
+// connected Redis server, or four while calls wait and for a few seconds after. [Hooks] that run in the background have
+// goroutines of their own. [Locker.Close] waits for all of them.
 // [Locker.Stats] returns the Locker's counters and gauges.
 package redlock

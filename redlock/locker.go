@@ -49,7 +49,7 @@ type Locker struct {
 // host:port.
 //
 // Open connects to the servers, and returns once a majority has answered, after a second at the latest. It succeeds
-// even if all servers are down, so that a program can start during an outage. It returns a [*ConfigError] for invalid
+// even if all servers are down, so that a program can start during an outage; see [Locker.Connect]. It returns a [*ConfigError] for invalid
 // URLs or options, and the error of ctx. No error contains a password.
 func Open(ctx context.Context, urls []string, opts ...Option) (*Locker, error) {
 	if err := validateContext(ctx); err != nil {
@@ -80,7 +80,8 @@ func Open(ctx context.Context, urls []string, opts ...Option) (*Locker, error) {
 const connectTimeout = time.Second
 
 // Connect opens the connections to the nodes, which [New] does not do, so that the first lock does not have to wait for
-// them. It returns once a majority has answered, after a second at the latest, and also if all nodes are down.
+// them. It returns once a majority has answered, after a second at the latest, and also if all nodes are down. Connections
+// that take longer continue to open in the background, for as long as their DialTimeout allows.
 //
 // Errors: [ErrClosed]; the error of ctx.
 func (l *Locker) Connect(ctx context.Context) error {
@@ -98,8 +99,9 @@ func (l *Locker) Connect(ctx context.Context) error {
 }
 
 // New returns a Locker over Redis servers, without connecting to them yet; see [Locker.Connect]. The Locker opens its
-// own connections. It takes address, TLS, credentials, database, client name and OnConnect from nodes, but sets its own
-// timeouts and retries, which a lock needs. Pass the Options() of existing clients. The error is a [*ConfigError].
+// own connections. It takes address, Dialer, DialTimeout, TLS, credentials, database, client name and OnConnect from
+// nodes, but sets its own timeouts and retries for requests, which a lock needs. Pass the Options() of existing clients;
+// their hooks are no part of those. The error is a [*ConfigError].
 func New(nodes []*redis.Options, opts ...Option) (*Locker, error) {
 	cfg := newConfig(opts)
 	if err := cfg.validate(len(nodes)); err != nil {

@@ -50,6 +50,7 @@ func (c bootstrapCmd) Run(env *environment) error {
 		return err
 	}
 	defer locker.Close() //nolint:errcheck // it holds nothing
+	dial(env.ctx, nodes, len(nodes))
 	if err := awaitNodes(env, locker, c.Wait); err != nil {
 		return err
 	}

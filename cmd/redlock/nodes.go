@@ -125,14 +125,29 @@ func (f nodesFlag) connect(ctx context.Context, opts ...redlock.Option) (*redloc
 }
 
 func connectTo(ctx context.Context, nodes []*redis.Options, opts ...redlock.Option) (*redlock.Locker, error) {
-	locker, err := redlock.New(nodes, opts...)
+	clients, err := newNodes(nodes, false)
 	if err != nil {
 		return nil, err
 	}
+	locker, err := redlock.NewWithNodes(clients, opts...)
+	if err != nil {
+		return nil, err
+	}
+	dial(ctx, clients, quorum.Majority(len(clients)))
 	if err := locker.Connect(ctx); err != nil {
 		return nil, errors.Join(err, locker.Close())
 	}
 	return locker, nil
+}
+
+// dial waits until need of the nodes have a network connection, for at most their dial timeout. A command may ask each
+// node only once, and a request cannot wait for a slow name lookup or TLS handshake.
+func dial(ctx context.Context, nodes []quorum.Node, need int) {
+	servers := make([]*redisnode.Node, len(nodes))
+	for i, node := range nodes {
+		servers[i] = node.(*redisnode.Node) //nolint:forcetypeassert // newNodes has made it
+	}
+	redisnode.DialAll(ctx, servers, need)
 }
 
 // open returns clients of the nodes. The caller closes them. With observing, for commands that acquire no locks, they leave
@@ -172,7 +187,11 @@ func (f nodesFlag) openDistinct(ctx context.Context) ([]quorum.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newNodes(options, true)
+	nodes, err := newNodes(options, true)
+	if err == nil {
+		dial(ctx, nodes, quorum.Majority(len(nodes)))
+	}
+	return nodes, err
 }
 
 // guardPolicies are the values of --guard.

@@ -97,7 +97,8 @@ func TestUnixSocket(t *testing.T) {
 		t.Errorf("Name() = %q, want %q", node.Name(), want)
 	}
 	must(t, server.Kill())
-	wantError(t, ask(t, node, time.Second, acquire("key")), "", false, "connect")
+	wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Failed) // may still be written to the dead connection
+	wantError(t, ask(t, node, patience, acquire("key")), "", false, "connect")
 }
 
 // The options of all Sentinel clients have the same address. That does not make them one server listed several times.

@@ -1,19 +1,56 @@
 package redisnode
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"sync"
-	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 )
+
+// Dial opens a network connection (name lookup, TCP and TLS) in advance, for the next connection that the node needs.
+// It returns within the DialTimeout. Programs that make only one request call it first, since dialing may take longer
+// than a request can wait. If the connection is not needed within another DialTimeout, it is closed.
+//
+// The error is a [*quorum.NodeError] that names the step that failed.
+func (n *Node) Dial(ctx context.Context) error {
+	c, err := n.dialer.open(ctx, n.opts.Network, n.opts.Addr, time.Time{}, new(progress))
+	if err != nil {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.noteConnectError(err)
+		return n.failure(&unsentError{err})
+	}
+	n.dialer.keep(c)
+	return nil
+}
+
+// DialAll calls [Node.Dial] on all nodes at once. It returns when need of them are connected, when all have finished,
+// or when ctx ends. The remaining dials continue until their nodes are closed. Failures are left to the next requests,
+// which report them for each node.
+func DialAll(ctx context.Context, nodes []*Node, need int) {
+	results := make(chan error, len(nodes))
+	for _, n := range nodes {
+		if !n.start(func() { results <- n.Dial(n.base) }) {
+			results <- net.ErrClosed
+		}
+	}
+	for left := len(nodes); left > 0 && need > 0; left-- {
+		select {
+		case err := <-results:
+			if err == nil {
+				need--
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
+}
 
 type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
 
@@ -24,8 +61,11 @@ type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error
 // loop of its own, which outlives the client, has connected. With connections that always "open", a failed dial is
 // the error of the one command that needed it, within its deadline, and the next command dials again.
 type dialer struct {
-	dial    dialFunc
-	secure  *tls.Config // nil without TLS, or if dial does the handshake
+	dial dialFunc
+	// secure is the configuration for the dialer's own handshake. It is nil without TLS, and if dial does the handshake.
+	secure *tls.Config
+	// usesTLS is true if the options have a TLS configuration, whoever does the handshake.
+	usesTLS bool
 	timeout time.Duration
 	base    context.Context // ends with the node
 	stop    context.CancelFunc
@@ -33,10 +73,17 @@ type dialer struct {
 	mu      sync.Mutex
 	stopped bool           // no dial may start
 	dials   sync.WaitGroup // grows only under mu
+	// kept holds the connections that Dial has opened in advance. Each has a timer that closes it.
+	kept []keptConn
+}
+
+type keptConn struct {
+	net.Conn
+	expiry *time.Timer
 }
 
 func newDialer(opts *redis.Options) *dialer {
-	d := &dialer{dial: opts.Dialer, timeout: dialLimit(opts)}
+	d := &dialer{dial: opts.Dialer, usesTLS: opts.TLSConfig != nil, timeout: dialLimit(opts)}
 	d.base, d.stop = context.WithCancel(context.Background())
 	if d.dial == nil {
 		d.dial = (&net.Dialer{KeepAliveConfig: net.KeepAliveConfig{
@@ -62,19 +109,49 @@ func (d *dialer) handshake(ctx context.Context, plain net.Conn, addr string) (ne
 	return secure, nil
 }
 
-// connect returns a connection that is not open yet.
-func (d *dialer) connect(network, addr string) *conn {
-	c := &conn{dialer: d, network: network, addr: addr}
+// connect returns a connection that is not open yet. Its dial records each step in p.
+func (d *dialer) connect(network, addr string, p *progress) *conn {
+	c := &conn{dialer: d, network: network, addr: addr, progress: p}
 	c.ctx, c.cancel = context.WithCancel(d.base)
 	return c
 }
 
-// join prevents new dials and waits for running ones. Call stop first.
+// keep stores a connection for takeKept.
+func (d *dialer) keep(c net.Conn) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.stopped {
+		_ = c.Close()
+		return
+	}
+	d.kept = append(d.kept, keptConn{c, time.AfterFunc(d.timeout, func() { _ = c.Close() })})
+}
+
+// takeKept returns a connection that was opened in advance and is still usable, or nil.
+func (d *dialer) takeKept() net.Conn {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for len(d.kept) > 0 {
+		c := d.kept[0]
+		d.kept = d.kept[1:]
+		// Redis sends nothing before the first command, unless it rejects the connection. TLS sends session tickets.
+		if state := peek(c.Conn); c.expiry.Stop() && (state == hasNothing || state == hasData && d.usesTLS) {
+			return c.Conn
+		}
+		_ = c.Close()
+	}
+	return nil
+}
+
+// join prevents new dials, waits for running ones, and closes kept connections. Call stop first.
 func (d *dialer) join() {
 	d.mu.Lock()
 	d.stopped = true
 	d.mu.Unlock()
 	d.dials.Wait()
+	for c := d.takeKept(); c != nil; c = d.takeKept() {
+		_ = c.Close()
+	}
 }
 
 func (d *dialer) begin() bool {
@@ -93,25 +170,25 @@ type dialed struct {
 	err  error
 }
 
-// open dials until ctx ends, or until the deadline or the dial timeout passes. It returns then even if the dial func
-// does not; a connection that arrives later is closed.
-func (d *dialer) open(ctx context.Context, network, addr string, deadline time.Time) (net.Conn, error) {
+// open dials until ctx ends, the dialer is stopped, or the deadline or the dial timeout passes. It returns then even if
+// the dial func does not; a connection that arrives later is closed.
+func (d *dialer) open(ctx context.Context, network, addr string, deadline time.Time, p *progress) (net.Conn, error) {
 	if !d.begin() {
 		return nil, net.ErrClosed
 	}
-	by := time.Now().Add(d.timeout)
-	if !deadline.IsZero() && deadline.Before(by) {
-		by = deadline
-	}
-	ctx, cancel := context.WithDeadline(ctx, by)
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(ctx, d.timeout)
 	defer cancel()
+	if !deadline.IsZero() {
+		ctx, cancel = context.WithDeadline(ctx, deadline)
+		defer cancel()
+	}
+	defer context.AfterFunc(d.base, cancel)()
 	done := make(chan dialed)
-	var connected atomic.Bool
 	go func() {
 		defer d.dials.Done()
-		c, err := d.dial(ctx, network, addr)
+		c, err := d.dial(p.traceDial(ctx, d.usesTLS), network, addr)
 		if err == nil && d.secure != nil {
-			connected.Store(true)
 			c, err = d.handshake(ctx, c, addr)
 		}
 		select {
@@ -122,253 +199,30 @@ func (d *dialer) open(ctx context.Context, network, addr string, deadline time.T
 			}
 		}
 	}()
+	by, _ := ctx.Deadline()
 	select {
 	case r := <-done:
-		if r.err == nil || ctx.Err() == nil {
+		if r.err == nil || ctx.Err() == nil && time.Now().Before(by) { // the socket may notice the deadline before ctx does
 			return r.conn, r.err
 		}
 	case <-ctx.Done():
 	}
-	err := dialEnded(ctx, network)
-	if connected.Load() {
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return nil, &net.OpError{Op: "dial", Net: network, Err: net.ErrClosed}
+	}
+	return nil, d.timeoutError(network, p.current(), by.Sub(began))
+}
+
+// timeoutError is the error of a dial that was still in step when its time limit was over.
+func (d *dialer) timeoutError(network string, step step, limit time.Duration) error {
+	within := limit.Round(time.Millisecond).String()
+	if limit >= d.timeout {
+		within = "the DialTimeout of " + d.timeout.String()
+	}
+	err := fmt.Errorf("%s did not finish within %s: %w", step, within, &net.OpError{Op: "dial", Net: network, Err: os.ErrDeadlineExceeded})
+	if step == stepTLS {
 		// A Redis server without TLS takes the handshake for the start of a command, and waits for the rest.
-		err = &advisedError{err, "the server accepts connections but does not answer in TLS: if it does not use TLS, write redis://"}
-	}
-	return nil, err
-}
-
-// dialEnded is the error of a dial that was cancelled or timed out.
-func dialEnded(ctx context.Context, network string) error {
-	cause := net.ErrClosed
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		cause = os.ErrDeadlineExceeded
-	}
-	return &net.OpError{Op: "dial", Net: network, Err: cause}
-}
-
-// A layerError wraps an I/O error. The client library unwraps errors once while it prepares a connection; this layer
-// keeps the error intact.
-type layerError struct{ err error }
-
-func (e *layerError) Error() string { return e.err.Error() }
-func (e *layerError) Unwrap() error { return e.err }
-
-// A conn is a connection that dials when it is first read or written. Deadlines and Close may be used from any
-// goroutine, as for any net.Conn, but only one goroutine does I/O, as the client library does.
-type conn struct {
-	dialer        *dialer
-	network, addr string
-	ctx           context.Context // ends with Close
-	cancel        context.CancelFunc
-
-	mu      sync.Mutex
-	real    net.Conn // nil until the dial succeeds
-	failed  error    // error of the dial
-	closed  bool
-	readBy  time.Time
-	writeBy time.Time
-
-	heard   bool  // something was read; used by the goroutine that does I/O
-	refusal error // the first reply, if the server rejected the connection
-}
-
-func (c *conn) Write(b []byte) (int, error) {
-	real, err := c.open()
-	if err != nil {
-		return 0, err
-	}
-	n, err := real.Write(b)
-	if err != nil && !c.heard {
-		err = unreadAlert(real, err)
-	}
-	return n, c.explain(err)
-}
-
-// unreadTime is enough to read what has arrived already. A write can also fail while the connection stays open.
-const unreadTime = 10 * time.Millisecond
-
-// unreadAlert returns the TLS alert that explains why a write has failed, or err if there is none. With TLS 1.3 a
-// server rejects the client's certificate only after the client has finished the handshake, so that the first write
-// may find the connection closed.
-func unreadAlert(real net.Conn, err error) error {
-	secure, is := real.(*tls.Conn)
-	if !is || errors.Is(err, os.ErrDeadlineExceeded) {
-		return err
-	}
-	_ = secure.SetReadDeadline(time.Now().Add(unreadTime))
-	if _, unread := secure.Read(make([]byte, 1)); tlsAlert(unread) != "" {
-		return unread
+		return &advisedError{err, "the server has accepted the connection: if it does not use TLS, write redis://; if it is slow, raise DialTimeout (dial_timeout in a URL)"}
 	}
 	return err
 }
-
-func (c *conn) Read(b []byte) (int, error) {
-	real, err := c.open()
-	if err != nil {
-		return 0, err
-	}
-	n, err := real.Read(b)
-	if !c.heard && n > 0 {
-		c.heard, c.refusal = true, refusal(b[:n])
-	}
-	return n, c.explain(err)
-}
-
-// explain returns the server's reason if a connection breaks that the server has rejected. The client library takes
-// that reason for a reply to its HELLO, and would report only an EOF. If the server has never sent anything, explain
-// adds the probable causes.
-func (c *conn) explain(err error) error {
-	switch {
-	case err == nil:
-		return nil
-	case c.refusal != nil:
-		return &layerError{c.refusal}
-	case c.heard, errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, net.ErrClosed):
-		return err
-	}
-	advice := "the server closed the connection without a reply: if the server uses TLS, write rediss://"
-	real, _, _ := c.state()
-	if _, secure := real.(*tls.Conn); secure {
-		advice = "the server closed the connection without a reply: check whether it wants a client certificate"
-	}
-	return &layerError{&advisedError{err, advice + "; if it is a proxy that does not know HELLO, use the server itself"}}
-}
-
-// tlsAlertRecord is how a TLS alert begins: the type of the record, and the major version.
-var tlsAlertRecord = []byte{21, 3}
-
-// refusal returns the error that a server writes before it closes a rejected connection, or nil if reply is something
-// else.
-func refusal(reply []byte) error {
-	if bytes.HasPrefix(reply, tlsAlertRecord) {
-		return errSpeaksTLS
-	}
-	line, _, _ := bytes.Cut(reply, []byte("\r\n"))
-	for _, start := range []string{"-ERR max number of clients", "-DENIED "} {
-		if bytes.HasPrefix(line, []byte(start)) {
-			return serverError(line[1:])
-		}
-	}
-	return nil
-}
-
-// open returns the real connection. The first call dials it.
-func (c *conn) open() (net.Conn, error) {
-	real, by, err := c.state()
-	if real != nil || err != nil {
-		return real, err
-	}
-	real, err = c.dialer.open(c.ctx, c.network, c.addr, by)
-	if err != nil {
-		err = &layerError{err}
-	}
-	return c.opened(real, err)
-}
-
-// state returns the real connection, or the error of the dial. If there was no dial yet, dialBy is its deadline.
-func (c *conn) state() (real net.Conn, dialBy time.Time, err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.closed {
-		return nil, time.Time{}, net.ErrClosed
-	}
-	return c.real, c.writeBy, c.failed
-}
-
-// opened records the result of the dial. Close may have been called meanwhile.
-func (c *conn) opened(real net.Conn, err error) (net.Conn, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if err == nil && c.closed {
-		_ = real.Close()
-		err = net.ErrClosed
-	}
-	if err != nil {
-		c.failed = err
-		return nil, err
-	}
-	_ = real.SetReadDeadline(c.readBy)
-	_ = real.SetWriteDeadline(c.writeBy)
-	c.real = real
-	// Closing the node interrupts reads, which would otherwise block until their deadline.
-	context.AfterFunc(c.ctx, func() { _ = real.Close() })
-	return real, nil
-}
-
-func (c *conn) Close() error {
-	c.cancel()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.closed = true
-	if c.real == nil {
-		return nil
-	}
-	if err := c.real.Close(); !errors.Is(err, net.ErrClosed) {
-		return err
-	}
-	return nil
-}
-
-func (c *conn) SetDeadline(t time.Time) error { return c.setDeadlines(&t, &t) }
-
-func (c *conn) SetReadDeadline(t time.Time) error { return c.setDeadlines(&t, nil) }
-
-func (c *conn) SetWriteDeadline(t time.Time) error { return c.setDeadlines(nil, &t) }
-
-// setDeadlines sets deadlines on the real connection, or stores them until it is open.
-func (c *conn) setDeadlines(read, write *time.Time) (err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if read != nil {
-		c.readBy = *read
-		if c.real != nil {
-			err = c.real.SetReadDeadline(*read)
-		}
-	}
-	if write != nil && err == nil {
-		c.writeBy = *write
-		if c.real != nil {
-			err = c.real.SetWriteDeadline(*write)
-		}
-	}
-	return err
-}
-
-func (c *conn) LocalAddr() net.Addr {
-	if real, _, _ := c.state(); real != nil {
-		return real.LocalAddr()
-	}
-	return address{c}
-}
-
-func (c *conn) RemoteAddr() net.Addr {
-	if real, _, _ := c.state(); real != nil {
-		return real.RemoteAddr()
-	}
-	return address{c}
-}
-
-// address stands in for the addresses of a connection that is not open.
-type address struct{ c *conn }
-
-func (a address) Network() string { return a.c.network }
-func (a address) String() string  { return a.c.addr }
-
-// SyscallConn lets the client library check whether an idle connection has died. Without a socket, or with one below
-// TLS, the check finds nothing.
-func (c *conn) SyscallConn() (syscall.RawConn, error) {
-	real, _, err := c.state()
-	if err != nil {
-		return nil, err
-	}
-	if socket, ok := real.(syscall.Conn); ok {
-		return socket.SyscallConn()
-	}
-	return noSocket{}, nil
-}
-
-type noSocket struct{}
-
-func (noSocket) Control(func(uintptr)) error    { return nil }
-func (noSocket) Read(func(uintptr) bool) error  { return nil }
-func (noSocket) Write(func(uintptr) bool) error { return nil }

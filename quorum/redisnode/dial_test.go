@@ -18,7 +18,7 @@ func dialing(t *testing.T, timeout time.Duration, dial dialFunc) (*dialer, net.C
 	t.Helper()
 	d := newDialer(&redis.Options{Dialer: dial, DialTimeout: timeout})
 	t.Cleanup(func() { d.stop(); d.join() })
-	c := d.connect("tcp", "example.com:1")
+	c := d.connect("tcp", "example.com:1", new(progress))
 	t.Cleanup(func() { _ = c.Close() })
 	return d, c
 }

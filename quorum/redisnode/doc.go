@@ -69,9 +69,17 @@
 // Operations share one connection. The client library opens it; after that, batches and answers are pipelined on it.
 // Answers that arrive after their callers have left cost nothing. If the server owes an answer for half a second,
 // another connection is tried, and the first is closed if that one opens; after three seconds it is closed in any case.
-// Connections are opened separately from the operations that need them, within three seconds: an operation on a distant
-// server has time for one round trip, not for the six needed to connect (TCP, TLS, HELLO, client information, TIME).
-// While no connection is open, operations wait, and fail if connecting fails.
+//
+// Connections are opened in the background: an operation on a distant server has time for one round trip, not for the
+// six needed to connect (TCP, TLS, HELLO, client information, TIME). The name lookup, TCP and TLS together may take the
+// DialTimeout of the options, 5 s by default. Credentials, login and OnConnect may take their ReadTimeout on top, at
+// least 5 s. While no connection is open, operations wait. They fail if connecting fails, or at their deadline with an
+// error that names the slow step; connecting then continues. An attempt that hangs does not hold up a new one for more
+// than a second.
+//
+// A connection is replaced when a StreamingCredentialsProvider has new credentials, after ConnMaxLifetime, and when the
+// server rejects a request with an error that a new connection may avoid, such as READONLY after a switchover. The old
+// connection is used until the new one is open. Replacements back off from 100 ms to 2 s.
 //
 // Announcements use a second connection, opened for the first listener and shared by all; see [Node.Announcements].
 //
@@ -96,7 +104,7 @@
 //
 // # Goroutines
 //
-// A Node uses two goroutines while its connection is open, one while it is being opened, and a timer; and the same
+// A Node uses two goroutines while its connection is open, two for each attempt to open one, and a timer; and the same
 // again while somebody listens and for five seconds after. [Node.Close] ends them, along with any dials in progress,
 // and waits for them.
 package redisnode

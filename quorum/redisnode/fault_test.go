@@ -39,6 +39,19 @@ func ask(t testing.TB, node *redisnode.Node, timeout time.Duration, op quorum.Op
 	return answer
 }
 
+// await waits until a condition holds.
+func await(t testing.TB, what string, holds func() bool) {
+	t.Helper()
+	giveUp := time.After(30 * time.Second)
+	for !holds() {
+		select {
+		case <-time.After(2 * time.Millisecond):
+		case <-giveUp:
+			t.Fatalf("waited in vain for %s", what)
+		}
+	}
+}
+
 // askAll asks for a batch.
 func askAll(t testing.TB, node *redisnode.Node, batch []quorum.Op) []quorum.Answer {
 	t.Helper()

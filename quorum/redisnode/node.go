@@ -32,10 +32,8 @@ type Node struct {
 	offset  offset
 	box     outbox
 	hold    hold
-	link    *link // nil while there is none
-	writing bool  // a goroutine is writing a batch to link
-	opening int   // number of connections being opened
-	opened  time.Time
+	link    *link  // nil while there is none
+	writing bool   // a goroutine is writing a batch to link
 	hint    string // the probable reason why no connection can be opened, or ""
 	timer   *time.Timer
 	timerAt time.Time // when it fires; zero if it is not set
@@ -44,6 +42,16 @@ type Node struct {
 	unknown     bool
 	guard       *quorum.Guard // from the newest operation that had one
 	guardClient guardClient
+
+	// attempts are the connections that are being opened, oldest first; see connect.go.
+	attempts []*attempt
+	// successor is an open connection that takes over as soon as link is idle, or nil; see replace.go.
+	successor *link
+	// replaceAt is the earliest time for the next replacement of link, which is replaceBackoff after the last one.
+	replaceAt      time.Time
+	replaceBackoff time.Duration
+	// subscription is the connection for announcements, or nil.
+	subscription *link
 }
 
 var (
@@ -55,9 +63,10 @@ var (
 // options of an existing client ([redis.Client.Options]) work as well.
 //
 // New uses the options that identify the server and the client: address, Dialer, TLS, credentials, DB, client name,
-// Protocol, OnConnect, IdentitySuffix, ConnMaxLifetime and ConnMaxIdleTime. It replaces timeouts, retries and pool
-// settings, except for a shorter DialTimeout. Without an IdentitySuffix it does not tell the server which library it is,
-// since users without permission for CLIENT SETINFO would leave denials in the server's ACL LOG.
+// Protocol, OnConnect, IdentitySuffix, DialTimeout, ConnMaxLifetime and ConnMaxIdleTime. It replaces the other timeouts,
+// retries and pool settings. Hooks (AddHook) are no part of a client's options: dial with a Dialer instead of a
+// DialHook. Without an IdentitySuffix it does not tell the server which library it is, since users without permission
+// for CLIENT SETINFO would leave denials in the server's ACL LOG.
 //
 // clk is the clock of the operations' NotAfter. The error names every invalid value.
 func New(opts *redis.Options, clk clock.Clock) (*Node, error) {
@@ -73,8 +82,8 @@ func New(opts *redis.Options, clk clock.Clock) (*Node, error) {
 // Name returns the server's "host:port" or socket path, followed by "/<db>" for a database other than 0.
 func (n *Node) Name() string { return n.name }
 
-// Close closes the connections, fails waiting requests, and cancels and awaits dials in progress. A Dialer of the
-// caller's that ignores its ctx therefore delays Close. Later calls do nothing.
+// Close closes the connections, fails waiting requests, and cancels and awaits dials in progress. A Dialer or
+// credentials provider of the caller's that ignores its ctx therefore delays Close. Later calls do nothing.
 func (n *Node) Close() error {
 	n.stop()
 	n.dialer.stop() // cancels dials in progress
@@ -84,8 +93,12 @@ func (n *Node) Close() error {
 	if n.timer != nil {
 		n.timer.Stop()
 	}
-	l := n.link
+	l, successor := n.link, n.successor
+	n.successor = nil
 	n.mu.Unlock()
+	if successor != nil {
+		successor.close()
+	}
 	if first {
 		n.drop(l, redis.ErrClosed)
 	}
@@ -107,7 +120,7 @@ func (n *Node) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 	}
 	deadline, ok := ctx.Deadline()
 	if !ok {
-		deadline = time.Now().Add(openTimeout)
+		deadline = time.Now().Add(n.connectTimeout())
 	}
 	var all sync.WaitGroup
 	requests := make([]*request, len(batch))

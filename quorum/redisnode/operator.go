@@ -96,7 +96,7 @@ func LongestTTL(ctx context.Context, cn *redis.Conn) (time.Duration, error) {
 func (n *Node) server() *operator.Server {
 	opts := n.opts
 	opts.Dialer = func(_ context.Context, network, addr string) (net.Conn, error) {
-		return n.dialer.connect(network, addr), nil
+		return n.dialer.connect(network, addr, new(progress)), nil
 	}
 	return &operator.Server{
 		Options: opts, Clock: n.clock, ObeysStrangers: n.obeysStrangers,

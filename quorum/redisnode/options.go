@@ -15,10 +15,14 @@ import (
 )
 
 const (
-	// dialTimeout bounds every dial; an earlier deadline bounds it, too.
-	dialTimeout = time.Second
-	// ioTimeout is longer than openTimeout, so that the ctx decides.
+	// defaultDialTimeout is the default of go-redis.
+	defaultDialTimeout = 5 * time.Second
+	// longDialTimeout stands in for "no limit", since an attempt that hangs has to end some time.
+	longDialTimeout = time.Minute
+	// ioTimeout is the least time that go-redis waits for a reply: while it opens a connection, and for operators' tools.
 	ioTimeout = 5 * time.Second
+	// maxTimeout keeps sums of timeouts from overflowing.
+	maxTimeout = 24 * time.Hour
 )
 
 // validate returns an error that names every invalid value, or nil.
@@ -96,9 +100,9 @@ func tune(opts *redis.Options) *redis.Options {
 	own.Network, own.Addr = endpoint(opts)
 
 	own.ContextTimeoutEnabled = true
-	own.ReadTimeout, own.WriteTimeout = ioTimeout, ioTimeout
-	own.PoolTimeout = ioTimeout
 	own.DialTimeout = dialLimit(opts)
+	own.ReadTimeout, own.PoolTimeout = min(max(opts.ReadTimeout, ioTimeout), maxTimeout), ioTimeout
+	own.WriteTimeout = own.DialTimeout + ioTimeout // the first write dials
 	own.MaxRetries = -1
 	own.DialerRetries, own.DialerRetryBackoff = 1, nil
 
@@ -119,10 +123,14 @@ func tune(opts *redis.Options) *redis.Options {
 	return &own
 }
 
-// dialLimit is the caller's DialTimeout if that is positive and shorter than ours.
+// dialLimit returns the time that a dial may take. As in go-redis, a DialTimeout of 0 is the default, and a negative one
+// is no limit.
 func dialLimit(opts *redis.Options) time.Duration {
-	if opts.DialTimeout > 0 {
-		return min(opts.DialTimeout, dialTimeout)
+	switch {
+	case opts.DialTimeout < 0:
+		return longDialTimeout
+	case opts.DialTimeout == 0:
+		return defaultDialTimeout
 	}
-	return dialTimeout
+	return min(opts.DialTimeout, maxTimeout)
 }

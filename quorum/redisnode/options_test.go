@@ -66,8 +66,8 @@ func TestTunedOptions(t *testing.T) {
 					t.Errorf("%s timeout %v is not above the longest deadline of an Ask", what, d)
 				}
 			}
-			if got.DialTimeout != time.Second {
-				t.Errorf("dial timeout = %v, want 1s", got.DialTimeout)
+			if want := max(opts.DialTimeout, 5*time.Second); got.DialTimeout != want {
+				t.Errorf("dial timeout = %v, want %v", got.DialTimeout, want)
 			}
 			if got.PoolSize != 1 || got.MinIdleConns != 0 || got.MaxIdleConns != 0 || got.MaxActiveConns != 0 || got.MaxConcurrentDials != 1 || got.PipelinePoolSize != -1 {
 				t.Errorf("pool %d, idle %d to %d, active %d, dials %d, pipeline pool %d", got.PoolSize, got.MinIdleConns,
@@ -103,7 +103,7 @@ func TestKeptOptions(t *testing.T) {
 		t.Errorf("dial timeout %v; want the caller's 10ms", own.DialTimeout)
 	}
 	opts.DialTimeout = -1
-	if own := tune(opts); own.DialTimeout != time.Second {
+	if own := tune(opts); own.DialTimeout != time.Minute {
 		t.Errorf("without a limit of the caller's, dial timeout = %v", own.DialTimeout)
 	}
 }

@@ -16,13 +16,14 @@ const quietBeforeCheck = time.Millisecond
 // A caller that is not patient must not block in the write. It writes only if no batch is in flight, since the
 // socket's buffers then have room; otherwise the connection's own goroutine writes.
 func (n *Node) next(now time.Time, patient bool) (*link, *batch) {
+	n.promoteSuccessor(now)
 	if n.writing || n.closed || n.box.empty() || n.holds(now) {
 		return nil, nil
 	}
 	l := n.currentLink(now)
 	switch {
-	case l == nil || l.stale:
-		return nil, nil // wait for the replies in flight, then reconnect
+	case l == nil || l.stale || n.successor != nil:
+		return nil, nil // wait for the replies in flight, then change the connection
 	case !n.box.idle() && now.Sub(l.heard) > quietBeforeCheck && peek(l.real) != hasNothing:
 		// Replies have come, but this process has not read them. If it was frozen meanwhile, the server may have closed the
 		// connection behind them, which is seen only then.
@@ -40,14 +41,18 @@ func (n *Node) next(now time.Time, patient bool) (*link, *batch) {
 	return l, n.takeBatch(now)
 }
 
-// currentLink returns the connection. If there is none, or it has to be replaced, it starts to open another one, and
+// currentLink returns the connection. If there is none, or it is unusable, it starts to open another one, and
 // returns nil. The caller holds mu.
 func (n *Node) currentLink(now time.Time) *link {
 	l := n.link
+	if l != nil && (l.outdated || l.tooOld(now)) {
+		l.outdated = true
+		n.openSuccessor(now)
+	}
 	if l != nil && !n.box.idle() {
 		return l
 	}
-	if l != nil && (l.expired(now) || (l.unread || now.Sub(l.heard) > quietBeforeCheck) && peek(l.real) == hasEnded) {
+	if l != nil && l.unusable(now) {
 		n.detach()
 		l = nil
 	}

@@ -1,8 +1,6 @@
 package redisnode
 
 import (
-	"context"
-	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -11,81 +9,6 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum"
 )
-
-const (
-	// maxOpening bounds the number of connections that are being opened at once, though only one is needed.
-	maxOpening = 2
-	// secondDialAfter is how long the opening of a connection may take before a second one is tried in parallel: the
-	// first may hang, for example behind a router that has lost its state.
-	secondDialAfter = 500 * time.Millisecond
-)
-
-// open starts to open a connection, unless that is already happening. The caller holds mu.
-func (n *Node) open(now time.Time) {
-	if n.closed || n.opening >= maxOpening || n.opening > 0 && now.Sub(n.opened) < secondDialAfter {
-		return
-	}
-	n.opening++
-	n.opened = now
-	n.work.Go(n.openLink)
-}
-
-// openLink opens a connection and puts it to use, unless there is another one by then.
-func (n *Node) openLink() {
-	ctx, cancel := context.WithTimeout(n.base, openTimeout)
-	defer cancel()
-	l, err := n.connect(ctx)
-	if err != nil {
-		n.connectFailed(err)
-		return
-	}
-	n.dropSilentLink()
-	n.mu.Lock()
-	n.opening--
-	use := n.link == nil && !n.closed
-	n.hint = ""
-	if use {
-		n.link = l
-		n.work.Go(func() { l.serve(n) })
-		n.work.Go(func() { n.listen(l) })
-	}
-	n.mu.Unlock()
-	if !use {
-		l.close()
-		return
-	}
-	n.sendMore()
-}
-
-// dropSilentLink drops the present connection if the server owes a reply on it for too long, although it has just
-// answered on another one.
-func (n *Node) dropSilentLink() {
-	n.mu.Lock()
-	l := n.link
-	if silence, _ := n.silence(time.Now()); silence < suspectAfter {
-		l = nil
-	}
-	n.mu.Unlock()
-	if l != nil {
-		n.drop(l, errSilent)
-	}
-}
-
-// connectFailed fails all waiting requests, unless there is a connection or another one is being opened.
-func (n *Node) connectFailed(err error) {
-	var lost []*request
-	n.mu.Lock()
-	n.opening--
-	n.hint = ""
-	if advised, is := errors.AsType[*advisedError](err); is {
-		n.hint = advised.advice
-	}
-	if n.opening == 0 && n.link == nil {
-		lost = n.failAll(n.box.takeWaiting(), err)
-	}
-	n.mu.Unlock()
-	deliverAnswers(lost)
-}
 
 // detach takes the connection out of use. No batch may be in flight. The caller holds mu.
 func (n *Node) detach() {
@@ -189,6 +112,7 @@ func (n *Node) answered(l *link, r *reply, given []*request) []*request {
 	l.heard = time.Now()
 	b := n.box.answered()
 	if r.refusal != "" {
+		n.noteRejection(l, r.refusal, true)
 		return n.refused(b, r.refusal, given)
 	}
 	if len(b.requests) == 1 && b.requests[0].op.Kind.ConcernsGuard() {
@@ -227,6 +151,9 @@ func (n *Node) answered(l *link, r *reply, given []*request) []*request {
 func (n *Node) settle(l *link, r *request, result result, seen sample) *request {
 	answer, err := result.answer(&r.op, seen.node)
 	if err != nil {
+		if result.what == '-' {
+			n.noteRejection(l, result.holder, false)
+		}
 		return r.fail(n.failureOf(r.op, err))
 	}
 	r.settled = true
@@ -248,14 +175,18 @@ func (n *Node) settle(l *link, r *request, result result, seen sample) *request 
 
 // refused handles a batch that the server has rejected as a whole. If the server does not know the script, the batch
 // is sent again with the source. If the user may not access one of the keys, the batch is halved until that key is
-// alone. The caller holds mu.
+// alone. If the batch only asked for the time, the requests that wait for it fail: otherwise the same batch would be
+// sent again at once, and without end. The caller holds mu.
 func (n *Node) refused(b *batch, why string, given []*request) []*request {
 	n.unknown = n.unknown || strings.HasPrefix(why, "NOSCRIPT ")
+	onlyTime := len(b.requests) == 0
 	b.requests = slices.DeleteFunc(b.requests, func(r *request) bool { return r.settled })
 	switch {
 	case n.unknown && !b.bySource:
 		n.box.repeat(b.requests, true)
 		return given
+	case onlyTime:
+		return append(given, n.failAll(n.box.takeWaiting(), serverError(why))...)
 	case len(b.requests) > 1 && aboutKeys(why):
 		n.box.halve(b)
 		return given

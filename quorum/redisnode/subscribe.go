@@ -142,13 +142,15 @@ func (s *subscriber) lost() {
 // listenOnce opens a connection and receives announcements on it, until it breaks or is no longer wanted. It reports
 // whether any subscription was confirmed.
 func (n *Node) listenOnce() (confirmed bool) {
-	ctx, cancel := context.WithTimeout(n.base, openTimeout)
-	l, err := n.connect(ctx)
+	ctx, cancel := context.WithTimeout(n.base, n.connectTimeout())
+	l, err := n.connect(ctx, new(progress))
 	cancel()
 	if err != nil {
 		return false
 	}
-	c := &subscriberConn{subscriber: n.subscriber, link: l, frames: make(chan []string), began: time.Now()}
+	n.setSubscription(l)
+	defer n.setSubscription(nil)
+	c := &subscriberConn{subscriber: n.subscriber, node: n, link: l, frames: make(chan []string), began: time.Now()}
 	var reading sync.WaitGroup
 	reading.Go(c.read)
 	c.run()
@@ -157,10 +159,23 @@ func (n *Node) listenOnce() (confirmed bool) {
 	return c.confirmed
 }
 
+func (n *Node) setSubscription(l *link) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.subscription = l
+}
+
+func (n *Node) isOutdated(l *link) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return l.outdated
+}
+
 // A subscriberConn is one connection of a subscriber. One goroutine reads and delivers announcements; another does
 // everything else.
 type subscriberConn struct {
 	*subscriber
+	node   *Node
 	link   *link
 	frames chan []string // other messages of the server; closed when the connection ends
 	heard  atomic.Int64  // time of the last message, in nanoseconds after began
@@ -249,11 +264,11 @@ func (c *subscriberConn) handleReply(words []string) {
 	c.confirmed = true
 }
 
-// checkConnection returns an error if the connection is dead or has reached its maximum age. It sends a PING after a
+// checkConnection returns an error if the connection is dead or has to be replaced. It sends a PING after a
 // quiet time. next is the time until the next check.
 func (c *subscriberConn) checkConnection(now time.Time) (next time.Duration, err error) {
 	switch {
-	case !c.link.until.IsZero() && now.After(c.link.until):
+	case c.link.tooOld(now) || c.node.isOutdated(c.link):
 		return 0, errConnExpired
 	case !c.owed.IsZero() && now.Sub(c.owed) >= answerWithin:
 		return 0, errSilent
@@ -266,7 +281,7 @@ func (c *subscriberConn) checkConnection(now time.Time) (next time.Duration, err
 	return answerWithin, c.send(now, "PING")
 }
 
-var errConnExpired = errors.New("the connection has reached its maximum age")
+var errConnExpired = errors.New("the connection has to be replaced")
 
 // send sends a command, to which the server owes a reply from now on.
 func (c *subscriberConn) send(now time.Time, name string, args ...string) error {

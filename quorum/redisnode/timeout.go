@@ -42,6 +42,7 @@ func (n *Node) onTimer() {
 			n.wakeBy(now.Add(suspectAfter-silence), now)
 		}
 	}
+	n.openSuccessor(now)
 	l, b := n.next(now, false)
 	n.mu.Unlock()
 	deliverAnswers(late)
@@ -114,11 +115,7 @@ func (n *Node) timeout(r *request, now time.Time, behind bool) error {
 	case r.sent:
 		return fmt.Errorf("no answer: %w", context.DeadlineExceeded)
 	case n.link == nil:
-		err := fmt.Errorf("no connection was ready: %w", context.DeadlineExceeded)
-		if n.hint != "" {
-			err = &advisedError{err, n.hint}
-		}
-		return &unsentError{err}
+		return &unsentError{n.notConnected(now)}
 	case behind || now.Sub(n.link.heard) < recently:
 		return &unsentError{fmt.Errorf("%w: %w", quorum.ErrBusy, context.DeadlineExceeded)}
 	}

@@ -1,18 +1,10 @@
 package redisnode_test
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
-	"math/big"
-	"net"
 	"os"
-	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -24,7 +16,8 @@ import (
 )
 
 func TestTLS(t *testing.T) {
-	_, addr, roots := tlsServer(t)
+	secure := quorumtest.TLSServer(t)
+	addr, roots := secure.TLSAddr, secure.Roots
 	quorumtest.NoLeaks(t)
 	trusting := &redis.Options{Addr: addr, TLSConfig: &tls.Config{RootCAs: roots}}
 	tests := map[string]struct {
@@ -54,10 +47,9 @@ func TestTLS(t *testing.T) {
 // With TLS 1.3 the client learns of the rejection after its handshake, now and then only from a failed write. Hence the
 // repetitions.
 func TestRejectedClientCertificate(t *testing.T) {
-	_, addr, roots := tlsServer(t, "--tls-auth-clients", "yes")
-	certFile, keyFile, _ := certificate(t)
-	unknown, err := tls.LoadX509KeyPair(certFile, keyFile)
-	must(t, err)
+	secure := quorumtest.TLSServer(t, redisserver.WithConfig("--tls-auth-clients", "yes"))
+	addr, roots := secure.TLSAddr, secure.Roots
+	unknown := quorumtest.TLSServer(t).Certificate
 	quorumtest.NoLeaks(t)
 	tests := map[string]struct {
 		certificates []tls.Certificate
@@ -90,7 +82,8 @@ func TestRejectedClientCertificate(t *testing.T) {
 }
 
 func TestTLSAndPlainPortsMixedUp(t *testing.T) {
-	server, addr, roots := tlsServer(t)
+	secure := quorumtest.TLSServer(t)
+	server, addr, roots := secure.Server, secure.TLSAddr, secure.Roots
 	quorumtest.NoLeaks(t)
 	tests := map[string]struct {
 		opts   *redis.Options
@@ -98,7 +91,7 @@ func TestTLSAndPlainPortsMixedUp(t *testing.T) {
 	}{
 		"without TLS to the TLS port": {&redis.Options{Addr: addr}, "if the server uses TLS, write rediss://"},
 		"with TLS to the plain port": {
-			&redis.Options{Addr: server.Addr(), TLSConfig: &tls.Config{RootCAs: roots}},
+			&redis.Options{Addr: server.Addr(), TLSConfig: &tls.Config{RootCAs: roots}, DialTimeout: time.Second},
 			"if it does not use TLS, write redis://",
 		},
 	}
@@ -113,61 +106,12 @@ func TestTLSAndPlainPortsMixedUp(t *testing.T) {
 }
 
 func TestDeadlineEndsTLSHandshake(t *testing.T) {
-	server, addr, roots := tlsServer(t)
+	secure := quorumtest.TLSServer(t)
+	server, addr, roots := secure.Server, secure.TLSAddr, secure.Roots
 	quorumtest.NoLeaks(t)
 	node := open(t, &redis.Options{Addr: addr, TLSConfig: &tls.Config{RootCAs: roots}})
 	must(t, server.Pause())
 	wantError(t, ask(t, node, 50*time.Millisecond, acquire("key")), "", false, "deadline exceeded")
 	must(t, server.Resume())
 	wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Mine)
-}
-
-// tlsServer starts a server that also listens with TLS, and returns that address and whom to trust.
-func tlsServer(t *testing.T, config ...string) (*redisserver.Server, string, *x509.CertPool) {
-	t.Helper()
-	quorumtest.RedisServer(t) // skips or fails where there is no server at all
-	cert, key, roots := certificate(t)
-	addr := freeAddr(t)
-	_, port, _ := net.SplitHostPort(addr)
-	server, err := redisserver.Start(t.Context(), redisserver.WithConfig("--tls-port", port,
-		"--tls-cert-file", cert, "--tls-key-file", key, "--tls-ca-cert-file", cert, "--tls-auth-clients", "no"),
-		redisserver.WithConfig(config...))
-	if err != nil && strings.Contains(err.Error(), "Bad directive") {
-		t.Skipf("this redis-server was built without TLS: %v", err)
-	}
-	must(t, err)
-	t.Cleanup(func() { must(t, server.Close()) })
-	return server, addr, roots
-}
-
-// freeAddr returns an address that nobody listens on.
-func freeAddr(t *testing.T) string {
-	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	must(t, listener.Close())
-	return listener.Addr().String()
-}
-
-// certificate writes a self-signed certificate for the loopback address.
-func certificate(t *testing.T) (certFile, keyFile string, roots *x509.CertPool) {
-	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	must(t, err)
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true,
-		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
-	}
-	cert, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
-	must(t, err)
-	private, err := x509.MarshalPKCS8PrivateKey(key)
-	must(t, err)
-	certPEM := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert})
-	roots = x509.NewCertPool()
-	roots.AppendCertsFromPEM(certPEM)
-	dir := t.TempDir()
-	certFile, keyFile = filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
-	must(t, os.WriteFile(certFile, certPEM, 0o600))
-	must(t, os.WriteFile(keyFile, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}), 0o600))
-	return certFile, keyFile, roots
 }

@@ -57,6 +57,7 @@ func LowerMaxTTL(ctx context.Context, s Lowering) (time.Duration, error) {
 		}
 		l.nodes, l.steps = append(l.nodes, n), append(l.steps, n.Lower(s.MaxTTL))
 	}
+	redisnode.DialAll(ctx, l.nodes, len(l.nodes))
 	longest, err := l.run(ctx)
 	if err != nil {
 		return longest, fmt.Errorf("lower the longest TTL: %w", err)

@@ -127,6 +127,7 @@ func Preview(ctx context.Context, s Settings) (Plan, error) {
 		return Plan{}, fmt.Errorf("reconfigure: %w", err)
 	}
 	defer c.close()
+	redisnode.DialAll(ctx, c.nodes, len(c.nodes))
 	f := c.each(ctx, c.all(), (*redisnode.Reconfiguration).Inspect)
 	if err := f.refusal(); err != nil {
 		return Plan{}, fmt.Errorf("reconfigure: %w", err)
@@ -144,6 +145,7 @@ func Run(ctx context.Context, s Settings) error {
 		return fmt.Errorf("reconfigure: %w", err)
 	}
 	defer c.close()
+	redisnode.DialAll(ctx, c.nodes, len(c.nodes))
 	if err := c.run(ctx); err != nil {
 		return fmt.Errorf("reconfigure: %w", err)
 	}

@@ -87,8 +87,9 @@ func Restart(ctx context.Context, s Restarting) error {
 // A restarting is one that is under way.
 type restarting struct {
 	Restarting
-	fleet *quorum.Engine // of all nodes
-	node  *redisnode.Node
+	fleet   *quorum.Engine    // of all nodes
+	servers []*redisnode.Node // the nodes of fleet
+	node    *redisnode.Node
 }
 
 func newRestarting(s Restarting) (*restarting, error) {
@@ -101,14 +102,14 @@ func newRestarting(s Restarting) (*restarting, error) {
 	if s.Drift.Rate == 0 {
 		s.Drift.Rate = clock.DefaultRate
 	}
-	nodes := make([]quorum.Node, len(s.Nodes))
+	nodes, servers := make([]quorum.Node, len(s.Nodes)), make([]*redisnode.Node, len(s.Nodes))
 	for i, opts := range s.Nodes {
 		n, err := redisnode.New(opts, clock.System())
 		if err != nil {
 			return nil, err
 		}
 		n.ObserveOnly()
-		nodes[i] = n
+		nodes[i], servers[i] = n, n
 	}
 	guard := &quorum.Guard{MaxTTL: time.Millisecond, Size: len(nodes)} // nodes remember the longest of all clients
 	fleet, err := quorum.NewEngine(nodes, quorum.Config{Clock: clock.System(), Drift: s.Drift, Guard: &quorum.GuardRules{Guard: guard}})
@@ -116,7 +117,7 @@ func newRestarting(s Restarting) (*restarting, error) {
 		return nil, err
 	}
 	node, err := redisnode.New(s.Nodes[s.Node], clock.System())
-	return &restarting{Restarting: s, fleet: fleet, node: node}, err
+	return &restarting{Restarting: s, fleet: fleet, servers: servers, node: node}, err
 }
 
 func (r *restarting) close() {
@@ -125,6 +126,7 @@ func (r *restarting) close() {
 }
 
 func (r *restarting) run(ctx context.Context) error {
+	redisnode.DialAll(ctx, r.servers, len(r.servers))
 	if err := r.refusal(ctx); err != nil {
 		return err
 	}

@@ -1,0 +1,212 @@
+package redisnode
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/quorum"
+)
+
+// Connections are opened in the background, independently of the requests that need them: opening one takes up to six
+// round trips, and a request has time for one.
+//
+// An attempt may be slow, or it may hang, for example behind a router that has lost its state. The node cannot tell
+// which. So the oldest attempt gets all the time that the options allow, and while requests keep coming, new attempts
+// start beside it. The first one that succeeds cancels the others.
+
+const (
+	// secondAttemptAfter and nextAttemptAfter are the shortest intervals between attempts that run at the same time.
+	secondAttemptAfter = 500 * time.Millisecond
+	nextAttemptAfter   = time.Second
+	// maxAttempts bounds the attempts that run at the same time. A further one cancels the second oldest.
+	maxAttempts = 4
+)
+
+// An attempt is the opening of one connection.
+type attempt struct {
+	began    time.Time
+	cancel   context.CancelFunc
+	progress progress
+}
+
+// connectTimeout bounds an attempt: the dial has the DialTimeout, and the commands after it have the read timeout.
+func (n *Node) connectTimeout() time.Duration { return n.opts.DialTimeout + n.opts.ReadTimeout }
+
+// open starts an attempt, unless the last one is too recent. It reports whether it did. The caller holds mu.
+func (n *Node) open(now time.Time) bool {
+	running, interval := len(n.attempts), nextAttemptAfter
+	if running == 1 {
+		interval = secondAttemptAfter
+	}
+	if n.closed || running > 0 && now.Sub(n.attempts[running-1].began) < interval {
+		return false
+	}
+	if running == maxAttempts {
+		n.attempts[1].cancel()
+		n.attempts = slices.Delete(n.attempts, 1, 2)
+	}
+	ctx, cancel := context.WithTimeout(n.base, n.connectTimeout())
+	a := &attempt{began: now, cancel: cancel}
+	n.attempts = append(n.attempts, a)
+	n.work.Go(func() {
+		defer cancel()
+		if l, err := n.connect(ctx, &a.progress); err != nil {
+			n.connectFailed(a, err)
+		} else {
+			n.connected(l)
+		}
+	})
+	return true
+}
+
+// connected puts a new connection to use, unless the node has a good one by now.
+func (n *Node) connected(l *link) {
+	n.dropSilentLink()
+	n.mu.Lock()
+	for _, a := range n.attempts {
+		a.cancel()
+	}
+	n.attempts, n.hint = nil, ""
+	use := !n.closed && n.successor == nil && (n.link == nil || n.link.outdated)
+	if use {
+		n.successor = l
+		n.promoteSuccessor(time.Now())
+	}
+	n.mu.Unlock()
+	if !use {
+		l.close()
+		return
+	}
+	n.sendMore()
+}
+
+// dropSilentLink drops the present connection if the server owes a reply on it for too long, although it has just
+// answered on another one.
+func (n *Node) dropSilentLink() {
+	n.mu.Lock()
+	l := n.link
+	if silence, _ := n.silence(time.Now()); silence < suspectAfter {
+		l = nil
+	}
+	n.mu.Unlock()
+	if l != nil {
+		n.drop(l, errSilent)
+	}
+}
+
+// connectFailed fails all waiting requests, unless there is a connection or another attempt.
+func (n *Node) connectFailed(a *attempt, err error) {
+	var lost []*request
+	n.mu.Lock()
+	if i := slices.Index(n.attempts, a); i >= 0 { // otherwise it was canceled
+		n.attempts = slices.Delete(n.attempts, i, i+1)
+		n.noteConnectError(err)
+		if len(n.attempts) == 0 && n.link == nil {
+			lost = n.failAll(n.box.takeWaiting(), err)
+		}
+	}
+	n.mu.Unlock()
+	deliverAnswers(lost)
+}
+
+// noteConnectError keeps the advice in err for requests that time out during later attempts. The caller holds mu.
+func (n *Node) noteConnectError(err error) {
+	n.hint = ""
+	if advised, is := errors.AsType[*advisedError](err); is {
+		n.hint = advised.advice
+	}
+}
+
+// notConnected is the error of a request whose deadline has passed while the node had no connection. The caller holds mu.
+func (n *Node) notConnected(now time.Time) error {
+	err := fmt.Errorf("no connection was ready: %w", context.DeadlineExceeded)
+	if len(n.attempts) > 0 {
+		a := n.attempts[0]
+		err = fmt.Errorf("no connection was ready: %s has not finished after %v, and continues in the background (DialTimeout is %v): %w",
+			a.progress.current(), now.Sub(a.began).Round(time.Millisecond), n.opts.DialTimeout, context.DeadlineExceeded)
+	}
+	if n.hint != "" {
+		return &advisedError{err, n.hint}
+	}
+	return err
+}
+
+// connect opens a connection, and takes a first sample of the server's time on it. It records each step in p.
+func (n *Node) connect(ctx context.Context, p *progress) (*link, error) {
+	l := n.newLink(p)
+	disarm := context.AfterFunc(ctx, func() { _ = l.conn.Close() }) // go-redis heeds only the deadline of ctx
+	var state *quorum.GuardState
+	opts := n.linkOptions(l)
+	opts.OnConnect = func(ctx context.Context, cn *redis.Conn) (err error) {
+		state, err = n.prepare(ctx, cn, p)
+		l.sample.sent = n.clock.Now() // TIME is the next command
+		return err
+	}
+	l.client = redis.NewClient(opts)
+	now, err := l.client.Conn().Time(ctx).Result()
+	if !disarm() {
+		err = cmp.Or(err, ctx.Err())
+	}
+	if err != nil {
+		l.close()
+		return nil, n.connectError(ctx, err, p)
+	}
+	l.sample.received, l.sample.node = n.clock.Now(), time.Duration(now.UnixNano())
+	_ = l.conn.SetDeadline(time.Time{}) // remove the deadline of go-redis; silent connections are dropped by onTimer
+	l.real, _, _ = l.conn.state()
+	l.buffered = isBuffered(l.real)
+	l.heard = time.Now()
+	if n.opts.ConnMaxLifetime > 0 {
+		l.until = l.heard.Add(n.opts.ConnMaxLifetime)
+	}
+	if state != nil {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.noteGuardState(l, state)
+	}
+	return l, nil
+}
+
+// prepare runs the caller's OnConnect and the restart guard's greeting on a connection that has logged in. The state is
+// nil if there is no guard.
+func (n *Node) prepare(ctx context.Context, cn *redis.Conn, p *progress) (*quorum.GuardState, error) {
+	if onConnect := n.opts.OnConnect; onConnect != nil {
+		p.reach(stepOnConnect)
+		if err := onConnect(ctx, cn); err != nil {
+			// The client library strips one layer off what this function returns. Let it be this one.
+			return nil, fmt.Errorf("OnConnect: %w", err)
+		}
+	}
+	p.reach(stepFirstReply)
+	n.mu.Lock()
+	guard := n.guard
+	n.mu.Unlock()
+	if guard == nil {
+		return nil, nil //nolint:nilnil // without a guard there is no state
+	}
+	state, err := n.greet(ctx, cn, guard)
+	if err != nil {
+		return nil, &layerError{explainGreeting(ctx, cn, err)}
+	}
+	return state, nil
+}
+
+// connectError adds the step to the error of an attempt that has timed out. The dialer does that for its own steps.
+func (n *Node) connectError(ctx context.Context, err error, p *progress) error {
+	switch step := p.current(); {
+	case step.isDialing():
+		return err
+	case errors.Is(ctx.Err(), context.DeadlineExceeded):
+		return fmt.Errorf("%s did not finish within %v (DialTimeout plus ReadTimeout): %w", step, n.connectTimeout(), ctx.Err())
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return fmt.Errorf("%s got no reply in time: %w", step, err)
+	}
+	return err
+}
