@@ -90,6 +90,28 @@ var inherited = map[string]struct {
 		},
 	},
 	"tasks go on": {leaveTasks, findTasks},
+	"tasks with a key keep their order": {
+		leave: func(a *peer, id string) (left Facts) {
+			queue := id + " ordered"
+			for _, payload := range []string{"dropped", Fails, "last"} {
+				left.Tasks = append(left.Tasks, call[Task](a, "Tasks.PublishInOrder", Task{Queue: queue, Payload: payload, Key: "key"}))
+			}
+			call[Task](a, "Tasks.Drop", queue)
+			return left
+		},
+		find: func(b *peer, id string, left Facts) {
+			queue := id + " ordered"
+			added := call[Task](b, "Tasks.PublishInOrder", Task{Queue: queue, Payload: "added", Key: "key"})
+			want := []string{left.Tasks[0].ID, left.Tasks[1].ID, left.Tasks[1].ID, left.Tasks[2].ID, added.ID} // one is retried
+			var got []string
+			for _, task := range call[[]Task](b, "Tasks.Work", Work{queue, len(want), time.Second}) {
+				got = append(got, task.ID)
+			}
+			if !slices.Equal(got, want) {
+				b.Errorf("%s ran the tasks in the order\n%q, want\n%q", b.name, got, want)
+			}
+		},
+	},
 	"schedules go on": {
 		leave: func(a *peer, id string) Facts {
 			return Facts{Token: call[uint64](a, "Tasks.Maintain", Upkeep{id + " schedules", 3})}

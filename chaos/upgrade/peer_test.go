@@ -18,7 +18,7 @@ type peer struct {
 
 func startReleased(t *testing.T, at Addresses) *peer {
 	t.Helper()
-	return start(t, "released", releasedClient(t), nil, at)
+	return start(t, "released", releasedClient(t, release), nil, at)
 }
 
 func startPresent(t *testing.T, at Addresses) *peer {

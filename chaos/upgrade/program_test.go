@@ -11,7 +11,7 @@ import (
 
 // Programs that were written for the release compile with this version, and find the same names in JSON.
 func TestProgramsOfTheReleaseCompile(t *testing.T) {
-	tree := releasedTree(t)
+	tree := releasedTree(t, release)
 	for module, dependencies := range map[string]string{
 		".": "", "redlock/redlockotel": "", "redlock/redlockprom": "", "chaos/containers": "that of Docker", "benchmarks/peers": "those of etcd",
 	} {
@@ -41,7 +41,7 @@ const releasedUser = releaseData + "/" + documentedUser
 
 // Nobody has adapted the user to a change.
 func TestTheUserIsThatOfTheRelease(t *testing.T) {
-	_, user, _ := strings.Cut(string(read(t, filepath.Join(releasedTree(t), "docs", "servers.md"))), "```\nACL SETUSER")
+	_, user, _ := strings.Cut(string(read(t, filepath.Join(releasedTree(t, release), "docs", "servers.md"))), "```\nACL SETUSER")
 	user, _, _ = strings.Cut("ACL SETUSER"+user, "```")
 	if *update {
 		write(t, releasedUser, []byte(user))

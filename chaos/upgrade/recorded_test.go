@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"io"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -64,7 +65,7 @@ func openRecording(t *testing.T, folder string) {
 		t.Errorf("the nodes have voted in another process, and are seen as %q", states)
 	}
 	call[None](present, "Locks.Bootstrap", None{})
-	for _, subject := range slices.Sorted(maps.Keys(inherited)) {
+	for _, subject := range slices.Sorted(maps.Keys(r.Facts)) { // earlier releases have fewer subjects
 		t.Run(subject, func(t *testing.T) { inherited[subject].find(present.in(t), recordedID, r.Facts[subject]) })
 	}
 	s.checkDenials(t)
@@ -144,8 +145,11 @@ func commands(t *testing.T, server *redis.Client) []byte {
 	var out bytes.Buffer
 	in := bufio.NewReader(bytes.NewReader(read(t, files[0])))
 	for count := 0; ; {
-		if _, err := fmt.Fscanf(in, "*%d\r\n", &count); err != nil {
+		if _, err := in.Peek(1); err != nil {
 			return out.Bytes()
+		}
+		if _, err := fmt.Fscanf(in, "*%d\r\n", &count); err != nil {
+			t.Fatal(err)
 		}
 		for i := range count {
 			size := 0
@@ -153,7 +157,7 @@ func commands(t *testing.T, server *redis.Client) []byte {
 				t.Fatal(err)
 			}
 			word := make([]byte, size+2)
-			if _, err := in.Read(word); err != nil {
+			if _, err := io.ReadFull(in, word); err != nil {
 				t.Fatal(err)
 			}
 			_, _ = fmt.Fprint(&out, map[bool]string{true: " "}[i > 0], strconv.Quote(string(word[:size])))

@@ -7,12 +7,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
 
 // release is the commit whose programs have to go on working, and whose clients share servers with present ones.
-const release = "bd20a5018c0d"
+const release = "b47a82a52851"
 
 // releaseData has what the release has left on servers, see recorded_test.go. Its siblings have that of earlier releases.
 const releaseData = "testdata/" + release
@@ -20,12 +21,13 @@ const releaseData = "testdata/" + release
 // root is the folder of the project.
 const root = "../.."
 
-// releasedClient returns the path of this program, built with the release. It is built once for this checkout.
-func releasedClient(t *testing.T) string {
+// releasedClient returns the path of this program, built with a released commit and without the omitted files. It is built
+// once for this checkout.
+func releasedClient(t *testing.T, commit string, omitted ...string) string {
 	t.Helper()
 	sources, sum := make(map[string][]byte), sha256.New()
 	for _, file := range glob(t, "*.go") {
-		if !strings.HasSuffix(file, "_test.go") {
+		if !strings.HasSuffix(file, "_test.go") && !slices.Contains(omitted, file) {
 			sources[file] = read(t, file)
 			_, _ = fmt.Fprintf(sum, "%s %d %s", file, len(sources[file]), sources[file])
 		}
@@ -34,14 +36,14 @@ func releasedClient(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	binary := filepath.Join(tools, fmt.Sprintf("client-%s-%x%s", release, sum.Sum(nil)[:6], raceSuffix))
+	binary := filepath.Join(tools, fmt.Sprintf("client-%s-%x%s", commit, sum.Sum(nil)[:6], raceSuffix))
 	if _, err := os.Stat(binary); err == nil {
 		return binary
 	}
-	for _, old := range glob(t, filepath.Join(tools, "client-*"+raceSuffix)) {
+	for _, old := range glob(t, filepath.Join(tools, "client-"+commit+"-*"+raceSuffix)) {
 		_ = os.Remove(old) // built from other sources
 	}
-	tree := releasedTree(t)
+	tree := releasedTree(t, commit)
 	for file, text := range sources {
 		write(t, filepath.Join(tree, "chaos", "upgrade", file), text)
 	}
@@ -56,20 +58,20 @@ func releasedClient(t *testing.T) string {
 	return binary
 }
 
-// releasedTree returns a folder with the files of the release. If the history lacks it, the test is skipped, and fails
+// releasedTree returns a folder with the files of a released commit. If the history lacks it, the test is skipped, and fails
 // in CI.
-func releasedTree(t *testing.T) string {
+func releasedTree(t *testing.T, commit string) string {
 	t.Helper()
-	if err := exec.Command("git", "-C", root, "cat-file", "-e", release+"^{commit}").Run(); err != nil {
+	if err := exec.Command("git", "-C", root, "cat-file", "-e", commit+"^{commit}").Run(); err != nil {
 		const lacks = "the history lacks the release %s (%v): fetch it with git fetch --unshallow"
 		if os.Getenv("CI") == "true" {
-			t.Fatalf(lacks, release, err)
+			t.Fatalf(lacks, commit, err)
 		}
-		t.Skipf(lacks, release, err)
+		t.Skipf(lacks, commit, err)
 	}
 	tree := t.TempDir()
 	index := []string{"GIT_INDEX_FILE=" + filepath.Join(t.TempDir(), "index")}
-	run(t, root, index, "git", "read-tree", release)
+	run(t, root, index, "git", "read-tree", commit)
 	run(t, root, index, "git", "checkout-index", "--all", "--prefix="+tree+"/")
 	return tree
 }

@@ -17,7 +17,7 @@ type Tasks struct{ c *Client }
 type Task struct {
 	Queue, Payload      string
 	Delay               time.Duration
-	Key                 string // for deduplication
+	Key                 string // for deduplication, or for ordering in PublishInOrder
 	MaxRetries          int    // 0 for the consumer's
 	Reason              string // of a dead letter
 	Headers             map[string]string

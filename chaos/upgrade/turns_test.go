@@ -10,11 +10,15 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// After a rollback, a released consumer finds and runs every task that waits for its turn, also those whose predecessor is to be
-// retried, or has a consumer that died. When the present version comes back, the next task with the key does not wait for them.
+// releaseWithoutOrder is the last release that lacks taskqueue.OneAtATime.
+const releaseWithoutOrder = "bd20a5018c0d"
+
+// After a rollback to releaseWithoutOrder, a consumer finds and runs every task that waits for its turn, also those whose
+// predecessor is to be retried, or has a consumer that died. When the present version comes back, the next task with the key
+// does not wait for them.
 func TestAReleasedConsumerRunsWhatWaitsForItsTurn(t *testing.T) {
 	at := newServers(t, quorumtest.LockNodes(t, 3), releasedUser).addresses
-	released, present := startReleased(t, at), startPresent(t, at)
+	released, present := start(t, "released", releasedClient(t, releaseWithoutOrder, "ordered.go"), nil, at), startPresent(t, at)
 	const queue = "turns"
 	producer, err := taskqueue.NewProducer[string](connect(t, at.Data[len("redis://"):]), queue)
 	if err != nil {
