@@ -22,8 +22,8 @@ func (n *Node) next(now time.Time, patient bool) (*link, *batch) {
 	}
 	l := n.currentLink(now)
 	switch {
-	case l == nil || l.stale || n.successor != nil:
-		return nil, nil // wait for the replies in flight, then change the connection
+	case l == nil:
+		return nil, nil
 	case !n.box.idle() && now.Sub(l.heard) > quietBeforeCheck && peek(l.real) != hasNothing:
 		// Replies have come, but this process has not read them. If it was frozen meanwhile, the server may have closed the
 		// connection behind them, which is seen only then.
@@ -42,7 +42,7 @@ func (n *Node) next(now time.Time, patient bool) (*link, *batch) {
 }
 
 // currentLink returns the connection. If there is none, or it is unusable, it starts to open another one, and
-// returns nil. The caller holds mu.
+// returns nil. It also returns nil while a connection that is about to be replaced has batches in flight. The caller holds mu.
 func (n *Node) currentLink(now time.Time) *link {
 	l := n.link
 	if l != nil && (l.outdated || l.tooOld(now)) {
@@ -50,6 +50,9 @@ func (n *Node) currentLink(now time.Time) *link {
 		n.openSuccessor(now)
 	}
 	if l != nil && !n.box.idle() {
+		if l.stale || n.successor != nil {
+			return nil // wait for the replies in flight, then change the connection
+		}
 		return l
 	}
 	if l != nil && l.unusable(now) {

@@ -50,8 +50,9 @@ func slowSteps(t *testing.T) map[string]func(gate) *redis.Options {
 				return nil, errors.Join(g.pass(t.Context()), errors.New("no name server"))
 			}}
 			return &redis.Options{Addr: "redis.invalid:1", Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
-				if _, err := (&net.Dialer{Resolver: resolver}).DialContext(ctx, network, addr); ctx.Err() != nil {
-					return nil, err
+				_, _ = (&net.Dialer{Resolver: resolver}).DialContext(ctx, network, addr)
+				if ctx.Err() != nil {
+					return nil, ctx.Err()
 				}
 				return new(net.Dialer).DialContext(ctx, network, server.Addr())
 			}}
