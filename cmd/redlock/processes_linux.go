@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -26,6 +27,12 @@ func processes() []processInfo {
 		}
 	}
 	return list
+}
+
+// isStopped reports whether a signal has stopped a process.
+func isStopped(pid int) bool {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)) // it is empty if the process has ended
+	return bytes.HasPrefix(text[bytes.LastIndexByte(text, ')')+1:], []byte(" T"))
 }
 
 // parseStat reads a file such as /proc/1/stat: "1 (name) S 0 1 ...". The name may contain anything, also parentheses.

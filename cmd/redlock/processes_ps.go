@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 )
 
@@ -23,19 +25,34 @@ func processes() (list []processInfo) {
 	return list
 }
 
-// A lineage has the process groups that the last search has found. Who leaves the group of its parent, which then ends,
-// is known only if a search found it before.
-type lineage struct{ groups map[int]bool }
+// isStopped reports whether a signal has stopped a process.
+func isStopped(pid int) bool {
+	state, _ := exec.Command("ps", "-o", "stat=", "-p", strconv.Itoa(pid)).Output() // it is empty if the process has ended
+	return strings.HasPrefix(strings.TrimSpace(string(state)), "T")
+}
+
+// A lineage has the processes and the process groups that the last search has found. A process whose parent has ended is
+// known only if a search found it or its group before. redlock's own group does not count, since it has other members.
+type lineage struct {
+	mu          sync.Mutex
+	ids, groups map[int]bool
+	closed      chan struct{} // closed when redlock no longer supervises the command
+}
 
 // left returns all running processes of the command, as far as they are known.
 func (c *child) left() []processInfo {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if c.groups == nil {
-		c.groups = map[int]bool{c.pid: true}
+		c.ids, c.groups = map[int]bool{c.pid: true}, map[int]bool{c.pid: true}
 	}
-	found := descendants(processes(), func(p processInfo) bool { return c.groups[p.group] })
-	c.groups = map[int]bool{}
+	own := syscall.Getpgrp()
+	found := descendants(processes(), func(p processInfo) bool {
+		return p.group == own && c.ids[p.id] || p.group != own && (c.groups[p.group] || p.id == c.pid && !c.hasEnded())
+	})
+	c.ids, c.groups = map[int]bool{}, map[int]bool{}
 	for _, p := range found {
-		c.groups[p.group] = true
+		c.ids[p.id], c.groups[p.group] = true, true
 	}
 	return found
 }

@@ -47,10 +47,21 @@ func (s serverCommand) run(ctx, back context.Context, env *environment) error {
 		if errors.Is(err, exec.ErrWaitDelay) {
 			return nil // it has started a server in the background
 		}
-		return err
+		return s.withCause(err)
 	case <-back.Done():
 		return nil
 	}
+}
+
+// withCause adds to the command's error why the program at the start of its line cannot be executed, if that is the cause.
+// The shell only says "not found".
+func (s serverCommand) withCause(err error) error {
+	exit, exited := errors.AsType[*exec.ExitError](err)
+	words := strings.Fields(s.line)
+	if !exited || len(words) == 0 {
+		return err
+	}
+	return errors.Join(err, diagnoseExit(strings.Trim(words[0], `"';`), exit.ExitCode()))
 }
 
 // piped hides that a stream is a file, which a command would inherit.

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"math/rand/v2"
 	"os/exec"
+	"syscall"
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
@@ -40,21 +41,23 @@ type runCmd struct {
 
 // Help is what --help adds.
 func (runCmd) Help() string {
-	return `Finds the command, acquires the lock, runs the command, renews the lock while the command runs, and releases it when the command has ended. Connecting to the nodes takes up to a second, which does not count towards --wait. The command inherits standard input, output and error, and finds the name of the lock in REDLOCK_NAME.
+	return `Finds the command, acquires the lock, runs the command, renews the lock while the command runs, and releases it when the command has ended. Connecting to the nodes takes up to a second, which does not count towards --wait. The command inherits standard input, output and error, and finds the name of the lock in REDLOCK_NAME. A script without #! is run by /bin/sh.
 
 The command also inherits the environment, so REDLOCK_NODES and REDLOCK_DATA give it the passwords of the Redis servers, if they are set there. For a command that must not know them, or prints its environment, remove them: redlock run NAME -- env -u REDLOCK_NODES -u REDLOCK_DATA COMMAND.
 
-redlock forwards signals: INT, TERM, HUP and QUIT to the command and everything that it started, and USR1, USR2, WINCH and CONT to the command only. Signals that were ignored when redlock started, such as HUP under nohup, stay ignored, also by the command. On Linux, Ctrl-Z has no effect, because a lock that is not renewed is lost. Background processes that outlive the command are no longer protected by the lock, and go on, unless redlock was asked to end or a signal has ended the command: then redlock asks them to end, kills them after --kill-after, and only then releases the lock.
+redlock forwards signals: INT, TERM, HUP and QUIT to the command and everything that it started, and USR1, USR2, WINCH and CONT to the command only. Signals that were ignored when redlock started, such as HUP under nohup, stay ignored, also by the command. Background processes that outlive the command are no longer protected by the lock, and go on, unless redlock was asked to end or a signal has ended the command: then redlock asks them to end, kills them after --kill-after, and only then releases the lock.
 
 If the lock is lost, because too few nodes renewed it in time or somebody released it by force, --on-lost=kill sends SIGTERM to the command and everything that it started, and after --kill-after SIGKILL to those that still run. Others may have the lock by then.
 
-On Linux, a process called lock-watcher is the parent of the command. If redlock itself is killed with SIGKILL, it kills the command and everything that it started. On other systems the command continues without the lock. redlock cannot end processes that it has no right to: if you are not root, write "sudo redlock run NAME -- COMMAND" rather than "redlock run NAME -- sudo COMMAND".
+At a terminal, the command stays in the process group of redlock, so pipelines, pagers, password prompts, fg and bg work as usual. Ctrl-Z suspends both, as does using the terminal from the background. A suspended redlock does not renew the lock: continue it before the lock expires, or --on-lost=kill kills the command with SIGKILL. If a process of the command is stopped while redlock runs, redlock keeps renewing the lock and says so.
+
+On Linux, a process called lock-watcher is the parent of the command. It kills the command and everything that it started if redlock itself is killed with SIGKILL, or, with --on-lost=kill, is still stopped just before the lock expires. On other systems the command continues without the lock after SIGKILL or SIGSTOP to redlock. redlock cannot end processes that it has no right to: if you are not root, write "sudo redlock run NAME -- COMMAND" rather than "redlock run NAME -- sudo COMMAND".
 
 With --also, the command runs once redlock has all the locks. It waits for them in the byte order of their names, so that commands that need the same ones never wait for each other in a circle, and may hold some while it waits for the next. The loss of one counts as the loss of all.
 
 With --permits N, up to N commands have the lock at once. Each finds its number, from 0 to N-1, in REDLOCK_SLOT; no other command that runs has the same one.
 
-Exit code: that of the command, or 128+n if signal n ended it. 75 if the lock was not acquired, unless --skip-held or --exit-unavailable changes that, 76 if it was lost with --on-lost=kill, 126 if the command cannot be executed, 127 if it does not exist, 2 if the arguments are invalid.
+Exit code: that of the command, or 128+n if signal n ended it. 75 if the lock was not acquired, unless --skip-held or --exit-unavailable changes that, 76 if it was lost with --on-lost=kill, 126 if the command cannot be executed, 127 if it or its interpreter does not exist, 2 if the arguments are invalid.
 
 Examples:
 
@@ -66,7 +69,7 @@ Examples:
     redlock run --min-hold 20s poll -- curl -fsS https://example.com/poll
     redlock run --skip-held --exit-unavailable 69 backup -- ./backup.sh
 
-With --json, redlock's own messages are one JSON document per line on standard error: {"event", "name", ...}, where event is acquired (with votes, validity_ms, waited_ms, and slot with --permits), lost (error, action: kill or warn), unreleased (error: the lock may remain until its TTL ends), waiting (error: for a process that this user may not end), not_suspended, and finally exited (exit), not_acquired (reason, error, exit) or failed (error, exit), where exit is the exit code. The reason is held (somebody else has the lock), contended (several tried at once, and nobody got it), unavailable (too few nodes answered) or quarantine (too few nodes vote, since they are new or may have forgotten locks). For invalid arguments it is {"error", "exit"}, without an event.
+With --json, redlock's own messages are one JSON document per line on standard error: {"event", "name", ...}, where event is acquired (with votes, validity_ms, waited_ms, and slot with --permits), lost (error, action: kill or warn), unreleased (error: the lock may remain until its TTL ends), waiting (error: for a process that this user may not end), stopped (error: names a stopped process of the command), suspended (validity_ms: the time until the command is killed), not_suspended (the command was continued, because no shell could do that), and finally exited (exit), not_acquired (reason, error, exit) or failed (error, exit), where exit is the exit code. The reason is held (somebody else has the lock), contended (several tried at once, and nobody got it), unavailable (too few nodes answered) or quarantine (too few nodes vote, since they are new or may have forgotten locks). For invalid arguments it is {"error", "exit"}, without an event.
 
 On Windows, Ctrl-C is the only signal, and the console sends it to the command directly. There is no SIGTERM: --on-lost=kill ends the command at once, without --kill-after, but not the processes that it started. If redlock itself is killed, the command continues without the lock.`
 }
@@ -87,10 +90,17 @@ func (c runCmd) Validate() error {
 // Run runs the command while holding the lock.
 func (c runCmd) Run(env *environment) error {
 	log := &runLog{out: env.stderr, json: c.JSON, name: c.Name}
-	return log.finish(c.run(env, log))
+	signals := catchSignals()
+	err := c.run(env, signals, log)
+	signals.stop()
+	err = log.finish(err)
+	if signals.interrupted && exitCode(err) == exitSignal+int(syscall.SIGINT) {
+		dieOfInterrupt()
+	}
+	return err
 }
 
-func (c runCmd) run(env *environment, log *runLog) error {
+func (c runCmd) run(env *environment, signals *signals, log *runLog) error {
 	path, err := lookUp(c.Command[0])
 	if err != nil {
 		return err
@@ -98,8 +108,6 @@ func (c runCmd) run(env *environment, log *runLog) error {
 	if err := c.checkNodes(); err != nil {
 		return err
 	}
-	signals := catchSignals()
-	defer signals.stop()
 	locker, err := c.open(env.ctx, signals)
 	if err != nil {
 		return err
@@ -110,15 +118,25 @@ func (c runCmd) run(env *environment, log *runLog) error {
 		return err
 	}
 	defer lease.Release(context.Background()) //nolint:errcheck // it only has an effect after a panic
-	code, err := c.supervise(c.command(env, path, lease), lease, signals, log)
+	err = c.execute(env, path, lease, signals, log)
 	c.release(lease, log)
-	switch {
-	case log.lossReported && c.OnLost == onLostKill:
+	if log.lossReported && c.OnLost == onLostKill {
 		return exitWith(exitLost, nil)
-	case err != nil:
+	}
+	return err
+}
+
+// execute runs the command to its end, and returns the error to exit with.
+func (c runCmd) execute(env *environment, path string, lease heldLocks, signals *signals, log *runLog) error {
+	child, err := c.start(env, path, lease, signals, log)
+	if err != nil {
 		return err
 	}
-	return exitWith(code, nil)
+	code := c.supervise(child, lease, signals, log)
+	if err := child.expiry(); err != nil {
+		log.lost(err, c.OnLost)
+	}
+	return exitWith(code, diagnoseExit(c.Command[0], code))
 }
 
 // lookUp finds the command like a shell.
@@ -132,7 +150,7 @@ func lookUp(command string) (string, error) {
 	case errors.Is(err, exec.ErrNotFound), errors.Is(err, fs.ErrNotExist):
 		return "", exitWith(exitNoCommand, fmt.Errorf("%q: no such command", command))
 	}
-	return "", exitWith(exitNoExecutable, fmt.Errorf("%q cannot be executed: %w", command, errors.Unwrap(err)))
+	return "", exitWith(exitNoExecutable, cannotExecute(command, errors.Unwrap(err)))
 }
 
 // checkNodes returns an error for invalid URLs, and for an even number of nodes without --even-nodes.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
@@ -12,6 +13,7 @@ type heldLocks interface {
 	Context() context.Context
 	Remaining() time.Duration
 	Votes() int
+	Extend(ctx context.Context) error
 	Release(ctx context.Context) error
 }
 
@@ -28,6 +30,14 @@ func (l severalLeases) Votes() int {
 		votes = min(votes, l.Of(name).Votes())
 	}
 	return votes
+}
+
+// Extend renews all leases now.
+func (l severalLeases) Extend(ctx context.Context) (err error) {
+	for _, name := range l.names {
+		err = errors.Join(err, l.Of(name).Extend(ctx))
+	}
+	return err
 }
 
 // acquireAll acquires all locks, or none. Without --wait it does not wait for one that somebody else holds.

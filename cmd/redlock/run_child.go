@@ -1,18 +1,37 @@
 package main
 
+import (
+	"errors"
+	"sync/atomic"
+	"time"
+)
+
 // A child is the running command. Each system starts it in its own way: see startChild.
 type child struct {
 	pid       int
 	ended     chan struct{} // closed once it has ended, and exitCode and signalled are set
 	exitCode  int           // as a shell reports it
 	signalled bool          // a signal has ended it
-	stopped   chan struct{} // the terminal or somebody else has stopped it; only Linux reports that
-	terminal  foreground
+	expired   atomic.Bool   // it was killed because of errExpired
+	tty       tty
 	family
 }
 
-func newChild(stdin any) *child {
-	return &child{ended: make(chan struct{}), stopped: make(chan struct{}, 1), terminal: newForeground(stdin)}
+// A validity tells how long the command may run. It is nil with --on-lost=warn, which sets no limit.
+type validity struct {
+	ttl       time.Duration
+	remaining func() time.Duration
+}
+
+// errExpired is why a command is killed without SIGTERM, or is not started.
+var errExpired = errors.New("the lock was lost: it expired while redlock was stopped or blocked")
+
+// expiry returns errExpired if the command was killed for that reason.
+func (c *child) expiry() error {
+	if c.expired.Load() {
+		return errExpired
+	}
+	return nil
 }
 
 // hasEnded reports whether the command has ended. Then its process ID may be that of another program.
@@ -22,13 +41,6 @@ func (c *child) hasEnded() bool {
 		return true
 	default:
 		return false
-	}
-}
-
-// continueIfStopped continues a command that the terminal has stopped.
-func (c *child) continueIfStopped(log *runLog) {
-	if c.terminal.resume(c.pid) {
-		log.notSuspended()
 	}
 }
 

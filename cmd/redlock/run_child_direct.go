@@ -8,13 +8,18 @@ import (
 )
 
 // startChild starts the command. If redlock is killed, the command continues.
-func startChild(cmd *exec.Cmd) (*child, error) {
-	c := newChild(cmd.Stdin)
-	cmd.SysProcAttr = c.terminal.attributes()
+func startChild(cmd *exec.Cmd, signals *signals, lock *validity, _ *runLog) (*child, error) {
+	if lock != nil && lock.remaining() == 0 {
+		return nil, errExpired
+	}
+	c := &child{ended: make(chan struct{}), tty: signals.tty}
+	cmd.SysProcAttr = c.tty.attributes()
+	signals.resetWitness()
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
 	c.pid = cmd.Process.Pid
+	c.handleStops(lock)
 	go func() {
 		defer close(c.ended)
 		_ = cmd.Wait() // ProcessState says how it ended
@@ -25,9 +30,6 @@ func startChild(cmd *exec.Cmd) (*child, error) {
 
 // isAlone reports whether nothing of the command runs any more, as far as is known.
 func (*child) isAlone(left []processInfo) bool { return len(left) == 0 }
-
-// close takes the terminal back from the command.
-func (c *child) close() { c.terminal.restore() }
 
 // watch reports false: only Linux has a watcher.
 func watch([]string, io.Writer) bool { return false }

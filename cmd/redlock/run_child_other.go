@@ -10,6 +10,9 @@ import (
 // caughtSignals are the signals that exist on this system.
 var caughtSignals = []os.Signal{os.Interrupt}
 
+// There is no job control here.
+var continueSignal os.Signal
+
 // endSignal reports whether a signal asks the program to end, and the exit code for that.
 func endSignal(sig os.Signal) (code int, end bool) {
 	return exitSignal + int(syscall.SIGINT), sig == os.Interrupt
@@ -25,7 +28,7 @@ type family struct{}
 type processInfo struct{}
 
 // forward does nothing: the console sends an interrupt to all its processes.
-func (*child) forward(os.Signal) (end bool) { return false }
+func (*child) forward(os.Signal, bool) (end bool) { return false }
 
 // terminate kills the command, because there is no SIGTERM.
 func (c *child) terminate() { c.kill(nil) }
@@ -42,11 +45,28 @@ func (c *child) kill([]processInfo) (refused []int) {
 // left returns nothing: it matters only after the command has ended.
 func (*child) left() []processInfo { return nil }
 
-// A foreground is empty: there is no foreground process group here.
-type foreground struct{}
+func (*child) refuseSuspension(os.Signal, *runLog) {}
+func (*child) checkStopped(*runLog)                {}
+func (*child) handleStops(*validity)               {}
+func (*child) close()                              {}
 
-func newForeground(any) foreground { return foreground{} }
+// A tty is empty: there is no controlling terminal here.
+type tty struct{}
 
-func (foreground) attributes() *syscall.SysProcAttr { return nil }
-func (foreground) resume(int) bool                  { return false }
-func (foreground) restore()                         {}
+func controllingTTY() tty { return tty{} }
+
+func (tty) exists() bool                     { return false }
+func (tty) attributes() *syscall.SysProcAttr { return nil }
+func (tty) refusedStops() []os.Signal        { return nil }
+func (tty) close()                           {}
+
+// A witness is empty: there are no process groups here.
+type witness struct{}
+
+func startWitness() witness { return witness{} }
+
+func (witness) received(os.Signal) bool { return false }
+func (witness) died() bool              { return false }
+func (witness) close()                  {}
+
+func dieOfInterrupt() {}

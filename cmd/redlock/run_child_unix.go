@@ -5,19 +5,23 @@ package main
 import (
 	"maps"
 	"os"
-	"os/signal"
+	"slices"
 	"syscall"
-
-	"golang.org/x/sys/unix"
 )
 
-// caughtSignals are forwarded to the command, except for two that are ignored: TSTP, because a suspended holder loses
-// the lock, and PIPE, because redlock must release the lock even if nobody reads its output.
+// caughtSignals are forwarded to the command, except for PIPE: redlock must release the lock even if nobody reads its
+// output.
 var caughtSignals = []os.Signal{
 	syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT,
 	syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGWINCH, syscall.SIGCONT,
-	syscall.SIGTSTP, syscall.SIGPIPE,
+	syscall.SIGPIPE,
 }
+
+// The signals of job control.
+var (
+	stopSignals              = []os.Signal{syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU}
+	continueSignal os.Signal = syscall.SIGCONT
+)
 
 // endSignal reports whether a signal asks the program to end, and the exit code for that.
 func endSignal(sig os.Signal) (code int, end bool) {
@@ -42,19 +46,32 @@ func codeOf(status syscall.WaitStatus) (code int, signalled bool) {
 type family struct {
 	lineage
 	asked map[int]bool // the groups that got SIGTERM
+	// stoppedChecks counts, by process ID, how many calls of checkStopped in a row have found the process stopped.
+	stoppedChecks map[int]int
 }
 
 // forward sends a signal to the command, and reports whether it asks to end. Such signals go to everything that the
-// command has started, so that no process continues without the lock.
-func (c *child) forward(sig os.Signal) (end bool) {
+// command has started, so that no process continues without the lock. If reachedGroup is true, the processes in redlock's
+// own group have the signal already.
+func (c *child) forward(sig os.Signal, reachedGroup bool) (end bool) {
 	code, end := endSignal(sig)
+	told := map[int]bool{syscall.Getpgrp(): reachedGroup}
 	switch {
 	case end:
-		c.signalAll(syscall.Signal(code-exitSignal), nil)
-	case sig != syscall.SIGTSTP && sig != syscall.SIGPIPE && !c.hasEnded():
+		c.signalAll(syscall.Signal(code-exitSignal), told)
+	case sig != syscall.SIGPIPE && !slices.Contains(stopSignals, sig) && !c.hasEnded() && !told[c.group()]:
 		_ = syscall.Kill(c.pid, sig.(syscall.Signal)) //nolint:forcetypeassert // see endSignal; it fails if the command has just ended
 	}
 	return end
+}
+
+// group returns the process group of the command, or -1 if the command has just ended.
+func (c *child) group() int {
+	group, err := syscall.Getpgid(c.pid)
+	if err != nil {
+		return -1
+	}
+	return group
 }
 
 // terminate sends SIGTERM to all that did not get it yet, as many programs do not clean up after the second one. SIGCONT
@@ -64,23 +81,29 @@ func (c *child) terminate() {
 	c.signalAll(syscall.SIGCONT, nil)
 }
 
-// signalAll sends a signal to the groups of all running processes but some.
+// signalAll sends a signal to the groups of all running processes but some. In redlock's own group it signals the processes
+// of the command one by one, since a pager or the calling script may be in that group, too.
 func (c *child) signalAll(sig syscall.Signal, but map[int]bool) {
-	told := maps.Clone(but)
-	if told == nil {
-		told = map[int]bool{}
-	}
-	tell := func(group int) {
-		if !told[group] {
-			told[group] = true
-			_ = syscall.Kill(-group, sig) // it fails if all have just ended
+	own, told := syscall.Getpgrp(), map[int]bool{}
+	maps.Copy(told, but)
+	tell := func(p processInfo) { // it fails if the processes have just ended
+		switch {
+		case p.group == own && !but[own]:
+			_ = syscall.Kill(p.id, sig)
+		case !told[p.group]:
+			_ = syscall.Kill(-p.group, sig)
 		}
+		told[p.group] = true
 	}
-	if !c.hasEnded() {
-		tell(c.pid) // at once, so that it starts nothing more
+	if !c.hasEnded() && c.group() == c.pid {
+		tell(processInfo{id: c.pid, group: c.pid}) // at once, so that it starts nothing more
 	}
-	for _, p := range c.left() {
-		tell(p.group)
+	left := c.left()
+	if group := c.group(); len(left) == 0 && !c.hasEnded() && group >= 0 { // processes cannot be listed
+		left = []processInfo{{id: c.pid, group: group}}
+	}
+	for _, p := range left {
+		tell(p)
 	}
 	if sig == syscall.SIGTERM {
 		c.asked = told
@@ -92,47 +115,8 @@ func (c *child) kill(left []processInfo) (refused []int) {
 	if !c.hasEnded() || len(processes()) == 0 { // where processes cannot be listed, this group is all that is known
 		_ = syscall.Kill(-c.pid, syscall.SIGKILL)
 	}
+	if !c.hasEnded() {
+		_ = syscall.Kill(c.pid, syscall.SIGKILL) // at a terminal it has no group of its own
+	}
 	return killAll(left)
-}
-
-// A foreground is the terminal in whose foreground redlock was started. The command takes its place, so that it can
-// read from the terminal and receives its signals. The zero value means that there is none.
-type foreground struct{ file *os.File }
-
-// newForeground returns the terminal behind stdin, if redlock is in its foreground.
-func newForeground(stdin any) foreground {
-	file, ok := stdin.(*os.File)
-	if !ok {
-		return foreground{}
-	}
-	group, err := unix.IoctlGetInt(int(file.Fd()), unix.TIOCGPGRP)
-	if err != nil || group != syscall.Getpgrp() {
-		return foreground{}
-	}
-	return foreground{file}
-}
-
-// attributes put the child into its own process group, in the foreground of the terminal.
-func (f foreground) attributes() *syscall.SysProcAttr {
-	a := &syscall.SysProcAttr{Setpgid: true}
-	if f.file != nil {
-		a.Foreground, a.Ctty = true, int(f.file.Fd())
-	}
-	return a
-}
-
-// resume continues a child that the terminal has stopped, and reports whether it did. Without a terminal, somebody has
-// stopped the child on purpose.
-func (f foreground) resume(pid int) bool {
-	return f.file != nil && syscall.Kill(-pid, syscall.SIGCONT) == nil
-}
-
-// restore puts redlock's process group back into the foreground, as the shell expects.
-func (f foreground) restore() {
-	if f.file == nil {
-		return
-	}
-	signal.Ignore(syscall.SIGTTOU) // a background process gets it for the next call
-	_ = unix.IoctlSetPointerInt(int(f.file.Fd()), unix.TIOCSPGRP, syscall.Getpgrp())
-	signal.Reset(syscall.SIGTTOU)
 }

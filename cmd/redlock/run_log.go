@@ -9,12 +9,15 @@ import (
 
 // A runLog writes the messages of run to standard error, because standard output belongs to the command. It writes
 // text, and nothing if all goes well, or JSON documents. It must not be used from several goroutines at once.
+//
+// Messages are written in the background, in order: a stalled terminal or pipe must not keep redlock from ending the command.
 type runLog struct {
 	out          io.Writer
 	json         bool
 	name         string
 	lossReported bool
 	waitReported bool
+	written      chan struct{} // closed once the latest message is written
 }
 
 // A note is a JSON document that run writes.
@@ -33,6 +36,7 @@ type note struct {
 
 func (t *runLog) acquired(lease heldLocks, slot *int, waited time.Duration) {
 	t.write("", note{Event: "acquired", Votes: lease.Votes(), Validity: new(ms(lease.Remaining())), Waited: new(ms(waited)), Slot: slot})
+	t.flush() // before the output of the command
 }
 
 // lost reports the loss of the lease. Further calls do nothing.
@@ -64,12 +68,25 @@ func (t *runLog) unended(processes []int) {
 }
 
 func (t *runLog) notSuspended() {
-	t.write("not suspended: a lock that is not renewed is lost", note{Event: "not_suspended"})
+	t.write("not suspended: no shell could continue the command", note{Event: "not_suspended"})
+}
+
+func (t *runLog) stopped(process int) {
+	text := fmt.Sprintf("process %d of the command is stopped, and redlock keeps renewing the lock: continue or end that process", process)
+	t.write(text, note{Event: "stopped", Error: text})
+}
+
+// suspended warns that redlock is stopped, and says how long the command has left.
+func (t *runLog) suspended(left time.Duration) {
+	text := fmt.Sprintf("suspended, so the lock is not renewed: the command is killed in %v unless redlock is continued",
+		left.Round(100*time.Millisecond))
+	t.write(text, note{Event: "suspended", Validity: new(ms(left))})
 }
 
 // finish returns the error to exit with. With --json, it first writes the final document, and the returned error has no
 // text.
 func (t *runLog) finish(err error) error {
+	defer t.flush()
 	code, text := exitCode(err), explain(err)
 	if !t.json {
 		if code == 0 {
@@ -89,12 +106,28 @@ func (t *runLog) finish(err error) error {
 
 // write writes the note with --json, and otherwise the text, if there is one.
 func (t *runLog) write(text string, n note) {
-	if !t.json {
-		if text != "" {
-			_, _ = fmt.Fprintln(t.out, "redlock:", text)
-		}
+	if !t.json && text == "" {
 		return
 	}
 	n.Name = t.name
-	_ = writeLine(t.out, n) // a failure to write a message cannot be reported
+	previous, written := t.written, make(chan struct{})
+	t.written = written
+	go func() {
+		defer close(written)
+		if previous != nil {
+			<-previous
+		}
+		if t.json {
+			_ = writeLine(t.out, n) // a failure to write a message cannot be reported
+		} else {
+			_, _ = fmt.Fprintln(t.out, "redlock:", text)
+		}
+	}()
+}
+
+// flush waits until all messages are written.
+func (t *runLog) flush() {
+	if t.written != nil {
+		<-t.written
+	}
 }

@@ -4,13 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
-	"os/signal"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 )
 
@@ -41,59 +40,30 @@ func withVariable(environ []string, name, value string) []string {
 	return append(changed, name+"="+value)
 }
 
-// lookPause is the shortest time between two looks whether something of the command still runs.
-const lookPause = 10 * time.Millisecond
-
-// supervise runs the command to its end, forwards signals and watches the lease. It returns the command's exit code, or
-// an error if the command could not be started.
-//
-// If the command was asked to end, or was killed, it returns only when all that the command has started has ended, too: it
-// would work on without the lock. Otherwise, what the command leaves in the background goes on.
-func (c runCmd) supervise(cmd *exec.Cmd, lease heldLocks, signals *signals, log *runLog) (int, error) {
-	child, err := startChild(cmd)
-	if err != nil {
-		return 0, notStarted(c.Command[0], err)
+// start starts the command, through sh if it is a script without #!.
+func (c runCmd) start(env *environment, path string, lease heldLocks, signals *signals, log *runLog) (*child, error) {
+	var lock *validity
+	if c.OnLost == onLostKill {
+		lock = &validity{c.TTL, lease.Remaining}
 	}
-	defer child.close()
-	var (
-		lost, ended    = lease.Context().Done(), child.ended
-		asked, overdue bool             // to end; and has not done so in time
-		kill, look     <-chan time.Time // when it is overdue, and when to look whether something still runs
-	)
-	for {
-		select {
-		case <-ended:
-			if !asked && !child.signalled {
-				return child.exitCode, nil
-			}
-			ended, look = nil, time.After(0)
-			child.terminate()
-			kill = cmp.Or(kill, time.After(c.KillAfter))
-		case sig := <-signals.caught:
-			asked = child.forward(sig) || asked
-		case <-child.stopped:
-			child.continueIfStopped(log)
-		case <-lost:
-			lost = nil
-			log.lost(context.Cause(lease.Context()), c.OnLost)
-			if c.OnLost == onLostKill {
-				child.terminate()
-				asked, kill = true, time.After(c.KillAfter)
-			}
-		case <-kill:
-			overdue, look = true, time.After(0)
-		case <-look:
-			began := time.Now()
-			if none := child.endRest(overdue, log); none && ended == nil {
-				return child.exitCode, nil
-			}
-			look = time.After(max(lookPause, 10*time.Since(began))) // the search may take long on a large machine
-		}
+	child, err := startChild(c.command(env, path, lease), signals, lock, log)
+	if errors.Is(err, syscall.ENOEXEC) && isShellScript(path) {
+		cmd := c.command(env, "/bin/sh", lease)
+		cmd.Args = append([]string{"sh", "--", path}, c.Command[1:]...)
+		child, err = startChild(cmd, signals, lock, log)
 	}
+	switch {
+	case errors.Is(err, errExpired):
+		log.lost(err, c.OnLost)
+		return nil, err
+	case err != nil:
+		return nil, notStarted(c.Command[0], path, err)
+	}
+	return child, nil
 }
 
 // notStarted returns the error for a command that was found but could not be started.
-func notStarted(command string, err error) error {
+func notStarted(command, path string, err error) error {
 	code := exitNoExecutable
 	if errors.Is(err, fs.ErrNotExist) {
 		code = exitNoCommand // the command or its interpreter
@@ -101,47 +71,73 @@ func notStarted(command string, err error) error {
 	if inner, ok := errors.AsType[*fs.PathError](err); ok {
 		err = inner.Err
 	}
-	return exitWith(code, fmt.Errorf("%q cannot be executed: %w", command, err))
+	return exitWith(code, cannotExecute(command, cmp.Or(diagnose(path), err)))
 }
 
-// signals receives the signals that redlock catches while it may hold the lock.
-type signals struct{ caught chan os.Signal }
+// lookPause is the shortest time between two looks whether something of the command still runs.
+const lookPause = 10 * time.Millisecond
 
-// catchSignals starts catching caughtSignals. Those that were ignored when redlock started stay ignored, also by the
-// command.
-func catchSignals() *signals {
-	s := &signals{caught: make(chan os.Signal, 16)}
-	signal.Notify(s.caught, heeded(caughtSignals)...)
-	return s
-}
-
-func (s *signals) stop() { signal.Stop(s.caught) }
-
-// runUntilSignal runs do and cancels its context on a signal that asks to end. It then returns the error to exit with,
-// even if do has succeeded.
-func (s *signals) runUntilSignal(ctx context.Context, do func(context.Context) error) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	signalled := make(chan error, 1)
-	go func() {
-		signalled <- s.awaitEnd(ctx)
-		cancel()
-	}()
-	err := do(ctx)
-	cancel()
-	return cmp.Or(<-signalled, err)
-}
-
-// awaitEnd waits for a signal that asks to end, and returns the error to exit with. It returns nil when ctx ends.
-func (s *signals) awaitEnd(ctx context.Context) error {
+// supervise waits for the end of the command, forwards signals and watches the lease. It returns the command's exit code.
+//
+// If the command was asked to end, or was killed, it returns only when all that the command has started has ended, too: it
+// would work on without the lock. Otherwise, what the command leaves in the background goes on.
+func (c runCmd) supervise(child *child, lease heldLocks, signals *signals, log *runLog) int {
+	defer child.close()
+	var (
+		lost, ended    = lease.Context().Done(), child.ended
+		asked, overdue bool             // to end; and has not done so in time
+		kill, look     <-chan time.Time // when it is overdue, and when to look whether something still runs
+		stopCheck      = time.After(c.stopCheckInterval(child))
+	)
+	handle := func(sig os.Signal) {
+		if sig == continueSignal { // the lock may have been released by force while redlock was stopped
+			go lease.Extend(lease.Context()) //nolint:errcheck // a loss cancels the lease's context
+		}
+		child.refuseSuspension(sig, log)
+		asked = child.forward(sig, signals.reachedGroup(sig)) || asked
+	}
 	for {
 		select {
-		case sig := <-s.caught:
-			if code, end := endSignal(sig); end {
-				return exitWith(code, nil)
+		case <-ended:
+			if sig := signals.pending(); sig != nil {
+				handle(sig)
 			}
-		case <-ctx.Done():
-			return nil
+			if !asked && !child.signalled {
+				return child.exitCode
+			}
+			ended, look = nil, time.After(0)
+			child.terminate()
+			kill = cmp.Or(kill, time.After(c.KillAfter))
+		case sig := <-signals.caught:
+			handle(sig)
+		case <-stopCheck:
+			began := time.Now()
+			child.checkStopped(log)
+			stopCheck = time.After(max(c.stopCheckInterval(child), 20*time.Since(began)))
+		case <-lost:
+			lost = nil
+			if c.OnLost == onLostKill {
+				child.terminate()
+				asked, kill = true, time.After(c.KillAfter)
+			}
+			log.lost(cmp.Or(child.expiry(), context.Cause(lease.Context())), c.OnLost)
+		case <-kill:
+			overdue, look = true, time.After(0)
+		case <-look:
+			began := time.Now()
+			if none := child.endRest(overdue, log); none && ended == nil {
+				return child.exitCode
+			}
+			look = time.After(max(lookPause, 10*time.Since(began))) // the search may take long on a large machine
 		}
 	}
+}
+
+// stopCheckInterval returns how often to look for stopped processes. The second look that finds one reports it: within the
+// TTL, and sooner to a user who waits at a terminal.
+func (c runCmd) stopCheckInterval(child *child) time.Duration {
+	if child.tty.exists() {
+		return min(c.TTL/2, 500*time.Millisecond)
+	}
+	return c.TTL / 2
 }

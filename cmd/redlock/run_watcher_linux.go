@@ -4,11 +4,9 @@ import (
 	"encoding/gob"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"os/signal"
-	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -20,8 +18,8 @@ import (
 // of every process of the command whose own parent has ended. So whatever these do, they stay its descendants, and can be
 // found. If redlock dies, it kills them all, because nobody would renew the lock any more.
 //
-// They talk over a pair of sockets. First redlock sends what to start. The watcher answers with lines, each an event and
-// a number. That redlock has closed its end is the signal to kill.
+// They talk over a pair of sockets. When the watcher is ready, redlock sends what to start, and then deadlines.
+// The watcher answers with lines, each an event and a number. When redlock closes its end, the watcher kills.
 
 // watcherName is the name under which the program starts itself as a watcher. Whoever ends all processes with redlock in
 // their command line must not end the watcher.
@@ -29,9 +27,10 @@ const watcherName = "lock-watcher"
 
 // What the watcher says, and the meaning of the number.
 const (
+	eventReady   = "ready"   // 0
 	eventStarted = "started" // process ID
 	eventFailed  = "failed"  // error number
-	eventStopped = "stopped" // process ID
+	eventExpired = "expired" // 0; the deadline has passed, so the command is killed or was not started
 	eventEnded   = "ended"   // wait status
 	eventAlone   = "alone"   // 0; the command and all that it has started have ended
 )
@@ -43,16 +42,18 @@ type lineage struct {
 	alone   chan struct{} // closed once the watcher has no children any more
 	link    *os.File
 	before  map[int]bool // children that redlock had already, since a program became redlock
+	witness *witness     // another child of redlock that is no part of the command
 }
 
 // startChild starts the watcher, and the watcher the command.
-func startChild(cmd *exec.Cmd) (*child, error) {
-	c := newChild(cmd.Stdin)
+func startChild(cmd *exec.Cmd, signals *signals, lock *validity, log *runLog) (*child, error) {
+	c := &child{ended: make(chan struct{}), tty: signals.tty}
+	c.witness = &signals.witness
 	c.watcher, c.gone, c.alone, c.before = cmd, make(chan struct{}), make(chan struct{}), make(map[int]bool)
 	for _, p := range processes() {
 		c.before[p.id] = p.parent == os.Getpid()
 	}
-	command := order{c.terminal.file != nil, cmd.Path, cmd.Args}
+	command := order{Path: cmd.Path, Args: cmd.Args, Terminal: c.tty.exists(), Group: syscall.Getpgrp(), JSON: log.json, Name: log.name}
 	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
@@ -61,8 +62,8 @@ func startChild(cmd *exec.Cmd) (*child, error) {
 	// The number of the watcher's end is free here. ExtraFiles would take one that the command may inherit from a shell.
 	_, _ = unix.FcntlInt(uintptr(ends[1]), unix.F_SETFD, 0) // it cannot fail: the number is open
 	cmd.Path, cmd.Args = ownPath(), []string{watcherName, strconv.Itoa(ends[1])}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}   // away from signals to the command or from the terminal
-	_ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) // see adopt
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: !command.inheritsGroup()} // away from signals to the command or from the terminal
+	_ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)                   // see adopt
 	err = cmd.Start()
 	_ = unix.Close(ends[1]) // the watcher has its own copy, and its end has to be noticed
 	if err != nil {
@@ -73,7 +74,9 @@ func startChild(cmd *exec.Cmd) (*child, error) {
 		defer close(c.gone)
 		_ = cmd.Wait() // it was killed
 	}()
-	_ = gob.NewEncoder(c.link).Encode(command) // it fails if somebody has killed the watcher
+	c.hear() // eventReady: from here on, the command starts without delay
+	signals.resetWitness()
+	c.send(command, lock)
 	if err := c.awaitStart(); err != nil {
 		c.close()
 		return nil, err
@@ -83,6 +86,17 @@ func startChild(cmd *exec.Cmd) (*child, error) {
 		go c.reapOrphans()
 	}
 	return c, nil
+}
+
+// send sends the order to the watcher, and starts sending deadlines.
+func (c *child) send(command order, lock *validity) {
+	out := gob.NewEncoder(c.link)
+	if lock != nil {
+		command.Beat, command.StartBy = lock.beat(), monotonic()+lock.remaining()
+	}
+	if out.Encode(command) == nil && lock != nil { // it fails if somebody has killed the watcher
+		go c.sendDeadlines(out, lock)
+	}
 }
 
 // reapOrphans reaps what others leave behind in a container whose process 1 is redlock. As zombies they would use up
@@ -129,6 +143,8 @@ func (c *child) awaitStart() error {
 		return nil
 	case eventFailed:
 		return syscall.Errno(number)
+	case eventExpired:
+		return errExpired
 	}
 	<-c.gone
 	for left := c.left(); len(left) > len(killAll(left)); left = c.left() { // it may have started the command
@@ -147,11 +163,8 @@ func (c *child) hear() (event string, number int) {
 func (c *child) follow() {
 	for {
 		switch event, number := c.hear(); event {
-		case eventStopped:
-			select {
-			case c.stopped <- struct{}{}:
-			default: // it is still to be handled
-			}
+		case eventExpired:
+			c.expired.Store(true)
 		case eventEnded:
 			c.exitCode, c.signalled = codeOf(syscall.WaitStatus(number)) //nolint:gosec // that is where it comes from
 			close(c.ended)
@@ -188,7 +201,7 @@ func (c *child) left() []processInfo {
 	select {
 	case <-c.gone:
 		adopted = func(p processInfo) bool {
-			own := p.parent == os.Getpid() && p.group != syscall.Getpgrp() && !c.before[p.id]
+			own := p.parent == os.Getpid() && !c.before[p.id] && (c.witness.cat == nil || p.id != c.witness.cat.Process.Pid)
 			return own && os.Getpid() != 1 // which gets everybody's, and whose end is that of all
 		}
 	default:
@@ -214,105 +227,5 @@ func (c *child) close() {
 	_ = c.watcher.Process.Kill() // it fails if somebody has killed the watcher
 	<-c.gone
 	_ = c.link.Close() // only now: its end is the signal to kill
-	c.terminal.restore()
-}
-
-// watch is what the program does as a watcher. It reports false if it was not started as one.
-func watch(args []string, out io.Writer) bool {
-	if args[0] != watcherName || len(args) != 2 {
-		return false
-	}
-	// A service manager sends signals to all its processes. They are caught, since the command would inherit it if they were
-	// ignored.
-	signal.Notify(make(chan os.Signal, 1), heeded(caughtSignals)...)
-	_ = os.WriteFile("/proc/self/comm", []byte(watcherName), 0) // for people who list processes
-	_ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)     // Linux has it since 3.4
-	end, err := strconv.Atoi(args[1])
-	if err != nil {
-		return false
-	}
-	syscall.CloseOnExec(end)
-	link := os.NewFile(uintptr(end), "redlock")
-	pid, err := startOrdered(link)
-	if err != nil {
-		number := syscall.EINVAL
-		errors.As(err, &number)
-		_, _ = fmt.Fprintln(link, eventFailed, int(number)) // it fails if redlock has ended
-		return true
-	}
-	_, _ = fmt.Fprintln(link, eventStarted, pid)
-	releaseStreams()
-	alone := make(chan struct{})
-	go reap(pid, link, alone)
-	_, _ = io.Copy(io.Discard, link) // ends when redlock does
-	if err := killDescendants(pid, alone); err != nil {
-		_, _ = fmt.Fprintln(out, "redlock: killed, and its command goes on without the lock:", err)
-	}
-	return true
-}
-
-// An order is what redlock sends to the watcher.
-type order struct {
-	Terminal bool // the command takes the place of redlock in the foreground of its terminal
-	Path     string
-	Args     []string
-}
-
-// startOrdered starts the command that redlock has sent.
-func startOrdered(link io.Reader) (pid int, err error) {
-	var o order
-	if err := gob.NewDecoder(link).Decode(&o); err != nil {
-		return 0, syscall.EINVAL // redlock has ended meanwhile
-	}
-	terminal := foreground{}
-	if o.Terminal {
-		terminal.file = os.Stdin
-	}
-	return syscall.ForkExec(o.Path, o.Args, &syscall.ProcAttr{Env: os.Environ(), Files: []uintptr{0, 1, 2}, Sys: terminal.attributes()})
-}
-
-// releaseStreams closes the input and the output, which others may wait for, and leaves the folder.
-func releaseStreams() {
-	if null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0); err == nil {
-		_ = unix.Dup3(int(null.Fd()), 0, 0) // it cannot fail: all these are open
-		_ = unix.Dup3(int(null.Fd()), 1, 0)
-		_ = null.Close()
-	}
-	_ = os.Chdir("/")
-}
-
-// reap reaps all ended processes, and tells redlock about the command. It closes alone when none is left.
-func reap(command int, link io.Writer, alone chan<- struct{}) {
-	for {
-		var status syscall.WaitStatus
-		pid, err := syscall.Wait4(-1, &status, syscall.WUNTRACED, nil)
-		switch {
-		case errors.Is(err, syscall.EINTR), err == nil && pid != command:
-		case err != nil: // there is no child any more
-			_, _ = fmt.Fprintln(link, eventAlone, 0)
-			close(alone)
-			return
-		case status.Stopped():
-			_, _ = fmt.Fprintln(link, eventStopped, pid) // it fails if redlock has ended
-		default:
-			_, _ = fmt.Fprintln(link, eventEnded, int(status))
-		}
-	}
-}
-
-// killDescendants kills all that the watcher has started, until alone is closed. It returns an error if this user may not end one
-// of them.
-func killDescendants(command int, alone <-chan struct{}) error {
-	for {
-		list := descendants(processes(), func(p processInfo) bool { return p.parent == os.Getpid() })
-		_ = syscall.Kill(-command, syscall.SIGKILL) // without /proc, this group is all that is known
-		if refused := killAll(list); len(refused) > 0 && len(refused) == len(list) {
-			return fmt.Errorf("this user may not end process %d", slices.Min(refused))
-		}
-		select {
-		case <-alone:
-			return nil
-		case <-time.After(time.Millisecond):
-		}
-	}
+	c.restoreTerminal()
 }

@@ -1,0 +1,392 @@
+//go:build linux
+
+package main
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+func TestRunSharesTheTerminal(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	tests := map[string]string{
+		"alone":                            `locked prompt`,
+		"first in a pipeline":              `locked prompt | cat`,
+		"in the middle of a pipeline":      `echo | locked prompt | cat`,
+		"last in a pipeline":               `echo | locked prompt`,
+		"with redirected input":            `locked prompt </dev/null`,
+		"with a later member of its pipe":  `locked work | { later prompt; touch finish; }`,
+		"with an earlier member":           `{ later prompt; touch finish; } | locked work`,
+		"in a script":                      `sh -c 'echo | locked prompt; exit $?'`,
+		"with the script that started it":  `sh -c 'locked work </dev/tty & later prompt; touch finish; wait $!'`,
+		"in a command substitution":        `out=$(echo | locked prompt)`,
+		"nested":                           `echo | locked env LOCK="$LOCK inner" locked prompt | cat`,
+		"with a command in its own group":  `locked timeout 600 prompt`,
+		"with a script after that command": `sh -c 'locked timeout 600 stty -echo && prompt'`,
+	}
+	for name, line := range tests {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := f.startBash(t)
+			s.enter("set -o pipefail; " + line)
+			s.expect("password:")
+			s.enter("secret")
+			s.expect("got secret")
+			s.expectExit(0)
+		})
+	}
+}
+
+func TestRunIsSuspendedAndContinued(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	suspend := func(s *ptySession) {
+		s.awaitJob()
+		s.press(ctrlZ)
+		s.expect("Stopped")
+	}
+	tests := map[string]func(s *ptySession){
+		"Ctrl-Z, bg and fg": func(s *ptySession) {
+			s.enter("locked work")
+			suspend(s)
+			s.expect("suspended, so the lock is not renewed")
+			s.enter("bg")
+			before := s.read("log")
+			awaitIt(s.T, "the job works in the background", func() bool { return s.read("log") != before })
+			s.enter("fg")
+			s.expect("locked work\r\n")
+			s.finish()
+		},
+		"Ctrl-Z in a script": func(s *ptySession) {
+			s.enter(`sh -c 'locked work; exit $?'`)
+			suspend(s)
+			s.finish()
+			s.enter("fg")
+			s.expect("locked work")
+		},
+		"a prompt in the background": func(s *ptySession) {
+			s.enter("locked prompt &")
+			s.expect("Stopped")
+			s.enter("fg")
+			s.expect("password:")
+			s.enter("secret")
+			s.expect("got secret")
+		},
+		"output in the background with tostop": func(s *ptySession) {
+			s.enter(`stty tostop; locked sh -c 'echo $((6*7))nd' &`)
+			s.expect("Stopped")
+			s.enter("fg")
+			s.expect("42nd")
+		},
+		"a command that stops only itself is continued": func(s *ptySession) {
+			s.enter(`locked sh -c 'kill -TSTP $$'`)
+			s.expect("not suspended")
+		},
+	}
+	for name, steps := range tests {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := f.startBash(t)
+			steps(s)
+			s.expectExit(0)
+		})
+	}
+}
+
+// As with ssh -t or docker run -it, no shell could continue a suspended job.
+func TestCtrlZWithoutAShell(t *testing.T) {
+	t.Parallel()
+	s := newFleet(t).startAtTerminal(t, "sh", "-c", `exec locked sh -c 'echo $$ >pid; read word; echo "got $word"'`)
+	s.awaitRedlock()
+	s.press(ctrlZ)
+	s.enter("secret")
+	s.expect("got secret")
+	check(t, s.leader.Wait())
+}
+
+func TestAJobIsNotContinuedWithoutItsLock(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	tests := map[string]struct {
+		line    string
+		sigstop bool // to redlock alone, instead of Ctrl-Z
+	}{
+		"Ctrl-Z":                 {line: `brief sh -c 'trap "" TERM; exec work'`},
+		"a job that ignores it":  {line: `brief stubborn`},
+		"a job in a new session": {line: `brief setsid --wait stubborn`},
+		"a nested lock":          {line: `LOCK="$LOCK outer" locked env LOCK="$LOCK" brief stubborn`},
+		"one of several locks":   {line: `redlock run --wait 1m --ttl 3s --also "$LOCK" other -- stubborn`},
+		"SIGSTOP":                {line: `brief stubborn`, sigstop: true},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := f.startBash(t)
+			s.enter(tc.line)
+			if run, _ := s.awaitRedlock(); tc.sigstop {
+				check(t, syscall.Kill(run, syscall.SIGSTOP))
+			} else {
+				s.press(ctrlZ)
+			}
+			s.expect("Stopped")
+			s.takeOver(f)
+			s.enter("fg")
+			s.expect("lost")
+			s.expectExit(exitLost)
+			s.checkNoOverlap()
+		})
+	}
+}
+
+// The watcher leaves a lost lock to a redlock that runs.
+func TestAJobMayCleanUpAfterItsLockIsLost(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	p := f.shell(t, `trap 'sleep 2; echo cleaned; exit' TERM; echo ready; while :; do sleep 0.05; done`, "--ttl", "3s", "--kill-after", "1m")
+	p.line(p.stdout)
+	f.takeAway(t)
+	p.prints(exitLost, "cleaned\n", whatever)
+}
+
+func TestASuspendedJobGoesOnWithOnLostWarn(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	s := f.startBash(t)
+	s.enter(`redlock run --wait 1m --ttl 3s --on-lost warn "$LOCK" -- work`)
+	s.awaitJob()
+	s.press(ctrlZ)
+	s.expect("Stopped")
+	s.takeOver(f)
+	s.enter("fg")
+	s.expect("continues without the lock")
+	s.finish()
+	s.expectExit(0)
+}
+
+// The next regular renewal would come after minutes.
+func TestRunChecksItsLockWhenItIsContinued(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	s := f.startBash(t)
+	s.enter(`redlock run --wait 1m --ttl 10m --max-ttl 10m --guard off "$LOCK" -- work`)
+	s.awaitJob()
+	s.press(ctrlZ)
+	s.expect("Stopped")
+	f.takeAway(t)
+	s.enter("fg")
+	s.expect("lost")
+	s.expectExit(exitLost)
+}
+
+func TestSignalsAtATerminalArriveOnce(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	tests := map[string]struct {
+		line string
+		send func(s *ptySession, run int)
+	}{
+		"Ctrl-C":                   {`locked count INT`, func(s *ptySession, _ int) { s.press(ctrlC) }},
+		"Ctrl-C in another group":  {`locked setsid count INT`, func(s *ptySession, _ int) { s.press(ctrlC) }},
+		"SIGINT to redlock":        {`locked count INT`, func(s *ptySession, run int) { check(s, syscall.Kill(run, syscall.SIGINT)) }},
+		"SIGTERM to the group":     {`locked count TERM`, func(s *ptySession, run int) { check(s, syscall.Kill(-run, syscall.SIGTERM)) }},
+		"SIGUSR1 to the group":     {`locked count USR1`, func(s *ptySession, run int) { check(s, syscall.Kill(-run, syscall.SIGUSR1)) }},
+		"SIGTERM spares the pager": {`locked count TERM | cat`, func(s *ptySession, run int) { check(s, syscall.Kill(run, syscall.SIGTERM)) }},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := f.startBash(t)
+			s.enter(tc.line)
+			run, _ := s.awaitRedlock()
+			tc.send(s, run)
+			s.expect("signals: 1.")
+			s.expectExit(0)
+		})
+	}
+}
+
+func TestCtrlCEndsTheCallingScript(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	for _, waits := range []bool{false, true} {
+		t.Run(fmt.Sprint("waiting for the lock: ", waits), func(t *testing.T) {
+			s := f.startBash(t)
+			if waits {
+				defer f.hold(t).Release(t.Context())
+			}
+			s.enter(`bash -c 'locked work; echo "the script went on"'`)
+			if waits {
+				f.awaitWaiter(t)
+			} else {
+				s.awaitJob()
+			}
+			s.press(ctrlC)
+			s.expectExit(exitSignal + int(syscall.SIGINT))
+		})
+	}
+}
+
+func TestDaemonsOfAJobAtATerminalAreKilled(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	tests := map[string]func(s *ptySession, run, watcher int){
+		"Ctrl-C":               func(s *ptySession, _, _ int) { s.press(ctrlC) },
+		"SIGKILL to the group": func(s *ptySession, run, _ int) { check(s, syscall.Kill(-run, syscall.SIGKILL)) },
+		"SIGTERM without the watcher": func(s *ptySession, run, watcher int) {
+			check(s, syscall.Kill(watcher, syscall.SIGKILL))
+			awaitIt(s.T, "the watcher is gone", func() bool { return syscall.Kill(watcher, 0) != nil })
+			check(s, syscall.Kill(run, syscall.SIGTERM))
+		},
+	}
+	for name, end := range tests {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := f.startBash(t)
+			s.enter(`redlock run --wait 1m --ttl 3s --kill-after 50ms "$LOCK" -- sh -c '(setsid stubborn &); sleep 600'`)
+			run, watcher := s.awaitRedlock()
+			end(s, run, watcher)
+			s.takeOver(f)
+			s.expect("ready> ")
+			awaitIt(t, "the daemon has ended", func() bool { return !isRunning(s.awaitJob()) })
+			s.checkNoOverlap()
+		})
+	}
+}
+
+func isRunning(pid int) bool {
+	return len(descendants(processes(), func(p processInfo) bool { return p.id == pid })) > 0
+}
+
+func TestAStoppedJobIsReported(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	t.Run("at a terminal", func(t *testing.T) {
+		t.Parallel()
+		s := f.startBash(t)
+		s.enter(`locked sh -c 'timeout 600 prompt; exit'`)
+		s.expect("is stopped, and redlock keeps renewing the lock")
+	})
+	t.Run("without a terminal", func(t *testing.T) {
+		t.Parallel()
+		p := f.startBy(t, []string{"setsid"}, "run", "--wait", "1m", "--ttl", "4s", "--json", t.Name(), "--", "sh", "-c", `echo $$; kill -STOP $$`)
+		defer time.AfterFunc(time.Minute, func() { _ = p.cmd.Process.Kill() }).Stop()
+		pid := p.line(p.stdout)
+		p.line(p.stderr)
+		if got := p.line(p.stderr); !strings.Contains(got, `"event":"stopped"`) || !strings.Contains(got, "process "+pid+" ") {
+			t.Errorf("says %s", got)
+		}
+		p.signal(syscall.SIGCONT)
+		p.ends(0)
+	})
+}
+
+// stallOutput does what Ctrl-S does, and returns a function that undoes it.
+func (s *ptySession) stallOutput() (resume func()) {
+	s.Helper()
+	terminal := must(os.OpenFile(fmt.Sprintf("/proc/%d/fd/0", s.leader.Process.Pid), os.O_RDWR|syscall.O_NOCTTY, 0))
+	s.Cleanup(func() { _ = terminal.Close() })
+	check(s, unix.IoctlSetInt(int(terminal.Fd()), unix.TCXONC, unix.TCOOFF))
+	return func() { check(s, unix.IoctlSetInt(int(terminal.Fd()), unix.TCXONC, unix.TCOON)) }
+}
+
+func TestStalledOutputDoesNotKeepAJobAlive(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	s := f.startBash(t)
+	s.enter(`redlock run --wait 1m --ttl 3s --kill-after 50ms "$LOCK" -- stubborn`)
+	job := s.awaitJob()
+	resume := s.stallOutput()
+	f.takeAway(t)
+	awaitIt(t, "the job has ended", func() bool { return !isRunning(job) })
+	resume()
+	s.expect("killing the command")
+	s.expectExit(exitLost)
+}
+
+// With tostop, redlock's own message stops it between acquiring the lock and starting the job.
+func TestAJobDoesNotStartAfterItsLockExpired(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	s := f.startBash(t)
+	s.enter(`stty tostop; redlock run --wait 1m --ttl 3s --json "$LOCK" -- stubborn &`)
+	s.expect("Stopped")
+	s.takeOver(f)
+	s.enter("fg")
+	s.expect("it expired while redlock was stopped")
+	s.expectExit(exitLost)
+	s.checkNoOverlap()
+}
+
+// 100 jobs in pipelines of an interactive bash, and 12 with -short. A second holder waits for the lock of each job, and no job
+// works after that holder has the lock.
+func TestProveNoJobInAPipelineRunsWithoutItsLock(t *testing.T) {
+	if _, err := lookUp("less"); err != nil && os.Getenv("CI") != "true" {
+		t.Skip("this test needs less")
+	}
+	f := newFleet(t)
+	pipelines := []string{"brief %s | later less", "echo | brief %s | later less", "later prompt | brief %s", "brief %s | later prompt"}
+	jobs, overlaps := 100, atomic.Int32{}
+	if testing.Short() {
+		jobs = 12
+	}
+	var sessions sync.WaitGroup
+	const atOnce = 12
+	for first := range atOnce {
+		sessions.Go(func() {
+			for i := first; i < jobs; i += atOnce {
+				line := fmt.Sprintf(pipelines[i%4], []string{"work", "stubborn"}[(i+i/12)%2])
+				how := []string{"foreground", "Ctrl-Z", "background"}[i%3]
+				t.Run(fmt.Sprintf("%d %s %s", i, how, line), func(t *testing.T) {
+					s := f.startBash(t)
+					s.runPipeline(f, line, how)
+					if s.checkNoOverlap(); t.Failed() {
+						overlaps.Add(1)
+					}
+				})
+			}
+		})
+	}
+	sessions.Wait()
+	t.Logf("%d of %d jobs ran without their lock", overlaps.Load(), jobs)
+}
+
+// runPipeline runs a pipeline for longer than its lock's TTL while a second holder waits, and returns when it has ended.
+func (s *ptySession) runPipeline(f *fleet, line, how string) {
+	s.Helper()
+	if how == "background" {
+		line += " &"
+	}
+	s.enter(line)
+	s.awaitJob()
+	if how != "background" {
+		s.expect(map[bool]string{true: "\x1b[?1h", false: "password:"}[strings.Contains(line, "less")]) // less has set up the terminal
+	}
+	if how == "Ctrl-Z" {
+		s.press(ctrlZ)
+		time.Sleep(100 * time.Millisecond)
+		s.press(ctrlZ) // less may miss the first one while it starts
+	}
+	finish := time.AfterFunc(5*time.Second, s.finish)
+	defer finish.Stop()
+	s.takeOver(f)
+	if how != "foreground" {
+		s.enter("fg")
+	}
+	time.Sleep(300 * time.Millisecond) // a job that is still alive would work now
+	s.checkNoOverlap()
+	s.finish()
+	awaitIt(s.T, "the pipeline has ended", func() bool {
+		s.enter("q") // ends less, or answers the prompt
+		time.Sleep(100 * time.Millisecond)
+		return s.Failed() || len(s.processes()) == 1
+	})
+}

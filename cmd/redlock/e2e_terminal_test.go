@@ -1,0 +1,213 @@
+//go:build linux
+
+package main
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// Keys that make a terminal send signals.
+const (
+	ctrlC = "\x03"
+	ctrlZ = "\x1a"
+)
+
+// A ptySession is a program on a pseudo-terminal, in a folder that has redlock and terminalScripts. $LOCK is the name of
+// the test.
+type ptySession struct {
+	*testing.T
+	folder string
+	leader *exec.Cmd
+	master *os.File
+
+	mu     sync.Mutex
+	screen string
+	seen   int // how much of screen expect has consumed
+}
+
+// terminalScripts are the programs that the tests run at a terminal.
+var terminalScripts = map[string]string{
+	// locked runs a command under a lock that outlasts any delay on a busy machine, and brief under one that expires soon.
+	"locked": `exec redlock run --wait 1m --ttl 30s "$LOCK" -- "$@"`,
+	"brief":  `exec redlock run --wait 1m --ttl 3s "$LOCK" -- "$@"`,
+	// prompt reads a password as ssh and sudo do.
+	"prompt": `stty -echo </dev/tty; echo "password:" >/dev/tty; read word </dev/tty; echo "got $word" >/dev/tty`,
+	// work appends to the file log until the file finish exists.
+	"work": `echo $$ >pid; until [ -e finish ]; do echo work >>log; sleep 0.05; done; echo done >>log`,
+	// stubborn works whatever the terminal or redlock ask.
+	"stubborn": `trap '' TSTP TTIN TTOU TERM; exec work`,
+	// later runs a command once work has started.
+	"later": `until [ -s log ]; do sleep 0.02; done; exec "$@"`,
+	// count reports how often it gets a signal. wait returns as soon as a trap has run.
+	"count": `n=0; trap 'n=$((n+1))' $1; echo $$ >pid; echo counting
+		until [ $n -gt 0 ]; do sleep 0.02 & wait; done; for i in 1 2 3 4 5; do sleep 0.1 & wait; done; echo "signals: $n."`,
+}
+
+// startAtTerminal starts a program as the leader of a new session. All its processes are killed at the end of the test.
+func (f *fleet) startAtTerminal(t *testing.T, program string, args ...string) *ptySession {
+	t.Helper()
+	s := &ptySession{T: t, folder: t.TempDir(), master: must(os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0))}
+	check(t, os.Symlink(must(os.Executable()), s.path("redlock")))
+	for name, script := range terminalScripts {
+		writeProgram(t, s.path(name), "#!/bin/sh\n"+script+"\n")
+	}
+	var number int
+	check(t, must(s.master.SyscallConn()).Control(func(fd uintptr) {
+		check(t, unix.IoctlSetPointerInt(int(fd), unix.TIOCSPTLCK, 0))
+		number = int(must(unix.IoctlGetUint32(int(fd), unix.TIOCGPTN)))
+	}))
+	slave := must(os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|syscall.O_NOCTTY, 0))
+	defer slave.Close()
+	s.leader = exec.Command(program, args...)
+	s.leader.Env = slices.Concat(os.Environ(), f.environ, []string{
+		asCommand + "=1", "GORACE=atexit_sleep_ms=0", "PATH=" + s.folder + ":" + os.Getenv("PATH"), "LOCK=" + t.Name(),
+		"PS1=ready> ", "PROMPT_COMMAND=", "HISTFILE=", "TERM=vt100", "LC_ALL=C", "LESS=", "LESSHISTFILE=-",
+	})
+	s.leader.Dir, s.leader.Stdin, s.leader.Stdout, s.leader.Stderr = s.folder, slave, slave, slave
+	s.leader.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
+	check(t, s.leader.Start())
+	var reader sync.WaitGroup
+	reader.Go(s.readScreen)
+	t.Cleanup(func() {
+		for left := s.processes(); len(left) > 0; left = s.processes() {
+			killAll(left)
+		}
+		_ = s.leader.Wait()
+		_ = s.master.Close()
+		reader.Wait()
+		if t.Failed() {
+			t.Logf("the terminal shows:\n%s", strings.ReplaceAll(s.screen, "\x1b", "^["))
+		}
+	})
+	return s
+}
+
+// startBash starts an interactive bash that reports stopped jobs at once. The terminal does not echo what is typed.
+func (f *fleet) startBash(t *testing.T) *ptySession {
+	t.Helper()
+	s := f.startAtTerminal(t, "bash", "--norc", "--noprofile", "--noediting", "-i")
+	s.expect("ready> ")
+	s.enter("set -b; stty -echo")
+	s.expect("ready> ")
+	return s
+}
+
+func (s *ptySession) readScreen() {
+	for chunk := make([]byte, 4096); ; {
+		n, err := s.master.Read(chunk)
+		if err != nil {
+			return
+		}
+		s.mu.Lock()
+		s.screen += string(chunk[:n])
+		s.mu.Unlock()
+	}
+}
+
+// processes returns the running processes of the session, and their descendants.
+func (s *ptySession) processes() []processInfo {
+	return descendants(processes(), func(p processInfo) bool {
+		session, _ := unix.Getsid(p.id)
+		return session == s.leader.Process.Pid
+	})
+}
+
+func (s *ptySession) path(name string) string { return filepath.Join(s.folder, name) }
+
+func (s *ptySession) read(name string) string {
+	text, _ := os.ReadFile(s.path(name)) // it may not exist yet
+	return string(text)
+}
+
+func (s *ptySession) press(keys string) {
+	s.Helper()
+	_, err := s.master.WriteString(keys)
+	check(s, err)
+}
+
+func (s *ptySession) enter(line string) {
+	s.Helper()
+	s.press(line + "\n")
+}
+
+// expect waits until the terminal shows a text, after the one that was expected before.
+func (s *ptySession) expect(text string) {
+	s.Helper()
+	awaitIt(s.T, "the terminal shows "+text, func() bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		at := strings.Index(s.screen[s.seen:], text)
+		if at >= 0 {
+			s.seen += at + len(text)
+		}
+		return at >= 0
+	})
+}
+
+// expectExit waits for the shell's prompt, and checks the exit code of the last command.
+func (s *ptySession) expectExit(code int) {
+	s.Helper()
+	s.expect("ready> ")
+	s.enter(`echo "exit $?."`)
+	s.expect(fmt.Sprintf("exit %d.", code))
+}
+
+// awaitJob waits until work or count runs, and returns its process ID.
+func (s *ptySession) awaitJob() int {
+	s.Helper()
+	awaitIt(s.T, "the job runs", func() bool { return strings.HasSuffix(s.read("pid"), "\n") })
+	return must(strconv.Atoi(strings.TrimSpace(s.read("pid"))))
+}
+
+// awaitRedlock waits until a job runs under redlock run, and returns the process ID of redlock and that of its watcher.
+func (s *ptySession) awaitRedlock() (run, watcher int) {
+	s.Helper()
+	s.awaitJob()
+	for _, p := range s.processes() {
+		if line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", p.id)); strings.HasPrefix(string(line), watcherName) {
+			awaitIt(s.T, "the watcher has said that the command runs", func() bool {
+				input, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/0", p.id))
+				return input == os.DevNull // see releaseStreams
+			})
+			return p.parent, p.id
+		}
+	}
+	s.Fatal("there is no watcher")
+	return 0, 0
+}
+
+// finish lets work end.
+func (s *ptySession) finish() {
+	s.Helper()
+	check(s, os.WriteFile(s.path("finish"), nil, 0o600))
+}
+
+// takeOver waits for the session's lock as a second holder, and notes in the log of work when it has the lock.
+func (s *ptySession) takeOver(f *fleet) {
+	s.Helper()
+	lease := f.hold(s.T)
+	log := must(os.OpenFile(s.path("log"), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600))
+	defer log.Close()
+	_, err := log.WriteString("second holder\n")
+	check(s, err)
+	check(s, lease.Release(s.Context()))
+}
+
+// checkNoOverlap fails the test if the job has worked after takeOver.
+func (s *ptySession) checkNoOverlap() {
+	s.Helper()
+	if _, after, _ := strings.Cut(s.read("log"), "second holder\n"); after != "" {
+		s.Errorf("the job did %d steps without the lock", strings.Count(after, "\n"))
+	}
+}

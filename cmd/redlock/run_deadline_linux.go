@@ -1,0 +1,83 @@
+package main
+
+import (
+	"encoding/gob"
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// A stopped redlock neither renews the lock nor ends the command, and a shell's fg continues the command without asking
+// redlock. So redlock keeps sending the watcher a deadline, shortly before the lock expires. If no later one has come by
+// then, the watcher kills the command, whether that is running or stopped.
+
+// monotonic reads a clock that redlock and the watcher share. A duration would be outdated if redlock is stopped just before
+// it sends it.
+func monotonic() time.Duration {
+	var now unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &now) // every kernel has this clock
+	return time.Duration(now.Nano())
+}
+
+// beat returns the interval at which redlock sends deadlines. It is also the time that the watcher has for the kill.
+func (v *validity) beat() time.Duration { return min(v.ttl/10, 200*time.Millisecond) }
+
+// deadline returns when the watcher has to kill the command. That is always some beats away: while redlock runs, it handles
+// a lost lock itself, and lets the command clean up.
+func (v *validity) deadline() time.Duration {
+	now := monotonic()
+	return now + max(v.remaining()-v.beat(), 4*v.beat())
+}
+
+// sendDeadlines sends deadlines until the watcher has ended.
+func (c *child) sendDeadlines(out *gob.Encoder, lock *validity) {
+	ticker := time.NewTicker(lock.beat())
+	defer ticker.Stop()
+	for out.Encode(lock.deadline()) == nil {
+		select {
+		case <-ticker.C:
+		case <-c.gone:
+			return
+		}
+	}
+}
+
+// receiveDeadlines returns the deadlines that redlock sends. The channel is closed when redlock has ended.
+func receiveDeadlines(in *gob.Decoder) <-chan time.Duration {
+	deadlines := make(chan time.Duration)
+	go func() {
+		defer close(deadlines)
+		for deadline := time.Duration(0); in.Decode(&deadline) == nil; {
+			deadlines <- deadline
+		}
+	}()
+	return deadlines
+}
+
+// awaitDeadline reports true when the latest deadline has passed, and false when redlock has ended. It warns when it finds
+// redlock stopped. There are no deadlines with --on-lost=warn.
+func awaitDeadline(deadlines <-chan time.Duration, beat time.Duration, log *runLog) bool {
+	var (
+		deadline       time.Duration
+		passed, silent <-chan time.Time
+	)
+	for {
+		select {
+		case next, alive := <-deadlines:
+			if !alive {
+				return false
+			}
+			deadline = next
+			passed, silent = time.After(deadline-monotonic()), time.After(2*beat)
+		case <-silent:
+			if isStopped(os.Getppid()) {
+				log.suspended(max(deadline-monotonic(), 0))
+			} else {
+				silent = time.After(beat)
+			}
+		case <-passed:
+			return true
+		}
+	}
+}

@@ -1,0 +1,122 @@
+//go:build unix
+
+package main
+
+import (
+	"os"
+	"os/signal"
+	"slices"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// A tty is the controlling terminal of redlock. The zero value means that there is none.
+//
+// A shell gives the terminal to one process group at a time, and stops and continues whole groups. So at a terminal the
+// command stays in the group of redlock, together with the rest of a pipeline or the calling script. Without a terminal,
+// the command gets a group of its own, which a single signal reaches completely.
+type tty struct {
+	fd   int
+	open bool
+}
+
+func controllingTTY() tty {
+	fd, err := unix.Open("/dev/tty", unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	if err != nil && (tty{fd: syscall.Stdin}).foreground() >= 0 { // a chroot may lack the device
+		fd, err = unix.FcntlInt(uintptr(syscall.Stdin), unix.F_DUPFD_CLOEXEC, 0)
+	}
+	return tty{fd, err == nil}
+}
+
+func (t tty) exists() bool { return t.open }
+
+func (t tty) close() {
+	if t.open {
+		_ = unix.Close(t.fd) // nothing was written
+	}
+}
+
+// foreground returns the process group that may use the terminal, or -1 if that is unknown.
+func (t tty) foreground() int {
+	group, err := unix.IoctlGetInt(t.fd, unix.TIOCGPGRP)
+	if err != nil {
+		return -1
+	}
+	return group
+}
+
+// setForeground gives the terminal to a process group.
+func (t tty) setForeground(group int) {
+	signal.Ignore(syscall.SIGTTOU) // which would stop redlock from now on, whenever its group is not in the foreground
+	_ = unix.IoctlSetPointerInt(t.fd, unix.TIOCSPGRP, group)
+}
+
+// refusedStops returns the stop signals that redlock catches because no shell could continue it: there is no terminal, or the
+// session began with redlock or its script, as under ssh -t.
+func (t tty) refusedStops() []os.Signal {
+	switch {
+	case !t.exists():
+		return stopSignals
+	case inSessionLeadersGroup():
+		return []os.Signal{syscall.SIGTSTP}
+	}
+	return nil
+}
+
+func inSessionLeadersGroup() bool {
+	session, err := unix.Getsid(0)
+	return err == nil && session == syscall.Getpgrp()
+}
+
+// refuseSuspension continues the rest of redlock's process group if sig is a Ctrl-Z that redlock has caught.
+func (c *child) refuseSuspension(sig os.Signal, log *runLog) {
+	if sig == syscall.SIGTSTP && c.tty.exists() {
+		_ = syscall.Kill(0, syscall.SIGCONT)
+		log.notSuspended()
+	}
+}
+
+// checkStopped deals with processes of the command that were stopped at the previous call and still are, although redlock
+// runs and renews the lock. No shell knows of them. It continues those for which the user at the terminal waits, and reports
+// the others.
+func (c *child) checkStopped(log *runLog) {
+	checks := map[int]int{}
+	for _, p := range slices.DeleteFunc(c.left(), func(p processInfo) bool { return !isStopped(p.id) }) {
+		checks[p.id] = c.stoppedChecks[p.id] + 1
+		if checks[p.id] != 2 {
+			continue
+		}
+		if c.resume(p, log) {
+			clear(checks)
+			break
+		}
+		log.stopped(p.id)
+	}
+	c.stoppedChecks = checks
+}
+
+// resume continues the command if its stopped process p blocks the terminal, and reports whether it did.
+func (c *child) resume(p processInfo, log *runLog) bool {
+	if !c.tty.exists() {
+		return false
+	}
+	switch foreground := c.tty.foreground(); {
+	case p.group == c.pid && foreground == syscall.Getpgrp():
+		// The command has made a group of its own, as timeout does, and was stopped when it used the terminal.
+		c.tty.setForeground(c.pid)
+	case p.id == c.pid && foreground == p.group:
+		log.notSuspended()
+	default:
+		return false
+	}
+	c.signalAll(syscall.SIGCONT, nil)
+	return true
+}
+
+// restoreTerminal takes the terminal back if the command has it, since the caller of redlock may need it.
+func (c *child) restoreTerminal() {
+	if c.tty.exists() && c.pid != 0 && c.tty.foreground() == c.pid {
+		c.tty.setForeground(syscall.Getpgrp())
+	}
+}
