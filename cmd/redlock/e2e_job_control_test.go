@@ -81,6 +81,14 @@ func TestRunIsSuspendedAndContinued(t *testing.T) {
 			s.enter("secret")
 			s.expect("got secret")
 		},
+		"a prompt in the background, in a group of its own": func(s *ptySession) {
+			s.enter("locked timeout 600 prompt &")
+			s.expect("is stopped")
+			s.enter("fg")
+			s.expect("password:")
+			s.enter("secret")
+			s.expect("got secret")
+		},
 		"output in the background with tostop": func(s *ptySession) {
 			s.enter(`stty tostop; locked sh -c 'echo $((6*7))nd' &`)
 			s.expect("Stopped")
@@ -277,7 +285,7 @@ func TestAStoppedJobIsReported(t *testing.T) {
 	})
 	t.Run("without a terminal", func(t *testing.T) {
 		t.Parallel()
-		p := f.startBy(t, []string{"setsid"}, "run", "--wait", "1m", "--ttl", "4s", "--json", t.Name(), "--", "sh", "-c", `echo $$; kill -STOP $$`)
+		p := f.shell(t, `echo $$; kill -STOP $$`, "--ttl", "4s", "--json")
 		defer time.AfterFunc(time.Minute, func() { _ = p.cmd.Process.Kill() }).Stop()
 		pid := p.line(p.stdout)
 		p.line(p.stderr)

@@ -47,6 +47,8 @@ func startBy(t *testing.T, starter, environ []string, args ...string) *process {
 	cmd := exec.Command(line[0], line[1:]...)
 	cmd.Env = append(os.Environ(), asCommand+"=1", "GORACE=atexit_sleep_ms=0")
 	cmd.Env = append(cmd.Env, environ...)
+	// run behaves differently at a terminal, which a developer who runs the tests has.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: slices.Index(args, "run") == 0}
 	p := &process{T: t, cmd: cmd}
 	p.stdin = must(cmd.StdinPipe())
 	output := must(cmd.StdoutPipe())

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -13,6 +14,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -43,8 +45,8 @@ var terminalScripts = map[string]string{
 	"brief":  `exec redlock run --wait 1m --ttl 3s "$LOCK" -- "$@"`,
 	// prompt reads a password as ssh and sudo do.
 	"prompt": `stty -echo </dev/tty; echo "password:" >/dev/tty; read word </dev/tty; echo "got $word" >/dev/tty`,
-	// work appends to the file log until the file finish exists.
-	"work": `echo $$ >pid; until [ -e finish ]; do echo work >>log; sleep 0.05; done; echo done >>log`,
+	// work appends to the file log until the file finish exists. The limit ends it if the test crashes.
+	"work": `echo $$ >pid; for i in $(seq 3000); do [ -e finish ] && break; echo work >>log; sleep 0.05; done`,
 	// stubborn works whatever the terminal or redlock ask.
 	"stubborn": `trap '' TSTP TTIN TTOU TERM; exec work`,
 	// later runs a command once work has started.
@@ -196,10 +198,13 @@ func (s *ptySession) finish() {
 // takeOver waits for the session's lock as a second holder, and notes in the log of work when it has the lock.
 func (s *ptySession) takeOver(f *fleet) {
 	s.Helper()
-	lease := f.hold(s.T)
+	ctx, cancel := context.WithTimeout(s.Context(), time.Minute)
+	defer cancel()
+	lease, err := f.locker.Acquire(ctx, s.Name())
+	check(s, err)
 	log := must(os.OpenFile(s.path("log"), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600))
 	defer log.Close()
-	_, err := log.WriteString("second holder\n")
+	_, err = log.WriteString("second holder\n")
 	check(s, err)
 	check(s, lease.Release(s.Context()))
 }

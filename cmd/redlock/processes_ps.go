@@ -14,8 +14,7 @@ import (
 
 // processes returns all processes as ps lists them. It returns none if that fails.
 func processes() (list []processInfo) {
-	text, _ := exec.Command("ps", "-A", "-o", "pid=", "-o", "ppid=", "-o", "pgid=", "-o", "stat=").Output()
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(ps("-A", "-o", "pid=", "-o", "ppid=", "-o", "pgid=", "-o", "stat=")) {
 		p, state := processInfo{}, ""
 		if _, err := fmt.Sscan(line, &p.id, &p.parent, &p.group, &state); err == nil {
 			p.ended = strings.HasPrefix(state, "Z")
@@ -27,8 +26,15 @@ func processes() (list []processInfo) {
 
 // isStopped reports whether a signal has stopped a process.
 func isStopped(pid int) bool {
-	state, _ := exec.Command("ps", "-o", "stat=", "-p", strconv.Itoa(pid)).Output() // it is empty if the process has ended
-	return strings.HasPrefix(strings.TrimSpace(string(state)), "T")
+	return strings.HasPrefix(strings.TrimSpace(ps("-o", "stat=", "-p", strconv.Itoa(pid))), "T")
+}
+
+// ps returns the output of ps, which is empty if ps fails.
+func ps(args ...string) string {
+	cmd := exec.Command("ps", args...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // away from Ctrl-Z and Ctrl-C
+	out, _ := cmd.Output()
+	return string(out)
 }
 
 // A lineage has the processes and the process groups that the last search has found. A process whose parent has ended is

@@ -142,7 +142,7 @@ func diagnoseInterpreter(depth int, interpreter string) error {
 func diagnoseLoader(path string) error {
 	file, err := elf.Open(path)
 	if err != nil {
-		return nil //nolint:nilerr // no cause is known
+		return nil // no cause is known
 	}
 	defer file.Close() //nolint:errcheck // it was only read
 	for _, segment := range file.Progs {

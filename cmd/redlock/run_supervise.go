@@ -89,18 +89,11 @@ func (c runCmd) supervise(child *child, lease heldLocks, signals *signals, log *
 		kill, look     <-chan time.Time // when it is overdue, and when to look whether something still runs
 		stopCheck      = time.After(c.stopCheckInterval(child))
 	)
-	handle := func(sig os.Signal) {
-		if sig == continueSignal { // the lock may have been released by force while redlock was stopped
-			go lease.Extend(lease.Context()) //nolint:errcheck // a loss cancels the lease's context
-		}
-		child.refuseSuspension(sig, log)
-		asked = child.forward(sig, signals.reachedGroup(sig)) || asked
-	}
 	for {
 		select {
 		case <-ended:
 			if sig := signals.pending(); sig != nil {
-				handle(sig)
+				asked = child.forward(sig, signals.reachedGroup(sig))
 			}
 			if !asked && !child.signalled {
 				return child.exitCode
@@ -109,7 +102,9 @@ func (c runCmd) supervise(child *child, lease heldLocks, signals *signals, log *
 			child.terminate()
 			kill = cmp.Or(kill, time.After(c.KillAfter))
 		case sig := <-signals.caught:
-			handle(sig)
+			renewIfContinued(sig, lease)
+			child.refuseSuspension(sig, log)
+			asked = child.forward(sig, signals.reachedGroup(sig)) || asked
 		case <-stopCheck:
 			began := time.Now()
 			child.checkStopped(log)
@@ -130,6 +125,13 @@ func (c runCmd) supervise(child *child, lease heldLocks, signals *signals, log *
 			}
 			look = time.After(max(lookPause, 10*time.Since(began))) // the search may take long on a large machine
 		}
+	}
+}
+
+// renewIfContinued renews the lock at once after a suspension, during which somebody may have released it by force.
+func renewIfContinued(sig os.Signal, lease heldLocks) {
+	if sig == continueSignal {
+		go lease.Extend(lease.Context()) //nolint:errcheck // a loss cancels the lease's context
 	}
 }
 

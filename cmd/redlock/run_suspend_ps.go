@@ -3,8 +3,11 @@
 package main
 
 import (
+	"fmt"
 	"os"
+	"os/exec"
 	"os/signal"
+	"strconv"
 	"syscall"
 	"time"
 )
@@ -47,28 +50,53 @@ func (c *child) handleStops(lock *validity) {
 	}()
 }
 
-// suspend stops the command and redlock, and returns when redlock is continued. It kills the command if the lock has expired
-// by then.
+// suspend stops the command and redlock, and returns when redlock is continued.
 func (c *child) suspend(lock *validity, continued <-chan os.Signal) {
 	time.Sleep(100 * time.Millisecond) // an editor or a password prompt restores the terminal before it stops itself
-	left := c.left()
+	var targets []int                  // processes, and as negative numbers the groups that belong to the command alone
+	for _, p := range c.left() {
+		targets = append(targets, p.id)
+		if p.group != syscall.Getpgrp() {
+			targets = append(targets, -p.group)
+		}
+	}
 	send := func(sig syscall.Signal) {
-		for _, p := range left {
-			_ = syscall.Kill(p.id, sig) // it fails if the process has just ended
-			if p.group != syscall.Getpgrp() {
-				_ = syscall.Kill(-p.group, sig) // also reaches what the process has just started
-			}
+		for _, target := range targets {
+			_ = syscall.Kill(target, sig) // it fails if the process has just ended
 		}
 	}
 	send(syscall.SIGSTOP)
+	cancelKill := func() (tooLate bool) { return false }
+	if lock != nil {
+		cancelKill = killLater(targets, max(lock.remaining()-lock.ttl/10, 0))
+	}
 	if len(continued) == 0 {
 		_ = syscall.Kill(os.Getpid(), syscall.SIGSTOP)
 	}
 	<-continued
-	if lock != nil && lock.remaining() == 0 {
+	if cancelKill() {
 		c.expired.Store(true)
 		killAll(c.left())
 		return
 	}
 	send(syscall.SIGCONT)
+}
+
+// killLater has a shell kill the targets after a delay, which redlock cannot do while it is stopped. Killing them when redlock
+// is continued would be too late, since fg continues them at the same moment.
+func killLater(targets []int, delay time.Duration) (cancel func() (tooLate bool)) {
+	deadline := time.Now().Add(delay)
+	timer := exec.Command("/bin/sh", "-c", fmt.Sprintf(`sleep %.3f; kill -s KILL -- "$@"`, delay.Seconds()), "sh")
+	for _, target := range targets {
+		timer.Args = append(timer.Args, strconv.Itoa(target))
+	}
+	timer.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	err := timer.Start()
+	return func() bool {
+		if err == nil {
+			_ = syscall.Kill(-timer.Process.Pid, syscall.SIGKILL)
+			_ = timer.Wait()
+		}
+		return !time.Now().Before(deadline)
+	}
 }

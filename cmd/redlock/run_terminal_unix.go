@@ -84,14 +84,13 @@ func (c *child) checkStopped(log *runLog) {
 	checks := map[int]int{}
 	for _, p := range slices.DeleteFunc(c.left(), func(p processInfo) bool { return !isStopped(p.id) }) {
 		checks[p.id] = c.stoppedChecks[p.id] + 1
-		if checks[p.id] != 2 {
-			continue
-		}
-		if c.resume(p, log) {
+		if checks[p.id] >= 2 && c.resume(p, log) {
 			clear(checks)
 			break
 		}
-		log.stopped(p.id)
+		if checks[p.id] == 2 {
+			log.stopped(p.id)
+		}
 	}
 	c.stoppedChecks = checks
 }

@@ -76,7 +76,7 @@ func (o order) carryOut(link io.Writer, deadlines <-chan time.Duration, out io.W
 	if awaitDeadline(deadlines, o.Beat, &runLog{out: out, json: o.JSON, name: o.Name}) {
 		_, _ = fmt.Fprintln(link, eventExpired, 0)
 		_ = killDescendants(pid, alone) // redlock reports what is left when it is continued
-		for range deadlines {           //nolint:revive // redlock still needs the events of reap
+		for range deadlines {           // redlock still needs the events of reap
 		}
 	}
 	if err := killDescendants(pid, alone); err != nil {
