@@ -92,6 +92,7 @@ func (c runCmd) Run(env *environment) error {
 	log := &runLog{out: env.stderr, json: c.JSON, name: c.Name}
 	signals := catchSignals()
 	err := c.run(env, signals, log)
+	log.flush() // while SIGPIPE is still caught
 	signals.stop()
 	err = log.finish(err)
 	if signals.interrupted && exitCode(err) == exitSignal+int(syscall.SIGINT) {

@@ -56,12 +56,14 @@ func receiveDeadlines(in *gob.Decoder) <-chan time.Duration {
 }
 
 // awaitDeadline reports true when the latest deadline has passed, and false when redlock has ended. It warns when it finds
-// redlock stopped. There are no deadlines with --on-lost=warn.
-func awaitDeadline(deadlines <-chan time.Duration, beat time.Duration, log *runLog) bool {
-	var (
-		deadline       time.Duration
-		passed, silent <-chan time.Time
-	)
+// redlock stopped.
+func (o order) awaitDeadline(deadlines <-chan time.Duration, log *runLog) bool {
+	var passed, silent <-chan time.Time
+	deadline := o.Deadline
+	setTimers := func() { passed, silent = time.After(deadline-monotonic()), time.After(2*o.Beat) }
+	if o.Beat > 0 {
+		setTimers() // redlock may be stopped before it sends another deadline
+	}
 	for {
 		select {
 		case next, alive := <-deadlines:
@@ -69,12 +71,12 @@ func awaitDeadline(deadlines <-chan time.Duration, beat time.Duration, log *runL
 				return false
 			}
 			deadline = next
-			passed, silent = time.After(deadline-monotonic()), time.After(2*beat)
+			setTimers()
 		case <-silent:
 			if isStopped(os.Getppid()) {
 				log.suspended(max(deadline-monotonic(), 0))
 			} else {
-				silent = time.After(beat)
+				silent = time.After(o.Beat)
 			}
 		case <-passed:
 			return true

@@ -45,8 +45,8 @@ type order struct {
 	Args     []string
 	Terminal bool // the command joins Group: see tty
 	Group    int  // the process group of redlock
-	// Beat is the interval between deadlines, and StartBy is when the lock expires. Both are 0 if no deadlines follow.
-	Beat, StartBy time.Duration
+	// Beat is the interval between deadlines, and Deadline is the first one. Both are 0 with --on-lost=warn.
+	Beat, Deadline time.Duration
 	// JSON and Name are those of redlock's runLog.
 	JSON bool
 	Name string
@@ -58,7 +58,7 @@ func (o order) inheritsGroup() bool { return o.Terminal && o.Group == 0 }
 
 // carryOut starts the command, and kills it when redlock has ended or a deadline has passed.
 func (o order) carryOut(link io.Writer, deadlines <-chan time.Duration, out io.Writer) {
-	if o.Beat > 0 && monotonic() >= o.StartBy {
+	if o.Beat > 0 && monotonic() >= o.Deadline {
 		_, _ = fmt.Fprintln(link, eventExpired, 0)
 		return
 	}
@@ -73,7 +73,7 @@ func (o order) carryOut(link io.Writer, deadlines <-chan time.Duration, out io.W
 	releaseStreams()
 	alone := make(chan struct{})
 	go reap(pid, link, alone)
-	if awaitDeadline(deadlines, o.Beat, &runLog{out: out, json: o.JSON, name: o.Name}) {
+	if o.awaitDeadline(deadlines, &runLog{out: out, json: o.JSON, name: o.Name}) {
 		_, _ = fmt.Fprintln(link, eventExpired, 0)
 		_ = killDescendants(pid, alone) // redlock reports what is left when it is continued
 		for range deadlines {           // redlock still needs the events of reap

@@ -1,0 +1,20 @@
+package main
+
+import (
+	"io"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// redlock may be stopped right after it has sent the order.
+func TestTheFirstDeadlineIsInTheOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		deadlines := make(chan time.Duration)
+		defer time.AfterFunc(time.Hour, func() { close(deadlines) }).Stop()
+		o := order{Beat: time.Minute, Deadline: monotonic() + time.Second}
+		if !o.awaitDeadline(deadlines, &runLog{out: io.Discard}) {
+			t.Error("the deadline has not passed after an hour")
+		}
+	})
+}
