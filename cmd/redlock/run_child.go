@@ -23,6 +23,9 @@ type validity struct {
 	remaining func() time.Duration
 }
 
+// untilKill returns when the command of a stopped redlock is killed: early enough for the kill to be done before the lock expires.
+func (v *validity) untilKill() time.Duration { return max(v.remaining()-v.ttl/10, 0) }
+
 // errExpired is why a command is killed without SIGTERM, or is not started.
 var errExpired = errors.New("the lock was lost: it expired while redlock was stopped or blocked")
 

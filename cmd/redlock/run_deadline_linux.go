@@ -2,6 +2,8 @@ package main
 
 import (
 	"encoding/gob"
+	"fmt"
+	"io"
 	"os"
 	"time"
 
@@ -20,14 +22,14 @@ func monotonic() time.Duration {
 	return time.Duration(now.Nano())
 }
 
-// beat returns the interval at which redlock sends deadlines. It is also the time that the watcher has for the kill.
+// beat returns the interval at which redlock sends deadlines.
 func (v *validity) beat() time.Duration { return min(v.ttl/10, 200*time.Millisecond) }
 
 // deadline returns when the watcher has to kill the command. That is always some beats away: while redlock runs, it handles
 // a lost lock itself, and lets the command clean up.
 func (v *validity) deadline() time.Duration {
 	now := monotonic()
-	return now + max(v.remaining()-v.beat(), 4*v.beat())
+	return now + max(v.untilKill(), 4*v.beat())
 }
 
 // sendDeadlines sends deadlines until the watcher has ended.
@@ -55,10 +57,15 @@ func receiveDeadlines(in *gob.Decoder) <-chan time.Duration {
 	return deadlines
 }
 
-// awaitDeadline reports true when the latest deadline has passed, and false when redlock has ended. It warns when it finds
-// redlock stopped.
-func (o order) awaitDeadline(deadlines <-chan time.Duration, log *runLog) bool {
-	var passed, silent <-chan time.Time
+// awaitDeadline reports true when the latest deadline has passed, and false when redlock has ended.
+//
+// When it finds redlock stopped, it warns, and looks up the processes of the command. It kills those itself at the deadline,
+// since a search that begins only then may take too long on a busy machine.
+func (o order) awaitDeadline(deadlines <-chan time.Duration, link io.Writer, log *runLog) bool {
+	var (
+		passed, silent <-chan time.Time
+		known          []*os.Process // unlike a process ID, a handle never refers to a later process
+	)
 	deadline := o.Deadline
 	setTimers := func() { passed, silent = time.After(deadline-monotonic()), time.After(2*o.Beat) }
 	if o.Beat > 0 {
@@ -70,15 +77,24 @@ func (o order) awaitDeadline(deadlines <-chan time.Duration, log *runLog) bool {
 			if !alive {
 				return false
 			}
-			deadline = next
+			deadline, known = next, nil
 			setTimers()
 		case <-silent:
 			if isStopped(os.Getppid()) {
 				log.suspended(max(deadline-monotonic(), 0))
+				for _, p := range ownDescendants() {
+					if handle, err := os.FindProcess(p.id); err == nil {
+						known = append(known, handle)
+					}
+				}
 			} else {
 				silent = time.After(o.Beat)
 			}
 		case <-passed:
+			_, _ = fmt.Fprintln(link, eventExpired, 0) // before reap reports the end of the command
+			for _, p := range known {
+				_ = p.Kill() // it fails if the process has ended
+			}
 			return true
 		}
 	}

@@ -13,7 +13,7 @@ func TestTheFirstDeadlineIsInTheOrder(t *testing.T) {
 		deadlines := make(chan time.Duration)
 		defer time.AfterFunc(time.Hour, func() { close(deadlines) }).Stop()
 		o := order{Beat: time.Minute, Deadline: monotonic() + time.Second}
-		if !o.awaitDeadline(deadlines, &runLog{out: io.Discard}) {
+		if !o.awaitDeadline(deadlines, io.Discard, &runLog{out: io.Discard}) {
 			t.Error("the deadline has not passed after an hour")
 		}
 	})

@@ -68,7 +68,7 @@ func (c *child) suspend(lock *validity, continued <-chan os.Signal) {
 	send(syscall.SIGSTOP)
 	cancelKill := func() (tooLate bool) { return false }
 	if lock != nil {
-		cancelKill = killLater(targets, max(lock.remaining()-lock.ttl/10, 0))
+		cancelKill = killLater(targets, lock.untilKill())
 	}
 	if len(continued) == 0 {
 		_ = syscall.Kill(os.Getpid(), syscall.SIGSTOP)

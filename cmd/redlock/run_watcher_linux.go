@@ -92,7 +92,7 @@ func startChild(cmd *exec.Cmd, signals *signals, lock *validity, log *runLog) (*
 func (c *child) send(command order, lock *validity) {
 	out := gob.NewEncoder(c.link)
 	if lock != nil {
-		command.Beat, command.Deadline = lock.beat(), monotonic()+lock.remaining()-lock.beat()
+		command.Beat, command.Deadline = lock.beat(), monotonic()+lock.untilKill()
 	}
 	if out.Encode(command) == nil && lock != nil { // it fails if somebody has killed the watcher
 		go c.sendDeadlines(out, lock)

@@ -73,8 +73,7 @@ func (o order) carryOut(link io.Writer, deadlines <-chan time.Duration, out io.W
 	releaseStreams()
 	alone := make(chan struct{})
 	go reap(pid, link, alone)
-	if o.awaitDeadline(deadlines, &runLog{out: out, json: o.JSON, name: o.Name}) {
-		_, _ = fmt.Fprintln(link, eventExpired, 0)
+	if o.awaitDeadline(deadlines, link, &runLog{out: out, json: o.JSON, name: o.Name}) {
 		_ = killDescendants(pid, alone) // redlock reports what is left when it is continued
 		for range deadlines {           // redlock still needs the events of reap
 		}
@@ -124,6 +123,11 @@ func reap(command int, link io.Writer, alone chan<- struct{}) {
 	}
 }
 
+// ownDescendants returns the running processes of the command, parents first.
+func ownDescendants() []processInfo {
+	return descendants(processes(), func(p processInfo) bool { return p.parent == os.Getpid() })
+}
+
 // killDescendants kills all that the watcher has started, until alone is closed. It returns an error if this user may not end one
 // of them.
 func killDescendants(command int, alone <-chan struct{}) error {
@@ -133,7 +137,7 @@ func killDescendants(command int, alone <-chan struct{}) error {
 			return nil // the number of the command's group may belong to others by now
 		default:
 		}
-		list := descendants(processes(), func(p processInfo) bool { return p.parent == os.Getpid() })
+		list := ownDescendants()
 		_ = syscall.Kill(-command, syscall.SIGKILL) // without /proc, this group and the command are all that is known
 		if len(list) == 0 && unix.Waitid(unix.P_PID, command, new(unix.Siginfo), unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil) == nil {
 			_ = syscall.Kill(command, syscall.SIGKILL) // it is still a child of the watcher
