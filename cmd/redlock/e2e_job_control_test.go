@@ -147,6 +147,7 @@ func TestAJobIsNotContinuedWithoutItsLock(t *testing.T) {
 			}
 			s.expect("Stopped")
 			s.takeOver(f)
+			time.Sleep(300 * time.Millisecond) // a job that still runs would work now
 			s.enter("fg")
 			s.expect("lost")
 			s.expectExit(exitLost)
