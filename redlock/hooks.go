@@ -122,15 +122,17 @@ type JeopardyEvent struct {
 type LostEvent struct {
 	Name    string
 	HeldFor time.Duration
-	Err     error // wraps [ErrLost], with the reason
+	Err     error     // wraps [ErrLost], with the reason
+	Time    time.Time // when the loss was noticed; slow hooks can delay the call of Lost
 }
 
 // A ReleasedEvent describes a release.
 type ReleasedEvent struct {
 	Name     string
 	HeldFor  time.Duration
-	Detached bool  // by [Lease.Detach]: the nodes keep the lock for whoever has the ticket
-	Err      error // why the release could not be confirmed, or nil; the lock then expires after its TTL
+	Detached bool      // by [Lease.Detach]: the nodes keep the lock for whoever has the ticket
+	Err      error     // why the release could not be confirmed, or nil; the lock then expires after its TTL
+	Time     time.Time // when the lease ended, which is before the nodes were asked to release the lock
 }
 
 // A HealedEvent describes a key that a node has got back.

@@ -211,7 +211,9 @@ func (l *Lease) ended() error {
 
 func (l *Lease) extend(ctx context.Context) error {
 	err := l.finishExtend(l.claim.Extend(ctx))
-	l.hooks.Flush(min(hookTimeout, l.Remaining()/10)) // the caller needs the rest to extend the lease again
+	if ctx.Err() == nil {
+		l.hooks.Flush(min(hookTimeout, l.Remaining()/10)) // a short lease must not expire while its caller waits for hooks
+	}
 	return err
 }
 
@@ -330,7 +332,7 @@ func (l *Lease) releaseHeld(ctx context.Context, now clock.Instant, exact bool) 
 	if err != nil {
 		err = l.locker.fromEngine(l.Name(), err)
 	}
-	l.reportReleased(ReleasedEvent{HeldFor: now.Sub(l.acquired), Err: err})
+	l.reportReleased(now, ReleasedEvent{Err: err})
 	return held, err
 }
 
@@ -375,7 +377,7 @@ func (l *Lease) end(to state, cause error) bool {
 	}
 	if held && to == stateLost {
 		l.locker.counters.lost.Add(1)
-		l.reportLost(LostEvent{Name: l.Name(), HeldFor: l.locker.since(l.acquired), Err: cause})
+		l.reportLost(LostEvent{Name: l.Name(), HeldFor: l.locker.since(l.acquired), Err: cause, Time: time.Now()})
 	}
 	cancelWork := l.cancelWork
 	l.mu.Unlock()

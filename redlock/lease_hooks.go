@@ -3,6 +3,8 @@ package redlock
 import (
 	"context"
 	"time"
+
+	"github.com/quorumlock/quorumlock/clock"
 )
 
 // The hooks of one lease are called one at a time, in the order of the events, through the queue Lease.hooks. Nothing
@@ -49,23 +51,23 @@ func (l *Lease) reportJeopardy(validity time.Duration, err error) {
 // reportLost queues the Lost hook or, if there is none, a warning in the log. The caller holds mu, and cancels the
 // lease's context after unlocking it.
 func (l *Lease) reportLost(event LostEvent) {
-	hook := l.locker.hooks.Lost
+	hook, queue := l.locker.hooks.Lost, &l.hooks
 	if hook == nil {
-		hook = l.explainLoss
+		hook, queue = l.explainLoss, &l.locker.lossLog
 	}
-	l.hooks.Add(&l.locker.hookCalls, func() {
+	queue.Add(&l.locker.hookCalls, func() {
 		<-l.ctx.Done() // the hook may rely on this
 		hook(event)
 	})
 }
 
 // reportReleased calls the Released hook: in the caller's goroutine, unless an earlier hook of the lease still runs.
-func (l *Lease) reportReleased(event ReleasedEvent) {
+func (l *Lease) reportReleased(ended clock.Instant, event ReleasedEvent) {
 	hook := l.locker.hooks.Released
 	if hook == nil {
 		return
 	}
-	event.Name = l.Name()
+	event.Name, event.HeldFor, event.Time = l.Name(), ended.Sub(l.acquired), time.Now().Add(-l.locker.since(ended))
 	if l.hooks.TryPause() {
 		defer l.resumeHooks()
 		hook(event)

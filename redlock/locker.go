@@ -41,6 +41,7 @@ type Locker struct {
 	ending    bool            // Close has been called
 	calls     sync.WaitGroup  // for leases, under way; Close waits, so that an attempt that still succeeds is undone
 	hookCalls callbacks.Group // goroutines that call the hooks of leases
+	lossLog   callbacks.Queue // warns of lost leases if there is no Lost hook
 	closing   chan struct{}
 	closed    chan struct{} // closed once everything has ended
 }
@@ -49,8 +50,8 @@ type Locker struct {
 // host:port.
 //
 // Open connects to the servers, and returns once a majority has answered, after a second at the latest. It succeeds
-// even if all servers are down, so that a program can start during an outage; see [Locker.Connect]. It returns a [*ConfigError] for invalid
-// URLs or options, and the error of ctx. No error contains a password.
+// even if all servers are down, so that a program can start during an outage; see [Locker.Connect]. It returns a
+// [*ConfigError] for invalid URLs or options, and the error of ctx. No error contains a password.
 func Open(ctx context.Context, urls []string, opts ...Option) (*Locker, error) {
 	if err := validateContext(ctx); err != nil {
 		return nil, err
@@ -101,7 +102,7 @@ func (l *Locker) Connect(ctx context.Context) error {
 // New returns a Locker over Redis servers, without connecting to them yet; see [Locker.Connect]. The Locker opens its
 // own connections. It takes address, Dialer, DialTimeout, TLS, credentials, database, client name and OnConnect from
 // nodes, but sets its own timeouts and retries for requests, which a lock needs. Pass the Options() of existing clients;
-// their hooks are no part of those. The error is a [*ConfigError].
+// their hooks are not part of those. The error is a [*ConfigError].
 func New(nodes []*redis.Options, opts ...Option) (*Locker, error) {
 	cfg := newConfig(opts)
 	if err := cfg.validate(len(nodes)); err != nil {

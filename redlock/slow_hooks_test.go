@@ -26,13 +26,17 @@ func (r *record) slowHooks(slow string, d time.Duration) redlock.Option {
 		Jeopardy: func(redlock.JeopardyEvent) { call("jeopardy") },
 		Lost:     func(redlock.LostEvent) { call("lost") },
 		Released: func(redlock.ReleasedEvent) { call("released") },
-		NodeDown: func(redlock.NodeEvent) { sleep(d) },
+		NodeDown: func(redlock.NodeEvent) {
+			if slow == "down" {
+				sleep(d)
+			}
+		},
 	})
 }
 
 // With a hook that takes longer than the TTL, the same hooks are called in the same order as with quick ones.
 func TestASlowHookCostsNoLease(t *testing.T) {
-	tests := map[string]string{"none": "", "Acquired": "acquired", "Renewed": "renewed", "Jeopardy": "jeopardy"}
+	tests := map[string]string{"none": "", "Acquired": "acquired", "Renewed": "renewed", "Jeopardy": "jeopardy", "NodeDown": "down"}
 	inBubbles(t, tests, func(t *testing.T, f *fleet, slow string) {
 		var events record
 		l := f.locker(events.slowHooks(slow, 11*time.Second))

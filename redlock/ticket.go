@@ -35,7 +35,7 @@ func (l *Lease) Detach() (ticket string, err error) {
 	l.locker.sched.remove(l)
 	l.locker.queues.Wake(l.queue) // it is not yet on the nodes' lists of waiters
 	l.locker.counters.released.Add(1)
-	l.reportReleased(ReleasedEvent{HeldFor: l.locker.since(l.acquired), Detached: true})
+	l.reportReleased(l.locker.clock.Now(), ReleasedEvent{Detached: true})
 	return l.Ticket(), nil
 }
 

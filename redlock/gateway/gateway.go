@@ -174,8 +174,13 @@ func (g *Gateway) removeListener(l net.Listener) {
 // logAsync writes to the log without waiting for the logger. Use it where a logger that blocks would keep a client from
 // extending a lock, or from learning that it has lost one.
 func (g *Gateway) logAsync(level slog.Level, msg string, args ...any) {
-	g.logLines.Add(&g.logCalls, func() { g.cfg.log.Log(context.Background(), level, msg, args...) })
+	if g.logLines.Len() < maxQueuedLogLines {
+		g.logLines.Add(&g.logCalls, func() { g.cfg.log.Log(context.Background(), level, msg, args...) })
+	}
 }
+
+// maxQueuedLogLines bounds the memory that clients can take up while the logger blocks. Further lines are dropped.
+const maxQueuedLogLines = 10_000
 
 // Shutdown ends the Gateway gracefully: it stops accepting connections, ends waiting commands with an error, executes
 // the commands that have already arrived, and then closes each connection. Leases remain, so that their owners can

@@ -31,22 +31,22 @@ func Hooks(w io.Writer, client string, own redlock.Hooks) redlock.Hooks {
 	if own.Lost == nil {
 		own.Lost = redlock.LogHooks(slog.Default()).Lost
 	}
-	j := &journal{out: w, client: client, began: make(map[string][]time.Time)}
+	j := &journal{out: w, client: client}
 	hooks := own
 	hooks.Acquired = func(e redlock.AcquiredEvent) {
-		j.grant(e)
+		j.write(line{Event: "granted", Lock: e.Name, Token: e.Token, TTL: e.Validity.Seconds()})
 		call(own.Acquired, e)
 	}
 	hooks.Renewed = func(e redlock.RenewedEvent) {
-		j.write(line{Time: cmp.Or(e.Time, time.Now()), Event: "renewed", Lock: e.Name, TTL: e.Validity.Seconds()})
+		j.write(line{Time: e.Time, Event: "renewed", Lock: e.Name, TTL: e.Validity.Seconds()})
 		call(own.Renewed, e)
 	}
 	hooks.Released = func(e redlock.ReleasedEvent) {
-		j.end("released", e.Name, e.HeldFor)
+		j.write(line{Time: e.Time, Event: "released", Lock: e.Name})
 		call(own.Released, e)
 	}
 	hooks.Lost = func(e redlock.LostEvent) {
-		j.end("lost", e.Name, e.HeldFor)
+		j.write(line{Time: e.Time, Event: "lost", Lock: e.Name})
 		call(own.Lost, e)
 	}
 	return hooks
@@ -62,9 +62,8 @@ func call[E any](hook func(E), event E) {
 type journal struct {
 	client string
 
-	mu    sync.Mutex
-	out   io.Writer
-	began map[string][]time.Time // when the leases on a name began that have not ended
+	mu  sync.Mutex
+	out io.Writer
 }
 
 type line struct {
@@ -76,34 +75,10 @@ type line struct {
 	TTL    float64   `json:"ttl,omitempty"`
 }
 
-func (j *journal) grant(e redlock.AcquiredEvent) {
-	now := time.Now()
-	j.mu.Lock()
-	j.began[e.Name] = append(j.began[e.Name], now)
-	j.mu.Unlock()
-	j.write(line{Time: now, Event: "granted", Lock: e.Name, Token: e.Token, TTL: e.Validity.Seconds()})
-}
-
-// end writes the end of the oldest lease on the name. Its hook is called late: after the servers have confirmed a release,
-// the next client may have the lock already. So the time is that of the end itself.
-func (j *journal) end(event, name string, after time.Duration) {
-	at := time.Now()
-	j.mu.Lock()
-	if began := j.began[name]; len(began) > 0 {
-		if ended := began[0].Add(after); ended.Before(at) {
-			at = ended
-		}
-		if j.began[name] = began[1:]; len(began) == 1 {
-			delete(j.began, name)
-		}
-	}
-	j.mu.Unlock()
-	j.write(line{Time: at, Event: event, Lock: name})
-}
-
+// write writes a line. Its time is that of the event, since hooks can be called late; without one it is now.
 func (j *journal) write(l line) {
 	l.Client = j.client
-	l.Time = l.Time.UTC()
+	l.Time = cmp.Or(l.Time, time.Now()).UTC()
 	text, err := json.Marshal(l)
 	if err != nil {
 		return // a validity that is no number; there is none

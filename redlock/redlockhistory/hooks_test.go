@@ -60,3 +60,16 @@ func TestHooksWriteAHistory(t *testing.T) {
 		t.Errorf("%d granted to %d clients, faults %v, findings %v", judged.Granted, judged.Clients, judged.Faults, findings)
 	}
 }
+
+// The release of a later lease can be reported before that of an earlier one, whose hooks are slow.
+func TestALateHookIsWrittenWithTheTimeOfItsEvent(t *testing.T) {
+	var file bytes.Buffer
+	hooks := redlockhistory.Hooks(&file, "one", redlock.Hooks{Lost: func(redlock.LostEvent) {}})
+	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	hooks.Released(redlock.ReleasedEvent{Name: "job", Time: at})
+	hooks.Renewed(redlock.RenewedEvent{Name: "job", Time: at})
+	hooks.Lost(redlock.LostEvent{Name: "job", Time: at})
+	if n := strings.Count(file.String(), `"time":"2026-01-02T03:04:05Z"`); n != 3 {
+		t.Errorf("%d of 3 lines have the time of their event:\n%s", n, &file)
+	}
+}

@@ -65,7 +65,7 @@ func (f *fetcher) step(ctx context.Context) {
 	switch {
 	case f.jobs.stalled(now):
 		f.drainReady()
-	case room == 0, f.hooks.Len() > maxSettling:
+	case room == 0, f.hooks.Len() > maxQueuedHooks:
 		f.waitForRoom(ctx)
 	case !now.Before(f.nextCheck):
 		f.nextCheck = now.Add(f.checkQueue(ctx, room))

@@ -9,8 +9,8 @@ import (
 // Hooks are functions that a Consumer calls when something happens to a task. Each may be nil.
 //
 // A Consumer calls its hooks in the background, one at a time and in the order of the events, and drops none. So a slow hook
-// delays later hooks, but never the extension of a task, its outcome, or the end of its context. While thousands of calls
-// wait, the Consumer fetches no more tasks. [Consumer.Run] returns after the last call.
+// delays later hooks, but never the extension of a task, its outcome, or the end of its context. While more than 4,096
+// calls wait, the Consumer fetches no more tasks. [Consumer.Run] returns after the last call.
 type Hooks struct {
 	_ struct{}
 
@@ -40,6 +40,9 @@ type Hooks struct {
 	// a warning, at most one a minute.
 	Error func(ErrorEvent)
 }
+
+// maxQueuedHooks bounds the memory that slow hooks take up: with more calls waiting, a Consumer fetches no tasks.
+const maxQueuedHooks = 4096
 
 // A hookQueue calls the hooks and the logger of one Consumer, so that no goroutine that keeps tasks alive waits for them.
 type hookQueue struct {

@@ -15,8 +15,8 @@ import (
 
 // A reader reads new entries on a connection that it keeps, so that CLIENT UNBLOCK can end its wait.
 //
-// For [Queue.Consume] that is a connection of the client's pool; see wait. A [Consumer] waits all the time, so it has a
-// private connection beside the pool, except in the cases of reader_shared.go; see read.
+// [Queue.Consume] calls the method wait, which borrows a connection from the client's pool. A [Consumer] calls the method
+// read all the time, which uses a private connection beside the pool, except in the cases of reader_shared.go.
 type reader struct {
 	client  redis.UniversalClient
 	member  member
@@ -186,8 +186,8 @@ type redisConn interface {
 	Pipeline() redis.Pipeliner
 }
 
-// connection returns the reader's connection to server, and opens it if necessary. The error means that the server has
-// not answered on it.
+// connection returns the reader's connection to server, and opens it if necessary. It returns an error if the dial
+// has failed or the server has not replied.
 func (r *reader) connection(ctx context.Context, server *redis.Client) (*redis.Conn, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
