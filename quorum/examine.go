@@ -5,6 +5,8 @@ import (
 	"crypto/rand"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // An Examiner is a Node that can report how its server is configured.
@@ -63,8 +65,8 @@ type NodeExamination struct {
 }
 
 // Examine asks each node for its configuration, and tries an acquire of key with ttl on it. It waits for all nodes,
-// at most timeout for each request, plus the time that a node needs to dial. A trial leaves only a fencing counter, which expires. The error is that of ctx,
-// or [ErrClosed].
+// at most timeout for each request, plus the time that a node needs to dial. A trial leaves only a fencing counter,
+// which expires. The error is that of ctx, or [ErrClosed].
 func (e *Engine) Examine(ctx context.Context, key string, ttl, timeout time.Duration) ([]NodeExamination, error) {
 	if err := e.begin(); err != nil {
 		return nil, err
@@ -90,7 +92,11 @@ func (e *Engine) examineAll(ctx context.Context, key string, ttl, timeout time.D
 func (p *peer) examine(ctx context.Context, key string, ttl, timeout time.Duration) NodeExamination {
 	x := NodeExamination{Node: p.node.Name()}
 	if d, ok := p.node.(dialer); ok {
-		if x.Err = d.Dial(ctx); x.Err != nil {
+		var both errgroup.Group // one connection for the configuration, and one for the trial
+		for range 2 {
+			both.Go(func() error { return d.Dial(ctx) })
+		}
+		if x.Err = both.Wait(); x.Err != nil {
 			x.Tried, x.Plain = Answer{Err: x.Err}, Answer{Err: x.Err}
 			return x
 		}

@@ -64,7 +64,6 @@ func (c doctorCmd) Run(env *environment) error {
 	defer locker.Close() //nolint:errcheck // the check has released its locks
 	ctx, stop := untilSignal(env.ctx, syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	dial(ctx, nodes, 0) // Check waits for a second dial to each node, which takes as long
 	opts := []redlock.CheckOption{redlock.WithCheckTime(c.For)}
 	if c.Name != "" {
 		opts = append(opts, redlock.WithCheckName(c.Name))

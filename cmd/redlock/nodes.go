@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"regexp"
 	"slices"
 	"strings"
@@ -85,20 +87,10 @@ func (f nodesFlag) options() ([]*redis.Options, error) {
 // distinct returns an error if two nodes are one server, whose answer would count twice. Nodes that do not answer, or do
 // not say who they are, pass.
 func distinct(ctx context.Context, nodes []*redis.Options) error {
-	ctx, cancel := context.WithTimeout(ctx, distinctTimeout)
-	defer cancel()
 	runs := make([]string, len(nodes))
 	var asked sync.WaitGroup
 	for i, node := range nodes {
-		opts := *node // the client changes them
-		asked.Go(func() {
-			client := standalone(&opts, 0).data
-			defer client.Close() //nolint:errcheck // it was only asked
-			info, _ := client.Info(ctx, "server").Result()
-			if run := runID.FindStringSubmatch(info); run != nil {
-				runs[i] = run[1]
-			}
-		})
+		asked.Go(func() { runs[i] = runOf(ctx, *node) })
 	}
 	asked.Wait()
 	for i, run := range runs {
@@ -109,8 +101,32 @@ func distinct(ctx context.Context, nodes []*redis.Options) error {
 	return nil
 }
 
-// distinctTimeout limits the search for servers with two addresses.
-const distinctTimeout = time.Second
+// runOf returns the run ID of a server, or "" if the server does not tell it.
+func runOf(ctx context.Context, opts redis.Options) string {
+	dialCtx, cancel := context.WithTimeout(ctx, cmp.Or(max(opts.DialTimeout, 0), defaultDialTimeout))
+	defer cancel()
+	conn, err := redis.NewDialer(&opts)(dialCtx, cmp.Or(opts.Network, "tcp"), opts.Addr)
+	if err != nil {
+		return ""
+	}
+	defer conn.Close() //nolint:errcheck // it was only asked
+	opts.Dialer, opts.MaxRetries = func(context.Context, string, string) (net.Conn, error) { return conn, nil }, -1
+	client := standalone(&opts, 0).data
+	defer client.Close() //nolint:errcheck // it was only asked
+	ctx, cancel = context.WithTimeout(ctx, runIDTimeout)
+	defer cancel()
+	if run := runID.FindStringSubmatch(client.Info(ctx, "server").Val()); run != nil {
+		return run[1]
+	}
+	return ""
+}
+
+const (
+	// defaultDialTimeout is that of go-redis and of the lock.
+	defaultDialTimeout = 5 * time.Second
+	// runIDTimeout limits the request for a run ID, after the dial.
+	runIDTimeout = time.Second
+)
 
 var runID = regexp.MustCompile(`(?m)^run_id:(\w+)`)
 
@@ -165,9 +181,7 @@ func newNodes(options []*redis.Options, observing bool) ([]quorum.Node, error) {
 	for i, o := range options {
 		node, err := redisnode.New(o, clock.System())
 		if err != nil {
-			for _, opened := range nodes {
-				_ = opened.Close() // it has not connected yet
-			}
+			closeNodes(nodes)
 			return nil, exitWith(exitUsage, fmt.Errorf("node %d of %d: %w", i+1, len(options), err))
 		}
 		if observing {
@@ -181,17 +195,28 @@ func newNodes(options []*redis.Options, observing bool) ([]quorum.Node, error) {
 // openDistinct is open for commands that observe, and count the nodes' answers.
 func (f nodesFlag) openDistinct(ctx context.Context) ([]quorum.Node, error) {
 	options, err := f.options()
-	if err == nil {
-		err = distinct(ctx, options)
-	}
 	if err != nil {
 		return nil, err
 	}
 	nodes, err := newNodes(options, true)
-	if err == nil {
-		dial(ctx, nodes, quorum.Majority(len(nodes)))
+	if err != nil {
+		return nil, err
 	}
-	return nodes, err
+	var dialing sync.WaitGroup
+	dialing.Go(func() { dial(ctx, nodes, len(nodes)) })
+	err = distinct(ctx, options)
+	dialing.Wait()
+	if err != nil {
+		closeNodes(nodes)
+		return nil, err
+	}
+	return nodes, nil
+}
+
+func closeNodes(nodes []quorum.Node) {
+	for _, node := range nodes {
+		_ = node.Close() // it has sent no request
+	}
 }
 
 // guardPolicies are the values of --guard.

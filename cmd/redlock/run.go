@@ -41,7 +41,7 @@ type runCmd struct {
 
 // Help is what --help adds.
 func (runCmd) Help() string {
-	return `Finds the command, acquires the lock, runs the command, renews the lock while the command runs, and releases it when the command has ended. Connecting to the nodes takes up to a second, which does not count towards --wait. The command inherits standard input, output and error, and finds the name of the lock in REDLOCK_NAME. A script without #! is run by /bin/sh.
+	return `Finds the command, acquires the lock, runs the command, renews the lock while the command runs, and releases it when the command has ended. The time to connect to the nodes does not count towards --wait: up to 5 s for name lookup, TCP and TLS, or dial_timeout in the URL, and then up to a second for their replies. The command inherits standard input, output and error, and finds the name of the lock in REDLOCK_NAME. A script without #! is run by /bin/sh.
 
 The command also inherits the environment, so REDLOCK_NODES and REDLOCK_DATA give it the passwords of the Redis servers, if they are set there. For a command that must not know them, or prints its environment, remove them: redlock run NAME -- env -u REDLOCK_NODES -u REDLOCK_DATA COMMAND.
 

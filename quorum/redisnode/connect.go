@@ -27,6 +27,12 @@ const (
 	nextAttemptAfter   = time.Second
 	// maxAttempts bounds the attempts that run at the same time. A further one cancels the second oldest.
 	maxAttempts = 4
+	// maxAttemptGoroutines also counts canceled attempts. They stay if a credentials provider ignores its context.
+	maxAttemptGoroutines = 16
+	// After rejectionBurst connections in quick succession that the server has rejected, for a wrong password for example,
+	// requests fail with that error for rejectionBackoff. Otherwise a caller's loop would open a connection per call.
+	rejectionBurst   = 8
+	rejectionBackoff = 100 * time.Millisecond
 )
 
 // An attempt is the opening of one connection.
@@ -45,7 +51,7 @@ func (n *Node) open(now time.Time) bool {
 	if running == 1 {
 		interval = secondAttemptAfter
 	}
-	if n.closed || running > 0 && now.Sub(n.attempts[running-1].began) < interval {
+	if n.closed || n.attemptGoroutines.Load() >= maxAttemptGoroutines || running > 0 && now.Sub(n.attempts[running-1].began) < interval {
 		return false
 	}
 	if running == maxAttempts {
@@ -55,7 +61,9 @@ func (n *Node) open(now time.Time) bool {
 	ctx, cancel := context.WithTimeout(n.base, n.connectTimeout())
 	a := &attempt{began: now, cancel: cancel}
 	n.attempts = append(n.attempts, a)
+	n.attemptGoroutines.Add(1)
 	n.work.Go(func() {
+		defer n.attemptGoroutines.Add(-1)
 		defer cancel()
 		if l, err := n.connect(ctx, &a.progress); err != nil {
 			n.connectFailed(a, err)
@@ -73,7 +81,7 @@ func (n *Node) connected(l *link) {
 	for _, a := range n.attempts {
 		a.cancel()
 	}
-	n.attempts, n.hint = nil, ""
+	n.attempts, n.hint, n.rejections = nil, "", rejections{}
 	use := !n.closed && n.successor == nil && (n.link == nil || n.link.outdated)
 	if use {
 		n.successor = l
@@ -108,12 +116,38 @@ func (n *Node) connectFailed(a *attempt, err error) {
 	if i := slices.Index(n.attempts, a); i >= 0 { // otherwise it was canceled
 		n.attempts = slices.Delete(n.attempts, i, i+1)
 		n.noteConnectError(err)
+		n.rejections.add(err, time.Now())
 		if len(n.attempts) == 0 && n.link == nil {
 			lost = n.failAll(n.box.takeWaiting(), err)
 		}
 	}
 	n.mu.Unlock()
 	deliverAnswers(lost)
+}
+
+// rejections counts the connections in quick succession that the server has rejected.
+type rejections struct {
+	count int
+	last  time.Time
+	err   error // of the last one
+}
+
+// add records the error of an attempt.
+func (r *rejections) add(err error, now time.Time) {
+	if now.Sub(r.last) > 2*rejectionBackoff {
+		r.count = 0
+	}
+	if classify(err).code != "" {
+		r.count, r.last, r.err = r.count+1, now, err
+	}
+}
+
+// current returns the error with which requests fail now instead of waiting for another attempt, or nil.
+func (r *rejections) current() error {
+	if r.count < rejectionBurst || time.Since(r.last) >= rejectionBackoff {
+		return nil
+	}
+	return r.err
 }
 
 // noteConnectError keeps the advice in err for requests that time out during later attempts. The caller holds mu.
@@ -162,10 +196,8 @@ func (n *Node) connect(ctx context.Context, p *progress) (*link, error) {
 	_ = l.conn.SetDeadline(time.Time{}) // remove the deadline of go-redis; silent connections are dropped by onTimer
 	l.real, _, _ = l.conn.state()
 	l.buffered = isBuffered(l.real)
-	l.heard = time.Now()
-	if n.opts.ConnMaxLifetime > 0 {
-		l.until = l.heard.Add(n.opts.ConnMaxLifetime)
-	}
+	l.opened = time.Now()
+	l.heard = l.opened
 	if state != nil {
 		n.mu.Lock()
 		defer n.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 
 // Dial opens a network connection (name lookup, TCP and TLS) in advance, for the next connection that the node needs.
 // It returns within the DialTimeout. Programs that make only one request call it first, since dialing may take longer
-// than a request can wait. If the connection is not needed within another DialTimeout, it is closed.
+// than a request can wait. A connection that stays unused for the length of the DialTimeout is closed.
 //
 // The error is a [*quorum.NodeError] that names the step that failed.
 func (n *Node) Dial(ctx context.Context) error {

@@ -20,7 +20,8 @@ type link struct {
 	real     net.Conn      // that of conn, which is open
 	client   *redis.Client // made for this connection
 	buffered bool          // a write does not block if no batch is in flight
-	until    time.Time     // when to replace it; zero: never
+	opened   time.Time
+	lifetime time.Duration // 0: no limit
 	maxIdle  time.Duration // 0: no limit
 	sample   sample        // of the server's clock, taken while opening
 	wake     chan struct{} // capacity 1: there is something to write
@@ -31,8 +32,8 @@ type link struct {
 	heard    time.Time          // time of the last reply, at first of the opening; guarded by the node's mu
 	unread   bool               // replies had come that were not read yet; guarded by the node's mu
 	outdated bool               // it is to be replaced, but may be used until then; guarded by the node's mu
-	stale    bool               // the server has changed: reconnect to greet it again; likewise
-	state    *quorum.GuardState // of the server, if it was greeted; likewise
+	stale    bool               // the server has changed, so no more batches may be sent; guarded by the node's mu
+	state    *quorum.GuardState // of the server, if it was greeted; guarded by the node's mu
 }
 
 // isBuffered reports whether a small write to an idle connection never blocks, since the kernel buffers it. It returns
@@ -62,14 +63,15 @@ func (l *link) signal() {
 	}
 }
 
-// unusable reports whether an idle connection must not carry another batch. The caller holds the node's mu.
+// unusable reports whether an idle connection must not carry another batch. That includes one that has sat unused well
+// past ConnMaxLifetime: a NAT gateway or load balancer may have dropped it silently. The caller holds the node's mu.
 func (l *link) unusable(now time.Time) bool {
-	return l.stale || l.maxIdle > 0 && now.Sub(l.heard) > l.maxIdle ||
+	return l.stale || l.maxIdle > 0 && now.Sub(l.heard) > l.maxIdle || !l.outdated && l.tooOld(now.Add(-l.lifetime/20)) ||
 		(l.unread || now.Sub(l.heard) > quietBeforeCheck) && peek(l.real) == hasEnded
 }
 
 // tooOld reports whether the connection has reached ConnMaxLifetime.
-func (l *link) tooOld(now time.Time) bool { return !l.until.IsZero() && now.After(l.until) }
+func (l *link) tooOld(now time.Time) bool { return l.lifetime > 0 && now.Sub(l.opened) > l.lifetime }
 
 // close ends the connection and its goroutines.
 func (l *link) close() {
@@ -94,10 +96,14 @@ func (l *link) serve(n *Node) {
 
 // newLink returns a link that is not open yet.
 func (n *Node) newLink(p *progress) *link {
-	return &link{
-		conn: n.dialer.connect(n.opts.Network, n.opts.Addr, p),
-		wake: make(chan struct{}, 1), gone: make(chan struct{}), maxIdle: max(n.opts.ConnMaxIdleTime, 0),
+	l := &link{
+		conn: n.dialer.connect(n.opts.Network, n.opts.Addr, p), wake: make(chan struct{}, 1), gone: make(chan struct{}),
+		lifetime: max(n.opts.ConnMaxLifetime, 0), maxIdle: max(n.opts.ConnMaxIdleTime, 0),
 	}
+	if l.lifetime > 0 && (l.maxIdle == 0 || l.lifetime < l.maxIdle) {
+		l.maxIdle = l.lifetime
+	}
+	return l
 }
 
 // linkOptions returns the options for the client that opens l.

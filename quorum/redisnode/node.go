@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -44,7 +45,9 @@ type Node struct {
 	guardClient guardClient
 
 	// attempts are the connections that are being opened, oldest first; see connect.go.
-	attempts []*attempt
+	attempts          []*attempt
+	attemptGoroutines atomic.Int32
+	rejections        rejections
 	// successor is an open connection that takes over as soon as link is idle, or nil; see replace.go.
 	successor *link
 	// replaceAt is the earliest time for the next replacement of link, which is replaceBackoff after the last one.
@@ -64,7 +67,7 @@ var (
 //
 // New uses the options that identify the server and the client: address, Dialer, TLS, credentials, DB, client name,
 // Protocol, OnConnect, IdentitySuffix, DialTimeout, ConnMaxLifetime and ConnMaxIdleTime. It replaces the other timeouts,
-// retries and pool settings. Hooks (AddHook) are no part of a client's options: dial with a Dialer instead of a
+// retries and pool settings. Hooks (AddHook) are not part of a client's options: dial with a Dialer instead of a
 // DialHook. Without an IdentitySuffix it does not tell the server which library it is, since users without permission
 // for CLIENT SETINFO would leave denials in the server's ACL LOG.
 //
@@ -190,6 +193,9 @@ func (n *Node) accept(r *request) error {
 	}
 	if n.closed {
 		return &unsentError{redis.ErrClosed}
+	}
+	if err := n.rejections.current(); err != nil && n.link == nil {
+		return &unsentError{err}
 	}
 	if r.op.Guard != nil {
 		n.guard = r.op.Guard

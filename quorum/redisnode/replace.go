@@ -83,9 +83,7 @@ func (n *Node) promoteSuccessor(now time.Time) {
 	}
 	if n.link != nil {
 		n.detach()
-		if n.subscription != nil {
-			n.subscription.outdated = true // it may lead to the same wrong server
-		}
+		n.replaceSubscription()
 	}
 	n.link, n.successor = l, nil
 	n.offset = offset{} // the connection may lead to another server, with another clock
@@ -93,4 +91,12 @@ func (n *Node) promoteSuccessor(now time.Time) {
 	n.work.Go(func() { l.serve(n) })
 	n.work.Go(func() { n.listen(l) })
 	n.openSuccessor(now) // the credentials may have changed again
+}
+
+// replaceSubscription marks the connection for announcements for replacement, since it may lead to the same wrong server
+// as the connection for requests did. The caller holds mu.
+func (n *Node) replaceSubscription() {
+	if n.subscription != nil {
+		n.subscription.outdated = true
+	}
 }

@@ -178,3 +178,37 @@ func TestNewCredentialsInterruptNoRequests(t *testing.T) {
 	close(slow)
 	await(t, "the end of the old connection", func() bool { return !strings.Contains(admin.ClientList(t.Context()).Val(), "user=first") })
 }
+
+func TestALoopOfRejectedLoginsOpensFewConnections(t *testing.T) {
+	server := quorumtest.RedisServer(t)
+	var name movingName
+	opts := name.options(server.Addr())
+	opts.Username, opts.Password = "locker", "s3cret"
+	node := open(t, opts)
+	const calls = 200
+	for range calls {
+		wantError(t, ask(t, node, patience, acquire("key")), "WRONGPASS", true, "")
+	}
+	if dials := name.dials.Load(); dials > calls/2 {
+		t.Errorf("%d dials for %d calls", dials, calls)
+	}
+	must(t, plainClient(t, &redis.Options{Addr: server.Addr()}).Do(t.Context(), quorumtest.SetUser("locker", "on", ">s3cret", "~*", "+@all")...).Err())
+	await(t, "a grant", func() bool { return ask(t, node, patience, acquire("key")).Verdict == quorum.Mine })
+}
+
+// ConnMaxLifetime is set below the timeout of a NAT gateway, which drops older connections without a word.
+func TestAnIdleConnectionIsNotUsedAfterItsLifetime(t *testing.T) {
+	server := quorumtest.RedisServer(t)
+	var name movingName
+	opts := name.options(server.Addr())
+	opts.ConnMaxLifetime = 100 * time.Millisecond
+	node := open(t, opts)
+	wantVerdict(t, ask(t, node, patience, acquire("before")), quorum.Mine)
+	other := quorumtest.RedisServer(t)
+	name.addr.Store(other.Addr())
+	<-time.After(2 * opts.ConnMaxLifetime)
+	wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Mine)
+	if plainClient(t, &redis.Options{Addr: other.Addr()}).Exists(t.Context(), "key").Val() != 1 {
+		t.Error("the request was sent on the old connection")
+	}
+}

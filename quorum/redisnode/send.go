@@ -45,17 +45,10 @@ func (n *Node) next(now time.Time, patient bool) (*link, *batch) {
 // returns nil. It also returns nil while a connection that is about to be replaced has batches in flight. The caller holds mu.
 func (n *Node) currentLink(now time.Time) *link {
 	l := n.link
-	if l != nil && (l.outdated || l.tooOld(now)) {
-		l.outdated = true
-		n.openSuccessor(now)
-	}
-	if l != nil && !n.box.idle() {
-		if l.stale || n.successor != nil {
-			return nil // wait for the replies in flight, then change the connection
+	if l != nil && n.box.idle() && l.unusable(now) {
+		if l.stale {
+			n.replaceSubscription()
 		}
-		return l
-	}
-	if l != nil && l.unusable(now) {
 		n.detach()
 		l = nil
 	}
@@ -63,7 +56,14 @@ func (n *Node) currentLink(now time.Time) *link {
 		n.open(now)
 		return nil
 	}
-	l.unread = false
+	if l.outdated = l.outdated || l.tooOld(now); l.outdated {
+		n.openSuccessor(now)
+	}
+	if n.box.idle() {
+		l.unread = false
+	} else if l.stale || n.successor != nil {
+		return nil // wait for the replies in flight, then change the connection
+	}
 	return l
 }
 

@@ -215,7 +215,7 @@ func connectionTypes() map[string]connectionType {
 			l := e.locker()
 			return func() bool {
 				report, err := l.Check(e.t.Context(), redlock.WithCheckTime(0))
-				return err == nil && report.Nodes[0].Version != ""
+				return err == nil && report.Nodes[0].Version != "" && report.Worst() < redlock.Fault
 			}
 		}},
 		"queue reader":       {listed: "flags=b", open: openQueueReader},

@@ -212,9 +212,9 @@ func (s *subscriber) giveUpConnection() {
 	_ = s.pubsub.Close()
 }
 
-// foundByPolling reports that a waiter has found a new value without a message. Unless one has come by now, the
-// connection may lead to a former primary, which still answers: go-redis does not move subscriptions at a failover. It
-// is replaced then. The message may also just be late, so that happens at most once per replyTimeout.
+// foundByPolling replaces the connection if a waiter has found a value that no message has announced. go-redis does not
+// move subscriptions at a failover, so the connection may lead to a former primary that still answers. The message may
+// also just be late, so a connection younger than replyTimeout is kept.
 func (l *listener) foundByPolling() {
 	s := l.subscriber
 	s.mu.Lock()

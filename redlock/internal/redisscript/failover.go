@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -23,8 +24,36 @@ func NoteFailure(ctx context.Context, client redis.UniversalClient, err error) {
 	}
 }
 
+// overdueAfter is how long a Cluster may take to reply before the client is told to reload its slot map.
+const overdueAfter = time.Second
+
+// watchOverdue makes a Cluster client reload its slot map every overdueAfter, until stop is called. go-redis retries on a
+// primary that hangs for half a minute before it returns an error. With a new map, its next retry reaches the new primary.
+func watchOverdue(ctx context.Context, client redis.UniversalClient) (stop func()) {
+	cluster, is := client.(*redis.ClusterClient)
+	if !is {
+		return func() {}
+	}
+	done := make(chan struct{})
+	overdue := time.AfterFunc(overdueAfter, func() {
+		for {
+			cluster.ReloadState(ctx)
+			select {
+			case <-done:
+				return
+			case <-time.After(overdueAfter):
+			}
+		}
+	})
+	return func() {
+		overdue.Stop()
+		close(done)
+	}
+}
+
 // Exec sends a pipeline of client, and calls [NoteFailure] with the errors of its commands.
 func Exec(ctx context.Context, client redis.UniversalClient, pipe redis.Pipeliner) ([]redis.Cmder, error) {
+	defer watchOverdue(ctx, client)()
 	cmds, err := pipe.Exec(ctx)
 	if err != nil {
 		for _, cmd := range cmds {
