@@ -40,7 +40,10 @@ type fetcher struct {
 	trustIdle    clock.Instant // the server's clock was set forward, so until then live consumers seem to be dead
 	backoff      backoff       // after failed commands
 	failures     int           // consecutive failed commands
-	silent       bool          // the server did not answer the last one of them
+	// errorsSinceRead counts failed commands since new entries were last read, and sets the backoff. A server that rejects
+	// reads, such as a replica, may still answer the commands between them.
+	errorsSinceRead int
+	silent          bool // the server did not answer the last one of them
 }
 
 // fetchLoop fetches entries until ctx ends, and reports whether the server answers. base is the context of its commands.
@@ -216,7 +219,7 @@ func (f *fetcher) read(ctx context.Context, room int, block time.Duration, permi
 		f.handleError(ctx, "read", err)
 		return
 	}
-	f.failures = 0
+	f.failures, f.errorsSinceRead = 0, 0
 	jobs := make([]*job, 0, len(messages))
 	for _, m := range messages {
 		jobs = append(jobs, newJob(f.member.attempt(m.ID, 1), m.Values))
@@ -317,7 +320,7 @@ func (f *fetcher) register(jobs []*job, sent clock.Instant) []*job {
 // handleError reports a failed command and waits.
 func (f *fetcher) handleError(ctx context.Context, op string, err error) {
 	if errors.Is(err, redis.ErrClosed) {
-		f.failures = 8 // the client does not recover: use the longest pause
+		f.failures, f.errorsSinceRead = 8, 8 // the client does not recover: use the longest pause
 	}
 	// Without a hook, a lost reply is told only if the next command fails as well: a server or a proxy may have closed the
 	// connection because it was idle.
@@ -326,5 +329,6 @@ func (f *fetcher) handleError(ctx context.Context, op string, err error) {
 	}
 	f.checkOwn, f.silent = true, !isServerError(err)
 	f.failures++
-	_ = layer.Sleep(ctx, f.backoff.delay(f.failures, 1))
+	f.errorsSinceRead++
+	_ = layer.Sleep(ctx, f.backoff.delay(f.errorsSinceRead, 1))
 }

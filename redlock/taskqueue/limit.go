@@ -27,6 +27,7 @@ func (f *fetcher) take(ctx context.Context, room int, block time.Duration) {
 			f.failures = 0
 			switch {
 			case len(jobs) > 0:
+				f.errorsSinceRead = 0
 				f.admit(jobs, sent)
 			case permitted:
 				f.read(ctx, 1, block, sent.Add(block+permitMargin))

@@ -139,3 +139,16 @@ func TestProveAWaitOnASilentServerEnds(t *testing.T) {
 	publish(t, plain, "p")
 	await(t, "the task", func() bool { return idle(t, plain) })
 }
+
+// The commands between two reads succeed here. They must not reset the backoff, since each failed read costs a connection.
+func TestAConsumerBacksOffFromAServerThatRejectsReads(t *testing.T) {
+	admin := newClient(t)
+	must(t, admin.Do(t.Context(), quorumtest.SetUser("worker", "on", ">s3cret", "~*", "+@all", "-xreadgroup")...).Err())
+	var l log
+	began := time.Now()
+	start(t, client(t, &redis.Options{Addr: admin.Options().Addr, Username: "worker", Password: "s3cret"}), doNothing, taskqueue.WithHooks(l.hooks()))
+	await(t, "seven failed reads", func() bool { return l.count("error read") >= 7 })
+	if took := time.Since(began); took < time.Second {
+		t.Errorf("seven reads within %v, want a backoff that doubles from 20 ms", took)
+	}
+}
