@@ -40,6 +40,7 @@ func TestABlockedErrorHookDoesNotStopRenewals(t *testing.T) {
 	}}))
 	defer close(unblock)
 	load := newBlockedLoad(t, c)
+	defer func() { must(t, load.end("v", nil).err) }()
 	faults.on.Store(true)
 	<-blocked
 	faults.on.Store(false)
@@ -51,5 +52,4 @@ func TestABlockedErrorHookDoesNotStopRenewals(t *testing.T) {
 		before = left
 		return renewed
 	})
-	must(t, load.end("v", nil).err)
 }
