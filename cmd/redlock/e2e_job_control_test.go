@@ -121,6 +121,27 @@ func TestCtrlZWithoutAShell(t *testing.T) {
 	check(t, s.leader.Wait())
 }
 
+// A pager handles Ctrl-Z by restoring the terminal and then stopping itself, which may be after redlock has continued the group.
+func TestAPagerThatStopsItselfWithoutAShellIsContinued(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	const pager = `later sh -c "kill -TSTP \$\$; prompt; touch finish"`
+	tests := map[string]string{
+		"in the pipeline": `locked work | ` + pager,
+		"in the job":      `locked sh -c 'work | ` + pager + `'`,
+	}
+	for name, line := range tests {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := f.startAtTerminal(t, "sh", "-c", line)
+			s.expect("password:")
+			s.enter("secret")
+			s.expect("got secret")
+			check(t, s.leader.Wait())
+		})
+	}
+}
+
 func TestAJobIsNotContinuedWithoutItsLock(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
@@ -221,6 +242,43 @@ func TestSignalsAtATerminalArriveOnce(t *testing.T) {
 			s.expectExit(0)
 		})
 	}
+}
+
+// At a terminal, redlock lists the processes of the job and then signals each. This job starts more of them in between.
+func TestSIGTERMReachesProcessesThatHaveJustStarted(t *testing.T) {
+	t.Parallel()
+	s := newFleet(t).startBash(t)
+	s.enter(`redlock run --wait 1m --ttl 30s --kill-after 10m "$LOCK" -- ` +
+		`sh -c 'echo $$ >pid; for i in $(seq 300); do sleep 600 & sleep 0.002; done; wait'`)
+	run, _ := s.awaitRedlock()
+	check(t, syscall.Kill(run, syscall.SIGTERM))
+	s.expectExit(exitSignal + int(syscall.SIGTERM))
+}
+
+func TestSIGTERMIsForwardedAfterTheWitnessWasKilled(t *testing.T) {
+	t.Parallel()
+	s := newFleet(t).startBash(t)
+	s.enter(`locked count TERM`)
+	run, watcher := s.awaitRedlock()
+	witness := s.awaitChild(run, watcher)
+	check(t, syscall.Kill(witness, syscall.SIGTERM))
+	s.awaitChild(run, watcher, witness)
+	check(t, syscall.Kill(run, syscall.SIGTERM))
+	s.expect("signals: 1.")
+	s.expectExit(0)
+}
+
+// An interactive shell gives the terminal to its own jobs, and cannot take it back when it is killed.
+func TestTheCallerGetsTheTerminalBackFromAKilledShell(t *testing.T) {
+	t.Parallel()
+	s := newFleet(t).startBash(t)
+	s.enter(`sh -c 'redlock run --wait 1m --ttl 30s "$LOCK" -- bash --norc -ic "work; exit"; prompt'`)
+	_, watcher := s.awaitRedlock()
+	check(t, syscall.Kill(s.awaitChild(watcher), syscall.SIGKILL))
+	s.expect("password:")
+	s.enter("secret")
+	s.expect("got secret")
+	s.expectExit(0)
 }
 
 func TestCtrlCEndsTheCallingScript(t *testing.T) {

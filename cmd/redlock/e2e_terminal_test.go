@@ -189,6 +189,20 @@ func (s *ptySession) awaitRedlock() (run, watcher int) {
 	return 0, 0
 }
 
+// awaitChild waits until a process has a running child that is not among except, and returns the ID of that child.
+func (s *ptySession) awaitChild(parent int, except ...int) (child int) {
+	s.Helper()
+	awaitIt(s.T, fmt.Sprint("process ", parent, " has a child other than ", except), func() bool {
+		for _, p := range s.processes() {
+			if p.parent == parent && !slices.Contains(except, p.id) {
+				child = p.id
+			}
+		}
+		return child != 0
+	})
+	return child
+}
+
 // finish lets work end.
 func (s *ptySession) finish() {
 	s.Helper()

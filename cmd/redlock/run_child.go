@@ -17,13 +17,14 @@ type child struct {
 	family
 }
 
-// A validity tells how long the command may run. It is nil with --on-lost=warn, which sets no limit.
+// A validity holds the lock's TTL and remaining validity, which limit how long the command may run without a renewal. It is nil
+// with --on-lost=warn, which sets no limit.
 type validity struct {
 	ttl       time.Duration
 	remaining func() time.Duration
 }
 
-// untilKill returns when the command of a stopped redlock is killed: early enough for the kill to be done before the lock expires.
+// untilKill returns how long the command may still run if redlock is stopped now. A tenth of the TTL is left for killing it.
 func (v *validity) untilKill() time.Duration { return max(v.remaining()-v.ttl/10, 0) }
 
 // errExpired is why a command is killed without SIGTERM, or is not started.

@@ -45,7 +45,8 @@ func codeOf(status syscall.WaitStatus) (code int, signalled bool) {
 // daemons have groups of their own.
 type family struct {
 	lineage
-	asked map[int]bool // the groups that got SIGTERM
+	asked    map[int]bool // the groups that got SIGTERM
+	askedIDs map[int]bool // the processes that were listed when SIGTERM was last sent
 	// stoppedChecks counts, by process ID, how many calls of checkStopped in a row have found the process stopped.
 	stoppedChecks map[int]int
 }
@@ -77,12 +78,27 @@ func (c *child) group() int {
 // terminate sends SIGTERM to all that did not get it yet, as many programs do not clean up after the second one. SIGCONT
 // lets stopped processes handle it.
 func (c *child) terminate() {
+	if c.asked[syscall.Getpgrp()] {
+		c.terminateMissed()
+	}
 	c.signalAll(syscall.SIGTERM, c.asked)
 	c.signalAll(syscall.SIGCONT, nil)
 }
 
-// signalAll sends a signal to the groups of all running processes but some. In redlock's own group it signals the processes
-// of the command one by one, since a pager or the calling script may be in that group, too.
+// terminateMissed sends SIGTERM to the processes in redlock's own group that started after signalAll had listed them. It spares
+// the descendants of a process that got SIGTERM and still runs, since they may be its cleanup.
+func (c *child) terminateMissed() {
+	left := c.left()
+	spared := descendants(left, func(p processInfo) bool { return c.askedIDs[p.id] })
+	for _, p := range left {
+		if p.group == syscall.Getpgrp() && !slices.Contains(spared, p) {
+			_ = syscall.Kill(p.id, syscall.SIGTERM) // it fails if the process has just ended
+		}
+	}
+}
+
+// signalAll sends a signal to every process group of the command, except the groups in but. In redlock's own group it signals
+// the processes of the command one by one, since a pager or the calling script may be in that group, too.
 func (c *child) signalAll(sig syscall.Signal, but map[int]bool) {
 	own, told := syscall.Getpgrp(), map[int]bool{}
 	maps.Copy(told, but)
@@ -106,7 +122,10 @@ func (c *child) signalAll(sig syscall.Signal, but map[int]bool) {
 		tell(p)
 	}
 	if sig == syscall.SIGTERM {
-		c.asked = told
+		c.asked, c.askedIDs = told, map[int]bool{}
+		for _, p := range left {
+			c.askedIDs[p.id] = true
+		}
 	}
 }
 

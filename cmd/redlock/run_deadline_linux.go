@@ -25,8 +25,8 @@ func monotonic() time.Duration {
 // beat returns the interval at which redlock sends deadlines.
 func (v *validity) beat() time.Duration { return min(v.ttl/10, 200*time.Millisecond) }
 
-// deadline returns when the watcher has to kill the command. That is always some beats away: while redlock runs, it handles
-// a lost lock itself, and lets the command clean up.
+// deadline returns when the watcher has to kill the command. The deadline is at least four beats away even if the lock is
+// lost, so that it never passes while redlock runs: redlock then sends SIGTERM itself, and lets the command clean up.
 func (v *validity) deadline() time.Duration {
 	now := monotonic()
 	return now + max(v.untilKill(), 4*v.beat())

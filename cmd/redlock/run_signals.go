@@ -15,6 +15,8 @@ type signals struct {
 	witness witness
 	// interrupted is true once the whole process group has received SIGINT, as it does for Ctrl-C.
 	interrupted bool
+	// witnessWasDead is true if the last call of checkWitness found the witness dead.
+	witnessWasDead bool
 }
 
 // catchSignals starts catching caughtSignals. Those that were ignored when redlock started stay ignored, also by the
@@ -41,8 +43,18 @@ func (s *signals) stop() {
 func (s *signals) resetWitness() {
 	if s.witness.died() {
 		s.witness.close()
-		s.witness = startWitness()
+		s.witness, s.witnessWasDead = startWitness(), false
 	}
+}
+
+// checkWitness replaces a witness that was killed alone, as by "killall cat". Otherwise redlock would take its next signal for
+// one that the command already has, and not forward it. It waits for a second call, since a signal to the whole group may still
+// be on its way to caught.
+func (s *signals) checkWitness() {
+	if s.witnessWasDead && len(s.caught) == 0 {
+		s.resetWitness()
+	}
+	s.witnessWasDead = s.witness.died()
 }
 
 // reachedGroup reports whether a caught signal was sent to the whole process group that redlock shares with its command.

@@ -108,6 +108,7 @@ func (c runCmd) supervise(child *child, lease heldLocks, signals *signals, log *
 		case <-stopCheck:
 			began := time.Now()
 			child.checkStopped(log)
+			signals.checkWitness()
 			stopCheck = time.After(max(c.stopCheckInterval(child), 20*time.Since(began)))
 		case <-lost:
 			lost = nil
@@ -135,8 +136,8 @@ func renewIfContinued(sig os.Signal, lease heldLocks) {
 	}
 }
 
-// stopCheckInterval returns how often to look for stopped processes. The second look that finds one reports it: within the
-// TTL, and sooner to a user who waits at a terminal.
+// stopCheckInterval returns how often to look for stopped processes. A report takes two checks, so it comes within the TTL,
+// and within a second at a terminal, where a user is waiting.
 func (c runCmd) stopCheckInterval(child *child) time.Duration {
 	if child.tty.exists() {
 		return min(c.TTL/2, 500*time.Millisecond)

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"os/signal"
 	"slices"
@@ -53,7 +54,8 @@ func (t tty) setForeground(group int) {
 }
 
 // refusedStops returns the stop signals that redlock catches because no shell could continue it: there is no terminal, or the
-// session began with redlock or its script, as under ssh -t.
+// session began with redlock or its script, as under ssh -t. The kernel usually discards these signals in such an orphaned
+// process group, but on Linux the group is not orphaned: the command's parent, the watcher, is in another group of the session.
 func (t tty) refusedStops() []os.Signal {
 	switch {
 	case !t.exists():
@@ -77,12 +79,21 @@ func (c *child) refuseSuspension(sig os.Signal, log *runLog) {
 	}
 }
 
-// checkStopped deals with processes of the command that were stopped at the previous call and still are, although redlock
-// runs and renews the lock. No shell knows of them. It continues those for which the user at the terminal waits, and reports
-// the others.
+// inForegroundWithoutShell reports whether redlock's process group has the terminal and no shell controls that group.
+func (t tty) inForegroundWithoutShell() bool {
+	return t.exists() && inSessionLeadersGroup() && t.foreground() == syscall.Getpgrp()
+}
+
+// checkStopped looks for processes that are stopped while redlock runs and renews the lock, so that no shell reports them.
+// When two calls in a row find one, it continues the process if it blocks the terminal, and otherwise reports it.
 func (c *child) checkStopped(log *runLog) {
-	checks := map[int]int{}
-	for _, p := range slices.DeleteFunc(c.left(), func(p processInfo) bool { return !isStopped(p.id) }) {
+	checks, watched := map[int]int{}, c.left()
+	if c.tty.inForegroundWithoutShell() { // nobody else would continue a pager in redlock's pipeline
+		own := syscall.Getpgrp()
+		watched = slices.DeleteFunc(watched, func(p processInfo) bool { return p.group == own })
+		watched = append(watched, slices.DeleteFunc(processes(), func(p processInfo) bool { return p.group != own })...)
+	}
+	for _, p := range slices.DeleteFunc(watched, func(p processInfo) bool { return !isStopped(p.id) }) {
 		checks[p.id] = c.stoppedChecks[p.id] + 1
 		if checks[p.id] >= 2 && c.resume(p, log) {
 			clear(checks)
@@ -104,6 +115,10 @@ func (c *child) resume(p processInfo, log *runLog) bool {
 	case p.group == c.pid && foreground == syscall.Getpgrp():
 		// The command has made a group of its own, as timeout does, and was stopped when it used the terminal.
 		c.tty.setForeground(c.pid)
+	case p.group == foreground && c.tty.inForegroundWithoutShell():
+		// A pager handles Ctrl-Z and then stops itself, possibly after refuseSuspension has continued the group.
+		c.refuseSuspension(syscall.SIGTSTP, log)
+		return true
 	case p.id == c.pid && foreground == p.group:
 		log.notSuspended()
 	default:
@@ -113,9 +128,13 @@ func (c *child) resume(p processInfo, log *runLog) bool {
 	return true
 }
 
-// restoreTerminal takes the terminal back if the command has it, since the caller of redlock may need it.
+// restoreTerminal takes the terminal back for the caller of redlock if the command has it, or a process group that no longer
+// exists, such as a job of a killed interactive shell.
 func (c *child) restoreTerminal() {
-	if c.tty.exists() && c.pid != 0 && c.tty.foreground() == c.pid {
+	if !c.tty.exists() || c.pid == 0 {
+		return
+	}
+	if group := c.tty.foreground(); group == c.pid || group > 1 && errors.Is(syscall.Kill(-group, 0), syscall.ESRCH) {
 		c.tty.setForeground(syscall.Getpgrp())
 	}
 }

@@ -90,7 +90,8 @@ func (o order) start() (pid int, err error) {
 		attributes.Pgid = o.Group
 	}
 	pid, err = syscall.ForkExec(o.Path, o.Args, &syscall.ProcAttr{Env: os.Environ(), Files: []uintptr{0, 1, 2}, Sys: attributes})
-	// The terminal must not stop the watcher. Before the start, the command would have inherited both changes.
+	// The terminal must not stop the watcher, so it ignores stop signals and leaves redlock's group. It does so only now,
+	// because the command would have inherited both.
 	signal.Ignore(stopSignals...)
 	_ = syscall.Setpgid(0, 0) // see inheritsGroup
 	return pid, err
