@@ -342,6 +342,12 @@ func TestAStoppedJobIsReported(t *testing.T) {
 		s.enter(`locked sh -c 'timeout 600 prompt; exit'`)
 		s.expect("is stopped, and redlock keeps renewing the lock")
 	})
+	t.Run("with tostop, while an interactive shell has the terminal", func(t *testing.T) {
+		t.Parallel()
+		s := f.startBash(t)
+		s.enter(`stty tostop; locked bash --norc -ic 'sh -c "kill -STOP \$\$"; work; exit'`)
+		s.expect("is stopped, and redlock keeps renewing the lock")
+	})
 	t.Run("without a terminal", func(t *testing.T) {
 		t.Parallel()
 		p := f.shell(t, `echo $$; kill -STOP $$`, "--ttl", "4s", "--json")

@@ -84,10 +84,23 @@ func (t tty) inForegroundWithoutShell() bool {
 	return t.exists() && inSessionLeadersGroup() && t.foreground() == syscall.Getpgrp()
 }
 
+// isTakenBy reports whether one of the processes has moved the terminal from redlock's process group to its own, as an
+// interactive shell does.
+func (t tty) isTakenBy(list []processInfo) bool {
+	if !t.exists() {
+		return false
+	}
+	group := t.foreground()
+	return group != syscall.Getpgrp() && slices.ContainsFunc(list, func(p processInfo) bool { return p.group == group })
+}
+
 // checkStopped looks for processes that are stopped while redlock runs and renews the lock, so that no shell reports them.
 // When two calls in a row find one, it continues the process if it blocks the terminal, and otherwise reports it.
 func (c *child) checkStopped(log *runLog) {
 	checks, watched := map[int]int{}, c.left()
+	if c.tty.isTakenBy(watched) {
+		signal.Ignore(syscall.SIGTTOU) // under stty tostop, a message would stop redlock, and the running command would be killed
+	}
 	if c.tty.inForegroundWithoutShell() { // nobody else would continue a pager in redlock's pipeline
 		own := syscall.Getpgrp()
 		watched = slices.DeleteFunc(watched, func(p processInfo) bool { return p.group == own })
