@@ -215,6 +215,24 @@ func TestCronRefuses(t *testing.T) {
 	}
 }
 
+func TestCronRanges(t *testing.T) {
+	for line, same := range map[string]string{
+		"5-5/15 * * * *":    "5 * * * *",
+		"5/15 * * * *":      "5,20,35,50 * * * *",
+		"0 0 * feb-feb/2 *": "0 0 * 2 *",
+		"0 0 * * mon-sun":   "0 0 * * 1-7",
+		"0 0 * * Fri-SUN":   "0 0 * * 5,6,7",
+		"0 0 * * wed-sun/2": "0 0 * * 3,5,7",
+		"0 0 * * sun-sun":   "0 0 * * 0",
+		"0 0 * * sun-tue":   "0 0 * * 0,1,2",
+	} {
+		got, err := parseCron(line)
+		if want, _ := parseCron(same); err != nil || got != want {
+			t.Errorf("%q is %+v, %v; want the same as %q", line, got, err, same)
+		}
+	}
+}
+
 func TestMissed(t *testing.T) {
 	at := func(s float64) time.Time { return time.Unix(0, 0).Add(time.Duration(s * float64(time.Second))) }
 	tests := map[string]struct {

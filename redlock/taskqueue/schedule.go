@@ -48,8 +48,8 @@ const searchLimit = 9 * 366 * 24 * time.Hour
 
 // Cron parses a cron line of five fields: minute, hour, day of the month, month, and day of the week. Each field is *,
 // a number, a range a-b, any of these with a step /n, or a comma-separated list of them. Months and days of the week
-// may be English three-letter names; 7 is Sunday. If both day fields are restricted, a day that matches either of them
-// counts. @hourly, @daily, @weekly, @monthly and @yearly are also accepted.
+// may be English three-letter names; 0 and 7 are Sunday, so a range may begin or end with sun. If both day fields are
+// restricted, a day that matches either of them counts. @hourly, @daily, @weekly, @monthly and @yearly are also accepted.
 //
 // A nil location means UTC. When its clocks change for daylight saving, a daily task still runs once a day: a time that
 // occurs twice is due the first time only, and times that are skipped are due once, when the clocks go on. Only lines that
@@ -110,7 +110,7 @@ func parseField(text string, least, most int, names []string) (set uint64, err e
 			if n, err = strconv.Atoi(step); err != nil || n < 1 || n > most {
 				return 0, fmt.Errorf("step %.16q is not in [1, %d]", step, most)
 			}
-			if from == to {
+			if !strings.Contains(values, "-") {
 				to = most // 5/15 is 5-59/15
 			}
 		}
@@ -131,6 +131,9 @@ func parseRange(text string, least, most int, names []string) (from, to int, err
 	}
 	if to, err = parseValue(high, least, most, names); err != nil {
 		return 0, 0, err
+	}
+	if to < from && strings.EqualFold(high, weekdayNames[0]) {
+		to = most // mon-sun is 1-7
 	}
 	if to < from {
 		return 0, 0, fmt.Errorf("range %.16q runs backwards", text)
