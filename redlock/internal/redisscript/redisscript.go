@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -53,8 +54,24 @@ func (c Call) command(ctx context.Context, full bool) noRetryCmd {
 	return cmd
 }
 
+// While a Cluster slot moves, the server refuses calls with several keys with TRYAGAIN. Run repeats such a call after pauses
+// that double from firstPause to lastPause, half a second in total.
+const firstPause, lastPause = 4 * time.Millisecond, 256 * time.Millisecond
+
 // Run runs a call. If the server does not have the script yet, this takes a second command.
 func Run(ctx context.Context, client redis.UniversalClient, c Call) (any, error) {
+	raw, err := runOnce(ctx, client, c)
+	for pause := firstPause; pause <= lastPause && redis.HasErrorPrefix(err, "TRYAGAIN"); pause *= 2 {
+		select {
+		case <-ctx.Done():
+		case <-time.After(pause):
+		}
+		raw, err = runOnce(ctx, client, c)
+	}
+	return raw, err
+}
+
+func runOnce(ctx context.Context, client redis.UniversalClient, c Call) (any, error) {
 	raw, err := process(ctx, client, c.command(ctx, false))
 	if redis.HasErrorPrefix(err, "NOSCRIPT") {
 		raw, err = process(ctx, client, c.command(ctx, true))

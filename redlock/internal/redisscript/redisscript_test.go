@@ -7,6 +7,8 @@ import (
 	"io"
 	"net"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -36,5 +38,36 @@ func TestMayHaveRun(t *testing.T) {
 		if got := redisscript.MayHaveRun(tc.err); got != tc.want {
 			t.Errorf("%s: MayHaveRun(%v) = %v, want %v", name, tc.err, got, tc.want)
 		}
+	}
+}
+
+// A movingSlot is a client whose server refuses some commands with TRYAGAIN, and then runs them.
+type movingSlot struct {
+	redis.UniversalClient
+	refusals int
+}
+
+func (m *movingSlot) Process(_ context.Context, cmd redis.Cmder) error {
+	if m.refusals--; m.refusals >= 0 {
+		cmd.SetErr(tryAgainError{})
+	}
+	return cmd.Err()
+}
+
+type tryAgainError struct{}
+
+func (tryAgainError) Error() string { return "TRYAGAIN Multiple keys request during rehashing of slot" }
+func (tryAgainError) RedisError()   {}
+
+// Run waits for a slot that moves, but not for long, and the error then says that nothing was written.
+func TestRunWhileASlotMoves(t *testing.T) {
+	for refusals, fails := range map[int]bool{3: false, 100: true} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			_, err := redisscript.Run(t.Context(), &movingSlot{refusals: refusals}, redisscript.Call{})
+			if (err != nil) != fails || fails && redisscript.MayHaveRun(err) || time.Since(began) > time.Second {
+				t.Errorf("after %d refusals: %v in %v", refusals, err, time.Since(began))
+			}
+		})
 	}
 }
