@@ -120,10 +120,12 @@ func TestUserNeedsOnlyTheDocumentedRights(t *testing.T) {
 	}
 }
 
-// A user who lacks one of the rights gets an error, and nothing is written.
+// A user who lacks one of the rights gets an error, and nothing is written. No script touches a key that it does not declare.
 func TestAScriptThatFailsWritesNothing(t *testing.T) {
 	admin := client(t, &redis.Options{Addr: quorumtest.RedisServer(t).Addr()})
+	var tested []string
 	for name, call := range every() {
+		tested = append(tested, strings.ReplaceAll(name, " ", "_"))
 		t.Run(name, func(t *testing.T) {
 			if name == "hit" || name == "reserve" { // as the package's doc says, these leave something on older servers
 				quorumtest.NeedsRedis(t, 7, 0, "scripts that can ask for permissions")
@@ -135,6 +137,7 @@ func TestAScriptThatFailsWritesNothing(t *testing.T) {
 			})
 		})
 	}
+	scripttest.CoversAll(t, tested)
 }
 
 // The comment at the top of each script documents its arguments and replies.

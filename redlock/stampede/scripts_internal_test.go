@@ -3,6 +3,8 @@ package stampede
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"testing"
 	"time"
 
@@ -13,6 +15,7 @@ import (
 )
 
 // Redis does not roll back, so a script that fails, because its user may not run one of its commands, must not have written.
+// No script touches a key that it does not declare.
 func TestAScriptThatFailsWritesNothing(t *testing.T) {
 	admin := redis.NewClient(&redis.Options{Addr: quorumtest.RedisServer(t).Addr()})
 	t.Cleanup(func() { _ = admin.Close() })
@@ -31,9 +34,15 @@ func TestAScriptThatFailsWritesNothing(t *testing.T) {
 			_, err := d.fail(ctx, n, "5-mine", time.Minute, message{kind: msgFailed, body: []byte("boom")})
 			return err
 		},
+		"renew": func(ctx context.Context, d data) error {
+			renewed := make(chan error, 1)
+			d.renew(ctx, n, "5-mine", time.Minute, func(_ bool, err error) { renewed <- err })
+			return <-renewed
+		},
 		"put":        func(ctx context.Context, d data) error { return d.put(ctx, n, value, time.Minute) },
 		"invalidate": func(ctx context.Context, d data) error { return d.invalidate(ctx, n) },
 	}
+	scripttest.CoversAll(t, slices.Collect(maps.Keys(calls)))
 	for name, call := range calls {
 		t.Run(name, func(t *testing.T) {
 			prepare := func() error {

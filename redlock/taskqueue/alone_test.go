@@ -136,10 +136,14 @@ func useInspector(t *testing.T, i *taskqueue.Inspector, letter string) {
 }
 
 // The permissions in the package documentation are sufficient, and the server has nothing to complain about. All of them
-// are in docs/servers.md, or are those that a queue has always needed, so users of earlier versions have them.
+// are in docs/servers.md, or are those that a queue has always needed, so users of earlier versions have them. A program without
+// ordering keys, uniqueness keys and limits needs only the keys that the first releases documented.
 func TestTheDocumentedRightsAreSufficient(t *testing.T) {
 	admin := newClient(t)
-	user := []any{"ACL", "SETUSER", "worker", "on", ">secret", "resetkeys", "~tq:*", "resetchannels", "-@all"}
+	user := []any{"ACL", "SETUSER", "worker", "on", ">secret", "resetkeys", "resetchannels", "-@all"}
+	for key := range strings.FieldsSeq("tasks dead delayed fence cron schedules paused dedupe:* mover search:* process:*") {
+		user = append(user, "~tq:{mail}:"+key)
+	}
 	must(t, admin.Do(t.Context(), append(user, documentedRights(t)...)...).Err())
 	c := client(t, &redis.Options{Addr: admin.Options().Addr, Username: "worker", Password: "secret", DisableIdentity: true})
 	publish(t, c, "fails", taskqueue.MaxRetries(1), taskqueue.Dedupe("k", time.Minute))
@@ -162,7 +166,8 @@ func TestTheDocumentedRightsAreSufficient(t *testing.T) {
 	letters, err := i.Dead(t.Context(), "", 10)
 	must(t, err)
 	useInspector(t, i, letters[0].ID)
-	denied, err := admin.Do(t.Context(), "ACL", "LOG").Slice()
+	denied, err := admin.ACLLog(t.Context(), 100).Result()
+	denied = slices.DeleteFunc(denied, func(e *redis.ACLLogEntry) bool { return e.Object == turnsKey }) // the optional repair
 	if err != nil || len(denied) > 0 || log.String() != "" {
 		t.Errorf("the server has denied %v, %v; the log is %q", denied, err, log.String())
 	}

@@ -69,20 +69,34 @@ func codeError(code int64, a Attempt) error {
 }
 
 // Finish acknowledges an entry if the attempt is still the latest, and deletes it if no other group reads the stream.
-// A repeat does no harm: it returns [ErrSettled].
+// The next task with the same [OneAtATime] key can run at once. A repeat does no harm: it returns [ErrSettled].
 //
-// Errors: [ErrSettled]; [ErrAttemptLost]; [ErrUnknown], after which Finish can be called again.
-func (q *Queue) Finish(ctx context.Context, a Attempt) error { return q.runOne(ctx, finishScript, a) }
+// Errors: [ErrSettled]; [ErrAttemptLost]; [ErrCancelled]; [ErrUnknown], after which Finish can be called again.
+func (q *Queue) Finish(ctx context.Context, a Attempt) error {
+	return q.confirmIfCancelled(ctx, a, q.runOne(ctx, finishScript, a, "?")) // the script reads the entry's fields
+}
+
+// confirmIfCancelled returns err, the answer to an outcome. If the task was canceled, it first tells the server that the work
+// has ended. Should that fail, the task is given up after the visibility timeout.
+func (q *Queue) confirmIfCancelled(ctx context.Context, a Attempt, err error) error {
+	if errors.Is(err, ErrCancelled) {
+		_ = q.runOne(ctx, confirmScript, a)
+	}
+	return err
+}
 
 // Extend restarts the visibility timeout of an entry if the attempt is still the latest. Errors are those of
 // [Queue.Finish], and [ErrDeleted], which servers before Redis 7 leave to [Queue.Fail].
+//
+// After [ErrCancelled], stop the work, go on extending until it has stopped, and then call Finish, Fail or Release. Until
+// then the task keeps its [OneAtATime] key.
 func (q *Queue) Extend(ctx context.Context, a Attempt) error { return q.runOne(ctx, extendScript, a) }
 
 // Release gives a task back if the attempt is still the latest: it becomes a new entry at the end of the stream, for
 // the same group. This delivery does not count towards the maximum. A repeat does no harm. Errors are those of
 // [Queue.Finish].
 func (q *Queue) Release(ctx context.Context, a Attempt) error {
-	return q.runOne(ctx, releaseScript, a, 0, 0) // at once, and passed on as often as before
+	return q.confirmIfCancelled(ctx, a, q.runOne(ctx, releaseScript, a, 0, 0)) // at once, and passed on as often as before
 }
 
 // runOne runs a script for one attempt. more is what the script needs besides.
@@ -165,7 +179,8 @@ func (q *Queue) Fail(ctx context.Context, a Attempt, f Failure) (FailResult, err
 	if err != nil {
 		return 0, groupError(err, a)
 	}
-	return parseFailReply(raw, a)
+	result, err := parseFailReply(raw, a)
+	return result, q.confirmIfCancelled(ctx, a, err)
 }
 
 func (f Failure) validate(ctx context.Context, a Attempt, sharded bool) error {

@@ -1,10 +1,12 @@
 package taskqueue
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"maps"
-	"slices"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 )
@@ -33,84 +35,61 @@ func (r CancelResult) String() string {
 
 var cancelResults = [...]string{"not found", "cancelled", "interrupted"}
 
-// cancelledConsumer is the name under which the server keeps running tasks that were cancelled; see cancel.lua.
-const cancelledConsumer = "(cancelled)"
-
-// Cancel cancels the task with this [Task.ID], wherever it is: delayed, waiting for its turn or for a consumer, or running. With
-// several groups, it does so for all of them. A repeat does no harm.
+// Cancel cancels the task with this [Task.ID], wherever it is: delayed, waiting for its key or for a consumer, or running. With
+// several groups, it cancels the task for all of them. A repeat does no harm.
 //
-// It searches in steps, as [Inspector.Find], while the queue goes on. So it can miss a task that is both delayed for a retry and
-// due again during the search, and then returns [NotFound]: with retries that quick, call it again.
+// A running task keeps its [OneAtATime] key and its permit of [WithLimit] until its handler has returned or its process has
+// died. Its [Unique] key is free at once. Its [Dedupe] key stays taken until it expires, so use Unique, not Dedupe, for a task
+// that you may cancel and publish again.
+//
+// Cancel takes one round trip for a task that is delayed or waits for its key, and for a task without these options that no group
+// has finished or retried yet. Otherwise it searches the queue in short steps, and also finds a task that moves in the meantime.
 func (i *Inspector) Cancel(ctx context.Context, id string) (CancelResult, error) {
 	if err := configError(layer.CheckContext(ctx), checkKey("id", id)); err != nil {
 		return NotFound, err
 	}
-	result := NotFound
-	for moved := true; moved; {
-		places, err := i.placesOf(ctx, id)
-		if err != nil {
-			return result, err
-		}
-		moved = false
-		for _, p := range places {
-			found, err := i.cancel(ctx, p)
-			if result = max(result, found); err != nil {
-				return result, err
-			}
-			moved = moved || found == NotFound // one group's task may have, while another one's was cancelled
-		}
-	}
-	return result, nil
-}
-
-// A place is where a task was found: the ID of its entry or, if it is delayed, the text of the member.
-type place struct{ entry, delayed string }
-
-// placesOf returns where a task is. Retries are delayed, and come back to the stream when they are due. So it looks at the
-// delayed tasks before and after.
-func (i *Inspector) placesOf(ctx context.Context, id string) (places []place, err error) {
-	before, err := i.delayedMembers(ctx, id)
-	if err != nil {
-		return nil, err
-	}
-	entries, err := i.entriesOf(ctx, id)
-	if err != nil {
-		return nil, err
-	}
-	after, err := i.delayedMembers(ctx, id)
-	for _, m := range append(before, after...) {
-		if p := (place{delayed: m.text}); !slices.Contains(places, p) {
-			places = append(places, p)
-		}
-	}
-	for _, entry := range entries {
-		places = append(places, place{entry: entry})
-	}
-	return places, err
-}
-
-// entriesOf returns the IDs of a task's entries. A task only moves to later entries, so it looks at the first one first, and keeps
-// those that have gone since: Cancel finds that out, and looks again.
-func (i *Inspector) entriesOf(ctx context.Context, id string) (ids []string, err error) {
+	firstEntry := "-"
 	if checkID(id) == nil {
-		first, err := i.entries(ctx, i.names.tasks, []string{id})
-		if err != nil {
-			return nil, err
-		}
-		ids = slices.Collect(maps.Keys(first))
+		firstEntry = id // a task only moves to later entries
 	}
-	err = i.search(ctx, i.names.tasks, "+", fieldTask, id, func(found []string) error {
-		ids = append(ids, found...)
-		return nil
+	result, groups := NotFound, any(0)
+	err := scan(cancelScript, firstEntry, 2, func(cursors []any) (any, error) {
+		return i.runRaw(ctx, cancelScript, []string{i.names.tasks, i.names.delayed}, append(cursors, id, groups)...)
+	}, func(values []any) {
+		switch groups = values[1]; values[0] {
+		case int64(Cancelled):
+			result = max(result, Cancelled)
+		case int64(Interrupted):
+			result = Interrupted
+		}
 	})
-	return ids, err
+	return result, err
 }
 
-// cancel cancels the task at a place.
-func (i *Inspector) cancel(ctx context.Context, p place) (CancelResult, error) {
-	n, err := i.run(ctx, 1, cancelScript, []string{i.names.tasks, i.names.delayed}, cancelledConsumer, p.entry, p.delayed)
-	if n[0] < 0 || n[0] > int64(Interrupted) {
-		return NotFound, replyError(cancelScript.Name, n)
+// cancelledConsumer is the consumer that has the running tasks that were canceled. It also begins the names of their markers;
+// see canceled.lua.
+const cancelledConsumer = "(cancelled)"
+
+// isMarker reports whether a consumer stands for canceled tasks and not for a process.
+func isMarker(consumer string) bool { return strings.HasPrefix(consumer, cancelledConsumer) }
+
+// cancelledTasks returns the running tasks of a group that were canceled, by entry.
+func (i *Inspector) cancelledTasks(ctx context.Context, group string) (map[string]TaskInfo, error) {
+	consumers, err := i.consumers(ctx, group)
+	tasks := make(map[string]TaskInfo)
+	for _, c := range consumers {
+		if text, ok := strings.CutPrefix(c.Name, cancelledConsumer); ok {
+			fields := unpackFields(text)
+			tasks[fields["entry"]] = TaskInfo{ID: fields[fieldTask], Consumer: fields["consumer"], Idle: c.Idle}
+		}
 	}
-	return CancelResult(n[0]), err //nolint:gosec // it is in range
+	return tasks, err
+}
+
+// cancelledTask describes a pending entry that was canceled. marker is zero if an earlier version canceled it.
+func cancelledTask(group string, p redis.XPendingExt, marker TaskInfo) TaskInfo {
+	return TaskInfo{
+		ID: cmp.Or(marker.ID, p.ID), Entry: p.ID, Added: entryTime(p.ID), Cancelled: true,
+		Group: group, Consumer: cmp.Or(marker.Consumer, p.Consumer), Deliveries: int(p.RetryCount), Idle: min(cmp.Or(marker.Idle, p.Idle), p.Idle),
+	}
 }

@@ -1,44 +1,82 @@
--- cancel.lua: cancel a task, wherever it is.
+-- cancel.lua: make one step of the search for a task, and cancel every copy of the task that it finds.
 --
--- KEYS[1]  the newest token        ARGV[1]  token
--- KEYS[2]  stream                  ARGV[2]  name of the consumer that gets cancelled tasks
--- KEYS[3]  delayed tasks, sorted   ARGV[3]  id of the task's entry, '' if it is delayed
---                                  ARGV[4]  the delayed task
+-- KEYS[1]  the newest token              ARGV[1]  token
+-- KEYS[2]  stream                        ARGV[2...4]  cursors; see scan.lua
+-- KEYS[3]  delayed tasks, sorted         ARGV[5]  id of the task
+-- KEYS[4], KEYS[5]  see index.lua        ARGV[6]  for how many groups earlier steps have canceled it
 --
--- Returns {0}  it is not there: done, or moved
---         {1}  deleted; no consumer had it
---         {2}  a consumer has it. Its attempt is lost, and nobody can take the task over, as the entry is deleted. It stays
---              pending, until that consumer confirms it, or others notice that it is dead
+-- Returns {cursors, result, groups}  cursors is empty at the end, and groups is ARGV[6] for the next step. result is
+--                                    0  this step found nothing that waits or runs
+--                                    1  the task is deleted; no consumer had it
+--                                    2  a consumer has the task; see canceled.lua
 --         {-1, newest}
 --
--- Retry-safe: a repeat returns {0}.
-local stream, id = KEYS[2], ARGV[3]
-local fields, found
+-- Retry-safe: a repeat finds nothing.
+local stream, task = KEYS[2], ARGV[5]
+delayed = KEYS[3] -- commit removes members of it, also if the task is not in the index
 redis.call('XDEL', stream, '0-0') -- fails if the user may not
-groups_of(stream) -- so does this
-if id == '' then
-  fields, found = unpacked(ARGV[4]) or {}, redis.call('ZREM', KEYS[3], ARGV[4])
-else
-  fields = body(stream, id)
-  if not fields then
-    return {0}
-  end
-  for _, each in ipairs(groups_of(stream)) do
-    if (field(fields, 'group') or each[2]) == each[2] then
-      local pending, state = redis.call('XPENDING', stream, each[2], id, id, 1)[1], 0
-      if pending then
-        redis.call('XCLAIM', stream, each[2], ARGV[2], 0, id, 'RETRYCOUNT', pending[4], 'JUSTID')
-        state = 2
-      elseif less(each[8], id) then
-        state = 1 -- nobody has read it
-      end
-      found = math.max(found or 0, state)
+local all, done, result = #groups_of(stream), tonumber(ARGV[6]), 0
+
+local FINISHED, DELETED, RUNNING = 0, 1, 2
+
+-- cancel_entry returns the result for one entry. With several groups, the stream also has entries that are finished.
+local function cancel_entry(fields, id)
+  local state = all == 0 and DELETED or FINISHED
+  for _, group in ipairs(readers_of(stream, fields)) do
+    local pending = redis.call('XPENDING', stream, group[2], id, id, 1)[1]
+    if pending then
+      redis.call('XCLAIM', stream, group[2], CANCELED, 0, id, 'RETRYCOUNT', pending[4], 'JUSTID')
+      set_marker(stream, group[2], id, pending[2], fields)
+    end
+    if pending or is_unread(group, id) then
+      done, state = done + 1, math.max(state, pending and RUNNING or DELETED)
     end
   end
   redis.call('XDEL', stream, id)
+  return state
 end
-local turn = field(fields, 'turn')
-if turn and line_of(turn) then
-  follow(stream, line_of(turn))
+
+local function cancel_delayed(fields, member)
+  delayed_removals[member] = true
+  done = done + #readers_of(stream, fields)
+  return DELETED
 end
-return {found or 1}
+
+-- visit ends the search when no group can have another copy: each has at most one that it has not finished.
+local function visit(fields, location, member)
+  if location ~= task and field(fields, 'task') ~= task or member and delayed_removals[member] then
+    return false
+  end
+  local indexed = prepare(stream, fields)
+  local state = member and cancel_delayed(fields, member) or cancel_entry(fields, location)
+  result = math.max(result, state)
+  if indexed then
+    release_unique(fields, location)
+    if state == DELETED then
+      end_turn(fields, location, field(fields, 'group'))
+    end
+  end
+  return all > 0 and done >= all or all == 0 and not field(fields, 'group')
+end
+
+-- The id of a task that was published with a delay or a key ends with its due time or its place, so no search is needed
+-- while the task has not moved.
+local function cancel_unmoved()
+  local time = string.match(task, '^%a%-.*%-(%d+)$')
+  if not time then
+    return false
+  end
+  local score = #time == 16 and waiting_score(time) or time
+  for _, member in ipairs(redis.call('ZRANGEBYSCORE', delayed, score, score)) do
+    local fields = string.find(member, task, 1, true) and unpacked(member)
+    if fields and visit(fields, '@' .. score, member) then
+      return true
+    end
+  end
+  return false
+end
+
+local cursors = {ARGV[2], ARGV[3], ARGV[4]}
+local complete = cancel_unmoved() or scan(stream, delayed, cursors, task, visit)
+commit()
+return {complete and {} or cursors, result, done}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -107,78 +108,130 @@ func TestACancelledTaskIsNotTakenOver(t *testing.T) {
 	}
 }
 
-// A task is cancelled for all groups, also if one of them gives it back at that moment.
-func TestCancelWhatMoves(t *testing.T) {
-	c := newClient(t)
-	q, groups := newQueue(t, c), []string{"bills", "audit"}
-	createGroups(t, c, groups...)
-	id := publish(t, c, "task")
-	take := func() (attempts []taskqueue.Attempt) {
-		for _, group := range groups {
-			entries, err := q.Consume(t.Context(), taskqueue.ConsumeArgs{Stream: tasksKey, Group: group, Consumer: "one", Count: 10})
-			must(t, err)
-			for _, e := range entries {
-				if only := e.Fields["group"]; only == "" || only == group {
-					attempts = append(attempts, e.Attempt)
+// A canceled task keeps its key and its permit for as long as its handler runs, and the Inspector shows it.
+func TestProveACancelledTaskKeepsItsKeyAndPermit(t *testing.T) {
+	const timeout = 2 * time.Second
+	for name, tc := range map[string]struct {
+		key   taskqueue.PublishOption
+		limit int
+	}{"key": {key: taskqueue.OneAtATime("ada")}, "permit": {limit: 1}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newClient(t)
+			i, q := inspector(t, c), newQueue(t, c)
+			first := publish(t, c, "first", tc.key)
+			began, resume := make(chan string, 2), make(chan bool)
+			start(t, c, func(_ context.Context, task taskqueue.Task[string]) error {
+				began <- task.Payload
+				<-resume
+				return nil
+			}, taskqueue.WithLimit(tc.limit), taskqueue.WithVisibility(timeout), taskqueue.WithName("busy"), taskqueue.WithReclaim(timeout/4))
+			defer close(resume)
+			<-began
+			publish(t, c, "second", tc.key)
+			cancelTask(t, i, first, taskqueue.Interrupted)
+			time.Sleep(timeout)
+			await(t, "an extension", func() bool {
+				running, err := i.Running(t.Context(), taskqueue.DefaultGroup, 10)
+				if err != nil || len(running) != 1 || running[0].ID != first || !running[0].Cancelled || running[0].Consumer != "busy" {
+					t.Fatalf("Running = %+v, %v; want the canceled task", running, err)
 				}
+				return running[0].Idle < timeout/3
+			})
+			r, err := q.Reclaim(t.Context(), taskqueue.ReclaimArgs{
+				Stream: tasksKey, Group: taskqueue.DefaultGroup, Consumer: "other", DeadStream: deadKey, Visibility: timeout, Count: 9, MaxDeliveries: 9,
+			})
+			if err != nil || len(r.Deleted) > 0 || len(began) > 0 || stats(t, c).Groups[0].Consumers != 1 {
+				t.Errorf("Reclaim = %+v, %v, and the stats are %+v; want one consumer that keeps the task", r, err, stats(t, c))
 			}
-		}
-		return attempts
-	}
-	for _, a := range take() {
-		must(t, q.Release(t.Context(), a)) // from now on, each group has an entry of its own, besides the first one
-	}
-	attempts := take()
-	cancelTask(t, inspector(t, c), publish(t, c, "another"), taskqueue.Cancelled) // so that the server knows the script
-	moving := client(t, c.Options())
-	cancelled := 0
-	moving.AddHook(commandHook(func(ctx context.Context, cmd redis.Cmder, next redis.ProcessHook) error {
-		if slices.Contains(cmd.Args(), any("(cancelled)")) {
-			cancelled++
-		}
-		for cancelled == 3 && len(attempts) > 0 { // before the third entry is cancelled
-			if err := q.Release(ctx, attempts[0]); err != nil && !errors.Is(err, taskqueue.ErrCancelled) {
-				t.Error(err)
+			resume <- true
+			<-began
+			if consumers := c.XInfoConsumers(t.Context(), tasksKey, taskqueue.DefaultGroup).Val(); len(consumers) != 1 {
+				t.Errorf("the server still has the consumers %+v", consumers)
 			}
-			attempts = attempts[1:]
-		}
-		return next(ctx, cmd)
-	}))
-	cancelTask(t, inspector(t, moving), id, taskqueue.Interrupted)
-	if again := take(); len(again) > 0 {
-		t.Errorf("after Cancel, %+v are delivered", again)
+		})
 	}
 }
 
-// A task is cancelled although it is given back, and so gets another entry, after any step of the search for it.
-func TestCancelWhatMovesDuringTheSearch(t *testing.T) {
-	c := newClient(t)
-	q := newQueue(t, c)
-	take := func() []taskqueue.Entry {
-		entries, err := q.Consume(t.Context(), taskqueue.ConsumeArgs{Stream: tasksKey, Group: "workers", Consumer: "one", Count: 1})
-		must(t, err)
-		return entries
-	}
-	for before := range 2 { // how often it was given back before: only its first entry has its ID
-		for step := range 6 {
-			id := publish(t, c, "task")
-			for range before {
-				must(t, q.Release(t.Context(), take()[0].Attempt))
+// commandsOf returns how many commands the server runs during do, including those of scripts.
+func commandsOf(t *testing.T, c *redis.Client, do func()) int {
+	t.Helper()
+	must(t, c.ConfigResetStat(t.Context()).Err())
+	do()
+	total, err := strconv.Atoi(c.InfoMap(t.Context(), "stats").Item("Stats", "total_commands_processed"))
+	must(t, err)
+	return total
+}
+
+// Cancel does not search for a task that is where Publish put it.
+func TestCancelDoesNotScan(t *testing.T) {
+	for _, groups := range [][]string{nil, {"bills"}, {"bills", "audit"}} {
+		c, key := newClient(t), taskqueue.OneAtATime("ada")
+		createGroups(t, c, groups...)
+		var ids []string
+		for range 2 {
+			for _, option := range []taskqueue.PublishOption{nil, key} {
+				_, err := producer(t, c).PublishMany(t.Context(), make([]string, taskqueue.MaxCount), option)
+				must(t, err)
 			}
-			attempt, moving, steps := take()[0].Attempt, client(t, c.Options()), 0
-			must(t, moving.Ping(t.Context()).Err()) // the commands that open a connection are no steps
-			moving.AddHook(commandHook(func(ctx context.Context, cmd redis.Cmder, next redis.ProcessHook) error {
-				err := next(ctx, cmd)
-				if steps++; steps == step+1 {
-					_ = q.Release(ctx, attempt) // it may be cancelled by now
-				}
-				return err
-			}))
-			got, err := inspector(t, moving).Cancel(t.Context(), id)
-			must(t, err)
-			if again := take(); got == taskqueue.NotFound || len(again) > 0 {
-				t.Errorf("given back %d times, and after step %d: Cancel = %v, and %+v are delivered", before, step, got, again)
+			ids = append(ids, publish(t, c, "plain"), publish(t, c, "waits", key), publish(t, c, "delayed", taskqueue.Delay(time.Hour)))
+		}
+		for _, id := range ids {
+			if n := commandsOf(t, c, func() { cancelTask(t, inspector(t, c), id, taskqueue.Cancelled) }); n > 20 {
+				t.Errorf("with the groups %q, canceling %s takes %d commands", groups, id, n)
 			}
 		}
 	}
+}
+
+// Cancel finds a task that moves between the stream and the delayed tasks before every step of the search.
+func TestCancelWhatMoves(t *testing.T) {
+	for phase := range 4 {
+		c := newClient(t)
+		steps := taskqueue.Steps{Client: c, Queue: queue}
+		id := publish(t, c, "task")
+		attempt := takeAs(t, c, "one")
+		for range 3 * (phase / 2) { // the search of the stream takes several steps
+			_, err := producer(t, c).PublishMany(t.Context(), make([]string, taskqueue.MaxCount))
+			must(t, err)
+		}
+		must(t, c.XGroupSetID(t.Context(), tasksKey, taskqueue.DefaultGroup, "$").Err())
+		delayMany(t, c, 2500, 4e12) // so does the search of the delayed tasks, in which these come before the task
+		moves := 0
+		move := func() {
+			if moves++; moves%2 == 1 {
+				must(t, steps.Later(t.Context(), 100*365*24*time.Hour, attempt))
+				return
+			}
+			must(t, c.ZAdd(t.Context(), delayedKey, redis.Z{Score: 1, Member: c.ZRange(t.Context(), delayedKey, -1, -1).Val()[0]}).Err())
+			must(t, steps.Promote(t.Context()))
+			attempt = takeAs(t, c, "one")
+		}
+		cancelTask(t, inspector(t, c), "none", taskqueue.NotFound) // so that the server knows the script
+		for range phase % 2 {
+			move()
+		}
+		moving := client(t, c.Options())
+		moving.AddHook(commandHook(func(ctx context.Context, cmd redis.Cmder, send redis.ProcessHook) error {
+			if slices.Contains(cmd.Args(), any(id)) {
+				move()
+			}
+			return send(ctx, cmd)
+		}))
+		if got, err := inspector(t, moving).Cancel(t.Context(), id); got == taskqueue.NotFound || err != nil {
+			t.Errorf("phase %d: Cancel = %v, %v after %d moves", phase, got, err, moves)
+		}
+	}
+}
+
+// Cancel finds a retried task behind many delayed ones, also among others with the same due time.
+func TestCancelSearchesAllDelayedTasks(t *testing.T) {
+	c := newClient(t)
+	for n := range 3 {
+		delayMany(t, c, 2500*(3-n), float64(4e12-n)) // the lowest numbers get the earliest time
+	}
+	for _, id := range []string{"d-0", "d-2499", "d-2500", "d-7499"} {
+		cancelTask(t, inspector(t, c), id, taskqueue.Cancelled)
+	}
+	cancelTask(t, inspector(t, c), "d-0", taskqueue.NotFound)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -92,6 +93,26 @@ func TestProveAClockThatIsSetBack(t *testing.T) {
 	<-time.After(200 * time.Millisecond) // in which it would run
 	if l.count("during the pause") != 0 {
 		t.Error("it runs tasks of a queue that is paused")
+	}
+}
+
+// After the server's clock was set back, neither a retry nor a canceled task of a dead consumer blocks its key for that long.
+func TestProveKeysAfterAClockThatIsSetBack(t *testing.T) {
+	c, clock := clockedClient(t, time.Hour)
+	canceled := publish(t, c, "canceled", taskqueue.OneAtATime("ada"))
+	takeAs(t, c, "dead")
+	cancelTask(t, inspector(t, c), canceled, taskqueue.Interrupted)
+	publish(t, c, "retried", taskqueue.OneAtATime("bob"), taskqueue.Unique("k"))
+	must(t, taskqueue.Steps{Client: c, Queue: queue}.Later(t.Context(), 200*time.Millisecond, takeAs(t, c, "one")))
+	for _, key := range []string{"ada", "bob"} {
+		publish(t, c, "next of "+key, taskqueue.OneAtATime(key))
+	}
+	must(t, clock.Step(-time.Hour))
+	var l log
+	start(t, c, l.payloads, taskqueue.WithVisibility(time.Second))
+	await(t, "all tasks", func() bool { return len(l.all()) == 3 && c.Exists(t.Context(), turnsKey).Val() == 0 })
+	if ran := l.all(); slices.Index(ran, "retried") > slices.Index(ran, "next of bob") {
+		t.Errorf("the tasks ran in the order %q", ran)
 	}
 }
 

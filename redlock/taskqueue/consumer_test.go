@@ -230,8 +230,16 @@ func TestAFullServerIsDrained(t *testing.T) {
 		publish(t, c, task)
 	}
 	later := publish(t, c, "later")
-	must(t, c.XGroupCreate(t.Context(), tasksKey, taskqueue.DefaultGroup, "0").Err())
-	must(t, c.ConfigSet(t.Context(), "maxmemory", "1").Err())
+	for range 2 {
+		publish(t, c, "keyed", taskqueue.OneAtATime("ada"))
+	}
+	publish(t, c, "unique", taskqueue.Unique("k"))
+	must(t, c.ConfigSet(t.Context(), "maxmemory", "1").Err()) // there is no group yet
+	for _, option := range []taskqueue.PublishOption{taskqueue.OneAtATime("ada"), taskqueue.OneAtATime("bob"), taskqueue.Unique("other")} {
+		if _, err := producer(t, c).Publish(t.Context(), "too many", option); err == nil {
+			t.Error("a full server accepts a task")
+		}
+	}
 	start(t, c, func(_ context.Context, task taskqueue.Task[string]) error {
 		switch {
 		case task.Payload == "bad":
@@ -245,7 +253,7 @@ func TestAFullServerIsDrained(t *testing.T) {
 	}, taskqueue.WithHooks(l.hooks()))
 	await(t, "all outcomes", func() bool {
 		s := stats(t, c)
-		return s.Entries == 0 && s.Delayed == 0 && s.Dead == 1 && l.count("done "+later) == 1
+		return s.Entries+s.Delayed+s.InTurn == 0 && s.Dead == 1 && l.count("done "+later) == 1
 	})
 	if l.count("error settle")+l.count("error move") > 0 {
 		t.Errorf("log %q, want no outcome refused", l.all())

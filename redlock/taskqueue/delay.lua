@@ -2,11 +2,23 @@
 --
 -- delay adds an entry with the amended fields to the delayed tasks, and returns when it is due. The field delay, with the
 -- delay and that time, tells later whether the server's clock was set back; see redelay.lua.
-local function delay(delayed, fields, set, pause)
-  local due = string.format('%.0f', milliseconds() + pause)
+local function delay(key, fields, set, pause)
+  local time, turn = milliseconds() + pause, field(fields, 'turn')
+  while key == delayed and turn and #groups_of(tasks) > 1 do -- in a shared line, each group needs a location of its own
+    local member = '[' .. turn_member(turn, location_at(time))
+    if #members(member, member, 1) == 0 then
+      break
+    end
+    time = time + 1
+  end
+  local due = string.format('%.0f', time)
   set[#set + 1] = 'delay'
   set[#set + 1] = string.format('%.0f %s', tonumber(pause), due)
-  note(delayed, fields, '@' .. due)
-  redis.call('ZADD', delayed, due, pack(amended(fields, set)))
+  fields = amended(fields, set)
+  local ms, number = split(field(fields, 'task'))
+  if ms and not field(fields, 'published_us') then -- the id of the task's first entry says when it was published
+    fields = stamped(fields, ms * 1000 + math.min(tonumber(number), 999))
+  end
+  store(key, due, fields)
   return due
 end

@@ -1,7 +1,6 @@
 package taskqueue
 
 import (
-	"cmp"
 	"context"
 	"time"
 
@@ -9,7 +8,6 @@ import (
 
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice"
-	"github.com/quorumlock/quorumlock/redlock/internal/redisscript"
 )
 
 // promoteBatch is how many delayed tasks one script call moves.
@@ -22,8 +20,7 @@ type promoter struct {
 	first    string    // the first delayed task when promote last looked
 	firstDue time.Time // when first is due; zero if there is none
 
-	sweep string    // where to continue with sweep.lua
-	swept time.Time // when it was last at the end
+	repairer repairer
 
 	unchecked bool  // the server's clock may have been set back since some of the tasks were added
 	checked   int64 // how many of the last ones were looked at
@@ -37,8 +34,8 @@ func (p *promoter) promote(stop, ctx context.Context) (commands int, err error) 
 	if err != nil {
 		return 1, commandError("look at", p.names.delayed, err)
 	}
-	inTurn, err := p.follow(ctx, head)
-	if err != nil {
+	inTurn := len(head) > 0 && head[0].Score < 0
+	if err := p.repairer.step(ctx, p.client, p.names.tasks, inTurn); err != nil {
 		return 2, err
 	}
 	if len(head) == 0 {
@@ -49,10 +46,15 @@ func (p *promoter) promote(stop, ctx context.Context) (commands int, err error) 
 	if !inTurn && first == p.first && time.Now().Before(p.firstDue) {
 		return 1, nil
 	}
+	return 2, p.moveDue(stop, ctx, first)
+}
+
+// moveDue runs promote.lua until no task is due or stop has ended. first is the first delayed task before that.
+func (p *promoter) moveDue(stop, ctx context.Context, first string) error {
 	for {
 		n, err := p.run(ctx, 2, promoteScript, []string{p.names.delayed, p.names.tasks, p.names.dead}, promoteBatch)
 		if err != nil {
-			return 2, err
+			return err
 		}
 		moved, wait := n[0], n[1]
 		if (moved == promoteBatch || moved > 0 && wait == 0) && stop.Err() == nil {
@@ -65,33 +67,14 @@ func (p *promoter) promote(stop, ctx context.Context) (commands int, err error) 
 				p.first = first
 			}
 		}
-		return 2, nil
+		return nil
 	}
-}
-
-// follow lets the next tasks in where a turn is over, in some of the lines, and reports whether the first delayed task waits for its
-// turn. If none does, it deletes the turns that are over, once in DefaultHousekeeping. That may be refused: a user of earlier
-// versions lacks the right, and an old server the command.
-func (p *promoter) follow(ctx context.Context, head []redis.Z) (inTurn bool, err error) {
-	inTurn = len(head) > 0 && head[0].Score < 0
-	if !inTurn && time.Since(p.swept) < DefaultHousekeeping {
-		return false, nil
-	}
-	raw, err := run(ctx, p.client, redisscript.Call{Script: sweepScript, Keys: []string{p.names.tasks}, Args: []any{cmp.Or(p.sweep, "-")}})
-	p.sweep, _ = raw.(string)
-	switch {
-	case p.sweep == "-":
-		p.swept = time.Now()
-	case !inTurn && isServerError(err):
-		p.swept, err = time.Now().AddDate(0, 0, 1), nil
-	}
-	return inTurn, err
 }
 
 // redelay lets up to a thousand delayed tasks begin their delay again if the server's clock was set back since they were added.
 // After an error it looks at them again the next time.
 func (p *promoter) redelay(ctx context.Context) {
-	n, err := p.run(ctx, 2, redelayScript, []string{p.names.delayed}, p.checked)
+	n, err := p.run(ctx, 2, redelayScript, []string{p.names.delayed, p.names.tasks}, p.checked)
 	if err == nil {
 		p.unchecked, p.checked = n[0] != 0, n[1]
 	}

@@ -7,8 +7,9 @@
 // needs none. An [Inspector] examines the queue and handles dead letters. [Queue] has the individual steps, for
 // programs with their own loops.
 //
-// If the tasks of a queue have different payloads, [WithKind] tells them apart. [OneAtATime] lets those with the same key take
-// turns, [WithLimit] limits how many run at once on all machines, and [Inspector.Cancel] cancels one.
+// If the tasks of a queue have different payloads, [WithKind] tells them apart. [OneAtATime] runs tasks with the same key in
+// order, [Unique] skips a task that is already queued, [WithLimit] limits how many run at once on all machines, and
+// [Inspector.Cancel] cancels one.
 //
 // # Guarantee
 //
@@ -25,7 +26,7 @@
 // [ErrUnknown] and [Dedupe].
 //
 // Maintenance is fenced: its scripts carry the token of the leader's term, and a leader is rejected once a newer one has
-// acted on the queue. Only letting in a task whose turn has come needs no token. Each tick of a schedule adds exactly one
+// acted on the queue. Only repairing the index of keys needs no token. Each tick of a schedule adds exactly one
 // task, even when the leader changes.
 //
 // # Figures
@@ -67,6 +68,10 @@
 // Persistence with appendfsync always, and WAIT where needed, make that less likely. The server must not evict keys
 // (maxmemory-policy noeviction). Only the leader's lock has a quorum.
 //
+// Every script declares all keys that it touches, so a Cluster slot can move under load. The server refuses most scripts with
+// TRYAGAIN until the move is complete. Consumers keep their tasks and try again; other calls return the error after half a
+// second.
+//
 // If a process is paused for longer than the visibility timeout, a handler may run twice for one task, and both runs
 // may overlap for a moment. What handlers write elsewhere should be idempotent: [Task.ID] is the same each time.
 //
@@ -77,8 +82,15 @@
 //
 // Tasks without a key are not ordered, because of retries, releases and parallel workers. Those with one are stored for
 // each group that exists; a group that is created later gets none of them. Before there is any group, they are for all
-// groups, and the next one runs when all have done it. If a consumer dies, or a [Queue] ends a task, the next one with
-// its key may be late by some seconds, and by one more for every hundred keys that wait.
+// groups, and the next one runs when all have done it; a group that is created later gets the remaining ones, in order. After
+// a plain XACK or [Queue.Ack], the next task with the key waits for a Consumer or a Maintainer to notice: about a second, and one
+// more for every hundred keys that wait.
+//
+// A task with a key costs the server about five times as much as a plain task, mostly in Lua. With twenty keys and empty
+// handlers, a full queue drains at a quarter of the rate without keys (BenchmarkKeys).
+//
+// Each group passes over the copies of all other groups, and each copy names them. So with G groups, a handler call for a task
+// with a key takes about G + 3 commands, and the task's size on the server grows with G squared (TestProveTheCostOfGroups).
 //
 // A payload has at most 8 MiB, as scripts copy it, and a batch 512 MiB.
 //
@@ -95,9 +107,9 @@
 //
 // A queue Q uses tq:{Q}:tasks, a stream with the fields payload, timestamp (Unix seconds) and retry_count; tq:{Q}:dead,
 // a stream of dead letters; tq:{Q}:delayed, a sorted set; tq:{Q}:fence, the newest leader's token; tq:{Q}:cron, a hash
-// of last ticks; tq:{Q}:schedules, a hash that reveals changed schedules; tq:{Q}:turns and tq:{Q}:permits:G,
-// sorted sets for tasks with a key, and for the consumers of a group G with a limit; tq:{Q}:paused; and tq:{Q}:dedupe:K for each key
-// K, with a TTL. Consumers tell each other what they do in tq:{Q}:mover, tq:{Q}:search:... and tq:{Q}:process:..., which
+// of last ticks; tq:{Q}:schedules, a hash that reveals changed schedules; tq:{Q}:turns, a sorted set, the index of
+// tasks with the option [OneAtATime] or [Unique]; tq:{Q}:permits:G, a sorted set for the consumers of a group G with a limit;
+// tq:{Q}:paused; and tq:{Q}:dedupe:K for each key K, with a TTL. Consumers tell each other what they do in tq:{Q}:mover, tq:{Q}:search:... and tq:{Q}:process:..., which
 // expire. [WithPrefix] replaces tq:. The braces keep all of them in one Cluster slot. The server runs Redis 6.2 or later.
 //
 // # Permissions
@@ -105,7 +117,8 @@
 // A Redis user needs these commands on the keys of the queue. A Consumer whose user may not run GET, SET, ZRANGE,
 // ZRANGEBYSCORE and ZREM leaves delayed tasks to others, and says so in the log. With +object, a Maintainer that waits also
 // notices if the leader works on another server. Without +xinfo, whatever concerns tasks with a key fails and says so. For a
-// Maintainer, that holds up other delayed tasks, too.
+// Maintainer, that holds up other delayed tasks, too. Access to tq:{Q}:turns is needed only if the queue has tasks with the
+// option OneAtATime or Unique, and then by all of its programs.
 //
 //	+hello +client|id +client|unblock +eval +evalsha +time +exists +pttl +get +set +setnx +del +hget +hset
 //	+zadd +zcard +zrange +zrangebyscore +zrem +zscan
@@ -135,8 +148,9 @@
 //	          skip.lua for what another group has retried
 //	retry     fail.lua adds the task again, at once or as a delayed one, which promote.lua moves to the stream when it
 //	          is due; after the last retry it adds a dead letter
-//	turns     a task with a key waits among the delayed ones, until follow.lua or sweep.lua sees that the one before it has
-//	          ended; see turns.lua
+//	order     a task with an ordering key waits among the delayed ones (turns.lua), until the script that ends its
+//	          predecessor admits it (advance.lua). sweep.lua repairs the index if no such script has run
+//	cancel    cancel.lua deletes the task; if a consumer has it, confirm.lua frees its key when the handler has returned
 //
 // In the meantime extendLoop keeps the task from other consumers, until the server has its outcome.
 package taskqueue

@@ -121,9 +121,14 @@ func (e *engine) closeReady() {
 	}
 }
 
-// release gives a job back to the stream.
+// release gives a job back to the stream. An entry for another group is passed over instead, or this group would get a
+// second copy of the task.
 func (e *engine) release(j *job) {
 	e.jobs.skip(j)
+	if j.forOtherGroup() {
+		e.outcomes <- outcome{job: j, ending: otherGroup}
+		return
+	}
 	e.outcomes <- outcome{job: j, ending: released}
 }
 

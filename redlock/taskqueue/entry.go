@@ -15,6 +15,9 @@ const (
 	fieldTask       = "task"               // the ID of its first entry, if that was another one
 	fieldKey        = "key"                // what its publisher gave to OneAtATime, missing if there is no key
 	fieldTurn       = "turn"               // where a task with a key stands, see turns.lua
+	fieldUnique     = "unique_key"         // what its publisher gave to Unique, missing if there is no such key
+	fieldPublished  = "published_us"       // when it was published by the server's clock, if its task ID may not be an entry ID
+	fieldReady      = "ready_ms"           // when it was first due or was requeued, missing if it was due when it was published
 	fieldGroup      = "group"              // the only group that a retried task is for
 	fieldMaxRetries = "max_retries"        // overrides the consumer's maximum of retries
 	fieldEarlier    = "earlier_deliveries" // how often it was delivered under earlier entry IDs, to consumers that died
@@ -73,10 +76,14 @@ func count(text string) int {
 // lastSecond is the end of the year 9999. Some formats cannot represent later times.
 const lastSecond = 253402300799
 
-func seconds(text string) time.Time {
+func seconds(text string) time.Time { return parseTime(text, time.Second) }
+
+// parseTime parses a number of units since 1970, and truncates it to milliseconds. It returns zero if the text is invalid.
+func parseTime(text string, unit time.Duration) time.Time {
+	perSecond := int64(time.Second / unit)
 	n, err := strconv.ParseInt(text, 10, 64)
-	if err != nil || n < 0 || n > lastSecond {
+	if err != nil || n < 0 || n/perSecond > lastSecond {
 		return time.Time{}
 	}
-	return time.Unix(n, 0)
+	return time.Unix(n/perSecond, n%perSecond*int64(unit)).Truncate(time.Millisecond)
 }

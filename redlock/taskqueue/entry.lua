@@ -117,6 +117,20 @@ local function addressed(stream, fields)
   return without(without(fields, 'group'), 'turn')
 end
 
+-- readers_of returns the groups that run a task: the one that it is for or, if there is no such group, those that have not got
+-- the task by themselves.
+local function readers_of(stream, fields)
+  local owner, readers = field(fields, 'group'), {}
+  for _, each in ipairs(groups_of(stream)) do
+    if each[2] == owner then
+      return {each}
+    elseif not field(fields, 'other_group:' .. each[2]) then
+      readers[#readers + 1] = each
+    end
+  end
+  return readers
+end
+
 -- earlier returns how often the task was delivered under earlier entry ids, to consumers that died.
 local function earlier(fields)
   return tonumber(field(fields, 'earlier_deliveries') or 0) or 0
@@ -125,7 +139,7 @@ end
 -- settle acknowledges entries, and deletes them if there is no other group.
 local function settle(stream, group, ...)
   redis.call('XACK', stream, group, ...)
-  if #redis.call('XINFO', 'GROUPS', stream) == 1 then
+  if #groups_of(stream) == 1 then
     redis.call('XDEL', stream, ...)
   end
 end

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -33,20 +32,28 @@ func sendBills(ctx context.Context, data *redis.Client, bills ...Bill) error {
 	return nil
 }
 
-// bookBills books bills until ctx ends: at most three at a time on all machines, and at most a hundred in a minute.
+// bookBills books bills until ctx ends: at most three at a time on all machines, and at most a hundred in a second.
 func bookBills(ctx context.Context, data *redis.Client, book func(Bill) error) error {
 	recipes, err := atomic.New(data)
 	if err != nil {
 		return err
 	}
 	consumer, err := taskqueue.NewConsumer(data, "bills", func(ctx context.Context, task taskqueue.Task[Bill]) error {
-		_, err := recipes.Hit(ctx, "bookings", 100, time.Minute)
-		if full, ok := errors.AsType[*atomic.LimitError](err); ok {
-			return taskqueue.Later(full.RetryAfter)
-		} else if err != nil {
-			return err
+		for {
+			_, err := recipes.Hit(ctx, "bookings", 100, time.Second)
+			if err == nil {
+				return book(task.Payload)
+			}
+			full, ok := errors.AsType[*atomic.LimitError](err)
+			if !ok {
+				return err
+			}
+			select {
+			case <-time.After(full.RetryAfter):
+			case <-ctx.Done():
+				return ctx.Err()
+			}
 		}
-		return book(task.Payload)
 	}, taskqueue.WithLimit(3))
 	if err != nil {
 		return err
@@ -54,38 +61,44 @@ func bookBills(ctx context.Context, data *redis.Client, book func(Bill) error) e
 	return consumer.Run(ctx)
 }
 
-// Let the tasks of a customer run one after the other, three tasks at once, and a hundred in a minute.
+// Let the tasks of a customer run one after the other, three tasks at once, and a hundred in a second.
 func ExampleOneAtATime() {
 	client, done := exampleClient()
 	defer done()
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	recipes, _ := atomic.New(client)
-	for range 98 { // so many bills were booked in this minute
-		_, _ = recipes.Hit(ctx, "bookings", 100, time.Minute)
-	}
 	if err := sendBills(ctx, client, Bill{"ada", 1}, Bill{"ada", 2}, Bill{"ada", 3}); err != nil {
 		fmt.Println(err)
 		return
 	}
-	var worker sync.WaitGroup
-	worker.Go(func() {
-		_ = bookBills(ctx, client, func(b Bill) error {
-			fmt.Println("bill", b.Number, "of", b.Customer)
-			return nil
-		})
-	})
-	inspector, _ := taskqueue.NewInspector(client, "bills")
-	for {
-		if stats, err := inspector.Stats(ctx); err != nil || stats.Delayed == 1 {
-			fmt.Println("the third one waits for the next minute", err)
-			break
+	_ = bookBills(ctx, client, func(b Bill) error {
+		fmt.Println("bill", b.Number, "of", b.Customer)
+		if b.Number == 3 {
+			stop()
 		}
-	}
-	stop()
-	worker.Wait()
+		return nil
+	})
 	// Output:
 	// bill 1 of ada
 	// bill 2 of ada
-	// the third one waits for the next minute <nil>
+	// bill 3 of ada
+}
+
+// Reindex a customer, unless that is already waiting or running.
+func ExampleUnique() {
+	client, done := exampleClient()
+	defer done()
+	producer, err := taskqueue.NewProducer[string](client, "reindex")
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	for _, customer := range []string{"ada", "bob", "ada"} {
+		receipt, err := producer.Publish(context.Background(), customer, taskqueue.Unique(customer))
+		fmt.Println(customer, "skipped:", receipt.Already, err)
+	}
+	// Output:
+	// ada skipped: false <nil>
+	// bob skipped: false <nil>
+	// ada skipped: true <nil>
 }

@@ -9,10 +9,15 @@
 --          0  not pending any more
 --         -1  delivered again
 --          4  it was deleted from the stream, which XCLAIM notices since Redis 7: it is not pending any more
---          5  cancelled
+--          5  cancelled. The task keeps its ordering key and its permit for another visibility timeout
 --
 -- Retry-safe: a repeat extends once more.
-local codes, claim = owned(KEYS[1], ARGV[1], ARGV[2])
+local codes, claim = owned(KEYS[1], ARGV[1], ARGV[2], 2)
+for i, code in ipairs(codes) do
+  if code == 5 then
+    set_marker(KEYS[1], ARGV[1], ARGV[2 * i + 1], ARGV[2], {})
+  end
+end
 if #claim > 0 then
   local asked = #claim
   claim[#claim + 1] = 'JUSTID'

@@ -5,7 +5,7 @@
 -- KEYS[2]  stream for retries      ARGV[2]  consumer
 -- KEYS[3]  stream of dead letters  ARGV[3]  entry id
 -- KEYS[4]  delayed tasks, sorted   ARGV[4]  delivery count
---                                  ARGV[5]  maximum of retries
+-- KEYS[5], KEYS[6]  see index.lua  ARGV[5]  maximum of retries
 --                                  ARGV[6]  delay in milliseconds
 --                                  ARGV[7]  reason not to retry, '' to retry
 --                                  ARGV[8]  text of the error
@@ -31,6 +31,7 @@ if not fields then
 end
 
 rehearse(stream, group)
+leave(stream, fields, id, group)
 local retries = tonumber(field(fields, 'retry_count') or 0) or 0
 local reason = ARGV[7]
 if reason == '' and retries >= tonumber(ARGV[5]) then
@@ -53,5 +54,6 @@ else
     reply = {1, append(KEYS[2], amended(fields, set))}
   end
 end
+commit()
 settle(stream, group, id)
 return reply

@@ -297,8 +297,7 @@ func (f *fetcher) admit(jobs []*job, sent clock.Instant) {
 	for _, j := range f.register(jobs, sent) {
 		switch {
 		case j.forOtherGroup():
-			f.jobs.skip(j)
-			f.outcomes <- outcome{job: j, ending: otherGroup}
+			f.release(j)
 		case f.jobs.hasOtherSuspect(j):
 			f.jobs.skip(j)
 			f.outcomes <- outcome{job: j, ending: released, pause: min(f.cfg.reclaim, DefaultReclaim)}

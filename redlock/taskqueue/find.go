@@ -62,24 +62,9 @@ func (i *Inspector) findTasks(ctx context.Context, id string) ([]TaskInfo, error
 	return tasks, nil
 }
 
-// findDelayed returns the delayed tasks with that ID.
-func (i *Inspector) findDelayed(ctx context.Context, id string) (tasks []TaskInfo, err error) {
-	members, err := i.delayedMembers(ctx, id)
-	for _, m := range members {
-		tasks = append(tasks, m.task)
-	}
-	return tasks, err
-}
-
-// A delayedMember is a delayed task as it is stored, and as it is shown.
-type delayedMember struct {
-	text string
-	task TaskInfo
-}
-
-// delayedMembers returns the delayed tasks with an ID. The server compares the members, as a search would have to fetch all of
+// findDelayed returns the delayed tasks with an ID. The server compares the members, as a search would have to fetch all of
 // them.
-func (i *Inspector) delayedMembers(ctx context.Context, id string) (found []delayedMember, err error) {
+func (i *Inspector) findDelayed(ctx context.Context, id string) (found []TaskInfo, err error) {
 	pattern := "*" + globQuote(pack(fieldTask, id)) + "*"
 	seen := make(map[string]bool) // ZSCAN may return a member twice
 	for cursor := uint64(0); ; {
@@ -91,7 +76,7 @@ func (i *Inspector) delayedMembers(ctx context.Context, id string) (found []dela
 			due, _ := strconv.ParseFloat(members[at+1], 64)
 			if t := delayedTask(members[at], due); t.ID == id && !seen[members[at]] { // not just a payload with that text
 				seen[members[at]] = true
-				found = append(found, delayedMember{members[at], t})
+				found = append(found, t)
 			}
 		}
 		if cursor = next; cursor == 0 {

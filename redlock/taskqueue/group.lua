@@ -8,6 +8,7 @@
 --         {-1, newest}
 --
 -- Retry-safe.
+redis.pcall('XACK', KEYS[2], ARGV[2], '0-0') -- changes nothing. After a write, a server that is out of memory accepts others
 local created = redis.pcall('XGROUP', 'CREATE', KEYS[2], ARGV[2], ARGV[3], 'MKSTREAM')
 if not created.err then
   return {1}

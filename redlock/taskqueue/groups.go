@@ -7,6 +7,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
+	"github.com/quorumlock/quorumlock/redlock/internal/redisscript"
 )
 
 // A GroupStart says which tasks a new group gets.
@@ -37,6 +38,11 @@ func (i *Inspector) CreateGroup(ctx context.Context, group string, start GroupSt
 // makeGroup creates the group of a consumer, with [AllTasks], and the stream, unless they exist.
 func makeGroup(ctx context.Context, client redis.UniversalClient, m member) error {
 	err := client.XGroupCreateMkStream(ctx, m.stream, m.group, string(AllTasks)).Err()
+	if redis.IsOOMError(err) { // only a consumer can free the memory, and a script gets around the refusal
+		keys := []string{m.stream, m.stream} // without a token, the script does not use its first key
+		_, err = run(ctx, client, redisscript.Call{Script: groupScript, Keys: keys, Args: []any{"", m.group, string(AllTasks)}})
+		return err
+	}
 	if err != nil && !redis.HasErrorPrefix(err, "BUSYGROUP") {
 		return commandError("make a group of", m.stream, err)
 	}

@@ -20,3 +20,8 @@ local function less(a, b)
   end
   return shorter(an, bn)
 end
+
+-- is_unread reports whether an entry comes after the last one delivered to a group, an item of XINFO GROUPS.
+local function is_unread(group, id)
+  return less(group[8], id)
+end

@@ -2,8 +2,6 @@ package taskqueue
 
 import (
 	"context"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -44,113 +42,6 @@ func (i *Inspector) As(term leader.Term) (*Inspector, error) {
 	bound.token = term.Token
 	return &bound, nil
 }
-
-// Stats describes a queue at one moment.
-type Stats struct {
-	// Entries is the length of the stream: entries that wait, are being worked on, or are still needed by other
-	// groups.
-	Entries int64
-	// Groups describes the consumer groups.
-	Groups []GroupStats
-	// Delayed is the number of delayed tasks. NextDue is when the first of them is due.
-	Delayed int64
-	NextDue time.Time
-	// InTurn is the number of tasks that wait for their turn; see [OneAtATime].
-	InTurn int64
-	// Dead is the number of dead letters.
-	Dead int64
-	// Oldest is when the oldest entry was added, or zero if there is none.
-	Oldest time.Time
-	// Paused reports whether the queue is paused.
-	Paused bool
-	// Token is the token of the newest leader that has acted, or 0 if none has.
-	Token uint64
-}
-
-// GroupStats describes one consumer group.
-type GroupStats struct {
-	Name      string
-	Consumers int64
-	// Pending is the number of entries being worked on.
-	Pending int64
-	// Unread is the number of entries that were not delivered to the group yet, or -1 if the server does not tell: before
-	// Redis 7, and after some deletions.
-	Unread int64
-}
-
-// Stats returns the state of the queue, in one round trip.
-func (i *Inspector) Stats(ctx context.Context) (Stats, error) {
-	if err := configError(layer.CheckContext(ctx)); err != nil {
-		return Stats{}, err
-	}
-	pipe := i.client.Pipeline()
-	length := pipe.XLen(ctx, i.names.tasks)
-	groups := redis.NewCmd(ctx, "xinfo", "groups", i.names.tasks)
-	groups.SetFirstKeyPos(2)
-	_ = pipe.Process(ctx, groups) // only queues it
-	first := pipe.Eval(ctx, firstSource, []string{i.names.tasks})
-	delayed := pipe.ZCard(ctx, i.names.delayed)
-	inTurn := pipe.Eval(ctx, inTurnSource, []string{i.names.delayed})
-	due := pipe.ZRangeArgsWithScores(ctx, redis.ZRangeArgs{Key: i.names.delayed, Start: 0, Stop: "+inf", ByScore: true, Count: 1})
-	dead := pipe.XLen(ctx, i.names.dead)
-	paused := pipe.Exists(ctx, i.names.paused)
-	token := pipe.Get(ctx, i.names.fence)
-	cmds, err := pipe.Exec(ctx)
-	if !slices.ContainsFunc(cmds, func(cmd redis.Cmder) bool { return cmd.Err() != nil }) && err != nil {
-		return Stats{}, commandError("look at", i.names.tasks, err) // the server has refused the connection
-	}
-	if redis.HasErrorPrefix(first.Err(), "NOPERM") { // a user who may only read
-		first.SetVal("")
-		entries, err := i.client.XRangeN(ctx, i.names.tasks, "-", "+", 1).Result()
-		if first.SetErr(err); len(entries) > 0 {
-			first.SetVal(entries[0].ID)
-		}
-		n, err := i.client.ZCount(ctx, i.names.delayed, "-inf", "(0").Result()
-		inTurn.SetErr(err)
-		inTurn.SetVal(n)
-	}
-	for _, cmd := range []redis.Cmder{length, first, delayed, inTurn, due, dead, paused} {
-		if err := cmd.Err(); err != nil {
-			return Stats{}, commandError("look at", i.names.tasks, err)
-		}
-	}
-	s := Stats{Entries: length.Val(), Dead: dead.Val(), Paused: paused.Val() > 0}
-	s.InTurn, _ = inTurn.Int64()
-	s.Delayed = delayed.Val() - s.InTurn
-	s.Token, _ = token.Uint64() // 0 before the first leader
-	if id, _ := first.Text(); id != "" {
-		s.Oldest = entryTime(id)
-	}
-	if head := due.Val(); len(head) > 0 {
-		s.NextDue = time.UnixMilli(int64(head[0].Score))
-	}
-	switch err := groups.Err(); {
-	case err == nil:
-		s.Groups, err = parseGroups(groups.Val())
-		return s, err
-	case strings.Contains(err.Error(), "no such key"):
-		return s, nil
-	default:
-		return Stats{}, commandError("look at", i.names.tasks, err)
-	}
-}
-
-// firstSource is a script that returns the ID of a stream's first entry, or "". XRANGE would also send the task.
-const firstSource = `local first = redis.call('XRANGE', KEYS[1], '-', '+', 'COUNT', 1)[1]
-return first and first[1] or ''`
-
-// inTurnSource is a script that returns how many of the delayed tasks wait for their turn: those with scores below 0. A user who
-// may only run what the queue itself needs lacks ZCOUNT.
-const inTurnSource = `local low, high = 0, redis.call('ZCARD', KEYS[1])
-while low < high do
-  local middle = math.floor((low + high) / 2)
-  if tonumber(redis.call('ZRANGE', KEYS[1], middle, middle, 'WITHSCORES')[2]) < 0 then
-    low = middle + 1
-  else
-    high = middle
-  end
-end
-return low`
 
 // entryTime returns when an entry was added, or zero if the ID does not tell.
 func entryTime(id string) time.Time {

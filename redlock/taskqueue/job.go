@@ -1,6 +1,7 @@
 package taskqueue
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"time"
@@ -57,12 +58,32 @@ func (j *job) retries() int { return count(j.field(fieldRetryCount)) }
 
 func (j *job) deliveries() int { return int(j.attempt.Deliveries) + count(j.field(fieldEarlier)) }
 
-// published returns when the task was published. The task ID is more precise than the timestamp field.
+// published returns when the task was published, from the most precise source that it has.
 func (j *job) published() time.Time {
-	if at := entryTime(j.taskID()); !at.IsZero() {
-		return at
+	return cmp.Or(parseTime(j.field(fieldPublished), time.Microsecond), entryTime(j.taskID()), seconds(j.field(fieldTimestamp)))
+}
+
+// isIndexed reports whether a script that ends or moves the task needs the keys of the index; see index.lua.
+func (j *job) isIndexed() bool {
+	return j.field(fieldTurn) != "" || j.field(fieldUnique) != "" || j.field(fieldKey) != ""
+}
+
+// indexFields returns the fields by which finish.lua finds the task in the index, so that it need not read the entry.
+func (j *job) indexFields() string {
+	if !j.isIndexed() {
+		return ""
 	}
-	return seconds(j.field(fieldTimestamp))
+	names := []string{fieldTurn, fieldGroup, fieldUnique, fieldTask}
+	if j.field(fieldUnique) == "" {
+		names = names[:2]
+	}
+	var list []string
+	for _, name := range names {
+		if value := j.field(name); value != "" {
+			list = append(list, name, value)
+		}
+	}
+	return pack(list...)
 }
 
 func (j *job) headers() map[string]string {

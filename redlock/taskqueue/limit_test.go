@@ -2,6 +2,7 @@ package taskqueue_test
 
 import (
 	"context"
+	"regexp"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -72,5 +73,37 @@ func TestPermitsAreCountedOnce(t *testing.T) {
 	}
 	if took := time.Since(began); took > taskqueue.DefaultVisibility/10 {
 		t.Errorf("three tasks took %v beside a long one", took)
+	}
+}
+
+// The rate limit of docs/queue.md keeps to its rate, and neither runs nor stores a task a second time.
+func TestProveTheRateLimitCostsOneCallPerTask(t *testing.T) {
+	tasks := scaled(210, 2000)
+	c := newClient(t)
+	p, err := taskqueue.NewProducer[Bill](c, "bills")
+	must(t, err)
+	for range tasks {
+		_, err := p.Publish(t.Context(), Bill{})
+		must(t, err)
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	var booked atomic.Int64
+	began := time.Now()
+	commands := commandsOf(t, c, func() {
+		_ = bookBills(ctx, c, func(Bill) error {
+			if booked.Add(1) == int64(tasks) {
+				stop()
+			}
+			return nil
+		})
+	})
+	took := time.Since(began)
+	t.Logf("%d tasks took %v and %d commands", tasks, took, commands)
+	if least := time.Duration((tasks-1)/100) * time.Second; took < least*99/100 {
+		t.Errorf("%d tasks took %v, want at least %v", tasks, took, least)
+	}
+	if again := regexp.MustCompile(`cmdstat_xadd:.*`).FindString(c.Info(t.Context(), "commandstats").Val()); again != "" {
+		t.Errorf("tasks were added again: %s", again)
 	}
 }

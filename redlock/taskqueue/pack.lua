@@ -1,32 +1,53 @@
 -- pack.lua: head of the scripts that need the server's time, or keep entries in a sorted set.
 
--- milliseconds returns this server's time since 1970, so that clients' clocks do not matter.
-local function milliseconds()
-  local now = redis.call('TIME')
-  return now[1] * 1000 + math.floor(now[2] / 1000)
+-- microseconds returns this server's time since 1970, so that clients' clocks do not matter. It is the same throughout a call.
+local clock
+local function microseconds()
+  clock = clock or redis.call('TIME')
+  return clock[1] * 1000000 + clock[2]
 end
+
+local function milliseconds()
+  return math.floor(microseconds() / 1000)
+end
+
+-- Tasks with an ordering key spend much of their time in pack and unpacked. Both avoid conversions between numbers and text,
+-- which are slow in Lua.
+local byte, char, sub = string.byte, string.char, string.sub
 
 -- pack encodes a list of strings as one string: each is preceded by its length and a colon. It accepts
 -- any bytes, and does not need the cmsgpack library, which some servers lack.
 local function pack(list)
   local out = {}
-  for i, item in ipairs(list) do
-    item = tostring(item)
-    out[i] = #item .. ':' .. item
+  for i = 1, #list do
+    local item = list[i]
+    local length = #item
+    out[2 * i - 1] = length < 10 and char(48 + length, 58) or
+      length < 100 and char(48 + (length - length % 10) / 10, 48 + length % 10, 58) or length .. ':'
+    out[2 * i] = item
   end
   return table.concat(out)
 end
 
 -- unpacked decodes such a string. It returns nil if the text is invalid.
 local function unpacked(text)
-  local out, at = {}, 1
-  while at <= #text do
-    local length, from = string.match(text, '^(%d+):()', at)
-    if not length or from + length - 1 > #text then
+  local out, count, at, last = {}, 0, 1, #text
+  while at <= last do
+    local tens, ones, colon = byte(text, at, at + 2)
+    local length
+    if ones == 58 and tens >= 48 and tens <= 57 then
+      length, at = tens - 48, at + 2
+    elseif colon == 58 and tens >= 48 and tens <= 57 and ones >= 48 and ones <= 57 then
+      length, at = 10 * tens + ones - 528, at + 3
+    else
+      length, at = string.match(text, '^(%d+):()', at)
+    end
+    if not length or at + length - 1 > last then
       return nil
     end
-    at = from + length
-    out[#out + 1] = string.sub(text, from, at - 1)
+    count = count + 1
+    out[count] = sub(text, at, at + length - 1)
+    at = at + length
   end
   return out
 end

@@ -50,18 +50,36 @@ type publishConfig struct {
 	retries int // -1 for the consumers' default
 	headers map[string]string
 	turns   *string // the key of OneAtATime
+	unique  *string // the key of Unique
 }
 
 // Delay sets how long the task waits before it is delivered, by the server's clock. A [Consumer] moves it when it is due,
-// about a second late at most.
+// about a second late at most. Tasks that are due at the same time keep the order of their publication.
 func Delay(d time.Duration) PublishOption {
 	return func(p *publishConfig) { p.delay = d }
 }
 
 // Dedupe gives the task a deduplication key. For the duration ttl, a task with the same key is not added; publishing
 // it returns the ID of the first one. With a key, Publish can safely be repeated after an [ErrUnknown].
+//
+// The key stays taken for the whole ttl, also if the task is done, dead or canceled before. So use Dedupe for an event that
+// must be published once, such as one order, and [Unique] for work that may be requested again.
 func Dedupe(key string, ttl time.Duration) PublishOption {
 	return func(p *publishConfig) { p.key, p.ttl, p.keyed = key, ttl, true }
+}
+
+// Unique skips the task if another task with the same uniqueness key is delayed, waiting or running, also between retries.
+// [Receipt.Already] then is true, and [Receipt.ID] identifies that task. The key is free again when the task is done, a dead
+// letter or canceled: with several consumer groups, for each of them. A dead letter that is requeued takes its key again, even
+// if another task has the key by then.
+//
+// Unique does not make it safe to repeat Publish after an [ErrUnknown], because the first task may be done by then; [Dedupe]
+// does. The two options and [OneAtATime] can be combined, and their keys are independent of each other.
+//
+// Unique also holds if workers of earlier versions or [Queue.Ack] end the task. These do not free the key themselves, so the
+// next Publish with the key has to search the queue, which takes time in proportion to its length.
+func Unique(key string) PublishOption {
+	return func(p *publishConfig) { p.unique = &key }
 }
 
 // OneAtATime lets the tasks that have the same key run one after another, in the order of their publication, while others run
@@ -69,8 +87,11 @@ func Dedupe(key string, ttl time.Duration) PublishOption {
 // it is done, a dead letter or cancelled. A delayed task takes its place when it is due, and a dead letter that is requeued
 // goes to the end.
 //
-// Update all programs with a [Consumer], a [Maintainer] or an [Inspector] of the queue before the first one that sets a key:
-// earlier versions run such tasks in any order.
+// Each consumer group gets its own copy of the task, and passes over the copies of the others. So the cost of a task grows with
+// the square of the number of groups: use keys with at most about five groups.
+//
+// Versions without OneAtATime run such tasks in any order. Update all programs with a [Consumer], a [Maintainer] or an
+// [Inspector] of the queue before the first one sets a key.
 func OneAtATime(key string) PublishOption {
 	return func(p *publishConfig) { p.turns = &key }
 }
@@ -97,8 +118,8 @@ const MaxHeaders = 64
 type Receipt struct {
 	// ID identifies the task; its Handler sees it as [Task.ID].
 	ID string
-	// Already means that this task was not added, because an earlier one had the same deduplication key. ID is that of
-	// the earlier one.
+	// Already means that this task was not added, because an earlier one has the same key of [Dedupe] or [Unique]. ID is
+	// that of the earlier task.
 	Already bool
 }
 
@@ -121,25 +142,48 @@ func (p *Producer[T]) Publish(ctx context.Context, task T, opts ...PublishOption
 	if err := configError(checkBatch(sizeOfArgs(fields))); err != nil {
 		return Receipt{}, err
 	}
-	if o.delay <= 0 && !o.keyed && o.turns == nil {
+	if o.delay <= 0 && !o.keyed && o.turns == nil && o.unique == nil {
 		id, err := addEntry(ctx, p.client, p.names.tasks, fields...)
 		return Receipt{ID: id}, err
 	}
-	raw, err := run(ctx, p.client, p.call(o, fields))
-	if err != nil {
-		return Receipt{}, err
+	for {
+		raw, err := run(ctx, p.client, p.call(o, fields))
+		if err != nil {
+			return Receipt{}, err
+		}
+		reply, _ := raw.([]any)
+		if len(reply) < 2 || reply[0] != any(int64(codeStaleHolds)) {
+			return parseReceipt(raw)
+		}
+		if task, err := relocate(ctx, p.client, p.names.tasks, reply[1:]); err != nil || task != "" {
+			return Receipt{ID: task, Already: task != ""}, err
+		}
 	}
-	return parseReceipt(raw)
 }
 
+// codeStaleHolds begins the reply of publish.lua if the index does not tell whether the uniqueness key is free.
+const codeStaleHolds = 2
+
+// call returns the call of publish.lua. It declares only the keys that it needs: while a Cluster slot moves, the server refuses
+// a call with several keys unless all of them exist.
 func (p *Producer[T]) call(o publishConfig, fields []any) redisscript.Call {
+	c := redisscript.Call{Script: publishScript, Keys: []string{p.names.tasks}}
 	var ttl int64
 	if o.keyed {
-		ttl = o.ttl.Milliseconds()
+		ttl, c.Keys = o.ttl.Milliseconds(), append(c.Keys, p.names.dedupe+o.key)
 	}
-	args := append([]any{ceilMilliseconds(o.delay), ttl, "d-" + rand.Text()}, fields...)
-	return redisscript.Call{Script: publishScript, Keys: []string{p.names.tasks, p.names.delayed, p.names.dedupe + o.key}, Args: args}
+	if o.delay > 0 {
+		c.Keys = append(c.Keys, p.names.delayed)
+	}
+	c.Args = append([]any{ceilMilliseconds(o.delay), ttl, idPrefix("d")}, fields...)
+	if o.unique != nil || o.turns != nil && o.delay <= 0 {
+		return withIndex(c)
+	}
+	return c
 }
+
+// idPrefix returns the beginning of a task ID, with 60 random bits. The server appends a time; see cancel.lua.
+func idPrefix(letter string) string { return letter + "-" + rand.Text()[:12] }
 
 func parseReceipt(raw any) (Receipt, error) {
 	list, _ := raw.([]any)
@@ -154,8 +198,8 @@ func parseReceipt(raw any) (Receipt, error) {
 }
 
 // PublishMany adds up to [MaxCount] tasks with the same options, all or none, and returns their IDs in order. Together they
-// have at most [MaxBatchBytes]. They cannot be delayed or have a deduplication key. After an [ErrUnknown] all of them may have been
-// added.
+// have at most [MaxBatchBytes]. They cannot have the options [Delay], [Dedupe] or [Unique]. After an [ErrUnknown] all of them may
+// have been added.
 func (p *Producer[T]) PublishMany(ctx context.Context, tasks []T, opts ...PublishOption) ([]string, error) {
 	if len(tasks) == 0 {
 		return nil, nil
@@ -168,7 +212,7 @@ func (p *Producer[T]) PublishMany(ctx context.Context, tasks []T, opts ...Publis
 		return nil, err
 	}
 	shared := slices.Concat(newFields("", 0)[2:], p.kind, o.fields()) // all fields but the payload
-	args, size := append([]any{len(shared), "t-" + rand.Text()}, shared...), len(tasks)*sizeOfArgs(shared)
+	args, size := append([]any{len(shared), idPrefix("t")}, shared...), len(tasks)*sizeOfArgs(shared)
 	for _, task := range tasks {
 		payload, err := p.encode(task)
 		if err != nil {
@@ -179,7 +223,11 @@ func (p *Producer[T]) PublishMany(ctx context.Context, tasks []T, opts ...Publis
 		}
 		args = append(args, payload)
 	}
-	raw, err := run(ctx, p.client, redisscript.Call{Script: publishManyScript, Keys: []string{p.names.tasks}, Args: args})
+	c := redisscript.Call{Script: publishManyScript, Keys: []string{p.names.tasks}, Args: args}
+	if o.turns != nil {
+		c = withIndex(c)
+	}
+	raw, err := run(ctx, p.client, c)
 	if err != nil {
 		return nil, err
 	}
@@ -203,6 +251,9 @@ func (o publishConfig) validateMany(tasks int) error {
 	if o.delay > 0 || o.keyed {
 		errs = append(errs, errors.New("tasks of PublishMany cannot be delayed or have a deduplication key"))
 	}
+	if o.unique != nil {
+		errs = append(errs, errors.New("tasks of PublishMany cannot be Unique: all of them would have the same key"))
+	}
 	return configError(errs...)
 }
 
@@ -224,6 +275,9 @@ func (o publishConfig) validate() error {
 	if o.turns != nil {
 		errs = append(errs, checkKey("key", *o.turns))
 	}
+	if o.unique != nil {
+		errs = append(errs, checkKey("uniqueness key", *o.unique))
+	}
 	if o.retries != -1 {
 		errs = append(errs, checkNotNegative("maximum of retries", o.retries))
 	}
@@ -244,6 +298,9 @@ func (o publishConfig) fields() []any {
 	}
 	if o.turns != nil {
 		fields = append(fields, fieldKey, *o.turns)
+	}
+	if o.unique != nil {
+		fields = append(fields, fieldUnique, *o.unique)
 	}
 	for _, name := range slices.Sorted(maps.Keys(o.headers)) {
 		fields = append(fields, headerPrefix+name, o.headers[name])

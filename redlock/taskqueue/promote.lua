@@ -5,6 +5,7 @@
 -- KEYS[2]  delayed tasks, sorted   ARGV[2]  how many at most
 -- KEYS[3]  stream
 -- KEYS[4]  stream of dead letters
+-- KEYS[5], KEYS[6]  see index.lua
 --
 -- Returns {n, wait}  n were moved; the next is due in wait milliseconds, -1 if there is none. It is 0 if more are due:
 --                    a call ends early if tasks are large
@@ -15,13 +16,15 @@ redis.call('ZREM', KEYS[2], 'nothing') -- fails if the user may not: each task w
 local now = milliseconds()
 local moved, bytes = 0, 0
 while moved < tonumber(ARGV[2]) and bytes < enough do
-  local member = redis.call('ZRANGEBYSCORE', KEYS[2], 0, now, 'LIMIT', 0, 1)[1]
+  local member, score = unpack(redis.call('ZRANGEBYSCORE', KEYS[2], 0, now, 'WITHSCORES', 'LIMIT', 0, 1))
   if not member then
     break
   end
   local fields = unpacked(member)
   if fields and #fields > 0 and #fields % 2 == 0 then
+    leave(KEYS[3], fields, location_at(score), '')
     enter(KEYS[3], addressed(KEYS[3], without(fields, 'delay')))
+    commit()
   else
     redis.call('XADD', KEYS[4], '*', 'payload', member, 'reason', 'decode', 'origin_stream', KEYS[2])
   end

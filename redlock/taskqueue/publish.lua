@@ -1,40 +1,51 @@
--- publish.lua: add a task that is delayed, has a deduplication key, or takes turns with others.
+-- publish.lua: add a task that is delayed, or has an ordering key, a uniqueness key or a deduplication key.
 --
--- KEYS[1]  stream                  ARGV[1]  delay in milliseconds, 0 for none
--- KEYS[2]  delayed tasks, sorted   ARGV[2]  TTL of the key in milliseconds, 0 for no key
--- KEYS[3]  deduplication key       ARGV[3]  id of the task if it is delayed or takes turns
---                                  ARGV[4...]  names and values of the entry's fields
+-- KEYS[1]  stream                        ARGV[1]  delay in milliseconds, 0 for none
+-- KEYS[2]  deduplication key, if any     ARGV[2]  TTL of the deduplication key in milliseconds, 0 for no key
+-- then     delayed tasks, sorted, if     ARGV[3]  how the id begins if the task is delayed or has an ordering key
+--          there is a delay              ARGV[4...]  names and values of the entry's fields
+-- then     two keys; see index.lua
 --
--- Returns {1, id}  added, with that id
---         {0, id}  an earlier task with that id has the key; nothing was written
+-- Returns {1, id}        added, with that id
+--         {0, id}        an earlier task with that id has the deduplication key or the uniqueness key; nothing was written
+--         {2, holds...}  the uniqueness key has only stale holds; nothing was written. Run relocate.lua, and try again
 --
--- Retry-safe while the key exists. Without a key, a repeat adds the task again.
-local ttl = tonumber(ARGV[2])
-if ttl > 0 then
-  local earlier = redis.call('GET', KEYS[3])
-  if earlier then
-    return {0, earlier}
-  end
-  -- XX: this changes nothing, as there is no key. It fails if the server would refuse the key, before the task is added.
-  redis.call('SET', KEYS[3], '', 'XX', 'PX', ARGV[2])
+-- Retry-safe while one of these two keys is taken. Otherwise a repeat adds the task again.
+local stream, pause, ttl = KEYS[1], tonumber(ARGV[1]), tonumber(ARGV[2])
+local fields = {unpack(ARGV, 4)}
+local earlier = ttl > 0 and redis.call('GET', KEYS[2])
+if earlier then
+  return {0, earlier}
 end
-local fields = {}
-for i = 4, #ARGV do
-  fields[i - 3] = ARGV[i]
+if field(fields, 'unique_key') and open_index(stream) then
+  local holds = holds_of(field(fields, 'unique_key'))
+  for _, hold in ipairs(holds) do
+    if not is_stale(hold) then
+      return {0, (parse_hold(hold))}
+    end
+  end
+  if #holds > 0 then
+    return {2, unpack(holds)}
+  end
+end
+if ttl > 0 then
+  -- XX: this changes nothing, as there is no key. It fails if the server would refuse the key, before the task is added.
+  redis.call('SET', KEYS[2], '', 'XX', 'PX', ARGV[2])
 end
 
-local id
-if tonumber(ARGV[1]) > 0 then
-  id = ARGV[3]
-  local due = string.format('%.0f', milliseconds() + 1 + ARGV[1])
-  for _, text in ipairs({'task', id, 'delay', ARGV[1] .. ' ' .. due}) do -- see delay.lua
-    fields[#fields + 1] = text
-  end
-  redis.call('ZADD', KEYS[2], due, pack(fields))
-else
-  id = enter(KEYS[1], fields, ARGV[3])
+if pause > 0 or field(fields, 'key') then
+  fields = stamped(fields, microseconds())
 end
+local id
+if pause > 0 then
+  local due = string.format('%.0f', milliseconds() + 1 + pause)
+  id = ARGV[3] .. '-' .. due
+  store(KEYS[ttl > 0 and 3 or 2], due, amended(fields, {'task', id, 'ready_ms', due, 'delay', ARGV[1] .. ' ' .. due})) -- see delay.lua
+else
+  id = enter(stream, fields, ARGV[3])
+end
+flush()
 if ttl > 0 then
-  redis.call('SET', KEYS[3], id, 'PX', ARGV[2])
+  redis.call('SET', KEYS[2], id, 'PX', ARGV[2])
 end
 return {1, id}

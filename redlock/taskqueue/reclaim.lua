@@ -3,8 +3,10 @@
 --
 -- KEYS[1]  stream                  ARGV[1]  group
 -- KEYS[2]  stream of dead letters  ARGV[2]  consumer
--- KEYS[3]  optional: exists while  ARGV[3]  minimum idle time in milliseconds
---          nobody needs to look
+-- KEYS[3]  unless ARGV[12] is 0:   ARGV[3]  minimum idle time in milliseconds
+--          exists while nobody
+--          needs to look
+-- then     two keys; see index.lua
 --                                  ARGV[4]  where to start: '-', or what the last call returned
 --                                  ARGV[5]  how many entries to look at
 --                                  ARGV[6]  how many entries to take at most
@@ -18,7 +20,8 @@
 --                                  ARGV[13...]  ids to skip: the caller works on them
 --
 -- Returns {next, taken, dead, gone}:
---         next    where to continue, '' at the end; a call ends early if it has taken all it may, or entries are large
+--         next    where to continue, '' at the end; a call ends early if it has taken all it may, if entries are large,
+--                 or if the next one needs the index
 --         taken   a list of {id, deliveries, fields}
 --         dead    new dead letters, a list of {id, deliveries, last consumer}
 --         gone    ids of entries that had been deleted; they were acknowledged
@@ -29,7 +32,7 @@
 local stream, group, consumer = KEYS[1], ARGV[1], ARGV[2]
 local least, room = tonumber(ARGV[3]), tonumber(ARGV[6])
 local most, suspect, suspects = tonumber(ARGV[7]), tonumber(ARGV[8]), tonumber(ARGV[9])
-local raise = tonumber(ARGV[11])
+local raise, search = tonumber(ARGV[11]), ARGV[12] ~= '0' and KEYS[3]
 local ask = {stream, group, 'IDLE', least, ARGV[4], '+', ARGV[5]}
 if ARGV[10] ~= '' then
   ask[8] = ARGV[10]
@@ -40,21 +43,56 @@ for i = 13, #ARGV do
 end
 
 -- Only one consumer looks at a time. If the server does not take that down, as it is out of memory, every one does.
-if KEYS[3] and ARGV[4] == '-' and not redis.pcall('SET', KEYS[3], '', 'NX', 'PX', ARGV[12]) then
+if search and ARGV[4] == '-' and not redis.pcall('SET', search, '', 'NX', 'PX', ARGV[12]) then
   return {'', {}, {}, {}}
 end
 
 local bytes = 0
 local left = false -- an entry for another consumer, as this one has no room for it
 local taken, dead, gone = {}, {}, {}
+
+-- may_end reports whether this call can end a task. A task in the index needs more keys: if the call has no results yet, it
+-- fails so that the caller repeats it, and otherwise it returns what it has.
+local function may_end(fields)
+  if is_indexed(fields) and lacks_index(stream) then
+    if #taken + #dead + #gone > 0 then
+      return false
+    elseif search then
+      redis.call('DEL', search)
+    end
+  end
+  prepare(stream, fields)
+  return true
+end
+
+-- give_up ends a canceled task unless its handler still runs. Like take, it returns false if the call has to end first.
+local function give_up(id)
+  local marker = marker_of(stream, group, id) or {idle = least, fields = {}}
+  if marker.idle < least then
+    return true
+  elseif not may_end(marker.fields) then
+    return false
+  end
+  leave(stream, marker.fields, id, group)
+  forget_canceled(stream, group, id)
+  gone[#gone + 1] = id
+  return true
+end
+
 local function take(id, holder, count)
   local fields = body(stream, id)
   local deliveries = fields and count + earlier(fields) -- before this one
   bytes = bytes + size(fields or {})
-  if not fields then
+  if not fields and holder == CANCELED then
+    return give_up(id)
+  elseif not fields then
     redis.call('XACK', stream, group, id)
     gone[#gone + 1] = id
   elseif deliveries + raise > most then
+    if not may_end(fields) then
+      return false
+    end
+    leave(stream, fields, id, group)
     add_dead_letter(stream, KEYS[2], group, holder, id, fields, deliveries, 'max_deliveries', '')
     settle(stream, group, id)
     dead[#dead + 1] = {id, deliveries, holder}
@@ -68,6 +106,7 @@ local function take(id, holder, count)
   else
     left = true
   end
+  return true
 end
 
 local page = redis.call('XPENDING', unpack(ask))
@@ -76,29 +115,37 @@ if #page > 0 then
 end
 local seen = 0
 while seen < #page and bytes < enough and room > 0 do
-  seen = seen + 1
-  local p = page[seen]
-  if not busy[p[1]] then
-    take(p[1], p[2], p[4])
+  local p = page[seen + 1]
+  if not busy[p[1]] and not take(p[1], p[2], p[4]) then
+    break
   end
+  seen = seen + 1
 end
 
 -- Idle times follow the time of day. After the clock was set back, an entry of a dead consumer would seem to be in use until
 -- that time comes again. So what has not been idle at all is from now on, with the same consumer and count, which changes
 -- nothing for an entry that is in use.
-if KEYS[3] and ARGV[4] == '-' then
+if search and ARGV[4] == '-' then
   for _, p in ipairs(redis.call('XPENDING', stream, group, '-', '+', 2000)) do
-    if p[3] == 0 then
+    if p[3] == 0 and p[2] ~= CANCELED then
       redis.call('XCLAIM', stream, group, p[2], 0, p[1], 'RETRYCOUNT', p[4], 'JUSTID')
+    elseif p[3] == 0 then -- XCLAIM would drop the deleted entry, so its marker alone decides
+      local marker = marker_of(stream, group, p[1])
+      if not marker or marker.idle == 0 then
+        set_marker(stream, group, p[1], CANCELED, {})
+      else
+        give_up(p[1])
+      end
     end
   end
 end
+commit()
 
 local following = ''
 if seen > 0 and (seen < #page or #page == tonumber(ARGV[5])) then
   following = '(' .. page[seen][1]
 end
-if KEYS[3] and (left or room <= 0) then
-  redis.call('DEL', KEYS[3])
+if search and (left or room <= 0) then
+  redis.call('DEL', search)
 end
 return {following, taken, dead, gone}

@@ -3,6 +3,8 @@
 --
 -- KEYS[1]  the newest token        ARGV[1]  token
 -- KEYS[2]  delayed tasks, sorted   ARGV[2]  how many of the last ones need no change
+-- KEYS[3]  stream
+-- KEYS[4], KEYS[5]  see index.lua
 --
 -- Returns {more, n}  more is 0 at the end, and n is ARGV[2] for the next call: a call ends after a thousand tasks, or
 --                    early if tasks are large
@@ -22,8 +24,9 @@ for _ = 1, 1000 do
   local delay, due = string.match(field(fields, 'delay') or '', '^(%d+) (%d+)$')
   if delay and tonumber(task[2]) <= tonumber(due) and task[2] - now > delay + 1000 then -- the order of the others stays the same
     local again = string.format('%.0f', now + delay)
-    note(KEYS[2], fields, '@' .. again)
-    redis.call('ZADD', KEYS[2], again, task[1])
+    leave(KEYS[3], fields, location_at(task[2]), '')
+    store(KEYS[2], again, fields)
+    commit()
   else
     n = n + 1
   end

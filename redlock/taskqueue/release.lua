@@ -2,7 +2,7 @@
 --
 -- KEYS[1]  stream                                         ARGV[1]  group
 -- KEYS[2]  delayed tasks, sorted, if there is any delay   ARGV[2]  consumer
---                                                         ARGV[3...]  entry id, delivery count, delay in milliseconds
+-- then     two keys; see index.lua                        ARGV[3...]  entry id, delivery count, delay in milliseconds
 --                                                                     and passes, in turn
 --
 -- Each task becomes a new entry of the stream, or a delayed task. This delivery does not count towards the maximum.
@@ -23,11 +23,12 @@ for i = 3, #ARGV, 4 do
     rehearse(stream, group)
     local fields = body(stream, id)
     if fields then
+      leave(stream, fields, id, group)
       local deaths = passes == '-1' and 0 or earlier(fields) + deliveries - 1
-      local set = {'group', group, 'task', field(fields, 'task') or id, 'earlier_deliveries', deaths}
+      local set = {'group', group, 'task', field(fields, 'task') or id, 'earlier_deliveries', tostring(deaths)}
       if passes ~= '0' then
         set[#set + 1] = 'passes'
-        set[#set + 1] = math.max(passes, 0)
+        set[#set + 1] = tostring(math.max(passes, 0))
       end
       name_others(stream, group, fields, set)
       if tonumber(pause) > 0 then
@@ -35,6 +36,7 @@ for i = 3, #ARGV, 4 do
       else
         append(stream, amended(fields, set))
       end
+      commit()
     end
     settle(stream, group, id)
   end

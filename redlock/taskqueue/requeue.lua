@@ -3,9 +3,10 @@
 -- KEYS[1]  the newest token        ARGV[1]  token
 -- KEYS[2]  stream                  ARGV[2...]  ids
 -- KEYS[3]  stream of dead letters
+-- KEYS[4], KEYS[5]  see index.lua
 --
 -- Returns {n, rest}  how many were found and requeued, and how many of the last ids are left for another call: a call
---                    ends early if tasks are large
+--                    ends early if tasks are large, or if the next one needs the index
 --         {-1, newest}
 --
 -- Retry-safe: a requeued task is not a dead letter any more.
@@ -18,6 +19,9 @@ local n, bytes = 0, 0
 for i = 2, #ARGV do
   local fields = body(KEYS[3], ARGV[i])
   if fields then
+    if n > 0 and (field(fields, 'key') or is_indexed(fields)) and lacks_index(KEYS[2]) then
+      return {n, #ARGV - i + 1} -- an error would hide n
+    end
     local kept = {}
     for k = 1, #fields, 2 do
       if not drop[fields[k]] then
@@ -25,7 +29,8 @@ for i = 2, #ARGV do
         kept[#kept + 1] = fields[k + 1]
       end
     end
-    enter(KEYS[2], amended(addressed(KEYS[2], kept), {'retry_count', '0'}))
+    enter(KEYS[2], amended(addressed(KEYS[2], kept), {'retry_count', '0', 'ready_ms', string.format('%.0f', milliseconds())}))
+    flush()
     redis.call('XDEL', KEYS[3], ARGV[i])
     n, bytes = n + 1, bytes + size(kept)
     if bytes >= enough then

@@ -4,6 +4,7 @@ import (
 	"context"
 	"embed"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/redis/go-redis/v9"
@@ -27,25 +28,33 @@ func script(heads, name string) redisscript.Script {
 	return redisscript.New(name, parts...)
 }
 
-// move is the head of the scripts that move tasks.
-const move = " entry pack ids turns "
+// Heads that several scripts share, in the order in which they depend on each other.
+const (
+	basics = " entry pack ids "
+	add    = basics + "index unique store turns "
+	move   = add + "advance "
+)
 
 var (
-	finishScript  = script("own entry", "finish")
+	finishScript  = script("own"+move, "finish")
 	failScript    = script("own"+move+"delay", "fail")
-	extendScript  = script("own", "extend")
+	extendScript  = script("own"+basics+"canceled", "extend")
 	releaseScript = script("own"+move+"delay", "release")
 	skipScript    = script("own"+move, "skip")
-	reclaimScript = script("entry", "reclaim")
+	confirmScript = script("own"+move+"canceled", "confirm")
+	reclaimScript = script(move+"canceled", "reclaim")
 	takeScript    = script("pack", "take")
 	dropScript    = script("", "drop")
-	followScript  = script(move, "follow")
-	sweepScript   = script(move, "sweep")
 	searchScript  = script("", "search")
 	stateScript   = script("pack", "state")
+	oldestScript  = script(basics, "oldest")
 
-	publishScript     = script(move, "publish")
-	publishManyScript = script(move, "publish_many")
+	sweepScript    = script(move, "sweep")
+	staleScript    = script(add, "stale")
+	relocateScript = script(add+"scan", "relocate")
+
+	publishScript     = script(add, "publish")
+	publishManyScript = script(add, "publish_many")
 
 	promoteScript   = script("fence"+move, "promote")
 	redelayScript   = script("fence"+move, "redelay")
@@ -54,15 +63,30 @@ var (
 	trimScript      = script("fence ids", "trim")
 	requeueScript   = script("fence"+move, "requeue")
 	purgeScript     = script("fence", "purge")
-	cancelScript    = script("fence"+move, "cancel")
+	cancelScript    = script("fence"+move+"canceled scan", "cancel")
 	groupScript     = script("fence", "group")
 	pauseScript     = script("fence", "pause")
 )
 
-// run runs a call.
+// run runs a call. If the script meets a task that is in the queue's index, run repeats the call with the keys for that; see
+// index.lua.
 func run(ctx context.Context, client redis.UniversalClient, c redisscript.Call) (any, error) {
 	raw, err := redisscript.Run(ctx, client, c)
+	if isServerError(err) && strings.Contains(err.Error(), "NOINDEX") {
+		raw, err = redisscript.Run(ctx, client, withIndex(c))
+	}
 	return raw, callError(c, err)
+}
+
+// withIndex returns the call with the keys that index.lua needs for the first stream of a queue among the call's keys.
+func withIndex(c redisscript.Call) redisscript.Call {
+	for _, key := range c.Keys {
+		if queue, ok := strings.CutSuffix(key, "}:tasks"); ok {
+			c.Keys = append(slices.Clip(c.Keys), queue+"}:delayed", queue+"}:turns")
+			break
+		}
+	}
+	return c
 }
 
 // callError wraps the error of a call, if it is not nil; see commandError.

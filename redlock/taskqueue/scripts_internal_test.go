@@ -16,7 +16,7 @@ import (
 )
 
 // Redis does not roll back. If a script fails, because its user may not run one of its commands, it must have written
-// nothing: what it has added would be added again by the next call.
+// nothing: what it has added would be added again by the next call. No script touches a key that it does not declare.
 func TestAScriptThatFailsWritesNothing(t *testing.T) {
 	admin := redis.NewClient(&redis.Options{Addr: quorumtest.RedisServer(t).Addr()})
 	t.Cleanup(func() { _ = admin.Close() })
@@ -24,9 +24,12 @@ func TestAScriptThatFailsWritesNothing(t *testing.T) {
 	one := member{keys.tasks, DefaultGroup, "one"}
 	fields := []any{"payload", "p"}
 	const (
-		place = "1797874600501168"
-		over  = "3:ada7:workers0000000000000001 0-1"
-		waits = "3:ada7:workers" + place
+		place   = "1797874600501168"
+		over    = "3:ada7:workers0000000000000001 0-1"
+		waits   = "3:ada7:workers" + place
+		running = "3:eve7:workers0000000000000001"
+		next    = "3:eve7:workers" + place
+		stale   = "0:0:#5:stale3:0-10:3:0-1"
 	)
 	turns := strings.TrimSuffix(keys.tasks, "tasks") + "turns"
 	fail := func(delay time.Duration, reason string) redisscript.Call {
@@ -40,8 +43,8 @@ func TestAScriptThatFailsWritesNothing(t *testing.T) {
 		}}.call()
 	}
 	publish := func(delay, ttl int, more ...any) redisscript.Call {
-		args := slices.Concat([]any{delay, ttl, "d-1"}, fields, more)
-		return redisscript.Call{Script: publishScript, Keys: []string{keys.tasks, keys.delayed, keys.dedupe + "k"}, Args: args}
+		o := publishConfig{delay: time.Duration(delay) * time.Millisecond, keyed: ttl > 0, key: "k", ttl: time.Duration(ttl) * time.Millisecond}
+		return (&Producer[string]{names: keys}).call(o, slices.Concat(fields, more))
 	}
 	fenced := func(s redisscript.Script, names []string, args ...any) redisscript.Call {
 		return redisscript.Call{Script: s, Keys: append([]string{keys.fence}, names...), Args: append([]any{"7"}, args...)}
@@ -49,34 +52,45 @@ func TestAScriptThatFailsWritesNothing(t *testing.T) {
 	postpone := one.call(releaseScript, "1-1", 1, 60_000, 1)
 	postpone.Keys = append(postpone.Keys, keys.delayed)
 	calls := map[string]redisscript.Call{
-		"finish":              one.call(finishScript, "1-1", 1),
-		"retry at once":       fail(0, ""),
-		"retry later":         fail(time.Minute, ""),
-		"do not retry":        fail(0, "skip"),
-		"extend":              one.call(extendScript, "1-1", 1),
-		"release":             one.call(releaseScript, "1-1", 1, 0, 0),
-		"postpone":            postpone,
-		"skip":                one.call(skipScript, "1-1", 1, "destroyed"),
-		"take over":           reclaim(5),
-		"make a dead letter":  reclaim(1),
-		"drop":                member{keys.tasks, DefaultGroup, "idle"}.call(dropScript),
-		"publish once":        publish(0, 100_000_000),
-		"publish later":       publish(1000, 0),
-		"publish once, later": publish(1000, 100_000_000),
-		"publish many":        {Script: publishManyScript, Keys: []string{keys.tasks}, Args: []any{0, "t-1", "p", "q"}},
-		"publish in turn":     publish(0, 0, "key", "bob"),
-		"publish behind it":   publish(0, 0, "key", "ada"),
-		"follow":              {Script: followScript, Keys: []string{keys.tasks}, Args: []any{waits}},
-		"follow all":          {Script: sweepScript, Keys: []string{keys.tasks}, Args: []any{"-"}},
-		"cancel":              fenced(cancelScript, []string{keys.tasks, keys.delayed}, cancelledConsumer, "1-1", ""),
-		"cancel delayed":      fenced(cancelScript, []string{keys.tasks, keys.delayed}, cancelledConsumer, "", "7:payload1:p"),
-		"create a group":      fenced(groupScript, []string{keys.tasks}, "audit", "0"),
+		"finish":                  one.call(finishScript, "1-1", 1, ""),
+		"finish with a key":       one.call(finishScript, "1-2", 1, "?"),
+		"release with a key":      one.call(releaseScript, "1-2", 1, 0, 0),
+		"dead with a key":         failCall(one.attempt("1-2", 1), Failure{RetryStream: keys.tasks, DeadStream: keys.dead, Delayed: keys.delayed}),
+		"confirm":                 one.call(confirmScript, "1-3", 1),
+		"publish unique":          publish(0, 0, fieldUnique, "new"),
+		"publish unique, later":   publish(1000, 0, fieldUnique, "new"),
+		"publish many with a key": {Script: publishManyScript, Keys: []string{keys.tasks}, Args: []any{2, "t-1", "key", "bob", "p", "q"}},
+		"find stale holds":        indexCall(staleScript, keys.tasks, ""),
+		"relocate":                indexCall(relocateScript, keys.tasks, "-", "-inf", 0, stale),
+		"search":                  {Script: searchScript, Keys: []string{keys.tasks}, Args: []any{"-", "+", "", ""}},
+		"oldest entry":            {Script: oldestScript, Keys: []string{keys.tasks}, Args: []any{"stream", 5}},
+		"oldest delayed":          {Script: oldestScript, Keys: []string{keys.delayed}, Args: []any{"delayed", 5}},
+		"retry at once":           fail(0, ""),
+		"retry later":             fail(time.Minute, ""),
+		"do not retry":            fail(0, "skip"),
+		"extend":                  one.call(extendScript, "1-1", 1),
+		"release":                 one.call(releaseScript, "1-1", 1, 0, 0),
+		"postpone":                postpone,
+		"skip":                    one.call(skipScript, "1-1", 1, "destroyed"),
+		"take over":               reclaim(5),
+		"make a dead letter":      reclaim(1),
+		"drop":                    member{keys.tasks, DefaultGroup, "idle"}.call(dropScript),
+		"publish once":            publish(0, 100_000_000),
+		"publish later":           publish(1000, 0),
+		"publish once, later":     publish(1000, 100_000_000),
+		"publish many":            {Script: publishManyScript, Keys: []string{keys.tasks}, Args: []any{0, "t-1", "p", "q"}},
+		"publish in turn":         publish(0, 0, "key", "bob"),
+		"publish behind it":       publish(0, 0, "key", "ada"),
+		"sweep":                   indexCall(sweepScript, keys.tasks, ""),
+		"cancel":                  fenced(cancelScript, []string{keys.tasks, keys.delayed}, "-", "-inf", 0, "1-1", 0),
+		"cancel delayed":          fenced(cancelScript, []string{keys.tasks, keys.delayed}, "-", "-inf", 0, "d-0", 0),
+		"create a group":          fenced(groupScript, []string{keys.tasks}, "audit", "0"),
 		"take": {
 			Script: takeScript, Keys: []string{keys.tasks, keys.permits}, Args: []any{DefaultGroup, "one", 5, 10, 1000, 7000},
 		},
 		"promote":         fenced(promoteScript, []string{keys.delayed, keys.tasks, keys.dead}, 10),
 		"look":            {Script: stateScript, Keys: []string{keys.paused, keys.mover, keys.search}, Args: []any{6000, 5000, 1}},
-		"delay again":     fenced(redelayScript, []string{keys.delayed}, 0),
+		"delay again":     fenced(redelayScript, []string{keys.delayed, keys.tasks}, 0),
 		"begin schedules": fenced(schedulesScript, []string{keys.cron, keys.schedules}, "nightly", "digest"),
 		"add a tick":      fenced(cronScript, []string{keys.cron, keys.tasks}, "nightly", "2", "payload", "p"),
 		"trim":            fenced(trimScript, []string{keys.tasks, keys.dead}, time.Hour.Milliseconds(), "2", ""),
@@ -90,11 +104,16 @@ func TestAScriptThatFailsWritesNothing(t *testing.T) {
 			for _, stream := range []string{keys.tasks, keys.dead} {
 				p.XAdd(ctx, &redis.XAddArgs{Stream: stream, ID: "1-1", Values: fields})
 			}
+			p.XAdd(ctx, &redis.XAddArgs{Stream: keys.tasks, ID: "1-2", Values: []any{"payload", "p", "turn", running, fieldUnique, "u"}})
+			p.XAdd(ctx, &redis.XAddArgs{Stream: keys.tasks, ID: "1-3", Values: fields})
 			p.XGroupCreate(ctx, keys.tasks, DefaultGroup, "0")
 			p.XGroupCreateConsumer(ctx, keys.tasks, DefaultGroup, "idle")
 			p.XReadGroup(ctx, &redis.XReadGroupArgs{Group: DefaultGroup, Consumer: "one", Streams: []string{keys.tasks, ">"}})
+			p.Do(ctx, "XCLAIM", keys.tasks, DefaultGroup, cancelledConsumer, 0, "1-3", "JUSTID")
+			p.ZAdd(ctx, keys.delayed, redis.Z{Score: 1797874600501168 - 1e16, Member: pack("payload", "w", "turn", next)})
+			p.ZAdd(ctx, turns, redis.Z{Member: running + " 1-2"}, redis.Z{Member: next}, redis.Z{Member: stale})
 			p.XAdd(ctx, &redis.XAddArgs{Stream: keys.tasks, ID: "2-1", Values: fields})
-			p.ZAdd(ctx, keys.delayed, redis.Z{Score: 1, Member: "7:payload1:p"})
+			p.ZAdd(ctx, keys.delayed, redis.Z{Score: 1, Member: pack("payload", "p", "task", "d-0")})
 			p.ZAdd(ctx, keys.delayed, redis.Z{Score: 1797874600501168 - 1e16, Member: pack("payload", "w", "turn", waits)})
 			p.ZAdd(ctx, turns, redis.Z{Member: over}, redis.Z{Member: waits})
 			p.HSet(ctx, keys.cron, "nightly", 1)
@@ -103,7 +122,9 @@ func TestAScriptThatFailsWritesNothing(t *testing.T) {
 		})
 		return err
 	}
+	var tested []string
 	for name, c := range calls {
+		tested = append(tested, c.Script.Name)
 		t.Run(name, func(t *testing.T) {
 			scripttest.AllOrNothing(t, admin, prepare, func(ctx context.Context, client *redis.Client) error {
 				raw, err := run(ctx, client, c)
@@ -114,6 +135,7 @@ func TestAScriptThatFailsWritesNothing(t *testing.T) {
 			})
 		})
 	}
+	scripttest.CoversAll(t, tested)
 }
 
 // If a new leader's token cannot be stored, the newest one stays, or older leaders would be accepted again.

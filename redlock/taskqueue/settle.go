@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
@@ -18,6 +19,7 @@ const (
 	failed                   // the handler failed
 	released                 // the job did not run, was interrupted, or cannot be handled here: others get the task
 	otherGroup               // the task is for another group
+	confirmed                // the server has refused the outcome because the task was canceled, and waits to hear that it has ended
 )
 
 // An outcome is the result of a job, to be reported to the server.
@@ -60,7 +62,7 @@ type settler struct {
 	retry       <-chan time.Time // nil if unsettled is empty
 	unreachable bool             // the server does not answer, so new outcomes wait as well
 	failures    int              // consecutive failed batches
-	cancelled   []outcome        // those that the server has refused, as the tasks were cancelled
+	cancelled   []outcome        // confirmations for the next batch
 	backoff     backoff
 }
 
@@ -107,7 +109,7 @@ func (s *settler) receive(o outcome, open bool) {
 // retry while it is out of memory, does not delay others.
 func (s *settler) send() {
 	b := s.nextBatch()
-	raws, errs := redisscript.RunAll(s.base, s.client, append(b.calls, s.follow(b.outcomes...)...))
+	raws, errs := redisscript.RunAll(s.base, s.client, b.calls)
 	var first error
 	for i, outcomes := range b.outcomes {
 		again, err := s.result(b.calls[i], outcomes, raws[i], callError(b.calls[i], errs[i]))
@@ -117,8 +119,7 @@ func (s *settler) send() {
 			first = err
 		}
 	}
-	s.confirm()
-	s.pending = b.rest
+	s.pending, s.cancelled = slices.Concat(b.rest, s.cancelled), nil
 	if first == nil {
 		if len(s.unsettled) == 0 {
 			s.failures = 0
@@ -135,36 +136,6 @@ func (s *settler) send() {
 	s.reportError("settle", first)
 }
 
-// confirm tells the server that the cancelled tasks have ended. Otherwise a consumer finds out after the visibility timeout.
-func (s *settler) confirm() {
-	if len(s.cancelled) == 0 {
-		return
-	}
-	c := member{s.member.stream, s.member.group, cancelledConsumer}.call(finishScript)
-	for _, o := range s.cancelled {
-		c.Args = append(c.Args, o.job.attempt.ID, o.job.attempt.Deliveries)
-	}
-	_, _ = redisscript.RunAll(s.base, s.client, append([]redisscript.Call{c}, s.follow(s.cancelled)...))
-	s.cancelled = nil
-}
-
-// follow returns the call that lets the next tasks in where one of these was the last one of its turn, if there may be any. If it
-// fails, or is carried out too early, whoever moves delayed tasks makes up for it.
-func (s *settler) follow(batches ...[]outcome) []redisscript.Call {
-	c := redisscript.Call{Script: followScript, Keys: []string{s.names.tasks}}
-	for _, outcomes := range batches {
-		for _, o := range outcomes {
-			if turn := o.job.field(fieldTurn); turn != "" {
-				c.Args = append(c.Args, turn)
-			}
-		}
-	}
-	if len(c.Args) == 0 {
-		return nil
-	}
-	return []redisscript.Call{c}
-}
-
 // maxCopied is how much one script copies. The last task may be larger.
 const maxCopied = 4 << 20
 
@@ -178,41 +149,58 @@ type batch struct {
 
 func (s *settler) nextBatch() batch {
 	var b batch
-	var finished, givenBack, skipped []outcome
-	finish, release, skip := s.member.call(finishScript), s.member.call(releaseScript), s.member.call(skipScript)
-	release.Keys = append(release.Keys, s.names.delayed)
-	copied := 0 // bytes of the tasks that the server copies
+	var byEnding [confirmed + 1][]outcome
+	copied := 0 // bytes of the tasks that the server copies. The next task with a key is probably as large as the last one
 	for _, o := range s.pending {
-		a := o.job.attempt
-		switch {
-		case o.ending == released && len(givenBack) < MaxCount/2 && copied < maxCopied:
-			givenBack, copied = append(givenBack, o), copied+o.job.size
-			release.Args = append(release.Args, a.ID, a.Deliveries, ceilMilliseconds(o.pause), o.passes)
-		case o.ending == otherGroup && len(skipped) < MaxCount/2 && copied < maxCopied:
-			skipped, copied = append(skipped, o), copied+o.job.size
-			skip.Args = append(skip.Args, a.ID, a.Deliveries, o.job.field(fieldGroup))
-		case o.ending == done && len(finished) < MaxCount/2:
-			finished = append(finished, o)
-			finish.Args = append(finish.Args, a.ID, a.Deliveries)
-		case o.ending == failed && len(b.calls) < maxFailures:
-			b.add(failCall(a, o.failure), o)
-		default:
+		most, copies := MaxCount/2, o.ending == released || o.ending == otherGroup || o.job.isIndexed()
+		if o.ending == failed {
+			most, copies = maxFailures, false
+		}
+		if len(byEnding[o.ending]) >= most || copies && copied >= maxCopied {
 			b.rest = append(b.rest, o)
+			continue
+		}
+		byEnding[o.ending] = append(byEnding[o.ending], o)
+		if copies {
+			copied += o.job.size
 		}
 	}
-	if len(finished) > 0 {
-		b.add(finish, finished...)
+	for _, o := range byEnding[failed] {
+		b.add(failCall(o.job.attempt, o.failure), o)
 	}
-	if len(givenBack) > 0 {
-		b.add(release, givenBack...)
-	}
-	if len(skipped) > 0 {
-		b.add(skip, skipped...)
+	for _, e := range []ending{done, released, otherGroup, confirmed} {
+		if outcomes := byEnding[e]; len(outcomes) > 0 {
+			b.add(s.call(e, outcomes), outcomes...)
+		}
 	}
 	return b
 }
 
+// call returns the call that reports outcomes with the same ending, which is not failed.
+func (s *settler) call(e ending, outcomes []outcome) redisscript.Call {
+	c := s.member.call([...]redisscript.Script{done: finishScript, released: releaseScript, otherGroup: skipScript, confirmed: confirmScript}[e])
+	if e == released {
+		c.Keys = append(c.Keys, s.names.delayed)
+	}
+	for _, o := range outcomes {
+		c.Args = append(c.Args, o.job.attempt.ID, o.job.attempt.Deliveries)
+		switch e {
+		case done:
+			c.Args = append(c.Args, o.job.indexFields())
+		case released:
+			c.Args = append(c.Args, ceilMilliseconds(o.pause), o.passes)
+		case otherGroup:
+			c.Args = append(c.Args, o.job.field(fieldGroup))
+		}
+	}
+	return c
+}
+
+// add adds a call, with the keys of the index if one of its tasks needs them.
 func (b *batch) add(c redisscript.Call, outcomes ...outcome) {
+	if slices.ContainsFunc(outcomes, func(o outcome) bool { return o.job.isIndexed() }) {
+		c = withIndex(c)
+	}
 	b.calls, b.outcomes = append(b.calls, c), append(b.outcomes, outcomes)
 }
 
@@ -238,11 +226,12 @@ func (s *settler) result(c redisscript.Call, outcomes []outcome, raw any, err er
 		}
 		return outcomes, err
 	}
-	jobs := make([]*job, len(outcomes))
+	jobs := make([]*job, 0, len(outcomes))
 	for i, o := range outcomes {
-		jobs[i] = o.job
 		if errors.Is(verdicts[i], ErrCancelled) {
-			s.cancelled = append(s.cancelled, o)
+			s.cancelled = append(s.cancelled, outcome{job: o.job, ending: confirmed})
+		} else {
+			jobs = append(jobs, o.job)
 		}
 		s.report(o, verdicts[i], result)
 	}
@@ -268,7 +257,7 @@ func (s *settler) report(o outcome, err error, result FailResult) {
 	}
 	a, task, hooks := o.job.attempt, o.job.taskID(), s.cfg.hooks
 	switch {
-	case o.ending == otherGroup:
+	case o.ending == otherGroup, o.ending == confirmed:
 	case errors.Is(err, ErrDeleted), err == nil && o.ending == failed:
 		if hooks.Failed == nil && result == DeadLettered {
 			s.log.deadLetter(o.err, "task", task)

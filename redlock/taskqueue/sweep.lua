@@ -1,24 +1,51 @@
--- sweep.lua: let the next tasks in where a turn is over, in up to a hundred lines: whoever has ended a task may have died before
--- it called follow.lua, or not know it.
+-- sweep.lua: repair up to a hundred lines whose first task is gone although no script has ended its turn: after a plain XACK
+-- or XDEL, a destroyed group, or a worker of an earlier version. See turns.lua.
 --
--- KEYS[1]  stream    ARGV[1]  where to start: '-', or what the last call returned
+-- KEYS[1]  stream                        ARGV[1]  where to start: '', or what the last call returned
+-- KEYS[2], KEYS[3]  see index.lua
 --
--- Returns where to continue, '-' at the end
+-- Returns where to continue, '' at the end
 --
 -- Retry-safe.
-local turns, from = sibling(KEYS[1], 'turns'), ARGV[1]
+local function is_gone(turn, location)
+  if score_of(location) then
+    return not find_delayed(score_of(location), 'turn', turn)
+  end
+  local _, owner = line_of(turn)
+  for _, group in ipairs(readers_of(tasks, {'group', owner})) do
+    if is_unfinished(group, location) then
+      return false
+    end
+  end
+  local fields = body(tasks, location)
+  if fields and #groups_of(tasks) == 0 then
+    return false
+  elseif fields and not field(fields, 'group') then
+    spent[#spent + 1] = location -- see end_turn
+  end
+  return true
+end
+
+open_index(KEYS[1])
+local from = ARGV[1] == '' and '(' .. AFTER_HOLDS or ARGV[1]
 for _ = 1, 100 do
-  local first = redis.call('ZRANGE', turns, from, '+', 'BYLEX', 'LIMIT', 0, 1)[1]
+  local first = members(from, '+', 1)[1]
   if not first then
-    return '-'
+    from = ''
+    break
   end
   local line = line_of(first)
   if line then
-    follow(KEYS[1], line)
+    if not prepared then
+      redis.call('XDEL', tasks, '0-0') -- fails if the user may not
+      prepare(tasks, {'turn', first})
+    end
+    advance(line, is_gone)
   end
   from = '(' .. (line or first) .. ':'
   if copied >= enough then
     break
   end
 end
+commit()
 return from

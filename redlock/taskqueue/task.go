@@ -22,8 +22,8 @@ type Task[T any] struct {
 	Retries int
 	// Deliveries is how often the current try was delivered, including this time. It is above 1 if consumers died.
 	Deliveries int
-	// Published is when the task was published: in milliseconds by the server's clock or, for a delayed task, in
-	// seconds by the publisher's clock.
+	// Published is when the task was published: in milliseconds by the server's clock. If an earlier version published
+	// it with a delay or a key, it is in seconds by the publisher's clock.
 	Published time.Time
 	// Headers are the task's headers, nil if there are none.
 	Headers map[string]string

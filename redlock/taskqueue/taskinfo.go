@@ -2,6 +2,7 @@ package taskqueue
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -34,6 +35,9 @@ type TaskInfo struct {
 	// Idle is how long ago the consumer got the task or last said that it is still at work on it. Every third of its
 	// visibility timeout it says so.
 	Idle time.Duration
+	// Cancelled reports that the task was canceled, and its handler has not returned yet. Its entry is deleted, so Payload,
+	// Retries and Fields are zero.
+	Cancelled bool
 	// Fields are all fields of the entry.
 	Fields map[string]string
 }
@@ -71,6 +75,12 @@ func (i *Inspector) Consumers(ctx context.Context, group string) ([]ConsumerStat
 	if err := configError(layer.CheckContext(ctx), checkKey("group", group)); err != nil {
 		return nil, err
 	}
+	consumers, err := i.consumers(ctx, group)
+	return slices.DeleteFunc(consumers, func(c ConsumerStats) bool { return isMarker(c.Name) }), err
+}
+
+// consumers returns the consumers of a group, including the markers of canceled tasks.
+func (i *Inspector) consumers(ctx context.Context, group string) ([]ConsumerStats, error) {
 	found, err := i.client.XInfoConsumers(ctx, i.names.tasks, group).Result()
 	if err != nil && !isNoGroup(err) && !isNoKey(err) {
 		return nil, commandError("list the consumers of", i.names.tasks, err)
@@ -141,6 +151,12 @@ func (i *Inspector) Running(ctx context.Context, group string, count int64) ([]T
 	case err != nil:
 		return nil, commandError("list", i.names.tasks, err)
 	}
+	var markers map[string]TaskInfo
+	if slices.ContainsFunc(pending, func(p redis.XPendingExt) bool { return p.Consumer == cancelledConsumer }) {
+		if markers, err = i.cancelledTasks(ctx, group); err != nil {
+			return nil, err
+		}
+	}
 	next := 0 // in pending
 	return readPage(count, TaskInfo.size, func(n int64, _ *TaskInfo) (tasks []TaskInfo, err error) {
 		for len(tasks) < int(n) && next < len(pending) {
@@ -155,8 +171,10 @@ func (i *Inspector) Running(ctx context.Context, group string, count int64) ([]T
 				return nil, err
 			}
 			for _, p := range some {
-				if m, is := found[p.ID]; is { // otherwise it was finished meanwhile
+				if m, is := found[p.ID]; is {
 					tasks = append(tasks, taskInfoOf(m).with(group, p))
+				} else if p.Consumer == cancelledConsumer { // otherwise it was finished meanwhile
+					tasks = append(tasks, cancelledTask(group, p, markers[p.ID]))
 				}
 			}
 		}
@@ -225,12 +243,9 @@ func (i *Inspector) readDelayed(ctx context.Context, from, to string, count int6
 // delayedTask returns the task in a member of the sorted set. An invalid one, which will be a dead letter when it is
 // due, has the whole member as its payload.
 func delayedTask(member string, due float64) TaskInfo {
-	fields := map[string]string{fieldPayload: member}
-	if list, ok := unpack(member); ok && len(list) > 0 && len(list)%2 == 0 {
-		clear(fields)
-		for at := 0; at < len(list); at += 2 {
-			fields[list[at]] = list[at+1]
-		}
+	fields := unpackFields(member)
+	if len(fields) == 0 {
+		fields = map[string]string{fieldPayload: member}
 	}
 	t := taskInfo(fields)
 	if due >= 0 { // otherwise it waits for its turn
@@ -246,6 +261,19 @@ func pack(list ...string) string {
 		b.WriteString(strconv.Itoa(len(text)) + ":" + text)
 	}
 	return b.String()
+}
+
+// unpackFields decodes such a list of names and values. It returns nil if the text is invalid.
+func unpackFields(text string) map[string]string {
+	list, ok := unpack(text)
+	if !ok || len(list)%2 != 0 {
+		return nil
+	}
+	fields := make(map[string]string, len(list)/2)
+	for at := 0; at < len(list); at += 2 {
+		fields[list[at]] = list[at+1]
+	}
+	return fields
 }
 
 // unpack decodes such a list.

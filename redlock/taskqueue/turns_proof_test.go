@@ -70,22 +70,21 @@ func TestProveTurnsSurviveCrashes(t *testing.T) {
 // Tasks that take turns, and a limit that is not reached, cost little: ten workers with tasks of 5 ms do nearly as many as
 // without them. It is the median of several runs.
 func TestProveTurnsAndLimitsCostLittle(t *testing.T) {
-	own := func(n int) taskqueue.PublishOption { return taskqueue.OneAtATime(fmt.Sprint("customer-", n)) }
-	few := func(n int) taskqueue.PublishOption { return own(n % 20) }
+	const work = 5 * time.Millisecond
 	variants := map[string]struct {
 		key   func(n int) taskqueue.PublishOption
 		limit int
 	}{
-		"twenty keys":      {key: few},
-		"a key for each":   {key: own},
+		"twenty keys":      {key: twentyKeys},
+		"a key for each":   {key: ownKey},
 		"a limit of 1,000": {limit: 1000},
 	}
 	tasks := scaled(200, 5_000)
 	shares := make(map[string][]float64)
 	for range scaled(1, 5) {
-		plain := rateOf(t, tasks, nil, 0)
+		plain := rateOf(t, tasks, work, nil, 0)
 		for name, v := range variants {
-			shares[name] = append(shares[name], rateOf(t, tasks, v.key, v.limit)/plain)
+			shares[name] = append(shares[name], rateOf(t, tasks, work, v.key, v.limit)/plain)
 		}
 	}
 	for name, all := range shares {
@@ -98,15 +97,52 @@ func TestProveTurnsAndLimitsCostLittle(t *testing.T) {
 	}
 }
 
+func ownKey(n int) taskqueue.PublishOption     { return taskqueue.OneAtATime(fmt.Sprint("customer-", n)) }
+func twentyKeys(n int) taskqueue.PublishOption { return ownKey(n % 20) }
+
+// BenchmarkKeys measures the throughput of empty tasks with twenty keys, as a share of that without keys in the same run: while
+// twenty goroutines publish them, and for a queue that is full at the start. It reports medians.
+func BenchmarkKeys(b *testing.B) {
+	const tasks = 20_000
+	var published, drained []float64
+	for b.Loop() {
+		published = append(published, rateOf(b, tasks, 0, twentyKeys, 0)/rateOf(b, tasks, 0, nil, 0))
+		drained = append(drained, drainRate(b, tasks, twentyKeys)/drainRate(b, tasks, func(int) taskqueue.PublishOption { return nil }))
+	}
+	for unit, shares := range map[string][]float64{"share-published": published, "share-drained": drained} {
+		slices.Sort(shares)
+		b.ReportMetric(shares[len(shares)/2], unit)
+	}
+}
+
+// drainRate returns how many tasks per second a consumer takes from a full queue.
+func drainRate(t testing.TB, tasks int, key func(n int) taskqueue.PublishOption) float64 {
+	t.Helper()
+	c := newClient(t)
+	for n := range 20 {
+		_, err := producer(t, c).PublishMany(t.Context(), make([]string, tasks/20), key(n))
+		must(t, err)
+	}
+	var done atomic.Int64
+	began := time.Now()
+	stop := start(t, c, func(context.Context, taskqueue.Task[string]) error {
+		done.Add(1)
+		return nil
+	}, taskqueue.WithReclaim(taskqueue.DefaultReclaim))
+	defer stop()
+	await(t, "all tasks", func() bool { return done.Load() == int64(tasks) })
+	return float64(tasks) / time.Since(began).Seconds()
+}
+
 // rateOf returns how many tasks per second are published and done.
-func rateOf(t *testing.T, tasks int, key func(n int) taskqueue.PublishOption, limit int) float64 {
+func rateOf(t testing.TB, tasks int, work time.Duration, key func(n int) taskqueue.PublishOption, limit int) float64 {
 	t.Helper()
 	const publishers = 20
 	c := newClient(t)
 	p := producer(t, c)
 	var done atomic.Int64
 	stop := start(t, c, func(context.Context, taskqueue.Task[string]) error {
-		time.Sleep(5 * time.Millisecond)
+		time.Sleep(work)
 		done.Add(1)
 		return nil
 	}, taskqueue.WithLimit(limit), taskqueue.WithReclaim(taskqueue.DefaultReclaim))
@@ -129,4 +165,37 @@ func rateOf(t *testing.T, tasks int, key func(n int) taskqueue.PublishOption, li
 	publishing.Wait()
 	await(t, "all tasks", func() bool { return done.Load() == int64(tasks) })
 	return float64(tasks) / time.Since(began).Seconds()
+}
+
+// Each group passes over the copies of all others, so the cost of a handler call grows with the number of groups, but no faster.
+func TestProveTheCostOfGroups(t *testing.T) {
+	tasks := scaled(100, 500)
+	for _, groups := range []int{1, 2, 5, 20}[:scaled(3, 4)] {
+		c := newClient(t)
+		for n := range groups {
+			createGroups(t, c, fmt.Sprint("group-", n))
+		}
+		for n := range tasks {
+			publish(t, c, "task", ownKey(n%50))
+		}
+		var calls atomic.Int64
+		var stops []func()
+		commands := commandsOf(t, c, func() {
+			for n := range groups {
+				stops = append(stops, start(t, c, func(context.Context, taskqueue.Task[string]) error {
+					calls.Add(1)
+					return nil
+				}, taskqueue.WithGroup(fmt.Sprint("group-", n)), taskqueue.WithReclaim(taskqueue.DefaultReclaim)))
+			}
+			await(t, "all tasks", func() bool { return calls.Load() == int64(groups*tasks) })
+		})
+		for _, stop := range stops {
+			stop()
+		}
+		perCall := commands / (groups * tasks)
+		t.Logf("%d groups: %d commands per handler call", groups, perCall)
+		if proving() && perCall > 10+3*groups {
+			t.Errorf("want at most %d", 10+3*groups)
+		}
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -231,12 +232,12 @@ func TestTurnsOfAGroupThatWasReplaced(t *testing.T) {
 	}
 }
 
-// A program that reads and acknowledges by itself leaves turns behind that are over. Whoever moves delayed tasks deletes them.
+// A program that reads and acknowledges by itself leaves turns and holds behind. Whoever moves delayed tasks deletes them.
 func TestTurnsThatNobodyEnds(t *testing.T) {
 	c := newClient(t)
 	for n := range 3 {
-		publish(t, c, "task", taskqueue.OneAtATime(fmt.Sprint("customer-", n)))
-		must(t, newQueue(t, c).Finish(t.Context(), onlyOne(t, c).Attempt))
+		publish(t, c, "task", taskqueue.OneAtATime(fmt.Sprint("customer-", n)), taskqueue.Unique(fmt.Sprint(n)))
+		must(t, c.XAck(t.Context(), tasksKey, taskqueue.DefaultGroup, onlyOne(t, c).ID).Err())
 	}
 	if c.Exists(t.Context(), turnsKey).Val() == 0 {
 		t.Fatal("there are no turns to delete")
@@ -258,5 +259,85 @@ func TestAClockThatIsSetBackChangesNoOrder(t *testing.T) {
 	publish(t, c, "second", taskqueue.OneAtATime("ada"))
 	if all := c.ZRange(t.Context(), turnsKey, 0, -1).Val(); len(all) != 3 || all[1] != ahead {
 		t.Errorf("the turns are %q, want the second task behind %q", all, ahead)
+	}
+}
+
+// Tasks that are due in the same millisecond keep the order of their publication, whatever their payloads.
+func TestTheSameDueTimeKeepsTheOrder(t *testing.T) {
+	c := newClient(t)
+	steps := taskqueue.Steps{Client: c, Queue: queue}
+	var want []string
+	var attempts []taskqueue.Attempt
+	for n := range 50 {
+		want = append(want, publish(t, c, fmt.Sprint(99-n)))
+		attempts = append(attempts, takeAs(t, c, "one"))
+	}
+	must(t, steps.Later(t.Context(), time.Hour, attempts...))
+	for n := range 50 {
+		want = append(want, publish(t, c, fmt.Sprint(99-n), taskqueue.Delay(time.Hour), taskqueue.OneAtATime("ada")))
+	}
+	for _, member := range c.ZRange(t.Context(), delayedKey, 0, -1).Val() {
+		must(t, c.ZAdd(t.Context(), delayedKey, redis.Z{Score: 1, Member: member}).Err())
+	}
+	must(t, steps.Promote(t.Context()))
+	waiting, err := inspector(t, c).Waiting(t.Context(), taskqueue.DefaultGroup, 100)
+	if err != nil || !slices.EqualFunc(waiting, want, func(task taskqueue.TaskInfo, id string) bool { return task.ID == id }) {
+		t.Errorf("the tasks wait in the order %+v, %v; want %q", waiting, err, want)
+	}
+}
+
+// The sweep frees the key of a delayed task that was deleted, although another task has the same due time.
+func TestTheSweepTellsDelayedTasksApart(t *testing.T) {
+	c := newClient(t)
+	var attempts []taskqueue.Attempt
+	for _, key := range []string{"ada", "bob"} {
+		publish(t, c, "first", taskqueue.OneAtATime(key))
+		attempts = append(attempts, takeAs(t, c, "one"))
+		publish(t, c, "next of "+key, taskqueue.OneAtATime(key))
+	}
+	must(t, taskqueue.Steps{Client: c, Queue: queue}.Later(t.Context(), time.Hour, attempts...))
+	must(t, c.ZRemRangeByRank(t.Context(), delayedKey, -1, -1).Err())
+	lead(t, c, 1)
+	if next := onlyOne(t, c); next.Payload() != `"next of bob"` {
+		t.Errorf("%s runs", next.Payload())
+	}
+}
+
+// In a shared line, a task keeps its key until each group has finished its retry, also if the retries are due at the same time.
+func TestRetriesOfTwoGroupsAtTheSameTime(t *testing.T) {
+	c := newClient(t)
+	steps, q := taskqueue.Steps{Client: c, Queue: queue}, newQueue(t, c)
+	publish(t, c, "first", taskqueue.OneAtATime("ada"))
+	createGroups(t, c, taskqueue.DefaultGroup, "audit")
+	audited, err := q.Consume(t.Context(), taskqueue.ConsumeArgs{Stream: tasksKey, Group: "audit", Consumer: "one", Count: 1})
+	must(t, err)
+	must(t, steps.Later(t.Context(), time.Hour, takeAs(t, c, "one")))
+	due := stats(t, c).NextDue.UnixMilli()
+	var taken []redis.Z // whenever the second retry is due, the first one seems to be due then, too
+	for ms := range int64(2000) {
+		taken = append(taken, redis.Z{Member: fmt.Sprint(audited[0].Fields["turn"], " @", due+ms)})
+	}
+	must(t, c.ZAdd(t.Context(), turnsKey, taken...).Err())
+	before := c.ZCard(t.Context(), turnsKey).Val()
+	must(t, steps.Later(t.Context(), time.Hour, audited[0].Attempt))
+	if after := c.ZCard(t.Context(), turnsKey).Val(); after != before { // the entry's location is gone, and the retry's is new
+		t.Errorf("the index has %d members, want %d: the second retry has no location of its own", after, before)
+	}
+}
+
+// A group that is created late gets one task of a key, and not also those that the other groups have finished.
+func TestALateGroupKeepsTheOrder(t *testing.T) {
+	c := newClient(t)
+	q := newQueue(t, c)
+	_, err := producer(t, c).PublishMany(t.Context(), []string{"first", "second", "third"}, taskqueue.OneAtATime("ada"))
+	must(t, err)
+	createGroups(t, c, "bills", "audit")
+	for _, group := range []string{"bills", "audit", "audit", "bills"} {
+		entries, err := q.Consume(t.Context(), taskqueue.ConsumeArgs{Stream: tasksKey, Group: group, Consumer: "one", Count: 1})
+		must(t, err)
+		must(t, q.Finish(t.Context(), entries[0].Attempt))
+	}
+	if next := onlyOne(t, c); next.Payload() != `"third"` {
+		t.Errorf("the late group gets %s", next.Payload())
 	}
 }

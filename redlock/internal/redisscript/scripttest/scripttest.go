@@ -1,4 +1,4 @@
-// Package scripttest checks what Lua scripts leave behind when they fail.
+// Package scripttest checks which keys Lua scripts touch, and what they leave behind when they fail.
 package scripttest
 
 import (
@@ -13,8 +13,8 @@ import (
 )
 
 // AllOrNothing checks that a call of a script writes nothing if it returns an error. For each command that the script
-// runs, it repeats the call as a user who may run all others. admin is a client of a server that only this test uses; it
-// is emptied, and filled by prepare before each call.
+// runs, it repeats the call as a user who may run all others. It also checks the call with [OnlyDeclaredKeys]. admin is a
+// client of a server that only this test uses; it is emptied, and filled by prepare before each call.
 func AllOrNothing(t *testing.T, admin *redis.Client, prepare func() error, call func(ctx context.Context, c *redis.Client) error) {
 	t.Helper()
 	ctx := t.Context()
@@ -28,13 +28,17 @@ func AllOrNothing(t *testing.T, admin *redis.Client, prepare func() error, call 
 		}
 	}
 	fill()
-	if err := admin.ConfigResetStat(ctx).Err(); err != nil {
-		t.Fatal(err)
-	}
-	if err := call(ctx, admin); err != nil {
-		t.Fatalf("with all permissions: %v", err)
-	}
-	for _, denied := range commands(t, admin) {
+	var used []string
+	OnlyDeclaredKeys(t, admin, func() {
+		if err := admin.ConfigResetStat(ctx).Err(); err != nil {
+			t.Fatal(err)
+		}
+		if err := call(ctx, admin); err != nil {
+			t.Fatalf("with all permissions: %v", err)
+		}
+		used = commands(t, admin)
+	})
+	for _, denied := range used {
 		fill()
 		user := []any{"ACL", "SETUSER", "guest", "reset", "on", "nopass", "~*", "+@all", "-" + denied}
 		if err := admin.Do(ctx, user...).Err(); err != nil {

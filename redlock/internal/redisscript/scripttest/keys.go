@@ -1,0 +1,105 @@
+package scripttest
+
+import (
+	"bufio"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// OnlyDeclaredKeys runs do, and checks that every script that the server runs meanwhile touches only the keys that its call
+// declares. Redis does not enforce this rule, but a Cluster relies on it while a slot moves. admin is a client of a server
+// without a password that only this test uses.
+func OnlyDeclaredKeys(t *testing.T, admin *redis.Client, do func()) {
+	t.Helper()
+	var declared []string
+	for _, line := range monitor(t, admin, do) {
+		var words []string
+		for _, quoted := range quotedWord.FindAllString(line, -1) {
+			word, _ := strconv.Unquote(quoted) // Redis escapes as Go does
+			words = append(words, word)
+		}
+		if source, _, _ := strings.Cut(line, `"`); strings.Contains(source, " lua]") {
+			for _, key := range keysOf(t, admin, words) {
+				if !slices.Contains(declared, key) {
+					t.Errorf("a script runs %s on the key %q, but its call declares only %q", words[0], key, declared)
+				}
+			}
+		} else if strings.HasPrefix(strings.ToLower(words[0]), "eval") {
+			declared = keysOf(t, admin, words)
+		}
+	}
+}
+
+var quotedWord = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
+
+// keysOf asks the server which words of a command are keys.
+func keysOf(t *testing.T, admin *redis.Client, words []string) []string {
+	t.Helper()
+	args := make([]any, len(words))
+	for i, word := range words {
+		args[i] = word
+	}
+	keys, err := admin.CommandGetKeys(t.Context(), args...).Result()
+	if err != nil && len(words) > 1 { // TIME has no keys
+		t.Fatalf("the keys of %q: %v", words, err)
+	}
+	return keys
+}
+
+// monitor returns what MONITOR prints while do runs.
+func monitor(t *testing.T, admin *redis.Client, do func()) (lines []string) {
+	t.Helper()
+	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", admin.Options().Addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close() //nolint:errcheck // everything has been read
+	output := bufio.NewReader(conn)
+	next := func() string {
+		line, err := output.ReadString('\n')
+		if err != nil {
+			t.Fatalf("MONITOR: %v", err)
+		}
+		return line
+	}
+	if _, err := conn.Write([]byte("MONITOR\r\n")); err != nil {
+		t.Fatal(err)
+	}
+	next() // the reply to MONITOR
+	do()
+	const end = "end of the monitored commands"
+	if err := admin.Echo(t.Context(), end).Err(); err != nil {
+		t.Fatal(err)
+	}
+	for line := next(); !strings.Contains(line, end); line = next() {
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+// CoversAll checks that tested has the name of every script in the package's folder, without ".lua". Files that only other
+// scripts include say "head of" in their first line.
+func CoversAll(t *testing.T, tested []string) {
+	t.Helper()
+	files, err := filepath.Glob("*.lua")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("no scripts found: %v", err)
+	}
+	for _, file := range files {
+		source, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !strings.HasPrefix(string(source), "-- "+file+": head of") && !slices.Contains(tested, strings.TrimSuffix(file, ".lua")) {
+			t.Errorf("no call of %s is tested", file)
+		}
+	}
+}

@@ -1,0 +1,109 @@
+-- advance.lua: head of the scripts that end or move tasks. They call leave for each location that a task leaves, and then commit,
+-- which admits the next tasks with the same ordering keys. See turns.lua.
+
+-- line_of returns the line that a turn or a member of the index begins with, and the group of the line, '' if it is shared.
+-- A line is the key and the group, encoded by pack.
+local function line_of(turn)
+  local key_length, key_at = string.match(turn, '^(%d+):()')
+  if key_length then
+    local length, at = string.match(turn, '^(%d+):()', key_at + key_length)
+    if length then
+      return sub(turn, 1, at + length - 1), sub(turn, at, at + length - 1)
+    end
+  end
+end
+
+-- admit moves a waiting task to the stream, and reports whether that occupies its line. It does not if an earlier version has
+-- moved the task already, or if the task joins other lines because its group was destroyed.
+local function admit(turn)
+  local score = waiting_score(sub(turn, -16))
+  local fields, member = find_delayed(score, 'turn', turn)
+  removals[turn] = true
+  if not fields then
+    return false
+  end
+  delayed_removals[member] = true
+  release_unique(fields, '@' .. score, '')
+  fields = addressed(tasks, fields)
+  enter(tasks, fields)
+  return field(fields, 'turn') or copied >= enough -- sweep.lua continues with the rest
+end
+
+-- advance admits the next task of a line unless the line is occupied. is_over(turn, location) reports whether a member of the
+-- index is obsolete.
+local function advance(line, is_over)
+  local from = '[' .. line .. '0'
+  repeat
+    local first = members(from, '(' .. line .. ':', '2')
+    for _, member in ipairs(first) do
+      local turn, location = sub(member, 1, #line + 16), sub(member, #line + 18)
+      if removals[member] or location ~= '' and is_over(turn, location) then
+        removals[member] = true
+      elseif location ~= '' or admit(turn) then
+        return
+      end
+      from = '(' .. member
+    end
+  until #first < 2
+end
+
+local vacated, is_vacated = {}, {} -- the lines that commit advances, as a list and as a set
+local ended = {} -- turns that have no location left
+local spent = {} -- entries that commit deletes
+
+-- end_turn records that a group is done with the task at a location.
+local function end_turn(fields, location, group)
+  local turn, owner, groups = field(fields, 'turn'), field(fields, 'group'), groups_of(tasks)
+  local line, line_group = line_of(turn or '')
+  if not line then
+    return
+  end
+  if #groups > 1 and not score_of(location) and not (owner and owner == group) then -- every group reads this entry
+    for _, other in ipairs(groups) do
+      if other[2] ~= group and is_unfinished(other, location) then
+        return
+      end
+    end
+    if not owner then -- a group that is created later would get all finished entries of the line at once
+      spent[#spent + 1] = location
+    end
+  end
+  removals[turn_member(turn, location)] = true
+  ended[turn] = line_group ~= '' and line_group == group or #groups <= 1
+  if not is_vacated[line] then
+    vacated[#vacated + 1], is_vacated[line] = line, true
+  end
+end
+
+-- has_ended also covers earlier locations of a task, which workers of earlier versions leave in the index.
+local function has_ended(turn)
+  return ended[turn] and not placed[turn]
+end
+
+-- leave records that a group is done with the task at a location. If the task moves, add it again after leave.
+local function leave(stream, fields, location, group)
+  if not prepare(stream, fields) then
+    return
+  end
+  local owner = field(fields, 'group')
+  if owner and owner ~= group and not score_of(location) then
+    for _, other in ipairs(groups_of(tasks)) do
+      if other[2] == owner then
+        return -- the group only passes over another group's entry
+      end
+    end
+  end
+  release_unique(fields, location, group)
+  end_turn(fields, location, group)
+end
+
+-- commit admits the successors of the tasks that have ended, and writes the index.
+local function commit()
+  flush_additions()
+  for _, line in ipairs(vacated) do
+    advance(line, has_ended)
+  end
+  call_in_portions('XDEL', tasks, spent)
+  flush()
+  vacated, is_vacated, spent = {}, {}, {}
+end

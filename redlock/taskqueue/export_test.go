@@ -1,0 +1,57 @@
+package taskqueue
+
+import (
+	"context"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/redlock/internal/redisscript"
+)
+
+// Steps gives tests the steps of a Consumer that a Queue does not offer, so that they can run them in a fixed order.
+type Steps struct {
+	Client redis.UniversalClient
+	Queue  string
+}
+
+func (s Steps) names() names { return namesOf(DefaultPrefix, s.Queue) }
+
+// Take reads as many entries as the limit of the group permits.
+func (s Steps) Take(ctx context.Context, group, consumer string, limit int) (entries []Entry, err error) {
+	m := member{s.names().tasks, group, consumer}
+	raw, err := run(ctx, s.Client, redisscript.Call{
+		Script: takeScript, Keys: []string{m.stream, s.names().permits + group}, Args: []any{group, consumer, limit, MaxCount, 0, 0},
+	})
+	if err != nil {
+		return nil, err
+	}
+	jobs, _, err := parseTakeReply(raw, m)
+	for _, j := range jobs {
+		entries = append(entries, newEntry(j.attempt, j.values))
+	}
+	return entries, err
+}
+
+// Skip passes over an entry for another group.
+func (s Steps) Skip(ctx context.Context, e Entry) error {
+	return (&Queue{client: s.Client}).runOne(ctx, skipScript, e.Attempt, e.Fields[fieldGroup])
+}
+
+// Later gives back tasks of one consumer in one call, as if their handlers had returned Later.
+func (s Steps) Later(ctx context.Context, pause time.Duration, attempts ...Attempt) error {
+	c := attempts[0].member().call(releaseScript)
+	c.Keys = append(c.Keys, s.names().delayed)
+	for _, a := range attempts {
+		c.Args = append(c.Args, a.ID, a.Deliveries, pause.Milliseconds(), handled)
+	}
+	_, err := run(ctx, s.Client, c)
+	return err
+}
+
+// Promote moves the delayed tasks that are due. It repairs nothing.
+func (s Steps) Promote(ctx context.Context) error {
+	n := s.names()
+	_, err := fencedClient{client: s.Client, names: n}.run(ctx, 2, promoteScript, []string{n.delayed, n.tasks, n.dead}, MaxCount)
+	return err
+}

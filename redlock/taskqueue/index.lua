@@ -1,0 +1,110 @@
+-- index.lua: head of the scripts that use the index of a queue, the sorted set PREFIX{QUEUE}:turns.
+--
+-- The index records the location of every task that has an ordering key (turns.lua) or a uniqueness key (unique.lua). A
+-- location is the id of a stream entry, or '@' and a score in the set of delayed tasks. All members have the score 0, so they
+-- are sorted as text.
+--
+-- A script that uses the index must declare the delayed tasks and the index as its last two KEYS. Redis checks declared keys
+-- against the ACL, and programs that set no such keys may lack that permission. So a caller that does not know which tasks a
+-- script will meet leaves the two keys out, and repeats the call with them after the error NOINDEX; see run in script.go.
+local tasks, delayed, turns -- set by open_index
+
+-- queue_of returns the prefix of a queue's keys, or nil for a stream of any other name: such a stream has no index.
+local function queue_of(stream)
+  return string.match(stream, '^([^{]*{[^}]*}:)tasks$')
+end
+
+-- lacks_index reports whether the stream has an index that the caller did not declare.
+local function lacks_index(stream)
+  local queue = queue_of(stream)
+  return queue and KEYS[#KEYS] ~= queue .. 'turns'
+end
+
+-- open_index reports whether the stream has an index. Call it before the first write for a task, because it may fail.
+local function open_index(stream)
+  if not tasks and queue_of(stream) then
+    if lacks_index(stream) then
+      error('NOINDEX the call must declare the delayed tasks and the index')
+    end
+    tasks, delayed, turns = stream, KEYS[#KEYS - 1], KEYS[#KEYS]
+  end
+  return stream == tasks
+end
+
+-- members returns up to count members of the index between two bounds of ZRANGE BYLEX.
+local function members(from, to, count)
+  return redis.call('ZRANGE', turns, from, to, 'BYLEX', 'LIMIT', '0', count)
+end
+
+-- Changes are buffered until flush. That saves commands, and a slot migration requires it: Redis deletes an empty set, and
+-- the node that gives a slot away aborts a script that touches a missing key.
+local additions, removals, delayed_removals = {}, {}, {}
+
+local function add_member(member)
+  additions[#additions + 1] = '0'
+  additions[#additions + 1] = member
+  removals[member] = nil
+end
+
+local function call_in_portions(command, key, list)
+  for first = 1, #list, widest do
+    redis.call(command, key, unpack(list, first, math.min(first + widest - 1, #list)))
+  end
+end
+
+local function flush_additions()
+  call_in_portions('ZADD', turns, additions)
+  additions = {}
+end
+
+local function remove_all(key, set)
+  local list = {}
+  for member in pairs(set) do
+    list[#list + 1] = member
+  end
+  call_in_portions('ZREM', key, list)
+end
+
+local function flush()
+  flush_additions()
+  remove_all(turns, removals)
+  remove_all(delayed, delayed_removals)
+  removals, delayed_removals = {}, {}
+end
+
+-- copied counts the bytes of tasks that the functions below have read, so that a script can end before it blocks the server.
+local copied = 0
+
+local function score_of(location)
+  return string.match(location, '^@(.*)$')
+end
+
+local function location_at(score)
+  return string.format('@%.0f', score)
+end
+
+-- find_delayed returns the fields and the member of the delayed task that has the score and a value in a field, or nil.
+local by_score = {}
+local function find_delayed(score, name, value)
+  if not by_score[score] then
+    by_score[score] = redis.call('ZRANGEBYSCORE', delayed, score, score)
+    copied = copied + size(by_score[score])
+  end
+  for _, member in ipairs(by_score[score]) do
+    local fields = string.find(member, value, 1, true) and unpacked(member)
+    if fields and field(fields, name) == value then
+      return fields, member
+    end
+  end
+end
+
+-- is_unfinished reports whether a group, an item of groups_of, works on an entry or has yet to read it. A canceled entry is
+-- deleted, but stays pending until its handler has returned.
+local function is_unfinished(group, id)
+  if not is_unread(group, id) then
+    return #redis.call('XPENDING', tasks, group[2], id, id, 1) > 0
+  end
+  local fields = body(tasks, id)
+  copied = copied + size(fields or {})
+  return fields ~= nil
+end

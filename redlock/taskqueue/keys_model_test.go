@@ -1,0 +1,121 @@
+package taskqueue_test
+
+import (
+	"slices"
+
+	"github.com/quorumlock/quorumlock/redlock/taskqueue"
+)
+
+// A keyModel is the reference for ordering, uniqueness and cancellation: a list of tasks, each with a state for every group.
+type keyModel struct {
+	// groups are the groups of the trial. They do not exist on the server until started is true.
+	groups  []string
+	started bool
+	// delayed are the tasks that were published with a delay and are not due yet, in the order of publication.
+	delayed []*modelTask
+	// due are the other tasks, in the order in which they became due.
+	due []*modelTask
+}
+
+type modelTask struct {
+	id, key, unique string
+	// long is true for a delay that outlasts the trial.
+	long bool
+	// shared is true if the task waits until all groups have finished its predecessors.
+	shared bool
+	copies []*modelCopy
+}
+
+// A modelCopy is a task from the view of one group.
+type modelCopy struct {
+	task            *modelTask
+	group           string
+	state           copyState
+	attempt         taskqueue.Attempt
+	retries, deaths int
+}
+
+type copyState int
+
+const (
+	stateQueued copyState = iota
+	stateRunning
+	stateShortPause
+	stateLongPause
+	stateCanceled // its handler still runs
+	stateEnded
+)
+
+// enqueue makes a task due for some groups.
+func (m *keyModel) enqueue(t *modelTask, groups ...string) {
+	t.shared = !m.started || len(m.copies(func(c *modelCopy) bool { return c.task.key == t.key && c.task.shared })) > 0
+	for _, group := range groups {
+		t.copies = append(t.copies, &modelCopy{task: t, group: group})
+	}
+	m.due = append(m.due, t)
+}
+
+// copies returns the copies that have not ended and meet a condition, in order.
+func (m *keyModel) copies(meets func(*modelCopy) bool) (found []*modelCopy) {
+	for _, t := range m.due {
+		for _, c := range t.copies {
+			if c.state != stateEnded && meets(c) {
+				found = append(found, c)
+			}
+		}
+	}
+	return found
+}
+
+// isHeld reports whether a consumer has the copy, so that it counts towards the limit.
+func (c *modelCopy) isHeld() bool { return c.state == stateRunning || c.state == stateCanceled }
+
+// predecessor returns the copy that c has to wait for, or nil.
+func (m *keyModel) predecessor(c *modelCopy) *modelCopy {
+	first := m.copies(func(other *modelCopy) bool {
+		return other.task.key == c.task.key && (other.group == c.group || c.task.shared)
+	})[0]
+	if c.task.key == "" || first.task == c.task {
+		return nil
+	}
+	return first
+}
+
+// holders returns the IDs of the tasks that have a uniqueness key.
+func (m *keyModel) holders(unique string) (ids []string) {
+	for _, t := range slices.Concat(m.delayed, m.due) {
+		open := len(t.copies) == 0 || slices.ContainsFunc(t.copies, func(c *modelCopy) bool { return c.state < stateCanceled })
+		if unique != "" && t.unique == unique && open {
+			ids = append(ids, t.id)
+		}
+	}
+	return ids
+}
+
+// endShortDelays makes the tasks with a short delay or pause due.
+func (m *keyModel) endShortDelays() {
+	for _, t := range m.delayed {
+		if !t.long {
+			m.enqueue(t, m.groups...)
+		}
+	}
+	m.delayed = slices.DeleteFunc(m.delayed, func(t *modelTask) bool { return !t.long })
+	for _, c := range m.copies(func(c *modelCopy) bool { return c.state == stateShortPause }) {
+		c.state = stateQueued
+	}
+}
+
+func (m *keyModel) cancel(id string) (result taskqueue.CancelResult) {
+	if at := slices.IndexFunc(m.delayed, func(t *modelTask) bool { return t.id == id }); at >= 0 {
+		m.delayed = slices.Delete(m.delayed, at, at+1)
+		return taskqueue.Cancelled
+	}
+	for _, c := range m.copies(func(c *modelCopy) bool { return c.task.id == id && c.state != stateCanceled }) {
+		if c.state == stateRunning {
+			c.state, result = stateCanceled, taskqueue.Interrupted
+		} else {
+			c.state, result = stateEnded, max(result, taskqueue.Cancelled)
+		}
+	}
+	return result
+}

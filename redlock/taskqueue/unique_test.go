@@ -1,0 +1,132 @@
+package taskqueue_test
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/redlock/taskqueue"
+)
+
+// wantHolder checks which task has the uniqueness key "k", by publishing another one. holder is "" if the key should be free.
+func wantHolder(t *testing.T, c redis.UniversalClient, holder string) {
+	t.Helper()
+	r, err := producer(t, c).Publish(t.Context(), "again", taskqueue.Unique("k"))
+	if err != nil || r.Already != (holder != "") || r.Already && r.ID != holder {
+		t.Errorf("Publish = %+v, %v; want the key to belong to %q", r, err, holder)
+	}
+}
+
+// A Consumer keeps the key while the task runs and is retried, and frees it when the task ends.
+func TestUniqueUntilTheTaskEnds(t *testing.T) {
+	for name, last := range map[string]error{"done": nil, "dead": taskqueue.Skip(errors.New("no"))} {
+		t.Run(name, func(t *testing.T) {
+			c := newClient(t)
+			id := publish(t, c, "task", taskqueue.Unique("k"))
+			wantHolder(t, c, id)
+			began, results := make(chan bool), make(chan error)
+			stop := start(t, c, func(context.Context, taskqueue.Task[string]) error {
+				began <- true
+				return <-results
+			}, taskqueue.WithHooks(taskqueue.Hooks{Failed: func(taskqueue.FailedEvent) {}}))
+			for _, result := range []error{errors.New("not yet"), taskqueue.Later(0), last} {
+				<-began
+				wantHolder(t, c, id)
+				results <- result
+			}
+			stop()
+			if left := c.ZRange(t.Context(), turnsKey, 0, -1).Val(); len(left) > 0 {
+				t.Errorf("the index still has %q", left)
+			}
+			wantHolder(t, c, "")
+		})
+	}
+}
+
+// The key follows a task that is moved or ended by something that does not update the index, as workers of earlier versions do.
+func TestUniqueBesideOtherWorkers(t *testing.T) {
+	tests := map[string]struct {
+		// add stores the task again before its entry is acknowledged.
+		add  func(ctx context.Context, c *redis.Client, fields []string) error
+		free bool
+	}{
+		"finished": {func(context.Context, *redis.Client, []string) error { return nil }, true},
+		"retried at once": {add: func(ctx context.Context, c *redis.Client, fields []string) error {
+			return c.XAdd(ctx, &redis.XAddArgs{Stream: tasksKey, Values: fields}).Err()
+		}},
+		"retried later": {add: func(ctx context.Context, c *redis.Client, fields []string) error {
+			return c.ZAdd(ctx, delayedKey, redis.Z{Score: 4e12, Member: packed(fields...)}).Err()
+		}},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			c := newClient(t)
+			id := publish(t, c, "task", taskqueue.Unique("k"))
+			a := takeAs(t, c, "other")
+			delayMany(t, c, 5000, 3e12) // the search takes several steps
+			must(t, tc.add(t.Context(), c, []string{"payload", `"task"`, "unique_key", "k", "task", id, "group", a.Group}))
+			must(t, c.XAck(t.Context(), tasksKey, a.Group, a.ID).Err())
+			if tc.free {
+				id = ""
+			}
+			wantHolder(t, c, id)
+			if holds := c.ZRange(t.Context(), turnsKey, 0, -1).Val(); len(holds) != 1 {
+				t.Errorf("the index has %q, want one hold", holds)
+			}
+		})
+	}
+}
+
+// A group that finishes a task does not free the key for a group whose worker has retried the task without updating the index.
+func TestUniqueWaitsForEveryGroup(t *testing.T) {
+	c := newClient(t)
+	createGroups(t, c, taskqueue.DefaultGroup, "audit")
+	id := publish(t, c, "task", taskqueue.Unique("k"))
+	must(t, c.XReadGroup(t.Context(), &redis.XReadGroupArgs{Group: "audit", Consumer: "old", Streams: []string{tasksKey, ">"}, NoAck: true}).Err())
+	must(t, c.ZAdd(t.Context(), delayedKey, redis.Z{Score: 4e12, Member: packed("unique_key", "k", "task", id, "group", "audit")}).Err())
+	must(t, newQueue(t, c).Finish(t.Context(), takeAs(t, c, "new")))
+	wantHolder(t, c, id)
+}
+
+func TestOneOfManyUniqueTasksIsAdded(t *testing.T) {
+	c := newClient(t)
+	var publishers sync.WaitGroup
+	for range 20 {
+		publishers.Go(func() {
+			if _, err := producer(t, c).Publish(t.Context(), "task", taskqueue.Unique("k")); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	publishers.Wait()
+	if s := stats(t, c); s.Entries != 1 {
+		t.Errorf("the stats are %+v, want one task", s)
+	}
+}
+
+// A task that is skipped does not take its deduplication key, so it can be published once the uniqueness key is free.
+func TestUniqueWithDedupe(t *testing.T) {
+	c := newClient(t)
+	both := []taskqueue.PublishOption{taskqueue.Unique("k"), taskqueue.Dedupe("k", time.Hour)}
+	first := publish(t, c, "first", taskqueue.Unique("k"), taskqueue.Delay(time.Hour))
+	if id := publish(t, c, "second", both...); id != first {
+		t.Errorf("task %s was added beside %s", id, first)
+	}
+	cancelTask(t, inspector(t, c), first, taskqueue.Cancelled)
+	wantHolder(t, c, publish(t, c, "second", both...))
+}
+
+func TestUniqueRefusesBadInput(t *testing.T) {
+	p := producer(t, newClient(t))
+	_, empty := p.Publish(t.Context(), "task", taskqueue.Unique(""))
+	_, many := p.PublishMany(t.Context(), []string{"a", "b"}, taskqueue.Unique("k"))
+	for _, err := range []error{empty, many} {
+		if _, ok := errors.AsType[*taskqueue.ConfigError](err); !ok {
+			t.Errorf("error %v, want a ConfigError", err)
+		}
+	}
+}
