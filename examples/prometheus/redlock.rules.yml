@@ -95,7 +95,8 @@ groups:
         for: 5m
         annotations:
           summary: The oldest task of the queue {{ $labels.queue }} is {{ $value | humanizeDuration }} old
-          description: There are too few workers, or they are stuck.
+          description: There are too few workers, they are stuck, or a task keeps being retried, which also blocks the later tasks
+            with its key. redlock queue list {{ $labels.queue }} shows them.
 
   - name: redlock-leader
     rules:

@@ -247,6 +247,32 @@ func TestAScrapeDoesNotWaitForAServerThatHangs(t *testing.T) {
 	must(t, s.server.Resume())
 }
 
+// Tasks that wait for their key are counted, and have an age also while the task ahead of them waits for a retry.
+func TestABacklogBehindAKeyIsVisible(t *testing.T) {
+	s := newService(t, redlock.Hooks{})
+	producer, err := taskqueue.NewProducer[string](s.data, "mails")
+	must(t, err)
+	_, err = producer.PublishMany(t.Context(), make([]string, 10), taskqueue.OneAtATime("ada"))
+	must(t, err)
+	steps, err := taskqueue.NewQueue(s.data)
+	must(t, err)
+	const stream = "tq:{mails}:tasks"
+	first, err := steps.Consume(t.Context(), taskqueue.ConsumeArgs{Stream: stream, Group: "workers", Consumer: "one", Count: 1})
+	must(t, err)
+	_, err = steps.Fail(t.Context(), first[0].Attempt, taskqueue.Failure{
+		RetryStream: stream, DeadStream: "tq:{mails}:dead", Delayed: "tq:{mails}:delayed", MaxRetries: 1, Delay: time.Hour,
+	})
+	must(t, err)
+	inspector, err := taskqueue.NewInspector(s.data, "mails")
+	must(t, err)
+	s.metrics.AddQueue("mails", inspector)
+	page := scrape(t, s.metrics)
+	want(t, page, map[string]string{`redlock_queue_in_turn{queue="mails"}`: "9", `redlock_queue_delayed{queue="mails"}`: "1"})
+	if !strings.Contains(page, `redlock_queue_oldest_timestamp_seconds{queue="mails"}`) {
+		t.Error("the backlog has no age")
+	}
+}
+
 func TestLocksAreLabelledOnlyIfAskedFor(t *testing.T) {
 	kind := func(name string) string { return strings.TrimSuffix(name, ":42") }
 	s := newService(t, redlock.Hooks{}, redlockprom.WithLockLabel(kind))

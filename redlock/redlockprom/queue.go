@@ -82,8 +82,10 @@ func (m *Metrics) AddQueue(queue string, inspector *taskqueue.Inspector) {
 
 // queueGauges are read from the state of a queue.
 var queueGauges = []reading[taskqueue.Stats]{
-	gauge("redlock_queue_entries", "Tasks that wait or are being worked on.",
+	gauge("redlock_queue_entries", "Tasks that wait for a consumer or are being worked on.",
 		func(s taskqueue.Stats) float64 { return float64(s.Entries) }, "queue"),
+	gauge("redlock_queue_in_turn", "Tasks that wait for an earlier task with the same key, once for each group.",
+		func(s taskqueue.Stats) float64 { return float64(s.InTurn) }, "queue"),
 	gauge("redlock_queue_delayed", "Tasks that are due later.", func(s taskqueue.Stats) float64 { return float64(s.Delayed) }, "queue"),
 	gauge("redlock_queue_dead_letters", "Tasks that are not retried any more.",
 		func(s taskqueue.Stats) float64 { return float64(s.Dead) }, "queue"),
@@ -102,8 +104,8 @@ var groupGauges = []reading[taskqueue.GroupStats]{
 
 var (
 	queueUpDesc = prometheus.NewDesc("redlock_queue_up", "Whether the queue's server has told the state of the queue.", []string{"queue"}, nil)
-	oldestDesc  = prometheus.NewDesc("redlock_queue_oldest_timestamp_seconds", "When the oldest task in the queue was added.",
-		[]string{"queue"}, nil)
+	oldestDesc  = prometheus.NewDesc("redlock_queue_oldest_timestamp_seconds",
+		"Since when the oldest unfinished task has been due, including retries and tasks that wait for their key.", []string{"queue"}, nil)
 )
 
 // queuePatience is how long a scrape waits for the servers of all queues.
