@@ -172,10 +172,12 @@ func TestQueueCancelCommand(t *testing.T) {
 	p.take("web-1")
 	waits := p.publish("waits", taskqueue.OneAtATime("ada"))
 	p.wants([]string{"list", "mail"}, `"mail" has 1 waiting, 1 running and 0 delayed tasks`, "running  "+runs, "waiting  "+waits)
+	p.wants([]string{"stats", "mail"}, "Waiting for an earlier task with the same key: 1.")
 	p.wants([]string{"cancel", "mail", waits}, "Task "+waits+" is cancelled.")
 	if d := document[cancelDocument](p, "cancel", "mail", runs); d != (cancelDocument{"mail", runs, "interrupted"}) {
 		t.Errorf("cancel: %+v", d)
 	}
+	p.wants([]string{"list", "mail"}, "cancelled, running  "+runs, "web-1")
 	for _, id := range []string{runs, waits, "other"} {
 		if out, said := p.says(exitFailed, "cancel", "mail", id); out != "" || !strings.Contains(said, id) {
 			t.Errorf("a repeat says %q, %q", out, said)

@@ -13,7 +13,7 @@ type queueCancelCmd struct {
 
 // Help is what --help adds.
 func (queueCancelCmd) Help() string {
-	return `Cancels a task, wherever it is. One that waits or is delayed is deleted. One that runs is interrupted: it does not run again, and its context ends within a third of its visibility timeout (30s by default).
+	return `Cancels a task, wherever it is. One that waits or is delayed is deleted. One that runs is interrupted: it does not run again, and its context ends within a third of its visibility timeout (30s by default). The next task with its OneAtATime key starts when its handler has returned. Its Unique key is free at once; a Dedupe key stays taken until it expires.
 
 Exit code: 1 if there is no such task: it is done, or a dead letter, which redlock queue purge deletes.
 

@@ -26,7 +26,7 @@ Examples:
     redlock queue list --limit 100 mail
     redlock queue list --json mail | jq -r '.tasks[] | select(.state == "running") | .consumer'
 
-The JSON document of all queues has: queues, a list of {queue, paused, waiting, running, delayed, dead, oldest, next_due}. That of one queue has the same fields and tasks, a list of {id, state, group, consumer, deliveries, idle_ms, retries, added, due, payload or, if that is no text, payload_base64, fields}, where state is running, waiting or delayed.`
+The JSON document of all queues has: queues, a list of {queue, paused, waiting, in_turn, running, delayed, dead, oldest, next_due}. That of one queue has the same fields and tasks, a list of {id, state, group, consumer, deliveries, idle_ms, retries, added, due, payload or, if that is no text, payload_base64, fields, cancelled}, where state is running, waiting or delayed. cancelled is true for a task that was canceled and whose handler has not returned yet; its payload is gone.`
 }
 
 // Validate reports a value that is out of range.
@@ -53,6 +53,7 @@ type queueDocument struct {
 	// Waiting is nil if the server does not know it. With several groups, each of which gets every task, it is what waits
 	// for any of them, and so is Running.
 	Waiting *int64    `json:"waiting,omitempty"`
+	InTurn  int64     `json:"in_turn,omitempty"`
 	Running int64     `json:"running"`
 	Delayed int64     `json:"delayed"`
 	Dead    int64     `json:"dead"`
@@ -64,7 +65,7 @@ type queueDocument struct {
 
 func newQueueDocument(queue string, s taskqueue.Stats, now time.Time) queueDocument {
 	d := queueDocument{
-		Queue: queue, Paused: s.Paused, Delayed: s.Delayed, Dead: s.Dead,
+		Queue: queue, Paused: s.Paused, InTurn: s.InTurn, Delayed: s.Delayed, Dead: s.Dead,
 		Oldest: s.Oldest.UTC(), NextDue: s.NextDue.UTC(), now: now,
 	}
 	waiting := s.InTurn
@@ -184,13 +185,14 @@ type taskDocument struct {
 	Retries    int       `json:"retries"`
 	Added      time.Time `json:"added,omitzero"`
 	Due        time.Time `json:"due,omitzero"`
+	Cancelled  bool      `json:"cancelled,omitempty"`
 	payloadDocument
 }
 
 func newTaskDocument(t taskqueue.TaskInfo) taskDocument {
 	d := taskDocument{
 		ID: t.ID, State: "waiting", Group: t.Group, Retries: t.Retries, Added: t.Added.UTC(), Due: t.Due.UTC(),
-		payloadDocument: newPayloadDocument(t.Payload, t.Fields),
+		Cancelled: t.Cancelled, payloadDocument: newPayloadDocument(t.Payload, t.Fields),
 	}
 	switch {
 	case !t.Due.IsZero():
@@ -243,6 +245,9 @@ func (d tasksDocument) String() string {
 	t := table{{"STATE", "TASK", "WHEN", "RETRIES", "CONSUMER", "SEEN", "KIND", "PAYLOAD"}}
 	for _, task := range d.Tasks {
 		state, seen := task.State, ""
+		if task.Cancelled {
+			state = "cancelled, " + state
+		}
 		if d.groups > 1 && task.Group != "" {
 			state += " in " + printable(task.Group)
 		}

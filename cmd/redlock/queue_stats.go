@@ -22,7 +22,7 @@ Examples:
     redlock queue stats --watch mail
     redlock queue stats --json mail | jq .waiting
 
-The JSON document has: queue, paused, waiting (left out if the server does not know it), running, delayed, dead, oldest (when the oldest task came), next_due (when the first delayed task is due), groups (a list of {group, waiting, running, consumers, a list of {consumer, running, idle_ms}}).`
+The JSON document has: queue, paused, waiting (left out if the server does not know it), in_turn (how many of the waiting tasks wait for an earlier task with their key, left out if none), running, delayed, dead, oldest (since when the oldest unfinished task has been due; retries do not reset it), next_due (when the first delayed task is due), groups (a list of {group, waiting, running, consumers, a list of {consumer, running, idle_ms}}).`
 }
 
 // Run shows the figures.
@@ -57,6 +57,9 @@ func (i inspectedQueue) stats(ctx context.Context) (fmt.Stringer, error) {
 	d := statsDocument{queueDocument: newQueueDocument(i.name, stats, i.now(ctx)), Groups: []groupDocument{}}
 	for _, g := range stats.Groups {
 		group := groupDocument{Group: g.Name, Waiting: waitingFor(g, stats), Running: g.Pending, Consumers: []consumerDocument{}}
+		if len(stats.Groups) == 1 { // with several, Stats does not tell for which group a task waits
+			group.Waiting = d.Waiting
+		}
 		consumers, err := i.Consumers(ctx, g.Name)
 		if err != nil {
 			return nil, err
@@ -72,6 +75,9 @@ func (i inspectedQueue) stats(ctx context.Context) (fmt.Stringer, error) {
 // String returns the figures, what an operator should know about them, and the consumers.
 func (d statsDocument) String() string {
 	text := d.sentence()
+	if d.InTurn > 0 {
+		text += fmt.Sprintf("Waiting for an earlier task with the same key: %d.\n", d.InTurn)
+	}
 	if !d.Oldest.IsZero() {
 		text += "The oldest task came " + ago(d.now, d.Oldest) + ".\n"
 	}
