@@ -85,6 +85,10 @@
 // consumers, returns it. Some plain stream and key commands are passed through to the data node; COMMAND LIST shows
 // them.
 //
+// In the stream of a Go queue, TASK.FINISH and a TASK.FAIL that buries the task also free its ordering key and its uniqueness
+// key. TASK.ACK leaves that to a Go worker or to the next publisher. A task that was canceled is rejected (-1), too, but keeps
+// its ordering key while its worker sends TASK.TOUCH, until TASK.FINISH or TASK.FAIL.
+//
 // TASK.CONSUME creates the group if it does not exist. It waits up to block_ms for a task. With 0 it does not wait, and
 // returns nil if there is none, whereas BLOCK 0 of XREADGROUP waits for ever. If tasks are large, there may be more than one
 // reply has: TASK.CONSUME returns 16, or as many as fit into 16 MiB, and TASK.RECLAIM ends after 4 MiB. The first element

@@ -2,8 +2,13 @@ package gateway_test
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
 func TestTasksAreShared(t *testing.T) {
@@ -142,4 +147,41 @@ func TestDisconnectedConsumerTakesNoTask(t *testing.T) {
 			t.Fatalf("the next consumer gets %q", got)
 		}
 	}
+}
+
+// A worker in another language needs no Go worker to get the next task with a key, also after a task was canceled.
+func TestTasksWithKeys(t *testing.T) {
+	f := newFleet(t)
+	c := f.gateway().client()
+	data := redis.NewClient(&redis.Options{Addr: f.data})
+	defer data.Close()
+	producer, err := taskqueue.NewProducer[string](data, "mail")
+	must(t, err)
+	inspector, err := taskqueue.NewInspector(data, "mail")
+	must(t, err)
+	var tasks []string
+	for _, unique := range []string{"a", "b", "c", "d"} {
+		r, err := producer.Publish(t.Context(), unique, taskqueue.OneAtATime("ada"), taskqueue.Unique(unique))
+		must(t, err)
+		tasks = append(tasks, r.ID)
+	}
+	const stream = "tq:{mail}:tasks"
+	take := func(task string) (attempt string) {
+		t.Helper()
+		got := do(c, "TASK.CONSUME g one "+stream+" 10 0")
+		if strings.Count(got, "payload") != 1 || !strings.Contains(got, task) {
+			t.Fatalf("consumed %s, want only %s", got, task)
+		}
+		return stream + " g " + regexp.MustCompile(`\d{13}-\d+`).FindString(got) + " one 1"
+	}
+	want(t, c, "TASK.FINISH "+take(tasks[0]), "1")
+	want(t, c, "TASK.FAIL "+take(tasks[1])+" "+stream+" tq:{mail}:dead 0", "BURIED")
+	third := take(tasks[2])
+	_, err = inspector.Cancel(t.Context(), tasks[2])
+	must(t, err)
+	want(t, c, "TASK.TOUCH "+third, "-1")
+	want(t, c, "TASK.CONSUME g one "+stream+" 10 0", "nil")
+	want(t, c, "TASK.FINISH "+third, "-1")
+	want(t, c, "TASK.FINISH "+take(tasks[3]), "1")
+	want(t, c, "EXISTS tq:{mail}:turns", "0")
 }
