@@ -1,0 +1,134 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/redlock/taskqueue"
+)
+
+// queueRights are the keys and commands that the documentation of package taskqueue named in each release. The first release
+// documented no permissions.
+var queueRights = map[string]struct{ keys, commands string }{
+	"a872b248f7ae":      {"*", "+@all"},
+	releaseWithoutOrder: {queueKeys, queueCommands},
+	release:             {queueKeys + " turns permits:*", queueCommands + " +zscan +xrevrange"},
+}
+
+const (
+	queueKeys     = "tasks dead delayed fence cron schedules paused dedupe:* mover search:* process:*"
+	queueCommands = "+hello +client|id +client|unblock +eval +evalsha +time +exists +pttl +get +set +setnx +del +hget +hset " +
+		"+zadd +zcard +zrange +zrangebyscore +zrem +xadd +xlen +xrange +xreadgroup +xgroup +xinfo +xpending +xclaim +xack +xdel +xtrim"
+)
+
+// withQueueUser returns the addresses with a user of the data node who has only the permissions that a release documented.
+func withQueueUser(t *testing.T, at Addresses, commit string) Addresses {
+	t.Helper()
+	addr, rights := strings.TrimPrefix(at.Data, "redis://"), queueRights[commit]
+	user := []any{"ACL", "SETUSER", commit, "on", ">secret", "-@all"}
+	for key := range strings.FieldsSeq(rights.keys) {
+		user = append(user, "~tq:{*}:"+key)
+	}
+	for command := range strings.FieldsSeq(rights.commands) {
+		user = append(user, command)
+	}
+	if err := connect(t, addr).Do(t.Context(), user...).Err(); err != nil {
+		t.Fatal(err)
+	}
+	at.Data = "redis://" + commit + ":secret@" + addr
+	return at
+}
+
+// startCommit starts a client of any release, with the permissions for queues that it documented.
+func startCommit(t *testing.T, at Addresses, commit string) *peer {
+	t.Helper()
+	var omitted []string
+	if commit != release {
+		omitted = []string{"ordered.go"}
+	}
+	return start(t, commit, releasedClient(t, commit, omitted...), nil, withQueueUser(t, at, commit))
+}
+
+// A uniqueness key stays taken while a released worker retries its task, and is free when that worker has ended the task.
+func TestUniqueBesideReleasedWorkers(t *testing.T) {
+	at := newServers(t, quorumtest.LockNodes(t, 3), releasedUser).addresses
+	data := connect(t, strings.TrimPrefix(at.Data, "redis://"))
+	for commit := range queueRights {
+		t.Run(commit, func(t *testing.T) {
+			released := startCommit(t, at, commit)
+			producer, err := taskqueue.NewProducer[string](data, commit)
+			if err != nil {
+				t.Fatal(err)
+			}
+			publish := func(when, payload string, skipped bool) {
+				t.Helper()
+				if r, err := producer.Publish(t.Context(), payload, taskqueue.Unique("key")); err != nil || r.Already != skipped {
+					t.Fatalf("%s: Publish = %+v, %v", when, r, err)
+				}
+			}
+			try := func(worker *peer) { call[[]Task](worker, "Tasks.Work", Work{commit, 1, time.Minute}) }
+			publish("at first", Fails, false)
+			try(released)
+			publish("after a failed try", Fails, true)
+			try(released)
+			publish("after the task is done", Hopeless, false)
+			try(released)
+			publish("after a dead letter", Fails, false)
+			try(released)
+			try(startPresent(t, withQueueUser(t, at, release)))
+			if index := data.ZRange(t.Context(), "tq:{"+commit+"}:turns", 0, -1).Val(); len(index) > 0 {
+				t.Errorf("the present worker leaves %q in the index", index)
+			}
+		})
+	}
+}
+
+// This version runs tasks without keys, and their retries and dead letters, with the permissions of every release.
+func TestQueuesWithoutKeysNeedNoNewPermissions(t *testing.T) {
+	at := newServers(t, quorumtest.LockNodes(t, 3), releasedUser).addresses
+	for commit := range queueRights {
+		t.Run(commit, func(t *testing.T) {
+			present := startPresent(t, withQueueUser(t, at, commit))
+			for _, task := range []Task{{Payload: Fails}, {Payload: Hopeless, Key: "key"}, {Payload: "delayed", Delay: time.Millisecond}} {
+				task.Queue = commit
+				call[Task](present, "Tasks.Publish", task)
+			}
+			call[uint64](present, "Tasks.Maintain", Upkeep{commit, 0})
+			call[[]Task](present, "Tasks.Work", Work{commit, 4, time.Minute})
+			call[int64](present, "Tasks.Requeue", commit)
+			if state := call[State](present, "Tasks.Inspect", commit); state.Entries != 1 || state.Pending+state.Delayed+state.Dead != 0 {
+				t.Errorf("the queue has %+v, want only the requeued task", state)
+			}
+		})
+	}
+}
+
+// Workers of the release and of this version replace each other after any step, while both versions publish.
+func TestOrderBesideReleasedWorkers(t *testing.T) {
+	at := newServers(t, quorumtest.LockNodes(t, 3), releasedUser).addresses
+	peers := []*peer{startCommit(t, at, release), startPresent(t, withQueueUser(t, at, release))}
+	const queue = "mixed"
+	keys := make(map[string]string) // by task
+	want, got := make(map[string][]string), make(map[string][]string)
+	left := 0
+	for n := range 24 {
+		key, payload := fmt.Sprint("key ", n%3), []string{Fails, "good", Hopeless, Fails}[n%4]
+		id := call[Task](peers[n/2%2], "Tasks.PublishInOrder", Task{Queue: queue, Payload: payload, Key: key}).ID
+		tries := 1 + strings.Count(payload, Fails)
+		keys[id], want[key], left = key, append(want[key], slices.Repeat([]string{id}, tries)...), left+tries
+	}
+	for round := 0; left > 0; round++ {
+		for _, try := range call[[]Task](peers[round%2], "Tasks.Work", Work{queue, min(1+round%3, left), time.Minute}) {
+			got[keys[try.ID]], left = append(got[keys[try.ID]], try.ID), left-1
+		}
+	}
+	for key := range want {
+		if !slices.Equal(got[key], want[key]) {
+			t.Errorf("the tries for %s were\n%q, want\n%q", key, got[key], want[key])
+		}
+	}
+}
