@@ -79,7 +79,7 @@ func (d statsDocument) String() string {
 		text += fmt.Sprintf("Waiting for an earlier task with the same key: %d.\n", d.InTurn)
 	}
 	if !d.Oldest.IsZero() {
-		text += "The oldest task came " + ago(d.now, d.Oldest) + ".\n"
+		text += "The oldest task became due " + ago(d.now, d.Oldest) + ".\n"
 	}
 	if !d.NextDue.IsZero() {
 		text += "The first delayed task is " + due(d.now, d.NextDue) + ".\n"

@@ -13,20 +13,22 @@ local function line_of(turn)
   end
 end
 
--- admit moves a waiting task to the stream, and reports whether that occupies its line. It does not if an earlier version has
--- moved the task already, or if the task joins other lines because its group was destroyed.
+-- admit moves a waiting task to the stream. It returns false if the task behind it has to be admitted, too: because an earlier
+-- version has moved this task already, or because this task joins other lines after its group was destroyed. When the script has
+-- done enough work, admit returns true in any case, and sweep.lua continues.
 local function admit(turn)
   local score = waiting_score(sub(turn, -16))
   local fields, member = find_delayed(score, 'turn', turn)
   removals[turn] = true
   if not fields then
-    return false
+    copied = copied + 2048 -- what the search has cost
+    return copied >= enough
   end
   delayed_removals[member] = true
   release_unique(fields, '@' .. score, '')
   fields = addressed(tasks, fields)
   enter(tasks, fields)
-  return field(fields, 'turn') or copied >= enough -- sweep.lua continues with the rest
+  return field(fields, 'turn') or copied >= enough
 end
 
 -- advance admits the next task of a line unless the line is occupied. is_over(turn, location) reports whether a member of the
@@ -48,7 +50,7 @@ local function advance(line, is_over)
 end
 
 local vacated, is_vacated = {}, {} -- the lines that commit advances, as a list and as a set
-local ended = {} -- turns that have no location left
+local ended = {} -- by turn: true if the task has ended for the only group that reads its line
 local spent = {} -- entries that commit deletes
 
 -- end_turn records that a group is done with the task at a location.
@@ -101,6 +103,9 @@ end
 local function commit()
   flush_additions()
   for _, line in ipairs(vacated) do
+    if copied >= 4 * enough then
+      break -- the successors are much larger than the tasks that have ended; sweep.lua admits the rest
+    end
     advance(line, has_ended)
   end
   call_in_portions('XDEL', tasks, spent)

@@ -155,3 +155,26 @@ func TestReclaimInPages(t *testing.T) {
 		}
 	}
 }
+
+// The groups of the stream that a task comes from say nothing about those of the stream for its retry.
+func TestARetryInAnotherStreamRunsThere(t *testing.T) {
+	c := newClient(t)
+	q := newQueue(t, c)
+	for _, group := range []string{taskqueue.DefaultGroup, "audit"} {
+		must(t, c.XGroupCreateMkStream(t.Context(), "source", group, "0").Err())
+	}
+	must(t, c.XAdd(t.Context(), &redis.XAddArgs{Stream: "source", Values: []string{"payload", `"p"`}}).Err())
+	entries, err := q.Consume(t.Context(), taskqueue.ConsumeArgs{Stream: "source", Group: "audit", Consumer: "one", Count: 1})
+	must(t, err)
+	retry := failure()
+	retry.RetryStream = tasksKey
+	_, err = q.Fail(t.Context(), entries[0].Attempt, retry)
+	must(t, err)
+
+	var l log
+	start(t, c, l.payloads)
+	await(t, "the retry to end", func() bool { return idle(t, c) })
+	if l.count("p") != 1 {
+		t.Errorf("the retry ran %d times, want once", l.count("p"))
+	}
+}

@@ -16,7 +16,7 @@ type CancelResult uint8
 
 // Results of [Inspector.Cancel].
 const (
-	// NotFound means that there is no such task: it is done, or a dead letter, which [Inspector.Purge] deletes.
+	// NotFound means that there is no such task: it is done, was canceled before, or is a dead letter, which [Inspector.Purge] deletes.
 	NotFound CancelResult = iota
 	// Cancelled means that the task is deleted. No consumer had it.
 	Cancelled
@@ -42,8 +42,9 @@ var cancelResults = [...]string{"not found", "cancelled", "interrupted"}
 // died. Its [Unique] key is free at once. Its [Dedupe] key stays taken until it expires, so use Unique, not Dedupe, for a task
 // that you may cancel and publish again.
 //
-// Cancel takes one round trip for a task that is delayed or waits for its key, and for a task without these options that no group
-// has finished or retried yet. Otherwise it searches the queue in short steps, and also finds a task that moves in the meantime.
+// Cancel takes one or two round trips for a task that waits for its [Delay] or for its key, and for a task without these two
+// options that no group has finished or retried yet. For other tasks, and for an ID that it does not find, Cancel searches the
+// queue in steps. The search also finds a task that moves in the meantime.
 func (i *Inspector) Cancel(ctx context.Context, id string) (CancelResult, error) {
 	if err := configError(layer.CheckContext(ctx), checkKey("id", id)); err != nil {
 		return NotFound, err

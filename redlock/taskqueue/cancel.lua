@@ -42,7 +42,8 @@ local function cancel_delayed(fields, member)
   return DELETED
 end
 
--- visit ends the search when no group can have another copy: each has at most one that it has not finished.
+-- visit cancels a copy of the task. It ends the search when every group has lost its copy, since a group has at most one
+-- unfinished copy.
 local function visit(fields, location, member)
   if location ~= task and field(fields, 'task') ~= task or member and delayed_removals[member] then
     return false
@@ -67,9 +68,13 @@ local function cancel_unmoved()
     return false
   end
   local score = #time == 16 and waiting_score(time) or time
-  for _, member in ipairs(redis.call('ZRANGEBYSCORE', delayed, score, score)) do
-    local fields = string.find(member, task, 1, true) and unpacked(member)
-    if fields and visit(fields, '@' .. score, member) then
+  local fields, member = find_delayed(score, 'task', task, published_at(task), true)
+  if all <= 1 or #time ~= 16 then
+    return fields and visit(fields, '@' .. score, member)
+  end
+  for _, copy in ipairs(by_score[score]) do -- each group has its own copy of a waiting task
+    fields = string.find(copy, task, 1, true) and unpacked(copy)
+    if fields and visit(fields, '@' .. score, copy) then
       return true
     end
   end

@@ -15,9 +15,9 @@ local function delay(key, fields, set, pause)
   set[#set + 1] = 'delay'
   set[#set + 1] = string.format('%.0f %s', tonumber(pause), due)
   fields = amended(fields, set)
-  local ms, number = split(field(fields, 'task'))
-  if ms and not field(fields, 'published_us') then -- the id of the task's first entry says when it was published
-    fields = stamped(fields, ms * 1000 + math.min(tonumber(number), 999))
+  local published = not field(fields, 'published_us') and published_at(field(fields, 'task'))
+  if published then
+    fields = stamped(fields, published)
   end
   store(key, due, fields)
   return due

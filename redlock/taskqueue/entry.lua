@@ -64,20 +64,23 @@ local function without(fields, name)
   return out
 end
 
--- groups_error returns why the groups of a stream are unknown, such as that the user may not ask for them, or nil. It asks once.
-local groups
+-- groups_error returns why the groups of a stream are unknown, such as that the user may not ask for them, or nil. It asks once
+-- for each stream.
+local groups_by_stream = {}
 local function groups_error(stream)
-  groups = groups or redis.pcall('XINFO', 'GROUPS', stream)
+  local groups = groups_by_stream[stream] or redis.pcall('XINFO', 'GROUPS', stream)
+  groups_by_stream[stream] = groups
   return groups.err and not string.find(groups.err, 'no such key') and groups.err or nil
 end
 
 -- groups_of returns what XINFO GROUPS says of a stream; without a stream an error, which has no items. It fails if the groups are
 -- unknown: they would be taken for destroyed, and tasks with one key would run at once.
 local function groups_of(stream)
-  if groups_error(stream) then
-    error('this needs the command XINFO: ' .. groups.err)
+  local err = groups_error(stream)
+  if err then
+    error('this needs the command XINFO: ' .. err)
   end
-  return groups
+  return groups_by_stream[stream]
 end
 
 -- name_others adds a field to the list set for each other group of the stream, when a group is about to add a task again for

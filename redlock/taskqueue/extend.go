@@ -63,9 +63,7 @@ func (e *engine) loseJob(j *job, err error) {
 	if errors.Is(err, ErrCancelled) {
 		cause = ErrCancelled
 	}
-	if e.jobs.markLost(j, cause) {
-		layer.CallHook(e.cfg.hooks.Lost, LostEvent{Task: j.taskID(), Attempt: j.attempt, Err: err})
-	}
+	e.jobs.markLost(j, cause, func() { layer.CallHook(e.cfg.hooks.Lost, LostEvent{Task: j.taskID(), Attempt: j.attempt, Err: err}) })
 }
 
 // extendAll extends all jobs, and reports whether the server answered every call.

@@ -11,7 +11,7 @@ import (
 )
 
 // Find returns the tasks and the dead letters that have an ID: the [Task.ID], which survives retries, that of an entry,
-// or that of a dead letter. There are none if the task is done. It looks through the whole queue, in steps as
+// or that of a dead letter. There are none if the task is done or canceled. It looks through the whole queue, in steps as
 // [Inspector.RequeueAll].
 func (i *Inspector) Find(ctx context.Context, id string) ([]TaskInfo, []DeadLetter, error) {
 	if err := configError(layer.CheckContext(ctx), checkKey("id", id)); err != nil {

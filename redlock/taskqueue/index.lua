@@ -7,7 +7,7 @@
 -- A script that uses the index must declare the delayed tasks and the index as its last two KEYS. Redis checks declared keys
 -- against the ACL, and programs that set no such keys may lack that permission. So a caller that does not know which tasks a
 -- script will meet leaves the two keys out, and repeats the call with them after the error NOINDEX; see run in script.go.
-local tasks, delayed, turns -- set by open_index
+local tasks, delayed, turns -- set by open_index; cancel.lua sets delayed also for tasks that are not in the index
 
 -- queue_of returns the prefix of a queue's keys, or nil for a stream of any other name: such a stream has no index.
 local function queue_of(stream)
@@ -83,19 +83,62 @@ local function location_at(score)
   return string.format('@%.0f', score)
 end
 
--- find_delayed returns the fields and the member of the delayed task that has the score and a value in a field, or nil.
-local by_score = {}
-local function find_delayed(score, name, value)
-  if not by_score[score] then
-    by_score[score] = redis.call('ZRANGEBYSCORE', delayed, score, score)
-    copied = copied + size(by_score[score])
+-- Many tasks can be due in the same millisecond: reminders for nine o'clock, for example. With more than MANY_DUE of them, a
+-- script does not read them all, but searches by the leading field published_us, by which they are sorted; see stamped.
+local MANY_DUE = 64
+
+-- published_at returns the published_us that a task has if it is delayed, from the task's id, or nil. The id has that time,
+-- or is the id of the task's first entry; see publish.lua and delay.lua.
+local function published_at(task)
+  local ms, number = split(task)
+  return ms and ms * 1000 + math.min(tonumber(number), 999) or tonumber(string.match(task, '%-(' .. string.rep('%d', 16) .. ')'))
+end
+
+-- published_around returns the first few delayed tasks that have the score, from the time of publication on.
+local function published_around(key, score, time)
+  local due, low, high = tonumber(score), 0, redis.call('ZCARD', key)
+  while low < high do
+    local middle = math.floor((low + high) / 2)
+    local found = redis.call('ZRANGE', key, middle, middle, 'WITHSCORES')
+    local its_due, its_time = tonumber(found[2]), tonumber(string.match(found[1], '^12:published_us16:(' .. string.rep('%d', 16) .. ')'))
+    if its_due < due or its_due == due and its_time and its_time < time then
+      low = middle + 1
+    else
+      high = middle
+    end
   end
-  for _, member in ipairs(by_score[score]) do
+  return redis.call('ZRANGE', key, low, low + 3)
+end
+
+local function first_with(list, name, value)
+  for _, member in ipairs(list) do
     local fields = string.find(member, value, 1, true) and unpacked(member)
     if fields and field(fields, name) == value then
       return fields, member
     end
   end
+end
+
+-- find_delayed returns the fields and the member of the delayed task that has the score and a value in a field, or nil. time is
+-- the task's published_us, or nil. If that does not lead to the task among many, find_delayed reads them all, unless quickly is
+-- true: then it returns false.
+local by_score, is_whole = {}, {}
+local function find_delayed(score, name, value, time, quickly)
+  if not by_score[score] then
+    by_score[score] = redis.call('ZRANGEBYSCORE', delayed, score, score, 'LIMIT', '0', MANY_DUE + 1)
+    is_whole[score], copied = #by_score[score] <= MANY_DUE, copied + size(by_score[score])
+  end
+  if not is_whole[score] then
+    local near = time and published_around(delayed, score, time) or {}
+    local fields, member = first_with(near, name, value)
+    copied = copied + 5 * size(near) -- the search has read about as many
+    if fields or quickly then
+      return fields or false, member
+    end
+    by_score[score], is_whole[score] = redis.call('ZRANGEBYSCORE', delayed, score, score), true
+    copied = copied + size(by_score[score])
+  end
+  return first_with(by_score[score], name, value)
 end
 
 -- is_unfinished reports whether a group, an item of groups_of, works on an entry or has yet to read it. A canceled entry is

@@ -3,6 +3,7 @@ package taskqueue
 import (
 	"cmp"
 	"context"
+	"regexp"
 	"strings"
 	"time"
 
@@ -65,8 +66,11 @@ func (j *job) published() time.Time {
 
 // isIndexed reports whether a script that ends or moves the task needs the keys of the index; see index.lua.
 func (j *job) isIndexed() bool {
-	return j.field(fieldTurn) != "" || j.field(fieldUnique) != "" || j.field(fieldKey) != ""
+	return turnPattern.MatchString(j.field(fieldTurn)) || j.field(fieldUnique) != ""
 }
+
+// turnPattern matches the field turn of this package. Entries of other programs may have one with another meaning.
+var turnPattern = regexp.MustCompile(`^\d+:`)
 
 // indexFields returns the fields by which finish.lua finds the task in the index, so that it need not read the entry.
 func (j *job) indexFields() string {

@@ -228,19 +228,19 @@ func (t *jobTable) isExclusive(j *job, now clock.Instant) bool {
 	return now.Before(j.until)
 }
 
-// markLost ends the context of a job that was cancelled, or that other consumers may have. It returns false if the job was lost
-// before.
-func (t *jobTable) markLost(j *job, cause error) bool {
+// markLost ends the context of a job that was cancelled, or that other consumers may have, unless the job was lost before. It
+// then calls report, which must not block, before the job can finish: so the loss is reported before the outcome.
+func (t *jobTable) markLost(j *job, cause error, report func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if j.lost != nil {
-		return false
+		return
 	}
 	j.lost = cause
 	if j.cancel != nil {
 		j.cancel(cause)
 	}
-	return true
+	report()
 }
 
 // wasDeleted reports whether the job's entry was deleted from the stream, so that no other consumer can take it any more.

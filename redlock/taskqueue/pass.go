@@ -3,8 +3,11 @@ package taskqueue
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 )
 
 const (
@@ -61,11 +64,9 @@ func (e *engine) countConsumers(ctx context.Context) int {
 	if time.Since(h.asked) < DefaultReclaim {
 		return h.consumers
 	}
-	groups, _ := e.client.XInfoGroups(ctx, e.member.stream).Result() // the next command tells of an error
-	for _, g := range groups {
-		if g.Name == e.member.group {
-			h.consumers = int(g.Consumers)
-		}
+	// The next command tells of an error.
+	if consumers, err := e.client.XInfoConsumers(ctx, e.member.stream, e.member.group).Result(); err == nil {
+		h.consumers = len(slices.DeleteFunc(consumers, func(c redis.XInfoConsumer) bool { return isMarker(c.Name) }))
 	}
 	h.asked = time.Now()
 	return h.consumers

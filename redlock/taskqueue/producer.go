@@ -70,8 +70,8 @@ func Dedupe(key string, ttl time.Duration) PublishOption {
 
 // Unique skips the task if another task with the same uniqueness key is delayed, waiting or running, also between retries.
 // [Receipt.Already] then is true, and [Receipt.ID] identifies that task. The key is free again when the task is done, a dead
-// letter or canceled: with several consumer groups, for each of them. A dead letter that is requeued takes its key again, even
-// if another task has the key by then.
+// letter or canceled. With several consumer groups, the task must have ended in all groups that existed when the first of them
+// ended it. A dead letter that is requeued takes its key again, even if another task has the key by then.
 //
 // Unique does not make it safe to repeat Publish after an [ErrUnknown], because the first task may be done by then; [Dedupe]
 // does. The two options and [OneAtATime] can be combined, and their keys are independent of each other.
@@ -182,7 +182,7 @@ func (p *Producer[T]) call(o publishConfig, fields []any) redisscript.Call {
 	return c
 }
 
-// idPrefix returns the beginning of a task ID, with 60 random bits. The server appends a time; see cancel.lua.
+// idPrefix returns the beginning of a task ID, with 60 random bits. The server appends times; see publish.lua.
 func idPrefix(letter string) string { return letter + "-" + rand.Text()[:12] }
 
 func parseReceipt(raw any) (Receipt, error) {

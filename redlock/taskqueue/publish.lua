@@ -39,7 +39,7 @@ end
 local id
 if pause > 0 then
   local due = string.format('%.0f', milliseconds() + 1 + pause)
-  id = ARGV[3] .. '-' .. due
+  id = ARGV[3] .. '-' .. field(fields, 'published_us') .. '-' .. due -- both lead to the task without a search
   store(KEYS[ttl > 0 and 3 or 2], due, amended(fields, {'task', id, 'ready_ms', due, 'delay', ARGV[1] .. ' ' .. due})) -- see delay.lua
 else
   id = enter(stream, fields, ARGV[3])

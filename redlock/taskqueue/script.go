@@ -72,10 +72,15 @@ var (
 // index.lua.
 func run(ctx context.Context, client redis.UniversalClient, c redisscript.Call) (any, error) {
 	raw, err := redisscript.Run(ctx, client, c)
-	if isServerError(err) && strings.Contains(err.Error(), "NOINDEX") {
+	if lacksIndex(err) {
 		raw, err = redisscript.Run(ctx, client, withIndex(c))
 	}
 	return raw, callError(c, err)
+}
+
+// lacksIndex reports whether a script has refused a call because it did not declare the keys of the index.
+func lacksIndex(err error) bool {
+	return isServerError(err) && strings.Contains(err.Error(), "NOINDEX")
 }
 
 // withIndex returns the call with the keys that index.lua needs for the first stream of a queue among the call's keys.

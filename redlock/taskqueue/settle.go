@@ -112,6 +112,9 @@ func (s *settler) send() {
 	raws, errs := redisscript.RunAll(s.base, s.client, b.calls)
 	var first error
 	for i, outcomes := range b.outcomes {
+		if lacksIndex(errs[i]) {
+			raws[i], errs[i] = redisscript.Run(s.base, s.client, withIndex(b.calls[i]))
+		}
 		again, err := s.result(b.calls[i], outcomes, raws[i], callError(b.calls[i], errs[i]))
 		s.unsettled = append(s.unsettled, again...)
 		s.unreachable = s.unreachable || err != nil && !isServerError(err)

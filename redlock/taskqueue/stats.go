@@ -86,7 +86,7 @@ func (i *Inspector) counts(ctx context.Context) (Stats, error) {
 	dead := pipe.XLen(ctx, i.names.dead)
 	paused := pipe.Exists(ctx, i.names.paused)
 	token := pipe.Get(ctx, i.names.fence)
-	cmds, err := pipe.Exec(ctx)
+	cmds, err := redisscript.Exec(ctx, i.client, pipe)
 	if !slices.ContainsFunc(cmds, func(cmd redis.Cmder) bool { return cmd.Err() != nil }) && err != nil {
 		return Stats{}, err // the server has refused the connection
 	}

@@ -9,7 +9,8 @@
 -- Retry-safe.
 local function is_gone(turn, location)
   if score_of(location) then
-    return not find_delayed(score_of(location), 'turn', turn)
+    -- The place of most tasks is their time of publication. If one cannot be found quickly, it is checked after its due time.
+    return find_delayed(score_of(location), 'turn', turn, tonumber(sub(turn, -16)), true) == nil
   end
   local _, owner = line_of(turn)
   for _, group in ipairs(readers_of(tasks, {'group', owner})) do

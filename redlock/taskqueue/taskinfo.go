@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
+	"github.com/quorumlock/quorumlock/redlock/internal/redisscript"
 )
 
 // A TaskInfo describes a task that has no outcome yet, as the server stores it: it waits, a consumer has it, or it is
@@ -201,7 +202,7 @@ func (i *Inspector) entries(ctx context.Context, stream string, ids []string) (m
 	for at, id := range ids {
 		ranges[at] = pipe.XRange(ctx, stream, id, id)
 	}
-	if _, err := pipe.Exec(ctx); err != nil {
+	if _, err := redisscript.Exec(ctx, i.client, pipe); err != nil {
 		return nil, commandError("list", stream, err)
 	}
 	for _, r := range ranges {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
@@ -340,4 +341,14 @@ func TestALateGroupKeepsTheOrder(t *testing.T) {
 	if next := onlyOne(t, c); next.Payload() != `"third"` {
 		t.Errorf("the late group gets %s", next.Payload())
 	}
+}
+
+// Entries of other programs may have fields with the names key and turn. They need no permission for the index.
+func TestForeignFieldsNeedNoIndex(t *testing.T) {
+	admin := newClient(t)
+	user := quorumtest.SetUser("worker", "on", ">s3cret", "+@all", "~tq:{mail}:[^t]*", "~"+tasksKey)
+	must(t, admin.Do(t.Context(), user...).Err())
+	must(t, admin.XAdd(t.Context(), &redis.XAddArgs{Stream: tasksKey, Values: []string{"payload", `"p"`, "key", "order-1", "turn", "left"}}).Err())
+	start(t, client(t, &redis.Options{Addr: admin.Options().Addr, Username: "worker", Password: "s3cret"}), doNothing)
+	await(t, "the entry to be acknowledged", func() bool { return admin.XLen(t.Context(), tasksKey).Val() == 0 })
 }

@@ -64,7 +64,7 @@ end
 local function is_stale(hold)
   local task, _, location = parse_hold(hold)
   if score_of(location) then
-    return not find_delayed(score_of(location), 'task', task)
+    return not find_delayed(score_of(location), 'task', task, published_at(task))
   end
   local fields = body(tasks, location)
   copied = copied + size(fields or {})

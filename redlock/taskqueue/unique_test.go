@@ -3,6 +3,8 @@ package taskqueue_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -128,5 +130,36 @@ func TestUniqueRefusesBadInput(t *testing.T) {
 		if _, ok := errors.AsType[*taskqueue.ConfigError](err); !ok {
 			t.Errorf("error %v, want a ConfigError", err)
 		}
+	}
+}
+
+// Reminders for the same moment share a score. Finding one of them must not read the others.
+func TestTasksWithOneDueTimeAreNotSearched(t *testing.T) {
+	c := newClient(t)
+	id := publish(t, c, "reminder", taskqueue.Unique("ada"), taskqueue.Delay(time.Hour))
+	due := c.ZRangeWithScores(t.Context(), delayedKey, 0, 0).Val()[0].Score
+	for i := range int64(250) { // others that were published before and after it
+		for _, published := range []int64{1e15 + i, 9e15 + i} {
+			must(t, c.ZAdd(t.Context(), delayedKey, redis.Z{Score: due, Member: fmt.Sprintf(`12:published_us16:%d7:payload3:"p"`, published)}).Err())
+		}
+	}
+	must(t, errors.Join(c.ConfigSet(t.Context(), "slowlog-log-slower-than", "0").Err(), c.ConfigSet(t.Context(), "slowlog-max-len", "1000").Err()))
+
+	if again, err := producer(t, c).Publish(t.Context(), "again", taskqueue.Unique("ada")); err != nil || !again.Already || again.ID != id {
+		t.Fatalf("a duplicate: %+v, %v", again, err)
+	}
+	if result, err := inspector(t, c).Cancel(t.Context(), id); result != taskqueue.Cancelled || err != nil {
+		t.Fatalf("Cancel: %v, %v", result, err)
+	}
+	reads := 0
+	for _, command := range c.SlowLogGet(t.Context(), 1000).Val() {
+		if args := command.Args; args[0] == "ZRANGEBYSCORE" && args[2] != "+inf" {
+			if reads++; !slices.Contains(args, "LIMIT") {
+				t.Errorf("%q reads all tasks with the score", args)
+			}
+		}
+	}
+	if reads == 0 {
+		t.Error("the server has not logged the commands of scripts")
 	}
 }
