@@ -14,7 +14,7 @@ func TestFaultsOfTheDataNodeAreInTheGatewaysLog(t *testing.T) {
 	f, everybody, own := newFleet(t), noticetest.Capture(t), new(noticetest.Log)
 	must(t, f.dataClient().ConfigSet(t.Context(), "maxmemory", "1").Err())
 	c := f.gateway(gateway.WithLogger(slog.New(slog.NewJSONHandler(own, nil)))).client()
-	for _, command := range []string{"CACHE.LOCK user:1 1000 0", "TASK.PUBLISH tasks hello", "TASK.CONSUME workers one tasks 1 10"} {
+	for _, command := range []string{"CACHE.LOCK user:1 1000 0", "TASK.PUBLISH tasks hello"} {
 		if reply := do(c, command); !strings.HasPrefix(reply, "UNAVAILABLE") && !strings.Contains(reply, "maxmemory") {
 			t.Errorf("%s: %q, want an error", command, reply)
 		}

@@ -48,7 +48,7 @@ func keysOf(t *testing.T, admin *redis.Client, words []string) []string {
 		args[i] = word
 	}
 	keys, err := admin.CommandGetKeys(t.Context(), args...).Result()
-	if err != nil && len(words) > 1 { // TIME has no keys
+	if err != nil && len(words) > 1 && !strings.Contains(err.Error(), "no key arguments") { // as for TIME and PUBLISH
 		t.Fatalf("the keys of %q: %v", words, err)
 	}
 	return keys
