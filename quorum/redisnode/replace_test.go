@@ -43,7 +43,7 @@ func demotions(primary string) map[string][][]any {
 	}
 }
 
-func TestAConnectionFollowsItsNameToANewPrimary(t *testing.T) {
+func TestProveAConnectionFollowsItsNameToANewPrimary(t *testing.T) {
 	gone := quorumtest.RedisServer(t)
 	must(t, gone.Pause()) // so that its replicas never finish their synchronization
 	for code, commands := range demotions(gone.Addr()) {
@@ -68,7 +68,7 @@ func TestAConnectionFollowsItsNameToANewPrimary(t *testing.T) {
 	}
 }
 
-func TestReplacementsBackOff(t *testing.T) {
+func TestProveReplacementsBackOff(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	must(t, plainClient(t, &redis.Options{Addr: server.Addr()}).ConfigSet(t.Context(), "min-replicas-to-write", "1").Err())
 	var name movingName

@@ -93,7 +93,7 @@ func TestASlowStepIsNamedAndConnectingContinues(t *testing.T) {
 	}
 }
 
-func TestADialThatTimesOutNamesTheStep(t *testing.T) {
+func TestProveADialThatTimesOutNamesTheStep(t *testing.T) {
 	steps := slowSteps(t)
 	for _, step := range []string{"the Dialer", "the name lookup", "the TLS handshake"} {
 		t.Run(step, func(t *testing.T) {

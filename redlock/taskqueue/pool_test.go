@@ -141,7 +141,7 @@ func TestProveAWaitOnASilentServerEnds(t *testing.T) {
 }
 
 // The commands between two reads succeed here. They must not reset the backoff, since each failed read costs a connection.
-func TestAConsumerBacksOffFromAServerThatRejectsReads(t *testing.T) {
+func TestProveAConsumerBacksOffFromAServerThatRejectsReads(t *testing.T) {
 	admin := newClient(t)
 	must(t, admin.Do(t.Context(), quorumtest.SetUser("worker", "on", ">s3cret", "~*", "+@all", "-xreadgroup")...).Err())
 	var l log

@@ -17,7 +17,7 @@ import (
 
 // A hook that blocks stops neither the extension of a running task nor the outcomes of others. When the hook returns,
 // the calls that it has held up follow in their order.
-func TestABlockedHookStopsNoTask(t *testing.T) {
+func TestProveABlockedHookStopsNoTask(t *testing.T) {
 	c := newClient(t)
 	var failNext atomic.Bool
 	var extensions atomic.Int64
