@@ -188,10 +188,10 @@ const (
 func (n *processNode) keys(ctx context.Context) (found []experiment.Event, err error) {
 	err = askServer(ctx, n.server, func(ctx context.Context, c *redis.Client) error {
 		list := c.Scan(ctx, 0, "", 0).Iterator()
-		for list.Next(ctx) {
-			e, err := n.key(ctx, c, list.Val())
+		for key := range list.Vals(ctx) {
+			e, err := n.key(ctx, c, key)
 			if err != nil {
-				return fmt.Errorf("key %q: %w", list.Val(), err)
+				return fmt.Errorf("key %q: %w", key, err)
 			}
 			if e.Name != "" {
 				found = append(found, e)
