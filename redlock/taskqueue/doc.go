@@ -87,7 +87,7 @@
 // more for every hundred keys that wait.
 //
 // A task with a key costs the server about five times as much as a plain task, mostly in Lua. With twenty keys and empty
-// handlers, a full queue drains at a quarter of the rate without keys (BenchmarkKeys).
+// handlers, a full queue drains at a fifth to a quarter of the rate without keys (BenchmarkKeys).
 //
 // Each group passes over the copies of all other groups, and each copy names them. So with G groups, a handler call for a task
 // with a key takes about G + 3 commands, and the task's size on the server grows with G squared (TestProveTheCostOfGroups).
