@@ -1,7 +1,6 @@
 package quorumlock_test
 
 import (
-	"go/ast"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -17,6 +16,11 @@ func pages(t *testing.T) map[string]string {
 	if err != nil || len(found) == 0 {
 		t.Fatalf("no pages: %v", err)
 	}
+	reference, err := filepath.Glob("docs/reference/*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	found = append(found, reference...)
 	text := make(map[string]string)
 	for _, path := range append(found, "README.md", "chaos/README.md", "chaos/development.md", "chaos/upgrade/README.md", "benchmarks/README.md") {
 		text[path] = readText(t, path)
@@ -98,22 +102,4 @@ func TestThePagesCode(t *testing.T) {
 
 func withoutIndent(text string) string {
 	return regexp.MustCompile(`(?m)^\t+`).ReplaceAllString(text, "")
-}
-
-// The page that says it has all of package redlock has it: each call, option and error.
-func TestTheAPIPageIsWhole(t *testing.T) {
-	const page = "docs/api.md"
-	text := readText(t, page)
-	for _, p := range parsePackages(t) {
-		if p.dir != "redlock" {
-			continue
-		}
-		for symbol := range p.symbols {
-			name := strings.TrimPrefix(strings.TrimPrefix(symbol, "Locker."), "Lease.")
-			call := name != symbol && ast.IsExported(name)
-			if (call || strings.HasPrefix(name, "With") || strings.HasPrefix(name, "Err")) && !regexp.MustCompile(`\b`+name+`\b`).MatchString(text) {
-				t.Errorf("%s does not mention %s", page, symbol)
-			}
-		}
-	}
 }

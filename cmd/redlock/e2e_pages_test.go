@@ -59,27 +59,32 @@ func codeBlocks(t *testing.T, page, language string) []string {
 	return blocks
 }
 
-// TestCommandsInDocs runs the shell blocks of all pages. Wrappers in testdata/pages replace go, make, redis-server and
-// redlock, so that the commands end quickly.
+// TestCommandsInDocs runs the shell blocks of all pages, and compares what they print with the output that the pages show.
+// Wrappers in testdata/pages replace go, make, redis-server and redlock, so that the commands end quickly.
 func TestCommandsInDocs(t *testing.T) {
 	for _, page := range pages(t) {
-		blocks := shellBlocks(t, page)
-		if len(blocks) == 0 || page == gatewayPage { // TestGatewayPage covers that page
+		list := pageSteps(t, page)
+		if len(list) == 0 || page == gatewayPage { // TestGatewayPage covers that page
 			continue
 		}
 		t.Run(filepath.Base(page), func(t *testing.T) {
 			t.Parallel()
 			r := newReader(t, page)
-			for _, block := range blocks {
-				if !strings.Contains(block, "redlock-chaos") { // the tests of that command run these
-					r.runs(t, block)
+			for _, s := range list {
+				if strings.Contains(s.script, "redlock-chaos") { // the tests of that command run these
+					continue
+				}
+				s.output = r.here.Replace(s.output)
+				if printed := r.runs(t, s.script); !s.matches(printed) {
+					t.Errorf("%s\nprinted:\n%s\nbut the page shows:\n%s", s.script, printed, s.output)
 				}
 			}
 		})
 	}
 }
 
-// A reader runs the commands of a page on test servers, whose addresses replace those on the page.
+// A reader runs the commands of a page on test servers, whose addresses replace those on the page. As after
+// docs/getting-started.md, REDLOCK_NODES lists three lock servers and REDIS_ADDR names a server for data.
 type reader struct {
 	here    *strings.Replacer
 	environ []string
@@ -87,7 +92,14 @@ type reader struct {
 
 // inUse is how many of the six servers vote at the start of a page. It lists the pages that open servers themselves;
 // for the others, all six vote.
-var inUse = map[string]int{"README.md": 0, "docs/restarts.md": 0, gatewayPage: 0, "docs/migrate.md": 4, librariesPage: 4}
+var inUse = map[string]int{
+	"README.md":               0,
+	"docs/getting-started.md": 0,
+	"docs/migrate.md":         4,
+	"docs/restarts.md":        0,
+	gatewayPage:               0,
+	librariesPage:             4,
+}
 
 func newReader(t *testing.T, page string) reader {
 	t.Helper()
@@ -106,16 +118,21 @@ func newReader(t *testing.T, page string) reader {
 		pairs = append(pairs, fmt.Sprintf("10.0.0.%d:6379", i+1), s.Addr(), fmt.Sprintf("127.0.0.1:%d", 7001+i), s.Addr())
 	}
 	return reader{
-		here:    strings.NewReplacer(pairs...),
-		environ: append(os.Environ(), "REDLOCK_BINARY="+binary, "PATH="+tools+string(filepath.ListSeparator)+os.Getenv("PATH")),
+		here: strings.NewReplacer(pairs...),
+		environ: append(os.Environ(),
+			"REDLOCK_BINARY="+binary, "PATH="+tools+string(filepath.ListSeparator)+os.Getenv("PATH"),
+			"REDLOCK_NODES="+servers[0].Addr()+","+servers[1].Addr()+","+servers[2].Addr(),
+			"REDIS_ADDR="+quorumtest.RedisServer(t).Addr(),
+		),
 	}
 }
 
 // gitServer is the repository on a git server, as the pages write it.
 const gitServer = "https://git.example.com/quorumlock"
 
-// runs runs a block in the root folder, or, if it is about go.mod, in the folder of a new program.
-func (r reader) runs(t *testing.T, block string) {
+// runs runs a block in the root folder, or, if it is about go.mod, in the folder of a new program. It returns
+// what the block printed.
+func (r reader) runs(t *testing.T, block string) string {
 	t.Helper()
 	folder := root
 	switch {
@@ -126,7 +143,7 @@ func (r reader) runs(t *testing.T, block string) {
 	case strings.HasPrefix(block, "go mod "):
 		folder = newProgram(t)
 	}
-	r.runsIn(t, folder, block)
+	return r.runsIn(t, folder, block)
 }
 
 // published returns a repository whose branch main is the present commit.
@@ -156,14 +173,16 @@ func privately(t *testing.T) []string {
 	}
 }
 
-// runsIn runs a block in a folder.
-func (r reader) runsIn(t *testing.T, folder, block string) {
+// runsIn runs a block in a folder, and returns its standard output and standard error.
+func (r reader) runsIn(t *testing.T, folder, block string) string {
 	t.Helper()
 	shell := exec.CommandContext(t.Context(), "sh", "-eu", "-c", r.here.Replace(block))
 	shell.Dir, shell.Env = folder, r.environ
-	if out, err := shell.CombinedOutput(); err != nil {
+	out, err := shell.CombinedOutput()
+	if err != nil {
 		t.Errorf("%s\n%v:\n%s", block, err, out)
 	}
+	return string(out)
 }
 
 // newProgram returns the folder of a new module with the quick start program.
