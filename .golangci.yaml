@@ -162,13 +162,16 @@ linters:
       - path: _test\.go$
         linters: [errcheck] # what a test tidies up at its end is not what it tests
         source: \.(Close|Release|UnlockContext)\(
-      - path: ^examples/quickstart/|^quickstart/
-        linters: [errcheck] # the README's first program, which is to show the lock and nothing else
-        source: locker\.Close\(
+      - path: ^examples/
+        linters: [errcheck] # the programs of the guides show the lock, and leave out errors that they could only ignore
+        source: defer [\w.]+\.(Close|Release)\(|fmt\.Fprint
+      - path: ^examples/
+        linters: [gocritic] # a small program ends with log.Fatal
+        text: exitAfterDefer
       - path: ^benchmarks/names\.go$
         linters: [revive] # each alias is described where its type is
         text: exported
-      - path: ^(cmd|chaos/mutants)/
+      - path: ^(cmd|chaos/mutants|examples)/
         linters: [forbidigo] # a command writes to its user's terminal
       - path: example.*_test\.go$
         linters: [gocritic] # an Example ends with log.Fatal, like the small program it stands for

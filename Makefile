@@ -185,6 +185,10 @@ tidy: ## go mod tidy in each module
 golden: ## write anew which modules the lock depends on (testdata/redlock-deps.golden)
 	go test -run '^TestLockDependencies$$' . -update
 
+.PHONY: reference
+reference: redis ## generate the pages in docs/reference from the code
+	REDLOCK_UPDATE=1 $(EACH) go test -count=1 -vet=off -run '^TestReference' ./...
+
 .PHONY: redis databases clients history docker browser
 redis databases clients history docker browser:
 	@scripts/ensure $@

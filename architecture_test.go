@@ -119,7 +119,12 @@ var layering = map[string][]string{
 	"examples/mail":         {"redlock/taskqueue"},
 	"examples/nightly":      {"redlock", "redlock/fence", "redlock/leader"},
 	"examples/transfer":     {"redlock", "redlock/fence"},
-	"examples/apikeys":      {"redlock"},
+	"examples/fencing":      {"redlock", "redlock/fence"},
+	"examples/handover":     {"redlock"},
+	"examples/httplock":     {"redlock"},
+	"examples/multilock":    {"redlock"},
+	"examples/rwlock":       {"redlock"},
+	"examples/semaphore":    {"redlock"},
 	"examples/shards":       {"redlock"},
 }
 

@@ -34,7 +34,7 @@ func run(ctx context.Context, nodes []string, path string) (err error) {
 	if err != nil {
 		return err
 	}
-	defer locker.Close() //nolint:errcheck // every lock has been released
+	defer locker.Close()
 
 	if err := transfer(ctx, locker, accounts, "ada", "bob", 30_00); err != nil {
 		return err
