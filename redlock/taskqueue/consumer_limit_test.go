@@ -76,7 +76,7 @@ func TestPermitsAreCountedOnce(t *testing.T) {
 	}
 }
 
-// The rate limit of docs/queue.md keeps to its rate, and neither runs nor stores a task a second time.
+// The rate limit of docs/queue-ordering.md keeps to its rate, and neither runs nor stores a task a second time.
 func TestProveTheRateLimitCostsOneCallPerTask(t *testing.T) {
 	tasks := scaled(210, 2000)
 	c := newClient(t)
