@@ -212,7 +212,9 @@ func TestProveSchedulesContinueInAGroupsQuarantine(t *testing.T) {
 func TestTheURLsOnTheTopologiesPageAreValid(t *testing.T) {
 	page, err := os.ReadFile("../docs/topologies.md")
 	noError(t, err)
-	urls := regexp.MustCompile("rediss?(\\+\\w+)?://[^\\s`\",]+").FindAllString(string(page), -1)
+	groups, err := os.ReadFile("../docs/replicated-groups.md")
+	noError(t, err)
+	urls := regexp.MustCompile("rediss?(\\+\\w+)?://[^\\s`\",]+").FindAllString(string(page)+string(groups), -1)
 	if len(urls) < 3 {
 		t.Fatalf("too few URLs: %q", urls)
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// These tests follow the rolling steps of docs/topologies.md.
+// These tests follow the rolling steps of docs/changing-topology.md.
 
 func noError(t *testing.T, err error) {
 	t.Helper()

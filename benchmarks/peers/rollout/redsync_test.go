@@ -1,4 +1,4 @@
-// Package rollout_test checks the way from redsync to a replicated group and back, as docs/topologies.md describes it.
+// Package rollout_test checks the way from redsync to a replicated group and back, as docs/changing-topology.md describes it.
 package rollout_test
 
 import (
