@@ -165,12 +165,13 @@ func TestListNeedsTheDocumentedPermissions(t *testing.T) {
 	page := string(must(os.ReadFile(filepath.Join(root, "docs", "servers.md"))))
 	_, user, _ := strings.Cut(page, "\nACL SETUSER ")
 	user, _, found := strings.Cut(user, "```")
-	if !found || !strings.Contains(page, "`"+extra+"`") {
-		t.Fatalf("docs/servers.md has no user, or does not list %s", extra)
+	permissions := string(must(os.ReadFile(filepath.Join(root, "docs", "reference", "permissions.md"))))
+	if !found || !strings.Contains(permissions, "| `redlock list` | `"+extra+"` |") {
+		t.Fatalf("docs/servers.md has no user, or docs/reference/permissions.md does not list %s", extra)
 	}
-	asAdmin := func(permissions string) func(c *redis.Client) error {
+	asAdmin := func(rules string) func(c *redis.Client) error {
 		var command []any
-		for word := range strings.FieldsSeq("ACL SETUSER " + permissions) {
+		for word := range strings.FieldsSeq("ACL SETUSER " + rules) {
 			command = append(command, word)
 		}
 		return func(c *redis.Client) error { return c.Do(t.Context(), command...).Err() }

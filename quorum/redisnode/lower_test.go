@@ -143,8 +143,10 @@ func TestLoweringNeedsTheDocumentedPermissions(t *testing.T) {
 	must(t, err)
 	_, user, _ := strings.Cut(string(page), "\nACL SETUSER ")
 	user, _, found := strings.Cut(user, "```")
-	if !found || !strings.Contains(string(page), "`"+extra+"`") {
-		t.Fatalf("docs/servers.md has no user, or does not list %s", extra)
+	permissions, err := os.ReadFile(filepath.Join("..", "..", "docs", "reference", "permissions.md"))
+	must(t, err)
+	if !found || !strings.Contains(strings.ReplaceAll(string(permissions), `\|`, "|"), "| `redlock lower-ttl` | `"+extra+"` |") {
+		t.Fatalf("docs/servers.md has no user, or docs/reference/permissions.md does not list %s", extra)
 	}
 	var rules []any
 	for word := range strings.FieldsSeq(user) {
