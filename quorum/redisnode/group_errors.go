@@ -40,7 +40,7 @@ func (e *replicasError) diagnosis() diagnosis {
 		return diagnosis{"REPLICAS", true, fmt.Sprintf("declare replicas=%d in all clients, or remove the extra replicas", e.have)}
 	}
 	return diagnosis{"REPLICAS", false, "bring a replica back; to keep locking without one, run a second replica and declare " +
-		"replicas=2, or use a plain URL with conn_max_lifetime=1s, which is less safe: see docs/topologies.md"}
+		"replicas=2, or use a plain URL with conn_max_lifetime=1s, which is less safe: see docs/replicated-groups.md"}
 }
 
 // errNewTerm is the error of a request that was executed just when the group began a new term, as after a failover.

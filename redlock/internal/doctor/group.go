@@ -20,7 +20,7 @@ func (s nodeFacts) declareGroup() string {
 	if s.Watched || s.IsSentinel {
 		how += " (in a Sentinel URL, those of the primary are the options username and password)"
 	}
-	return how + "; before you change running clients, read the steps for a rolling change in docs/topologies.md"
+	return how + "; before you change running clients, read the steps for a rolling change in docs/changing-topology.md"
 }
 
 func isNoSentinel(s nodeFacts) []Finding {
@@ -101,7 +101,7 @@ func canConfirm(s nodeFacts) []Finding {
 	case failed && g.Online < neededReplicas(g):
 		return finding(Fault, "missing-replicas", fmt.Sprintf("%d of %d declared replicas are online, and %d must confirm each lock",
 			g.Online, g.Declared, neededReplicas(g)), risk, "bring a replica back, or correct the number if it is too high; "+
-			"with two replicas and replicas=2, one may be away: see docs/topologies.md")
+			"with two replicas and replicas=2, one may be away: see docs/replicated-groups.md")
 	case failed && g.Migrating:
 		return finding(Fault, "migration", migrationFound(g), risk+" until the migration is complete", migrationFix)
 	}
@@ -176,7 +176,7 @@ func isInUse(s nodeFacts) []Finding {
 	quarantine := s.Drift.Quarantine(max(s.MaxTTL, s.guard.MaxTTL)).Round(100 * time.Millisecond)
 	return finding(Note, "first-use", "so far, clients have used it only as a single server",
 		fmt.Sprintf("the first client that locks with this URL starts a quarantine of %v, in which it grants no locks to any client", quarantine),
-		"follow the steps for a rolling change in docs/topologies.md")
+		"follow the steps for a rolling change in docs/changing-topology.md")
 }
 
 // failsOverInTime checks that a failover can begin before leases expire. A lease is renewed after a third of its TTL, so two
