@@ -48,7 +48,7 @@ func (e *Engine) Guards(ctx context.Context) ([]NodeGuard, error) {
 // ErrOpened means that Bootstrap refused to open a node (let it vote) because the node may have forgotten locks that are
 // still held. Either the node was open before and has since been restarted or replaced, or it is new in a fleet whose other
 // nodes are open.
-var ErrOpened = errors.New("it was open before, or the others of its fleet are, and may have forgotten locks that are held")
+var ErrOpened = errors.New("restarted, flushed or added while the servers were in use, so locks that are still held may be missing")
 
 // Bootstrap ends the quarantine of all nodes immediately. By calling it, the operator asserts that no client holds a lock.
 // Nodes that are already open are unaffected.
@@ -71,7 +71,7 @@ func (e *Engine) Bootstrap(ctx context.Context, forced bool) error {
 		if err != nil {
 			return err
 		}
-		found, err = reports, errors.Join(e.mayOpen(reports, answers, forced), e.conflict())
+		found, err = reports, JoinNodeErrors(e.mayOpen(reports, answers, forced), e.conflict())
 		if err == nil {
 			break
 		}
@@ -103,7 +103,7 @@ func (e *Engine) mayOpen(found []guardReport, answers []Answer, forced bool) err
 			errs = append(errs, &NodeError{Node: p.node.Name(), Err: ErrOpened})
 		}
 	}
-	return errors.Join(errs...)
+	return JoinNodeErrors(errs...)
 }
 
 // openAll opens every quarantined node immediately, and returns an error for each node that is not open afterwards.
@@ -132,5 +132,5 @@ func (e *Engine) openAll(found []guardReport) error {
 			errs = append(errs, &NodeError{Node: p.node.Name(), Err: &QuarantineError{Left: NoExpiry}})
 		}
 	}
-	return errors.Join(errs...)
+	return JoinNodeErrors(errs...)
 }

@@ -47,6 +47,9 @@ type Observer struct {
 	// SharedServer is called once if two nodes are different hash tags on the same server of a Cluster. Both votes count, but
 	// they fail together.
 	SharedServer func(node, other string)
+	// GuardUnsupported is called when an acquire fails on a node with [ErrGuardUnsupported], provided that enough other nodes
+	// remain for a quorum. It is not called again for that node unless the node has recovered in between.
+	GuardUnsupported func(err *NodeError)
 	// Stepped is called when a node's clock has advanced more than the drift allowance permits. ahead is the approximate
 	// excess since the previous call; the node's keys expire that much earlier. For a clock that keeps running ahead,
 	// Stepped is called once a minute, or sooner if the steps get much larger.

@@ -11,7 +11,7 @@ var (
 	// returns this error to users who never see package quorum.
 	ErrClosed = errors.New("redlock: closed")
 	// ErrSuspended means that no request was sent to the node, because it has failed to reply several times in a row.
-	ErrSuspended = errors.New("not asked, since it has stopped answering")
+	ErrSuspended = errors.New("skipped after repeated failures")
 	// ErrUnsent means that the operation was certainly not sent to the node, so nothing has to be undone there. It is
 	// wrapped in the Err of an [Answer].
 	ErrUnsent = errors.New("not sent")
@@ -20,7 +20,8 @@ var (
 	ErrBusy = errors.New("this process is too busy")
 )
 
-// A NodeError is one node's failure to answer. It is always a pointer.
+// A NodeError is the failure of a request to one node, which either did not reply or replied with an error. It is always
+// a pointer.
 type NodeError struct {
 	// Node is the node's name.
 	Node string

@@ -17,21 +17,25 @@ func TestMissErrorText(t *testing.T) {
 	}{
 		"held": {
 			quorum.MissError{Reason: quorum.Held, Holder: "secret value", Size: 3, Need: 2},
-			"another value is on a majority of the nodes", // whose it is, is not for logs
+			"another owner holds the lock on a majority of the nodes", // whose it is, is not for logs
 		},
-		"split": {quorum.MissError{Reason: quorum.Split}, "no value has a majority of the nodes"},
+		"split": {quorum.MissError{Reason: quorum.Split}, "no owner holds the lock on a majority of the nodes"},
 		"slow": {
 			quorum.MissError{Reason: quorum.Slow, Left: 1500 * ms},
-			"the votes came so late that 1.5s of validity were left",
+			"the nodes granted the lock too late, with 1.5s of validity left (use a longer TTL)",
 		},
-		"gone": {quorum.MissError{Reason: quorum.Gone}, "too few nodes still hold the value"},
+		"gone": {quorum.MissError{Reason: quorum.Gone}, "too few nodes still hold the lock"},
 		"silent": {
 			quorum.MissError{Reason: quorum.NoQuorum, Size: 3, Need: 2, Nodes: []*quorum.NodeError{refused, auth}},
-			"2 of 3 nodes have failed to answer, and 2 are needed; node n2: connection refused; node n3: NOAUTH authentication required",
+			"2 of 3 nodes failed, and the quorum is 2; node n2: connection refused; node n3: NOAUTH authentication required",
+		},
+		"the only node": {
+			quorum.MissError{Reason: quorum.NoQuorum, Size: 1, Need: 1, Nodes: []*quorum.NodeError{refused}},
+			"node n2: connection refused",
 		},
 		"held, with a failure": {
 			quorum.MissError{Reason: quorum.Held, Nodes: []*quorum.NodeError{refused}},
-			"another value is on a majority of the nodes; node n2: connection refused",
+			"another owner holds the lock on a majority of the nodes; node n2: connection refused",
 		},
 	}
 	for name, tc := range tests {
@@ -40,6 +44,52 @@ func TestMissErrorText(t *testing.T) {
 				t.Errorf("Error() = %q, want %q", got, tc.want)
 			}
 		})
+	}
+}
+
+func TestJoinNodeErrorsListsEachCauseOnce(t *testing.T) {
+	on := func(node string, err error) error { return &quorum.NodeError{Node: node, Err: err} }
+	refused := func(addr string) error { return fmt.Errorf("dial tcp %s: connect: connection refused", addr) }
+	dialing := func(took string) error { return fmt.Errorf("the dial has not finished after %s, and continues", took) }
+	loading := errors.New("LOADING")
+	const quarantine = ", because a new, restarted or flushed server may have lost locks"
+	tests := map[string]struct {
+		errs []error
+		want string
+	}{
+		"one node keeps its details": {[]error{nil, on("a", refused("[::1]:1"))}, "node a: dial tcp [::1]:1: connect: connection refused"},
+		"addresses differ": {
+			[]error{on("a", refused("[::1]:1")), on("b", loading), on("c", refused("10.0.0.3:1"))},
+			"nodes a, c: dial tcp: connect: connection refused; node b: LOADING",
+		},
+		"dial times differ": {[]error{on("a", dialing("501ms")), on("b", dialing("1.2s"))}, "nodes a, b: the dial has not finished, and continues"},
+		"one node is suspended": {
+			[]error{on("a", fmt.Errorf("%w: %w", quorum.ErrSuspended, loading)), on("b", loading)}, "nodes a, b: LOADING",
+		},
+		"quarantines began together or apart": {
+			[]error{
+				on("a", &quorum.QuarantineError{Left: 30286 * ms}), on("b", &quorum.QuarantineError{Left: 30283 * ms}),
+				on("c", &quorum.QuarantineError{Left: 5000 * ms}),
+			},
+			"nodes a, b: in quarantine for another 30s" + quarantine + "; node c: in quarantine for another 5s" + quarantine,
+		},
+		"other errors stay as they are": {[]error{fmt.Errorf("first: %w", on("a", loading)), on("b", loading)}, "first: node a: LOADING; node b: LOADING"},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			joined := quorum.JoinNodeErrors(tc.errs...)
+			if got := joined.Error(); got != tc.want {
+				t.Errorf("Error() = %q, want %q", got, tc.want)
+			}
+			for _, err := range tc.errs {
+				if err != nil && !errors.Is(joined, err) {
+					t.Errorf("the result does not wrap %v", err)
+				}
+			}
+		})
+	}
+	if err := quorum.JoinNodeErrors(nil, nil); err != nil {
+		t.Errorf("JoinNodeErrors(nil, nil) = %v, want nil", err)
 	}
 }
 

@@ -343,8 +343,8 @@ func TestExtendAfterRelease(t *testing.T) {
 		f.release(claim)
 		synctest.Wait()
 		err := claim.Extend(t.Context())
-		if miss := wantMiss(t, nil, err); miss.Reason != quorum.NoQuorum || !strings.Contains(err.Error(), "the claim had ended") {
-			t.Errorf("Extend = %v, want Silent, since the claim had ended", err)
+		if miss := wantMiss(t, nil, err); miss.Reason != quorum.NoQuorum || !strings.Contains(err.Error(), "the lease had already ended") {
+			t.Errorf("Extend = %v, want NoQuorum, because the lease had already ended", err)
 		}
 		f.wantAsked("acquire release", "acquire release", "acquire release")
 	})

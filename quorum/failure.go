@@ -2,7 +2,6 @@ package quorum
 
 import (
 	"fmt"
-	"strings"
 	"time"
 )
 
@@ -40,7 +39,7 @@ type MissError struct {
 	Left time.Duration
 	// Size is the number of nodes, Need the number of votes that were needed.
 	Size, Need int
-	// Nodes holds the errors of the nodes that failed to answer, in the engine's order.
+	// Nodes holds the errors of the nodes that failed or are in quarantine, in the engine's order.
 	Nodes []*NodeError
 
 	// checks is the value of guardMonitor.checks when the attempt began. AwaitOpening uses it to detect later checks.
@@ -68,34 +67,37 @@ const (
 	Busy
 )
 
-// Error describes the reason, followed by the error of each failed node.
+// Error describes the reason, followed by the errors of the failed nodes. Nodes with the same cause are listed together.
 func (e *MissError) Error() string {
-	var text strings.Builder
+	nodes := JoinNodeErrors(e.Unwrap()...)
+	switch {
+	case nodes == nil:
+		return e.summary()
+	case e.Reason == InQuarantine, e.Reason == NoQuorum && e.Size == 1: // the summary would only repeat the nodes' errors
+		return nodes.Error()
+	}
+	return e.summary() + "; " + nodes.Error()
+}
+
+func (e *MissError) summary() string {
 	switch e.Reason {
 	case Held:
 		if e.AtHome {
-			text.WriteString("another value is on the first node that was asked")
-			break
+			return "another owner holds the lock on the first node that was queried"
 		}
-		text.WriteString("another value is on a majority of the nodes")
+		return "another owner holds the lock on a majority of the nodes"
 	case Split:
-		text.WriteString("no value has a majority of the nodes")
+		return "no owner holds the lock on a majority of the nodes"
 	case Slow:
-		fmt.Fprintf(&text, "the votes came so late that %v of validity were left", e.Left)
+		return fmt.Sprintf("the nodes granted the lock too late, with %v of validity left (use a longer TTL)", e.Left)
 	case Gone:
-		text.WriteString("too few nodes still hold the value")
+		return "too few nodes still hold the lock"
 	case InQuarantine:
-		text.WriteString("too many nodes may have forgotten locks, and do not vote yet")
+		return "too many nodes are in quarantine"
 	case Busy:
-		fmt.Fprintf(&text, "too few of %d nodes were asked in time", e.Size)
-	default:
-		fmt.Fprintf(&text, "%d of %d nodes have failed to answer, and %d are needed", len(e.Nodes), e.Size, e.Need)
+		return fmt.Sprintf("too few of %d nodes were queried in time", e.Size)
 	}
-	for _, node := range e.Nodes {
-		text.WriteString("; ")
-		text.WriteString(node.Error())
-	}
-	return text.String()
+	return fmt.Sprintf("%d of %d nodes failed, and the quorum is %d", len(e.Nodes), e.Size, e.Need)
 }
 
 // Unwrap returns the errors of the nodes.

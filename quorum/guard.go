@@ -87,11 +87,11 @@ type FleetError struct {
 // Error names both sizes, and what to do.
 func (e *FleetError) Error() string {
 	if e.Size == 0 {
-		return fmt.Sprintf("redlock reconfigure has removed the node from namespace %q, or is under way: "+
-			"start this client with the new list of nodes; if it was interrupted, run it again with the same lists", e.Fleet)
+		return fmt.Sprintf("redlock reconfigure has removed the node from namespace %q, or is still running: "+
+			"restart this client with the new list of nodes; if reconfigure was interrupted, run it again with the same lists", e.Fleet)
 	}
-	return fmt.Sprintf("the node belongs to a fleet of %d nodes (namespace %q), and this client lists %d: "+
-		"give all clients the same nodes", e.Size, e.Fleet, e.Mine)
+	return fmt.Sprintf("other clients use this server as one of %d nodes (namespace %q), but this client lists %d: "+
+		"give all clients the same nodes, and change the list only with redlock reconfigure", e.Size, e.Fleet, e.Mine)
 }
 
 // A SameServerError means that two nodes are the same server, which would vote twice. It is always a pointer.
@@ -102,7 +102,7 @@ type SameServerError struct {
 
 // Error names both nodes.
 func (e *SameServerError) Error() string {
-	return fmt.Sprintf("nodes %s and %s are the same server (run_id %s): it would vote twice", e.Node, e.Other, e.RunID)
+	return fmt.Sprintf("nodes %s and %s are the same server (run_id %s), which would vote twice: list each server once", e.Node, e.Other, e.RunID)
 }
 
 // A QuarantineError says why a node does not vote. It is always a pointer.
@@ -113,13 +113,15 @@ type QuarantineError struct {
 
 // Error states the remaining time.
 func (e *QuarantineError) Error() string {
+	const why = ", because a new, restarted or flushed server may have lost locks"
 	switch {
 	case e.Left == NoExpiry:
-		return "in quarantine: it may have forgotten locks and tokens, and waits for Bootstrap"
-	case e.Left <= 0:
-		return "in quarantine: it may have forgotten locks, and is about to be opened"
+		return "in quarantine until Bootstrap is called" + why + " and fencing tokens"
+	case e.Left < time.Second:
+		return "in quarantine for less than a second" + why
 	}
-	return fmt.Sprintf("in quarantine: it may have forgotten locks, and votes again in %v", e.Left.Round(time.Millisecond))
+	// Whole seconds give nodes that restarted together the same text, so that JoinNodeErrors lists them together.
+	return fmt.Sprintf("in quarantine for another %v%s", e.Left.Round(time.Second), why)
 }
 
 // GuardRules say how an [Engine] ends the quarantine of nodes.

@@ -185,7 +185,7 @@ func (e *Engine) findConflicts() {
 			})
 		}
 	}
-	if err := errors.Join(errs...); err != nil {
+	if err := JoinNodeErrors(errs...); err != nil {
 		m.conflict.Store(&err)
 	} else {
 		m.conflict.Store(nil)

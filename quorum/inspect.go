@@ -58,7 +58,7 @@ func (e *Engine) InspectSoon(ctx context.Context, key string, timeout time.Durat
 	}
 	for i := range answers {
 		if ans := &answers[i]; ans.Verdict == Failed && ans.Err == nil {
-			ans.Err = &NodeError{Node: ans.Node, Err: fmt.Errorf("no answer %v after those of the others", wait)}
+			ans.Err = &NodeError{Node: ans.Node, Err: fmt.Errorf("no reply within %v after the other nodes had replied", wait)}
 		}
 	}
 	return answers, nil

@@ -140,9 +140,8 @@ func TestMissesNameEachNodesReason(t *testing.T) {
 		f.nodes[3].Refuse(&quorum.NodeError{Node: "mem-4", Code: "NOAUTH", Permanent: true, Err: errors.New("NOAUTH authentication required")})
 		f.nodes[4].Delay(0, ms) // so that the others have spoken
 		miss := f.missed("b", terms)
-		want := "3 of 5 nodes have failed to answer, and 3 are needed" +
-			"; node mem-1: not asked, since it has stopped answering: context deadline exceeded" +
-			"; node mem-2: not asked, since it has stopped answering: context deadline exceeded" +
+		want := "3 of 5 nodes failed, and the quorum is 3" +
+			"; nodes mem-1, mem-2: context deadline exceeded" +
 			"; node mem-4: NOAUTH authentication required"
 		if got := miss.Error(); got != want {
 			t.Errorf("missed with %q, want %q", got, want)
@@ -313,7 +312,7 @@ func TestOldFailuresExplainNothing(t *testing.T) {
 		f.until(260 * ms)
 		f.each(func(n *memnode.Node) { n.Refuse(errors.New("no")) }, 2, 3)
 		miss := f.missed("b", terms)
-		if got, want := miss.Nodes[0].Error(), "node mem-1: not asked, since it has stopped answering"; got != want {
+		if got, want := miss.Nodes[0].Error(), "node mem-1: skipped after repeated failures"; got != want {
 			t.Errorf("the stalled node's failure is %q, want %q", got, want)
 		}
 	})

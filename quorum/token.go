@@ -144,7 +144,7 @@ func (c *Claim) findToken(done func(error)) {
 }
 
 // errNotRaised is the error of a node that breaks the contract of Raise.
-var errNotRaised = errors.New("raised a fencing counter to less than it was asked to")
+var errNotRaised = errors.New("the fencing counter is lower than requested")
 
 // raiseOp is the roundOp that raises the nodes' fencing counters to token. If a node returns a greater counter, findToken
 // starts another round with that counter.

@@ -46,7 +46,7 @@ func (l *Locker) Bootstrap(ctx context.Context, opts ...BootstrapOption) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, quorum.ErrOpened):
-		return callError("bootstrap: refused without redlock.Forced()", err)
+		return callError("bootstrap refused without redlock.Forced()", err)
 	default:
 		return callError("bootstrap", err)
 	}

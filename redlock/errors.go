@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -34,7 +35,7 @@ var (
 type busyError struct{}
 
 func (busyError) Error() string {
-	return "redlock: this process is too busy to ask the nodes in time: make fewer calls at once, or give it more CPU time"
+	return "redlock: this process is too busy to reach the nodes in time: make fewer concurrent calls, or give it more CPU time"
 }
 
 // Is makes errors.Is(ErrBusy, ErrNoQuorum) true, so that callers that do not test for ErrBusy still learn that the nodes
@@ -76,25 +77,25 @@ type HeldError struct {
 
 // Error names the lock and, if known, its holder and the time until the lock expires.
 func (e *HeldError) Error() string {
-	text := fmt.Sprintf("%v: %q", ErrHeld, e.Name)
+	text := fmt.Sprintf("redlock: lock %q", e.Name)
 	switch {
 	case e.Split:
-		return text + " is contended, and nobody has a majority of the nodes that answered"
+		return text + " is contended: no client holds it on a majority of the nodes that replied; try again"
 	case e.Shared:
-		text += " is held by readers, or reserved for a writer that waits for readers"
+		text += " is held by readers, or reserved for a waiting writer"
 	case e.ownLabel:
-		text += fmt.Sprintf(" is held by %s, which is this program's own label: another call has it, or the caller itself", e.Holder)
-	case e.Holder != "":
-		text += " is held by " + e.Holder
+		text += fmt.Sprintf(" is held by %s, which is this Locker's own label (locks are not reentrant)", e.Holder)
+	default:
+		text += " is held by " + cmp.Or(e.Holder, "another owner")
 	}
 	switch {
 	case e.Endless:
-		text += "; it has no time limit, and ends only when somebody removes it"
+		text += "; its key has no TTL, so it stays until it is deleted"
 	case e.RetryAfter > 0:
-		text += fmt.Sprintf("; it ends within %v unless it is renewed", e.RetryAfter.Round(time.Millisecond))
+		text += fmt.Sprintf("; it expires in %v unless it is renewed", e.RetryAfter.Round(time.Millisecond))
 	}
 	if e.oneNode {
-		text += " (as one node says; the others were not asked)"
+		text += " (only one node was queried)"
 	}
 	return text
 }
@@ -152,7 +153,7 @@ func (l *Locker) fromEngine(name string, err error) error {
 	}
 	failure, isFailure := errors.AsType[*quorum.MissError](err)
 	if !isFailure {
-		return fmt.Errorf("redlock: %q: %w", name, err)
+		return fmt.Errorf("redlock: lock %q: %w", name, err)
 	}
 	switch failure.Reason {
 	case quorum.Held, quorum.Split:
@@ -170,9 +171,37 @@ func (l *Locker) fromEngine(name string, err error) error {
 	case quorum.Gone:
 		return fmt.Errorf("%w: %q: %w", ErrLost, name, failure)
 	case quorum.Busy:
-		return fmt.Errorf("%w (%q: %w)", ErrBusy, name, failure)
+		return &rewordedError{fmt.Sprintf("%v (lock %q)", ErrBusy, name), []error{ErrBusy, failure}}
 	}
-	return fmt.Errorf("%w for %q: %w", ErrNoQuorum, name, l.withAllFailures(failure))
+	failure = l.withAllFailures(failure)
+	return fmt.Errorf("%w for %q: %w%s", ErrNoQuorum, name, failure, outageAdvice(failure.Unwrap()))
+}
+
+// outageAdvice returns the end of an error message about failed nodes. It is empty if the error of each node is a reply from
+// its server or has advice of its own.
+func outageAdvice(failed []error) string {
+	unreachable := func(err error) bool {
+		node, is := errors.AsType[*NodeError](err)
+		return is && node.Code == "" && node.Advice == ""
+	}
+	if slices.ContainsFunc(failed, unreachable) {
+		return "; check that the servers are running and reachable"
+	}
+	return ""
+}
+
+// A rewordedError wraps errors whose own texts would repeat each other.
+type rewordedError struct {
+	text string
+	errs []error
+}
+
+func (e *rewordedError) Error() string   { return e.text }
+func (e *rewordedError) Unwrap() []error { return e.errs }
+
+// nested returns err without the package's name at the start of its text, for use inside another error of this package.
+func nested(err error) error {
+	return &rewordedError{strings.TrimPrefix(err.Error(), "redlock: "), []error{err}}
 }
 
 // A QuarantineError is an [ErrNoQuorum] that the restart guard has caused. Enough nodes have replied, but so many of them
@@ -193,19 +222,22 @@ type QuarantineError struct {
 	onGroups bool
 }
 
-// Error returns when the quarantine ends, what to do, and the reason for each node.
+// Error says when the quarantine ends, which nodes it affects, and what to do.
 func (e *QuarantineError) Error() string {
-	until := "until they are opened"
-	if !e.Until.IsZero() {
-		until = "until " + e.Until.Format(time.RFC3339)
-	}
-	about := ""
+	text := ErrNoQuorum.Error()
 	if e.Name != "" {
-		about = fmt.Sprintf(" for %q", e.Name)
+		text += fmt.Sprintf(" for %q", e.Name)
 	}
-	reason, advice := quarantineTexts(e.onGroups)
-	return fmt.Sprintf("redlock: too many nodes are in quarantine%s, %s: %s; %s (%v)",
-		about, until, reason, advice, e.Err)
+	if !e.Until.IsZero() {
+		text += " until " + e.Until.Format(time.RFC3339)
+	}
+	if !inQuarantine(e.Err) { // otherwise the nodes' errors say so
+		text += ": too many nodes are in quarantine"
+	}
+	if e.Err != nil {
+		text += ": " + e.Err.Error()
+	}
+	return text + "; " + quarantineAdvice(e.onGroups, e.Until.IsZero())
 }
 
 // Unwrap returns [ErrNoQuorum] and the nodes' reasons.

@@ -18,21 +18,19 @@ import (
 // warning often follows right after an outage warning.
 type notices struct{ unreachable, busy, late, quarantined, endless, lost notice.Notice }
 
-// These texts explain a quarantine. Both the log warning and QuarantineError use them.
-const (
-	quarantineReason = "they are new or may have forgotten locks"
-	quarantineAdvice = "if nobody holds a lock, Locker.Bootstrap or `redlock bootstrap` opens them at once, " +
-		"with Forced() or --force unless all are new"
-)
-
-// quarantineTexts returns the reason for a quarantine and the advice. onGroups says whether a node is a replicated group,
-// whose holders continue during a quarantine, and may be unknown to the new primary.
-func quarantineTexts(onGroups bool) (reason, advice string) {
-	if !onGroups {
-		return quarantineReason, quarantineAdvice
+// quarantineAdvice says what to do about a quarantine, in both the log warning and QuarantineError. onGroups says whether a
+// node is a replicated group, whose holders continue during a quarantine, and may be unknown to the new primary. endless
+// says whether only Bootstrap can end the quarantine.
+func quarantineAdvice(onGroups, endless bool) string {
+	const bootstrap = "run `redlock bootstrap` or Locker.Bootstrap if no client holds a lock"
+	switch {
+	case endless:
+		return bootstrap
+	case onGroups:
+		return "on a replicated group this also follows a failover, a replica reconnection, an eviction or a slot migration; " +
+			"holders keep their locks, so wait: a forced Bootstrap can give a lock a second holder"
 	}
-	return quarantineReason + " (a replicated group after any failover, reconnection of a replica, eviction or slot migration)",
-		"holders keep their locks, so wait: a forced Bootstrap can give a lock a second holder, unless all clients have stopped locking"
+	return "wait, or " + bootstrap
 }
 
 // explainWait logs a warning if a waiting call is blocked by something other than normal contention, such as unreachable
@@ -49,11 +47,11 @@ func (l *Locker) explainWait(c *call, failure *quorum.MissError) {
 	switch {
 	case failure == nil || failure.Contended:
 	case isEndless(failure):
-		l.notices.endless.Warn("redlock: a lock has no time limit, so Acquire waits until somebody removes it: if its key is data "+
-			"of another program, use another name; if its holder is dead, `redlock release --force` removes it", "name", c.name)
+		l.notices.endless.Warn("redlock: waiting for a lock whose key has no TTL: if the key is another program's data, use "+
+			"another lock name; if its holder is dead, delete it with `redlock release --force`", "name", c.name)
 	case failure.Reason == quorum.Busy:
-		l.notices.busy.Warn("redlock: locks have to wait, since this process is too busy to ask the nodes in time: "+
-			"make fewer calls at once, or give it more CPU time", "waiting", l.queues.Waiting())
+		l.notices.busy.Warn("redlock: cannot acquire locks, retrying: this process is too busy to reach the nodes in time; "+
+			"make fewer concurrent calls, or give it more CPU time", "waiting", l.queues.Waiting())
 	case failure.Reason == quorum.NoQuorum && l.hooks.NodeDown == nil && c.attempts > 1:
 		// Skip the first attempt: it returns before the last node has failed, so the warning would omit that node.
 		l.explainUnreachable(failure)
@@ -72,8 +70,8 @@ func cameLate(failure *quorum.MissError) bool {
 }
 
 func (l *Locker) explainLateness(c *call) {
-	l.notices.late.Warn(fmt.Sprintf("redlock: no lock can be acquired: the votes of the nodes come too late for a TTL of %v; "+
-		"Acquire goes on trying: use a longer TTL, or find out with `redlock doctor` what is slow", c.cfg.ttl),
+	l.notices.late.Warn(fmt.Sprintf("redlock: cannot acquire locks, retrying: the nodes reply too slowly for a TTL of %v; "+
+		"use a longer TTL, or find the slow nodes with `redlock doctor`", c.cfg.ttl),
 		"round_trip", l.engine.Latency())
 }
 
@@ -82,26 +80,22 @@ func isEndless(failure *quorum.MissError) bool {
 	return failure.Reason == quorum.Held && failure.RetryAfter == quorum.NoExpiry
 }
 
-// explainUnreachable logs a warning that lists all nodes that do not reply.
+// explainUnreachable logs a warning that lists all nodes that do not reply, or reply with an error.
 func (l *Locker) explainUnreachable(failure *quorum.MissError) {
-	failure = l.withAllFailures(failure)
-	var reasons []string
-	for _, failed := range failure.Nodes {
-		if !inQuarantine(failed) {
-			reasons = append(reasons, failed.Error())
-		}
-	}
-	if l.replicated { // a group often answers, but lacks a replica or is in a failover
-		l.notices.unreachable.Warn(fmt.Sprintf("redlock: no lock can be acquired: %d of %d nodes are unavailable; Acquire goes on trying",
-			len(reasons), failure.Size), "err", strings.Join(reasons, "; "))
-		return
-	}
-	who := fmt.Sprintf("%d of %d nodes do not answer, and %d are needed", len(reasons), failure.Size, failure.Need)
+	failed := slices.DeleteFunc(l.withAllFailures(failure).Unwrap(), inQuarantine)
+	who := fmt.Sprintf("%d of %d nodes failed, and the quorum is %d", len(failed), failure.Size, failure.Need)
 	if failure.Size == 1 {
-		who = "the only node does not answer"
+		who = "the only node failed"
 	}
-	l.notices.unreachable.Warn("redlock: no lock can be acquired: "+who+"; Acquire goes on trying: "+
-		"check that the servers run and that their addresses are right", "err", strings.Join(reasons, "; "))
+	l.notices.unreachable.Warn("redlock: cannot acquire locks, retrying: "+who+outageAdvice(failed), "err", nodesText(failed))
+}
+
+// nodesText returns the errors of nodes as one line, which is empty if there are none.
+func nodesText(failed []error) string {
+	if err := quorum.JoinNodeErrors(failed...); err != nil {
+		return err.Error()
+	}
+	return ""
 }
 
 // withAllFailures returns a copy of failure that also lists the nodes that are known to be failing, but for which the
@@ -126,14 +120,12 @@ func (l *Lease) explainLoss(e LostEvent) {
 	if !l.renews() || l.cfg.maxHold > 0 && e.HeldFor >= l.cfg.maxHold {
 		return
 	}
-	var unreachable []string
+	var failed []error
 	for _, node := range l.locker.engine.Nodes() {
-		if node.Err != nil {
-			unreachable = append(unreachable, node.Err.Error())
-		}
+		failed = append(failed, node.Err)
 	}
-	l.locker.notices.lost.Warn("redlock: a lock was lost while it was held, so somebody else may have it: the work has to stop when "+
-		"the lease's context ends; `redlock doctor` says what is wrong with the nodes", "err", e.Err, "nodes", strings.Join(unreachable, "; "))
+	l.locker.notices.lost.Warn("redlock: a held lock was lost, and another client may acquire it: stop the work when the lease's "+
+		"context is canceled, and check the nodes with `redlock doctor`", "err", e.Err, "nodes", nodesText(failed))
 }
 
 // explainQuarantine logs one warning that lists all nodes in quarantine, although the engine reports them one at a time.
@@ -145,13 +137,9 @@ func (l *Locker) explainQuarantine(left time.Duration) {
 			names = append(names, node.Name)
 		}
 	}
-	until := "wait to be opened"
-	if left != quorum.NoExpiry {
-		until = fmt.Sprintf("vote within %v", left.Round(100*time.Millisecond))
-	}
-	reason, advice := quarantineTexts(l.replicated)
-	l.notices.quarantined.Warn("redlock: nodes do not vote yet, so that locks may have to wait: "+
-		reason+", and "+until+"; "+advice, "nodes", strings.Join(names, ", "))
+	l.notices.quarantined.Warn(fmt.Sprintf("redlock: nodes grant no locks while they are %v; %s",
+		&quorum.QuarantineError{Left: left}, quarantineAdvice(l.replicated, left == quorum.NoExpiry)),
+		"nodes", strings.Join(names, ", "))
 }
 
 // inQuarantine reports whether a node's error means that the node is reachable but in quarantine.
@@ -167,6 +155,10 @@ func logWarnings(nodes []quorum.Node) {
 			n.OnWarning(func(warning string) { slog.Warn("redlock: "+warning, "node", n.Name()) })
 		}
 	}
+}
+
+func warnOfUnguardedNode(err *NodeError) {
+	slog.Warn("redlock: a node cannot grant locks, so the quorum tolerates one failure fewer", "node", err.Node, "err", err.Err)
 }
 
 func warnOfSharedServer(node, other string) {

@@ -28,8 +28,8 @@ func TestProveWaitingForNodesIsExplained(t *testing.T) {
 		"all nodes are down": {
 			fleet: healthy(3), spoil: func(f *fleet) { f.each(3, refuse) }, lines: 3,
 			want: []string{
-				"3 of 3 nodes do not answer, and 2 are needed; Acquire goes on trying: check that the servers run",
-				`err="node mem-1: connection refused; node mem-2: connection refused; node mem-3: connection refused"`,
+				"retrying: 3 of 3 nodes failed, and the quorum is 2; check that the servers are running",
+				`err="nodes mem-1, mem-2, mem-3: connection refused"`,
 			},
 		},
 		"all nodes are silent": {
@@ -38,11 +38,17 @@ func TestProveWaitingForNodesIsExplained(t *testing.T) {
 		},
 		"a majority is down": {
 			fleet: healthy(3), spoil: func(f *fleet) { f.each(2, refuse) }, lines: 3,
-			want: []string{"2 of 3 nodes", `err="node mem-1: connection refused; node mem-2: connection refused"`},
+			want: []string{"2 of 3 nodes", `err="nodes mem-1, mem-2: connection refused"`},
 		},
 		"the only node is down": {
 			fleet: healthy(1), spoil: func(f *fleet) { f.each(1, refuse) }, lines: 3,
-			want: []string{"no lock can be acquired: the only node does not answer; "},
+			want: []string{"cannot acquire locks, retrying: the only node failed; "},
+		},
+		"all nodes reply with an error": {
+			fleet: healthy(1), lines: 3, want: []string{`the only node failed" err="node mem-1: OOM"`},
+			spoil: func(f *fleet) {
+				f.nodes[0].Refuse(&quorum.NodeError{Node: "mem-1", Code: "OOM", Err: errors.New("OOM")})
+			},
 		},
 		"all nodes are down, which a hook reports": {
 			fleet: healthy(3), spoil: func(f *fleet) { f.each(3, refuse) }, hooks: redlock.Hooks{NodeDown: func(redlock.NodeEvent) {}},
@@ -50,12 +56,12 @@ func TestProveWaitingForNodesIsExplained(t *testing.T) {
 		"all nodes are new": {
 			fleet: unopened, lines: 1,
 			want: []string{
-				"they are new or may have forgotten locks, and vote within 30.3s; if nobody holds a lock, Locker.Bootstrap or `redlock bootstrap`",
+				"in quarantine for another 30s, because a new, restarted or flushed server may have lost locks; wait, or run `redlock bootstrap`",
 				`nodes="mem-1, mem-2, mem-3"`,
 			},
 		},
 		"one node has restarted": {
-			fleet: healthy(3), lines: 1, want: []string{"may have forgotten locks", "nodes=mem-2\n"},
+			fleet: healthy(3), lines: 1, want: []string{"may have lost locks", "nodes=mem-2\n"},
 			spoil: func(f *fleet) {
 				f.nodes[1].Kill(false)
 				f.nodes[1].Restart()
@@ -65,7 +71,7 @@ func TestProveWaitingForNodesIsExplained(t *testing.T) {
 			fleet: unopened, hooks: redlock.Hooks{NodeQuarantined: func(redlock.QuarantinedEvent) {}},
 		},
 		"the key of the lock has no TTL": {
-			fleet: healthy(3), lines: 3, want: []string{"Acquire waits until somebody removes it", "name=job\n"},
+			fleet: healthy(3), lines: 3, want: []string{"a lock whose key has no TTL", "name=job\n"},
 			spoil: func(f *fleet) { f.each(3, func(n *memnode.Node) { n.Put("job", "data", quorum.NoExpiry) }) },
 		},
 		"a minority is down":      {fleet: healthy(3), spoil: func(f *fleet) { f.each(1, refuse) }},
@@ -123,7 +129,7 @@ func TestVotesThatAlwaysComeTooLateAreExplained(t *testing.T) {
 					t.Errorf("Acquire: %v", err)
 				}
 			})
-			if got := strings.Count(log.String(), "the votes of the nodes come too late for a TTL of 60ms; Acquire goes on trying"); got != tc.want {
+			if got := strings.Count(log.String(), "retrying: the nodes reply too slowly for a TTL of 60ms"); got != tc.want {
 				t.Errorf("%d lines, want %d:\n%s", got, tc.want, log)
 			}
 		})
@@ -140,7 +146,7 @@ func TestWaitingIsExplainedAtOnce(t *testing.T) {
 		_, err := f.locker().Acquire(ctx, "job")
 		wantIs(t, "Acquire", err, context.DeadlineExceeded)
 	})
-	if !strings.Contains(log.String(), "5 of 5 nodes do not answer") {
+	if !strings.Contains(log.String(), "5 of 5 nodes failed") {
 		t.Errorf("the log after 100 ms: %q", log)
 	}
 }
@@ -175,7 +181,7 @@ func TestALostLockIsTold(t *testing.T) {
 				<-lease.Context().Done()
 				time.Sleep(time.Second)
 			})
-			if got := strings.Count(log.String(), "a lock was lost while it was held"); got != tc.lines || strings.Count(log.String(), "\n") != tc.lines {
+			if got := strings.Count(log.String(), "a held lock was lost"); got != tc.lines || strings.Count(log.String(), "\n") != tc.lines {
 				t.Errorf("%d lines, want %d:\n%s", got, tc.lines, log)
 			}
 		})
@@ -186,7 +192,7 @@ func TestARefusalNamesTheHolder(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker(redlock.WithHolder("me"))
 		for holder, want := range map[*redlock.Locker]string{
-			l:                                   `"job" is held by me, which is this program's own label: another call has it, or the caller itself`,
+			l:                                   `"job" is held by me, which is this Locker's own label (locks are not reentrant)`,
 			f.locker(redlock.WithHolder("you")): `"job" is held by you`,
 		} {
 			lease := mustTry(t, holder, "job")

@@ -116,10 +116,10 @@ func TestProveAdviceFitsAGroup(t *testing.T) {
 		})
 	}
 	reconnect(t, primary, g.Members[1])
-	awaitRefusal(t, l, "reconnection of a replica", "holders keep their locks")
+	awaitRefusal(t, l, "replica reconnection", "holders keep their locks")
 	awaitWarning("holders keep their locks")
 	noError(t, g.Members[1].Kill())
-	awaitWarning("1 of 1 nodes are unavailable")
+	awaitWarning("the only node failed")
 }
 
 func TestProveAGroupIsNotAdvisedToTurnTheGuardOff(t *testing.T) {

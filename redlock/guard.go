@@ -34,9 +34,10 @@ const (
 	// appendfsync always and no-appendfsync-on-rewrite no: with other settings a server may come back without its latest
 	// locks. A promoted replica may also lack the latest locks, so never promote one.
 	GuardTrustPersistence
-	// GuardOff turns the guard off. It is for servers whose Redis user is not allowed to run INFO, or to run scripts on keys
-	// under "redlock:". You then have to keep a restarted server away from clients for MaxTTL, or run all servers with the
-	// settings listed for GuardTrustPersistence.
+	// GuardOff turns the guard off, so that a new or restarted server grants locks at once. It is for development, for tests
+	// on miniredis, and for servers whose Redis user is not allowed to run INFO, or to run scripts on keys under "redlock:".
+	// In production you then have to keep a restarted server away from clients for MaxTTL, or run all servers with the
+	// settings listed for GuardTrustPersistence. The Locker never turns the guard off by itself.
 	GuardOff
 )
 
@@ -89,10 +90,10 @@ type guardConfig struct {
 // validationErrors returns one error for each rule that the guard settings violate.
 func (g guardConfig) validationErrors() (errs []error) {
 	if g.policy > GuardOff {
-		errs = append(errs, fmt.Errorf("guard policy %d is none of GuardDefault to GuardOff", g.policy))
+		errs = append(errs, fmt.Errorf("guard policy %d is not GuardDefault, GuardStrict, GuardTrustPersistence or GuardOff", g.policy))
 	}
 	if g.policy == GuardOff && (g.eachVote || g.strictTokens) {
-		errs = append(errs, errors.New("WithRunCheck and WithStrictTokens need the guard, which is off"))
+		errs = append(errs, errors.New("WithRunCheck and WithStrictTokens need the restart guard, so they cannot be combined with GuardOff"))
 	}
 	return errs
 }

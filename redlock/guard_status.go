@@ -86,7 +86,8 @@ func (l *Locker) Ready(ctx context.Context) error {
 	if len(quarantined) == 0 {
 		return l.orNoQuorum(len(guards), failed)
 	}
-	e := &QuarantineError{Failed: len(failed), Err: errors.Join(append(quarantined, failed...)...), onGroups: l.replicated}
+	e := &QuarantineError{Failed: len(failed), onGroups: l.replicated}
+	e.Err = quorum.JoinNodeErrors(append(quarantined, failed...)...)
 	if left != quorum.NoExpiry {
 		e.Until = clock.Wall(l.clock).Add(left)
 	}
@@ -116,5 +117,5 @@ func (l *Locker) orNoQuorum(nodes int, failed []error) error {
 	if nodes-len(failed) >= l.engine.Need() {
 		return nil
 	}
-	return fmt.Errorf("%w: %w", ErrNoQuorum, errors.Join(failed...))
+	return fmt.Errorf("%w: %w%s", ErrNoQuorum, quorum.JoinNodeErrors(failed...), outageAdvice(failed))
 }

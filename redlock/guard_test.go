@@ -211,7 +211,7 @@ func TestBootstrap(t *testing.T) {
 		"a fleet that is open":        {fleet: func(t *testing.T) *fleet { return newFleet(t, 3) }},
 		"one node was restarted": {
 			fleet: func(t *testing.T) *fleet { return newFleet(t, 3) }, spoil: func(f *fleet) { f.nodes[1].NewRun() },
-			refuse: "refused without redlock.Forced(): node mem-2: it was open before",
+			refuse: "refused without redlock.Forced(): node mem-2: restarted, flushed or added",
 		},
 		"one node was restarted, forced": {
 			fleet: func(t *testing.T) *fleet { return newFleet(t, 3) }, spoil: func(f *fleet) { f.nodes[1].NewRun() },
@@ -222,7 +222,7 @@ func TestBootstrap(t *testing.T) {
 				_ = f.nodes[1].Close()
 				f.nodes[1] = memnode.New("mem-2", f.clock, memnode.Unopened(time.Hour))
 			},
-			refuse: "mem-2: it was open before, or the others",
+			refuse: "mem-2: restarted, flushed or added",
 		},
 		"all nodes were flushed a moment ago": {
 			fleet: func(t *testing.T) *fleet { return newFleet(t, 3) }, spoil: func(f *fleet) {
@@ -231,7 +231,7 @@ func TestBootstrap(t *testing.T) {
 				f.each(3, (*memnode.Node).Wipe)
 				_, _ = l.TryAcquire(f.t.Context(), "another") // tells the nodes that they have forgotten something
 			},
-			refuse: "mem-1: it was open before",
+			refuse: "nodes mem-1, mem-2, mem-3: restarted, flushed or added",
 		},
 		"one node has forgotten locks, and the others have not": {
 			fleet: func(t *testing.T) *fleet { return newFleet(t, 3) }, spoil: func(f *fleet) {
@@ -240,7 +240,7 @@ func TestBootstrap(t *testing.T) {
 				f.nodes[1].Wipe()
 				_, _ = l.TryAcquire(f.t.Context(), "another")
 			},
-			refuse: "mem-2: it was open before",
+			refuse: "mem-2: restarted, flushed or added",
 		},
 		"one node is down": {
 			fleet:  func(t *testing.T) *fleet { return newUnopened(t, 3, 0) },
@@ -289,7 +289,7 @@ func TestClientsThatDisagree(t *testing.T) {
 		f.nodes = f.nodes[:3]
 		l := f.locker()
 		_, tried := l.TryAcquire(t.Context(), "job")
-		wantRules(t, tried, "a fleet of 5 nodes", "lists 3")
+		wantRules(t, tried, "one of 5 nodes", "lists 3")
 		_, acquired := l.Acquire(t.Context(), "job")
 		_, resumed := l.Resume(t.Context(), held.Ticket())
 		for _, err := range []error{acquired, resumed, l.Bootstrap(t.Context())} {

@@ -222,7 +222,7 @@ func LogHooks(logger *slog.Logger) Hooks {
 			debug("lease renewed", "name", e.Name, "votes", e.Votes, "validity", e.Validity)
 		},
 		Jeopardy: func(e JeopardyEvent) {
-			warn("lease in jeopardy", "name", e.Name, "validity", e.Validity, "err", e.Err)
+			warn("lease at risk of expiring", "name", e.Name, "validity", e.Validity, "err", e.Err)
 		},
 		Lost: func(e LostEvent) { warn("lease lost", "name", e.Name, "held", e.HeldFor, "err", e.Err) },
 		Released: func(e ReleasedEvent) {
@@ -234,14 +234,14 @@ func LogHooks(logger *slog.Logger) Hooks {
 				debug("lock released", "name", e.Name, "held", e.HeldFor, "detached", e.Detached)
 			}
 		},
-		Healed:   func(e HealedEvent) { debug("lock healed on node", "name", e.Name, "node", e.Node) },
+		Healed:   func(e HealedEvent) { debug("lock restored on node", "name", e.Name, "node", e.Node) },
 		NodeDown: func(e NodeEvent) { warn("lock node down", "node", e.Node, "err", e.Err) },
 		NodeUp:   func(e NodeEvent) { warn("lock node up", "node", e.Node) },
 		NodeQuarantined: func(e QuarantinedEvent) {
-			warn("lock node in quarantine: it is new or may have forgotten locks", "node", e.Node, "left", e.Left)
+			warn("lock node in quarantine: it is new or may have lost locks", "node", e.Node, "left", e.Left)
 		},
 		NodeOpened: func(e OpenedEvent) {
-			warn("lock node opened", "node", e.Node, "floor_by_clock", e.FloorByClock)
+			warn("lock node left quarantine", "node", e.Node, "floor_by_clock", e.FloorByClock)
 		},
 		ClockStepped: func(e ClockEvent) {
 			warn("lock node's clock has run ahead", "node", e.Node, "ahead", e.Ahead)

@@ -75,7 +75,7 @@ func TestMaxWaitEnds(t *testing.T) {
 		if took < tc.least || took > tc.most {
 			t.Errorf("it took %v, want %v to %v", took, tc.least, tc.most)
 		}
-		if errors.Is(tc.want, redlock.ErrHeld) && !strings.Contains(err.Error(), `"job" is held by billing-7; it ends within `) {
+		if errors.Is(tc.want, redlock.ErrHeld) && !strings.Contains(err.Error(), `"job" is held by billing-7; it expires in `) {
 			t.Errorf("%q does not say who has the lock, and for how long", err)
 		}
 	})

@@ -105,9 +105,9 @@ func (l *Locker) newCollector(ctx context.Context, names []string, opts []Acquir
 	sorted := slices.Compact(slices.Sorted(slices.Values(names)))
 	switch {
 	case len(names) == 0:
-		errs = append(errs, errors.New("no names: name at least one lock"))
+		errs = append(errs, errors.New("no names: pass at least one lock name"))
 	case len(sorted) > MaxNames:
-		errs = append(errs, fmt.Errorf("%d different names are over %d", len(sorted), MaxNames))
+		errs = append(errs, fmt.Errorf("%d different names exceed the limit of %d", len(sorted), MaxNames))
 	default:
 		for _, name := range sorted {
 			if err := l.validateName(name); err != nil {
@@ -332,7 +332,7 @@ func (c *collector) finish(ctx context.Context) (*Leases, error) {
 	}
 	if i := slices.IndexFunc(c.leases, short); i >= 0 {
 		if c.noWait {
-			return nil, fmt.Errorf("%w for %q: too few nodes have confirmed it in time", ErrNoQuorum, c.names[i])
+			return nil, fmt.Errorf("%w for %q: too few nodes confirmed the lock in time", ErrNoQuorum, c.names[i])
 		}
 		c.releaseFrom(ctx, i)
 		return nil, nil

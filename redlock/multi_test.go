@@ -473,7 +473,7 @@ func TestBadNamesAreRefusedBeforeAnythingIsSent(t *testing.T) {
 		"none":            {nil, nil, "no names"},
 		"an empty one":    {[]string{"a", "", "b"}, nil, "name 2 of 3"},
 		"a reserved one":  {[]string{"a", "b", "redlock:x"}, nil, `"redlock:x"`},
-		"too many":        {many, nil, "129 different names are over 128"},
+		"too many":        {many, nil, "129 different names exceed the limit of 128"},
 		"a bad option":    {[]string{"a", "b"}, []redlock.AcquireOption{redlock.WithTTL(time.Hour)}, "1h0m0s"},
 		"several at once": {[]string{"", "redlock:x"}, nil, `"redlock:x"`},
 	}

@@ -67,7 +67,7 @@ func (l *Locker) Connect(ctx context.Context) error {
 		timeout = min(timeout, time.Until(deadline))
 	}
 	if err := l.engine.Reach(ctx, timeout); err != nil {
-		return callError("reaching the nodes", err)
+		return callError("connecting to the nodes", err)
 	}
 	return nil
 }

@@ -117,13 +117,13 @@ func defaultHolder() string {
 func (c config) validate(n int) error {
 	var errs []error
 	if n == 0 {
-		errs = append(errs, errors.New("no nodes: name at least one"))
+		errs = append(errs, errors.New("no nodes: pass the address of at least one Redis server"))
 	} else if n%2 == 0 && !c.even {
-		errs = append(errs, fmt.Errorf("%d nodes: an even number survives no more failures than %d would; "+
-			"use an odd one, or allow it with WithEvenNodes", n, n-1))
+		errs = append(errs, fmt.Errorf("%d nodes: an even number tolerates no more failures than %d would; "+
+			"use an odd number, or allow it with WithEvenNodes", n, n-1))
 	}
 	if q := quorum.Majority(n); c.votes != 0 && (c.votes < q || c.votes > n) {
-		errs = append(errs, fmt.Errorf("%d votes: at least a majority, %d, and at most all %d nodes", c.votes, q, n))
+		errs = append(errs, fmt.Errorf("%d votes: the quorum must be at least a majority (%d) and at most all %d nodes", c.votes, q, n))
 	}
 	if c.maxTTL < MinTTL {
 		errs = append(errs, fmt.Errorf("MaxTTL %v is under %v", c.maxTTL, MinTTL))
@@ -165,8 +165,10 @@ func (c leaseConfig) validationErrors(locker config) []error {
 	}
 	rule(c.ttl < MinTTL, "TTL %v is under %v", c.ttl, MinTTL)
 	rule(c.grace < 0, "grace %v is negative", c.grace)
-	rule(c.ttl > locker.maxTTL || c.grace > locker.maxTTL-c.ttl, "TTL %v plus grace %v is over MaxTTL %v; see WithMaxTTL",
-		c.ttl, c.grace, locker.maxTTL)
+	const overMaxTTL = " is over MaxTTL %v: use a shorter TTL (leases are renewed automatically), or raise the limit with WithMaxTTL"
+	tooLong := c.ttl > locker.maxTTL || c.grace > locker.maxTTL-c.ttl
+	rule(tooLong && c.grace == 0, "TTL %v"+overMaxTTL, c.ttl, locker.maxTTL)
+	rule(tooLong && c.grace != 0, "TTL %v plus grace %v"+overMaxTTL, c.ttl, c.grace, locker.maxTTL)
 	rule(c.minValidity < 0, "MinValidity %v is negative", c.minValidity)
 	if valid := locker.drift.Validity(c.ttl); c.ttl >= MinTTL {
 		rule(c.effectiveMinValidity() > valid, "MinValidity %v is over the %v that TTL %v leaves after drift",

@@ -53,7 +53,7 @@ func TestALockerRejectsWhatBreaksARule(t *testing.T) {
 		"a nil node":          {[]quorum.Node{nil}, nil, []string{"node 1 of 1 is nil"}},
 		"an even number":      {someNodes(4), nil, []string{"4 nodes", "WithEvenNodes"}},
 		"a node twice":        {someNodes(3, "x", "x"), nil, []string{"node x is listed twice"}},
-		"too few votes":       {someNodes(5), []redlock.Option{redlock.WithVotes(2)}, []string{"2 votes", "majority, 3"}},
+		"too few votes":       {someNodes(5), []redlock.Option{redlock.WithVotes(2)}, []string{"2 votes", "majority (3)"}},
 		"too many votes":      {someNodes(5), []redlock.Option{redlock.WithVotes(6)}, []string{"6 votes", "all 5"}},
 		"a TTL too short":     {someNodes(1), []redlock.Option{redlock.WithTTL(9 * time.Millisecond)}, []string{"TTL 9ms is under 10ms"}},
 		"a TTL too long":      {someNodes(1), []redlock.Option{redlock.WithTTL(31 * time.Second)}, []string{"TTL 31s", "MaxTTL 30s"}},

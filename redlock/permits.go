@@ -70,11 +70,11 @@ func (l *Locker) permitErrors(name string, n int) (errs []error) {
 		return nil
 	}
 	if of, slot := splitPermitName(name); slot > 0 {
-		errs = append(errs, fmt.Errorf("name %q is that of a permit: use that of all, %q", name, of))
+		errs = append(errs, fmt.Errorf("name %q is the name of a single permit: use the name of the semaphore, %q", name, of))
 	}
 	last := l.keyOf(PermitName(name, min(n, MaxPermits)-1))
 	if n > 1 && len(last) > MaxNameBytes {
-		errs = append(errs, fmt.Errorf("name %.32q... is too long for %d permits: that of the last one, of %d bytes, is over %d",
+		errs = append(errs, fmt.Errorf("name %.32q... is too long for %d permits: the last permit's name of %d bytes is over %d",
 			name, n, len(last), MaxNameBytes))
 	}
 	return errs

@@ -242,7 +242,7 @@ func (p *permits) checkPermitCount(c *call, replies []quorum.Answer) {
 			hook(e)
 			return
 		}
-		p.differNotice.Warn("redlock: clients use different numbers of permits, so that more leases are valid at once than this one "+
+		p.differNotice.Warn("redlock: clients use different numbers of permits, so a semaphore has more holders than this client "+
 			"allows: use the same number everywhere", "name", e.Name, "permits", e.Permits, "slot", e.Slot, "holder", e.Holder)
 		return
 	}

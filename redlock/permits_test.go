@@ -190,7 +190,7 @@ func TestBadPermits(t *testing.T) {
 			"too many":                    {"pool", redlock.MaxPermits + 1, "1025 permits"},
 			"a name without room":         {long, 3, "is too long for 3 permits"},
 			"no name":                     {"", 3, "empty"},
-			"the name of a permit":        {redlock.PermitName("pool", 2), 3, `"pool:permit:2" is that of a permit`},
+			"the name of a permit":        {redlock.PermitName("pool", 2), 3, `"pool:permit:2" is the name of a single permit`},
 			"a slot that does not exist":  {redlock.PermitName("pool", 1024), 1, `slot 1024 of "pool" is not in [0, 1024)`},
 			"a slot with a negative name": {redlock.PermitName("a:b", -1), 1, `slot -1 of "a:b" is not in [0, 1024)`},
 		}

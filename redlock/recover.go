@@ -48,7 +48,7 @@ func (l *Locker) Recover(ctx context.Context, name string, opts ...AcquireOption
 	if took := l.since(c.Started); took > time.Duration(searches)*nodeTimeout(c.cfg.ttl) {
 		// This process has stalled. Meanwhile the owner may have given up on this call and acquired the lock again, and a
 		// late takeover would replace that newer lease.
-		return nil, fmt.Errorf("%w for %q: the nodes' answers were processed only %v after the call", ErrNoQuorum, name, took)
+		return nil, fmt.Errorf("%w for %q: the nodes' replies were processed too late, %v after the call", ErrNoQuorum, name, took)
 	}
 	l.counters.attempts.Add(1)
 	c.pinTo(l, lock)
@@ -92,7 +92,7 @@ func (l *Locker) FindTicket(ctx context.Context, name, holder string) (ticket st
 			return newTicket(0, l.keyOf(name), value), left, nil
 		}
 	}
-	return "", 0, fmt.Errorf("%w for %q: the nodes keep different leases of its holder", ErrNoQuorum, name)
+	return "", 0, fmt.Errorf("%w for %q: the nodes store different leases with this holder label", ErrNoQuorum, name)
 }
 
 // errNoHolder rejects a call without an explicit holder label. An empty label would match the locks of other libraries, and
@@ -198,8 +198,8 @@ func (l *Locker) notOwn(name string, own quorum.Tally, replies []quorum.NodeAnsw
 		return &HeldError{Name: name, Holder: status.Holder, Shared: status.Shared}
 	}
 	if own.Outcome() == quorum.Undecided {
-		return fmt.Errorf("%w for %q: the nodes that have answered do not tell who holds it: %w",
-			ErrNoQuorum, name, errors.Join(failed...))
+		return fmt.Errorf("%w for %q: too few nodes replied to determine the holder; %w",
+			ErrNoQuorum, name, quorum.JoinNodeErrors(failed...))
 	}
 	return fmt.Errorf("%w: %q is not held under this label", ErrLost, name)
 }

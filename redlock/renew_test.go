@@ -49,7 +49,7 @@ func TestALeaseExpiresAsPlannedAfterStopRenewing(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		lease := mustTry(t, f.locker(), "job")
 		lease.StopRenewing()
-		if cause := ended(lease.Context()); !errors.Is(cause, redlock.ErrLost) || !strings.Contains(cause.Error(), "its TTL is used up") {
+		if cause := ended(lease.Context()); !errors.Is(cause, redlock.ErrLost) || !strings.Contains(cause.Error(), "automatic renewal is off") {
 			t.Errorf("the cause is %q, want ErrLost with the TTL as its reason", cause)
 		}
 	})

@@ -34,6 +34,9 @@ func (l *Locker) recordFailure(c *call, err error) {
 // call's final error: ctx is done, the Locker is closed, or the nodes, the settings or the calling code must be fixed first.
 func (l *Locker) mayRetry(ctx context.Context, c *call, err error) (*quorum.MissError, error) {
 	failure, isFailure := errors.AsType[*quorum.MissError](err)
+	if isFailure {
+		failure = l.orUnguarded(c, failure)
+	}
 	switch {
 	case errors.Is(err, errTooOld):
 		return nil, nil
@@ -49,6 +52,23 @@ func (l *Locker) mayRetry(ctx context.Context, c *call, err error) (*quorum.Miss
 	}
 	c.lastErr = l.fromEngine(c.name, failure)
 	return failure, nil
+}
+
+// orUnguarded returns a permanent failure if, since c began, so many nodes have turned out not to support the restart guard
+// that the others cannot form a quorum. Otherwise it returns failure. A single attempt may never show this, because it ends
+// as soon as too many nodes have failed, and a node that is down or in quarantine can be the first to fail every time.
+func (l *Locker) orUnguarded(c *call, failure *quorum.MissError) *quorum.MissError {
+	if failure.Reason != quorum.NoQuorum && failure.Reason != quorum.InQuarantine || failure.Permanent() {
+		return failure
+	}
+	unguarded := &quorum.MissError{
+		Reason: quorum.NoQuorum, RetryAfter: quorum.NoExpiry, Size: failure.Size, Need: failure.Need,
+		Nodes: l.engine.Unguarded(c.Started),
+	}
+	if unguarded.Permanent() {
+		return unguarded
+	}
+	return failure
 }
 
 // limitWait starts the MaxWait timer of a call. The timer interrupts the waits between attempts. It never interrupts an
@@ -95,8 +115,8 @@ func (l *Locker) gaveUp(c *call, err error) error {
 	if c.lastErr == nil {
 		return fmt.Errorf("redlock: gave up on %q after %v: %w", c.name, waited, err)
 	}
-	return fmt.Errorf("redlock: gave up on %q after %v and %d attempts: %w; the last one: %w",
-		c.name, waited, c.attempts, err, c.lastErr)
+	return fmt.Errorf("redlock: gave up on %q after %v: %w; last attempt (of %d): %w",
+		c.name, waited, err, c.attempts, nested(c.lastErr))
 }
 
 // awaitOpening reports whether an immediate retry may succeed. After a failure caused by quarantine, it first waits, for at

@@ -3,7 +3,6 @@ package redlock
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -83,7 +82,8 @@ func noQuorumError(replies []quorum.NodeAnswer) error {
 	if answered >= need {
 		return nil
 	}
-	return fmt.Errorf("%d of the %d nodes needed have answered: %w", answered, need, errors.Join(failed...))
+	return fmt.Errorf("%d of %d nodes failed, and the quorum is %d; %w%s",
+		len(failed), len(replies), need, quorum.JoinNodeErrors(failed...), outageAdvice(failed))
 }
 
 func nodeStatus(reply quorum.NodeAnswer) NodeStatus {

@@ -128,27 +128,27 @@ func parseTicket(ticket string) (token uint64, key, value string, err error) {
 	}
 	buf, err := base64.RawURLEncoding.Strict().DecodeString(ticket)
 	if err != nil {
-		return fail("is not one of Lease.Ticket: %w", err)
+		return fail("does not come from Lease.Ticket: %w", err)
 	}
 	if len(buf) == 0 || buf[0] != ticketVersion {
 		return fail("is not of version %d", ticketVersion)
 	}
 	token, n := binary.Uvarint(buf[1:])
 	if n <= 0 || token >= quorum.MaxToken {
-		return fail("holds no token below 2^53")
+		return fail("has no valid fencing token")
 	}
 	buf = buf[1+n:]
 	size, n := binary.Uvarint(buf)
 	if n <= 0 || size > uint64(len(buf)-n) {
-		return fail("is cut short")
+		return fail("is truncated")
 	}
 	rest := buf[n:]
 	key, value = string(rest[:size]), string(rest[size:])
 	if value == "" {
-		return fail("holds no value")
+		return fail("has no lock value")
 	}
 	if newTicket(token, key, value) != ticket {
-		return fail("is not written as Lease.Ticket does")
+		return fail("is not in the format of Lease.Ticket")
 	}
 	return token, key, value, errors.Join(validateKey(key))
 }

@@ -78,7 +78,7 @@ func TestBootstrapRefuses(t *testing.T) {
 	}
 	bootstrap(0, `"guard": "voting"`, "--json")
 	bootstrap(0, "All nodes vote.")
-	bootstrap(cli.ExitUsage, "a fleet of 3 nodes", "--nodes", servers[0].Addr())
+	bootstrap(cli.ExitUsage, "one of 3 nodes", "--nodes", servers[0].Addr())
 	check(t, servers[0].Kill())
 	bootstrap(cli.ExitFailed, "node "+servers[0].Addr())
 	check(t, servers[0].Restart(t.Context()))

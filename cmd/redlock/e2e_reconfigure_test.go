@@ -30,5 +30,5 @@ func TestReconfigure(t *testing.T) {
 	}
 	start(t, environ, "reconfigure", three, five, "--yes").ends(0, "The fleet has 5 nodes")
 	start(t, environ, "run", "--ttl=20s", "job", "--", "true").ends(0)
-	start(t, environ, "run", three, "job", "--", "true").ends(cli.ExitUsage, "a fleet of 5 nodes")
+	start(t, environ, "run", three, "job", "--", "true").ends(cli.ExitUsage, "one of 5 nodes")
 }

@@ -1,6 +1,7 @@
 package redisnode
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -39,6 +40,13 @@ const passwordPlace = "redis://:PASSWORD@host:port"
 // Redis ("Unknown Redis command called from") and Valkey ("Unknown command called from").
 const unknownInScript = " command called from"
 
+// These are parts of the errors that a script gets if INFO exists, but lacks a field or a section. The second text is that of
+// miniredis.
+const (
+	infoIncomplete     = "INFO does not report"
+	infoSectionMissing = "section (server) is not supported"
+)
+
 // tokenRights are the permissions that the user needs in addition for fencing tokens.
 const tokenRights = "+hmget +hset +get +set on redlock:* (~redlock:*), or do without tokens (WithoutToken)"
 
@@ -57,9 +65,10 @@ const inCluster = "the server is part of a Redis Cluster: use a URL such as redi
 var rules = []rule{
 	{"The user executing the script can't", diagnosis{"NOPERM", true, "grant the user " + rights}},
 	{"ACL failure in script", diagnosis{"NOPERM", true, "grant the user " + rights}},
-	{"is not a whole number below 2^53", diagnosis{"ERR", true, "somebody has written to what the error names: delete it"}},
-	{"INFO does not report", diagnosis{"ERR", true, ""}},
-	{"would reach 2^53", diagnosis{"ERR", true, "somebody has raised the counter that the error names: use another lock name"}},
+	{"is not a whole number below 2^53", diagnosis{"ERR", true, "another program has overwritten this key: delete it"}},
+	{infoIncomplete, diagnosis{"ERR", true, ""}},
+	{infoSectionMissing, diagnosis{"ERR", true, ""}},
+	{"would reach 2^53", diagnosis{"ERR", true, "another program has raised this fencing counter: use another lock name"}},
 	{"unknown command 'sentinel'", diagnosis{"ERR", true, "a Sentinel URL needs the addresses of the Sentinels, not of the primary"}},
 	{"cluster support disabled", diagnosis{"ERR", true, "the server is not part of a Cluster: use a redis:// URL without a tag"}},
 	{"unknown command", diagnosis{"ERR", true, "a Redis server of version 5 or later with scripting is needed"}},
@@ -73,17 +82,17 @@ var rules = []rule{
 	{"invalid username-password pair", diagnosis{"WRONGPASS", true, wrongPassword}},
 	{"max number of clients reached", diagnosis{"ERR", false, "raise the server's setting maxclients"}},
 
-	{"", diagnosis{"NOAUTH", true, "the server wants a password: write " + passwordPlace}},
+	{"", diagnosis{"NOAUTH", true, "put the password in the URL: " + passwordPlace}},
 	{"", diagnosis{"WRONGPASS", true, wrongPassword}},
 	{"", diagnosis{"NOPERM", true, "grant the user " + rights}},
-	{"", diagnosis{"DENIED", true, "the server is in protected mode"}},
+	{"", diagnosis{"DENIED", true, "the server is in protected mode: set a password on it"}},
 	{"", diagnosis{"NOPROTO", true, "use protocol 2"}},
-	{"", diagnosis{"WRONGTYPE", true, "the key holds something that is no lock"}},
+	{"", diagnosis{"WRONGTYPE", true, "the key holds other data: use another lock name, or a namespace"}},
 	{"", diagnosis{"MOVED", true, inCluster}},
 	{"", diagnosis{"ASK", true, inCluster}},
 	{"", diagnosis{"CROSSSLOT", true, inCluster}},
 	{"", diagnosis{"CLUSTERDOWN", false, inCluster}},
-	{"", diagnosis{"READONLY", false, "the server is a replica, for now or by mistake"}},
+	{"", diagnosis{"READONLY", false, "the server is a replica: use the address of the primary, or wait for the failover to finish"}},
 	{"", diagnosis{"OOM", false, "raise the server's maxmemory"}},
 	{"", diagnosis{"MISCONF", false, "the server cannot save to disk: see its log"}},
 	{"", diagnosis{"BUSY", false, "a script blocks the server: end it with SCRIPT KILL"}},
@@ -100,10 +109,19 @@ func classify(err error) diagnosis {
 	if !fromServer(err) {
 		return classifyConnection(err)
 	}
-	text := err.Error()
-	if guard := (*guardError)(nil); errors.As(err, &guard) {
-		text = guard.err.Error()
+	guard, ofGuard := errors.AsType[*guardError](err)
+	if !ofGuard {
+		return classifyReply(err.Error())
 	}
+	d := classifyReply(guard.err.Error())
+	if guard.unsupported {
+		d.code, d.permanent = cmp.Or(d.code, "ERR"), true
+	}
+	return d
+}
+
+// classifyReply diagnoses the text of an error reply.
+func classifyReply(text string) diagnosis {
 	code := serverCode(text)
 	for _, r := range rules {
 		if r.words != "" && strings.Contains(text, r.words) || r.words == "" && r.code == code {
@@ -162,7 +180,7 @@ func classifyConnection(err error) diagnosis {
 	case errors.As(err, &noTLS):
 		return diagnosis{permanent: true, advice: "the server does not speak TLS there: write redis://, or use its TLS port"}
 	case rejectsCertificate(alert):
-		return diagnosis{permanent: true, advice: "the server wants a client certificate that it trusts: set Certificates in the " +
+		return diagnosis{permanent: true, advice: "the server requires a client certificate that it trusts: set Certificates in the " +
 			"client's TLSConfig, and the authority on the server, or let clients in without (tls-auth-clients no)"}
 	case alert != "" && alert != internalAlert || isVerificationError(err):
 		return diagnosis{permanent: true, advice: "check the certificates, their authority and the server name on both sides"}

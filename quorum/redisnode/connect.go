@@ -240,7 +240,7 @@ func (n *Node) prepare(ctx context.Context, l *link, cn *redis.Conn, p *progress
 	}
 	state, err := n.guardHandshake(ctx, cn, guard)
 	if err != nil {
-		return nil, &layerError{explainHandshake(ctx, cn, err)}
+		return nil, &layerError{explainHandshake(ctx, cn, n.keys.metaKey, err)}
 	}
 	return state, nil
 }

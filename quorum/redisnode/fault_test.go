@@ -95,7 +95,7 @@ func TestServerErrors(t *testing.T) {
 	}{
 		"password missing": {func(t *testing.T, plain *redis.Client, _ *redis.Options) {
 			must(t, plain.Do(ctx, "CONFIG", "SET", "requirepass", "s3cret").Err())
-		}, "NOAUTH", true, "write redis://:PASSWORD@host:port"},
+		}, "NOAUTH", true, "in the URL: redis://:PASSWORD@host:port"},
 		"password wrong": {func(t *testing.T, plain *redis.Client, opts *redis.Options) {
 			must(t, plain.Do(ctx, "CONFIG", "SET", "requirepass", "s3cret").Err())
 			opts.Password = "hunter2"
@@ -113,7 +113,7 @@ func TestServerErrors(t *testing.T) {
 			func(_ *testing.T, _ *redis.Client, opts *redis.Options) { opts.DB = 99 },
 			"ERR", true, "raise the server's setting databases",
 		},
-		"key that is no lock": {do("RPUSH", "key", "x"), "WRONGTYPE", true, "no lock"},
+		"key that is no lock": {do("RPUSH", "key", "x"), "WRONGTYPE", true, "other data"},
 		"no memory left":      {do("CONFIG", "SET", "maxmemory", "1"), "OOM", false, "maxmemory"},
 		"replica":             {do("REPLICAOF", "127.0.0.1", "1"), "READONLY", false, "replica"},
 		"too few replicas": {func(t *testing.T, plain *redis.Client, _ *redis.Options) {

@@ -59,7 +59,7 @@ func explainGroupCommand(err error) error {
 		return err // the refused command belongs to the lookup of the primary, which runs during the dial
 	case classify(err).code == "NOPERM":
 		return &guardError{err: err, ofGroup: true, advice: "for a replicated group, grant the user " + scriptRights + " " + groupRights}
-	case strings.Contains(text, "unknown command"), strings.Contains(text, unknownInScript), strings.Contains(text, "INFO does not report"):
+	case strings.Contains(text, "unknown command"), strings.Contains(text, unknownInScript), lacksInfo(text):
 		return &guardError{err: err, ofGroup: true, advice: "a replicated group needs the command WAIT, and INFO with the " +
 			"sections server, replication and stats as Redis has them: use another service, or independent servers"}
 	}

@@ -93,7 +93,7 @@ func TestServerWithoutInfo(t *testing.T) {
 		config       []string
 		code, advice string
 	}{
-		"renamed":   {[]string{"--rename-command", "INFO", "HIDDEN"}, "ERR", "the restart guard needs the command INFO"},
+		"renamed":   {[]string{"--rename-command", "INFO", "HIDDEN"}, "ERR", "provides the command INFO"},
 		"forbidden": {[]string{"--user", "default", "on", "nopass", "~*", "+@all", "-info"}, "NOPERM", "+info"},
 	}
 	for name, tc := range tests {
@@ -148,5 +148,5 @@ func TestOnlookersLeaveNoMark(t *testing.T) {
 	if s := answer.Guard; s != nil && s.MaxTTL != time.Second {
 		t.Errorf("MaxTTL = %v, and only an onlooker has said more than a second", s.MaxTTL)
 	}
-	wantError(t, greet(1, time.Second, true), "FLEET", true, "a fleet of 3 nodes")
+	wantError(t, greet(1, time.Second, true), "FLEET", true, "one of 3 nodes")
 }

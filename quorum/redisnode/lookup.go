@@ -52,7 +52,7 @@ func (d *dialer) explainLookups() {
 		case errors.Is(err, redis.Nil):
 			e.text, e.diagnosis = "no Sentinel knows a primary of that name", diagnosis{"ERR", false, "check master_name"}
 		case strings.Contains(e.text, "NOAUTH "):
-			e.diagnosis = diagnosis{"NOAUTH", true, "the Sentinels or Cluster nodes want a password: write it before the @ of the URL"}
+			e.diagnosis = diagnosis{"NOAUTH", true, "the Sentinels or Cluster nodes require a password: write it before the @ of the URL"}
 		default:
 			return nil, err
 		}

@@ -57,7 +57,7 @@ func validAddr(opts *redis.Options) error {
 		return nil
 	}
 	if strings.Contains(addr, "@") {
-		return errors.New("the address holds an @: user and password have fields of their own")
+		return errors.New("the address contains an @: put user name and password in the fields Username and Password")
 	}
 	if opts.Dialer != nil {
 		return nil

@@ -71,7 +71,7 @@ func TestRejectedClientCertificate(t *testing.T) {
 				if errors.Is(answer.Err, os.ErrDeadlineExceeded) {
 					continue // a busy machine may take a second for a handshake
 				}
-				wantError(t, answer, "", true, "wants a client certificate that it trusts")
+				wantError(t, answer, "", true, "requires a client certificate that it trusts")
 				rejections++
 			}
 			if rejections == 0 {

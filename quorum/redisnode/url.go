@@ -16,7 +16,7 @@ var (
 	errEmpty  = errors.New("redisnode: URL is empty (is a variable not set?)")
 	errScheme = errors.New("redisnode: URL does not start with redis://, rediss://, unix://, redis+sentinel:// or redis+cluster://, and is not host:port")
 	errSyntax = errors.New("redisnode: not a valid URL: write special characters of user name and password as %XX")
-	errAt     = errors.New("redisnode: URL holds an @ behind its host: write special characters of user name and password as %XX")
+	errAt     = errors.New("redisnode: URL has an @ after its host: write special characters of user name and password as %XX")
 	errGroup  = errors.New("redisnode: URL names a replicated group, but only a single server can be used here")
 	errOption = errors.New("redisnode: URL has an unknown or malformed option or database")
 )

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 )
 
 // A campaign is the state of one call of Run.
@@ -57,7 +58,7 @@ func (c *campaign) acquireFailed(ctx context.Context, err error) error {
 	if ended := contextError(ctx); ended != nil {
 		return ended
 	}
-	if isPermanent(err) {
+	if isPermanent(err) || layer.NeedsGuardOff(c.elector.locker, err) {
 		return err
 	}
 	c.elector.setCampaignErr(err)

@@ -78,7 +78,8 @@ func (e *Elector) Role() string { return e.role }
 // backoff (see [WithBackoff]) and campaigns again. Run returns only when ctx is done, or when the Elector or its Locker is
 // closed. By then lead has returned and the role has been given up. If the Elector cannot campaign, because the health
 // check fails or the nodes reject its requests, Run logs the reason to the default logger of package slog, at most once a
-// minute, and keeps trying.
+// minute, and keeps trying. The exception is a setup that has never worked because the servers do not support the restart
+// guard, such as miniredis without [redlock.GuardOff]: Run then returns at once.
 //
 // lead runs in the goroutine of Run, with the context of its Term, and must return soon after that context is canceled. The
 // term lasts only until lead returns, so a lead function with nothing to do should block on its context, as [Idle] does. An
@@ -87,7 +88,8 @@ func (e *Elector) Role() string { return e.role }
 // caller of Run, as with [redlock.Locker.Do].
 //
 // Errors: the error of ctx, with its cause; [ErrClosed]; [redlock.ErrClosed]; [ErrRunning] if Run is already running;
-// [*redlock.ConfigError] if an option of [WithLease] is invalid.
+// [*redlock.ConfigError] if an option of [WithLease] is invalid; [redlock.ErrNoQuorum] if the servers do not support the
+// restart guard.
 func (e *Elector) Run(ctx context.Context, lead func(ctx context.Context, term Term) error) error {
 	if lead == nil {
 		return configError(errors.New("lead is nil: use leader.Idle"))

@@ -129,7 +129,7 @@ func (l *Locker) lose(lease *redlock.Lease) error {
 	for errors.Is(lease.Extend(ctx), redlock.ErrNoQuorum) && lease.Valid() {
 	}
 	if lease.Valid() {
-		return errors.New("it is still held")
+		return errors.New("the lease is still valid")
 	}
 	<-lease.Context().Done() // the lease may be ending in another goroutine
 	return nil

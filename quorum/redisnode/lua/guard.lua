@@ -57,7 +57,7 @@ end
 local info = call('INFO', 'server')
 local run, up = string.match(info, 'run_id:(%w+)'), string.match(info, 'uptime_in_seconds:(-?%d+)')
 if not run or not up then
-  return {err = 'ERR INFO tells no run_id and uptime_in_seconds'}
+  return {err = 'ERR INFO does not report run_id and uptime_in_seconds'}
 end
 local replication = call('INFO', 'replication')
 local line = string.match(replication, 'master_replid2:(%w+)') or ''

@@ -29,7 +29,7 @@ local META, step, target = KEYS[1], ARGV[1], tonumber(ARGV[2])
 
 local run = string.match(call('INFO', 'server'), 'run_id:(%w+)')
 if not run then
-  return {err = 'ERR INFO tells no run_id'}
+  return {err = 'ERR INFO does not report run_id'}
 end
 local known = call('HMGET', META, 'tmax', 'lower', 'since', 'cur', 'prev', 'floor', 'open')
 

@@ -58,7 +58,7 @@ end
 local known = read()
 local run = string.match(call('INFO', 'server'), 'run_id:(%w+)')
 if not run then
-  return {err = 'ERR INFO tells no run_id'}
+  return {err = 'ERR INFO does not report run_id'}
 end
 
 if step ~= 'look' then

@@ -31,7 +31,7 @@ local replication = call('INFO', 'replication')
 local line = string.match(replication, 'master_replid:(%w+)') or ''
 local former = string.match(replication, 'master_replid2:(%w+)') or ''
 if not run then
-  return {err = 'ERR INFO tells no run_id'}
+  return {err = 'ERR INFO does not report run_id'}
 end
 local known = call('HMGET', META, 'open', 'forgot', 'tmax', 'line')
 -- A changed master_replid2 means that this server has replicated another server; see guard.lua.

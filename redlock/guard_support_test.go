@@ -1,0 +1,77 @@
+package redlock_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/internal/notice/noticetest"
+)
+
+// lackGuard makes a node fail like a server without INFO.
+func lackGuard(n *memnode.Node) {
+	n.Refuse(&quorum.NodeError{Node: n.Name(), Code: "ERR", Permanent: true, Err: quorum.ErrGuardUnsupported})
+}
+
+// An attempt ends with its third failure of five, so the node that is down always hides one of the other three.
+func TestAMajorityWithoutGuardSupportEndsTheWait(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		f.each(3, func(n *memnode.Node) {
+			lackGuard(n)
+			n.Delay(time.Millisecond, time.Millisecond)
+		})
+		f.nodes[4].Refuse(errors.New("connection refused"))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := f.locker().Acquire(ctx, "job")
+		wantIs(t, "Acquire", err, redlock.ErrNoQuorum)
+		if ctx.Err() != nil || !strings.Contains(err.Error(), "nodes mem-1, mem-2, mem-3: ") {
+			t.Errorf("Acquire: %v, want an immediate error that lists the three nodes together", err)
+		}
+	})
+}
+
+func TestAMinorityWithoutGuardSupportIsLoggedOnce(t *testing.T) {
+	log := noticetest.Capture(t)
+	inBubble(t, func(t *testing.T, f *fleet) {
+		lackGuard(f.nodes[0])
+		l := f.locker()
+		for range 5 {
+			mustRelease(t, mustTry(t, l, "job"))
+			time.Sleep(time.Minute)
+		}
+		// A further outage is temporary, so the call waits for its end.
+		for _, n := range f.nodes[1:3] {
+			n.Refuse(errors.New("connection refused"))
+			time.AfterFunc(time.Second, func() { n.Refuse(nil) })
+		}
+		mustRelease(t, mustAcquire(t, l, "job"))
+	})
+	if got := strings.Count(log.String(), `a node cannot grant locks, so the quorum tolerates one failure fewer" node=mem-1`); got != 1 {
+		t.Errorf("%d warnings, want 1:\n%s", got, log)
+	}
+}
+
+func TestTheLockerRecoversWhenTheServerSupportsTheGuard(t *testing.T) {
+	server := quorumtest.LockNodes(t, 1)[0]
+	admin := redis.NewClient(&redis.Options{Addr: server.Addr()})
+	defer admin.Close()
+	must(t, admin.Do(t.Context(), quorumtest.SetUser("default", "-info")...).Err())
+	l, err := redlock.Open(t.Context(), []string{server.Addr()})
+	must(t, err)
+	defer l.Close()
+	_, err = l.Acquire(t.Context(), "job")
+	wantIs(t, "Acquire without INFO", err, redlock.ErrNoQuorum)
+	wantIs(t, "Acquire without INFO", err, quorum.ErrGuardUnsupported)
+	must(t, admin.Do(t.Context(), quorumtest.SetUser("default", "+info")...).Err())
+	eventually(t, "the Locker is ready", func() bool { return l.Ready(t.Context()) == nil })
+	mustRelease(t, mustAcquire(t, l, "job"))
+}
