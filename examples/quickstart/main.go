@@ -1,38 +1,38 @@
-// Quickstart charges an invoice under a lock on the servers in REDLOCK_NODES.
+// Quickstart charges an invoice while it holds a distributed lock. It uses the Redis server at localhost:6379, or the
+// comma-separated servers in REDLOCK_NODES.
 package main
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
 func main() {
-	ctx := context.Background()
-	servers := strings.Split(os.Getenv("REDLOCK_NODES"), ",") // such as "10.0.0.1:6379"
-	locker, err := redlock.Open(ctx, servers)                 // one Locker for the whole program
+	if err := run(context.Background()); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func run(ctx context.Context) error {
+	nodes := strings.Split(cmp.Or(os.Getenv("REDLOCK_NODES"), "localhost:6379"), ",")
+	locker, err := redlock.Open(ctx, nodes,
+		redlock.WithGuard(redlock.GuardOff), // development only: skips the 30 s safety wait after Redis starts
+	)
 	if err != nil {
-		log.Fatal(err)
+		return err
 	}
-	if err := errors.Join(payInvoice(ctx, locker, 42), locker.Close()); err != nil {
-		log.Fatal(err)
-	}
-}
+	defer locker.Close()
 
-// payInvoice runs on one machine at a time, however many want to pay the same invoice.
-func payInvoice(ctx context.Context, locker *redlock.Locker, number int) error {
-	return locker.Do(ctx, fmt.Sprint("invoice:", number), func(ctx context.Context, _ *redlock.Lease) error {
-		return charge(ctx, number) // this ctx ends before anyone else can get the lock
-	})
-}
-
-// charge stands for your work.
-func charge(ctx context.Context, number int) error {
-	log.Printf("charging invoice %d", number)
-	return ctx.Err()
+	// Do acquires the lock, renews it while the function runs, and releases it afterwards.
+	return locker.Do(ctx, "invoice:42", func(ctx context.Context, _ *redlock.Lease) error {
+		fmt.Println("charging invoice 42") // pass ctx to your work: it is canceled if the lock is lost
+		return ctx.Err()
+	}, redlock.WithMaxWait(10*time.Second))
 }

@@ -1,26 +1,93 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"os"
-	"os/exec"
-	"strings"
 	"testing"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// Whatever the tests of this package start, they end.
+// TestMain fails the tests if they leave a goroutine or a process behind.
 func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(m)) }
 
-func TestQuickstartRuns(t *testing.T) {
-	var urls []string
-	for _, server := range quorumtest.LockNodes(t, 3) {
-		urls = append(urls, "redis://"+server.Addr())
+// The program waits for at most 10 seconds, and a quarantine lasts 30. So a run without an error has met no quarantine.
+func TestTheProgramNeverWaitsForAQuarantine(t *testing.T) {
+	type step func(*testing.T, *redisserver.Server)
+	program := func(t *testing.T, _ *redisserver.Server) { check(t, run(t.Context())) }
+	guardedClient := func(t *testing.T, s *redisserver.Server) { lockWithGuard(t, openGuarded(t, s)) }
+	tests := map[string][]step{
+		"a new server":                          nil,
+		"restarted without a dump":              {program, restart},
+		"restarted with a dump":                 {program, save, restart},
+		"used by a client with the guard":       {guardedClient},
+		"used with the guard, then restarted":   {guardedClient, save, restart},
+		"in quarantine for clients with guards": {wantQuarantine},
 	}
-	run := exec.CommandContext(t.Context(), "go", "run", ".")
-	run.Env = append(os.Environ(), "REDLOCK_NODES="+strings.Join(urls, ","))
-	out, err := run.CombinedOutput()
-	if err != nil || !strings.Contains(string(out), "charging invoice 42") {
-		t.Errorf("error %v, output:\n%s", err, out)
+	for name, steps := range tests {
+		t.Run(name, func(t *testing.T) {
+			server := quorumtest.RedisServer(t)
+			t.Setenv("REDLOCK_NODES", server.Addr())
+			for _, step := range append(steps, program) {
+				step(t, server)
+			}
+		})
+	}
+}
+
+// Unlike a forced Bootstrap, the development line changes nothing for the server's other clients.
+func TestTheProgramLeavesTheGuardOfOtherClientsOn(t *testing.T) {
+	server := quorumtest.RedisServer(t)
+	t.Setenv("REDLOCK_NODES", server.Addr())
+	check(t, run(t.Context()))
+	wantQuarantine(t, server)
+	lockWithGuard(t, openGuarded(t, server))
+}
+
+func openGuarded(t *testing.T, server *redisserver.Server) *redlock.Locker {
+	t.Helper()
+	locker, err := redlock.Open(t.Context(), []string{server.Addr()})
+	check(t, err)
+	t.Cleanup(func() { _ = locker.Close() })
+	return locker
+}
+
+// lockWithGuard bootstraps the server without force, and acquires the program's lock.
+func lockWithGuard(t *testing.T, locker *redlock.Locker) {
+	t.Helper()
+	check(t, locker.Bootstrap(t.Context()))
+	check(t, locker.Do(t.Context(), "invoice:42", func(context.Context, *redlock.Lease) error { return nil }))
+}
+
+func wantQuarantine(t *testing.T, server *redisserver.Server) {
+	t.Helper()
+	err := openGuarded(t, server).Ready(t.Context())
+	if _, is := errors.AsType[*redlock.QuarantineError](err); !is {
+		t.Fatalf("Ready with the restart guard: %v, want a QuarantineError", err)
+	}
+}
+
+func save(t *testing.T, server *redisserver.Server) {
+	t.Helper()
+	client := redis.NewClient(&redis.Options{Addr: server.Addr()})
+	defer client.Close()
+	check(t, client.Save(t.Context()).Err())
+}
+
+func restart(t *testing.T, server *redisserver.Server) {
+	t.Helper()
+	check(t, server.Kill())
+	check(t, server.Restart(t.Context()))
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }

@@ -1,0 +1,229 @@
+package miniredis_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/alicebob/miniredis/v2"
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/leader"
+	"github.com/quorumlock/quorumlock/redlock/stampede"
+)
+
+// longTTL gives the server the longest possible time to reply, and is too long for a lease to expire during a test.
+var longTTL = redlock.WithTTL(30 * time.Second)
+
+func open(t *testing.T, server *miniredis.Miniredis, opts ...redlock.Option) *redlock.Locker {
+	t.Helper()
+	locker, err := redlock.Open(t.Context(), []string{server.Addr()}, append(opts, longTTL)...)
+	check(t, err)
+	t.Cleanup(func() { _ = locker.Close() })
+	return locker
+}
+
+// twoClients returns a new miniredis and two Lockers on it, with the labels "first" and "second".
+func twoClients(t *testing.T) (server *miniredis.Miniredis, first, second *redlock.Locker) {
+	t.Helper()
+	server, off := miniredis.RunT(t), redlock.WithGuard(redlock.GuardOff)
+	return server, open(t, server, off, redlock.WithHolder("first")), open(t, server, off, redlock.WithHolder("second"))
+}
+
+func acquire(t *testing.T, locker *redlock.Locker, name string, opts ...redlock.AcquireOption) *redlock.Lease {
+	t.Helper()
+	lease, err := locker.Acquire(t.Context(), name, append(opts, redlock.WithMaxWait(time.Minute))...)
+	check(t, err)
+	return lease
+}
+
+func wantHeld(t *testing.T, locker *redlock.Locker, name string, opts ...redlock.AcquireOption) {
+	t.Helper()
+	if _, err := locker.TryAcquire(t.Context(), name, opts...); !errors.Is(err, redlock.ErrHeld) {
+		t.Fatalf("TryAcquire(%q): %v, want ErrHeld", name, err)
+	}
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func await(t *testing.T, what string, holds func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); !holds(); time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("not within a minute: %s", what)
+		}
+	}
+}
+
+func TestAcquireRenewAndRelease(t *testing.T) {
+	server, first, second := twoClients(t)
+	check(t, first.Ready(t.Context()))
+	check(t, first.Bootstrap(t.Context()))
+	lease := acquire(t, first, "job")
+	wantHeld(t, second, "job")
+	if status, err := second.Status(t.Context(), "job"); err != nil || !status.Held || status.Holder != "first" {
+		t.Errorf("Status: %+v, %v, want the holder first", status, err)
+	}
+	server.FastForward(20 * time.Second)
+	check(t, lease.Extend(t.Context()))
+	if ttl := server.TTL("job"); ttl != 30*time.Second {
+		t.Errorf("TTL after Extend: %v, want 30s", ttl)
+	}
+	check(t, lease.Release(t.Context()))
+	if next := acquire(t, second, "job"); next.Token() <= lease.Token() {
+		t.Errorf("fencing token %d follows %d", next.Token(), lease.Token())
+	}
+}
+
+func TestAutomaticRenewal(t *testing.T) {
+	_, first, _ := twoClients(t)
+	lease := acquire(t, first, "job", redlock.WithTTL(6*time.Second))
+	await(t, "a renewal", func() bool { return first.Stats().Renewed > 0 })
+	check(t, lease.Release(t.Context()))
+}
+
+func TestAReleaseIsAnnouncedToAWaiter(t *testing.T) {
+	server, first, second := twoClients(t)
+	lease := acquire(t, first, "job")
+	done := make(chan error, 1)
+	go func() {
+		done <- second.Do(t.Context(), "job", func(context.Context, *redlock.Lease) error { return nil })
+	}()
+	await(t, "the waiter is listed and subscribed", func() bool {
+		return server.Exists("redlock:waiting") && len(server.PubSubChannels("")) > 0
+	})
+	client := redis.NewClient(&redis.Options{Addr: server.Addr()})
+	defer client.Close()
+	announcements := client.Subscribe(t.Context(), server.PubSubChannels("")...)
+	defer announcements.Close()
+	_, err := announcements.Receive(t.Context()) // the confirmation of the subscription
+	check(t, err)
+	check(t, lease.Release(t.Context()))
+	select {
+	case <-announcements.Channel():
+	case <-time.After(time.Minute):
+		t.Error("the release was not announced")
+	}
+	check(t, <-done)
+}
+
+func TestPermits(t *testing.T) {
+	_, first, second := twoClients(t)
+	two := redlock.WithPermits(2)
+	lease := acquire(t, first, "pool", two)
+	acquire(t, second, "pool", two)
+	wantHeld(t, second, "pool", two)
+	check(t, lease.Release(t.Context()))
+	acquire(t, second, "pool", two)
+}
+
+func TestReadersAndAWriter(t *testing.T) {
+	_, first, second := twoClients(t)
+	readers := []*redlock.Lease{acquire(t, first, "doc", redlock.WithShared()), acquire(t, second, "doc", redlock.WithShared())}
+	for _, reader := range readers {
+		wantHeld(t, second, "doc")
+		check(t, reader.Extend(t.Context()))
+		check(t, reader.Release(t.Context()))
+	}
+	acquire(t, second, "doc")
+	wantHeld(t, first, "doc", redlock.WithShared())
+}
+
+func TestSeveralNames(t *testing.T) {
+	_, first, second := twoClients(t)
+	leases, err := first.AcquireAll(t.Context(), []string{"a", "b"})
+	check(t, err)
+	wantHeld(t, second, "a")
+	wantHeld(t, second, "b")
+	check(t, leases.Release(t.Context()))
+	acquire(t, second, "b")
+}
+
+// Keys on miniredis expire only in FastForward, and FastForward does not move the holder's clock.
+func TestExpiryNeedsFastForward(t *testing.T) {
+	server, first, second := twoClients(t)
+	abandoned := acquire(t, first, "abandoned", redlock.WithTTL(time.Second), redlock.WithoutRenewal())
+	<-abandoned.Context().Done()
+	time.Sleep(100 * time.Millisecond) // longer than the drift allowance, after which Redis would have deleted the key
+	wantHeld(t, second, "abandoned")
+
+	lease := acquire(t, first, "job", redlock.WithoutRenewal())
+	server.FastForward(time.Minute)
+	acquire(t, second, "abandoned")
+	acquire(t, second, "job")
+	if err := lease.Extend(t.Context()); !errors.Is(err, redlock.ErrLost) {
+		t.Errorf("Extend after FastForward: %v, want ErrLost", err)
+	}
+}
+
+func TestLeaderElection(t *testing.T) {
+	_, first, _ := twoClients(t)
+	elector, err := leader.New(first, "role")
+	check(t, err)
+	defer elector.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if err := elector.Run(ctx, func(context.Context, leader.Term) error { cancel(); return nil }); !errors.Is(err, context.Canceled) {
+		t.Errorf("Run: %v, want a term", err)
+	}
+}
+
+func TestWithoutGuardOffTheFirstCallFailsAndNamesIt(t *testing.T) {
+	work := func(context.Context, *redlock.Lease) error { return nil }
+	acquireWith := func(opt redlock.AcquireOption) func(context.Context, *redlock.Locker) error {
+		return func(ctx context.Context, l *redlock.Locker) error {
+			_, err := l.Acquire(ctx, "job", opt)
+			return err
+		}
+	}
+	server := miniredis.RunT(t)
+	calls := map[string]func(context.Context, *redlock.Locker) error{
+		"Do":        func(ctx context.Context, l *redlock.Locker) error { return l.Do(ctx, "job", work) },
+		"TryDo":     func(ctx context.Context, l *redlock.Locker) error { return l.TryDo(ctx, "job", work) },
+		"Acquire":   acquireWith(redlock.WithHomeFirst()),
+		"permits":   acquireWith(redlock.WithPermits(3)),
+		"shared":    acquireWith(redlock.WithShared()),
+		"Bootstrap": func(ctx context.Context, l *redlock.Locker) error { return l.Bootstrap(ctx) },
+		"Ready":     func(ctx context.Context, l *redlock.Locker) error { return l.Ready(ctx) },
+		"DoAll": func(ctx context.Context, l *redlock.Locker) error {
+			return l.DoAll(ctx, []string{"a", "b"}, func(context.Context, *redlock.Leases) error { return nil })
+		},
+		"leader": func(ctx context.Context, l *redlock.Locker) error {
+			elector, err := leader.New(l, "role")
+			if err != nil {
+				return err
+			}
+			defer elector.Close()
+			return elector.Run(ctx, leader.Idle)
+		},
+		"cache": func(ctx context.Context, l *redlock.Locker) error {
+			data := redis.NewClient(&redis.Options{Addr: server.Addr()})
+			defer data.Close()
+			cache, err := stampede.New[int](data, l, stampede.WithUnavailable(stampede.FailClosed))
+			if err != nil {
+				return err
+			}
+			defer cache.Close()
+			_, err = cache.GetOrLoad(ctx, "key", func(context.Context, *stampede.Load) (int, error) { return 1, nil })
+			return err
+		},
+	}
+	for name, call := range calls {
+		t.Run(name, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			err := call(ctx, open(t, server))
+			if err == nil || ctx.Err() != nil || strings.Count(err.Error(), "redlock.WithGuard(redlock.GuardOff)") != 1 {
+				t.Errorf("got %v, want an immediate error that names GuardOff once", err)
+			}
+		})
+	}
+}
