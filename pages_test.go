@@ -1,10 +1,13 @@
 package quorumlock_test
 
 import (
+	"go/scanner"
+	"go/token"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -96,6 +99,55 @@ func TestThePagesCode(t *testing.T) {
 			if !strings.Contains(code.String(), "\nfunc "+test) { // it may be the beginning of several names
 				t.Errorf("%s names %s, which is in no file", path, test)
 			}
+		}
+	}
+}
+
+// The messages in the first column of the troubleshooting tables are string constants of the product. In a quoted message,
+// "..." stands for a value.
+func TestTroubleshootingQuotesRealMessages(t *testing.T) {
+	texts, quoted := productTexts(t), 0
+	for _, row := range regexp.MustCompile("(?m)^\\| (`[^|]*) \\|").FindAllStringSubmatch(readText(t, "docs/troubleshooting.md"), -1) {
+		for _, message := range regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(row[1], -1) {
+			quoted++
+			pattern := strings.ReplaceAll(regexp.QuoteMeta(message[1]), `\.\.\.`, `%[a-z]`)
+			if !regexp.MustCompile(pattern).MatchString(texts) {
+				t.Errorf("docs/troubleshooting.md quotes %q, which the product never prints", message[1])
+			}
+		}
+	}
+	if quoted == 0 {
+		t.Error("found no messages in docs/troubleshooting.md")
+	}
+}
+
+// productTexts returns the string literals of the library and the gateway, one per line. Literals that are joined by + share
+// a line.
+func productTexts(t *testing.T) string {
+	t.Helper()
+	var texts strings.Builder
+	for _, folder := range []string{"quorum", "redlock"} {
+		err := filepath.WalkDir(folder, func(path string, _ fs.DirEntry, err error) error {
+			if err == nil && filepath.Ext(path) == ".go" && !strings.Contains(path, "test") {
+				writeLiterals(&texts, []byte(readText(t, path)))
+			}
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	return texts.String()
+}
+
+func writeLiterals(to *strings.Builder, source []byte) {
+	var s scanner.Scanner
+	s.Init(token.NewFileSet().AddFile("", -1, len(source)), source, nil, 0)
+	for _, kind, literal := s.Scan(); kind != token.EOF; _, kind, literal = s.Scan() {
+		if text, err := strconv.Unquote(literal); kind == token.STRING && err == nil {
+			to.WriteString(text)
+		} else if kind != token.ADD {
+			to.WriteByte('\n')
 		}
 	}
 }
