@@ -54,6 +54,8 @@ type Examination struct {
 	// deployment. It holds the URL that declares the group, without credentials; a Sentinel has one for each primary that it
 	// monitors. Parts that the server does not reveal are placeholders in capitals.
 	GroupURLs []string
+	// OtherDatabases lists the server's other databases that have keys.
+	OtherDatabases OtherDatabases
 	// Group is set if the node is a replicated group. The other fields then describe its primary.
 	Group *GroupExamination
 }

@@ -53,7 +53,7 @@ func (s nodeFacts) failed() error {
 // returns a finding only if the node is known to lack the property.
 var nodeRules = []func(nodeFacts) []Finding{
 	takesPart, isMaster, isIndependent, keepsKeys, hasMemory, hasMemoryForNames, isPersistent, isNewEnough, allowsDiagnostics, clockRunsRight,
-	clockHasNotStepped, repliesInTime, acceptsClient, mayVote, asksForPassword, hidesPassword,
+	clockHasNotStepped, repliesInTime, acceptsClient, mayVote, asksForPassword, hidesPassword, usesOneDatabase,
 	onGroup(canConfirm), onGroup(hasSpareReplicas), onGroup(hasNoChains), onGroup(hasNotEvicted), onGroup(isInUse),
 	onGroup(failsOverInTime), onGroup(hasClusterSettings),
 }
@@ -257,6 +257,15 @@ func hidesPassword(s nodeFacts) []Finding {
 	return finding(Warning, "no-tls", "passwords are sent to it without TLS",
 		"whoever can listen on the network learns the password, and can take and delete every lock",
 		"use TLS (rediss://), unless the network encrypts by itself")
+}
+
+// usesOneDatabase reports keys in other databases of the server, where other clients may be locking.
+func usesOneDatabase(s nodeFacts) []Finding {
+	found, risk, fix := s.OtherDatabases.Warning()
+	if found == "" {
+		return nil
+	}
+	return finding(Warning, "other-databases", found, risk, fix)
 }
 
 // minRedisVersion is the oldest major version of Redis that can run the lock's scripts.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
@@ -60,6 +61,7 @@ func (c BootstrapCommand) Run(env *cli.Env) error {
 	if err := awaitNodes(env, locker, c.Wait); err != nil {
 		return err
 	}
+	c.warnAboutDatabases(env)
 	cli.SurviveHangup()
 	var opts []redlock.BootstrapOption
 	if c.Force {
@@ -78,6 +80,22 @@ func (c BootstrapCommand) Run(env *cli.Env) error {
 	}
 	c.PrintDone(env, d)
 	return nil
+}
+
+// warnAboutDatabases warns about each node whose server has keys in other databases.
+func (c BootstrapCommand) warnAboutDatabases(env *cli.Env) {
+	nodes, _ := c.Endpoints() // Run has already reported any error
+	warnings := make([]string, len(nodes))
+	var requests sync.WaitGroup
+	for i, node := range nodes {
+		requests.Go(func() { warnings[i] = connect.DatabaseWarning(env.Ctx, node) })
+	}
+	requests.Wait()
+	for _, warning := range warnings {
+		if warning != "" {
+			c.Warn(env.Stderr, warning)
+		}
+	}
 }
 
 // startupGrace is how long bootstrap --wait waits silently before it reports the nodes that do not reply.

@@ -110,8 +110,25 @@ func (b *backend) openNodes(ctx context.Context, c Command, log *slog.Logger) er
 		return err
 	}
 	c.warnAboutNodes(endpoints, b.Address, log)
+	var checks sync.WaitGroup
+	if len(endpoints) == 1 {
+		checks.Go(func() { b.warnAboutDatabases(ctx, endpoints[0], log) })
+	}
 	b.check(ctx, log)
+	checks.Wait()
 	return nil
+}
+
+// warnAboutDatabases logs a warning if the only lock node has keys in other databases than its own and the data node's. A
+// gateway on a single server is the first step of a migration, during which old clients still lock on that server.
+func (b *backend) warnAboutDatabases(ctx context.Context, node *redisnode.Endpoint, log *slog.Logger) {
+	var expected []int
+	if node.Options.Addr == b.Seed {
+		expected = append(expected, b.DB)
+	}
+	if warning := connect.DatabaseWarning(ctx, node, expected...); warning != "" {
+		log.Warn(warning)
+	}
 }
 
 // warnAboutNodes logs the drawbacks of the configured nodes. dataAddress is the address of the data node.

@@ -35,6 +35,7 @@ func (s *Server) Examine(ctx context.Context) (quorum.Examination, error) {
 	switch {
 	case err == nil:
 		x = parseInfo(info)
+		x.OtherDatabases = s.otherDatabases(infoFields(info))
 	case s.Code(err) == "NOPERM", strings.Contains(err.Error(), "unknown command"): // INFO is denied, disabled or renamed
 		x.Refused = append(x.Refused, "INFO")
 	default:

@@ -26,6 +26,8 @@ type Server struct {
 	Group *Group
 	// URL returns the URL of the server without credentials. discovery is "", "sentinel" or "cluster".
 	URL func(discovery, query string) string
+	// DatabaseURL returns the URL of the node without credentials, with another database number.
+	DatabaseURL func(db int) string
 	// Code returns the code of an error reply, such as "NOPERM", or "".
 	Code func(err error) string
 	// Failure adds the server's name and advice to an error. If rights is given and the error is NOPERM, the advice is to
