@@ -42,8 +42,13 @@ func (busyError) Error() string {
 // decided nothing.
 func (busyError) Is(target error) bool { return target == ErrNoQuorum }
 
-// A NodeError is the failure of a request to one node. It has the node's name, the server's error code if there is one, and
-// whether the failure is permanent.
+// A NodeError is the failure of a request to one node. It is always a pointer. It is an alias of [quorum.NodeError], which
+// has the methods Error and Unwrap, and these fields:
+//   - Node string: the node's name, usually its address;
+//   - Code string: the server's error code, such as NOAUTH or LOADING, or empty if the error is not from the server;
+//   - Permanent bool: whether retries will fail until an operator changes a password, a permission, a setting or a key;
+//   - Err error: the underlying error;
+//   - Advice string: what the operator should do, if known. The text of Err already includes it.
 type NodeError = quorum.NodeError
 
 // A HeldError is an [ErrHeld] with details. It is always a pointer.

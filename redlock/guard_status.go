@@ -5,42 +5,68 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/redlock/internal/doctor"
 )
 
-// A NodeGuard is the state of the restart guard on one node. It has these fields:
-//   - Open: whether the node votes;
-//   - State: why the node votes or does not vote;
-//   - Quarantine: the time until the node votes, negative if the node waits for [Locker.Bootstrap];
-//   - RunID and Uptime: the run_id and the uptime of the server's process;
-//   - FirstAsked: when the node got its first request after it started or lost its data, by its own clock;
-//   - MaxTTL: the largest [WithMaxTTL] that any client has reported to the node;
-//   - LoweredTo: the MaxTTL that the command redlock lower-ttl last set, or 0; if MaxTTL is longer, a client has raised it
-//     again;
-//   - Nodes: the size of the fleet, as the first client reported it to the node;
-//   - Err: a [*NodeError] that says why the node has not replied, or does not accept this client.
-type NodeGuard = doctor.NodeGuard
+// A NodeGuard is the state of the restart guard on one node. A node votes, that is, grants locks, unless it is in
+// quarantine because it may have lost locks; see [GuardPolicy].
+type NodeGuard struct {
+	// Node is the node's name, usually its address.
+	Node string
+	// RunID is the run_id of the server's process, which changes with every restart.
+	RunID string
+	// FirstAsked is when the node received its first request after it started or lost its data, by its own clock.
+	FirstAsked time.Time
+	// Uptime is how long the server's process has been running.
+	Uptime time.Duration
+	// Open reports whether the node can grant locks.
+	Open bool
+	// State says why the node can or cannot grant locks.
+	State VotingState
+	// Quarantine is the time until the node can grant locks. It is negative if the node waits for [Locker.Bootstrap].
+	Quarantine time.Duration
+	// MaxTTL is the largest [WithMaxTTL] that any client has reported to the node.
+	MaxTTL time.Duration
+	// LoweredTo is the MaxTTL that the command redlock lower-ttl last set, or 0. If MaxTTL is longer, a client has raised
+	// it again.
+	LoweredTo time.Duration
+	// Nodes is the total number of nodes, as the first client reported it to this node.
+	Nodes int
+	// Err is a [*NodeError] that says why the node has not replied or does not accept this client, or nil.
+	Err error
+}
 
-// A VotingState says whether a node votes, and if not, why. Its text is "voting", "never-voted", "restarted", "data-lost"
-// or "unknown".
-type VotingState = doctor.VotingState
+func newNodeGuard(g doctor.NodeGuard) NodeGuard {
+	return NodeGuard{
+		Node: g.Node, RunID: g.RunID, FirstAsked: g.FirstAsked, Uptime: g.Uptime, Open: g.Open, State: VotingState(g.State),
+		Quarantine: g.Quarantine, MaxTTL: g.MaxTTL, LoweredTo: g.LoweredTo, Nodes: g.Nodes, Err: g.Err,
+	}
+}
+
+// A VotingState says whether a node can grant locks, and if not, why.
+type VotingState uint8
 
 const (
 	// VotingUnknown means that the node has not replied, or does not accept this client.
-	VotingUnknown VotingState = doctor.VotingUnknown
-	// Voting means that the node votes.
-	Voting VotingState = doctor.Voting
-	// NeverVoted means that the node was never opened for votes, as far as is known.
-	NeverVoted VotingState = doctor.NeverVoted
-	// Restarted means that the node's process has restarted since the node was opened for votes.
-	Restarted VotingState = doctor.Restarted
-	// DataLost means that the node has lost its data since it was opened, for example by FLUSHALL or because the
+	VotingUnknown VotingState = VotingState(doctor.VotingUnknown)
+	// Voting means that the node can grant locks.
+	Voting VotingState = VotingState(doctor.Voting)
+	// NeverVoted means that the node has no record of ever having been initialized. It is new, or it has restarted
+	// without persistence.
+	NeverVoted VotingState = VotingState(doctor.NeverVoted)
+	// Restarted means that the node's process has restarted since the node was initialized.
+	Restarted VotingState = VotingState(doctor.Restarted)
+	// DataLost means that the node has lost its data since it was initialized, for example by FLUSHALL or because the
 	// server was replaced.
-	DataLost VotingState = doctor.DataLost
+	DataLost VotingState = VotingState(doctor.DataLost)
 )
+
+// String returns "voting", "never-voted", "restarted", "data-lost" or "unknown".
+func (s VotingState) String() string { return doctor.VotingState(s).String() }
 
 // Guards returns the state of the restart guard on every node: whether the node votes, and if not, why. It waits for all
 // nodes, but at most for a second. With [GuardOff] the result is empty.
@@ -54,7 +80,11 @@ func (l *Locker) Guards(ctx context.Context) ([]NodeGuard, error) {
 	if err != nil {
 		return nil, callError("guards", err)
 	}
-	return doctor.Guards(states), nil
+	guards := make([]NodeGuard, 0, len(states))
+	for _, g := range doctor.Guards(states) {
+		guards = append(guards, newNodeGuard(g))
+	}
+	return guards, nil
 }
 
 // Ready returns nil if locks can be acquired now: enough nodes reply and are not in quarantine. It is meant for readiness

@@ -71,7 +71,13 @@ type NodeStats struct {
 	Clock ClockStats
 }
 
-// ClockStats describe a node's clock; [quorum.ClockState] documents the fields.
+// ClockStats compare a node's clock with this machine's. The type is an alias of [quorum.ClockState], with these fields:
+//   - Known bool: whether the node has replied yet; until then, the other fields except RateError are 0;
+//   - Offset, OffsetError time.Duration: how far the node's clock is ahead, and the uncertainty (half a round trip);
+//   - Rate, RateError float64: how much faster the node's clock runs (0.01 is 1%), and the uncertainty, which is infinite
+//     while there are too few samples;
+//   - Steps uint64: how often the clock has jumped forward by more than [WithDrift] allows;
+//   - Age time.Duration: the time since the latest sample.
 type ClockStats = quorum.ClockState
 
 // MarshalJSON adds the text of Err as Error. It leaves out the clock's Rate and RateError while there are too few samples

@@ -109,6 +109,9 @@ const (
 
 // A ConfigError means that settings are invalid. Its text names every invalid value and the rule that the value breaks. It
 // is always returned as a pointer.
+//
+// It is an alias of [redlock.ConfigError], which has the methods Error and Unwrap. Its field Package names the package that
+// found the error, and its field Err joins one error for each invalid value.
 type ConfigError = redlock.ConfigError
 
 // configError joins errs into a *ConfigError. It returns nil if all errs are nil.

@@ -63,6 +63,9 @@ func (e *PanicError) Error() string {
 
 // A ConfigError names every argument or setting that breaks a rule: the application or its configuration has to change. It
 // is always a pointer.
+//
+// It is an alias of [redlock.ConfigError], which has the methods Error and Unwrap. Its field Package names the package that
+// found the error, and its field Err joins one error for each invalid value.
 type ConfigError = redlock.ConfigError
 
 // configError joins errs into a [*ConfigError], and returns nil if there are none.

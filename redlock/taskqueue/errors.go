@@ -43,6 +43,9 @@ func (cancelledError) Is(target error) bool { return target == ErrAttemptLost }
 
 // A ConfigError means that an argument or a setting is invalid, so retrying does not help. Nothing was written. The error
 // text lists every invalid value and the rule that it breaks. A ConfigError is always returned as a pointer.
+//
+// It is an alias of [redlock.ConfigError], which has the methods Error and Unwrap. Its field Package names the package that
+// found the error, and its field Err joins one error for each invalid value.
 type ConfigError = redlock.ConfigError
 
 // configError joins errors into a *ConfigError. It returns nil if all of them are nil.

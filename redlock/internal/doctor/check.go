@@ -1,4 +1,5 @@
-// Package doctor finds out whether the nodes meet the requirements of the lock. Package redlock re-exports the result types.
+// Package doctor finds out whether the nodes meet the requirements of the lock. Package redlock copies the results
+// into its own types.
 package doctor
 
 import (
@@ -135,15 +136,6 @@ type CheckReport struct {
 	Nodes []NodeCheck
 	// Spacing is how long to wait between the restarts of two nodes in a rolling restart.
 	Spacing time.Duration
-}
-
-// Worst returns the highest severity of all findings, and 0 if there are none.
-func (r CheckReport) Worst() Severity {
-	worst := Severity(0)
-	for _, f := range r.Findings {
-		worst = max(worst, f.Severity)
-	}
-	return worst
 }
 
 // A NodeCheck is what is known about a node. Fields are empty if the node does not report them, or if the Redis user lacks
