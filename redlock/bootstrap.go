@@ -16,16 +16,16 @@ type bootstrapOption func(*bootstrap)
 
 func (o bootstrapOption) applyBootstrap(b *bootstrap) { o(b) }
 
-// Forced makes Bootstrap also open nodes that have voted before and may have forgotten locks since. Use it only if you are
-// certain that no client holds a lock.
+// Forced makes Bootstrap also end the quarantine of nodes that have granted locks before and may have lost them since. Use
+// it only if you are certain that no client holds a lock. Default: Bootstrap refuses such nodes.
 func Forced() BootstrapOption {
 	return bootstrapOption(func(b *bootstrap) { b.forced = true })
 }
 
-// Bootstrap lets all nodes vote immediately, without a quarantine; this is called opening them. Call it only if no node has
-// forgotten a lock that is still held: either no client holds a lock, or all nodes have been up for longer than any lock
-// lasts. Bootstrap does not change nodes that are already open, nor locks that are held. Fencing tokens continue from the
-// nodes' clocks.
+// Bootstrap initializes ("opens") all nodes, so that they grant locks immediately instead of after a quarantine; see
+// [GuardPolicy]. Call it only if no node has forgotten a lock that is still held: either no client holds a lock, or all
+// nodes have been up for longer than any lock lasts. Bootstrap does not change nodes that are already open, nor locks that
+// are held. Fencing tokens continue from the nodes' clocks.
 //
 // Unless it is [Forced], Bootstrap refuses if a node that used to vote is in quarantine now, or if a node is new while
 // other nodes are open. It also fails unless all nodes reply within a second. With [GuardOff] it does nothing.

@@ -18,7 +18,7 @@ type checkOption func(*doctor.Check)
 func (o checkOption) applyCheck(c *doctor.Check) { o(c) }
 
 // WithCheckTime sets how long the nodes' clocks are observed. A longer time detects smaller errors in their rate: in one
-// second, the precision is about 0.1 % per millisecond of round-trip time. Default: one second.
+// second, the precision is about 0.1 % per millisecond of round-trip time. Default 1s.
 func WithCheckTime(d time.Duration) CheckOption {
 	return checkOption(func(c *doctor.Check) { c.WatchTime = d })
 }

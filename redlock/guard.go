@@ -61,10 +61,10 @@ func WithGuard(policy GuardPolicy) Option {
 	return lockerOption(func(c *config) { c.guard.policy = policy })
 }
 
-// WithRunCheck makes a node check with every vote that it is still the same process, and has not copied data back
-// from its own former replica. By default this is checked only on each new connection. That is not enough if a proxy keeps
+// WithRunCheck makes a node check with every vote that it is still the same process, and has not copied data back from its
+// own former replica. Without the option, this is checked only on each new connection. That is not enough if a proxy keeps
 // client connections open while a server restarts, or if a server might become a replica of its former replica. The option
-// more than halves a node's throughput.
+// more than halves a node's throughput. Default: off.
 func WithRunCheck() Option {
 	return lockerOption(func(c *config) { c.guard.eachVote = true })
 }
@@ -76,7 +76,7 @@ func WithRunCheck() Option {
 // reports when that happens. Tokens then stay in order unless a clock was set back by more than the length of a quarantine.
 //
 // A single replicated group has no such majority. With this option it waits for Bootstrap after every failover, and also
-// after every reconnection of a replica.
+// after every reconnection of a replica. Default: off.
 func WithStrictTokens() Option {
 	return lockerOption(func(c *config) { c.guard.strictTokens = true })
 }

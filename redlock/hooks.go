@@ -57,10 +57,11 @@ type Hooks struct {
 	NodeDown func(NodeEvent)
 	// NodeUp is called when a node that was down has replied.
 	NodeUp func(NodeEvent)
-	// NodeQuarantined is called when a node is new or may have forgotten locks, and does not vote for some time. If the
-	// hook is nil, a warning that names all such nodes is written to the default logger, at most once a minute.
+	// NodeQuarantined is called when a node is new or may have lost its locks, and grants no locks until its quarantine is
+	// over. If the hook is nil, a warning that names all such nodes is written to the default logger, at most once a
+	// minute.
 	NodeQuarantined func(QuarantinedEvent)
-	// NodeOpened is called when this Locker has ended a node's quarantine, so that the node votes from now on.
+	// NodeOpened is called when this Locker has ended a node's quarantine, so that the node can grant locks from now on.
 	NodeOpened func(OpenedEvent)
 	// ClockStepped is called when a node's clock has advanced by more than [WithDrift] allows. The node then drops locks
 	// too early, so leases that depend on that node may expire earlier. For a clock that constantly runs too fast, the hook
@@ -70,6 +71,7 @@ type Hooks struct {
 
 // An AcquiredEvent describes a new lease.
 type AcquiredEvent struct {
+	// Name is the lock's name.
 	Name string
 	// Votes is the number of nodes that have granted the lease so far.
 	Votes int
@@ -91,6 +93,7 @@ type AcquiredEvent struct {
 
 // A HeldEvent describes an attempt to acquire a lock that another client holds.
 type HeldEvent struct {
+	// Name is the lock's name.
 	Name string
 	// Holder is the label of the holder, if known; see [WithHolder].
 	Holder string
@@ -102,6 +105,7 @@ type HeldEvent struct {
 
 // A SplitEvent describes an attempt in which several callers competed, and none got a majority.
 type SplitEvent struct {
+	// Name is the lock's name.
 	Name string
 	// Attempt is the number of this attempt within its call, starting at 1.
 	Attempt int
@@ -109,6 +113,7 @@ type SplitEvent struct {
 
 // A PermitsEvent reports that another client passes a greater number to [WithPermits] than a call of this Locker does.
 type PermitsEvent struct {
+	// Name is the lock's name.
 	Name string
 	// Permits is the number of permits that the call passed to WithPermits.
 	Permits int
@@ -120,8 +125,9 @@ type PermitsEvent struct {
 
 // A RenewedEvent describes a successful extension.
 type RenewedEvent struct {
+	// Name is the lock's name.
 	Name string
-	// Votes is the number of nodes whose promise to keep the lock has not expired.
+	// Votes is the number of nodes that are known to still hold the lock.
 	Votes int
 	// Validity is how long the lease is valid, counted from Time.
 	Validity time.Duration
@@ -131,6 +137,7 @@ type RenewedEvent struct {
 
 // A JeopardyEvent describes a lease that may soon be lost.
 type JeopardyEvent struct {
+	// Name is the lock's name.
 	Name string
 	// Validity is how long the lease is still valid, counted from Time.
 	Validity time.Duration
@@ -142,7 +149,9 @@ type JeopardyEvent struct {
 
 // A LostEvent describes a lease that ended without a release.
 type LostEvent struct {
-	Name    string
+	// Name is the lock's name.
+	Name string
+	// HeldFor is how long the lease was held.
 	HeldFor time.Duration
 	// Err wraps [ErrLost] and gives the reason.
 	Err error
@@ -152,7 +161,9 @@ type LostEvent struct {
 
 // A ReleasedEvent describes a release.
 type ReleasedEvent struct {
-	Name    string
+	// Name is the lock's name.
+	Name string
+	// HeldFor is how long the lease was held.
 	HeldFor time.Duration
 	// Detached is true if the lease ended by [Lease.Detach]. The nodes then keep the lock for the process that has the
 	// ticket.
@@ -164,24 +175,32 @@ type ReleasedEvent struct {
 }
 
 // A HealedEvent reports that the key of the held lock Name was written to Node, which lacked it.
-type HealedEvent struct{ Name, Node string }
+type HealedEvent struct {
+	// Name is the lock's name.
+	Name string
+	// Node is the node's name, usually its address.
+	Node string
+}
 
 // A NodeEvent describes a node that is down or up again.
 type NodeEvent struct {
+	// Node is the node's name, usually its address.
 	Node string
 	// Err is the node's last failure. It is set only for NodeDown.
 	Err error
 }
 
-// A QuarantinedEvent describes a node that does not vote; see [GuardPolicy].
+// A QuarantinedEvent describes a node that cannot grant locks yet; see [GuardPolicy].
 type QuarantinedEvent struct {
+	// Node is the node's name, usually its address.
 	Node string
-	// Left is the time until the node votes. It is negative if the node waits for [Locker.Bootstrap].
+	// Left is the time until the node can grant locks. It is negative if the node waits for [Locker.Bootstrap].
 	Left time.Duration
 }
 
-// An OpenedEvent describes a node that votes from now on.
+// An OpenedEvent describes a node whose quarantine has ended.
 type OpenedEvent struct {
+	// Node is the node's name, usually its address.
 	Node string
 	// FloorByClock means that fewer than a majority of the other nodes knew the greatest fencing token, so that the
 	// node's next tokens start from the nodes' clocks; see [WithStrictTokens].
@@ -190,6 +209,7 @@ type OpenedEvent struct {
 
 // A ClockEvent describes a node's clock that has run ahead.
 type ClockEvent struct {
+	// Node is the node's name, usually its address.
 	Node string
 	// Ahead is roughly how much the clock has gained since the last event.
 	Ahead time.Duration

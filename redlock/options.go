@@ -200,7 +200,7 @@ func (o leaseOption) applyAcquire(c *leaseConfig)   { o(c) }
 
 // WithTTL sets how long the nodes keep the lock if it is not renewed. The TTL is the longest time that other clients wait
 // after a holder has died, and about the longest time for which renewals may fail before the lease is lost. The range is
-// [MinTTL] to MaxTTL, the default [DefaultTTL].
+// [MinTTL] to [WithMaxTTL]. Default [DefaultTTL].
 //
 // Each node has TTL/20 to reply, but at least 50 ms and at most 1 s. So with a TTL under 50 ms, the lease can expire before
 // a reply times out.
@@ -242,14 +242,15 @@ func WithHolder(label string) LeaseOption {
 	return leaseOption(func(c *leaseConfig) { c.holder, c.labelled = label, true })
 }
 
-// WithoutRenewal turns off automatic renewal. The lease expires after its TTL unless you call [Lease.Extend].
+// WithoutRenewal turns off automatic renewal. The lease expires after its TTL unless you call [Lease.Extend]. Default:
+// leases are renewed in the background.
 func WithoutRenewal() LeaseOption {
 	return leaseOption(func(c *leaseConfig) { c.renew = false })
 }
 
-// WithoutToken gives the lease no fencing token. This saves the nodes some work, and the server's user needs no
-// rights to keys under "redlock:". Use it for locks that only prevent duplicate work, and for resources that check no
-// tokens.
+// WithoutToken gives the lease no fencing token. This saves the nodes some work, and the server's user needs no rights to
+// keys under "redlock:". Use it for locks that only prevent duplicate work, and for resources that check no tokens.
+// Default: every exclusive lease has a token.
 func WithoutToken() LeaseOption {
 	return leaseOption(func(c *leaseConfig) { c.token = false })
 }
@@ -257,23 +258,24 @@ func WithoutToken() LeaseOption {
 // WithHomeFirst sends the request to the lock's home node first, and to the other nodes only if the home node grants the
 // lock. The home node is the preferred node for a name, and is the same for all clients. The option prevents split votes
 // when many callers try at the same moment, for example when a cache entry has expired. The winner needs one more round
-// trip. If the home node refuses a call that does not wait, such as TryAcquire, the call checks on further nodes whether the
-// lock is really held, and tries to acquire it if not. Under contention, waiting calls query the home node first even
-// without this option.
+// trip. If the home node refuses a call that does not wait, such as TryAcquire, the call checks on further nodes whether
+// the lock is really held, and tries to acquire it if not. Under contention, waiting calls query the home node first even
+// without this option. Default: off.
 func WithHomeFirst() LeaseOption {
 	return leaseOption(func(c *leaseConfig) { c.homeFirst = true })
 }
 
-// WithoutClockProbes checks the nodes' clocks at renewals only. By default each node's clock is sampled every tenth of the
-// TTL, and at least once a second, so that a lease expires in time if a node's clock jumps ahead and the node drops the
-// lock early. Use this option for locks that only prevent duplicate work, and for resources that check fencing tokens.
+// WithoutClockProbes checks the nodes' clocks at renewals only. Without this option, each node's clock is sampled every
+// tenth of the TTL, and at least once a second, so that a lease expires in time if a node's clock jumps ahead and the node
+// drops the lock early. Use this option for locks that only prevent duplicate work, and for resources that check fencing
+// tokens. Default: clocks are sampled.
 func WithoutClockProbes() LeaseOption {
 	return leaseOption(func(c *leaseConfig) { c.probes = false })
 }
 
 // WithParent makes the lease's context a child of parent: it has parent's values, and is canceled with parent. Canceling
-// parent does not release the lock, which is renewed until [Lease.Release]. Without this option the lease's context has the
-// values of the ctx passed to the call, but is not canceled with that ctx.
+// parent does not release the lock, which is renewed until [Lease.Release]. Default: the lease's context has the values of
+// the ctx passed to the call, but is not canceled with that ctx.
 func WithParent(parent context.Context) AcquireOption {
 	return acquireOption(func(c *leaseConfig) { c.parent = parent })
 }
@@ -281,6 +283,7 @@ func WithParent(parent context.Context) AcquireOption {
 // WithMaxWait limits how long [Locker.Acquire], [Locker.Do] and [Locker.TryDo] wait for the lock, but not the work under
 // it. A deadline of ctx limits both the wait and the work; the wait stops after d or at that deadline, whichever is
 // earlier. If d is 0 or less, for example because a time budget is used up, the call makes one attempt without waiting.
+// Default: only ctx limits the wait.
 //
 // When d has elapsed, the call makes a last attempt, which takes one round trip, so that the error describes the current
 // state of the lock. The error is a [context.DeadlineExceeded], joined either with a [*HeldError], which says who holds the
@@ -289,44 +292,45 @@ func WithMaxWait(d time.Duration) AcquireOption {
 	return acquireOption(func(c *leaseConfig) { c.maxWait, c.limitsWait = d, true })
 }
 
-// WithMaxTTL sets the longest time (TTL plus grace) for which any client of the fleet may hold a lock without
-// renewal. Nodes that may have forgotten a lock do not vote for about that long.
+// WithMaxTTL sets MaxTTL: the longest time (TTL plus grace) for which any client of these nodes may hold a lock without
+// renewing it. A node that may have lost its locks, for example in a restart, grants no locks for about that long. That
+// period is its quarantine; see [GuardPolicy].
 //
 // Use the same value for all clients. The nodes remember the largest value that any client has used: once a single client
 // has used one hour, every later quarantine lasts an hour, until the command redlock lower-ttl lowers the value. The range
-// is [MinTTL] to a year, the default [DefaultMaxTTL].
+// is [MinTTL] to a year. Default [DefaultMaxTTL].
 func WithMaxTTL(d time.Duration) Option {
 	return lockerOption(func(c *config) { c.maxTTL = d })
 }
 
-// WithVotes sets how many nodes must hold a lease for it to be valid. With N nodes and a majority of q = N/2+1, a lease with
-// v votes stays exclusive even if up to v-q of its nodes forget it or have a clock jump. The lease is lost if N-v+1 nodes do
-// not reply. The range is q to N, the default q.
+// WithVotes sets how many nodes must hold a lease for it to be valid. With N nodes and a majority of q = N/2+1, a lease
+// with v votes stays exclusive even if up to v-q of its nodes forget it or have a clock jump. The lease is lost if N-v+1
+// nodes do not reply. The range is q to N. Default: a majority of the nodes.
 func WithVotes(votes int) Option {
 	return lockerOption(func(c *config) { c.votes = votes })
 }
 
-// WithDrift sets the clock errors that leases allow for: rate is the relative difference in speed between this
-// machine's clock and a node's, in [0, 1), and step is the largest forward step of a node's clock within one TTL.
-// Default [clock.DefaultRate] and 0. If the machines run chrony, either set chrony's maxslewrate to 500, or pass a rate of
-// 0.16.
+// WithDrift sets the clock errors that leases allow for: rate is the relative difference in speed between this machine's
+// clock and a node's, in [0, 1), and step is the largest forward step of a node's clock within one TTL. Default: rate
+// [clock.DefaultRate], step 0. If the machines run chrony, either set chrony's maxslewrate to 500, or pass a rate of 0.16.
 func WithDrift(rate float64, step time.Duration) Option {
 	return lockerOption(func(c *config) { c.drift = clock.Drift{Rate: rate, Step: step} })
 }
 
-// WithEvenNodes allows an even number of nodes. An even number N tolerates no more failures than N-1 nodes do.
+// WithEvenNodes allows an even number of nodes. An even number N tolerates no more failures than N-1 nodes do. Default: an
+// even number is an error.
 func WithEvenNodes() Option {
 	return lockerOption(func(c *config) { c.even = true })
 }
 
-// WithNamespace prefixes the keys of all locks of this Locker with "namespace:". By default there is no prefix: the
-// key on the nodes is the name, byte for byte, as in other Redlock clients.
+// WithNamespace prefixes the keys of all locks of this Locker with "namespace:". Without a prefix, the key on the nodes is
+// the lock name, byte for byte, as in other Redlock clients. Default: no prefix.
 func WithNamespace(namespace string) Option {
 	return lockerOption(func(c *config) { c.namespace = namespace })
 }
 
-// WithHooks sets functions that are called when something happens to a lock or a node, for logs and metrics.
-// [LogHooks] returns hooks that write to a logger.
+// WithHooks sets functions that are called when something happens to a lock or a node, for logs and metrics. [LogHooks]
+// returns hooks that write to a logger. Default: no hooks.
 func WithHooks(hooks Hooks) Option {
 	return lockerOption(func(c *config) { c.hooks = hooks })
 }

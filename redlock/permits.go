@@ -15,7 +15,7 @@ const MaxPermits = 1024
 //
 // Use the same n everywhere. If clients use different values, the greatest n limits the number of valid leases, and the
 // PermitsDiffer hook reports the mismatch. So you can change n by restarting your processes one after another. A call
-// without this option behaves as if n were 1. The range is 1 to [MaxPermits], the default 1.
+// without this option behaves as if n were 1. The range is 1 to [MaxPermits]. Default 1.
 //
 // A caller that holds a permit and waits for a second permit may deadlock, if all other holders do the same.
 func WithPermits(n int) AcquireOption {

@@ -100,9 +100,9 @@ func (l *Locker) Resume(ctx context.Context, ticket string, opts ...AcquireOptio
 // WithStillHeld lets [Locker.Resume] continue a lease on a replicated group that is in quarantine after a failover. The caller
 // asserts that the lease has neither been released nor expired.
 //
-// Resume cannot check that itself: the new primary may have missed the release, and the lock may have another holder by now.
-// Pass the option only on behalf of the holder, for example when the holder asks for a renewal. The option has no effect on
-// other calls, on single servers, or if Resume has to issue a new fencing token.
+// Resume cannot check that itself: the new primary may have missed the release, and the lock may have another holder by
+// now. Pass the option only on behalf of the holder, for example when the holder asks for a renewal. The option has no
+// effect on other calls, on single servers, or if Resume has to issue a new fencing token. Default: off.
 func WithStillHeld() AcquireOption {
 	return acquireOption(func(c *leaseConfig) { c.stillHeld = true })
 }

@@ -116,7 +116,10 @@ func (e *CorruptError) Is(target error) bool { return target == ErrCorrupt }
 // A ConfigError means that a value breaks a rule: the program or its settings have to change. Nothing was written. Its
 // text lists every such value and rule. It is always a pointer. To [errors.As] it is also a [*redlock.ConfigError], which
 // the other packages return.
-type ConfigError struct{ Err error }
+type ConfigError struct {
+	// Err joins one error for each invalid value.
+	Err error
+}
 
 // Error returns the broken rules, on one line.
 func (e *ConfigError) Error() string { return e.general().Error() }

@@ -17,7 +17,7 @@ const (
 type HandlerOption func(*httpGuard)
 
 // PlainReads admits requests with a safe method (GET, HEAD, OPTIONS, TRACE) that have no token. What they read must not
-// lead to a write. If such a request has a token, it is checked.
+// lead to a write. If such a request has a token, it is checked. Default: every request needs a token.
 func PlainReads() HandlerOption {
 	return func(g *httpGuard) { g.plainReads = true }
 }

@@ -45,7 +45,7 @@ type redisConfig struct {
 }
 
 // WithGuardTTL makes the guard forget the newest token of a resource after ttl, at least 1 ms, in which no token was
-// admitted. By default it keeps the token forever: one small key per resource.
+// admitted. Default: the token is kept forever, in one small key per resource.
 //
 // A forgotten token no longer stops an old holder. So ttl must be longer than any process or queued request with an old
 // token may take to come back: days rather than minutes. Use the same ttl for all users of a resource, since each

@@ -184,7 +184,8 @@ func WithUsers(users *Users) Option {
 // Default: no log.
 func WithLogger(log *slog.Logger) Option { return option(func(c *config) { c.log = log }) }
 
-// WithBuild sets the application's version and mode, such as "embedded", which INFO reports.
+// WithBuild sets the application's version and mode, such as "embedded", which INFO reports. Default: version "unknown",
+// and no mode.
 func WithBuild(version, mode string) Option {
 	return option(func(c *config) { c.version, c.mode = version, mode })
 }

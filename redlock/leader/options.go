@@ -77,7 +77,7 @@ func (c config) validate(role string) error {
 
 // WithLease sets options for the lease with which the leader holds the role. redlock.WithTTL sets how long other candidates
 // wait after a leader has died, redlock.WithHolder sets the label that observers see, and redlock.WithMaxHold limits the
-// length of a term. The Locker's options are the defaults. Repeated calls of WithLease accumulate.
+// length of a term. Repeated calls of WithLease accumulate. Default: the options of the Locker.
 //
 // redlock.WithParent has no effect here, because a term's context is always a child of Run's context. With
 // redlock.WithoutToken, Term.Token is 0. With redlock.WithoutRenewal, each term expires after one TTL; that also applies if
@@ -95,7 +95,7 @@ func WithLease(opts ...redlock.AcquireOption) Option {
 // resets the backoff to initial. After a lost lease there is no backoff.
 //
 // Random jitter shortens each backoff by up to half. With a backoff under 300 ms, a leader that has resigned may win again
-// before the other candidates. Both arguments must be positive. The defaults are [DefaultBackoff] and [DefaultMaxBackoff].
+// before the other candidates. Both arguments must be positive. Defaults: [DefaultBackoff] and [DefaultMaxBackoff].
 func WithBackoff(initial, limit time.Duration) Option {
 	return func(c *config) { c.backoff = backoff{initial: initial, limit: limit} }
 }
@@ -103,20 +103,20 @@ func WithBackoff(initial, limit time.Duration) Option {
 // WithHealthCheck lets a process lead only while check returns nil. check is called before each campaign, again between the
 // election and the start of the work, and then at the given interval. If check fails or takes longer than the interval, the
 // term's context is canceled with the cause [ErrUnhealthy], and the Elector does not campaign until check passes again.
-// Calls of check never overlap. check must return when its context is done.
+// Calls of check never overlap. check must return when its context is done. Default: no health check.
 func WithHealthCheck(check func(ctx context.Context) error, every time.Duration) Option {
 	return func(c *config) { c.check, c.checkEvery, c.hasCheck = check, every, true }
 }
 
 // WithPoll sets how often the nodes are polled. A leader polls for requests to resign, Observe polls for the current
-// leader, and RequestResign polls for the end of the term. The interval must be at least [MinPoll]. The default is
-// [DefaultPoll].
+// leader, and RequestResign polls for the end of the term. The interval must be at least [MinPoll]. Default [DefaultPoll].
 func WithPoll(every time.Duration) Option {
 	return func(c *config) { c.poll = every }
 }
 
 // WithEnded sets a function that is called after each term, once the role has been given up and before the next campaign.
-// The function runs in the goroutine of Run, so it delays the next campaign. It must not call Close or Resign.
+// The function runs in the goroutine of Run, so it delays the next campaign. It must not call Close or Resign. Default:
+// none; errors of the work are logged.
 func WithEnded(ended func(Ended)) Option {
 	return func(c *config) { c.onEnded = ended }
 }

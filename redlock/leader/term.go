@@ -50,6 +50,7 @@ func (t Term) Remaining() time.Duration {
 
 // An Ended describes a term that is over; see [WithEnded].
 type Ended struct {
+	// Term is the term that has ended.
 	Term Term
 	// Cause is why the term's context was canceled before the work returned; see [Term.Context]. It is nil if the work
 	// returned or panicked while the context was still live.

@@ -25,7 +25,7 @@ type Locker struct {
 	attribute func(name string) string // nil for none
 }
 
-// An Option changes what [Wrap] returns.
+// An Option configures the Locker that [Wrap] returns.
 type Option func(*config)
 
 type config struct {
@@ -34,24 +34,25 @@ type config struct {
 	attribute func(name string) string
 }
 
-// WithTracerProvider sets where spans go. Default: the global provider.
+// WithTracerProvider sets the provider that creates the spans. Default: the global provider.
 func WithTracerProvider(tracers trace.TracerProvider) Option {
 	return func(c *config) { c.tracers = tracers }
 }
 
-// WithMeterProvider sets where metrics go. Default: the global provider.
+// WithMeterProvider sets the provider that creates the instruments. Default: the global provider.
 func WithMeterProvider(meters metric.MeterProvider) Option {
 	return func(c *config) { c.meters = meters }
 }
 
-// WithLockAttribute adds the attribute redlock.lock to the times of waiting and holding, with what value returns for a
-// lock's name. Each value costs time series, so return the kind of a lock, such as "invoice" for "invoice:42", and not a
-// name of which there are many. Several locks at once have their different values in one text, with commas.
+// WithLockAttribute adds the attribute redlock.lock to the histograms redlock.acquire.duration and redlock.hold.duration.
+// The function value maps a lock name to the attribute's value. Each distinct value adds time series, so keep the
+// cardinality low: return the kind of lock, such as "invoice" for "invoice:42". For a call with several locks, the distinct
+// values are joined with commas. Default: metrics have no such attribute.
 func WithLockAttribute(value func(name string) string) Option {
 	return func(c *config) { c.attribute = value }
 }
 
-// Wrap returns a Locker that does what the given one does, and makes spans and metrics of it.
+// Wrap returns a Locker that forwards all calls to locker, and records spans and metrics for them.
 func Wrap(locker *redlock.Locker, opts ...Option) *Locker {
 	c := config{tracers: otel.GetTracerProvider(), meters: otel.GetMeterProvider()}
 	for _, opt := range opts {
@@ -67,7 +68,7 @@ func Wrap(locker *redlock.Locker, opts ...Option) *Locker {
 	}
 }
 
-// Close is [redlock.Locker.Close]. It also ends the metrics.
+// Close is [redlock.Locker.Close]. It also unregisters the observable instruments.
 func (l *Locker) Close() error { return errors.Join(l.metrics.stop(), l.Locker.Close()) }
 
 // Do is [redlock.Locker.Do].

@@ -6,8 +6,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/stampede"
 )
 
-// CacheHooks returns hooks for [stampede.WithHooks] that count what a cache does, under its name, and then call the
-// program's own. If those have none for errors, the cache's errors are written to the log, as without hooks.
+// CacheHooks returns hooks for [stampede.WithHooks] that count the events of a cache, and then call the hooks in own. The
+// argument cache is the value of the label "cache". If own.Error is nil, errors are logged, as they are without hooks.
 func (m *Metrics) CacheHooks(cache string, own stampede.Hooks) stampede.Hooks {
 	cache = text(cache)
 	hits, stale, waits := m.hits.WithLabelValues(cache), m.stale.WithLabelValues(cache), m.loadWaits.WithLabelValues(cache)

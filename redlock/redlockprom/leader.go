@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/leader"
 )
 
-// AddElector shows whether this process leads, and whether it can be elected.
+// AddElector exports whether this process is the leader of the elector's role, and whether the elector is healthy.
 func (m *Metrics) AddElector(elector *leader.Elector) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

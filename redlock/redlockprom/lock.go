@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// AddLocker shows the counters and gauges of a Locker. If the program has several, the values of all are added up.
+// AddLocker exports the counters and gauges of a Locker. The values of several Lockers are summed.
 func (m *Metrics) AddLocker(locker *redlock.Locker) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -18,8 +18,8 @@ func (m *Metrics) AddLocker(locker *redlock.Locker) {
 	}
 }
 
-// LockHooks returns hooks for [redlock.WithHooks] that measure how long callers wait for locks and hold them, and then
-// call the program's own. If those have none for lost locks, these are written to the log.
+// LockHooks returns hooks for [redlock.WithHooks] that record how long callers wait for locks and hold them, and then call
+// the hooks in own. If own.Lost is nil, lost locks are logged to the default logger of package slog.
 func (m *Metrics) LockHooks(own redlock.Hooks) redlock.Hooks {
 	if own.Lost == nil {
 		log := &warnings{about: "redlock: a lock"}

@@ -13,8 +13,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// Metrics are the metrics of a program's locks, caches, queues and leaders. Make them with [New], and register them
-// once. All methods may be called from several goroutines, before and after the registration.
+// Metrics is a Prometheus collector for the locks, caches, queues and leader elections of a process. Create it with [New],
+// and register it once. All methods are safe for concurrent use, before and after the registration.
 type Metrics struct {
 	lockLabel func(name string) string // nil for none
 
@@ -32,12 +32,13 @@ type Metrics struct {
 
 var _ prometheus.Collector = (*Metrics)(nil)
 
-// An Option changes what [New] returns.
+// An Option configures [Metrics].
 type Option func(*Metrics)
 
-// WithLockLabel adds the label lock to the times of waiting and holding, with what label returns for a lock's name. Each
-// value costs about thirty time series for ever, so return the kind of a lock, such as "invoice" for "invoice:42", and
-// not a name of which there are many.
+// WithLockLabel adds the label "lock" to the histograms redlock_lock_wait_seconds and redlock_lock_hold_seconds. The
+// function label maps a lock name to the label's value. Each distinct value adds about thirty time series for the life of
+// the process, so keep the cardinality low: return the kind of lock, such as "invoice" for "invoice:42". Default: no such
+// label.
 func WithLockLabel(label func(name string) string) Option {
 	return func(m *Metrics) { m.lockLabel = label }
 }

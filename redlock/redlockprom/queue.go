@@ -11,9 +11,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// TaskHooks returns hooks for [taskqueue.WithHooks] that count what a consumer does, under the name of its queue, and
-// then call the program's own. If those have none for errors or failed tasks, the consumer's errors and dead letters are
-// written to the log, as without hooks.
+// TaskHooks returns hooks for [taskqueue.WithHooks] that count the events of a consumer, and then call the hooks in own.
+// The argument queue is the value of the label "queue". If own.Error or own.Failed is nil, errors or dead letters are
+// logged, as they are without hooks.
 func (m *Metrics) TaskHooks(queue string, own taskqueue.Hooks) taskqueue.Hooks {
 	queue = text(queue)
 	done := m.tries.WithLabelValues(queue, "done")
@@ -72,8 +72,8 @@ func (e taskEvents) vectors() []prometheus.Collector {
 	return []prometheus.Collector{e.tries, e.lost, e.refused, e.reclaimed, e.poisoned, e.taskErrors}
 }
 
-// AddQueue shows the length of a queue, its dead letters and its groups. One program that does so is enough for all
-// consumers of the queue. Each scrape asks the queue's server.
+// AddQueue exports the length of a queue, and the state of its dead letters and consumer groups. Each scrape queries the
+// queue's Redis server. The values describe the whole queue, so it is enough if one process exports them.
 func (m *Metrics) AddQueue(queue string, inspector *taskqueue.Inspector) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -30,23 +30,31 @@ type Hooks struct {
 
 // A HitEvent describes a fresh value that was served.
 type HitEvent struct {
+	// Key is the cache key.
 	Key string
+	// Age is how long ago the value was stored.
 	Age time.Duration
 }
 
 // A StaleEvent describes an expired value that was served.
 type StaleEvent struct {
+	// Key is the cache key.
 	Key string
+	// Age is how long ago the value was stored.
 	Age time.Duration
 	// Err is the reason why no fresh value could be loaded. It is nil if a reload runs in the background.
 	Err error
 }
 
 // A WaitEvent names the key that another process is loading.
-type WaitEvent struct{ Key string }
+type WaitEvent struct {
+	// Key is the cache key.
+	Key string
+}
 
 // A LoadEvent describes a finished load.
 type LoadEvent struct {
+	// Key is the cache key.
 	Key string
 	// Token is the fencing token of the load; see [Load].
 	Token uint64
@@ -58,21 +66,29 @@ type LoadEvent struct {
 
 // A TakeoverEvent describes a load that this process took over because another process did not deliver the value.
 type TakeoverEvent struct {
-	Key    string
-	Token  uint64
+	// Key is the cache key.
+	Key string
+	// Token is the fencing token of the load; see [Load].
+	Token uint64
+	// Waited is how long this process waited before it took over.
 	Waited time.Duration
 }
 
 // A FencedEvent names a value that was not stored.
 type FencedEvent struct {
-	Key   string
+	// Key is the cache key.
+	Key string
+	// Token is the fencing token of the load; see [Load].
 	Token uint64
 }
 
 // An ErrorEvent describes an operation that failed.
 type ErrorEvent struct {
+	// Key is the cache key.
 	Key string
-	Op  string // the operation: "read", "lock", "claim", "renew", "store", "fail", "release", "decode", "load"
+	// Op is the operation that failed: "read", "lock", "claim", "renew", "store", "fail", "release", "decode" or "load".
+	Op string
+	// Err is the reason for the failure.
 	Err error
 }
 

@@ -233,8 +233,8 @@ func WithStaleIfError(extra time.Duration) LoadOption {
 }
 
 // WithLockTTL sets the TTL of the lock and of the claim: how long the next loader has to wait after a loader has died. The
-// TTL does not limit how long a load takes, because the lock and the claim are renewed during the load. From 100 ms to the
-// Locker's MaxTTL; default [DefaultLockTTL].
+// TTL does not limit how long a load takes, because the lock and the claim are renewed during the load. The range is 100 ms
+// to the Locker's [redlock.WithMaxTTL]. Default [DefaultLockTTL].
 func WithLockTTL(ttl time.Duration) LoadOption {
 	return loadOption(func(s *settings) { s.lockTTL = ttl })
 }
@@ -277,8 +277,8 @@ func WithEagerAt(fraction float64) LoadOption {
 	return loadOption(func(s *settings) { s.eagerAt = fraction })
 }
 
-// WithJitter shortens the time that each value is fresh by a random fraction between 0 and most, so that values that
-// were stored together do not expire together. most is in [0, 0.9]; default 0.1.
+// WithJitter shortens the time that each value is fresh by a random fraction between 0 and most, so that values that were
+// stored together do not expire together. most is in [0, 0.9]. Default 0.1.
 func WithJitter(most float64) LoadOption {
 	return loadOption(func(s *settings) { s.jitter = most })
 }

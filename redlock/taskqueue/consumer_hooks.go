@@ -71,7 +71,9 @@ func queued[E any](q *hookQueue, hook func(E)) func(E) {
 
 // A DoneEvent describes a task that is done.
 type DoneEvent struct {
-	Task    string
+	// Task is the [Task.ID] of the task.
+	Task string
+	// Attempt identifies the delivery.
 	Attempt Attempt
 	// Took is how long the Handler ran.
 	Took time.Duration
@@ -79,25 +81,33 @@ type DoneEvent struct {
 
 // A FailedEvent describes a failed try.
 type FailedEvent struct {
-	Task    string
+	// Task is the [Task.ID] of the task.
+	Task string
+	// Attempt identifies the delivery.
 	Attempt Attempt
 	// Took is how long the Handler ran.
 	Took time.Duration
-	Err  error
+	// Err is the error of the Handler.
+	Err error
 	// Result says what happened to the task. It is 0 if the entry had been deleted or the reply was lost.
 	Result FailResult
 }
 
 // A LostEvent describes an attempt whose task was canceled or may have been taken over by another consumer.
 type LostEvent struct {
-	Task    string
+	// Task is the [Task.ID] of the task.
+	Task string
+	// Attempt identifies the delivery.
 	Attempt Attempt
-	Err     error
+	// Err is the cause with which the Handler's context was canceled.
+	Err error
 }
 
 // A RefusedEvent describes a rejected outcome.
 type RefusedEvent struct {
-	Task    string
+	// Task is the [Task.ID] of the task.
+	Task string
+	// Attempt identifies the delivery.
 	Attempt Attempt
 	// Err is [ErrAttemptLost], [ErrCancelled] or [ErrSettled]. With ErrSettled, it also matches [ErrUnknown] if the server
 	// may have accepted this outcome in an earlier call whose reply was lost.
@@ -106,6 +116,7 @@ type RefusedEvent struct {
 
 // A ReclaimedEvent describes a task that was taken over.
 type ReclaimedEvent struct {
+	// Task is the [Task.ID] of the task.
 	Task string
 	// Attempt is the new attempt, by the consumer that took the task over.
 	Attempt Attempt
@@ -113,21 +124,33 @@ type ReclaimedEvent struct {
 
 // A PoisonedEvent describes a task that became a dead letter because its consumers kept dying. Attempt is the last attempt;
 // its Deliveries include deliveries under earlier entry IDs.
-type PoisonedEvent struct{ Attempt Attempt }
+type PoisonedEvent struct {
+	// Attempt is the last delivery.
+	Attempt Attempt
+}
 
 // A DeletedEvent describes a pending entry that was deleted from the stream.
-type DeletedEvent struct{ Stream, ID string }
+type DeletedEvent struct {
+	// Stream is the key of the queue's stream.
+	Stream string
+	// ID is the ID of the deleted entry.
+	ID string
+}
 
 // A ReleasedEvent describes a task that was released. It is now a new entry of the stream, or a delayed task.
 type ReleasedEvent struct {
-	Task    string
+	// Task is the [Task.ID] of the task.
+	Task string
+	// Attempt identifies the delivery.
 	Attempt Attempt
 }
 
 // An ErrorEvent describes a failed command.
 type ErrorEvent struct {
+	// Queue is the name of the queue.
 	Queue string
 	// Op is the operation that failed: "read", "reclaim", "extend", "settle", "move", "name" or "drop".
-	Op  string
+	Op string
+	// Err is the reason for the failure.
 	Err error
 }

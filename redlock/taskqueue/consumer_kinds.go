@@ -19,14 +19,14 @@ import (
 // minutes. Passing a task on counts neither towards its retries nor towards its maximum of deliveries. Tasks without a kind
 // go to the handler for "" if there is one, and otherwise to the handler passed to NewConsumer.
 //
-// Default: a Producer writes no kind, and a Consumer ignores kinds: its handler gets every task. Consumers of earlier
-// versions ignore kinds too, so update all consumers before the first producer sets a kind.
+// Default: a Producer writes no kind, and a Consumer passes every task to its handler. Consumers of earlier versions ignore
+// kinds, so update all consumers before the first producer sets a kind.
 func WithKind(name string) CodecOption {
 	return option(func(c *config) { c.kind = &name })
 }
 
-// HandleKind adds a handler for tasks of another kind; see [WithKind]. Its payloads are JSON, unless there is a
-// [WithCodec] for U.
+// HandleKind adds a handler for tasks of another kind; see [WithKind]. Its payloads are JSON, unless there is a [WithCodec]
+// for U. Default: the Consumer has only the handler passed to NewConsumer.
 func HandleKind[U any](kind string, handler Handler[U]) ConsumerOption {
 	return option(func(c *config) {
 		c.handlers = append(c.handlers, kindHandler{kind, func(c config, queue string) (handleFunc, error) {

@@ -45,7 +45,7 @@ type maintainerConfig struct {
 }
 
 // WithTick sets how often the leader polls for new delayed tasks. A task is late by at most this interval plus a few
-// milliseconds. At least [MinTick]; default [DefaultTick].
+// milliseconds. The minimum is [MinTick]. Default [DefaultTick].
 func WithTick(d time.Duration) MaintainerOption {
 	return option(func(c *config) { c.maintainer.tick = d })
 }
@@ -56,15 +56,16 @@ func WithHousekeeping(every time.Duration) MaintainerOption {
 	return option(func(c *config) { c.maintainer.housekeeping = every })
 }
 
-// WithRetention sets how long dead letters are kept, and how many at most; 0 means no limit. Default: all are kept.
+// WithRetention sets how long dead letters are kept, and how many at most; 0 means no limit. Default: all dead letters are
+// kept.
 func WithRetention(age time.Duration, most int) MaintainerOption {
 	return option(func(c *config) { c.maintainer.retainFor, c.maintainer.retainMax = age, most })
 }
 
-// WithCatchUp sets how many missed ticks of a schedule are added later if there was no leader when they were due. The latest
-// ticks are added, from the last 24 hours at most. With 1 there is one late run, which is right for most tasks: newsletters,
-// reports, cleanup. Higher values suit schedules in which each task processes the data of its own period. Adding more than
-// one tick logs a warning. 0 adds none; default [DefaultCatchUp].
+// WithCatchUp sets how many missed ticks of a schedule are added later if there was no leader when they were due. The
+// latest ticks are added, from the last 24 hours at most. With 1 there is one late run, which is right for most tasks:
+// newsletters, reports, cleanup. Higher values suit schedules in which each task processes the data of its own period.
+// Adding more than one tick logs a warning. 0 adds none. Default [DefaultCatchUp].
 func WithCatchUp(most int) MaintainerOption {
 	return option(func(c *config) { c.maintainer.catchUp = most })
 }

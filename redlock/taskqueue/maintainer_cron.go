@@ -37,6 +37,7 @@ type cronTask struct {
 // schedule that is new, has changed, or was absent under the previous leader starts now, without catching up.
 //
 // Each task has two headers: cron, the name, and tick, the time in RFC 3339 format. Ticks follow the server's clock.
+// Default: no schedules.
 func WithCron[T any](name string, schedule Schedule, task func(tick time.Time) T) MaintainerOption {
 	return option(func(c *config) {
 		c.maintainer.crons = append(c.maintainer.crons, cronTask{name: name, schedule: schedule, bind: func(cfg config) (func(time.Time) (string, error), error) {

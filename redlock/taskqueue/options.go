@@ -229,8 +229,8 @@ func WithPrefetch(most int) ConsumerOption {
 }
 
 // WithVisibility sets the visibility timeout: how long a consumer may be unresponsive before other consumers take over its
-// tasks. While a task runs, the Consumer extends it every third of this time, however long the task takes. At least
-// [MinVisibility]; default [DefaultVisibility]. All consumers of a group should use the same value. The timeout must be
+// tasks. While a task runs, the Consumer extends it every third of this time, however long the task takes. The minimum is
+// [MinVisibility]. Default [DefaultVisibility]. All consumers of a group should use the same value. The timeout must be
 // longer than the lease of any lock that a handler takes, or the next worker finds the lock still held. It should also be
 // longer than three ReadTimeouts of the client, or a single lost reply may cause a task to run again.
 func WithVisibility(d time.Duration) ConsumerOption {
@@ -238,7 +238,7 @@ func WithVisibility(d time.Duration) ConsumerOption {
 }
 
 // WithReclaim sets how often one of the consumers of a group searches for tasks of dead consumers. Each interval is random,
-// between 0.9 and 1.1 of this value. At least [MinReclaim]; default [DefaultReclaim].
+// between 0.9 and 1.1 of this value. The minimum is [MinReclaim]. Default [DefaultReclaim].
 func WithReclaim(every time.Duration) ConsumerOption {
 	return option(func(c *config) { c.reclaim = every })
 }

@@ -60,7 +60,7 @@ type publishConfig struct {
 }
 
 // Delay sets how long the task waits before it is delivered, by the server's clock. A [Consumer] moves it when it is due,
-// about a second late at most. Tasks that are due at the same time keep the order of their publication.
+// about a second late at most. Tasks that are due at the same time keep the order of their publication. Default: no delay.
 func Delay(d time.Duration) PublishOption {
 	return func(p *publishConfig) { p.delay = d }
 }
@@ -69,7 +69,8 @@ func Delay(d time.Duration) PublishOption {
 // it returns the ID of the first one. With a key, Publish can safely be repeated after an [ErrUnknown].
 //
 // The key stays taken for the whole ttl, even if the task is done, dead-lettered or canceled earlier. So use Dedupe for an
-// event that must be published once, such as one order, and [Unique] for work that may be requested again.
+// event that must be published once, such as one order, and [Unique] for work that may be requested again. Default: no
+// deduplication.
 func Dedupe(key string, ttl time.Duration) PublishOption {
 	return func(p *publishConfig) { p.key, p.ttl, p.hasDedupe = key, ttl, true }
 }
@@ -84,7 +85,7 @@ func Dedupe(key string, ttl time.Duration) PublishOption {
 // does. The two options and [OneAtATime] can be combined, and their keys are independent of each other.
 //
 // Unique also works if a worker of an earlier version, or [Queue.Ack], ends the task. Neither frees the key, so the next
-// Publish with the key has to search the queue, which takes time in proportion to its length.
+// Publish with the key has to search the queue, which takes time in proportion to its length. Default: no uniqueness key.
 func Unique(key string) PublishOption {
 	return func(p *publishConfig) { p.unique = &key }
 }
@@ -98,17 +99,17 @@ func Unique(key string) PublishOption {
 // task grows with the square of the number of groups: use keys with at most about five groups.
 //
 // Versions without OneAtATime run such tasks in any order. Update all processes with a [Consumer], a [Maintainer] or an
-// [Inspector] of the queue before any producer sets a key.
+// [Inspector] of the queue before any producer sets a key. Default: tasks run in any order.
 func OneAtATime(key string) PublishOption {
 	return func(p *publishConfig) { p.orderKey = &key }
 }
 
-// MaxRetries sets how often this task is retried. It overrides the consumers' [WithMaxRetries].
+// MaxRetries sets how often this task is retried. Default: the [WithMaxRetries] of the consumer that runs the task.
 func MaxRetries(n int) PublishOption {
 	return func(p *publishConfig) { p.retries = n }
 }
 
-// Header adds a header that the Handler can read. The option can be given several times.
+// Header adds a header that the Handler can read. The option can be given several times. Default: no headers.
 func Header(name, value string) PublishOption {
 	return func(p *publishConfig) {
 		if p.headers == nil {
@@ -317,7 +318,10 @@ func (o publishConfig) fields() []any {
 }
 
 // A CodecError means that the codec could not encode a task. Nothing was written. It is always a pointer.
-type CodecError struct{ Err error }
+type CodecError struct {
+	// Err is the codec's error.
+	Err error
+}
 
 // Error returns the codec's error text.
 func (e *CodecError) Error() string {
