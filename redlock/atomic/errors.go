@@ -16,16 +16,16 @@ var (
 	ErrLimit = errors.New("atomic: limit reached")
 	// ErrShort means that there is less in stock than the order asks for; nothing was written. Ask for less, or try
 	// again when there is more. [*ShortError] has the details.
-	ErrShort = errors.New("atomic: stock is short")
+	ErrShort = errors.New("atomic: insufficient stock")
 	// ErrConflict means that the order ID was used before with another quantity, so it belongs to a different order;
 	// nothing was written. Use a new ID. [*ConflictError] has the details.
-	ErrConflict = errors.New("atomic: order id used for another quantity")
+	ErrConflict = errors.New("atomic: order ID was already used with another quantity")
 	// ErrCorrupt means that a key holds a value that no recipe has written; nothing was written. Trying again does not
 	// help until the key is repaired or deleted. [*CorruptError] has the details.
 	ErrCorrupt = errors.New("atomic: unusable stored value")
 	// ErrUnknown means that the call was sent but its reply was lost. It may have been carried out, or may still be.
 	// The package documentation says what a repeat does.
-	ErrUnknown = errors.New("atomic: unknown whether carried out")
+	ErrUnknown = errors.New("atomic: no usable reply from Redis, so the operation may or may not have been executed")
 )
 
 // A LimitError is an [ErrLimit] with its details. It is always a pointer.
@@ -66,9 +66,9 @@ type ShortError struct {
 // Error returns the stock key, what is left, and the quantity of the order.
 func (e *ShortError) Error() string {
 	if e.Missing {
-		return fmt.Sprintf("%v: key %q, asked for %d, does not exist", ErrShort, e.Stock, e.Quantity)
+		return fmt.Sprintf("%v: key %q does not exist, requested %d", ErrShort, e.Stock, e.Quantity)
 	}
-	return fmt.Sprintf("%v: %d left in %q, asked for %d", ErrShort, e.Left, e.Stock, e.Quantity)
+	return fmt.Sprintf("%v: %d left in %q, requested %d", ErrShort, e.Left, e.Stock, e.Quantity)
 }
 
 // Is makes errors.Is(err, ErrShort) true.
@@ -84,7 +84,7 @@ type ConflictError struct {
 
 // Error returns the order ID and both quantities.
 func (e *ConflictError) Error() string {
-	return fmt.Sprintf("%v: order %q has %d reserved, asked for %d", ErrConflict, e.ID, e.Reserved, e.Quantity)
+	return fmt.Sprintf("%v: order %q has %d reserved, requested %d", ErrConflict, e.ID, e.Reserved, e.Quantity)
 }
 
 // Is makes errors.Is(err, ErrConflict) true.

@@ -314,9 +314,9 @@ func TestErrorsNameWhatTheyAreAbout(t *testing.T) {
 	}{
 		"a full counter":  {&atomic.LimitError{Key: "seats", Limit: 3, Count: 4}, []string{`"seats"`, "at 4", "over 3"}},
 		"a full window":   {&atomic.LimitError{Key: "ann", Limit: 3, Count: 4, RetryAfter: time.Second}, []string{`"ann"`, "hit 4", "limit of 3", "retry in 1s"}},
-		"short stock":     {&atomic.ShortError{Stock: "shoe", Quantity: 3, Left: 2}, []string{`"shoe"`, "2 left", "asked for 3"}},
+		"short stock":     {&atomic.ShortError{Stock: "shoe", Quantity: 3, Left: 2}, []string{`"shoe"`, "2 left", "requested 3"}},
 		"no stock":        {&atomic.ShortError{Stock: "shoe", Quantity: 3, Missing: true}, []string{`"shoe"`, "does not exist"}},
-		"two orders":      {&atomic.ConflictError{ID: "o1", Reserved: 2, Quantity: 3}, []string{`"o1"`, "has 2", "asked for 3"}},
+		"two orders":      {&atomic.ConflictError{ID: "o1", Reserved: 2, Quantity: 3}, []string{`"o1"`, "has 2", "requested 3"}},
 		"a type":          {&atomic.CorruptError{Key: "c", Type: "list", Want: "an integer"}, []string{`"c"`, "type list", "want an integer"}},
 		"a value":         {&atomic.CorruptError{Key: "c", Value: "x", Want: "an integer"}, []string{`"c"`, `"x"`, "want an integer"}},
 		"an empty string": {&atomic.CorruptError{Key: "c", Want: "an integer"}, []string{`"c"`, `""`, "want an integer"}},

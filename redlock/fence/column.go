@@ -89,7 +89,7 @@ func (c *Column) update(key any, token uint64, values Values) (statement string,
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		faults = append(faults, validateColumn("updated", name), c.dialect.validateNames(name))
 		if strings.EqualFold(name, c.column) {
-			faults = append(faults, fmt.Errorf("column %q is the one with the token", name))
+			faults = append(faults, fmt.Errorf("column %q stores the fencing token, and cannot be set as a value", name))
 		}
 		args = append(args, values[name])
 		sets = append(sets, name+" = "+c.dialect.Placeholder(len(args)))
@@ -166,8 +166,8 @@ func (c *Column) cell(key any) cell {
 // notUpdated returns the error of an UPDATE that matched no row, although the row has no newer token.
 func (c cell) notUpdated(got outcome) error {
 	if got == missing {
-		return c.fail("looking for its row", sql.ErrNoRows)
+		return c.fail("finding the row", sql.ErrNoRows)
 	}
-	return c.fail("updating", errors.New("no row was updated, although the token is admitted: the row was added or "+
-		"changed in the meantime, so try again; with MySQL, set clientFoundRows=true, so that unchanged rows count, too"))
+	return c.fail("updating", errors.New("no row was updated, although the token is valid: the row was added or "+
+		"changed concurrently, so retry; with MySQL, set clientFoundRows=true, so that unchanged rows count, too"))
 }

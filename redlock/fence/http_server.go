@@ -96,7 +96,7 @@ func (g *httpGuard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		g.next.ServeHTTP(w, r)
 		return
 	case len(values) == 0:
-		http.Error(w, "the header "+TokenHeader+" is missing: send the token of your lease", http.StatusPreconditionRequired)
+		http.Error(w, "the header "+TokenHeader+" is missing: send the fencing token of your lease", http.StatusPreconditionRequired)
 		return
 	case len(values) > 1:
 		http.Error(w, "the header "+TokenHeader+" is set more than once", http.StatusBadRequest)
@@ -160,5 +160,5 @@ func refuse(w http.ResponseWriter, err error) {
 		http.Error(w, stale.Error(), http.StatusPreconditionFailed)
 		return
 	}
-	http.Error(w, "the token could not be checked", http.StatusServiceUnavailable)
+	http.Error(w, "the fencing token could not be checked: retry later", http.StatusServiceUnavailable)
 }

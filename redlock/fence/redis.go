@@ -140,7 +140,7 @@ func (r *Redis) Forget(ctx context.Context, resource string) error {
 		return err
 	}
 	if err := r.client.Del(ctx, key).Err(); err != nil {
-		return fmt.Errorf("fence: %q: forgetting the token: %w", resource, err)
+		return fmt.Errorf("fence: %q: deleting the stored token: %w", resource, err)
 	}
 	return nil
 }

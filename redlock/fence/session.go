@@ -36,7 +36,7 @@ const (
 func (c cell) present(ctx context.Context, s Session, token uint64) (outcome, error) {
 	result, err := s.ExecContext(ctx, c.raise, int64(token), c.key, int64(token))
 	if err != nil {
-		return 0, c.fail("raising the token", err)
+		return 0, c.fail("storing the token", err)
 	}
 	rows, err := result.RowsAffected()
 	if err != nil {

@@ -91,8 +91,8 @@ func (t *Table) RegisterIn(ctx context.Context, s Session, resource string, toke
 			}
 		}
 	}
-	return c.fail("raising the token",
-		fmt.Errorf("the row has changed %d times in the meantime: run the transaction again", tries))
+	return c.fail("storing the token",
+		fmt.Errorf("the row was changed concurrently %d times: retry the transaction", tries))
 }
 
 // add inserts the row of a resource, unless it exists by now. It does not register a token.
@@ -159,7 +159,7 @@ func (t *Table) Write(ctx context.Context, resource string, token uint64, write 
 // is gone for good, and no old holder of its lock can still access it. Until then the table keeps one row per resource.
 func (t *Table) Forget(ctx context.Context, resource string) error {
 	if _, err := t.db.ExecContext(ctx, t.forget, resource); err != nil {
-		return fmt.Errorf("fence: %q: forgetting the token: %w", resource, err)
+		return fmt.Errorf("fence: %q: deleting the stored token: %w", resource, err)
 	}
 	return nil
 }

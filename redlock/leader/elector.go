@@ -92,7 +92,7 @@ func (e *Elector) Role() string { return e.role }
 // restart guard.
 func (e *Elector) Run(ctx context.Context, lead func(ctx context.Context, term Term) error) error {
 	if lead == nil {
-		return configError(errors.New("lead is nil: use leader.Idle"))
+		return configError(errors.New("the leader function is nil: pass leader.Idle if the leader has no work of its own"))
 	}
 	if err := checkContext(ctx); err != nil {
 		return err
@@ -158,7 +158,7 @@ func (e *Elector) current() (*activeTerm, <-chan struct{}) {
 func (e *Elector) setCampaignErr(why error) {
 	e.update(func() { e.campaignErr = why })
 	if why != nil {
-		e.campaignNotice.Warn(fmt.Sprintf("leader: this process cannot be elected for %q until somebody fixes the reason; Run goes on trying",
+		e.campaignNotice.Warn(fmt.Sprintf("leader: this process cannot be elected for %q until the error is fixed; Run keeps retrying",
 			e.role), "err", why)
 	}
 }
@@ -169,8 +169,8 @@ func (e *Elector) logWorkFailure(end Ended) {
 	if end.Err == nil || end.Cause != nil || errors.Is(end.Err, ErrPanicked) {
 		return
 	}
-	e.workNotice.Warn(fmt.Sprintf("leader: the work of the leader of %q has failed, so the role is given up; this process goes on "+
-		"campaigning, and will call the work again: correct what the error names", e.role), "err", end.Err)
+	e.workNotice.Warn(fmt.Sprintf("leader: the leader function for %q failed, so this process stepped down; "+
+		"it will campaign again after a backoff", e.role), "err", end.Err)
 }
 
 // Close stops Run and closes all channels returned by Observe. It blocks until any running work has returned and the role
@@ -241,7 +241,7 @@ func (e *Elector) IsLeader(ctx context.Context) error {
 		return fmt.Errorf("%w of %q: %w", ErrNotLeader, e.role, redlock.ErrLost)
 	}
 	if work := t.term.Context(); work.Err() != nil {
-		return fmt.Errorf("%w of %q any more: %w", ErrNotLeader, e.role, context.Cause(work))
+		return fmt.Errorf("%w of %q anymore: %w", ErrNotLeader, e.role, context.Cause(work))
 	}
 	return nil
 }
@@ -271,7 +271,7 @@ func (e *Elector) Healthy(timeout time.Duration) error {
 		return ErrNotRunning
 	case t != nil && !t.endedAt.IsZero():
 		if late := time.Since(t.endedAt); late > timeout {
-			return fmt.Errorf("leader: %q: the work has not returned in %v since its term ended: %w",
+			return fmt.Errorf("leader: the leader function for %q is still running %v after its context was canceled (%w): restart the process",
 				e.role, late.Round(time.Millisecond), context.Cause(t.term.Context()))
 		}
 	}

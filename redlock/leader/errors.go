@@ -13,20 +13,20 @@ var (
 	// ErrNotLeader means that this Elector does not lead now: do not act for the role.
 	ErrNotLeader = errors.New("leader: not the leader")
 	// ErrNoLeader means that the role currently has no leader.
-	ErrNoLeader = errors.New("leader: nobody leads")
+	ErrNoLeader = errors.New("leader: no leader is elected")
 	// ErrResigned is the cause with which a term's context is canceled by Resign or RequestResign.
 	ErrResigned = errors.New("leader: resigned")
 	// ErrUnhealthy is the cause with which a term's context is canceled if the health check fails. It is wrapped with the
 	// check's error.
-	ErrUnhealthy = errors.New("leader: unhealthy")
+	ErrUnhealthy = errors.New("leader: health check failed")
 	// ErrRunning means that Run is already running on this Elector.
-	ErrRunning = errors.New("leader: already running")
+	ErrRunning = errors.New("leader: Run is already running on this Elector")
 	// ErrNotRunning means that Run is not running, so this Elector cannot lead.
-	ErrNotRunning = errors.New("leader: not running")
+	ErrNotRunning = errors.New("leader: Run is not running on this Elector")
 	// ErrClosed means that the Elector was closed.
-	ErrClosed = errors.New("leader: closed")
+	ErrClosed = errors.New("leader: the Elector is closed")
 	// ErrPanicked is the value of [Ended.Err] if the work panicked or exited its goroutine.
-	ErrPanicked = errors.New("leader: the work panicked")
+	ErrPanicked = errors.New("leader: the leader function panicked")
 )
 
 // configError joins errs into a [*redlock.ConfigError]. It returns nil if all errs are nil.

@@ -44,7 +44,7 @@ func (e *Elector) awaitHealth(ctx context.Context) error {
 func (e *Elector) watchHealth(ctx context.Context, t *activeTerm) {
 	for clock.Sleep(ctx, e.cfg.checkEvery) == nil {
 		overdue := time.AfterFunc(e.cfg.checkEvery, func() {
-			t.cancel(fmt.Errorf("%w: the check has not returned in %v", ErrUnhealthy, e.cfg.checkEvery))
+			t.cancel(fmt.Errorf("%w: it did not return within %v", ErrUnhealthy, e.cfg.checkEvery))
 		})
 		err := e.checkHealth(ctx)
 		overdue.Stop()

@@ -83,7 +83,7 @@ func TestTheErrorOfTheWorkIsTold(t *testing.T) {
 				sleep(150 * time.Second)
 			})
 			lines := strings.Count(log.String(), "\n")
-			told := strings.Count(log.String(), `the work of the leader of \"planner\" has failed`) == lines && strings.Contains(log.String(), `err="no such table"`)
+			told := strings.Count(log.String(), `the leader function for \"planner\" failed`) == lines && strings.Contains(log.String(), `err="no such table"`)
 			if lines > 3 || (lines > 0) != tc.told || told != tc.told {
 				t.Errorf("%d lines in 150 s, want one a minute if the work fails:\n%s", lines, log)
 			}

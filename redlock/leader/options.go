@@ -64,13 +64,13 @@ func (c config) validate(role string) error {
 	rule(strings.HasSuffix(role, requestSuffix), "role %q ends in %q, which is reserved for requests to resign",
 		role, requestSuffix)
 	rule(strings.HasPrefix(role, "redlock:"), `role %q begins with "redlock:", which is reserved`, role)
-	rule(slices.Contains(c.lease, redlock.WithShared()), "WithLease has redlock.WithShared, with which every candidate would lead")
+	rule(slices.Contains(c.lease, redlock.WithShared()), "WithLease must not include redlock.WithShared: every candidate would be the leader")
 	rule(c.backoff.initial <= 0, "backoff %v is not positive", c.backoff.initial)
-	rule(c.backoff.limit < c.backoff.initial, "backoff of at most %v is under its beginning of %v", c.backoff.limit, c.backoff.initial)
-	rule(c.poll < MinPoll, "poll every %v is under %v", c.poll, MinPoll)
+	rule(c.backoff.limit < c.backoff.initial, "maximum backoff %v is under the initial backoff %v", c.backoff.limit, c.backoff.initial)
+	rule(c.poll < MinPoll, "poll interval %v is under %v", c.poll, MinPoll)
 	if c.hasCheck {
 		rule(c.check == nil, "the health check is nil")
-		rule(c.checkEvery <= 0, "health check every %v is not positive", c.checkEvery)
+		rule(c.checkEvery <= 0, "health check interval %v is not positive", c.checkEvery)
 	}
 	return configError(errs...)
 }

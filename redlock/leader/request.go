@@ -70,8 +70,8 @@ type resignRequest struct {
 // errors, such as another requester holding the request's lock.
 func (r *resignRequest) logNoQuorum() {
 	if errors.Is(r.lastErr, redlock.ErrNoQuorum) {
-		r.notice.Warn(fmt.Sprintf("leader: the leader of %q cannot be asked to resign; RequestResign goes on trying: "+
-			"check that the lock servers run", r.elector.role), "err", r.lastErr)
+		r.notice.Warn(fmt.Sprintf("leader: the leader of %q cannot be asked to resign; RequestResign keeps retrying: "+
+			"check that the lock servers are reachable", r.elector.role), "err", r.lastErr)
 	}
 }
 

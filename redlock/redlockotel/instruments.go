@@ -25,10 +25,10 @@ func newInstruments(meter metric.Meter, locker *redlock.Locker) instruments {
 	var i instruments
 	var err error
 	i.acquire, err = meter.Float64Histogram("redlock.acquire.duration", metric.WithUnit("s"), seconds,
-		metric.WithDescription("Time from the call until the lock was acquired, or until the call failed."))
+		metric.WithDescription("Time from the call until the lock was acquired or the call failed."))
 	report(err)
 	i.hold, err = meter.Float64Histogram("redlock.hold.duration", metric.WithUnit("s"), seconds,
-		metric.WithDescription("Time for which a lock was held."))
+		metric.WithDescription("Time that a lock was held."))
 	report(err)
 	i.reading, err = newGauges(meter).register(meter, locker)
 	report(err)
@@ -73,14 +73,14 @@ func newGauges(meter metric.Meter) gauges {
 		return made
 	}
 	return gauges{
-		held:        upDown("redlock.lock.held", "{lock}", "Locks that this process holds."),
-		waiting:     upDown("redlock.lock.waiting", "{call}", "Calls that wait for a lock."),
-		lost:        counter("redlock.lock.lost", "{lock}", "Locks that ended without a release: work may have overlapped."),
-		failed:      counter("redlock.attempt.failed", "{attempt}", "Attempts that did not get the lock, by error.type."),
-		renewals:    counter("redlock.renewal", "{renewal}", "Renewals of locks. Failed ones are repeated, and the locks are at risk."),
-		up:          gauge("redlock.node.up", "Whether a lock node answers: 1 or 0."),
-		quarantined: gauge("redlock.node.quarantined", "Whether a lock node may have forgotten locks and does not vote: 1 or 0."),
-		steps:       counter("redlock.node.clock.step", "{step}", "How often the clock of a lock node has jumped, or was found running fast."),
+		held:        upDown("redlock.lock.held", "{lock}", "Locks that this process currently holds."),
+		waiting:     upDown("redlock.lock.waiting", "{call}", "Calls that are currently waiting for a lock."),
+		lost:        counter("redlock.lock.lost", "{lock}", "Locks lost before they were released. Critical sections may have overlapped."),
+		failed:      counter("redlock.attempt.failed", "{attempt}", "Failed attempts to acquire a lock."),
+		renewals:    counter("redlock.renewal", "{renewal}", "Lock renewals. Failed renewals have an error.type, and are retried."),
+		up:          gauge("redlock.node.up", "1 if the lock node responds, else 0."),
+		quarantined: gauge("redlock.node.quarantined", "1 if the lock node grants no locks because it may have lost its data, else 0."),
+		steps:       counter("redlock.node.clock.step", "{step}", "Times that the lock node's clock jumped forward or was found running fast."),
 	}
 }
 

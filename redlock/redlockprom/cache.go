@@ -14,7 +14,7 @@ func (m *Metrics) CacheHooks(cache string, own stampede.Hooks) stampede.Hooks {
 	takeovers, fenced := m.takeovers.WithLabelValues(cache), m.fenced.WithLabelValues(cache)
 	loaded, failed := m.loads.WithLabelValues(cache, "loaded"), m.loads.WithLabelValues(cache, "failed")
 	if own.Error == nil {
-		log := &warnings{about: "the cache " + cache}
+		log := &warnings{about: "stampede: cache " + cache}
 		own.Error = func(e stampede.ErrorEvent) { log.write(e.Op, e.Err) }
 	}
 	return stampede.Hooks{
@@ -42,14 +42,14 @@ type cacheEvents struct {
 
 func newCacheEvents() cacheEvents {
 	return cacheEvents{
-		hits:      count("redlock_cache_hits_total", "Fresh values that were served without waiting.", "cache"),
-		stale:     count("redlock_cache_stale_total", "Expired values that were served.", "cache"),
-		loadWaits: count("redlock_cache_waits_total", "How often this process has waited for another one to load a value.", "cache"),
-		loads:     times("redlock_cache_load_seconds", "Time that the loaders of this process took.", "cache", "outcome"),
-		takeovers: count("redlock_cache_takeovers_total", "Values that this process has loaded because another one had not delivered them.", "cache"),
-		fenced:    count("redlock_cache_fenced_total", "Values that were not stored because they came too late.", "cache"),
+		hits:      count("redlock_cache_hits_total", "Cache hits: fresh values that were served without waiting.", "cache"),
+		stale:     count("redlock_cache_stale_total", "Stale values that were served after their TTL had expired.", "cache"),
+		loadWaits: count("redlock_cache_waits_total", "Cache misses for which this process waited for a load in another process.", "cache"),
+		loads:     times("redlock_cache_load_seconds", "Duration of loader calls in this process.", "cache", "outcome"),
+		takeovers: count("redlock_cache_takeovers_total", "Loads taken over from another process that did not deliver the value.", "cache"),
+		fenced:    count("redlock_cache_fenced_total", "Loaded values not stored because the key was changed or taken over meanwhile.", "cache"),
 		cacheErrors: count("redlock_cache_errors_total",
-			"Operations that failed. Callers may not notice: their values are loaded, but not cached.", "cache", "operation"),
+			"Failed cache operations. Callers may still get a value, which is then not cached.", "cache", "operation"),
 	}
 }
 

@@ -22,9 +22,9 @@ const stuckAfter = time.Minute
 
 // electorGauges are read from an elector.
 var electorGauges = []reading[*leader.Elector]{
-	gauge("redlock_leader", "Whether this process leads. The sum over all processes is 1, or 0 while nobody leads.",
+	gauge("redlock_leader", "1 if this process is the leader, else 0. The sum over all processes is 0 while there is no leader.",
 		func(e *leader.Elector) float64 { return truth(e.IsLeader(context.Background()) == nil) }, "role"),
-	gauge("redlock_leader_healthy", "Whether this process can be elected, and stops its work at the end of a term.",
+	gauge("redlock_leader_healthy", "1 if the elector is running, can be elected, and has no leader function stuck after its term, else 0.",
 		func(e *leader.Elector) float64 { return truth(e.Healthy(stuckAfter) == nil) }, "role"),
 }
 

@@ -23,7 +23,9 @@ func (m *Metrics) AddLocker(locker *redlock.Locker) {
 func (m *Metrics) LockHooks(own redlock.Hooks) redlock.Hooks {
 	if own.Lost == nil {
 		log := &warnings{about: "redlock: a lock"}
-		own.Lost = func(e redlock.LostEvent) { log.say("has ended without a release, so somebody else may have it", e.Err) }
+		own.Lost = func(e redlock.LostEvent) {
+			log.say("was lost before it was released, so another client may hold it", e.Err)
+		}
 	}
 	hooks := own
 	hooks.Acquired = both(func(e redlock.AcquiredEvent) { m.waits.With(m.labels(e.Name)).Observe(e.Waited.Seconds()) }, own.Acquired)
@@ -55,8 +57,8 @@ func newLockEvents(labelled bool) lockEvents {
 		lock = []string{"lock"}
 	}
 	return lockEvents{
-		waits: times("redlock_lock_wait_seconds", "Time from the call until the lock was acquired.", lock...),
-		holds: times("redlock_lock_hold_seconds", "Time for which locks were held, until they were released or lost.", append(lock, "outcome")...),
+		waits: times("redlock_lock_wait_seconds", "Time that successful calls waited to acquire a lock.", lock...),
+		holds: times("redlock_lock_hold_seconds", "Time that locks were held until they were released or lost.", append(lock, "outcome")...),
 	}
 }
 
@@ -64,35 +66,36 @@ func (e lockEvents) vectors() []prometheus.Collector { return []prometheus.Colle
 
 // lockerGauges are read from a Locker.
 var lockerGauges = []reading[redlock.Stats]{
-	gauge("redlock_lock_held", "Locks that this process holds.", func(s redlock.Stats) float64 { return float64(s.Held) }),
-	gauge("redlock_lock_waiting", "Calls that wait for a lock.", func(s redlock.Stats) float64 { return float64(s.Waiting) }),
-	counter("redlock_lock_attempts_total", "Attempts to get a lock from the nodes, successful or not.",
+	gauge("redlock_lock_held", "Locks that this process currently holds.", func(s redlock.Stats) float64 { return float64(s.Held) }),
+	gauge("redlock_lock_waiting", "Calls that are currently waiting for a lock.", func(s redlock.Stats) float64 { return float64(s.Waiting) }),
+	counter("redlock_lock_attempts_total", "Attempts to acquire a lock, successful or not.",
 		func(s redlock.Stats) float64 { return float64(s.Attempts) }),
 	counter("redlock_lock_acquired_total", "Acquired locks.", func(s redlock.Stats) float64 { return float64(s.Acquired) }),
-	counter("redlock_lock_acquired_shared_total", "Acquired locks that were shared leases.",
+	counter("redlock_lock_acquired_shared_total", "Acquired read locks (shared leases).",
 		func(s redlock.Stats) float64 { return float64(s.AcquiredShared) }),
 	counter("redlock_lock_released_total", "Released locks.", func(s redlock.Stats) float64 { return float64(s.Released) }),
-	counter("redlock_lock_lost_total", "Locks that ended without a release: work may have overlapped.",
+	counter("redlock_lock_lost_total", "Locks lost before they were released. Critical sections may have overlapped.",
 		func(s redlock.Stats) float64 { return float64(s.Lost) }),
-	counter("redlock_lock_renewals_total", "Renewals that a majority of the nodes has confirmed.",
+	counter("redlock_lock_renewals_total", "Lock renewals that a quorum of nodes confirmed.",
 		func(s redlock.Stats) float64 { return float64(s.Renewed) }),
-	counter("redlock_lock_renewals_failed_total", "Renewals that failed and were repeated: locks are at risk.",
+	counter("redlock_lock_renewals_failed_total", "Failed lock renewals. They are retried; a lock is lost if they fail until it expires.",
 		func(s redlock.Stats) float64 { return float64(s.RenewalsFailed) }),
 }
 
 // nodeGauges are read for each node.
 var nodeGauges = []reading[redlock.NodeStats]{
-	gauge("redlock_node_up", "Whether a lock node answers.", func(n redlock.NodeStats) float64 { return truth(!n.Down) }, "node"),
-	gauge("redlock_node_quarantined", "Whether a lock node may have forgotten locks and does not vote.",
+	gauge("redlock_node_up", "1 if the lock node responds, else 0.", func(n redlock.NodeStats) float64 { return truth(!n.Down) }, "node"),
+	gauge("redlock_node_quarantined", "1 if the lock node grants no locks because it may have lost its data (quarantine), else 0.",
 		func(n redlock.NodeStats) float64 { return truth(n.Quarantined) }, "node"),
-	counter("redlock_node_clock_steps_total", "How often the clock of a lock node has jumped, or was found running fast.",
+	counter("redlock_node_clock_steps_total", "Times that the lock node's clock jumped forward or was found running fast.",
 		func(n redlock.NodeStats) float64 { return float64(n.Clock.Steps) }, "node"),
 }
 
 // missedDesc describes attempts by the reason why they failed.
 var missedDesc = prometheus.NewDesc("redlock_lock_attempts_failed_total",
-	"Attempts that did not get the lock, by reason: held by somebody, split among several callers, no_quorum if too few nodes answered, "+
-		"slow if their answers came too late, quarantined if too few nodes vote, busy if this process could not ask them in time.", []string{"reason"}, nil)
+	"Failed attempts to acquire a lock, by reason: held (by another client), split (competing clients split the vote), "+
+		"no_quorum (too few nodes replied), slow (replies came too late), quarantined (too few nodes can grant locks), "+
+		"busy (this process is overloaded).", []string{"reason"}, nil)
 
 func (m *Metrics) collectLockers(metrics chan<- prometheus.Metric) {
 	m.mu.Lock()
@@ -124,6 +127,7 @@ func total(lockers []*redlock.Locker) redlock.Stats {
 		sum.Waiting += s.Waiting
 		sum.Attempts += s.Attempts
 		sum.Acquired += s.Acquired
+		sum.AcquiredShared += s.AcquiredShared
 		sum.Released += s.Released
 		sum.Lost += s.Lost
 		sum.Renewed += s.Renewed

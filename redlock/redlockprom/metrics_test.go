@@ -317,8 +317,8 @@ func TestErrorsStayInTheLog(t *testing.T) {
 		tasks.Error(taskqueue.ErrorEvent{Op: "read", Err: failed})
 	}
 	cache.Error(stampede.ErrorEvent{Op: "load", Err: context.Canceled})
-	if text := log.String(); strings.Count(text, "\n") != 2 || !strings.Contains(text, "the cache prices cannot store") ||
-		!strings.Contains(text, "a consumer of the queue mails cannot read") || strings.Contains(text, "secret") {
+	if text := log.String(); strings.Count(text, "\n") != 2 || !strings.Contains(text, "cache prices failed in operation store") ||
+		!strings.Contains(text, "a consumer of queue mails failed in operation read") || strings.Contains(text, "secret") {
 		t.Errorf("the log has:\n%s", text)
 	}
 	want(t, scrape(t, metrics), map[string]string{

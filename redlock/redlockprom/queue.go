@@ -20,14 +20,14 @@ func (m *Metrics) TaskHooks(queue string, own taskqueue.Hooks) taskqueue.Hooks {
 	lost, refused := m.lost.WithLabelValues(queue), m.refused.WithLabelValues(queue)
 	reclaimed, poisoned := m.reclaimed.WithLabelValues(queue), m.poisoned.WithLabelValues(queue)
 	if own.Error == nil {
-		log := &warnings{about: "a consumer of the queue " + queue}
+		log := &warnings{about: "taskqueue: a consumer of queue " + queue}
 		own.Error = func(e taskqueue.ErrorEvent) { log.write(e.Op, e.Err) }
 	}
 	if own.Failed == nil {
-		log := &warnings{about: "a task of the queue " + queue}
+		log := &warnings{about: "taskqueue: a task of queue " + queue}
 		own.Failed = func(e taskqueue.FailedEvent) {
 			if e.Result == taskqueue.DeadLettered {
-				log.say("is now a dead letter, which is not retried: see redlock queue dead "+queue, e.Err)
+				log.say("was moved to the dead-letter queue, and will not be retried: run redlock queue dead "+queue, e.Err)
 			}
 		}
 	}
@@ -58,12 +58,12 @@ type taskEvents struct {
 func newTaskEvents() taskEvents {
 	return taskEvents{
 		tries: times("redlock_queue_task_seconds",
-			"Time that handlers took, by what became of the task: done, retried, dead (a dead letter) or unknown.", "queue", "outcome"),
-		lost:      count("redlock_queue_lost_total", "Tasks that other consumers may have taken over while this one was at work.", "queue"),
-		refused:   count("redlock_queue_refused_total", "Outcomes that came too late, because another consumer had the task.", "queue"),
-		reclaimed: count("redlock_queue_reclaimed_total", "Tasks that this consumer has taken over from silent ones.", "queue"),
-		poisoned:  count("redlock_queue_poisoned_total", "Tasks that became dead letters because their consumers kept dying.", "queue"),
-		taskErrors: count("redlock_queue_errors_total", "Commands of the consumer that failed. They are repeated.",
+			"Duration of handler calls, by outcome: done, retried, dead (dead-lettered) or unknown (task deleted, or reply lost).", "queue", "outcome"),
+		lost:      count("redlock_queue_lost_total", "Running handlers interrupted because their task was canceled or may have been redelivered.", "queue"),
+		refused:   count("redlock_queue_refused_total", "Handler results rejected because the task had been canceled or redelivered.", "queue"),
+		reclaimed: count("redlock_queue_reclaimed_total", "Tasks that this consumer took over from unresponsive consumers.", "queue"),
+		poisoned:  count("redlock_queue_poisoned_total", "Tasks dead-lettered because their consumers kept crashing or stalling.", "queue"),
+		taskErrors: count("redlock_queue_errors_total", "Failed operations of the consumer. They are retried.",
 			"queue", "operation"),
 	}
 }
@@ -82,30 +82,30 @@ func (m *Metrics) AddQueue(queue string, inspector *taskqueue.Inspector) {
 
 // queueGauges are read from the state of a queue.
 var queueGauges = []reading[taskqueue.Stats]{
-	gauge("redlock_queue_entries", "Tasks that wait for a consumer or are being worked on.",
+	gauge("redlock_queue_entries", "Length of the stream: tasks that are waiting or running, or that another group still needs.",
 		func(s taskqueue.Stats) float64 { return float64(s.Entries) }, "queue"),
-	gauge("redlock_queue_in_turn", "Tasks that wait for an earlier task with the same key, once for each group.",
+	gauge("redlock_queue_in_turn", "Tasks waiting for an earlier task with the same ordering key, counted once per consumer group.",
 		func(s taskqueue.Stats) float64 { return float64(s.InTurn) }, "queue"),
-	gauge("redlock_queue_delayed", "Tasks that are due later.", func(s taskqueue.Stats) float64 { return float64(s.Delayed) }, "queue"),
-	gauge("redlock_queue_dead_letters", "Tasks that are not retried any more.",
+	gauge("redlock_queue_delayed", "Delayed tasks and retries that have not been moved to the stream yet.", func(s taskqueue.Stats) float64 { return float64(s.Delayed) }, "queue"),
+	gauge("redlock_queue_dead_letters", "Tasks in the dead-letter queue.",
 		func(s taskqueue.Stats) float64 { return float64(s.Dead) }, "queue"),
-	gauge("redlock_queue_paused", "Whether the queue is paused.", func(s taskqueue.Stats) float64 { return truth(s.Paused) }, "queue"),
+	gauge("redlock_queue_paused", "1 if the queue is paused, else 0.", func(s taskqueue.Stats) float64 { return truth(s.Paused) }, "queue"),
 }
 
 // groupGauges are read for each consumer group.
 var groupGauges = []reading[taskqueue.GroupStats]{
-	gauge("redlock_queue_group_consumers", "Consumers of the group.",
+	gauge("redlock_queue_group_consumers", "Consumers in the consumer group.",
 		func(g taskqueue.GroupStats) float64 { return float64(g.Consumers) }, "queue", "group"),
-	gauge("redlock_queue_group_pending", "Tasks that the group is working on.",
+	gauge("redlock_queue_group_pending", "Tasks delivered to the consumer group and not acknowledged yet.",
 		func(g taskqueue.GroupStats) float64 { return float64(g.Pending) }, "queue", "group"),
-	gauge("redlock_queue_group_unread", "Tasks that no consumer of the group has got yet, or -1 if the server does not know.",
+	gauge("redlock_queue_group_unread", "Tasks not delivered to the consumer group yet (its lag), or -1 if Redis does not report it.",
 		func(g taskqueue.GroupStats) float64 { return float64(g.Unread) }, "queue", "group"),
 }
 
 var (
-	queueUpDesc = prometheus.NewDesc("redlock_queue_up", "Whether the queue's server has told the state of the queue.", []string{"queue"}, nil)
+	queueUpDesc = prometheus.NewDesc("redlock_queue_up", "1 if the scrape could read the queue's state from Redis, else 0.", []string{"queue"}, nil)
 	oldestDesc  = prometheus.NewDesc("redlock_queue_oldest_timestamp_seconds",
-		"Since when the oldest unfinished task has been due, including retries and tasks that wait for their key.", []string{"queue"}, nil)
+		"Unix time at which the oldest unfinished task became due, including retries and ordered tasks. Absent if there is none.", []string{"queue"}, nil)
 )
 
 // queuePatience is how long a scrape waits for the servers of all queues.

@@ -21,7 +21,7 @@ type warnings struct {
 // write tells of a failed operation.
 func (w *warnings) write(operation string, err error) {
 	if !errors.Is(err, context.Canceled) {
-		w.say("cannot "+operation, err)
+		w.say("failed in operation "+operation, err)
 	}
 }
 

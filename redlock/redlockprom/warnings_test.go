@@ -21,9 +21,9 @@ func TestMetricsSilenceNoWarnings(t *testing.T) {
 	m, why := redlockprom.New(), errors.New("out of order")
 	tasks := m.TaskHooks("mail", taskqueue.Hooks{})
 	for sentence, event := range map[string]func(){
-		"a lock has ended without a release":       func() { m.LockHooks(redlock.Hooks{}).Lost(redlock.LostEvent{Name: "job", Err: why}) },
-		"mail is now a dead letter":                func() { tasks.Failed(taskqueue.FailedEvent{Result: taskqueue.DeadLettered, Err: why}) },
-		"a consumer of the queue mail cannot read": func() { tasks.Error(taskqueue.ErrorEvent{Op: "read", Err: why}) },
+		"a lock was lost":                         func() { m.LockHooks(redlock.Hooks{}).Lost(redlock.LostEvent{Name: "job", Err: why}) },
+		"mail was moved to the dead-letter queue": func() { tasks.Failed(taskqueue.FailedEvent{Result: taskqueue.DeadLettered, Err: why}) },
+		"queue mail failed in operation read":     func() { tasks.Error(taskqueue.ErrorEvent{Op: "read", Err: why}) },
 	} {
 		log.Reset()
 		if event(); !strings.Contains(log.String(), sentence) || !strings.Contains(log.String(), why.Error()) {

@@ -413,7 +413,7 @@ func TestBadInput(t *testing.T) {
 		"a wide prefix and a wild jitter": {func() error {
 			_, err := stampede.New[string](s.client(), s.locker(), stampede.WithPrefix("{a}"), stampede.WithJitter(2))
 			return err
-		}, `prefix "{a}" has a brace, which would move the hash tag; jitter 2 is not in [0, 0.9]`},
+		}, `prefix "{a}" has a brace, which would change the Redis Cluster hash tag; jitter 2 is not in [0, 0.9]`},
 		"a codec of another type": {func() error {
 			_, err := stampede.New[int](s.client(), s.locker(), stampede.WithCodec(stampede.Raw[string]()))
 			return err
@@ -428,7 +428,7 @@ func TestBadInput(t *testing.T) {
 			defer ring.Close()
 			_, err := stampede.New[int](ring, s.locker())
 			return err
-		}, "a Ring has no single server"},
+		}, "a Ring client is not supported"},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -48,10 +48,10 @@ type Claim[V any] struct {
 }
 
 // errLoadTimeout is the cause with which a load's context is canceled after the load timeout.
-var errLoadTimeout = fmt.Errorf("stampede: load timeout: %w", context.DeadlineExceeded)
+var errLoadTimeout = fmt.Errorf("stampede: the load took longer than the load timeout (see WithLoadTimeout): %w", context.DeadlineExceeded)
 
 // errClaimEnded is the cause with which the context of a claim is canceled after Set, Fail or Leave.
-var errClaimEnded = fmt.Errorf("stampede: claim has ended: %w", context.Canceled)
+var errClaimEnded = fmt.Errorf("stampede: the claim to load the key was released: %w", context.Canceled)
 
 // newClaim returns a claim that has not been written to the data node yet.
 func (c *Cache[V]) newClaim(ctx context.Context, t task[V], lease *redlock.Lease) *Claim[V] {
@@ -106,7 +106,7 @@ func (cl *Claim[V]) Set(ctx context.Context, v V, ttl time.Duration) error {
 		return cl.Fail(ctx, ctxErr) // Fail releases the claim and returns the same error
 	}
 	if !cl.settled.CompareAndSwap(false, true) {
-		return fmt.Errorf("%w: the claim of %q has already ended", ErrFenced, cl.key)
+		return fmt.Errorf("%w: the claim of %q was already released", ErrFenced, cl.key)
 	}
 	defer cl.release(ctx)
 	payload, err := cl.cache.codec.Marshal(v)

@@ -17,7 +17,7 @@ func (c *Cache[V]) logError(e ErrorEvent) {
 	}
 	remedy := dataNode.Remedy(e.Err)
 	if e.Op == "lock" {
-		remedy = "redlock doctor says what is wrong with them"
+		remedy = "run redlock doctor to diagnose the lock servers"
 	}
 	c.serverWarnings.Warn("stampede: "+consequence+": "+remedy, "op", e.Op, "key", e.Key, "err", notice.WithoutEcho(e.Err))
 }
@@ -26,8 +26,8 @@ func (c *Cache[V]) logError(e ErrorEvent) {
 // if the user has set an Error hook, which receives the error instead.
 func (c *Cache[V]) logStaleServed(key string, err error) {
 	if _, failed := errors.AsType[*LoadError](err); failed && c.logsErrors {
-		c.staleWarnings.Warn("stampede: a value cannot be loaded again, so callers get the old one as long as it may be served: "+
-			"correct what the error names", "key", key, "err", err)
+		c.staleWarnings.Warn("stampede: refreshing a value failed, so callers get the stale value until it expires: "+
+			"fix the loader's error", "key", key, "err", err)
 	}
 }
 
@@ -38,18 +38,18 @@ func (c *Cache[V]) consequenceOf(op string) string {
 	switch op {
 	case "read", "claim":
 		if failClosed {
-			return "the data node cannot be used, so calls fail"
+			return "the cache's Redis server is unavailable, so calls fail"
 		}
-		return "the data node cannot be used, so values are loaded on every call"
+		return "the cache's Redis server is unavailable, so values are loaded on every call"
 	case "store":
-		return "the data node does not store values, so they are loaded on every call"
+		return "the cache's Redis server does not store values, so they are loaded on every call"
 	case "renew", "fail":
-		return "the data node does not keep track of who loads, so values are loaded twice, or late"
+		return "the cache's Redis server cannot record which process is loading, so values may be loaded twice, or late"
 	case "lock":
 		if failClosed {
-			return "too few lock servers answer, so calls fail"
+			return "too few lock servers are available for a quorum, so calls fail"
 		}
-		return "too few lock servers answer, so the data node alone decides who loads a value"
+		return "too few lock servers are available for a quorum, so the cache's Redis server alone decides which process loads a value"
 	}
 	return ""
 }
@@ -62,6 +62,6 @@ func isQuarantine(err error) bool {
 }
 
 var dataNode = notice.DataNode{
-	Rights: "grant its user what the documentation of package stampede lists under Keys",
-	Memory: "raise its maxmemory, or set a maxmemory-policy that evicts keys",
+	Rights: "grant the Redis user the permissions listed in the documentation of stampede.New",
+	Memory: "raise the server's maxmemory, or set a maxmemory-policy that evicts keys",
 }

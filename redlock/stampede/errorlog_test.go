@@ -32,21 +32,21 @@ func TestFaultsAreLogged(t *testing.T) {
 	}{
 		"a wrong password": {
 			func(_ *testing.T, s *testEnv) *redis.Client { return as(s, "nobody", "wrong") },
-			[]string{"values are loaded on every call", "correct user name and password", "WRONGPASS"},
+			[]string{"values are loaded on every call", "correct the user name and password", "WRONGPASS"},
 		},
 		"a missing permission": {
 			func(t *testing.T, s *testEnv) *redis.Client {
 				admin(t, s, "ACL", "SETUSER", "reader", "on", "nopass", "~*", "&*", "+@all", "-set")
 				return as(s, "reader", "any")
 			},
-			[]string{"values are loaded on every call", "lists under Keys", "op=claim"},
+			[]string{"values are loaded on every call", "documentation of stampede.New", "op=claim"},
 		},
 		"full memory": {
 			func(t *testing.T, s *testEnv) *redis.Client {
 				admin(t, s, "CONFIG", "SET", "maxmemory", "1")
 				return s.client()
 			},
-			[]string{"values are loaded on every call", "raise its maxmemory", "OOM"},
+			[]string{"values are loaded on every call", "raise the server's maxmemory", "OOM"},
 		},
 		"a data node that is down": {
 			func(t *testing.T, s *testEnv) *redis.Client {
@@ -55,7 +55,7 @@ func TestFaultsAreLogged(t *testing.T) {
 				t.Cleanup(func() { _ = c.Close() })
 				return c
 			},
-			[]string{"values are loaded on every call", "check that it runs", "connection refused"},
+			[]string{"values are loaded on every call", "check that Redis is running", "connection refused"},
 		},
 		"lock nodes that are down": {
 			func(_ *testing.T, s *testEnv) *redis.Client {
@@ -64,7 +64,7 @@ func TestFaultsAreLogged(t *testing.T) {
 				}
 				return s.client()
 			},
-			[]string{"too few lock servers answer", "the data node alone decides", "redlock doctor"},
+			[]string{"too few lock servers are available", "Redis server alone decides", "redlock doctor"},
 		},
 	}
 	for name, tc := range tests {
@@ -142,7 +142,7 @@ func TestALoadThatFailsBehindAnOldValueIsLogged(t *testing.T) {
 				return log.String() != ""
 			})
 			want(t, c, src, "k", "v")
-			if text := log.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, "callers get the old one") || !strings.Contains(text, "no such table") {
+			if text := log.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, "callers get the stale value") || !strings.Contains(text, "no such table") {
 				t.Errorf("the log is %q, want one line with the loader's error", text)
 			}
 		})
@@ -210,7 +210,7 @@ func TestAClaimThatCannotBeRenewedIsLogged(t *testing.T) {
 		return "v", nil
 	}, stampede.WithLockTTL(time.Second))
 	must(t, err)
-	if text := log.String(); !strings.Contains(text, "does not keep track of who loads") || !strings.Contains(text, "op=renew") {
+	if text := log.String(); !strings.Contains(text, "cannot record which process is loading") || !strings.Contains(text, "op=renew") {
 		t.Errorf("the log is %q, want what it means that the claim is not renewed", text)
 	}
 }

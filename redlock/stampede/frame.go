@@ -45,7 +45,7 @@ const (
 	randomMark = 1 << 63
 )
 
-var errFrame = errors.New("not a value of this package")
+var errFrame = errors.New("the stored value was not written by package stampede")
 
 func (f frame) encode() []byte {
 	out := make([]byte, frameHeader, frameHeader+len(f.payload))

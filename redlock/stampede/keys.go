@@ -24,7 +24,7 @@ func checkKey(key string) error {
 	case len(key) > MaxKeyBytes:
 		return fmt.Errorf("key %.32q... of %d bytes is over %d", key, len(key), MaxKeyBytes)
 	case strings.HasPrefix(key, "}"):
-		return fmt.Errorf("key %q begins with a brace, which would leave it without a hash tag", key)
+		return fmt.Errorf("key %q begins with a brace, which would leave it without a Redis Cluster hash tag", key)
 	}
 	return nil
 }

@@ -45,7 +45,7 @@ func (c *Cache[V]) checkSelfWait(ctx context.Context, key string) error {
 	path := strconv.Quote(key)
 	for l := scopeOf(ctx); l != nil && !l.ended.Load(); l = l.outer {
 		if _, ownKey := slices.BinarySearch(l.keys, key); ownKey && l.cache == any(c) {
-			return configError(fmt.Errorf("the loader of %q waits for its own value: %q needs %s", key, key, path))
+			return configError(fmt.Errorf("deadlock: the loader of %q waits for its own value: %q needs %s", key, key, path))
 		}
 		path = strconv.Quote(l.keys[0]) + ", which needs " + path
 	}

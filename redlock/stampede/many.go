@@ -217,7 +217,7 @@ func (b *batch[V]) loadMembers(members []*member[V]) {
 		case err != nil:
 			m.done <- result[V]{err: err}
 		case !ok:
-			m.done <- result[V]{err: fmt.Errorf("%w: the batch loader returned no %q", ErrNotFound, m.load.Key)}
+			m.done <- result[V]{err: fmt.Errorf("%w: the batch loader returned no value for %q", ErrNotFound, m.load.Key)}
 		default:
 			m.done <- result[V]{value: v}
 		}

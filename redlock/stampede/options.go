@@ -172,7 +172,7 @@ func (c config) validate() error {
 		errs = append(errs, fmt.Errorf("prefix %.32q... of %d bytes is over %d", c.prefix, len(c.prefix), MaxPrefixBytes))
 	}
 	if strings.ContainsAny(c.prefix, "{}") {
-		errs = append(errs, fmt.Errorf("prefix %q has a brace, which would move the hash tag", c.prefix))
+		errs = append(errs, fmt.Errorf("prefix %q has a brace, which would change the Redis Cluster hash tag", c.prefix))
 	}
 	if c.clock == nil {
 		errs = append(errs, errors.New("the clock is nil"))

@@ -230,7 +230,7 @@ func TestTurnsNeedTheRightToAskForGroups(t *testing.T) {
 	await(t, "the time of the task", func() bool { return time.Now().After(stats(t, admin).NextDue) })
 	lead(t, guest, 1)
 	await(t, "a line in the log", func() bool { return log.String() != "" })
-	if text := log.String(); !strings.Contains(text, "grant the user") || !strings.Contains(text, "XINFO") || stats(t, admin).Delayed != 1 {
+	if text := log.String(); !strings.Contains(text, "grant the Redis user") || !strings.Contains(text, "XINFO") || stats(t, admin).Delayed != 1 {
 		t.Errorf("the log is %q, and the stats are %+v", text, stats(t, admin))
 	}
 	must(t, admin.Do(t.Context(), "ACL", "SETUSER", "guest", "+xinfo").Err())
@@ -282,7 +282,7 @@ func TestWithoutTheRightToMoveTasks(t *testing.T) {
 			}
 			await(t, "a line in the log", func() bool { return log.String() != "" })
 			await(t, "the other task", func() bool { return runs.Load() == 1 })
-			if text := log.String(); !strings.Contains(text, "cannot move delayed tasks") || !strings.Contains(text, "grant the user") {
+			if text := log.String(); !strings.Contains(text, "cannot move delayed tasks") || !strings.Contains(text, "grant the Redis user") {
 				t.Errorf("the log is %q", text)
 			}
 			start(t, admin, doNothing)

@@ -48,7 +48,7 @@ func (f *fetcher) checkDuplicateConsumer(now time.Time) {
 	}
 }
 
-var errDuplicateConsumer = errors.New("two live processes have a consumer with the same name, so both may run the same tasks")
+var errDuplicateConsumer = errors.New("another running process uses the same consumer name")
 
 // processKey returns the key that holds the ID of the process that uses this consumer's name.
 func (e *engine) processKey() string {

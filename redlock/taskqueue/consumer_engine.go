@@ -143,7 +143,7 @@ func (e *engine) release(j *job) {
 // consumer stays, and trim.lua removes it later.
 func (e *engine) leaveGroup(ctx context.Context, reachable bool) error {
 	if left := len(e.jobs.ids()); left > 0 {
-		return fmt.Errorf("taskqueue: %q: the server could not be told the outcomes of %d tasks: they will run again", e.queue, left)
+		return fmt.Errorf("taskqueue: %q: the outcomes of %d tasks could not be reported to Redis before shutdown, so the tasks will be redelivered", e.queue, left)
 	}
 	if !reachable {
 		return nil

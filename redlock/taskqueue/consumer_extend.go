@@ -60,7 +60,7 @@ func (e *engine) expiryLoop(alive context.Context) {
 	}
 }
 
-var errNotExtended = errors.New("the server could not be told in time that the task is being worked on")
+var errNotExtended = errors.New("its visibility timeout could not be extended in time")
 
 // loseJob cancels the context of a job whose task was canceled or may have been taken over, and calls Hooks.Lost.
 func (e *engine) loseJob(j *job, err error) {

@@ -298,7 +298,7 @@ func (f *fetcher) reclaimPending(ctx context.Context, room int, holder string) b
 func (f *fetcher) reportReclaimed(reply reclaimReply) {
 	for _, a := range reply.DeadLettered {
 		if f.cfg.hooks.Poisoned == nil {
-			f.log.deadLetter(errors.New("its consumers died each time"), "entry", a.ID)
+			f.log.deadLetter(errors.New("the maximum number of deliveries was reached: each consumer crashed or stalled while it had the task"), "entry", a.ID)
 		}
 		layer.CallHook(f.cfg.hooks.Poisoned, PoisonedEvent{Attempt: a})
 	}

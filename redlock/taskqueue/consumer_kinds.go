@@ -127,7 +127,7 @@ func decodingHandler[T any](c config, queue string, handler Handler[T]) (handleF
 			return err
 		}
 		if isJSON && isSchemaMismatch(&task.Payload, j.field(fieldPayload)) {
-			schemaMismatch.Warn(fmt.Sprintf("taskqueue: tasks of queue %s have none of the fields of %T, so the handler gets an empty one: "+
+			schemaMismatch.Warn(fmt.Sprintf("taskqueue: tasks of queue %s have none of the fields of %T, so the handler gets an empty payload: "+
 				"if the queue has several kinds of tasks, tell them apart with WithKind", queue, task.Payload), "task", j.taskID())
 		}
 		return handler(ctx, task)

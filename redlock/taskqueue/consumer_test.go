@@ -153,9 +153,9 @@ func TestOutcomes(t *testing.T) {
 		"retry at once": {func(context.Context, taskqueue.Task[string]) error { return taskqueue.RetryAfter(0, broken) }, 3, "max_retries", "broken"},
 		"skip, not later": {func(context.Context, taskqueue.Task[string]) error {
 			return errors.Join(taskqueue.Later(time.Hour), taskqueue.Skip(broken))
-		}, 1, "skip", "to be done in 1h0m0s\nbroken"},
+		}, 1, "skip", "the handler postponed the task by 1h0m0s\nbroken"},
 		"a panic":        {func(context.Context, taskqueue.Task[string]) error { panic("boo") }, 3, "max_retries", "the handler panicked: boo"},
-		"the end of all": {func(context.Context, taskqueue.Task[string]) error { runtime.Goexit(); return nil }, 3, "max_retries", "the handler ended its goroutine"},
+		"the end of all": {func(context.Context, taskqueue.Task[string]) error { runtime.Goexit(); return nil }, 3, "max_retries", "the handler called runtime.Goexit"},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -31,10 +31,10 @@ type errorLog struct {
 // consumerImpacts maps an operation of a Consumer to the consequence of its failure, for the log. "drop" is missing, because
 // failing to leave the group does no harm.
 var consumerImpacts = map[string]string{
-	"read":    "the consumer of queue %s gets no tasks",
-	"reclaim": "the consumer of queue %s gets no tasks",
-	"extend":  "the consumer of queue %s cannot keep its tasks, so others may run them again",
-	"settle":  "the consumer of queue %s cannot report what became of its tasks, so they may run again",
+	"read":    "the consumer of queue %s cannot fetch tasks",
+	"reclaim": "the consumer of queue %s cannot fetch tasks",
+	"extend":  "the consumer of queue %s cannot extend the visibility timeout of its tasks, so they may be redelivered",
+	"settle":  "the consumer of queue %s cannot acknowledge its tasks, so they may be redelivered",
 }
 
 // consumerFailed logs a failed command of a Consumer.
@@ -52,19 +52,19 @@ func (l *errorLog) consumerFailed(op string, err error) {
 // unhandledTask logs a task that none of the group's consumers could handle.
 func (l *errorLog) unhandledTask(j *job, err error) {
 	if other, ok := errors.AsType[*kindError](err); ok {
-		l.unhandled.Warn(fmt.Sprintf("taskqueue: tasks of queue %s wait, because no consumer that runs now has a handler for their kind: "+
+		l.unhandled.Warn(fmt.Sprintf("taskqueue: tasks of queue %s are waiting, because no running consumer has a handler for their kind: "+
 			"add one with HandleKind, or run a consumer that has one", l.queue), "kind", other.kind, "task", j.taskID())
 		return
 	}
-	l.unreadable.Warn(fmt.Sprintf("taskqueue: the consumers cannot read tasks of queue %s, so they are tried again later: "+
+	l.unreadable.Warn(fmt.Sprintf("taskqueue: tasks of queue %s cannot be decoded, and will be retried: "+
 		"if they come from a newer version, update the consumers", l.queue), "task", j.taskID(), "err", err)
 }
 
 // deadLetter logs that a task became a dead letter. attrs are the log attributes that identify the task.
 func (l *errorLog) deadLetter(err error, attrs ...any) {
 	l.calls.add(func() {
-		l.dead.Warn(fmt.Sprintf("taskqueue: tasks of queue %s are now dead letters, which are not retried: the command redlock queue dead "+
-			"lists them, and redlock queue requeue gives them another try", l.queue), append(attrs, "err", err)...)
+		l.dead.Warn(fmt.Sprintf("taskqueue: tasks of queue %s were moved to the dead-letter queue, and will not be retried: "+
+			"list them with redlock queue dead, and retry them with redlock queue requeue", l.queue), append(attrs, "err", err)...)
 	})
 }
 
@@ -78,7 +78,7 @@ func (l *errorLog) warn(kind *notice.Notice, impact string, err error) {
 }
 
 var dataNode = notice.DataNode{
-	Rights: "grant the user of the Redis server the command that the error names, on the keys of the queue",
+	Rights: "grant the Redis user the command named in the error, on the queue's keys",
 	Memory: "raise the maxmemory of the Redis server",
 }
 
@@ -86,11 +86,11 @@ var dataNode = notice.DataNode{
 func remedyFor(err error) string {
 	switch {
 	case errors.Is(err, ErrStale):
-		return "a newer leader has acted; if this comes again, give all maintainers of the queue the same role"
+		return "a newer leader has taken over; if this repeats, give all maintainers of the queue the same role"
 	case errors.Is(err, errDuplicateConsumer):
 		return "give each consumer its own name"
 	case isCodecError(err):
-		return "correct what the schedule returns, or its codec"
+		return "fix the task that the schedule returns, or its codec"
 	}
 	return dataNode.Remedy(err)
 }

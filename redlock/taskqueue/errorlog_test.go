@@ -26,7 +26,7 @@ func TestFaultsAreLogged(t *testing.T) {
 			func(t *testing.T) *redis.Client {
 				return client(t, &redis.Options{Addr: newClient(t).Options().Addr, Username: "nobody", Password: "wrong"})
 			},
-			[]string{"correct user name and password", "WRONGPASS"},
+			[]string{"correct the user name and password", "WRONGPASS"},
 		},
 		"a missing permission": {
 			func(t *testing.T) *redis.Client {
@@ -35,7 +35,7 @@ func TestFaultsAreLogged(t *testing.T) {
 				must(t, c.Set(t.Context(), moverKey, "another consumer", 6*time.Second).Err())
 				return client(t, &redis.Options{Addr: c.Options().Addr, Username: "guest", Password: "any"})
 			},
-			[]string{"grant the user of the Redis server the command", "NOPERM"},
+			[]string{"grant the Redis user the command", "NOPERM"},
 		},
 		"a server that is down": {
 			func(t *testing.T) *redis.Client {
@@ -43,14 +43,14 @@ func TestFaultsAreLogged(t *testing.T) {
 				must(t, server.Kill())
 				return client(t, &redis.Options{Addr: server.Addr(), MaxRetries: -1})
 			},
-			[]string{"check that it runs", "connection refused"},
+			[]string{"check that Redis is running", "connection refused"},
 		},
 	}
 	loops := map[string]struct {
 		run  func(t *testing.T, c *redis.Client)
 		want string
 	}{
-		"a Consumer":   {func(t *testing.T, c *redis.Client) { start(t, c, doNothing) }, "the consumer of queue mail gets no tasks"},
+		"a Consumer":   {func(t *testing.T, c *redis.Client) { start(t, c, doNothing) }, "the consumer of queue mail cannot fetch tasks"},
 		"a Maintainer": {func(t *testing.T, c *redis.Client) { lead(t, c, 7) }, "the maintainer of queue mail cannot add tasks that are due"},
 	}
 	for name, tc := range tests {
@@ -89,7 +89,7 @@ func TestDeadLettersAreLogged(t *testing.T) {
 	}{
 		"a failure":                        {0, taskqueue.Hooks{}, "no such address"},
 		"a failure, with a hook":           {0, taskqueue.Hooks{Failed: func(taskqueue.FailedEvent) {}}, ""},
-		"consumers that died":              {5, taskqueue.Hooks{}, "its consumers died each time"},
+		"consumers that died":              {5, taskqueue.Hooks{}, "maximum number of deliveries"},
 		"consumers that died, with a hook": {5, taskqueue.Hooks{Poisoned: func(taskqueue.PoisonedEvent) {}}, ""},
 	}
 	for name, tc := range tests {
@@ -118,8 +118,8 @@ func TestWhatCannotBeToldOfATaskIsLogged(t *testing.T) {
 		denied, want string
 		returns      bool // the handler has returned when the right is missing
 	}{
-		"that it is worked on": {"-xclaim", "the consumer of queue mail cannot keep its tasks, so others may run them again", false},
-		"what became of it":    {"-xack", "the consumer of queue mail cannot report what became of its tasks", true},
+		"that it is worked on": {"-xclaim", "the consumer of queue mail cannot extend the visibility timeout of its tasks", false},
+		"what became of it":    {"-xack", "the consumer of queue mail cannot acknowledge its tasks", true},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {

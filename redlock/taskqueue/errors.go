@@ -13,31 +13,31 @@ import (
 var (
 	// ErrUnknown means that a command was sent but its reply was lost. The server may have executed the command, or may
 	// still do so. Methods that are not safe to repeat say so in their documentation.
-	ErrUnknown = errors.New("taskqueue: unknown whether carried out")
+	ErrUnknown = errors.New("taskqueue: no usable reply from Redis, so the command may or may not have been executed")
 	// ErrSettled means that the entry is no longer pending: it was acknowledged, retried or dead-lettered. If the previous
 	// call returned [ErrUnknown], that call probably settled the entry; otherwise another caller did.
-	ErrSettled = errors.New("taskqueue: already settled")
+	ErrSettled = errors.New("taskqueue: the task was already acknowledged, retried or dead-lettered")
 	// ErrAttemptLost means that the entry was delivered again, so the outcome of this attempt does not count. Stop the work.
 	// ErrAttemptLost is also the cause with which the handler's context is canceled.
-	ErrAttemptLost = errors.New("taskqueue: attempt lost")
+	ErrAttemptLost = errors.New("taskqueue: the task may have been redelivered, so this attempt no longer counts")
 	// ErrDeleted means that the entry was deleted from the stream while a consumer worked on it, so it could be
 	// neither retried nor dead-lettered. It was acknowledged.
-	ErrDeleted = errors.New("taskqueue: entry deleted")
+	ErrDeleted = errors.New("taskqueue: the task was deleted from the stream")
 	// ErrCancelled means that the task was cancelled; see [Inspector.Cancel]. The outcome of the attempt does not count: the
 	// error also matches [ErrAttemptLost]. ErrCancelled is also the cause with which the handler's context is canceled.
 	ErrCancelled error = cancelledError{}
 	// ErrStopping is the cause with which a handler's context is canceled when its Consumer stops and the grace period is
 	// over.
-	ErrStopping = errors.New("taskqueue: the consumer stops")
+	ErrStopping = errors.New("taskqueue: the consumer is shutting down, and its grace period is over")
 	// ErrRunning means that Run was called a second time.
-	ErrRunning = errors.New("taskqueue: already run")
+	ErrRunning = errors.New("taskqueue: Run can be called only once: create a new Consumer")
 	// ErrStale means that a newer leader has acted on the queue, so the caller must stop leading; see [Maintainer].
-	ErrStale = errors.New("taskqueue: a newer leader has acted")
+	ErrStale = errors.New("taskqueue: rejected because a newer leader maintains the queue")
 )
 
 type cancelledError struct{}
 
-func (cancelledError) Error() string { return "taskqueue: the task was cancelled" }
+func (cancelledError) Error() string { return "taskqueue: the task was canceled" }
 
 func (cancelledError) Is(target error) bool { return target == ErrAttemptLost }
 

@@ -43,7 +43,7 @@ func (i *Inspector) findTasks(ctx context.Context, id string) ([]TaskInfo, error
 	}
 	groups, err := i.client.XInfoGroups(ctx, i.names.tasks).Result()
 	if err != nil && !isNoKey(err) {
-		return nil, commandError("look at", i.names.tasks, err)
+		return nil, commandError("inspect", i.names.tasks, err)
 	}
 	tasks := make([]TaskInfo, len(found))
 	for at, m := range found {
@@ -53,7 +53,7 @@ func (i *Inspector) findTasks(ctx context.Context, id string) ([]TaskInfo, error
 				Stream: i.names.tasks, Group: g.Name, Start: m.ID, End: m.ID, Count: 1,
 			}).Result()
 			if err != nil && !isNoGroup(err) {
-				return nil, commandError("look at", i.names.tasks, err)
+				return nil, commandError("inspect", i.names.tasks, err)
 			}
 			if len(pending) > 0 {
 				tasks[at] = tasks[at].with(g.Name, pending[0])

@@ -47,7 +47,7 @@ func makeGroup(ctx context.Context, client redis.UniversalClient, m member) erro
 		return err
 	}
 	if err != nil && !redis.HasErrorPrefix(err, "BUSYGROUP") {
-		return commandError("make a group of", m.stream, err)
+		return commandError("create a consumer group on", m.stream, err)
 	}
 	return nil
 }

@@ -33,7 +33,7 @@ func Queues(ctx context.Context, client redis.UniversalClient, opts ...AdminOpti
 		err = found.scan(ctx, client)
 	}
 	if err != nil {
-		return nil, commandError("look for", found.pattern(), err)
+		return nil, commandError("search for", found.pattern(), err)
 	}
 	return slices.Sorted(maps.Keys(found.names)), nil
 }
@@ -46,7 +46,7 @@ func (i *Inspector) Exists(ctx context.Context) (bool, error) {
 	}
 	n, err := i.client.Exists(ctx, i.names.permanent()...).Result()
 	if err != nil {
-		return false, commandError("look for", i.names.tasks, err)
+		return false, commandError("search for", i.names.tasks, err)
 	}
 	return n > 0, nil
 }

@@ -62,7 +62,7 @@ func (i *Inspector) Stats(ctx context.Context) (Stats, error) {
 		s.Oldest, err = i.oldest(ctx)
 	}
 	if err != nil {
-		return Stats{}, commandError("look at", i.names.tasks, err)
+		return Stats{}, commandError("inspect", i.names.tasks, err)
 	}
 	for at, g := range s.Groups {
 		consumers, err := i.Consumers(ctx, g.Name) // the count of XINFO GROUPS includes pseudo-consumers for canceled tasks

@@ -88,7 +88,7 @@ func (c maintainerConfig) validate() error {
 	for _, s := range c.crons {
 		errs = append(errs, s.validate())
 		if seen[s.name] {
-			errs = append(errs, fmt.Errorf("there are two schedules %q", s.name))
+			errs = append(errs, fmt.Errorf("two schedules have the name %q", s.name))
 		}
 		seen[s.name] = true
 	}
@@ -184,7 +184,7 @@ func (m *Maintainer) Lead(ctx context.Context, term leader.Term) error {
 
 func checkToken(term leader.Term) error {
 	if term.Token == 0 {
-		return errors.New("the term has no token: its lock must not be made with redlock.WithoutToken")
+		return errors.New("the term has no fencing token: remove redlock.WithoutToken from the options of the Elector and its Locker")
 	}
 	return nil
 }
@@ -240,7 +240,7 @@ func (t *maintainerTerm) trim(ctx context.Context) error {
 	if t.cfg.retainFor > 0 {
 		server, err := t.client.Time(ctx).Result()
 		if err != nil {
-			return commandError("ask the time of", t.names.dead, err)
+			return commandError("read the server time for", t.names.dead, err)
 		}
 		oldestDead = fmt.Sprint(server.Add(-t.cfg.retainFor).UnixMilli())
 	}

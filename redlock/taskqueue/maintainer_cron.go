@@ -43,7 +43,7 @@ func WithCron[T any](name string, schedule Schedule, task func(tick time.Time) T
 		c.maintainer.crons = append(c.maintainer.crons, cronTask{name: name, schedule: schedule, bind: func(cfg config) (func(time.Time) (string, error), error) {
 			codec := codecOf[T](cfg.codecs)
 			if task == nil {
-				return nil, errors.New("a schedule has no task")
+				return nil, errors.New("the task function of a schedule is nil")
 			}
 			return func(tick time.Time) (string, error) {
 				data, err := codec.Marshal(task(tick))
@@ -158,7 +158,7 @@ func (t *maintainerTerm) startSchedules(ctx context.Context) error {
 	}
 	if changed := begun[1]; changed > 0 {
 		c := t.cfg.crons[changed-1]
-		c.restarted.Warn(fmt.Sprintf("taskqueue: schedule %s of queue %s has changed since the last leader, so it begins now: if nobody has "+
+		c.restarted.Warn(fmt.Sprintf("taskqueue: schedule %s of queue %s has changed since the last leader, so it restarts from now: if nobody has "+
 			"changed it, the leaders' machines have different time zones", c.name, c.queue))
 	}
 	schedules := make([]*activeSchedule, 0, len(t.cfg.crons))
@@ -204,7 +204,7 @@ func (t *maintainerTerm) restartSchedule(ctx context.Context, c *activeSchedule)
 	if err := t.addTick(ctx, c, "", []any{wrong.UnixMilli()}); err != nil {
 		return err
 	}
-	c.restarted.Warn(fmt.Sprintf("taskqueue: schedule %s of queue %s begins anew: its last run was at %s, which is still to come, so the "+
+	c.restarted.Warn(fmt.Sprintf("taskqueue: schedule %s of queue %s restarts from now: its last run, at %s, is in the future, so the "+
 		"clock of the Redis server was ahead", c.name, c.queue, wrong.UTC().Format(time.DateTime)))
 	return nil
 }
@@ -230,7 +230,7 @@ func (t *maintainerTerm) catchUp(ctx context.Context, c *activeSchedule) error {
 		}
 	}
 	if shouldWarn {
-		c.late.Warn(fmt.Sprintf("taskqueue: schedule %s of queue %s has added %d late runs, as nobody led the queue when they were due: "+
+		c.late.Warn(fmt.Sprintf("taskqueue: schedule %s of queue %s has added %d late runs, because the queue had no leader when they were due: "+
 			"set WithCatchUp(1) if one is enough", c.name, c.queue, len(ticks)))
 	}
 	return nil

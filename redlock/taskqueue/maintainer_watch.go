@@ -30,8 +30,8 @@ func (m *Maintainer) watchLeader(ctx context.Context) {
 		// run OBJECT, there is no warning.
 		idle, err := m.client.ObjectIdleTime(ctx, m.names.fence).Result()
 		if errors.Is(err, redis.Nil) || err == nil && idle >= timeout {
-			warning.Warn(fmt.Sprintf("taskqueue: nobody maintains queue %s on this Redis server, so its schedules do not run: %s leads %q, but "+
-				"works elsewhere; if it belongs to another environment, give the lockers of each their own redlock.WithNamespace",
+			warning.Warn(fmt.Sprintf("taskqueue: queue %s has no maintainer on this Redis server, so its schedules do not run: %s leads %q, "+
+				"but uses another server or queue; if it belongs to another environment, give each environment its own redlock.WithNamespace",
 				m.queue, leader.Holder, leader.Role))
 		}
 	}

@@ -36,7 +36,7 @@ func checkQueueName(queue string) error {
 	case len(queue) > MaxQueueBytes:
 		return fmt.Errorf("queue %.32q... of %d bytes is over %d", queue, len(queue), MaxQueueBytes)
 	case strings.ContainsAny(queue, "{}"):
-		return fmt.Errorf("queue %q has a brace, which would move the hash tag", queue)
+		return fmt.Errorf("queue %q has a brace, which would change the Redis Cluster hash tag", queue)
 	}
 	return nil
 }
@@ -46,7 +46,7 @@ func checkPrefix(prefix string) error {
 	case len(prefix) > MaxPrefixBytes:
 		return fmt.Errorf("prefix %.32q... of %d bytes is over %d", prefix, len(prefix), MaxPrefixBytes)
 	case strings.ContainsAny(prefix, "{}"):
-		return fmt.Errorf("prefix %q has a brace, which would move the hash tag", prefix)
+		return fmt.Errorf("prefix %q has a brace, which would change the Redis Cluster hash tag", prefix)
 	}
 	return nil
 }

@@ -157,13 +157,13 @@ func (c config) validate(queue string) error {
 	}
 	rule(c.concurrency < 1 || c.concurrency > MaxConcurrency, "concurrency %d is not in [1, %d]", c.concurrency, MaxConcurrency)
 	rule(c.prefetch < 0 || c.prefetch > MaxConcurrency, "prefetch %d is not in [0, %d]", c.prefetch, MaxConcurrency)
-	rule(c.maxDeliveries < 1, "maximum of deliveries %d is not positive", c.maxDeliveries)
-	rule(c.backoff.max < c.backoff.first, "backoff of at most %v is under its beginning of %v", c.backoff.max, c.backoff.first)
+	rule(c.maxDeliveries < 1, "maximum number of deliveries %d is not positive", c.maxDeliveries)
+	rule(c.backoff.max < c.backoff.first, "maximum backoff %v is under the initial backoff %v", c.backoff.max, c.backoff.first)
 	return errors.Join(append(errs,
 		checkQueueName(queue), checkPrefix(c.prefix), checkKey("group", c.group), checkKey("name of the consumer", c.name),
-		checkDuration("visibility", c.visibility, MinVisibility), checkDuration("reclaim interval", c.reclaim, MinReclaim),
-		checkDuration("timeout", c.timeout, 0), checkDuration("grace", c.grace, 0),
-		checkDuration("backoff", c.backoff.first, 0), checkNotNegative("maximum of retries", c.maxRetries),
+		checkDuration("visibility timeout", c.visibility, MinVisibility), checkDuration("reclaim interval", c.reclaim, MinReclaim),
+		checkDuration("task timeout", c.timeout, 0), checkDuration("grace period", c.grace, 0),
+		checkDuration("backoff", c.backoff.first, 0), checkNotNegative("maximum number of retries", c.maxRetries),
 		checkNotNegative("limit", c.limit))...)
 }
 

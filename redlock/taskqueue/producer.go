@@ -279,19 +279,19 @@ func (p *Producer[T]) options(ctx context.Context, opts []PublishOption) (publis
 func (o publishConfig) validate() error {
 	errs := []error{checkDuration("delay", o.delay, 0)}
 	if o.hasDedupe {
-		errs = append(errs, checkKey("key", o.key), checkDuration("time of the key", o.ttl, time.Millisecond))
+		errs = append(errs, checkKey("deduplication key", o.key), checkDuration("deduplication TTL", o.ttl, time.Millisecond))
 	}
 	if o.orderKey != nil {
-		errs = append(errs, checkKey("key", *o.orderKey))
+		errs = append(errs, checkKey("ordering key", *o.orderKey))
 	}
 	if o.unique != nil {
 		errs = append(errs, checkKey("uniqueness key", *o.unique))
 	}
 	if o.retries != -1 {
-		errs = append(errs, checkNotNegative("maximum of retries", o.retries))
+		errs = append(errs, checkNotNegative("maximum number of retries", o.retries))
 	}
 	if len(o.headers) > MaxHeaders {
-		errs = append(errs, fmt.Errorf("%d headers are over %d", len(o.headers), MaxHeaders))
+		errs = append(errs, fmt.Errorf("%d headers are over the limit of %d", len(o.headers), MaxHeaders))
 	}
 	for name, value := range o.headers {
 		errs = append(errs, checkKey("header", name), checkPayload(value))

@@ -34,7 +34,7 @@ type promoter struct {
 func (p *promoter) promote(stop, ctx context.Context) (commands int, err error) {
 	head, err := p.client.ZRangeWithScores(ctx, p.names.delayed, 0, 0).Result()
 	if err != nil {
-		return 1, commandError("look at", p.names.delayed, err)
+		return 1, commandError("inspect", p.names.delayed, err)
 	}
 	keyWaiters := len(head) > 0 && head[0].Score < 0
 	if err := p.repairer.step(ctx, p.client, p.names.tasks, keyWaiters); err != nil {

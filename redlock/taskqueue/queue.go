@@ -121,7 +121,7 @@ func (c ConsumeArgs) validate(ctx context.Context) error {
 func (q *Queue) Ack(ctx context.Context, stream, group string, ids ...string) (int64, error) {
 	errs := []error{layer.CheckContext(ctx), checkKey("stream", stream), checkKey("group", group)}
 	if len(ids) == 0 {
-		errs = append(errs, errors.New("there are no ids"))
+		errs = append(errs, errors.New("no IDs were given"))
 	}
 	for _, id := range ids {
 		errs = append(errs, checkID(id))
@@ -172,7 +172,7 @@ func (q *Queue) Retry(ctx context.Context, r RetryArgs) (id string, dead bool, e
 func (r RetryArgs) validate(ctx context.Context) error {
 	return configError(layer.CheckContext(ctx), checkKey("stream", r.Stream), checkID(r.ID), checkPayload(r.Payload),
 		checkKey("retry stream", r.RetryStream), checkKey("dead stream", r.DeadStream),
-		checkNotNegative("retry count", r.RetryCount), checkNotNegative("maximum of retries", r.MaxRetries))
+		checkNotNegative("retry count", r.RetryCount), checkNotNegative("maximum number of retries", r.MaxRetries))
 }
 
 // replyError returns the error for a reply of unexpected type.

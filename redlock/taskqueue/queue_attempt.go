@@ -194,7 +194,7 @@ func (q *Queue) Fail(ctx context.Context, a Attempt, f Failure) (FailResult, err
 func (f Failure) validate(ctx context.Context, a Attempt, sharded bool) error {
 	errs := []error{
 		layer.CheckContext(ctx), a.validate(), checkKey("retry stream", f.RetryStream), checkKey("dead stream", f.DeadStream),
-		checkKey("key of delayed tasks", f.Delayed), checkNotNegative("maximum of retries", f.MaxRetries),
+		checkKey("key of delayed tasks", f.Delayed), checkNotNegative("maximum number of retries", f.MaxRetries),
 		checkDuration("delay", f.Delay, 0),
 	}
 	if sharded {

@@ -63,10 +63,10 @@ func (q *Queue) Reclaim(ctx context.Context, r ReclaimArgs) (ReclaimResult, erro
 func (r ReclaimArgs) validate(ctx context.Context, sharded bool) error {
 	errs := []error{
 		layer.CheckContext(ctx), checkMember(r.Stream, r.Group, r.Consumer), checkKey("dead stream", r.DeadStream),
-		checkDuration("visibility", r.Visibility, time.Millisecond), checkCount("count", r.Count),
+		checkDuration("visibility timeout", r.Visibility, time.Millisecond), checkCount("count", r.Count),
 	}
 	if r.MaxDeliveries < 1 || r.MaxDeliveries > math.MaxInt32 {
-		errs = append(errs, fmt.Errorf("maximum of deliveries %d is not in [1, 2^31)", r.MaxDeliveries))
+		errs = append(errs, fmt.Errorf("maximum number of deliveries %d is not in [1, 2^31)", r.MaxDeliveries))
 	}
 	if sharded {
 		errs = append(errs, redisscript.CheckSlot(r.Stream, r.DeadStream))

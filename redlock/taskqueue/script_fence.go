@@ -41,7 +41,7 @@ func (c fencedClient) runRaw(ctx context.Context, s redisscript.Script, keys []s
 		Script: s, Keys: append([]string{c.names.fence}, keys...), Args: append([]any{token}, args...),
 	})
 	if list, _ := raw.([]any); len(list) > 0 && list[0] == any(int64(-1)) {
-		return nil, fmt.Errorf("%w: token %d, and the newest is %v", ErrStale, c.token, list[1:])
+		return nil, fmt.Errorf("%w: this fencing token is %d, the newest is %v", ErrStale, c.token, list[1:])
 	}
 	return raw, err
 }

@@ -61,7 +61,7 @@ type retryAfterError struct {
 	err   error
 }
 
-func (e *retryAfterError) Error() string { return errorText(e.err, "to be tried again later") }
+func (e *retryAfterError) Error() string { return errorText(e.err, "the handler requested a retry") }
 func (e *retryAfterError) Unwrap() error { return e.err }
 
 // Later returns an error by which a Handler says that the task cannot run yet: for example, another worker holds a resource,
@@ -71,7 +71,9 @@ func Later(d time.Duration) error { return &laterError{max(d, 0)} }
 
 type laterError struct{ after time.Duration }
 
-func (e *laterError) Error() string { return fmt.Sprintf("to be done in %v", e.after) }
+func (e *laterError) Error() string {
+	return fmt.Sprintf("the handler postponed the task by %v", e.after)
+}
 
 func errorText(err error, otherwise string) string {
 	if err == nil {
@@ -91,7 +93,7 @@ type PanicError struct {
 // Error returns the panic's value, without the stack.
 func (e *PanicError) Error() string {
 	if e.Value == nil {
-		return "the handler ended its goroutine"
+		return "the handler called runtime.Goexit"
 	}
 	return fmt.Sprintf("the handler panicked: %v", e.Value)
 }
@@ -99,7 +101,7 @@ func (e *PanicError) Error() string {
 // A decodeError means that this Consumer cannot decode an entry as a task.
 type decodeError struct{ err error }
 
-func (e *decodeError) Error() string { return "cannot be read: " + e.err.Error() }
+func (e *decodeError) Error() string { return "the task cannot be decoded: " + e.err.Error() }
 func (e *decodeError) Unwrap() error { return e.err }
 
 // errNoPayload means that an entry has no payload field, so no version of a consumer can decode it.

@@ -41,7 +41,7 @@ func TestRules(t *testing.T) {
 			return err
 		}, []string{"of 1025 bytes is over 1024", "the group is empty", "the consumer is empty", "count 1001 is not in", "block -1ns is negative"}},
 		"an acknowledgement": {func() error { _, err := q.Ack(ctx, "s", "g", "x"); return err }, []string{`id "x" is not of the form`}},
-		"of nothing":         {func() error { _, err := q.Ack(ctx, "s", "g"); return err }, []string{"there are no ids"}},
+		"of nothing":         {func() error { _, err := q.Ack(ctx, "s", "g"); return err }, []string{"no IDs were given"}},
 		"a retry": {
 			func() error { _, _, err := q.Retry(ctx, taskqueue.RetryArgs{ID: "1-x", RetryCount: -1}); return err },
 			[]string{"the stream is empty", "the retry stream is empty", "the dead stream is empty", `id "1-x"`, "retry count -1"},
@@ -54,11 +54,11 @@ func TestRules(t *testing.T) {
 		"a release":    {func() error { return q.Release(none, attempt) }, []string{"ctx is nil"}},
 		"a failure": {
 			func() error { _, err := q.Fail(ctx, attempt, taskqueue.Failure{Delay: -1, MaxRetries: -1}); return err },
-			[]string{"delay -1ns is under 0s", "maximum of retries -1", "the key of delayed tasks is empty"},
+			[]string{"delay -1ns is under 0s", "maximum number of retries -1", "the key of delayed tasks is empty"},
 		},
 		"a reclaim": {
 			func() error { _, err := q.Reclaim(ctx, taskqueue.ReclaimArgs{}); return err },
-			[]string{"visibility 0s is under 1ms", "count 0", "maximum of deliveries 0", "the dead stream is empty"},
+			[]string{"visibility timeout 0s is under 1ms", "count 0", "maximum number of deliveries 0", "the dead stream is empty"},
 		},
 		"a producer": {
 			func() error { _, err := taskqueue.NewProducer[string](nil, "{", taskqueue.WithPrefix("}")); return err },
@@ -71,7 +71,7 @@ func TestRules(t *testing.T) {
 		"a task": {func() error {
 			_, err := p.Publish(ctx, "p", taskqueue.Delay(-1), taskqueue.Dedupe("", 0), taskqueue.MaxRetries(-2), taskqueue.Header("", "v"))
 			return err
-		}, []string{"delay -1ns", "the key is empty", "time of the key 0s", "maximum of retries -2", "the header is empty"}},
+		}, []string{"delay -1ns", "the deduplication key is empty", "deduplication TTL 0s", "maximum number of retries -2", "the header is empty"}},
 		"many tasks": {func() error {
 			_, err := p.PublishMany(ctx, make([]string, 1001), taskqueue.Delay(1))
 			return err
@@ -83,7 +83,7 @@ func TestRules(t *testing.T) {
 			return err
 		}, []string{
 			"the name of the queue is empty", "the handler is nil", "concurrency 0", "prefetch -1", "the group is empty", "the name of the consumer is empty",
-			"visibility 1ns", "reclaim interval 1ns", "timeout -1ns", "grace -1ns", "maximum of retries -1", "maximum of deliveries 0", "backoff of at most 1ns",
+			"visibility timeout 1ns", "reclaim interval 1ns", "timeout -1ns", "grace period -1ns", "maximum number of retries -1", "maximum number of deliveries 0", "maximum backoff 1ns",
 		}},
 		"the kinds of a consumer": {func() error {
 			_, err := taskqueue.NewConsumer(c, "q", handler, taskqueue.HandleKind("", handler), taskqueue.HandleKind[int]("fax", nil),
@@ -110,11 +110,11 @@ func TestRules(t *testing.T) {
 			return err
 		}, []string{
 			"tick 1ns", "housekeeping interval 1ns", "ticks to catch up -1", "retention -1ns", "retained dead letters -1",
-			"the name of the schedule is empty", "the schedule is nil", "a schedule has no task", `two schedules ""`, "interval 0s is under 1ms",
+			"the name of the schedule is empty", "the schedule is nil", "the task function of a schedule is nil", `two schedules have the name ""`, "interval 0s is under 1ms",
 			`kind "daily" is for schedule "fax", which does not exist`,
 		}},
 		"a maintainer without elector": {func() error { return maintainer(t, c).Run(ctx) }, []string{"the elector is nil"}},
-		"a term without token":         {func() error { return maintainer(t, c).Lead(ctx, leader.Term{}) }, []string{"the term has no token"}},
+		"a term without token":         {func() error { return maintainer(t, c).Lead(ctx, leader.Term{}) }, []string{"the term has no fencing token"}},
 		"dead letters":                 {func() error { _, err := inspector(t, c).Dead(ctx, "x", 0); return err }, []string{`id "x"`, "count 0"}},
 		"requeue":                      {func() error { _, err := inspector(t, c).Requeue(ctx, "x"); return err }, []string{`id "x"`}},
 		"stats":                        {func() error { _, err := inspector(t, c).Stats(none); return err }, []string{"ctx is nil"}},

@@ -21,9 +21,9 @@ type DataNode struct {
 // the error code is not always at the start.
 func (n DataNode) Remedy(err error) string {
 	for _, r := range []struct{ words, remedy string }{
-		{"NOAUTH", "set the password in the options of its client"},
-		{"WRONGPASS", "correct user name and password in the options of its client"},
-		{"invalid password", "correct the password in the options of its client"},
+		{"NOAUTH", "set the password in the options of the Redis client"},
+		{"WRONGPASS", "correct the user name and password in the options of the Redis client"},
+		{"invalid password", "correct the password in the options of the Redis client"},
 		{"WRONGTYPE", "another program uses the key, so set another prefix (WithPrefix)"},
 		{"OOM ", n.Memory},
 	} {
@@ -35,12 +35,12 @@ func (n DataNode) Remedy(err error) string {
 		return n.Rights
 	}
 	if errors.Is(err, redis.ErrClosed) {
-		return "the program has closed its client too early"
+		return "the Redis client is closed, so close it only after everything that uses it"
 	}
 	if errors.Is(err, redis.ErrPoolTimeout) {
-		return "all connections of its client are in use, so set a larger PoolSize"
+		return "all connections of the Redis client are in use, so set a larger PoolSize"
 	}
-	return "check that it runs, and the address and the TLS settings of its client"
+	return "check that Redis is running, and check the client's address and TLS settings"
 }
 
 // IsDenied reports whether err means that the Redis user lacks the permission for a command or for its keys.
