@@ -65,6 +65,8 @@ const (
 	// Busy: too few nodes replied, but there might have been a quorum if this process had not been overloaded; see
 	// [ErrBusy].
 	Busy
+	// Inconclusive: the replies neither show a holder nor rule one out; see [Engine.RuleOut].
+	Inconclusive
 )
 
 // Error describes the reason, followed by the errors of the failed nodes. Nodes with the same cause are listed together.
@@ -88,6 +90,8 @@ func (e *MissError) summary() string {
 		return "another owner holds the lock on a majority of the nodes"
 	case Split:
 		return "no owner holds the lock on a majority of the nodes"
+	case Inconclusive:
+		return "the replies do not show whether the lock is held"
 	case Slow:
 		return fmt.Sprintf("the nodes granted the lock too late, with %v of validity left (use a longer TTL)", e.Left)
 	case Gone:

@@ -44,6 +44,8 @@ type guardMonitor struct {
 // A guardedNode is what the monitor knows about a node.
 type guardedNode struct {
 	state *GuardState
+	// runSeen is when the engine first saw the server process that state describes.
+	runSeen clock.Instant
 	// maxTTL is the largest MaxTTL that the node has reported since it was last seen open. The monitor keeps its own copy,
 	// because a restart can make the node forget the value.
 	maxTTL      time.Duration
@@ -147,6 +149,9 @@ func (p *peer) updateGuardState(s *GuardState) {
 	at := &p.engine.monitor.nodes[p.index]
 	known := at.state != nil && at.state.RunID == s.RunID
 	at.state = s
+	if !known {
+		at.runSeen = p.engine.clock.Now()
+	}
 	if s.Open {
 		at.maxTTL = 0 // start afresh, because an operator may have lowered the node's MaxTTL
 	}
@@ -310,6 +315,13 @@ func (m *guardMonitor) quarantined(node int) bool {
 	return m.nodes[node].quarantined
 }
 
+// sameRunSince reports whether the node has been the same server process since t. Without the restart guard it is always true.
+func (m *guardMonitor) sameRunSince(node int, t clock.Instant) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.rules == nil || !t.Before(m.nodes[node].runSeen)
+}
+
 func (m *guardMonitor) inQuarantine() (n int) {
 	for _, at := range m.nodes {
 		if at.quarantined {
@@ -385,13 +397,18 @@ func (e *Engine) hello(ctx context.Context) ([]guardReport, []Answer, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	return guardReports(answers), answers, nil
+}
+
+// guardReports converts the replies to a Hello.
+func guardReports(answers []Answer) []guardReport {
 	found := make([]guardReport, len(answers))
 	for i, ans := range answers {
 		if ans.Answered() && ans.Guard != nil {
 			found[i] = guardReport{known: true, GuardState: *ans.Guard, now: ans.NodeTime}
 		}
 	}
-	return found, answers, nil
+	return found
 }
 
 // open sends an Open to each node whose decision is due, and returns how many nodes were opened. A node whose state has

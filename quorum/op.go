@@ -71,6 +71,9 @@ type Op struct {
 	// Resumes marks the Inspect and the Extend of [Engine.Resume]. The flag matters only to a [Replicated] node, which
 	// replies Quarantined to these operations during a quarantine, unless StillHeld is set; see [Terms.StillHeld].
 	Resumes, StillHeld bool
+	// Guarded makes an Inspect with a Guard obey the restart guard: a node in quarantine replies Quarantined, and a
+	// [Replicated] node replies only after its replicas have confirmed. Other kinds must not set it.
+	Guarded bool
 	// Opening holds the conditions of an Open.
 	Opening *Opening
 }

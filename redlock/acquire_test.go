@@ -255,13 +255,13 @@ func TestStatus(t *testing.T) {
 		f.nodes[2].Put("job", "other", 0)
 		sleep(time.Second)
 		split, err := l.Status(t.Context(), "job")
-		if err != nil || split.Held {
+		if !errors.Is(err, redlock.ErrNoQuorum) || split.Held {
 			t.Errorf("with two of five nodes: %+v, %v", split, err)
 		}
 		f.nodes[0].Put("job", split.Nodes[3].Holder, 0)
 		f.nodes[2].Wipe()
-		held := mustStatus(t, l)
-		if n := held.Nodes; n[1].Err == nil || n[2].Held || n[3].Remaining != 9*time.Second || n[3].Holder != "me" || n[0].Remaining >= 0 {
+		partial, _ := l.Status(t.Context(), "job")
+		if n := partial.Nodes; n[1].Err == nil || n[2].Held || n[3].Remaining != 9*time.Second || n[3].Holder != "me" || n[0].Remaining >= 0 {
 			t.Errorf("nodes %+v", n)
 		}
 		mustRelease(t, lease)

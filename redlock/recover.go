@@ -27,7 +27,8 @@ import (
 //
 // Errors: [ErrLost] if the lock is not held under this label: it may be free. [*HeldError] if another client holds it.
 // [ErrNoQuorum] or the error of ctx, after which you can call Recover again; no other client gets the lock before the
-// earlier lease would have expired. [*ConfigError], also if there is no label or an empty one. [ErrClosed].
+// earlier lease would have expired. The ErrNoQuorum is a [*QuarantineError] if nodes in quarantine may have forgotten the
+// lease. [*ConfigError], also if there is no label or an empty one. [ErrClosed].
 func (l *Locker) Recover(ctx context.Context, name string, opts ...AcquireOption) (*Lease, error) {
 	c, err := l.begin(ctx, name, opts)
 	if err != nil {
@@ -72,8 +73,8 @@ func (l *Locker) Recover(ctx context.Context, name string, opts ...AcquireOption
 // of the nodes has replied.
 //
 // Errors: [ErrLost] if the lock is not held under this label; [*HeldError] if another client holds it; [ErrNoQuorum], also
-// if a failed Recover has left different leases of this label on the nodes (call Recover again to fix that); [*ConfigError];
-// [ErrClosed]; the error of ctx.
+// if a failed Recover has left different leases of this label on the nodes (call Recover again to fix that), and as a
+// [*QuarantineError] if nodes in quarantine may have forgotten the lease; [*ConfigError]; [ErrClosed]; the error of ctx.
 func (l *Locker) FindTicket(ctx context.Context, name, holder string) (ticket string, left time.Duration, err error) {
 	cfg, err := l.validateCall(ctx, name, []AcquireOption{WithHolder(holder)})
 	if err != nil {
@@ -163,7 +164,7 @@ func (l *Locker) findOwn(
 		return nil, 0, l.fromEngine(name, err)
 	}
 	if own.Outcome() != quorum.Reached {
-		return nil, 0, l.notOwn(name, own, replies)
+		return nil, 0, l.notOwn(ctx, name, cfg, replies)
 	}
 	counts := make(map[string]int)
 	values = make([]string, nodes)
@@ -184,22 +185,27 @@ func (l *Locker) findOwn(
 	return values, left, nil
 }
 
-// notOwn returns the error for a lock that is not known to be held under the caller's label.
-func (l *Locker) notOwn(name string, own quorum.Tally, replies []quorum.NodeAnswer) error {
+// notOwn returns the error for a lock that is not known to be held under the caller's label. It is an ErrLost or a HeldError
+// only if the nodes prove that the caller does not hold the lock.
+func (l *Locker) notOwn(ctx context.Context, name string, cfg *leaseConfig, replies []quorum.NodeAnswer) error {
+	if noQuorum := noQuorumError(replies); noQuorum != nil {
+		return fmt.Errorf("%w for %q: %w", ErrNoQuorum, name, noQuorum)
+	}
+	onlyOwn := func(value string) string {
+		if holderOf(value) != cfg.holder {
+			return ""
+		}
+		return cfg.holder
+	}
+	if err := l.engine.RuleOut(ctx, l.keyOf(name), nodeTimeout(cfg.ttl), replies, onlyOwn); err != nil {
+		return l.fromEngine(name, err)
+	}
 	status := Status{Name: name}
-	var failed []error
 	for _, reply := range replies {
 		status.Nodes = append(status.Nodes, nodeStatus(reply))
-		if reply.Err != nil {
-			failed = append(failed, reply.Err)
-		}
 	}
 	if l.resolveHolder(&status); status.Held {
 		return &HeldError{Name: name, Holder: status.Holder, Shared: status.Shared}
-	}
-	if own.Outcome() == quorum.Undecided {
-		return fmt.Errorf("%w for %q: too few nodes replied to determine the holder; %w",
-			ErrNoQuorum, name, quorum.JoinNodeErrors(failed...))
 	}
 	return fmt.Errorf("%w: %q is not held under this label", ErrLost, name)
 }

@@ -47,8 +47,12 @@ type NodeStatus struct {
 }
 
 // Status queries every node for the holder of the lock called name. Once enough nodes have replied, it waits a few more
-// round trips for the remaining nodes. If too few nodes reply within one node timeout, it returns [ErrNoQuorum] together
-// with the partial status.
+// round trips for the remaining nodes.
+//
+// If Held is false and the error is nil, the lock was not held. Proving that takes a second round trip, because a node in
+// quarantine may have forgotten the lock. Status counts such a node, and a node that does not reply, as if it had the key.
+// If any holder could then have a majority, Status returns [ErrNoQuorum] together with the partial status. The error is a
+// [*QuarantineError] if the end of a quarantine will settle the question.
 func (l *Locker) Status(ctx context.Context, name string) (Status, error) {
 	cfg, err := l.validateCall(ctx, name, nil)
 	if err != nil {
@@ -66,8 +70,18 @@ func (l *Locker) Status(ctx context.Context, name string) (Status, error) {
 	if noQuorum := noQuorumError(replies); noQuorum != nil {
 		return status, fmt.Errorf("%w for %q: %w", ErrNoQuorum, name, noQuorum)
 	}
+	if status.Held {
+		return status, nil
+	}
+	// Values are grouped by label, because an unfinished Recover leaves several values of one holder.
+	if err := l.engine.RuleOut(ctx, l.keyOf(name), nodeTimeout(cfg.ttl), replies, ownerOf); err != nil {
+		return status, l.fromEngine(name, err)
+	}
 	return status, nil
 }
+
+// ownerOf is the [quorum.OwnerFunc] for which every value has an owner, even an empty value of another library.
+func ownerOf(value string) string { return "holder " + holderLabel(value) }
 
 // noQuorumError returns an error that joins the nodes' errors if fewer than a majority of the nodes have replied, otherwise
 // nil.

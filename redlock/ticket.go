@@ -97,6 +97,29 @@ func (l *Locker) Resume(ctx context.Context, ticket string, opts ...AcquireOptio
 	return lease, nil
 }
 
+// LatestToken asks the nodes for the greatest fencing token that has been issued for this lease. The result differs from
+// [Lease.Token] if another process has resumed the lease with a ticket from [Locker.FindTicket] or [Locker.Status], and so
+// got a new token. It may also be greater once the lease is older than twice MaxTTL. It is always less than the token of the
+// next holder. Only programs in which several processes act for one holder, such as package gateway, need LatestToken.
+//
+// ok is false if a majority of the nodes cannot confirm a token: they do not reply, have restarted, or no longer have the
+// lease. Resume the lease with a ticket from FindTicket then, which issues a new token. ok is also false for a lease without a
+// token.
+//
+// Errors: [ErrLost]; [ErrReleased]; [ErrClosed]; the error of ctx.
+func (l *Lease) LatestToken(ctx context.Context) (token uint64, ok bool, err error) {
+	if err := validateContext(ctx); err != nil {
+		return 0, false, err
+	}
+	if err := l.ended(); err != nil {
+		return 0, false, err
+	}
+	if token, err = l.claim.LatestToken(ctx, l.acquired); err != nil {
+		return 0, false, l.locker.fromEngine(l.Name(), err)
+	}
+	return token, token > 0, nil
+}
+
 // WithStillHeld lets [Locker.Resume] continue a lease on a replicated group that is in quarantine after a failover. The caller
 // asserts that the lease has neither been released nor expired.
 //

@@ -25,6 +25,13 @@ var guardChecks = given((*client).forgets, checks{
 		a.want(quorum.Mine, a.raiseTo(1000))
 		a.want(quorum.Mine, a.guarded(a.op(quorum.Release, 0)))
 	},
+	"a guarded inspect is refused in quarantine only": func(a *client) {
+		inspect := a.op(quorum.Inspect, 0)
+		inspect.Guarded = true
+		a.wantClosed(inspect)
+		a.open(quorum.Opening{})
+		a.want(quorum.Free, a.guarded(inspect))
+	},
 	"who asks without a guard is served": func(a *client) {
 		a.want(quorum.Mine, a.op(quorum.Acquire, long))
 	},

@@ -442,7 +442,7 @@ func (r result) isFree(kind quorum.Kind) bool {
 
 // refusal returns the answer for a vote that the server refused.
 func (r result) refusal(op *quorum.Op, now time.Duration) (quorum.Answer, error) {
-	if !op.Kind.Grants() && !op.Resumes {
+	if !op.Kind.Grants() && !op.Resumes && !op.Guarded {
 		return quorum.Answer{}, malformed("not a result of " + op.Kind.String())
 	}
 	if r.what != quarantinedSince {

@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
@@ -173,9 +172,9 @@ func (c *conn) release(o locks.OwnedLock) (bool, error) {
 // if the lock was acquired through a gateway. Knowing the owner is enough to release the lock, so only users with the
 // LOCK.RELEASE permission see these two fields.
 func (c *conn) status(name string) (resp.Value, error) {
-	s, err := c.g.locker.Status(c.g.commandCtx, name)
+	s, err := c.g.locks.Status(c.g.commandCtx, name)
 	if err != nil {
-		return nil, fmt.Errorf("status of %q: %w", name, err)
+		return nil, err
 	}
 	_, mayRelease := c.mayRun("lock.release")
 	reply := append(resp.Map{

@@ -82,8 +82,8 @@ func timeLeft(failed resp.Value) scriptAction {
 	return func(c *conn, r scriptRequest) (resp.Value, error) {
 		var shortest time.Duration
 		for i, name := range r.names {
-			s, err := c.g.locks.Status(c.g.commandCtx, name)
-			if err != nil || !s.Held || s.Holder != locks.LabelOf(r.value) {
+			s, held, err := c.g.locks.StatusFor(c.g.commandCtx, name, locks.LabelOf(r.value))
+			if !held {
 				return failed, err
 			}
 			if left := locks.ClientTTL(s.Remaining); i == 0 || left < shortest {

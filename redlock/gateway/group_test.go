@@ -151,9 +151,9 @@ func TestProveAStaleKeyDoesNotBecomeALock(t *testing.T) {
 	f.endpoint.Switch(stale)
 
 	f.b.expect(t, "GET job", "one")
-	f.b.expect(t, "LOCK.TOKEN job one", inQuarantine)
 	for _, at := range []*groupClient{f.a, f.b} {
 		for _, command := range []string{
+			"LOCK.TOKEN job one", "LOCK.EXTEND job two 100000", "EVAL {redislock: time left} 1 job two", "GET free",
 			"LOCK.ACQUIRE job one 200000", "LOCK.ACQUIRE job one 200000 PERMITS 2", "SET job one XX PX 200000",
 			"EVAL {Symfony: acquire} 1 job now one 200000", "EVAL {redislock: obtain} 1 job one 3 200000",
 			"EVAL {redsync: extend or lock} 1 free one 200000",

@@ -26,8 +26,8 @@ type Leader struct {
 
 // Leader queries the nodes for the current leader. It waits for all nodes, for at most one node timeout.
 //
-// Errors: [ErrNoLeader]; [redlock.ErrNoQuorum] if too few nodes reply; [redlock.ErrClosed]; [*redlock.ConfigError]; the
-// error of ctx.
+// Errors: [ErrNoLeader]; [redlock.ErrNoQuorum] if there may be a leader on nodes that do not reply or are in quarantine;
+// [redlock.ErrClosed]; [*redlock.ConfigError]; the error of ctx.
 func (e *Elector) Leader(ctx context.Context) (Leader, error) {
 	status, err := e.locker.Status(ctx, e.role)
 	if err != nil {

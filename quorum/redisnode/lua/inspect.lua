@@ -3,7 +3,9 @@
 -- Kind       inspect
 -- Key        the lock key
 -- Arguments  value, which may be empty
--- Replies    ms if the key holds the value; FREE if it does not exist; {pttl, holder} if it holds another value
+-- Options    g  refuse in quarantine (also i)
+-- Replies    ms if the key holds the value; FREE if it does not exist; {pttl, holder} if it holds another value; the
+--            refusals of quarantine.lua
 --
 -- See dispatch.lua for the variables and the encoding.
 

@@ -156,15 +156,12 @@ func (m *Manager) cached(name string) *cachedLease {
 	return m.leases[name]
 }
 
-// Status returns who holds a lock. Unlike [redlock.Locker.Status], it reports a lock as free only if no value can be on a
-// majority of the nodes. While that is uncertain it retries, and eventually returns an error.
+// Status returns who holds a lock. It is [redlock.Locker.Status] with retries, because keys of acquisitions and releases in
+// progress can make the result uncertain for a moment.
 func (m *Manager) Status(ctx context.Context, name string) (redlock.Status, error) {
 	began := time.Now()
 	for i := 0; ; i++ {
 		s, err := m.locker.Status(ctx, name)
-		if err == nil && !s.Held && mayBeHeld(s) {
-			err = errSplit
-		}
 		if err == nil {
 			return s, nil
 		}
@@ -172,25 +169,6 @@ func (m *Manager) Status(ctx context.Context, name string) (redlock.Status, erro
 			return s, err
 		}
 	}
-}
-
-// mayBeHeld reports whether some value would have a majority if all nodes that did not reply had that value too.
-func mayBeHeld(s redlock.Status) bool {
-	unreachable, nodes := 0, make(map[string]int) // number of nodes that have each value
-	for _, node := range s.Nodes {
-		switch {
-		case node.Err != nil:
-			unreachable++
-		case node.Held:
-			nodes[node.Value]++
-		}
-	}
-	for _, count := range nodes {
-		if count+unreachable > len(s.Nodes)/2 {
-			return true
-		}
-	}
-	return false
 }
 
 // Remaining returns how long the owner of a lock can still rely on it. Like the PTTL command of Redis, it returns -1 for a

@@ -53,7 +53,7 @@ func (m *Manager) HoldsAll(ctx context.Context, names []string, label string) (b
 		return true, nil
 	}
 	for _, name := range names {
-		if s, err := m.Status(ctx, name); err != nil || !s.Held || s.Holder != label {
+		if _, held, err := m.StatusFor(ctx, name, label); !held {
 			return false, err
 		}
 	}

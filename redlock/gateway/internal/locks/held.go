@@ -10,10 +10,25 @@ import (
 
 // Extend makes the owner's lease last for at least ttl from now, and reports whether the owner holds the lock.
 func (m *Manager) Extend(ctx context.Context, o OwnedLock, ttl time.Duration) (bool, error) {
-	if has, err := m.resolvePermit(ctx, &o); !has {
-		return false, err
+	return m.onPermit(ctx, o, func(o OwnedLock) (bool, error) {
+		return m.renew(ctx, o, ttl, func(*redlock.Lease) error { return nil })
+	})
+}
+
+// StatusFor returns a lock's status, and reports whether the owner with the given label holds the lock. If held is false and
+// the error is nil, the owner certainly does not.
+func (m *Manager) StatusFor(ctx context.Context, name, label string) (s redlock.Status, held bool, err error) {
+	if s, err = m.Status(ctx, name); err != nil || !s.Held {
+		return s, false, err
 	}
-	return m.renew(ctx, o, ttl, func(*redlock.Lease) error { return nil })
+	if s.Holder == label {
+		return s, true, nil
+	}
+	// The other owner's key may be a stale copy on nodes in quarantine.
+	if _, _, err = m.locker.FindTicket(ctx, name, label); notOwner(err) {
+		err = nil
+	}
+	return s, false, err
 }
 
 // renew extends the owner's lease to ttl without changing its value, and then calls finish with the lease. It reports whether
@@ -93,7 +108,7 @@ func (m *Manager) resume(
 		ttl = min(max(left, redlock.MinTTL), m.locker.MaxTTL())
 	}
 	opts = append(opts, redlock.WithHolder(o.Label), redlock.WithTTL(ttl), redlock.WithMinValidity(time.Nanosecond), redlock.WithoutRenewal())
-	if errors.Is(err, redlock.ErrNoQuorum) {
+	if errors.Is(err, redlock.ErrNoQuorum) && !isQuarantine(err) {
 		return m.locker.Recover(ctx, o.Name, opts...)
 	}
 	if err != nil {
@@ -121,9 +136,11 @@ func (m *Manager) Release(ctx context.Context, o OwnedLock, began time.Time) (bo
 	if late() {
 		return false, errSlowLookup
 	}
-	if has, err := m.resolvePermit(ctx, &o); !has {
-		return false, err
-	}
+	return m.onPermit(ctx, o, func(o OwnedLock) (bool, error) { return m.release(ctx, o, late) })
+}
+
+// release is Release for one lock or permit. For late, see [Manager.resume].
+func (m *Manager) release(ctx context.Context, o OwnedLock, late func() bool) (bool, error) {
 	if entry := m.find(o.Name, o.Label); entry != nil && m.detach(entry) {
 		held, err := entry.lease.ReleaseIfHeld(ctx)
 		switch {
@@ -148,24 +165,28 @@ func (m *Manager) Release(ctx context.Context, o OwnedLock, began time.Time) (bo
 	return true, nil
 }
 
-// Token returns the fencing token of the owner's lease, or 0 if the owner does not hold the lock.
+// Token returns the fencing token of the owner's lease, or 0 if the owner does not hold the lock. The result is never less
+// than a token that any gateway has returned to the owner before.
 //
-// Token queries the nodes only if the lease is not cached. An owner that uses several gateways at once may therefore get
-// the token of its previous lease, which is smaller and thus harmless. If the lease is not cached, resuming it issues a
-// new, greater token. Resuming fails while a replicated group is in quarantine, because asking for a token, unlike a
-// renewal, does not assert that the owner still holds the lock.
-func (m *Manager) Token(ctx context.Context, o OwnedLock) (uint64, error) {
-	if has, err := m.resolvePermit(ctx, &o); !has {
-		return 0, err
-	}
-	if entry := m.find(o.Name, o.Label); entry != nil && entry.lease.Valid() {
-		return entry.lease.Token(), nil
-	}
-	lease, err := m.adopt(ctx, o, 0)
-	if lease == nil {
-		return 0, err
-	}
-	return lease.Token(), nil
+// Token always asks the nodes, because another gateway may have issued a greater token for a cached lease. If the lease is
+// not cached, or the nodes cannot confirm its latest token, resuming the lease issues a new token. Resuming fails while a
+// replicated group is in quarantine, because asking for a token, unlike a renewal, does not assert that the owner still holds
+// the lock.
+func (m *Manager) Token(ctx context.Context, o OwnedLock) (token uint64, err error) {
+	_, err = m.onPermit(ctx, o, func(o OwnedLock) (held bool, err error) {
+		if entry := m.find(o.Name, o.Label); entry != nil {
+			token, held, err = entry.lease.LatestToken(ctx)
+			if held || err != nil && !isLostOrReleased(err) {
+				return held, err
+			}
+		}
+		lease, err := m.adopt(ctx, o, 0)
+		if lease != nil {
+			token = lease.Token()
+		}
+		return lease != nil, err
+	})
+	return token, err
 }
 
 // ConnectionEnded stops renewing a lease that was acquired with [Request.Renew], because its connection is gone. closed

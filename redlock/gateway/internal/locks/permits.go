@@ -30,28 +30,34 @@ func (m *Manager) ForEachPermit(permits int, f func(slot int) error) error {
 	return group.Wait()
 }
 
-// resolvePermit sets o.Name to the lock name of the permit that the owner holds. It returns false if the owner holds no
-// permit. For an ordinary lock it leaves o unchanged and returns true.
-func (m *Manager) resolvePermit(ctx context.Context, o *OwnedLock) (has bool, err error) {
+// onPermit calls f with the lock of the permit that the owner holds, and returns f's result: whether the owner holds that lock.
+// It returns false if the owner holds no permit. For an ordinary lock it calls f with o.
+func (m *Manager) onPermit(ctx context.Context, o OwnedLock, f func(permit OwnedLock) (held bool, err error)) (held bool, err error) {
 	if o.Permits <= 1 {
-		return true, nil
+		return f(o)
+	}
+	permit := func(slot int) OwnedLock {
+		p := o
+		p.Name = redlock.PermitName(o.Name, slot)
+		return p
 	}
 	for slot := range o.Permits {
-		if permit := redlock.PermitName(o.Name, slot); m.find(permit, o.Label) != nil {
-			o.Name = permit
-			return true, nil
+		// If f finds the cached permit gone, the owner may have acquired another permit through another gateway.
+		if p := permit(slot); m.find(p.Name, p.Label) != nil {
+			if held, err := f(p); held || err != nil {
+				return held, err
+			}
 		}
 	}
 	errs := make([]error, o.Permits)
 	_ = m.ForEachPermit(o.Permits, func(slot int) error {
-		_, _, errs[slot] = m.locker.FindTicket(ctx, redlock.PermitName(o.Name, slot), o.Label)
+		_, _, errs[slot] = m.locker.FindTicket(ctx, permit(slot).Name, o.Label)
 		return nil
 	})
 	for slot, failed := range errs {
 		switch {
 		case failed == nil:
-			o.Name = redlock.PermitName(o.Name, slot)
-			return true, nil
+			return f(permit(slot))
 		case !notOwner(failed):
 			err = failed
 		}
