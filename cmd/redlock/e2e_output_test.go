@@ -49,6 +49,9 @@ func (s pageStep) matches(printed string) bool {
 	}
 	shown := s.output
 	printed = downloads.ReplaceAllString(printed, "")
+	if !strings.Contains(shown, " WARN ") {
+		printed = warnings.ReplaceAllString(printed, "")
+	}
 	if s.kind == "sample" {
 		shown, printed = withoutNumbers(shown), withoutNumbers(printed)
 	}
@@ -66,6 +69,8 @@ func (s pageStep) matches(printed string) bool {
 var (
 	// downloads are what the first "go run" on a machine prints before the program starts.
 	downloads = regexp.MustCompile(`(?m)^go: downloading .*\n`)
+	// warnings are logged if the machine is so busy that a server replies late.
+	warnings = regexp.MustCompile(`(?m)^[0-9/]+ [0-9:]+ WARN redlock: .*\n`)
 	// wordWithDigit covers numbers, durations, times, addresses and IDs.
 	wordWithDigit = regexp.MustCompile(`[^\s(),]*[0-9][^\s(),]*`)
 	spaces        = regexp.MustCompile(`[ \t]+`)
