@@ -47,7 +47,7 @@ const (
 	metaRights   = "+hmget +hset +hdel on redlock:* (~redlock:*)"
 )
 
-const withoutGuard = ", or turn the guard off with redlock.WithGuard(redlock.GuardOff), which is safe in tests"
+const withoutGuard = ", or disable the guard with redlock.WithGuard(redlock.GuardOff), which is safe in tests"
 
 // needsInfo is the advice if scripts cannot get the server's run_id and uptime from INFO.
 const needsInfo = "use a server that provides the command INFO to scripts as Redis does" + withoutGuard
