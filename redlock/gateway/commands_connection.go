@@ -63,7 +63,7 @@ var connectionCommands = []command{
 	},
 	{
 		name: "multi", arity: 1, flags: "noscript loading stale fast",
-		summary: "Begins a transaction, in which every command is rejected.",
+		summary: "Begins a transaction. Every command in it is rejected, except one that releases or extends a lock after WATCH.",
 		read:    func(*arguments) action { return (*conn).beginTransaction },
 	},
 	{

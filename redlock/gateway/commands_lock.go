@@ -82,10 +82,14 @@ var lockCommands = []command{
 		usage:   "name owner [PERMITS n]",
 		summary: "Returns the fencing token of an owner's lock, or nil if the owner does not have it.",
 		read: func(a *arguments) action {
+			owner := string(a.rest[1])
 			o := a.ownedLock()
 			a.option("PERMITS", func() { o.Permits = a.permits() })
 			return func(c *conn) (resp.Value, error) {
 				token, err := c.g.locks.Token(c.g.commandCtx, o)
+				if token == 0 && err == nil {
+					token, err = c.g.locks.TokenOfValue(c.g.commandCtx, o, owner)
+				}
 				return tokenReply(token), err
 			}
 		},

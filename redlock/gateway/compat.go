@@ -6,13 +6,16 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gateway/internal/locks"
 	"github.com/quorumlock/quorumlock/redlock/gateway/internal/resp"
 )
 
 // take acquires locks for a client of a lock library, and reports whether it succeeded.
 func (c *conn) take(t locks.TakeRequest) (bool, error) {
-	return c.g.locks.Take(c.g.commandCtx, t, c.clientGone)
+	taken, err := c.g.locks.Take(c.g.commandCtx, t, c.clientGone)
+	c.g.locks.RememberValue(t.Names, t.Value)
+	return taken, err
 }
 
 // quickReplyTime is how long the gateway assumes that every client waits for a reply before it times out.
@@ -30,30 +33,26 @@ func (c *conn) clientGone() bool {
 }
 
 // opaqueValuePrefix starts the reply to GET if the gateway does not return the lock's real value. That happens if the client
-// has no permission to see the value, or if an application acquired the lock with package redlock. No owner's value may
-// start with this prefix.
+// has no permission to see the value, if an application acquired the lock with package redlock, or if the gateway knows only
+// the digest of a long value. No owner's value may start with this prefix.
 const opaqueValuePrefix = "redlock:"
 
 // valueOf returns the reply to GET: the value with which the lock was acquired. Knowing the value is enough to release the
 // lock, so a user without the LOCK.RELEASE permission sees only that the lock is held.
-func (c *conn) valueOf(name string) (resp.Value, error) {
-	s, err := c.g.locks.Status(c.g.commandCtx, name)
-	if err != nil {
-		return nil, err
-	}
-	value, viaGateway := locks.OwnerOf(s.Holder)
+func (c *conn) valueOf(s redlock.Status) resp.Value {
+	value, known := c.g.locks.ValueOf(s)
 	_, mayRelease := c.mayRun("lock.release")
 	switch {
 	case !s.Held:
-		return resp.Null{}, nil
+		return resp.Null{}
 	case !mayRelease:
-		return resp.Bulk(opaqueValuePrefix + "held"), nil
+		return resp.Bulk(opaqueValuePrefix + "held")
 	case locks.IsThirdParty(s):
-		return resp.Bulk(s.Holder), nil
-	case !viaGateway:
-		return resp.Bulk(opaqueValuePrefix + s.Holder), nil
+		return resp.Bulk(s.Holder)
+	case !known:
+		return resp.Bulk(opaqueValuePrefix + value)
 	}
-	return resp.Bulk(value), nil
+	return resp.Bulk(value)
 }
 
 // refusalLogTimeout is how long an error reply waits for its log line to be written, so that a person who sees the error
@@ -72,20 +71,10 @@ func (c *conn) logRefusal(why resp.Error) resp.Error {
 	return why
 }
 
-// unsupportedHints maps unsupported commands that lock libraries may send to the advice in the error reply.
-var unsupportedHints = map[string]string{
-	"setnx":      "a lock without an expiry would stay forever if its owner dies. Send SET name value NX PX 30000",
-	"expire":     "a lock whose expiry comes in a second step may never get it. Send SET name value NX PX 30000",
-	"pexpire":    "a lock whose expiry comes in a second step may never get it. Send SET name value NX PX 30000",
-	"subscribe":  "nobody is told of a release. Let the library ask again from time to time",
-	"psubscribe": "nobody is told of a release. Let the library ask again from time to time",
-	"blpop":      "nobody is told of a release. Let the library ask again from time to time",
-}
-
 // unknownCommand returns the error reply for a command that the selected database does not have.
 func (c *conn) unknownCommand(command []byte) resp.Error {
 	text, name := "ERR unknown command "+quoteArg(command), strings.ToLower(string(command))
-	hint := unsupportedHints[name]
+	hint := unsupportedHint(name, c.g.locker.MaxTTL())
 	inOtherDatabase := find(c.g.databases[compatDatabase-c.database], command)
 	switch {
 	case c.database == compatDatabase && (hint != "" || inOtherDatabase != nil):

@@ -13,9 +13,13 @@ type scriptRequest struct {
 	names []string
 	// value identifies the owner of the locks.
 	value string
+	// label is the holder label of that owner.
+	label string
 	ttl   time.Duration
 	// added means that ttl is added to the remaining time instead of replacing it.
 	added bool
+	// mayTake is the flag with which Ruby's redlock allows its script to acquire a free lock.
+	mayTake bool
 }
 
 // A scriptAction is the Go equivalent of a lock library's script. The functions below build scriptActions, and take as
@@ -25,12 +29,34 @@ type scriptAction func(c *conn, r scriptRequest) (resp.Value, error)
 // takeLocks returns an action that acquires the locks. The action also succeeds if the owner already holds all of them.
 func takeLocks(taken, failed resp.Value) scriptAction {
 	return func(c *conn, r scriptRequest) (resp.Value, error) {
-		a := arguments{rest: [][]byte{[]byte(r.value)}}
-		if r.value = a.ownerValue(); a.refusal != "" {
-			return nil, c.logRefusal(a.refusal)
-		}
-		all, err := c.take(locks.TakeRequest{Names: r.names, Value: r.value, TTL: r.ttl, Reentrant: true})
+		all, err := r.take(c, true)
 		return either(all, taken, failed), err
+	}
+}
+
+// takeFreeLocks is the action that acquires the locks only if all of them are free. It replies with their number, or with 0.
+func takeFreeLocks(c *conn, r scriptRequest) (resp.Value, error) {
+	all, err := r.take(c, false)
+	return either(all, resp.Int(len(r.names)), zero), err
+}
+
+// take validates the value and acquires the locks. For reentrant, see [locks.TakeRequest].
+func (r scriptRequest) take(c *conn, reentrant bool) (bool, error) {
+	a := arguments{rest: [][]byte{[]byte(r.value)}}
+	if a.ownerValue(); a.refusal != "" {
+		return false, c.logRefusal(a.refusal)
+	}
+	return c.take(locks.TakeRequest{Names: r.names, Value: r.value, TTL: r.ttl, Reentrant: reentrant})
+}
+
+// takeOrSetLockTTLs returns an action that acquires the locks like takeLocks if the request allows that, and otherwise only
+// extends or shortens them.
+func takeOrSetLockTTLs(done, failed resp.Value) scriptAction {
+	return func(c *conn, r scriptRequest) (resp.Value, error) {
+		if r.mayTake {
+			return takeLocks(done, failed)(c, r)
+		}
+		return setLockTTLs(done, failed)(c, r)
 	}
 }
 
@@ -51,21 +77,33 @@ func renewOrTakeLocks(kept, failed resp.Value) scriptAction {
 // setLockTTLs returns an action that extends or shortens the owner's locks.
 func setLockTTLs(kept, failed resp.Value) scriptAction {
 	return func(c *conn, r scriptRequest) (resp.Value, error) {
-		k := locks.TTLChange{Names: r.names, Label: locks.LabelOf(r.value), TTL: r.ttl, Add: r.added, Renewal: true, Began: c.began}
+		k := locks.TTLChange{Names: r.names, Label: r.label, TTL: r.ttl, Add: r.added, Renewal: true, Began: c.began}
 		all, err := c.g.locks.SetTTL(c.g.commandCtx, k)
+		c.g.locks.RememberValue(r.names, r.value)
 		return either(all, kept, failed), err
 	}
+}
+
+// setAndCountLockTTLs is the action of setLockTTLs that replies with the number of locks, or with 0.
+func setAndCountLockTTLs(c *conn, r scriptRequest) (resp.Value, error) {
+	return setLockTTLs(resp.Int(len(r.names)), zero)(c, r)
+}
+
+// releaseOwnLocks is the action that releases those of the locks that the owner holds, and replies with their number.
+func releaseOwnLocks(c *conn, r scriptRequest) (resp.Value, error) {
+	return countLocks(r.names, func(c *conn, name string) (bool, error) {
+		return c.release(locks.OwnedLock{Name: name, Label: r.label})
+	})(c)
 }
 
 // releaseLocks returns an action that releases the locks if the owner holds all of them. Otherwise the reply depends on the
 // first lock: otherOwner if any owner holds it, and free if no owner does.
 func releaseLocks(released, otherOwner, free resp.Value) scriptAction {
 	return func(c *conn, r scriptRequest) (resp.Value, error) {
-		label := locks.LabelOf(r.value)
-		all, err := c.g.locks.HoldsAll(c.g.commandCtx, r.names, label)
+		all, err := c.g.locks.HoldsAll(c.g.commandCtx, r.names, r.label)
 		for _, name := range r.names {
 			if all && err == nil {
-				all, err = c.release(locks.OwnedLock{Name: name, Label: label})
+				all, err = c.release(locks.OwnedLock{Name: name, Label: r.label})
 			}
 		}
 		if all || err != nil || otherOwner == free {
@@ -82,7 +120,7 @@ func timeLeft(failed resp.Value) scriptAction {
 	return func(c *conn, r scriptRequest) (resp.Value, error) {
 		var shortest time.Duration
 		for i, name := range r.names {
-			s, held, err := c.g.locks.StatusFor(c.g.commandCtx, name, locks.LabelOf(r.value))
+			s, held, err := c.g.locks.StatusFor(c.g.commandCtx, name, r.label)
 			if !held {
 				return failed, err
 			}
@@ -92,6 +130,12 @@ func timeLeft(failed resp.Value) scriptAction {
 		}
 		return resp.Int(shortest.Milliseconds()), nil
 	}
+}
+
+// valueAndTimeLeft is the action that replies with what GET and PTTL would reply for the first lock, from a single lookup.
+func valueAndTimeLeft(c *conn, r scriptRequest) (resp.Value, error) {
+	s, err := c.g.locks.Status(c.g.commandCtx, r.names[0])
+	return resp.Array{c.valueOf(s), ttlReply(s, time.Millisecond)}, err
 }
 
 // hasLocks returns an action that reports whether the owner holds all of the locks.

@@ -1,6 +1,8 @@
 package gateway
 
 import (
+	"bytes"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,7 +18,7 @@ const compatDatabase = 1
 
 // compatCommands are the commands of compatDatabase, by name.
 var compatCommands = func() map[string]*command {
-	all := byName(map[string][]command{"lock": compatLockCommands})
+	all := byName(map[string][]command{"lock": slices.Concat(compatLockCommands, watchCommands)})
 	for name, cmd := range commands {
 		if cmd.group == "lock" || cmd.group == "connection" || cmd.group == "server" {
 			all[name] = cmd
@@ -31,27 +33,28 @@ var compatLockCommands = []command{
 		usage:   "name value NX | XX PX ms | EX s",
 		summary: "Takes a lock for the owner of the value: OK, or nil if somebody has it. With XX it changes how long a lock lasts.",
 		read: func(a *arguments) action {
-			t := locks.TakeRequest{Names: []string{a.lockName()}, Value: a.ownerValue()}
-			exists := ""
+			t := locks.TakeRequest{Names: []string{a.libraryLockName()}, Value: a.ownerValue()}
+			exists, remedy := "", setExpiryRemedy(t.Names[0], t.Value)
 			for word := range a.keywords() {
 				switch {
 				case word == "PX" && t.TTL == 0:
-					t.TTL = a.expiry(time.Millisecond)
+					t.TTL = a.expiry(time.Millisecond, remedy)
 				case word == "EX" && t.TTL == 0:
-					t.TTL = a.expiry(time.Second)
+					t.TTL = a.expiry(time.Second, remedy)
 				case (word == "NX" || word == "XX") && exists == "":
 					exists = word
 				default:
-					a.refusef("ERR syntax error: database 1 has only locks, and SET takes one by NX and PX or EX, not by %s", quoteArg([]byte(word)))
+					a.refusef("ERR syntax error: database 1 has only locks, and its SET accepts one of NX and XX and one of PX and EX, but not %s", quoteArg([]byte(word)))
 				}
 			}
 			switch {
 			case exists == "":
-				a.refuse("ERR SET without NX would take a lock from its owner: database 1 has only locks, so add NX, or keep data in another Redis server")
+				a.refuse("ERR SET without NX would overwrite a held lock: database 1 has only locks, so add NX, or keep other data in a Redis server")
 			case t.TTL == 0:
-				a.refuse("ERR a lock without an expiry would stay forever if its owner dies: add one, such as PX 30000, or timeout=30 in redis-py")
+				a.refusef("ERR a lock without an expiry would never be released if its holder crashed: add one, such as %s", locks.ExampleExpiry(a.maxTTL))
 			case exists == "XX":
 				return func(c *conn) (resp.Value, error) {
+					defer c.g.locks.RememberValue(t.Names, t.Value)
 					return okIf(c.g.locks.SetTTLAnyOwner(c.g.commandCtx, t.Names[0], t.TTL, c.began))
 				}
 			}
@@ -64,7 +67,10 @@ var compatLockCommands = []command{
 		summary: "Returns the value with which a lock was taken, or nil if it is free.",
 		read: func(a *arguments) action {
 			name := a.lockName()
-			return func(c *conn) (resp.Value, error) { return c.valueOf(name) }
+			return func(c *conn) (resp.Value, error) {
+				s, err := c.g.locks.Status(c.g.commandCtx, name)
+				return c.valueOf(s), err
+			}
 		},
 	},
 	{
@@ -82,11 +88,13 @@ var compatLockCommands = []command{
 		name: "del", arity: -2, key: 1, onlyKeys: true, flags: "write", requires: "lock.release", skipIfAbandoned: true,
 		usage:   "name [name ...]",
 		summary: "Releases locks that were taken through a gateway, whoever has them, and returns how many there were.",
-		read: func(a *arguments) action {
-			return countLocks(a.lockNames(len(a.rest)), func(c *conn, name string) (bool, error) {
-				return c.g.locks.ReleaseAnyOwner(c.g.commandCtx, name, c.began)
-			})
-		},
+		read:    readDelete,
+	},
+	{
+		name: "unlink", arity: -2, key: 1, onlyKeys: true, flags: "write", requires: "lock.release", skipIfAbandoned: true,
+		usage:   "name [name ...]",
+		summary: "Releases locks like DEL.",
+		read:    readDelete,
 	},
 	{
 		name: "pttl", arity: 2, key: 1, flags: "readonly", requires: "lock.status",
@@ -181,18 +189,39 @@ func countLocks(names []string, test func(c *conn, name string) (bool, error)) a
 	}
 }
 
+// readDelete is the command.read function of DEL and UNLINK.
+func readDelete(a *arguments) action {
+	return countLocks(a.lockNames(len(a.rest)), func(c *conn, name string) (bool, error) {
+		return c.g.locks.ReleaseAnyOwner(c.g.commandCtx, name, c.began)
+	})
+}
+
 // readTTLCommand returns the command.read function of PTTL or TTL, which reply in the given unit.
 func readTTLCommand(unit time.Duration) func(a *arguments) action {
 	return func(a *arguments) action {
 		name := a.lockName()
 		return func(c *conn) (resp.Value, error) {
-			left, err := c.g.locks.Remaining(c.g.commandCtx, name)
-			if left > 0 {
-				return resp.Int((left + unit/2) / unit), err // rounded, as Redis does
-			}
-			return resp.Int(left), err
+			s, err := c.g.locks.Status(c.g.commandCtx, name)
+			return ttlReply(s, unit), err
 		}
 	}
+}
+
+// ttlReply returns the reply to PTTL or TTL for a lock, in the given unit.
+func ttlReply(s redlock.Status, unit time.Duration) resp.Int {
+	left := locks.RemainingOf(s)
+	if left > 0 {
+		return resp.Int((left + unit/2) / unit) // rounded, as Redis does
+	}
+	return resp.Int(left)
+}
+
+// libraryLockName is lockName with advice for RedLock.net, whose names start with a reserved prefix by default.
+func (a *arguments) libraryLockName() string {
+	if bytes.HasPrefix(a.rest[0], []byte("redlock:")) {
+		a.refuse("ERR names that begin with 'redlock:' are reserved: choose another prefix, in RedLock.net with RedisKeyFormat")
+	}
+	return a.lockName()
 }
 
 func (a *arguments) lockNames(count int) []string {
@@ -217,28 +246,23 @@ func (a *arguments) scriptArguments() (names []string, args [][]byte) {
 	return names, args
 }
 
-// ownerValue reads the value with which a lock is acquired. GET must return the value unchanged at every gateway, so
-// ownerValue rejects a value that the nodes could store only as a digest (see [locks.FitsInLabel]).
+// ownerValue reads the value with which a lock is acquired.
 func (a *arguments) ownerValue() string {
-	value := a.text("value", locks.MaxOwnerBytes)
-	switch {
-	case a.refusal != "":
-	case !locks.FitsInLabel(value):
-		a.refuse("ERR the value of a lock must be text without control characters: use letters and digits")
-	case strings.HasPrefix(value, opaqueValuePrefix):
+	value := a.text("value", locks.MaxValueBytes)
+	if strings.HasPrefix(value, opaqueValuePrefix) {
 		a.refusef("ERR values that begin with '%s' are reserved", opaqueValuePrefix)
 	}
 	return value
 }
 
-// expiry reads a lock's TTL, given in unit.
-func (a *arguments) expiry(unit time.Duration) time.Duration {
+// expiry reads a lock's TTL, given in unit. remedy is the advice for a TTL that is too long.
+func (a *arguments) expiry(unit time.Duration, remedy string) time.Duration {
 	n, valid := integer(a.next())
 	if !valid {
 		a.refuse(errNumber)
 		return 0
 	}
-	ttl, refusal := locks.ExpiryOf(n, unit, a.maxTTL)
+	ttl, refusal := locks.ExpiryOf(n, unit, a.maxTTL, remedy)
 	if refusal != "" {
 		a.refuse(refusal)
 	}

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"crypto/sha1" //nolint:gosec // Redis identifies scripts by their SHA-1
 	"encoding/hex"
 	"fmt"
@@ -19,9 +20,15 @@ type compatScript struct {
 	name string
 	// requires is the command whose permission a user needs to run the script.
 	requires string
-	// args describes the script's arguments (ARGV), one word each: "value" is the owner's value, "ttl" a TTL in
-	// milliseconds, and "-" is ignored. "keep" is a flag: "0" adds the TTL to the remaining time, anything else replaces
-	// the remaining time.
+	// args describes the script's arguments (ARGV), one word each:
+	//
+	//	value    the owner's value
+	//	ttl      a TTL in milliseconds
+	//	seconds  a TTL in seconds
+	//	keep     "0" adds the TTL to the remaining time, anything else replaces the remaining time
+	//	take     "yes" lets the script acquire a free lock
+	//	name     the lock's name once more; the script uses this argument instead of its key
+	//	-        ignored
 	args string
 	do   scriptAction
 }
@@ -31,25 +38,47 @@ func (s *compatScript) run(c *conn, names []string, args [][]byte) (resp.Value, 
 	if refusal, ok := c.mayRun(s.requires); !ok {
 		return nil, refusal
 	}
-	kinds := strings.Fields(s.args)
-	if len(names) == 0 || len(args) != len(kinds) {
-		return nil, resp.Error(fmt.Sprintf("ERR this script is for locks with %d arguments, and got %d names and %d arguments", len(kinds), len(names), len(args)))
+	r, refusal := s.parse(names, args, c.g.locker.MaxTTL())
+	if refusal != "" {
+		return nil, c.logRefusal(refusal)
 	}
-	r := scriptRequest{names: names}
-	for i, kind := range kinds {
-		switch kind {
-		case "value":
-			r.value = string(args[i])
-		case "keep":
-			r.added = string(args[i]) == "0"
-		case "ttl":
-			a := arguments{rest: args[i:], maxTTL: c.g.locker.MaxTTL()}
-			if r.ttl = a.expiry(time.Millisecond); a.refusal != "" {
-				return nil, c.logRefusal(a.refusal)
-			}
-		}
+	var err error
+	if r.label, err = c.g.locks.FindLabel(c.g.commandCtx, names[0], r.value); err != nil {
+		return nil, err
 	}
 	return s.do(c, r)
+}
+
+// parse reads the script's arguments. If they are invalid, refusal is the error reply.
+func (s *compatScript) parse(names []string, args [][]byte, maxTTL time.Duration) (r scriptRequest, refusal resp.Error) {
+	a, kinds := arguments{rest: args, maxTTL: maxTTL}, strings.Fields(s.args)
+	if len(names) == 0 || len(args) != len(kinds) {
+		a.refusef("ERR this script is for locks with %d arguments, and got %d names and %d arguments", len(kinds), len(names), len(args))
+		return r, a.refusal
+	}
+	r.names = names
+	remedy := cmp.Or(scriptExpiryRemedies[s.name], shortenExpiry)
+	for _, kind := range kinds {
+		switch kind {
+		case "value":
+			r.value = string(a.next())
+		case "ttl":
+			r.ttl = a.expiry(time.Millisecond, remedy)
+		case "seconds":
+			r.ttl = a.expiry(time.Second, remedy)
+		case "keep":
+			r.added = string(a.next()) == "0"
+		case "take":
+			r.mayTake = string(a.next()) == "yes"
+		case "name":
+			if name := a.next(); len(names) > 1 || string(name) != names[0] { // only keys are checked against the user's patterns
+				a.refusef("ERR this script acts on the lock %s, which must be its only key", quoteArg(name))
+			}
+		default:
+			a.next()
+		}
+	}
+	return r, a.refusal
 }
 
 // loadedScripts is the script cache for EVALSHA: the recognized scripts that clients have sent, by the SHA-1 of their text.
@@ -77,11 +106,11 @@ func (l *loadedScripts) load(text []byte) (known *compatScript, sum string, refu
 		return known, sum, ""
 	}
 	if len(text) > maxScript {
-		return nil, "", resp.Error(fmt.Sprintf("ERR a script of %d bytes is none of a known lock library", len(text)))
+		return nil, "", resp.Error(fmt.Sprintf("ERR unknown script: no supported lock library has a script of %d bytes", len(text)))
 	}
 	normalSum := script.Sum(string(text))
 	if known = compatScripts[normalSum]; known == nil {
-		return nil, "", resp.Error("ERR database 1 has only locks, and knows only the scripts of some lock libraries. To have this one added, report the library, its version and this number: " + normalSum)
+		return nil, "", resp.Error("ERR unknown script: the gateway does not run Lua, and recognizes only the scripts of supported lock libraries. To have this script added, report the library, its version and this fingerprint: " + normalSum)
 	}
 	l.remember(sum, known)
 	return known, sum, ""

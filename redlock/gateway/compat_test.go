@@ -3,6 +3,7 @@ package gateway_test
 import (
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -33,11 +34,25 @@ func (l *rawConn) ask(s *testGateway, command string) string {
 		args = strings.Fields(command)
 	}
 	l.send(bulk(args...))
+	return l.reply()
+}
+
+// reply reads a reply and returns it on one line. The elements of an array are in brackets.
+func (l *rawConn) reply() string {
+	l.Helper()
 	switch reply := l.read(); {
-	case reply == "$-1":
+	case reply == "$-1", reply == "*-1":
 		return "nil"
 	case strings.HasPrefix(reply, "$"):
 		return l.read()
+	case strings.HasPrefix(reply, "*"):
+		count, err := strconv.Atoi(reply[1:])
+		must(l.TB, err)
+		elements := make([]string, count)
+		for i := range elements {
+			elements[i] = l.reply()
+		}
+		return fmt.Sprint(elements)
 	default:
 		return reply
 	}
@@ -217,7 +232,8 @@ func TestLibraryLocksWithoutAMajority(t *testing.T) {
 			"SET job two NX PX 30000", "SET free two NX PX 30000", "GET job", "GET free", "EXISTS job", "PTTL job", "DEL job",
 			"SET job one XX PX 1000", "EVAL {redis-py: extend} 1 job one 1000 0", "EVAL {redis-py: release} 1 job one",
 			"EVAL {redis-py: release} 1 free one", "EVAL {redsync: unlock} 1 job two", "EVAL {redislock: obtain} 2 job free one 3 1000",
-			"EVAL {redislock: time left} 1 job one",
+			"EVAL {redislock: time left} 1 job one", "EVAL {node-redlock: acquire} 1 free one 1000", "EVAL {node-redlock: release} 1 job one",
+			"EVAL {redlock-rb: time left} 1 free", "EVAL {rslock: extend} 1 job \xff 1000", "WATCH job",
 		} {
 			began := time.Now()
 			if got := l.ask(s, command); !strings.HasPrefix(got, "-NOQUORUM ") {
@@ -276,41 +292,40 @@ func TestAClientThatHasLeftKeepsNoLock(t *testing.T) {
 func TestDatabase1HasOnlyLocks(t *testing.T) {
 	const (
 		only     = ": database 1 has only locks. Use database 0"
-		noExpiry = "-ERR a lock without an expiry would stay forever if its owner dies: add one, such as PX 30000, or timeout=30 in redis-py"
-		options  = "-ERR syntax error: database 1 has only locks, and SET takes one by NX and PX or EX, not by "
+		noExpiry = "-ERR a lock without an expiry would never be released if its holder crashed: add one, such as PX 30000, or timeout=30 in redis-py"
+		options  = "-ERR syntax error: database 1 has only locks, and its SET accepts one of NX and XX and one of PX and EX, but not "
 	)
 	tests := map[string]string{
-		"SET job one NX":                                      noExpiry,
-		"SET job one":                                         "-ERR SET without NX would take a lock from its owner: database 1 has only locks, so add NX, or keep data in another Redis server",
-		"SET job one PX 1000":                                 "-ERR SET without NX would take a lock from its owner: database 1 has only locks, so add NX, or keep data in another Redis server",
-		"SET job one NX PX 1000 GET":                          options + "'GET'",
-		"SET job one NX PX 1000 XX":                           options + "'XX'",
-		"SET job one NX KEEPTTL":                              options + "'KEEPTTL'",
-		"SET job one IFEQ two":                                options + "'IFEQ'",
-		"SET job one NX PX 0":                                 "-ERR invalid expire time 0: a lock needs a positive one, such as PX 30000, or timeout=30 in redis-py",
-		"SET job one NX EX 600":                               "-ERR an expiry of 600s is over 9m48s: choose a shorter one, or start the gateway with a --max-ttl over 10m0s",
-		"SET job one NX EX 9223372036854775807":               "-ERR an expiry of 9223372036854775807s is over 9m48s: choose a shorter one, or start the gateway with a --max-ttl over 10m0s",
-		"SET job one NX PX soon":                              "-ERR value is not an integer or out of range",
-		"SET redlock:meta one NX PX 1000":                     "-ERR names that begin with 'redlock:' are reserved",
-		"SET job redlock:web-1 NX PX 1000":                    "-ERR values that begin with 'redlock:' are reserved",
-		"SET job sha256:x NX PX 1000":                         "-ERR the value of a lock must be text without control characters: use letters and digits",
-		"SET job " + strings.Repeat("x", 126) + " NX PX 1000": "-ERR value of 126 bytes is over 125",
-		"SETNX job one":                                       "-ERR unknown command 'SETNX': a lock without an expiry would stay forever if its owner dies. Send SET name value NX PX 30000",
-		"PEXPIRE job 1000":                                    "-ERR unknown command 'PEXPIRE': a lock whose expiry comes in a second step may never get it. Send SET name value NX PX 30000",
-		"SUBSCRIBE job":                                       "-ERR unknown command 'SUBSCRIBE': nobody is told of a release. Let the library ask again from time to time",
-		"XADD s * a b":                                        "-ERR unknown command 'XADD'" + only,
-		"CACHE.GET job":                                       "-ERR unknown command 'CACHE.GET'" + only,
-		"TYPE job":                                            "-ERR unknown command 'TYPE'" + only,
-		"KEYS *":                                              "-ERR unknown command 'KEYS'",
-		"GET job":                                             "nil",
-		"DEL job":                                             ":0",
-		"EXISTS job":                                          ":0",
+		"SET job one NX":                                       noExpiry,
+		"SET job one":                                          "-ERR SET without NX would overwrite a held lock: database 1 has only locks, so add NX, or keep other data in a Redis server",
+		"SET job one PX 1000":                                  "-ERR SET without NX would overwrite a held lock: database 1 has only locks, so add NX, or keep other data in a Redis server",
+		"SET job one NX PX 1000 GET":                           options + "'GET'",
+		"SET job one NX PX 1000 XX":                            options + "'XX'",
+		"SET job one NX KEEPTTL":                               options + "'KEEPTTL'",
+		"SET job one IFEQ two":                                 options + "'IFEQ'",
+		"SET job one NX PX 0":                                  "-ERR invalid expire time 0: a lock needs a positive one, such as PX 30000, or timeout=30 in redis-py",
+		"SET job one NX EX 600":                                "-ERR an expiry of 600s is over 9m48s, the longest that this gateway allows: shorten the expiry in the lock library, or restart the gateway with --max-ttl 10m13s",
+		"SET job one NX EX 9223372036854775807":                "-ERR an expiry of 9223372036854775807s is over 9m48s, the longest that this gateway allows: shorten the expiry in the lock library",
+		"SET job one NX PX soon":                               "-ERR value is not an integer or out of range",
+		"SET redlock:meta one NX PX 1000":                      "-ERR names that begin with 'redlock:' are reserved: choose another prefix, in RedLock.net with RedisKeyFormat",
+		"SET job redlock:web-1 NX PX 1000":                     "-ERR values that begin with 'redlock:' are reserved",
+		"SET job " + strings.Repeat("x", 4097) + " NX PX 1000": "-ERR value of 4097 bytes is over 4096",
+		"SETNX job one":                                        "-ERR unknown command 'SETNX': a lock without an expiry would never be released if its holder crashed: add one, such as PX 30000, or timeout=30 in redis-py. In Laravel, set the lock's seconds, or a job's uniqueFor or expireAfter",
+		"PEXPIRE job 1000":                                     "-ERR unknown command 'PEXPIRE': a client could crash before it sets the expiry in a second step: set it in SET with NX, such as PX 30000, or timeout=30 in redis-py",
+		"SUBSCRIBE job":                                        "-ERR unknown command 'SUBSCRIBE': the gateway does not announce releases: configure the lock library to poll",
+		"XADD s * a b":                                         "-ERR unknown command 'XADD'" + only,
+		"CACHE.GET job":                                        "-ERR unknown command 'CACHE.GET'" + only,
+		"TYPE job":                                             "-ERR unknown command 'TYPE'" + only,
+		"KEYS *":                                               "-ERR unknown command 'KEYS'",
+		"GET job":                                              "nil",
+		"DEL job":                                              ":0",
+		"EXISTS job":                                           ":0",
 		"EVALSHA 0123456789012345678901234567890123456789 1 job one": "-NOSCRIPT No matching script. Please use EVAL.",
-		"EVAL return 0":                          "-ERR database 1 has only locks, and knows only the scripts of some lock libraries. To have this one added, report the library, its version and this number: ",
+		"EVAL return 0":                          "-ERR unknown script: the gateway does not run Lua, and recognizes only the scripts of supported lock libraries. To have this script added, report the library, its version and this fingerprint: ",
 		"EVAL {redis-py: release} 0 one":         "-ERR this script is for locks with 1 arguments, and got 0 names and 1 arguments",
 		"EVAL {redis-py: release} 2 one":         "-ERR Number of keys can't be greater than number of args",
 		"EVAL {redis-py: reacquire} 1 job one 0": "-ERR invalid expire time 0: a lock needs a positive one, such as PX 30000, or timeout=30 in redis-py",
-		"SCRIPT EXISTS 0123":                     "*1",
+		"SCRIPT EXISTS 0123":                     "[:0]",
 		"MULTI":                                  "+OK",
 	}
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
@@ -346,6 +361,8 @@ func TestPermissionsInDatabase1(t *testing.T) {
 		{"viewer", "DEL jobs:1", noPermission + "lock.release' command"},
 		{"viewer", "SET jobs:1 one NX PX 60000", noPermission + "lock.acquire' command"},
 		{"viewer", "EVAL {redis-py: release} 1 jobs:1 one", noPermission + "lock.release' command"},
+		{"viewer", "EVAL {redlock-rb: time left} 1 jobs:2", "[nil :-2]"},
+		{"worker", "EVAL {DistributedLock 1.1.0: release} 1 jobs:1 payroll one", "-ERR this script acts on the lock 'payroll', which must be its only key"},
 		{"all", "GET jobs:1", "one"},
 		{"all", "DEL jobs:1", ":1"},
 	} {

@@ -76,6 +76,8 @@ type conn struct {
 	// authDisabled is true if the Gateway has no users and so requires no login.
 	authDisabled bool
 	multi        transaction
+	// watch is the state of WATCH, or nil if no lock is watched.
+	watch *watch
 	// began is when the current command started to execute.
 	began time.Time
 	// current is the command that is being executed.
@@ -101,6 +103,7 @@ func newConn(g *Gateway, nc net.Conn, id int64) *conn {
 // reset puts the connection into its initial state, as RESET requires.
 func (c *conn) reset() {
 	c.protocol, c.database, c.name, c.loginStart, c.multi = 2, 0, "", time.Now(), noTransaction
+	c.watch = nil
 	c.user.Store(nil)
 	if c.reader == nil {
 		c.reader = resp.NewReader(c.limits())

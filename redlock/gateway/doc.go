@@ -151,8 +151,9 @@
 // # Limits
 //
 // The commands of one connection run sequentially. There are no transactions (commands between MULTI and EXEC are
-// rejected), no subscriptions, and no scripts other than the known scripts of lock libraries. If the data node is a
-// Cluster, a stream must share a hash tag with its retry and dead-letter streams.
+// rejected, except one that releases or extends a lock after WATCH in database 1), no subscriptions, and no scripts other
+// than the known scripts of lock libraries. If the data node is a Cluster, a stream must share a hash tag with its retry and
+// dead-letter streams.
 //
 // # Goroutines
 //

@@ -18,7 +18,7 @@ func (g *Gateway) handle(c *conn, args [][]byte) resp.Value {
 	}
 	switch {
 	case c.inTransaction(cmd):
-		return errTransaction
+		return c.queue(args)
 	case args == nil:
 		return errInput
 	case cmd == nil && fromBrowser(args[0]):
@@ -61,7 +61,7 @@ func (g *Gateway) handle(c *conn, args [][]byte) resp.Value {
 }
 
 // find returns the command with the given name, ignoring case, or nil.
-func find(commands map[string]*countedCommand, name []byte) *countedCommand {
+func find[C any](commands map[string]*C, name []byte) *C {
 	const longest = 64
 	if len(name) > longest {
 		return nil

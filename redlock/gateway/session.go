@@ -5,14 +5,15 @@ import "github.com/quorumlock/quorumlock/redlock/gateway/internal/resp"
 // serverVersion is the Redis version that the gateway reports, so that clients use only features that it supports.
 const serverVersion = "7.0.0"
 
-// A transaction is the state of MULTI on a connection. Transactions are not supported: MULTI succeeds, but each command
-// after it is rejected, and EXEC then fails as it does in Redis after an invalid command. MULTI itself must not fail,
-// because the commands that a client has pipelined after MULTI would then be executed.
+// A transaction is the state of MULTI on a connection. Except for the one described at [watch], transactions are not
+// supported: MULTI succeeds, but each command after it is rejected, and EXEC then fails as it does in Redis after an invalid
+// command. MULTI itself must not fail, because the commands that a client has pipelined after MULTI would then be executed.
 type transaction uint8
 
 const (
 	noTransaction transaction = iota
 	emptyTransaction
+	queuedTransaction
 	refusedTransaction
 )
 
@@ -25,30 +26,28 @@ func (c *conn) discardTransaction() (resp.Value, error) {
 	if c.multi == noTransaction {
 		return nil, resp.Error("ERR DISCARD without MULTI")
 	}
-	c.multi = noTransaction
+	c.multi, c.watch = noTransaction, nil
 	return resp.OK, nil
 }
 
 func (c *conn) executeTransaction() (resp.Value, error) {
-	had := c.multi
-	c.multi = noTransaction
-	switch had {
-	case noTransaction:
+	if c.multi == noTransaction {
 		return nil, resp.Error("ERR EXEC without MULTI")
-	case refusedTransaction:
+	}
+	defer func() { c.multi, c.watch = noTransaction, nil }()
+	switch {
+	case c.multi == refusedTransaction:
 		return nil, errAborted
+	case c.watch != nil:
+		return c.executeWatched()
 	}
 	return resp.Array{}, nil
 }
 
-// inTransaction reports whether cmd is part of a transaction and must be rejected. If so, it marks the transaction as
-// refused. cmd is nil for an unknown command.
+// inTransaction reports whether cmd is part of a transaction, and so must not be executed now. cmd is nil for an unknown
+// command.
 func (c *conn) inTransaction(cmd *countedCommand) bool {
-	if c.multi == noTransaction || cmd != nil && cmd.endsMulti {
-		return false
-	}
-	c.multi = refusedTransaction
-	return true
+	return c.multi != noTransaction && (cmd == nil || !cmd.endsMulti)
 }
 
 // defaultUser is the user of a login without a name.

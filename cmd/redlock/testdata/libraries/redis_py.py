@@ -56,5 +56,5 @@ want(after.owned(), True)
 after.release()
 
 if len(sys.argv) > 2:  # a gateway
-    want("timeout=30" in fails(ResponseError, one.lock("py:endless").acquire), True)
+    want("timeout=" in fails(ResponseError, one.lock("py:endless").acquire), True)
 print("as expected")

@@ -30,7 +30,7 @@ const decisionTimeout = time.Second
 // gone reports whether the client has disconnected. Take then releases what it has acquired and returns an error, because
 // the client would never release those locks.
 func (m *Manager) Take(ctx context.Context, t TakeRequest, gone func() bool) (bool, error) {
-	label, began := LabelOf(t.Value), time.Now()
+	label, began := labelOfValue(t.Value), time.Now()
 	for i := 0; ; i++ {
 		leases, err := m.takeOnce(ctx, t)
 		if gone() {
@@ -58,7 +58,7 @@ func (m *Manager) Take(ctx context.Context, t TakeRequest, gone func() bool) (bo
 
 // retake implements a reentrant Take for an owner that already holds at least one of the locks.
 func (m *Manager) retake(ctx context.Context, t TakeRequest, gone func() bool) (bool, error) {
-	has, err := m.SetTTL(ctx, TTLChange{Names: t.Names, Label: LabelOf(t.Value), TTL: t.TTL, Began: time.Now()})
+	has, err := m.SetTTL(ctx, TTLChange{Names: t.Names, Label: labelOfValue(t.Value), TTL: t.TTL, Began: time.Now()})
 	if has || err != nil || len(t.Names) > 1 {
 		return has, err
 	}
@@ -78,7 +78,7 @@ func backOffIfUndecided(ctx context.Context, i int, began time.Time, err error) 
 
 // takeOnce makes one attempt to acquire the locks, and caches the leases if it succeeds.
 func (m *Manager) takeOnce(ctx context.Context, t TakeRequest) (leases []*redlock.Lease, err error) {
-	label := LabelOf(t.Value)
+	label := labelOfValue(t.Value)
 	opts := compatOptions(label, nodeTTL(t.TTL))
 	if len(t.Names) == 1 {
 		name := t.Names[0]
@@ -171,19 +171,16 @@ func (m *Manager) Status(ctx context.Context, name string) (redlock.Status, erro
 	}
 }
 
-// Remaining returns how long the owner of a lock can still rely on it. Like the PTTL command of Redis, it returns -1 for a
+// RemainingOf returns how long the owner of a lock can still rely on it. Like the PTTL command of Redis, it returns -1 for a
 // lock without an expiry and -2 for a free lock.
-func (m *Manager) Remaining(ctx context.Context, name string) (time.Duration, error) {
-	switch s, err := m.Status(ctx, name); {
-	case err != nil:
-		return 0, err
+func RemainingOf(s redlock.Status) time.Duration {
+	switch {
 	case !s.Held:
-		return -2, nil
+		return -2
 	case s.Remaining < 0:
-		return -1, nil
-	default:
-		return ClientTTL(s.Remaining), nil
+		return -1
 	}
+	return ClientTTL(s.Remaining)
 }
 
 // ReleaseAnyOwner releases a lock that was acquired through a gateway, whoever owns it, and reports whether the lock was
@@ -212,6 +209,13 @@ func (m *Manager) ReleaseAnyOwner(ctx context.Context, name string, began time.T
 		m.discard([]*redlock.Lease{entry.lease}) // also closes the connection that the lease is tied to by RENEW, if any
 	}
 	return err == nil, err
+}
+
+// Unchanged reports whether a lock is still in the state seen: held by the same acquisition, or free. It returns an error if
+// the lock is held but was not acquired through a gateway.
+func (m *Manager) Unchanged(ctx context.Context, seen redlock.Status) (bool, error) {
+	s, err := m.gatewayLockStatus(ctx, seen.Name)
+	return err == nil && s.Held == seen.Held && s.Ticket == seen.Ticket, err
 }
 
 // gatewayLockStatus is Status for commands that modify a lock regardless of its owner. It returns an error if the lock is

@@ -1,6 +1,7 @@
 package locks
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -22,15 +23,33 @@ func ClientTTL(d time.Duration) time.Duration {
 }
 
 // ExpiryOf converts a client's expiry of n units to a duration. It returns an error reply if the expiry is not positive, or
-// if the TTL on the nodes would exceed maxTTL, the Locker's upper limit for TTLs.
-func ExpiryOf(n int64, unit, maxTTL time.Duration) (time.Duration, resp.Error) {
+// if the TTL on the nodes would exceed maxTTL, the Locker's upper limit for TTLs. remedy tells the user how to shorten the
+// expiry.
+func ExpiryOf(n int64, unit, maxTTL time.Duration, remedy string) (time.Duration, resp.Error) {
 	longest := ClientTTL(maxTTL)
 	switch {
 	case n <= 0:
-		return 0, resp.Error(fmt.Sprintf("ERR invalid expire time %d: a lock needs a positive one, such as PX 30000, or timeout=30 in redis-py", n))
-	case n > int64(longest/unit):
-		return 0, resp.Error(fmt.Sprintf("ERR an expiry of %d%s is over %v: choose a shorter one, or start the gateway with a --max-ttl over %v",
-			n, map[time.Duration]string{time.Second: "s", time.Millisecond: "ms"}[unit], longest.Truncate(time.Second), maxTTL))
+		return 0, resp.Error(fmt.Sprintf("ERR invalid expire time %d: a lock needs a positive one, such as %s", n, ExampleExpiry(maxTTL)))
+	case n <= int64(longest/unit):
+		return time.Duration(n) * unit, ""
 	}
-	return time.Duration(n) * unit, ""
+	if n <= int64(longestAdvised/unit) {
+		remedy += fmt.Sprintf(", or restart the gateway with --max-ttl %v", nodeTTL(time.Duration(n)*unit).Truncate(time.Second)+time.Second)
+	}
+	symbol := map[time.Duration]string{time.Second: "s", time.Millisecond: "ms"}[unit]
+	limit := cmp.Or(longest.Truncate(time.Second), longest.Truncate(time.Millisecond))
+	return 0, resp.Error(fmt.Sprintf("ERR an expiry of %d%s is over %v, the longest that this gateway allows: %s", n, symbol, limit, remedy))
+}
+
+// longestAdvised is the longest expiry for which an error reply suggests a greater --max-ttl. No Locker allows over a year.
+const longestAdvised = 350 * 24 * time.Hour
+
+// ExampleExpiry returns advice for an error reply: a round expiry of at most 30 s that a gateway with maxTTL accepts.
+func ExampleExpiry(maxTTL time.Duration) string {
+	example, step := min(ClientTTL(maxTTL), 30*time.Second), 10*time.Second
+	for step > example {
+		step /= 10
+	}
+	example = example.Truncate(step)
+	return fmt.Sprintf("PX %d, or timeout=%g in redis-py", example.Milliseconds(), example.Seconds())
 }

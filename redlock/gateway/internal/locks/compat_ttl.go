@@ -12,7 +12,7 @@ import (
 type TTLChange struct {
 	// Names are the names of the locks.
 	Names []string
-	// Label is the owner's holder label, from [LabelOf].
+	// Label is the owner's holder label, from [Manager.FindLabel].
 	Label string
 	// TTL is how long the client may rely on the locks, counted from the reply.
 	TTL time.Duration
@@ -83,6 +83,9 @@ func (m *Manager) setOneTTL(ctx context.Context, name string, k TTLChange) (has 
 // keepsValue reports whether k is applied without replacing the lock's value; see [Manager.SetTTL].
 func (m *Manager) keepsValue(k TTLChange) bool { return k.Renewal && m.locker.Replicated() }
 
+// addLess is the remedy if the remaining time plus the added TTL is too long. Only redis-py adds to the remaining time.
+const addLess = "pass replace_ttl=True to extend, which otherwise adds to the remaining time"
+
 // trySetTTL makes one attempt to apply k to one lock. The caller holds a keyed mutex for the lock.
 func (m *Manager) trySetTTL(ctx context.Context, name string, k TTLChange) (bool, error) {
 	ticket, left, err := m.locker.FindTicket(ctx, name, k.Label)
@@ -98,7 +101,7 @@ func (m *Manager) trySetTTL(ctx context.Context, name string, k TTLChange) (bool
 	ttl := k.TTL
 	if k.Add {
 		ttl += ClientTTL(left)
-		if _, refusal := ExpiryOf(ttl.Milliseconds(), time.Millisecond, m.locker.MaxTTL()); refusal != "" {
+		if _, refusal := ExpiryOf(ttl.Milliseconds(), time.Millisecond, m.locker.MaxTTL(), addLess); refusal != "" {
 			return false, refusal
 		}
 	}

@@ -40,6 +40,8 @@ type cachedLease struct {
 	lease *redlock.Lease
 	// label is the holder label of the lease's owner.
 	label string
+	// value is the lock library's value if label holds only its digest, and "" otherwise. Manager.mu guards value.
+	value string
 	// stopWatch cancels the callback that removes this entry from the cache when the lease's context is canceled.
 	stopWatch func() bool
 }

@@ -29,27 +29,30 @@ const (
 	labelPrefix = "gw:"
 	// digestPrefix marks labels that contain a digest instead of the owner's name.
 	digestPrefix = "sha256:"
-	// MaxOwnerBytes is the length of the longest owner name that fits in a label.
-	MaxOwnerBytes = redlock.MaxHolderBytes - len(labelPrefix)
+	// maxOwnerBytes is the length of the longest owner name that fits in a label.
+	maxOwnerBytes = redlock.MaxHolderBytes - len(labelPrefix)
 )
 
 // LabelOf returns the holder label for an owner. The label contains the owner's name, or the name's SHA-256 digest if the
 // name is too long or has characters that labels do not allow. Different owners get different labels.
 func LabelOf(owner string) string {
-	if FitsInLabel(owner) {
+	if fitsInLabel(owner) {
 		return labelPrefix + owner
 	}
 	sum := sha256.Sum256([]byte(owner))
 	return labelPrefix + digestPrefix + hex.EncodeToString(sum[:])
 }
 
-// FitsInLabel reports whether the label of an owner contains the owner's name itself, rather than a digest of the name.
-func FitsInLabel(owner string) bool {
-	return len(owner) <= MaxOwnerBytes && utf8.ValidString(owner) &&
+// fitsInLabel reports whether the label of an owner contains the owner's name itself, rather than a digest of the name.
+func fitsInLabel(owner string) bool {
+	return len(owner) <= maxOwnerBytes && utf8.ValidString(owner) &&
 		!strings.ContainsFunc(owner, unicode.IsControl) && !strings.HasPrefix(owner, digestPrefix)
 }
 
 // OwnerOf returns the owner name or digest that a label contains, and reports whether a gateway wrote the label.
 func OwnerOf(label string) (owner string, viaGateway bool) {
+	if value, encoded := decodeValue(label); encoded {
+		return value, true
+	}
 	return strings.CutPrefix(label, labelPrefix)
 }

@@ -1,0 +1,279 @@
+package gateway_test
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/gateway"
+)
+
+// A dialog is a list of lines "command -> reply". A line that starts with "other:" is sent to a second gateway.
+type dialog string
+
+// check plays the dialog in database 1 of two gateways that share their nodes.
+func (d dialog) check(t *testing.T) {
+	t.Helper()
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		first, second := f.gateway(), f.gateway()
+		firstConn, secondConn := first.forLocks(), second.forLocks()
+		for line := range strings.Lines(strings.TrimSpace(string(d))) {
+			command, want, _ := strings.Cut(strings.TrimSpace(line), " -> ")
+			g, l := first, firstConn
+			if rest, found := strings.CutPrefix(command, "other:"); found {
+				command, g, l = rest, second, secondConn
+			}
+			if got := l.ask(g, command); got != want {
+				t.Errorf("%s: %q, want %q", command, got, want)
+			}
+		}
+	})
+}
+
+// The replies are those of the original scripts on Redis, for a lock that is free, the caller's, or another owner's.
+func TestScriptsOfLibraries(t *testing.T) {
+	const nodeRedlock = `
+		EVAL {LIBRARY: acquire} 2 a b DB one 9000 -> :2
+		EVAL {LIBRARY: acquire} 2 a b DB one 9000 -> :0
+		other: EVAL {LIBRARY: acquire} 2 b c DB two 9000 -> :0
+		EXISTS c -> :0
+		other: EVAL {LIBRARY: acquire} 1 c DB two 9000 -> :1
+		EVAL {LIBRARY: extend} 2 a c DB one 20000 -> :0
+		TTL a -> :9
+		other: EVAL {LIBRARY: extend} 2 a b DB one 20000 -> :2
+		TTL b -> :20
+		EVAL {RELEASE: release} 3 a c free DB one -> :1
+		EXISTS a b c -> :2
+		EVAL {LIBRARY: extend} 1 a DB one 9000 -> :0`
+	const extendAndRelease = `
+		EVAL {EXTEND} 1 job NAME one 9000 -> NO
+		SET job one NX PX 9000 -> +OK
+		EVAL {EXTEND} 1 job NAME two 20000 -> NO
+		other: EVAL {EXTEND} 1 job NAME one 20000 -> :1
+		TTL job -> :20
+		EVAL {RELEASE} 1 job NAME two -> NO
+		EVAL {RELEASE} 1 job NAME one -> :1
+		EVAL {RELEASE} 1 job NAME one -> NO`
+	const extendOrTake = `
+		EVAL {EXTEND} 1 job one 9000 -> :1
+		other: EVAL {EXTEND} 1 job two 5000 -> NO
+		other: EVAL {EXTEND} 1 job one 20000 -> :1
+		TTL job -> :20`
+	with := func(template string, pairs ...string) dialog {
+		return dialog(strings.NewReplacer(append(pairs, "DB", "", "NAME", "", "NO", ":0")...).Replace(template))
+	}
+	for name, d := range map[string]dialog{
+		"node-redlock":          with(nodeRedlock, "LIBRARY", "node-redlock", "RELEASE", "node-redlock"),
+		"node-redlock 4.0":      with(nodeRedlock, "LIBRARY", "node-redlock 4.0", "RELEASE", "node-redlock"),
+		"sesamecare":            with(nodeRedlock, "LIBRARY", "sesamecare", "RELEASE", "sesamecare", "DB", "0"),
+		"redis-semaphore":       with(extendAndRelease, "EXTEND", "redis-semaphore: refresh", "RELEASE", "redis-semaphore: release"),
+		"redis-semaphore 5.3.0": with(extendOrTake, "EXTEND", "redis-semaphore 5.3.0: refresh"),
+		"DistributedLock":       with(extendAndRelease, "EXTEND", "DistributedLock: extend", "RELEASE", "DistributedLock: release"),
+		"DistributedLock 1.1.0": with(extendAndRelease, "EXTEND", "DistributedLock 1.1.0: extend", "RELEASE", "DistributedLock 1.1.0: release", "NAME", "job"),
+		"rslock":                with(extendAndRelease, "EXTEND", "rslock: extend", "RELEASE", "Laravel: release"),
+		"Spring with UNLINK":    with(extendAndRelease, "EXTEND", "Spring: renew", "RELEASE", "Spring: release by UNLINK", "NO", "nil"),
+		"Spring with DEL":       with(extendAndRelease, "EXTEND", "Spring: renew", "RELEASE", "Spring: release by DEL", "NO", "nil"),
+		"Spring's acquisition":  with(extendOrTake, "EXTEND", "Spring: acquire", "NO", "nil"),
+		"examples/anylock":      with(extendAndRelease, "EXTEND", "Spring: renew", "RELEASE", "examples/anylock: release", "NO", "nil"),
+		"RedLock.net":           with(extendOrTake, "EXTEND", "RedLock.net: extend", "NO", ":-1"),
+		"Spring 5": `
+			EVAL {Spring: acquire} 1 job one 9000 -> :1
+			other: UNLINK job free -> :1
+			EXISTS job -> :0`,
+		"Laravel": `
+			SET job one EX 5 NX -> +OK
+			EVAL {Laravel: refresh} 1 job two 20 -> :0
+			EVAL {Laravel: refresh} 1 job one 20 -> :1
+			TTL job -> :20
+			EVAL {Laravel: refresh} 1 job one 0 -> -ERR invalid expire time 0: a lock needs a positive one, such as PX 30000, or timeout=30 in redis-py`,
+		"redislock 0.9": `
+			EVAL {redislock 0.9: obtain} 1 job one 3 9000 -> +OK
+			other: EVAL {redislock 0.9: obtain} 1 job two 3 9000 -> nil
+			other: EVAL {redislock 0.9: obtain} 1 job one 3 20000 -> +OK
+			EVAL {redislock 0.9: time left} 1 job one -> :20000
+			EVAL {redislock 0.9: time left} 1 job two -> :-3`,
+		"Ruby's redlock": `
+			EVAL {redlock-rb: time left} 1 job -> [nil :-2]
+			EVAL {redlock-rb: lock} 1 job one 9000 no -> nil
+			EVAL {redlock-rb: lock} 1 job one 9000 yes -> +OK
+			other: EVAL {redlock-rb: lock} 1 job two 9000 yes -> nil
+			other: EVAL {redlock-rb: lock} 1 job two 9000 no -> nil
+			other: EVAL {redlock-rb: lock} 1 job one 20000 no -> +OK
+			EVAL {redlock-rb: time left} 1 job -> [one :20000]
+			EVAL {redlock-rb: lock} 1 job one 5000 yes -> +OK
+			other: EVAL {redlock-rb: time left} 1 job -> [one :5000]`,
+	} {
+		t.Run(name, d.check)
+	}
+}
+
+// EXEC acts only on the acquisition that WATCH saw, and any other transaction is rejected as a whole.
+func TestWatchedTransactions(t *testing.T) {
+	const (
+		begin    = "SET job one NX PX 9000 -> +OK\nWATCH job -> +OK\nGET job -> one\n"
+		multi    = "MULTI -> +OK\n"
+		rejected = " -> -ERR transactions are not supported: nothing was executed. Send commands without MULTI\n"
+		aborted  = "EXEC -> -EXECABORT transactions are not supported: nothing was executed. Send commands without MULTI\nTTL job -> :9"
+		release  = multi + "UNLINK job -> +QUEUED\n"
+	)
+	for name, d := range map[string]dialog{
+		"UNLINK":            begin + release + "other: EXISTS job -> :1\nEXEC -> [:1]\nEXISTS job -> :0",
+		"DEL":               begin + multi + "DEL job -> +QUEUED\nEXEC -> [:1]\nEXISTS job -> :0",
+		"EXPIRE":            begin + multi + "EXPIRE job 20 -> +QUEUED\nEXEC -> [:1]\nTTL job -> :20",
+		"PEXPIRE":           begin + multi + "PEXPIRE job 2000 -> +QUEUED\nEXEC -> [:1]\nTTL job -> :2",
+		"no command":        begin + multi + "EXEC -> []",
+		"a free lock":       "WATCH job -> +OK\n" + release + "EXEC -> [:0]",
+		"released since":    begin + release + "other: DEL job -> :1\nEXEC -> nil",
+		"acquired since":    "WATCH job -> +OK\nother: SET job two NX PX 9000 -> +OK\n" + release + "EXEC -> nil\nGET job -> two",
+		"acquired again":    begin + "other: DEL job -> :1\nother: SET job one NX PX 9000 -> +OK\nWATCH job -> +OK\n" + release + "EXEC -> nil\nGET job -> one",
+		"no WATCH":          "SET job one NX PX 9000 -> +OK\n" + multi + "DEL job" + rejected + aborted,
+		"after UNWATCH":     begin + "UNWATCH -> +OK\n" + multi + "DEL job" + rejected + aborted,
+		"after DISCARD":     begin + release + "DISCARD -> +OK\n" + multi + "DEL job" + rejected + aborted,
+		"after EXEC":        begin + multi + "EXEC -> []\n" + multi + "DEL job" + rejected + aborted,
+		"after RESET":       begin + "RESET -> +RESET\nSELECT 1 -> +OK\n" + multi + "DEL job" + rejected + aborted,
+		"two watched locks": begin + "WATCH b -> -ERR only one lock can be watched at a time\n" + multi + "DEL job" + rejected + aborted,
+		"another lock":      begin + multi + "DEL b" + rejected + aborted,
+		"another command":   begin + multi + "SET job two XX PX 1000" + rejected + aborted,
+		"two commands":      begin + release + "DEL job" + rejected + aborted,
+		"an invalid expiry": begin + multi + "EXPIRE job soon -> -ERR value is not an integer or out of range\n" + aborted,
+	} {
+		t.Run(name, d.check)
+	}
+}
+
+func TestWatchedTransactionsNeedThePermission(t *testing.T) {
+	s := newFleet(t).gateway(gateway.WithUsers(usersFile(t, "viewer HASH LOCK.STATUS\n")))
+	l := s.login("viewer")
+	l.want("SELECT 1", "+OK")
+	for command, permission := range map[string]string{"DEL job": "lock.release", "EXPIRE job 5": "lock.extend"} {
+		eventually(t, "the nodes reply in time", func() bool { return l.ask(s, "WATCH job") == "+OK" })
+		l.want("MULTI", "+OK")
+		l.want(command, "+QUEUED")
+		l.want("EXEC", "-NOPERM User viewer has no permissions to run the '"+permission+"' command")
+	}
+}
+
+func TestWatchedTransactionsLeaveTheLocksOfProgramsAlone(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		_, err := f.locker().TryAcquire(t.Context(), "job", redlock.WithHolder("web-1"))
+		must(t, err)
+		l := f.gateway().forLocks()
+		l.want("WATCH job", "+OK")
+		l.want("MULTI", "+OK")
+		l.want("DEL job", "+QUEUED")
+		l.want("EXEC", "-ERR the lock was not taken through a gateway: only its owner can release it, or redlock release --force")
+	})
+}
+
+// Any value identifies its owner at every gateway. GET returns it if the nodes can store it, or if the gateway has seen it.
+func TestValuesOfAnyBytes(t *testing.T) {
+	for name, test := range map[string]struct {
+		value  string
+		stored bool
+	}{
+		"text of 125 bytes":  {strings.Repeat("x", 125), true},
+		"text of 126 bytes":  {strings.Repeat("x", 126), false},
+		"text of 4096 bytes": {strings.Repeat("x", 4096), false},
+		"igbinary":           {"\x00\x00\x00\x02\x11\x03one", true},
+		"92 binary bytes":    {strings.Repeat("\xff", 92), true},
+		"93 binary bytes":    {strings.Repeat("\xff", 93), false},
+		"text like a digest": {"sha256:" + strings.Repeat("0", 64), true},
+		"text like base64":   {"gw64:AAAA", true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T, f *fleet) {
+				a, b := f.gateway(), f.gateway()
+				conns := map[*testGateway]*rawConn{a: a.forLocks(), b: b.forLocks()}
+				want := func(at *testGateway, command, prefix string) {
+					t.Helper()
+					values := strings.NewReplacer("MINE", test.value, "OTHER", test.value[:len(test.value)-1]+"y")
+					if got := conns[at].ask(at, values.Replace(command)); !strings.HasPrefix(got, values.Replace(prefix)) {
+						t.Errorf("%s: %.200q, want %s", command, got, prefix)
+					}
+				}
+				want(a, "SET job MINE NX PX 9000", "+OK")
+				want(a, "GET job", "MINE")
+				want(b, "GET job", map[bool]string{true: "MINE", false: "redlock:sha256:"}[test.stored])
+				want(b, "LOCK.TOKEN job MINE", ":")
+				want(b, "LOCK.TOKEN job OTHER", "nil")
+				want(b, "SET job OTHER NX PX 9000", "nil")
+				want(b, "EVAL {rslock: extend} 1 job OTHER 20000", ":0")
+				want(b, "EVAL {Laravel: release} 1 job OTHER", ":0")
+				want(b, "EVAL {rslock: extend} 1 job MINE 20000", ":1")
+				want(b, "GET job", "MINE")
+				want(a, "EVAL {Spring: acquire} 1 job MINE 20000", ":1")
+				want(b, "EVAL {Laravel: release} 1 job MINE", ":1")
+				want(a, "LOCK.ACQUIRE job MINE 9000", ":1")
+				want(b, "EVAL {Laravel: release} 1 job MINE", ":1")
+				want(a, "GET job", "nil")
+			})
+		})
+	}
+}
+
+// Whatever expiry or --max-ttl a refusal advises, a gateway accepts.
+func TestRefusalsAdviseWhatWorks(t *testing.T) {
+	advice := regexp.MustCompile(`such as PX (\d+), or timeout=([\d.]+) in redis-py`)
+	limits := regexp.MustCompile(`is over (\S+), .* --max-ttl (\S+)$`)
+	for _, maxTTL := range []time.Duration{time.Second, 3 * time.Second, 30 * time.Second, 31 * time.Second, 10 * time.Minute} {
+		t.Run(maxTTL.String(), func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T, f *fleet) {
+				withMaxTTL := func(d time.Duration) *testGateway {
+					return f.serve(f.locker(redlock.WithMaxTTL(d), redlock.WithTTL(time.Second)))
+				}
+				accepts := func(s *testGateway, expiry string) {
+					t.Helper()
+					ttl, err := time.ParseDuration(expiry)
+					must(t, err)
+					l := s.forLocks()
+					l.want(fmt.Sprintf("SET job one NX PX %d", ttl.Milliseconds()), "+OK")
+					l.want("DEL job", ":1")
+				}
+				s := withMaxTTL(maxTTL)
+				matches := func(pattern *regexp.Regexp, command string) []string {
+					reply := s.forLocks().ask(s, command)
+					found := pattern.FindStringSubmatch(reply)
+					if found == nil {
+						t.Fatalf("%s: %s", command, reply)
+					}
+					return found
+				}
+				for _, command := range []string{"SET job one NX", "SET job one NX PX 0", "SETNX job one", "EXPIRE job 5"} {
+					found := matches(advice, command)
+					accepts(s, found[1]+"ms")
+					accepts(s, found[2]+"s")
+				}
+				found := matches(limits, "SET job one NX EX 3600")
+				accepts(s, found[1])
+				advised, err := time.ParseDuration(found[2])
+				must(t, err)
+				accepts(withMaxTTL(advised), "1h")
+			})
+		})
+	}
+}
+
+func TestRefusalsNameTheSettingOfTheLibrary(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		s := f.serve(f.locker(redlock.WithMaxTTL(30 * time.Second)))
+		l := s.forLocks()
+		l.want("SET held one NX EX 20", "+OK")
+		for command, setting := range map[string]string{
+			"EVAL {Symfony: acquire} 1 job now one 300000":            "RedisStore",
+			"EVAL {Symfony: refresh} 1 job now one 300000":            "createLock",
+			"EVAL {Spring: acquire} 1 job one 60000":                  "expireAfter",
+			"EVAL {redis-py: extend} 1 held one 20000 0":              "replace_ttl",
+			"SET laravel_cache_framework/schedule-1a one EX 86400 NX": "SCHEDULE_CACHE_STORE",
+			"SET job-lock:default:job ADDED:now@host NX PX 600000":    "lockAtMostFor",
+			"SETNX laravel_unique_job one":                            "uniqueFor",
+			"SET redlock:job one EX 20 NX":                            "RedisKeyFormat",
+		} {
+			if got := l.ask(s, command); !strings.HasPrefix(got, "-ERR ") || !strings.Contains(got, setting) {
+				t.Errorf("%s: %q, want an error that names %s", command, got, setting)
+			}
+		}
+	})
+}
