@@ -168,7 +168,7 @@ func checkExclusion(t *testing.T, a, b string) {
 		for deadline := time.Now().Add(time.Minute); ; {
 			set, began := "SET "+rand.Text()+" value NX PX 2000", time.Now()
 			first, second := says(holder, set), says(other, set)
-			if first == "OK" && second == "nil" {
+			if first == "OK" && second == redis.Nil.Error() {
 				break
 			}
 			if first == "OK" && second == "OK" && time.Since(began) < 2*time.Second || time.Now().After(deadline) {

@@ -184,7 +184,7 @@ func sendSpring(t *testing.T, s *sender, checkout string) lockClient {
 	literals, source := scriptsIn(t, checkout, file, `_SCRIPT =\s*"+(.*?)"+;`)
 	var scripts []string
 	for _, literal := range literals {
-		if !strings.Contains(literal, "PUBLISH") { // those belong to PUB_SUB_LOCK
+		if !strings.Contains(strings.ToUpper(literal), "PUBLISH") { // those belong to PUB_SUB_LOCK
 			scripts = append(scripts, regexp.MustCompile(`"\s*\+\s*"`).ReplaceAllString(literal, ""))
 		}
 	}
