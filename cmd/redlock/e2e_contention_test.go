@@ -110,6 +110,7 @@ func TestTableOfLibraries(t *testing.T) {
 
 // Two clients of each library acquire, extend and release one lock while a node restarts without its data.
 func TestLibrariesUnderContention(t *testing.T) {
+	t.Parallel()
 	rows, flags := libraryRows(t)
 	for name, l := range libraries {
 		variants := slices.Concat(l.variants, filepath.SplitList(os.Getenv(l.variable)))

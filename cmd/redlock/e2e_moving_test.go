@@ -96,6 +96,7 @@ func (m migration) args(command int, prefix string) []string {
 // Services follow the page from one Redis server to a gateway, then to three nodes, and all the way back. At each step some
 // use the old URL and some the new one, and no two hold the lock at once.
 func TestMovingToTheGatewayAndBack(t *testing.T) {
+	t.Parallel()
 	python(t)
 	const bootstrap, serveOnOne, listClients, reconfigure, serveOnThree = 0, 1, 2, 3, 4
 	const password = "a-long-enough-password"

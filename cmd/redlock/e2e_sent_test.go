@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -68,6 +69,9 @@ func (s *sender) eval(script string, args ...any) string {
 	return s.call(append([]any{"EVAL", script}, rest...)...)
 }
 
+// transient matches the errors with which a gateway may reply on a busy machine.
+var transient = regexp.MustCompile(`^(TRYAGAIN|NOQUORUM) .*`)
+
 // steps returns a client whose steps succeed with the replies OK, 1 and [1].
 func steps(acquire, extend, release func() string) lockClient {
 	return func(step string) string {
@@ -128,10 +132,10 @@ func (s *sender) connectLikeStackExchange() (acquire func() string) {
 func sendStackExchange(_ *testing.T, s *sender, _ string) lockClient {
 	ifHeld := func(command ...any) func() string {
 		return func() string {
-			s.call("WATCH", s.name)
-			if s.call("GET", s.name) != s.value {
+			watching, value := s.call("WATCH", s.name), s.call("GET", s.name)
+			if watching != "OK" || value != s.value {
 				s.call("UNWATCH")
-				return "false"
+				return cmp.Or(transient.FindString(watching), transient.FindString(value), "false")
 			}
 			s.call("MULTI")
 			s.call(command...)
@@ -219,7 +223,7 @@ func compareWithRedis(t *testing.T, connect func(address string) lockClient, gat
 		for line := range strings.SplitSeq("a acquire,a acquire,b acquire,b extend,a extend,b release,a release,a release,a extend,a release", ",") {
 			client, step, _ := strings.Cut(line, " ")
 			reply := clients[client](step)
-			for tries := 0; tries < 20 && strings.HasPrefix(reply, "TRYAGAIN"); tries++ { // the machine is busy
+			for tries := 0; tries < 20 && transient.MatchString(reply); tries++ {
 				reply = clients[client](step)
 			}
 			all = append(all, line+": "+reply)

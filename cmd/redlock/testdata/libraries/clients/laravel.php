@@ -12,8 +12,9 @@ if (is_dir($variant)) {
             }
         }
     });
-    require "$variant/src/Illuminate/Collections/helpers.php";
-    require "$variant/src/Illuminate/Support/helpers.php";
+    foreach (glob("$variant/src/Illuminate/{Collections,Support}/{functions,helpers}.php", GLOB_BRACE) as $file) {
+        require $file;
+    }
 } else {
     require 'Illuminate/Cache/autoload.php';
     require 'Illuminate/Redis/autoload.php';
