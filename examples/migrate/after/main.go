@@ -1,0 +1,54 @@
+// After increments a counter 100 times under a lock. It is the redsync program in ../before after its migration.
+package main
+
+import (
+	"context"
+	"errors"
+	"log"
+	"os"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+func main() {
+	log.SetFlags(0)
+	if err := run(context.Background()); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func run(ctx context.Context) error {
+	var nodes []*redis.Options
+	for addr := range strings.SplitSeq(os.Getenv("REDLOCK_NODES"), ",") {
+		nodes = append(nodes, &redis.Options{Addr: addr}) // or client.Options() of an existing client
+	}
+	locker, err := redlock.New(nodes)
+	if err != nil {
+		return err
+	}
+	defer locker.Close()
+	data := redis.NewClient(&redis.Options{Addr: os.Getenv("REDIS_ADDR")})
+
+	for range 100 {
+		err := locker.Do(ctx, "counter-lock", func(ctx context.Context, _ *redlock.Lease) error {
+			return increment(ctx, data) // this ctx is canceled if the lock is lost
+		})
+		if err != nil {
+			return err
+		}
+	}
+	log.Print("100 increments done")
+	return nil
+}
+
+// increment is the critical section: without mutual exclusion, concurrent calls lose updates.
+func increment(ctx context.Context, data *redis.Client) error {
+	n, err := data.Get(ctx, "counter").Int()
+	if err != nil && !errors.Is(err, redis.Nil) {
+		return err
+	}
+	return data.Set(ctx, "counter", n+1, 0).Err()
+}

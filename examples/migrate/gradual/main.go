@@ -1,0 +1,62 @@
+// Gradual is the redsync program in ../before halfway through its migration: it still passes a mutex around, but the
+// type is the adapter in mutex.go.
+package main
+
+import (
+	"context"
+	"errors"
+	"log"
+	"os"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+func main() {
+	log.SetFlags(0)
+	if err := run(context.Background()); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func run(ctx context.Context) error {
+	var nodes []*redis.Options
+	for addr := range strings.SplitSeq(os.Getenv("REDLOCK_NODES"), ",") {
+		nodes = append(nodes, &redis.Options{Addr: addr}) // or client.Options() of an existing client
+	}
+	locker, err := redlock.New(nodes)
+	if err != nil {
+		return err
+	}
+	defer locker.Close()
+	data := redis.NewClient(&redis.Options{Addr: os.Getenv("REDIS_ADDR")})
+
+	for range 100 {
+		if err := update(ctx, NewMutex(locker, "counter-lock"), data); err != nil {
+			return err
+		}
+	}
+	log.Print("100 increments done")
+	return nil
+}
+
+// update stands for existing code. Its parameter was a *redsync.Mutex, and its body is unchanged.
+func update(ctx context.Context, mutex Mutex, data *redis.Client) error {
+	if err := mutex.LockContext(ctx); err != nil {
+		return err
+	}
+	err := increment(ctx, data)
+	_, _ = mutex.UnlockContext(ctx) // if this fails, the lock expires
+	return err
+}
+
+// increment is the critical section: without mutual exclusion, concurrent calls lose updates.
+func increment(ctx context.Context, data *redis.Client) error {
+	n, err := data.Get(ctx, "counter").Int()
+	if err != nil && !errors.Is(err, redis.Nil) {
+		return err
+	}
+	return data.Set(ctx, "counter", n+1, 0).Err()
+}
