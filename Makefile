@@ -94,6 +94,10 @@ model: ## every state of larger models of the token protocol and of replicated g
 upgrade: redis history ## this version and the released one on the same servers, 20 times; and whether all its exports remain
 	REDLOCK_PROVE=1 GOWORK=off go test $(RACE) -count=1 -v $(TIMEOUT) ./chaos/upgrade
 
+.PHONY: installs
+installs: redis history ## each module and the command, as committed, fetched from a git URL outside the checkout and run once
+	GOWORK=off go test -count=1 -v $(TIMEOUT) -run '^TestModulesInstallFromGit$$' .
+
 .PHONY: failover
 failover: redis ## this lock, redsync and redislock under failovers of replicated Redis, 10 trials each, and under random faults for SOAK (30m)
 	cd benchmarks/peers && REDLOCK_PROVE=1 REDLOCK_SOAK=$(SOAK) GOWORK=off go test -count=1 -v -timeout 0 ./failover

@@ -2,73 +2,179 @@ package quorumlock_test
 
 import (
 	"encoding/json"
-	"errors"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
+	"regexp"
+	"strings"
 	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
-// Programs that import these modules get the version of this one that their go.mod requires, not that of the checkout.
-func TestOthersCanUseTheModules(t *testing.T) {
+// A user outside the checkout fetches each module from a git URL, and runs it. The go command then ignores the replace
+// directives, so a nested module has to compile with the version of the core that it requires. Only committed files count.
+func TestModulesInstallFromGit(t *testing.T) {
 	if testing.Short() {
-		t.Skip("compiling both takes a minute, and the commit that they require has to be there")
+		t.Skip("compiling all modules and their dependencies takes minutes: make installs")
 	}
-	repository := filepath.Join(t.TempDir(), "repository")
-	must := func(folder string, environ []string, args ...string) {
+	environ := append(fromLocalGit(t),
+		"REDLOCK_NODES="+quorumtest.LockNodes(t, 1)[0].Addr(), "REDIS_ADDR="+quorumtest.RedisServer(t).Addr())
+	wantOutput := func(t *testing.T, folder, want string, args ...string) {
 		t.Helper()
-		cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
-		cmd.Dir, cmd.Env = folder, append(os.Environ(), environ...)
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%q: %v\n%s", args, err, out)
+		if got := execute(t, folder, environ, args...); !strings.HasSuffix(got, want) {
+			t.Errorf("%q printed %q, want %q", args, got, want)
 		}
 	}
-	must(".", nil, "git", "clone", "--quiet", "--bare", ".", repository)
-	must(repository, nil, "git", "update-ref", "refs/heads/main", "HEAD")
-	fromHere := []string{
-		"GOWORK=off", "GOPRIVATE=" + module, "GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url.file://" + repository + ".insteadOf",
-		"GIT_CONFIG_VALUE_0=https://" + module,
+
+	// A user's program is in testdata/users, in a folder with the name of the package that it imports.
+	users := map[string]struct{ pkg, prints string }{
+		".":                   {"redlock", "locked"},
+		"redlock/redlockprom": {"redlock/redlockprom", "locked"},
+		"redlock/redlockotel": {"redlock/redlockotel", "locked"},
+		"chaos/containers":    {"chaos/containers", "containers"},
+		"benchmarks/peers":    {"benchmarks/peers", "redsync"},
+		"examples":            {"examples/migrate/after", "100 increments done"},
 	}
-	for _, name := range []string{"redlockotel", "redlockprom"} {
-		folder, alone := filepath.Join("redlock", name), filepath.Join(t.TempDir(), "go.mod")
-		for _, file := range []string{"go.mod", "go.sum"} {
-			text, err := os.ReadFile(filepath.Join(folder, file))
-			if err = errors.Join(err, os.WriteFile(filepath.Join(filepath.Dir(alone), file), text, 0o600)); err != nil {
-				t.Fatal(err)
+	for _, folder := range moduleFolders(t) {
+		user, known := users[folder]
+		if !known {
+			t.Errorf("no program uses the module in %s: add one to this test", folder)
+			continue
+		}
+		t.Run(path.Base(user.pkg), func(t *testing.T) {
+			program, pkg := t.TempDir(), module+"/"+user.pkg
+			execute(t, program, environ, "go", "mod", "init", "example.com/program")
+			execute(t, program, environ, "go", "get", pkg+"@main")
+			if folder != "examples" { // which has only programs
+				if err := os.CopyFS(program, os.DirFS(filepath.Join("testdata", "users", path.Base(pkg)))); err != nil {
+					t.Fatal(err)
+				}
+				pkg = "."
 			}
+			wantOutput(t, program, user.prints, "go", "run", pkg)
+		})
+	}
+	t.Run("command", func(t *testing.T) {
+		bin := t.TempDir()
+		execute(t, bin, append([]string{"GOBIN=" + bin}, environ...), "go", "install", module+"/cmd/redlock@main")
+		wantOutput(t, bin, "locked", filepath.Join(bin, "redlock"), "run", "--wait=1m", "command", "--", "echo", "locked")
+	})
+}
+
+// fromLocalGit returns an environment in which the go command fetches this project from a local repository, whose branch
+// main is the current commit. This machine's module cache is only read, as a source of the other modules.
+func fromLocalGit(t *testing.T) []string {
+	t.Helper()
+	repository := filepath.Join(t.TempDir(), "repository")
+	execute(t, ".", nil, "git", "clone", "--quiet", "--bare", ".", repository)
+	execute(t, repository, nil, "git", "update-ref", "refs/heads/main", "HEAD")
+	setting := func(name string) string { return execute(t, ".", nil, "go", "env", name) }
+	return []string{
+		"GOWORK=off", "GOPRIVATE=" + path.Dir(module), "GOSUMDB=off", "GOMODCACHE=" + t.TempDir(),
+		"GOPROXY=file://" + setting("GOMODCACHE") + "/cache/download," + setting("GOPROXY"),
+		// With -trimpath, the build cache does not depend on the location of the module cache.
+		"GOFLAGS=" + setting("GOFLAGS") + " -modcacherw -trimpath",
+		"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url.file://" + repository + ".insteadOf", "GIT_CONFIG_VALUE_0=https://" + module,
+	}
+}
+
+// All nested modules require the same version of the core, and the go command can resolve that version.
+func TestModulesRequireOneRealCommit(t *testing.T) {
+	const fix = "run scripts/require-core with a recent commit of the main branch"
+	var version, first string
+	for _, folder := range moduleFolders(t) {
+		if folder == "." {
+			continue
 		}
-		must(folder, fromHere, "go", "mod", "edit", "-dropreplace="+module, alone)
-		must(folder, fromHere, "go", "build", "-mod=mod", "-modfile="+alone, ".")
+		required := requirements(t, folder)[module]
+		if first == "" {
+			version, first = required, folder
+		} else if required != version {
+			t.Errorf("%s requires the core at %q, but %s at %q: %s", folder, required, first, version, fix)
+		}
+	}
+	parts := regexp.MustCompile(`^v0\.0\.0-(\d{14})-([0-9a-f]{12})$`).FindStringSubmatch(version)
+	if parts == nil {
+		t.Fatalf("%s requires the core at %q, which is not a pseudo-version: %s", first, version, fix)
+	}
+	stamp, commit := parts[1], parts[2]
+
+	shallow, err := exec.CommandContext(t.Context(), "git", "rev-parse", "--is-shallow-repository").Output()
+	if err != nil || string(shallow) != "false\n" {
+		t.Skip("the rest of this test needs the complete git history")
+	}
+	if err := exec.CommandContext(t.Context(), "git", "merge-base", "--is-ancestor", commit, "HEAD").Run(); err != nil {
+		t.Fatalf("the required commit %s is not an ancestor of HEAD (%v): %s", commit, err, fix)
+	}
+	committed, err := time.Parse(time.RFC3339, execute(t, ".", nil, "git", "show", "-s", "--no-show-signature", "--format=%cI", commit))
+	if want := committed.UTC().Format("20060102150405"); err != nil || stamp != want {
+		t.Errorf("%s has the time %s, but its commit has %s (%v): %s", version, stamp, want, err, fix)
 	}
 }
 
 // The workspace selects the highest version that any of its modules requires. If a module requires a lower one,
 // `go run` (in the workspace) and `make test` (outside it) download and compile different code.
 func TestModulesAgreeOnVersions(t *testing.T) {
-	var workspace struct{ Use []struct{ DiskPath string } }
-	parseWithGo(t, "work", "go.work", &workspace)
-
-	type requirement struct{ version, file string }
+	type requirement struct{ version, folder string }
 	first := make(map[string]requirement)
-	for _, use := range workspace.Use {
-		file := filepath.Join(use.DiskPath, "go.mod")
-		var parsed struct {
-			Require []struct{ Path, Version string }
-		}
-		parseWithGo(t, "mod", file, &parsed)
-		for _, r := range parsed.Require {
-			other, seen := first[r.Path]
+	for _, folder := range moduleFolders(t) {
+		for required, version := range requirements(t, folder) {
+			other, seen := first[required]
 			if !seen {
-				first[r.Path] = requirement{r.Version, file}
-			} else if r.Version != other.version && r.Path != module {
-				t.Errorf("%s requires %s %s, but %s requires %s: use the higher version in both",
-					file, r.Path, r.Version, other.file, other.version)
+				first[required] = requirement{version, folder}
+			} else if version != other.version && required != module {
+				t.Errorf("%s/go.mod requires %s %s, but %s/go.mod requires %s: use the higher version in both",
+					folder, required, version, other.folder, other.version)
 			}
 		}
 	}
-	if len(workspace.Use) < 2 || len(first) == 0 {
-		t.Fatalf("found %d modules and %d requirements, so nothing was compared", len(workspace.Use), len(first))
+	if len(first) == 0 {
+		t.Fatal("found no requirements, so nothing was compared")
 	}
+}
+
+// moduleFolders returns the folders of the workspace's modules. The root is ".".
+func moduleFolders(t *testing.T) []string {
+	t.Helper()
+	var workspace struct{ Use []struct{ DiskPath string } }
+	parseWithGo(t, "work", "go.work", &workspace)
+	var folders []string
+	for _, use := range workspace.Use {
+		folders = append(folders, path.Clean(use.DiskPath))
+	}
+	if len(folders) < 2 {
+		t.Fatalf("go.work lists only %q", folders)
+	}
+	return folders
+}
+
+// requirements returns the versions that the module in a folder requires, by module path.
+func requirements(t *testing.T, folder string) map[string]string {
+	t.Helper()
+	var parsed struct {
+		Require []struct{ Path, Version string }
+	}
+	parseWithGo(t, "mod", filepath.Join(folder, "go.mod"), &parsed)
+	versions := make(map[string]string)
+	for _, r := range parsed.Require {
+		versions[r.Path] = r.Version
+	}
+	return versions
+}
+
+// execute runs a command that must succeed, and returns its trimmed output.
+func execute(t *testing.T, folder string, environ []string, args ...string) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
+	cmd.Dir, cmd.Env = folder, append(os.Environ(), environ...)
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%q: %v\n%s", args, err, out)
+	}
+	return strings.TrimSpace(string(out))
 }
 
 // parseWithGo decodes a go.mod or go.work file with "go mod edit" or "go work edit".

@@ -11,7 +11,7 @@ require (
 	github.com/go-sql-driver/mysql v1.11.0
 	github.com/jonboulle/clockwork v0.5.0
 	github.com/lib/pq v1.12.3
-	github.com/quorumlock/quorumlock v0.0.0
+	github.com/quorumlock/quorumlock v0.0.0-20261226121030-4d3376602ba8
 	github.com/redis/go-redis/v9 v9.24.1
 	github.com/robfig/cron/v3 v3.0.1
 	k8s.io/api v0.36.6
@@ -54,4 +54,5 @@ require (
 	sigs.k8s.io/structured-merge-diff/v6 v6.3.3 // indirect
 )
 
+// Only for a checkout: the version above is what other programs get.
 replace github.com/quorumlock/quorumlock => ..
