@@ -131,14 +131,15 @@ var layering = map[string][]string{
 	"examples/shards":       {"redlock"},
 
 	// Examples for other tools and libraries.
-	"examples/migrate/before":  {},
-	"examples/migrate/after":   {"redlock"},
-	"examples/migrate/gradual": {"redlock"},
-	"examples/gocronlocker":    {"redlock"},
-	"examples/gocronelector":   {"redlock", "redlock/leader"},
-	"examples/robfigcron":      {"redlock"},
-	"examples/controller":      {"redlock", "redlock/leader"},
-	"examples/election":        {"redlock", "redlock/leader"},
+	"examples/migrate/before":           {},
+	"examples/migrate/after":            {"redlock"},
+	"examples/migrate/gradual":          {"redlock"},
+	"examples/gocron/locker":            {"redlock"},
+	"examples/gocron/elector":           {"redlock", "redlock/leader"},
+	"examples/gocron/internal/lockstep": {"quorum/quorumtest/process"},
+	"examples/robfigcron":               {"redlock"},
+	"examples/controller":               {"redlock", "redlock/leader"},
+	"examples/election":                 {"redlock", "redlock/leader"},
 }
 
 // withoutRedis are the packages that decide or count and must not know what a node is made of.
