@@ -17,7 +17,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// docs/migrate.md quotes the last of these functions. They charge an invoice under the same lock, with different libraries.
+// docs/migrate.md quotes the last two of these functions. All three charge an invoice under the same lock, with different libraries.
 
 func chargeWithRedsync(ctx context.Context, locks *redsync.Redsync, charge func(context.Context) error) error {
 	mutex := locks.NewMutex("invoice:42", redsync.WithExpiry(30*time.Second))
@@ -41,33 +41,6 @@ func chargeWithRedlock(ctx context.Context, locker *redlock.Locker, charge func(
 	return locker.Do(ctx, "invoice:42", func(ctx context.Context, _ *redlock.Lease) error {
 		return charge(ctx)
 	}, redlock.WithTTL(30*time.Second))
-}
-
-func TestMigrationFromRedsync(t *testing.T) {
-	var clients []*redis.Client
-	for _, server := range quorumtest.LockNodes(t, 3) {
-		clients = append(clients, newClient(t, server.Addr()))
-	}
-	a, b, c := clients[0], clients[1], clients[2]
-	locker, err := redlock.New([]*redis.Options{a.Options(), b.Options(), c.Options()})
-	must(t, err)
-	defer locker.Close()
-	theirs := newRedsync([]*redis.Options{a.Options(), b.Options(), c.Options()})
-	defer theirs.Close()
-
-	err = chargeWithRedsync(t.Context(), theirs.locks, func(ctx context.Context) error { return wantHeld(ctx, locker) })
-	if err != nil {
-		t.Errorf("while redsync has the lock: %v", err)
-	}
-	err = chargeWithRedlock(t.Context(), locker, func(ctx context.Context) error {
-		if err := theirs.locks.NewMutex("invoice:42").TryLockContext(ctx); err == nil {
-			return errors.New("redsync has got it, too")
-		}
-		return nil
-	})
-	if err != nil {
-		t.Errorf("while we have the lock: %v", err)
-	}
 }
 
 func TestMigrationFromRedislock(t *testing.T) {

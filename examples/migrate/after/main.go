@@ -4,6 +4,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log"
 	"os"
 	"strings"
@@ -14,7 +15,6 @@ import (
 )
 
 func main() {
-	log.SetFlags(0)
 	if err := run(context.Background()); err != nil {
 		log.Fatal(err)
 	}
@@ -40,7 +40,7 @@ func run(ctx context.Context) error {
 			return err
 		}
 	}
-	log.Print("100 increments done")
+	fmt.Println("100 increments done")
 	return nil
 }
 
