@@ -57,7 +57,7 @@ func main() {
 	scheduler.Start()
 	time.Sleep(8 * time.Second) // a service would wait for SIGTERM
 
-	// Shutdown waits for running jobs. Only then does the deferred Close give up the leadership.
+	// Shutdown waits up to 10 seconds for running jobs. Only then does the deferred Close give up the leadership.
 	if err := scheduler.Shutdown(); err != nil {
 		log.Print(err)
 	}
