@@ -1,5 +1,5 @@
-// Package quorumlock_test holds the tests of the project as a whole: which package may import
-// which, and what the lock drags into a program that uses it. There is no code at the root.
+// The tests at the root check the project as a whole. This file checks which package may import which.
+
 package quorumlock_test
 
 import (
@@ -33,6 +33,7 @@ const (
 // Each line down the list may lean on those above it, never the other way round: clocks know
 // nothing of nodes, the engine nothing of Redis, the lock nothing of what is built on it.
 var layering = map[string][]string{
+	".":                             {}, // only the module's documentation
 	"clock":                         {},
 	"quorum":                        {"clock"},
 	"quorum/memnode":                {"clock", "quorum"},

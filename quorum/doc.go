@@ -2,6 +2,10 @@
 // concurrently, decides by majority, and undoes failed attempts. It does not know about Redis; package redisnode implements
 // [Node] for Redis with Lua scripts.
 //
+// Applications use package redlock instead. Use this package to implement another kind of [Node], or to build another
+// locking primitive: create an [Engine] with [NewEngine], call [Engine.Acquire], and extend or release the [Claim] that it
+// returns.
+//
 // # Terms
 //
 //   - A node ([Node]) is one independent server that stores keys with a TTL. The nodes of an [Engine] are its fleet.
@@ -17,28 +21,19 @@
 //
 // # Guarantee
 //
-// Let q = N/2+1. An acquired Claim is valid before [Claim.ValidUntil], which is the need-th largest of its nodes' promises.
-// Here need is [Config.Votes], at least q, and a promise is
+// Before [Claim.ValidUntil], no other value can be on a majority of the nodes. [Claim] has the formula. A call returns as
+// soon as no outstanding reply can change its outcome, and a failed attempt is undone on every node.
 //
-//	sent + TTL*(1 - Rate) - Step - Granularity          (clock.Drift.Deadline)
+// The guarantee requires that nodes do not lose keys early, or that the restart guard detects it; that clocks stay within
+// the drift allowance; and that all clients use the same nodes. If too few nodes reply for a quorum, calls fail with a
+// [*MissError] that names each node's reason.
 //
-// for the last request to which the node replied [Mine]. Before ValidUntil, no other value can be on q nodes. A node that
-// does not reply keeps its old promise. A node that denies holding the value loses its promise at once. If a node's clock
-// turns out to have run ahead, its promise is shortened accordingly: see the internal package nodeclock, and
-// [Engine.Probe]. An extension resets a key's TTL; it never adds to the TTL or shortens it.
+// # Reading the source
 //
-// # Shared claims
-//
-// A claim with [Terms.Shared] is a reader's. Each node keeps a key either for one writer or for a set of readers, and
-// promises each reader its own expiry. A reader's quorum and a writer's quorum have a node in common, which refuses the
-// later of the two. Votes, promises, healing and cleanup work as for any claim, and count only the reader's own membership.
-//
-// # When a call returns
-//
-// A call returns as soon as no outstanding reply can change its outcome. It does not wait for slow nodes, and does not
-// cancel their requests either: each request runs until its own deadline, [Terms.Timeout]. Late replies are recorded in the
-// claim, and [Engine.Close] waits for them.
-//
+// The file doc.go continues with a tour of the implementation: the concurrent fan-out, and the path of an acquire and a
+// release from the caller to the Lua scripts and back.
+package quorum
+
 // # The fan-out
 //
 // The fan-out is the loop in Claim.run (round.go), which hands a round's operation to every node before it waits for any
@@ -108,28 +103,3 @@
 //     the claim's unanswered request, if there is one.
 //  3. quorum/redisnode/lua: release.lua deletes the key if it holds the value, and waiters.lua wakes a waiter, if any.
 //  4. quorum/release.go: releaseVotes wakes the caller once a majority has replied.
-//
-// # Cleaning up
-//
-// A failed attempt is undone on every node that may have stored the value, even if the caller's context is canceled. A
-// claim's operations on one node run one at a time, so an undo never overtakes the request that it undoes. A request that
-// got no reply may still be executed until Op.NotAfter plus Answer.Slack, so the undo is sent at once and again after that
-// instant. If a node is unreachable, the undo is retried until the key has expired.
-//
-// # Restarts
-//
-// With [Config.Guard], a node that may have forgotten its grants does not vote ([Quarantined]) until all those grants have
-// expired; see [Guard] and [GuardRules]. Any engine that has noticed the quarantine then opens the node, and gives it a
-// floor for its fencing counters, taken from the other nodes. The node accepts only if the quarantine is over by its own
-// clock too. The engine does this in a goroutine that runs while a node is in quarantine. A quarantine ends earlier in a
-// new fleet, with [Engine.Bootstrap], with [Guard].Trust, and after a planned restart.
-//
-// If two nodes turn out to be the same server, or a node belongs to a fleet of a different size, all acquires fail until
-// the configuration is fixed.
-//
-// # Limits
-//
-// The guarantee requires that nodes do not forget keys early, or that the restart guard detects it; that clocks stay within
-// the drift allowance; and that all clients use the same nodes. If more than N - need nodes do not reply, calls fail with a
-// [*MissError] that names each node's reason.
-package quorum

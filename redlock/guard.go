@@ -8,7 +8,8 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
-// A GuardPolicy decides which nodes the restart guard prevents from voting.
+// A GuardPolicy configures the restart guard, which keeps a node that may have lost locks from voting, that is, from
+// granting locks.
 //
 // A node that restarts, is flushed or is replaced may have forgotten a lock that is held, and would grant it again. So a
 // node votes only after a client has opened it, that is, allowed it to vote, and only until its process restarts. After a
@@ -19,6 +20,11 @@ import (
 // where MaxTTL is the largest [WithMaxTTL] that any client has reported to the nodes, and rate and step come from
 // [WithDrift]. By then every lock that the node may have forgotten has expired. Holders are not affected: extensions and
 // releases still work.
+//
+// To detect a restart, an opened node stores a marker that identifies the current run of its process. If the marker is
+// gone, or belongs to an earlier run, the quarantine starts with the next request. Afterwards a client opens the node
+// again. The node's fencing tokens continue from the greatest token known to a majority of the other nodes or, if fewer
+// know a token, from the nodes' time.
 type GuardPolicy uint8
 
 const (

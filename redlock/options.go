@@ -313,6 +313,16 @@ func WithVotes(votes int) Option {
 // WithDrift sets the clock errors that leases allow for: rate is the relative difference in speed between this machine's
 // clock and a node's, in [0, 1), and step is the largest forward step of a node's clock within one TTL. Default: rate
 // [clock.DefaultRate], step 0. If the machines run chrony, either set chrony's maxslewrate to 500, or pass a rate of 0.16.
+//
+// Nodes expire locks by their own clocks. Every reply includes the node's time, and while leases are held, each node's
+// clock is sampled every tenth of the shortest TTL, and at least once a second. Suppose a node's clock showed n when it
+// granted the lock, and n' in its reply to a later request, sent at s'. Then the lease relies on that node at most until
+//
+//	s' + (n + TTL - n')*(1 - rate) - step - 2ms
+//
+// and either expires by then or is renewed at once. So if one node's clock steps forward, by any amount, no other client
+// gets a lock that is held on one node more than a majority; see [WithVotes]. With a bare majority, two clients may hold
+// the lock until the next sample.
 func WithDrift(rate float64, step time.Duration) Option {
 	return lockerOption(func(c *config) { c.drift = clock.Drift{Rate: rate, Step: step} })
 }

@@ -49,6 +49,17 @@ func newSubscriber() *subscriber { return &subscriber{wake: make(chan struct{}, 
 // subscribe, or the server is unreachable, notify is never called.
 //
 // notify may be called before Announcements returns, and must not call Announcements.
+//
+// The server keeps a key's wait queue under redlock:since:<key> and redlock:until:<key>, and the flag redlock:waiting while
+// any queue exists. These keys expire [quorum.WaiterTTL] after their last update. A release wakes the longest waiter, and
+// the next waiter as a backup. Each waiter is notified on one of 64 channels, redlock:freed:00 to 63, selected by the
+// waiter's ID. A waiter that PUBLISH does not reach is skipped. A new holder is announced to all waiters for the key, on
+// one of redlock:taken:00 to 63, or only to the next waiter if more than 16 wait.
+//
+// If no client waits, a release only checks redlock:waiting. If clients wait for other keys, it also checks whether its own
+// key has a queue. Errors in the wait queues never fail an operation: a Redis user without the permissions receives no
+// announcements, and polls instead. Channels are shared by all databases, so a listener also receives announcements about
+// the same key in other databases.
 func (n *Node) Announcements(key, waiter string, notify func(quorum.Announcement)) (stop func()) {
 	s := n.subscriber
 	l := newListener(n.keys.lockPrefix+key, waiter, notify)

@@ -3,6 +3,21 @@ package termmodel
 import "fmt"
 
 // A World describes a group and bounds what can happen to it.
+//
+// # What may happen
+//
+// Servers have replication IDs, offsets and backlogs, and accept a partial synchronization when Redis does. A replica
+// that is not attached may attach to any primary. It applies each write at any later time or never, and its
+// acknowledgements may arrive after it has left. Clients reach every server that believes it is a primary. Any step or
+// [Fault] may come between a greeting, a batch, the acknowledgements for its WAIT, and its confirmation.
+//
+// There is no clock. A promise may expire at any time, and the model lets it expire as late as possible: when another
+// client needs the end of a key or of a quarantine that outlasts the promise. A copy of a key outlasts only the promises
+// whose writes reached that copy.
+//
+// Two clients compete for one lock, and each may acquire it repeatedly. A batch on a connection from an earlier term is
+// never confirmed, but may leave a key behind. Instead of executing such batches, the model lets a client with a valid
+// lease renew on any primary, whatever the key's value.
 type World struct {
 	// Replicas is the number of replicas, from 1 to 3. The group has one more server.
 	Replicas int

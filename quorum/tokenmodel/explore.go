@@ -19,6 +19,20 @@ type Report struct {
 //
 // Visited states are stored as 64-bit hashes. With n states, the probability that a collision hides a state is below
 // n*n/2^65: less than one in 10,000 for 50 million states.
+//
+// # The protocol
+//
+// Each node keeps a counter per lock, and a floor: the minimum for locks whose counter has expired.
+//
+//   - A vote sets a free key to the client's value, and the counter to any larger number. The reply contains that
+//     number.
+//   - A client's token is the largest counter it has seen.
+//   - R1: a raise sets the counter to the token if that is larger, but only if the key is still the client's.
+//   - R2: a node counts only if its counter was exactly the token while the key was the client's. If a client sees a
+//     larger counter, that becomes its token, and nodes that counted before no longer do.
+//   - The client returns the token when a majority of nodes counts, each by a vote that has not expired.
+//   - A node that forgot does not vote until all earlier votes have expired. Then it adopts the largest floor of a
+//     majority of other nodes, none of which is waiting in the same way.
 func Explore(w World) (Report, error) {
 	if err := w.validate(); err != nil {
 		return Report{}, err

@@ -14,7 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
 )
 
-// What a step back, a step forward and a slow clock of the server do, as the table in the package comment says.
+// What a step back, a step forward and a slow clock of the server do, as the table in the comment of Recipes says.
 func TestProveClocks(t *testing.T) {
 	tests := map[string]struct {
 		window time.Duration // and the TTL of a counter

@@ -24,7 +24,7 @@ var (
 	// help until the key is repaired or deleted. [*CorruptError] has the details.
 	ErrCorrupt = errors.New("atomic: unusable stored value")
 	// ErrUnknown means that the call was sent but its reply was lost. It may have been carried out, or may still be.
-	// The package documentation says what a repeat does.
+	// [Recipes] describes the effect of repeating each call.
 	ErrUnknown = errors.New("atomic: no usable reply from Redis, so the operation may or may not have been executed")
 )
 

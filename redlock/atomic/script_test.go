@@ -96,7 +96,7 @@ func TestOneCallAnOperation(t *testing.T) {
 	}
 }
 
-// The permissions listed in the package documentation are sufficient.
+// The permissions listed in the documentation of New are sufficient.
 func TestUserNeedsOnlyTheDocumentedRights(t *testing.T) {
 	addr := quorumtest.RedisServer(t).Addr()
 	plain := client(t, &redis.Options{Addr: addr})

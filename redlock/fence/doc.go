@@ -1,9 +1,18 @@
-// Package fence makes a resource reject a holder that has lost its lock to someone else.
+// Package fence checks fencing tokens, so that a database, a Redis key or an HTTP service rejects writes from a client that
+// has lost its lock.
 //
-// A lock cannot stop a holder that is paused (garbage collection, SIGSTOP, VM migration) and acts after its lease has
-// ended. The resource can. Every lease has a token, a number that is greater for each later holder of the lock. A guard
-// remembers the greatest token it has seen, and rejects smaller ones. With package redlock the token is lease.Token();
-// any other source of increasing numbers works as well.
+//	guard, err := fence.NewTable(db, fence.PostgreSQL, "fence")
+//	if err != nil {
+//		return err
+//	}
+//	return locker.Do(ctx, "account:42", func(ctx context.Context, lease *redlock.Lease) error {
+//		return guard.InTx(ctx, "account:42", lease.Token(), updateBalance) // fence.ErrStale if the lock has a newer holder
+//	})
+//
+// A lock cannot stop a holder that is paused (garbage collection, SIGSTOP, VM migration) and acts after its lock has
+// expired. The resource can. Each acquisition of a lock (a lease) has a fencing token, a number that is greater for each
+// later holder. A guard remembers the greatest token it has seen, and rejects smaller ones. Any other source of increasing
+// numbers works as well as lease.Token().
 //
 // # Usage
 //

@@ -18,6 +18,10 @@ import (
 //   - IsLeader returns nil only while no other Elector can lead;
 //   - at most one call of the work runs at a time, and no call starts on a lost lease;
 //   - the role is given up only after the work has returned.
+//
+// Run calls the work in its caller's goroutine. During a term, a second goroutine polls for requests to resign, and a third
+// goroutine runs the health check, if there is one. Each call of Observe uses one goroutine. Run or [Elector.Close] waits
+// for all of these goroutines. The caller closes the Locker after the Electors.
 type Elector struct {
 	locker *redlock.Locker
 	role   string
@@ -53,6 +57,9 @@ type runCall struct {
 // New returns an Elector for a role. The role is the name of the lock that the leader holds. New does no I/O, and the
 // caller closes the Locker after the Elector. It returns a [*redlock.ConfigError] that names every rule that the
 // arguments break.
+//
+// The role is used verbatim as a lock name, and the lock named role + ":resign" is reserved as well. To take part in
+// several elections, create one Elector per role. The Electors can share one Locker.
 func New(locker *redlock.Locker, role string, opts ...Option) (*Elector, error) {
 	cfg := newConfig(opts)
 	err := cfg.validate(role)
@@ -90,6 +97,20 @@ func (e *Elector) Role() string { return e.role }
 // Errors: the error of ctx, with its cause; [ErrClosed]; [redlock.ErrClosed]; [ErrRunning] if Run is already running;
 // [*redlock.ConfigError] if an option of [WithLease] is invalid; [redlock.ErrNoQuorum] if the servers do not support the
 // restart guard.
+//
+// # Terms and failover
+//
+// Work never starts on a lost lease, and one Elector never runs its work twice concurrently. The role is given up only
+// after the work has returned, and the lease is renewed until then: a leader that resigns and takes a minute to finish
+// remains the leader for that minute.
+//
+// When a leader resigns, the next leader takes over after a few round trips. When a leader dies, the next leader takes over
+// after the TTL, as soon as another candidate notices. The failure of a minority of nodes has no effect once the lock is on
+// all nodes, which may take a third of the TTL after a contested election. While a majority of the nodes is down there is
+// no leader: the current leader's context is canceled before its lease expires, and no new term begins.
+//
+// Work that does not return keeps the role as long as its process lives, or until the limit of [redlock.WithMaxHold]; see
+// [Elector.Healthy]. Work that continues after its lease was lost runs concurrently with the next leader's work.
 func (e *Elector) Run(ctx context.Context, lead func(ctx context.Context, term Term) error) error {
 	if lead == nil {
 		return configError(errors.New("the leader function is nil: pass leader.Idle if the leader has no work of its own"))

@@ -1,8 +1,11 @@
-// Package redlockhistory writes down who holds which lock, so that "did two workers run at once last night?" has an answer:
+// Package redlockhistory logs lock events as JSON lines, so that you can check afterwards whether two processes ever held a
+// lock at the same time.
+//
+// Pass [Hooks] to [redlock.WithHooks] in every process. Then collect the files and run:
 //
 //	redlock-chaos judge worker-*.jsonl
 //
-// docs/histories.md describes the lines, and what the command finds.
+// docs/histories.md describes the file format and the command's findings.
 package redlockhistory
 
 import (
@@ -18,11 +21,12 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// Hooks returns hooks for [redlock.WithHooks] that write a line for each lock that is granted, renewed, released or lost, and
-// then call the own hooks; if these have none for lost locks, a loss is also a warning in the default logger.
+// Hooks returns hooks for [redlock.WithHooks] that write a line to w whenever a lock is acquired, renewed, released or
+// lost, and then call the hooks in own. If own.Lost is nil, a lost lock is also logged to the default logger of package
+// slog.
 //
-// The name of the client must be different in each process; if it is empty, it is the host's name with the ID of the
-// process. Each line is one call of Write, and what that returns is ignored: a full disk ends no work.
+// client identifies this process in the file, and must be unique. If it is empty, the host name and process ID are used.
+// Each line is one call of Write. Write errors are ignored, so that a full disk does not stop the application.
 func Hooks(w io.Writer, client string, own redlock.Hooks) redlock.Hooks {
 	if client == "" {
 		host, _ := os.Hostname() // the process still has its ID

@@ -1,22 +1,21 @@
-// Package redlockotel shows locks to OpenTelemetry: spans for waiting, holding and releasing, and metrics.
+// Package redlockotel instruments locks with OpenTelemetry spans and metrics.
 //
-// [Wrap] returns a Locker with the same calls:
+// [Wrap] a [redlock.Locker] once, and use the result in its place:
 //
-//	locker := redlockotel.Wrap(inner)
-//	err := locker.Do(ctx, "invoice:42", charge)
+//	traced := redlockotel.Wrap(locker)
+//	err := traced.Do(ctx, "invoice:42", charge)
 //
-// This makes three spans, one after another, all children of the span in ctx:
+// The call records three consecutive spans, all children of the span in ctx:
+//   - "redlock acquire" lasts from the call until the lock is acquired.
+//   - "redlock hold" lasts while the lock is held. Spans that the critical section starts are its children.
+//   - "redlock release" covers the release.
 //
-//   - "redlock acquire", from the call until the lock is there;
-//   - "redlock hold", as long as it is held. The context that the work gets belongs to this span, so the spans of the
-//     work are its children;
-//   - "redlock release".
+// Spans have the lock name as an attribute. To keep the cardinality low, metrics do not, unless you use
+// [WithLockAttribute]. Names, units and the attribute error.type follow OpenTelemetry's conventions;
+// docs/reference/metrics.md lists them.
 //
-// The lock's name is an attribute of the spans. Metrics have no names, unless [WithLockAttribute] asks for them: there
-// could be millions. They have the names, the units and the attribute error.type that OpenTelemetry recommends.
+// The wrapper does not use the Locker's hooks, so you can still set your own. Pass the original Locker to packages that
+// need one, such as leader and stampede.
 //
-// Nothing here uses the hooks of the Locker: they stay free for the program. Packages that want a [redlock.Locker], such
-// as leader and stampede, get the inner one.
-//
-// This package is a module of its own, so that a program that only locks does not depend on OpenTelemetry.
+// This package is a separate module, so that applications without it do not depend on OpenTelemetry.
 package redlockotel

@@ -1,20 +1,23 @@
-// Package redlockprom shows locks, caches, task queues and leaders to Prometheus.
+// Package redlockprom exports Prometheus metrics for locks, caches, task queues and leader elections.
 //
-// A program registers one [Metrics], and tells it what there is:
+// Register one [Metrics] collector, and connect it to the components that you use:
 //
-//   - [Metrics.AddLocker], and [Metrics.LockHooks] for how long callers wait for locks and hold them;
-//   - [Metrics.CacheHooks] for a cache of package stampede;
-//   - [Metrics.TaskHooks] for a consumer of package taskqueue, and [Metrics.AddQueue] for the queue itself;
-//   - [Metrics.AddElector] for an elector of package leader.
+//	metrics := redlockprom.New()
+//	prometheus.MustRegister(metrics)
+//	locker, err := redlock.Open(ctx, urls, redlock.WithHooks(metrics.LockHooks(redlock.Hooks{})))
+//	if err != nil {
+//		return err
+//	}
+//	metrics.AddLocker(locker)
 //
-// The calls for hooks take the program's own hooks and return hooks that do both.
+// For a cache, use [Metrics.CacheHooks]. For a queue, use [Metrics.TaskHooks] and [Metrics.AddQueue]. For a leader
+// election, use [Metrics.AddElector]. The methods that return hooks also call your own hooks.
 //
-// All names begin with redlock_, times are in seconds, and the help text of each metric says what it counts. No label
-// holds a lock's name, a cache's key or a task: there could be millions. [WithLockLabel] adds a label for groups of
-// locks.
+// All metric names begin with redlock_, and durations are in seconds; docs/reference/metrics.md lists them. To keep the
+// cardinality low, no label holds a lock name, a cache key or a task ID. [WithLockLabel] adds a label for groups of locks.
 //
-// A scrape never fails because of a server: only [Metrics.AddQueue] asks one, for a second at most, and then
-// redlock_queue_up is 0.
+// A scrape never fails because Redis is down. Only AddQueue makes a scrape query Redis, for at most a second. If that query
+// fails, redlock_queue_up is 0.
 //
-// This package is a module of its own, so that a program that only locks does not depend on Prometheus.
+// This package is a separate module, so that applications without it do not depend on Prometheus.
 package redlockprom

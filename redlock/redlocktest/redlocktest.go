@@ -1,23 +1,21 @@
-// Package redlocktest gives tests a lock without servers, and the faults that locks are for: a lost lease, a holder on
-// another machine, servers that are down.
+// Package redlocktest provides an in-memory lock for unit tests. It needs no Redis server, and can simulate a lost lock, a
+// holder on another machine, and servers that are down.
 //
 //	func TestCharge(t *testing.T) {
 //		locker := redlocktest.New(t)
-//		service := newService(locker.Locker)
-//		locker.Lose("invoice:42") // and so on
+//		locker.HoldElsewhere("invoice:42")
+//		_, err := locker.TryAcquire(t.Context(), "invoice:42") // or pass locker.Locker to the code under test
+//		if !errors.Is(err, redlock.ErrHeld) {
+//			t.Errorf("got %v, want ErrHeld", err)
+//		}
 //	}
 //
-// # Guarantee
+// The Locker is a real [redlock.Locker] with three in-memory nodes instead of Redis servers. The nodes grant locks at once,
+// follow the same protocol as real ones, and belong to one test. So tests may run in parallel, and take milliseconds.
 //
-// The Locker is a real one, with three nodes in memory instead of servers. They are open for votes at once, follow the
-// protocol of real nodes, and belong to the test alone. So tests may run in parallel, and take milliseconds.
+// The package works with and without [testing/synctest]. With synctest, timeouts and TTLs elapse instantly.
 //
-// The package works within [testing/synctest] and without it. Within, a test can also wait for what takes long, such as
-// the end of a lease whose servers are down.
-//
-// # Limits
-//
-// Packages such as stampede and taskqueue also need a Redis server for their data, which this one does not replace.
+// Packages such as stampede and taskqueue also need a Redis server for their data, which this package does not replace.
 package redlocktest
 
 import (
@@ -34,7 +32,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A Locker is a [redlock.Locker] for a test, and what the test can do to it. [New] makes one. Its methods may be called
+// A Locker is a [redlock.Locker] for one test, with methods that inject faults. [New] makes one. Its methods may be called
 // from several goroutines, and by the work under a lock.
 type Locker struct {
 	*redlock.Locker // pass this one to the code that is tested
@@ -88,9 +86,9 @@ type sharedNode struct{ *memnode.Node }
 // Close does nothing.
 func (sharedNode) Close() error { return nil }
 
-// Lose ends this Locker's lease on the lock called name, as if its servers had forgotten it: when Lose returns, its
-// context has ended with [redlock.ErrLost], and somebody else can take the lock. The test fails if there is no such lease.
-// If the lock has readers, the servers forget all of them.
+// Lose ends this Locker's lease on the lock called name, as if the servers had lost it. When Lose returns, the lease's
+// context is canceled with [redlock.ErrLost], and another client can acquire the lock. The test fails if there is no such
+// lease. If the lock has readers, the servers forget all of them.
 func (l *Locker) Lose(name string) {
 	l.t.Helper()
 	leases := slices.DeleteFunc(l.Leases(), func(lease *redlock.Lease) bool { return lease.Name() != name })
@@ -135,7 +133,7 @@ func (l *Locker) lose(lease *redlock.Lease) error {
 	return nil
 }
 
-// HoldElsewhere takes the lock called name as somebody else, who keeps it until release is called or the test ends. The
+// HoldElsewhere takes the lock called name as another client, which holds it until release is called or the test ends. The
 // test fails if the lock is not free.
 func (l *Locker) HoldElsewhere(name string) (release func()) {
 	l.t.Helper()
@@ -176,7 +174,7 @@ func (l *Locker) settle() {
 }
 
 // StopNodes stops the first n of the three nodes, so that they refuse connections. With one of them down locks work as
-// before. With two, nobody gets a lock, and a lease ends after its TTL.
+// before. With two, no lock can be acquired, and a held lease expires after its TTL.
 func (l *Locker) StopNodes(n int) {
 	l.t.Helper()
 	if n < 0 || n > len(l.nodes) {
@@ -188,7 +186,7 @@ func (l *Locker) StopNodes(n int) {
 	}
 }
 
-// StartNodes starts all stopped nodes again, with the locks that they had. They vote at once.
+// StartNodes starts all stopped nodes again, with the locks that they had. They grant locks at once, without a quarantine.
 func (l *Locker) StartNodes() {
 	l.t.Helper()
 	for _, node := range l.nodes {

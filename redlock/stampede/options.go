@@ -216,6 +216,15 @@ func (o loadOption) applyCall(s *settings) { o(s) }
 
 // WithTTL sets how long a value is fresh, from 1 ms to [MaxTTL]. Default [DefaultTTL]. As an option of a call, a time under
 // 1 ms means that the value has already expired: it is loaded and returned but not stored, and any older value is deleted.
+//
+// The age of a value follows from its TTL on the server, so no client's clock matters. The server's clock does matter:
+//
+//	server clock   values, errors and claims of crashed loaders     running loads          case of TestProveClocks
+//	steps back     expire at once, or late by at most the step      continue               a step back and ...
+//	steps ahead    expire at once, or early by the step             may start once more    a step forward
+//	runs slow      expire late by the time that the clock loses     continue               a slow clock
+//
+// No key lives twice as long as intended: a key whose remaining TTL exceeds the TTL that was set is treated as expired.
 func WithTTL(fresh time.Duration) LoadOption {
 	return loadOption(func(s *settings) { s.fresh = fresh })
 }

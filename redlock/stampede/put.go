@@ -110,6 +110,14 @@ func (c *Cache[V]) store(ctx context.Context, n names, claim string, s settings,
 // in transit.
 //
 // Errors: [*ConfigError]; the error of the data node, after which the value may still be stored: call Invalidate again.
+//
+// A load's result is stored only if no other caller has claimed, put or invalidated the key since the load began. This
+// depends neither on clocks nor on the lock: the claim is written before the source is read, and compared when the value is
+// stored, in one script.
+//
+// An announcement, or the reply to a waiter that polls, may be in transit while a key is invalidated. So a call that begins
+// just after Invalidate, and joins callers of its process that are already waiting, can still get the invalidated value
+// until that message has arrived.
 func (c *Cache[V]) Invalidate(ctx context.Context, key string) error {
 	t, err := c.newTask(ctx, key, nil, nil, nil)
 	if err != nil {

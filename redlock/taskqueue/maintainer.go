@@ -104,6 +104,10 @@ func (c maintainerConfig) validate() error {
 //
 // [NewMaintainer] makes one; its zero value is not usable. All methods may be called from several goroutines. The
 // caller closes the client and the Elector, after Run has returned.
+//
+// Only repairing the index of ordering and uniqueness keys needs no token. Each tick of a schedule adds exactly one task,
+// even when the leader changes. A queue without schedules and with few dead letters needs no Maintainer, because one
+// Consumer at a time also moves delayed tasks and retries when they are due, and cleans up.
 type Maintainer struct {
 	client  redis.UniversalClient
 	queue   string

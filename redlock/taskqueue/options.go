@@ -177,6 +177,18 @@ func (o option) applyAdmin(c *config)      { o(c) }
 
 // WithPrefix sets the prefix of all keys of a queue: without braces, at most [MaxPrefixBytes]. All processes that use a
 // queue need the same prefix. Default [DefaultPrefix].
+//
+// A queue Q uses tq:{Q}:tasks, a stream with the fields payload, timestamp (Unix seconds) and retry_count; tq:{Q}:dead, a
+// stream of dead letters; tq:{Q}:delayed, a sorted set; tq:{Q}:fence, the newest leader's token; tq:{Q}:cron, a hash of last
+// ticks; tq:{Q}:schedules, a hash that reveals changed schedules; tq:{Q}:turns, a sorted set, the index of tasks with the
+// option [OneAtATime] or [Unique]; tq:{Q}:permits:G, a sorted set for the consumers of a group G with a limit;
+// tq:{Q}:paused; and tq:{Q}:dedupe:K for each key K, with a TTL. Consumers coordinate through tq:{Q}:mover,
+// tq:{Q}:search:... and tq:{Q}:process:..., which expire. The prefix replaces tq:. The braces keep all of them in one
+// Cluster slot. The server runs Redis 6.2 or later.
+//
+// Every script declares all keys that it touches, so a Cluster slot can move under load. The server refuses most scripts with
+// TRYAGAIN until the move is complete. Consumers keep their tasks and try again; other calls return the error after half a
+// second.
 func WithPrefix(prefix string) QueueOption {
 	return option(func(c *config) { c.prefix = prefix })
 }
@@ -193,6 +205,12 @@ func WithCodec[T any](codec Codec[T]) CodecOption {
 
 // WithGroup sets the consumer group. The consumers of a group share the tasks; each group of a queue gets every task.
 // Default [DefaultGroup].
+//
+// If a queue has two groups, each group gets every task once. Finished tasks are deleted at once with one group, and within
+// minutes with several. A group that is created later sees what is left; see [Inspector.CreateGroup]. If a group was
+// destroyed, its delayed retries and its requeued dead letters are for all groups. The destroyed group's other retries, and
+// the tasks that it had released, run only in groups that were created after the task was first retried or released, and
+// that have not skipped the entry yet. So destroy a group only when it has no tasks left.
 func WithGroup(group string) ConsumerOption {
 	return option(func(c *config) { c.group = group })
 }
@@ -264,6 +282,10 @@ func WithMaxRetries(n int) ConsumerOption {
 // WithMaxDeliveries sets how often a task may be delivered to consumers that die or disappear while they have it, before it
 // becomes a dead letter. A Consumer takes only one task at a time that is on its third or a later delivery, so that one
 // crash does not count against several such tasks. Default [DefaultMaxDeliveries].
+//
+// A task that was in flight when processes died is treated as a suspect, a possible cause of the crashes, from its third
+// delivery on. A Consumer has only one suspect at a time, and releases any others. So a task that kills its process does not
+// raise the delivery counts of other suspects.
 func WithMaxDeliveries(n int) ConsumerOption {
 	return option(func(c *config) { c.maxDeliveries = n })
 }

@@ -100,6 +100,21 @@ func Unique(key string) PublishOption {
 //
 // Versions without OneAtATime run such tasks in any order. Update all processes with a [Consumer], a [Maintainer] or an
 // [Inspector] of the queue before any producer sets a key. Default: tasks run in any order.
+//
+// Tasks with a key are stored for each group that exists; a group that is created later gets none of them. Tasks that are
+// published before any group exists are for all groups, and each one runs when all groups have finished its predecessor; a
+// group that is created later gets the remaining ones, in order. After a plain XACK or [Queue.Ack], the next task with the
+// key waits for a Consumer or a Maintainer to notice: about a second, and another second for every hundred keys that wait.
+//
+// A task with a key costs the server about five times as much as a plain task, mostly in Lua. With twenty keys and empty
+// handlers, a full queue drains at a fifth to a quarter of the rate without keys (BenchmarkKeys).
+//
+// With G groups, a handler call for a task with a key takes about G + 3 commands, and each copy of the task lists the other
+// groups (TestProveTheCostOfGroups).
+//
+// Without the permission +xinfo, every operation on a task with a key fails with an error that names XINFO. In a
+// Maintainer, that failure also blocks other delayed tasks. If a queue has tasks with OneAtATime or [Unique], all its
+// clients need access to the key tq:{Q}:turns; otherwise none does.
 func OneAtATime(key string) PublishOption {
 	return func(p *publishConfig) { p.orderKey = &key }
 }
