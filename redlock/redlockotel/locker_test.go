@@ -34,7 +34,12 @@ type telemetry struct {
 
 func newTelemetry(t *testing.T, opts ...redlockotel.Option) *telemetry {
 	t.Helper()
-	inner, err := redlock.NewWithNodes(memnode.Cluster(3, clock.System()))
+	return newTelemetryWithClock(t, clock.System(), opts...)
+}
+
+func newTelemetryWithClock(t *testing.T, clk clock.Clock, opts ...redlockotel.Option) *telemetry {
+	t.Helper()
+	inner, err := redlock.NewWithNodes(memnode.Cluster(3, clk), redlock.WithClock(clk))
 	must(t, err)
 	spans, reader := tracetest.NewInMemoryExporter(), sdkmetric.NewManualReader()
 	tracers := sdktrace.NewTracerProvider(sdktrace.WithSyncer(spans))

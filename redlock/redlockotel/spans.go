@@ -48,8 +48,8 @@ func (a *acquisition) succeeded(got leased) {
 func (a *acquisition) failed(err error) {
 	kind := typeOf(a.ctx, err)
 	a.span.SetAttributes(errorType(kind))
-	if other, is := errors.AsType[*redlock.HeldError](err); is && other.Holder != "" {
-		a.span.SetAttributes(attribute.String("redlock.holder", other.Holder))
+	if refusal, is := errors.AsType[*redlock.HeldError](err); is && refusal.Holder != "" {
+		a.span.SetAttributes(attribute.String("redlock.holder", refusal.Holder))
 	}
 	if kind != held && kind != canceled { // which are no faults
 		a.span.SetStatus(codes.Error, err.Error())
@@ -100,35 +100,44 @@ const (
 	noQuorum   = "no_quorum"
 	quarantine = "quarantine"
 	busy       = "busy"
+	other      = "_OTHER" // the fallback of OpenTelemetry's conventions
 )
+
+// errorTypes are the values of error.type for a failed call. The first one that matches applies.
+var errorTypes = []struct {
+	name    string
+	matches func(error) bool
+}{
+	{"config", hasType[*redlock.ConfigError]},
+	{quarantine, hasType[*redlock.QuarantineError]},
+	{"closed", wraps(redlock.ErrClosed)},
+	{busy, wraps(redlock.ErrBusy)}, // which is also an ErrNoQuorum
+	{noQuorum, wraps(redlock.ErrNoQuorum)},
+	{held, wraps(redlock.ErrHeld)},
+	{lost, wraps(redlock.ErrLost)},
+	{"timeout", wraps(context.DeadlineExceeded)},
+}
+
+func hasType[E error](err error) bool {
+	_, is := errors.AsType[E](err)
+	return is
+}
+
+func wraps(target error) func(error) bool {
+	return func(err error) bool { return errors.Is(err, target) }
+}
 
 // typeOf returns the kind of an error, for the attribute error.type.
 func typeOf(ctx context.Context, err error) string {
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return canceled
 	}
-	if _, is := errors.AsType[*redlock.ConfigError](err); is {
-		return "config"
-	}
-	if _, is := errors.AsType[*redlock.QuarantineError](err); is {
-		return quarantine
-	}
-	for _, kind := range []struct {
-		err  error
-		name string
-	}{
-		{redlock.ErrClosed, "closed"},
-		{redlock.ErrBusy, busy}, // which is also an ErrNoQuorum
-		{redlock.ErrNoQuorum, noQuorum},
-		{redlock.ErrHeld, held},
-		{redlock.ErrLost, lost},
-		{context.DeadlineExceeded, "timeout"},
-	} {
-		if errors.Is(err, kind.err) {
+	for _, kind := range errorTypes {
+		if kind.matches(err) {
 			return kind.name
 		}
 	}
-	return "_OTHER" // as OpenTelemetry has it
+	return other
 }
 
 // A hold is the time in which a lease is held, or several are.

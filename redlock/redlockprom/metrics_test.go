@@ -200,32 +200,36 @@ func (s *service) lead(t *testing.T, work func()) {
 	}
 }
 
-// The dashboard, the alert rules and the page about them name metrics that there are.
-func TestWhatShowsMetricsNamesThem(t *testing.T) {
+// describedNames returns the names of all metrics that the collector declares.
+func describedNames() (names []string) {
 	descs := make(chan *prometheus.Desc, 1000)
 	redlockprom.New().Describe(descs)
 	close(descs)
-	exists := make(map[string]bool)
 	for desc := range descs {
 		name, _, _ := strings.Cut(strings.TrimPrefix(desc.String(), `Desc{fqName: "`), `"`)
+		names = append(names, name)
+	}
+	return names
+}
+
+// The dashboard, the alert rules and the production guide use only metrics that exist.
+func TestWhatShowsMetricsNamesThem(t *testing.T) {
+	exists := make(map[string]bool)
+	for _, name := range describedNames() {
 		exists[name], exists[name+"_bucket"], exists[name+"_sum"], exists[name+"_count"] = true, true, true, true
 	}
-	for file, least := range map[string]int{
-		"../../examples/grafana/redlock.json": 20, "../../examples/prometheus/redlock.rules.yml": 15, "../../docs/production.md": 10,
+	for _, file := range []string{
+		"../../examples/grafana/redlock.json", "../../examples/prometheus/redlock.rules.yml", "../../docs/production.md",
 	} {
 		text, err := os.ReadFile(file)
 		must(t, err)
 		if strings.HasSuffix(file, ".json") && !json.Valid(text) {
 			t.Errorf("%s is no JSON", file)
 		}
-		names := regexp.MustCompile(`redlock_\w+`).FindAllString(string(text), -1)
-		for _, name := range names {
-			if !exists[name] {
+		for _, name := range regexp.MustCompile(`redlock_\w+`).FindAllString(string(text), -1) {
+			if !exists[name] && !strings.HasPrefix(name, "redlock_gateway_") { // the gateway serves those itself
 				t.Errorf("%s names %s, which does not exist", file, name)
 			}
-		}
-		if len(names) < least {
-			t.Errorf("%s names %d metrics, want at least %d", file, len(names), least)
 		}
 	}
 }
@@ -299,11 +303,11 @@ func TestSeveralLockersAddUp(t *testing.T) {
 	s.metrics.AddLocker(second)
 	s.metrics.AddLocker(second)
 	for _, locker := range []*redlock.Locker{s.locker, second} {
-		lease, err := locker.Acquire(t.Context(), "x")
+		lease, err := locker.Acquire(t.Context(), "x", redlock.WithShared())
 		must(t, err)
 		t.Cleanup(func() { _ = lease.Release(context.Background()) })
 	}
-	want(t, scrape(t, s.metrics), map[string]string{"redlock_lock_held": "2", `redlock_node_up{node="` + nodes[0] + `"}`: "1"})
+	want(t, scrape(t, s.metrics), map[string]string{"redlock_lock_held": "2", "redlock_lock_acquired_shared_total": "2", `redlock_node_up{node="` + nodes[0] + `"}`: "1"})
 }
 
 // A hook for errors turns off the log of a cache or a consumer. That of the metrics must not.

@@ -63,7 +63,9 @@ func newTaskEvents() taskEvents {
 		refused:   count("redlock_queue_refused_total", "Handler results rejected because the task had been canceled or redelivered.", "queue"),
 		reclaimed: count("redlock_queue_reclaimed_total", "Tasks that this consumer took over from unresponsive consumers.", "queue"),
 		poisoned:  count("redlock_queue_poisoned_total", "Tasks dead-lettered because their consumers kept crashing or stalling.", "queue"),
-		taskErrors: count("redlock_queue_errors_total", "Failed operations of the consumer. They are retried.",
+		taskErrors: count("redlock_queue_errors_total",
+			"Failed operations of the consumer: read (fetch tasks), reclaim (take over tasks), extend (the visibility timeout), "+
+				"settle (report results), move (delayed tasks), drop (leave the group), name (another process uses the consumer's name).",
 			"queue", "operation"),
 	}
 }
