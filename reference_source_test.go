@@ -18,6 +18,11 @@ import (
 	"time"
 )
 
+// isReferenced reports whether the package with an import path has a reference page.
+func isReferenced(path string) bool {
+	return slices.ContainsFunc(referencePackages, func(p referencePackage) bool { return module+"/"+p.dir == path })
+}
+
 // timeStub is the part of package time that the project's constants need.
 const timeStub = `package time
 type Duration int64
@@ -35,6 +40,8 @@ const (
 type sources struct {
 	positions *token.FileSet
 	packages  map[string]*sourcePackage // by import path
+	// skipBodies saves time if only declarations are needed.
+	skipBodies bool
 }
 
 // A sourcePackage is a parsed and type-checked package.
@@ -77,7 +84,7 @@ func (s *sources) Import(path string) (*types.Package, error) {
 	p := &sourcePackage{sources: s, files: files, info: &types.Info{
 		Types: make(map[ast.Expr]types.TypeAndValue), Uses: make(map[*ast.Ident]types.Object),
 	}}
-	config := types.Config{Importer: s, Error: func(error) {}} // every use of a dependency is an error
+	config := types.Config{Importer: s, IgnoreFuncBodies: s.skipBodies || !isReferenced(path), Error: func(error) {}} // every use of a dependency is an error
 	p.types, _ = config.Check(path, s.positions, files, p.info)
 	s.packages[path] = p
 	return p.types, nil

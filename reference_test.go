@@ -13,11 +13,13 @@ import (
 	"testing"
 )
 
-// referencePackages are the packages that get a page docs/reference/go-NAME.md.
-var referencePackages = []struct {
+// A referencePackage is a package that gets a page docs/reference/go-NAME.md.
+type referencePackage struct {
 	dir, about string
 	events     []string // the types that callbacks other than Hooks receive
-}{
+}
+
+var referencePackages = []referencePackage{
 	{dir: "redlock", about: "The distributed lock"},
 	{dir: "redlock/fence", about: "Fencing checks for SQL, Redis and HTTP"},
 	{dir: "redlock/leader", about: "Leader election", events: []string{"Ended", "Change"}},

@@ -8,4 +8,4 @@ import (
 )
 
 // No test may leave a goroutine running.
-func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(m)) }
+func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(quorumtest.WithExampleServers(m))) }

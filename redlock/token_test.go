@@ -2,7 +2,6 @@ package redlock_test
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"testing"
 	"time"
@@ -11,7 +10,6 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
 	"github.com/quorumlock/quorumlock/redlock"
-	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
 // An order checks that tokens increase.
@@ -242,27 +240,4 @@ func TestATicketCarriesTheToken(t *testing.T) {
 			}
 		})
 	}
-}
-
-func ExampleLease_Token() {
-	locker := inMemory()
-	defer locker.Close()
-	ctx := context.Background()
-	guard := fence.NewMemory()
-
-	tokenOf := func() uint64 {
-		lease, err := locker.TryAcquire(ctx, "account 42")
-		if err != nil {
-			panic(err) // cannot happen: nobody else uses this lock
-		}
-		defer lease.Release(ctx)
-		return lease.Token()
-	}
-	a, b := tokenOf(), tokenOf() // A is paused for longer than its lease, and B gets the lock
-	write := func(context.Context) error { return nil }
-	fmt.Println("B may write:", guard.Write(ctx, "account 42", b, write) == nil)
-	fmt.Println("A may write:", guard.Write(ctx, "account 42", a, write) == nil)
-	// Output:
-	// B may write: true
-	// A may write: false
 }

@@ -5,31 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"os"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
 	"github.com/quorumlock/quorumlock/redlock/atomic"
 )
 
-// connect starts a Redis server and connects to it. Real programs connect to an existing one.
-func connect() (client *redis.Client, stop func()) {
-	server, err := redisserver.Start(context.Background())
-	if err != nil {
-		panic(err) // an example has no testing.T
-	}
-	client = redis.NewClient(&redis.Options{Addr: server.Addr()})
-	return client, func() {
-		_ = client.Close()
-		_ = server.Close()
-	}
-}
-
 // Give out at most three seats.
 func ExampleRecipes_Increment() {
-	client, stop := connect()
-	defer stop()
+	client := redis.NewClient(&redis.Options{Addr: os.Getenv("REDIS_ADDR")})
+	defer client.Close()
 	recipes, err := atomic.New(client)
 	if err != nil {
 		log.Fatal(err)
@@ -55,8 +42,8 @@ func ExampleRecipes_Increment() {
 
 // Queue each page once, no matter how often it is found.
 func ExampleRecipes_PushUnique() {
-	client, stop := connect()
-	defer stop()
+	client := redis.NewClient(&redis.Options{Addr: os.Getenv("REDIS_ADDR")})
+	defer client.Close()
 	recipes, err := atomic.New(client)
 	if err != nil {
 		log.Fatal(err)
@@ -77,8 +64,8 @@ func ExampleRecipes_PushUnique() {
 
 // Allow each user two requests an hour, and tell them when to try again.
 func ExampleRecipes_Hit() {
-	client, stop := connect()
-	defer stop()
+	client := redis.NewClient(&redis.Options{Addr: os.Getenv("REDIS_ADDR")})
+	defer client.Close()
 	recipes, err := atomic.New(client)
 	if err != nil {
 		log.Fatal(err)
@@ -102,8 +89,8 @@ func ExampleRecipes_Hit() {
 
 // Sell what is in stock. An order that is sent again after a lost reply is not sold twice.
 func ExampleRecipes_Reserve() {
-	client, stop := connect()
-	defer stop()
+	client := redis.NewClient(&redis.Options{Addr: os.Getenv("REDIS_ADDR")})
+	defer client.Close()
 	recipes, err := atomic.New(client)
 	if err != nil {
 		log.Fatal(err)

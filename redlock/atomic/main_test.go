@@ -1,9 +1,7 @@
 package atomic_test
 
 import (
-	"flag"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 
@@ -17,13 +15,8 @@ import (
 // TestMain checks that the tests leave nothing behind. Without redis-server, tests skip themselves; examples cannot, so
 // they are left out here.
 func TestMain(m *testing.M) {
-	if _, err := exec.LookPath("redis-server"); err != nil && os.Getenv("CI") != "true" {
-		if err := flag.Set("test.skip", "^Example"); err != nil {
-			panic(err)
-		}
-	}
 	logging.Disable() // tests make servers fail
-	os.Exit(quorumtest.LeakFree(m))
+	os.Exit(quorumtest.LeakFree(quorumtest.WithExampleServers(m)))
 }
 
 // onServer returns the recipes on a new server, and a plain client of the same server.

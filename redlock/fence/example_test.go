@@ -8,20 +8,21 @@ import (
 	"log"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"strings"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
-
-// An account is read, and then written with a value computed from what was read.
-type account struct{ balance int }
 
 // A holder is paused. A has the lock and reads, and is then paused for longer than its lease. B gets the lock, reads
 // and writes. Then A resumes, does not know that it has lost the lock, and writes.
 //
 // The tokens 33 and 34 stand for lease.Token() of the leases of A and B.
 func Example() {
+	type account struct{ balance int }
 	const tokenOfA, tokenOfB = 33, 34
 
 	// Without a guard, B's update is lost, and nobody gets an error.
@@ -103,42 +104,92 @@ func ExampleHandler() {
 	// stop: the newest token is 34
 }
 
-// Guard a Redis key: read it, and write what was computed from it, with a script of your own.
+// Guard a Redis key: read it, and write what was computed from it. REDIS_ADDR is the address of the server with the data,
+// and REDLOCK_NODES holds the comma-separated addresses of the lock servers.
 func ExampleRedis() {
-	client := redis.NewUniversalClient(&redis.UniversalOptions{Addrs: []string{"127.0.0.1:6379"}})
+	ctx := context.Background()
+	locker, err := redlock.Open(ctx, strings.Split(os.Getenv("REDLOCK_NODES"), ","))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer locker.Close()
+	client := redis.NewClient(&redis.Options{Addr: os.Getenv("REDIS_ADDR")})
 	defer client.Close()
 	guard, err := fence.NewRedis(client)
 	if err != nil {
 		log.Fatal(err)
 	}
-	takeOne, err := fence.NewScript("if redis.call('EXISTS', KEYS[1]) == 0 then return 0 end return redis.call('DECR', KEYS[1])")
+
+	err = locker.Do(ctx, "guest-list", func(ctx context.Context, lease *redlock.Lease) error {
+		guests, err := guard.Get(ctx, "guests", lease.Token())
+		if err != nil && !errors.Is(err, redis.Nil) {
+			return err
+		}
+		return guard.Set(ctx, "guests", lease.Token(), guests+"ada;", 0) // ErrStale if the lock has a newer holder
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(client.Get(ctx, "guests").Val())
+	// Output: ada;
+}
+
+// Run your own Lua script only if the caller's token is not stale.
+func ExampleRedis_Run() {
+	ctx := context.Background()
+	locker, err := redlock.Open(ctx, strings.Split(os.Getenv("REDLOCK_NODES"), ","))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer locker.Close()
+	client := redis.NewClient(&redis.Options{Addr: os.Getenv("REDIS_ADDR")})
+	defer client.Close()
+	guard, err := fence.NewRedis(client)
+	if err != nil {
+		log.Fatal(err)
+	}
+	restock, err := fence.NewScript("return redis.call('INCRBY', KEYS[1], ARGV[1])")
 	if err != nil {
 		log.Fatal(err)
 	}
 
-	ctx := context.Background()
-	const token = 34 // lease.Token()
-	stock, err := guard.Get(ctx, "stock", token)
-	if err != nil && !errors.Is(err, redis.Nil) {
+	err = locker.Do(ctx, "stock", func(ctx context.Context, lease *redlock.Lease) error {
+		stock, err := guard.Run(ctx, restock, "stock", lease.Token(), []string{"stock"}, 5).Int()
+		if err != nil {
+			return err
+		}
+		fmt.Println("in stock:", stock)
+		return nil
+	})
+	if err != nil {
 		log.Fatal(err)
 	}
-	left, err := guard.Run(ctx, takeOne, "stock", token, []string{"stock"}).Int()
-	if errors.Is(err, fence.ErrStale) {
-		return // somebody else has the lock now
-	} else if err != nil {
-		log.Fatal(err)
-	}
-	fmt.Println("there were", stock, "and now there are", left)
+	// Output: in stock: 5
 }
 
 // Read and write a row in one transaction. No holder with an older token can write in between.
 func ExampleTable_InTx() {
-	addTen := func(ctx context.Context, db *sql.DB, token uint64) error {
-		guard, err := fence.NewTable(db, fence.PostgreSQL, "fence")
-		if err != nil {
-			return err
-		}
-		return guard.InTx(ctx, "account 42", token, func(ctx context.Context, tx *sql.Tx) error {
+	ctx := context.Background()
+	locker, err := redlock.Open(ctx, strings.Split(os.Getenv("REDLOCK_NODES"), ","))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer locker.Close()
+	db, err := sql.Open("pgx", os.Getenv("DATABASE_URL")) // also import a driver, such as github.com/jackc/pgx/v5/stdlib
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer db.Close()
+	guard, err := fence.NewTable(db, fence.PostgreSQL, "fence")
+	if err != nil {
+		log.Fatal(err)
+	}
+	if _, err := db.ExecContext(ctx, guard.DDL()); err != nil {
+		log.Fatal(err)
+	}
+
+	err = locker.Do(ctx, "account:42", func(ctx context.Context, lease *redlock.Lease) error {
+		return guard.InTx(ctx, "account:42", lease.Token(), func(ctx context.Context, tx *sql.Tx) error {
 			var balance int
 			if err := tx.QueryRowContext(ctx, "SELECT balance FROM accounts WHERE id = 42").Scan(&balance); err != nil {
 				return err
@@ -146,25 +197,41 @@ func ExampleTable_InTx() {
 			_, err := tx.ExecContext(ctx, "UPDATE accounts SET balance = $1 WHERE id = 42", balance+10)
 			return err
 		})
+	})
+	if err != nil {
+		log.Fatal(err)
 	}
-	_ = addTen
 }
 
-// Guard rows with a column of their own: the check is a condition of the UPDATE.
+// Guard the rows of a table that has the column "fence BIGINT NOT NULL DEFAULT 0". The check is a condition of the UPDATE.
 func ExampleColumn() {
-	addTen := func(ctx context.Context, db *sql.DB, token uint64) error {
-		guard, err := fence.NewColumn(fence.PostgreSQL, "accounts", "id", "fence")
-		if err != nil {
-			return err
-		}
-		if err := guard.Register(ctx, db, 42, token); err != nil {
+	ctx := context.Background()
+	locker, err := redlock.Open(ctx, strings.Split(os.Getenv("REDLOCK_NODES"), ","))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer locker.Close()
+	db, err := sql.Open("pgx", os.Getenv("DATABASE_URL")) // also import a driver, such as github.com/jackc/pgx/v5/stdlib
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer db.Close()
+	guard, err := fence.NewColumn(fence.PostgreSQL, "accounts", "id", "fence")
+	if err != nil {
+		log.Fatal(err)
+	}
+
+	err = locker.Do(ctx, "account:42", func(ctx context.Context, lease *redlock.Lease) error {
+		if err := guard.Register(ctx, db, 42, lease.Token()); err != nil {
 			return err
 		}
 		var balance int
 		if err := db.QueryRowContext(ctx, "SELECT balance FROM accounts WHERE id = 42").Scan(&balance); err != nil {
 			return err
 		}
-		return guard.Update(ctx, db, 42, token, fence.Values{"balance": balance + 10})
+		return guard.Update(ctx, db, 42, lease.Token(), fence.Values{"balance": balance + 10})
+	})
+	if err != nil {
+		log.Fatal(err)
 	}
-	_ = addTen
 }

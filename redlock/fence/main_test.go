@@ -8,7 +8,7 @@ import (
 )
 
 // No test of this package may leave a goroutine running.
-func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(m)) }
+func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(quorumtest.WithExampleServers(m))) }
 
 func must(t *testing.T, err error) {
 	t.Helper()

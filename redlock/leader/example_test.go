@@ -4,104 +4,98 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
+	"os"
+	"strings"
 	"sync"
 	"time"
 
-	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/quorum/memnode"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 	"github.com/quorumlock/quorumlock/redlock/leader"
 )
 
-// inMemory returns a Locker over five nodes in memory. Real programs use redlock.Open with the URLs of their nodes.
-func inMemory() *redlock.Locker {
-	clk := clock.System()
-	locker, err := redlock.NewWithNodes(memnode.Cluster(5, clk), redlock.WithClock(clk), redlock.WithHolder("worker-1"))
+// Let one of many processes clean up every minute. Every process runs this program.
+//
+// In all examples, REDLOCK_NODES holds the addresses of the lock servers, such as "10.0.0.1:6379,10.0.0.2:6379,10.0.0.3:6379".
+func Example() {
+	ctx, stop := context.WithCancel(context.Background()) // a service would use signal.NotifyContext
+	defer stop()
+	locker, err := redlock.Open(ctx, strings.Split(os.Getenv("REDLOCK_NODES"), ","))
 	if err != nil {
-		panic(err) // cannot happen with these options
+		log.Fatal(err)
 	}
-	return locker
-}
-
-// cleanUp stands for work that only one machine at a time should do. It passes the token on to what it writes to.
-var cleanUp = func(_ context.Context, _ uint64) error { return nil }
-
-// Let one machine of many clean up every minute.
-func Example_everyMinute() {
-	locker := inMemory()
 	defer locker.Close()
-	ctx, stop := context.WithCancel(context.Background())
-	cleanUp = func(context.Context, uint64) error {
-		fmt.Println("cleaning up")
-		stop() // only this example stops after the first time
-		return nil
-	}
-	fmt.Println(runCleaner(ctx, locker))
-	// Output:
-	// cleaning up
-	// leader: context canceled
-}
-
-// Run a job at regular times in one of many processes. The fencing token of the term protects what the job writes: a
-// leader that was paused for too long cannot write any more.
-func ExampleElector_Run() {
-	locker := inMemory()
-	defer locker.Close()
-	elector, err := leader.New(locker, "nightly-report", leader.WithLease(redlock.WithTTL(3*time.Second)))
+	elector, err := leader.New(locker, "cleaner")
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
-	reports := fence.NewMemory() // real programs use a table; see package fence
+	defer elector.Close()
 
-	ctx, stop := context.WithCancel(context.Background())
-	nights := 0
-	err = elector.Run(ctx, func(ctx context.Context, term leader.Term) error {
-		night := time.NewTicker(10 * time.Millisecond) // a short night
-		defer night.Stop()
+	err = elector.Run(ctx, func(ctx context.Context, _ leader.Term) error {
 		for {
+			fmt.Println("cleaning up")
+			stop() // only this example stops after the first run
 			select {
-			case <-ctx.Done():
-				return nil // the term is over, and another process takes over
-			case <-night.C:
-			}
-			err := reports.Write(ctx, "reports", term.Token, func(context.Context) error {
-				nights++
-				fmt.Println("report", nights)
+			case <-time.After(time.Minute):
+			case <-ctx.Done(): // this process must stop leading
 				return nil
-			})
-			if errors.Is(err, fence.ErrStale) {
-				return err // a newer leader has written
-			}
-			if nights == 2 {
-				stop() // end the program
 			}
 		}
 	})
-	fmt.Println(err)
-	// Output:
-	// report 1
-	// report 2
-	// leader: context canceled
+	if !errors.Is(err, context.Canceled) {
+		log.Fatal(err)
+	}
+	// Output: cleaning up
+}
+
+// Pass the term's fencing token with every write, so that the write of a deposed leader is rejected.
+func ExampleElector_Run() {
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	locker, err := redlock.Open(ctx, strings.Split(os.Getenv("REDLOCK_NODES"), ","))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer locker.Close()
+	elector, err := leader.New(locker, "reporter")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer elector.Close()
+
+	guard := fence.NewMemory() // several processes would share a fence.Table or a fence.Redis
+	err = elector.Run(ctx, func(ctx context.Context, term leader.Term) error {
+		defer stop() // only this example stops after the first term
+		return guard.Write(ctx, "reports", term.Token, func(context.Context) error {
+			fmt.Println("writing the report")
+			return nil
+		})
+	})
+	if !errors.Is(err, context.Canceled) {
+		log.Fatal(err)
+	}
+	// Output: writing the report
 }
 
 // Take part in several elections at once. Each role has its own leader, in this process or another.
 func ExampleElector_Run_severalRoles() {
-	locker := inMemory()
-	defer locker.Close()
-
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
+	locker, err := redlock.Open(ctx, strings.Split(os.Getenv("REDLOCK_NODES"), ","))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer locker.Close()
+
 	elected := make(chan string)
-	var roles sync.WaitGroup
-	for _, role := range []string{"cleaner", "mailer"} {
+	var electors sync.WaitGroup
+	for _, role := range []string{"indexer", "mailer"} {
 		elector, err := leader.New(locker, role)
 		if err != nil {
-			fmt.Println(err)
-			return
+			log.Fatal(err)
 		}
-		roles.Go(func() {
+		electors.Go(func() {
 			_ = elector.Run(ctx, func(ctx context.Context, term leader.Term) error {
 				elected <- term.Role
 				<-ctx.Done()
@@ -109,63 +103,70 @@ func ExampleElector_Run_severalRoles() {
 			})
 		})
 	}
-	leads := map[string]bool{<-elected: true, <-elected: true}
-	fmt.Println(leads["cleaner"], leads["mailer"])
+	fmt.Println("leading", <-elected)
+	fmt.Println("leading", <-elected)
 	stop()
-	roles.Wait() // now the work has returned, and the roles are free
-	// Output: true true
+	electors.Wait() // both roles are free now
+	// Unordered output:
+	// leading indexer
+	// leading mailer
 }
 
-// Ask before each job whether this process leads, as schedulers such as gocron do.
+// Check before each job whether this process is the leader, as schedulers such as gocron do.
 func ExampleElector_IsLeader() {
-	locker := inMemory()
+	ctx := context.Background()
+	locker, err := redlock.Open(ctx, strings.Split(os.Getenv("REDLOCK_NODES"), ","))
+	if err != nil {
+		log.Fatal(err)
+	}
 	defer locker.Close()
 	elector, err := leader.New(locker, "scheduler")
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	defer elector.Close()
-	fmt.Println(elector.IsLeader(context.Background()))
+	fmt.Println("before the election:", elector.IsLeader(ctx))
 
-	go func() { _ = elector.Run(context.Background(), leader.Idle) }()
-	for change := range elector.Observe(context.Background()) {
+	go func() { _ = elector.Run(ctx, leader.Idle) }() // Close stops it
+	for change := range elector.Observe(ctx) {
 		if change.Leader.Self {
 			break
 		}
 	}
-	fmt.Println(elector.IsLeader(context.Background()))
+	fmt.Println("after the election:", elector.IsLeader(ctx))
 	// Output:
-	// leader: not the leader
-	// <nil>
+	// before the election: leader: not the leader
+	// after the election: <nil>
 }
 
-// Find out from any process who leads.
+// Find out who the leader is. Any process can ask, even one that does not call Run.
 func ExampleElector_Leader() {
-	locker := inMemory()
-	defer locker.Close()
-	elector, err := leader.New(locker, "cleaner")
+	ctx := context.Background()
+	locker, err := redlock.Open(ctx, strings.Split(os.Getenv("REDLOCK_NODES"), ","), redlock.WithHolder("worker-1"))
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
+	}
+	defer locker.Close()
+	elector, err := leader.New(locker, "billing")
+	if err != nil {
+		log.Fatal(err)
 	}
 	defer elector.Close()
 
-	_, err = elector.Leader(context.Background())
-	fmt.Println(errors.Is(err, leader.ErrNoLeader))
-
 	elected := make(chan struct{})
 	go func() {
-		_ = elector.Run(context.Background(), func(ctx context.Context, _ leader.Term) error {
-			close(elected)
+		_ = elector.Run(ctx, func(ctx context.Context, _ leader.Term) error {
+			elected <- struct{}{}
 			<-ctx.Done()
 			return nil
 		})
 	}()
 	<-elected
-	now, err := elector.Leader(context.Background())
-	fmt.Println(now.Holder, now.Self, err)
-	// Output:
-	// true
-	// worker-1 true <nil>
+
+	current, err := elector.Leader(ctx)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("the leader is", current.Holder)
+	// Output: the leader is worker-1
 }

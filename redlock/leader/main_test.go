@@ -7,4 +7,4 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
-func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(m)) }
+func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(quorumtest.WithExampleServers(m))) }

@@ -3,15 +3,17 @@ package redlockotel_test
 import (
 	"context"
 	"log"
+	"os"
+	"strings"
 
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlockotel"
 )
 
-// Wrap the Locker once, and use it as before.
+// Wrap the Locker once, and use it as before. REDLOCK_NODES holds the comma-separated addresses of the lock servers.
 func ExampleWrap() {
 	ctx := context.Background()
-	inner, err := redlock.Open(ctx, []string{"10.0.0.1:6379", "10.0.0.2:6379", "10.0.0.3:6379"})
+	inner, err := redlock.Open(ctx, strings.Split(os.Getenv("REDLOCK_NODES"), ","))
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -7,59 +7,32 @@ import (
 	"log"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/stampede"
 )
 
-// A User is the cached value of the example.
-type User struct{ Name string }
-
-// database stands for a slow database of users.
-var database = map[string]User{"42": {Name: "Ada"}}
-
-func queryUser(_ context.Context, id string) (User, error) {
-	user, there := database[id]
-	if !there {
-		return User{}, stampede.ErrNotFound
-	}
-	return user, nil
-}
-
-// servers starts a data node and three lock nodes. A program would read their addresses from its configuration.
-func servers() (data string, locks []string, stop func()) {
-	fleet, err := redisserver.StartFleet(context.Background(), 4, redisserver.Opened())
-	if err != nil {
-		panic(err)
-	}
-	for _, s := range fleet[1:] {
-		locks = append(locks, "redis://"+s.Addr())
-	}
-	return fleet[0].Addr(), locks, func() {
-		for _, s := range fleet {
-			s.Close()
-		}
-	}
-}
-
 // An HTTP handler in front of a slow database: a hundred concurrent requests for a user that is not cached cause one
 // query.
+//
+// In all examples, REDIS_ADDR is the address of the server that stores the values, and REDLOCK_NODES holds the
+// comma-separated addresses of the lock servers.
 func Example() {
-	data, locks, stop := servers()
-	defer stop()
+	type User struct{ Name string }
 
-	locker, err := redlock.Open(context.Background(), locks)
+	locker, err := redlock.Open(context.Background(), strings.Split(os.Getenv("REDLOCK_NODES"), ","))
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer locker.Close()
-	client := redis.NewClient(&redis.Options{Addr: data})
+	client := redis.NewClient(&redis.Options{Addr: os.Getenv("REDIS_ADDR")})
 	defer client.Close()
 	users, err := stampede.New[User](client, locker,
 		stampede.WithTTL(time.Minute),
@@ -80,7 +53,7 @@ func Example() {
 		}
 	}
 	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		user, err := users.GetOrLoad(r.Context(), "user:"+r.PathValue("id"), query)
+		user, err := users.GetOrLoad(r.Context(), "profile:"+r.PathValue("id"), query)
 		switch {
 		case errors.Is(err, stampede.ErrNotFound):
 			http.Error(w, "no such user", http.StatusNotFound)
@@ -109,49 +82,54 @@ func Example() {
 	// Output: 100 requests served by 1 query
 }
 
-// Cache rows of a database, and drop them when they change.
-func Example_users() {
-	data, locks, stop := servers()
-	defer stop()
+// Invalidate a value after the database has changed.
+func ExampleCache_Invalidate() {
 	ctx := context.Background()
-
-	locker, err := redlock.Open(ctx, locks)
+	locker, err := redlock.Open(ctx, strings.Split(os.Getenv("REDLOCK_NODES"), ","))
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer locker.Close()
-	client := redis.NewClient(&redis.Options{Addr: data})
+	client := redis.NewClient(&redis.Options{Addr: os.Getenv("REDIS_ADDR")})
 	defer client.Close()
-	users, err := newUserCache(client, locker)
+	names, err := stampede.New[string](client, locker, stampede.WithPrefix("name:")) // each type of value needs its own prefix
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer users.Close()
+	defer names.Close()
 
-	fmt.Println(user(ctx, users, "42"))
-	database["42"] = User{Name: "Ada Lovelace"}
-	if err := users.Invalidate(ctx, "42"); err != nil {
+	database := map[string]string{"42": "Ada"}
+	query := func(_ context.Context, load *stampede.Load) (string, error) { return database[load.Key], nil }
+	entry, err := names.GetOrLoad(ctx, "42", query)
+	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println(user(ctx, users, "42"))
+	fmt.Println(entry.Value)
+
+	database["42"] = "Ada Lovelace"
+	if err := names.Invalidate(ctx, "42"); err != nil {
+		log.Fatal(err)
+	}
+	entry, err = names.GetOrLoad(ctx, "42", query)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(entry.Value)
 	// Output:
-	// {Ada} <nil>
-	// {Ada Lovelace} <nil>
+	// Ada
+	// Ada Lovelace
 }
 
 // Lock is for loads that do not fit into a function: the caller is told to LOAD or to WAIT, and then stores the value
 // or reports the failure.
 func ExampleCache_Lock() {
-	data, locks, stop := servers()
-	defer stop()
 	ctx := context.Background()
-
-	locker, err := redlock.Open(ctx, locks)
+	locker, err := redlock.Open(ctx, strings.Split(os.Getenv("REDLOCK_NODES"), ","))
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer locker.Close()
-	client := redis.NewClient(&redis.Options{Addr: data})
+	client := redis.NewClient(&redis.Options{Addr: os.Getenv("REDIS_ADDR")})
 	defer client.Close()
 	cache, err := stampede.New[string](client, locker, stampede.WithCodec(stampede.Raw[string]()))
 	if err != nil {
@@ -171,15 +149,15 @@ func ExampleCache_Lock() {
 	fmt.Println("client 2:", second)
 
 	if err := claim.Set(ctx, "John Doe, age 30", time.Minute); errors.Is(err, stampede.ErrFenced) {
-		fmt.Println("too late: somebody put or invalidated it meanwhile")
+		fmt.Println("not stored: the key was changed or invalidated meanwhile")
 	} else if err != nil {
 		log.Fatal(err)
 	}
-	got, there, err := cache.Get(ctx, "user:1234")
+	got, found, err := cache.Get(ctx, "user:1234")
 	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println("client 2:", got.Value, there)
+	fmt.Println("client 2:", got.Value, found)
 	// Output:
 	// client 1: LOAD
 	// client 2: WAIT
@@ -188,16 +166,13 @@ func ExampleCache_Lock() {
 
 // One query loads all missing values.
 func ExampleCache_GetOrLoadMany() {
-	data, locks, stop := servers()
-	defer stop()
 	ctx := context.Background()
-
-	locker, err := redlock.Open(ctx, locks)
+	locker, err := redlock.Open(ctx, strings.Split(os.Getenv("REDLOCK_NODES"), ","))
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer locker.Close()
-	client := redis.NewClient(&redis.Options{Addr: data})
+	client := redis.NewClient(&redis.Options{Addr: os.Getenv("REDIS_ADDR")})
 	defer client.Close()
 	prices, err := stampede.New[int](client, locker)
 	if err != nil {

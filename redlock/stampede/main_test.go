@@ -2,10 +2,8 @@ package stampede_test
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -26,12 +24,7 @@ import (
 // TestMain runs the tests, and fails if they leave goroutines or processes behind.
 func TestMain(m *testing.M) {
 	logging.Disable() // tests make servers fail
-	if _, err := exec.LookPath("redis-server"); err != nil && os.Getenv("CI") != "true" {
-		if err := flag.Set("test.skip", "^Example"); err != nil {
-			panic(err)
-		}
-	}
-	os.Exit(quorumtest.LeakFree(m))
+	os.Exit(quorumtest.LeakFree(quorumtest.WithExampleServers(m)))
 }
 
 // A testEnv has a data node, and lock nodes in memory. Each Cache of a test has its own connections to them, as if it

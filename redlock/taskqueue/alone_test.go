@@ -307,7 +307,7 @@ func TestSuspectsThatWereGivenBackRunOneAtATime(t *testing.T) {
 	c := newClient(t)
 	suspects(t, c, n)
 	var now, most atomic.Int64
-	var l log
+	var l journal
 	start(t, c, func(_ context.Context, task taskqueue.Task[string]) error {
 		most.Store(max(most.Load(), now.Add(1)))
 		<-time.After(20 * time.Millisecond)
@@ -401,7 +401,7 @@ func TestADeletedEntryIsNoLostAttempt(t *testing.T) {
 	for name, tc := range outcomes {
 		t.Run(name, func(t *testing.T) {
 			c := newClient(t)
-			var l log
+			var l journal
 			id := publish(t, c, "p")
 			begun, end := make(chan struct{}), make(chan struct{})
 			start(t, c, func(ctx context.Context, _ taskqueue.Task[string]) error {

@@ -67,7 +67,7 @@ func TestProveAClockThatIsSetBack(t *testing.T) {
 	publish(t, c, "of a dead consumer")
 	takeAs(t, c, "dead")
 	must(t, c.Set(t.Context(), moverKey, "~ a consumer that has died", 6*time.Second).Err())
-	var l log
+	var l journal
 	start(t, c, func(_ context.Context, task taskqueue.Task[string]) error {
 		l.add("%s", task.Payload)
 		if task.Payload == "fails" && task.Retries == 0 {
@@ -108,7 +108,7 @@ func TestProveKeysAfterAClockThatIsSetBack(t *testing.T) {
 		publish(t, c, "next of "+key, taskqueue.OneAtATime(key))
 	}
 	must(t, clock.Step(-time.Hour))
-	var l log
+	var l journal
 	start(t, c, l.payloads, taskqueue.WithVisibility(time.Second))
 	await(t, "all tasks", func() bool { return len(l.all()) == 3 && c.Exists(t.Context(), turnsKey).Val() == 0 })
 	if ran := l.all(); slices.Index(ran, "retried") > slices.Index(ran, "next of bob") {
@@ -164,7 +164,7 @@ func TestProveASlowClock(t *testing.T) {
 	must(t, clock.Set(0, -0.5))
 	publish(t, c, "of a dead consumer")
 	takeAs(t, c, "dead")
-	var l log
+	var l journal
 	start(t, c, func(_ context.Context, task taskqueue.Task[string]) error {
 		l.add("%s", task.Payload)
 		<-time.After(time.Second)

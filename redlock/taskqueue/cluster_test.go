@@ -56,7 +56,7 @@ func wholeQueue(t *testing.T, c redis.UniversalClient, queue string) {
 	must(t, err)
 	i, err := taskqueue.NewInspector(c, queue)
 	must(t, err)
-	var l log
+	var l journal
 	consumer, err := taskqueue.NewConsumer(c, queue, func(_ context.Context, task taskqueue.Task[string]) error {
 		l.add("%s %d", task.Payload, task.Retries)
 		switch {

@@ -34,7 +34,7 @@ func TestKinds(t *testing.T) {
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			c := newClient(t)
-			var l log
+			var l journal
 			handler := func(name string) taskqueue.Handler[string] {
 				return func(_ context.Context, task taskqueue.Task[string]) error {
 					l.add("%q to %q", task.Kind, name)
@@ -83,7 +83,7 @@ func TestWhatStaysWithATask(t *testing.T) {
 	}
 	_, err := p.PublishMany(t.Context(), []string{"many"}, taskqueue.Header("h", "v"))
 	must(t, err)
-	var l, ids log
+	var l, ids journal
 	start(t, c, func(_ context.Context, task taskqueue.Task[string]) error {
 		l.add("%s %s %d %s", task.Kind, task.Payload, task.Retries, task.Headers["h"])
 		ids.add("%s", task.ID)
@@ -132,7 +132,7 @@ func TestWhatStaysWithATask(t *testing.T) {
 func TestATaskWaitsForAHandler(t *testing.T) {
 	c := newClient(t)
 	lines := noticetest.Capture(t)
-	var l log
+	var l journal
 	_, err := producer(t, c, taskqueue.WithKind("fax")).Publish(t.Context(), "p")
 	must(t, err)
 	stop := start(t, c, doNothing, taskqueue.WithKind("mail"), taskqueue.WithHooks(l.hooks()), taskqueue.WithMaxRetries(0),
@@ -167,7 +167,7 @@ func TestATaskFindsTheOneConsumerThatCanHandleIt(t *testing.T) {
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			c := newClient(t)
-			var l log
+			var l journal
 			for range 9 {
 				start(t, c, doNothing, tc.others, patient, taskqueue.WithBackoff(time.Hour, time.Hour))
 			}

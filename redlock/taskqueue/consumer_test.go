@@ -40,25 +40,25 @@ func publish(t testing.TB, c redis.UniversalClient, task string, opts ...taskque
 	return r.ID
 }
 
-// A log collects lines from handlers and hooks.
-type log struct {
+// A journal collects lines from handlers and hooks.
+type journal struct {
 	mu    sync.Mutex
 	lines []string
 }
 
-func (l *log) add(format string, args ...any) {
+func (l *journal) add(format string, args ...any) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.lines = append(l.lines, fmt.Sprintf(format, args...))
 }
 
-func (l *log) all() []string {
+func (l *journal) all() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return append([]string(nil), l.lines...)
 }
 
-func (l *log) count(line string) (n int) {
+func (l *journal) count(line string) (n int) {
 	for _, each := range l.all() {
 		if each == line {
 			n++
@@ -68,23 +68,23 @@ func (l *log) count(line string) (n int) {
 }
 
 // payloads, ids and deliveries are handlers that log one thing of each task.
-func (l *log) payloads(_ context.Context, task taskqueue.Task[string]) error {
+func (l *journal) payloads(_ context.Context, task taskqueue.Task[string]) error {
 	l.add("%s", task.Payload)
 	return nil
 }
 
-func (l *log) ids(_ context.Context, task taskqueue.Task[string]) error {
+func (l *journal) ids(_ context.Context, task taskqueue.Task[string]) error {
 	l.add("%s", task.ID)
 	return nil
 }
 
-func (l *log) deliveries(_ context.Context, task taskqueue.Task[string]) error {
+func (l *journal) deliveries(_ context.Context, task taskqueue.Task[string]) error {
 	l.add("run %d", task.Deliveries)
 	return nil
 }
 
 // hooks returns hooks that log every event.
-func (l *log) hooks() taskqueue.Hooks {
+func (l *journal) hooks() taskqueue.Hooks {
 	return taskqueue.Hooks{
 		Done:      func(e taskqueue.DoneEvent) { l.add("done %s", e.Task) },
 		Failed:    func(e taskqueue.FailedEvent) { l.add("%v %s", e.Result, e.Task) },
@@ -160,7 +160,7 @@ func TestOutcomes(t *testing.T) {
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			c := newClient(t)
-			var l log
+			var l journal
 			id := publish(t, c, "p")
 			start(t, c, func(ctx context.Context, task taskqueue.Task[string]) error {
 				l.add("run %s %d", task.ID, task.Retries)
@@ -189,7 +189,7 @@ func TestOutcomes(t *testing.T) {
 // Entries that no consumer can decode become dead letters once their retries are used up, and do not delay others.
 func TestUndecodableEntriesAreSetAside(t *testing.T) {
 	c := newClient(t)
-	var l log
+	var l journal
 	must(t, c.XAdd(t.Context(), &redis.XAddArgs{Stream: tasksKey, Values: []any{"payload", "{not json"}}).Err())
 	must(t, c.XAdd(t.Context(), &redis.XAddArgs{Stream: tasksKey, Values: []any{"something", "else"}}).Err())
 	publish(t, c, "good")
@@ -225,7 +225,7 @@ func TestAWideEntryIsSetAside(t *testing.T) {
 // A server that is out of memory takes all outcomes, or it would never have free memory again.
 func TestAFullServerIsDrained(t *testing.T) {
 	c := newClient(t)
-	var l log
+	var l journal
 	for _, task := range []string{"bad", "again", "good"} {
 		publish(t, c, task)
 	}
@@ -265,7 +265,7 @@ func TestAFullServerIsDrained(t *testing.T) {
 func TestARefusedOutcomeDelaysNoOther(t *testing.T) {
 	const tasks = 60
 	c := newClient(t)
-	var l log
+	var l journal
 	must(t, c.Set(t.Context(), deadKey, "no stream, so it takes no dead letters", 0).Err())
 	publish(t, c, "bad")
 	for range tasks {
@@ -294,7 +294,7 @@ func TestARefusedOutcomeDelaysNoOther(t *testing.T) {
 func TestLongTasksAreNotStolen(t *testing.T) {
 	const visibility = time.Second // long enough for extensions to arrive in time on a busy machine
 	c := newClient(t)
-	var l log
+	var l journal
 	publish(t, c, "p")
 	handle := func(ctx context.Context, _ taskqueue.Task[string]) error {
 		l.add("run")
@@ -317,7 +317,7 @@ func TestLongTasksAreNotStolen(t *testing.T) {
 // A consumer that restarts under the same name resumes its tasks.
 func TestAConsumerComesBack(t *testing.T) {
 	c := newClient(t)
-	var l log
+	var l journal
 	publish(t, c, "p")
 	takeAs(t, c, "me")
 	start(t, c, l.deliveries, taskqueue.WithName("me")) // the default visibility timeout is longer than this test
@@ -331,7 +331,7 @@ func TestAConsumerComesBack(t *testing.T) {
 // exceed the grace period.
 func TestStopping(t *testing.T) {
 	c := newClient(t)
-	var l log
+	var l journal
 	for range 5 {
 		publish(t, c, "p")
 	}
@@ -380,7 +380,7 @@ func awaitBlocked(t *testing.T, c redis.UniversalClient, consumers int) {
 // Q9. A consumer does not leave the group while it has entries that it does not know of: they would be lost.
 func TestNobodyLeavesWithTasks(t *testing.T) {
 	c := newClient(t)
-	var l log
+	var l journal
 	begun := make(chan struct{})
 	stop := start(t, c, func(context.Context, taskqueue.Task[string]) error {
 		close(begun)
@@ -410,7 +410,7 @@ func TestOneSuspectAtATime(t *testing.T) {
 		deliveries := 2 - n/4 // the last two are not suspects
 		must(t, c.Do(t.Context(), "XCLAIM", tasksKey, taskqueue.DefaultGroup, "dead", 0, e.ID, "IDLE", 60_000, "RETRYCOUNT", deliveries, "JUSTID").Err())
 	}
-	var l log
+	var l journal
 	var now, most atomic.Int64
 	start(t, c, func(_ context.Context, task taskqueue.Task[string]) error {
 		if task.Deliveries < 3 {
@@ -437,7 +437,7 @@ func TestOneSuspectAtATime(t *testing.T) {
 // Prefetched tasks that wait behind long ones are given back, so that other consumers run them.
 func TestNothingWaitsBehindLongTasks(t *testing.T) {
 	c := newClient(t)
-	var l log
+	var l journal
 	blocked := make(chan struct{})
 	handle := func(_ context.Context, task taskqueue.Task[string]) error {
 		if task.Payload == "long" {
@@ -474,7 +474,7 @@ func TestNothingWaitsBehindLongTasks(t *testing.T) {
 
 func TestATaskThatTakesTooLong(t *testing.T) {
 	c := newClient(t)
-	var l log
+	var l journal
 	publish(t, c, "p", taskqueue.MaxRetries(1))
 	start(t, c, func(ctx context.Context, _ taskqueue.Task[string]) error {
 		<-ctx.Done()

@@ -14,7 +14,7 @@ import (
 func TestLaterIsNoRetry(t *testing.T) {
 	const times = 3 // more than there may be deliveries
 	c := newClient(t)
-	var l, events log
+	var l, events journal
 	id := publish(t, c, "p", taskqueue.MaxRetries(0))
 	takeAs(t, c, "dead")
 	start(t, c, func(_ context.Context, task taskqueue.Task[string]) error {
@@ -80,7 +80,7 @@ func TestAGroupThatIsCreatedEarly(t *testing.T) {
 			stop := start(t, c, doNothing)
 			awaitBlocked(t, c, 1)
 			stop()
-			var l log
+			var l journal
 			start(t, c, l.payloads, taskqueue.WithGroup("audit"), taskqueue.WithConcurrency(1)) // so the last one ends last
 			await(t, "the last task", func() bool { return l.count("late") == 1 })
 			if len(l.all()) != want {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
+	"os"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -63,13 +65,12 @@ func bookBills(ctx context.Context, data *redis.Client, book func(Bill) error) e
 
 // Let the tasks of a customer run one after the other, three tasks at once, and a hundred in a second.
 func ExampleOneAtATime() {
-	client, done := exampleClient()
-	defer done()
+	client := redis.NewClient(&redis.Options{Addr: os.Getenv("REDIS_ADDR")})
+	defer client.Close()
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 	if err := sendBills(ctx, client, Bill{"ada", 1}, Bill{"ada", 2}, Bill{"ada", 3}); err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	_ = bookBills(ctx, client, func(b Bill) error {
 		fmt.Println("bill", b.Number, "of", b.Customer)
@@ -82,23 +83,4 @@ func ExampleOneAtATime() {
 	// bill 1 of ada
 	// bill 2 of ada
 	// bill 3 of ada
-}
-
-// Reindex a customer, unless that is already waiting or running.
-func ExampleUnique() {
-	client, done := exampleClient()
-	defer done()
-	producer, err := taskqueue.NewProducer[string](client, "reindex")
-	if err != nil {
-		fmt.Println(err)
-		return
-	}
-	for _, customer := range []string{"ada", "bob", "ada"} {
-		receipt, err := producer.Publish(context.Background(), customer, taskqueue.Unique(customer))
-		fmt.Println(customer, "skipped:", receipt.Already, err)
-	}
-	// Output:
-	// ada skipped: false <nil>
-	// bob skipped: false <nil>
-	// ada skipped: true <nil>
 }

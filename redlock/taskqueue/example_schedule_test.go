@@ -2,17 +2,22 @@ package taskqueue_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"log"
+	"os"
+	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/quorum/memnode"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/leader"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
+
+// An Email is the payload of a task.
+type Email struct{ To, Text string }
 
 // publishDigests adds a task every morning until ctx ends. Every machine calls it, and one of them adds the task.
 func publishDigests(ctx context.Context, data *redis.Client, locker *redlock.Locker) error {
@@ -40,19 +45,23 @@ func publishDigests(ctx context.Context, data *redis.Client, locker *redlock.Loc
 	return maintainer.Run(ctx)
 }
 
-// Every process runs a Maintainer; only the current leader does the work. This one adds a task every morning.
+// Add a task every morning. Every process runs a Maintainer, and only the elected leader adds the task. REDLOCK_NODES holds
+// the comma-separated addresses of the lock servers for the election.
 func ExampleMaintainer() {
-	client, done := exampleClient()
-	defer done()
-	clk := clock.Process()
-	locker, err := redlock.NewWithNodes(memnode.Cluster(3, clk), redlock.WithClock(clk))
+	ctx := context.Background()
+	locker, err := redlock.Open(ctx, strings.Split(os.Getenv("REDLOCK_NODES"), ","))
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
-	defer func() { _ = locker.Close() }()
-	ctx, stop := context.WithTimeout(context.Background(), 50*time.Millisecond) // a real program runs for longer
+	defer locker.Close()
+	client := redis.NewClient(&redis.Options{Addr: os.Getenv("REDIS_ADDR")})
+	defer client.Close()
+
+	ctx, stop := context.WithTimeout(ctx, 50*time.Millisecond) // a service would run until it is shut down
 	defer stop()
-	fmt.Println(publishDigests(ctx, client, locker))
-	// Output: leader: context deadline exceeded
+	if err := publishDigests(ctx, client, locker); !errors.Is(err, context.DeadlineExceeded) {
+		log.Fatal(err)
+	}
+	fmt.Println("stopped")
+	// Output: stopped
 }

@@ -70,7 +70,7 @@ func TestProveAConsumerLeavesTheOldPrimaryWithItsClient(t *testing.T) {
 			t.Parallel()
 			pair := newSentinelPair(t)
 			c := pair.client(poolSize)
-			var l log
+			var l journal
 			start(t, c, l.payloads, taskqueue.WithReclaim(time.Minute))
 			publish(t, c, "before")
 			await(t, "the first task", func() bool { return l.count("before") == 1 })
@@ -156,7 +156,7 @@ func TestProveAConsumerFollowsAClusterFailover(t *testing.T) {
 			primary, replica := replicatedShard(t)
 			c := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{primary.Addr(), replica.Options().Addr}, ReadTimeout: time.Second})
 			t.Cleanup(func() { _ = c.Close() })
-			var l log
+			var l journal
 			start(t, c, l.payloads, taskqueue.WithReclaim(taskqueue.DefaultReclaim), taskqueue.WithHooks(taskqueue.Hooks{Error: func(taskqueue.ErrorEvent) {}}))
 			publish(t, c, "before")
 			await(t, "the first task", func() bool { return l.count("before") == 1 && idle(t, c) })

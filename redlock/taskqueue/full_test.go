@@ -117,7 +117,7 @@ func fullBeforeTick(t *testing.T, ahead time.Duration) (*redis.Client, <-chan st
 // and one that was given back.
 func TestARenamedGroupKeepsItsTasks(t *testing.T) {
 	c := newClient(t)
-	var l log
+	var l journal
 	dead, waits, back := publish(t, c, "dead"), publish(t, c, "waits"), publish(t, c, "back")
 	begun := make(chan struct{})
 	stop := start(t, c, func(ctx context.Context, task taskqueue.Task[string]) error {
@@ -150,7 +150,7 @@ func TestARenamedGroupKeepsItsTasks(t *testing.T) {
 // the same if the old one gives it back and is destroyed.
 func TestANewGroupGetsWhatItHadPassedOver(t *testing.T) {
 	c := newClient(t)
-	var l log
+	var l journal
 	task, begun := publish(t, c, "p"), make(chan struct{})
 	stop := start(t, c, func(ctx context.Context, task taskqueue.Task[string]) error {
 		if task.Retries > 0 {
@@ -201,7 +201,7 @@ func TestRetriesOfADestroyedGroupAreNotRepeated(t *testing.T) {
 	stop()
 	must(t, c.XGroupDestroy(t.Context(), tasksKey, "destroyed").Err())
 
-	var l log
+	var l journal
 	start(t, c, l.ids, taskqueue.WithGroup("behind"))
 	await(t, "the group to finish the stream", func() bool { return hasRead(t, c, "behind") })
 	if n := l.count(task); n != 1 {

@@ -70,7 +70,7 @@ func TestCancel(t *testing.T) {
 // A task that is cancelled while it waits for a worker ends when one is free, and the next one with its key runs at once.
 func TestCancelWhatWaitsForAWorker(t *testing.T) {
 	c, turns := newClient(t), taskqueue.OneAtATime("ada")
-	var l log
+	var l journal
 	long, begun := make(chan bool), make(chan string)
 	start(t, c, func(_ context.Context, task taskqueue.Task[string]) error {
 		begun <- task.Payload
@@ -100,7 +100,7 @@ func TestACancelledTaskIsNotTakenOver(t *testing.T) {
 	id := publish(t, c, "cancelled")
 	takeAs(t, c, "dying")
 	cancelTask(t, inspector(t, c), id, taskqueue.Interrupted)
-	var l log
+	var l journal
 	start(t, c, l.payloads, taskqueue.WithVisibility(taskqueue.MinVisibility))
 	await(t, "its end", func() bool { return stats(t, c).Groups[0].Pending == 0 })
 	if ran := l.all(); len(ran) > 0 {

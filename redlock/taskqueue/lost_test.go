@@ -55,7 +55,7 @@ func TestALostOutcomeHeals(t *testing.T) {
 		for _, faults := range []int{1, 3} {
 			t.Run(fmt.Sprintf("%s, %d times", name, faults), func(t *testing.T) {
 				proxy, through, plain := behindProxy(t)
-				var l log
+				var l journal
 				id := publish(t, plain, "p")
 				start(t, through, func(_ context.Context, task taskqueue.Task[string]) error {
 					l.add("run %d", task.Retries)
@@ -106,7 +106,7 @@ func TestALateOutcomeIsNotTakenForItsOwn(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := newClient(t)
 			dropping, left := droppingClient(t, c)
-			var l log
+			var l journal
 			id := publish(t, c, "p")
 			began := make(chan struct{})
 			start(t, dropping, func(context.Context, taskqueue.Task[string]) error {
@@ -140,7 +140,7 @@ func TestALateOutcomeIsNotTakenForItsOwn(t *testing.T) {
 func TestLostRepliesAreNoDeaths(t *testing.T) {
 	const lost = taskqueue.DefaultMaxDeliveries + 1
 	proxy, through, plain := behindProxy(t)
-	var l log
+	var l journal
 	start(t, through, l.deliveries, taskqueue.WithReclaim(time.Hour))
 	awaitBlocked(t, plain, 1)
 	proxy.DropReply(lost, func(c faultproxy.Command) bool {
@@ -176,7 +176,7 @@ func TestLostRepliesAtTheStartAreNoDeaths(t *testing.T) {
 	long := time.Hour.Milliseconds() // how long the dead consumer has been silent
 	must(t, plain.Do(t.Context(), "XCLAIM", tasksKey, taskqueue.DefaultGroup, "dead", 0, id, "IDLE", long, "RETRYCOUNT", 1, "JUSTID").Err())
 	proxy.DropReply(lost, about(deadKey), faultproxy.ThenReset)
-	var l log
+	var l journal
 	start(t, through, l.deliveries)
 	await(t, "the task", func() bool { return idle(t, plain) })
 	if l.count("run 2") != 1 || stats(t, plain).Dead != 0 {
@@ -239,7 +239,7 @@ func TestALostPublish(t *testing.T) {
 func TestACutOffWorkerStops(t *testing.T) {
 	proxy, _, plain := behindProxy(t)
 	through := client(t, &redis.Options{Addr: proxy.Addr(), ReadTimeout: time.Hour})
-	var l log
+	var l journal
 	publish(t, plain, "p")
 	began := make(chan struct{}, 10)
 	start(t, through, func(ctx context.Context, task taskqueue.Task[string]) error {

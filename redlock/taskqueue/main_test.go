@@ -2,10 +2,8 @@ package taskqueue_test
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"testing"
 	"time"
 
@@ -26,12 +24,7 @@ func TestMain(m *testing.M) {
 	} else if ran {
 		os.Exit(0)
 	}
-	if _, err := exec.LookPath("redis-server"); err != nil && os.Getenv("CI") != "true" {
-		if err := flag.Set("test.skip", "^Example"); err != nil {
-			panic(err)
-		}
-	}
-	os.Exit(quorumtest.LeakFree(m))
+	os.Exit(quorumtest.LeakFree(quorumtest.WithExampleServers(m)))
 }
 
 func must(t testing.TB, err error) {

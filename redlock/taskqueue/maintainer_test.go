@@ -374,7 +374,7 @@ func TestRetentionOfDeadLetters(t *testing.T) {
 // During a pause nobody takes tasks, neither new ones nor those of dead consumers.
 func TestPause(t *testing.T) {
 	c := newClient(t)
-	var l log
+	var l journal
 	start(t, c, func(context.Context, taskqueue.Task[string]) error {
 		l.add("run")
 		return nil

@@ -84,7 +84,7 @@ func TestProveSlotMigrationsLoseNothing(t *testing.T) {
 	tasks, migrations := scaled(1_000, 20_000), scaled(2, 10)
 	mover, c := newSlotMover(t)
 	r := newReferee(t)
-	var ran log
+	var ran journal
 	for _, limit := range []int{0, 1000} {
 		start(t, c, func(ctx context.Context, task taskqueue.Task[string]) error {
 			if task.Key != "" {

@@ -144,7 +144,7 @@ func TestProveAWaitOnASilentServerEnds(t *testing.T) {
 func TestProveAConsumerBacksOffFromAServerThatRejectsReads(t *testing.T) {
 	admin := newClient(t)
 	must(t, admin.Do(t.Context(), quorumtest.SetUser("worker", "on", ">s3cret", "~*", "+@all", "-xreadgroup")...).Err())
-	var l log
+	var l journal
 	began := time.Now()
 	start(t, client(t, &redis.Options{Addr: admin.Options().Addr, Username: "worker", Password: "s3cret"}), doNothing, taskqueue.WithHooks(l.hooks()))
 	await(t, "seven failed reads", func() bool { return l.count("error read") >= 7 })

@@ -171,7 +171,7 @@ func TestARetryInAnotherStreamRunsThere(t *testing.T) {
 	_, err = q.Fail(t.Context(), entries[0].Attempt, retry)
 	must(t, err)
 
-	var l log
+	var l journal
 	start(t, c, l.payloads)
 	await(t, "the retry to end", func() bool { return idle(t, c) })
 	if l.count("p") != 1 {

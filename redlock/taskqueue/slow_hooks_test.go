@@ -33,7 +33,7 @@ func TestProveABlockedHookStopsNoTask(t *testing.T) {
 		}
 		return next(ctx, cmd)
 	}))
-	var events log
+	var events journal
 	hooks, finish, unblock := events.hooks(), make(chan struct{}), make(chan struct{})
 	hooks.Error = func(e taskqueue.ErrorEvent) {
 		events.add("error %s", e.Op)

@@ -143,7 +143,7 @@ func TestNobodyListens(t *testing.T) {
 	if _, err := producer(t, c).Publish(t.Context(), "p"); err == nil || errors.Is(err, taskqueue.ErrUnknown) {
 		t.Errorf("Publish: %v, want an error without doubt", err)
 	}
-	var l log
+	var l journal
 	start(t, c, doNothing, taskqueue.WithHooks(l.hooks()))
 	await(t, "errors", func() bool { return l.count("error read") > 2 })
 }
