@@ -19,7 +19,7 @@ func TestFaultsOfTheDataNodeAreInTheGatewaysLog(t *testing.T) {
 			t.Errorf("%s: %q, want an error", command, reply)
 		}
 	}
-	if text := own.String(); !strings.Contains(text, `"msg":"stampede: the data node cannot be used`) {
+	if text := own.String(); !strings.Contains(text, `"msg":"stampede: the cache's Redis server is unavailable`) {
 		t.Errorf("the gateway's log is %q, want a warning about the data node", text)
 	}
 	if text := everybody.String(); text != "" {

@@ -22,7 +22,7 @@ func TestAnElectorSaysWhyItCannotCampaign(t *testing.T) {
 	}{
 		"the health check fails": {
 			opts: []leader.Option{leader.WithHealthCheck(func(context.Context) error { return errors.New("disk full") }, time.Second)},
-			want: `err="leader: unhealthy: disk full"`,
+			want: `err="leader: health check failed: disk full"`,
 		},
 		"the password is wrong": {
 			spoil: func(f *fleet) {

@@ -205,7 +205,7 @@ func TestAScheduleAfterAClockThatWasAhead(t *testing.T) {
 				await(t, "the leader", func() bool { return c.HExists(t.Context(), "tq:{mail}:schedules", "report").Val() })
 			}
 			_ = stop()
-			if told := strings.Contains(lines.String(), "schedule report of queue mail begins anew"); told != tc.anew {
+			if told := strings.Contains(lines.String(), "schedule report of queue mail restarts from now"); told != tc.anew {
 				t.Errorf("the log is %q", lines.String())
 			}
 		})
