@@ -22,15 +22,21 @@ import (
 // Serve the metrics of a Locker, and also log its events. REDLOCK_NODES holds the comma-separated addresses of the lock
 // servers.
 func Example() {
-	ctx, nodes := context.Background(), strings.Split(os.Getenv("REDLOCK_NODES"), ",")
-	metrics := redlockprom.New()
-	prometheus.MustRegister(metrics)
-	locker, err := redlock.Open(ctx, nodes, redlock.WithHooks(metrics.LockHooks(redlock.LogHooks(slog.Default()))))
+	open := func(ctx context.Context, nodes []string) (*redlock.Locker, error) {
+		metrics := redlockprom.New()
+		prometheus.MustRegister(metrics)
+		locker, err := redlock.Open(ctx, nodes, redlock.WithHooks(metrics.LockHooks(redlock.LogHooks(slog.Default()))))
+		if err != nil {
+			return nil, err
+		}
+		metrics.AddLocker(locker)
+		return locker, nil
+	}
+	locker, err := open(context.Background(), strings.Split(os.Getenv("REDLOCK_NODES"), ","))
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer locker.Close()
-	metrics.AddLocker(locker)
 
 	http.Handle("/metrics", promhttp.Handler())
 	log.Print(http.ListenAndServe("localhost:2112", nil))
