@@ -86,6 +86,9 @@ const refusalTimeout = 100 * time.Millisecond
 
 func (g *Gateway) refuse(nc net.Conn, full bool) {
 	g.counters.refused.Add(1)
+	if full {
+		g.noteRefusal(nc.RemoteAddr(), "", "", errConns+": raise --max-connections")
+	}
 	if full && g.cfg.tls == nil { // with TLS, the error would need a handshake first
 		_ = nc.SetWriteDeadline(time.Now().Add(refusalTimeout))
 		_, _ = nc.Write([]byte("-" + string(errConns) + "\r\n"))

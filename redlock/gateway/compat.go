@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"cmp"
-	"log/slog"
 	"strings"
 	"time"
 
@@ -55,22 +54,6 @@ func (c *conn) valueOf(s redlock.Status) resp.Value {
 	return resp.Bulk(value)
 }
 
-// refusalLogTimeout is how long an error reply waits for its log line to be written, so that a person who sees the error
-// finds the reason in the log.
-const refusalLogTimeout = 100 * time.Millisecond
-
-// logRefusal returns the error reply why unchanged. It also logs the reply, but only for the connection's first rejected
-// request in database 1, the database for lock libraries. Some lock libraries treat every error as "the lock is held", so
-// the log may be the only place where the reason is visible.
-func (c *conn) logRefusal(why resp.Error) resp.Error {
-	if c.database == compatDatabase && !c.refusalLogged {
-		c.refusalLogged = true
-		c.g.logAsync(slog.LevelWarn, "request refused in database 1", "client", c.id, "addr", c.nc.RemoteAddr().String(), "err", why)
-		c.g.logLines.Flush(refusalLogTimeout)
-	}
-	return why
-}
-
 // unknownCommand returns the error reply for a command that the selected database does not have.
 func (c *conn) unknownCommand(command []byte) resp.Error {
 	text, name := "ERR unknown command "+quoteArg(command), strings.ToLower(string(command))
@@ -78,9 +61,7 @@ func (c *conn) unknownCommand(command []byte) resp.Error {
 	inOtherDatabase := find(c.g.databases[compatDatabase-c.database], command)
 	switch {
 	case c.database == compatDatabase && (hint != "" || inOtherDatabase != nil):
-		return c.logRefusal(resp.Error(text + ": " + cmp.Or(hint, "database 1 has only locks. Use database 0")))
-	case c.database == compatDatabase:
-		return c.logRefusal(resp.Error(text))
+		return resp.Error(text + ": " + cmp.Or(hint, "database 1 has only locks. Use database 0"))
 	case inOtherDatabase != nil && (inOtherDatabase.anyUser || inOtherDatabase.permission() == "lock.acquire"):
 		return resp.Error(text + ": lock libraries need database 1, as in redis://gateway:6380/1")
 	}

@@ -44,7 +44,7 @@ func takeFreeLocks(c *conn, r scriptRequest) (resp.Value, error) {
 func (r scriptRequest) take(c *conn, reentrant bool) (bool, error) {
 	a := arguments{rest: [][]byte{[]byte(r.value)}}
 	if a.ownerValue(); a.refusal != "" {
-		return false, c.logRefusal(a.refusal)
+		return false, a.refusal
 	}
 	return c.take(locks.TakeRequest{Names: r.names, Value: r.value, TTL: r.ttl, Reentrant: reentrant})
 }

@@ -118,7 +118,7 @@ var compatLockCommands = []command{
 			return func(c *conn) (resp.Value, error) {
 				known, _, refusal := c.g.scripts.load(text)
 				if refusal != "" {
-					return nil, c.logRefusal(refusal)
+					return nil, refusal
 				}
 				return known.run(c, names, args)
 			}
@@ -150,7 +150,7 @@ var compatLockCommands = []command{
 				return func(c *conn) (resp.Value, error) {
 					_, sum, refusal := c.g.scripts.load(text)
 					if refusal != "" {
-						return nil, c.logRefusal(refusal)
+						return nil, refusal
 					}
 					return resp.Bulk(sum), nil
 				}

@@ -40,7 +40,7 @@ func (s *compatScript) run(c *conn, names []string, args [][]byte) (resp.Value, 
 	}
 	r, refusal := s.parse(names, args, c.g.locker.MaxTTL())
 	if refusal != "" {
-		return nil, c.logRefusal(refusal)
+		return nil, refusal
 	}
 	var err error
 	if r.label, err = c.g.locks.FindLabel(c.g.commandCtx, names[0], r.value); err != nil {

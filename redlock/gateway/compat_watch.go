@@ -106,7 +106,7 @@ func (c *conn) queue(args [][]byte) resp.Value {
 	}
 	do, refusal := cmd.prepare(args, c.g.locker.MaxTTL(), c.g.cfg.maxWait)
 	if refusal != "" {
-		return c.logRefusal(refusal)
+		return refusal
 	}
 	c.multi, c.watch.queued, c.watch.do = queuedTransaction, cmd, do
 	return resp.Status("QUEUED")

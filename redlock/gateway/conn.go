@@ -65,9 +65,7 @@ type conn struct {
 	// protocol is the RESP version, 2 or 3.
 	protocol int
 	database int
-	// refusalLogged is true once logRefusal has logged a rejected request of this connection.
-	refusalLogged bool
-	name          string
+	name     string
 	// loginStart is when the time limit for logging in started.
 	loginStart time.Time
 	// user is the logged-in user, or nil. SetUsers replaces it from another goroutine.

@@ -75,15 +75,22 @@ func replyOf(err error) resp.Error {
 	return errorReply("UNAVAILABLE", err)
 }
 
+// isForwarded reports whether reply, the error reply for err, is the data node's own reply, which may quote a value.
+func isForwarded(err error, reply resp.Error) bool {
+	_, own := errors.AsType[resp.Error](err)
+	server, is := errors.AsType[redis.Error](err)
+	return is && !own && server.Error() == string(reply)
+}
+
 // quarantineReply returns the error reply for a quorum that failed because of nodes in quarantine. The reply says when the
 // quarantine is over and how many nodes are unreachable, but does not reveal the nodes' names.
 func quarantineReply(e *redlock.QuarantineError) string {
-	why := "too many lock nodes are in quarantine, because they may have forgotten locks"
+	why := "too many lock nodes are in quarantine after a start, restart or failover"
 	if e.Failed > 0 {
-		why = fmt.Sprintf("%d lock nodes do not answer, and too many of the others are in quarantine, because they may have forgotten locks", e.Failed)
+		why += fmt.Sprintf(" (unreachable lock nodes: %d)", e.Failed)
 	}
 	if e.Until.IsZero() {
-		return "NOQUORUM " + why + ", until an operator runs redlock bootstrap --force"
+		return "NOQUORUM " + why + ": an operator must run redlock bootstrap --force"
 	}
 	return fmt.Sprintf("TRYAGAIN %s: try again in %v", why, max(time.Until(e.Until), 0).Round(100*time.Millisecond))
 }

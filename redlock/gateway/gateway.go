@@ -40,6 +40,7 @@ type Gateway struct {
 	started  time.Time
 	runID    string
 	counters counters
+	refusals refusalLog
 	// databases holds the commands of databases 0 and 1, by name. The maps are not modified after New.
 	databases [2]map[string]*countedCommand
 	// calls holds the counters of each command, by name. The map is not modified after New.

@@ -12,38 +12,50 @@ import (
 // handle executes one command of a client and returns the reply. args is nil for a command that the reader skipped because
 // no memory was available for it.
 func (g *Gateway) handle(c *conn, args [][]byte) resp.Value {
+	reply, err := g.dispatch(c, args)
+	if err != nil {
+		reply = replyOf(err)
+	}
+	if refusal, is := reply.(resp.Error); is && !isForwarded(err, refusal) {
+		c.refused(args, refusal)
+	}
+	return reply
+}
+
+// dispatch finds a command, checks the client's permissions and the arguments, and runs the command's action.
+func (g *Gateway) dispatch(c *conn, args [][]byte) (resp.Value, error) {
 	var cmd *countedCommand
 	if args != nil {
 		cmd = find(g.databases[c.database], args[0])
 	}
 	switch {
 	case c.inTransaction(cmd):
-		return c.queue(args)
+		return c.queue(args), nil
 	case args == nil:
-		return errInput
+		return nil, errInput
 	case cmd == nil && fromBrowser(args[0]):
 		c.disconnectErr = errBrowser
-		return errBrowser
+		return nil, errBrowser
 	case cmd == nil && !c.authenticated():
 		g.counters.unauthorised.Add(1)
-		return errNoAuth // before the login, do not reveal which commands exist
+		return nil, errNoAuth // before the login, do not reveal which commands exist
 	case cmd == nil:
-		return c.unknownCommand(args[0])
+		return nil, c.unknownCommand(args[0])
 	}
 	if refusal, ok := c.allowed(cmd.command); !ok {
 		g.counters.unauthorised.Add(1)
 		cmd.rejected.Add(1)
-		return refusal
+		return nil, refusal
 	}
 	do, refusal := cmd.prepare(args, g.locker.MaxTTL(), g.cfg.maxWait)
 	if refusal != "" {
 		cmd.rejected.Add(1)
-		return c.logRefusal(refusal)
+		return nil, refusal
 	}
 	if refusal, ok := c.allowedNames(cmd.command, args); !ok {
 		g.counters.unauthorised.Add(1)
 		cmd.rejected.Add(1)
-		return refusal
+		return nil, refusal
 	}
 	c.began, c.current = time.Now(), invocation{cmd.command, args}
 	if cmd.skipIfAbandoned && c.abandoned() {
@@ -55,9 +67,8 @@ func (g *Gateway) handle(c *conn, args [][]byte) resp.Value {
 	cmd.took.Add(uint64(time.Since(c.began))) //nolint:gosec // the duration is not negative
 	if err != nil {
 		cmd.failed.Add(1)
-		return replyOf(err)
 	}
-	return reply
+	return reply, err
 }
 
 // find returns the command with the given name, ignoring case, or nil.

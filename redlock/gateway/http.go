@@ -92,6 +92,10 @@ func (g *Gateway) metrics() string {
 	p.counter("lock_no_quorum_total", "Attempts that failed because too few nodes answered.", l.MissedNoQuorum)
 	p.counter("lock_busy_total", "Attempts that failed because the gateway was too busy to ask the nodes in time.", l.MissedBusy)
 	p.commands(s)
+	p.family("refusals_total", "counter", "Requests that the gateway refused, by the kind of the reason.")
+	for _, kind := range refusalKinds {
+		p.labelled("refusals_total", "kind", kind.name, float64(s.Refusals[kind.name]))
+	}
 	p.nodes(l, "node_up", "Whether a lock node answers.", func(n redlock.NodeStats) bool { return !n.Down })
 	p.nodes(l, "node_quarantined", "Whether a lock node may have forgotten locks and does not vote.",
 		func(n redlock.NodeStats) bool { return n.Quarantined })

@@ -179,9 +179,10 @@ func WithUsers(users *Users) Option {
 	return option(func(c *config) { c.users, c.usersGiven = users, true })
 }
 
-// WithLogger sets the logger for failures and connection events. The log contains no passwords or values. It does contain
-// lock names and, at debug level, owner names, with which any user who may run LOCK.RELEASE can release those locks.
-// Default: no log.
+// WithLogger sets the logger for failures, refused requests and connection events. A client, which is an IP address and a
+// user, causes one line per hour for each reason to refuse it. The log contains no passwords or values. It does contain lock
+// names and, at debug level, owner names, with which any user who may run LOCK.RELEASE can release those locks. Default: no
+// log.
 func WithLogger(log *slog.Logger) Option { return option(func(c *config) { c.log = log }) }
 
 // WithBuild sets the application's version and mode, such as "embedded", which INFO reports. Default: version "unknown",

@@ -25,6 +25,9 @@ type Stats struct {
 	// LoginsFailed counts wrong passwords. Unauthorised counts commands that were rejected because the client was not
 	// logged in or lacked the permission.
 	LoginsFailed, Unauthorised uint64
+	// Refusals counts error replies by kind, such as "unknown_script", "expiry" or "quarantine". It has an entry for every
+	// kind. It excludes the errors that clients provoke when they explore the server, and error replies of the data node.
+	Refusals map[string]uint64
 	// Leases is the number of live leases that the gateway has cached. Loads is the number of clients that currently have
 	// the right to load a cache value.
 	Leases, Loads int
@@ -85,6 +88,7 @@ func (g *Gateway) Stats() Stats {
 		CrowdedOut:   g.counters.crowdedOut.Load(),
 		LoginsFailed: g.counters.loginsFailed.Load(),
 		Unauthorised: g.counters.unauthorised.Load(),
+		Refusals:     g.refusals.stats(),
 		Blocked:      len(g.waitSlots),
 		Leases:       g.locks.Len(),
 		Loads:        g.caches.size(),
