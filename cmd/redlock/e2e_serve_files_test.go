@@ -49,7 +49,7 @@ func TestServeFollowsItsFiles(t *testing.T) {
 	clitest.Await(t, "new connections get the new certificate", func() bool { return says(client("app", second), "LOCK.EXTEND job one 60000") == "1" })
 
 	replace(users, "app "+hash+"\n") // no longer valid, so that nothing changes
-	const refusal = "it needs a name, a hash and the allowed commands"
+	const refusal = "expected a user name, a password hash and the allowed commands"
 	log := ""
 	for !strings.Contains(log, refusal) { // until the test times out
 		log += g.line(g.stderr)

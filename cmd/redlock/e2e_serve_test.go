@@ -74,7 +74,8 @@ func TestServeSettings(t *testing.T) {
 			c := g.client(t, redis.Options{PoolSize: 1})
 			wantSays(t, c, fmt.Sprintf("LOCK.ACQUIRE job one %d", tc.want.Milliseconds()), "1")
 			wantSays(t, c, fmt.Sprintf("LOCK.ACQUIRE job one %d", tc.want.Milliseconds()+1),
-				fmt.Sprintf("ERR ttl_ms %d is not from 10 to %d", tc.want.Milliseconds()+1, tc.want.Milliseconds()))
+				fmt.Sprintf("ERR ttl_ms must be between 10 and %d, got %d: shorten it, or restart the gateway with a greater --max-ttl",
+					tc.want.Milliseconds(), tc.want.Milliseconds()+1))
 			if got := says(g.client(t, redis.Options{}), "PING"); got == "PONG" { // the error may not arrive, so only a success is wrong
 				t.Error("a second client is accepted")
 			}

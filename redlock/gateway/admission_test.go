@@ -129,7 +129,7 @@ func TestStrangersCannotTakeAllFiles(t *testing.T) {
 		if n := s.Stats().CrowdedOut; n != strangers {
 			t.Errorf("%d of %d strangers are disconnected", n, strangers)
 		}
-		if text := log.String(); !strings.Contains(text, "a connection was not accepted") || !strings.Contains(text, "too many open files") {
+		if text := log.String(); !strings.Contains(text, "accepting a connection failed; retrying") || !strings.Contains(text, "too many open files") {
 			t.Errorf("the log is %q, want a warning", text)
 		}
 		time.Sleep(time.Hour)

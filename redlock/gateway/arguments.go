@@ -73,7 +73,7 @@ func (a *arguments) number(what string, arg []byte, lowest, highest int64) int64
 	case !valid:
 		a.refuse(errNumber)
 	case n < lowest || n > highest:
-		a.refusef("ERR %s %d is not from %d to %d", what, n, lowest, highest)
+		a.refusef("ERR %s must be between %d and %d, got %d", what, lowest, highest, n)
 	}
 	return n
 }
@@ -85,7 +85,12 @@ func (a *arguments) millis(what string, lowest, highest time.Duration) time.Dura
 
 // lockTTL reads the TTL of a lock, or of the right to load a cache value.
 func (a *arguments) lockTTL(what string) time.Duration {
-	return a.millis(what, redlock.MinTTL, a.maxTTL)
+	valid := a.refusal == ""
+	ttl := a.millis(what, redlock.MinTTL, a.maxTTL)
+	if valid && a.refusal != "" && ttl > a.maxTTL {
+		a.refusal += ": shorten it, or restart the gateway with a greater --max-ttl"
+	}
+	return ttl
 }
 
 // wait reads how long a blocking command may wait.
@@ -103,7 +108,7 @@ func (a *arguments) text(what string, maxBytes int) string {
 	case len(arg) == 0:
 		a.refusef("ERR %s is empty", what)
 	case len(arg) > maxBytes:
-		a.refusef("ERR %s of %d bytes is over %d", what, len(arg), maxBytes)
+		a.refusef("ERR %s must be at most %d bytes long, got %d", what, maxBytes, len(arg))
 	default:
 		return string(arg)
 	}
@@ -118,7 +123,7 @@ const cachePrefix = "rl:"
 func (a *arguments) unreserved(name string) string {
 	for _, prefix := range []string{"redlock:", cachePrefix + "{"} {
 		if strings.HasPrefix(name, prefix) {
-			a.refusef("ERR names that begin with '%s' are reserved", prefix)
+			a.refusef("ERR names that begin with '%s' are reserved: choose another name", prefix)
 		}
 	}
 	return name
@@ -154,7 +159,7 @@ func (a *arguments) lockMode(o *locks.OwnedLock) {
 func (a *arguments) cacheKey() string {
 	key := a.text("key", stampede.MaxKeyBytes)
 	if strings.HasPrefix(key, "}") {
-		a.refuse("ERR key begins with '}'")
+		a.refuse("ERR a cache key must not begin with '}': choose another key")
 	}
 	return key
 }

@@ -36,7 +36,7 @@ func TestBadInput(t *testing.T) {
 		"an unknown command":         {bulk("KEYS", "*"), []string{"-ERR unknown command 'KEYS'"}},
 		"an empty command":           {bulk("") + bulk("PING"), []string{"-ERR unknown command ''", "+PONG"}},
 		"too many arguments":         {"*1025\r\n", []string{"-ERR Protocol error: invalid multibulk length", "closed"}},
-		"too large an argument":      {"*2\r\n$4\r\nECHO\r\n$2097153\r\n", []string{"-ERR Protocol error: invalid bulk length: an argument of 2097153 bytes is over 2097152", "closed"}},
+		"too large an argument":      {"*2\r\n$4\r\nECHO\r\n$2097153\r\n", []string{"-ERR Protocol error: invalid bulk length: an argument of 2097153 bytes is over 2097152: send less data, or raise --max-argument", "closed"}},
 		"an HTTP request":            {"GET / HTTP/1.1\r\nHost: x\r\n\r\n", []string{"-ERR unknown command 'GET'", "-ERR this port speaks the Redis protocol, not HTTP", "closed"}},
 		"commands from a web page":   {"POST / HTTP/1.1\r\nHost: x\r\n\r\nLOCK.ACQUIRE job one 1000\r\n", []string{"-ERR this port speaks the Redis protocol, not HTTP", "closed"}},
 		"a PROXY header":             {"PROXY TCP4 10.0.0.1 10.0.0.2 5000 6380\r\nPING\r\n", []string{proxied, "closed"}},
@@ -175,7 +175,7 @@ func TestMaxPipeline(t *testing.T) {
 	}
 	l.send(strings.Repeat(bulk("PING"), 4))
 	got := []string{l.read(), l.read(), l.read(), l.read(), l.read()}
-	if want := []string{"+PONG", "+PONG", "+PONG", "-ERR too many pipelined commands: read replies in between", "closed"}; fmt.Sprint(got) != fmt.Sprint(want) {
+	if want := []string{"+PONG", "+PONG", "+PONG", "-ERR too many pipelined commands: read the replies more often, or raise --max-pipeline", "closed"}; fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }

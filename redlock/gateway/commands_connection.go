@@ -14,7 +14,7 @@ var connectionCommands = []command{
 	{
 		name: "hello", arity: -1, flags: "noscript loading stale fast no_auth", noAuth: true,
 		usage:   "[version [AUTH user password] [SETNAME name]]",
-		summary: "Sets the protocol version.",
+		summary: "Sets the protocol version, and optionally authenticates and names the connection.",
 		read: func(a *arguments) action {
 			h := helloRequest{}
 			if len(a.rest) > 0 {
@@ -26,7 +26,7 @@ var connectionCommands = []command{
 	{
 		name: "auth", arity: -2, flags: "noscript loading stale fast no_auth", noAuth: true,
 		usage:   "[user] password",
-		summary: "Logs in.",
+		summary: "Authenticates the connection.",
 		read: func(a *arguments) action {
 			user := defaultUser
 			if len(a.rest) > 1 {
@@ -68,12 +68,12 @@ var connectionCommands = []command{
 	},
 	{
 		name: "exec", arity: 1, flags: "noscript loading stale", endsMulti: true,
-		summary: "Ends a transaction.",
+		summary: "Executes a transaction.",
 		read:    func(*arguments) action { return (*conn).executeTransaction },
 	},
 	{
 		name: "discard", arity: 1, flags: "noscript loading stale fast", endsMulti: true,
-		summary: "Ends a transaction.",
+		summary: "Discards a transaction.",
 		read:    func(*arguments) action { return (*conn).discardTransaction },
 	},
 	{
@@ -103,7 +103,7 @@ var connectionCommands = []command{
 			case !valid:
 				a.refuse(errNumber)
 			case n != 0 && n != compatDatabase:
-				a.refuse("ERR DB index is out of range")
+				a.refuse("ERR DB index is out of range: use database 0, or database 1 for a lock library")
 			}
 			return func(c *conn) (resp.Value, error) {
 				c.database = int(n)
@@ -187,7 +187,7 @@ func (a *arguments) clientName() string {
 	const longest = 256
 	name := a.next()
 	if len(name) > longest {
-		a.refusef("ERR client name of %d bytes is over %d", len(name), longest)
+		a.refusef("ERR the client name must be at most %d bytes long, got %d", longest, len(name))
 	}
 	if slices.ContainsFunc(name, func(b byte) bool { return b < '!' || b > '~' }) {
 		a.refuse("ERR Client names cannot contain spaces, newlines or special characters.")

@@ -115,8 +115,8 @@ func TestWatchedTransactions(t *testing.T) {
 	const (
 		begin    = "SET job one NX PX 9000 -> +OK\nWATCH job -> +OK\nGET job -> one\n"
 		multi    = "MULTI -> +OK\n"
-		rejected = " -> -ERR transactions are not supported: nothing was executed. Send commands without MULTI\n"
-		aborted  = "EXEC -> -EXECABORT transactions are not supported: nothing was executed. Send commands without MULTI\nTTL job -> :9"
+		rejected = " -> -ERR transactions are not supported, so nothing was executed: send the commands without MULTI (in redis-py, pipeline(transaction=False))\n"
+		aborted  = "EXEC -> -EXECABORT transactions are not supported, so nothing was executed: send the commands without MULTI (in redis-py, pipeline(transaction=False))\nTTL job -> :9"
 		release  = multi + "UNLINK job -> +QUEUED\n"
 	)
 	for name, d := range map[string]dialog{
@@ -164,7 +164,7 @@ func TestWatchedTransactionsLeaveTheLocksOfProgramsAlone(t *testing.T) {
 		l.want("WATCH job", "+OK")
 		l.want("MULTI", "+OK")
 		l.want("DEL job", "+QUEUED")
-		l.want("EXEC", "-ERR the lock was not taken through a gateway: only its owner can release it, or redlock release --force")
+		l.want("EXEC", "-ERR the lock was not acquired through a gateway, so the gateway cannot change it: let its holder release it, or run redlock release --force")
 	})
 }
 

@@ -129,8 +129,8 @@ func TestLibraryLocks(t *testing.T) {
 			{"b", "EVAL {redis-py: release} 1 own one", ":1"},
 			{"a", "SET program one NX PX 1000", "nil"},
 			{"a", "GET program", "redlock:web-1"},
-			{"a", "DEL program", "-ERR the lock was not taken through a gateway: only its owner can release it, or redlock release --force"},
-			{"a", "SET program x XX PX 1000", "-ERR the lock was not taken through a gateway: only its owner can release it, or redlock release --force"},
+			{"a", "DEL program", "-ERR the lock was not acquired through a gateway, so the gateway cannot change it: let its holder release it, or run redlock release --force"},
+			{"a", "SET program x XX PX 1000", "-ERR the lock was not acquired through a gateway, so the gateway cannot change it: let its holder release it, or run redlock release --force"},
 		} {
 			if got := conns[step.at].ask(at[step.at], step.command); got != step.want {
 				t.Errorf("step %d: %s: %q, want %q", i+1, step.command, got, step.want)
@@ -309,7 +309,7 @@ func TestDatabase1HasOnlyLocks(t *testing.T) {
 		"SET job one NX PX soon":                               "-ERR value is not an integer or out of range",
 		"SET redlock:meta one NX PX 1000":                      "-ERR names that begin with 'redlock:' are reserved: choose another prefix, in RedLock.net with RedisKeyFormat",
 		"SET job redlock:web-1 NX PX 1000":                     "-ERR values that begin with 'redlock:' are reserved",
-		"SET job " + strings.Repeat("x", 4097) + " NX PX 1000": "-ERR value of 4097 bytes is over 4096",
+		"SET job " + strings.Repeat("x", 4097) + " NX PX 1000": "-ERR value must be at most 4096 bytes long, got 4097",
 		"SETNX job one":                                        "-ERR unknown command 'SETNX': a lock without an expiry would never be released if its holder crashed: add one, such as PX 30000, or timeout=30 in redis-py. In Laravel, set the lock's seconds, or a job's uniqueFor or expireAfter",
 		"PEXPIRE job 1000":                                     "-ERR unknown command 'PEXPIRE': a client could crash before it sets the expiry in a second step: set it in SET with NX, such as PX 30000, or timeout=30 in redis-py",
 		"SUBSCRIBE job":                                        "-ERR unknown command 'SUBSCRIBE': the gateway does not announce releases: configure the lock library to poll",

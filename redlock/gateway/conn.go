@@ -177,7 +177,7 @@ func (c *conn) logEnd(err error) {
 		c.g.cfg.log.Warn("connection closed", "client", c.id, "addr", c.nc.RemoteAddr().String(), "err", err)
 	case errors.As(err, &protocol):
 		// The error is not logged: it may quote a password that was sent in the wrong place.
-		c.g.cfg.log.Info("connection closed: invalid Redis protocol, or a command that is too long", "client", c.id, "addr", c.nc.RemoteAddr().String())
+		c.g.cfg.log.Info("connection closed: invalid Redis protocol, or a command that exceeds --max-argument", "client", c.id, "addr", c.nc.RemoteAddr().String())
 	default:
 		c.g.cfg.log.Info("connection closed", "client", c.id, "addr", c.nc.RemoteAddr().String(), "err", err)
 	}
@@ -204,7 +204,7 @@ func (c *conn) serveCommands() error {
 		args, err := c.reader.Next()
 		skipped := errors.Is(err, resp.ErrSkipped)
 		if err != nil && !skipped {
-			c.out = resp.Append(c.out, resp.Error("ERR "+err.Error()), c.protocol)
+			c.out = resp.Append(c.out, c.protocolReply(err), c.protocol)
 			return errors.Join(err, c.flush())
 		}
 		if args == nil && !skipped {
@@ -226,6 +226,16 @@ func (c *conn) serveCommands() error {
 	}
 }
 
+// protocolReply returns the error reply for input that the reader has rejected.
+func (c *conn) protocolReply(err error) resp.Error {
+	reply := resp.Error("ERR " + err.Error())
+	if protocol, is := errors.AsType[*resp.ProtocolError](err); is && protocol.TooLarge && c.authenticated() {
+		reply += ": send less data, or raise --max-argument"
+		c.refused(nil, reply)
+	}
+	return reply
+}
+
 // execute executes a command and buffers its reply. It flushes the buffer if the buffer is large or the connection is about
 // to close.
 func (c *conn) execute(args [][]byte) error {
@@ -244,7 +254,7 @@ func (c *conn) execute(args [][]byte) error {
 }
 
 var (
-	errTooManyPipelined = errors.New("too many pipelined commands")
+	errTooManyPipelined = errors.New("too many pipelined commands: raise --max-pipeline")
 	errNotLoggedIn      = errors.New("no login within the allowed time and number of attempts")
 )
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -30,13 +31,13 @@ const (
 	errNoAuth      resp.Error = "NOAUTH Authentication required."
 	errHelloNoAuth resp.Error = "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time"
 	errWrongPass   resp.Error = "WRONGPASS invalid username-password pair or user is disabled."
-	errTransaction resp.Error = "ERR transactions are not supported: nothing was executed. Send commands without MULTI"
-	errAborted     resp.Error = "EXECABORT transactions are not supported: nothing was executed. Send commands without MULTI"
+	errTransaction resp.Error = "ERR transactions are not supported, so nothing was executed: send the commands without MULTI (in redis-py, pipeline(transaction=False))"
+	errAborted     resp.Error = "EXECABORT transactions are not supported, so nothing was executed: send the commands without MULTI (in redis-py, pipeline(transaction=False))"
 	errBlocked     resp.Error = "BUSY too many commands are waiting: try again later, or raise --max-blocked"
-	errInput       resp.Error = "BUSY too many large arguments are under way: try again later, or raise --max-argument"
+	errInput       resp.Error = "BUSY too many large arguments are being received: try again later, or raise --max-argument"
 	errBrowser     resp.Error = "ERR this port speaks the Redis protocol, not HTTP"
 	errConns       resp.Error = "ERR max number of clients reached"
-	errPipeline    resp.Error = "ERR too many pipelined commands: read replies in between"
+	errPipeline    resp.Error = "ERR too many pipelined commands: read the replies more often, or raise --max-pipeline"
 	errShutdown    resp.Error = "SHUTDOWN the gateway is shutting down: reconnect"
 	errNoUsers     resp.Error = "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?"
 )
@@ -70,9 +71,9 @@ func replyOf(err error) resp.Error {
 	case errors.As(err, &server) && !rejectsGateway(server):
 		return resp.Error(server.Error())
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
-		return errorReply("TIMEOUT", err)
+		return "TIMEOUT the data node did not reply in time, and may have executed the command: check its load and the network"
 	}
-	return errorReply("UNAVAILABLE", err)
+	return errorReply("UNAVAILABLE", err) + ": check the gateway's data node (--data)"
 }
 
 // isForwarded reports whether reply, the error reply for err, is the data node's own reply, which may quote a value.
@@ -101,6 +102,19 @@ func rejectsGateway(err error) bool {
 	return redis.HasErrorPrefix(err, "NOAUTH") || redis.HasErrorPrefix(err, "WRONGPASS") || notice.IsDenied(err)
 }
 
+// packagePrefix matches the name of the Go package at the start of an error, which means nothing to a Redis client.
+var packagePrefix = regexp.MustCompile(`^(redlock|stampede|taskqueue): `)
+
+// errorReply returns the reply with the given code for an error of another package.
 func errorReply(code string, err error) resp.Error {
-	return resp.Error(fmt.Sprintf("%s %v", code, err))
+	return resp.Error(code + " " + packagePrefix.ReplaceAllString(err.Error(), ""))
 }
+
+// A shortError replaces the text of an error that would repeat its cause for each node.
+type shortError struct {
+	text string
+	err  error
+}
+
+func (e shortError) Error() string { return e.text }
+func (e shortError) Unwrap() error { return e.err }

@@ -144,7 +144,7 @@ func (g *Gateway) Serve(l net.Listener) error {
 		if failures++; failures > maxAcceptFailures && !isResourceShortage(err) || errors.Is(err, net.ErrClosed) {
 			return fmt.Errorf("gateway: accepting connections: %w", err)
 		}
-		g.cfg.log.Warn("a connection was not accepted", "err", err)
+		g.cfg.log.Warn("accepting a connection failed; retrying", "err", err)
 		if isResourceShortage(err) {
 			g.makeRoom()
 		}
@@ -256,14 +256,14 @@ func (g *Gateway) Ready(ctx context.Context) error {
 	}
 	if err := g.locker.Ready(ctx); err != nil {
 		if quarantine, is := errors.AsType[*redlock.QuarantineError](err); is {
-			return fmt.Errorf("%s: %w", quarantineReply(quarantine), err)
+			return shortError{quarantineReply(quarantine), err}
 		}
 		return err
 	}
 	// The cache and tasks do not need PING, so the gateway's Redis user may lack that permission. A NOPERM reply still
 	// proves that the data node is reachable.
 	if err := g.data.Ping(ctx).Err(); err != nil && !redis.HasErrorPrefix(err, "NOPERM") {
-		return fmt.Errorf("the data node: %w", err)
+		return fmt.Errorf("the data node is unavailable: %w", err)
 	}
 	return nil
 }

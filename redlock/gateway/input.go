@@ -57,7 +57,7 @@ func (g *Gateway) disconnectSlowSenders() {
 	defer g.mu.Unlock()
 	for c := range g.conns {
 		if sendingSince := c.input.sendingSince.Load(); sendingSince != nil && time.Since(*sendingSince) > g.cfg.read {
-			g.logAsync(slog.LevelWarn, "connection closed: it sends a large command too slowly, and others wait", "client", c.id)
+			g.logAsync(slog.LevelWarn, "connection closed: the client sends a large command too slowly, and blocks other clients", "client", c.id)
 			c.disconnect()
 		}
 	}

@@ -272,8 +272,8 @@ func TestTransactionsAreRejected(t *testing.T) {
 	l := s.dial()
 	for _, turn := range [][2]string{
 		{"MULTI", "+OK"},
-		{"NONSENSE", "-ERR transactions are not supported: nothing was executed. Send commands without MULTI"},
-		{"EXEC", "-EXECABORT transactions are not supported: nothing was executed. Send commands without MULTI"},
+		{"NONSENSE", "-ERR transactions are not supported, so nothing was executed: send the commands without MULTI (in redis-py, pipeline(transaction=False))"},
+		{"EXEC", "-EXECABORT transactions are not supported, so nothing was executed: send the commands without MULTI (in redis-py, pipeline(transaction=False))"},
 		{"EXEC", "-ERR EXEC without MULTI"},
 		{"DISCARD", "-ERR DISCARD without MULTI"},
 		{"MULTI", "+OK"},
@@ -334,7 +334,7 @@ func TestQuarantineReply(t *testing.T) {
 		t.Errorf("not ready although a majority votes: %s", text)
 	}
 	f.nodes[2].NewRun()
-	quarantined := regexp.MustCompile(`^TRYAGAIN too many lock nodes are in quarantine, because they may have forgotten locks: try again in ([0-9]+m)?[0-9.]+s$`)
+	quarantined := regexp.MustCompile(`^TRYAGAIN too many lock nodes are in quarantine after a start, restart or failover: try again in ([0-9]+m)?[0-9.]+s$`)
 	for _, command := range []string{"LOCK.ACQUIRE new one 1000", "LOCK.ACQUIRE new one 1000 WAIT 100"} {
 		if got := do(c, command); !quarantined.MatchString(got) {
 			t.Errorf("%s: %s", command, got)

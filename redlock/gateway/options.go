@@ -94,11 +94,11 @@ func (c config) validate() error {
 	rule(c.pipeline < 1, "pipelines of %d commands: allow at least 1", c.pipeline)
 	rule(c.argument < minArgument || c.argument > maxArgument, "arguments of %d bytes: the limit is from %d to %d",
 		c.argument, minArgument, maxArgument)
-	rule(c.replies < 0, "%d bytes for replies: the limit is not negative", c.replies)
+	rule(c.replies < 0, "%d bytes for replies: the limit must not be negative", c.replies)
 	rule(c.log == nil, "the logger is nil")
 	rule(c.tlsGiven && c.tls == nil, "WithTLS has a nil config: omit the option to serve without TLS")
 	rule(c.usersGiven && c.users == nil, "WithUsers has nil users: omit the option to serve without a login")
-	rule(strings.ContainsAny(c.version+c.mode, "\r\n"), "version %q or mode %q has a line end", c.version, c.mode)
+	rule(strings.ContainsAny(c.version+c.mode, "\r\n"), "version %q or mode %q contains a line break", c.version, c.mode)
 	return configError(errs...)
 }
 

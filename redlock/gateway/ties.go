@@ -45,7 +45,7 @@ func newTieKey(name, label string, shared bool) tieKey {
 // already happened.
 func (c *conn) tie(t *tiedLease) {
 	ended := func() {
-		c.g.logAsync(slog.LevelWarn, "connection closed: its lease has ended",
+		c.g.logAsync(slog.LevelWarn, "connection closed: its lock with RENEW was lost or released",
 			"client", c.id, "lock", t.lease.Name(), "err", context.Cause(t.lease.Context()))
 		_ = c.raw.Close()
 	}
@@ -65,7 +65,7 @@ func (c *conn) checkTies() {
 	defer c.ties.mu.Unlock()
 	for _, t := range c.ties.byName {
 		if t.lease.Remaining() > 0 && c.checkPermission(t.acquiredBy) != "" {
-			c.g.logAsync(slog.LevelWarn, "connection closed: its user may no longer have the lock", "client", c.id, "lock", t.lease.Name())
+			c.g.logAsync(slog.LevelWarn, "connection closed: its user has lost the permission for a lock that it holds with RENEW", "client", c.id, "lock", t.lease.Name())
 			c.disconnect()
 			return
 		}

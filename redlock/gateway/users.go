@@ -50,7 +50,7 @@ type user struct {
 // Each call returns a different hash, because the salt is random.
 func HashPassword(password string) (string, error) {
 	if password == "" || len(password) > MaxPassword {
-		return "", configError(fmt.Errorf("a password of %d bytes is not from 1 to %d", len(password), MaxPassword))
+		return "", configError(fmt.Errorf("the password must have 1 to %d bytes, got %d", MaxPassword, len(password)))
 	}
 	hash, err := bcrypt.GenerateFromPassword([]byte(password), bcrypt.DefaultCost)
 	if err != nil {
@@ -156,7 +156,7 @@ func (g *Gateway) SetUsers(users *Users) error {
 	case users == nil:
 		return configError(errors.New("the new users are nil"))
 	case g.users.Load() == nil:
-		return configError(errors.New("the Gateway was made without users, so that nobody has to log in: use WithUsers"))
+		return configError(errors.New("SetUsers cannot turn on logins: pass WithUsers to New"))
 	}
 	g.users.Store(users) // before listing the connections, so that no concurrent login is missed
 	g.mu.Lock()
@@ -184,7 +184,7 @@ func (c *conn) applyUsers(users *Users) {
 			continue // c.user changed concurrently, for example by a new login
 		}
 		if now == nil {
-			c.g.logAsync(slog.LevelInfo, "connection closed: its user was removed, or has another password", "client", c.id)
+			c.g.logAsync(slog.LevelInfo, "connection closed: its user was removed, or the password was changed", "client", c.id)
 			c.disconnect()
 			return
 		}

@@ -75,10 +75,10 @@ var (
 
 func parseUser(fields []string) (*user, error) {
 	if startOfHash.MatchString(fields[0]) || startOfHash.MatchString(strings.Join(fields[min(2, len(fields)):], " ")) {
-		return nil, errors.New("a hash stands in the wrong place: write the name, the hash and the commands with spaces between them, also where htpasswd writes a colon")
+		return nil, errors.New("the password hash must be the second field: separate the name, the hash and the commands with spaces (htpasswd writes a colon)")
 	}
 	if len(fields) < 3 {
-		return nil, errors.New("it needs a name, a hash and the allowed commands")
+		return nil, errors.New("expected a user name, a password hash and the allowed commands")
 	}
 	u := &user{name: fields[0], hash: []byte(fields[1])}
 	cost, err := bcrypt.Cost(u.hash)
@@ -86,13 +86,13 @@ func parseUser(fields []string) (*user, error) {
 	case spellingProblem(u.name) != "":
 		return nil, fmt.Errorf("the name %+q %s", u.name, spellingProblem(u.name))
 	case strings.HasSuffix(u.name, ":"):
-		return nil, fmt.Errorf("the name %q ends with a colon, which clients would have to send, too: write a space instead", u.name)
+		return nil, fmt.Errorf("the name %q ends with a colon: replace the colon with a space", u.name)
 	case err != nil:
-		return nil, fmt.Errorf("the second field of user %q is not a bcrypt hash: make one with redlock password", u.name)
+		return nil, fmt.Errorf("the second field of user %q is not a bcrypt hash: create one with redlock password", u.name)
 	case cost > maxCost:
-		return nil, fmt.Errorf("the hash of %q has cost %d, over %d", u.name, cost, maxCost)
+		return nil, fmt.Errorf("the hash of %q has bcrypt cost %d, and the maximum is %d: create a new one with redlock password", u.name, cost, maxCost)
 	case !wholeHash.Match(u.hash):
-		return nil, fmt.Errorf("the hash of user %q is incomplete, so that no password fits: make one with redlock password", u.name)
+		return nil, fmt.Errorf("the hash of user %q is truncated: create a new one with redlock password", u.name)
 	}
 	for _, pattern := range fields[2:] {
 		if names, is := strings.CutPrefix(pattern, "~"); is {
@@ -112,7 +112,7 @@ func parseUser(fields []string) (*user, error) {
 		u.commands = append(u.commands, pattern)
 	}
 	if len(u.commands) == 0 {
-		return nil, fmt.Errorf("user %q has names, but no commands: add some, or * for all", u.name)
+		return nil, fmt.Errorf("user %q has name patterns but no commands: add commands, or * for all", u.name)
 	}
 	return u, nil
 }
@@ -125,13 +125,13 @@ func spellingProblem(word string) string {
 	last, _ := utf8.DecodeLastRuneInString(word)
 	switch {
 	case !utf8.ValidString(word):
-		return "is not in UTF-8, which clients send: save the file in that encoding"
+		return "is not valid UTF-8: save the file as UTF-8"
 	case strings.ContainsFunc(word, func(r rune) bool { return unicode.Is(unicode.C, r) }):
-		return "has an invisible character: type it anew"
+		return "has an invisible character: retype it"
 	case strings.ContainsRune(quotes, first) || strings.ContainsRune(quotes, last):
-		return "begins or ends with a quotation mark, which clients would have to send, too: write it without"
+		return "begins or ends with a quotation mark: remove the quotation marks"
 	case last == ',' || strings.Contains(word, ",~"):
-		return "has a comma, which separates nothing here: write a space instead"
+		return "has a comma: separate fields with spaces"
 	}
 	return ""
 }

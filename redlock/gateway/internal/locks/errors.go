@@ -13,12 +13,12 @@ const (
 	// ErrLate is the reply to a command that is not executed because its client has given up waiting for the reply.
 	ErrLate           resp.Error = "TRYAGAIN the command was delayed for too long and was not executed: try again"
 	errContested      resp.Error = "TRYAGAIN several gateways are acquiring the lock for this owner at once: try again"
-	errSplit          resp.Error = "NOQUORUM nobody has a majority of the lock nodes: several clients compete for the lock, or have left keys there. Try again later, or free it with redlock release --force"
-	errClientGone     resp.Error = "TRYAGAIN the client had closed the connection before the reply, so the lock was released: try again"
-	errSlowNodes      resp.Error = "NOQUORUM the lock nodes took too long for this expiry, so the lock was released: try again later, or choose a longer one"
-	errOwnLease       resp.Error = "ERR waiting would never end: the owner holds this lock in the other mode, shared or exclusive. Release it first"
-	errAlreadyReads   resp.Error = "ERR the owner already holds a shared lease, and a writer waits for it: extend that lease, or release it first"
-	errNotGatewayLock resp.Error = "ERR the lock was not taken through a gateway: only its owner can release it, or redlock release --force"
+	errSplit          resp.Error = "NOQUORUM no client has a majority of the lock nodes, because several clients compete for the lock or have left keys behind: try again later, or remove the keys with redlock release --force"
+	errClientGone     resp.Error = "TRYAGAIN the connection was closed before the reply, so the lock was released: try again"
+	errSlowNodes      resp.Error = "NOQUORUM the lock nodes took too long for this expiry, so the lock was released: try again later, or choose a longer expiry"
+	errOwnLease       resp.Error = "ERR waiting would deadlock, because the owner holds this lock in the other mode (shared or exclusive): release it first"
+	errAlreadyReads   resp.Error = "ERR the owner already holds a shared lease, and a writer is waiting: extend that lease, or release it first"
+	errNotGatewayLock resp.Error = "ERR the lock was not acquired through a gateway, so the gateway cannot change it: let its holder release it, or run redlock release --force"
 )
 
 // notOwner reports whether err means that the owner does not hold the lock.

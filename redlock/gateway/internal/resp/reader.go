@@ -26,7 +26,11 @@ var ErrSkipped = errors.New("the command was skipped")
 
 // A ProtocolError means that the input is not a valid command. The connection has to be closed, because the start of the
 // next command is unknown. It is always returned as a pointer.
-type ProtocolError struct{ What string }
+type ProtocolError struct {
+	What string
+	// TooLarge is true if the command exceeds a size in the reader's [Limits].
+	TooLarge bool
+}
 
 // Error returns the message. For errors that Redis also reports, the wording is the same as in Redis.
 func (e *ProtocolError) Error() string { return "Protocol error: " + e.What }
@@ -37,6 +41,10 @@ var ErrProxy error = &ProtocolError{What: "the load balancer sends a PROXY heade
 
 func malformed(format string, args ...any) error {
 	return &ProtocolError{What: fmt.Sprintf(format, args...)}
+}
+
+func tooLarge(format string, args ...any) error {
+	return &ProtocolError{What: fmt.Sprintf(format, args...), TooLarge: true}
 }
 
 const (
@@ -227,9 +235,9 @@ func (r *Reader) beginBulk(line []byte) error {
 	case !ok || n < 0:
 		return malformed("invalid bulk length")
 	case n > r.limits.Arg:
-		return malformed("invalid bulk length: an argument of %d bytes is over %d", n, r.limits.Arg)
+		return tooLarge("invalid bulk length: an argument of %d bytes is over %d", n, r.limits.Arg)
 	case n > r.limits.Command-r.sum:
-		return malformed("invalid bulk length: the command is over %d bytes", r.limits.Command)
+		return tooLarge("invalid bulk length: the command is over %d bytes", r.limits.Command)
 	}
 	r.size = n
 	r.sum += n
