@@ -11,7 +11,8 @@ import (
 // A command defines the syntax, the permissions and the implementation of one command that clients can send.
 //
 // To add a command, add an entry to the list of its group, for example lockCommands. Permission checks, counters and the
-// output of COMMAND are all derived from the entry.
+// output of COMMAND are all derived from the entry. Then describe the command in testdata/reference.tmpl, the source of
+// docs/reference/gateway.md; TestReferencePage fails until you do.
 type command struct {
 	// name is the command's name in lower case.
 	name string

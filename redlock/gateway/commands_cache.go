@@ -32,7 +32,7 @@ var cacheCommands = []command{
 	{
 		name: "cache.set", arity: -4, key: 1, flags: "write denyoom",
 		usage:   "key value ttl_ms [TOKEN token]",
-		summary: "Stores a value, and ends the right to load it.",
+		summary: "Stores a cached value, and wakes the clients that wait for it.",
 		read: func(a *arguments) action {
 			key, value, ttl, token := a.cacheKey(), a.next(), a.millis("ttl_ms", time.Millisecond, stampede.MaxTTL), uint64(0)
 			a.option("TOKEN", func() { token = a.token() })
@@ -44,7 +44,7 @@ var cacheCommands = []command{
 	{
 		name: "cache.get", arity: 2, key: 1, flags: "readonly fast",
 		usage:   "key",
-		summary: "Returns a value, or nil.",
+		summary: "Returns a cached value.",
 		read: func(a *arguments) action {
 			key := a.cacheKey()
 			return onDataNode(0, func(ctx context.Context, c *conn) (resp.Value, error) {
@@ -59,7 +59,7 @@ var cacheCommands = []command{
 	{
 		name: "cache.del", arity: 2, key: 1, flags: "write",
 		usage:   "key",
-		summary: "Deletes a value, and rejects values that are being loaded.",
+		summary: "Deletes a cached value, and revokes the right to load it.",
 		read: func(a *arguments) action {
 			key := a.cacheKey()
 			return onDataNode(0, func(ctx context.Context, c *conn) (resp.Value, error) {

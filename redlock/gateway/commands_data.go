@@ -14,22 +14,86 @@ import (
 // dataCommands are forwarded to the data node unchanged. They read or maintain keys and streams. None of them blocks, runs
 // scripts, or accesses keys other than those in its arguments.
 var dataCommands = []command{
-	passThrough(command{name: "xadd", arity: -5, key: 1, flags: "write", summary: "Appends an entry to a stream."}),
-	passThrough(command{name: "xlen", arity: 2, key: 1, flags: "readonly", summary: "Counts the entries of a stream."}),
-	passThrough(command{name: "xrange", arity: -4, key: 1, flags: "readonly", summary: "Returns entries of a stream."}),
-	passThrough(command{name: "xrevrange", arity: -4, key: 1, flags: "readonly", summary: "Returns entries of a stream, the newest first."}),
-	passThrough(command{name: "xpending", arity: -3, key: 1, flags: "readonly", summary: "Returns the entries of a group that are not acknowledged."}),
-	passThrough(command{name: "xinfo", arity: -2, key: 2, flags: "readonly", summary: "Describes a stream, its groups and their consumers."}),
-	passThrough(command{name: "xgroup", arity: -2, key: 2, flags: "write", summary: "Creates or removes a consumer group."}),
-	passThrough(command{name: "xack", arity: -4, key: 1, flags: "write", summary: "Acknowledges entries."}),
-	passThrough(command{name: "xdel", arity: -3, key: 1, flags: "write", summary: "Deletes entries of a stream."}),
-	passThrough(command{name: "xtrim", arity: -4, key: 1, flags: "write", summary: "Deletes the oldest entries of a stream."}),
-	passThrough(command{name: "exists", arity: -2, key: 1, onlyKeys: true, flags: "readonly", summary: "Counts which of the keys exist."}),
-	passThrough(command{name: "type", arity: 2, key: 1, flags: "readonly", summary: "Returns the type of a key."}),
-	passThrough(command{name: "ttl", arity: 2, key: 1, flags: "readonly", summary: "Returns the remaining time to live of a key, in seconds."}),
-	passThrough(command{name: "pttl", arity: 2, key: 1, flags: "readonly", summary: "Returns the remaining time to live of a key, in milliseconds."}),
-	passThrough(command{name: "expire", arity: -3, key: 1, flags: "write", summary: "Sets the time to live of a key, in seconds."}),
-	passThrough(command{name: "del", arity: -2, key: 1, onlyKeys: true, flags: "write", summary: "Deletes keys."}),
+	passThrough(command{
+		name: "xadd", arity: -5, key: 1, flags: "write",
+		usage:   "stream [NOMKSTREAM] [MAXLEN | MINID [= | ~] threshold] * | id field value [field value ...]",
+		summary: "Appends an entry to a stream.",
+	}),
+	passThrough(command{
+		name: "xlen", arity: 2, key: 1, flags: "readonly",
+		usage:   "stream",
+		summary: "Counts the entries of a stream.",
+	}),
+	passThrough(command{
+		name: "xrange", arity: -4, key: 1, flags: "readonly",
+		usage:   "stream start end [COUNT count]",
+		summary: "Returns entries of a stream.",
+	}),
+	passThrough(command{
+		name: "xrevrange", arity: -4, key: 1, flags: "readonly",
+		usage:   "stream end start [COUNT count]",
+		summary: "Returns entries of a stream, the newest first.",
+	}),
+	passThrough(command{
+		name: "xpending", arity: -3, key: 1, flags: "readonly",
+		usage:   "stream group [[IDLE ms] start end count [consumer]]",
+		summary: "Returns the entries of a group that are not acknowledged.",
+	}),
+	passThrough(command{
+		name: "xinfo", arity: -2, key: 2, flags: "readonly",
+		usage:   "STREAM stream | GROUPS stream | CONSUMERS stream group",
+		summary: "Describes a stream, its groups and their consumers.",
+	}),
+	passThrough(command{
+		name: "xgroup", arity: -2, key: 2, flags: "write",
+		usage:   "CREATE | SETID | DESTROY | CREATECONSUMER | DELCONSUMER stream group [argument ...]",
+		summary: "Creates or removes a consumer group.",
+	}),
+	passThrough(command{
+		name: "xack", arity: -4, key: 1, flags: "write",
+		usage:   "stream group id [id ...]",
+		summary: "Acknowledges entries.",
+	}),
+	passThrough(command{
+		name: "xdel", arity: -3, key: 1, flags: "write",
+		usage:   "stream id [id ...]",
+		summary: "Deletes entries of a stream.",
+	}),
+	passThrough(command{
+		name: "xtrim", arity: -4, key: 1, flags: "write",
+		usage:   "stream MAXLEN | MINID [= | ~] threshold",
+		summary: "Deletes the oldest entries of a stream.",
+	}),
+	passThrough(command{
+		name: "exists", arity: -2, key: 1, onlyKeys: true, flags: "readonly",
+		usage:   "key [key ...]",
+		summary: "Counts which of the keys exist.",
+	}),
+	passThrough(command{
+		name: "type", arity: 2, key: 1, flags: "readonly",
+		usage:   "key",
+		summary: "Returns the type of a key.",
+	}),
+	passThrough(command{
+		name: "ttl", arity: 2, key: 1, flags: "readonly",
+		usage:   "key",
+		summary: "Returns the remaining time to live of a key, in seconds.",
+	}),
+	passThrough(command{
+		name: "pttl", arity: 2, key: 1, flags: "readonly",
+		usage:   "key",
+		summary: "Returns the remaining time to live of a key, in milliseconds.",
+	}),
+	passThrough(command{
+		name: "expire", arity: -3, key: 1, flags: "write",
+		usage:   "key seconds [NX | XX | GT | LT]",
+		summary: "Sets the time to live of a key, in seconds.",
+	}),
+	passThrough(command{
+		name: "del", arity: -2, key: 1, onlyKeys: true, flags: "write",
+		usage:   "key [key ...]",
+		summary: "Deletes keys.",
+	}),
 }
 
 // passThrough returns cmd with a read function that forwards the command to the data node.

@@ -13,7 +13,7 @@ var lockCommands = []command{
 	{
 		name: "lock.acquire", arity: -4, key: 1, flags: "write denyoom", skipIfAbandoned: true,
 		usage:   "name owner ttl_ms [WAIT ms] [TOKEN] [RENEW] [PERMITS n] [SLOT] [SHARED]",
-		summary: "Acquires a lock for an owner: 1, or 0 if another owner has it.",
+		summary: "Acquires a lock for an owner.",
 		read: func(a *arguments) action {
 			r := acquireCommand{Request: locks.Request{OwnedLock: a.ownedLock(), TTL: a.lockTTL("ttl_ms")}}
 			for word := range a.keywords() {
@@ -43,7 +43,7 @@ var lockCommands = []command{
 	{
 		name: "lock.extend", arity: -4, key: 1, flags: "write", skipIfAbandoned: true,
 		usage:   "name owner ttl_ms [PERMITS n] [SHARED]",
-		summary: "Extends an owner's lock: 1, or 0 if the owner does not have it.",
+		summary: "Extends an owner's lock.",
 		read: func(a *arguments) action {
 			o, ttl := a.ownedLock(), a.lockTTL("ttl_ms")
 			if a.lockMode(&o); o.Shared {
@@ -55,7 +55,7 @@ var lockCommands = []command{
 	{
 		name: "lock.release", arity: -3, key: 1, flags: "write", skipIfAbandoned: true,
 		usage:   "name owner [PERMITS n] [SHARED]",
-		summary: "Releases an owner's lock: 1, or 0 if the owner does not have it.",
+		summary: "Releases an owner's lock.",
 		read: func(a *arguments) action {
 			o := a.ownedLock()
 			a.lockMode(&o)
@@ -65,7 +65,7 @@ var lockCommands = []command{
 	{
 		name: "lock.status", arity: -2, key: 1, flags: "readonly",
 		usage:   "name [PERMITS n]",
-		summary: "Returns who holds a lock, and for how long, node by node.",
+		summary: "Returns the holder of a lock and its remaining time, overall and for each node.",
 		read: func(a *arguments) action {
 			name, permits := a.lockName(), 0
 			a.option("PERMITS", func() { permits = a.permits() })
@@ -80,7 +80,7 @@ var lockCommands = []command{
 	{
 		name: "lock.token", arity: -3, key: 1, flags: "write",
 		usage:   "name owner [PERMITS n]",
-		summary: "Returns the fencing token of an owner's lock, or nil if the owner does not have it.",
+		summary: "Returns the fencing token of an owner's lock.",
 		read: func(a *arguments) action {
 			owner := string(a.rest[1])
 			o := a.ownedLock()

@@ -34,7 +34,7 @@ var taskCommands = []command{
 	{
 		name: "task.consume", arity: 6, key: 3, flags: "write", skipIfAbandoned: true,
 		usage:   "group consumer stream count block_ms",
-		summary: "Returns tasks that the group has not received yet, or nil.",
+		summary: "Returns tasks that the consumer group has not received yet.",
 		read: func(a *arguments) action {
 			return consume(taskqueue.ConsumeArgs{
 				Group: a.name("group"), Consumer: a.name("consumer"), Stream: a.stream("stream"),
@@ -57,7 +57,7 @@ var taskCommands = []command{
 	{
 		name: "task.retry", arity: 8, key: 1, moreKeys: []int{5, 6}, flags: "write denyoom",
 		usage:   "stream id payload retry_count retry_stream dead_stream max_retries",
-		summary: "Publishes a failed task again, or adds it to the dead tasks.",
+		summary: "Publishes a failed task again, or adds it to the dead-letter stream.",
 		read: func(a *arguments) action {
 			r := taskqueue.RetryArgs{Stream: a.stream("stream"), ID: a.name("id"), Payload: string(a.next())}
 			count := a.next() // parsed later, so that an invalid stream name is reported first
@@ -72,7 +72,7 @@ var taskCommands = []command{
 	{
 		name: "task.finish", arity: 6, key: 1, flags: "write",
 		usage:   attemptUsage,
-		summary: "Acknowledges and deletes a task: 1, 0 if it is already done, -1 if it was delivered again.",
+		summary: "Acknowledges and deletes a task, unless it has been redelivered.",
 		read: func(a *arguments) action {
 			attempt := a.attempt()
 			return onDataNode(0, func(ctx context.Context, c *conn) (resp.Value, error) {
@@ -83,7 +83,7 @@ var taskCommands = []command{
 	{
 		name: "task.touch", arity: 6, key: 1, flags: "write",
 		usage:   attemptUsage,
-		summary: "Reports that a task is still being worked on: 1, 0 if it is already done, -1 if it was delivered again.",
+		summary: "Restarts the visibility timeout of a task, unless it has been redelivered.",
 		read: func(a *arguments) action {
 			attempt := a.attempt()
 			return onDataNode(0, func(ctx context.Context, c *conn) (resp.Value, error) {
@@ -94,7 +94,7 @@ var taskCommands = []command{
 	{
 		name: "task.fail", arity: -9, key: 1, moreKeys: []int{6, 7}, flags: "write denyoom",
 		usage:   attemptUsage + " retry_stream dead_stream max_retries [ERROR text]",
-		summary: "Ends a failed attempt: RETRIED or BURIED, 0 if it is already done, -1 if it was delivered again.",
+		summary: "Retries or dead-letters a failed task, unless it has been redelivered.",
 		read: func(a *arguments) action {
 			attempt := a.attempt()
 			f := taskqueue.Failure{
@@ -111,7 +111,7 @@ var taskCommands = []command{
 	{
 		name: "task.reclaim", arity: -8, key: 3, moreKeys: []int{4}, flags: "write",
 		usage:   "group consumer stream dead_stream visibility_ms count max_deliveries [CURSOR cursor]",
-		summary: "Takes over tasks whose consumers have not reported for a while.",
+		summary: "Takes over tasks whose visibility timeout has expired.",
 		read: func(a *arguments) action {
 			r := taskqueue.ReclaimArgs{
 				Group: a.name("group"), Consumer: a.name("consumer"), Stream: a.stream("stream"), DeadStream: a.stream("dead_stream"),

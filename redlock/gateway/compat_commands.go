@@ -31,7 +31,7 @@ var compatLockCommands = []command{
 	{
 		name: "set", arity: -3, key: 1, flags: "write denyoom", requires: "lock.acquire", skipIfAbandoned: true,
 		usage:   "name value NX | XX PX ms | EX s",
-		summary: "Takes a lock for the owner of the value: OK, or nil if somebody has it. With XX it changes how long a lock lasts.",
+		summary: "Acquires a lock with the value as its owner (NX), or changes the expiry of a held lock (XX).",
 		read: func(a *arguments) action {
 			t := locks.TakeRequest{Names: []string{a.libraryLockName()}, Value: a.ownerValue()}
 			exists, remedy := "", setExpiryRemedy(t.Names[0], t.Value)
@@ -64,7 +64,7 @@ var compatLockCommands = []command{
 	{
 		name: "get", arity: 2, key: 1, flags: "readonly", requires: "lock.status",
 		usage:   "name",
-		summary: "Returns the value with which a lock was taken, or nil if it is free.",
+		summary: "Returns the value with which a lock was acquired, or nil if it is free.",
 		read: func(a *arguments) action {
 			name := a.lockName()
 			return func(c *conn) (resp.Value, error) {
@@ -76,7 +76,7 @@ var compatLockCommands = []command{
 	{
 		name: "exists", arity: -2, key: 1, onlyKeys: true, flags: "readonly", requires: "lock.status",
 		usage:   "name [name ...]",
-		summary: "Counts which of the locks somebody has.",
+		summary: "Counts how many of the locks are held.",
 		read: func(a *arguments) action {
 			return countLocks(a.lockNames(len(a.rest)), func(c *conn, name string) (bool, error) {
 				s, err := c.g.locks.Status(c.g.commandCtx, name)
@@ -87,7 +87,7 @@ var compatLockCommands = []command{
 	{
 		name: "del", arity: -2, key: 1, onlyKeys: true, flags: "write", requires: "lock.release", skipIfAbandoned: true,
 		usage:   "name [name ...]",
-		summary: "Releases locks that were taken through a gateway, whoever has them, and returns how many there were.",
+		summary: "Releases locks that were acquired through a gateway, whoever owns them.",
 		read:    readDelete,
 	},
 	{
@@ -99,19 +99,19 @@ var compatLockCommands = []command{
 	{
 		name: "pttl", arity: 2, key: 1, flags: "readonly", requires: "lock.status",
 		usage:   "name",
-		summary: "Returns for how many milliseconds a lock lasts, or -2 if it is free.",
+		summary: "Returns a lock's remaining time in milliseconds, or -2 if it is free.",
 		read:    readTTLCommand(time.Millisecond),
 	},
 	{
 		name: "ttl", arity: 2, key: 1, flags: "readonly", requires: "lock.status",
 		usage:   "name",
-		summary: "Returns for how many seconds a lock lasts, or -2 if it is free.",
+		summary: "Returns a lock's remaining time in seconds, or -2 if it is free.",
 		read:    readTTLCommand(time.Second),
 	},
 	{
 		name: "eval", arity: -3, key: 3, countedKeys: true, flags: "write", anyUser: true, skipIfAbandoned: true,
 		usage:   "script numkeys [name ...] [arg ...]",
-		summary: "Does what a script of a known lock library does.",
+		summary: "Performs the operation of a supported lock library's script.",
 		read: func(a *arguments) action {
 			text := a.next()
 			names, args := a.scriptArguments()
@@ -127,7 +127,7 @@ var compatLockCommands = []command{
 	{
 		name: "evalsha", arity: -3, key: 3, countedKeys: true, flags: "write", anyUser: true, skipIfAbandoned: true,
 		usage:   "sha1 numkeys [name ...] [arg ...]",
-		summary: "Does what a script does that was sent before.",
+		summary: "Performs the operation of a script that was sent before with EVAL or SCRIPT LOAD.",
 		read: func(a *arguments) action {
 			sum := strings.ToLower(string(a.next()))
 			names, args := a.scriptArguments()
@@ -143,7 +143,7 @@ var compatLockCommands = []command{
 	{
 		name: "script", arity: -2, flags: "noscript", anyUser: true,
 		usage:   "LOAD script | EXISTS sha1 [sha1 ...]",
-		summary: "Makes a script of a known lock library available to EVALSHA.",
+		summary: "Makes a script of a supported lock library available to EVALSHA.",
 		read: func(a *arguments) action {
 			if a.subcommand("script", map[string]int{"load": 1, "exists": -1}) == "load" {
 				text := a.next()

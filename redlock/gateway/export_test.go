@@ -3,6 +3,7 @@ package gateway
 import (
 	"crypto/sha1"
 	"encoding/hex"
+	"strings"
 )
 
 // MatchGlob is matchGlob for tests.
@@ -41,4 +42,39 @@ func Known(g *Gateway, name string) string {
 		}
 	}
 	panic("the table has no script " + name)
+}
+
+// A CommandDoc is what the reference shows of a command's entry in the table.
+type CommandDoc struct{ Name, Usage, Summary, Permission string }
+
+// CommandDocs returns all commands, by database and name, as in "0 lock.acquire". A command that both databases share is listed
+// under database 0 only.
+func CommandDocs() map[string]CommandDoc {
+	docs := make(map[string]CommandDoc)
+	for database, all := range map[string]map[string]*command{"0": commands, "1": compatCommands} {
+		for name, cmd := range all {
+			permission := "`" + strings.ToUpper(cmd.permission()) + "`"
+			switch {
+			case database == "1" && cmd == commands[name]:
+				continue
+			case cmd.noAuth:
+				permission = "none, and no login is needed"
+			case cmd.countedKeys:
+				permission = "that of the `LOCK.*` command that the script corresponds to"
+			case cmd.anyUser || cmd.group == "connection":
+				permission = "every user"
+			}
+			docs[database+" "+name] = CommandDoc{name, cmd.usage, cmd.summary, permission}
+		}
+	}
+	return docs
+}
+
+// RefusalKinds returns the set of values of the label "kind".
+func RefusalKinds() map[string]bool {
+	kinds := make(map[string]bool)
+	for _, kind := range refusalKinds {
+		kinds[kind.name] = true
+	}
+	return kinds
 }
