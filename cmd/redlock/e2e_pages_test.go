@@ -210,11 +210,7 @@ func TestGatewayPage(t *testing.T) {
 		t.Fatalf("the gateway uses the servers of an earlier page: %+v", g.ready)
 	}
 	c := openTerminal(t, g.ready.Listen)
-	answers := map[string]string{
-		"LOCK.ACQUIRE": "(integer) 1", "LOCK.RELEASE": "(integer) 1", "CACHE.LOCK": `"LOAD"`, "CACHE.SET": "OK",
-		"CACHE.GET": `"John Doe, age 30"`, "TASK.PUBLISH": `"[0-9]+-[0-9]+"`, "TASK.CONSUME": `1\) 1\) "tasks".*"send mail".*`,
-		"LOCK.STATUS": ` ?1\) "name".*`,
-	}
+	var replies []string
 	for line := range strings.Lines(blocks[1]) {
 		command, ok := strings.CutPrefix(strings.TrimSpace(line), "redis-cli -p 6380 ")
 		if !ok {
@@ -222,11 +218,10 @@ func TestGatewayPage(t *testing.T) {
 			continue
 		}
 		c.send(command)
-		got := strings.Join(c.answer(), "\n")
-		want := strings.ReplaceAll(strings.ReplaceAll(answers[strings.Fields(command)[0]], "(integer)", `\(integer\)`), "(nil)", `\(nil\)`)
-		if !regexp.MustCompile("(?s)^"+want+"$").MatchString(got) || want == "" {
-			t.Errorf("%s: %s, want %s", command, got, want)
-		}
+		replies = append(replies, c.answer()...)
+	}
+	if shown, printed := pageSteps(t, gatewayPage)[1], strings.Join(replies, "\n")+"\n"; shown.kind == "" || !shown.matches(printed) {
+		t.Errorf("the gateway replied:\n%s\nbut the page shows:\n%s", printed, shown.output)
 	}
 	checkRealUse(t, blocks[2])
 }
