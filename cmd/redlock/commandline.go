@@ -25,22 +25,37 @@ import (
 
 // A commandLine is the grammar from which kong, the command-line library, builds the parser: one field per command.
 type commandLine struct {
-	Demo        demo.Command             `cmd:"" help:"Show the lock at work: eight workers compete for it while nodes fail."`
-	Run         run.Command              `cmd:"" help:"Run a command while holding a lock."`
-	Status      inspect.StatusCommand    `cmd:"" help:"Show who holds a lock, node by node."`
-	List        inspect.ListCommand      `cmd:"" help:"Show all locks that are held, and by whom."`
-	Release     inspect.ReleaseCommand   `cmd:"" help:"Take a lock away from whoever holds it."`
-	Doctor      inspect.DoctorCommand    `cmd:"" help:"Check the nodes, and say how to fix what it finds."`
-	Bootstrap   fleet.BootstrapCommand   `cmd:"" help:"Let the nodes of a new fleet vote without waiting."`
-	Reconfigure fleet.ReconfigureCommand `cmd:"" help:"Change the nodes of a fleet: replace one, or make three five."`
-	Restart     fleet.RestartCommand     `cmd:"" help:"Restart nodes so that they vote again at once."`
-	LowerTTL    fleet.LowerTTLCommand    `cmd:"" name:"lower-ttl" help:"Let the nodes forget a longer TTL that no client needs any more."`
-	Bench       bench.Command            `cmd:"" help:"Measure the lock on your own nodes."`
-	Queue       queue.Command            `cmd:"" help:"Look into task queues, and handle their dead letters."`
-	Serve       serve.Command            `cmd:"" help:"Serve locks, a cache and tasks to Redis clients in any language."`
-	Password    serve.PasswordCommand    `cmd:"" help:"Hash a password for serve --users."`
-	Completion  completionCmd            `cmd:"" help:"Print a script that completes this command's words in bash, zsh or fish."`
-	Version     versionCmd               `cmd:"" help:"Print the version."`
+	Run    run.Command           `cmd:"" group:"Everyday" help:"Run a command while holding a lock."`
+	Status inspect.StatusCommand `cmd:"" group:"Everyday" help:"Show who holds a lock, node by node."`
+	List   inspect.ListCommand   `cmd:"" group:"Everyday" help:"List the locks that are held."`
+	Queue  queue.Command         `cmd:"" group:"Everyday" help:"Inspect task queues and manage their dead letters."`
+	Demo   demo.Command          `cmd:"" group:"Everyday" help:"Watch eight workers compete for a lock while nodes fail."`
+
+	Doctor      inspect.DoctorCommand    `cmd:"" group:"Operator" help:"Check the nodes for problems, and say how to fix them."`
+	Bootstrap   fleet.BootstrapCommand   `cmd:"" group:"Operator" help:"Initialize new nodes, so that they grant locks without a quarantine."`
+	Release     inspect.ReleaseCommand   `cmd:"" group:"Operator" help:"Release a lock by force, whoever holds it."`
+	Restart     fleet.RestartCommand     `cmd:"" group:"Operator" help:"Restart nodes one at a time, without a quarantine."`
+	Reconfigure fleet.ReconfigureCommand `cmd:"" group:"Operator" help:"Replace, add or remove nodes."`
+	LowerTTL    fleet.LowerTTLCommand    `cmd:"" group:"Operator" name:"lower-ttl" help:"Shorten quarantines by lowering the MaxTTL that the nodes remember."`
+	Bench       bench.Command            `cmd:"" group:"Operator" help:"Measure lock latency and throughput on your nodes."`
+	Serve       serve.Command            `cmd:"" group:"Operator" help:"Run the gateway: locks, a cache and tasks for Redis clients in any language."`
+	Password    serve.PasswordCommand    `cmd:"" group:"Operator" help:"Hash a password for the gateway's users file."`
+
+	Completion completionCmd `cmd:"" group:"Other" help:"Print a completion script for bash, zsh or fish."`
+	Version    versionCmd    `cmd:"" group:"Other" help:"Print the version."`
+}
+
+// Describe returns the documentation of the command.
+func (commandLine) Describe() cli.Help {
+	return cli.Help{
+		Examples: []string{
+			"redlock demo   # needs no setup",
+			"export REDLOCK_NODES=10.0.0.1:6379,10.0.0.2:6379,10.0.0.3:6379",
+			"redlock run nightly-report -- ./report.sh",
+		},
+		About: `A node is one lock server, or one primary with its replicas. A node that may have lost locks is in quarantine:
+it grants no locks until those have expired.`,
+	}
 }
 
 // execute runs a command line and returns the exit code.
@@ -94,11 +109,11 @@ func parse(args []string, env *cli.Env) (*kong.Context, error) {
 	printed := false
 	parser, err := kong.New(&commandLine{},
 		kong.Name("redlock"),
-		kong.Description("A distributed lock on Redis: on independent servers, of which a majority decides, or on a primary with replicas."),
+		kong.Description("Distributed locks on Redis: on one server, on a primary with replicas, or on a quorum of independent servers."),
 		kong.Writers(env.Stdout, env.Stderr),
 		kong.Exit(func(int) { printed = true }), // kong calls this instead of os.Exit after printing the help, and parses on
 		kong.Configuration(connect.ReadSettings),
-		kong.ConfigureHelp(kong.HelpOptions{Compact: true, NoExpandSubcommands: true}),
+		kong.Help(printHelp),
 	)
 	if err != nil {
 		return nil, err

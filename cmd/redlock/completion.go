@@ -14,13 +14,15 @@ type completionCmd struct {
 	Shell string `arg:"" enum:"bash,zsh,fish" help:"The shell: bash, zsh or fish."`
 }
 
-// Help returns the long description that --help prints.
-func (completionCmd) Help() string {
-	return `Put one of these lines into the shell's startup file:
-
-    source <(redlock completion bash)     # ~/.bashrc
-    source <(redlock completion zsh)      # ~/.zshrc, after compinit
-    redlock completion fish | source      # ~/.config/fish/config.fish`
+// Describe returns the documentation of the command.
+func (completionCmd) Describe() cli.Help {
+	return cli.Help{
+		Examples: []string{
+			"source <(redlock completion bash)     # in ~/.bashrc",
+			"source <(redlock completion zsh)      # in ~/.zshrc, after compinit",
+			"redlock completion fish | source      # in ~/.config/fish/config.fish",
+		},
+	}
 }
 
 // Run prints the completion script for the chosen shell.

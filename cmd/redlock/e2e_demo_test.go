@@ -52,11 +52,10 @@ func TestDemoCleansUpWhenInterrupted(t *testing.T) {
 		t.Run(sig.String(), func(t *testing.T) {
 			temp := t.TempDir()
 			p := start(t, []string{"TMPDIR=" + temp}, "demo", "--for", "1m")
-			_, list, _ := strings.Cut(p.line(p.stdout), "(")
-			list, _, _ = strings.Cut(list, ")")
 			p.line(p.stdout) // the demo is running
+			list := strings.TrimSpace(strings.TrimPrefix(p.line(p.stdout), "Nodes:"))
 			p.signal(sig)
-			p.ends(0, "Ended ")
+			p.ends(0, "Stopped ")
 			checkGone(t, temp, strings.Split(list, ", "))
 		})
 	}

@@ -104,7 +104,7 @@ func TestWantsJSON(t *testing.T) {
 func TestDemoFallsBackToMemory(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	out, errs, _ := called(t, "demo", "--for", "1s") // on a busy machine, a fault as short as that may have no effect
-	if !strings.Contains(out, "redis-server is not on the PATH, so the nodes are in memory") || !strings.Contains(out, " over 5 nodes in memory, 8 workers") {
+	if !strings.Contains(out, "redis-server is not on the PATH, so the nodes are in memory") || !strings.Contains(out, "8 workers compete for one lock on 5 nodes in memory") {
 		t.Errorf("%s%s", out, errs)
 	}
 }

@@ -4,9 +4,24 @@ import "github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 
 type versionCmd struct{ cli.JSONFlag }
 
-// Help returns the long description that --help prints.
-func (versionCmd) Help() string {
-	return `The JSON document has: version (of the module), revision (the commit, if known), modified (whether there were uncommitted changes), go (the Go version), platform (operating system/architecture).`
+// Describe returns the documentation of the command.
+func (versionCmd) Describe() cli.Help {
+	return cli.Help{
+		Examples: []string{
+			"redlock version",
+		},
+		JSON: []cli.Output{
+			{Document: cli.Build{}, Fields: versionFields},
+		},
+	}
+}
+
+var versionFields = map[string]string{
+	"version":  "Version of the module.",
+	"revision": "The commit, if it is known.",
+	"modified": "Whether the build had uncommitted changes.",
+	"go":       "Version of Go.",
+	"platform": "Operating system and architecture.",
 }
 
 // Run prints the build information.

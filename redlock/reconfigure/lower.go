@@ -46,7 +46,7 @@ type Lowering struct {
 // change. A failover can undo it, which leaves the longer quarantine in place: call LowerMaxTTL again.
 func LowerMaxTTL(ctx context.Context, s Lowering) (time.Duration, error) {
 	if slices.Contains(s.Endpoints, nil) {
-		return 0, errors.New("lower the longest TTL: one of Endpoints is nil")
+		return 0, errors.New("lower MaxTTL: one of Endpoints is nil")
 	}
 	var endpoints []*redisnode.Endpoint
 	all := slices.Clone(s.Nodes)
@@ -57,7 +57,7 @@ func LowerMaxTTL(ctx context.Context, s Lowering) (time.Duration, error) {
 		endpoints, all = append(endpoints, e), append(all, e.Options)
 	}
 	if err := (Settings{From: all, To: all, MaxTTL: s.MaxTTL, Drift: s.Drift}).validate(); err != nil {
-		return 0, fmt.Errorf("lower the longest TTL: %w", err)
+		return 0, fmt.Errorf("lower MaxTTL: %w", err)
 	}
 	if s.Drift.Rate == 0 {
 		s.Drift.Rate = clock.DefaultRate
@@ -67,14 +67,14 @@ func LowerMaxTTL(ctx context.Context, s Lowering) (time.Duration, error) {
 	for _, e := range endpoints {
 		n, err := e.NewNode(clock.System())
 		if err != nil {
-			return 0, fmt.Errorf("lower the longest TTL: %w", err)
+			return 0, fmt.Errorf("lower MaxTTL: %w", err)
 		}
 		l.nodes, l.steps = append(l.nodes, n), append(l.steps, n.Lower(s.MaxTTL))
 	}
 	redisnode.DialAll(ctx, l.nodes, len(l.nodes))
 	longest, err := l.run(ctx)
 	if err != nil {
-		return longest, fmt.Errorf("lower the longest TTL: %w", err)
+		return longest, fmt.Errorf("lower MaxTTL: %w", err)
 	}
 	return longest, nil
 }
@@ -111,7 +111,7 @@ func (l *lowering) run(ctx context.Context) (time.Duration, error) {
 	err = l.inTurn(ctx, func(ctx context.Context, i int) error {
 		state, err := l.steps[i].Finish(ctx, longest)
 		if err == nil && state.MaxTTL > l.MaxTTL {
-			err = fmt.Errorf("node %s has restarted, or a client still has a longer MaxTTL: run it again", l.nodes[i].Name())
+			err = fmt.Errorf("node %s has restarted, or a client still has a longer MaxTTL: lower it in all clients, and try again", l.nodes[i].Name())
 		}
 		return err
 	})
@@ -120,7 +120,7 @@ func (l *lowering) run(ctx context.Context) (time.Duration, error) {
 	}
 	longest, err = l.each(ctx, (*redisnode.Lowering).Inspect)
 	if err == nil && longest > l.MaxTTL {
-		err = fmt.Errorf("a client still has a longer MaxTTL: the nodes remember %v again", longest)
+		err = fmt.Errorf("a client still has a longer MaxTTL, and has raised it to %v again: lower it in all clients, and try again", longest)
 	}
 	return longest, err
 }
@@ -166,7 +166,7 @@ func (l *lowering) wait(ctx context.Context, wait time.Duration) error {
 func (l *lowering) unbroken(step *redisnode.Lowering, ctx context.Context) (redisnode.LoweringState, error) {
 	state, err := step.Inspect(ctx)
 	if err == nil && state.Open && !state.Begun {
-		err = fmt.Errorf("a client still has a longer MaxTTL than %v: nothing was changed", l.MaxTTL)
+		err = fmt.Errorf("a client still has a longer MaxTTL than %v, so nothing was changed: lower it in all clients first", l.MaxTTL)
 	}
 	return state, err
 }
@@ -183,7 +183,7 @@ func (l *lowering) each(
 	for i, node := range l.steps {
 		group.Go(func() error {
 			if states[i], errs[i] = step(node, ctx); errs[i] == nil && !states[i].Open {
-				errs[i] = fmt.Errorf("node %s does not vote: wait until all nodes do", l.nodes[i].Name())
+				errs[i] = fmt.Errorf("node %s is in quarantine: try again when all nodes grant locks", l.nodes[i].Name())
 			}
 			return errs[i]
 		})

@@ -46,7 +46,7 @@ func (f fleet) refusal() error {
 	for _, n := range f {
 		switch {
 		case n.err != nil && n.new:
-			faults = append(faults, fmt.Errorf("node %s of the new list does not answer: %w", n.node, n.err))
+			faults = append(faults, fmt.Errorf("node %s of the new list is unavailable: %w", n.node, n.err))
 		case n.err != nil:
 			silent++
 		default:
@@ -55,7 +55,7 @@ func (f fleet) refusal() error {
 	}
 	if silent >= quorum.Majority(before) {
 		faults = append(faults, fmt.Errorf(
-			"%d of %d old nodes do not answer: they are a majority, and might still grant locks", silent, before))
+			"%d of %d old nodes are unavailable: they are a majority and might still grant locks, so restore some of them first", silent, before))
 	}
 	return errors.Join(faults...)
 }
@@ -64,12 +64,12 @@ func (f fleet) refusal() error {
 func (n nodeState) wrongFleet(before, after int) error {
 	for _, field := range slices.Sorted(maps.Keys(n.Sizes)) {
 		if size := n.Sizes[field]; size != 0 && size != before && size != after {
-			return fmt.Errorf("node %s belongs to a fleet of %d nodes (%s), but the lists have %d and %d",
+			return fmt.Errorf("node %s is in use as one of %d nodes (%s), but the lists have %d and %d: use the clients' current list as the old list",
 				n.node, size, field, before, after)
 		}
 	}
 	if !n.old && n.Open && n.Phase != redisnode.ReconfigureDone {
-		return fmt.Errorf("node %s is only on the new list, but already votes in another fleet: remove it there first",
+		return fmt.Errorf("node %s is only on the new list, but already grants locks with other nodes: remove it from their list first",
 			n.node)
 	}
 	return nil

@@ -107,7 +107,7 @@ func (s Settings) validate() error {
 		}
 	}
 	if s.MaxTTL < time.Millisecond {
-		faults = append(faults, fmt.Errorf("MaxTTL %v is under a millisecond", s.MaxTTL))
+		faults = append(faults, fmt.Errorf("MaxTTL %v is less than 1ms", s.MaxTTL))
 	}
 	return errors.Join(append(faults, s.Drift.Validate())...)
 }
@@ -190,7 +190,7 @@ func (c *change) add(opts *redis.Options, old bool) error {
 	}
 	_ = n.Close() // a duplicate, which was never used
 	if n := &c.lists[at]; old || n.new {
-		return fmt.Errorf("node %s is twice on one list", n.node)
+		return fmt.Errorf("node %s is listed twice", n.node)
 	}
 	c.lists[at].new = true
 	return nil

@@ -154,7 +154,7 @@ func (r *restarting) refusal(ctx context.Context) error {
 		return err
 	}
 	if n := len(r.Nodes); n-1 < quorum.Majority(n) {
-		return fmt.Errorf("nobody would get a lock meanwhile: %d of %d nodes are no majority", n-1, n)
+		return fmt.Errorf("no lock could be acquired during the restart, because the remaining %d of %d nodes are not a majority", n-1, n)
 	}
 	var faults []error
 	for _, g := range guards {
@@ -167,7 +167,7 @@ func (r *restarting) refusal(ctx context.Context) error {
 		}
 	}
 	if err := errors.Join(faults...); err != nil {
-		return fmt.Errorf("not now, because not all nodes vote: %w", err)
+		return fmt.Errorf("the restart was refused, because not all nodes grant locks: %w", err)
 	}
 	return nil
 }
@@ -213,7 +213,7 @@ func (r *restarting) stop(ctx context.Context, planned *redisnode.Restart) error
 func (r *restarting) start(ctx context.Context, planned *redisnode.Restart) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	if r.Patience > 0 {
-		timer := time.AfterFunc(r.Patience, func() { cancel(fmt.Errorf("node %s is not back after %v: start it", r.node.Name(), r.Patience)) })
+		timer := time.AfterFunc(r.Patience, func() { cancel(fmt.Errorf("node %s has not come back within %v: start it", r.node.Name(), r.Patience)) })
 		defer timer.Stop()
 	}
 	started := make(chan struct{})

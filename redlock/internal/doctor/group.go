@@ -18,32 +18,32 @@ func (s nodeFacts) declareGroup() string {
 		how = "use " + strings.Join(s.GroupURLs, " or ") + " with your credentials"
 	}
 	if s.Watched || s.IsSentinel {
-		how += " (in a Sentinel URL, those of the primary are the options username and password)"
+		how += " (in a Sentinel URL, the primary's credentials go in the options username and password)"
 	}
 	return how + "; before you change running clients, read the steps for a rolling change in docs/changing-topology.md"
 }
 
 func isNoSentinel(s nodeFacts) []Finding {
-	return finding(Fault, "sentinel", "it is a Sentinel", "it cannot vote: a Sentinel stores no keys", s.declareGroup())
+	return finding(Fault, "sentinel", "the server is a Sentinel", "the node grants no locks, because a Sentinel stores no keys", s.declareGroup())
 }
 
 // isIndependent checks that a node declared as a single server has no replicas, and is not part of a Sentinel or Cluster
 // deployment.
 func isIndependent(s nodeFacts) []Finding {
-	const risk = "two clients may hold one lock if a replica takes over that has not seen the latest locks"
+	const risk = "two clients can hold the same lock after a failover to a replica that lacks the latest locks"
 	switch {
 	case s.Cluster && tagOf(s.NodeExamination) == "":
-		return finding(Fault, "cluster", "it is part of a Redis Cluster",
-			"it refuses locks whose keys belong to another server, and fencing tokens", s.declareGroup())
+		return finding(Fault, "cluster", "the server is part of a Redis Cluster",
+			"the node refuses fencing tokens, and locks whose keys belong to another shard", s.declareGroup())
 	case s.Replicated:
 		return nil
 	case s.Replicas > 0 && s.Watched:
-		return finding(Warning, "replicas", fmt.Sprintf("Sentinel monitors it, and it has replicas (%d) that are not declared", s.Replicas),
+		return finding(Warning, "replicas", fmt.Sprintf("the server is monitored by Sentinel, and has replicas (%d) that are not declared", s.Replicas),
 			risk, s.declareGroup())
 	case s.Replicas > 0:
-		return finding(Warning, "replicas", fmt.Sprintf("it has replicas (%d) that are not declared", s.Replicas), risk, s.declareGroup())
+		return finding(Warning, "replicas", fmt.Sprintf("the server has replicas (%d) that are not declared", s.Replicas), risk, s.declareGroup())
 	case s.Watched:
-		return finding(Warning, "watched", "Sentinel monitors it, but it is declared as a single server", risk, s.declareGroup())
+		return finding(Warning, "watched", "the server is monitored by Sentinel, but declared as a single server", risk, s.declareGroup())
 	}
 	return nil
 }
@@ -87,21 +87,21 @@ func canConfirm(s nodeFacts) []Finding {
 	g, failed := s.Group, s.failed() != nil
 	switch {
 	case slices.Contains(s.Refused, "INFO"):
-		return finding(Fault, "info", "its user cannot run INFO, which a replicated group needs to notice failovers", risk,
+		return finding(Fault, "info", "the Redis user cannot run INFO, which a replicated group needs to notice failovers", risk,
 			"grant the user +info; if the service has no INFO, use another service or independent servers")
 	case len(g.MissingInfo) > 0:
 		return finding(Fault, "info", "INFO does not report "+strings.Join(g.MissingInfo, ", "), risk,
 			"use a service whose INFO has the sections server, replication and stats of Redis, or independent servers")
 	case g.Declared > 0 && slices.Contains(s.Refused, "WAIT"):
-		return finding(Fault, "wait", "its user cannot run WAIT, with which replicas confirm locks", risk,
+		return finding(Fault, "wait", "the Redis user cannot run WAIT, which is needed for replicas to confirm locks", risk,
 			"grant the user +wait; if the service has no WAIT, use another service or independent servers")
 	case g.Online > g.Declared:
 		return finding(Fault, "extra-replicas", fmt.Sprintf("more replicas are online (%d) than are declared (%d)", g.Online, g.Declared),
 			risk, fmt.Sprintf("declare replicas=%d in all clients, or remove the extra replicas", g.Online))
 	case failed && g.Online < neededReplicas(g):
 		return finding(Fault, "missing-replicas", fmt.Sprintf("%d of %d declared replicas are online, and %d must confirm each lock",
-			g.Online, g.Declared, neededReplicas(g)), risk, "bring a replica back, or correct the number if it is too high; "+
-			"with two replicas and replicas=2, one may be away: see docs/replicated-groups.md")
+			g.Online, g.Declared, neededReplicas(g)), risk, "restore a replica, or correct the number if it is too high; "+
+			"with two replicas and replicas=2, one may be down: see docs/replicated-groups.md")
 	case failed && g.Migrating:
 		return finding(Fault, "migration", migrationFound(g), risk+" until the migration is complete", migrationFix)
 	}
@@ -111,7 +111,7 @@ func canConfirm(s nodeFacts) []Finding {
 const migrationFix = "complete the migration; do not abandon it with CLUSTER SETSLOT STABLE, which strands the locks that have moved"
 
 func migrationFound(g *quorum.GroupExamination) string {
-	return fmt.Sprintf("slot %d of its tag is being migrated to another shard", g.Slot)
+	return fmt.Sprintf("slot %d of the tag is being migrated to another shard", g.Slot)
 }
 
 // hasSpareReplicas reports a group that works, but has fewer replicas than it should.
@@ -119,21 +119,21 @@ func hasSpareReplicas(s nodeFacts) []Finding {
 	switch g := s.Group; {
 	case len(canConfirm(s)) > 0:
 	case g.Declared == 1 && g.Online == 0:
-		return finding(Warning, "alone", "it was promoted in a failover, and works without a replica until one connects",
-			"if it fails or restarts now, nobody gets a lock until a primary has a replica again", "bring the other server back as its replica")
+		return finding(Warning, "alone", "the primary was promoted in a failover, and has no replica yet",
+			"if it fails or restarts now, no lock can be acquired until a primary has a replica again", "restart the other server as its replica")
 	case g.Online < g.Declared:
 		return finding(Warning, "missing-replicas", fmt.Sprintf("%d of %d declared replicas are online", g.Online, g.Declared),
 			fmt.Sprintf("the group grants and renews no locks once fewer than %d are online, which a failover can cause", neededReplicas(g)),
-			"bring the missing replicas back; none needed if the declared number allows for temporary replicas")
+			"restore the missing replicas, unless the declared number allows for temporary replicas")
 	case g.Declared == 0 && s.indispensable:
-		return finding(Note, "size", "it has no replicas", "nobody gets a lock while it is down", "add replicas, and declare them")
+		return finding(Note, "size", "the primary has no replicas", "no lock can be acquired while it is down", "add replicas, and declare them")
 	}
 	return nil
 }
 
 // hasNoChains checks that no replica has replicas of its own. The primary cannot count such chained replicas.
 func hasNoChains(s nodeFacts) []Finding {
-	const risk = "two clients may hold one lock if a replica of a replica is promoted"
+	const risk = "two clients can hold the same lock if a replica of a replica is promoted"
 	switch g := s.Group; {
 	case len(g.Chained) > 0:
 		return finding(Warning, "chained-replicas", "these replicas have replicas of their own: "+strings.Join(g.Chained, ", "), risk,
@@ -152,10 +152,10 @@ func evictsOnGroup(s nodeFacts) []Finding {
 	const fix = "set maxmemory-policy noeviction on all servers of the group"
 	if s.MaxMemory > 0 {
 		return finding(Fault, "eviction",
-			fmt.Sprintf("maxmemory-policy is %s, with maxmemory %d: it has evicted %d keys", s.Policy, s.MaxMemory, s.Evicted), evictionRisk, fix)
+			fmt.Sprintf("maxmemory-policy is %s, with maxmemory %d; %d keys were evicted", s.Policy, s.MaxMemory, s.Evicted), evictionRisk, fix)
 	}
-	return finding(Warning, "eviction", fmt.Sprintf("maxmemory-policy is %s, though maxmemory is not set", s.Policy),
-		"once somebody sets maxmemory, "+evictionRisk, fix)
+	return finding(Warning, "eviction", fmt.Sprintf("maxmemory-policy is %s, but maxmemory is not set", s.Policy),
+		"once maxmemory is set, "+evictionRisk, fix)
 }
 
 // hasNotEvicted reports evictions that the current settings do not explain.
@@ -163,7 +163,7 @@ func hasNotEvicted(s nodeFacts) []Finding {
 	if s.Evicted == 0 || len(keepsKeys(s)) > 0 && s.MaxMemory > 0 {
 		return nil
 	}
-	return finding(Note, "evicted", fmt.Sprintf("it has evicted %d keys since it started", s.Evicted), evictionRisk,
+	return finding(Note, "evicted", fmt.Sprintf("%d keys were evicted since the server started", s.Evicted), evictionRisk,
 		"none needed if maxmemory-policy stays noeviction on all servers of the group")
 }
 
@@ -174,8 +174,8 @@ func isInUse(s nodeFacts) []Finding {
 		return nil
 	}
 	quarantine := s.Drift.Quarantine(max(s.MaxTTL, s.guard.MaxTTL)).Round(100 * time.Millisecond)
-	return finding(Note, "first-use", "so far, clients have used it only as a single server",
-		fmt.Sprintf("the first client that locks with this URL starts a quarantine of %v, in which it grants no locks to any client", quarantine),
+	return finding(Note, "first-use", "so far, clients have used the server only as a single server",
+		fmt.Sprintf("the first client that locks with this URL starts a quarantine of %v, in which the server grants no locks to any client", quarantine),
 		"follow the steps for a rolling change in docs/changing-topology.md")
 }
 

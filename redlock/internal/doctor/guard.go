@@ -121,40 +121,40 @@ func acceptsClient(s nodeFacts) []Finding {
 	if s.guard.Err == nil || s.failed() != nil {
 		return nil
 	}
-	found, fix := s.explain(s.guard.Err, "grant its user the missing permission, or run all clients with GuardOff")
+	found, fix := s.explain(s.guard.Err, "grant the Redis user the missing permission, or run all clients with redlock.WithGuard(redlock.GuardOff)")
 	if fleet, is := errors.AsType[*quorum.FleetError](s.guard.Err); is {
 		return finding(Fault, "fleet", fleet.Error(),
-			"clients with this list of nodes get no lock: with two lists, two clients could hold one lock",
+			"clients with this list of nodes are refused, because different lists would let two clients hold the same lock",
 			"give all clients the same list, and change it only with redlock reconfigure")
 	}
-	return finding(Fault, "guard", "the restart guard cannot ask it: "+found, "it does not vote", fix)
+	return finding(Fault, "guard", "unavailable: "+found, "the node grants no locks", fix)
 }
 
 // mayVote reports a node that is in quarantine. observations.quarantines checks whether the remaining nodes form a quorum.
 func mayVote(s nodeFacts) []Finding {
 	if isDueToOpen(s.guard) {
-		return finding(Note, "due", "its quarantine is over",
-			"none: the next client that acquires a lock opens it", "none needed")
+		return finding(Note, "due", "the quarantine is over",
+			"none: the node grants the next lock that a client requests", "none needed")
 	}
-	const risk = "one failure fewer is tolerated until then"
+	const risk = "the node grants no locks until then, so fewer failures are tolerated"
 	left := timeLeft(s.guard.Quarantine)
 	switch s.guard.State {
 	case NeverVoted:
-		return finding(Warning, "never-voted", "it was never opened for votes, and is in quarantine "+left, risk,
-			"wait, or, if nobody holds a lock, run redlock bootstrap, with --force if other nodes vote")
+		return finding(Warning, "never-voted", "in quarantine "+left+": new, or restarted without its data", risk,
+			"wait; or, if no client holds a lock, run redlock bootstrap (with --force if other nodes are in use)")
 	case Restarted:
 		if s.Replicated {
-			return finding(Warning, "restarted", "it is in quarantine "+left+", after a failover, a restart, a replica's "+
-				"reconnection, an eviction, a slot migration or its first use as a group", "it grants no new locks until then; "+
+			return finding(Warning, "restarted", "in quarantine "+left+", after a failover, a restart, a replica's "+
+				"reconnection, an eviction, a slot migration or its first use as a group", "the group grants no new locks until then; "+
 				"holders keep renewing theirs", "wait; if this happens often, find out why replicas reconnect or keys are evicted")
 		}
 		return finding(Warning, "restarted",
-			"it has restarted since it was opened for votes, and is in quarantine "+left, risk,
+			"in quarantine "+left+": restarted", risk,
 			"wait before you restart the next node")
 	case DataLost:
 		return finding(Warning, "data-lost",
-			"it has lost its data, since it was flushed or replaced, and is in quarantine "+left, risk,
-			"find out who flushed or replaced it, and wait")
+			"in quarantine "+left+": flushed or replaced", risk,
+			"wait, and find out why the server lost its data")
 	case Voting, VotingUnknown:
 	}
 	return nil
@@ -169,9 +169,9 @@ func isDueToOpen(g NodeGuard) bool {
 // timeLeft describes how long a quarantine lasts.
 func timeLeft(d time.Duration) string {
 	if d < 0 {
-		return "until somebody runs redlock bootstrap --force"
+		return "until you run redlock bootstrap --force"
 	}
-	return fmt.Sprintf("for %v more", d.Round(100*time.Millisecond))
+	return fmt.Sprintf("for another %v", max(d.Round(time.Second), time.Second))
 }
 
 // quarantines reports a fleet that cannot grant locks because too many nodes are in quarantine. It also warns if the
@@ -179,8 +179,8 @@ func timeLeft(d time.Duration) string {
 func (x observations) quarantines() []Finding {
 	if len(x.guards) == 0 {
 		return finding(Warning, "guard-off", "the restart guard is off",
-			"two clients may hold one lock after a node has restarted or was flushed",
-			"use another GuardPolicy, or make every server write each lock to disk before it answers (appendfsync always)")
+			"two clients can hold the same lock after a node restarts or is flushed",
+			"turn the guard on, or set appendonly yes and appendfsync always on every server")
 	}
 	open, quarantined, command := 0, 0, "redlock bootstrap"
 	for _, g := range x.guards {
@@ -198,9 +198,9 @@ func (x observations) quarantines() []Finding {
 		return nil
 	}
 	return finding(Fault, "quarantine",
-		fmt.Sprintf("%d of %d nodes are in quarantine, %d vote, and %d are needed", quarantined, len(x.guards), open, x.need),
-		"nobody gets a lock until enough nodes vote",
-		"wait, or run "+command+" if nobody holds a lock; restart nodes one at a time")
+		fmt.Sprintf("no quorum: %d of %d nodes are in quarantine, %d can grant locks, and the quorum is %d", quarantined, len(x.guards), open, x.need),
+		"no lock can be acquired until enough quarantines end",
+		"wait, or run "+command+" if no client holds a lock")
 }
 
 // sameMaxTTL finds nodes that remember a longer MaxTTL than this client's.
@@ -214,14 +214,14 @@ func (x observations) sameMaxTTL() []Finding {
 	if longest <= x.MaxTTL {
 		return nil
 	}
-	found := fmt.Sprintf("a client has a MaxTTL of %v, or had one, and this one has %v", longest, x.MaxTTL)
+	found := fmt.Sprintf("the nodes remember a MaxTTL of %v from another client, but this client uses %v", longest, x.MaxTTL)
 	if lowered > 0 && lowered < longest {
-		found = fmt.Sprintf("a client has raised the longest TTL again, to %v, since it was lowered to %v", longest, lowered)
+		found = fmt.Sprintf("a client has raised the MaxTTL to %v again after it was lowered to %v", longest, lowered)
 	}
 	return finding(Warning, "max-ttl", found,
-		fmt.Sprintf("each node that restarts does not vote for %v; and if all restart at once, none of them remembers "+
-			"the longer TTL, and two clients may hold one lock", x.Drift.Quarantine(longest).Round(100*time.Millisecond)),
-		fmt.Sprintf("if locks still need it, give all clients a MaxTTL of %v; if not, give all clients one of %v, and then "+
+		fmt.Sprintf("a restarted node is in quarantine for %v; if all nodes restart at once, none remembers "+
+			"the longer MaxTTL, and two clients can hold the same lock", x.Drift.Quarantine(longest).Round(100*time.Millisecond)),
+		fmt.Sprintf("if locks need that long, set MaxTTL to %v in all clients; otherwise set it to %v in all clients, and then "+
 			"run redlock lower-ttl --max-ttl %v", longest, x.MaxTTL, x.MaxTTL))
 }
 

@@ -125,9 +125,9 @@ func (s nodeFacts) mayRun(command string) []Finding {
 		return nil
 	}
 	rule := "+" + strings.ReplaceAll(strings.ToLower(command), " ", "|")
-	return finding(Note, "rights", "its user cannot run "+command,
+	return finding(Note, "rights", "the Redis user cannot run "+command,
 		"problems may be overlooked: "+s.skippedWithout(command),
-		"grant the user "+rule+", unless the server has renamed the command, or run the check as another user")
+		"grant the user "+rule+", or run the check as another user (neither helps if the command is renamed)")
 }
 
 func takesPart(s nodeFacts) []Finding {
@@ -136,12 +136,12 @@ func takesPart(s nodeFacts) []Finding {
 		return nil
 	}
 	if s.Plain.Answered() {
-		found, fix := s.explain(err, "grant its user the missing permission")
-		return finding(Fault, "rights", "it does not take part: "+found,
-			"it does not vote for locks with fencing tokens", fix+", or use WithoutToken")
+		found, fix := s.explain(err, "grant the Redis user the missing permission")
+		return finding(Fault, "rights", "cannot issue fencing tokens: "+found,
+			"the node grants no locks with fencing tokens", fix+", or use WithoutToken")
 	}
-	found, fix := s.explain(err, "check the server, its address and the permissions of its user")
-	return finding(Fault, "silent", "it does not take part: "+found, "one failure fewer is tolerated", fix)
+	found, fix := s.explain(err, "check that the server is running, and check its address and the Redis user's permissions")
+	return finding(Fault, "silent", "unavailable: "+found, "the node grants no locks, so fewer failures are tolerated", fix)
 }
 
 // explain splits a node's error into the Found and Fix texts of a finding. fix is the error's own advice. If the error has
@@ -158,12 +158,12 @@ func isMaster(s nodeFacts) []Finding {
 	if s.Role == "" || s.Role == "master" {
 		return nil
 	}
-	fix := "use independent masters, or empty it and run REPLICAOF NO ONE on it"
+	fix := "use the address of a primary, or flush this server and run REPLICAOF NO ONE on it"
 	if s.Replicated {
 		fix = "use an address that always leads to the primary, or a redis+sentinel:// URL"
 	}
-	return finding(Fault, "replica", "its role is "+s.Role,
-		"it cannot vote: it accepts no writes, and copies the locks of another server", fix)
+	return finding(Fault, "replica", "not a primary: the role is "+s.Role,
+		"the node grants no locks, because a replica accepts no writes", fix)
 }
 
 func keepsKeys(s nodeFacts) []Finding {
@@ -174,11 +174,11 @@ func keepsKeys(s nodeFacts) []Finding {
 		return evictsOnGroup(s)
 	case s.MaxMemory > 0:
 		return finding(Fault, "eviction",
-			fmt.Sprintf("maxmemory-policy is %s, with maxmemory %d: it has evicted %d keys", s.Policy, s.MaxMemory, s.Evicted),
-			"two clients may hold one lock: the server may drop a lock that is held", "set maxmemory-policy noeviction")
+			fmt.Sprintf("maxmemory-policy is %s, with maxmemory %d; %d keys were evicted", s.Policy, s.MaxMemory, s.Evicted),
+			"two clients can hold the same lock if the server evicts a held lock", "set maxmemory-policy noeviction")
 	}
-	return finding(Warning, "eviction", fmt.Sprintf("maxmemory-policy is %s, though maxmemory is not set", s.Policy),
-		"two clients may hold one lock, once somebody sets maxmemory", "set maxmemory-policy noeviction")
+	return finding(Warning, "eviction", fmt.Sprintf("maxmemory-policy is %s, but maxmemory is not set", s.Policy),
+		"two clients can hold the same lock once maxmemory is set", "set maxmemory-policy noeviction")
 }
 
 // memoryWarnShare is the share of its maxmemory above which a node gets a warning.
@@ -188,8 +188,8 @@ func hasMemory(s nodeFacts) []Finding {
 	if s.MaxMemory <= 0 || float64(s.Used) < memoryWarnShare*float64(s.MaxMemory) {
 		return nil
 	}
-	return finding(Warning, "memory", fmt.Sprintf("it uses %d of %d bytes of memory", s.Used, s.MaxMemory),
-		"it will refuse to store locks when its memory is full", "raise maxmemory, or store other data elsewhere")
+	return finding(Warning, "memory", fmt.Sprintf("memory is almost full: %d of %d bytes are used", s.Used, s.MaxMemory),
+		"the node grants no locks once its memory is full", "raise maxmemory, or store other data elsewhere")
 }
 
 const (
@@ -209,34 +209,34 @@ func hasMemoryForNames(s nodeFacts) []Finding {
 	if perSecond >= minNamesPerSecond {
 		return nil
 	}
-	return finding(Note, "names", fmt.Sprintf("its maxmemory is enough for %.0f new lock names per second with a MaxTTL of %v", perSecond, s.MaxTTL),
-		"it will refuse to store locks if programs lock more names than that only once each",
+	return finding(Note, "names", fmt.Sprintf("maxmemory is only enough for %.0f new lock names per second with a MaxTTL of %v", perSecond, s.MaxTTL),
+		"at a higher rate, fencing counters fill the memory and the node grants no locks",
 		"raise maxmemory, use a shorter MaxTTL, or lock such names with WithoutToken")
 }
 
 // isPersistent checks which locks the node would lose in a restart. With the restart guard such a loss only costs time.
 // Without the guard, two clients may hold the same lock.
 func isPersistent(s nodeFacts) []Finding {
-	severity, risk := Note, "none while the restart guard is on; a restart forgets "
+	severity, risk := Note, "none while the restart guard is on; a restart loses "
 	fix := "none needed; appendonly yes preserves fencing tokens if all nodes restart"
 	if s.Unguarded {
-		severity, risk = Warning, "two clients may hold one lock: a restart forgets "
+		severity, risk = Warning, "two clients can hold the same lock, because a restart loses "
 		fix = "set appendonly yes and appendfsync always, or keep the server away from clients for MaxTTL after each restart"
 	}
 	switch s.persistence() {
 	case "none":
-		return finding(severity, "persistence", "it has no append-only file", risk+"the locks that are held", fix)
+		return finding(severity, "persistence", "no append-only file (AOF)", risk+"the held locks", fix)
 	case "everysec", "no":
 		return finding(severity, "persistence", "appendfsync is "+s.Fsync,
-			risk+"the locks of the last second or more if power is lost", fix)
+			risk+"the most recent locks after a power failure", fix)
 	case "always":
 		if s.LazyRewrites {
 			return finding(severity, "persistence", "appendfsync is always, but no-appendfsync-on-rewrite is yes",
-				risk+"locks if power is lost while the server saves its data or rewrites its file", "set no-appendfsync-on-rewrite no")
+				risk+"locks after a power failure during a snapshot or an AOF rewrite", "set no-appendfsync-on-rewrite no")
 		}
 	case "unknown":
-		return finding(Note, "persistence", "it has an append-only file, but appendfsync is unknown",
-			risk+"locks, unless it is always", fix)
+		return finding(Note, "persistence", "the append-only file is on, but appendfsync is unknown",
+			risk+"locks unless appendfsync is always", fix)
 	}
 	return nil
 }
@@ -245,18 +245,18 @@ func asksForPassword(s nodeFacts) []Finding {
 	if !s.Exposed || !s.NoLogin {
 		return nil
 	}
-	return finding(Warning, "no-password", "it can be reached from other machines, and asks for no password",
-		"whoever reaches it can take and delete every lock",
-		"set requirepass or a user with a password, and let only programs that lock reach its port")
+	return finding(Warning, "no-password", "reachable from other machines without a password",
+		"anyone who can connect can acquire or delete any lock",
+		"set requirepass or an ACL user with a password, and limit access to the port")
 }
 
 func hidesPassword(s nodeFacts) []Finding {
 	if !s.Exposed || !s.PlainLogin {
 		return nil
 	}
-	return finding(Warning, "no-tls", "passwords are sent to it without TLS",
-		"whoever can listen on the network learns the password, and can take and delete every lock",
-		"use TLS (rediss://), unless the network encrypts by itself")
+	return finding(Warning, "no-tls", "the password is sent without TLS",
+		"anyone who can read the network traffic learns the password, and can acquire or delete any lock",
+		"use TLS (rediss://), unless the network is already encrypted")
 }
 
 // usesOneDatabase reports keys in other databases of the server, where other clients may be locking.
@@ -276,9 +276,9 @@ func isNewEnough(s nodeFacts) []Finding {
 	if v, err := strconv.Atoi(major); err != nil || v >= minRedisVersion {
 		return nil
 	}
-	return finding(Fault, "version", "it runs version "+s.Version,
-		"it cannot vote: the lock's scripts need version 5 or later",
-		"use a newer server")
+	return finding(Fault, "version", "version "+s.Version+" is too old",
+		"the node grants no locks, because the lock's scripts need Redis 5 or later",
+		"upgrade the server")
 }
 
 func allowsDiagnostics(s nodeFacts) []Finding {
@@ -293,18 +293,18 @@ func clockRunsRight(s nodeFacts) []Finding {
 		return nil
 	}
 	wrong := max(math.Abs(c.Rate)-c.RateError, 0)
-	found := fmt.Sprintf("its clock runs %+.2f %% (to %.2f %%) relative to this machine's, and %.2f %% is allowed",
+	found := fmt.Sprintf("clock drift is %+.2f%% (±%.2f%%) relative to this machine, and %.2f%% is allowed",
 		c.Rate*100, c.RateError*100, allowed*100)
-	const fix = "check the time synchronisation of both machines (with chrony, set maxslewrate 500), " +
-		"or allow for it with WithDrift"
+	const fix = "check the time synchronization of both machines (with chrony, set maxslewrate 500), " +
+		"or allow more drift with WithDrift"
 	switch {
 	case wrong > allowed && c.Rate > 0:
-		return finding(Fault, "clock-rate", found, "two clients may hold one lock: the server drops locks too early", fix)
+		return finding(Fault, "clock-rate", found, "two clients can hold the same lock, because locks expire too early on this server", fix)
 	case wrong > allowed:
 		return finding(Warning, "clock-rate", found,
-			"others wait longer than necessary; or it is this machine's clock that is fast", fix)
+			"locks expire late on this server, so clients wait longer; or this machine's clock is the one that runs fast", fix)
 	case wrong > allowed/2:
-		return finding(Warning, "clock-rate", found, "two clients may hold one lock if it gets worse", fix)
+		return finding(Warning, "clock-rate", found, "two clients can hold the same lock if the drift grows", fix)
 	}
 	return nil
 }
@@ -314,18 +314,18 @@ func clockHasNotStepped(s nodeFacts) []Finding {
 		return nil
 	}
 	return finding(Fault, "clock-step",
-		fmt.Sprintf("its clock has jumped ahead %d times while this process was watching", s.clock.Steps),
-		"two clients may hold one lock until the next clock check: the server drops locks too early",
-		"make time synchronisation slew instead of step; use WithVotes with one more than a majority")
+		fmt.Sprintf("the clock jumped ahead while it was measured (jumps: %d)", s.clock.Steps),
+		"two clients can hold the same lock after a jump, because locks expire too early on this server",
+		"configure time synchronization to slew the clock instead of stepping it; set WithVotes to one more than a majority")
 }
 
 func repliesInTime(s nodeFacts) []Finding {
 	found := fmt.Sprintf("a round trip takes %v, and the limit is %v", s.rtt.Round(10*time.Microsecond), s.Timeout)
 	switch {
 	case s.rtt > s.Timeout:
-		return finding(Fault, "latency", found, "its votes come too late", "use a longer TTL, or a server that is closer")
+		return finding(Fault, "latency", found, "requests to the node time out", "use a longer TTL, or a server that is closer")
 	case s.rtt > s.Timeout/2:
-		return finding(Warning, "latency", found, "its votes come too late once it is a little slower",
+		return finding(Warning, "latency", found, "requests to the node time out if it gets slightly slower",
 			"use a longer TTL, or a server that is closer")
 	}
 	return nil
@@ -339,11 +339,11 @@ func (x observations) sameServers() (found []Finding) {
 		sameNode := func(other quorum.NodeExamination) bool { return sameServer(other) && tagOf(other) == tagOf(n) }
 		var f []Finding
 		if first := slices.IndexFunc(x.nodes[:i], sameNode); first >= 0 {
-			f = finding(Fault, "twice", fmt.Sprintf("it is the same server as %s, with run_id %s", x.nodes[first].Node, n.RunID),
-				"two clients may hold one lock: one server has two votes", "list each server once")
+			f = finding(Fault, "twice", fmt.Sprintf("the same server as %s (run_id %s)", x.nodes[first].Node, n.RunID),
+				"two clients can hold the same lock, because one server counts twice toward the quorum", "list each server once")
 		} else if first := slices.IndexFunc(x.nodes[:i], sameServer); first >= 0 {
-			f = finding(Warning, "same-shard", "its tag is on the same shard as "+x.nodes[first].Node,
-				"a failover of that shard takes away both votes for one quarantine, which can stop all locks",
+			f = finding(Warning, "same-shard", "the tag is on the same shard as "+x.nodes[first].Node,
+				"a failover of that shard puts both nodes in quarantine, which can stop all locking",
 				"move the slot of one tag to another shard; CLUSTER KEYSLOT shows the slot of a tag")
 		} else {
 			continue
@@ -364,16 +364,17 @@ func (x observations) fleetSize() []Finding {
 	}
 	switch {
 	case n-failed < x.need:
-		return finding(Fault, "no-quorum", fmt.Sprintf("%d of %d nodes take part, and %d are needed", n-failed, n, x.need),
-			"nobody gets a lock", "fix the nodes that do not take part")
+		return finding(Fault, "no-quorum", fmt.Sprintf("no quorum: %d of %d nodes are available, and the quorum is %d", n-failed, n, x.need),
+			"no lock can be acquired", "fix the unavailable nodes")
 	case n == 1 && x.nodes[0].Replicated:
 		return nil // for a single replicated group, hasSpareReplicas reports the risk instead
 	case n == 1:
-		return finding(Note, "size", "there is one node", "nobody gets a lock while it is down", "use three or five")
+		return finding(Note, "size", "there is only one node", "no lock can be acquired while it is down",
+			"use three or five nodes for high availability")
 	case n%2 == 0:
-		return finding(Note, "size", fmt.Sprintf("there are %d nodes", n),
-			fmt.Sprintf("none, but %d would tolerate as many failures", n-1),
-			"use an odd number")
+		return finding(Note, "size", fmt.Sprintf("the number of nodes is even (%d)", n),
+			fmt.Sprintf("none, but %d would tolerate the same number of failures", n-1),
+			"use an odd number of nodes")
 	}
 	return nil
 }
@@ -398,9 +399,9 @@ func (x observations) clockOffsets() (found []Finding) {
 	for _, s := range x.states {
 		if off := s.Clock.Offset - median; s.Clock.Known && off.Abs() > maxClockOffset+s.Clock.OffsetError {
 			f := finding(Warning, "clock-offset",
-				fmt.Sprintf("its clock differs from the others by %v", off.Round(time.Millisecond)),
-				"two clients may hold one lock if the clock is corrected by a step forward",
-				"check its time synchronisation, and make it slew the clock while locks are held")
+				fmt.Sprintf("the clock differs from the other nodes by %v", off.Round(time.Millisecond)),
+				"two clients can hold the same lock if the clock is corrected with a jump forward",
+				"check the server's time synchronization, and have it slew the clock instead of stepping it")
 			f[0].Node = s.Name
 			found = append(found, f...)
 		}
@@ -408,7 +409,7 @@ func (x observations) clockOffsets() (found []Finding) {
 	if median.Abs() > maxClockOffset {
 		found = append(found, finding(Warning, "clock-offset",
 			fmt.Sprintf("this machine's clock differs from those of the nodes by %v", -median.Round(time.Millisecond)),
-			"locks may be slower: fencing tokens may take one more round trip", "check this machine's time synchronisation")...)
+			"acquiring a lock with a fencing token can take an extra round trip", "check this machine's time synchronization")...)
 	}
 	return found
 }
@@ -422,9 +423,9 @@ func (x observations) oneHost() []Finding {
 		}
 	}
 	for _, host := range slices.Sorted(maps.Keys(hosts)) {
-		if n := hosts[host]; n > len(x.nodes)-x.need {
+		if n := hosts[host]; n > len(x.nodes)-x.need && len(x.nodes) > 1 { // fleetSize reports a single node
 			return finding(Note, "one-host", fmt.Sprintf("%d of %d nodes are on %s", n, len(x.nodes), host),
-				"nobody gets a lock while that machine is down", "spread them over machines that do not fail together")
+				"no lock can be acquired while that machine is down", "run the nodes on machines that fail independently")
 		}
 	}
 	return nil

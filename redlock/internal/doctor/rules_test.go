@@ -144,7 +144,7 @@ func TestCheckSaysHowLong(t *testing.T) {
 	for _, tc := range []struct {
 		left time.Duration
 		want string
-	}{{12340 * time.Millisecond, "for 12.3s more"}, {-1, "until somebody runs redlock bootstrap --force"}} {
+	}{{12340 * time.Millisecond, "for another 12s"}, {-1, "until you run redlock bootstrap --force"}} {
 		if got := timeLeft(tc.left); got != tc.want {
 			t.Errorf("%v is %q, want %q", tc.left, got, tc.want)
 		}
@@ -167,11 +167,11 @@ func TestCheckSaysHowToLowerTheLongestTTL(t *testing.T) {
 	x := healthy()
 	x.guards[3].MaxTTL = 10 * time.Minute
 	for lowered, want := range map[time.Duration]string{
-		0: "a client has a MaxTTL of 10m0s, or had one", 30 * time.Second: "again, to 10m0s, since it was lowered to 30s",
+		0: "the nodes remember a MaxTTL of 10m0s", 30 * time.Second: "to 10m0s again after it was lowered to 30s",
 	} {
 		x.guards[3].LoweredTo = lowered
 		if f := x.sameMaxTTL(); len(f) != 1 || !strings.Contains(f[0].Found, want) ||
-			!strings.Contains(f[0].Risk, "does not vote for 10m6s") || !strings.Contains(f[0].Fix, "redlock lower-ttl --max-ttl 30s") {
+			!strings.Contains(f[0].Risk, "in quarantine for 10m6s") || !strings.Contains(f[0].Fix, "redlock lower-ttl --max-ttl 30s") {
 			t.Errorf("lowered to %v: %v, want %q, and how to lower it", lowered, f, want)
 		}
 	}

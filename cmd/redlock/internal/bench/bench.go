@@ -20,27 +20,11 @@ import (
 type Command struct {
 	connect.NodesFlag
 	connect.GuardFlag
-	Callers []int         `default:"1,8,64" help:"Number of concurrent callers, each with its own lock. Several numbers are measured one after the other."`
+	Callers []int         `default:"1,8,64" placeholder:"N,..." help:"Numbers of concurrent callers to measure, one number after another."`
 	Clients int           `default:"8" help:"Number of clients that compete for one lock. 0 skips that measurement."`
 	For     time.Duration `default:"3s" help:"How long each measurement takes, from 10ms to 10m."`
 	TTL     time.Duration `name:"ttl" default:"10s" help:"TTL of the locks."`
 	cli.JSONFlag
-}
-
-// Help returns the long description that --help prints.
-func (Command) Help() string {
-	return `First, callers acquire, extend and release their own locks as fast as they can. Then several clients with separate connections compete for one lock. The names begin with "redlock-bench:" and a random number, so your own locks are not affected. All locks are released at the end, also after Ctrl-C, which ends the measurement early. The nodes are busy meanwhile, so avoid this in production.
-
-Times include the network between this machine and the nodes. To compare with other libraries, run "make bench" in the source of this project.
-
-Exit code: 0, or 75 if too few nodes answered.
-
-Examples:
-
-    redlock bench --nodes 10.0.0.1:6379,10.0.0.2:6379,10.0.0.3:6379
-    redlock bench --callers 1,512 --for 10s --json
-
-The JSON document, times in milliseconds, has: nodes, ttl_ms, for_ms, interrupted, loads (a list of {callers, per_second, cycles, failures, failure, acquire, extend, release}), hand_off {clients, per_second, hand_overs, failures, failure, gap} if it was measured. acquire, extend, release and gap are {count, p50_ms, p99_ms, max_ms}; a gap is the time from the release of one client to the acquisition by another.`
 }
 
 const (
@@ -53,11 +37,11 @@ const (
 // Validate returns an error if the value of a flag is out of range.
 func (c Command) Validate() error {
 	errs := []error{
-		cli.ErrorIf(c.For < minBenchTime || c.For > maxBenchTime, "--for %v is not from %v to %v", c.For, minBenchTime, maxBenchTime),
-		cli.ErrorIf(c.Clients < 0 || c.Clients == 1 || c.Clients > maxClients, "--clients %d is neither 0 nor from 2 to %d", c.Clients, maxClients),
+		cli.ErrorIf(c.For < minBenchTime || c.For > maxBenchTime, "--for %v must be between %v and %v", c.For, minBenchTime, maxBenchTime),
+		cli.ErrorIf(c.Clients < 0 || c.Clients == 1 || c.Clients > maxClients, "--clients %d must be 0, or between 2 and %d", c.Clients, maxClients),
 	}
 	for _, callers := range c.Callers {
-		errs = append(errs, cli.ErrorIf(callers < 1 || callers > maxCallers, "--callers %d is not from 1 to %d", callers, maxCallers))
+		errs = append(errs, cli.ErrorIf(callers < 1 || callers > maxCallers, "--callers %d must be between 1 and %d", callers, maxCallers))
 	}
 	return errors.Join(errs...)
 }

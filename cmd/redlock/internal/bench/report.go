@@ -61,7 +61,7 @@ func perSecond(count int64, took time.Duration) rate {
 
 // String returns the results as a table with explanations.
 func (p Report) String() string {
-	t := cli.Table{{"WHAT", "CALLERS", "PER SECOND", "P50", "P99", "LONGEST", "FAILED"}}
+	t := cli.Table{{"OPERATION", "CALLERS", "PER SECOND", "P50", "P99", "MAX", "FAILED"}}
 	var reasons []string // the first error of each measurement
 	for _, l := range p.Loads {
 		callers := fmt.Sprint(l.Callers)
@@ -69,23 +69,23 @@ func (p Report) String() string {
 			l.Acquire.row("acquire", callers, "", ""),
 			l.Extend.row("extend", callers, "", ""),
 			l.Release.row("release", callers, "", ""),
-			[]string{"all three", callers, l.PerSecond.String(), "", "", "", fmt.Sprint(l.Failures)})
+			[]string{"full cycle", callers, l.PerSecond.String(), "", "", "", fmt.Sprint(l.Failures)})
 		reasons = append(reasons, l.Failure)
 	}
 	if h := p.HandOff; h != nil {
-		t = append(t, h.Gap.row("hand-over", fmt.Sprint(h.Clients), h.PerSecond.String(), fmt.Sprint(h.Failures)))
+		t = append(t, h.Gap.row("handover", fmt.Sprint(h.Clients), h.PerSecond.String(), fmt.Sprint(h.Failures)))
 		reasons = append(reasons, h.Failure)
 	}
 	reasons = slices.DeleteFunc(reasons, func(reason string) bool { return reason == "" })
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\n%d nodes, TTL %v. Each caller has its own lock", t, len(p.Nodes), time.Duration(p.TTL))
 	if p.HandOff != nil {
-		b.WriteString("; a hand-over is the time\nfrom the release of a lock to its acquisition by another client")
+		b.WriteString("; a handover is the time\nfrom the release of a lock to its acquisition by another client")
 	}
 	b.WriteString(".\n")
 	switch {
 	case len(reasons) > 0:
-		b.WriteString("Locks whose release failed remain until their TTL ends.\n")
+		b.WriteString("Locks whose release failed remain until they expire.\n")
 	case len(p.Loads) > 0 || p.HandOff != nil:
 		b.WriteString("All locks were released.\n")
 	}
@@ -93,7 +93,7 @@ func (p Report) String() string {
 		fmt.Fprintf(&b, "First failure: %s\n", reason)
 	}
 	if p.Interrupted {
-		b.WriteString("Ended early.\n")
+		b.WriteString("Stopped early.\n")
 	}
 	return b.String()
 }

@@ -192,9 +192,9 @@ func LookUp(command string) (string, error) {
 	case err == nil:
 		return path, nil
 	case errors.Is(err, exec.ErrDot):
-		return "", cli.ExitWith(cli.ExitNoCommand, fmt.Errorf("%q is only in the current folder: to run it, write ./%s", command, command))
+		return "", cli.ExitWith(cli.ExitNoCommand, fmt.Errorf("%q is in the current directory, but not on the PATH: run it as ./%s", command, command))
 	case errors.Is(err, exec.ErrNotFound), errors.Is(err, fs.ErrNotExist):
-		return "", cli.ExitWith(cli.ExitNoCommand, fmt.Errorf("%q: no such command", command))
+		return "", cli.ExitWith(cli.ExitNoCommand, fmt.Errorf("%q: command not found", command))
 	}
 	return "", cli.ExitWith(cli.ExitNoExecutable, CannotExecute(command, errors.Unwrap(err)))
 }

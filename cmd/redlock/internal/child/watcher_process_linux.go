@@ -85,7 +85,7 @@ func (o order) execute(link io.Writer, deadlines <-chan time.Duration, out io.Wr
 		}
 	}
 	if err := killDescendants(pid, treeExited); err != nil {
-		_, _ = fmt.Fprintln(out, "redlock: killed, and its command goes on without the lock:", err)
+		_, _ = fmt.Fprintln(out, "redlock: redlock was killed, and its command continues without the lock:", err)
 	}
 }
 
@@ -152,7 +152,7 @@ func killDescendants(command int, treeExited <-chan struct{}) error {
 			_ = syscall.Kill(command, syscall.SIGKILL) // the command is not reaped yet, so its ID cannot have been reused
 		}
 		if refused := KillAll(list); len(refused) > 0 && len(refused) == len(list) {
-			return fmt.Errorf("this user may not end process %d", slices.Min(refused))
+			return fmt.Errorf("this user has no permission to kill process %d", slices.Min(refused))
 		}
 		time.Sleep(time.Millisecond)
 	}

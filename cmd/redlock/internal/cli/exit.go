@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -82,34 +81,21 @@ func Explain(err error) string {
 	if err == nil {
 		return ""
 	}
-	text := err.Error()
-	if quarantine, ok := errors.AsType[*redlock.QuarantineError](err); ok {
-		text = describeQuarantine(quarantine)
-	}
-	return strings.TrimPrefix(escaped(OneLine(Redact(WithFlagNames(text)))), "redlock: ")
+	return strings.TrimPrefix(escaped(OneLine(Redact(WithFlagNames(err.Error())))), "redlock: ")
 }
 
-// WithFlagNames replaces Go options in the library's advice with the corresponding flags of redlock.
-func WithFlagNames(text string) string {
-	return strings.NewReplacer(
-		"redlock.WithGuard(redlock.GuardOff)", "--guard off",
-		"set Certificates in the client's TLSConfig", "name its files with --nodes-cert and --nodes-key",
-	).Replace(text)
-}
+// WithFlagNames replaces Go names in the library's advice with the corresponding flags and commands of redlock.
+func WithFlagNames(text string) string { return flagNames.Replace(text) }
 
-// describeQuarantine says why the nodes do not vote, and what to do.
-func describeQuarantine(e *redlock.QuarantineError) string {
-	left := "stay there until they are opened"
-	if !e.Until.IsZero() {
-		left = fmt.Sprintf("will vote in %v", max(time.Until(e.Until), 0).Round(100*time.Millisecond))
-	}
-	about := ""
-	if e.Name != "" {
-		about = fmt.Sprintf(" for %q", e.Name)
-	}
-	return fmt.Sprintf("too many nodes are in quarantine%s and %s, because they are new or may have forgotten locks: "+
-		"wait, or, if nobody holds a lock, open them with: redlock bootstrap, with the same --nodes, and with --force unless all are new (%v)", about, left, e.Err)
-}
+var flagNames = strings.NewReplacer(
+	"redlock.WithGuard(redlock.GuardOff)", "--guard off",
+	"set Certificates in the client's TLSConfig", "set --nodes-cert and --nodes-key",
+	" or Locker.Bootstrap", "",
+	" without redlock.Forced()", "",
+	"a forced Bootstrap", "`redlock bootstrap --force`",
+	"until Bootstrap is called", "until you run `redlock bootstrap --force`",
+	"redisnode: ", "",
+)
 
 // OneLine joins the lines of text with semicolons. Errors from errors.Join have several lines.
 func OneLine(text string) string {

@@ -32,7 +32,7 @@ func (m Millis) MarshalJSON() ([]byte, error) {
 
 // A JSONFlag is the flag --json.
 type JSONFlag struct {
-	JSON bool `name:"json" help:"Write JSON, for programs."`
+	JSON bool `name:"json" help:"Print JSON instead of text."`
 }
 
 // Print writes document as indented JSON with --json, and otherwise as text.
@@ -48,7 +48,7 @@ func (f JSONFlag) Print(out io.Writer, document fmt.Stringer) error {
 // script would conclude from an error exit code that the change was not made.
 func (f JSONFlag) PrintDone(env *Env, document fmt.Stringer) {
 	if err := f.Print(env.Stdout, document); err != nil {
-		f.Warn(env.Stderr, "it is done, but the output cannot be written: "+Explain(err))
+		f.Warn(env.Stderr, "the change was made, but the output cannot be written: "+Explain(err))
 	}
 }
 

@@ -84,10 +84,10 @@ func HolderCell(holder string) string {
 	return Printable(holder)
 }
 
-// HolderName returns the holder's label, or "somebody" if there is none.
+// HolderName returns the holder's label, or "another client" if there is none.
 func HolderName(holder string) string {
 	if holder == "" {
-		return "somebody"
+		return "another client"
 	}
 	return HolderCell(holder)
 }

@@ -12,7 +12,7 @@ import (
 
 // A WatchFlag is the flag --watch.
 type WatchFlag struct {
-	Watch bool `help:"Refresh it every two seconds until Ctrl-C. With --json, write one document per line."`
+	Watch bool `help:"Refresh every two seconds until Ctrl-C. With --json, print one document per line."`
 }
 
 // WatchInterval is the default time between two updates with --watch.
@@ -71,7 +71,7 @@ type display struct {
 func (d *display) update(document fmt.Stringer, err error) error {
 	switch {
 	case d.screen != nil:
-		text := time.Now().Format(time.TimeOnly) + ", Ctrl-C ends this\n"
+		text := time.Now().Format(time.TimeOnly) + ", press Ctrl-C to stop\n"
 		if err != nil {
 			text = time.Now().Format(time.TimeOnly) + ", out of date: " + Explain(err) + "\n"
 		}

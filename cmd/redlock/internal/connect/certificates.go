@@ -18,18 +18,18 @@ import (
 
 // NodesTLS holds the flags for rediss:// servers that require a client certificate or use a private certificate authority.
 type NodesTLS struct {
-	Cert string `name:"nodes-cert" env:"REDLOCK_NODES_CERT" placeholder:"FILE" help:"Client certificate, if rediss:// servers want one."`
-	Key  string `name:"nodes-key" env:"REDLOCK_NODES_KEY" placeholder:"FILE" help:"Private key for --nodes-cert."`
-	CA   string `name:"nodes-ca" env:"REDLOCK_NODES_CA" placeholder:"FILE" help:"Authorities for the certificates of rediss:// servers. Default: those that the system trusts."`
+	Cert string `name:"nodes-cert" env:"REDLOCK_NODES_CERT" placeholder:"FILE" group:"Connection" help:"Client certificate for rediss:// servers."`
+	Key  string `name:"nodes-key" env:"REDLOCK_NODES_KEY" placeholder:"FILE" group:"Connection" help:"Private key for --nodes-cert."`
+	CA   string `name:"nodes-ca" env:"REDLOCK_NODES_CA" placeholder:"FILE" group:"Connection" help:"Certificate authorities for rediss:// servers, instead of the system's."`
 }
 
 // Check returns an error if the flags contradict each other or have no effect on nodes with these URLs.
 func (t NodesTLS) Check(urls ...string) error {
 	switch {
 	case (t.Cert == "") != (t.Key == ""):
-		return errors.New("--nodes-cert and --nodes-key need each other")
+		return errors.New("--nodes-cert and --nodes-key must be used together")
 	case t != (NodesTLS{}) && !slices.ContainsFunc(urls, UsesTLS):
-		return errors.New("--nodes-cert and --nodes-ca need TLS: write rediss:// before the addresses of the nodes")
+		return errors.New("--nodes-cert and --nodes-ca need TLS: use rediss:// URLs for the nodes")
 	}
 	return nil
 }
@@ -135,7 +135,7 @@ func parseCertificates(text []byte) (all []*x509.Certificate, err error) {
 		}
 		switch {
 		case block == nil && len(marks) == 0 && len(all) == 0:
-			return nil, errors.New("holds no certificate")
+			return nil, errors.New("contains no certificate")
 		case block == nil && len(marks) == 0:
 			return all, nil
 		case block == nil || len(marks) != 2:
@@ -149,7 +149,7 @@ func parseCertificates(text []byte) (all []*x509.Certificate, err error) {
 		}
 		if err != nil {
 			line := 1 + bytes.Count(text[:len(text)-len(left)+marks[0][0]], []byte("\n"))
-			return nil, fmt.Errorf("holds a block that cannot be read, in line %d: %w", line, err)
+			return nil, fmt.Errorf("contains an invalid PEM block in line %d: %w", line, err)
 		}
 		left = rest
 	}

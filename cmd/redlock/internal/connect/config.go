@@ -70,7 +70,7 @@ func parseSettings(text []byte) (map[string]any, error) {
 		if key := firstKey.FindSubmatch(rest); key != nil {
 			what = strconv.Quote(string(key[1]))
 		}
-		return nil, fmt.Errorf("has %s behind the brace that closes it in line %d: write all settings into one object", what, lineAt(text, in))
+		return nil, fmt.Errorf("has %s after its closing brace in line %d: put all settings in one object", what, lineAt(text, in))
 	}
 	return values, nil
 }
@@ -111,7 +111,7 @@ func (f settingsFile) check(command *kong.Node) error {
 	slices.Sort(known)
 	for _, key := range slices.Sorted(maps.Keys(f.values)) {
 		if !slices.Contains(known, key) {
-			return fmt.Errorf("the configuration has an unknown setting %q; those of redlock %s are %s", key, top.Name, strings.Join(slices.Compact(known), ", "))
+			return fmt.Errorf("the configuration has an unknown setting %q; the settings of redlock %s are %s", key, top.Name, strings.Join(slices.Compact(known), ", "))
 		}
 	}
 	return nil
@@ -171,7 +171,7 @@ func (f settingsFile) Resolve(parsed *kong.Context, _ *kong.Path, flag *kong.Fla
 			return nil, fmt.Errorf("the configuration sets %q to %v, without a unit: write a duration such as \"10s\"", flag.Name, value)
 		}
 	case flag.Target.CanInt() && number != math.Trunc(number):
-		return nil, fmt.Errorf("the configuration sets %q to %v: it has to be a whole number", flag.Name, value)
+		return nil, fmt.Errorf("the configuration sets %q to %v: it must be an integer", flag.Name, value)
 	}
 	return value, nil
 }

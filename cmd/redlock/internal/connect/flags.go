@@ -16,7 +16,7 @@ var GuardPolicies = map[string]redlock.GuardPolicy{
 
 // A GuardFlag is the flag --guard.
 type GuardFlag struct {
-	Guard string `env:"REDLOCK_GUARD" enum:"default,strict,trust-persistence,off" default:"default" help:"The restart guard, the same for all clients of these nodes: default; strict, if new nodes have to wait, too; trust-persistence, if restarted nodes may vote at once, which needs appendfsync always; or off, for nodes without INFO: then keep restarted nodes away from clients for the longest TTL."`
+	Guard string `env:"REDLOCK_GUARD" enum:"default,strict,trust-persistence,off" default:"default" placeholder:"POLICY" group:"Connection" help:"Restart guard, the same for all clients: default, strict (new nodes always wait), trust-persistence (needs appendfsync always), or off (unsafe if a node loses its data)."`
 }
 
 // GuardOption returns the Locker option that --guard selects.
@@ -24,13 +24,13 @@ func (f GuardFlag) GuardOption() redlock.Option { return redlock.WithGuard(Guard
 
 // A MaxTTLFlag is the flag --max-ttl.
 type MaxTTLFlag struct {
-	MaxTTL time.Duration `name:"max-ttl" default:"30s" help:"The longest TTL of any lock, the same for all clients of these nodes. A node that may have forgotten locks does not vote for that long."`
+	MaxTTL time.Duration `name:"max-ttl" default:"30s" help:"The longest TTL of any lock, the same for all clients. A quarantine lasts about this long."`
 }
 
 // CheckRange returns an error if --max-ttl is under a millisecond. It is not named Validate, because kong would then call it
 // for every command that embeds the flag. Commands that create a Locker should report the Locker's own error for this value.
 func (f MaxTTLFlag) CheckRange() error {
-	return cli.ErrorIf(f.MaxTTL < time.Millisecond, "--max-ttl %v is under 1ms", f.MaxTTL)
+	return cli.ErrorIf(f.MaxTTL < time.Millisecond, "--max-ttl %v must be at least 1ms", f.MaxTTL)
 }
 
 // CheckPermits returns an error if n, the value of --permits, is out of range. n is nil if the flag is not set.
@@ -38,5 +38,5 @@ func CheckPermits(n *int) error {
 	if n == nil {
 		return nil
 	}
-	return cli.ErrorIf(*n < 1 || *n > redlock.MaxPermits, "--permits %d is not from 1 to %d", *n, redlock.MaxPermits)
+	return cli.ErrorIf(*n < 1 || *n > redlock.MaxPermits, "--permits %d must be between 1 and %d", *n, redlock.MaxPermits)
 }

@@ -21,14 +21,14 @@ import (
 
 // A NodesFlag is the flag --nodes, with the certificates for these nodes.
 type NodesFlag struct {
-	Nodes []string `env:"REDLOCK_NODES" placeholder:"URL" help:"The nodes, separated by commas: redis://, rediss:// or unix:// URLs, or host:port. A primary with replicas is one node: redis://HOST:PORT?replicas=N, redis+sentinel://HOST:PORT?master_name=NAME&replicas=N or redis+cluster://HOST:PORT?replicas=N&tag=TAG. Set passwords through REDLOCK_NODES: other users can see command lines."`
+	Nodes []string `env:"REDLOCK_NODES" placeholder:"URLS" group:"Connection" help:"The nodes, separated by commas: host:port, or redis://, rediss://, unix://, redis+sentinel:// or redis+cluster:// URLs. Put URLs with passwords in the environment variable, because other users can see command lines."`
 	NodesTLS
 }
 
 // URLs returns the URL or host:port of every node, as it was given. Its errors contain no password.
 func (f NodesFlag) URLs() ([]string, error) {
 	if len(f.Nodes) == 0 {
-		return nil, cli.UsageError(errors.New("no nodes: name them with --nodes or REDLOCK_NODES"))
+		return nil, cli.UsageError(errors.New("no nodes: set --nodes or REDLOCK_NODES to the addresses of your Redis servers"))
 	}
 	secret := slices.ContainsFunc(f.Nodes, func(spec string) bool {
 		return strings.Contains(spec, "@") || strings.Contains(spec, "password=")
@@ -55,7 +55,7 @@ func checkURL(spec string, secret bool) error {
 	case !strings.ContainsFunc(spec, func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }):
 		return errors.New("is empty")
 	case strings.Count(spec, "://") > 1, !secret && len(strings.Fields(spec)) > 1:
-		return errors.New("is more than one: separate nodes with commas")
+		return errors.New("contains more than one address: separate nodes with commas")
 	case strings.Contains(spec, "://"):
 		return err
 	case strings.Contains(spec, "@"):

@@ -61,7 +61,7 @@ func exampleDemo(until time.Duration) *demo {
 // What people and programs get to see of a demo.
 func TestWhatADemoShows(t *testing.T) {
 	var text bytes.Buffer
-	printed := &linePrinter{out: &text, nextSummary: time.Second}
+	printed := &linePrinter{out: &text, nextSummary: summaryInterval}
 	for _, now := range []time.Duration{6900 * time.Millisecond, 7200 * time.Millisecond, 15 * time.Second} {
 		printed.show(exampleDemo(now))
 		fmt.Fprintln(&text, "-- at", now)
@@ -86,15 +86,15 @@ func TestReportJudges(t *testing.T) {
 		interrupted bool
 		want        string // the verdict, or the beginnings of the problems
 	}{
-		"all is well":                    {func(*demo) {}, nil, false, "No two workers held the lock at once, and they acquired it during every fault."},
+		"all is well":                    {func(*demo) {}, nil, false, "No two workers held the lock at once."},
 		"a fault without an acquisition": {func(d *demo) { d.faults[0].To = cli.Millis(4 * time.Second) }, nil, false, "No two workers held the lock at once."},
 		"two had the lock":               {func(*demo) {}, twice(1), false, `"demo" was held twice for 100ms: by worker 8 [3s, 4s] and by worker 4 [3.5s, 3.6s]`},
 		"too many to list":               {func(*demo) {}, twice(9), false, `"demo"|"demo"|"demo"|"demo"|"demo"|and 4 more`},
 		"two in the critical section":    {func(d *demo) { d.intrusions = 2 }, nil, false, "two workers were in the critical section 2 times"},
-		"nobody got the lock":            {nobody, nil, false, "nobody ever got the lock"},
+		"nobody got the lock":            {nobody, nil, false, "no worker acquired the lock"},
 		"a fault was never made":         {func(d *demo) { d.faults[1].Fired = false }, nil, false, "node 3 should have been killed"},
-		"ended before a fault":           {func(d *demo) { d.faults[1].Fired = false }, nil, true, "Ended early. So far, no two workers held the lock at once."},
-		"ended before an acquisition":    {nobody, nil, true, "Ended before anybody got the lock."},
+		"ended before a fault":           {func(d *demo) { d.faults[1].Fired = false }, nil, true, "Stopped early. So far, no two workers held the lock at once."},
+		"ended before an acquisition":    {nobody, nil, true, "Stopped before any worker acquired the lock."},
 		"an overlap before an early end": {func(*demo) {}, twice(1), true, `"demo"`},
 	}
 	for name, tc := range tests {

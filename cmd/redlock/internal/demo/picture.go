@@ -16,13 +16,14 @@ import (
 // as the observer, the one client that never acquires the lock.
 func (d *demo) watch(ctx context.Context, c *experiment.Client) {
 	out := stopOnErrorWriter{d.out, d.stop}
-	show := (&linePrinter{out: out, nextSummary: time.Second}).show
+	show := (&linePrinter{out: out, nextSummary: summaryInterval}).show
 	if file, size := cli.Terminal(d.out); file != nil {
 		screen := cli.NewScreen(out, size)
 		defer screen.Close()
 		show = func(d *demo) { screen.Draw(d.picture) }
 	} else {
-		_, _ = fmt.Fprintf(out, "redlock demo: %s (%s), %d workers, one lock\n", describeNodes(d.kind, len(d.nodes)), strings.Join(d.nodes, ", "), workers)
+		_, _ = fmt.Fprintf(out, "%d workers compete for one lock on %s, while two of the nodes fail.\nNodes: %s\n\n",
+			workers, describeNodes(d.kind, len(d.nodes)), strings.Join(d.nodes, ", "))
 	}
 	for going := true; going; going = c.Sleep(ctx, cli.FrameInterval) {
 		d.pollStatus(ctx, c.Now())
@@ -57,7 +58,10 @@ func (w stopOnErrorWriter) Write(text []byte) (int, error) {
 	return n, err
 }
 
-// A linePrinter prints one line per event, and a summary every second. It is used if the output is not a terminal.
+// summaryInterval is the time between two lines with the results so far.
+const summaryInterval = 5 * time.Second
+
+// A linePrinter prints one line per event, and a summary every summaryInterval. It is used if the output is not a terminal.
 type linePrinter struct {
 	out         io.Writer
 	printed     int
@@ -72,9 +76,9 @@ func (l *linePrinter) show(d *demo) {
 		_, _ = fmt.Fprintf(l.out, "%6s  %s\n", cli.Seconds(e.at), e.text)
 	}
 	l.printed += len(events)
-	if d.now >= l.nextSummary {
-		_, _ = fmt.Fprintf(l.out, "%6s  %s\n", cli.Seconds(d.now), figures)
-		l.nextSummary = d.now.Truncate(time.Second) + time.Second
+	if d.now >= l.nextSummary && l.nextSummary < d.total { // the report follows the end of the demo
+		_, _ = fmt.Fprintf(l.out, "%6s  so far: %s\n", cli.Seconds(d.now), figures)
+		l.nextSummary = d.now.Truncate(summaryInterval) + summaryInterval
 	}
 }
 
@@ -84,11 +88,10 @@ func (d *demo) summary() cli.Line {
 	if d.intrusions > 0 {
 		mark = cli.Red
 	}
-	gaps := d.handOvers()
 	return cli.Line{
-		mark.Text(fmt.Sprintf("overlaps %d", d.intrusions)),
-		cli.Plain.Text(fmt.Sprintf("   acquired %d   hand-over p50 %s p99 %s", len(d.holds),
-			cli.Millis(quantile.Of(gaps, 0.50)).Short(), cli.Millis(quantile.Of(gaps, 0.99)).Short())),
+		cli.Plain.Text(cli.Plural(len(d.holds), "acquisition") + ", "),
+		mark.Text(cli.Plural(d.intrusions, "overlap")),
+		cli.Plain.Text(", median handover " + cli.Millis(quantile.Of(d.handOvers(), 0.50)).Short()),
 	}
 }
 
@@ -139,7 +142,7 @@ func (d *demo) picture(columns int) []cli.Line {
 		picture = append(picture, lane(fmt.Sprintf(" worker %d", i+1), colour, cli.Plain.Text(fmt.Sprintf(" %d", count)),
 			func(at time.Duration) cli.Span { return colour.Text(string(bars[d.share(i+1, at)])) }))
 	}
-	picture = append(picture, cli.Line{cli.Dim.Text(cli.Pad("", laneLabel+1) + "each column is 0.1s, its height the share with the lock")})
+	picture = append(picture, cli.Line{cli.Dim.Text(cli.Pad("", laneLabel+1) + "a bar shows when the worker held the lock; a column is 0.1s")})
 	for i := range d.nodes {
 		picture = append(picture, lane(fmt.Sprintf(" node %d", i+1), cli.Plain, d.nodeState(i),
 			func(at time.Duration) cli.Span { return d.nodeMark(i+1, at) }))
@@ -158,11 +161,11 @@ func (d *demo) holderLine() cli.Line {
 			votes := strings.Repeat("●", h.votes) + strings.Repeat("○", max(len(d.nodes)-h.votes, 0))
 			l = append(l,
 				workerColours[h.worker-1].Text(fmt.Sprintf("worker %d  %s", h.worker, votes)),
-				cli.Dim.Text(fmt.Sprintf("  %d of %d votes, %d are needed   ", h.votes, len(d.nodes), len(d.nodes)/2+1)))
+				cli.Dim.Text(fmt.Sprintf("  on %d of %d nodes (quorum: %d)   ", h.votes, len(d.nodes), len(d.nodes)/2+1)))
 		}
 	}
 	if len(l) == 1 {
-		return append(l, cli.Dim.Text("nobody right now"))
+		return append(l, cli.Dim.Text("none at the moment"))
 	}
 	return l
 }
@@ -199,7 +202,7 @@ func (d *demo) nodeState(i int) cli.Span {
 	}
 	switch seen := i < len(d.status); {
 	case seen && d.status[i].Err != nil:
-		return cli.Yellow.Text(" no answer")
+		return cli.Yellow.Text(" no reply")
 	case seen && d.status[i].Held:
 		return cli.Plain.Text(" held by " + d.status[i].Holder)
 	}

@@ -140,7 +140,7 @@ func (d *demo) work(ctx context.Context, c *experiment.Client) {
 		if err == nil {
 			d.job(ctx, c, held, between(rng, 3*time.Millisecond, 40*time.Millisecond))
 		} else if ctx.Err() == nil {
-			d.note(c.Now(), "worker %d did not get the lock: %s", c.Number()+1, cli.Explain(err))
+			d.note(c.Now(), "worker %d failed to acquire the lock: %s", c.Number()+1, cli.Explain(err))
 		}
 	}
 }
@@ -149,7 +149,7 @@ func (d *demo) work(ctx context.Context, c *experiment.Client) {
 func (d *demo) job(ctx context.Context, c *experiment.Client, held *experiment.Held, length time.Duration) {
 	if at, planned := planLongJob(d.total); planned && c.Now() >= at && d.longJobStarted.CompareAndSwap(false, true) {
 		length = longJob
-		d.note(c.Now(), "worker %d begins a long job, %v", c.Number()+1, length)
+		d.note(c.Now(), "worker %d starts a job of %v, long enough to need a renewal", c.Number()+1, length)
 	}
 	select {
 	case <-time.After(length):

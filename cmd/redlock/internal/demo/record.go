@@ -52,17 +52,18 @@ type event struct {
 
 // faultWords holds, for each kind of fault, the phrases that describe it and its mark in the node's lane.
 var faultWords = map[experiment.FaultKind]struct {
-	done, effect, end string
-	mark              cli.Span
+	// kind is the value in JSON, and done the word for people.
+	kind, done, effect, end string
+	mark                    cli.Span
 }{
-	stopNode: {"stopped", "never answers", "continues", cli.Yellow.Text("░")},
-	killNode: {"killed", "refuses connections", "is restarted with its data", cli.Red.Text("×")},
+	stopNode: {"stopped", "frozen", "does not reply", "is running again", cli.Yellow.Text("░")},
+	killNode: {"killed", "killed", "refuses connections", "is restarted with its data", cli.Red.Text("×")},
 }
 
 func newRecord(plan experiment.Schedule) record {
 	faults := make([]faultReport, len(plan))
 	for i, f := range plan {
-		faults[i] = faultReport{Kind: faultWords[f.Kind].done, kind: f.Kind, number: f.Nodes[0] + 1}
+		faults[i] = faultReport{Kind: faultWords[f.Kind].kind, kind: f.Kind, number: f.Nodes[0] + 1}
 	}
 	return record{faults: faults}
 }
@@ -84,13 +85,13 @@ func (r *record) See(e experiment.Event) {
 		r.longestWait = max(r.longestWait, e.At-r.attemptStart[worker])
 		if slices.ContainsFunc(r.holds, func(h *hold) bool { return h.active && h.to > e.At }) {
 			r.intrusions++
-			r.add(e.At, "worker %d got the lock while another one had it", worker)
+			r.add(e.At, "worker %d acquired the lock while another worker held it", worker)
 		}
 		r.last[worker] = &hold{worker: worker, votes: e.Votes, from: e.At, to: e.At + e.Remaining, active: true}
 		r.holds = append(r.holds, r.last[worker])
 	case experiment.Extended:
 		r.renewals++
-		r.add(e.At, "worker %d's lease is renewed, with %d votes", worker, e.Votes)
+		r.add(e.At, "worker %d renews its lease on %d of %d nodes", worker, e.Votes, NodeCount)
 		last.votes, last.to = e.Votes, max(last.to, e.At+e.Remaining)
 	case experiment.Lost:
 		r.losses++
@@ -110,7 +111,7 @@ func (r *record) seeFault(e experiment.Event) {
 		switch e.Kind {
 		case experiment.FaultBegan:
 			f.From = cli.Millis(e.At)
-			r.add(e.At, "node %d is %s: it %s", f.number, f.Kind, faultWords[f.kind].effect)
+			r.add(e.At, "node %d is %s: it %s", f.number, faultWords[f.kind].done, faultWords[f.kind].effect)
 		case experiment.FaultEnded:
 			f.Back, f.To = true, cli.Millis(e.At)
 			r.add(e.At, "node %d %s", f.number, faultWords[f.kind].end)

@@ -3,7 +3,6 @@ package demo
 import (
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 
@@ -106,14 +105,14 @@ func (p *Report) findProblems(verdicts []judge.Verdict) {
 		}
 	}
 	if p.Intrusions > 0 {
-		p.problem("two workers were in the critical section %d times", p.Intrusions)
+		p.problem("two workers were in the critical section %s", cli.Plural(p.Intrusions, "time"))
 	}
 	if p.Acquisitions == 0 && !p.Interrupted {
-		p.problem("nobody ever got the lock, so this proves nothing")
+		p.problem("no worker acquired the lock, so this proves nothing")
 	}
 	for _, f := range p.Faults {
 		if !f.Fired && !p.Interrupted {
-			p.problem("node %d should have been %s but kept answering, so this proves nothing", f.number, f.Kind)
+			p.problem("node %d should have been %s but kept replying, so this proves nothing", f.number, faultWords[f.kind].done)
 		}
 	}
 }
@@ -131,12 +130,12 @@ func (p Report) String() string {
 	row := func(title, format string, args ...any) {
 		fmt.Fprintf(&s, "  %-13s %s\n", title, fmt.Sprintf(format, args...))
 	}
-	fmt.Fprintf(&s, "\n%s over %s, %d workers, one lock, TTL %v, seed %d\n\n",
-		cli.Seconds(time.Duration(p.Ran)), describeNodes(p.Nodes, len(p.NodeNames)), p.Workers, time.Duration(p.TTL), p.Seed)
-	row("acquired", "%d times; by worker: %s", p.Acquisitions, strings.Trim(fmt.Sprint(p.PerWorker), "[]"))
-	row("hand-over", "p50 %s, p99 %s, from a release to the next acquisition", p.HandOver.P50.Short(), p.HandOver.P99.Short())
+	fmt.Fprintf(&s, "\nResult after %s (TTL %v, seed %d):\n\n", cli.Seconds(time.Duration(p.Ran)), time.Duration(p.TTL), p.Seed)
+	row("acquisitions", "%d (per worker: %s)", p.Acquisitions, strings.Trim(fmt.Sprint(p.PerWorker), "[]"))
+	row("handover", "median %s, p99 %s (from a release to the next acquisition)", p.HandOver.P50.Short(), p.HandOver.P99.Short())
 	row("longest wait", "%s", p.LongestWait.Short())
-	row("leases", "%d renewals, %d lost", p.Renewals, p.Losses)
+	row("renewals", "%d", p.Renewals)
+	row("lost leases", "%d", p.Losses)
 	title := "faults"
 	for _, f := range p.Faults {
 		row(title, "%v", f)
@@ -150,12 +149,12 @@ func (p Report) String() string {
 // String returns the fault as one line.
 func (f faultReport) String() string {
 	if !f.Fired {
-		return fmt.Sprintf("node %d was not %s", f.number, f.Kind)
+		return fmt.Sprintf("node %d was not %s", f.number, faultWords[f.kind].done)
 	}
-	text := fmt.Sprintf("node %d %s, %s to %s, acquired %d times meanwhile",
-		f.number, f.Kind, cli.Seconds(time.Duration(f.From)), cli.Seconds(time.Duration(f.To)), f.Acquisitions)
+	text := fmt.Sprintf("node %d %s from %s to %s: %d acquisitions in that time",
+		f.number, faultWords[f.kind].done, cli.Seconds(time.Duration(f.From)), cli.Seconds(time.Duration(f.To)), f.Acquisitions)
 	if !f.Back {
-		text += ", not back"
+		text += " (not recovered)"
 	}
 	return text
 }
@@ -167,13 +166,11 @@ func (p Report) verdict() string {
 	case len(p.Problems) > 0:
 		return "PROBLEMS:\n  " + strings.Join(p.Problems, "\n  ")
 	case p.Interrupted && p.Acquisitions == 0:
-		return "Ended before anybody got the lock."
+		return "Stopped before any worker acquired the lock."
 	case p.Interrupted:
-		return "Ended early. So far, no two workers held the lock at once."
-	case slices.ContainsFunc(p.Faults, func(f faultReport) bool { return f.Acquisitions == 0 }):
-		return "No two workers held the lock at once."
+		return "Stopped early. So far, no two workers held the lock at once."
 	}
-	return "No two workers held the lock at once, and they acquired it during every fault."
+	return "No two workers held the lock at once."
 }
 
 // describeNodes returns the number and kind of the nodes.

@@ -19,31 +19,14 @@ import (
 type BootstrapCommand struct {
 	connect.NodesFlag
 	connect.MaxTTLFlag
-	Force bool          `help:"Also open nodes that were open before, and may have forgotten locks that are held."`
-	Wait  time.Duration `placeholder:"0s" help:"How long to wait for nodes that do not answer yet, since they are still starting."`
+	Force bool          `help:"Also end the quarantine of nodes that were in use before. Only safe if no client holds a lock."`
+	Wait  time.Duration `help:"How long to wait for nodes that are still starting."`
 	cli.JSONFlag
-}
-
-// Help returns the long description that --help prints.
-func (BootstrapCommand) Help() string {
-	return `Nodes that are new, have restarted or were flushed do not vote until every lock that they may have forgotten has ended, some seconds after the longest TTL. If you know that nobody holds a lock, this command lets all nodes vote at once. Fencing tokens keep increasing, because they follow the nodes' clocks.
-
-It opens no node if one does not answer within a second (or --wait), belongs to a fleet of another size, was open before, or is new while others are open. --force opens nodes of the last two kinds too, but if somebody holds a lock, a second client may then acquire it.
-
-Exit code: 0 if all nodes vote now, and 1 if not.
-
-Examples:
-
-    redlock bootstrap --nodes 10.0.0.1:6379,10.0.0.2:6379,10.0.0.3:6379
-    redlock bootstrap --force --json
-    redlock bootstrap --force --wait 30s   # where all servers start empty each time, as in tests
-
-The JSON document has: nodes (a list of {node, run_id, guard}, where guard is voting).`
 }
 
 // Validate returns an error for each flag whose value is out of range.
 func (c BootstrapCommand) Validate() error {
-	return cli.ErrorIf(c.Wait < 0, "--wait %v is negative", c.Wait)
+	return cli.ErrorIf(c.Wait < 0, "--wait %v must not be negative", c.Wait)
 }
 
 // Run opens the nodes, so that they vote without waiting for their quarantine to pass.
@@ -117,7 +100,7 @@ func awaitNodes(env *cli.Env, locker *redlock.Locker, limit time.Duration) error
 		}
 		if !reported && time.Since(began) > startupGrace {
 			reported = true
-			_, _ = fmt.Fprintf(env.Stderr, "redlock: waiting for up to %v for nodes that do not answer: check that they run, and their addresses: %s\n",
+			_, _ = fmt.Fprintf(env.Stderr, "redlock: waiting up to %v for unavailable nodes (check their addresses, and that they are running): %s\n",
 				limit, silent)
 		}
 		if clock.Sleep(env.Ctx, min(100*time.Millisecond, time.Until(end))) != nil {
@@ -129,19 +112,19 @@ func awaitNodes(env *cli.Env, locker *redlock.Locker, limit time.Duration) error
 
 // describeFailures joins the errors of the nodes that failed to reply. It returns "" if all replied.
 func describeFailures(guards []redlock.NodeGuard) string {
-	var reasons []string
+	var causes cli.Causes
 	for _, g := range guards {
 		if g.Err != nil {
-			reasons = append(reasons, cli.Explain(g.Err))
+			causes.Add(g.Node, cli.NodeReason(g.Err))
 		}
 	}
-	return strings.Join(reasons, "; ")
+	return strings.Join(causes.Lines(), "; ")
 }
 
 // bootstrapError adds advice to the error if Bootstrap refused because a node had been opened (allowed to vote) before.
 func bootstrapError(err error) error {
 	if errors.Is(err, quorum.ErrOpened) {
-		return cli.ExitWith(cli.ExitFailed, fmt.Errorf("%w; wait for its quarantine to end, or, if nobody holds a lock, add --force", err))
+		return cli.ExitWith(cli.ExitFailed, fmt.Errorf("%w; wait for the quarantine to end, or add --force if no client holds a lock", err))
 	}
 	return err
 }
@@ -159,9 +142,9 @@ type guardDocument struct {
 
 // String returns a table of the nodes.
 func (d GuardsDocument) String() string {
-	t := cli.Table{{"NODE", "RUN", "VOTES"}}
+	t := cli.Table{{"NODE", "RUN ID"}}
 	for _, n := range d.Nodes {
-		t = append(t, []string{n.Node, n.Run, n.Guard})
+		t = append(t, []string{n.Node, n.Run})
 	}
-	return t.String() + "\nAll nodes vote.\n"
+	return t.String() + "\nAll nodes are ready to grant locks.\n"
 }

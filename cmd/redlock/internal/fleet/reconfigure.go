@@ -21,30 +21,10 @@ import (
 // ReconfigureCommand is redlock reconfigure.
 type ReconfigureCommand struct {
 	connect.NodesFlag
-	To []string `placeholder:"URL" required:"" help:"The complete new list of nodes, separated by commas."`
+	To []string `required:"" placeholder:"URLS" help:"The complete new list of nodes, separated by commas."`
 	connect.MaxTTLFlag
-	Yes bool `help:"Required to change the fleet. Without it, the command only prints what it would do."`
+	Yes bool `help:"Make the change. Without this flag, only print the plan."`
 	cli.JSONFlag
-}
-
-// Help returns the long description that --help prints.
-func (ReconfigureCommand) Help() string {
-	return `--nodes lists the nodes that clients use now, and --to those that they will use. The old and the new fleet must not grant the same lock, so the old one ends first: all nodes are drained, that is, they stop voting and close their connections, so that nobody can renew a lock. When every lock has ended, about 1 % later than --max-ttl, or than the longest TTL that the nodes know if that is longer, the nodes of the new list are opened. Until then, nobody gets a lock, and locks that are held are lost. Removed nodes stay drained.
-
-All nodes of the new list must answer, and so many of the old ones that the silent ones are no majority. A silent node must not return with its old data: flush it first. Then start all clients with the new list. The old list is rejected, unless it has the same length and the removed nodes do not answer.
-
-If the command is interrupted, nobody gets a lock until you run it again with the same lists. To go back, run it with the lists exchanged. The Redis user also needs the permission for HGETALL and CLIENT KILL. Connections of other programs to these servers are closed once.
-
-It works only on single servers, and refuses a list with a replicated group.
-
-Exit code: 0 if the new fleet votes, 1 if not, 2 if the arguments are invalid or --yes is missing.
-
-Examples:
-
-    redlock reconfigure --nodes 10.0.0.1:6379,10.0.0.2:6379,10.0.0.3:6379 --to 10.0.0.1:6379,10.0.0.2:6379,10.0.0.4:6379
-    redlock reconfigure --yes --json --to "$REDLOCK_NODES,10.0.0.4:6379,10.0.0.5:6379"
-
-The JSON document has: kept, added, removed and silent (lists of nodes), drain (the nodes that had to be drained), quarantine_ms (how long nobody gets a lock), nodes (the size of the new fleet), done (false without --yes).`
 }
 
 // Validate returns an error if the value of a flag is out of range.
@@ -83,15 +63,15 @@ func (c ReconfigureCommand) Run(env *cli.Env) error {
 		c.PrintDone(env, d)
 		return nil
 	}
-	return errors.Join(c.Print(env.Stdout, d), cli.ExitWith(cli.ExitUsage, errors.New("nothing was changed: to change the fleet, add --yes")))
+	return errors.Join(c.Print(env.Stdout, d), cli.ExitWith(cli.ExitUsage, errors.New("nothing was changed: add --yes to carry out this plan")))
 }
 
 // unfinishedError adds advice to the error of a change that stopped half way.
 func unfinishedError(err error) error {
 	if errors.Is(err, context.Canceled) {
-		err = errors.New("it was interrupted")
+		err = errors.New("interrupted")
 	}
-	return cli.ExitWith(cli.ExitFailed, fmt.Errorf("%w; nobody gets a lock until this is run again, with the same lists, and succeeds", err))
+	return cli.ExitWith(cli.ExitFailed, fmt.Errorf("%w; no lock can be acquired until you run the command again with the same lists", err))
 }
 
 func checkDistinct(ctx context.Context, servers []*redis.Options) error {
@@ -102,7 +82,7 @@ func checkDistinct(ctx context.Context, servers []*redis.Options) error {
 	return connect.CheckDistinct(ctx, endpoints)
 }
 
-const reconfigureRefusal = "which cannot be drained safely, since a failover could undo that: to replace a server of the group, " +
+const reconfigureRefusal = "which reconfigure does not support, because a failover could undo the change: to replace a server of the group, " +
 	"use replication and failover; to change the list of nodes, stop all clients, wait for the longest TTL, and start them " +
 	"with the new list; if the number of nodes changes, give each node that stays a new tag or database"
 
@@ -123,16 +103,16 @@ func describePlan(p reconfigure.Plan) string {
 	for _, line := range []struct {
 		what  string
 		nodes []string
-	}{{"kept", p.Kept}, {"added", p.Added}, {"removed", p.Removed}, {"silent", p.Silent}, {"to be drained", p.Drain}} {
+	}{{"kept", p.Kept}, {"added", p.Added}, {"removed", p.Removed}, {"unreachable", p.Silent}, {"to be drained", p.Drain}} {
 		if len(line.nodes) > 0 {
 			fmt.Fprintf(&text, "%-14s %s\n", line.what, strings.Join(line.nodes, ", "))
 		}
 	}
 	if !p.Done {
-		fmt.Fprintf(&text, "Nobody gets a lock for %v, and locks that are held are lost.\n", p.Left.Round(100*time.Millisecond))
+		fmt.Fprintf(&text, "No lock can be acquired for %v, and held locks are lost.\n", p.Left.Round(100*time.Millisecond))
 	}
 	if len(p.Silent) > 0 {
-		text.WriteString("Silent nodes must not return with their old data: flush them first.\n")
+		text.WriteString("Unreachable nodes must not come back with their old data: flush them first.\n")
 	}
 	return text.String()
 }
@@ -142,9 +122,9 @@ func describeEvent(e reconfigure.Event) string {
 	case e.Drained != "":
 		return "drained " + e.Drained
 	case e.Opened != "":
-		return "opened " + e.Opened
+		return "enabled " + e.Opened
 	}
-	return fmt.Sprintf("waiting for %v, until every lock has ended", e.Left.Round(100*time.Millisecond))
+	return fmt.Sprintf("waiting %v, until every lock has expired", e.Left.Round(100*time.Millisecond))
 }
 
 // A PlanDocument is the output of redlock reconfigure --json.
@@ -172,5 +152,5 @@ func (d PlanDocument) String() string {
 	if !d.Done {
 		return ""
 	}
-	return fmt.Sprintf("The fleet has %s, and they vote. Start all clients with the new list.\n", cli.Plural(d.Nodes, "node"))
+	return fmt.Sprintf("The new list of %s is ready to grant locks. Restart all clients with it.\n", cli.Plural(d.Nodes, "node"))
 }

@@ -19,42 +19,19 @@ import (
 
 // RestartCommand is redlock restart.
 type RestartCommand struct {
-	Node  []string      `arg:"" optional:"" help:"The nodes to restart, one after another, as they are in --nodes."`
-	All   bool          `help:"Restart all nodes, one after another."`
-	Start string        `placeholder:"COMMAND" xor:"how" help:"A shell command that starts the node after it has stopped. Without it, a supervisor or you have to start it."`
-	With  string        `placeholder:"COMMAND" xor:"how" help:"A shell command that restarts the node, for nodes that something else has to stop."`
-	Wait  time.Duration `default:"5m" help:"How long to wait until the node is back."`
-	Force bool          `help:"Restart the node even if nobody gets a lock meanwhile, because too few others vote."`
+	Node  []string      `arg:"" optional:"" help:"The nodes to restart, in order, written as in --nodes."`
+	All   bool          `help:"Restart all nodes, one at a time."`
+	Start string        `placeholder:"COMMAND" xor:"how" help:"Shell command that starts a node after it has shut down. Not needed if a supervisor restarts it."`
+	With  string        `placeholder:"COMMAND" xor:"how" help:"Shell command that both stops and starts a node, such as a package upgrade."`
+	Wait  time.Duration `default:"5m" help:"How long to wait for each node to come back."`
+	Force bool          `help:"Restart a node even if the others are not a majority, so that no lock can be acquired in the meantime."`
 	connect.NodesFlag
 	cli.JSONFlag
 }
 
-// Help returns the long description that --help prints.
-func (RestartCommand) Help() string {
-	return `A node that restarts does not vote for some seconds longer than the longest TTL, since it may have forgotten locks. This command restarts nodes that keep their data, so that they vote at once: it tells each node to save its data and to stop, and lets it vote as soon as it is back with all of them. Locks that are held stay valid, and the other nodes grant new ones.
-
---nodes lists all nodes of the fleet, and all others must vote. --start and --with run COMMAND in a shell here, with the variables REDLOCK_NODE (as listed by this command), REDLOCK_HOST and REDLOCK_PORT. Put it into single quotes. Nodes with a supervisor, such as systemd with Restart=always, need no --start.
-
---with is for package upgrades, and for containers that their platform stops. The node writes nothing until COMMAND stops it, which must happen within 30 seconds, and before Redis 6.2 by a signal, not by redis-cli.
-
-A node that keeps no data (neither save nor appendonly) is not stopped, nor is one that cannot save them. If a node comes back without its last data, or this command is interrupted, the node votes after the usual time. The command waits for that before it restarts the next one. The Redis user also needs the permission for SHUTDOWN, with --with for CLIENT PAUSE instead, and for CONFIG GET unless the nodes have appendonly.
-
-It works only on single servers, and refuses a list with a replicated group.
-
-Exit code: 0 if all nodes have restarted and vote, and 1 if not.
-
-Examples:
-
-    redlock restart 10.0.0.1:6379 --start 'ssh 10.0.0.1 sudo systemctl start redis'
-    redlock restart --all --start 'ssh $REDLOCK_HOST sudo systemctl start redis'
-    redlock restart --all --with 'kubectl delete pod "${REDLOCK_HOST%%.*}"'
-
-The JSON document has: nodes (a list of {node, down_ms, quarantine}, where quarantine is the reason if the node may have forgotten locks).`
-}
-
 // Validate returns an error for each flag whose value is out of range.
 func (c RestartCommand) Validate() error {
-	return cli.ErrorIf(c.Wait < 0, "--wait %v is negative", c.Wait)
+	return cli.ErrorIf(c.Wait < 0, "--wait %v must not be negative", c.Wait)
 }
 
 // A RestartsDocument is the output of redlock restart --json.
@@ -108,7 +85,7 @@ func (c RestartCommand) Run(env *cli.Env) error {
 func (c RestartCommand) chosen(all []string) (chosen []string, err error) {
 	switch {
 	case c.All == (len(c.Node) > 0):
-		return nil, cli.UsageError(errors.New("name the nodes to restart, or write --all"))
+		return nil, cli.UsageError(errors.New("give either the nodes to restart or --all"))
 	case c.All:
 		return all, nil
 	}
@@ -146,10 +123,10 @@ func (c RestartCommand) restart(ctx context.Context, env *cli.Env, nodes []*redi
 			say("%s", c.afterStop())
 		case e.Quarantine:
 			d.Quarantine = cli.NodeReason(e.Reason)
-			say("votes in %v: %s", e.Left.Round(100*time.Millisecond), d.Quarantine)
+			say("is in quarantine for %v: %s", e.Left.Round(100*time.Millisecond), d.Quarantine)
 		case e.Votes:
 			d.Down = cli.Millis(time.Since(stopped))
-			say("votes again, after %v", time.Since(stopped).Round(time.Millisecond))
+			say("grants locks again after %v", time.Since(stopped).Round(time.Millisecond))
 		}
 	}
 	return d, reconfigure.Restart(ctx, s)
@@ -159,7 +136,7 @@ func (c RestartCommand) restart(ctx context.Context, env *cli.Env, nodes []*redi
 func (c RestartCommand) afterStop() string {
 	switch {
 	case c.With != "":
-		return "writes nothing until it has restarted"
+		return "accepts no writes until it has restarted"
 	case c.Start != "":
 		return "has saved its data and stopped"
 	}
@@ -170,7 +147,7 @@ func (c RestartCommand) afterStop() string {
 // restarted.
 func restartError(err error, rest []string) error {
 	if errors.Is(err, context.Canceled) {
-		err = errors.New("it was interrupted: start the node if it has stopped; it votes after its quarantine")
+		err = errors.New("interrupted: start the node if it has stopped; it grants locks again after its quarantine")
 	}
 	if len(rest) > 0 {
 		err = fmt.Errorf("%w; still to be restarted: %s", err, strings.Join(rest, ", "))

@@ -23,30 +23,12 @@ import (
 type DoctorCommand struct {
 	connect.NodesFlag
 	connect.GuardFlag
-	Name  string        `placeholder:"LOCK" help:"Lock name to test with, if the Redis user may use only some names."`
-	For   time.Duration `default:"3s" help:"How long to watch the clocks, from 100ms to 1h."`
+	Name  string        `placeholder:"LOCK" help:"Name of the test lock, if the Redis user is limited to certain keys."`
+	For   time.Duration `default:"3s" help:"How long to measure the clocks, from 100ms to 1h."`
 	Watch bool          `help:"Repeat the check until Ctrl-C, and print whenever the findings change."`
-	TTL   time.Duration `name:"ttl" default:"10s" help:"TTL of your locks; a node must answer within a twentieth of it."`
+	TTL   time.Duration `name:"ttl" default:"10s" help:"TTL of your locks. A node must reply within a twentieth of it."`
 	connect.MaxTTLFlag
 	cli.JSONFlag
-}
-
-// Help returns the long description that --help prints.
-func (DoctorCommand) Help() string {
-	return `Checks every node from the lock's point of view: whether it answers, grants locks to this user, is an independent master, evicts no keys and persists its data; whether it votes, or is in quarantine because it may have forgotten locks; whether its clock runs at the same rate as this machine's, and how long a round trip takes. To find out, it acquires an unused lock on each node and releases it. Each finding comes with its risk and the fix. The last line says how long to wait between two nodes in a rolling restart.
-
-If a node is named as a single server, but has replicas or belongs to Sentinel or a Cluster, the fix has the URL to use. For a replicated group, it checks the declared against the actual replicas, WAIT, the fields of INFO, whether failures are detected well within --ttl, and on a Cluster its settings and slot migrations. A second table shows each group's primary, and each tag's slot.
-
-The longer --for and the shorter the round trip, the more precise are the clocks' rates: to about 0.1 % for 1s and a round trip of 1ms.
-
-Exit code: 1 if there is a fault, and 0 if there are only warnings and notes, or nothing.
-
-Examples:
-
-    redlock doctor --nodes 10.0.0.1:6379,10.0.0.2:6379,10.0.0.3:6379
-    redlock doctor --for 1m --json | jq '.findings[] | select(.severity == "fault")'
-
-The JSON document, times in milliseconds, has: worst (none, note, warning or fault), findings (a list of {severity, code, node, found, risk, fix}, where node is left out if the finding is about all nodes or this machine), spacing_ms between restarts, nodes (a list of {node, version, role, run_id, up_ms, persistence, round_trip_ms, guard, quarantine_ms, clock, group, error}, where group is {primary, replicas, online, tag, slot} and is left out for a single server, guard is voting, never-voted, restarted, data-lost or unknown, quarantine_ms is left out unless the node is in quarantine and that ends by itself, and clock is {offset_ms, offset_error_ms, rate, rate_error, steps}; a rate of 0.01 is 1 % fast, and is left out if unknown). With --watch there is one document per line.`
 }
 
 const (
@@ -56,7 +38,7 @@ const (
 
 // Validate returns an error if the value of a flag is out of range.
 func (c DoctorCommand) Validate() error {
-	return cli.ErrorIf(c.For < minCheckTime || c.For > maxCheckTime, "--for %v is not from %v to %v", c.For, minCheckTime, maxCheckTime)
+	return cli.ErrorIf(c.For < minCheckTime || c.For > maxCheckTime, "--for %v must be between %v and %v", c.For, minCheckTime, maxCheckTime)
 }
 
 // Run checks the nodes once, or until Ctrl-C with --watch.
@@ -142,6 +124,9 @@ type doctorNodeDocument struct {
 	Clock       *clockDocument `json:"clock,omitempty"`
 	Group       *groupDocument `json:"group,omitempty"`
 	Error       string         `json:"error,omitempty"`
+
+	// unavailable is true if the node fails, and quarantined if it works but grants no locks yet.
+	unavailable, quarantined bool
 }
 
 type groupDocument struct {
@@ -184,7 +169,7 @@ func newDoctorDocument(r redlock.CheckReport) DoctorDocument {
 		node := doctorNodeDocument{
 			Node: n.Node, Version: n.Version, Role: n.Role, Run: n.RunID, Up: cli.Millis(n.Uptime),
 			Persistence: n.Persistence, RoundTrip: cli.Millis(n.RoundTrip), Guard: n.Guard.State.String(), Quarantine: quarantineOf(n.Guard),
-			Group: newGroupDocument(n.Group),
+			Group: newGroupDocument(n.Group), unavailable: n.Err != nil || n.Guard.Err != nil, quarantined: staysInQuarantine(n.Guard),
 		}
 		if n.Err != nil {
 			node.Error = cli.NodeReason(n.Err)
@@ -202,7 +187,7 @@ func newDoctorDocument(r redlock.CheckReport) DoctorDocument {
 
 // String returns the table of nodes, the findings and a summary.
 func (d DoctorDocument) String() string {
-	t := cli.Table{{"NODE", "VERSION", "ROLE", "PERSISTENCE", "VOTES", "ROUND TRIP", "CLOCK", "RATE"}}
+	t := cli.Table{{"NODE", "VERSION", "ROLE", "PERSISTENCE", "GRANTS LOCKS", "ROUND TRIP", "CLOCK OFFSET", "CLOCK DRIFT"}}
 	for _, n := range d.Nodes {
 		t = append(t, n.row())
 	}
@@ -219,10 +204,10 @@ func (d DoctorDocument) String() string {
 	if faults, warnings := counts[redlock.Fault.String()], counts[redlock.Warning.String()]; faults+warnings > 0 {
 		summary = fmt.Sprintf("%s, %s.", cli.Plural(faults, "fault"), cli.Plural(warnings, "warning"))
 	}
-	if len(d.Nodes) == 1 && d.Nodes[0].Group != nil {
+	if len(d.Nodes) == 1 {
 		return text.String() + summary + "\n"
 	}
-	fmt.Fprintf(&text, "%s In a rolling restart wait %v between two nodes.\n", summary, time.Duration(d.Spacing))
+	fmt.Fprintf(&text, "%s In a rolling restart, wait %v between two nodes.\n", summary, time.Duration(d.Spacing))
 	return text.String()
 }
 
@@ -248,8 +233,12 @@ func (d DoctorDocument) groupTable() string {
 // forms such a group.
 func writeFindings(text *strings.Builder, alike []FindingDocument) {
 	label := strings.ToUpper(alike[0].Severity)
+	var causes cli.Causes
 	for _, f := range alike {
-		fmt.Fprintf(text, "%s  %s: %s\n", label, cmp.Or(f.Node, "fleet"), cli.Printable(cli.OneLine(f.Found)))
+		causes.Add(f.Node, cli.Printable(cli.OneLine(f.Found)))
+	}
+	for _, line := range causes.Lines() {
+		fmt.Fprintf(text, "%s  %s\n", label, line)
 		label = strings.Repeat(" ", len(label))
 	}
 	fmt.Fprintf(text, "    risk: %s\n    fix: %s\n\n", alike[0].Risk, alike[0].Fix)
@@ -265,15 +254,61 @@ func (f FindingDocument) sameKind(g FindingDocument) bool {
 }
 
 func (n doctorNodeDocument) row() []string {
-	row := []string{n.Node, orDash(n.Version), orDash(n.Role), orDash(n.Persistence), n.Guard, "-", "-", "-"}
+	row := []string{n.Node, orDash(n.Version), orDash(n.Role), n.persistenceCell(), n.grantsCell(), "-", "-", "-"}
 	if n.Clock != nil {
-		row[5] = time.Duration(n.RoundTrip).Round(10 * time.Microsecond).String()
-		row[6] = fmt.Sprintf("%+.1fms", float64(n.Clock.Offset)/float64(time.Millisecond))
-		if n.Clock.Rate != nil {
-			row[7] = fmt.Sprintf("%+.2f%% (to %.2f%%)", *n.Clock.Rate*100, *n.Clock.RateError*100)
-		}
+		row[5], row[6], row[7] = time.Duration(n.RoundTrip).Round(10*time.Microsecond).String(), n.Clock.offsetCell(), n.Clock.driftCell()
 	}
 	return row
+}
+
+func (n doctorNodeDocument) persistenceCell() string {
+	switch n.Persistence {
+	case "":
+		return "-"
+	case "none":
+		return "no AOF"
+	}
+	return "AOF, fsync " + cli.Printable(n.Persistence)
+}
+
+// grantsCell says whether the node grants locks now.
+func (n doctorNodeDocument) grantsCell() string {
+	switch {
+	case n.unavailable:
+		return "no"
+	case !n.quarantined:
+		return "yes"
+	case n.Quarantine == nil:
+		return "no (quarantine)"
+	}
+	return fmt.Sprintf("in %v (quarantine)", wholeSeconds(*n.Quarantine))
+}
+
+// offsetCell describes how far the clock is ahead or behind. An offset within the margin of error has no direction.
+func (c clockDocument) offsetCell() string {
+	switch bound := max(c.OffsetError, cli.Millis(50*time.Microsecond)); {
+	case c.Offset > bound:
+		return c.Offset.Short() + " ahead"
+	case c.Offset < -bound:
+		return (-c.Offset).Short() + " behind"
+	default:
+		return "under " + (2 * bound).Short()
+	}
+}
+
+// driftCell describes how fast the clock runs. A drift within the margin of error has no direction.
+func (c clockDocument) driftCell() string {
+	if c.Rate == nil {
+		return "-"
+	}
+	switch rate, margin := *c.Rate*100, max(*c.RateError*100, 0.005); {
+	case rate > margin:
+		return fmt.Sprintf("%.2f%% fast", rate)
+	case rate < -margin:
+		return fmt.Sprintf("%.2f%% slow", -rate)
+	default:
+		return fmt.Sprintf("under %.2f%%", max(math.Abs(rate)+margin, 0.01))
+	}
 }
 
 func orDash(s string) string { return cmp.Or(cli.Printable(s), "-") }

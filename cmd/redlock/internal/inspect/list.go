@@ -19,34 +19,18 @@ import (
 // ListCommand is redlock list.
 type ListCommand struct {
 	connect.NodesFlag
-	All   bool          `help:"Also list locks of other libraries: every string that expires, such as cached values."`
-	Rate  int           `default:"10000" help:"How many keys each node goes through per second."`
+	connect.GuardFlag
+	All   bool          `help:"Also list locks of other libraries. This includes every string key with a TTL, such as cached values."`
+	Rate  int           `default:"10000" help:"Keys to scan per second on each node."`
 	Watch bool          `help:"Repeat until Ctrl-C."`
-	Every time.Duration `default:"2s" help:"Pause between two looks with --watch."`
+	Every time.Duration `default:"2s" help:"Interval for --watch."`
 	cli.JSONFlag
-	Pattern string `arg:"" optional:"" help:"Only names that match, for example 'invoice:*'. The rules are those of the Redis command KEYS."`
-}
-
-// Help returns the long description that --help prints.
-func (ListCommand) Help() string {
-	return `Lists the locks that a majority of the nodes holds for somebody. A lock that is acquired or released meanwhile may be missing or listed.
-
-Locks have no common prefix, so every node goes through all its keys, a few at a time and at most --rate a second. The nodes' user needs +scan and +getrange for this, which other commands do not. On a Cluster, only the locks of the node's tag are listed, and names and PATTERN are without the prefix {tag}:.
-
-Exit code: 0, or 75 if so few nodes answered that locks may be missing.
-
-Examples:
-
-    redlock list
-    redlock list --watch 'invoice:*'
-    redlock list --json | jq -r '.locks[] | .name + " " + .holder'
-
-The JSON document has: locks (a list of {name, holder, remaining_ms, nodes, foreign, shared, seen_ms}, where nodes is how many have the lock, foreign is true if another library has written it, shared is true if readers hold it, and seen_ms, with --watch, is how long it was seen), majority, complete (whether no lock is missing), nodes (a list of {node, unreadable, error}, where unreadable is how many keys its user may not read). With --watch there is one document per line.`
+	Pattern string `arg:"" optional:"" help:"List only names that match this glob pattern, as in the Redis command KEYS."`
 }
 
 // Validate returns an error if the value of a flag is out of range.
 func (c ListCommand) Validate() error {
-	return errors.Join(cli.ErrorIf(c.Rate <= 0, "--rate %d is not positive", c.Rate), cli.ErrorIf(c.Every <= 0, "--every %v is not positive", c.Every))
+	return errors.Join(cli.ErrorIf(c.Rate <= 0, "--rate %d must be positive", c.Rate), cli.ErrorIf(c.Every <= 0, "--every %v must be positive", c.Every))
 }
 
 // Run lists the locks once, or until Ctrl-C with --watch.
@@ -58,7 +42,7 @@ func (c ListCommand) Run(env *cli.Env, parsed *kong.Context) error {
 	if err != nil {
 		return err
 	}
-	locker, err := connect.NewObserver(nodes, redlock.DefaultMaxTTL)
+	locker, err := connect.NewObserver(nodes, redlock.DefaultMaxTTL, c.GuardOption())
 	if err != nil {
 		return err
 	}
@@ -80,6 +64,13 @@ func (c ListCommand) Run(env *cli.Env, parsed *kong.Context) error {
 func (c ListCommand) collect(ctx context.Context, locker *redlock.Locker, nodes []quorum.Node, messages io.Writer) (ListDocument, error) {
 	names, searched := c.searchNodes(ctx, nodes, messages)
 	locks, unknown, err := c.holders(ctx, locker, names)
+	if err != nil {
+		return ListDocument{}, err
+	}
+	guards, err := locker.Guards(ctx)
+	for i, g := range guards {
+		searched[i].quarantine = describeQuarantine(g)
+	}
 	return newListDocument(locks, searched, unknown == 0), err
 }
 

@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -50,11 +51,11 @@ func newListDocument(locks []heldLock, nodes []searchedNode, answered bool) List
 	d := ListDocument{Locks: append([]heldLock{}, locks...), Majority: quorum.Majority(len(nodes)), Nodes: nodes}
 	failed := 0
 	for _, n := range nodes {
-		if n.Error != "" {
+		if n.Error != "" || n.quarantine != "" {
 			failed++
 		}
 	}
-	// If less than a majority of the nodes failed, every held lock is on at least one node that was scanned.
+	// If less than a majority of the nodes have failed or may have lost locks, every held lock is on a node that was scanned.
 	d.Complete = answered && failed < d.Majority
 	return d
 }
@@ -64,7 +65,7 @@ func (d ListDocument) String() string {
 	var text strings.Builder
 	watched := slices.ContainsFunc(d.Locks, func(l heldLock) bool { return l.Seen != nil })
 	if len(d.Locks) > 0 {
-		t := cli.Table{{"NAME", "HOLDER", "TIME LEFT", "NODES"}}
+		t := cli.Table{{"NAME", "HOLDER", "EXPIRES IN", "NODES"}}
 		if watched {
 			t[0] = append(t[0], "SEEN FOR")
 		}
@@ -79,17 +80,16 @@ func (d ListDocument) String() string {
 		}
 		text.WriteString(t.String() + "\n")
 	}
-	fmt.Fprintf(&text, "Locks that are held: %d.\n", len(d.Locks))
+	var causes cli.Causes
 	for _, n := range d.Nodes {
 		if n.Unreadable > 0 {
-			fmt.Fprintf(&text, "%s: its user may not read %d keys, so locks may be missing.\n", n.Node, n.Unreadable)
+			causes.Add(n.Node, fmt.Sprintf("the Redis user cannot read %s, so locks may be missing", cli.Plural(n.Unreadable, "key")))
 		}
-		if n.Error != "" {
-			fmt.Fprintf(&text, "%s could not be searched: %s\n", n.Node, n.Error)
-		}
+		causes.Add(n.Node, cmp.Or(n.Error, n.quarantine))
 	}
+	fmt.Fprintf(&text, "Found %s.", cli.Plural(len(d.Locks), "held lock"))
 	if !d.Complete {
-		text.WriteString("Locks may be missing: too few nodes answered.\n")
+		text.WriteString(" Locks may be missing: too many nodes have failed or are in quarantine.")
 	}
-	return text.String()
+	return text.String() + "\n" + causes.String()
 }

@@ -40,6 +40,8 @@ type searchedNode struct {
 
 	scanned, total int
 	done           bool
+	// quarantine describes the node's quarantine, in which it may lack locks that are held. It is empty if there is none.
+	quarantine string
 }
 
 // searchNodes scans all nodes. It returns the sorted names of the keys that may be locks, and the outcome for each node.
@@ -52,7 +54,7 @@ func (c ListCommand) searchNodes(ctx context.Context, nodes []quorum.Node, messa
 	late := time.AfterFunc(slowNodeDelay, func() {
 		if silent := s.pendingNodes(); silent != "" {
 			p.Clear()
-			c.Warn(messages, "waiting for an answer from "+silent)
+			c.Warn(messages, "waiting for a reply from "+silent)
 		}
 	})
 	defer late.Stop()
@@ -115,12 +117,12 @@ func (s *search) String() string {
 	for _, n := range s.nodes {
 		switch {
 		case n.total > 0:
-			parts = append(parts, fmt.Sprintf("%s %d %%", n.Node, 100*min(n.scanned, n.total)/n.total))
+			parts = append(parts, fmt.Sprintf("%s %d%%", n.Node, 100*min(n.scanned, n.total)/n.total))
 		case n.scanned > 0:
 			parts = append(parts, fmt.Sprintf("%s %d keys", n.Node, n.scanned))
 		}
 	}
-	return "looking for locks: " + strings.Join(parts, ", ")
+	return "scanning for locks: " + strings.Join(parts, ", ")
 }
 
 // statusBatchSize is the number of locks whose status is read concurrently. The library batches these reads into a few

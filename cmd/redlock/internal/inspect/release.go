@@ -20,37 +20,16 @@ import (
 type ReleaseCommand struct {
 	connect.NodesFlag
 	connect.GuardFlag
-	Force bool `help:"Required to release the lock. Without it, nothing is changed."`
+	Force bool `help:"Confirm the release. Without this flag, nothing is changed."`
 	cli.JSONFlag
 	Name string `arg:"" help:"Name of the lock."`
-}
-
-// Help returns the long description that --help prints.
-func (ReleaseCommand) Help() string {
-	return `Asks every node for the lock's current value and deletes exactly that value, so a client that acquires the lock meanwhile keeps it. The holder is not asked: it notices the loss at its next renewal, within a third of its TTL, and until then it may work at the same time as the next holder. If the holder has died, better wait until its TTL ends.
-
-A lock that readers hold is taken away from all of them, including any that join meanwhile. Its holder is shown as "shared".
-
-It also releases locks of other libraries. A key that holds no string or never expires is no lock, and stays as it is.
-
-Of a lock with permits, NAME is only permit 0. The others stay, and are listed if they are held: release each by its own name, NAME:permit:SLOT.
-
-Exit code: 0 if a majority of the nodes released the lock or had none, 1 if the key is no lock, and 75 if too few nodes answered. Then the lock may remain until its TTL ends.
-
-Examples:
-
-    redlock release --force deploy
-    redlock release --force --json deploy
-    redlock release --force reports:permit:2
-
-The JSON document has: name, taken_from (a list of holders), majority, nodes (a list of {node, outcome, holder, error}, where outcome is released, free, gone (it ended meanwhile), changed (another holder, who is named, acquired it meanwhile and keeps it), no-lock or error), and permits if others are still held (a list as in redlock status).`
 }
 
 // Run releases the lock, whoever holds it.
 func (c ReleaseCommand) Run(env *cli.Env) error {
 	if !c.Force {
 		return cli.ExitWith(cli.ExitUsage, fmt.Errorf(
-			"release takes %q away from its holder, who may continue to work for a while; to do it, add --force", c.Name))
+			"%q was not released: add --force to confirm, because its holder may keep working for a while", c.Name))
 	}
 	nodes, err := c.OpenDistinct(env.Ctx)
 	if err != nil {
@@ -80,6 +59,7 @@ func release(ctx context.Context, nodes []quorum.Node, name string, opts ...redl
 		return r, err
 	}
 	r = ReleaseDocument{Name: name, TakenFrom: []string{}, Majority: quorum.Majority(len(nodes)), Nodes: make([]nodeRelease, len(nodes))}
+	r.unsure = err != nil
 	var requests errgroup.Group
 	for i, node := range nodes {
 		requests.Go(func() error {
@@ -100,8 +80,8 @@ func release(ctx context.Context, nodes []quorum.Node, name string, opts ...redl
 		}
 	}
 	if r.Done() {
-		all, _ := permitStatuses(ctx, locker, nodes, name) // a permit whose status cannot be read is not listed
-		r.Permits = slices.DeleteFunc(newPermitsDocument(name, all, nil).Permits, func(p PermitDocument) bool { return p.Slot == 0 })
+		all, errs := permitStatuses(ctx, locker, nodes, name) // a permit whose status cannot be read is not listed
+		r.Permits = slices.DeleteFunc(newPermitsDocument(name, all, errs, nil).Permits, func(p PermitDocument) bool { return p.Slot == 0 })
 	}
 	return r, nil
 }
@@ -117,6 +97,12 @@ const (
 	outcomeNoLock   nodeOutcome = "no-lock"
 	outcomeError    nodeOutcome = "error"
 )
+
+// outcomeWords has the text of each outcome for people.
+var outcomeWords = map[nodeOutcome]string{
+	outcomeReleased: "released", outcomeFree: "no key", outcomeGone: "already gone", outcomeChanged: "new holder",
+	outcomeNoLock: "not a lock", outcomeError: "error",
+}
 
 // A nodeRelease is the result on one node, with a holder: the one that lost the lock or, for outcomeChanged, the new one.
 type nodeRelease struct {
@@ -170,6 +156,9 @@ type ReleaseDocument struct {
 	Nodes     []nodeRelease `json:"nodes"`
 	// Permits lists the permits other than permit 0 that are still held.
 	Permits []PermitDocument `json:"permits,omitempty"`
+
+	// unsure is true if the nodes could not confirm that the lock was free.
+	unsure bool
 }
 
 func (r ReleaseDocument) count(outcomes ...nodeOutcome) int {
@@ -190,22 +179,24 @@ func (r ReleaseDocument) isNoLock() bool { return r.count(outcomeNoLock) >= r.Ma
 
 // String returns the table of nodes, a summary, and the permits that are still held.
 func (r ReleaseDocument) String() string {
-	t := cli.Table{{"NODE", "OUTCOME", "HOLDER", "REASON"}}
+	t := cli.Table{{"NODE", "OUTCOME", "HOLDER"}}
+	var causes cli.Causes
 	for _, n := range r.Nodes {
-		t = append(t, []string{n.Node, string(n.Outcome), cli.HolderCell(n.Holder), n.Error})
+		t = append(t, []string{n.Node, outcomeWords[n.Outcome], cli.HolderCell(n.Holder)})
+		causes.Add(n.Node, n.Error)
 	}
-	return fmt.Sprintf("%s\n%s\n%s", t, r.summary(), r.permitsLeft())
+	return fmt.Sprintf("%s\n%s\n%s%s", t.WithoutEmptyColumns(), r.summary(), &causes, r.permitsLeft())
 }
 
 func (r ReleaseDocument) permitsLeft() string {
 	if len(r.Permits) == 0 {
 		return ""
 	}
-	t := cli.Table{{"NAME", "HOLDER", "REMAINING"}}
+	t := cli.Table{{"NAME", "HOLDER", "EXPIRES IN"}}
 	for _, p := range r.Permits {
 		t = append(t, []string{cli.Printable(cli.Redact(p.Name)), cli.HolderCell(p.Holder), formatRemaining(p.Remaining)})
 	}
-	return "That is only permit 0. These are still held; to take one away, run redlock release --force with its name:\n\n" + t.String()
+	return "That was only permit 0. These permits are still held; to release one, run redlock release --force with its name:\n\n" + t.String()
 }
 
 func (r ReleaseDocument) summary() string {
@@ -213,19 +204,21 @@ func (r ReleaseDocument) summary() string {
 	from := make([]string, len(r.TakenFrom))
 	for i, holder := range r.TakenFrom {
 		if from[i] = cli.HolderName(holder); holder == quorum.SharedValue {
-			from[i] = "all its readers"
+			from[i] = "readers"
 		}
 	}
 	switch {
 	case r.isNoLock():
-		return fmt.Sprintf("%q is no lock, and was left as it is: another program uses the key.", cli.Redact(r.Name))
+		return fmt.Sprintf("%q is not a lock, and was left unchanged: another program uses the key.", cli.Redact(r.Name))
 	case !r.Done():
-		return fmt.Sprintf("%q may still be held: %d of %d nodes failed, and may keep the lock until its TTL ends.",
+		return fmt.Sprintf("%q may still be held: %d of %d nodes failed, and may keep the lock until it expires.",
 			cli.Redact(r.Name), r.count(outcomeError, outcomeNoLock), total)
 	case released > 0:
-		return fmt.Sprintf("%q was taken away from %s, on %d of %d nodes.", cli.Redact(r.Name), strings.Join(from, ", "), released, total)
+		return fmt.Sprintf("%q was released on %d of %d nodes. It was held by %s.", cli.Redact(r.Name), released, total, strings.Join(from, ", "))
 	case r.count(outcomeChanged) > 0:
-		return fmt.Sprintf("%q has just changed hands, and was left to its new holder.", cli.Redact(r.Name))
+		return fmt.Sprintf("%q was just acquired by another client, which keeps it.", cli.Redact(r.Name))
+	case r.unsure:
+		return fmt.Sprintf("%q may still be held: there is no key to delete, but nodes in quarantine may have lost it.", cli.Redact(r.Name))
 	}
-	return fmt.Sprintf("%q was free already.", cli.Redact(r.Name))
+	return fmt.Sprintf("%q was already free.", cli.Redact(r.Name))
 }

@@ -1,10 +1,10 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -21,29 +21,12 @@ type StatusCommand struct {
 	connect.GuardFlag
 	connect.MaxTTLFlag
 	cli.JSONFlag
-	Permits *int   `placeholder:"N" help:"Show the N permits of the lock, and those beyond them that are held."`
+	Permits *int   `placeholder:"N" help:"Show the N permits of a semaphore, and any higher permits that are held."`
 	Name    string `arg:"" help:"Name of the lock."`
 }
 
 // Validate returns an error for each flag whose value is out of range.
 func (c StatusCommand) Validate() error { return connect.CheckPermits(c.Permits) }
-
-// Help returns the long description that --help prints.
-func (StatusCommand) Help() string {
-	return `Shows what each node stores for the lock, whether it is held, and which nodes are in quarantine and for how long; or, if several clients have permits for it, these. It may be out of date at once: base no decisions on it.
-
-Exit code: 0 if it is known whether somebody holds the lock, or 75 if too few nodes answered.
-
-Examples:
-
-    redlock status --nodes 10.0.0.1:6379,10.0.0.2:6379,10.0.0.3:6379 deploy
-    redlock status --json deploy | jq -r .holder
-    redlock status --permits 3 reports
-
-The JSON document has: name, verdict (held, free, contended: not free, but nobody has a majority, no-lock: another program uses the key, or unknown), holder and remaining_ms if it is held (remaining_ms is left out for a lock without TTL), shared (true if readers hold it; holder is then "shared"), majority, nodes (a list of {node, state, holder, remaining_ms, guard, quarantine_ms, error}, where state is held, free or error, guard is voting, never-voted, restarted, data-lost or unknown, and quarantine_ms is how long the node will not vote), and permits as below, if some are held.
-
-With --permits N there is a line for each permit, also if it is free. The JSON document then has: name, held, permits (a list of {slot, name, verdict, holder, remaining_ms}). A slot of N or more belongs to a client with a greater number. For what each node stores, ask for NAME:permit:SLOT.`
-}
 
 // Run reads the lock from every node and prints the result.
 func (c StatusCommand) Run(env *cli.Env) error {
@@ -66,7 +49,7 @@ func (c StatusCommand) Run(env *cli.Env) error {
 			return err
 		}
 	}
-	permits := newPermitsDocument(c.Name, found, c.Permits)
+	permits := newPermitsDocument(c.Name, found, errs, c.Permits)
 	if c.Permits != nil {
 		return cli.RequireQuorum(c.Print(env.Stdout, permits), permits.known)
 	}
@@ -74,7 +57,7 @@ func (c StatusCommand) Run(env *cli.Env) error {
 	if err != nil {
 		return err
 	}
-	d := newStatusDocument(found[0])
+	d := newStatusDocument(found[0], errs[0])
 	d.addGuards(guards)
 	if permits.Held > 0 && permits.Permits[permits.Held-1].Slot > 0 {
 		d.Permits = permits.Permits
@@ -140,12 +123,13 @@ type nodeDocument struct {
 	Quarantine *cli.Millis `json:"quarantine_ms,omitempty"`
 	Error      string      `json:"error,omitempty"`
 
-	quarantined bool
+	// quarantine describes the node's quarantine for people. It is empty if there is none.
+	quarantine string
 }
 
 // newStatusDocument derives the verdict from the replies of the nodes. The lock counts as free only if no client can have a
-// majority, whatever the failed nodes store.
-func newStatusDocument(s redlock.Status) StatusDocument {
+// majority, whatever the failed nodes store or the nodes in quarantine have lost. err is the error of [redlock.Locker.Status].
+func newStatusDocument(s redlock.Status, err error) StatusDocument {
 	d := StatusDocument{Name: s.Name, Majority: quorum.Majority(len(s.Nodes)), Nodes: []nodeDocument{}}
 	value, votes := mostVotes(s.Nodes)
 	d.votes, d.thirdParty = votes, s.Held && !s.Shared && !redlock.IsOwnValue(value)
@@ -173,7 +157,7 @@ func newStatusDocument(s redlock.Status) StatusDocument {
 		d.Verdict = verdictNoLock
 	case s.Held:
 		d.Verdict, d.Holder, d.Remaining, d.Shared = VerdictHeld, s.Holder, finite(s.Remaining), s.Shared
-	case d.votes+d.failed >= d.Majority:
+	case err != nil, d.votes+d.failed >= d.Majority:
 		d.Verdict = verdictUnknown
 	case d.free >= d.Majority:
 		d.Verdict = VerdictFree
@@ -186,9 +170,7 @@ func newStatusDocument(s redlock.Status) StatusDocument {
 func (d StatusDocument) addGuards(guards []redlock.NodeGuard) {
 	for i, g := range guards {
 		n := &d.Nodes[i]
-		// A node with no quarantine time left is not shown as quarantined, because the next client that contacts the node
-		// ends the quarantine.
-		n.Guard, n.Quarantine, n.quarantined = g.State.String(), quarantineOf(g), isQuarantined(g) && g.Quarantine != 0
+		n.Guard, n.Quarantine, n.quarantine = g.State.String(), quarantineOf(g), describeQuarantine(g)
 	}
 }
 
@@ -213,39 +195,33 @@ func whyNoLock(node redlock.NodeStatus) string {
 	failure, failed := errors.AsType[*redlock.NodeError](node.Err)
 	switch {
 	case failed && failure.Code == "WRONGTYPE":
-		return "the key holds no string"
+		return "the key is not a string"
 	case node.Held && node.Remaining < 0:
 		return "the key never expires"
 	}
 	return ""
 }
 
-// String returns a table of the nodes and the verdict or, if permits are held, a table of the permits. A line for each node
-// in quarantine follows.
+// String returns a table of the nodes and the verdict or, if permits are held, a table of the permits. The nodes that have
+// failed or are in quarantine follow.
 func (d StatusDocument) String() string {
-	var text strings.Builder
-	if len(d.Permits) > 0 {
-		text.WriteString(PermitsDocument{Name: d.Name, Held: len(d.Permits), Permits: d.Permits}.String())
-	} else {
-		t := cli.Table{{"NODE", "STATE", "HOLDER", "REMAINING", "REASON"}}
-		for _, n := range d.Nodes {
-			left := ""
-			if n.State == "held" {
-				left = formatRemaining(n.Remaining)
-			}
-			t = append(t, []string{n.Node, n.State, cli.HolderCell(n.Holder), left, n.Error})
-		}
-		fmt.Fprintf(&text, "%s\n%s\n", t, d.summary())
-	}
+	t := cli.Table{{"NODE", "STATE", "HOLDER", "EXPIRES IN"}}
+	var causes cli.Causes
 	for _, n := range d.Nodes {
 		switch {
-		case n.quarantined && n.Quarantine == nil:
-			fmt.Fprintf(&text, "%s is in quarantine (%s) and grants nothing until it is opened, with redlock bootstrap --force\n", n.Node, n.Guard)
-		case n.quarantined:
-			fmt.Fprintf(&text, "%s is in quarantine (%s) and grants nothing for %s\n", n.Node, n.Guard, formatRemaining(n.Quarantine))
+		case n.State == "held":
+			t = append(t, []string{n.Node, n.State, cli.HolderCell(n.Holder), formatRemaining(n.Remaining)})
+		case n.State == "free" && n.quarantine != "":
+			t = append(t, []string{n.Node, "in quarantine"})
+		default:
+			t = append(t, []string{n.Node, n.State})
 		}
+		causes.Add(n.Node, cmp.Or(n.Error, n.quarantine))
 	}
-	return text.String()
+	if len(d.Permits) > 0 {
+		return PermitsDocument{Name: d.Name, Held: len(d.Permits), Permits: d.Permits}.String() + causes.String()
+	}
+	return fmt.Sprintf("%s\n%s\n%s", t.WithoutEmptyColumns(), d.summary(), &causes)
 }
 
 // summary returns the verdict as a sentence.
@@ -257,34 +233,20 @@ func (d StatusDocument) summary() string {
 		if d.Shared {
 			holder = "readers"
 		}
-		text := fmt.Sprintf("%q is held by %s: %d of %d nodes, and %d are needed. Time left: %s, unless it is renewed.",
+		text := fmt.Sprintf("%q is held by %s on %d of %d nodes (quorum: %d). It expires in %s unless it is renewed.",
 			name, holder, d.votes, total, d.Majority, formatRemaining(d.Remaining))
 		if d.thirdParty {
-			text += " This library has not written the value: it is another library's lock, or no lock at all."
+			text += " The value was written by another program: it is another library's lock, or not a lock at all."
 		}
 		return text
 	case VerdictFree:
-		return fmt.Sprintf("%q is free: %d of %d nodes say so, and %d are needed.", name, d.free, total, d.Majority)
+		return fmt.Sprintf("%q is free.", name)
 	case verdictNoLock:
-		return fmt.Sprintf("%q is no lock: %s. Another program uses it, and nobody can acquire a lock of this name.", name, d.noLock)
+		return fmt.Sprintf("%q is not a lock: %s. Another program uses the key, so use another lock name.", name, d.noLock)
 	case verdictContended:
-		return fmt.Sprintf("%q is contended: it is not free, but nobody has the required %d of %d nodes.", name, d.Majority, total)
+		return fmt.Sprintf("%q is contended: it is not free, but no client holds it on a quorum (%d of %d nodes).", name, d.Majority, total)
 	}
-	return fmt.Sprintf("Unknown whether %q is held: %d of %d nodes failed to answer.", name, d.failed, total)
-}
-
-// isQuarantined reports whether a node does not vote, as far as is known.
-func isQuarantined(g redlock.NodeGuard) bool {
-	return g.State != redlock.Voting && g.State != redlock.VotingUnknown
-}
-
-// quarantineOf returns how much longer a node is in quarantine. It returns nil if the node is not in quarantine, or stays in
-// quarantine until an operator lets it vote.
-func quarantineOf(g redlock.NodeGuard) *cli.Millis {
-	if !isQuarantined(g) {
-		return nil
-	}
-	return finite(g.Quarantine)
+	return fmt.Sprintf("%q may be held: too many nodes have failed or are in quarantine to tell.", name)
 }
 
 // finite converts a remaining time for the output. It returns nil for a negative d, which means no time limit.
@@ -298,7 +260,7 @@ func finite(d time.Duration) *cli.Millis {
 // formatRemaining formats a remaining time. nil means no time limit.
 func formatRemaining(left *cli.Millis) string {
 	if left == nil {
-		return "no limit"
+		return "never"
 	}
 	return cli.Seconds(time.Duration(*left))
 }

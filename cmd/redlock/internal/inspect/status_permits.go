@@ -57,13 +57,13 @@ type PermitDocument struct {
 }
 
 // newPermitsDocument lists every permit whose slot is below limit, and the held permits with higher slots. limit may be nil.
-func newPermitsDocument(name string, found []redlock.Status, limit *int) PermitsDocument {
+func newPermitsDocument(name string, found []redlock.Status, errs []error, limit *int) PermitsDocument {
 	d := PermitsDocument{Name: name, Permits: []PermitDocument{}, known: true}
 	if limit != nil {
 		d.limit = *limit
 	}
 	for slot, status := range found {
-		s := newStatusDocument(status)
+		s := newStatusDocument(status, errs[slot])
 		if s.Verdict == VerdictHeld {
 			d.Held++
 		} else if slot >= d.limit {
@@ -77,7 +77,7 @@ func newPermitsDocument(name string, found []redlock.Status, limit *int) Permits
 
 // String returns a line for each permit, and how many are held.
 func (d PermitsDocument) String() string {
-	t := cli.Table{{"SLOT", "STATE", "HOLDER", "REMAINING"}}
+	t := cli.Table{{"SLOT", "STATE", "HOLDER", "EXPIRES IN"}}
 	for _, p := range d.Permits {
 		row := []string{strconv.Itoa(p.Slot), string(p.Verdict)}
 		if p.Verdict == VerdictHeld {
@@ -87,9 +87,9 @@ func (d PermitsDocument) String() string {
 	}
 	text := fmt.Sprintf("%d of the %d permits of %q are held.", d.Held, d.limit, cli.Redact(d.Name))
 	if last := d.Permits[len(d.Permits)-1].Slot; d.limit == 0 {
-		text = fmt.Sprintf("Permits of %q that are held: %d.", cli.Redact(d.Name), d.Held)
+		text = fmt.Sprintf("Held permits of %q: %d.", cli.Redact(d.Name), d.Held)
 	} else if last >= d.limit {
-		text = fmt.Sprintf("%d permits of %q are held. Some client uses more than %d: at least %d.", d.Held, cli.Redact(d.Name), d.limit, last+1)
+		text = fmt.Sprintf("%d permits of %q are held. A client uses more than %d permits: at least %d.", d.Held, cli.Redact(d.Name), d.limit, last+1)
 	}
 	return fmt.Sprintf("%s\n%s\n", t, text)
 }

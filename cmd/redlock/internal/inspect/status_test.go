@@ -44,7 +44,7 @@ func TestVerdicts(t *testing.T) {
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			got := newStatusDocument(redlock.Status{Nodes: tc.nodes, Held: tc.holder != "", Holder: tc.holder})
+			got := newStatusDocument(redlock.Status{Nodes: tc.nodes, Held: tc.holder != "", Holder: tc.holder}, nil)
 			if got.Verdict != tc.want {
 				t.Errorf("status is %+v, want %s", got, tc.want)
 			}
@@ -62,11 +62,11 @@ func TestVotesOfTwoAttemptsWithOneLabel(t *testing.T) {
 		want  string
 		list  int // how many nodes redlock list counts
 	}{
-		"two of five each":             {[]redlock.NodeStatus{one, one, other, other, free}, false, `"job" is contended: it is not free, but nobody has the required 3 of 5 nodes.`, 0},
-		"a majority beside a leftover": {[]redlock.NodeStatus{one, other, one, one, failed}, true, `"job" is held by a: 3 of 5 nodes, and 3 are needed.`, 3},
+		"two of five each":             {[]redlock.NodeStatus{one, one, other, other, free}, false, `"job" is contended: it is not free, but no client holds it on a quorum (3 of 5 nodes).`, 0},
+		"a majority beside a leftover": {[]redlock.NodeStatus{one, other, one, one, failed}, true, `"job" is held by a on 3 of 5 nodes (quorum: 3).`, 3},
 		"a majority for an empty value": {[]redlock.NodeStatus{
 			{Held: true}, failed, free, {Held: true}, {Held: true},
-		}, true, `3 of 5 nodes, and 3 are needed.`, 3},
+		}, true, `3 of 5 nodes (quorum: 3).`, 3},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -74,7 +74,7 @@ func TestVotesOfTwoAttemptsWithOneLabel(t *testing.T) {
 			if tc.held {
 				s.Holder = tc.nodes[0].Holder
 			}
-			if got := newStatusDocument(s).summary(); !strings.Contains(got, tc.want) {
+			if got := newStatusDocument(s, nil).summary(); !strings.Contains(got, tc.want) {
 				t.Errorf("status says %s\nwant %s", got, tc.want)
 			}
 			if lock, _ := newHeldLock(s); lock.Nodes != tc.list {
@@ -92,7 +92,7 @@ func TestWhatStatusSays(t *testing.T) {
 	d := newStatusDocument(redlock.Status{
 		Name: "deploy", Held: true, Holder: "host:1", Remaining: 1500 * time.Millisecond,
 		Nodes: []redlock.NodeStatus{heldBy("host:1"), heldBy("host:1"), heldBy("host:1"), heldBy("host:1"), forever, foreign, failed},
-	})
+	}, nil)
 	var text strings.Builder
 	clitest.Check(t, errors.Join(cli.JSONFlag{}.Print(&text, d), cli.JSONFlag{JSON: true}.Print(&text, d)))
 	clitest.Golden(t, "status", text.String())

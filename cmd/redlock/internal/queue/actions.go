@@ -13,8 +13,8 @@ import (
 
 // A lettersFlag selects dead letters.
 type lettersFlag struct {
-	All    bool     `help:"All dead letters that there are now."`
-	Reason string   `help:"All dead letters with this reason."`
+	All    bool     `help:"Select all current dead letters."`
+	Reason string   `help:"Select all dead letters with this reason."`
 	Queue  string   `arg:"" help:"Name of the queue."`
 	IDs    []string `arg:"" optional:"" name:"id" help:"IDs of dead letters, as redlock queue dead lists them."`
 }
@@ -23,32 +23,14 @@ type lettersFlag struct {
 func (f lettersFlag) Validate() error {
 	switch many := f.All || f.Reason != ""; {
 	case many && len(f.IDs) > 0:
-		return errors.New("there are IDs, and --all or --reason: use only one of them")
+		return errors.New("IDs cannot be combined with --all or --reason")
 	case !many && len(f.IDs) == 0:
-		return errors.New("which dead letters? Name their IDs, or add --all or --reason")
+		return errors.New("no dead letters are selected: give their IDs, or add --all or --reason")
 	}
 	return nil
 }
 
-// lettersJSON is the part of the help of requeue and purge that describes their JSON output.
-const lettersJSON = `The JSON document has: queue, action (requeued or deleted), count, missing (a list of the IDs that are no dead letters).`
-
 type requeueCommand struct{ lettersFlag }
-
-// Help returns the long description that --help prints.
-func (requeueCommand) Help() string {
-	return `Turns dead letters back into tasks that have not failed yet. Their IDs, payloads and headers stay. With --all or --reason it works in steps, so that other clients do not wait, and leaves out tasks that fail again meanwhile. If it is interrupted, a repeat does the rest, and no task is added twice.
-
-Exit code: 1 if an ID is no dead letter, for example because it was requeued before.
-
-Examples:
-
-    redlock queue requeue mail 1797718661874-0
-    redlock queue requeue mail --reason decode
-    redlock queue requeue mail --all
-
-` + lettersJSON
-}
 
 // Run requeues dead letters.
 func (c requeueCommand) Run(env *cli.Env, q *Command) error {
@@ -56,21 +38,6 @@ func (c requeueCommand) Run(env *cli.Env, q *Command) error {
 }
 
 type purgeCommand struct{ lettersFlag }
-
-// Help returns the long description that --help prints.
-func (purgeCommand) Help() string {
-	return `Deletes dead letters for good. Tasks that wait, run or are delayed are left alone. If it is interrupted, a repeat does the rest.
-
-Exit code: 1 if an ID is no dead letter, for example because it was deleted before.
-
-Examples:
-
-    redlock queue purge mail 1797718661874-0
-    redlock queue purge mail --reason skip
-    redlock queue purge mail --all
-
-` + lettersJSON
-}
 
 // Run deletes dead letters.
 func (c purgeCommand) Run(env *cli.Env, q *Command) error {
@@ -107,11 +74,11 @@ func (f lettersFlag) handle(
 		if _, invalid := errors.AsType[*taskqueue.ConfigError](err); invalid {
 			return err
 		} else if err != nil {
-			return fmt.Errorf("%s %s, and then failed; a repeat does the rest: %w", action, cli.Plural(int(d.Count), "dead letter"), err)
+			return fmt.Errorf("%s %s, and then failed (run the command again for the rest): %w", action, cli.Plural(int(d.Count), "dead letter"), err)
 		}
 		q.PrintDone(env, d)
 		if len(d.Missing) > 0 {
-			return cli.ExitWith(cli.ExitFailed, fmt.Errorf("%q has no dead letter %s, or no longer%s",
+			return cli.ExitWith(cli.ExitFailed, fmt.Errorf("%q has no dead letter %s (it may already have been requeued or deleted)%s",
 				f.Queue, strings.Join(d.Missing, ", "), i.deadLetterHints(ctx, d.Missing)))
 		}
 		return nil
@@ -149,17 +116,6 @@ type pauseCommand struct {
 	Queue string `arg:"" help:"Name of the queue."`
 }
 
-// Help returns the long description that --help prints.
-func (pauseCommand) Help() string {
-	return `Consumers finish the tasks that they have and take no others until redlock queue resume. They notice it within 6 seconds, or 1.2 times what the program sets by WithReclaim. Programs can still publish tasks.
-
-Examples:
-
-    redlock queue pause mail
-
-The JSON document has: queue, paused, changed (false if it was paused before).`
-}
-
 // Run pauses the queue.
 func (c pauseCommand) Run(env *cli.Env, q *Command) error {
 	return q.setPaused(env, c.Queue, true, (*taskqueue.Inspector).Pause)
@@ -167,17 +123,6 @@ func (c pauseCommand) Run(env *cli.Env, q *Command) error {
 
 type resumeCommand struct {
 	Queue string `arg:"" help:"Name of the queue."`
-}
-
-// Help returns the long description that --help prints.
-func (resumeCommand) Help() string {
-	return `Ends a pause. Consumers notice it within 6 seconds, or 1.2 times what the program sets by WithReclaim.
-
-Examples:
-
-    redlock queue resume mail
-
-The JSON document has: queue, paused, changed (false if it was not paused).`
 }
 
 // Run resumes the queue.
@@ -208,11 +153,11 @@ type PauseDocument struct {
 func (d PauseDocument) String() string {
 	switch {
 	case d.Paused && d.Changed:
-		return fmt.Sprintf("%q is paused: consumers finish the tasks that they have, and take no others.\n", d.Queue)
+		return fmt.Sprintf("%q is paused: consumers finish their current tasks, and take no more.\n", d.Queue)
 	case d.Paused:
-		return fmt.Sprintf("%q was paused already.\n", d.Queue)
+		return fmt.Sprintf("%q was already paused.\n", d.Queue)
 	case d.Changed:
-		return fmt.Sprintf("%q is not paused any more.\n", d.Queue)
+		return fmt.Sprintf("%q is resumed.\n", d.Queue)
 	}
 	return fmt.Sprintf("%q was not paused.\n", d.Queue)
 }

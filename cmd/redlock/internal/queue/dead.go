@@ -11,24 +11,11 @@ import (
 )
 
 type deadCommand struct {
-	Limit  int64  `default:"20" help:"How many to list, up to 1000."`
-	Before string `placeholder:"ID" help:"List those that are older than this one, to see more."`
-	Reason string `help:"List only those with this reason."`
+	Limit  int64  `default:"20" help:"Maximum number of dead letters to list, up to 1000."`
+	Before string `placeholder:"ID" help:"List only dead letters older than this one, to get the next page."`
+	Reason string `help:"List only dead letters with this reason."`
 	cli.WatchFlag
 	Queue string `arg:"" help:"Name of the queue."`
-}
-
-// Help returns the long description that --help prints.
-func (deadCommand) Help() string {
-	return `Lists the newest dead letters first. Reasons are max_retries (it failed too often), max_deliveries (its consumers died each time), skip (the handler said that a retry is useless), decode (it cannot be read), and those that programs set themselves.
-
-Examples:
-
-    redlock queue dead mail
-    redlock queue dead --reason decode --limit 100 mail
-    redlock queue dead --json mail | jq -r '.dead[].error' | sort | uniq -c
-
-The JSON document has: queue, total (how many dead letters there are, whatever their reason), dead (a list of {id, task, reason, error, retries, deliveries, dead_lettered, payload or, if that is no text, payload_base64, fields}).`
 }
 
 // Validate returns an error if the value of a flag is out of range.
@@ -104,7 +91,7 @@ func (d DeadDocument) String() string {
 	case d.Total == 0:
 		return text + "\n"
 	case len(d.Dead) == 0:
-		return text + " None of them fits the flags.\n"
+		return text + " None matches --reason and --before.\n"
 	case len(d.Dead) < int(d.Total):
 		text += fmt.Sprintf(" Listed: %d, the newest first.", len(d.Dead))
 	}

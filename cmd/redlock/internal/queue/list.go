@@ -12,29 +12,16 @@ import (
 )
 
 type listCommand struct {
-	Limit int64 `default:"10" help:"How many tasks of each state to list, up to 1000."`
+	Limit int64 `default:"10" help:"Maximum number of tasks to list per state, up to 1000."`
 	cli.WatchFlag
 	Queue string `arg:"" optional:"" help:"Name of the queue. Without it, all queues are listed."`
-}
-
-// Help returns the long description that --help prints.
-func (listCommand) Help() string {
-	return `Lists all queues, or the tasks of one queue: those that run, wait or are delayed, the oldest or next due first. A running task was delivered to a consumer, which works on it or will at once. Every third of its visibility timeout (30s by default) the consumer says that it still does: SEEN is how long ago.
-
-Examples:
-
-    redlock queue list
-    redlock queue list --limit 100 mail
-    redlock queue list --json mail | jq -r '.tasks[] | select(.state == "running") | .consumer'
-
-The JSON document of all queues has: queues, a list of {queue, paused, waiting, in_turn, running, delayed, dead, oldest, next_due}. That of one queue has the same fields and tasks, a list of {id, state, group, consumer, deliveries, idle_ms, retries, added, due, payload or, if that is no text, payload_base64, fields, cancelled}, where state is running, waiting or delayed. cancelled is true for a task that was canceled and whose handler has not returned yet; its payload is gone.`
 }
 
 // Validate returns an error if the value of a flag is out of range.
 func (c listCommand) Validate() error { return checkLimit(c.Limit) }
 
 func checkLimit(limit int64) error {
-	return cli.ErrorIf(limit < 1 || limit > taskqueue.MaxCount, "--limit %d is not from 1 to %d", limit, taskqueue.MaxCount)
+	return cli.ErrorIf(limit < 1 || limit > taskqueue.MaxCount, "--limit %d must be between 1 and %d", limit, taskqueue.MaxCount)
 }
 
 // Run lists the queues, or the tasks of one.
@@ -245,7 +232,7 @@ func (d TasksDocument) String() string {
 	if len(d.Tasks) == 0 {
 		return text
 	}
-	t := cli.Table{{"STATE", "TASK", "WHEN", "RETRIES", "CONSUMER", "SEEN", "KIND", "PAYLOAD"}}
+	t := cli.Table{{"STATE", "TASK", "WHEN", "RETRIES", "CONSUMER", "LAST SEEN", "KIND", "PAYLOAD"}}
 	for _, task := range d.Tasks {
 		state, seen := task.State, ""
 		if task.Cancelled {

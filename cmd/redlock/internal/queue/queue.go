@@ -16,34 +16,21 @@ import (
 
 // Command is redlock queue. It holds the subcommands and the flags that they share.
 type Command struct {
-	Config kong.ConfigFlag `env:"REDLOCK_CONFIG" placeholder:"FILE" help:"JSON file with settings, such as that of redlock serve."`
-	Data   string          `env:"REDLOCK_DATA" placeholder:"URL" help:"The data server, as for redlock serve: redis://, rediss://, unix://, redis+sentinel:// or redis+cluster://, or host:port. Set passwords through REDLOCK_DATA: other users can see command lines."`
-	Prefix string          `default:"tq:" help:"How the keys of the queues begin, if your programs set it by WithPrefix."`
+	Config kong.ConfigFlag `env:"REDLOCK_CONFIG" placeholder:"FILE" help:"JSON settings file, which can be shared with redlock serve."`
+	Data   string          `env:"REDLOCK_DATA" placeholder:"URL" help:"The data server: host:port, or a redis://, rediss://, unix://, redis+sentinel:// or redis+cluster:// URL. Put a URL with a password in the environment variable."`
+	Prefix string          `default:"tq:" help:"Key prefix of the queues, as set with WithPrefix."`
 	connect.NodesTLS
 	cli.JSONFlag
 
-	List    listCommand    `cmd:"" default:"withargs" help:"List all queues, or the tasks of one."`
-	Stats   statsCommand   `cmd:"" help:"Show how many tasks wait, run, are delayed or dead, and who works on them."`
+	List    listCommand    `cmd:"" default:"withargs" help:"List all queues, or the tasks of one queue."`
+	Stats   statsCommand   `cmd:"" help:"Show a queue's task counts and consumers."`
 	Show    showCommand    `cmd:"" help:"Show one task or dead letter in full."`
-	Dead    deadCommand    `cmd:"" help:"List dead letters: tasks that are not retried any more."`
-	Requeue requeueCommand `cmd:"" help:"Turn dead letters back into tasks."`
-	Purge   purgeCommand   `cmd:"" help:"Delete dead letters."`
-	Cancel  cancelCommand  `cmd:"" help:"Cancel a task that waits, runs or is delayed."`
-	Pause   pauseCommand   `cmd:"" help:"Let consumers take no more tasks."`
-	Resume  resumeCommand  `cmd:"" help:"Let consumers take tasks again."`
-}
-
-// Help returns the long description that --help prints.
-func (Command) Help() string {
-	return `Looks into the queues of package taskqueue, and handles their dead letters. Without a command, it lists all queues.
-
-Examples:
-
-    export REDLOCK_DATA=10.0.0.9:6379
-    redlock queue
-    redlock queue stats --watch mail
-    redlock queue dead mail
-    redlock queue requeue mail --all`
+	Dead    deadCommand    `cmd:"" help:"List a queue's dead letters."`
+	Requeue requeueCommand `cmd:"" help:"Move dead letters back into the queue."`
+	Purge   purgeCommand   `cmd:"" help:"Delete dead letters permanently."`
+	Cancel  cancelCommand  `cmd:"" help:"Cancel a waiting, delayed or running task."`
+	Pause   pauseCommand   `cmd:"" help:"Pause a queue."`
+	Resume  resumeCommand  `cmd:"" help:"Resume a paused queue."`
 }
 
 // A queueServer is the data server with the queues.
@@ -55,7 +42,7 @@ type queueServer struct {
 // withServer connects to the data server and calls f. It adds the server's address to errors that come from the server.
 func (q *Command) withServer(f func(queueServer) error) error {
 	if q.Data == "" {
-		return cli.UsageError(errors.New("no data server: name it with --data or REDLOCK_DATA"))
+		return cli.UsageError(errors.New("no data server: set --data or REDLOCK_DATA to the Redis server that stores the queues"))
 	}
 	node, err := connect.OpenData(q.Data, 1, q.NodesTLS)
 	if err != nil {
@@ -69,7 +56,7 @@ func (q *Command) withServer(f func(queueServer) error) error {
 	case err == nil, known, config:
 		return err
 	case strings.Contains(err.Error(), "NOAUTH"):
-		return fmt.Errorf("data server %s wants a password: write %s in REDLOCK_DATA (%w)", node.Address, cli.URLExample, err)
+		return fmt.Errorf("data server %s requires a password: put %s in REDLOCK_DATA (%w)", node.Address, cli.URLExample, err)
 	}
 	return fmt.Errorf("data server %s: %w", node.Address, err)
 }
@@ -108,7 +95,7 @@ func (s queueServer) unknownQueueError(ctx context.Context, queue string) error 
 	names, err := taskqueue.Queues(ctx, s.Client, taskqueue.WithPrefix(s.prefix))
 	switch {
 	case err != nil:
-		return fmt.Errorf("unknown queue %q at %s; which ones there are cannot be found out: %w", queue, s.Address, err)
+		return fmt.Errorf("unknown queue %q at %s; the existing queues cannot be listed: %w", queue, s.Address, err)
 	case len(names) == 0:
 		return fmt.Errorf("unknown queue %q: %s", queue, s.noQueuesText())
 	}

@@ -17,20 +17,6 @@ type showCommand struct {
 	ID    string `arg:"" name:"id" help:"ID of the task, as your program sees it in Task.ID, or of the dead letter."`
 }
 
-// Help returns the long description that --help prints.
-func (showCommand) Help() string {
-	return `Finds a task by the ID that your programs log, wherever it is: waiting, running, delayed or dead. A task that is done is deleted, so it is not found.
-
-Exit code: 1 if there is no task and no dead letter with the ID.
-
-Examples:
-
-    redlock queue show mail 1797718661874-1
-    redlock queue show --json mail 1797718661874-1 | jq -r '.dead[0].payload'
-
-The JSON document has: queue, tasks and dead, with the fields that redlock queue list and redlock queue dead have.`
-}
-
 // Run prints the tasks and dead letters that have the ID.
 func (c showCommand) Run(env *cli.Env, q *Command) error {
 	return q.inspect(env.Ctx, c.Queue, func(i inspectedQueue) error {
@@ -39,7 +25,7 @@ func (c showCommand) Run(env *cli.Env, q *Command) error {
 			return err
 		}
 		if len(tasks)+len(letters) == 0 {
-			return cli.ExitWith(cli.ExitFailed, fmt.Errorf("queue %q has no task or dead letter %q: a task that is done is deleted", c.Queue, c.ID))
+			return cli.ExitWith(cli.ExitFailed, fmt.Errorf("queue %q has no task or dead letter %q: completed tasks are deleted", c.Queue, c.ID))
 		}
 		d := FoundDocument{Queue: c.Queue, Tasks: []taskDocument{}, Dead: []letterDocument{}, now: i.now(env.Ctx)}
 		for _, t := range tasks {
@@ -70,7 +56,7 @@ func (d FoundDocument) String() string {
 			rows = append(rows, []string{"consumer", cli.Printable(t.Consumer) + ", seen " + roughDuration(time.Duration(*t.Idle)) + " ago"},
 				[]string{"deliveries", strconv.Itoa(t.Deliveries)})
 		}
-		rows = append(rows, []string{"came", formatTime(d.now, t.Added)}, []string{"due", formatTime(d.now, t.Due)})
+		rows = append(rows, []string{"added", formatTime(d.now, t.Added)}, []string{"due", formatTime(d.now, t.Due)})
 		found = append(found, t.describe(d.now, rows))
 	}
 	for _, l := range d.Dead {

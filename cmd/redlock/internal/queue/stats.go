@@ -14,19 +14,6 @@ type statsCommand struct {
 	Queue string `arg:"" help:"Name of the queue."`
 }
 
-// Help returns the long description that --help prints.
-func (statsCommand) Help() string {
-	return `Shows how many tasks wait, run and are delayed, how many dead letters there are, and the consumers with the number of tasks that each has. SEEN is how long ago the server last heard of a consumer; one without tasks may be silent for a while.
-
-Examples:
-
-    redlock queue stats mail
-    redlock queue stats --watch mail
-    redlock queue stats --json mail | jq .waiting
-
-The JSON document has: queue, paused, waiting (left out if the server does not know it), in_turn (how many of the waiting tasks wait for an earlier task with their key, left out if none), running, delayed, dead, oldest (since when the oldest unfinished task has been due; retries do not reset it), next_due (when the first delayed task is due), groups (a list of {group, waiting, running, consumers, a list of {consumer, running, idle_ms}}).`
-}
-
 // Run prints the statistics of the queue.
 func (c statsCommand) Run(env *cli.Env, q *Command) error {
 	return q.inspect(env.Ctx, c.Queue, func(i inspectedQueue) error { return q.PrintOrWatch(env, c.Watch, cli.WatchInterval, i.stats) })
@@ -88,7 +75,7 @@ func (d StatsDocument) String() string {
 	if !d.NextDue.IsZero() {
 		text += "The first delayed task is " + due(d.now, d.NextDue) + ".\n"
 	}
-	t := cli.Table{{"GROUP", "WAITING", "RUNNING", "CONSUMER", "SEEN"}}
+	t := cli.Table{{"GROUP", "WAITING", "RUNNING", "CONSUMER", "LAST SEEN"}}
 	for _, g := range d.Groups {
 		t = append(t, []string{cli.Printable(g.Group), orUnknown(g.Waiting), strconv.FormatInt(g.Running, 10), cli.Plural(len(g.Consumers), "consumer")})
 		for _, c := range g.Consumers {

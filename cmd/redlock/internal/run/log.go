@@ -67,7 +67,7 @@ func (l *runLog) lost(err error, action string) {
 }
 
 func (l *runLog) unreleased(err error) {
-	text := "the lock may remain until its TTL ends: " + cli.Explain(err)
+	text := "the lock could not be released, and may remain until it expires: " + cli.Explain(err)
 	l.write(text, Message{Event: "unreleased", Error: cli.Explain(err)})
 }
 
@@ -78,7 +78,7 @@ func (l *runLog) Unkillable(processes []int) {
 		return
 	}
 	l.waitReported = true
-	text := fmt.Sprintf("waiting for the end of process %d, which this user may not end", processes[0])
+	text := fmt.Sprintf("waiting for process %d to exit, because this user has no permission to kill it", processes[0])
 	l.write(text, Message{Event: "waiting", Error: text})
 }
 
@@ -89,7 +89,7 @@ func (l *runLog) NotSuspended() {
 
 // Stopped implements [child.Log].
 func (l *runLog) Stopped(process int) {
-	text := fmt.Sprintf("process %d of the command is stopped, and redlock keeps renewing the lock: continue or end that process", process)
+	text := fmt.Sprintf("process %d of the command is stopped, and redlock keeps renewing the lock: continue or kill that process", process)
 	l.write(text, Message{Event: "stopped", Error: text})
 }
 

@@ -25,72 +25,34 @@ const (
 type Command struct {
 	connect.NodesFlag
 	connect.GuardFlag
-	TTL       time.Duration `name:"ttl" default:"10s" placeholder:"10s" help:"How long the lock lasts without renewal: others wait that long if this machine dies."`
-	Wait      time.Duration `placeholder:"0s" help:"How long to wait for the lock. 0s means a single attempt."`
-	Also      []string      `sep:"none" placeholder:"NAME" help:"Another lock that the command needs. May be repeated."`
-	Permits   *int          `placeholder:"N" help:"Let up to N commands run at once. Use the same number everywhere."`
-	Shared    bool          `help:"Run as a reader: together with other commands that have --shared, but never with one that has not."`
-	MinHold   time.Duration `placeholder:"0s" help:"Keep the lock for at least this long, even if the command ends earlier."`
-	MaxTTL    time.Duration `name:"max-ttl" default:"30s" help:"The maximum for --ttl and --min-hold, the same for all clients of these nodes."`
-	EvenNodes bool          `help:"Allow an even number of nodes, which tolerates no more failures than one node fewer."`
-	OnLost    string        `enum:"kill,warn" default:"kill" help:"What to do if the lock is lost: kill the command, or warn and let it continue."`
-	KillAfter time.Duration `default:"10s" help:"How long to wait after SIGTERM before SIGKILL."`
+	TTL       time.Duration `name:"ttl" default:"10s" help:"How long the lock lasts without renewal, and so how long others wait if this machine crashes."`
+	Wait      time.Duration `help:"How long to wait for the lock. 0s means do not wait."`
+	Also      []string      `sep:"none" placeholder:"NAME" help:"Another lock to hold as well. Can be repeated."`
+	Permits   *int          `placeholder:"N" help:"Semaphore: let up to N commands run at once. Use the same N everywhere."`
+	Shared    bool          `help:"Read lock: run together with other --shared commands, but never with an exclusive one."`
+	MinHold   time.Duration `help:"Hold the lock for at least this long, even if the command exits earlier."`
+	MaxTTL    time.Duration `name:"max-ttl" default:"30s" help:"Upper limit for --ttl and --min-hold, the same for all clients."`
+	EvenNodes bool          `help:"Allow an even number of nodes."`
+	OnLost    string        `enum:"kill,warn" default:"kill" placeholder:"ACTION" help:"What to do if the lock is lost: kill the command, or warn and let it continue."`
+	KillAfter time.Duration `default:"10s" help:"Time between SIGTERM and SIGKILL."`
 
-	SkipHeld        bool `help:"If somebody else has the lock, exit with 0 and print nothing."`
-	ExitUnavailable int  `default:"75" help:"The exit code if too few nodes answer or vote, so that nobody can get the lock."`
+	SkipHeld        bool `help:"Exit silently with 0 if another client holds the lock."`
+	ExitUnavailable int  `default:"75" placeholder:"CODE" help:"Exit code if too many nodes are down or in quarantine."`
 	cli.JSONFlag
 	Name    string   `arg:"" help:"Name of the lock."`
-	Command []string `arg:"" help:"The command and its arguments, after --."`
-}
-
-// Help returns the long description that --help prints.
-func (Command) Help() string {
-	return `Finds the command, acquires the lock, runs the command, renews the lock while the command runs, and releases it when the command has ended. The time to connect to the nodes does not count towards --wait: up to 5 s for name lookup, TCP and TLS, or dial_timeout in the URL, and then up to a second for their replies. The command inherits standard input, output and error, and finds the name of the lock in REDLOCK_NAME. A script without #! is run by /bin/sh.
-
-The command also inherits the environment, so REDLOCK_NODES and REDLOCK_DATA give it the passwords of the Redis servers, if they are set there. For a command that must not know them, or prints its environment, remove them: redlock run NAME -- env -u REDLOCK_NODES -u REDLOCK_DATA COMMAND.
-
-redlock forwards signals: INT, TERM, HUP and QUIT to the command and everything that it started, and USR1, USR2, WINCH and CONT to the command only. Signals that were ignored when redlock started, such as HUP under nohup, stay ignored, also by the command. Background processes that outlive the command are no longer protected by the lock, and go on, unless redlock was asked to end or a signal has ended the command: then redlock asks them to end, kills them after --kill-after, and only then releases the lock.
-
-If the lock is lost, because too few nodes renewed it in time or somebody released it by force, --on-lost=kill sends SIGTERM to the command and everything that it started, and after --kill-after SIGKILL to those that still run. Others may have the lock by then.
-
-At a terminal, the command stays in the process group of redlock, so pipelines, pagers, password prompts, fg and bg work as usual. Ctrl-Z suspends both, as does using the terminal from the background. A suspended redlock does not renew the lock: continue it before the lock expires, or --on-lost=kill kills the command with SIGKILL. If a process of the command is stopped while redlock runs, redlock keeps renewing the lock and says so.
-
-On Linux, a process called lock-watcher is the parent of the command. It kills the command and everything that it started if redlock itself is killed with SIGKILL, or, with --on-lost=kill, is still stopped just before the lock expires. On other systems the command continues without the lock after SIGKILL or SIGSTOP to redlock. redlock cannot end processes that it has no right to: if you are not root, write "sudo redlock run NAME -- COMMAND" rather than "redlock run NAME -- sudo COMMAND".
-
-With --also, the command runs once redlock has all the locks. It waits for them in the byte order of their names, so that commands that need the same ones never wait for each other in a circle, and may hold some while it waits for the next. The loss of one counts as the loss of all.
-
-With --permits N, up to N commands have the lock at once. Each finds its number, from 0 to N-1, in REDLOCK_SLOT; no other command that runs has the same one.
-
-With --shared, the command runs as a reader: any number of readers run at once, but never together with a command without --shared. A writer that waits goes before readers that start later.
-
-Exit code: that of the command, or 128+n if signal n ended it. 75 if the lock was not acquired, unless --skip-held or --exit-unavailable changes that, 76 if it was lost with --on-lost=kill, 126 if the command cannot be executed, 127 if it or its interpreter does not exist, 2 if the arguments are invalid.
-
-Examples:
-
-    export REDLOCK_NODES=redis://10.0.0.1,redis://10.0.0.2,redis://10.0.0.3
-    redlock run nightly-report -- ./report.sh --full
-    redlock run --wait 1m deploy -- make deploy
-    redlock run --wait 1m --also account:2 account:1 -- ./transfer.sh
-    redlock run --wait 1h --permits 3 reports -- sh -c './report.sh --account "$REDLOCK_SLOT"'
-    redlock run --wait 1m --shared dataset -- ./export.sh
-    redlock run --min-hold 20s poll -- curl -fsS https://example.com/poll
-    redlock run --skip-held --exit-unavailable 69 backup -- ./backup.sh
-
-With --json, redlock's own messages are one JSON document per line on standard error: {"event", "name", ...}, where event is acquired (with votes, validity_ms, waited_ms, and slot with --permits), lost (error, action: kill or warn), unreleased (error: the lock may remain until its TTL ends), waiting (error: for a process that this user may not end), stopped (error: names a stopped process of the command), suspended (validity_ms: the time until the command is killed), not_suspended (the command was continued, because no shell could do that), and finally exited (exit), not_acquired (reason, error, exit) or failed (error, exit), where exit is the exit code. The reason is held (somebody else has the lock), contended (several tried at once, and nobody got it), unavailable (too few nodes answered) or quarantine (too few nodes vote, since they are new or may have forgotten locks). For invalid arguments it is {"error", "exit"}, without an event.
-
-On Windows, Ctrl-C is the only signal, and the console sends it to the command directly. There is no SIGTERM: --on-lost=kill ends the command at once, without --kill-after, but not the processes that it started. If redlock itself is killed, the command continues without the lock.`
+	Command []string `arg:"" help:"The command and its arguments."`
 }
 
 // Validate returns an error for each flag whose value is out of range.
 func (c Command) Validate() error {
 	return errors.Join(
-		cli.ErrorIf(c.TTL > c.MaxTTL, "--ttl %v is over --max-ttl %v", c.TTL, c.MaxTTL),
-		cli.ErrorIf(c.MinHold > c.MaxTTL, "--min-hold %v is over --max-ttl %v", c.MinHold, c.MaxTTL),
-		cli.ErrorIf(c.Wait < 0, "--wait %v is negative", c.Wait),
-		cli.ErrorIf(c.MinHold < 0, "--min-hold %v is negative", c.MinHold),
-		cli.ErrorIf(c.KillAfter < 0, "--kill-after %v is negative", c.KillAfter),
-		cli.ErrorIf(c.ExitUnavailable < 1 || c.ExitUnavailable > 255, "--exit-unavailable %d is not from 1 to 255", c.ExitUnavailable),
-		cli.ErrorIf(len(c.Also) > 0 && c.Permits != nil, "--also and --permits exclude each other"),
+		cli.ErrorIf(c.TTL > c.MaxTTL, "--ttl %v exceeds --max-ttl %v: use a shorter TTL, since the lock is renewed while the command runs", c.TTL, c.MaxTTL),
+		cli.ErrorIf(c.MinHold > c.MaxTTL, "--min-hold %v exceeds --max-ttl %v", c.MinHold, c.MaxTTL),
+		cli.ErrorIf(c.Wait < 0, "--wait %v must not be negative", c.Wait),
+		cli.ErrorIf(c.MinHold < 0, "--min-hold %v must not be negative", c.MinHold),
+		cli.ErrorIf(c.KillAfter < 0, "--kill-after %v must not be negative", c.KillAfter),
+		cli.ErrorIf(c.ExitUnavailable < 1 || c.ExitUnavailable > 255, "--exit-unavailable %d must be between 1 and 255", c.ExitUnavailable),
+		cli.ErrorIf(len(c.Also) > 0 && c.Permits != nil, "--also cannot be combined with --permits"),
 		cli.ErrorIf(c.Shared && (len(c.Also) > 0 || c.Permits != nil), "--shared cannot be combined with --also or --permits"),
 		connect.CheckPermits(c.Permits))
 }
@@ -156,7 +118,7 @@ func (c Command) checkNodes() error {
 	}
 	if n := len(urls); n%2 == 0 && !c.EvenNodes {
 		return cli.ExitWith(cli.ExitUsage, fmt.Errorf(
-			"%d nodes: an even number tolerates no more failures than %d would; use an odd one, or --even-nodes", n, n-1))
+			"%d nodes: an even number tolerates no more failures than %d would; use an odd number, or add --even-nodes", n, n-1))
 	}
 	return nil
 }
@@ -272,18 +234,18 @@ func (c Command) chooseExit(err error) error {
 // describeHeld says who holds the lock, and for how long.
 func describeHeld(held *redlock.HeldError) string {
 	if held.Split {
-		return fmt.Sprintf("%q is contended: nobody has a majority", held.Name)
+		return fmt.Sprintf("%q is contended: several clients tried at once, and none got a majority; try again", held.Name)
 	}
 	text := fmt.Sprintf("%q is held by %s", held.Name, cli.HolderName(held.Holder))
 	if held.Shared {
-		text = fmt.Sprintf("%q is held by readers, or reserved for a writer that waits for readers", held.Name)
+		text = fmt.Sprintf("%q is held by readers, or reserved for a waiting writer", held.Name)
 	}
 	if held.Endless {
-		return text + " without a time limit: only redlock release --force ends that; first make sure that its key is a lock, " +
-			"and no data of another program"
+		return text + ", and its key has no TTL: if the key is another program's data, use another lock name; " +
+			"otherwise delete the key on the nodes"
 	}
 	if held.RetryAfter > 0 {
-		text += fmt.Sprintf(", for up to %v more unless it is renewed", held.RetryAfter.Round(100*time.Millisecond))
+		text += fmt.Sprintf("; it expires in %v unless it is renewed", held.RetryAfter.Round(100*time.Millisecond))
 	}
 	return text
 }

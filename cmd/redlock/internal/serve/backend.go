@@ -34,8 +34,8 @@ const (
 
 // modes holds the descriptions of the modes in which serve runs its own nodes.
 var modes = map[string]string{
-	ModeServers: "its own lock nodes and data node run on this one machine",
-	ModeMemory:  "the lock nodes and the data node are in the memory of this process",
+	ModeServers: "temporary lock nodes and a data server run on this machine",
+	ModeMemory:  "the lock nodes and the data server are in the memory of this process",
 }
 
 // EmbeddedNodes is the number of lock nodes that serve starts without --nodes.
@@ -136,7 +136,7 @@ func (c Command) warnAboutNodes(nodes []*redisnode.Endpoint, dataAddress string,
 	for i, e := range nodes {
 		hasPrefix := e.Group != nil && e.Group.Tag != ""
 		if !hasPrefix && (e.Options.Addr == dataAddress || c.Nodes[i] == c.Data) {
-			log.Warn("the data node is also a lock node: keys and streams with the name of a lock conflict with it")
+			log.Warn("the data server is also a lock node: do not give a cache key or a stream the name of a lock")
 			break
 		}
 	}
@@ -177,8 +177,8 @@ func (w *quarantineWarner) warn(before time.Duration) {
 	defer w.mu.Unlock()
 	if now := time.Now(); now.Sub(w.warnedAt) > time.Minute { // at most one warning a minute, not one per node
 		w.warnedAt = now
-		w.log.Warn(fmt.Sprintf("from now on a lock node that restarts grants nothing for %v, to any client, because this gateway allows locks of %v: "+
-			"--max-ttl %v avoids that, and redlock lower-ttl undoes it",
+		w.log.Warn(fmt.Sprintf("a restarted lock node now grants no locks to any client for %v, because this gateway's --max-ttl is %v: "+
+			"to undo that, restart the gateway with --max-ttl %v and run redlock lower-ttl",
 			clock.Drift{Rate: clock.DefaultRate}.Quarantine(w.maxTTL).Round(time.Second), w.maxTTL, before))
 	}
 }
@@ -195,11 +195,11 @@ func (b *backend) check(ctx context.Context, log *slog.Logger) {
 		return f(ctx)
 	}
 	if err := within(b.locker.Ready); err != nil {
-		log.Warn("no locks yet: " + cli.Explain(err))
+		log.Warn("locks are not available yet: " + cli.Explain(err))
 	}
 	err := within(func(ctx context.Context) error { return b.Client.Ping(ctx).Err() })
 	if err != nil && !redis.HasErrorPrefix(err, "NOPERM") { // a NOPERM reply still proves that the server is reachable
-		log.Warn("no cache and no tasks yet: the data node cannot be used: " + cli.Explain(err))
+		log.Warn("the cache and tasks are not available yet, because the data server failed: " + cli.Explain(err))
 	}
 }
 

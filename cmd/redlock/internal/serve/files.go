@@ -70,10 +70,10 @@ func (f *fileSet) refresh(log *slog.Logger) {
 	}
 	f.loaded = now
 	if err := f.load(); err != nil {
-		log.Error("the files have changed, but cannot be used, so nothing has changed for clients", "files", f.what, "err", err)
+		log.Error("the changed files are invalid, so the previous ones stay in effect", "files", f.what, "err", err)
 		return
 	}
-	log.Info("the files have changed and were read anew", "files", f.what)
+	log.Info("reloaded the changed files", "files", f.what)
 }
 
 // watchFiles refreshes each set every FilesInterval until ctx is canceled.

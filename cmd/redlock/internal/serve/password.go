@@ -17,15 +17,6 @@ import (
 // PasswordCommand is redlock password.
 type PasswordCommand struct{}
 
-// Help returns the long description that --help prints.
-func (PasswordCommand) Help() string {
-	return `Reads the password from the first line of standard input, without showing it on a terminal. Prints a bcrypt hash, like htpasswd -B, which belongs into the file of serve --users, behind the user's name.
-
-Example:
-
-    echo "app $(redlock password < secret) LOCK.* CACHE.*" >> users`
-}
-
 // Run prints the hash of a password.
 func (PasswordCommand) Run(env *cli.Env) error {
 	password, err := readPassword(env)
@@ -76,9 +67,9 @@ func readLine(in io.Reader) (string, error) {
 func passwordWarning(password string) string {
 	switch {
 	case strings.TrimSpace(password) != password:
-		return "begins or ends with a blank, which is a part of it"
+		return "begins or ends with white space, which becomes part of it"
 	case !utf8.ValidString(password):
-		return "is not in UTF-8, which most clients send"
+		return "is not valid UTF-8, but most clients send UTF-8"
 	}
 	return ""
 }

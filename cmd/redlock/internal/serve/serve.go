@@ -29,53 +29,31 @@ import (
 
 // Command is redlock serve.
 type Command struct {
-	Config kong.ConfigFlag `env:"REDLOCK_CONFIG" placeholder:"FILE" help:"JSON file with these settings, for example {\"listen\": \"127.0.0.1:6380\", \"max-ttl\": \"10m\"}. Flags and the environment take precedence."`
-	Listen string          `env:"REDLOCK_LISTEN" default:"127.0.0.1:6380" help:"Address for clients."`
-	HTTP   string          `name:"http" env:"REDLOCK_HTTP" placeholder:"ADDRESS" help:"Address for /healthz, /readyz and /metrics, which need no password. Default: none."`
-	Nodes  []string        `env:"REDLOCK_NODES" placeholder:"URL" help:"The lock nodes, separated by commas: redis://, rediss:// or unix:// URLs, or host:port. A primary with replicas is one node: redis://HOST:PORT?replicas=N, redis+sentinel://HOST:PORT?master_name=NAME&replicas=N or redis+cluster://HOST:PORT?replicas=N&tag=TAG. Set passwords through REDLOCK_NODES: other users can see command lines. Default: its own nodes, for trying it out."`
-	Data   string          `env:"REDLOCK_DATA" placeholder:"URL" help:"The data node for CACHE and TASK: redis://, rediss://, unix://, redis+sentinel://host:port?master_name=NAME&addr=HOST:PORT or redis+cluster://host:port?addr=HOST:PORT. Required with --nodes. It may be the URL of a lock node: replicas and tag are ignored here."`
+	Config kong.ConfigFlag `env:"REDLOCK_CONFIG" placeholder:"FILE" help:"JSON file whose keys are flag names, such as \"max-ttl\". Flags and environment variables override it."`
+	Listen string          `env:"REDLOCK_LISTEN" default:"127.0.0.1:6380" placeholder:"ADDRESS" help:"Address for clients."`
+	HTTP   string          `name:"http" env:"REDLOCK_HTTP" placeholder:"ADDRESS" help:"Address for /healthz, /readyz and /metrics, which need no password. Off by default."`
+	Nodes  []string        `env:"REDLOCK_NODES" placeholder:"URLS" help:"The lock nodes, separated by commas, as for the other commands. Put URLs with passwords in the environment variable. Without nodes, the gateway starts temporary ones."`
+	Data   string          `env:"REDLOCK_DATA" placeholder:"URL" help:"The data server for CACHE and TASK, required with --nodes. It may be the URL of a lock node, whose options replicas and tag are then ignored."`
 	connect.NodesTLS
 	connect.GuardFlag
-	Memory    bool          `help:"For trying it out: use nodes in memory, even if redis-server is installed or REDLOCK_NODES names others."`
-	EvenNodes bool          `env:"REDLOCK_EVEN_NODES" help:"Allow an even number of nodes, which tolerates no more failures than one node fewer."`
-	MaxTTL    time.Duration `name:"max-ttl" env:"REDLOCK_MAX_TTL" default:"10m" help:"The longest TTL of any lock, the same for all gateways and programs that use these nodes."`
+	Memory    bool          `help:"Use temporary in-memory nodes, even if redis-server is installed or REDLOCK_NODES is set."`
+	EvenNodes bool          `env:"REDLOCK_EVEN_NODES" help:"Allow an even number of nodes."`
+	MaxTTL    time.Duration `name:"max-ttl" env:"REDLOCK_MAX_TTL" default:"10m" help:"The longest TTL of any lock, the same for all clients of these nodes. Recommended: 30s."`
 
-	Users       string `env:"REDLOCK_USERS" placeholder:"FILE" help:"File of users. Each line has a name, a hash (see redlock password) and the allowed commands, such as LOCK.* or *, and optionally patterns of names, such as ~jobs:*."`
-	TLSCert     string `name:"tls-cert" env:"REDLOCK_TLS_CERT" placeholder:"FILE" help:"Serve over TLS with this certificate."`
-	TLSKey      string `name:"tls-key" env:"REDLOCK_TLS_KEY" placeholder:"FILE" help:"Private key for --tls-cert."`
-	TLSClientCA string `name:"tls-client-ca" env:"REDLOCK_TLS_CLIENT_CA" placeholder:"FILE" help:"Require client certificates signed by one of these authorities."`
+	Users       string `env:"REDLOCK_USERS" placeholder:"FILE" group:"Access" help:"Users file. Each line has a name, a hash from redlock password, the allowed commands (such as LOCK.* or *), and optional name patterns (such as ~jobs:*)."`
+	TLSCert     string `name:"tls-cert" env:"REDLOCK_TLS_CERT" placeholder:"FILE" group:"Access" help:"Serve over TLS with this certificate."`
+	TLSKey      string `name:"tls-key" env:"REDLOCK_TLS_KEY" placeholder:"FILE" group:"Access" help:"Private key for --tls-cert."`
+	TLSClientCA string `name:"tls-client-ca" env:"REDLOCK_TLS_CLIENT_CA" placeholder:"FILE" group:"Access" help:"Require client certificates signed by one of these authorities."`
 
-	MaxConnections int           `env:"REDLOCK_MAX_CONNECTIONS" default:"10000" help:"Maximum number of connected clients."`
-	MaxBlocked     int           `env:"REDLOCK_MAX_BLOCKED" default:"1000" help:"Maximum number of waiting commands, of all clients together. Others get BUSY."`
-	MaxPipeline    int           `env:"REDLOCK_MAX_PIPELINE" default:"16384" help:"Maximum number of commands that a client may send before it reads a reply."`
-	MaxArgument    int           `env:"REDLOCK_MAX_ARGUMENT" default:"8388608" help:"Maximum size of an argument, in bytes."`
-	MaxReplies     int           `env:"REDLOCK_MAX_REPLIES" default:"268435456" help:"Maximum memory for large replies that clients have not read yet, in bytes, for all together."`
-	IdleTimeout    time.Duration `env:"REDLOCK_IDLE_TIMEOUT" default:"0s" help:"Close connections that have been idle for this long. 0s means never."`
-	Drain          time.Duration `env:"REDLOCK_DRAIN" default:"10s" help:"How long to wait for clients to read their last replies after SIGTERM."`
+	MaxConnections int           `env:"REDLOCK_MAX_CONNECTIONS" default:"10000" group:"Limit" help:"Maximum number of connected clients."`
+	MaxBlocked     int           `env:"REDLOCK_MAX_BLOCKED" default:"1000" group:"Limit" help:"Maximum number of blocked commands of all clients. Further ones get BUSY."`
+	MaxPipeline    int           `env:"REDLOCK_MAX_PIPELINE" default:"16384" group:"Limit" help:"Maximum number of commands that a client may send before it reads a reply."`
+	MaxArgument    int           `env:"REDLOCK_MAX_ARGUMENT" default:"8388608" placeholder:"BYTES" group:"Limit" help:"Maximum size of an argument."`
+	MaxReplies     int           `env:"REDLOCK_MAX_REPLIES" default:"268435456" placeholder:"BYTES" group:"Limit" help:"Maximum memory for large unread replies of all clients."`
+	IdleTimeout    time.Duration `env:"REDLOCK_IDLE_TIMEOUT" default:"0s" group:"Limit" help:"Close connections that have been idle for this long. 0s means never."`
+	Drain          time.Duration `env:"REDLOCK_DRAIN" default:"10s" group:"Limit" help:"How long to wait at shutdown for clients to read their last replies."`
 	LogLevel       slog.Level    `env:"REDLOCK_LOG_LEVEL" default:"info" help:"Minimum level of log messages: debug, info, warn or error."`
 	cli.JSONFlag
-}
-
-// Help returns the long description that --help prints.
-func (Command) Help() string {
-	return `Serves locks, a cache without stampedes and a task queue to every Redis client in any language: LOCK.ACQUIRE, LOCK.EXTEND, LOCK.RELEASE, LOCK.STATUS, LOCK.TOKEN; CACHE.LOCK, CACHE.SET, CACHE.GET, CACHE.DEL; TASK.PUBLISH, TASK.CONSUME, TASK.ACK, TASK.RETRY and their fenced forms. COMMAND DOCS lists them all.
-
-Without --nodes, it is only for trying it out: it starts its own redis-server processes on free ports, or nodes in memory if redis-server is not on the PATH, and all data is lost when it ends. Other users of the machine can reach those servers without a password. As another gateway would grant the same locks, it then serves only this machine, unless you add --memory.
-
-A lock belongs to the owner that the client names. It survives the client's connection and the gateway, can be used through any gateway on the same nodes, and ends with its TTL.
-
-An address that other machines can reach requires --users or --tls-client-ca. SIGTERM, SIGINT and SIGHUP shut it down gracefully, a second signal at once. Under nohup it ignores SIGHUP, and outlives the terminal. It reads --users, --tls-cert, --tls-key and --tls-client-ca anew within seconds after they have changed, without a signal. Clients stay connected, but for those whose user is gone or has another password. If the new files cannot be used, it says so in the log, and the old users and certificates stay. --nodes-cert and --nodes-key are read for each connection to a node, and --nodes-ca only at the start.
-
-Exit code: 0 after a signal, 2 if the settings are invalid, 1 after another failure.
-
-Examples:
-
-    redlock serve
-    redlock serve --nodes 10.0.0.1:6379,10.0.0.2:6379,10.0.0.3:6379 --data redis://10.0.0.9
-    echo "app $(redlock password < secret) LOCK.* CACHE.*" >> users
-    redlock serve --nodes 10.0.0.1:6379,10.0.0.2:6379,10.0.0.3:6379 --data redis://10.0.0.9 --listen :6380 --users users --tls-cert cert.pem --tls-key key.pem
-
-With --json, it writes one JSON document per line to standard output: {"event": "ready", "listen", "http", "mode", "nodes", "data", "max_ttl_ms", "quarantine_ms"} and at the end {"event": "stopped"}. The log on standard error is then JSON too.`
 }
 
 // dropInheritedNodes makes --memory on the command line override nodes from the environment or the settings file: a user who
@@ -94,23 +72,23 @@ func (c *Command) Validate(parsed *kong.Context) error {
 	local, badAddress := isLocal(c.Listen)
 	_, _, noAddress := net.SplitHostPort(c.HTTP)
 	return errors.Join(
-		cli.ErrorIf(len(c.Nodes) > 0 && c.Data == "", "--nodes without --data: add the data node for CACHE and TASK; "+
-			"or, if you only want to try it out, without the nodes from %s, add --memory", connect.FlagOrigin(parsed, "nodes")),
-		cli.ErrorIf(len(c.Nodes) == 0 && c.Data != "", "--data without --nodes: add the lock nodes"),
+		cli.ErrorIf(len(c.Nodes) > 0 && c.Data == "", "--data is missing: set it to the server for CACHE and TASK, "+
+			"or add --memory to try the gateway without the nodes from %s", connect.FlagOrigin(parsed, "nodes")),
+		cli.ErrorIf(len(c.Nodes) == 0 && c.Data != "", "--nodes is missing: --data also needs the lock nodes"),
 		cli.ErrorIf(len(c.Nodes) > 0 && len(c.Nodes)%2 == 0 && !c.EvenNodes,
-			"--nodes lists %d nodes: an even number survives no more failures than %d would; use an odd one, or add --even-nodes", len(c.Nodes), len(c.Nodes)-1),
+			"--nodes lists %d nodes: an even number tolerates no more failures than %d would; use an odd number, or add --even-nodes", len(c.Nodes), len(c.Nodes)-1),
 		c.Check(append(slices.Clone(c.Nodes), c.Data)...),
 		cli.ErrorIf(len(c.Nodes) > 0 && c.Memory, "--memory with --nodes: use only one of them"),
-		cli.ErrorIf((c.TLSCert == "") != (c.TLSKey == ""), "--tls-cert and --tls-key need each other"),
+		cli.ErrorIf((c.TLSCert == "") != (c.TLSKey == ""), "--tls-cert and --tls-key must be used together"),
 		cli.ErrorIf(c.TLSClientCA != "" && c.TLSCert == "", "--tls-client-ca needs --tls-cert and --tls-key"),
-		cli.ErrorIf(c.Drain < 0, "--drain %v is negative", c.Drain),
-		cli.ErrorIf(c.MaxBlocked < 1 || c.MaxBlocked > maxBlocked, "--max-blocked %d is not from 1 to %d", c.MaxBlocked, maxBlocked),
+		cli.ErrorIf(c.Drain < 0, "--drain %v must not be negative", c.Drain),
+		cli.ErrorIf(c.MaxBlocked < 1 || c.MaxBlocked > maxBlocked, "--max-blocked %d must be between 1 and %d", c.MaxBlocked, maxBlocked),
 		cli.ErrorIf(c.HTTP != "" && noAddress != nil, "--http %q is not host:port", c.HTTP),
 		badAddress,
 		cli.ErrorIf(badAddress == nil && !local && c.Users == "" && c.TLSClientCA == "",
 			"--listen %s can be reached from other machines: it needs --users or --tls-client-ca", c.Listen),
 		cli.ErrorIf(badAddress == nil && !local && len(c.Nodes) == 0 && !c.Memory, "--listen %s can be reached from other machines, but without --nodes "+
-			"the gateway has lock nodes of its own, so that a second one would grant the same locks: set --nodes and --data, or, to try it out, --memory", c.Listen))
+			"each gateway has its own temporary nodes, so two gateways would grant the same lock: set --nodes and --data, or add --memory to try it out", c.Listen))
 }
 
 // maxBlocked limits --max-blocked, because each waiting command may need a connection to the data node.
@@ -140,7 +118,7 @@ func (c Command) Run(env *cli.Env, parsed *kong.Context) (err error) {
 		return cli.StartError(ctx, err)
 	}
 	if err := s.printReady(env, connect.FlagOrigin(parsed, "nodes")); err != nil {
-		s.log.Warn("it serves, but cannot say so on standard output", "err", err)
+		s.log.Warn("the gateway is ready, but cannot write to standard output", "err", err)
 	}
 	if err := s.serve(ctx, stop); err != nil {
 		return err
@@ -221,7 +199,7 @@ func (s *server) open(ctx context.Context) error {
 	}
 	s.closers = append(s.closers, closeUnserved(s.listener))
 	if local, _ := isLocal(s.cmd.Listen); !local && s.cmd.TLSCert == "" { // error ignored: Validate has checked the address
-		s.log.Warn("clients at other machines send their passwords unencrypted: set --tls-cert and --tls-key, unless something else encrypts the connections")
+		s.log.Warn("clients on other machines send their passwords unencrypted: set --tls-cert and --tls-key, unless something else encrypts the connections")
 	}
 	return nil
 }
@@ -347,7 +325,7 @@ func (s *server) printReady(env *cli.Env, nodesOrigin string) error {
 func (r ReadyDocument) String() string {
 	var text strings.Builder
 	if r.Mode != ModeNodes {
-		fmt.Fprintf(&text, "%s\nFOR TRYING OUT ONLY: %s.\nAll data is lost when it ends. For real use, set --nodes and --data.\n%s\n",
+		fmt.Fprintf(&text, "%s\nFOR TRYING OUT ONLY: %s.\nAll data is lost when the gateway exits. In production, set --nodes and --data.\n%s\n",
 			banner, modes[r.Mode], banner)
 	}
 	fmt.Fprintf(&text, "lock nodes   %s", strings.Join(r.Nodes, ", "))
@@ -355,10 +333,10 @@ func (r ReadyDocument) String() string {
 		fmt.Fprintf(&text, ", from %s", r.nodesOrigin)
 	}
 	text.WriteString("\n")
-	fmt.Fprintf(&text, "data node    %s\n", r.Data)
-	fmt.Fprintf(&text, "longest TTL  %v", time.Duration(r.MaxTTL))
+	fmt.Fprintf(&text, "data server  %s\n", r.Data)
+	fmt.Fprintf(&text, "max TTL      %v", time.Duration(r.MaxTTL))
 	if r.Mode == ModeNodes {
-		fmt.Fprintf(&text, "; a lock node that is new, or may have forgotten locks, does not vote for %v", time.Duration(r.Quarantine))
+		fmt.Fprintf(&text, "; a new or restarted lock node is in quarantine for %v", time.Duration(r.Quarantine))
 	}
 	text.WriteString("\n")
 	if r.HTTP != "" {

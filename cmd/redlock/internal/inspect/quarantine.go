@@ -1,0 +1,48 @@
+package inspect
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// isQuarantined reports whether a node does not vote, as far as is known.
+func isQuarantined(g redlock.NodeGuard) bool {
+	return g.State != redlock.Voting && g.State != redlock.VotingUnknown
+}
+
+// quarantineOf returns how much longer a node is in quarantine. It returns nil if the node is not in quarantine, or stays in
+// quarantine until an operator lets it vote.
+func quarantineOf(g redlock.NodeGuard) *cli.Millis {
+	if !isQuarantined(g) {
+		return nil
+	}
+	return finite(g.Quarantine)
+}
+
+// staysInQuarantine reports whether a node has quarantine time left. A node without any grants the next lock that a client
+// requests.
+func staysInQuarantine(g redlock.NodeGuard) bool { return isQuarantined(g) && g.Quarantine != 0 }
+
+// describeQuarantine says for how long a node is in quarantine, and why. It returns "" if the node grants locks.
+func describeQuarantine(g redlock.NodeGuard) string {
+	if !staysInQuarantine(g) {
+		return ""
+	}
+	why := map[redlock.VotingState]string{
+		redlock.NeverVoted: "new, or restarted without its data", // nothing on the server tells the two apart
+		redlock.Restarted:  "restarted or failed over",
+		redlock.DataLost:   "flushed or replaced",
+	}[g.State]
+	if g.Quarantine < 0 {
+		return fmt.Sprintf("in quarantine until you run redlock bootstrap --force (%s)", why)
+	}
+	return fmt.Sprintf("in quarantine for another %v (%s)", wholeSeconds(cli.Millis(g.Quarantine)), why)
+}
+
+// wholeSeconds rounds a remaining time, so that nodes whose quarantines began together show the same one.
+func wholeSeconds(left cli.Millis) time.Duration {
+	return max(time.Duration(left).Round(time.Second), time.Second)
+}
