@@ -7,7 +7,7 @@
 # examples/serve/redlock.service, and the folder gateway has the files users, cert.pem and key.pem, as in docs/gateway.md:
 #
 #   sudo chown -R 65532 gateway
-#   docker run --env-file environment -v ./gateway:/gateway:ro -e REDLOCK_USERS=/gateway/users \
+#   docker run --env-file environment -e REDLOCK_MAX_TTL=30s -v ./gateway:/gateway:ro -e REDLOCK_USERS=/gateway/users \
 #     -e REDLOCK_TLS_CERT=/gateway/cert.pem -e REDLOCK_TLS_KEY=/gateway/key.pem -p 6380:6380 redlock
 #
 # Mount the folder, not each file: the gateway follows its files, but a container does not see that a mounted file was

@@ -56,6 +56,6 @@ func TestBenchEndsEarly(t *testing.T) {
 	p := f.start(t, "bench", "--for", "1m", "--ttl", "20s", "--callers", "8")
 	f.awaitLocks(t)
 	p.signal(syscall.SIGINT)
-	p.ends(0, "Ended early.")
+	p.ends(0, "Stopped early.")
 	f.checkOnly(t, "mine")
 }

@@ -43,7 +43,7 @@ func TestBootstrapOpensANewFleet(t *testing.T) {
 	// Commands that only read must not register the node as a fleet of one.
 	_, _, _ = start(t, environ, "status", "--nodes", servers[0].Addr(), "job").end()
 	_, _, _ = start(t, environ, "doctor", "--nodes", servers[0].Addr(), "--for", "100ms").end()
-	const advice = "if nobody holds a lock, open them with: redlock bootstrap"
+	const advice = "wait, or run `redlock bootstrap` if no client holds a lock"
 	for _, args := range [][]string{
 		{"run", "job", "--", "true"},
 		{"run", "--wait", "200ms", "job", "--", "true"},
@@ -53,19 +53,19 @@ func TestBootstrapOpensANewFleet(t *testing.T) {
 	} {
 		_, stderr, code := start(t, environ, args...).end()
 		text := strings.HasPrefix(stderr, "{") && slices.ContainsFunc(strings.Split(strings.TrimSpace(stderr), "\n"), func(line string) bool { return !json.Valid([]byte(line)) })
-		if code != cli.ExitNotAcquired || !strings.Contains(stderr, advice) || !strings.Contains(stderr, "will vote in ") || text || slices.Contains(args, "--json") != strings.HasPrefix(stderr, "{") {
+		if code != cli.ExitNotAcquired || !strings.Contains(stderr, advice) || !strings.Contains(stderr, "in quarantine for another ") || text || slices.Contains(args, "--json") != strings.HasPrefix(stderr, "{") {
 			t.Errorf("%q: exit code %d, %s", args, code, stderr)
 		}
 	}
-	start(t, environ, "release", "--force", "job").ends(0, "was free already")
+	start(t, environ, "release", "--force", "job").ends(0, "may still be held")
 	stdout, _, code := start(t, environ, "status", "job").end()
-	if code != 0 || strings.Count(stdout, "is in quarantine (never-voted) and grants nothing for ") != 3 {
+	if code != cli.ExitNotAcquired || !strings.Contains(stdout, "(new, or restarted without its data)") {
 		t.Errorf("status: exit code %d\n%s", code, stdout)
 	}
-	if d := decoded[inspect.StatusDocument](start(t, environ, "status", "--json", "job"), 0); d.Nodes[0].Guard != "never-voted" || d.Nodes[0].Quarantine == nil {
+	if d := decoded[inspect.StatusDocument](start(t, environ, "status", "--json", "job"), cli.ExitNotAcquired); d.Nodes[0].Guard != "never-voted" || d.Nodes[0].Quarantine == nil {
 		t.Errorf("status --json: %+v", d)
 	}
-	start(t, environ, "bootstrap").ends(0, "All nodes vote.\n")
+	start(t, environ, "bootstrap").ends(0, "All nodes are ready to grant locks.\n")
 	start(t, environ, "run", "--ttl", "20s", "job", "--", "true").ends(0)
 }
 
@@ -77,13 +77,13 @@ func TestBootstrapRefuses(t *testing.T) {
 		start(t, environ, append([]string{"bootstrap"}, args...)...).ends(want, says)
 	}
 	bootstrap(0, `"guard": "voting"`, "--json")
-	bootstrap(0, "All nodes vote.")
+	bootstrap(0, "All nodes are ready to grant locks.")
 	bootstrap(cli.ExitUsage, "one of 3 nodes", "--nodes", servers[0].Addr())
 	check(t, servers[0].Kill())
 	bootstrap(cli.ExitFailed, "node "+servers[0].Addr())
 	check(t, servers[0].Restart(t.Context()))
 	bootstrap(cli.ExitFailed, "add --force") // it has no persistence, so it has forgotten that it was open
-	bootstrap(0, "All nodes vote.", "--force")
+	bootstrap(0, "All nodes are ready to grant locks.", "--force")
 }
 
 // A compose file starts servers and bootstrap at the same moment.
@@ -98,7 +98,7 @@ func TestBootstrapWaitsForServersThatStart(t *testing.T) {
 	line := waiting.line(waiting.stderr)
 	waiting.signal(syscall.SIGKILL)
 	waiting.end()
-	if !strings.Contains(line, "waiting for up to 1m0s") ||
+	if !strings.Contains(line, "waiting up to 1m0s") ||
 		!strings.Contains(line, servers[1].Addr()) || !strings.Contains(line, servers[2].Addr()) {
 		t.Errorf("while it waits, it says %q, want both addresses", line)
 	}
@@ -111,7 +111,7 @@ func TestBootstrapWaitsForServersThatStart(t *testing.T) {
 	for _, s := range servers[1:] {
 		check(t, s.Restart(t.Context()))
 	}
-	p.ends(0, "All nodes vote.\n")
+	p.ends(0, "All nodes are ready to grant locks.\n")
 }
 
 // composeBootstrap returns the arguments of bootstrap in the example's compose file.
@@ -157,5 +157,5 @@ func TestServeOnANewFleet(t *testing.T) {
 		}
 	}
 	g.signal(syscall.SIGTERM)
-	g.ends(0, "no locks yet: ")
+	g.ends(0, "locks are not available yet: ")
 }

@@ -42,7 +42,7 @@ func TestNodesThatWantACertificate(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			start(t, environ, append(args[:1:1], append(flags, args[1:]...)...)...).ends(0)
 			if stdout, stderr, code := start(t, environ, args...).end(); code == 0 ||
-				!strings.Contains(stdout+stderr, "requires a client certificate that it trusts: name its files with --nodes-cert") {
+				!strings.Contains(stdout+stderr, "requires a client certificate that it trusts: set --nodes-cert") {
 				t.Errorf("without a certificate, exit code %d\n%s%s", code, stdout, stderr)
 			}
 		})

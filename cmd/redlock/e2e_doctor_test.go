@@ -21,7 +21,7 @@ import (
 func TestDoctor(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, redisserver.WithPersistence())
-	f.start(t, "doctor", "--for", "200ms").ends(0, "Nothing is wrong. In a rolling restart wait 35s")
+	f.start(t, "doctor", "--for", "200ms").ends(0, "Nothing is wrong. In a rolling restart, wait 35s")
 	check(t, f.servers[0].Kill())
 	d := decoded[inspect.DoctorDocument](f.start(t, "doctor", "--for", "200ms", "--json"), cli.ExitFailed)
 	if d.Worst != "fault" || len(d.Nodes) != 3 || d.Nodes[0].Error == "" {
@@ -65,7 +65,7 @@ func TestProveDoctorFindsAFastClock(t *testing.T) {
 		addrs = append(addrs, quorumtest.RedisServer(t, redisserver.WithPersistence(), redisserver.Opened(), redisserver.WithEnv(clockshim.Env(library, c.Path())...)).Addr())
 	}
 	stdout, stderr, code := called(t, "doctor", "--nodes", strings.Join(addrs, ","))
-	if code != cli.ExitFailed || !strings.Contains(stdout, "FAULT  "+addrs[1]+": its clock runs +") || !strings.Contains(stdout, "1 fault, 0 warnings") {
+	if code != cli.ExitFailed || !strings.Contains(stdout, "FAULT  "+addrs[1]+": clock drift is +") || !strings.Contains(stdout, "1 fault, 0 warnings") {
 		t.Errorf("exit code %d\n%s%s", code, stdout, stderr)
 	}
 	t.Log(stdout)
@@ -78,7 +78,7 @@ func TestDoctorOfARestartedNode(t *testing.T) {
 	environ := []string{"REDLOCK_NODES=" + strings.Join(addresses(servers), ",")}
 	start(t, environ, "bootstrap", "--max-ttl", "1m").ends(0)
 	check(t, errors.Join(servers[1].Kill(), servers[1].Restart(t.Context())))
-	start(t, environ, "doctor", "--for", "100ms", "--max-ttl", "1m").ends(0, "WARNING  "+servers[1].Addr()+": it has restarted since it was opened for votes, and is in quarantine for", "wait 1m6s between two nodes")
+	start(t, environ, "doctor", "--for", "100ms", "--max-ttl", "1m").ends(0, "WARNING  "+servers[1].Addr()+": in quarantine for another ", "s: restarted", "wait 1m6s between two nodes")
 	start(t, environ, "bootstrap", "--max-ttl", "1m").ends(cli.ExitFailed, "add --force")
 	start(t, environ, "bootstrap", "--force", "--max-ttl", "1m").ends(0)
 }

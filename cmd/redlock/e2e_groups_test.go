@@ -72,7 +72,7 @@ func (u groupUser) usesAllCommands(data, name string) {
 	u.says("run --ttl 20s job -- true", cli.ExitNotAcquired)
 	u.says("status job", 0, name, "held")
 	u.says("list --json j*", 0, `"name": "job"`)
-	u.says("release --force job", 0, "was taken away")
+	u.says("release --force job", 0, "was released")
 	holder.end()
 	u.says("bench --for 1s --ttl 20s --callers 1 --clients 0 --json", 0, name)
 	u.says("lower-ttl", 0, "is 30s")
@@ -187,7 +187,7 @@ func TestCommandsOnAPair(t *testing.T) {
 	u.finds("", cli.ExitFailed, "fault missing-replicas")
 	u.says("run --ttl 20s other -- true", cli.ExitNotAcquired, "replicas are away")
 	u.says("list", 0, "job")
-	u.says("release --force job", 0, "was taken away")
+	u.says("release --force job", 0, "was released")
 	holder.end()
 	u.finds("--nodes "+url(replica, 1), cli.ExitFailed, "warning alone", "warning restarted", "fault quarantine")
 }

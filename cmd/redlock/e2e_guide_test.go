@@ -215,7 +215,7 @@ func play(t *testing.T, address, file string, halfway func()) {
 		if s.later {
 			continue
 		}
-		// The reply to INFO ends with a blank line.
+		// The reply to INFO ends with white space line.
 		if got := term.answer(); !known.matches(got, s.want) {
 			t.Fatalf("%s:%d: %s\n%s\nwant\n%s", file, s.line, s.command, strings.Join(got, "\n"), strings.Join(s.want, "\n"))
 		}

@@ -67,7 +67,7 @@ func TestCommandThatMayNotBeKilled(t *testing.T) {
 		"setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "sh", "-c", "echo $$; exec sleep 600")
 	pid := p.line(p.stdout)
 	p.signal(syscall.SIGKILL)
-	want := "redlock: killed, and its command goes on without the lock: this user may not end process " + pid
+	want := "redlock: redlock was killed, and its command continues without the lock: this user has no permission to kill process " + pid
 	if got := p.line(p.stderr); got != want {
 		t.Errorf("says %q, want %q", got, want)
 	}

@@ -101,7 +101,7 @@ func TestList(t *testing.T) {
 	}
 	stdout, stderr, code := f.command(t, "list")
 	if code != 0 || stderr != "" || strings.Contains(stdout, "\x1b") || !strings.Contains(stdout, `"clear\x1b[2J"`) ||
-		!strings.Contains(stdout, "Locks that are held: 3.") {
+		!strings.Contains(stdout, "Found 3 held locks.") {
 		t.Errorf("list: exit code %d\n%s%s", code, stdout, stderr)
 	}
 	for args, want := range map[string]string{
@@ -202,9 +202,9 @@ func TestKeysThatAreNoLocks(t *testing.T) {
 		left            int64 // on each server
 		code            int   // of release
 	}{
-		"a hash":     {`"a hash" is no lock: the key holds no string`, "is no lock, and was left as it is", 1, cli.ExitFailed},
-		"for ever":   {`"for ever" is no lock: the key never expires`, "is no lock, and was left as it is", 1, cli.ExitFailed},
-		"by redsync": {"it is another library's lock, or no lock at all", "was taken away from " + redsyncValue, 0, 0},
+		"a hash":     {`"a hash" is not a lock: the key is not a string`, "is not a lock, and was left unchanged", 1, cli.ExitFailed},
+		"for ever":   {`"for ever" is not a lock: the key never expires`, "is not a lock, and was left unchanged", 1, cli.ExitFailed},
+		"by redsync": {"it is another library's lock, or not a lock at all", "It was held by " + redsyncValue, 0, 0},
 	} {
 		if stdout, stderr, code := f.command(t, "status", name); code != 0 || !strings.Contains(stdout, want.status) {
 			t.Errorf("status of %s: exit code %d\n%s%s", name, code, stdout, stderr)
@@ -229,7 +229,7 @@ func TestListSaysWhatItWaitsFor(t *testing.T) {
 	check(t, f.servers[1].Pause())
 	for _, flag := range []string{"--json=false", "--json"} {
 		p := f.start(t, "list", flag)
-		want := "waiting for an answer from "
+		want := "waiting for a reply from "
 		if line := p.line(p.stderr); !strings.Contains(line, want) || !strings.Contains(line, f.servers[1].Addr()) {
 			t.Errorf("list %s says %q, want %q and %s", flag, line, want, f.servers[1].Addr())
 		}

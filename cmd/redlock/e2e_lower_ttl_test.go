@@ -51,7 +51,7 @@ func TestServeTellsOfLongerQuarantines(t *testing.T) {
 		use(g)
 		g.signal(syscall.SIGTERM)
 		_, stderr, _ := g.end()
-		return strings.Count(stderr, "grants nothing for 10m6s, to any client")
+		return strings.Count(stderr, "grants no locks to any client for 10m6s")
 	}
 	locks := func(g *gatewayProcess) {
 		clitest.Await(t, "it grants locks", func() bool { return says(g.client(t, redis.Options{}), "LOCK.ACQUIRE job one 1000") == "1" })

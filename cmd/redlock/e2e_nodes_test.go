@@ -31,7 +31,7 @@ func TestStatusAndRelease(t *testing.T) {
 		t.Errorf("the holder's extension ends with %v", err)
 	}
 	f.start(t, "status", t.Name()).ends(0, "is free: 3 of 3")
-	f.start(t, "release", "--force", t.Name()).ends(0, "was free already")
+	f.start(t, "release", "--force", t.Name()).ends(0, "was already free")
 }
 
 // A server with two addresses would count twice. A node that is down is no reason to refuse the others.

@@ -29,12 +29,12 @@ func TestRunWithPermits(t *testing.T) {
 		t.Errorf("two commands see\n%s", seen)
 	}
 	run("echo ran", "--json").ends(cli.ExitNotAcquired, `"reason":"held"`)
-	f.start(t, "status", "pool").ends(0, "SLOT", `Permits of "pool" that are held: 2.`)
+	f.start(t, "status", "pool").ends(0, "SLOT", `Held permits of "pool": 2.`)
 	if d := decoded[inspect.StatusDocument](f.start(t, "status", "--json", "pool"), 0); len(d.Permits) != 2 || d.Permits[1].Name != "pool:permit:1" {
 		t.Errorf("status --json without --permits: %+v", d)
 	}
 	f.start(t, "status", "--permits", "2", "pool").ends(0, `2 of the 2 permits of "pool" are held.`)
-	f.start(t, "status", "--permits", "1", "pool").ends(0, "Some client uses more than 1: at least 2.")
+	f.start(t, "status", "--permits", "1", "pool").ends(0, "A client uses a larger number than 1: at least 2.")
 	if d := decoded[inspect.PermitsDocument](f.start(t, "status", "--json", "--permits", "3", "pool"), 0); d.Held != 2 || len(d.Permits) != 3 || d.Permits[2].Verdict != inspect.VerdictFree {
 		t.Errorf("status --json: %+v", d)
 	}
@@ -53,13 +53,13 @@ func TestReleaseNamesTheOtherPermits(t *testing.T) {
 		_, err := f.locker.Acquire(t.Context(), "pool", redlock.WithPermits(2))
 		check(t, err)
 	}
-	f.start(t, "release", "--force", "pool").ends(0, "was taken away", "only permit 0", "redlock release --force", "pool:permit:1  the test")
-	f.start(t, "release", "--force", "pool").ends(0, "was free already", "only permit 0", "pool:permit:1  the test")
+	f.start(t, "release", "--force", "pool").ends(0, "was released", "only permit 0", "redlock release --force", "pool:permit:1  the test")
+	f.start(t, "release", "--force", "pool").ends(0, "was already free", "only permit 0", "pool:permit:1  the test")
 	d := decoded[struct{ Permits []inspect.PermitDocument }](f.start(t, "release", "--force", "--json", "pool"), 0)
 	if len(d.Permits) != 1 || d.Permits[0].Name != "pool:permit:1" {
 		t.Errorf("release --json: %+v", d)
 	}
-	f.start(t, "release", "--force", "pool:permit:1").ends(0, "was taken away")
+	f.start(t, "release", "--force", "pool:permit:1").ends(0, "was released")
 	if stdout, stderr, code := f.start(t, "release", "--force", "pool").end(); code != 0 || strings.Contains(stdout, "permit") {
 		t.Errorf("without other permits: exit code %d\n%s%s", code, stdout, stderr)
 	}

@@ -155,10 +155,10 @@ func TestQueueCommand(t *testing.T) {
 	p.wants([]string{"purge", "mail", letters[0].ID}, `1 dead letter of "mail" deleted.`)
 	for _, step := range [][2]string{
 		{"pause", "is paused: consumers finish"},
-		{"pause", "was paused already"},
+		{"pause", "was already paused"},
 		{"list", "paused"},
 		{"stats", "It is paused"},
-		{"resume", "not paused any more"},
+		{"resume", "is resumed"},
 		{"resume", "was not paused"},
 	} {
 		p.wants([]string{step[0], "mail"}, step[1])
@@ -176,7 +176,7 @@ func TestQueueCancelCommand(t *testing.T) {
 	waits := p.publish("waits", taskqueue.OneAtATime("ada"))
 	p.wants([]string{"list", "mail"}, `"mail" has 1 waiting, 1 running and 0 delayed tasks`, "running  "+runs, "waiting  "+waits)
 	p.wants([]string{"stats", "mail"}, "Waiting for an earlier task with the same key: 1.")
-	p.wants([]string{"cancel", "mail", waits}, "Task "+waits+" is cancelled.")
+	p.wants([]string{"cancel", "mail", waits}, "Task "+waits+" is canceled.")
 	if d := document[queue.CancelDocument](p, "cancel", "mail", runs); d != (queue.CancelDocument{Queue: "mail", ID: runs, Result: "interrupted"}) {
 		t.Errorf("cancel: %+v", d)
 	}
@@ -244,7 +244,7 @@ func TestQueueCommandOnAnUnknownQueue(t *testing.T) {
 	}
 	check(t, p.client.Do(t.Context(), "ACL", "SETUSER", "ops", "on", ">secret", "~*", "+@all", "-scan").Err())
 	_, said := p.says(cli.ExitFailed, "stats", "mial", "--data", "redis://ops:secret@"+p.client.Options().Addr)
-	if !strings.Contains(said, "cannot be found out") || !strings.Contains(said, "'scan'") || strings.Contains(said, "secret") {
+	if !strings.Contains(said, "cannot be listed") || !strings.Contains(said, "'scan'") || strings.Contains(said, "secret") {
 		t.Errorf("without the permission to list keys: %s", said)
 	}
 }
@@ -266,7 +266,7 @@ func TestQueueCommandOnWhatIsWrong(t *testing.T) {
 		}
 	}
 	check(t, p.client.ConfigSet(t.Context(), "requirepass", "secret").Err())
-	if _, said := p.says(cli.ExitFailed, "stats", "mail"); !strings.Contains(said, "data server "+address+" wants a password: write redis://:PASSWORD@host:port") {
+	if _, said := p.says(cli.ExitFailed, "stats", "mail"); !strings.Contains(said, "data server "+address+" requires a password: put redis://:PASSWORD@host:port") {
 		t.Errorf("without the password: %s", said)
 	}
 }

@@ -48,7 +48,7 @@ func TestRestart(t *testing.T) {
 			t.Errorf("restart says %q", line)
 		}
 		supervise(t, server)
-		if line := p.line(p.stdout); !strings.HasPrefix(line, all[i]+" votes again, after ") {
+		if line := p.line(p.stdout); !strings.HasPrefix(line, all[i]+" grants locks again after ") {
 			t.Errorf("restart says %q", line)
 		}
 		host, port, _ := strings.Cut(all[i], ":")
@@ -73,5 +73,5 @@ func TestRestart(t *testing.T) {
 	}) {
 		t.Errorf("doctor does not say that the node is in quarantine: %+v", d)
 	}
-	start(t, environ, "restart", all[0]).ends(cli.ExitFailed, "not all nodes vote")
+	start(t, environ, "restart", all[0]).ends(cli.ExitFailed, "not all nodes grant locks")
 }

@@ -33,7 +33,7 @@ func TestRunReturnsTheExitCode(t *testing.T) {
 		"failure":                  {[]string{"sh", "-c", "exit 3"}, 3, ""},
 		"killed":                   {[]string{"sh", "-c", "kill -KILL $$"}, 137, ""},
 		"a code like one of ours":  {[]string{"sh", "-c", "exit 75"}, 75, ""},
-		"not there":                {[]string{"/no/such"}, 127, "no such command"},
+		"not there":                {[]string{"/no/such"}, 127, "command not found"},
 		"found, but not a program": {[]string{bad}, 126, "cannot be executed"},
 		"it can lock as well":      {[]string{"sh", "-c", `[ -n "$REDLOCK_NODES" ]`}, 0, ""},
 		"or not, as the help says": {[]string{"env", "-u", "REDLOCK_NODES", "-u", "REDLOCK_DATA", "sh", "-c", `[ -z "$REDLOCK_NODES" ]`}, 0, ""},
@@ -119,7 +119,7 @@ func TestRunWithoutQuorum(t *testing.T) {
 	}
 	f.shell(t, "echo ran", "--wait", "0s").prints(cli.ExitNotAcquired, "", "no quorum")
 	f.shell(t, "echo ran", "--wait", "0s", "--json", "--skip-held", "--exit-unavailable", "69").prints(69, "", `"reason":"unavailable"`)
-	f.start(t, "status", "x").ends(cli.ExitNotAcquired, "is held: 2 of 3 nodes failed to answer")
+	f.start(t, "status", "x").ends(cli.ExitNotAcquired, "may be held: too many nodes have failed")
 	f.start(t, "release", "--force", "x").ends(cli.ExitNotAcquired, "may still be held")
 }
 

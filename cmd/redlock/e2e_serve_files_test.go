@@ -97,7 +97,7 @@ func TestServeForgetsAnAuthority(t *testing.T) {
 	}
 	damaged := strings.Replace(string(must(os.ReadFile(first.File))), "\nMII", "\n?II", 1)
 	check(t, os.WriteFile(trusted, append(must(os.ReadFile(second.File)), damaged...), 0o600))
-	for !strings.Contains(g.line(g.stderr), "holds a block that cannot be read") { // until the test times out
+	for !strings.Contains(g.line(g.stderr), "contains an invalid PEM block") { // until the test times out
 	}
 	if _, answered := ping(client); !answered {
 		t.Error("a client is refused because the new file is damaged")

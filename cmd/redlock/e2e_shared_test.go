@@ -27,7 +27,7 @@ func TestRunShared(t *testing.T) {
 	if d := decoded[inspect.ListDocument](f.start(t, "list", "--json"), 0); len(d.Locks) != 1 || !d.Locks[0].Shared || d.Locks[0].ThirdParty {
 		t.Errorf("list --json: %+v", d)
 	}
-	f.start(t, "release", "--force", "doc").ends(0, "was taken away from all its readers")
+	f.start(t, "release", "--force", "doc").ends(0, "It was held by readers")
 	f.start(t, "run", "--ttl", "20s", "--wait", "5s", "doc", "--", "true").ends(0)
 	for _, p := range readers {
 		_ = p.stdin.Close()

@@ -257,7 +257,7 @@ func TestChangesAreDoneAlsoIfTheOutputIsFull(t *testing.T) {
 		"queue pause mail", "queue resume mail", "queue purge mail --all",
 		"reconfigure --yes --max-ttl=30s --to=" + strings.Join(addresses(servers), ","),
 	} {
-		startBy(t, full, environ, strings.Fields(line)...).ends(0, "it is done, but the output cannot be written")
+		startBy(t, full, environ, strings.Fields(line)...).ends(0, "the change was made, but the output cannot be written")
 	}
 	if _, _, code := startBy(t, full, environ, "status", "job").end(); code == 0 {
 		t.Error("status, which changes nothing, succeeds without output")

@@ -4,6 +4,7 @@ import (
 	"encoding"
 	"fmt"
 	"os"
+	"path/filepath"
 	"reflect"
 	"regexp"
 	"slices"
@@ -34,6 +35,24 @@ func TestReferenceOfCommands(t *testing.T) {
 	}
 	if string(must(os.ReadFile(referencePage))) != r.String() {
 		t.Errorf("%s is stale: run REDLOCK_UPDATE=1 go test ./cmd/redlock -run TestReferenceOfCommands", referencePage)
+	}
+}
+
+// The table of findings is written by hand, because one code can have several texts and severities.
+func TestReferenceHasEveryFinding(t *testing.T) {
+	var codes, listed []string
+	for _, file := range must(filepath.Glob("../../redlock/internal/doctor/*.go")) {
+		for _, match := range regexp.MustCompile(`\bfinding\(\w+, "([a-z-]+)"`).FindAllSubmatch(must(os.ReadFile(file)), -1) {
+			codes = append(codes, string(match[1]))
+		}
+	}
+	for _, match := range regexp.MustCompile("(?m)^\\| `([a-z-]+)` \\| (?:fault|warning|note)").FindAllSubmatch(must(os.ReadFile(referencePage)), -1) {
+		listed = append(listed, string(match[1]))
+	}
+	slices.Sort(codes)
+	slices.Sort(listed)
+	if codes = slices.Compact(codes); len(codes) == 0 || !slices.Equal(codes, listed) {
+		t.Errorf("doctor has the findings\n%s\nbut the reference lists\n%s", codes, listed)
 	}
 }
 

@@ -19,7 +19,7 @@ type fullDisk struct {
 func (*fullDisk) Write([]byte) (int, error) { return 0, errors.New("no space left on device") }
 
 func (d *fullDisk) log(text []byte) (int, error) {
-	if bytes.Contains(text, []byte("cannot say so on standard output")) {
+	if bytes.Contains(text, []byte("cannot write to standard output")) {
 		d.end()
 	}
 	return d.Buffer.Write(text)

@@ -27,7 +27,7 @@ func TestTheLongestTTLIsLowered(t *testing.T) {
 				return err
 			}
 			return servers[1].Restart(t.Context())
-		}, err: "does not vote: wait until all nodes do"},
+		}, err: "is in quarantine: try again"},
 	}
 	for sentence, tc := range tests {
 		t.Run(sentence, func(t *testing.T) {

@@ -258,9 +258,9 @@ func TestRefusals(t *testing.T) {
 		want     string
 	}{
 		"no old node":                 {to: servers[:1], want: "From has 0 nodes"},
-		"a node twice":                {from: append(servers[:1:1], servers[0]), to: servers[:1], want: "is twice on one list"},
-		"a new node of another fleet": {from: servers[:3], to: servers[1:4], want: "votes in another fleet"},
-		"another number of old nodes": {from: servers[:2], to: servers[:1], want: "belongs to a fleet of 3 nodes (cfg)"},
+		"a node twice":                {from: append(servers[:1:1], servers[0]), to: servers[:1], want: "is listed twice"},
+		"a new node of another fleet": {from: servers[:3], to: servers[1:4], want: "already grants locks with other nodes"},
+		"another number of old nodes": {from: servers[:2], to: servers[:1], want: "is in use as one of 3 nodes (cfg)"},
 	}
 	for sentence, tc := range tests {
 		t.Run(sentence, func(t *testing.T) {
@@ -273,7 +273,7 @@ func TestRefusals(t *testing.T) {
 	if _, err := reconfigure.Preview(t.Context(), settings(servers[:3], servers[2:3])); err == nil || !strings.Contains(err.Error(), "they are a majority") {
 		t.Errorf("with a majority away: %v", err)
 	}
-	if _, err := reconfigure.Preview(t.Context(), settings(servers[:3], servers[:3])); err == nil || !strings.Contains(err.Error(), "of the new list does not answer") {
+	if _, err := reconfigure.Preview(t.Context(), settings(servers[:3], servers[:3])); err == nil || !strings.Contains(err.Error(), "of the new list is unavailable") {
 		t.Errorf("with new nodes away: %v", err)
 	}
 	guards, err := newLocker(t, servers[3:]...).Guards(t.Context())

@@ -140,8 +140,8 @@ func TestANodeIsNotRestartedIfNobodyCouldGetALock(t *testing.T) {
 		spoil func(t *testing.T, servers []*redisserver.Server)
 		why   string
 	}{
-		"a fleet of one": {nodes: 1, why: "0 of 1 nodes are no majority"},
-		"a fleet of two": {nodes: 2, why: "1 of 2 nodes are no majority"},
+		"a fleet of one": {nodes: 1, why: "0 of 1 nodes are not a majority"},
+		"a fleet of two": {nodes: 2, why: "1 of 2 nodes are not a majority"},
 		"another node is down": {3, func(t *testing.T, servers []*redisserver.Server) {
 			must(t, servers[1].Kill())
 		}, "refused"},
@@ -209,7 +209,7 @@ func TestARestartThatIsGivenUp(t *testing.T) {
 		patience time.Duration
 		why      string
 	}{
-		"nobody starts the node": {nil, 100 * time.Millisecond, "is not back after 100ms: start it"},
+		"nobody starts the node": {nil, 100 * time.Millisecond, "has not come back within 100ms: start it"},
 		"it cannot be started":   {func(context.Context) error { return errors.New("no such unit") }, 0, "no such unit"},
 	}
 	for sentence, tc := range tests {

@@ -119,11 +119,11 @@ type Finding struct {
 
 // String returns the finding on one line.
 func (f Finding) String() string {
-	about := f.Node
-	if about == "" {
-		about = "fleet"
+	about := f.Found
+	if f.Node != "" {
+		about = f.Node + ": " + f.Found
 	}
-	return fmt.Sprintf("%v: %s: %s; risk: %s; fix: %s", f.Severity, about, f.Found, f.Risk, f.Fix)
+	return fmt.Sprintf("%v: %s; risk: %s; fix: %s", f.Severity, about, f.Risk, f.Fix)
 }
 
 // A CheckReport is the result of a [Check].

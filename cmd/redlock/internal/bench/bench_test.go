@@ -70,7 +70,7 @@ func TestBenchCountsReleasesThatFailAfterTheEnd(t *testing.T) {
 				locker := clitest.Must(open(ctx))
 				defer locker.Close()
 				got, failures := measure(ctx, &bench{open: open, length: time.Hour, progress: cli.NewProgress(io.Discard)}, locker)
-				if text := got.String(); failures != 1 || !strings.Contains(text, "Locks whose release failed remain until their TTL ends.") {
+				if text := got.String(); failures != 1 || !strings.Contains(text, "Locks whose release failed remain until they expire.") {
 					t.Errorf("%d failures, want 1, in\n%s", failures, text)
 				}
 			})

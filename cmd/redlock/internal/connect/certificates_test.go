@@ -42,7 +42,7 @@ func TestADamagedCertificateIsNotLeftOut(t *testing.T) {
 			_, err2 := ReadKeyPair(clitest.WriteFile(t, "chain", string(clitest.Must(os.ReadFile(cert)))+tc.other), key)
 			for _, err := range []error{err1, err2} {
 				if tc.fault == "" && err != nil ||
-					tc.fault != "" && (err == nil || !strings.Contains(err.Error(), "a block that cannot be read, in line ") || !strings.Contains(err.Error(), tc.fault)) {
+					tc.fault != "" && (err == nil || !strings.Contains(err.Error(), "an invalid PEM block in line ") || !strings.Contains(err.Error(), tc.fault)) {
 					t.Errorf("got %v, want %q", err, tc.fault)
 				}
 			}

@@ -121,10 +121,13 @@ func describeFailures(guards []redlock.NodeGuard) string {
 	return strings.Join(causes.Lines(), "; ")
 }
 
-// bootstrapError adds advice to the error if Bootstrap refused because a node had been opened (allowed to vote) before.
+// bootstrapError adds advice to the error if a node had been in use before, or cannot run the restart guard.
 func bootstrapError(err error) error {
-	if errors.Is(err, quorum.ErrOpened) {
+	switch {
+	case errors.Is(err, quorum.ErrOpened):
 		return cli.ExitWith(cli.ExitFailed, fmt.Errorf("%w; wait for the quarantine to end, or add --force if no client holds a lock", err))
+	case errors.Is(err, quorum.ErrGuardUnsupported):
+		return fmt.Errorf("%w; with the guard off, skip bootstrap and give that flag to the other commands", err)
 	}
 	return err
 }

@@ -40,3 +40,20 @@ func TestWhatDoctorSays(t *testing.T) {
 	}
 	clitest.Golden(t, "doctor", text.String())
 }
+
+func TestClockColumns(t *testing.T) {
+	const ms = cli.Millis(time.Millisecond)
+	for _, tc := range []struct {
+		clock         clockDocument
+		offset, drift string
+	}{
+		{clockDocument{Offset: 3 * ms, OffsetError: ms, Rate: new(0.02), RateError: new(0.001)}, "3ms ahead", "2.00% fast"},
+		{clockDocument{Offset: -3 * ms, OffsetError: ms, Rate: new(-0.02), RateError: new(0.001)}, "3ms behind", "2.00% slow"},
+		{clockDocument{Offset: -ms / 2, OffsetError: ms, Rate: new(-0.0001), RateError: new(0.0002)}, "under 2ms", "under 0.03%"},
+		{clockDocument{}, "under 100µs", "-"},
+	} {
+		if offset, drift := tc.clock.offsetCell(), tc.clock.driftCell(); offset != tc.offset || drift != tc.drift {
+			t.Errorf("%+v is shown as %q and %q, want %q and %q", tc.clock, offset, drift, tc.offset, tc.drift)
+		}
+	}
+}

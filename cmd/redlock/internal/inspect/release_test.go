@@ -38,10 +38,10 @@ func TestTakeAway(t *testing.T) {
 		done     bool
 		says     string
 	}{
-		"held everywhere":         {[]string{ours, ours, ours}, 0, "released released released", "host:1", true, "taken away from host:1, on 3 of 3"},
-		"with dots in its label":  {[]string{ours + "..b.", ours + "..b.", ours + "..b."}, 0, "released released released", "host:1..b.", true, "taken away from host:1..b., on 3 of 3"},
-		"free":                    {[]string{"", "", ""}, 0, "free free free", "", true, "was free already"},
-		"by a foreign library":    {[]string{"f00", "f00", ""}, 0, "released released free", "f00", true, "taken away from f00, on 2 of 3"},
+		"held everywhere":         {[]string{ours, ours, ours}, 0, "released released released", "host:1", true, "on 3 of 3 nodes. It was held by host:1."},
+		"with dots in its label":  {[]string{ours + "..b.", ours + "..b.", ours + "..b."}, 0, "released released released", "host:1..b.", true, "on 3 of 3 nodes. It was held by host:1..b.."},
+		"free":                    {[]string{"", "", ""}, 0, "free free free", "", true, "was already free"},
+		"by a foreign library":    {[]string{"f00", "f00", ""}, 0, "released released free", "f00", true, "on 2 of 3 nodes. It was held by f00."},
 		"by two":                  {[]string{ours, "f00", ""}, 0, "released released free", "host:1 f00", true, "from host:1, f00, on 2 of 3"},
 		"one node fails":          {[]string{ours, ours, ours}, 1, "error released released", "host:1", true, "on 2 of 3"},
 		"two nodes of three fail": {[]string{ours, ours, ours}, 2, "error error released", "host:1", false, "may still be held: 2 of 3 nodes failed"},
@@ -103,7 +103,7 @@ func TestTakeAwayKeepsANewHolder(t *testing.T) {
 	node := inside[0]
 	node.Put("x", ours, time.Minute)
 	r := releaseOf(t, "x", &meddler{Node: node, meddle: func() { node.Put("x", "new", time.Minute) }})
-	if n := r.Nodes[0]; n.Outcome != outcomeChanged || n.Holder != "new" || !strings.Contains(r.String(), "left to its new holder") {
+	if n := r.Nodes[0]; n.Outcome != outcomeChanged || n.Holder != "new" || !strings.Contains(r.String(), "another client, which keeps it") {
 		t.Errorf("removal is %+v:\n%s", r, r)
 	}
 	if keys := node.Keys(); len(keys) != 1 || keys[0].Value != "new" {

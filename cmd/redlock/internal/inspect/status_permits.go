@@ -89,7 +89,10 @@ func (d PermitsDocument) String() string {
 	if last := d.Permits[len(d.Permits)-1].Slot; d.limit == 0 {
 		text = fmt.Sprintf("Held permits of %q: %d.", cli.Redact(d.Name), d.Held)
 	} else if last >= d.limit {
-		text = fmt.Sprintf("%d permits of %q are held. A client uses more than %d permits: at least %d.", d.Held, cli.Redact(d.Name), d.limit, last+1)
+		text = fmt.Sprintf("%d permits of %q are held. A client uses a larger number than %d: at least %d.", d.Held, cli.Redact(d.Name), d.limit, last+1)
+	}
+	if !d.known && d.limit > 0 {
+		text += " More may be held: too many nodes have failed or are in quarantine to tell."
 	}
 	return fmt.Sprintf("%s\n%s\n", t, text)
 }

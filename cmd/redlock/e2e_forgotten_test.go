@@ -1,0 +1,47 @@
+//go:build unix
+
+package main
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/quorumlock/cmd/redlock/internal/inspect"
+)
+
+// A holder keeps working after the nodes have lost its key, so the commands must not report its lock as free.
+func TestALockThatNodesHaveLostIsNotShownAsFree(t *testing.T) {
+	t.Parallel()
+	for name, flushed := range map[string]int{"a majority is flushed": 2, "all are flushed": 3} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			servers, environ := newUnopened(t, 3)
+			start(t, environ, "bootstrap", "--max-ttl", "1h", "--wait", "30s").ends(0)
+			for i, s := range servers {
+				c := redis.NewClient(&redis.Options{Addr: s.Addr()})
+				defer c.Close()
+				check(t, c.Set(t.Context(), "job", "0123456789012345678901.worker", time.Hour).Err())
+				if i < flushed {
+					check(t, c.FlushAll(t.Context()).Err())
+				}
+			}
+			start(t, environ, "status", "job").ends(cli.ExitNotAcquired, `"job" may be held`, "in quarantine for another")
+			if d := decoded[inspect.StatusDocument](start(t, environ, "status", "--json", "job"), cli.ExitNotAcquired); d.Verdict != "unknown" {
+				t.Errorf("status --json: %+v, want the verdict unknown", d)
+			}
+			start(t, environ, "status", "--permits", "2", "job").ends(cli.ExitNotAcquired, "0     unknown", "More may be held")
+			if d := decoded[inspect.ListDocument](start(t, environ, "list", "--json"), cli.ExitNotAcquired); d.Complete {
+				t.Errorf("list --json: %+v, want an incomplete list", d)
+			}
+			for range 2 { // the first call may still find a key to delete
+				if stdout, _, _ := start(t, environ, "release", "--force", "job").end(); stdout == "" || strings.Contains(stdout, "free") {
+					t.Errorf("release says\n%s", stdout)
+				}
+			}
+		})
+	}
+}
