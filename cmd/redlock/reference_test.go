@@ -259,7 +259,7 @@ func (r *reference) table(rows [][]string, headings ...string) {
 // literal matches what a reader would type: a quoted text, a redlock command with its flags, a flag, or a word with special
 // characters.
 var literal = regexp.MustCompile(`"[^"]+"|\bredlock (?:queue (?:list|dead|purge|resume)|run|status|list|release|doctor|bootstrap|restart|` +
-	`lower-ttl|serve|password|queue)\b(?: --[a-z-]+)*|\B--[a-z][a-z-]*(?:=\w+)?|\B--\B|#!|\B\+[a-z]+|[^\s(]*(?:[_*~$]|://)[^\s,;)]*[^\s,;).:]|\S+://|\*`)
+	`lower-ttl|serve|password|queue)\b(?: --[a-z-]+)*|\B--[a-z][a-z-]*(?:=\w+| N\b| [0-9]+s\b)?|LOCK\.\*|\B--\B|#!|\B\+[a-z]+|[^\s(]*(?:[_*~$]|://)[^\s,;)]*[^\s,;).:]|\S+://|\*`)
 
 // markdown marks up the literals in a plain text as code.
 func markdown(text string) string {

@@ -24,7 +24,7 @@ leaves nothing behind.`,
 }
 
 var reportFields = map[string]string{
-	"nodes":                 "Kind of the nodes: redis-server or memory.",
+	"nodes":                 `Kind of the nodes: "redis-server" or "memory".`,
 	"node_names":            "Names of the nodes.",
 	"workers":               "Number of workers.",
 	"ttl_ms":                "TTL of the lock.",
@@ -42,7 +42,7 @@ var reportFields = map[string]string{
 	"losses":                "Number of lost leases.",
 	"faults":                "The injected faults.",
 	"faults[].node":         "Name of the node.",
-	"faults[].kind":         "Either stopped (frozen) or killed.",
+	"faults[].kind":         `Either "stopped" (frozen) or "killed".`,
 	"faults[].from_ms":      "When the fault began, from the start of the demo.",
 	"faults[].to_ms":        "When the fault ended, from the start of the demo.",
 	"faults[].fired":        "Whether the node was seen to fail.",

@@ -34,7 +34,7 @@ var bootstrapFields = map[string]string{
 	"nodes":          "The nodes.",
 	"nodes[].node":   "Name of the node.",
 	"nodes[].run_id": "ID of the server's process, which changes with each restart.",
-	"nodes[].guard":  "State of the restart guard: voting, which means that the node grants locks.",
+	"nodes[].guard":  `State of the restart guard: "voting", which means that the node grants locks.`,
 }
 
 // Describe returns the documentation of the command.

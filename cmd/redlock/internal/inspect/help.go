@@ -28,14 +28,14 @@ stores for one permit, ask for "NAME:permit:SLOT".`,
 
 var statusFields = map[string]string{
 	"name":                  "Name of the lock.",
-	"verdict":               "One of held, free, contended (the lock is not free, but no client has a majority), no-lock (another program uses the key) and unknown.",
+	"verdict":               `One of "held", "free", "contended" (the lock is not free, but no client has a majority), "no-lock" (another program uses the key) and "unknown".`,
 	"holder":                `Label of the holder, or "shared" for readers.`,
 	"remaining_ms":          "Time until the lock expires unless it is renewed.",
 	"shared":                "Whether readers hold the lock.",
 	"majority":              "Number of nodes that make a majority.",
 	"nodes":                 "What each node stores.",
 	"nodes[].node":          "Name of the node.",
-	"nodes[].state":         "One of held, free (the node does not store the lock) and error.",
+	"nodes[].state":         `One of "held", "free" (the node does not store the lock) and "error".`,
 	"nodes[].holder":        "Label of the holder on this node.",
 	"nodes[].remaining_ms":  "Time until the key expires on this node. It is left out for a key without a TTL.",
 	"nodes[].guard":         cli.GuardStates,
@@ -64,7 +64,7 @@ var permitsFields = map[string]string{
 const (
 	slotField            = "Number of the permit."
 	permitNameField      = "Lock name of the permit."
-	permitVerdictField   = "State of the permit: held, free, contended, no-lock or unknown."
+	permitVerdictField   = `State of the permit: "held", "free", "contended", "no-lock" or "unknown".`
 	permitHolderField    = "Label of the permit's holder."
 	permitRemainingField = "Time until the permit expires unless it is renewed."
 )
@@ -141,7 +141,7 @@ var releaseFields = map[string]string{
 	"majority":        "Number of nodes that make a majority.",
 	"nodes":           "The result on each node.",
 	"nodes[].node":    "Name of the node.",
-	"nodes[].outcome": "One of released, free, gone (the lock expired or was released in the meantime), changed (another client acquired it in the meantime and keeps it), no-lock and error.",
+	"nodes[].outcome": `One of "released", "free", "gone" (the lock expired or was released in the meantime), "changed" (another client acquired it in the meantime and keeps it), "no-lock" and "error".`,
 	"nodes[].holder":  "Label of the previous holder, or of the new one if the outcome is changed.",
 	"nodes[].error":   "Why the lock was not released on this node.",
 	"permits":         "The other permits that are still held.",
@@ -184,9 +184,9 @@ placeholders in capitals.`,
 }
 
 var doctorFields = map[string]string{
-	"worst":                 "The highest severity: none, note, warning or fault.",
+	"worst":                 `The highest severity: "none", "note", "warning" or "fault".`,
 	"findings":              "The findings, the most severe first.",
-	"findings[].severity":   "One of note, warning and fault.",
+	"findings[].severity":   `One of "note", "warning" and "fault".`,
 	"findings[].code":       "The kind of finding, as listed under Findings of doctor.",
 	"findings[].node":       "Name of the node. It is left out if the finding is about all nodes or this machine.",
 	"findings[].found":      "What was found.",
@@ -196,7 +196,7 @@ var doctorFields = map[string]string{
 	"nodes":                 "What is known about each node.",
 	"nodes[].node":          "Name of the node.",
 	"nodes[].version":       "Product and version of the server.",
-	"nodes[].role":          "Replication role: master or slave.",
+	"nodes[].role":          `Replication role: "master" or "slave".`,
 	"nodes[].run_id":        "ID of the server's process, which changes with each restart.",
 	"nodes[].up_ms":         "Uptime of the server.",
 	"nodes[].persistence":   "The value of appendfsync (always, everysec or no), none without an append-only file, or unknown.",

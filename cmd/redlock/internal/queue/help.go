@@ -49,7 +49,7 @@ var (
 	taskFields = map[string]string{
 		"tasks":              "The tasks.",
 		"tasks[].id":         "ID of the task.",
-		"tasks[].state":      "One of running, waiting and delayed.",
+		"tasks[].state":      `One of "running", "waiting" and "delayed".`,
 		"tasks[].group":      "Consumer group.",
 		"tasks[].consumer":   "Consumer that is running the task.",
 		"tasks[].deliveries": "How often the task was delivered.",
@@ -76,7 +76,7 @@ var (
 	}
 	handledFields = map[string]string{
 		"queue":   "Name of the queue.",
-		"action":  "Either requeued or deleted.",
+		"action":  `Either "requeued" or "deleted".`,
 		"count":   "Number of dead letters that were requeued or deleted.",
 		"missing": "The given IDs that are not dead letters.",
 	}

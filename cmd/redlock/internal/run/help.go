@@ -61,20 +61,20 @@ killed, the command continues without the lock.`,
 			{Code: "other", Meaning: "The exit code of the command, or 128+n if signal n killed it. Invalid arguments give 2."},
 		},
 		JSON: []cli.Output{
-			{When: "With --json, redlock writes one object per event to standard error. The last event is exited, not_acquired or failed. Invalid arguments give an error object without an event.", Document: Message{}, Fields: messageFields},
+			{When: `With --json, redlock writes one object per event to standard error. The last event is "exited", "not_acquired" or "failed". Invalid arguments give an error object without an event.`, Document: Message{}, Fields: messageFields},
 		},
 	}
 }
 
 var messageFields = map[string]string{
-	"event":       "One of acquired, lost, unreleased (the lock may remain until it expires), waiting (for a process that this user may not kill), stopped (a process of the command is stopped), suspended, not_suspended (the command was continued because no shell could do that), exited, not_acquired and failed.",
+	"event":       `One of "acquired", "lost", "unreleased" (the lock may remain until it expires), "waiting" (for a process that this user may not kill), "stopped" (a process of the command is stopped), "suspended", "not_suspended" (the command was continued because no shell could do that), "exited", "not_acquired" and "failed".`,
 	"name":        "Name of the lock.",
-	"votes":       "For acquired: the number of nodes that granted the lock.",
-	"validity_ms": "For acquired: how long the lock is valid without renewal. For suspended: the time until the command is killed.",
-	"waited_ms":   "For acquired: how long it took to acquire the lock.",
-	"slot":        "For acquired with --permits: the number of the permit.",
-	"action":      "For lost: kill or warn.",
-	"reason":      "For not_acquired: held, contended (several clients tried at once, and none got a majority), unavailable (too few nodes replied) or quarantine (too many nodes are in quarantine).",
+	"votes":       `For "acquired": the number of nodes that granted the lock.`,
+	"validity_ms": `For "acquired": how long the lock is valid without renewal. For "suspended": the time until the command is killed.`,
+	"waited_ms":   `For "acquired": how long it took to acquire the lock.`,
+	"slot":        `For "acquired" with --permits: the number of the permit.`,
+	"action":      `For "lost": "kill" or "warn".`,
+	"reason":      `For "not_acquired": "held", "contended" (several clients tried at once, and none got a majority), "unavailable" (too few nodes replied) or "quarantine" (too many nodes are in quarantine).`,
 	"error":       "The message for people.",
 	"exit":        "For the last event: the exit code.",
 }

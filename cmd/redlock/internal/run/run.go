@@ -26,7 +26,7 @@ type Command struct {
 	connect.NodesFlag
 	connect.GuardFlag
 	TTL       time.Duration `name:"ttl" default:"10s" help:"How long the lock lasts without renewal, and so how long others wait if this machine crashes."`
-	Wait      time.Duration `help:"How long to wait for the lock. 0s means do not wait."`
+	Wait      time.Duration `help:"How long to wait for the lock. Without this flag, run does not wait."`
 	Also      []string      `sep:"none" placeholder:"NAME" help:"Another lock to hold as well. Can be repeated."`
 	Permits   *int          `placeholder:"N" help:"Semaphore: let up to N commands run at once. Use the same N everywhere."`
 	Shared    bool          `help:"Read lock: run together with other --shared commands, but never with an exclusive one."`

@@ -47,10 +47,10 @@ read for each connection to a node, and --nodes-ca only at startup.`,
 }
 
 var readyFields = map[string]string{
-	"event":         "Always ready.",
+	"event":         `Always "ready".`,
 	"listen":        "Address for clients.",
 	"http":          "Address of the monitoring endpoints.",
-	"mode":          "One of nodes (the servers of --nodes), embedded (temporary redis-server processes) and memory.",
+	"mode":          `One of "nodes" (the servers of --nodes), "embedded" (temporary redis-server processes) and "memory".`,
 	"nodes":         "Names of the lock nodes.",
 	"data":          "Address of the data server.",
 	"max_ttl_ms":    "The value of --max-ttl.",

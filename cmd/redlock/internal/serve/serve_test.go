@@ -17,7 +17,7 @@ func TestPasswordsAsTheyAreSaved(t *testing.T) {
 		"from PowerShell, in UTF-16":  {"\xff\xfe" + clitest.AsUTF16("hunter2\r\n"), "hunter2", ""},
 		"in UTF-16 without a mark":    {clitest.AsUTF16("hunter2\r\n"), "hunter2", ""},
 		"from cmd, with a blank":      {"hunter2 \r\n", "hunter2 ", "ends with white space"},
-		"in an encoding from Windows": {"h\xfcnter2\n", "h\xfcnter2", "is not in UTF-8"},
+		"in an encoding from Windows": {"h\xfcnter2\n", "h\xfcnter2", "is not valid UTF-8"},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
