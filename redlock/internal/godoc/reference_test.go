@@ -1,4 +1,4 @@
-package quorumlock_test
+package godoc_test
 
 import (
 	"fmt"
@@ -31,8 +31,8 @@ var referencePackages = []referencePackage{
 	{dir: "redlock/redlockotel", about: "OpenTelemetry spans and metrics"},
 }
 
-const generatedNotice = "<!-- Generated from Go declarations and comments by TestReferenceGo. " +
-	"To update: REDLOCK_UPDATE=1 go test -run TestReferenceGo . -->\n\n"
+const generatedNotice = "<!-- Generated from Go declarations and comments by TestReferenceGo. To update:\n" +
+	"REDLOCK_UPDATE=1 go test -run TestReferenceGo ./redlock/internal/godoc -->\n\n"
 
 const referenceIndex = `# Go reference
 
@@ -52,7 +52,8 @@ const referenceTerms = "A *node* is one Redis server, or one primary with its re
 
 func TestReferenceGo(t *testing.T) {
 	sources := newSources()
-	index := generatedNotice + referenceIndex
+	var index strings.Builder
+	index.WriteString(generatedNotice + referenceIndex)
 	for _, listed := range referencePackages {
 		page := &referencePage{t: t, pkg: sources.load(t, listed.dir)}
 		name := path.Base(listed.dir)
@@ -68,10 +69,10 @@ func TestReferenceGo(t *testing.T) {
 		for _, section := range page.sections {
 			contents = append(contents, fmt.Sprintf("[%s](%s#%[1]s)", strings.ToLower(section), file))
 		}
-		index += fmt.Sprintf("| [`%s`](%s) | %s | %s |\n", name, file, listed.about, strings.Join(contents, ", "))
+		fmt.Fprintf(&index, "| [`%s`](%s) | %s | %s |\n", name, file, listed.about, strings.Join(contents, ", "))
 		checkGenerated(t, "docs/reference/"+file, strings.TrimSpace(page.text.String())+"\n")
 	}
-	checkGenerated(t, "docs/reference/go.md", index)
+	checkGenerated(t, "docs/reference/go.md", index.String())
 }
 
 // checkGenerated fails if a file does not have the wanted text. With REDLOCK_UPDATE=1 it writes the file instead.
@@ -82,7 +83,7 @@ func checkGenerated(t *testing.T, file, want string) {
 			t.Fatal(err)
 		}
 	} else if readText(t, file) != want {
-		t.Errorf("%s is stale; run: REDLOCK_UPDATE=1 go test -run TestReferenceGo .", file)
+		t.Errorf("%s is stale; run: REDLOCK_UPDATE=1 go test -run TestReferenceGo ./redlock/internal/godoc", file)
 	}
 }
 

@@ -1,4 +1,4 @@
-package quorumlock_test
+package godoc_test
 
 import (
 	"go/ast"
@@ -19,13 +19,13 @@ import (
 func publicFiles(t *testing.T, tests bool) map[string][]*ast.File {
 	t.Helper()
 	files := make(map[string][]*ast.File)
-	walkFiles(t, ".", func(file string) {
-		if path.Ext(file) != ".go" || strings.HasSuffix(file, "_test.go") != tests || strings.Contains(file, "/internal/") {
-			return
+	for _, file := range publicGoFiles(t) {
+		if strings.HasSuffix(file, "_test.go") != tests {
+			continue
 		}
 		source := readText(t, file)
 		if tests && !strings.Contains(source, "\nfunc Example") {
-			return
+			continue
 		}
 		parsed, err := parser.ParseFile(token.NewFileSet(), file, source, parser.ParseComments)
 		if err != nil {
@@ -34,7 +34,7 @@ func publicFiles(t *testing.T, tests bool) map[string][]*ast.File {
 		if parsed.Name.Name != "main" {
 			files[path.Dir(file)] = append(files[path.Dir(file)], parsed)
 		}
-	})
+	}
 	return files
 }
 

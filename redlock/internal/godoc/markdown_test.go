@@ -1,4 +1,4 @@
-package quorumlock_test
+package godoc_test
 
 import (
 	"go/doc/comment"

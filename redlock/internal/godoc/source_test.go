@@ -1,4 +1,4 @@
-package quorumlock_test
+package godoc_test
 
 import (
 	"errors"
@@ -154,7 +154,8 @@ func (p *sourcePackage) acceptors(kind *doc.Type) (names []string) {
 			}
 			name := f.Name.Name
 			if f.Recv != nil {
-				name = receiver(f.Recv.List[0].Type) + "." + name
+				receiver, _, _ := strings.Cut(types.ExprString(f.Recv.List[0].Type), "[")
+				name = strings.TrimPrefix(receiver, "*") + "." + name
 			}
 			names = append(names, name)
 		}
