@@ -44,9 +44,9 @@ func ExampleRun() {
 	for _, v := range report.Verdicts {
 		fmt.Println(v.Invariant, "held:", v.OK())
 	}
-	fmt.Println("enough was done:", len(report.Short) == 0)
+	fmt.Println("enough coverage:", len(report.Short) == 0)
 	// Output:
 	// well-formed held: true
 	// mutual-exclusion held: true
-	// enough was done: true
+	// enough coverage: true
 }

@@ -40,7 +40,7 @@ func (a Attack) Validate() error {
 			err = errors.New("the target is named twice")
 		}
 		if err != nil {
-			return fmt.Errorf("%s of %s: %w", a.Fault, target, err)
+			return fmt.Errorf("cannot %s %s: %w", a.Fault, target, err)
 		}
 	}
 	return nil
@@ -63,17 +63,17 @@ func (a Attack) Run(ctx context.Context) error {
 	for _, target := range a.Targets { // before any of them is touched
 		begin, end, err := prepare(ctx, a.Fault, target)
 		if err != nil {
-			return fmt.Errorf("%s of %s: %w", a.Fault, target, err)
+			return fmt.Errorf("cannot %s %s: %w", a.Fault, target, err)
 		}
 		do, undo = append(do, begin...), append(undo, end...)
 	}
 	guard, err := a.startGuard(undo)
 	if err != nil {
-		return fmt.Errorf("starting the guard, before any fault: %w", err)
+		return fmt.Errorf("no fault was injected, because the helper process that undoes it could not start: %w", err)
 	}
 	for _, action := range do {
 		if err = action.run(ctx); err != nil {
-			err = fmt.Errorf("%s of %s: %w", a.Fault, action.Target, err)
+			err = fmt.Errorf("cannot %s %s: %w", a.Fault, action.Target, err)
 			break
 		}
 	}
@@ -137,7 +137,7 @@ func (g *guard) end() error {
 	_ = g.input.Close()
 	if err := g.cmd.Wait(); err != nil {
 		if again := (Left{File: g.journal}).Undo(); again != nil {
-			return fmt.Errorf("the fault is still in effect; attack --undo tries again: %w\nthe guard failed, too: %w: %s", again, err, bytes.TrimSpace(g.stderr.Bytes()))
+			return fmt.Errorf("the fault is still in effect; run attack --undo to try again: %w\nthe helper process could not undo it either: %w: %s", again, err, bytes.TrimSpace(g.stderr.Bytes()))
 		}
 	}
 	return nil

@@ -32,9 +32,9 @@ func validate(fault, target string) error {
 	case !known || name == "" || strings.HasPrefix(name, "-"):
 		return errors.New(`want a target such as "pid:4711" or "container:redis-1"`)
 	case !slices.Contains(faults, fault):
-		return fmt.Errorf("want one of %s", strings.Join(faults, ", "))
+		return fmt.Errorf("unsupported fault for a %s target: want one of %s", kind, strings.Join(faults, ", "))
 	case kind == "pid" && (err != nil || pid < 2 || pid > math.MaxInt32 || pid == os.Getpid()):
-		return errors.New("want the ID of one other process")
+		return errors.New("want a process ID above 1 that is not this command's own")
 	}
 	return nil
 }
@@ -64,7 +64,7 @@ func ofProcess(fault, target, name string) (do, undo []Action, err error) {
 	case fault == "kill": // whoever has started the process starts it again, or nobody does
 		return signal(syscall.SIGKILL), nil, nil
 	case state.stopped:
-		return nil, nil, errors.New("it is paused already")
+		return nil, nil, errors.New("the process is already paused")
 	}
 	return signal(syscall.SIGSTOP), signal(syscall.SIGCONT), nil
 }
@@ -121,7 +121,7 @@ func inspect(ctx context.Context, name string) (c container, err error) {
 	}
 	var found []container
 	if err := json.Unmarshal([]byte(text), &found); err != nil || len(found) != 1 {
-		return c, fmt.Errorf("docker inspect says %q", text)
+		return c, fmt.Errorf("unexpected output from docker inspect: %q", text)
 	}
 	return found[0], nil
 }
@@ -138,9 +138,9 @@ func ofContainer(ctx context.Context, fault, target, name string) (do, undo []Ac
 	case c.Name != "/"+name && len(name) < shortID:
 		return nil, nil, errNoContainer
 	case !c.State.Running || c.State.Paused:
-		return nil, nil, errors.New("it does not run")
+		return nil, nil, errors.New("the container is stopped or paused")
 	case fault == "kill" && c.HostConfig.AutoRemove:
-		return nil, nil, errors.New("it was started with --rm, so nothing would be left of it")
+		return nil, nil, errors.New("the container was started with --rm, so Docker would delete it; use pause or restart")
 	}
 	docker := func(args ...string) Action {
 		return Action{Target: target, Command: append([]string{"docker"}, args...)}
@@ -160,7 +160,7 @@ func ofContainer(ctx context.Context, fault, target, name string) (do, undo []Ac
 		undo = append(undo, docker(append(options, id, name)...))
 	}
 	if len(do) == 0 {
-		return nil, nil, errors.New("it has no network of its own")
+		return nil, nil, errors.New("the container uses the host network or none; use pause, or redlock-chaos proxy")
 	}
 	return do, undo, nil
 }

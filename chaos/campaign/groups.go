@@ -40,7 +40,7 @@ func ofGroup(kind experiment.FaultKind, about string) entry {
 
 // plainURL returns the scenario split-brain for a lock that does not know of the replica. Its restart guard is on.
 func plainURL() entry {
-	e := ofGroup(experiment.SplitBrain, "the faults of split-brain, with a plain URL that declares no replica: both primaries grant locks")
+	e := ofGroup(experiment.SplitBrain, "a split brain with a node URL that declares no replica, so both primaries grant locks")
 	e.name, e.plain, e.breaks, e.shared = "plain-url", true, true, true
 	e.manner = load.LockUse{Rest: 20 * time.Millisecond} // many short leases, so that some of them overlap in every run
 	return e

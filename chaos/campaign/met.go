@@ -10,7 +10,7 @@ import (
 // faultsMet holds if every fault of a link or a group affected a message. A fault that affected nothing shows nothing. Other
 // faults need no such check: they are verified on the servers and processes when they are injected.
 var faultsMet = experiment.Invariant{
-	Name: "faults-met", About: "each fault of the network or of a group affected a message",
+	Name: "faults-met", About: "each network fault, failover and slot migration affected at least one message",
 	Check: func(h experiment.History) []experiment.Violation {
 		var violations []experiment.Violation
 		for _, f := range intervals(h) {

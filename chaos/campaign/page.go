@@ -44,7 +44,7 @@ func (r *Results) verdict() string {
 		parts = append(parts, "This report is incomplete: "+r.Err)
 	}
 	if r.Attack && len(outcomes[outcomeFailed]) > 0 {
-		return "An invariant was violated around the attack: " + outcomes[outcomeFailed][0]
+		return "An invariant was violated around the time of the attack: " + outcomes[outcomeFailed][0]
 	}
 	if failed := outcomes[outcomeFailed]; len(failed) > 0 {
 		parts = append(parts, fmt.Sprintf("%d of %d scenarios failed: %s", len(failed), len(r.Runs), strings.Join(failed, ", ")))
@@ -54,9 +54,9 @@ func (r *Results) verdict() string {
 		return strings.Join(append(parts, "No violation was found, but the result is inconclusive for: "+strings.Join(unsure, ", ")), ". ")
 	}
 	if len(outcomes[outcomeHeld]) > 0 && (r.Attack || r.Servers > 0) {
-		parts = append(parts, "The lines that the programs wrote show no lock that was held twice")
+		parts = append(parts, "The programs' events show no lock with two holders")
 	} else if len(outcomes[outcomeHeld]) > 0 {
-		parts = append(parts, "No lock was ever held twice, despite all faults")
+		parts = append(parts, "No lock had two holders under any fault")
 	}
 	if len(outcomes[outcomeSeen]) > 0 {
 		parts = append(parts, "The checks detected every lock that was broken on purpose")

@@ -74,7 +74,7 @@ func (p Plan) lacks(kind experiment.FaultKind) bool { return p.Makes != nil && !
 // Validate returns an error if the plan is invalid.
 func (p Plan) Validate() error {
 	if p = p.orDefault(); p.For < Shortest {
-		return fmt.Errorf("campaign: %v for each scenario: want at least %v", p.For, Shortest)
+		return fmt.Errorf("campaign: %v per scenario is too short: want at least %v", p.For, Shortest)
 	}
 	return nil
 }
@@ -132,9 +132,9 @@ func (p Plan) Named(name string) (experiment.Scenario, error) {
 	}
 	if slices.Contains(p.Omitted(), name) {
 		others := namesOf(func(e entry) bool { return !p.omits(e) })
-		return experiment.Scenario{}, fmt.Errorf("campaign: scenario %q: %w; it can play %q", name, experiment.ErrUnsupported, others)
+		return experiment.Scenario{}, fmt.Errorf("campaign: scenario %q: %w; the supported scenarios are %q", name, experiment.ErrUnsupported, others)
 	}
-	return experiment.Scenario{}, fmt.Errorf("%w: %q, of %q", ErrUnknown, name, Names())
+	return experiment.Scenario{}, fmt.Errorf("%w: %q; the scenarios are %q", ErrUnknown, name, Names())
 }
 
 // Names returns the names of all scenarios.

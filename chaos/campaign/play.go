@@ -94,9 +94,9 @@ func silence(run Run, h experiment.History) string {
 	case run.Report.Covered.Acquired > 0:
 		return trace.Lacking(h)
 	case run.Err != "":
-		return "the program failed before it had got a lock"
+		return "the client program failed before it acquired a lock"
 	}
-	return `no program has written that a lock was "granted" to it: does it write the lines of docs/histories.md to its standard output, and flush after each?`
+	return `the client program printed no "granted" event: it must print the events of docs/histories.md to standard output, and flush each line`
 }
 
 // A watch runs one scenario and reports its progress. As the writer of the history, it counts events and passes them

@@ -1,8 +1,8 @@
 package campaign
 
 import (
-	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
@@ -13,9 +13,6 @@ import (
 // CheckPrefix is the prefix of the About text of a [judge.Verdict] from [Stage].Check. [JudgeAgain] keeps verdicts with
 // this prefix.
 const CheckPrefix = "the command succeeds: "
-
-// aboutThisLock matches the end of a scenario's description that says how this project's lock copes with the faults.
-var aboutThisLock = regexp.MustCompile(`(: the restart guard|, within the (limit|lock)|; leases have one vote|; the lock allows).*`)
 
 // forPrograms makes the scenario one for programs whose lock uses so many servers. Nothing is known of the lock but who has
 // it, so no check is about its votes, or about what it stores.
@@ -30,8 +27,8 @@ func forPrograms(s *experiment.Scenario, servers int) {
 		}
 	}
 	s.Least.Acquired, s.Least.Contended = clients, 0
-	s.About = aboutThisLock.ReplaceAllString(s.About, "")
-	delete(s.Least.Faults, experiment.Reset) // a program that connects for each command may have no connection then
+	s.About, _, _ = strings.Cut(s.About, "; ") // the rest is about this project's lock
+	delete(s.Least.Faults, experiment.Reset)   // a program that connects for each command may have no connection then
 	for i, f := range s.Schedule {
 		if f.Kind == experiment.StopClient { // a pause without a lock shows nothing
 			s.Schedule[i].On, s.Schedule[i].Clients = experiment.Acquired, nil
@@ -59,7 +56,7 @@ func ofPrograms(clocks time.Duration) (list []experiment.Invariant) {
 // Witnessed builds a Run from the history of external programs that this package did not start. Nodes and clients keep
 // their names from the history. The programs' clocks may differ by up to clocks.
 func Witnessed(name string, clocks time.Duration, h experiment.History) Run {
-	s := experiment.Scenario{Name: name, About: "the locks in the histories of your programs, from shortly before the fault", Holds: ofPrograms(clocks)}
+	s := experiment.Scenario{Name: name, About: "the lock events that your programs logged, starting shortly before the fault", Holds: ofPrograms(clocks)}
 	var nodes, clients []string
 	type member struct {
 		list *[]string

@@ -90,7 +90,7 @@ func missing(s experiment.Scenario, bands []Band) []string {
 			return f.On == "" && max(len(f.Nodes), len(f.Clients)) == victims
 		})
 		if planned && !slices.ContainsFunc(bands, func(b Band) bool { return len(b.Victims) == victims }) {
-			list = append(list, fmt.Sprintf("%s%d victims: 0, want at least 1", tooFewVictims, victims))
+			list = append(list, fmt.Sprintf("%s%d targets at once: 0, want at least 1", tooFewVictims, victims))
 		}
 	}
 	return list
@@ -134,20 +134,20 @@ func (r Run) Violations() []string {
 		lines = append(lines, fmt.Sprintf("%s: %s", r.Scenario, fmt.Sprintf(format, args...)))
 	}
 	if r.Err != "" {
-		add("it could not be played: %s", firstLine(r.Err))
+		add("the scenario could not run: %s", firstLine(r.Err))
 	}
 	for _, v := range r.Report.Verdicts {
 		switch {
 		case v.OK() || v.MustBreak && r.Err != "":
 		case v.MustBreak:
-			add("%s had to be violated, and was not", v.Invariant)
+			add("a violation of %s was expected, but none was detected", v.Invariant)
 		default:
 			shown := v.Violations[:min(len(v.Violations), shownViolations)]
 			for _, violation := range shown {
 				add("%s at %v: %s", v.Invariant, violation.At.Round(time.Microsecond), violation.Text)
 			}
 			if more := v.Total - len(shown); more > 0 {
-				add("%s: %d more", v.Invariant, more)
+				add("%s: %d more violation%s", v.Invariant, more, plural(more))
 			}
 		}
 	}
@@ -155,10 +155,10 @@ func (r Run) Violations() []string {
 		return lines
 	}
 	for _, missing := range r.Report.Short {
-		add("not enough was done: %s", missing)
+		add("too little coverage: %s", missing)
 	}
 	if len(lines) == 0 && r.Doubt == "" && !r.OK() {
-		add("nothing was acquired or checked")
+		add("no lock was acquired, or no invariant was checked")
 	}
 	return lines
 }

@@ -188,7 +188,7 @@ func TestFaultsOnTwoAtOnceAreNeeded(t *testing.T) {
 	one, two := experiment.Fault{Kind: experiment.Kill, Nodes: []int{0}}, experiment.Fault{Kind: experiment.Kill, Nodes: []int{1, 2}}
 	bands := []Band{{Victims: []string{"n1"}}}
 	s := experiment.Scenario{Nodes: 5, Schedule: experiment.Schedule{one, two, one, two}}
-	if got := missing(s, bands); len(got) != 1 || !strings.Contains(got[0], "with 2 victims") {
+	if got := missing(s, bands); len(got) != 1 || !strings.Contains(got[0], "with 2 targets") {
 		t.Errorf("missing: %q", got)
 	}
 	if got := missing(s, append(bands, Band{Victims: []string{"n2", "n3"}})); got != nil {
@@ -272,13 +272,13 @@ func TestViolationsAreLines(t *testing.T) {
 	}
 	run.Err = "it broke\nhere" // violations before the error are still listed
 	lines = run.Violations()
-	if len(lines) != 2 || !strings.Contains(lines[0], "could not be played: it broke") || !strings.Contains(lines[1], "mutual-exclusion") {
+	if len(lines) != 2 || !strings.Contains(lines[0], "could not run: it broke") || !strings.Contains(lines[1], "mutual-exclusion") {
 		t.Errorf("%q", lines)
 	}
 	run = exampleRun()
 	run.Report.Verdicts = run.Report.Verdicts[:1]
 	run.Report.Verdicts[0].MustBreak = true
-	if lines := run.Violations(); run.OK() || len(lines) != 1 || !strings.Contains(lines[0], "had to be violated") {
+	if lines := run.Violations(); run.OK() || len(lines) != 1 || !strings.Contains(lines[0], "was expected, but none") {
 		t.Errorf("%q", lines)
 	}
 }

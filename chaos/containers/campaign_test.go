@@ -77,7 +77,7 @@ func TestTheLockHoldsThroughFaultsOfContainers(t *testing.T) {
 	skipIfShort(t)
 	run := runScenario(t, "mixed", time.Minute, 1)
 	for _, violation := range run.Violations() {
-		if !strings.Contains(violation, "not enough was done") {
+		if !strings.Contains(violation, "too little coverage") {
 			t.Error(violation)
 		}
 	}

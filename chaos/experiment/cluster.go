@@ -36,7 +36,7 @@ type Cluster interface {
 }
 
 // ErrUnsupported is returned by a cluster that does not support a fault.
-var ErrUnsupported = errors.New("chaos: this cluster cannot make the fault")
+var ErrUnsupported = errors.New("chaos: the cluster does not support the fault")
 
 // A Member is what one client needs to take part in a run. [Load].Open and [Load].Cache receive it.
 //

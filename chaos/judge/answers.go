@@ -37,18 +37,18 @@ type Answering struct {
 //     count (see [PromptAnswers]), because the client could not read the other nodes. For a call that acquires a permit,
 //     this must be true for at least one permit.
 func TrueAnswers(a Answering) experiment.Invariant {
-	return newInvariant("true-answers", `calls that try once are told "held" or "contended" only if it is so`, a.judge(func(c answered) string {
+	return newInvariant("true-answers", `a single attempt fails with "held" or "contended" only if that is true`, a.judge(func(c answered) string {
 		majority := a.Nodes/2 + 1
 		switch c.ended.Answer {
 		case experiment.IsHeld:
 			for _, key := range c.keys {
 				if most := c.most(key, c.begun.At, c.ended.At, func(string, spell) bool { return true }); most < majority {
-					return fmt.Sprintf("was told that it is held, but no value of %q was on more than %d of %d nodes", key, most, a.Nodes)
+					return fmt.Sprintf("was told that the lock is held, but no value of %q was on more than %d of %d nodes", key, most, a.Nodes)
 				}
 			}
 		case experiment.IsContended:
 			if !a.Late && !slices.ContainsFunc(c.keys, func(key string) bool { return !c.isHeld(key, majority, c.begun.At, c.ended.At) }) {
-				return "was told that nobody has a majority, but somebody had one all the time"
+				return "was told that no client has a majority, but one had a majority throughout"
 			}
 		}
 		return ""
@@ -78,7 +78,7 @@ func TrueAnswers(a Answering) experiment.Invariant {
 // unresponsive node, only this bound applies. Calls within a second of the end of a quarantine are not checked, because
 // they may wait for the quarantine to expire.
 func PromptAnswers(a Answering) experiment.Invariant {
-	about := fmt.Sprintf("calls that try once return within %v if a majority can tell them the answer", a.Limit)
+	about := fmt.Sprintf("a single attempt returns within %v if the replies of a majority decide it", a.Limit)
 	return newInvariant("prompt-answers", about, a.judge(func(c answered) string {
 		took, patience := c.ended.At-c.begun.At, a.Limit
 		if c.begun.Kind == experiment.PermitInvoked {
@@ -103,7 +103,7 @@ func PromptAnswers(a Answering) experiment.Invariant {
 		if known == "" || c.isBehindOthers() {
 			return a.overdue(c)
 		}
-		return fmt.Sprintf("took %v, though a majority could tell for %v from %v on that %s", took, patience, from, known)
+		return fmt.Sprintf("took %v, although for %v, starting at %v, a majority could have replied that %s", took, patience, from, known)
 	}))
 }
 

@@ -57,17 +57,17 @@ func TestJudgesOfAnswers(t *testing.T) {
 			"a clock may be wrong by the margin":       {"1ms   n2   changed op=acquire value=a.c1 left=1s", "1ms n2 changed op=acquire value=a.c1 left=198ms", ""},
 			"one that was given back is not":           {"200ms c2/3", "9ms n2 changed op=release value=a.c1 before=a.c1\n200ms c2/3", "more than 1 of 3"},
 			"one that was extended is":                 {"1ms   n2   changed op=acquire value=a.c1 left=1s", "1ms n2 changed op=acquire value=a.c1 left=9ms\n5ms n2 changed op=extend value=a.c1 before=a.c1 left=1s", ""},
-			"nobody has a majority, although somebody": {"answer=held", "answer=contended", "somebody had one all the time"},
+			"nobody has a majority, although somebody": {"answer=held", "answer=contended", "one had a majority throughout"},
 			"it is told nothing":                       {" answer=held", "", ""},
 		}},
 		"a call is told that two competed": {TrueAnswers(answering), contended, map[string]edit{
 			"two values are no holder":               {"answer=contended", "answer=held", "more than 1 of 3"},
-			"somebody has won before":                {"200ms c2/3", "9ms n3 changed op=acquire value=a.c1 left=1s\n200ms c2/3", "somebody had one all the time"},
+			"somebody has won before":                {"200ms c2/3", "9ms n3 changed op=acquire value=a.c1 left=1s\n200ms c2/3", "one had a majority throughout"},
 			"somebody has won meanwhile":             {"200ms c2/3", "201ms n3 changed op=acquire value=a.c1 left=1s\n200ms c2/3", ""},
 			"one of the winner's nodes is cut off":   {"200ms c2/3", "9ms n3 changed op=acquire value=a.c1 left=1s\n10ms c2 fault-began fault=cut node=n3\n200ms c2/3", ""},
 			"the winner's node has just come back":   {"200ms c2/3", "9ms n3 changed op=acquire value=a.c1 left=1s\n10ms n3 fault-began fault=kill\n150ms n3 fault-ended fault=kill\n200ms c2/3", ""},
-			"the winner's node came back in time":    {"200ms c2/3", "9ms n3 changed op=acquire value=a.c1 left=1s\n10ms n3 fault-began fault=kill\n90ms n3 fault-ended fault=kill\n200ms c2/3", "somebody had one all the time"},
-			"a fault that keeps nobody from answers": {"200ms c2/3", "9ms n3 changed op=acquire value=a.c1 left=1s\n10ms n3 fault-began fault=clock-rate\n200ms c2/3", "somebody had one all the time"},
+			"the winner's node came back in time":    {"200ms c2/3", "9ms n3 changed op=acquire value=a.c1 left=1s\n10ms n3 fault-began fault=kill\n90ms n3 fault-ended fault=kill\n200ms c2/3", "one had a majority throughout"},
+			"a fault that keeps nobody from answers": {"200ms c2/3", "9ms n3 changed op=acquire value=a.c1 left=1s\n10ms n3 fault-began fault=clock-rate\n200ms c2/3", "one had a majority throughout"},
 		}},
 		"a client that may believe that a node is silent": {
 			TrueAnswers(Answering{Nodes: 3, Late: true}), strings.Replace(held, "answer=held", "answer=contended", 1),
@@ -75,7 +75,7 @@ func TestJudgesOfAnswers(t *testing.T) {
 		},
 		"a call for a permit is told that all are held": {TrueAnswers(answering), permits, map[string]edit{
 			"one of them is free":             {"3ms   n3", "3s n3", `"job:permit:1" was on more than 1`},
-			"it is told that nobody has them": {"answer=held", "answer=contended", "somebody had one all the time"},
+			"it is told that nobody has them": {"answer=held", "answer=contended", "one had a majority throughout"},
 			"nobody has the second":           {"3ms   n3   changed op=acquire value=b.c3 left=1s name=job:permit:1\n\t\t\t200ms c2/3 permit-invoked once count=2\n\t\t\t205ms c2/3 permit-ended answer=held", "200ms c2/3 permit-invoked once count=2\n205ms c2/3 permit-ended answer=contended", ""},
 		}},
 		"two equal answers of five are no majority": {TrueAnswers(Answering{Nodes: 5}), "\t\t\t2ms n3 changed op=acquire value=a.c1 left=1s" + held, map[string]edit{

@@ -32,7 +32,7 @@ func loadsByKey(h history) map[string][]*cacheLoad {
 	for _, e := range h {
 		switch e.Kind {
 		case experiment.LoadBegan:
-			l := &cacheLoad{Event: e, ended: h[len(h)-1].At, err: "it never ended"}
+			l := &cacheLoad{Event: e, ended: h[len(h)-1].At, err: "the load never finished"}
 			index[e.ID()] = l
 			byKey[e.Name] = append(byKey[e.Name], l)
 		case experiment.LoadEnded:
@@ -67,7 +67,7 @@ func (l *cacheLoad) String() string {
 
 // LoadsDoNotOverlap holds if two loads of a key overlap only when the first load lost its lock: the load failed, or its
 // value was not stored. Loads without a token are ignored, because they had no lock.
-var LoadsDoNotOverlap = newInvariant("no-overlap", "loads of one key overlap only after a loss", perKey(
+var LoadsDoNotOverlap = newInvariant("no-overlap", "loads of one key overlap only if the earlier one lost its lock", perKey(
 	func(_ history, key string, loads []*cacheLoad, report reporter) {
 		for i, later := range loads {
 			for _, earlier := range loads[:i] {
@@ -159,7 +159,7 @@ func callsOf(h history) []*call {
 // earlier calls of the same client. For such calls, only invalidations that ended at least travel before the call
 // count.
 func NoStaleValues(travel time.Duration) experiment.Invariant {
-	return newInvariant("no-stale", "nobody gets what was invalidated before the call", func(h history, report reporter) {
+	return newInvariant("no-stale", "no call returns a value that was invalidated before the call", func(h history, report reporter) {
 		done := make(map[string][]event) // by key
 		for _, e := range h {
 			if e.Kind == experiment.Invalidated {
@@ -194,7 +194,7 @@ func version(e event) int {
 
 // CallsIndependent holds if no call fails because of another call. A call may fail if its own context ended, or if the
 // source failed while it waited.
-var CallsIndependent = newInvariant("own-ends", "no call fails because another was cancelled, died or panicked", func(h history, report reporter) {
+var CallsIndependent = newInvariant("own-ends", "no call fails because another was canceled, was killed or panicked", func(h history, report reporter) {
 	byKey := loadsByKey(h)
 	for _, c := range callsOf(h) {
 		if c.served.Err == "" || c.Deadline > 0 && c.served.At >= c.Deadline || endsEarly(h, c.served.At) {
@@ -259,7 +259,7 @@ func checkTakeOver(death event, loads []*cacheLoad, calls []*call, bound time.Du
 		}
 		next := slices.IndexFunc(loads[i+1:], func(other *cacheLoad) bool { return other.Client != l.Client })
 		if next < 0 {
-			report(death.At+bound, fmt.Sprintf("%q: nobody took %v over, whose client died at %v", l.Name, l, death.At))
+			report(death.At+bound, fmt.Sprintf("%q: no client took over %v, whose client died at %v", l.Name, l, death.At))
 			return
 		}
 		if after := loads[i+1+next]; after.At > death.At+bound {
@@ -324,7 +324,7 @@ func OperationsBounded(nodes, clients int, renewal time.Duration) experiment.Inv
 			}
 		}
 		if done > allowed {
-			report(h[len(h)-1].At, fmt.Sprintf("the lock nodes had to carry out %d operations, want at most %d", done, allowed))
+			report(h[len(h)-1].At, fmt.Sprintf("the lock nodes executed %d operations, want at most %d", done, allowed))
 		}
 	})
 }

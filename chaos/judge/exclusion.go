@@ -14,20 +14,20 @@ import (
 //
 // It does not depend on tokens. A client that is paused while it holds a lease does not violate the invariant: when the
 // client checks its lease after the pause, it learns that the lease has expired.
-var MutualExclusion = newInvariant("mutual-exclusion", "no two leases on a name are valid at once",
+var MutualExclusion = newInvariant("mutual-exclusion", "no two clients hold a lock at the same time",
 	overlaps(always))
 
 // OverlapWithin holds if no two leases on a name were valid at the same time for longer than limit. Use it instead of
 // [MutualExclusion] where a node's clock breaks the lock's assumptions, and clients detect that within limit.
 func OverlapWithin(limit time.Duration) experiment.Invariant {
-	return newInvariant("overlap-within", fmt.Sprintf("no two leases on a name are valid at once for longer than %v", limit),
+	return newInvariant("overlap-within", fmt.Sprintf("no two clients hold a lock at the same time for longer than %v", limit),
 		overlaps(func(a, b *attempt) bool { return overlapLength(a, b) > limit }))
 }
 
 // ExclusionBeyond is [MutualExclusion] for clients whose clocks differ by up to clocks. It reports only overlaps that such
 // a difference cannot explain.
 func ExclusionBeyond(clocks time.Duration) experiment.Invariant {
-	i := newInvariant("mutual-exclusion", fmt.Sprintf("no two leases on a name are valid at once, with clocks that differ by up to %v", clocks),
+	i := newInvariant("mutual-exclusion", fmt.Sprintf("no two clients hold a lock at the same time, allowing for a clock error of %v", clocks),
 		overlaps(func(a, b *attempt) bool { return min(a.last.At-b.given.At, b.last.At-a.given.At) > clocks }))
 	return needing(i, 1, "no lock was granted", func(e *event) bool { return e.Kind == experiment.Acquired })
 }

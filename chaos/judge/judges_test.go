@@ -106,11 +106,11 @@ func TestJudgesOnKnownHistories(t *testing.T) {
 
 		"linearizability of leases in turn": {Linearizable(time.Minute), twoInTurn, map[string]edit{
 			"leases that touch fit":                    {"40ms c2/1 acquired", "30ms c2/1 acquired", ""},
-			"a nanosecond does not":                    {"40ms c2/1 acquired", "29.999999ms c2/1 acquired", "no order has room"},
-			"a lease that is seen valid too long":      {"20ms c1/1 observed held", "41ms c1/1 observed held", "no order has room"},
+			"a nanosecond does not":                    {"40ms c2/1 acquired", "29.999999ms c2/1 acquired", "no valid order"},
+			"a lease that is seen valid too long":      {"20ms c1/1 observed held", "41ms c1/1 observed held", "no valid order"},
 			"another name is another lock":             {"40ms c2/1 acquired token=2", "25ms c2/1 acquired token=2 name=other", ""},
-			"a token that goes back":                   {"acquired token=3", "acquired token=1", "no order has room"},
-			"a token that stays":                       {"acquired token=3", "acquired token=2", "no order has room"},
+			"a token that goes back":                   {"acquired token=3", "acquired token=1", "no valid order"},
+			"a token that stays":                       {"acquired token=3", "acquired token=2", "no valid order"},
 			"a lease without a token":                  {"acquired token=3", "acquired token=0", ""},
 			"a failed attempt takes no room":           {"40ms c2/1 acquired token=2 left=100ms votes=3", "40ms c2/1 refused", ""},
 			"leases that were asked for are put right": {"15ms c2/1 acquire-invoked", "1ms c2/1 acquire-invoked", ""},
@@ -118,8 +118,8 @@ func TestJudgesOnKnownHistories(t *testing.T) {
 		"linearizability in too little time": {Linearizable(time.Nanosecond), "", map[string]edit{}},
 
 		"tokens of leases in turn": {TokensIncrease, twoInTurn, map[string]edit{
-			"the same token twice":                     {"acquired token=2", "acquired token=1", "c2/1 with token 1, given at 40ms, has the token of c1/1"},
-			"a smaller token later":                    {"acquired token=2", "acquired token=9", "c3/1 with token 3, given at 60ms, was asked for later"},
+			"the same token twice":                     {"acquired token=2", "acquired token=1", "c2/1 with token 1, granted at 40ms, has the same token as c1/1"},
+			"a smaller token later":                    {"acquired token=2", "acquired token=9", "c3/1 with token 3, granted at 60ms, was requested later"},
 			"a smaller token than one before the last": {"acquired token=2", "acquired token=0", ""},
 
 			"tokens with gaps":                       {"acquired token=3", "acquired token=300", ""},
@@ -169,10 +169,10 @@ func TestJudgesOnKnownHistories(t *testing.T) {
 			220ms c1/1 released
 		`, map[string]edit{
 			"at the last moment":          {"150ms c1/1 lost", "190ms c1/1 lost", ""},
-			"a moment too late":           {"150ms c1/1 lost", "190.000001ms c1/1 lost", "not lost before 190.000001ms"},
+			"a moment too late":           {"150ms c1/1 lost", "190.000001ms c1/1 lost", "not reported as lost before 190.000001ms"},
 			"by the word before the last": {"40ms c1/1 extended held left=100ms", "40ms c1/1 extend-failed", ""},
-			"too late by the only word":   {"40ms c1/1 extended held left=100ms", "40ms c1/1 observed held left=50ms", "though it had ended by 90ms"},
-			"never":                       {"150ms c1/1 lost", "150ms c1/1 extend-failed", "not lost before 200ms"},
+			"too late by the only word":   {"40ms c1/1 extended held left=100ms", "40ms c1/1 observed held left=50ms", "although it had expired by 90ms"},
+			"never":                       {"150ms c1/1 lost", "150ms c1/1 extend-failed", "not reported as lost before 200ms"},
 			"by an earlier word, which an extension may have brought back": {
 				"40ms c1/1 extended held left=100ms", "40ms c1/1 observed held left=50ms\n 41ms c1/1 extend-invoked", "",
 			},
@@ -180,13 +180,13 @@ func TestJudgesOnKnownHistories(t *testing.T) {
 				"40ms c1/1 extended held left=100ms", "30ms n5 changed op=heal value=x.c1 left=110ms\n 41ms c1/1 extend-invoked", "",
 			},
 			"not by what a node has promised to a later call of the same client": {
-				"150ms c1/1 lost", "41ms c1/1 extend-invoked\n 130ms n5 changed op=acquire value=y.c1 left=10s\n 195ms c1/1 lost", "not lost before 195ms",
+				"150ms c1/1 lost", "41ms c1/1 extend-invoked\n 130ms n5 changed op=acquire value=y.c1 left=10s\n 195ms c1/1 lost", "not reported as lost before 195ms",
 			},
 			"by what a node has promised late, without an extension": {
-				"40ms c1/1 extended held left=100ms", "30ms n5 changed op=heal value=x.c1 left=110ms\n 40ms c1/1 observed held left=50ms", "not lost",
+				"40ms c1/1 extended held left=100ms", "30ms n5 changed op=heal value=x.c1 left=110ms\n 40ms c1/1 observed held left=50ms", "not reported as lost",
 			},
-			"never, though the client knows":       {"150ms c1/1 lost", "150ms c1/1 observed", "not lost before 200ms"},
-			"late, though the client knows":        {"150ms c1/1 lost", "150ms c1/1 observed\n 195ms c1/1 lost", "not lost before 195ms"},
+			"never, though the client knows":       {"150ms c1/1 lost", "150ms c1/1 observed", "not reported as lost before 200ms"},
+			"late, though the client knows":        {"150ms c1/1 lost", "150ms c1/1 observed\n 195ms c1/1 lost", "not reported as lost before 195ms"},
 			"after the client knows":               {"150ms c1/1 lost", "150ms c1/1 observed\n 180ms c1/1 lost", ""},
 			"and valid again":                      {"200ms c1/1 observed", "200ms c1/1 observed held", "valid again after lost"},
 			"to which a pause long ago is nothing": {"150ms c1/1 lost", "20ms c1 fault-began fault=stop-client\n 21ms c1 fault-ended fault=stop-client\n 150ms c1/1 lost", ""},
@@ -196,7 +196,7 @@ func TestJudgesOnKnownHistories(t *testing.T) {
 			"of another lease":                     {"200ms c1/1 observed", "200ms c1/2 observed held", ""},
 			"of a lease that nobody knows":         {"10ms c1/1 acquired left=100ms", "10ms c1/1 refused", ""},
 			"of which another has better news":     {"40ms c1/1 extended held left=100ms", "40ms c2/1 extended held left=1h", ""},
-			"which another's pause cannot help":    {"150ms c1/1 lost", "100ms c2 fault-began fault=stop-client\n 195ms c1/1 lost", "not lost"},
+			"which another's pause cannot help":    {"150ms c1/1 lost", "100ms c2 fault-began fault=stop-client\n 195ms c1/1 lost", "not reported as lost"},
 			"which its own pause excuses":          {"150ms c1/1 lost", "100ms c1 fault-began fault=stop-client\n 195ms c1/1 lost", ""},
 		}},
 		"renewals that fail": {LossNoticedInTime(50 * time.Millisecond), `
@@ -210,10 +210,10 @@ func TestJudgesOnKnownHistories(t *testing.T) {
 			90ms n2 changed op=extend value=x.c1 left=110ms
 			220ms c1/1 lost
 		`, map[string]edit{
-			"prolong it no more than a majority has": {"220ms c1/1 lost", "221ms c1/1 lost", "not lost"},
-			"prolong nothing with a minority":        {"90ms n2", "90ms n1", "not lost"},
-			"prolong nothing without a reply":        {"90ms n2", "80ms c1 fault-began fault=cut-reply\n 90ms n2", "not lost"},
-			"are over when one succeeds":             {"50ms c1/1 observed", "50ms c1/1 extended", "not lost"},
+			"prolong it no more than a majority has": {"220ms c1/1 lost", "221ms c1/1 lost", "not reported as lost"},
+			"prolong nothing with a minority":        {"90ms n2", "90ms n1", "not reported as lost"},
+			"prolong nothing without a reply":        {"90ms n2", "80ms c1 fault-began fault=cut-reply\n 90ms n2", "not reported as lost"},
+			"are over when one succeeds":             {"50ms c1/1 observed", "50ms c1/1 extended", "not reported as lost"},
 		}},
 		"a release": {LossNoticedInTime(50 * time.Millisecond), `
 			10ms c1/1 acquired left=100ms
@@ -225,8 +225,8 @@ func TestJudgesOnKnownHistories(t *testing.T) {
 			"and seen valid while it goes on":       {"40ms c1/1 release-invoked held left=70ms", "40ms c1/1 release-invoked held left=70ms\n 41ms c1/1 observed held", ""},
 			"that follows a late loss":              {"1s c1/1 released", "1s c1/1 released\n 1.1s c1/1 lost", ""},
 			"at the last moment":                    {"40ms c1/1 release-invoked held left=70ms", "160ms c1/1 release-invoked", ""},
-			"after that":                            {"40ms c1/1 release-invoked held left=70ms", "160.1ms c1/1 release-invoked", "not lost before 160.1ms"},
-			"after a look that had to be told more": {"40ms c1/1 release-invoked held left=70ms", "900ms c1/1 observed", "not lost before 900ms"},
+			"after that":                            {"40ms c1/1 release-invoked held left=70ms", "160.1ms c1/1 release-invoked", "not reported as lost before 160.1ms"},
+			"after a look that had to be told more": {"40ms c1/1 release-invoked held left=70ms", "900ms c1/1 observed", "not reported as lost before 900ms"},
 		}},
 		"a client that stands still": {LossNoticedInTime(50 * time.Millisecond), `
 			10ms c1/1 acquired left=100ms
@@ -235,13 +235,13 @@ func TestJudgesOnKnownHistories(t *testing.T) {
 			940ms c1/1 lost
 		`, map[string]edit{
 			"is told when it goes on":         {"940ms c1/1 lost", "950ms c1/1 lost", ""},
-			"but not much later":              {"940ms c1/1 lost", "951ms c1/1 lost", "not lost"},
+			"but not much later":              {"940ms c1/1 lost", "951ms c1/1 lost", "not reported as lost"},
 			"has slept":                       {"50ms c1 fault-began fault=stop-client", "50ms c1 fault-began fault=suspend-client", ""},
-			"was stopped too late to matter":  {"50ms c1 fault-began", "161ms c1 fault-began", "not lost"},
+			"was stopped too late to matter":  {"50ms c1 fault-began", "161ms c1 fault-began", "not reported as lost"},
 			"was stopped just in time":        {"50ms c1 fault-began", "160ms c1 fault-began", ""},
-			"went on before it mattered":      {"900ms c1 fault-ended", "60ms c1 fault-ended", "not lost"},
-			"was another one":                 {"50ms c1 fault-began", "50ms c2 fault-began", "not lost"},
-			"was slow":                        {"50ms c1 fault-began fault=stop-client", "50ms c1 fault-began fault=client-rate", "not lost"},
+			"went on before it mattered":      {"900ms c1 fault-ended", "60ms c1 fault-ended", "not reported as lost"},
+			"was another one":                 {"50ms c1 fault-began", "50ms c2 fault-began", "not reported as lost"},
+			"was slow":                        {"50ms c1 fault-began fault=stop-client", "50ms c1 fault-began fault=client-rate", "not reported as lost"},
 			"as all of them":                  {"50ms c1 fault-began", "50ms - fault-began", ""},
 			"and is valid again, which is no": {"940ms c1/1 lost", "940ms c1/1 lost\n 941ms c1/1 observed held", "valid again"},
 		}},
@@ -280,15 +280,15 @@ func TestJudgesOnKnownHistories(t *testing.T) {
 			3ms n1 changed op=release value=a before=a
 		`, map[string]edit{
 			"a key without TTL":              {"found value=a left=1s", "found value=a left=-1ns", "has no TTL"},
-			"a key that lives too long":      {"found value=a left=1s", "found value=a left=1001ms", "lives for 1.001s"},
+			"a key that lives too long":      {"found value=a left=1s", "found value=a left=1001ms", "expires in 1.001s"},
 			"a key that is all but gone":     {"found value=a left=1s", "found value=a", ""},
 			"a key that is stored for good":  {"op=acquire value=a left=1s", "op=acquire value=a left=-1ns", "has no TTL"},
-			"a key that is stored too long":  {"op=acquire value=a left=1s", "op=acquire value=a left=2s", "lives for 2s"},
+			"a key that is stored too long":  {"op=acquire value=a left=1s", "op=acquire value=a left=2s", "expires in 2s"},
 			"a lease is no key":              {"found value=a left=1s", "observed left=1h", ""},
 			"a key that is kept by a number": {"op=release value=a before=a", "op=release value=a before=a left=1ms", ""},
 			"a hand-over":                    {"op=release value=a before=a", "op=handover value=a before=a next=b left=1s", ""},
 			"a hand-over without TTL":        {"op=release value=a before=a", "op=handover value=a before=a next=b left=-1ns", "has no TTL"},
-			"a hand-over for too long":       {"op=release value=a before=a", "op=handover value=a before=a next=b left=2s", "lives for 2s"},
+			"a hand-over for too long":       {"op=release value=a before=a", "op=handover value=a before=a next=b left=2s", "expires in 2s"},
 		}},
 		"looks at keys of any TTL": {EveryKeyExpires(0), "1ms n1 found value=a left=1h", map[string]edit{
 			"without one": {"left=1h", "left=-1ns", "has no TTL"},
@@ -300,12 +300,12 @@ func TestJudgesOnKnownHistories(t *testing.T) {
 			3ms - healed
 			4ms - looked
 		`, map[string]edit{
-			"at which nobody looks":         {"4ms - looked", "4ms - healed", "nobody looked"},
+			"at which nobody looks":         {"4ms - looked", "4ms - healed", "not all nodes were searched"},
 			"before which somebody looks":   {"1ms n1 found", "1ms - looked\n 1ms n1 found", ""},
 			"a key after it":                {"3ms - healed", "3ms n1 found value=a left=1s", "node n1 still has"},
 			"a key after one of them":       {"1ms n1 found", "0ms - ended\n 1ms n1 found", ""},
 			"a key at the same time, after": {"3ms - healed", "2ms n1 found value=a", "still has"},
-			"that never came":               {"2ms - ended", "2ms - healed", "does not end"},
+			"that never came":               {"2ms - ended", "2ms - healed", "no end event"},
 		}},
 
 		"a lease that keeps its word": {LeasesLastAsPromised(100*time.Millisecond, 5*time.Millisecond, 0), `
@@ -321,8 +321,8 @@ func TestJudgesOnKnownHistories(t *testing.T) {
 			"and is extended for too short":   {"extended left=86ms", "extended left=84ms", "has no more than 84ms left"},
 			"and is extended in vain":         {"60ms c1/1 extended left=86ms", "60ms c1/1 extended left=50ms", "has no more than 50ms left"},
 			"and is not extended":             {"60ms c1/1 extended left=86ms", "60ms c1/1 extend-failed", ""},
-			"and takes it back":               {"observed held left=76ms", "observed held left=20ms", "and now until 90ms only"},
-			"and is lost too early":           {"143ms c1/1 lost", "100ms c1/1 lost", "was to be valid until 146ms"},
+			"and takes it back":               {"observed held left=76ms", "observed held left=20ms", "moved back from 146ms to 90ms"},
+			"and is lost too early":           {"143ms c1/1 lost", "100ms c1/1 lost", "its reported expiry was 146ms"},
 			"and is lost as its client slept": {"143ms c1/1 lost", "71ms c1 fault-began fault=suspend-client\n 99ms c1 fault-ended fault=suspend-client\n 100ms c1/1 lost", ""},
 			"and is lost as another slept":    {"143ms c1/1 lost", "71ms c2 fault-began fault=suspend-client\n 99ms c2 fault-ended fault=suspend-client\n 100ms c1/1 lost", "was lost"},
 			"up to its release":               {"143ms c1/1 lost", "100ms c1/1 release-invoked held\n 101ms c1/1 observed", ""},
@@ -356,8 +356,8 @@ func TestJudgesOnKnownHistories(t *testing.T) {
 			10ms c1/1 acquire-invoked deadline=50ms
 			55ms c1/1 refused
 		`, map[string]edit{
-			"and misses it":                           {"55ms c1/1 refused", "56ms c1/1 refused", "had until 50ms, and returned at 56ms"},
-			"and wins after it":                       {"55ms c1/1 refused", "60ms c1/1 acquired", "had until 50ms, and returned at 60ms"},
+			"and misses it":                           {"55ms c1/1 refused", "56ms c1/1 refused", "had the deadline 50ms, but returned at 56ms"},
+			"and wins after it":                       {"55ms c1/1 refused", "60ms c1/1 acquired", "had the deadline 50ms, but returned at 60ms"},
 			"and another that has none":               {"10ms c1/1 acquire-invoked deadline=50ms", "10ms c1/1 acquire-invoked\n 70ms c1/1 refused", ""},
 			"and misses it as its client was stopped": {"55ms c1/1 refused", "20ms c1 fault-began fault=stop-client\n 90ms c1 fault-ended fault=stop-client\n 91ms c1/1 refused", ""},
 		}},
@@ -370,7 +370,7 @@ func TestJudgesOnKnownHistories(t *testing.T) {
 			5ms c2/1 wrote token=2 data=z held
 			6ms c2/1 wrote token=2 data=zz held
 		`, map[string]edit{
-			"takes a stale write":           {"4ms c1/1 wrote token=1 data=y", "4ms c9/1 wrote token=1 data=x held", "took \"x\" from c9/1 with token 1, after token 2"},
+			"takes a stale write":           {"4ms c1/1 wrote token=1 data=y", "4ms c9/1 wrote token=1 data=x held", "accepted \"x\" from c9/1 with token 1, after token 2"},
 			"takes a stale write over one":  {"6ms c2/1 wrote token=2", "6ms c2/1 wrote token=1", "after token 2"},
 			"takes one with the same token": {"4ms c1/1 wrote token=1 data=y", "4ms c9/1 wrote token=2 data=x held", ""},
 			"takes one without a token":     {"4ms c1/1 wrote token=1 data=y", "4ms c9/1 wrote data=x held", ""},
@@ -398,7 +398,7 @@ func TestJudgesOnKnownHistories(t *testing.T) {
 			2s - ended
 		`, map[string]edit{
 			"at the edge":           {"80ms c2/1 acquired", "90ms c2/1 acquired", ""},
-			"too long":              {"80ms c2/1 acquired", "90.1ms c2/1 acquired", "nobody got it for 50.1ms"},
+			"too long":              {"80ms c2/1 acquired", "90.1ms c2/1 acquired", "no client acquired it for 50.1ms"},
 			"with a pause":          {"300ms c3/2 acquire-invoked", "155ms c3/2 acquire-invoked\n 160ms c3/2 refused\n 300ms c3/2 acquire-invoked", ""},
 			"for one who is halted": {"80ms c2/1 acquired", "30ms c9 fault-began fault=stop-client\n 35ms c9 fault-ended fault=stop-client\n 95ms c2/1 acquired", ""},
 			"long after one was halted": {
@@ -423,7 +423,7 @@ func TestJudgesOnKnownHistories(t *testing.T) {
 			2.1s - ended
 		`, map[string]edit{
 			"at the edge":                        {"80ms c2/1 acquired", "90ms c2/1 acquired", ""},
-			"too long":                           {"80ms c2/1 acquired", "90.1ms c2/1 acquired", "nobody got it for 50.1ms"},
+			"too long":                           {"80ms c2/1 acquired", "90.1ms c2/1 acquired", "no client acquired it for 50.1ms"},
 			"that nobody answers":                {"2.02s c3/3 release-invoked", "2.02s c3/3 release-invoked\n 2.021s c4/1 acquire-invoked", "for 79ms"},
 			"for one that is held":               {"40ms c1/1 release-invoked held", "70ms c1/1 release-invoked held", ""},
 			"for one that is never released":     {"2.02s c3/3 release-invoked", "2.02s c4/1 acquire-invoked", ""},
@@ -439,26 +439,26 @@ func TestJudgesOnKnownHistories(t *testing.T) {
 			"and coming back soon":               {"2s c3/3 acquire-invoked", "375ms c3/3 acquire-invoked", "for 1.71s"},
 			"and coming back a moment later":     {"2s c3/3 acquire-invoked", "375.001ms c3/3 acquire-invoked", "for 1.634999s"},
 			"for a fleet that never heals":       {"20ms - healed", "20ms - ended", "never end"},
-			"for another lock, which is free":    {"2.02s c3/3 release-invoked", "2.02s c4/1 acquire-invoked name=other", "\"other\" was free and asked for, and nobody got it for 80ms"},
+			"for another lock, which is free":    {"2.02s c3/3 release-invoked", "2.02s c4/1 acquire-invoked name=other", "\"other\" was free and requested, but no client acquired it for 80ms"},
 		}},
 
 		"leases within permits": {LeasesWithinPermits(1, 2), twoPermits, map[string]edit{
 			"a third has one": {"5s - ended", "3.5s c3/1 acquired left=1s", "has 2 permits, and was held 3 times"},
 		}},
 		"permits in an order": {Semaphore(2, time.Minute), twoPermits, map[string]edit{
-			"a third has one": {"5s - ended", "3.5s c3/1 acquired left=1s", "no order has room"},
+			"a third has one": {"5s - ended", "3.5s c3/1 acquired left=1s", "no valid order"},
 		}},
 		"numbers of permits": {PermitsInRange, twoPermits, map[string]edit{
 			"one beyond those that the client uses": {"permit-ended name=job:permit:1 count=2", "permit-ended name=job:permit:1 count=1", "uses 1 permits"},
-			"one that does not exist":               {"permit-ended name=job:permit:1", "permit-ended name=job:permit:0", `has got "job:permit:0"`},
+			"one that does not exist":               {"permit-ended name=job:permit:1", "permit-ended name=job:permit:0", `acquired "job:permit:0"`},
 		}},
 		"waiting for permits": {NoPermitIdle(2, 0, time.Second), twoPermits, map[string]edit{
-			"too long beside a free one":   {"2s c2/1 permit-invoked", "1.9s c2/1 permit-invoked", `"job:permit:1" was free and asked for, and nobody got it for 1.1s`},
+			"too long beside a free one":   {"2s c2/1 permit-invoked", "1.9s c2/1 permit-invoked", `"job:permit:1" was free and requested, but no client acquired it for 1.1s`},
 			"for a fleet that never heals": {"0s - healed", "0s - looked", "never end"},
 		}},
 
 		"several locks at once": {AllOrNone(time.Second), severalLocks, map[string]edit{
-			"one was lost before the call returned": {"left=1s", "left=999ms", "are valid for 999ms"},
+			"one was lost before the call returned": {"left=1s", "left=999ms", "are valid for only 999ms"},
 		}},
 		"a common context": {CommonContextEndsFirst, severalLocks, map[string]edit{
 			"outlives a lease": {"all-observed", "all-observed held", "but not their common context"},
@@ -481,8 +481,8 @@ func TestJudgesOnKnownHistories(t *testing.T) {
 			"a lease changes its name":      {"20ms c1/1 observed", "20ms c1/1 observed name=other", "which began on \"job\""},
 			"a lease that nobody has":       {"91ms - ended", "91ms c4/1 observed", "which was never acquired"},
 			"a release that was not begun":  {"30ms c1/1 release-invoked held left=80ms", "30ms c1/1 observed held", "whose release never began"},
-			"an event of nobody":            {"91ms - ended", "91ms c4 lost", "does not say of whose"},
-			"an event of no name":           {"20ms c1/1 observed held", "20ms c1/1 observed held name=", "does not say of whose"},
+			"an event of nobody":            {"91ms - ended", "91ms c4 lost", "lacks a client"},
+			"an event of no name":           {"20ms c1/1 observed held", "20ms c1/1 observed held name=", "lacks a client"},
 			"an attempt without an outcome": {"90ms c4/1 refused", "90ms c4/9 acquire-invoked", ""},
 			"a read without a lease":        {"91ms - ended", "91ms c4/1 read", "which was never acquired"},
 		}},

@@ -16,7 +16,7 @@ import (
 func EveryKeyExpires(lifetime time.Duration) experiment.Invariant {
 	about := "every key has a TTL"
 	if lifetime > 0 {
-		about += fmt.Sprintf(", of %v at most", lifetime)
+		about += fmt.Sprintf(" of at most %v", lifetime)
 	}
 	return newInvariant("every-key-expires", about, perEvent(func(e event) string {
 		value := cmp.Or(e.Next, e.Value) // the one after a hand-over
@@ -25,7 +25,7 @@ func EveryKeyExpires(lifetime time.Duration) experiment.Invariant {
 		case e.Remaining < 0:
 			return fmt.Sprintf("%q on node %s, with value %q, has no TTL", e.Name, e.Node, value)
 		case lifetime > 0 && e.Remaining > lifetime:
-			return fmt.Sprintf("%q on node %s, with value %q, lives for %v more", e.Name, e.Node, value, e.Remaining)
+			return fmt.Sprintf("%q on node %s, with value %q, expires in %v, later than allowed", e.Name, e.Node, value, e.Remaining)
 		}
 		return ""
 	}))
@@ -44,7 +44,7 @@ var NoOrphans = newInvariant("no-orphans", "no key remains after all clients hav
 	}
 	end := lastOf(h, experiment.Ended) // keys found earlier may have been in use
 	if end < 0 {
-		report(last, "the history does not end, so nobody looked after its end")
+		report(last, "the history has no end event, so the nodes were not searched for leftover keys")
 		return
 	}
 	for _, e := range h[end:] {
@@ -53,7 +53,7 @@ var NoOrphans = newInvariant("no-orphans", "no key remains after all clients hav
 		}
 	}
 	if lastOf(h, experiment.Looked) < end {
-		report(last, "nobody looked at all nodes after the end")
+		report(last, "not all nodes were searched for leftover keys after the run")
 	}
 })
 
@@ -62,7 +62,7 @@ var NoOrphans = newInvariant("no-orphans", "no key remains after all clients hav
 // heal may only store a value where there is none, or the client's own. A hand-over may only replace the value that it
 // names, or extend the TTL of the new value. A reader may only change a key that has readers, or create
 // one. Changes without a Value are caused by faults and are ignored.
-var OnlyOwnersChangeKeys = newInvariant("owner-only", "no client changes a key that holds another's value", perEvent(func(e event) string {
+var OnlyOwnersChangeKeys = newInvariant("owner-only", "no client changes a key that another client owns", perEvent(func(e event) string {
 	if e.Kind != experiment.Changed || e.Value == "" || mayChange(e) {
 		return ""
 	}

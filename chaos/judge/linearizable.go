@@ -21,7 +21,7 @@ import (
 // It checks the same as [MutualExclusion] and the order of tokens, with another algorithm (porcupine). search limits
 // the time per name; a search that does not finish is a violation.
 func Linearizable(search time.Duration) experiment.Invariant {
-	return newInvariant("linearizable", "the leases fit into an order that a correct lock allows", perName(inOrder(1, search)))
+	return newInvariant("linearizable", "the history is linearizable with respect to a correct lock", perName(inOrder(1, search)))
 }
 
 // Semaphore holds if the starts and ends of all leases on the permits of a name can be put in an order that a correct
@@ -30,7 +30,7 @@ func Linearizable(search time.Duration) experiment.Invariant {
 //
 // It checks the same as [LeasesWithinPermits] with the algorithm of [Linearizable].
 func Semaphore(permits int, search time.Duration) experiment.Invariant {
-	return newInvariant("semaphore", fmt.Sprintf("the leases fit into an order that a semaphore with %s allows", count(permits, "permit")),
+	return newInvariant("semaphore", fmt.Sprintf("the history is linearizable with respect to a semaphore with %s", count(permits, "permit")),
 		perPool(inOrder(permits, search)))
 }
 
@@ -42,7 +42,7 @@ func inOrder(permits int, search time.Duration) func(name string, leases []*atte
 		case porcupine.Illegal:
 			_, info := porcupine.CheckOperationsVerbose(model, operations, search)
 			first := firstUnplaced(leases, info)
-			report(first.given.At, fmt.Sprintf("%q: no order has room for %v with token %d, given at %v",
+			report(first.given.At, fmt.Sprintf("%q: no valid order includes %v with token %d, granted at %v",
 				name, first.id, first.given.Token, first.given.At), *first.given, *first.last)
 		case porcupine.Unknown:
 			report(leases[0].given.At, fmt.Sprintf("%q: no verdict on %s within %v", name, count(len(leases), "lease"), search))
@@ -174,7 +174,7 @@ func Visualize(h experiment.History, w io.Writer) error {
 // for each name. The two use independent algorithms, so a difference means that one of them has a bug, and that no
 // verdict can be trusted. search is as in Linearizable.
 func ChecksAgree(search time.Duration) experiment.Invariant {
-	return newInvariant("judges-agree", "mutual-exclusion and linearizable come to the same verdict",
+	return newInvariant("judges-agree", "mutual-exclusion and linearizable reach the same verdict",
 		perName(func(name string, leases []*attempt, report reporter) {
 			compare(name, leases, fits(leases), porcupine.CheckOperationsTimeout(lockModel(1), operationsOf(leases), search), report)
 		}))
@@ -183,7 +183,7 @@ func ChecksAgree(search time.Duration) experiment.Invariant {
 // compare reports whether the two verdicts on one name differ. A search that did not finish has no verdict.
 func compare(name string, leases []*attempt, fits bool, found porcupine.CheckResult, report reporter) {
 	if found != porcupine.Unknown && fits != (found == porcupine.Ok) {
-		report(leases[0].given.At, fmt.Sprintf("judges disagree on %q with %s: the sweep holds it to be legal: %t, the search for an order says %s",
+		report(leases[0].given.At, fmt.Sprintf("judges disagree on %q with %s: mutual-exclusion holds: %t, linearizable: %s",
 			name, count(len(leases), "lease"), fits, found))
 	}
 }

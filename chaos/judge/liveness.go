@@ -17,7 +17,7 @@ import (
 //
 // A history without Healed is a violation too, because there is nothing to check.
 func Liveness(idle time.Duration) experiment.Invariant {
-	return newInvariant("liveness", fmt.Sprintf("a free lock that clients want is acquired within %v", idle),
+	return newInvariant("liveness", fmt.Sprintf("after the faults, a free lock that clients ask for is acquired within %v", idle),
 		afterHealing(func(h history, healed time.Duration, report reporter) {
 			reportLongWaits(idle, waits(h, healed, min(retryGap, idle/2)), report)
 		}))
@@ -52,7 +52,7 @@ type Wait struct {
 
 // String describes the wait in a sentence.
 func (w Wait) String() string {
-	return fmt.Sprintf("%q was free and asked for, and nobody got it for %v", w.Name, w.For)
+	return fmt.Sprintf("%q was free and requested, but no client acquired it for %v", w.Name, w.For)
 }
 
 // LongestWait returns the longest wait after all faults have ended, or the zero Wait if there is none.
@@ -132,7 +132,7 @@ func askedPeriods(name string, attempts []*attempt, from, to, back time.Duration
 // A paused client may have acquired the lock for up to ttl without knowing it. Waits that this may explain are
 // excused.
 func WaitersGetLocks(idle, ttl time.Duration) experiment.Invariant {
-	return newInvariant("waking", fmt.Sprintf("a free lock that clients want is acquired within %v, even during faults", idle),
+	return newInvariant("waking", fmt.Sprintf("a free lock that clients ask for is acquired within %v, even during faults", idle),
 		func(h history, report reporter) {
 			pauses := pausesOf(h)
 			reportLongWaits(idle, slices.DeleteFunc(waits(h, 0, 0), func(w Wait) bool {

@@ -26,7 +26,7 @@ import (
 // The history must contain every extension, including automatic renewals, and the clients must watch the contexts of
 // their leases.
 func LossNoticedInTime(late time.Duration) experiment.Invariant {
-	return newInvariant("lost-in-time", fmt.Sprintf("a lease that has ended is lost within %v, and stays lost", late),
+	return newInvariant("lost-in-time", fmt.Sprintf("an expired lease is reported as lost within %v, and stays lost", late),
 		func(h history, report reporter) {
 			var (
 				stops    = pausesOf(h)
@@ -108,7 +108,7 @@ func (t *term) end(e event) string {
 	if !overdue {
 		return ""
 	}
-	return fmt.Sprintf("%v on %q was not lost before %v, though it had ended by %v",
+	return fmt.Sprintf("%v on %q was not reported as lost before %v, although it had expired by %v",
 		e.ID(), e.Name, e.At, t.word.At+t.word.Remaining)
 }
 

@@ -57,7 +57,7 @@ var PermitsInRange = newInvariant("slots-in-range", "permits are numbered from 0
 			return ""
 		}
 		if slot, err := strconv.Atoi(number); err != nil || slot < 1 || slot >= e.Count {
-			return fmt.Sprintf("%s uses %d permits, and has got %q", e.Client, e.Count, e.Name)
+			return fmt.Sprintf("%s uses %d permits, but acquired %q", e.Client, e.Count, e.Name)
 		}
 		return ""
 	}))

@@ -19,7 +19,7 @@ import (
 // clock at the start of the request. A client that was paused meanwhile is excused. An extension during which a node's
 // clock was stepped is also excused: after a step back, the node's reply looks as if a later reply had overtaken it.
 func LeasesLastAsPromised(ttl, margin, answer time.Duration) experiment.Invariant {
-	return newInvariant("promised", "a lease is valid for as long as it said, and an extension prolongs it",
+	return newInvariant("promised", "a lease stays valid until its reported expiry, and an extension postpones that",
 		func(h history, report reporter) {
 			pauses, states := pausesOf(h), make(map[experiment.LeaseID]*promiseState)
 			stepped := time.Duration(math.MinInt64) // when a node's clock was last set
@@ -75,7 +75,7 @@ func (w *promiseState) next(e event, unsteady time.Duration) string {
 		return w.update(e)
 	case experiment.Lost:
 		if e.At < w.until-w.margin {
-			return fmt.Sprintf("%v on %q was lost at %v, though it was to be valid until %v", e.ID(), e.Name, e.At, w.until)
+			return fmt.Sprintf("%v on %q was lost at %v, although its reported expiry was %v", e.ID(), e.Name, e.At, w.until)
 		}
 	}
 	return ""
@@ -86,14 +86,14 @@ func (w *promiseState) update(e event) string {
 	before, now := w.until, e.At+e.Remaining
 	w.until = now
 	if now < before-w.margin && e.At < before-w.margin {
-		return fmt.Sprintf("%v on %q was to be valid until %v, and now until %v only", e.ID(), e.Name, before, now)
+		return fmt.Sprintf("%v on %q had its expiry moved back from %v to %v", e.ID(), e.Name, before, now)
 	}
 	return ""
 }
 
 // RenewedLeasesKept holds if no automatically renewed lease is lost while everything is healthy: a lease acquired after
 // [experiment.Healed] remains valid until its client releases it or the run ends.
-var RenewedLeasesKept = newInvariant("kept", "once all faults are over, a lease that is renewed is not lost", func(h history, report reporter) {
+var RenewedLeasesKept = newInvariant("kept", "after the faults, a lease that is being renewed is not lost", func(h history, report reporter) {
 	healthy, renewed := false, make(map[experiment.LeaseID]event)
 	for _, e := range h {
 		switch {
@@ -117,7 +117,7 @@ var RenewedLeasesKept = newInvariant("kept", "once all faults are over, a lease 
 // ReturnsInTime holds if every attempt returns at most late after its context ends. Clients that were paused are
 // excused.
 func ReturnsInTime(late time.Duration) experiment.Invariant {
-	return newInvariant("punctual", fmt.Sprintf("an attempt returns within %v of its context's end", late),
+	return newInvariant("punctual", fmt.Sprintf("an attempt returns within %v of its context's deadline", late),
 		func(h history, report reporter) {
 			pauses, asked := pausesOf(h), make(map[experiment.LeaseID]event)
 			for _, e := range h {
@@ -127,7 +127,7 @@ func ReturnsInTime(late time.Duration) experiment.Invariant {
 				case experiment.Acquired, experiment.Refused:
 					a := asked[e.ID()]
 					if a.Deadline != 0 && e.At > a.Deadline+late && !pauses.hit(e.Client, "", a.At, e.At) {
-						report(e.At, fmt.Sprintf("%v on %q had until %v, and returned at %v", e.ID(), e.Name, a.Deadline, e.At), a, e)
+						report(e.At, fmt.Sprintf("%v on %q had the deadline %v, but returned at %v", e.ID(), e.Name, a.Deadline, e.At), a, e)
 					}
 				}
 			}

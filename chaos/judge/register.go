@@ -13,7 +13,7 @@ import (
 //
 // The register's events must be in the order in which it carried them out. It must record each one before the next
 // operation starts.
-var WritesFenced = newInvariant("fenced-register", "the register takes no stale write and loses no update",
+var WritesFenced = newInvariant("fenced-register", "the register accepts no stale write and loses no update",
 	func(h history, report reporter) { checkRegisters(h, report, report) })
 
 // LostUpdates counts the writes that overwrote data which their writer had not read. It shows what a lock without
@@ -41,7 +41,7 @@ func checkRegisters(h history, stale, lost reporter) {
 		if e.Token >= seen.Token {
 			greatest[e.Name] = e
 		} else if wrote && e.Token != 0 {
-			stale(e.At, fmt.Sprintf("the register of %q took %q from %v with token %d, after token %d of %v at %v",
+			stale(e.At, fmt.Sprintf("the register of %q accepted %q from %v with token %d, after token %d of %v at %v",
 				e.Name, e.Data, e.ID(), e.Token, seen.Token, seen.ID(), seen.At), seen, e)
 		}
 		lease := leaseOn{e.ID(), e.Name}

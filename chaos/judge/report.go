@@ -127,15 +127,15 @@ func (r Report) WriteText(w io.Writer) error {
 func (r Report) writeHead(text *bytes.Buffer) {
 	fmt.Fprintf(text, "scenario  %s: %s\n", r.Scenario, r.About)
 	fmt.Fprintf(text, "run       seed %d, %s, %v, history %.12s\n", r.Seed, r.Cluster, r.Lasted, r.Hash)
-	fmt.Fprintf(text, "covered   acquired %d (least %d), contended %d (least %d)\n",
+	fmt.Fprintf(text, "covered   acquired %d (minimum %d), contended %d (minimum %d)\n",
 		r.Covered.Acquired, r.Least.Acquired, r.Covered.Contended, r.Least.Contended)
 	if r.Covered.Served > 0 {
-		fmt.Fprintf(text, "cache     loaded %d (least %d), served %d (least %d)\n",
+		fmt.Fprintf(text, "cache     loaded %d (minimum %d), served %d (minimum %d)\n",
 			r.Covered.Loaded, r.Least.Loaded, r.Covered.Served, r.Least.Served)
 	}
 	fmt.Fprintf(text, "faults    %s\n", r.faults())
 	if r.LongestWait.Name != "" {
-		fmt.Fprintf(text, "waiting   free for at most %v while clients wanted it, after all faults: %q at %v\n",
+		fmt.Fprintf(text, "waiting   longest time that a requested lock stayed free after the faults: %v, for %q at %v\n",
 			r.LongestWait.For, r.LongestWait.Name, r.LongestWait.At)
 	}
 }
@@ -148,7 +148,7 @@ func (r Report) faults() string {
 	for _, kind := range slices.Compact(kinds) {
 		entry := fmt.Sprintf("%s %d", kind, r.Covered.Faults[kind])
 		if least := r.Least.Faults[kind]; least > 0 {
-			entry += fmt.Sprintf(" (least %d)", least)
+			entry += fmt.Sprintf(" (minimum %d)", least)
 		}
 		list = append(list, entry)
 	}
@@ -192,7 +192,7 @@ func (r Report) writeEnd(text *bytes.Buffer) {
 	}
 	switch {
 	case r.OK():
-		fmt.Fprintf(text, "ok        enough was done: %s, %s took effect\n", summary(r.Covered), count(faultCount(r.Covered), "fault"))
+		fmt.Fprintf(text, "ok        enough coverage: %s, %s took effect\n", summary(r.Covered), count(faultCount(r.Covered), "fault"))
 		return
 	case len(r.Verdicts) == 0:
 		fmt.Fprintln(text, "FAILED    nothing was checked")

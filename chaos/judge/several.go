@@ -10,12 +10,12 @@ import (
 // AllOrNone holds if every call that acquired several locks returned leases that were all valid for at least the given
 // time. [NoOrphans] finds the keys that a failed call leaves behind.
 func AllOrNone(least time.Duration) experiment.Invariant {
-	return newInvariant("all-or-none", fmt.Sprintf("leases that are acquired together are all valid for %v at least", least),
+	return newInvariant("all-or-none", fmt.Sprintf("leases that are acquired together are all valid for at least %v", least),
 		perEvent(func(e event) string {
 			if e.Kind != experiment.AllEnded || e.Err != "" || e.Remaining >= least {
 				return ""
 			}
-			return fmt.Sprintf("%s has got %d leases together that are valid for %v", e.Client, e.Count, e.Remaining)
+			return fmt.Sprintf("%s acquired %d leases together that are valid for only %v", e.Client, e.Count, e.Remaining)
 		}))
 }
 

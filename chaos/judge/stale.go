@@ -12,7 +12,7 @@ import (
 // clocks may differ by up to clocks, so a write within that time of the next acquisition is ignored. Writes under a lock
 // with several permits are also ignored.
 func NoStaleWrites(clocks time.Duration) experiment.Invariant {
-	invariant := newInvariant("no-stale-write", "nobody writes after another client has got the lock", func(h history, report reporter) {
+	invariant := newInvariant("no-stale-write", "no client writes after another client has acquired the lock", func(h history, report reporter) {
 		writes := make(map[experiment.LeaseID][]event)
 		for _, e := range h {
 			if e.Kind == experiment.Wrote && e.Held {
@@ -26,7 +26,7 @@ func NoStaleWrites(clocks time.Duration) experiment.Invariant {
 			for i, own := range leases {
 				for _, e := range writes[own.id] {
 					if next := successor(leases[i:]); next != nil && next.given.At+clocks < e.At {
-						report(e.At, fmt.Sprintf("%v wrote under %q, %v after it was given to %v", own.id, name, e.At-next.given.At, next.id),
+						report(e.At, fmt.Sprintf("%v wrote under %q, %v after it was granted to %v", own.id, name, e.At-next.given.At, next.id),
 							*own.given, e, *next.given)
 					}
 				}

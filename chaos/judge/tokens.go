@@ -14,7 +14,7 @@ import (
 // and names with several permits are ignored.
 //
 // It does not depend on clocks, so it must hold even where mutual exclusion does not.
-var TokensIncrease = newInvariant("token-order", "a later lease on a name has a greater token",
+var TokensIncrease = newInvariant("token-order", "each grant of a lock has a greater fencing token than the one before",
 	tokensIncrease(0, func(*attempt) bool { return true }))
 
 // TokensIncreaseBeyond is [TokensIncrease] for clients whose clocks differ by up to clocks. It ignores the order of leases
@@ -35,7 +35,7 @@ func tokensIncrease(clocks time.Duration, ordered func(later *attempt) bool) fun
 			return
 		}
 		wrong := func(how string, earlier, later *attempt) {
-			report(later.given.At, fmt.Sprintf("%q: %v with token %d, given at %v, %s %v with token %d, given at %v",
+			report(later.given.At, fmt.Sprintf("%q: %v with token %d, granted at %v, %s %v with token %d, granted at %v",
 				name, later.id, later.given.Token, later.given.At, how, earlier.id, earlier.given.Token, earlier.given.At),
 				*earlier.given, *later.given)
 		}
@@ -43,7 +43,7 @@ func tokensIncrease(clocks time.Duration, ordered func(later *attempt) bool) fun
 		owners := make(map[uint64]*attempt)
 		for _, l := range leases {
 			if other := owners[l.given.Token]; other != nil {
-				wrong("has the token of", other, l)
+				wrong("has the same token as", other, l)
 			}
 			owners[l.given.Token] = l
 		}
@@ -57,7 +57,7 @@ func tokensIncrease(clocks time.Duration, ordered func(later *attempt) bool) fun
 				}
 			}
 			if greatest.given.Token > l.given.Token && ordered(l) {
-				wrong("was asked for later, with a smaller token, than", greatest, l)
+				wrong("was requested later but has a smaller token than", greatest, l)
 			}
 		}
 	})
@@ -73,7 +73,7 @@ func FullyGranted(votes int) experiment.Invariant {
 				for _, l := range leases {
 					e := *l.given
 					if (e.Remaining <= 0 || e.Votes < votes) && !pauses.hit(e.Client, "", l.begin, e.At) {
-						report(e.At, fmt.Sprintf("%v was given %q with %s and %v left", l.id, name, count(e.Votes, "vote"), max(e.Remaining, 0)), e)
+						report(e.At, fmt.Sprintf("%v was granted %q with %s and %v left", l.id, name, count(e.Votes, "vote"), max(e.Remaining, 0)), e)
 					}
 				}
 			})(h, report)

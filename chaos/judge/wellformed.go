@@ -45,7 +45,7 @@ func checkLeaseEvent(lives map[experiment.LeaseID]*attemptState, e event) string
 	l := lives[e.ID()]
 	switch {
 	case e.Client == "" || e.Lease <= 0 || e.Name == "":
-		return fmt.Sprintf("%s does not say of whose attempt on what", e.Kind)
+		return fmt.Sprintf("%s lacks a client, an attempt number or a lock name", e.Kind)
 	case e.Kind == experiment.AcquireInvoked && l != nil:
 		return fmt.Sprintf("%v began twice", e.ID())
 	case e.Kind == experiment.AcquireInvoked:

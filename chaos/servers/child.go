@@ -73,7 +73,7 @@ func (c *child) follow() error {
 		err = errors.Join(err, exit)
 	}
 	if !c.told.Load() && (err == nil || c.program == nil) {
-		err = errors.Join(errors.New("it ended before it was told to"), err)
+		err = errors.Join(errors.New("the client exited before the end of the scenario"), err)
 	}
 	return err
 }
@@ -90,9 +90,9 @@ func (c *child) adopt() error {
 		case c.killed.Load():
 			return failed
 		case len(text) > 0:
-			return errors.Join(failed, fmt.Errorf("its last event is cut off: %.300q", text))
+			return errors.Join(failed, fmt.Errorf("the last line of its output is truncated: %.300q", text))
 		case !c.done && c.program == nil:
-			return errors.Join(failed, errors.New("it ended in the middle of its work"))
+			return errors.Join(failed, errors.New("the client exited in the middle of its work"))
 		default:
 			return failed
 		}
@@ -107,7 +107,7 @@ func (c *child) adoptLine(text []byte) error {
 	if c.program != nil {
 		events, err := c.program.read(text)
 		if err != nil { // the rest of its lines would be wrong, too
-			return errors.Join(fmt.Errorf("it wrote %.300s: %w", bytes.TrimSpace(text), err), c.worker.Kill())
+			return errors.Join(fmt.Errorf("invalid event %.300s: %w", bytes.TrimSpace(text), err), c.worker.Kill())
 		}
 		for _, event := range events {
 			c.record(event)
@@ -117,9 +117,9 @@ func (c *child) adoptLine(text []byte) error {
 	event, err := experiment.ParseEvent(text)
 	switch {
 	case err != nil:
-		return fmt.Errorf("it wrote %q, which is no event: %w", text, err)
+		return fmt.Errorf("the client printed %q, which is not an event: %w", text, err)
 	case event.Client != c.name:
-		return fmt.Errorf("it wrote an event of %q", event.Client)
+		return fmt.Errorf("the client printed an event of another client, %q", event.Client)
 	}
 	c.record(event)
 	return nil

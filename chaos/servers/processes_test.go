@@ -255,8 +255,8 @@ func TestClientsThatEndTooEarly(t *testing.T) {
 	needsOneTimeLine(t)
 	for name, want := range map[string]string{
 		"crash":   "the client crashes",
-		"leave":   "it ended in the middle of its work",
-		"cut":     "its last event is cut off",
+		"leave":   "the client exited in the middle of its work",
+		"cut":     "the last line of its output is truncated",
 		"unknown": "no load for scenario",
 	} {
 		t.Run(name, func(t *testing.T) {

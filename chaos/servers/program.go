@@ -73,7 +73,7 @@ func (p *program) read(text []byte) (experiment.History, error) {
 		p.whole = 0
 	}
 	if p.whole > maxWhole {
-		return nil, errors.New(`"time" has only seconds, want milliseconds`)
+		return nil, errors.New(`"time" has whole seconds only: want at least milliseconds`)
 	}
 	if line.At.Before(p.began.Add(-timeSlack)) || time.Until(line.At) > timeSlack { // such times would hide every overlap
 		return nil, errors.New(`"time" is not the current time: want a Unix time, or a date with a time zone`)

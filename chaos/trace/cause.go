@@ -38,12 +38,12 @@ func Explained(i experiment.Invariant, clocks time.Duration) experiment.Invarian
 		for i, v := range violations {
 			first, next := d.parties(v)
 			if len(v.Events) == 4 && v.Events[0].Count < 2 { // two leases, each from its beginning to where it was last seen
-				violations[i].Text = fmt.Sprintf("%s and %s had %q at once, from %v to %v", first.id.Client, next.id.Client, first.lock.name,
+				violations[i].Text = fmt.Sprintf("%s and %s both held %q from %v to %v", first.id.Client, next.id.Client, first.lock.name,
 					readable(v.Events[2].At), readable(min(v.Events[1].At, v.Events[3].At)))
 			}
 			cause := d.cause(first, next)
 			if cause == last {
-				cause = "the same"
+				cause = "same as above"
 			} else {
 				last = cause
 			}
@@ -72,7 +72,7 @@ func (d detective) cause(first, next *lease) string {
 		}
 	}
 	if losses := d.injected(first, next, injection.losesData); losses != "" && !expired {
-		return fmt.Sprintf("the injected %s: a server that loses its data forgets the lock of %s", losses, brief(first.id.Client))
+		return fmt.Sprintf("the injected %s: the server lost its data, including the lock held by %s", losses, brief(first.id.Client))
 	}
 	if others := d.injected(first, next, func(injection) bool { return true }); others != "" {
 		return fmt.Sprintf("the injected %s: %s", others, d.guess(first, next, expired))
@@ -85,28 +85,28 @@ var groupCauses = map[experiment.FaultKind]string{
 	experiment.Failover:      "the replica was promoted without the last writes of the old primary",
 	experiment.SplitBrain:    "the old primary and the promoted replica both granted locks",
 	experiment.Failback:      "the clients moved to a server that had missed the writes of the other one",
-	experiment.SlotMigration: "the keys of the slot were divided between two shards",
+	experiment.SlotMigration: "the slot's keys were split between two shards",
 }
 
 // guess returns the cause that the leases themselves suggest.
 func (d detective) guess(first, next *lease, expired bool) string {
 	if next.token != 0 && next.token <= first.token {
-		return "the server has lost the number that it counts (a restart, a failover, FLUSHALL), or the two ask different servers"
+		return "the server lost its token counter (restart, failover or FLUSHALL), or the clients use different servers"
 	}
 	if freed := d.freed(first, next); freed != nil && first.permits == 1 {
-		return fmt.Sprintf("%s released the lock after %s had got it: whoever releases must delete only the value that it has stored itself", brief(freed.id.Client), brief(first.id.Client))
+		return fmt.Sprintf("%s released the lock after %s had acquired it: a release must delete the key only if it still has the caller's value", brief(freed.id.Client), brief(first.id.Client))
 	}
 	after := next.granted - first.granted
 	switch {
 	case expired:
-		return fmt.Sprintf("the lock of %s had run out after %v, and %s", brief(first.id.Client), first.ttl, first.silence(next.granted))
+		return fmt.Sprintf("the lock held by %s expired after %v, and %s", brief(first.id.Client), first.ttl, first.silence(next.granted))
 	case after <= together+d.clocks:
-		return fmt.Sprintf("both got it within %v: to find the lock free and to take it are two steps, or the two ask different servers", readable(after))
+		return fmt.Sprintf("both acquired the lock within %v: checking and setting the key is not atomic, or the clients use different servers", readable(after))
 	case first.until > 0:
-		return fmt.Sprintf("the lock of %s had %v left: its server has forgotten it (a restart, a failover, FLUSHALL), somebody has deleted it, or the two ask different servers",
+		return fmt.Sprintf("the lock held by %s had %v left: the server lost the key (restart, failover or FLUSHALL), someone deleted it, or the clients use different servers",
 			brief(first.id.Client), readable(first.until-next.granted))
 	}
-	return fmt.Sprintf(`the lock of %s may have run out after %v, and %s; with "ttl" in the line of the grant, this would be known`, brief(first.id.Client), readable(after), first.silence(next.granted))
+	return fmt.Sprintf(`the lock held by %s may have expired within %v, and %s; add "ttl" to the "granted" event to find out`, brief(first.id.Client), readable(after), first.silence(next.granted))
 }
 
 // freed returns a third lease whose release has probably deleted the first one, or nil.
@@ -130,9 +130,9 @@ func (l *lease) silence(at time.Duration) string {
 		before = l.seen[after-1]
 	}
 	if after < len(l.seen) && l.seen[after]-before > l.ttl/2 {
-		return fmt.Sprintf("it was silent for %v: it may have been paused, or work without renewing", readable(l.seen[after]-before))
+		return fmt.Sprintf("the client logged nothing for %v: it was paused, or kept working without renewing", readable(l.seen[after]-before))
 	}
-	return "it went on"
+	return "the client kept working"
 }
 
 // readable rounds what is longer than some milliseconds.

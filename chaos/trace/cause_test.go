@@ -18,9 +18,9 @@ func TestCausesInASplitBrain(t *testing.T) {
 		want          string
 	}{
 		"during the fault":  {1 * s, 9 * s, 10 * s, "split-brain of n1: the old primary and the promoted replica both granted"},
-		"after the fault":   {1 * s, 2 * s, 10 * s, "its server has forgotten it"},
-		"before the fault":  {8 * s, 9 * s, 10 * s, "its server has forgotten it"},
-		"an expired holder": {1 * s, 9 * s, 1 * s, "had run out"},
+		"after the fault":   {1 * s, 2 * s, 10 * s, "the server lost the key"},
+		"before the fault":  {8 * s, 9 * s, 10 * s, "the server lost the key"},
+		"an expired holder": {1 * s, 9 * s, 1 * s, "expired after"},
 	} {
 		h := experiment.History{
 			{At: tc.from, Kind: experiment.FaultBegan, Fault: experiment.SplitBrain, Node: "n1"},

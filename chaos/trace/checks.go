@@ -27,8 +27,8 @@ type checker struct {
 }
 
 const (
-	causeWholeSeconds = "the times have only whole seconds, so the order within a second is unknown: write milliseconds"
-	causePermits      = `the grants differ in "permits", and the smallest number was exceeded: write the same number in each`
+	causeWholeSeconds = "the timestamps have only whole seconds, so the order within a second is unknown: log milliseconds"
+	causePermits      = `the grants differ in "permits", and the smallest number was exceeded: log the same number in each grant`
 )
 
 func (c checker) check(k *lockLeases) {

@@ -69,7 +69,7 @@ func (t *Trace) checkOrder(own []record) {
 			ended = true
 		case !r.is(granted):
 		case !ended && r.source == own[first].source && r.line < own[first].line:
-			t.faultAt(&own[first], fmt.Errorf("it follows the grant in line %d, but has an earlier time: %s, from a clock that does not go back", r.line, remedyForTimes))
+			t.faultAt(&own[first], fmt.Errorf("the event follows the grant in line %d, but has an earlier time: %s, from a clock that does not go backward", r.line, remedyForTimes))
 			return
 		default:
 			ended = false

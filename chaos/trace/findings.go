@@ -94,13 +94,13 @@ func (f Finding) String() string {
 	var text string
 	switch f.about {
 	case StaleWrite:
-		text = fmt.Sprintf("%s wrote at %s, %v after %s had got the lock", f.Client, to, lasted, f.Next)
+		text = fmt.Sprintf("%s wrote at %s, %v after %s acquired the lock", f.Client, to, lasted, f.Next)
 	case TooMany:
-		text = fmt.Sprintf("%s got it at %s, and %d others had it for %v more, of whom %s ended first", f.Next, from, f.permits, lasted, f.Client)
+		text = fmt.Sprintf("%s acquired a permit at %s, while all %d were held for another %v; %s was the first to finish", f.Next, from, f.permits, lasted, f.Client)
 	case TokenFell:
-		text = fmt.Sprintf("%s got token %d at %s, and %s had got %d before", f.Next, f.tokens[1], from, f.Client, f.tokens[0])
+		text = fmt.Sprintf("%s received token %d at %s, after %s had received token %d", f.Next, f.tokens[1], from, f.Client, f.tokens[0])
 	default:
-		text = fmt.Sprintf("%s and %s had it at once from %s, for %v", f.Client, f.Next, from, lasted)
+		text = fmt.Sprintf("%s and %s both held the lock from %s, for %v", f.Client, f.Next, from, lasted)
 	}
 	return fmt.Sprintf("%s %q: %s", f.What, brief(f.Lock), Printable(text))
 }

@@ -50,16 +50,16 @@ func (c *census) add(e experiment.Event) {
 }
 
 func (c *census) lacking() string {
-	const howLong = `how long a lock was held, as "valid", "renewed" and "released" do`
+	const howLong = `how long a lock was held: log "valid", "renewed" or "released" events`
 	switch {
 	case c.total == 0:
-		return "no line says that a lock was granted"
+		return `the history has no "granted" event`
 	case c.total > 1 && len(c.lasted) == 0:
-		return "no line says " + howLong
+		return "no event shows " + howLong
 	}
 	for _, client := range slices.Sorted(maps.Keys(c.grants)) {
 		if c.grants[client] > 1 && !c.lasted[client] {
-			return fmt.Sprintf("no line of %s says %s", Printable(brief(client)), howLong)
+			return fmt.Sprintf("no event of client %s shows %s", Printable(brief(client)), howLong)
 		}
 	}
 	return ""

@@ -113,7 +113,7 @@ func (e *entry) withoutEvent() ([]Line, error) {
 	event, _ := r.find("event")
 	switch {
 	case e.misplaced.value != "":
-		return nil, fmt.Errorf(`%q is %q: write the event in the field "event"`, brief(e.misplaced.key), e.misplaced.value)
+		return nil, fmt.Errorf(`%q is %q: log the event name in the field "event"`, brief(e.misplaced.key), e.misplaced.value)
 	case event.key == "":
 		return nil, nil
 	case !e.foreign || event.kind == numberValue || resemblesEventName(event.value):
@@ -124,7 +124,7 @@ func (e *entry) withoutEvent() ([]Line, error) {
 }
 
 func unknownEvent(name string) error {
-	return fmt.Errorf("event %q: want one of %s", brief(name), strings.Join(events, ", "))
+	return fmt.Errorf("unknown event %q: want one of %s", brief(name), strings.Join(events, ", "))
 }
 
 // A lineReader looks up the fields of one event.
@@ -167,7 +167,7 @@ func only(key string, scopes ...*scope) (found field, err error) {
 func (r *lineReader) missing(key string) error {
 	for _, f := range r.scope.fields {
 		if f.key == key && f.kind == otherValue {
-			return fmt.Errorf("%q is %s, which is neither a text nor a number", key, brief(f.value))
+			return fmt.Errorf("%q is %s, which is neither a string nor a number", key, brief(f.value))
 		}
 	}
 	return fmt.Errorf("%q is missing: add it to each event", key)
@@ -232,7 +232,7 @@ func (r *lineReader) time() (at time.Time, f form, err error) {
 		case chosen.key == "" || f.zone == counted && nextForm.zone != counted:
 			chosen, at, f = candidate, next, nextForm
 		case chosen.key != "time" && nextForm.zone == f.zone && next.Sub(at).Abs() > time.Second:
-			return at, f, fmt.Errorf(`%q and %q are different times: write the time of the event in "time"`, chosen.key, candidate.key)
+			return at, f, fmt.Errorf(`%q and %q are different times: log the time of the event in "time"`, chosen.key, candidate.key)
 		}
 	}
 	if chosen.key == "" {

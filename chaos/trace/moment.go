@@ -47,7 +47,7 @@ var layouts = []struct {
 // [time.Duration].
 const firstYear, lastYear = 1971, 2200
 
-var errImplausible = errors.New("which cannot be the time of an event: is it unset?")
+var errImplausible = errors.New("which is outside the years 1971 to 2200: check that the time is set")
 
 func parseTime(written string) (time.Time, form, error) {
 	at, f, ok := parseNumber(written)
@@ -56,7 +56,7 @@ func parseTime(written string) (time.Time, form, error) {
 	}
 	switch {
 	case !ok:
-		return at, f, fmt.Errorf(`"time": want a text such as "2026-12-31T23:59:59.123Z", or a Unix time, not %q`, brief(written))
+		return at, f, fmt.Errorf(`"time": want a string such as "2026-12-31T23:59:59.123Z", or a Unix time, not %q`, brief(written))
 	case f.zone >= unzoned && (at.Year() < firstYear || at.Year() > lastYear):
 		return at, f, fmt.Errorf(`"time" is %q, %w`, brief(written), errImplausible)
 	}
@@ -128,7 +128,7 @@ func parseDuration(name, written string) (time.Duration, error) {
 		d, err = time.ParseDuration(written)
 	}
 	if err != nil || d < 0 || !(seconds < maxSeconds) {
-		return 0, fmt.Errorf(`%q is %q: want seconds, or a text such as "50ms"`, name, brief(written))
+		return 0, fmt.Errorf(`%q is %q: want seconds, or a string such as "50ms"`, name, brief(written))
 	}
 	return d, nil
 }
@@ -161,7 +161,7 @@ func parseToken(written string) (uint64, error) {
 	}
 	token, err := strconv.ParseUint(strings.TrimSuffix(written, ".0"), 10, 64)
 	if err != nil {
-		return 0, fmt.Errorf(`"token" is %q: want a whole number that grows with each lock, and no token for a lock without such numbers`, brief(written))
+		return 0, fmt.Errorf(`"token" is %q: want the fencing token as an integer; omit the field if the lock has no fencing tokens`, brief(written))
 	}
 	return token, nil
 }
@@ -172,7 +172,7 @@ func parsePermits(written string) (int, error) {
 	}
 	permits, err := strconv.ParseInt(written, 10, 32)
 	if err != nil || permits < 1 {
-		return 0, fmt.Errorf(`"permits" is %q: want how many clients may have the lock at once`, brief(written))
+		return 0, fmt.Errorf(`"permits" is %q: want the number of clients that may hold the lock at once`, brief(written))
 	}
 	return int(permits), nil
 }

@@ -107,9 +107,9 @@ func (t *Trace) readFile(name string, text *meteredReader) error {
 	return nil
 }
 
-var errCutOff = errors.New("a JSON object is cut off, and may have been an event: restore it, or delete it if it was none")
+var errCutOff = errors.New("a JSON object is truncated, and may have been an event: restore the line, or delete it if it is unrelated")
 
-const noEvents = `no line has an event of a lock: write "event", "lock" and "client" as docs/histories.md says, or leave the file out`
+const noEvents = `the file has no lock events: log "event", "lock" and "client" as described in docs/histories.md, or omit the file`
 
 func (t *Trace) add(l *Line, file, number int) {
 	summary := &t.Files[file]
@@ -216,4 +216,4 @@ func (t *Trace) sortByLock() {
 }
 
 // errSharedName is the remedy for lines that contradict each other.
-var errSharedName = errors.New("give each process and thread a name of its own")
+var errSharedName = errors.New("give each process and thread a unique client name")

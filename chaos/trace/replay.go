@@ -109,12 +109,12 @@ func (p *replay) doubt(r *record, u *use) error {
 	switch {
 	case r.is(granted):
 		if u.excludes(r.shared) && r.at+int64(p.trace.Clocks) < p.expiries[r.client] {
-			return fmt.Errorf("its client has the lock already, and that lease has not expired: %w", errSharedName)
+			return fmt.Errorf("the client already holds the lock, and that lease has not expired: %w", errSharedName)
 		}
 	case u.current == nil && provesHolding(events[r.event]):
 		// A log may begin during a lease, but nobody else can have held the lock between that beginning and this line.
 		if p.held != nil && r.extra < 2 && p.held.extra < 2 && p.held.at >= p.trace.began[r.source] && p.held.client != r.client {
-			return fmt.Errorf(`no "granted" of its client precedes it, and %s held the lock before: add the file that has the grant`, brief(p.trace.clients.values[p.held.client]))
+			return fmt.Errorf(`the client has no earlier "granted" event, and %s held the lock before: add the file that has the grant`, brief(p.trace.clients.values[p.held.client]))
 		}
 	}
 	return nil

@@ -23,7 +23,7 @@ func ParseLine(source []byte, client string) (Line, error) {
 	case 1:
 		return found[0], err
 	}
-	return found[0], errors.New("it has several events: write each on a line of its own")
+	return found[0], errors.New("the line has several events: log one event per line")
 }
 
 // A rowParser finds the events in the rows of a log.
@@ -111,7 +111,7 @@ func (p *rowParser) plain(text []byte, outer *scope, depth int) {
 		}
 	}
 	if p.count == count && resemblesEvent(text) {
-		p.fail(fmt.Errorf("no object of JSON, but it resembles an event: %q; write each event as one complete JSON object", brief(string(bytes.TrimSpace(text)))))
+		p.fail(fmt.Errorf("the line looks like an event, but is not valid JSON: %q; log each event as one complete JSON object", brief(string(bytes.TrimSpace(text)))))
 	}
 }
 
@@ -133,7 +133,7 @@ func (p *rowParser) entry(e *entry, source []byte, depth int) {
 	}
 	for _, f := range e.texts {
 		if depth == maxNesting {
-			p.fail(errors.New("it is nested too deeply in strings of other lines: unwrap it"))
+			p.fail(errors.New("the event is nested in too many levels of JSON strings: unwrap it"))
 			return
 		}
 		p.text([]byte(f.value), f.scope, depth+1)

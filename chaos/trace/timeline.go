@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-const remedyForTimes = "write all times with a date and a time zone"
+const remedyForTimes = "log all times with a date and a time zone"
 
 // alignTimes puts the records on one time axis, and records a fault for each time that is ambiguous.
 func (t *Trace) alignTimes() {
@@ -47,7 +47,7 @@ func (t *Trace) dropIncomparable() {
 	}
 	t.records = slices.DeleteFunc(t.records, func(r record) bool {
 		if r.form.zone != t.zone {
-			t.faultAt(&r, fmt.Errorf("its time has %s, and those of other lines have %s: %s", zoneNames[r.form.zone], zoneNames[t.zone], remedyForTimes))
+			t.faultAt(&r, fmt.Errorf("the timestamp has %s, but other timestamps have %s: %s", zoneNames[r.form.zone], zoneNames[t.zone], remedyForTimes))
 		}
 		return r.form.zone != t.zone
 	})
@@ -94,7 +94,7 @@ func (t *Trace) checkZones() {
 	until := t.Began.UnixNano()
 	for _, r := range slices.SortedFunc(maps.Values(first), func(a, b *record) int { return cmp.Compare(a.at, b.at) }) {
 		if gap := time.Duration(r.at - until); gap > zoneStep && clientBegan[r.client] == r.at {
-			t.faultAt(r, fmt.Errorf("its time is %v after the end of the earlier files, whose machines may be in another time zone: %s", gap.Round(time.Second), remedyForTimes))
+			t.faultAt(r, fmt.Errorf("the timestamp is %v after the end of the earlier files, whose machines may be in another time zone: %s", gap.Round(time.Second), remedyForTimes))
 		}
 		until = max(until, ended[r.source])
 	}

@@ -78,8 +78,8 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 			if got := told(read(t, 0, save(clean))); got != "" {
 				t.Errorf("a clean history: %s", got)
 			}
-			const want = `HELD TWICE "job": a and b had it at once from 2026-12-21 02:00:02.000Z, for 1s
-STALE WRITE "job": a wrote at 2026-12-21 02:00:03.000Z, 1s after b had got the lock`
+			const want = `HELD TWICE "job": a and b both held the lock from 2026-12-21 02:00:02.000Z, for 1s
+STALE WRITE "job": a wrote at 2026-12-21 02:00:03.000Z, 1s after b acquired the lock`
 			if got := told(read(t, 0, save(overlap))); got != want {
 				t.Errorf("it tells\n%s\nwant\n%s", got, want)
 			}
@@ -89,11 +89,11 @@ STALE WRITE "job": a wrote at 2026-12-21 02:00:03.000Z, 1s after b had got the l
 
 func TestLinesThatAreLeftOut(t *testing.T) {
 	for line, want := range map[string]string{
-		`{'event': 'granted', 'lock': 'x'}`:                                                                 "no object of JSON",
+		`{'event': 'granted', 'lock': 'x'}`:                                                                 "not valid JSON",
 		`{"event":"granted"}`:                                                                               `"client" is missing`,
 		`{"event":"won","client":"a","lock":"x"}`:                                                           `event "won": want one of asked`,
 		`{"event":"valid","client":7}`:                                                                      `"lock" is missing`,
-		`{"event":"valid","client":[]}`:                                                                     "neither a text nor a number",
+		`{"event":"valid","client":[]}`:                                                                     "neither a string nor a number",
 		`{"event":"valid","client":"c","lock":"x"}`:                                                         `"time": want`,
 		`{"event":"valid","client":"c","lock":"x","time":"yesterday"}`:                                      `"time": want`,
 		`{"event":"valid","client":"c","lock":"x","time":"2026-12-21 02:00:00"}`:                            "no time zone",
@@ -102,8 +102,8 @@ func TestLinesThatAreLeftOut(t *testing.T) {
 		`{"event":"granted","client":"c","lock":"x","time":1797818400,"ttl":"long"}`:                        `"ttl" is "long"`,
 		`{"event":"granted","client":"c","lock":"x","time":1797818400,"permits":"no"}`:                      `"permits" is "no"`,
 		`{"event":"valid","client":"c","lock":"x","time":"1797818400s"}`:                                    `"time": want`,
-		`{"event":"released","client":"a","lock":"job","time":"2026-12-21T02:00:05Z"}`:                      "does not have the lock",
-		`{"event":"granted","client":"c","lock":"x","time":"2026-12-21T02:00:05Z" and something after that`: "no object of JSON",
+		`{"event":"released","client":"a","lock":"job","time":"2026-12-21T02:00:05Z"}`:                      "does not hold the lock",
+		`{"event":"granted","client":"c","lock":"x","time":"2026-12-21T02:00:05Z" and something after that`: "not valid JSON",
 	} {
 		judged := read(t, 0, line+"\n"+clean)
 		if got := told(judged); !strings.HasPrefix(got, "1.jsonl:1: ") || !strings.Contains(got, want) || strings.Contains(got, "\n") {
@@ -129,12 +129,12 @@ func typed(rows string) string {
 
 func TestCauses(t *testing.T) {
 	for want, rows := range map[string]string{
-		"had run out after 10s":               "0 a granted ttl=10, 12 b granted, 13 a valid, 14 b valid",
-		"it was silent for 13s":               "0 a granted ttl=10, 12 b granted, 13 a valid, 14 b valid",
-		"its server has forgotten it":         "0 a granted ttl=10, 4 b granted, 5 a valid, 6 b valid",
-		"are two steps":                       "0 a granted ttl=10, 0.05 b granted, 5 a valid, 6 b valid",
-		"this would be known":                 "0 a granted, 4 b granted, 5 a valid, 6 b valid",
-		"c released the lock after a had got": "0 c granted ttl=10, 11 a granted ttl=10, 12 c released, 12.1 b granted, 13 a valid, 14 b valid",
+		"expired after 10s":                        "0 a granted ttl=10, 12 b granted, 13 a valid, 14 b valid",
+		"logged nothing for 13s":                   "0 a granted ttl=10, 12 b granted, 13 a valid, 14 b valid",
+		"the server lost the key":                  "0 a granted ttl=10, 4 b granted, 5 a valid, 6 b valid",
+		"is not atomic":                            "0 a granted ttl=10, 0.05 b granted, 5 a valid, 6 b valid",
+		"to find out":                              "0 a granted, 4 b granted, 5 a valid, 6 b valid",
+		"c released the lock after a had acquired": "0 c granted ttl=10, 11 a granted ttl=10, 12 c released, 12.1 b granted, 13 a valid, 14 b valid",
 	} {
 		found := false
 		for _, f := range read(t, 0, typed(rows)).Judge() {
@@ -151,28 +151,28 @@ func TestTokensAndPermits(t *testing.T) {
 		"tokens that rise": {"0 a granted token=7, 1 a released, 2 b asked, 3 b granted token=8", ""},
 		"a later token that is less": {
 			"0 a granted token=8, 1 a released, 2 b asked, 3 b granted token=7",
-			`TOKEN FELL "job": b got token 7 at 00:00:03.000, and a had got 8 before`,
+			`TOKEN FELL "job": b received token 7 at 00:00:03.000, after a had received token 8`,
 		},
 		"the same token twice": {
 			"0 a granted token=8, 1 a released, 3 b granted token=8",
-			`TOKEN FELL "job": b got token 8 at 00:00:03.000, and a had got 8 before`,
+			`TOKEN FELL "job": b received token 8 at 00:00:03.000, after a had received token 8`,
 		},
 		"nobody knows which was asked for later": {
 			"0 a granted token=8, 1 a released, 3 b granted token=7",
-			`CANNOT TELL "job": b got token 7 at 00:00:03.000, and a had got 8 before`,
+			`CANNOT TELL "job": b received token 7 at 00:00:03.000, after a had received token 8`,
 		},
 		"clocks that do not show the order": {
 			"0 a granted token=8, 0.1 a released, 0.2 b asked, 3 b granted token=7",
-			`CANNOT TELL "job": b got token 7 at 00:00:03.000, and a had got 8 before`,
+			`CANNOT TELL "job": b received token 7 at 00:00:03.000, after a had received token 8`,
 		},
 		"two of two permits": {"0 a granted permits=2, 1 b granted permits=2, 2 a released, 3 c granted permits=2, 4 b released, 4 c released", ""},
 		"three of two permits": {
 			"0 a granted permits=2, 1 b granted permits=2, 2 c granted permits=2, 4 a released, 5 b released, 6 c released",
-			`TOO MANY "job": c got it at 00:00:02.000, and 2 others had it for 2s more, of whom a ended first`,
+			`TOO MANY "job": c acquired a permit at 00:00:02.000, while all 2 were held for another 2s; a was the first to finish`,
 		},
 		"perhaps three of two permits": {
 			"0 a granted permits=2, 1 b granted permits=2, 2 c granted permits=2, 2.2 a released, 5 b released, 6 c released",
-			`CANNOT TELL "job": c got it at 00:00:02.000, and 2 others had it for 200ms more, of whom a ended first`,
+			`CANNOT TELL "job": c acquired a permit at 00:00:02.000, while all 2 were held for another 200ms; a was the first to finish`,
 		},
 		"a write beside other permits": {"0 a granted permits=2, 1 b granted permits=2, 2 a written, 3 a released", ""},
 	} {

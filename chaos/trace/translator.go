@@ -56,7 +56,7 @@ func (t *Translator) forgetLocks() {
 // numbered after them.
 func (t *Translator) Continue(client string, attempts int) { t.attempts[client] = attempts }
 
-var errNotHeld = errors.New("its client does not have the lock: does each thread have a name of its own?")
+var errNotHeld = errors.New("the client does not hold the lock: give each process and thread a unique client name")
 
 // Translate returns the events of a line, at the given time on the history's clock. An error means that the line
 // contradicts earlier lines.

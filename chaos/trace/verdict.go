@@ -85,18 +85,18 @@ func (t *Trace) Verdict(since time.Time) *Verdict {
 func (t *Trace) addLimits(v *Verdict, c *census) {
 	for _, file := range t.Files {
 		if file.silent() && file.Ignored == 0 {
-			v.Faults = append(v.Faults, Fault{File: file.Name, Rule: "the file is empty: does its program write events? If it never used a lock, leave the file out"})
+			v.Faults = append(v.Faults, Fault{File: file.Name, Rule: "the file is empty: make its program log lock events, or omit the file if the program used no lock"})
 		}
 	}
 	if c.writes == 0 {
-		v.Unchecked = append(v.Unchecked, `no-stale-write: no line says "written" under an exclusive lock`)
+		v.Unchecked = append(v.Unchecked, `no-stale-write: there is no "written" event under an exclusive lock`)
 	}
 	if c.tokens < 2 {
 		v.Unchecked = append(v.Unchecked, `token-order: fewer than two grants of exclusive locks have a "token"`)
 	}
 	if t.zone != absolute && len(t.sources.values) > 1 {
 		v.Assumption = map[zone]string{
-			undated: "all times are of one day and one time zone", counted: "all times count from the same start", unzoned: "all times are of one time zone",
+			undated: "all timestamps are from the same day and time zone", counted: "all timestamps count from the same starting point", unzoned: "all timestamps are in the same time zone",
 		}[t.zone]
 	}
 }

@@ -51,18 +51,18 @@ func TestVerdicts(t *testing.T) {
 		files []string
 		want  string
 	}{
-		"a file without events":     {[]string{one, "Starting\n"}, "2.log: no line has an event"},
+		"a file without events":     {[]string{one, "Starting\n"}, "2.log: the file has no lock events"},
 		"an empty file":             {[]string{one, "\n"}, "2.log: the file is empty"},
 		"a file with a clock error": {[]string{one, `{"clock_error":1}`}, "ok"},
 		"an event cut off at the end": {
-			[]string{one + `{"time":2.5,"client":"b","event":"gran`}, "1.log:3: no object of JSON",
+			[]string{one + `{"time":2.5,"client":"b","event":"gran`}, "1.log:3: the line looks like an event",
 		},
-		"a restart after a cut":       {[]string{`{"time":2.5,"lock":"job","cl` + one}, "1.log:1: no object of JSON"},
-		"a line cut before its event": {[]string{`{"time":2.5,"client":"b"` + "\n" + one}, "1.log:1: a JSON object is cut off"},
-		"a line cut and continued":    {[]string{`{"time":2.5,"cl` + one}, "1.log:1: a JSON object is cut off"},
+		"a restart after a cut":       {[]string{`{"time":2.5,"lock":"job","cl` + one}, "1.log:1: the line looks like an event"},
+		"a line cut before its event": {[]string{`{"time":2.5,"client":"b"` + "\n" + one}, "1.log:1: a JSON object is truncated"},
+		"a line cut and continued":    {[]string{`{"time":2.5,"cl` + one}, "1.log:1: a JSON object is truncated"},
 		"a grant with other keys":     {[]string{one + `{"time":2.5,"billing":{"event":"granted","worker":"b","key":"job"}}`}, `"client" is missing`},
 		"a release with an early time": {
-			[]string{typed("1.5 a granted, 2.5 b granted, 3.5 b released, 0.5 a released, 7.5 a granted, 8.5 a released")}, "it follows the grant in line 1",
+			[]string{typed("1.5 a granted, 2.5 b granted, 3.5 b released, 0.5 a released, 7.5 a granted, 8.5 a released")}, "the event follows the grant in line 1",
 		},
 		"two events in a line":     {[]string{one + strings.ReplaceAll(typed("2.5 b granted, 3.5 b released"), "\n", "")}, "HELD TWICE"},
 		"indented objects":         {[]string{strings.NewReplacer("{", "{\n  ", ",", ",\n  ", "}", "\n}").Replace(one)}, "ok"},
@@ -82,25 +82,25 @@ func TestVerdicts(t *testing.T) {
 		},
 		"midnight without an overlap": {[]string{typed(`"23:59:58.0" a granted, "00:00:05.0" a released`)}, "may cross midnight"},
 		"a lease of thirteen hours": {
-			[]string{typed(`"20:00:00.0" a granted, "20:30:00.0" b granted, "20:31:00.0" b released, "09:00:00.0" a released`)}, "1.log:4: it follows the grant in line 1",
+			[]string{typed(`"20:00:00.0" a granted, "20:30:00.0" b granted, "20:31:00.0" b released, "09:00:00.0" a released`)}, "1.log:4: the event follows the grant in line 1",
 		},
 		"a zero time beside an overlap": {[]string{overlap + typed(`"0001-01-01T00:00:00Z" a note`)}, "HELD TWICE"},
-		"a zero time in a release":      {[]string{clean + typed(`"0001-01-01T00:00:00Z" a released`)}, "is it unset?"},
+		"a zero time in a release":      {[]string{clean + typed(`"0001-01-01T00:00:00Z" a released`)}, "check that the time is set"},
 		"one date among times of day":   {[]string{one + typed("2.5 b granted, 3.5 b released, 1797818400 c granted")}, "HELD TWICE"},
 		"two time zones": {
 			[]string{typed(`"2026-12-21T02:00:00.5" a granted, "2026-12-21T02:00:05.5" a released`), typed(`"2026-12-21T03:00:02.5" b granted, "2026-12-21T03:00:03.5" b released`)},
-			"2.log:1: its time is 59m57s after",
+			"2.log:1: the timestamp is 59m57s after",
 		},
 		"two leases within a second": {[]string{typed("1 a granted, 1 a released, 1 b granted, 1 b released")}, "only whole seconds"},
-		"a release without a grant":  {[]string{typed("2.5 b granted, 3.5 b released, 5.5 a released")}, `no "granted" of its client`},
+		"a release without a grant":  {[]string{typed("2.5 b granted, 3.5 b released, 5.5 a released")}, `no earlier "granted" event`},
 		"a log that begins later":    {[]string{typed("2.5 b granted, 3.5 b released"), typed("5.5 a released")}, "ok"},
 		"two streams of one client": {
 			[]string{typed("1.5 a granted, 2.5 a valid, 4.5 b granted, 5.5 b released, 9.5 a asked"), typed("3.5 a lost, 6.5 a written")}, `STALE WRITE "job": a wrote`,
 		},
 		"a copy":                   {[]string{clean, clean}, "ok"},
 		"a copy in the same file":  {[]string{clean + clean}, "ok"},
-		"two threads":              {[]string{typed("1.5 a granted, 2.5 a granted, 3.5 a lost, 4.5 a released")}, "a name of its own"},
-		"two threads, one unended": {[]string{typed("1.5 a granted ttl=10, 2.5 a granted, 3.5 a released")}, "has the lock already"},
+		"two threads":              {[]string{typed("1.5 a granted, 2.5 a granted, 3.5 a lost, 4.5 a released")}, "a unique client name"},
+		"two threads, one unended": {[]string{typed("1.5 a granted ttl=10, 2.5 a granted, 3.5 a released")}, "already holds the lock"},
 		"a restart after expiry":   {[]string{typed("1.5 a granted ttl=10, 12.5 a granted, 13.5 a released")}, "ok"},
 		"two machines in one second": {
 			[]string{typed("1 a granted pid=7, 5 a released pid=7"), typed("1 a granted pid=8, 5 a released pid=8")}, "a (1.log)",
@@ -207,7 +207,7 @@ func TestAnInjectedFaultIsBlamedFirst(t *testing.T) {
 	h := read(t, 0, typed("0 a granted ttl=10, 0.05 b granted, 5 a valid, 6 b valid")).History
 	wipe := experiment.History{{At: 60 * time.Millisecond, Kind: experiment.FaultBegan, Fault: experiment.Wipe, Node: "n1"}}
 	violations := trace.Explained(judge.MutualExclusion, 0).Check(experiment.MergeHistories(h, wipe))
-	if len(violations) != 1 || !strings.Contains(violations[0].Text, "likely cause: the injected wipe of n1") || strings.Contains(violations[0].Text, "two steps") {
+	if len(violations) != 1 || !strings.Contains(violations[0].Text, "likely cause: the injected wipe of n1") || strings.Contains(violations[0].Text, "not atomic") {
 		t.Errorf("%+v, want one violation that blames the wipe", violations)
 	}
 }

@@ -1,4 +1,4 @@
-"""Locks with plain SET NX, and writes down what happens. redlock-chaos run --client "python3 worker.py" judges it."""
+"""Locks with plain SET NX and logs each event. redlock-chaos run --client checks the events."""
 
 import json, os, random, time, uuid
 import redis
@@ -8,7 +8,7 @@ locks = os.environ["CHAOS_LOCKS"].split(",")
 ttl = int(os.environ["CHAOS_TTL_MS"])
 
 
-def tell(event, lock):
+def log(event, lock):
     print(json.dumps({"time": time.time(), "event": event, "lock": lock, "ttl": ttl / 1000}), flush=True)
 
 
@@ -16,9 +16,9 @@ while True:
     lock, mine = random.choice(locks), uuid.uuid4().hex
     try:
         if server.set(lock, mine, nx=True, px=ttl):
-            tell("granted", lock)
+            log("granted", lock)
             time.sleep(random.uniform(0, 0.1))  # the work
-            tell("released", lock)  # before the release
+            log("released", lock)  # before the release
             server.eval("return redis.call('GET', KEYS[1]) == ARGV[1] and redis.call('DEL', KEYS[1])", 1, lock, mine)
     except redis.RedisError:
         pass  # the server is down: try again

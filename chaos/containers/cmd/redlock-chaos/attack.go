@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -26,39 +27,30 @@ import (
 // attackNamed injects a fault into what already runs, and returns the exit code.
 func attackNamed(args []string, stdout, stderr io.Writer) int {
 	var a attacking
-	flags := newFlags("attack", "FAULT TARGET...", "pauses or kills processes (pid:4711), and pauses, kills, restarts or disconnects containers (container:redis-1)", stderr)
-	flags.DurationVar(&a.For, "for", 5*time.Second, "how `long` the fault lasts")
-	undo := flags.Bool("undo", false, "attack nothing: put back what earlier attacks have left behind")
-	flags.StringVar(&a.junit, "junit", "", junitHelp)
-	listVar(flags, &a.checks, "check", "`command` that runs after the fault, and whose exit code is the verdict; may be repeated")
-	listVar(flags, &a.histories, "history", "`file` that your service writes, see docs/histories.md: it is judged, too; may be repeated")
-	flags.StringVar(&a.folder, "out", "", "`folder` for a page that shows the fault and the --history on one time axis")
-	if code, stop := parseFlags(flags, args, stderr); stop {
+	flags := a.flags()
+	if code, stop := attackCommand.parse(flags, args, stderr); stop {
 		return code
 	}
 	left, err := attack.FindLeft()
 	for _, l := range left {
 		for _, u := range l.Undos {
-			_, _ = fmt.Fprintf(stdout, "left behind by an earlier attack: %s; to put it back: %v\n", u.Target, u)
+			_, _ = fmt.Fprintf(stdout, "left behind by an earlier attack: %s; undo it with attack --undo, which runs: %v\n", u.Target, u)
 		}
-		if *undo && err == nil {
+		if a.undo && err == nil {
 			err = l.Undo()
 		}
 	}
 	switch {
-	case err != nil || *undo:
+	case err != nil || a.undo:
 		return report(stderr, err)
 	case flags.NArg() < 2:
-		_, _ = fmt.Fprintln(stderr, "attack: which fault, of what? For example: attack --for 5s pause container:redis-1")
-		return exitUsage
+		return attackCommand.usageError(stderr, errors.New("want a fault and at least one target, such as: pause container:redis-1"))
 	case a.folder != "" && len(a.histories) == 0:
-		_, _ = fmt.Fprintln(stderr, "attack: the page of --out shows a --history")
-		return exitUsage
+		return attackCommand.usageError(stderr, errors.New("--out requires --history, because the report shows the locks in those files"))
 	}
 	a.Fault, a.Targets = flags.Arg(0), flags.Args()[1:]
 	if err := cmp.Or(a.Validate(), a.validate()); err != nil {
-		printLine(stderr, "attack: %v", err)
-		return exitUsage
+		return attackCommand.usageError(stderr, err)
 	}
 	if err := a.prepareFiles(); err != nil {
 		return report(stderr, err)
@@ -82,7 +74,20 @@ type attacking struct {
 	attack.Attack
 	outputs
 	histories []string
+	undo      bool
 	command   string // repeats the attack
+}
+
+// flags returns the flags of the command attack, which set the fields of a.
+func (a *attacking) flags() *flag.FlagSet {
+	flags := attackCommand.newFlags()
+	flags.DurationVar(&a.For, "for", 5*time.Second, "how long the fault lasts")
+	flags.BoolVar(&a.undo, "undo", false, "undo the faults that earlier attacks left behind, and inject none")
+	flags.StringVar(&a.junit, "junit", "", junitHelp)
+	listVar(flags, &a.checks, "check", "shell `command` to run after the fault, which fails the test unless it exits with 0")
+	listVar(flags, &a.histories, "history", "log `file` with your service's lock events, which is checked from ten seconds before the fault")
+	flags.StringVar(&a.folder, "out", "", "`directory` for an HTML report with the fault and the `--history` on one timeline (default: no report)")
+	return flags
 }
 
 // prepareFiles returns an error if a history cannot be read, or the folder of the page cannot be created.
@@ -93,10 +98,10 @@ func (a attacking) prepareFiles() error {
 		}
 		info, err := os.Stat(name)
 		if err == nil && info.IsDir() {
-			err = fmt.Errorf("%s is a folder", name)
+			err = fmt.Errorf("%s is a directory", name)
 		}
 		if err = cmp.Or(err, syscall.Access(name, readable)); err != nil {
-			return fmt.Errorf("--history: %w; nothing was attacked", err)
+			return fmt.Errorf("cannot read --history: %w; no fault was injected", err)
 		}
 	}
 	if a.folder == "" {
@@ -149,11 +154,11 @@ func (a attacking) run(stdout, stderr io.Writer) int {
 func (a attacking) aftermath() string {
 	switch dead := a.Permanent(); len(dead) {
 	case 0:
-		return ", and put back"
+		return "; the fault was undone"
 	case len(a.Targets):
-		return "; a killed process stays dead"
+		return "; killed processes are not restarted"
 	default:
-		return fmt.Sprintf("; the containers were put back, and %s stays dead", strings.Join(dead, ", "))
+		return fmt.Sprintf("; the containers were restarted, but not %s", strings.Join(dead, ", "))
 	}
 }
 
@@ -173,7 +178,7 @@ func (a attacking) judge(stdout io.Writer, name string, began, ended time.Time) 
 	if slices.ContainsFunc(run.Report.Verdicts, func(v judge.Verdict) bool { return !v.OK() }) {
 		run.Doubt = ""
 	} else if run.Report.Covered.Acquired == 0 {
-		run.Doubt = fmt.Sprintf("no line of %s says who had a lock during the attack", strings.Join(a.histories, ", "))
+		run.Doubt = fmt.Sprintf("no event in %s shows a lock that was held during the attack: run it while the service takes locks", strings.Join(a.histories, ", "))
 	}
 	return run, nil
 }
@@ -186,7 +191,7 @@ func tellVerdicts(stdout io.Writer, run campaign.Run) (code int) {
 			code = exitBroken
 			printLine(stdout, "VIOLATION %s: %s", v.Invariant, v.Violations[0].Text)
 			if v.Total > 1 {
-				printLine(stdout, "and %d more of %s", v.Total-1, v.Invariant)
+				printLine(stdout, "and %s of %s", count(v.Total-1, "more violation"), v.Invariant)
 			}
 		case v.Unchecked != "":
 			printLine(stdout, "not checked: %s: %s", v.Invariant, v.Unchecked)
@@ -224,7 +229,7 @@ func during(t *trace.Trace, fault experiment.FaultKind, targets []string, began,
 // guardAttack is the second process of an attack.
 func guardAttack(args []string, stderr io.Writer) int {
 	if len(args) != 1 {
-		_, _ = fmt.Fprintln(stderr, "guard: only an attack starts it")
+		_, _ = fmt.Fprintln(stderr, "redlock-chaos guard: this command is internal, and only attack starts it")
 		return exitUsage
 	}
 	return report(stderr, attack.Guard(os.Stdin, args[0]))

@@ -67,13 +67,13 @@ func TestAttacksThatFail(t *testing.T) {
 		code       int
 		says, does string
 	}{
-		"no fault":                   {nil, exitUsage, "which fault", ""},
+		"no fault":                   {nil, exitUsage, "want a fault and at least one target", ""},
 		"an unknown target":          {[]string{"pause", "container:web", "web"}, exitUsage, "want a target", ""},
 		"an option for Docker":       {[]string{"pause", "container:web", "container:-f"}, exitUsage, "want a target", ""},
 		"a fault that is not":        {[]string{"freeze", "container:web"}, exitUsage, "want one of pause, kill", ""},
-		"this process":               {[]string{"pause", fmt.Sprintf("pid:%d", os.Getpid())}, exitUsage, "one other process", ""},
+		"this process":               {[]string{"pause", fmt.Sprintf("pid:%d", os.Getpid())}, exitUsage, "want a process ID", ""},
 		"all processes":              {[]string{"kill", "pid:-1"}, exitUsage, "want a target", ""},
-		"a container that is down":   {[]string{"pause", "container:web", "container:stopped"}, exitFailed, "does not run", ""},
+		"a container that is down":   {[]string{"pause", "container:web", "container:stopped"}, exitFailed, "stopped or paused", ""},
 		"a container that is not":    {[]string{"pause", "container:gone"}, exitFailed, "no such container", ""},
 		"the ID of another one":      {[]string{"pause", "container:web-by-id"}, exitFailed, "no such container", ""},
 		"one that would be removed":  {[]string{"kill", "container:web", "container:brief"}, exitFailed, "--rm", ""},
@@ -118,9 +118,9 @@ func TestAnAttackOnAServiceWithAHistory(t *testing.T) {
 		code    int
 		says    string
 	}{
-		"held twice":              {long + now, exitBroken, "worker 1 and worker 2 had"},
+		"held twice":              {long + now, exitBroken, "worker 1 and worker 2 both held"},
 		"held once":               {long + line(0, "worker 1", "valid"), 0, "ok: mutual-exclusion"},
-		"a line that is wrong":    {long + line(0, "worker 1", "valid") + `{"event":"valid"` + "\n", exitFailed, "cannot tell: 1 line left out"},
+		"a line that is wrong":    {long + line(0, "worker 1", "valid") + `{"event":"valid"` + "\n", exitFailed, "cannot tell: 1 line invalid or ambiguous"},
 		"no tokens":               {long + line(0, "worker 1", "valid"), 0, "not checked: token-order"},
 		"a loss noticed late":     {line(0, "worker 1", "granted") + line(0, "worker 1", "valid") + line(time.Second, "worker 2", "granted") + line(2*time.Second, "worker 1", "lost"), exitFailed, "cannot tell: mutual-exclusion"},
 		"nothing but grants":      {line(0, "worker 1", "granted") + line(0, "worker 2", "granted"), exitFailed, "how long a lock was held"},
@@ -218,7 +218,7 @@ func TestAKilledProcessIsNotCalledRestored(t *testing.T) {
 		t.Fatal(err)
 	}
 	code, stdout, stderr := called(t, "attack", "--for", "1ms", "kill", fmt.Sprintf("pid:%d", victim.Process.Pid))
-	if code != 0 || !strings.Contains(stdout, "stays dead") || strings.Contains(stdout, "put back") {
+	if code != 0 || !strings.Contains(stdout, "not restarted") || strings.Contains(stdout, "undone") {
 		t.Fatalf("exit code %d\n%s%s", code, stdout, stderr)
 	}
 	if err := victim.Wait(); err == nil {

@@ -7,6 +7,8 @@ import (
 	"io"
 )
 
-func attackNamed(_ []string, _, stderr io.Writer) int { return report(stderr, errors.ErrUnsupported) }
+var errNotUnix = errors.New("redlock-chaos attack requires a Unix system, such as Linux")
 
-func guardAttack(_ []string, stderr io.Writer) int { return report(stderr, errors.ErrUnsupported) }
+func attackNamed(_ []string, _, stderr io.Writer) int { return report(stderr, errNotUnix) }
+
+func guardAttack(_ []string, stderr io.Writer) int { return report(stderr, errNotUnix) }

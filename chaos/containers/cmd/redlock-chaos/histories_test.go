@@ -8,14 +8,19 @@ import (
 	"testing"
 )
 
-// blocks returns the blocks of code of a kind on a page of docs.
-func blocks(t *testing.T, page, kind string) (list []string) {
+func readPage(t *testing.T, page string) string {
 	t.Helper()
 	text, err := os.ReadFile("../../../../docs/" + page)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, block := range regexp.MustCompile("(?ms)^```"+kind+"\n(.*?)^```").FindAllStringSubmatch(string(text), -1) {
+	return string(text)
+}
+
+// blocks returns the blocks of code of a kind on a page of docs.
+func blocks(t *testing.T, page, kind string) (list []string) {
+	t.Helper()
+	for _, block := range regexp.MustCompile("(?ms)^```"+kind+"\n(.*?)^```").FindAllStringSubmatch(readPage(t, page), -1) {
 		list = append(list, block[1])
 	}
 	return list
@@ -31,20 +36,20 @@ func write(t *testing.T, name, text string) (path string) {
 }
 
 func TestTheHistoryOnThePage(t *testing.T) {
-	lines, answers := blocks(t, "histories.md", "json"), blocks(t, "histories.md", "text")
+	lines, answers := blocks(t, "histories.md", "json"), blocks(t, "histories.md", "text output")
 	if len(lines) != 1 || strings.Count(lines[0], "\n") != 12 || len(answers) != 1 {
 		t.Fatalf("%q, %q", lines, answers)
 	}
+	command := blocks(t, "histories.md", "sh")[0]
 	t.Chdir(t.TempDir())
-	var files []string // one for each worker, as the command on the page has them
 	for _, worker := range []string{"worker-1", "worker-2"} {
 		own := regexp.MustCompile(`(?m)^.*"`+worker+`".*\n`).FindAllString(lines[0], -1)
 		if err := os.WriteFile(worker+".jsonl", []byte(strings.Join(own, "")), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		files = append(files, worker+".jsonl")
 	}
-	if code, stdout, stderr := called(t, append([]string{"judge"}, files...)...); code != exitBroken || stdout != answers[0] {
+	args := strings.Fields(command)[1:]
+	if code, stdout, stderr := called(t, args...); code != exitBroken || stdout != answers[0] {
 		t.Errorf("exit code %d, it says\n%s%s\nwant\n%s", code, stdout, stderr, answers[0])
 	}
 }
@@ -59,22 +64,22 @@ func TestJudgingHistories(t *testing.T) {
 		code int
 		says string
 	}{
-		"a holder has died":         {[]string{write(t, "a", held+later)}, 0, "ok: 2 locks"},
-		"one writes only grants":    {[]string{write(t, "a", held+later+another)}, exitFailed, "no line of a says how long"},
-		"and their losses":          {[]string{write(t, "a", held+later+another+strings.Replace(another, "granted", "lost", 1))}, exitFailed, "no line of a"},
-		"nothing was held twice":    {[]string{write(t, "a", held)}, 0, "ok: 1 lock given to 1 client,"},
-		"a file that is empty":      {[]string{write(t, "a", "")}, exitFailed, "no line says that a lock was granted"},
+		"a holder has died":         {[]string{write(t, "a", held+later)}, 0, "ok: no violation in 2 acquisitions"},
+		"one writes only grants":    {[]string{write(t, "a", held+later+another)}, exitFailed, "no event of client a shows how long"},
+		"and their losses":          {[]string{write(t, "a", held+later+another+strings.Replace(another, "granted", "lost", 1))}, exitFailed, "no event of client a"},
+		"nothing was held twice":    {[]string{write(t, "a", held)}, 0, "ok: no violation in 1 acquisition by 1 client "},
+		"a file that is empty":      {[]string{write(t, "a", "")}, exitFailed, `no "granted" event`},
 		"nothing but grants":        {[]string{write(t, "a", held+strings.Replace(held, `"a"`, `"b"`, 1))}, exitFailed, "how long a lock was held"},
-		"a line that is wrong":      {[]string{write(t, "a", held+held[:45]+"\n")}, exitFailed, "a:2: no object of JSON"},
-		"a line of plain text":      {[]string{write(t, "a", held+"Starting\n")}, 0, "a: 1 event, 1 other line\n"},
-		"a file without events":     {[]string{write(t, "a", held), write(t, "b", "Starting\n")}, exitFailed, "b: no line has an event"},
+		"a line that is wrong":      {[]string{write(t, "a", held+held[:45]+"\n")}, exitFailed, "a:2: the line looks like an event"},
+		"a line of plain text":      {[]string{write(t, "a", held+"Starting\n")}, 0, "a: 1 event, 1 unrelated line\n"},
+		"a file without events":     {[]string{write(t, "a", held), write(t, "b", "Starting\n")}, exitFailed, "b: the file has no lock events"},
 		"an empty archive":          {[]string{write(t, "a", held), write(t, "b.gz", "")}, exitFailed, "b.gz: the file is empty"},
 		"a broken archive":          {[]string{write(t, "b.1", "\x1f\x8b")}, exitFailed, "b.1: unexpected EOF"},
 		"no tokens":                 {[]string{write(t, "a", held+later)}, 0, "not checked: token-order"},
-		"an overlap and a fault":    {[]string{write(t, "a", held+later+ended), write(t, "b", "")}, exitBroken, "BROKEN: 1 finding"},
-		"a name that forges a line": {[]string{write(t, "a", held+strings.ReplaceAll(later, `"b"`, `"b\u001b[2J\nok"`)+ended)}, exitBroken, `b\x1b[2J\nok had`},
+		"an overlap and a fault":    {[]string{write(t, "a", held+later+ended), write(t, "b", "")}, exitBroken, "BROKEN: 1 violation"},
+		"a name that forges a line": {[]string{write(t, "a", held+strings.ReplaceAll(later, `"b"`, `"b\u001b[2J\nok"`)+ended)}, exitBroken, `b\x1b[2J\nok both held`},
 		"a file that is not":        {[]string{"nothing.jsonl"}, exitFailed, "nothing.jsonl"},
-		"no file":                   {nil, exitUsage, "which files"},
+		"no file":                   {nil, exitUsage, "want at least one log file"},
 		"a flag after the files":    {[]string{write(t, "a", held), "--clock-error", "1s"}, exitUsage, "flags come first"},
 		"a flag that is not":        {[]string{"--clocks", "1s"}, exitUsage, "not defined"},
 		"clocks that are no time":   {[]string{"--clock-error", "much", "a"}, exitUsage, "invalid value"},

@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -14,7 +15,7 @@ func judgeFolder(folder string, stdout, stderr io.Writer) int {
 	r := &runner{options: options{outputs: outputs{folder: folder}}, stdout: stdout}
 	old, err := readResults(filepath.Join(folder, resultsName))
 	if err != nil {
-		return report(stderr, err)
+		return report(stderr, fmt.Errorf("--judge needs a directory that run --out has written: %w", err))
 	}
 	results, err := campaign.JudgeAgain(old, func(scenario string) (io.ReadCloser, error) {
 		return openHistory(r.historyPath(scenario))

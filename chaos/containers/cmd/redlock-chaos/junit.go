@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/trace"
 )
 
-const junitHelp = "`file` for the results in JUnit's format, which CI services show"
+const junitHelp = "`file` to write the results to, as JUnit XML"
 
 // A junit is a result in the format of JUnit: a suite for each scenario, and a test for each invariant.
 type junit struct {
@@ -89,7 +89,7 @@ func junitOf(results *campaign.Results) (j junit) {
 			}
 			var lines []string
 			if v.MustBreak && !v.OK() {
-				lines = []string{"it had to be violated, and was not"}
+				lines = []string{"a violation was expected, but none was detected"}
 			}
 			for _, violation := range v.Violations {
 				if !v.OK() {

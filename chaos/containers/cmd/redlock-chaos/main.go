@@ -1,5 +1,4 @@
-// Command redlock-chaos runs the scenarios of package campaign on real Redis servers, in containers or as local processes,
-// and writes a report. The clients use this project's lock, or are external programs that use any other lock.
+// Command redlock-chaos tests a Redis lock, in any language, under faults. Build it from a checkout of the repository:
 //
 //	go build ./chaos/containers/cmd/redlock-chaos
 //	./redlock-chaos run --scenario all --for 2m --seed 1 --out report/
@@ -8,9 +7,10 @@
 //	./redlock-chaos attack --for 5s pause container:redis-1 pid:4711
 //	./redlock-chaos proxy redis:6379
 //
-// The exit code is 1 if an invariant was violated; there is one line for each violation, and the command that repeats
-// the run. It is 2 for invalid options, and 3 if a scenario could not be played, the run was interrupted, or the report
-// could not be written. go run turns all of them into 1.
+// The exit code is 1 for a violation, 2 for an invalid command line, and 3 for an inconclusive result. go run turns all
+// three into 1.
+//
+// docs/fault-testing.md is the guide, and docs/reference/redlock-chaos.md lists all flags and scenarios.
 package main
 
 import (
@@ -61,7 +61,10 @@ func run(args []string, stdout, stderr io.Writer) int {
 			return guardAttack(args[1:], stderr)
 		case "proxy":
 			return serveProxy(args[1:], stdout, stderr)
-		case "run": // is what it does without a word, too
+		case "help", "-h", "-help", "--help":
+			_, _ = io.WriteString(stderr, overview())
+			return 0
+		case "run": // the default command
 			args = args[1:]
 		}
 	}
@@ -83,8 +86,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	}
 	scenarios, err := r.pick()
 	if err != nil {
-		_, _ = fmt.Fprintln(stderr, err)
-		return exitUsage
+		return runCommand.usageError(stderr, err)
 	}
 	if o.list {
 		r.list(scenarios)
@@ -127,40 +129,6 @@ type options struct {
 	outputs
 }
 
-const runHelp = `injects faults into Redis servers and their clients, and says whether two clients ever had a lock at once.
-redlock-chaos judge, attack or proxy --help
-	what else it can do.
-
-With --client COMMAND, four copies of your program compete for locks:
-
-- COMMAND is a shell command. Pauses and kills reach every process that it starts, but not containers or processes of other
-  users. Each copy counts as one client, which holds a lock at most once at a time.
-- It takes and releases locks until it is killed, also while servers fail. To end by itself, it has two seconds after its
-  standard input was closed.
-- It prints a line for each event, such as {"time":1797818400.123,"event":"granted","lock":"report"}, and flushes it.
-  docs/histories.md lists the events. Other text is ignored.
-- These variables say what it needs:
-	REDIS_URL      the first server, such as redis://127.0.0.1:7001
-	CHAOS_SERVERS  all servers, such as 127.0.0.1:7001,127.0.0.1:7002
-	CHAOS_LOCKS    the names of the locks to use, separated by commas
-	CHAOS_TTL_MS   how long a lock must last if it is not renewed; some pauses are longer
-	CHAOS_CLIENT   the name of this copy, such as c1
-	CHAOS_TOPOLOGY independent, replicated or cluster
-	CHAOS_NODES    all servers as URLs for this project's lock, such as redis://127.0.0.1:7001?replicas=1
-
-For a program, --scenario all has only independent servers. --scenario groups selects the other topologies, which have one
-address whatever --servers is:
-
-- replicated (failover, split-brain, failback): the address is an endpoint in front of a primary with one replica. It follows
-  a failover, so an ordinary client works.
-- cluster (slot-migration): the address is a seed of a Redis Cluster, so the program needs a cluster client. The names of the
-  locks begin with {locks}:, the hash tag whose slot migrates.
-
-A --check command finds the name of the scenario in CHAOS_SCENARIO.
-
-The exit code is 0 if all is well, 1 if something was violated, 2 for a wrong command, and 3 if a scenario could not be
-played. go run makes 1 of all these`
-
 // The clusters.
 const (
 	anyCluster   = "auto"
@@ -168,21 +136,27 @@ const (
 	asProcesses  = "process"
 )
 
-// parse returns the options. If stop is set, the command ends with the code.
-func parse(args []string, stderr io.Writer) (o options, code int, stop bool) {
-	flags := newFlags("run", "", runHelp, stderr)
-	flags.StringVar(&o.scenarios, "scenario", "all", "comma-separated `names` of scenarios; \"all\" means all that must hold, \"groups\" those on a replicated Redis or a Redis Cluster, \"broken\" those that break the lock on purpose")
-	flags.DurationVar(&o.plan.For, "for", 30*time.Second, "how `long` each scenario injects faults, at least "+campaign.Shortest.String())
-	flags.Uint64Var(&o.plan.Seed, "seed", 1, "seed for the victims, delays and the clients' choices")
-	flags.StringVar(&o.folder, "out", "", "`folder` for the report; default: no report")
-	flags.StringVar(&o.cluster, "cluster", anyCluster, "containers, process, or auto: containers if there is a Docker Engine, which is required if CI=true")
-	flags.BoolVar(&o.list, "list", false, "list the scenarios and exit; default: all, and those that break the lock")
-	flags.StringVar(&o.judge, "judge", "", "run nothing: check the histories in the `folder` of a report again, and rewrite the report")
-	flags.StringVar(&o.client, "client", "", "shell `command` of a program that locks, in any language, instead of this project's lock")
-	flags.IntVar(&o.plan.Servers, "servers", 0, "`number` of servers that the program locks on; default: 1")
-	listVar(flags, &o.checks, "check", "`command` that runs after each scenario, and whose exit code becomes a row of the report; may be repeated")
+// flags returns the flags of the command run, which set the options.
+func (o *options) flags() *flag.FlagSet {
+	flags := runCommand.newFlags()
+	flags.StringVar(&o.scenarios, "scenario", "all", "comma-separated `names` of scenarios or sets: `all` (those that a lock must pass), `groups` (failover and slot migration), `broken` (locks that are broken on purpose)")
+	flags.DurationVar(&o.plan.For, "for", 30*time.Second, "how long each scenario injects faults, at least "+campaign.Shortest.String())
+	flags.Uint64Var(&o.plan.Seed, "seed", 1, "`number` that seeds the random choice of targets, delays and client actions")
+	flags.StringVar(&o.folder, "out", "", "`directory` for the HTML report, the results as JSON, and the histories (default: no report)")
+	flags.StringVar(&o.cluster, "cluster", anyCluster, "`mode` in which the servers run: `containers`, `process`, or `auto` for containers if Docker is available (default: `auto`, or `process` with `--client`)")
+	flags.BoolVar(&o.list, "list", false, "list the scenarios and exit")
+	flags.StringVar(&o.judge, "judge", "", "`directory` of an earlier report: check its histories again and rewrite it, without running anything")
+	flags.StringVar(&o.client, "client", "", "shell `command` that starts the program whose lock is tested (default: built-in quorumlock clients)")
+	flags.IntVar(&o.plan.Servers, "servers", 0, "`number` of independent servers for the `--client` program (default: `1`)")
+	listVar(flags, &o.checks, "check", "shell `command` to run after each scenario, which fails the scenario unless it exits with 0")
 	flags.StringVar(&o.junit, "junit", "", junitHelp)
-	if code, stop = parseFlags(flags, args, stderr); stop {
+	return flags
+}
+
+// parse returns the options. If stop is true, the command must exit with code.
+func parse(args []string, stderr io.Writer) (o options, code int, stop bool) {
+	flags := o.flags()
+	if code, stop = runCommand.parse(flags, args, stderr); stop {
 		return o, code, stop
 	}
 	var given []string
@@ -196,22 +170,29 @@ func parse(args []string, stderr io.Writer) (o options, code int, stop bool) {
 			o.cluster = asProcesses
 		}
 	}
-	err := cmp.Or(o.plan.Validate(), o.validate())
-	switch {
-	case o.client == "" && o.plan.Servers != 0 || o.plan.Servers < 0:
-		err = fmt.Errorf("--servers %d: want a positive number, and --client", o.plan.Servers)
-	case flags.NArg() > 0:
-		err = fmt.Errorf("unexpected argument %q", flags.Arg(0))
-	case o.judge != "" && len(given) > 1:
-		err = fmt.Errorf("--judge rewrites the report in its folder as it was played, and allows no other option: %s", strings.Join(given, " "))
-	case !slices.Contains([]string{anyCluster, inContainers, asProcesses}, o.cluster):
-		err = fmt.Errorf("--cluster %q: want %s, %s or %s", o.cluster, inContainers, asProcesses, anyCluster)
-	}
-	if err != nil {
-		_, _ = fmt.Fprintln(stderr, err)
-		return o, exitUsage, true
+	if err := o.validateRun(given, flags.Args()); err != nil {
+		return o, runCommand.usageError(stderr, err), true
 	}
 	return o, 0, false
+}
+
+// validateRun returns an error if the command line is invalid. given lists the flags that were set, and rest the other arguments.
+func (o options) validateRun(given, rest []string) error {
+	switch {
+	case len(rest) > 0:
+		return fmt.Errorf("unexpected argument %q: the commands are run, attack, judge and proxy, and --scenario selects scenarios", rest[0])
+	case o.plan.Servers < 0:
+		return fmt.Errorf("--servers %d: want a positive number", o.plan.Servers)
+	case o.client == "" && o.plan.Servers != 0:
+		return errors.New("--servers requires --client: the built-in clients use a fixed number of servers")
+	case o.judge != "" && len(given) > 1:
+		return fmt.Errorf("--judge takes its settings from the report and allows no other option, but got %s", strings.Join(given, " "))
+	case !slices.Contains([]string{anyCluster, inContainers, asProcesses}, o.cluster):
+		return fmt.Errorf("--cluster %q: want %s, %s or %s", o.cluster, inContainers, asProcesses, anyCluster)
+	case o.plan.Validate() != nil:
+		return fmt.Errorf("--for %v is too short for two faults: want at least %v", o.plan.For, campaign.Shortest)
+	}
+	return o.validate()
 }
 
 // command returns the command line that repeats the scenarios.
@@ -252,11 +233,8 @@ func (o options) pick() ([]experiment.Scenario, error) {
 			named = o.plan.Broken()
 		default:
 			s, err := o.plan.Named(name)
-			if errors.Is(err, experiment.ErrUnsupported) {
-				err = fmt.Errorf("--cluster %s: %s needs containers: %w", o.cluster, name, err)
-			}
 			if err != nil {
-				return nil, err
+				return nil, unavailable(name, err)
 			}
 			named = append(named, s)
 		}
@@ -267,4 +245,15 @@ func (o options) pick() ([]experiment.Scenario, error) {
 		}
 	}
 	return list, nil
+}
+
+// unavailable explains an error of [campaign.Plan.Named] in terms of the command's flags.
+func unavailable(name string, err error) error {
+	switch {
+	case errors.Is(err, experiment.ErrUnsupported):
+		return fmt.Errorf("scenario %s needs containers, but the servers are local processes: start Docker and pass --cluster containers", name)
+	case slices.Contains(campaign.Names(), name):
+		return fmt.Errorf("scenario %s tests a feature of quorumlock, so it cannot run with --client", name)
+	}
+	return fmt.Errorf("no such scenario %q: --list shows the names", name)
 }

@@ -52,16 +52,19 @@ func TestWrongCalls(t *testing.T) {
 		"an unknown scenario":         {[]string{"--cluster", "process", "--scenario", "nothing"}, exitUsage, "no such scenario"},
 		"an unknown scenario to list": {[]string{"--cluster", "process", "--scenario", "nothing", "--list"}, exitUsage, "no such scenario"},
 		"a scenario that needs containers": {
-			[]string{"--cluster", "process", "--scenario", "full-disk"}, exitUsage, `full-disk needs containers: campaign: scenario "full-disk": chaos: this cluster cannot make the fault; it can play ["kill" `,
+			[]string{"--cluster", "process", "--scenario", "full-disk"}, exitUsage, "scenario full-disk needs containers",
 		},
-		"judge and a folder for the report": {[]string{"--judge", "old", "--out", "new"}, exitUsage, "allows no other option"},
-		"judge and a scenario":              {[]string{"--judge", "old", "--scenario", "kill"}, exitUsage, "allows no other option"},
-		"containers without engine":         {[]string{"--cluster", "containers"}, exitFailed, "no Docker Engine"},
-		"help":                              {[]string{"--help"}, 0, "--scenario"},
+		"a scenario that is not for programs": {[]string{"--client", "true", "--scenario", "drift"}, exitUsage, "cannot run with --client"},
+		"servers without a program":           {[]string{"--servers", "3"}, exitUsage, "--servers requires --client"},
+		"judge and a folder for the report":   {[]string{"--judge", "old", "--out", "new"}, exitUsage, "allows no other option"},
+		"judge and a scenario":                {[]string{"--judge", "old", "--scenario", "kill"}, exitUsage, "allows no other option"},
+		"containers without engine":           {[]string{"--cluster", "containers"}, exitFailed, "no Docker Engine"},
+		"help":                                {[]string{"--help"}, 0, "Commands:"},
+		"help of run":                         {[]string{"run", "--help"}, 0, "--scenario NAMES"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			code, _, stderr := called(t, tc.args...)
-			if code != tc.code || !strings.Contains(strings.ReplaceAll(stderr, "  -", "  --"), tc.says) {
+			if code != tc.code || !strings.Contains(stderr, tc.says) {
 				t.Errorf("exit code %d, output %q; want %d and %q", code, stderr, tc.code, tc.says)
 			}
 		})
@@ -143,7 +146,8 @@ func judgeAgain(t *testing.T, folder string) {
 // could not be played is no success either, also when it is judged again.
 func TestTheVerdictIsTheExitCode(t *testing.T) {
 	good := campaign.Run{Scenario: "kill", Report: judge.Report{Covered: experiment.Coverage{Acquired: 1}, Verdicts: []judge.Verdict{{Invariant: "mutual-exclusion"}}}}
-	aborted, broken := good, good
+	aborted, broken, silent := good, good, good
+	silent.Doubt, silent.Report.Short = "no events", []string{"acquired: 0, want at least 4"}
 	aborted.Err, broken.Report.Replay = "no server", "again"
 	broken.Report.Verdicts = []judge.Verdict{{Invariant: "mutual-exclusion", Total: 1, Violations: []experiment.Violation{{Text: "two held it"}}}}
 	for name, tc := range map[string]struct {
@@ -154,7 +158,8 @@ func TestTheVerdictIsTheExitCode(t *testing.T) {
 	}{
 		"complete":                        {campaign.Results{Runs: []campaign.Run{good}}, nil, 0, "ok"},
 		"interrupted":                     {campaign.Results{Runs: []campaign.Run{good}, Err: "interrupted"}, nil, exitFailed, "INCOMPLETE interrupted"},
-		"a scenario could not be played":  {campaign.Results{Runs: []campaign.Run{good, aborted}}, nil, exitFailed, "no server"},
+		"a program that logs nothing":     {campaign.Results{Runs: []campaign.Run{silent}, Err: "no events"}, nil, exitFailed, "INCOMPLETE no events\n1 scenario"},
+		"a scenario could not be played":  {campaign.Results{Runs: []campaign.Run{good, aborted}}, nil, exitFailed, "ERROR kill: the scenario could not run: no server"},
 		"the report could not be written": {campaign.Results{Runs: []campaign.Run{good}}, os.ErrPermission, exitFailed, ""},
 		"a violation": {
 			campaign.Results{Runs: []campaign.Run{broken}},

@@ -24,8 +24,37 @@ func freeAddress(t *testing.T) string {
 	return l.Addr().String()
 }
 
-// The commands on the pages do what the text beside them says. Only the names of containers, files and ports are others.
-func TestTheCommandsOnThePages(t *testing.T) {
+// steps returns the shell blocks of a page. Element 1 of each is the script, and element 2 the output that the page shows, if any.
+func steps(t *testing.T, page string) [][]string {
+	t.Helper()
+	return regexp.MustCompile("```sh\n([^`]*)```\n(?:\n```text \\w+\n([^`]*)```)?").FindAllStringSubmatch(readPage(t, page), -1)
+}
+
+// looksLike reports whether the output matches a sample. Quoted names and words with digits may differ, and "..." stands for any text.
+func looksLike(output, sample string) bool {
+	words := strings.Fields(sample)
+	for i, word := range words {
+		switch {
+		case word == "...":
+			words[i] = ".*"
+		case strings.ContainsAny(word, `"0123456789`):
+			words[i] = `\S+`
+		default:
+			words[i] = regexp.QuoteMeta(word)
+		}
+	}
+	return regexp.MustCompile(`(?s)^` + strings.Join(words, `\s+`) + `\n$`).MatchString(output)
+}
+
+func TestTheWorkerOnThePageIsTheExample(t *testing.T) {
+	text, err := os.ReadFile("../../../../examples/anylock/worker.py")
+	if shown := blocks(t, "fault-testing.md", "python"); err != nil || len(shown) != 1 || shown[0] != string(text) {
+		t.Errorf("fault-testing.md shows %q, want worker.py: %v", shown, err)
+	}
+}
+
+// The commands in fault-testing.md exit and print as the page says. The test replaces Docker and the ports.
+func TestTheCommandsOnThePage(t *testing.T) {
 	program(t, "", "python3 --version", "/usr/bin/python3 -c 'import redis'", "curl --version")
 	calls := fakeDocker(t)
 	folder := t.TempDir()
@@ -37,11 +66,8 @@ func TestTheCommandsOnThePages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	history := blocks(t, "histories.md", "json")[0]
-	for name, text := range map[string]string{"worker-1.jsonl": history, "worker-2.jsonl": "", "no-invoice-twice.sh": "#!/bin/sh\n"} {
-		if err := os.WriteFile(filepath.Join(folder, name), []byte(text), 0o700); err != nil { //nolint:gosec // one is to be executed
-			t.Fatal(err)
-		}
+	if err := os.WriteFile(filepath.Join(folder, "no-invoice-twice.sh"), []byte("#!/bin/sh\n"), 0o700); err != nil { //nolint:gosec // it is to be executed
+		t.Fatal(err)
 	}
 	if err := errors.Join(os.Symlink(self, folder+"/redlock-chaos"), os.Symlink(root+"/examples", folder+"/examples")); err != nil {
 		t.Fatal(err)
@@ -49,12 +75,12 @@ func TestTheCommandsOnThePages(t *testing.T) {
 	ports := strings.NewReplacer("127.0.0.1:7001", quorumtest.RedisServer(t).Addr(), "127.0.0.1:7100", freeAddress(t), "127.0.0.1:7101", freeAddress(t),
 		"curl", "curl -sS --retry 9 --retry-connrefused", "python3 ", "/usr/bin/python3 ")
 	ran := 0
-	for _, block := range append(blocks(t, "testing.md", "sh"), blocks(t, "histories.md", "sh")...) {
-		var want int
+	for _, step := range steps(t, "fault-testing.md") {
+		block, want := step[1], 0
 		switch {
 		case !strings.Contains(block, "./redlock-chaos"), strings.Contains(block, "./peer "): // benchmarks/peers builds and tests that client
 			continue
-		case strings.Contains(block, "run --client"), strings.Contains(block, "judge"):
+		case strings.Contains(block, "run --client"):
 			want = exitBroken
 		}
 		ran++
@@ -65,8 +91,11 @@ func TestTheCommandsOnThePages(t *testing.T) {
 		if code := cmd.ProcessState.ExitCode(); code != want {
 			t.Errorf("exit code %d, %v, want %d:\n%s\n%s", code, err, want, script, out)
 		}
+		if step[2] != "" && !looksLike(string(out), step[2]) {
+			t.Errorf("%s\nprinted:\n%s\nbut the page shows:\n%s", block, out, step[2])
+		}
 	}
-	if ran != 4 || calls() != "pause redis-1\nunpause redis-1\n" {
-		t.Errorf("%d blocks ran, want 4; docker was asked for\n%s", ran, calls())
+	if ran != 3 || calls() != "pause redis-1\nunpause redis-1\n" {
+		t.Errorf("%d blocks ran, want 3; docker was asked for\n%s", ran, calls())
 	}
 }

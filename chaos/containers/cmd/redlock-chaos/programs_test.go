@@ -37,7 +37,7 @@ func TestAPausedProgramIsFoundOut(t *testing.T) {
 	folder := t.TempDir()
 	code, stdout, stderr := called(t, "run", "--client", "cd / && MODE=a "+python+" "+worker+" | cat", "--scenario", "stop-client", "--for", "9s",
 		"--out", folder, "--junit", folder+"/junit.xml", "--check", "test $CHAOS_SCENARIO = stop-client", "--check", "echo 2 invoices; exit 1")
-	for _, want := range []string{"mutual-exclusion at", "at once, from", "echo at 0s: exit status 1: 2 invoices"} {
+	for _, want := range []string{"mutual-exclusion at", "both held", "echo at 0s: exit status 1: 2 invoices"} {
 		if code != exitBroken || !strings.Contains(stdout, want) {
 			t.Errorf("exit code %d, want %d, and %q in\n%s%s", code, exitBroken, want, stdout, stderr)
 		}
@@ -50,7 +50,7 @@ func TestAPausedProgramIsFoundOut(t *testing.T) {
 	if err := xml.Unmarshal(text, &j); err != nil || len(j.Suites) != 1 || j.Suites[0].Tests != 6 || j.Suites[0].Failures != 2 {
 		t.Errorf("%v, %s", err, text)
 	}
-	if code, stdout, stderr := called(t, "--judge", folder); code != exitBroken || !strings.Contains(stdout, "2 invoices") || !strings.Contains(stdout, "at once, from") {
+	if code, stdout, stderr := called(t, "--judge", folder); code != exitBroken || !strings.Contains(stdout, "2 invoices") || !strings.Contains(stdout, "both held") {
 		t.Errorf("judged again: exit code %d\n%s%s", code, stdout, stderr)
 	}
 }

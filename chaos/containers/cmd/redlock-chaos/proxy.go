@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"net"
@@ -17,29 +18,35 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
 )
 
-const proxyHelp = `is a proxy in front of a Redis server. These commands, which curl -X POST sends to its control address, last until /heal:
-	/hold                    nothing passes, and what was held is delivered afterwards
-	/cut                     connections are reset, and new ones, too
-	/delay?by=50ms           everything takes longer, in each direction
-	/drop?to=extend&count=1  Redis carries out the next command with that text, and its reply is lost
-	A GET of the control address tells how often each took effect`
+// proxyOptions are the options of the command proxy.
+type proxyOptions struct{ listen, control string }
 
-// serveProxy runs a proxy in front of a Redis server, which is told over HTTP what to do, until it is interrupted.
+// flags returns the flags of the command proxy, which set the options.
+func (o *proxyOptions) flags() *flag.FlagSet {
+	flags := proxyCommand.newFlags()
+	flags.StringVar(&o.listen, "listen", "127.0.0.1:0", "`address` that Redis clients connect to; port 0 picks a free port")
+	flags.StringVar(&o.control, "control", "127.0.0.1:0", "loopback `address` for the control requests; port 0 picks a free port")
+	return flags
+}
+
+// serveProxy runs a proxy in front of a Redis server until it is interrupted, and returns the exit code.
 func serveProxy(args []string, stdout, stderr io.Writer) int {
-	flags := newFlags("proxy", "SERVER", proxyHelp, stderr)
-	listen := flags.String("listen", "127.0.0.1:0", "`address` for the clients of Redis; default: a free port")
-	control := flags.String("control", "127.0.0.1:0", "`address` on this machine for the commands; default: a free port")
-	if code, stop := parseFlags(flags, args, stderr); stop {
+	var o proxyOptions
+	flags := o.flags()
+	if code, stop := proxyCommand.parse(flags, args, stderr); stop {
 		return code
 	}
-	host, _, err := net.SplitHostPort(*control)
-	if ip := net.ParseIP(host); flags.NArg() != 1 || err != nil || host != "localhost" && (ip == nil || !ip.IsLoopback()) {
-		_, _ = fmt.Fprintln(stderr, "proxy: want the address of one server, and --control on localhost")
-		return exitUsage
+	if flags.NArg() != 1 {
+		return proxyCommand.usageError(stderr, errors.New("want the address of one Redis server, such as 127.0.0.1:6379"))
+	}
+	host, _, err := net.SplitHostPort(o.control)
+	if ip := net.ParseIP(host); err != nil || host != "localhost" && (ip == nil || !ip.IsLoopback()) {
+		return proxyCommand.usageError(stderr,
+			fmt.Errorf("--control %q: want a loopback address such as 127.0.0.1:7100, because control requests are not authenticated", o.control))
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	return report(stderr, runProxy(ctx, flags.Arg(0), *listen, *control, stdout))
+	return report(stderr, runProxy(ctx, flags.Arg(0), o.listen, o.control, stdout))
 }
 
 func runProxy(ctx context.Context, server, listen, control string, stdout io.Writer) error {
@@ -52,7 +59,7 @@ func runProxy(ctx context.Context, server, listen, control string, stdout io.Wri
 	if err != nil {
 		return err
 	}
-	_, _ = fmt.Fprintf(stdout, "%s is at %s; curl -X POST http://%s/hold, and then /heal\n", server, proxy.Addr(), listener.Addr())
+	_, _ = fmt.Fprintf(stdout, "proxy for %s is listening on %s; inject a fault with curl -X POST http://%s/hold, and end it with /heal\n", server, proxy.Addr(), listener.Addr())
 	s := &http.Server{Handler: commands(proxy), ReadHeaderTimeout: time.Second}
 	end := context.AfterFunc(ctx, func() { _ = s.Close() })
 	defer end()
@@ -69,7 +76,7 @@ func commands(proxy *faultproxy.Proxy) http.Handler {
 		"delay": func(r *http.Request) error {
 			by, err := time.ParseDuration(r.FormValue("by"))
 			if err != nil || by < 0 {
-				return errors.New("want ?by=50ms")
+				return fmt.Errorf("by=%q: want a duration that is not negative, such as by=50ms", r.FormValue("by"))
 			}
 			proxy.Delay(faultproxy.Both, by, 0)
 			return nil
@@ -79,7 +86,7 @@ func commands(proxy *faultproxy.Proxy) http.Handler {
 			if text := r.FormValue("count"); text != "" {
 				var err error
 				if count, err = strconv.Atoi(text); err != nil || count < 1 {
-					return errors.New("want ?count=1 or more")
+					return fmt.Errorf("count=%q: want a positive number", text)
 				}
 			}
 			proxy.DropReply(count, faultproxy.Containing(r.FormValue("to")), faultproxy.ThenReset)
@@ -91,7 +98,7 @@ func commands(proxy *faultproxy.Proxy) http.Handler {
 	} {
 		mux.HandleFunc("POST /"+name, func(w http.ResponseWriter, r *http.Request) {
 			if r.Header.Get("Origin") != "" { // a web page in the browser of this machine
-				http.Error(w, "no commands from web pages", http.StatusForbidden)
+				http.Error(w, "requests with an Origin header are refused, so that web pages cannot inject faults", http.StatusForbidden)
 				return
 			}
 			if err := inject(r); err != nil {

@@ -71,8 +71,11 @@ func TestTheProxyDoesAsItIsTold(t *testing.T) {
 	if _, text := ask("GET", "/", ""); !strings.Contains(text, `"held":`) || !strings.Contains(text, `"reset":`) {
 		t.Errorf("it says it did %s", text)
 	}
-	for _, args := range [][]string{{"proxy"}, {"proxy", "--control", "0.0.0.0:0", "redis:6379"}} {
-		if code, _, stderr := called(t, args...); code != exitUsage || !strings.Contains(stderr, "--control on localhost") {
+	for want, args := range map[string][]string{
+		"want the address of one Redis server": {"proxy"},
+		"want a loopback address":              {"proxy", "--control", "0.0.0.0:0", proxy.Addr()},
+	} {
+		if code, _, stderr := called(t, args...); code != exitUsage || !strings.Contains(stderr, want) {
 			t.Errorf("%q: exit code %d, %s", args, code, stderr)
 		}
 	}

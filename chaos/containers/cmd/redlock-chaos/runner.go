@@ -34,7 +34,7 @@ func (r *runner) choose(ctx context.Context) error {
 		case err == nil:
 			r.cluster = inContainers
 		case r.cluster == inContainers || os.Getenv("CI") == "true":
-			return err
+			return fmt.Errorf("%w; start Docker, or pass --cluster process", err)
 		default:
 			r.cluster = asProcesses
 			r.omitted = append(r.omitted, err.Error())
@@ -75,7 +75,7 @@ func (r *runner) list(scenarios []experiment.Scenario) {
 
 // run runs the scenarios, and returns the exit code.
 func (r *runner) run(ctx context.Context, scenarios []experiment.Scenario, stderr io.Writer) int {
-	r.say(fmt.Sprintf("%s, each with faults for %v; --help says what else there is", count(len(scenarios), "scenario"), r.plan.For))
+	r.say(fmt.Sprintf("running %s, with %v of faults per scenario", count(len(scenarios), "scenario"), r.plan.For))
 	for _, text := range r.omitted {
 		r.say("skipped: " + text)
 	}
@@ -122,7 +122,7 @@ func (r *runner) verdict(results *campaign.Results, failed error) int {
 	r.say(fmt.Sprintf("%s in %v, %d acquisitions, seed %d: %s", count(len(results.Runs), "scenario"),
 		results.Took.Round(time.Second), results.Acquired(), results.Seed, map[bool]string{true: "ok", false: "FAILED"}[results.OK()]))
 	if a := results.Available(); a.Attempts > 0 {
-		r.say(fmt.Sprintf("%.3f %% of %d attempts on uncontended locks succeeded in time while a minority was faulty, and %.3f %% of %d before",
+		r.say(fmt.Sprintf("availability of uncontended locks: %.3f%% of %d attempts while a minority of the nodes was faulty, %.3f%% of %d before the faults",
 			100*a.Share(), a.Attempts, 100*a.HealthyShare(), a.Healthy))
 	}
 	if r.folder != "" {
@@ -144,8 +144,15 @@ func (r *runner) tellProblems(run campaign.Run, told string) {
 	if run.Doubt != "" && run.Doubt != told {
 		r.say(fmt.Sprintf("CANNOT TELL %s: %s", run.Scenario, run.Doubt))
 	}
-	for _, line := range run.Violations() {
-		r.say("VIOLATION " + line)
+	if told != "" && run.Doubt == told {
+		run.Report.Short = nil // the program logged too little, which explains the missing coverage
+	}
+	for i, line := range run.Violations() {
+		if i == 0 && run.Err != "" { // the harness or the program failed, which says nothing about the lock
+			r.say("ERROR " + line)
+		} else {
+			r.say("VIOLATION " + line)
+		}
 	}
 	if !run.OK() && run.Report.Replay != "" {
 		r.say("to repeat it: " + run.Report.Replay)

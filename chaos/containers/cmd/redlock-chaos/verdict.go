@@ -24,17 +24,17 @@ func tellVerdict(out io.Writer, t *trace.Trace, v *trace.Verdict) int {
 	for _, text := range v.Unchecked {
 		printLine(out, "not checked: %s", text)
 	}
-	did := fmt.Sprintf("%s given to %s, whose clocks differ by up to %v", count(t.Granted, "lock"), count(t.Clients, "client"), t.Clocks.Round(time.Microsecond))
+	did := fmt.Sprintf("%s by %s (clock error %v)", count(t.Granted, "acquisition"), count(t.Clients, "client"), t.Clocks.Round(time.Microsecond))
 	switch {
 	case v.Proven > 0:
-		printLine(out, "BROKEN: %s in %s", count(v.Proven, "finding"), did)
+		printLine(out, "BROKEN: %s in %s", count(v.Proven, "violation"), did)
 		return exitBroken
 	case v.Lacking != "":
 		printLine(out, "CANNOT TELL: %s", v.Lacking)
 	case !v.OK():
-		printLine(out, "CANNOT TELL: nothing is certain in %s", did)
+		printLine(out, "CANNOT TELL: no violation is proven in %s, but the problems above could hide one", did)
 	default:
-		printLine(out, "ok: %s, and nobody had one for longer than that while another had it", did)
+		printLine(out, "ok: no violation in %s", did)
 		return 0
 	}
 	return exitFailed
@@ -50,7 +50,7 @@ func tellFindings(out io.Writer, v *trace.Verdict) {
 		for _, f := range group.First {
 			cause := f.Cause
 			if cause == last {
-				cause = "the same"
+				cause = "same as above"
 			}
 			_, _ = fmt.Fprintf(out, "%v\n\tlikely cause: %s\n", f, cause) // both are printable
 			last = f.Cause
@@ -68,10 +68,10 @@ func tellFindings(out io.Writer, v *trace.Verdict) {
 // tellInput prints what could not be used, and what each file has contributed.
 func tellInput(out io.Writer, t *trace.Trace, v *trace.Verdict) {
 	for _, f := range v.Faults[:min(len(v.Faults), shown)] {
-		printLine(out, "not understood: %v", f)
+		printLine(out, "invalid input: %v", f)
 	}
 	if more := len(v.Faults) + t.MoreFaults - shown; more > 0 {
-		printLine(out, "and %d more that were not understood", more)
+		printLine(out, "and %d more problems with the input", more)
 	}
 	for _, file := range t.Files {
 		parts := []string{count(file.Events, "event")}
@@ -79,10 +79,10 @@ func tellInput(out io.Writer, t *trace.Trace, v *trace.Verdict) {
 			parts = append(parts, fmt.Sprintf("%d of them also in another file", file.Copies))
 		}
 		if file.Ignored > 0 {
-			parts = append(parts, count(file.Ignored, "other line"))
+			parts = append(parts, count(file.Ignored, "unrelated line"))
 		}
 		if file.Faulty > 0 {
-			parts = append(parts, count(file.Faulty, "faulty line"))
+			parts = append(parts, count(file.Faulty, "invalid line"))
 		}
 		printLine(out, "read %s: %s", file.Name, strings.Join(parts, ", "))
 	}
@@ -95,7 +95,7 @@ func tellInput(out io.Writer, t *trace.Trace, v *trace.Verdict) {
 func doubt(t *trace.Trace, v *trace.Verdict) string {
 	switch {
 	case len(v.Faults) > 0:
-		return fmt.Sprintf("%s left out or ambiguous, first %v", count(len(v.Faults)+t.MoreFaults, "line"), v.Faults[0])
+		return fmt.Sprintf("%s invalid or ambiguous, starting with %v", count(len(v.Faults)+t.MoreFaults, "line"), v.Faults[0])
 	case len(v.Groups) > 0:
 		first := v.Groups[0].First[0]
 		return fmt.Sprintf("%v; likely cause: %s", first, first.Cause)
