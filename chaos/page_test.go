@@ -19,7 +19,7 @@ func charging() experiment.Scenario {
 		Nodes: 5, For: 10 * time.Second,
 		Schedule: experiment.Schedule{
 			{Kind: experiment.Pause, At: time.Second, For: 2 * time.Second, Nodes: []int{1, 3}},
-			{Kind: experiment.StopClient, On: experiment.Acquired, For: 3 * time.Second}, // whoever acquires next
+			{Kind: experiment.StopClient, On: experiment.Acquired, For: 3 * time.Second}, // pauses the next client that acquires a lock
 		},
 		Holds: judge.Default(judge.Bounds{Nodes: 5, Idle: 3 * time.Second}),
 		Least: experiment.Coverage{Acquired: 5, Contended: 5, Faults: map[experiment.FaultKind]int{experiment.Pause: 2}},
@@ -29,7 +29,7 @@ func charging() experiment.Scenario {
 	return s
 }
 
-// Whoever copies the scenario of README.md gets a run that does enough, and in which the lock holds.
+// The scenario in README.md reaches its minimum coverage, and violates no invariant.
 func TestSimulatedScenarioOfThePage(t *testing.T) {
 	simulated(t)
 	synctest.Test(t, func(t *testing.T) {
