@@ -48,7 +48,7 @@ type misuse struct{ error }
 // command measures, or reads existing results, and writes the files.
 func (s *Suite) command(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
-	plan := flags.String("plan", "full", "how much to measure: full, quick or tiny")
+	plan := flags.String("plan", "full", "how much to measure: full, published, quick or tiny")
 	out := flags.String("out", "results", "folder for the results")
 	page := flags.String("page", "", "measure nothing, and write the results from this JSON file")
 	only := flags.String("only", "", "measure only these, separated by commas: "+strings.Join(Scenarios(), ", "))
@@ -74,10 +74,10 @@ func (s *Suite) command(ctx context.Context, args []string) error {
 		}
 		return s.write(results, *out)
 	}
-	plans := []Plan{FullPlan(), QuickPlan(), TinyPlan()}
+	plans := []Plan{FullPlan(), PublishedPlan(), QuickPlan(), TinyPlan()}
 	i := slices.IndexFunc(plans, func(p Plan) bool { return p.Name == *plan })
 	if i < 0 {
-		return misuse{fmt.Errorf("unknown plan %q: want full, quick or tiny", *plan)}
+		return misuse{fmt.Errorf("unknown plan %q: want full, published, quick or tiny", *plan)}
 	}
 	s.Plan = plans[i]
 	if *only != "" {

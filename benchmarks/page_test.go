@@ -83,7 +83,7 @@ func TestPageShowsEveryPlot(t *testing.T) {
 		"held-cpu":             "redlock 2",
 		"own-cost":             "1 caller 2, 4 callers 2",
 		"own-allocs":           "1 caller 2, 4 callers 2",
-		"cache-hit":            "stampede 2, go-redis/cache 2, floor: GET 2",
+		"cache-hit":            "stampede 2, go-redis/cache 2, baseline GET 2",
 		"cache-loads":          "stampede 2, go-redis/cache 2",
 		"cache-p99":            "stampede 2, go-redis/cache 2",
 		"queue-drain-1":        "taskqueue 2, asynq 2",

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// A Plan configures all measurements. Quoted figures are measured with [FullPlan].
+// A Plan configures all measurements. Quoted figures are measured with [FullPlan] or [PublishedPlan].
 type Plan struct {
 	Name    string        `json:"name"`
 	Rounds  int           `json:"rounds"`
@@ -19,9 +19,11 @@ type Plan struct {
 	Queue   QueuePlan     `json:"queue"`
 	// Failover configures the measurement of elections.
 	Failover FailoverPlan `json:"leader_failover"`
+	// Scenarios lists the scenarios to run unless [Suite.Only] names others. Default: all.
+	Scenarios []string `json:"scenarios,omitempty"`
 }
 
-// FullPlan is the plan for quoted figures. It takes about an hour.
+// FullPlan measures every scenario, with the most rounds. It takes about an hour.
 func FullPlan() Plan {
 	return Plan{
 		Name: "full", Rounds: 5, TTL: 10 * time.Second,
@@ -75,7 +77,27 @@ func FullPlan() Plan {
 	}
 }
 
-// QuickPlan measures the same in about a quarter of an hour. Its figures are less accurate, and should not be quoted.
+// PublishedPlan measures only the workloads of [FullPlan] that docs/benchmarks.md shows, with fewer rounds. It takes about
+// 20 minutes.
+func PublishedPlan() Plan {
+	p := FullPlan()
+	p.Name, p.Rounds = "published", 3
+	p.Scenarios = []string{
+		"load", "sick", "hand-off", "held", "cache-hits", "cache-herds", "queue-drain", "queue-paced", "queue-killed", "leader-failover",
+	}
+	p.Load.Nodes, p.Load.Rounds = []int{1, 5}, 7
+	p.Sick.Sick = 2 * time.Second
+	p.HandOff.For = 2 * time.Second
+	p.Held.Counts, p.Held.For = []int{100_000}, []time.Duration{35 * time.Second}
+	p.Cache.Rounds, p.Cache.Hits.Bytes = 7, []int{100}
+	p.Cache.Herds = slices.DeleteFunc(p.Cache.Herds, func(h Herd) bool { return h.Processes != 10 || h.Callers < 100 })
+	p.Queue.Handlers, p.Queue.Concurrency, p.Queue.Rates = []time.Duration{time.Millisecond}, []int{10, 1}, []int{100}
+	p.Queue.For, p.Queue.Idle, p.Queue.Lost = 4*time.Second, time.Second, time.Second
+	p.Failover.Rounds, p.Failover.Resignations = 2, 3
+	return p
+}
+
+// QuickPlan measures every scenario in about a quarter of an hour. Its figures are less accurate, and should not be quoted.
 func QuickPlan() Plan {
 	p := FullPlan()
 	p.Name, p.Rounds = "quick", 3

@@ -244,7 +244,7 @@ func TestProvePermitsServeMoreCallers(t *testing.T) {
 	}
 	atLeast(t, "acquisitions with 3 permits, in times of one lock (aim 2.8)", MedianOf(ratios), 2.2)
 	atLeast(t, "Jain's index (aim 0.95)", MedianOf(fairness), 0.9)
-	atMost(t, "the longest wait, in fair shares (aim 5)", MedianOf(shares), 8)
+	atMost(t, "the longest wait, in rotations through all callers (aim 5)", MedianOf(shares), 8)
 }
 
 // Most of many permits are in use while callers wait, and more than if these poll, as programs do that have only locks.

@@ -22,6 +22,7 @@ type Results struct {
 	Started  time.Time      `json:"started"`
 	Took     string         `json:"took"`
 	Command  string         `json:"command,omitempty"` // the shell command that produced the results; empty if unknown
+	Failure  string         `json:"failure,omitempty"` // why the run is incomplete; empty if every chosen scenario finished
 	Plan     Plan           `json:"plan"`
 	Subjects []SubjectEntry `json:"subjects"`
 	Grid     []float64      `json:"quantiles"` // quantiles of every at_quantiles_us

@@ -22,7 +22,7 @@ type Suite struct {
 	Queues   []QueueSubject
 	Leaders  []LeaderSubject
 	Plan     Plan
-	// Only lists the scenarios for Run. Default: all. The names are load, own, sick, hand-off, endure, held,
+	// Only lists the scenarios for Run. Default: those of the plan. The names are load, own, sick, hand-off, endure, held,
 	// cache-hits, cache-herds, cache-troubles, cache-steady, queue-drain, queue-paced, queue-killed, leader-failover.
 	Only []string
 	// Tell receives progress messages. It may be nil.
@@ -64,7 +64,7 @@ func (s *Suite) scenarios(ctx context.Context, r *Results) []scenario {
 	}
 }
 
-// chosen returns the scenarios in Only, or all for which the suite has subjects.
+// chosen returns the scenarios in Only, or those of the plan for which the suite has subjects.
 func (s *Suite) chosen(ctx context.Context, r *Results) ([]scenario, error) {
 	all := s.scenarios(ctx, r)
 	for _, wanted := range s.Only {
@@ -76,8 +76,12 @@ func (s *Suite) chosen(ctx context.Context, r *Results) ([]scenario, error) {
 			return nil, misuse{fmt.Errorf("benchmarks: scenario %q: the suite has nothing that it could measure", wanted)}
 		}
 	}
+	only := s.Only
+	if len(only) == 0 {
+		only = s.Plan.Scenarios
+	}
 	return slices.DeleteFunc(all, func(one scenario) bool {
-		return !one.subjects || len(s.Only) > 0 && !slices.Contains(s.Only, one.name)
+		return !one.subjects || len(only) > 0 && !slices.Contains(only, one.name)
 	}), nil
 }
 
@@ -125,7 +129,10 @@ func (s *Suite) Run(ctx context.Context) (*Results, error) {
 		}
 	}
 	r.Took = time.Since(start).Round(time.Second).String()
-	return r, errors.Join(append(errs, ctx.Err())...)
+	if err = errors.Join(append(errs, ctx.Err())...); err != nil {
+		r.Failure = err.Error()
+	}
+	return r, err
 }
 
 // Work runs this process as a worker if a suite with the same subjects started it, and reports whether that was the case.

@@ -14,9 +14,9 @@ func BareGet() Subject { return bareGet{} }
 
 type bareGet struct{}
 
-func (bareGet) Name() string { return "floor: GET" }
+func (bareGet) Name() string { return "baseline GET" }
 func (bareGet) About() string {
-	return "a bare GET with go-redis: no cache, but the least that a hit can cost"
+	return "not a cache: a bare GET with go-redis, the minimum cost of a hit that asks the server"
 }
 func (bareGet) HitsOnly() {}
 

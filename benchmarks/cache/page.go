@@ -65,12 +65,12 @@ func (r Results) Page(plan Plan) page.Section {
 
 func (r Results) hitTable() page.Table {
 	return page.TableOf("callers | bytes | <cache | per hit | × GET | allocs/hit | commands/hit | on lock nodes", r.Hits, func(c HitCell) []any {
-		floor := measure.First(measure.Where(r.Hits, func(other HitCell) bool {
+		baseline := measure.First(measure.Where(r.Hits, func(other HitCell) bool {
 			return other.Subject == BareGet().Name() && other.Callers == c.Callers && other.Bytes == c.Bytes
 		}))
 		per := c.Median(HitRound.PerHit)
 		return []any{
-			float64(c.Callers), float64(c.Bytes), c.Subject, measure.Micros(per), page.Times(per, floor.Median(HitRound.PerHit)),
+			float64(c.Callers), float64(c.Bytes), c.Subject, measure.Micros(per), page.Times(per, baseline.Median(HitRound.PerHit)),
 			c.Median(func(r HitRound) float64 { return r.Allocs }), c.Median(func(r HitRound) float64 { return r.Commands }),
 			measure.Sum(c.Rounds, func(r HitRound) int64 { return r.Locks }),
 		}

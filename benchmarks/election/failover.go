@@ -76,11 +76,11 @@ func (r FailoverRun) describe() string {
 		lost := r.sum(func(r FailoverRound) int { return r.Lost })
 		return fmt.Sprintf("%s %d times: %d %s lost", r.Event, len(r.Rounds), lost, measure.Plural("term", lost))
 	case Stopped:
-		return fmt.Sprintf("%s: nobody led for %.0f ms, two for %.1f ms; stale actions: %d accepted, %d refused by a fence and %d not", r.Event, gap,
+		return fmt.Sprintf("%s: no leader for %.0f ms, two leaders for %.1f ms; stale writes: %d accepted without fencing, %d rejected and %d accepted with fencing", r.Event, gap,
 			r.Median(func(r FailoverRound) float64 { return float64(r.Overlap) / 1000 }), r.sum(func(r FailoverRound) int { return r.Accepted }),
 			r.sum(func(r FailoverRound) int { return r.Refused }), r.sum(func(r FailoverRound) int { return r.Admitted }))
 	}
-	return fmt.Sprintf("%s: nobody led for %.1f ms", r.Event, gap)
+	return fmt.Sprintf("%s: no leader for %.1f ms", r.Event, gap)
 }
 
 // failover runs one round, and returns the results by event.

@@ -41,7 +41,8 @@ type HandOffRun struct {
 	Hold      float64              `json:"hold_ms"`
 	Think     float64              `json:"think_ms"`
 	Rounds    []HandOffRound       `json:"rounds"`
-	Gap       measure.Distribution `json:"gap"` // of all rounds
+	Gap       measure.Distribution `json:"gap"`  // of all rounds
+	Wait      measure.Distribution `json:"wait"` // duration of Acquire in all rounds, including calls that the end of a round cut off
 }
 
 // A HandOffRound is the result of one round. A hand-over is a hold by another process than the previous one. Its gap is
@@ -57,7 +58,7 @@ type HandOffRound struct {
 	GapP99    measure.Micros `json:"gap_p99_us"`
 	HoldP50   measure.Micros `json:"hold_p50_us"`   // actual holding time: sleeping may take longer than requested
 	WorstWait measure.Micros `json:"worst_wait_us"` // including waits that were cut off by the end of the round
-	FairShare measure.Micros `json:"fair_share_us"` // expected time until a caller's turn: number of callers × (planned hold + median of all gaps)
+	FairShare measure.Micros `json:"fair_share_us"` // one full rotation through all callers: number of callers × (planned hold + median of all gaps)
 	Jain      float64        `json:"jain"`          // Jain's fairness index: 1 if all held equally often, 1/callers if only one did
 	Failures  int            `json:"failures"`
 	Scripts   int64          `json:"scripts"`   // script calls on all nodes; 0 if the nodes are not Redis servers
@@ -70,7 +71,7 @@ func (r HandOffRound) PerSecond() float64 { return float64(r.HandOvers) / r.Seco
 // LocalPerSecond returns the hand-overs within processes per second.
 func (r HandOffRound) LocalPerSecond() float64 { return float64(r.Local) / r.Seconds }
 
-// WaitShares returns the worst wait as a multiple of the fair share.
+// WaitShares returns the worst wait as a multiple of one full rotation through all callers.
 func (r HandOffRound) WaitShares() float64 {
 	return measure.Ratio(float64(r.WorstWait), float64(r.FairShare))
 }
@@ -113,22 +114,22 @@ func (s *Suite) HandOff(ctx context.Context, plan HandOffPlan) ([]HandOffRun, er
 			Subject: subject.Name(), Nodes: nodesOf(subject, plan.Nodes), Processes: rivals.Processes, Callers: max(rivals.Callers, 1),
 			Hold: measure.Milliseconds(plan.Hold), Think: measure.Milliseconds(rivals.Think),
 		}
-		var gaps []time.Duration
+		var gaps, waits []time.Duration
 		for _, c := range contests {
-			r.Rounds, gaps = append(r.Rounds, c.HandOffRound), append(gaps, c.gaps...)
+			r.Rounds, gaps, waits = append(r.Rounds, c.HandOffRound), append(gaps, c.gaps...), append(waits, c.waits...)
 		}
-		r.Gap = measure.NewHistogram(gaps...).Distribution()
-		s.Tell("%s, %d processes with %d %s on one name, again after %v: %.0f hand-overs/s, %.2f of 1/hold, and %.0f local; gap p50 %.2f ms",
+		r.Gap, r.Wait = measure.NewHistogram(gaps...).Distribution(), measure.NewHistogram(waits...).Distribution()
+		s.Tell("%s, one lock, %d processes with %d %s, pause %v: %.0f handovers/s between processes (%.2f of the maximum), %.0f within; median gap %.2f ms",
 			r.Subject, r.Processes, r.Callers, measure.Plural("caller", r.Callers), rivals.Think,
 			r.Median(HandOffRound.PerSecond), r.Share(), r.Median(HandOffRound.LocalPerSecond), float64(r.Gap.P50)/1000)
 		return r
 	})
 }
 
-// A contest is a round with its gaps between processes.
+// A contest is a round with its gaps between processes and the waits of all callers.
 type contest struct {
 	HandOffRound
-	gaps []time.Duration
+	gaps, waits []time.Duration
 }
 
 // contenders returns the subjects that support that number of nodes, or a single node.
@@ -168,6 +169,9 @@ func (s *Suite) handOffRound(ctx context.Context, plan HandOffPlan, subject Subj
 		return err
 	})
 	c.HandOffRound, c.gaps = judge(reports, plan)
+	for _, caller := range slices.Concat(reports...) {
+		c.waits = append(c.waits, caller.Waits...)
+	}
 	c.Scripts, c.Publishes = used.ScriptCalls(), used.ByName["publish"]
 	return c, err
 }

@@ -24,7 +24,7 @@ func HandOffPage(subjects []measure.Entry, rounds int, plan HandOffPlan, runs []
 	part := page.Part{
 		Text: "Several processes compete for one lock. Each has one client, which its callers share. Rivals are processes × callers, and the pause after which a caller requests the lock again; " +
 			"figures are quoted for the first group. Hand-overs are those between processes, also as a share of the maximum, 1/hold. Those within a process are local. " +
-			"Script calls and PUBLISH commands are counted on all nodes, per hand-over of either kind. The fair share is the number of callers times the sum of the hold and the median gap. " +
+			"Script calls and PUBLISH commands are counted on all nodes, per hand-over of either kind. One rotation is the time in which every caller could hold the lock once: the number of callers times the sum of the hold and the median gap. " +
 			"The worst wait includes those that were cut off by the end of the round. An overlap would mean that two callers held the lock at once.",
 		Table: handOffTable(runs),
 	}
@@ -60,7 +60,7 @@ func (r HandOffRun) rivals() string {
 
 func handOffTable(runs []HandOffRun) page.Table {
 	const columns = "<rivals | <lock | nodes | hand-overs/s | of 1/hold | × redsync | local/s | gap p50 | gap p99 | Jain index | " +
-		"worst wait | ÷ fair share | scripts each | PUBLISH each | overlaps | failures"
+		"worst wait | in rotations | scripts each | PUBLISH each | overlaps | failures"
 	return page.TableOf(columns, runs, func(run HandOffRun) []any {
 		redsync := measure.First(measure.Where(runs, func(r HandOffRun) bool { return r.Subject == "redsync" && r.rivals() == run.rivals() }))
 		rate := run.Median(HandOffRound.PerSecond)

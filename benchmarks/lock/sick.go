@@ -87,7 +87,7 @@ func (s *Suite) Sick(ctx context.Context, plan SickPlan) ([]SickRun, error) {
 			Healthy: plan.Healthy.Seconds(), Sick: plan.Sick.Seconds(), Healed: plan.Healed.Seconds(),
 			Rounds: measure.Mapped(rounds, plan.judge), Timeline: slices.Concat(rounds...).timeline(),
 		}
-		s.Tell("%s, one of %d nodes %s: p99 of acquire, extend, release %.2f, %.2f, %.2f times healthy", r.Subject,
+		s.Tell("%s, one of %d nodes %s: p99 of acquire, extend, release %.2f, %.2f, %.2f times that without the fault", r.Subject,
 			r.Nodes, fault, r.Ratio("acquire"), r.Ratio("extend"), r.Ratio("release"))
 		return r
 	})

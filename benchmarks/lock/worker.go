@@ -28,6 +28,7 @@ type workerReport []callerReport
 // A callerReport is what a caller has measured.
 type callerReport struct {
 	Holds       [][2]clock.Instant // from just after the acquisition to just before the release
+	Waits       []time.Duration    // of every call of Acquire
 	LongestWait time.Duration
 	Failures    int
 }
@@ -64,7 +65,7 @@ func (j workerJob) compete(ctx context.Context, client Client, clk clock.Clock) 
 		asked := clk.Now()
 		hold, err := client.Acquire(ctx, contested)
 		from := clk.Now()
-		r.LongestWait = max(r.LongestWait, from.Sub(asked))
+		r.Waits, r.LongestWait = append(r.Waits, from.Sub(asked)), max(r.LongestWait, from.Sub(asked))
 		if err != nil {
 			if ctx.Err() == nil {
 				r.Failures++

@@ -137,7 +137,7 @@ func (s storage) SetBatch(ctx context.Context, records map[string][]byte) {
 // It uses redislock on the data server.
 func RedislockPoll() cache.Subject {
 	return cacheSubject{described{
-		"redislock-poll", "GET, and under a redislock on the data server, without renewal, GET again, load and SET; who has no lock looks again every 50 ms",
+		"redislock-poll", "GET, and under a redislock on the data server, without renewal, GET again, load and SET; callers without the lock poll every 50 ms",
 	}, openRedislockPoll}
 }
 
@@ -154,7 +154,7 @@ func openRedislockPoll(c *cacheClient) getter {
 
 // RedsyncPoll returns the same cache with redsync on the lock nodes.
 func RedsyncPoll() cache.Subject {
-	return cacheSubject{described{"redsync-poll", "the same with redsync on all lock nodes"}, openRedsyncPoll}
+	return cacheSubject{described{"redsync-poll", "like redislock-poll, with redsync on all lock nodes"}, openRedsyncPoll}
 }
 
 func openRedsyncPoll(c *cacheClient) getter {

@@ -15,14 +15,14 @@ import (
 	"github.com/quorumlock/quorumlock/benchmarks/measure"
 )
 
-// Floor returns a subject with the minimum cost of Redlock with this client library: concurrent requests to a node are
+// Floor returns the baseline, a subject with the minimum cost of Redlock with this client library: concurrent requests to a node are
 // sent together, and the caller waits for a majority. It does not renew, clean up or limit anything, so it must not be
 // used as a lock. With batches, all requests share one script call; otherwise, each one is a separate call in a
 // pipeline. The faster variant is the minimum.
 func Floor(batches bool) lock.Subject {
-	about := described{"floor pipelined", "no lock: a bare fan-out, where concurrent questions to a node are script calls in one pipeline"}
+	about := described{"baseline pipelined", "not a lock: one script call per request on every node, with concurrent requests in one pipeline"}
 	if batches {
-		about = described{"floor batched", "no lock: a bare fan-out, where concurrent questions to a node share one script call"}
+		about = described{"baseline batched", "not a lock: concurrent requests share one script call on every node"}
 	}
 	return floorSubject{about, batches}
 }
@@ -71,7 +71,7 @@ type floorOp struct {
 	answer           chan<- bool // buffered for all nodes
 }
 
-var errNoMajority = errors.New("floor: no majority")
+var errNoMajority = errors.New("baseline: no majority")
 
 func (c *floorClient) Acquire(_ context.Context, name string) (lock.Hold, error) {
 	h := &floorHold{c, name, c.prefix + strconv.FormatInt(c.last.Add(1), 36)}

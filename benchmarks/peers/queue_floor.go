@@ -14,8 +14,8 @@ import (
 // heartbeats, takeover, codec or retries, so it must not be used as a queue.
 func BareStream() queue.Subject {
 	return bareStream{described{
-		"floor XREADGROUP+XACK",
-		"no queue: a bare loop of XREADGROUP and XACK, which reads and acknowledges many tasks at once, without heartbeat, takeover, retries or codec",
+		"baseline XREADGROUP+XACK",
+		"not a queue: a bare loop of XREADGROUP and XACK, which reads and acknowledges many tasks at once, without heartbeat, takeover, retries or codec",
 	}}
 }
 

@@ -26,7 +26,7 @@ func Subjects() []lock.Subject {
 	ours := lock.Redlock("redlock", "this project's lock with its defaults: renewal is on, and leases have fencing tokens")
 	return []lock.Subject{
 		ours,
-		lock.Redlock("redlock without token", "the same, with leases that have no fencing token", redlock.WithoutToken()),
+		lock.Redlock("redlock without token", "this project's lock with WithoutToken: leases have no fencing token", redlock.WithoutToken()),
 		Redsync(false), Redsync(true), Redislock(), Rueidislock(), Etcd(), Floor(false), Floor(true), lock.WithWaiter(ours),
 	}
 }

@@ -204,6 +204,6 @@ func (l *line) recovery(ctx context.Context, tasks int, subject Recovering) (run
 	if err := ctx.Err(); err != nil {
 		return run, err
 	}
-	l.Tell("%s, killed with %d tasks: %d done again after %.1f s", subject.Name(), round.Tasks, round.Again, round.Seconds)
+	l.Tell("%s, killed with %d tasks: %d redelivered and done after %.1f s", subject.Name(), round.Tasks, round.Again, round.Seconds)
 	return RecoveryRun{Subject: subject.Name(), Rounds: []RecoveryRound{round}}, nil
 }

@@ -11,11 +11,11 @@ import (
 
 // Lines returns a line for each subject that has points. A line consists of the points of the subject's runs, sorted by X.
 // The function of returns the subject of a run, and whether to include the run. A subject has the same style in all charts.
-// Baselines, whose names begin with "floor", have dashed lines.
+// Baselines have dashed lines.
 func Lines[R any](subjects []measure.Entry, runs []R, of func(R) (subject string, shown bool), points func(R) []plot.Point) []plot.Series {
 	var all []plot.Series
 	for class, subject := range subjects {
-		s := plot.Series{Name: subject.Name, Class: class, Dashed: strings.HasPrefix(subject.Name, "floor")}
+		s := plot.Series{Name: subject.Name, Class: class, Dashed: isBaseline(subject.Name)}
 		for _, run := range runs {
 			if name, shown := of(run); shown && name == subject.Name {
 				s.Points = append(s.Points, points(run)...)
@@ -27,6 +27,11 @@ func Lines[R any](subjects []measure.Entry, runs []R, of func(R) (subject string
 		}
 	}
 	return all
+}
+
+// isBaseline reports whether a subject is a baseline. In stored results, a baseline's name may also begin with "floor".
+func isBaseline(name string) bool {
+	return strings.HasPrefix(name, "baseline") || strings.HasPrefix(name, "floor")
 }
 
 // Median returns the median of a figure over all rounds as a point, with the minimum and maximum as its range.
