@@ -38,8 +38,12 @@ type rueidisClient struct{ locker rueidislock.Locker }
 // Acquire lets ctx bound only the wait, as the other subjects do. rueidislock would also release the lock when ctx is done.
 func (c rueidisClient) Acquire(ctx context.Context, name string) (lock.Hold, error) {
 	parent, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	defer context.AfterFunc(ctx, cancel)()
+	stop := context.AfterFunc(ctx, cancel)
 	held, release, err := c.locker.WithContext(parent, name)
+	if !stop() && err == nil { // ctx ended just as the lock was acquired, so rueidislock is releasing it
+		release()
+		err = ctx.Err()
+	}
 	if err != nil {
 		cancel()
 		return nil, err
