@@ -85,11 +85,11 @@ func PublishedPlan() Plan {
 	p.Scenarios = []string{
 		"load", "sick", "hand-off", "held", "cache-hits", "cache-herds", "queue-drain", "queue-paced", "queue-killed", "leader-failover",
 	}
-	p.Load.Nodes, p.Load.Rounds = []int{1, 5}, 7
+	p.Load.Nodes, p.Load.Rounds, p.Load.Stuck = []int{1, 5}, 7, 3*time.Second
 	p.Sick.Sick = 2 * time.Second
 	p.HandOff.For = 2 * time.Second
 	p.Held.Counts, p.Held.For = []int{100_000}, []time.Duration{35 * time.Second}
-	p.Cache.Rounds, p.Cache.Hits.Bytes = 7, []int{100}
+	p.Cache.Rounds, p.Cache.Hits.Bytes = 5, []int{100}
 	p.Cache.Herds = slices.DeleteFunc(p.Cache.Herds, func(h Herd) bool { return h.Processes != 10 || h.Callers < 100 })
 	p.Queue.Handlers, p.Queue.Concurrency, p.Queue.Rates = []time.Duration{time.Millisecond}, []int{10, 1}, []int{100}
 	p.Queue.For, p.Queue.Idle, p.Queue.Lost = 4*time.Second, time.Second, time.Second

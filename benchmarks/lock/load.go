@@ -17,6 +17,8 @@ type LoadPlan struct {
 	For     time.Duration `json:"for_ns"`
 	WarmUp  time.Duration `json:"warm_up_ns"`
 	Rounds  int           `json:"rounds,omitempty"` // if not 0, instead of the suite's
+	// Stuck is how long after the end of a round an operation is canceled and counted as failed. Default: one minute.
+	Stuck time.Duration `json:"stuck_ns,omitempty"`
 }
 
 // A LoadCell contains the measurements of one subject under one load: each caller acquires and releases its own lock as
@@ -98,16 +100,17 @@ func (s *Suite) Own(ctx context.Context, plan LoadPlan) ([]LoadCell, error) {
 
 // underLoads measures the entrants with each number of callers, after a warm-up.
 func (s *Suite) underLoads(ctx context.Context, plan LoadPlan, nodes int, entrants []entrant) ([]LoadCell, error) {
+	stuck := cmp.Or(plan.Stuck, stuckAfter)
 	return measure.All(plan.Callers, func(callers int) (cells []LoadCell, err error) {
 		times := make([]operationTimes, len(entrants))
 		for i, e := range entrants {
-			if _, err := e.round(ctx, callers, plan.WarmUp, newOperationTimes()); err != nil {
+			if _, err := e.round(ctx, callers, plan.WarmUp, stuck, newOperationTimes()); err != nil {
 				return nil, err
 			}
 			times[i] = newOperationTimes()
 		}
 		rounds, err := measure.Rounds(cmp.Or(plan.Rounds, s.Rounds), entrants, "load", func(i int, e entrant) (LoadRound, error) {
-			return e.round(ctx, callers, plan.For, times[i])
+			return e.round(ctx, callers, plan.For, stuck, times[i])
 		})
 		for i := range rounds {
 			all := times[i].merged()
@@ -131,12 +134,12 @@ func (s *Suite) underLoads(ctx context.Context, plan LoadPlan, nodes int, entran
 const stuckAfter = time.Minute
 
 // round makes callers acquire and release for d, each a lock of its own.
-func (e entrant) round(ctx context.Context, callers int, d time.Duration, times operationTimes) (LoadRound, error) {
+func (e entrant) round(ctx context.Context, callers int, d, stuck time.Duration, times operationTimes) (LoadRound, error) {
 	names := make([]string, callers)
 	for i := range names {
 		names[i] = fmt.Sprintf("benchmark:%s:%d", e.Name(), i)
 	}
-	limited, cancel := context.WithTimeout(ctx, d+stuckAfter)
+	limited, cancel := context.WithTimeout(ctx, d+stuck)
 	defer cancel()
 	load, err := measure.Repeat(ctx, e.servers, callers, d, 1, func(caller int) error {
 		return times[caller%len(times)].time(limited, e.client, names[caller])
