@@ -54,7 +54,7 @@ func TestEverythingIsMeasured(t *testing.T) {
 func TestSuiteKeepsWhatItHasMeasured(t *testing.T) {
 	needRedis(t)
 	s := everything()
-	s.Only = []string{"queue-drain"}
+	s.Plan.Scenarios = []string{"queue-drain"}
 	s.Plan.Queue.Handlers, s.Plan.Rounds = s.Plan.Queue.Handlers[:1], 1
 	s.Queues = []QueueSubject{fails{Taskqueue(), s.Plan.Queue.Concurrency[1]}}
 	r, err := s.Run(t.Context())
@@ -64,6 +64,8 @@ func TestSuiteKeepsWhatItHasMeasured(t *testing.T) {
 	if len(r.Queue.Drains) != 1 || r.Queue.Drains[0].Concurrency != s.Plan.Queue.Concurrency[0] {
 		t.Errorf("drains %+v, want the one before the failure", r.Queue.Drains)
 	}
+	sound(t, strings.Contains(r.Failure, errFails.Error()), "the results record the failure", r.Failure)
+	equal(t, "loads, which the plan does not list", len(r.Load), 0)
 }
 
 // fails is a queue that cannot handle that many tasks at a time.
@@ -106,6 +108,7 @@ func checkLocks(t *testing.T, r *Results) {
 	for i, run := range r.HandOff {
 		rivals := r.Plan.HandOff.Rivals[i]
 		sound(t, len(run.Rounds) == r.Plan.Rounds && run.By(rivals), "hand-off", run)
+		sound(t, run.Wait.Count >= run.Gap.Count && len(run.Wait.AtQ) == len(Grid), "a wait for every handover", run.Wait)
 		for _, round := range run.Rounds {
 			holds := measure.Sum(round.Holds, func(n int) int { return n })
 			sound(t, round.Overlaps == 0, "two callers never hold the lock at once, whichever process they are in", round)
