@@ -97,11 +97,15 @@ func (f fitted) at(v float64) float64 {
 
 // decades returns ticks for a logarithmic axis: powers of ten, and steps in between if there are few of them.
 func decades(low, high float64) []float64 {
-	first, last := math.Floor(math.Log10(low)), math.Ceil(math.Log10(high))
-	steps := []float64{1}
-	if last-first <= 2 {
-		steps = []float64{1, 2, 5}
+	if math.Ceil(math.Log10(high))-math.Floor(math.Log10(low)) <= 2 {
+		return LogTicks(low, high, 1, 2, 5)
 	}
+	return LogTicks(low, high, 1)
+}
+
+// LogTicks returns the multiples of powers of ten by the steps that enclose the positive values from low to high.
+func LogTicks(low, high float64, steps ...float64) []float64 {
+	first, last := math.Floor(math.Log10(low)), math.Ceil(math.Log10(high))
 	var ticks []float64
 	for e := first; e <= last; e++ {
 		for _, step := range steps {

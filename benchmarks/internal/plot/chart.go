@@ -14,6 +14,7 @@ type Chart struct {
 	X, Y      Axis
 	Series    []Series
 	Bands     []Band
+	Callouts  []Callout
 	Small     bool // smaller, for several charts in a row
 	NoMarks   bool // no marks at the points, for curves with many points
 }
@@ -42,6 +43,13 @@ type Point struct{ X, Y, Low, High float64 }
 type Band struct {
 	From, To float64
 	Label    string
+}
+
+// A Callout is a labeled horizontal line at Y within a band, in the style of a series.
+type Callout struct {
+	From, To, Y float64
+	Class       int
+	Label       string
 }
 
 // markup is HTML or SVG.
@@ -77,6 +85,19 @@ func (c Chart) Figure() string {
 	if c.Small {
 		on = &canvas{Chart: c, class: "chart small", width: 400, height: 236, left: 74, right: 388, top: 12, bottom: 192}
 	}
+	on.add(`<figure class="%s" id="%s"><figcaption>%s</figcaption>`, on.class, c.ID, c.Title)
+	on.drawLegend()
+	on.add(`<svg viewBox="0 0 %.0f %.0f" role="img" aria-label="%s">`, on.width, on.height, c.Title)
+	on.drawChart()
+	on.add("</svg>")
+	if c.Note != "" {
+		on.add(`<p class="note">%s</p>`, c.Note)
+	}
+	return on.String() + "</figure>"
+}
+
+// drawChart draws the axes, the series and the callouts.
+func (c *canvas) drawChart() {
 	var xs, ys []float64
 	for _, s := range c.Series {
 		for _, p := range s.Points {
@@ -86,19 +107,16 @@ func (c Chart) Figure() string {
 			}
 		}
 	}
-	on.xAxis, on.yAxis = c.X.fit(xs), c.Y.fit(ys)
-	on.add(`<figure class="%s" id="%s"><figcaption>%s</figcaption>`, on.class, c.ID, c.Title)
-	on.drawLegend()
-	on.add(`<svg viewBox="0 0 %.0f %.0f" role="img" aria-label="%s">`, on.width, on.height, c.Title)
-	on.drawGrid()
+	c.xAxis, c.yAxis = c.X.fit(xs), c.Y.fit(ys)
+	c.drawGrid()
+	for _, callout := range c.Callouts {
+		left, right, y := c.x(callout.From), c.x(callout.To), c.y(callout.Y)
+		c.add(`<g class="s%d dashed">`+lineElement, callout.Class, "line", left, y, right, y)
+		c.add(textElement+"</g>", "callout middle", (left+right)/2, y+19, callout.Label)
+	}
 	for _, s := range c.Series {
-		on.drawSeries(s)
+		c.drawSeries(s)
 	}
-	on.add("</svg>")
-	if c.Note != "" {
-		on.add(`<p class="note">%s</p>`, c.Note)
-	}
-	return on.String() + "</figure>"
 }
 
 // drawLegend lists the names of the series.
@@ -116,6 +134,7 @@ func (c *canvas) drawLegend() {
 
 const (
 	lineElement = `<line class="%s" x1="%.1f" y1="%.1f" x2="%.1f" y2="%.1f"/>`
+	rectElement = `<rect class="%s" x="%.1f" y="%.1f" width="%.1f" height="%.1f"/>`
 	textElement = `<text class="%s" x="%.1f" y="%.1f">%s</text>`
 )
 
@@ -123,7 +142,7 @@ const (
 func (c *canvas) drawGrid() {
 	for _, band := range c.Bands {
 		left, right := c.x(band.From), c.x(band.To)
-		c.add(`<rect class="band" x="%.1f" y="%.1f" width="%.1f" height="%.1f"/>`, left, c.top, right-left, c.bottom-c.top)
+		c.add(rectElement, "band", left, c.top, right-left, c.bottom-c.top)
 		c.add(textElement, "band-label", left+5, c.top+13, band.Label)
 	}
 	for _, t := range c.yAxis.ticks {
@@ -171,7 +190,7 @@ func (c *canvas) drawSeries(s Series) {
 	c.add("</g>")
 }
 
-// shape returns the outline of a mark, centred at 0 0.
+// shape returns the outline of a mark, centered at 0 0.
 func shape(class int) string {
 	shapes := []string{
 		"M-4 0a4 4 0 1 0 8 0a4 4 0 1 0 -8 0z",
@@ -179,6 +198,7 @@ func shape(class int) string {
 		"M0 -4.8L4.4 3.4H-4.4z",
 		"M0 -5L5 0L0 5L-5 0z",
 		"M0 4.8L4.4 -3.4H-4.4z",
+		"M-1.8 -5h3.6v3.2h3.2v3.6h-3.2v3.2h-3.6v-3.2h-3.2v-3.6h3.2z",
 	}
 	return shapes[class%len(shapes)]
 }

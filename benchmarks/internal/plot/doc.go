@@ -1,11 +1,14 @@
-// Package plot draws line charts as SVG: axes with units, bands, series with spreads, and a legend. A page's style
-// sheet colours the elements.
+// Package plot draws charts as SVG: axes with units, bands, series with spreads, and a legend.
 //
-// The package itself sets no colours: series i has class "si", starting with s0, and other elements have descriptive
-// classes, so one page works in dark and light mode. Each series has a different marker shape, for readers who cannot
-// tell colours apart. The output is well-formed XML, has no external references, and names no font.
+// [Chart.Figure] returns a line chart for an HTML page, whose style sheet colors the elements: series i has class "si",
+// starting with s0, and other elements have descriptive classes. [Sheet.SVG] returns a standalone image with a style sheet
+// of its own, and can also show [Bars] and [Lanes].
+//
+// Series have different marker shapes, for readers who cannot tell colors apart. The output is well-formed XML and has no
+// external references.
 //
 // # Limits
 //
-// Points that an axis cannot show (non-positive on a logarithmic axis, or not a number) are gaps in their line.
+// Points that an axis cannot show (non-positive on a logarithmic axis, or not a number) are gaps in their line. Text is
+// not measured, so it is not wrapped either.
 package plot
