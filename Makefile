@@ -18,6 +18,7 @@ RACE = $(if $(filter 1,$(shell go env CGO_ENABLED)),-race,$(if $(filter true,$(C
 COUNT ?= 3
 BENCH ?= .
 PLAN ?= full
+RESULTS ?= benchmarks/results/results.json
 FUZZTIME ?= 1m
 SOAK ?= 30m
 
@@ -135,6 +136,15 @@ chaos-examples: redis docker ## two such pages in chaos/examples: one of a good 
 .PHONY: bench
 bench: redis ### this lock beside others: figures and plots in benchmarks/results; PLAN=quick for a look
 	cd benchmarks/peers && go run ./bench -plan $(PLAN) -out ../results
+
+.PHONY: publish
+publish: ## generate the tables and plots of docs/benchmarks.md and the README's headline from the last make bench, or from RESULTS
+	go run ./benchmarks/publish $(RESULTS)
+
+.PHONY: timeline
+timeline: redis ## record redsync and this lock during a Redis restart, and draw the timeline in docs/benchmarks.md again
+	cd benchmarks/peers && go run ./timeline ../publish/data/restart.json
+	go run ./benchmarks/publish
 
 .PHONY: growth
 growth: redis ## whether ten and a hundred times as much work costs more than that, in five minutes; OLD=DIR measures another checkout beside this one

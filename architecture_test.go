@@ -92,9 +92,11 @@ var layering = map[string][]string{
 	"benchmarks/cache":                   {"clock", "redlock/...", "benchmarks/measure", "benchmarks/internal/..."},
 	"benchmarks/queue":                   {"quorum/...", "redlock/...", "benchmarks/measure", "benchmarks/internal/..."},
 	"benchmarks/election":                {"clock", "redlock/...", "benchmarks/measure", "benchmarks/internal/..."},
+	"benchmarks/publish":                 {"benchmarks/..."},
 	"benchmarks/growth":                  {"redlock/...", "benchmarks/measure", "benchmarks/internal/must"},
 	"benchmarks/peers":                   {"clock", "quorum/...", "redlock/...", "benchmarks/cache", "benchmarks/election", "benchmarks/lock", "benchmarks/measure", "benchmarks/queue", "benchmarks", "chaos/experiment"}, // runs its peers through chaos
 	"benchmarks/peers/chaos":             {},                                                                                                                                                                               // a program as of any user
+	"benchmarks/peers/timeline":          {"quorum/quorumtest/redisserver", "redlock", "benchmarks/measure", "benchmarks/internal/timeline"},
 	"benchmarks/peers/failover":          {},
 	"benchmarks/peers/bench":             {"benchmarks", "benchmarks/peers"},
 	"benchmarks/peers/example":           {"benchmarks", "benchmarks/peers"},

@@ -3,7 +3,8 @@
 //
 // A [Suite] measures locks, caches, task queues and elections, in packages lock, cache, queue and election. An
 // implementation under test is called a subject: a [Subject] (for locks), a [CacheSubject], a [QueueSubject] or a
-// [LeaderSubject]. [Main] runs a suite as a command-line program.
+// [LeaderSubject]. [Main] runs a suite as a command-line program, and program benchmarks/publish turns its results into
+// the tables and plots of the manual.
 //
 // # How
 //

@@ -1,0 +1,131 @@
+// Package timeline describes who held a lock while its server crashed and restarted. Program benchmarks/peers/timeline
+// records the events, and program benchmarks/publish draws them.
+package timeline
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/quorumlock/quorumlock/benchmarks/measure"
+)
+
+// The libraries in a recording.
+const (
+	Redsync    = "redsync"
+	Quorumlock = "quorumlock"
+)
+
+// The clients of each library. First acquires the lock before the crash, and Second waits for it.
+const (
+	First  = "A"
+	Second = "B"
+)
+
+// A Kind says what happened.
+type Kind string
+
+// Events of the server, and of a client.
+const (
+	Killed    Kind = "killed"
+	Restarted Kind = "restarted"
+
+	Waiting  Kind = "waiting"  // the client has asked for the lock
+	Acquired Kind = "acquired" // the client has entered the critical section
+	Lost     Kind = "lost"     // the client has left the critical section because its library reported the lock as lost
+	Released Kind = "released" // the client has left the critical section because its work is done
+)
+
+// An Event is something that happened to a client or, if Library is empty, to the server.
+type Event struct {
+	At      float64 `json:"at_seconds"`
+	Library string  `json:"library,omitempty"`
+	Client  string  `json:"client,omitempty"`
+	Kind    Kind    `json:"event"`
+}
+
+// A Recording is one run. All events were timed by one clock, and are in chronological order.
+type Recording struct {
+	Machine measure.Machine `json:"machine"`
+	TTL     float64         `json:"ttl_seconds"`
+	Events  []Event         `json:"events"`
+}
+
+// Read reads a recording from a JSON file, and checks it.
+func Read(path string) (r Recording, err error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return r, err
+	}
+	if err = json.Unmarshal(text, &r); err == nil {
+		err = r.Check()
+	}
+	if err != nil {
+		return r, fmt.Errorf("%s: %w", path, err)
+	}
+	return r, nil
+}
+
+// A Span is a period in seconds since the start.
+type Span struct{ From, To float64 }
+
+// Seconds returns the length of the span, or 0 if it ends before it begins.
+func (s Span) Seconds() float64 { return max(s.To-s.From, 0) }
+
+// find returns the time of the first event of one of the kinds.
+func (r Recording) find(library, client string, kinds ...Kind) (at float64, found bool) {
+	for _, e := range r.Events {
+		if e.Library == library && e.Client == client && slices.Contains(kinds, e.Kind) {
+			return e.At, true
+		}
+	}
+	return 0, false
+}
+
+func (r Recording) span(library, client string, from Kind, to ...Kind) (s Span) {
+	s.From, _ = r.find(library, client, from)
+	s.To, _ = r.find(library, client, to...)
+	return s
+}
+
+// Down returns when the server was not running.
+func (r Recording) Down() Span { return r.span("", "", Killed, Restarted) }
+
+// Wait returns when a client waited for the lock.
+func (r Recording) Wait(library, client string) Span {
+	return r.span(library, client, Waiting, Acquired)
+}
+
+// Hold returns when a client was in the critical section.
+func (r Recording) Hold(library, client string) Span {
+	return r.span(library, client, Acquired, Lost, Released)
+}
+
+// Overlap returns when both clients of a library were in the critical section.
+func (r Recording) Overlap(library string) Span {
+	first, second := r.Hold(library, First), r.Hold(library, Second)
+	return Span{max(first.From, second.From), min(first.To, second.To)}
+}
+
+// Check returns an error unless the recording is complete, redsync had two holders, and quorumlock did not.
+func (r Recording) Check() error {
+	down := r.Down()
+	for _, library := range []string{Redsync, Quorumlock} {
+		first, second := r.Hold(library, First), r.Hold(library, Second)
+		_, lost := r.find(library, First, Lost)
+		switch {
+		case down.Seconds() == 0 || first.Seconds() == 0 || second.Seconds() == 0:
+			return fmt.Errorf("incomplete recording: want a restart, and a hold by each client of %s", library)
+		case !lost || first.From > down.From || first.To < down.From:
+			return fmt.Errorf("inconclusive recording: client %s of %s did not lose its lock through the crash", First, library)
+		}
+	}
+	if overlap := r.Overlap(Quorumlock).Seconds(); overlap > 0 {
+		return fmt.Errorf("mutual exclusion violated: %s had two holders for %.3f s", Quorumlock, overlap)
+	}
+	if r.Overlap(Redsync).Seconds() == 0 {
+		return fmt.Errorf("inconclusive recording: %s never had two holders", Redsync)
+	}
+	return nil
+}

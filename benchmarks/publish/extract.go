@@ -1,0 +1,225 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"time"
+
+	"github.com/quorumlock/quorumlock/benchmarks"
+	"github.com/quorumlock/quorumlock/benchmarks/cache"
+	"github.com/quorumlock/quorumlock/benchmarks/election"
+	"github.com/quorumlock/quorumlock/benchmarks/lock"
+	"github.com/quorumlock/quorumlock/benchmarks/measure"
+	"github.com/quorumlock/quorumlock/benchmarks/queue"
+)
+
+const (
+	// leastRounds of the throughput scenario are needed for a spread that says something about a rerun.
+	leastRounds = 5
+	// mostFailed is the share of operations that may fail before a measurement describes errors instead of a library.
+	mostFailed = 0.01
+)
+
+// extractAll reads the results of one run, or of several runs of different scenarios.
+func extractAll(paths []string) (*figures, error) {
+	var all *figures
+	for _, path := range paths {
+		results, err := benchmarks.ReadResults(path)
+		if err != nil {
+			return nil, err
+		}
+		f, err := extract(results)
+		switch {
+		case err != nil:
+			return nil, fmt.Errorf("%s: %w", path, err)
+		case all == nil:
+			all = f
+		case all.setup() != f.setup() || !reflect.DeepEqual(all.Plan, f.Plan):
+			return nil, fmt.Errorf("%s (%s) cannot be combined with %s (%s): want the same plan, commit and machine", path, f.setup(), paths[0], all.setup())
+		default:
+			maps.Copy(all.Series, f.Series)
+		}
+	}
+	return all, nil
+}
+
+func (f *figures) setup() string {
+	return fmt.Sprintf("plan %s, commit %s, %d cores of %s", f.Plan.Name, f.Machine.Revision, f.Machine.Cores, f.Machine.CPU)
+}
+
+// An extraction collects the series of a run, and the reasons why it must not be published.
+type extraction struct {
+	figures
+	problems []error
+}
+
+// extract returns the figures of a run, or an error if it failed or is too short.
+func extract(r *benchmarks.Results) (*figures, error) {
+	if r.Failure != "" {
+		return nil, fmt.Errorf("the run failed: %s", r.Failure)
+	}
+	for _, cell := range r.Load {
+		if len(cell.Rounds) < leastRounds {
+			return nil, fmt.Errorf("plan %q has %d rounds of throughput, want at least %d: use plan published or full", r.Plan.Name, len(cell.Rounds), leastRounds)
+		}
+	}
+	e := &extraction{figures: figures{Machine: r.Machine, Started: r.Started, Plan: r.Plan, Series: make(map[string]series)}}
+	e.throughput(r.Load)
+	e.faults(r.Sick, r.Plan.Sick)
+	e.contention(r.HandOff)
+	e.held(r.Held)
+	e.caches(r.Cache)
+	e.queues(r.Queue)
+	e.elections(r.Leader)
+	return &e.figures, errors.Join(e.problems...)
+}
+
+func (e *extraction) put(key string, values ...float64) {
+	e.Series[key] = measure.Mapped(values, func(v float64) float64 { return significant(v, 4) })
+}
+
+// putRounds stores one value per round.
+func putRounds[R any, N ~int | ~float64](e *extraction, key string, rounds []R, of func(R) N) {
+	e.put(key, measure.Mapped(rounds, func(r R) float64 { return float64(of(r)) })...)
+}
+
+func (e *extraction) checkFailures(key string, failed, succeeded int64) {
+	if float64(failed) > mostFailed*float64(failed+succeeded) {
+		e.problems = append(e.problems, fmt.Errorf("%s: %d of %d operations failed, want at most %g%%", key, failed, failed+succeeded, 100*mostFailed))
+	}
+}
+
+func loadKey(nodes, callers int) string {
+	return fmt.Sprintf("load/%d servers/%d callers/per second", nodes, callers)
+}
+
+func (e *extraction) throughput(cells []lock.LoadCell) {
+	for _, c := range cells {
+		k := key(loadKey(c.Nodes, c.Callers), c.Subject)
+		putRounds(e, k, c.Rounds, lock.LoadRound.PerSecond)
+		e.put(key(k, "failed"), float64(c.Failures()))
+		e.checkFailures(k, c.Failures(), measure.Sum(c.Rounds, func(r lock.LoadRound) int64 { return r.Operations }))
+	}
+}
+
+// timeStep is the resolution of the curves of a fault.
+const timeStep = 100 * time.Millisecond
+
+// faults stores the p99 of whichever operation is slowest, since a caller that is stuck in one starts no others.
+func (e *extraction) faults(runs []lock.SickRun, plan lock.SickPlan) {
+	slowest := func(operations map[string]measure.Distribution) (p99 measure.Micros) {
+		for _, d := range operations {
+			p99 = max(p99, d.P99)
+		}
+		return p99
+	}
+	for _, run := range runs {
+		k := func(quantity string) string { return key("sick", run.Fault, quantity, run.Subject) }
+		putRounds(e, k("p99 before"), run.Rounds, func(r lock.SickRound) measure.Micros { return slowest(r.Healthy) })
+		putRounds(e, k("p99"), run.Rounds, func(r lock.SickRound) measure.Micros { return slowest(r.Sick) })
+		steps := int((plan.Healthy + plan.Sick + plan.Healed) / timeStep)
+		p99 := make(series, steps) // 0 where no operation started
+		for _, b := range run.Timeline {
+			if i := int(b.At / timeStep.Seconds()); i < steps {
+				p99[i] = max(p99[i], float64(b.P99))
+			}
+		}
+		e.put(k("p99 over time"), p99...)
+	}
+}
+
+func contentionKey(processes, callers int, pauseMillis float64) string {
+	return fmt.Sprintf("hand-off/%d processes/%d callers/%g ms pause", processes, max(callers, 1), pauseMillis)
+}
+
+// waitQuantiles are the points of a curve of waiting times. They are a subset of measure.Grid.
+var waitQuantiles = []float64{0.25, 0.5, 0.75, 0.9, 0.95, 0.98, 0.99, 0.995, 0.999}
+
+func (e *extraction) contention(runs []lock.HandOffRun) {
+	holds := func(r lock.HandOffRound) int { return measure.Sum(r.Holds, func(n int) int { return n }) }
+	for _, run := range runs {
+		k := func(quantity string) string {
+			return key(contentionKey(run.Processes, run.Callers, run.Think), quantity, run.Subject)
+		}
+		putRounds(e, k("per second"), run.Rounds, func(r lock.HandOffRound) float64 { return float64(holds(r)) / r.Seconds })
+		putRounds(e, k("handovers per second"), run.Rounds, lock.HandOffRound.PerSecond)
+		putRounds(e, k("longest wait"), run.Rounds, func(r lock.HandOffRound) measure.Micros { return r.WorstWait })
+		e.put(k("wait by quantile"), atQuantiles(run.Wait, waitQuantiles)...)
+		failed := measure.Sum(run.Rounds, func(r lock.HandOffRound) int { return r.Failures })
+		e.checkFailures(k("per second"), int64(failed), int64(measure.Sum(run.Rounds, holds)))
+		overlaps := measure.Sum(run.Rounds, func(r lock.HandOffRound) int { return r.Overlaps })
+		e.put(k("overlaps"), float64(overlaps))
+		if overlaps > 0 && (run.Subject == ourLock.name || run.Subject == tokenless.name) { // those of a competitor are published
+			e.problems = append(e.problems, fmt.Errorf("%s: two callers held the lock at once, %d times", k("per second"), overlaps))
+		}
+	}
+}
+
+// atQuantiles returns the values of a distribution at some quantiles of measure.Grid.
+func atQuantiles(d measure.Distribution, quantiles []float64) (values []float64) {
+	for i, at := range d.AtQ {
+		if len(values) < len(quantiles) && measure.Grid[i] == quantiles[len(values)] {
+			values = append(values, float64(at))
+		}
+	}
+	return values
+}
+
+func (e *extraction) held(runs []lock.HeldRun) {
+	for _, run := range runs {
+		e.put(key("held", run.Leases, "bytes", run.Subject), run.BytesPerLease)
+		e.put(key("held", run.Leases, "cores", run.Subject), run.ClientCores)
+		e.put(key("held", run.Leases, "lost", run.Subject), float64(run.Lost))
+	}
+}
+
+func hitKey(callers, bytes int) string {
+	return fmt.Sprintf("cache-hits/%d callers/%d bytes/per second", callers, bytes)
+}
+
+func herdKey(h cache.Herd) string {
+	return fmt.Sprintf("cache-herds/%d processes/%d callers/%v load", h.Processes, h.Callers, h.Load)
+}
+
+func (e *extraction) caches(r cache.Results) {
+	for _, c := range r.Hits {
+		putRounds(e, key(hitKey(c.Callers, c.Bytes), c.Subject), c.Rounds, func(r cache.HitRound) float64 { return float64(r.Hits) / r.Seconds })
+	}
+	for _, run := range r.Herds {
+		k := func(quantity string) string { return key(herdKey(run.Herd), quantity, run.Subject) }
+		putRounds(e, k("loads"), run.Rounds, func(r cache.HerdRound) int { return r.Loads })
+		putRounds(e, k("p99"), run.Rounds, func(r cache.HerdRound) measure.Micros { return r.P99 })
+		e.checkFailures(k("p99"), measure.Sum(run.Rounds, func(r cache.HerdRound) int64 { return int64(r.Failed) }),
+			measure.Sum(run.Rounds, func(r cache.HerdRound) int64 { return int64(r.Served) }))
+	}
+}
+
+func drainKey(workers int, taskMillis float64) string {
+	return fmt.Sprintf("queue-drain/%d workers/%g ms task", workers, taskMillis)
+}
+
+func (e *extraction) queues(r queue.Results) {
+	for _, run := range r.Drains {
+		k := drainKey(run.Concurrency, run.Handler)
+		putRounds(e, key(k, "per second", run.Subject), run.Rounds, queue.DrainRound.PerSecond)
+		putRounds(e, key(k, "commands", run.Subject), run.Rounds, func(r queue.DrainRound) float64 { return r.Commands })
+	}
+	for _, run := range r.Paced {
+		e.put(key("queue-paced", run.Rate, "median wait", run.Subject), float64(run.Latency.P50))
+	}
+	for _, run := range r.Recoveries {
+		putRounds(e, key("queue-killed/redelivery", run.Subject), run.Rounds, func(r queue.RecoveryRound) float64 { return r.Seconds * 1e6 })
+		putRounds(e, key("queue-killed/not redelivered", run.Subject), run.Rounds, func(r queue.RecoveryRound) int { return r.Tasks - r.Again })
+	}
+	for _, run := range r.Malformed {
+		e.put(key("queue-killed/done despite a malformed entry", run.Subject), float64(run.Done))
+	}
+}
+
+func (e *extraction) elections(r election.Results) {
+	for _, run := range r.Failovers {
+		putRounds(e, key("leader-failover", run.Event, run.Subject), run.Rounds, func(r election.FailoverRound) measure.Micros { return r.Gap })
+	}
+}

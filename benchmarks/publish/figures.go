@@ -1,0 +1,82 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/quorumlock/benchmarks"
+	"github.com/quorumlock/quorumlock/benchmarks/measure"
+)
+
+// figures are the part of a run that the pages are generated from.
+type figures struct {
+	Machine measure.Machine `json:"machine"`
+	Started time.Time       `json:"started"`
+	Plan    benchmarks.Plan `json:"plan"`
+	// Series maps a key to one value per round or, for a curve, per point. Durations are in microseconds.
+	Series map[string]series `json:"series"`
+}
+
+// key names a series: the scenario, then the workload, the quantity and the subject.
+func key(parts ...any) string {
+	return strings.Join(measure.Mapped(parts, func(part any) string { return fmt.Sprint(part) }), "/")
+}
+
+// A series is the values of one quantity. It is never empty.
+type series []float64
+
+func (s series) median() float64 { return measure.MedianOf(s) }
+func (s series) low() float64    { return slices.Min(s) }
+func (s series) high() float64   { return slices.Max(s) }
+
+// over returns the ratio to another series in each round. Other load on the machine slows both subjects of a round, so
+// these ratios vary less than the values do.
+func (s series) over(other series) series {
+	ratios := make(series, min(len(s), len(other)))
+	for i := range ratios {
+		ratios[i] = measure.Ratio(s[i], other[i])
+	}
+	return ratios
+}
+
+// significant rounds v to a number of significant digits.
+func significant(v float64, digits int) float64 {
+	rounded, _ := strconv.ParseFloat(strconv.FormatFloat(v, 'g', digits, 64), 64) // what was just formatted is valid
+	return rounded
+}
+
+// only returns the figures with just the wanted series.
+func (f *figures) only(wanted map[string]bool) *figures {
+	some := *f
+	some.Series = maps.Clone(f.Series)
+	maps.DeleteFunc(some.Series, func(key string, _ series) bool { return !wanted[key] })
+	return &some
+}
+
+var numberList = regexp.MustCompile(`\[[-+\d\s.,e]+]`)
+
+// encode returns the figures as JSON with one line per series, so that two runs can be compared with diff.
+func (f *figures) encode() (string, error) {
+	text, err := json.MarshalIndent(f, "", " ")
+	oneLine := func(list string) string { return strings.Join(strings.Fields(list), "") }
+	return numberList.ReplaceAllStringFunc(string(text), oneLine) + "\n", err
+}
+
+func readFigures(path string) (*figures, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, fmt.Errorf("%w (run this program in the root of the repository)", err)
+	}
+	f := new(figures)
+	if err := json.Unmarshal(text, f); err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return f, nil
+}

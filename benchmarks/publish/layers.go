@@ -1,0 +1,111 @@
+package main
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/quorumlock/quorumlock/benchmarks/cache"
+	"github.com/quorumlock/quorumlock/benchmarks/election"
+	"github.com/quorumlock/quorumlock/benchmarks/internal/plot"
+	"github.com/quorumlock/quorumlock/benchmarks/measure"
+)
+
+var (
+	ourCache      = subject{"stampede", "quorumlock", 0, own}
+	goRedisCache  = subject{"go-redis/cache", "go-redis/cache", 2, competitor}
+	sturdyc       = subject{"sturdyc", "sturdyc", 4, competitor}
+	redislockPoll = subject{"redislock-poll", "polling redislock", 3, competitor}
+	redsyncPoll   = subject{"redsync-poll", "polling redsync", 1, competitor}
+	bareGet       = subject{"baseline GET", "baseline", 6, reference}
+
+	caches = []subject{ourCache, goRedisCache, sturdyc, redislockPoll, redsyncPoll}
+)
+
+// herds are the published cache stampedes. The plot shows the first one.
+var herds = []cache.Herd{
+	{Processes: 10, Callers: 100, Load: 50 * time.Millisecond},
+	{Processes: 10, Callers: 1000, Load: 50 * time.Millisecond},
+}
+
+func (r *report) stampede() string {
+	var rows []row
+	for _, h := range herds {
+		callers := count(h.Processes*h.Callers, "caller")
+		rows = append(rows, row{"Database loads, " + callers, key(herdKey(h), "loads"), cost}, row{"p99 latency, " + callers, key(herdKey(h), "p99"), latency})
+	}
+	h, rounds := herds[0], count(r.Plan.Cache.Rounds, "round")
+	loads, p99 := key(herdKey(h), "loads"), key(herdKey(h), "p99")
+	return r.image("cache-stampede.svg", plot.Sheet{
+		Title: "Cache stampede on one missing key",
+		Subtitle: fmt.Sprintf("%d processes with %d callers each request the key at once. Loading it takes %s. Lower is better.",
+			h.Processes, h.Callers, duration(h.Load)),
+		Description: fmt.Sprintf("Bar charts of a cache stampede of %s. Database loads: %s. p99 latency: %s.",
+			count(h.Processes*h.Callers, "caller"), r.medians(loads, cost, caches), r.medians(p99, latency, caches)),
+		Panels: []plot.Panel{r.bars("Database loads", loads, cost, caches), r.bars("p99 latency of the callers", p99, latency, caches)},
+		Note:   fmt.Sprintf("Medians of %s; whiskers span all rounds.", rounds),
+	}) +
+		paragraph("The callers are spread over %d processes, and loading the value takes %s. Each figure is the median of %s.", h.Processes, duration(h.Load), rounds) +
+		r.table(comparison{topic: "Cache stampede", anchor: "cache-stampede", header: "One missing key", subjects: caches, rows: rows})
+}
+
+func (r *report) hits() string {
+	plan := r.Plan.Cache.Hits
+	size := measure.First(plan.Bytes)
+	inMemory := sturdyc
+	inMemory.label, inMemory.role = "sturdyc (from memory)", reference
+	return paragraph("The callers of one process read the same value of %d bytes in a loop. Each figure is the median of %s of %s.",
+		size, count(r.Plan.Rounds, "round"), duration(plan.For)) +
+		r.table(comparison{
+			topic: "Hits on a hot cache key", anchor: "hits-on-a-hot-key", header: "Hits per second", subjects: []subject{ourCache, goRedisCache, inMemory, bareGet},
+			rows: measure.Mapped(plan.Callers, func(callers int) row { return row{count(callers, "caller"), hitKey(callers, size), rate} }),
+		})
+}
+
+var queues = []subject{
+	{name: "taskqueue", label: "quorumlock", role: own}, {name: "asynq", label: "asynq"}, {name: "watermill", label: "watermill-redisstream"},
+}
+
+func (r *report) queue() string {
+	const task = time.Millisecond
+	plan := r.Plan.Queue
+	var rows []row
+	for _, workers := range []int{1, 10} {
+		k := drainKey(workers, measure.Milliseconds(task))
+		rows = append(rows,
+			row{"Tasks per second, " + count(workers, "worker"), key(k, "per second"), rate},
+			row{"Redis commands per task, " + count(workers, "worker"), key(k, "commands"), cost})
+	}
+	paced := measure.First(plan.Rates)
+	rows = append(rows,
+		row{fmt.Sprintf("Median wait for an idle worker, at %d tasks per second", paced), key("queue-paced", paced, "median wait"), latency},
+		row{"Time until a killed worker's tasks are done", "queue-killed/redelivery", latency},
+		row{
+			fmt.Sprintf("Tasks done within %s, of %d with a malformed entry among them", duration(plan.Malformed.Limit), plan.Malformed.Tasks),
+			"queue-killed/done despite a malformed entry", rate,
+		})
+	text := paragraph("For throughput and commands, one process drains a full queue of tasks that take %s each; these figures are medians of %s. "+
+		"The other rows were measured once. Every queue has its default settings.", duration(task), count(r.Plan.Rounds, "round")) +
+		r.table(comparison{topic: "Task queue", anchor: "task-queue", header: "Measurement", subjects: queues, rows: rows})
+	for _, s := range queues {
+		if left := r.of("queue-killed/not redelivered", s).high(); left > 0 {
+			text += paragraph("With %s, %s of the killed worker's tasks were still not done when the measurement stopped after %s.",
+				s.label, number(left), duration(plan.Killed.Limit))
+		}
+	}
+	return text
+}
+
+func (r *report) election() string {
+	plan := r.Plan.Failover
+	return paragraph("%d processes campaign for one role with a TTL of %s. quorumlock and the loop around redsync use %d servers; etcd has one member. "+
+		"The figures are medians of %s and %s.", plan.Candidates, duration(plan.TTL), plan.Nodes,
+		count(plan.Rounds*plan.Resignations, "resignation"), count(plan.Rounds, "kill")) +
+		r.table(comparison{
+			topic: "Time without a leader", anchor: "leader-election", header: "Time without a leader",
+			subjects: []subject{{name: "leader", label: "quorumlock", role: own}, {name: "etcd election", label: "etcd"}, {name: "redsync loop", label: "redsync loop"}},
+			rows: []row{
+				{"After the leader resigns", key("leader-failover", election.Resigned), latency},
+				{"After the leader is killed", key("leader-failover", election.Killed), latency},
+			},
+		})
+}

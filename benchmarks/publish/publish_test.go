@@ -1,0 +1,248 @@
+package main
+
+import (
+	"encoding/json"
+	"encoding/xml"
+	"maps"
+	"math"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/quorumlock/quorumlock/benchmarks"
+	"github.com/quorumlock/quorumlock/benchmarks/internal/timeline"
+)
+
+const root = "../.."
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func wantError(t *testing.T, err error, part string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), part) {
+		t.Errorf("got error %v, want one with %q", err, part)
+	}
+}
+
+var coordinate = regexp.MustCompile(`\d+\.\d\b`)
+
+// same reports whether two versions of a file are equal. Coordinates in a plot may differ in their last digit, because
+// processors that fuse multiplication and addition round differently.
+func same(path, a, b string) bool {
+	if filepath.Ext(path) != ".svg" {
+		return a == b
+	}
+	near := func(a, b string) bool {
+		x, _ := strconv.ParseFloat(a, 64)
+		y, _ := strconv.ParseFloat(b, 64)
+		return math.Abs(x-y) < 0.15
+	}
+	return slices.Equal(coordinate.Split(a, -1), coordinate.Split(b, -1)) &&
+		slices.EqualFunc(coordinate.FindAllString(a, -1), coordinate.FindAllString(b, -1), near)
+}
+
+func TestPagesMatchTheStoredFigures(t *testing.T) {
+	files, err := generate(root, nil)
+	must(t, err)
+	for path, want := range files {
+		if got, err := os.ReadFile(filepath.Join(root, path)); err != nil || !same(path, string(got), want) {
+			t.Errorf("%s is not what the stored figures produce (read error: %v): run make publish RESULTS=", path, err)
+		}
+	}
+	plots, err := os.ReadDir(filepath.Join(root, plotsFolder))
+	must(t, err)
+	for _, plot := range plots {
+		svg := files[plotsFolder+"/"+plot.Name()]
+		var image struct {
+			Title       string `xml:"title"`
+			Description string `xml:"desc"`
+		}
+		if err := xml.Unmarshal([]byte(svg), &image); err != nil || image.Title == "" || image.Description == "" {
+			t.Errorf("%s: want a generated SVG with a title and a description, got %+v, %v", plot.Name(), image, err)
+		}
+		if strings.Contains(svg, "NaN") || strings.Contains(svg, "%!") {
+			t.Errorf("%s contains an invalid coordinate or format", plot.Name())
+		}
+	}
+}
+
+// sampleRun returns a real run of the tiny plan, with its rounds of throughput repeated until there are enough.
+func sampleRun(t *testing.T) *benchmarks.Results {
+	t.Helper()
+	r, err := benchmarks.ReadResults("../testdata/results.json")
+	must(t, err)
+	for i, cell := range r.Load {
+		r.Load[i].Rounds = slices.Repeat(cell.Rounds, leastRounds)
+	}
+	return r
+}
+
+func store(t *testing.T, r *benchmarks.Results) string {
+	t.Helper()
+	text, err := json.Marshal(r)
+	must(t, err)
+	path := filepath.Join(t.TempDir(), benchmarks.JSONFile)
+	must(t, os.WriteFile(path, text, 0o600))
+	return path
+}
+
+func TestUnfitRunsAreRefused(t *testing.T) {
+	for want, spoil := range map[string]func(*benchmarks.Results){
+		"the run failed: context canceled":            func(r *benchmarks.Results) { r.Failure = "context canceled" },
+		"has 4 rounds of throughput, want at least 5": func(r *benchmarks.Results) { r.Load[0].Rounds = r.Load[0].Rounds[:4] },
+		"operations failed, want at most 1%":          func(r *benchmarks.Results) { r.Load[0].Rounds[0].Failures = 1000 },
+		"two callers held the lock at once":           func(r *benchmarks.Results) { r.HandOff[0].Rounds[0].Overlaps = 1 },
+		"the run is incomplete":                       func(*benchmarks.Results) {}, // it has three servers, not five
+		"-only cache-herds,cache-hits,hand-off,":      func(r *benchmarks.Results) { *r = benchmarks.Results{Grid: r.Grid, Plan: r.Plan} },
+		"it lacks":                                    func(r *benchmarks.Results) { *r = benchmarks.Results{Grid: r.Grid} },
+	} {
+		t.Run(want, func(t *testing.T) {
+			r := sampleRun(t)
+			spoil(r)
+			_, err := generate(root, []string{store(t, r)})
+			wantError(t, err, want)
+		})
+	}
+}
+
+func TestRunsOfDifferentScenariosAreCombined(t *testing.T) {
+	locks, queues := sampleRun(t), sampleRun(t)
+	locks.Queue, queues.Load = benchmarks.QueueResults{}, nil
+	whole, err := extract(sampleRun(t))
+	must(t, err)
+	combined, err := extractAll([]string{store(t, locks), store(t, queues)})
+	must(t, err)
+	if !maps.EqualFunc(combined.Series, whole.Series, slices.Equal) {
+		t.Errorf("two partial runs have %d series, which differ from the %d of the whole run", len(combined.Series), len(whole.Series))
+	}
+	queues.Machine.Revision = "another"
+	_, err = extractAll([]string{store(t, locks), store(t, queues)})
+	wantError(t, err, "want the same plan, commit and machine")
+}
+
+func TestExtractKeepsEveryRound(t *testing.T) {
+	f, err := extract(sampleRun(t))
+	must(t, err)
+	// The first round has 4 and 5 acquisitions in 0.3 s, and 7 handovers.
+	for quantity, want := range map[string]float64{"per second": 30, "handovers per second": 23.33} {
+		if got := f.Series[key(contentionKey(2, 1, 2), quantity, "redlock")]; len(got) != 2 || got[0] != want {
+			t.Errorf("%s: %v, want two rounds, the first with %v", quantity, got, want)
+		}
+	}
+}
+
+func TestARowIsJudgedAgainstTheBestCompetitor(t *testing.T) {
+	for _, tc := range []struct {
+		unit                              unit
+		ours, redsync, redislock, minimum series
+		want                              string
+	}{
+		{rate, series{300}, series{100}, series{150}, series{900}, "beats redislock by 2.0×"},
+		{rate, series{309}, series{361}, series{100}, series{900}, "**loses** to redsync by 1.2×"},
+		{rate, series{95}, series{100}, series{50}, series{900}, "ties with redsync"},
+		{rate, series{50, 70, 100}, series{90, 105, 110}, series{1}, series{900}, "**loses** to redsync by 1.5×†"},
+		{rate, series{5}, series{0}, series{0}, series{900}, "beats redsync"},
+		{latency, series{300}, series{100}, series{150}, series{1}, "**loses** to redsync by 3.0×"},
+		{latency, series{10}, series{9000}, series{150}, series{1}, "beats redislock by 15×"},
+		{cost, series{0}, series{0}, series{1}, series{0}, "ties with redsync"},
+	} {
+		r := newReport(&figures{Series: map[string]series{
+			"x/redlock": tc.ours, "x/redsync": tc.redsync, "x/redislock": tc.redislock, "x/baseline GET": tc.minimum,
+		}})
+		table := r.table(comparison{subjects: []subject{ourLock, redsync, redislock, bareGet}, rows: []row{{"the case", "x", tc.unit}}})
+		if !strings.Contains(table, "| "+tc.want+" |\n") {
+			t.Errorf("want %q in\n%s", tc.want, table)
+		}
+		for o, verb := range map[outcome]string{wins: "beats", loses: "**loses**"} {
+			if listed := strings.Contains(r.summary(o), "the case"); listed != strings.HasPrefix(tc.want, verb) {
+				t.Errorf("%s: listed under %s: %v", tc.want, verb, listed)
+			}
+		}
+	}
+}
+
+func TestTheHeadlineIsBelowTheWorstRound(t *testing.T) {
+	for want, ratios := range map[float64]series{6: {9.1, 7.4, 8.8}, 1: {1.3, 1.15}, 2.5: {2.8}, 0.8: {0.95, 1.4}} {
+		if got := lowerBound(ratios); got != want {
+			t.Errorf("lowerBound(%v) = %v, want %v", ratios, got, want)
+		}
+	}
+}
+
+func TestTheHeadlineFollowsTheFigures(t *testing.T) {
+	f, err := readFigures(filepath.Join(root, figuresFile))
+	must(t, err)
+	for k := range f.Series {
+		f.Series[k] = series{100, 100}
+	}
+	f.Series[key(loadKey(manyServers, manyCallers), ourLock.name)] = series{740, 910}
+	f.Series[key(loadKey(manyServers, 1), ourLock.name)] = series{115, 130}
+	const loss = "On one server with 2 callers, redislock is faster"
+	headline := func() string { return strings.Join(strings.Fields(newReport(f).headline()), " ") }
+	if got := headline(); !strings.Contains(got, "at least 6 times") || !strings.Contains(got, "between 1.0 and 1.5") || strings.Contains(got, "faster") {
+		t.Errorf("without a loss: %s", got)
+	}
+	f.Series[key(loadKey(1, 2), redislock.name)] = series{140, 140}
+	if got := headline(); !strings.Contains(got, loss) {
+		t.Errorf("want %q in: %s", loss, got)
+	}
+}
+
+func TestFormats(t *testing.T) {
+	for want, got := range map[string]string{
+		"1,230,000": number(1_234_567), "2.53": number(2.534), "0.21 ms": micros(214), "81.3 ms": micros(81_270), "1 s": micros(999_900),
+		"0.95×": times(0.951), "10×": times(9.99), "1,200×": times(1234), "100,000 leases": count(100_000, "lease"),
+		"2\u00a0ms<br><sub>1–3\u00a0ms</sub>":         withSpread(series{3000, 1000, 2000}, micros),
+		"1\u00a0s<br><sub>900\u00a0ms–2\u00a0s</sub>": withSpread(series{9e5, 1e6, 2e6}, micros),
+	} {
+		if got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestReplaceRegions(t *testing.T) {
+	const begin, end = "<!-- benchmark:a -->\n", "<!-- /benchmark:a -->\n"
+	regions := map[string]string{"a": "new\n\n"}
+	got, err := replaceRegions("before\n"+begin+"old\n"+end+"after\n", regions)
+	if want := "before\n" + begin + "new\n" + end + "after\n"; err != nil || got != want {
+		t.Errorf("got %q, %v, want %q", got, err, want)
+	}
+	for _, page := range []string{"", begin, end, end + begin, begin + end + begin + end} {
+		_, err := replaceRegions(page, regions)
+		wantError(t, err, "want exactly one line <!-- benchmark:a -->")
+	}
+}
+
+func TestUnfitRecordingsAreRefused(t *testing.T) {
+	// The second client of each library acquires the lock at the given time. The first ones hold it from 0 to 5 s.
+	recording := func(crash, withRedsync, withQuorumlock float64) timeline.Recording {
+		events := []timeline.Event{{At: crash, Kind: timeline.Killed}, {At: crash + 0.1, Kind: timeline.Restarted}}
+		for library, at := range map[string]float64{timeline.Redsync: withRedsync, timeline.Quorumlock: withQuorumlock} {
+			events = append(events,
+				timeline.Event{Library: library, Client: timeline.First, Kind: timeline.Acquired},
+				timeline.Event{At: 5, Library: library, Client: timeline.First, Kind: timeline.Lost},
+				timeline.Event{At: at, Library: library, Client: timeline.Second, Kind: timeline.Acquired},
+				timeline.Event{At: at + 3, Library: library, Client: timeline.Second, Kind: timeline.Released})
+		}
+		return timeline.Recording{Events: events}
+	}
+	must(t, recording(3, 4, 11).Check())
+	for want, r := range map[string]timeline.Recording{
+		"incomplete recording":                   {},
+		"did not lose its lock":                  recording(6, 4, 11),
+		"redsync never had two holders":          recording(3, 6, 11),
+		"quorumlock had two holders for 0.500 s": recording(3, 4, 4.5),
+	} {
+		wantError(t, r.Check(), want)
+	}
+}

@@ -1,0 +1,156 @@
+package main
+
+import (
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/quorumlock/quorumlock/benchmarks/internal/plot"
+	"github.com/quorumlock/quorumlock/benchmarks/internal/timeline"
+)
+
+// A report turns figures into Markdown and plots.
+type report struct {
+	*figures
+	used, missing map[string]bool   // keys of series
+	plots         map[string]string // SVG by path
+	findings      []finding         // one for each table row so far
+}
+
+func newReport(f *figures) *report {
+	return &report{figures: f, used: make(map[string]bool), missing: make(map[string]bool), plots: make(map[string]string)}
+}
+
+// regions returns the generated parts of docs/benchmarks.md by name.
+func (r *report) regions(recording timeline.Recording) map[string]string {
+	regions := make(map[string]string)
+	regions["throughput"] = r.throughput()
+	regions["faults"] = r.faults()
+	regions["contention"] = r.contention()
+	regions["restart"] = r.restart(recording)
+	regions["held"] = r.held()
+	regions["stampede"] = r.stampede()
+	regions["hits"] = r.hits()
+	regions["queue"] = r.queue()
+	regions["election"] = r.election()
+	regions["setup"] = r.setup()
+	regions["losses"], regions["wins"] = r.summary(loses), r.summary(wins)
+	return regions
+}
+
+// get returns a series. If the run lacks it, get returns a zero, and err reports the key.
+func (r *report) get(parts ...any) series {
+	k := key(parts...)
+	if len(r.Series[k]) == 0 {
+		r.missing[k] = true
+		return series{0}
+	}
+	r.used[k] = true
+	return r.Series[k]
+}
+
+// err returns an error if the report has asked for a series that the run lacks.
+func (r *report) err() error {
+	if len(r.missing) == 0 {
+		return nil
+	}
+	keys := slices.Sorted(maps.Keys(r.missing))
+	var scenarios []string
+	for _, k := range keys {
+		scenario, _, _ := strings.Cut(k, "/")
+		scenarios = append(scenarios, scenario)
+	}
+	return fmt.Errorf("the run is incomplete: it lacks %d figures, such as %q; measure them with -plan published -only %s",
+		len(keys), keys[0], strings.Join(slices.Compact(scenarios), ","))
+}
+
+// image stores a plot, and returns the Markdown that shows it.
+func (r *report) image(name string, sheet plot.Sheet) string {
+	r.plots[path.Join(plotsFolder, name)] = sheet.SVG()
+	return fmt.Sprintf("![%s](plots/%s)\n\n", sheet.Description, name)
+}
+
+// A role says how a subject takes part in a comparison.
+type role int
+
+const (
+	competitor role = iota
+	own
+	reference // shown, but neither wins nor loses
+)
+
+// A subject is a column of a table, or a series in a plot.
+type subject struct {
+	name  string // in the results
+	label string // on the pages
+	class int    // color and marker
+	role  role
+}
+
+var (
+	ourLock     = subject{"redlock", "quorumlock", 0, own}
+	tokenless   = subject{"redlock without token", "quorumlock without tokens", 0, reference}
+	redsync     = subject{"redsync", "redsync", 1, competitor}
+	failFast    = subject{"redsync fail-fast", "redsync fail-fast", 2, competitor}
+	redislock   = subject{"redislock", "redislock", 3, competitor}
+	rueidislock = subject{"rueidislock", "rueidislock", 4, competitor}
+	etcd        = subject{"etcd", "etcd", 5, competitor}
+	baseline    = subject{"baseline", "baseline", 6, reference}
+)
+
+// of returns a subject's series for a key that lacks only the subject. The lock baseline is the faster of its two variants.
+func (r *report) of(prefix string, s subject) series {
+	if s != baseline {
+		return r.get(prefix, s.name)
+	}
+	pipelined, batched := r.get(prefix, "baseline pipelined"), r.get(prefix, "baseline batched")
+	if batched.median() > pipelined.median() {
+		return batched
+	}
+	return pipelined
+}
+
+// line returns a subject's line in a chart.
+func (s subject) line(points []plot.Point) plot.Series {
+	return plot.Series{Name: s.label, Class: s.class, Dashed: s.role == reference, Points: points}
+}
+
+// bars returns a panel with one bar for each subject.
+func (r *report) bars(title, prefix string, u unit, subjects []subject) plot.Bars {
+	panel := plot.Bars{Title: title, Format: u.format}
+	for _, s := range subjects {
+		values := r.of(prefix, s)
+		panel.Bars = append(panel.Bars, plot.Bar{Name: s.label, Class: s.class, Value: values.median(), Low: values.low(), High: values.high()})
+	}
+	return panel
+}
+
+// medians lists the median of each subject, for the text alternative of a plot.
+func (r *report) medians(prefix string, u unit, subjects []subject) string {
+	var list []string
+	for _, s := range subjects {
+		list = append(list, s.label+" "+u.format(r.of(prefix, s).median()))
+	}
+	return strings.Join(list, ", ")
+}
+
+// setup describes the machine, the versions and the plan.
+func (r *report) setup() string {
+	m := r.Machine
+	var libraries []string
+	for _, module := range slices.Sorted(maps.Keys(m.Modules)) {
+		libraries = append(libraries, fmt.Sprintf("`%s` %s", module, m.Modules[module]))
+	}
+	return markdownTable([]string{"Setting", "Value"}, [][]string{
+		{"Date", r.Started.Format("January 2, 2006")},
+		{"Commit", "`" + m.Revision + "`"},
+		{"Plan", "`" + r.Plan.Name + "`"},
+		{"Machine", fmt.Sprintf("%d cores of %s, %s/%s", m.Cores, m.CPU, m.OS, m.Arch)},
+		{"Load average before the run (1, 5 and 15 minutes)", m.Load},
+		{"Redis", m.Redis + ", without persistence"},
+		{"Go", strings.TrimPrefix(m.Go, "go")},
+		{"Libraries", strings.Join(libraries, "<br>")},
+	})
+}
