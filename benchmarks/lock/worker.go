@@ -46,7 +46,9 @@ func (j workerJob) Run(ctx context.Context, subject Subject, in *json.Decoder, o
 		return err
 	}
 	defer client.Close() //nolint:errcheck // the process ends
-	if err := errors.Join(once(ctx, client, contested+":warm-up:"+strconv.Itoa(os.Getpid())), ready()); err != nil {
+	warmUp, cancel := context.WithTimeout(ctx, stuckAfter)
+	defer cancel()
+	if err := errors.Join(once(warmUp, client, contested+":warm-up:"+strconv.Itoa(os.Getpid())), ready()); err != nil {
 		return err
 	}
 	clk := clock.System()

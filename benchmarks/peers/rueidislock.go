@@ -14,7 +14,8 @@ import (
 // wakes waiters through client-side caching.
 func Rueidislock() lock.Subject {
 	return rueidisSubject{described{
-		"rueidislock", "rueidislock on one node, with the settings that its README gives for that: KeyMajority 1 and NoLoopTracking",
+		"rueidislock", "rueidislock on one node, with the settings that its README gives for that: KeyMajority 1 and NoLoopTracking; " +
+			"TryNextAfter is raised to the TTL",
 	}}
 }
 
@@ -26,6 +27,8 @@ func (rueidisSubject) Open(_ context.Context, site measure.Site) (lock.Client, e
 	locker, err := rueidislock.NewLocker(rueidislock.LockerOption{
 		ClientOption: rueidis.ClientOption{InitAddress: site.Addrs[:1]},
 		KeyValidity:  site.TTL, KeyMajority: 1, NoLoopTracking: true,
+		// After an attempt has timed out, which takes 20 ms by default, rueidislock waits for a notification that may never come.
+		TryNextAfter: site.TTL,
 	})
 	if err != nil {
 		return nil, err
