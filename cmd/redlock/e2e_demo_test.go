@@ -52,8 +52,10 @@ func TestDemoCleansUpWhenInterrupted(t *testing.T) {
 		t.Run(sig.String(), func(t *testing.T) {
 			temp := t.TempDir()
 			p := start(t, []string{"TMPDIR=" + temp}, "demo", "--for", "1m")
-			p.line(p.stdout) // the demo is running
+			p.line(p.stdout) // the introduction
 			list := strings.TrimSpace(strings.TrimPrefix(p.line(p.stdout), "Nodes:"))
+			p.line(p.stdout) // a blank line
+			p.line(p.stdout) // the first event: the demo is running
 			p.signal(sig)
 			p.ends(0, "Stopped ")
 			checkGone(t, temp, strings.Split(list, ", "))

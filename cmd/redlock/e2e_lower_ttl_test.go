@@ -26,7 +26,7 @@ func TestLowerTTLAfterAGateway(t *testing.T) {
 	}
 	lower := func() *process {
 		p := start(t, f.environ, "lower-ttl")
-		if line := p.line(p.stdout); !strings.HasPrefix(line, "Waiting for 10m6") {
+		if line := p.line(p.stdout); !strings.HasPrefix(line, "Waiting 10m6") {
 			t.Errorf("lower-ttl says %q", line)
 		}
 		return p

@@ -20,7 +20,7 @@ func TestStatusAndRelease(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	lease := f.hold(t)
-	f.start(t, "status", t.Name()).ends(0, "is held by the test: 3 of 3 nodes")
+	f.start(t, "status", t.Name()).ends(0, "is held by the test on 3 of 3 nodes")
 	if d := decoded[inspect.StatusDocument](f.start(t, "status", "--json", t.Name()), 0); d.Verdict != inspect.VerdictHeld || d.Holder != "the test" || len(d.Nodes) != 3 {
 		t.Errorf("status --json: %+v", d)
 	}
@@ -30,7 +30,7 @@ func TestStatusAndRelease(t *testing.T) {
 	if err := lease.Extend(t.Context()); !errors.Is(err, redlock.ErrLost) {
 		t.Errorf("the holder's extension ends with %v", err)
 	}
-	f.start(t, "status", t.Name()).ends(0, "is free: 3 of 3")
+	f.start(t, "status", t.Name()).ends(0, "is free.")
 	f.start(t, "release", "--force", t.Name()).ends(0, "was already free")
 }
 

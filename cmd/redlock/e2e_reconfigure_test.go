@@ -20,7 +20,7 @@ func TestReconfigure(t *testing.T) {
 	start(t, environ, "bootstrap", three, "--max-ttl=500ms").ends(0)
 	start(t, environ, "reconfigure", three, five, "--max-ttl=500ms").ends(cli.ExitUsage, "nothing was changed", "No lock can be acquired for 500ms")
 	p := start(t, environ, "reconfigure", three, five, "--max-ttl=20s", "--yes")
-	for line := p.line(p.stdout); !strings.HasPrefix(line, "waiting for"); line = p.line(p.stdout) {
+	for line := p.line(p.stdout); !strings.HasPrefix(line, "waiting "); line = p.line(p.stdout) {
 	}
 	p.signal(syscall.SIGINT)
 	p.ends(cli.ExitFailed, "run the command again with the same lists")

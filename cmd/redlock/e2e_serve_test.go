@@ -203,7 +203,7 @@ func TestServeWithoutNodesWarns(t *testing.T) {
 	p.signal(syscall.SIGINT)
 	stdout, stderr, code := p.end()
 	if code != 0 || stdout != "stopped\n" || !strings.Contains(said.String(), "FOR TRYING OUT ONLY") ||
-		!strings.Contains(said.String(), "longest TTL  10m0s\n") {
+		!strings.Contains(said.String(), "max TTL      10m0s\n") {
 		t.Errorf("exit code %d\n%s%s%s", code, said.String(), stdout, stderr)
 	}
 }

@@ -40,7 +40,7 @@ func (f writerFunc) Write(text []byte) (int, error) { return f(text) }
 
 func TestTheSourceOfTheNodesIsNamed(t *testing.T) {
 	t.Setenv("REDLOCK_NODES", "a:1")
-	if _, said, code := called(t, "serve"); code != cli.ExitUsage || !strings.Contains(said, "without the nodes from REDLOCK_NODES, add --memory") {
+	if _, said, code := called(t, "serve"); code != cli.ExitUsage || !strings.Contains(said, "add --memory to try the gateway without the nodes from REDLOCK_NODES") {
 		t.Errorf("exit code %d, %q", code, said)
 	}
 	if _, said, code := called(t, "serve", "--memory", "--nodes=b:1", "--data=c:1"); code != cli.ExitUsage || !strings.Contains(said, "--memory with --nodes") {
