@@ -42,7 +42,7 @@ func TestTakeAway(t *testing.T) {
 		"with dots in its label":  {[]string{ours + "..b.", ours + "..b.", ours + "..b."}, 0, "released released released", "host:1..b.", true, "on 3 of 3 nodes. It was held by host:1..b.."},
 		"free":                    {[]string{"", "", ""}, 0, "free free free", "", true, "was already free"},
 		"by a foreign library":    {[]string{"f00", "f00", ""}, 0, "released released free", "f00", true, "on 2 of 3 nodes. It was held by f00."},
-		"by two":                  {[]string{ours, "f00", ""}, 0, "released released free", "host:1 f00", true, "from host:1, f00, on 2 of 3"},
+		"by two":                  {[]string{ours, "f00", ""}, 0, "released released free", "host:1 f00", true, "It was held by host:1, f00."},
 		"one node fails":          {[]string{ours, ours, ours}, 1, "error released released", "host:1", true, "on 2 of 3"},
 		"two nodes of three fail": {[]string{ours, ours, ours}, 2, "error error released", "host:1", false, "may still be held: 2 of 3 nodes failed"},
 	}
