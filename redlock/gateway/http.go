@@ -96,8 +96,8 @@ func (g *Gateway) metrics() string {
 	for _, kind := range refusalKinds {
 		p.labelled("refusals_total", "kind", kind.name, float64(s.Refusals[kind.name]))
 	}
-	p.nodes(l, "node_up", "Whether a lock node answers.", func(n redlock.NodeStats) bool { return !n.Down })
-	p.nodes(l, "node_quarantined", "Whether a lock node may have forgotten locks and does not vote.",
+	p.nodes(l, "node_up", "Whether a lock node replies.", func(n redlock.NodeStats) bool { return !n.Down })
+	p.nodes(l, "node_quarantined", "Whether a lock node is in quarantine and grants no locks.",
 		func(n redlock.NodeStats) bool { return n.Quarantined })
 	return p.text.String()
 }
