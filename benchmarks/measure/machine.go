@@ -45,7 +45,7 @@ func ThisMachine(ctx context.Context) Machine {
 }
 
 // measured matches the modules whose versions are relevant for the results.
-var measured = regexp.MustCompile(`go-redis|redsync|redislock|sturdyc|asynq|watermill-redisstream|etcd\.io/etcd/(client/v3|server)`)
+var measured = regexp.MustCompile(`go-redis|redsync|redislock|rueidis|sturdyc|asynq|watermill-redisstream|etcd\.io/etcd/(client/v3|server)`)
 
 // output returns what a command prints.
 func output(ctx context.Context, command string, args ...string) string {
