@@ -15,14 +15,14 @@ func JoinNodeErrors(errs ...error) error {
 	if len(errs) == 0 {
 		return nil
 	}
-	return &nodeErrors{errs}
+	return &nodeListError{errs}
 }
 
-type nodeErrors struct{ errs []error }
+type nodeListError struct{ errs []error }
 
-func (e *nodeErrors) Unwrap() []error { return e.errs }
+func (e *nodeListError) Unwrap() []error { return e.errs }
 
-func (e *nodeErrors) Error() string {
+func (e *nodeListError) Error() string {
 	var parts []string
 	nodes := make(map[string][]string) // by cause
 	position := make(map[string]int)   // in parts, by cause

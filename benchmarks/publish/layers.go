@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/benchmarks/cache"
@@ -86,13 +87,14 @@ func (r *report) queue() string {
 	text := paragraph("For throughput and commands, one process drains a full queue of tasks that take %s each; these figures are medians of %s. "+
 		"The other rows were measured once. Every queue has its default settings.", duration(task), count(r.Plan.Rounds, "round")) +
 		r.table(comparison{topic: "Task queue", anchor: "task-queue", header: "Measurement", subjects: queues, rows: rows})
+	var notes []string
 	for _, s := range queues {
 		if left := r.of("queue-killed/not redelivered", s).high(); left > 0 {
-			text += paragraph("With %s, %s of the killed worker's tasks were still not done when the measurement stopped after %s.",
-				s.label, number(left), duration(plan.Killed.Limit))
+			notes = append(notes, paragraph("With %s, %s of the killed worker's tasks were still not done when the measurement stopped after %s.",
+				s.label, number(left), duration(plan.Killed.Limit)))
 		}
 	}
-	return text
+	return text + strings.Join(notes, "")
 }
 
 func (r *report) election() string {

@@ -141,7 +141,7 @@ func (r *report) setup() string {
 	m := r.Machine
 	var libraries []string
 	for _, module := range slices.Sorted(maps.Keys(m.Modules)) {
-		libraries = append(libraries, fmt.Sprintf("`%s` %s", module, m.Modules[module]))
+		libraries = append(libraries, fmt.Sprintf("%#q %s", module, m.Modules[module]))
 	}
 	return markdownTable([]string{"Setting", "Value"}, [][]string{
 		{"Date", r.Started.Format("January 2, 2006")},

@@ -128,7 +128,8 @@ func TestLibrariesUnderContention(t *testing.T) {
 				if l.send != nil {
 					compareWithRedis(t, connect, address)
 				}
-				c := startContention(t, connect(address), connect(address))
+				first, second := connect(address), connect(address)
+				c := startContention(t, first, second)
 				c.awaitTurns("with three nodes")
 				check(t, nodes[0].Kill())
 				c.awaitTurns("while a node is down")

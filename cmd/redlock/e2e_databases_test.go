@@ -49,7 +49,7 @@ func TestWarningAboutOtherDatabases(t *testing.T) {
 			addr := quorumtest.RedisServer(t).Addr()
 			for _, db := range tc.used {
 				c := redis.NewClient(&redis.Options{Addr: addr, DB: db})
-				defer c.Close()
+				t.Cleanup(func() { c.Close() })
 				check(t, c.Set(t.Context(), "old", "1", 0).Err())
 				check(t, c.Do(t.Context(), "ACL", "SETUSER", "app", "on", ">secret", "~*", "&*", "+@all").Err())
 				if tc.denyInfo {

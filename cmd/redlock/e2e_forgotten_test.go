@@ -23,7 +23,7 @@ func TestALockThatNodesHaveLostIsNotShownAsFree(t *testing.T) {
 			start(t, environ, "bootstrap", "--max-ttl", "1h", "--wait", "30s").ends(0)
 			for i, s := range servers {
 				c := redis.NewClient(&redis.Options{Addr: s.Addr()})
-				defer c.Close()
+				t.Cleanup(func() { c.Close() })
 				check(t, c.Set(t.Context(), "job", "0123456789012345678901.worker", time.Hour).Err())
 				if i < flushed {
 					check(t, c.FlushAll(t.Context()).Err())

@@ -72,7 +72,7 @@ var (
 	// warnings are logged if the machine is so busy that a server replies late.
 	warnings = regexp.MustCompile(`(?m)^[0-9/]+ [0-9:]+ WARN redlock: .*\n`)
 	// wordWithDigit covers numbers, durations, times, addresses and IDs.
-	wordWithDigit = regexp.MustCompile(`[^\s(),]*[0-9][^\s(),]*`)
+	wordWithDigit = regexp.MustCompile(`[^\s(),]*\d[^\s(),]*`)
 	spaces        = regexp.MustCompile(`[ \t]+`)
 )
 

@@ -25,7 +25,7 @@ const (
 
 // helpOf returns the documentation of a command.
 func helpOf(command *kong.Node) cli.Help {
-	if described, ok := command.Target.Addr().Interface().(interface{ Describe() cli.Help }); ok {
+	if described, ok := reflect.TypeAssert[interface{ Describe() cli.Help }](command.Target.Addr()); ok {
 		return described.Describe()
 	}
 	return cli.Help{}
@@ -39,7 +39,7 @@ func printHelp(_ kong.HelpOptions, parsed *kong.Context) error {
 		columns, _ := size()
 		page.width = min(columns-1, helpWidth)
 	}
-	fmt.Fprintf(page, "Usage: %s\n", usageOf(command))
+	fmt.Fprintf(&page.Builder, "Usage: %s\n", usageOf(command))
 	page.paragraphs(command.Help)
 	page.WriteString("\nExamples:\n\n    " + strings.Join(help.Examples, "\n    ") + "\n")
 	page.sections(slices.Concat(commandEntries(command), argumentEntries(command), flagEntries(command)))

@@ -76,7 +76,7 @@ func isConnectionFlag(flag *kong.Flag) bool {
 }
 
 func linkTo(command *kong.Node) string {
-	return fmt.Sprintf("[`%s`](#%s)", command.Path(), strings.ReplaceAll(command.FullPath(), " ", "-"))
+	return fmt.Sprintf("[%#q](#%s)", command.Path(), strings.ReplaceAll(command.FullPath(), " ", "-"))
 }
 
 // overview adds the tables that span all commands.
@@ -116,9 +116,9 @@ func (r *reference) command(command *kong.Node) {
 	if len(help.Examples) == 0 || command.Help == "" {
 		r.Errorf("%s needs a summary and an example", command.FullPath())
 	}
-	fmt.Fprintf(r, "\n## %s\n", command.FullPath())
+	fmt.Fprintf(&r.Builder, "\n## %s\n", command.FullPath())
 	r.paragraphs(command.Help)
-	fmt.Fprintf(r, "\n```text\n%s\n```\n\nExamples:\n\n```text\n%s\n```\n", usageOf(command), strings.Join(help.Examples, "\n"))
+	fmt.Fprintf(&r.Builder, "\n```text\n%s\n```\n\nExamples:\n\n```text\n%s\n```\n", usageOf(command), strings.Join(help.Examples, "\n"))
 	var rows [][]string
 	for _, e := range argumentEntries(command) {
 		rows = append(rows, []string{code(e.name), markdown(e.text)})
@@ -132,10 +132,10 @@ func (r *reference) command(command *kong.Node) {
 		}
 	}
 	if len(shared) > 0 {
-		fmt.Fprintf(r, "\n[Connection flags](#connection-flags): %s.\n", strings.Join(shared, ", "))
+		fmt.Fprintf(&r.Builder, "\n[Connection flags](#connection-flags): %s.\n", strings.Join(shared, ", "))
 	}
 	if command.Parent.Type == kong.CommandNode {
-		fmt.Fprintf(r, "\nAll flags of %s apply.\n", linkTo(command.Parent))
+		fmt.Fprintf(&r.Builder, "\nAll flags of %s apply.\n", linkTo(command.Parent))
 	}
 	r.paragraphs(help.About + "\n\n" + help.Details)
 	rows = nil

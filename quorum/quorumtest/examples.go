@@ -28,7 +28,7 @@ func WithExampleServers(m interface{ Run() int }) interface{ Run() int } { retur
 type exampleRunner struct{ tests interface{ Run() int } }
 
 func (r exampleRunner) Run() int {
-	flag.Parse()
+	flag.Parse() //nolint:revive // Run is called from TestMain, which has to parse the flags before it reads them
 	if !selectsExample(flag.Lookup("test.run").Value.String()) {
 		return r.tests.Run()
 	}
