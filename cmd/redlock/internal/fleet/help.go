@@ -61,6 +61,9 @@ upgrades, and for containers that their platform stops. The node accepts no writ
 it. That must happen within 30 seconds and, before Redis 6.2, by a signal rather than by redis-cli. If the first
 word of the shell command cannot be executed, the error names the cause, as it does for redlock run.
 
+Under nohup, redlock keeps running when the terminal closes, but the shell command of --with has to ignore SIGHUP
+itself.
+
 The Redis user also needs permission for SHUTDOWN (with --with, CLIENT PAUSE instead), and for CONFIG GET unless
 the nodes use "appendonly".`,
 		Exits: []cli.Exit{
