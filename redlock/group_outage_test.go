@@ -129,7 +129,6 @@ func TestProveAGroupIsNotAdvisedToTurnTheGuardOff(t *testing.T) {
 	l, err := redlock.Open(t.Context(), []string{groupURL(primary, 0)}, redlock.WithMaxTTL(time.Minute))
 	noError(t, err)
 	defer l.Close()
-	noError(t, primary.Do(t.Context(), "HSET", "redlock:meta", "lower", 1)) // makes every call of guard.lua need HDEL
 	retry(t, func() error {
 		err := l.Bootstrap(t.Context(), redlock.Forced())
 		if text := fmt.Sprint(err); !strings.Contains(text, "+hdel") || strings.Contains(text, "GuardOff") {

@@ -52,6 +52,9 @@ const withoutGuard = ", or disable the guard with redlock.WithGuard(redlock.Guar
 // needsInfo is the advice if scripts cannot get the server's run_id and uptime from INFO.
 const needsInfo = "use a server that provides the command INFO to scripts as Redis does" + withoutGuard
 
+// needsHashes is the advice if scripts cannot use the commands with which the guard stores its state.
+const needsHashes = "use a server that provides the commands HMGET, HSET and HDEL to scripts" + withoutGuard
+
 // unsupportedGuard returns the error for a server on which the restart guard cannot work.
 func unsupportedGuard(err error, advice string) *guardError {
 	return &guardError{err: err, advice: advice, unsupported: true}
@@ -89,6 +92,9 @@ func explainHandshake(ctx context.Context, cn *redis.Conn, key string, err error
 	case strings.Contains(text, unknownInScript), isUnexplained(e.err):
 		if refusesInfo(ctx, cn, key) {
 			return unsupportedGuard(e.err, needsInfo)
+		}
+		if strings.Contains(text, unknownInScript) && cn.Time(ctx).Err() == nil { // guard.lua calls no other commands
+			return unsupportedGuard(e.err, needsHashes)
 		}
 	}
 	return &guardError{err: e.err}

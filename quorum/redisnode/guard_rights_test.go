@@ -27,6 +27,7 @@ func TestMissingRights(t *testing.T) {
 		"the key that the guard needs":  {guarded, lock + " +info +hmget +hset +hdel ~job*", "~redlock:*", "WithGuard(redlock.GuardOff)"},
 		"the commands for that key":     {guarded, lock + " +info ~*", "+hmget +hset +hdel", "WithGuard(redlock.GuardOff)"},
 		"writing commands for that key": {guarded, lock + " +info +hmget ~*", "+hmget +hset +hdel", "WithGuard(redlock.GuardOff)"},
+		"HDEL, which ends a quarantine": {guarded, lock + " +info +hmget +hset ~*", "+hdel", "WithGuard(redlock.GuardOff)"},
 		"scripts":                       {guarded, "+info +hmget +hset +hdel +time +client +select +ping ~*", "+eval +evalsha", "no mode works without scripts"},
 		"none, for a number":            {numbered, lock + " +hmget +hset ~*", "", ""},
 		"the keys that numbers need":    {numbered, lock + " +hmget +hset ~job*", "redlock:*", "WithoutToken"},
@@ -109,6 +110,15 @@ func TestServerWithoutInfo(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Without HDEL, a quarantine could never end.
+func TestServerWithoutHDEL(t *testing.T) {
+	addr := quorumtest.RedisServer(t, redisserver.WithConfig("--rename-command", "HDEL", "HIDDEN")).Addr()
+	hello := quorum.Op{Kind: quorum.Hello, Guard: &quorum.Guard{MaxTTL: time.Second, Size: 3}}
+	answer := ask(t, open(t, &redis.Options{Addr: addr}), patience, hello)
+	wantError(t, answer, "ERR", true, "HDEL")
+	wantError(t, answer, "ERR", true, "WithGuard(redlock.GuardOff)")
 }
 
 // Where an asker's connection outlives its server, as behind some proxies, the server itself looks with each vote which

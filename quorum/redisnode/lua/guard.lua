@@ -74,6 +74,11 @@ if size and size ~= ARGV[2] then
 end
 local trusts, knew, looks = string.find(ARGV[4], 't'), string.find(ARGV[4], 'o'), string.find(ARGV[4], 'l')
 
+-- Ending a quarantine needs HDEL. This no-op makes a client that may not use it fail now, instead of waiting forever.
+if open ~= run and not looks and not (trusts and open and open == before) then
+  call('HDEL', META, '')
+end
+
 if not size and not looks then
   call('HSET', META, ARGV[1], ARGV[2])
 end
