@@ -105,7 +105,11 @@ func explainDenial(ctx context.Context, cn *redis.Conn, err error) error {
 	if strings.Contains(err.Error(), "'eval") {
 		return &guardError{err: err, advice: "grant the user " + scriptRights + ": no mode works without scripts"}
 	}
-	if refused := cn.Info(ctx, "server").Err(); refused != nil && classify(refused).code == "NOPERM" {
+	denied := func(err error) bool { return err != nil && classify(err).code == "NOPERM" }
+	if denied(cn.Time(ctx).Err()) {
+		return &guardError{err: err, advice: "grant the user +time: no mode works without it"}
+	}
+	if denied(cn.Info(ctx, "server").Err()) {
 		return unsupportedGuard(err, grant(infoRights))
 	}
 	return unsupportedGuard(err, grant(metaRights))

@@ -28,6 +28,7 @@ func TestMissingRights(t *testing.T) {
 		"the commands for that key":     {guarded, lock + " +info ~*", "+hmget +hset +hdel", "WithGuard(redlock.GuardOff)"},
 		"writing commands for that key": {guarded, lock + " +info +hmget ~*", "+hmget +hset +hdel", "WithGuard(redlock.GuardOff)"},
 		"HDEL, which ends a quarantine": {guarded, lock + " +info +hmget +hset ~*", "+hdel", "WithGuard(redlock.GuardOff)"},
+		"TIME":                          {guarded, lock + " -time +info +hmget +hset +hdel ~*", "+time", "no mode works without it"},
 		"scripts":                       {guarded, "+info +hmget +hset +hdel +time +client +select +ping ~*", "+eval +evalsha", "no mode works without scripts"},
 		"none, for a number":            {numbered, lock + " +hmget +hset ~*", "", ""},
 		"the keys that numbers need":    {numbered, lock + " +hmget +hset ~job*", "redlock:*", "WithoutToken"},
