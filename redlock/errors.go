@@ -160,6 +160,10 @@ func (l *Locker) fromEngine(name string, err error) error {
 	if !isFailure {
 		return fmt.Errorf("redlock: lock %q: %w", name, err)
 	}
+	if failure.Reason == quorum.InQuarantine {
+		// Waiting for the quarantine is useless if the nodes that the attempt did not wait for can never grant the lock.
+		failure = l.orUnguarded(clock.Never, failure)
+	}
 	switch failure.Reason {
 	case quorum.Held, quorum.Split:
 		held := &HeldError{

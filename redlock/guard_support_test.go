@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -35,6 +36,25 @@ func TestAMajorityWithoutGuardSupportEndsTheWait(t *testing.T) {
 		wantIs(t, "Acquire", err, redlock.ErrNoQuorum)
 		if ctx.Err() != nil || !strings.Contains(err.Error(), "nodes mem-1, mem-2, mem-3: ") {
 			t.Errorf("Acquire: %v, want an immediate error that lists the three nodes together", err)
+		}
+	})
+}
+
+// The end of the third node's quarantine will not complete a quorum, so the error must not tell the caller to wait for it.
+func TestAQuarantineDoesNotHideAMajorityWithoutGuardSupport(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newUnopened(t, 3, 0)
+		f.each(2, lackGuard)
+		f.nodes[0].Delay(time.Millisecond, time.Millisecond)
+		l := f.locker()
+		for range 3 {
+			_, err := l.TryAcquire(t.Context(), "job")
+			wantIs(t, "TryAcquire", err, redlock.ErrNoQuorum)
+			wantIs(t, "TryAcquire", err, quorum.ErrGuardUnsupported)
+			if _, is := errors.AsType[*redlock.QuarantineError](err); is {
+				t.Errorf("TryAcquire: %v, want no QuarantineError", err)
+			}
+			time.Sleep(100 * time.Millisecond)
 		}
 	})
 }

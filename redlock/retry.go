@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/redlock/internal/waiting"
 )
@@ -35,7 +36,7 @@ func (l *Locker) recordFailure(c *call, err error) {
 func (l *Locker) mayRetry(ctx context.Context, c *call, err error) (*quorum.MissError, error) {
 	failure, isFailure := errors.AsType[*quorum.MissError](err)
 	if isFailure {
-		failure = l.orUnguarded(c, failure)
+		failure = l.orUnguarded(c.Started, failure)
 	}
 	switch {
 	case errors.Is(err, errTooOld):
@@ -54,16 +55,16 @@ func (l *Locker) mayRetry(ctx context.Context, c *call, err error) (*quorum.Miss
 	return failure, nil
 }
 
-// orUnguarded returns a permanent failure if, since c began, so many nodes have turned out not to support the restart guard
+// orUnguarded returns a permanent failure if, since the given time, so many nodes have turned out not to support the restart guard
 // that the others cannot form a quorum. Otherwise it returns failure. A single attempt may never show this, because it ends
 // as soon as too many nodes have failed, and a node that is down or in quarantine can be the first to fail every time.
-func (l *Locker) orUnguarded(c *call, failure *quorum.MissError) *quorum.MissError {
+func (l *Locker) orUnguarded(since clock.Instant, failure *quorum.MissError) *quorum.MissError {
 	if failure.Reason != quorum.NoQuorum && failure.Reason != quorum.InQuarantine || failure.Permanent() {
 		return failure
 	}
 	unguarded := &quorum.MissError{
 		Reason: quorum.NoQuorum, RetryAfter: quorum.NoExpiry, Size: failure.Size, Need: failure.Need,
-		Nodes: l.engine.Unguarded(c.Started),
+		Nodes: l.engine.Unguarded(since),
 	}
 	if unguarded.Permanent() {
 		return unguarded
