@@ -176,6 +176,20 @@ func TestLeaderElection(t *testing.T) {
 	}
 }
 
+// A replicated group cannot do without the restart guard, so the error must not recommend GuardOff.
+func TestAReplicatedGroupFailsAtOnce(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	locker, err := redlock.Open(ctx, []string{"redis://" + miniredis.RunT(t).Addr() + "?replicas=1"}, longTTL)
+	check(t, err)
+	defer locker.Close()
+	_, err = locker.Acquire(ctx, "job")
+	if err == nil || ctx.Err() != nil || !strings.Contains(err.Error(), "a replicated group needs") ||
+		strings.Contains(err.Error(), "GuardOff") || strings.Contains(err.Error(), "traceback") {
+		t.Errorf("got %v, want an immediate error that says what a group needs", err)
+	}
+}
+
 func TestWithoutGuardOffTheFirstCallFailsAndNamesIt(t *testing.T) {
 	work := func(context.Context, *redlock.Lease) error { return nil }
 	acquireWith := func(opt redlock.AcquireOption) func(context.Context, *redlock.Locker) error {

@@ -40,11 +40,12 @@ const passwordPlace = "redis://:PASSWORD@host:port"
 // Redis ("Unknown Redis command called from") and Valkey ("Unknown command called from").
 const unknownInScript = " command called from"
 
-// These are parts of the errors that a script gets if INFO exists, but lacks a field or a section. The second text is that of
+// These are parts of the errors that a script gets if INFO exists, but lacks a field or a section. The last two are those of
 // miniredis.
 const (
-	infoIncomplete     = "INFO does not report"
-	infoSectionMissing = "section (server) is not supported"
+	infoIncomplete         = "INFO does not report"
+	infoServerMissing      = "section (server) is not supported"
+	infoReplicationMissing = "section (replication) is not supported"
 )
 
 // tokenRights are the permissions that the user needs in addition for fencing tokens.
@@ -67,7 +68,8 @@ var rules = []rule{
 	{"ACL failure in script", diagnosis{"NOPERM", true, "grant the user " + rights}},
 	{"is not a whole number below 2^53", diagnosis{"ERR", true, "another program has overwritten this key: delete it"}},
 	{infoIncomplete, diagnosis{"ERR", true, ""}},
-	{infoSectionMissing, diagnosis{"ERR", true, ""}},
+	{infoServerMissing, diagnosis{"ERR", true, ""}},
+	{infoReplicationMissing, diagnosis{"ERR", true, ""}},
 	{"would reach 2^53", diagnosis{"ERR", true, "another program has raised this fencing counter: use another lock name"}},
 	{"unknown command 'sentinel'", diagnosis{"ERR", true, "a Sentinel URL needs the addresses of the Sentinels, not of the primary"}},
 	{"cluster support disabled", diagnosis{"ERR", true, "the server is not part of a Cluster: use a redis:// URL without a tag"}},

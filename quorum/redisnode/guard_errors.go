@@ -26,7 +26,7 @@ var scriptTrace = regexp.MustCompile(`Error (running|compiling) script.*?: ?\d+:
 func (e *guardError) Error() string {
 	switch {
 	case e.ofGroup:
-		return "replicated group: " + e.err.Error()
+		return "replicated group: " + scriptTrace.ReplaceAllString(e.err.Error(), "")
 	case e.unsupported:
 		return "the restart guard cannot run: " + scriptTrace.ReplaceAllString(e.err.Error(), "")
 	}
@@ -65,7 +65,8 @@ func grant(rights string) string { return "grant the user " + rights + withoutGu
 
 // lacksInfo reports whether the text of an error says that INFO lacks a field or a section.
 func lacksInfo(text string) bool {
-	return strings.Contains(text, infoIncomplete) || strings.Contains(text, infoSectionMissing)
+	return strings.Contains(text, infoIncomplete) || strings.Contains(text, infoServerMissing) ||
+		strings.Contains(text, infoReplicationMissing)
 }
 
 // explainGuard wraps an error of guard.lua, and adds advice if the error reveals the cause.
