@@ -70,7 +70,9 @@ func Child() (Config, bool) {
 // returns the locker or elector under test. A lock error that matches held counts as Skipped. Serve returns at the end of
 // the input.
 func Serve(config Config, held error, option func(now func() time.Time) gocron.SchedulerOption) (err error) {
-	clock := clockwork.NewFakeClockAt(time.Date(2030, time.January, 1, 0, 0, 0, 0, time.UTC))
+	// Like a real clock, this one is slightly past each tick when the job starts. If it stood exactly on the tick, gocron
+	// could take that tick for the next one, and run it again.
+	clock := clockwork.NewFakeClockAt(time.Date(2030, time.January, 1, 0, 0, 0, 0, time.UTC).Add(time.Millisecond))
 	skips := &skipReporter{held: held}
 	scheduler, err := gocron.NewScheduler(gocron.WithClock(clock), gocron.WithMonitor(skips), option(clock.Now))
 	if err != nil {
