@@ -120,7 +120,7 @@ func validateNodes(nodes []Node) []error {
 		errs = append(errs, errors.New("no nodes"))
 	}
 	if len(nodes) > math.MaxUint16 {
-		errs = append(errs, fmt.Errorf("%d nodes are more than %d", len(nodes), math.MaxUint16))
+		errs = append(errs, fmt.Errorf("%d nodes exceed the limit of %d", len(nodes), math.MaxUint16))
 	}
 	seen, sentinels := make(map[string]bool), false
 	for i, node := range nodes {
@@ -144,7 +144,7 @@ func validateNodes(nodes []Node) []error {
 func validate(nodes []Node, cfg Config) error {
 	errs := validateNodes(nodes)
 	if q := Majority(len(nodes)); len(nodes) > 0 && (cfg.Votes < q || cfg.Votes > len(nodes)) {
-		errs = append(errs, fmt.Errorf("%d votes are not from a majority, %d, to all, %d, of the nodes",
+		errs = append(errs, fmt.Errorf("%d votes: the quorum must be at least a majority (%d) and at most all %d nodes",
 			cfg.Votes, q, len(nodes)))
 	}
 	if cfg.Clock == nil {
@@ -154,7 +154,7 @@ func validate(nodes []Node, cfg Config) error {
 		errs = append(errs, err)
 	}
 	if g := cfg.Guard; g != nil && (g.Guard == nil || g.Guard.MaxTTL < time.Millisecond || g.Guard.Size != len(nodes)) {
-		errs = append(errs, fmt.Errorf("guard without a MaxTTL of a millisecond at least, or for another number of nodes than %d", len(nodes)))
+		errs = append(errs, fmt.Errorf("the guard needs a MaxTTL of at least 1ms, and a Size equal to the number of nodes, %d", len(nodes)))
 	}
 	return errors.Join(errs...)
 }

@@ -217,7 +217,7 @@ func TestAServerThatMayHaveForgottenStaysInQuarantine(t *testing.T) {
 			r.stop()
 			must(r.T, os.WriteFile(r.snapshot, old, 0o600))
 			r.start()
-		}, why: "the data with which it was stopped"},
+		}, why: "differs from its data before"},
 		"its file is from an earlier planned restart": {opts: snapshots, broken: func(r *restarter) {
 			r.stop()
 			old := r.readSnapshot()
@@ -227,21 +227,21 @@ func TestAServerThatMayHaveForgottenStaysInQuarantine(t *testing.T) {
 			r.stop()
 			must(r.T, os.WriteFile(r.snapshot, old, 0o600))
 			r.start()
-		}, why: "the data with which it was stopped"},
+		}, why: "differs from its data before"},
 		"it has crashed since its number was accepted": {opts: snapshots, broken: func(r *restarter) {
 			r.stop()
 			r.start()
 			must(r.T, r.restart.Open(r.Context()))
 			r.grant("forgotten", r.guard.MaxTTL)
 			r.crash()
-		}, why: "no number to accept"},
+		}, why: "needs a successful Stop or Freeze"},
 		"it has crashed since somebody else opened it": {opts: log, broken: func(r *restarter) {
 			r.stop()
 			r.start()
 			r.open()
 			r.grant("forgotten", r.guard.MaxTTL)
 			r.crash()
-		}, why: "the data with which it was stopped"},
+		}, why: "differs from its data before"},
 		"it has crashed since its quarantine was over": {opts: snapshots, maxTTL: 200 * time.Millisecond, broken: func(r *restarter) {
 			r.stop()
 			r.start()
@@ -249,7 +249,7 @@ func TestAServerThatMayHaveForgottenStaysInQuarantine(t *testing.T) {
 			r.open()
 			r.grant("forgotten", r.guard.MaxTTL)
 			r.crash()
-		}, why: "out of sight"},
+		}, why: "unreachable for"},
 		"it was started twice": {opts: snapshots, broken: func(r *restarter) {
 			r.stop()
 			held := r.proxy.HoldCommand(1, faultproxy.Named("time"), 0) // the first process is seen, and not yet opened
@@ -272,7 +272,7 @@ func TestAServerThatMayHaveForgottenStaysInQuarantine(t *testing.T) {
 			r.stop()
 			r.server = quorumtest.RedisServer(r.T)
 			r.proxy.Retarget(r.server.Addr())
-		}, why: "the data with which it was stopped"},
+		}, why: "differs from its data before"},
 		"it has the data of its replica": {opts: snapshots, broken: func(r *restarter) {
 			replica := quorumtest.RedisServer(r.T, redisserver.WithConfig("--repl-diskless-sync-delay", "0"))
 			r.replicate(plainClient(r.T, &redis.Options{Addr: replica.Addr()}), r.server.Addr())
@@ -281,7 +281,7 @@ func TestAServerThatMayHaveForgottenStaysInQuarantine(t *testing.T) {
 			r.start()
 			r.replicate(r.plain, replica.Addr())
 			must(r.T, r.plain.Do(r.Context(), "REPLICAOF", "NO", "ONE").Err())
-		}, why: "the data with which it was stopped"},
+		}, why: "differs from its data before"},
 	}
 	for sentence, tc := range tests {
 		t.Run(sentence, func(t *testing.T) {
@@ -318,7 +318,7 @@ func TestAServerThatCrashesWhileItSaves(t *testing.T) {
 	}
 	r.crash()
 	must(t, <-stopped)
-	r.wantsQuarantine("the data with which it was stopped")
+	r.wantsQuarantine("differs from its data before")
 }
 
 // Redis removes expired keys while it loads its data. With a clock that is ahead, these may be locks that are held.
@@ -370,14 +370,14 @@ func TestAServerThatSomethingElseRestarts(t *testing.T) {
 			_ = r.plain.Shutdown(r.Context())
 			r.start()
 		}, ""},
-		"without time to save":          {snapshots, time.Minute, func(r *restarter) { r.crash() }, "the data with which it was stopped"},
+		"without time to save":          {snapshots, time.Minute, func(r *restarter) { r.crash() }, "differs from its data before"},
 		"with a kill, but with its log": {redisserver.WithPersistence(), time.Minute, func(r *restarter) { r.crash() }, ""},
 		"too late": {snapshots, 50 * time.Millisecond, func(r *restarter) {
 			r.grant("later", r.guard.MaxTTL) // it waits until the server answers again
 			r.terminate()
 			r.start()
 		}, "not stopped in time"},
-		"not at all": {snapshots, 50 * time.Millisecond, func(*restarter) {}, "not stopped in time, and votes as before"},
+		"not at all": {snapshots, 50 * time.Millisecond, func(*restarter) {}, "not stopped in time, and still grants locks"},
 	}
 	for sentence, tc := range tests {
 		t.Run(sentence, func(t *testing.T) {
@@ -432,14 +432,14 @@ func TestServersThatArePlannedToRestartButGoOn(t *testing.T) {
 		spoil func(r *restarter)
 		why   string
 	}{
-		"it keeps no data": {redisserver.WithConfig(), func(*restarter) {}, "keeps no data when it stops"},
+		"it keeps no data": {redisserver.WithConfig(), func(*restarter) {}, "has no persistence"},
 		"it does not vote": {snapshots, func(r *restarter) {
 			must(r.T, r.plain.HSet(r.Context(), "redlock:meta", "open", "0").Err())
-		}, "does not vote"},
-		"it cannot save its snapshot": {snapshots, func(r *restarter) { must(r.T, os.RemoveAll(filepath.Dir(r.snapshot))) }, "does not stop"},
+		}, "is in quarantine"},
+		"it cannot save its snapshot": {snapshots, func(r *restarter) { must(r.T, os.RemoveAll(filepath.Dir(r.snapshot))) }, "was not stopped"},
 		"it cannot save beside its log": {redisserver.WithPersistence(), func(r *restarter) {
 			must(r.T, os.RemoveAll(filepath.Dir(r.snapshot)))
-		}, "does not stop"},
+		}, "was not stopped"},
 		"the user may not stop it": {snapshots, func(r *restarter) {
 			must(r.T, r.plain.Do(r.Context(), "ACL", "SETUSER", "default", "-shutdown").Err())
 		}, "grant the user +shutdown"},

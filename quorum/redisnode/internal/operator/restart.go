@@ -63,7 +63,7 @@ type Restart struct {
 }
 
 // ErrMayHaveForgotten means that a server may have forgotten locks, and is in quarantine.
-var ErrMayHaveForgotten = errors.New("it may have forgotten locks")
+var ErrMayHaveForgotten = errors.New("the server may have lost locks")
 
 // Restart returns a Restart, without I/O. drift bounds how far the server's clock may run ahead during the restart, and
 // thus how early a lock may expire.
@@ -122,7 +122,7 @@ func (r *Restart) seal(ctx context.Context, last lastCommand, endBy clock.Instan
 	defer closeWith(ctx, client)()
 	before, err := r.step(ctx, client, "look")
 	if err == nil && !before.open {
-		err = errors.New("it does not vote now: wait until it does, or restart it in the usual way")
+		err = errors.New("the server is in quarantine: wait until the quarantine is over, or restart the server yourself")
 	}
 	if err == nil {
 		err = keepsData(ctx, client)
@@ -145,7 +145,7 @@ func (r *Restart) seal(ctx context.Context, last lastCommand, endBy clock.Instan
 		} else if r.server.Code(err) == "NOPERM" {
 			err = fmt.Errorf("%w: grant the user %s", err, last.right)
 		}
-		return r.server.Failure(fmt.Errorf("it does not stop, and votes as before: %w", err))
+		return r.server.Failure(fmt.Errorf("the server was not stopped, and still grants locks: %w", err))
 	}
 	r.before, r.number, r.observedUntil = before, number, r.server.Clock.Now()
 	return ctx.Err()
@@ -160,9 +160,9 @@ func keepsData(ctx context.Context, client *redis.Client) error {
 	config, err := client.ConfigGet(ctx, "save").Result()
 	switch {
 	case err != nil:
-		return fmt.Errorf("it does not tell whether it saves its data: %w (grant the user +config|get)", err)
+		return fmt.Errorf("cannot check whether the server has persistence: %w (grant the user +config|get)", err)
 	case config["save"] == "":
-		return errors.New("it keeps no data when it stops: configure save or appendonly, or restart it without this, and with a quarantine")
+		return errors.New("the server has no persistence: configure save or appendonly, or restart it yourself and wait for the quarantine")
 	}
 	return nil
 }
@@ -190,7 +190,7 @@ func (r *Restart) Open(ctx context.Context) error {
 			return err
 		}
 	}
-	return r.server.Failure(fmt.Errorf("%w: there is no number to accept", ErrMayHaveForgotten))
+	return r.server.Failure(fmt.Errorf("%w: Open needs a successful Stop or Freeze, and cannot be repeated after it has failed", ErrMayHaveForgotten))
 }
 
 // tryOpen polls the server once, opens it for votes if it has restarted, and reports whether it votes.
@@ -228,7 +228,7 @@ func (r *Restart) checkStopDeadline(ctx context.Context, client *redis.Client) e
 		return nil // the process still has time to stop
 	}
 	_, _ = r.step(ctx, client, "drop", r.number) // best effort: a leftover number is never accepted
-	return errors.New("it was not stopped in time, and votes as before")
+	return errors.New("the server was not stopped in time, and still grants locks")
 }
 
 // noteEnd records that the old process has exited. It returns an error if that is first noticed after endBy, because the
@@ -248,7 +248,7 @@ func (r *Restart) checkFirstProcess(run string) error {
 		return fmt.Errorf("%w: it was started twice", ErrMayHaveForgotten)
 	}
 	if unseen := r.server.Clock.Now().Sub(r.observedUntil); r.run == "" && unseen >= r.before.maxTTL {
-		return fmt.Errorf("%w: it was out of sight for %v, and somebody else may have opened it meanwhile",
+		return fmt.Errorf("%w: it was unreachable for %v, and may have granted locks to other clients in that time",
 			ErrMayHaveForgotten, unseen.Round(time.Second))
 	}
 	r.run = run
@@ -268,7 +268,7 @@ func (r *Restart) accept(ctx context.Context, client *redis.Client) (votes bool,
 	case err != nil:
 		return false, fmt.Errorf("%w: %w", ErrMayHaveForgotten, err)
 	case !after.open:
-		return false, fmt.Errorf("%w: it has not come back with the data with which it was stopped", ErrMayHaveForgotten)
+		return false, fmt.Errorf("%w: its data after the restart differs from its data before", ErrMayHaveForgotten)
 	}
 	return true, nil
 }
@@ -282,7 +282,7 @@ func (r *Restart) checkClock(now time.Duration, uptime string) error {
 	}
 	// A negative uptime means that the clock was set back. Tolerate -1, which a server can report just after it starts.
 	if up, err := strconv.Atoi(uptime); err != nil || up < -1 {
-		return fmt.Errorf("%w: its clock was set back since it has started", ErrMayHaveForgotten)
+		return fmt.Errorf("%w: its clock was set back after it started", ErrMayHaveForgotten)
 	}
 	return nil
 }
