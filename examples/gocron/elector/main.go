@@ -3,6 +3,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"os"
@@ -41,7 +42,11 @@ func main() {
 		log.Fatal(err)
 	}
 	defer elector.Close()
-	go elector.Run(ctx, leader.Idle) //nolint:errcheck // with these options, it returns only after Close
+	go func() {
+		if err := elector.Run(ctx, leader.Idle); !errors.Is(err, leader.ErrClosed) {
+			log.Fatal(err) // Run outlasts outages, so this is a configuration error
+		}
+	}()
 
 	scheduler, err := gocron.NewScheduler(gocron.WithDistributedElector(skewElector{elector, time.Second}))
 	if err != nil {
