@@ -13,6 +13,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/leader"
 	"github.com/quorumlock/quorumlock/redlock/stampede"
+	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
 // longTTL gives the server the longest possible time to reply, and is too long for a lease to expire during a test.
@@ -147,6 +148,21 @@ func TestSeveralNames(t *testing.T) {
 	acquire(t, second, "b")
 }
 
+func TestResumeAndRecover(t *testing.T) {
+	_, first, second := twoClients(t)
+	ticket, err := acquire(t, first, "job").Detach()
+	check(t, err)
+	resumed, err := second.Resume(t.Context(), ticket)
+	check(t, err)
+	_, err = resumed.Detach()
+	check(t, err)
+	recovered, err := first.Recover(t.Context(), "job", redlock.WithHolder("first"))
+	check(t, err)
+	wantHeld(t, second, "job")
+	check(t, recovered.Release(t.Context()))
+	acquire(t, second, "job")
+}
+
 // Keys on miniredis expire only in FastForward, and FastForward does not move the holder's clock.
 func TestExpiryNeedsFastForward(t *testing.T) {
 	server, first, second := twoClients(t)
@@ -217,6 +233,20 @@ func TestWithoutGuardOffTheFirstCallFailsAndNamesIt(t *testing.T) {
 			}
 			defer elector.Close()
 			return elector.Run(ctx, leader.Idle)
+		},
+		"queue maintainer": func(ctx context.Context, l *redlock.Locker) error {
+			data := redis.NewClient(&redis.Options{Addr: server.Addr()})
+			defer data.Close()
+			elector, err := leader.New(l, "role")
+			if err != nil {
+				return err
+			}
+			defer elector.Close()
+			maintainer, err := taskqueue.NewMaintainer(data, "mail", elector)
+			if err != nil {
+				return err
+			}
+			return maintainer.Run(ctx)
 		},
 		"cache": func(ctx context.Context, l *redlock.Locker) error {
 			data := redis.NewClient(&redis.Options{Addr: server.Addr()})
