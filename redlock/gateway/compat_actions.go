@@ -91,7 +91,7 @@ func setAndCountLockTTLs(c *conn, r scriptRequest) (resp.Value, error) {
 
 // releaseOwnLocks is the action that releases those of the locks that the owner holds, and replies with their number.
 func releaseOwnLocks(c *conn, r scriptRequest) (resp.Value, error) {
-	return countLocks(r.names, func(c *conn, name string) (bool, error) {
+	return countLocks(locks.Distinct(r.names), func(c *conn, name string) (bool, error) {
 		return c.release(locks.OwnedLock{Name: name, Label: r.label})
 	})(c)
 }
@@ -101,10 +101,10 @@ func releaseOwnLocks(c *conn, r scriptRequest) (resp.Value, error) {
 func releaseLocks(released, otherOwner, free resp.Value) scriptAction {
 	return func(c *conn, r scriptRequest) (resp.Value, error) {
 		all, err := c.g.locks.HoldsAll(c.g.commandCtx, r.names, r.label)
-		for _, name := range r.names {
-			if all && err == nil {
-				all, err = c.release(locks.OwnedLock{Name: name, Label: r.label})
-			}
+		if all {
+			all, err = locks.All(r.names, func(name string) (bool, error) {
+				return c.release(locks.OwnedLock{Name: name, Label: r.label})
+			})
 		}
 		if all || err != nil || otherOwner == free {
 			return either(all, released, otherOwner), err

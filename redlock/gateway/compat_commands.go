@@ -172,26 +172,18 @@ var compatLockCommands = []command{
 
 func okIf(done bool, err error) (resp.Value, error) { return either(done, ok, null), err }
 
-// countLocks returns an action that replies with the number of names for which test returns true.
+// countLocks returns an action that replies with the number of names for which test returns true. The calls of test
+// are concurrent.
 func countLocks(names []string, test func(c *conn, name string) (bool, error)) action {
 	return func(c *conn) (resp.Value, error) {
-		count := 0
-		for _, name := range names {
-			yes, err := test(c, name)
-			if err != nil {
-				return nil, err
-			}
-			if yes {
-				count++
-			}
-		}
-		return resp.Int(count), nil
+		count, err := locks.Count(names, func(name string) (bool, error) { return test(c, name) })
+		return resp.Int(count), err
 	}
 }
 
 // readDelete is the command.read function of DEL and UNLINK.
 func readDelete(a *arguments) action {
-	return countLocks(a.lockNames(len(a.rest)), func(c *conn, name string) (bool, error) {
+	return countLocks(locks.Distinct(a.lockNames(len(a.rest))), func(c *conn, name string) (bool, error) {
 		return c.g.locks.ReleaseAnyOwner(c.g.commandCtx, name, c.began)
 	})
 }

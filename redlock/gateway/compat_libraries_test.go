@@ -277,3 +277,53 @@ func TestRefusalsNameTheSettingOfTheLibrary(t *testing.T) {
 		}
 	})
 }
+
+// The client counts the expiry of all locks from one reply, and a release has only a short time to find its locks.
+func TestCommandsOnManyLocksWithDistantNodes(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		names := strings.Fields("a b c d e f g h i j k l m n o p q r s t")
+		all := strings.Join(names, " ")
+		for _, node := range f.nodes {
+			node.Delay(10*time.Millisecond, 10*time.Millisecond)
+		}
+		a, b := f.gateway(), f.gateway()
+		conns := map[*testGateway]*rawConn{a: a.forLocks(), b: b.forLocks()}
+		for _, step := range []struct {
+			at            *testGateway
+			command, want string
+			lasts         time.Duration
+		}{
+			{a, "EVAL {node-redlock: acquire} 20 ALL one 2000", ":20", 2 * time.Second},
+			{b, "EVAL {node-redlock: extend} 20 ALL one 9000", ":20", 9 * time.Second},
+			{a, "EVAL {node-redlock: extend} 20 ALL one 3000", ":20", 3 * time.Second},
+			{b, "EVAL {node-redlock: release} 21 ALL a one", ":20", 0},
+			{a, "EVAL {redislock: obtain} 21 ALL a two 3 9000", "+OK", 9 * time.Second},
+			{b, "EVAL {redislock: release} 21 ALL a two", "+OK", 0},
+			{a, "EVAL {node-redlock: acquire} 20 ALL three 9000", ":20", 9 * time.Second},
+			{b, "EXISTS ALL a", ":21", 0},
+			{b, "DEL ALL a", ":20", 0},
+		} {
+			if got := conns[step.at].ask(step.at, strings.Replace(step.command, "ALL", all, 1)); got != step.want {
+				t.Errorf("%s: %q, want %q", step.command, got, step.want)
+			}
+			if step.lasts > 0 {
+				time.Sleep(step.lasts - time.Second)
+				wantKeysInASecond(t, f, step.command)
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+	})
+}
+
+// wantKeysInASecond checks that the nodes keep all their keys for another second.
+func wantKeysInASecond(t *testing.T, f *fleet, after string) {
+	t.Helper()
+	for _, node := range f.nodes {
+		for _, key := range node.Keys() {
+			if key.Remaining < time.Second {
+				t.Errorf("%s: %s expires %v too early", after, key.Key, time.Second-key.Remaining)
+				return
+			}
+		}
+	}
+}

@@ -25,7 +25,7 @@ type tiedLease struct {
 
 // ties holds the leases that one connection has acquired with RENEW; see tiedLease.
 type ties struct {
-	// mu guards byName. Only the connection's goroutine modifies byName; SetUsers reads it.
+	// mu guards byName. Only the connection's commands modify byName; SetUsers reads it.
 	mu     sync.Mutex
 	byName map[tieKey]*tiedLease
 }

@@ -1,6 +1,7 @@
 package locks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -97,16 +98,14 @@ func (m *Manager) takeOnce(ctx context.Context, t TakeRequest) (leases []*redloc
 		if err != nil {
 			return nil, err
 		}
-		for _, name := range slices.Compact(slices.Sorted(slices.Values(t.Names))) {
+		for _, name := range Distinct(t.Names) {
 			leases = append(leases, all.Of(name))
 		}
 	}
-	for _, lease := range leases {
-		if err := ensureValidity(ctx, lease, t.TTL); err != nil {
-			m.discard(leases)
-			// errSlowNodes is not retried: the discarded leases may remain on the nodes for a short time.
-			return nil, errSlowNodes
-		}
+	if err := ensureValidity(ctx, t.TTL, leases...); err != nil {
+		m.discard(leases)
+		// errSlowNodes is not retried: the discarded leases may remain on the nodes for a short time.
+		return nil, errSlowNodes
 	}
 	for _, lease := range leases {
 		m.remember(lease, label)
@@ -122,17 +121,18 @@ func compatOptions(label string, ttl time.Duration, more ...redlock.AcquireOptio
 		redlock.WithoutRenewal(), redlock.WithoutClockProbes())
 }
 
-// ensureValidity extends lease, repeatedly if necessary, so that it stays valid for ttl after the client gets the reply,
-// however long the acquisition took.
-func ensureValidity(ctx context.Context, lease *redlock.Lease, ttl time.Duration) error {
+// ensureValidity extends leases, repeatedly if necessary, so that all stay valid for ttl after the client gets the reply,
+// however long the acquisition took. leases must not be empty.
+func ensureValidity(ctx context.Context, ttl time.Duration, leases ...*redlock.Lease) error {
 	const replyTime = replyMargin / 4
 	for requested := nodeTTL(ttl); ; {
+		lease := slices.MinFunc(leases, func(a, b *redlock.Lease) int { return cmp.Compare(a.Remaining(), b.Remaining()) })
 		missing := ttl + replyTime - lease.Remaining()
 		if missing <= 0 {
 			return nil
 		}
 		requested += 2 * missing
-		if err := lease.ExtendFor(ctx, requested); err != nil {
+		if _, err := Count(leases, func(l *redlock.Lease) (bool, error) { return true, l.ExtendFor(ctx, requested) }); err != nil {
 			return err
 		}
 	}

@@ -38,13 +38,33 @@ func (m *Manager) SetTTL(ctx context.Context, k TTLChange) (has bool, err error)
 	if has, err := m.HoldsAll(ctx, k.Names, k.Label); !has {
 		return false, err
 	}
-	for _, name := range k.Names {
-		if has, err := m.setOneTTL(ctx, name, k); !has {
-			return false, err
+	has, err = All(k.Names, func(name string) (bool, error) { return m.setOneTTL(ctx, name, k) })
+	if !has || len(k.Names) == 1 {
+		return has, err
+	}
+	return m.catchUp(ctx, k)
+}
+
+// catchUp extends the cached leases of k again if they have used up too much of their TTL while SetTTL waited for the
+// slowest one. It reports whether the owner still holds the locks.
+func (m *Manager) catchUp(ctx context.Context, k TTLChange) (has bool, err error) {
+	var leases []*redlock.Lease
+	for _, name := range Distinct(k.Names) {
+		if entry := m.find(name, k.Label); entry != nil {
+			leases = append(leases, entry.lease)
 		}
 	}
-	return true, nil
+	if len(leases) > 0 {
+		err = ensureValidity(ctx, k.TTL, leases...)
+	}
+	if isLostOrReleased(err) {
+		return false, nil
+	}
+	return err == nil, err
 }
+
+// needsLease reports whether the lease must be in the cache after k is applied, which [Manager.catchUp] requires.
+func (k TTLChange) needsLease() bool { return len(k.Names) > 1 }
 
 // HoldsAll reports whether the owner with the given label holds all named locks. For a single name it returns true without
 // checking, because the release or extension that follows checks the ownership anyway.
@@ -52,12 +72,10 @@ func (m *Manager) HoldsAll(ctx context.Context, names []string, label string) (b
 	if len(names) == 1 {
 		return true, nil
 	}
-	for _, name := range names {
-		if _, held, err := m.StatusFor(ctx, name, label); !held {
-			return false, err
-		}
-	}
-	return true, nil
+	return All(names, func(name string) (bool, error) {
+		_, held, err := m.StatusFor(ctx, name, label)
+		return held, err
+	})
 }
 
 // setOneTTL applies k to one lock, and retries while the votes are split or too few nodes reply.
@@ -89,11 +107,8 @@ const addLess = "pass replace_ttl=True to extend, which otherwise adds to the re
 // trySetTTL makes one attempt to apply k to one lock. The caller holds a keyed mutex for the lock.
 func (m *Manager) trySetTTL(ctx context.Context, name string, k TTLChange) (bool, error) {
 	ticket, left, err := m.locker.FindTicket(ctx, name, k.Label)
-	// An extension that failed halfway leaves different values on the nodes. Recover repairs that for the next attempt.
 	if errors.Is(err, redlock.ErrNoQuorum) {
-		if lease, err := m.locker.Recover(ctx, name, compatOptions(k.Label, min(releaseTTL, m.locker.MaxTTL()))...); err == nil {
-			m.remember(lease, k.Label)
-		}
+		m.repair(ctx, name, k.Label)
 	}
 	if err != nil {
 		return false, err
@@ -107,7 +122,7 @@ func (m *Manager) trySetTTL(ctx context.Context, name string, k TTLChange) (bool
 	}
 	if m.keepsValue(k) {
 		return m.renew(ctx, OwnedLock{Name: name, Label: k.Label}, nodeTTL(ttl), func(lease *redlock.Lease) error {
-			return ensureValidity(ctx, lease, ttl)
+			return ensureValidity(ctx, ttl, lease)
 		})
 	}
 	if nodeTTL(ttl) < left && !m.locker.Replicated() {
@@ -116,19 +131,27 @@ func (m *Manager) trySetTTL(ctx context.Context, name string, k TTLChange) (bool
 		}
 		sentAt := time.Now()
 		has, err := m.shorten(ctx, OwnedLock{Name: name, Label: k.Label}, ticket, ttl)
-		if !has || err != nil || time.Since(sentAt) < replyMargin/2 {
+		if !has || err != nil || time.Since(sentAt) < replyMargin/2 && !k.needsLease() {
 			return has, err
 		}
-		// Shortening was slow. The client counts the new TTL from the reply, but the nodes started counting much earlier, so
-		// the lock would expire too soon. Extend the lock again.
+		// If shortening was slow, the lock would expire too soon: the client counts the new TTL from the reply, but the nodes
+		// started counting much earlier. Extend the lock again, which also caches a lease.
 	}
 	lease, err := m.locker.Recover(ctx, name, compatOptions(k.Label, nodeTTL(ttl))...)
 	if err != nil {
 		return false, err
 	}
 	m.remember(lease, k.Label)
-	err = ensureValidity(ctx, lease, ttl)
+	err = ensureValidity(ctx, ttl, lease)
 	return err == nil, err
+}
+
+// repair replaces the different values that an extension has left on the nodes if it failed halfway, so that the next attempt
+// finds one lease.
+func (m *Manager) repair(ctx context.Context, name, label string) {
+	if lease, err := m.locker.Recover(ctx, name, compatOptions(label, min(releaseTTL, m.locker.MaxTTL()))...); err == nil {
+		m.remember(lease, label)
+	}
 }
 
 // shorten reduces the lock's remaining time to ttl. An extension never shortens a lease, so shorten releases the lease with
