@@ -327,3 +327,15 @@ func wantKeysInASecond(t *testing.T, f *fleet, after string) {
 		}
 	}
 }
+
+// The gateway cannot tell whether the client has compared the value, and a short expiry is as good as a release.
+func TestWatchDoesNotLetAUserEndTheLockOfAnother(t *testing.T) {
+	s := newFleet(t).gateway(gateway.WithUsers(usersFile(t, "holder HASH LOCK.*\nextender HASH LOCK.STATUS LOCK.EXTEND\n")))
+	holder, extender := s.login("holder"), s.login("extender")
+	eventually(t, "the lock is acquired", func() bool { return holder.ask(s, "LOCK.ACQUIRE job one 500000") == ":1" })
+	extender.want("SELECT 1", "+OK")
+	eventually(t, "the nodes reply in time", func() bool { return extender.ask(s, "WATCH job") == "+OK" })
+	extender.want("MULTI", "+OK")
+	extender.want("PEXPIRE job 1", "+QUEUED")
+	extender.want("EXEC", "-NOPERM User extender has no permissions to run the 'lock.release' command")
+}

@@ -69,6 +69,10 @@ func readWatchedExpiry(unit time.Duration) func(a *arguments) action {
 	return func(a *arguments) action {
 		k := locks.TTLChange{Names: []string{a.lockName()}, TTL: a.expiry(unit, shortenExpiry), Renewal: true}
 		return func(c *conn) (resp.Value, error) {
+			// The command names no owner and can shorten the lock, so it is as powerful as DEL.
+			if refusal, mayRelease := c.mayRun("lock.release"); !mayRelease {
+				return nil, refusal
+			}
 			k.Label, k.Began = c.watch.seen.Holder, c.began
 			held, err := c.g.locks.SetTTL(c.g.commandCtx, k)
 			return either(held, resp.Array{one}, resp.NullArray{}), err
