@@ -339,3 +339,22 @@ func TestWatchDoesNotLetAUserEndTheLockOfAnother(t *testing.T) {
 	extender.want("PEXPIRE job 1", "+QUEUED")
 	extender.want("EXEC", "-NOPERM User extender has no permissions to run the 'lock.release' command")
 }
+
+// StackExchange.Redis reads the value before each extension and before the release.
+func TestAGatewayKeepsALongValueWhileTheLockIsHeld(t *testing.T) {
+	dialog(strings.ReplaceAll(`
+		SET job LONG NX PX 9000 -> +OK
+		WATCH job -> +OK
+		MULTI -> +OK
+		EXPIRE job 20 -> +QUEUED
+		EXEC -> [:1]
+		GET job -> LONG
+		WATCH job -> +OK
+		MULTI -> +OK
+		EXPIRE job 5 -> +QUEUED
+		EXEC -> [:1]
+		TTL job -> :5
+		GET job -> LONG
+		LOCK.ACQUIRE job LONG 30000 -> :1
+		GET job -> LONG`, "LONG", strings.Repeat("x", 200))).check(t)
+}

@@ -77,7 +77,7 @@ func (m *Manager) RememberValue(names []string, value string) {
 // not, ValueOf returns the digest of the value, or the label of a holder that did not use a gateway.
 func (m *Manager) ValueOf(s redlock.Status) (value string, known bool) {
 	value, viaGateway := OwnerOf(s.Holder)
-	if !strings.HasPrefix(s.Holder, labelPrefix+digestPrefix) {
+	if !hasDigest(s.Holder) {
 		return value, viaGateway
 	}
 	m.mu.Lock()

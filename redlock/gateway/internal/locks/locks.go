@@ -142,6 +142,9 @@ func (m *Manager) rememberResumed(lease *redlock.Lease, label string) {
 // set adds a lease to the cache until the lease's context is canceled. The caller holds mu.
 func (m *Manager) set(lease *redlock.Lease, label string) {
 	entry := &cachedLease{lease: lease, label: label}
+	if old := m.leases[lease.Name()]; old != nil && old.label == label {
+		entry.value = old.value
+	}
 	m.leases[lease.Name()] = entry
 	entry.stopWatch = context.AfterFunc(lease.Context(), func() { m.remove(entry) })
 }
