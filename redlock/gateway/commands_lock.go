@@ -45,11 +45,16 @@ var lockCommands = []command{
 		usage:   "name owner ttl_ms [PERMITS n] [SHARED]",
 		summary: "Extends an owner's lock.",
 		read: func(a *arguments) action {
+			owner := string(a.rest[1])
 			o, ttl := a.ownedLock(), a.lockTTL("ttl_ms")
 			if a.lockMode(&o); o.Shared {
 				return func(c *conn) (resp.Value, error) { return oneIf(c.g.locks.ExtendShared(c.g.commandCtx, o, ttl)) }
 			}
-			return func(c *conn) (resp.Value, error) { return oneIf(c.g.locks.Extend(c.g.commandCtx, o, ttl)) }
+			return func(c *conn) (resp.Value, error) {
+				return oneIf(locks.OrAsValue(o, owner, func(o locks.OwnedLock) (bool, error) {
+					return c.g.locks.Extend(c.g.commandCtx, o, ttl)
+				}))
+			}
 		},
 	},
 	{
@@ -57,9 +62,10 @@ var lockCommands = []command{
 		usage:   "name owner [PERMITS n] [SHARED]",
 		summary: "Releases an owner's lock.",
 		read: func(a *arguments) action {
+			owner := string(a.rest[1])
 			o := a.ownedLock()
 			a.lockMode(&o)
-			return func(c *conn) (resp.Value, error) { return oneIf(c.release(o)) }
+			return func(c *conn) (resp.Value, error) { return oneIf(locks.OrAsValue(o, owner, c.release)) }
 		},
 	},
 	{
@@ -86,10 +92,11 @@ var lockCommands = []command{
 			o := a.ownedLock()
 			a.option("PERMITS", func() { o.Permits = a.permits() })
 			return func(c *conn) (resp.Value, error) {
-				token, err := c.g.locks.Token(c.g.commandCtx, o)
-				if token == 0 && err == nil {
-					token, err = c.g.locks.TokenOfValue(c.g.commandCtx, o, owner)
-				}
+				var token uint64
+				_, err := locks.OrAsValue(o, owner, func(o locks.OwnedLock) (held bool, err error) {
+					token, err = c.g.locks.Token(c.g.commandCtx, o)
+					return token > 0, err
+				})
 				return tokenReply(token), err
 			}
 		},

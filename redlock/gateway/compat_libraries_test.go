@@ -358,3 +358,13 @@ func TestAGatewayKeepsALongValueWhileTheLockIsHeld(t *testing.T) {
 		LOCK.ACQUIRE job LONG 30000 -> :1
 		GET job -> LONG`, "LONG", strings.Repeat("x", 200))).check(t)
 }
+
+func TestLockCommandsAcceptTheBinaryValueOfALibrary(t *testing.T) {
+	dialog(strings.NewReplacer("MINE", "\x00\xff1", "OTHER", "\x00\xff2").Replace(`
+		SET job MINE NX PX 9000 -> +OK
+		other: LOCK.EXTEND job OTHER 20000 -> :0
+		other: LOCK.EXTEND job MINE 20000 -> :1
+		other: LOCK.RELEASE job OTHER -> :0
+		LOCK.RELEASE job MINE -> :1
+		EXISTS job -> :0`)).check(t)
+}

@@ -46,15 +46,15 @@ func (m *Manager) FindLabel(ctx context.Context, name, value string) (string, er
 	return label, err
 }
 
-// TokenOfValue is [Manager.Token] for a lock that a lock library acquired with a short binary value. It returns 0 for any
-// other value, for which o has the right label already.
-func (m *Manager) TokenOfValue(ctx context.Context, o OwnedLock, value string) (uint64, error) {
-	label := labelOfValue(value)
-	if label == o.Label {
-		return 0, nil
+// OrAsValue calls f with o, whose label is that of the owner name. If f reports that the owner does not hold the lock, and name
+// is a short binary value, a lock library may hold the lock under another label: OrAsValue then calls f with that label.
+func OrAsValue(o OwnedLock, name string, f func(OwnedLock) (held bool, err error)) (held bool, err error) {
+	held, err = f(o)
+	if label := labelOfValue(name); !held && err == nil && label != o.Label && !o.Shared {
+		o.Label = label
+		return f(o)
 	}
-	o.Label = label
-	return m.Token(ctx, o)
+	return held, err
 }
 
 // RememberValue stores value with the cached leases of the named locks, if their label is the digest of value. The nodes have
