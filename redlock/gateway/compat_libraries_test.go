@@ -368,3 +368,27 @@ func TestLockCommandsAcceptTheBinaryValueOfALibrary(t *testing.T) {
 		LOCK.RELEASE job MINE -> :1
 		EXISTS job -> :0`)).check(t)
 }
+
+// A gateway that has just started does not know the latency of the nodes, so Status waits for the frozen one.
+func TestANewGatewayReleasesWhileANodeIsFrozen(t *testing.T) {
+	const value = "\x00\xff"
+	for _, commands := range [][]string{
+		{"EVAL {Laravel: release} 1 job " + value},
+		{"WATCH job", "MULTI", "UNLINK job", "EXEC"},
+	} {
+		inVirtualTime(t, func(t *testing.T, f *fleet) {
+			a := f.gateway()
+			a.forLocks().ask(a, "SET job "+value+" NX PX 20000")
+			f.nodes[0].Pause()
+			defer f.nodes[0].Resume()
+			b, reply := f.gateway(), ""
+			l := b.forLocks()
+			for _, command := range commands {
+				reply = l.ask(b, command)
+			}
+			if reply != ":1" && reply != "[:1]" {
+				t.Errorf("%q: %q, want a release", commands, reply)
+			}
+		})
+	}
+}

@@ -39,11 +39,12 @@ func (m *Manager) FindLabel(ctx context.Context, name, value string) (string, er
 	if label == ownerLabel || m.find(name, label) != nil {
 		return label, nil
 	}
-	s, err := m.Status(ctx, name)
-	if s.Holder == ownerLabel {
-		return ownerLabel, err
+	// Status may wait for a frozen node for longer than a release may take. FindTicket needs only a majority.
+	_, _, err := m.locker.FindTicket(ctx, name, ownerLabel)
+	if notOwner(err) {
+		return label, nil
 	}
-	return label, err
+	return ownerLabel, err
 }
 
 // OrAsValue calls f with o, whose label is that of the owner name. If f reports that the owner does not hold the lock, and name
