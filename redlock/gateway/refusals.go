@@ -60,7 +60,8 @@ const (
 	// refusalLogPeriod is how long the gateway remembers which refusals it has logged. A lasting fault thus appears again in a
 	// log that was rotated.
 	refusalLogPeriod = time.Hour
-	// maxRefusedClients and maxCausesPerClient bound the memory of a refusalLog, and its lines per period.
+	// maxRefusedClients and maxCausesPerClient bound the memory of a refusalLog, and its lines per period. The first cause
+	// of each kind is logged even beyond maxCausesPerClient.
 	maxRefusedClients, maxCausesPerClient = 1000, 16
 	// refusalLogTimeout is how long an error reply waits for its log line to be written, so that a person who sees the error
 	// finds the reason in the log.
@@ -78,21 +79,29 @@ type refusalLog struct {
 	// since is the start of the current period.
 	since time.Time
 	// logged holds the causes that have been logged for each client in the current period.
-	logged map[clientID][]string
+	logged map[clientID][]refusalCause
+}
+
+// A refusalCause is what refusals have in common if only the first of them is logged.
+type refusalCause struct {
+	kind string
+	// detail is the command and the constant parts of its reply. It is empty for a transient kind.
+	detail string
 }
 
 // first reports whether cause should be logged for the client, and if so remembers it.
-func (l *refusalLog) first(client clientID, cause string) bool {
+func (l *refusalLog) first(client clientID, cause refusalCause) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.logged == nil || time.Since(l.since) >= refusalLogPeriod {
-		l.since, l.logged = time.Now(), make(map[clientID][]string)
+		l.since, l.logged = time.Now(), make(map[clientID][]refusalCause)
 	}
 	if l.logged[client] == nil && len(l.logged) >= maxRefusedClients {
 		client = clientID{} // further clients share one entry, so that a new cause is still logged
 	}
 	causes := l.logged[client]
-	if len(causes) >= maxCausesPerClient || slices.Contains(causes, cause) {
+	knownKind := slices.ContainsFunc(causes, func(c refusalCause) bool { return c.kind == cause.kind })
+	if knownKind && len(causes) >= maxCausesPerClient || slices.Contains(causes, cause) {
 		return false
 	}
 	l.logged[client] = append(causes, cause)
@@ -124,9 +133,9 @@ func (g *Gateway) noteRefusal(addr net.Addr, user, command string, reply resp.Er
 	if host, _, err := net.SplitHostPort(client.host); err == nil {
 		client.host = host
 	}
-	cause := kind.name
+	cause := refusalCause{kind: kind.name}
 	if !kind.transient {
-		cause = command + " " + variableParts.ReplaceAllString(string(reply), "")
+		cause.detail = command + " " + variableParts.ReplaceAllString(string(reply), "")
 	}
 	if !g.refusals.first(client, cause) {
 		return false

@@ -127,3 +127,18 @@ func TestUsersAtOneAddressAreDifferentClients(t *testing.T) {
 		}
 	})
 }
+
+// An application that uses the gateway as a cache by mistake sends many unknown commands.
+func TestManyCausesOfOneKindDoNotHideAnotherKind(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		s, refusals := f.loggedGateway()
+		l := s.forLocks()
+		for letter := 'A'; letter <= 'Z'; letter++ {
+			l.ask(s, fmt.Sprintf("NO%c", letter))
+		}
+		l.ask(s, "SET job one NX EX 3600")
+		if lines := refusals(); !strings.Contains(lines[len(lines)-1], "kind=expiry") {
+			t.Errorf("the log ends with %q, want the refused expiry", lines[len(lines)-1])
+		}
+	})
+}
