@@ -196,7 +196,10 @@ func sendSpring(t *testing.T, s *sender, checkout string) lockClient {
 	orElse := func(fallback func() string, command ...any) func() string {
 		return func() string {
 			if strings.Contains(source, "ifEquals") {
-				if reply := s.call(command...); !regexp.MustCompile("ERR (syntax error|unknown command)").MatchString(reply) {
+				switch reply := s.call(command...); {
+				case reply == "0": // the library's result is false, for which its script replies nil
+					return "nil"
+				case !regexp.MustCompile("ERR (syntax error|unknown command)").MatchString(reply):
 					return reply
 				}
 			}

@@ -7,7 +7,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/gateway/internal/resp"
 )
 
-// A scriptRequest holds the parsed keys and arguments of a call to a lock library's script.
+// A scriptRequest holds the parsed keys and arguments of a call to a lock library's script, or of a command that compares the
+// lock's value as such a script does.
 type scriptRequest struct {
 	// names are the names of the locks.
 	names []string
@@ -25,6 +26,15 @@ type scriptRequest struct {
 // A scriptAction is the Go equivalent of a lock library's script. The functions below build scriptActions, and take as
 // parameters the replies that the original script gives for each outcome.
 type scriptAction func(c *conn, r scriptRequest) (resp.Value, error)
+
+// perform looks up the owner's label, and runs the action do.
+func (r scriptRequest) perform(c *conn, do scriptAction) (resp.Value, error) {
+	var err error
+	if r.label, err = c.g.locks.FindLabel(c.g.commandCtx, r.names[0], r.value); err != nil {
+		return nil, err
+	}
+	return do(c, r)
+}
 
 // takeLocks returns an action that acquires the locks. The action also succeeds if the owner already holds all of them.
 func takeLocks(taken, failed resp.Value) scriptAction {

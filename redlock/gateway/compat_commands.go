@@ -30,36 +30,9 @@ var compatCommands = func() map[string]*command {
 var compatLockCommands = []command{
 	{
 		name: "set", arity: -3, key: 1, flags: "write denyoom", requires: "lock.acquire", skipIfAbandoned: true,
-		usage:   "name value NX | XX PX ms | EX s",
-		summary: "Acquires a lock with the value as its owner (NX), or changes the expiry of a held lock (XX).",
-		read: func(a *arguments) action {
-			t := locks.TakeRequest{Names: []string{a.libraryLockName()}, Value: a.ownerValue()}
-			exists, remedy := "", setExpiryRemedy(t.Names[0], t.Value)
-			for word := range a.keywords() {
-				switch {
-				case word == "PX" && t.TTL == 0:
-					t.TTL = a.expiry(time.Millisecond, remedy)
-				case word == "EX" && t.TTL == 0:
-					t.TTL = a.expiry(time.Second, remedy)
-				case (word == "NX" || word == "XX") && exists == "":
-					exists = word
-				default:
-					a.refusef("ERR syntax error: database 1 has only locks, and its SET accepts one of NX and XX and one of PX and EX, but not %s", quoteArg([]byte(word)))
-				}
-			}
-			switch {
-			case exists == "":
-				a.refuse("ERR SET without NX would overwrite a held lock: database 1 has only locks, so add NX, or keep other data in a Redis server")
-			case t.TTL == 0:
-				a.refusef("ERR a lock without an expiry would never be released if its holder crashed: add one, such as %s", locks.ExampleExpiry(a.maxTTL))
-			case exists == "XX":
-				return func(c *conn) (resp.Value, error) {
-					defer c.g.locks.RememberValue(t.Names, t.Value)
-					return okIf(c.g.locks.SetTTLAnyOwner(c.g.commandCtx, t.Names[0], t.TTL, c.began))
-				}
-			}
-			return func(c *conn) (resp.Value, error) { return okIf(c.take(t)) }
-		},
+		usage:   "name value NX | XX | IFEQ value PX ms | EX s",
+		summary: "Acquires a lock with the value as its owner (NX), or changes the expiry of a held lock (XX, IFEQ).",
+		read:    readSet,
 	},
 	{
 		name: "get", arity: 2, key: 1, flags: "readonly", requires: "lock.status",
@@ -95,6 +68,19 @@ var compatLockCommands = []command{
 		usage:   "name [name ...]",
 		summary: "Releases locks like DEL.",
 		read:    readDelete,
+	},
+	{
+		name: "delex", arity: 4, key: 1, flags: "write", requires: "lock.release", skipIfAbandoned: true,
+		usage:   "name IFEQ value",
+		summary: "Releases a lock if it was acquired with the value.",
+		read: func(a *arguments) action {
+			names := a.lockNames(1)
+			if !bytes.EqualFold(a.next(), []byte("IFEQ")) {
+				a.refuse("ERR syntax error: the only condition that DELEX accepts is IFEQ")
+			}
+			r := scriptRequest{names: names, value: a.ownerValue()}
+			return func(c *conn) (resp.Value, error) { return r.perform(c, releaseOwnLocks) }
+		},
 	},
 	{
 		name: "pttl", arity: 2, key: 1, flags: "readonly", requires: "lock.status",
@@ -168,6 +154,54 @@ var compatLockCommands = []command{
 			}
 		},
 	},
+}
+
+// readSet is the command.read function of SET.
+func readSet(a *arguments) action {
+	t := locks.TakeRequest{Names: []string{a.libraryLockName()}, Value: a.ownerValue()}
+	condition := a.setOptions(&t)
+	switch {
+	case condition == "":
+		a.refuse("ERR SET without NX would overwrite a held lock: database 1 has only locks, so add NX, or keep other data in a Redis server")
+	case t.TTL == 0:
+		a.refusef("ERR a lock without an expiry would never be released if its holder crashed: add one, such as %s", locks.ExampleExpiry(a.maxTTL))
+	case condition == "XX":
+		return func(c *conn) (resp.Value, error) {
+			defer c.g.locks.RememberValue(t.Names, t.Value)
+			return okIf(c.g.locks.SetTTLAnyOwner(c.g.commandCtx, t.Names[0], t.TTL, c.began))
+		}
+	case condition == "IFEQ":
+		return func(c *conn) (resp.Value, error) {
+			if refusal, mayExtend := c.mayRun("lock.extend"); !mayExtend {
+				return nil, refusal
+			}
+			return scriptRequest{names: t.Names, value: t.Value, ttl: t.TTL}.perform(c, setLockTTLs(ok, null))
+		}
+	}
+	return func(c *conn) (resp.Value, error) { return okIf(c.take(t)) }
+}
+
+// setOptions reads the keywords of SET. It stores the expiry in t, and returns the condition: NX, XX, IFEQ or "".
+func (a *arguments) setOptions(t *locks.TakeRequest) (condition string) {
+	remedy := setExpiryRemedy(t.Names[0], t.Value)
+	for word := range a.keywords() {
+		switch {
+		case word == "PX" && t.TTL == 0:
+			t.TTL = a.expiry(time.Millisecond, remedy)
+		case word == "EX" && t.TTL == 0:
+			t.TTL = a.expiry(time.Second, remedy)
+		case (word == "NX" || word == "XX") && condition == "":
+			condition = word
+		case word == "IFEQ" && condition == "":
+			condition = word
+			if string(a.next()) != t.Value {
+				a.refuse("ERR syntax error: SET with IFEQ can only extend a lock, so both values must be equal")
+			}
+		default:
+			a.refusef("ERR syntax error: database 1 has only locks, and its SET accepts one of NX, XX and IFEQ and one of PX and EX, but not %s", quoteArg([]byte(word)))
+		}
+	}
+	return condition
 }
 
 func okIf(done bool, err error) (resp.Value, error) { return either(done, ok, null), err }

@@ -392,3 +392,20 @@ func TestANewGatewayReleasesWhileANodeIsFrozen(t *testing.T) {
 		})
 	}
 }
+
+// Spring Integration 7.1 extends and releases with these commands of Redis 8.4.
+func TestCommandsThatCompareTheValue(t *testing.T) {
+	dialog(`
+		SET job one IFEQ one PX 9000 -> nil
+		DELEX job IFEQ one -> :0
+		SET job one NX PX 9000 -> +OK
+		other: SET job two IFEQ two PX 20000 -> nil
+		other: DELEX job IFEQ two -> :0
+		SET job two IFEQ one PX 20000 -> -ERR syntax error: SET with IFEQ can only extend a lock, so both values must be equal
+		DELEX job IFNE two -> -ERR syntax error: the only condition that DELEX accepts is IFEQ
+		TTL job -> :9
+		other: SET job one ifeq one EX 20 -> +OK
+		TTL job -> :20
+		DELEX job ifeq one -> :1
+		EXISTS job -> :0`).check(t)
+}

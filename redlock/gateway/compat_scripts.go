@@ -42,11 +42,7 @@ func (s *compatScript) run(c *conn, names []string, args [][]byte) (resp.Value, 
 	if refusal != "" {
 		return nil, refusal
 	}
-	var err error
-	if r.label, err = c.g.locks.FindLabel(c.g.commandCtx, names[0], r.value); err != nil {
-		return nil, err
-	}
-	return s.do(c, r)
+	return r.perform(c, s.do)
 }
 
 // parse reads the script's arguments. If they are invalid, refusal is the error reply.
