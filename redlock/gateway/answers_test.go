@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
-	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // The lock is on two of three servers, and one of the two loses its data. The holder is still working.
@@ -21,16 +20,7 @@ func TestProveAHeldLockIsNotFreeAfterAServerLosesIt(t *testing.T) {
 		server := &fleet{TB: t, data: quorumtest.RedisServer(t).Addr(), protocol: 2}
 		servers, urls = append(servers, server), append(urls, "redis://"+server.data)
 	}
-	start := func() *groupClient {
-		l, err := redlock.Open(t.Context(), urls, redlock.WithMaxTTL(10*time.Minute))
-		must(t, err)
-		t.Cleanup(func() { _ = l.Close() })
-		s := f.serve(l)
-		c := &groupClient{s.forLocks(), s}
-		c.endQuarantine(t)
-		return c
-	}
-	a, b := start(), start()
+	a, b := f.groupClient(t, urls...), f.groupClient(t, urls...)
 	must(t, servers[2].dataClient().Set(t.Context(), "job", "in the way", 0).Err())
 	a.expect(t, "SET job one NX PX 500000", "+OK")
 	b.expect(t, "GET job", "one")

@@ -34,16 +34,19 @@ func newGroupFleet(t *testing.T, replicas int) *groupFleet {
 	endpoint, err := group.NewEndpoint(group.Members[0])
 	must(t, err)
 	f, url := newFleet(t), "redis://"+endpoint.Addr()+"?replicas="+strconv.Itoa(replicas)
-	start := func() *groupClient {
-		l, err := redlock.Open(t.Context(), []string{url}, redlock.WithMaxTTL(10*time.Minute))
-		must(t, err)
-		t.Cleanup(func() { _ = l.Close() })
-		s := f.serve(l)
-		c := &groupClient{s.forLocks(), s}
-		c.endQuarantine(t)
-		return c
-	}
-	return &groupFleet{Group: group, endpoint: endpoint, a: start(), b: start()}
+	return &groupFleet{Group: group, endpoint: endpoint, a: f.groupClient(t, url), b: f.groupClient(t, url)}
+}
+
+// groupClient starts a gateway on real lock nodes, ends their quarantine, and connects to the gateway.
+func (f *fleet) groupClient(t *testing.T, urls ...string) *groupClient {
+	t.Helper()
+	l, err := redlock.Open(t.Context(), urls, redlock.WithMaxTTL(10*time.Minute))
+	must(t, err)
+	t.Cleanup(func() { _ = l.Close() })
+	s := f.serve(l)
+	c := &groupClient{s.forLocks(), s}
+	c.endQuarantine(t)
+	return c
 }
 
 func (c *groupClient) endQuarantine(t *testing.T) {
@@ -195,4 +198,56 @@ func TestProveLibraryLocksOnAGroupAreNeverShortened(t *testing.T) {
 		t.Errorf("the lock was shortened to %v", left)
 	}
 	f.b.expect(t, "EVAL {redsync: extend or lock} 1 free one 50000", ":1")
+}
+
+func TestProveLibrariesOnAGroupAndInACluster(t *testing.T) {
+	t.Parallel()
+	for name, start := range map[string]func(t *testing.T) (a, b *groupClient){
+		"group": func(t *testing.T) (a, b *groupClient) {
+			f := newGroupFleet(t, 1)
+			return f.a, f.b
+		},
+		"cluster": func(t *testing.T) (a, b *groupClient) {
+			quorumtest.NeedsRedis(t, 7, 0, "the test's cluster")
+			cluster, err := topology.StartCluster(t.Context(), topology.Config{Shards: 1, Replicas: 1})
+			must(t, err)
+			t.Cleanup(func() { must(t, cluster.Close()) })
+			f, url := newFleet(t), "redis+cluster://"+cluster.Addrs()[0]+"?replicas=1&tag=locks"
+			return f.groupClient(t, url), f.groupClient(t, url)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			a, b := start(t)
+			for _, value := range []string{"one", "\x00\xff", strings.Repeat("x", 200)} {
+				b.expect(t, "GET job", "nil")
+				a.expect(t, "EVAL {Spring: acquire} 1 job "+value+" 100000", ":1")
+				first := a.expect(t, "LOCK.TOKEN job "+value, ":")
+				b.expect(t, "EVAL {node-redlock: acquire} 2 free job two 100000", ":0")
+				b.expect(t, "EVAL {RedLock.net: extend} 1 job two 100000", ":-1")
+				b.expect(t, "EVAL {node-redlock: release} 2 free job two", ":0")
+				b.expect(t, "EVAL {node-redlock: extend} 1 job "+value+" 200000", ":1")
+				a.inTransaction(t, "EXPIRE job 300")
+				a.expect(t, "GET job", value)
+				second := b.expect(t, "LOCK.TOKEN job "+value, ":")
+				if third := a.expect(t, "LOCK.TOKEN job "+value, ":"); second < first || third < second {
+					t.Errorf("the tokens are %s, %s and %s", first, second, third)
+				}
+				b.inTransaction(t, "UNLINK job")
+			}
+		})
+	}
+}
+
+// inTransaction watches the lock "job" and sends a command for it, until the transaction succeeds. An attempt that has timed
+// out may have taken effect, so a lock that is already free counts too.
+func (c *groupClient) inTransaction(t *testing.T, command string) {
+	t.Helper()
+	eventually(t, command, func() bool {
+		c.expect(t, "WATCH job", "+OK")
+		c.want("MULTI", "+OK")
+		c.want(command, "+QUEUED")
+		reply := c.ask(c.gateway, "EXEC")
+		return reply == "[:1]" || reply == "[:0]"
+	})
 }
