@@ -293,7 +293,7 @@ func TestDatabase1HasOnlyLocks(t *testing.T) {
 	const (
 		only     = ": database 1 has only locks. Use database 0"
 		noExpiry = "-ERR a lock without an expiry would never be released if its holder crashed: add one, such as PX 30000, or timeout=30 in redis-py"
-		options  = "-ERR syntax error: database 1 has only locks, and its SET accepts one of NX and XX and one of PX and EX, but not "
+		options  = "-ERR syntax error: database 1 has only locks, and its SET accepts one of NX, XX and IFEQ and one of PX and EX, but not "
 	)
 	tests := map[string]string{
 		"SET job one NX":                                       noExpiry,
@@ -302,7 +302,7 @@ func TestDatabase1HasOnlyLocks(t *testing.T) {
 		"SET job one NX PX 1000 GET":                           options + "'GET'",
 		"SET job one NX PX 1000 XX":                            options + "'XX'",
 		"SET job one NX KEEPTTL":                               options + "'KEEPTTL'",
-		"SET job one IFEQ two":                                 options + "'IFEQ'",
+		"SET job one IFNE two":                                 options + "'IFNE'",
 		"SET job one NX PX 0":                                  "-ERR invalid expire time 0: a lock needs a positive one, such as PX 30000, or timeout=30 in redis-py",
 		"SET job one NX EX 600":                                "-ERR an expiry of 600s is over 9m48s, the longest that this gateway allows: shorten the expiry in the lock library, or restart the gateway with --max-ttl 10m13s",
 		"SET job one NX EX 9223372036854775807":                "-ERR an expiry of 9223372036854775807s is over 9m48s, the longest that this gateway allows: shorten the expiry in the lock library",
