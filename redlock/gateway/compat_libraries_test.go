@@ -296,6 +296,8 @@ func TestCommandsOnManyLocksWithDistantNodes(t *testing.T) {
 			{a, "EVAL {node-redlock: acquire} 20 ALL one 2000", ":20", 2 * time.Second},
 			{b, "EVAL {node-redlock: extend} 20 ALL one 9000", ":20", 9 * time.Second},
 			{a, "EVAL {node-redlock: extend} 20 ALL one 3000", ":20", 3 * time.Second},
+			{a, "EVAL {node-redlock: extend} 1 t one 20000", ":1", 0}, // to shorten t takes longer than to extend the others
+			{a, "EVAL {node-redlock: extend} 20 ALL one 1100", ":20", 1100 * time.Millisecond},
 			{b, "EVAL {node-redlock: release} 21 ALL a one", ":20", 0},
 			{a, "EVAL {redislock: obtain} 21 ALL a two 3 9000", "+OK", 9 * time.Second},
 			{b, "EVAL {redislock: release} 21 ALL a two", "+OK", 0},
