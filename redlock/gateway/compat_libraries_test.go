@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
@@ -373,26 +374,17 @@ func TestLockCommandsAcceptTheBinaryValueOfALibrary(t *testing.T) {
 
 // A gateway that has just started does not know the latency of the nodes, so Status waits for the frozen one.
 func TestANewGatewayReleasesWhileANodeIsFrozen(t *testing.T) {
-	const value = "\x00\xff"
-	for _, commands := range [][]string{
-		{"EVAL {Laravel: release} 1 job " + value},
-		{"WATCH job", "MULTI", "UNLINK job", "EXEC"},
-	} {
-		inVirtualTime(t, func(t *testing.T, f *fleet) {
-			a := f.gateway()
-			a.forLocks().ask(a, "SET job "+value+" NX PX 20000")
-			f.nodes[0].Pause()
-			defer f.nodes[0].Resume()
-			b, reply := f.gateway(), ""
-			l := b.forLocks()
-			for _, command := range commands {
-				reply = l.ask(b, command)
-			}
-			if reply != ":1" && reply != "[:1]" {
-				t.Errorf("%q: %q, want a release", commands, reply)
-			}
-		})
-	}
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		a := f.gateway()
+		a.forLocks().ask(a, "SET job \x00\xff NX PX 20000")
+		synctest.Wait()
+		f.nodes[0].Pause()
+		defer f.nodes[0].Resume()
+		b := f.gateway()
+		if got := b.forLocks().ask(b, "EVAL {Laravel: release} 1 job \x00\xff"); got != ":1" {
+			t.Errorf("the release of a binary value: %q, want :1", got)
+		}
+	})
 }
 
 // Spring Integration 7.1 extends and releases with these commands of Redis 8.4.

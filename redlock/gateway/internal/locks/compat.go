@@ -214,12 +214,6 @@ func (m *Manager) ReleaseAnyOwner(ctx context.Context, name string, began time.T
 // Unchanged reports whether a lock is still in the state seen: held by the same acquisition, or free. It returns an error if
 // the lock is held but was not acquired through a gateway.
 func (m *Manager) Unchanged(ctx context.Context, seen redlock.Status) (bool, error) {
-	if _, viaGateway := OwnerOf(seen.Holder); viaGateway {
-		// Status may wait for a frozen node for longer than a release may take. FindTicket needs only a majority.
-		if ticket, _, err := m.locker.FindTicket(ctx, seen.Name, seen.Holder); err == nil {
-			return ticket == seen.Ticket, nil
-		}
-	}
 	s, err := m.gatewayLockStatus(ctx, seen.Name)
 	return err == nil && s.Held == seen.Held && s.Ticket == seen.Ticket, err
 }
