@@ -352,12 +352,6 @@ func TestAGatewayKeepsALongValueWhileTheLockIsHeld(t *testing.T) {
 		EXPIRE job 20 -> +QUEUED
 		EXEC -> [:1]
 		GET job -> LONG
-		WATCH job -> +OK
-		MULTI -> +OK
-		EXPIRE job 5 -> +QUEUED
-		EXEC -> [:1]
-		TTL job -> :5
-		GET job -> LONG
 		LOCK.ACQUIRE job LONG 30000 -> :1
 		GET job -> LONG`, "LONG", strings.Repeat("x", 200))).check(t)
 }

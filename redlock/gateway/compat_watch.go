@@ -73,9 +73,6 @@ func readWatchedExpiry(unit time.Duration) func(a *arguments) action {
 			if refusal, mayRelease := c.mayRun("lock.release"); !mayRelease {
 				return nil, refusal
 			}
-			if value, known := c.g.locks.ValueOf(c.watch.seen); known {
-				defer c.g.locks.RememberValue(k.Names, value)
-			}
 			k.Label, k.Began = c.watch.seen.Holder, c.began
 			held, err := c.g.locks.SetTTL(c.g.commandCtx, k)
 			return either(held, resp.Array{one}, resp.NullArray{}), err

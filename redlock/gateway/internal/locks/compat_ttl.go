@@ -63,9 +63,8 @@ func (m *Manager) catchUp(ctx context.Context, k TTLChange) (has bool, err error
 	return err == nil, err
 }
 
-// needsLease reports whether the lease must be in the cache after k is applied: for [Manager.catchUp], or because the
-// cache is the only place for a long value.
-func (k TTLChange) needsLease() bool { return len(k.Names) > 1 || hasDigest(k.Label) }
+// needsLease reports whether the lease must be in the cache after k is applied, which [Manager.catchUp] requires.
+func (k TTLChange) needsLease() bool { return len(k.Names) > 1 }
 
 // HoldsAll reports whether the owner with the given label holds all named locks. For a single name it returns true without
 // checking, because the release or extension that follows checks the ownership anyway.

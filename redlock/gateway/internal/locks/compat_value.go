@@ -78,7 +78,7 @@ func (m *Manager) RememberValue(names []string, value string) {
 // not, ValueOf returns the digest of the value, or the label of a holder that did not use a gateway.
 func (m *Manager) ValueOf(s redlock.Status) (value string, known bool) {
 	value, viaGateway := OwnerOf(s.Holder)
-	if !hasDigest(s.Holder) {
+	if !strings.HasPrefix(s.Holder, labelPrefix+digestPrefix) {
 		return value, viaGateway
 	}
 	m.mu.Lock()

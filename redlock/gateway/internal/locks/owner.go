@@ -49,9 +49,6 @@ func fitsInLabel(owner string) bool {
 		!strings.ContainsFunc(owner, unicode.IsControl) && !strings.HasPrefix(owner, digestPrefix)
 }
 
-// hasDigest reports whether a label contains only the digest of its owner's name.
-func hasDigest(label string) bool { return strings.HasPrefix(label, labelPrefix+digestPrefix) }
-
 // OwnerOf returns the owner name or digest that a label contains, and reports whether a gateway wrote the label.
 func OwnerOf(label string) (owner string, viaGateway bool) {
 	if value, encoded := decodeValue(label); encoded {
