@@ -397,3 +397,28 @@ func TestCommandsThatCompareTheValue(t *testing.T) {
 		DELEX job ifeq one -> :1
 		EXISTS job -> :0`).check(t)
 }
+
+// The nodes that reply first have missed an extension, and still have the value from before it.
+func TestAHolderIsFoundBehindItsOutdatedKeys(t *testing.T) {
+	for _, command := range []string{
+		"EVAL {node-redlock: release} 1 job one", "EVAL {node-redlock: extend} 1 job one 5000", "LOCK.EXTEND job one 30000", "LOCK.TOKEN job one",
+	} {
+		inVirtualTime(t, func(t *testing.T, f *fleet) {
+			a, b := f.gateway(), f.gateway()
+			l := a.forLocks()
+			l.want("SET job one NX PX 9000", "+OK")
+			synctest.Wait()
+			outdated := f.nodes[0].Keys()[0].Value
+			l.ask(a, "EVAL {node-redlock: extend} 1 job one 20000")
+			time.Sleep(time.Second)
+			for i, node := range f.nodes {
+				if node.Delay(0, time.Duration(i)*time.Millisecond); i < 2 {
+					node.Put("job", outdated, 8*time.Second)
+				}
+			}
+			if got := b.forLocks().ask(b, command); got == ":0" || !strings.HasPrefix(got, ":") {
+				t.Errorf("%s: %q, want a success", command, got)
+			}
+		})
+	}
+}

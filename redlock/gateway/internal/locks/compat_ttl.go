@@ -126,11 +126,8 @@ func (m *Manager) trySetTTL(ctx context.Context, name string, k TTLChange) (bool
 		})
 	}
 	if nodeTTL(ttl) < left && !m.locker.Replicated() {
-		if time.Since(k.Began) > MaxFindTime { // the client may have given up and acquired the lock again
-			return false, errSlowLookup
-		}
 		sentAt := time.Now()
-		has, err := m.shorten(ctx, OwnedLock{Name: name, Label: k.Label}, ticket, ttl)
+		has, err := m.shorten(ctx, OwnedLock{Name: name, Label: k.Label}, ticket, ttl, k.Began)
 		if !has || err != nil || time.Since(sentAt) < replyMargin/2 && !k.needsLease() {
 			return has, err
 		}
@@ -155,13 +152,18 @@ func (m *Manager) repair(ctx context.Context, name, label string) {
 }
 
 // shorten reduces the lock's remaining time to ttl. An extension never shortens a lease, so shorten releases the lease with
-// a minimum hold time: the nodes then keep the lock for its owner until that time has passed.
-func (m *Manager) shorten(ctx context.Context, o OwnedLock, ticket string, ttl time.Duration) (bool, error) {
+// a minimum hold time: the nodes then keep the lock for its owner until that time has passed. began is when the
+// command started to execute; see [MaxFindTime].
+func (m *Manager) shorten(ctx context.Context, o OwnedLock, ticket string, ttl time.Duration, began time.Time) (bool, error) {
+	late := func() bool { return time.Since(began) > MaxFindTime }
+	if late() { // the client may have given up and acquired the lock again
+		return false, errSlowLookup
+	}
 	if entry := m.find(o.Name, o.Label); entry != nil && m.detach(entry) {
 		_, _ = entry.lease.Detach() // fails only if the lease is already lost or released
 	}
 	opts := compatOptions(o.Label, min(releaseTTL, m.locker.MaxTTL()), redlock.WithoutToken(), redlock.WithMinHold(nodeTTL(ttl)))
-	lease, err := m.locker.Resume(ctx, ticket, opts...)
+	lease, err := m.resumeFound(ctx, o, ticket, late, opts...)
 	if err != nil {
 		return false, err
 	}
