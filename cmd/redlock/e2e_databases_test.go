@@ -21,25 +21,22 @@ func TestWarningAboutOtherDatabases(t *testing.T) {
 		used       []int
 		node, data string // what follows the address in the URLs
 		denyInfo   bool
-		// want is in the warnings of bootstrap and doctor, and wantServe in that of serve. ADDR stands for the address.
-		want, wantServe []string
+		// want is in the warnings of bootstrap, doctor and serve. ADDR stands for the address.
+		want []string
 	}{
 		"no other database has keys": {used: []int{0}},
 		"the URL has the number":     {used: []int{5}, node: "/5", data: "/5"},
 		"the URL lacks the number": {
 			used: []int{5}, want: []string{"database 0, but database 5 also has keys", "redis://ADDR/5"},
-			wantServe: []string{"database 0, but database 5 also has keys", "redis://ADDR/5"},
 		},
 		"the URL has another number": {
 			used: []int{0}, node: "/1", data: "/1", want: []string{"database 1, but database 0 also has keys", "redis://ADDR/0"},
-			wantServe: []string{"redis://ADDR/0"},
 		},
 		"a replicated group": {
-			used: []int{1}, node: "?replicas=0", want: []string{"redis://ADDR/1?replicas=0"}, wantServe: []string{"redis://ADDR/1?replicas=0"},
+			used: []int{1}, node: "?replicas=0", want: []string{"redis://ADDR/1?replicas=0"},
 		},
 		"the gateway's data is in one of two": {
 			used: []int{1, 12}, data: "/1", want: []string{"databases 1 and 12 also have keys", "redis://ADDR/1 or redis://ADDR/12"},
-			wantServe: []string{"but database 12 also has keys"},
 		},
 		"the gateway's data is in the only one": {used: []int{1}, data: "/1", want: []string{"redis://ADDR/1"}},
 		"INFO is denied":                        {used: []int{5}, denyInfo: true},
@@ -78,7 +75,7 @@ func TestWarningAboutOtherDatabases(t *testing.T) {
 			expect(start(t, environ, "doctor", "--for", "100ms", "--ttl", "30s"), tc.want)
 			g := startGateway(t, environ, "--max-ttl", "30s", "--log-level", "warn")
 			g.signal(syscall.SIGTERM)
-			expect(g.process, tc.wantServe)
+			expect(g.process, tc.want)
 		})
 	}
 }

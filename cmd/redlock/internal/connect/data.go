@@ -18,9 +18,6 @@ type DataNode struct {
 	Address string
 	// Timeout is the time limit for one command.
 	Timeout time.Duration
-	// Seed is the first address in the URL, and DB the database number. Both are zero for a Cluster.
-	Seed string
-	DB   int
 }
 
 // spareConnections is the number of connections to the data node that are reserved for non-blocking commands.
@@ -57,7 +54,7 @@ func NewStandalone(opts *redis.Options, blocked int) DataNode {
 	opts.DisableIdentity = true // CLIENT SETINFO would need a permission of its own, or leave a denial in the ACL LOG
 	setTimeouts(&opts.DialTimeout, &opts.ReadTimeout, &opts.DialerRetries)
 	opts.MaxRetries = cmp.Or(opts.MaxRetries, dataRetries)
-	return DataNode{redis.NewClient(opts), opts.Addr, commandTimeout(opts.ReadTimeout), opts.Addr, opts.DB}
+	return DataNode{redis.NewClient(opts), opts.Addr, commandTimeout(opts.ReadTimeout)}
 }
 
 // OpenData returns a client of the data node. blocked is the number of blocking commands that may wait at the same time.
@@ -92,7 +89,7 @@ func OpenData(url string, blocked int, certificates NodesTLS) (DataNode, error) 
 		setTimeouts(&opts.DialTimeout, &opts.ReadTimeout, &opts.DialerRetries)
 		opts.MaxRetries = cmp.Or(opts.MaxRetries, dataRetries)
 		name := "sentinel " + opts.MasterName + " at " + strings.Join(opts.SentinelAddrs, ", ")
-		return DataNode{redis.NewFailoverClient(opts), name, commandTimeout(opts.ReadTimeout), opts.SentinelAddrs[0], opts.DB}, nil
+		return DataNode{redis.NewFailoverClient(opts), name, commandTimeout(opts.ReadTimeout)}, nil
 	case "cluster":
 		opts, err := redis.ParseClusterURL(kind + "://" + rest)
 		if err != nil {
@@ -103,8 +100,7 @@ func OpenData(url string, blocked int, certificates NodesTLS) (DataNode, error) 
 		}
 		opts.PoolSize, opts.ContextTimeoutEnabled, opts.Protocol, opts.DisableIdentity = blocked+spareConnections, true, 2, true
 		setTimeouts(&opts.DialTimeout, &opts.ReadTimeout, &opts.DialerRetries)
-		name := "cluster at " + strings.Join(opts.Addrs, ", ")
-		return DataNode{Client: redis.NewClusterClient(opts), Address: name, Timeout: commandTimeout(opts.ReadTimeout)}, nil
+		return DataNode{redis.NewClusterClient(opts), "cluster at " + strings.Join(opts.Addrs, ", "), commandTimeout(opts.ReadTimeout)}, nil
 	}
 	return DataNode{}, errDataURL
 }

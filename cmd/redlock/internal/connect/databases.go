@@ -3,20 +3,18 @@ package connect
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
 // databasesTimeout limits the connection and the request of DatabaseWarning together.
 const databasesTimeout = 2 * time.Second
 
-// DatabaseWarning returns a warning if the server of a lock node has keys in other databases than the node's own and those
-// in expected. It returns "" otherwise, and also if the server does not reply or denies INFO: the warning is only a hint.
-func DatabaseWarning(ctx context.Context, e *redisnode.Endpoint, expected ...int) string {
+// DatabaseWarning returns a warning if the server of a lock node has keys in other databases than the node's own. It
+// returns "" otherwise, and also if the server does not reply or denies INFO: the warning is only a hint.
+func DatabaseWarning(ctx context.Context, e *redisnode.Endpoint) string {
 	node, err := e.NewNode(clock.System())
 	if err != nil {
 		return ""
@@ -25,7 +23,6 @@ func DatabaseWarning(ctx context.Context, e *redisnode.Endpoint, expected ...int
 	ctx, cancel := context.WithTimeout(ctx, databasesTimeout)
 	defer cancel()
 	others, _ := node.OtherDatabases(ctx) // empty after an error
-	others.Used = slices.DeleteFunc(others.Used, func(d quorum.Database) bool { return slices.Contains(expected, d.Number) })
 	found, risk, fix := others.Warning()
 	if found == "" {
 		return ""

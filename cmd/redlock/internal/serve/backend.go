@@ -112,21 +112,18 @@ func (b *backend) openNodes(ctx context.Context, c Command, log *slog.Logger) er
 	c.warnAboutNodes(endpoints, b.Address, log)
 	var checks sync.WaitGroup
 	if len(endpoints) == 1 {
-		checks.Go(func() { b.warnAboutDatabases(ctx, endpoints[0], log) })
+		checks.Go(func() { warnAboutDatabases(ctx, endpoints[0], log) })
 	}
 	b.check(ctx, log)
 	checks.Wait()
 	return nil
 }
 
-// warnAboutDatabases logs a warning if the only lock node has keys in other databases than its own and the data node's. A
-// gateway on a single server is the first step of a migration, during which old clients still lock on that server.
-func (b *backend) warnAboutDatabases(ctx context.Context, node *redisnode.Endpoint, log *slog.Logger) {
-	var expected []int
-	if node.Options.Addr == b.Seed {
-		expected = append(expected, b.DB)
-	}
-	if warning := connect.DatabaseWarning(ctx, node, expected...); warning != "" {
+// warnAboutDatabases logs a warning if the only lock node has keys in other databases. A gateway on a single server is the
+// first step of a migration, during which old clients still lock on that server. The database of --data is no exception,
+// because old clients often keep locks and data together.
+func warnAboutDatabases(ctx context.Context, node *redisnode.Endpoint, log *slog.Logger) {
+	if warning := connect.DatabaseWarning(ctx, node); warning != "" {
 		log.Warn(warning)
 	}
 }
