@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -105,9 +106,12 @@ func rejectsGateway(err error) bool {
 // packagePrefix matches the name of the Go package at the start of an error, which means nothing to a Redis client.
 var packagePrefix = regexp.MustCompile(`^(redlock|stampede|taskqueue): `)
 
+// gatewaySettings rewrites the library's advice for a Redis client, whose gateway may be the command or a Go program.
+var gatewaySettings = strings.NewReplacer("redlock.WithGuard(redlock.GuardOff)", "the gateway's --guard off (GuardOff in Go)")
+
 // errorReply returns the reply with the given code for an error of another package.
 func errorReply(code string, err error) resp.Error {
-	return resp.Error(code + " " + packagePrefix.ReplaceAllString(err.Error(), ""))
+	return resp.Error(code + " " + gatewaySettings.Replace(packagePrefix.ReplaceAllString(err.Error(), "")))
 }
 
 // A shortError replaces the text of an error that would repeat its cause for each node.

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -27,5 +28,12 @@ func TestWhoseErrorItIs(t *testing.T) {
 		if ours != strings.HasPrefix(got, "UNAVAILABLE ") || !ours && got != reply {
 			t.Errorf("%q becomes %q; the gateway's own fault: %v", reply, got, ours)
 		}
+	}
+}
+
+func TestAdviceNamesTheGatewaysSetting(t *testing.T) {
+	got := errorReply("NOQUORUM", errors.New("redlock: disable the guard with redlock.WithGuard(redlock.GuardOff)"))
+	if want := "NOQUORUM disable the guard with the gateway's --guard off (GuardOff in Go)"; string(got) != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
