@@ -166,15 +166,15 @@ linters:
         linters: [errcheck] # the programs of the guides show the lock, and leave out errors that they could only ignore
         source: defer [\w.]+\.(Close|Release)\(|fmt\.Fprint
       - path: ^examples/
-        linters: [gocritic] # a small program ends with log.Fatal
-        text: exitAfterDefer
+        linters: [gocritic, revive] # a small program ends with log.Fatal
+        text: exitAfterDefer|deep-exit
       - path: ^benchmarks/names\.go$
         linters: [revive] # each alias is described where its type is
         text: exported
       - path: ^(cmd|chaos/mutants|examples)/
         linters: [forbidigo] # a command writes to its user's terminal
       - path: example.*_test\.go$
-        linters: [gocritic] # an Example ends with log.Fatal, like the small program it stands for
-        text: exitAfterDefer
+        linters: [gocritic] # an Example ends with log.Fatal, and stops where the user's own code would go on
+        text: exitAfterDefer|unnecessaryDefer
       - path: _test\.go$
         linters: [forbidigo] # an Example prints what it shows

@@ -30,7 +30,7 @@ func (r *report) headline() string {
 		k := loadKey(manyServers, callers)
 		return r.of(k, ourLock).over(r.of(k, redsync))
 	}
-	text := fmt.Sprintf("With %s on %d Redis servers, quorumlock has at least %s times the throughput of redsync. With one caller, the ratio is between %.1f and %.1f. ",
+	text := fmt.Sprintf("With %s on %d Redis servers, quorumlock has at least %s times the throughput of redsync. With one caller, it has %.1f to %.1f times the throughput of redsync, depending on the run. ",
 		count(manyCallers, "concurrent caller"), manyServers, grouped(lowerBound(ratios(manyCallers))), lowerBound(ratios(1)), upperBound(ratios(1)))
 	var worst verdict
 	worstCallers := 0
@@ -40,7 +40,7 @@ func (r *report) headline() string {
 		}
 	}
 	if worst.outcome == loses {
-		text += fmt.Sprintf("On one server with %s, %s is faster than quorumlock. ", count(worstCallers, "caller"), worst.competitor)
+		text += fmt.Sprintf("quorumlock is not always the fastest: on one server with %s, the library %s has a higher throughput. ", count(worstCallers, "caller"), worst.competitor)
 	}
 	return paragraph("%sClients and servers shared %s; [the benchmarks](docs/benchmarks.md) list every win and loss.", text, count(r.Machine.Cores, "core"))
 }

@@ -163,7 +163,9 @@ func (s *service) scrapeGateway(t *testing.T) string {
 	go func() { served <- g.Serve(listener) }()
 	client := redis.NewClient(&redis.Options{Addr: listener.Addr().String()})
 	must(t, errors.Join(client.Ping(t.Context()).Err(), client.Close(), g.Close()))
-	<-served
+	if err := <-served; !errors.Is(err, gateway.ErrClosed) {
+		t.Errorf("Serve returned %v after Close", err)
+	}
 
 	answer := httptest.NewRecorder()
 	g.Handler().ServeHTTP(answer, httptest.NewRequest(http.MethodGet, "/metrics", http.NoBody))

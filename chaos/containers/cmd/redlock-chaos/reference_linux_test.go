@@ -50,7 +50,7 @@ func TestReferenceOfRedlockChaos(t *testing.T) {
 	page.WriteString(strings.ReplaceAll(referenceHead, "'", "`"))
 	writeTableHead(&page, "command", "purpose")
 	for _, c := range subcommands {
-		writeRow(&page, fmt.Sprintf("[`%s`](#%[1]s)", c.name), c.summary)
+		writeRow(&page, fmt.Sprintf("[%#q](#%[1]s)", c.name), c.summary)
 	}
 	for _, c := range subcommands {
 		writeCommand(&page, c, referenceFlags()[c.name])
