@@ -19,7 +19,7 @@ type ownCache struct{}
 func (ownCache) Name() string { return "stampede" }
 
 func (ownCache) About() string {
-	return "this project's cache with its defaults: a claim on the data node, a lock on all lock nodes, raw bytes"
+	return "this project's cache with its defaults: a claim on the data server, a lock on all lock nodes, raw bytes"
 }
 
 // manners are the ways of keeping a hot key fresh.

@@ -57,7 +57,7 @@ func serve(conn io.ReadWriteCloser) error {
 // Servers connects a Client.
 type Servers struct{ c *Client }
 
-// Addresses are URLs of the lock nodes and of the data node.
+// Addresses are URLs of the lock nodes and of the data server.
 type Addresses struct {
 	Nodes []string
 	Data  string

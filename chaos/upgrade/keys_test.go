@@ -25,7 +25,7 @@ const (
 		"+zadd +zcard +zrange +zrangebyscore +zrem +xadd +xlen +xrange +xreadgroup +xgroup +xinfo +xpending +xclaim +xack +xdel +xtrim"
 )
 
-// withQueueUser returns the addresses with a user of the data node who has only the permissions that a release documented.
+// withQueueUser returns the addresses with a user of the data server who has only the permissions that a release documented.
 func withQueueUser(t *testing.T, at Addresses, commit string) Addresses {
 	t.Helper()
 	addr, rights := strings.TrimPrefix(at.Data, "redis://"), queueRights[commit]

@@ -20,7 +20,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
-// A folder of testdata has what a release left on three lock nodes and a data node: one file for each, with the commands
+// A folder of testdata has what a release left on three lock nodes and a data server: one file for each, with the commands
 // that restore its keys, as Redis writes them to its append-only file. facts.json has when that was, and the facts.
 
 // recordedID is the id of what was recorded.

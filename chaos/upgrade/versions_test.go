@@ -70,7 +70,7 @@ func TestVersionsAgreeOnQuarantine(t *testing.T) {
 	s.checkDenials(t)
 }
 
-// sharedServers are lock nodes, which the clients use as the documented user, and a data node.
+// sharedServers are lock nodes, which the clients use as the documented user, and a data server.
 type sharedServers struct {
 	addresses Addresses
 	nodes     []*redisserver.Server

@@ -115,7 +115,7 @@ func (a *arguments) text(what string, maxBytes int) string {
 	return ""
 }
 
-// cachePrefix is the prefix of the cache's keys on the data node.
+// cachePrefix is the prefix of the cache's keys on the data server.
 const cachePrefix = "rl:"
 
 // unreserved returns name, and records an error if name has a prefix that locks or the cache use internally. A command that

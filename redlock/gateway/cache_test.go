@@ -94,7 +94,7 @@ func TestCacheValuesAreBinarySafe(t *testing.T) {
 	}
 }
 
-// With a data node that never replies, commands end after the data timeout, not after the longer timeout of the Redis
+// With a data server that never replies, commands end after the data timeout, not after the longer timeout of the Redis
 // client.
 func TestHangingDataNodeTimesOut(t *testing.T) {
 	silent, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -109,7 +109,7 @@ func TestHangingDataNodeTimesOut(t *testing.T) {
 			t.Errorf("%s: %q", command, got)
 		}
 	}
-	if took := time.Since(start); took > 3*time.Second { // the read timeout of the data node's client
+	if took := time.Since(start); took > 3*time.Second { // the read timeout of the data server's client
 		t.Errorf("it took %v", took)
 	}
 }

@@ -50,7 +50,7 @@ type command struct {
 }
 
 // An action executes a command and returns the reply. An action that waits must do so inside [conn.runBlocking].
-// [onDataNode] arranges that for commands that wait on the data node.
+// [onDataNode] arranges that for commands that wait on the data server.
 type action func(c *conn) (resp.Value, error)
 
 // commands holds all commands of database 0, by name. Actions must use Gateway.databases instead, because a reference to
@@ -107,7 +107,7 @@ func (cmd *command) names(args [][]byte) [][]byte {
 // always returns an action that does nothing but return reply.
 func always(reply resp.Value) action { return func(*conn) (resp.Value, error) { return reply, nil } }
 
-// onDataNode returns an action that runs f, which uses the data node. wait is how long the command may block, or 0 for a
+// onDataNode returns an action that runs f, which uses the data server. wait is how long the command may block, or 0 for a
 // non-blocking command. The context of f times out after wait plus the data timeout.
 func onDataNode(wait time.Duration, f func(ctx context.Context, c *conn) (resp.Value, error)) action {
 	return func(c *conn) (reply resp.Value, err error) {

@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/redisscript"
 )
 
-// dataCommands are forwarded to the data node unchanged. They read or maintain keys and streams. None of them blocks, runs
+// dataCommands are forwarded to the data server unchanged. They read or maintain keys and streams. None of them blocks, runs
 // scripts, or accesses keys other than those in its arguments.
 var dataCommands = []command{
 	passThrough(command{
@@ -96,7 +96,7 @@ var dataCommands = []command{
 	}),
 }
 
-// passThrough returns cmd with a read function that forwards the command to the data node.
+// passThrough returns cmd with a read function that forwards the command to the data server.
 func passThrough(cmd command) command {
 	cmd.read = func(a *arguments) action {
 		args := make([]any, 1+len(a.rest))
@@ -127,7 +127,7 @@ type noRetryCmd struct{ *redis.Cmd }
 
 func (noRetryCmd) NoRetry() bool { return true }
 
-// forward sends a command to the data node and returns its reply.
+// forward sends a command to the data server and returns its reply.
 func (c *conn) forward(ctx context.Context, args []any) (resp.Value, error) {
 	cmd := noRetryCmd{redis.NewCmd(ctx, args...)}
 	redisscript.NoteFailure(ctx, c.g.data, c.g.data.Process(ctx, cmd)) // cmd.Result returns the error of Process again
@@ -154,7 +154,7 @@ func (c *conn) forwardLong(ctx context.Context, args []any) (resp.Value, error) 
 	if err := c.g.data.Process(ctx, cmd); err != nil {
 		redisscript.NoteFailure(ctx, c.g.data, err)
 		if !reply.undo() {
-			c.g.cfg.log.Warn("connection closed: the data node did not send all of a long reply in time, or the client did not read it", "client", c.id, "err", err)
+			c.g.cfg.log.Warn("connection closed: the data server did not send all of a long reply in time, or the client did not read it", "client", c.id, "err", err)
 			c.disconnect() // the client would misread further replies as the rest of the truncated reply
 		}
 		return nil, err

@@ -12,7 +12,7 @@ import (
 )
 
 // compatDatabase is the number of the database for lock libraries that were written for a single Redis server. Its keys are
-// locks: SET acquires a lock and DEL releases it. No command in this database reaches the data node. The LOCK.*, connection
+// locks: SET acquires a lock and DEL releases it. No command in this database reaches the data server. The LOCK.*, connection
 // and server commands are available there too.
 const compatDatabase = 1
 

@@ -288,7 +288,7 @@ func TestAClientThatHasLeftKeepsNoLock(t *testing.T) {
 	eventually(t, "somebody else gets the lock", func() bool { return other.ask(s, "SET job two NX PX 60000") == "+OK" })
 }
 
-// In database 1, nothing reaches the data node, which does not answer here.
+// In database 1, nothing reaches the data server, which does not answer here.
 func TestDatabase1HasOnlyLocks(t *testing.T) {
 	const (
 		only     = ": database 1 has only locks. Use database 0"

@@ -2,7 +2,7 @@
 // distributed locks, cache stampede protection and a task queue.
 //
 // Most users run it with the command "redlock serve". To embed a gateway in a Go program, pass [New] a [redlock.Locker] and
-// a client of the data node, the Redis server that stores cached values and tasks:
+// a client of the data server, the Redis server that stores cached values and tasks:
 //
 //	g, err := gateway.New(locker, data, gateway.WithUsers(users), gateway.WithLogger(slog.Default()))
 //	if err != nil {
@@ -36,5 +36,5 @@
 //
 // A Gateway runs one goroutine per connection, and a second one while a command of the connection is blocked.
 // [Gateway.Shutdown] and [Gateway.Close] wait for all goroutines. They do not release locks, and do not close the Locker or
-// the data node's client.
+// the data server's client.
 package gateway

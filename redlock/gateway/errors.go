@@ -72,12 +72,12 @@ func replyOf(err error) resp.Error {
 	case errors.As(err, &server) && !rejectsGateway(server):
 		return resp.Error(server.Error())
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
-		return "TIMEOUT the data node did not reply in time, and may have executed the command: check its load and the network"
+		return "TIMEOUT the data server did not reply in time, and may have executed the command: check its load and the network"
 	}
-	return errorReply("UNAVAILABLE", err) + ": check the gateway's data node (--data)"
+	return errorReply("UNAVAILABLE", err) + ": check the gateway's data server (--data)"
 }
 
-// isForwarded reports whether reply, the error reply for err, is the data node's own reply, which may quote a value.
+// isForwarded reports whether reply, the error reply for err, is the data server's own reply, which may quote a value.
 func isForwarded(err error, reply resp.Error) bool {
 	_, own := errors.AsType[resp.Error](err)
 	server, is := errors.AsType[redis.Error](err)
@@ -97,7 +97,7 @@ func quarantineReply(e *redlock.QuarantineError) string {
 	return fmt.Sprintf("TRYAGAIN %s: try again in %v", why, max(time.Until(e.Until), 0).Round(100*time.Millisecond))
 }
 
-// rejectsGateway reports whether the data node has rejected the gateway's own credentials or permissions. Such an error is
+// rejectsGateway reports whether the data server has rejected the gateway's own credentials or permissions. Such an error is
 // not forwarded unchanged, because the client would think that its own login was at fault.
 func rejectsGateway(err error) bool {
 	return redis.HasErrorPrefix(err, "NOAUTH") || redis.HasErrorPrefix(err, "WRONGPASS") || notice.IsDenied(err)

@@ -15,7 +15,7 @@ func (serverError) RedisError()     {}
 
 var _ redis.Error = serverError("")
 
-// Clients must not look for a mistake of theirs if the data node refuses the gateway. In scripts that has no code.
+// Clients must not look for a mistake of theirs if the data server refuses the gateway. In scripts that has no code.
 func TestWhoseErrorItIs(t *testing.T) {
 	for reply, ours := range map[string]bool{
 		"NOAUTH Authentication required.":                                                                  true,

@@ -249,7 +249,7 @@ func (g *Gateway) finish() {
 }
 
 // Ready returns nil if the Gateway can serve clients: a majority of the lock nodes is reachable and not in quarantine, the
-// data node is reachable, and the Gateway is not shutting down.
+// data server is reachable, and the Gateway is not shutting down.
 func (g *Gateway) Ready(ctx context.Context) error {
 	if g.waitCtx.Err() != nil {
 		return errShuttingDown
@@ -261,9 +261,9 @@ func (g *Gateway) Ready(ctx context.Context) error {
 		return err
 	}
 	// The cache and tasks do not need PING, so the gateway's Redis user may lack that permission. A NOPERM reply still
-	// proves that the data node is reachable.
+	// proves that the data server is reachable.
 	if err := g.data.Ping(ctx).Err(); err != nil && !redis.HasErrorPrefix(err, "NOPERM") {
-		return fmt.Errorf("the data node is unavailable: %w", err)
+		return fmt.Errorf("the data server is unavailable: %w", err)
 	}
 	return nil
 }

@@ -346,7 +346,7 @@ func TestQuarantineReply(t *testing.T) {
 	}
 }
 
-// The cache and tasks need no PING, so the data node is ready without the permission for it.
+// The cache and tasks need no PING, so the data server is ready without the permission for it.
 func TestReadyWithoutPing(t *testing.T) {
 	f := newFleet(t)
 	s := f.gateway()

@@ -20,7 +20,7 @@ func TestFaultsOfTheDataNodeAreInTheGatewaysLog(t *testing.T) {
 		}
 	}
 	if text := own.String(); !strings.Contains(text, `"msg":"stampede: the cache's Redis server is unavailable`) {
-		t.Errorf("the gateway's log is %q, want a warning about the data node", text)
+		t.Errorf("the gateway's log is %q, want a warning about the data server", text)
 	}
 	if text := everybody.String(); text != "" {
 		t.Errorf("the log of the process is %q, want nothing", text)

@@ -154,7 +154,7 @@ func loginMethods() map[string]loginMethod {
 	}
 }
 
-// A loginEnv is a program that uses one login method for a server, which is its lock node and its data node.
+// A loginEnv is a program that uses one login method for a server, which is its lock node and its data server.
 type loginEnv struct {
 	*loginServer
 	t       *testing.T

@@ -28,12 +28,12 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(m)) }
 
-// A fleet is lock nodes in memory and a data node, which several gateways can share.
+// A fleet is lock nodes in memory and a data server, which several gateways can share.
 type fleet struct {
 	testing.TB
 	clock    clock.Clock
 	nodes    []*memnode.Node
-	data     string // address of the data node
+	data     string // address of the data server
 	protocol int    // version that the gateways speak with it
 	inMemory bool   // clients reach the gateways without the network
 }
@@ -50,7 +50,7 @@ func (f *fleet) withNodes() *fleet {
 	return f
 }
 
-// inVirtualTime runs a test whose data node does not answer, and whose clients use [testGateway.dial].
+// inVirtualTime runs a test whose data server does not answer, and whose clients use [testGateway.dial].
 func inVirtualTime(t *testing.T, test func(t *testing.T, f *fleet)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -86,7 +86,7 @@ func (f *fleet) locker(opts ...redlock.Option) *redlock.Locker {
 	return l
 }
 
-// dataClient returns a client of the data node.
+// dataClient returns a client of the data server.
 func (f *fleet) dataClient() *redis.Client {
 	client := redis.NewClient(&redis.Options{Addr: f.data, Protocol: f.protocol, PoolSize: 100, ContextTimeoutEnabled: true, ReadTimeout: time.Minute})
 	f.Cleanup(func() { _ = client.Close() })

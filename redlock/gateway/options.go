@@ -30,7 +30,7 @@ const (
 	DefaultReadTimeout = 30 * time.Second
 	// DefaultWriteTimeout is how long a client may take to read replies.
 	DefaultWriteTimeout = 30 * time.Second
-	// DefaultDataTimeout is how long the data node may take for a command.
+	// DefaultDataTimeout is how long the data server may take for a command.
 	DefaultDataTimeout = 2 * time.Second
 )
 
@@ -136,8 +136,8 @@ func WithReadTimeout(d time.Duration) Option { return option(func(c *config) { c
 // WithWriteTimeout sets how long a client may take to read replies. Default [DefaultWriteTimeout].
 func WithWriteTimeout(d time.Duration) Option { return option(func(c *config) { c.write = d }) }
 
-// WithDataTimeout sets how long the data node may take for a command, in addition to the wait that a blocking command
-// requests. The timeout includes the retries of the data node's client, which must have ContextTimeoutEnabled set. Default
+// WithDataTimeout sets how long the data server may take for a command, in addition to the wait that a blocking command
+// requests. The timeout includes the retries of the data server's client, which must have ContextTimeoutEnabled set. Default
 // [DefaultDataTimeout].
 func WithDataTimeout(d time.Duration) Option { return option(func(c *config) { c.data = d }) }
 
@@ -146,8 +146,8 @@ func WithDataTimeout(d time.Duration) Option { return option(func(c *config) { c
 func WithMaxConnections(n int) Option { return option(func(c *config) { c.conns = n }) }
 
 // WithMaxBlocked sets how many commands may be blocked at once. At the limit, a further blocking command succeeds if it can
-// do so without waiting, and otherwise fails with BUSY. Each blocked TASK.CONSUME occupies a connection to the data node,
-// so the pool of the data node's client must be larger than n. Default [DefaultMaxBlocked].
+// do so without waiting, and otherwise fails with BUSY. Each blocked TASK.CONSUME occupies a connection to the data server,
+// so the pool of the data server's client must be larger than n. Default [DefaultMaxBlocked].
 func WithMaxBlocked(n int) Option { return option(func(c *config) { c.blocked = n }) }
 
 // WithMaxPipeline sets how many commands a client may send before it reads a reply. If more than n commands arrive in one
@@ -165,7 +165,7 @@ func WithMaxArgument(n int) Option { return option(func(c *config) { c.argument 
 
 // WithMaxReplies sets how many bytes of large replies (64 KiB or more) may be buffered for slow readers, for all clients
 // together. Beyond the limit, a client that does not read its reply within [WithDataTimeout] is disconnected, and replies
-// to stream reads such as XRANGE are read from the data node only as fast as the client reads them. Default
+// to stream reads such as XRANGE are read from the data server only as fast as the client reads them. Default
 // [DefaultMaxReplies].
 func WithMaxReplies(n int) Option { return option(func(c *config) { c.replies = n }) }
 

@@ -105,7 +105,7 @@ func (c *conn) dropFrom(i int) {
 	c.parts = c.parts[:i]
 }
 
-// A longReply copies a reply of the data node into a connection's output without decoding it. It implements [io.Writer] and
+// A longReply copies a reply of the data server into a connection's output without decoding it. It implements [io.Writer] and
 // [io.ReaderFrom], which avoids intermediate copies.
 type longReply struct {
 	c *conn
@@ -113,7 +113,7 @@ type longReply struct {
 	parts, length, flushes int
 	// begun is true once the first line of the reply has been written.
 	begun bool
-	// deadline is when the data node must have sent the whole reply.
+	// deadline is when the data server must have sent the whole reply.
 	deadline time.Time
 }
 
@@ -150,12 +150,12 @@ func (r *longReply) undo() bool {
 	return true
 }
 
-// A dataError is an error reply of the data node.
+// A dataError is an error reply of the data server.
 type dataError string
 
 func (e dataError) Error() string { return string(e) }
 
-// RedisError marks the error as a server reply, so that go-redis keeps using its connection to the data node.
+// RedisError marks the error as a server reply, so that go-redis keeps using its connection to the data server.
 func (dataError) RedisError() {}
 
 // Write receives the protocol lines of the reply. If the reply is an error reply, Write returns it as a dataError.
@@ -171,7 +171,7 @@ func (r *longReply) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// appendLine appends the header line of a RESP value, converted to the client's protocol version. The data node may use the
+// appendLine appends the header line of a RESP value, converted to the client's protocol version. The data server may use the
 // other version, and the versions differ in two ways here: only RESP3 has maps, and only RESP3 has a single null type.
 func appendLine(out, line []byte, version int) []byte {
 	null := string(line) == "$-1" || string(line) == "*-1"

@@ -25,7 +25,7 @@ func (f *fleet) fill(stream string, entries, size int) {
 	}
 }
 
-// A long reply is the same as that of the data node, however little memory there is for it.
+// A long reply is the same as that of the data server, however little memory there is for it.
 func TestProveLongRepliesArrive(t *testing.T) {
 	f := newFleet(t)
 	f.fill("long", 60, 100_000)
@@ -118,7 +118,7 @@ func TestNullsInLongReplies(t *testing.T) {
 	}
 }
 
-// Clients of version 2 get neither the maps nor the null of version 3, which a data node's client speaks by default.
+// Clients of version 2 get neither the maps nor the null of version 3, which a data server's client speaks by default.
 func TestMapsInLongReplies(t *testing.T) {
 	f := newFleet(t)
 	f.protocol = 3

@@ -26,7 +26,7 @@ type Stats struct {
 	// logged in or lacked the permission.
 	LoginsFailed, Unauthorised uint64
 	// Refusals counts error replies by kind, such as "unknown_script", "expiry" or "quarantine". It has an entry for every
-	// kind. It excludes the errors that clients provoke when they explore the server, and error replies of the data node.
+	// kind. It excludes the errors that clients provoke when they explore the server, and error replies of the data server.
 	Refusals map[string]uint64
 	// Leases is the number of live leases that the gateway has cached. Loads is the number of clients that currently have
 	// the right to load a cache value.

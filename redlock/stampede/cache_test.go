@@ -294,7 +294,7 @@ func TestWithoutLockNodes(t *testing.T) {
 	for _, node := range s.nodes[:3] {
 		node.Cut()
 	}
-	t.Run("LoadLocally: the claim on the data node decides", func(t *testing.T) {
+	t.Run("LoadLocally: the claim on the data server decides", func(t *testing.T) {
 		src := &source{slow: 30 * time.Millisecond}
 		caches := []*stampede.Cache[string]{s.cache(), s.cache()}
 		concurrently(20, func(i int) { want(t, caches[i%2], src, "open", "v1") })

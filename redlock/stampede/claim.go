@@ -22,7 +22,7 @@ import (
 // A Claim is the exclusive right to load one key. [Cache.Lock] returns it. The owner must call Set or Fail on every path.
 // Until then the claim is renewed, for at most the load timeout. All methods are safe for concurrent use.
 //
-// Invariant: a value is stored under a claim only if, on the data node, no other caller has put, invalidated or claimed the
+// Invariant: a value is stored under a claim only if, on the data server, no other caller has put, invalidated or claimed the
 // key since the claim was made.
 type Claim[V any] struct {
 	cache    *Cache[V]
@@ -53,7 +53,7 @@ var errLoadTimeout = fmt.Errorf("stampede: the load took longer than the load ti
 // errClaimEnded is the cause with which the context of a claim is canceled after Set, Fail or Leave.
 var errClaimEnded = fmt.Errorf("stampede: the claim to load the key was released: %w", context.Canceled)
 
-// newClaim returns a claim that has not been written to the data node yet.
+// newClaim returns a claim that has not been written to the data server yet.
 func (c *Cache[V]) newClaim(ctx context.Context, t task[V], lease *redlock.Lease) *Claim[V] {
 	var random [16]byte
 	_, _ = rand.Read(random[:]) // never returns an error
@@ -100,7 +100,7 @@ func (cl *Claim[V]) Context() context.Context {
 // returns an error.
 //
 // Errors: [ErrFenced] if the claim is no longer valid, in which case nothing was stored; [*ConfigError]; the error of the
-// codec; the error of the data node, after which the value may or may not be stored.
+// codec; the error of the data server, after which the value may or may not be stored.
 func (cl *Claim[V]) Set(ctx context.Context, v V, ttl time.Duration) error {
 	if ctxErr := configError(layer.CheckContext(ctx)); ctxErr != nil {
 		return cl.Fail(ctx, ctxErr) // Fail releases the claim and returns the same error
@@ -121,7 +121,7 @@ func (cl *Claim[V]) Set(ctx context.Context, v V, ttl time.Duration) error {
 
 // Fail releases the claim and the lock because the load failed with err, and notifies the waiters. If err is [ErrNotFound],
 // any older value is deleted, and the cache remembers the absence for the time set by [WithNegativeTTL]. Fail returns the
-// error of the data node, if any.
+// error of the data server, if any.
 func (cl *Claim[V]) Fail(ctx context.Context, err error) error {
 	if ctxErr := configError(layer.CheckContext(ctx)); ctxErr != nil {
 		_ = cl.Fail(context.Background(), err) // release the claim anyway, or the next caller would wait for it
@@ -157,7 +157,7 @@ func (cl *Claim[V]) Leave() {
 	})
 }
 
-// store writes a value and reports whether the data node accepted it.
+// store writes a value and reports whether the data server accepted it.
 func (cl *Claim[V]) store(ctx context.Context, s settings, f frame) (bool, error) {
 	f.mark, f.delta = cl.mark, cl.cache.cfg.clock.Now().Sub(cl.began)
 	stored, err := cl.cache.store(context.WithoutCancel(ctx), cl.names, cl.id, s, f)
@@ -177,7 +177,7 @@ func (cl *Claim[V]) storeNotFound(ctx context.Context, s settings) (bool, error)
 }
 
 // giveUp removes the claim, notifies the waiters that the load failed, and blocks new loads for holdOff. It reports whether
-// the claim was still valid. If the claim was not, giveUp changes nothing on the data node.
+// the claim was still valid. If the claim was not, giveUp changes nothing on the data server.
 func (cl *Claim[V]) giveUp(ctx context.Context, reason error, holdOff time.Duration) (bool, error) {
 	text := reason.Error()
 	f := failure{reason: text[:min(len(text), maxErrorText)], database: cl.cache.data.database, holdOff: holdOff}
@@ -200,7 +200,7 @@ func (cl *Claim[V]) end() {
 }
 
 // release stops renewing the claim, and then releases the lease. The caller is responsible for removing the claim from the
-// data node first, if the claim was written there.
+// data server first, if the claim was written there.
 func (cl *Claim[V]) release(ctx context.Context) {
 	cl.endOnce.Do(func() {
 		cl.end()

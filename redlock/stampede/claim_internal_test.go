@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
-// The table says what the data node has, and what claim.lua then replies to a claim with token 5.
+// The table says what the data server has, and what claim.lua then replies to a claim with token 5.
 func TestClaimReplies(t *testing.T) {
 	client := redis.NewClient(&redis.Options{Addr: quorumtest.RedisServer(t).Addr()})
 	t.Cleanup(func() { client.Close() })

@@ -14,7 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/stampede"
 )
 
-// newClockEnv returns a testEnv whose data node has a clock that the test sets.
+// newClockEnv returns a testEnv whose data server has a clock that the test sets.
 func newClockEnv(t *testing.T) (*testEnv, *clockshim.Clock) {
 	t.Helper()
 	dir := t.TempDir()
@@ -31,7 +31,7 @@ func newClockEnv(t *testing.T) (*testEnv, *clockshim.Clock) {
 	return s, clock
 }
 
-// What a step back, a step forward and a slow clock of the data node do. The names are those in the table of the package
+// What a step back, a step forward and a slow clock of the data server do. The names are those in the table of the package
 // comment.
 func TestProveClocks(t *testing.T) {
 	const day = 24 * time.Hour

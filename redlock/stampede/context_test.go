@@ -52,7 +52,7 @@ type overdue struct{ context.Context }
 
 func (overdue) Deadline() (time.Time, bool) { return time.Unix(1, 0), true }
 
-// The connection to the data node has the deadline of its caller, and may notice it first. That says nothing about the data
+// The connection to the data server has the deadline of its caller, and may notice it first. That says nothing about the data
 // node.
 func TestADeadlineIsNoFaultOfTheDataNode(t *testing.T) {
 	s := newTestEnv(t)

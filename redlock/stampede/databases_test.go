@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/stampede"
 )
 
-// database returns a Cache with the values of one database of the data node.
+// database returns a Cache with the values of one database of the data server.
 func (s *testEnv) database(number int, opts ...stampede.Option) *stampede.Cache[string] {
 	s.t.Helper()
 	client := redis.NewClient(&redis.Options{Addr: s.data.Addr(), DB: number})

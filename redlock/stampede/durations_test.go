@@ -121,7 +121,7 @@ func TestAnErrorEndsTheClaim(t *testing.T) {
 	for name, end := range map[string]func(claim *stampede.Claim[string]) error{
 		"Set without a context":  func(claim *stampede.Claim[string]) error { return claim.Set(nil, "v", 0) },            //nolint:staticcheck // that is the point
 		"Fail without a context": func(claim *stampede.Claim[string]) error { return claim.Fail(nil, context.Canceled) }, //nolint:staticcheck // that is the point
-		"a full data node": func(claim *stampede.Claim[string]) error {
+		"a full data server": func(claim *stampede.Claim[string]) error {
 			full("1")
 			defer full("0")
 			err := claim.Set(t.Context(), "v", 0)

@@ -19,7 +19,7 @@ type Entry[V any] struct {
 type Source uint8
 
 const (
-	// Hit means that the data node had a fresh value.
+	// Hit means that the data server had a fresh value.
 	Hit Source = iota + 1
 	// Stale means that the stored value had expired, and was served anyway.
 	Stale

@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/notice"
 )
 
-// logError is the default Error hook. It logs a warning when the data node or the lock nodes fail. Callers usually still
+// logError is the default Error hook. It logs a warning when the data server or the lock nodes fail. Callers usually still
 // get their values, so without the warning the only symptom would be more load on the source.
 func (c *Cache[V]) logError(e ErrorEvent) {
 	consequence := c.consequenceOf(e.Op)

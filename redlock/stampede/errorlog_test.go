@@ -48,7 +48,7 @@ func TestFaultsAreLogged(t *testing.T) {
 			},
 			[]string{"values are loaded on every call", "raise the server's maxmemory", "OOM"},
 		},
-		"a data node that is down": {
+		"a data server that is down": {
 			func(t *testing.T, s *testEnv) *redis.Client {
 				must(t, s.data.Kill())
 				c := redis.NewClient(&redis.Options{Addr: s.data.Addr(), MaxRetries: -1})

@@ -16,7 +16,7 @@ var (
 	// ErrFenced means that the caller's claim (its right to load the key) was no longer valid: it had expired or was
 	// released, or another caller had put, invalidated or claimed the key. Nothing was stored. Read again.
 	ErrFenced = errors.New("stampede: value not stored because the key was changed, invalidated or taken over during the load")
-	// ErrUnavailable means that too few lock nodes replied, or that the data node did not reply. Calls with a loader return
+	// ErrUnavailable means that too few lock nodes replied, or that the data server did not reply. Calls with a loader return
 	// it only under [FailClosed].
 	ErrUnavailable = errors.New("stampede: cache unavailable")
 	// ErrClosed means that the Cache was closed.

@@ -25,7 +25,7 @@ func mustLock(t *testing.T, c *stampede.Cache[string], key string) *stampede.Cla
 	return claim
 }
 
-// The data node refuses the value of a late loader, whatever has happened since its claim. So it overwrites no newer
+// The data server refuses the value of a late loader, whatever has happened since its claim. So it overwrites no newer
 // value, and brings back no invalidated one.
 func TestLateLoadersAreRefused(t *testing.T) {
 	s := newTestEnv(t)

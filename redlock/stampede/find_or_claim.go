@@ -12,7 +12,7 @@ import (
 )
 
 // findOrClaim waits until the call has an outcome, such as a value that another process has stored, or until this process
-// gets the claim (the exclusive right to load the key). It returns neither a claim nor an outcome if the data node is
+// gets the claim (the exclusive right to load the key). It returns neither a claim nor an outcome if the data server is
 // unavailable; the process then loads without a claim.
 func (c *Cache[V]) findOrClaim(ctx context.Context, t task[V], f foundValue[V]) (*Claim[V], outcome[V]) {
 	if f.err != nil {
@@ -58,7 +58,7 @@ func remoteError(key, text string) error {
 }
 
 // tryClaim tries once to get the lock and to claim the key. It returns the claim or an outcome, whose error is
-// [redlock.ErrHeld] if another caller has the lock or the claim. It returns neither if the data node cannot be used.
+// [redlock.ErrHeld] if another caller has the lock or the claim. It returns neither if the data server cannot be used.
 func (c *Cache[V]) tryClaim(ctx context.Context, t task[V], f foundValue[V], first bool) (*Claim[V], outcome[V]) {
 	lease, err := c.acquire(ctx, t, first)
 	if err := c.lockError(ctx, t, err); err != nil {
@@ -80,7 +80,7 @@ const maxLockAttempts = 128
 
 // acquire waits for one of c.lockSlots, and then tries once to get the lock.
 //
-// The first attempt for a key of GetOrLoadMany checks whether another caller has already claimed the key on the data node,
+// The first attempt for a key of GetOrLoadMany checks whether another caller has already claimed the key on the data server,
 // and if so does not try the lock. Without that check, two processes that need the same keys would send twice as many
 // requests to the lock nodes.
 func (c *Cache[V]) acquire(ctx context.Context, t task[V], first bool) (*redlock.Lease, error) {
@@ -131,7 +131,7 @@ func (c *Cache[V]) tryLock(ctx context.Context, t task[V]) (*redlock.Lease, erro
 	}
 }
 
-// writeClaim writes the claim to the data node, unless a usable value has been stored meanwhile. valid is true if the claim
+// writeClaim writes the claim to the data server, unless a usable value has been stored meanwhile. valid is true if the claim
 // was granted. Otherwise out is the outcome for tryClaim to return.
 func (c *Cache[V]) writeClaim(ctx context.Context, t task[V], cl *Claim[V], seen string) (out outcome[V], valid bool) {
 	if t.force {

@@ -31,7 +31,7 @@ type phase uint8
 const (
 	// searching: the load has not begun. A caller that joins now can use any outcome.
 	searching phase = iota
-	// loading: the loader is running. A caller that joins now can use the value only if the data node accepts it, which
+	// loading: the loader is running. A caller that joins now can use the value only if the data server accepts it, which
 	// proves that the key was not put or invalidated since the load began.
 	loading
 	// storing: the loader has returned. A caller that joins now cannot use the outcome, because the value may have been
@@ -137,7 +137,7 @@ func (c *Cache[V]) setPhase(fl *flight[V], p phase) {
 }
 
 // forgetFlight makes the next caller start a new flight after Put or Invalidate, because the current flight may have found
-// the old value. If the Put or Invalidate failed, the flight is kept: callers must go on sharing loads while the data node
+// the old value. If the Put or Invalidate failed, the flight is kept: callers must go on sharing loads while the data server
 // is unavailable.
 func (c *Cache[V]) forgetFlight(key string, failed error) {
 	if failed != nil {
@@ -171,7 +171,7 @@ func (c *Cache[V]) refreshInBackground(ctx context.Context, t task[V], f foundVa
 	}
 }
 
-// run searches for the value, and loads it if this process gets the claim or the data node is unavailable. After a
+// run searches for the value, and loads it if this process gets the claim or the data server is unavailable. After a
 // successful load, callers get the outcome before the lock is released. After a failure, the lock is released first.
 func (c *Cache[V]) run(ctx context.Context, fl *flight[V], t task[V], f foundValue[V]) {
 	cl, out := c.findOrClaim(ctx, t, f)

@@ -64,7 +64,7 @@ func newCache(t *testing.T, addr string) (*Cache[string], *redis.Client) {
 	return c, client
 }
 
-// newUnreachableCache returns a Cache that cannot reach its data node.
+// newUnreachableCache returns a Cache that cannot reach its data server.
 func newUnreachableCache(t *testing.T) *Cache[string] {
 	t.Helper()
 	c, client := newCache(t, "127.0.0.1:1")
@@ -211,7 +211,7 @@ func TestCloseIsNoFailureOfTheSource(t *testing.T) {
 	}
 }
 
-// Without the data node, a batch loads its other keys while one of them is being loaded for somebody else. Otherwise two
+// Without the data server, a batch loads its other keys while one of them is being loaded for somebody else. Otherwise two
 // batches could wait for each other.
 func TestABatchDoesNotWaitForAnotherLoad(t *testing.T) {
 	c := newUnreachableCache(t)

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A frame is a value as the data node stores it:
+// A frame is a value as the data server stores it:
 //
 //	byte  0      version
 //	byte  1      flags

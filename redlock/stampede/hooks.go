@@ -23,7 +23,7 @@ type Hooks struct {
 	// Fenced is called when a value was not stored because its loader had lost the right to store it; see [ErrFenced].
 	Fenced func(FencedEvent)
 	// Error is called when an operation fails. Callers might not notice the failure, or might get a value that is not
-	// cached. Without this hook, the Cache logs warnings, at most one a minute, for failures of the data node and the lock
+	// cached. Without this hook, the Cache logs warnings, at most one a minute, for failures of the data server and the lock
 	// nodes, and for loads that fail while callers get a stale value; see [WithLogger].
 	Error func(ErrorEvent)
 }

@@ -78,7 +78,7 @@ func (c *Cache[V]) storeLoaded(cl *Claim[V], t task[V], l *Load, v V) outcome[V]
 	return outcome[V]{entry: entry, fenced: !stored}
 }
 
-// loadSerially loads a value without a claim (the exclusive right to load), as needed while the data node is unavailable. No
+// loadSerially loads a value without a claim (the exclusive right to load), as needed while the data server is unavailable. No
 // lock keeps such loads apart, so loadSerially first waits for any other such load of the key in this process.
 func (c *Cache[V]) loadSerially(ctx context.Context, fl *flight[V], t task[V]) outcome[V] {
 	ended := make(chan struct{})
@@ -115,7 +115,7 @@ func (c *Cache[V]) endUnclaimedLoad(key string, ended chan struct{}) {
 	close(ended)
 }
 
-// loadWithoutClaim loads a value while the data node cannot be used. The value is not stored, and only callers in this
+// loadWithoutClaim loads a value while the data server cannot be used. The value is not stored, and only callers in this
 // process share it.
 func (c *Cache[V]) loadWithoutClaim(ctx context.Context, t task[V]) outcome[V] {
 	ctx, cancel := c.detach(ctx, t.settings.loadTimeout)

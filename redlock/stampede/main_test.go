@@ -27,7 +27,7 @@ func TestMain(m *testing.M) {
 	os.Exit(quorumtest.LeakFree(quorumtest.WithExampleServers(m)))
 }
 
-// A testEnv has a data node, and lock nodes in memory. Each Cache of a test has its own connections to them, as if it
+// A testEnv has a data server, and lock nodes in memory. Each Cache of a test has its own connections to them, as if it
 // were in another process.
 type testEnv struct {
 	t     *testing.T
@@ -83,7 +83,7 @@ func cacheOn(t *testing.T, client redis.UniversalClient, l *redlock.Locker, opts
 	return c
 }
 
-// checkTTLs fails the test if the data node has a key without a TTL.
+// checkTTLs fails the test if the data server has a key without a TTL.
 func (s *testEnv) checkTTLs() {
 	s.t.Helper()
 	client := s.client()

@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/stampede"
 )
 
-// Two processes that need the same cold keys load each of them once, and do not ask the data node about each key alone.
+// Two processes that need the same cold keys load each of them once, and do not ask the data server about each key alone.
 func TestProveManyColdKeysAreLoadedOnce(t *testing.T) {
 	s := newTestEnv(t)
 	keys := make([]string, 200)
@@ -39,7 +39,7 @@ func TestProveManyColdKeysAreLoadedOnce(t *testing.T) {
 		t.Errorf("%d keys were loaded, want each of %d once", got, len(keys))
 	}
 	if got := trips.n.Load(); got > 4*int64(len(keys)) { // it would be six for each key, and a busy machine needs two
-		t.Errorf("%d round trips to the data node for %d keys in two processes", got, len(keys))
+		t.Errorf("%d round trips to the data server for %d keys in two processes", got, len(keys))
 	}
 }
 

@@ -28,7 +28,7 @@ const (
 )
 
 // maxAnnounced is the size of the largest framed value that is announced, in bytes. Waiters read larger values from the
-// data node.
+// data server.
 const maxAnnounced = 16 << 10
 
 // maxErrorText is how much of a loader's error is announced, in bytes.

@@ -30,12 +30,12 @@ const (
 	MaxPrefixBytes = 32
 )
 
-// Unavailable is the policy for when too few lock nodes reply, or the data node does not reply.
+// Unavailable is the policy for when too few lock nodes reply, or the data server does not reply.
 type Unavailable uint8
 
 const (
-	// LoadLocally means that callers still get their value. Without a quorum of lock nodes, the claim on the data node
-	// alone decides who loads. Without the data node, each process loads for itself, one load at a time per key, and stores
+	// LoadLocally means that callers still get their value. Without a quorum of lock nodes, the claim on the data server
+	// alone decides who loads. Without the data server, each process loads for itself, one load at a time per key, and stores
 	// nothing.
 	LoadLocally Unavailable = iota
 	// FailClosed means that callers get [ErrUnavailable], or a stale value if there is one. This is for sources that could
@@ -292,7 +292,7 @@ func WithJitter(most float64) LoadOption {
 	return loadOption(func(s *settings) { s.jitter = most })
 }
 
-// WithUnavailable sets what happens when too few lock nodes reply, or the data node does not reply. Default [LoadLocally].
+// WithUnavailable sets what happens when too few lock nodes reply, or the data server does not reply. Default [LoadLocally].
 func WithUnavailable(policy Unavailable) LoadOption {
 	return loadOption(func(s *settings) { s.unavailable = policy })
 }

@@ -20,7 +20,7 @@ import (
 // If several processes change the source, their calls of Put may arrive in a different order than the changes were made. In
 // that case, call Invalidate instead of Put.
 //
-// Errors: [*ConfigError]; the error of the codec; the error of the data node, after which the value may or may not be
+// Errors: [*ConfigError]; the error of the codec; the error of the data server, after which the value may or may not be
 // stored.
 func (c *Cache[V]) Put(ctx context.Context, key string, v V, ttl time.Duration) error {
 	t, err := c.newTask(ctx, key, nil, nil, nil)
@@ -44,7 +44,7 @@ func (c *Cache[V]) Put(ctx context.Context, key string, v V, ttl time.Duration) 
 // claim is still the current claim. Storing removes the claim; the process that made the claim notices within 250 ms, and
 // releases the lease. ttl has the same meaning as for [Claim.Set].
 //
-// Errors: [ErrFenced]; [*ConfigError]; the error of the codec; the error of the data node, after which the value may or may
+// Errors: [ErrFenced]; [*ConfigError]; the error of the codec; the error of the data server, after which the value may or may
 // not be stored.
 func (c *Cache[V]) PutFor(ctx context.Context, key string, v V, ttl time.Duration, token uint64) error {
 	var argErr error
@@ -109,7 +109,7 @@ func (c *Cache[V]) store(ctx context.Context, n names, claim string, s settings,
 // not stored, and calls that begin after Invalidate has returned do not get that result, except from an announcement still
 // in transit.
 //
-// Errors: [*ConfigError]; the error of the data node, after which the value may still be stored: call Invalidate again.
+// Errors: [*ConfigError]; the error of the data server, after which the value may still be stored: call Invalidate again.
 //
 // A load's result is stored only if no other caller has claimed, put or invalidated the key since the load began. This
 // depends neither on clocks nor on the lock: the claim is written before the source is read, and compared when the value is

@@ -20,7 +20,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A heldNode is a client hook that plays the data node. Every key has the same value. A pipeline reads the value when it
+// A heldNode is a client hook that plays the data server. Every key has the same value. A pipeline reads the value when it
 // is sent, but gets its reply only when the test releases it.
 type heldNode struct {
 	mu    sync.Mutex
@@ -118,7 +118,7 @@ func rawCache(t *testing.T, client redis.UniversalClient) *Cache[[]byte] {
 	return c
 }
 
-// withHeldNode runs test in a synctest bubble, with a Cache whose data node has the value "old".
+// withHeldNode runs test in a synctest bubble, with a Cache whose data server has the value "old".
 func withHeldNode(t *testing.T, test func(*testing.T, *Cache[[]byte], *heldNode)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -243,7 +243,7 @@ func TestSharedReadFailsWithTheDataNode(t *testing.T) {
 		}
 		for _, err := range []error{(<-first).err, (<-second).err} {
 			if !errors.Is(err, timeout) {
-				t.Errorf("Get = %v, want the error of the data node", err)
+				t.Errorf("Get = %v, want the error of the data server", err)
 			}
 		}
 		later := startGet(t.Context(), c, "k")

@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// A renewer renews the claims of a Cache on the data node while their loads run, many at a time. Its goroutine runs only
+// A renewer renews the claims of a Cache on the data server while their loads run, many at a time. Its goroutine runs only
 // while there are claims. The leases renew themselves.
 type renewer[V any] struct {
 	cache *Cache[V]

@@ -118,7 +118,7 @@ func (a *unreachable) ProcessPipelineHook(redis.ProcessPipelineHook) redis.Proce
 	}
 }
 
-// Without the data node, callers share running loads only: a caller that comes too late for one shares the next.
+// Without the data server, callers share running loads only: a caller that comes too late for one shares the next.
 func TestAHerdWithoutDataNode(t *testing.T) {
 	s := newTestEnv(t)
 	client := s.client()
@@ -135,7 +135,7 @@ func TestAHerdWithoutDataNode(t *testing.T) {
 		},
 		"GetOrLoad after a Put that fails": func(load stampede.Loader[string]) error {
 			if err := c.Put(t.Context(), "k", "v", 0); err == nil {
-				t.Error("Put succeeded without a data node")
+				t.Error("Put succeeded without a data server")
 			}
 			_, err := c.GetOrLoad(t.Context(), "k", load)
 			return err
@@ -160,7 +160,7 @@ func TestAHerdWithoutDataNode(t *testing.T) {
 	}
 }
 
-// A frozen hook stands for a data node that does not answer, which its client notices after frozenFor.
+// A frozen hook stands for a data server that does not answer, which its client notices after frozenFor.
 type frozen struct {
 	unreachable
 	read bool // it has answered the first requests but one: there were no values
@@ -186,7 +186,7 @@ func (f *frozen) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPip
 	}
 }
 
-// While the data node does not answer, a call for many keys waits as long as one for a single key would, not for each round
+// While the data server does not answer, a call for many keys waits as long as one for a single key would, not for each round
 // trip.
 func TestProveManyKeysWithAFrozenDataNode(t *testing.T) {
 	for name, hook := range map[string]*frozen{"from the beginning": {}, "after the values were read": {read: true}} {
@@ -298,7 +298,7 @@ func TestABatchUsesTheLoadTimeoutOfItsCall(t *testing.T) {
 	must(t, err)
 }
 
-// A data node that refuses the login must not look like one that has no value.
+// A data server that refuses the login must not look like one that has no value.
 func TestADataNodeThatRefusesTheLogin(t *testing.T) {
 	s := newTestEnv(t)
 	must(t, cacheOn(t, s.client(), s.locker()).Put(t.Context(), "k", "v", time.Minute))

@@ -20,11 +20,11 @@ type DataNode struct {
 	Timeout time.Duration
 }
 
-// spareConnections is the number of connections to the data node that are reserved for non-blocking commands.
+// spareConnections is the number of connections to the data server that are reserved for non-blocking commands.
 const spareConnections = 64
 
 const (
-	// dataTimeout is how long the data node may take for a command, unless its URL sets a timeout.
+	// dataTimeout is how long the data server may take for a command, unless its URL sets a timeout.
 	dataTimeout = 2 * time.Second
 	// dataRetries is how many times the client library retries a command or a connection.
 	dataRetries = 1
@@ -57,7 +57,7 @@ func NewStandalone(opts *redis.Options, blocked int) DataNode {
 	return DataNode{redis.NewClient(opts), opts.Addr, commandTimeout(opts.ReadTimeout)}
 }
 
-// OpenData returns a client of the data node. blocked is the number of blocking commands that may wait at the same time.
+// OpenData returns a client of the data server. blocked is the number of blocking commands that may wait at the same time.
 // OpenData does not connect, and its errors contain no password. It ignores the options replicas and tag, so that the URL of
 // a lock node can be used.
 func OpenData(url string, blocked int, certificates NodesTLS) (DataNode, error) {

@@ -41,7 +41,7 @@ var modes = map[string]string{
 // EmbeddedNodes is the number of lock nodes that serve starts without --nodes.
 const EmbeddedNodes = 5
 
-// A backend is the Locker and the data node behind a gateway, and the servers that were started for them.
+// A backend is the Locker and the data server behind a gateway, and the servers that were started for them.
 type backend struct {
 	mode string
 	// nodes holds the addresses of the lock nodes.
@@ -85,7 +85,7 @@ func (c Command) backend(ctx context.Context, log *slog.Logger) (*backend, error
 // openNodes connects to the configured nodes.
 func (b *backend) openNodes(ctx context.Context, c Command, log *slog.Logger) error {
 	nodes := connect.NodesFlag{Nodes: c.Nodes}
-	if slices.ContainsFunc(c.Nodes, connect.UsesTLS) { // if no lock node uses TLS, the certificates are only for the data node
+	if slices.ContainsFunc(c.Nodes, connect.UsesTLS) { // if no lock node uses TLS, the certificates are only for the data server
 		nodes.NodesTLS = c.NodesTLS
 	}
 	endpoints, err := nodes.Endpoints()
@@ -128,7 +128,7 @@ func warnAboutDatabases(ctx context.Context, node *redisnode.Endpoint, log *slog
 	}
 }
 
-// warnAboutNodes logs the drawbacks of the configured nodes. dataAddress is the address of the data node.
+// warnAboutNodes logs the drawbacks of the configured nodes. dataAddress is the address of the data server.
 func (c Command) warnAboutNodes(nodes []*redisnode.Endpoint, dataAddress string, log *slog.Logger) {
 	for i, e := range nodes {
 		hasPrefix := e.Group != nil && e.Group.Tag != ""
@@ -180,10 +180,10 @@ func (w *quarantineWarner) warn(before time.Duration) {
 	}
 }
 
-// checkTimeout limits each of the two startup checks: of the lock nodes, and of the data node.
+// checkTimeout limits each of the two startup checks: of the lock nodes, and of the data server.
 const checkTimeout = 2 * time.Second
 
-// check logs a warning if the lock nodes or the data node cannot be used yet. The gateway starts anyway, because the servers
+// check logs a warning if the lock nodes or the data server cannot be used yet. The gateway starts anyway, because the servers
 // may still be starting, or an operator may be reconfiguring them.
 func (b *backend) check(ctx context.Context, log *slog.Logger) {
 	within := func(f func(context.Context) error) error {

@@ -91,7 +91,7 @@ func (c *Command) Validate(parsed *kong.Context) error {
 			"each gateway has its own temporary nodes, so two gateways would grant the same lock: set --nodes and --data, or add --memory to try it out", c.Listen))
 }
 
-// maxBlocked limits --max-blocked, because each waiting command may need a connection to the data node.
+// maxBlocked limits --max-blocked, because each waiting command may need a connection to the data server.
 const maxBlocked = 1_000_000
 
 // isLocal reports whether only this machine can reach an address.
