@@ -124,8 +124,12 @@ func (l *Lease) explainLoss(e LostEvent) {
 	for _, node := range l.locker.engine.Nodes() {
 		failed = append(failed, node.Err)
 	}
+	attrs := []any{"err", e.Err}
+	if nodes := nodesText(failed); nodes != "" {
+		attrs = append(attrs, "nodes", nodes)
+	}
 	l.locker.notices.lost.Warn("redlock: a held lock was lost, and another client may acquire it: stop the work when the lease's "+
-		"context is canceled, and check the nodes with `redlock doctor`", "err", e.Err, "nodes", nodesText(failed))
+		"context is canceled, and check the nodes with `redlock doctor`", attrs...)
 }
 
 // explainQuarantine logs one warning that lists all nodes in quarantine, although the engine reports them one at a time.

@@ -100,11 +100,13 @@ type Client struct {
 const NoReplicas = -1
 
 // NewWithClients returns a Locker over the servers of existing go-redis clients, without connecting to them yet; see
-// [Locker.Connect]. Most applications have one client:
+// [Locker.Connect]. Most applications have one client, of any type that implements [redis.UniversalClient]:
 //
-//	locker, err := redlock.NewWithClients([]redlock.Client{{Redis: rdb, Replicas: 1}})
+//	locker, err := redlock.NewWithClients([]redlock.Client{{Redis: rdb}})
 //
-// See "Replicas and failover" in the package documentation. The error is a [*ConfigError].
+// If the server has replicas, set [Client.Replicas] to their number, or a failover can give a lock to two holders. The first
+// connection with Replicas set pauses new locks on that server once, for all its clients, for about MaxTTL. See "Replicas and
+// failover" in the package documentation. The error is a [*ConfigError].
 func NewWithClients(clients []Client, opts ...Option) (*Locker, error) {
 	sentinels := 0
 	return newFrom(clients, func(c Client, clk clock.Clock) (*redisnode.Node, error) {
@@ -120,7 +122,8 @@ func NewWithClients(clients []Client, opts ...Option) (*Locker, error) {
 		}
 		switch {
 		case findsPrimary && c.Replicas == 0:
-			return nil, errors.New("a Sentinel or Cluster client must state Replicas: the most that the primary ever has, or NoReplicas")
+			return nil, errors.New("a Sentinel or Cluster client must state Replicas: set it to the largest number of replicas " +
+				"that a primary has, or to NoReplicas; for independent servers, pass one client per server")
 		case plain != nil && c.Replicas == 0 && c.Tag == "":
 			return redisnode.New(plain.Options(), clk)
 		}

@@ -165,7 +165,8 @@ func (c leaseConfig) validationErrors(locker config) []error {
 	}
 	rule(c.ttl < MinTTL, "TTL %v is under %v", c.ttl, MinTTL)
 	rule(c.grace < 0, "grace %v is negative", c.grace)
-	const overMaxTTL = " is over MaxTTL %v: use a shorter TTL (leases are renewed automatically), or raise the limit with WithMaxTTL"
+	const overMaxTTL = " is over MaxTTL %v: use a shorter TTL (leases are renewed automatically), " +
+		"or raise WithMaxTTL in all clients, which also lengthens the pause after a Redis restart"
 	tooLong := c.ttl > locker.maxTTL || c.grace > locker.maxTTL-c.ttl
 	rule(tooLong && c.grace == 0, "TTL %v"+overMaxTTL, c.ttl, locker.maxTTL)
 	rule(tooLong && c.grace != 0, "TTL %v plus grace %v"+overMaxTTL, c.ttl, c.grace, locker.maxTTL)

@@ -39,8 +39,8 @@ func (e *replicasError) diagnosis() diagnosis {
 	if e.problem == tooManyOnline {
 		return diagnosis{"REPLICAS", true, fmt.Sprintf("declare replicas=%d in all clients, or remove the extra replicas", e.have)}
 	}
-	return diagnosis{"REPLICAS", false, "bring a replica back; to keep locking without one, run a second replica and declare " +
-		"replicas=2, or use a plain URL with conn_max_lifetime=1s, which is less safe: see docs/replicated-groups.md"}
+	return diagnosis{"REPLICAS", false, "bring a replica back, or do not declare replicas if the server has none; to keep locking " +
+		"while one replica is down, run a second one and declare replicas=2, or use a plain URL with conn_max_lifetime=1s, which is less safe: see docs/replicated-groups.md"}
 }
 
 // errNewTerm is the error of a request that was executed just when the group began a new term, as after a failover.

@@ -15,7 +15,7 @@ const (
 	stepLookup      step = "the name lookup"
 	stepConnect     step = "connecting"
 	stepTLS         step = "the TLS handshake"
-	stepLogin       step = "logging in"
+	stepLogin       step = "the first request to Redis"
 	stepOnConnect   step = "OnConnect"
 	stepFirstReply  step = "the first command"
 )

@@ -65,7 +65,7 @@ func slowSteps(t *testing.T) map[string]func(gate) *redis.Options {
 				return "", "", g.pass(ctx)
 			}}
 		},
-		"logging in": func(g gate) *redis.Options { return &redis.Options{Addr: held(g, server.Addr())} },
+		"the first request to Redis": func(g gate) *redis.Options { return &redis.Options{Addr: held(g, server.Addr())} },
 		"OnConnect": func(g gate) *redis.Options {
 			return &redis.Options{Addr: server.Addr(), OnConnect: func(ctx context.Context, _ *redis.Conn) error { return g.pass(ctx) }}
 		},

@@ -217,7 +217,7 @@ func hasMemoryForNames(s nodeFacts) []Finding {
 // isPersistent checks which locks the node would lose in a restart. With the restart guard such a loss only costs time.
 // Without the guard, two clients may hold the same lock.
 func isPersistent(s nodeFacts) []Finding {
-	severity, risk := Note, "none while the restart guard is on; a restart loses "
+	severity, risk := Note, "none, because the restart guard prevents a second holder when a restart loses "
 	fix := "none needed; appendonly yes preserves fencing tokens if all nodes restart"
 	if s.Unguarded {
 		severity, risk = Warning, "two clients can hold the same lock, because a restart loses "
