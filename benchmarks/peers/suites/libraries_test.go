@@ -40,7 +40,7 @@ var redislockSuite = suite{
 		return libraryTests(t, "github.com/bsm/redislock", "redislock_test.go")
 	},
 	different: map[string]says{
-		"TestObtain_custom_token":        {page: librariesPage, words: "the same metadata to obtain it again"},
+		"TestObtain_custom_token":        {page: librariesPage, words: "the same `Metadata` as in the first call"},
 		"TestLock_Release_not_own":       noOtherData,
 		"TestLock_Refresh_expired":       kept,
 		"TestLock_Refresh_retry_failure": kept,
@@ -49,7 +49,7 @@ var redislockSuite = suite{
 }
 
 // kept is why a lock of 5 ms can still be extended and released after 10 ms.
-var kept = says{page: librariesPage, words: "other clients may get it up to 20 ms and 2% later", maybe: true}
+var kept = says{page: librariesPage, words: "for an extra 2% of the expiry, plus 20 ms", maybe: true}
 
 // libraryTests builds the tests in one file of a library, as a package of this module whose files are elsewhere: the file
 // itself and others that it needs from the library's module, and testdata/NAME.go.txt, which connects them to a gateway.
