@@ -31,7 +31,7 @@ func TestProveGroups(t *testing.T) {
 }
 
 // progressChecks are the invariants that fail if an overloaded machine keeps clients or servers from running in time.
-var progressChecks = []string{"liveness", grantedAgain.Name, faultsMet.Name}
+var progressChecks = []string{"liveness", "punctual", "lost-in-time", grantedAgain.Name, faultsMet.Name}
 
 // playGroup plays the scenario on processes. A run that made too little progress is repeated. Any other violation fails the
 // test at once.
