@@ -186,9 +186,9 @@ func TestTheHeadlineFollowsTheFigures(t *testing.T) {
 	}
 	f.Series[key(loadKey(manyServers, manyCallers), ourLock.name)] = series{740, 910}
 	f.Series[key(loadKey(manyServers, 1), ourLock.name)] = series{115, 130}
-	const loss = "On one server with 2 callers, redislock is faster"
+	const loss = "on one server with 2 callers, the library redislock has a higher throughput"
 	headline := func() string { return strings.Join(strings.Fields(newReport(f).headline()), " ") }
-	if got := headline(); !strings.Contains(got, "at least 6 times") || !strings.Contains(got, "between 1.0 and 1.5") || strings.Contains(got, "faster") {
+	if got := headline(); !strings.Contains(got, "at least 6 times") || !strings.Contains(got, "1.0 to 1.5 times") || strings.Contains(got, "higher") {
 		t.Errorf("without a loss: %s", got)
 	}
 	f.Series[key(loadKey(1, 2), redislock.name)] = series{140, 140}
