@@ -40,7 +40,7 @@ func TestProvePeersInASplitBrain(t *testing.T) {
 				t.Fatal(err)
 			}
 			run := results.Runs[0]
-			if text := strings.Join(run.Violations(), "\n"); len(run.Picture.Overlaps) == 0 || !strings.Contains(text, "likely cause: split-brain of n1") {
+			if text := strings.Join(run.Violations(), "\n"); len(run.Picture.Overlaps) == 0 || !strings.Contains(text, "likely cause: the injected split-brain of n1") {
 				t.Errorf("%d overlaps, want some that the split brain has caused:\n%s", len(run.Picture.Overlaps), text)
 			}
 		})
