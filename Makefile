@@ -111,12 +111,13 @@ versions: ## what talks to servers, on each version of Redis and Valkey that Deb
 suites: redis ## the test suites of Vault, watermill, redsync and redislock against this lock; and of redis-py, if REDIS_PY names a checkout
 	cd benchmarks/peers/suites && GOWORK=off go test -count=1 $(TIMEOUT)
 
-# Compiling is most of its time, and a third faster with fewer garbage collections.
+# Compiling is most of its time, and a third faster with fewer garbage collections. Some tests wait, so one more mutant is
+# tried at once than there are processors.
 .PHONY: mutants
 mutants: export GOGC ?= 400
 mutants: export GOFLAGS := $(shell go env GOFLAGS) -gcflags=all=-dwarf=false '-ldflags=-s -w'
 mutants: redis ## broken variants of the lock, each of which some test must notice; FLAGS=-all names all tests that do
-	go run ./chaos/mutants $(FLAGS)
+	go run ./chaos/mutants -parallel $$(($$(getconf _NPROCESSORS_ONLN) + 1)) $(FLAGS)
 
 # Chaos on real servers: SCENARIO names some, SEED chooses others' victims, CHAOS_FOR is how long each makes faults.
 SCENARIO ?= all,broken

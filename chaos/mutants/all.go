@@ -34,7 +34,7 @@ func (t *tests) every(ctx context.Context, m mutant, overlay string) (verdict, e
 		if took == 0 {
 			continue
 		}
-		if found := s.failing(ctx, 3*took+10*time.Second, overlay); len(found) > 0 {
+		if found := t.failing(ctx, s, 3*took+10*time.Second, overlay); len(found) > 0 {
 			by = append(by, pkg+" "+strings.Join(found, " "))
 		}
 	}
@@ -46,14 +46,14 @@ func (t *tests) every(ctx context.Context, m mutant, overlay string) (verdict, e
 
 // failing returns the quick tests that fail with the overlay. One that hangs or panics ends the others, too, so they run
 // again without it.
-func (s suite) failing(ctx context.Context, limit time.Duration, overlay string) []string {
+func (t *tests) failing(ctx context.Context, s suite, limit time.Duration, overlay string) []string {
 	var all []string
 	for ctx.Err() == nil {
 		skip := "-skip=^TestProve"
 		if len(all) > 0 {
 			skip += "|^(" + strings.Join(all, "|") + ")$"
 		}
-		out, _ := s.run(ctx, limit, []string{"-overlay", overlay, "-short", "-failfast=false", skip})
+		out, _ := t.run(ctx, s, limit, []string{"-overlay", overlay, "-short", "-failfast=false", skip})
 		var found []string
 		for _, fail := range failLine.FindAllStringSubmatch(out, -1) {
 			found = append(found, fail[1])

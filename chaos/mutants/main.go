@@ -32,6 +32,7 @@ import (
 )
 
 func main() {
+	exitIfWrapper()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
 	o := options{selections: everyTest}
@@ -85,7 +86,15 @@ func run(ctx context.Context, o options, stdout, stderr io.Writer) (bool, error)
 	}
 	r := &results{table: tabwriter.NewWriter(stdout, 0, 0, 2, ' ', 0), stderr: stderr, lenient: o.quick}
 	_, _ = fmt.Fprintln(r.table, "MUTANT\tVERDICT\tBY\tSEEDS\tTOOK")
+	cache, err := os.MkdirTemp("", "mutants-")
+	if err != nil {
+		return false, err
+	}
+	defer func() { _ = os.RemoveAll(cache) }()
 	t := &tests{options: o}
+	if t.toolexec, err = toolexecFlag(cache); err != nil {
+		return false, err
+	}
 	if o.all {
 		if r.notes, err = openNotebook(o.dir); err != nil {
 			return false, err

@@ -14,6 +14,11 @@ import (
 	"time"
 )
 
+func TestMain(m *testing.M) {
+	exitIfWrapper()
+	m.Run()
+}
+
 const example = `A comment.
 
 # name: about

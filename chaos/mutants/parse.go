@@ -91,11 +91,3 @@ func (m *mutant) check() error {
 	}
 	return nil
 }
-
-// apply returns the source with the mutant's change.
-func (m *mutant) apply(source string) (string, error) {
-	if n := strings.Count(source, m.old); n != 1 {
-		return "", fmt.Errorf("the lines that mutant %q replaces occur in %s %d times, not once", m.name, m.file, n)
-	}
-	return strings.Replace(source, m.old, m.new, 1), nil
-}

@@ -3,12 +3,9 @@ package main
 import (
 	"bytes"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -35,7 +32,8 @@ func (v verdict) word() string {
 // tests runs the tests of mutants, and remembers which of them pass without a mutant.
 type tests struct {
 	options
-	healthy sync.Map // of functions that return what pass does, by the arguments of go test
+	toolexec string   // the flag of go test that caches the compiler's output
+	healthy  sync.Map // of functions that return what pass does, by the arguments of go test
 }
 
 // try runs the mutant's test suites until one fails. If the mutant has seeds, it then runs the simulation, too. It
@@ -67,7 +65,7 @@ func (t *tests) tested(ctx context.Context, m mutant, overlay string) (verdict, 
 			if took == 0 {
 				continue
 			}
-			out, failed := s.run(ctx, t.limit, append([]string{"-overlay", overlay}, selection...))
+			out, failed := t.run(ctx, s, t.limit, append([]string{"-overlay", overlay}, selection...))
 			if !failed {
 				continue
 			}
@@ -86,14 +84,14 @@ func (t *tests) simulated(ctx context.Context, m mutant, overlay string, v verdi
 	simulator, profile, _ := strings.Cut(m.seeds, "/")
 	s := suite{pkg: "./chaos", tests: fmt.Sprintf("^TestSimulation$/^%s$/^%s$", simulator, profile)}
 	flags := []string{"-v", "-overlay", overlay}
-	out, failed := s.run(ctx, t.limit, flags)
+	out, failed := t.run(ctx, s, t.limit, flags)
 	begun := begunSeed.FindAllStringSubmatch(out, -1)
 	if len(begun) == 0 {
 		return verdict{detail: fmt.Sprintf("the simulation of mutant %q does not begin:\n%s", m.name, out)}, nil
 	}
 	s.seed = begun[len(begun)-1][1]
 	if strings.Contains(out, "panic: test timed out") { // this seed hangs, or those before it have used up the time
-		_, failed = s.run(ctx, t.limit, flags)
+		_, failed = t.run(ctx, s, t.limit, flags)
 	}
 	if !failed {
 		return verdict{survived: true, detail: fmt.Sprintf("mutant %q passes the simulation %s, up to seed %s", m.name, m.seeds, s.seed)}, nil
@@ -109,7 +107,7 @@ func (t *tests) simulated(ctx context.Context, m mutant, overlay string, v verdi
 func (t *tests) pass(ctx context.Context, s suite, selection []string) (time.Duration, error) {
 	once, _ := t.healthy.LoadOrStore(fmt.Sprint(s, selection), sync.OnceValues(func() (time.Duration, error) {
 		start := time.Now()
-		out, failed := s.run(ctx, t.limit/2, selection)
+		out, failed := t.run(ctx, s, t.limit/2, selection)
 		if failed {
 			why := "fails"
 			if short, _, slow := strings.Cut(out, "\n\ngoroutine "); slow && strings.Contains(out, "panic: test timed out") {
@@ -126,38 +124,13 @@ func (t *tests) pass(ctx context.Context, s suite, selection []string) (time.Dur
 	return once.(func() (time.Duration, error))()
 }
 
-// overlay writes the changed file, and the file for go test -overlay that replaces the original.
-func (m *mutant) overlay() (path string, clean func(), err error) {
-	source, err := os.ReadFile(m.file)
-	if err != nil {
-		return "", nil, err
-	}
-	broken, err := m.apply(string(source))
-	if err != nil {
-		return "", nil, err
-	}
-	dir, err := os.MkdirTemp("", "mutant-")
-	if err != nil {
-		return "", nil, err
-	}
-	clean = func() { _ = os.RemoveAll(dir) }
-	file, path := filepath.Join(dir, filepath.Base(m.file)), filepath.Join(dir, "overlay.json")
-	real, err := filepath.Abs(m.file)
-	list, failed := json.Marshal(map[string]any{"Replace": map[string]string{real: file}})
-	if err = errors.Join(err, failed, os.WriteFile(file, []byte(broken), 0o600), os.WriteFile(path, list, 0o600)); err != nil {
-		clean()
-		return "", nil, err
-	}
-	return path, clean, nil
-}
-
-// run runs the suite with further flags, and reports whether it failed.
-func (s suite) run(ctx context.Context, limit time.Duration, flags []string) (out string, failed bool) {
+// run runs a suite with further flags, and reports whether it failed.
+func (t *tests) run(ctx context.Context, s suite, limit time.Duration, flags []string) (out string, failed bool) {
 	var buf bytes.Buffer
 	if s.pkg != "./chaos" { // simulations compute for long; other tests take less time to run than to optimize
-		flags = append(slices.Clip(flags), "-gcflags=-dwarf=false -N -l")
+		flags = append(slices.Clip(flags), "-gcflags=./...=-dwarf=false -N -l")
 	}
-	args := slices.Concat([]string{"test", "-vet=off", "-count=1", "-failfast", "-timeout", limit.String()}, flags,
+	args := slices.Concat([]string{"test", t.toolexec, "-vet=off", "-count=1", "-failfast", "-timeout", limit.String()}, flags,
 		[]string{"-run", s.tests, s.pkg})
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Stdout, cmd.Stderr = &buf, &buf
