@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -21,12 +20,8 @@ func OnlyDeclaredKeys(t *testing.T, admin *redis.Client, do func()) {
 	t.Helper()
 	var declared []string
 	for _, line := range monitor(t, admin, do) {
-		var words []string
-		for _, quoted := range quotedWord.FindAllString(line, -1) {
-			word, _ := strconv.Unquote(quoted) // MONITOR quotes words with the same escapes as Go
-			words = append(words, word)
-		}
-		if source, _, _ := strings.Cut(line, `"`); strings.Contains(source, " lua]") {
+		source, words := parseMonitored(line)
+		if strings.Contains(source, " lua]") {
 			for _, key := range keysOf(t, admin, words) {
 				if !slices.Contains(declared, key) {
 					t.Errorf("a script runs %s on the key %q, but its call declares only %q", words[0], key, declared)
@@ -38,7 +33,18 @@ func OnlyDeclaredKeys(t *testing.T, admin *redis.Client, do func()) {
 	}
 }
 
-var quotedWord = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
+// monitoredWord matches a word of MONITOR's output, without its opening quote, up to the start of the next word. A quote
+// alone does not end the word, because Valkey 8.1.1 does not escape all quotes.
+var monitoredWord = regexp.MustCompile(`((?:\\.|[^\\])*?)"(?: "|\r\n)`)
+
+// parseMonitored splits a line of MONITOR's output into the source of the command and its words, which stay escaped.
+func parseMonitored(line string) (source string, words []string) {
+	source, command, _ := strings.Cut(line, `"`)
+	for _, match := range monitoredWord.FindAllStringSubmatch(command, -1) {
+		words = append(words, match[1])
+	}
+	return source, words
+}
 
 // keysOf asks the server which words of a command are keys.
 func keysOf(t *testing.T, admin *redis.Client, words []string) []string {
