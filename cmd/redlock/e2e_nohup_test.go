@@ -61,7 +61,7 @@ func TestMeasuringOutlivesTheTerminal(t *testing.T) {
 	demo.line(demo.stdout) // the demo is running
 	for _, p := range []*process{bench, demo} {
 		p.endTerminal()
-		if stdout, stderr, _ := p.end(); strings.Contains(stdout, "Ended ") {
+		if stdout, stderr, _ := p.end(); strings.Contains(stdout, "Stopped ") {
 			t.Errorf("%s%s", stdout, stderr)
 		}
 	}
