@@ -8,7 +8,7 @@
 //
 // # How
 //
-// All subjects of a scenario are measured on the same servers, in rounds. Each round measures every subject once, in
+// All subjects of a scenario are measured on the same machine, in rounds. Each round measures every subject once, in
 // rotating order, so that a machine that slows down, or other load on it, affects all of them equally. Every subject warms
 // up first. Figures are stored per round; summaries use the median. Before anything is measured, [Suite.Check] verifies
 // that a subject's lock provides mutual exclusion: a lock that does not would win every comparison.

@@ -29,7 +29,7 @@ func FullPlan() Plan {
 		Name: "full", Rounds: 5, TTL: 10 * time.Second,
 		Load: LoadPlan{
 			Callers: []int{1, 2, 4, 8, 64, 512}, Nodes: []int{1, 3, 5, 7},
-			For: 250 * time.Millisecond, WarmUp: 200 * time.Millisecond, Rounds: 15,
+			For: 250 * time.Millisecond, WarmUp: 200 * time.Millisecond, Rounds: 15, Stuck: 3 * time.Second,
 		},
 		Sick: SickPlan{
 			Nodes: 5, Callers: 8, Pace: 10 * time.Millisecond,
@@ -85,7 +85,7 @@ func PublishedPlan() Plan {
 	p.Scenarios = []string{
 		"load", "sick", "hand-off", "held", "cache-hits", "cache-herds", "queue-drain", "queue-paced", "queue-killed", "leader-failover",
 	}
-	p.Load.Nodes, p.Load.Rounds, p.Load.Stuck = []int{1, 5}, 7, 3*time.Second
+	p.Load.Nodes, p.Load.Rounds = []int{1, 5}, 7
 	p.Sick.Sick = 2 * time.Second
 	p.HandOff.For = 2 * time.Second
 	p.Held.Counts, p.Held.For = []int{100_000}, []time.Duration{35 * time.Second}

@@ -21,8 +21,9 @@ type Results struct {
 	Machine  Machine        `json:"machine"`
 	Started  time.Time      `json:"started"`
 	Took     string         `json:"took"`
-	Command  string         `json:"command,omitempty"` // the shell command that produced the results; empty if unknown
-	Failure  string         `json:"failure,omitempty"` // why the run is incomplete; empty if every chosen scenario finished
+	Command  string         `json:"command,omitempty"`          // the shell command that produced the results; empty if unknown
+	Failure  string         `json:"failure,omitempty"`          // why the run is incomplete; empty if every chosen scenario finished
+	Failed   []string       `json:"failed_scenarios,omitempty"` // scenarios that failed or were interrupted
 	Plan     Plan           `json:"plan"`
 	Subjects []SubjectEntry `json:"subjects"`
 	Grid     []float64      `json:"quantiles"` // quantiles of every at_quantiles_us
@@ -123,7 +124,7 @@ func ReadResults(path string) (*Results, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if !slices.Equal(r.Grid, Grid) {
-		return nil, fmt.Errorf("%s: it has other quantiles than this version", path)
+		return nil, fmt.Errorf("%s: not the results of this version of the benchmarks: it has other quantiles", path)
 	}
 	return r, nil
 }

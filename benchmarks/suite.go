@@ -124,8 +124,11 @@ func (s *Suite) Run(ctx context.Context) (*Results, error) {
 	}
 	var errs []error
 	for _, scenario := range chosen {
-		if ctx.Err() == nil {
-			errs = append(errs, scenario.run())
+		if ctx.Err() != nil {
+			break
+		}
+		if err := scenario.run(); err != nil || ctx.Err() != nil {
+			errs, r.Failed = append(errs, err), append(r.Failed, scenario.name)
 		}
 	}
 	r.Took = time.Since(start).Round(time.Second).String()

@@ -149,7 +149,7 @@ func round(high float64) []float64 {
 	return ticks
 }
 
-// Number formats a number briefly: 1234 becomes 1.2k.
+// Number formats a number briefly: 12,000 becomes 12k.
 func Number(v float64) string {
 	switch size := math.Abs(v); {
 	case size >= 1e6:
