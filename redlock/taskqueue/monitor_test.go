@@ -3,13 +3,14 @@ package taskqueue_test
 import (
 	"bufio"
 	"net"
-	"regexp"
 	"strconv"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/redlock/internal/redisscript/scripttest"
 )
 
 // A monitor observes every command that a server runs, and counts the writes of leaders.
@@ -46,23 +47,21 @@ func newMonitor(t testing.TB, addr string) *monitor {
 	return m
 }
 
-var words = regexp.MustCompile(`"((?:[^"\\]|\\.)*)"`)
-
 // see processes a line of the output: a script call, or a command within a script.
 func (m *monitor) see(line string) {
-	found := words.FindAllStringSubmatch(line, -1)
-	if len(found) == 0 {
+	source, words := scripttest.ParseMonitored(line)
+	if len(words) == 0 {
 		return
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	command := strings.ToLower(found[0][1])
-	if command == "echo" && found[1][1] == lastWord {
+	command := strings.ToLower(words[0])
+	if command == "echo" && words[1] == lastWord {
 		close(m.ended)
 		return
 	}
-	if !strings.Contains(line, " lua]") {
-		m.token = tokenOf(command, found)
+	if !strings.Contains(source, " lua]") {
+		m.token = tokenOf(command, words)
 		return
 	}
 	switch command {
@@ -82,15 +81,15 @@ func (m *monitor) see(line string) {
 }
 
 // tokenOf returns the token in a script call whose first key is the fence: the first argument after the keys.
-func tokenOf(command string, found [][]string) uint64 {
-	if !strings.HasPrefix(command, "eval") || len(found) < 5 || !strings.HasSuffix(found[3][1], ":fence") {
+func tokenOf(command string, words []string) uint64 {
+	if !strings.HasPrefix(command, "eval") || len(words) < 5 || !strings.HasSuffix(words[3], ":fence") {
 		return 0
 	}
-	keys, _ := strconv.Atoi(found[2][1])
-	if len(found) <= 3+keys {
+	keys, _ := strconv.Atoi(words[2])
+	if len(words) <= 3+keys {
 		return 0
 	}
-	token, _ := strconv.ParseUint(found[3+keys][1], 10, 64)
+	token, _ := strconv.ParseUint(words[3+keys], 10, 64)
 	return token
 }
 

@@ -20,7 +20,7 @@ func OnlyDeclaredKeys(t *testing.T, admin *redis.Client, do func()) {
 	t.Helper()
 	var declared []string
 	for _, line := range monitor(t, admin, do) {
-		source, words := parseMonitored(line)
+		source, words := ParseMonitored(line)
 		if strings.Contains(source, " lua]") {
 			for _, key := range keysOf(t, admin, words) {
 				if !slices.Contains(declared, key) {
@@ -35,10 +35,10 @@ func OnlyDeclaredKeys(t *testing.T, admin *redis.Client, do func()) {
 
 // monitoredWord matches a word of MONITOR's output, without its opening quote, up to the start of the next word. A quote
 // alone does not end the word, because Valkey 8.1.1 does not escape all quotes.
-var monitoredWord = regexp.MustCompile(`((?:\\.|[^\\])*?)"(?: "|\r\n)`)
+var monitoredWord = regexp.MustCompile(`((?:\\.|[^\\])*?)"(?: "|\s*$)`)
 
-// parseMonitored splits a line of MONITOR's output into the source of the command and its words, which stay escaped.
-func parseMonitored(line string) (source string, words []string) {
+// ParseMonitored splits a line of MONITOR's output into the source of the command and its words, which stay escaped.
+func ParseMonitored(line string) (source string, words []string) {
 	source, command, _ := strings.Cut(line, `"`)
 	for _, match := range monitoredWord.FindAllStringSubmatch(command, -1) {
 		words = append(words, match[1])
