@@ -14,7 +14,8 @@
 // that a subject's lock provides mutual exclusion: a lock that does not would win every comparison.
 //
 // Cache herds (many callers that miss one key at once) are an exception: all rounds of one subject run before those of the
-// next. Slow scenarios are measured only once: held leases, a hot key as it expires, and the queues' waits and faults.
+// next. Slow scenarios are measured only once: held leases, a hot key as it expires, and the queues' waits and faults. The
+// queues wait for their timeouts after a fault at the same time, each on its own servers.
 //
 // Latencies are recorded in HDR histograms, with an error below 1 %. Allocations are those of the whole process,
 // including the harness, which allocates nothing per operation. Client CPU is measured with getrusage. Server CPU and

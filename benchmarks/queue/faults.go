@@ -51,7 +51,7 @@ func (s *Suite) recovering() []Recovering {
 // Losses measures how long it takes until the outcome of a task is known after its acknowledgement was lost, and
 // how often the task runs.
 func (s *Suite) Losses(ctx context.Context) ([]LostRun, error) {
-	return each(ctx, s, Losses, "%s of an acknowledgement lost", s.recovering(), 1, (*line).loss)
+	return eachAtOnce(ctx, s, Losses, "%s of an acknowledgement lost", s.recovering(), 1, (*line).loss)
 }
 
 func (l *line) loss(ctx context.Context, loss string, subject Recovering) (run LostRun, err error) {
@@ -169,7 +169,7 @@ const settleLimit = 3 * time.Second
 // Recoveries measures how long the tasks of a killed process wait until another process handles them.
 func (s *Suite) Recoveries(ctx context.Context) ([]RecoveryRun, error) {
 	tasks := s.Plan.Killed.Tasks
-	return each(ctx, s, []int{tasks}, "killed with %d tasks", s.recovering(), tasks, (*line).recovery)
+	return eachAtOnce(ctx, s, []int{tasks}, "killed with %d tasks", s.recovering(), tasks, (*line).recovery)
 }
 
 func (l *line) recovery(ctx context.Context, tasks int, subject Recovering) (run RecoveryRun, err error) {

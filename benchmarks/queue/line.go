@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/quorumlock/quorumlock/benchmarks/measure"
@@ -40,6 +42,27 @@ func each[W any, S Subject, R any](ctx context.Context, s *Suite, ways []W, form
 	return measure.Each(ways, format, subjects, func(way W, subject S) (R, error) {
 		return with(ctx, s, subject, concurrency, func(l *line) (R, error) { return do(l, ctx, way, subject) })
 	})
+}
+
+// eachAtOnce is like each, but runs all measurements concurrently. It suits those that wait minutes for a queue's timeout
+// and cause almost no load.
+func eachAtOnce[W any, S Subject, R any](ctx context.Context, s *Suite, ways []W, format string, subjects []S, concurrency int,
+	do func(*line, context.Context, W, S) (R, error),
+) ([]R, error) {
+	var telling sync.Mutex
+	shared := *s
+	shared.Tell = func(format string, args ...any) {
+		telling.Lock()
+		defer telling.Unlock()
+		s.Tell(format, args...)
+	}
+	errs := make([]error, len(ways)*len(subjects))
+	results := measure.Together(len(errs), func(i int) (result []R) {
+		way, subject := ways[i/len(subjects)], subjects[i%len(subjects)]
+		result, errs[i] = each(ctx, &shared, []W{way}, format, []S{subject}, concurrency, do)
+		return result
+	})
+	return slices.Concat(results...), errors.Join(errs...)
 }
 
 func (l *line) site(concurrency int) Site {
