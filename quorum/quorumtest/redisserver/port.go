@@ -1,7 +1,9 @@
 package redisserver
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net"
 	"strconv"
@@ -16,16 +18,31 @@ const (
 	ports     = 20000
 )
 
-// freePort returns a port on which nobody listens right now.
-func freePort() (int, error) {
-	var last error
+// reservePort returns a port on which nobody listens right now. Until the reservation is closed, this package gives the port
+// to no other server, not even in another process.
+func reservePort() (port int, reservation io.Closer, err error) {
 	for range 64 {
-		port := firstPort + rand.IntN(ports)
-		l, err := net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(port)))
-		if err == nil {
-			return port, l.Close()
+		port = firstPort + rand.IntN(ports)
+		if reservation, err = reserve(port); err == nil {
+			return port, reservation, nil
 		}
-		last = err
 	}
-	return 0, fmt.Errorf("redisserver: no free port: %w", last)
+	return 0, nil, fmt.Errorf("redisserver: no free port: %w", err)
+}
+
+// reserve binds the UDP port with the same number, which leaves the TCP port to the server and outlasts the server's crashes.
+func reserve(port int) (io.Closer, error) {
+	addr := net.JoinHostPort(host, strconv.Itoa(port))
+	reservation, err := net.ListenPacket("udp", addr)
+	if err != nil {
+		return nil, err
+	}
+	l, err := net.Listen("tcp", addr)
+	if err == nil {
+		err = l.Close()
+	}
+	if err != nil {
+		return nil, errors.Join(err, reservation.Close())
+	}
+	return reservation, nil
 }

@@ -9,8 +9,9 @@
 //
 // # Assumptions
 //
-// redis-server is on the PATH; otherwise every start fails with [ErrNoBinary]. No other process takes a killed server's
-// port before the restart, which is likely because the ports are below the ephemeral range.
+// redis-server is on the PATH; otherwise every start fails with [ErrNoBinary]. No other program takes a killed server's
+// port before the restart, which is likely because the ports are below the ephemeral range. This package never does, not even
+// in another process.
 //
 // # Limits
 //
@@ -22,6 +23,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -44,6 +46,7 @@ type Server struct {
 	binary, dir, addr string
 	args              []string
 	wanted            settings
+	reservation       io.Closer // keeps other servers off the port
 
 	mu     sync.Mutex
 	proc   *launched // the latest process; exited ones stay until a restart
@@ -82,12 +85,15 @@ func (s *Server) startAnywhere(ctx context.Context) error {
 	var err error
 	for range portTries {
 		var port int
-		if port, err = freePort(); err != nil {
+		if port, s.reservation, err = reservePort(); err != nil {
 			return err
 		}
 		s.addr = net.JoinHostPort(host, strconv.Itoa(port))
 		s.args = s.wanted.arguments(port, s.dir)
-		if err = s.run(ctx); !errors.Is(err, errPortTaken) {
+		if err = s.run(ctx); err == nil {
+			return nil
+		}
+		if err = errors.Join(err, s.reservation.Close()); !errors.Is(err, errPortTaken) {
 			return err
 		}
 	}
@@ -175,5 +181,5 @@ func (s *Server) Close() error {
 		return nil
 	}
 	s.closed = true
-	return errors.Join(s.proc.failed("kill", s.proc.Kill()), os.RemoveAll(s.dir))
+	return errors.Join(s.proc.failed("kill", s.proc.Kill()), s.reservation.Close(), os.RemoveAll(s.dir))
 }
