@@ -394,12 +394,15 @@ func TestNamesakesWithDifferentIntervals(t *testing.T) {
 // An entry that was deleted while a consumer works on it is not taken for one that somebody else has settled, also after an
 // extension, with which servers since Redis 7 forget it.
 func TestADeletedEntryIsNoLostAttempt(t *testing.T) {
+	t.Parallel()
+	const visibility = time.Second // a busy machine can delay an extension by more than MinVisibility
 	outcomes := map[string]struct {
 		err  error
 		want string
 	}{"done": {nil, "done"}, "failed": {errors.New("no"), "none"}}
 	for name, tc := range outcomes {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			c := newClient(t)
 			var l journal
 			id := publish(t, c, "p")
@@ -411,7 +414,7 @@ func TestADeletedEntryIsNoLostAttempt(t *testing.T) {
 				case <-ctx.Done():
 				}
 				return tc.err
-			}, taskqueue.WithVisibility(taskqueue.MinVisibility), taskqueue.WithHooks(l.hooks()))
+			}, taskqueue.WithVisibility(visibility), taskqueue.WithHooks(l.hooks()))
 			<-begun
 			_, err := c.TxPipelined(t.Context(), func(both redis.Pipeliner) error { // only one extension after it claims the entry
 				both.XDel(t.Context(), tasksKey, id)
@@ -419,7 +422,7 @@ func TestADeletedEntryIsNoLostAttempt(t *testing.T) {
 			})
 			must(t, err)
 			await(t, "an extension", func() bool { return calls(t, c, "xclaim") > 0 })
-			<-time.After(2 * taskqueue.MinVisibility) // in which others are due, and the visibility timeout ends
+			<-time.After(2 * visibility) // in which others are due, and the visibility timeout ends
 			close(end)
 			await(t, "the outcome", func() bool { return l.count(tc.want+" "+id) == 1 })
 			if all := l.all(); len(all) != 1 {

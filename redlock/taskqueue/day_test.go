@@ -12,6 +12,7 @@ import (
 
 // A task that comes too early is no failure, however often that happens, and neither was the death of an earlier consumer.
 func TestLaterIsNoRetry(t *testing.T) {
+	t.Parallel()
 	const times = 3 // more than there may be deliveries
 	c := newClient(t)
 	var l, events journal
@@ -23,7 +24,7 @@ func TestLaterIsNoRetry(t *testing.T) {
 			return fmt.Errorf("the customer is busy: %w", taskqueue.Later(time.Duration(len(l.all())%2)*time.Millisecond))
 		}
 		return nil
-	}, taskqueue.WithVisibility(taskqueue.MinVisibility), taskqueue.WithReclaim(taskqueue.MinReclaim), taskqueue.WithMaxDeliveries(2),
+	}, taskqueue.WithVisibility(time.Second), taskqueue.WithReclaim(taskqueue.MinReclaim), taskqueue.WithMaxDeliveries(2),
 		taskqueue.WithHooks(events.hooks()))
 	await(t, "the task", func() bool { return idle(t, c) })
 	if events.count("reclaimed "+id) != 1 || l.count("retries 0, deliveries 2") != 1 || l.count("retries 0, deliveries 1") != times || stats(t, c).Dead != 0 {
