@@ -2,10 +2,14 @@ package taskqueue_test
 
 import (
 	"context"
+	"fmt"
 	"regexp"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
@@ -40,6 +44,29 @@ func TestALimitHoldsForAllConsumers(t *testing.T) {
 	})
 	if most.Load() != limit {
 		t.Errorf("%d tasks ran at once, want %d", most.Load(), limit)
+	}
+}
+
+// A consumer that waits for a task has reserved a permit, so no other consumer may reserve that permit.
+func TestWaitingConsumersCountTowardsTheLimit(t *testing.T) {
+	c := newClient(t)
+	var l journal
+	start(t, c, l.payloads, taskqueue.WithLimit(1))
+	awaitBlocked(t, c, 1)
+
+	var reservations atomic.Value // the key of the group's reservations, once the second consumer has asked for a permit
+	second := client(t, &redis.Options{Addr: c.Options().Addr})
+	second.AddHook(commandHook(func(ctx context.Context, cmd redis.Cmder, next redis.ProcessHook) error {
+		err := next(ctx, cmd)
+		if args := cmd.Args(); err == nil && len(args) > 4 && strings.Contains(fmt.Sprint(args[4]), "permits:") {
+			reservations.Store(args[4])
+		}
+		return err
+	}))
+	start(t, second, l.payloads, taskqueue.WithLimit(1))
+	await(t, "the second consumer to ask for a permit", func() bool { return reservations.Load() != nil })
+	if reserved, err := c.ZCard(t.Context(), reservations.Load().(string)).Result(); reserved != 1 || err != nil {
+		t.Errorf("%d permits are reserved (error %v), want 1", reserved, err)
 	}
 }
 
