@@ -27,19 +27,19 @@ const toolMode = "-wrap-tool"
 // toolexecFlag returns the flag of go test that makes this program the wrapper of its tools.
 func toolexecFlag(cache string) (string, error) {
 	self, err := os.Executable()
-	return fmt.Sprintf(`-toolexec="%s" %s "%s"`, self, toolMode, cache), err
+	return `-toolexec="` + self + `" ` + toolMode + ` "` + cache + `"`, err // the go command does not understand escapes
 }
 
-// exitIfWrapper runs the tool and exits if the go command has started this program as a wrapper.
-func exitIfWrapper() {
+// wrapTool runs the tool if the go command has started this program as a wrapper, and returns the exit code.
+func wrapTool() (code int, isWrapper bool) {
 	if len(os.Args) < 4 || os.Args[1] != toolMode {
-		return
+		return 0, false
 	}
 	if err := runTool(os.Args[2], os.Args[3], os.Args[4:]); err != nil {
 		fmt.Fprintln(os.Stderr, "mutants:", err)
-		os.Exit(1)
+		return 1, true
 	}
-	os.Exit(0)
+	return 0, true
 }
 
 // runTool runs a tool of the go command, unless it is the compiler and its output is in the cache.

@@ -32,7 +32,9 @@ import (
 )
 
 func main() {
-	exitIfWrapper()
+	if code, isWrapper := wrapTool(); isWrapper {
+		os.Exit(code)
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
 	o := options{selections: everyTest}

@@ -15,7 +15,9 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	exitIfWrapper()
+	if code, isWrapper := wrapTool(); isWrapper {
+		os.Exit(code)
+	}
 	m.Run()
 }
 
