@@ -65,7 +65,7 @@ func TestSuiteKeepsWhatItHasMeasured(t *testing.T) {
 		t.Errorf("drains %+v, want the one before the failure", r.Queue.Drains)
 	}
 	sound(t, strings.Contains(r.Failure, errFails.Error()), "the results record the failure", r.Failure)
-	equal(t, "the failed scenarios", strings.Join(r.Failed, ","), "queue-drain")
+	sound(t, strings.Join(r.Failed, ",") == "queue-drain", "the results name the failed scenario", r.Failed)
 	equal(t, "loads, which the plan does not list", len(r.Load), 0)
 }
 
