@@ -14,7 +14,7 @@ func TestAKilledServerKeepsItsPort(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer s.Close() //nolint:errcheck // other tests check Close
+	defer s.Close()
 	if err := s.Kill(); err != nil {
 		t.Fatal(err)
 	}
