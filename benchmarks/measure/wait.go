@@ -11,13 +11,14 @@ import (
 // ErrTooLong means that something did not happen within its limit.
 var ErrTooLong = errors.New("took too long")
 
-// Until waits until holds returns true. It returns [ErrTooLong] after limit.
+// Until waits until holds returns true. It returns [ErrTooLong] after limit. It polls every millisecond at first, and less
+// often in a long wait, which it measures with an error of 0.1%.
 func Until(ctx context.Context, limit time.Duration, holds func() bool) error {
-	for end := time.Now().Add(limit); !holds(); time.Sleep(time.Millisecond) {
+	for start := time.Now(); !holds(); time.Sleep(max(time.Millisecond, time.Since(start)/1000)) {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if time.Now().After(end) {
+		if time.Since(start) > limit {
 			return ErrTooLong
 		}
 	}

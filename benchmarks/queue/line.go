@@ -45,7 +45,7 @@ func each[W any, S Subject, R any](ctx context.Context, s *Suite, ways []W, form
 }
 
 // eachAtOnce is like each, but runs all measurements concurrently. It suits those that wait minutes for a queue's timeout
-// and cause almost no load.
+// and only poll meanwhile.
 func eachAtOnce[W any, S Subject, R any](ctx context.Context, s *Suite, ways []W, format string, subjects []S, concurrency int,
 	do func(*line, context.Context, W, S) (R, error),
 ) ([]R, error) {
