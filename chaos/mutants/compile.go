@@ -55,13 +55,16 @@ func runTool(cache, tool string, args []string) error {
 		return err
 	}
 	output, cached := args[slices.Index(args, "-o")+1], filepath.Join(cache, key)
+	// The go command does not find its own build ID in reused output, so it neither rewrites the file nor caches it.
 	if os.Link(cached, output) == nil {
 		return nil
 	}
 	if err := cmd.Run(); err != nil {
 		return err
 	}
-	_ = os.Link(output, cached) // if this fails, the package is compiled again next time
+	if !slices.ContainsFunc(args, isMutated) { // no other mutant can use such output
+		_ = os.Link(output, cached) // if this fails, the package is compiled again next time
+	}
 	return nil
 }
 
@@ -74,6 +77,7 @@ func compilerInputs(args []string) (string, error) {
 		switch arg := args[i]; {
 		case arg == "-o", arg == "-trimpath", arg == "-buildid":
 			i++
+		case strings.HasPrefix(arg, "-c="): // the number of threads does not affect the output
 		case arg == "-importcfg":
 			i++
 			errs = append(errs, hashImports(sum, args[i]))

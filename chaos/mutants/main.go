@@ -88,7 +88,7 @@ func run(ctx context.Context, o options, stdout, stderr io.Writer) (bool, error)
 	}
 	r := &results{table: tabwriter.NewWriter(stdout, 0, 0, 2, ' ', 0), stderr: stderr, lenient: o.quick}
 	_, _ = fmt.Fprintln(r.table, "MUTANT\tVERDICT\tBY\tSEEDS\tTOOK")
-	cache, err := os.MkdirTemp("", "mutants-")
+	cache, err := os.MkdirTemp(os.Getenv("GOTMPDIR"), "mutants-") // on the file system of the compiler's output
 	if err != nil {
 		return false, err
 	}

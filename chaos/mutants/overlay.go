@@ -12,6 +12,14 @@ import (
 	"strings"
 )
 
+// overlayPrefix starts the name of each directory with a changed file.
+const overlayPrefix = "mutant-"
+
+// isMutated reports whether path is a file that a mutant has changed.
+func isMutated(path string) bool {
+	return strings.HasPrefix(filepath.Base(filepath.Dir(path)), overlayPrefix)
+}
+
 // overlay writes the changed file, and the file for go test -overlay that replaces the original.
 func (m *mutant) overlay() (path string, clean func(), err error) {
 	source, err := os.ReadFile(m.file)
@@ -22,7 +30,7 @@ func (m *mutant) overlay() (path string, clean func(), err error) {
 	if err != nil {
 		return "", nil, err
 	}
-	dir, err := os.MkdirTemp("", "mutant-")
+	dir, err := os.MkdirTemp("", overlayPrefix)
 	if err != nil {
 		return "", nil, err
 	}

@@ -134,7 +134,7 @@ func (t *tests) run(ctx context.Context, s suite, limit time.Duration, flags []s
 		[]string{"-run", s.tests, s.pkg})
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Stdout, cmd.Stderr = &buf, &buf
-	cmd.Env = append(os.Environ(), "REDLOCK_SHRINK=no")
+	cmd.Env = append(os.Environ(), "REDLOCK_SHRINK=no", "GORACE=atexit_sleep_ms=0") // a wrapper with the race detector would sleep at each exit
 	if s.seed != "" {
 		cmd.Env = append(cmd.Env, "REDLOCK_SEEDS="+s.seed)
 	}
