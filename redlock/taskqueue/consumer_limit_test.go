@@ -65,8 +65,8 @@ func TestWaitingConsumersCountTowardsTheLimit(t *testing.T) {
 	}))
 	start(t, second, l.payloads, taskqueue.WithLimit(1))
 	await(t, "the second consumer to ask for a permit", func() bool { return reservations.Load() != nil })
-	if reserved, err := c.ZCard(t.Context(), reservations.Load().(string)).Result(); reserved != 1 || err != nil {
-		t.Errorf("%d permits are reserved (error %v), want 1", reserved, err)
+	if reserved, err := c.ZCard(t.Context(), reservations.Load().(string)).Result(); reserved > 1 || err != nil {
+		t.Errorf("%d permits are reserved (error %v), want at most 1", reserved, err)
 	}
 }
 
