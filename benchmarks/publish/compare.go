@@ -20,17 +20,22 @@ const (
 // noise is the factor between two medians below which neither side wins.
 const noise = 1.1
 
+// clearFactor is the factor from which a single measurement decides a comparison.
+const clearFactor = 2
+
 // A verdict compares quorumlock with one competitor.
 type verdict struct {
 	outcome    outcome
 	competitor string
 	factor     float64 // the greater median divided by the smaller one
-	overlap    bool    // the ranges of the rounds overlap
+	uncertain  bool    // the ranges of the rounds overlap, or two single figures are close
 }
 
 func compare(ours, theirs series, competitor string, u unit) verdict {
 	a, b := ours.median(), theirs.median()
-	v := verdict{competitor: competitor, factor: max(a, b) / min(a, b), overlap: ours.low() <= theirs.high() && theirs.low() <= ours.high()}
+	overlap := ours.low() <= theirs.high() && theirs.low() <= ours.high()
+	v := verdict{competitor: competitor, factor: max(a, b) / min(a, b)}
+	v.uncertain = overlap || len(ours) == 1 && v.factor < clearFactor
 	switch {
 	case a == b || v.factor < noise:
 		v.outcome = ties
@@ -48,7 +53,7 @@ func (v verdict) margin() string {
 	if !math.IsInf(v.factor, 0) {
 		text += " by " + times(v.factor)
 	}
-	if v.overlap {
+	if v.uncertain {
 		text += "†"
 	}
 	return text

@@ -3,8 +3,10 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"reflect"
+	"slices"
 	"time"
 
 	"github.com/quorumlock/quorumlock/benchmarks"
@@ -27,6 +29,9 @@ func extractAll(paths []string) (*figures, error) {
 	var all *figures
 	for _, path := range paths {
 		results, err := benchmarks.ReadResults(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			err = fmt.Errorf("%w: run make bench first", err)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -46,18 +51,21 @@ func extractAll(paths []string) (*figures, error) {
 }
 
 func (f *figures) setup() string {
-	return fmt.Sprintf("plan %s, commit %s, %d cores of %s", f.Plan.Name, f.Machine.Revision, f.Machine.Cores, f.Machine.CPU)
+	m := f.Machine
+	return fmt.Sprintf("plan %s, commit %s, %d cores of %s, Redis %s, %s", f.Plan.Name, m.Revision, m.Cores, m.CPU, m.Redis, m.Go)
 }
 
 // An extraction collects the series of a run, and the reasons why it must not be published.
 type extraction struct {
 	figures
+	failed   []string // scenarios that another run has to supply
 	problems []error
 }
 
-// extract returns the figures of a run, or an error if it failed or is too short.
+// extract returns the figures of a run, or an error if it is unfit to publish. It leaves out the scenarios that failed, so
+// that another run can supply them.
 func extract(r *benchmarks.Results) (*figures, error) {
-	if r.Failure != "" {
+	if r.Failure != "" && len(r.Failed) == 0 {
 		return nil, fmt.Errorf("the run failed: %s", r.Failure)
 	}
 	for _, cell := range r.Load {
@@ -65,7 +73,7 @@ func extract(r *benchmarks.Results) (*figures, error) {
 			return nil, fmt.Errorf("plan %q has %d rounds of throughput, want at least %d: use plan published or full", r.Plan.Name, len(cell.Rounds), leastRounds)
 		}
 	}
-	e := &extraction{figures: figures{Machine: r.Machine, Started: r.Started, Plan: r.Plan, Series: make(map[string]series)}}
+	e := &extraction{figures: figures{Machine: r.Machine, Started: r.Started, Plan: r.Plan, Series: make(map[string]series)}, failed: r.Failed}
 	e.throughput(r.Load)
 	e.faults(r.Sick, r.Plan.Sick)
 	e.contention(r.HandOff)
@@ -73,6 +81,7 @@ func extract(r *benchmarks.Results) (*figures, error) {
 	e.caches(r.Cache)
 	e.queues(r.Queue)
 	e.elections(r.Leader)
+	maps.DeleteFunc(e.Series, func(k string, _ series) bool { return slices.Contains(r.Failed, scenarioOf(k)) })
 	return &e.figures, errors.Join(e.problems...)
 }
 
@@ -85,9 +94,18 @@ func putRounds[R any, N ~int | ~float64](e *extraction, key string, rounds []R, 
 	e.put(key, measure.Mapped(rounds, func(r R) float64 { return float64(of(r)) })...)
 }
 
-func (e *extraction) checkFailures(key string, failed, succeeded int64) {
-	if float64(failed) > mostFailed*float64(failed+succeeded) {
-		e.problems = append(e.problems, fmt.Errorf("%s: %d of %d operations failed, want at most %g%%", key, failed, failed+succeeded, 100*mostFailed))
+// failures stores how many operations of a workload failed. The failures of a competitor are published, but too many of
+// quorumlock's are a reason to refuse the run.
+func (e *extraction) failures(workload, subject string, failed, all int64) {
+	e.put(key(workload, "failed", subject), float64(failed))
+	if float64(failed) > mostFailed*float64(all) && !slices.Contains(e.failed, scenarioOf(workload)) {
+		e.refuseIfOurs(subject, "%s: %d of %d operations failed, want at most %g%%", key(workload, subject), failed, all, 100*mostFailed)
+	}
+}
+
+func (e *extraction) refuseIfOurs(subject, format string, args ...any) {
+	if slices.Contains([]string{ourLock.name, tokenless.name, ourCache.name, ourLeader.name}, subject) {
+		e.problems = append(e.problems, fmt.Errorf(format, args...))
 	}
 }
 
@@ -97,10 +115,9 @@ func loadKey(nodes, callers int) string {
 
 func (e *extraction) throughput(cells []lock.LoadCell) {
 	for _, c := range cells {
-		k := key(loadKey(c.Nodes, c.Callers), c.Subject)
-		putRounds(e, k, c.Rounds, lock.LoadRound.PerSecond)
-		e.put(key(k, "failed"), float64(c.Failures()))
-		e.checkFailures(k, c.Failures(), measure.Sum(c.Rounds, func(r lock.LoadRound) int64 { return r.Operations }))
+		workload := loadKey(c.Nodes, c.Callers)
+		putRounds(e, key(workload, c.Subject), c.Rounds, lock.LoadRound.PerSecond)
+		e.failures(workload, c.Subject, c.Failures(), measure.Sum(c.Rounds, func(r lock.LoadRound) int64 { return r.Operations + r.Failures }))
 	}
 }
 
@@ -127,6 +144,8 @@ func (e *extraction) faults(runs []lock.SickRun, plan lock.SickPlan) {
 			}
 		}
 		e.put(k("p99 over time"), p99...)
+		e.failures(key("sick", run.Fault), run.Subject, measure.Sum(run.Rounds, func(r lock.SickRound) int64 { return int64(r.Failures) }),
+			measure.Sum(run.Timeline, func(b lock.SickBucket) int64 { return b.Count }))
 	}
 }
 
@@ -140,19 +159,19 @@ var waitQuantiles = []float64{0.25, 0.5, 0.75, 0.9, 0.95, 0.98, 0.99, 0.995, 0.9
 func (e *extraction) contention(runs []lock.HandOffRun) {
 	holds := func(r lock.HandOffRound) int { return measure.Sum(r.Holds, func(n int) int { return n }) }
 	for _, run := range runs {
-		k := func(quantity string) string {
-			return key(contentionKey(run.Processes, run.Callers, run.Think), quantity, run.Subject)
-		}
+		workload := contentionKey(run.Processes, run.Callers, run.Think)
+		k := func(quantity string) string { return key(workload, quantity, run.Subject) }
 		putRounds(e, k("per second"), run.Rounds, func(r lock.HandOffRound) float64 { return float64(holds(r)) / r.Seconds })
 		putRounds(e, k("handovers per second"), run.Rounds, lock.HandOffRound.PerSecond)
 		putRounds(e, k("longest wait"), run.Rounds, func(r lock.HandOffRound) measure.Micros { return r.WorstWait })
+		e.put(k("median wait"), float64(run.Wait.P50))
 		e.put(k("wait by quantile"), atQuantiles(run.Wait, waitQuantiles)...)
 		failed := measure.Sum(run.Rounds, func(r lock.HandOffRound) int { return r.Failures })
-		e.checkFailures(k("per second"), int64(failed), int64(measure.Sum(run.Rounds, holds)))
+		e.failures(workload, run.Subject, int64(failed), int64(failed+measure.Sum(run.Rounds, holds)))
 		overlaps := measure.Sum(run.Rounds, func(r lock.HandOffRound) int { return r.Overlaps })
 		e.put(k("overlaps"), float64(overlaps))
-		if overlaps > 0 && (run.Subject == ourLock.name || run.Subject == tokenless.name) { // those of a competitor are published
-			e.problems = append(e.problems, fmt.Errorf("%s: two callers held the lock at once, %d times", k("per second"), overlaps))
+		if overlaps > 0 {
+			e.refuseIfOurs(run.Subject, "%s: two callers held the lock at once, %d times", key(workload, run.Subject), overlaps)
 		}
 	}
 }
@@ -191,8 +210,8 @@ func (e *extraction) caches(r cache.Results) {
 		k := func(quantity string) string { return key(herdKey(run.Herd), quantity, run.Subject) }
 		putRounds(e, k("loads"), run.Rounds, func(r cache.HerdRound) int { return r.Loads })
 		putRounds(e, k("p99"), run.Rounds, func(r cache.HerdRound) measure.Micros { return r.P99 })
-		e.checkFailures(k("p99"), measure.Sum(run.Rounds, func(r cache.HerdRound) int64 { return int64(r.Failed) }),
-			measure.Sum(run.Rounds, func(r cache.HerdRound) int64 { return int64(r.Served) }))
+		e.failures(herdKey(run.Herd), run.Subject, measure.Sum(run.Rounds, func(r cache.HerdRound) int64 { return int64(r.Failed) }),
+			measure.Sum(run.Rounds, func(r cache.HerdRound) int64 { return int64(r.Failed + r.Served) }))
 	}
 }
 
@@ -220,6 +239,14 @@ func (e *extraction) queues(r queue.Results) {
 
 func (e *extraction) elections(r election.Results) {
 	for _, run := range r.Failovers {
-		putRounds(e, key("leader-failover", run.Event, run.Subject), run.Rounds, func(r election.FailoverRound) measure.Micros { return r.Gap })
+		k := key("leader-failover", run.Event, run.Subject)
+		putRounds(e, k, run.Rounds, func(r election.FailoverRound) measure.Micros { return r.Gap })
+		// A paused leader considers itself the leader for a moment after it resumes, so only its fenced writes count.
+		unsafe := func(r election.FailoverRound) bool {
+			return r.Admitted > 0 || r.Overlap > 0 && run.Event != election.Stopped
+		}
+		if slices.ContainsFunc(run.Rounds, unsafe) {
+			e.refuseIfOurs(run.Subject, "%s: two leaders acted at once", k)
+		}
 	}
 }

@@ -29,6 +29,12 @@ func key(parts ...any) string {
 	return strings.Join(measure.Mapped(parts, func(part any) string { return fmt.Sprint(part) }), "/")
 }
 
+// scenarioOf returns the scenario that measures the series with this key.
+func scenarioOf(key string) string {
+	scenario, _, _ := strings.Cut(key, "/")
+	return scenario
+}
+
 // A series is the values of one quantity. It is never empty.
 type series []float64
 

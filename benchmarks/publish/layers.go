@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/benchmarks/cache"
@@ -46,7 +45,8 @@ func (r *report) stampede() string {
 		Note:   fmt.Sprintf("Medians of %s; whiskers span all rounds.", rounds),
 	}) +
 		paragraph("The callers are spread over %d processes, and loading the value takes %s. Each figure is the median of %s.", h.Processes, duration(h.Load), rounds) +
-		r.table(comparison{topic: "Cache stampede", anchor: "cache-stampede", header: "One missing key", subjects: caches, rows: rows})
+		r.table(comparison{topic: "Cache stampede", anchor: "cache-stampede", header: "One missing key", subjects: caches, rows: rows}) +
+		r.failures(measure.Mapped(herds, herdKey), caches)
 }
 
 func (r *report) hits() string {
@@ -78,33 +78,40 @@ func (r *report) queue() string {
 	}
 	paced := measure.First(plan.Rates)
 	rows = append(rows,
-		row{fmt.Sprintf("Median wait for an idle worker, at %d tasks per second", paced), key("queue-paced", paced, "median wait"), latency},
+		row{fmt.Sprintf("Median time from publishing a task to its start, at %d tasks per second", paced), key("queue-paced", paced, "median wait"), latency},
 		row{"Time until a killed worker's tasks are done", "queue-killed/redelivery", latency},
 		row{
-			fmt.Sprintf("Tasks done within %s, of %d with a malformed entry among them", duration(plan.Malformed.Limit), plan.Malformed.Tasks),
+			fmt.Sprintf("Tasks done within %s, if the queue holds %d tasks and one malformed entry", duration(plan.Malformed.Limit), plan.Malformed.Tasks),
 			"queue-killed/done despite a malformed entry", rate,
 		})
-	text := paragraph("For throughput and commands, one process drains a full queue of tasks that take %s each; these figures are medians of %s. "+
-		"The other rows were measured once. Every queue has its default settings.", duration(task), count(r.Plan.Rounds, "round")) +
-		r.table(comparison{topic: "Task queue", anchor: "task-queue", header: "Measurement", subjects: queues, rows: rows})
-	var notes []string
+	return paragraph("For throughput and commands, one process drains a full queue of tasks that take %s each; these figures are medians of %s. "+
+		"The other rows were measured once. Every queue has its default settings, so the time to recover from a killed worker mostly reflects each queue's default timeout.", duration(task), count(r.Plan.Rounds, "round")) +
+		r.table(comparison{topic: "Task queue", anchor: "task-queue", header: "Measurement", subjects: queues, rows: rows}) +
+		r.unrecovered()
+}
+
+// unrecovered notes the queues that had not finished a killed worker's tasks in time.
+func (r *report) unrecovered() (text string) {
 	for _, s := range queues {
 		if left := r.of("queue-killed/not redelivered", s).high(); left > 0 {
-			notes = append(notes, paragraph("With %s, %s of the killed worker's tasks were still not done when the measurement stopped after %s.",
-				s.label, number(left), duration(plan.Killed.Limit)))
+			text += paragraph("With %s, %s of the killed worker's tasks were still not done when the measurement stopped after %s.",
+				s.label, number(left), duration(r.Plan.Queue.Killed.Limit))
 		}
 	}
-	return text + strings.Join(notes, "")
+	return text
 }
+
+var ourLeader = subject{name: "leader", label: "quorumlock", role: own}
 
 func (r *report) election() string {
 	plan := r.Plan.Failover
 	return paragraph("%d processes campaign for one role with a TTL of %s. quorumlock and the loop around redsync use %d servers; etcd has one member. "+
-		"The figures are medians of %s and %s.", plan.Candidates, duration(plan.TTL), plan.Nodes,
+		"The figures are medians of %s and %s. After a kill, every library waits for the leader's TTL to expire, so that row mostly shows "+
+		"how long before the kill the leader happened to renew.", plan.Candidates, duration(plan.TTL), plan.Nodes,
 		count(plan.Rounds*plan.Resignations, "resignation"), count(plan.Rounds, "kill")) +
 		r.table(comparison{
 			topic: "Time without a leader", anchor: "leader-election", header: "Time without a leader",
-			subjects: []subject{{name: "leader", label: "quorumlock", role: own}, {name: "etcd election", label: "etcd"}, {name: "redsync loop", label: "redsync loop"}},
+			subjects: []subject{ourLeader, {name: "etcd election", label: "etcd"}, {name: "redsync loop", label: "redsync loop"}},
 			rows: []row{
 				{"After the leader resigns", key("leader-failover", election.Resigned), latency},
 				{"After the leader is killed", key("leader-failover", election.Killed), latency},

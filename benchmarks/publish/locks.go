@@ -24,40 +24,6 @@ var (
 	onManyServers = []subject{ourLock, redsync, failFast, baseline}
 )
 
-// headline returns the sentences for the README. A rerun should confirm them, so they give bounds instead of medians.
-func (r *report) headline() string {
-	ratios := func(callers int) series {
-		k := loadKey(manyServers, callers)
-		return r.of(k, ourLock).over(r.of(k, redsync))
-	}
-	text := fmt.Sprintf("With %s on %d Redis servers, quorumlock has at least %s times the throughput of redsync. With one caller, it has %.1f to %.1f times the throughput of redsync, depending on the run. ",
-		count(manyCallers, "concurrent caller"), manyServers, grouped(lowerBound(ratios(manyCallers))), lowerBound(ratios(1)), upperBound(ratios(1)))
-	var worst verdict
-	worstCallers := 0
-	for _, callers := range r.Plan.Load.Callers {
-		if v := r.judge(row{prefix: loadKey(1, callers), unit: rate}, onOneServer); v.outcome == loses && v.factor > worst.factor {
-			worst, worstCallers = v, callers
-		}
-	}
-	if worst.outcome == loses {
-		text += fmt.Sprintf("quorumlock is not always the fastest: on one server with %s, the library %s has a higher throughput. ", count(worstCallers, "caller"), worst.competitor)
-	}
-	return paragraph("%sClients and servers shared %s; [the benchmarks](docs/benchmarks.md) list every win and loss.", text, count(r.Machine.Cores, "core"))
-}
-
-// upperBound returns the ratio of the best round, plus the noise between runs, rounded up to a tenth.
-func upperBound(ratios series) float64 { return math.Ceil(ratios.high()*noise*10) / 10 }
-
-// lowerBound returns a ratio that another run is likely to reach: that of the worst round, less the noise between runs,
-// rounded down to a whole number or, below 3, to a tenth.
-func lowerBound(ratios series) float64 {
-	bound := ratios.low() / noise
-	if bound >= 3 {
-		return math.Floor(bound)
-	}
-	return math.Floor(bound*10) / 10
-}
-
 func (r *report) throughput() string {
 	plan := r.Plan.Load
 	rounds := count(len(r.of(loadKey(1, 1), ourLock)), "round") + " of " + duration(plan.For)
@@ -66,24 +32,13 @@ func (r *report) throughput() string {
 		return r.table(comparison{
 			topic: "Throughput" + on, anchor: "throughput", header: "Locks per second" + on, subjects: subjects,
 			rows: measure.Mapped(plan.Callers, func(callers int) row { return row{count(callers, "caller"), loadKey(nodes, callers), rate} }),
-		}) + r.failures(nodes, subjects)
+		}) + r.failures(measure.Mapped(plan.Callers, func(callers int) string { return loadKey(nodes, callers) }), subjects)
 	}
 	return r.image("throughput.svg", r.throughputPlot(rounds)) +
 		paragraph("Each figure is the median of %s.", rounds) +
 		table(1, onOneServer) + table(manyServers, slices.Insert(slices.Clone(onManyServers), 1, tokenless)) +
 		paragraph("The next table divides quorumlock's throughput by that of redsync and of the baseline in the same round. Below 1×, quorumlock is slower.") +
 		r.ratios()
-}
-
-// failures notes the failed operations behind a table of throughput.
-func (r *report) failures(nodes int, subjects []subject) (text string) {
-	for _, s := range measure.Where(subjects, func(s subject) bool { return s != baseline }) {
-		failed := measure.Sum(r.Plan.Load.Callers, func(callers int) float64 { return r.get(loadKey(nodes, callers), s.name, "failed").high() })
-		if failed > 0 {
-			text += paragraph("%s of %s failed, or got stuck and had to be canceled. A stuck call lowers the throughput of its round.", count(int(failed), "call"), s.label)
-		}
-	}
-	return text
 }
 
 func (r *report) ratios() string {
@@ -149,7 +104,8 @@ func (r *report) faults() string {
 			{"One server hangs (SIGSTOP)", "sick/stopped/p99", latency},
 			{"One server is killed", "sick/killed/p99", latency},
 			{"One server replies " + duration(lock.SlowBy) + " late", "sick/slow/p99", latency},
-		}})
+		}}) +
+		r.failures(measure.Mapped(lock.Faults, func(fault string) string { return key("sick", fault) }), withFaults)
 }
 
 func (r *report) hangPlot() plot.Sheet {
@@ -195,7 +151,7 @@ func stalls(s subject, points []plot.Point) (callouts []plot.Callout) {
 	return callouts
 }
 
-var contending = []subject{ourLock, redsync, redislock, rueidislock, etcd}
+var contending = []subject{ourLock, redsync, failFast, redislock, rueidislock, etcd}
 
 func rivalsKey(rivals lock.Rivals) string {
 	return contentionKey(rivals.Processes, rivals.Callers, measure.Milliseconds(rivals.Think))
@@ -218,11 +174,17 @@ func (r *report) contention() string {
 	}
 	return r.image("contention.svg", r.contentionPlot()) +
 		paragraph("Each caller holds the lock for %s, releases it, pauses or not, and asks again. quorumlock and redsync use %d servers; the others use one. "+
-			"Each figure is the median of %s of %s, so no wait can be longer than that. A handover is an acquisition by a different process than the previous one; passing the lock between the callers of one process does not count.",
-			duration(plan.Hold), plan.Nodes, count(r.Plan.Rounds, "round"), duration(plan.For)) +
+			"Each figure is the median of %s of %s.", duration(plan.Hold), plan.Nodes, count(r.Plan.Rounds, "round"), duration(plan.For)) +
 		table("Acquisitions per second", "per second", rate) +
+		paragraph("A handover is an acquisition by a different process than the previous one. More handovers mean that the processes share the lock more evenly. "+
+			"Passing the lock between the callers of one process does not count.") +
 		table("Handovers per second", "handovers per second", rate) +
+		paragraph("The median wait is that of the calls of all rounds together. It is short if the previous holder usually wins again, "+
+			"and longer if the callers take turns.") +
+		table("Median wait", "median wait", latency) +
+		paragraph("A wait is cut off when its round ends. A longest wait of %s therefore means that a caller waited for the whole round.", duration(plan.For)) +
 		table("Longest wait", "longest wait", latency) +
+		r.failures(measure.Mapped(plan.Rivals, rivalsKey), contending) +
 		r.overlaps()
 }
 

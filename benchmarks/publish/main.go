@@ -9,7 +9,7 @@
 //
 // The figures that the pages use are stored in data/figures.json, and the events of the restart timeline are read from
 // data/restart.json. In the pages, only the text between <!-- benchmark:NAME --> and <!-- /benchmark:NAME --> is replaced.
-// Nothing is written if a run failed or lacks a figure.
+// Nothing is written if a figure is missing, or if its scenario failed.
 package main
 
 import (
@@ -18,6 +18,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -97,8 +98,19 @@ func loadFigures(root string, results []string) (*figures, error) {
 	return extractAll(results)
 }
 
-// replaceRegions replaces the text between the markers of each region.
+var regionStart = regexp.MustCompile(`<!-- benchmark:(\S+) -->`)
+
+// replaceRegions replaces the text between the markers of each region, and keeps the page's line endings.
 func replaceRegions(page string, regions map[string]string) (string, error) {
+	if strings.Contains(page, "\r\n") {
+		replaced, err := replaceRegions(strings.ReplaceAll(page, "\r", ""), regions)
+		return strings.ReplaceAll(replaced, "\n", "\r\n"), err
+	}
+	for _, marker := range regionStart.FindAllStringSubmatch(page, -1) {
+		if _, known := regions[marker[1]]; !known {
+			return "", fmt.Errorf("%s is no generated region: want one of %q", marker[0], slices.Sorted(maps.Keys(regions)))
+		}
+	}
 	for _, name := range slices.Sorted(maps.Keys(regions)) {
 		begin, end := "<!-- benchmark:"+name+" -->", "<!-- /benchmark:"+name+" -->"
 		before, rest, _ := strings.Cut(page, begin+"\n")

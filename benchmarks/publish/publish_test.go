@@ -97,13 +97,15 @@ func store(t *testing.T, r *benchmarks.Results) string {
 
 func TestUnfitRunsAreRefused(t *testing.T) {
 	for want, spoil := range map[string]func(*benchmarks.Results){
-		"the run failed: context canceled":            func(r *benchmarks.Results) { r.Failure = "context canceled" },
-		"has 4 rounds of throughput, want at least 5": func(r *benchmarks.Results) { r.Load[0].Rounds = r.Load[0].Rounds[:4] },
-		"operations failed, want at most 1%":          func(r *benchmarks.Results) { r.Load[0].Rounds[0].Failures = 1000 },
-		"two callers held the lock at once":           func(r *benchmarks.Results) { r.HandOff[0].Rounds[0].Overlaps = 1 },
-		"the run is incomplete":                       func(*benchmarks.Results) {}, // it has three servers, not five
-		"-only cache-herds,cache-hits,hand-off,":      func(r *benchmarks.Results) { *r = benchmarks.Results{Grid: r.Grid, Plan: r.Plan} },
-		"it lacks":                                    func(r *benchmarks.Results) { *r = benchmarks.Results{Grid: r.Grid} },
+		"the run failed: context canceled":                  func(r *benchmarks.Results) { r.Failure = "context canceled" },
+		"has 4 rounds of throughput, want at least 5":       func(r *benchmarks.Results) { r.Load[0].Rounds = r.Load[0].Rounds[:4] },
+		"operations failed, want at most 1%":                func(r *benchmarks.Results) { r.Load[0].Rounds[0].Failures = 1000 },
+		"two callers held the lock at once":                 func(r *benchmarks.Results) { r.HandOff[0].Rounds[0].Overlaps = 1 },
+		"sick/stopped/redlock: 1000 of":                     func(r *benchmarks.Results) { r.Sick[0].Rounds[0].Failures = 1000 },
+		"two leaders acted at once":                         func(r *benchmarks.Results) { r.Leader.Failovers[0].Rounds[0].Admitted = 1 },
+		"the run is incomplete":                             func(*benchmarks.Results) {}, // it has three servers, not five
+		"-plan tiny -only cache-herds,cache-hits,hand-off,": func(r *benchmarks.Results) { *r = benchmarks.Results{Grid: r.Grid, Plan: r.Plan} },
+		"it lacks": func(r *benchmarks.Results) { *r = benchmarks.Results{Grid: r.Grid} },
 	} {
 		t.Run(want, func(t *testing.T) {
 			r := sampleRun(t)
@@ -117,6 +119,7 @@ func TestUnfitRunsAreRefused(t *testing.T) {
 func TestRunsOfDifferentScenariosAreCombined(t *testing.T) {
 	locks, queues := sampleRun(t), sampleRun(t)
 	locks.Queue, queues.Load = benchmarks.QueueResults{}, nil
+	queues.Failure, queues.Failed, queues.Held[0].Lost = "a server died", []string{"held"}, 7
 	whole, err := extract(sampleRun(t))
 	must(t, err)
 	combined, err := extractAll([]string{store(t, locks), store(t, queues)})
@@ -127,6 +130,18 @@ func TestRunsOfDifferentScenariosAreCombined(t *testing.T) {
 	queues.Machine.Revision = "another"
 	_, err = extractAll([]string{store(t, locks), store(t, queues)})
 	wantError(t, err, "want the same plan, commit and machine")
+}
+
+func TestACompetitorsFailuresAreNoted(t *testing.T) {
+	run := sampleRun(t)
+	run.Load = run.Load[:1]
+	cell := &run.Load[0]
+	cell.Subject, cell.Rounds[0].Failures = redsync.name, 1000
+	f, err := extract(run)
+	must(t, err)
+	if note := newReport(f).failures([]string{loadKey(cell.Nodes, cell.Callers)}, []subject{redsync}); !strings.Contains(note, "With redsync, 1,000 calls failed") {
+		t.Errorf("got the note %q, want one about 1,000 failed calls", note)
+	}
 }
 
 func TestExtractKeepsEveryRound(t *testing.T) {
@@ -146,13 +161,14 @@ func TestARowIsJudgedAgainstTheBestCompetitor(t *testing.T) {
 		ours, redsync, redislock, minimum series
 		want                              string
 	}{
-		{rate, series{300}, series{100}, series{150}, series{900}, "beats redislock by 2.0×"},
-		{rate, series{309}, series{361}, series{100}, series{900}, "**loses** to redsync by 1.2×"},
+		{rate, series{300, 300}, series{100}, series{150}, series{900}, "beats redislock by 2.0×"},
+		{rate, series{309, 309}, series{361}, series{100}, series{900}, "**loses** to redsync by 1.2×"},
 		{rate, series{95}, series{100}, series{50}, series{900}, "ties with redsync"},
 		{rate, series{50, 70, 100}, series{90, 105, 110}, series{1}, series{900}, "**loses** to redsync by 1.5×†"},
-		{rate, series{5}, series{0}, series{0}, series{900}, "beats redsync"},
-		{latency, series{300}, series{100}, series{150}, series{1}, "**loses** to redsync by 3.0×"},
+		{rate, series{5, 5}, series{0}, series{0}, series{900}, "beats redsync"},
+		{latency, series{300, 300}, series{100}, series{150}, series{1}, "**loses** to redsync by 3.0×"},
 		{latency, series{10}, series{9000}, series{150}, series{1}, "beats redislock by 15×"},
+		{latency, series{100}, series{9000}, series{150}, series{1}, "beats redislock by 1.5×†"},
 		{cost, series{0}, series{0}, series{1}, series{0}, "ties with redsync"},
 	} {
 		r := newReport(&figures{Series: map[string]series{
@@ -185,15 +201,19 @@ func TestTheHeadlineFollowsTheFigures(t *testing.T) {
 		f.Series[k] = series{100, 100}
 	}
 	f.Series[key(loadKey(manyServers, manyCallers), ourLock.name)] = series{740, 910}
-	f.Series[key(loadKey(manyServers, 1), ourLock.name)] = series{115, 130}
-	const loss = "on one server with 2 callers, the library redislock has a higher throughput"
+	f.Series[key(loadKey(manyServers, 1), ourLock.name)] = series{110, 130}
+	const loss = "On one server with 2 callers, redislock was 1.4 times as fast"
 	headline := func() string { return strings.Join(strings.Fields(newReport(f).headline()), " ") }
-	if got := headline(); !strings.Contains(got, "at least 6 times") || !strings.Contains(got, "1.0 to 1.5 times") || strings.Contains(got, "higher") {
+	if got := headline(); !strings.Contains(got, "at least 6 times") || !strings.Contains(got, "1.1 to 1.3") || strings.Contains(got, "as fast") {
 		t.Errorf("without a loss: %s", got)
 	}
 	f.Series[key(loadKey(1, 2), redislock.name)] = series{140, 140}
 	if got := headline(); !strings.Contains(got, loss) {
 		t.Errorf("want %q in: %s", loss, got)
+	}
+	f.Series[key(loadKey(manyServers, manyCallers), failFast.name)] = series{150, 150}
+	if got := headline(); !strings.Contains(got, "at least 4 times") {
+		t.Errorf("want the ratio to the faster configuration of redsync in: %s", got)
 	}
 }
 
@@ -213,10 +233,16 @@ func TestFormats(t *testing.T) {
 func TestReplaceRegions(t *testing.T) {
 	const begin, end = "<!-- benchmark:a -->\n", "<!-- /benchmark:a -->\n"
 	regions := map[string]string{"a": "new\n\n"}
-	got, err := replaceRegions("before\n"+begin+"old\n"+end+"after\n", regions)
-	if want := "before\n" + begin + "new\n" + end + "after\n"; err != nil || got != want {
-		t.Errorf("got %q, %v, want %q", got, err, want)
+	for _, newline := range []string{"\n", "\r\n"} {
+		page := func(text string) string {
+			return strings.ReplaceAll("before\n"+begin+text+end+"after\n", "\n", newline)
+		}
+		if got, err := replaceRegions(page("old\n"), regions); err != nil || got != page("new\n") {
+			t.Errorf("got %q, %v, want %q", got, err, page("new\n"))
+		}
 	}
+	_, err := replaceRegions(begin+end+"<!-- benchmark:b -->\n", regions)
+	wantError(t, err, "<!-- benchmark:b --> is no generated region")
 	for _, page := range []string{"", begin, end, end + begin, begin + end + begin + end} {
 		_, err := replaceRegions(page, regions)
 		wantError(t, err, "want exactly one line <!-- benchmark:a -->")

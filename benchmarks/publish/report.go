@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/benchmarks/internal/plot"
 	"github.com/quorumlock/quorumlock/benchmarks/internal/timeline"
+	"github.com/quorumlock/quorumlock/benchmarks/measure"
 )
 
 // A report turns figures into Markdown and plots.
@@ -57,13 +58,20 @@ func (r *report) err() error {
 		return nil
 	}
 	keys := slices.Sorted(maps.Keys(r.missing))
-	var scenarios []string
-	for _, k := range keys {
-		scenario, _, _ := strings.Cut(k, "/")
-		scenarios = append(scenarios, scenario)
+	scenarios := strings.Join(slices.Compact(measure.Mapped(keys, scenarioOf)), ",")
+	return fmt.Errorf("the run is incomplete: it lacks %d figures, such as %q, because their scenarios failed or did not run; "+
+		"measure them with go run ./bench -plan %s -only %s -out DIRECTORY in benchmarks/peers, and pass both results.json files",
+		len(keys), keys[0], r.Plan.Name, scenarios)
+}
+
+// failures notes the operations that failed in the workloads of a table.
+func (r *report) failures(workloads []string, subjects []subject) (text string) {
+	for _, s := range measure.Where(subjects, func(s subject) bool { return s != baseline }) {
+		if failed := measure.Sum(workloads, func(workload string) float64 { return r.of(key(workload, "failed"), s).high() }); failed > 0 {
+			text += paragraph("With %s, %s failed, or got stuck and had to be canceled.", s.label, count(int(failed), "call"))
+		}
 	}
-	return fmt.Errorf("the run is incomplete: it lacks %d figures, such as %q; measure them with -plan published -only %s",
-		len(keys), keys[0], strings.Join(slices.Compact(scenarios), ","))
+	return text
 }
 
 // image stores a plot, and returns the Markdown that shows it.
@@ -105,11 +113,16 @@ func (r *report) of(prefix string, s subject) series {
 	if s != baseline {
 		return r.get(prefix, s.name)
 	}
-	pipelined, batched := r.get(prefix, "baseline pipelined"), r.get(prefix, "baseline batched")
-	if batched.median() > pipelined.median() {
-		return batched
+	return r.faster(prefix, "baseline pipelined", "baseline batched")
+}
+
+// faster returns the throughput of whichever of two subjects has the higher median.
+func (r *report) faster(prefix, one, other string) series {
+	a, b := r.get(prefix, one), r.get(prefix, other)
+	if b.median() > a.median() {
+		return b
 	}
-	return pipelined
+	return a
 }
 
 // line returns a subject's line in a chart.

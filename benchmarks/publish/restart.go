@@ -32,7 +32,7 @@ func (r *report) restart(rec timeline.Recording) string {
 		Note: fmt.Sprintf("Recorded on Redis %s. Each holder renews its TTL of %g s every %.1f s, and stops when it learns that the lock is lost.",
 			rec.Machine.Redis, rec.TTL, rec.TTL/3),
 	}) + paragraph("With redsync, client B acquired the lock from the empty server while client A was still working, and both were in the critical section for %s, "+
-		"until A's next renewal failed. With quorumlock, the restarted server granted no lock for %s, by which time A had stopped. "+
+		"until A's next renewal failed. The crash came shortly after a renewal, so this overlap is almost the longest possible. With quorumlock, the restarted server granted no lock for %s, by which time A had stopped. "+
 		"This run set both the TTL and MaxTTL to %g s, and was recorded at commit `%s`.", seconds(overlap), seconds(wait), rec.TTL, rec.Machine.Revision)
 }
 
