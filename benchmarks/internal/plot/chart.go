@@ -143,7 +143,6 @@ func (c *canvas) drawGrid() {
 	for _, band := range c.Bands {
 		left, right := c.x(band.From), c.x(band.To)
 		c.add(rectElement, "band", left, c.top, right-left, c.bottom-c.top)
-		c.add(textElement, "band-label", left+5, c.top+13, band.Label)
 	}
 	for _, t := range c.yAxis.ticks {
 		c.add(lineElement, "grid", c.left, c.y(t), c.right, c.y(t))
@@ -156,6 +155,9 @@ func (c *canvas) drawGrid() {
 	}
 	c.add(textElement, "label x", (c.left+c.right)/2, c.height-6, c.X.Label)
 	c.add(`<text class="label y" transform="translate(13 %.1f) rotate(-90)">%s</text>`, (c.top+c.bottom)/2, c.Y.Label)
+	for _, band := range c.Bands { // last, so that no grid line crosses a label
+		c.add(textElement, "band-label", c.x(band.From)+5, c.top+13, band.Label)
+	}
 }
 
 // drawSeries draws a line, its marks and their ranges. Marks show their values as tooltips.
