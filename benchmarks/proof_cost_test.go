@@ -20,7 +20,7 @@ func TestProveDistance(t *testing.T) {
 		proxies []*faultproxy.Proxy
 	)
 	for i, server := range quorumtest.LockNodes(t, 3) {
-		proxy, err := faultproxy.Start(server.Addr(), uint64(i+1)) //nolint:gosec // it is not negative
+		proxy, err := faultproxy.Start(server.Addr(), uint64(i+1))
 		must(t, err)
 		t.Cleanup(func() { _ = proxy.Close() })
 		nodes, proxies = append(nodes, &redis.Options{Addr: proxy.Addr()}), append(proxies, proxy)

@@ -68,14 +68,14 @@ func TestSimulatedWrongTimesOfDayDoNoLastingHarm(t *testing.T) {
 		for _, seed := range seeds(t, 4) {
 			scenario := pausedHolders(experiment.Fenced)
 			scenario.Schedule, scenario.Least.Faults, scenario.Least.Fenced = nil, nil, 0
-			began := uint64(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC).UnixMicro()) //nolint:gosec // not negative
+			began := uint64(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC).UnixMicro())
 			r, h := s.play(t, seed, scenario, sim.Network{})
 			if !r.OK() {
 				t.Fatalf("%s, seed %d does not hold", s.name, seed)
 			}
 			raised += r.Covered.TokenRaised
 			for _, e := range h {
-				latest := began + uint64((e.At+time.Second+time.Millisecond)/time.Microsecond) + uint64(e.Lease) //nolint:gosec // not negative
+				latest := began + uint64((e.At+time.Second+time.Millisecond)/time.Microsecond) + uint64(e.Lease)
 				if e.Kind == experiment.Acquired && e.Token > latest {
 					t.Fatalf("%s, seed %d: token %d at %v is more than a second ahead of the nodes' time", s.name, seed, e.Token, e.At)
 				}

@@ -117,7 +117,7 @@ func findDriftBoundary(t *testing.T, few int) {
 		{0.0095, 0}, {0.0105, 0}, {0.0110, 0}, {0.0115, -1}, {0.0125, few}, {0.0200, few},
 	} {
 		bad := 0
-		for seed := range uint64(few) { //nolint:gosec // not negative
+		for seed := range uint64(few) {
 			if r, _ := simulators[0].play(t, seed, drifting(ttl, 1+tc.rate, experiment.Timeless(experiment.Redlock())), still); !r.OK() {
 				bad++
 			}

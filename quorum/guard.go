@@ -226,5 +226,5 @@ func QuarantineEnd(left []time.Duration, missing int) (end time.Duration, ok boo
 
 // micros converts a time since 1970 to the unit of counters, microseconds.
 func micros(d time.Duration) uint64 {
-	return min(uint64(max(d, 0)/time.Microsecond), MaxToken-1) //nolint:gosec // not negative
+	return min(uint64(max(d, 0)/time.Microsecond), MaxToken-1)
 }

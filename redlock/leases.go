@@ -18,7 +18,7 @@ import (
 type Leases struct {
 	locker *Locker
 	list   []*Lease        // ordered by name
-	ctx    context.Context //nolint:containedctx // returned by Context
+	ctx    context.Context // returned by Context
 	cancel context.CancelCauseFunc
 }
 

@@ -81,7 +81,7 @@ type leaseConfig struct {
 	shared bool
 	// permits is the number from WithPermits. It is 1 for an ordinary lock.
 	permits int
-	parent  context.Context //nolint:containedctx // becomes the parent of the lease's context
+	parent  context.Context // becomes the parent of the lease's context
 	// params caches the result of baseParams.
 	params quorum.Terms
 	// strategy sets the target of a new call. It is nil for an ordinary lock, whose target is the Locker.

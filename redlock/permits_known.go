@@ -50,7 +50,7 @@ func newPermits(l *Locker, name string, n int) *permits {
 		locker: l, n: n,
 		queue:    reservedPrefix + "permits:" + strconv.Itoa(n) + ":" + key, // the prefix prevents a clash with a lock's key
 		list:     quorum.NewList(key),
-		first:    int(h.Sum32() % uint32(n)), //nolint:gosec // n is at most MaxPermits
+		first:    int(h.Sum32() % uint32(n)),
 		reserved: make(map[int]bool), leases: make(map[int]*Lease), previous: -1,
 	}
 	for slot := range min(n+min(n, maxExtraSlots), MaxPermits) {

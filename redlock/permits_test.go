@@ -395,7 +395,7 @@ func TestNobodyWaitsLongForAPermit(t *testing.T) {
 						if others := holders[lease.Slot()].Add(1) - 1; others > 0 {
 							t.Errorf("slot %d has %d other holders", lease.Slot(), others)
 						}
-						sleep(work + time.Duration(rand.Int64N(int64(work)))) //nolint:gosec // no secret
+						sleep(work + time.Duration(rand.Int64N(int64(work))))
 						holders[lease.Slot()].Add(-1)
 						return nil
 					}, redlock.WithPermits(n))

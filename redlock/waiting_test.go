@@ -264,7 +264,7 @@ func TestAStampedeAtHomeHasOneWinnerAndNoSplit(t *testing.T) {
 				default:
 					t.Errorf("TryAcquire: %v", err)
 				}
-				split += int(l.Stats().MissedSplit) //nolint:gosec // small
+				split += int(l.Stats().MissedSplit)
 			})
 		}
 		group.Wait()
@@ -340,7 +340,7 @@ func TestSplitsBackOff(t *testing.T) {
 				told++
 			}
 		}
-		if uint64(told) != stats.MissedSplit { //nolint:gosec // not negative
+		if uint64(told) != stats.MissedSplit {
 			t.Errorf("hooks told of %d splits, and Stats count %d", told, stats.MissedSplit)
 		}
 	})

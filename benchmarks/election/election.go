@@ -214,7 +214,7 @@ func (e *election) loseNodes(context.Context, term) (FailoverRound, error) {
 	ended := func() int { return len(slices.DeleteFunc(e.known(), term.leads)) }
 	before := ended()
 	for i := range (e.plan.Nodes - 1) / 2 {
-		if err := e.servers.(*measure.Fleet).Server(i).Kill(); err != nil { //nolint:forcetypeassert // other servers do not lose nodes
+		if err := e.servers.(*measure.Fleet).Server(i).Kill(); err != nil {
 			return FailoverRound{}, err
 		}
 	}

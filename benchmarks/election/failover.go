@@ -95,7 +95,7 @@ func (s *Suite) failover(ctx context.Context, subject Subject) (map[string][]Fai
 				continue // it has one node
 			}
 			// By then, the others are waiting for the role. The leader may be at any point between two renewals, which are TTL/3 apart.
-			tenure := s.Plan.TTL/3 + rand.N(s.Plan.TTL/3) //nolint:gosec // a pause, no secret
+			tenure := s.Plan.TTL/3 + rand.N(s.Plan.TTL/3)
 			if event == MinorityDown {
 				tenure = s.Plan.TTL // so that its lock is stored on all nodes
 			}

@@ -50,7 +50,7 @@ const lockNodes = 3
 // A stage has the servers and clients of one measurement, and what it has shown.
 type stage struct {
 	result
-	ctx         context.Context //nolint:containedctx // of the measurement
+	ctx         context.Context
 	locks, data *measure.Fleet
 	owned       []io.Closer
 	short       bool

@@ -77,7 +77,7 @@ func (r *HeldRun) measure(ctx context.Context, e entrant, d time.Duration) error
 	err := measure.InParallel(takers, len(holds), func(i int) error {
 		hold, err := e.client.Acquire(ctx, "benchmark:held:"+strconv.Itoa(i))
 		if err == nil {
-			holds[i] = hold.(Renewed) //nolint:forcetypeassert // probeRenewal has checked it
+			holds[i] = hold.(Renewed)
 		}
 		return err
 	})
@@ -122,5 +122,5 @@ func settledHeap() int64 {
 	runtime.GC() // also frees what finalizers and pools released in the first run
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
-	return int64(m.HeapAlloc) //nolint:gosec // a heap is smaller than 2^63 bytes
+	return int64(m.HeapAlloc)
 }

@@ -39,7 +39,7 @@ func openBusy(m experiment.Member) (experiment.Lock, error) {
 	if err != nil {
 		return nil, err
 	}
-	return busy{lock.(*redsyncLock)}, nil //nolint:forcetypeassert // RedsyncLock returned it
+	return busy{lock.(*redsyncLock)}, nil
 }
 
 type busy struct{ *redsyncLock }

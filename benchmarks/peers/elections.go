@@ -84,7 +84,7 @@ func (c *etcdCandidate) Run(ctx context.Context, lead func(ctx context.Context, 
 			return errors.Join(err, session.Close())
 		}
 		term, end := c.term(ctx, session.Ctx())
-		lead(term, uint64(candidacy.Rev())) //nolint:gosec // revisions are positive
+		lead(term, uint64(candidacy.Rev()))
 		end()
 		_ = candidacy.Resign(context.WithoutCancel(ctx)) // closing the session does the same
 		_ = session.Close()                              // a lost session cannot be closed

@@ -80,7 +80,7 @@ func throughGateway(open func(*redis.Options) (experiment.Lock, error)) func(exp
 		if err := g.start(); err != nil {
 			return nil, err
 		}
-		proxy, err := faultproxy.Start(d.Addr().String(), uint64(m.Client)) //nolint:gosec // it is not negative
+		proxy, err := faultproxy.Start(d.Addr().String(), uint64(m.Client))
 		if err != nil {
 			return nil, errors.Join(err, g.site.Close())
 		}

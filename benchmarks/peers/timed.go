@@ -13,7 +13,7 @@ type timed struct {
 	refresh func(context.Context) (until time.Time, err error)
 	unlock  func(context.Context) error
 
-	ctx    context.Context //nolint:containedctx // the lease returns it
+	ctx    context.Context // the lease returns it
 	cancel context.CancelCauseFunc
 	until  atomic.Pointer[time.Time]
 	end    *time.Timer

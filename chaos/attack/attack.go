@@ -120,7 +120,7 @@ func (a Attack) startGuard(undos []Action) (*guard, error) {
 	if err != nil {
 		return nil, errors.Join(err, os.Remove(journal.Name()))
 	}
-	g := &guard{journal: journal.Name(), cmd: exec.Command(a.Guard[0], append(a.Guard[1:len(a.Guard):len(a.Guard)], journal.Name())...)} //nolint:gosec // the caller's command
+	g := &guard{journal: journal.Name(), cmd: exec.Command(a.Guard[0], append(a.Guard[1:len(a.Guard):len(a.Guard)], journal.Name())...)}
 	g.cmd.Stderr, g.cmd.ExtraFiles = &g.stderr, []*os.File{journal}
 	g.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // Ctrl-C ends only the attack
 	if g.input, err = g.cmd.StdinPipe(); err == nil {
@@ -255,7 +255,7 @@ func (a Action) undo() error {
 // run runs a command and returns its standard output. Docker prints warnings to standard error even if it succeeds.
 func run(ctx context.Context, command ...string) (string, error) {
 	var stderr bytes.Buffer
-	cmd := exec.CommandContext(ctx, command[0], command[1:]...) //nolint:gosec // built here, from what was named
+	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 	cmd.Stderr, cmd.WaitDelay = &stderr, time.Second
 	out, err := cmd.Output()
 	if err != nil {

@@ -73,7 +73,7 @@ const labelVariable = "REDLOCK_TEST_LABEL"
 // Campaigns in different containers share an engine, and cannot see each other's processes.
 func TestAProcessElsewhereIsNotTakenForGone(t *testing.T) {
 	for name, options := range map[string][]string{"a container": {"--mount-proc"}, "with the /proc of the machine": nil} {
-		elsewhere := exec.Command("unshare", append(append([]string{"--pid", "--fork"}, options...), os.Args[0])...) //nolint:gosec // this program
+		elsewhere := exec.Command("unshare", append(append([]string{"--pid", "--fork"}, options...), os.Args[0])...)
 		elsewhere.Env = append(os.Environ(), labelVariable+"="+owner())
 		out, err := elsewhere.Output()
 		if err != nil {

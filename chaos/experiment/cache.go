@@ -77,7 +77,7 @@ func (c *Client) read(ctx context.Context, key string, token uint64) (value stri
 	base := c.newEvent(key)
 	base.Token = token
 	base = c.recorder.withVersion(base.as(LoadBegan), 0)
-	draws := rng.New(c.seed, loadDraws, uint64(base.Lease)) //nolint:gosec // not negative
+	draws := rng.New(c.seed, loadDraws, uint64(base.Lease))
 	source := c.load.Source
 	if !c.Sleep(ctx, draws.Between(source.Takes, max(source.Most, source.Takes))) {
 		err = context.Cause(ctx)

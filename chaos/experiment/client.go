@@ -42,7 +42,7 @@ func OpenClient(
 		load:     load,
 		recorder: recorder,
 		calm:     calm,
-		seed:     uint64(rng.New(seed, uint64(member.Client), clientDraws)), //nolint:gosec // it is not negative
+		seed:     uint64(rng.New(seed, uint64(member.Client), clientDraws)),
 		attempts: member.Attempts,
 		held:     make(map[string]*Held),
 	}

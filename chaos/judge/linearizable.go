@@ -138,7 +138,7 @@ func operationsOf(leases []*attempt) []porcupine.Operation {
 			client = len(clients)
 			clients[l.id.Client] = client
 		}
-		sign := firstSign + rune(i) //nolint:gosec // no history has a million leases on one name
+		sign := firstSign + rune(i) // no history has a million leases on one name
 		operations = append(operations,
 			porcupine.Operation{ClientId: client, Input: lockOp{lease: l, sign: sign}, Call: int64(l.begin), Return: int64(l.given.At)},
 			porcupine.Operation{ClientId: client, Input: lockOp{lease: l, sign: sign, ends: true}, Call: int64(l.last.At), Return: int64(l.last.At + 1)})

@@ -31,7 +31,7 @@ type CacheUse struct {
 func Ask(how CacheUse) func(ctx context.Context, c *experiment.Client) {
 	return func(ctx context.Context, c *experiment.Client) {
 		atOnce(ctx, c, how.Callers, func(ctx context.Context, caller int, apart time.Duration) {
-			a := asker{CacheUse: how, Client: c, rand: rng.New(c.Seed(), askDraws, uint64(caller))} //nolint:gosec // not negative
+			a := asker{CacheUse: how, Client: c, rand: rng.New(c.Seed(), askDraws, uint64(caller))}
 			a.work(ctx, apart)
 		})
 	}

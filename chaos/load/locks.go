@@ -79,8 +79,8 @@ func (m LockUse) contend(ctx context.Context, c *experiment.Client, work func(co
 	atOnce(ctx, c, m.Calls, func(ctx context.Context, call int, _ time.Duration) {
 		work(ctx, &contender{
 			LockUse: m, Client: c,
-			rand:    rng.New(c.Seed(), uint64(call)),              //nolint:gosec // not negative
-			options: rng.New(c.Seed(), uint64(call), optionDraws), //nolint:gosec // not negative
+			rand:    rng.New(c.Seed(), uint64(call)),
+			options: rng.New(c.Seed(), uint64(call), optionDraws),
 		})
 	})
 }

@@ -44,7 +44,7 @@ func wrapTool() (code int, isWrapper bool) {
 
 // runTool runs a tool of the go command, unless it is the compiler and its output is in the cache.
 func runTool(cache, tool string, args []string) error {
-	cmd := exec.Command(tool, args...) //nolint:noctx // an interrupt reaches the whole process group
+	cmd := exec.Command(tool, args...)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	// Only a package that consists of Go files alone ("complete") has a single output file.
 	if strings.TrimSuffix(filepath.Base(tool), ".exe") != "compile" || !slices.Contains(args, "-complete") {

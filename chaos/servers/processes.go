@@ -150,7 +150,7 @@ func (p *Processes) connect(client int) error {
 	c := &localClient{machine: machine.New()}
 	p.clients = append(p.clients, c)
 	for i, n := range p.nodes {
-		seed := rng.New(p.seed, uint64(client), uint64(i), proxyDraws) //nolint:gosec // they are not negative
+		seed := rng.New(p.seed, uint64(client), uint64(i), proxyDraws)
 		if err := n.connect(client, uint64(seed)); err != nil {
 			return err
 		}

@@ -19,7 +19,7 @@ func ProcessFaults(seed uint64, s experiment.Scenario) experiment.Schedule {
 	for stream, fault := range []func(*faultDraws) experiment.Fault{
 		(*faultDraws).ofNodes, (*faultDraws).ofLinks, (*faultDraws).ofLinks, (*faultDraws).ofClients,
 	} {
-		d := faultDraws{Rand: rng.New(seed, uint64(stream), scheduleDraws), scenario: s} //nolint:gosec // not negative
+		d := faultDraws{Rand: rng.New(seed, uint64(stream), scheduleDraws), scenario: s}
 		for at := d.rest(); at < s.For; at += d.rest() {
 			f := fault(&d)
 			f.At = at

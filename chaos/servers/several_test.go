@@ -53,7 +53,7 @@ func playUnderFaults(t *testing.T, s experiment.Scenario) {
 	seed := uint64(4)
 	s.For = 3 * time.Second
 	if os.Getenv("REDLOCK_PROVE") != "" {
-		seed, s.For = uint64(time.Now().UnixNano()), 2*time.Minute //nolint:gosec // it is positive
+		seed, s.For = uint64(time.Now().UnixNano()), 2*time.Minute
 	}
 	for tries := 1; ; tries++ {
 		s.Schedule = ProcessFaults(seed, s)

@@ -204,7 +204,7 @@ func (l *memLink) deliver(m *memMessage) {
 	l.mu.Unlock()
 	for i, by := range duplicate {
 		l.Count(network.Duplicated)
-		d := l.draws(m.number, uint64(i)) //nolint:gosec // not negative
+		d := l.draws(m.number, uint64(i))
 		l.memory.inFlight.Go(func() {
 			if l.Carry(faultproxy.ToServer, d.Roll(), by/2+d.UpTo(by), nil) {
 				l.server.Ask(context.Background(), m.ops)
@@ -224,5 +224,5 @@ func (l *memLink) deliver(m *memMessage) {
 
 // draws returns a generator for decisions about one message, other than how long it takes.
 func (l *memLink) draws(message, purpose uint64) rng.Rand {
-	return rng.New(l.memory.seed, uint64(l.Client()), message, purpose) //nolint:gosec // not negative
+	return rng.New(l.memory.seed, uint64(l.Client()), message, purpose)
 }

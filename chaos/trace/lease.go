@@ -71,7 +71,7 @@ func (g *ledger) grant(e *experiment.Event) {
 	if g.locks[e.Name] == nil {
 		g.locks[e.Name] = &lockLeases{name: e.Name}
 	}
-	l := &lease{id: e.ID(), lock: g.locks[e.Name], token: e.Token, asked: e.At, granted: e.At, shared: e.Shared, permits: int32(max(e.Count, 1))} //nolint:gosec // parsePermits bounds it
+	l := &lease{id: e.ID(), lock: g.locks[e.Name], token: e.Token, asked: e.At, granted: e.At, shared: e.Shared, permits: int32(max(e.Count, 1))}
 	if at, known := g.asked[l.id]; known {
 		l.asked = at
 	}

@@ -79,7 +79,7 @@ func parseText(written string) (time.Time, form, bool) {
 		}
 		_, fraction, _ := strings.Cut(strings.ReplaceAll(written, ",", "."), ".")
 		digits := min(len(fraction)-len(strings.TrimLeft(fraction, "0123456789")), 9)
-		return at, form{zone: known.zone, digits: uint8(digits)}, true //nolint:gosec // at most 9
+		return at, form{zone: known.zone, digits: uint8(digits)}, true
 	}
 	return time.Time{}, form{}, false
 }
@@ -111,7 +111,7 @@ func parseNumber(written string) (time.Time, form, bool) {
 			break
 		}
 	}
-	f.digits = uint8(min(len(fraction), 9)) //nolint:gosec // at most 9
+	f.digits = uint8(min(len(fraction), 9))
 	seconds, err := strconv.ParseInt(whole, 10, 64)
 	nanoseconds, wrong := strconv.ParseInt((fraction + "000000000")[:9], 10, 64)
 	return time.Unix(seconds, nanoseconds).UTC(), f, err == nil && wrong == nil

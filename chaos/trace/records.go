@@ -48,7 +48,7 @@ func (t *table[T]) number(value T) int32 {
 		if t.index == nil {
 			t.index = make(map[T]int32)
 		}
-		n = int32(len(t.values)) //nolint:gosec // MaxSize bounds it
+		n = int32(len(t.values))
 		t.index[value], t.values = n, append(t.values, value)
 	}
 	return n
@@ -120,7 +120,7 @@ func (t *Trace) add(l *Line, file, number int) {
 		}
 		return
 	}
-	r := record{ //nolint:gosec // MaxSize and parsePermits bound the numbers
+	r := record{
 		at: l.At.UnixNano(), token: l.Token, ttl: l.TTL, client: t.clients.number(l.Client), lock: t.locks.number(l.Lock),
 		source: t.sources.number(source{file, l.container}), line: int32(number), extra: int32(l.Permits), checksum: l.checksum,
 		event: uint8(slices.Index(events, l.Event)), shared: l.Shared, form: l.form,

@@ -164,7 +164,7 @@ func TestManyOverlaps(t *testing.T) {
 		var stats runtime.MemStats
 		runtime.GC()
 		runtime.ReadMemStats(&stats)
-		return int(stats.HeapAlloc) //nolint:gosec // far below the limit
+		return int(stats.HeapAlloc)
 	}
 	before := inUse()
 	judged := scan(t, text.String())

@@ -27,7 +27,7 @@ func TestProveTheJobOnThePageRunsOnceADay(t *testing.T) {
 	f, folder := newFleet(t), startPostgreSQL(t)
 	runs, script := filepath.Join(folder, "runs"), filepath.Join(folder, "once-a-day.sh")
 	text := strings.ReplaceAll(blocks[0], "/opt/report.sh", "sh -c 'echo ran >>"+runs+"'")
-	if err := os.WriteFile(script, []byte(text), 0o700); err != nil { //nolint:gosec // it is to be executed
+	if err := os.WriteFile(script, []byte(text), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	query := func(sql string) {
@@ -76,7 +76,7 @@ func startPostgreSQL(t *testing.T) string {
 		nobody := must(user.Lookup("nobody"))
 		uid, gid := must(strconv.Atoi(nobody.Uid)), must(strconv.Atoi(nobody.Gid))
 		check(t, os.Chown(folder, uid, gid))
-		own.Credential = &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)} //nolint:gosec // as the system says
+		own.Credential = &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
 	}
 	binary, data := slices.Max(found), filepath.Join(folder, "data")
 	create := exec.CommandContext(t.Context(), filepath.Join(filepath.Dir(binary), "initdb"),

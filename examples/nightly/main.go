@@ -111,7 +111,7 @@ func (j *job) lead(ctx context.Context, term leader.Term) error {
 func (j *job) write(ctx context.Context, token uint64, night time.Time) error {
 	return j.guard.InTx(ctx, role, token, func(ctx context.Context, tx *sql.Tx) error {
 		_, err := tx.ExecContext(ctx, "INSERT INTO reports (night, token) VALUES (?, ?) ON CONFLICT (night) DO NOTHING",
-			night.UnixMilli(), int64(token)) //nolint:gosec // a token is under 2^53
+			night.UnixMilli(), int64(token)) // a token is under 2^53
 		return err
 	})
 }

@@ -38,7 +38,7 @@ func (v version) olderThan(major, minor int) bool {
 
 // serverVersion is that of the redis-server on the PATH, or the newest of all if it does not tell.
 var serverVersion = sync.OnceValue(func() version {
-	out, _ := exec.Command("redis-server", "--version").Output() //nolint:noctx // it answers at once
+	out, _ := exec.Command("redis-server", "--version").Output()
 	return parseVersion(string(out))
 })
 

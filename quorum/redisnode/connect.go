@@ -236,7 +236,7 @@ func (n *Node) prepare(ctx context.Context, l *link, cn *redis.Conn, p *progress
 	guard := n.guard
 	n.mu.Unlock()
 	if guard == nil {
-		return nil, nil //nolint:nilnil // without a guard there is no state
+		return nil, nil // without a guard there is no state
 	}
 	state, err := n.guardHandshake(ctx, cn, guard)
 	if err != nil {

@@ -69,7 +69,7 @@ func cutGroup(u *url.URL, discovery string) (*Group, error) {
 	query := u.Query()
 	// Query drops malformed options, which must not turn a group into a single server.
 	if discovery == "" && !query.Has("replicas") && !query.Has("tag") && !mentionsReplicas.MatchString(u.RawQuery) {
-		return nil, nil //nolint:nilnil // a single server has no group
+		return nil, nil // a single server has no group
 	}
 	if err := checkGroupSyntax(u); err != nil {
 		return nil, err

@@ -55,10 +55,10 @@ func startCounted(t *testing.T) *countedServer {
 	must(t, err)
 	binary, err := exec.LookPath("redis-server")
 	must(t, err)
-	s := &countedServer{T: t, out: filepath.Join(t.TempDir(), "out"), hint: uint64(time.Now().UnixMicro())} //nolint:gosec // positive
+	s := &countedServer{T: t, out: filepath.Join(t.TempDir(), "out"), hint: uint64(time.Now().UnixMicro())}
 	wrapper := fmt.Sprintf("#!/bin/sh\nexec '%s' --tool=callgrind --callgrind-out-file='%s' '%s' \"$@\"\n", valgrind, s.out, binary)
 	dir := t.TempDir()
-	must(t, os.WriteFile(filepath.Join(dir, "redis-server"), []byte(wrapper), 0o700)) //nolint:gosec // it is a program
+	must(t, os.WriteFile(filepath.Join(dir, "redis-server"), []byte(wrapper), 0o700))
 	t.Setenv("PATH", dir+string(os.PathListSeparator)+os.Getenv("PATH"))
 	server := quorumtest.LockNodes(t, 1, redisserver.WithConfig("--hz", "1"))[0] // hardly any work of its own
 	s.addr, s.pid = server.Addr(), server.PID()

@@ -98,7 +98,7 @@ func (a *arguments) wait(what string) time.Duration { return a.millis(what, 0, a
 
 // token reads a fencing token, which must be positive and below 2^53.
 func (a *arguments) token() uint64 {
-	return uint64(a.number("token", a.next(), 1, 1<<53-1)) //nolint:gosec // a valid token is positive
+	return uint64(a.number("token", a.next(), 1, 1<<53-1))
 }
 
 // text reads an argument that must be from 1 to maxBytes bytes long.

@@ -115,7 +115,7 @@ func tokenReply(token uint64) resp.Value {
 	if token == 0 {
 		return resp.Null{}
 	}
-	return resp.Int(token) //nolint:gosec // tokens are below 2^53
+	return resp.Int(token) // tokens are below 2^53
 }
 
 // An acquireCommand holds the parsed arguments of LOCK.ACQUIRE.

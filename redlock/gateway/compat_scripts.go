@@ -2,7 +2,7 @@ package gateway
 
 import (
 	"cmp"
-	"crypto/sha1" //nolint:gosec // Redis identifies scripts by their SHA-1
+	"crypto/sha1"
 	"encoding/hex"
 	"fmt"
 	"strings"
@@ -96,7 +96,7 @@ const (
 // load recognizes a script, caches it for EVALSHA, and returns it with its SHA-1. For an unknown script it returns an error
 // reply.
 func (l *loadedScripts) load(text []byte) (known *compatScript, sum string, refusal resp.Error) {
-	digest := sha1.Sum(text) //nolint:gosec // Redis identifies scripts by their SHA-1
+	digest := sha1.Sum(text) // Redis identifies scripts by their SHA-1
 	sum = hex.EncodeToString(digest[:])
 	if known := l.find(sum); known != nil {
 		return known, sum, ""

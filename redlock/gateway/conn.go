@@ -43,7 +43,7 @@ type conn struct {
 	id int64
 
 	// ctx is the context of logins and blocking commands. It is canceled on a disconnect or a shutdown.
-	ctx    context.Context //nolint:containedctx // outlives any single call
+	ctx    context.Context
 	cancel context.CancelCauseFunc
 	// unauthElement is this connection's element in Gateway.unauthenticated, or nil. Gateway.mu guards it.
 	unauthElement *list.Element

@@ -57,10 +57,10 @@ type Gateway struct {
 	logCalls callbacks.Group
 
 	// commandCtx is the context of all commands. Close cancels it.
-	commandCtx     context.Context //nolint:containedctx // outlives any single call
+	commandCtx     context.Context
 	cancelCommands context.CancelCauseFunc
 	// waitCtx is the parent context of blocking commands. Shutdown and Close cancel it.
-	waitCtx     context.Context //nolint:containedctx // outlives any single call
+	waitCtx     context.Context
 	cancelWaits context.CancelCauseFunc
 
 	mu        sync.Mutex

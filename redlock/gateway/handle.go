@@ -64,7 +64,7 @@ func (g *Gateway) dispatch(c *conn, args [][]byte) (resp.Value, error) {
 	reply, err := do(c)
 	c.current = invocation{} // do not keep large arguments in memory while the connection is idle
 	cmd.calls.Add(1)
-	cmd.took.Add(uint64(time.Since(c.began))) //nolint:gosec // the duration is not negative
+	cmd.took.Add(uint64(time.Since(c.began)))
 	if err != nil {
 		cmd.failed.Add(1)
 	}

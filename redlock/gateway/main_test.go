@@ -107,7 +107,7 @@ type testGateway struct {
 type pipeListener struct {
 	net.Listener // nil
 	accept       chan net.Conn
-	closed       context.Context //nolint:containedctx // it ends with the listener
+	closed       context.Context // closed is canceled when the listener closes.
 	end          context.CancelFunc
 }
 

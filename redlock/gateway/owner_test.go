@@ -157,7 +157,7 @@ func TestLateReleaseOverTLSKeepsLaterLease(t *testing.T) {
 	want(t, b.client(), "LOCK.ACQUIRE job one 60000", "1")
 	nc, err := new(net.Dialer).DialContext(t.Context(), "tcp", a.addr)
 	must(t, err)
-	late := tls.Client(nc, &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // the test's own certificate
+	late := tls.Client(nc, &tls.Config{InsecureSkipVerify: true})
 	if _, err := late.Write([]byte("PING\r\n")); err != nil {
 		t.Fatal(err)
 	}

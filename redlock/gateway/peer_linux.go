@@ -23,11 +23,11 @@ func peerClosed(nc net.Conn) (idle time.Duration, end error) {
 	}
 	// Control fails if the gateway has closed the connection. The error is ignored, because the next write fails too.
 	_ = raw.Control(func(fd uintptr) {
-		fds := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}} //nolint:gosec // file descriptors are small
+		fds := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}
 		if n, err := unix.Poll(fds, 0); n == 0 || err != nil {
 			return
 		}
-		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil { //nolint:gosec // file descriptors are small
+		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
 			idle, end = time.Duration(info.Last_data_recv)*time.Millisecond, io.EOF
 		}
 		if fds[0].Revents&(unix.POLLERR|unix.POLLHUP) != 0 {

@@ -99,7 +99,7 @@ func (g *Gateway) Stats() Stats {
 	for _, name := range slices.Sorted(maps.Keys(g.calls)) {
 		c := g.calls[name]
 		one := CommandStats{
-			Name: name, Calls: c.calls.Load(), Took: time.Duration(c.took.Load()), //nolint:gosec // took is a sum of durations
+			Name: name, Calls: c.calls.Load(), Took: time.Duration(c.took.Load()),
 			Rejected: c.rejected.Load(), Failed: c.failed.Load(),
 		}
 		if one.Calls+one.Rejected > 0 {

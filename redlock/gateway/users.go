@@ -81,7 +81,7 @@ func (u *Users) makeDummyHash() error {
 // checked, ctx is done or gone reports that the client has disconnected.
 func (u *Users) login(ctx context.Context, name, password string, gone func() bool) (*user, error) {
 	if len(password) > MaxPassword {
-		return nil, nil //nolint:nilnil // a wrong password is not an error
+		return nil, nil // a wrong password is not an error
 	}
 	account := u.byName[name]
 	hash := u.dummyHash
@@ -107,7 +107,7 @@ func (u *Users) login(ctx context.Context, name, password string, gone func() bo
 	}
 	if right := bcrypt.CompareHashAndPassword(hash, []byte(password)) == nil; !right || account == nil {
 		u.padFailedLogin(hash)
-		return nil, nil //nolint:nilnil // a wrong password is not an error
+		return nil, nil // a wrong password is not an error
 	}
 	u.mu.Lock()
 	u.verified[name] = sum

@@ -68,7 +68,7 @@ func (c *campaign) acquireFailed(ctx context.Context, err error) error {
 // backOff sleeps after a term or a failed campaign, so that other candidates can win. It returns early with the error of
 // ctx.
 func (c *campaign) backOff(ctx context.Context, end endReason, lasted time.Duration) error {
-	_ = clock.Sleep(ctx, c.backoff.after(end, lasted, rand.Float64())) //nolint:gosec // jitter needs no secure randomness
+	_ = clock.Sleep(ctx, c.backoff.after(end, lasted, rand.Float64()))
 	return contextError(ctx)
 }
 

@@ -120,7 +120,7 @@ func (f fleet) opening(wait time.Duration) redisnode.NewFleet {
 	_, after := f.sizes()
 	s := redisnode.NewFleet{Size: after, Fields: []string{"cfg"}, Wait: wait}
 	for _, n := range f {
-		s.Floor = max(s.Floor, n.Top, uint64(max(n.Time+quorum.MaxTokenLead, 0)/time.Microsecond)) //nolint:gosec // not negative
+		s.Floor = max(s.Floor, n.Top, uint64(max(n.Time+quorum.MaxTokenLead, 0)/time.Microsecond))
 		if n.old {
 			s.Fields = slices.AppendSeq(s.Fields, maps.Keys(n.Sizes))
 		}

@@ -113,7 +113,7 @@ func (g gauges) observe(o metric.Observer, s redlock.Stats) {
 }
 
 // number converts a counter, which stays far below the limit.
-func number(n uint64) int64 { return int64(n) } //nolint:gosec // see above
+func number(n uint64) int64 { return int64(n) }
 
 func truth(is bool) int64 {
 	if is {

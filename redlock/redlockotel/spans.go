@@ -89,7 +89,7 @@ func tokens(got leased) []attribute.KeyValue {
 	case lease.Shared():
 		return []attribute.KeyValue{attribute.Bool("redlock.shared", true)}
 	}
-	return []attribute.KeyValue{attribute.Int64("redlock.token", int64(lease.Token()))} //nolint:gosec // below 2^53
+	return []attribute.KeyValue{attribute.Int64("redlock.token", int64(lease.Token()))} // below 2^53
 }
 
 // The values of error.type that are used in several places.

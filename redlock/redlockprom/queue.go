@@ -128,7 +128,7 @@ func (m *Metrics) collectQueues(metrics chan<- prometheus.Metric) {
 		select {
 		case a := <-answer:
 			if up = a.Err == nil; up {
-				collectQueue(metrics, queue, a.Val.(taskqueue.Stats)) //nolint:forcetypeassert // see ask
+				collectQueue(metrics, queue, a.Val.(taskqueue.Stats))
 			}
 		case <-patience.Done():
 		}

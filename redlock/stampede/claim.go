@@ -35,7 +35,7 @@ type Claim[V any] struct {
 	batched  bool           // true if the key is loaded by GetOrLoadMany
 	began    clock.Instant
 
-	ctx    context.Context //nolint:containedctx // returned by Context
+	ctx    context.Context // returned by Context
 	cancel context.CancelCauseFunc
 	// unwatch stops propagating the loss of the lease to ctx. It is nil if there is no lease.
 	unwatch func() bool

@@ -54,9 +54,9 @@ func (f frame) encode() []byte {
 		out[1] = flagAbsent
 	}
 	binary.BigEndian.PutUint64(out[2:], f.mark)
-	binary.BigEndian.PutUint64(out[10:], uint64(max(f.fresh.Milliseconds(), 0)))         //nolint:gosec // not negative
-	binary.BigEndian.PutUint64(out[18:], uint64(max(f.hard.Milliseconds(), 0)))          //nolint:gosec // not negative
-	binary.BigEndian.PutUint64(out[frameDelta:], uint64(max(f.delta.Microseconds(), 0))) //nolint:gosec // not negative
+	binary.BigEndian.PutUint64(out[10:], uint64(max(f.fresh.Milliseconds(), 0)))
+	binary.BigEndian.PutUint64(out[18:], uint64(max(f.hard.Milliseconds(), 0)))
+	binary.BigEndian.PutUint64(out[frameDelta:], uint64(max(f.delta.Microseconds(), 0)))
 	return append(out, f.payload...)
 }
 
@@ -80,7 +80,7 @@ func decodeFrame(data []byte) (frame, error) {
 // readDuration reads a duration. A number that would overflow is clamped to the longest time.Duration.
 func readDuration(data []byte, unit time.Duration) time.Duration {
 	n := binary.BigEndian.Uint64(data)
-	return time.Duration(min(n, uint64(math.MaxInt64/int64(unit)))) * unit //nolint:gosec // clamped to the range of int64
+	return time.Duration(min(n, uint64(math.MaxInt64/int64(unit)))) * unit
 }
 
 // markOf returns the raw bytes of an encoded frame's mark (the ID of the load or Put that stored it), as the Lua scripts

@@ -63,7 +63,7 @@ func (c *Cache[V]) getMany(ctx context.Context, tasks []task[V], load BatchLoade
 			errs = append(errs, out.err)
 		}
 	}
-	first := rand.IntN(len(tasks)) //nolint:gosec // processes with the same keys should start at different keys
+	first := rand.IntN(len(tasks)) // processes with the same keys should start at different keys
 	for i := range tasks {
 		i = (i + first) % len(tasks)
 		t, f := tasks[i], c.classify(tasks[i], records[i], readErrs[i])
@@ -113,7 +113,7 @@ func (c *Cache[V]) tasks(ctx context.Context, keys []string, opts []CallOption, 
 //
 // Invariant: members does not change after the last key is decided.
 type batch[V any] struct {
-	ctx     context.Context //nolint:containedctx // supplies the caller's context values to the loader
+	ctx     context.Context // supplies the caller's context values to the loader
 	cache   *Cache[V]
 	load    BatchLoader[V]
 	timeout time.Duration // bounds each call of load

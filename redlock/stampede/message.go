@@ -60,7 +60,7 @@ func valueMessage(blob []byte, database int) message {
 		return message{kind: msgStored}
 	}
 	body := slices.Clone(blob)
-	binary.BigEndian.PutUint64(body[frameDelta:], databaseMark|uint64(database)) //nolint:gosec // -1 matches no database
+	binary.BigEndian.PutUint64(body[frameDelta:], databaseMark|uint64(database)) // -1 matches no database
 	return message{kind: msgValue, body: body}
 }
 
@@ -86,7 +86,7 @@ func (m message) database() (number int, hasDatabase bool) {
 	case msgValue:
 		if len(m.body) >= frameHeader {
 			if n := binary.BigEndian.Uint64(m.body[frameDelta:]); n&databaseMark != 0 {
-				return int(n &^ databaseMark), true //nolint:gosec // valueMessage encoded an int
+				return int(n &^ databaseMark), true
 			}
 		}
 		return unknownDatabase, true

@@ -89,7 +89,7 @@ func (c *Cache[V]) store(ctx context.Context, n names, claim string, s settings,
 	// Put and PutFor identify their value by a random mark. If PutFor used the claim's mark, store.lua would mistake a later
 	// store by the claim's owner for a retry of this store, and report success.
 	if f.mark == 0 {
-		f.mark = randomMark | rand.Uint64() //nolint:gosec // an identifier, not a secret
+		f.mark = randomMark | rand.Uint64()
 	}
 	f.fresh, f.hard = s.times(c.random())
 	blob, ttl := f.encode(), f.hard

@@ -31,9 +31,9 @@ type subscriber struct {
 	database int
 	clock    clock.Clock
 	wakeup   chan struct{}   // signals sendRequests that listeners have come or gone
-	ctx      context.Context //nolint:containedctx // canceled by close
+	ctx      context.Context // canceled by close
 	cancel   context.CancelFunc
-	canceled context.Context //nolint:containedctx // already canceled, for calls that must not connect
+	canceled context.Context // already canceled, for calls that must not connect
 	sender   sync.WaitGroup
 	receiver sync.WaitGroup
 

@@ -123,7 +123,7 @@ func (f *fetcher) join() {
 // and whether a search for tasks of dead consumers is due. If a search is due, this consumer runs it for the whole group.
 // checkQueue returns the time until the next check.
 func (f *fetcher) checkQueue(ctx context.Context, room int) time.Duration {
-	random := rand.Float64() //nolint:gosec // jitter needs no secure random numbers
+	random := rand.Float64()
 	now, err := f.queueState()
 	if err != nil {
 		f.handleError(ctx, "read", err)

@@ -8,7 +8,7 @@ import (
 
 // With the defaults, tasks outlive an outage of half an hour of whatever their handlers call.
 func TestTheDefaultRetriesOutliveAnOutage(t *testing.T) {
-	cfg, rng := newConfig(), rand.New(rand.NewPCG(1, 1)) //nolint:gosec // a test
+	cfg, rng := newConfig(), rand.New(rand.NewPCG(1, 1))
 	for range 10_000 {
 		var total time.Duration
 		for retries := range cfg.maxRetries {

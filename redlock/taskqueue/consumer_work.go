@@ -81,7 +81,7 @@ func (e *engine) outcomeOf(ctx context.Context, j *job, err error) outcome {
 	if later, ok := errors.AsType[*laterError](err); ok && !skip {
 		return outcome{job: j, action: released, err: err, delay: min(later.after, MaxTime), passes: resetPasses}
 	}
-	random := rand.Float64() //nolint:gosec // jitter needs no secure random numbers
+	random := rand.Float64()
 	if cannotHandle(err) {
 		delay, ok := passOn(j, err, e.countConsumers(ctx), random)
 		if delay > 0 || !ok && e.cfg.hooks.Failed == nil {

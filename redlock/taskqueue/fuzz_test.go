@@ -20,7 +20,7 @@ func raw(data []byte, depth int) (value any, rest []byte) {
 		n = min(n, len(data))
 		return string(data[:n]), data[n:]
 	case kind == 2 && len(data) >= 8:
-		return int64(binary.BigEndian.Uint64(data)), data[8:] //nolint:gosec // any number will do
+		return int64(binary.BigEndian.Uint64(data)), data[8:]
 	case kind == 3 && depth < 4:
 		list := []any{}
 		for range n % 6 {

@@ -50,7 +50,7 @@ func entryTime(id string) time.Time {
 	if !ok || ms > lastSecond*1000 {
 		return time.Time{}
 	}
-	return time.UnixMilli(int64(ms)) //nolint:gosec // ms is before the year 10000, so it fits
+	return time.UnixMilli(int64(ms)) // ms is before the year 10000, so it fits
 }
 
 // A DeadLetter is a task that is not retried any more.

@@ -39,7 +39,7 @@ func playKeys(t *testing.T, c *redis.Client, seed int) {
 		must(t, c.FlushAll(t.Context()).Err())
 		tr := &keyTrial{
 			t: t, c: c, q: newQueue(t, c), i: inspector(t, c), steps: taskqueue.Steps{Client: c, Queue: queue},
-			dice: rand.New(rand.NewPCG(uint64(seed), 2)), visibility: timeout, //nolint:gosec // a test
+			dice: rand.New(rand.NewPCG(uint64(seed), 2)), visibility: timeout,
 		}
 		tr.m.groups = []string{"bills", "audit", "search"}[:1+seed%3]
 		tr.limit = pick(tr, 2, 4, taskqueue.MaxCount)

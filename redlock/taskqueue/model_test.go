@@ -84,7 +84,7 @@ func TestAgainstTheModel(t *testing.T) {
 	c := newClient(t)
 	for seed := range scaled(30, 1_000) {
 		must(t, c.FlushAll(t.Context()).Err())
-		tr := &trial{t: t, dice: rand.New(rand.NewPCG(uint64(seed), 1)), c: c, q: newQueue(t, c)} //nolint:gosec // a test
+		tr := &trial{t: t, dice: rand.New(rand.NewPCG(uint64(seed), 1)), c: c, q: newQueue(t, c)}
 		tr.play()
 		if t.Failed() {
 			t.Fatalf("seed %d: %q", seed, tr.steps)

@@ -88,7 +88,7 @@ func count(text string) int {
 	if err != nil {
 		return 0
 	}
-	return int(n) //nolint:gosec // ParseUint has limited n to 31 bits
+	return int(n)
 }
 
 // lastSecond is the end of the year 9999 in Unix seconds. Some formats cannot represent later times.

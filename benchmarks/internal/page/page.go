@@ -63,5 +63,5 @@ func (p Part) Figures() template.HTML {
 			b.WriteString(c.Figure())
 		}
 	}
-	return template.HTML(b.String()) //nolint:gosec // plot has escaped all texts
+	return template.HTML(b.String()) // plot has escaped all texts
 }

@@ -130,7 +130,7 @@ func (publisher) Close() error { return nil }
 type subscriber struct {
 	broker
 	group   string
-	closing context.Context //nolint:containedctx // of all subscriptions
+	closing context.Context
 	close   context.CancelFunc
 	running sync.WaitGroup
 }

@@ -54,7 +54,7 @@ var compiled sync.Map
 // compile returns the code of a script. The name in error texts is the one that Redis uses.
 func compile(source string) (*lua.FunctionProto, error) {
 	if known, found := compiled.Load(source); found {
-		return known.(*lua.FunctionProto), nil //nolint:forcetypeassert // only this function stores
+		return known.(*lua.FunctionProto), nil
 	}
 	if line := misread(source); line != "" {
 		return nil, fmt.Errorf("the interpreter would assign a variable before it reads it in %q: use two statements", line)

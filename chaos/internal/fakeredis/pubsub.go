@@ -27,7 +27,7 @@ func publish(e *execution) Reply {
 // loses decides whether a message to a subscriber is lost, and counts it if so.
 func (s *Server) loses(to *session) bool {
 	to.published++
-	d := rng.New(s.seed, uint64(s.number), uint64(to.link.Client()), uint64(to.conn.Number()), to.published) //nolint:gosec // any bits will do
+	d := rng.New(s.seed, uint64(s.number), uint64(to.link.Client()), uint64(to.conn.Number()), to.published)
 	lost := d.Share(s.unheard)
 	if lost {
 		to.link.Count(network.Unheard)

@@ -39,7 +39,7 @@ func (l *Link) Connect(server string) (near, far *Conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.dialed++
-	up, down := l.newWire(&l.up, uint64(l.dialed)), l.newWire(&l.down, uint64(l.dialed)) //nolint:gosec // not negative
+	up, down := l.newWire(&l.up, uint64(l.dialed)), l.newWire(&l.down, uint64(l.dialed))
 	near = &Conn{in: down, out: up, name: address(fmt.Sprintf("client-%d:%d", l.client, l.dialed))}
 	far = &Conn{in: up, out: down, name: address(server)}
 	near.peer, far.peer = far, near

@@ -59,7 +59,7 @@ type wire struct {
 func (l *Link) newWire(way *way, number uint64) *wire {
 	timer := time.NewTimer(time.Hour) // which the first message changes
 	w := &wire{link: l, way: way, number: number, timer: timer, wake: make(chan struct{}, 1)}
-	w.class = int64((uint64(l.client)%32*16+uint64(l.server)%16)*16+number%16)*2 + int64(way.dir-faultproxy.ToServer) //nolint:gosec // small
+	w.class = int64((uint64(l.client)%32*16+uint64(l.server)%16)*16+number%16)*2 + int64(way.dir-faultproxy.ToServer)
 	way.wires = append(way.wires, w)
 	return w
 }
@@ -92,7 +92,7 @@ func (w *wire) ownInstant(t int64) int64 {
 func (w *wire) rand() rng.Rand {
 	w.draws++
 	l := w.link
-	return rng.New(l.seed, uint64(l.client), uint64(l.server), w.number, w.draws, uint64(w.class&1)) //nolint:gosec // not negative
+	return rng.New(l.seed, uint64(l.client), uint64(l.server), w.number, w.draws, uint64(w.class&1))
 }
 
 // send starts the transmission of a message, which takes longer than others by later.

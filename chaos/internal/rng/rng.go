@@ -48,7 +48,7 @@ func (d *Rand) Between(least, most time.Duration) time.Duration {
 }
 
 // Pick returns a number from 0 to n-1. n is positive.
-func (d *Rand) Pick(n int) int { return int(d.Roll() % uint64(n)) } //nolint:gosec // smaller than n
+func (d *Rand) Pick(n int) int { return int(d.Roll() % uint64(n)) }
 
 // Some returns k different random numbers from 0 to n-1, in random order. k must be at most n.
 func (d *Rand) Some(k, n int) []int {

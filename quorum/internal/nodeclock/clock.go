@@ -215,7 +215,7 @@ func (c *Clock) Promise(sent clock.Instant, node time.Duration, until clock.Inst
 // Lost returns by how much the node's clock has shortened the promise v (to keep a key) since [Clock.Promise] returned it.
 func (c *Clock) Lost(v Promise) time.Duration {
 	for _, l := range c.lows { // phases increase along lows, so the first entry after the promise has the lowest
-		if int32(l.number-v.Since) >= 0 { //nolint:gosec // numbers wrap around, but promises end long before
+		if int32(l.number-v.Since) >= 0 { // numbers wrap around, but promises end long before
 			return max(v.Phase.sub(l.phase), 0)
 		}
 	}

@@ -47,7 +47,7 @@ func startTree(cmd *exec.Cmd, output *os.File) (*tree, error) {
 		return nil, err
 	}
 	t.output = fmt.Sprintf("pipe:[%d]", info.Sys().(*syscall.Stat_t).Ino)
-	t.watchdog = exec.Command("sh", "-c", watchdogScript, "watchdog", t.mark) //nolint:gosec // a constant script
+	t.watchdog = exec.Command("sh", "-c", watchdogScript, "watchdog", t.mark)
 	t.watchdog.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	lifeline, err := t.watchdog.StdinPipe()
 	if err == nil {

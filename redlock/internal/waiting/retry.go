@@ -138,8 +138,8 @@ type jitter struct {
 
 func newJitter() *jitter {
 	var seed [16]byte
-	_, _ = crand.Read(seed[:])                // never returns an error: it crashes the process instead
-	return &jitter{rng: rand.New(rand.NewPCG( //nolint:gosec // jitter needs no cryptographic randomness
+	_, _ = crand.Read(seed[:]) // never returns an error: it crashes the process instead
+	return &jitter{rng: rand.New(rand.NewPCG(
 		binary.LittleEndian.Uint64(seed[:8]), binary.LittleEndian.Uint64(seed[8:])))}
 }
 

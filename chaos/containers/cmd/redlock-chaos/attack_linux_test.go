@@ -34,7 +34,7 @@ case "$*" in
 *) echo "$*" >>` + log + ` ;;
 esac
 `
-	if err := os.WriteFile(filepath.Join(folder, "docker"), []byte(script), 0o700); err != nil { //nolint:gosec // it is to be executed
+	if err := os.WriteFile(filepath.Join(folder, "docker"), []byte(script), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	t.Setenv("PATH", folder+":"+os.Getenv("PATH"))
@@ -164,7 +164,7 @@ func TestContainersComeBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	docker := func(args ...string) string {
-		out, err := exec.Command("docker", args...).CombinedOutput() //nolint:gosec // this test's own arguments
+		out, err := exec.Command("docker", args...).CombinedOutput()
 		if err != nil {
 			t.Fatalf("docker %q: %v: %s", args, err, out)
 		}
@@ -202,7 +202,7 @@ func TestContainersComeBack(t *testing.T) {
 		_ = attack.Process.Kill()
 		_ = attack.Wait()
 		await(t, "the end of "+fault, func() bool {
-			out, _ := exec.Command("docker", "exec", neighbour, "redis-cli", "-h", "alias-of-"+victim, "ping").CombinedOutput() //nolint:gosec // this test's own arguments
+			out, _ := exec.Command("docker", "exec", neighbour, "redis-cli", "-h", "alias-of-"+victim, "ping").CombinedOutput()
 			return strings.HasPrefix(string(out), "PONG")
 		})
 		if now := state(neighbour); now != quiet {

@@ -40,7 +40,7 @@ func (o outputs) validate() error {
 			continue
 		}
 		_, err := exec.LookPath(match[1])
-		if err != nil && (strings.Contains(match[1], "/") || exec.Command("sh", "-c", "command -v "+match[1]).Run() != nil) { //nolint:gosec // it may be a builtin; the name has no special characters
+		if err != nil && (strings.Contains(match[1], "/") || exec.Command("sh", "-c", "command -v "+match[1]).Run() != nil) {
 			return fmt.Errorf("--check %q: %w", command, err)
 		}
 	}

@@ -66,7 +66,7 @@ func TestTheCommandsOnThePage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(folder, "no-invoice-twice.sh"), []byte("#!/bin/sh\n"), 0o700); err != nil { //nolint:gosec // it is to be executed
+	if err := os.WriteFile(filepath.Join(folder, "no-invoice-twice.sh"), []byte("#!/bin/sh\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	if err := errors.Join(os.Symlink(self, folder+"/redlock-chaos"), os.Symlink(root+"/examples", folder+"/examples")); err != nil {

@@ -52,7 +52,7 @@ func (c Command) Run(env *cli.Env) error {
 	defer stop()
 	b := &bench{
 		open: c.newLocker, length: c.For, progress: cli.NewProgress(env.Stderr),
-		prefix: "redlock-bench:" + strconv.FormatUint(rand.Uint64(), 36) + ":", //nolint:gosec // the random numbers need not be unpredictable
+		prefix: "redlock-bench:" + strconv.FormatUint(rand.Uint64(), 36) + ":",
 	}
 	p := Report{TTL: cli.Millis(c.TTL), For: cli.Millis(c.For)}
 	err := b.measure(ctx, c, &p)

@@ -66,7 +66,7 @@ func (c *Child) Forward(sig os.Signal, reachedGroup bool) (terminates bool) {
 	case terminates:
 		c.signalAll(syscall.Signal(code-cli.ExitSignal), signalled)
 	case sig != syscall.SIGPIPE && !slices.Contains(stopSignals, sig) && !c.hasExited() && !signalled[c.group()]:
-		_ = syscall.Kill(c.pid, sig.(syscall.Signal)) //nolint:forcetypeassert // see terminationCode; Kill fails only if the command has just exited
+		_ = syscall.Kill(c.pid, sig.(syscall.Signal)) // see terminationCode; Kill fails only if the command has just exited
 	}
 	return terminates
 }

@@ -66,5 +66,5 @@ func (c *Child) running() []Process {
 
 // exitOf returns the exit code that a shell would report for state, and reports whether a signal killed the process.
 func exitOf(state *os.ProcessState) (code int, signalled bool) {
-	return exitCodeOf(state.Sys().(syscall.WaitStatus)) //nolint:forcetypeassert // always a WaitStatus on Unix
+	return exitCodeOf(state.Sys().(syscall.WaitStatus))
 }

@@ -24,7 +24,7 @@ func firstLine(path string) (string, error) {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return "", fs.ErrInvalid // reading a pipe might block
 	}
-	file, err := os.Open(path) //nolint:gosec // the path is the user's own command
+	file, err := os.Open(path)
 	if err != nil {
 		return "", err
 	}

@@ -13,7 +13,7 @@ func MaskPasswords(args []string) []string {
 		own[i] = strings.Clone(arg)
 		// The Go runtime does not copy os.Args, so arg points into the writable memory that the kernel shows in the process
 		// list.
-		shown := unsafe.Slice(unsafe.StringData(arg), len(arg)) //nolint:gosec // see above
+		shown := unsafe.Slice(unsafe.StringData(arg), len(arg))
 		for _, found := range userinfo.FindAllStringIndex(own[i], -1) {
 			mask(shown[found[0]+len("://") : found[1]-len("@")])
 		}

@@ -14,5 +14,5 @@ func WriteProgram(t *testing.T, path, text string) {
 	t.Helper()
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
-	Check(t, os.WriteFile(path, []byte(text), 0o700)) //nolint:gosec // the file must be executable
+	Check(t, os.WriteFile(path, []byte(text), 0o700))
 }

@@ -180,7 +180,7 @@ func NewLocker(ctx context.Context, nodes []*redisnode.Endpoint, opts ...redlock
 func Dial(ctx context.Context, nodes []quorum.Node, need int) {
 	servers := make([]*redisnode.Node, len(nodes))
 	for i, node := range nodes {
-		servers[i] = node.(*redisnode.Node) //nolint:forcetypeassert // newNodes creates only this type
+		servers[i] = node.(*redisnode.Node)
 	}
 	redisnode.DialAll(ctx, servers, need)
 }

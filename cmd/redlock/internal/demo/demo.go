@@ -35,7 +35,7 @@ func (c Command) Run(env *cli.Env) error {
 	// reader's exit by the failed write. SIGPIPE would be ambiguous, because a connection to a killed node can raise it too.
 	signal.Ignore(syscall.SIGPIPE)
 	defer signal.Reset(syscall.SIGPIPE)
-	seed := rand.Uint64() % 1_000_000 //nolint:gosec // the seed is no secret, and should be short enough to type
+	seed := rand.Uint64() % 1_000_000 // the seed is no secret, and should be short enough to type
 	if c.Seed != nil {
 		seed = *c.Seed
 	}

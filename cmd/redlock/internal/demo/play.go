@@ -57,7 +57,7 @@ const (
 )
 
 func newDemo(total time.Duration, seed uint64) *demo {
-	plan := planFaults(total, rand.New(rand.NewPCG(seed, 0))) //nolint:gosec // the random numbers need not be unpredictable
+	plan := planFaults(total, rand.New(rand.NewPCG(seed, 0)))
 	return &demo{total: total, seed: seed, plan: plan, out: io.Discard, kind: KindServers, record: newRecord(plan)}
 }
 
@@ -134,7 +134,7 @@ func (d *demo) work(ctx context.Context, c *experiment.Client) {
 		d.watch(ctx, c)
 		return
 	}
-	rng := rand.New(rand.NewPCG(d.seed, uint64(c.Number())+1)) //nolint:gosec // the random numbers need not be unpredictable
+	rng := rand.New(rand.NewPCG(d.seed, uint64(c.Number())+1))
 	for c.Sleep(ctx, between(rng, 0, 20*time.Millisecond)) {
 		held, err := c.Acquire(ctx, demoLock, experiment.Terms{TTL: demoTTL, Renew: true, Wait: true})
 		if err == nil {

@@ -89,7 +89,7 @@ func (c DoctorCommand) Run(env *cli.Env) error {
 // muteWarnings keeps the nodes from logging warnings about the deployment, which the findings would repeat.
 func muteWarnings(nodes []quorum.Node) {
 	for _, node := range nodes {
-		node.(*redisnode.Node).OnWarning(nil) //nolint:forcetypeassert // package connect creates only this type
+		node.(*redisnode.Node).OnWarning(nil)
 	}
 }
 

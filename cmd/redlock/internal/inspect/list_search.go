@@ -62,7 +62,7 @@ func (c ListCommand) searchNodes(ctx context.Context, nodes []quorum.Node, messa
 	for i, node := range nodes {
 		searches.Go(func() error {
 			params := redisnode.Scan{Match: c.Pattern, Rate: c.Rate}
-			server := node.(*redisnode.Node) //nolint:forcetypeassert // package connect creates only this type
+			server := node.(*redisnode.Node)
 			err := server.Scan(ctx, params, func(page redisnode.ScanPage) { s.add(i, page) })
 			s.mu.Lock()
 			defer s.mu.Unlock()

@@ -166,7 +166,7 @@ func (c Command) tryOrWait(ctx context.Context, locker *redlock.Locker) (*redloc
 		if !isHeld || !held.Split || time.Since(began) > splitVoteTimeout {
 			return lease, err
 		}
-		if clock.Sleep(ctx, rand.N(100*time.Millisecond)) != nil { //nolint:gosec // backoff jitter need not be unpredictable
+		if clock.Sleep(ctx, rand.N(100*time.Millisecond)) != nil {
 			return nil, err
 		}
 	}

@@ -21,7 +21,7 @@ const nameVariable = "REDLOCK_NAME"
 
 // command returns the command, ready to start.
 func (c Command) command(env *cli.Env, path string, lease heldLocks) *exec.Cmd {
-	cmd := exec.Command(path, c.Command[1:]...) //nolint:gosec // running the user's command is the purpose
+	cmd := exec.Command(path, c.Command[1:]...)
 	cmd.Args[0] = c.Command[0]
 	cmd.Env = withVariable(os.Environ(), nameVariable, c.Name)
 	if slot := c.slotOf(lease); slot != nil {

@@ -145,10 +145,10 @@ func parseReconfigure(reply []any) (ReconfigureState, error) {
 		return ReconfigureState{}, malformed("unknown phase of a reconfiguration")
 	}
 	s := ReconfigureState{
-		Phase:  ReconfigurePhase(n[replyPhase]), //nolint:gosec // the range was checked above
+		Phase:  ReconfigurePhase(n[replyPhase]),
 		Passed: time.Duration(n[replyPassed]) * time.Microsecond,
 		MaxTTL: duration(n[replyMaxTTL]),
-		Top:    uint64(n[replyTop]), //nolint:gosec // not negative
+		Top:    uint64(n[replyTop]),
 		Open:   n[replyOpen] != 0,
 		Time:   time.Duration(n[replySeconds])*time.Second + time.Duration(n[replyMicros])*time.Microsecond,
 		Sizes:  make(map[string]int),

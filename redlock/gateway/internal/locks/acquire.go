@@ -99,7 +99,7 @@ func (m *Manager) acquireExclusive(ctx context.Context, r Request, gone func() b
 		case held.Holder == r.Label:
 			own, ownerHeldIt = true, true
 		case !held.Split:
-			return nil, nil //nolint:nilnil // a lock that another owner holds is not an error
+			return nil, nil // a lock that another owner holds is not an error
 		default:
 			// The votes are split. Alternate between acquiring a free lock and recovering (replacing the owner's own lease):
 			// a recovery that failed halfway also splits the votes, and only another recovery repairs that.
@@ -115,13 +115,13 @@ func (m *Manager) acquireExclusive(ctx context.Context, r Request, gone func() b
 	if ownerHeldIt {
 		return nil, errContested
 	}
-	return nil, nil //nolint:nilnil // other owners are competing for the lock
+	return nil, nil // other owners are competing for the lock
 }
 
 // backoff returns the delay after attempt i, counted from 0. The delay is random, so that competing gateways do not retry
 // in lockstep.
 func backoff(i int) time.Duration {
-	return time.Duration(rand.Int64N(int64(maxFirstBackoff) << i)) //nolint:gosec // jitter needs no secure randomness
+	return time.Duration(rand.Int64N(int64(maxFirstBackoff) << i))
 }
 
 // sleepBackoff sleeps after attempt i. If ctx is canceled, it returns the cause rather than ctx.Err(), because the cause

@@ -87,7 +87,7 @@ func (m *Manager) adopt(ctx context.Context, o OwnedLock, ttl time.Duration) (*r
 		return lease, err
 	})
 	if notOwner(err) {
-		return nil, nil //nolint:nilnil // a lock that the owner does not hold is not an error
+		return nil, nil // a lock that the owner does not hold is not an error
 	}
 	return lease, err
 }

@@ -90,8 +90,8 @@ func (m *Manager) acquirePermit(ctx context.Context, r Request, gone func() bool
 		case !isHeld:
 			return lease, err
 		case !held.Split:
-			return nil, nil //nolint:nilnil // other owners hold all permits, which is not an error
+			return nil, nil // other owners hold all permits, which is not an error
 		}
 	}
-	return nil, nil //nolint:nilnil // other owners are competing for the last free permit
+	return nil, nil // other owners are competing for the last free permit
 }
