@@ -187,7 +187,7 @@ func (c *conn) status(name string) (resp.Value, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, mayRelease := c.mayRun("lock.release")
+	mayRelease := c.mayRelease()
 	reply := append(resp.Map{
 		resp.Bulk("name"), resp.Bulk(s.Name),
 		resp.Bulk("held"), resp.Bool(s.Held),

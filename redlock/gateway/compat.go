@@ -40,11 +40,10 @@ const opaqueValuePrefix = "redlock:"
 // lock, so a user without the LOCK.RELEASE permission sees only that the lock is held.
 func (c *conn) valueOf(s redlock.Status) resp.Value {
 	value, known := c.g.locks.ValueOf(s)
-	_, mayRelease := c.mayRun("lock.release")
 	switch {
 	case !s.Held:
 		return resp.Null{}
-	case !mayRelease:
+	case !c.mayRelease():
 		return resp.Bulk(opaqueValuePrefix + "held")
 	case locks.IsThirdParty(s):
 		return resp.Bulk(s.Holder)

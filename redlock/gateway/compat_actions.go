@@ -56,7 +56,7 @@ func (r scriptRequest) take(c *conn, reentrant bool) (bool, error) {
 	if a.ownerValue(); a.refusal != "" {
 		return false, a.refusal
 	}
-	return c.take(locks.TakeRequest{Names: r.names, Value: r.value, TTL: r.ttl, Reentrant: reentrant})
+	return c.take(locks.TakeRequest{Names: r.names, Value: r.value, TTL: r.ttl, Reentrant: reentrant, MayShorten: c.mayRelease()})
 }
 
 // takeOrSetLockTTLs returns an action that acquires the locks like takeLocks if the request allows that, and otherwise only
@@ -87,7 +87,9 @@ func renewOrTakeLocks(kept, failed resp.Value) scriptAction {
 // setLockTTLs returns an action that extends or shortens the owner's locks.
 func setLockTTLs(kept, failed resp.Value) scriptAction {
 	return func(c *conn, r scriptRequest) (resp.Value, error) {
-		k := locks.TTLChange{Names: r.names, Label: r.label, TTL: r.ttl, Add: r.added, Renewal: true, Began: c.began}
+		k := locks.TTLChange{
+			Names: r.names, Label: r.label, TTL: r.ttl, Add: r.added, MayShorten: c.mayRelease(), Renewal: true, Began: c.began,
+		}
 		all, err := c.g.locks.SetTTL(c.g.commandCtx, k)
 		c.g.locks.RememberValue(r.names, r.value)
 		return either(all, kept, failed), err

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"bytes"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -165,20 +166,31 @@ func readSet(a *arguments) action {
 		a.refuse("ERR SET without NX would overwrite a held lock: database 1 has only locks, so add NX, or keep other data in a Redis server")
 	case t.TTL == 0:
 		a.refusef("ERR a lock without an expiry would never be released if its holder crashed: add one, such as %s", locks.ExampleExpiry(a.maxTTL))
-	case condition == "XX":
-		return func(c *conn) (resp.Value, error) {
-			defer c.g.locks.RememberValue(t.Names, t.Value)
-			return okIf(c.g.locks.SetTTLAnyOwner(c.g.commandCtx, t.Names[0], t.TTL, c.began))
-		}
-	case condition == "IFEQ":
-		return func(c *conn) (resp.Value, error) {
-			if refusal, mayExtend := c.mayRun("lock.extend"); !mayExtend {
-				return nil, refusal
-			}
-			return scriptRequest{names: t.Names, value: t.Value, ttl: t.TTL}.perform(c, setLockTTLs(ok, null))
-		}
 	}
-	return func(c *conn) (resp.Value, error) { return okIf(c.take(t)) }
+	return func(c *conn) (resp.Value, error) {
+		if condition == "NX" {
+			return okIf(c.take(t))
+		}
+		if refusal, mayExtend := c.mayRun("lock.extend"); !mayExtend {
+			return nil, refusal
+		}
+		if condition == "XX" {
+			return c.setTTLOfAnyOwner(t)
+		}
+		return scriptRequest{names: t.Names, value: t.Value, ttl: t.TTL}.perform(c, setLockTTLs(ok, null))
+	}
+}
+
+// setTTLOfAnyOwner executes SET with XX.
+func (c *conn) setTTLOfAnyOwner(t locks.TakeRequest) (resp.Value, error) {
+	defer c.g.locks.RememberValue(t.Names, t.Value)
+	refusal, mayRelease := c.mayRun("lock.release")
+	k := locks.TTLChange{Names: t.Names, TTL: t.TTL, MayShorten: mayRelease, Began: c.began}
+	held, err := c.g.locks.SetTTLAnyOwner(c.g.commandCtx, k)
+	if errors.Is(err, locks.ErrWouldShorten) {
+		return nil, refusal
+	}
+	return okIf(held, err)
 }
 
 // setOptions reads the keywords of SET. It stores the expiry in t, and returns the condition: NX, XX, IFEQ or "".

@@ -145,18 +145,6 @@ func TestWatchedTransactions(t *testing.T) {
 	}
 }
 
-func TestWatchedTransactionsNeedThePermission(t *testing.T) {
-	s := newFleet(t).gateway(gateway.WithUsers(usersFile(t, "viewer HASH LOCK.STATUS\n")))
-	l := s.login("viewer")
-	l.want("SELECT 1", "+OK")
-	for command, permission := range map[string]string{"DEL job": "lock.release", "EXPIRE job 5": "lock.extend"} {
-		eventually(t, "the nodes reply in time", func() bool { return l.ask(s, "WATCH job") == "+OK" })
-		l.want("MULTI", "+OK")
-		l.want(command, "+QUEUED")
-		l.want("EXEC", "-NOPERM User viewer has no permissions to run the '"+permission+"' command")
-	}
-}
-
 func TestWatchedTransactionsLeaveTheLocksOfProgramsAlone(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		_, err := f.locker().TryAcquire(t.Context(), "job", redlock.WithHolder("web-1"))

@@ -73,7 +73,7 @@ func readWatchedExpiry(unit time.Duration) func(a *arguments) action {
 			if refusal, mayRelease := c.mayRun("lock.release"); !mayRelease {
 				return nil, refusal
 			}
-			k.Label, k.Began = c.watch.seen.Holder, c.began
+			k.Label, k.Began, k.MayShorten = c.watch.seen.Holder, c.began, true
 			held, err := c.g.locks.SetTTL(c.g.commandCtx, k)
 			return either(held, resp.Array{one}, resp.NullArray{}), err
 		}

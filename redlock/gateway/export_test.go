@@ -78,3 +78,12 @@ func RefusalKinds() map[string]bool {
 	}
 	return kinds
 }
+
+// ScriptArguments returns the description of each known script's arguments, by the script's name; see compatScript.args.
+func ScriptArguments() map[string]string {
+	arguments := make(map[string]string)
+	for _, script := range compatScripts {
+		arguments[script.name] = script.args
+	}
+	return arguments
+}

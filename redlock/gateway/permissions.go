@@ -43,6 +43,13 @@ func (c *conn) mayRun(name string) (resp.Error, bool) {
 	return c.allowed(c.g.databases[0][name].command)
 }
 
+// mayRelease reports whether the client may release locks. Shortening a lock and seeing its owner need the same permission,
+// because each is enough to free the lock.
+func (c *conn) mayRelease() bool {
+	_, may := c.mayRun("lock.release")
+	return may
+}
+
 // allowedNames reports whether the client may access all lock, key and stream names in args. If not, it also returns the
 // error reply.
 func (c *conn) allowedNames(cmd *command, args [][]byte) (resp.Error, bool) {

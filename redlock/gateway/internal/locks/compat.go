@@ -20,6 +20,8 @@ type TakeRequest struct {
 	TTL time.Duration
 	// Reentrant makes the request succeed, and set the TTL, if the owner already holds all of the locks.
 	Reentrant bool
+	// MayShorten allows a reentrant request to make the owner's locks expire earlier.
+	MayShorten bool
 }
 
 // decisionTimeout is how long a command keeps retrying while too few nodes reply or competing clients split the votes.
@@ -59,7 +61,8 @@ func (m *Manager) Take(ctx context.Context, t TakeRequest, gone func() bool) (bo
 
 // retake implements a reentrant Take for an owner that already holds at least one of the locks.
 func (m *Manager) retake(ctx context.Context, t TakeRequest, gone func() bool) (bool, error) {
-	has, err := m.SetTTL(ctx, TTLChange{Names: t.Names, Label: labelOfValue(t.Value), TTL: t.TTL, Began: time.Now()})
+	k := TTLChange{Names: t.Names, Label: labelOfValue(t.Value), TTL: t.TTL, MayShorten: t.MayShorten, Began: time.Now()}
+	has, err := m.SetTTL(ctx, k)
 	if has || err != nil || len(t.Names) > 1 {
 		return has, err
 	}

@@ -18,6 +18,8 @@ type TTLChange struct {
 	TTL time.Duration
 	// Add means that TTL is added to the remaining time instead of replacing it.
 	Add bool
+	// MayShorten allows the change to make a lock expire earlier. Otherwise a lock that has more time left keeps that time.
+	MayShorten bool
 	// Renewal means that the holder itself asks to keep a lock that it has, as opposed to acquiring it again or changing
 	// anybody's lock. While a replicated group (a primary with replicas) is in quarantine after a failover, only a renewal
 	// succeeds.
@@ -125,7 +127,7 @@ func (m *Manager) trySetTTL(ctx context.Context, name string, k TTLChange) (bool
 			return ensureValidity(ctx, ttl, lease)
 		})
 	}
-	if nodeTTL(ttl) < left && !m.locker.Replicated() {
+	if k.MayShorten && nodeTTL(ttl) < left && !m.locker.Replicated() {
 		sentAt := time.Now()
 		has, err := m.shorten(ctx, OwnedLock{Name: name, Label: k.Label}, ticket, ttl, k.Began)
 		if !has || err != nil || time.Since(sentAt) < replyMargin/2 && !k.needsLease() {
@@ -170,12 +172,20 @@ func (m *Manager) shorten(ctx context.Context, o OwnedLock, ticket string, ttl t
 	return lease.ReleaseIfHeld(ctx)
 }
 
-// SetTTLAnyOwner sets the TTL of a lock that was acquired through a gateway, whoever owns it, and reports whether the lock
-// is held.
-func (m *Manager) SetTTLAnyOwner(ctx context.Context, name string, ttl time.Duration, began time.Time) (bool, error) {
-	s, err := m.gatewayLockStatus(ctx, name)
+// ErrWouldShorten is returned by [Manager.SetTTLAnyOwner] if the lock has more time left than the new TTL, and the change may
+// not shorten it.
+var ErrWouldShorten = errors.New("the new TTL would shorten the lock")
+
+// SetTTLAnyOwner applies k to its only lock, whoever owns that lock, and reports whether the lock is held. The lock must have
+// been acquired through a gateway.
+func (m *Manager) SetTTLAnyOwner(ctx context.Context, k TTLChange) (bool, error) {
+	s, err := m.gatewayLockStatus(ctx, k.Names[0])
 	if err != nil || !s.Held {
 		return false, err
 	}
-	return m.SetTTL(ctx, TTLChange{Names: []string{name}, Label: s.Holder, TTL: ttl, Began: began})
+	if !k.MayShorten && k.TTL < RemainingOf(s) {
+		return false, ErrWouldShorten
+	}
+	k.Label = s.Holder
+	return m.SetTTL(ctx, k)
 }
