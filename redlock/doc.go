@@ -38,8 +38,8 @@
 //   - [Lease.Token] is greater than the token of every earlier lease on the same lock.
 //   - A release or renewal never touches another owner's lock. A failed attempt leaves no keys on reachable nodes.
 //
-// They assume that the nodes are independent and evict no keys, that all clients use the same list of nodes, and that
-// clocks stay within [WithDrift].
+// They assume that the nodes are independent and evict no keys, that all clients reach the same servers through the
+// same list of nodes, and that clocks stay within [WithDrift].
 //
 // # Replicas and failover
 //
@@ -50,7 +50,8 @@
 //
 // Replicas then confirm each grant and renewal, and each failover or reconnection of a replica is followed by a quarantine.
 // Holders keep their leases if the failover is shorter than the TTL. A primary with one replica grants and renews nothing
-// while that replica is down. [redisnode.NewGroup] lists the assumptions.
+// while that replica is down. Give each Redis installation its own password: if DNS, Sentinel or the slot map leads to another
+// installation that accepts the client, a lock can have two holders. [redisnode.NewGroup] lists the assumptions.
 //
 // Without the declaration, a failover can give one lock to two holders. The Locker logs a warning if it finds replicas when
 // it connects, which it cannot do with GuardOff.
