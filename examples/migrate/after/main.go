@@ -21,11 +21,12 @@ func main() {
 }
 
 func run(ctx context.Context) error {
-	var nodes []*redis.Options
+	var clients []redlock.Client
 	for addr := range strings.SplitSeq(os.Getenv("REDLOCK_NODES"), ",") {
-		nodes = append(nodes, &redis.Options{Addr: addr}) // or client.Options() of an existing client
+		// Pass the client that redsync used. If its server has replicas, as under Sentinel, also set Replicas.
+		clients = append(clients, redlock.Client{Redis: redis.NewClient(&redis.Options{Addr: addr})})
 	}
-	locker, err := redlock.New(nodes)
+	locker, err := redlock.NewWithClients(clients)
 	if err != nil {
 		return err
 	}
