@@ -15,7 +15,6 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
-	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
 func TestNewEngine(t *testing.T) {
@@ -339,24 +338,29 @@ func TestCloseAmidCalls(t *testing.T) {
 	}
 }
 
-// In real time, too, nothing is left running.
-func TestCloseJoinsEverything(t *testing.T) {
-	quorumtest.NoLeaks(t)
-	clk := clock.System()
-	nodes := []*memnode.Node{memnode.New("mem-1", clk), memnode.New("mem-2", clk), memnode.New("mem-3", clk)}
-	e, err := quorum.NewEngine([]quorum.Node{nodes[0], nodes[1], nodes[2]}, quorum.Config{Clock: clk})
-	must(t, err)
-	quick := quorum.Terms{TTL: sec, Timeout: 20 * ms}
-	nodes[2].Pause()
-	claim, err := e.Acquire(t.Context(), key, "a", quick)
-	must(t, err)
-	var extended atomic.Bool
-	go func() {
-		_ = claim.Extend(context.Background())
-		extended.Store(true)
-	}()
-	must(t, claim.Release(t.Context(), 0))
-	must(t, e.Close())
+// Close is called while an extension waits for paused nodes. The bubble fails the test if a goroutine is left behind.
+func TestClose_EndsCallsAndJoinsTheirRequests(t *testing.T) {
+	onFleet(t, 3, func(t *testing.T, f *fleet) {
+		claim := f.acquire("a")
+		f.nodes[1].Pause()
+		f.nodes[2].Pause()
+		extended := make(chan error, 1)
+		go func() { extended <- claim.Extend(context.Background()) }()
+		synctest.Wait()
+		if len(extended) > 0 {
+			t.Fatalf("Extend returned %v, want it to wait for the paused nodes", <-extended)
+		}
+
+		must(t, f.Close())
+		for _, node := range f.Nodes() {
+			if node.Asked > 0 {
+				t.Errorf("Close returned while %d requests were under way: %+v", node.Asked, node)
+			}
+		}
+		if err := <-extended; !errors.Is(err, quorum.ErrClosed) {
+			t.Errorf("Extend returned %v, want %v", err, quorum.ErrClosed)
+		}
+	})
 }
 
 // A closing clock lets something happen at one of the moments at which it is read.

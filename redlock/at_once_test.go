@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -303,24 +304,35 @@ func TestReleaseIfHeldKnowsWhatWasHeld(t *testing.T) {
 	}
 }
 
-// Whoever finds a lease with Leases may release it, even if the call that has acquired it has not returned yet.
-func TestLeasesCanBeReleasedByOthers(t *testing.T) {
-	l := newFleet(t, 3).locker()
-	stop := time.Now().Add(300 * time.Millisecond)
-	var all sync.WaitGroup
-	for range 4 {
-		all.Go(func() {
-			for time.Now().Before(stop) {
-				if lease, err := l.Acquire(context.Background(), "job"); err == nil {
-					_ = lease.Release(context.Background()) // it may have been released
+// Workers acquire and release one lock, and hand it to each other, while another goroutine releases every lease that
+// Locker.Leases returns. That is allowed even before the call that acquired the lease has returned.
+func TestLeases_CanBeReleasedByAnotherGoroutine(t *testing.T) {
+	const workers, rounds = 4, 100
+	f := newFleet(t, 3)
+	l := f.locker()
+	var working sync.WaitGroup
+	for range workers {
+		working.Go(func() {
+			for range rounds {
+				lease, err := l.Acquire(t.Context(), "job")
+				if err != nil {
+					t.Errorf("Acquire: %v", err)
+					return
 				}
+				giveBack(t, lease)
 			}
 		})
 	}
-	for time.Now().Before(stop) {
+	running, done := context.WithCancel(t.Context())
+	go func() { working.Wait(); done() }()
+	for running.Err() == nil {
 		for _, lease := range l.Leases() {
-			_ = lease.Release(context.Background())
+			giveBack(t, lease)
 		}
+		runtime.Gosched()
 	}
-	all.Wait()
+	if s := l.Stats(); s.Acquired != workers*rounds || s.Released != s.Acquired || len(l.Leases()) > 0 {
+		t.Errorf("%d leases were acquired, %d released, and %d are left; want %d, each released once",
+			s.Acquired, s.Released, len(l.Leases()), workers*rounds)
+	}
 }
