@@ -129,7 +129,8 @@ func TestTooFewNodesIsNoQuorumNamingEachNode(t *testing.T) {
 		start := time.Now()
 		_, err := f.locker().TryAcquire(t.Context(), "job")
 		wantIs(t, "TryAcquire", err, redlock.ErrNoQuorum)
-		if took := time.Since(start); took > 500*time.Millisecond {
+		// The engine adds the node's index, in nanoseconds, to the deadline, so that silent nodes time out in a fixed order.
+		if took := time.Since(start) - 2*time.Nanosecond; took > 500*time.Millisecond {
 			t.Errorf("took %v, want at most the node deadline of 500ms", took)
 		}
 		for _, want := range []string{"mem-1: memnode: killed", "mem-3: context deadline exceeded", "mem-5: connection refused"} {

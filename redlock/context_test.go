@@ -43,7 +43,7 @@ func TestACallThatLooksAtAConflictEndsWithItsContext(t *testing.T) {
 		moved := newAsNode("mem-2", f.nodes[1])
 		l := f.lockerOn([]quorum.Node{view{f.nodes[0]}, moved, view{f.nodes[2]}})
 		mustRelease(t, mustTry(t, l, "job"))
-		moved.to.Store(f.nodes[0]) // its address now belongs to another node
+		moved.moveTo(f.nodes[0]) // its address now belongs to another node
 		_, _ = l.TryAcquire(t.Context(), "job")
 		synctest.Wait() // all nodes have sent their IDs
 		_, err := l.TryAcquire(t.Context(), "job")

@@ -31,7 +31,8 @@ func newFleet(t *testing.T, n int) *fleet {
 	return f
 }
 
-// A view is one client's connection to a shared node: closing it does not stop the node.
+// A view is a shared node that a test can wrap to intercept Ask. Closing it does not stop the node. Unlike a
+// [memnode.Conn], it executes requests in any order, and possibly after their call has returned.
 type view struct{ *memnode.Node }
 
 func (view) Close() error { return nil }
@@ -54,7 +55,11 @@ func failed(batch []quorum.Op, err error) []quorum.Answer {
 // locker returns a Locker over the fleet, which is closed at the end of the test.
 func (f *fleet) locker(opts ...redlock.Option) *redlock.Locker {
 	f.t.Helper()
-	return f.seen(func(n quorum.Node) quorum.Node { return n }, opts...)
+	nodes := make([]quorum.Node, len(f.nodes))
+	for i, node := range f.nodes {
+		nodes[i] = node.Connect()
+	}
+	return f.lockerOn(nodes, opts...)
 }
 
 // seen returns such a Locker. as may replace its view of each node.

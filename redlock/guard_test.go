@@ -316,7 +316,7 @@ func TestOneServerUnderTwoNames(t *testing.T) {
 		_, err := l.TryAcquire(t.Context(), "job")
 		wantRules(t, err, "vip", "same server")
 		f.gone()
-		vip.to.Store(f.nodes[2])
+		vip.moveTo(f.nodes[2])
 		sleep(2 * time.Second)
 		mustRelease(t, mustTry(t, l, "job"))
 	})

@@ -26,6 +26,14 @@ func newAsNode(name string, n *memnode.Node) *asNode {
 	a.to.Store(n)
 	return a
 }
+
+// moveTo makes the node's address lead to n. It first waits for the requests that are under way, whose replies would
+// otherwise report the old node's identity after the new one's.
+func (a *asNode) moveTo(n *memnode.Node) {
+	synctest.Wait()
+	a.to.Store(n)
+}
+
 func (a *asNode) Name() string { return a.name }
 func (a *asNode) Close() error { return nil }
 func (a *asNode) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
@@ -101,7 +109,7 @@ func TestAnExtensionCountsAServerOnce(t *testing.T) {
 		moved := newAsNode("mem-2", f.nodes[1])
 		l := f.lockerOn([]quorum.Node{view{f.nodes[0]}, moved, view{f.nodes[2]}})
 		holder := mustTry(t, l, "job", redlock.WithTTL(6*time.Second))
-		moved.to.Store(f.nodes[0]) // its address now belongs to another node
+		moved.moveTo(f.nodes[0]) // its address now belongs to another node
 		_, err := l.TryAcquire(t.Context(), "other")
 		t.Logf("Acquire: %v", err)
 		rivals := f.lockerOn([]quorum.Node{newAsNode("mem-1", f.nodes[0]), newAsNode("mem-2", f.nodes[1]), newAsNode("mem-3", f.nodes[2])})

@@ -11,6 +11,13 @@ import (
 func TestConformance(t *testing.T) {
 	t.Run("in real time", func(t *testing.T) { quorumtest.Conformance(t, fixture) })
 	t.Run("in bubbles", func(t *testing.T) { quorumtest.Conformance(t, fixture, quorumtest.InBubbles()) })
+	t.Run("through a Conn", func(t *testing.T) {
+		quorumtest.Conformance(t, func(t *testing.T) quorumtest.Fixture {
+			f := fixture(t)
+			f.Node = f.Node.(*memnode.Node).Connect()
+			return f
+		}, quorumtest.InBubbles())
+	})
 }
 
 func fixture(t *testing.T) quorumtest.Fixture {

@@ -208,10 +208,12 @@ func TestKillLosesWhatWasUnderWay(t *testing.T) {
 		"delayed until it is back": func(b *bench) { b.Delay(giveUp*3/4, 0) },
 	}, func(b *bench, reach func(b *bench)) {
 		reach(b)
-		go func() { b.wait(giveUp / 2); b.Kill(true); b.Restart() }()
+		restarted := make(chan struct{})
+		go func() { b.wait(giveUp / 2); b.Kill(true); b.Restart(); close(restarted) }()
 		if answer := b.want(quorum.Failed, op(quorum.Acquire)); !errors.Is(answer.Err, memnode.ErrKilled) {
 			b.Errorf("error = %v, want %v", answer.Err, memnode.ErrKilled)
 		}
+		<-restarted
 		b.Delay(0, 0)
 		b.wantValues()
 		b.want(quorum.Mine, op(quorum.Acquire))

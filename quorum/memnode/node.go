@@ -10,6 +10,9 @@
 // back, they last longer. A request that was sent is executed whenever it arrives, even if the caller's context has
 // ended. But an acquire, a heal or a hand-over is executed no later than its NotAfter.
 //
+// Give each Locker or Engine its own connections from [Node.Connect], so that a test does not depend on the order of
+// goroutines.
+//
 // # Assumptions
 //
 // NotAfter is an instant of the clock that was passed to [New], which has to be the caller's. As a client on another
@@ -105,24 +108,7 @@ func (n *Node) Name() string { return n.name }
 
 // Ask executes the batch, unless a fault prevents it.
 func (n *Node) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
-	r := n.write(ctx, batch)
-	if err := ctx.Err(); errors.Is(err, context.DeadlineExceeded) { // expired before the send: this process is too busy
-		return r.failed(fmt.Errorf("%w: %w: %w", quorum.ErrUnsent, quorum.ErrBusy, err))
-	} else if err != nil {
-		return r.failed(err)
-	}
-	n.send(r)
-	select {
-	case answers := <-r.reply: // prefer a reply that is ready, even if the deadline has passed
-		return answers
-	default:
-	}
-	select {
-	case answers := <-r.reply:
-		return answers
-	case <-ctx.Done():
-		return r.failed(ctx.Err())
-	}
+	return n.start(ctx, batch).await()
 }
 
 // Close fails all pending requests and waits for their goroutines. Further calls do nothing.

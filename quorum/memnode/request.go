@@ -3,6 +3,7 @@ package memnode
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
@@ -28,6 +29,36 @@ type command struct {
 	limit clock.Instant
 	// slack is how much later than NotAfter limit may be, because the node's clock is not known exactly.
 	slack time.Duration
+}
+
+// start sends a batch to the node. It does not block.
+func (n *Node) start(ctx context.Context, batch []quorum.Op) *request {
+	r := n.write(ctx, batch)
+	switch err := ctx.Err(); {
+	case errors.Is(err, context.DeadlineExceeded): // expired before the send: this process is too busy
+		r.reject(fmt.Errorf("%w: %w: %w", quorum.ErrUnsent, quorum.ErrBusy, err))
+	case err != nil:
+		r.reject(err)
+	default:
+		n.send(r)
+	}
+	return r
+}
+
+// answered reports whether the reply is ready.
+func (r *request) answered() bool { return len(r.reply) > 0 }
+
+// await returns the reply, or failures once the caller's context is done.
+func (r *request) await() []quorum.Answer {
+	if r.answered() { // prefer a reply that is ready, even if the deadline has passed
+		return <-r.reply
+	}
+	select {
+	case answers := <-r.reply:
+		return answers
+	case <-r.ctx.Done():
+		return r.failed(r.ctx.Err())
+	}
 }
 
 // write builds the request for a batch. It converts each NotAfter to node time using the latest sample of the node's clock.

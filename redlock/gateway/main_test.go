@@ -59,11 +59,6 @@ func inVirtualTime(t *testing.T, test func(t *testing.T, f *fleet)) {
 	})
 }
 
-// A view is a shared node as one gateway uses it. Closing it does not close the node.
-type view struct{ *memnode.Node }
-
-func (view) Close() error { return nil }
-
 // keys returns how many nodes store a lock.
 func (f *fleet) keys() int {
 	n := 0
@@ -76,11 +71,11 @@ func (f *fleet) keys() int {
 // locker returns a Locker on the nodes.
 func (f *fleet) locker(opts ...redlock.Option) *redlock.Locker {
 	f.Helper()
-	views := make([]quorum.Node, len(f.nodes))
+	nodes := make([]quorum.Node, len(f.nodes))
 	for i, node := range f.nodes {
-		views[i] = view{node}
+		nodes[i] = node.Connect()
 	}
-	l, err := redlock.NewWithNodes(views, append([]redlock.Option{redlock.WithMaxTTL(10 * time.Minute), redlock.WithClock(f.clock)}, opts...)...)
+	l, err := redlock.NewWithNodes(nodes, append([]redlock.Option{redlock.WithMaxTTL(10 * time.Minute), redlock.WithClock(f.clock)}, opts...)...)
 	must(f, err)
 	f.Cleanup(func() { _ = l.Close() })
 	return l

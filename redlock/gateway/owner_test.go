@@ -27,7 +27,6 @@ type gate struct {
 	mu      sync.RWMutex
 	waiting atomic.Int64 // delayed answers
 	asking  atomic.Int64 // calls of the nodes that are under way
-	most    atomic.Int64 // the greatest number of them so far
 }
 
 // shut locks mu until open is called, or the test has ended.
@@ -40,16 +39,14 @@ func (g *gate) shut(t *testing.T) (open func()) {
 
 // gated is a node behind a gate.
 type gated struct {
-	view
+	quorum.Node
 	*gate
 }
 
 func (n gated) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+	n.asking.Add(1)
 	defer n.asking.Add(-1)
-	for now, most := n.asking.Add(1), n.most.Load(); now > most && !n.most.CompareAndSwap(most, now); most = n.most.Load() {
-		continue
-	}
-	answers := n.view.Ask(ctx, batch)
+	answers := n.Node.Ask(ctx, batch)
 	n.waiting.Add(1)
 	n.mu.RLock()
 	defer n.mu.RUnlock()
@@ -62,7 +59,7 @@ func (f *fleet) gatewayBehind(g *gate, opts ...gateway.Option) *testGateway {
 	f.Helper()
 	nodes := make([]quorum.Node, len(f.nodes))
 	for i, node := range f.nodes {
-		nodes[i] = gated{view{node}, g}
+		nodes[i] = gated{node.Connect(), g}
 	}
 	l, err := redlock.NewWithNodes(nodes, redlock.WithMaxTTL(10*time.Minute), redlock.WithClock(f.clock))
 	must(f, err)

@@ -3,6 +3,7 @@ package gateway_test
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -56,8 +57,15 @@ func TestQuestionsAboutPermitsAreFewAtOnce(t *testing.T) {
 		for i := range 8 {
 			s.dial().send([]string{"LOCK.STATUS pool PERMITS 80\r\n", "LOCK.RELEASE pool one PERMITS 80\r\n"}[i%2])
 		}
-		time.Sleep(time.Minute)
-		if n := g.most.Load() / int64(len(f.nodes)); n < 2 || n > 20 { // 16, and those that the gateway asks by itself
+		// Count only while every goroutine is blocked. In between, a lookup can start before the replies that the previous
+		// lookup did not need have been delivered.
+		var most int64
+		for range 1000 {
+			synctest.Wait()
+			most = max(most, g.asking.Load())
+			time.Sleep(time.Millisecond)
+		}
+		if n := most / int64(len(f.nodes)); n < 2 || n > 20 { // 16, and those that the gateway asks by itself
 			t.Errorf("each node got %d questions at once, want about 16", n)
 		}
 	})

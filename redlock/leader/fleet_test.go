@@ -59,18 +59,25 @@ type process struct {
 	cut  *atomic.Bool
 }
 
-// A nodeConn is one process's connection to a shared node. Closing it leaves the node running.
+// A nodeConn is one process's connection to a shared node. The test can cut it.
 type nodeConn struct {
-	*memnode.Node
+	*memnode.Conn
 	cut *atomic.Bool
 }
 
-func (nodeConn) Close() error { return nil }
+// Send drops the requests of a process that is cut off.
+func (c nodeConn) Send(op quorum.Op, deadline time.Time, to quorum.Receiver) {
+	if !c.cut.Load() {
+		c.Conn.Send(op, deadline, to)
+		return
+	}
+	time.AfterFunc(time.Until(deadline), func() { to.Receive(quorum.Answer{Err: context.DeadlineExceeded}) })
+}
 
 // Ask drops the requests of a process that is cut off.
 func (c nodeConn) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 	if !c.cut.Load() {
-		return c.Node.Ask(ctx, batch)
+		return c.Conn.Ask(ctx, batch)
 	}
 	<-ctx.Done()
 	answers := make([]quorum.Answer, len(batch))
@@ -86,7 +93,7 @@ func (f *fleet) process(name string, opts ...redlock.Option) process {
 	p := process{f: f, name: name, cut: new(atomic.Bool)}
 	nodes := make([]quorum.Node, len(f.nodes))
 	for i, node := range f.nodes {
-		nodes[i] = nodeConn{node, p.cut}
+		nodes[i] = nodeConn{node.Connect(), p.cut}
 	}
 	opts = append([]redlock.Option{redlock.WithClock(f.clock), redlock.WithTTL(ttl), redlock.WithHolder(name)}, opts...)
 	var err error

@@ -24,7 +24,6 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
@@ -70,7 +69,7 @@ func (l *Locker) open(opts []redlock.Option) *redlock.Locker {
 	l.t.Helper()
 	nodes := make([]quorum.Node, len(l.nodes))
 	for i, node := range l.nodes {
-		nodes[i] = sharedNode{node}
+		nodes[i] = node.Connect()
 	}
 	locker, err := redlock.NewWithNodes(nodes, append(slices.Clone(opts), redlock.WithClock(l.clock))...)
 	if err != nil {
@@ -79,12 +78,6 @@ func (l *Locker) open(opts []redlock.Option) *redlock.Locker {
 	l.t.Cleanup(func() { _ = locker.Close() })
 	return locker
 }
-
-// A sharedNode is not closed by the Lockers that use it.
-type sharedNode struct{ *memnode.Node }
-
-// Close does nothing.
-func (sharedNode) Close() error { return nil }
 
 // Lose ends this Locker's lease on the lock called name, as if the servers had lost it. When Lose returns, the lease's
 // context is canceled with [redlock.ErrLost], and another client can acquire the lock. The test fails if there is no such
@@ -117,11 +110,9 @@ func (l *Locker) remove(ctx context.Context, lease *redlock.Lease) error {
 
 func (l *Locker) lose(lease *redlock.Lease) error {
 	ctx := l.t.Context()
-	l.settle() // or a node could still write the lease when it has been removed
 	if err := l.remove(ctx, lease); err != nil {
 		return err
 	}
-	l.settle()
 	// This fails, as the nodes have forgotten the lease, and so the lease learns of it. On a busy machine they may not answer
 	// in time.
 	for errors.Is(lease.Extend(ctx), redlock.ErrNoQuorum) && lease.Valid() {
@@ -149,27 +140,13 @@ func (l *Locker) ReadElsewhere(name string) (release func()) {
 
 func (l *Locker) holdElsewhere(method, name string, opts ...redlock.AcquireOption) (release func()) {
 	l.t.Helper()
-	l.settle()
 	lease, err := l.other.TryAcquire(l.t.Context(), name, append(opts, redlock.WithMinHold(0))...)
-	l.settle()
 	if err != nil {
 		l.t.Errorf("redlocktest: %s(%q): %v", method, name, err)
 		return func() {}
 	}
 	return func() {
 		_ = lease.Release(l.t.Context()) // if nodes are down, the lock ends with its TTL
-		l.settle()
-	}
-}
-
-// settle waits until all nodes have answered, or a second. A call returns when a majority has. What the others have yet
-// to do could get in the way of the next call.
-func (l *Locker) settle() {
-	busy := func(n redlock.NodeStats) bool { return n.Asked > 0 }
-	for until := time.Now().Add(time.Second); time.Now().Before(until); time.Sleep(10 * time.Microsecond) {
-		if !slices.ContainsFunc(slices.Concat(l.Stats().Nodes, l.other.Stats().Nodes), busy) {
-			return
-		}
 	}
 }
 

@@ -36,11 +36,6 @@ type testEnv struct {
 	nodes []*memnode.Node
 }
 
-// A nodeView is one client's connection to a shared node. Closing it leaves the node running.
-type nodeView struct{ *memnode.Node }
-
-func (nodeView) Close() error { return nil }
-
 func newTestEnv(t *testing.T) *testEnv {
 	t.Helper()
 	s := &testEnv{t: t, data: quorumtest.RedisServer(t), clock: clock.Process()}
@@ -54,7 +49,7 @@ func (s *testEnv) locker(opts ...redlock.Option) *redlock.Locker {
 	s.t.Helper()
 	nodes := make([]quorum.Node, len(s.nodes))
 	for i, node := range s.nodes {
-		nodes[i] = nodeView{node}
+		nodes[i] = node.Connect()
 	}
 	l, err := redlock.NewWithNodes(nodes, append([]redlock.Option{redlock.WithClock(s.clock)}, opts...)...)
 	must(s.t, err)

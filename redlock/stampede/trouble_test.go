@@ -61,13 +61,13 @@ func TestTheLockNodesComeBackDuringALoad(t *testing.T) {
 
 // A busyNode is asked by a process that is too busy to do so in time, until left requests have failed.
 type busyNode struct {
-	nodeView
+	quorum.Node
 	left *atomic.Int64
 }
 
 func (n busyNode) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 	if n.left.Add(-1) < 0 {
-		return n.nodeView.Ask(ctx, batch)
+		return n.Node.Ask(ctx, batch)
 	}
 	answers := make([]quorum.Answer, len(batch))
 	for i := range answers {
@@ -82,7 +82,7 @@ func TestABusyProcessStillLoadsWithALease(t *testing.T) {
 	left := new(atomic.Int64)
 	nodes := make([]quorum.Node, len(s.nodes))
 	for i, node := range s.nodes {
-		nodes[i] = busyNode{nodeView{node}, left}
+		nodes[i] = busyNode{node.Connect(), left}
 	}
 	l, err := redlock.NewWithNodes(nodes)
 	must(t, err)

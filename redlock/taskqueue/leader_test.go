@@ -31,11 +31,6 @@ type lockNodes struct {
 	nodes []*memnode.Node
 }
 
-// A view is one client's connections to the shared nodes. Closing it leaves the nodes running.
-type view struct{ *memnode.Node }
-
-func (view) Close() error { return nil }
-
 func newLockNodes(t testing.TB) *lockNodes {
 	t.Helper()
 	c := &lockNodes{t: t, clock: clock.Process()}
@@ -50,7 +45,7 @@ func (c *lockNodes) elector(opts ...leader.Option) *leader.Elector {
 	c.t.Helper()
 	nodes := make([]quorum.Node, len(c.nodes))
 	for i, node := range c.nodes {
-		nodes[i] = view{node}
+		nodes[i] = node.Connect()
 	}
 	l, err := redlock.NewWithNodes(nodes, redlock.WithClock(c.clock), redlock.WithTTL(time.Second))
 	must(c.t, err)

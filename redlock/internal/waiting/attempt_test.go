@@ -70,12 +70,10 @@ func TestOneNodesRefusalIsOnlyForThoseWhoWait(t *testing.T) {
 				q.End(c, "job", nil, &quorum.MissError{Reason: quorum.Held, Holder: "other", AtHome: true})
 			}
 			var all sync.WaitGroup
-			all.Go(func() { // two attempts, of which the second one begins after the other call
-				for range 2 {
-					attempt(&quorum.Waiter{ID: "us"})
-				}
-			})
+			all.Go(func() { attempt(&quorum.Waiter{ID: "us"}) })
 			synctest.Wait()
+			// Two calls begin during that attempt. Either one makes the second attempt, and the other gets its refusal.
+			all.Go(func() { attempt(waiter) })
 			attempt(waiter)
 			all.Wait()
 			if want := map[bool]int{true: 2, false: 3}[waiter != nil]; asked != want {
