@@ -31,7 +31,7 @@ const repeated = 12
 // printHashes is the environment variable that makes the test print its hashes for another process.
 const printHashes = "REDLOCK_PRINT_HASHES"
 
-// A seed produces the same history again, also in another process. There are exceptions, because the scheduler may
+// A seed usually produces the same history again, also in another process. There are exceptions, because the scheduler may
 // change the order of events with the same time, which also affects the order in which the client library reuses
 // connections.
 func TestProveSeedsRepeat(t *testing.T) {

@@ -21,7 +21,7 @@
 //   - judge checks histories: [Default] lists what every run must satisfy, and [Judge] returns the [Report].
 //   - load has ready-made workloads for clients: [Contend] for locks, [Ask] a cache.
 //   - sim has clusters in memory: [NewMemory], [NewSimulatedRedis]. Inside a synctest bubble they run in virtual time, and
-//     the same seed repeats a run.
+//     the same seed usually repeats a run.
 //   - servers has clusters of real Redis servers: [NewProcesses], and [NewSeparateProcesses], whose clients are processes,
 //     too.
 //   - profile generates random scenarios that a lock must survive: [Profiles].

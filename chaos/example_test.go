@@ -10,7 +10,7 @@ import (
 )
 
 // Test your own handler under the lock, while nodes are paused and replies are lost. In a test, run it inside
-// testing/synctest.Test: then it takes no real time, and the same seed repeats the run.
+// testing/synctest.Test: then it takes no real time, and the same seed usually repeats the run.
 func ExampleRun() {
 	charge := func(held *chaos.Held) { held.Observe() } // your work; Observe records whether the lease is valid
 

@@ -137,7 +137,7 @@ func (h History) WriteTo(w io.Writer) (int64, error) {
 	return written, nil
 }
 
-// Hash identifies what happened in a run: repeating a seed must produce the same hash. It ignores the order of events
+// Hash identifies what happened in a run: two runs with the same events have the same hash. It ignores the order of events
 // with the same time, which depends on the scheduler, and error texts, which may list simultaneous causes in any
 // order.
 func (h History) Hash() string {

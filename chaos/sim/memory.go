@@ -20,8 +20,8 @@ type Memory struct {
 }
 
 // NewMemory returns an in-memory cluster. The seed determines how long each message takes. If the cluster is created, run
-// and closed inside one synctest bubble, a run takes no real time and the same seed repeats it. Outside of a bubble it runs
-// in real time.
+// and closed inside one synctest bubble, a run takes no real time, and the same seed usually repeats it (see the package
+// documentation). Outside of a bubble it runs in real time.
 //
 // It supports the faults of nodes that need no server process, except [experiment.RollBack] and [experiment.StandIn],
 // and most faults of links and clients. It is the only cluster with [experiment.Duplicate]: requests travel
