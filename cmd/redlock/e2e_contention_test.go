@@ -65,6 +65,7 @@ type libraryRow struct {
 	settings []string
 	// tested is "run" or "sent".
 	tested string
+	inCI   bool
 }
 
 // libraryRows returns the rows of the table of supported libraries by name, and the gateway's flags that the table is for.
@@ -72,8 +73,8 @@ func libraryRows(t *testing.T) (rows map[string]libraryRow, flags []string) {
 	t.Helper()
 	page := string(must(os.ReadFile(filepath.Join(root, librariesPage))))
 	rows = make(map[string]libraryRow)
-	for _, cells := range regexp.MustCompile(`(?m)^\| (.+?) \(.+?\) \|.+?\|(.+?)\|.+?\| (run|sent)\b`).FindAllStringSubmatch(page, -1) {
-		row := libraryRow{tested: cells[3]}
+	for _, cells := range regexp.MustCompile(`(?m)^\| (.+?) \(.+?\) \|.+?\|(.+?)\|.+?\| (run|sent)\b.*\| (yes|no) \|$`).FindAllStringSubmatch(page, -1) {
+		row := libraryRow{tested: cells[3], inCI: cells[4] == "yes"}
 		for _, span := range regexp.MustCompile("`(.+?)`").FindAllStringSubmatch(cells[2], -1) {
 			row.settings = append(row.settings, span[1])
 		}
@@ -95,6 +96,9 @@ func TestTableOfLibraries(t *testing.T) {
 	for name, l := range libraries {
 		if (rows[name].tested == "sent") != (l.send != nil) {
 			t.Errorf("%s: the page says %q", name, rows[name].tested)
+		}
+		if inCI := len(l.variants) > 0; rows[name].inCI != inCI { // CI sets none of the variables
+			t.Errorf("%s: the page says that CI runs it: %v, want %v", name, rows[name].inCI, inCI)
 		}
 		if l.program == "" {
 			continue
