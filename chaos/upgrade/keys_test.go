@@ -16,13 +16,18 @@ import (
 var queueRights = map[string]struct{ keys, commands string }{
 	"a872b248f7ae":      {"*", "+@all"},
 	releaseWithoutOrder: {queueKeys, queueCommands},
-	release:             {queueKeys + " turns permits:*", queueCommands + " +zscan +xrevrange"},
+	"b47a82a52851":      {orderedQueueKeys, orderedQueueCommands},
+	release:             {orderedQueueKeys, orderedQueueCommands},
 }
 
 const (
 	queueKeys     = "tasks dead delayed fence cron schedules paused dedupe:* mover search:* process:*"
 	queueCommands = "+hello +client|id +client|unblock +eval +evalsha +time +exists +pttl +get +set +setnx +del +hget +hset " +
 		"+zadd +zcard +zrange +zrangebyscore +zrem +xadd +xlen +xrange +xreadgroup +xgroup +xinfo +xpending +xclaim +xack +xdel +xtrim"
+
+	// The releases with taskqueue.OneAtATime need more.
+	orderedQueueKeys     = queueKeys + " turns permits:*"
+	orderedQueueCommands = queueCommands + " +zscan +xrevrange"
 )
 
 // withQueueUser returns the addresses with a user of the data server who has only the permissions that a release documented.
@@ -47,7 +52,7 @@ func withQueueUser(t *testing.T, at Addresses, commit string) Addresses {
 func startCommit(t *testing.T, at Addresses, commit string) *peer {
 	t.Helper()
 	var omitted []string
-	if commit != release {
+	if queueRights[commit].keys != orderedQueueKeys {
 		omitted = []string{"ordered.go"}
 	}
 	return start(t, commit, releasedClient(t, commit, omitted...), nil, withQueueUser(t, at, commit))

@@ -13,7 +13,7 @@ import (
 )
 
 // release is the commit whose programs have to go on working, and whose clients share servers with present ones.
-const release = "b47a82a52851"
+const release = "210aa2a67c45"
 
 // releaseData has what the release has left on servers, see recorded_test.go. Its siblings have that of earlier releases.
 const releaseData = "testdata/" + release
