@@ -1,0 +1,43 @@
+package quorumlock_test
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// golangci-lint reports a directive that has no effect only if its linter is enabled.
+func TestNolint_NamesOnlyEnabledLinters(t *testing.T) {
+	config, err := os.ReadFile(".golangci.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, linters, _ := strings.Cut(string(config), "\nlinters:")
+	linters, _, _ = strings.Cut(linters, "\n  settings:")
+	enabled := make(map[string]bool)
+	for _, item := range regexp.MustCompile(`(?m)^ +- (\w+)`).FindAllStringSubmatch(linters, -1) {
+		enabled[item[1]] = true
+	}
+
+	directive := regexp.MustCompile(`//nolint:([\w,]+)`)
+	err = filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || filepath.Ext(path) != ".go" {
+			return err
+		}
+		source, err := os.ReadFile(path)
+		for _, found := range directive.FindAllSubmatch(source, -1) {
+			for linter := range strings.SplitSeq(string(found[1]), ",") {
+				if !enabled[linter] {
+					t.Errorf("%s has a nolint directive for %s, which .golangci.yaml does not enable", path, linter)
+				}
+			}
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
