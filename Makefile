@@ -21,6 +21,7 @@ PLAN ?= full
 RESULTS ?= benchmarks/results/results.json
 FUZZTIME ?= 1m
 SOAK ?= 30m
+RELEASE = $(shell sed -n 's/^const release = "\(.*\)"$$/\1/p' chaos/upgrade/release_test.go)
 
 # Packages of simulations take minutes under the race detector, and longer on a machine that others use too.
 TIMEOUT := -timeout 30m
@@ -40,7 +41,7 @@ GO_TEST := GOWORK=off go test -vet=off -p $(shell echo $$((2 * $$(getconf _NPROC
 
 # Programs that tests build, and lint, use the same flags, or everything would be compiled a second time. Nobody debugs
 # these binaries, and compiling takes two thirds of the time without inlined calls and without debug information.
-test test-long test-containers test-all race lint: export GOFLAGS := $(shell go env GOFLAGS) $(RACE) '-gcflags=all=-dwarf=false -l'
+test test-long test-containers test-all race repeat-changed repeat-virtual lint: export GOFLAGS := $(shell go env GOFLAGS) $(RACE) '-gcflags=all=-dwarf=false -l'
 
 # What programs import. Its tests need nothing but Redis; those that take long are named TestProve. The queue comes first,
 # because its tests wait for a minute, and other packages can be compiled meanwhile.
@@ -56,7 +57,7 @@ test-long: redis databases clients history ### what make test leaves out but con
 	$(GO_TEST) -short -run '^TestProve' $(LIBRARY)
 	$(GO_TEST) -short ./cmd/... ./chaos/... ./benchmarks/...
 	for module in examples redlock/redlockotel redlock/redlockprom; do (cd $$module && $(GO_TEST) -short ./...); done
-	cd benchmarks/peers && $(GO_TEST) -short ./failover ./rollout
+	cd benchmarks/peers && $(GO_TEST) -short . ./failover ./rollout
 
 # The image is built from this machine's redis-server, so that the result does not depend on a registry.
 .PHONY: test-containers
@@ -71,9 +72,22 @@ simulate suites: export GOFLAGS := $(shell go env GOFLAGS)
 test-all: redis databases clients history docker simulate suites ## every test of every module, also the long ones: before a release
 	$(EACH) env $(GO_TEST) -skip '^TestProveSuites' ./...
 
+# These three repeat tests in random order with 1, 2 and 8 processors, and print how often each test failed.
+REPEAT := go run ./chaos/internal/repeat
+
 .PHONY: race
-race: redis databases clients docker ## each test COUNT times (3), in random order and beside busy loops, and how often it failed; PACKAGES and TESTS pick some
-	scripts/repeat-tests '$(COUNT)' '$(TESTS)' $(PACKAGES)
+race: redis databases clients docker ## each test COUNT times (3), beside busy loops; PACKAGES and TESTS pick some
+	$(REPEAT) -busy -count $(COUNT) -run '$(TESTS)' $(PACKAGES)
+
+# It leaves out the tests that start containers, which would outlive a test that is killed when the time is up, and the
+# suites of other projects.
+.PHONY: repeat-changed
+repeat-changed: redis databases clients history ## the tests that were added or changed since the release, or since the commit SINCE, for FOR (4m)
+	$(REPEAT) -changed-since $(or $(SINCE),$(RELEASE)) -for $(or $(FOR),4m) -skip-packages '/chaos/containers|/peers/suites' $(PACKAGES)
+
+.PHONY: repeat-virtual
+repeat-virtual: redis ## each test in virtual time, except simulations and models, 100 times with each number of processors, for at most FOR (45m)
+	$(REPEAT) -virtual -count 300 -for $(or $(FOR),45m) -skip-packages '/(chaos|sim|fakeredis|quorumtest|termmodel|tokenmodel)$$' $(PACKAGES)
 
 .PHONY: prove
 prove: redis docker browser ### the figures this project claims, measured in full, one package at a time
