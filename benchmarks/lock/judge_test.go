@@ -126,7 +126,7 @@ func TestSamplesAreSortedByWhatTheyMet(t *testing.T) {
 
 // A fault that did not take effect is an error.
 func TestFaultsMustShow(t *testing.T) {
-	quorumtest.RedisServer(t) // or skip
+	stalls := quorumtest.WatchStalls(t)
 	fleet, err := measure.StartFleet(t.Context(), 3)
 	if err != nil {
 		t.Fatal(err)
@@ -137,13 +137,12 @@ func TestFaultsMustShow(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		err = node.check()
-		for try := 0; err == nil && try < 20; try++ { // on a busy machine a healthy node may be as slow as a faulty one
-			err = node.check()
-		}
-		if err == nil || !strings.Contains(err.Error(), "did not take effect") {
-			t.Errorf("%s: a healthy node counts as faulty: %v", fault, err)
-		}
+		stalls.Run(t, 20, func(trial *quorumtest.Trial) {
+			// The PING passes through a proxy, so several short stalls can make a healthy node as slow as a faulty one.
+			if err := node.check(); err == nil || !strings.Contains(err.Error(), "did not take effect") {
+				trial.Miss(SlowBy/10, "%s: a healthy node counts as faulty: %v", fault, err)
+			}
+		})
 		if err := node.Close(); err != nil {
 			t.Error(err)
 		}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 	"github.com/quorumlock/quorumlock/chaos/servers"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
 )
 
 // The lock holds through the faults of groups on real servers. With a plain URL, the same split brain produces two holders.
@@ -23,19 +25,27 @@ func TestProveGroups(t *testing.T) {
 	if testing.Short() {
 		p.For = Shortest
 	}
+	// The scenarios' servers write to the disk before they reply, so a slow disk is a stall too.
+	stalls := quorumtest.WatchStalls(t, redisserver.WithPersistence())
 	var all sync.WaitGroup // t.Parallel would run only as many as there are cores, and the scenarios mostly wait
 	for _, s := range append(p.Groups(), plainURL().scenario(p)) {
-		all.Go(func() { t.Run(s.Name, func(t *testing.T) { playGroup(t, p, s) }) })
+		all.Go(func() {
+			t.Run(s.Name, func(t *testing.T) { stalls.Run(t, 2, func(trial *quorumtest.Trial) { playGroup(t, trial, p, s) }) })
+		})
 	}
 	all.Wait()
 }
 
-// progressChecks are the invariants that fail if an overloaded machine keeps clients or servers from running in time.
-var progressChecks = []string{"liveness", "punctual", "lost-in-time", grantedAgain.Name, faultsMet.Name}
+// explainingStall maps each invariant that depends on time to the shortest stall of the machine that explains a violation.
+// A stall as long as the node timeout makes requests fail, and so costs progress.
+var explainingStall = map[string]time.Duration{
+	"punctual": late / 2, "lost-in-time": late / 2,
+	"liveness": nodeTimeout, grantedAgain.Name: nodeTimeout, faultsMet.Name: nodeTimeout,
+}
 
-// playGroup plays the scenario on processes. A run that made too little progress is repeated. Any other violation fails the
-// test at once.
-func playGroup(t *testing.T, p Plan, s experiment.Scenario) {
+// playGroup plays the scenario on processes. A run that was late or made too little progress is a miss of the trial. Any
+// other violation fails the test.
+func playGroup(t *testing.T, trial *quorumtest.Trial, p Plan, s experiment.Scenario) {
 	t.Helper()
 	stage := Stage{Cluster: func(seed uint64) experiment.Cluster {
 		if s.Name == "split-brain" { // one scenario is enough to test clients that are processes, which cost more
@@ -43,27 +53,28 @@ func playGroup(t *testing.T, p Plan, s experiment.Scenario) {
 		}
 		return servers.NewProcesses(seed)
 	}}
-	const tries = 3
-	for range tries {
-		results, err := Play(t.Context(), p, []experiment.Scenario{s}, stage)
-		if err != nil {
-			t.Fatal(err)
-		}
-		run := results.Runs[0]
-		t.Logf("%+v\n%s", run.Report.Covered, strings.Join(run.Violations(), "\n"))
-		for _, v := range run.Report.Verdicts {
-			if !v.OK() && !v.MustBreak && !slices.Contains(progressChecks, v.Invariant) {
-				t.Fatalf("%s is violated", v.Invariant)
-			}
-		}
-		if covered := run.Report.Covered; covered.Numbered != covered.Acquired {
-			t.Fatalf("%d of %d leases have a fencing token", covered.Numbered, covered.Acquired)
-		}
-		if run.OK() {
-			return
-		}
+	results, err := Play(t.Context(), p, []experiment.Scenario{s}, stage)
+	if err != nil {
+		t.Fatal(err)
 	}
-	t.Errorf("none of %d runs made enough progress", tries)
+	run := results.Runs[0]
+	t.Logf("%+v\n%s", run.Report.Covered, strings.Join(run.Violations(), "\n"))
+	for _, v := range run.Report.Verdicts {
+		if v.OK() || v.MustBreak {
+			continue
+		}
+		stall, dependsOnTime := explainingStall[v.Invariant]
+		if !dependsOnTime {
+			t.Fatalf("%s is violated", v.Invariant)
+		}
+		trial.Miss(stall, "%s is violated", v.Invariant)
+	}
+	if covered := run.Report.Covered; covered.Numbered != covered.Acquired {
+		t.Fatalf("%d of %d leases have a fencing token", covered.Numbered, covered.Acquired)
+	}
+	if !run.OK() { // also if it has too little coverage, or lacks a violation that the scenario provokes
+		trial.Miss(nodeTimeout, "the run did not pass")
+	}
 }
 
 // Other locks get the scenarios of groups only on request, and then with one node, whatever Servers is.

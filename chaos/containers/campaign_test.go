@@ -9,6 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/campaign"
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 	"github.com/quorumlock/quorumlock/chaos/judge"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
 // runScenario runs a scenario of the campaign on containers.
@@ -89,22 +90,17 @@ func TestTheLockHoldsThroughFaultsOfContainers(t *testing.T) {
 }
 
 // The checks detect a lock without a guard, without an allowance for drift, or without a check of the owner. That
-// requires two clients that compete within a few seconds or milliseconds. On a busy machine they may miss each other,
-// so there are several tries.
+// requires two clients that compete within a few seconds or milliseconds. If the machine stalls, they may miss each other.
 func TestBrokenLocksAreSeen(t *testing.T) {
 	skipIfShort(t)
-	const tries = 4
+	const stall = 20 * time.Millisecond // about half of the overlap that no-drift provokes
 	for name, d := range map[string]time.Duration{"amnesia": 15 * time.Second, "no-drift": 20 * time.Second, "no-owner": 15 * time.Second} {
 		t.Run(name, func(t *testing.T) {
-			for seed := range uint64(tries) {
-				run := runScenario(t, name, d, seed+1)
-				if run.OK() && len(run.Picture.Overlaps) > 0 {
-					return
+			quorumtest.WatchStalls(t).Run(t, 3, func(trial *quorumtest.Trial) {
+				if run := runScenario(t, name, d, uint64(trial.Repeats)+1); !run.OK() || len(run.Picture.Overlaps) == 0 {
+					trial.Miss(stall, "the broken lock was not detected; %d overlaps in the picture: %q", len(run.Picture.Overlaps), run.Violations())
 				}
-				t.Logf("try %d of %d did not detect the broken lock; %d overlaps in the picture: %q",
-					seed+1, tries, len(run.Picture.Overlaps), run.Violations())
-			}
-			t.Error("the broken lock was not detected")
+			})
 		})
 	}
 }

@@ -19,6 +19,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 	"github.com/quorumlock/quorumlock/chaos/judge"
 	"github.com/quorumlock/quorumlock/chaos/load"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
 )
 
 // processLoads returns the loads of clients in separate processes, by the name of the scenario.
@@ -105,26 +107,22 @@ func wantOK(t *testing.T, report judge.Report) {
 	}
 }
 
-// playEveryFault runs the scenario on a new cluster until each planned fault has started and ended on each victim. On a
-// busy machine, a run may be over before the lock was acquired as often as the faults require.
-func playEveryFault[C experiment.Cluster](t *testing.T, s experiment.Scenario, newCluster func(seed uint64) C, seed uint64) (judge.Report, experiment.History, C) {
+// shortestNodeTimeout is the least time that the lock waits for a node. A stall of that length makes requests fail.
+const shortestNodeTimeout = 50 * time.Millisecond
+
+// playEveryFault runs the scenario on a new cluster, and requires each planned fault to start and end on each victim. If the
+// machine stalls, a run may be over before the lock was acquired as often as the faults require. The next run is then longer.
+func playEveryFault[C experiment.Cluster](t *testing.T, s experiment.Scenario, newCluster func(seed uint64) C, seed uint64) (r judge.Report, h experiment.History, cluster C) {
 	t.Helper()
-	for tries := 1; ; tries++ {
-		cluster := newCluster(seed)
-		r, h := playWell(t, s, cluster, seed)
-		if len(missingFaults(s, h)) == 0 || tries == 5 {
-			wantEveryFault(t, s, h)
-			return r, h, cluster
+	quorumtest.WatchStalls(t, redisserver.WithPersistence()).Run(t, 4, func(trial *quorumtest.Trial) {
+		cluster = newCluster(seed)
+		r, h = playWell(t, s, cluster, seed)
+		for _, missing := range missingFaults(s, h) {
+			trial.Miss(shortestNodeTimeout, "%s", missing)
 		}
 		s.For *= 2
-	}
-}
-
-func wantEveryFault(t *testing.T, s experiment.Scenario, h experiment.History) {
-	t.Helper()
-	for _, missing := range missingFaults(s, h) {
-		t.Error(missing)
-	}
+	})
+	return r, h, cluster
 }
 
 // missingFaults says which planned faults have not started or ended on each victim.
@@ -619,7 +617,9 @@ func TestProveProcesses(t *testing.T) {
 		s.Least.Faults[f.Kind] = 1
 	}
 	_, h := playWell(t, s, NewSeparateProcesses(seed), seed)
-	wantEveryFault(t, s, h)
+	for _, missing := range missingFaults(s, h) {
+		t.Error(missing)
+	}
 	wantEveryClientServed(t, s, h)
 	t.Logf("%d CPUs, %d planned faults, %d events", runtime.NumCPU(), len(s.Schedule), len(h))
 	if path := os.Getenv("REDLOCK_HISTORY"); path != "" {

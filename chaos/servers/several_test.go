@@ -9,6 +9,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 	"github.com/quorumlock/quorumlock/chaos/judge"
 	"github.com/quorumlock/quorumlock/chaos/load"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
 )
 
 // Clients that acquire several locks with one call get all of them or none, and never wait for each other in a circle,
@@ -45,8 +47,8 @@ func TestProvePermitsOnRealServers(t *testing.T) {
 	})
 }
 
-// playUnderFaults plays a scenario on real servers, of which a minority at a time fails. If the machine is too busy for a
-// short run to show enough, it takes longer.
+// playUnderFaults plays a scenario on real servers, of which a minority at a time fails. If a run has too little coverage
+// because the machine stalled, the next run is longer.
 func playUnderFaults(t *testing.T, s experiment.Scenario) {
 	t.Helper()
 	needsServers(t)
@@ -55,7 +57,7 @@ func playUnderFaults(t *testing.T, s experiment.Scenario) {
 	if os.Getenv("REDLOCK_PROVE") != "" {
 		seed, s.For = uint64(time.Now().UnixNano()), 2*time.Minute
 	}
-	for tries := 1; ; tries++ {
+	quorumtest.WatchStalls(t, redisserver.WithPersistence()).Run(t, 3, func(trial *quorumtest.Trial) {
 		s.Schedule = ProcessFaults(seed, s)
 		played := s.Without(experiment.StopClient) // a lease may end before a stopped client has seen it
 		report, _, err := run(t.Context(), played, NewProcesses(seed), experiment.Settings{Seed: seed})
@@ -63,10 +65,11 @@ func playUnderFaults(t *testing.T, s experiment.Scenario) {
 			t.Fatal(err)
 		}
 		violated := slices.ContainsFunc(report.Verdicts, func(v judge.Verdict) bool { return !v.OK() })
-		if violated || len(report.Short) == 0 || tries == 4 {
+		if violated || len(report.Short) == 0 {
 			wantOK(t, report)
 			return
 		}
+		trial.Miss(shortestNodeTimeout, "too little coverage in %v: %q", s.For, report.Short)
 		s.For *= 2
-	}
+	})
 }

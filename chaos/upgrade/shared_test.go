@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
 // shared is what two versions do together. id is unique.
@@ -27,12 +29,10 @@ var shared = map[string]func(a, b *peer, id string){
 		}
 	},
 	"a release wakes who waits": func(a, b *peer, id string) {
-		// Who is not woken polls half a second after its last refusal, at the earliest. On a busy machine some wakes are
-		// late, too.
-		const quiet, atOnce, tries = 100 * time.Millisecond, 350 * time.Millisecond, 20
-		var waited time.Duration
-		for i := range tries {
-			name := fmt.Sprint(Prefix, id, " wake ", i)
+		// A waiter that is not woken polls half a second after its last refusal, at the earliest.
+		const quiet, atOnce = 100 * time.Millisecond, 350 * time.Millisecond
+		quorumtest.WatchStalls(b.T).Run(b.T, 19, func(trial *quorumtest.Trial) {
+			name := fmt.Sprint(Prefix, id, " wake ", trial.Repeats)
 			call[Held](a, "Locks.Acquire", name)
 			before := call[uint64](b, "Locks.Refused", None{})
 			wait := begin[Held](b, "Locks.Acquire", name)
@@ -46,13 +46,12 @@ var shared = map[string]func(a, b *peer, id string){
 			released := time.Now()
 			call[None](a, "Locks.Release", name)
 			wait()
-			waited = time.Since(released)
+			waited := time.Since(released)
 			call[None](b, "Locks.Release", name)
-			if waited < atOnce {
-				return
+			if waited >= atOnce { // several processes take part, so several short stalls can add up
+				trial.Miss(atOnce/10, "%s was not woken: it had the lock after %v", b.name, waited)
 			}
-		}
-		b.Errorf("%s was not woken in %d tries; the last one took %v", b.name, tries, waited)
+		})
 	},
 	"leaders take turns": func(a, b *peer, id string) {
 		role, last := Prefix+id+" role", uint64(0)

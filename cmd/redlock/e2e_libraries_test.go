@@ -22,7 +22,7 @@ const librariesPage = "docs/existing-clients.md"
 
 // TestLockLibraries uses lock libraries on a Redis server, where they have always worked, and then with the URL of a gateway.
 func TestLockLibraries(t *testing.T) {
-	server, g := quorumtest.RedisServer(t), startGateway(t, nil)
+	server, g, stalls := quorumtest.RedisServer(t), startGateway(t, nil), quorumtest.WatchStalls(t)
 	for program, interpreter := range map[string]func(t *testing.T, program, variant string) []string{
 		"redis_py.py":     withPython("redis"),
 		"django_cache.py": withPython("django_redis"),
@@ -41,13 +41,17 @@ func TestLockLibraries(t *testing.T) {
 			if got := uses("redis://" + server.Addr()); got != "as expected\n" {
 				t.Errorf("on a Redis server: %s", got)
 			}
-			got := uses("redis://"+g.ready.Listen+"/1", "gateway")
-			for tries := 1; strings.Contains(got, "TRYAGAIN") && tries < 5; tries++ { // the machine is too busy: begin anew
-				got = uses("redis://"+startGateway(t, nil).ready.Listen+"/1", "gateway")
-			}
-			if got != "as expected\n" {
-				t.Errorf("on a gateway: %s", got)
-			}
+			stalls.Run(t, 4, func(trial *quorumtest.Trial) {
+				gateway := g
+				if trial.Repeats > 0 { // the earlier run has left locks behind
+					gateway = startGateway(t, nil)
+				}
+				if got := uses("redis://"+gateway.ready.Listen+"/1", "gateway"); strings.Contains(got, "TRYAGAIN") {
+					trial.Miss(25*time.Millisecond, "on a gateway: %s", got) // half of the shortest node timeout
+				} else if got != "as expected\n" {
+					t.Errorf("on a gateway: %s", got)
+				}
+			})
 		})
 	}
 }

@@ -40,14 +40,19 @@ var timeChecks = checks{
 	},
 }
 
-// extendedInTime watches an equal key that is not extended, to know when the first TTL is over. A
-// busy machine may need longer than that for two questions, and gets another try with more.
+// extendedInTime watches an equal key that is not extended, to know when the first TTL is over. If the
+// machine measurably needed most of the TTL for the requests, the check is repeated with a longer TTL.
 func extendedInTime(a *client) {
 	for ttl := 50 * time.Millisecond; ttl < patience; ttl *= 4 {
 		key, other := fmt.Sprint("extended ", ttl), fmt.Sprint("left alone ", ttl)
+		began := a.Clock.Now()
 		a.want(quorum.Mine, a.twin(key, quorum.Acquire, ttl))
 		a.want(quorum.Mine, a.twin(other, quorum.Acquire, ttl))
 		if a.ask(a.twin(key, quorum.Extend, long))[0].Verdict != quorum.Mine {
+			if took := a.Clock.Now().Sub(began); took < ttl/2 {
+				a.Errorf("a key with a TTL of %v could not be extended after %v", ttl, took)
+				return
+			}
 			continue
 		}
 		a.untilFree(a.twin(other, quorum.Inspect, 0))

@@ -365,22 +365,20 @@ func TestADeadConnectionIsReplaced(t *testing.T) {
 func TestABatchIsOneScriptCall(t *testing.T) {
 	_, plain, node := serve(t)
 	wantVerdict(t, ask(t, node, patience, acquire("warm")), quorum.Mine)
-	const size, tries = 32, 20
-	least := size
-	for try := range tries { // without CPU time, the hold may end before the batch is complete
+	const size = 32
+	quorumtest.WatchStalls(t).Run(t, 20, func(trial *quorumtest.Trial) {
 		before := scriptCalls(t, plain)
 		send := node.Batch()
 		b := newBurst(node, size)
 		for i := range size {
-			b.send(i, patience, acquire(fmt.Sprintf("key %d/%d", try, i)))
+			b.send(i, patience, acquire(fmt.Sprintf("key %d/%d", trial.Repeats, i)))
 		}
 		send()
 		b.wait(t)
-		least = min(least, scriptCalls(t, plain)-before)
-	}
-	if least != 1 {
-		t.Errorf("a batch of %d takes %d script calls, want 1", size, least)
-	}
+		if calls := scriptCalls(t, plain) - before; calls != 1 { // a few stalls can use up the hold of 10 ms
+			trial.Miss(2*time.Millisecond, "a batch of %d takes %d script calls, want 1", size, calls)
+		}
+	})
 	node.Batch()
 	wantVerdict(t, ask(t, node, patience, acquire("after the hold")), quorum.Mine)
 }

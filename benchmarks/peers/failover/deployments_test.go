@@ -253,6 +253,14 @@ func (t *trial) sentinel(replicas int) *sentinelGroup {
 	return g
 }
 
+// enableFailover lowers the Sentinels' failure timeout. The third Sentinel waits longer, so that it votes for one of the
+// others. If all three voted for themselves, the next election would come after the holder's lease has expired.
+func (g *sentinelGroup) enableFailover(ctx context.Context, t *trial) {
+	t.Helper()
+	t.must(g.SetFailureTimeout(ctx, failureTimeout),
+		g.Sentinels[2].Do(ctx, "SENTINEL", "SET", topology.MasterName, "down-after-milliseconds", 2*failureTimeout.Milliseconds()))
+}
+
 // seeds returns the part of a URL that lists two or more addresses.
 func seeds(addrs []string) string { return addrs[0] + "?addr=" + strings.Join(addrs[1:], "&addr=") }
 

@@ -22,9 +22,8 @@
 //
 // Two valid leases on one name, or a fencing token out of order, fail a trial of a group unconditionally. A scenario
 // also states whether the holder keeps its lease, when new locks are granted, and which other subjects end up with two
-// holders. These expectations depend on time. If a trial misses one while the machine stalled, or while Redis needed
-// more than half a TTL to recover, the trial is repeated with a longer TTL, at most three times. The report counts
-// these repetitions.
+// holders. These expectations depend on time. If a trial misses one while the machine measurably stalled, the trial
+// is repeated with a longer TTL, at most three times. The report counts these repetitions.
 //
 // # Limits
 //

@@ -9,8 +9,6 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/quantile"
 )
@@ -18,9 +16,9 @@ import (
 const (
 	// concurrentTrials is far above the number of processors, because trials mostly sleep.
 	concurrentTrials = 12
-	// maxRepeats bounds how often a disturbed trial is repeated.
+	// maxRepeats bounds how often a trial is repeated after a stall of the machine.
 	maxRepeats = 3
-	// stallThreshold is the delay from which the machine counts as stalled.
+	// stallThreshold is the shortest stall that explains a missed expectation.
 	stallThreshold = 150 * time.Millisecond
 )
 
@@ -31,7 +29,7 @@ func TestProveScenarios(t *testing.T) {
 	if fullForm() {
 		trials = 10
 	}
-	stalls := watchForStalls(t)
+	stalls := quorumtest.WatchStalls(t)
 	slots := make(chan struct{}, concurrentTrials)
 	rows := make([]row, len(scenarios))
 	// Subtests run in goroutines, because t.Parallel would allow only one for each processor.
@@ -55,74 +53,23 @@ func TestProveScenarios(t *testing.T) {
 	t.Log("\n" + report(rows))
 }
 
-// runTrial runs a scenario once, repeats it if it was disturbed, and adds the result to the row.
-func runTrial(t *testing.T, s scenario, number int, stalls *stallWatch, r *row) {
-	for repeats, again := 0, true; again; repeats++ {
-		again = false
-		t.Run(fmt.Sprintf("trial-%d.%d", number, repeats), func(t *testing.T) {
-			ttl := s.ttl + time.Duration(repeats)*s.ttl/2
-			tr := &trial{T: t, ttl: ttl, want: s.want, polled: make(map[polledName]bool)}
-			began := time.Now()
-			s.run(t.Context(), tr)
-			outcomes := tr.judge()
-			stall := stalls.longestSince(began)
-			if len(tr.missed) > 0 {
-				again = !t.Failed() && repeats < maxRepeats && (stall > stallThreshold || tr.slowRecovery())
-				summary := fmt.Sprintf("TTL %v, longest stall of the machine %v, slow recovery %t:\n%s",
-					ttl, stall, tr.slowRecovery(), strings.Join(tr.missed, "\n"))
-				if again {
-					t.Log("repeating a disturbed trial;", summary)
-					return
-				}
-				t.Error(summary)
-			}
-			r.add(outcomes, ttl, repeats)
+// runTrial runs a scenario once, and adds the result to the row. If the trial misses an expectation while the machine
+// stalls, it is repeated with a longer TTL.
+func runTrial(t *testing.T, s scenario, number int, stalls *quorumtest.StallWatch, r *row) {
+	var last *trial
+	t.Run(fmt.Sprint("trial-", number), func(t *testing.T) {
+		stalls.Run(t, maxRepeats, func(timing *quorumtest.Trial) {
+			ttl := s.ttl + time.Duration(timing.Repeats)*s.ttl/2
+			t.Run(fmt.Sprint("ttl-", ttl), func(t *testing.T) { // a subtest, so that its servers stop before the next run
+				last = &trial{T: t, timing: timing, ttl: ttl, want: s.want, polled: make(map[polledName]bool)}
+				s.run(t.Context(), last)
+				last.outcomes = last.judge()
+			})
 		})
-	}
-}
-
-// A stallWatch measures how late this process and an idle Redis server get to run.
-type stallWatch struct {
-	mu     sync.Mutex
-	stalls []stall
-}
-
-type stall struct {
-	ended  time.Time
-	length time.Duration
-}
-
-func watchForStalls(t *testing.T) *stallWatch {
-	const interval = 20 * time.Millisecond
-	w := new(stallWatch)
-	rdb := redis.NewClient(&redis.Options{Addr: quorumtest.RedisServer(t).Addr()})
-	var watcher sync.WaitGroup
-	watcher.Go(func() {
-		for began := time.Now(); sleep(t.Context(), interval); began = time.Now() {
-			_ = rdb.Ping(t.Context()).Err() // a timeout shows as a stall
-			if length := time.Since(began) - interval; length > interval {
-				w.mu.Lock()
-				w.stalls = append(w.stalls, stall{time.Now(), length})
-				w.mu.Unlock()
-			}
-		}
 	})
-	t.Cleanup(func() {
-		watcher.Wait()
-		_ = rdb.Close()
-	})
-	return w
-}
-
-func (w *stallWatch) longestSince(start time.Time) (longest time.Duration) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for _, s := range w.stalls {
-		if s.ended.After(start) {
-			longest = max(longest, s.length)
-		}
+	if last != nil && last.outcomes != nil {
+		r.add(last.outcomes, last.ttl, last.timing.Repeats)
 	}
-	return longest.Round(time.Millisecond)
 }
 
 // A row collects the trials of one scenario.

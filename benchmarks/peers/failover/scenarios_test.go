@@ -367,7 +367,7 @@ func crashWithUnreplicatedLock(t *trial, primary *topology.Server) {
 
 func sentinelCrash(ctx context.Context, t *trial) {
 	g := t.sentinel(1)
-	t.must(g.SetFailureTimeout(ctx, failureTimeout))
+	g.enableFailover(ctx, t)
 	crashWithUnreplicatedLock(t, g.primary)
 	awaitSentinels(ctx, t, g)
 }
@@ -375,7 +375,7 @@ func sentinelCrash(ctx context.Context, t *trial) {
 // The primary is cut off from everybody but the holder, which also reaches the Sentinels and the replica.
 func sentinelPrimaryCutOff(ctx context.Context, t *trial) {
 	g := t.sentinel(1)
-	t.must(g.SetFailureTimeout(ctx, failureTimeout))
+	g.enableFailover(ctx, t)
 	g.primary.Front.Hold(faultproxy.Both)
 	t.acquireUnreplicated()
 	awaitSentinels(ctx, t, g)
@@ -385,7 +385,7 @@ func sentinelPrimaryCutOff(ctx context.Context, t *trial) {
 func sentinelSplitBrain(replicas int) func(context.Context, *trial) {
 	return func(ctx context.Context, t *trial) {
 		g := t.sentinel(replicas)
-		t.must(g.SetFailureTimeout(ctx, failureTimeout))
+		g.enableFailover(ctx, t)
 		g.primary.Front.Hold(faultproxy.Both)
 		g.network.confine()
 		t.acquireUnreplicated()

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
 // A side is one of the two clients that each subject has.
@@ -58,8 +60,9 @@ type trial struct {
 
 	// faultAt is when the fault began, and recoveredAt when the deployment was in its final state.
 	faultAt, recoveredAt time.Time
-	// missed lists the expectations that the trial did not meet.
-	missed []string
+	// timing records the missed expectations that depend on time.
+	timing   *quorumtest.Trial
+	outcomes []outcome
 
 	pollers sync.WaitGroup
 	polled  map[polledName]bool
@@ -77,7 +80,7 @@ func (t *trial) must(errs ...error) {
 }
 
 func (t *trial) miss(format string, args ...any) {
-	t.missed = append(t.missed, fmt.Sprintf(format, args...))
+	t.timing.Miss(stallThreshold, "%s (TTL %v, recovery %v)", fmt.Sprintf(format, args...), t.ttl, t.recoveredAt.Sub(t.faultAt))
 }
 
 // each calls f for all subjects concurrently.
@@ -165,11 +168,6 @@ func (t *trial) expectRefusal(by side) {
 	}
 }
 
-// slowRecovery reports whether an election or a synchronization took so long that leases may have expired meanwhile.
-func (t *trial) slowRecovery() bool {
-	return t.want.newLocks != never && t.recoveredAt.Sub(t.faultAt) > t.ttl/2
-}
-
 // observe ends a scenario. The given side polls lateName and a free name for longer than a quarantine.
 func (t *trial) observe(by side) {
 	t.recoveredAt = time.Now()
@@ -188,7 +186,7 @@ type outcome struct {
 	pause   time.Duration
 }
 
-// judge fails the trial if a group was unsafe, adds other deviations to t.missed, and returns the outcomes.
+// judge fails the trial if a group was unsafe, records other deviations as misses, and returns the outcomes.
 func (t *trial) judge() []outcome {
 	var outcomes []outcome
 	for _, s := range t.subjects {
