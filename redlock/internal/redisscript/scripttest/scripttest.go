@@ -3,6 +3,7 @@ package scripttest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"regexp"
@@ -13,7 +14,9 @@ import (
 )
 
 // AllOrNothing checks that a call of a script writes nothing if it returns an error. For each command that the script runs,
-// it repeats the call as a Redis user who is denied only that command. It also checks the call with [OnlyDeclaredKeys].
+// it repeats the call as a Redis user who is denied only that command. It also checks the call with [OnlyDeclaredKeys],
+// and that it succeeds without redis.acl_check_cmd, as on a server before Redis 7.
+//
 // admin is a client of a server that only this test uses; before each call the server is flushed, and prepare fills it.
 func AllOrNothing(t *testing.T, admin *redis.Client, prepare func() error, call func(ctx context.Context, c *redis.Client) error) {
 	t.Helper()
@@ -38,6 +41,12 @@ func AllOrNothing(t *testing.T, admin *redis.Client, prepare func() error, call 
 		}
 		used = commands(t, admin)
 	})
+	fill()
+	old := redis.NewClient(&redis.Options{Addr: admin.Options().Addr})
+	old.AddHook(beforeRedis7{})
+	if err := errors.Join(call(ctx, old), old.Close()); err != nil {
+		t.Errorf("without redis.acl_check_cmd: %v", err)
+	}
 	for _, denied := range used {
 		fill()
 		user := []any{"ACL", "SETUSER", "guest", "reset", "on", "nopass", "~*", "+@all", "-" + denied}

@@ -1,0 +1,40 @@
+package redisnode_test
+
+import (
+	_ "embed"
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/redisnode"
+)
+
+//go:embed testdata/before_redis7.lua
+var beforeRedis7 string
+
+// The batch script has branches for servers before Redis 7, which the server of most machines never takes.
+func TestBatchScript_BeforeRedis7(t *testing.T) {
+	redisnode.PrependToBatchScript(t, beforeRedis7)
+
+	t.Run("conformance", func(t *testing.T) {
+		opts := &redis.Options{Addr: quorumtest.RedisServer(t).Addr()}
+		quorumtest.Conformance(t, func(t *testing.T) quorumtest.Fixture { return fixture(t, opts) })
+	})
+	t.Run("permissions", func(t *testing.T) {
+		t.Run("of a lock", TestUserNeedsOnlyTheDocumentedRights)
+		t.Run("of a listener", TestListenerNeedsOnlyTheDocumentedRights)
+		t.Run("missing", TestMissingRights)
+		t.Run("for one key of a batch", TestAForbiddenKeyFailsAlone)
+	})
+	t.Run("tokens", TestHintsAsTokens)
+	t.Run("releases in one batch", TestServerWithoutMGET)
+	t.Run("error codes", func(t *testing.T) {
+		_, plain, node := serve(t)
+		must(t, plain.RPush(t.Context(), "list", "no lock").Err())
+		answers := askAll(t, node, []quorum.Op{acquire("list"), acquire("free")})
+		wantError(t, answers[0], "WRONGTYPE", true, "other data")
+		wantVerdict(t, answers[1], quorum.Mine)
+	})
+}
