@@ -13,21 +13,25 @@ import (
 //
 // No hook delays a renewal or the cancellation of a lease's context, however long it takes.
 //
-// The hooks of one lease (Acquired, Renewed, Jeopardy, and Lost or Released) are called one at a time, in the order of the
-// events, and none is dropped. So a slow hook delays the later hooks of its lease, including Lost: stop the work when
-// [Lease.Context] is canceled, not when Lost is called. The node hooks and Healed form one more ordered sequence, shared by
-// the whole Locker. Hooks of different sequences may run at the same time. [Locker.Close] waits for all of them.
+// The hooks of one lease (Acquired or Resumed, Renewed, Jeopardy, and Lost or Released) are called one at a time, in the
+// order of the events, and none is dropped. So a slow hook delays the later hooks of its lease, including Lost: stop the work
+// when [Lease.Context] is canceled, not when Lost is called. The node hooks and Healed form one more ordered sequence, shared
+// by the whole Locker. Hooks of different sequences may run at the same time. [Locker.Close] waits for all of them.
 //
-// Acquired, Held, Split, PermitsDiffer and Released run in the goroutine of the call that they report, and delay that call.
-// The other hooks run in the background. Released also runs in the background if an earlier hook of its lease has not
-// returned. [Lease.Extend] and [Lease.Release] wait at most 100 ms for hooks that run in the background.
+// Acquired, Resumed, Held, Split, PermitsDiffer and Released run in the goroutine of the call that they report, and delay
+// that call. The other hooks run in the background. Released also runs in the background if an earlier hook of its lease has
+// not returned. [Lease.Extend] and [Lease.Release] wait at most 100 ms for hooks that run in the background.
 //
-// A hook may use the Locker and the lease, but must not close the Locker. If Acquired panics, the new lease is released.
+// A hook may use the Locker and the lease, but must not close the Locker. If Acquired or Resumed panics, the new lease is
+// released.
 type Hooks struct {
 	_ struct{}
 
-	// Acquired is called when a lease was acquired.
+	// Acquired is called when a lease was acquired, also by [Locker.Recover].
 	Acquired func(AcquiredEvent)
+	// Resumed is called, instead of Acquired, when [Locker.Resume] has continued a lease. Every lease begins with one of
+	// these two hooks, so a gauge of held locks must count both.
+	Resumed func(ResumedEvent)
 	// Held is called when an attempt found that another client holds the lock.
 	Held func(HeldEvent)
 	// Split is called when several callers competed in an attempt, and none got a majority.
@@ -89,6 +93,20 @@ type AcquiredEvent struct {
 	TokenRaised bool
 	// Shared means that the lease is a reader's; see [WithShared].
 	Shared bool
+}
+
+// A ResumedEvent describes a lease that [Locker.Resume] has continued.
+type ResumedEvent struct {
+	// Name is the lock's name.
+	Name string
+	// Votes is the number of nodes that have extended the lease so far.
+	Votes int
+	// Validity is how long the lease is valid unless it is extended.
+	Validity time.Duration
+	// Token is the fencing token; see [Lease.Token]. It is the token of the earlier lease unless NewToken is true.
+	Token uint64
+	// NewToken means that the ticket had no token, so that the lease got a new one.
+	NewToken bool
 }
 
 // A HeldEvent describes an attempt to acquire a lock that another client holds.
@@ -229,6 +247,9 @@ func LogHooks(logger *slog.Logger) Hooks {
 			}
 			debug("lock acquired", "name", e.Name, "votes", e.Votes, "validity", e.Validity,
 				"attempts", e.Attempts, "waited", e.Waited, "handed_over", e.HandedOver, "token", e.Token, "shared", e.Shared)
+		},
+		Resumed: func(e ResumedEvent) {
+			debug("lease resumed", "name", e.Name, "votes", e.Votes, "validity", e.Validity, "token", e.Token, "new_token", e.NewToken)
 		},
 		Held: func(e HeldEvent) {
 			debug("lock held by another owner", "name", e.Name, "holder", e.Holder,

@@ -49,7 +49,7 @@ func (l *Lease) Detach() (ticket string, err error) {
 
 // Resume takes over the lease of another process, given its [Lease.Ticket]. That process must have stopped using the lease.
 // Resume extends the lease and continues to renew it. The ticket does not contain the TTL and the other settings: pass them
-// in opts, as for Acquire.
+// in opts, as for Acquire. Resume calls the Resumed hook, not Acquired; see [Hooks].
 //
 // The lease keeps its token. If the ticket has none, because it comes from [Locker.Status] or from a lease [WithoutToken],
 // the lease gets a new token, greater than all earlier tokens.
@@ -90,10 +90,10 @@ func (l *Locker) Resume(ctx context.Context, ticket string, opts ...AcquireOptio
 	if err != nil {
 		return nil, err
 	}
-	lease.resumeHooks()
 	if p, is := c.target.(*permits); is {
 		p.addLease(lease)
 	}
+	lease.reportResumed(token)
 	return lease, nil
 }
 

@@ -136,3 +136,34 @@ func TestAFailedResumeExtendsNothing(t *testing.T) {
 		f.gone()
 	})
 }
+
+func TestResume_CallsResumedHook(t *testing.T) {
+	type test struct{ ticketHasToken bool }
+	tests := map[string]test{"ticket from Detach": {true}, "ticket from Status": {false}}
+	inBubbles(t, tests, func(t *testing.T, f *fleet, tc test) {
+		var events []redlock.ResumedEvent
+		worker := f.locker(redlock.WithHooks(redlock.Hooks{
+			Acquired: func(redlock.AcquiredEvent) { t.Error("Resume called the Acquired hook") },
+			Resumed:  func(e redlock.ResumedEvent) { events = append(events, e) },
+		}))
+		ticket, err := mustTry(t, f.locker(), "job").Detach()
+		must(t, err)
+		if !tc.ticketHasToken {
+			status, err := worker.Status(t.Context(), "job")
+			must(t, err)
+			ticket = status.Ticket
+		}
+		lease, err := worker.Resume(t.Context(), ticket)
+		must(t, err)
+		if len(events) != 1 {
+			t.Fatalf("Resumed was called %d times, want once", len(events))
+		}
+		e := events[0]
+		if e.Name != "job" || e.Votes < 3 || e.Validity != lease.Remaining() || e.Token != lease.Token() || e.NewToken == tc.ticketHasToken {
+			t.Errorf("event = %+v, for a lease with token %d and validity %v", e, lease.Token(), lease.Remaining())
+		}
+		if n := worker.Stats().Acquired; n != 0 {
+			t.Errorf("Stats.Acquired = %d, want 0", n)
+		}
+	})
+}
