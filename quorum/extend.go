@@ -60,9 +60,9 @@ func (v *votes) stillHeld() error {
 	if v.mine.Outcome() == Reached {
 		return nil
 	}
-	failure := v.failure()
+	failure := v.upkeepFailure()
 	if failure.Reason != NoQuorum && failure.Reason != Busy && failure.Reason != InQuarantine {
-		failure.Reason, failure.Holder = Gone, ""
+		failure.Reason = Gone
 	}
 	return failure
 }

@@ -7,11 +7,15 @@ import (
 
 // A MissError says why a round did not get the votes that it needed. It is always a pointer.
 type MissError struct {
+	// Reason is what the nodes' replies showed. To decide how to retry a failed acquire, use [MissError.Cause].
 	Reason MissReason
 	// Holder is the value that a majority of the nodes holds. It is set if Reason is Held.
 	Holder string
-	// Suspect is a value that may have a majority, depending on the nodes that did not reply. It is set only if Reason is
-	// Split, and is empty if there is no such value.
+	// Suspects are the values that may have a majority, depending on the nodes that did not reply or are in quarantine. They
+	// are set only after a split vote. The values of competing attempts are removed at once, so a suspect that stays on the
+	// nodes probably belongs to a holder.
+	Suspects []string
+	// Suspect is the element of Suspects that the most nodes hold, or empty if there is none.
 	Suspect string
 	// AtHome is true if Reason is Held on the evidence of a single node: the key's preferred node, or the node that stands
 	// in for it, holds Holder. The other nodes were not contacted, and may hold nothing.
@@ -19,7 +23,8 @@ type MissError struct {
 	// Unlisted is true if the caller is missing from the wait list of the key's preferred node, because that node granted
 	// the acquire or has not replied yet. No announcement will wake this waiter.
 	Unlisted bool
-	// Contended is true if Reason is InQuarantine and some nodes also hold another value.
+	// Contended is true if an acquire has failed with the Reason InQuarantine, although enough nodes vote: some of them hold
+	// another value. Such an attempt is a split vote.
 	Contended bool
 	// Readers is true if a node refused with [SharedValue]: the key has readers there, or is reserved for a writer.
 	Readers bool
@@ -44,6 +49,16 @@ type MissError struct {
 
 	// checks is the value of guardMonitor.checks when the attempt began. AwaitOpening uses it to detect later checks.
 	checks uint64
+}
+
+// Cause classifies a failed acquire by what a retry has to wait for. It equals Reason, except that a split vote is [Split]
+// even if nodes in quarantine could have decided it: the other nodes suffice for one of the competing clients to win, so a
+// short backoff helps, and nobody has to wait for the quarantine.
+func (e *MissError) Cause() MissReason {
+	if e.Contended {
+		return Split
+	}
+	return e.Reason
 }
 
 // MissReason says why an attempt failed.

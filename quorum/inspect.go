@@ -104,7 +104,8 @@ func (e *Engine) Look(ctx context.Context, keys []string, timeout time.Duration)
 }
 
 // LookAtAll is like Look, but reads keys from all nodes and combines the replies. The Answer for a key is [Other] if a
-// majority has the same value, which means that the lock is held, and [Free] otherwise.
+// majority has the same value, which means that the lock is held, and [Free] otherwise. A Free answer has a Holder if fewer
+// nodes have a value, so that an acquire may still fail.
 func (e *Engine) LookAtAll(ctx context.Context, keys []string, timeout time.Duration) ([]Answer, error) {
 	most := slices.Repeat([]Answer{{Verdict: Free}}, len(keys))
 	if len(keys) == 0 {
@@ -140,6 +141,10 @@ func (e *Engine) LookAtAll(ctx context.Context, keys []string, timeout time.Dura
 			}
 			if same >= Majority(len(order)) {
 				most[i] = answers[i]
+				break
+			}
+			if same > 0 {
+				most[i].Holder = answers[i].Holder
 			}
 		}
 	}

@@ -45,11 +45,11 @@ func (e *Engine) TakeOver(ctx context.Context, key string, before []string, left
 	}
 	e.updateLatency(r)
 	if r.votes.mine.Outcome() != Reached {
-		failure := r.votes.failure()
+		failure := r.votes.upkeepFailure()
 		if gone := r.votes.denied(); gone > len(e.peers)-e.need {
-			failure.Reason, failure.Holder = Gone, ""
+			failure.Reason = Gone
 		} else if failure.Reason != InQuarantine && failure.Reason != Busy {
-			failure.Reason, failure.Holder = NoQuorum, ""
+			failure.Reason = NoQuorum
 		}
 		return nil, failure
 	}

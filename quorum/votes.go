@@ -108,10 +108,34 @@ func (v *votes) failure() *MissError {
 		e.Contended = len(v.others) > 0
 		opens, _ := QuarantineEnd(v.quarantined, v.mine.Need-v.mine.Yes)
 		e.Reason, e.RetryAfter = InQuarantine, min(e.RetryAfter, opens)
-	} else if silent := v.answered.Size - v.answered.Yes; n > 0 && n+silent >= Majority(v.mine.Size) {
-		e.Suspect = holder
+	}
+	if e.Cause() == Split {
+		e.Suspect, e.Suspects = v.suspects()
 	}
 	return e
+}
+
+// upkeepFailure is failure for a round on a value that was granted earlier. Such a round does not compete for a free lock, so
+// it cannot end in a split vote.
+func (v *votes) upkeepFailure() *MissError {
+	e := v.failure()
+	e.Contended, e.Holder, e.Suspect, e.Suspects = false, "", "", nil
+	return e
+}
+
+// suspects returns the competing values that would have a majority if all nodes without a vote held them, too. first is the
+// suspect that the most nodes hold.
+func (v *votes) suspects() (first string, all []string) {
+	unknown := v.answered.Size - v.answered.Yes
+	for _, ans := range v.others {
+		if v.holders(ans.Holder)+unknown >= Majority(v.mine.Size) && !slices.Contains(all, ans.Holder) {
+			all = append(all, ans.Holder)
+		}
+	}
+	if len(all) > 0 {
+		first, _ = v.rival()
+	}
+	return first, all
 }
 
 // opensIn returns the time until enough nodes have left quarantine for a quorum. It returns false if the quarantined nodes
@@ -129,18 +153,22 @@ func (v *votes) lists(node int) bool {
 
 // rival returns the competing value that the most nodes hold, and the number of those nodes.
 func (v *votes) rival() (value string, nodes int) {
-	for _, x := range v.others {
-		n := 0
-		for _, y := range v.others {
-			if x.Holder == y.Holder {
-				n++
-			}
-		}
-		if n > nodes {
-			value, nodes = x.Holder, n
+	for _, ans := range v.others {
+		if n := v.holders(ans.Holder); n > nodes {
+			value, nodes = ans.Holder, n
 		}
 	}
 	return value, nodes
+}
+
+// holders returns the number of nodes that hold the competing value.
+func (v *votes) holders(value string) (nodes int) {
+	for _, ans := range v.others {
+		if ans.Holder == value {
+			nodes++
+		}
+	}
+	return nodes
 }
 
 // retryAfter returns the time until the key will have expired on enough nodes for a quorum. Nodes that granted count as

@@ -20,6 +20,10 @@ var (
 	// ErrNoQuorum means that too few nodes replied in time to decide. Trying again at once only adds load. The joined
 	// [*NodeError] values give the reason for each node.
 	ErrNoQuorum = errors.New("redlock: no quorum")
+	// ErrSplitVote means that enough nodes voted, but no client has a majority of them, usually because several callers
+	// competed for a free lock. A retry after a short random backoff helps; [Locker.AcquireUnlessHeld] does that. The error is
+	// also a [*HeldError] or, if nodes in quarantine could have decided the vote, a [*QuarantineError].
+	ErrSplitVote = errors.New("redlock: split vote")
 	// ErrBusy is an [ErrNoQuorum] that the nodes did not cause: this process is too busy to send its requests, or to read
 	// the replies, in time. Make fewer calls at once, or give the process more CPU time.
 	ErrBusy error = busyError{}
@@ -105,8 +109,10 @@ func (e *HeldError) Error() string {
 	return text
 }
 
-// Is makes errors.Is(err, ErrHeld) true.
-func (e *HeldError) Is(target error) bool { return target == ErrHeld }
+// Is makes errors.Is(err, ErrHeld) true and, if Split is set, errors.Is(err, ErrSplitVote).
+func (e *HeldError) Is(target error) bool {
+	return target == ErrHeld || target == ErrSplitVote && e.Split
+}
 
 // A ConfigError means that an argument or option is invalid: change the program or its settings. Its text names every
 // invalid value, and the rule it breaks. It is always a pointer. The packages that build on redlock return it, too.
@@ -215,7 +221,7 @@ func nested(err error) error {
 
 // A QuarantineError is an [ErrNoQuorum] that the restart guard has caused. Enough nodes have replied, but so many of them
 // are in quarantine, because they may have forgotten locks, that the remaining nodes cannot form a quorum. A quarantine
-// expires by itself: wait, as [Locker.Acquire] does. The error is always a pointer.
+// expires by itself: wait, as [Locker.Acquire] does. If Split is set, a retry may succeed earlier. The error is always a pointer.
 type QuarantineError struct {
 	// Name is the lock's name, and empty if the error concerns all locks.
 	Name string
@@ -224,6 +230,9 @@ type QuarantineError struct {
 	Until time.Time
 	// Failed is the number of nodes that did not reply. If they come back, enough nodes may vote earlier.
 	Failed int
+	// Split means that the remaining nodes could form a quorum, but some of them have another client's key; see
+	// [ErrSplitVote].
+	Split bool
 	// Err joins the errors of the individual nodes.
 	Err error
 
@@ -237,6 +246,10 @@ func (e *QuarantineError) Error() string {
 	if e.Name != "" {
 		text += fmt.Sprintf(" for %q", e.Name)
 	}
+	if e.Split {
+		return fmt.Sprintf("%s: the lock is contended, and no client holds it on a majority of the nodes that vote: %v; try again",
+			text, e.Err)
+	}
 	if !e.Until.IsZero() {
 		text += " until " + e.Until.Format(time.RFC3339)
 	}
@@ -249,12 +262,15 @@ func (e *QuarantineError) Error() string {
 	return text + "; " + quarantineAdvice(e.onGroups, e.Until.IsZero())
 }
 
+// Is makes errors.Is(err, ErrSplitVote) true if Split is set.
+func (e *QuarantineError) Is(target error) bool { return target == ErrSplitVote && e.Split }
+
 // Unwrap returns [ErrNoQuorum] and the nodes' reasons.
 func (e *QuarantineError) Unwrap() []error { return []error{ErrNoQuorum, e.Err} }
 
 // quarantined returns the error of an attempt that failed because of nodes in quarantine.
 func (l *Locker) quarantined(name string, failure *quorum.MissError) error {
-	e := &QuarantineError{Name: name, Err: failure, onGroups: l.replicated}
+	e := &QuarantineError{Name: name, Split: failure.Cause() == quorum.Split, Err: failure, onGroups: l.replicated}
 	for _, node := range failure.Nodes {
 		if !inQuarantine(node) {
 			e.Failed++

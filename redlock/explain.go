@@ -45,7 +45,7 @@ func (l *Locker) explainWait(c *call, failure *quorum.MissError) {
 	}
 	c.lateAttempts = 0
 	switch {
-	case failure == nil || failure.Contended:
+	case failure == nil || failure.Cause() == quorum.Split:
 	case isEndless(failure):
 		l.notices.endless.Warn("redlock: waiting for a lock whose key has no TTL: if the key is another program's data, use "+
 			"another lock name; if its holder is dead, delete the key on every node", "name", c.name)

@@ -34,7 +34,7 @@ func (l *Locker) AcquireAll(ctx context.Context, names []string, opts ...Acquire
 // TryAcquireAll is like AcquireAll, but does not wait for locks that another client holds. It returns a [*HeldError] for
 // the first such lock. If several calls compete at the same moment, one of them gets all its names.
 //
-// Errors: the same as for [Locker.TryAcquire].
+// Errors: the same as for [Locker.AcquireUnlessHeld].
 func (l *Locker) TryAcquireAll(ctx context.Context, names []string, opts ...AcquireOption) (*Leases, error) {
 	c, err := l.newCollector(ctx, names, opts)
 	if err != nil {
@@ -198,6 +198,8 @@ func (c *collector) tryAtOnce(ctx context.Context) error {
 			if err := c.waitsForItself(ctx, i); err != nil {
 				return err
 			}
+		case errors.Is(err, ErrSplitVote): // collect retries this name
+			c.locker.contended.add(c.names[i], c.locker.clock.Now())
 		case c.noWait && c.missing() == i, !errors.Is(err, ErrNoQuorum):
 			return err
 		}
@@ -277,7 +279,7 @@ func (c *collector) try(ctx context.Context, i int) (*Lease, error) {
 			return nil, err
 		}
 	}
-	return c.locker.acquireUnlessHeld(ctx, c.names[i], c.options()...)
+	return c.locker.AcquireUnlessHeld(ctx, c.names[i], c.options()...)
 }
 
 // minBackoff is added to the round trips for which collector.backoff sleeps. On a fast network, a competing process may wait

@@ -281,14 +281,14 @@ func WithParent(parent context.Context) AcquireOption {
 	return acquireOption(func(c *leaseConfig) { c.parent = parent })
 }
 
-// WithMaxWait limits how long [Locker.Acquire], [Locker.Do] and [Locker.TryDo] wait for the lock, but not the work under
-// it. A deadline of ctx limits both the wait and the work; the wait stops after d or at that deadline, whichever is
-// earlier. If d is 0 or less, for example because a time budget is used up, the call makes one attempt without waiting.
-// Default: only ctx limits the wait.
+// WithMaxWait limits how long [Locker.Acquire] and [Locker.Do] wait for the lock, and how long [Locker.AcquireUnlessHeld] and
+// [Locker.TryDo] retry split votes. It does not limit the work under the lock. A deadline of ctx limits both the wait and the
+// work; the wait stops after d or at that deadline, whichever is earlier. If d is 0 or less, for example because a time budget
+// is used up, the call makes one attempt without waiting. Default: only ctx limits the wait.
 //
-// When d has elapsed, the call makes a last attempt, which takes one round trip, so that the error describes the current
-// state of the lock. The error is a [context.DeadlineExceeded], joined either with a [*HeldError], which says who holds the
-// lock and for how long at most, or with [ErrNoQuorum].
+// When d has elapsed, a call that waits for a holder makes a last attempt, which takes one round trip, so that the error
+// describes the current state of the lock. The error is a [context.DeadlineExceeded], joined either with a [*HeldError], which
+// says who holds the lock and for how long at most, or with [ErrNoQuorum].
 func WithMaxWait(d time.Duration) AcquireOption {
 	return acquireOption(func(c *leaseConfig) { c.maxWait, c.limitsWait = d, true })
 }

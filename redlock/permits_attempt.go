@@ -89,7 +89,7 @@ func (p *permits) acquired(c *call, lease *Lease, handedOver bool) {
 // permit may help. It returns nil for success and for all other errors, which would affect every permit.
 func refusalOf(err error) *quorum.MissError {
 	failure, isFailure := errors.AsType[*quorum.MissError](err)
-	if isFailure && (failure.Reason == quorum.Held || failure.Reason == quorum.Split) {
+	if isFailure && (failure.Cause() == quorum.Held || failure.Cause() == quorum.Split) {
 		return failure
 	}
 	return nil
@@ -126,7 +126,7 @@ func (p *permits) claimFree(ctx context.Context, c *call, refusal *quorum.MissEr
 		c.MoreFree, c.holders = false, scan.holders
 		return nil, scan.held
 	}
-	return nil, p.failure(quorum.Split)
+	return nil, p.splitVote(scan.refusals)
 }
 
 // claimScanned tries up to maxTries of the permits that scan found free, until it acquires one. It returns nil, nil if all
@@ -146,6 +146,7 @@ func (p *permits) claimScanned(ctx context.Context, c *call, scan *permitScan) (
 			p.setFree(free[i+1:])
 			return claim, err
 		}
+		scan.refusals = append(scan.refusals, refusal)
 		if refusal.Reason == quorum.Held && !refusal.AtHome { // the permit is held, but the scanned node lacks its key
 			scan.free = slices.DeleteFunc(slices.Clone(scan.free), func(other int) bool { return other == slot })
 			scan.markTaken(slot, refusal.Holder, refusal.RetryAfter)
@@ -162,10 +163,26 @@ func (p *permits) failure(why quorum.MissReason) *quorum.MissError {
 	return &quorum.MissError{Reason: why, RetryAfter: quorum.NoExpiry, Size: p.locker.engine.Size(), Need: p.locker.engine.Need()}
 }
 
+// splitVote returns the error for an attempt that got none of the permits that appeared to be free. It keeps what the
+// refusals of the individual permits say about possible holders, about readers, and about nodes in quarantine.
+func (p *permits) splitVote(refusals []*quorum.MissError) *quorum.MissError {
+	split := p.failure(quorum.Split)
+	for _, refusal := range refusals {
+		split.Suspects = append(split.Suspects, refusal.Suspects...)
+		split.Readers = split.Readers || refusal.Readers
+		if refusal.Contended {
+			split.Reason, split.Contended, split.RetryAfter, split.Nodes = refusal.Reason, true, refusal.RetryAfter, refusal.Nodes
+		}
+	}
+	return split
+}
+
 // A permitScan is the result of reading the keys of all permits from the nodes.
 type permitScan struct {
-	// free lists the slots that appear to be free, in random order.
+	// free lists the slots that appear to be free, in random order. Slots whose key is on a minority of the nodes come last.
 	free []int
+	// refusals has the errors of the permits that the attempt has tried.
+	refusals []*quorum.MissError
 	// holders[slot] is the lock value of the permit's holder, or empty if the permit appears to be free.
 	holders []string
 	// allNodes is true if the scan read all nodes instead of one.
@@ -182,6 +199,7 @@ func (s *permitScan) markTaken(slot int, holder string, left time.Duration) {
 	if s.held.Holder == "" || left < s.held.RetryAfter {
 		s.held.Holder, s.held.RetryAfter = holder, left
 	}
+	s.held.Readers = s.held.Readers || holder == quorum.SharedValue
 }
 
 // peek scans the permits on a single node. refusal is the error from the permit that the call tried first, or nil.
@@ -204,6 +222,7 @@ func (p *permits) peek(ctx context.Context, c *call, refusal *quorum.MissError) 
 	p.recordReplies(scan, replies)
 	if refusal != nil { // keep whether a single node refused, and whether the call is on its waiter list
 		scan.held.AtHome, scan.held.Unlisted = refusal.AtHome, refusal.Unlisted
+		scan.refusals = append(scan.refusals, refusal)
 	}
 	if len(scan.free) == 0 {
 		p.checkPermitCount(c, replies)
@@ -214,17 +233,22 @@ func (p *permits) peek(ctx context.Context, c *call, refusal *quorum.MissError) 
 // recordReplies replaces the contents of scan with replies, which has one entry per permit.
 func (p *permits) recordReplies(scan *permitScan, replies []quorum.Answer) {
 	scan.reserved, scan.free, scan.holders, scan.held.Holder, scan.held.RetryAfter = false, nil, make([]string, p.n), "", quorum.NoExpiry
+	var doubtful []int
 	for slot, reply := range replies[:p.n] {
 		switch {
 		case reply.Verdict != quorum.Free:
 			scan.markTaken(slot, reply.Holder, reply.Remaining)
 		case p.isReserved(slot):
 			scan.reserved = true
+		case reply.Holder != "":
+			doubtful = append(doubtful, slot)
 		default:
 			scan.free = append(scan.free, slot)
 		}
 	}
 	p.locker.queues.Shuffle(scan.free)
+	p.locker.queues.Shuffle(doubtful)
+	scan.free = append(scan.free, doubtful...)
 	if scan.reserved && scan.held.RetryAfter == quorum.NoExpiry {
 		scan.held.RetryAfter = 0
 	}

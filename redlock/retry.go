@@ -17,7 +17,7 @@ func (l *Locker) recordFailure(c *call, err error) {
 	if !isFailure {
 		return
 	}
-	l.counters.recordFailure(failure.Reason)
+	l.counters.recordFailure(failure.Cause())
 	if hook := l.hooks.Held; hook != nil && failure.Reason == quorum.Held {
 		event := HeldEvent{Name: c.name, Holder: holderOf(failure.Holder), Attempt: c.attempts}
 		if failure.RetryAfter != quorum.NoExpiry {
@@ -25,7 +25,7 @@ func (l *Locker) recordFailure(c *call, err error) {
 		}
 		hook(event)
 	}
-	if hook := l.hooks.Split; hook != nil && failure.Reason == quorum.Split {
+	if hook := l.hooks.Split; hook != nil && failure.Cause() == quorum.Split {
 		hook(SplitEvent{Name: c.name, Attempt: c.attempts})
 	}
 }
@@ -72,10 +72,10 @@ func (l *Locker) orUnguarded(since clock.Instant, failure *quorum.MissError) *qu
 	return failure
 }
 
-// limitWait starts the MaxWait timer of a call. The timer interrupts the waits between attempts. It never interrupts an
-// attempt, because the result of that attempt would stay unknown.
+// limitWait starts a timer for the rest of the call's MaxWait. The timer interrupts the waits between attempts. It never
+// interrupts an attempt, because the result of that attempt would stay unknown.
 func (l *Locker) limitWait(c *call) (stop func()) {
-	timer := l.clock.NewTimer(c.cfg.maxWait)
+	timer := l.clock.NewTimer(c.cfg.maxWait - l.since(c.Started))
 	c.WaitOver = timer.C()
 	return func() { timer.Stop() }
 }

@@ -46,10 +46,7 @@ func (c *Call) retryDelay(failure *quorum.MissError, listens bool, rtt time.Dura
 	if failure == nil {
 		failure = &quorum.MissError{Reason: quorum.Held}
 	}
-	if failure.Contended { // treat as a split vote: the nodes outside quarantine may suffice for one caller to win
-		return c.backoff.split(rtt, random)
-	}
-	switch failure.Reason {
+	switch failure.Cause() {
 	case quorum.Split:
 		return c.backoff.split(rtt, random)
 	case quorum.Held:

@@ -4,11 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"syscall"
 	"time"
 
-	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/child"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/connect"
@@ -160,15 +158,8 @@ const splitVoteTimeout = 2 * time.Second
 // holds the lock, but retries a split vote: cron starts a job on all machines at the same time, and if all gave up after
 // splitting the votes, no machine would run the job.
 func (c Command) tryOrWait(ctx context.Context, locker *redlock.Locker) (*redlock.Lease, error) {
-	for began := time.Now(); c.Wait == 0; {
-		lease, err := locker.TryAcquire(ctx, c.Name, c.modeOption())
-		held, isHeld := errors.AsType[*redlock.HeldError](err)
-		if !isHeld || !held.Split || time.Since(began) > splitVoteTimeout {
-			return lease, err
-		}
-		if clock.Sleep(ctx, rand.N(100*time.Millisecond)) != nil {
-			return nil, err
-		}
+	if c.Wait == 0 {
+		return locker.AcquireUnlessHeld(ctx, c.Name, c.modeOption(), redlock.WithMaxWait(splitVoteTimeout))
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Wait)
 	defer cancel()

@@ -22,8 +22,10 @@ type Request struct {
 }
 
 const (
-	// maxAttempts limits the attempts of one command while concurrent acquisitions split the votes, so that none gets a
+	// splitVoteTimeout is how long a command retries while concurrent acquisitions split the votes, so that none gets a
 	// majority of the nodes.
+	splitVoteTimeout = 500 * time.Millisecond
+	// maxAttempts limits how often one command alternates between acquiring a free lock and recovering the owner's lease.
 	maxAttempts = 8
 	// maxFirstBackoff is the upper bound of the backoff after the first attempt. The bound doubles with each attempt.
 	maxFirstBackoff = 4 * time.Millisecond
@@ -70,14 +72,14 @@ func (r Request) options() []redlock.AcquireOption {
 // TryAcquire acquires a lock that is free or that the owner already holds. It returns a nil lease and no error if another
 // owner holds the lock. It retries while competing acquisitions split the votes.
 //
-// gone reports whether the client has abandoned the command. TryAcquire then stops retrying and returns [ErrLate], because
-// the client may have acquired the lock through another gateway since, and a retry would replace that newer lease.
+// gone reports whether the client has abandoned the command. TryAcquire then starts no further recovery and returns [ErrLate],
+// because the client may have acquired the lock through another gateway since, and a recovery would replace that newer lease.
 func (m *Manager) TryAcquire(ctx context.Context, r Request, gone func() bool) (*redlock.Lease, error) {
 	switch {
 	case r.Shared:
 		return m.acquireShared(ctx, r)
 	case r.Permits > 1:
-		return m.acquirePermit(ctx, r, gone)
+		return m.acquirePermit(ctx, r)
 	}
 	return m.acquireExclusive(ctx, r, gone)
 }
@@ -85,27 +87,26 @@ func (m *Manager) TryAcquire(ctx context.Context, r Request, gone func() bool) (
 // acquireExclusive implements TryAcquire for an ordinary lock.
 func (m *Manager) acquireExclusive(ctx context.Context, r Request, gone func() bool) (*redlock.Lease, error) {
 	own, ownerHeldIt := m.find(r.Name, r.Label) != nil, false
+	var split error // the last split vote
 	for i := range maxAttempts {
 		if i > 0 && gone() {
 			return nil, ErrLate
 		}
 		lease, err := m.acquireOnce(ctx, r, own)
-		held := (*redlock.HeldError)(nil)
+		held, isHeld := errors.AsType[*redlock.HeldError](err)
 		switch {
 		case errors.Is(err, redlock.ErrLost): // the owner's lease is gone, or another gateway is replacing it
 			own = false
-		case !errors.As(err, &held):
-			return lease, err
-		case held.Holder == r.Label:
+		case errors.Is(err, redlock.ErrSplitVote):
+			// The votes stay split. A recovery that failed halfway has that effect, and only another recovery repairs it.
+			own, split = true, err
+			continue
+		case isHeld && held.Holder == r.Label:
 			own, ownerHeldIt = true, true
-		case !held.Split:
-			return nil, nil // a lock that another owner holds is not an error
 		default:
-			// The votes are split. Alternate between acquiring a free lock and recovering (replacing the owner's own lease):
-			// a recovery that failed halfway also splits the votes, and only another recovery repairs that.
-			own = i%2 == 0
+			return lease, unlessHeld(err)
 		}
-		if i == 0 && (held == nil || !held.Split) {
+		if i == 0 {
 			continue // no backoff: the attempt only guessed wrong whether the owner holds the lock
 		}
 		if err := sleepBackoff(ctx, i); err != nil {
@@ -115,7 +116,7 @@ func (m *Manager) acquireExclusive(ctx context.Context, r Request, gone func() b
 	if ownerHeldIt {
 		return nil, errContested
 	}
-	return nil, nil // other owners are competing for the lock
+	return nil, unlessHeld(split)
 }
 
 // backoff returns the delay after attempt i, counted from 0. The delay is random, so that competing gateways do not retry
@@ -137,18 +138,26 @@ func sleepBackoff(ctx context.Context, i int) error {
 // Otherwise it tries to acquire a free lock.
 func (m *Manager) acquireOnce(ctx context.Context, r Request, own bool) (*redlock.Lease, error) {
 	if !own {
-		return m.acquireRemembering(ctx, r, m.locker.TryAcquire)
+		return m.acquireFree(ctx, r, splitVoteTimeout/maxAttempts)
 	}
-	return m.withKeyedMutex(ctx, r.Name, func() (*redlock.Lease, error) {
-		return m.acquireRemembering(ctx, r, m.locker.Recover)
-	})
+	return m.withKeyedMutex(ctx, r.Name, func() (*redlock.Lease, error) { return m.recoverOwn(ctx, r) })
 }
 
-// acquireRemembering calls method, which is Locker.TryAcquire or Locker.Recover, and caches the resulting lease.
-func (m *Manager) acquireRemembering(
-	ctx context.Context, r Request, method func(context.Context, string, ...redlock.AcquireOption) (*redlock.Lease, error),
-) (*redlock.Lease, error) {
-	lease, err := method(ctx, r.Name, r.options()...)
+// acquireFree acquires the lock unless it is held, and caches the lease. It retries split votes for at most limit.
+func (m *Manager) acquireFree(ctx context.Context, r Request, limit time.Duration) (*redlock.Lease, error) {
+	lease, err := m.locker.AcquireUnlessHeld(ctx, r.Name, append(r.options(), redlock.WithMaxWait(limit))...)
+	switch {
+	case err == nil:
+		m.remember(lease, r.Label)
+	case ctx.Err() != nil: // err may include a split vote, which must not be reported as a held lock
+		err = context.Cause(ctx)
+	}
+	return lease, err
+}
+
+// recoverOwn replaces the lease that the owner holds, and caches the new lease.
+func (m *Manager) recoverOwn(ctx context.Context, r Request) (*redlock.Lease, error) {
+	lease, err := m.locker.Recover(ctx, r.Name, r.options()...)
 	if err == nil {
 		m.remember(lease, r.Label)
 	}

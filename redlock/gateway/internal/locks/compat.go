@@ -35,7 +35,7 @@ const decisionTimeout = time.Second
 func (m *Manager) Take(ctx context.Context, t TakeRequest, gone func() bool) (bool, error) {
 	label, began := labelOfValue(t.Value), time.Now()
 	for i := 0; ; i++ {
-		leases, err := m.takeOnce(ctx, t)
+		leases, err := m.takeOnce(ctx, t, decisionTimeout-time.Since(began))
 		if gone() {
 			m.discard(leases)
 			return false, errClientGone
@@ -80,10 +80,10 @@ func backOffIfUndecided(ctx context.Context, i int, began time.Time, err error) 
 	return sleepBackoff(ctx, min(i, 4))
 }
 
-// takeOnce makes one attempt to acquire the locks, and caches the leases if it succeeds.
-func (m *Manager) takeOnce(ctx context.Context, t TakeRequest) (leases []*redlock.Lease, err error) {
+// takeOnce acquires the locks unless one of them is held, and caches the leases. It retries split votes for at most limit.
+func (m *Manager) takeOnce(ctx context.Context, t TakeRequest, limit time.Duration) (leases []*redlock.Lease, err error) {
 	label := labelOfValue(t.Value)
-	opts := compatOptions(label, nodeTTL(t.TTL))
+	opts := compatOptions(label, nodeTTL(t.TTL), redlock.WithMaxWait(limit))
 	if len(t.Names) == 1 {
 		name := t.Names[0]
 		if m.cached(name) != nil {
@@ -91,7 +91,7 @@ func (m *Manager) takeOnce(ctx context.Context, t TakeRequest) (leases []*redloc
 			// held lock costs requests to only two nodes.
 			opts = append(opts, redlock.WithHomeFirst())
 		}
-		lease, err := m.locker.TryAcquire(ctx, name, opts...)
+		lease, err := m.locker.AcquireUnlessHeld(ctx, name, opts...)
 		if err != nil {
 			return nil, err
 		}

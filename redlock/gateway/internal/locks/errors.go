@@ -26,6 +26,14 @@ func notOwner(err error) bool {
 	return errors.Is(err, redlock.ErrLost) || errors.Is(err, redlock.ErrHeld)
 }
 
+// unlessHeld returns err, or nil if err means that other owners hold the lock or compete for it, which is not an error.
+func unlessHeld(err error) error {
+	if errors.Is(err, redlock.ErrHeld) {
+		return nil
+	}
+	return err
+}
+
 // isQuarantine reports whether err means that too many nodes are in quarantine.
 func isQuarantine(err error) bool {
 	_, is := errors.AsType[*redlock.QuarantineError](err)

@@ -2,7 +2,6 @@ package locks
 
 import (
 	"context"
-	"errors"
 
 	"golang.org/x/sync/errgroup"
 
@@ -67,31 +66,13 @@ func (m *Manager) onPermit(ctx context.Context, o OwnedLock, f func(permit Owned
 
 // acquirePermit implements TryAcquire for a lock with several permits. It acquires the permit that the owner already holds,
 // or else any free permit.
-func (m *Manager) acquirePermit(ctx context.Context, r Request, gone func() bool) (*redlock.Lease, error) {
-	for i := range maxAttempts {
-		if i > 0 {
-			if err := sleepBackoff(ctx, i); err != nil {
-				return nil, err
-			}
-			if gone() {
-				return nil, ErrLate
-			}
-		}
-		// Serialize the owner's commands for this lock, so that two concurrent commands do not get one permit each.
-		lease, err := m.withKeyedMutex(ctx, r.Label+" "+r.Name, func() (*redlock.Lease, error) {
-			lease, err := m.acquireRemembering(ctx, r, m.locker.Recover)
-			if notOwner(err) {
-				lease, err = m.acquireRemembering(ctx, r, m.locker.TryAcquire)
-			}
+func (m *Manager) acquirePermit(ctx context.Context, r Request) (*redlock.Lease, error) {
+	// Serialize the owner's commands for this lock, so that two concurrent commands do not get one permit each.
+	lease, err := m.withKeyedMutex(ctx, r.Label+" "+r.Name, func() (*redlock.Lease, error) {
+		if lease, err := m.recoverOwn(ctx, r); !notOwner(err) {
 			return lease, err
-		})
-		held, isHeld := errors.AsType[*redlock.HeldError](err)
-		switch {
-		case !isHeld:
-			return lease, err
-		case !held.Split:
-			return nil, nil // other owners hold all permits, which is not an error
 		}
-	}
-	return nil, nil // other owners are competing for the last free permit
+		return m.acquireFree(ctx, r, splitVoteTimeout)
+	})
+	return lease, unlessHeld(err)
 }
