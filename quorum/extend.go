@@ -82,10 +82,9 @@ type extendOp struct {
 
 func (t *extendOp) operation(q *request, _ clock.Instant) (op Op, known *Answer) {
 	c := q.round.claim
-	return Op{
-		Kind: Extend, Shared: c.params.Shared, Key: c.key, Value: c.value, TTL: t.lifetime, Guard: c.engine.guard,
-		Resumes: t.resumes, StillHeld: c.params.StillHeld,
-	}, nil
+	op = c.op(Extend)
+	op.TTL, op.Resumes, op.StillHeld = t.lifetime, t.resumes, c.params.StillHeld
+	return op, nil
 }
 
 // renewsExpiredClaim reports whether q extends a claim whose validity has expired. The extension of Resume is exempt.
@@ -163,10 +162,9 @@ func (*healOp) operation(q *request, now clock.Instant) (op Op, known *Answer) {
 	if !now.Before(limit) {
 		return Op{Kind: Heal}, replyFree // the claim has expired, so it must not be restored
 	}
-	return Op{
-		Kind: Heal, Shared: c.params.Shared, Key: c.key, Value: c.value, TTL: c.lifetime(),
-		NotAfter: min(now.Add(c.timeout()), limit), Guard: c.engine.guard,
-	}, nil
+	op = c.op(Heal)
+	op.TTL, op.NotAfter = c.lifetime(), min(now.Add(c.timeout()), limit)
+	return op, nil
 }
 
 func (*healOp) handleReply(q *request, ans Answer) (vote Answer, done bool) {

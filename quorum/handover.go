@@ -93,18 +93,12 @@ func (t *handOverOp) handleReply(q *request, ans Answer) (vote Answer, done bool
 
 // replace returns the HandOver operation that replaces value by c's value.
 func (c *Claim) replace(value string, now clock.Instant) Op {
-	return Op{
-		Kind:      HandOver,
-		Key:       c.key,
-		Value:     value,
-		Next:      c.value,
-		TTL:       c.lifetime(),
-		NotAfter:  now.Add(c.timeout()),
-		TokenHint: c.params.TokenHint,
-		MaxTTL:    c.params.MaxTTL,
-		Waiter:    c.waiter,
-		Guard:     c.engine.guard,
-	}
+	op := c.op(HandOver)
+	op.Value, op.Next = value, c.value
+	op.TTL, op.NotAfter = c.lifetime(), now.Add(c.timeout())
+	op.TokenHint, op.MaxTTL = c.params.TokenHint, c.params.MaxTTL
+	op.Waiter = c.waiter
+	return op
 }
 
 // removeReplaced finishes a hand-over on node i for the old claim c. It releases c's value there, unless the node has

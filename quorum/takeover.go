@@ -101,7 +101,7 @@ func (c *Claim) removeEarlier(before []string, left time.Duration) {
 			value, pending = known, MaxTimeout // how long a request of the previous holder may still be executed
 		}
 		p.undoLater(undo{
-			key: c.key, value: value, keepUntil: clock.Never, timeout: c.timeout(),
+			subject: subject{key: c.key, value: value}, keepUntil: clock.Never, timeout: c.timeout(),
 			notBefore: now.Add(pending),
 			giveUp:    now.Add(left).Add(pending),
 		})

@@ -154,7 +154,7 @@ func (t *raiseOp) operation(q *request, _ clock.Instant) (op Op, known *Answer) 
 	c := q.round.claim
 	switch needed, given := c.toRaise(q.node, t.token); {
 	case needed:
-		return Op{Kind: Raise, Key: c.key, Value: c.value, Token: t.token, MaxTTL: c.params.MaxTTL, Guard: c.engine.guard}, nil
+		return c.raise(t.token), nil
 	case given == 0: // the node has not granted the claim, or the key may have expired there
 		return Op{Kind: Raise}, replyFree
 	default:
@@ -179,4 +179,11 @@ func (c *Claim) awaitToken(ctx context.Context) error {
 	case <-c.engine.closing:
 		return ErrClosed
 	}
+}
+
+// raise returns the operation that raises a node's fencing counter for the claim to token.
+func (c *Claim) raise(token uint64) Op {
+	op := c.op(Raise)
+	op.Token, op.MaxTTL = token, c.params.MaxTTL
+	return op
 }

@@ -20,7 +20,7 @@ func (c *Claim) LatestToken(ctx context.Context, granted clock.Instant) (latest 
 		return 0, err
 	}
 	defer e.calls.Done()
-	op := Op{Kind: Raise, Key: c.key, Value: c.value, Token: c.token, MaxTTL: c.params.MaxTTL, Guard: e.guard}
+	op := c.raise(c.token)
 	need, missing, most, nodes := Majority(len(e.peers)), len(e.peers), 0, make(map[uint64]int)
 	_, err = e.query(ctx, c.timeout(), func(int) (Op, bool) { return op, c.token > 0 }, func(i int, ans Answer) bool {
 		missing--

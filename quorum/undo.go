@@ -10,9 +10,7 @@ import (
 // An undo is a release that is queued for later delivery to one node: either the node has not confirmed the release, or a
 // delayed earlier request may write the value after it.
 type undo struct {
-	key, value string
-	// shared is true if value is a reader's.
-	shared bool
+	subject subject
 	// keepUntil is the expiry to set on the key, or Never to delete the key.
 	keepUntil clock.Instant
 	timeout   time.Duration
@@ -39,10 +37,9 @@ const (
 )
 
 func (u undo) op(now clock.Instant, guard *Guard) Op {
-	return Op{
-		Kind: Release, Shared: u.shared, Key: u.key, Value: u.value, TTL: keepFor(u.keepUntil, now),
-		Announce: u.notice.announce, Waiter: u.notice.waiter, Guard: guard,
-	}
+	op := u.subject.op(Release, guard)
+	op.TTL, op.Announce, op.Waiter = keepFor(u.keepUntil, now), u.notice.announce, u.notice.waiter
+	return op
 }
 
 // keepFor returns the Op.TTL for a release that keeps the key until the given instant, or 0 (delete) if that instant has

@@ -41,12 +41,12 @@ func idlePeer(closing bool) *peer {
 
 func TestDueUndos(t *testing.T) {
 	const now = clock.Instant(time.Hour)
-	due := undo{key: "due", notBefore: now, giveUp: clock.Forever}
-	tried := undo{key: "tried", notBefore: now, giveUp: clock.Forever, tried: true}
-	later := undo{key: "later", notBefore: now + 7, giveUp: clock.Forever}
-	soon := undo{key: "soon", notBefore: now + 5, giveUp: clock.Forever, tried: true}
-	over := undo{key: "over", notBefore: now, giveUp: now - 1}
-	last := undo{key: "last", notBefore: now, giveUp: now}
+	due := undo{subject: subject{key: "due"}, notBefore: now, giveUp: clock.Forever}
+	tried := undo{subject: subject{key: "tried"}, notBefore: now, giveUp: clock.Forever, tried: true}
+	later := undo{subject: subject{key: "later"}, notBefore: now + 7, giveUp: clock.Forever}
+	soon := undo{subject: subject{key: "soon"}, notBefore: now + 5, giveUp: clock.Forever, tried: true}
+	over := undo{subject: subject{key: "over"}, notBefore: now, giveUp: now - 1}
+	last := undo{subject: subject{key: "last"}, notBefore: now, giveUp: now}
 	tests := map[string]struct {
 		closing   bool
 		down      bool
@@ -67,7 +67,7 @@ func TestDueUndos(t *testing.T) {
 	keys := func(undos []undo) string {
 		list := make([]string, 0, len(undos))
 		for _, u := range undos {
-			list = append(list, u.key)
+			list = append(list, u.subject.key)
 		}
 		return fmt.Sprint(list)
 	}
@@ -95,14 +95,14 @@ func TestDueUndosAreBatched(t *testing.T) {
 	const now = clock.Instant(time.Hour)
 	p := idlePeer(false)
 	for i := range undoBatch + 3 {
-		p.undoLater(undo{key: fmt.Sprint(i), notBefore: now - 1, giveUp: clock.Forever})
+		p.undoLater(undo{subject: subject{key: fmt.Sprint(i)}, notBefore: now - 1, giveUp: clock.Forever})
 	}
 	due, next, left := p.dueUndos(now)
 	if len(due) != undoBatch || now.Before(next) || !left {
 		t.Errorf("%d are due, next at %d, left %v; want %d, no later than %d, true", len(due), next, left, undoBatch, now)
 	}
 	due, _, _ = p.dueUndos(now)
-	if len(due) != 3 || due[0].key != fmt.Sprint(undoBatch) {
+	if len(due) != 3 || due[0].subject.key != fmt.Sprint(undoBatch) {
 		t.Errorf("then %d are due, want the 3 that were left", len(due))
 	}
 }
@@ -112,11 +112,11 @@ func TestDueUndosAreBatched(t *testing.T) {
 func TestUndosAreBounded(t *testing.T) {
 	p := idlePeer(false)
 	p.undos.pending = make([]undo, undoLimit)
-	p.undos.pending[1].key = "second"
-	p.undoLater(undo{key: "new"})
+	p.undos.pending[1].subject.key = "second"
+	p.undoLater(undo{subject: subject{key: "new"}})
 	q := p.undos.pending
-	if len(q) != undoLimit || q[0].key != "second" || q[len(q)-1].key != "new" {
+	if len(q) != undoLimit || q[0].subject.key != "second" || q[len(q)-1].subject.key != "new" {
 		t.Errorf("queue of %d from %q to %q, want one of %d without the oldest, and with the new one",
-			len(q), q[0].key, q[len(q)-1].key, undoLimit)
+			len(q), q[0].subject.key, q[len(q)-1].subject.key, undoLimit)
 	}
 }

@@ -39,7 +39,7 @@ func (l *Locker) startHandOver(claim *quorum.Claim, successor *waiting.Call, str
 	var try waiting.Try
 	// With Waiter set, the nodes remove this Locker from their waiter list. Leave Waiter unset for permits, where other
 	// calls of this Locker may still need the Locker to be on that list.
-	if successor.List == "" {
+	if successor.Policy != waiting.AnyOf {
 		try.Waiter = &quorum.Waiter{ID: l.id}
 	}
 	claim.HandOver(newValue(successor.Holder), l.claimParams(successor, try, nil), func(next *quorum.Claim, err error) bool {
@@ -61,13 +61,7 @@ func (l *Locker) acceptHandOver(ctx context.Context, c *call, claim *quorum.Clai
 		l.abandon(claim, c.Key)
 		return nil, errTooOld
 	}
-	lease, err := l.newLease(ctx, c, claim)
-	if err != nil {
-		l.abandon(claim, c.Key) // the Locker is closing
-		return nil, err
-	}
-	c.target.acquired(c, lease, true)
-	return lease, nil
+	return l.startLease(ctx, c, claim, origin{how: byHandOver})
 }
 
 // abandon disposes of a lock that was handed over to a call that no longer wants it. If another Locker is waiting, the lock

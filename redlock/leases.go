@@ -115,24 +115,6 @@ func (l *Lease) restart(ctx context.Context, cfg *leaseConfig) (*Lease, error) {
 		return nil, l.ended()
 	}
 	l.locker.sched.remove(l)
-	next, err := l.locker.newLease(ctx, &call{cfg: cfg, Call: waiting.Call{Key: l.queue, Streak: l.streak}}, l.claim)
-	if err != nil {
-		_ = l.claim.Release(ctx, 0) // the error can be ignored: an unreleased lock expires
-		return nil, err
-	}
-	// To the user both leases are the same lease, so the new lease's hooks wait for the pending hooks of the old lease.
-	if !l.hooks.AddIfBusy(next.resumeHooks) {
-		next.resumeHooks()
-	}
-	// Keep the old lease's renewal time: restart has not extended the lock on the nodes.
-	if cfg.renew {
-		l.mu.Lock()
-		renewAt := l.renewAt
-		l.mu.Unlock()
-		next.mu.Lock()
-		next.renewAt = min(next.renewAt, renewAt)
-		next.mu.Unlock()
-		l.locker.sched.update(next)
-	}
-	return next, nil
+	c := &call{cfg: cfg, Call: waiting.Call{Key: l.queue}}
+	return l.locker.startLease(ctx, c, l.claim, origin{how: byRestart, previous: l})
 }

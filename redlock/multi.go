@@ -96,11 +96,8 @@ func (l *Locker) newCollector(ctx context.Context, names []string, opts []Acquir
 	}
 	cfg := l.cfg.lease.with(opts)
 	errs := cfg.validationErrors(l.cfg)
-	if cfg.permits > 1 {
-		errs = append(errs, fmt.Errorf("%d permits: several names can only be acquired as ordinary locks", cfg.permits))
-	}
-	if cfg.shared {
-		errs = append(errs, errors.New("WithShared: several names can only be acquired as exclusive locks"))
+	if !cfg.kind.traits().excludesAll {
+		errs = append(errs, fmt.Errorf("%s: several names can only be acquired as exclusive locks", cfg.kind.describe(cfg.kindSettings)))
 	}
 	sorted := slices.Compact(slices.Sorted(slices.Values(names)))
 	switch {
@@ -174,7 +171,10 @@ func (c *collector) missing() int {
 // may hold one of the locks, isContended returns false, so that tryAtOnce runs and detects the self-deadlock before the call
 // waits for other locks.
 func (c *collector) isContended(ctx context.Context) bool {
-	own := func(name string) bool { return mayWaitForItself(ctx, c.locker.keyOf(name)) }
+	own := func(name string) bool {
+		key := c.locker.keyOf(name)
+		return mayWaitForItself(ctx, key, key)
+	}
 	return c.locker.contended.containsAny(c.names, c.locker.clock.Now()) && !slices.ContainsFunc(c.names, own)
 }
 
@@ -230,24 +230,22 @@ func (c *collector) getWhileHolding(
 
 // wait blocks until it has acquired the lock of names[i].
 func (c *collector) wait(ctx context.Context, i int) (*Lease, error) {
-	rest := acquireOption(func(cfg *leaseConfig) {
-		cfg.strategy = func(l *Locker, waiter *call) { waiter.target = &collectorTarget{l, c, i} }
-	})
+	rest := acquireOption(func(cfg *leaseConfig) { cfg.kind = &withLaterNames{c.cfg.kind, c, i} })
 	return c.locker.Acquire(ctx, c.names[i], append(slices.Clip(c.options()), rest)...)
 }
 
-// A collectorTarget is the target of a call that waits for the lock of collector.names[first]. When the nodes notify the
-// call of a release, it also tries to acquire all later names, in the same batch of requests. These locks are likely to be
-// free as well, because a holder that acquired them together also releases them together.
-type collectorTarget struct {
-	*Locker
+// withLaterNames wraps the kind of a call that waits for the lock of collector.names[first]. When the nodes notify the call of
+// a release, it also tries to acquire all later names, in the same batch of requests. These locks are likely to be free as
+// well, because a holder that acquired them together also releases them together.
+type withLaterNames struct {
+	kind
 	collector *collector
 	first     int
 }
 
-func (w *collectorTarget) claim(ctx context.Context, waiter *call) (claim *quorum.Claim, err error) {
+func (w *withLaterNames) attempt(ctx context.Context, l *Locker, waiter *call) (claim *quorum.Claim, err error) {
 	if !waiter.Try.Notified {
-		return w.Locker.claim(ctx, waiter)
+		return w.kind.attempt(ctx, l, waiter)
 	}
 	c, panics := w.collector, true
 	defer func() {
@@ -255,11 +253,11 @@ func (w *collectorTarget) claim(ctx context.Context, waiter *call) (claim *quoru
 			claim.ReleaseAsync()
 		}
 	}()
-	w.engine.Together(ctx, len(c.names)-w.first, func(ctx context.Context, i int) {
+	l.engine.Together(ctx, len(c.names)-w.first, func(ctx context.Context, i int) {
 		if i == 0 {
-			claim, err = w.Locker.claim(ctx, waiter)
+			claim, err = w.kind.attempt(ctx, l, waiter)
 		} else {
-			c.leases[w.first+i], _ = w.TryAcquire(ctx, c.names[w.first+i], c.opts...)
+			c.leases[w.first+i], _ = l.TryAcquire(ctx, c.names[w.first+i], c.opts...)
 		}
 	})
 	if panics = false; err != nil {

@@ -77,20 +77,21 @@ type leaseConfig struct {
 	token, probes    bool
 	// stillHeld is true if WithStillHeld was given.
 	stillHeld bool
-	// shared is true if WithShared was given.
-	shared bool
-	// permits is the number from WithPermits. It is 1 for an ordinary lock.
-	permits int
+	kindSettings
+	// kind is the kind of lock that kindSettings ask for. kindErr is not nil if they ask for several.
+	kind    kind
+	kindErr error
 	parent  context.Context // becomes the parent of the lease's context
 	// params caches the result of baseParams.
 	params quorum.Terms
-	// strategy sets the target of a new call. It is nil for an ordinary lock, whose target is the Locker.
-	strategy func(l *Locker, c *call)
 }
 
 func newConfig(opts []Option) config {
 	c := config{
-		lease:  leaseConfig{ttl: DefaultTTL, holder: defaultHolder(), renew: true, token: true, probes: true, permits: 1},
+		lease: leaseConfig{
+			ttl: DefaultTTL, holder: defaultHolder(), renew: true, token: true, probes: true,
+			kindSettings: exclusiveSettings, kind: exclusive{},
+		},
 		maxTTL: DefaultMaxTTL,
 		drift:  clock.Drift{Rate: clock.DefaultRate},
 	}
@@ -151,6 +152,7 @@ func (c leaseConfig) with(opts []AcquireOption) leaseConfig {
 			opt.applyAcquire(&c)
 		}
 	}
+	c.chooseKind()
 	return c
 }
 
@@ -184,7 +186,7 @@ func (c leaseConfig) validationErrors(locker config) []error {
 	rule(len(c.holder) > MaxHolderBytes, "holder label of %d bytes is over %d", len(c.holder), MaxHolderBytes)
 	rule(strings.ContainsFunc(c.holder, unicode.IsControl), "holder label %q has a control character", c.holder)
 	rule(c.permits < 1 || c.permits > MaxPermits, "%d permits are not in [1, %d]", c.permits, MaxPermits)
-	rule(c.shared && c.permits > 1, "WithShared and %d permits: a semaphore has no shared leases", c.permits)
+	rule(c.kindErr != nil, "%w", c.kindErr)
 	return errs
 }
 

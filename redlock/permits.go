@@ -1,9 +1,13 @@
 package redlock
 
 import (
+	"context"
 	"fmt"
 	"strconv"
 	"strings"
+
+	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/redlock/internal/waiting"
 )
 
 // MaxPermits is the greatest number for [WithPermits].
@@ -19,12 +23,7 @@ const MaxPermits = 1024
 //
 // A caller that holds a permit and waits for a second permit may deadlock, if all other holders do the same.
 func WithPermits(n int) AcquireOption {
-	return acquireOption(func(c *leaseConfig) {
-		c.permits, c.strategy = n, nil
-		if n > 1 {
-			c.strategy = (*Locker).usePermits
-		}
-	})
+	return acquireOption(func(c *leaseConfig) { c.permits = n })
 }
 
 // Slot returns the number of the lease's permit, from 0 to n-1; see [WithPermits]. No other valid lease on the name has the
@@ -64,18 +63,49 @@ func splitPermitName(permit string) (name string, slot int) {
 	return permit[:at], slot
 }
 
-// permitErrors returns one error for each reason why name cannot be used with n permits.
-func (l *Locker) permitErrors(name string, n int) (errs []error) {
-	if n == 1 {
-		return nil
-	}
+// semaphore is the kind of lock that WithPermits asks for. Each permit is an exclusive lock with a name of its own.
+type semaphore struct{ exclusive }
+
+func (semaphore) requested(s kindSettings) bool { return s.permits > 1 }
+
+func (semaphore) describe(s kindSettings) string { return fmt.Sprintf("%d permits", s.permits) }
+
+func (semaphore) traits() traits { return traits{canHandOver: true, canTransfer: true} }
+
+func (semaphore) validate(l *Locker, name string, s kindSettings) (errs []error) {
 	if of, slot := splitPermitName(name); slot > 0 {
 		errs = append(errs, fmt.Errorf("name %q is the name of a single permit: use the name of the semaphore, %q", name, of))
 	}
-	last := l.keyOf(PermitName(name, min(n, MaxPermits)-1))
-	if n > 1 && len(last) > MaxNameBytes {
+	if last := l.keyOf(PermitName(name, min(s.permits, MaxPermits)-1)); len(last) > MaxNameBytes {
 		errs = append(errs, fmt.Errorf("name %.32q... is too long for %d permits: the last permit's name of %d bytes is over %d",
-			name, n, len(last), MaxNameBytes))
+			name, s.permits, len(last), MaxNameBytes))
 	}
 	return errs
 }
+
+// prepare puts c in the queue that all calls for the name's permits share.
+func (semaphore) prepare(l *Locker, c *call) {
+	p := l.permits.of(l, c.name, c.cfg.permits)
+	c.Key, c.Policy, c.permits, c.onRelease = p.queue, waiting.AnyOf, p, p.released
+}
+
+func (semaphore) attempt(ctx context.Context, _ *Locker, c *call) (*quorum.Claim, error) {
+	return c.permits.claim(ctx, c)
+}
+
+func (semaphore) waitsForItself(ctx context.Context, _ *Locker, c *call, failure *quorum.MissError) error {
+	if failure.Reason != quorum.Held || c.holders == nil {
+		return nil
+	}
+	return waitsForItself(ctx, c.name, c.holders)
+}
+
+func (semaphore) pin(l *Locker, c *call, name string) {
+	_, slot := splitPermitName(name)
+	c.lock, c.list = l.keyOf(name), c.permits.listOf(slot)
+	if slot >= c.permits.n { // calls that wait for permits 0 to n-1 cannot use this lock, so its lease gets its own queue
+		c.Key = c.lock
+	}
+}
+
+func (semaphore) started(c *call, lease *Lease) { c.permits.addLease(lease) }

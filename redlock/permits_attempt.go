@@ -9,28 +9,6 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
-// usePermits is the strategy of WithPermits. It makes c acquire any one of the name's permits, and wait in the queue that
-// all calls for these permits share.
-func (l *Locker) usePermits(c *call) {
-	p := l.permits.of(l, c.name, c.cfg.permits)
-	c.target, c.onRelease, c.Key, c.List = p, p.released, p.queue, c.Key
-}
-
-// pinTo restricts c to the single lock called name, for Recover and Resume. name may be the name of a permit.
-func (c *call) pinTo(l *Locker, name string) {
-	c.lock = l.keyOf(name)
-	p, is := c.target.(*permits)
-	_, slot := splitPermitName(name)
-	if is {
-		c.list = p.listOf(slot)
-	}
-	// If the lock is not one of permits 0 to n-1, calls that wait for those permits cannot use it. Its lease then gets a
-	// wait queue of its own.
-	if !is || slot >= p.n {
-		c.Key, c.List = c.lock, ""
-	}
-}
-
 // claim makes one attempt to acquire any of the permits.
 //
 // A new call first tries the permit that is most likely to be free. A waiting call first tries permit 0, because a refusal
@@ -77,12 +55,6 @@ func (p *permits) claim(ctx context.Context, c *call) (*quorum.Claim, error) {
 func (p *permits) claimOne(ctx context.Context, c *call, slot int) (*quorum.Claim, error) {
 	c.lock, c.list = p.keys[slot], p.listOf(slot)
 	return p.locker.claim(ctx, c)
-}
-
-// acquired records the lease on its permit, and then calls Locker.acquired as for an ordinary lock.
-func (p *permits) acquired(c *call, lease *Lease, handedOver bool) {
-	p.addLease(lease)
-	p.locker.acquired(c, lease, handedOver)
 }
 
 // refusalOf returns err as a MissError if another client holds the permit or competes for it, so that trying a different

@@ -35,8 +35,8 @@ func (l *Locker) Recover(ctx context.Context, name string, opts ...AcquireOption
 		return nil, err
 	}
 	defer l.calls.Done()
-	if c.cfg.shared {
-		return nil, errSharedTransfer
+	if err := c.cfg.checkTransfer(); err != nil {
+		return nil, err
 	}
 	if !c.cfg.labelled || c.cfg.holder == "" {
 		return nil, errNoHolder
@@ -52,19 +52,13 @@ func (l *Locker) Recover(ctx context.Context, name string, opts ...AcquireOption
 		return nil, fmt.Errorf("%w for %q: the nodes' replies were processed too late, %v after the call", ErrNoQuorum, name, took)
 	}
 	l.counters.attempts.Add(1)
-	c.pinTo(l, lock)
+	c.cfg.kind.pin(l, c, lock)
 	claim, err := l.engine.TakeOver(ctx, c.lock, before, left, newValue(c.Holder), l.claimParams(&c.Call, waiting.Try{}, c.list))
 	if err != nil {
 		return nil, l.fromEngine(lock, err)
 	}
-	c.Streak = waiting.Streak{Since: l.clock.Now()}
-	lease, err := l.newLease(ctx, c, claim)
-	if err != nil {
-		return nil, err // the Locker is closing; the lock expires after its TTL
-	}
 	c.attempts++
-	c.target.acquired(c, lease, false)
-	return lease, nil
+	return l.startLease(ctx, c, claim, origin{how: byRecover})
 }
 
 // FindTicket returns a ticket for the lease on name that is held under the label holder (see [WithHolder]), and the longest

@@ -47,7 +47,7 @@ func (l *Locker) mayRetry(ctx context.Context, c *call, err error) (*quorum.Miss
 		return nil, l.fromEngine(c.name, failure)
 	case c.cfg.limitsWait && c.cfg.maxWait <= 0: // the call does not wait, so it cannot wait for itself
 	default:
-		if err := l.selfDeadlock(ctx, c, failure); err != nil {
+		if err := c.cfg.kind.waitsForItself(ctx, l, c, failure); err != nil {
 			return nil, err
 		}
 	}
@@ -95,7 +95,7 @@ func (l *Locker) stopWaiting(ctx context.Context, c *call, err error) (*Lease, e
 // changed hands since the call's last attempt.
 func (l *Locker) tryLast(ctx context.Context, c *call) (*Lease, error) {
 	// Waiter stays nil: the call will not wait again, so it must not join the nodes' waiter lists.
-	c.Try = waiting.Try{HomeFirst: c.cfg.homeFirst && !c.cfg.shared, Leftovers: [2]string{c.Try.Leftovers[0], ""}}
+	c.Try = waiting.Try{HomeFirst: c.cfg.homeFirst, Leftovers: [2]string{c.Try.Leftovers[0], ""}}
 	c.lastErr = nil
 	lease, err := l.attempt(ctx, c)
 	if err == nil {

@@ -15,7 +15,7 @@ import (
 // the ticket can extend and release the lease, so keep it as safe as the lock itself. To hand the lease over and stop using
 // it here, call [Lease.Detach]. A shared lease has no ticket, so the result is empty.
 func (l *Lease) Ticket() string {
-	if l.Shared() {
+	if !l.cfg.kind.traits().canTransfer {
 		return ""
 	}
 	return newTicket(l.claim.Token(), l.claim.Key(), l.claim.Value())
@@ -29,8 +29,8 @@ func (l *Lease) Ticket() string {
 // Errors: [ErrLost], [ErrReleased] or [ErrClosed] if the lease had ended before; [*ConfigError] for a shared lease, which
 // stays held.
 func (l *Lease) Detach() (ticket string, err error) {
-	if l.Shared() {
-		return "", errSharedTransfer
+	if err := l.cfg.checkTransfer(); err != nil {
+		return "", err
 	}
 	if err := l.ended(); err != nil {
 		return "", err
@@ -77,24 +77,18 @@ func (l *Locker) Resume(ctx context.Context, ticket string, opts ...AcquireOptio
 		return nil, err
 	}
 	defer l.calls.Done()
-	if c.cfg.shared || value == quorum.SharedValue { // older clients issue tickets even for locks held by readers
-		return nil, errSharedTransfer
+	if err := c.cfg.checkTransfer(); err != nil {
+		return nil, err
 	}
-	c.pinTo(l, name)
+	if value == quorum.SharedValue { // older clients issue tickets even for locks held by readers
+		return nil, transferError("the ticket is for a shared lease")
+	}
+	c.cfg.kind.pin(l, c, name)
 	claim, err := l.engine.Resume(ctx, key, value, token, l.claimParams(&c.Call, waiting.Try{}, c.list))
 	if err != nil {
 		return nil, l.fromEngine(name, err)
 	}
-	c.Streak = waiting.Streak{Since: l.clock.Now()}
-	lease, err := l.newLease(ctx, c, claim)
-	if err != nil {
-		return nil, err
-	}
-	if p, is := c.target.(*permits); is {
-		p.addLease(lease)
-	}
-	lease.reportResumed(token)
-	return lease, nil
+	return l.startLease(ctx, c, claim, origin{how: byResume, ticketToken: token})
 }
 
 // LatestToken asks the nodes for the greatest fencing token that has been issued for this lease. The result differs from

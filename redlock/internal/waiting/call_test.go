@@ -21,7 +21,7 @@ func TestACallWaitsOnlyOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer engine.Close()
-		q.Engine, q.MayHold = engine, func(context.Context, string) bool { return false }
+		q.Engine, q.MayHold = engine, func(context.Context, string, string) bool { return false }
 		ahead := q.joined("key", 0)
 		over := make(chan time.Time, 1)
 		c := &Call{Key: "key", WaitOver: over, Params: new(quorum.Terms)}

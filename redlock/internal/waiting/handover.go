@@ -39,7 +39,7 @@ func (q *Queues) Successor(key string, s Streak, ttl time.Duration, othersWait b
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	c := q.first(key)
-	if c != nil && c.List != "" {
+	if c != nil && c.Policy == AnyOf {
 		c, othersWait = c.queue.firstIdle(), true
 	}
 	if c == nil || c.state != idle || othersWait && s.Over(q.Clock.Now(), ttl) {

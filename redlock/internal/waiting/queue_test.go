@@ -178,14 +178,19 @@ func TestAKeyIsLeftToOthersForAWhile(t *testing.T) {
 }
 
 func TestAReaderRejoinsTheListsAfterTheGrantOfAnAdmittedReader(t *testing.T) {
-	q, key := queues(), ReadersKey("key")
-	first, admitted := q.joined(key, 1), q.joined(key, 2)
+	q := queues()
+	reader := func(started clock.Instant) *Call {
+		c := &Call{Key: "readers", Policy: AllAtOnce, Started: started}
+		q.join(c)
+		return c
+	}
+	first, admitted := reader(1), reader(2)
 	q.leave(first, true, false)
 	if !q.tryIfAdmitted(admitted) {
 		t.Fatal("the second reader is not admitted")
 	}
 	w := &watch{clock: q.Clock, schedule: retrySchedule{due: clock.Forever}}
-	q.joined(key, 3).queue.watch = w
+	reader(3).queue.watch = w
 	q.Leave(admitted, new(quorum.Claim))
 	if q.Clock.Now().Before(w.due()) {
 		t.Error("the waiting reader does not try again, so no release would wake it")

@@ -29,9 +29,9 @@ func (q *Queues) scheduleRetry(c *Call, failure *quorum.MissError) *watch {
 		if c.yielded = !c.yielded; c.yielded {
 			w.yield(now.Add(holdBack(rtt, random)))
 		} else {
-			// For a call with a List, only the home node announces releases. The call is not on that node's waiter list, so
+			// Under the policy AnyOf, only the home node announces releases. The call is not on that node's waiter list, so
 			// it uses the shorter backoff meant for calls that receive no announcements.
-			w.yield(now.Add(c.retryDelay(failure, c.List == "", rtt, random)))
+			w.yield(now.Add(c.retryDelay(failure, c.Policy != AnyOf, rtt, random)))
 		}
 	default:
 		c.yielded = false

@@ -39,7 +39,7 @@
 //
 // # Readers and writers
 //
-// Calls for a shared lease have a queue of their own ([ReadersKey]), and an ID of their own on the nodes' waiter lists. The
+// Calls for a shared lease have a queue of their own ([AllAtOnce]), and an ID of their own on the nodes' waiter lists. The
 // nodes decide the order between readers and writers, even between those of one Locker; see [quorum.Op.Shared].
 //
 //   - The first reader acquires its lease: all other readers in the queue try at once (queue.admitAll).
@@ -50,7 +50,7 @@
 // # Any of several locks
 //
 // Calls for a permit accept whichever of several locks is released first. They have a queue of their own, and on the
-// nodes they all share the waiter list of one of these locks; see [Call.List].
+// nodes they all share the waiter list of one of these locks; see [AnyOf].
 //
 //   - A permit is released: the first Locker on the shared list is notified ([quorum.List]).
 //   - The home node notifies this Locker: the first call tries the lock that has the shared list. A refusal puts the

@@ -45,13 +45,13 @@ type watch struct {
 
 // newWatch subscribes to the nodes' announcements for the calls of a queue.
 func (q *Queues) newWatch(kq *queue) *watch {
-	key, self := kq.listKey(), q.waiterID(kq.key)
+	key, self := kq.list, kq.policy.waiterID(q.ID)
 	w := &watch{
 		clock:     q.Clock,
 		need:      q.Engine.Need(),
 		rank:      func(node int) int { return q.Engine.Rank(key, node) },
 		listening: make(map[int]bool),
-		anyOf:     kq.list != "",
+		anyOf:     kq.policy == AnyOf,
 		awake:     make(chan struct{}, 1),
 		rtt:       q.Engine.Latency,
 		random:    q.random.next,
