@@ -102,6 +102,8 @@ type Terms struct {
 	// List, if not nil, is the shared wait list of a group of interchangeable keys, such as the permits of a semaphore.
 	// Waiter then waits on List, and the nodes do not add it to this key's own list.
 	List *List
+	// Reservation, if not nil, records the nodes that may reserve the key for Waiter, a writer.
+	Reservation *Reservation
 }
 
 // MaxTimeout is the longest [Terms.Timeout] of any client. Nodes refuse every write that was sent longer ago.

@@ -44,8 +44,8 @@
 //
 //   - The first reader acquires its lease: all other readers in the queue try at once (queue.admitAll).
 //   - A reader releases its lease: nothing is handed over. The nodes notify a waiter once the last reader has gone.
-//   - A writer that had to wait for readers acquires the lock, or the last such writer gives up: the Locker tells all nodes
-//     to stop reserving the lock for its writers (Queues.withdraw).
+//   - A waiting writer acquires the lock, or the last waiting writer gives up: the Locker tells the nodes to stop reserving
+//     the lock for its writers (Queues.withdraw).
 //
 // # Any of several locks
 //

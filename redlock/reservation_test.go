@@ -1,0 +1,157 @@
+package redlock_test
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// askAsReader sends an operation of the given kind for the reader "probe" to one node, and returns the verdict.
+func askAsReader(t *testing.T, node *memnode.Node, kind quorum.Kind, ttl time.Duration) quorum.Verdict {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	return node.Ask(ctx, []quorum.Op{{Kind: kind, Shared: true, Key: "doc", Value: "probe", TTL: ttl}})[0].Verdict
+}
+
+// wantNoReservation fails the test unless every node admits a new reader of "doc".
+func wantNoReservation(t *testing.T, f *fleet) {
+	t.Helper()
+	for _, node := range f.nodes {
+		askAsReader(t, node, quorum.Release, 0)
+		if verdict := askAsReader(t, node, quorum.Acquire, time.Second); verdict != quorum.Mine {
+			t.Errorf("%s answers a new reader with %v, although no writer waits", node.Name(), verdict)
+		}
+	}
+}
+
+// A waitingWriter acquires "doc" in one of the ways in which a writer can wait.
+type waitingWriter func(ctx context.Context, l *redlock.Locker) (releaser, error)
+
+var waitingWriters = map[string]waitingWriter{
+	"exclusive": func(ctx context.Context, l *redlock.Locker) (releaser, error) { return l.Acquire(ctx, "doc") },
+	"permits": func(ctx context.Context, l *redlock.Locker) (releaser, error) {
+		return l.Acquire(ctx, "doc", redlock.WithPermits(2))
+	},
+	"several names": func(ctx context.Context, l *redlock.Locker) (releaser, error) {
+		return l.AcquireAll(ctx, []string{"a", "doc"})
+	},
+}
+
+// blockWriters makes all waitingWriters wait: another writer holds "doc" and the second permit. It returns the lease on "doc".
+func blockWriters(t *testing.T, f *fleet) *redlock.Lease {
+	t.Helper()
+	l := f.locker()
+	mustTry(t, l, redlock.PermitName("doc", 1))
+	defer sleep(time.Millisecond) // for the grants on the minority
+	return mustTry(t, l, "doc")
+}
+
+// The writer never fails because of readers: only one node has a reader, and the writer wins with the other nodes.
+func TestAcquire_WinnerLeavesNoReservation(t *testing.T) {
+	// slow delays the requests to the node with the reader, or its replies. A delay of one second exceeds the node timeout.
+	delays := map[string]func(slow *memnode.Node){
+		"prompt refusal": func(*memnode.Node) {},
+		"late request":   func(slow *memnode.Node) { slow.Delay(20*time.Millisecond, 0) },
+		"late reply":     func(slow *memnode.Node) { slow.Delay(0, 20*time.Millisecond) },
+		"lost reply":     func(slow *memnode.Node) { slow.Delay(0, time.Second) },
+	}
+	for name, delay := range delays {
+		for i := range 5 {
+			t.Run(fmt.Sprintf("%s/node %d", name, i+1), func(t *testing.T) {
+				inBubbles(t, waitingWriters, func(t *testing.T, f *fleet, acquire waitingWriter) {
+					holder, slow := blockWriters(t, f), f.nodes[i]
+					time.AfterFunc(100*time.Millisecond, func() {
+						slow.Drop("doc")
+						askAsReader(t, slow, quorum.Acquire, time.Minute)
+						delay(slow)
+						giveBack(t, holder)
+					})
+					lease, err := acquire(t.Context(), f.locker())
+					must(t, err)
+					mustRelease(t, lease)
+					sleep(1500 * time.Millisecond)
+					slow.Delay(0, 0)
+					wantNoReservation(t, f)
+					sleep(time.Second) // for the delayed replies
+				})
+			})
+		}
+	}
+}
+
+func TestAcquire_WriterThatStopsWaitingLeavesNoReservation(t *testing.T) {
+	stops := map[string]func(*redlock.Locker, context.CancelFunc){
+		"canceled": func(_ *redlock.Locker, cancel context.CancelFunc) { cancel() },
+		"closed":   func(l *redlock.Locker, _ context.CancelFunc) { _ = l.Close() },
+	}
+	for name, stop := range stops {
+		t.Run(name, func(t *testing.T) {
+			inBubbles(t, waitingWriters, func(t *testing.T, f *fleet, acquire waitingWriter) {
+				mustRelease(t, blockWriters(t, f))
+				sleep(time.Millisecond)
+				mustTry(t, f.locker(), "doc", shared)
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				// The writer stops while its first attempt as a waiter is on the way, so a withdrawal can overtake the attempt.
+				var writer *redlock.Locker
+				var stopping atomic.Bool
+				writer = f.seen(func(n quorum.Node) quorum.Node {
+					return altered{n, func(askCtx context.Context, batch []quorum.Op) []quorum.Answer {
+						if batch[0].Kind == quorum.Acquire && batch[0].Waiter != nil {
+							if !stopping.Swap(true) {
+								time.AfterFunc(time.Millisecond, func() { stop(writer, cancel) })
+							}
+							sleep(2 * time.Millisecond)
+						}
+						return n.Ask(askCtx, batch)
+					}}
+				})
+				if _, err := acquire(ctx, writer); err == nil {
+					t.Fatal("the writer got a lock that a reader holds")
+				}
+				sleep(50 * time.Millisecond)
+				wantNoReservation(t, f)
+			})
+		})
+	}
+}
+
+// A release reserves the lock for the first writer on the waiter list if readers wait too.
+func TestRelease_ReservesNothingForWriterThatGaveUp(t *testing.T) {
+	inBubbles(t, waitingWriters, func(t *testing.T, f *fleet, acquire waitingWriter) {
+		holder := blockWriters(t, f)
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		_, err := acquire(ctx, f.locker())
+		wantIs(t, "the writer", err, context.DeadlineExceeded)
+		reader := calls(t.Context(), f.locker(), "doc", shared)
+		sleep(200 * time.Millisecond)
+		takes(t, "the reader", reader, freed(t, holder), time.Millisecond)
+		sleep(time.Millisecond)
+		wantNoReservation(t, f)
+	})
+}
+
+func TestAcquire_WithdrawsNothingWithoutReaders(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		l := f.seen(func(n quorum.Node) quorum.Node {
+			return altered{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+				if batch[0].Kind == quorum.Withdraw {
+					t.Errorf("%s got a withdrawal", n.Name())
+				}
+				return n.Ask(ctx, batch)
+			}}
+		})
+		mustRelease(t, mustAcquire(t, l, "free"))
+		holder := mustTry(t, f.locker(), "held")
+		time.AfterFunc(time.Second, func() { giveBack(t, holder) })
+		mustRelease(t, mustAcquire(t, l, "held"))
+	})
+}
