@@ -43,6 +43,7 @@ func (c *Claim) HandOver(next string, params Terms, done func(*Claim, error) (ta
 		r := n.newRound(&handOverOp{from: c})
 		r.decided = func() {
 			now.end()
+			c.noteOthers(r.votes.firstOthers())
 			n.handedOver(r, done)
 		}
 		c.run(r, len(c.nodes), nil) // queue on the old claim, behind its unfinished rounds

@@ -289,6 +289,9 @@ type Answer struct {
 	// Waiting is true if the key's wait list on the node has entries other than the operation's own Waiter. It may be set
 	// in a Mine reply to a HandOver or to an Acquire with a Waiter, and in a Mine or Free reply to a Release with Announce.
 	Waiting bool
+	// Resent is true if the node sent the operation to its server again, after the server may have executed it. The reply then
+	// describes the key after that first execution: a resent Release may find that another client has acquired the key since.
+	Resent bool
 	// Guard is the node's latest known guard state, and must not be modified. It is current for Hello, Open and a
 	// Quarantined verdict; otherwise it comes from an earlier reply. It is nil if Verdict is Failed or the operation had no
 	// Guard.

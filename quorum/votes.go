@@ -171,6 +171,16 @@ func (v *votes) holders(value string) (nodes int) {
 	return nodes
 }
 
+// firstOthers returns the number of nodes that answered with a competing value to a request that was sent only once.
+func (v *votes) firstOthers() (nodes int) {
+	for _, ans := range v.others {
+		if !ans.Resent {
+			nodes++
+		}
+	}
+	return nodes
+}
+
 // retryAfter returns the time until the key will have expired on enough nodes for a quorum. Nodes that granted count as
 // free now, because the attempt is being undone. Nodes that did not reply count as never free.
 func (v *votes) retryAfter() time.Duration {

@@ -26,6 +26,8 @@ type request struct {
 	settled bool
 	// resend is true if the request must be sent again, regardless of its pending reply.
 	resend bool
+	// mayHaveRun is true if the request is sent again although the script has already processed it; see quorum.Answer.Resent.
+	mayHaveRun bool
 	// handshakeRetries counts how often the server has refused the request because of an unexpected run_id or lost data.
 	handshakeRetries uint8
 	// termRetries counts how often the request was sent again because the group's term had changed.
