@@ -22,6 +22,8 @@ import (
 // that call. The other hooks run in the background. Released also runs in the background if an earlier hook of its lease has
 // not returned. [Lease.Extend] and [Lease.Release] wait at most 100 ms for hooks that run in the background.
 //
+// The Time of a lease's event is never before the Time of its previous event, even if the wall clock is set back.
+//
 // A hook may use the Locker and the lease, but must not close the Locker. If Acquired or Resumed panics, the new lease is
 // released.
 type Hooks struct {
@@ -79,7 +81,7 @@ type AcquiredEvent struct {
 	Name string
 	// Votes is the number of nodes that have granted the lease so far.
 	Votes int
-	// Validity is how long the lease is valid unless it is extended.
+	// Validity is how long the lease is valid unless it is extended, counted from Time.
 	Validity time.Duration
 	// Attempts counts the call's attempts to acquire the lock, including the successful one. A hand-over is not an attempt.
 	Attempts int
@@ -93,6 +95,8 @@ type AcquiredEvent struct {
 	TokenRaised bool
 	// Shared means that the lease is a reader's; see [WithShared].
 	Shared bool
+	// Time is when the lease began.
+	Time time.Time
 }
 
 // A ResumedEvent describes a lease that [Locker.Resume] has continued.
@@ -101,12 +105,14 @@ type ResumedEvent struct {
 	Name string
 	// Votes is the number of nodes that have extended the lease so far.
 	Votes int
-	// Validity is how long the lease is valid unless it is extended.
+	// Validity is how long the lease is valid unless it is extended, counted from Time.
 	Validity time.Duration
 	// Token is the fencing token; see [Lease.Token]. It is the token of the earlier lease unless NewToken is true.
 	Token uint64
 	// NewToken means that the ticket had no token, so that the lease got a new one.
 	NewToken bool
+	// Time is when the lease began in this Locker.
+	Time time.Time
 }
 
 // A HeldEvent describes an attempt to acquire a lock that another client holds.

@@ -30,7 +30,8 @@ const (
 // startLease begins every lease. It creates the lease for claim, the lock that c has got, schedules its renewal, updates the
 // counters and calls the first hook. If the Locker is closing, startLease disposes of the claim and returns [ErrClosed].
 func (l *Locker) startLease(ctx context.Context, c *call, claim *quorum.Claim, from origin) (*Lease, error) {
-	lease := l.newLease(ctx, c, claim, from)
+	began := l.now()
+	lease := l.newLease(ctx, c, claim, from, began)
 	claim.Watch(func() { l.sched.update(lease) }) // must precede sched.add, or a change of expiry could be missed
 	if !l.sched.add(lease) {
 		lease.cancel(ErrClosed)
@@ -46,9 +47,9 @@ func (l *Locker) startLease(ctx context.Context, c *call, claim *quorum.Claim, f
 	c.cfg.kind.started(c, lease)
 	switch from.how {
 	case byAttempt, byHandOver, byRecover:
-		l.acquired(c, lease, from.how == byHandOver)
+		l.acquired(c, lease, began, from.how == byHandOver)
 	case byResume:
-		lease.reportResumed(from.ticketToken)
+		lease.reportResumed(began, from.ticketToken)
 	case byRestart:
 		// To the user both leases are the same lease, so the new lease's hooks wait for the pending hooks of the old lease.
 		if !from.previous.hooks.AddIfBusy(lease.resumeHooks) {
@@ -60,8 +61,8 @@ func (l *Locker) startLease(ctx context.Context, c *call, claim *quorum.Claim, f
 
 // newLease returns a lease with all fields set, because other goroutines can get it from [Locker.Leases] as soon as it is
 // scheduled. The lease's hook queue starts paused, so that no hook runs before Acquired or Resumed.
-func (l *Locker) newLease(ctx context.Context, c *call, claim *quorum.Claim, from origin) *Lease {
-	now := l.clock.Now()
+func (l *Locker) newLease(ctx context.Context, c *call, claim *quorum.Claim, from origin, began moment) *Lease {
+	now := began.instant
 	lease := &Lease{
 		locker:     l,
 		queue:      c.Key,
@@ -72,6 +73,7 @@ func (l *Locker) newLease(ctx context.Context, c *call, claim *quorum.Claim, fro
 		streak:     waiting.Streak{Since: now},
 		onRelease:  c.onRelease,
 		renewAt:    clock.Forever,
+		lastEvent:  began,
 	}
 	if c.cfg.maxHold > 0 {
 		lease.maxHoldEnd = now.Add(c.cfg.maxHold)
@@ -100,13 +102,14 @@ func (l *Lease) inherit(previous *Lease) {
 	previous.mu.Lock()
 	defer previous.mu.Unlock()
 	l.streak = previous.streak
+	l.stamp(previous.lastEvent)
 	if l.cfg.renew { // the lock has not been extended on the nodes, so its renewal is due as before
 		l.renewAt = min(l.renewAt, previous.renewAt)
 	}
 }
 
 // acquired counts a new lease and calls the Acquired hook.
-func (l *Locker) acquired(c *call, lease *Lease, handedOver bool) {
+func (l *Locker) acquired(c *call, lease *Lease, began moment, handedOver bool) {
 	waited, token, raised := lease.acquired.Sub(c.Started), lease.claim.Token(), lease.claim.TokenRaised()
 	storeMax(&l.maxToken, token) // the next call then proposes a greater token
 	l.counters.acquired.Add(1)
@@ -130,12 +133,13 @@ func (l *Locker) acquired(c *call, lease *Lease, handedOver bool) {
 		Name:        lease.Name(),
 		Shared:      lease.Shared(),
 		Votes:       lease.claim.Votes(),
-		Validity:    lease.Remaining(),
+		Validity:    lease.validityAt(began),
 		Attempts:    c.attempts,
 		Waited:      waited,
 		HandedOver:  handedOver,
 		Token:       token,
 		TokenRaised: raised,
+		Time:        began.wall,
 	})
 }
 

@@ -32,6 +32,7 @@ func (l *Lease) Detach() (ticket string, err error) {
 	if err := l.cfg.checkTransfer(); err != nil {
 		return "", err
 	}
+	now := l.locker.now() // read first, so that the lease is known to be valid at the reported time
 	if err := l.ended(); err != nil {
 		return "", err
 	}
@@ -43,7 +44,7 @@ func (l *Lease) Detach() (ticket string, err error) {
 	// Wake the next local waiter: it is not on the nodes' waiter lists yet, so no node would notify it of a release.
 	l.locker.queues.Wake(l.queue)
 	l.locker.counters.released.Add(1)
-	l.reportReleased(l.locker.clock.Now(), ReleasedEvent{Detached: true})
+	l.reportReleased(now, ReleasedEvent{Detached: true})
 	return l.Ticket(), nil
 }
 
