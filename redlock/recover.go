@@ -41,7 +41,7 @@ func (l *Locker) Recover(ctx context.Context, name string, opts ...AcquireOption
 	if !c.cfg.labelled || c.cfg.holder == "" {
 		return nil, errNoHolder
 	}
-	slot, before, left, err := l.findAnyOwn(ctx, name, c.cfg)
+	slot, own, err := l.findAnyOwn(ctx, name, c.cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +53,7 @@ func (l *Locker) Recover(ctx context.Context, name string, opts ...AcquireOption
 	}
 	l.counters.attempts.Add(1)
 	c.cfg.kind.pin(l, c, lock)
-	claim, err := l.engine.TakeOver(ctx, c.lock, before, left, newValue(c.Holder), l.claimParams(&c.Call, waiting.Try{}, c.list))
+	claim, err := l.engine.TakeOver(ctx, c.lock, own.likelyValues(), own.left, newValue(c.Holder), l.claimParams(&c.Call, waiting.Try{}, c.list))
 	if err != nil {
 		return nil, l.fromEngine(lock, err)
 	}
@@ -64,7 +64,7 @@ func (l *Locker) Recover(ctx context.Context, name string, opts ...AcquireOption
 // FindTicket returns a ticket for the lease on name that is held under the label holder (see [WithHolder]), and the longest
 // time that the lease can still last unless it is extended. Like [Locker.Recover], it is for owners with a fixed name, but
 // it does not change the lease: pass the ticket to [Locker.Resume]. Unlike [Locker.Status] it returns as soon as a majority
-// of the nodes has replied.
+// of the nodes has replied with the same lease.
 //
 // Errors: [ErrLost] if the lock is not held under this label; [*HeldError] if another client holds it; [ErrNoQuorum], also
 // if a failed Recover has left different leases of this label on the nodes (call Recover again to fix that), and as a
@@ -77,17 +77,15 @@ func (l *Locker) FindTicket(ctx context.Context, name, holder string) (ticket st
 	if holder == "" {
 		return "", 0, errNoHolder
 	}
-	values, left, err := l.findOwn(ctx, name, cfg)
+	own, err := l.findOwn(ctx, name, cfg, (*ownVotes).valueKnown)
 	if err != nil {
 		return "", 0, err
 	}
-	nodes := make(map[string]int)
-	for _, value := range values {
-		if nodes[value]++; value != "" && nodes[value] >= quorum.Majority(len(values)) {
-			return newTicket(0, l.keyOf(name), value), left, nil
-		}
+	value, nodes := own.mostCommon()
+	if nodes < own.label.Need {
+		return "", 0, fmt.Errorf("%w for %q: the nodes store different leases with this holder label", ErrNoQuorum, name)
 	}
-	return "", 0, fmt.Errorf("%w for %q: the nodes store different leases with this holder label", ErrNoQuorum, name)
+	return newTicket(0, l.keyOf(name), value), own.left, nil
 }
 
 // errNoHolder rejects a call without an explicit holder label. An empty label would match the locks of other libraries, and
@@ -99,30 +97,26 @@ const keysPerSearch = 128
 
 // findAnyOwn runs findOwn on the name's permits, and returns the result for the lowest slot that is held under the caller's
 // label.
-func (l *Locker) findAnyOwn(
-	ctx context.Context, name string, cfg *leaseConfig,
-) (slot int, values []string, left time.Duration, err error) {
+func (l *Locker) findAnyOwn(ctx context.Context, name string, cfg *leaseConfig) (slot int, own *ownVotes, err error) {
 	var failed error
 	for first := 0; first < cfg.permits; first += keysPerSearch {
 		found := make([]struct {
-			values []string
-			left   time.Duration
-			err    error
+			own *ownVotes
+			err error
 		}, min(cfg.permits-first, keysPerSearch))
 		l.engine.Together(ctx, len(found), func(ctx context.Context, i int) {
-			f := &found[i]
-			f.values, f.left, f.err = l.findOwn(ctx, PermitName(name, first+i), cfg)
+			found[i].own, found[i].err = l.findOwn(ctx, PermitName(name, first+i), cfg, (*ownVotes).labelKnown)
 		})
 		for i, f := range found {
 			if f.err == nil {
-				return first + i, f.values, f.left, nil
+				return first + i, f.own, nil
 			}
 			if searchRank(f.err) > searchRank(failed) {
 				failed = f.err
 			}
 		}
 	}
-	return 0, nil, 0, failed
+	return 0, nil, failed
 }
 
 // searchRank ranks the errors of findOwn, so that findAnyOwn can report the least conclusive one. From lowest to highest:
@@ -139,44 +133,21 @@ func searchRank(err error) int {
 	return 3
 }
 
-// findOwn checks that a majority of the nodes holds the lock under the caller's label. It returns the caller's lock value
-// on each node (empty where the node has none), and the longest remaining TTL, which bounds how long the earlier lease can
-// last. A node that has not replied is assumed to have the most common value. A wrong guess is safe: that node then refuses
-// the takeover.
-func (l *Locker) findOwn(
-	ctx context.Context, name string, cfg *leaseConfig,
-) (values []string, left time.Duration, err error) {
-	nodes := len(l.engine.Nodes())
-	own := quorum.Tally{Size: nodes, Need: quorum.Majority(nodes)}
-	isOwn := func(reply quorum.Answer) bool {
-		return reply.Verdict == quorum.Other && holderOf(reply.Holder) == cfg.holder
-	}
-	replies, err := l.engine.InspectUntil(ctx, l.keyOf(name), nodeTimeout(cfg.ttl), func(_ int, reply quorum.Answer) bool {
-		return reply.Answered() && own.Vote(isOwn(reply)) != quorum.Undecided
+// findOwn checks that a majority of the nodes holds the lock under the caller's label. It reads the nodes until enough returns
+// true, or all have replied or failed.
+func (l *Locker) findOwn(ctx context.Context, name string, cfg *leaseConfig, enough func(*ownVotes) bool) (*ownVotes, error) {
+	own := newOwnVotes(l.engine.Size(), cfg.holder)
+	replies, err := l.engine.InspectUntil(ctx, l.keyOf(name), nodeTimeout(cfg.ttl), func(node int, reply quorum.Answer) bool {
+		own.add(node, reply)
+		return enough(own)
 	})
 	if err != nil {
-		return nil, 0, l.fromEngine(name, err)
+		return nil, l.fromEngine(name, err)
 	}
-	if own.Outcome() != quorum.Reached {
-		return nil, 0, l.notOwn(ctx, name, cfg, replies)
+	if own.label.Outcome() != quorum.Reached {
+		return nil, l.notOwn(ctx, name, cfg, replies)
 	}
-	counts := make(map[string]int)
-	values = make([]string, nodes)
-	mostCommon := ""
-	for i, reply := range replies {
-		if isOwn(reply.Answer) {
-			values[i], left = reply.Holder, max(left, reply.Remaining)
-			if counts[reply.Holder]++; counts[reply.Holder] > counts[mostCommon] {
-				mostCommon = reply.Holder
-			}
-		}
-	}
-	for i, reply := range replies {
-		if !reply.Answered() {
-			values[i] = mostCommon
-		}
-	}
-	return values, left, nil
+	return own, nil
 }
 
 // notOwn returns the error for a lock that is not known to be held under the caller's label. It is an ErrLost or a HeldError

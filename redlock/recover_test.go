@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
@@ -329,4 +330,38 @@ func TestRecoverReachesEveryPermitOnDistantNodes(t *testing.T) {
 			t.Errorf("recovered %q, want %q", lease.Name(), want)
 		}
 	})
+}
+
+// The first node has missed a takeover, so it has an outdated value with the same label.
+func TestFindTicket_CountsOnlyReplies(t *testing.T) {
+	tests := map[string]struct {
+		lastNode func(*memnode.Node)
+		want     error
+	}{
+		"the deciding node is slow":    {lastNode: func(n *memnode.Node) { n.Delay(0, 20*time.Millisecond) }},
+		"the deciding node is cut off": {lastNode: (*memnode.Node).Cut, want: redlock.ErrNoQuorum},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFleet(t, 3)
+				l := f.locker()
+				mustTry(t, l, "job", byOwner("worker", 10*time.Second)...)
+				sleep(time.Millisecond)
+				outdated := f.nodes[0].Keys()[0].Value
+				mustRecover(t, l, "job", byOwner("worker", 10*time.Second)...)
+				sleep(2 * time.Second)
+				f.nodes[0].Put("job", outdated, 5*time.Second)
+				tc.lastNode(f.nodes[2])
+
+				ticket, _, err := l.FindTicket(t.Context(), "job", "worker")
+				wantIs(t, "FindTicket", err, tc.want)
+				if err == nil {
+					_, err = l.Resume(t.Context(), ticket, redlock.WithoutRenewal())
+					must(t, err)
+				}
+				sleep(time.Second) // for the delayed replies
+			})
+		})
+	}
 }

@@ -157,15 +157,14 @@ func (m *Manager) repair(ctx context.Context, name, label string) {
 // a minimum hold time: the nodes then keep the lock for its owner until that time has passed. began is when the
 // command started to execute; see [MaxFindTime].
 func (m *Manager) shorten(ctx context.Context, o OwnedLock, ticket string, ttl time.Duration, began time.Time) (bool, error) {
-	late := func() bool { return time.Since(began) > MaxFindTime }
-	if late() { // the client may have given up and acquired the lock again
+	if time.Since(began) > MaxFindTime { // the client may have given up and acquired the lock again
 		return false, errSlowLookup
 	}
 	if entry := m.find(o.Name, o.Label); entry != nil && m.detach(entry) {
 		_, _ = entry.lease.Detach() // fails only if the lease is already lost or released
 	}
 	opts := compatOptions(o.Label, min(releaseTTL, m.locker.MaxTTL()), redlock.WithoutToken(), redlock.WithMinHold(nodeTTL(ttl)))
-	lease, err := m.resumeFound(ctx, o, ticket, late, opts...)
+	lease, err := m.locker.Resume(ctx, ticket, opts...)
 	if err != nil {
 		return false, err
 	}

@@ -114,29 +114,7 @@ func (m *Manager) resume(
 	if err != nil {
 		return nil, err
 	}
-	return m.resumeFound(ctx, o, ticket, late, append(opts, redlock.WithPermits(max(o.Permits, 1)))...)
-}
-
-// resumeFound resumes a ticket from [redlock.Locker.FindTicket]. That ticket is outdated if the nodes that replied first have
-// missed an extension, which replaces the value. So before resumeFound reports the lease as lost, it asks all nodes whether
-// the owner holds the lock with another value. For late, see [Manager.resume].
-func (m *Manager) resumeFound(
-	ctx context.Context, o OwnedLock, ticket string, late func() bool, opts ...redlock.AcquireOption,
-) (*redlock.Lease, error) {
-	lease, lost := m.locker.Resume(ctx, ticket, opts...)
-	if !errors.Is(lost, redlock.ErrLost) {
-		return lease, lost
-	}
-	switch s, err := m.locker.Status(ctx, o.Name); {
-	case err != nil:
-		return nil, err
-	case s.Holder != o.Label || s.Ticket == ticket || IsThirdParty(s):
-		return nil, lost
-	case late():
-		return nil, errSlowLookup
-	default:
-		return m.locker.Resume(ctx, s.Ticket, opts...)
-	}
+	return m.locker.Resume(ctx, ticket, append(opts, redlock.WithPermits(max(o.Permits, 1)))...)
 }
 
 func neverLate() bool { return false }

@@ -1,0 +1,78 @@
+package redlock
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorumlock/quorumlock/quorum"
+)
+
+// ownVotes collects what the nodes store under one holder label. The nodes can have different values with the same label,
+// because a node may have missed a takeover. ownVotes does no I/O and reads no clock.
+type ownVotes struct {
+	holder string
+	// label has a vote of each node that has replied: yes if the node's value has the label.
+	label quorum.Tally
+	// replied[i] is true if node i has replied.
+	replied []bool
+	// values[i] is the value on node i. It is empty if the node has not replied, or has no value with the label.
+	values []string
+	// left is the longest remaining TTL of values, which bounds how long the lease can last.
+	left time.Duration
+	// pending is the number of nodes that have neither replied nor failed.
+	pending int
+}
+
+func newOwnVotes(nodes int, holder string) *ownVotes {
+	return &ownVotes{
+		holder: holder, label: quorum.Tally{Size: nodes, Need: quorum.Majority(nodes)},
+		replied: make([]bool, nodes), values: make([]string, nodes), pending: nodes,
+	}
+}
+
+// add counts a node's answer to an Inspect.
+func (v *ownVotes) add(node int, reply quorum.Answer) {
+	v.pending--
+	if !reply.Answered() {
+		return
+	}
+	isOwn := reply.Verdict == quorum.Other && holderOf(reply.Holder) == v.holder
+	v.label.Vote(isOwn)
+	v.replied[node] = true
+	if isOwn {
+		v.values[node], v.left = reply.Holder, max(v.left, reply.Remaining)
+	}
+}
+
+// labelKnown reports whether the replies decide if a majority has the label.
+func (v *ownVotes) labelKnown() bool { return v.label.Outcome() != quorum.Undecided }
+
+// valueKnown reports whether the replies also decide if a single value with the label has a majority.
+func (v *ownVotes) valueKnown() bool {
+	_, nodes := v.mostCommon()
+	return v.labelKnown() && (nodes >= v.label.Need || nodes+v.pending < v.label.Need)
+}
+
+// mostCommon returns the value that the most nodes have replied with, and the number of these nodes.
+func (v *ownVotes) mostCommon() (value string, nodes int) {
+	counts := make(map[string]int)
+	for _, candidate := range v.values {
+		if counts[candidate]++; candidate != "" && counts[candidate] > nodes {
+			value, nodes = candidate, counts[candidate]
+		}
+	}
+	return value, nodes
+}
+
+// likelyValues returns values, with the most common value as a guess for each node that has not replied. A guess is no vote,
+// but it is safe for a takeover: if it is wrong, that node refuses.
+func (v *ownVotes) likelyValues() []string {
+	guess, _ := v.mostCommon()
+	values := slices.Clone(v.values)
+	for i, replied := range v.replied {
+		if !replied {
+			values[i] = guess
+		}
+	}
+	return values
+}
