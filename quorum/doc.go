@@ -92,8 +92,8 @@ package quorum
 //     the caller.
 //  3. quorum/acquire.go: Engine.Acquire settles the fencing token (Claim.awaitToken in token.go), checks the remaining
 //     validity, and returns the claim. On failure, Claim.undo (release.go) removes the value from the nodes.
-//  4. redlock: Locker.attempt wraps the claim in a Lease, which renews itself. Locker.Do runs the caller's function, and
-//     then releases the lease.
+//  4. redlock/lease_start.go: Locker.startLease wraps the claim in a Lease, which renews itself. Locker.Do runs the caller's
+//     function, and then releases the lease.
 //
 // # The path of a release
 //

@@ -21,24 +21,25 @@ func main() {
 	}
 	defer locker.Close()
 
-	var leases []*redlock.Lease
+	// Each reader has its own goroutine. A goroutine that held one shared lease and waited for a second would deadlock as
+	// soon as a writer waited for the first.
+	var reading, readers sync.WaitGroup
 	for range 2 {
-		lease, err := locker.Acquire(ctx, "price-list", redlock.WithShared())
-		if err != nil {
-			log.Fatal(err)
-		}
-		leases = append(leases, lease)
-	}
-	fmt.Println("two readers hold the lock")
-
-	var readers sync.WaitGroup
-	for _, lease := range leases {
+		reading.Add(1)
 		readers.Go(func() {
-			defer lease.Release(ctx)
-			time.Sleep(200 * time.Millisecond) // read the price list here
-			fmt.Println("a reader is done")
+			err := locker.Do(ctx, "price-list", func(context.Context, *redlock.Lease) error {
+				fmt.Println("a reader holds the lock")
+				reading.Done()
+				time.Sleep(time.Second) // read the price list here
+				fmt.Println("a reader is done")
+				return nil
+			}, redlock.WithShared())
+			if err != nil {
+				log.Fatal(err)
+			}
 		})
 	}
+	reading.Wait()
 
 	err = locker.Do(ctx, "price-list", func(context.Context, *redlock.Lease) error {
 		fmt.Println("the writer holds the lock alone")
