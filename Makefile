@@ -211,7 +211,8 @@ tidy: ## go mod tidy in each module
 	$(EACH) go mod tidy
 
 .PHONY: golden
-golden: ## write anew which modules the lock depends on (testdata/redlock-deps.golden)
+golden: ## regenerate the batch script (quorum/redisnode/internal/lua/generated) and the lock's dependencies (testdata/redlock-deps.golden)
+	go test -run '^TestGeneratedScripts_AreCurrent$$' ./quorum/redisnode/internal/lua -update
 	go test -run '^TestLockDependencies$$' . -update
 
 .PHONY: reference

@@ -55,7 +55,7 @@ package quorum
 //
 // # Where to look
 //
-// The Lua files are in quorum/redisnode/lua, and are assembled into one script.
+// The Lua files are in quorum/redisnode/internal/lua, and are assembled into one script.
 //
 //	operation               in this package           Lua
 //	acquire                 acquire.go, home.go       acquire.lua
@@ -80,7 +80,7 @@ package quorum
 //     it to peer.send (peer.go). The caller then blocks in decision.await.
 //  5. quorum/redisnode: Node.Send (node.go) puts the Op in the node's outbox. The caller or the write loop takes a
 //     batch from the outbox (send.go), encodes it (encode.go), and writes it as one EVALSHA.
-//  6. quorum/redisnode/lua: dispatch.lua runs each operation of the batch. acquire.lua stores the value with SET NX PX, and
+//  6. quorum/redisnode/internal/lua: dispatch.lua runs each operation of the batch. acquire.lua stores the value with SET NX PX, and
 //     tokens.lua raises the key's fencing counter.
 //
 // And back:
@@ -101,5 +101,5 @@ package quorum
 //     Locker, it calls [Claim.Release].
 //  2. quorum/release.go: Claim.release starts a round of releaseOp with Claim.run. On each node, the release waits behind
 //     the claim's unanswered request, if there is one.
-//  3. quorum/redisnode/lua: release.lua deletes the key if it holds the value, and waiters.lua wakes a waiter, if any.
+//  3. quorum/redisnode/internal/lua: release.lua deletes the key if it holds the value, and waiters.lua wakes a waiter, if any.
 //  4. quorum/release.go: releaseVotes wakes the caller once a majority has replied.

@@ -380,7 +380,7 @@ func integer(text []byte) (int64, error) {
 	return n, nil
 }
 
-// The script's numeric results other than a remaining TTL; see lua/dispatch.lua and lua/quarantine.lua.
+// The script's numeric results other than a remaining TTL; see internal/lua/dispatch.lua and internal/lua/quarantine.lua.
 const (
 	replyNoExpiry      = -1
 	replyFree          = -2

@@ -5,10 +5,11 @@ import (
 	"strconv"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lua"
 )
 
 // opParams are the parameters that several operations of a batch can share, so that they are sent only once; see
-// lua/dispatch.lua.
+// internal/lua/dispatch.lua.
 type opParams struct {
 	kind   quorum.Kind
 	shared bool
@@ -134,7 +135,7 @@ func (e *encoder) encode(requests []*request, run string, bySource bool) []byte 
 			longest = max(longest, milliseconds(r.op.MaxTTL))
 		}
 	}
-	command, script := e.keys.batch.call(bySource)
+	command, script := e.keys.batch.Call(bySource)
 	e.plan = append(e.plan, byte('/'+len(e.params)), byte('/'+releases))
 	n := len(requests)
 	size := 4 + 2*n + 4*len(e.params)
@@ -168,7 +169,7 @@ func (e *encoder) encode(requests []*request, run string, bySource bool) []byte 
 
 // guard encodes a call of guard.lua.
 func (e *encoder) guard(op quorum.Op, client guardClient, bySource bool) []byte {
-	command, script := guardScript.call(bySource)
+	command, script := lua.Guard.Call(bySource)
 	return e.command(command, append([]string{script, "1", e.keys.metaKey}, guardArguments(op.Guard, op.Opening, client)...))
 }
 

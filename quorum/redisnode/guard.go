@@ -9,6 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lua"
 )
 
 // maxHandshakeRetries limits how often a request for a lock is resent on a new connection after the server has restarted or
@@ -108,7 +109,7 @@ func (n *Node) guardHandshake(ctx context.Context, cn *redis.Conn, g *quorum.Gua
 	n.mu.Lock()
 	client := n.guardClient
 	n.mu.Unlock()
-	reply, err := runScript(ctx, cn, guardScript, n.keys.metaKey, guardArguments(g, nil, client)...)
+	reply, err := runScript(ctx, cn, lua.Guard, n.keys.metaKey, guardArguments(g, nil, client)...)
 	if err != nil {
 		return nil, err
 	}
@@ -117,14 +118,14 @@ func (n *Node) guardHandshake(ctx context.Context, cn *redis.Conn, g *quorum.Gua
 }
 
 // runScript calls guard.lua or term.lua on a connection that go-redis is opening.
-func runScript(ctx context.Context, cn *redis.Conn, s script, key string, arguments ...string) (r stateReply, err error) {
+func runScript(ctx context.Context, cn *redis.Conn, s lua.Script, key string, arguments ...string) (r stateReply, err error) {
 	args := make([]any, len(arguments))
 	for i, arg := range arguments {
 		args[i] = arg
 	}
-	reply, err := cn.EvalSha(ctx, s.sha, []string{key}, args...).Slice()
+	reply, err := cn.EvalSha(ctx, s.SHA, []string{key}, args...).Slice()
 	if err != nil && strings.HasPrefix(err.Error(), "NOSCRIPT ") {
-		reply, err = cn.Eval(ctx, s.source, []string{key}, args...).Slice()
+		reply, err = cn.Eval(ctx, s.Source, []string{key}, args...).Slice()
 	}
 	for _, part := range reply {
 		switch part := part.(type) {

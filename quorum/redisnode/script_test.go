@@ -1,8 +1,11 @@
 package redisnode_test
 
 import (
+	"os"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -83,4 +86,33 @@ func TestListenerNeedsOnlyTheDocumentedRights(t *testing.T) {
 	s.queue("somebody")
 	s.want(free("holder"), quorum.Mine)
 	s.hears(quorum.Freed, "somebody")
+}
+
+// Redis names a script by the SHA-1 of its source, so a file that the server has in its cache is exactly what was sent.
+func TestProveScripts_AreSentAsCommitted(t *testing.T) {
+	wantCached := func(t *testing.T, url string, servers []*redis.Client, files ...string) {
+		t.Helper()
+		vote := acquire("key")
+		vote.Guard = &quorum.Guard{MaxTTL: time.Minute, Size: 1}
+		wantVerdict(t, ask(t, openURL(t, url), patience, vote), quorum.Quarantined)
+		for _, file := range files {
+			source, err := os.ReadFile("internal/lua/" + file)
+			must(t, err)
+			if !slices.ContainsFunc(servers, func(server *redis.Client) bool {
+				return slices.Contains(redis.NewScript(string(source)).Exists(t.Context(), server).Val(), true)
+			}) {
+				t.Errorf("no server has received %s", file)
+			}
+		}
+	}
+	t.Run("single server", func(t *testing.T) {
+		server, plain, _ := serve(t)
+		wantCached(t, server.Addr(), []*redis.Client{plain}, "generated/batch.lua", "guard.lua")
+	})
+	t.Run("Cluster", func(t *testing.T) {
+		quorumtest.NeedsRedis(t, 7, 0, "the test's Cluster")
+		shards := quorumtest.Cluster(t)
+		url := "redis+cluster://" + shards[0].Options().Addr + "?replicas=0&tag=locks"
+		wantCached(t, url, shards, "generated/batch_cluster.lua", "guard.lua", "term.lua")
+	})
 }

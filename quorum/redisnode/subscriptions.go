@@ -29,7 +29,7 @@ const channelCount = 2 * shardCount
 func takenChannel(key string) channelID    { return channelID(shardOf(key)) }
 func freedChannel(waiter string) channelID { return channelID(shardCount + shardOf(waiter)) }
 
-// shardOf returns the shard of a key or a waiter ID. It must match the function channel in lua/waiters.lua.
+// shardOf returns the shard of a key or a waiter ID. It must match the function channel in internal/lua/waiters.lua.
 func shardOf(what string) int { return int(sha1.Sum([]byte(what))[0]) % shardCount }
 
 // name returns the channel's name on the server.
@@ -238,7 +238,7 @@ func (s *subscriptions) message(channel, text string) []delivery {
 	return list
 }
 
-// A message is a Pub/Sub message from the batch script; see lua/waiters.lua.
+// A message is a Pub/Sub message from the batch script; see internal/lua/waiters.lua.
 type message struct {
 	key  string
 	what quorum.Announcement

@@ -125,7 +125,7 @@ type search struct {
 //
 // A promise is a grant or a renewal. A client that connects to a primary first greets it with the guard script, which
 // records the server's state in the marker, a hash that is replicated like any other key. In the lock, the guard script
-// and the confirm script are one, quorum/redisnode/lua/term.lua: a batch counts if that script returns the same term as before.
+// and the confirm script are one, quorum/redisnode/internal/lua/term.lua: a batch counts if that script returns the same term as before.
 //
 //   - A batch with promises is followed by WAIT for ⌈R/2⌉ replicas, and then by the confirm script. The promises count
 //     only if the server is still in the term in which the connection was greeted. Releases do not wait.

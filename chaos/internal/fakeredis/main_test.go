@@ -16,9 +16,11 @@ import (
 // scripts returns the Lua scripts of the lock and of the cache by name.
 func scripts(t testing.TB) map[string]string {
 	t.Helper()
-	must(t, errBatchScript)
 	var files []string
-	for _, pattern := range []string{"quorum/redisnode/lua/guard.lua", "quorum/redisnode/internal/operator/*.lua", "redlock/stampede/*.lua"} {
+	for _, pattern := range []string{
+		"quorum/redisnode/internal/lua/generated/batch.lua", "quorum/redisnode/internal/lua/guard.lua",
+		"quorum/redisnode/internal/operator/*.lua", "redlock/stampede/*.lua",
+	} {
 		some, err := filepath.Glob(filepath.Join("..", "..", "..", filepath.FromSlash(pattern)))
 		must(t, err)
 		files = append(files, some...)
@@ -32,7 +34,6 @@ func scripts(t testing.TB) map[string]string {
 	if len(sources) == 0 {
 		t.Fatal("no scripts found")
 	}
-	sources["batch"] = batchScript
 	return sources
 }
 

@@ -1,6 +1,6 @@
 -- opened.lua: open this server for votes, as an operator may who knows that nobody holds a lock.
 --
--- KEYS[1]  redlock:meta; for its fields see quorum/redisnode/lua/guard.lua
+-- KEYS[1]  redlock:meta; for its fields see quorum/redisnode/internal/lua/guard.lua
 --
 -- Returns OK. Retry-safe: a repetition writes the same, except for the time.
 local run = string.match(redis.call('INFO', 'server'), 'run_id:(%w+)')

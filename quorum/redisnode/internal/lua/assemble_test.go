@@ -1,4 +1,4 @@
-package redisnode
+package lua
 
 import (
 	"strings"
@@ -10,12 +10,12 @@ func TestAssemble(t *testing.T) {
 	for name, tc := range map[string]struct{ frame, part, want, wantErr string }{
 		"sections are inserted in the order of their files": {
 			frame: "first()\n  --@insert s\nlast()\n--@section s\nb()", part: "-- about\n--@section s\na()\n--@insert t\n--@section t\nt()",
-			want: "first()\na()\nt()\nb()\nlast()\n",
+			want: "-- dispatch.lua\nfirst()\n-- a.lua: s\na()\n-- a.lua: t\nt()\n-- dispatch.lua: s\nb()\n-- dispatch.lua\nlast()\n",
 		},
 		"constants are replaced outside of strings": {
 			frame: "f(LATE, DASH, META, 'LATE -- text', KEYS) -- it's LATE",
 			part:  "local LATE = -3\nlocal DASH = string.byte('-')\nlocal META = PREFIX .. 'meta'",
-			want:  `f((-3), 45, 'p\039\092\010:meta', 'LATE -- text', KEYS)` + "\n",
+			want:  "-- dispatch.lua\n" + `f((-3), 45, 'p\039\092\010:meta', 'LATE -- text', KEYS)` + "\n",
 		},
 		"an undefined constant":     {frame: "f(LATE)", wantErr: "LATE is not defined"},
 		"a constant defined twice":  {frame: "local AB = 1\nf()", part: "local AB = 2", wantErr: "AB is defined twice"},
@@ -36,14 +36,5 @@ func TestAssemble(t *testing.T) {
 				t.Errorf("script = %q, %v; want %q", got, err, batchTitle+tc.want)
 			}
 		})
-	}
-}
-
-func TestThePrefixAppliesToAllOwnKeys(t *testing.T) {
-	const tagged = "redlock:{tag}:"
-	// Channels belong to no slot, so their names have no tag.
-	got := strings.NewReplacer("redlock:freed:", "", "redlock:taken:", "").Replace(batchScript(tagged))
-	if !strings.Contains(got, "'"+tagged+"meta'") || strings.Count(got, keyPrefix) != strings.Count(got, tagged) {
-		t.Errorf("the script has names without the prefix %q:\n%s", tagged, got)
 	}
 }

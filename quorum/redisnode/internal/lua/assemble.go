@@ -1,4 +1,4 @@
-package redisnode
+package lua
 
 import (
 	"errors"
@@ -19,12 +19,13 @@ import (
 //     the value. VALUE is an integer, string.byte('c'), 'text', or PREFIX .. 'text', where PREFIX is the prefix of the
 //     library's keys.
 //   - Comments, indentation and empty lines are removed. Strings must use single quotes, and comments must be line comments.
+//   - Wherever the code continues from another file or section, a comment names that file and section.
 
 const (
 	// frameSection is the name under which the frame of the script is stored among the sections.
 	frameSection = "dispatch.lua"
 	// batchTitle is the first line of the batch script. The simulated servers of package chaos recognize it by this line.
-	batchTitle = "-- batch.lua, assembled from quorum/redisnode/lua\n"
+	batchTitle = "-- batch.lua: generated from the files in quorum/redisnode/internal/lua. DO NOT EDIT.\n"
 )
 
 var (
@@ -33,30 +34,35 @@ var (
 	luaToken = regexp.MustCompile(`'[^']*'|--.*|\b[A-Z][A-Z_]+\b`)
 )
 
+// A line is a line of code. origin names its file and section.
+type line struct{ code, origin string }
+
 // An assembler joins Lua files into the batch script.
 type assembler struct {
 	prefix    string
 	constants map[string]string
 	// sections holds the lines of all sections, by section name.
-	sections map[string][]string
+	sections map[string][]line
 	// inserted holds the names of the sections that the script uses. The value is true while a section is being expanded.
 	inserted map[string]bool
 	script   strings.Builder
-	errs     []error
+	// origin is the origin of the last line in script.
+	origin string
+	errs   []error
 }
 
 // assemble returns the batch script that consists of the named files. prefix starts the names of all keys that the
 // script uses besides the lock keys.
 func assemble(files fs.FS, names []string, prefix string) (string, error) {
 	a := assembler{
-		prefix: prefix, constants: map[string]string{}, sections: map[string][]string{}, inserted: map[string]bool{},
+		prefix: prefix, constants: map[string]string{}, sections: map[string][]line{}, inserted: map[string]bool{},
 	}
 	for _, name := range names {
 		source, err := fs.ReadFile(files, name)
 		if err != nil {
 			return "", err
 		}
-		a.parse(name[strings.LastIndex(name, "/")+1:], string(source))
+		a.parse(name, string(source))
 	}
 	a.script.WriteString(batchTitle)
 	a.insert(frameSection)
@@ -70,18 +76,18 @@ func assemble(files fs.FS, names []string, prefix string) (string, error) {
 
 // parse collects the constants and sections of a file. Code before the first section is stored under the file's name.
 func (a *assembler) parse(file, source string) {
-	section := file
-	for line := range strings.Lines(source) {
-		line = strings.TrimSpace(line)
-		if name, is := strings.CutPrefix(line, "--@section "); is {
-			section = name
-		} else if m := luaConstant.FindStringSubmatch(line); m != nil {
+	section, origin := file, file
+	for code := range strings.Lines(source) {
+		code = strings.TrimSpace(code)
+		if name, is := strings.CutPrefix(code, "--@section "); is {
+			section, origin = name, file+": "+name
+		} else if m := luaConstant.FindStringSubmatch(code); m != nil {
 			if m[4] != "" {
 				m[5] = a.prefix + m[5]
 			}
 			a.define(m[1], m[2], m[3], m[5])
-		} else if line != "" && (!strings.HasPrefix(line, "--") || strings.HasPrefix(line, "--@")) {
-			a.sections[section] = append(a.sections[section], line)
+		} else if code != "" && (!strings.HasPrefix(code, "--") || strings.HasPrefix(code, "--@")) {
+			a.sections[section] = append(a.sections[section], line{code, origin})
 		}
 	}
 }
@@ -109,12 +115,16 @@ func (a *assembler) insert(section string) {
 		return
 	}
 	a.inserted[section] = true
-	for _, line := range lines {
-		if name, is := strings.CutPrefix(line, "--@insert "); is {
+	for _, l := range lines {
+		if name, is := strings.CutPrefix(l.code, "--@insert "); is {
 			a.insert(name)
 			continue
 		}
-		a.script.WriteString(strings.TrimSpace(luaToken.ReplaceAllStringFunc(line, a.substitute)) + "\n")
+		if l.origin != a.origin {
+			a.origin = l.origin
+			a.script.WriteString("-- " + l.origin + "\n")
+		}
+		a.script.WriteString(strings.TrimSpace(luaToken.ReplaceAllStringFunc(l.code, a.substitute)) + "\n")
 	}
 	a.inserted[section] = false
 }

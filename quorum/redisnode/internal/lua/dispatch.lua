@@ -1,8 +1,8 @@
--- dispatch.lua: the frame of the batch script ("batch.lua" once assembled), which executes lock operations in order.
+-- dispatch.lua: the frame of the batch script (generated/batch.lua), which executes lock operations in order.
 --
 -- The operations are in acquire.lua, release.lua, extend.lua, handover.lua, inspect.lua and shared.lua. They use tokens.lua
 -- (fencing tokens), waiters.lua and priority.lua (wait queues), and quarantine.lua (restart guard). At start-up,
--- ../assemble.go joins these files into one script: it replaces each "--@insert NAME" line with all sections that begin
+-- assemble.go joins these files into one script: it replaces each "--@insert NAME" line with all sections that begin
 -- with "--@section NAME", and each upper-case constant with its value. Redis would otherwise create every function and
 -- constant anew on each call.
 --
