@@ -195,9 +195,10 @@ dist: ## the command for each system, one file that needs nothing else, and thei
 	ls -l dist
 
 .PHONY: lint
-lint: $(LINT) ### gofmt, golangci-lint, which runs vet as well, tidiness of each module, and whether other systems can build the command
+lint: $(LINT) luacheck ### gofmt, golangci-lint, which runs vet as well, luacheck, tidiness of each module, and whether other systems can build the command
 	@unformatted=$$(gofmt -l .); \
 		if [[ -n "$$unformatted" ]]; then echo "not formatted, run gofmt -w on:" $$unformatted >&2; exit 1; fi
+	if command -v luacheck >/dev/null; then luacheck --quiet --no-color .; fi
 	$(EACH) $(LINT) run
 	$(EACH) go mod tidy -diff
 	GOFLAGS= go test -run '^TestProveOtherSystems$$' .
@@ -219,8 +220,8 @@ golden: ## regenerate the batch script (quorum/redisnode/internal/lua/generated)
 reference: redis ## generate the pages in docs/reference from the code
 	REDLOCK_UPDATE=1 $(EACH) go test -count=1 -vet=off -run '^TestReference' ./...
 
-.PHONY: redis databases clients history docker browser
-redis databases clients history docker browser:
+.PHONY: redis databases clients history docker browser luacheck
+redis databases clients history docker browser luacheck:
 	@scripts/ensure $@
 
 .PHONY: linter
