@@ -51,8 +51,9 @@ var layering = map[string][]string{
 	"redlock/internal/callbacks": {},
 	"redlock":                    {"clock", "quorum", "quorum/redisnode"},
 
-	// The parts of a Redis node that know nothing about locks in Go.
-	"quorum/redisnode/internal/lua": {},
+	// The parts of a Redis node that need nothing else of the project.
+	"quorum/redisnode/internal/dial": {},
+	"quorum/redisnode/internal/lua":  {},
 
 	// What operators need stays out of the way of the lock.
 	"quorum/redisnode/internal/operator": {"clock", "quorum"},

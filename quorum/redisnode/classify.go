@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"net"
 	"regexp"
 	"strconv"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 )
 
 // A diagnosis is what is known about an error.
@@ -157,27 +157,14 @@ func serverCode(text string) string {
 	return ""
 }
 
-// An advisedError carries advice that classify could not derive from the error alone, because the probable cause depends on
-// the step at which the error occurred.
-type advisedError struct {
-	err    error
-	advice string
-}
-
-func (e *advisedError) Error() string { return e.err.Error() }
-func (e *advisedError) Unwrap() error { return e.err }
-
-// errSpeaksTLS is the error of a connection without TLS on which the server has sent a TLS record.
-var errSpeaksTLS = errors.New("the server speaks TLS")
-
 // classifyConnection diagnoses a network or TLS error. If one side does not accept the other's certificate or settings, the
 // error is permanent.
 func classifyConnection(err error) diagnosis {
 	var noTLS tls.RecordHeaderError
-	alert := tlsAlert(err)
-	advised, isAdvised := errors.AsType[*advisedError](err)
+	alert := dial.TLSAlert(err)
+	advised, isAdvised := errors.AsType[*dial.AdvisedError](err)
 	switch {
-	case errors.Is(err, errSpeaksTLS):
+	case errors.Is(err, dial.ErrSpeaksTLS):
 		return diagnosis{permanent: true, advice: "write rediss:// instead of redis://"}
 	case errors.As(err, &noTLS):
 		return diagnosis{permanent: true, advice: "the server does not speak TLS there: write redis://, or use its TLS port"}
@@ -187,7 +174,7 @@ func classifyConnection(err error) diagnosis {
 	case alert != "" && alert != internalAlert || isVerificationError(err):
 		return diagnosis{permanent: true, advice: "check the certificates, their authority and the server name on both sides"}
 	case isAdvised:
-		return diagnosis{advice: advised.advice}
+		return diagnosis{advice: advised.Advice}
 	}
 	return diagnosis{}
 }
@@ -205,15 +192,6 @@ func isVerificationError(err error) bool {
 
 // internalAlert is the TLS alert of a server with an internal problem, which is temporary.
 const internalAlert = "tls: internal error"
-
-// tlsAlert returns the text of the TLS alert with which the server has ended the connection, or "". The text is used
-// because, over TCP, crypto/tls reports an alert with an unexported type instead of [tls.AlertError].
-func tlsAlert(err error) string {
-	if op, is := errors.AsType[*net.OpError](err); is && op.Op == "remote error" && op.Err != nil {
-		return op.Err.Error()
-	}
-	return ""
-}
 
 // rejectsCertificate reports whether a TLS alert means that the client's certificate is missing or was rejected. With TLS
 // 1.2, a missing certificate shows only as "handshake failure".

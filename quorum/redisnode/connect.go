@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 )
 
 // Connections are opened in the background, independently of the requests that need them: opening a connection takes up to
@@ -42,7 +43,7 @@ const (
 type attempt struct {
 	began    time.Time
 	cancel   context.CancelFunc
-	progress progress
+	progress dial.Progress
 }
 
 // connectTimeout bounds an attempt: the dial has the DialTimeout, and the commands after it have the read timeout.
@@ -160,8 +161,8 @@ func (r *rejections) current() error {
 // caller holds mu.
 func (n *Node) noteConnectError(err error) {
 	n.hint = ""
-	if advised, is := errors.AsType[*advisedError](err); is {
-		n.hint = advised.advice
+	if advised, is := errors.AsType[*dial.AdvisedError](err); is {
+		n.hint = advised.Advice
 	}
 }
 
@@ -171,16 +172,16 @@ func (n *Node) notConnected(now time.Time) error {
 	if len(n.attempts) > 0 {
 		a := n.attempts[0]
 		err = fmt.Errorf("no connection was ready: %s has not finished after %v, and continues in the background (DialTimeout is %v): %w",
-			a.progress.current(), now.Sub(a.began).Round(time.Millisecond), n.opts.DialTimeout, context.DeadlineExceeded)
+			a.progress.Current(), now.Sub(a.began).Round(time.Millisecond), n.opts.DialTimeout, context.DeadlineExceeded)
 	}
 	if n.hint != "" {
-		return &advisedError{err, n.hint}
+		return &dial.AdvisedError{Err: err, Advice: n.hint}
 	}
 	return err
 }
 
 // connect opens a connection, and takes a first sample of the server's time on it. It records each step in p.
-func (n *Node) connect(ctx context.Context, p *progress) (*link, error) {
+func (n *Node) connect(ctx context.Context, p *dial.Progress) (*link, error) {
 	l := n.newLink(p)
 	disarm := context.AfterFunc(ctx, func() { _ = l.conn.Close() }) // go-redis honors the deadline of ctx, but not its cancellation
 	var state *quorum.GuardState
@@ -201,7 +202,7 @@ func (n *Node) connect(ctx context.Context, p *progress) (*link, error) {
 	}
 	l.sample.received, l.sample.node = n.clock.Now(), time.Duration(now.UnixNano())
 	_ = l.conn.SetDeadline(time.Time{}) // remove the deadline of go-redis; silent connections are dropped by onTimer
-	l.real, _, _ = l.conn.state()
+	l.real = l.conn.Socket()
 	l.buffered, l.decoder = isBuffered(l.real), newDecoder(l.real)
 	l.opened = time.Now()
 	l.heard, l.termCheckedAt = l.opened, l.opened
@@ -217,19 +218,19 @@ func (n *Node) connect(ctx context.Context, p *progress) (*link, error) {
 
 // prepare runs the application's OnConnect, a group's term check and the restart guard's handshake on cn, the authenticated
 // connection of l. The returned state is nil if the restart guard is off.
-func (n *Node) prepare(ctx context.Context, l *link, cn *redis.Conn, p *progress) (*quorum.GuardState, error) {
+func (n *Node) prepare(ctx context.Context, l *link, cn *redis.Conn, p *dial.Progress) (*quorum.GuardState, error) {
 	if onConnect := n.opts.OnConnect; onConnect != nil {
-		p.reach(stepOnConnect)
+		p.Reach(dial.StepOnConnect)
 		if err := onConnect(ctx, cn); err != nil {
 			// go-redis unwraps the returned error once, so wrap err to keep it intact.
 			return nil, fmt.Errorf("OnConnect: %w", err)
 		}
 	}
-	p.reach(stepFirstReply)
+	p.Reach(dial.StepFirstReply)
 	if n.group != nil {
 		var err error
 		if l.term, err = n.termHandshake(ctx, cn); err != nil {
-			return nil, &layerError{err}
+			return nil, &dial.LayerError{Err: err}
 		}
 	}
 	n.mu.Lock()
@@ -240,16 +241,16 @@ func (n *Node) prepare(ctx context.Context, l *link, cn *redis.Conn, p *progress
 	}
 	state, err := n.guardHandshake(ctx, cn, guard)
 	if err != nil {
-		return nil, &layerError{explainHandshake(ctx, cn, n.keys.metaKey, err)}
+		return nil, &dial.LayerError{Err: explainHandshake(ctx, cn, n.keys.metaKey, err)}
 	}
 	return state, nil
 }
 
 // connectError adds the name of the unfinished step to the error of an attempt that has timed out. Errors of the dialer
 // name their step already.
-func (n *Node) connectError(ctx context.Context, err error, p *progress) error {
-	switch step := p.current(); {
-	case step.isDialing():
+func (n *Node) connectError(ctx context.Context, err error, p *dial.Progress) error {
+	switch step := p.Current(); {
+	case step.IsDialing():
 		return err
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return fmt.Errorf("%s did not finish within %v (DialTimeout plus ReadTimeout): %w", step, n.connectTimeout(), ctx.Err())

@@ -15,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 )
 
 // An Endpoint says how to reach one node: a single server, or a replicated group.
@@ -183,7 +184,7 @@ func (e *Endpoint) NewNode(clk clock.Clock) (*Node, error) {
 		opts.Dialer, discovery = client.Options().Dialer, client
 	case e.cluster != nil:
 		client := e.clusterClient()
-		opts.Dialer, discovery = shardDialer(client, g.Tag), client
+		opts.Dialer, discovery = dial.SlotPrimary(client, g.Tag), client
 	}
 	n, err := newGroup(&opts, g, e.cluster != nil, clk)
 	if err != nil {
@@ -194,7 +195,7 @@ func (e *Endpoint) NewNode(clk clock.Clock) (*Node, error) {
 	}
 	n.discovery, n.sentinel, n.discoveryDials = discovery, e.sentinel, discovery != nil && e.Options.Dialer == nil
 	if e.sentinel != nil {
-		n.dialer.outlastHungSentinel()
+		n.dialer.OutlastHungSentinel()
 	}
 	return n, nil
 }

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/redis/go-redis/v9"
 )
 
 // A replicasProblem is a reason why a group cannot confirm a batch.
@@ -84,4 +86,27 @@ func (n *Node) adjustForGroup(err error, d diagnosis) diagnosis {
 		}
 	}
 	return d
+}
+
+// A lookupError is the refusal of a Sentinel or Cluster node to name the primary. It does not wrap the reply, which would be
+// mistaken for a reply of the primary.
+type lookupError struct {
+	text string
+	diagnosis
+}
+
+func (e *lookupError) Error() string { return e.text }
+
+// explainLookup converts the error of a dial to a lookupError, if it shows a usual mistake in a Sentinel or Cluster address.
+func explainLookup(err error) error {
+	if !fromServer(err) {
+		return err
+	}
+	switch text := presentable(err).Error(); {
+	case errors.Is(err, redis.Nil):
+		return &lookupError{"no Sentinel knows a primary of that name", diagnosis{"ERR", false, "check master_name"}}
+	case strings.Contains(text, "NOAUTH "):
+		return &lookupError{text, diagnosis{"NOAUTH", true, "the Sentinels or Cluster nodes require a password: write it before the @ of the URL"}}
+	}
+	return err
 }

@@ -12,19 +12,12 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 )
 
-const (
-	// defaultDialTimeout is the default of go-redis.
-	defaultDialTimeout = 5 * time.Second
-	// longDialTimeout replaces an unlimited DialTimeout, because an attempt that hangs must end eventually.
-	longDialTimeout = time.Minute
-	// ioTimeout is the minimum read timeout for commands that go through go-redis: the commands that open a connection, and
-	// the commands of package operator.
-	ioTimeout = 5 * time.Second
-	// maxTimeout keeps sums of timeouts from overflowing.
-	maxTimeout = 24 * time.Hour
-)
+// ioTimeout is the minimum read timeout for commands that go through go-redis: the commands that open a connection, and
+// the commands of package operator.
+const ioTimeout = 5 * time.Second
 
 // validate returns an error that names every invalid value, or nil.
 func validate(opts *redis.Options, clk clock.Clock) error {
@@ -101,8 +94,8 @@ func tune(opts *redis.Options) *redis.Options {
 	own.Network, own.Addr = endpoint(opts)
 
 	own.ContextTimeoutEnabled = true
-	own.DialTimeout = dialLimit(opts)
-	own.ReadTimeout, own.PoolTimeout = min(max(opts.ReadTimeout, ioTimeout), maxTimeout), ioTimeout
+	own.DialTimeout = dial.Timeout(opts)
+	own.ReadTimeout, own.PoolTimeout = min(max(opts.ReadTimeout, ioTimeout), dial.MaxTimeout), ioTimeout
 	own.WriteTimeout = own.DialTimeout + ioTimeout // includes the dial, which the first write triggers
 	own.MaxRetries = -1
 	own.DialerRetries, own.DialerRetryBackoff = 1, nil
@@ -122,16 +115,4 @@ func tune(opts *redis.Options) *redis.Options {
 	// CLIENT SETINFO needs a permission that nothing else needs, so send it only if the application has set IdentitySuffix.
 	own.DisableIdentity = own.DisableIdentity || own.IdentitySuffix == ""
 	return &own
-}
-
-// dialLimit returns the time that a dial may take. As in go-redis, a DialTimeout of 0 is the default, and a negative
-// DialTimeout means no limit, for which dialLimit returns longDialTimeout.
-func dialLimit(opts *redis.Options) time.Duration {
-	switch {
-	case opts.DialTimeout < 0:
-		return longDialTimeout
-	case opts.DialTimeout == 0:
-		return defaultDialTimeout
-	}
-	return min(opts.DialTimeout, maxTimeout)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 )
 
 const (
@@ -139,7 +140,7 @@ func (s *subscriber) lost() {
 // whether any subscription was confirmed.
 func (n *Node) listenOnce() (confirmed bool) {
 	ctx, cancel := context.WithTimeout(n.base, n.connectTimeout())
-	l, err := n.connect(ctx, new(progress))
+	l, err := n.connect(ctx, new(dial.Progress))
 	cancel()
 	if err != nil {
 		return false

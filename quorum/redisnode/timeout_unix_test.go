@@ -6,6 +6,8 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 )
 
 // A server that owes a reply is silent unless replies wait to be read, and somebody is free to read them.
@@ -67,7 +69,7 @@ func awaitData(t *testing.T, c net.Conn) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := raw.Read(func(uintptr) (done bool) { return peek(c) != hasNothing }); err != nil {
+	if err := raw.Read(func(uintptr) (done bool) { return dial.Peek(c) != dial.HasNothing }); err != nil {
 		t.Fatal(err)
 	}
 }

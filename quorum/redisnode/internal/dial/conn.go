@@ -1,4 +1,4 @@
-package redisnode
+package dial
 
 import (
 	"bytes"
@@ -12,19 +12,12 @@ import (
 	"time"
 )
 
-// A layerError adds one layer of wrapping to an I/O error. go-redis unwraps errors once while it initializes a connection,
-// and so removes this layer instead of a part of the real error.
-type layerError struct{ err error }
-
-func (e *layerError) Error() string { return e.err.Error() }
-func (e *layerError) Unwrap() error { return e.err }
-
-// A conn is a connection that dials lazily, on its first Read or Write. As for any net.Conn, the deadline methods and Close
+// A Conn is a connection that dials lazily, on its first Read or Write. As for any net.Conn, the deadline methods and Close
 // may be called from any goroutine. Read and Write must be called by one goroutine at a time, as go-redis does.
-type conn struct {
-	dialer        *dialer
+type Conn struct {
+	dialer        *Dialer
 	network, addr string
-	progress      *progress
+	progress      *Progress
 	ctx           context.Context // canceled by Close
 	cancel        context.CancelFunc
 
@@ -43,7 +36,8 @@ type conn struct {
 	refusal error
 }
 
-func (c *conn) Write(b []byte) (int, error) {
+// Write implements [net.Conn].
+func (c *Conn) Write(b []byte) (int, error) {
 	real, err := c.open()
 	if err != nil {
 		return 0, err
@@ -68,13 +62,14 @@ func unreadAlert(real net.Conn, err error) error {
 		return err
 	}
 	_ = secure.SetReadDeadline(time.Now().Add(unreadTime))
-	if _, unread := secure.Read(make([]byte, 1)); tlsAlert(unread) != "" {
+	if _, unread := secure.Read(make([]byte, 1)); TLSAlert(unread) != "" {
 		return unread
 	}
 	return err
 }
 
-func (c *conn) Read(b []byte) (int, error) {
+// Read implements [net.Conn].
+func (c *Conn) Read(b []byte) (int, error) {
 	real, err := c.open()
 	if err != nil {
 		return 0, err
@@ -89,21 +84,20 @@ func (c *conn) Read(b []byte) (int, error) {
 // explain improves an I/O error. If the server has rejected the connection, explain returns the server's reason: go-redis
 // mistakes that message for a reply to HELLO, and would report only EOF. If the server has never sent anything, explain
 // adds the probable causes.
-func (c *conn) explain(err error) error {
+func (c *Conn) explain(err error) error {
 	switch {
 	case err == nil:
 		return nil
 	case c.refusal != nil:
-		return &layerError{c.refusal}
+		return &LayerError{c.refusal}
 	case c.heard, errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, net.ErrClosed):
 		return err
 	}
 	advice := "the server closed the connection without a reply: if the server uses TLS, write rediss://"
-	real, _, _ := c.state()
-	if _, secure := real.(*tls.Conn); secure {
+	if _, secure := c.Socket().(*tls.Conn); secure {
 		advice = "the server closed the connection without a reply: check whether it wants a client certificate"
 	}
-	return &layerError{&advisedError{err, advice + "; if it is a proxy that does not know HELLO, use the server itself"}}
+	return &LayerError{&AdvisedError{err, advice + "; if it is a proxy that does not know HELLO, use the server itself"}}
 }
 
 // tlsAlertRecord is how a TLS alert begins: the type of the record, and the major version.
@@ -113,35 +107,41 @@ var tlsAlertRecord = []byte{21, 3}
 // else.
 func refusal(reply []byte) error {
 	if bytes.HasPrefix(reply, tlsAlertRecord) {
-		return errSpeaksTLS
+		return ErrSpeaksTLS
 	}
 	line, _, _ := bytes.Cut(reply, []byte("\r\n"))
 	for _, start := range []string{"-ERR max number of clients", "-DENIED "} {
 		if bytes.HasPrefix(line, []byte(start)) {
-			return serverError(line[1:])
+			return rejection(line[1:])
 		}
 	}
 	return nil
 }
 
 // open returns the real connection. The first call dials it.
-func (c *conn) open() (net.Conn, error) {
+func (c *Conn) open() (net.Conn, error) {
 	real, by, err := c.state()
 	if real != nil || err != nil {
 		return real, err
 	}
 	if real = c.dialer.takeKept(); real == nil {
 		if real, err = c.dialer.open(c.ctx, c.network, c.addr, by, c.progress); err != nil {
-			return c.opened(nil, &layerError{err})
+			return c.opened(nil, &LayerError{err})
 		}
 	}
-	c.progress.reach(stepLogin)
+	c.progress.Reach(stepLogin)
 	return c.opened(real, nil)
+}
+
+// Socket returns the dialed connection inside c, or nil if c is not open.
+func (c *Conn) Socket() net.Conn {
+	real, _, _ := c.state()
+	return real
 }
 
 // state returns the real connection, or the error of the dial. If both are nil, no dial has finished yet, and dialBy is the
 // deadline for dialing.
-func (c *conn) state() (real net.Conn, dialBy time.Time, err error) {
+func (c *Conn) state() (real net.Conn, dialBy time.Time, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
@@ -151,7 +151,7 @@ func (c *conn) state() (real net.Conn, dialBy time.Time, err error) {
 }
 
 // opened records the result of the dial. Close may have been called meanwhile.
-func (c *conn) opened(real net.Conn, err error) (net.Conn, error) {
+func (c *Conn) opened(real net.Conn, err error) (net.Conn, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err == nil && c.closed {
@@ -170,7 +170,8 @@ func (c *conn) opened(real net.Conn, err error) (net.Conn, error) {
 	return real, nil
 }
 
-func (c *conn) Close() error {
+// Close closes the connection, or cancels its dial.
+func (c *Conn) Close() error {
 	c.cancel()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -184,14 +185,17 @@ func (c *conn) Close() error {
 	return nil
 }
 
-func (c *conn) SetDeadline(t time.Time) error { return c.setDeadlines(&t, &t) }
+// SetDeadline implements [net.Conn].
+func (c *Conn) SetDeadline(t time.Time) error { return c.setDeadlines(&t, &t) }
 
-func (c *conn) SetReadDeadline(t time.Time) error { return c.setDeadlines(&t, nil) }
+// SetReadDeadline implements [net.Conn].
+func (c *Conn) SetReadDeadline(t time.Time) error { return c.setDeadlines(&t, nil) }
 
-func (c *conn) SetWriteDeadline(t time.Time) error { return c.setDeadlines(nil, &t) }
+// SetWriteDeadline implements [net.Conn].
+func (c *Conn) SetWriteDeadline(t time.Time) error { return c.setDeadlines(nil, &t) }
 
 // setDeadlines sets deadlines on the real connection, or stores them until it is open.
-func (c *conn) setDeadlines(read, write *time.Time) (err error) {
+func (c *Conn) setDeadlines(read, write *time.Time) (err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if read != nil {
@@ -209,29 +213,31 @@ func (c *conn) setDeadlines(read, write *time.Time) (err error) {
 	return err
 }
 
-func (c *conn) LocalAddr() net.Addr {
-	if real, _, _ := c.state(); real != nil {
+// LocalAddr implements [net.Conn].
+func (c *Conn) LocalAddr() net.Addr {
+	if real := c.Socket(); real != nil {
 		return real.LocalAddr()
 	}
 	return address{c}
 }
 
-func (c *conn) RemoteAddr() net.Addr {
-	if real, _, _ := c.state(); real != nil {
+// RemoteAddr implements [net.Conn].
+func (c *Conn) RemoteAddr() net.Addr {
+	if real := c.Socket(); real != nil {
 		return real.RemoteAddr()
 	}
 	return address{c}
 }
 
 // address stands in for the addresses of a connection that is not open.
-type address struct{ c *conn }
+type address struct{ c *Conn }
 
 func (a address) Network() string { return a.c.network }
 func (a address) String() string  { return a.c.addr }
 
 // SyscallConn lets go-redis check whether an idle connection is dead. If the connection exposes no socket, as with TLS or
 // before the dial, the check always passes.
-func (c *conn) SyscallConn() (syscall.RawConn, error) {
+func (c *Conn) SyscallConn() (syscall.RawConn, error) {
 	real, _, err := c.state()
 	if err != nil {
 		return nil, err

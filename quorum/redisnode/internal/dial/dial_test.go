@@ -1,4 +1,4 @@
-package redisnode
+package dial
 
 import (
 	"context"
@@ -13,12 +13,14 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
+const ms = time.Millisecond
+
 // dialing returns an unopened connection whose node dials with dial, for up to timeout.
-func dialing(t *testing.T, timeout time.Duration, dial dialFunc) (*dialer, net.Conn) {
+func dialing(t *testing.T, timeout time.Duration, dial Func) (*Dialer, net.Conn) {
 	t.Helper()
-	d := newDialer(&redis.Options{Dialer: dial, DialTimeout: timeout})
-	t.Cleanup(func() { d.stop(); d.join() })
-	c := d.connect("tcp", "example.com:1", new(progress))
+	d := New(&redis.Options{Dialer: dial, DialTimeout: timeout})
+	t.Cleanup(func() { d.Stop(); d.Join() })
+	c := d.Conn("tcp", "example.com:1", new(Progress))
 	t.Cleanup(func() { _ = c.Close() })
 	return d, c
 }
@@ -36,7 +38,7 @@ func TestFailedDial(t *testing.T) {
 		dials.Add(1)
 		return nil, broken
 	})
-	if _, err := c.(*conn).SyscallConn(); err != nil {
+	if _, err := c.(*Conn).SyscallConn(); err != nil {
 		t.Errorf("before the dial, a look at the socket says %v", err)
 	}
 	for range 2 {
@@ -48,22 +50,22 @@ func TestFailedDial(t *testing.T) {
 	if n := dials.Load(); n != 1 {
 		t.Errorf("%d dials for one connection", n)
 	}
-	if _, err := c.(*conn).SyscallConn(); !errors.Is(err, broken) {
+	if _, err := c.(*Conn).SyscallConn(); !errors.Is(err, broken) {
 		t.Errorf("after the dial, a look at the socket says %v", err)
 	}
 }
 
 func TestDialEnds(t *testing.T) {
 	tests := map[string]struct {
-		end  func(*dialer, net.Conn)
+		end  func(*Dialer, net.Conn)
 		want error
 	}{
-		"at the deadline for writing": {func(_ *dialer, c net.Conn) { _ = c.SetWriteDeadline(time.Now().Add(ms)) }, os.ErrDeadlineExceeded},
-		"at a deadline in the past":   {func(_ *dialer, c net.Conn) { _ = c.SetDeadline(time.Now().Add(-ms)) }, os.ErrDeadlineExceeded},
-		"at the dial timeout":         {func(*dialer, net.Conn) {}, os.ErrDeadlineExceeded},
-		"with the connection":         {func(_ *dialer, c net.Conn) { _ = c.Close() }, net.ErrClosed},
-		"with the node":               {func(d *dialer, _ net.Conn) { d.stop() }, net.ErrClosed},
-		"after the node":              {func(d *dialer, _ net.Conn) { d.stop(); d.join() }, net.ErrClosed},
+		"at the deadline for writing": {func(_ *Dialer, c net.Conn) { _ = c.SetWriteDeadline(time.Now().Add(ms)) }, os.ErrDeadlineExceeded},
+		"at a deadline in the past":   {func(_ *Dialer, c net.Conn) { _ = c.SetDeadline(time.Now().Add(-ms)) }, os.ErrDeadlineExceeded},
+		"at the dial timeout":         {func(*Dialer, net.Conn) {}, os.ErrDeadlineExceeded},
+		"with the connection":         {func(_ *Dialer, c net.Conn) { _ = c.Close() }, net.ErrClosed},
+		"with the node":               {func(d *Dialer, _ net.Conn) { d.Stop() }, net.ErrClosed},
+		"after the node":              {func(d *Dialer, _ net.Conn) { d.Stop(); d.Join() }, net.ErrClosed},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {

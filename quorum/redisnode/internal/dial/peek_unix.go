@@ -1,6 +1,6 @@
 //go:build linux || darwin || freebsd || netbsd || openbsd || dragonfly
 
-package redisnode
+package dial
 
 import (
 	"crypto/tls"
@@ -10,34 +10,34 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// canPeek reports whether peek works on this system.
-const canPeek = true
+// CanPeek reports whether Peek works on this system.
+const CanPeek = true
 
-// peek returns the state of a connection's socket. It does not disturb a concurrent read.
-func peek(conn net.Conn) socketState {
+// Peek returns the state of a connection's socket. It does not disturb a concurrent read.
+func Peek(conn net.Conn) SocketState {
 	if secure, ok := conn.(*tls.Conn); ok {
 		conn = secure.NetConn()
 	}
 	socket, ok := conn.(syscall.Conn)
 	if !ok {
-		return hasNothing
+		return HasNothing
 	}
 	raw, err := socket.SyscallConn()
 	if err != nil {
-		return hasEnded
+		return HasEnded
 	}
-	state := hasNothing
+	state := HasNothing
 	err = raw.Control(func(fd uintptr) {
 		var b [1]byte
 		switch n, _, err := unix.Recvfrom(int(fd), b[:], unix.MSG_PEEK|unix.MSG_DONTWAIT); {
 		case err == nil && n > 0:
-			state = hasData
+			state = HasData
 		case err != unix.EAGAIN && err != unix.EINTR:
-			state = hasEnded
+			state = HasEnded
 		}
 	})
 	if err != nil {
-		return hasNothing
+		return HasNothing
 	}
 	return state
 }
