@@ -216,8 +216,8 @@ func (n *Node) connect(ctx context.Context, p *dial.Progress) (*link, error) {
 	return l, nil
 }
 
-// prepare runs the application's OnConnect, a group's term check and the restart guard's handshake on cn, the authenticated
-// connection of l. The returned state is nil if the restart guard is off.
+// prepare runs the application's OnConnect, the topology's handshake and the restart guard's handshake on cn, the
+// authenticated connection of l. The returned state is nil if the restart guard is off.
 func (n *Node) prepare(ctx context.Context, l *link, cn *redis.Conn, p *dial.Progress) (*quorum.GuardState, error) {
 	if onConnect := n.opts.OnConnect; onConnect != nil {
 		p.Reach(dial.StepOnConnect)
@@ -227,11 +227,8 @@ func (n *Node) prepare(ctx context.Context, l *link, cn *redis.Conn, p *dial.Pro
 		}
 	}
 	p.Reach(dial.StepFirstReply)
-	if n.group != nil {
-		var err error
-		if l.term, err = n.termHandshake(ctx, cn); err != nil {
-			return nil, &dial.LayerError{Err: err}
-		}
+	if err := n.topology.handshake(ctx, n, l, cn); err != nil {
+		return nil, &dial.LayerError{Err: err}
 	}
 	n.mu.Lock()
 	guard := n.guard

@@ -109,7 +109,7 @@ type encoder struct {
 	params []opParams
 }
 
-// encode returns the Redis command for the requests, which is valid until the next call. run is the run_id that guarded
+// encode makes e.out the Redis command for the requests, and returns e.out. run is the run_id that guarded
 // votes expect the server to have. bySource selects EVAL instead of EVALSHA.
 func (e *encoder) encode(requests []*request, run string, bySource bool) []byte {
 	if len(requests) == 1 && requests[0].op.Kind.ConcernsGuard() {

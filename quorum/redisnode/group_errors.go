@@ -68,23 +68,11 @@ func explainGroupCommand(err error) error {
 	return err
 }
 
-// adjustForGroup corrects the diagnosis of an error that means something else on a group than on a single server.
-func (n *Node) adjustForGroup(err error, d diagnosis) diagnosis {
+func (*group) diagnose(err error, d diagnosis) diagnosis {
 	if replicas, is := errors.AsType[*replicasError](err); is {
 		return replicas.diagnosis()
 	}
-	d.advice = strings.TrimSuffix(d.advice, withoutGuard) // a group cannot do without it
-	switch d.code {
-	case "MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN":
-		if n.group.Tag != "" {
-			return diagnosis{code: d.code, advice: "the tag's slot is moving to another server, or has no primary at the moment"}
-		}
-	case "NOAUTH", "WRONGPASS":
-		if n.sentinel != nil {
-			d.advice = "in a Sentinel URL, the password before the @ is for the Sentinels, and the options username= and " +
-				"password= are for the primary"
-		}
-	}
+	d.advice = strings.TrimSuffix(d.advice, withoutGuard) // a group cannot do without the restart guard
 	return d
 }
 

@@ -141,9 +141,7 @@ func runScript(ctx context.Context, cn *redis.Conn, s lua.Script, key string, ar
 // noteGuardState records the server's guard state. The caller holds mu.
 func (n *Node) noteGuardState(l *link, s *quorum.GuardState) {
 	l.state = s
-	if n.group != nil {
-		s.Tag = n.group.Tag
-	}
+	s.Tag = n.keys.tag
 	n.checkDeployment(s)
 	n.guardClient.sawOpen = n.guardClient.sawOpen || s.Open || s.Opened
 }

@@ -1,10 +1,12 @@
 package redisnode
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
 	"net"
+	"reflect"
 	"strings"
 	"time"
 
@@ -104,6 +106,7 @@ func tune(opts *redis.Options) *redis.Options {
 	own.MinIdleConns, own.MaxIdleConns, own.MaxActiveConns, own.MaxConcurrentDials = 0, 0, 0, 0
 	own.PipelinePoolSize = -1
 	own.ReadBufferSize, own.WriteBufferSize = 0, 0
+	own.ConnMaxLifetimeJitter, own.ConnMaxLifetimeReapInterval = 0, 0 // the node replaces old connections itself
 
 	own.Limiter, own.AutoPipelineOptions = nil, nil
 	own.PushNotificationProcessor = nil // the processor in opts may belong to another client
@@ -115,4 +118,40 @@ func tune(opts *redis.Options) *redis.Options {
 	// CLIENT SETINFO needs a permission that nothing else needs, so send it only if the application has set IdentitySuffix.
 	own.DisableIdentity = own.DisableIdentity || own.IdentitySuffix == ""
 	return &own
+}
+
+// The default timeouts of the clients that only look for the primary. The timeouts are shorter than those of go-redis, since
+// a Sentinel or Cluster node that hangs must not delay a renewal until the lease expires.
+const lookupDialTimeout, lookupReadTimeout = 2 * time.Second, time.Second
+
+// lookupOptions returns the options of a client that only looks for the primary, for a node with the options o.
+func lookupOptions(o *redis.Options) *redis.Options {
+	return &redis.Options{
+		Dialer: o.Dialer, TLSConfig: o.TLSConfig, Protocol: o.Protocol,
+		Username: o.Username, Password: o.Password, AuthEmptyPassword: o.AuthEmptyPassword,
+		CredentialsProvider: o.CredentialsProvider, CredentialsProviderContext: o.CredentialsProviderContext,
+		StreamingCredentialsProvider: o.StreamingCredentialsProvider,
+
+		DialTimeout: cmp.Or(o.DialTimeout, lookupDialTimeout), ReadTimeout: cmp.Or(o.ReadTimeout, lookupReadTimeout),
+		ContextTimeoutEnabled: true, MaxRetries: -1, DialerRetries: 1, DisableIdentity: true,
+		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
+	}
+}
+
+// goRedisOptions are the option types of go-redis, which repeat most of their fields without sharing a type.
+type goRedisOptions interface {
+	redis.Options | redis.FailoverOptions | redis.ClusterOptions
+}
+
+// withOptions returns a copy of base in which every option that from has too, by name and type, has the value of from.
+// Reflection spares a list of fields for each pair of types, which would miss the options that go-redis adds.
+func withOptions[Base, From goRedisOptions](base *Base, from *From) *Base {
+	result := *base
+	source := reflect.ValueOf(from).Elem()
+	for field, target := range reflect.ValueOf(&result).Elem().Fields() {
+		if value := source.FieldByName(field.Name); field.IsExported() && value.IsValid() && value.Type() == field.Type {
+			target.Set(value)
+		}
+	}
+	return &result
 }

@@ -191,3 +191,30 @@ func TestName(t *testing.T) {
 		})
 	}
 }
+
+// The options that New documents must reach a node, whichever type of go-redis they were given in.
+func TestWithOptions_CopiesWhatANodeUses(t *testing.T) {
+	want := full()
+	want.AuthEmptyPassword, want.StreamingCredentialsProvider = true, new(credentialsWatcher)
+	want.Dialer = new(net.Dialer).DialContext
+	used := []string{
+		"Dialer", "TLSConfig", "Username", "Password", "AuthEmptyPassword", "CredentialsProvider", "CredentialsProviderContext",
+		"StreamingCredentialsProvider", "ClientName", "Protocol", "OnConnect", "IdentitySuffix", "DisableIdentity",
+		"DialTimeout", "ReadTimeout", "ConnMaxLifetime", "ConnMaxIdleTime",
+	}
+	failover := withOptions(&redis.FailoverOptions{MasterName: "m"}, want)
+	if failover.MasterName != "m" || withOptions(new(redis.Options), failover).DB != want.DB {
+		t.Errorf("the name of the primary or the database was lost: %+v", failover)
+	}
+	for through, got := range map[string]*redis.Options{
+		"FailoverOptions": withOptions(new(redis.Options), failover),
+		"ClusterOptions":  withOptions(new(redis.Options), withOptions(new(redis.ClusterOptions), want)),
+	} {
+		changed := differences(*want, *got)
+		for _, field := range used {
+			if changed[field] {
+				t.Errorf("%s was lost in %s", field, through)
+			}
+		}
+	}
+}

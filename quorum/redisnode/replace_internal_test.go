@@ -14,7 +14,7 @@ import (
 
 func TestTheEndOfAMigrationRestartsTheBackoffOnce(t *testing.T) {
 	noServer := func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("no server") }
-	n, err := newGroup(&redis.Options{Dialer: noServer}, Group{Tag: "t"}, true, clock.System())
+	n, err := newNode(cluster{newGroup(&Group{Tag: "t"})}, &redis.Options{Dialer: noServer}, clock.System())
 	if err != nil {
 		t.Fatal(err)
 	}

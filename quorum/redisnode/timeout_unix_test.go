@@ -23,7 +23,7 @@ func TestSilence(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			here, there := loopback(t)
 			now := time.Now()
-			node := &Node{link: &link{real: here}, writing: tc.writing}
+			node := &Node{topology: single{}, link: &link{real: here}, writing: tc.writing}
 			node.box.send(&batch{}, now.Add(-maxSilence))
 			if tc.unread {
 				if _, err := there.Write([]byte("+")); err != nil {
@@ -44,7 +44,7 @@ func TestMoreTimeOnlyWhileRepliesAreUnread(t *testing.T) {
 	here, there := loopback(t)
 	now := time.Now()
 	late := &request{deadline: now}
-	node := &Node{link: &link{real: here}, dueAt: now, closed: true} // so that no timer fires
+	node := &Node{topology: single{}, link: &link{real: here}, dueAt: now, closed: true} // so that no timer fires
 	node.box.send(&batch{requests: []*request{late}}, now)
 	if _, err := there.Write([]byte("+")); err != nil {
 		t.Fatal(err)

@@ -14,7 +14,6 @@ import (
 
 var (
 	errEmpty  = errors.New("redisnode: URL is empty (is a variable not set?)")
-	errScheme = errors.New("redisnode: URL does not start with redis://, rediss://, unix://, redis+sentinel:// or redis+cluster://, and is not host:port")
 	errSyntax = errors.New("redisnode: not a valid URL: write special characters of user name and password as %XX")
 	errAt     = errors.New("redisnode: URL has an @ after its host: write special characters of user name and password as %XX")
 	errGroup  = errors.New("redisnode: URL names a replicated group, but only a single server can be used here")
@@ -44,31 +43,31 @@ func ParseURL(rawURL string) (*redis.Options, error) {
 	return e.Options, nil
 }
 
-// splitURL checks the syntax of a node's URL. discovery is the part of the scheme after a "+": "sentinel", "cluster" or "".
-// The scheme of u lacks that part.
-func splitURL(rawURL string) (u *url.URL, discovery string, err error) {
+// splitURL checks the syntax of a URL, and finds its scheme. The field Scheme of u lacks the suffix of s.
+func splitURL(rawURL string) (u *url.URL, s scheme, err error) {
 	rawURL = strings.Trim(rawURL, trimmedAroundURL)
 	if rawURL == "" {
-		return nil, "", errEmpty
+		return nil, s, errEmpty
 	}
 	if isAddress(rawURL) {
 		rawURL = "redis://" + rawURL
 	}
-	scheme, rest, ok := strings.Cut(rawURL, "://")
-	if !ok || !slices.Contains(schemes, strings.ToLower(scheme)) {
-		return nil, "", errScheme
+	name, rest, found := strings.Cut(rawURL, "://")
+	if !found {
+		name = ""
+	}
+	if s, err = findScheme(strings.ToLower(name)); err != nil {
+		return nil, s, err
 	}
 	if i := strings.IndexAny(rest, "/?#"); i >= 0 && strings.Contains(rest[i:], "@") {
-		return nil, "", errAt
+		return nil, s, errAt
 	}
 	if u, err = url.Parse(rawURL); err != nil {
-		return nil, "", errSyntax // err is dropped because it quotes the URL, including the password
+		return nil, s, errSyntax // err is dropped because it quotes the URL, including the password
 	}
-	u.Scheme, discovery, _ = strings.Cut(u.Scheme, "+")
-	return u, discovery, nil
+	u.Scheme = strings.TrimSuffix(u.Scheme, s.suffix)
+	return u, s, nil
 }
-
-var schemes = []string{"redis", "rediss", "unix", "redis+sentinel", "rediss+sentinel", "redis+cluster", "rediss+cluster"}
 
 // trimmedAroundURL holds the characters that are trimmed from both ends of a URL. A valid URL cannot start with these
 // characters, and can end with them only in percent-encoded form. Quotes are trimmed even if unpaired, because splitting a

@@ -26,7 +26,7 @@ func (e *AdvisedError) Unwrap() error { return e.Err }
 var ErrSpeaksTLS = errors.New("the server speaks TLS")
 
 // TLSAlert returns the text of the TLS alert with which the server has ended the connection, or "". The text is used
-// because, over TCP, crypto/tls reports an alert with an unexported type instead of [tls.AlertError].
+// because, over TCP, crypto/tls reports an alert with an unexported type instead of [crypto/tls.AlertError].
 func TLSAlert(err error) string {
 	if op, is := errors.AsType[*net.OpError](err); is && op.Op == "remote error" && op.Err != nil {
 		return op.Err.Error()

@@ -1,0 +1,51 @@
+package redisnode
+
+import (
+	"slices"
+
+	"github.com/quorumlock/quorumlock/quorum"
+)
+
+// An outcome is what a confirmation means for the requests of its batch. The zero value means that their answers count.
+type outcome struct {
+	// retry is true if the term has changed, or could not be checked because the script was missing.
+	retry bool
+	// err is why the requests that need replicas fail.
+	err error
+}
+
+// apply decides what the outcome means for r, which the script has answered with result: r is sent again if again is true,
+// and fails if err is not nil. Otherwise result is r's answer. resend holds the earlier requests of the batch that are sent
+// again.
+func (o outcome) apply(r *request, result result, resend []*request) (again bool, err error) {
+	refused := result.what == '-' || result.what == quarantinedSince || result.what == ':' && result.number == replyLate
+	switch {
+	case refused && r.termRetries > 0 && r.op.Kind.Grants() && result.what != '-':
+		return false, errNewTerm // the first execution may have stored the value, so the engine has to undo it
+	case refused || o == outcome{}:
+		return false, nil
+	case !r.needsReplicas():
+		// Keep the order of the operations on one value.
+		return slices.ContainsFunc(resend, func(earlier *request) bool { return earlier.op.Value == r.op.Value }), nil
+	case o.err != nil:
+		return false, o.err
+	case r.termRetries == maxTermRetries:
+		return false, errNewTerm
+	}
+	r.termRetries++
+	return true, nil
+}
+
+// retriesGuardCall reports whether r, a call of guard.lua, has to be sent again because its reply is from an earlier term.
+func (o outcome) retriesGuardCall(r *request) bool {
+	r.termRetries++
+	return o.retry && r.termRetries <= maxTermRetries
+}
+
+// reportRefusal adds to the answer of a call of guard.lua why the group cannot confirm batches, if o has a reason.
+func (n *Node) reportRefusal(answer *quorum.Answer, o outcome) {
+	if o.err != nil && answer.Guard != nil {
+		state := *answer.Guard // the link keeps the original
+		state.Refusal, answer.Guard = n.failure(o.err), &state
+	}
+}

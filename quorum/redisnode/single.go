@@ -1,0 +1,60 @@
+package redisnode
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/operator"
+)
+
+// single is the topology of one independent server. It has no replicas, so the server's answers count as they are.
+type single struct{}
+
+func (single) name(opts *redis.Options) string { return nodeName(opts) }
+func (single) keyspace() *keyspace             { return plainKeyspace }
+
+func (single) newDialer(opts *redis.Options) *dial.Dialer { return dial.New(opts) }
+func (single) noteWrongServer(*Node, *link, string)       {}
+func (single) close()                                     {}
+
+func (single) handshake(context.Context, *Node, *link, *redis.Conn) error { return nil }
+
+func (single) replicated() bool { return false }
+func (single) confirms() bool   { return false }
+
+func (single) admit(_ *Node, r *request) error {
+	r.op.Resumes = false // a single server has no stale copies of a key
+	return nil
+}
+
+func (single) planConfirmation(*link, *batch, time.Time)             {}
+func (single) appendConfirmation(*Node, *link, *batch)               {}
+func (single) readConfirmation(*Node, *link) error                   { return nil }
+func (single) confirmed(*Node, *link, *batch, *confirmation) outcome { return outcome{} }
+func (single) overdueConfirmation(*Node, time.Time) error            { return nil }
+
+func (single) validate() error                         { return nil }
+func (single) diagnose(_ error, d diagnosis) diagnosis { return d }
+func (single) addToURL(*url.URL, url.Values)           {}
+
+func (single) describe(n *Node, s *operator.Server) { s.BehindSentinel = IsSentinel(&n.opts) }
+
+func (single) warning(n *Node, s *quorum.GuardState) string {
+	const risk = "so a failover can give one lock to two holders"
+	switch {
+	case IsSentinel(&n.opts):
+		return "a Sentinel client is used as a single server, " + risk + ": pass the client to redlock.NewWithClients with " +
+			"its number of replicas, or use a redis+sentinel:// URL; read docs/topologies.md first"
+	case s != nil && s.Replicas > 0:
+		return fmt.Sprintf("the server has replicas that are not declared, %s: use %s, or set Replicas in "+
+			"redlock.NewWithClients; read docs/topologies.md first", risk, n.urlWith("", "replicas="+strconv.Itoa(s.Replicas)))
+	}
+	return ""
+}
