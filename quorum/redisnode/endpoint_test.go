@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
@@ -77,4 +79,10 @@ func TestParseEndpointNamesTheBrokenRule(t *testing.T) {
 			t.Errorf("%s: error %v, want %q and no password", url, err, want)
 		}
 	}
+}
+
+// go-redis panics in the background if it applies such a jitter to a connection.
+func TestNode_IgnoresLifetimeJitter(t *testing.T) {
+	url := "redis://" + quorumtest.RedisServer(t).Addr() + "?conn_max_lifetime=2000000h&conn_max_lifetime_jitter=2000000h"
+	wantVerdict(t, ask(t, openURL(t, url), patience, acquire("key")), quorum.Mine)
 }

@@ -113,8 +113,7 @@ func (directLocator) topology(e *Endpoint) topology {
 }
 
 func (directLocator) newClient(opts *redis.Options) redis.UniversalClient {
-	own := *opts // go-redis fills in its defaults
-	return redis.NewClient(&own)
+	return redis.NewClient(opts)
 }
 
 func (directLocator) address(opts *redis.Options) string { return opts.Addr }

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/quorumlock/quorumlock/quorum/redisnode"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 )
 
@@ -34,10 +35,11 @@ func (t NodesTLS) Check(urls ...string) error {
 	return nil
 }
 
-// UsesTLS reports whether the scheme of url asks for TLS.
+// UsesTLS reports whether the scheme of url asks for TLS. An invalid URL counts as one that does, so that its own error is the
+// only one.
 func UsesTLS(url string) bool {
-	scheme, _, _ := strings.Cut(url, "://")
-	return strings.Contains(strings.ToLower(scheme), "rediss")
+	d, err := redisnode.ParseDeployment(url)
+	return err != nil || d.Options.TLSConfig != nil
 }
 
 // addTo adds the client certificate and the certificate authorities to cfg. It does nothing if cfg is nil, as it is for a
