@@ -4,12 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"strconv"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 )
 
 // A group is the two servers of a node whose topology is not [experiment.Independent]. The mutex of the node guards it.
@@ -40,12 +39,32 @@ func newGroups(s experiment.Scenario, started []Server) (groups []*group, err er
 	return groups, nil
 }
 
+// A groupStep is one step of a fault. It gets the servers in the roles that they have when the step begins.
+type groupStep func(active, standby topology.Admin) error
+
+// administer runs a step with new connections to both servers, because their addresses may have changed since the last step.
+func (g *group) administer(ctx context.Context, step groupStep) error {
+	if !g.active.Alive() || !g.standby.Alive() {
+		return errDown
+	}
+	activeAddr, activeErr := g.active.PeerAddr(ctx)
+	standbyAddr, standbyErr := g.standby.PeerAddr(ctx)
+	if err := errors.Join(activeErr, standbyErr); err != nil {
+		return err
+	}
+	active, standby := redis.NewClient(directOptions(g.active)), redis.NewClient(directOptions(g.standby))
+	err := step(topology.Admin{Client: active, PeerAddr: activeAddr}, topology.Admin{Client: standby, PeerAddr: standbyAddr})
+	return errors.Join(err, active.Close(), standby.Close())
+}
+
 // form connects the two new servers, and returns once they work together.
 func (g *group) form(ctx context.Context) error {
-	if g.topology == experiment.Sharded {
-		return formCluster(ctx, g.active, g.standby)
-	}
-	return replicate(ctx, g.active, g.standby)
+	return g.administer(ctx, func(active, standby topology.Admin) error {
+		if g.topology == experiment.Sharded {
+			return g.formCluster(ctx, active, standby)
+		}
+		return replicate(ctx, active, standby)
+	})
 }
 
 // swap exchanges the roles of the node's servers.
@@ -63,51 +82,31 @@ func (n *processNode) groupFault(ctx context.Context, f experiment.Fault) (mend 
 	case n.group.faulty:
 		return nil, errors.New("another fault of the node has not ended: faults of a group must not overlap, see Scenario.Apart")
 	}
-	var end func() error
-	switch f.Kind {
-	case experiment.Failover:
-		end, err = n.failover(ctx, f.By)
-	case experiment.SplitBrain:
-		end, err = n.splitBrain(ctx, f.By)
-	case experiment.Failback:
-		end, err = n.failback(ctx, f.By)
-	default:
-		end, err = n.migrateSlot(ctx)
-	}
+	var end groupStep
+	err = n.group.administer(ctx, func(active, standby topology.Admin) (err error) {
+		switch f.Kind {
+		case experiment.Failover:
+			end, err = n.failover(ctx, active, standby, f.By)
+		case experiment.SplitBrain:
+			end, err = n.splitBrain(ctx, active, standby, f.By)
+		case experiment.Failback:
+			end, err = n.failback(ctx, active, standby, f.By)
+		default:
+			end, err = n.migrateSlot(ctx, active, standby)
+		}
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
 	n.group.faulty = true
 	return func() error {
 		n.group.faulty = false
-		return end()
+		if f.Kind == experiment.Failover { // the old primary was killed
+			if err := n.group.standby.Up(ctx, false); err != nil {
+				return err
+			}
+		}
+		return n.group.administer(ctx, end)
 	}, nil
-}
-
-// peerAddress returns the host and the port at which the other servers of the fleet reach the server.
-func peerAddress(ctx context.Context, s Peer) (host, port string, err error) {
-	addr, err := s.PeerAddr(ctx)
-	if err != nil {
-		return "", "", err
-	}
-	return net.SplitHostPort(addr)
-}
-
-// infoField returns a field of a section of the server's INFO. The name of the section begins with a capital letter.
-func infoField(ctx context.Context, s Server, section, field string) (value string, err error) {
-	err = askServer(ctx, s, func(ctx context.Context, c *redis.Client) error {
-		info := c.InfoMap(ctx, section)
-		value = info.Item(section, field)
-		return info.Err()
-	})
-	return value, err
-}
-
-// errorReplies returns how many commands the server has answered with an error.
-func errorReplies(ctx context.Context, s Server) (int, error) {
-	count, err := infoField(ctx, s, "Stats", "total_error_replies")
-	if err != nil {
-		return 0, err
-	}
-	return strconv.Atoi(count)
 }

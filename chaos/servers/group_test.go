@@ -5,7 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/quorumlock/quorumlock/chaos/experiment"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 )
 
 // Each node is a group of its own. A fault moves the endpoints that it says it moves, and leaves the other node alone.
@@ -23,7 +26,9 @@ func TestFaultsOfGroupsMoveTheEndpoints(t *testing.T) {
 	}
 	// reached returns the run_id of the server behind a client's endpoint.
 	reached := func(client, node int) string {
-		id, err := infoField(t.Context(), endpoint{addr: p.addresses(client, []int{node})[0]}, "Server", "run_id")
+		c := redis.NewClient(&redis.Options{Addr: p.addresses(client, []int{node})[0], ReadTimeout: answerLimit})
+		defer c.Close()
+		id, err := topology.Admin{Client: c}.Info(t.Context(), "run_id")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -60,22 +65,14 @@ func TestFaultsOfGroupsMoveTheEndpoints(t *testing.T) {
 	}
 }
 
-// An endpoint is a server of which only the address is known.
-type endpoint struct {
-	Server
-	addr string
-}
-
-func (e endpoint) Addr() string { return e.addr }
-func (endpoint) Alive() bool    { return true }
-
 // A fleet that does not know of groups is refused, instead of running the scenario on single servers.
 func TestGroupsNeedAFleetOfPeers(t *testing.T) {
+	type notPeer struct{ Server }
 	s := experiment.Scenario{Nodes: 1, Topology: experiment.Replicated}
-	if _, err := newGroups(s, []Server{endpoint{}}); err == nil || !strings.Contains(err.Error(), "needs 2") {
+	if _, err := newGroups(s, []Server{notPeer{}}); err == nil || !strings.Contains(err.Error(), "needs 2") {
 		t.Errorf("one server: %v", err)
 	}
-	if _, err := newGroups(s, []Server{endpoint{}, endpoint{}}); !errors.Is(err, experiment.ErrUnsupported) {
+	if _, err := newGroups(s, []Server{notPeer{}, notPeer{}}); !errors.Is(err, experiment.ErrUnsupported) {
 		t.Errorf("servers without PeerAddr: %v", err)
 	}
 }

@@ -7,44 +7,38 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 	"github.com/quorumlock/quorumlock/chaos/internal/wait"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 )
 
-// failover kills the primary and promotes the replica. At the end, the old primary restarts as the new replica.
-func (n *processNode) failover(ctx context.Context, lag time.Duration) (mend func() error, err error) {
-	old := n.group.active
-	lost, err := n.stallReplication(ctx, lag)
+// failover kills the primary and promotes the replica. At the end, the restarted old primary becomes the replica.
+func (n *processNode) failover(ctx context.Context, primary, replica topology.Admin, lag time.Duration) (end groupStep, err error) {
+	lost, err := stallReplication(ctx, primary, replica, lag)
 	if err != nil {
 		return nil, err
 	}
-	if err := old.Down(ctx, experiment.Kill); err != nil {
+	if err := n.group.active.Down(ctx, experiment.Kill); err != nil {
 		return nil, err
 	}
-	if old.Alive() {
+	if n.group.active.Alive() {
 		return nil, errors.New("the primary was killed and is alive")
 	}
-	if err := n.promote(ctx, lost); err != nil {
+	if err := n.promote(ctx, replica, lost); err != nil {
 		return nil, err
 	}
 	repoint(n.links, n.group.active)
 	record := n.watch(experiment.Failover, (*processLink).commands)
-	return func() error {
+	return func(promoted, old topology.Admin) error {
 		record()
-		if err := old.Up(ctx, false); err != nil {
-			return err
-		}
-		return replicate(ctx, n.group.active, old)
+		return replicate(ctx, promoted, old)
 	}, nil
 }
 
 // splitBrain promotes the replica, and leaves every second client with the old primary. At the end, these clients
 // follow the others, and the old primary becomes the replica.
-func (n *processNode) splitBrain(ctx context.Context, lag time.Duration) (mend func() error, err error) {
-	old := n.group.active
-	if err := n.promoteBesidePrimary(ctx, lag); err != nil {
+func (n *processNode) splitBrain(ctx context.Context, primary, replica topology.Admin, lag time.Duration) (end groupStep, err error) {
+	if err := n.promoteBesidePrimary(ctx, primary, replica, lag); err != nil {
 		return nil, err
 	}
 	var sides [2][]*processLink
@@ -54,99 +48,87 @@ func (n *processNode) splitBrain(ctx context.Context, lag time.Duration) (mend f
 	moved, stayed := sides[0], sides[1]
 	repoint(moved, n.group.active)
 	movedBefore, stayedBefore := commandsOf(moved), commandsOf(stayed)
-	return func() error {
-		if err := errors.Join(verifyPrimary(ctx, old), verifyPrimary(ctx, n.group.active)); err != nil {
+	return func(promoted, old topology.Admin) error {
+		if err := errors.Join(verifyPrimary(ctx, old), verifyPrimary(ctx, promoted)); err != nil {
 			return err
 		}
 		if commandsOf(moved) > movedBefore && commandsOf(stayed) > stayedBefore {
 			n.recorder.Append(experiment.Event{Kind: experiment.FaultMet, Fault: experiment.SplitBrain, Node: n.name})
 		}
 		repoint(stayed, n.group.active)
-		return replicate(ctx, n.group.active, old)
+		return replicate(ctx, promoted, old)
 	}, nil
 }
 
 // failback promotes the replica for all clients. At the end, they return to the old primary, and the promoted server
 // becomes its replica again.
-func (n *processNode) failback(ctx context.Context, lag time.Duration) (mend func() error, err error) {
-	if err := n.promoteBesidePrimary(ctx, lag); err != nil {
+func (n *processNode) failback(ctx context.Context, primary, replica topology.Admin, lag time.Duration) (end groupStep, err error) {
+	if err := n.promoteBesidePrimary(ctx, primary, replica, lag); err != nil {
 		return nil, err
 	}
 	repoint(n.links, n.group.active)
 	record := n.watch(experiment.Failback, (*processLink).commands)
-	return func() error {
+	return func(promoted, old topology.Admin) error {
 		record()
-		lost, err := writeProbe(ctx, n.group.active)
+		lost, err := writeProbe(ctx, promoted)
 		if err != nil {
 			return err
 		}
 		n.swap()
-		if err := errors.Join(verifyPrimary(ctx, n.group.active), verifyLacks(ctx, n.group.active, lost)); err != nil {
+		if err := errors.Join(verifyPrimary(ctx, old), verifyLacks(ctx, old, lost)); err != nil {
 			return err
 		}
 		repoint(n.links, n.group.active)
-		return replicate(ctx, n.group.active, n.group.standby)
+		return replicate(ctx, old, promoted)
 	}, nil
 }
 
 // promoteBesidePrimary promotes a replica that lags behind, and does not tell the primary.
-func (n *processNode) promoteBesidePrimary(ctx context.Context, lag time.Duration) error {
-	lost, err := n.stallReplication(ctx, lag)
+func (n *processNode) promoteBesidePrimary(ctx context.Context, primary, replica topology.Admin, lag time.Duration) error {
+	lost, err := stallReplication(ctx, primary, replica, lag)
 	if err != nil {
 		return err
 	}
-	return n.promote(ctx, lost)
+	return n.promote(ctx, replica, lost)
 }
 
 // stallReplication stops the replica from applying and acknowledging writes, and waits for lag. The primary still lists
 // the replica as online, as it does at the start of a network partition. lost is a key that only the primary has.
-func (n *processNode) stallReplication(ctx context.Context, lag time.Duration) (lost string, err error) {
-	// The pause also holds the commands from the primary. The promotion discards them, and ends the pause.
-	if err := tellServer(ctx, n.group.standby, "CLIENT", "PAUSE", (lag + 10*answerLimit).Milliseconds(), "WRITE"); err != nil {
-		return "", fmt.Errorf("stalling the replication: %w", err)
+func stallReplication(ctx context.Context, primary, replica topology.Admin, lag time.Duration) (lost string, err error) {
+	// No proxy stands between the servers of a fleet, but a pause also holds the commands from the primary. The promotion
+	// discards them, and ends the pause.
+	if err := replica.Do(ctx, "CLIENT", "PAUSE", (lag + 10*answerLimit).Milliseconds(), "WRITE"); err != nil {
+		return "", err
 	}
-	if lost, err = writeProbe(ctx, n.group.active); err != nil {
+	if lost, err = writeProbe(ctx, primary); err != nil {
 		return "", err
 	}
 	return lost, wait.For(ctx, lag)
 }
 
 // promote makes the stalled replica the node's primary, and verifies that it has missed the write of the key lost.
-func (n *processNode) promote(ctx context.Context, lost string) error {
-	replica := n.group.standby
-	err := errors.Join(tellServer(ctx, replica, "REPLICAOF", "NO", "ONE"), tellServer(ctx, replica, "CLIENT", "UNPAUSE"))
-	if err != nil {
-		return fmt.Errorf("promoting the replica: %w", err)
+func (n *processNode) promote(ctx context.Context, replica topology.Admin, lost string) error {
+	if err := errors.Join(replica.Promote(ctx), replica.Do(ctx, "CLIENT", "UNPAUSE")); err != nil {
+		return err
 	}
 	n.swap()
 	return errors.Join(verifyPrimary(ctx, replica), verifyLacks(ctx, replica, lost))
 }
 
-// replicate makes one server the replica of the other, and returns once it has acknowledged a write.
-func replicate(ctx context.Context, primary, replica Peer) error {
-	host, port, err := peerAddress(ctx, primary)
-	if err != nil {
-		return err
-	}
+// replicate makes one server the replica of the other, and returns once it has applied a new write.
+func replicate(ctx context.Context, primary, replica topology.Admin) error {
 	// By default, a primary waits five seconds for more replicas before it starts a full synchronization.
-	if err := tellServer(ctx, primary, "CONFIG", "SET", "repl-diskless-sync-delay", 0); err != nil {
+	if err := primary.Do(ctx, "CONFIG", "SET", "repl-diskless-sync-delay", 0); err != nil {
 		return err
 	}
-	if err := tellServer(ctx, replica, "REPLICAOF", host, port); err != nil {
+	if err := primary.AttachReplicas(ctx, replica); err != nil {
 		return err
 	}
-	return askServerUntil(ctx, primary, func(ctx context.Context, c *redis.Client) error {
-		pipe := c.Pipeline() // WAIT covers the writes of its own connection
-		pipe.Set(ctx, probePrefix+"replicated", "", probeTTL)
-		acks := pipe.Do(ctx, "WAIT", 1, 100)
-		if _, err := pipe.Exec(ctx); err != nil {
-			return err
-		}
-		if count, _ := acks.Int(); count < 1 {
-			return errors.New("the replica does not acknowledge writes")
-		}
-		return nil
-	})
+	// After a diskless synchronization, a replica is online up to a second before the primary sends it new writes.
+	if _, err := writeProbe(ctx, primary); err != nil {
+		return err
+	}
+	return replica.AwaitCaughtUp(ctx, primary)
 }
 
 // repoint makes the endpoints lead to the server, and resets their open connections.
@@ -172,25 +154,23 @@ const (
 )
 
 // writeProbe writes a new key to the server, and returns its name.
-func writeProbe(ctx context.Context, s Server) (key string, err error) {
+func writeProbe(ctx context.Context, s topology.Admin) (key string, err error) {
 	key = probePrefix + rand.Text()
-	return key, tellServer(ctx, s, "SET", key, "", "PX", probeTTL.Milliseconds())
+	return key, s.Do(ctx, "SET", key, "", "PX", probeTTL.Milliseconds())
 }
 
 // verifyLacks returns an error if the server has the key.
-func verifyLacks(ctx context.Context, s Server, key string) error {
-	return askServer(ctx, s, func(ctx context.Context, c *redis.Client) error {
-		found, err := c.Exists(ctx, key).Result()
-		if err == nil && found > 0 {
-			err = errors.New("the primary has received a write that the fault should have lost")
-		}
-		return err
-	})
+func verifyLacks(ctx context.Context, s topology.Admin, key string) error {
+	found, err := s.Client.Exists(ctx, key).Result()
+	if err == nil && found > 0 {
+		err = errors.New("the primary has received a write that the fault should have lost")
+	}
+	return err
 }
 
 // verifyPrimary returns an error if the server is not a primary.
-func verifyPrimary(ctx context.Context, s Server) error {
-	role, err := infoField(ctx, s, "Replication", "role")
+func verifyPrimary(ctx context.Context, s topology.Admin) error {
+	role, err := s.Info(ctx, "role")
 	if err == nil && role != "master" {
 		err = fmt.Errorf("the server should be a primary, and has the role %q", role)
 	}

@@ -3,13 +3,12 @@ package quorumtest
 import (
 	"errors"
 	"os"
-	"strings"
 	"testing"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 )
 
 // RedisServer starts one server that lives as long as the test.
@@ -46,29 +45,14 @@ func LockNodes(t testing.TB, n int, opts ...redisserver.Option) []*redisserver.S
 // client of each.
 func Cluster(t testing.TB) []*redis.Client {
 	t.Helper()
-	check := func(errs ...error) {
-		t.Helper()
-		if err := errors.Join(errs...); err != nil {
-			t.Fatal(err)
-		}
-	}
-	nodes := make([]*redis.Client, 2)
+	nodes, shards := make([]*redis.Client, 2), make([][]topology.Admin, 2)
 	for i, s := range Fleet(t, len(nodes), redisserver.WithConfig("--cluster-enabled", "yes", "--cluster-node-timeout", "60000")) {
 		nodes[i] = redis.NewClient(&redis.Options{Addr: s.Addr()})
 		t.Cleanup(func() { _ = nodes[i].Close() })
-		check(nodes[i].Do(t.Context(), "CLUSTER", "SET-CONFIG-EPOCH", i+1).Err(),
-			nodes[i].ClusterAddSlotsRange(t.Context(), 8192*i, 8192*i+8191).Err())
+		shards[i] = []topology.Admin{{Client: nodes[i], PeerAddr: s.Addr()}}
 	}
-	host, port, _ := strings.Cut(nodes[1].Options().Addr, ":")
-	check(nodes[0].ClusterMeet(t.Context(), host, port).Err())
-	for _, node := range nodes {
-		for began, info := time.Now(), ""; !strings.Contains(info, "cluster_state:ok") || !strings.Contains(info, "cluster_slots_ok:16384"); {
-			if time.Since(began) > time.Minute {
-				t.Fatalf("the cluster did not come up: %s", info)
-			}
-			time.Sleep(10 * time.Millisecond)
-			info = node.ClusterInfo(t.Context()).Val()
-		}
+	if err := topology.FormCluster(t.Context(), shards...); err != nil {
+		t.Fatal(err)
 	}
 	return nodes
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
@@ -174,16 +175,8 @@ func TestProveAConsumerFollowsAClusterFailover(t *testing.T) {
 // replicatedShard starts a Cluster of one primary and its replica.
 func replicatedShard(t *testing.T) (primary *redisserver.Server, replica *redis.Client) {
 	t.Helper()
-	ctx := t.Context()
 	servers := quorumtest.Fleet(t, 2, redisserver.WithConfig("--cluster-enabled", "yes", "--cluster-node-timeout", "60000", "--repl-diskless-sync-delay", "0"))
 	first, replica := client(t, &redis.Options{Addr: servers[0].Addr()}), client(t, &redis.Options{Addr: servers[1].Addr()})
-	must(t, first.ClusterAddSlotsRange(ctx, 0, 16383).Err())
-	host, port, _ := net.SplitHostPort(servers[0].Addr())
-	must(t, replica.ClusterMeet(ctx, host, port).Err())
-	await(t, "the replica to know its primary", func() bool { return replica.ClusterReplicate(ctx, first.ClusterMyID(ctx).Val()).Err() == nil })
-	await(t, "the Cluster", func() bool {
-		return strings.Contains(first.Info(ctx, "replication").Val(), "state=online") &&
-			strings.Contains(first.ClusterInfo(ctx).Val(), "cluster_state:ok") && strings.Contains(replica.ClusterInfo(ctx).Val(), "cluster_state:ok")
-	})
+	must(t, topology.FormCluster(t.Context(), []topology.Admin{{Client: first, PeerAddr: servers[0].Addr()}, {Client: replica, PeerAddr: servers[1].Addr()}}))
 	return servers[0], replica
 }

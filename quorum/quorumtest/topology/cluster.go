@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
@@ -26,12 +25,7 @@ type Cluster struct {
 	Shards [][]*Server
 
 	bus *bus
-	// members maps each server to its identity on the bus. It does not change after the start.
-	members map[*Server]busMember
 }
-
-// A busMember is a server's node ID and the bus port that it announces.
-type busMember struct{ id, port string }
 
 // StartCluster starts config.Shards primaries with config.Replicas replicas each. It takes at least two seconds,
 // because a new primary refuses writes for that long.
@@ -39,9 +33,9 @@ func StartCluster(ctx context.Context, config Config) (*Cluster, error) {
 	if config.Shards < 1 {
 		return nil, fmt.Errorf("topology: Shards is %d, but a Cluster needs at least 1", config.Shards)
 	}
-	c := &Cluster{deployment: deployment{config: config}, bus: newBus(), members: make(map[*Server]busMember)}
+	c := &Cluster{deployment: deployment{config: config}, bus: newBus()}
 	c.onClose(c.bus.close)
-	if err := c.start(ctx, c.startServers, c.assignSlots, c.meet, c.attachReplicas, c.awaitAgreement); err != nil {
+	if err := c.start(ctx, c.startServers, c.form); err != nil {
 		return nil, err
 	}
 	return c, nil
@@ -59,89 +53,24 @@ func (c *Cluster) startServers(ctx context.Context) error {
 	}
 	c.Shards = slices.Collect(slices.Chunk(servers, size))
 	for _, s := range servers {
-		id, err := s.Client.Do(ctx, "CLUSTER", "MYID").Text()
-		if err != nil {
-			return fmt.Errorf("topology: CLUSTER MYID on %s: %w", s.Addr(), err)
+		if s.nodeID, err = s.Admin().query(ctx, "CLUSTER", "MYID"); err != nil {
+			return err
 		}
 		port, _ := strconv.Atoi(portOf(s.Addr()))
-		relay, err := c.bus.listen(id, fmt.Sprintf("%s:%d", host, port+busOffset))
+		relay, err := c.bus.listen(s.nodeID, fmt.Sprintf("%s:%d", host, port+busOffset))
 		if err != nil {
 			return err
 		}
-		c.members[s] = busMember{id: id, port: portOf(relay)}
-		if err := s.Do(ctx, "CONFIG", "SET", "cluster-announce-bus-port", portOf(relay)); err != nil {
+		s.busPort = portOf(relay)
+		if err := s.Do(ctx, "CONFIG", "SET", "cluster-announce-bus-port", s.busPort); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// firstSlot returns the first slot that a shard owns at the start.
-func (c *Cluster) firstSlot(shard int) int { return shard * slotCount / len(c.Shards) }
-
-func (c *Cluster) assignSlots(ctx context.Context) error {
-	for i, shard := range c.Shards {
-		if err := shard[0].Do(ctx, "CLUSTER", "ADDSLOTSRANGE", c.firstSlot(i), c.firstSlot(i+1)-1); err != nil {
-			return err
-		}
-	}
-	// Distinct epochs spare the servers the resolution of collisions, during which a failover could be outvoted.
-	for i, s := range c.Servers() {
-		if err := s.Do(ctx, "CLUSTER", "SET-CONFIG-EPOCH", i+1); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// meet makes every pair of servers exchange their state now. Gossip alone takes several seconds.
-func (c *Cluster) meet(ctx context.Context) error {
-	servers := c.Servers()
-	for i, s := range servers {
-		for _, other := range servers[:i] {
-			if err := s.Do(ctx, "CLUSTER", "MEET", host, portOf(other.AnnouncedAddr()), c.members[other].port); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-func (c *Cluster) attachReplicas(ctx context.Context) error {
-	for _, shard := range c.Shards {
-		for _, replica := range shard[1:] {
-			err := await(ctx, "a replica to know its primary", func(ctx context.Context) error {
-				return replica.Do(ctx, "CLUSTER", "REPLICATE", c.members[shard[0]].id)
-			})
-			if err != nil {
-				return err
-			}
-		}
-	}
-	for _, shard := range c.Shards {
-		if err := shard[0].AwaitReplicas(ctx, shard[1:]...); err != nil {
-			return err
-		}
-	}
-	return c.meet(ctx)
-}
-
-// awaitAgreement waits until every server knows all slots and the role of every other server.
-func (c *Cluster) awaitAgreement(ctx context.Context) error {
-	for _, s := range c.Servers() {
-		err := await(ctx, "the Cluster to form", func(ctx context.Context) error {
-			state := s.Client.ClusterInfo(ctx).Val() + s.Client.ClusterNodes(ctx).Val()
-			if !strings.Contains(state, "cluster_state:ok") || !strings.Contains(state, "cluster_slots_ok:16384") ||
-				strings.Contains(state, "handshake") || strings.Count(state, "slave ") != len(c.Shards)*c.config.Replicas {
-				return fmt.Errorf("%s reports %s", s.Addr(), state)
-			}
-			return nil
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+func (c *Cluster) form(ctx context.Context) error {
+	return FormCluster(ctx, slices.Collect(slices.Chunk(admins(c.Servers()), 1+c.config.Replicas))...)
 }
 
 // SetFailureTimeout changes [Config.FailureTimeout] on all servers, which must be running, until they restart. Lowering
@@ -159,13 +88,7 @@ func (c *Cluster) SetFailureTimeout(ctx context.Context, d time.Duration) error 
 func (c *Cluster) Servers() []*Server { return slices.Concat(c.Shards...) }
 
 // Addrs returns the announced addresses of all servers, which clients can use as seeds.
-func (c *Cluster) Addrs() []string {
-	var addrs []string
-	for _, s := range c.Servers() {
-		addrs = append(addrs, s.AnnouncedAddr())
-	}
-	return addrs
-}
+func (c *Cluster) Addrs() []string { return collect(c.Servers(), (*Server).AnnouncedAddr) }
 
 // Tag returns a hash tag, made of prefix and a number, whose slot the given shard owned at the start. It panics if
 // there is no such shard.
@@ -175,7 +98,7 @@ func (c *Cluster) Tag(shard int, prefix string) string {
 	}
 	for n := 0; ; n++ {
 		tag := prefix + strconv.Itoa(n)
-		if slot := Slot(tag); c.firstSlot(shard) <= slot && slot < c.firstSlot(shard+1) {
+		if slot := Slot(tag); firstSlot(shard, len(c.Shards)) <= slot && slot < firstSlot(shard+1, len(c.Shards)) {
 			return tag
 		}
 	}
@@ -197,7 +120,7 @@ func Slot(tag string) int {
 func (c *Cluster) Failover(ctx context.Context, replica *Server) error {
 	// Redis abandons a manual failover after five seconds, which a busy machine can exceed.
 	return await(ctx, "CLUSTER FAILOVER", func(ctx context.Context) error {
-		if replica.reports(ctx, "replication", "role:master") == nil {
+		if replica.Admin().reports(ctx, "replication", "role:master") == nil {
 			return nil
 		}
 		if err := replica.Do(ctx, "CLUSTER", "FAILOVER"); err != nil {
@@ -213,14 +136,14 @@ func (c *Cluster) Failover(ctx context.Context, replica *Server) error {
 // Clients that connect to its Addr still reach it.
 func (c *Cluster) Isolate(s *Server) {
 	s.Front.Hold(faultproxy.Both)
-	c.bus.setIsolated(c.members[s].id, true)
+	c.bus.setIsolated(s.nodeID, true)
 }
 
 // Rejoin ends [Cluster.Isolate]. The connections that were held are reset.
 func (c *Cluster) Rejoin(s *Server) {
 	s.Front.Reset()
 	s.Front.Heal()
-	c.bus.setIsolated(c.members[s].id, false)
+	c.bus.setIsolated(s.nodeID, false)
 }
 
 // RestartServer kills a server if it is running, and starts it from its last snapshot, if any. Use it instead of
@@ -229,5 +152,5 @@ func (c *Cluster) RestartServer(ctx context.Context, s *Server) error {
 	if err := s.Kill(); err != nil {
 		return err
 	}
-	return s.RestartWith(ctx, "--cluster-announce-bus-port", c.members[s].port)
+	return s.RestartWith(ctx, "--cluster-announce-bus-port", s.busPort)
 }

@@ -62,21 +62,17 @@ func (g *Group) AddMember(ctx context.Context) (*Member, error) {
 
 // AwaitReplicas is [Server.AwaitReplicas] for members.
 func (m *Member) AwaitReplicas(ctx context.Context, replicas ...*Member) error {
-	servers := make([]*Server, len(replicas))
-	for i, r := range replicas {
-		servers[i] = r.Server
-	}
-	return m.Server.AwaitReplicas(ctx, servers...)
+	return m.Admin().awaitReplicas(ctx, collect(replicas, (*Member).Admin)...)
 }
 
 // Promote makes the member a primary. It does not tell the previous primary or the other replicas.
-func (m *Member) Promote(ctx context.Context) error { return m.Do(ctx, "REPLICAOF", "NO", "ONE") }
+func (m *Member) Promote(ctx context.Context) error { return m.Admin().Promote(ctx) }
 
 // Follow makes the member a replica of primary, over a new connection and without any earlier fault of Link. It does
 // not wait for the synchronization; see [Member.AwaitReplicas].
 func (m *Member) Follow(ctx context.Context, primary *Member) error {
 	m.relink(primary)
-	return m.Do(ctx, "REPLICAOF", host, portOf(m.Link.Addr()))
+	return m.Admin().follow(ctx, m.Link.Addr())
 }
 
 // relink points Link at primary. It resets before it heals, so that data held by a stall is lost and not delivered.

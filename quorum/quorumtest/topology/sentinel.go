@@ -39,13 +39,7 @@ func (s *Sentinel) startServers(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	primary, replicas := s.Servers[0], s.Servers[1:]
-	for _, r := range replicas {
-		if err := r.Do(ctx, "REPLICAOF", host, portOf(primary.AnnouncedAddr())); err != nil {
-			return err
-		}
-	}
-	return primary.AwaitReplicas(ctx, replicas...)
+	return s.Servers[0].Admin().AttachReplicas(ctx, admins(s.Servers[1:])...)
 }
 
 func (s *Sentinel) startSentinels(ctx context.Context) (err error) {
@@ -77,7 +71,7 @@ func (s *Sentinel) awaitDiscovery(ctx context.Context) error {
 	want := fmt.Sprintf("slaves=%d,sentinels=%d", s.config.Replicas, sentinelCount)
 	for _, sentinel := range s.Sentinels {
 		err := await(ctx, "the Sentinels to discover each other", func(ctx context.Context) error {
-			return sentinel.reports(ctx, "sentinel", want)
+			return sentinel.Admin().reports(ctx, "sentinel", want)
 		})
 		if err != nil {
 			return err
@@ -97,13 +91,7 @@ func (s *Sentinel) SetFailureTimeout(ctx context.Context, d time.Duration) error
 }
 
 // Addrs returns the addresses of the Sentinels.
-func (s *Sentinel) Addrs() []string {
-	addrs := make([]string, len(s.Sentinels))
-	for i, sentinel := range s.Sentinels {
-		addrs[i] = sentinel.Addr()
-	}
-	return addrs
-}
+func (s *Sentinel) Addrs() []string { return collect(s.Sentinels, (*Server).Addr) }
 
 // Primary returns the server that all Sentinels name as the primary, or an error if they disagree.
 func (s *Sentinel) Primary(ctx context.Context) (*Server, error) {

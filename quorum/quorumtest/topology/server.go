@@ -3,10 +3,6 @@ package topology
 import (
 	"context"
 	"errors"
-	"fmt"
-	"slices"
-	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -25,6 +21,8 @@ type Server struct {
 	// and clients that discover the server connect through Front, whereas Addr bypasses it. Front is nil in a [Group].
 	Front *faultproxy.Proxy
 
+	// nodeID and busPort identify a server of a Cluster on the bus.
+	nodeID, busPort string
 	// placeholder occupies the server's port between Crash and the next restart.
 	placeholder atomic.Pointer[faultproxy.Proxy]
 }
@@ -81,13 +79,15 @@ func (s *Server) AnnouncedAddr() string {
 	return s.Addr()
 }
 
-// Do runs a command and discards its reply. The error names the server and the command.
-func (s *Server) Do(ctx context.Context, args ...any) error {
-	if err := s.Client.Do(ctx, args...).Err(); err != nil {
-		return fmt.Errorf("topology: %v on %s: %w", args, s.Addr(), err)
-	}
-	return nil
+// Admin returns an Admin of the server, whose PeerAddr is the announced address.
+func (s *Server) Admin() Admin {
+	return Admin{Client: s.Client, PeerAddr: s.AnnouncedAddr(), busPort: s.busPort}
 }
+
+func admins(servers []*Server) []Admin { return collect(servers, (*Server).Admin) }
+
+// Do runs a command and discards its reply. The error names the server and the command.
+func (s *Server) Do(ctx context.Context, args ...any) error { return s.Admin().Do(ctx, args...) }
 
 // Crash kills the server like Kill, and keeps its port occupied until the next restart; connections to the port are
 // reset. Otherwise a server of another test could take the port, and this deployment's clients would use that server.
@@ -120,32 +120,12 @@ func (s *Server) RestartWith(ctx context.Context, directives ...string) error {
 
 // Counter returns an integer field of INFO, such as sync_full.
 func (s *Server) Counter(ctx context.Context, field string) (int64, error) {
-	info, err := s.Client.Info(ctx).Result()
-	if err != nil {
-		return 0, fmt.Errorf("topology: INFO on %s: %w", s.Addr(), err)
-	}
-	_, rest, _ := strings.Cut(info, "\n"+field+":")
-	value, _, _ := strings.Cut(rest, "\r")
-	n, err := strconv.ParseInt(value, 10, 64)
-	if err != nil {
-		return 0, fmt.Errorf("topology: INFO on %s has no integer field %s: %w", s.Addr(), field, err)
-	}
-	return n, nil
+	return s.Admin().Counter(ctx, field)
 }
 
 // AwaitCaughtUp waits until the server, a replica, has applied everything that primary wrote before the call.
 func (s *Server) AwaitCaughtUp(ctx context.Context, primary *Server) error {
-	written, err := primary.Counter(ctx, "master_repl_offset")
-	if err != nil {
-		return err
-	}
-	return await(ctx, "a replica to catch up", func(ctx context.Context) error {
-		applied, err := s.Counter(ctx, "slave_repl_offset")
-		if err == nil && applied < written {
-			return fmt.Errorf("%s is at offset %d of %d", s.Addr(), applied, written)
-		}
-		return err
-	})
+	return s.Admin().AwaitCaughtUp(ctx, primary.Admin())
 }
 
 // Snapshot writes the snapshot that the server loads at its next restart. A full synchronization also leaves a
@@ -157,32 +137,11 @@ func (s *Server) Snapshot(ctx context.Context) error {
 
 // AwaitPrimary waits until the server reports that it is a primary.
 func (s *Server) AwaitPrimary(ctx context.Context) error {
-	return await(ctx, "a promotion", func(ctx context.Context) error { return s.reports(ctx, "replication", "role:master") })
+	return await(ctx, "a promotion", func(ctx context.Context) error { return s.Admin().reports(ctx, "replication", "role:master") })
 }
 
 // AwaitReplicas waits until exactly the given replicas are connected to the server, and both sides of each link
 // report that it is online. Without arguments it waits until the server has no replica.
 func (s *Server) AwaitReplicas(ctx context.Context, replicas ...*Server) error {
-	return await(ctx, "replicas to be online", func(ctx context.Context) error {
-		want := []string{fmt.Sprintf("connected_slaves:%d\r", len(replicas))}
-		for _, r := range replicas {
-			if err := r.reports(ctx, "replication", "master_link_status:up"); err != nil {
-				return err
-			}
-			want = append(want, "port="+portOf(r.AnnouncedAddr())+",state=online")
-		}
-		return s.reports(ctx, "replication", want...)
-	})
-}
-
-// reports returns an error unless a section of INFO contains all the given strings.
-func (s *Server) reports(ctx context.Context, section string, want ...string) error {
-	info, err := s.Client.Info(ctx, section).Result()
-	if err != nil {
-		return fmt.Errorf("INFO on %s: %w", s.Addr(), err)
-	}
-	if i := slices.IndexFunc(want, func(w string) bool { return !strings.Contains(info, w) }); i >= 0 {
-		return fmt.Errorf("INFO on %s lacks %q: %s", s.Addr(), want[i], strings.Join(strings.Fields(info), " "))
-	}
-	return nil
+	return s.Admin().awaitReplicas(ctx, admins(replicas)...)
 }

@@ -6,6 +6,8 @@
 //   - [StartSentinel] starts a primary with replicas and three Sentinels.
 //   - [StartCluster] starts a Redis Cluster.
 //
+// For servers that were started in another way, such as containers, [Admin] and [FormCluster] offer the same procedures.
+//
 // # Guarantee
 //
 // A Start function returns once every replica is online and every Sentinel or Cluster member knows all the others.
@@ -27,13 +29,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"strconv"
 	"sync"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
@@ -120,14 +119,11 @@ func (d *deployment) startProxy(upstream string) (*faultproxy.Proxy, error) {
 // startAll calls start n times concurrently and returns the servers.
 func startAll(ctx context.Context, n int, start func(context.Context) (*Server, error)) ([]*Server, error) {
 	servers, errs := make([]*Server, n), make([]error, n)
-	var starts errgroup.Group
+	var starts sync.WaitGroup
 	for i := range n {
-		starts.Go(func() error {
-			servers[i], errs[i] = start(ctx)
-			return nil
-		})
+		starts.Go(func() { servers[i], errs[i] = start(ctx) })
 	}
-	_ = starts.Wait() // the goroutines return no errors
+	starts.Wait()
 	return servers, errors.Join(errs...)
 }
 
@@ -148,8 +144,11 @@ func await(ctx context.Context, what string, check func(context.Context) error) 
 	}
 }
 
-// portOf returns the port of an address that a listener reported.
-func portOf(addr string) string {
-	_, port, _ := net.SplitHostPort(addr)
-	return port
+// collect returns the results of f for the items of a list.
+func collect[T, R any](list []T, f func(T) R) []R {
+	results := make([]R, len(list))
+	for i, item := range list {
+		results[i] = f(item)
+	}
+	return results
 }
