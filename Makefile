@@ -57,7 +57,8 @@ test-long: redis databases clients history ### what make test leaves out but con
 	$(GO_TEST) -short -run '^TestProve' $(LIBRARY)
 	$(GO_TEST) -short ./cmd/... ./chaos/... ./benchmarks/...
 	for module in examples redlock/redlockotel redlock/redlockprom; do (cd $$module && $(GO_TEST) -short ./...); done
-	cd benchmarks/peers && $(GO_TEST) -short . ./failover ./rollout
+	cd benchmarks/peers && $(GO_TEST) -short . ./rollout
+	cd chaos/failover && $(GO_TEST) -short .
 
 # The image is built from this machine's redis-server, so that the result does not depend on a registry.
 .PHONY: test-containers
@@ -115,7 +116,7 @@ installs: redis history ## each module and the command, as committed, fetched fr
 
 .PHONY: failover
 failover: redis ## this lock, redsync and redislock under failovers of replicated Redis, 10 trials each, and under random faults for SOAK (30m)
-	cd benchmarks/peers && REDLOCK_PROVE=1 REDLOCK_SOAK=$(SOAK) GOWORK=off go test -count=1 -v -timeout 0 ./failover
+	cd chaos/failover && REDLOCK_PROVE=1 REDLOCK_SOAK=$(SOAK) GOWORK=off go test -count=1 -v -timeout 0 .
 
 .PHONY: versions
 versions: ## what talks to servers, on each version of Redis and Valkey that Debian has; SERVERS='redis-6.0 valkey-*' picks some

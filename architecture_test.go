@@ -88,6 +88,7 @@ var layering = map[string][]string{
 	"chaos/upgrade":                      {"redlock/..."}, // is built with the release, too
 	"chaos/upgrade/api":                  {},              // reads what packages export
 	"chaos/campaign":                     {"clock", "quorum/quorumtest/quantile", "redlock", "chaos", "chaos/experiment", "chaos/judge", "chaos/load", "chaos/trace"},
+	"chaos/failover":                     {},
 	"chaos/containers":                   {"clock", "quorum/...", "redlock/...", "chaos/experiment", "chaos/servers", "chaos/clockshim", "chaos/campaign", "chaos/internal/..."},
 	"chaos/containers/cmd/redlock-chaos": {"chaos/experiment", "chaos/judge", "chaos/servers", "chaos/campaign", "chaos/attack", "chaos/containers", "chaos/trace", "quorum/quorumtest/faultproxy"},
 	"benchmarks":                         {"quorum/...", "redlock/...", "benchmarks/..."},
@@ -101,7 +102,6 @@ var layering = map[string][]string{
 	"benchmarks/peers":                   {"clock", "quorum/...", "redlock/...", "benchmarks/cache", "benchmarks/election", "benchmarks/lock", "benchmarks/measure", "benchmarks/queue", "benchmarks", "chaos/experiment"}, // runs its peers through chaos
 	"benchmarks/peers/chaos":             {},                                                                                                                                                                               // a program as of any user
 	"benchmarks/peers/timeline":          {"quorum/quorumtest/redisserver", "redlock", "benchmarks/measure", "benchmarks/internal/timeline"},
-	"benchmarks/peers/failover":          {},
 	"benchmarks/peers/bench":             {"benchmarks", "benchmarks/peers"},
 	"benchmarks/peers/example":           {"benchmarks", "benchmarks/peers"},
 

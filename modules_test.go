@@ -39,6 +39,9 @@ func TestModulesInstallFromGit(t *testing.T) {
 		"examples":            {"examples/migrate/after", "100 increments done"},
 	}
 	for _, folder := range moduleFolders(t) {
+		if folder == "chaos/failover" { // it has only tests, so no program can use it
+			continue
+		}
 		user, known := users[folder]
 		if !known {
 			t.Errorf("no program uses the module in %s: add one to this test", folder)

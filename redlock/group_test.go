@@ -18,7 +18,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// The fault trials of replicated groups are in benchmarks/peers/failover. These tests cover what callers see.
+// The fault trials of replicated groups are in chaos/failover. These tests cover what callers see.
 
 // startGroup starts a primary with replicas.
 func startGroup(t *testing.T, replicas int) (primary *topology.Member, all *topology.Group) {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math"
-	"net"
 	"slices"
 	"sync"
 	"testing"
@@ -21,7 +20,7 @@ const costTTL = 10 * time.Second
 
 // A group with a local replica has at least 0.7 of the throughput of a plain node on the same primary. Both run in
 // alternating rounds, and each round gives one ratio, so that changes in the machine's load cancel out.
-func TestProveGroupCost(t *testing.T) {
+func TestProveGroup_ThroughputComparedToPlainNode(t *testing.T) {
 	const minThroughput = 0.7
 	rounds, length := 1, 100*time.Millisecond
 	if fullForm() {
@@ -56,24 +55,20 @@ func TestProveGroupCost(t *testing.T) {
 
 // startDirectPair starts a primary and a replica with no proxy between them, and returns the primary's address.
 func startDirectPair(t *testing.T) string {
-	ctx := t.Context()
-	servers, err := topology.StartGroup(ctx, topology.Config{})
+	servers, err := topology.StartGroup(t.Context(), topology.Config{})
 	must(t, err)
-	t.Cleanup(func() { must(t, servers.Close()) })
+	stopAtEnd(t, servers)
 	primary := servers.Members[0]
-	replica, err := servers.AddMember(ctx)
+	replica, err := servers.AddMember(t.Context())
 	must(t, err)
-	host, port, err := net.SplitHostPort(primary.Addr())
-	must(t, err)
-	must(t, replica.Do(ctx, "REPLICAOF", host, port))
-	must(t, primary.AwaitReplicas(ctx, replica))
+	must(t, primary.Admin().AttachReplicas(t.Context(), replica.Admin()))
 	return primary.Addr()
 }
 
 // measure lets each caller acquire and release a name of its own for the given time, and at least once. It returns the
 // cycles per second and the median time to acquire.
 func measure(t *testing.T, locker *redlock.Locker, callers int, length time.Duration) (rate float64, latency time.Duration) {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), stepTimeout)
 	defer cancel()
 	latencies := make([][]time.Duration, callers)
 	began := time.Now()
@@ -111,17 +106,17 @@ func ratios(figures [2][]float64) []float64 {
 
 // With one Locker for each of three tags on three shards, and names hashed over the Lockers, each shard executes a
 // third of the commands. Commands are counted and not timed, so the result does not depend on the machine.
-func TestProveShardsShareTheWork(t *testing.T) {
+func TestProveCluster_SpreadsLoadOverShards(t *testing.T) {
 	const tolerance = 0.05
 	names := 600
 	if fullForm() {
 		names = 30000
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*stepTimeout)
 	defer cancel()
 	cluster, err := topology.StartCluster(ctx, topology.Config{Shards: 3, Replicas: 1})
 	must(t, err)
-	t.Cleanup(func() { must(t, cluster.Close()) })
+	stopAtEnd(t, cluster)
 	var lockers []*redlock.Locker
 	for shard := range cluster.Shards {
 		locker := openLocker(t, costTTL, clusterURL(cluster, cluster.Tag(shard, "locks")))

@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/quorumlock/quorumlock/chaos/internal/wait"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // A side is one of the two clients that each subject has.
@@ -17,13 +20,13 @@ type side int
 const (
 	// holder has a lock before the fault, and renews it.
 	holder side = iota
-	// rival tries to acquire the holder's locks.
-	rival
+	// contender tries to acquire the holder's locks.
+	contender
 )
 
 // The names of the locks in a trial.
 const (
-	// heldName is acquired by the holder before the fault. The rival polls it throughout.
+	// heldName is acquired by the holder before the fault. The contender polls it throughout.
 	heldName = "held"
 	// lateName is acquired during the fault, so that some server misses it.
 	lateName = "late"
@@ -45,7 +48,9 @@ const (
 type subject struct {
 	name    string
 	clients [2]client
-	ledger
+	*history
+	// held is the holder's lease on heldName.
+	held lease
 }
 
 // isGroup reports whether the subject promises to be safe on a replicated Redis.
@@ -59,10 +64,9 @@ type trial struct {
 	subjects []*subject
 
 	// faultAt is when the fault began, and recoveredAt when the deployment was in its final state.
-	faultAt, recoveredAt time.Time
+	faultAt, recoveredAt time.Duration
 	// timing records the missed expectations that depend on time.
-	timing   *quorumtest.Trial
-	outcomes []outcome
+	timing *quorumtest.Trial
 
 	pollers sync.WaitGroup
 	polled  map[polledName]bool
@@ -80,54 +84,42 @@ func (t *trial) must(errs ...error) {
 }
 
 func (t *trial) miss(format string, args ...any) {
-	t.timing.Miss(stallThreshold, "%s (TTL %v, recovery %v)", fmt.Sprintf(format, args...), t.ttl, t.recoveredAt.Sub(t.faultAt))
+	t.timing.Miss(stallThreshold, "%s (TTL %v, recovery %v)", fmt.Sprintf(format, args...), t.ttl, t.recoveredAt-t.faultAt)
 }
 
-// each calls f for all subjects concurrently.
-func (t *trial) each(f func(*subject) error) error {
-	errs := make([]error, len(t.subjects))
-	var calls sync.WaitGroup
-	for i, s := range t.subjects {
-		calls.Go(func() {
-			if err := f(s); err != nil {
-				errs[i] = fmt.Errorf("%s: %w", s.name, err)
-			}
-		})
-	}
-	calls.Wait()
-	return errors.Join(errs...)
-}
-
-// insist tries to acquire a lock until it succeeds or ctx is canceled.
-func (s *subject) insist(ctx context.Context, by side, name string) error {
+// acquireWithRetry tries to acquire a lock until it succeeds or ctx is canceled.
+func (s *subject) acquireWithRetry(ctx context.Context, by side, name string) error {
 	return retry(ctx, func() error {
-		_, err := s.acquire(ctx, s.clients[by], name)
-		return err
+		granted, err := s.acquire(ctx, s.clients[by], name)
+		if err != nil {
+			return fmt.Errorf("%s: acquiring %q: %w", s.name, name, err)
+		}
+		if by == holder && name == heldName {
+			s.held = granted
+		}
+		return nil
 	})
+}
+
+// acquireAll lets the subjects acquire a lock concurrently, and gives up after the timeout.
+func (t *trial) acquireAll(subjects []*subject, by side, name string, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	defer cancel()
+	return wait.All(len(subjects), func(i int) error { return subjects[i].acquireWithRetry(ctx, by, name) })
 }
 
 // acquire waits until every subject has the lock, which it then keeps renewing.
 func (t *trial) acquire(by side, name string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	if err := t.each(func(s *subject) error { return s.insist(ctx, by, name) }); err != nil {
-		t.Fatalf("acquiring %q: %v", name, err)
-	}
+	t.must(t.acquireAll(t.subjects, by, name, stepTimeout))
 }
 
 // acquireUnreplicated lets the holder ask for lateName on a primary whose writes reach no replica. A group is expected
 // to refuse. The groups go first, so that the other subjects' leases are new when the scenario continues.
 func (t *trial) acquireUnreplicated() {
 	for _, groups := range []bool{true, false} {
-		ctx, cancel := context.WithTimeout(t.Context(), t.ttl/8)
-		_ = t.each(func(s *subject) error {
-			if s.isGroup() != groups {
-				return nil
-			}
-			return s.insist(ctx, holder, lateName)
-		})
-		cancel()
+		subjects := slices.DeleteFunc(slices.Clone(t.subjects), func(s *subject) bool { return s.isGroup() != groups })
+		_ = t.acquireAll(subjects, holder, lateName, t.ttl/8)
 	}
 }
 
@@ -138,109 +130,91 @@ func (t *trial) poll(by side, name string) {
 	}
 	t.polled[polledName{by, name}] = true
 	for _, s := range t.subjects {
-		t.pollers.Go(func() { _ = s.insist(t.Context(), by, name) })
+		t.pollers.Go(func() { _ = s.acquireWithRetry(t.Context(), by, name) })
 	}
-}
-
-// begin gives the holder its lock, and makes the rival poll that lock.
-func (t *trial) begin() {
-	t.Helper()
-	t.Cleanup(t.pollers.Wait) // registered after the clients, so that it runs before they are closed
-	t.acquire(rival, "warm-up")
-	t.acquire(holder, heldName)
-	t.poll(rival, heldName)
 }
 
 // pauseLimit is the longest acceptable pause after a new term: the quarantine, plus time to reconnect and to poll.
 func (t *trial) pauseLimit() time.Duration { return t.ttl + max(3*time.Second, t.ttl/2) }
 
-// outlastQuarantine waits until every quarantine and every unrenewed lease that began before the call has ended.
-func (t *trial) outlastQuarantine() { sleep(t.Context(), t.pauseLimit()) }
+// waitOutQuarantine waits until every quarantine and every unrenewed lease that began before the call has ended.
+func (t *trial) waitOutQuarantine() { sleep(t.Context(), t.pauseLimit()) }
 
 // expectRefusal checks that a group grants the given side nothing for longer than a quarantine.
 func (t *trial) expectRefusal(by side) {
 	ctx, cancel := context.WithTimeout(t.Context(), t.pauseLimit())
 	defer cancel()
 	for _, s := range t.subjects {
-		if s.name == groupSubject && s.insist(ctx, by, "refused") == nil {
+		if s.name == groupSubject && s.acquireWithRetry(ctx, by, "refused") == nil {
 			t.Errorf("%s granted a lock that no declared majority could confirm", s.name)
 		}
 	}
 }
 
-// observe ends a scenario. The given side polls lateName and a free name for longer than a quarantine.
-func (t *trial) observe(by side) {
-	t.recoveredAt = time.Now()
+// observeRecovery ends a scenario. The given side polls lateName and a free name for longer than a quarantine.
+func (t *trial) observeRecovery(by side) {
+	t.recoveredAt = now()
 	t.poll(by, lateName)
 	t.poll(by, freeName)
-	t.outlastQuarantine()
+	t.waitOutQuarantine()
 }
 
 // An outcome is what one subject did in one trial.
 type outcome struct {
-	subject                  string
-	twoHolders, tokenReorder bool
-	kept                     bool
+	twoHolders, misordered, keptLease bool
 	// granted is true if the free name was granted; pause is then the time from the recovery to that grant.
 	granted bool
 	pause   time.Duration
 }
 
-// judge fails the trial if a group was unsafe, records other deviations as misses, and returns the outcomes.
-func (t *trial) judge() []outcome {
-	var outcomes []outcome
+// judge fails the trial if a group was unsafe, records other deviations as misses, and returns the outcome of each subject.
+func (t *trial) judge() map[string]outcome {
+	outcomes := make(map[string]outcome)
 	for _, s := range t.subjects {
-		total, free := s.totals(), s.record(freeName)
-		o := outcome{
-			subject: s.name, twoHolders: len(total.overlaps) > 0, tokenReorder: len(total.disorders) > 0,
-			kept: s.record(heldName).first.Valid(), granted: free.first != nil, pause: free.firstAt.Sub(t.recoveredAt),
-		}
-		outcomes = append(outcomes, o)
+		overlaps, misordered := s.violations()
+		grantedAt, granted := s.firstGrant(freeName)
+		o := outcome{len(overlaps) > 0, len(misordered) > 0, s.held.Remaining() > 0, granted, grantedAt - t.recoveredAt}
+		outcomes[s.name] = o
 		if !s.isGroup() {
-			if t.want.breaks[s.name] && !o.twoHolders {
+			if t.want.twoHolders[s.name] && !o.twoHolders {
 				t.miss("%s had no second holder, so the fault did not take effect", s.name)
 			}
 			continue
 		}
-		if o.twoHolders || o.tokenReorder {
-			t.Errorf("%s is unsafe (the fault began at %s): two holders: %q; tokens out of order: %q",
-				s.name, t.faultAt.Format(timeFormat), total.overlaps, total.disorders)
+		for _, v := range slices.Concat(overlaps, misordered) {
+			t.Errorf("%s is unsafe (the fault began at %v): %s", s.name, t.faultAt, v.Text)
 		}
 		t.judgeHolder(s, o)
-		t.judgePause(s, o, free)
+		t.judgePause(s, o)
 	}
 	return outcomes
 }
 
 func (t *trial) judgeHolder(s *subject, o outcome) {
 	switch {
-	case t.want.holder == keeps && !o.kept:
-		t.miss("%s: the holder lost its lease: %v", s.name, lossOf(s.record(heldName).first))
-	case t.want.holder == loses && o.kept:
+	case t.want.lease == kept && !o.keptLease:
+		t.miss("%s: the holder lost its lease: %v", s.name, context.Cause(s.held.(*redlock.Lease).Context()))
+	case t.want.lease == lost && o.keptLease:
 		t.miss("%s: the holder kept a lease that it should have been unable to renew", s.name)
 	}
 }
 
-// lossOf returns why a lease of this lock ended.
-func lossOf(l lease) error {
-	return context.Cause(l.(interface{ Context() context.Context }).Context())
-}
-
-func (t *trial) judgePause(s *subject, o outcome, free lockRecord) {
+func (t *trial) judgePause(s *subject, o outcome) {
 	want := t.want.newLocks
 	if s.name == threeTagsSubject {
-		want = atOnce // the scenarios disturb only one of the three votes
+		want = immediately // the scenarios disturb only one of the three votes
 	}
-	switch {
+	lastErr, _ := s.lastErr.Load(freeName)
+	switch sinceFault := t.recoveredAt + o.pause - t.faultAt; {
 	case want == never:
 		if o.granted {
 			t.Errorf("%s granted a lock that no declared majority could confirm", s.name)
 		}
 	case !o.granted:
-		t.miss("%s granted no new lock within %v: %v", s.name, t.pauseLimit(), free.lastErr)
-	case want == atOnce && o.pause > t.ttl/2:
-		t.miss("%s granted the first new lock after %v, want no quarantine: %v", s.name, o.pause, free.lastErr)
-	case want == afterQuarantine && free.firstAt.Sub(t.faultAt) < t.ttl:
-		t.Errorf("%s granted a new lock %v after the fault began, want a quarantine of %v", s.name, free.firstAt.Sub(t.faultAt), t.ttl)
+		t.miss("%s granted no new lock within %v: %v", s.name, t.pauseLimit(), lastErr)
+	case want == immediately && o.pause > t.ttl/2:
+		t.miss("%s granted the first new lock after %v, want no quarantine: %v", s.name, o.pause, lastErr)
+	case want == afterQuarantine && sinceFault < t.ttl:
+		t.Errorf("%s granted a new lock %v after the fault began, want a quarantine of %v", s.name, sinceFault, t.ttl)
 	}
 }

@@ -2,6 +2,7 @@ package failover
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"os"
 	"runtime"
@@ -21,8 +22,13 @@ func TestMain(m *testing.M) {
 	os.Exit(quorumtest.LeakFree(m))
 }
 
-// patience bounds steps that must succeed eventually, however busy the machine is.
-const patience = 90 * time.Second
+// stepTimeout bounds steps that must succeed eventually, however busy the machine is.
+const stepTimeout = 90 * time.Second
+
+var started = time.Now()
+
+// now returns the time since the tests started. All histories and messages use this clock.
+func now() time.Duration { return time.Since(started) }
 
 // fullForm reports whether the tests run at the size of the published figures.
 func fullForm() bool { return os.Getenv("REDLOCK_PROVE") != "" && !testing.Short() }
@@ -34,12 +40,21 @@ func must(t testing.TB, err error) {
 	}
 }
 
+// stopAtEnd stops a deployment when the test ends.
+func stopAtEnd(t testing.TB, servers io.Closer) { t.Cleanup(func() { must(t, servers.Close()) }) }
+
+// closeAtEnd closes a Locker or a Redis client when the test ends. It ignores errors, because the servers may be down.
+func closeAtEnd[C io.Closer](t testing.TB, client C) C {
+	t.Cleanup(func() { _ = client.Close() })
+	return client
+}
+
 // sleep waits for d, and reports whether ctx is still live.
 func sleep(ctx context.Context, d time.Duration) bool { return clock.Sleep(ctx, d) == nil }
 
-// pace waits between two attempts, and reports whether ctx is still live. It waits longer while the process is short
+// backOff waits between two attempts, and reports whether ctx is still live. It waits longer while the process is short
 // of CPU. Otherwise requests would time out, and the reconnections would keep the process overloaded.
-func pace(ctx context.Context, d time.Duration) bool {
+func backOff(ctx context.Context, d time.Duration) bool {
 	due := time.Now().Add(d)
 	return sleep(ctx, d) && sleep(ctx, min(20*time.Since(due), 10*time.Second))
 }
@@ -54,16 +69,16 @@ func useMoreThreads(t *testing.T) {
 // retry calls f until it succeeds or ctx is canceled, and returns its last error.
 func retry(ctx context.Context, f func() error) error {
 	for {
-		if err := f(); err == nil || !pace(ctx, pollInterval) {
+		if err := f(); err == nil || !backOff(ctx, pollInterval) {
 			return err
 		}
 	}
 }
 
-// eventually fails the test unless f succeeds within the limit of patience.
+// eventually fails the test unless f succeeds within stepTimeout.
 func eventually(t testing.TB, what string, f func() error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), stepTimeout)
 	defer cancel()
 	if err := retry(ctx, f); err != nil {
 		t.Fatalf("%s: %v", what, err)

@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// heirAge is how long servers run before the first lock. A promoted replica may work alone only if it started at
+	// minUptime is how long servers run before the first lock. A promoted replica may work alone only if it started at
 	// least two seconds before the last batch that it replicated, and INFO reports the uptime in whole seconds.
-	heirAge = 3500 * time.Millisecond
+	minUptime = 3500 * time.Millisecond
 	// failureTimeout is how long Sentinel and Cluster wait before they replace a primary. A scenario sets it just
 	// before its fault, so that a busy machine causes no failover during the setup.
 	failureTimeout = 2 * time.Second
@@ -37,14 +37,14 @@ func (t *trial) addLockers(name string, open func(side) *redlock.Locker) {
 	t.Helper()
 	first := open(holder)
 	bootstrap(t.T, first)
-	t.subjects = append(t.subjects, &subject{name: name, clients: [2]client{lockerClient(first), lockerClient(open(rival))}})
+	t.subjects = append(t.subjects, &subject{name: name, history: newHistory(), clients: [2]client{lockerClient(first), lockerClient(open(contender))}})
 }
 
 // addPeers adds redislock and redsync, whose keys begin with prefix.
 func (t *trial) addPeers(prefix string, connect func(by side, db int) redis.UniversalClient) {
 	add := func(name string, lock peerLock, db int) {
-		s := &subject{name: name}
-		for _, by := range []side{holder, rival} {
+		s := &subject{name: name, history: newHistory()}
+		for _, by := range []side{holder, contender} {
 			s.clients[by] = peerClient(t.T, lock, connect(by, db), prefix+name+":", t.ttl)
 		}
 		t.subjects = append(t.subjects, s)
@@ -53,29 +53,26 @@ func (t *trial) addPeers(prefix string, connect func(by side, db int) redis.Univ
 	add(redsyncSubject, lockWithRedsync, redsyncDB)
 }
 
-// closing closes a Redis client at the end of the trial.
-func closing[C redis.UniversalClient](t *trial, rdb C) C {
-	t.Cleanup(func() { _ = rdb.Close() })
-	return rdb
-}
-
-// own takes the result of a constructor, and closes the Locker at the end of the trial.
-func (t *trial) own(locker *redlock.Locker, err error) *redlock.Locker {
+// mustOpen takes the result of a constructor, and closes the Locker at the end of the trial.
+func (t *trial) mustOpen(locker *redlock.Locker, err error) *redlock.Locker {
 	t.Helper()
 	t.must(err)
-	t.Cleanup(func() { _ = locker.Close() })
-	return locker
+	return closeAtEnd(t, locker)
 }
 
-// ready starts the clients' work, and returns once all replicas have the holder's lock. The fault begins then.
-func (t *trial) ready(started time.Time, primary *topology.Server, replicas ...*topology.Server) {
+// prepare gives the holder its lock, and makes the contender poll that lock. It returns once all replicas have the
+// lock, and the fault begins then. startedAt is when the servers were started.
+func (t *trial) prepare(startedAt time.Duration, primary *topology.Server, replicas ...*topology.Server) {
 	t.Helper()
-	sleep(t.Context(), heirAge-time.Since(started))
-	t.begin()
+	sleep(t.Context(), startedAt+minUptime-now())
+	t.Cleanup(t.pollers.Wait) // registered after the clients, so that it runs before they are closed
+	t.acquire(contender, "warm-up")
+	t.acquire(holder, heldName)
+	t.poll(contender, heldName)
 	for _, r := range replicas {
 		t.must(r.AwaitCaughtUp(t.Context(), primary))
 	}
-	t.faultAt = time.Now()
+	t.faultAt = now()
 }
 
 // An endpointGroup is a primary with replicas, which each side reaches through an endpoint of its own.
@@ -98,7 +95,7 @@ func (t *trial) endpointGroup(replicas int, spare bool) *endpointGroup {
 	t.Helper()
 	servers, err := topology.StartGroup(t.Context(), topology.Config{Replicas: replicas})
 	t.must(err)
-	t.Cleanup(func() { t.must(servers.Close()) })
+	stopAtEnd(t, servers)
 	g := &endpointGroup{a: servers.Members[0], b: servers.Members[1]}
 	following := []*topology.Server{g.b.Server}
 	if replicas == 2 {
@@ -108,14 +105,14 @@ func (t *trial) endpointGroup(replicas int, spare bool) *endpointGroup {
 		g.c, err = servers.AddMember(t.Context())
 		t.must(err)
 	}
-	started := time.Now()
+	startedAt := now()
 	for by := range g.endpoints {
 		g.endpoints[by], err = servers.NewEndpoint(g.a)
 		t.must(err)
 	}
 
 	t.addPeers("", func(by side, db int) redis.UniversalClient {
-		return closing(t, redis.NewClient(&redis.Options{Addr: g.endpoints[by].Addr(), DB: db, ContextTimeoutEnabled: true}))
+		return closeAtEnd(t, redis.NewClient(&redis.Options{Addr: g.endpoints[by].Addr(), DB: db, ContextTimeoutEnabled: true}))
 	})
 	t.addLockers(plainSubject, func(by side) *redlock.Locker {
 		return openLocker(t.T, t.ttl, plainURL(g.endpoints[by].Addr()))
@@ -123,7 +120,7 @@ func (t *trial) endpointGroup(replicas int, spare bool) *endpointGroup {
 	t.addLockers(groupSubject, func(by side) *redlock.Locker {
 		return openLocker(t.T, t.ttl, groupURL(g.endpoints[by].Addr(), replicas))
 	})
-	t.ready(started, g.a.Server, following...)
+	t.prepare(startedAt, g.a.Server, following...)
 	return g
 }
 
@@ -164,8 +161,8 @@ type holderNetwork struct {
 
 var errUnreachable = errors.New("the address is on the other side of the partition")
 
-// confine cuts the holder off from everything but the initial primary.
-func (n *holderNetwork) confine() { n.reachable.Store(new(n.primary.Addr())) }
+// isolateWithPrimary cuts the holder off from everything but the initial primary.
+func (n *holderNetwork) isolateWithPrimary() { n.reachable.Store(new(n.primary.Addr())) }
 
 // disconnect cuts the holder off from everything.
 func (n *holderNetwork) disconnect() { n.reachable.Store(new("")) }
@@ -175,9 +172,9 @@ func (n *holderNetwork) blocks(addr string) bool {
 	return only != nil && *only != addr
 }
 
-// dialer returns the dialer of a side. The rival uses the default one.
+// dialer returns the dialer of a side. The contender uses the default one.
 func (n *holderNetwork) dialer(by side) func(ctx context.Context, network, addr string) (net.Conn, error) {
-	if by == rival {
+	if by == contender {
 		return nil
 	}
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -224,32 +221,32 @@ type sentinelGroup struct {
 	network *holderNetwork
 }
 
-// sentinel starts a primary with replicas and three Sentinels. The group's rival opens a URL. Its holder needs a dialer,
+// sentinel starts a primary with replicas and three Sentinels. The group's contender opens a URL. Its holder needs a dialer,
 // and so passes a go-redis client.
 func (t *trial) sentinel(replicas int) *sentinelGroup {
 	t.Helper()
 	servers, err := topology.StartSentinel(t.Context(), topology.Config{Replicas: replicas})
 	t.must(err)
-	t.Cleanup(func() { t.must(servers.Close()) })
-	started := time.Now()
+	stopAtEnd(t, servers)
+	startedAt := now()
 	g := &sentinelGroup{Sentinel: servers, primary: servers.Servers[0], network: &holderNetwork{primary: servers.Servers[0]}}
 	connect := func(by side, db int) *redis.Client {
-		return closing(t, redis.NewFailoverClient(&redis.FailoverOptions{
+		return closeAtEnd(t, redis.NewFailoverClient(&redis.FailoverOptions{
 			MasterName: topology.MasterName, SentinelAddrs: g.Addrs(), DB: db, Dialer: g.network.dialer(by), ContextTimeoutEnabled: true,
 		}))
 	}
 
 	t.addPeers("", func(by side, db int) redis.UniversalClient { return connect(by, db) })
 	t.addLockers(plainSubject, func(by side) *redlock.Locker {
-		return t.own(redlock.New([]*redis.Options{connect(by, plainDB).Options()}, lockerOptions(t.ttl)...))
+		return t.mustOpen(redlock.New([]*redis.Options{connect(by, plainDB).Options()}, lockerOptions(t.ttl)...))
 	})
 	t.addLockers(groupSubject, func(by side) *redlock.Locker {
 		if by == holder {
-			return t.own(redlock.NewWithClients([]redlock.Client{{Redis: connect(by, 0), Replicas: replicas}}, lockerOptions(t.ttl)...))
+			return t.mustOpen(redlock.NewWithClients([]redlock.Client{{Redis: connect(by, 0), Replicas: replicas}}, lockerOptions(t.ttl)...))
 		}
 		return openLocker(t.T, t.ttl, fmt.Sprintf("redis+sentinel://%s&master_name=%s&replicas=%d", seeds(g.Addrs()), topology.MasterName, replicas))
 	})
-	t.ready(started, g.primary, g.Servers[1:]...)
+	t.prepare(startedAt, g.primary, g.Servers[1:]...)
 	return g
 }
 
@@ -283,8 +280,8 @@ func (t *trial) cluster() *clusterGroup {
 	t.Helper()
 	servers, err := topology.StartCluster(t.Context(), topology.Config{Shards: 3, Replicas: 1})
 	t.must(err)
-	t.Cleanup(func() { t.must(servers.Close()) })
-	started := time.Now()
+	stopAtEnd(t, servers)
+	startedAt := now()
 	g := &clusterGroup{Cluster: servers, primary: servers.Shards[0][0], replica: servers.Shards[0][1]}
 	g.network = &holderNetwork{primary: g.primary}
 	peerTag, oneTag := g.Tag(0, "peers"), g.Tag(0, "one")
@@ -293,36 +290,36 @@ func (t *trial) cluster() *clusterGroup {
 
 	t.addPeers("{"+peerTag+"}:", func(by side, _ int) redis.UniversalClient {
 		// With the default settings, go-redis would find the new primary only after the trial.
-		return closing(t, redis.NewClusterClient(&redis.ClusterOptions{
+		return closeAtEnd(t, redis.NewClusterClient(&redis.ClusterOptions{
 			Addrs: g.Addrs(), Dialer: g.network.dialer(by), ContextTimeoutEnabled: true,
 			ReadTimeout: requestTimeout / 2, DialerRetries: 1, ClusterStateReloadInterval: time.Second,
 		}))
 	})
 	t.addLockers(groupSubject, func(by side) *redlock.Locker { return g.open(t, by, oneTag) })
 	t.addLockers(threeTagsSubject, func(by side) *redlock.Locker { return g.open(t, by, threeTags...) })
-	t.ready(started, g.primary, g.replica)
+	t.prepare(startedAt, g.primary, g.replica)
 	return g
 }
 
 // open returns a Locker with one vote for each tag.
 func (g *clusterGroup) open(t *trial, by side, tags ...string) *redlock.Locker {
-	if by == rival {
+	if by == contender {
 		var urls []string
 		for _, tag := range tags {
 			urls = append(urls, clusterURL(g.Cluster, tag))
 		}
 		return openLocker(t.T, t.ttl, urls...)
 	}
-	rdb := closing(t, redis.NewClusterClient(&redis.ClusterOptions{Addrs: g.Addrs(), Dialer: g.network.dialer(by)}))
+	rdb := closeAtEnd(t, redis.NewClusterClient(&redis.ClusterOptions{Addrs: g.Addrs(), Dialer: g.network.dialer(by)}))
 	var clients []redlock.Client
 	for _, tag := range tags {
 		clients = append(clients, redlock.Client{Redis: rdb, Replicas: 1, Tag: tag})
 	}
-	return t.own(redlock.NewWithClients(clients, lockerOptions(t.ttl)...))
+	return t.mustOpen(redlock.NewWithClients(clients, lockerOptions(t.ttl)...))
 }
 
-// moveLateLocks begins to migrate the subjects' slots from shard 0 to shard 1, and moves only the keys of lateName.
-func (g *clusterGroup) moveLateLocks(t *trial) {
+// migrateOneLock begins to migrate the subjects' slots from shard 0 to shard 1, and moves only the keys of lateName.
+func (g *clusterGroup) migrateOneLock(t *trial) {
 	t.Helper()
 	for _, tag := range g.tags {
 		migration, err := g.BeginMigration(t.Context(), tag, g.primary, g.Shards[1][0])

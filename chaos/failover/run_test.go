@@ -2,7 +2,6 @@ package failover
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -35,7 +34,7 @@ func TestProveScenarios(t *testing.T) {
 	// Subtests run in goroutines, because t.Parallel would allow only one for each processor.
 	var running sync.WaitGroup
 	for i, s := range scenarios {
-		if testing.Short() && !s.main {
+		if testing.Short() && !s.short {
 			continue
 		}
 		running.Go(func() {
@@ -56,63 +55,56 @@ func TestProveScenarios(t *testing.T) {
 // runTrial runs a scenario once, and adds the result to the row. If the trial misses an expectation while the machine
 // stalls, it is repeated with a longer TTL.
 func runTrial(t *testing.T, s scenario, number int, stalls *quorumtest.StallWatch, r *row) {
-	var last *trial
+	var last result
 	t.Run(fmt.Sprint("trial-", number), func(t *testing.T) {
 		stalls.Run(t, maxRepeats, func(timing *quorumtest.Trial) {
-			ttl := s.ttl + time.Duration(timing.Repeats)*s.ttl/2
-			t.Run(fmt.Sprint("ttl-", ttl), func(t *testing.T) { // a subtest, so that its servers stop before the next run
-				last = &trial{T: t, timing: timing, ttl: ttl, want: s.want, polled: make(map[polledName]bool)}
-				s.run(t.Context(), last)
-				last.outcomes = last.judge()
+			last = result{ttl: s.ttl + time.Duration(timing.Repeats)*s.ttl/2, repeats: timing.Repeats}
+			t.Run(fmt.Sprint("ttl-", last.ttl), func(t *testing.T) { // a subtest, so that its servers stop before the next run
+				tr := &trial{T: t, timing: timing, ttl: last.ttl, want: s.want, polled: make(map[polledName]bool)}
+				s.run(t.Context(), tr)
+				last.outcomes = tr.judge()
 			})
 		})
 	})
-	if last != nil && last.outcomes != nil {
-		r.add(last.outcomes, last.ttl, last.timing.Repeats)
+	if last.outcomes != nil {
+		*r = append(*r, last)
 	}
+}
+
+// A result describes one trial. outcomes is keyed by the name of the subject.
+type result struct {
+	ttl      time.Duration
+	repeats  int
+	outcomes map[string]outcome
 }
 
 // A row collects the trials of one scenario.
-type row struct {
-	trials, repeats int
-	outcomes        []outcome
-	// ttls holds the TTL of each trial.
-	ttls []time.Duration
-}
-
-func (r *row) add(outcomes []outcome, ttl time.Duration, repeats int) {
-	r.trials++
-	r.repeats += repeats
-	r.outcomes = append(r.outcomes, outcomes...)
-	r.ttls = append(r.ttls, ttl)
-}
+type row []result
 
 // cell summarizes the trials of one subject.
-func (r *row) cell(subject string) string {
-	var twoHolders, reordered, kept int
+func (r row) cell(subject string) string {
+	var twoHolders, misordered, keptLease int
 	var pauses []time.Duration
-	if !slices.ContainsFunc(r.outcomes, func(o outcome) bool { return o.subject == subject }) {
-		return "-"
-	}
-	for _, o := range r.outcomes {
-		if o.subject != subject {
-			continue
+	for _, trial := range r {
+		o, tookPart := trial.outcomes[subject]
+		if !tookPart {
+			return "-"
 		}
 		twoHolders += count(o.twoHolders)
-		reordered += count(o.tokenReorder)
-		kept += count(o.kept)
+		misordered += count(o.misordered)
+		keptLease += count(o.keptLease)
 		if o.granted {
 			pauses = append(pauses, o.pause)
 		}
 	}
-	tokens, pause := fmt.Sprint(reordered), "none"
+	tokens, pause := fmt.Sprint(misordered), "none"
 	if peers[subject] {
 		tokens = "-"
 	}
-	if 2*len(pauses) > r.trials {
+	if 2*len(pauses) > len(r) {
 		pause = fmt.Sprintf("%.1fs", quantile.Of(pauses, 0.5).Seconds())
 	}
-	return fmt.Sprintf("%2d %2s %2d %5s", twoHolders, tokens, kept, pause)
+	return fmt.Sprintf("%2d %2s %2d %5s", twoHolders, tokens, keptLease, pause)
 }
 
 func count(b bool) int {
@@ -126,12 +118,15 @@ func count(b bool) int {
 func report(rows []row) string {
 	subjects := []string{redislockSubject, redsyncSubject, plainSubject, groupSubject, threeTagsSubject}
 	lines := []string{"scenario\ttrials\trepeated\tTTL\t" + strings.Join(subjects, "\t")}
-	for i := range rows {
-		r := &rows[i]
-		if r.trials == 0 {
+	for i, r := range rows {
+		if len(r) == 0 {
 			continue
 		}
-		line := fmt.Sprintf("%s\t%d\t%d\t%v", scenarios[i].name, r.trials, r.repeats, quantile.Of(r.ttls, 0.5))
+		repeats, ttls := 0, []time.Duration(nil)
+		for _, trial := range r {
+			repeats, ttls = repeats+trial.repeats, append(ttls, trial.ttl)
+		}
+		line := fmt.Sprintf("%s\t%d\t%d\t%v", scenarios[i].name, len(r), repeats, quantile.Of(ttls, 0.5))
 		for _, subject := range subjects {
 			line += "\t" + r.cell(subject)
 		}

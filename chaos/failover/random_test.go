@@ -25,7 +25,7 @@ const (
 	soakClients = 3
 )
 
-// soakReplicas has the number of replicas of each group. Pairs prevail, because the rules for heirs apply only to them.
+// soakReplicas has the number of replicas of each group. Most have one, because only then may a promoted replica work alone.
 var soakReplicas = []int{1, 2, 1, 2, 1, 1}
 
 // soakLocks maps each name to the longest time for which it is held. One name changes hands often; the other is
@@ -51,7 +51,8 @@ func soakSettings(t *testing.T) (duration time.Duration, seed uint64) {
 	return duration, seed
 }
 
-// An operator with no regard for data promotes, restarts and partitions servers, and routes each client anywhere.
+// Servers are promoted, restarted and partitioned at random, whether or not they have the latest data, and each client is
+// routed to any of them. A group must stay safe, and must grant locks again after the faults.
 func TestProveRandomFaults(t *testing.T) {
 	t.Parallel()
 	duration, seed := soakSettings(t)
@@ -62,38 +63,39 @@ func TestProveRandomFaults(t *testing.T) {
 	soaks := make([]*soak, len(groups))
 	var running sync.WaitGroup
 	for i, replicas := range groups {
-		s := &soak{replicas: replicas, rng: rand.New(rand.NewPCG(seed, uint64(i))), faults: make(map[string]int)}
+		s := &soak{replicas: replicas, rng: rand.New(rand.NewPCG(seed, uint64(i))), plain: newHistory(), group: newHistory()}
 		soaks[i] = s
 		running.Go(func() { t.Run(fmt.Sprint("group-", i), func(t *testing.T) { s.run(t, duration) }) })
 	}
 	running.Wait()
 
-	lines := []string{"subject\tgrants\toverlaps\ttokens out of order"}
 	var plain, group totals
 	faults := make(map[string]int)
 	for _, s := range soaks {
-		plain.add(s.plain.totals())
-		group.add(s.group.totals())
-		for kind, n := range s.faults {
-			faults[kind] += n
+		plain.add(s.plain)
+		group.add(s.group)
+		for _, f := range s.faults {
+			faults[f.kind]++
 		}
 	}
-	lines = append(lines, plain.line(plainSubject), group.line(groupSubject))
+	lines := []string{"subject\tgrants\toverlaps\ttokens out of order", plain.line(plainSubject), group.line(groupSubject)}
 	t.Logf("%d groups for %v with seed %d: %d promotions, %d restarts, %d partitions\n%s",
 		len(soaks), duration, seed, faults["promote"], faults["restart"], faults["partition"], table(lines))
-	if duration >= 5*time.Minute && len(plain.overlaps) == 0 {
+	if duration >= 5*time.Minute && plain.overlaps == 0 {
 		t.Error("a plain node never had two holders, so the faults prove nothing")
 	}
 }
 
-func (t *totals) add(other totals) {
-	t.grants += other.grants
-	t.overlaps = append(t.overlaps, other.overlaps...)
-	t.disorders = append(t.disorders, other.disorders...)
+// totals sums up the histories of one subject.
+type totals struct{ grants, overlaps, misordered int }
+
+func (t *totals) add(h *history) {
+	overlaps, misordered := h.violations()
+	*t = totals{t.grants + h.grants, t.overlaps + len(overlaps), t.misordered + len(misordered)}
 }
 
 func (t *totals) line(subject string) string {
-	return fmt.Sprintf("%s\t%d\t%d\t%d", subject, t.grants, len(t.overlaps), len(t.disorders))
+	return fmt.Sprintf("%s\t%d\t%d\t%d", subject, t.grants, t.overlaps, t.misordered)
 }
 
 // A soak is one group under random faults, with clients that use it as a group and as a plain node.
@@ -105,26 +107,29 @@ type soak struct {
 	members   []*topology.Member
 	endpoints []*topology.Endpoint
 
-	plain, group ledger
-	// faults counts the operator's actions by kind, and history lists them.
-	faults  map[string]int
-	history []string
+	plain, group *history
+	faults       []fault
+}
+
+// A fault is one action on the servers or the endpoints.
+type fault struct {
+	at         time.Duration
+	kind, text string
 }
 
 func (s *soak) run(t *testing.T, duration time.Duration) {
 	s.t = t
+	t.Cleanup(s.checkSafety) // runs after the clients have stopped, and also if a step fails
 	lockers := s.start()
 	s.awaitGrant(lockers[0], "before the faults")
 	for end := time.Now().Add(duration); time.Now().Before(end); {
 		s.injectFault()
 		s.pause(0, 600*time.Millisecond)
-		s.checkSafety()
 	}
 	s.repair(0)
 	for i, locker := range lockers {
 		s.awaitGrant(locker, fmt.Sprint("after the faults, client ", i))
 	}
-	s.checkSafety()
 }
 
 // start starts the servers and the clients' work, and returns the Lockers that use the servers as a group.
@@ -132,7 +137,7 @@ func (s *soak) start() (lockers []*redlock.Locker) {
 	t := s.t
 	servers, err := topology.StartGroup(t.Context(), topology.Config{Replicas: s.replicas})
 	must(t, err)
-	t.Cleanup(func() { must(t, servers.Close()) })
+	stopAtEnd(t, servers)
 	s.members = servers.Members
 	for range soakClients {
 		endpoint, err := servers.NewEndpoint(s.members[0])
@@ -144,17 +149,17 @@ func (s *soak) start() (lockers []*redlock.Locker) {
 		var workers sync.WaitGroup
 		t.Cleanup(workers.Wait)
 		for name, longest := range soakLocks {
-			workers.Go(func() { compete(t.Context(), &s.plain, plain, name, longest) })
-			workers.Go(func() { compete(t.Context(), &s.group, group, name, longest) })
+			workers.Go(func() { compete(t.Context(), s.plain, plain, name, longest) })
+			workers.Go(func() { compete(t.Context(), s.group, group, name, longest) })
 		}
 	}
 	return lockers
 }
 
 // compete acquires, holds and releases a lock until ctx is canceled.
-func compete(ctx context.Context, l *ledger, locker *redlock.Locker, name string, longest time.Duration) {
-	for pace(ctx, pollInterval/2+rand.N(pollInterval)) {
-		if granted, err := l.acquire(ctx, lockerClient(locker), name); err == nil {
+func compete(ctx context.Context, h *history, locker *redlock.Locker, name string, longest time.Duration) {
+	for backOff(ctx, pollInterval/2+rand.N(pollInterval)) {
+		if granted, err := h.acquire(ctx, lockerClient(locker), name); err == nil {
 			sleep(ctx, rand.N(longest))
 			_ = granted.(*redlock.Lease).Release(ctx) // if the release fails, the key expires
 		}
@@ -168,17 +173,25 @@ func (s *soak) awaitGrant(locker *redlock.Locker, name string) {
 	})
 }
 
+// checkSafety fails the test if the group was unsafe, and shows the faults that led to the first violation.
 func (s *soak) checkSafety() {
-	total := s.group.totals()
-	if violations := slices.Concat(total.overlaps, total.disorders); len(violations) > 0 {
-		s.t.Fatalf("a group of %d servers is unsafe:\n%s\nthe latest faults:\n%s", len(s.members),
-			strings.Join(violations, "\n"), strings.Join(s.history[max(0, len(s.history)-40):], "\n"))
+	violations := slices.Concat(s.group.violations())
+	if len(violations) == 0 {
+		return
 	}
+	first := slices.MinFunc(violations, byTime)
+	var before []string
+	for _, f := range s.faults {
+		if f.at <= first.At {
+			before = append(before, fmt.Sprint(f.at, " ", f.kind, " ", f.text))
+		}
+	}
+	s.t.Errorf("a group of %d servers is unsafe, with %d violations. The first: %s\nThe faults before it:\n%s",
+		len(s.members), len(violations), first.Text, strings.Join(before[max(0, len(before)-40):], "\n"))
 }
 
 func (s *soak) note(kind, format string, args ...any) {
-	s.faults[kind]++
-	s.history = append(s.history, time.Now().Format(timeFormat)+" "+kind+" "+fmt.Sprintf(format, args...))
+	s.faults = append(s.faults, fault{now(), kind, fmt.Sprintf(format, args...)})
 }
 
 // pause sleeps for a random time between the bounds.
@@ -225,7 +238,8 @@ func (s *soak) injectFault() {
 }
 
 func (s *soak) isReplica(i int) bool {
-	return strings.Contains(s.members[i].Client.Info(s.t.Context(), "replication").Val(), "role:slave")
+	role, _ := s.members[i].Admin().Info(s.t.Context(), "role") // after an error, the server is not promoted
+	return role == "slave"
 }
 
 // reconfigure runs a REPLICAOF command, which a server refuses while it loads a snapshot.

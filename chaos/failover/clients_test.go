@@ -25,7 +25,8 @@ const (
 
 // A lease is a lock that is renewed in the background. Once it is invalid, it stays invalid.
 type lease interface {
-	Valid() bool
+	// Remaining returns how long the lease stays valid without a renewal. It is not positive once the lease has ended.
+	Remaining() time.Duration
 	// Token returns the fencing token, or 0 if the library has none.
 	Token() uint64
 }
@@ -43,8 +44,7 @@ func openLocker(t *testing.T, ttl time.Duration, urls ...string) *redlock.Locker
 	t.Helper()
 	locker, err := redlock.Open(t.Context(), urls, lockerOptions(ttl)...)
 	must(t, err)
-	t.Cleanup(func() { _ = locker.Close() })
-	return locker
+	return closeAtEnd(t, locker)
 }
 
 // bootstrap skips the quarantine of new servers.
@@ -98,7 +98,7 @@ func peerClient(t *testing.T, lock peerLock, rdb redis.UniversalClient, prefix s
 		}
 		l := new(peerLease)
 		l.expires.Store(&expires)
-		renewers.Go(func() { l.keep(t.Context(), ttl, renew) })
+		renewers.Go(func() { l.renewLoop(t.Context(), ttl, renew) })
 		return l, nil
 	}
 }
@@ -106,13 +106,13 @@ func peerClient(t *testing.T, lock peerLock, rdb redis.UniversalClient, prefix s
 // A peerLease is as careful as a user of the other libraries can be: it counts the TTL from before each request.
 type peerLease struct{ expires atomic.Pointer[time.Time] }
 
-func (l *peerLease) Valid() bool { return time.Now().Before(*l.expires.Load()) }
+func (l *peerLease) Remaining() time.Duration { return time.Until(*l.expires.Load()) }
 
 func (*peerLease) Token() uint64 { return 0 }
 
-// keep renews the lease until it is lost or ctx is canceled.
-func (l *peerLease) keep(ctx context.Context, ttl time.Duration, renew func(context.Context) error) {
-	for pause := ttl / 3; sleep(ctx, pause) && l.Valid(); {
+// renewLoop renews the lease until it is lost or ctx is canceled.
+func (l *peerLease) renewLoop(ctx context.Context, ttl time.Duration, renew func(context.Context) error) {
+	for pause := ttl / 3; sleep(ctx, pause) && l.Remaining() > 0; {
 		expires := time.Now().Add(ttl)
 		request, cancel := context.WithTimeout(ctx, requestTimeout)
 		err := renew(request)
@@ -120,7 +120,7 @@ func (l *peerLease) keep(ctx context.Context, ttl time.Duration, renew func(cont
 		switch {
 		case errors.Is(err, errGone):
 			l.expires.Store(new(time.Time))
-		case err == nil && l.Valid():
+		case err == nil && l.Remaining() > 0:
 			l.expires.Store(&expires)
 			pause = ttl / 3
 		default:

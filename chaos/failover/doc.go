@@ -4,7 +4,10 @@
 //   - TestProveScenarios runs the named faults of scenarios_test.go. In each trial redislock, redsync, this lock as a
 //     plain node and this lock as a replicated group use the same servers and meet the same fault.
 //   - TestProveRandomFaults promotes, restarts, partitions and routes at random.
-//   - TestProveGroupCost and TestProveShardsShareTheWork measure a group without faults.
+//   - The tests in cost_test.go measure a group without faults.
+//
+// Package topology runs the servers, and package judge checks the recorded grants. This is a separate module, so that
+// users of the lock do not download redsync and redislock.
 //
 // # Running
 //
@@ -21,9 +24,15 @@
 // # What fails a trial
 //
 // Two valid leases on one name, or a fencing token out of order, fail a trial of a group unconditionally. A scenario
-// also states whether the holder keeps its lease, when new locks are granted, and which other subjects end up with two
+// also states whether the holder keeps its lease, when new locks are granted, and which other locks end up with two
 // holders. These expectations depend on time. If a trial misses one while the machine measurably stalled, the trial
 // is repeated with a longer TTL, at most three times. The report counts these repetitions.
+//
+// # Adding a scenario
+//
+// Add a line to the table in scenarios_test.go, and a function that starts a deployment of deployments_test.go, injects the
+// fault, and calls observeRecovery. A subject is a lock implementation with two clients: the holder, which has a lock
+// before the fault, and the contender. A figure for all scenarios belongs in outcome, and its bound in expectation.
 //
 // # Limits
 //
