@@ -59,7 +59,7 @@ func (t *Trace) appendOriginals(kept, equal []record) []record {
 // The two lines then belong together, and one has the wrong time.
 func (t *Trace) checkOrder(own []record) {
 	first := slices.IndexFunc(own, func(r record) bool { return provesHolding(events[r.event]) })
-	if first < 0 || own[first].is(granted) {
+	if first < 0 || own[first].begins() {
 		return
 	}
 	ended := false
@@ -67,7 +67,7 @@ func (t *Trace) checkOrder(own []record) {
 		switch {
 		case r.ends():
 			ended = true
-		case !r.is(granted):
+		case !r.begins():
 		case !ended && r.source == own[first].source && r.line < own[first].line:
 			t.faultAt(&own[first], fmt.Errorf("the event follows the grant in line %d, but has an earlier time: %s, from a clock that does not go backward", r.line, remedyForTimes))
 			return
@@ -92,7 +92,7 @@ func (t *Trace) separate(own []record) {
 		inOrder(now, func() []string { return orderAfter(last[now[0].source]) }, func(r *record) {
 			event, before := events[r.event], last[r.source]
 			switch {
-			case event == granted:
+			case r.begins():
 				holder, last[r.source] = r.source, granted
 				return
 			case !provesHolding(event):

@@ -4,8 +4,8 @@
 // The files may come from programs in any language, and from several machines. docs/histories.md describes their lines.
 // [Scan] reads them, and [Trace.Verdict] says whether the history is correct. [Read] also builds a history for package judge.
 //
-// A client counts as holding a lock from its "granted" line to the last line that shows it still relying on the lock:
-// "valid", "renewed" or "released". An overlap that clock differences between machines could explain is reported as
+// A client counts as holding a lock from its "granted" or "resumed" line to the last line that shows it still relying on the
+// lock: "valid", "renewed" or "released". An overlap that clock differences between machines could explain is reported as
 // [Unsure].
 //
 // # Guarantees

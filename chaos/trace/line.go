@@ -13,6 +13,7 @@ import (
 const (
 	asked    = "asked"
 	granted  = "granted"
+	resumed  = "resumed"
 	refused  = "refused"
 	valid    = "valid"
 	renewed  = "renewed"
@@ -22,7 +23,7 @@ const (
 	note     = "note"
 )
 
-var events = []string{asked, granted, refused, valid, renewed, written, released, lost, note}
+var events = []string{asked, granted, resumed, refused, valid, renewed, written, released, lost, note}
 
 // eventName returns the event that a value names, or "".
 func eventName(value string) string {
@@ -34,6 +35,9 @@ func eventName(value string) string {
 	}
 	return ""
 }
+
+// beginsLease reports whether the event is the first one of a client's lease.
+func beginsLease(event string) bool { return event == granted || event == resumed }
 
 // provesHolding reports whether the event shows that its client has or had the lock.
 func provesHolding(event string) bool {

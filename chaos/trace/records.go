@@ -27,6 +27,9 @@ type record struct {
 
 func (r *record) is(event string) bool { return events[r.event] == event }
 
+// begins reports whether the record begins a lease.
+func (r *record) begins() bool { return beginsLease(events[r.event]) }
+
 // ends reports whether the record ends a lease.
 func (r *record) ends() bool { return r.is(released) || r.is(lost) }
 

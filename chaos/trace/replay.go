@@ -82,7 +82,7 @@ func (p *replay) translate(r *record, u *use) {
 	if provesHolding(events[r.event]) {
 		p.held = r
 	}
-	if _, releases := p.expiries[r.client]; releases && (r.is(granted) || r.is(renewed) && r.ttl > 0) {
+	if _, releases := p.expiries[r.client]; releases && (r.begins() || r.is(renewed) && r.ttl > 0) {
 		p.expiries[r.client] = r.at + int64(r.ttl)
 	}
 }
@@ -98,6 +98,8 @@ func (p *replay) isCopy(r *record, u *use) bool {
 	switch events[r.event] {
 	case granted:
 		return u.excludes(r.shared) || r.token != 0
+	case resumed:
+		return u.excludes(r.shared)
 	case valid, renewed, released, lost:
 		return !u.holds()
 	}
@@ -107,7 +109,7 @@ func (p *replay) isCopy(r *record, u *use) bool {
 // doubt returns an error if a record can be translated, but suggests that the history is incomplete or has ambiguous names.
 func (p *replay) doubt(r *record, u *use) error {
 	switch {
-	case r.is(granted):
+	case r.begins():
 		if u.excludes(r.shared) && r.at+int64(p.trace.Clocks) < p.expiries[r.client] {
 			return fmt.Errorf("the client already holds the lock, and that lease has not expired: %w", errSharedName)
 		}

@@ -33,7 +33,7 @@ var (
 	eventField = regexp.MustCompile(`(?i)\bevent\W{0,8}[:=]\W{0,8}(` + strings.Join(events, "|") + `)\b|"event"\s*:\s*"?\w*$`)
 	quotedLock = regexp.MustCompile(`(?i)"lock\\*"\s*:`)
 	lockField  = regexp.MustCompile(`(?i)\block(=|['"]\s*[:=])`)
-	holding    = regexp.MustCompile(`(?i)\b(granted|valid|renewed|written|released|lost)\b`)
+	holding    = regexp.MustCompile(`(?i)\b(granted|resumed|valid|renewed|written|released|lost)\b`)
 )
 
 // resemblesEvent reports whether a text that could not be parsed may describe an event.

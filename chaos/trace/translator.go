@@ -78,6 +78,8 @@ func (t *Translator) Translate(l Line, at time.Duration) (experiment.History, er
 		return append(h, e), nil
 	case granted:
 		return t.grant(u, e), nil
+	case resumed:
+		return t.resume(u, e), nil
 	}
 	return t.live(u, l.Event, e)
 }
@@ -106,6 +108,18 @@ func (t *Translator) grant(u *use, e experiment.Event) (h experiment.History) {
 		t.byToken[tokenOf{u, e.Token}] = u.current
 	}
 	return append(h, e)
+}
+
+// resume translates a line with which a client continues an earlier lease. The result is a grant, because the client must be
+// the only holder from now on. That grant has no token, because a resumed lease may repeat the token of the earlier lease.
+func (t *Translator) resume(u *use, e experiment.Event) experiment.History {
+	token := e.Token
+	e.Token = 0
+	h := t.grant(u, e)
+	if token != 0 {
+		t.byToken[tokenOf{u, token}] = u.current
+	}
+	return h
 }
 
 // live translates a line about a lock that the client has or had.
@@ -159,9 +173,9 @@ func (l *grant) admits(event string) (bool, error) {
 
 // The orders in which lines with the same time can have happened, by what their client was doing before.
 var (
-	whileIdle    = []string{asked, granted, valid, renewed, written, released, lost, refused, note}
-	whileAsking  = []string{refused, granted, valid, renewed, written, released, lost, asked, note}
-	whileHolding = []string{valid, renewed, written, released, lost, asked, granted, refused, note}
+	whileIdle    = []string{asked, granted, resumed, valid, renewed, written, released, lost, refused, note}
+	whileAsking  = []string{refused, granted, resumed, valid, renewed, written, released, lost, asked, note}
+	whileHolding = []string{valid, renewed, written, released, lost, asked, granted, resumed, refused, note}
 )
 
 // order returns the events in the order in which the user's next line most probably has them.

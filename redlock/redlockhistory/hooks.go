@@ -21,9 +21,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// Hooks returns hooks for [redlock.WithHooks] that write a line to w whenever a lock is acquired, renewed, released or
-// lost, and then call the hooks in own. If own.Lost is nil, a lost lock is also logged to the default logger of package
-// slog.
+// Hooks returns hooks for [redlock.WithHooks] that write a line to w whenever a lock is acquired, resumed, renewed,
+// released or lost, and then call the hooks in own. A detached lease is logged as released. If own.Lost is nil, a lost lock is
+// also logged to the default logger of package slog.
 //
 // client identifies this process in the file, and must be unique. If it is empty, the host name and process ID are used.
 // Each line is one call of Write. Write errors are ignored, so that a full disk does not stop the application.
@@ -38,8 +38,12 @@ func Hooks(w io.Writer, client string, own redlock.Hooks) redlock.Hooks {
 	j := &journal{out: w, client: client}
 	hooks := own
 	hooks.Acquired = func(e redlock.AcquiredEvent) {
-		j.write(line{Event: "granted", Lock: e.Name, Token: e.Token, TTL: e.Validity.Seconds(), Shared: e.Shared})
+		j.write(line{Time: e.Time, Event: "granted", Lock: e.Name, Token: e.Token, TTL: e.Validity.Seconds(), Shared: e.Shared})
 		call(own.Acquired, e)
+	}
+	hooks.Resumed = func(e redlock.ResumedEvent) {
+		j.write(line{Time: e.Time, Event: "resumed", Lock: e.Name, Token: e.Token, TTL: e.Validity.Seconds()})
+		call(own.Resumed, e)
 	}
 	hooks.Renewed = func(e redlock.RenewedEvent) {
 		j.write(line{Time: e.Time, Event: "renewed", Lock: e.Name, TTL: e.Validity.Seconds()})

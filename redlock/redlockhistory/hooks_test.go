@@ -66,10 +66,12 @@ func TestALateHookIsWrittenWithTheTimeOfItsEvent(t *testing.T) {
 	var file bytes.Buffer
 	hooks := redlockhistory.Hooks(&file, "one", redlock.Hooks{Lost: func(redlock.LostEvent) {}})
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	hooks.Acquired(redlock.AcquiredEvent{Name: "job", Time: at})
+	hooks.Resumed(redlock.ResumedEvent{Name: "job", Time: at})
 	hooks.Released(redlock.ReleasedEvent{Name: "job", Time: at})
 	hooks.Renewed(redlock.RenewedEvent{Name: "job", Time: at})
 	hooks.Lost(redlock.LostEvent{Name: "job", Time: at})
-	if n := strings.Count(file.String(), `"time":"2026-01-02T03:04:05Z"`); n != 3 {
-		t.Errorf("%d of 3 lines have the time of their event:\n%s", n, &file)
+	if n := strings.Count(file.String(), `"time":"2026-01-02T03:04:05Z"`); n != 5 {
+		t.Errorf("%d of 5 lines have the time of their event:\n%s", n, &file)
 	}
 }
