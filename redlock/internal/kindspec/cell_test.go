@@ -1,0 +1,265 @@
+package kindspec_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/redlockhistory"
+)
+
+// A cell is one run of a row, for one kind and on one fleet.
+type cell struct {
+	*fleet
+	t    *testing.T
+	kind kind
+	// name is the lock's name, or the first of several names.
+	name string
+	// ctx bounds all calls of the cell. In virtual time it expires before a lease can, so no call succeeds by outwaiting a holder.
+	ctx     context.Context
+	clients []*client
+	// notes has the full text of errors, to explain a wrong result.
+	notes lines
+}
+
+func newCell(t *testing.T, f *fleet, k kind, name string) *cell {
+	limit := time.Minute
+	if f.inMemory() {
+		limit = ttl * 3 / 4
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
+	t.Cleanup(cancel)
+	return &cell{fleet: f, t: t, kind: k, name: name, ctx: ctx}
+}
+
+// An earlyResult is the panic value with which a step ends its cell.
+type earlyResult string
+
+// play runs the row, and returns its result.
+func (c *cell) play(r row) (result string) {
+	defer func() {
+		switch p := recover().(type) {
+		case nil:
+		case earlyResult:
+			result = string(p)
+		default:
+			panic(p)
+		}
+	}()
+	return r.run(c)
+}
+
+// must ends the cell if a step has failed. The step and its error are then the cell's result.
+func (c *cell) must(step string, err error) {
+	if err != nil {
+		panic(earlyResult(step + ": " + c.describe(err)))
+	}
+}
+
+// describe names the errors that a caller can test for.
+func (c *cell) describe(err error) string {
+	if err == nil {
+		return "nil"
+	}
+	c.notes.add(err.Error())
+	if config, is := errors.AsType[*redlock.ConfigError](err); is {
+		return "ConfigError: " + config.Err.Error()
+	}
+	if _, is := errors.AsType[*redlock.QuarantineError](err); is {
+		if errors.Is(err, redlock.ErrSplitVote) {
+			return "QuarantineError and ErrSplitVote"
+		}
+		return "QuarantineError"
+	}
+	var names []string
+	for name, target := range map[string]error{
+		"DeadlineExceeded": context.DeadlineExceeded, "ErrHeld": redlock.ErrHeld, "ErrLost": redlock.ErrLost, "ErrNoQuorum": redlock.ErrNoQuorum,
+	} {
+		if errors.Is(err, target) {
+			names = append(names, name)
+		}
+	}
+	if len(names) == 0 {
+		return err.Error()
+	}
+	slices.Sort(names)
+	return strings.Join(names, " and ")
+}
+
+// names returns the names that one call of the given kind acquires.
+func (c *cell) names(k kind) []string {
+	names := []string{c.name}
+	for i := 1; i < k.locks; i++ {
+		names = append(names, fmt.Sprint(c.name, ":", i+1))
+	}
+	return names
+}
+
+// settle lets the in-memory nodes execute the requests that were still under way when a call returned.
+func (c *cell) settle() {
+	if c.inMemory() {
+		time.Sleep(3 * lateness)
+	}
+}
+
+// await polls until done returns true.
+func (c *cell) await(what string, done func() bool) {
+	for !done() {
+		c.must("waiting until "+what, c.ctx.Err())
+		time.Sleep(time.Millisecond)
+	}
+}
+
+// A client is a process that uses locks of one kind.
+type client struct {
+	*redlock.Locker
+	cell  *cell
+	kind  kind
+	links []*link
+	// hookCalls has a line with the lock's name and the hook's name for each call of a hook.
+	hookCalls lines
+	// history has the lines of package redlockhistory.
+	history lines
+}
+
+// client returns a new client of the cell's kind, with the given holder label.
+func (c *cell) client(label string, opts ...redlock.Option) *client {
+	return c.clientOf(c.kind, label, opts...)
+}
+
+func (c *cell) clientOf(k kind, label string, opts ...redlock.Option) *client {
+	cl := &client{cell: c, kind: k}
+	c.clients = append(c.clients, cl)
+	hooks := redlockhistory.Hooks(&cl.history, fmt.Sprint(label, "-", len(c.clients)), cl.recordingHooks())
+	opts = append([]redlock.Option{
+		redlock.WithClock(c.clock), redlock.WithTTL(ttl), redlock.WithMaxTTL(maxTTL), redlock.WithHolder(label), redlock.WithHooks(hooks),
+	}, opts...)
+	var err error
+	if c.inMemory() {
+		var nodes []quorum.Node
+		for _, node := range c.nodes {
+			l := &link{Node: node, owner: cl}
+			cl.links, nodes = append(cl.links, l), append(nodes, l)
+		}
+		cl.Locker, err = redlock.NewWithNodes(nodes, opts...)
+	} else {
+		cl.Locker, err = redlock.Open(c.ctx, c.urls, opts...)
+	}
+	c.must("opening a Locker", err)
+	c.t.Cleanup(func() { _ = cl.Close() }) // Close fails if a cut link keeps it from releasing a lease
+	return cl
+}
+
+// rival returns a new client whose leases keep the cell's kind out.
+func (c *cell) rival() *client { return c.clientOf(kindNamed(c.kind.rival), "rival") }
+
+// acquire acquires a lock that is free.
+func (cl *client) acquire() holding {
+	h, err := cl.tryAcquire()
+	cl.cell.must("acquiring a free lock", err)
+	cl.cell.settle()
+	return h
+}
+
+// occupy acquires leases until only the given number of places is left for the cell's kind.
+func (cl *client) occupy(left int) (h holding) {
+	for range cl.cell.kind.holders - left {
+		h = append(h, cl.acquire()...)
+	}
+	return h
+}
+
+// release releases leases that are held.
+func (c *cell) release(h holding) {
+	c.must("Release", h.release(c.ctx))
+	c.settle()
+}
+
+// detach detaches the leases, and returns their tickets.
+func (c *cell) detach(h holding) []string {
+	tickets, err := collect(h, (*redlock.Lease).Detach)
+	c.must("Detach", err)
+	return tickets
+}
+
+// thenFree checks that no lease is left, by acquiring all places of the lock.
+func (c *cell) thenFree() string {
+	c.settle()
+	c.rival().occupy(0)
+	return "; then free"
+}
+
+// compete makes clients call for the last free place of the lock at the same moment, and returns their results. The first
+// client has the cell's kind, and the others are its rivals. On in-memory nodes, their first attempts split the vote.
+//
+// prepare returns the call of a client.
+func (c *cell) compete(prepare func(*client) func() string) []string {
+	taken := c.rival().occupy(1)
+	clients := []*client{c.client("first")}
+	for len(clients) < max(len(c.voters), 2) {
+		clients = append(clients, c.rival())
+	}
+	var calls []func() string
+	for _, cl := range clients {
+		calls = append(calls, prepare(cl))
+	}
+	split := c.forceSplitVote(clients, taken)
+	var (
+		results lines
+		running sync.WaitGroup
+	)
+	for _, call := range calls {
+		running.Go(func() { results.add(call()) })
+	}
+	running.Wait()
+	if c.inMemory() && !split.happened() {
+		panic(earlyResult(fmt.Sprint("the calls did not meet: ", results.all())))
+	}
+	return results.all()
+}
+
+// oneWinner describes the results of competing calls, of which exactly one should be won.
+func oneWinner(results []string, won string) string {
+	others := slices.DeleteFunc(slices.Clone(results), func(result string) bool { return result == won })
+	times := "once"
+	if n := len(results) - len(others); n != 1 {
+		times = fmt.Sprint(n, " times")
+	}
+	return fmt.Sprintf("%s: %s; otherwise: %s", times, won, distinct(others))
+}
+
+// distinct joins the different values of a list.
+func distinct(list []string) string {
+	return strings.Join(slices.Compact(slices.Sorted(slices.Values(list))), ", ")
+}
+
+// lines is a list of strings that several goroutines may add to.
+type lines struct {
+	mu   sync.Mutex
+	list []string
+}
+
+func (l *lines) add(line string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.list = append(l.list, line)
+}
+
+// Write adds p as one line.
+func (l *lines) Write(p []byte) (int, error) {
+	l.add(string(p))
+	return len(p), nil
+}
+
+func (l *lines) all() []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.list)
+}

@@ -1,0 +1,155 @@
+package kindspec_test
+
+// This file has the situations of redlock run.
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// program is the path of the command that TestProveCommand has built.
+var program string
+
+func TestProveCommand(t *testing.T) {
+	program = buildCommand(t)
+	for _, s := range states {
+		t.Run(s.name, func(t *testing.T) {
+			t.Parallel()
+			checkOnServers(t, command, s)
+		})
+	}
+}
+
+func buildCommand(t *testing.T) string {
+	const source = "../../../cmd/redlock"
+	// go test reuses a cached result unless a file that the test itself has looked at changes.
+	check(t, filepath.WalkDir(source, func(_ string, _ fs.DirEntry, err error) error { return err }))
+	path := filepath.Join(t.TempDir(), "redlock")
+	if out, err := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-o", path, source).CombinedOutput(); err != nil {
+		t.Fatalf("building the command: %v\n%s", err, out)
+	}
+	return path
+}
+
+// startRun starts redlock run for the cell's kind. The channel receives the outcome when the process has exited.
+func (c *cell) startRun(flags ...string) <-chan string {
+	args := slices.Concat([]string{"run", "--json", "--ttl", ttl.String(), "--max-ttl", maxTTL.String()}, strings.Fields(c.kind.flags), flags)
+	for _, name := range c.names(c.kind)[1:] {
+		args = append(args, "--also", name)
+	}
+	cmd := exec.CommandContext(c.ctx, program, append(args, c.name, "--", "echo", "ran")...)
+	cmd.Env = append(os.Environ(), "REDLOCK_NODES="+strings.Join(c.urls, ","), "GORACE=atexit_sleep_ms=0")
+	var stdout, stderr bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &stdout, &stderr
+	c.must("starting redlock run", cmd.Start())
+	outcome := make(chan string, 1)
+	go func() {
+		_ = cmd.Wait() // the exit code is part of the outcome
+		c.notes.add(stderr.String())
+		work := strings.TrimSpace(stdout.String())
+		if work == "" {
+			work = "did not run" + reasonIn(stderr.String())
+		}
+		outcome <- fmt.Sprintf("%s, exit code %d", work, cmd.ProcessState.ExitCode())
+	}()
+	return outcome
+}
+
+// reasonIn returns the reason for a refusal from the command's JSON log, in parentheses, or "".
+func reasonIn(log string) string {
+	for line := range strings.Lines(log) {
+		var event struct{ Reason string }
+		if json.Unmarshal([]byte(line), &event) == nil && event.Reason != "" {
+			return " (" + event.Reason + ")"
+		}
+	}
+	return ""
+}
+
+// server returns a client of the server behind the node with this index.
+func (c *cell) server(node int) *redis.Client {
+	address, _, _ := strings.Cut(strings.TrimPrefix(c.urls[node], "redis://"), "?")
+	server := redis.NewClient(&redis.Options{Addr: address, ReadTimeout: time.Minute})
+	c.t.Cleanup(func() { _ = server.Close() })
+	return server
+}
+
+func runFree(c *cell) string { return <-c.startRun() + c.thenFree() }
+
+func runHeld(flags ...string) func(*cell) string {
+	return func(c *cell) string {
+		c.rival().occupy(0)
+		return <-c.startRun(flags...)
+	}
+}
+
+func runAfterRelease(c *cell) string {
+	held := c.rival().occupy(0)
+	server := c.server(len(c.urls) - 1)
+	outcome := c.startRun("--wait", "1m")
+	c.await("the command waits", func() bool {
+		return len(outcome) > 0 || len(server.Keys(c.ctx, "redlock:*since:*"+c.name+"*").Val()) > 0 // the lock's waiter list
+	})
+	if len(outcome) > 0 {
+		return "did not wait; " + <-outcome
+	}
+	c.release(held)
+	return <-outcome
+}
+
+// Processes do not start at the same instant, so the test plays the competitors. Each competitor has the vote of one server,
+// and only one server is left for the command. The competitors undo their attempts as soon as the command undoes its own.
+func runAfterSplitVote(c *cell) string {
+	if len(c.voters) == 0 {
+		return <-c.startRun()
+	}
+	keys := c.names(c.kind)
+	for slot := 1; slot < c.kind.holders; slot++ {
+		keys = append(keys, redlock.PermitName(c.name, slot))
+	}
+	var contested []*redis.Client
+	for _, node := range c.otherVoters(1) {
+		server := c.server(node)
+		contested = append(contested, server)
+		for _, key := range keys {
+			c.must("SET", server.Set(c.ctx, key, fmt.Sprint("competitor-", node), ttl).Err())
+		}
+	}
+	deletions := c.watchDeletions(c.server(c.voters[0]))
+	outcome := c.startRun()
+	for undone := false; !undone; {
+		select {
+		case deleted := <-deletions:
+			undone = slices.Contains(keys, deleted.Payload)
+		case result := <-outcome:
+			return result
+		}
+	}
+	for _, server := range contested {
+		c.must("DEL", server.Del(c.ctx, keys...).Err())
+	}
+	return <-outcome
+}
+
+// watchDeletions returns a channel that receives the name of each key that is deleted on the server.
+func (c *cell) watchDeletions(server *redis.Client) <-chan *redis.Message {
+	c.must("CONFIG SET", server.ConfigSet(c.ctx, "notify-keyspace-events", "Eg").Err())
+	subscription := server.Subscribe(c.ctx, "__keyevent@0__:del")
+	c.t.Cleanup(func() { _ = subscription.Close() })
+	_, err := subscription.Receive(c.ctx)
+	c.must("SUBSCRIBE", err)
+	return subscription.Channel(redis.WithChannelSize(10_000))
+}

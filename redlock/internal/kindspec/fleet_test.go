@@ -1,0 +1,130 @@
+package kindspec_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+const (
+	// ttl gives the nodes the longest possible time to reply, one second.
+	ttl = 20 * time.Second
+	// maxTTL makes a quarantine outlast every test.
+	maxTTL = time.Hour
+	// latency is the one-way delay of a healthy in-memory node. A dead or quarantined node has no delay, so its reply is
+	// always among those that decide a request.
+	latency = 100 * time.Microsecond
+)
+
+// A state is a condition of the nodes.
+type state struct {
+	name string
+	// breakNode and breakServer inject the state's fault into an in-memory node and into a real server. They are nil if the
+	// state has no fault.
+	breakNode   func(*memnode.Node)
+	breakServer func(*redisserver.Server) error
+	// start is set for a topology that in-memory nodes cannot stand in for. It starts the servers, and returns the nodes' URLs.
+	start func(*testing.T) []string
+}
+
+// A fleet is a set of lock nodes in some state. It has either in-memory nodes or URLs.
+type fleet struct {
+	clock clock.Clock
+	nodes []*memnode.Node
+	urls  []string
+	// voters has the indexes of the nodes without a fault. It is empty for a topology from state.start. Such a topology counts
+	// as one node, so its votes cannot split or disagree, and the cells play their situations without faults on the links.
+	voters []int
+	// injectFault puts in-memory nodes into the state. Real servers are in their state from the start.
+	injectFault func()
+}
+
+func newMemoryFleet(t *testing.T, s state, size, faulty int) *fleet {
+	f := &fleet{clock: clock.Process(), injectFault: func() {}}
+	for i := range size {
+		node := memnode.New(fmt.Sprint("node-", i+1), f.clock)
+		t.Cleanup(func() { check(t, node.Close()) })
+		f.nodes = append(f.nodes, node)
+		if i == faulty && s.breakNode != nil {
+			f.injectFault = func() { s.breakNode(node) }
+			continue
+		}
+		node.Delay(latency, latency)
+		f.voters = append(f.voters, i)
+	}
+	return f
+}
+
+func newServerFleet(t *testing.T, s state) *fleet {
+	f := &fleet{clock: clock.System(), injectFault: func() {}}
+	var servers []*redisserver.Server
+	if s.start != nil {
+		f.urls = s.start(t)
+	} else {
+		servers = quorumtest.Fleet(t, 3)
+	}
+	for i, server := range servers {
+		f.urls = append(f.urls, "redis://"+server.Addr())
+		if i > 0 || s.breakServer == nil {
+			f.voters = append(f.voters, i)
+		}
+	}
+	f.bootstrap(t)
+	if s.breakServer != nil {
+		check(t, s.breakServer(servers[0]))
+	}
+	return f
+}
+
+// bootstrap ends the quarantine of new servers. It retries, because a busy machine may make the servers miss a deadline.
+func (f *fleet) bootstrap(t *testing.T) {
+	locker, err := redlock.Open(t.Context(), f.urls, redlock.WithTTL(ttl), redlock.WithMaxTTL(maxTTL), redlock.WithHooks(quietHooks()))
+	check(t, err)
+	defer func() { check(t, locker.Close()) }()
+	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
+		if err = locker.Bootstrap(t.Context(), redlock.Forced()); err == nil || time.Since(began) > time.Minute {
+			check(t, err)
+			return
+		}
+	}
+}
+
+// quietHooks keeps the expected faults of the nodes out of the log.
+func quietHooks() redlock.Hooks {
+	return redlock.Hooks{NodeDown: func(redlock.NodeEvent) {}, NodeQuarantined: func(redlock.QuarantinedEvent) {}}
+}
+
+func (f *fleet) inMemory() bool { return f.nodes != nil }
+
+// majority returns the number of votes that a lease needs from the in-memory nodes.
+func (f *fleet) majority() int { return quorum.Majority(len(f.nodes)) }
+
+// restartServer restarts a server without its data, which puts the server in quarantine.
+func restartServer(s *redisserver.Server) error {
+	return errors.Join(s.Kill(), s.Restart(context.Background()))
+}
+
+// startGroup starts a primary with one replica.
+func startGroup(t *testing.T) []string {
+	g, err := topology.StartGroup(t.Context(), topology.Config{Replicas: 1})
+	check(t, err)
+	t.Cleanup(func() { check(t, g.Close()) })
+	return []string{"redis://" + g.Members[0].Addr() + "?replicas=1"}
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

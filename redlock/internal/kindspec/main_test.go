@@ -1,0 +1,137 @@
+package kindspec_test
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+
+	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+)
+
+func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(m)) }
+
+// A row is one situation at one entry point.
+type row struct {
+	name string
+	// run plays the situation, and describes the result.
+	run func(*cell) string
+	// want is the result in every cell to which no exception applies.
+	want   string
+	except []exception
+	// nodes is the number of in-memory nodes, if the situation needs more than three.
+	nodes int
+	// lateFault means that run starts with healthy nodes, and calls fleet.injectFault itself.
+	lateFault bool
+}
+
+// An exception replaces a row's result for one kind, in one state, or both. The first exception that matches applies.
+type exception struct {
+	kind, state string
+	want        string
+	// because explains a result that does not explain itself.
+	because string
+}
+
+// expected returns the result that the row specifies for a cell, and the reason for it.
+func (r row) expected(k kind, s state) (want, because string) {
+	for _, e := range r.except {
+		if cmp.Or(e.kind, k.name) == k.name && cmp.Or(e.state, s.name) == s.name {
+			return e.want, e.because
+		}
+	}
+	return r.want, ""
+}
+
+// TestLibrary runs the library's rows in virtual time, except in the states that only real servers have.
+func TestLibrary(t *testing.T) {
+	for _, s := range states {
+		t.Run(s.name, func(t *testing.T) {
+			t.Parallel()
+			if s.start != nil {
+				checkOnServers(t, library, s)
+			} else {
+				checkInMemory(t, s, 0)
+			}
+		})
+	}
+}
+
+// Each key has a preferred node, which some requests go to first. So it matters which node has the fault.
+func TestProveLibrary_WhicheverNodeIsFaulty(t *testing.T) {
+	for _, s := range slices.DeleteFunc(slices.Clone(states), func(s state) bool { return s.breakNode == nil }) {
+		for _, faulty := range []int{1, 2} {
+			t.Run(fmt.Sprintf("%s, node %d", s.name, faulty+1), func(t *testing.T) {
+				t.Parallel()
+				checkInMemory(t, s, faulty)
+			})
+		}
+	}
+}
+
+// eachCell runs a subtest for each row and kind.
+func eachCell(t *testing.T, rows []row, test func(*testing.T, row, kind)) {
+	for _, r := range rows {
+		for _, k := range kinds {
+			t.Run(r.name+"/"+k.name, func(t *testing.T) { test(t, r, k) })
+		}
+	}
+}
+
+// checkInMemory checks the library's rows, each on new nodes. faulty is the index of the node that gets the state's fault.
+func checkInMemory(t *testing.T, s state, faulty int) {
+	eachCell(t, library, func(t *testing.T, r row, k kind) {
+		synctest.Test(t, func(t *testing.T) {
+			f := newMemoryFleet(t, s, cmp.Or(r.nodes, 3), faulty)
+			if !r.lateFault {
+				f.injectFault()
+			}
+			c := newCell(t, f, k, "job")
+			compare(c, r, s, c.play(r))
+		})
+	})
+}
+
+// checkOnServers checks rows on one set of real servers. Each cell uses lock names of its own.
+//
+// On a busy machine a server may miss a deadline, so a cell that reports a timeout is played up to twice more. Any other wrong
+// result fails at once.
+func checkOnServers(t *testing.T, rows []row, s state) {
+	f := newServerFleet(t, s)
+	var plays atomic.Int64
+	eachCell(t, rows, func(t *testing.T, r row, k kind) {
+		t.Parallel()
+		for retries := 2; ; retries-- {
+			c := newCell(t, f, k, fmt.Sprintf("job-%04d", plays.Add(1)))
+			got := c.play(r)
+			if retries == 0 || !reportsTimeout(got) {
+				compare(c, r, s, got)
+				return
+			}
+			t.Logf("playing the cell again after a timeout: %s", got)
+		}
+	})
+}
+
+// reportsTimeout reports whether a result contains the library's, the gateway's or the command's word for late replies.
+func reportsTimeout(result string) bool {
+	return slices.ContainsFunc([]string{"ErrNoQuorum", "NOQUORUM", "TRYAGAIN", "unavailable"}, func(word string) bool {
+		return strings.Contains(result, word)
+	})
+}
+
+// compare fails the test if got is not the specified result.
+func compare(c *cell, r row, s state, got string) {
+	want, because := r.expected(c.kind, s)
+	if got == want {
+		return
+	}
+	if because != "" {
+		want += " (" + because + ")"
+	}
+	c.t.Errorf("\n got: %s\nwant: %s\n%s", got, want, strings.Join(c.notes.all(), "\n"))
+}
