@@ -132,6 +132,11 @@ func (l *Locker) TryAcquire(ctx context.Context, name string, opts ...redlock.Ac
 	return l.acquire(ctx, name, func() (*redlock.Lease, error) { return l.Locker.TryAcquire(ctx, name, opts...) })
 }
 
+// AcquireUnlessHeld is [redlock.Locker.AcquireUnlessHeld].
+func (l *Locker) AcquireUnlessHeld(ctx context.Context, name string, opts ...redlock.AcquireOption) (*Lease, error) {
+	return l.acquire(ctx, name, func() (*redlock.Lease, error) { return l.Locker.AcquireUnlessHeld(ctx, name, opts...) })
+}
+
 // Recover is [redlock.Locker.Recover].
 func (l *Locker) Recover(ctx context.Context, name string, opts ...redlock.AcquireOption) (*Lease, error) {
 	return l.acquire(ctx, name, func() (*redlock.Lease, error) { return l.Locker.Recover(ctx, name, opts...) })
