@@ -143,9 +143,9 @@ func (m *Manager) acquireOnce(ctx context.Context, r Request, own bool) (*redloc
 	return m.withKeyedMutex(ctx, r.Name, func() (*redlock.Lease, error) { return m.recoverOwn(ctx, r) })
 }
 
-// acquireFree acquires the lock unless it is held, and caches the lease. It retries split votes for at most limit.
+// acquireFree acquires the lock unless it is held, and caches the lease. It retries split votes for about limit.
 func (m *Manager) acquireFree(ctx context.Context, r Request, limit time.Duration) (*redlock.Lease, error) {
-	lease, err := m.locker.AcquireUnlessHeld(ctx, r.Name, append(r.options(), redlock.WithMaxWait(limit))...)
+	lease, err := m.acquireUnlessHeld(ctx, r, limit)
 	switch {
 	case err == nil:
 		m.remember(lease, r.Label)
@@ -153,6 +153,25 @@ func (m *Manager) acquireFree(ctx context.Context, r Request, limit time.Duratio
 		err = context.Cause(ctx)
 	}
 	return lease, err
+}
+
+// maxSlowSplits limits how often a command retries a split vote that has outlasted the whole time for retries.
+const maxSlowSplits = 3
+
+// acquireUnlessHeld calls Locker.AcquireUnlessHeld with the given MaxWait. While a node is frozen, a split vote ends only with
+// that node's timeout, which can be longer than limit. All competitors would then give up without a random backoff, and none
+// would get the lock. So a call that has taken at least twice its limit is repeated.
+func (m *Manager) acquireUnlessHeld(ctx context.Context, r Request, limit time.Duration) (*redlock.Lease, error) {
+	for i := 0; ; i++ {
+		began := time.Now()
+		lease, err := m.locker.AcquireUnlessHeld(ctx, r.Name, append(r.options(), redlock.WithMaxWait(limit))...)
+		if !errors.Is(err, redlock.ErrSplitVote) || time.Since(began) < 2*limit || i == maxSlowSplits {
+			return lease, err
+		}
+		if err := sleepBackoff(ctx, i+2); err != nil {
+			return nil, err
+		}
+	}
 }
 
 // recoverOwn replaces the lease that the owner holds, and caches the new lease.

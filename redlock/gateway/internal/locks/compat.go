@@ -80,12 +80,14 @@ func backOffIfUndecided(ctx context.Context, i int, began time.Time, err error) 
 	return sleepBackoff(ctx, min(i, 4))
 }
 
-// takeOnce acquires the locks unless one of them is held, and caches the leases. It retries split votes for at most limit.
+// takeOnce acquires the locks unless one of them is held, and caches the leases. For one name, it retries split votes for at
+// most limit. Several names have no limit, because the optimistic first attempt alone can use it up while a node is frozen.
 func (m *Manager) takeOnce(ctx context.Context, t TakeRequest, limit time.Duration) (leases []*redlock.Lease, err error) {
 	label := labelOfValue(t.Value)
-	opts := compatOptions(label, nodeTTL(t.TTL), redlock.WithMaxWait(limit))
+	opts := compatOptions(label, nodeTTL(t.TTL))
 	if len(t.Names) == 1 {
 		name := t.Names[0]
+		opts = append(opts, redlock.WithMaxWait(limit))
 		if m.cached(name) != nil {
 			// A cached lease means that the lock is probably held. WithHomeFirst asks the lock's preferred node first, so a
 			// held lock costs requests to only two nodes.
