@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
@@ -169,8 +170,20 @@ func (l *Locker) notOwn(ctx context.Context, name string, cfg *leaseConfig, repl
 	for _, reply := range replies {
 		status.Nodes = append(status.Nodes, nodeStatus(reply))
 	}
-	if l.resolveHolder(&status); status.Held {
+	l.resolveHolder(&status)
+	if !status.Held && mayHideHolder(replies) {
+		if all, err := l.Status(ctx, name); err == nil && all.Holder != cfg.holder {
+			status = all
+		}
+	}
+	if status.Held {
 		return &HeldError{Name: name, Holder: status.Holder, Shared: status.Shared}
 	}
 	return fmt.Errorf("%w: %q is not held under this label", ErrLost, name)
+}
+
+// mayHideHolder reports whether some node has the key, and the search has ended before all nodes replied.
+func mayHideHolder(replies []quorum.NodeAnswer) bool {
+	return slices.ContainsFunc(replies, func(r quorum.NodeAnswer) bool { return r.Verdict == quorum.Other }) &&
+		slices.ContainsFunc(replies, func(r quorum.NodeAnswer) bool { return !r.Answered() && r.Err == nil })
 }
