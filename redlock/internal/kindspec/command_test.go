@@ -111,7 +111,8 @@ func runAfterRelease(c *cell) string {
 }
 
 // Processes do not start at the same instant, so the test plays the competitors. Each competitor has the vote of one server,
-// and only one server is left for the command. The competitors undo their attempts as soon as the command undoes its own.
+// and only one server is left for the command. The competitors undo their attempts when the command undoes its own. If a frozen
+// server delays that, they go first, so that the command's next attempt does not race with them.
 func runAfterSplitVote(c *cell) string {
 	if len(c.voters) == 0 {
 		return <-c.startRun()
@@ -128,12 +129,17 @@ func runAfterSplitVote(c *cell) string {
 			c.must("SET", server.Set(c.ctx, key, fmt.Sprint("competitor-", node), ttl).Err())
 		}
 	}
-	deletions := c.watchDeletions(c.server(c.voters[0]))
+	changes := c.watchKeys(c.server(c.voters[0]))
 	outcome := c.startRun()
+	var delayed <-chan time.Time
 	for undone := false; !undone; {
 		select {
-		case deleted := <-deletions:
-			undone = slices.Contains(keys, deleted.Payload)
+		case change := <-changes:
+			if slices.Contains(keys, change.Payload) {
+				undone, delayed = strings.HasSuffix(change.Channel, ":del"), time.After(200*time.Millisecond)
+			}
+		case <-delayed:
+			undone = true
 		case result := <-outcome:
 			return result
 		}
@@ -144,12 +150,12 @@ func runAfterSplitVote(c *cell) string {
 	return <-outcome
 }
 
-// watchDeletions returns a channel that receives the name of each key that is deleted on the server.
-func (c *cell) watchDeletions(server *redis.Client) <-chan *redis.Message {
-	c.must("CONFIG SET", server.ConfigSet(c.ctx, "notify-keyspace-events", "Eg").Err())
-	subscription := server.Subscribe(c.ctx, "__keyevent@0__:del")
+// watchKeys returns a channel with a message for each change of a key on the server. The payload is the key.
+func (c *cell) watchKeys(server *redis.Client) <-chan *redis.Message {
+	c.must("CONFIG SET", server.ConfigSet(c.ctx, "notify-keyspace-events", "EA").Err())
+	subscription := server.PSubscribe(c.ctx, "__keyevent@0__:*")
 	c.t.Cleanup(func() { _ = subscription.Close() })
 	_, err := subscription.Receive(c.ctx)
-	c.must("SUBSCRIBE", err)
+	c.must("PSUBSCRIBE", err)
 	return subscription.Channel(redis.WithChannelSize(10_000))
 }

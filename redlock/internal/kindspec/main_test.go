@@ -33,18 +33,20 @@ type row struct {
 type exception struct {
 	kind, state string
 	want        string
+	// or is a second correct result, if the order of simultaneous requests decides between two.
+	or string
 	// because explains a result that does not explain itself.
 	because string
 }
 
-// expected returns the result that the row specifies for a cell, and the reason for it.
-func (r row) expected(k kind, s state) (want, because string) {
+// expected returns the result that the row specifies for a cell, in the form of an exception.
+func (r row) expected(k kind, s state) exception {
 	for _, e := range r.except {
 		if cmp.Or(e.kind, k.name) == k.name && cmp.Or(e.state, s.name) == s.name {
-			return e.want, e.because
+			return e
 		}
 	}
-	return r.want, ""
+	return exception{want: r.want}
 }
 
 // TestLibrary runs the library's rows in virtual time, except in the states that only real servers have.
@@ -126,12 +128,13 @@ func reportsTimeout(result string) bool {
 
 // compare fails the test if got is not the specified result.
 func compare(c *cell, r row, s state, got string) {
-	want, because := r.expected(c.kind, s)
-	if got == want {
+	e := r.expected(c.kind, s)
+	if got == e.want || e.or != "" && got == e.or {
 		return
 	}
-	if because != "" {
-		want += " (" + because + ")"
+	want := e.want
+	if e.because != "" {
+		want += " (" + e.because + ")"
 	}
 	c.t.Errorf("\n got: %s\nwant: %s\n%s", got, want, strings.Join(c.notes.all(), "\n"))
 }

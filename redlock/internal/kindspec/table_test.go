@@ -70,7 +70,10 @@ var library = []row{
 	{name: "TryDo/held lock, with a holder's node out of reach", run: tryDoPartlyHidden, nodes: 5, want: "did not run, ErrHeld"},
 	{
 		name: "TryDo/held lock, granted with the vote of the faulty node", run: tryDoHeldBeforeFault, lateFault: true, want: "did not run, ErrHeld",
-		except: []exception{{state: quarantine, want: "did not run, " + splitInQuarantine, because: "no value has a majority any more"}},
+		except: []exception{{
+			state: quarantine, want: "did not run, " + splitInQuarantine, or: "did not run, ErrHeld",
+			because: "no value has a majority any more, and the last attempt may or may not get the free node's vote",
+		}},
 	},
 	{name: "TryDo/simultaneous calls", run: tryDoSimultaneously, want: "once: ran, nil; otherwise: did not run, ErrHeld"},
 
@@ -85,7 +88,10 @@ var library = []row{
 		name: "TryAcquire/simultaneous calls", run: tryAcquireSimultaneously, want: "at most one lease; otherwise: ErrHeld",
 		except: []exception{
 			{kind: several, want: "at most one lease; otherwise: ErrHeld", because: "TryAcquireAll retries a split vote"},
-			{kind: permits, want: "at most one lease; otherwise: ErrHeld", because: "a semaphore reports every split vote as ErrHeld"},
+			{
+				kind: permits, state: quarantine, want: "at most one lease; otherwise: " + splitInQuarantine,
+				or: "at most one lease; otherwise: ErrHeld", because: "the error depends on the order of the requests of one attempt",
+			},
 			{state: quarantine, want: "at most one lease; otherwise: " + splitInQuarantine},
 		},
 	},
