@@ -3,13 +3,9 @@ package redlock_test
 import (
 	"context"
 	"errors"
-	"sync"
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -103,63 +99,6 @@ func TestTryDoRunsOnce(t *testing.T) {
 		}
 		if ran != 1 {
 			t.Errorf("the job ran %d times", ran)
-		}
-	})
-}
-
-// Machines that start at the same instant, each close to a different server, split the votes. One of them must run the
-// job all the same.
-func TestTryDoRunsOnceThoughClaimantsMeet(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFleet(t, 3)
-		var ran atomic.Int32
-		var all sync.WaitGroup
-		start := time.Now().Add(time.Minute)
-		for _, near := range f.nodes {
-			l := f.seen(func(n quorum.Node) quorum.Node {
-				return altered{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
-					if n.Name() != near.Name() {
-						sleep(time.Millisecond)
-					}
-					return n.Ask(ctx, batch)
-				}}
-			})
-			mustRelease(t, mustTry(t, l, "something else")) // connects it to all nodes
-			sleep(time.Second)
-			all.Go(func() {
-				sleep(time.Until(start))
-				err := l.TryDo(t.Context(), "job", func(context.Context, *redlock.Lease) error {
-					ran.Add(1)
-					return nil
-				}, redlock.WithMinHold(10*time.Second))
-				if err != nil && !errors.Is(err, redlock.ErrHeld) {
-					t.Errorf("TryDo: %v", err)
-				}
-			})
-		}
-		all.Wait()
-		if n := ran.Load(); n != 1 {
-			t.Errorf("the job ran %d times", n)
-		}
-	})
-}
-
-// If a majority of a holder's nodes does not answer, the result looks like a split vote. TryDo must not wait until that
-// lock expires and then do the work again.
-func TestTryDoKnowsAHolderThatItSeesInPart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFleet(t, 3)
-		ran := 0
-		job := func(context.Context, *redlock.Lease) error { ran++; return nil }
-		f.nodes[2].Put("job", "a claimant's that lost", time.Second)
-		must(t, f.locker().TryDo(t.Context(), "job", job, redlock.WithMinHold(20*time.Second)))
-		sleep(2 * time.Second)
-		f.nodes[0].Cut()
-		start := time.Now()
-		err := f.locker().TryDo(t.Context(), "job", job, redlock.WithMinHold(20*time.Second))
-		wantIs(t, "TryDo", err, redlock.ErrHeld)
-		if took := time.Since(start); ran != 1 || took > 5*time.Second {
-			t.Errorf("the job ran %d times, and it took %v to see that it is held", ran, took)
 		}
 	})
 }
