@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
@@ -100,24 +101,27 @@ func checkInMemory(t *testing.T, s state, faulty int) {
 
 // checkOnServers checks rows on one set of real servers. Each cell uses lock names of its own.
 //
-// On a busy machine a server may miss a deadline, so a cell that reports a timeout is played up to twice more. Any other wrong
-// result fails at once.
+// On a busy machine a server may miss a deadline, so a cell that reports a timeout is repeated if the machine has stalled.
+// Any other wrong result fails at once.
 func checkOnServers(t *testing.T, rows []row, s state) {
-	f := newServerFleet(t, s)
+	f, stalls := newServerFleet(t, s), quorumtest.WatchStalls(t)
 	var plays atomic.Int64
 	eachCell(t, rows, func(t *testing.T, r row, k kind) {
 		t.Parallel()
-		for retries := 2; ; retries-- {
+		stalls.Run(t, 2, func(trial *quorumtest.Trial) {
 			c := newCell(t, f, k, fmt.Sprintf("job-%04d", plays.Add(1)))
-			got := c.play(r)
-			if retries == 0 || !reportsTimeout(got) {
+			if got := c.play(r); reportsTimeout(got) {
+				trial.Miss(shortestHarmfulStall, "a reply was late: %s", got)
+			} else {
 				compare(c, r, s, got)
-				return
 			}
-			t.Logf("playing the cell again after a timeout: %s", got)
-		}
+		})
 	})
 }
+
+// shortestHarmfulStall is a third of the shortest deadline in a cell: the gateway has 250 ms for the up to three round trips
+// with which it finds a lock.
+const shortestHarmfulStall = 80 * time.Millisecond
 
 // reportsTimeout reports whether a result contains the library's, the gateway's or the command's word for late replies.
 func reportsTimeout(result string) bool {
