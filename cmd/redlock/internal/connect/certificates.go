@@ -36,8 +36,11 @@ func (t NodesTLS) Check(urls ...string) error {
 }
 
 // UsesTLS reports whether the scheme of url asks for TLS. An invalid URL counts as one that does, so that its own error is the
-// only one.
+// only one. The empty value of a flag that is not set does not.
 func UsesTLS(url string) bool {
+	if url == "" {
+		return false
+	}
 	d, err := redisnode.ParseDeployment(url)
 	return err != nil || d.Options.TLSConfig != nil
 }

@@ -166,7 +166,7 @@ func TestOpenData_NoOptionPanics(t *testing.T) {
 
 func TestUsesTLS_ReadsOnlyTheScheme(t *testing.T) {
 	for url, want := range map[string]bool{
-		"rediss://h": true, "'REDISS+cluster://h?tag=t'": true, "redis://rediss": false, "rediss.example.com:6379": false,
+		"rediss://h": true, "'REDISS+cluster://h?tag=t'": true, "redis://rediss": false, "rediss.example.com:6379": false, "": false,
 	} {
 		if got := UsesTLS(url); got != want {
 			t.Errorf("UsesTLS(%q) = %v, want %v", url, got, want)
