@@ -87,6 +87,9 @@ func (e *Endpoint) NewNode(clk clock.Clock) (*Node, error) {
 	if t.replicated() && (e.Group == nil || e.Options == nil) {
 		return nil, errors.New("redisnode: the endpoint of a replicated group needs Options and a Group")
 	}
+	if e.Group != nil && !t.replicated() { // such a node would not wait for the replicas that the user has declared
+		return nil, errors.New("redisnode: the endpoint declares replicas, but its topology does not support them")
+	}
 	return newNode(t, e.Options, clk)
 }
 
