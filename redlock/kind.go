@@ -22,7 +22,8 @@ type kind interface {
 	traits() traits
 	// validate returns one error for each reason why the lock called name cannot have this kind.
 	validate(l *Locker, name string, s kindSettings) []error
-	// prepare chooses the wait queue of a new call: c.Key and c.Policy. They are preset for an exclusive lock.
+	// prepare chooses the wait queue of a new call (c.Key and c.Policy), and may change its Redis key (c.lock and c.List). All
+	// four are preset for an exclusive lock.
 	prepare(l *Locker, c *call)
 	// attempt makes one attempt to acquire the lock. A claim is the engine's handle for a lock that the nodes have granted.
 	attempt(ctx context.Context, l *Locker, c *call) (*quorum.Claim, error)
