@@ -13,7 +13,7 @@ type MissError struct {
 	Holder string
 	// Suspects are the values that may have a majority, depending on the nodes that did not reply or are in quarantine. They
 	// are set only after a split vote. The values of competing attempts are removed at once, so a suspect that stays on the
-	// nodes probably belongs to a holder.
+	// nodes probably belongs to a holder. If Contended is true, every competing value is a suspect.
 	Suspects []string
 	// Suspect is the element of Suspects that the most nodes hold, or empty if there is none.
 	Suspect string

@@ -110,7 +110,7 @@ func (v *votes) failure() *MissError {
 		e.Reason, e.RetryAfter = InQuarantine, min(e.RetryAfter, opens)
 	}
 	if e.Cause() == Split {
-		e.Suspect, e.Suspects = v.suspects()
+		e.Suspect, e.Suspects = v.suspects(e.Contended)
 	}
 	return e
 }
@@ -124,11 +124,12 @@ func (v *votes) upkeepFailure() *MissError {
 }
 
 // suspects returns the competing values that would have a majority if all nodes without a vote held them, too. first is the
-// suspect that the most nodes hold.
-func (v *votes) suspects() (first string, all []string) {
+// suspect that the most nodes hold. If every is true, all competing values count: once they have stayed, the end of a
+// quarantine helps as much as their expiry, and the caller should learn of the quarantine instead of retrying.
+func (v *votes) suspects(every bool) (first string, all []string) {
 	unknown := v.answered.Size - v.answered.Yes
 	for _, ans := range v.others {
-		if v.holders(ans.Holder)+unknown >= Majority(v.mine.Size) && !slices.Contains(all, ans.Holder) {
+		if (every || v.holders(ans.Holder)+unknown >= Majority(v.mine.Size)) && !slices.Contains(all, ans.Holder) {
 			all = append(all, ans.Holder)
 		}
 	}

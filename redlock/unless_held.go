@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -15,9 +16,9 @@ import (
 // lock at the same moment, one of them gets it. [Locker.TryDo] and [Locker.TryAcquireAll] acquire their locks in this way.
 //
 // The votes are also split if the lock is held, but some of the holder's nodes do not reply or are in quarantine.
-// AcquireUnlessHeld recognizes such a holder after three node timeouts (1.5 s with the default TTL), and returns the error of
-// the last attempt. Keys that dead clients have left behind can split the votes until they expire. Use [WithMaxWait] or ctx to
-// give up earlier.
+// AcquireUnlessHeld recognizes such a holder after three node timeouts (1.5 s with the default TTL), and returns a
+// [*HeldError], or a [*QuarantineError] if a node in quarantine could have decided the vote. Keys that dead clients have left
+// behind can split the votes until they expire. Use [WithMaxWait] or ctx to give up earlier.
 //
 // Errors: the same as for TryAcquire. If the call gives up, the error of ctx or [context.DeadlineExceeded] is joined with the
 // error of the last attempt.
@@ -28,16 +29,25 @@ func (l *Locker) AcquireUnlessHeld(ctx context.Context, name string, opts ...Acq
 	}
 	defer l.calls.Done()
 	var seen suspects
+	var inQuarantine error // the last split vote that nodes in quarantine could have decided
 	for {
 		lease, err := l.attempt(ctx, c)
 		if err == nil {
 			return lease, nil
 		}
 		failure, isFailure := errors.AsType[*quorum.MissError](err)
-		if !isFailure || !l.retriesUnlessHeld(c, failure, &seen) {
-			return nil, l.fromEngine(name, err)
-		}
 		c.lastErr = l.fromEngine(name, err)
+		if isFailure && failure.Cause() == quorum.Split {
+			// Whether an attempt sees the quarantine depends on the order of the replies. Report it if any attempt has, because
+			// ErrHeld would let the caller assume that somebody else does the work.
+			if failure.Contended {
+				inQuarantine = c.lastErr
+			}
+			c.lastErr = cmp.Or(inQuarantine, c.lastErr)
+		}
+		if !isFailure || !l.retriesUnlessHeld(c, failure, &seen) {
+			return nil, c.lastErr
+		}
 		if err := l.backOff(ctx, c, failure); err != nil {
 			return nil, l.gaveUp(c, err)
 		}

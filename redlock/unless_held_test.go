@@ -143,3 +143,22 @@ func TestAcquireUnlessHeld_GivesUpAfterMaxWait(t *testing.T) {
 		}
 	})
 }
+
+// Two nodes have keys of different dead clients, and one node is in quarantine, so no client can win until a key expires or the
+// quarantine ends. Which failure an attempt sees depends on which node replies last.
+func TestAcquireUnlessHeld_ReportsAQuarantineBesideLeftoverKeys(t *testing.T) {
+	inBubbles(t, map[string]int{"a node with a key is slow": 1, "the node in quarantine is slow": 4}, func(t *testing.T, f *fleet, slow int) {
+		l := f.locker()
+		mustRelease(t, mustTry(t, l, "other"))
+		f.nodes[4].Wipe()
+		f.nodes[0].Put("job", "first", 25*time.Second)
+		f.nodes[1].Put("job", "second", 25*time.Second)
+		f.nodes[slow].Delay(0, 2*time.Millisecond)
+		start := time.Now()
+		_, err := l.AcquireUnlessHeld(t.Context(), "job")
+		if _, is := errors.AsType[*redlock.QuarantineError](err); !is || time.Since(start) > 10*time.Second {
+			t.Errorf("AcquireUnlessHeld returned %v after %v, want a QuarantineError long before the keys expire", err, time.Since(start))
+		}
+		sleep(time.Second) // lets the slow node reply
+	})
+}
