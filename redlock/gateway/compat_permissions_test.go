@@ -177,3 +177,16 @@ func TestEmulatedCommands_AreAllInThePermissionTable(t *testing.T) {
 		}
 	}
 }
+
+func TestSetXX_WithoutReleasePermissionKeepsARenewedLock(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		user := newLimitedUser(t, f, []string{"acquire", "extend"})
+		holder := f.gateway().dial()
+		holder.want("LOCK.ACQUIRE job owner 1000 RENEW", ":1")
+		user.conn.want("SET job anybody XX PX 5000", "+OK")
+		user.admin.want("TTL job", ":5")
+		time.Sleep(20 * time.Second)
+		user.conn.want("SET job anybody NX PX 1000", "$-1")
+		holder.want("LOCK.RELEASE job owner", ":1")
+	})
+}

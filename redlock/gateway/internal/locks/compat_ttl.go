@@ -182,9 +182,21 @@ func (m *Manager) SetTTLAnyOwner(ctx context.Context, k TTLChange) (bool, error)
 	if err != nil || !s.Held {
 		return false, err
 	}
-	if !k.MayShorten && k.TTL < RemainingOf(s) {
+	if k.MayShorten {
+		k.Label = s.Holder
+		return m.SetTTL(ctx, k)
+	}
+	if k.TTL < RemainingOf(s) {
 		return false, ErrWouldShorten
 	}
-	k.Label = s.Holder
-	return m.SetTTL(ctx, k)
+	// SetTTL would replace the lease. That ends the renewal of a lock with RENEW, and so frees the lock early too.
+	lease, err := m.locker.Resume(ctx, s.Ticket, compatOptions(s.Holder, nodeTTL(k.TTL), redlock.WithoutToken())...)
+	if err == nil {
+		err = ensureValidity(ctx, k.TTL, lease)
+		_, _ = lease.Detach() // fails only if the lease is already lost
+	}
+	if isLostOrReleased(err) {
+		return false, nil
+	}
+	return err == nil, err
 }
