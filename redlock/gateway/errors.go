@@ -87,6 +87,9 @@ func isForwarded(err error, reply resp.Error) bool {
 // quarantineReply returns the error reply for a quorum that failed because of nodes in quarantine. The reply says when the
 // quarantine is over and how many nodes are unreachable, but does not reveal the nodes' names.
 func quarantineReply(e *redlock.QuarantineError) string {
+	if e.Split { // a majority votes, and the lock may have a holder, so a bootstrap would be unsafe
+		return "TRYAGAIN the lock is contended or held, and the lock nodes that could decide that are in quarantine: try again"
+	}
 	why := "too many lock nodes are in quarantine after a start, restart or failover"
 	if e.Failed > 0 {
 		why += fmt.Sprintf(" (unreachable lock nodes: %d)", e.Failed)

@@ -79,7 +79,7 @@ func (m *Manager) TryAcquire(ctx context.Context, r Request, gone func() bool) (
 	case r.Shared:
 		return m.acquireShared(ctx, r)
 	case r.Permits > 1:
-		return m.acquirePermit(ctx, r)
+		return m.acquirePermit(ctx, r, gone)
 	}
 	return m.acquireExclusive(ctx, r, gone)
 }

@@ -2,6 +2,7 @@ package locks
 
 import (
 	"context"
+	"errors"
 
 	"golang.org/x/sync/errgroup"
 
@@ -66,13 +67,24 @@ func (m *Manager) onPermit(ctx context.Context, o OwnedLock, f func(permit Owned
 
 // acquirePermit implements TryAcquire for a lock with several permits. It acquires the permit that the owner already holds,
 // or else any free permit.
-func (m *Manager) acquirePermit(ctx context.Context, r Request) (*redlock.Lease, error) {
-	// Serialize the owner's commands for this lock, so that two concurrent commands do not get one permit each.
-	lease, err := m.withKeyedMutex(ctx, r.Label+" "+r.Name, func() (*redlock.Lease, error) {
-		if lease, err := m.recoverOwn(ctx, r); !notOwner(err) {
-			return lease, err
+//
+// The time for split votes is divided into rounds, because the client may give up meanwhile and acquire a permit through
+// another gateway. Each round first looks for such a permit, so that the owner does not get a second one.
+func (m *Manager) acquirePermit(ctx context.Context, r Request, gone func() bool) (lease *redlock.Lease, err error) {
+	for i := range maxAttempts {
+		if i > 0 && gone() {
+			return nil, ErrLate
 		}
-		return m.acquireFree(ctx, r, splitVoteTimeout)
-	})
+		// Serialize the owner's commands for this lock, so that two concurrent commands do not get one permit each.
+		lease, err = m.withKeyedMutex(ctx, r.Label+" "+r.Name, func() (*redlock.Lease, error) {
+			if lease, err := m.recoverOwn(ctx, r); !notOwner(err) {
+				return lease, err
+			}
+			return m.acquireFree(ctx, r, splitVoteTimeout/maxAttempts)
+		})
+		if !errors.Is(err, redlock.ErrSplitVote) {
+			break
+		}
+	}
 	return lease, unlessHeld(err)
 }
