@@ -64,7 +64,7 @@ func splitPermitName(permit string) (name string, slot int) {
 }
 
 // semaphore is the kind of lock that WithPermits asks for. Each permit is an exclusive lock with a name of its own.
-type semaphore struct{ exclusive }
+type semaphore struct{}
 
 func (semaphore) requested(s kindSettings) bool { return s.permits > 1 }
 

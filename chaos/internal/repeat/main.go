@@ -77,7 +77,7 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	o.selection.packages = flags.Args()
 	if o.count < 0 || o.duration < 0 || o.count == 0 && o.duration == 0 {
 		err := fmt.Errorf("-count is %d and -for is %v, but one must be positive and neither negative", o.count, o.duration)
-		fmt.Fprintln(stderr, "repeat:", err)
+		_, _ = fmt.Fprintln(stderr, "repeat:", err)
 		return o, err
 	}
 	return o, nil
@@ -100,7 +100,8 @@ func run(ctx context.Context, root string, o options, out io.Writer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if o.duration > 0 {
-		defer time.AfterFunc(o.duration-time.Since(began), cancel).Stop()
+		limit := time.AfterFunc(o.duration-time.Since(began), cancel)
+		defer limit.Stop()
 	}
 	if o.busy {
 		for range runtime.NumCPU() {

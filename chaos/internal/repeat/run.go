@@ -42,8 +42,9 @@ func repeat(ctx context.Context, tests []*test, limit int, logPath string) error
 			for b, ok := s.next(); ok; b, ok = s.next() {
 				binary, err := binaries[b.tests[0].pkg]()
 				if ctx.Err() != nil {
-					return nil
-				} else if err != nil {
+					break // the time is up, or another worker has failed
+				}
+				if err != nil {
 					return err
 				}
 				results, failure := b.run(ctx, binary, dir)
@@ -156,7 +157,7 @@ func readResults(output io.Reader, results map[string]*result) string {
 			return text.String()
 		}
 		match := progressLine.FindStringSubmatch(line)
-		if match == nil || results[match[2]] == nil {
+		if len(match) == 0 || results[match[2]] == nil {
 			continue
 		}
 		switch event, r := match[1], results[match[2]]; event {

@@ -91,7 +91,8 @@ func (c *cell) waitBesideReader(opts ...redlock.AcquireOption) (waiter *client, 
 	held = c.rival().occupy(0)
 	waiter = c.client("waiter")
 	waiter.hearLateFrom(c.firstVoters(1))
-	return waiter, waiter.startWaiting(opts...), held
+	outcome = waiter.startWaiting(opts...)
+	return waiter, outcome, held
 }
 
 // readAfter requests a shared lease that needs the vote of the node that has reserved the lock for waiter.
