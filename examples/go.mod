@@ -12,7 +12,7 @@ require (
 	github.com/google/uuid v1.6.0
 	github.com/jonboulle/clockwork v0.5.0
 	github.com/lib/pq v1.12.3
-	github.com/quorumlock/quorumlock v0.0.0-20261226140710-0e5077baa61b
+	github.com/quorumlock/quorumlock v0.0.0-20261226232209-7975dc6909ad
 	github.com/redis/go-redis/v9 v9.24.1
 	github.com/robfig/cron/v3 v3.0.1
 	k8s.io/api v0.36.6
