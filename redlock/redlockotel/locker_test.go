@@ -276,6 +276,10 @@ func TestEveryCallThatGetsLocksIsTraced(t *testing.T) {
 			lease, err := l.TryAcquire(ctx, "x:1")
 			return errors.Join(err, lease.Release(ctx))
 		}, "acquire, hold, release"},
+		"AcquireUnlessHeld": {func(ctx context.Context, l *redlockotel.Locker) error {
+			lease, err := l.AcquireUnlessHeld(ctx, "x:1")
+			return errors.Join(err, lease.Release(ctx))
+		}, "acquire, hold, release"},
 		"AcquireAll": {func(ctx context.Context, l *redlockotel.Locker) error {
 			leases, err := l.AcquireAll(ctx, names)
 			return errors.Join(err, leases.Release(ctx))
