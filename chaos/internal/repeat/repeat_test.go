@@ -125,6 +125,22 @@ func TestScheduler_RepeatsFastTestsMoreOften(t *testing.T) {
 	}
 }
 
+func TestScheduler_LeavesWorkersForVirtualTime(t *testing.T) {
+	s := new(scheduler)
+	for _, virtualTime := range []bool{false, false, false, true, true} {
+		s.tests = append(s.tests, &test{pkg: new(goPackage), weight: 1, virtualTime: virtualTime})
+	}
+	inRealTime := 0
+	for range 3 {
+		if b, _ := s.next(); !b.tests[0].virtualTime {
+			inRealTime++
+		}
+	}
+	if inRealTime != 1 {
+		t.Errorf("%d of three workers run tests in real time, want one", inRealTime)
+	}
+}
+
 func TestParseOptions_NeedsALimit(t *testing.T) {
 	for args, valid := range map[string]bool{"-count 3": true, "-for 1m": true, "": false, "-count -1 -for 1m": false, "-count 1 -run (": false} {
 		if _, err := parseOptions(strings.Fields(args), io.Discard); (err == nil) != valid {

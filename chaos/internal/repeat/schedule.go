@@ -25,6 +25,8 @@ type test struct {
 	name string
 	// weight is the test's share of the time, relative to other tests.
 	weight int
+	// virtualTime is true if the test uses testing/synctest.
+	virtualTime bool
 
 	runs, failures int
 	spent          time.Duration
@@ -63,6 +65,19 @@ func (s *scheduler) next() (batch, bool) {
 	if len(ready) == 0 {
 		return batch{}, false
 	}
+	// Tests in real time can take minutes, mostly waiting. Only one process runs them while there are tests in virtual time,
+	// so that they cannot occupy all workers before their duration is known.
+	inRealTime := func(t *test) bool { return !t.virtualTime }
+	realTimeRuns := slices.ContainsFunc(s.tests, func(t *test) bool { return t.running && inRealTime(t) })
+	if virtual := slices.DeleteFunc(slices.Clone(ready), inRealTime); realTimeRuns && len(virtual) > 0 {
+		ready = virtual
+	}
+	return s.batchFrom(ready), true
+}
+
+// batchFrom marks the neediest of the ready tests as running, together with tests that can share its process, and returns
+// their batch. The caller holds mu.
+func (s *scheduler) batchFrom(ready []*test) batch {
 	rand.Shuffle(len(ready), func(i, j int) { ready[i], ready[j] = ready[j], ready[i] })
 	slices.SortStableFunc(ready, func(a, b *test) int {
 		return cmp.Or(cmp.Compare(a.usedShare(), b.usedShare()), cmp.Compare(b.weight, a.weight))
@@ -71,13 +86,13 @@ func (s *scheduler) next() (batch, bool) {
 	first := ready[0]
 	b := batch{count: s.countFor(first), processors: first.processors()}
 	for _, t := range ready {
-		fits := t.pkg == first.pkg && s.countFor(t) == b.count && t.processors() == b.processors
+		fits := t.pkg == first.pkg && t.virtualTime == first.virtualTime && s.countFor(t) == b.count && t.processors() == b.processors
 		if fits && t.usedShare() <= first.usedShare()+timeSlice && len(b.tests) < maxBatchSize {
 			t.running = true
 			b.tests = append(b.tests, t)
 		}
 	}
-	return b, true
+	return b
 }
 
 func (t *test) usedShare() time.Duration { return t.spent / time.Duration(t.weight) }

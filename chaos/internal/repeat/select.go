@@ -89,12 +89,10 @@ func (s selection) findIn(ctx context.Context, pkg *goPackage) ([]*test, error) 
 	var tests []*test
 	for _, d := range current.tests() {
 		used := current.usedBy(d)
-		if s.names != nil && !s.names.MatchString(d.name) ||
-			s.virtualTime && !slices.ContainsFunc(used, (*declaration).usesVirtualTime) ||
-			!slices.ContainsFunc(used, changed) {
+		t := &test{pkg: pkg, name: d.name, weight: 1, virtualTime: slices.ContainsFunc(used, (*declaration).usesVirtualTime)}
+		if s.names != nil && !s.names.MatchString(d.name) || s.virtualTime && !t.virtualTime || !slices.ContainsFunc(used, changed) {
 			continue
 		}
-		t := &test{pkg: pkg, name: d.name, weight: 1}
 		if s.changedSince != "" && changed(d) {
 			t.weight = editedWeight
 		}
