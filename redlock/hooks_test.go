@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
@@ -98,6 +99,7 @@ func TestHooks_EventTimesNeverRunBackward(t *testing.T) {
 		start := time.Now()
 		lease := mustTry(t, l, "job", redlock.WithoutRenewal(), redlock.WithoutClockProbes())
 		sleep(time.Second)
+		synctest.Wait() // the Locker checks its leases at this instant, and must not get the reading that stalls
 		// The call that ends the lease reads the time, and then a renewal gets ahead of it.
 		clk.stall = func() {
 			sleep(time.Millisecond)
