@@ -41,8 +41,10 @@ func repeat(ctx context.Context, tests []*test, limit int, logPath string) error
 		group.Go(func() error {
 			for b, ok := s.next(); ok; b, ok = s.next() {
 				binary, err := binaries[b.tests[0].pkg]()
-				if ctx.Err() != nil {
-					break // the time is up, or another worker has failed
+				select {
+				case <-ctx.Done(): // the time is up, or another worker has failed
+					return nil
+				default:
 				}
 				if err != nil {
 					return err
