@@ -24,7 +24,8 @@ func TestACallWaitsOnlyOnce(t *testing.T) {
 		q.Engine, q.MayHold = engine, func(context.Context, string, string) bool { return false }
 		ahead := q.joined("key", 0)
 		over := make(chan time.Time, 1)
-		c := &Call{Key: "key", WaitOver: over, Params: new(quorum.Terms)}
+		// Without a TTL, the call's retry would be due at once, and could begin before the hand-over.
+		c := &Call{Key: "key", WaitOver: over, Params: &quorum.Terms{TTL: time.Minute}}
 		time.AfterFunc(time.Second, func() {
 			q.leave(ahead, true, false)
 			q.Successor("key", Streak{}, 0, false)
