@@ -7,13 +7,18 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
 )
 
 // MasterName is the name under which the Sentinels monitor the primary.
 const MasterName = "m"
 
-const sentinelCount = 3
+const (
+	sentinelCount = 3
+	// failoverTimeout is in milliseconds. A split vote is repeated after twice this time. The default is three minutes.
+	failoverTimeout = 4000
+)
 
 // A Sentinel is a primary with replicas, monitored by three Sentinels with a quorum of two.
 type Sentinel struct {
@@ -46,8 +51,7 @@ func (s *Sentinel) startSentinels(ctx context.Context) (err error) {
 	lines := []string{
 		fmt.Sprintf("sentinel monitor %s %s %s 2", MasterName, host, portOf(s.Servers[0].AnnouncedAddr())),
 		fmt.Sprintf("sentinel down-after-milliseconds %s %s", MasterName, s.config.failureTimeout()),
-		// A split vote is repeated after twice this time. The default is three minutes.
-		fmt.Sprintf("sentinel failover-timeout %s 4000", MasterName),
+		fmt.Sprintf("sentinel failover-timeout %s %d", MasterName, failoverTimeout),
 	}
 	if s.config.Password != "" {
 		lines = append(lines, fmt.Sprintf("sentinel auth-pass %s %q", MasterName, s.config.Password))
@@ -55,16 +59,36 @@ func (s *Sentinel) startSentinels(ctx context.Context) (err error) {
 	if s.config.SentinelPassword != "" {
 		lines = append(lines, fmt.Sprintf("requirepass %q", s.config.SentinelPassword))
 	}
-	s.Sentinels, err = startAll(ctx, sentinelCount, func(ctx context.Context) (*Server, error) {
-		sentinel, err := s.startProcess(ctx, s.config.SentinelPassword, redisserver.AsSentinel(lines...))
-		if err != nil {
+	s.Sentinels, err = startAll(ctx, sentinelCount, func(ctx context.Context) (*Server, error) { return s.startSentinel(ctx, lines) })
+	return err
+}
+
+func (s *Sentinel) startSentinel(ctx context.Context, lines []string) (sentinel *Server, err error) {
+	var front *faultproxy.Proxy
+	if s.config.MovableSentinels {
+		if front, err = s.startProxy(""); err != nil {
 			return nil, err
 		}
-		// By default, a Sentinel that gets no CPU for two seconds stops acting for thirty (TILT mode).
-		err = sentinel.Do(ctx, "SENTINEL", "DEBUG", "tilt-trigger", waitLimit.Milliseconds())
-		return sentinel, err
-	})
-	return err
+		lines = append(slices.Clip(lines), "sentinel announce-port "+portOf(front.Addr()))
+	}
+	if sentinel, err = s.startProcess(ctx, s.config.SentinelPassword, redisserver.AsSentinel(lines...)); err != nil {
+		return nil, err
+	}
+	if sentinel.Front = front; front != nil {
+		front.Retarget(sentinel.Addr())
+	}
+	return sentinel, configureSentinel(ctx, sentinel)
+}
+
+// configureSentinel applies the settings that a Sentinel needs after each start.
+func configureSentinel(ctx context.Context, sentinel *Server) error {
+	if sentinel.Front != nil {
+		if err := sentinel.Do(ctx, "SENTINEL", "CONFIG", "SET", "announce-port", portOf(sentinel.Front.Addr())); err != nil {
+			return err
+		}
+	}
+	// By default, a Sentinel that gets no CPU for two seconds stops acting for thirty (TILT mode).
+	return sentinel.Do(ctx, "SENTINEL", "DEBUG", "tilt-trigger", waitLimit.Milliseconds())
 }
 
 func (s *Sentinel) awaitDiscovery(ctx context.Context) error {

@@ -21,6 +21,8 @@ type Server struct {
 	// and clients that discover the server connect through Front, whereas Addr bypasses it. Front is nil in a [Group].
 	Front *faultproxy.Proxy
 
+	// announcesFront is true for a data server with a Front.
+	announcesFront bool
 	// nodeID and busPort identify a server of a Cluster on the bus.
 	nodeID, busPort string
 	// placeholder occupies the server's port between Crash and the next restart.
@@ -61,14 +63,19 @@ func (d *deployment) startBehindFront(ctx context.Context, directives ...string)
 	if err != nil {
 		return nil, err
 	}
-	port := portOf(front.Addr())
-	s, err := d.startData(ctx, append(directives, "--replica-announce-port", port, "--cluster-announce-port", port)...)
+	s, err := d.startData(ctx, append(directives, announce(front)...)...)
 	if err != nil {
 		return nil, err
 	}
 	front.Retarget(s.Addr())
-	s.Front = front
+	s.Front, s.announcesFront = front, true
 	return s, nil
+}
+
+// announce returns the directives that make a data server announce the address of front.
+func announce(front *faultproxy.Proxy) []string {
+	port := portOf(front.Addr())
+	return []string{"--replica-announce-port", port, "--cluster-announce-port", port}
 }
 
 // AnnouncedAddr returns the address under which other servers list this one: that of Front if there is one.
@@ -114,6 +121,9 @@ func (s *Server) Restart(ctx context.Context) error { return s.RestartWith(ctx) 
 func (s *Server) RestartWith(ctx context.Context, directives ...string) error {
 	if err := s.freePort(); err != nil {
 		return err
+	}
+	if s.announcesFront {
+		directives = append(announce(s.Front), directives...) // the server may have moved
 	}
 	return s.Server.RestartWith(ctx, directives...)
 }

@@ -6,6 +6,8 @@
 //   - [StartSentinel] starts a primary with replicas and three Sentinels.
 //   - [StartCluster] starts a Redis Cluster.
 //
+// Under Sentinel and in a Cluster, servers can also restart at new addresses; see [Cluster.Move] and [Sentinel.MoveSentinel].
+//
 // For servers that were started in another way, such as containers, [Admin] and [FormCluster] offer the same procedures.
 //
 // # Guarantee
@@ -58,6 +60,8 @@ type Config struct {
 	// FailureTimeout is how long a primary must be unreachable before Sentinel or Cluster replaces it. The default
 	// is one minute, so that a busy machine causes no failover that the caller did not ask for.
 	FailureTimeout time.Duration
+	// MovableSentinels gives each Sentinel a Front too, whose address it announces to the others.
+	MovableSentinels bool
 	// Options apply to every data server.
 	Options []redisserver.Option
 }
