@@ -35,7 +35,11 @@ func (f NodesFlag) URLs() ([]string, error) {
 	})
 	errs := make([]error, len(f.Nodes))
 	for i, spec := range f.Nodes {
-		if err := checkURL(spec, secret); err != nil {
+		err := checkURL(spec, secret)
+		if err != nil && i+1 < len(f.Nodes) && isSplitHostList(spec, f.Nodes[i+1]) {
+			return nil, cli.ExitWith(cli.ExitUsage, fmt.Errorf("node %d of %d: %w", i+1, len(f.Nodes), errHostList))
+		}
+		if err != nil {
 			errs[i] = fmt.Errorf("node %d of %d: %w", i+1, len(f.Nodes), err)
 		}
 	}
@@ -43,6 +47,19 @@ func (f NodesFlag) URLs() ([]string, error) {
 		return nil, cli.ExitWith(cli.ExitUsage, err)
 	}
 	return f.Nodes, nil
+}
+
+var errHostList = errors.New("a comma ends the URL, because commas separate nodes: write each further host as addr=host:port, " +
+	"as in redis+sentinel://a:26379?addr=b:26379&master_name=NAME&replicas=N or " +
+	"redis+cluster://a:6379?addr=b:6379&replicas=N&tag=locks, and a comma in a password as %2C")
+
+// isSplitHostList reports whether two neighbors in a list of nodes look like one Sentinel or Cluster URL with several hosts, as
+// other programs accept it.
+func isSplitHostList(first, second string) bool {
+	scheme, rest, _ := strings.Cut(strings.ToLower(first), "://")
+	lastPart := rest[strings.LastIndex(rest, "&")+1:]
+	endsWithHost := !strings.Contains(rest, "?") || strings.Contains(lastPart, "addr=")
+	return strings.Contains(scheme, "+") && endsWithHost && !strings.Contains(second, "://")
 }
 
 // checkURL returns an error if spec is neither a URL nor host:port. secret is true if the list of nodes contains a password.
