@@ -157,6 +157,10 @@ func logWarnings(nodes []quorum.Node) {
 	for _, node := range nodes {
 		if n, is := node.(*redisnode.Node); is {
 			n.OnWarning(func(warning string) { slog.Warn("redlock: "+warning, "node", n.Name()) })
+			n.OnNewInstallation(func(from, to string) {
+				slog.Error("redlock: the node's addresses now lead to another Redis installation: unless you have rebuilt it, "+
+					"correct them at once, because a lock can have a holder in each installation", "node", n.Name(), "from", from, "to", to)
+			})
 		}
 	}
 }

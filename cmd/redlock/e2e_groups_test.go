@@ -203,7 +203,7 @@ func TestDoctorOnSentinel(t *testing.T) {
 	u.says("bootstrap --force --wait 30s", 0)
 	u.says("doctor --for 100ms --ttl 20s --nodes redis://:secret@"+s.Servers[0].Addr(), 0, "use "+url+" ")
 	u.says("doctor --for 100ms --ttl 20s --nodes "+addrs[0], cli.ExitFailed, "the server is a Sentinel", "use "+url+" ")
-	u.finds("", 0, "warning failure-detection")
+	u.finds("", 0, "warning failure-detection", "note reused-addresses")
 	u.says("status job --nodes redis+sentinel://:secret@"+s.Servers[0].Addr()+"?master_name=m&replicas=1", cli.ExitNotAcquired, "addresses of the Sentinels")
 	u.says("status job --nodes "+url+"&password=secret,redis://:secret@"+s.Servers[0].Addr(), cli.ExitUsage, "same server")
 

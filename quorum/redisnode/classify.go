@@ -72,6 +72,7 @@ var rules = []rule{
 	{infoReplicationMissing, diagnosis{"ERR", true, ""}},
 	{"would reach 2^53", diagnosis{"ERR", true, "another program has raised this fencing counter: use another lock name"}},
 	{"unknown command 'sentinel'", diagnosis{"ERR", true, "a Sentinel URL needs the addresses of the Sentinels, not of the primary"}},
+	{isASentinel, diagnosis{"ERR", true, "use a URL such as redis+sentinel://host:port?master_name=NAME&replicas=N"}},
 	{"cluster support disabled", diagnosis{"ERR", true, "the server is not part of a Cluster: use a redis:// URL without a tag"}},
 	{"unknown command", diagnosis{"ERR", true, "a Redis server of version 5 or later with scripting is needed"}},
 	{unknownInScript, diagnosis{"ERR", true, "the scripts need TIME, GET, SET, PTTL, PEXPIRE and DEL, and for fencing tokens HMGET and HSET"}},
@@ -105,8 +106,8 @@ func classify(err error) diagnosis {
 	if _, is := errors.AsType[*quorum.FleetError](err); is {
 		return diagnosis{code: "FLEET", permanent: true}
 	}
-	if lookup, is := errors.AsType[*lookupError](err); is {
-		return lookup.diagnosis
+	if d, is := classifyLookup(err); is {
+		return d
 	}
 	if !fromServer(err) {
 		return classifyConnection(err)
@@ -213,6 +214,9 @@ func presentable(err error) error {
 	}
 	if text == err.Error() {
 		return err
+	}
+	if connecting, is := errors.AsType[*dial.TargetError](err); is {
+		return &dial.TargetError{Err: serverError(text), Target: connecting.Target}
 	}
 	return serverError(text)
 }

@@ -1,74 +1,146 @@
 package redisnode
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/url"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 )
 
-// cluster is the topology of the group that serves one hash tag of a Redis Cluster. The Dialer in the node's options looks up
-// the primary of the tag's slot.
-type cluster struct{ *group }
+// cluster is the topology of the group that serves one hash tag of a Redis Cluster.
+type cluster struct {
+	located
+	// seeds are the addresses from the URL, or from the options of the application's Cluster client.
+	seeds []string
+}
 
-// newClusterNode returns a node that finds its primary through the application's Cluster client.
+func newCluster(declared *Group, seeds []string) *cluster {
+	return &cluster{located: located{group: newGroup(declared)}, seeds: seeds}
+}
+
+// newClusterNode returns a node with the options of the application's Cluster client.
 func newClusterNode(client *redis.ClusterClient, g *Group, clk clock.Clock) (*Node, error) {
 	o := client.Options()
-	if o.ClusterSlots != nil {
+	switch {
+	case o.ClusterSlots != nil:
 		return nil, errors.New("redisnode: a Cluster client with its own ClusterSlots is not supported: " +
 			"for Sentinel, pass a client from redis.NewFailoverClient, without RouteByLatency and RouteRandomly")
+	case len(o.Addrs) == 0:
+		return nil, errors.New("redisnode: the Cluster client has no address: set Addrs in its options")
 	}
-	opts := withOptions(&redis.Options{Addr: "cluster"}, o)
-	if len(o.Addrs) > 0 {
-		opts.Addr = o.Addrs[0]
+	opts := withOptions(&redis.Options{Addr: o.Addrs[0]}, o)
+	opts.Dialer = dialLikeClusterClient(*opts, o.NewClient)
+	return newNode(newCluster(g, o.Addrs), opts, clk)
+}
+
+// dialLikeClusterClient returns a function that dials a server as a Cluster client with these options does. Applications use its
+// option NewClient to change the address, the Dialer or the TLS configuration of each server.
+func dialLikeClusterClient(base redis.Options, newClient func(*redis.Options) *redis.Client) dial.Func {
+	var known sync.Map // from each address to its options, so that newClient is not called for every lookup
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		entry, found := known.Load(addr)
+		if !found {
+			opts := tune(&base)
+			opts.Addr, opts.NodeAddress, opts.TLSConfig = addr, addr, base.TLSConfig.Clone()
+			client := newClient(opts)
+			entry, _ = known.LoadOrStore(addr, client.Options())
+			_ = client.Close() // the client has opened no connection
+		}
+		opts := entry.(*redis.Options)
+		return opts.Dialer(ctx, network, opts.Addr)
 	}
-	opts.Dialer = dial.SlotPrimary(client, g.Tag)
-	return newNode(cluster{newGroup(g)}, opts, clk)
 }
 
 // name puts the tag first, so that clients with different seed addresses sort their nodes in the same order.
-func (c cluster) name(opts *redis.Options) string {
+func (c *cluster) name(opts *redis.Options) string {
 	return c.nameOr("{" + c.declared.Tag + "}@" + nodeName(opts))
 }
 
-func (c cluster) validate() error { return c.declared.validate(true) }
+func (c *cluster) validate() error { return c.declared.validate(true) }
 
-func (cluster) noteWrongServer(n *Node, l *link, code string) {
-	if code == "MOVED" && !l.slotMoved {
+func (c *cluster) newDialer(opts *redis.Options) *dial.Dialer {
+	slot := lookup.Slot(c.declared.Tag)
+	config, informants := clusterLookup(c.seeds, opts, func(slots []redis.ClusterSlot, asked string) (lookup.Reply, error) {
+		return lookup.SlotReply(slots, asked, slot)
+	})
+	return c.findWith(config, informants, opts)
+}
+
+// clusterLookup returns the lookup for a client with these options, and the informants that it uses. convert makes a Reply of
+// the slots that the server at asked reports.
+func clusterLookup(
+	seeds []string, opts *redis.Options, convert func(slots []redis.ClusterSlot, asked string) (lookup.Reply, error),
+) (lookup.Config, *informants) {
+	i, onConnect := newInformants(opts), opts.OnConnect
+	request := func(ctx context.Context, client *redis.Client) (lookup.Reply, error) {
+		cn := client.Conn()
+		defer func() { _ = cn.Close() }() // only returns the connection to the client
+		slots, err := cn.ClusterSlots(ctx).Result()
+		if onConnect != nil && (redis.HasErrorPrefix(err, "NOAUTH") || redis.HasErrorPrefix(err, "NOPERM")) {
+			if err = onConnect(ctx, cn); err == nil { // some applications log in there
+				slots, err = cn.ClusterSlots(ctx).Result()
+			}
+		}
+		if err != nil {
+			return lookup.Reply{}, err
+		}
+		return convert(slots, client.Options().Addr)
+	}
+	ask := func(ctx context.Context, addr string) (lookup.Reply, error) { return i.ask(ctx, addr, request) }
+	return lookup.Config{Listed: seeds, Kind: "Cluster server", Ask: ask}, i
+}
+
+func (c *cluster) identify(ctx context.Context, cn *redis.Conn, _ *lookup.Candidate) error {
+	return checkMembership(ctx, cn, c.finder)
+}
+
+// checkMembership returns an error unless the server on cn belongs to the Cluster that f knows.
+func checkMembership(ctx context.Context, cn *redis.Conn, f *lookup.Finder) error {
+	slots, err := cn.ClusterSlots(ctx).Result()
+	switch {
+	case err != nil && !strings.Contains(err.Error(), "cluster support disabled"):
+		return err
+	case err != nil || !f.Belongs(lookup.NodeIDs(slots)):
+		return lookup.ErrForeign
+	}
+	return nil
+}
+
+func (c *cluster) handshake(ctx context.Context, n *Node, l *link, cn *redis.Conn) error {
+	return c.checkPrimary(ctx, n, l, cn, "") // identify recognizes the Cluster's servers without their run_id
+}
+
+func (c *cluster) noteWrongServer(n *Node, l *link, reply string) {
+	c.located.noteWrongServer(n, l, reply)
+	if serverCode(reply) == "MOVED" && !l.slotMoved {
 		// The slot has a new owner, so the backoff that has grown during the migration would only prolong the outage.
 		l.slotMoved, n.replaceAt = true, time.Time{}
 	}
 }
 
-func (c cluster) diagnose(err error, d diagnosis) diagnosis {
-	switch d = c.group.diagnose(err, d); d.code {
-	case "MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN":
-		return diagnosis{code: d.code, advice: "the tag's slot is moving to another server, or has no primary at the moment"}
+func (c *cluster) diagnose(err error, d diagnosis) diagnosis {
+	d = c.group.diagnose(err, d)
+	switch _, ofLookup := errors.AsType[*lookup.Error](err); {
+	case strings.Contains(d.advice, "write redis"):
+		d.advice = strings.ReplaceAll(d.advice, "://", "+cluster://")
+	case ofLookup:
+	case d.code == "MOVED", d.code == "ASK", d.code == "TRYAGAIN":
+		return diagnosis{code: d.code, advice: "the tag's slot is moving to another server"}
+	case d.code == "CLUSTERDOWN":
+		return diagnosis{code: d.code, advice: "some shard has no primary, or this server cannot reach most of the primaries; " +
+			"with cluster-require-full-coverage no, the failure of another shard does not stop the tag's shard"}
 	}
 	return d
-}
-
-// clusterFromURL is a cluster that finds its primary through the seed addresses of a URL.
-type clusterFromURL struct {
-	cluster
-	seeds clusterLocator
-	// client only reads the Cluster's map of slots.
-	client *redis.ClusterClient
-}
-
-func (c *clusterFromURL) newDialer(opts *redis.Options) *dial.Dialer {
-	c.client = redis.NewClusterClient(withOptions(c.seeds.parsed, lookupOptions(opts)))
-	return c.dialThrough(dial.SlotPrimary(c.client, c.declared.Tag), opts)
-}
-
-func (c *clusterFromURL) close() {
-	_ = c.client.Close() // the client has written nothing, so an error does not matter
 }
 
 // A clusterLocator holds the seed addresses of a Cluster.
@@ -86,13 +158,7 @@ func parseCluster(u *url.URL) (*redis.Options, locator, error) {
 	return withOptions(&redis.Options{Addr: o.Addrs[0]}, o), clusterLocator{o}, nil
 }
 
-func (l clusterLocator) topology(e *Endpoint) topology {
-	return &clusterFromURL{cluster: cluster{newGroup(e.Group)}, seeds: l}
-}
-
-func (l clusterLocator) newClient(opts *redis.Options) redis.UniversalClient {
-	return redis.NewClusterClient(withOptions(l.parsed, opts))
-}
+func (l clusterLocator) topology(e *Endpoint) topology { return newCluster(e.Group, l.parsed.Addrs) }
 
 func (l clusterLocator) address(*redis.Options) string {
 	return "cluster at " + strings.Join(l.parsed.Addrs, ", ")

@@ -59,6 +59,9 @@ func (n *Node) open(now time.Time) bool {
 	if n.closed || n.attemptGoroutines.Load() >= maxAttemptGoroutines || running > 0 && now.Sub(n.attempts[running-1].began) < interval {
 		return false
 	}
+	if running > 0 {
+		n.topology.noteSlowServer(n.attempts[running-1].progress.Target())
+	}
 	if running == maxAttempts {
 		n.attempts[1].cancel()
 		n.attempts = slices.Delete(n.attempts, 1, 2)
@@ -163,36 +166,64 @@ func (n *Node) noteConnectError(err error) {
 	n.hint = ""
 	if advised, is := errors.AsType[*dial.AdvisedError](err); is {
 		n.hint = advised.Advice
+	} else if d, is := classifyLookup(err); is {
+		n.hint = d.advice
 	}
 }
 
 // notConnected is the error of a request whose deadline has passed while the node had no connection. The caller holds mu.
 func (n *Node) notConnected(now time.Time) error {
 	err := fmt.Errorf("no connection was ready: %w", context.DeadlineExceeded)
+	progress := new(dial.Progress)
 	if len(n.attempts) > 0 {
 		a := n.attempts[0]
+		progress = &a.progress
 		err = fmt.Errorf("no connection was ready: %s has not finished after %v, and continues in the background (DialTimeout is %v): %w",
 			a.progress.Current(), now.Sub(a.began).Round(time.Millisecond), n.opts.DialTimeout, context.DeadlineExceeded)
 	}
 	if n.hint != "" {
-		return &dial.AdvisedError{Err: err, Advice: n.hint}
+		err = &dial.AdvisedError{Err: err, Advice: n.hint}
 	}
-	return err
+	return progress.Attribute(err)
 }
 
-// connect opens a connection, and takes a first sample of the server's time on it. It records each step in p.
+// connect opens a connection. If a server fails the handshake and the topology knows another one, it tries that. It records
+// each step in p.
 func (n *Node) connect(ctx context.Context, p *dial.Progress) (*link, error) {
+	for tries := 1; ; tries++ {
+		l, err := n.connectOnce(ctx, p)
+		if err == nil {
+			return l, nil
+		}
+		reachedServer := !p.Current().IsDialing() && !errors.Is(ctx.Err(), context.Canceled)
+		if !reachedServer || !n.topology.noteFailedHandshake(p.Target(), err) || tries == dial.MaxCandidates || ctx.Err() != nil {
+			return nil, p.Attribute(err)
+		}
+	}
+}
+
+// connectOnce opens a connection to one server, and takes a first sample of the server's time on it.
+func (n *Node) connectOnce(ctx context.Context, p *dial.Progress) (*link, error) {
 	l := n.newLink(p)
 	disarm := context.AfterFunc(ctx, func() { _ = l.conn.Close() }) // go-redis honors the deadline of ctx, but not its cancellation
 	var state *quorum.GuardState
+	prepared := false
 	opts := n.linkOptions(l)
 	opts.OnConnect = func(ctx context.Context, cn *redis.Conn) (err error) {
-		state, err = n.prepare(ctx, l, cn, p)
+		l.target = p.Target()
+		if state, err = n.prepare(ctx, l, cn, p); err != nil {
+			return explainSentinel(ctx, cn, err)
+		}
 		l.sample.sent = n.clock.Now() // TIME is the next command
-		return err
+		prepared = true
+		return nil
 	}
 	l.client = redis.NewClient(opts)
-	now, err := l.client.Conn().Time(ctx).Result()
+	cn := l.client.Conn()
+	now, err := cn.Time(ctx).Result()
+	if err != nil && prepared {
+		err = explainSentinel(ctx, cn, err)
+	}
 	if !disarm() {
 		err = cmp.Or(err, ctx.Err())
 	}
@@ -216,17 +247,29 @@ func (n *Node) connect(ctx context.Context, p *dial.Progress) (*link, error) {
 	return l, nil
 }
 
-// prepare runs the application's OnConnect, the topology's handshake and the restart guard's handshake on cn, the
-// authenticated connection of l. The returned state is nil if the restart guard is off.
-func (n *Node) prepare(ctx context.Context, l *link, cn *redis.Conn, p *dial.Progress) (*quorum.GuardState, error) {
+// admitServer runs the application's OnConnect on cn, an authenticated connection, and then checks the identity of the server.
+// Every connection passes it before the library writes anything.
+func (n *Node) admitServer(ctx context.Context, cn *redis.Conn, p *dial.Progress) error {
 	if onConnect := n.opts.OnConnect; onConnect != nil {
 		p.Reach(dial.StepOnConnect)
 		if err := onConnect(ctx, cn); err != nil {
 			// go-redis unwraps the returned error once, so wrap err to keep it intact.
-			return nil, fmt.Errorf("OnConnect: %w", err)
+			return fmt.Errorf("OnConnect: %w", err)
 		}
 	}
 	p.Reach(dial.StepFirstReply)
+	if err := n.topology.identify(ctx, cn, p.Target()); err != nil {
+		return &dial.LayerError{Err: err}
+	}
+	return nil
+}
+
+// prepare runs admitServer, the topology's handshake and the restart guard's handshake on cn, the authenticated connection of l.
+// The returned state is nil if the restart guard is off.
+func (n *Node) prepare(ctx context.Context, l *link, cn *redis.Conn, p *dial.Progress) (*quorum.GuardState, error) {
+	if err := n.admitServer(ctx, cn, p); err != nil {
+		return nil, err
+	}
 	if err := n.topology.handshake(ctx, n, l, cn); err != nil {
 		return nil, &dial.LayerError{Err: err}
 	}

@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-
-	"github.com/redis/go-redis/v9"
 )
 
 // A replicasProblem is a reason why a group cannot confirm a batch.
@@ -57,8 +55,6 @@ func explainGroupCommand(err error) error {
 	err = presentable(err)
 	text := err.Error()
 	switch {
-	case strings.Contains(text, "'sentinel"), strings.Contains(text, "'cluster"):
-		return err // the refused command belongs to the lookup of the primary, which runs during the dial
 	case classify(err).code == "NOPERM":
 		return &guardError{err: err, ofGroup: true, advice: "for a replicated group, grant the user " + scriptRights + " " + groupRights}
 	case strings.Contains(text, "unknown command"), strings.Contains(text, unknownInScript), lacksInfo(text):
@@ -74,27 +70,4 @@ func (*group) diagnose(err error, d diagnosis) diagnosis {
 	}
 	d.advice = strings.TrimSuffix(d.advice, withoutGuard) // a group cannot do without the restart guard
 	return d
-}
-
-// A lookupError is the refusal of a Sentinel or Cluster node to name the primary. It does not wrap the reply, which would be
-// mistaken for a reply of the primary.
-type lookupError struct {
-	text string
-	diagnosis
-}
-
-func (e *lookupError) Error() string { return e.text }
-
-// explainLookup converts the error of a dial to a lookupError, if it shows a usual mistake in a Sentinel or Cluster address.
-func explainLookup(err error) error {
-	if !fromServer(err) {
-		return err
-	}
-	switch text := presentable(err).Error(); {
-	case errors.Is(err, redis.Nil):
-		return &lookupError{"no Sentinel knows a primary of that name", diagnosis{"ERR", false, "check master_name"}}
-	case strings.Contains(text, "NOAUTH "):
-		return &lookupError{text, diagnosis{"NOAUTH", true, "the Sentinels or Cluster nodes require a password: write it before the @ of the URL"}}
-	}
-	return err
 }

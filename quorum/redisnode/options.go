@@ -1,7 +1,6 @@
 package redisnode
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -118,24 +117,6 @@ func tune(opts *redis.Options) *redis.Options {
 	// CLIENT SETINFO needs a permission that nothing else needs, so send it only if the application has set IdentitySuffix.
 	own.DisableIdentity = own.DisableIdentity || own.IdentitySuffix == ""
 	return &own
-}
-
-// The default timeouts of the clients that only look for the primary. The timeouts are shorter than those of go-redis, since
-// a Sentinel or Cluster node that hangs must not delay a renewal until the lease expires.
-const lookupDialTimeout, lookupReadTimeout = 2 * time.Second, time.Second
-
-// lookupOptions returns the options of a client that only looks for the primary, for a node with the options o.
-func lookupOptions(o *redis.Options) *redis.Options {
-	return &redis.Options{
-		Dialer: o.Dialer, TLSConfig: o.TLSConfig, Protocol: o.Protocol,
-		Username: o.Username, Password: o.Password, AuthEmptyPassword: o.AuthEmptyPassword,
-		CredentialsProvider: o.CredentialsProvider, CredentialsProviderContext: o.CredentialsProviderContext,
-		StreamingCredentialsProvider: o.StreamingCredentialsProvider,
-
-		DialTimeout: cmp.Or(o.DialTimeout, lookupDialTimeout), ReadTimeout: cmp.Or(o.ReadTimeout, lookupReadTimeout),
-		ContextTimeoutEnabled: true, MaxRetries: -1, DialerRetries: 1, DisableIdentity: true,
-		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
-	}
 }
 
 // goRedisOptions are the option types of go-redis, which repeat most of their fields without sharing a type.

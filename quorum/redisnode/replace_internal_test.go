@@ -10,18 +10,19 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 )
 
 func TestTheEndOfAMigrationRestartsTheBackoffOnce(t *testing.T) {
 	noServer := func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("no server") }
-	n, err := newNode(cluster{newGroup(&Group{Tag: "t"})}, &redis.Options{Dialer: noServer}, clock.System())
+	n, err := newNode(newCluster(&Group{Tag: "t"}, []string{"seed:1"}), &redis.Options{Dialer: noServer}, clock.System())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer n.Close()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.link = new(link)
+	n.link = &link{target: &lookup.Candidate{Addr: "old:1"}}
 	defer func() { n.link = nil }()
 	for _, step := range []struct {
 		reply string

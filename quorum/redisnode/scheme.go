@@ -89,7 +89,8 @@ func checkGroupSyntax(u *url.URL) error {
 	case err != nil || u.Fragment != "":
 		return errors.New("the options are malformed: separate them with &, and write special characters as %XX")
 	case strings.ContainsAny(u.Host+strings.Join(query["addr"], ""), ", "):
-		return errors.New("an address contains a comma or a space: write one host:port, and each further one as addr=host:port")
+		return errors.New("an address contains a comma or a space: write one host:port, and each further one as addr=host:port, " +
+			"as in redis+sentinel://a:26379?addr=b:26379&master_name=NAME&replicas=N")
 	}
 	return nil
 }

@@ -1,13 +1,17 @@
 package redisnode
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"net/url"
+	"strconv"
 	"strings"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/operator"
 )
 
@@ -15,21 +19,20 @@ import (
 func IsSentinel(opts *redis.Options) bool { return opts.Addr == "FailoverClient" }
 
 // sentinel is the topology of a group whose primary the application's Sentinel client finds. The Dialer in the options of
-// that client does the lookup.
+// that client does the lookup. The client does not reveal its Sentinels, so the rule of package lookup cannot be applied.
 type sentinel struct{ *group }
 
 func (s sentinel) newDialer(opts *redis.Options) *dial.Dialer {
 	d := s.group.newDialer(opts)
+	d.ExplainErrors(explainSentinelClient)
 	d.OutlastHungSentinel()
 	return d
 }
 
 // sentinelFromURL is the topology of a group whose primary the Sentinels of a URL name.
 type sentinelFromURL struct {
-	*group
+	located
 	sentinels sentinelLocator
-	// client only looks for the primary.
-	client *redis.Client
 }
 
 func (s *sentinelFromURL) name(opts *redis.Options) string {
@@ -37,24 +40,43 @@ func (s *sentinelFromURL) name(opts *redis.Options) string {
 }
 
 func (s *sentinelFromURL) newDialer(opts *redis.Options) *dial.Dialer {
-	lookup := lookupOptions(opts)
-	if lookup.ReadTimeout < 0 {
-		lookup.ReadTimeout = lookupReadTimeout // without a limit, a Sentinel that hangs would block Close
-	}
-	s.client = redis.NewFailoverClient(withOptions(s.sentinels.parsed, lookup))
-	d := s.dialThrough(s.client.Options().Dialer, opts)
-	d.OutlastHungSentinel()
-	return d
+	config, informants := s.sentinels.lookupConfig(opts)
+	return s.findWith(config, informants, opts)
 }
 
-func (s *sentinelFromURL) close() {
-	_ = s.client.Close() // the client has written nothing, so an error does not matter
+// identify checks a primary that no Sentinel has named. Any other has to be taken on the word of the Sentinels.
+func (*sentinelFromURL) identify(ctx context.Context, cn *redis.Conn, target *lookup.Candidate) error {
+	if target.RunID == "" {
+		return nil
+	}
+	runID, err := readRunID(ctx, cn)
+	if err == nil && runID != target.RunID {
+		return lookup.ErrForeign
+	}
+	return err
+}
+
+func (s *sentinelFromURL) handshake(ctx context.Context, n *Node, l *link, cn *redis.Conn) error {
+	runID, err := readRunID(ctx, cn)
+	if err != nil && !fromServer(err) { // term.lua meets any error reply too, and explains it
+		return err
+	}
+	return s.checkPrimary(ctx, n, l, cn, runID)
+}
+
+func readRunID(ctx context.Context, cn *redis.Conn) (string, error) {
+	info := cn.InfoMap(ctx, "server")
+	return info.Item("Server", "run_id"), info.Err()
 }
 
 func (s *sentinelFromURL) diagnose(err error, d diagnosis) diagnosis {
-	if d = s.group.diagnose(err, d); d.code == "NOAUTH" || d.code == "WRONGPASS" {
+	switch d = s.group.diagnose(err, d); {
+	case d.code == "NOAUTH" || d.code == "WRONGPASS":
 		d.advice = "in a Sentinel URL, the password before the @ is for the Sentinels, and the options username= and " +
-			"password= are for the primary"
+			"password= are for the primary; in these options, write a + as %2B"
+	case strings.Contains(d.advice, "write redis"):
+		d.advice = strings.ReplaceAll(d.advice, "://", "+sentinel://") +
+			"; a URL cannot mix the two, so the Sentinels and the primary must both use TLS, or neither"
 	}
 	return d
 }
@@ -76,22 +98,55 @@ type sentinelLocator struct{ parsed *redis.FailoverOptions }
 
 // parseSentinel parses a redis+sentinel:// URL.
 func parseSentinel(u *url.URL) (*redis.Options, locator, error) {
+	verifiesEachHost, err := cutVerifyNodeHost(u)
+	if err != nil {
+		return nil, nil, err
+	}
 	o, err := redis.ParseFailoverURL(u.String())
 	switch {
 	case err != nil:
 		return nil, nil, err
 	case o.MasterName == "":
 		return nil, nil, errors.New("a Sentinel URL needs the name of the primary: add master_name=NAME")
+	case verifiesEachHost && o.TLSConfig != nil:
+		o.TLSConfig.ServerName = "" // each connection then verifies the host that it has dialed
 	}
 	return withOptions(&redis.Options{Addr: o.SentinelAddrs[0]}, o), sentinelLocator{o}, nil
 }
 
-func (l sentinelLocator) topology(e *Endpoint) topology {
-	return &sentinelFromURL{group: newGroup(e.Group), sentinels: l}
+// cutVerifyNodeHost removes the option tls_verify_node_host from u, and returns its value. go-redis knows the option only in
+// Cluster URLs.
+func cutVerifyNodeHost(u *url.URL) (bool, error) {
+	const option = "tls_verify_node_host"
+	query := u.Query()
+	values := query[option]
+	if len(values) == 0 {
+		return false, nil
+	}
+	value := values[len(values)-1] // as in go-redis, the last value counts
+	on, err := strconv.ParseBool(value)
+	if err != nil {
+		return false, fmt.Errorf("%s=%.20q is neither true nor false", option, value)
+	}
+	query.Del(option)
+	u.RawQuery = query.Encode()
+	return on, nil
 }
 
-func (l sentinelLocator) newClient(opts *redis.Options) redis.UniversalClient {
-	return redis.NewFailoverClient(withOptions(l.parsed, opts))
+// lookupConfig returns the lookup for a client with these options, and the informants that it uses.
+func (l sentinelLocator) lookupConfig(opts *redis.Options) (lookup.Config, *informants) {
+	o := l.parsed
+	i := newInformants(&redis.Options{
+		Dialer: opts.Dialer, TLSConfig: opts.TLSConfig, DialTimeout: opts.DialTimeout, ReadTimeout: opts.ReadTimeout,
+		Username: o.SentinelUsername, Password: o.SentinelPassword, AuthEmptyPassword: o.SentinelAuthEmptyPassword,
+	})
+	sentinels := &lookup.Sentinels{MasterName: o.MasterName}
+	ask := func(ctx context.Context, addr string) (lookup.Reply, error) { return i.ask(ctx, addr, sentinels.Ask) }
+	return lookup.Config{Listed: o.SentinelAddrs, Kind: "Sentinel", Ask: ask}, i
+}
+
+func (l sentinelLocator) topology(e *Endpoint) topology {
+	return &sentinelFromURL{located: located{group: newGroup(e.Group)}, sentinels: l}
 }
 
 func (l sentinelLocator) address(*redis.Options) string {

@@ -11,18 +11,26 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/operator"
 )
 
 // single is the topology of one independent server. It has no replicas, so the server's answers count as they are.
-type single struct{}
+type single struct{ fixedAddress }
+
+// fixedAddress is embedded by the topologies that do not choose among addresses.
+type fixedAddress struct{}
+
+func (fixedAddress) noteSlowServer(*lookup.Candidate)                               {}
+func (fixedAddress) noteFailedHandshake(*lookup.Candidate, error) bool              { return false }
+func (fixedAddress) noteWrongServer(*Node, *link, string)                           {}
+func (fixedAddress) identify(context.Context, *redis.Conn, *lookup.Candidate) error { return nil }
+func (fixedAddress) close()                                                         {}
 
 func (single) name(opts *redis.Options) string { return nodeName(opts) }
 func (single) keyspace() *keyspace             { return plainKeyspace }
 
 func (single) newDialer(opts *redis.Options) *dial.Dialer { return dial.New(opts) }
-func (single) noteWrongServer(*Node, *link, string)       {}
-func (single) close()                                     {}
 
 func (single) handshake(context.Context, *Node, *link, *redis.Conn) error { return nil }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/operator"
 )
 
@@ -19,6 +20,7 @@ import (
 //	group.go     a primary with replicas, at a fixed address; confirm.go has the rules for its replicas
 //	sentinel.go  a group whose primary the Sentinels name
 //	cluster.go   a group that serves one hash tag of a Cluster
+//	located.go   what Sentinel and Cluster share: a group whose primary is looked up
 //
 // A new topology embeds the most similar one, and overrides the methods that differ. Creating a topology does no I/O and
 // allocates nothing that must be closed.
@@ -40,19 +42,27 @@ type naming interface {
 
 // discovery is the part of a topology that finds the server to connect to.
 type discovery interface {
-	// newDialer is called once, with the node's own copy of valid options. It may replace opts.Dialer, and may create a client
-	// for lookups, without doing I/O.
+	// newDialer is called once, with the node's own copy of valid options. It does no I/O.
 	newDialer(opts *redis.Options) *dial.Dialer
-	// noteWrongServer is called before l is replaced because of an error reply with this code. The caller holds mu.
-	noteWrongServer(n *Node, l *link, code string)
+	// noteSlowServer is called when an attempt to connect to target takes so long that another one starts.
+	noteSlowServer(target *lookup.Candidate)
+	// noteFailedHandshake is called when the server at target has accepted a connection, which could then not be used. It
+	// reports whether another server should be tried at once.
+	noteFailedHandshake(target *lookup.Candidate, err error) (tryAnother bool)
+	// noteWrongServer is called before l is replaced because of an error reply, or with "" because its server lacks replicas.
+	// The caller holds mu.
+	noteWrongServer(n *Node, l *link, reply string)
+	// identify returns an error unless cn, an authenticated connection to target, leads to the node's own installation. It
+	// writes nothing.
+	identify(ctx context.Context, cn *redis.Conn, target *lookup.Candidate) error
 	// close closes what newDialer has created.
 	close()
 }
 
 // A handshaker is the part of a topology that decides whether a new connection may be used.
 type handshaker interface {
-	// handshake runs on cn, the authenticated connection of l, after OnConnect and before the restart guard's handshake. If
-	// it fails, the connection is closed.
+	// handshake runs on cn, the authenticated connection of l, after OnConnect and identify, and before the restart guard's
+	// handshake. If it fails, the connection is closed.
 	handshake(ctx context.Context, n *Node, l *link, cn *redis.Conn) error
 }
 

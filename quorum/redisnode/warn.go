@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 )
 
 // OnWarning sets a function that receives at most one warning about an unsafe deployment: a single server that turns out to
@@ -14,6 +15,24 @@ func (n *Node) OnWarning(warn func(warning string)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.warn = warn
+}
+
+// OnNewInstallation sets a function that is called when the node leaves the primary at from for a primary of another
+// installation, because a majority of the configured Sentinel or Cluster addresses leads there now. Unless the installation was
+// rebuilt on purpose, clients may now disagree about locks. Call OnNewInstallation before the node is used. report runs in a
+// goroutine that Close waits for.
+func (n *Node) OnNewInstallation(report func(from, to string)) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.newInstallation = report
+}
+
+// checkInstallation reports the change if the new primary belongs to another installation than the old one. Both may be nil.
+// The caller holds mu.
+func (n *Node) checkInstallation(from, to *lookup.Candidate) {
+	if report := n.newInstallation; report != nil && from != nil && !to.SameInstallation(from) && to.Addr != from.Addr {
+		n.spawn(func() { report(from.Addr, to.String()) })
+	}
 }
 
 // checkDeployment issues the node's warning, if there is a reason. s is the server's guard state, or nil without the restart

@@ -196,6 +196,20 @@ func failsOverInTime(s nodeFacts) []Finding {
 		"lower "+setting+" or raise the TTL, until detection and failover together take less than two thirds of the TTL")
 }
 
+func hasOwnPassword(s nodeFacts) []Finding {
+	if !s.Group.Unprotected {
+		return nil
+	}
+	found, fix := "the URL has no password", "give this Cluster a password that no other installation has"
+	if s.Group.Tag == "" {
+		found = "the URL lacks a password for the Sentinels or for the primary"
+		fix = "give the Sentinels and the data servers passwords that no other installation has"
+	}
+	return finding(Note, "reused-addresses", found,
+		"if addresses are reused, as in Kubernetes, servers and clients can mistake another installation for their own, "+
+			"and a lock can have two holders", fix)
+}
+
 func hasClusterSettings(s nodeFacts) (found []Finding) {
 	g := s.Group
 	if g.FullCoverage {

@@ -55,7 +55,7 @@ var nodeRules = []func(nodeFacts) []Finding{
 	takesPart, isMaster, isIndependent, keepsKeys, hasMemory, hasMemoryForNames, isPersistent, isNewEnough, allowsDiagnostics, clockRunsRight,
 	clockHasNotStepped, repliesInTime, acceptsClient, mayVote, asksForPassword, hidesPassword, usesOneDatabase,
 	onGroup(canConfirm), onGroup(hasSpareReplicas), onGroup(hasNoChains), onGroup(hasNotEvicted), onGroup(isInUse),
-	onGroup(failsOverInTime), onGroup(hasClusterSettings),
+	onGroup(failsOverInTime), onGroup(hasClusterSettings), onGroup(hasOwnPassword),
 }
 
 func finding(s Severity, code, found, risk, fix string) []Finding {

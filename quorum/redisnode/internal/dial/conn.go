@@ -124,7 +124,7 @@ func (c *Conn) open() (net.Conn, error) {
 	if real != nil || err != nil {
 		return real, err
 	}
-	if real = c.dialer.takeKept(); real == nil {
+	if real = c.dialer.takeKept(c.progress); real == nil {
 		if real, err = c.dialer.open(c.ctx, c.network, c.addr, by, c.progress); err != nil {
 			return c.opened(nil, &LayerError{err})
 		}
@@ -242,7 +242,12 @@ func (c *Conn) SyscallConn() (syscall.RawConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if socket, ok := real.(syscall.Conn); ok {
+	return RawConn(real)
+}
+
+// RawConn returns the socket of conn. If conn is nil or exposes no socket, the result does nothing and reports no error.
+func RawConn(conn net.Conn) (syscall.RawConn, error) {
+	if socket, ok := conn.(syscall.Conn); ok {
 		return socket.SyscallConn()
 	}
 	return noSocket{}, nil

@@ -14,6 +14,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 )
 
 const (
@@ -48,6 +50,8 @@ type Func = func(ctx context.Context, network, addr string) (net.Conn, error)
 // needed it, within that command's deadline, and the next command dials again.
 type Dialer struct {
 	dial Func
+	// finder chooses the address of each dial, or is nil if the caller's address is dialed.
+	finder *lookup.Finder
 	// secure is the configuration for the dialer's own handshake. It is nil if TLS is off, or if the dial function does the
 	// handshake itself.
 	secure *tls.Config
@@ -68,6 +72,7 @@ type Dialer struct {
 
 type keptConn struct {
 	net.Conn
+	target *lookup.Candidate
 	expiry *time.Timer
 }
 
@@ -109,26 +114,33 @@ func (d *Dialer) Conn(network, addr string, p *Progress) *Conn {
 // DialAhead opens a connection in advance, and keeps it for the next [Conn] that needs one. The connection is closed if it
 // stays unused for the length of the dial timeout.
 func (d *Dialer) DialAhead(ctx context.Context, network, addr string) error {
-	c, err := d.open(ctx, network, addr, time.Time{}, new(Progress))
+	c, target, err := d.Dial(ctx, network, addr)
 	if err == nil {
-		d.keep(c)
+		d.keep(c, target)
 	}
 	return err
 }
 
+// Dial opens a connection at once. If the dialer has a Finder, Dial also returns the candidate that it has connected to.
+func (d *Dialer) Dial(ctx context.Context, network, addr string) (net.Conn, *lookup.Candidate, error) {
+	var p Progress
+	c, err := d.open(ctx, network, addr, time.Time{}, &p)
+	return c, p.Target(), p.Attribute(err)
+}
+
 // keep stores a connection for takeKept.
-func (d *Dialer) keep(c net.Conn) {
+func (d *Dialer) keep(c net.Conn, target *lookup.Candidate) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.stopped {
 		_ = c.Close()
 		return
 	}
-	d.kept = append(d.kept, keptConn{c, time.AfterFunc(d.timeout, func() { _ = c.Close() })})
+	d.kept = append(d.kept, keptConn{c, target, time.AfterFunc(d.timeout, func() { _ = c.Close() })})
 }
 
-// takeKept returns a connection that was opened in advance and is still usable, or nil.
-func (d *Dialer) takeKept() net.Conn {
+// takeKept returns a connection that was opened in advance and is still usable, or nil. It records the target in p.
+func (d *Dialer) takeKept(p *Progress) net.Conn {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for len(d.kept) > 0 {
@@ -137,6 +149,7 @@ func (d *Dialer) takeKept() net.Conn {
 		// Redis sends nothing before the first command, so pending data means that it has rejected the connection. With
 		// TLS, pending data may just be session tickets.
 		if state := Peek(c.Conn); c.expiry.Stop() && (state == HasNothing || state == HasData && d.usesTLS) {
+			p.target.Store(c.target)
 			return c.Conn
 		}
 		_ = c.Close()
@@ -153,7 +166,8 @@ func (d *Dialer) Join() {
 	d.stopped = true
 	d.mu.Unlock()
 	_ = d.dials.Wait() // each dial has reported its error to its own caller
-	for c := d.takeKept(); c != nil; c = d.takeKept() {
+	var unused Progress
+	for c := d.takeKept(&unused); c != nil; c = d.takeKept(&unused) {
 		_ = c.Close()
 	}
 }
@@ -188,10 +202,7 @@ func (d *Dialer) open(ctx context.Context, network, addr string, deadline time.T
 	defer context.AfterFunc(d.base, cancel)()
 	done := make(chan dialed)
 	started := d.start(func() error {
-		c, err := d.dial(p.traceDial(ctx, d.usesTLS), network, addr)
-		if err == nil && d.secure != nil {
-			c, err = d.handshake(ctx, c, addr)
-		}
+		c, err := d.dialTarget(ctx, network, addr, p)
 		select {
 		case done <- dialed{c, err}:
 		case <-ctx.Done():
@@ -216,6 +227,15 @@ func (d *Dialer) open(ctx context.Context, network, addr string, deadline time.T
 		return nil, &net.OpError{Op: "dial", Net: network, Err: net.ErrClosed}
 	}
 	return nil, d.timeoutError(network, p.Current(), by.Sub(began))
+}
+
+// dialAddress opens a connection to addr, with TLS if the options have it.
+func (d *Dialer) dialAddress(ctx context.Context, network, addr string, p *Progress) (net.Conn, error) {
+	c, err := d.dial(p.traceDial(ctx, d.usesTLS), network, addr)
+	if err == nil && d.secure != nil {
+		return d.handshake(ctx, c, addr)
+	}
+	return c, err
 }
 
 // timeoutError returns the error of a dial that timed out after limit, during the given step.

@@ -3,6 +3,8 @@ package dial
 import (
 	"errors"
 	"net"
+
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 )
 
 // A LayerError adds one layer of wrapping to an I/O error. go-redis unwraps errors once while it initializes a connection,
@@ -21,6 +23,16 @@ type AdvisedError struct {
 
 func (e *AdvisedError) Error() string { return e.Err.Error() }
 func (e *AdvisedError) Unwrap() error { return e.Err }
+
+// A TargetError is an error of opening a connection, with the server that it concerns. Its text is that of Err.
+type TargetError struct {
+	Err error
+	// Target is nil if no Finder has chosen the address, or if the lookup itself has failed.
+	Target *lookup.Candidate
+}
+
+func (e *TargetError) Error() string { return e.Err.Error() }
+func (e *TargetError) Unwrap() error { return e.Err }
 
 // ErrSpeaksTLS is the error of a connection without TLS on which the server has sent a TLS record.
 var ErrSpeaksTLS = errors.New("the server speaks TLS")

@@ -2,15 +2,45 @@ package dial
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"net"
 	"sync/atomic"
 
-	"github.com/redis/go-redis/v9"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 )
 
-// The dial function of a Sentinel or Cluster node first looks up the primary. This file has such dial functions, and adapts a
-// Dialer to them.
+// A dial of a Sentinel or Cluster node begins with the lookup of the primary. A [lookup.Finder] does that, except for the
+// application's Sentinel client, whose own Dialer has to be used.
+
+// MaxCandidates limits how many candidates are tried for one connection.
+const MaxCandidates = 4
+
+// FindWith makes the dialer connect to the primary that f finds, whatever address it is given. Call it before the first dial.
+func (d *Dialer) FindWith(f *lookup.Finder) { d.finder = f }
+
+// dialTarget dials addr, or else the candidates of the Finder until one accepts the connection.
+func (d *Dialer) dialTarget(ctx context.Context, network, addr string, p *Progress) (net.Conn, error) {
+	if d.finder == nil {
+		return d.dialAddress(ctx, network, addr, p)
+	}
+	for tries := 1; ; tries++ {
+		p.target.Store(nil)
+		p.Reach(Step(d.finder.String()))
+		target, err := d.finder.Next(ctx)
+		if err != nil {
+			return nil, err
+		}
+		p.target.Store(target)
+		c, err := d.dialAddress(ctx, network, target.Addr, p)
+		if err == nil || errors.Is(ctx.Err(), context.Canceled) {
+			return c, err
+		}
+		d.finder.Failed(target)
+		if tries == MaxCandidates || ctx.Err() != nil || !d.finder.HasAlternative() {
+			return nil, err
+		}
+	}
+}
 
 // OutlastHungSentinel lets one dial at a time continue in the background after its attempt has timed out. go-redis turns to
 // another Sentinel only if its retries on the current one fail before the dial's context is done. With its default timeouts
@@ -27,22 +57,6 @@ func (d *Dialer) OutlastHungSentinel() {
 		defer cancel()
 		defer context.AfterFunc(d.base, cancel)()
 		return dial(ctx, network, addr)
-	}
-}
-
-// SlotPrimary returns a function that connects to the primary that serves the tag's slot.
-func SlotPrimary(cluster *redis.ClusterClient, tag string) Func {
-	var dialedBefore atomic.Bool
-	return func(ctx context.Context, network, _ string) (net.Conn, error) {
-		if dialedBefore.Swap(true) {
-			// The slot may have moved. go-redis reloads its map in the background, so this may only help the next dial.
-			cluster.ReloadState(ctx)
-		}
-		primary, err := cluster.MasterForKey(ctx, "{"+tag+"}")
-		if err != nil {
-			return nil, fmt.Errorf("finding the primary of the Cluster's slot: %w", err)
-		}
-		return primary.Options().Dialer(ctx, network, primary.Options().Addr)
 	}
 }
 

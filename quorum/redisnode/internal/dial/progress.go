@@ -4,12 +4,14 @@ import (
 	"context"
 	"net/http/httptrace"
 	"sync/atomic"
+
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 )
 
 // A Step is one part of opening a connection, as errors name it.
 type Step string
 
-// The steps, in order.
+// The steps, in order. A dialer with a Finder has one more after the first, which names the servers that it asks.
 const (
 	stepCredentials Step = "getting the credentials"
 	stepDialer      Step = "the Dialer"
@@ -23,12 +25,26 @@ const (
 
 // IsDialing reports whether s is a part of the dial, whose errors name their step.
 func (s Step) IsDialing() bool {
-	return s == stepDialer || s == stepLookup || s == stepConnect || s == stepTLS
+	return s != stepCredentials && s != stepLogin && s != StepOnConnect && s != StepFirstReply
 }
 
 // A Progress records which step the opening of a connection has reached, so that an error can name the slow one. Its
 // zero value is at the first step. All methods may be called from several goroutines.
-type Progress struct{ step atomic.Value }
+type Progress struct {
+	step   atomic.Value
+	target atomic.Pointer[lookup.Candidate]
+}
+
+// Target returns the candidate that is being connected to, or nil if no Finder has chosen one.
+func (p *Progress) Target() *lookup.Candidate { return p.target.Load() }
+
+// Attribute returns err as a [*TargetError] for the current target. It returns nil if err is nil.
+func (p *Progress) Attribute(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &TargetError{Err: err, Target: p.Target()}
+}
 
 // Reach records that step s has begun.
 func (p *Progress) Reach(s Step) { p.step.Store(s) }

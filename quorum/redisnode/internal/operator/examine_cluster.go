@@ -10,12 +10,13 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 )
 
 // examineShard fills in the fields of x.Group that concern a Cluster.
 func (s *Server) examineShard(ctx context.Context, client *redis.Client, x *quorum.Examination) {
 	g := x.Group
-	g.Slot = slotOf(g.Tag)
+	g.Slot = lookup.Slot(g.Tag)
 	if !slices.Contains(x.Refused, "CONFIG GET") {
 		config := client.ConfigGet(ctx, "cluster-*").Val()
 		g.FullCoverage = config["cluster-require-full-coverage"] == "yes"
@@ -27,18 +28,6 @@ func (s *Server) examineShard(ctx context.Context, client *redis.Client, x *quor
 		x.Refused = append(x.Refused, "CLUSTER NODES")
 	}
 	g.Migrating = strings.Contains(members, "["+strconv.Itoa(g.Slot)+"->-") // a server lists only its own migrations
-}
-
-// slotOf returns the Cluster slot of a hash tag: its CRC-16/XMODEM modulo 16384.
-func slotOf(tag string) int {
-	var crc uint16
-	for _, b := range []byte(tag) {
-		crc ^= uint16(b) << 8
-		for range 8 {
-			crc = crc<<1 ^ crc>>15*0x1021
-		}
-	}
-	return int(crc % 16384)
 }
 
 // A clusterMember is a line of CLUSTER NODES.

@@ -44,6 +44,8 @@ func (s *Server) examineGroup(
 	replicas := onlineReplicas(info)
 	g := &quorum.GroupExamination{Declared: s.Group.Replicas, Online: len(replicas), Tag: s.Group.Tag}
 	x.Group = g
+	sentinel := s.Group.Sentinel
+	g.Unprotected = (sentinel != nil || g.Tag != "") && !s.logsIn() || sentinel != nil && sentinel.SentinelPassword == ""
 	if socket != nil {
 		g.Primary = socket.RemoteAddr().String()
 	}

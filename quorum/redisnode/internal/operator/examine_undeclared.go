@@ -14,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 )
 
 const (
@@ -65,7 +66,7 @@ func clusterQuery(members []clusterMember) string {
 		if len(m.slots) > 0 && !slices.Contains(m.flags, "myself") {
 			seeds = append(seeds, m.address)
 		}
-		if m.serves(slotOf(suggestedTag)) {
+		if m.serves(lookup.Slot(suggestedTag)) {
 			others := slices.DeleteFunc(slices.Clone(members), func(r clusterMember) bool { return r.primary != m.id })
 			replicas = strconv.Itoa(len(others))
 		}

@@ -1,0 +1,168 @@
+package redisnode
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
+)
+
+// The clients of a [Deployment] are ordinary go-redis clients that find their servers with package lookup, as a node does.
+
+// newClient returns a Cluster client whose map of slots comes from a lookup, and which uses only servers of its own Cluster.
+func (l clusterLocator) newClient(opts *redis.Options) redis.UniversalClient {
+	config, _ := clusterLookup(l.parsed.Addrs, opts, lookup.MapReply)
+	finder, o := lookup.New(config), withOptions(l.parsed, opts)
+	o.ClusterSlots = func(ctx context.Context) ([]redis.ClusterSlot, error) {
+		agreed, err := finder.Next(ctx)
+		if err != nil {
+			return nil, withLookupAdvice(err)
+		}
+		finder.Succeeded(agreed, "") // if the map is outdated, MOVED replies correct it
+		return agreed.Slots, nil
+	}
+	var client *redis.ClusterClient
+	onConnect := opts.OnConnect
+	o.OnConnect = func(ctx context.Context, cn *redis.Conn) error {
+		if onConnect != nil {
+			if err := onConnect(ctx, cn); err != nil {
+				return err
+			}
+		}
+		if err := checkMembership(ctx, cn, finder); err != nil {
+			client.ReloadState(ctx)
+			return &dial.LayerError{Err: err}
+		}
+		return nil
+	}
+	client = redis.NewClusterClient(o)
+	return client
+}
+
+// newClient returns a client of the primary that the Sentinels name.
+func (l sentinelLocator) newClient(opts *redis.Options) redis.UniversalClient {
+	config, _ := l.lookupConfig(opts)
+	config.MajorityOnly = true // nothing confirms this client's writes, so a deposed primary would accept and lose them
+	f := &primaryFollower{finder: lookup.New(config), dialer: dial.New(opts), conns: make(map[*followedConn]bool)}
+	f.dialer.FindWith(f.finder)
+	own := *opts
+	own.Dialer = f.dial
+	return redis.NewClient(&own)
+}
+
+// withLookupAdvice adds the advice for a failed lookup to err. If all servers have refused the lookup for good, the result is an
+// error reply, so that callers can tell a wrong password from an outage.
+func withLookupAdvice(err error) error {
+	d, is := classifyLookup(err)
+	switch {
+	case !is || d.advice == "":
+		return err
+	case d.permanent && d.code != "":
+		return serverError(fmt.Sprintf("%s %v (%s)", d.code, err, d.advice))
+	}
+	return fmt.Errorf("%w (%s)", err, d.advice)
+}
+
+// followInterval is how often a primaryFollower asks the Sentinels. A deposed primary can get writes for that long.
+const followInterval = time.Second
+
+// A primaryFollower dials the primary for a go-redis client, and closes the connections to a primary that has been replaced.
+// Its goroutine runs only while a connection is open, so closing the client ends it.
+type primaryFollower struct {
+	finder *lookup.Finder
+	dialer *dial.Dialer
+
+	mu    sync.Mutex
+	conns map[*followedConn]bool
+	// stop ends the goroutine and waits for it. It is set while conns is not empty.
+	stop func()
+}
+
+func (f *primaryFollower) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	conn, target, err := f.dialer.Dial(ctx, network, addr)
+	switch {
+	case err != nil && target != nil:
+		return nil, fmt.Errorf("primary %v: %w", target, err)
+	case err != nil:
+		return nil, withLookupAdvice(err)
+	}
+	f.finder.Succeeded(target, "")
+	c := &followedConn{Conn: conn, target: target, follower: f}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.conns) == 0 {
+		f.start(context.WithoutCancel(ctx))
+	}
+	f.conns[c] = true
+	return c, nil
+}
+
+// start starts the goroutine. The caller holds mu.
+func (f *primaryFollower) start(ctx context.Context) {
+	ctx, cancel := context.WithCancel(ctx)
+	var following errgroup.Group
+	following.Go(func() error {
+		for clock.Sleep(ctx, followInterval) == nil {
+			if named := f.finder.Refresh(ctx); named != nil {
+				f.leaveOthers(named)
+			}
+		}
+		return nil
+	})
+	f.stop = func() {
+		cancel()
+		_ = following.Wait() // the goroutine returns no error
+	}
+}
+
+// leaveOthers closes the sockets to servers that named has replaced. go-redis then discards these connections.
+func (f *primaryFollower) leaveOthers(named *lookup.Candidate) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for c := range f.conns {
+		if c.target.Addr != named.Addr && (named.HasMajority() || named.IsNewerThan(c.target)) {
+			c.abandoned.Store(true)
+			_ = c.Conn.Close() // the socket may be closed already
+		}
+	}
+}
+
+// A followedConn is a connection of a primaryFollower.
+type followedConn struct {
+	net.Conn
+	target   *lookup.Candidate
+	follower *primaryFollower
+	// abandoned is true once the follower has closed the socket.
+	abandoned atomic.Bool
+}
+
+// Close closes the connection. If it was the last one, Close also ends the follower's goroutine.
+func (c *followedConn) Close() error {
+	f := c.follower
+	f.mu.Lock()
+	last, stop := f.conns[c] && len(f.conns) == 1, f.stop
+	delete(f.conns, c)
+	f.mu.Unlock()
+	if last {
+		stop()
+	}
+	return c.Conn.Close()
+}
+
+// SyscallConn lets go-redis check whether an idle connection is dead.
+func (c *followedConn) SyscallConn() (syscall.RawConn, error) {
+	if c.abandoned.Load() {
+		return nil, net.ErrClosed // a TLS connection has no socket that would show this
+	}
+	return dial.RawConn(c.Conn)
+}

@@ -1,0 +1,221 @@
+package lookup
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// reuseFor is how long the result of a lookup is reused, so that callers who retry at once do not flood the Sentinels.
+	reuseFor = 100 * time.Millisecond
+	// failureMemory is how long a failure counts against an address. It is the default repl-timeout: for that long, a deposed
+	// primary still lists replicas, and so passes the handshake.
+	failureMemory = time.Minute
+)
+
+// Config describes whom a Finder asks.
+type Config struct {
+	// Listed holds the addresses that the user has configured.
+	Listed []string
+	// Kind is what errors call the servers at those addresses, such as "Sentinel".
+	Kind string
+	// Ask asks one server over a new connection. It returns soon after ctx is done, and has a timeout of its own.
+	Ask func(ctx context.Context, addr string) (Reply, error)
+	// MajorityOnly rules out other candidates while a majority agrees. It is for clients that would not notice a deposed primary.
+	MajorityOnly bool
+}
+
+// A Finder looks up the primary of one installation. Its methods are safe for concurrent use, and leave no goroutine running.
+type Finder struct {
+	config Config
+
+	mu     sync.Mutex
+	memory memory
+	// latest is the result of the newest lookup that has finished.
+	latest result
+	// failed holds the time of the latest failure of each address.
+	failed map[string]time.Time
+	// redirect is the target of a MOVED reply that has not been tried yet, or nil.
+	redirect *Candidate
+}
+
+// A result is a finished lookup.
+type result struct {
+	decision
+	began, ended time.Time
+	// exhaustive is true if the lookup has also asked the learned addresses.
+	exhaustive bool
+}
+
+// New returns a Finder that remembers nothing yet. It does no I/O.
+func New(config Config) *Finder {
+	config.Listed = union(config.Listed) // an address that is listed twice has one vote
+	return &Finder{config: config, failed: make(map[string]time.Time)}
+}
+
+// String describes a lookup, as a step of connecting.
+func (f *Finder) String() string {
+	return "asking " + f.config.Kind + " " + shortList(f.config.Listed, ", ") + " for the primary"
+}
+
+// Next returns the candidate to connect to: the best one that has not failed, or else the one that failed longest ago. The
+// caller reports the outcome to Succeeded or Failed. The error is an [*Error], or the error of ctx.
+func (f *Finder) Next(ctx context.Context) (*Candidate, error) {
+	f.mu.Lock()
+	redirect := f.redirect
+	reusable := time.Since(f.latest.ended) < reuseFor && (f.latest.exhaustive || f.isUsable(&f.latest.decision))
+	f.mu.Unlock()
+	if redirect != nil {
+		return redirect, nil
+	}
+	if !reusable {
+		ctx, p := f.startPoll(ctx)
+		err := f.conclude(ctx, p)
+		p.cancel()
+		p.join()
+		if err != nil {
+			return nil, err
+		}
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.latest.candidates) == 0 {
+		return nil, &Error{kind: f.config.Kind, Failures: f.latest.failures}
+	}
+	return slices.MinFunc(f.latest.candidates, func(a, b *Candidate) int { return f.failedAt(a).Compare(f.failedAt(b)) }), nil
+}
+
+// Refresh does a lookup that keeps the remembered IDs and addresses current, and returns the preferred candidate, or nil.
+// Unlike Next, it lets slow requests finish, because servers log every TLS handshake that is abandoned.
+func (f *Finder) Refresh(ctx context.Context) *Candidate {
+	ctx, p := f.startPoll(ctx)
+	err := f.conclude(ctx, p)
+	p.join()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if err != nil || len(f.latest.candidates) == 0 {
+		return nil
+	}
+	return f.latest.candidates[0]
+}
+
+// conclude waits for the answers of p, and records the decision unless a lookup that began later has finished already.
+func (f *Finder) conclude(ctx context.Context, p *poll) error {
+	if err := p.await(ctx); err != nil {
+		return err
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if p.began.Before(f.latest.began) {
+		return nil
+	}
+	d := f.config.decide(f.memory, p.answers)
+	if d.memory.generation != f.memory.generation {
+		f.redirect = nil
+		clear(f.failed)
+	}
+	f.memory, f.latest = d.memory, result{decision: d, began: p.began, ended: time.Now(), exhaustive: p.askedLearned}
+	return nil
+}
+
+// evaluate returns the decision for the answers so far, without recording it, and whether it has a usable candidate.
+func (f *Finder) evaluate(answers []answer) (d decision, usable bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	d = f.config.decide(f.memory, answers)
+	return d, f.isUsable(&d)
+}
+
+// isUsable reports whether a server has named a candidate that has not failed. The caller holds mu.
+func (f *Finder) isUsable(d *decision) bool {
+	return slices.ContainsFunc(d.candidates, func(c *Candidate) bool { return len(c.namedBy) > 0 && f.failedAt(c).IsZero() })
+}
+
+// failedAt returns when c has failed last, or the zero time if no failure counts against it. The caller holds mu.
+func (f *Finder) failedAt(c *Candidate) time.Time {
+	if at := f.failed[c.Addr]; time.Since(at) < failureMemory {
+		return at
+	}
+	return time.Time{}
+}
+
+// canCheck reports whether the Finder knows the IDs of its installation.
+func (f *Finder) canCheck() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.memory.confirmed && len(f.memory.ids) > 0
+}
+
+// Belongs reports whether a Cluster server that reports these IDs belongs to the installation. If the listed addresses report
+// no IDs, as a proxy might, then no learned address is ever believed, and a server that reports none either is accepted.
+func (f *Finder) Belongs(ids []string) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return shareID(f.memory.ids, ids) || len(f.memory.ids) == 0 && len(ids) == 0
+}
+
+// Succeeded records that c is a working primary. runID is the run_id of its process, if a later connection should recognize
+// the server by it.
+func (f *Finder) Succeeded(c *Candidate, runID string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.forgetRedirect(c)
+	delete(f.failed, c.Addr)
+	if c.generation != f.memory.generation {
+		return
+	}
+	if !f.memory.confirmed && len(c.ids) > 0 {
+		f.memory.ids = c.ids // the first impression may have included Sentinels that name another primary
+	}
+	previous := *c
+	previous.RunID = runID
+	f.memory.previous, f.memory.confirmed = &previous, true
+}
+
+// Failed records that c is unreachable or no working primary. Next then prefers other candidates.
+func (f *Finder) Failed(c *Candidate) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.forgetRedirect(c)
+	maps.DeleteFunc(f.failed, func(_ string, at time.Time) bool { return time.Since(at) >= failureMemory })
+	f.failed[c.Addr] = time.Now()
+}
+
+func (f *Finder) forgetRedirect(tried *Candidate) {
+	if f.redirect != nil && f.redirect.Addr == tried.Addr {
+		f.redirect = nil
+	}
+}
+
+// HasFailed reports whether a recent failure counts against c.
+func (f *Finder) HasFailed(c *Candidate) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return !f.failedAt(c).IsZero()
+}
+
+// HasAlternative reports whether Next may now find a candidate that has not failed.
+func (f *Finder) HasAlternative() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.redirect != nil || !f.latest.exhaustive ||
+		slices.ContainsFunc(f.latest.candidates, func(c *Candidate) bool { return f.failedAt(c).IsZero() })
+}
+
+// Redirect makes Next return the address in reply, a MOVED error of the server at from, until that address has been tried.
+// An address that failed a moment ago is left to an ordinary lookup, because servers redirect to a dead primary until it is
+// replaced.
+func (f *Finder) Redirect(from *Candidate, reply string) {
+	addr, err := movedTo(reply, from.Addr)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if err != nil || len(f.memory.ids) == 0 || from.generation != f.memory.generation || time.Since(f.failed[addr]) < patience {
+		return
+	}
+	f.redirect = &Candidate{
+		Addr: addr, Origin: "named in a MOVED reply of " + from.Addr, Preferred: true, epoch: NoEpoch, generation: from.generation,
+	}
+}
