@@ -1,0 +1,372 @@
+package failover
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// In these trials, addresses move as they do in Kubernetes. The URL lists addresses that stay correct, like DNS names. A second
+// installation, with the same master name and no password either, may get the addresses that servers have announced before.
+
+const (
+	// crowdSize is the number of Lockers in a trial. With a wrong lookup, only some of them go astray.
+	crowdSize = 6
+	// addressTTL is also the MaxTTL, and so about one quarantine.
+	addressTTL = 5 * time.Second
+	// lookupAllowance is how long after the failover and its quarantine every Locker must have had a lock.
+	lookupAllowance = 5 * time.Second
+	// concurrentAddressTrials limits the trials that run at once; each has up to twelve processes.
+	concurrentAddressTrials = 3
+)
+
+var addressScenarios = []struct {
+	name string
+	// main scenarios also run in the short form.
+	main bool
+	run  func(*addressTrial)
+}{
+	{"sentinel/address-reused", true, sentinelAddressReused},
+	{"sentinel/unlisted-address-reused", false, unlistedSentinelAddressReused},
+	{"sentinel/one-outdated", true, oneSentinelOutdated},
+	{"sentinel/one-names-dead-address", false, oneSentinelNamesDeadAddress},
+	{"cluster/address-reused", false, clusterAddressReused},
+	{"cluster/primary-address-reused", true, clusterPrimaryAddressReused},
+	{"cluster/failover-after-moves", false, clusterFailoverAfterMoves},
+}
+
+func TestProveMovingAddresses(t *testing.T) {
+	quorumtest.NeedsRedis(t, 7, 0, "package topology")
+	trials := 1
+	if fullForm() {
+		trials = 10
+	}
+	slots := make(chan struct{}, concurrentAddressTrials)
+	outcomes := make([][]addressOutcome, len(addressScenarios))
+	var running sync.WaitGroup
+	for i, scenario := range addressScenarios {
+		if testing.Short() && !scenario.main {
+			continue
+		}
+		outcomes[i] = make([]addressOutcome, trials)
+		for n := range trials {
+			running.Go(func() {
+				slots <- struct{}{}
+				defer func() { <-slots }()
+				t.Run(fmt.Sprint(scenario.name, "/", n), func(t *testing.T) {
+					trial := &addressTrial{T: t, history: newHistory(), addressOutcome: &outcomes[i][n], ttl: addressTTL}
+					trial.ran = true
+					scenario.run(trial)
+				})
+			})
+		}
+	}
+	running.Wait()
+	lines := []string{"scenario\ttrials\twith two holders\twith writes to the other installation\tleases lost\tlate Lockers\tlongest wait"}
+	for i, scenario := range addressScenarios {
+		if ran := slices.DeleteFunc(outcomes[i], func(o addressOutcome) bool { return !o.ran }); len(ran) > 0 {
+			lines = append(lines, scenario.name+"\t"+summarizeAddressOutcomes(ran))
+		}
+	}
+	t.Logf("The wait for a lock counts from the end of the failover; one quarantine is about %v.\n%s", addressTTL, table(lines))
+}
+
+// An addressOutcome is the result of one trial.
+type addressOutcome struct {
+	ran                   bool
+	overlaps, foreignKeys int
+	// leasesLost counts only in scenarios that promise to keep the leases.
+	leasesLost int
+	// late is the number of Lockers that had no lock in time, and longestWait the longest time that a Locker needed.
+	late        int
+	longestWait time.Duration
+}
+
+func summarizeAddressOutcomes(outcomes []addressOutcome) string {
+	var sum addressOutcome
+	for _, o := range outcomes {
+		sum.overlaps, sum.foreignKeys = sum.overlaps+min(o.overlaps, 1), sum.foreignKeys+min(o.foreignKeys, 1)
+		sum.leasesLost, sum.late, sum.longestWait = sum.leasesLost+o.leasesLost, sum.late+o.late, max(sum.longestWait, o.longestWait)
+	}
+	return fmt.Sprintf("%d\t%d\t%d\t%d\t%d\t%.1f s", len(outcomes), sum.overlaps, sum.foreignKeys, sum.leasesLost, sum.late, sum.longestWait.Seconds())
+}
+
+// An addressTrial is a crowd of Lockers with one URL.
+type addressTrial struct {
+	*testing.T
+	*addressOutcome
+	history *history
+	ttl     time.Duration
+	lockers []*redlock.Locker
+	// leases has one lease of each Locker, from before the fault.
+	leases []lease
+	// foreign is the primary of the second installation, or nil.
+	foreign *topology.Server
+}
+
+// open opens the Lockers, and gives each a lease.
+func (t *addressTrial) open(url string) {
+	for i := range crowdSize {
+		locker := openLocker(t.T, t.ttl, url)
+		if i == 0 {
+			bootstrap(t.T, locker)
+		}
+		eventually(t, "a lock before the fault", func() error {
+			granted, err := t.history.acquire(t.Context(), lockerClient(locker), fmt.Sprint("before-", i))
+			if err == nil {
+				t.lockers, t.leases = append(t.lockers, locker), append(t.leases, granted)
+			}
+			return err
+		})
+	}
+}
+
+// observe is called when the servers have recovered. Each Locker acquires a name of its own, which shows that it works. Then
+// all compete for one name.
+func (t *addressTrial) observe() {
+	recovered, bound := time.Now(), t.ttl+t.ttl/50+lookupAllowance
+	limit := stepTimeout
+	if fullForm() {
+		limit = 2 * bound // only the full form checks the bound, because the short form shares the machine with other tests
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
+	defer cancel()
+	waits, errs := make([]time.Duration, crowdSize), make([]error, crowdSize)
+	var trying sync.WaitGroup
+	for i, locker := range t.lockers {
+		trying.Go(func() {
+			errs[i] = retry(ctx, func() error {
+				_, err := t.history.acquire(t.Context(), lockerClient(locker), fmt.Sprint("after-", i))
+				return err
+			})
+			waits[i] = time.Since(recovered)
+		})
+	}
+	trying.Wait()
+	for i, locker := range t.lockers {
+		_, _ = t.history.acquire(t.Context(), lockerClient(locker), "job") // all but one are refused
+		if t.longestWait = max(t.longestWait, waits[i]); errs[i] != nil || fullForm() && waits[i] > bound {
+			t.late++
+			t.Errorf("Locker %d needed %v for a lock, want at most %v; last error: %v", i, waits[i], bound, errs[i])
+		}
+	}
+	overlaps, misordered := t.history.violations()
+	if t.overlaps = len(overlaps); len(overlaps)+len(misordered) > 0 {
+		t.Errorf("the lock is unsafe: %v %v", overlaps, misordered)
+	}
+	if t.foreign != nil {
+		t.foreignKeys = expectNoKeys(t.T, t.foreign)
+	}
+}
+
+// expectNoKeys fails the test if the primary of the second installation has keys, and returns their number.
+func expectNoKeys(t *testing.T, foreign *topology.Server) int {
+	keys, err := foreign.Client.Keys(context.WithoutCancel(t.Context()), "*").Result()
+	if err != nil || len(keys) > 0 {
+		t.Errorf("the other installation has the keys %q (error %v), want none", keys, err)
+	}
+	return len(keys)
+}
+
+// expectLeasesKept fails the trial if a lease from before the fault has ended.
+func (t *addressTrial) expectLeasesKept() {
+	for i, l := range t.leases {
+		if l.Remaining() <= 0 {
+			t.leasesLost++
+			t.Errorf("Locker %d has lost its lease", i)
+		}
+	}
+}
+
+// startSentinel starts a primary with two replicas, whose Sentinels can move.
+func startSentinel(t *testing.T) *topology.Sentinel {
+	s, err := topology.StartSentinel(t.Context(), topology.Config{Replicas: 2, MovableSentinels: true})
+	must(t, err)
+	stopAtEnd(t, s)
+	return s
+}
+
+// startCluster starts a Cluster with one replica for each shard.
+func startCluster(t *testing.T, shards int) *topology.Cluster {
+	c, err := topology.StartCluster(t.Context(), topology.Config{Shards: shards, Replicas: 1})
+	must(t, err)
+	stopAtEnd(t, c)
+	return c
+}
+
+// withAddrs returns the start of a URL that lists addrs, up to the place for the next option.
+func withAddrs(scheme string, addrs []string) string {
+	return scheme + "://" + addrs[0] + "?" + strings.Join(append([]string{""}, addrs[1:]...), "&addr=") + "&"
+}
+
+func stableSentinelURL(addrs []string) string {
+	return withAddrs("redis+sentinel", addrs) + "master_name=" + topology.MasterName + "&replicas=2"
+}
+
+func stableClusterURL(addrs []string, tag string) string {
+	return withAddrs("redis+cluster", addrs) + "replicas=1&tag=" + tag
+}
+
+// primaryAddrs returns the stable addresses of a Cluster's initial primaries.
+func primaryAddrs(c *topology.Cluster) (addrs []string) {
+	for _, shard := range c.Shards {
+		addrs = append(addrs, shard[0].Addr())
+	}
+	return addrs
+}
+
+// awaitPromotion lets the given Sentinels replace old, which has failed, and returns the new primary once they all name it.
+func awaitPromotion(t *testing.T, s *topology.Sentinel, old *topology.Server, sentinels ...*topology.Server) *topology.Server {
+	for i, sentinel := range sentinels { // with equal timeouts, each Sentinel might vote for itself
+		timeout := failureTimeout/2 + time.Duration(i)*300*time.Millisecond
+		must(t, sentinel.Do(t.Context(), "SENTINEL", "SET", topology.MasterName, "down-after-milliseconds", timeout.Milliseconds()))
+	}
+	primary, err := (&topology.Sentinel{Servers: s.Servers, Sentinels: sentinels}).AwaitFailover(t.Context(), old)
+	must(t, err)
+	for _, sentinel := range sentinels {
+		must(t, sentinel.Do(t.Context(), "SENTINEL", "SET", topology.MasterName, "down-after-milliseconds", time.Minute.Milliseconds()))
+	}
+	eventually(t, "a replica of the new primary", func() error {
+		if info := primary.Client.Info(t.Context(), "replication").Val(); !strings.Contains(info, "state=online") {
+			return fmt.Errorf("the new primary reports %q", info)
+		}
+		return nil
+	})
+	return primary
+}
+
+// All Sentinels move, and their old addresses go to the other installation. Then the primary dies with one Sentinel.
+func sentinelAddressReused(t *addressTrial) {
+	own, other := startSentinel(t.T), startSentinel(t.T)
+	t.foreign = other.Servers[0]
+	t.open(stableSentinelURL(own.Addrs()))
+	for i, sentinel := range own.Sentinels {
+		old, err := own.MoveSentinel(t.Context(), sentinel)
+		must(t, err)
+		old.LeadTo(other.Sentinels[i])
+	}
+	must(t, own.Sentinels[0].Crash())
+	must(t, own.Servers[0].Crash())
+	awaitPromotion(t.T, own, own.Servers[0], own.Sentinels[1:]...)
+	t.observe()
+}
+
+// The URL lists one Sentinel. All Sentinels stop, and the addresses of the two others go to the other installation. Half of the
+// Lockers lose their connections before the listed Sentinel returns.
+func unlistedSentinelAddressReused(t *addressTrial) {
+	own, other := startSentinel(t.T), startSentinel(t.T)
+	t.foreign = other.Servers[0]
+	listed, err := own.NewAddress(own.Sentinels[0])
+	must(t, err)
+	t.open(stableSentinelURL([]string{listed.String()}))
+	listed.Refuse()
+	for i, sentinel := range own.Sentinels {
+		must(t, sentinel.Pause())
+		sentinel.Front.Retarget(other.Sentinels[i].Addr())
+		sentinel.Front.Reset()
+	}
+	closeEverySecondLocker(t.T, own.Servers[0])
+	sleep(t.Context(), 2*time.Second) // an idle Locker reconnects within a second
+	for _, sentinel := range own.Sentinels {
+		sentinel.Front.Retarget(sentinel.Addr())
+		sentinel.Front.Reset()
+		must(t, sentinel.Resume())
+	}
+	listed.LeadTo(own.Sentinels[0])
+	t.observe()
+}
+
+// closeEverySecondLocker closes half of the connections that have last run a script on the server.
+func closeEverySecondLocker(t *testing.T, server *topology.Server) {
+	clients, err := server.Client.ClientList(t.Context()).Result()
+	must(t, err)
+	lockers := slices.DeleteFunc(strings.Split(clients, "\n"), func(line string) bool { return !strings.Contains(line, " cmd=eval") })
+	for pair := range slices.Chunk(lockers, 2) {
+		must(t, server.Do(t.Context(), "CLIENT", "KILL", "ID", strings.TrimPrefix(strings.Fields(pair[0])[0], "id=")))
+	}
+}
+
+// The primary and one Sentinel are cut off from the other servers, but clients reach them. That Sentinel goes on naming the old
+// primary.
+func oneSentinelOutdated(t *addressTrial) {
+	own := startSentinel(t.T)
+	t.open(stableSentinelURL(own.Addrs()))
+	old := own.Servers[0]
+	old.Front.Retarget("")
+	old.Front.Reset()
+	must(t, own.Misdirect(t.Context(), own.Sentinels[0], old.Addr()))
+	awaitPromotion(t.T, own, old, own.Sentinels[1:]...)
+	t.observe()
+}
+
+// One Sentinel names an address where nothing runs. The Lockers start afterwards.
+func oneSentinelNamesDeadAddress(t *addressTrial) {
+	own := startSentinel(t.T)
+	bootstrap(t.T, openLocker(t.T, t.ttl, stableSentinelURL(own.Addrs())))
+	dead, err := own.NewAddress(own.Servers[0])
+	must(t, err)
+	dead.Refuse()
+	must(t, own.Misdirect(t.Context(), own.Sentinels[0], dead.String()))
+	for range crowdSize {
+		t.lockers = append(t.lockers, openLocker(t.T, t.ttl, stableSentinelURL(own.Addrs())))
+	}
+	t.observe()
+}
+
+// The replicas of the other shards move, and their old addresses go to another Cluster. Then the tag's shard fails over.
+func clusterAddressReused(t *addressTrial) {
+	own, other := startCluster(t.T, 3), startCluster(t.T, 1)
+	t.foreign = other.Shards[0][0]
+	t.open(stableClusterURL(primaryAddrs(own), own.Tag(0, "locks")))
+	for _, shard := range own.Shards[1:] {
+		old, err := own.Move(t.Context(), shard[1])
+		must(t, err)
+		old.LeadTo(t.foreign)
+	}
+	must(t, own.Failover(t.Context(), own.Shards[0][1]))
+	must(t, own.Shards[0][1].AwaitReplicas(t.Context(), own.Shards[0][0]))
+	t.observe()
+}
+
+// The tag's primary restarts at a new address, and the primary of another Cluster gets the old one. One Locker starts
+// afterwards.
+func clusterPrimaryAddressReused(t *addressTrial) {
+	own, other := startCluster(t.T, 3), startCluster(t.T, 1)
+	t.foreign = other.Shards[0][0]
+	primary, replica := own.Shards[0][0], own.Shards[0][1]
+	url := stableClusterURL(primaryAddrs(own), own.Tag(0, "locks"))
+	t.open(url)
+	must(t, replica.Crash()) // it would replicate whatever server has the old address
+	reused := primary.Front
+	_, err := own.Move(t.Context(), primary)
+	must(t, err)
+	reused.Retarget(t.foreign.Addr())
+	must(t, own.RestartServer(t.Context(), replica))
+	must(t, primary.AwaitReplicas(t.Context(), replica))
+	t.lockers[0] = openLocker(t.T, t.ttl, url)
+	t.observe()
+}
+
+// All servers but those of the tag's shard move, and their old addresses time out. Then the tag's shard fails over on command.
+func clusterFailoverAfterMoves(t *addressTrial) {
+	t.ttl = 2 * addressTTL
+	own := startCluster(t.T, 3)
+	t.open(stableClusterURL(primaryAddrs(own), own.Tag(0, "locks")))
+	for _, server := range slices.Concat(own.Shards[1:]...) {
+		old, err := own.Move(t.Context(), server)
+		must(t, err)
+		old.TimeOut()
+	}
+	must(t, own.Failover(t.Context(), own.Shards[0][1]))
+	must(t, own.Shards[0][1].AwaitReplicas(t.Context(), own.Shards[0][0]))
+	t.observe()
+	t.expectLeasesKept()
+}
