@@ -89,23 +89,23 @@ func (p *peer) undoLater(u undo) {
 // dropped unsent.
 func (p *peer) serveUndos() {
 	for {
-		now := p.engine.clock.Now()
-		due, next, left := p.dueUndos(now)
+		// closing is read once per turn. If Close begins after that, it must still end a wait that was planned without it.
+		now, closing := p.engine.clock.Now(), p.engine.isClosing()
+		due, next, left := p.dueUndos(now, closing)
 		switch {
 		case len(due) > 0:
 			p.sendUndos(due, now)
 		case !left:
 			return
 		default:
-			p.waitForUndo(next.Sub(now))
+			p.waitForUndo(next.Sub(now), closing)
 		}
 	}
 }
 
 // dueUndos removes and returns up to undoBatch undos that are due, and discards obsolete ones. next is when the earliest
 // remaining undo is due. left is false if there is nothing to send now or later, and serveUndos must exit.
-func (p *peer) dueUndos(now clock.Instant) (due []undo, next clock.Instant, left bool) {
-	closing := p.engine.isClosing()
+func (p *peer) dueUndos(now clock.Instant, closing bool) (due []undo, next clock.Instant, left bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	q := &p.undos
@@ -160,12 +160,13 @@ func (p *peer) sendUndos(due []undo, now clock.Instant) {
 	}
 }
 
-// waitForUndo waits for d, until an undo is added, or until the engine closes.
-func (p *peer) waitForUndo(d time.Duration) {
+// waitForUndo waits for d, until an undo is added, or until the engine closes. wasClosing says whether the engine was closing
+// already when the caller chose d.
+func (p *peer) waitForUndo(d time.Duration, wasClosing bool) {
 	timer := p.engine.clock.NewTimer(d)
 	defer timer.Stop()
 	closing := p.engine.closing
-	if p.engine.isClosing() {
+	if wasClosing {
 		closing = nil // the channel is already closed, and would end the wait at once
 	}
 	p.mu.Lock()

@@ -78,7 +78,7 @@ func TestDueUndos(t *testing.T) {
 			for _, u := range tc.pending {
 				p.undoLater(u)
 			}
-			got, next, left := p.dueUndos(now)
+			got, next, left := p.dueUndos(now, p.engine.isClosing())
 			if keys(got) != tc.due || keys(p.undos.pending) != tc.kept || next != tc.next || left != tc.left {
 				t.Errorf("due %s, kept %s, next at %d, left %v; want %s, %s, %d, %v",
 					keys(got), keys(p.undos.pending), next, left, tc.due, tc.kept, tc.next, tc.left)
@@ -97,11 +97,11 @@ func TestDueUndosAreBatched(t *testing.T) {
 	for i := range undoBatch + 3 {
 		p.undoLater(undo{subject: subject{key: fmt.Sprint(i)}, notBefore: now - 1, giveUp: clock.Forever})
 	}
-	due, next, left := p.dueUndos(now)
+	due, next, left := p.dueUndos(now, p.engine.isClosing())
 	if len(due) != undoBatch || now.Before(next) || !left {
 		t.Errorf("%d are due, next at %d, left %v; want %d, no later than %d, true", len(due), next, left, undoBatch, now)
 	}
-	due, _, _ = p.dueUndos(now)
+	due, _, _ = p.dueUndos(now, p.engine.isClosing())
 	if len(due) != 3 || due[0].subject.key != fmt.Sprint(undoBatch) {
 		t.Errorf("then %d are due, want the 3 that were left", len(due))
 	}
