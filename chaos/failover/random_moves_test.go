@@ -216,16 +216,17 @@ func (s *movingSoak) startCluster() (fault func()) {
 	s.url = stableClusterURL(s.list(own.NewAddress, []*topology.Server{own.Shards[0][0], own.Shards[1][0], own.Shards[2][0]}), own.Tag(0, "locks"))
 	primary, replica := own.Shards[0][0], own.Shards[0][1]
 	return func() {
+		moving := s.servers[s.rng.IntN(len(s.servers))]
 		if s.rng.IntN(3) == 0 {
 			s.note("failover", "the tag's shard fails over")
 			must(t, own.Failover(ctx, replica))
 			primary, replica = replica, primary
-		} else {
-			i := s.rng.IntN(len(s.servers))
-			old, err := own.Move(ctx, s.servers[i])
-			must(t, err)
-			s.note("move", "the old address of server %d %s", i, s.abandon(old, s.foreignInformant))
+			must(t, own.AwaitRoles(ctx, primary, replica))
+			moving = replica // without a restart, Redis would reuse the votes of this server's last election for its next one
 		}
+		old, err := own.Move(ctx, moving)
+		must(t, err)
+		s.note("move", "the old address of server %d %s", slices.Index(s.servers, moving), s.abandon(old, s.foreignInformant))
 		must(t, primary.AwaitReplicas(ctx, replica))
 	}
 }

@@ -3,6 +3,7 @@ package topology
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"time"
@@ -132,6 +133,19 @@ func (c *Cluster) Failover(ctx context.Context, replica *Server) error {
 	})
 }
 
+// AwaitRoles waits until all running servers know that replica replicates primary.
+func (c *Cluster) AwaitRoles(ctx context.Context, primary, replica *Server) error {
+	want := regexp.MustCompile(replica.nodeID + ` \S+ (myself,)?slave ` + primary.nodeID)
+	return await(ctx, "the Cluster to agree on a shard's primary", func(ctx context.Context) error {
+		for _, s := range running(c.Servers()) {
+			if nodes := s.Client.ClusterNodes(ctx).Val(); !want.MatchString(nodes) {
+				return fmt.Errorf("%s reports %s", s.Addr(), nodes)
+			}
+		}
+		return nil
+	})
+}
+
 // Isolate cuts a server off from the Cluster bus, from its replicas and from clients that use its announced address.
 // Clients that connect to its Addr still reach it.
 func (c *Cluster) Isolate(s *Server) {
@@ -145,6 +159,9 @@ func (c *Cluster) Rejoin(s *Server) {
 	s.Front.Heal()
 	c.bus.setIsolated(s.nodeID, false)
 }
+
+// SetBusCut cuts a server off from the Cluster bus alone, or ends that. Its replicas and clients still reach it.
+func (c *Cluster) SetBusCut(s *Server, cut bool) { c.bus.setIsolated(s.nodeID, cut) }
 
 // RestartServer kills a server if it is running, and starts it from its last snapshot, if any. Use it instead of
 // Restart, after which the server would announce a bus port that [Cluster.Isolate] does not control.
