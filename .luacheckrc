@@ -9,7 +9,7 @@ codes = true
 local batch = 'quorum/redisnode/internal/lua/'
 exclude_files = {'.*/**', '**/testdata/**'}
 for name in require('lfs').dir(batch) do
-  if name:match('%.lua$') and name ~= 'guard.lua' and name ~= 'term.lua' then
+  if name:match('%.lua$') and name ~= 'guard.lua' and name ~= 'term.lua' and name ~= 'prolong.lua' then
     table.insert(exclude_files, batch .. name)
   end
 end

@@ -4,6 +4,9 @@
 //   - TestProveScenarios runs the named faults of scenarios_test.go. In each trial redislock, redsync, this lock as a
 //     plain node and this lock as a replicated group use the same servers and meet the same fault.
 //   - TestProveRandomFaults promotes, restarts, partitions and routes at random.
+//   - TestProveMovingAddresses moves servers to new addresses, and gives old addresses to a second installation.
+//     TestProveRandomMoves does that at random.
+//   - TestProveBrokenMigrations lets the migration of a Cluster slot go wrong.
 //   - The tests in cost_test.go measure a group without faults.
 //
 // Package topology runs the servers, and package judge checks the recorded grants. This is a separate module, so that

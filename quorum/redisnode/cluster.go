@@ -22,6 +22,8 @@ type cluster struct {
 	located
 	// seeds are the addresses from the URL, or from the options of the application's Cluster client.
 	seeds []string
+	// wasDown has the address of a server as a key from its reply CLUSTERDOWN until its next handshake; see cluster_down.go.
+	wasDown sync.Map
 }
 
 func newCluster(declared *Group, seeds []string) *cluster {
@@ -117,11 +119,16 @@ func checkMembership(ctx context.Context, cn *redis.Conn, f *lookup.Finder) erro
 }
 
 func (c *cluster) handshake(ctx context.Context, n *Node, l *link, cn *redis.Conn) error {
-	return c.checkPrimary(ctx, n, l, cn, "") // identify recognizes the Cluster's servers without their run_id
+	if err := c.checkPrimary(ctx, n, l, cn, ""); err != nil { // identify recognizes the Cluster's servers without their run_id
+		c.noteClusterDown(n, l.target, serverReply(err))
+		return err
+	}
+	return c.prolongQuarantine(ctx, n, l, cn)
 }
 
 func (c *cluster) noteWrongServer(n *Node, l *link, reply string) {
 	c.located.noteWrongServer(n, l, reply)
+	c.noteClusterDown(n, l.target, reply)
 	if serverCode(reply) == "MOVED" && !l.slotMoved {
 		// The slot has a new owner, so the backoff that has grown during the migration would only prolong the outage.
 		l.slotMoved, n.replaceAt = true, time.Time{}

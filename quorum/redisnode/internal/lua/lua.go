@@ -1,6 +1,6 @@
 // Package lua holds the scripts that a node runs on Redis.
 //
-// guard.lua and term.lua are sent as they are. All other Lua files are parts of the batch script, which executes lock
+// guard.lua, term.lua and prolong.lua are sent as they are. All other Lua files are parts of the batch script, which executes lock
 // operations: start with dispatch.lua. assemble.go has the rules by which the parts are joined.
 //
 // The folder generated has the batch script exactly as it is sent, for the linter and for looking up the line number in an
@@ -22,6 +22,8 @@ var (
 	guardSource string
 	//go:embed term.lua
 	termSource string
+	//go:embed prolong.lua
+	prolongSource string
 )
 
 var (
@@ -29,6 +31,8 @@ var (
 	Guard = NewScript(guardSource)
 	// Term returns the term of a replicated group.
 	Term = NewScript(termSource)
+	// Prolong restarts a quarantine that is running.
+	Prolong = NewScript(prolongSource)
 )
 
 // A Script is the source of a Lua script, and its name in the server's script cache.
@@ -58,5 +62,6 @@ func Batch(prefix string) Script {
 // partsIn returns the names of the Lua files in folder that are not scripts of their own.
 func partsIn(folder fs.FS) []string {
 	names, _ := fs.Glob(folder, "*.lua") // Glob fails only for a malformed pattern
-	return slices.DeleteFunc(names, func(name string) bool { return name == "guard.lua" || name == "term.lua" })
+	ownScripts := []string{"guard.lua", "term.lua", "prolong.lua"}
+	return slices.DeleteFunc(names, func(name string) bool { return slices.Contains(ownScripts, name) })
 }

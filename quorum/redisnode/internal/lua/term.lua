@@ -10,6 +10,9 @@
 --                               snapshot and so have forgotten that
 --   evicted_keys                a lock may have been evicted
 --
+-- The quarantine also restarts for as long as the slot of a Cluster tag is migrating. If the migration is abandoned, the locks
+-- that have moved are missing here, although the term is the same.
+--
 -- The promoted replica of a pair is the heir: it works alone, without confirmations, until it has a replica again. Otherwise
 -- a failover would restore nothing. No other server can confirm locks meanwhile, because it would need the heir as its
 -- replica. So the first replica that connects to a lone heir starts no quarantine.
@@ -42,6 +45,12 @@ local function field(info, name)
     error({err = 'ERR INFO does not report ' .. name})
   end
   return value
+end
+
+-- While a slot is migrating, a script may not touch a key of that slot that does not exist. Only a Cluster has a tag.
+local function isMigrating()
+  local reply = find(META, '{', 1, true) and redis.pcall('HMGET', META .. ':absent', '')
+  return reply and reply.err and find(reply.err, 'non local key', 1, true)
 end
 
 local replication, stats, now = call('INFO', 'replication'), call('INFO', 'stats'), call('TIME')
@@ -90,7 +99,7 @@ end
 
 local newTerm = storedReplid ~= replid or storedEvicted ~= evicted
   or storedSyncs ~= syncs and not (wasAlone and declared == 1)
-if newTerm then
+if newTerm or isMigrating() then
   call('HSET', META, 'born', string.format('%.0f', micros))
   if open then
     call('HSET', META, 'open', '0')

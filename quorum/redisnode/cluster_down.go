@@ -1,0 +1,47 @@
+package redisnode
+
+import (
+	"context"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lua"
+)
+
+// A quarantine assumes that the slot's previous owner has stopped granting locks. A server that replies CLUSTERDOWN may be cut
+// off from that owner, as when a partition begins during an atomic slot migration. So when such a server works again, the node
+// restarts the quarantine that is running there. CLUSTERDOWN never starts a quarantine on a server that is open.
+
+// noteClusterDown remembers the server at target if its reply is CLUSTERDOWN. Observers never change a quarantine.
+func (c *cluster) noteClusterDown(n *Node, target *lookup.Candidate, reply string) {
+	if serverCode(reply) == "CLUSTERDOWN" && !n.guardClient.observer {
+		c.wasDown.Store(target.Addr, true)
+	}
+}
+
+// prolongQuarantine restarts a running quarantine on cn, the new connection of l, if its server has replied CLUSTERDOWN.
+func (c *cluster) prolongQuarantine(ctx context.Context, n *Node, l *link, cn *redis.Conn) error {
+	if _, wasDown := c.wasDown.Load(l.target.Addr); !wasDown {
+		return nil
+	}
+	if _, err := runScript(ctx, cn, lua.Prolong, n.keys.metaKey); err != nil {
+		return explainGroupCommand(err)
+	}
+	c.wasDown.Delete(l.target.Addr)
+	return nil
+}
+
+// admit keeps the old connection from ending a quarantine that its successor has yet to restart.
+func (c *cluster) admit(n *Node, r *request) error {
+	if r.op.Kind == quorum.Open && n.link != nil {
+		if _, wasDown := c.wasDown.Load(n.link.target.Addr); wasDown {
+			n.link.outdated = true
+			n.openSuccessor(time.Now())
+			return serverError("CLUSTERDOWN the server has not been checked since the Cluster was down")
+		}
+	}
+	return c.group.admit(n, r)
+}
