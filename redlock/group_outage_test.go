@@ -10,7 +10,6 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum"
-	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -40,11 +39,8 @@ func TestProveTheFirstResumeAfterAQuarantineSucceeds(t *testing.T) {
 }
 
 func TestProveASentinelThatHangsIsReplaced(t *testing.T) {
-	quorumtest.NeedsRedis(t, 7, 0, "the test's Sentinels")
 	t.Parallel()
-	s, err := topology.StartSentinel(t.Context(), topology.Config{Replicas: 1})
-	noError(t, err)
-	t.Cleanup(func() { noError(t, s.Close()) })
+	s := startSentinels(t, topology.Config{Replicas: 1})
 	// As with the default timeouts, one read uses up the time that a dial may take.
 	l := openClients(t, redlock.Client{Replicas: 1, Redis: redis.NewFailoverClient(&redis.FailoverOptions{
 		MasterName: topology.MasterName, SentinelAddrs: s.Addrs()[:1], ReadTimeout: time.Second, DialTimeout: time.Second,
@@ -136,24 +132,4 @@ func TestProveAGroupIsNotAdvisedToTurnTheGuardOff(t *testing.T) {
 		}
 		return nil
 	})
-}
-
-func TestProveALookupThatIsRefusedSaysWhy(t *testing.T) {
-	quorumtest.NeedsRedis(t, 7, 0, "the test's Sentinels")
-	t.Parallel()
-	s, err := topology.StartSentinel(t.Context(), topology.Config{Replicas: 1, SentinelPassword: "watch"})
-	noError(t, err)
-	t.Cleanup(func() { noError(t, s.Close()) })
-	sentinel, server := s.Addrs()[0], s.Servers[0].Addr()
-	for url, want := range map[string]string{
-		"redis+sentinel://" + sentinel + "?master_name=m":        "the password before the @ is for the Sentinels",
-		"redis+sentinel://:watch@" + sentinel + "?master_name=x": "no Sentinel knows a primary of that name (check master_name)",
-		"redis+sentinel://" + server + "?master_name=m":          "addresses of the Sentinels",
-		"redis+cluster://" + server + "?tag=t":                   "not part of a Cluster",
-	} {
-		l, err := redlock.Open(t.Context(), []string{url + "&replicas=1"})
-		noError(t, err)
-		awaitRefusal(t, l, want)
-		noError(t, l.Close())
-	}
 }

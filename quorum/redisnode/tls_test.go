@@ -4,15 +4,20 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"net"
 	"os"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
 func TestTLS(t *testing.T) {
@@ -114,4 +119,36 @@ func TestDeadlineEndsTLSHandshake(t *testing.T) {
 	wantError(t, ask(t, node, 50*time.Millisecond, acquire("key")), "", false, "deadline exceeded")
 	must(t, server.Resume())
 	wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Mine)
+}
+
+// The Sentinel and the primary have a certificate for 127.0.0.1. That is the host in the URL, but the Sentinel names the primary
+// as localhost.
+func TestSentinelURL_VerifiesEachHostOnRequest(t *testing.T) {
+	quorumtest.NeedsRedis(t, 6, 2, "host names in Sentinel")
+	primary := quorumtest.TLSServer(t)
+	_, port, _ := net.SplitHostPort(primary.TLSAddr)
+	sentinel := quorumtest.TLSServer(t, redisserver.AsSentinel(
+		"sentinel resolve-hostnames yes", "sentinel announce-hostnames yes", "sentinel monitor m localhost "+port+" 2"))
+	roots := primary.Roots.Clone()
+	certificate, err := x509.ParseCertificate(sentinel.Certificate.Certificate[0])
+	must(t, err)
+	roots.AddCert(certificate)
+	url := "rediss+sentinel://" + sentinel.TLSAddr + "?master_name=m&replicas=0&tls_verify_node_host="
+
+	for _, eachHost := range []bool{false, true} {
+		endpoint, err := redisnode.ParseEndpoint(url + strconv.FormatBool(eachHost))
+		must(t, err)
+		endpoint.Options.TLSConfig.RootCAs = roots
+		node, err := endpoint.NewNode(clock.System())
+		must(t, err)
+		if answer := ask(t, node, patience, limited(acquire("key"))); eachHost {
+			wantError(t, answer, "", true, "primary localhost:"+port+" (named by Sentinel "+sentinel.TLSAddr+"): tls: failed to verify")
+		} else {
+			wantVerdict(t, answer, quorum.Mine)
+		}
+		must(t, node.Close())
+	}
+	if _, err := redisnode.ParseEndpoint(url + "maybe"); err == nil || !strings.Contains(err.Error(), "neither true nor false") {
+		t.Errorf("an invalid value: got the error %v", err)
+	}
 }

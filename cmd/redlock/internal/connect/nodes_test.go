@@ -30,6 +30,19 @@ func TestNodeAddresses(t *testing.T) {
 	}
 }
 
+func TestNodesFlag_ExplainsCommaSeparatedHosts(t *testing.T) {
+	for _, specs := range []string{
+		"redis+sentinel://:secret@a:26379,b:26379/mymaster/0",
+		"redis+sentinel://a:26379,b:26379?master_name=m&replicas=2",
+		"redis+cluster://a:1,b:2,c:3?replicas=1&tag=t",
+	} {
+		_, err := NodesFlag{Nodes: strings.Split(specs, ",")}.URLs()
+		if text := cli.Explain(err); !strings.Contains(text, "write each further host as addr=host:port") || strings.Contains(text, "secret") {
+			t.Errorf("the error for %q is %q, want advice about addr= and no password", specs, text)
+		}
+	}
+}
+
 // FuzzNodesKeepPasswords checks that no error contains a password, whatever its characters and however invalid the
 // rest.
 func FuzzNodesKeepPasswords(f *testing.F) {

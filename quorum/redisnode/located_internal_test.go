@@ -1,0 +1,56 @@
+package redisnode
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
+)
+
+func TestShouldMove_LeavesAWorkingPrimaryOnlyForAMajority(t *testing.T) {
+	// A lookup is written as the primaries that three Sentinels name, with - for a Sentinel that is down. The node uses the
+	// primary a. The primary x is of another installation.
+	for name, tc := range map[string]struct {
+		lookups []string
+		want    bool
+	}{
+		"all Sentinels are down":              {[]string{"---", "---"}, false},
+		"only one Sentinel replies":           {[]string{"b--", "b--"}, false},
+		"a minority names another primary":    {[]string{"baa", "baa"}, false},
+		"a majority does so once":             {[]string{"aaa", "bba"}, false},
+		"a majority does so twice":            {[]string{"bba", "bba"}, true},
+		"a minority is of another deployment": {[]string{"x--", "xaa"}, false},
+		"a majority is of another deployment": {[]string{"aaa", "xxa"}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				named := "aaa"
+				ask := func(_ context.Context, sentinel string) (lookup.Reply, error) {
+					switch primary := string(named[strings.Index("123", sentinel)]); primary {
+					case "-":
+						return lookup.Reply{}, errors.New("connection refused")
+					case "x":
+						return lookup.Reply{Primary: primary, IDs: []string{"foreign"}}, nil
+					default:
+						return lookup.Reply{Primary: primary, IDs: []string{"own"}, Epoch: int64(primary[0])}, nil
+					}
+				}
+				g := located{finder: lookup.New(lookup.Config{Listed: []string{"1", "2", "3"}, Ask: ask})}
+				current := g.finder.Refresh(t.Context())
+				g.finder.Succeeded(current, "")
+				var before, latest *lookup.Candidate
+				for _, named = range tc.lookups {
+					time.Sleep(refreshInterval)
+					before, latest = latest, g.finder.Refresh(t.Context())
+				}
+				if got := g.shouldMove(current, before, latest); got != tc.want {
+					t.Errorf("shouldMove is %v after the lookups found %v and %v, want %v", got, before, latest, tc.want)
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,258 @@
+package redlock_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
+	"github.com/quorumlock/quorumlock/quorum/redisnode"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// These tests cover how a Locker, and a client for data, find the primary under Sentinel and on a Cluster. The trials in which
+// addresses move are in chaos/failover.
+
+const anotherInstallation = "belongs to another Redis installation"
+
+func startSentinels(t *testing.T, config topology.Config) *topology.Sentinel {
+	t.Helper()
+	quorumtest.NeedsRedis(t, 7, 0, "the test's Sentinels")
+	s, err := topology.StartSentinel(t.Context(), config)
+	noError(t, err)
+	t.Cleanup(func() { noError(t, s.Close()) })
+	return s
+}
+
+func startCluster(t *testing.T, config topology.Config) *topology.Cluster {
+	t.Helper()
+	quorumtest.NeedsRedis(t, 7, 0, "the test's Cluster")
+	c, err := topology.StartCluster(t.Context(), config)
+	noError(t, err)
+	t.Cleanup(func() { noError(t, c.Close()) })
+	return c
+}
+
+// openDataClient returns the client that the command uses for --data.
+func openDataClient(t *testing.T, url string) redis.UniversalClient {
+	t.Helper()
+	d, err := redisnode.ParseDeployment(url)
+	noError(t, err)
+	client, err := d.NewClient()
+	noError(t, err)
+	t.Cleanup(func() { _ = client.Close() }) // the test may have closed its sockets
+	return client
+}
+
+// awaitGrant acquires new names until one is granted. It skips the quarantine of a new term.
+func awaitGrant(t *testing.T, l *redlock.Locker) {
+	t.Helper()
+	retry(t, func() error {
+		if _, err := l.TryAcquire(t.Context(), fmt.Sprint("jobs:", time.Now().UnixNano())); err != nil {
+			return errors.Join(err, l.Bootstrap(t.Context(), redlock.Forced()))
+		}
+		return nil
+	})
+}
+
+// awaitError calls f until its error contains want.
+func awaitError(t *testing.T, want string, f func() error) {
+	t.Helper()
+	retry(t, func() error {
+		if err := f(); !strings.Contains(fmt.Sprint(err), want) {
+			return fmt.Errorf("want an error with %q, got %w", want, err)
+		}
+		return nil
+	})
+}
+
+func wantNoKeys(t *testing.T, s *topology.Server) {
+	t.Helper()
+	if keys, err := s.Client.Keys(t.Context(), "*").Result(); err != nil || len(keys) > 0 {
+		t.Errorf("the other installation has the keys %q (error %v), want none", keys, err)
+	}
+}
+
+// reuseAddress gives the announced address of s to another server.
+func reuseAddress(s, other *topology.Server) {
+	s.Front.Retarget(other.Addr())
+	s.Front.Reset()
+}
+
+// The Cluster still announces the address of the tag's primary, but a server of another Cluster has it.
+func TestProveLookup_WritesNothingToAServerOfAnotherCluster(t *testing.T) {
+	t.Parallel()
+	own, other := startCluster(t, topology.Config{Shards: 1}), startCluster(t, topology.Config{Shards: 1})
+	primary, foreign := own.Shards[0][0], other.Shards[0][0]
+	url := "redis+cluster://" + primary.Addr() + "?replicas=0&tag=t"
+	l, data := openGroup(t, url), openDataClient(t, url)
+	write := func() error { return data.Set(t.Context(), "key", "value", 0).Err() }
+	retry(t, write)
+
+	reuseAddress(primary, foreign)
+	awaitRefusal(t, l, anotherInstallation, "primary "+primary.AnnouncedAddr()+" (named by Cluster server "+primary.Addr()+")")
+	awaitError(t, anotherInstallation, write)
+	wantNoKeys(t, foreign)
+
+	reuseAddress(primary, primary)
+	awaitGrant(t, l)
+	retry(t, write)
+}
+
+// While no Sentinel replies, a Locker reconnects to its primary, but not to another server at the same address.
+func TestProveLookup_RecognizesThePrimaryWithoutSentinels(t *testing.T) {
+	t.Parallel()
+	own := startSentinels(t, topology.Config{})
+	foreign, _ := startGroup(t, 0)
+	primary := own.Servers[0]
+	l := openGroup(t, "redis+sentinel://"+own.Addrs()[0]+"?master_name=m&replicas=0")
+	for _, sentinel := range own.Sentinels {
+		noError(t, sentinel.Crash())
+	}
+	time.Sleep(time.Second) // the Sentinels' latest answer is believed for a moment
+	reuseAddress(primary, foreign.Server)
+	awaitRefusal(t, l, anotherInstallation, "the previous primary")
+	wantNoKeys(t, foreign.Server)
+
+	reuseAddress(primary, primary)
+	awaitGrant(t, l)
+}
+
+// New clients would use the installation to which the URL leads now, so running clients must join them.
+func TestProveLookup_FollowsTheURLToARebuiltInstallation(t *testing.T) {
+	log := captureDefaultLog(t)
+	old, rebuilt := startSentinels(t, topology.Config{}), startSentinels(t, topology.Config{})
+	name, err := old.NewAddress(old.Sentinels[0])
+	noError(t, err)
+	url := "redis+sentinel://" + name.String() + "?master_name=m&replicas=0"
+	openGroup(t, url)
+	data := openDataClient(t, url)
+	retry(t, func() error { return data.Ping(t.Context()).Err() })
+
+	name.LeadTo(rebuilt.Sentinels[0])
+	retry(t, func() error {
+		_ = data.Set(t.Context(), "key", "value", 0).Err() // what counts is where the key arrives
+		if n := rebuilt.Servers[0].Client.Exists(t.Context(), "key", "redlock:meta").Val(); n != 2 || log.count("level=ERROR") != 1 {
+			return fmt.Errorf("%d of 2 clients have moved, and %d errors were logged, want 1", n, log.count("level=ERROR"))
+		}
+		return nil
+	})
+}
+
+// The only address in the URL is that of a server that has missed the failover, and the old primary replies MOVED.
+func TestProveLookup_FollowsMovedInTheFirstHandshake(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, topology.Config{Shards: 1, Replicas: 2})
+	old, promoted, outdated := c.Shards[0][0], c.Shards[0][1], c.Shards[0][2]
+	c.SetBusCut(outdated, true)
+	noError(t, c.Failover(t.Context(), promoted))
+	noError(t, promoted.AwaitReplicas(t.Context(), old))
+	awaitGrant(t, openGroup(t, "redis+cluster://"+outdated.Addr()+"?replicas=2&tag=t"))
+}
+
+func TestProveLookup_NeedsNoNewPermission(t *testing.T) {
+	t.Parallel()
+	t.Run("Sentinel", func(t *testing.T) {
+		t.Parallel()
+		s := startSentinels(t, topology.Config{})
+		for _, sentinel := range s.Sentinels {
+			noError(t, sentinel.Do(t.Context(), "ACL", "SETUSER", "finder", "on", ">pw", "+sentinel|get-master-addr-by-name"))
+			noError(t, sentinel.Do(t.Context(), "ACL", "SETUSER", "nobody", "on", ">pw"))
+		}
+		hosts := ":pw@" + s.Addrs()[0] + "?master_name=m&replicas=0&addr=" + s.Addrs()[1] + "&addr=" + s.Addrs()[2]
+		awaitGrant(t, openGroup(t, "redis+sentinel://finder"+hosts))
+		data := openDataClient(t, "redis+sentinel://finder"+hosts)
+		retry(t, func() error { return data.Ping(t.Context()).Err() })
+
+		refused, err := redlock.Open(t.Context(), []string{"redis+sentinel://nobody" + hosts})
+		noError(t, err)
+		defer refused.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if _, err = refused.Acquire(ctx, "job"); ctx.Err() != nil || !strings.Contains(fmt.Sprint(err), "+sentinel|get-master-addr-by-name") {
+			t.Errorf("Acquire: %v; want an error before the deadline that names the missing permission", err)
+		}
+	})
+	t.Run("Cluster", func(t *testing.T) {
+		t.Parallel()
+		primary := startCluster(t, topology.Config{Shards: 1, Replicas: 1}).Shards[0][0]
+		const rules = "+eval +evalsha +time +get +set +del +pttl +pexpire +hmget +hset +info +hdel +wait +cluster|slots ~{t}:jobs:* ~redlock:{t}:*"
+		command := []any{"ACL", "SETUSER", "locker", "on", ">pw"}
+		for rule := range strings.FieldsSeq(rules) {
+			command = append(command, rule)
+		}
+		noError(t, primary.Do(t.Context(), command...))
+		awaitGrant(t, openGroup(t, "redis+cluster://locker:pw@"+primary.Addr()+"?replicas=1&tag=t"))
+	})
+}
+
+func TestProveLookup_ErrorsNameTheCause(t *testing.T) {
+	t.Parallel()
+	s := startSentinels(t, topology.Config{Replicas: 1, SentinelPassword: "watch"})
+	sentinel, server := s.Addrs()[0], s.Servers[0]
+	dead, err := s.NewAddress(server)
+	noError(t, err)
+	dead.Refuse()
+	host, port, _ := net.SplitHostPort(dead.String())
+	noError(t, s.Sentinels[0].Do(t.Context(), "SENTINEL", "MONITOR", "dead", host, port, 2))
+	empty, err := redisserver.Start(t.Context(), redisserver.WithConfig("--cluster-enabled", "yes"))
+	noError(t, err)
+	defer empty.Close()
+	for _, tc := range []struct{ url, want string }{
+		{"redis+sentinel://" + sentinel + "?master_name=m&replicas=1", "the password before the @ is for the Sentinels"},
+		{"redis+sentinel://:watch@" + sentinel + "?master_name=x&replicas=1", "no Sentinel knows a primary of that name (check master_name)"},
+		{"redis+sentinel://:watch@" + sentinel + "?master_name=dead&replicas=1", "primary " + dead.String() + " (named by Sentinel " + sentinel + ")"},
+		{"redis+sentinel://" + server.Addr() + "?master_name=m&replicas=1", "addresses of the Sentinels"},
+		{"redis://:watch@" + sentinel, "use a URL such as redis+sentinel://"},
+		{"redis://:watch@" + sentinel + "?replicas=1", "use a URL such as redis+sentinel://"},
+		{"redis+cluster://" + server.Addr() + "?tag=t&replicas=1", "not part of a Cluster"},
+		{"redis+cluster://" + empty.Addr() + "?tag=t&replicas=1", "the Cluster has not been created"},
+	} {
+		l, err := redlock.Open(t.Context(), []string{tc.url})
+		noError(t, err)
+		awaitRefusal(t, l, tc.want)
+		noError(t, l.Close())
+	}
+}
+
+// The Cluster goes down because a slot of another tag has no owner.
+func TestProveClusterDown_RestartsOnlyARunningQuarantine(t *testing.T) {
+	t.Parallel()
+	primary := startCluster(t, topology.Config{Shards: 1}).Shards[0][0]
+	noError(t, primary.Do(t.Context(), "CONFIG", "SET", "cluster-require-full-coverage", "yes"))
+	l, err := redlock.Open(t.Context(), []string{"redis+cluster://" + primary.Addr() + "?replicas=0&tag=t"}, redlock.WithMaxTTL(time.Hour))
+	noError(t, err)
+	defer l.Close()
+	tryAcquire := func() error {
+		_, err := l.TryAcquire(t.Context(), fmt.Sprint(time.Now().UnixNano()))
+		return err
+	}
+	goDownAndUp := func() {
+		noError(t, primary.Do(t.Context(), "CLUSTER", "DELSLOTS", 0))
+		awaitError(t, "CLUSTERDOWN", tryAcquire)
+		noError(t, primary.Do(t.Context(), "CLUSTER", "ADDSLOTS", 0))
+	}
+	quarantineStart := func() string { return primary.Client.HGet(t.Context(), "redlock:{t}:meta", "born").Val() }
+
+	awaitError(t, "quarantine", tryAcquire)
+	before := quarantineStart()
+	goDownAndUp()
+	retry(t, func() error {
+		if err := tryAcquire(); quarantineStart() <= before {
+			return fmt.Errorf("the quarantine has not been restarted; TryAcquire: %w", err)
+		}
+		return nil
+	})
+
+	awaitGrant(t, l)
+	goDownAndUp()
+	retry(t, tryAcquire)
+}
