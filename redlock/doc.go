@@ -50,8 +50,8 @@
 //
 // Replicas then confirm each grant and renewal, and each failover or reconnection of a replica is followed by a quarantine.
 // Holders keep their leases if the failover is shorter than the TTL. A primary with one replica grants and renews nothing
-// while that replica is down. Give each Redis installation its own password: if DNS, Sentinel or the slot map leads to another
-// installation that accepts the client, a lock can have two holders. [redisnode.NewGroup] lists the assumptions.
+// while that replica is down. Give each Redis installation its own password: a Locker cannot detect every reused address that
+// leads to another installation, where a lock can have a second holder. [redisnode.NewGroup] lists the assumptions.
 //
 // Without the declaration, a failover can give one lock to two holders. The Locker logs a warning if it finds replicas when
 // it connects, which it cannot do with GuardOff.

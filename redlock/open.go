@@ -85,8 +85,8 @@ func New(nodes []*redis.Options, opts ...Option) (*Locker, error) {
 // A Client is a go-redis client and what the lock needs to know about the servers behind it. It stands for one node.
 type Client struct {
 	// Redis is a client from [redis.NewClient], [redis.NewFailoverClient] or [redis.NewClusterClient]. The Locker opens its own
-	// connections with the client's options, as [New] describes. It uses a Sentinel or Cluster client to find the primary, so
-	// close such a client after the Locker. Give a Sentinel client a short ReadTimeout; see [redisnode.NewGroup].
+	// connections with the client's options, as [New] describes. It has to let a Sentinel client find the primary, so close
+	// that client after the Locker, and give it a short ReadTimeout. A Sentinel URL is safer; see [redisnode.NewGroup].
 	Redis redis.UniversalClient
 	// Replicas is the largest number of replicas that the primary ever has, or [NoReplicas]. It must be set for Sentinel and
 	// Cluster clients. For other clients, 0 means a single server.

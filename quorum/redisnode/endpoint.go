@@ -32,7 +32,8 @@ type Endpoint struct {
 //
 // rediss, rediss+sentinel and rediss+cluster use TLS. replicas and tag are the fields of [Group]; Sentinel and Cluster URLs
 // must state replicas. The other options are those of [redis.ParseFailoverURL] and [redis.ParseClusterURL]. As there, the
-// credentials before the @ of a Sentinel URL are for the Sentinels. Options that route reads to replicas are refused.
+// credentials before the @ of a Sentinel URL are for the Sentinels. Options that route reads to replicas are refused. In both
+// kinds of URL, tls_verify_node_host=true checks each server's certificate against that server's own name.
 //
 // Errors name the broken rule and never contain a password.
 func ParseEndpoint(rawURL string) (*Endpoint, error) {
