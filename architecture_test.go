@@ -51,12 +51,13 @@ var layering = map[string][]string{
 	"redlock/internal/callbacks": {},
 	"redlock":                    {"clock", "quorum", "quorum/redisnode"},
 
-	// The parts of a Redis node that need nothing else of the project.
-	"quorum/redisnode/internal/dial": {},
-	"quorum/redisnode/internal/lua":  {},
+	// The parts of a Redis node that know nothing about locks.
+	"quorum/redisnode/internal/lookup": {},
+	"quorum/redisnode/internal/dial":   {"quorum/redisnode/internal/lookup"},
+	"quorum/redisnode/internal/lua":    {},
 
 	// What operators need stays out of the way of the lock.
-	"quorum/redisnode/internal/operator": {"clock", "quorum"},
+	"quorum/redisnode/internal/operator": {"clock", "quorum", "quorum/redisnode/internal/lookup"},
 	"redlock/internal/doctor":            {"clock", "quorum"},
 
 	// The layers use the lock as any other program would.
