@@ -148,7 +148,7 @@ func TestProveLookup_FollowsTheURLToARebuiltInstallation(t *testing.T) {
 }
 
 // The only address in the URL is that of a server that has missed the failover, and the old primary replies MOVED.
-func TestProveLookup_FollowsMovedInTheFirstHandshake(t *testing.T) {
+func TestProveLookup_FindsThePrimaryThroughAnOutdatedServer(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, topology.Config{Shards: 1, Replicas: 2})
 	old, promoted, outdated := c.Shards[0][0], c.Shards[0][1], c.Shards[0][2]

@@ -99,7 +99,7 @@ func clusterLookup(
 		return convert(slots, client.Options().Addr)
 	}
 	ask := func(ctx context.Context, addr string) (lookup.Reply, error) { return i.ask(ctx, addr, request) }
-	return lookup.Config{Listed: seeds, Kind: "Cluster server", Ask: ask}, i
+	return lookup.Config{Listed: seeds, Kind: "Cluster server", Ask: ask, Minority: lookup.AnyMinority}, i
 }
 
 func (c *cluster) identify(ctx context.Context, cn *redis.Conn, _ *lookup.Candidate) error {

@@ -52,7 +52,7 @@ func (l clusterLocator) newClient(opts *redis.Options) redis.UniversalClient {
 // newClient returns a client of the primary that the Sentinels name.
 func (l sentinelLocator) newClient(opts *redis.Options) redis.UniversalClient {
 	config, _ := l.lookupConfig(opts)
-	config.MajorityOnly = true // nothing confirms this client's writes, so a deposed primary would accept and lose them
+	config.Minority = lookup.NoMinority // nothing confirms this client's writes, so a deposed primary would accept and lose them
 	f := &primaryFollower{finder: lookup.New(config), dialer: dial.New(opts), conns: make(map[*followedConn]bool)}
 	f.dialer.FindWith(f.finder)
 	own := *opts
@@ -113,15 +113,20 @@ func (f *primaryFollower) start(ctx context.Context) {
 	var following errgroup.Group
 	following.Go(func() error {
 		for clock.Sleep(ctx, followInterval) == nil {
-			if named := f.finder.Refresh(ctx); named != nil {
+			named, join := f.finder.Refresh(ctx)
+			if named != nil {
 				f.leaveOthers(named)
 			}
+			following.Go(func() error { // a Sentinel that hangs must not delay the next lookup
+				join()
+				return nil
+			})
 		}
 		return nil
 	})
 	f.stop = func() {
 		cancel()
-		_ = following.Wait() // the goroutine returns no error
+		_ = following.Wait() // the goroutines return no errors
 	}
 }
 

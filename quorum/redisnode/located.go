@@ -90,11 +90,12 @@ func (g *located) checkPrimary(ctx context.Context, n *Node, l *link, cn *redis.
 func (g *located) refresh(n *Node) {
 	var before *lookup.Candidate
 	for clock.Sleep(n.base, refreshInterval*4/5+rand.N(refreshInterval*2/5)) == nil {
-		named := g.finder.Refresh(n.base)
+		named, join := g.finder.Refresh(n.base)
 		if current := n.primary.Load(); current != nil && g.shouldMove(current, before, named) {
 			n.moveFrom(current)
 		}
 		before = named
+		join()
 	}
 }
 

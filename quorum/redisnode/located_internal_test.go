@@ -18,13 +18,14 @@ func TestShouldMove_LeavesAWorkingPrimaryOnlyForAMajority(t *testing.T) {
 		lookups []string
 		want    bool
 	}{
-		"all Sentinels are down":              {[]string{"---", "---"}, false},
-		"only one Sentinel replies":           {[]string{"b--", "b--"}, false},
-		"a minority names another primary":    {[]string{"baa", "baa"}, false},
-		"a majority does so once":             {[]string{"aaa", "bba"}, false},
-		"a majority does so twice":            {[]string{"bba", "bba"}, true},
-		"a minority is of another deployment": {[]string{"x--", "xaa"}, false},
-		"a majority is of another deployment": {[]string{"aaa", "xxa"}, true},
+		"all Sentinels are down":           {[]string{"---", "---"}, false},
+		"only one Sentinel replies":        {[]string{"b--", "b--"}, false},
+		"a minority names another primary": {[]string{"baa", "baa"}, false},
+		"one Sentinel seconds a majority":  {[]string{"b--", "bba"}, false},
+		"a majority does so once":          {[]string{"aaa", "bba"}, false},
+		"a majority does so twice":         {[]string{"bba", "bba"}, true},
+		"a minority is foreign":            {[]string{"x--", "xaa"}, false},
+		"a majority is foreign":            {[]string{"aaa", "xxa"}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -40,12 +41,17 @@ func TestShouldMove_LeavesAWorkingPrimaryOnlyForAMajority(t *testing.T) {
 					}
 				}
 				g := located{finder: lookup.New(lookup.Config{Listed: []string{"1", "2", "3"}, Ask: ask})}
-				current := g.finder.Refresh(t.Context())
+				refresh := func() *lookup.Candidate {
+					preferred, join := g.finder.Refresh(t.Context())
+					join()
+					return preferred
+				}
+				current := refresh()
 				g.finder.Succeeded(current, "")
 				var before, latest *lookup.Candidate
 				for _, named = range tc.lookups {
 					time.Sleep(refreshInterval)
-					before, latest = latest, g.finder.Refresh(t.Context())
+					before, latest = latest, refresh()
 				}
 				if got := g.shouldMove(current, before, latest); got != tc.want {
 					t.Errorf("shouldMove is %v after the lookups found %v and %v, want %v", got, before, latest, tc.want)

@@ -83,10 +83,7 @@ func (c *Config) decide(m memory, answers []answer) decision {
 	switch {
 	case majority != nil:
 		m.adopt(majority)
-		believed = majority
-		if !c.MajorityOnly {
-			believed = append(believed, belonging(m.ids, dissenting(replies, majority[0].Primary))...)
-		}
+		believed = slices.Concat(majority, belonging(m.ids, c.dissenting(replies, majority)))
 	case m.confirmed && len(m.ids) > 0:
 		believed = belonging(m.ids, replies)
 		m.ids = union(m.ids, idsOf(believed))
@@ -134,22 +131,29 @@ func belonging(ids []string, replies []answer) []answer {
 	return slices.DeleteFunc(slices.Clone(replies), func(r answer) bool { return !shareID(ids, r.IDs) })
 }
 
-// dissenting returns the replies that name another primary.
-func dissenting(replies []answer, primary string) []answer {
-	return slices.DeleteFunc(slices.Clone(replies), func(r answer) bool { return r.Primary == primary })
+// dissenting returns the replies whose primary may be tried if that of the majority fails.
+func (c *Config) dissenting(replies, majority []answer) []answer {
+	epoch := slices.MaxFunc(majority, func(a, b answer) int { return cmp.Compare(a.Epoch, b.Epoch) }).Epoch
+	return slices.DeleteFunc(slices.Clone(replies), func(r answer) bool {
+		newer := epoch != NoEpoch && r.Epoch > epoch
+		return r.Primary == majority[0].Primary || c.Minority == NoMinority || c.Minority == NewerMinority && !newer
+	})
 }
 
 // firstImpression returns the replies that a Finder believes while it has no IDs to compare them with.
 func firstImpression(replies []answer) []answer {
 	replies = slices.DeleteFunc(slices.Clone(replies), func(r answer) bool { return !r.listed })
 	i := slices.IndexFunc(replies, func(r answer) bool { return !r.Partial })
-	switch {
-	case i < 0:
+	if i < 0 {
 		return replies
-	case contradictsAny(replies[i], replies):
+	}
+	first := replies[i]
+	if slices.ContainsFunc(replies, func(r answer) bool {
+		return !shareID(r.IDs, first.IDs) && (!r.Partial || r.Primary != first.Primary)
+	}) {
 		return nil // nothing says which installation is the right one
 	}
-	return belonging(replies[i].IDs, replies)
+	return belonging(first.IDs, replies)
 }
 
 func idsOf(replies []answer) (ids []string) {
@@ -161,10 +165,14 @@ func idsOf(replies []answer) (ids []string) {
 
 // adopt makes the installation of the majority the remembered one.
 func (m *memory) adopt(majority []answer) {
-	if ids := idsOf(majority); len(ids) > 0 {
-		if m.confirmed && len(m.ids) > 0 && !shareID(m.ids, ids) {
-			*m = memory{generation: m.generation + 1}
-		}
+	switch ids := idsOf(majority); {
+	case !m.confirmed:
+		m.ids = ids
+	case !slices.ContainsFunc(majority, func(r answer) bool { return !r.Partial }):
+		m.ids = union(m.ids, ids) // Sentinels that were recreated with new IDs may have yet to meet the others
+	case len(m.ids) > 0 && !shareID(m.ids, ids):
+		*m = memory{ids: ids, generation: m.generation + 1}
+	default:
 		m.ids = ids
 	}
 	m.confirmed = true
@@ -217,7 +225,11 @@ func (c *Config) rank(believed, majority []answer, generation int) []*Candidate 
 
 // withoutOutdated removes the candidates that only a minority of Sentinels names, and that are known to be older than the best
 // candidate, or no newer than the previous primary. Every failover raises the epoch, so such a candidate is not the primary.
+// SENTINEL MONITOR resets the epoch, though, so several Sentinels that nobody contradicts are believed.
 func (m *memory) withoutOutdated(candidates []*Candidate) (current []*Candidate) {
+	if len(candidates) == 1 && len(candidates[0].namedBy) > 1 {
+		return candidates
+	}
 	for _, c := range candidates {
 		best := candidates[0]
 		olderThanBest := c.epoch < best.epoch && shareID(c.ids, best.ids)

@@ -15,7 +15,8 @@
 //  3. Learned addresses are asked only if the listed addresses name no usable primary, and are believed only if their servers
 //     belong.
 //  4. After a primary has failed, the next candidate is tried. Without a majority behind it, an address from Sentinels is no
-//     candidate if its configuration epoch shows that it is outdated, because the address may have been reused since.
+//     candidate if its configuration epoch shows that it is outdated, because the address may have been reused since. Against a
+//     majority, the epoch has to show that the address is newer; see [Minority].
 //  5. A Cluster server has to show on each new connection that it belongs; see [Finder.Belongs]. A server under Sentinel cannot
 //     show that. So if no Sentinel names the previous primary's address, that address counts only while the same process is
 //     there; see [Candidate.RunID].
@@ -24,6 +25,7 @@
 //
 // # Limits
 //
-// The rule does not help if a majority of the listed addresses leads to another installation; if a new Finder gets replies
-// only from another installation; if Sentinels name an address that has been reused; or if two installations share an ID.
+// The rule does not help if a majority of the listed addresses leads to another installation; if a new Finder gets timely
+// replies only from another installation; if Sentinels name an address that has been reused; if two installations share an ID; or
+// if the client may not read the IDs.
 package lookup

@@ -24,11 +24,23 @@ type Config struct {
 	Kind string
 	// Ask asks one server over a new connection. It returns soon after ctx is done, and has a timeout of its own.
 	Ask func(ctx context.Context, addr string) (Reply, error)
-	// MajorityOnly rules out other candidates while a majority agrees. It is for clients that would not notice a deposed primary.
-	MajorityOnly bool
+	// Minority says which other primaries are candidates while a majority agrees on one.
+	Minority Minority
 }
 
-// A Finder looks up the primary of one installation. Its methods are safe for concurrent use, and leave no goroutine running.
+// A Minority is a policy for the primaries that only a minority names. Such an address may have been reused.
+type Minority int
+
+const (
+	// NewerMinority accepts a primary whose epoch shows a failover that the majority has yet to learn of.
+	NewerMinority Minority = iota
+	// AnyMinority is for clients that check each new connection with [Finder.Belongs].
+	AnyMinority
+	// NoMinority is for clients that would not notice a deposed primary.
+	NoMinority
+)
+
+// A Finder looks up the primary of one installation. Its methods are safe for concurrent use.
 type Finder struct {
 	config Config
 
@@ -89,17 +101,17 @@ func (f *Finder) Next(ctx context.Context) (*Candidate, error) {
 }
 
 // Refresh does a lookup that keeps the remembered IDs and addresses current, and returns the preferred candidate, or nil.
-// Unlike Next, it lets slow requests finish, because servers log every TLS handshake that is abandoned.
-func (f *Finder) Refresh(ctx context.Context) *Candidate {
+// Unlike Next, it lets slow requests continue, because servers log every TLS handshake that is abandoned. The caller must call
+// join, which waits for them.
+func (f *Finder) Refresh(ctx context.Context) (preferred *Candidate, join func()) {
 	ctx, p := f.startPoll(ctx)
 	err := f.conclude(ctx, p)
-	p.join()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err != nil || len(f.latest.candidates) == 0 {
-		return nil
+		return nil, p.join
 	}
-	return f.latest.candidates[0]
+	return f.latest.candidates[0], p.join
 }
 
 // conclude waits for the answers of p, and records the decision unless a lookup that began later has finished already.

@@ -33,6 +33,11 @@ func foreign(primary string) Reply {
 	return Reply{Primary: primary, Epoch: 99, IDs: []string{"foreign-1", "foreign-2"}, Peers: []string{"z"}}
 }
 
+// recreated returns the reply of a Sentinel that has a new ID, and has not met the others.
+func recreated(primary string) Reply {
+	return Reply{Primary: primary, IDs: []string{"new"}, Partial: true}
+}
+
 var healthy = network{"a": own("p1", 1), "b": own("p1", 1), "c": own("p1", 1)}
 
 // A testFinder is a Finder that lists the addresses a, b and c of a network that the test can replace.
@@ -110,7 +115,6 @@ func (f *testFinder) tryAll() (offered []string) {
 }
 
 func TestFinder_OffersOnlyPrimariesOfItsInstallation(t *testing.T) {
-	lone := Reply{Primary: "p1", IDs: []string{"lone"}, Partial: true}
 	for name, tc := range map[string]struct {
 		// before is the network in which the Finder has connected earlier, or nil for a new Finder.
 		before, now network
@@ -121,7 +125,8 @@ func TestFinder_OffersOnlyPrimariesOfItsInstallation(t *testing.T) {
 		"a new Finder believes a single reply":   {nil, network{"b": own("p1", 1)}, "p1"},
 		"a new Finder hears two installations":   {nil, network{"a": foreign("f"), "b": own("p1", 1)}, ""},
 		"two installations name one address":     {nil, network{"a": foreign("p1"), "b": own("p1", 1)}, ""},
-		"a Sentinel has not met the others yet":  {nil, network{"a": lone, "b": own("p1", 1)}, "p1"},
+		"a Sentinel has not met the others yet":  {nil, network{"a": recreated("p1"), "b": own("p1", 1)}, "p1"},
+		"a recreated Sentinel and a foreign one": {nil, network{"a": recreated("p1"), "b": foreign("f")}, ""},
 		"a new Finder has learned foreign peers": {nil, network{"a": foreign("f"), "b": own("p1", 1), "z": foreign("f")}, ""},
 
 		"only a foreign listed address replies":   {healthy, network{"a": foreign("f")}, ""},
@@ -136,9 +141,9 @@ func TestFinder_OffersOnlyPrimariesOfItsInstallation(t *testing.T) {
 		"without a majority, the epoch decides":   {healthy, network{"a": own("p1", 1), "b": own("p2", 2)}, "p2"},
 		"a minority names an older primary":       {healthy, network{"a": own("p0", 0)}, ""},
 		"a learned address knows of the failover": {healthy, network{"a": own("p1", 1), "x": own("p2", 2)}, "p1 p2"},
-		"Cluster servers disagree": {
-			healthy, network{"a": own("p2", NoEpoch), "b": own("p3", NoEpoch), "c": own("p3", NoEpoch)}, "p3 p2",
-		},
+		"the epoch was reset":                     {healthy, network{"a": own("p2", 0), "x": own("p2", 0)}, "p2"},
+		"a minority has no epoch":                 {healthy, network{"a": own("p0", NoEpoch), "b": own("p1", NoEpoch), "c": own("p1", NoEpoch)}, "p1"},
+		"recreated Sentinels name an old primary": {healthy, network{"a": recreated("p0"), "b": recreated("p0"), "c": own("p1", 1)}, "p0 p1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -153,6 +158,37 @@ func TestFinder_OffersOnlyPrimariesOfItsInstallation(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestFinder_OffersTheMinorityByItsPolicy(t *testing.T) {
+	for _, tc := range []struct {
+		policy Minority
+		// epoch is that of the minority. The majority has the epoch 1, unless the minority has none.
+		epoch int64
+		want  string
+	}{{NewerMinority, 1, "p1"}, {NewerMinority, 2, "p1 p2"}, {NoMinority, 2, "p1"}, {AnyMinority, NoEpoch, "p1 p2"}} {
+		synctest.Test(t, func(t *testing.T) {
+			f, majority := newTestFinder(t), own("p1", min(tc.epoch, 1))
+			f.config.Minority = tc.policy
+			f.change(network{"a": own("p2", tc.epoch), "b": majority, "c": majority})
+			if got := strings.Join(f.tryAll(), " "); got != tc.want {
+				t.Errorf("policy %d, epoch %d: the Finder offers %q, want %q", tc.policy, tc.epoch, got, tc.want)
+			}
+		})
+	}
+}
+
+func TestFinder_RefreshDoesNotWaitForASilentMinority(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newTestFinder(t)
+		f.change(network{"a": silent, "b": own("p1", 1), "c": own("p1", 1)})
+		began := time.Now()
+		c, join := f.Refresh(t.Context())
+		defer join()
+		if took := time.Since(began); c == nil || took > time.Millisecond {
+			t.Errorf("Refresh found %v after %v, want p1 at once", c, took)
+		}
+	})
 }
 
 func TestFinder_WaitsForSilentAddressesOnlyWithoutAMajority(t *testing.T) {
