@@ -215,12 +215,16 @@ func (s *movingSoak) startCluster() (fault func()) {
 	s.servers, s.foreignInformant, s.foreignPrimary = own.Servers(), other.Shards[0][0], other.Shards[0][0]
 	s.url = stableClusterURL(s.list(own.NewAddress, []*topology.Server{own.Shards[0][0], own.Shards[1][0], own.Shards[2][0]}), own.Tag(0, "locks"))
 	primary, replica := own.Shards[0][0], own.Shards[0][1]
+	// Redis refuses a second vote against the same primary for twice cluster-node-timeout, which is a minute here. Every second
+	// failover is against the same primary.
+	const failoverInterval = 65 * time.Second
+	var lastFailover time.Time
 	return func() {
 		moving := s.servers[s.rng.IntN(len(s.servers))]
-		if s.rng.IntN(3) == 0 {
+		if time.Since(lastFailover) > failoverInterval {
 			s.note("failover", "the tag's shard fails over")
 			must(t, own.Failover(ctx, replica))
-			primary, replica = replica, primary
+			primary, replica, lastFailover = replica, primary, time.Now()
 			must(t, own.AwaitRoles(ctx, primary, replica))
 			moving = replica // without a restart, Redis would reuse the votes of this server's last election for its next one
 		}
