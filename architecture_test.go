@@ -87,7 +87,7 @@ var layering = map[string][]string{
 	"chaos/mutants":                      {},              // rewrites source files and runs their tests
 	"chaos/upgrade":                      {"redlock/..."}, // is built with the release, too
 	"chaos/upgrade/api":                  {},              // reads what packages export
-	"chaos/campaign":                     {"clock", "quorum/quorumtest/quantile", "redlock", "chaos", "chaos/experiment", "chaos/judge", "chaos/load", "chaos/trace"},
+	"chaos/campaign":                     {"clock", "quorum/quorumtest/quantile", "redlock", "chaos", "chaos/experiment", "chaos/judge", "chaos/load", "chaos/trace", "chaos/internal/wait"},
 	"chaos/failover":                     {},
 	"chaos/containers":                   {"clock", "quorum/...", "redlock/...", "chaos/experiment", "chaos/servers", "chaos/clockshim", "chaos/campaign", "chaos/internal/..."},
 	"chaos/containers/cmd/redlock-chaos": {"chaos/experiment", "chaos/judge", "chaos/servers", "chaos/campaign", "chaos/attack", "chaos/containers", "chaos/trace", "quorum/quorumtest/faultproxy"},

@@ -61,6 +61,7 @@ var catalogue = []entry{
 	ofGroup(experiment.SplitBrain, "a replica is promoted while half of the clients keep using the old primary"),
 	ofGroup(experiment.Failback, "a replica is promoted, and then all clients return to the old primary, which has missed the newer writes"),
 	ofGroup(experiment.SlotMigration, "the locks' hash slot migrates to another Redis Cluster shard, half of its keys at a time"),
+	sentinel(),
 
 	{
 		name: "amnesia", about: "two of the three nodes that a client can reach restart at once without data, and the restart guard is off",

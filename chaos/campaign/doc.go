@@ -18,8 +18,8 @@
 // voting, and the next fault waits until they vote again. Nodes are bootstrapped once, before the first client starts. Some
 // scenarios break an assumption, or the lock, on purpose, with the guard off: that must be detected.
 //
-// The scenarios failover, split-brain, failback and slot-migration have a single node, which is a primary with a replica or
-// a slot of a Redis Cluster ([Plan.Groups]). No majority is left during these faults, so the lock may pause. It must never
+// The scenarios failover, split-brain, failback, sentinel and slot-migration have a single node, which is a primary with replicas
+// or a slot of a Redis Cluster ([Plan.Groups]). No majority is left during these faults, so the lock may pause. It must never
 // have two holders, its tokens must increase, and it must grant locks again after each fault.
 //
 // # Limits

@@ -21,6 +21,8 @@ const (
 	// migrationTime is how long a slot's keys are divided between two shards. It is shorter than a TTL, so some leases
 	// outlast the migration.
 	migrationTime = ttl / 2
+	// electionTime is how long Sentinels usually take to notice that the primary is dead, and to replace it.
+	electionTime = 3 * time.Second
 )
 
 // ofGroup returns the scenario for one kind of fault of a group. It has a single node, so no other vote hides a mistake.
@@ -28,14 +30,25 @@ func ofGroup(kind experiment.FaultKind, about string) entry {
 	draw := func(_ Plan, s *experiment.Scenario) {
 		s.Nodes, s.Topology = 1, kind.Topology()
 		f := experiment.Fault{Kind: kind, At: groupWarmUp, For: promotedTime, By: replicationLag, Nodes: []int{0}}
-		if kind == experiment.SlotMigration {
+		rest := quarantine + healthyTime
+		switch kind {
+		case experiment.SlotMigration:
 			f.For, f.By = migrationTime, 0
+		case experiment.SentinelFailover:
+			rest += electionTime
 		}
-		for ; f.At+f.By+f.For <= s.For; f.At += f.By + f.For + quarantine + healthyTime {
+		for ; f.At+f.By+f.For <= s.For; f.At += f.By + f.For + rest {
 			s.Schedule = append(s.Schedule, f)
 		}
 	}
 	return entry{name: string(kind), about: about, kinds: []experiment.FaultKind{kind}, draw: draw}
+}
+
+// sentinel returns the scenario in which real Sentinels replace the primary.
+func sentinel() entry {
+	e := ofGroup(experiment.SentinelFailover, "a primary is killed while replication lags, and three Sentinels promote one of its two replicas")
+	e.name = "sentinel"
+	return e
 }
 
 // plainURL returns the scenario split-brain for a lock that does not know of the replica. Its restart guard is on.

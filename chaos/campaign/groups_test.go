@@ -98,7 +98,7 @@ func TestGroupsForOtherLocks(t *testing.T) {
 			t.Errorf("%s has the locks %q", s.Name, s.Load.Locks)
 		}
 	}
-	if want := []string{"failover", "split-brain", "failback", "slot-migration"}; !slices.Equal(names, want) {
+	if want := []string{"failover", "split-brain", "failback", "slot-migration", "sentinel"}; !slices.Equal(names, want) {
 		t.Errorf("Groups: %q, want %q", names, want)
 	}
 }

@@ -113,8 +113,8 @@ var states = map[experiment.FaultKind]string{
 	experiment.ClockRate: stateClock, experiment.ClockStep: stateClock, experiment.StopClient: stateStopped,
 	experiment.KillClient: stateStopped,
 	experiment.Failover:   stateMoving, experiment.SplitBrain: stateMoving, experiment.Failback: stateMoving,
-	experiment.SlotMigration: stateMoving,
-	"restart":                stateDown, // a fault of package attack
+	experiment.SlotMigration: stateMoving, experiment.SentinelFailover: stateMoving,
+	"restart": stateDown, // a fault of package attack
 }
 
 // newPicture draws the nodes and clients with these names.

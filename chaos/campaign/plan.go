@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
+	"github.com/quorumlock/quorumlock/chaos/internal/wait"
 	"github.com/quorumlock/quorumlock/chaos/judge"
 	"github.com/quorumlock/quorumlock/chaos/load"
 	"github.com/quorumlock/quorumlock/clock"
@@ -61,6 +62,8 @@ const (
 	rate = 1.009
 	// late is how late a client may notice an event on a busy machine.
 	late = 2 * time.Second
+	// bootstrapLimit is how long a bootstrap is repeated while it fails.
+	bootstrapLimit = 30 * time.Second
 )
 
 func (p Plan) orDefault() Plan {
@@ -102,13 +105,13 @@ var ErrUnknown = errors.New("campaign: no such scenario")
 
 // Scenarios returns the scenarios in which the lock must hold, except those that the cluster does not support. For
 // another lock than this project's (Open or Servers), it leaves out [Plan.Groups]: few locks claim to survive a failover,
-// and a Redis Cluster needs another kind of client.
+// and Sentinel and Redis Cluster need another kind of client.
 func (p Plan) Scenarios() []experiment.Scenario {
 	otherLock := p.Open != nil || p.Servers > 0
 	return p.selected(func(e entry) bool { return !e.breaks && (!otherLock || !e.isGroup()) })
 }
 
-// Groups returns the scenarios in which the lock must hold on a primary with a replica, or on a Redis Cluster. Each has one
+// Groups returns the scenarios in which the lock must hold on a primary with replicas, or on a Redis Cluster. Each has one
 // node, whatever Servers is. See [experiment.Topology].
 func (p Plan) Groups() []experiment.Scenario {
 	return p.selected(func(e entry) bool { return !e.breaks && e.isGroup() })
@@ -210,7 +213,9 @@ func (e entry) bootstrap(ctx context.Context, servers []*redis.Options) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(locker.Bootstrap(ctx, redlock.Forced()), locker.Close())
+	// Bootstrap gives the servers one second, which a busy machine can exceed.
+	err = wait.Until(ctx, bootstrapLimit, func(ctx context.Context) error { return locker.Bootstrap(ctx, redlock.Forced()) })
+	return errors.Join(err, locker.Close())
 }
 
 // certain returns the first third of the faults, for which there is enough time even if servers take long to restart.

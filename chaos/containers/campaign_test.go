@@ -48,21 +48,37 @@ func skipIfShort(t *testing.T) {
 // safety are the invariants that hold however slow the machine is. The others limit how long something takes.
 var safety = []string{"well-formed", "mutual-exclusion", "token-order", "linearizable", "judges-agree", "every-key-expires"}
 
+// wantHeld fails the test unless each invariant was checked and has held.
+func wantHeld(t *testing.T, run campaign.Run, invariants ...string) {
+	t.Helper()
+	for _, name := range invariants {
+		if !slices.ContainsFunc(run.Report.Verdicts, func(v judge.Verdict) bool { return v.Invariant == name && v.OK() }) {
+			t.Errorf("%s was violated or not checked", name)
+		}
+	}
+}
+
 // Containers are killed with SIGKILL and restarted under load, with and without their data. CI runs this test on machines of
 // any speed, so it checks only safety, and one kill of each kind is enough.
 func TestTheLockHoldsWhileContainersAreKilled(t *testing.T) {
 	for _, kind := range []experiment.FaultKind{experiment.Kill, experiment.KillWiped} {
 		t.Run(string(kind), func(t *testing.T) {
 			run := runScenario(t, string(kind), campaign.Shortest, 1)
-			for _, name := range safety {
-				if !slices.ContainsFunc(run.Report.Verdicts, func(v judge.Verdict) bool { return v.Invariant == name && v.OK() }) {
-					t.Errorf("%s was violated or not checked", name)
-				}
-			}
+			wantHeld(t, run, safety...)
 			if covered := run.Report.Covered; covered.Faults[kind] == 0 || covered.Acquired == 0 {
 				t.Errorf("%d kills took effect and %d locks were acquired, want some of both", covered.Faults[kind], covered.Acquired)
 			}
 		})
+	}
+}
+
+// Sentinels in containers replace a killed primary under load. The test checks no latency, so that a slow machine passes it.
+func TestSentinelFailover_LockIsSafeAndGrantedAgain(t *testing.T) {
+	run := runScenario(t, "sentinel", campaign.Shortest, 1)
+	wantHeld(t, run, safety...)
+	wantHeld(t, run, "granted-again")
+	if run.Report.Covered.Faults[experiment.SentinelFailover] == 0 {
+		t.Errorf("no failover took effect, only %v", run.Report.Covered.Faults)
 	}
 }
 

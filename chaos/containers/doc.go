@@ -32,7 +32,8 @@
 //
 // A Docker Engine (API 1.41 or later) on this machine, on Linux, that can mount folders below the temporary directory
 // into containers; [Available] reports whether there is an engine. The image has redis-server 7 or later, or a server
-// with the same options, such as Valkey: see [Image].
+// with the same options, such as Valkey: see [Image]. The topology [experiment.Sentinel] also requires that this machine
+// reaches containers at their own IP addresses, which rootless Docker and Docker Desktop do not allow.
 //
 // # Limits
 //

@@ -62,7 +62,7 @@ func (*Fleet) Can(kind experiment.FaultKind) bool {
 	return slices.Contains([]experiment.FaultKind{
 		experiment.Kill, experiment.KillWiped, experiment.Shutdown, experiment.ShutdownWiped, experiment.KillByMemory,
 		experiment.FullDisk, experiment.Disconnect, experiment.ClockRate, experiment.ClockStep,
-		experiment.Failover, experiment.SplitBrain, experiment.Failback, experiment.SlotMigration,
+		experiment.Failover, experiment.SplitBrain, experiment.Failback, experiment.SlotMigration, experiment.SentinelFailover,
 	}, kind)
 }
 
@@ -98,7 +98,7 @@ func (f *Fleet) Start(ctx context.Context, s experiment.Scenario) (started []ser
 	}
 	started = make([]servers.Server, s.Servers())
 	return started, wait.All(len(started), func(node int) error {
-		one := &server{fleet: f, name: experiment.NodeName(node), sharded: s.Topology == experiment.Sharded}
+		one := &server{fleet: f, name: experiment.NodeName(node), sharded: s.Topology == experiment.Sharded, sentinel: s.IsSentinel(node)}
 		started[node] = one
 		if err := one.create(ctx, f.disk(node), filepath.Base(library)); err != nil {
 			return fmt.Errorf("containers: starting %s: %w", one.name, err)

@@ -30,9 +30,10 @@ import (
 
 // A server is one container. It implements [servers.Peer].
 type server struct {
-	fleet   *Fleet
-	name    string
-	sharded bool // it runs in cluster mode
+	fleet    *Fleet
+	name     string
+	sharded  bool // it runs in cluster mode
+	sentinel bool // it runs as a Sentinel
 	*testcontainers.DockerContainer
 
 	clock  *clockshim.Clock
@@ -51,7 +52,8 @@ const (
 
 // create creates and starts the container. library is the name of clockshim's in the fleet's folder.
 func (s *server) create(ctx context.Context, disk, library string) (err error) {
-	if err := s.configure(); err != nil {
+	command, err := s.install(ctx)
+	if err != nil {
 		return err
 	}
 	if s.clock, err = clockshim.NewClock(filepath.Join(s.fleet.folder, s.name+".clock")); err != nil {
@@ -62,7 +64,7 @@ func (s *server) create(ctx context.Context, disk, library string) (err error) {
 		testcontainers.WithName(s.fleet.run+"-"+s.name), testcontainers.WithLabels(s.fleet.labels()),
 		testcontainers.WithConfigModifier(func(config *container.Config) { config.Env = append(config.Env, preload...) }),
 		testcontainers.WithExposedPorts(port),
-		testcontainers.WithCmd("redis-server", control+"/"+s.name+".conf"),
+		testcontainers.WithCmd(command...),
 		testcontainers.CustomizeRequest(testcontainers.GenericContainerRequest{
 			ContainerRequest: testcontainers.ContainerRequest{Networks: []string{s.fleet.run}},
 		}),
@@ -80,6 +82,26 @@ func (s *server) create(ctx context.Context, disk, library string) (err error) {
 		return err
 	}
 	return s.ready(ctx)
+}
+
+// install writes the configuration file of a new server, and returns the command that starts the server.
+func (s *server) install(ctx context.Context) (command []string, err error) {
+	if !s.sentinel {
+		return []string{"redis-server", control + "/" + s.name + ".conf"}, s.configure()
+	}
+	// A Sentinel replaces its configuration file, so the file is on the server's disk, in a folder that any user may write.
+	const folder, file = "sentinel/", "sentinel/sentinel.conf"
+	var archive bytes.Buffer
+	w := tar.NewWriter(&archive)
+	if err := errors.Join(
+		w.WriteHeader(&tar.Header{Typeflag: tar.TypeDir, Name: folder, Mode: 0o777}),
+		w.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: file, Mode: 0o666}),
+		w.Close(),
+	); err != nil {
+		return nil, err
+	}
+	command = []string{"redis-server", "/data/" + file, "--sentinel", "--port", strings.TrimSuffix(port, "/tcp"), "--protected-mode", "no"}
+	return command, s.extractToDisk(ctx, &archive)
 }
 
 // configure writes the server's configuration file, which is read at each start.
@@ -301,17 +323,20 @@ func (s *server) fillDisk(ctx context.Context) error {
 	})
 }
 
-// writeBallast replaces the ballast file on the server's disk by one of the given size. It uses the keeper container,
-// which has all disks. If the file does not fit, writeBallast fills the disk and returns an error.
+// writeBallast replaces the ballast file on the server's disk by one of the given size. If the file does not fit,
+// writeBallast fills the disk and returns an error.
 func (s *server) writeBallast(ctx context.Context, size int64) error {
 	var header bytes.Buffer
 	if err := tar.NewWriter(&header).WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: "ballast", Mode: 0o644, Size: size}); err != nil {
 		return err
 	}
 	const end = 1024 // zeros end an archive, too
-	_, err := s.fleet.engine.CopyToContainer(ctx, s.fleet.keeper, client.CopyToContainerOptions{
-		DestinationPath: "/keep/" + s.name, Content: io.MultiReader(&header, io.LimitReader(zeros{}, size+end)),
-	})
+	return s.extractToDisk(ctx, io.MultiReader(&header, io.LimitReader(zeros{}, size+end)))
+}
+
+// extractToDisk extracts a tar archive to the server's disk. It uses the keeper container, which has all disks.
+func (s *server) extractToDisk(ctx context.Context, archive io.Reader) error {
+	_, err := s.fleet.engine.CopyToContainer(ctx, s.fleet.keeper, client.CopyToContainerOptions{DestinationPath: "/keep/" + s.name, Content: archive})
 	return err
 }
 

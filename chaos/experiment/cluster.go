@@ -53,8 +53,8 @@ type Member struct {
 	Nodes []quorum.Node
 	// Redis are the options for connecting to the servers. Nil if the cluster has none. The caller may change them.
 	Redis []*redis.Options
-	// Topology is [Scenario].Topology. For a group, Redis has the address of its endpoint, or of a seed of its Redis
-	// Cluster, and [Topology.URL] turns that address into a URL for this project's lock.
+	// Topology is [Scenario].Topology. For a group, Redis has the address of its endpoint, of a seed of its Redis
+	// Cluster, or of each of its Sentinels. [Topology.URLs] turns these addresses into URLs for this project's lock.
 	Topology Topology
 	// Renewed is called by a lock after each automatic renewal of a lease.
 	Renewed func(name string)

@@ -59,7 +59,7 @@ type Lease interface {
 
 // Redlock returns a function for [Load].Open that opens this project's lock. Unless opts say otherwise, the holder is
 // the client's name and the restart guard is off, except on groups, which require it. Groups are opened by their URLs
-// ([Topology.URL]). The clock is always the member's, and the hooks always report renewals and related events to the run.
+// ([Topology.URLs]). The clock is always the member's, and the hooks always report renewals and related events to the run.
 func Redlock(opts ...redlock.Option) func(Member) (Lock, error) {
 	return func(m Member) (Lock, error) {
 		raised := new(sync.Map)

@@ -139,6 +139,11 @@ func (l Load) WithDefaults() Load {
 // Servers returns the number of Redis servers that make up the nodes.
 func (s Scenario) Servers() int { return s.Nodes * s.Topology.ServersPerNode() }
 
+// IsSentinel reports whether a server, numbered from 0 to [Scenario.Servers]-1, is a Sentinel. The Sentinels come last.
+func (s Scenario) IsSentinel(server int) bool {
+	return s.Topology == Sentinel && server >= s.Nodes*monitoredServers
+}
+
 // Without returns the scenario without faults of the given kinds, for a cluster that does not support them.
 func (s Scenario) Without(kinds ...FaultKind) Scenario {
 	s.Schedule = slices.DeleteFunc(slices.Clone(s.Schedule), func(f Fault) bool { return slices.Contains(kinds, f.Kind) })
@@ -155,8 +160,8 @@ func (s Scenario) Validate() error {
 	}
 	rule(s.Name == "", "it has no name")
 	rule(s.Nodes < 1, "%d nodes: want at least one", s.Nodes)
-	rule(!slices.Contains([]Topology{Independent, Replicated, Sharded}, s.Topology),
-		"unknown topology %q: want none, %q or %q", s.Topology, Replicated, Sharded)
+	rule(!slices.Contains([]Topology{Independent, Replicated, Sharded, Sentinel}, s.Topology),
+		"unknown topology %q: want none, %q, %q or %q", s.Topology, Replicated, Sharded, Sentinel)
 	rule(s.Topology != Independent && s.Load.Cache != nil, "a cache cannot be tested on the topology %q: want none", s.Topology)
 	rule(s.Load.Clients < 1, "%d clients: want at least one", s.Load.Clients)
 	rule(s.Load.Work == nil, "its load has no Work")

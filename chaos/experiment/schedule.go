@@ -58,6 +58,11 @@ const (
 	// are moved. At the end, the remaining keys are moved and the slot changes its owner.
 	SlotMigration FaultKind = "slot-migration"
 
+	// SentinelFailover is the fault of a [Sentinel] node. Replication stalls for By, the primary is killed, and the Sentinels
+	// promote a replica that lacks the writes of that time. For counts from when all Sentinels name the new primary. At the
+	// end, the old primary restarts as a replica.
+	SentinelFailover FaultKind = "sentinel-failover"
+
 	// Faults of the link between a node and one or all clients.
 	Delay     FaultKind = "delay"      // each direction takes By longer, plus up to By of jitter
 	SlowReply FaultKind = "slow-reply" // replies take By longer, plus up to By of jitter
@@ -117,7 +122,7 @@ func (k FaultKind) Target() Target {
 	switch k {
 	case Kill, KillWiped, Wipe, RollBack, StandIn, Pause, ClockRate, ClockStep, LoseAnnouncements,
 		Shutdown, ShutdownWiped, KillByMemory, FullDisk, RefuseWrites, MaxClients, Sleep, SlowCommand,
-		FlushScripts, KillConnections, Disconnect, Failover, SplitBrain, Failback, SlotMigration:
+		FlushScripts, KillConnections, Disconnect, Failover, SplitBrain, Failback, SlotMigration, SentinelFailover:
 		return TargetNodes
 	case Delay, SlowReply, Stall, CutAsks, CutReply, Cut, Reset, DropReply, Duplicate, CutSubscriber, Lose:
 		return TargetLinks

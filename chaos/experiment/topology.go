@@ -2,8 +2,9 @@ package experiment
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/redis/go-redis/v9"
 
@@ -13,7 +14,7 @@ import (
 // A Topology says which Redis servers make up each node of a [Scenario]. Only clusters of real servers support other
 // topologies than [Independent].
 //
-// A node of two servers is called a group. Of the faults of nodes, a group supports only those that its topology
+// A node of several servers is called a group. Of the faults of nodes, a group supports only those that its topology
 // lists, and they must not overlap on one node.
 type Topology string
 
@@ -28,15 +29,28 @@ const (
 	// Sharded: each node is the slot of [ClusterTag] in a Redis Cluster of two shards without replicas. Its fault is
 	// [SlotMigration]. Clients discover the shards and connect to them directly, so faults of links are not supported.
 	Sharded Topology = "cluster"
+	// Sentinel: each node is a primary with two replicas, which three Sentinels monitor under [MasterName]. Its fault is
+	// [SentinelFailover]. Clients get the addresses of the Sentinels and connect to the primary directly, so faults of links
+	// are not supported.
+	Sentinel Topology = "sentinel"
 )
+
+// MasterName is the name under which the Sentinels of a [Sentinel] node monitor its primary.
+const MasterName = "mymaster"
+
+// A [Sentinel] node has monitoredServers data servers and sentinelsPerNode Sentinels.
+const monitoredServers, sentinelsPerNode = 3, 3
 
 // ClusterTag is the hash tag of a [Sharded] node. The keys of locks must contain it in braces to be in the node's slot.
 const ClusterTag = "locks"
 
 // ServersPerNode returns the number of servers that make up one node.
 func (t Topology) ServersPerNode() int {
-	if t == Independent {
+	switch t {
+	case Independent:
 		return 1
+	case Sentinel:
+		return monitoredServers + sentinelsPerNode
 	}
 	return 2
 }
@@ -48,8 +62,23 @@ func (t Topology) URL(addr string) string {
 		return "redis://" + addr + "?replicas=1"
 	case Sharded:
 		return "redis+cluster://" + addr + "?replicas=0&tag=" + ClusterTag
+	case Sentinel:
+		return "redis+sentinel://" + addr + "?master_name=" + MasterName + "&replicas=2"
 	}
 	return "redis://" + addr
+}
+
+// URLs returns the URL of each node, given the addresses that a client has: one for each node, or three for each
+// [Sentinel] node.
+func (t Topology) URLs(addrs []string) (urls []string) {
+	perNode := 1
+	if t == Sentinel {
+		perNode = sentinelsPerNode
+	}
+	for node := range slices.Chunk(addrs, perNode) {
+		urls = append(urls, strings.Join(append([]string{t.URL(node[0])}, node[1:]...), "&addr="))
+	}
+	return urls
 }
 
 // NewLocker returns this project's lock on nodes of the topology, as [Member].Redis lists them and [Scenario].Prepare
@@ -58,11 +87,11 @@ func (t Topology) NewLocker(ctx context.Context, nodes []*redis.Options, opts ..
 	if t == Independent {
 		return redlock.New(nodes, opts...)
 	}
-	var urls []string
+	var addrs []string
 	for _, node := range nodes {
-		urls = append(urls, t.URL(node.Addr))
+		addrs = append(addrs, node.Addr)
 	}
-	return redlock.Open(ctx, urls, opts...)
+	return redlock.Open(ctx, t.URLs(addrs), opts...)
 }
 
 // Topology returns the topology that faults of the kind require, or [Independent] if they require no group.
@@ -72,6 +101,8 @@ func (k FaultKind) Topology() Topology {
 		return Replicated
 	case SlotMigration:
 		return Sharded
+	case SentinelFailover:
+		return Sentinel
 	}
 	return Independent
 }
@@ -83,8 +114,8 @@ func (t Topology) validateKind(kind FaultKind) error {
 		return fmt.Errorf("it requires the Topology %q, and the scenario has %q", required, t)
 	case kind.Target() == TargetNodes && required != t:
 		return fmt.Errorf("it is a fault of a single server, and the scenario has the Topology %q", t)
-	case kind.Target() == TargetLinks && t == Sharded:
-		return errors.New("it is a fault of a link, and the clients of a Redis Cluster bypass the proxies")
+	case kind.Target() == TargetLinks && (t == Sharded || t == Sentinel):
+		return fmt.Errorf("it is a fault of a link, and clients bypass the proxies on the Topology %q", t)
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package experiment
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -22,6 +23,9 @@ func TestFaultsMustFitTheTopology(t *testing.T) {
 		{Sharded, SlotMigration, ""},
 		{Sharded, StopClient, ""},
 		{Sharded, Cut, "bypass the proxies"},
+		{Sentinel, SentinelFailover, ""},
+		{Sentinel, Cut, "bypass the proxies"},
+		{Replicated, SentinelFailover, `requires the Topology "sentinel"`},
 		{"ring", StopClient, `unknown topology "ring"`},
 	} {
 		err := Scenario{
@@ -32,5 +36,16 @@ func TestFaultsMustFitTheTopology(t *testing.T) {
 		if (err == nil) != (tc.want == "") || err != nil && !strings.Contains(err.Error(), tc.want) {
 			t.Errorf("%s on topology %q: error %v, want %q", tc.kind, tc.topology, err, tc.want)
 		}
+	}
+}
+
+func TestURLs_ListEachNodesSentinels(t *testing.T) {
+	got := Sentinel.URLs([]string{"a:1", "a:2", "a:3", "b:1", "b:2", "b:3"})
+	want := []string{
+		"redis+sentinel://a:1?master_name=mymaster&replicas=2&addr=a:2&addr=a:3",
+		"redis+sentinel://b:1?master_name=mymaster&replicas=2&addr=b:2&addr=b:3",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("URLs = %q, want %q", got, want)
 	}
 }

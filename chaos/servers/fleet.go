@@ -17,8 +17,9 @@ type Fleet interface {
 	// Start starts [experiment.Scenario.Servers] servers, which is one for each node unless the nodes are groups. The
 	// servers must write every change to disk before they reply. If Start returns an error, no server is left running.
 	//
-	// For groups, the servers must implement [Peer], and for [experiment.Sharded] they must have cluster-enabled. The
-	// caller connects them with each other, and injects the faults of groups.
+	// For groups, the servers must implement [Peer], and for [experiment.Sharded] they must have cluster-enabled. Those
+	// for which [experiment.Scenario.IsSentinel] is true must be Sentinels that monitor nothing yet, and this machine must
+	// reach the others at their PeerAddr. The caller connects the servers with each other, and injects the faults of groups.
 	Start(ctx context.Context, s experiment.Scenario) ([]Server, error)
 	// Close releases resources that the servers shared. It is called after the servers are closed.
 	Close() error

@@ -11,11 +11,14 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 )
 
-// A group is the two servers of a node whose topology is not [experiment.Independent]. The mutex of the node guards it.
+// A group is the servers of a node whose topology is not [experiment.Independent]. The mutex of the node guards it.
 type group struct {
 	topology experiment.Topology
 	// active is the primary, or the shard that owns the node's slot. standby is the replica, or the other shard.
 	active, standby Peer
+	// spare is the second replica of an [experiment.Sentinel] node, and sentinels are its Sentinels. Other groups have neither.
+	spare     Peer
+	sentinels []Peer
 	// faulty is true while a fault lasts.
 	faulty bool
 }
@@ -29,39 +32,72 @@ func newGroups(s experiment.Scenario, started []Server) (groups []*group, err er
 		return nil, nil
 	}
 	for node := range s.Nodes {
-		active, isPeer := started[node].(Peer)
-		standby, alsoPeer := started[s.Nodes+node].(Peer)
-		if !isPeer || !alsoPeer {
-			return nil, fmt.Errorf("%w: the topology %q needs servers that implement Peer", experiment.ErrUnsupported, s.Topology)
+		var peers []Peer
+		for i := node; i < len(started); i += s.Nodes {
+			peer, isPeer := started[i].(Peer)
+			if !isPeer {
+				return nil, fmt.Errorf("%w: the topology %q needs servers that implement Peer", experiment.ErrUnsupported, s.Topology)
+			}
+			peers = append(peers, peer)
 		}
-		groups = append(groups, &group{topology: s.Topology, active: active, standby: standby})
+		g := &group{topology: s.Topology, active: peers[0], standby: peers[1]}
+		if s.Topology == experiment.Sentinel {
+			g.spare, g.sentinels = peers[2], peers[3:]
+		}
+		groups = append(groups, g)
 	}
 	return groups, nil
+}
+
+// others returns all servers of the group but the active one.
+func (g *group) others() []Server {
+	list := []Server{g.standby}
+	if g.spare != nil {
+		list = append(list, g.spare)
+	}
+	for _, sentinel := range g.sentinels {
+		list = append(list, sentinel)
+	}
+	return list
 }
 
 // A groupStep is one step of a fault. It gets the servers in the roles that they have when the step begins.
 type groupStep func(active, standby topology.Admin) error
 
-// administer runs a step with new connections to both servers, because their addresses may have changed since the last step.
+// administer runs a step on the active and the standby server.
 func (g *group) administer(ctx context.Context, step groupStep) error {
-	if !g.active.Alive() || !g.standby.Alive() {
-		return errDown
-	}
-	activeAddr, activeErr := g.active.PeerAddr(ctx)
-	standbyAddr, standbyErr := g.standby.PeerAddr(ctx)
-	if err := errors.Join(activeErr, standbyErr); err != nil {
-		return err
-	}
-	active, standby := redis.NewClient(directOptions(g.active)), redis.NewClient(directOptions(g.standby))
-	err := step(topology.Admin{Client: active, PeerAddr: activeAddr}, topology.Admin{Client: standby, PeerAddr: standbyAddr})
-	return errors.Join(err, active.Close(), standby.Close())
+	return administer(ctx, []Peer{g.active, g.standby}, func(both []topology.Admin) error { return step(both[0], both[1]) })
 }
 
-// form connects the two new servers, and returns once they work together.
+// administer runs a step with new connections to the servers, because their addresses may have changed since the last step.
+func administer(ctx context.Context, peers []Peer, step func([]topology.Admin) error) (err error) {
+	var admins []topology.Admin
+	defer func() {
+		for _, a := range admins {
+			err = errors.Join(err, a.Client.Close())
+		}
+	}()
+	for _, peer := range peers {
+		if !peer.Alive() {
+			return errDown
+		}
+		addr, err := peer.PeerAddr(ctx)
+		if err != nil {
+			return err
+		}
+		admins = append(admins, topology.Admin{Client: redis.NewClient(directOptions(peer)), PeerAddr: addr})
+	}
+	return step(admins)
+}
+
+// form connects the new servers, and returns once they work together.
 func (g *group) form(ctx context.Context) error {
 	return g.administer(ctx, func(active, standby topology.Admin) error {
-		if g.topology == experiment.Sharded {
+		switch g.topology {
+		case experiment.Sharded:
 			return g.formCluster(ctx, active, standby)
+		case experiment.Sentinel:
+			return g.formSentinel(ctx, active, standby)
 		}
 		return replicate(ctx, active, standby)
 	})
@@ -91,6 +127,8 @@ func (n *processNode) groupFault(ctx context.Context, f experiment.Fault) (mend 
 			end, err = n.splitBrain(ctx, active, standby, f.By)
 		case experiment.Failback:
 			end, err = n.failback(ctx, active, standby, f.By)
+		case experiment.SentinelFailover:
+			end, err = n.sentinelFailover(ctx, active, f.By)
 		default:
 			end, err = n.migrateSlot(ctx, active, standby)
 		}
@@ -102,7 +140,7 @@ func (n *processNode) groupFault(ctx context.Context, f experiment.Fault) (mend 
 	n.group.faulty = true
 	return func() error {
 		n.group.faulty = false
-		if f.Kind == experiment.Failover { // the old primary was killed
+		if f.Kind == experiment.Failover || f.Kind == experiment.SentinelFailover { // the old primary was killed
 			if err := n.group.standby.Up(ctx, false); err != nil {
 				return err
 			}

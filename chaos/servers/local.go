@@ -29,6 +29,7 @@ func (*localFleet) Can(kind experiment.FaultKind) bool {
 	return slices.Contains([]experiment.FaultKind{
 		experiment.Kill, experiment.KillWiped, experiment.Shutdown, experiment.ShutdownWiped, experiment.ClockRate,
 		experiment.ClockStep, experiment.Failover, experiment.SplitBrain, experiment.Failback, experiment.SlotMigration,
+		experiment.SentinelFailover,
 	}, kind)
 }
 
@@ -48,6 +49,9 @@ func (f *localFleet) Start(ctx context.Context, s experiment.Scenario) (servers 
 	err = wait.All(len(servers), func(node int) error {
 		server := new(localServer)
 		servers[node] = server
+		if s.IsSentinel(node) {
+			return server.startSentinel(ctx)
+		}
 		return server.start(ctx, s.Topology, library, filepath.Join(f.folder, experiment.NodeName(node)))
 	})
 	if err != nil {
@@ -102,6 +106,11 @@ func (s *localServer) start(ctx context.Context, topology experiment.Topology, l
 		s.memory = filepath.Join(config["dir"], config["appenddirname"])
 		return nil
 	})
+}
+
+func (s *localServer) startSentinel(ctx context.Context) (err error) {
+	s.Server, err = redisserver.Start(ctx, redisserver.AsSentinel())
+	return err
 }
 
 // PeerAddr implements [Peer].

@@ -43,7 +43,7 @@ func (n *processNode) close() (err error) {
 	}
 	n.forgetCommandFaults()
 	if n.group != nil {
-		err = errors.Join(err, n.group.standby.Close())
+		err = errors.Join(err, closeServers(n.group.others()))
 	}
 	return errors.Join(err, n.server.Close())
 }
@@ -55,7 +55,7 @@ func (n *processNode) fault(ctx context.Context, f experiment.Fault) (mend func(
 		case experiment.Kill, experiment.KillWiped, experiment.Shutdown, experiment.ShutdownWiped,
 			experiment.KillByMemory, experiment.FullDisk:
 			return n.kill(ctx, f.Kind)
-		case experiment.Failover, experiment.SplitBrain, experiment.Failback, experiment.SlotMigration:
+		case experiment.Failover, experiment.SplitBrain, experiment.Failback, experiment.SlotMigration, experiment.SentinelFailover:
 			return n.groupFault(ctx, f)
 		case experiment.Wipe:
 			return noop, n.wipeData(ctx)
@@ -101,6 +101,17 @@ func (n *processNode) revive(ctx context.Context) error {
 		return n.server.Pause(ctx)
 	}
 	return nil
+}
+
+// clientAddrs returns the addresses that a client is given for the node: those of its Sentinels if it has any, or else addr.
+func (n *processNode) clientAddrs(addr string) (list []string) {
+	if n.group == nil || n.group.sentinels == nil {
+		return []string{addr}
+	}
+	for _, sentinel := range n.group.sentinels {
+		list = append(list, sentinel.Addr())
+	}
+	return list
 }
 
 // retarget updates the proxies with the server's current address.

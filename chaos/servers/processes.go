@@ -30,7 +30,8 @@ import (
 // On groups ([experiment.Topology]), a promoted replica is verified to be a primary and to lack a write that the old
 // primary has accepted. A fault ends once the replica acknowledges writes again, or once both shards report the slot's new
 // owner. FaultMet is recorded if clients sent commands to the promoted server, in a split brain also to the old primary,
-// and in a migration if the source shard has answered a command with a redirection or another error.
+// and in a migration if the source shard has answered a command with a redirection or another error. With Sentinels, it is
+// recorded if clients wrote to the old primary while replication stalled, or to the promoted server.
 //
 // # Requirements
 //
@@ -101,7 +102,7 @@ func (p *Processes) Start(ctx context.Context, s experiment.Scenario, r *experim
 	}
 	var direct []string
 	for _, n := range p.nodes {
-		direct = append(direct, n.server.Addr())
+		direct = append(direct, n.clientAddrs(n.server.Addr())...)
 	}
 	for client := range s.Load.Clients {
 		if err := p.connect(client); err != nil {
@@ -171,10 +172,10 @@ func (p *Processes) Join(client int, nodes []int) (experiment.Member, error) {
 	}, nil
 }
 
-// addresses returns those of the client's proxies for the nodes.
+// addresses returns those of the client's proxies for the nodes, or those of the nodes' Sentinels.
 func (p *Processes) addresses(client int, nodes []int) (list []string) {
 	for _, node := range nodes {
-		list = append(list, p.nodes[node].links[client].proxy.Addr())
+		list = append(list, p.nodes[node].clientAddrs(p.nodes[node].links[client].proxy.Addr())...)
 	}
 	return list
 }

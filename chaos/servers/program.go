@@ -25,21 +25,21 @@ func NewPrograms(seed uint64, fleet Fleet, command string) *SeparateProcesses {
 
 // environment returns the beginning of a command that sets the variables of a program.
 func (s clientSpec) environment() []string {
-	var urls []string
-	for _, addr := range s.Addresses {
-		urls = append(urls, s.Topology.URL(addr))
-	}
-	return []string{
+	command := []string{
 		"env",
 		"CHAOS_CLIENT=" + experiment.ClientName(s.Client),
 		"CHAOS_SERVERS=" + strings.Join(s.Addresses, ","),
 		"CHAOS_TOPOLOGY=" + cmp.Or(string(s.Topology), "independent"),
-		"CHAOS_NODES=" + strings.Join(urls, ","),
+		"CHAOS_NODES=" + strings.Join(s.Topology.URLs(s.Addresses), ","),
 		"CHAOS_LOCKS=" + strings.Join(s.Locks, ","),
 		fmt.Sprintf("CHAOS_TTL_MS=%d", s.TTL.Milliseconds()),
 		"REDIS_URL=redis://" + s.Addresses[0],
 		"PYTHONUNBUFFERED=1", // or its lines would arrive late, or never
 	}
+	if s.Topology == experiment.Sentinel {
+		command = append(command, "CHAOS_MASTER_NAME="+experiment.MasterName)
+	}
+	return command
 }
 
 // A program translates the lines of a client.

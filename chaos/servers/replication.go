@@ -14,15 +14,12 @@ import (
 
 // failover kills the primary and promotes the replica. At the end, the restarted old primary becomes the replica.
 func (n *processNode) failover(ctx context.Context, primary, replica topology.Admin, lag time.Duration) (end groupStep, err error) {
-	lost, err := stallReplication(ctx, primary, replica, lag)
+	lost, err := stallReplication(ctx, primary, lag, replica)
 	if err != nil {
 		return nil, err
 	}
-	if err := n.group.active.Down(ctx, experiment.Kill); err != nil {
+	if err := n.killPrimary(ctx); err != nil {
 		return nil, err
-	}
-	if n.group.active.Alive() {
-		return nil, errors.New("the primary was killed and is alive")
 	}
 	if err := n.promote(ctx, replica, lost); err != nil {
 		return nil, err
@@ -33,6 +30,15 @@ func (n *processNode) failover(ctx context.Context, primary, replica topology.Ad
 		record()
 		return replicate(ctx, promoted, old)
 	}, nil
+}
+
+// killPrimary kills the active server, and verifies that it is gone.
+func (n *processNode) killPrimary(ctx context.Context) error {
+	err := n.group.active.Down(ctx, experiment.Kill)
+	if err == nil && n.group.active.Alive() {
+		err = errors.New("the primary was killed and is alive")
+	}
+	return err
 }
 
 // splitBrain promotes the replica, and leaves every second client with the old primary. At the end, these clients
@@ -85,20 +91,22 @@ func (n *processNode) failback(ctx context.Context, primary, replica topology.Ad
 
 // promoteBesidePrimary promotes a replica that lags behind, and does not tell the primary.
 func (n *processNode) promoteBesidePrimary(ctx context.Context, primary, replica topology.Admin, lag time.Duration) error {
-	lost, err := stallReplication(ctx, primary, replica, lag)
+	lost, err := stallReplication(ctx, primary, lag, replica)
 	if err != nil {
 		return err
 	}
 	return n.promote(ctx, replica, lost)
 }
 
-// stallReplication stops the replica from applying and acknowledging writes, and waits for lag. The primary still lists
-// the replica as online, as it does at the start of a network partition. lost is a key that only the primary has.
-func stallReplication(ctx context.Context, primary, replica topology.Admin, lag time.Duration) (lost string, err error) {
+// stallReplication stops the replicas from applying and acknowledging writes, and waits for lag. The primary still lists
+// them as online, as it does at the start of a network partition. lost is a key that only the primary has.
+func stallReplication(ctx context.Context, primary topology.Admin, lag time.Duration, replicas ...topology.Admin) (lost string, err error) {
 	// No proxy stands between the servers of a fleet, but a pause also holds the commands from the primary. The promotion
 	// discards them, and ends the pause.
-	if err := replica.Do(ctx, "CLIENT", "PAUSE", (lag + 10*answerLimit).Milliseconds(), "WRITE"); err != nil {
-		return "", err
+	for _, replica := range replicas {
+		if err := replica.Do(ctx, "CLIENT", "PAUSE", (lag + 10*answerLimit).Milliseconds(), "WRITE"); err != nil {
+			return "", err
+		}
 	}
 	if lost, err = writeProbe(ctx, primary); err != nil {
 		return "", err
@@ -115,20 +123,24 @@ func (n *processNode) promote(ctx context.Context, replica topology.Admin, lost 
 	return errors.Join(verifyPrimary(ctx, replica), verifyLacks(ctx, replica, lost))
 }
 
-// replicate makes one server the replica of the other, and returns once it has applied a new write.
-func replicate(ctx context.Context, primary, replica topology.Admin) error {
-	// By default, a primary waits five seconds for more replicas before it starts a full synchronization.
-	if err := primary.Do(ctx, "CONFIG", "SET", "repl-diskless-sync-delay", 0); err != nil {
+// replicate attaches the replicas to the primary, and returns once they have applied a new write.
+func replicate(ctx context.Context, primary topology.Admin, replicas ...topology.Admin) error {
+	if err := syncWithoutDelay(ctx, primary); err != nil {
 		return err
 	}
-	if err := primary.AttachReplicas(ctx, replica); err != nil {
+	if err := primary.AttachReplicas(ctx, replicas...); err != nil {
 		return err
 	}
 	// After a diskless synchronization, a replica is online up to a second before the primary sends it new writes.
 	if _, err := writeProbe(ctx, primary); err != nil {
 		return err
 	}
-	return replica.AwaitCaughtUp(ctx, primary)
+	return wait.All(len(replicas), func(i int) error { return replicas[i].AwaitCaughtUp(ctx, primary) })
+}
+
+// syncWithoutDelay makes the server start a full synchronization at once. By default, it waits five seconds for more replicas.
+func syncWithoutDelay(ctx context.Context, s topology.Admin) error {
+	return s.Do(ctx, "CONFIG", "SET", "repl-diskless-sync-delay", 0)
 }
 
 // repoint makes the endpoints lead to the server, and resets their open connections.

@@ -86,6 +86,8 @@ var groupCauses = map[experiment.FaultKind]string{
 	experiment.SplitBrain:    "the old primary and the promoted replica both granted locks",
 	experiment.Failback:      "the clients moved to a server that had missed the writes of the other one",
 	experiment.SlotMigration: "the slot's keys were split between two shards",
+
+	experiment.SentinelFailover: "the Sentinels promoted a replica that lacked the last writes of the old primary",
 }
 
 // guess returns the cause that the leases themselves suggest.

@@ -30,12 +30,7 @@ func main() {
 	if err != nil || len(os.Args) != 2 {
 		log.Fatal("want redsync or redislock, and redlock-chaos run to start this program")
 	}
-	var servers []redis.UniversalClient
-	for addr := range strings.SplitSeq(os.Getenv("CHAOS_SERVERS"), ",") {
-		servers = append(servers, redis.NewUniversalClient(&redis.UniversalOptions{
-			Addrs: []string{addr}, IsClusterMode: os.Getenv("CHAOS_TOPOLOGY") == "cluster", ContextTimeoutEnabled: true,
-		}))
-	}
+	servers := connect(strings.Split(os.Getenv("CHAOS_SERVERS"), ","), os.Getenv("CHAOS_TOPOLOGY"))
 	take := withRedsync(servers, ttl)
 	if os.Args[1] == "redislock" { // knows only one server
 		take = withRedislock(servers[0], ttl)
@@ -56,6 +51,21 @@ func main() {
 		}
 		cancel()
 	}
+}
+
+// connect returns a client for each server, or a single client if the addresses are those of Sentinels.
+func connect(addrs []string, topology string) (servers []redis.UniversalClient) {
+	if topology == "sentinel" {
+		return []redis.UniversalClient{redis.NewFailoverClient(&redis.FailoverOptions{
+			SentinelAddrs: addrs, MasterName: os.Getenv("CHAOS_MASTER_NAME"), ContextTimeoutEnabled: true,
+		})}
+	}
+	for _, addr := range addrs {
+		servers = append(servers, redis.NewUniversalClient(&redis.UniversalOptions{
+			Addrs: []string{addr}, IsClusterMode: topology == "cluster", ContextTimeoutEnabled: true,
+		}))
+	}
+	return servers
 }
 
 func tell(at time.Time, event, lock string) {

@@ -30,7 +30,8 @@ var runCommand = command{
 				{"CHAOS_LOCKS", "The lock names to use, separated by commas."},
 				{"CHAOS_TTL_MS", "The TTL to give each lock, in milliseconds. Some pauses last longer."},
 				{"CHAOS_CLIENT", "The name of this copy of the program, such as `c1`."},
-				{"CHAOS_TOPOLOGY", "The topology of the scenario: `independent`, `replicated` or `cluster`."},
+				{"CHAOS_TOPOLOGY", "The topology of the scenario: `independent`, `replicated`, `sentinel` or `cluster`."},
+				{"CHAOS_MASTER_NAME", "The name under which the Sentinels monitor the primary. Set only in the scenario `sentinel`."},
 				{"CHAOS_NODES", "All servers as quorumlock node URLs, such as `redis://127.0.0.1:7001?replicas=1`."},
 				{"PYTHONUNBUFFERED", "Always `1`, so that Python does not buffer the events."},
 			},
@@ -42,6 +43,8 @@ var runCommand = command{
 				{"independent", "As many independent servers as `--servers` says. With `--client`, `--scenario all` uses only this topology."},
 				{"replicated", "One endpoint in front of a primary with one replica, in `failover`, `split-brain` and `failback`. " +
 					"The endpoint follows a failover, so an ordinary Redis client works."},
+				{"sentinel", "Three Sentinels that monitor a primary with two replicas, in `sentinel`. The program needs a Sentinel client. " +
+					"`CHAOS_SERVERS` lists the Sentinels, and `REDIS_URL` is the first of them."},
 				{"cluster", "One seed address of a Redis Cluster, in `slot-migration`. The program needs a cluster client. " +
 					"The lock names start with `{locks}:`, the hash tag whose slot migrates."},
 			},
