@@ -254,5 +254,6 @@ func TestProveClusterDown_RestartsOnlyARunningQuarantine(t *testing.T) {
 
 	awaitGrant(t, l)
 	goDownAndUp()
+	noError(t, primary.Do(t.Context(), "CLIENT", "KILL", "TYPE", "normal")) // or the old connection could get the grant
 	retry(t, tryAcquire)
 }
