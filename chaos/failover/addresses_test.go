@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -229,12 +231,23 @@ func awaitPromotion(t *testing.T, s *topology.Sentinel, old *topology.Server, se
 		timeout := failureTimeout/2 + time.Duration(i)*300*time.Millisecond
 		must(t, sentinel.Do(t.Context(), "SENTINEL", "SET", topology.MasterName, "down-after-milliseconds", timeout.Milliseconds()))
 	}
-	primary, err := (&topology.Sentinel{Servers: s.Servers, Sentinels: sentinels}).AwaitFailover(t.Context(), old)
+	voters := &topology.Sentinel{Servers: s.Servers, Sentinels: sentinels}
+	primary, err := voters.AwaitFailover(t.Context(), old)
 	must(t, err)
 	for _, sentinel := range sentinels {
 		must(t, sentinel.Do(t.Context(), "SENTINEL", "SET", topology.MasterName, "down-after-milliseconds", time.Minute.Milliseconds()))
 	}
 	eventually(t, "a replica of the new primary", func() error {
+		// On a busy machine, a second failover may have begun before the timeout was raised.
+		for _, sentinel := range sentinels {
+			state := redis.NewMapStringStringCmd(t.Context(), "SENTINEL", "MASTER", topology.MasterName)
+			if err := sentinel.Client.Process(t.Context(), state); err != nil || state.Val()["flags"] != "master" {
+				return fmt.Errorf("%s reports %v", sentinel.Addr(), state)
+			}
+		}
+		if primary, err = voters.Primary(t.Context()); err != nil {
+			return err
+		}
 		if info := primary.Client.Info(t.Context(), "replication").Val(); !strings.Contains(info, "state=online") {
 			return fmt.Errorf("the new primary reports %q", info)
 		}
