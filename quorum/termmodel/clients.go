@@ -4,8 +4,12 @@ package termmodel
 
 // guard adds the calls of the guard script on the primary at a.
 func (m *model) guard(s *state, a address) {
-	// INFO may list a replica that has left, and omit one that is still loading. So both outcomes are always possible.
+	// INFO may list a replica that has left, and a replica may have data long before its first acknowledgement. So both
+	// outcomes are always possible. So is a new term in place of a probe, which is all that released clients know.
 	m.greet(s, a, false)
+	if m.mayProbe(s.at(a)) {
+		m.reconnection(s, a)
+	}
 	if m.mayWorkAlone(s, a) {
 		m.greet(s, a, true)
 	}
@@ -26,11 +30,17 @@ func (m *model) greet(s *state, a address, alone bool) {
 	case alone:
 		text = "$server is greeted and continues its term, working alone"
 	}
-	v := m.add(s, step{text: text, server: a}).at(a)
+	t := m.add(s, step{text: text, server: a})
 	if begins {
-		v.term = term{outlasts: s.valid}
+		t.at(a).term = term{outlasts: s.valid}
 	}
-	v.term.changed, v.term.wasAlone = 0, v.term.wasAlone || alone
+	m.record(t, a, alone)
+}
+
+// record stores the present values of INFO on the primary at a, which makes all its links old.
+func (m *model) record(s *state, a address, alone bool) {
+	v := s.at(a)
+	v.term.changed, v.term.probe, v.term.wasAlone = 0, probe{}, v.term.wasAlone || alone
 	v.setMarker(m.marker(a, v.replID, alone))
 }
 
@@ -55,10 +65,13 @@ func (m *model) promise(s *state, c client, a address, alone bool) {
 	v := s.at(a)
 	d := v.data()
 	r := request{server: a, offset: v.offset + 1, missing: m.acknowledgements(alone), alone: alone, changed: v.term.changed}
+	renews := m.mayRenew(s, c, d)
+	if v.term.probe.written && m.countsDuringProbe(renews) {
+		r.changed = 0 // the connection was greeted under the counters of the probe
+	}
 	if !m.termContinues(s, &r) {
 		return
 	}
-	renews := m.mayRenew(s, c, d)
 	r.event = eventOf(v, &r, renews)
 	expired := c.pending()
 	if !renews {
@@ -117,6 +130,8 @@ func (s *state) grantLease(c client) {
 // eventOf returns what the confirmation of r by v would achieve.
 func eventOf(v *server, r *request, renews bool) Event {
 	switch {
+	case renews && v.term.probe.written:
+		return RenewalDuringProbe
 	case renews && v.term.outlasts != 0:
 		return RenewalInQuarantine
 	case renews:

@@ -131,6 +131,9 @@ type search struct {
 //     only if the server is still in the term in which the connection was greeted. Releases do not wait.
 //   - A term ends when master_replid, sync_full, sync_partial_ok or evicted_keys changes, or the marker is lost. Every
 //     restart and every promotion changes master_replid.
+//   - If only sync_full and sync_partial_ok have changed, the guard script may write a probe instead. The term continues if
+//     ⌈R/2⌉ old links acknowledge the probe before the counters change again. A link is old if it was attached when the
+//     counters were last stored. Until then the server confirms only what it would confirm during quarantine.
 //   - A term begins with a quarantine, which outlasts all promises that were sent before. During quarantine the server
 //     grants nothing. It renews a lease only for a client whose lease is still valid: the key proves nothing then,
 //     because the lease may have been released or have expired while another server was the primary.
@@ -138,8 +141,8 @@ type search struct {
 //     term. A primary is an heir if another process wrote its marker, that process did not work alone, the marker's
 //     replication ID is this server's master_replid2, and this process started before the marker's beat.
 //   - The beat is a time in the marker. Only the guard script and a successful confirm script write it.
-//   - A greeting that finds a replica removes "alone" from the marker and records the counters, without a new
-//     quarantine. From then on the confirm script fails on connections that were greeted while the server worked alone.
+//   - A greeting that finds a working replica removes "alone" from the marker for good, and records the counters without a
+//     new quarantine. From then on the confirm script fails on connections that were greeted while the server worked alone.
 //
 // # Why the rules work
 //
@@ -147,6 +150,9 @@ type search struct {
 // the term until the promise was sent: a replica that attaches changes a counter. Two majorities share a server. So if
 // another term confirmed an earlier promise, the present term began after that promise was sent, and the quarantine
 // outlasts it.
+//
+// A verified probe keeps that argument intact. The old links show that a majority followed the primary until after the new
+// link had attached, so no other primary confirmed anything meanwhile. From then on, the new link is as good as an old one.
 //
 // While an heir works alone, the only other server can confirm nothing, because it would need the heir as its replica.
 // It can inherit only a marker that the heir wrote after its last lone promise.

@@ -3,6 +3,7 @@ package termmodel
 // normalize removes what cannot affect the future, so that more states with the same future are equal.
 func (m *model) normalize(s *state) {
 	m.normalizeRequests(s)
+	m.normalizeLinks(s)
 	servers := s.servers[:m.servers]
 	s.trimBacklogs(servers)
 	s.lowerOffsets(servers)
@@ -20,7 +21,9 @@ func (m *model) normalize(s *state) {
 	for i := range servers {
 		v := &servers[i]
 		v.term.changed, v.term.outlasts = m.relevant(v), v.term.outlasts&s.valid
-		if v.term.changed != 0 {
+		if m.mayProbe(v) {
+			v.term.changed = syncsChanged
+		} else if v.term.changed != 0 {
 			v.term = term{changed: replIDChanged} // the next greeting begins a term, whatever the cause
 		}
 		if v.secondOffset == 0 && v.data().marker.replID != v.replID2 {

@@ -13,6 +13,7 @@ func (m *model) replicate(s *state, a address) {
 		}
 		return
 	}
+	m.acknowledgeProbe(s, a)
 	if v.offset < s.at(v.source).offset {
 		t := m.add(s, step{text: "$server applies the next write of $other", server: a, other: v.source})
 		t.at(a).write(s.at(v.source).stream[v.offset+1])
@@ -25,14 +26,14 @@ func (m *model) replicate(s *state, a address) {
 func (m *model) attach(s *state, a, p address) {
 	if s.at(p).continues(s.at(a).replID, s.at(a).offset) {
 		t := m.add(s, step{text: "$server attaches to $other with a partial synchronization", server: a, other: p})
-		t.at(a).replID, t.at(a).source = s.at(p).replID, p
-		t.change(p, partialSyncChanged)
+		t.at(a).replID, t.at(a).source, t.at(a).link = s.at(p).replID, p, link{isNew: true}
+		m.countAttachment(t, p, partialSyncChanged)
 		t.acknowledge(p, 0, s.at(a).offset)
 	}
 	t := m.add(s, step{text: "$server attaches to $other with a full synchronization", server: a, other: p})
 	t.at(a).load(s.at(p).snapshot())
-	t.at(a).source = p
-	t.change(p, fullSyncChanged)
+	t.at(a).source, t.at(a).link = p, link{isNew: true}
+	m.countAttachment(t, p, fullSyncChanged)
 	t.acknowledge(p, 0, s.at(p).offset)
 }
 
@@ -113,6 +114,11 @@ func (m *model) primaryFaults(s *state, a address) {
 	evict("$server evicts the lock", data{marker: d.marker})
 	evict("$server evicts the marker", data{holder: d.holder, outlasts: d.outlasts})
 
+	if m.Kinds&Snapshot != 0 {
+		t := m.addFault(s, "a backup attaches to $server, and saves a snapshot", a)
+		t.file = s.at(a).snapshot()
+		m.countAttachment(t, a, fullSyncChanged)
+	}
 	if m.Kinds&FreeBacklog != 0 && !s.hasReplicas(a) {
 		t := m.addFault(s, "$server frees its backlog", a)
 		v := t.at(a)

@@ -6,7 +6,7 @@ package termmodel
 // that greeting.
 func (m *model) endsTerm(changed changes, alone bool) bool {
 	if alone {
-		changed &^= fullSyncChanged | partialSyncChanged
+		changed &^= syncsChanged
 	}
 	if m.Flaw == FullSyncIgnored {
 		changed &^= fullSyncChanged
@@ -20,14 +20,34 @@ func (m *model) endsTerm(changed changes, alone bool) bool {
 	return changed != 0
 }
 
-// needsNewTerm reports whether the guard script begins a term, and with it a quarantine.
+// needsNewTerm reports whether the guard script begins a term, and with it a quarantine, unless a probe is verified.
 func (m *model) needsNewTerm(v *server) bool {
 	k := v.data().marker
 	return k.replID != v.replID || m.endsTerm(v.term.changed, k.alone)
 }
 
+// mayProbe reports whether the guard script may write a probe instead of beginning a term: only the counters of
+// attachments have changed.
+func (m *model) mayProbe(v *server) bool {
+	return m.needsNewTerm(v) && v.data().marker.replID == v.replID && v.term.changed&^syncsChanged == 0
+}
+
+// verifies reports whether an acknowledgement of the probe counts if it arrives on l.
+func (m *model) verifies(l link) bool { return !l.isNew || m.Flaw == NewLinkVerifies }
+
+// verified reports whether p shows that a majority has stayed attached.
+func (m *model) verified(p probe) bool {
+	return p.acks >= uint8(m.servers/2) || m.Flaw == ListedLinkVerifies
+}
+
+// probeSurvivesAttachment reports whether a probe still counts after a further link has attached.
+func (m *model) probeSurvivesAttachment() bool { return m.Flaw == StaleProbe }
+
+// countsDuringProbe reports whether a promise can be confirmed if it was sent while a probe was pending.
+func (m *model) countsDuringProbe(renews bool) bool { return renews || m.Flaw == GrantDuringProbe }
+
 // mayWorkAlone reports whether the guard script lets the primary at a work alone, provided that INFO lists no replica
-// as online.
+// that has acknowledged anything.
 func (m *model) mayWorkAlone(s *state, a address) bool {
 	if m.Flaw == AnyPrimaryAlone && !s.hasReplicas(a) {
 		return true
@@ -35,7 +55,7 @@ func (m *model) mayWorkAlone(s *state, a address) bool {
 	v := s.at(a)
 	k := v.data().marker
 	if k.run == a || k.run == 0 {
-		return k.alone
+		return k.alone || m.Flaw == AloneAgain && v.term.wasAlone
 	}
 	return m.inherits(k, v.replID2, k.beat&a.bit() != 0)
 }

@@ -51,6 +51,8 @@ const (
 	fullSyncChanged
 	partialSyncChanged
 	evictedChanged
+
+	syncsChanged = fullSyncChanged | partialSyncChanged
 )
 
 // data is what a server stores and replicates.
@@ -80,6 +82,8 @@ type server struct {
 	primary bool
 	// source is the primary to which this replica is attached.
 	source address
+	// link describes the connection to source.
+	link link
 	// A primary accepts a partial synchronization for replID, and for replID2 from offsets below secondOffset.
 	replID, replID2 replID
 	secondOffset    uint8
@@ -107,8 +111,10 @@ func (v *server) setMarker(m marker) {
 // A term holds the fields of the marker that count only under the replication ID with which they were written. They
 // need no place in the stream, because a server that receives them begins a new term.
 type term struct {
-	// changed compares INFO with the last greeting.
+	// changed compares INFO with the values that the guard script has stored last.
 	changed changes
+	// probe is the probe for the present counters.
+	probe probe
 	// outlasts holds the promises that were sent before the quarantine began. The quarantine can end once it is empty.
 	outlasts promises
 	// wasAlone is true if a connection may exist that was greeted while the server worked alone.

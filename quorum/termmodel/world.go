@@ -41,7 +41,7 @@ func (w World) validate() error {
 		return fmt.Errorf("termmodel: Faults is %d, but must be from 0 to %d", w.Faults, maxFaults)
 	case w.Kinds&^AllFaults != 0:
 		return fmt.Errorf("termmodel: Kinds is %#x, but must be a subset of AllFaults", uint(w.Kinds))
-	case w.Flaw < NoFlaw || w.Flaw > RenewalWithoutLease:
+	case w.Flaw < NoFlaw || w.Flaw > AloneAgain:
 		return fmt.Errorf("termmodel: Flaw is %d, but must be one of the declared constants", w.Flaw)
 	}
 	return nil
@@ -56,7 +56,8 @@ const (
 	Promote Fault = 1 << iota
 	// Demote makes a primary a replica, or disconnects a replica. The server can then attach to any primary.
 	Demote
-	// Snapshot saves the data of a server to a file, from which any server can restart later.
+	// Snapshot saves the data of a server to a file, from which any server can restart later. A primary may also send the
+	// file to a backup tool, which counts as a full synchronization.
 	Snapshot
 	// RestartAsReplica starts a new process as a replica: empty, with its latest data, or from the file.
 	RestartAsReplica
@@ -106,6 +107,16 @@ const (
 	AloneNotRechecked
 	// RenewalWithoutLease accepts a renewal during quarantine from a client whose lease has expired or was released.
 	RenewalWithoutLease
+	// NewLinkVerifies lets a link verify a probe although it has attached after the counters were stored.
+	NewLinkVerifies
+	// ListedLinkVerifies continues a term because INFO lists enough old links, which have not acknowledged the probe.
+	ListedLinkVerifies
+	// StaleProbe accepts a probe that was written before the latest link attached.
+	StaleProbe
+	// GrantDuringProbe confirms a grant that was sent before the probe was verified.
+	GrantDuringProbe
+	// AloneAgain lets an heir return to working alone after a replica has joined it.
+	AloneAgain
 )
 
 // An Event is something useful that the protocol achieves. A protocol that never grants a lock is safe too, so tests
@@ -122,4 +133,8 @@ const (
 	GrantAfterRejoin
 	// RenewalInQuarantine is a renewal by a server in quarantine.
 	RenewalInQuarantine
+	// TermOutlastsReconnection is a verified probe, which spares the group a quarantine.
+	TermOutlastsReconnection
+	// RenewalDuringProbe is a renewal that was sent while a probe was pending.
+	RenewalDuringProbe
 )
