@@ -3,6 +3,7 @@ package quorum
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 )
@@ -17,7 +18,7 @@ type OwnerFunc func(value string) (owner string)
 // A node is a witness if it has replied and is not in quarantine. Any other node may have granted the lock to any owner,
 // whatever it stores now. So an owner is ruled out only if the witnesses that have its values, together with all nodes that
 // are not witnesses, are fewer than a majority. A replicated group is a witness only if its replicas confirm that the server
-// is still their primary.
+// is still their primary, and no term is pending.
 //
 // RuleOut takes one more round trip, because a plain Inspect does not reveal a quarantine. It opens no node, but accepts a
 // node whose quarantine is over as a witness. The error is ctx's error, [ErrClosed], or a [*MissError] whose Reason is
@@ -45,7 +46,7 @@ func (e *Engine) RuleOut(ctx context.Context, key string, timeout time.Duration,
 }
 
 // findWitnesses sends a guarded Inspect to all nodes, and waits until the proof is complete or all have replied. The earlier
-// replies keep their values: a lock that was acquired in between must not spoil the proof that it was free before.
+// replies keep their values if they can: a lock that was acquired in between must not spoil the proof that it was free before.
 func (e *Engine) findWitnesses(ctx context.Context, key string, timeout time.Duration, a *absence) error {
 	op := e.inspect(key)
 	op.Guarded = true
@@ -60,7 +61,7 @@ func (e *Engine) findWitnesses(ctx context.Context, key string, timeout time.Dur
 		case Quarantined:
 			t.err, t.wait = nil, NoExpiry
 		default:
-			if t.witness, t.err = true, nil; !t.reply.Answered() {
+			if t.witness, t.err = true, nil; !t.isConfirmedBy(ans) {
 				t.reply = ans
 			}
 		}
@@ -72,7 +73,7 @@ func (e *Engine) findWitnesses(ctx context.Context, key string, timeout time.Dur
 // readQuarantines finds out how long the nodes in quarantine remain there. A node stays closed after its quarantine until a
 // client requests its vote, but every lock that it may have forgotten has expired, so it becomes a witness.
 func (e *Engine) readQuarantines(ctx context.Context, timeout time.Duration, a *absence) error {
-	hello := Op{Kind: Hello, Guard: e.guard}
+	hello := e.confirmedHello()
 	answers, err := e.query(ctx, timeout, func(i int) (Op, bool) { return hello, a.nodes[i].err == nil }, nil)
 	if err != nil {
 		return err
@@ -89,12 +90,16 @@ func (e *Engine) readQuarantines(ctx context.Context, timeout time.Duration, a *
 			t.wait, t.err = 0, cmp.Or(answers[i].Err, found[i].Refusal)
 		case decision.left > 0:
 			t.wait = decision.left
+		case t.reply.Answered() && !t.isConfirmedBy(answers[i]):
+			t.wait, t.err = 0, errTermChanged
 		default:
 			t.wait, t.witness = 0, t.reply.Answered()
 		}
 	}
 	return nil
 }
+
+var errTermChanged = errors.New("the group's primary or replicas changed while the lock was read")
 
 // An absence collects the evidence that no owner holds a key. It does no I/O and reads no clock.
 type absence struct {
@@ -115,6 +120,19 @@ type testimony struct {
 }
 
 func (t testimony) quarantined() bool { return t.wait > 0 }
+
+// isConfirmedBy reports whether t.reply counts because the later answer does. No replica has confirmed t.reply itself, so it may
+// come from a deposed primary unless both answers are from the same term.
+func (t testimony) isConfirmedBy(later Answer) bool {
+	return t.reply.Answered() && termID(t.reply) == termID(later)
+}
+
+func termID(ans Answer) string {
+	if ans.Guard == nil {
+		return ""
+	}
+	return ans.Guard.Term.ID
+}
 
 // newAbsence returns an absence in which every node that has replied is a witness.
 func newAbsence(replies []NodeAnswer, ownerOf OwnerFunc) *absence {

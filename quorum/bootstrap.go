@@ -20,6 +20,16 @@ type NodeGuard struct {
 // Guards asks every node for its guard state. The error is that of ctx, or [ErrClosed]. Without [Config.Guard] it
 // returns nil, nil.
 func (e *Engine) Guards(ctx context.Context) ([]NodeGuard, error) {
+	return e.guards(ctx, e.plainHello())
+}
+
+// ConfirmedGuards is like [Engine.Guards], but a replicated group has an Err or a Refusal unless its replicas confirm that the
+// server is still their primary.
+func (e *Engine) ConfirmedGuards(ctx context.Context) ([]NodeGuard, error) {
+	return e.guards(ctx, e.confirmedHello())
+}
+
+func (e *Engine) guards(ctx context.Context, hello Op) ([]NodeGuard, error) {
 	if err := e.begin(); err != nil {
 		return nil, err
 	}
@@ -27,7 +37,7 @@ func (e *Engine) Guards(ctx context.Context) ([]NodeGuard, error) {
 	if e.guard == nil {
 		return nil, nil
 	}
-	found, answers, err := e.hello(ctx)
+	found, answers, err := e.greet(ctx, hello)
 	if err != nil {
 		return nil, err
 	}

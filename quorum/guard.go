@@ -57,9 +57,11 @@ type GuardState struct {
 	Replicas int
 	// Tag is the node's hash tag on a Redis Cluster, or "". Nodes with different tags may share a server.
 	Tag string
-	// Refusal is why a replicated group would grant no lock even if it is open, such as a missing replica, or nil. Only the
-	// answer to a Hello or an Open has it.
+	// Refusal is why a replicated group would grant no lock even if it is open, such as a missing replica or a pending term,
+	// or nil. Only the answer to a Hello or an Open has it.
 	Refusal error
+	// Term is the term of a replicated group.
+	Term Term
 }
 
 // An Opening holds the conditions under which an [Open] ends a node's quarantine.
@@ -172,7 +174,9 @@ func (g *GuardRules) decide(found []guardReport, wait time.Duration) []openDecis
 		case !f.known:
 			continue
 		case f.Open:
-			open++
+			if f.Refusal == nil { // otherwise the server may have been replaced, and lack the latest counters
+				open++
+			}
 			top = max(top, f.MaxCounter)
 		}
 		clocks = max(clocks, f.MaxCounter, micros(f.now+MaxTokenLead))

@@ -333,12 +333,12 @@ func (m *guardMonitor) inQuarantine() (n int) {
 
 // openDue opens the nodes whose quarantine is over, and returns the time until the next check is needed.
 func (e *Engine) openDue() time.Duration {
-	decisions, found := e.decideOpenings()
+	decisions, found := e.decideOpenings(e.plainHello())
 	for _, r := range decisions {
 		if r.due() && !r.fresh {
 			// Read the fencing counters again now that the quarantine is over. Until this point, a grant from before the
-			// quarantine could still have raised them.
-			decisions, found = e.decideOpenings()
+			// quarantine could still have raised them. A deposed primary must not supply them.
+			decisions, found = e.decideOpenings(e.confirmedHello())
 			break
 		}
 	}
@@ -355,10 +355,9 @@ func (e *Engine) openDue() time.Duration {
 	return next
 }
 
-// decideOpenings asks all nodes for their guard state, and decides which may be opened. It returns nil if the engine
-// closes.
-func (e *Engine) decideOpenings() ([]openDecision, []guardReport) {
-	found, _, err := e.hello(context.Background())
+// decideOpenings sends hello to all nodes, and decides which may be opened. It returns nil if the engine closes.
+func (e *Engine) decideOpenings(hello Op) ([]openDecision, []guardReport) {
+	found, _, err := e.greet(context.Background(), hello)
 	if err != nil { // the engine is closing
 		return nil, nil
 	}
@@ -391,9 +390,17 @@ func (p *peer) recordDecision(r openDecision, now clock.Instant) {
 	}
 }
 
-// hello sends a Hello to every node, and waits for all replies. The error is ctx's error or [ErrClosed].
+func (e *Engine) plainHello() Op     { return Op{Kind: Hello, Guard: e.guard} }
+func (e *Engine) confirmedHello() Op { return Op{Kind: Hello, Guard: e.guard, Confirmed: true} }
+
+// hello greets every node with a Hello that no replica has to confirm.
 func (e *Engine) hello(ctx context.Context) ([]guardReport, []Answer, error) {
-	answers, err := e.query(ctx, guardTimeout, func(int) (Op, bool) { return Op{Kind: Hello, Guard: e.guard}, true }, nil)
+	return e.greet(ctx, e.plainHello())
+}
+
+// greet sends hello to every node, and waits for all replies. The error is ctx's error or [ErrClosed].
+func (e *Engine) greet(ctx context.Context, hello Op) ([]guardReport, []Answer, error) {
+	answers, err := e.query(ctx, guardTimeout, func(int) (Op, bool) { return hello, true }, nil)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -74,6 +74,9 @@ type Op struct {
 	// Guarded makes an Inspect with a Guard obey the restart guard: a node in quarantine replies Quarantined, and a
 	// [Replicated] node replies only after its replicas have confirmed. Other kinds must not set it.
 	Guarded bool
+	// Confirmed makes a [Replicated] node ask its replicas to confirm a Hello. Without their confirmation, the Hello fails, or
+	// its answer has a [GuardState.Refusal]. The node's other requests wait meanwhile. Other kinds must not set Confirmed.
+	Confirmed bool
 	// Opening holds the conditions of an Open.
 	Opening *Opening
 }

@@ -157,3 +157,23 @@ func TestProveALookupThatIsRefusedSaysWhy(t *testing.T) {
 		noError(t, l.Close())
 	}
 }
+
+// The quarantine is over, but nobody has opened the primary since. It still lists its promoted replica as online.
+func TestProveADeposedPrimaryReportsNeitherFreeNorReady(t *testing.T) {
+	t.Parallel()
+	primary, g := startGroup(t, 1)
+	l := openGroup(t, groupURL(primary, 1))
+	anHourAgo := time.Now().Add(-time.Hour).UnixMicro()
+	noError(t, primary.Do(t.Context(), "HSET", "redlock:meta", "open", 0, "born", anHourAgo))
+	retry(t, func() error { _, err := l.Status(t.Context(), "job"); return err })
+	retry(t, func() error { return l.Ready(t.Context()) })
+
+	g.Members[1].StallReplication()
+	noError(t, g.Members[1].Promote(t.Context()))
+	if status, err := l.Status(t.Context(), "job"); !errors.Is(err, redlock.ErrNoQuorum) {
+		t.Errorf("Status returned %+v and %v, want ErrNoQuorum", status, err)
+	}
+	if err := l.Ready(t.Context()); !errors.Is(err, redlock.ErrNoQuorum) {
+		t.Errorf("Ready returned %v, want ErrNoQuorum", err)
+	}
+}

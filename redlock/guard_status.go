@@ -89,7 +89,7 @@ func (l *Locker) Guards(ctx context.Context) ([]NodeGuard, error) {
 
 // Ready returns nil if locks can be acquired now: enough nodes reply and are not in quarantine. It is meant for readiness
 // probes. It queries every node, and waits for all of them, but at most for a second. A replicated group counts only if
-// enough of its replicas are online.
+// enough of its replicas confirm a write in that time.
 //
 // Errors: [*QuarantineError], whose Until is when enough nodes will vote; [ErrNoQuorum]; [*ConfigError] if the nodes
 // cannot be used together, since two addresses lead to the same server or one belongs to another fleet; [ErrClosed];
@@ -98,7 +98,7 @@ func (l *Locker) Ready(ctx context.Context) error {
 	if err := validateContext(ctx); err != nil {
 		return err
 	}
-	states, err := l.engine.Guards(ctx)
+	states, err := l.engine.ConfirmedGuards(ctx)
 	if err != nil {
 		return callError("guards", err)
 	}

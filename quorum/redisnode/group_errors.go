@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/quorumlock/quorumlock/quorum"
 )
 
 // A replicasProblem is a reason why a group cannot confirm a batch.
@@ -37,7 +39,8 @@ func (e *replicasError) Error() string {
 
 func (e *replicasError) diagnosis() diagnosis {
 	if e.problem == tooManyOnline {
-		return diagnosis{"REPLICAS", true, fmt.Sprintf("declare replicas=%d in all clients, or remove the extra replicas", e.have)}
+		return diagnosis{"REPLICAS", false, fmt.Sprintf("declare replicas=%d in all clients, or remove the extra replicas; "+
+			"the primary lists a dead replica until repl-timeout has passed", e.have)}
 	}
 	return diagnosis{"REPLICAS", false, "bring a replica back, or do not declare replicas if the server has none; to keep locking " +
 		"while one replica is down, run a second one and declare replicas=2, or use a plain URL with conn_max_lifetime=1s, which is less safe: see docs/replicated-groups.md"}
@@ -47,10 +50,20 @@ func (e *replicasError) diagnosis() diagnosis {
 var errNewTerm = serverError("TERM the group has begun a new term, after a failover, a replica's reconnection or an eviction, " +
 	"and grants no locks until its quarantine is over")
 
+// A pendingTermError says that a group cannot vouch for an answer, because it may have to begin a new term first.
+type pendingTermError struct{ term quorum.Term }
+
+func (e *pendingTermError) Error() string {
+	if e.term.Avoidable {
+		return "a replica has connected, and the group grants no locks until the other replicas have confirmed that they stayed attached"
+	}
+	return fmt.Sprintf("the group may have lost locks (cause: %v), so the next client that takes locks starts a quarantine", e.term.Pending)
+}
+
 // groupRights are the permissions that a replicated group needs in addition to those of a single server.
 const groupRights = "+wait +info +time +hmget +hset +hdel on redlock:* (~redlock:*)"
 
-// explainGroupCommand adds advice to an error of HSET, WAIT or term.lua that shows a missing command or permission.
+// explainGroupCommand adds advice to an error of the dummy write, WAIT or term.lua that shows a missing command or permission.
 func explainGroupCommand(err error) error {
 	err = presentable(err)
 	text := err.Error()
@@ -67,6 +80,9 @@ func explainGroupCommand(err error) error {
 func (*group) diagnose(err error, d diagnosis) diagnosis {
 	if replicas, is := errors.AsType[*replicasError](err); is {
 		return replicas.diagnosis()
+	}
+	if _, is := errors.AsType[*pendingTermError](err); is {
+		return diagnosis{code: "TERM"}
 	}
 	d.advice = strings.TrimSuffix(d.advice, withoutGuard) // a group cannot do without the restart guard
 	return d

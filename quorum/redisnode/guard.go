@@ -141,14 +141,14 @@ func runScript(ctx context.Context, cn *redis.Conn, s lua.Script, key string, ar
 // noteGuardState records the server's guard state. The caller holds mu.
 func (n *Node) noteGuardState(l *link, s *quorum.GuardState) {
 	l.state = s
-	s.Tag = n.keys.tag
+	s.Tag, s.Term = n.keys.tag, l.term.Term
 	n.checkDeployment(s)
 	n.guardClient.sawOpen = n.guardClient.sawOpen || s.Open || s.Opened
 }
 
 // ObserveOnly declares that this client takes no locks. Call it before the node is used. The server then does not store the
 // client's fleet size and MaxTTL: a tool that inspects one node of five must not record a fleet size of one. On a
-// replicated group that has ever voted, the client does not record a new term either.
+// replicated group that has ever voted, the client does not record a new term either, but reports it as [quorum.Term.Pending].
 func (n *Node) ObserveOnly() {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -1,6 +1,7 @@
 package redisnode
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/quorumlock/quorumlock/quorum"
@@ -8,10 +9,13 @@ import (
 
 // An outcome is what a confirmation means for the requests of its batch. The zero value means that their answers count.
 type outcome struct {
-	// retry is true if the term has changed, or could not be checked because the script was missing.
+	// retry is true if the term has changed, or if the confirmation was incomplete but may succeed at once.
 	retry bool
 	// err is why the requests that need replicas fail.
 	err error
+	// pending is not nil if the replicas have confirmed the batch, but a term was pending before or after it. Requests that a
+	// quarantine would refuse are then sent again, and fail with this error in the end.
+	pending error
 }
 
 // apply decides what the outcome means for r, which the script has answered with result: r is sent again if again is true,
@@ -24,28 +28,31 @@ func (o outcome) apply(r *request, result result, resend []*request) (again bool
 		return false, errNewTerm // the first execution may have stored the value, so the engine has to undo it
 	case refused || o == outcome{}:
 		return false, nil
-	case !r.needsReplicas():
+	case !r.needsReplicas() || o.pending != nil && !r.isRefusedInQuarantine():
 		// Keep the order of the operations on one value.
 		return slices.ContainsFunc(resend, func(earlier *request) bool { return earlier.op.Value == r.op.Value }), nil
 	case o.err != nil:
 		return false, o.err
 	case r.termRetries == maxTermRetries:
-		return false, errNewTerm
+		return false, o.refusal()
 	}
 	r.termRetries++
 	return true, nil
 }
 
-// retriesGuardCall reports whether r, a call of guard.lua, has to be sent again because its reply is from an earlier term.
+// refusal returns why the answers of the batch do not count. o is not the zero outcome.
+func (o outcome) refusal() error { return cmp.Or(o.err, o.pending, error(errNewTerm)) }
+
+// retriesGuardCall reports whether r, a call of guard.lua, has to be sent again because its reply may be from an earlier term.
 func (o outcome) retriesGuardCall(r *request) bool {
 	r.termRetries++
-	return o.retry && r.termRetries <= maxTermRetries
+	return (o.retry || o.pending != nil) && r.termRetries <= maxTermRetries
 }
 
 // reportRefusal adds to the answer of a call of guard.lua why the group cannot confirm batches, if o has a reason.
 func (n *Node) reportRefusal(answer *quorum.Answer, o outcome) {
-	if o.err != nil && answer.Guard != nil {
+	if o != (outcome{}) && answer.Guard != nil {
 		state := *answer.Guard // the link keeps the original
-		state.Refusal, answer.Guard = n.failure(o.err), &state
+		state.Refusal, answer.Guard = n.failure(o.refusal()), &state
 	}
 }

@@ -38,6 +38,7 @@ func TestProveRules(t *testing.T) {
 		{Replicas: 1, Batches: 2, Faults: 5, Kinds: all},
 		{Replicas: 1, Batches: 4, Faults: 10, Kinds: switchover},
 		{Replicas: 2, Batches: 2, Faults: 3, Kinds: all},
+		{Replicas: 2, Batches: 2, Faults: 6, Kinds: switchover},
 		{Replicas: 3, Batches: 2, Faults: 2, Kinds: all},
 	})
 }

@@ -31,6 +31,10 @@ var (
 	Term = NewScript(termSource)
 )
 
+// DummyWrite is the source of a script that advances the replication stream, even on a server that has reached maxmemory. Such
+// a server refuses HSET only as the first write of a script. KEYS[1] is the key of term.lua.
+const DummyWrite = "redis.call('HDEL', KEYS[1], '') return redis.call('HSET', KEYS[1], 'write', '')"
+
 // A Script is the source of a Lua script, and its name in the server's script cache.
 type Script struct{ Source, SHA string }
 

@@ -1,18 +1,23 @@
 -- term.lua: track the term of a replicated group, which is a period in which one primary has had an unbroken history with
--- its replicas. A client calls this script when it connects, and after every batch whose answers the replicas must confirm.
--- The batch counts only if the script returns the same term as before the batch. term.lua is a script of its own, not part
--- of the batch script. Package quorum/termmodel checks its rules exhaustively.
+-- a majority of the group. A client calls this script when it connects, and after every batch whose answers the replicas must
+-- confirm. The batch counts only if the script returns the same ID as before the batch. term.lua is a script of its own, not
+-- part of the batch script. Package quorum/termmodel checks its rules exhaustively.
 --
--- When the term changes, the script puts the group into quarantine (see guard.lua): another primary may have granted locks
--- that this one does not know. The term changes with
+-- When a term begins, the script puts the group into quarantine (see guard.lua): another primary may have granted locks that
+-- this one does not know. The ID consists of these fields of INFO, and a change of any of them can begin a term:
 --   master_replid               a promotion, a restart, or a Cluster slot that has moved here
+--   evicted_keys                a lock may have been evicted
 --   sync_full, sync_partial_ok  a replica has connected. It may have been a primary meanwhile, or have restarted from a
 --                               snapshot and so have forgotten that
---   evicted_keys                a lock may have been evicted
 --
--- The promoted replica of a pair is the heir: it works alone, without confirmations, until it has a replica again. Otherwise
--- a failover would restore nothing. No other server can confirm locks meanwhile, because it would need the heir as its
--- replica. So the first replica that connects to a lone heir starts no quarantine.
+-- A replica that connects begins no term if a majority has stayed attached, because no other primary can have confirmed a lock
+-- then. Links that are merely listed may be half open, so the script writes a probe, which enough old links have to
+-- acknowledge. A link is old if it was there when the counters were last stored. Until the probe is verified, the term is
+-- pending, and clients count only the answers that a quarantine would allow.
+--
+-- The promoted replica of a pair is the heir: it works alone, without confirmations, until a replica has acknowledged
+-- something. Otherwise a failover would restore nothing. No other server can confirm locks meanwhile, because it would need
+-- the heir as its replica. So the first replica that connects to a lone heir starts no quarantine.
 --
 -- KEYS[1]  redlock:meta, or redlock:{tag}:meta
 -- ARGV[1]  the number of replicas that the client has declared
@@ -20,8 +25,15 @@
 --          nothing, so that a diagnostic tool cannot start a quarantine, or deny the role of heir with a wrong number of
 --          replicas. On a new node, an observer starts the first term, so that its quarantine passes before clients arrive
 --
--- Returns {term, needed, online}: a string that identifies the term, how many replicas must confirm a batch, and how many
--- are online. On a replica, the script returns the error READONLY.
+-- Returns {id, needed, online, members, working, cause, pending, avoidable}, or the error READONLY on a replica:
+--   id         the ID
+--   needed     how many replicas must confirm a batch
+--   online     how many replicas are online
+--   members    how many of them count towards the declared number
+--   working    how many of them have acknowledged something, and are not silent
+--   cause      why the stored term began, as an index of CAUSES; 0 if that is unknown
+--   pending    why a new term may be due, as an index of CAUSES; 0 if none is
+--   avoidable  1 if a probe can still avert the pending term
 --
 -- Fields of KEYS[1], which clients with a plain URL ignore:
 --   primary  run_id of the process that wrote these fields; empty while more replicas are online than are declared
@@ -30,38 +42,62 @@
 --   evicted  evicted_keys
 --   alone    "1" while that process is a lone heir, else "0"
 --   beat     when this script last ran there, in microseconds since 1970 and to within half a second
+--   forks    master_replid and total_forks, from a moment when syncs was current and no snapshot was running; or empty
+--   probe    the ID under which the probe was written, master_repl_offset before the probe, and the time
+--   cause    the stored ID, and why the term began. Older clients change the ID without this field, which makes it void
 --   write    set by the client before WAIT, which from Redis 7.2 on covers only the connection's own writes
-local call, find, match = redis.call, string.find, string.match
+local call, find, match, format = redis.call, string.find, string.match, string.format
 local META, declared = KEYS[1], tonumber(ARGV[1])
-local BEAT_INTERVAL, MIN_HEIR_AGE = 500000, 2000000 -- microseconds
+local BEAT_INTERVAL, MIN_HEIR_AGE, PROBE_TIMEOUT = 500000, 2000000, 2000000 -- microseconds
+local MAX_LAG = 3 -- seconds without a sign of life, after which a link is silent
+local CAUSES = {'first-use', 'new-primary', 'eviction', 'reconnection', 'statistics-reset'}
+local FIRST_USE, NEW_PRIMARY, EVICTION, RECONNECTION, STATISTICS_RESET = 1, 2, 3, 4, 5
+
+local function optionalField(info, name)
+  local _, colon = find(info, '\n' .. name .. ':', 1, true)
+  return colon and match(info, '^[%w-]+', colon + 1)
+end
 
 local function field(info, name)
-  local _, colon = find(info, '\n' .. name .. ':', 1, true)
-  local value = colon and match(info, '^[%w-]+', colon + 1)
-  if not value then
-    error({err = 'ERR INFO does not report ' .. name})
-  end
-  return value
+  return optionalField(info, name) or error({err = 'ERR INFO does not report ' .. name})
 end
 
 local replication, stats, now = call('INFO', 'replication'), call('INFO', 'stats'), call('TIME')
 if field(replication, 'role') ~= 'master' then
   return {err = 'READONLY the server is a replica'}
 end
-local micros = now[1] * 1000000 + now[2]
+local micros, needed = now[1] * 1000000 + now[2], math.ceil(declared / 2)
 local replid, evicted = field(replication, 'master_replid'), field(stats, 'evicted_keys')
 local syncs = field(stats, 'sync_full') .. '+' .. field(stats, 'sync_partial_ok')
+local id = replid .. ' ' .. evicted .. ' ' .. syncs
 
--- A replica whose old connection is half open is listed twice, so count addresses.
-local online, listed = 0, {}
-for address in string.gmatch(replication, 'ip=([^,]*,port=%d+),state=online') do
-  if not listed[address] then
-    online, listed[address] = online + 1, true
+-- links has the replicas' connections in the order of attachment. A replica whose old connection is half open is listed twice,
+-- so replicas are counted by address. Redis lists a replica as online, with offset 0, while it loads the snapshot.
+local links, isOnline, isHeard, isWorking = {}, {}, {}, {}
+local online, heard, working, acknowledged = 0, 0, 0, false
+for address, state, rest in string.gmatch(replication, 'ip=([^,]*,port=%d+),state=([%w_]*)([^\r\n]*)') do
+  local offset, lag = tonumber(match(rest, ',offset=(%d+)') or nil), tonumber(match(rest, ',lag=(%-?%d+)') or nil)
+  local responsive = state == 'online' and (lag or 0) <= MAX_LAG
+  links[#links + 1] = {address = address, state = state, offset = lag and offset, responsive = responsive}
+  if state == 'online' and not isOnline[address] then
+    online, isOnline[address] = online + 1, true
   end
+  if responsive and not isHeard[address] then
+    heard, isHeard[address] = heard + 1, true
+  end
+  if responsive and offset ~= 0 and not isWorking[address] then
+    working, isWorking[address] = working + 1, true
+  end
+  acknowledged = acknowledged or state == 'online' and offset ~= 0
+end
+-- A silent replica may have been promoted. It is left out only if all silent ones together could confirm nothing.
+local members = online
+if declared >= 2 and online - heard <= needed then
+  members = heard
 end
 
-local primary, storedReplid, storedSyncs, storedEvicted, storedAlone, beat, open =
-  unpack(call('HMGET', META, 'primary', 'replid', 'syncs', 'evicted', 'alone', 'beat', 'open'))
+local primary, storedReplid, storedSyncs, storedEvicted, storedAlone, beat, open, storedForks, probe, storedCause =
+  unpack(call('HMGET', META, 'primary', 'replid', 'syncs', 'evicted', 'alone', 'beat', 'open', 'forks', 'probe', 'cause'))
 local wasAlone, hasPrimary = storedAlone == '1', (primary or '') ~= ''
 beat = tonumber(beat or nil) or 0
 
@@ -78,29 +114,116 @@ if not hasPrimary or storedReplid ~= replid then
       and started + MIN_HEIR_AGE < beat
   end
 end
-local alone = mayBeAlone and online == 0
-
-local reply = {replid .. ' ' .. evicted .. ' ' .. syncs, math.ceil(declared / 2), online}
-if alone and declared == 1 then
-  reply = {replid .. ' ' .. evicted .. ' alone', 0, online}
-end
-if ARGV[2] == '1' and open then
-  return reply
-end
-
-local newTerm = storedReplid ~= replid or storedEvicted ~= evicted
-  or storedSyncs ~= syncs and not (wasAlone and declared == 1)
-if newTerm then
-  call('HSET', META, 'born', string.format('%.0f', micros))
-  if open then
-    call('HSET', META, 'open', '0')
-  end
-end
-if online > declared then
+local alone = mayBeAlone and not acknowledged
+if members > declared then
   run = '' -- two of these replicas could both become heirs
 end
-if newTerm or run ~= primary or storedSyncs ~= syncs or alone ~= wasAlone or math.abs(micros - beat) > BEAT_INTERVAL then
-  call('HSET', META, 'primary', run, 'replid', replid, 'syncs', syncs, 'evicted', evicted, 'alone', alone and '1' or '0',
-    'beat', string.format('%.0f', micros))
+
+local forks = optionalField(stats, 'total_forks')
+forks = forks and replid .. ' ' .. forks
+
+-- oldOffsets returns the acknowledged offsets of the old links that can be expected to acknowledge a probe. full and partial
+-- are the numbers of synchronizations since the counters were stored. Each has added one link at the end of the list, so all
+-- links before those are old. If a new link has left again, an old one is mistaken for new, which is safe.
+local function oldOffsets(full, partial)
+  -- Redis 8 lists a link in the state wait_bgsave before it counts the link, which would make a new link look old. So such
+  -- links are left out. If no snapshot has run, no full synchronization has got beyond that state.
+  local version = tonumber(optionalField(call('INFO', 'server'), 'redis_version') or nil)
+  local listsEarly = not version or version >= 8
+  if listsEarly and forks and forks == storedForks then
+    full = 0
+  end
+  local counted, newest = {}, {}
+  for _, link in ipairs(links) do
+    if not link.offset then
+      return {}
+    end
+    newest[link.address] = link
+    if link.state ~= 'wait_bgsave' or not listsEarly then
+      counted[#counted + 1] = link
+    end
+  end
+  local offsets = {}
+  for i = 1, #counted - full - partial do
+    local link = counted[i]
+    if link.responsive and newest[link.address] == link then -- the link is half open if its replica has a newer one
+      offsets[#offsets + 1] = link.offset
+    end
+  end
+  return offsets
 end
-return reply
+
+-- judgeReconnection returns why a term is pending after the counters have changed, or nil if a majority has stayed attached.
+-- The second result is true if a probe can still show that, and the third if that probe has to be written.
+local function judgeReconnection()
+  local full, partial = match(storedSyncs or '', '^(%d+)%+(%d+)$')
+  full, partial = field(stats, 'sync_full') - (full or math.huge), field(stats, 'sync_partial_ok') - (partial or math.huge)
+  if full < 0 or partial < 0 then
+    return STATISTICS_RESET
+  end
+  local offsets = oldOffsets(full, partial)
+  if #offsets < needed or needed == 0 or members > declared or wasAlone
+    or not optionalField(replication, 'master_repl_offset') then
+    return RECONNECTION
+  end
+  local probeID, probeOffset, probeTime = match(probe or '', '^(.*) (%d+) (%d+)$')
+  if probeID ~= id then
+    return RECONNECTION, true, true
+  end
+  local acks = 0
+  for _, offset in ipairs(offsets) do
+    acks = acks + (offset > tonumber(probeOffset) and 1 or 0)
+  end
+  if acks >= needed then
+    return nil
+  end
+  return RECONNECTION, math.abs(micros - probeTime) <= PROBE_TIMEOUT
+end
+
+local pending, avoidable, lacksProbe
+if storedReplid ~= replid then
+  pending = storedReplid and NEW_PRIMARY or FIRST_USE
+elseif storedEvicted ~= evicted then
+  pending = tonumber(evicted) < (tonumber(storedEvicted or nil) or 0) and STATISTICS_RESET or EVICTION
+elseif storedSyncs ~= syncs and not (wasAlone and declared == 1) then
+  pending, avoidable, lacksProbe = judgeReconnection()
+end
+
+local cause = 0
+local causeID, causeName = match(storedCause or '', '^(.*) (%S+)$')
+if causeID == format('%s %s %s', storedReplid or '', storedEvicted or '', storedSyncs or '') then
+  for index, name in ipairs(CAUSES) do
+    cause = name == causeName and index or cause
+  end
+end
+
+-- A full server refuses HSET only as the first write of a script, so both branches begin their writes with HDEL.
+local mayWrite = ARGV[2] ~= '1' or not open
+if mayWrite and lacksProbe then
+  call('HDEL', META, 'probe')
+  call('HSET', META, 'probe', format('%s %s %.0f', id, field(replication, 'master_repl_offset'), micros))
+elseif mayWrite and not avoidable then
+  local changed = pending or run ~= primary or storedSyncs ~= syncs or alone ~= wasAlone
+  -- Check for the end of a snapshot in every call, because a replica whose synchronization has failed returns at once.
+  if forks and forks ~= storedForks then
+    local persistence = redis.pcall('INFO', 'persistence') -- a service need not have this section
+    forks = type(persistence) == 'string' and optionalField(persistence, 'rdb_bgsave_in_progress') == '0' and forks
+  end
+  if changed or forks and forks ~= storedForks or math.abs(micros - beat) > BEAT_INTERVAL then
+    call('HDEL', META, 'probe')
+    if pending then
+      call('HSET', META, 'born', format('%.0f', micros))
+      if open then
+        call('HSET', META, 'open', '0')
+      end
+      cause, pending = pending, nil
+    end
+    call('HSET', META, 'primary', run, 'replid', replid, 'syncs', syncs, 'evicted', evicted, 'alone', alone and '1' or '0',
+      'beat', format('%.0f', micros), 'forks', forks or '', 'cause', id .. ' ' .. (CAUSES[cause] or 'unknown'))
+  end
+end
+
+if alone and declared == 1 then
+  id, needed = replid .. ' ' .. evicted .. ' alone', 0
+end
+return {id, needed, online, members, working, cause, pending or 0, avoidable and 1 or 0}

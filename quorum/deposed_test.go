@@ -1,0 +1,111 @@
+package quorum_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum"
+)
+
+// These tests check that the engine relies on no answer that a deposed primary can give.
+
+// A scriptedGroup is a replicated node that answers with a function.
+type scriptedGroup struct {
+	name   string
+	answer func(quorum.Op) quorum.Answer
+}
+
+func (g scriptedGroup) Name() string   { return g.name }
+func (scriptedGroup) Close() error     { return nil }
+func (scriptedGroup) Replicated() bool { return true }
+
+func (g scriptedGroup) Ask(_ context.Context, batch []quorum.Op) (answers []quorum.Answer) {
+	for _, op := range batch {
+		answer := g.answer(op)
+		answer.NodeTime = time.Hour
+		answers = append(answers, answer)
+	}
+	return answers
+}
+
+func engineOnGroups(t *testing.T, groups ...quorum.Node) *quorum.Engine {
+	t.Helper()
+	return newEngine(t, groups, clock.Process(), func(c *quorum.Config) {
+		c.Guard = &quorum.GuardRules{Guard: &quorum.Guard{MaxTTL: terms.TTL, Size: len(groups)}}
+	})
+}
+
+func TestRuleOut_TrustsTheFirstReplyOnlyWithinOneTerm(t *testing.T) {
+	type testCase struct {
+		// firstTerm is the term of the plain Inspect, which finds no key. All later answers are from the term "current".
+		firstTerm string
+		// guarded is the verdict of the guarded Inspect. A quarantine is over, but nobody has opened the node.
+		guarded  quorum.Verdict
+		wantFree bool
+	}
+	inBubbles(t, map[string]testCase{
+		"acquired after the first reply":         {"current", quorum.Other, true},
+		"held on the new primary":                {"deposed", quorum.Other, false},
+		"free on the new primary too":            {"deposed", quorum.Free, true},
+		"the quarantine is over":                 {"current", quorum.Quarantined, true},
+		"the new primary has not shown its keys": {"deposed", quorum.Quarantined, false},
+	}, func(t *testing.T, tc testCase) {
+		state := func(term string) *quorum.GuardState {
+			return &quorum.GuardState{RunID: term, Opened: true, Open: tc.guarded != quorum.Quarantined, Term: quorum.Term{ID: term}}
+		}
+		e := engineOnGroups(t, scriptedGroup{"group", func(op quorum.Op) quorum.Answer {
+			switch {
+			case op.Kind == quorum.Hello:
+				return quorum.Answer{Verdict: quorum.Mine, Guard: state("current")}
+			case op.Guarded:
+				return quorum.Answer{Verdict: tc.guarded, Holder: "holder", Guard: state("current")}
+			}
+			return quorum.Answer{Verdict: quorum.Free, Guard: state(tc.firstTerm)}
+		}})
+		replies, err := e.Inspect(t.Context(), key, sec)
+		must(t, err)
+		if err := e.RuleOut(t.Context(), key, sec, replies, func(value string) string { return value }); (err == nil) != tc.wantFree {
+			t.Errorf("RuleOut returned %v, want the lock to be free: %v", err, tc.wantFree)
+		}
+	})
+}
+
+func TestOpening_TakesNoTokenFloorFromADeposedPrimary(t *testing.T) {
+	const counter = 700
+	inBubbles(t, map[string]bool{"both others are confirmed": false, "one of them is deposed": true}, func(t *testing.T, deposed bool) {
+		floors := make(chan uint64, 1)
+		restarted := scriptedGroup{"restarted", func(op quorum.Op) quorum.Answer {
+			if op.Kind == quorum.Open && len(floors) == 0 {
+				floors <- op.Opening.Floor
+			}
+			answer := quorum.Answer{Verdict: quorum.Mine, Guard: &quorum.GuardState{RunID: "restarted", Opened: true, Open: len(floors) > 0}}
+			if op.Kind == quorum.Acquire {
+				answer.Verdict = quorum.Quarantined
+			}
+			return answer
+		}}
+		open := func(name string, deposed bool) scriptedGroup {
+			return scriptedGroup{name, func(op quorum.Op) quorum.Answer {
+				state := &quorum.GuardState{RunID: name, Opened: true, Open: true, MaxCounter: counter}
+				if deposed && op.Confirmed {
+					state.Refusal = errors.New("no replica has confirmed")
+				}
+				return quorum.Answer{Verdict: quorum.Mine, Guard: state}
+			}}
+		}
+		e := engineOnGroups(t, restarted, open("second", false), open("third", deposed))
+		_, err := e.Acquire(t.Context(), key, "value", terms) // finds the quarantine, which is over
+		must(t, err)
+		synctest.Wait()
+		if len(floors) == 0 {
+			t.Fatal("the node was not opened")
+		}
+		if floor := <-floors; (floor > counter) != deposed {
+			t.Errorf("the floor is %d; want the others' counter %d unless one is deposed, and then the clock", floor, counter)
+		}
+	})
+}

@@ -1,0 +1,162 @@
+package redisnode_test
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
+	"github.com/quorumlock/quorumlock/quorum/redisnode"
+)
+
+// timeStandsStill makes term.lua see a constant time and no lag, so that no probe times out and no link falls silent.
+const timeStandsStill = `local function frozen(command, ...)
+  if command == 'TIME' then return {'1', '0'} end
+  local reply = redis.call(command, ...)
+  return command == 'INFO' and string.gsub(reply, 'lag=%d+', 'lag=0') or reply
+end
+local redis = {call = frozen, pcall = frozen}
+`
+
+// A groupClient is a node on an open group of real servers. It holds the lock "held".
+type groupClient struct {
+	t        *testing.T
+	node     *redisnode.Node
+	url      string
+	guard    *quorum.Guard
+	primary  *topology.Member
+	replicas []*topology.Member
+}
+
+func newGroupClient(t *testing.T, replicas int) *groupClient {
+	t.Helper()
+	g, err := topology.StartGroup(t.Context(), topology.Config{Replicas: replicas})
+	must(t, err)
+	t.Cleanup(func() { must(t, g.Close()) })
+	c := &groupClient{t: t, primary: g.Members[0], replicas: g.Members[1:], guard: &quorum.Guard{MaxTTL: time.Hour, Size: 1}}
+	c.url = fmt.Sprintf("redis://%s?replicas=%d", c.primary.Addr(), replicas)
+	c.node = openURL(t, c.url)
+	state := c.awaitVerdict(quorum.Op{Kind: quorum.Hello}, quorum.Mine).Guard
+	c.awaitVerdict(quorum.Op{Kind: quorum.Open, Opening: &quorum.Opening{RunID: state.RunID, FirstAsked: state.FirstAsked}}, quorum.Mine)
+	c.awaitVerdict(lockOp(quorum.Acquire, "held"), quorum.Mine)
+	return c
+}
+
+func lockOp(kind quorum.Kind, key string) quorum.Op {
+	return quorum.Op{Kind: kind, Key: key, Value: "value", TTL: time.Hour}
+}
+
+func (c *groupClient) ask(op quorum.Op) quorum.Answer {
+	c.t.Helper()
+	op.Guard = c.guard
+	return ask(c.t, c.node, patience, op)
+}
+
+// awaitVerdict repeats op while it fails, as it may on a busy machine, and then requires the verdict.
+func (c *groupClient) awaitVerdict(op quorum.Op, want quorum.Verdict) (answer quorum.Answer) {
+	c.t.Helper()
+	await(c.t, fmt.Sprint("an answer to ", op.Kind), func() bool {
+		answer = c.ask(op)
+		return answer.Answered()
+	})
+	wantVerdict(c.t, answer, want)
+	return answer
+}
+
+// awaitError repeats op, which must fail, until the error has the code. The error must be temporary.
+func (c *groupClient) awaitError(op quorum.Op, code string) {
+	c.t.Helper()
+	await(c.t, "the error "+code, func() bool {
+		answer := c.ask(op)
+		wantVerdict(c.t, answer, quorum.Failed)
+		err, is := errors.AsType[*quorum.NodeError](answer.Err)
+		return is && err.Code == code && !err.Permanent
+	})
+}
+
+// reconnect breaks the link of a replica, and waits until the replica has a new one.
+func (c *groupClient) reconnect(replica *topology.Member) {
+	c.t.Helper()
+	before := readReplication(c.t, c.primary.Client).attachments()
+	must(c.t, replica.Do(c.t.Context(), "CLIENT", "KILL", "TYPE", "master"))
+	await(c.t, "the replica reconnects", func() bool { return readReplication(c.t, c.primary.Client).attachments() > before })
+}
+
+func TestProveGroup_ConfirmsOnlyRenewalsUntilAnOldLinkAcknowledgesTheProbe(t *testing.T) {
+	redisnode.PrependToTermScript(t, timeStandsStill)
+	c := newGroupClient(t, 2)
+	c.replicas[0].StallReplication()
+	c.reconnect(c.replicas[1])
+
+	c.awaitVerdict(lockOp(quorum.Extend, "held"), quorum.Mine)
+	for _, op := range []quorum.Op{
+		lockOp(quorum.Acquire, "refused"), {Kind: quorum.Inspect, Key: "free", Guarded: true}, {Kind: quorum.Inspect, Key: "held", Resumes: true},
+	} {
+		c.awaitError(op, "TERM")
+	}
+	if state := c.awaitVerdict(quorum.Op{Kind: quorum.Hello}, quorum.Mine).Guard; state.Refusal == nil || !state.Term.Avoidable {
+		t.Errorf("Hello returned %+v, want a refusal because of a probe", state)
+	}
+
+	c.replicas[0].ResumeReplication()
+	c.awaitVerdict(lockOp(quorum.Acquire, "granted"), quorum.Mine)
+}
+
+func TestProveGroup_RenewsLocksOnAFullPrimary(t *testing.T) {
+	redisnode.PrependToTermScript(t, timeStandsStill)
+	c := newGroupClient(t, 2)
+	must(t, c.primary.Do(t.Context(), "CONFIG", "SET", "maxmemory", 1))
+	c.awaitVerdict(lockOp(quorum.Extend, "held"), quorum.Mine)
+
+	c.reconnect(c.replicas[0])
+	c.node = openURL(t, c.url) // its handshake writes the probe, or stores the counters
+	c.awaitVerdict(lockOp(quorum.Extend, "held"), quorum.Mine)
+	await(t, "the probe is verified", func() bool {
+		state := c.ask(quorum.Op{Kind: quorum.Hello, Confirmed: true}).Guard
+		return state != nil && state.Open && state.Refusal == nil
+	})
+	c.awaitError(lockOp(quorum.Acquire, "refused"), "OOM")
+
+	for _, replica := range c.replicas {
+		replica.StallReplication()
+	}
+	c.awaitError(lockOp(quorum.Extend, "held"), "REPLICAS")
+}
+
+func TestProveGroup_RenewsLocksDespiteReplicationLag(t *testing.T) {
+	t.Parallel()
+	c := newGroupClient(t, 1)
+	c.replicas[0].Link.Delay(faultproxy.Both, 300*time.Millisecond, 0)
+	c.awaitVerdict(lockOp(quorum.Extend, "held"), quorum.Mine)
+}
+
+func TestProveGroup_ObserverIsNoWitnessWhileATermIsPending(t *testing.T) {
+	t.Parallel()
+	c := newGroupClient(t, 1)
+	must(t, c.node.Close())
+	c.reconnect(c.replicas[0])
+	c.node = openURL(t, c.url)
+	c.node.ObserveOnly()
+
+	state := c.awaitVerdict(quorum.Op{Kind: quorum.Hello}, quorum.Mine).Guard
+	if !state.Open || state.Refusal == nil || state.Term.Pending != quorum.TermReconnection || state.Term.Cause != quorum.TermFirstUse {
+		t.Errorf("the observer sees %+v, want an open group with a pending term", state)
+	}
+	c.awaitError(quorum.Op{Kind: quorum.Inspect, Key: "free", Guarded: true}, "TERM")
+
+	c.node = openURL(t, c.url)
+	state = c.awaitVerdict(quorum.Op{Kind: quorum.Hello}, quorum.Mine).Guard
+	if state.Open || state.Term.Pending != quorum.NoTermCause || state.Term.Cause != quorum.TermReconnection {
+		t.Errorf("a client sees %+v, want a quarantine because of the reconnection", state)
+	}
+}
+
+func TestProveGroup_TooManyReplicasIsTemporary(t *testing.T) {
+	t.Parallel()
+	c := newGroupClient(t, 2)
+	c.node = openURL(t, fmt.Sprintf("redis://%s?replicas=1", c.primary.Addr()))
+	c.awaitError(lockOp(quorum.Extend, "held"), "REPLICAS")
+}
