@@ -37,7 +37,12 @@ func (t *trial) addLockers(name string, open func(side) *redlock.Locker) {
 	t.Helper()
 	first := open(holder)
 	bootstrap(t.T, first)
-	t.subjects = append(t.subjects, &subject{name: name, history: newHistory(), clients: [2]client{lockerClient(first), lockerClient(open(contender))}})
+	second := open(contender)
+	s := &subject{name: name, history: newHistory(), clients: [2]client{lockerClient(first), lockerClient(second)}}
+	if s.isGroup() {
+		s.meter = &meter{lockers: [2]*redlock.Locker{first, second}}
+	}
+	t.subjects = append(t.subjects, s)
 }
 
 // addPeers adds redislock and redsync, whose keys begin with prefix.
@@ -64,6 +69,7 @@ func (t *trial) mustOpen(locker *redlock.Locker, err error) *redlock.Locker {
 // lock, and the fault begins then. startedAt is when the servers were started.
 func (t *trial) prepare(startedAt time.Duration, primary *topology.Server, replicas ...*topology.Server) {
 	t.Helper()
+	t.holdLeases()
 	sleep(t.Context(), startedAt+minUptime-now())
 	t.Cleanup(t.pollers.Wait) // registered after the clients, so that it runs before they are closed
 	t.acquire(contender, "warm-up")
@@ -72,6 +78,7 @@ func (t *trial) prepare(startedAt time.Duration, primary *topology.Server, repli
 	for _, r := range replicas {
 		t.must(r.AwaitCaughtUp(t.Context(), primary))
 	}
+	t.meterGrants()
 	t.faultAt = now()
 }
 
@@ -80,6 +87,7 @@ type endpointGroup struct {
 	// a is the initial primary and b its replica. c is the second replica, or a spare server.
 	a, b, c   *topology.Member
 	endpoints [2]*topology.Endpoint
+	servers   *topology.Group
 }
 
 // pair starts a primary with one replica.
@@ -93,10 +101,10 @@ func (t *trial) trio() *endpointGroup { return t.endpointGroup(2, false) }
 
 func (t *trial) endpointGroup(replicas int, spare bool) *endpointGroup {
 	t.Helper()
-	servers, err := topology.StartGroup(t.Context(), topology.Config{Replicas: replicas})
+	servers, err := topology.StartGroup(t.Context(), topology.Config{Replicas: replicas, Options: t.serverOptions})
 	t.must(err)
 	stopAtEnd(t, servers)
-	g := &endpointGroup{a: servers.Members[0], b: servers.Members[1]}
+	g := &endpointGroup{a: servers.Members[0], b: servers.Members[1], servers: servers}
 	following := []*topology.Server{g.b.Server}
 	if replicas == 2 {
 		g.c = servers.Members[2]
@@ -225,7 +233,7 @@ type sentinelGroup struct {
 // and so passes a go-redis client.
 func (t *trial) sentinel(replicas int) *sentinelGroup {
 	t.Helper()
-	servers, err := topology.StartSentinel(t.Context(), topology.Config{Replicas: replicas})
+	servers, err := topology.StartSentinel(t.Context(), topology.Config{Replicas: replicas, Options: t.serverOptions})
 	t.must(err)
 	stopAtEnd(t, servers)
 	startedAt := now()
@@ -262,10 +270,10 @@ func (g *sentinelGroup) enableFailover(ctx context.Context, t *trial) {
 func seeds(addrs []string) string { return addrs[0] + "?addr=" + strings.Join(addrs[1:], "&addr=") }
 
 func clusterURL(c *topology.Cluster, tag string) string {
-	return fmt.Sprintf("redis+cluster://%s&replicas=1&tag=%s", seeds(c.Addrs()), tag)
+	return fmt.Sprintf("redis+cluster://%s&replicas=%d&tag=%s", seeds(c.Addrs()), len(c.Shards[0])-1, tag)
 }
 
-// A clusterGroup is a Cluster of three shards with one replica each. The faults affect shard 0.
+// A clusterGroup is a Cluster of three shards. The faults affect shard 0.
 type clusterGroup struct {
 	*topology.Cluster
 	// primary and replica are the initial roles in shard 0.
@@ -275,10 +283,13 @@ type clusterGroup struct {
 	tags []string
 }
 
-// cluster starts a Cluster. A plain node cannot use one, so its place is taken by a Locker with three tags.
-func (t *trial) cluster() *clusterGroup {
+// cluster starts a Cluster with one replica for each shard.
+func (t *trial) cluster() *clusterGroup { return t.clusterWith(1) }
+
+// clusterWith starts a Cluster. A plain node cannot use one, so its place is taken by a Locker with three tags.
+func (t *trial) clusterWith(replicas int) *clusterGroup {
 	t.Helper()
-	servers, err := topology.StartCluster(t.Context(), topology.Config{Shards: 3, Replicas: 1})
+	servers, err := topology.StartCluster(t.Context(), topology.Config{Shards: 3, Replicas: replicas, Options: t.serverOptions})
 	t.must(err)
 	stopAtEnd(t, servers)
 	startedAt := now()
@@ -313,7 +324,7 @@ func (g *clusterGroup) open(t *trial, by side, tags ...string) *redlock.Locker {
 	rdb := closeAtEnd(t, redis.NewClusterClient(&redis.ClusterOptions{Addrs: g.Addrs(), Dialer: g.network.dialer(by)}))
 	var clients []redlock.Client
 	for _, tag := range tags {
-		clients = append(clients, redlock.Client{Redis: rdb, Replicas: 1, Tag: tag})
+		clients = append(clients, redlock.Client{Redis: rdb, Replicas: len(g.Shards[0]) - 1, Tag: tag})
 	}
 	return t.mustOpen(redlock.NewWithClients(clients, lockerOptions(t.ttl)...))
 }

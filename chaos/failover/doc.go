@@ -1,9 +1,11 @@
 // Package failover tests locks on a replicated Redis while its primary is replaced. It has only tests, and they run
 // real servers: a primary with replicas behind an endpoint, the same under Sentinel, and a Cluster.
 //
-//   - TestProveScenarios runs the named faults of scenarios_test.go. In each trial redislock, redsync, this lock as a
-//     plain node and this lock as a replicated group use the same servers and meet the same fault.
-//   - TestProveRandomFaults promotes, restarts, partitions and routes at random.
+//   - TestProveScenarios runs the named faults of scenarios_test.go, and the routine events of maintenance_test.go. In each
+//     trial redislock, redsync, this lock as a plain node and this lock as a replicated group use the same servers and meet
+//     the same fault.
+//   - TestProveRandomFaults promotes, restarts, partitions and routes at random. In the full form, clients of the released
+//     version take part.
 //   - The tests in cost_test.go measure a group without faults.
 //
 // Package topology runs the servers, and package judge checks the recorded grants. This is a separate module, so that
@@ -27,6 +29,10 @@
 // also states whether the holder keeps its lease, when new locks are granted, and which other locks end up with two
 // holders. These expectations depend on time. If a trial misses one while the machine measurably stalled, the trial
 // is repeated with a longer TTL, at most three times. The report counts these repetitions.
+//
+// Every trial also measures its price: the total time without new locks, and the leases lost; see price_test.go. The full
+// form requires that a scenario which keeps the holder's lease loses none. It bounds the time by the quarantines that the
+// scenario expects, plus the steps that it marks as an outage, such as a failover.
 //
 // # Adding a scenario
 //

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -52,7 +53,8 @@ func soakSettings(t *testing.T) (duration time.Duration, seed uint64) {
 }
 
 // Servers are promoted, restarted and partitioned at random, whether or not they have the latest data, and each client is
-// routed to any of them. A group must stay safe, and must grant locks again after the faults.
+// routed to any of them. A group must stay safe, and must grant locks again after the faults. In the full form, all groups but
+// the first two also have a client of the released version.
 func TestProveRandomFaults(t *testing.T) {
 	t.Parallel()
 	duration, seed := soakSettings(t)
@@ -60,18 +62,26 @@ func TestProveRandomFaults(t *testing.T) {
 	if !fullForm() {
 		groups = groups[:2]
 	}
+	var released string
+	if fullForm() {
+		released = buildReleased(t)
+	}
 	soaks := make([]*soak, len(groups))
 	var running sync.WaitGroup
 	for i, replicas := range groups {
 		s := &soak{replicas: replicas, rng: rand.New(rand.NewPCG(seed, uint64(i))), plain: newHistory(), group: newHistory()}
-		soaks[i] = s
+		if soaks[i] = s; i >= 2 {
+			s.released = released
+		}
 		running.Go(func() { t.Run(fmt.Sprint("group-", i), func(t *testing.T) { s.run(t, duration) }) })
 	}
 	running.Wait()
 
 	var plain, group totals
 	faults := make(map[string]int)
+	var releasedGrants int64
 	for _, s := range soaks {
+		releasedGrants += s.releasedGrants.Load()
 		plain.add(s.plain)
 		group.add(s.group)
 		for _, f := range s.faults {
@@ -79,8 +89,11 @@ func TestProveRandomFaults(t *testing.T) {
 		}
 	}
 	lines := []string{"subject\tgrants\toverlaps\ttokens out of order", plain.line(plainSubject), group.line(groupSubject)}
-	t.Logf("%d groups for %v with seed %d: %d promotions, %d restarts, %d partitions\n%s",
-		len(soaks), duration, seed, faults["promote"], faults["restart"], faults["partition"], table(lines))
+	t.Logf("%d groups for %v with seed %d: %d promotions, %d restarts, %d partitions, %d reconnections; %d grants to released clients\n%s",
+		len(soaks), duration, seed, faults["promote"], faults["restart"], faults["partition"], faults["reconnect"], releasedGrants, table(lines))
+	if duration >= 5*time.Minute && released != "" && releasedGrants == 0 {
+		t.Error("no released client has got a lock")
+	}
 	if duration >= 5*time.Minute && plain.overlaps == 0 {
 		t.Error("a plain node never had two holders, so the faults prove nothing")
 	}
@@ -106,6 +119,10 @@ type soak struct {
 	rng       *rand.Rand
 	members   []*topology.Member
 	endpoints []*topology.Endpoint
+
+	// released is the program of a released client that shares the group, or "".
+	released       string
+	releasedGrants atomic.Int64
 
 	plain, group *history
 	faults       []fault
@@ -153,15 +170,38 @@ func (s *soak) start() (lockers []*redlock.Locker) {
 			workers.Go(func() { compete(t.Context(), s.group, group, name, longest) })
 		}
 	}
+	if s.released != "" {
+		s.startReleasedClient()
+	}
 	return lockers
+}
+
+// startReleasedClient lets a released client compete through the first endpoint.
+func (s *soak) startReleasedClient() {
+	acquire := releasedClient(s.t, s.released, groupURL(s.endpoints[0].Addr(), s.replicas), soakTTL)
+	counted := func(ctx context.Context, name string) (lease, error) {
+		granted, err := acquire(ctx, name)
+		s.releasedGrants.Add(int64(count(err == nil)))
+		return granted, err
+	}
+	var workers sync.WaitGroup
+	s.t.Cleanup(workers.Wait)
+	for name, longest := range soakLocks {
+		workers.Go(func() { competeAs(s.t.Context(), s.group, counted, name, longest) })
+	}
 }
 
 // compete acquires, holds and releases a lock until ctx is canceled.
 func compete(ctx context.Context, h *history, locker *redlock.Locker, name string, longest time.Duration) {
+	competeAs(ctx, h, lockerClient(locker), name, longest)
+}
+
+// competeAs is compete for any client whose leases can be released.
+func competeAs(ctx context.Context, h *history, c client, name string, longest time.Duration) {
 	for backOff(ctx, pollInterval/2+rand.N(pollInterval)) {
-		if granted, err := h.acquire(ctx, lockerClient(locker), name); err == nil {
+		if granted, err := h.acquire(ctx, c, name); err == nil {
 			sleep(ctx, rand.N(longest))
-			_ = granted.(*redlock.Lease).Release(ctx) // if the release fails, the key expires
+			_ = granted.(interface{ Release(context.Context) error }).Release(ctx) // if the release fails, the key expires
 		}
 	}
 }
@@ -204,7 +244,7 @@ func (s *soak) injectFault() {
 	i := s.rng.IntN(len(s.members))
 	other := (i + 1 + s.rng.IntN(s.replicas)) % len(s.members)
 	c := s.rng.IntN(soakClients)
-	switch n := s.rng.IntN(20); {
+	switch n := s.rng.IntN(24); {
 	case n < 4: // a failover that only one client learns of
 		if s.isReplica(other) {
 			i = other
@@ -231,6 +271,11 @@ func (s *soak) injectFault() {
 		must(s.t, s.members[i].RestartAsReplica(ctx, s.members[other]))
 	case n < 16:
 		s.route(c, i)
+	case n < 20:
+		s.note("reconnect", "server %d to its primary", i)
+		s.members[i].Link.Reset()
+		s.members[i].Link.Heal()
+		s.pause(0, soakTTL)
 	default:
 		s.repair(i)
 		s.pause(soakTTL, 3*soakTTL)

@@ -2,6 +2,7 @@ package failover
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -49,7 +50,7 @@ func TestProveScenarios(t *testing.T) {
 		})
 	}
 	running.Wait()
-	t.Log("\n" + report(rows))
+	t.Log("\n" + report(rows) + "\n" + priceReport(rows))
 }
 
 // runTrial runs a scenario once, and adds the result to the row. If the trial misses an expectation while the machine
@@ -134,6 +135,42 @@ func report(rows []row) string {
 	}
 	return "Each cell: trials with two holders, trials with a token out of order, trials in which the holder kept its\n" +
 		"lease, and the median pause until the first new lock (none: most trials ended without one).\n" + table(lines)
+}
+
+// priceReport returns the table of what the scenarios have cost the groups.
+func priceReport(rows []row) string {
+	lines := []string{"scenario\tsubject\tno new locks: median\tin quarantines\tlongest\ttrials with a quarantine\tleases lost\tlongest renewal gap"}
+	for i, r := range rows {
+		for _, subject := range []string{groupSubject, threeTagsSubject} {
+			if cells := r.priceCells(subject); cells != "" {
+				lines = append(lines, scenarios[i].name+"\t"+subject+"\t"+cells)
+			}
+		}
+	}
+	return fmt.Sprintf("The time without new locks is the sum of all gaps of more than %v between grants.\n", minPause) + table(lines)
+}
+
+// priceCells summarizes the prices of one subject, or returns "" if it has taken no part.
+func (r row) priceCells(subject string) string {
+	var paused, inQuarantines []float64
+	var quarantined, lost int
+	var renewalGap time.Duration
+	for _, trial := range r {
+		if o, tookPart := trial.outcomes[subject]; tookPart {
+			p := o.price
+			paused, inQuarantines = append(paused, p.paused.Seconds()), append(inQuarantines, p.paused.Seconds()/trial.ttl.Seconds())
+			quarantined, lost, renewalGap = quarantined+count(p.quarantined), lost+p.leasesLost, max(renewalGap, p.renewalGap)
+		}
+	}
+	if len(paused) == 0 {
+		return ""
+	}
+	gap := "-"
+	if renewalGap > 0 {
+		gap = renewalGap.Round(time.Millisecond).String()
+	}
+	return fmt.Sprintf("%.1fs\t%.2f\t%.1fs\t%d of %d\t%d of %d\t%s",
+		median(paused), median(inQuarantines), slices.Max(paused), quarantined, len(r), lost, len(r)*(meteredLeases+1), gap)
 }
 
 // table aligns lines of tab-separated cells.

@@ -2,6 +2,7 @@ package failover
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -45,6 +46,8 @@ type resumption int
 const (
 	immediately resumption = iota
 	afterQuarantine
+	// eitherWay applies where a quarantine depends on timing or on the version of Redis.
+	eitherWay
 	never
 )
 
@@ -62,7 +65,9 @@ const (
 	automaticTTL = 10 * time.Second
 )
 
-var scenarios = []scenario{
+var scenarios = slices.Concat(faultScenarios, maintenanceScenarios)
+
+var faultScenarios = []scenario{
 	// A primary with one replica, behind an endpoint.
 	{"pair/crash", true, manualTTL, expectation{kept, afterQuarantine, peers}, pairCrash},
 	{"pair/stale-connection", true, manualTTL, expectation{kept, afterQuarantine, allButGroups}, staleConnection},
@@ -153,6 +158,7 @@ func failoverAndBack(ctx context.Context, t *trial) {
 	}
 	swap(g.a, g.b)
 	t.acquire(contender, "between the failovers")
+	t.allowQuarantine()
 	t.faultAt = now()
 	swap(g.b, g.a)
 	t.observeRecovery(contender)
@@ -161,6 +167,7 @@ func failoverAndBack(ctx context.Context, t *trial) {
 // grantOnPromotedReplica promotes b without telling the primary, and lets the contender acquire lateName on b. Then it
 // disconnects the contender, whose lease stays valid until it expires.
 func grantOnPromotedReplica(ctx context.Context, t *trial, g *endpointGroup, followers ...*topology.Member) {
+	t.allowQuarantine()
 	g.b.StallReplication()
 	t.must(g.b.Promote(ctx))
 	for _, m := range followers {
@@ -274,7 +281,7 @@ func secondFailover(ctx context.Context, t *trial) {
 	g.disconnect(contender)
 	t.must(g.b.Promote(ctx))
 	g.route(g.b, holder)
-	t.acquire(holder, "granted alone")
+	t.outage(func() { t.acquire(holder, "granted alone") })
 	g.disconnect(holder)
 	t.must(g.a.Follow(ctx, g.b), g.b.AwaitReplicas(ctx, g.a), g.a.Promote(ctx), g.b.AwaitReplicas(ctx))
 	g.route(g.b, holder)
@@ -290,7 +297,7 @@ func copyOfHeirPromoted(ctx context.Context, t *trial) {
 	t.must(g.c.Follow(ctx, g.b), g.b.AwaitReplicas(ctx, g.c), g.c.Promote(ctx), g.b.AwaitReplicas(ctx))
 	g.route(g.b, holder)
 	g.route(g.c, contender)
-	t.acquire(holder, lateName)
+	t.outage(func() { t.acquire(holder, lateName) })
 	t.observeRecovery(contender)
 }
 
@@ -300,7 +307,7 @@ func oldPrimaryRestarts(ctx context.Context, t *trial) {
 	t.must(g.a.Snapshot(ctx), g.a.Crash(), g.b.Promote(ctx))
 	g.route(g.b, holder)
 	t.must(g.a.RestartAsPrimary(ctx))
-	t.acquire(holder, lateName)
+	t.outage(func() { t.acquire(holder, lateName) })
 	t.observeRecovery(contender)
 }
 
@@ -353,8 +360,10 @@ func staleReplicaPromoted(ctx context.Context, t *trial) {
 // awaitSentinels ends a scenario once the Sentinels have replaced the primary.
 func awaitSentinels(ctx context.Context, t *trial, g *sentinelGroup) {
 	t.poll(contender, lateName)
-	_, err := g.AwaitFailover(ctx, g.primary)
-	t.must(err)
+	t.outage(func() {
+		_, err := g.AwaitFailover(ctx, g.primary)
+		t.must(err)
+	})
 	t.observeRecovery(contender)
 }
 
@@ -407,7 +416,7 @@ func sentinelFailover(ctx context.Context, t *trial) {
 // awaitCluster ends a scenario once the Cluster has promoted the replica of shard 0.
 func awaitCluster(ctx context.Context, t *trial, g *clusterGroup) {
 	t.poll(contender, lateName)
-	t.must(g.replica.AwaitPrimary(ctx))
+	t.outage(func() { t.must(g.replica.AwaitPrimary(ctx)) })
 	t.observeRecovery(contender)
 }
 
@@ -456,7 +465,7 @@ func failoverDuringMigration(ctx context.Context, t *trial) {
 		t.want.twoHolders = nil
 	}
 	t.poll(contender, lateName)
-	t.waitOutQuarantine()
+	t.outage(t.waitOutQuarantine)
 	t.faultAt = now()
 	g.migrate(t, g.replica)
 	t.observeRecovery(contender)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/internal/wait"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -51,6 +52,8 @@ type subject struct {
 	*history
 	// held is the holder's lease on heldName.
 	held lease
+	// meter is nil unless the subject is a group.
+	meter *meter
 }
 
 // isGroup reports whether the subject promises to be safe on a replicated Redis.
@@ -62,6 +65,12 @@ type trial struct {
 	ttl      time.Duration
 	want     expectation
 	subjects []*subject
+	// serverOptions apply to the data servers that the scenario starts.
+	serverOptions []redisserver.Option
+	// allowedPause is the time without new locks that the scenario allows besides the quarantine that want may imply.
+	allowedPause time.Duration
+	// twoShardsFail is true if three tags are expected to pause like one.
+	twoShardsFail bool
 
 	// faultAt is when the fault began, and recoveredAt when the deployment was in its final state.
 	faultAt, recoveredAt time.Duration
@@ -119,7 +128,7 @@ func (t *trial) acquire(by side, name string) {
 func (t *trial) acquireUnreplicated() {
 	for _, groups := range []bool{true, false} {
 		subjects := slices.DeleteFunc(slices.Clone(t.subjects), func(s *subject) bool { return s.isGroup() != groups })
-		_ = t.acquireAll(subjects, holder, lateName, t.ttl/8)
+		t.outage(func() { _ = t.acquireAll(subjects, holder, lateName, t.ttl/8) })
 	}
 }
 
@@ -144,6 +153,7 @@ func (t *trial) waitOutQuarantine() { sleep(t.Context(), t.pauseLimit()) }
 func (t *trial) expectRefusal(by side) {
 	ctx, cancel := context.WithTimeout(t.Context(), t.pauseLimit())
 	defer cancel()
+	t.allowedPause += t.pauseLimit()
 	for _, s := range t.subjects {
 		if s.name == groupSubject && s.acquireWithRetry(ctx, by, "refused") == nil {
 			t.Errorf("%s granted a lock that no declared majority could confirm", s.name)
@@ -154,6 +164,9 @@ func (t *trial) expectRefusal(by side) {
 // observeRecovery ends a scenario. The given side polls lateName and a free name for longer than a quarantine.
 func (t *trial) observeRecovery(by side) {
 	t.recoveredAt = now()
+	for m := range t.meters {
+		m.side.Store(int32(by))
+	}
 	t.poll(by, lateName)
 	t.poll(by, freeName)
 	t.waitOutQuarantine()
@@ -165,15 +178,23 @@ type outcome struct {
 	// granted is true if the free name was granted; pause is then the time from the recovery to that grant.
 	granted bool
 	pause   time.Duration
+	// price is zero unless the subject is a group.
+	price price
 }
 
 // judge fails the trial if a group was unsafe, records other deviations as misses, and returns the outcome of each subject.
 func (t *trial) judge() map[string]outcome {
+	prices := make(map[*subject]price)
+	for _, s := range t.subjects {
+		if s.meter != nil {
+			prices[s] = s.price()
+		}
+	}
 	outcomes := make(map[string]outcome)
 	for _, s := range t.subjects {
 		overlaps, misordered := s.violations()
 		grantedAt, granted := s.firstGrant(freeName)
-		o := outcome{len(overlaps) > 0, len(misordered) > 0, s.held.Remaining() > 0, granted, grantedAt - t.recoveredAt}
+		o := outcome{len(overlaps) > 0, len(misordered) > 0, s.held.Remaining() > 0, granted, grantedAt - t.recoveredAt, prices[s]}
 		outcomes[s.name] = o
 		if !s.isGroup() {
 			if t.want.twoHolders[s.name] && !o.twoHolders {
@@ -186,6 +207,7 @@ func (t *trial) judge() map[string]outcome {
 		}
 		t.judgeHolder(s, o)
 		t.judgePause(s, o)
+		t.judgePrice(s, o.price)
 	}
 	return outcomes
 }
@@ -199,11 +221,16 @@ func (t *trial) judgeHolder(s *subject, o outcome) {
 	}
 }
 
-func (t *trial) judgePause(s *subject, o outcome) {
-	want := t.want.newLocks
-	if s.name == threeTagsSubject {
-		want = immediately // the scenarios disturb only one of the three votes
+// resumptionOf returns when a group is expected to grant new locks again.
+func (t *trial) resumptionOf(s *subject) resumption {
+	if s.name == threeTagsSubject && !t.twoShardsFail {
+		return immediately
 	}
+	return t.want.newLocks
+}
+
+func (t *trial) judgePause(s *subject, o outcome) {
+	want := t.resumptionOf(s)
 	lastErr, _ := s.lastErr.Load(freeName)
 	switch sinceFault := t.recoveredAt + o.pause - t.faultAt; {
 	case want == never:
