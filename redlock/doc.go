@@ -48,9 +48,9 @@
 //
 //	locker, err := redlock.Open(ctx, []string{"redis://primary:6379?replicas=1"})
 //
-// Replicas then confirm each grant and renewal, and each failover or reconnection of a replica is followed by a quarantine.
-// Holders keep their leases if the failover is shorter than the TTL. A primary with one replica grants and renews nothing
-// while that replica is down. Give each Redis installation its own password: if DNS, Sentinel or the slot map leads to another
+// Replicas then confirm each grant and renewal, and each failover is followed by a quarantine. Holders keep their leases if
+// the failover is shorter than the TTL. A primary with one replica grants and renews nothing while that replica is down, and
+// is in quarantine after its return. Give each Redis installation its own password: if DNS, Sentinel or the slot map leads to another
 // installation that accepts the client, a lock can have two holders. [redisnode.NewGroup] lists the assumptions.
 //
 // Without the declaration, a failover can give one lock to two holders. The Locker logs a warning if it finds replicas when

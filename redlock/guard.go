@@ -81,8 +81,8 @@ func WithRunCheck() Option {
 // Without this option the node leaves quarantine anyway, and its tokens start from the nodes' clocks. The NodeOpened hook
 // reports when that happens. Tokens then stay in order unless a clock was set back by more than the length of a quarantine.
 //
-// A single replicated group has no such majority. With this option it waits for Bootstrap after every failover, and also
-// after every reconnection of a replica. Default: off.
+// A single replicated group has no such majority. With this option it waits for Bootstrap after every event that starts
+// a quarantine, such as a failover or the reconnection of its only replica. Default: off.
 func WithStrictTokens() Option {
 	return lockerOption(func(c *config) { c.guard.strictTokens = true })
 }

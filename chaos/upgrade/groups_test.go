@@ -209,15 +209,16 @@ func TestProveFromOneReplicaToTwoAndBack(t *testing.T) {
 	wantService(t, "one", contenderOf(t, two))
 	wantService(t, "two", contenderOf(t, one))
 	renewOne()
+	noError(t, one.Close())
 
 	added, err := g.AddMember(t.Context())
 	noError(t, err)
 	noError(t, errors.Join(added.Follow(t.Context(), primary), primary.AwaitReplicas(t.Context(), g.Members[1:]...)))
-	wantRefusal(t, "quarantine", contenderOf(t, two))
+	wantService(t, "two", contenderOf(t, two))
 	renewTwo()
-	skipQuarantine(t, two)
-	wantRefusal(t, "declare replicas=2", contenderOf(t, one)) // which is why the clients have to change first
-	noError(t, one.Close())
+
+	// This is why the clients have to change first.
+	wantRefusal(t, "declare replicas=2", contenderOf(t, openLocker(t, url+"1")))
 
 	noError(t, errors.Join(added.Kill(), primary.AwaitReplicas(t.Context(), g.Members[1])))
 	wantService(t, "two", contenderOf(t, two), contenderOf(t, openLocker(t, url+"1")))

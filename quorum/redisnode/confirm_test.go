@@ -105,6 +105,20 @@ func TestProveGroup_ConfirmsOnlyRenewalsUntilAnOldLinkAcknowledgesTheProbe(t *te
 	c.awaitVerdict(lockOp(quorum.Acquire, "granted"), quorum.Mine)
 }
 
+// The grant is executed while the probe is pending, and the term begins before its confirmation.
+func TestProveGroup_RefusesAGrantIfItsProbeFails(t *testing.T) {
+	redisnode.PrependToTermScript(t, timeStandsStill+`if redis.call('EXISTS', 'refused') == 1 then
+  local probe = redis.call('HGET', KEYS[1], 'probe')
+  if probe then redis.call('HSET', KEYS[1], 'probe', (string.gsub(probe, '%d+$', '99000000'))) end -- times out
+end
+`)
+	c := newGroupClient(t, 2)
+	c.replicas[0].StallReplication()
+	c.reconnect(c.replicas[1])
+	c.awaitVerdict(lockOp(quorum.Extend, "held"), quorum.Mine)
+	c.awaitVerdict(lockOp(quorum.Acquire, "refused"), quorum.Quarantined)
+}
+
 func TestProveGroup_RenewsLocksOnAFullPrimary(t *testing.T) {
 	redisnode.PrependToTermScript(t, timeStandsStill)
 	c := newGroupClient(t, 2)

@@ -139,7 +139,7 @@ func (c Command) warnAboutNodes(nodes []*redisnode.Endpoint, dataAddress string,
 	}
 	if len(nodes) == 1 && nodes[0].Group != nil && c.MaxTTL > redlock.DefaultMaxTTL {
 		log.Warn(fmt.Sprintf("the lock node is a replicated group, which grants no new locks for %v after each failover or "+
-			"reconnection of a replica: set --max-ttl to the longest TTL that clients need, and to the same value in all programs",
+			"reconnection of its only replica: set --max-ttl to the longest TTL that clients need, and to the same value in all programs",
 			clock.Drift{Rate: clock.DefaultRate}.Quarantine(c.MaxTTL).Round(time.Second)))
 	}
 }
