@@ -99,7 +99,7 @@ func (e *Engine) readQuarantines(ctx context.Context, timeout time.Duration, a *
 	return nil
 }
 
-var errTermChanged = errors.New("the group's primary or replicas changed while the lock was read")
+var errTermChanged = errors.New("the group's primary or replicas changed between two requests")
 
 // An absence collects the evidence that no owner holds a key. It does no I/O and reads no clock.
 type absence struct {

@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -116,8 +117,27 @@ func (e *Engine) mayOpen(found []guardReport, answers []Answer, forced bool) err
 	return JoinNodeErrors(errs...)
 }
 
+// markUnconfirmed gives a Refusal to each open, replicated group in found whose replicas do not confirm its term, so that a
+// deposed primary does not supply the token floor. Other nodes are not asked: Bootstrap also opens a group that lacks replicas.
+func (e *Engine) markUnconfirmed(found []guardReport) error {
+	supplies := func(i int) bool { return e.peers[i].replicated && found[i].Open }
+	answers, err := e.query(context.Background(), guardTimeout, func(i int) (Op, bool) { return e.confirmedHello(), supplies(i) }, nil)
+	for i, later := range guardReports(answers) {
+		if f := &found[i]; supplies(i) && (!later.known || later.Refusal != nil || later.Term.ID != f.Term.ID) {
+			f.Refusal = cmp.Or(answers[i].Err, later.Refusal, errTermChanged)
+		}
+	}
+	return err
+}
+
 // openAll opens every quarantined node immediately, and returns an error for each node that is not open afterwards.
 func (e *Engine) openAll(found []guardReport) error {
+	if !slices.ContainsFunc(found, func(f guardReport) bool { return !f.Open }) {
+		return nil
+	}
+	if err := e.markUnconfirmed(found); err != nil {
+		return err
+	}
 	free := GuardRules{Guard: e.guard}
 	decisions := free.decide(found, 0)
 	quarantined := 0

@@ -76,7 +76,13 @@ func TestRuleOut_TrustsTheFirstReplyOnlyWithinOneTerm(t *testing.T) {
 
 func TestOpening_TakesNoTokenFloorFromADeposedPrimary(t *testing.T) {
 	const counter = 700
-	inBubbles(t, map[string]bool{"both others are confirmed": false, "one of them is deposed": true}, func(t *testing.T, deposed bool) {
+	type testCase struct{ deposed, bootstrap bool }
+	inBubbles(t, map[string]testCase{
+		"both others are confirmed":            {false, false},
+		"one other is deposed":                 {true, false},
+		"Bootstrap, both others are confirmed": {false, true},
+		"Bootstrap, one other is deposed":      {true, true},
+	}, func(t *testing.T, tc testCase) {
 		floors := make(chan uint64, 1)
 		restarted := scriptedGroup{"restarted", func(op quorum.Op) quorum.Answer {
 			if op.Kind == quorum.Open && len(floors) == 0 {
@@ -97,14 +103,17 @@ func TestOpening_TakesNoTokenFloorFromADeposedPrimary(t *testing.T) {
 				return quorum.Answer{Verdict: quorum.Mine, Guard: state}
 			}}
 		}
-		e := engineOnGroups(t, restarted, open("second", false), open("third", deposed))
-		_, err := e.Acquire(t.Context(), key, "value", terms) // finds the quarantine, which is over
+		e := engineOnGroups(t, restarted, open("second", false), open("third", tc.deposed))
+		if tc.bootstrap {
+			must(t, e.Bootstrap(t.Context(), true))
+		}
+		_, err := e.Acquire(t.Context(), key, "value", terms) // finds any quarantine, which is over
 		must(t, err)
 		synctest.Wait()
 		if len(floors) == 0 {
 			t.Fatal("the node was not opened")
 		}
-		if floor := <-floors; (floor > counter) != deposed {
+		if floor := <-floors; (floor > counter) != tc.deposed {
 			t.Errorf("the floor is %d; want the others' counter %d unless one is deposed, and then the clock", floor, counter)
 		}
 	})

@@ -227,6 +227,7 @@ func reconnectDirectly(ctx context.Context, t *trial, replica, primary *topology
 func halfOpenLink(ctx context.Context, t *trial) {
 	g := t.pair()
 	t.meterRenewals()
+	t.allowedPause = -reopenAllowance / 2 // too short to wait for a probe first
 	reconnectDirectly(ctx, t, g.b, g.a)
 	t.awaitCounter(g.a, "connected_slaves", 2)
 	t.observeRecovery(contender)

@@ -18,6 +18,8 @@ const (
 	minPause = 250 * time.Millisecond
 	// meterInterval is the time between two requests of a meter.
 	meterInterval = 40 * time.Millisecond
+	// meterNames is the number of names that a meter uses in turn. A few of them may be blocked by keys that faults leave behind.
+	meterNames = 50
 	// meteredLeases is the number of leases that a meter holds. Their renewals are due at different times.
 	meteredLeases = 4
 	// reopenAllowance is how much longer than the TTL one quarantine may stop new locks.
@@ -103,9 +105,10 @@ func (t *trial) meterGrants() {
 		m.lastErr.Store(new(error))
 		m.grants.note()
 		t.pollers.Go(func() {
-			for failures := 0; sleep(t.Context(), meterInterval); {
-				if m.lockOnce(t.Context(), fmt.Sprint("meter-", failures)) != nil {
-					failures++ // the key may be left behind, so change the name
+			for n := 0; sleep(t.Context(), meterInterval); n++ {
+				// A slow release is no pause. The names repeat, so that the token counters do not add to the servers' data.
+				if granted := m.acquire(t.Context(), fmt.Sprint("meter-", n%meterNames)); granted != nil {
+					t.pollers.Go(func() { _ = granted.Release(t.Context()) }) // if the release fails, the key expires
 				}
 			}
 		})
@@ -123,17 +126,18 @@ func (t *trial) restartMeters() {
 	}
 }
 
-func (m *meter) lockOnce(ctx context.Context, name string) error {
+// acquire makes one attempt and records its result. It returns nil if the attempt fails.
+func (m *meter) acquire(ctx context.Context, name string) *redlock.Lease {
 	granted, err := m.lockers[m.side.Load()].TryAcquire(ctx, name)
 	if _, is := errors.AsType[*redlock.QuarantineError](err); is {
 		m.quarantined.Store(true)
 	}
 	if err != nil {
 		m.lastErr.Store(new(err))
-		return err
+		return nil
 	}
 	m.grants.note()
-	return granted.Release(ctx)
+	return granted
 }
 
 // meterRenewals makes the meters extend one lease again and again. The trial then requires that renewals never pause.

@@ -153,7 +153,7 @@ func splitBrainWithoutReplica(ctx context.Context, t *trial) {
 func failoverAndBack(ctx context.Context, t *trial) {
 	g := t.pair()
 	swap := func(from, to *topology.Member) {
-		t.must(from.Do(ctx, "FAILOVER"), to.AwaitPrimary(ctx), to.AwaitReplicas(ctx, from))
+		t.outage(func() { t.must(from.Do(ctx, "FAILOVER"), to.AwaitPrimary(ctx), to.AwaitReplicas(ctx, from)) })
 		g.repoint(to, holder, contender)
 	}
 	swap(g.a, g.b)
@@ -184,7 +184,7 @@ func grantOnPromotedReplica(ctx context.Context, t *trial, g *endpointGroup, fol
 func promotionUndone(ctx context.Context, t *trial) {
 	g := t.pair()
 	grantOnPromotedReplica(ctx, t, g)
-	t.must(g.b.Follow(ctx, g.a), g.a.AwaitReplicas(ctx, g.b))
+	t.outage(func() { t.must(g.b.Follow(ctx, g.a), g.a.AwaitReplicas(ctx, g.b)) })
 	t.observeRecovery(holder)
 }
 
@@ -192,7 +192,7 @@ func promotionUndone(ctx context.Context, t *trial) {
 // sync_partial_ok is the only sign on the primary that the replica was disconnected.
 func rejoinFromSnapshot(ctx context.Context, t *trial, primary, replica *topology.Member) {
 	before, err := primary.Counter(ctx, "sync_full")
-	t.must(err, replica.RestartAsReplica(ctx, primary), primary.AwaitReplicas(ctx, replica))
+	t.outage(func() { t.must(err, replica.RestartAsReplica(ctx, primary), primary.AwaitReplicas(ctx, replica)) })
 	after, err := primary.Counter(ctx, "sync_full")
 	t.must(err)
 	if after != before {
@@ -237,7 +237,7 @@ func replicaDown(ctx context.Context, t *trial) {
 	t.must(g.b.Crash())
 	t.expectRefusal(contender)
 	t.faultAt = now()
-	t.must(g.b.RestartAsReplica(ctx, g.a), g.a.AwaitReplicas(ctx, g.b))
+	t.outage(func() { t.must(g.b.RestartAsReplica(ctx, g.a), g.a.AwaitReplicas(ctx, g.b)) })
 	t.observeRecovery(contender)
 }
 
@@ -252,7 +252,7 @@ func promotedFromSnapshot(ctx context.Context, t *trial) {
 	t.poll(contender, lateName)
 	t.expectRefusal(contender)
 	t.faultAt = now()
-	t.must(g.a.RestartAsReplica(ctx, g.b), g.b.AwaitReplicas(ctx, g.a))
+	t.outage(func() { t.must(g.a.RestartAsReplica(ctx, g.b), g.b.AwaitReplicas(ctx, g.a)) })
 	t.observeRecovery(contender)
 }
 
@@ -353,7 +353,7 @@ func staleReplicaPromoted(ctx context.Context, t *trial) {
 	t.poll(contender, lateName)
 	t.expectRefusal(contender)
 	t.faultAt = now()
-	t.must(g.b.Follow(ctx, g.c), g.c.AwaitReplicas(ctx, g.b))
+	t.outage(func() { t.must(g.b.Follow(ctx, g.c), g.c.AwaitReplicas(ctx, g.b)) })
 	t.observeRecovery(contender)
 }
 

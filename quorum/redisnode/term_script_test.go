@@ -329,6 +329,20 @@ func TestTermScript_ObserverWritesNoProbe(t *testing.T) {
 	}
 }
 
+// An observer writes to a primary that was never opened, but may have declared too few replicas.
+func TestTermScript_ObserverVerifiesNoProbe(t *testing.T) {
+	_, client, _ := serve(t)
+	p := newScriptedPrimary(t, client, 4, "7.0.15")
+	p.add("sync_partial_ok", 1)
+	p.want(probes, upToDate(1), upToDate(2), upToDate(3))
+	must(t, client.HDel(t.Context(), metaKey, "open").Err())
+	born := p.stored()["born"]
+	p.observer, p.declared, p.now = true, 2, p.now+time.Second
+	if p.check(pastProbe(1), upToDate(3)); p.stored()["born"] == born {
+		t.Error("the quarantine has not begun anew")
+	}
+}
+
 func TestTermScript_CauseLastsAsLongAsItsTerm(t *testing.T) {
 	_, client, _ := serve(t)
 	p := newScriptedPrimary(t, client, 2, "7.0.15")

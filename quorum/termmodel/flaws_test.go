@@ -34,6 +34,7 @@ func TestEachRuleIsNeeded(t *testing.T) {
 		{"a new link verifies the probe", termmodel.NewLinkVerifies, 1, 2, promote | demote},
 		{"an old link need only be listed", termmodel.ListedLinkVerifies, 1, 2, promote | demote},
 		{"a probe older than the reconnection", termmodel.StaleProbe, 1, 3, promote | demote | termmodel.Snapshot},
+		{"a probe covers an eviction", termmodel.ProbeCoversEviction, 1, 1, termmodel.Evict},
 		{"a grant during a probe", termmodel.GrantDuringProbe, 1, 2, promote | demote},
 		{"an heir works alone again", termmodel.AloneAgain, 1, 3, promote | demote},
 	}

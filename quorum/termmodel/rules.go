@@ -29,7 +29,11 @@ func (m *model) needsNewTerm(v *server) bool {
 // mayProbe reports whether the guard script may write a probe instead of beginning a term: only the counters of
 // attachments have changed.
 func (m *model) mayProbe(v *server) bool {
-	return m.needsNewTerm(v) && v.data().marker.replID == v.replID && v.term.changed&^syncsChanged == 0
+	covered := syncsChanged
+	if m.Flaw == ProbeCoversEviction {
+		covered |= evictedChanged
+	}
+	return m.needsNewTerm(v) && v.data().marker.replID == v.replID && v.term.changed&^covered == 0
 }
 
 // verifies reports whether an acknowledgement of the probe counts if it arrives on l.

@@ -113,6 +113,8 @@ const (
 	ListedLinkVerifies
 	// StaleProbe accepts a probe that was written before the latest link attached.
 	StaleProbe
+	// ProbeCoversEviction continues a term after a verified probe, although evicted_keys has changed.
+	ProbeCoversEviction
 	// GrantDuringProbe confirms a grant that was sent before the probe was verified.
 	GrantDuringProbe
 	// AloneAgain lets an heir return to working alone after a replica has joined it.

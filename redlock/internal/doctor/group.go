@@ -95,7 +95,7 @@ func canConfirm(s nodeFacts) []Finding {
 	case g.Declared > 0 && slices.Contains(s.Refused, "WAIT"):
 		return finding(Fault, "wait", "the Redis user cannot run WAIT, which is needed for replicas to confirm locks", risk,
 			"grant the user +wait; if the service has no WAIT, use another service or independent servers")
-	case g.Online > g.Declared:
+	case failed && g.Online > g.Declared: // the group works if the extra replica is one that has died
 		return finding(Fault, "extra-replicas", fmt.Sprintf("more replicas are online (%d) than are declared (%d)", g.Online, g.Declared),
 			risk, fmt.Sprintf("declare replicas=%d in all clients, or remove the extra replicas", g.Online))
 	case failed && g.Online < neededReplicas(g):

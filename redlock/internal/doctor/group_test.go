@@ -22,6 +22,8 @@ func TestCheckFindsOnAGroup(t *testing.T) {
 		"no WAIT":                      {func(n node) { n.Refused, n.Tried = []string{"WAIT"}, failed }, "[fault wait fault no-quorum]"},
 		"an incomplete INFO":           {func(n node) { n.Group.MissingInfo, n.Tried = []string{"sync_full"}, failed }, "[fault info fault no-quorum]"},
 		"a replica that is away":       {func(n node) { n.Group.Online, n.Tried = 0, failed }, "[fault missing-replicas fault no-quorum]"},
+		"an extra replica":             {func(n node) { n.Group.Online, n.Tried = 2, failed }, "[fault extra-replicas fault no-quorum]"},
+		"a dead replica, replaced":     {func(n node) { n.Group.Declared, n.Group.Online = 2, 3 }, "[]"},
 		"a lone heir":                  {func(n node) { n.Group.Online = 0 }, "[warning alone]"},
 		"an endpoint on a replica":     {func(n node) { n.Role, n.Group.Online, n.Tried = "slave", 0, failed }, "[fault silent fault replica fault no-quorum]"},
 		"replicas out of reach":        {func(n node) { n.Group.Unreachable = []string{"10.0.0.9:6379"} }, "[note chained-replicas]"},

@@ -47,7 +47,7 @@
 --   cause    the stored ID, and why the term began. Older clients change the ID without this field, which makes it void
 --   write    set by the client before WAIT, which from Redis 7.2 on covers only the connection's own writes
 local call, find, match, format = redis.call, string.find, string.match, string.format
-local META, declared = KEYS[1], tonumber(ARGV[1])
+local META, declared, isObserver = KEYS[1], tonumber(ARGV[1]), ARGV[2] == '1'
 local BEAT_INTERVAL, MIN_HEIR_AGE, PROBE_TIMEOUT = 500000, 2000000, 2000000 -- microseconds
 local MAX_LAG = 3 -- seconds without a sign of life, after which a link is silent
 local CAUSES = {'first-use', 'new-primary', 'eviction', 'reconnection', 'statistics-reset'}
@@ -99,6 +99,7 @@ end
 local primary, storedReplid, storedSyncs, storedEvicted, storedAlone, beat, open, storedForks, probe, storedCause =
   unpack(call('HMGET', META, 'primary', 'replid', 'syncs', 'evicted', 'alone', 'beat', 'open', 'forks', 'probe', 'cause'))
 local wasAlone, hasPrimary = storedAlone == '1', (primary or '') ~= ''
+local mayWrite = not isObserver or not open
 beat = tonumber(beat or nil) or 0
 
 local run, mayBeAlone = primary, wasAlone
@@ -162,7 +163,8 @@ local function judgeReconnection()
     return STATISTICS_RESET
   end
   local offsets = oldOffsets(full, partial)
-  if #offsets < needed or needed == 0 or members > declared or wasAlone
+  -- An observer that writes must not judge a majority, because it may have declared too few replicas.
+  if #offsets < needed or needed == 0 or members > declared or wasAlone or isObserver and mayWrite
     or not optionalField(replication, 'master_repl_offset') then
     return RECONNECTION
   end
@@ -198,7 +200,6 @@ if causeID == format('%s %s %s', storedReplid or '', storedEvicted or '', stored
 end
 
 -- A full server refuses HSET only as the first write of a script, so both branches begin their writes with HDEL.
-local mayWrite = ARGV[2] ~= '1' or not open
 if mayWrite and lacksProbe then
   call('HDEL', META, 'probe')
   call('HSET', META, 'probe', format('%s %s %.0f', id, field(replication, 'master_repl_offset'), micros))
