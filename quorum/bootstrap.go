@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -20,6 +21,16 @@ type NodeGuard struct {
 // Guards asks every node for its guard state. The error is that of ctx, or [ErrClosed]. Without [Config.Guard] it
 // returns nil, nil.
 func (e *Engine) Guards(ctx context.Context) ([]NodeGuard, error) {
+	return e.guards(ctx, e.plainHello())
+}
+
+// ConfirmedGuards is like [Engine.Guards], but a replicated group has an Err or a Refusal unless its replicas confirm that the
+// server is still their primary.
+func (e *Engine) ConfirmedGuards(ctx context.Context) ([]NodeGuard, error) {
+	return e.guards(ctx, e.confirmedHello())
+}
+
+func (e *Engine) guards(ctx context.Context, hello Op) ([]NodeGuard, error) {
 	if err := e.begin(); err != nil {
 		return nil, err
 	}
@@ -27,7 +38,7 @@ func (e *Engine) Guards(ctx context.Context) ([]NodeGuard, error) {
 	if e.guard == nil {
 		return nil, nil
 	}
-	found, answers, err := e.hello(ctx)
+	found, answers, err := e.greet(ctx, hello)
 	if err != nil {
 		return nil, err
 	}
@@ -106,8 +117,27 @@ func (e *Engine) mayOpen(found []guardReport, answers []Answer, forced bool) err
 	return JoinNodeErrors(errs...)
 }
 
+// markUnconfirmed gives a Refusal to each open, replicated group in found whose replicas do not confirm its term, so that a
+// deposed primary does not supply the token floor. Other nodes are not asked: Bootstrap also opens a group that lacks replicas.
+func (e *Engine) markUnconfirmed(found []guardReport) error {
+	supplies := func(i int) bool { return e.peers[i].replicated && found[i].Open }
+	answers, err := e.query(context.Background(), guardTimeout, func(i int) (Op, bool) { return e.confirmedHello(), supplies(i) }, nil)
+	for i, later := range guardReports(answers) {
+		if f := &found[i]; supplies(i) && (!later.known || later.Refusal != nil || later.Term.ID != f.Term.ID) {
+			f.Refusal = cmp.Or(answers[i].Err, later.Refusal, errTermChanged)
+		}
+	}
+	return err
+}
+
 // openAll opens every quarantined node immediately, and returns an error for each node that is not open afterwards.
 func (e *Engine) openAll(found []guardReport) error {
+	if !slices.ContainsFunc(found, func(f guardReport) bool { return !f.Open }) {
+		return nil
+	}
+	if err := e.markUnconfirmed(found); err != nil {
+		return err
+	}
 	free := GuardRules{Guard: e.guard}
 	decisions := free.decide(found, 0)
 	quarantined := 0

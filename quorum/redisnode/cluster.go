@@ -87,10 +87,10 @@ func clusterLookup(
 	request := func(ctx context.Context, client *redis.Client) (lookup.Reply, error) {
 		cn := client.Conn()
 		defer func() { _ = cn.Close() }() // only returns the connection to the client
-		slots, err := cn.ClusterSlots(ctx).Result()
+		slots, err := readSlots(ctx, cn)
 		if onConnect != nil && (redis.HasErrorPrefix(err, "NOAUTH") || redis.HasErrorPrefix(err, "NOPERM")) {
 			if err = onConnect(ctx, cn); err == nil { // some applications log in there
-				slots, err = cn.ClusterSlots(ctx).Result()
+				slots, err = readSlots(ctx, cn)
 			}
 		}
 		if err != nil {
@@ -102,13 +102,17 @@ func clusterLookup(
 	return lookup.Config{Listed: seeds, Kind: "Cluster server", Ask: ask, Minority: lookup.AnyMinority}, i
 }
 
+func readSlots(ctx context.Context, cn *redis.Conn) ([]redis.ClusterSlot, error) {
+	return cn.ClusterSlots(ctx).Result() //nolint:staticcheck // package lookup says why CLUSTER SHARDS will not do
+}
+
 func (c *cluster) identify(ctx context.Context, cn *redis.Conn, _ *lookup.Candidate) error {
 	return checkMembership(ctx, cn, c.finder)
 }
 
 // checkMembership returns an error unless the server on cn belongs to the Cluster that f knows.
 func checkMembership(ctx context.Context, cn *redis.Conn, f *lookup.Finder) error {
-	slots, err := cn.ClusterSlots(ctx).Result()
+	slots, err := readSlots(ctx, cn)
 	switch {
 	case err != nil && !strings.Contains(err.Error(), "cluster support disabled"):
 		return err

@@ -38,6 +38,7 @@ func TestProveRules(t *testing.T) {
 		{Replicas: 1, Batches: 2, Faults: 5, Kinds: all},
 		{Replicas: 1, Batches: 4, Faults: 10, Kinds: switchover},
 		{Replicas: 2, Batches: 2, Faults: 3, Kinds: all},
+		{Replicas: 2, Batches: 2, Faults: 6, Kinds: switchover},
 		{Replicas: 3, Batches: 2, Faults: 2, Kinds: all},
 	})
 }
@@ -56,6 +57,8 @@ func holdIn(t *testing.T, worlds []termmodel.World) {
 				want  bool
 			}{
 				{"a renewal in quarantine", termmodel.RenewalInQuarantine, true},
+				{"a renewal during a probe", termmodel.RenewalDuringProbe, true},
+				{"a reconnection without a quarantine", termmodel.TermOutlastsReconnection, w.Replicas > 1 || w.Kinds&termmodel.Snapshot != 0},
 				{"a grant after a failover", termmodel.GrantAfterFailover, w.Faults > (w.Replicas+1)/2},
 				{"a grant by a lone heir", termmodel.GrantByLoneHeir, w.Replicas == 1},
 				{"a grant after a replica has joined an heir", termmodel.GrantAfterRejoin, w.Replicas == 1 && w.Faults >= 2},

@@ -7,6 +7,7 @@
 local run, open = unpack(redis.call('HMGET', KEYS[1], 'run', 'open'))
 if run and open ~= run then
   local now = redis.call('TIME')
+  redis.call('HDEL', KEYS[1], '') -- a full server refuses HSET only as the first write of a script
   redis.call('HSET', KEYS[1], 'born', string.format('%.0f', now[1] * 1000000 + now[2]))
 end
 return {}
