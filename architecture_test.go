@@ -20,6 +20,9 @@ const (
 	module  = "github.com/quorumlock/quorumlock"
 	goRedis = "github.com/redis/go-redis"
 
+	// safeText has no dependencies, and every package may import it.
+	safeText = "internal/safetext"
+
 	// The packages that the commands of cmd/redlock share.
 	cmdCLI     = "cmd/redlock/internal/cli"
 	cmdConnect = "cmd/redlock/internal/connect"
@@ -35,6 +38,7 @@ const (
 var layering = map[string][]string{
 	".":                             {}, // only the module's documentation
 	"clock":                         {},
+	safeText:                        {},
 	"quorum":                        {"clock"},
 	"quorum/memnode":                {"clock", "quorum"},
 	"quorum/redisnode":              {"clock", "quorum"},
@@ -168,7 +172,7 @@ func checkImports(pkg string, imports []string) []string {
 	for _, imported := range imports {
 		inner, ours := strings.CutPrefix(imported, module+"/")
 		switch {
-		case within(inner, place+"/internal"):
+		case within(inner, place+"/internal"), inner == safeText:
 		case ours && !covers(allowed, inner):
 			faults = append(faults, fmt.Sprintf("package %s imports %s, but may import only %q of this project",
 				pkg, inner, allowed))

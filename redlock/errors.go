@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/safetext"
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
@@ -125,7 +126,7 @@ type ConfigError struct {
 
 // Error returns all validation errors on one line.
 func (e *ConfigError) Error() string {
-	return cmp.Or(e.Package, "redlock") + ": " + strings.ReplaceAll(e.Err.Error(), "\n", "; ")
+	return cmp.Or(e.Package, "redlock") + ": " + safetext.Summary(e.Err)
 }
 
 // Unwrap returns the joined validation errors.

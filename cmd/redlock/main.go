@@ -25,6 +25,7 @@ import (
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/child"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/run"
+	"github.com/quorumlock/quorumlock/internal/safetext"
 )
 
 func main() {
@@ -34,7 +35,7 @@ func main() {
 	args := cli.MaskPasswords(os.Args[1:])
 	if wantsJSON(args) {
 		// The library warns about unsafe deployments in the default log, and standard error must stay JSON.
-		slog.SetDefault(slog.New(slog.NewJSONHandler(os.Stderr, nil)))
+		slog.SetDefault(slog.New(slog.NewJSONHandler(safetext.JSONWriter(os.Stderr), nil)))
 	}
 	os.Exit(execute(context.Background(), args, os.Stdin, os.Stdout, os.Stderr))
 }

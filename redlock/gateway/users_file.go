@@ -14,6 +14,8 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/crypto/bcrypt"
+
+	"github.com/quorumlock/quorumlock/internal/safetext"
 )
 
 // ParseUsers reads a users file. Each line has a user name, a bcrypt hash (from [HashPassword] or htpasswd -B) and the
@@ -23,9 +25,9 @@ import (
 // are ignored.
 //
 // The file may be UTF-8 or UTF-16, and may be a concatenation of files that each start with a byte-order mark. Errors name
-// the line and the broken rule, but never contain a hash.
+// the line and the broken rule, but never contain a hash. A file of more than 16 MiB is refused.
 func ParseUsers(r io.Reader) (*Users, error) {
-	text, err := io.ReadAll(r)
+	text, err := safetext.ReadAll(r)
 	if err != nil {
 		return nil, fmt.Errorf("gateway: reading the users: %w", err)
 	}
@@ -36,7 +38,11 @@ func ParseUsers(r io.Reader) (*Users, error) {
 	}
 	_, _ = rand.Read(users.key[:]) // never returns an error
 	var errs []error
-	for i, line := range strings.Split(string(PlainText(text)), "\n") {
+	number := 0
+	for line := range strings.Lines(string(PlainText(text))) {
+		if number++; len(errs) == maxInvalidLines {
+			break
+		}
 		fields := strings.Fields(strings.TrimPrefix(line, "\ufeff")) // concatenated files leave byte-order marks at line starts
 		if len(fields) == 0 || strings.HasPrefix(fields[0], "#") {
 			continue
@@ -46,7 +52,7 @@ func ParseUsers(r io.Reader) (*Users, error) {
 			err = fmt.Errorf("user %q is listed twice", u.name)
 		}
 		if err != nil {
-			errs = append(errs, fmt.Errorf("line %d: %w", i+1, err))
+			errs = append(errs, fmt.Errorf("line %d: %w", number, err))
 			continue
 		}
 		users.byName[u.name] = u
@@ -62,6 +68,9 @@ func ParseUsers(r io.Reader) (*Users, error) {
 	}
 	return users, nil
 }
+
+// maxInvalidLines is the number of invalid lines after which ParseUsers gives up.
+const maxInvalidLines = 100
 
 // maxCost is the highest bcrypt cost accepted. It bounds the time of one login, which doubles with each cost step and is
 // about a second at cost 14.

@@ -6,6 +6,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/quorumlock/quorumlock/internal/safetext"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -81,8 +82,12 @@ func Explain(err error) string {
 	if err == nil {
 		return ""
 	}
-	return strings.TrimPrefix(escaped(OneLine(Redact(WithFlagNames(err.Error())))), "redlock: ")
+	text := safetext.Shorten(OneLine(Redact(WithFlagNames(err.Error()))), maxExplanation) // a URL that is cut could not be redacted
+	return strings.TrimPrefix(escaped(text), "redlock: ")
 }
+
+// maxExplanation is the length to which Explain shortens an error. It leaves room for the advice for several nodes.
+const maxExplanation = 4000
 
 // WithFlagNames replaces Go names in the library's advice with the corresponding flags and commands of redlock.
 func WithFlagNames(text string) string { return flagNames.Replace(text) }

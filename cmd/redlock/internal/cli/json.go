@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"io"
 	"time"
+
+	"github.com/quorumlock/quorumlock/internal/safetext"
 )
 
 // writeJSON writes one indented document.
 func writeJSON(out io.Writer, document any) error {
-	enc := json.NewEncoder(out)
+	enc := json.NewEncoder(safetext.JSONWriter(out))
 	enc.SetIndent("", "  ")
 	enc.SetEscapeHTML(false) // the output is not embedded in HTML
 	return enc.Encode(document)
@@ -17,7 +19,7 @@ func writeJSON(out io.Writer, document any) error {
 
 // WriteJSONLine writes one document on one line.
 func WriteJSONLine(out io.Writer, document any) error {
-	enc := json.NewEncoder(out)
+	enc := json.NewEncoder(safetext.JSONWriter(out))
 	enc.SetEscapeHTML(false)
 	return enc.Encode(document)
 }

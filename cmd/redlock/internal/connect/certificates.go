@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/quorumlock/quorumlock/internal/safetext"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 )
@@ -95,14 +96,14 @@ func areRegularFiles(names ...string) bool {
 
 // ReadKeyPair reads a certificate, any intermediate certificates that follow it, and its private key.
 func ReadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
-	cert, err := os.ReadFile(certFile)
+	cert, err := safetext.ReadFile(certFile)
 	if err != nil {
 		return tls.Certificate{}, err
 	}
 	if _, err := parseCertificates(gateway.PlainText(cert)); err != nil {
 		return tls.Certificate{}, fmt.Errorf("%s %w", certFile, err)
 	}
-	key, err := os.ReadFile(keyFile)
+	key, err := safetext.ReadFile(keyFile)
 	if err != nil {
 		return tls.Certificate{}, err
 	}
@@ -111,7 +112,7 @@ func ReadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 
 // ReadAuthorities reads a PEM file of certificate authorities into a pool.
 func ReadAuthorities(file string) (*x509.CertPool, error) {
-	text, err := os.ReadFile(file)
+	text, err := safetext.ReadFile(file)
 	if err != nil {
 		return nil, err
 	}

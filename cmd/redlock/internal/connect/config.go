@@ -12,12 +12,12 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/alecthomas/kong"
 
+	"github.com/quorumlock/quorumlock/internal/safetext"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 )
 
@@ -27,9 +27,9 @@ type settingsFile struct{ values map[string]any }
 
 // ReadSettings reads a JSON settings file.
 func ReadSettings(r io.Reader) (kong.Resolver, error) {
-	text, err := io.ReadAll(r)
+	text, err := safetext.ReadAll(r)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("reading the configuration: %w", err)
 	}
 	values, err := parseSettings(gateway.PlainText(text))
 	if err != nil {
@@ -58,7 +58,7 @@ func parseSettings(text []byte) (map[string]any, error) {
 			return nil, fmt.Errorf("is not a JSON object: line %d: %w", lineAt(text, in), err)
 		}
 		if _, twice := values[key]; twice {
-			return nil, fmt.Errorf("has %q twice, again in line %d: write each setting once", key, lineAt(text, in))
+			return nil, fmt.Errorf("has %.100q twice, again in line %d: write each setting once", key, lineAt(text, in))
 		}
 		values[key] = value
 	}
@@ -68,7 +68,7 @@ func parseSettings(text []byte) (map[string]any, error) {
 	if rest := text[in.InputOffset():]; len(bytes.TrimSpace(rest)) > 0 {
 		what := "something"
 		if key := firstKey.FindSubmatch(rest); key != nil {
-			what = strconv.Quote(string(key[1]))
+			what = fmt.Sprintf("%.100q", key[1])
 		}
 		return nil, fmt.Errorf("has %s after its closing brace in line %d: put all settings in one object", what, lineAt(text, in))
 	}
@@ -111,7 +111,7 @@ func (f settingsFile) check(command *kong.Node) error {
 	slices.Sort(known)
 	for _, key := range slices.Sorted(maps.Keys(f.values)) {
 		if !slices.Contains(known, key) {
-			return fmt.Errorf("the configuration has an unknown setting %q; the settings of redlock %s are %s", key, top.Name, strings.Join(slices.Compact(known), ", "))
+			return fmt.Errorf("the configuration has an unknown setting %.100q; the settings of redlock %s are %s", key, top.Name, strings.Join(slices.Compact(known), ", "))
 		}
 	}
 	return nil

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/safetext"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 )
 
@@ -50,7 +51,7 @@ func (f *fileSet) digest() [sha256.Size]byte {
 		var text []byte
 		info, err := os.Stat(name)
 		if err == nil && info.Mode().IsRegular() {
-			text, err = os.ReadFile(name)
+			text, err = safetext.ReadFile(name)
 		}
 		_, _ = fmt.Fprintln(all, len(text), errors.Is(err, fs.ErrNotExist), err != nil) // a hash never fails
 		_, _ = all.Write(text)

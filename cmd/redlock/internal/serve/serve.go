@@ -23,6 +23,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/quorumlock/internal/safetext"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 )
@@ -141,7 +142,7 @@ func ballast() []byte {
 func (c Command) logger(env *cli.Env) *slog.Logger {
 	opts := &slog.HandlerOptions{Level: c.LogLevel, ReplaceAttr: withoutSecrets}
 	if c.JSON {
-		return slog.New(slog.NewJSONHandler(env.Stderr, opts))
+		return slog.New(slog.NewJSONHandler(safetext.JSONWriter(env.Stderr), opts))
 	}
 	return slog.New(slog.NewTextHandler(env.Stderr, opts))
 }
