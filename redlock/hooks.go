@@ -97,6 +97,8 @@ type AcquiredEvent struct {
 	Shared bool
 	// Time is when the lease began.
 	Time time.Time
+	// LeaseID is the same in all events of one lease, and differs from that of every other lease in this process.
+	LeaseID uint64
 }
 
 // A ResumedEvent describes a lease that [Locker.Resume] has continued.
@@ -113,6 +115,8 @@ type ResumedEvent struct {
 	NewToken bool
 	// Time is when the lease began in this Locker.
 	Time time.Time
+	// LeaseID is the same in all events of one lease, and differs from that of every other lease in this process.
+	LeaseID uint64
 }
 
 // A HeldEvent describes an attempt to acquire a lock that another client holds.
@@ -157,6 +161,12 @@ type RenewedEvent struct {
 	Validity time.Duration
 	// Time is when the lease was extended. Slow hooks can delay the call of Renewed beyond that time.
 	Time time.Time
+	// LeaseID is the same in all events of one lease, and differs from that of every other lease in this process.
+	LeaseID uint64
+	// Shared means that the lease is a reader's; see [WithShared].
+	Shared bool
+	// Began is the Time of the lease's AcquiredEvent or ResumedEvent.
+	Began time.Time
 }
 
 // A JeopardyEvent describes a lease that may soon be lost.
@@ -169,6 +179,8 @@ type JeopardyEvent struct {
 	Err error
 	// Time is when the problem was noticed. Slow hooks can delay the call of Jeopardy beyond that time.
 	Time time.Time
+	// LeaseID is the same in all events of one lease, and differs from that of every other lease in this process.
+	LeaseID uint64
 }
 
 // A LostEvent describes a lease that ended without a release.
@@ -181,6 +193,12 @@ type LostEvent struct {
 	Err error
 	// Time is when the loss was noticed. Slow hooks can delay the call of Lost beyond that time.
 	Time time.Time
+	// LeaseID is the same in all events of one lease, and differs from that of every other lease in this process.
+	LeaseID uint64
+	// Shared means that the lease is a reader's; see [WithShared].
+	Shared bool
+	// Began is the Time of the lease's AcquiredEvent or ResumedEvent.
+	Began time.Time
 }
 
 // A ReleasedEvent describes a release.
@@ -196,6 +214,12 @@ type ReleasedEvent struct {
 	Err error
 	// Time is when the lease ended, which is before the release was sent to the nodes.
 	Time time.Time
+	// LeaseID is the same in all events of one lease, and differs from that of every other lease in this process.
+	LeaseID uint64
+	// Shared means that the lease is a reader's; see [WithShared].
+	Shared bool
+	// Began is the Time of the lease's AcquiredEvent or ResumedEvent.
+	Began time.Time
 }
 
 // A HealedEvent reports that the key of the held lock Name was written to Node, which lacked it.

@@ -74,6 +74,7 @@ func (l *Locker) newLease(ctx context.Context, c *call, claim *quorum.Claim, fro
 		onRelease:  c.onRelease,
 		renewAt:    clock.Forever,
 		lastEvent:  began,
+		identity:   newIdentity(began),
 	}
 	if c.cfg.maxHold > 0 {
 		lease.maxHoldEnd = now.Add(c.cfg.maxHold)
@@ -101,7 +102,7 @@ func (l *Locker) newLease(ctx context.Context, c *call, claim *quorum.Claim, fro
 func (l *Lease) inherit(previous *Lease) {
 	previous.mu.Lock()
 	defer previous.mu.Unlock()
-	l.streak = previous.streak
+	l.streak, l.identity = previous.streak, previous.identity
 	l.stamp(previous.lastEvent)
 	if l.cfg.renew { // the lock has not been extended on the nodes, so its renewal is due as before
 		l.renewAt = min(l.renewAt, previous.renewAt)
@@ -140,6 +141,7 @@ func (l *Locker) acquired(c *call, lease *Lease, began moment, handedOver bool) 
 		Token:       token,
 		TokenRaised: raised,
 		Time:        began.wall,
+		LeaseID:     lease.identity.id,
 	})
 }
 

@@ -2,8 +2,11 @@ package redlockhistory_test
 
 import (
 	"bytes"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/trace"
@@ -74,4 +77,68 @@ func TestALateHookIsWrittenWithTheTimeOfItsEvent(t *testing.T) {
 	if n := strings.Count(file.String(), `"time":"2026-01-02T03:04:05Z"`); n != 5 {
 		t.Errorf("%d of 5 lines have the time of their event:\n%s", n, &file)
 	}
+}
+
+// Two readers of one process overlap a reader of another, and writers come before and after them. Whichever lines are lost,
+// the rest proves no overlap, and a log that was rotated at any line is still conclusive.
+func TestHooks_IncompleteLogsProveNoOverlap(t *testing.T) {
+	var log bytes.Buffer
+	synctest.Test(t, func(t *testing.T) {
+		out := &lockedWriter{out: &log}
+		first := redlocktest.New(t, redlock.WithHooks(redlockhistory.Hooks(out, "one", redlock.Hooks{})))
+		second := first.Elsewhere(redlock.WithHooks(redlockhistory.Hooks(out, "two", redlock.Hooks{})))
+		acquire := func(locker *redlock.Locker, opts ...redlock.AcquireOption) *redlock.Lease {
+			time.Sleep(100 * time.Millisecond)
+			lease, err := locker.Acquire(t.Context(), "job", opts...)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return lease
+		}
+		release := func(leases ...*redlock.Lease) {
+			for _, lease := range leases {
+				time.Sleep(100 * time.Millisecond)
+				if err := lease.Release(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		time.Sleep(time.Millisecond) // so that the times have a fraction
+		release(acquire(first.Locker))
+		release(acquire(second))
+		release(acquire(first.Locker, redlock.WithShared()), acquire(second, redlock.WithShared()), acquire(first.Locker, redlock.WithShared()))
+	})
+	lines := slices.Collect(strings.Lines(log.String()))
+	verdict := func(lines []string) *trace.Verdict {
+		judged, err := trace.Scan(0, trace.File{Name: "log", Text: strings.NewReader(strings.Join(lines, ""))})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return judged.Verdict(time.Time{})
+	}
+	if len(lines) != 10 {
+		t.Fatalf("%d lines, want 10:\n%s", len(lines), &log)
+	}
+	for start := range lines {
+		if v := verdict(lines[start:]); !v.OK() {
+			t.Errorf("from line %d on: %+v", start+1, v)
+		}
+		for end := start + 1; end < len(lines); end++ {
+			if v := verdict(slices.Concat(lines[:start], lines[end:])); v.Proven > 0 {
+				t.Errorf("without lines %d to %d: %+v", start+1, end, v)
+			}
+		}
+	}
+}
+
+// A lockedWriter lets the hooks of several Lockers share a buffer.
+type lockedWriter struct {
+	mu  sync.Mutex
+	out *bytes.Buffer
+}
+
+func (w *lockedWriter) Write(line []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.out.Write(line)
 }
