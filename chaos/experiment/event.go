@@ -83,6 +83,11 @@ const (
 	FaultEnded Kind = "fault-ended"
 	// FaultMet: the fault affected an operation.
 	FaultMet Kind = "fault-met"
+	// FaultMissed: the fault began on a Node that no client had used so far.
+	FaultMissed Kind = "fault-missed"
+	// Gap: the log of an external program is incomplete or ambiguous. Op is the kind of gap, and Data the file and line that
+	// show it; see package trace.
+	Gap Kind = "gap"
 	// Noted: an application-defined event, described in Data.
 	Noted Kind = "noted"
 	// Quarantined: the client noticed that Node may have lost data, and ignores its vote for Remaining.

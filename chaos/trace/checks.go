@@ -18,8 +18,8 @@ type violation struct {
 	cause string
 }
 
-// A checker finds the violations among the leases of one lock, in O(n log n) time. It applies the same rules as the
-// invariants of package judge, which need all events in memory, but reports each lease at most once for each rule.
+// A checker finds the violations among the leases of one lock, in O(n log n) time. It reports each lease at most once for
+// each rule. gap.go explains how it treats incomplete logs.
 type checker struct {
 	clocks       time.Duration
 	wholeSeconds map[string]bool
@@ -29,39 +29,77 @@ type checker struct {
 const (
 	causeWholeSeconds = "the timestamps have only whole seconds, so the order within a second is unknown: log milliseconds"
 	causePermits      = `the grants differ in "permits", and the smallest number was exceeded: log the same number in each grant`
+	causeHeldAlready  = "the client already holds the lock, and that lease has not expired: " + remedyForLosses
 )
 
 func (c checker) check(k *lockLeases) {
-	k.sort()
 	least, most := k.permits()
-	last := func(l *lease) time.Duration { return l.last }
-	c.overlaps(k.leases, most, last, func(v violation) {
-		v.sure = min(v.first.last-v.next.granted, v.next.last-v.first.granted) > c.clocks
-		c.report(v)
-	})
+	if most > 1 {
+		k.countWritesAsUse()
+	}
+	k.sort()
+	if k.firstGap == nil {
+		c.prove(k.leases, most)
+	} else {
+		k.settleGaps(c.clocks, func(l *lease) {
+			end := l.gaps.noEnd
+			c.found(violation{what: HeldTwice, first: l, next: l, from: end.at, to: end.at, cause: end.place + ": " + causeHeldAlready})
+		})
+		c.prove(slices.DeleteFunc(slices.Clone(k.leases), func(l *lease) bool { return l.whyNoProof() != nil }), most)
+		c.suspect(k, most)
+	}
 	if most == 1 {
-		c.staleWrites(k.leases)
 		c.tokens(k.leases)
 	}
 	// A client may have gone on until it noticed that its lease was lost.
-	c.overlaps(k.leases, most, func(l *lease) time.Duration { return max(l.last, l.lost) }, func(v violation) {
+	c.overlaps(k.leases, most, asLogged.until(func(l *lease) time.Duration { return max(l.last, l.lost) }), func(v violation) {
 		if v.first.lost-v.next.granted > c.clocks {
 			c.report(v)
 		}
 	})
 	if least < most {
-		c.overlaps(k.leases, least, last, func(v violation) {
+		c.overlaps(k.leases, least, asLogged, func(v violation) {
 			v.cause = causePermits
 			c.report(v)
 		})
 	}
 	if len(c.wholeSeconds) > 0 {
-		c.overlaps(k.leases, most, c.latestUse, func(v violation) {
+		c.overlaps(k.leases, most, asLogged.until(c.latestUse), func(v violation) {
 			if v.cause = causeWholeSeconds; v.first.id.Client != v.next.id.Client && c.wholeSeconds[v.first.id.Client] {
 				v.to = v.from
 				c.report(v)
 			}
 		})
+	}
+}
+
+// prove reports the overlaps and stale writes of the narrowest reading. They are certain if they exceed the clock error.
+func (c checker) prove(leases []*lease, permits int) {
+	r := narrowest(permits)
+	c.overlaps(leases, permits, r, func(v violation) {
+		v.sure = min(v.first.last-v.next.granted, v.next.last-v.first.granted) > c.clocks
+		c.report(v)
+	})
+	if permits == 1 {
+		c.staleWrites(leases, r, func(v violation) {
+			v.sure = v.from+c.clocks < v.to
+			c.report(v)
+		})
+	}
+}
+
+// suspect reports the overlaps and stale writes of the widest reading as doubtful, each with the gap that allows it.
+func (c checker) suspect(k *lockLeases, permits int) {
+	doubt := func(v violation) {
+		v.from = max(v.from, min(v.first.granted, v.next.granted)) // the reading may have no start
+		v.cause = cmp.Or(v.first.anyGap(), v.next.anyGap(), k.firstGap).String()
+		c.report(v)
+	}
+	byStart := slices.Clone(k.leases)
+	slices.SortStableFunc(byStart, func(a, b *lease) int { return cmp.Compare(widest.start(a), widest.start(b)) })
+	c.overlaps(byStart, permits, widest, doubt)
+	if permits == 1 {
+		c.staleWrites(k.leases, widest, doubt)
 	}
 }
 
@@ -82,21 +120,21 @@ func (c checker) report(v violation) {
 }
 
 // overlaps calls found for each lease that began while others had all permits, and for each writer that began while a
-// reader had the lock. A lease lasts until end says.
-func (checker) overlaps(leases []*lease, permits int, end func(*lease) time.Duration, found func(violation)) {
-	writers := &leaseHeap{size: permits, end: end}
-	readers := &leaseHeap{size: 1, end: end}
+// reader had the lock. The leases must be sorted by their start in the reading.
+func (checker) overlaps(leases []*lease, permits int, r reading, found func(violation)) {
+	writers := &leaseHeap{size: permits, end: r.end}
+	readers := &leaseHeap{size: 1, end: r.end}
 	for _, l := range leases {
-		first, what := writers.blocking(l), HeldTwice
+		first, what := writers.blocking(r.start(l)), HeldTwice
 		if first != nil && permits > 1 {
 			what = TooMany
-		} else if first == nil && !l.shared {
-			first = readers.blocking(l)
+		} else if first == nil && !r.shared(l) {
+			first = readers.blocking(r.start(l))
 		}
 		if first != nil {
-			found(violation{what: what, first: first, next: l, from: l.granted, to: min(end(first), end(l)), permits: permits})
+			found(violation{what: what, first: first, next: l, from: r.start(l), to: min(r.end(first), r.end(l)), permits: permits})
 		}
-		if l.shared {
+		if r.shared(l) {
 			readers.add(l)
 		} else {
 			writers.add(l)
@@ -117,9 +155,9 @@ func (h *leaseHeap) add(l *lease) {
 	}
 }
 
-// blocking returns the top lease if the heap is full and all its leases last beyond the grant of l, or else nil.
-func (h *leaseHeap) blocking(l *lease) *lease {
-	if h.Len() < h.size || h.end(h.leases[0]) <= l.granted {
+// blocking returns the top lease if the heap is full and all its leases last beyond start, or else nil.
+func (h *leaseHeap) blocking(start time.Duration) *lease {
+	if h.Len() < h.size || h.end(h.leases[0]) <= start {
 		return nil
 	}
 	return h.leases[0]
@@ -139,8 +177,8 @@ func (h *leaseHeap) Pop() any {
 // maxReordered is how many later leases with smaller tokens can be explained by clients that learned of their grants late.
 const maxReordered = 64
 
-// staleWrites reports each write after the next grant to another client.
-func (c checker) staleWrites(leases []*lease) {
+// staleWrites calls found for each write after the next grant to another client.
+func (checker) staleWrites(leases []*lease, r reading, found func(violation)) {
 	other := 0 // the next lease of another client
 	for i, own := range leases {
 		for other < len(leases) && (other <= i || leases[other].id.Client == own.id.Client) {
@@ -151,12 +189,12 @@ func (c checker) staleWrites(leases []*lease) {
 		}
 		later := leases[other:min(other+maxReordered, len(leases))]
 		n := slices.IndexFunc(later, func(l *lease) bool {
-			return l.id.Client != own.id.Client && !(l.shared && own.shared) && (l.token >= own.token || l.token == 0)
+			return l.id.Client != own.id.Client && !(r.shared(l) && r.shared(own)) && (l.token >= own.token || l.token == 0)
 		})
 		for _, at := range own.writes {
 			if n >= 0 && later[n].granted < at {
 				next := later[n]
-				c.report(violation{what: StaleWrite, sure: next.granted+c.clocks < at, first: own, next: next, from: next.granted, to: at})
+				found(violation{what: StaleWrite, first: own, next: next, from: next.granted, to: at})
 			}
 		}
 	}
@@ -166,7 +204,12 @@ func (c checker) staleWrites(leases []*lease) {
 func (c checker) tokens(leases []*lease) {
 	leases = slices.DeleteFunc(slices.Clone(leases), func(l *lease) bool { return l.token == 0 })
 	fell := func(first, next *lease, sure bool) {
-		c.report(violation{what: TokenFell, sure: sure, first: first, next: next, from: next.granted, to: next.granted})
+		v := violation{what: TokenFell, sure: sure, first: first, next: next, from: next.granted, to: next.granted}
+		// Missing lines do not change the tokens of the grants that are left.
+		if g := cmp.Or(first.gaps.noProof, next.gaps.noProof, first.lock.unknownPermits, first.gaps.unknownKind, next.gaps.unknownKind); g != nil {
+			v.sure, v.cause = false, g.String()
+		}
+		c.report(v)
 	}
 	sorted := slices.Clone(leases)
 	slices.SortStableFunc(sorted, func(a, b *lease) int { return cmp.Compare(a.token, b.token) })

@@ -13,6 +13,12 @@ func (t *Trace) identifyClients() {
 	runs(t.records, sameEvent, func(equal []record) { kept = t.appendOriginals(kept, equal) })
 	t.records = kept
 	runs(t.records, sameUser, func(own []record) {
+		if !t.zone.isLocal() {
+			t.findClockSteps(own)
+		}
+		if !slices.ContainsFunc(own, func(r record) bool { return r.identity == 0 && provesHolding(r.name()) }) {
+			return // each line identifies its lease
+		}
 		t.checkOrder(own)
 		if slices.ContainsFunc(own, func(r record) bool { return r.source != own[0].source }) {
 			t.separate(own)
@@ -27,21 +33,21 @@ func (t *Trace) appendOriginals(kept, equal []record) []record {
 	if len(equal) == 1 {
 		return append(kept, equal[0])
 	}
-	type identity struct {
+	type origin struct {
 		container string
 		checksum  uint32
 	}
 	type occurrence struct {
-		identity
+		origin
 		source int32
 	}
-	most, counts, container := make(map[identity]int), make(map[occurrence]int), ""
+	most, counts, container := make(map[origin]int), make(map[occurrence]int), ""
 	for i := range equal {
 		container = cmp.Or(container, t.sources.values[equal[i].source].container)
 	}
 	for _, r := range equal {
 		from := t.sources.values[r.source]
-		id := identity{container: cmp.Or(from.container, container)}
+		id := origin{container: cmp.Or(from.container, container)}
 		if r.form.digits == 0 {
 			id.checksum = r.checksum
 		}
@@ -70,6 +76,7 @@ func (t *Trace) checkOrder(own []record) {
 		case !r.begins():
 		case !ended && r.source == own[first].source && r.line < own[first].line:
 			t.faultAt(&own[first], fmt.Errorf("the event follows the grant in line %d, but has an earlier time: %s, from a clock that does not go backward", r.line, remedyForTimes))
+			t.unorderedLocks[r.lock] = t.unorderedLocks[r.lock].union(t.periodAround(&own[first], r.at))
 			return
 		default:
 			ended = false

@@ -28,6 +28,8 @@ type entry struct {
 type scope struct {
 	parent *scope
 	fields []field
+	// mdc is true for logback's mapped diagnostic context, whose fields describe the whole entry.
+	mdc bool
 }
 
 // A group is the scope that a dotted key such as "billing.client" implies.
@@ -41,6 +43,8 @@ type field struct {
 	key, value string
 	kind       valueKind
 	scope      *scope
+	// unquoted is true if the value has no quotation marks, and is followed by text that is not another field.
+	unquoted bool
 }
 
 type valueKind uint8
@@ -52,16 +56,27 @@ const (
 )
 
 // formatKeys are the keys that the history format defines.
-var formatKeys = []string{"time", "event", "client", "lock", "token", "ttl", "permits", "shared", "text", "clock_error"}
+var formatKeys = []string{"time", "event", "client", "lock", "token", "ttl", "permits", "shared", "lease_id", "granted_at", "text", "clock_error"}
 
 // timeKeys are the keys under which loggers write the time, in order of preference.
-var timeKeys = []string{"time", "ts", "timestamp", "@timestamp", "@t", "asctime", "datetime", "timemillis"}
+var timeKeys = []string{logrusTimeKey, "time", "ts", "timestamp", "@timestamp", "@t", "asctime", "datetime", "timemillis", shortTimeKey}
+
+const (
+	// logrusTimeKey is the key to which logrus moves a program's own field "time".
+	logrusTimeKey = "fields.time"
+	// shortTimeKey is the key of zap's development configuration. It is too common to count beside another time.
+	shortTimeKey = "t"
+)
 
 // add records a field of a scope, if the field can matter.
 func (e *entry) add(s *scope, key, value string, kind valueKind) {
-	f := field{key: strings.ToLower(strings.TrimSpace(key)), value: value, kind: kind, scope: s}
-	if dot := strings.LastIndexByte(f.key, '.'); dot >= 0 {
-		f.scope, f.key = e.group(s, f.key[:dot]), f.key[dot+1:]
+	e.addField(field{key: key, value: value, kind: kind, scope: s})
+}
+
+func (e *entry) addField(f field) {
+	f.key = strings.ToLower(strings.TrimSpace(f.key))
+	if dot := strings.LastIndexByte(f.key, '.'); dot >= 0 && f.key != logrusTimeKey {
+		f.scope, f.key = e.group(f.scope, f.key[:dot]), f.key[dot+1:]
 	}
 	own := slices.Contains(formatKeys, f.key)
 	e.foreign = e.foreign || !own
@@ -72,10 +87,10 @@ func (e *entry) add(s *scope, key, value string, kind valueKind) {
 		f.scope.fields = append(f.scope.fields, f)
 	}
 	switch {
-	case kind != textValue:
-	case !own && provesHolding(eventName(value)):
+	case f.kind != textValue:
+	case !own && provesHolding(eventName(f.value)):
 		e.misplaced = f
-	case strings.ContainsAny(value, "=:") && mayConcernLocks([]byte(value)):
+	case strings.ContainsAny(f.value, "=:") && mayConcernLocks([]byte(f.value)):
 		e.texts = append(e.texts, f)
 	}
 }
@@ -121,7 +136,7 @@ func (e *entry) value(s *scope, key string, text []byte) []byte {
 			return e.object(s, text)
 		}
 		e.add(s, key, "{…}", otherValue)
-		return e.object(&scope{parent: s}, text)
+		return e.object(&scope{parent: s, mdc: key == "mdc"}, text)
 	case '[':
 		e.add(s, key, "[…]", otherValue)
 		return e.array(&scope{parent: s}, key, text)
@@ -131,7 +146,7 @@ func (e *entry) value(s *scope, key string, text []byte) []byte {
 	case 'n':
 	case 't', 'f':
 		kind := otherValue
-		if strings.EqualFold(key, "shared") {
+		if strings.EqualFold(key[strings.LastIndexByte(key, '.')+1:], "shared") {
 			kind = textValue
 		}
 		e.add(s, key, string(text[:end]), kind)
@@ -203,23 +218,33 @@ func objectEnd(text []byte) int {
 // pair matches key=value, as the text formats of slog, logrus, zerolog and structlog write it.
 var pair = regexp.MustCompile(`(?:^|\s)([\w.@-]+)=("(?:[^"\\]|\\.)*"|'[^']*'|\S*)`)
 
+// delimited matches an unquoted value whose end is clear. slog does not quote brackets, as in {locks}:job or app[12]. Other
+// punctuation suggests another syntax, in which the value may end elsewhere.
+var delimited = regexp.MustCompile(`^(?:[^"'{}[\],;]|\{[^"'{}[\]=]*\}|\[[^"'{}[\]=]*\])*$`)
+
 // pairs records the key=value pairs of a text, and returns the text before the first pair.
 func (e *entry) pairs(s *scope, text []byte) (before []byte) {
-	before = text
-	for i, at := range pair.FindAllSubmatchIndex(text, -1) {
-		if i == 0 {
-			before = text[:at[0]]
+	at := pair.FindSubmatchIndex(text)
+	if at == nil {
+		return text
+	}
+	for before = text[:at[0]]; at != nil; {
+		f, rest := field{key: string(text[at[2]:at[3]]), value: string(text[at[4]:at[5]]), scope: s}, text[at[1]:]
+		text, at = rest, pair.FindSubmatchIndex(rest)
+		if at != nil {
+			rest = rest[:at[0]]
 		}
-		value, kind := string(text[at[4]:at[5]]), textValue
-		switch plain, err := strconv.Unquote(value); {
+		switch plain, err := strconv.Unquote(f.value); {
 		case err == nil:
-			value = plain
-		case len(value) > 1 && value[0] == '\'' && value[len(value)-1] == '\'':
-			value = value[1 : len(value)-1]
-		case strings.ContainsAny(value, `"'{}[],;`): // another syntax, in which the value may end elsewhere
-			kind = otherValue
+			f.value = plain
+		case len(f.value) > 1 && f.value[0] == '\'' && f.value[len(f.value)-1] == '\'':
+			f.value = f.value[1 : len(f.value)-1]
+		case !delimited.MatchString(f.value):
+			f.kind = otherValue
+		default:
+			f.unquoted = len(bytes.TrimSpace(rest)) > 0
 		}
-		e.add(s, string(text[at[2]:at[3]]), value, kind)
+		e.addField(f)
 	}
 	return before
 }

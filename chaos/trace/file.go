@@ -39,6 +39,12 @@ const MaxSize = 1 << 30
 // ErrTooLarge means that the files of a history are larger than [MaxSize].
 var ErrTooLarge = errors.New("the history is larger than 1 GiB: select the lines of some locks with grep, or judge a shorter period")
 
+// MaxLine is the maximum length of a line or an indented JSON object, in bytes.
+const MaxLine = 16 << 20
+
+// ErrLineTooLong means that a line or an indented JSON object is longer than [MaxLine].
+var ErrLineTooLong = errors.New("the line is longer than 16 MiB: write one event per line, and split a JSON array with jq -c '.[]'")
+
 // checkSizes refuses a history before it is read, as far as the sizes of its files are known.
 func checkSizes(files []File) error {
 	var total int64
@@ -87,6 +93,9 @@ func eachRow(text io.Reader, use func(row []byte, number int)) error {
 	}
 	for number := 1; ; number++ {
 		line, err := nextLine(lines)
+		if errors.Is(err, ErrLineTooLong) || len(object) > MaxLine {
+			return fmt.Errorf("line %d: %w", number, ErrLineTooLong)
+		}
 		row := bytes.TrimSpace(line)
 		depth := len(line) - len(bytes.TrimLeft(line, " \t"))
 		switch {
@@ -112,18 +121,30 @@ func eachRow(text io.Reader, use func(row []byte, number int)) error {
 	}
 }
 
-// nextLine returns the next line as UTF-8, without byte order mark and NUL bytes. A crash can leave NUL bytes in a file.
+// ReadLine is like r.ReadSlice('\n'), but also reads lines that are longer than r's buffer. It stops with [ErrLineTooLong]
+// instead of reading more than [MaxLine] bytes. NUL bytes, which a crash or a truncation can leave in a file, are dropped.
+func ReadLine(r *bufio.Reader) (line []byte, err error) {
+	for {
+		part, err := r.ReadSlice('\n')
+		if bytes.IndexByte(part, 0) >= 0 {
+			part = bytes.ReplaceAll(part, []byte{0}, nil)
+		}
+		switch {
+		case len(line)+len(part) > MaxLine:
+			return nil, ErrLineTooLong
+		case errors.Is(err, bufio.ErrBufferFull):
+			line = append(line, part...)
+		case line == nil:
+			return part, err
+		default:
+			return append(line, part...), err
+		}
+	}
+}
+
+// nextLine returns the next line as UTF-8, without byte order mark.
 func nextLine(lines *bufio.Reader) ([]byte, error) {
-	line, err := lines.ReadSlice('\n')
-	if errors.Is(err, bufio.ErrBufferFull) {
-		var rest []byte
-		line = bytes.Clone(line)
-		rest, err = lines.ReadBytes('\n')
-		line = append(line, rest...)
-	}
-	if bytes.IndexByte(line, 0) >= 0 {
-		line = bytes.ReplaceAll(line, []byte{0}, nil)
-	}
+	line, err := ReadLine(lines)
 	if !utf8.Valid(line) {
 		line = fromLatin1(line)
 	}
@@ -157,7 +178,7 @@ func decoded(text *bufio.Reader) io.Reader {
 	return text
 }
 
-// A utf16Reader converts UTF-16 to UTF-8, line by line.
+// A utf16Reader converts UTF-16 to UTF-8.
 type utf16Reader struct {
 	source  io.Reader
 	order   binary.ByteOrder
@@ -168,7 +189,7 @@ type utf16Reader struct {
 func (r *utf16Reader) Read(p []byte) (int, error) {
 	if len(r.pending) == 0 {
 		var units []uint16
-		for pair := make([]byte, 2); r.err == nil && (len(units) == 0 || units[len(units)-1] != '\n'); {
+		for pair := make([]byte, 2); r.err == nil && (len(units) < 4096 || startsPair(units[len(units)-1]) && len(units) < 8192); {
 			if _, r.err = io.ReadFull(r.source, pair); r.err == nil {
 				units = append(units, r.order.Uint16(pair))
 			}
@@ -181,3 +202,6 @@ func (r *utf16Reader) Read(p []byte) (int, error) {
 	r.pending = r.pending[n:]
 	return n, nil
 }
+
+// startsPair reports whether a UTF-16 code unit is the first half of a surrogate pair.
+func startsPair(unit uint16) bool { return unit&0xfc00 == 0xd800 }

@@ -39,8 +39,8 @@ const (
 	TooMany Fact = "TOO MANY"
 	// TokenFell means that a later acquisition did not get a greater token, so stale writes may be accepted.
 	TokenFell Fact = "TOKEN FELL"
-	// Unsure replaces any other Fact if the violation is not certain: the clocks may differ by more than its duration, or
-	// the first client may have been stalled from its last line until it noticed that the lock was lost.
+	// Unsure replaces any other Fact if the violation is not certain: the clocks may differ by more than its duration, the
+	// first client may have been stalled from its last line until it noticed that the lock was lost, or the log has a gap.
 	Unsure Fact = "CANNOT TELL"
 )
 
@@ -55,18 +55,20 @@ func (t *Trace) Judge() []Finding {
 	return findings
 }
 
-// eachViolation calls found for each violation, lock by lock, and watch, unless it is nil, for each event.
-func (t *Trace) eachViolation(watch func(experiment.Event), found func(violation)) {
+// eachViolation calls found for each violation, lock by lock, and adds the history to counts, unless that is nil.
+func (t *Trace) eachViolation(counts *census, found func(violation)) {
 	g, c := newLedger(), checker{clocks: t.Clocks, wholeSeconds: t.wholeSeconds, found: found}
 	t.eachEvent(func(e experiment.Event) {
-		if g.add(e); watch != nil {
-			watch(e)
+		if g.add(e); counts != nil {
+			counts.add(e)
 		}
 	}, func() {
 		locks := g.locks
 		g = newLedger()
 		for _, name := range slices.Sorted(maps.Keys(locks)) {
-			c.check(locks[name])
+			if c.check(locks[name]); counts != nil {
+				counts.cutShort += locks[name].cutShort(t.Clocks)
+			}
 		}
 	})
 }
@@ -74,7 +76,7 @@ func (t *Trace) eachViolation(watch func(experiment.Event), found func(violation
 func (t *Trace) finding(v violation) Finding {
 	f := Finding{
 		What: v.what, Lock: v.first.lock.name, Client: v.first.id.Client, Next: v.next.id.Client,
-		From: t.Began.Add(v.from), To: t.Began.Add(max(v.from, v.to)), Cause: v.cause,
+		From: t.Began.Add(v.from), To: t.Began.Add(max(v.from, v.to)), Cause: Printable(v.cause),
 		about: v.what, permits: v.permits, tokens: [2]uint64{v.first.token, v.next.token}, zone: t.zone,
 	}
 	if f.Cause == "" {
@@ -87,7 +89,10 @@ func (t *Trace) finding(v violation) Finding {
 }
 
 // String returns the finding without its cause.
-func (f Finding) String() string {
+func (f Finding) String() string { return fmt.Sprintf("%s %s", f.What, f.description()) }
+
+// description returns the finding without its label and its cause.
+func (f Finding) description() string {
 	layout := map[zone]string{undated: "15:04:05.000", counted: "15:04:05.000", unzoned: "2006-01-02 15:04:05.000", absolute: "2006-01-02 15:04:05.000Z"}[f.zone]
 	from, to, lasted := f.From.Format(layout), f.To.Format(layout), f.To.Sub(f.From)
 	f.Client, f.Next = brief(f.Client), brief(f.Next)
@@ -102,5 +107,5 @@ func (f Finding) String() string {
 	default:
 		text = fmt.Sprintf("%s and %s both held the lock from %s, for %v", f.Client, f.Next, from, lasted)
 	}
-	return fmt.Sprintf("%s %q: %s", f.What, brief(f.Lock), Printable(text))
+	return fmt.Sprintf("%q: %s", brief(f.Lock), Printable(text))
 }

@@ -30,6 +30,8 @@ type census struct {
 	lasted map[string]bool
 	// tokens counts the grants of exclusive locks with a token, and writes the writes under such locks.
 	tokens, writes int
+	// cutShort is the sum of [lockLeases.cutShort].
+	cutShort int
 }
 
 func (c *census) add(e experiment.Event) {

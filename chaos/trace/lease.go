@@ -24,8 +24,12 @@ type lease struct {
 	seen, writes []time.Duration
 	// released and lost are 0 unless the lease ended in that way.
 	released, lost time.Duration
+	gaps           *leaseGaps // never nil
 	permits        int32
-	shared         bool
+	shared, ended  bool
+	// identified is true if the grant has a lease ID. guessed is true if a later line does not identify its lease, and was
+	// assigned to this one by its position.
+	identified, guessed bool
 	// reported is true once a finding names the lease as the later one.
 	reported bool
 }
@@ -36,6 +40,8 @@ type lockLeases struct {
 	leases []*lease
 	// releases are the leases that were released, in that order.
 	releases []*lease
+	// firstGap is the first gap in the lock's lines. lostLines and unknownPermits are gaps that concern all its leases.
+	firstGap, lostLines, unknownPermits *gap
 }
 
 // A ledger collects the leases of a history from its events.
@@ -60,6 +66,8 @@ func (g *ledger) add(e experiment.Event) {
 		delete(g.asked, e.ID())
 	case experiment.Acquired:
 		g.grant(&e)
+	case experiment.Gap:
+		g.lock(e.Name).addGap(&gap{kind: gapKind(e.Op), place: e.Data, at: e.At}, g.leases[e.ID()])
 	default:
 		if l := g.leases[e.ID()]; l != nil {
 			l.add(&e)
@@ -67,11 +75,18 @@ func (g *ledger) add(e experiment.Event) {
 	}
 }
 
-func (g *ledger) grant(e *experiment.Event) {
-	if g.locks[e.Name] == nil {
-		g.locks[e.Name] = &lockLeases{name: e.Name}
+func (g *ledger) lock(name string) *lockLeases {
+	if g.locks[name] == nil {
+		g.locks[name] = &lockLeases{name: name}
 	}
-	l := &lease{id: e.ID(), lock: g.locks[e.Name], token: e.Token, asked: e.At, granted: e.At, shared: e.Shared, permits: int32(max(e.Count, 1))}
+	return g.locks[name]
+}
+
+func (g *ledger) grant(e *experiment.Event) {
+	l := &lease{
+		id: e.ID(), lock: g.lock(e.Name), token: e.Token, asked: e.At, granted: e.At, gaps: noGaps,
+		shared: e.Shared, permits: int32(max(e.Count, 1)), identified: e.Value != "",
+	}
 	if at, known := g.asked[l.id]; known {
 		l.asked = at
 	}
@@ -97,14 +112,16 @@ func (l *lease) add(e *experiment.Event) {
 			l.writes = append(l.writes, e.At)
 		}
 	case experiment.Lost:
-		l.lost = e.At
+		if l.ended = true; e.Err == "" { // otherwise the harness has killed the client
+			l.lost = e.At
+		}
 	case experiment.ReleaseInvoked:
-		l.released, l.lock.releases = e.At, append(l.lock.releases, l)
+		l.ended, l.released, l.lock.releases = true, e.At, append(l.lock.releases, l)
 	}
 	if e.Held && (e.Kind == experiment.Observed || e.Kind == experiment.ReleaseInvoked) {
 		l.last = e.At
 	}
-	l.seen = append(l.seen, e.At)
+	l.seen, l.guessed = append(l.seen, e.At), l.guessed || e.Value == ""
 }
 
 // sort orders the leases by their grants. A lease that was valid at a single moment comes before others with the same start.
@@ -116,9 +133,29 @@ func (k *lockLeases) sort() {
 
 // permits returns the smallest and the largest number of holders that the grants allow.
 func (k *lockLeases) permits() (least, most int) {
-	least = int(k.leases[0].permits)
 	for _, l := range k.leases {
-		least, most = min(least, int(l.permits)), max(most, int(l.permits))
+		if n := int(l.permits); l.gaps.unknownKind == nil || n > 1 {
+			least, most = min(cmp.Or(least, n), n), max(most, n)
+		}
 	}
-	return least, most
+	return max(least, 1), max(most, 1)
+}
+
+// countWritesAsUse makes each lease last until its last write. A semaphore has no single next holder to compare a write with.
+func (k *lockLeases) countWritesAsUse() {
+	for _, l := range k.leases {
+		if len(l.writes) > 0 {
+			l.last = max(l.last, l.writes[len(l.writes)-1])
+		}
+	}
+}
+
+// cutShort counts the exclusive leases without an end that had not expired when the lock was granted again.
+func (k *lockLeases) cutShort(clocks time.Duration) (n int) {
+	for i, l := range k.leases[:max(len(k.leases)-1, 0)] {
+		if !l.ended && !l.shared && l.permits == 1 && k.leases[i+1].granted+clocks < l.until {
+			n++
+		}
+	}
+	return n
 }

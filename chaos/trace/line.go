@@ -56,8 +56,13 @@ type Line struct {
 	Permits      int           // how many clients may have the lock at once, or 0 for one
 	Shared       bool          // the lease is a reader's
 	Text         string        // text of a "note" line
+	LeaseID      string        // identifies the lease among those of the client, or is empty
+	GrantedAt    time.Time     // when the lease with that ID began, or zero
 
 	form form
+	kind kindField
+	// unquoted is true if the name of the client or the lock is followed by text that may belong to it.
+	unquoted bool
 	// clockError is the bound that a line without an event states.
 	clockError time.Duration
 	// unknown is the value of "event" in a line that names a client and a lock, if that value is not an event.
@@ -67,6 +72,24 @@ type Line struct {
 	// checksum covers all fields, also those of the logger.
 	checksum uint32
 }
+
+// A kindField says what a line reveals about the kind of its lease.
+type kindField uint8
+
+const (
+	kindOmitted       kindField = iota // the line has no field "shared"
+	kindStated                         // the line has a valid field "shared"
+	kindUnreadable                     // the field "shared" is invalid, or may belong to something else
+	permitsUnreadable                  // the field "permits" is invalid, or may belong to something else
+)
+
+// statesKind reports whether a line after the grant shows the kind of its lease. Without a lease ID, "shared":false may be a
+// zero value that the program sets only in grants.
+func (l *Line) statesKind() bool {
+	return l.Shared || l.Permits > 0 || l.kind == kindStated && l.LeaseID != ""
+}
+
+func (l *Line) place() string { return fmt.Sprintf("%s:%d", l.File, l.Number) }
 
 // HasFraction reports whether the line's timestamp has fractional seconds.
 func (l *Line) HasFraction() bool { return l.form.digits > 0 }
@@ -81,7 +104,7 @@ func (e *entry) lines(client string) (lines []Line, err error) {
 		}
 	}
 	if len(holders) == 0 || !e.has("lock") && !e.has("client") && !slices.ContainsFunc(holders, e.meansLock) {
-		return e.withoutEvent()
+		return e.withoutEvent(client)
 	}
 	for _, s := range holders {
 		r := lineReader{scope: s}
@@ -105,7 +128,7 @@ func (e *entry) meansLock(s *scope) bool {
 }
 
 // withoutEvent handles an entry that has no known event. It may state the clock error, resemble an event, or be unrelated.
-func (e *entry) withoutEvent() ([]Line, error) {
+func (e *entry) withoutEvent(defaultClient string) ([]Line, error) {
 	r := lineReader{others: e.scopes}
 	if stated, _ := r.find("clock_error"); stated.value != "" {
 		bound, err := parseDuration("clock_error", stated.value)
@@ -124,7 +147,13 @@ func (e *entry) withoutEvent() ([]Line, error) {
 		return nil, unknownEvent(event.value)
 	}
 	client, _ := r.find("client")
-	return []Line{{Client: client.value, unknown: event.value}}, nil
+	lock, _ := r.find("lock")
+	l := Line{Client: cmp.Or(client.value, defaultClient), Lock: lock.value, unknown: event.value}
+	r.scope = event.scope
+	if at, f, err := r.time(); err == nil {
+		l.At, l.form = at, f
+	}
+	return []Line{l}, nil
 }
 
 func unknownEvent(name string) error {
@@ -183,7 +212,7 @@ func (r *lineReader) required(defaultClient string) (l Line, err error) {
 	client, clientErr := r.find("client")
 	lock, lockErr := r.find("lock")
 	l = Line{Event: eventName(event.value), Client: cmp.Or(client.value, defaultClient), Lock: lock.value}
-	r.lockScope = lock.scope
+	r.lockScope, l.unquoted = lock.scope, client.unquoted || lock.unquoted
 	switch err := cmp.Or(eventErr, clientErr, lockErr); {
 	case err != nil:
 		return l, err
@@ -196,32 +225,61 @@ func (r *lineReader) required(defaultClient string) (l Line, err error) {
 	return l, err
 }
 
-// optional reads the other fields. They must be next to "event" or "lock": elsewhere, a "token" is something else.
+// optional reads the other fields. They must be next to "event" or "lock", or in logback's "mdc": elsewhere, a "token" is
+// something else.
 func (r *lineReader) optional(l *Line) error {
-	if r.others = nil; r.lockScope != nil {
-		r.others = []*scope{r.lockScope}
-	}
-	var first error
+	all := r.others
+	r.others = slices.DeleteFunc(slices.Clone(all), func(s *scope) bool { return s != r.lockScope && !s.mdc })
+	var errs [5]error
 	get := func(key string) string {
 		f, err := r.find(key)
 		if err != nil {
-			first = cmp.Or(first, err)
+			errs[0] = cmp.Or(errs[0], err)
 			return ""
 		}
 		return f.value
 	}
-	var errs [4]error
-	l.TTL, errs[0] = parseTTL(get("ttl"))
-	l.Token, errs[1] = parseToken(get("token"))
-	l.Permits, errs[2] = parsePermits(get("permits"))
-	l.Shared, errs[3] = parseShared(strings.ToLower(get("shared")))
+	shared, permits := get("shared"), get("permits")
+	l.TTL, errs[1] = parseTTL(get("ttl"))
+	l.Token, errs[2] = parseToken(get("token"))
+	l.Permits, errs[3] = parsePermits(permits)
+	l.Shared, errs[4] = parseShared(shared)
+	switch all = append(all[:len(all):len(all)], r.scope); {
+	case errs[3] != nil || permits == "" && mentions(all, "permits"):
+		l.kind = permitsUnreadable
+	case errs[4] != nil || shared == "" && mentions(all, "shared"):
+		l.kind = kindUnreadable
+	case shared != "":
+		l.kind = kindStated
+	}
 	if l.Event == note {
 		l.Text = get("text")
 	}
-	return cmp.Or(first, cmp.Or(errs[:]...))
+	r.identity(l)
+	return cmp.Or(errs[:]...)
 }
 
-var errTimeMissing = errors.New(`"time": want the program's own time in this field, or in one of ` + strings.Join(timeKeys[1:], ", "))
+// mentions reports whether any of the scopes gives the key a value other than false.
+func mentions(scopes []*scope, key string) bool {
+	return slices.ContainsFunc(scopes, func(s *scope) bool {
+		return slices.ContainsFunc(s.fields, func(f field) bool { return f.key == key && f.value != "" && f.value != "false" })
+	})
+}
+
+// identity reads the fields that identify the lease. Without them the line is still usable, so invalid values are ignored.
+func (r *lineReader) identity(l *Line) {
+	id, err := r.find("lease_id")
+	if id.value == "" || err != nil {
+		return
+	}
+	l.LeaseID = id.value
+	began, _ := r.find("granted_at")
+	if at, f, err := parseTime(began.value); err == nil && f.zone == absolute && l.form.zone == absolute && !at.After(l.At) {
+		l.GrantedAt = at
+	}
+}
+
+var errTimeMissing = errors.New(`"time": want the program's own time in this field, or in one of ` + strings.Join(timeKeys[2:], ", "))
 
 // time returns the time of the event: the nearest one that is more than a small number, which may be a duration.
 func (r *lineReader) time() (at time.Time, f form, err error) {
@@ -235,7 +293,7 @@ func (r *lineReader) time() (at time.Time, f form, err error) {
 			err = cmp.Or(err, wrong)
 		case chosen.key == "" || f.zone == counted && nextForm.zone != counted:
 			chosen, at, f = candidate, next, nextForm
-		case chosen.key != "time" && nextForm.zone == f.zone && next.Sub(at).Abs() > time.Second:
+		case chosen.key != "time" && chosen.key != logrusTimeKey && nextForm.zone == f.zone && next.Sub(at).Abs() > time.Second:
 			return at, f, fmt.Errorf(`%q and %q are different times: log the time of the event in "time"`, chosen.key, candidate.key)
 		}
 	}
@@ -252,6 +310,9 @@ func (r *lineReader) timeFields() (list []field) {
 			continue // Docker's time says when it received the line
 		}
 		for _, key := range timeKeys {
+			if key == shortTimeKey && len(list) > 0 {
+				break
+			}
 			for _, f := range slices.Backward(s.fields) { // a program's own "time" follows that of its logger
 				if f.key == key {
 					list = append(list, f)

@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"maps"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -140,6 +142,39 @@ func TestLoggers(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// The files are the output of the real libraries; testdata/capture.* have written them.
+func TestScan_RealLoggers(t *testing.T) {
+	names, err := filepath.Glob("testdata/loggers/*.log")
+	if err != nil || len(names) == 0 {
+		t.Fatalf("no logs: %v", err)
+	}
+	var sampled []string
+	for _, name := range names {
+		content, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(name, "sampled") {
+			sampled = append(sampled, string(content))
+			continue
+		}
+		whole := scan(t, string(content))
+		if v := whole.Verdict(time.Time{}); v.Proven != 1 || len(v.Faults) > 0 || whole.Files[0].Events != 8 {
+			t.Errorf("%s: %d events, want 8 with one overlap:\n%s", name, whole.Files[0].Events, summary(v))
+		}
+		if wholeSeconds := strings.Contains(name, "zerolog") || strings.Contains(name, "logrus-seconds"); (whole.Clocks > time.Second) != wholeSeconds {
+			t.Errorf("%s: the clock error is %v", name, whole.Clocks)
+		}
+		correct := slices.DeleteFunc(slices.Collect(strings.Lines(string(content))), func(line string) bool { return strings.Contains(line, "report") })
+		if got := summary(scan(t, strings.Join(correct, "")).Verdict(time.Time{})); got != "ok" {
+			t.Errorf("%s, without the lock that is held twice: %s", name, got)
+		}
+	}
+	if v := scan(t, sampled...).Verdict(time.Time{}); outcome(v) != isUnsure || !strings.Contains(summary(v), "turn off log sampling") {
+		t.Errorf("zap's sampled log of a correct program: %s, want advice about sampling:\n%s", outcome(v), summary(v))
 	}
 }
 

@@ -26,6 +26,9 @@ const (
 	absolute             // a date with a time zone, or a Unix time
 )
 
+// isLocal reports whether the times are readings of a local wall clock.
+func (z zone) isLocal() bool { return z == undated || z == unzoned }
+
 var zoneNames = map[zone]string{
 	undated: "no date", counted: "only a number of seconds", unzoned: "no time zone", absolute: "a date and a time zone",
 }
@@ -170,7 +173,7 @@ func parsePermits(written string) (int, error) {
 	if written == "" {
 		return 0, nil
 	}
-	permits, err := strconv.ParseInt(written, 10, 32)
+	permits, err := strconv.ParseInt(strings.TrimSuffix(written, ".0"), 10, 32)
 	if err != nil || permits < 1 {
 		return 0, fmt.Errorf(`"permits" is %q: want the number of clients that may hold the lock at once`, brief(written))
 	}

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -18,20 +19,40 @@ type record struct {
 	client, lock int32
 	source, line int32
 	// extra is the number of permits or, in a note, the index of its text.
-	extra    int32
-	checksum uint32
-	event    uint8
-	shared   bool
-	form     form
+	extra int32
+	// identity is 0, or one more than the index of the lease's identity.
+	identity         int32
+	checksum         uint32
+	event            uint8
+	shared, unquoted bool
+	kind             kindField
+	form             form
 }
 
-func (r *record) is(event string) bool { return events[r.event] == event }
+// unknownEventIndex is the event of a record whose event is unknown.
+const unknownEventIndex = math.MaxUint8
+
+// name returns the record's event, or "" if that is unknown.
+func (r *record) name() string {
+	if r.event == unknownEventIndex {
+		return ""
+	}
+	return events[r.event]
+}
+
+func (r *record) is(event string) bool { return r.name() == event }
 
 // begins reports whether the record begins a lease.
-func (r *record) begins() bool { return beginsLease(events[r.event]) }
+func (r *record) begins() bool { return beginsLease(r.name()) }
 
 // ends reports whether the record ends a lease.
 func (r *record) ends() bool { return r.is(released) || r.is(lost) }
+
+// An identity is what the lines of a lease say to identify it. grantedAt is in Unix nanoseconds, or 0.
+type identity struct {
+	leaseID   string
+	grantedAt int64
+}
 
 // A source is a file, or the lines of one container in a file.
 type source struct {
@@ -62,6 +83,14 @@ type store struct {
 	records               []record
 	clients, locks, texts table[string]
 	sources               table[source]
+	identities            table[identity]
+	// unknownEvents are the lines with a lock and an unknown event. Their client and lock are indexes into texts.
+	unknownEvents []record
+	unreadable    unreadableLines
+	orders        []lineOrder // by source
+	// unordered is the period in which any source runs backward, and unorderedLocks has that period for the lines of each lock.
+	unordered      unorderedPeriod
+	unorderedLocks map[int32]unorderedPeriod
 	// began is the time of the first event of each source.
 	began map[int32]int64
 	// stated is the largest clock error that a line states.
@@ -80,11 +109,15 @@ func (t *Trace) readFile(name string, text *meteredReader) error {
 		summary.Faulty++
 		t.fault(Fault{File: name, Line: line, Rule: err.Error()})
 	}
-	cutOff := 0 // the previous line, if it is incomplete; a program that is killed may leave its last line so
+	var (
+		cutOff     int // the previous line, if it is incomplete; a program that is killed may leave its last line so
+		cutOffUser user
+	)
 	err := eachRow(text, func(row []byte, n int) {
 		if cutOff != 0 {
 			summary.Ignored--
 			fail(cutOff, errCutOff)
+			t.addUnreadable(cutOffUser, file, cutOff)
 		}
 		number, cutOff = n, 0
 		before := summary.Events
@@ -92,13 +125,16 @@ func (t *Trace) readFile(name string, text *meteredReader) error {
 		opensObject := bytes.HasPrefix(row, []byte(`{"`))
 		switch {
 		case err != nil:
-			fail(n, err)
+			if fail(n, err); summary.Events == before {
+				t.addUnreadable(legibleUser(row), file, n)
+			}
 		case summary.Events == before:
 			if summary.Ignored++; opensObject && bytes.IndexByte(row, '}') < 0 {
-				cutOff = n
+				cutOff, cutOffUser = n, legibleUser(row)
 			}
 		case opensObject && p.strayBrace:
 			fail(n, errCutOff)
+			t.addUnreadable(user{}, file, n-1) // the lost text precedes the event in this line
 		}
 	})
 	if err != nil {
@@ -121,12 +157,25 @@ func (t *Trace) add(l *Line, file, number int) {
 		if _, known := t.strangers[l.Client]; l.unknown != "" && l.Client != "" && !known && len(t.strangers) < maxFaults {
 			t.strangers[l.Client] = Fault{File: summary.Name, Line: number, Rule: fmt.Sprintf("client %q has no known event; %v", brief(l.Client), unknownEvent(l.unknown))}
 		}
+		if l.unknown != "" && !l.At.IsZero() {
+			t.unknownEvents = append(t.unknownEvents, record{
+				at: l.At.UnixNano(), client: t.texts.number(l.Client), lock: t.texts.number(l.Lock),
+				source: t.sources.number(source{file, l.container}), line: int32(number), event: unknownEventIndex, form: l.form,
+			})
+		}
 		return
 	}
 	r := record{
 		at: l.At.UnixNano(), token: l.Token, ttl: l.TTL, client: t.clients.number(l.Client), lock: t.locks.number(l.Lock),
 		source: t.sources.number(source{file, l.container}), line: int32(number), extra: int32(l.Permits), checksum: l.checksum,
-		event: uint8(slices.Index(events, l.Event)), shared: l.Shared, form: l.form,
+		event: uint8(slices.Index(events, l.Event)), shared: l.Shared, unquoted: l.unquoted, kind: l.kind, form: l.form,
+	}
+	if l.LeaseID != "" {
+		id := identity{leaseID: l.LeaseID}
+		if !l.GrantedAt.IsZero() {
+			id.grantedAt = l.GrantedAt.UnixNano()
+		}
+		r.identity = 1 + t.identities.number(id)
 	}
 	if l.Event == note {
 		r.extra = t.texts.number(l.Text)
@@ -138,13 +187,39 @@ func (t *Trace) add(l *Line, file, number int) {
 
 // line expands a record.
 func (t *Trace) line(r *record) Line {
-	l := Line{Event: events[r.event], Client: t.clients.values[r.client], Lock: t.locks.values[r.lock], Token: r.token, TTL: r.ttl, Shared: r.shared}
+	l := Line{
+		File: t.fileName(r), Number: int(r.line), At: time.Unix(0, r.at), Event: r.name(), Client: t.clients.values[r.client], Lock: t.locks.values[r.lock],
+		Token: r.token, TTL: r.ttl, Shared: r.shared, unquoted: r.unquoted, kind: r.kind,
+	}
+	if r.identity > 0 {
+		id := t.identities.values[r.identity-1]
+		if l.LeaseID = id.leaseID; id.grantedAt != 0 {
+			l.GrantedAt = time.Unix(0, id.grantedAt)
+		}
+	}
 	if l.Event == note {
 		l.Text = t.texts.values[r.extra]
 	} else {
 		l.Permits = int(r.extra)
 	}
 	return l
+}
+
+func (t *Trace) fileName(r *record) string { return t.Files[t.sources.values[r.source].file].Name }
+
+func (t *Trace) place(r *record) string { return fmt.Sprintf("%s:%d", t.fileName(r), r.line) }
+
+// adoptUnknownEvents adds to the records those unknown events that may belong to a lease.
+func (t *Trace) adoptUnknownEvents() {
+	for _, r := range t.unknownEvents {
+		client, hasEvents := t.clients.index[t.texts.values[r.client]]
+		lock, wasUsed := t.locks.index[t.texts.values[r.lock]]
+		if hasEvents && wasUsed && r.form.zone == t.zone {
+			r.client, r.lock = client, lock
+			t.records = append(t.records, r)
+		}
+	}
+	t.unknownEvents = nil
 }
 
 // maxFaults is the maximum length of [Trace].Faults.
@@ -160,7 +235,7 @@ func (t *Trace) fault(f Fault) {
 
 // faultAt records a fault of the line that a record came from.
 func (t *Trace) faultAt(r *record, err error) {
-	t.fault(Fault{File: t.Files[t.sources.values[r.source].file].Name, Line: int(r.line), Rule: err.Error()})
+	t.fault(Fault{File: t.fileName(r), Line: int(r.line), Rule: err.Error()})
 }
 
 // reportStrangers records a fault for each client that names locks only in events that are unknown.
@@ -188,7 +263,7 @@ func sameLock(a, b *record) bool   { return a.lock == b.lock }
 func sameUser(a, b *record) bool   { return a.lock == b.lock && a.client == b.client }
 func sameMoment(a, b *record) bool { return sameUser(a, b) && a.at == b.at }
 func sameEvent(a, b *record) bool {
-	return sameMoment(a, b) && a.event == b.event && a.token == b.token && a.extra == b.extra && a.shared == b.shared
+	return sameMoment(a, b) && a.event == b.event && a.token == b.token && a.extra == b.extra && a.shared == b.shared && a.identity == b.identity
 }
 
 // byUser orders records by lock, client and time, with equal events next to each other.
@@ -201,7 +276,7 @@ func byUser(a, b record) int {
 	case a.at != b.at:
 		return cmp.Compare(a.at, b.at)
 	}
-	return cmp.Or(cmp.Compare(a.event, b.event), cmp.Compare(a.token, b.token), cmp.Compare(a.extra, b.extra),
+	return cmp.Or(cmp.Compare(a.event, b.event), cmp.Compare(a.token, b.token), cmp.Compare(a.extra, b.extra), cmp.Compare(a.identity, b.identity),
 		cmp.Compare(a.source, b.source), cmp.Compare(a.line, b.line))
 }
 

@@ -1,8 +1,6 @@
 package trace
 
 import (
-	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
@@ -17,7 +15,7 @@ func inOrder(now []record, order func() []string, use func(*record)) {
 		return
 	}
 	queues := make(map[string][]record)
-	runs(now, func(a, b *record) bool { return a.event == b.event }, func(same []record) { queues[events[same[0].event]] = same })
+	runs(now, func(a, b *record) bool { return a.event == b.event }, func(same []record) { queues[same[0].name()] = same })
 	for range now {
 		likely := order()
 		event := likely[slices.IndexFunc(likely, func(event string) bool { return len(queues[event]) > 0 })]
@@ -29,7 +27,7 @@ func inOrder(now []record, order func() []string, use func(*record)) {
 // A replay translates the records to events, one lock at a time, so that the events need not all be in memory.
 type replay struct {
 	trace *Trace
-	// event receives the events of each lock in the order of time, with their records.
+	// event receives the events of each lease in the order of time, with their records.
 	event func(experiment.Event, *record)
 	// lockDone is called after the last event of each lock. It may be nil.
 	lockDone func()
@@ -38,29 +36,27 @@ type replay struct {
 
 	translator *Translator
 	// previous has the last record of each event for the current lock.
-	previous [16]*record
-	// held is the last record that shows a holder of the current lock.
-	held *record
-	// expiries has, for the clients that write "released", when their open leases expire.
-	expiries map[int32]int64
+	previous map[uint8]*record
+	// unordered is the period in which the order of the current lock's records is unknown.
+	unordered unorderedPeriod
+	// starts has the time of the first record of each lease of the current lock, if any line is unreadable.
+	starts map[experiment.LeaseID]int64
 }
 
 func (p *replay) run() {
-	p.translator = NewTranslator()
+	p.translator, p.previous = NewTranslator(), make(map[uint8]*record)
 	runs(p.trace.records, sameLock, func(records []record) {
-		p.expiries = make(map[int32]int64)
-		for i := range records {
-			if records[i].is(released) {
-				p.expiries[records[i].client] = 0
-			}
-		}
+		p.unordered, p.starts = p.trace.unorderedIn(records), make(map[experiment.LeaseID]int64)
 		runs(records, sameMoment, func(now []record) {
 			l := p.trace.line(&now[0])
 			u := p.translator.use(&l)
-			inOrder(now, u.order, func(r *record) { p.translate(r, u) })
+			order := u.order
+			if slices.ContainsFunc(now, func(r record) bool { return r.identity > 0 }) { // only each lease's own order matters
+				order = func() []string { return whileIdle }
+			}
+			inOrder(now, order, func(r *record) { p.translate(r, u) })
 		})
 		p.translator.forgetLocks()
-		p.held, p.expiries = nil, nil
 		if p.lockDone != nil {
 			p.lockDone()
 		}
@@ -71,20 +67,40 @@ func (p *replay) translate(r *record, u *use) {
 	if p.isCopy(r, u) {
 		return
 	}
-	doubt := p.doubt(r, u)
+	wasHolding := u.holds()
 	list, err := p.translator.Translate(p.trace.line(r), time.Duration(r.at-p.trace.Began.UnixNano()))
-	if err = cmp.Or(doubt, err); err != nil && p.fault != nil {
+	if err != nil && p.fault != nil {
 		p.fault(r, err)
+	}
+	if err == nil && len(list) > 0 && provesHolding(r.name()) {
+		list = append(list, p.gaps(r, &list[len(list)-1], wasHolding)...)
 	}
 	for _, e := range list {
 		p.event(e, r)
 	}
-	if provesHolding(events[r.event]) {
-		p.held = r
+}
+
+// gaps returns the gaps of a record's lease that only the files as a whole show. e is an event of that lease.
+func (p *replay) gaps(r *record, e *experiment.Event, wasHolding bool) (h experiment.History) {
+	if p.unordered.contains(r.at) {
+		h = append(h, gapEvent(gapBackward, p.unordered.place, e))
 	}
-	if _, releases := p.expiries[r.client]; releases && (r.begins() || r.is(renewed) && r.ttl > 0) {
-		p.expiries[r.client] = r.at + int64(r.ttl)
+	if len(p.trace.unreadable) == 0 || r.identity > 0 {
+		return h
 	}
+	start, known := p.starts[e.ID()]
+	if !known {
+		p.starts[e.ID()] = r.at
+		return h
+	}
+	needed := 1 // a grant
+	if wasHolding {
+		needed++ // and the end before it
+	}
+	if place := p.trace.hiddenBetween(user{e.Client, e.Name}, start, r.at, needed); place != "" {
+		h = append(h, gapEvent(gapUnreadable, place, e))
+	}
+	return h
 }
 
 // isCopy reports whether a record repeats another one of its file and cannot be a new event, as in a concatenation of
@@ -95,7 +111,10 @@ func (p *replay) isCopy(r *record, u *use) bool {
 	if before == nil || !sameEvent(before, r) || before.source != r.source || before.checksum != r.checksum {
 		return false
 	}
-	switch events[r.event] {
+	if r.identity > 0 {
+		return true
+	}
+	switch r.name() {
 	case granted:
 		return u.excludes(r.shared) || r.token != 0
 	case resumed:
@@ -104,20 +123,4 @@ func (p *replay) isCopy(r *record, u *use) bool {
 		return !u.holds()
 	}
 	return true
-}
-
-// doubt returns an error if a record can be translated, but suggests that the history is incomplete or has ambiguous names.
-func (p *replay) doubt(r *record, u *use) error {
-	switch {
-	case r.begins():
-		if u.excludes(r.shared) && r.at+int64(p.trace.Clocks) < p.expiries[r.client] {
-			return fmt.Errorf("the client already holds the lock, and that lease has not expired: %w", errSharedName)
-		}
-	case u.current == nil && provesHolding(events[r.event]):
-		// A log may begin during a lease, but nobody else can have held the lock between that beginning and this line.
-		if p.held != nil && r.extra < 2 && p.held.extra < 2 && p.held.at >= p.trace.began[r.source] && p.held.client != r.client {
-			return fmt.Errorf(`the client has no earlier "granted" event, and %s held the lock before: add the file that has the grant`, brief(p.trace.clients.values[p.held.client]))
-		}
-	}
-	return nil
 }

@@ -8,10 +8,11 @@ import (
 	"hash/crc32"
 	"regexp"
 	"slices"
+	"time"
 )
 
 // ParseLine reads one line, in any of the formats that docs/histories.md lists. A line that names no client is attributed
-// to the given client. A line that does not concern a lock has an empty Event. An error means that the line resembles an
+// to the given client. A line without a known event has an empty Event. An error means that the line resembles an
 // event but cannot be read, or that it has several events.
 func ParseLine(source []byte, client string) (Line, error) {
 	var found []Line
@@ -33,9 +34,11 @@ type rowParser struct {
 	found func(Line)
 
 	container string
-	last      Line // of the current row
-	count     int  // of calls of found
-	err       error
+	// pending are the lines of the current outermost entry. The first earlier of them come from its earlier strings.
+	pending []Line
+	earlier int
+	count   int // of all lines
+	err     error
 	// strayBrace is true if the current row begins with a brace that starts no valid object.
 	strayBrace bool
 }
@@ -55,7 +58,7 @@ var (
 
 // parse reads one row, and returns the first thing in it that resembles an event but cannot be read.
 func (p *rowParser) parse(row []byte) error {
-	p.container, p.last, p.err, p.strayBrace = "", Line{}, nil, false
+	p.container, p.err, p.strayBrace = "", nil, false
 	p.text(row, nil, 0)
 	return p.err
 }
@@ -117,16 +120,15 @@ func (p *rowParser) plain(text []byte, outer *scope, depth int) {
 
 // entry reports the events of an entry. If it has none, its strings may contain them.
 func (p *rowParser) entry(e *entry, source []byte, depth int) {
+	if depth == 0 {
+		defer p.flush()
+	}
 	count := p.count
 	lines, err := e.lines(p.client)
 	p.fail(err)
 	for _, l := range lines {
-		l.container = p.container
-		if p.count++; depth > 0 && l == p.last { // loggers repeat the message in a formatted text
-			continue
-		}
-		p.last, l.checksum = l, crc32.ChecksumIEEE(source)
-		p.found(l)
+		l.container, l.checksum = p.container, crc32.ChecksumIEEE(source)
+		p.add(&l)
 	}
 	if p.count > count && lines[0].Event != "" {
 		return
@@ -136,8 +138,31 @@ func (p *rowParser) entry(e *entry, source []byte, depth int) {
 			p.fail(errors.New("the event is nested in too many levels of JSON strings: unwrap it"))
 			return
 		}
+		p.earlier = len(p.pending)
 		p.text([]byte(f.value), f.scope, depth+1)
 	}
+}
+
+// add queues a line, unless it repeats the last one of an earlier string: loggers repeat the message in a formatted text. That
+// text may have a local time, so the better time is kept.
+func (p *rowParser) add(l *Line) {
+	if p.count++; p.earlier > 0 {
+		last, repeated := &p.pending[p.earlier-1], *l
+		if repeated.At, repeated.form, repeated.checksum = last.At, last.form, last.checksum; repeated == *last && (l.form.zone != last.form.zone || l.At.Sub(last.At).Abs() < time.Second) {
+			if l.form.zone > last.form.zone {
+				*last = *l
+			}
+			return
+		}
+	}
+	p.pending = append(p.pending, *l)
+}
+
+func (p *rowParser) flush() {
+	for _, l := range p.pending {
+		p.found(l)
+	}
+	p.pending, p.earlier = p.pending[:0], 0
 }
 
 func (p *rowParser) fail(err error) { p.err = cmp.Or(p.err, err) }
@@ -146,13 +171,18 @@ var (
 	timestamp = regexp.MustCompile(`\d{4}[-/]\d\d[-/]\d\d[T ]\d\d:\d\d:\d\d(?:[.,]\d+)?(?:Z| ?[+-]\d\d:?\d\d)?`)
 	// runtimeTimestamp matches the times of docker logs -t and kubectl logs --timestamps.
 	runtimeTimestamp = regexp.MustCompile(`T[\d:]{8}\.\d{9}[Z+-]`)
+	// consoleTime matches the first column of zap's console encoder, which ends with a tab. A runtime's time ends with a space.
+	consoleTime = regexp.MustCompile(`^(?:[^\t]* )?(\d{10,19}(?:\.\d+)?|\d\.\d+e\+\d\d|\d{4}-\d\d-\d\dT[\d:.]+(?:Z|[+-][\d:]+))\t`)
 )
 
 // prefixScope returns a scope with the time that a logger wrote before the fields of a line, or outer if there is none.
 // The time that a container runtime adds does not count: a program may buffer its output for any length of time.
 func prefixScope(prefix []byte, outer *scope) *scope {
-	if len(prefix) < len("2006-01-02T15:04:05") {
+	if len(prefix) == 0 {
 		return outer
+	}
+	if column := consoleTime.FindSubmatch(prefix); column != nil {
+		return &scope{parent: outer, fields: []field{{key: "time", value: string(column[1])}}}
 	}
 	for _, written := range slices.Backward(timestamp.FindAll(prefix, 4)) {
 		if !runtimeTimestamp.Match(written) {

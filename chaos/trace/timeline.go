@@ -11,14 +11,21 @@ import (
 
 const remedyForTimes = "log all times with a date and a time zone"
 
-// alignTimes puts the records on one time axis, and records a fault for each time that is ambiguous.
+// alignTimes puts the records on one time axis, adds the clocks' resolution to Clocks, and records a fault for each time that
+// is ambiguous. The records must be in the order of their lines.
 func (t *Trace) alignTimes() {
 	t.dropIncomparable()
 	if len(t.records) == 0 {
 		return
 	}
+	t.Clocks += t.measureClocks()
 	if t.zone == undated {
 		t.unwrapMidnight()
+	}
+	t.dateUnreadable()
+	t.measureOrders()
+	if t.zone.isLocal() {
+		t.findLocalSteps()
 	}
 	first := t.records[0].at
 	for i := range t.records {
@@ -27,6 +34,11 @@ func (t *Trace) alignTimes() {
 			t.began[r.source] = r.at
 		}
 		first = min(first, r.at)
+	}
+	for _, id := range t.identities.values {
+		if id.grantedAt != 0 && t.zone == absolute {
+			first = min(first, id.grantedAt)
+		}
 	}
 	t.Began = time.Unix(0, first).UTC()
 	if t.zone != absolute {
@@ -48,6 +60,7 @@ func (t *Trace) dropIncomparable() {
 	t.records = slices.DeleteFunc(t.records, func(r record) bool {
 		if r.form.zone != t.zone {
 			t.faultAt(&r, fmt.Errorf("the timestamp has %s, but other timestamps have %s: %s", zoneNames[r.form.zone], zoneNames[t.zone], remedyForTimes))
+			t.addUnreadable(user{t.clients.values[r.client], t.locks.values[r.lock]}, t.sources.values[r.source].file, int(r.line))
 		}
 		return r.form.zone != t.zone
 	})
@@ -58,20 +71,27 @@ const day = int64(24 * time.Hour)
 // unwrapMidnight handles times of day that are more than twelve hours apart. Their order is then unknown, which is a fault.
 // The history is taken to begin after its longest pause, so that an overlap at midnight is still found.
 func (t *Trace) unwrapMidnight() {
-	slices.SortFunc(t.records, func(a, b record) int { return cmp.Or(cmp.Compare(a.at, b.at), byUser(a, b)) })
-	span := t.records[len(t.records)-1].at - t.records[0].at
+	times := make([]int64, len(t.records))
+	for i := range t.records {
+		times[i] = t.records[i].at
+	}
+	slices.Sort(times)
+	span := times[len(times)-1] - times[0]
 	if span <= day/2 {
 		return
 	}
-	t.faultAt(&t.records[0], errors.New("the times have no date and are more than 12 hours apart, so they may cross midnight: "+remedyForTimes))
-	start, longest := 0, day-span
-	for i := 1; i < len(t.records); i++ {
-		if pause := t.records[i].at - t.records[i-1].at; pause > longest {
-			start, longest = i, pause
+	earliest := slices.IndexFunc(t.records, func(r record) bool { return r.at == times[0] })
+	t.faultAt(&t.records[earliest], errors.New("the times have no date and are more than 12 hours apart, so they may cross midnight: "+remedyForTimes))
+	start, longest := times[0], day-span
+	for i := 1; i < len(times); i++ {
+		if pause := times[i] - times[i-1]; pause > longest {
+			start, longest = times[i], pause
 		}
 	}
-	for i := range start {
-		t.records[i].at += day
+	for i := range t.records {
+		if t.records[i].at < start {
+			t.records[i].at += day
+		}
 	}
 }
 

@@ -55,7 +55,7 @@ const DefaultClockError = 10 * time.Millisecond
 
 // Read reads the files of a history, in any order. Their clocks differ by up to clockError; if clockError is negative, the
 // bound comes from a line in a file, or else is [DefaultClockError]. An error means that a file could not be read, or is
-// [ErrTooLarge].
+// [ErrTooLarge] or [ErrLineTooLong].
 func Read(clockError time.Duration, files ...File) (*Trace, error) {
 	t, err := Scan(clockError, files...)
 	if err != nil {
@@ -72,7 +72,7 @@ func Scan(clockError time.Duration, files ...File) (*Trace, error) {
 	}
 	t := &Trace{
 		Clocks: clockError, wholeSeconds: make(map[string]bool),
-		store: store{began: make(map[int32]int64), strangers: make(map[string]Fault)},
+		store: store{began: make(map[int32]int64), strangers: make(map[string]Fault), unreadable: make(unreadableLines), unorderedLocks: make(map[int32]unorderedPeriod)},
 	}
 	text := &meteredReader{left: MaxSize}
 	for _, file := range files {
@@ -81,21 +81,21 @@ func Scan(clockError time.Duration, files ...File) (*Trace, error) {
 			return nil, err
 		}
 	}
-	t.locks.index = nil // there may be as many locks as leases
+	t.identities.index = nil // there may be as many identities as leases
 	if clockError < 0 {
 		t.Clocks = cmp.Or(t.stated, DefaultClockError)
 	}
 	t.reportStrangers()
 	t.alignTimes()
-	t.Clocks += t.measureClocks()
 	t.identifyClients()
+	t.adoptUnknownEvents()
+	t.clients.index, t.locks.index = nil, nil
 	t.sortByLock()
-	t.clients.index = nil
 	p := replay{trace: t, fault: t.faultAt, event: func(e experiment.Event, r *record) {
 		if e.Kind == experiment.Acquired {
 			t.Granted++
 		}
-		if r.form.digits == 0 {
+		if r.form.digits == 0 && e.Kind != experiment.Gap {
 			t.wholeSeconds[e.Client] = true
 		}
 	}}
@@ -118,6 +118,9 @@ func (t *Trace) Since(start time.Time) (h experiment.History) {
 		}, nil)
 	}
 	t.eachEvent(func(e experiment.Event) {
+		if e.Kind == experiment.Gap && (e.Op == string(gapLostLines) || e.Op == string(gapUnknownPermits)) {
+			e.At = max(e.At, from) // it concerns all leases of its lock
+		}
 		if e.At >= from || lasting[e.ID()] {
 			h = append(h, e)
 		}
@@ -126,7 +129,7 @@ func (t *Trace) Since(start time.Time) (h experiment.History) {
 	return h
 }
 
-// eachEvent calls use for all events, those of each lock in the order of time. It calls flush, unless that is nil, whenever
+// eachEvent calls use for all events, those of each lease in the order of time. It calls flush, unless that is nil, whenever
 // no lock so far has further events.
 func (t *Trace) eachEvent(use func(experiment.Event), flush func()) {
 	if t.History == nil {

@@ -367,7 +367,8 @@ func TestHistoriesOfOtherPrograms(t *testing.T) {
 		w = newWorld(seed)
 		w.grants = `,"permits":2`
 		w.play(12, 1+w.rng.IntN(11), int(seed)%3)
-		if _, text := w.judge(t); text != "" {
+		// A client that never logs its release may have kept its permit, so that a hand-over within the clock error is in doubt.
+		if broken, text := w.judge(t); broken || text != "" && int(seed)%3 != stale {
 			t.Errorf("seed %d, two permits, with the times of %q: %s", seed, w.format, text)
 		}
 	}

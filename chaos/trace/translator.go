@@ -1,7 +1,9 @@
 package trace
 
 import (
+	"cmp"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
@@ -11,13 +13,14 @@ import (
 type Translator struct {
 	users    map[user]*use
 	attempts map[string]int // of each client
-	byToken  map[tokenOf]*grant
+	labeled  map[label]*grant
 }
 
-// A tokenOf identifies the grant of a user by its token.
-type tokenOf struct {
-	use   *use
-	token uint64
+// A label identifies a grant of a user, by either its lease ID or its token.
+type label struct {
+	use     *use
+	leaseID string
+	token   uint64
 }
 
 // A user is a client as the user of one lock.
@@ -33,10 +36,12 @@ type use struct {
 // A grant is a lock that was given to a user.
 type grant struct {
 	lease   int
-	token   uint64
-	permits int
-	shared  bool
-	ended   string // the event that has ended it, or nothing
+	leaseID string
+	// token is the token of the grant's events, and loggedToken that of its line. They differ for a resumed lease.
+	token, loggedToken uint64
+	permits            int
+	shared             bool
+	ended              string // the event that has ended it, or nothing
 	// second is true if the user's previous lease had not ended when this one was granted. Either the client was restarted,
 	// or two threads share its name.
 	second bool
@@ -44,44 +49,51 @@ type grant struct {
 
 // NewTranslator returns a Translator for a new history.
 func NewTranslator() *Translator {
-	return &Translator{users: make(map[user]*use), attempts: make(map[string]int), byToken: make(map[tokenOf]*grant)}
+	return &Translator{users: make(map[user]*use), attempts: make(map[string]int), labeled: make(map[label]*grant)}
 }
 
 // forgetLocks frees the state of all locks so far. Attempts keep their numbers.
 func (t *Translator) forgetLocks() {
-	t.users, t.byToken = make(map[user]*use), make(map[tokenOf]*grant)
+	t.users, t.labeled = make(map[user]*use), make(map[label]*grant)
 }
 
 // Continue sets the number of attempts that an earlier process made under the client's name, so that new attempts are
 // numbered after them.
 func (t *Translator) Continue(client string, attempts int) { t.attempts[client] = attempts }
 
-var errNotHeld = errors.New("the client does not hold the lock: give each process and thread a unique client name")
+var errNotHeld = errors.New("the client does not hold the lock, so a grant is missing or two clients have one name: " + remedyForLosses)
 
 // Translate returns the events of a line, at the given time on the history's clock. An error means that the line
-// contradicts earlier lines.
-func (t *Translator) Translate(l Line, at time.Duration) (experiment.History, error) {
+// contradicts earlier lines. The events then describe that gap in the log, and belong in the history.
+func (t *Translator) Translate(l Line, at time.Duration) (h experiment.History, err error) {
 	if l.Event == note {
 		return experiment.History{{At: at, Kind: experiment.Noted, Client: l.Client, Name: l.Lock, Data: l.Text}}, nil
 	}
 	u := t.use(&l)
-	e := experiment.Event{At: at, Client: l.Client, Name: l.Lock, Token: l.Token, Remaining: l.TTL, Count: l.Permits, Shared: l.Shared}
+	e := experiment.Event{At: at, Client: l.Client, Name: l.Lock, Token: l.Token, Remaining: l.TTL, Count: l.Permits, Shared: l.Shared, Value: l.LeaseID}
 	switch l.Event {
+	case "":
+		if e.Lease = u.openLease(); e.Lease != 0 {
+			h = append(h, gapEvent(gapUnknownEvent, l.place(), &e))
+		}
+		return h, nil
 	case asked:
 		return experiment.History{t.ask(u, e)}, nil
 	case refused:
-		var h experiment.History
 		if u.pending == 0 {
 			h = append(h, t.ask(u, e))
 		}
 		e.Kind, e.Lease, u.pending = experiment.Refused, u.pending, 0
 		return append(h, e), nil
-	case granted:
-		return t.grant(u, e), nil
-	case resumed:
-		return t.resume(u, e), nil
+	case granted, resumed:
+		h = t.grant(u, &l, e)
+	default:
+		h, err = t.live(u, &l, e)
 	}
-	return t.live(u, l.Event, e)
+	if len(h) > 0 && l.unquoted {
+		h = append(h, gapEvent(gapUnquoted, l.place(), &h[len(h)-1]))
+	}
+	return h, err
 }
 
 func (t *Translator) use(l *Line) *use {
@@ -98,58 +110,112 @@ func (t *Translator) ask(u *use, e experiment.Event) experiment.Event {
 	return experiment.Event{At: e.At, Kind: experiment.AcquireInvoked, Client: e.Client, Name: e.Name, Lease: u.pending}
 }
 
-func (t *Translator) grant(u *use, e experiment.Event) (h experiment.History) {
+// grant begins a lease. Only a "granted" line gives its events a token: a resumed lease may repeat the token of the earlier
+// lease, and a lease whose first line is missing may be a resumed one.
+func (t *Translator) grant(u *use, l *Line, e experiment.Event) (h experiment.History) {
+	if e.Lease = u.openLease(); e.Lease != 0 && processOf(u.current.leaseID) == processOf(l.LeaseID) {
+		h = append(h, gapEvent(gapNoEnd, l.place(), &e))
+	}
 	if u.pending == 0 {
 		h = append(h, t.ask(u, e))
 	}
-	e.Kind, e.Held, e.Lease, u.pending = experiment.Acquired, true, u.pending, 0
-	u.open(&grant{lease: e.Lease, token: e.Token, permits: e.Count, shared: e.Shared, second: u.excludes(e.Shared)})
-	if e.Token != 0 {
-		t.byToken[tokenOf{u, e.Token}] = u.current
+	if l.Event != granted {
+		e.Token = 0
 	}
-	return append(h, e)
-}
-
-// resume translates a line with which a client continues an earlier lease. The result is a grant, because the client must be
-// the only holder from now on. That grant has no token, because a resumed lease may repeat the token of the earlier lease.
-func (t *Translator) resume(u *use, e experiment.Event) experiment.History {
-	token := e.Token
-	e.Token = 0
-	h := t.grant(u, e)
-	if token != 0 {
-		t.byToken[tokenOf{u, token}] = u.current
+	e.Kind, e.Held, e.Lease, u.pending = experiment.Acquired, true, u.pending, 0
+	u.open(&grant{lease: e.Lease, leaseID: l.LeaseID, token: e.Token, loggedToken: l.Token, permits: e.Count, shared: e.Shared, second: u.excludes(e.Shared)})
+	if l.LeaseID != "" {
+		t.labeled[label{use: u, leaseID: l.LeaseID}] = u.current
+	}
+	if l.Token != 0 {
+		t.labeled[label{use: u, token: l.Token}] = u.current
+	}
+	h = append(h, e)
+	if l.kind == kindUnreadable || !beginsLease(l.Event) && !l.statesKind() {
+		h = append(h, gapEvent(gapUnknownKind, l.place(), &e))
+	}
+	if l.kind == permitsUnreadable {
+		h = append(h, gapEvent(gapUnknownPermits, l.place(), &e))
 	}
 	return h
 }
 
+// processOf returns the part of a lease ID that identifies the process, or "" if the ID has no such part.
+func processOf(leaseID string) string {
+	return leaseID[:strings.LastIndexByte(leaseID, '/')+1]
+}
+
+// inferGrant begins a lease whose grant is not in the log, for the first line that is.
+func (t *Translator) inferGrant(u *use, l *Line, e experiment.Event) experiment.History {
+	if !l.GrantedAt.IsZero() {
+		e.At, e.Remaining = max(e.At-l.At.Sub(l.GrantedAt), 0), 0
+		return t.grant(u, l, e)
+	}
+	wasAsking := u.pending != 0
+	h := t.grant(u, l, e)
+	e.Lease = u.current.lease
+	h = append(h, gapEvent(gapNoGrant, l.place(), &e))
+	if l.Event == lost || l.Event == released { // a program may release a lock after a loss that is not in the log
+		h = append(h, gapEvent(gapOnlyEnd, l.place(), &e))
+	}
+	if wasAsking { // the log began before the grant
+		h = append(h, gapEvent(gapLostLines, l.place(), &e))
+	}
+	return h
+}
+
+// leaseOf returns the grant that a line is about, and whether the line identifies it. It returns nil if the log has no such
+// grant.
+func (t *Translator) leaseOf(u *use, l *Line) (own *grant, identified bool) {
+	own = u.concerned(l.Event)
+	if named := t.labeled[label{use: u, leaseID: l.LeaseID}]; named != nil {
+		return named, true
+	}
+	if l.LeaseID != "" && (own == nil || own.leaseID != "" || own.ended != "" || !l.GrantedAt.IsZero()) {
+		return nil, true
+	}
+	if named := t.labeled[label{use: u, token: l.Token}]; named != nil {
+		return named, true
+	}
+	return own, false
+}
+
 // live translates a line about a lock that the client has or had.
-func (t *Translator) live(u *use, event string, e experiment.Event) (h experiment.History, err error) {
-	own := u.concerned(event)
-	if named := t.byToken[tokenOf{u, e.Token}]; named != nil {
-		own = named
-	}
+func (t *Translator) live(u *use, l *Line, e experiment.Event) (h experiment.History, err error) {
+	own, identified := t.leaseOf(u, l)
 	if own == nil {
-		if event == lost {
-			return nil, nil
-		}
-		h, own = t.grant(u, e), u.current // the history begins in the middle: at least now the client has it
+		h = t.inferGrant(u, l, e)
+		own = u.current
 	}
-	if counts, err := own.admits(event); !counts {
-		return nil, err
+	counts, err := own.admits(l.Event)
+	if err != nil || !identified && own.isFollowedBy(l, u.pending != 0) {
+		return experiment.History{gapEvent(gapLostLines, l.place(), &e)}, errNotHeld
 	}
-	e.Kind, e.Lease, e.Token, e.Held = kinds[event], own.lease, own.token, event != lost
-	if event == written {
+	if !counts {
+		return nil, nil
+	}
+	e.Kind, e.Lease, e.Token, e.Held = kinds[l.Event], own.lease, own.token, l.Event != lost
+	if e.Value = ""; identified {
+		e.Value = cmp.Or(l.LeaseID, "token")
+	}
+	if l.Event == written {
 		e.Count = own.permits
 	}
 	h = append(h, e)
-	if event == released || event == lost {
-		u.close(own, event)
+	if l.Event == released || l.Event == lost {
+		u.close(own, l.Event)
 	}
-	if event == released {
+	if l.Event == released {
 		e.Kind = experiment.Released
 		h = append(h, e)
 	}
 	return h, nil
+}
+
+// isFollowedBy reports whether a line shows that it belongs to a later lease, whose grant is missing. asking is true if the
+// client has an attempt without an answer.
+func (l *grant) isFollowedBy(line *Line, asking bool) bool {
+	return line.Token != 0 && l.loggedToken != 0 && line.Token != l.loggedToken || line.Event == written && l.ended == released && asking
 }
 
 // kinds are the events of package experiment for lines about a lock that the client has.
@@ -173,9 +239,9 @@ func (l *grant) admits(event string) (bool, error) {
 
 // The orders in which lines with the same time can have happened, by what their client was doing before.
 var (
-	whileIdle    = []string{asked, granted, resumed, valid, renewed, written, released, lost, refused, note}
-	whileAsking  = []string{refused, granted, resumed, valid, renewed, written, released, lost, asked, note}
-	whileHolding = []string{valid, renewed, written, released, lost, asked, granted, resumed, refused, note}
+	whileIdle    = []string{asked, granted, resumed, valid, renewed, written, released, lost, refused, note, ""}
+	whileAsking  = []string{refused, granted, resumed, valid, renewed, written, released, lost, asked, note, ""}
+	whileHolding = []string{"", valid, renewed, written, released, lost, asked, granted, resumed, refused, note}
 )
 
 // order returns the events in the order in which the user's next line most probably has them.
@@ -191,5 +257,13 @@ func (u *use) order() []string {
 
 // excludes reports whether the user has an open lease that may not be held together with a new one.
 func (u *use) excludes(shared bool) bool { return u.holds() && !(shared && u.current.shared) }
+
+// openLease returns the number of the user's newest lease that has not ended, or 0.
+func (u *use) openLease() int {
+	if !u.holds() {
+		return 0
+	}
+	return u.current.lease
+}
 
 func (u *use) holds() bool { return u.current != nil && u.current.ended == "" }

@@ -2,6 +2,7 @@ package trace
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 )
@@ -22,7 +23,12 @@ type Verdict struct {
 	Unchecked []string
 	// Assumption says what the verdict assumes about times that have no time zone, or is empty.
 	Assumption string
+	// Assumptions are all assumptions of the verdict, including Assumption.
+	Assumptions []string
 }
+
+// Completeness is the assumption that every verdict makes.
+const Completeness = "no lines are missing, except where the logs show a gap"
 
 // A Group is the findings of one kind on one lock.
 type Group struct {
@@ -55,7 +61,7 @@ func (t *Trace) Verdict(since time.Time) *Verdict {
 		sizes  = make(map[bool]int)
 		totals = map[bool]*int{true: &v.Proven, false: &v.Doubtful}
 	)
-	t.eachViolation(c.add, func(found violation) {
+	t.eachViolation(&c, func(found violation) {
 		if t.Began.Add(found.to).Before(since) {
 			return
 		}
@@ -98,5 +104,10 @@ func (t *Trace) addLimits(v *Verdict, c *census) {
 		v.Assumption = map[zone]string{
 			undated: "all timestamps are from the same day and time zone", counted: "all timestamps count from the same starting point", unzoned: "all timestamps are in the same time zone",
 		}[t.zone]
+		v.Assumptions = append(v.Assumptions, v.Assumption)
 	}
+	if c.cutShort > 0 {
+		v.Assumptions = append(v.Assumptions, fmt.Sprintf("a lease without an end was over when the lock was granted again, although its ttl had not passed (%d of %d leases)", c.cutShort, c.total))
+	}
+	v.Assumptions = append(v.Assumptions, Completeness)
 }

@@ -93,7 +93,7 @@ func TestVerdicts(t *testing.T) {
 		},
 		"two leases within a second": {[]string{typed("1 a granted, 1 a released, 1 b granted, 1 b released")}, "only whole seconds"},
 		"a release without a grant":  {[]string{typed("2.5 b granted, 3.5 b released, 5.5 a released")}, `no earlier "granted" event`},
-		"a log that begins later":    {[]string{typed("2.5 b granted, 3.5 b released"), typed("5.5 a released")}, "ok"},
+		"a log that begins later":    {[]string{typed("2.5 b granted, 3.5 b released"), typed("5.5 a released")}, `2.log:1: the client has no earlier "granted" event`},
 		"two streams of one client": {
 			[]string{typed("1.5 a granted, 2.5 a valid, 4.5 b granted, 5.5 b released, 9.5 a asked"), typed("3.5 a lost, 6.5 a written")}, `STALE WRITE "job": a wrote`,
 		},
@@ -131,7 +131,8 @@ func TestTheChecksAgreeWithTheInvariants(t *testing.T) {
 		permits := 1 + rng.IntN(4)/3
 		for client := range 2 + rng.IntN(3) {
 			at := rng.Float64() * 12
-			for _, event := range []string{"asked", fmt.Sprintf("granted token=%d permits=%d", rng.IntN(9), permits), "valid", "written", "released"}[:2+rng.IntN(4)] {
+			use := map[int]string{1: "written", 2: "valid"}[permits] // package judge ignores the writes under a semaphore
+			for _, event := range []string{"asked", fmt.Sprintf("granted token=%d permits=%d", rng.IntN(9), permits), "valid", use, "released"}[:2+rng.IntN(4)] {
 				at += 0.001 + rng.Float64()
 				rows = append(rows, fmt.Sprintf("%.6f c%d %s", at, client, event))
 			}

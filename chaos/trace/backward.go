@@ -1,0 +1,143 @@
+package trace
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+)
+
+const remedyForOrder = remedyForTimes + ", from a clock that does not go backward; pass concatenated files separately"
+
+// repeatedHour is how much local time is repeated when daylight saving time ends.
+const repeatedHour = int64(time.Hour)
+
+// An unorderedPeriod covers the times whose order is unknown because a clock has run backward.
+type unorderedPeriod struct {
+	from, to int64
+	place    string // of the first line that shows it; empty if there is no such period
+}
+
+func (p *unorderedPeriod) contains(at int64) bool { return p.place != "" && p.from <= at && at <= p.to }
+
+// union returns the shortest period that covers both p and other.
+func (p unorderedPeriod) union(other unorderedPeriod) unorderedPeriod {
+	if p.place == "" || other.place == "" {
+		return cmp.Or(p, other)
+	}
+	return unorderedPeriod{min(p.from, other.from), max(p.to, other.to), p.place}
+}
+
+// findLocalSteps looks for local times that run backward within a source. The records must be in the order of their lines.
+// A step within the lines of a lock concerns that lock. A step of a source's clock also concerns every lock that has lines in
+// several sources, because the other sources may have taken the same step without showing it.
+func (t *Trace) findLocalSteps() {
+	type lockInSource struct{ lock, source int32 }
+	var (
+		ofSource = make(map[int32]int64)
+		ofLock   = make(map[lockInSource]int64)
+		// clockSteps has the steps of sources by the lock whose line shows them, and lastStep the time of the last such line.
+		clockSteps = make(map[int32]unorderedPeriod)
+		lastStep   = make(map[lockInSource]int64)
+		lagging    = make(map[int32]bool)
+	)
+	for i := range t.records {
+		r := &t.records[i]
+		if t.orders[r.source].newestFirst() || r.is(note) {
+			continue
+		}
+		key := lockInSource{r.lock, r.source}
+		if latest := ofLock[key]; r.at+int64(t.Clocks) < latest {
+			t.unorderedLocks[r.lock], ofLock[key] = t.unorderedLocks[r.lock].union(t.periodAround(r, latest)), r.at
+			delete(lastStep, key)
+		}
+		if latest := ofSource[r.source]; r.at+int64(t.Clocks) < latest {
+			t.faultAt(r, fmt.Errorf("the time runs backward by %v, as when daylight saving time ends: %s", readable(time.Duration(latest-r.at)), remedyForOrder))
+			// A clock does not step twice in an hour. If a lock keeps falling behind the others, it is logged with another clock.
+			lagging[r.lock] = lagging[r.lock] || t.zone == unzoned && r.at-lastStep[key] < repeatedHour
+			clockSteps[r.lock], lastStep[key], ofSource[r.source] = clockSteps[r.lock].union(t.periodAround(r, latest)), r.at, r.at
+		}
+		ofSource[r.source], ofLock[key] = max(ofSource[r.source], r.at), max(ofLock[key], r.at)
+	}
+	for _, lock := range slices.Sorted(maps.Keys(clockSteps)) {
+		if lagging[lock] {
+			t.unorderedLocks[lock] = t.unorderedLocks[lock].union(clockSteps[lock])
+		} else {
+			t.unordered = t.unordered.union(clockSteps[lock])
+		}
+	}
+}
+
+// A lineOrder counts how the time changes from line to line in one source.
+type lineOrder struct {
+	lines, forward, backward int
+	latest                   int64
+}
+
+// measureOrders sets the order of each source. The records must be in the order of their lines.
+func (t *Trace) measureOrders() {
+	t.orders = make([]lineOrder, len(t.sources.values))
+	for i := range t.records {
+		r := &t.records[i]
+		o := &t.orders[r.source]
+		if o.lines > 0 && r.at > o.latest {
+			o.forward++
+		} else if o.lines > 0 && r.at+int64(t.Clocks) < o.latest {
+			o.backward++
+		}
+		o.lines, o.latest = o.lines+1, r.at
+	}
+}
+
+// newestFirst reports whether the source lists its lines in reverse.
+func (o lineOrder) newestFirst() bool { return o.forward == 0 }
+
+// chronological reports whether the lines are in the order of time, apart from a few steps.
+func (o lineOrder) chronological() bool { return o.backward <= 1+o.lines/20 }
+
+// periodAround returns the period that is affected if the time has stepped from before back to that of r. Only the end of
+// daylight saving time has a known length.
+func (t *Trace) periodAround(r *record, before int64) unorderedPeriod {
+	if t.zone == unzoned {
+		return unorderedPeriod{r.at - repeatedHour, before + repeatedHour, t.place(r)}
+	}
+	return unorderedPeriod{math.MinInt64, math.MaxInt64, t.place(r)}
+}
+
+// findClockSteps looks for a clock that was set back, in the records of one user. Times that are not local may be in any
+// order, as in concatenated or merged files. So a step shows only if the lines of an otherwise chronological source are a valid
+// sequence of leases, and return to a period that they have already covered.
+func (t *Trace) findClockSteps(own []record) {
+	if !slices.ContainsFunc(own, func(r record) bool { return t.orders[r.source].backward > 0 }) {
+		return
+	}
+	own = slices.DeleteFunc(slices.Clone(own), func(r record) bool { return !provesHolding(events[r.event]) })
+	slices.SortStableFunc(own, func(a, b record) int { return cmp.Or(cmp.Compare(a.source, b.source), cmp.Compare(a.line, b.line)) })
+	runs(own, func(a, b *record) bool { return a.source == b.source }, func(lines []record) {
+		var step *record
+		for i := 1; i < len(lines); i++ {
+			r, before := &lines[i], &lines[i-1]
+			if r.begins() != before.ends() {
+				return
+			}
+			if step == nil && lines[0].at < r.at && r.at+int64(t.Clocks) < before.at {
+				step = r
+			}
+		}
+		if step != nil && step != &lines[len(lines)-1] && lines[0].begins() && t.orders[step.source].chronological() {
+			t.faultAt(step, fmt.Errorf("the time of the client runs backward: %s", remedyForOrder))
+			t.unorderedLocks[step.lock] = t.periodAround(step, 0)
+		}
+	})
+}
+
+// unorderedIn returns the period in which the order of the records of one lock is unknown.
+func (t *Trace) unorderedIn(records []record) unorderedPeriod {
+	period := t.unorderedLocks[records[0].lock]
+	if t.unordered.place != "" && slices.ContainsFunc(records, func(r record) bool { return r.source != records[0].source }) {
+		return period.union(t.unordered)
+	}
+	return period
+}

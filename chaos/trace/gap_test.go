@@ -1,0 +1,210 @@
+package trace_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/chaos/experiment"
+	"github.com/quorumlock/quorumlock/chaos/trace"
+)
+
+// A gapCase is a history with its verdict, and a part of the explanation.
+type gapCase struct {
+	files      []string
+	want, says string
+}
+
+func checkVerdicts(t *testing.T, cases map[string]gapCase) {
+	t.Helper()
+	for name, tc := range cases {
+		v := scan(t, tc.files...).Verdict(time.Time{})
+		if got := summary(v); outcome(v) != tc.want || !strings.Contains(got, tc.says) {
+			t.Errorf("%s: %s, want %s with %q:\n%s", name, outcome(v), tc.want, tc.says, got)
+		}
+	}
+}
+
+func files(texts ...string) []string { return texts }
+
+const (
+	isOK, isBroken, isUnsure = "ok", "BROKEN", "CANNOT TELL"
+	// laterOverlap is a complete overlap of two other clients.
+	laterOverlap = ", 50.5 x granted, 51.5 y granted, 52.5 y released, 53.5 x released"
+)
+
+// singleFileCases are histories whose gaps show in the lines of each client, as redlock-chaos run reads them.
+var singleFileCases = map[string]gapCase{
+	"the log begins during a shared lease":   {files(typed("1.5 a renewed, 2.5 b granted shared=true, 4.5 a released, 5.5 b released")), isUnsure, `:1: the client has no earlier "granted"`},
+	"the first line says that it is shared":  {files(typed("1.5 a renewed shared=true, 2.5 b granted shared=true, 4.5 a released, 5.5 b released")), isOK, ""},
+	"a lease of any kind beside a writer":    {files(typed("1.5 a renewed, 2.5 b granted, 4.5 a released, 5.5 b released")), isBroken, ""},
+	"two leases of unknown kind":             {files(typed("1.5 a renewed, 2.5 b renewed, 4.5 a released, 5.5 b released")), isUnsure, ""},
+	"a permit without its grant":             {files(typed("1.5 a renewed, 2.5 b granted permits=2, 4.5 a released, 5.5 b released")), isOK, ""},
+	"a release that may follow a loss":       {files(typed("1.5 b granted, 2.5 a released, 3.5 b released")), isUnsure, ":2: "},
+	"a loss without its grant":               {files(typed("1.5 b granted, 2.5 b released, 3.5 a lost")), isUnsure, ":3: "},
+	"a missing grant hides no later overlap": {files(typed("1.5 a released" + laterOverlap)), isBroken, ""},
+
+	"a missing end, and another holder":   {files(typed("1.5 a granted, 2.5 b granted, 3.5 b released, 4.5 a granted, 5.5 a released")), isUnsure, ":4: the client acquires the lock again"},
+	"a missing end, and no other holder":  {files(typed("1.5 a granted, 4.5 a granted, 5.5 a released")), isOK, ""},
+	"a program that never releases":       {files(typed("1.5 a granted, 1.6 a valid, 2.5 b granted, 3.5 b valid, 4.5 a granted")), isOK, ""},
+	"a crash hides no later overlap":      {files(typed("1.5 a granted ttl=2, 4.5 a granted, 5.5 a released" + laterOverlap)), isBroken, ""},
+	"ends are missing again and again":    {files(typed("1.5 a granted, 2.5 a granted, 3.5 a granted, 4.5 a released" + laterOverlap)), isUnsure, "turn off log sampling"},
+	"a second grant before the expiry":    {files(typed("1.5 a granted ttl=9, 2.5 a granted, 4.5 a released" + laterOverlap)), isUnsure, "already holds the lock"},
+	"sampling drops a grant":              {files(typed("1.5 a granted, 2.5 a released, 3.5 b granted, 4.5 b released, 5.5 a written, 6.5 a released")), isUnsure, ":6: "},
+	"a write after an unanswered attempt": {files(typed("1.5 a granted, 2.5 a released, 3.5 b granted, 4.5 b released, 5.1 a asked, 5.5 a written")), isUnsure, ":6: "},
+	"a write after the release":           {files(typed("1.5 a granted, 2.5 a released, 3.5 b granted, 4.5 b released, 5.5 a written")), isBroken, "STALE WRITE"},
+	"a line with the token of another lease": {
+		files(typed("1.5 a granted token=1, 3.5 b granted token=2, 4.5 b released token=2, 5.5 a released token=3")), isUnsure, ":4: ",
+	},
+	"tokens identify the leases of a sampled log": {
+		files(typed("0.1 c granted, 0.2 c released, 0.3 c released, 1.5 a granted token=1, 3.5 b granted token=2, 4.5 b released token=2, 5.5 a released token=1")), isBroken, "",
+	},
+	"lease IDs keep two leases apart": {
+		files(typed(`1.5 a granted lease_id="1", 3.5 b granted, 4.5 b released, 5.5 a released lease_id="2"`)), isUnsure, "",
+	},
+	"a restarted process has no missing end": {
+		files(typed(`1.5 a granted lease_id="p/1", 2.5 b granted, 3.5 b released, 4.5 a granted lease_id="q/1", 5.5 a released lease_id="q/1"`)), isOK, "",
+	},
+
+	"a loss after the next grant": {files(typed("1.5 a granted ttl=2, 4.5 b granted, 5.5 b released, 6.5 a lost")), isUnsure, "expired after 2s"},
+	"an unknown event ends a lease": {
+		files(typed(`1.5 a granted, 12.5 b granted, 13.5 a heartbeat level="info", 14.5 b released, 20.5 a done level="info"`)), isUnsure, ":5: the event is unknown",
+	},
+	"a message during a lease": {files(typed(`1.5 a granted, 2.5 a heartbeat level="info", 3.5 a released, 4.5 b granted, 5.5 a done level="info"`)), isOK, ""},
+	"three writes under two permits": {
+		files(typed("1.5 a granted permits=2, 2.5 b granted permits=2, 3.5 c granted permits=2, 4.5 a written, 5.5 b released, 6.5 c released")), isBroken, "TOO MANY",
+	},
+	"a write after the loss of a permit": {
+		files(typed("1.5 a granted permits=2, 2.5 b granted permits=2, 3.1 a lost, 3.5 c granted permits=2, 4.5 a written, 5.5 b released, 6.5 c released")), isBroken, "TOO MANY",
+	},
+	"readers that log 1": {files(typed("1.5 a granted shared=1, 2.5 b granted shared=1, 3.5 a released, 4.5 b released")), isOK, ""},
+	"permits as a float": {files(typed("1.5 a granted permits=2.0, 2.5 b granted permits=2.0, 3.5 a released, 4.5 b released")), isOK, ""},
+	"a token falls":      {files(typed("1.5 a granted token=2, 2.5 a released, 3.1 b asked, 3.5 b granted token=1")), isBroken, "TOKEN FELL"},
+}
+
+func TestVerdict_Gaps(t *testing.T) { checkVerdicts(t, singleFileCases) }
+
+// redlock-chaos run translates each line as it arrives, and checks the events with Invariants and Doubt.
+func TestInvariants_AgreeWithVerdict(t *testing.T) {
+	for name, tc := range singleFileCases {
+		var (
+			h          experiment.History
+			translator = trace.NewTranslator()
+			got        = isOK
+		)
+		for text := range strings.Lines(tc.files[0]) {
+			line, err := trace.ParseLine([]byte(text), "")
+			if err != nil {
+				t.Fatalf("%s: %v", name, err)
+			}
+			events, err := translator.Translate(line, time.Duration(line.At.UnixNano()))
+			if h = append(h, events...); err != nil {
+				got = isUnsure
+			}
+		}
+		if trace.Doubt(h, trace.DefaultClockError) != "" {
+			got = isUnsure
+		}
+		if slices.ContainsFunc(trace.Invariants(trace.DefaultClockError), func(i experiment.Invariant) bool { return len(i.Check(h)) > 0 }) {
+			got = isBroken
+		}
+		if got != tc.want {
+			t.Errorf("%s: %s, want %s", name, got, tc.want)
+		}
+	}
+}
+
+func TestVerdict_TimeRunsBackward(t *testing.T) {
+	at := func(prefix, suffix, rows string) string {
+		return strings.NewReplacer(`"time":`, `"time":"`+prefix, `,"client"`, suffix+`","client"`).Replace(typed(rows))
+	}
+	const (
+		day     = "2026-10-25T"
+		twoRuns = "02:30:00.1 a granted, 02:30:40.1 a released, 02:30:10.1 b granted, 02:30:50.1 b released"
+	)
+	otherLock := func(rows string) string { return strings.ReplaceAll(at(day, "", rows), "job", "other") }
+	checkVerdicts(t, map[string]gapCase{
+		"summer time ends":           {files(at(day, "", twoRuns)), isUnsure, "1.log:3: the time runs backward by 30s"},
+		"two nights without dates":   {files(at("", "", twoRuns)), isUnsure, "1.log:3: the time runs backward"},
+		"concatenated logs with UTC": {files(at(day, "Z", twoRuns)), isBroken, ""},
+		"the newest line first":      {files(at(day, "", "02:30:50.1 b released, 02:30:40.1 a released, 02:30:10.1 b granted, 02:30:00.1 a granted")), isBroken, ""},
+		"an overlap on another day": {
+			files(at("2026-10-20T", "", "02:30:00.1 x granted, 02:30:10.1 y granted, 02:30:20.1 x released, 02:30:30.1 y released") + at(day, "", twoRuns)), isBroken, "",
+		},
+		"only another lock shows the step": {
+			files(at(day, "", "02:30:00.1 a granted, 02:30:40.1 a released")+otherLock("02:10:00.1 a granted"), at(day, "", "02:30:10.1 b granted, 02:30:50.1 b released")), isUnsure, "",
+		},
+		"another lock is logged in another time zone": {
+			files(at(day, "", "02:30:00.1 a granted")+otherLock("01:30:01.1 a granted")+at(day, "", "02:30:40.1 a released")+otherLock("01:30:41.1 a released"),
+				at(day, "", "02:30:10.1 b granted, 02:30:50.1 b released")), isBroken, "",
+		},
+		"a clock is set back": {
+			files(at(day, "Z", "02:29:00.1 a granted, 02:29:01.1 a released, 02:30:55.1 a granted, 02:30:56.1 a released, 02:30:00.1 a granted, 02:30:40.1 a released"),
+				at(day, "Z", "02:30:10.1 b granted, 02:30:50.1 b released")), isUnsure, "1.log:5: the time of the client runs backward",
+		},
+	})
+}
+
+func TestVerdict_UnreadableLinesAndValues(t *testing.T) {
+	around := func(lines ...string) []string {
+		return files(typed("1.5 a granted")+strings.Join(lines, "\n")+"\n"+typed("9.5 a released"), typed("4.5 b granted, 5.5 b released"))
+	}
+	pairs := func(a, b string) []string {
+		return files(fmt.Sprintf("time=1.5 client=a event=granted lock=%[1]s\ntime=2.5 client=b event=granted lock=%[2]s\n"+
+			"time=3.5 client=a event=released lock=%[1]s\ntime=4.5 client=b event=released lock=%[2]s\n", a, b))
+	}
+	twoHolders := func(field string) []string {
+		return files(typed("1.5 a granted " + field + ", 2.5 b granted " + field + ", 3.5 a released, 4.5 b released"))
+	}
+	const nameless = `{"time":2.5,"client":"a","ev`
+	checkVerdicts(t, map[string]gapCase{
+		"a line of the same lock":       {around(`{"lock":"job","client":"a","event":"rel`), isUnsure, "1.log:2: the line cannot be read"},
+		"lines of another lock":         {around(`{"lock":"other","event":"rel`, `{"lock":"other","event":"gra`), isBroken, ""},
+		"one line without a lock":       {around(nameless), isBroken, ""},
+		"two lines without a lock":      {around(nameless, nameless), isUnsure, "1.log:2: the line cannot be read"},
+		"an invalid value of shared":    {twoHolders(`shared="read"`), isUnsure, `"shared" is "read"`},
+		"an invalid number of permits":  {twoHolders(`permits="two"`), isUnsure, `"permits" is "two"`},
+		"shared in logback's mdc":       {twoHolders(`mdc={"shared":"true"}`), isOK, ""},
+		"shared in another object":      {twoHolders(`options={"shared":true}`), isUnsure, "may be shared or exclusive"},
+		"unquoted names with a space":   {pairs("invoice 41", "invoice 42"), isUnsure, "quote the name"},
+		"a hash tag in slog's format":   {pairs("{locks}:job", "{locks}:job"), isBroken, `"{locks}:job"`},
+		"an index in an unquoted value": {pairs("job[1]", "job[2]"), isOK, ""},
+	})
+}
+
+func TestVerdict_StatesItsAssumptions(t *testing.T) {
+	got := scan(t, typed("1.5 a granted ttl=10, 2.5 b granted, 3.5 b released")).Verdict(time.Time{}).Assumptions
+	if len(got) != 2 || !strings.Contains(got[0], "its ttl had not passed (1 of 2 leases)") || got[1] != trace.Completeness {
+		t.Errorf("assumptions %q, want the unexpired lease and completeness", got)
+	}
+}
+
+// An endless reader repeats a text, and counts the bytes that it has returned.
+type endless struct {
+	block []byte
+	read  int
+}
+
+func (e *endless) Read(p []byte) (int, error) {
+	n := copy(p, e.block[e.read%len(e.block):])
+	e.read += n
+	return n, nil
+}
+
+func TestScan_RefusesAnOversizedLineEarly(t *testing.T) {
+	for name, tc := range map[string]struct{ start, repeated string }{
+		"an array":           {"[", `{"event":"granted"},`},
+		"an indented object": {"{\n", `  "key": "` + strings.Repeat("x", 1<<14) + "\",\n"},
+	} {
+		rest := &endless{block: bytes.Repeat([]byte(tc.repeated), 1+1<<16/len(tc.repeated))}
+		_, err := trace.Scan(0, trace.File{Name: "large", Text: io.MultiReader(strings.NewReader(tc.start), rest)})
+		if !errors.Is(err, trace.ErrLineTooLong) || rest.read > trace.MaxLine+1<<20 {
+			t.Errorf("%s: %v after %d bytes, want ErrLineTooLong after about %d", name, err, rest.read, trace.MaxLine)
+		}
+	}
+}
