@@ -53,6 +53,9 @@ func judgeAgain(p Plan, old Run, history func(scenario string) (io.ReadCloser, e
 	}
 	run := newRun(s, report, h)
 	run.Err, run.Doubt, run.Faults = old.Err, old.Doubt, old.Faults
+	if p.Servers > 0 {
+		run.addDoubts(h)
+	}
 	for _, line := range old.Report.Short {
 		if strings.HasPrefix(line, tooFewVictims) {
 			run.Report.Short = append(run.Report.Short, line)

@@ -125,7 +125,11 @@ func (r Run) problem() string {
 	if r.Err != "" {
 		return firstLine(r.Err)
 	}
-	return cmp.Or(r.Doubt, strings.Join(r.Report.Short, "; "))
+	problem := cmp.Or(r.Doubt, strings.Join(r.Report.Short, "; "))
+	if len(r.Missed) == 0 {
+		return problem
+	}
+	return strings.TrimPrefix(problem+"; not counted: "+strings.Join(r.Missed, "; "), "; ")
 }
 
 func firstLine(text string) string {

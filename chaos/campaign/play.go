@@ -71,6 +71,7 @@ func Play(ctx context.Context, p Plan, scenarios []experiment.Scenario, stage St
 			errs = append(errs, fmt.Errorf("campaign: scenario %s: %w", s.Name, err))
 		}
 		if p.Servers > 0 {
+			run.addDoubts(h)
 			results.Err = silence(run, h)
 			run.Doubt = cmp.Or(results.Err, run.Doubt)
 		}

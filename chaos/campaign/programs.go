@@ -1,6 +1,7 @@
 package campaign
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -30,7 +31,7 @@ func forPrograms(s *experiment.Scenario, servers int) {
 	s.About, _, _ = strings.Cut(s.About, "; ") // the rest is about this project's lock
 	delete(s.Least.Faults, experiment.Reset)   // a program that connects for each command may have no connection then
 	for i, f := range s.Schedule {
-		if f.Kind == experiment.StopClient { // a pause without a lock shows nothing
+		if f.Kind == experiment.StopClient || f.Kind == experiment.KillClient || f.Kind == experiment.Wipe { // these show nothing unless a lock is held
 			s.Schedule[i].On, s.Schedule[i].Clients = experiment.Acquired, nil
 		}
 		var victims []int
@@ -40,23 +41,26 @@ func forPrograms(s *experiment.Scenario, servers int) {
 		slices.Sort(victims)
 		s.Schedule[i].Nodes = slices.Compact(victims)
 	}
-	s.Holds = ofPrograms(trace.DefaultClockError)
+	s.Holds = trace.Invariants(trace.DefaultClockError)
 }
 
-// ofPrograms returns what can be known of programs whose clocks differ by up to that.
-func ofPrograms(clocks time.Duration) (list []experiment.Invariant) {
-	for _, i := range []experiment.Invariant{
-		judge.ExclusionBeyond(clocks), judge.NoStaleWrites(clocks), judge.TokensIncreaseBeyond(clocks),
-	} {
-		list = append(list, trace.Explained(i, clocks))
+// addDoubts adds to the run of a program what its invariants do not report: suspected violations, and faults that show nothing.
+func (r *Run) addDoubts(h experiment.History) {
+	hits := r.discountMisses(h)
+	if r.Err != "" || slices.ContainsFunc(r.Report.Verdicts, func(v judge.Verdict) bool { return !v.OK() && !strings.HasPrefix(v.About, CheckPrefix) }) {
+		return
 	}
-	return list
+	r.Doubt = cmp.Or(trace.Doubt(h, trace.DefaultClockError), r.Doubt)
+	if r.Doubt == "" && hits == 0 && len(r.Report.Least.Faults) > 0 {
+		r.Doubt = "no fault hit the program while it held a lock: make it lock on the servers in REDIS_URL or CHAOS_SERVERS, " +
+			"hold each lock for longer, or raise --for"
+	}
 }
 
 // Witnessed builds a Run from the history of external programs that this package did not start. Nodes and clients keep
 // their names from the history. The programs' clocks may differ by up to clocks.
 func Witnessed(name string, clocks time.Duration, h experiment.History) Run {
-	s := experiment.Scenario{Name: name, About: "the lock events that your programs logged, starting shortly before the fault", Holds: ofPrograms(clocks)}
+	s := experiment.Scenario{Name: name, About: "the lock events that your programs logged, starting shortly before the fault", Holds: trace.Invariants(clocks)}
 	var nodes, clients []string
 	type member struct {
 		list *[]string

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
+	"github.com/quorumlock/quorumlock/chaos/judge"
 )
 
 func TestScenariosForProgramsDoNotDescribeThisLock(t *testing.T) {
@@ -33,5 +34,78 @@ func TestUnreleasedLocksAndStaleWritesAreDrawn(t *testing.T) {
 	}
 	if got := run.Unchecked(); !slices.Equal(got, []string{"token-order"}) {
 		t.Errorf("not checked: %q, want token-order", got)
+	}
+}
+
+// programRun judges a history in which c1 holds a lock from second 1 to second 6, with further events.
+func programRun(t *testing.T, scenario string, more ...experiment.Event) Run {
+	t.Helper()
+	s, err := Plan{Servers: 1, For: Shortest}.Named(scenario)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Schedule, s.Least.Acquired = nil, 1
+	h := experiment.MergeHistories(leaseEvents("c1", 1, 6, experiment.ReleaseInvoked), more)
+	run := newRun(s, judge.Judge(s, h), h)
+	run.addDoubts(h)
+	return run
+}
+
+// leaseEvents returns the events of a lease between two seconds.
+func leaseEvents(client string, from, to time.Duration, end experiment.Kind) experiment.History {
+	return experiment.History{
+		{At: from * time.Second, Kind: experiment.AcquireInvoked, Client: client, Lease: 1, Name: "job"},
+		{At: from * time.Second, Kind: experiment.Acquired, Client: client, Lease: 1, Name: "job", Held: true, Remaining: ttl},
+		{At: to * time.Second, Kind: end, Client: client, Lease: 1, Name: "job", Held: end != experiment.Lost},
+	}
+}
+
+// faultEvents returns the events of a fault between two seconds.
+func faultEvents(kind experiment.FaultKind, client, node string, from, to time.Duration) experiment.History {
+	return experiment.History{
+		{At: from * time.Second, Kind: experiment.FaultBegan, Fault: kind, Client: client, Node: node},
+		{At: to * time.Second, Kind: experiment.FaultEnded, Fault: kind, Client: client, Node: node},
+	}
+}
+
+func TestPrograms_OnlyFaultsThatHitAHolderCount(t *testing.T) {
+	const noLock, unreached = "hit the program while it held no lock", "did not reach the program"
+	unused := experiment.Event{At: 2 * time.Second, Kind: experiment.FaultMissed, Fault: experiment.Wipe, Node: "n1"}
+	killed := leaseEvents("c2", 7, 8, experiment.Lost)
+	killed[2].Err = "the client was killed"
+	for name, tc := range map[string]struct {
+		events experiment.History
+		missed string
+	}{
+		"a pause of the holder":          {faultEvents(experiment.StopClient, "c1", "", 2, 5), ""},
+		"a pause of another client":      {faultEvents(experiment.StopClient, "c2", "", 2, 5), noLock},
+		"a release as the pause begins":  {faultEvents(experiment.StopClient, "c1", "", 6, 9), noLock},
+		"a kill of the holder":           {append(faultEvents(experiment.KillClient, "c2", "", 8, 9), killed...), ""},
+		"a release as the kill begins":   {faultEvents(experiment.KillClient, "c1", "", 6, 9), noLock},
+		"a wipe during a lease":          {faultEvents(experiment.Wipe, "", "n1", 2, 2), ""},
+		"a wipe between leases":          {faultEvents(experiment.Wipe, "", "n1", 7, 7), noLock},
+		"a wipe of a server without use": {append(faultEvents(experiment.Wipe, "", "n1", 2, 2), unused), unreached},
+		"a pause that met no command":    {faultEvents(experiment.Pause, "", "n1", 2, 5), unreached},
+	} {
+		kind := tc.events[0].Fault
+		run, counts := programRun(t, string(kind), tc.events...), tc.missed == ""
+		if got := strings.Join(run.Missed, "; "); !strings.HasSuffix(got, tc.missed) || (got == "") != counts {
+			t.Errorf("%s: missed %q, want %q", name, got, tc.missed)
+		}
+		if run.OK() != counts || (run.Report.Covered.Faults[kind] > 0) != counts {
+			t.Errorf("%s: ok is %t with the coverage %v and the doubt %q", name, run.OK(), run.Report.Covered.Faults, run.Doubt)
+		}
+	}
+}
+
+func TestPrograms_ALossAfterTheNextGrantIsInconclusive(t *testing.T) {
+	events := slices.Concat(faultEvents(experiment.StopClient, "c2", "", 7, 12), leaseEvents("c3", 10, 11, experiment.ReleaseInvoked),
+		leaseEvents("c2", 7, 12, experiment.Lost))
+	if run := programRun(t, "stop-client", events...); run.OK() || !strings.Contains(run.Doubt, "c2 and c3 both held the lock") {
+		t.Errorf("ok is %t with the doubt %q, want a doubt about c2 and c3", run.OK(), run.Doubt)
+	}
+	events[len(events)-1].Err = "the client was killed"
+	if run := programRun(t, "stop-client", events...); !run.OK() {
+		t.Errorf("a client that the harness has killed is in doubt: %q, %q", run.Doubt, run.Violations())
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 	"github.com/quorumlock/quorumlock/chaos/judge"
+	"github.com/quorumlock/quorumlock/internal/safetext"
 )
 
 // Results are the results of a campaign. They can be written as JSON and read again.
@@ -46,6 +47,8 @@ type Run struct {
 	Doubt string `json:"doubt,omitempty"`
 	// Faults is the schedule, one line per fault.
 	Faults []string `json:"faults"`
+	// Missed lists the faults that do not count as coverage of a client program, each with the reason.
+	Missed []string `json:"missed,omitempty"`
 	// Picture is the data for the page.
 	Picture Picture `json:"picture"`
 	// Phases summarize the attempts on uncontended locks before, during and after faults.
@@ -203,7 +206,9 @@ func (r *Results) Broken() int {
 }
 
 // WriteJSON writes the results as JSON.
-func (r *Results) WriteJSON(w io.Writer) error { return json.NewEncoder(w).Encode(r) }
+func (r *Results) WriteJSON(w io.Writer) error {
+	return json.NewEncoder(safetext.JSONWriter(w)).Encode(r)
+}
 
 // ReadResults reads results written by [Results.WriteJSON].
 func ReadResults(r io.Reader) (*Results, error) {

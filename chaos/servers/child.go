@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
+	"github.com/quorumlock/quorumlock/chaos/trace"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/process"
 )
 
@@ -83,8 +84,11 @@ func (c *child) follow() error {
 func (c *child) adopt() error {
 	var failed error
 	for {
-		text, err := c.worker.Out.ReadBytes('\n')
+		text, err := trace.ReadLine(c.worker.Out)
 		switch {
+		case failed != nil && c.program != nil && err == nil: // the program is being killed, and its first error says it all
+		case errors.Is(err, trace.ErrLineTooLong):
+			return errors.Join(failed, err, c.worker.Kill())
 		case err == nil:
 			failed = errors.Join(failed, c.adoptLine(text))
 		case c.killed.Load():
@@ -106,18 +110,18 @@ func (c *child) adoptLine(text []byte) error {
 	}
 	if c.program != nil {
 		events, err := c.program.read(text)
-		if err != nil { // the rest of its lines would be wrong, too
-			return errors.Join(fmt.Errorf("invalid event %.300s: %w", bytes.TrimSpace(text), err), c.worker.Kill())
-		}
 		for _, event := range events {
 			c.record(event)
+		}
+		if err != nil { // the rest of its lines would be wrong, too
+			return errors.Join(fmt.Errorf("invalid event %.300s: %w", bytes.TrimSpace(text), err), c.worker.Kill())
 		}
 		return nil
 	}
 	event, err := experiment.ParseEvent(text)
 	switch {
 	case err != nil:
-		return fmt.Errorf("the client printed %q, which is not an event: %w", text, err)
+		return fmt.Errorf("the client printed %.300q, which is not an event: %w", text, err)
 	case event.Client != c.name:
 		return fmt.Errorf("the client printed an event of another client, %q", event.Client)
 	}

@@ -53,7 +53,11 @@ func (p *Processes) Inject(ctx context.Context, f experiment.Fault) (mend func()
 func (p *Processes) start(ctx context.Context, f experiment.Fault, v experiment.Victim) (mend func() error, err error) {
 	switch f.Kind.Target() {
 	case experiment.TargetNodes:
-		return p.nodes[v.Node].fault(ctx, f)
+		n := p.nodes[v.Node]
+		if p.programs && p.scenario.Topology == experiment.Independent && !n.wasUsed() {
+			p.recorder.Append(experiment.Event{Kind: experiment.FaultMissed, Fault: f.Kind, Node: n.name})
+		}
+		return n.fault(ctx, f)
 	case experiment.TargetClients:
 		if mend, err = p.clients[v.Client].fault(ctx, f.Kind); err != nil {
 			return nil, fmt.Errorf("%s: %w", experiment.ClientName(v.Client), err)

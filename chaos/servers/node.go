@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -108,6 +109,11 @@ func (n *processNode) retarget() {
 	for _, l := range n.links {
 		l.proxy.Retarget(n.server.Addr())
 	}
+}
+
+// wasUsed reports whether any client has sent a command to the node.
+func (n *processNode) wasUsed() bool {
+	return slices.ContainsFunc(n.links, func(l *processLink) bool { return l.commands() > 0 })
 }
 
 // hears reports whether the server handles commands now.

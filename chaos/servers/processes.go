@@ -64,6 +64,7 @@ type Processes struct {
 	nodes           []*processNode
 	clients         []processClient
 	clientsKillable bool // supports KillClient
+	programs        bool // the clients know nothing of this package
 	recordsChanges  bool
 	watchers        sync.WaitGroup // of changes
 }

@@ -48,6 +48,7 @@ type program struct {
 	began  time.Time // of the run
 	ttl    time.Duration
 	lines  *trace.Translator
+	number int // of the last line
 	whole  int // lines in a row whose time has no fraction
 }
 
@@ -63,11 +64,16 @@ const maxWhole = 3
 // timeSlack is how far a program's times may lie outside the run, for example because they are rounded.
 const timeSlack = 2 * time.Second
 
-// read returns the events of a line. What is about no lock is the program's own business.
+// read returns the events of a line. What is about no lock is the program's own business. With an error, the events
+// describe the gap in the program's output, if there are any.
 func (p *program) read(text []byte) (experiment.History, error) {
 	line, err := trace.ParseLine(text, p.client)
-	if err != nil || line.Event == "" {
+	if p.number++; err != nil || line.At.IsZero() {
 		return nil, err
+	}
+	line.File, line.Number, line.Client = "the output of "+p.client, p.number, p.client
+	if line.Event == "" { // an unknown event, which may be any message: its time is not checked
+		return p.lines.Translate(line, max(min(line.At.Sub(p.began), time.Since(p.began)), 0))
 	}
 	if p.whole++; line.HasFraction() {
 		p.whole = 0
@@ -78,7 +84,6 @@ func (p *program) read(text []byte) (experiment.History, error) {
 	if line.At.Before(p.began.Add(-timeSlack)) || time.Until(line.At) > timeSlack { // such times would hide every overlap
 		return nil, errors.New(`"time" is not the current time: want a Unix time, or a date with a time zone`)
 	}
-	line.Client = p.client
 	if line.TTL == 0 { // it was told how long its locks last
 		line.TTL = p.ttl
 	}

@@ -31,8 +31,7 @@ import (
 type SeparateProcesses struct {
 	Processes
 
-	command  []string
-	programs bool // the clients know nothing of this package
+	command []string
 }
 
 // NewSeparateProcesses returns a cluster whose clients are processes that run the command, which must call

@@ -102,6 +102,9 @@ func junitOf(results *campaign.Results) (j junit) {
 		if run.Err != "" || len(run.Report.Short) > 0 {
 			played = run.Violations()
 		}
+		if run.Doubt != "" && !strings.HasSuffix(results.Err, run.Doubt) {
+			played = append(played, "cannot tell: "+run.Doubt)
+		}
 		s.add("played", played...)
 		j.Suites = append(j.Suites, s)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/containers"
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 	"github.com/quorumlock/quorumlock/chaos/servers"
+	"github.com/quorumlock/quorumlock/chaos/trace"
 )
 
 // A runner runs the scenarios that the options select.
@@ -119,6 +120,9 @@ func (r *runner) verdict(results *campaign.Results, failed error) int {
 		incomplete = incomplete || run.Err != "" || run.Doubt != ""
 		r.tellProblems(run, results.Err)
 	}
+	if results.Servers > 0 {
+		r.say("assumed: " + trace.Completeness)
+	}
 	r.say(fmt.Sprintf("%s in %v, %d acquisitions, seed %d: %s", count(len(results.Runs), "scenario"),
 		results.Took.Round(time.Second), results.Acquired(), results.Seed, map[bool]string{true: "ok", false: "FAILED"}[results.OK()]))
 	if a := results.Available(); a.Attempts > 0 {
@@ -143,6 +147,9 @@ func (r *runner) verdict(results *campaign.Results, failed error) int {
 func (r *runner) tellProblems(run campaign.Run, told string) {
 	if run.Doubt != "" && run.Doubt != told {
 		r.say(fmt.Sprintf("CANNOT TELL %s: %s", run.Scenario, run.Doubt))
+	}
+	for _, missed := range run.Missed {
+		r.say(fmt.Sprintf("not counted as coverage in %s: %s", run.Scenario, missed))
 	}
 	if told != "" && run.Doubt == told {
 		run.Report.Short = nil // the program logged too little, which explains the missing coverage

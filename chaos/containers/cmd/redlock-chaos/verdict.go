@@ -86,8 +86,8 @@ func tellInput(out io.Writer, t *trace.Trace, v *trace.Verdict) {
 		}
 		printLine(out, "read %s: %s", file.Name, strings.Join(parts, ", "))
 	}
-	if v.Assumption != "" {
-		printLine(out, "assumed: %s", v.Assumption)
+	for _, assumption := range v.Assumptions {
+		printLine(out, "assumed: %s", assumption)
 	}
 }
 
