@@ -47,6 +47,17 @@ func TestFaultsAreKeptApart(t *testing.T) {
 	}
 }
 
+func TestAwaitGrant_PostponesAFaultUntilALockIsAcquired(t *testing.T) {
+	const planned = 333 * time.Millisecond
+	s := plain(experiment.Fault{Kind: experiment.Pause, Nodes: []int{0}, At: planned, For: 100 * time.Millisecond, AwaitGrant: time.Minute})
+	s.Holds, s.Least = []experiment.Invariant{judge.WellFormed}, experiment.Coverage{}
+	_, h := simulators[0].play(t, 1, s, sim.Network{})
+	grant := slices.IndexFunc(h, func(e experiment.Event) bool { return e.Kind == experiment.Acquired && e.At > planned })
+	if got := begins(h); grant < 0 || !slices.Equal(got, []time.Duration{h[grant].At.Round(time.Millisecond)}) {
+		t.Errorf("faults began at %v, want one at the first grant after %v", got, planned)
+	}
+}
+
 // begins returns when the faults started, except the reactive one.
 func begins(h experiment.History) []time.Duration {
 	var began []time.Duration

@@ -31,8 +31,11 @@ func forPrograms(s *experiment.Scenario, servers int) {
 	s.About, _, _ = strings.Cut(s.About, "; ") // the rest is about this project's lock
 	delete(s.Least.Faults, experiment.Reset)   // a program that connects for each command may have no connection then
 	for i, f := range s.Schedule {
-		if f.Kind == experiment.StopClient || f.Kind == experiment.KillClient || f.Kind == experiment.Wipe { // these show nothing unless a lock is held
+		switch { // a fault shows nothing unless a lock is held
+		case f.Kind == experiment.StopClient || f.Kind == experiment.KillClient:
 			s.Schedule[i].On, s.Schedule[i].Clients = experiment.Acquired, nil
+		case s.Topology == experiment.Independent:
+			s.Schedule[i].AwaitGrant = ttl + time.Second // the previous fault may have left keys behind
 		}
 		var victims []int
 		for _, node := range f.Nodes {

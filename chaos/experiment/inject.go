@@ -133,7 +133,10 @@ func (p *play) waitForStart(ctx context.Context, f *Fault, end, delay time.Durat
 		return false, nil
 	}
 	if f.On == "" {
-		return true, p.sleepUntil(ctx, f.At)
+		if err := p.sleepUntil(ctx, f.At); err != nil || f.AwaitGrant == 0 {
+			return true, err
+		}
+		return p.awaitGrant(ctx, f.AwaitGrant, end)
 	}
 	cause := p.firstTrigger(*f)
 	timer := time.NewTimer(end - p.cluster.Now())
@@ -147,6 +150,20 @@ func (p *play) waitForStart(ctx context.Context, f *Fault, end, delay time.Durat
 	case <-ctx.Done():
 		return false, context.Cause(ctx)
 	}
+}
+
+// awaitGrant implements [Fault].AwaitGrant. It reports false if no time is left for the fault.
+func (p *play) awaitGrant(ctx context.Context, patience, end time.Duration) (bool, error) {
+	now := p.cluster.Now()
+	timer := time.NewTimer(min(patience, end-now))
+	defer timer.Stop()
+	select {
+	case <-p.firstTrigger(Fault{On: Acquired, At: now}):
+	case <-timer.C:
+	case <-ctx.Done():
+		return false, context.Cause(ctx)
+	}
+	return p.cluster.Now() < end, nil
 }
 
 // orderStep is the time between events that would otherwise be simultaneous: the starts of reactive faults with the

@@ -88,6 +88,9 @@ type Fault struct {
 	// Clients waits for an event of one of those clients.
 	At time.Duration `json:"at"`
 	On Kind          `json:"on,omitempty"`
+	// AwaitGrant postpones a fault that is not reactive until any client acquires a lock, for at most this long. The fault
+	// keeps its victims.
+	AwaitGrant time.Duration `json:"await_grant,omitempty"`
 	// For is how long the fault lasts. Default: until the scenario's For. Faults that are over at once, such as
 	// [Wipe], ignore it.
 	For time.Duration `json:"for,omitempty"`

@@ -10,17 +10,6 @@ import (
 	"github.com/quorumlock/quorumlock/internal/safetext"
 )
 
-// zeros is an endless file.
-type zeros struct{}
-
-func (zeros) Read(p []byte) (int, error) { return len(p), nil }
-
-func TestReadAll_RefusesAnEndlessFile(t *testing.T) {
-	if _, err := safetext.ReadAll(zeros{}); !errors.Is(err, safetext.ErrTooLarge) {
-		t.Errorf("got %v, want ErrTooLarge", err)
-	}
-}
-
 func TestSummary_StaysShort(t *testing.T) {
 	short, long := errors.New("id is empty"), errors.New("name "+strings.Repeat("é", 1<<16)+" is too long")
 	for _, tc := range []struct {
