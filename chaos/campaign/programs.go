@@ -35,7 +35,7 @@ func forPrograms(s *experiment.Scenario, servers int) {
 		case f.Kind == experiment.StopClient || f.Kind == experiment.KillClient:
 			s.Schedule[i].On, s.Schedule[i].Clients = experiment.Acquired, nil
 		case s.Topology == experiment.Independent:
-			s.Schedule[i].AwaitGrant = ttl + time.Second // the previous fault may have left keys behind
+			s.Schedule[i].AwaitGrant = 3 * ttl // the program may be starting, or the previous fault may have left keys behind
 		}
 		var victims []int
 		for _, node := range f.Nodes {
