@@ -55,12 +55,13 @@ var layering = map[string][]string{
 	"redlock/internal/callbacks": {},
 	"redlock":                    {"clock", "quorum", "quorum/redisnode"},
 
-	// The parts of a Redis node that need nothing else of the project.
-	"quorum/redisnode/internal/dial": {},
-	"quorum/redisnode/internal/lua":  {},
+	// The parts of a Redis node that know nothing about locks.
+	"quorum/redisnode/internal/lookup": {},
+	"quorum/redisnode/internal/dial":   {"quorum/redisnode/internal/lookup"},
+	"quorum/redisnode/internal/lua":    {},
 
 	// What operators need stays out of the way of the lock.
-	"quorum/redisnode/internal/operator": {"clock", "quorum"},
+	"quorum/redisnode/internal/operator": {"clock", "quorum", "quorum/redisnode/internal/lookup"},
 	"redlock/internal/doctor":            {"clock", "quorum"},
 
 	// The layers use the lock as any other program would.
@@ -91,7 +92,7 @@ var layering = map[string][]string{
 	"chaos/mutants":                      {},              // rewrites source files and runs their tests
 	"chaos/upgrade":                      {"redlock/..."}, // is built with the release, too
 	"chaos/upgrade/api":                  {},              // reads what packages export
-	"chaos/campaign":                     {"clock", "quorum/quorumtest/quantile", "redlock", "chaos", "chaos/experiment", "chaos/judge", "chaos/load", "chaos/trace"},
+	"chaos/campaign":                     {"clock", "quorum/quorumtest/quantile", "redlock", "chaos", "chaos/experiment", "chaos/judge", "chaos/load", "chaos/trace", "chaos/internal/wait"},
 	"chaos/failover":                     {},
 	"chaos/containers":                   {"clock", "quorum/...", "redlock/...", "chaos/experiment", "chaos/servers", "chaos/clockshim", "chaos/campaign", "chaos/internal/..."},
 	"chaos/containers/cmd/redlock-chaos": {"chaos/experiment", "chaos/judge", "chaos/servers", "chaos/campaign", "chaos/attack", "chaos/containers", "chaos/trace", "quorum/quorumtest/faultproxy"},
