@@ -52,19 +52,19 @@ func programRun(t *testing.T, scenario string, more ...experiment.Event) Run {
 }
 
 // leaseEvents returns the events of a lease between two seconds.
-func leaseEvents(client string, from, to time.Duration, end experiment.Kind) experiment.History {
+func leaseEvents(client string, from, to int, end experiment.Kind) experiment.History {
 	return experiment.History{
-		{At: from * time.Second, Kind: experiment.AcquireInvoked, Client: client, Lease: 1, Name: "job"},
-		{At: from * time.Second, Kind: experiment.Acquired, Client: client, Lease: 1, Name: "job", Held: true, Remaining: ttl},
-		{At: to * time.Second, Kind: end, Client: client, Lease: 1, Name: "job", Held: end != experiment.Lost},
+		{At: time.Duration(from) * time.Second, Kind: experiment.AcquireInvoked, Client: client, Lease: 1, Name: "job"},
+		{At: time.Duration(from) * time.Second, Kind: experiment.Acquired, Client: client, Lease: 1, Name: "job", Held: true, Remaining: ttl},
+		{At: time.Duration(to) * time.Second, Kind: end, Client: client, Lease: 1, Name: "job", Held: end != experiment.Lost},
 	}
 }
 
 // faultEvents returns the events of a fault between two seconds.
-func faultEvents(kind experiment.FaultKind, client, node string, from, to time.Duration) experiment.History {
+func faultEvents(kind experiment.FaultKind, client, node string, from, to int) experiment.History {
 	return experiment.History{
-		{At: from * time.Second, Kind: experiment.FaultBegan, Fault: kind, Client: client, Node: node},
-		{At: to * time.Second, Kind: experiment.FaultEnded, Fault: kind, Client: client, Node: node},
+		{At: time.Duration(from) * time.Second, Kind: experiment.FaultBegan, Fault: kind, Client: client, Node: node},
+		{At: time.Duration(to) * time.Second, Kind: experiment.FaultEnded, Fault: kind, Client: client, Node: node},
 	}
 }
 

@@ -16,6 +16,8 @@ type violation struct {
 	permits     int
 	// cause is set if the doubt has another reason than the likely cause of a real violation.
 	cause string
+	// remedy says how to log so that a doubtful violation without a cause would be proven or ruled out.
+	remedy string
 }
 
 // A checker finds the violations among the leases of one lock, in O(n log n) time. It reports each lease at most once for
@@ -29,6 +31,9 @@ type checker struct {
 const (
 	causeWholeSeconds = "the timestamps have only whole seconds, so the order within a second is unknown: log milliseconds"
 	causePermits      = `the grants differ in "permits", and the smallest number was exceeded: log the same number in each grant`
+	remedyForLateLoss = `log "valid" after each piece of work, and check the lock before the next`
+	remedyForClocks   = `log "released" before the release, or synchronize the clocks and lower the clock error`
+	remedyForTokens   = `log "asked" before each attempt, and synchronize the clocks`
 	causeHeldAlready  = "the client already holds the lock, and that lease has not expired: " + remedyForLosses
 )
 
@@ -53,19 +58,19 @@ func (c checker) check(k *lockLeases) {
 	}
 	// A client may have gone on until it noticed that its lease was lost.
 	c.overlaps(k.leases, most, asLogged.until(func(l *lease) time.Duration { return max(l.last, l.lost) }), func(v violation) {
-		if v.first.lost-v.next.granted > c.clocks {
+		if v.remedy = remedyForLateLoss; v.first.lost-v.next.granted > c.clocks {
 			c.report(v)
 		}
 	})
 	if least < most {
 		c.overlaps(k.leases, least, asLogged, func(v violation) {
-			v.cause = causePermits
+			v.cause = v.next.locate(causePermits)
 			c.report(v)
 		})
 	}
 	if len(c.wholeSeconds) > 0 {
 		c.overlaps(k.leases, most, asLogged.until(c.latestUse), func(v violation) {
-			if v.cause = causeWholeSeconds; v.first.id.Client != v.next.id.Client && c.wholeSeconds[v.first.id.Client] {
+			if v.cause = v.next.locate(causeWholeSeconds); v.first.id.Client != v.next.id.Client && c.wholeSeconds[v.first.id.Client] {
 				v.to = v.from
 				c.report(v)
 			}
@@ -77,12 +82,12 @@ func (c checker) check(k *lockLeases) {
 func (c checker) prove(leases []*lease, permits int) {
 	r := narrowest(permits)
 	c.overlaps(leases, permits, r, func(v violation) {
-		v.sure = min(v.first.last-v.next.granted, v.next.last-v.first.granted) > c.clocks
+		v.sure, v.remedy = min(v.first.last-v.next.granted, v.next.last-v.first.granted) > c.clocks, remedyForClocks
 		c.report(v)
 	})
 	if permits == 1 {
 		c.staleWrites(leases, r, func(v violation) {
-			v.sure = v.from+c.clocks < v.to
+			v.sure, v.remedy = v.from+c.clocks < v.to, remedyForClocks
 			c.report(v)
 		})
 	}
@@ -204,7 +209,7 @@ func (checker) staleWrites(leases []*lease, r reading, found func(violation)) {
 func (c checker) tokens(leases []*lease) {
 	leases = slices.DeleteFunc(slices.Clone(leases), func(l *lease) bool { return l.token == 0 })
 	fell := func(first, next *lease, sure bool) {
-		v := violation{what: TokenFell, sure: sure, first: first, next: next, from: next.granted, to: next.granted}
+		v := violation{what: TokenFell, sure: sure, first: first, next: next, from: next.granted, to: next.granted, remedy: remedyForTokens}
 		// Missing lines do not change the tokens of the grants that are left.
 		if g := cmp.Or(first.gaps.noProof, next.gaps.noProof, first.lock.unknownPermits, first.gaps.unknownKind, next.gaps.unknownKind); g != nil {
 			v.sure, v.cause = false, g.String()

@@ -82,6 +82,9 @@ func (t *Trace) finding(v violation) Finding {
 	if f.Cause == "" {
 		f.Cause = Printable(detective{clocks: t.Clocks}.cause(v.first, v.next))
 	}
+	if !v.sure && v.cause == "" {
+		f.Cause += "; " + Printable(v.first.locate("to decide it, "+v.remedy))
+	}
 	if !v.sure {
 		f.What = Unsure
 	}

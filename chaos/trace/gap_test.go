@@ -71,7 +71,7 @@ var singleFileCases = map[string]gapCase{
 		files(typed(`1.5 a granted lease_id="p/1", 2.5 b granted, 3.5 b released, 4.5 a granted lease_id="q/1", 5.5 a released lease_id="q/1"`)), isOK, "",
 	},
 
-	"a loss after the next grant": {files(typed("1.5 a granted ttl=2, 4.5 b granted, 5.5 b released, 6.5 a lost")), isUnsure, "expired after 2s"},
+	"a loss after the next grant": {files(typed("1.5 a granted ttl=2, 4.5 b granted, 5.5 b released, 6.5 a lost")), isUnsure, `1.log:1: to decide it, log "valid"`},
 	"an unknown event ends a lease": {
 		files(typed(`1.5 a granted, 12.5 b granted, 13.5 a heartbeat level="info", 14.5 b released, 20.5 a done level="info"`)), isUnsure, ":5: the event is unknown",
 	},

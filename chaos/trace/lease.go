@@ -12,6 +12,7 @@ import (
 type lease struct {
 	id      experiment.LeaseID
 	lock    *lockLeases
+	place   string // of the line that begins the lease
 	token   uint64
 	asked   time.Duration
 	granted time.Duration
@@ -84,7 +85,7 @@ func (g *ledger) lock(name string) *lockLeases {
 
 func (g *ledger) grant(e *experiment.Event) {
 	l := &lease{
-		id: e.ID(), lock: g.lock(e.Name), token: e.Token, asked: e.At, granted: e.At, gaps: noGaps,
+		id: e.ID(), lock: g.lock(e.Name), place: e.Data, token: e.Token, asked: e.At, granted: e.At, gaps: noGaps,
 		shared: e.Shared, permits: int32(max(e.Count, 1)), identified: e.Value != "",
 	}
 	if at, known := g.asked[l.id]; known {
@@ -122,6 +123,14 @@ func (l *lease) add(e *experiment.Event) {
 		l.last = e.At
 	}
 	l.seen, l.guessed = append(l.seen, e.At), l.guessed || e.Value == ""
+}
+
+// locate puts the place of the lease's grant before a text, if that place is known.
+func (l *lease) locate(text string) string {
+	if l.place == "" {
+		return text
+	}
+	return l.place + ": " + text
 }
 
 // sort orders the leases by their grants. A lease that was valid at a single moment comes before others with the same start.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -89,7 +90,7 @@ func (l *Line) statesKind() bool {
 	return l.Shared || l.Permits > 0 || l.kind == kindStated && l.LeaseID != ""
 }
 
-func (l *Line) place() string { return fmt.Sprintf("%s:%d", l.File, l.Number) }
+func (l *Line) place() string { return l.File + ":" + strconv.Itoa(l.Number) }
 
 // HasFraction reports whether the line's timestamp has fractional seconds.
 func (l *Line) HasFraction() bool { return l.form.digits > 0 }

@@ -10,6 +10,9 @@ import (
 )
 
 // A Translator turns lines into events of package experiment, one after another. Use [NewTranslator].
+//
+// The Data of an Acquired event is the file and line of the grant. An event's Value is not empty if its line identifies its
+// lease, by a lease ID or, after the grant, by a token.
 type Translator struct {
 	users    map[user]*use
 	attempts map[string]int // of each client
@@ -122,7 +125,7 @@ func (t *Translator) grant(u *use, l *Line, e experiment.Event) (h experiment.Hi
 	if l.Event != granted {
 		e.Token = 0
 	}
-	e.Kind, e.Held, e.Lease, u.pending = experiment.Acquired, true, u.pending, 0
+	e.Kind, e.Held, e.Data, e.Lease, u.pending = experiment.Acquired, true, l.place(), u.pending, 0
 	u.open(&grant{lease: e.Lease, leaseID: l.LeaseID, token: e.Token, loggedToken: l.Token, permits: e.Count, shared: e.Shared, second: u.excludes(e.Shared)})
 	if l.LeaseID != "" {
 		t.labeled[label{use: u, leaseID: l.LeaseID}] = u.current
