@@ -50,6 +50,7 @@ func forPrograms(s *experiment.Scenario, servers int) {
 // addDoubts adds to the run of a program what its invariants do not report: suspected violations, and faults that show nothing.
 func (r *Run) addDoubts(h experiment.History) {
 	hits := r.discountMisses(h)
+	r.Assumed = trace.Assumptions(h, trace.DefaultClockError)
 	if r.Err != "" || slices.ContainsFunc(r.Report.Verdicts, func(v judge.Verdict) bool { return !v.OK() && !strings.HasPrefix(v.About, CheckPrefix) }) {
 		return
 	}

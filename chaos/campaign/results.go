@@ -49,6 +49,8 @@ type Run struct {
 	Faults []string `json:"faults"`
 	// Missed lists the faults that do not count as coverage of a client program, each with the reason.
 	Missed []string `json:"missed,omitempty"`
+	// Assumed lists what the verdicts on a client program assume about its output.
+	Assumed []string `json:"assumed,omitempty"`
 	// Picture is the data for the page.
 	Picture Picture `json:"picture"`
 	// Phases summarize the attempts on uncontended locks before, during and after faults.

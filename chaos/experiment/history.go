@@ -13,6 +13,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/quorumlock/quorumlock/internal/safetext"
 )
 
 // A Recorder records the events of a run. Its methods may be called from several goroutines.
@@ -121,7 +123,7 @@ func line(event Event) []byte {
 	if err != nil {
 		panic(err) // strings and numbers can always be encoded
 	}
-	return append(text, '\n')
+	return append(safetext.EscapeJSON(text), '\n')
 }
 
 // WriteTo writes the history as lines of JSON, which [ReadHistory] reads.

@@ -9,7 +9,13 @@ import (
 	"time"
 )
 
-const remedyForOrder = remedyForTimes + ", from a clock that does not go backward; pass concatenated files separately"
+const (
+	remedyForSteps = "use a clock that is never set back, and pass concatenated files separately"
+	remedyForOrder = remedyForTimes + ", " + remedyForSteps
+)
+
+// maxLag is how long after reading the clock a thread may write its line, while other threads write theirs.
+const maxLag = int64(time.Second)
 
 // repeatedHour is how much local time is repeated when daylight saving time ends.
 const repeatedHour = int64(time.Hour)
@@ -49,11 +55,13 @@ func (t *Trace) findLocalSteps() {
 			continue
 		}
 		key := lockInSource{r.lock, r.source}
-		if latest := ofLock[key]; r.at+int64(t.Clocks) < latest {
+		if latest := ofLock[key]; r.at+maxLag < latest {
 			t.unorderedLocks[r.lock], ofLock[key] = t.unorderedLocks[r.lock].union(t.periodAround(r, latest)), r.at
 			delete(lastStep, key)
+		} else if r.begins() && r.at+int64(t.Clocks) < latest { // a slow thread, or a run an hour later
+			r.lateGrant = true
 		}
-		if latest := ofSource[r.source]; r.at+int64(t.Clocks) < latest {
+		if latest := ofSource[r.source]; r.at+maxLag < latest {
 			t.faultAt(r, fmt.Errorf("the time runs backward by %v, as when daylight saving time ends: %s", readable(time.Duration(latest-r.at)), remedyForOrder))
 			// A clock does not step twice in an hour. If a lock keeps falling behind the others, it is logged with another clock.
 			lagging[r.lock] = lagging[r.lock] || t.zone == unzoned && r.at-lastStep[key] < repeatedHour
@@ -74,6 +82,8 @@ func (t *Trace) findLocalSteps() {
 type lineOrder struct {
 	lines, forward, backward int
 	latest                   int64
+	// firstBackward is the first line with an earlier time than the line before it.
+	firstBackward int32
 }
 
 // measureOrders sets the order of each source. The records must be in the order of their lines.
@@ -85,7 +95,7 @@ func (t *Trace) measureOrders() {
 		if o.lines > 0 && r.at > o.latest {
 			o.forward++
 		} else if o.lines > 0 && r.at+int64(t.Clocks) < o.latest {
-			o.backward++
+			o.backward, o.firstBackward = o.backward+1, cmp.Or(o.firstBackward, r.line)
 		}
 		o.lines, o.latest = o.lines+1, r.at
 	}
@@ -108,7 +118,7 @@ func (t *Trace) periodAround(r *record, before int64) unorderedPeriod {
 
 // findClockSteps looks for a clock that was set back, in the records of one user. Times that are not local may be in any
 // order, as in concatenated or merged files. So a step shows only if the lines of an otherwise chronological source are a valid
-// sequence of leases, and return to a period that they have already covered.
+// sequence of leases, and return to a period that they have already covered or go on with a greater lease number.
 func (t *Trace) findClockSteps(own []record) {
 	if !slices.ContainsFunc(own, func(r record) bool { return t.orders[r.source].backward > 0 }) {
 		return
@@ -122,15 +132,33 @@ func (t *Trace) findClockSteps(own []record) {
 			if r.begins() != before.ends() {
 				return
 			}
-			if step == nil && lines[0].at < r.at && r.at+int64(t.Clocks) < before.at {
+			if step == nil && r.at+int64(t.Clocks) < before.at && (lines[0].at < r.at || t.isLaterLease(r, before)) {
 				step = r
 			}
 		}
-		if step != nil && step != &lines[len(lines)-1] && lines[0].begins() && t.orders[step.source].chronological() {
-			t.faultAt(step, fmt.Errorf("the time of the client runs backward: %s", remedyForOrder))
+		if step != nil && step != &lines[len(lines)-1] && t.orders[step.source].chronological() {
+			t.faultAt(step, fmt.Errorf("the time of the client runs backward: %s", remedyForSteps))
 			t.unorderedLocks[step.lock] = t.periodAround(step, 0)
 		}
 	})
+}
+
+// isLaterLease reports whether the lease IDs show that r's lease began after that of other, in the same process.
+func (t *Trace) isLaterLease(r, other *record) bool {
+	process, number := splitLeaseID(t.line(r).LeaseID)
+	otherProcess, otherNumber := splitLeaseID(t.line(other).LeaseID)
+	return process != "" && process == otherProcess && number > otherNumber
+}
+
+// assumedOrder says what the verdict assumes about times that are not local and run backward, or returns "".
+func (t *Trace) assumedOrder() string {
+	for source, o := range t.orders {
+		if o.backward > 0 && !o.newestFirst() && !t.zone.isLocal() {
+			return t.place(&record{source: int32(source), line: o.firstBackward}) +
+				" goes back in time because logs were merged or a line was written late, not because a clock was set back"
+		}
+	}
+	return ""
 }
 
 // unorderedIn returns the period in which the order of the records of one lock is unknown.

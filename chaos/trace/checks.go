@@ -23,9 +23,9 @@ type violation struct {
 // A checker finds the violations among the leases of one lock, in O(n log n) time. It reports each lease at most once for
 // each rule. gap.go explains how it treats incomplete logs.
 type checker struct {
-	clocks       time.Duration
-	wholeSeconds map[string]bool
-	found        func(violation)
+	clocks                  time.Duration
+	wholeSeconds, releasers map[string]bool
+	found                   func(violation)
 }
 
 const (
@@ -46,10 +46,7 @@ func (c checker) check(k *lockLeases) {
 	if k.firstGap == nil {
 		c.prove(k.leases, most)
 	} else {
-		k.settleGaps(c.clocks, func(l *lease) {
-			end := l.gaps.noEnd
-			c.found(violation{what: HeldTwice, first: l, next: l, from: end.at, to: end.at, cause: end.place + ": " + causeHeldAlready})
-		})
+		c.settleGaps(k)
 		c.prove(slices.DeleteFunc(slices.Clone(k.leases), func(l *lease) bool { return l.whyNoProof() != nil }), most)
 		c.suspect(k, most)
 	}

@@ -22,6 +22,8 @@ type entry struct {
 	foreign bool
 
 	groups map[group]*scope
+	// size counts the fields. Those beyond maxFields are dropped.
+	size int
 }
 
 // A scope is one object. Loggers put common fields in outer objects, so a scope inherits the fields of its parent.
@@ -73,7 +75,13 @@ func (e *entry) add(s *scope, key, value string, kind valueKind) {
 	e.addField(field{key: key, value: value, kind: kind, scope: s})
 }
 
+// maxFields bounds the memory and the time that one entry takes.
+const maxFields = 200_000
+
 func (e *entry) addField(f field) {
+	if e.size++; e.size > maxFields {
+		return
+	}
 	f.key = strings.ToLower(strings.TrimSpace(f.key))
 	if dot := strings.LastIndexByte(f.key, '.'); dot >= 0 && f.key != logrusTimeKey {
 		f.scope, f.key = e.group(f.scope, f.key[:dot]), f.key[dot+1:]
@@ -228,7 +236,7 @@ func (e *entry) pairs(s *scope, text []byte) (before []byte) {
 	if at == nil {
 		return text
 	}
-	for before = text[:at[0]]; at != nil; {
+	for before = text[:at[0]]; at != nil && e.size <= maxFields; {
 		f, rest := field{key: string(text[at[2]:at[3]]), value: string(text[at[4]:at[5]]), scope: s}, text[at[1]:]
 		text, at = rest, pair.FindSubmatchIndex(rest)
 		if at != nil {

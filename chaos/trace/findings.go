@@ -57,7 +57,7 @@ func (t *Trace) Judge() []Finding {
 
 // eachViolation calls found for each violation, lock by lock, and adds the history to counts, unless that is nil.
 func (t *Trace) eachViolation(counts *census, found func(violation)) {
-	g, c := newLedger(), checker{clocks: t.Clocks, wholeSeconds: t.wholeSeconds, found: found}
+	g, c := newLedger(), checker{clocks: t.Clocks, wholeSeconds: t.wholeSeconds, releasers: t.releasers(), found: found}
 	t.eachEvent(func(e experiment.Event) {
 		if g.add(e); counts != nil {
 			counts.add(e)
@@ -67,7 +67,7 @@ func (t *Trace) eachViolation(counts *census, found func(violation)) {
 		g = newLedger()
 		for _, name := range slices.Sorted(maps.Keys(locks)) {
 			if c.check(locks[name]); counts != nil {
-				counts.cutShort += locks[name].cutShort(t.Clocks)
+				counts.addCutShort(locks[name], t.Clocks)
 			}
 		}
 	})
@@ -108,7 +108,9 @@ func (f Finding) description() string {
 	case TokenFell:
 		text = fmt.Sprintf("%s received token %d at %s, after %s had received token %d", f.Next, f.tokens[1], from, f.Client, f.tokens[0])
 	default:
-		text = fmt.Sprintf("%s and %s both held the lock from %s, for %v", f.Client, f.Next, from, lasted)
+		if text = fmt.Sprintf("%s and %s both held the lock from %s, for %v", f.Client, f.Next, from, lasted); f.Client == f.Next {
+			text = fmt.Sprintf("%s acquired the lock at %s, while it already held it", f.Client, from)
+		}
 	}
 	return fmt.Sprintf("%q: %s", brief(f.Lock), Printable(text))
 }

@@ -34,6 +34,7 @@ const (
 
 	// With one of these gaps, a lease proves nothing.
 	gapOnlyEnd    gapKind = "only-end"
+	gapUnanswered gapKind = "unanswered-attempt"
 	gapUnquoted   gapKind = "unquoted-name"
 	gapUnreadable gapKind = "unreadable-line"
 	gapBackward   gapKind = "time-backward"
@@ -53,15 +54,17 @@ const (
 
 // gapTexts describe each kind of gap, with its remedy.
 var gapTexts = map[gapKind]string{
-	gapNoGrant:        noEarlierGrant,
-	gapOnlyEnd:        noEarlierGrant,
-	gapNoEnd:          "the client acquires the lock again, but the end of its previous lease is not logged: " + remedyForLosses,
+	gapNoGrant: noEarlierGrant,
+	gapOnlyEnd: noEarlierGrant,
+	gapNoEnd: "the client acquires the lock again, but the end of its previous lease is not logged: " +
+		"turn off log sampling and rate limits or, if the client was restarted, put its process ID in its name",
 	gapUnknownEvent:   `the event is unknown, and the client's lease has no end: log "valid" while the lock is held, and "released" at the end`,
 	gapUnknownKind:    `the lease may be shared or exclusive: log "shared" as true or false, next to "event"`,
 	gapUnknownPermits: `the number of permits is unknown: log "permits" as an integer, next to "event"`,
+	gapUnanswered:     "the client writes during a new attempt, whose grant may be missing: " + remedyForLosses,
 	gapUnquoted:       "the name of the lock or client is followed by text that may belong to it: quote the name",
 	gapUnreadable:     "the line cannot be read, and may have ended one lease or begun another: correct the line",
-	gapBackward:       "the time runs backward, so the order of the events is unknown: " + remedyForOrder,
+	gapBackward:       "the time runs backward, so the order of the events is unknown: log time zones, " + remedyForSteps,
 	gapLostLines:      `lines of this lock are missing, so two leases may look like one: log "lease_id", or ` + remedyForLosses,
 }
 
@@ -120,27 +123,24 @@ func (l *lease) addGap(g *gap) {
 }
 
 // settleGaps drops the gaps that later lines have closed, and decides whether the missing ends show that lines were lost. It
-// calls heldTwice for each lease that had neither ended nor expired when its client was granted the lock again.
-func (k *lockLeases) settleGaps(clocks time.Duration, heldTwice func(*lease)) {
-	logsReleases := make(map[string]bool)
-	for _, l := range k.releases {
-		logsReleases[l.id.Client] = true
-	}
-	restarts := 0
+// reports each lease that had neither ended nor expired when its client was granted the lock again.
+func (c checker) settleGaps(k *lockLeases) {
+	restarts := make(map[string]int)
 	for _, l := range k.leases {
 		switch end := l.gaps.noEnd; {
 		case l.gaps == noGaps:
 		case l.ended:
 			l.gaps.noEnd, l.gaps.unknownEvent = nil, nil
-		case end == nil || l.identified:
-		case !logsReleases[l.id.Client]: // the program lets its locks expire
+		case end == nil:
+		case !c.releasers[l.id.Client] && !l.identified: // the program lets its locks expire
 			l.gaps.noEnd = nil
 		case l.shared: // a client may have several shared leases
-		case end.at+clocks < l.until:
-			k.addGap(&gap{kind: gapLostLines, place: end.place}, nil)
-			heldTwice(l)
+		case end.at+c.clocks < l.until:
+			if k.addGap(&gap{kind: gapLostLines, place: end.place}, nil); !l.identified {
+				c.found(violation{what: HeldTwice, first: l, next: l, from: end.at, to: end.at, cause: end.place + ": " + causeHeldAlready})
+			}
 		case l.until == 0: // a crash explains one missing end, but without a TTL nothing suggests that there were several
-			if restarts++; restarts > 1 {
+			if restarts[l.id.Client]++; restarts[l.id.Client] > 1 {
 				k.addGap(&gap{kind: gapLostLines, place: end.place}, nil)
 			}
 		}

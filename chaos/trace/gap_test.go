@@ -71,6 +71,18 @@ var singleFileCases = map[string]gapCase{
 		files(typed(`1.5 a granted lease_id="p/1", 2.5 b granted, 3.5 b released, 4.5 a granted lease_id="q/1", 5.5 a released lease_id="q/1"`)), isOK, "",
 	},
 
+	"a slash in a random lease ID": {
+		files(typed(`1.5 a granted lease_id="Zk3/9xQ", 2.5 b granted, 3.5 b released, 4.5 a granted lease_id="p0Tq7w", 5.5 a released lease_id="p0Tq7w"`)), isUnsure, "",
+	},
+	"only grants have lease IDs": {
+		files(typed(`1.5 a granted lease_id="1" ttl=9, 2.5 a granted lease_id="2", 3.5 b granted, 4.5 b released, 6.5 a released`)), isUnsure, "",
+	},
+	"a client that releases another lock": {
+		files(strings.ReplaceAll(typed("0.1 a granted, 0.2 a released"), "job", "other") + typed("1.5 a granted, 2.5 b granted, 3.5 b released, 4.5 a granted")), isUnsure, "",
+	},
+	"two clients restart once":           {files(typed("1.5 a granted, 2.5 a granted, 3.5 a released, 4.5 b granted, 5.5 b granted, 6.5 b released" + laterOverlap)), isBroken, ""},
+	"a failed attempt is logged as lost": {files(typed("1.5 a asked, 1.6 a lost" + laterOverlap)), isBroken, ""},
+
 	"a loss after the next grant": {files(typed("1.5 a granted ttl=2, 4.5 b granted, 5.5 b released, 6.5 a lost")), isUnsure, `1.log:1: to decide it, log "valid"`},
 	"an unknown event ends a lease": {
 		files(typed(`1.5 a granted, 12.5 b granted, 13.5 a heartbeat level="info", 14.5 b released, 20.5 a done level="info"`)), isUnsure, ":5: the event is unknown",
@@ -143,6 +155,12 @@ func TestVerdict_TimeRunsBackward(t *testing.T) {
 			files(at(day, "", "02:30:00.1 a granted")+otherLock("01:30:01.1 a granted")+at(day, "", "02:30:40.1 a released")+otherLock("01:30:41.1 a released"),
 				at(day, "", "02:30:10.1 b granted, 02:30:50.1 b released")), isBroken, "",
 		},
+		"a thread writes its line late": {files(at(day, "", "02:30:01.10 a granted, 02:30:02.10 a released, 02:30:02.05 b asked, 02:30:02.20 b granted, 02:30:03.10 b released")), isOK, ""},
+		"short runs an hour apart":      {files(at(day, "", "02:30:00.10 a granted, 02:30:00.60 a released, 02:30:00.20 b granted, 02:30:00.70 b released")), isUnsure, "1.log:3: the time runs backward"},
+		"lease numbers show a step": {
+			files(at(day, "Z", `02:30:15.1 a released lease_id="p/1", 02:30:20.1 a granted lease_id="p/2", 02:30:25.1 a released lease_id="p/2", `+
+				`02:30:09.1 a granted lease_id="p/3", 02:30:26.1 a released lease_id="p/3"`)), isUnsure, "1.log:4: the time of the client runs backward",
+		},
 		"a clock is set back": {
 			files(at(day, "Z", "02:29:00.1 a granted, 02:29:01.1 a released, 02:30:55.1 a granted, 02:30:56.1 a released, 02:30:00.1 a granted, 02:30:40.1 a released"),
 				at(day, "Z", "02:30:10.1 b granted, 02:30:50.1 b released")), isUnsure, "1.log:5: the time of the client runs backward",
@@ -163,10 +181,14 @@ func TestVerdict_UnreadableLinesAndValues(t *testing.T) {
 	}
 	const nameless = `{"time":2.5,"client":"a","ev`
 	checkVerdicts(t, map[string]gapCase{
-		"a line of the same lock":       {around(`{"lock":"job","client":"a","event":"rel`), isUnsure, "1.log:2: the line cannot be read"},
-		"lines of another lock":         {around(`{"lock":"other","event":"rel`, `{"lock":"other","event":"gra`), isBroken, ""},
-		"one line without a lock":       {around(nameless), isBroken, ""},
-		"two lines without a lock":      {around(nameless, nameless), isUnsure, "1.log:2: the line cannot be read"},
+		"a line of the same lock":          {around(`{"lock":"job","client":"a","event":"rel`), isUnsure, "1.log:2: the line cannot be read"},
+		"lines of another lock":            {around(`{"lock":"other","event":"rel`, `{"lock":"other","event":"gra`), isBroken, ""},
+		"one line without a lock":          {around(nameless), isBroken, ""},
+		"two lines without a lock":         {around(nameless, nameless), isUnsure, "1.log:2: the line cannot be read"},
+		"a file with another kind of time": {append(around(), typed("1797818402 a released")), isUnsure, "3.log:1: the line cannot be read"},
+		"a name that another file quotes": {
+			append(pairs("invoice 41", "other"), strings.ReplaceAll(typed("2.1 c granted, 2.2 c released"), "job", "invoice 41")), isUnsure, "1.log:1: the name of the lock",
+		},
 		"an invalid value of shared":    {twoHolders(`shared="read"`), isUnsure, `"shared" is "read"`},
 		"an invalid number of permits":  {twoHolders(`permits="two"`), isUnsure, `"permits" is "two"`},
 		"shared in logback's mdc":       {twoHolders(`mdc={"shared":"true"}`), isOK, ""},
@@ -179,8 +201,12 @@ func TestVerdict_UnreadableLinesAndValues(t *testing.T) {
 
 func TestVerdict_StatesItsAssumptions(t *testing.T) {
 	got := scan(t, typed("1.5 a granted ttl=10, 2.5 b granted, 3.5 b released")).Verdict(time.Time{}).Assumptions
-	if len(got) != 2 || !strings.Contains(got[0], "its ttl had not passed (1 of 2 leases)") || got[1] != trace.Completeness {
+	if len(got) != 2 || !strings.Contains(got[0], "its ttl had not passed (1 of 2 leases, such as that of 1.log:1)") || got[1] != trace.Completeness {
 		t.Errorf("assumptions %q, want the unexpired lease and completeness", got)
+	}
+	got = scan(t, typed("1.5 a granted, 5.5 a released, 2.5 b granted, 6.5 b released")).Verdict(time.Time{}).Assumptions
+	if !strings.HasPrefix(got[0], "1.log:3 goes back in time because logs were merged") {
+		t.Errorf("assumptions %q, want one about line 3", got)
 	}
 }
 

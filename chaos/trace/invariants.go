@@ -44,6 +44,11 @@ func Doubt(h experiment.History, clocks time.Duration) string {
 	return ""
 }
 
+// Assumptions returns the [Verdict].Assumptions of a history.
+func Assumptions(h experiment.History, clocks time.Duration) []string {
+	return traceOf(h, clocks).Verdict(time.Time{}).Assumptions
+}
+
 // traceOf returns a Trace that has only events.
 func traceOf(h experiment.History, clocks time.Duration) *Trace {
 	return &Trace{History: h, Clocks: clocks, zone: counted}

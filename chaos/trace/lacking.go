@@ -1,9 +1,11 @@
 package trace
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 )
@@ -30,8 +32,10 @@ type census struct {
 	lasted map[string]bool
 	// tokens counts the grants of exclusive locks with a token, and writes the writes under such locks.
 	tokens, writes int
-	// cutShort is the sum of [lockLeases.cutShort].
-	cutShort int
+	// cutShort counts the exclusive leases without an end that had not expired when the lock was granted again. firstCutShort
+	// is the place of the first one's grant.
+	cutShort      int
+	firstCutShort string
 }
 
 func (c *census) add(e experiment.Event) {
@@ -47,6 +51,15 @@ func (c *census) add(e experiment.Event) {
 	case e.Held:
 		if c.lasted[e.Client] = true; e.Kind == experiment.Wrote && e.Count < 2 {
 			c.writes++
+		}
+	}
+}
+
+// addCutShort counts the leases of a lock that were cut short. They must be sorted.
+func (c *census) addCutShort(k *lockLeases, clocks time.Duration) {
+	for i, l := range k.leases[:max(len(k.leases)-1, 0)] {
+		if !l.ended && !l.shared && l.permits == 1 && k.leases[i+1].granted+clocks < l.until {
+			c.cutShort, c.firstCutShort = c.cutShort+1, cmp.Or(c.firstCutShort, l.place)
 		}
 	}
 }

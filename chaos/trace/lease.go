@@ -158,13 +158,3 @@ func (k *lockLeases) countWritesAsUse() {
 		}
 	}
 }
-
-// cutShort counts the exclusive leases without an end that had not expired when the lock was granted again.
-func (k *lockLeases) cutShort(clocks time.Duration) (n int) {
-	for i, l := range k.leases[:max(len(k.leases)-1, 0)] {
-		if !l.ended && !l.shared && l.permits == 1 && k.leases[i+1].granted+clocks < l.until {
-			n++
-		}
-	}
-	return n
-}

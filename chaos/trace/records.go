@@ -25,8 +25,10 @@ type record struct {
 	checksum         uint32
 	event            uint8
 	shared, unquoted bool
-	kind             kindField
-	form             form
+	// lateGrant is true for a grant that follows a slightly later line of its lock, in local time.
+	lateGrant bool
+	kind      kindField
+	form      form
 }
 
 // unknownEventIndex is the event of a record whose event is unknown.
@@ -87,7 +89,10 @@ type store struct {
 	// unknownEvents are the lines with a lock and an unknown event. Their client and lock are indexes into texts.
 	unknownEvents []record
 	unreadable    unreadableLines
-	orders        []lineOrder // by source
+	// unreadableCount counts all unreadable lines, and firstUnlisted is the place of the first one beyond maxUnreadable.
+	unreadableCount int
+	firstUnlisted   string
+	orders          []lineOrder // by source
 	// unordered is the period in which any source runs backward, and unorderedLocks has that period for the lines of each lock.
 	unordered      unorderedPeriod
 	unorderedLocks map[int32]unorderedPeriod
@@ -220,6 +225,21 @@ func (t *Trace) adoptUnknownEvents() {
 		}
 	}
 	t.unknownEvents = nil
+}
+
+// reportUnquotedNames records a fault if an unquoted lock name may be the first word of a name that another line has in full.
+func (t *Trace) reportUnquotedNames() {
+	firstWords := make(map[string]bool)
+	for _, name := range t.locks.values {
+		if word, _, more := strings.Cut(name, " "); more {
+			firstWords[word] = true
+		}
+	}
+	for i := range t.records {
+		if r := &t.records[i]; r.unquoted && firstWords[t.locks.values[r.lock]] {
+			t.faultAt(r, errors.New(gapTexts[gapUnquoted]))
+		}
+	}
 }
 
 // maxFaults is the maximum length of [Trace].Faults.

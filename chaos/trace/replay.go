@@ -84,6 +84,8 @@ func (p *replay) translate(r *record, u *use) {
 func (p *replay) gaps(r *record, e *experiment.Event, wasHolding bool) (h experiment.History) {
 	if p.unordered.contains(r.at) {
 		h = append(h, gapEvent(gapBackward, p.unordered.place, e))
+	} else if r.lateGrant {
+		h = append(h, gapEvent(gapBackward, p.trace.place(r), e))
 	}
 	if len(p.trace.unreadable) == 0 || r.identity > 0 {
 		return h

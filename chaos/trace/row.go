@@ -123,6 +123,10 @@ func (p *rowParser) entry(e *entry, source []byte, depth int) {
 	if depth == 0 {
 		defer p.flush()
 	}
+	if e.size > maxFields {
+		p.fail(errors.New("the line has more than 200,000 fields: write one event per line, or delete the line if it is unrelated"))
+		return
+	}
 	count := p.count
 	lines, err := e.lines(p.client)
 	p.fail(err)

@@ -86,6 +86,7 @@ func Scan(clockError time.Duration, files ...File) (*Trace, error) {
 		t.Clocks = cmp.Or(t.stated, DefaultClockError)
 	}
 	t.reportStrangers()
+	t.reportUnquotedNames()
 	t.alignTimes()
 	t.identifyClients()
 	t.adoptUnknownEvents()
@@ -127,6 +128,22 @@ func (t *Trace) Since(start time.Time) (h experiment.History) {
 	}, nil)
 	slices.SortStableFunc(h, func(a, b experiment.Event) int { return cmp.Compare(a.At, b.At) })
 	return h
+}
+
+// releasers returns the clients that log "released" for any lock.
+func (t *Trace) releasers() map[string]bool {
+	clients := make(map[string]bool)
+	for i := range t.records {
+		if r := &t.records[i]; r.is(released) {
+			clients[t.clients.values[r.client]] = true
+		}
+	}
+	for i := range t.History {
+		if e := &t.History[i]; e.Kind == experiment.ReleaseInvoked {
+			clients[e.Client] = true
+		}
+	}
+	return clients
 }
 
 // eachEvent calls use for all events, those of each lease in the order of time. It calls flush, unless that is nil, whenever

@@ -3,6 +3,8 @@ package trace
 import (
 	"cmp"
 	"errors"
+	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
@@ -116,7 +118,7 @@ func (t *Translator) ask(u *use, e experiment.Event) experiment.Event {
 // grant begins a lease. Only a "granted" line gives its events a token: a resumed lease may repeat the token of the earlier
 // lease, and a lease whose first line is missing may be a resumed one.
 func (t *Translator) grant(u *use, l *Line, e experiment.Event) (h experiment.History) {
-	if e.Lease = u.openLease(); e.Lease != 0 && processOf(u.current.leaseID) == processOf(l.LeaseID) {
+	if e.Lease = u.openLease(); e.Lease != 0 && !ofDifferentProcesses(u.current.leaseID, l.LeaseID) {
 		h = append(h, gapEvent(gapNoEnd, l.place(), &e))
 	}
 	if u.pending == 0 {
@@ -143,9 +145,21 @@ func (t *Translator) grant(u *use, l *Line, e experiment.Event) (h experiment.Hi
 	return h
 }
 
-// processOf returns the part of a lease ID that identifies the process, or "" if the ID has no such part.
-func processOf(leaseID string) string {
-	return leaseID[:strings.LastIndexByte(leaseID, '/')+1]
+// splitLeaseID splits an ID of the form PROCESS/NUMBER. For any other ID, process is empty.
+func splitLeaseID(id string) (process string, number uint64) {
+	slash := strings.LastIndexByte(id, '/')
+	number, err := strconv.ParseUint(id[slash+1:], 10, 64)
+	if slash < 0 || err != nil {
+		return "", 0
+	}
+	return id[:slash], number
+}
+
+// ofDifferentProcesses reports whether two lease IDs show that the client was restarted.
+func ofDifferentProcesses(a, b string) bool {
+	first, _ := splitLeaseID(a)
+	second, _ := splitLeaseID(b)
+	return first != "" && second != "" && first != second
 }
 
 // inferGrant begins a lease whose grant is not in the log, for the first line that is.
@@ -161,7 +175,7 @@ func (t *Translator) inferGrant(u *use, l *Line, e experiment.Event) experiment.
 	if l.Event == lost || l.Event == released { // a program may release a lock after a loss that is not in the log
 		h = append(h, gapEvent(gapOnlyEnd, l.place(), &e))
 	}
-	if wasAsking { // the log began before the grant
+	if wasAsking && l.Event != lost { // the log began before the grant; "lost" may stand for a failed attempt
 		h = append(h, gapEvent(gapLostLines, l.place(), &e))
 	}
 	return h
@@ -191,8 +205,11 @@ func (t *Translator) live(u *use, l *Line, e experiment.Event) (h experiment.His
 		own = u.current
 	}
 	counts, err := own.admits(l.Event)
-	if err != nil || !identified && own.isFollowedBy(l, u.pending != 0) {
-		return experiment.History{gapEvent(gapLostLines, l.place(), &e)}, errNotHeld
+	if !identified {
+		err = cmp.Or(own.checkToken(l), err)
+	}
+	if err != nil {
+		return experiment.History{gapEvent(gapLostLines, l.place(), &e)}, err
 	}
 	if !counts {
 		return nil, nil
@@ -201,24 +218,33 @@ func (t *Translator) live(u *use, l *Line, e experiment.Event) (h experiment.His
 	if e.Value = ""; identified {
 		e.Value = cmp.Or(l.LeaseID, "token")
 	}
-	if l.Event == written {
-		e.Count = own.permits
-	}
-	h = append(h, e)
-	if l.Event == released || l.Event == lost {
-		u.close(own, l.Event)
-	}
-	if l.Event == released {
-		e.Kind = experiment.Released
-		h = append(h, e)
-	}
-	return h, nil
+	return append(h, u.apply(own, l, e)...), nil
 }
 
-// isFollowedBy reports whether a line shows that it belongs to a later lease, whose grant is missing. asking is true if the
-// client has an attempt without an answer.
-func (l *grant) isFollowedBy(line *Line, asking bool) bool {
-	return line.Token != 0 && l.loggedToken != 0 && line.Token != l.loggedToken || line.Event == written && l.ended == released && asking
+// apply returns the events for a line about the lease own, and ends that lease if the line does. e is the line's main event.
+func (u *use) apply(own *grant, l *Line, e experiment.Event) experiment.History {
+	switch l.Event {
+	case written:
+		if e.Count = own.permits; own.ended == released && u.pending != 0 && e.Value == "" {
+			return experiment.History{e, gapEvent(gapUnanswered, l.place(), &e)}
+		}
+	case lost:
+		u.close(own, lost)
+	case released:
+		u.close(own, released)
+		confirmed := e
+		confirmed.Kind = experiment.Released
+		return experiment.History{e, confirmed}
+	}
+	return experiment.History{e}
+}
+
+// checkToken returns an error if the line has the token of another lease.
+func (l *grant) checkToken(line *Line) error {
+	if line.Token == 0 || l.loggedToken == 0 || line.Token == l.loggedToken {
+		return nil
+	}
+	return fmt.Errorf("the line has token %d, but the client's lease has token %d, so a grant may be missing: %s", line.Token, l.loggedToken, remedyForLosses)
 }
 
 // kinds are the events of package experiment for lines about a lock that the client has.

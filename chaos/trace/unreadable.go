@@ -9,7 +9,8 @@ import (
 
 // An unreadableLine resembles an event, but could not be used. It may be any event of the lock and the client that it names.
 type unreadableLine struct {
-	// at is the time of the nearest earlier event in the file, which places the line among the leases.
+	// at is the time of the nearest earlier event in the file, which places the line among the leases. It is 0 if
+	// the file has no event.
 	at         int64
 	file, line int32
 }
@@ -38,8 +39,17 @@ func legibleUser(row []byte) user {
 	return user{client: name(legibleClient), lock: name(legibleLock)}
 }
 
+// maxUnreadable is the number of unreadable lines that are kept. With more of them, any line may be missing anywhere.
+const maxUnreadable = 100_000
+
 // addUnreadable records an unreadable line. Its time is set by dateUnreadable.
 func (t *Trace) addUnreadable(who user, file, line int) {
+	if t.unreadableCount++; t.unreadableCount > maxUnreadable {
+		if t.firstUnlisted == "" {
+			t.firstUnlisted = fmt.Sprintf("%s:%d", t.Files[file].Name, line)
+		}
+		return
+	}
 	t.unreadable[who] = append(t.unreadable[who], unreadableLine{file: int32(file), line: int32(line)})
 }
 
@@ -70,9 +80,12 @@ func (t *Trace) hiddenBetween(who user, from, to int64, needed int) string {
 		lines := t.unreadable[named]
 		first, _ := slices.BinarySearchFunc(lines, from, byTime)
 		end, _ := slices.BinarySearchFunc(lines, to, byTime)
+		if len(lines) > 0 && lines[0].at == 0 && named != (user{}) { // such a line may lie anywhere
+			first, end = 0, max(end-first, 0)+1
+		}
 		if needed -= end - first; end > first && (needed <= 0 || named.lock != "") {
 			return fmt.Sprintf("%s:%d", t.Files[lines[first].file].Name, lines[first].line)
 		}
 	}
-	return ""
+	return t.firstUnlisted
 }

@@ -107,7 +107,11 @@ func (t *Trace) addLimits(v *Verdict, c *census) {
 		v.Assumptions = append(v.Assumptions, v.Assumption)
 	}
 	if c.cutShort > 0 {
-		v.Assumptions = append(v.Assumptions, fmt.Sprintf("a lease without an end was over when the lock was granted again, although its ttl had not passed (%d of %d leases)", c.cutShort, c.total))
+		v.Assumptions = append(v.Assumptions, fmt.Sprintf("a lease without an end was over when the lock was granted again, although its ttl had not passed (%d of %d leases, such as that of %s)",
+			c.cutShort, c.total, c.firstCutShort))
+	}
+	if order := t.assumedOrder(); order != "" {
+		v.Assumptions = append(v.Assumptions, order)
 	}
 	v.Assumptions = append(v.Assumptions, Completeness)
 }

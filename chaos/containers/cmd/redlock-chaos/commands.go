@@ -110,7 +110,7 @@ var judgeCommand = command{
 			title: "Input",
 			paragraphs: []string{
 				"Each FILE is a log with lock events, or `-` for standard input. Logs from common loggers, Docker and kubectl " +
-					"work as they are, up to 1 GiB in total. Unrelated lines are ignored, and the order of the lines does not matter. " +
+					"work as they are, up to 1 GiB in total. Unrelated lines are ignored. Lines may be in any order if their times have a zone. " +
 					"The events, fields and time formats are listed in docs/histories.md.",
 			},
 		},
@@ -118,7 +118,7 @@ var judgeCommand = command{
 			"The whole history was read, and it shows no violation.",
 			"The history proves a violation.",
 			"The command line is invalid.",
-			"Inconclusive: a file is unreadable or has no events, a line looks like an event but cannot be parsed, or a time or a "+
+			"Inconclusive: a file is unreadable, too large or has no events, a gap in a log could change the verdict, or a time or a "+
 				"client name is ambiguous. The output says where, and how to fix it.",
 		),
 	},

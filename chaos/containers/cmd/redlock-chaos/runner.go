@@ -148,6 +148,11 @@ func (r *runner) tellProblems(run campaign.Run, told string) {
 	if run.Doubt != "" && run.Doubt != told {
 		r.say(fmt.Sprintf("CANNOT TELL %s: %s", run.Scenario, run.Doubt))
 	}
+	for _, assumption := range run.Assumed {
+		if assumption != trace.Completeness { // that one is printed once for all scenarios
+			r.say(fmt.Sprintf("assumed in %s: %s", run.Scenario, assumption))
+		}
+	}
 	for _, missed := range run.Missed {
 		r.say(fmt.Sprintf("not counted as coverage in %s: %s", run.Scenario, missed))
 	}
