@@ -125,6 +125,7 @@ var layering = map[string][]string{
 	"examples/pausedholder": {"redlock/fence"},
 	"examples/mail":         {"redlock/taskqueue"},
 	"examples/bills":        {"redlock/taskqueue"},
+	"examples/reindex":      {"redlock/taskqueue"},
 	"examples/cache":        {"redlock", "redlock/stampede"},
 	"examples/ratelimit":    {"redlock/atomic"},
 	"examples/nightly":      {"redlock", "redlock/fence", "redlock/leader"},

@@ -1,11 +1,14 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
@@ -135,5 +138,103 @@ func TestOrderBesideReleasedWorkers(t *testing.T) {
 		if !slices.Equal(got[key], want[key]) {
 			t.Errorf("the tries for %s were\n%q, want\n%q", key, got[key], want[key])
 		}
+	}
+}
+
+// Beside a released worker, a key from UniqueUntilStarted is free once its task has started, and every task runs.
+func TestUniqueUntilStarted_BesideReleasedWorkers(t *testing.T) {
+	at := newServers(t, quorumtest.LockNodes(t, 3), releasedUser).addresses
+	data := connect(t, strings.TrimPrefix(at.Data, "redis://"))
+	for commit := range queueRights {
+		t.Run(commit, func(t *testing.T) {
+			released := startCommit(t, at, commit)
+			producer, err := taskqueue.NewProducer[string](data, commit)
+			if err != nil {
+				t.Fatal(err)
+			}
+			publish := func(when, payload string, skipped bool) string {
+				t.Helper()
+				r, err := producer.Publish(t.Context(), payload, taskqueue.UniqueUntilStarted("key"))
+				if err != nil || r.Already != skipped {
+					t.Fatalf("%s: Publish = %+v, %v", when, r, err)
+				}
+				return r.ID
+			}
+			try := func(want string) {
+				t.Helper()
+				if got := call[[]Task](released, "Tasks.Work", Work{commit, 1, time.Minute})[0].ID; got != want {
+					t.Fatalf("the released worker runs %s, want %s", got, want)
+				}
+			}
+			first := publish("at first", Fails, false)
+			publish("before the start", Fails, true)
+			try(first)
+			second := publish("while a retry waits", Hopeless, false)
+			try(first)
+			publish("after the retry", Hopeless, true)
+			try(second)
+			try(publish("after a dead letter", "good", false))
+			publish("after all tasks are done", "good", false)
+		})
+	}
+}
+
+// The first task is published before any group exists. The group audit runs ahead on this version, while both versions
+// publish. Then only released workers are left for the default group, as after a rollback, and they keep the order.
+func TestOneAtATime_ReleasedWorkersDrainSharedFIFO(t *testing.T) {
+	at := newServers(t, quorumtest.LockNodes(t, 3), releasedUser).addresses
+	data := connect(t, strings.TrimPrefix(at.Data, "redis://"))
+	present := startPresent(t, withQueueUser(t, at, release))
+	for _, commit := range []string{"b47a82a52851", release} {
+		t.Run(commit, func(t *testing.T) {
+			released, stream := startCommit(t, at, commit), "tq:{"+commit+"}:tasks"
+			var want []string
+			publish := func(by *peer, payload string) {
+				id := call[Task](by, "Tasks.PublishInOrder", Task{Queue: commit, Payload: payload, Key: "key"}).ID
+				want = append(want, slices.Repeat([]string{id}, 1+strings.Count(payload, Fails))...)
+			}
+			publish(released, Fails)
+			for _, group := range []string{taskqueue.DefaultGroup, "audit"} {
+				if err := data.XGroupCreate(t.Context(), stream, group, "0").Err(); err != nil {
+					t.Fatal(err)
+				}
+			}
+			for _, payload := range []string{"good", Fails, Hopeless} {
+				publish(present.in(t), payload)
+			}
+			auditAll(t, data, commit, slices.Compact(slices.Clone(want)))
+			// In a shared FIFO, released workers wait until audit has read each entry. Pretend that it has.
+			if err := data.XGroupSetID(t.Context(), stream, "audit", "99999999999999-0").Err(); err != nil {
+				t.Fatal(err)
+			}
+			publish(released, "good")
+			var got []string
+			for _, try := range call[[]Task](released, "Tasks.Work", Work{commit, len(want), time.Minute}) {
+				got = append(got, try.ID)
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("the released worker ran\n%q, want\n%q", got, want)
+			}
+		})
+	}
+}
+
+// auditAll runs a consumer of the group audit until it has finished the tasks with these IDs, and checks their order.
+func auditAll(t *testing.T, data *redis.Client, queue string, want []string) {
+	t.Helper()
+	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+	defer stop()
+	var got []string
+	consumer, err := taskqueue.NewConsumer(data, queue, func(_ context.Context, task taskqueue.Task[string]) error {
+		if got = append(got, task.ID); len(got) == len(want) {
+			stop()
+		}
+		return nil
+	}, taskqueue.WithGroup("audit"), taskqueue.WithConcurrency(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := consumer.Run(ctx); !slices.Equal(got, want) {
+		t.Fatalf("audit ran %q and stopped with %v, want %q", got, err, want)
 	}
 }

@@ -86,7 +86,7 @@ func (j *job) indexFields() string {
 	if !j.isIndexed() {
 		return ""
 	}
-	names := []string{fieldTurn, fieldGroup, fieldUnique, fieldTask}
+	names := []string{fieldTurn, fieldGroup, fieldUnique, fieldUniqueUntil, fieldTask}
 	if j.field(fieldUnique) == "" {
 		names = names[:2]
 	}

@@ -14,7 +14,8 @@
 //	err = consumer.Run(ctx)
 //
 // The package also provides:
-//   - [Delay] for delayed tasks, [OneAtATime] for ordering by key, and [Unique] and [Dedupe] for deduplication;
+//   - [Delay] for delayed tasks, [OneAtATime] for ordering by key, and [Unique], [UniqueUntilStarted] and [Dedupe] for
+//     deduplication;
 //   - [WithKind] for several payload types in one queue, and [WithLimit] for a concurrency limit across all machines;
 //   - a [Maintainer], which adds scheduled tasks in one elected process;
 //   - an [Inspector], which shows, pauses and cancels tasks, and requeues dead letters;

@@ -130,11 +130,11 @@ func ExampleDedupe() {
 	// duplicate: true
 }
 
-// Reindex a customer, unless that is already waiting or running.
+// Export the data of a customer, unless that export is already waiting or running.
 func ExampleUnique() {
 	client := redis.NewClient(&redis.Options{Addr: os.Getenv("REDIS_ADDR")})
 	defer client.Close()
-	producer, err := taskqueue.NewProducer[string](client, "reindex")
+	producer, err := taskqueue.NewProducer[string](client, "exports")
 	if err != nil {
 		log.Fatal(err)
 	}

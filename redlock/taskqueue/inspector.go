@@ -125,6 +125,9 @@ func deadLetter(m redis.XMessage) DeadLetter {
 
 // Requeue turns dead letters back into tasks, with a retry count of 0, and returns how many it found. Large tasks take
 // several round trips. Requeue is safe to repeat.
+//
+// Requeue skips no dead letter because of its uniqueness key, so tasks with the same key can run at the same time unless
+// they also have an ordering key. A task with [Unique] takes its key again, and one with [UniqueUntilStarted] does not.
 func (i *Inspector) Requeue(ctx context.Context, ids ...string) (int64, error) {
 	args, err := checkedIDs(ctx, ids)
 	total := int64(0)

@@ -40,7 +40,7 @@ var cancelResults = [...]string{"not found", "cancelled", "interrupted"}
 // With several groups, it cancels the task for all of them. Cancel is safe to repeat.
 //
 // A running task keeps its [OneAtATime] key and its permit of [WithLimit] until its handler has returned or its process has
-// died. Its [Unique] key is free at once. Its [Dedupe] key stays taken until it expires, so use Unique, not Dedupe, for a task
+// died. Its uniqueness key is free at once. Its [Dedupe] key stays taken until it expires, so use Unique, not Dedupe, for a task
 // that you may cancel and publish again.
 //
 // Cancel takes one or two round trips for a task that still waits for its [Delay] or its [OneAtATime] key. The same holds

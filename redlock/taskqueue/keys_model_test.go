@@ -19,6 +19,8 @@ type keyModel struct {
 
 type modelTask struct {
 	id, key, unique string
+	// untilStarted is true if the task frees its uniqueness key when it starts.
+	untilStarted bool
 	// long is true for a delay that outlasts the trial.
 	long bool
 	// shared is true if the task waits until all groups have finished its predecessors.
@@ -33,6 +35,8 @@ type modelCopy struct {
 	state           copyState
 	attempt         taskqueue.Attempt
 	retries, deaths int
+	// delivered is true once the group has received the copy.
+	delivered bool
 }
 
 type copyState int
@@ -48,7 +52,7 @@ const (
 
 // enqueue makes a task due for some groups.
 func (m *keyModel) enqueue(t *modelTask, groups ...string) {
-	t.shared = !m.started || len(m.copies(func(c *modelCopy) bool { return c.task.key == t.key && c.task.shared })) > 0
+	t.shared = !m.started
 	for _, group := range groups {
 		t.copies = append(t.copies, &modelCopy{task: t, group: group})
 	}
@@ -81,15 +85,25 @@ func (m *keyModel) predecessor(c *modelCopy) *modelCopy {
 	return first
 }
 
-// holders returns the IDs of the tasks that have a uniqueness key.
-func (m *keyModel) holders(unique string) (ids []string) {
+// holders returns the IDs of the tasks for which a new task with a uniqueness key is skipped.
+func (m *keyModel) holders(unique string, untilStarted bool) (ids []string) {
 	for _, t := range slices.Concat(m.delayed, m.due) {
 		open := len(t.copies) == 0 || slices.ContainsFunc(t.copies, func(c *modelCopy) bool { return c.state < stateCanceled })
+		if untilStarted || t.untilStarted {
+			open = open && (len(t.copies) == 0 || m.awaitsAllGroups(t.id))
+		}
 		if unique != "" && t.unique == unique && open {
 			ids = append(ids, t.id)
 		}
 	}
 	return ids
+}
+
+// awaitsAllGroups reports whether each group has a copy of the task that has a uniqueness key and was never delivered. Copies
+// from requeued dead letters count too.
+func (m *keyModel) awaitsAllGroups(id string) bool {
+	waiting := m.copies(func(c *modelCopy) bool { return c.task.id == id && c.task.unique != "" && !c.delivered })
+	return len(waiting) == len(m.groups)
 }
 
 // endShortDelays makes the tasks with a short delay or pause due.

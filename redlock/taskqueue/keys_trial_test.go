@@ -16,7 +16,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// Random steps with ordering keys, uniqueness keys, delays, retries, Later, cancellation, limits, several groups and crashes
+// Random steps with ordering keys, both kinds of uniqueness keys, delays, retries, Later, cancellation, limits, several groups and crashes
 // have the same effect on a server and on keyModel. The index is never repaired, so each script has to keep it right by itself.
 func TestProveKeysAgainstTheModel(t *testing.T) {
 	c := newClient(t)
@@ -103,22 +103,25 @@ func (tr *keyTrial) publish() {
 	if key != "" {
 		opts = append(opts, taskqueue.OneAtATime(key))
 	}
-	if unique != "" {
+	untilStarted := unique != "" && pick(tr, false, true)
+	if untilStarted {
+		opts = append(opts, taskqueue.UniqueUntilStarted(unique))
+	} else if unique != "" {
 		opts = append(opts, taskqueue.Unique(unique))
 	}
 	p := producer(tr.t, tr.c)
 	for range 1 + tr.dice.IntN(3) {
 		r, err := p.Publish(tr.t.Context(), fmt.Sprint(tr.dice.IntN(10)), opts...)
 		must(tr.t, err)
-		tr.note("publish with key %q, unique %q, delay %v: %+v", key, unique, delay, r)
-		holders := tr.m.holders(unique)
+		tr.note("publish with key %q, unique %q (until started: %t), delay %v: %+v", key, unique, untilStarted, delay, r)
+		holders := tr.m.holders(unique, untilStarted)
 		if r.Already != (len(holders) > 0) || r.Already && !slices.Contains(holders, r.ID) {
 			tr.fatal("uniqueness: the receipt is %+v, and the key belongs to %q", r, holders)
 		}
 		if r.Already {
 			continue
 		}
-		task := &modelTask{id: r.ID, key: key, unique: unique, long: delay == time.Hour}
+		task := &modelTask{id: r.ID, key: key, unique: unique, untilStarted: untilStarted, long: delay == time.Hour}
 		if tr.tasks = append(tr.tasks, task); delay > 0 {
 			tr.m.delayed = append(tr.m.delayed, task)
 		} else {
@@ -177,7 +180,7 @@ func (tr *keyTrial) start(e taskqueue.Entry) {
 	} else if before != nil {
 		tr.fatal("order: %s gets %s before %s", group, id, before.task.id)
 	}
-	found[0].state, found[0].attempt = stateRunning, e.Attempt
+	found[0].state, found[0].attempt, found[0].delivered = stateRunning, e.Attempt, true
 }
 
 // pauseStates are the states of a task that is given back for some time.
@@ -257,7 +260,11 @@ func (tr *keyTrial) requeue() {
 		_, err := tr.i.Requeue(tr.t.Context(), l.ID)
 		must(tr.t, err)
 		tr.note("%s: requeue %s", l.Fields["group"], l.Task)
-		tr.m.enqueue(&modelTask{id: l.Task, key: l.Fields["key"], unique: l.Fields["unique_key"]}, l.Fields["group"])
+		task := &modelTask{id: l.Task, key: l.Fields["key"]}
+		if l.Fields["unique_until"] == "" { // Unique takes its key again
+			task.unique = l.Fields["unique_key"]
+		}
+		tr.m.enqueue(task, l.Fields["group"])
 	}
 }
 

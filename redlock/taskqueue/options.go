@@ -181,7 +181,8 @@ func (o option) applyAdmin(c *config)      { o(c) }
 // A queue Q uses tq:{Q}:tasks, a stream with the fields payload, timestamp (Unix seconds) and retry_count; tq:{Q}:dead, a
 // stream of dead letters; tq:{Q}:delayed, a sorted set; tq:{Q}:fence, the newest leader's token; tq:{Q}:cron, a hash of last
 // ticks; tq:{Q}:schedules, a hash that reveals changed schedules; tq:{Q}:turns, a sorted set, the index of tasks with the
-// option [OneAtATime] or [Unique]; tq:{Q}:permits:G, a sorted set for the consumers of a group G with a limit;
+// option [OneAtATime], [Unique] or [UniqueUntilStarted];
+// tq:{Q}:permits:G, a sorted set for the consumers of a group G with a limit;
 // tq:{Q}:paused; and tq:{Q}:dedupe:K for each key K, with a TTL. Consumers coordinate through tq:{Q}:mover,
 // tq:{Q}:search:... and tq:{Q}:process:..., which expire. The prefix replaces tq:. The braces keep all of them in one
 // Cluster slot. The server runs Redis 6.2 or later.

@@ -55,8 +55,9 @@ type publishConfig struct {
 	headers map[string]string
 	// orderKey is the key from OneAtATime, or nil.
 	orderKey *string
-	// unique is the key from Unique, or nil.
-	unique *string
+	// unique is the key from Unique or UniqueUntilStarted, or nil. untilStarted is true for UniqueUntilStarted.
+	unique       *string
+	untilStarted bool
 }
 
 // Delay sets how long the task waits before it is delivered, by the server's clock. A [Consumer] moves it when it is due,
@@ -81,13 +82,35 @@ func Dedupe(key string, ttl time.Duration) PublishOption {
 // the first group finished the task. A dead letter that is requeued takes its key again, even if another task has the key by
 // then.
 //
+// A running task has the key too, so a change that its handler has missed causes no further run. For work that reads the
+// current state, such as updating a search index, use [UniqueUntilStarted].
+//
 // Unique does not make it safe to repeat Publish after an [ErrUnknown], because the first task may be done by then; [Dedupe]
 // does. The two options and [OneAtATime] can be combined, and their keys are independent of each other.
 //
 // Unique also works if a worker of an earlier version, or [Queue.Ack], ends the task. Neither frees the key, so the next
 // Publish with the key has to search the queue, which takes time in proportion to its length. Default: no uniqueness key.
 func Unique(key string) PublishOption {
-	return func(p *publishConfig) { p.unique = &key }
+	return func(p *publishConfig) { p.unique, p.untilStarted = &key, false }
+}
+
+// UniqueUntilStarted skips the task if another task with the same uniqueness key is delayed or waiting, and has not started
+// yet. [Receipt.Already] then is true, and [Receipt.ID] identifies that task. So whether the task is added or skipped, a task
+// with the key starts after this call. Use it for work that reads the current state: publish after each change, and any
+// number of changes during a run cause one more run.
+//
+// A task starts, and frees its key, when Redis first delivers it to a consumer of any group. With [WithPrefetch], that can
+// be shortly before the handler is called. A retry, [Later], and a dead letter that is requeued neither take the key nor
+// free it.
+//
+// Two tasks with the key can run at the same time, and the older one may finish last. Add [OneAtATime] to prevent that.
+// Several tasks with the key can then wait in a group that lags behind another group; none of them is dropped.
+//
+// UniqueUntilStarted and [Unique] share their keys, and a task that has started never causes a skip if either task uses
+// UniqueUntilStarted. If one call has both options, the last one applies. Like Unique, the option does not make it safe to
+// repeat Publish after an [ErrUnknown]. Default: no uniqueness key.
+func UniqueUntilStarted(key string) PublishOption {
+	return func(p *publishConfig) { p.unique, p.untilStarted = &key, true }
 }
 
 // OneAtATime lets the tasks that have the same key run one after another, in the order of their publication, while other
@@ -103,8 +126,9 @@ func Unique(key string) PublishOption {
 //
 // Tasks with a key are stored for each group that exists; a group that is created later gets none of them. Tasks that are
 // published before any group exists are for all groups, and each one runs when all groups have finished its predecessor; a
-// group that is created later gets the remaining ones, in order. After a plain XACK or [Queue.Ack], the next task with the
-// key waits for a Consumer or a Maintainer to notice: about a second, and another second for every hundred keys that wait.
+// group that is created later gets the remaining ones, in order. A task that is published once groups exist waits only
+// for its own group. After a plain XACK or [Queue.Ack], the next task with the key waits for a Consumer or a Maintainer to
+// notice: about a second, and another second for every hundred keys that wait.
 //
 // A task with a key costs the server about five times as much as a plain task, mostly in Lua. With twenty keys and empty
 // handlers, a full queue drains at a fifth to a quarter of the rate without keys (BenchmarkKeys).
@@ -113,7 +137,7 @@ func Unique(key string) PublishOption {
 // groups (TestProveTheCostOfGroups).
 //
 // Without the permission +xinfo, every operation on a task with a key fails with an error that names XINFO. In a
-// Maintainer, that failure also blocks other delayed tasks. If a queue has tasks with OneAtATime or [Unique], all its
+// Maintainer, that failure also blocks other delayed tasks. If a queue has tasks with an ordering or uniqueness key, all its
 // clients need access to the key tq:{Q}:turns; otherwise none does.
 func OneAtATime(key string) PublishOption {
 	return func(p *publishConfig) { p.orderKey = &key }
@@ -141,8 +165,8 @@ const MaxHeaders = 64
 type Receipt struct {
 	// ID identifies the task; its Handler sees it as [Task.ID].
 	ID string
-	// Already means that this task was not added, because an earlier task has the same [Dedupe] or [Unique] key. ID then
-	// identifies the earlier task.
+	// Already means that this task was not added, because an earlier task has the same deduplication or uniqueness
+	// key. ID then identifies the earlier task.
 	Already bool
 }
 
@@ -178,7 +202,8 @@ func (p *Producer[T]) Publish(ctx context.Context, task T, opts ...PublishOption
 		if len(reply) < 2 || reply[0] != any(int64(codeStaleHolds)) {
 			return parseReceipt(raw)
 		}
-		if task, err := relocate(ctx, p.client, p.names.tasks, reply[1:]); err != nil || task != "" {
+		// With UniqueUntilStarted, only the script can tell whether a task that was found is a reason to skip.
+		if task, err := relocate(ctx, p.client, p.names.tasks, reply[1:]); err != nil || task != "" && !o.untilStarted {
 			return Receipt{ID: task, Already: task != ""}, err
 		}
 	}
@@ -222,8 +247,8 @@ func parseReceipt(raw any) (Receipt, error) {
 }
 
 // PublishMany adds up to [MaxCount] tasks with the same options, all or none, and returns their IDs in order. Their total
-// size is limited to [MaxBatchBytes]. The tasks cannot have the options [Delay], [Dedupe] or [Unique]. After an [ErrUnknown]
-// all of them may have been added.
+// size is limited to [MaxBatchBytes]. The tasks cannot have the options [Delay], [Dedupe], [Unique] or
+// [UniqueUntilStarted]. After an [ErrUnknown] all of them may have been added.
 func (p *Producer[T]) PublishMany(ctx context.Context, tasks []T, opts ...PublishOption) ([]string, error) {
 	if len(tasks) == 0 {
 		return nil, nil
@@ -276,7 +301,7 @@ func (o publishConfig) validateMany(tasks int) error {
 		errs = append(errs, errors.New("tasks of PublishMany cannot be delayed or have a deduplication key"))
 	}
 	if o.unique != nil {
-		errs = append(errs, errors.New("tasks of PublishMany cannot be Unique: all of them would have the same key"))
+		errs = append(errs, errors.New("tasks of PublishMany cannot be Unique or UniqueUntilStarted: all of them would have the same key"))
 	}
 	return configError(errs...)
 }
@@ -325,6 +350,9 @@ func (o publishConfig) fields() []any {
 	}
 	if o.unique != nil {
 		fields = append(fields, fieldUnique, *o.unique)
+	}
+	if o.untilStarted {
+		fields = append(fields, fieldUniqueUntil, "started")
 	}
 	for _, name := range slices.Sorted(maps.Keys(o.headers)) {
 		fields = append(fields, headerPrefix+name, o.headers[name])

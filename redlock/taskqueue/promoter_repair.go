@@ -65,8 +65,8 @@ func (r *repairer) repairHolds(ctx context.Context, client redis.UniversalClient
 }
 
 // relocate corrects stale holds, which are reservations of uniqueness keys whose tasks have moved or ended; see unique.lua.
-// To do so it searches the queue for those tasks. It returns the ID of a task that is still waiting or running, or "" if all
-// the tasks have ended.
+// To do so it searches the queue for those tasks. It returns the ID of a task with the option Unique that is still waiting
+// or running, or "" if there is none.
 func relocate(ctx context.Context, client redis.UniversalClient, stream string, holds []any) (task string, err error) {
 	err = scan(script.Relocate, "-", 1, func(cursors []any) (any, error) {
 		return run(ctx, client, indexCall(script.Relocate, stream, append(cursors, holds...)...))

@@ -21,8 +21,10 @@ const (
 	fieldKey = "key"
 	// fieldTurn is the task's position among the tasks with its ordering key; see order.lua.
 	fieldTurn = "turn"
-	// fieldUnique is the uniqueness key from Unique, if any.
+	// fieldUnique is the uniqueness key from Unique or UniqueUntilStarted, if any.
 	fieldUnique = "unique_key"
+	// fieldUniqueUntil is "started" if the uniqueness key is from UniqueUntilStarted. Otherwise it is missing.
+	fieldUniqueUntil = "unique_until"
 	// fieldPublished is when the task was published, in Unix microseconds by the server's clock. It is set for tasks that
 	// were delayed or have an ordering key. The ID of such a task might not be an entry ID, from which the time could
 	// otherwise be read.

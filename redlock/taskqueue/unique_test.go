@@ -126,7 +126,9 @@ func TestUniqueRefusesBadInput(t *testing.T) {
 	p := producer(t, newClient(t))
 	_, empty := p.Publish(t.Context(), "task", taskqueue.Unique(""))
 	_, many := p.PublishMany(t.Context(), []string{"a", "b"}, taskqueue.Unique("k"))
-	for _, err := range []error{empty, many} {
+	_, emptyUntilStarted := p.Publish(t.Context(), "task", taskqueue.UniqueUntilStarted(""))
+	_, manyUntilStarted := p.PublishMany(t.Context(), []string{"a", "b"}, taskqueue.UniqueUntilStarted("k"))
+	for _, err := range []error{empty, many, emptyUntilStarted, manyUntilStarted} {
 		if _, ok := errors.AsType[*taskqueue.ConfigError](err); !ok {
 			t.Errorf("error %v, want a ConfigError", err)
 		}

@@ -56,6 +56,8 @@ local function visit(fields, location, member)
     release_unique(fields, location)
     if state == DELETED then
       leave_fifo(fields, location, field(fields, 'group'))
+    else
+      vacate(fields) -- in a shared FIFO, the groups that were not running the task may continue
     end
   end
   return all > 0 and done >= all or all == 0 and not field(fields, 'group')

@@ -54,7 +54,7 @@ local function consider_stream()
   end
   for _, group in ipairs(all) do
     local count = math.ceil(sample / #all)
-    consider_entries('(' .. group[8], count)
+    consider_entries('(' .. last_delivered(group[8]), count)
     local pending = redis.call('XPENDING', key, group[2], '-', '+', count)
     each(#pending, function(i)
       local id = pending[i + 1][1]

@@ -7,7 +7,7 @@
 --
 -- Returns {1, id}        added; id is the task's id
 --         {0, id}        not added: id is an earlier task with the same deduplication key or uniqueness key
---         {2, holds...}  not added: all holds on the uniqueness key are stale (see unique.lua). Run relocate.lua, then retry
+--         {2, holds...}  not added: some holds on the uniqueness key are stale (see unique.lua). Run relocate.lua, then retry
 --
 -- Retry-safe only while the deduplication key or the uniqueness key is taken. Otherwise a repeated call adds the task again.
 local stream, delay_ms, ttl = KEYS[1], tonumber(ARGV[1]), tonumber(ARGV[2])
@@ -17,14 +17,11 @@ if existing_id then
   return {0, existing_id}
 end
 if field(fields, 'unique_key') and open_index(stream) then
-  local holds = holds_of(field(fields, 'unique_key'))
-  for _, hold in ipairs(holds) do
-    if not is_stale(hold) then
-      return {0, (parse_hold(hold))}
-    end
-  end
-  if #holds > 0 then
-    return {2, unpack(holds)}
+  local holder, stale = find_holder(fields)
+  if holder then
+    return {0, holder}
+  elseif #stale > 0 then
+    return {2, unpack(stale)}
   end
 end
 if ttl > 0 then

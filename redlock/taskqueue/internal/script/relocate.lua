@@ -4,7 +4,8 @@
 -- KEYS[1]  stream                        ARGV[1...3]  search cursors; see scan.lua
 -- KEYS[2], KEYS[3]  see index.lua        ARGV[4...]  stale holds
 --
--- Returns {cursors, task}  cursors is empty when the search is complete. task is the id of a task that this step found, or ''
+-- Returns {cursors, task}  cursors is empty when the search is complete. task is the id of a task that this step found and
+--                          that keeps its key until it ends, or ''
 --
 -- Retry-safe.
 prepare_index(KEYS[1], {'unique_key', ''})
@@ -17,11 +18,11 @@ local complete = scan(tasks, delayed, cursors, pack({'unique_key'}), function(fi
   local task = field(fields, 'task') or location
   if sought[task] and (member or is_wanted(fields, location)) then
     hold_unique(fields, location)
-    found = task
+    found = frees_at_start(fields) and found or task
   end
 end)
 for i = 4, complete and #ARGV or 0 do
-  removals[ARGV[i]] = is_stale(ARGV[i]) or nil
+  removals[ARGV[i]] = not held_task(ARGV[i]) or nil
 end
 flush()
 return {complete and {} or cursors, found}

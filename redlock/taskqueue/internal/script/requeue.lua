@@ -32,6 +32,9 @@ for i = 2, #ARGV do
         kept[#kept + 1] = fields[k + 1]
       end
     end
+    if frees_at_start(kept) then -- the task has started before, so it does not take its key again
+      kept = without(without(kept, 'unique_key'), 'unique_until')
+    end
     enter(KEYS[2], with_fields(without_missing_group(KEYS[2], kept), {'retry_count', '0', 'ready_ms', string.format('%.0f', milliseconds())}))
     flush()
     redis.call('XDEL', KEYS[3], ARGV[i])

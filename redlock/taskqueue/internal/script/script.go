@@ -19,6 +19,7 @@
 //	FIFO           the tasks with one ordering key, for one consumer group; see lib/order.lua
 //	turn           the stored field that holds a task's FIFO and its position in that FIFO
 //	hold           a member of the index that reserves a uniqueness key for a task; see lib/unique.lua
+//	cursor         a member of the index that says how far a group has come in a shared FIFO; see lib/shared.lua
 //	marker         a pseudo-consumer that stands for a canceled task whose handler still runs; see lib/canceled.lua
 package script
 
@@ -37,7 +38,7 @@ var (
 	// reading has the libraries that read and decode tasks.
 	reading = []string{"entry", "pack", "ids"}
 	// adding has the libraries that add tasks and record them in the index.
-	adding = with(reading, "index", "unique", "store", "order")
+	adding = with(reading, "index", "unique", "store", "shared", "order")
 	// moving has the libraries that end or move tasks.
 	moving = with(adding, "advance")
 )

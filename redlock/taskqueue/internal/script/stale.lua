@@ -11,7 +11,7 @@ open_index(KEYS[1])
 local reply = {''}
 local page = members(ARGV[1] == '' and '[' .. HOLDS or ARGV[1], '(' .. AFTER_HOLDS, 500)
 for i, hold in ipairs(page) do
-  if is_stale(hold) then
+  if not held_task(hold) then
     reply[#reply + 1] = hold
   end
   if i == 500 or copied_bytes >= MAX_COPY_BYTES then

@@ -38,14 +38,17 @@ for _ = 1, 100 do
     break
   end
   local fifo = fifo_of(first)
-  if fifo then
+  if sub(first, 1, #CURSORS) == CURSORS then -- an earlier version leaves the cursors behind when it empties a shared FIFO
+    removals[first] = not last_position(fifo_of(sub(first, #CURSORS + 1)) or first) or nil
+    fifo = nil
+  elseif fifo then
     if not prepared then
       redis.call('XDEL', tasks, '0-0') -- deletes nothing; fails early if the user lacks the permission
       prepare_index(tasks, {'turn', first})
     end
     advance(fifo, is_gone)
   end
-  from = '(' .. (fifo or first) .. ':'
+  from = fifo and '(' .. fifo .. ':' or '(' .. first
   if copied_bytes >= MAX_COPY_BYTES then
     break
   end

@@ -36,7 +36,7 @@ if redis.call('EXISTS', KEYS[2]) == 1 then
   local floor
   for _, each in ipairs(redis.call('XINFO', 'GROUPS', KEYS[2])) do
     local group = to_map(each)
-    local keep = after(group['last-delivered-id'])
+    local keep = after(last_delivered(group['last-delivered-id']))
     if group.pending > 0 then
       keep = redis.call('XPENDING', KEYS[2], group.name)[2]
     end

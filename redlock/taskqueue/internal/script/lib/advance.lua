@@ -33,9 +33,9 @@ local function admit(turn)
   return field(fields, 'turn') or copied_bytes >= MAX_COPY_BYTES
 end
 
--- advance admits the next task of a FIFO, unless an earlier task of the FIFO is still unfinished. is_obsolete(turn,
--- location) reports whether the task of an index member has ended, so that the member can be removed.
-local function advance(fifo, is_obsolete)
+-- admit_first admits the next task of a FIFO, unless an earlier task of the FIFO is still unfinished. It returns false if it
+-- has found the FIFO empty.
+local function admit_first(fifo, is_obsolete)
   local from = '[' .. fifo .. '0'
   repeat
     local first = members(from, '(' .. fifo .. ':', '2')
@@ -44,14 +44,44 @@ local function advance(fifo, is_obsolete)
       if removals[member] or location ~= '' and is_obsolete(turn, location) then
         removals[member] = true
       elseif location ~= '' or admit(turn) then
-        return
+        return true
       end
       from = '(' .. member
     end
   until #first < 2
+  return false
 end
 
--- vacated lists the FIFOs whose first task has left, for commit to advance. is_vacated holds the same FIFOs as a set.
+-- admit_ahead admits the next task of each group in a shared FIFO that waits only for other groups; see shared.lua.
+local function admit_ahead(fifo, cursors)
+  for _, group in ipairs(groups_of(tasks)) do
+    local found = search_shared(fifo, group, cursors[group[2]])
+    if found.ready then
+      admit(found.ready)
+    end
+    if found.position then
+      add_member(CURSORS .. fifo .. found.position .. group[2])
+    end
+  end
+end
+
+-- advance admits the tasks of a FIFO that need not wait any longer. is_obsolete(turn, location) reports whether the task of
+-- an index member has ended, so that the member can be removed.
+local function advance(fifo, is_obsolete)
+  local has_tasks, _, group = admit_first(fifo, is_obsolete), fifo_of(fifo)
+  if group ~= '' then
+    return
+  end
+  local cursors = cursors_of(fifo)
+  for _, cursor in pairs(cursors) do
+    removals[cursor.member] = true
+  end
+  if has_tasks and #groups_of(tasks) > 1 then
+    admit_ahead(fifo, cursors)
+  end
+end
+
+-- vacated lists the FIFOs in which a group is done with a task, for commit to advance. is_vacated holds the same FIFOs as a set.
 local vacated, is_vacated = {}, {}
 -- ended is keyed by a task's turn field (its FIFO and its position there). The value is true if the task has ended, and no
 -- other consumer group reads the task's FIFO.
@@ -59,15 +89,25 @@ local ended = {}
 -- finished_entries lists the ids of the stream entries that commit deletes.
 local finished_entries = {}
 
--- leave_fifo records that a consumer group is done with the task at a location. Unless another group still needs the entry,
--- leave_fifo removes the task from its FIFO and marks the FIFO for commit to advance.
+-- vacate marks the FIFO of a task, if it has one, for commit to advance. It returns the results of fifo_of.
+local function vacate(fields)
+  local fifo, group = fifo_of(field(fields, 'turn') or '')
+  if fifo and not is_vacated[fifo] then
+    vacated[#vacated + 1], is_vacated[fifo] = fifo, true
+  end
+  return fifo, group
+end
+
+-- leave_fifo records that a consumer group is done with the task at a location, and marks the FIFO for commit to advance.
+-- Unless another group still needs the entry, leave_fifo removes the task from its FIFO.
 local function leave_fifo(fields, location, group)
   local turn, owner, groups = field(fields, 'turn'), field(fields, 'group'), groups_of(tasks)
-  local fifo, fifo_group = fifo_of(turn or '')
+  local fifo, fifo_group = vacate(fields)
   if not fifo then
     return
   end
   if #groups > 1 and not score_of(location) and not (owner and owner == group) then -- every group reads this entry
+    settled_by[location] = group
     for _, other in ipairs(groups) do
       if other[2] ~= group and is_unfinished(other, location) then
         return
@@ -79,9 +119,6 @@ local function leave_fifo(fields, location, group)
   end
   removals[order_member(turn, location)] = true
   ended[turn] = fifo_group ~= '' and fifo_group == group or #groups <= 1
-  if not is_vacated[fifo] then
-    vacated[#vacated + 1], is_vacated[fifo] = fifo, true
-  end
 end
 
 -- has_ended reports whether the task with this turn field has ended, and this script has not added it again. The answer

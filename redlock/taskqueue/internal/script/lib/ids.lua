@@ -22,8 +22,14 @@ local function less(a, b)
   return digits_less(an, bn)
 end
 
+-- last_delivered returns the id of the last entry that was delivered to a group, given that field of XINFO GROUPS. For a new
+-- group, miniredis reports the id with which the group was created, which may lack its sequence number.
+local function last_delivered(id)
+  return string.find(id, '-', 1, true) and id or id .. '-0'
+end
+
 -- is_unread reports whether an entry comes after the last entry that was delivered to a group. group is an item of XINFO
 -- GROUPS.
 local function is_unread(group, id)
-  return less(group[8], id)
+  return less(last_delivered(group[8]), id)
 end

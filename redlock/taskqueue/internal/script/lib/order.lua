@@ -1,8 +1,8 @@
 -- order.lua: library for the scripts that add tasks with an ordering key.
 --
 -- The tasks with one ordering key form a FIFO for each consumer group, and each group gets its own copy of a task. Tasks
--- that are published before any group exists form one FIFO that all groups share. Only the first task of a FIFO is in the
--- stream.
+-- that are published before any group exists form one FIFO that all groups share; shared.lua describes how later tasks follow
+-- them. Only the first task of a FIFO is in the stream.
 --
 -- The stored field turn of a task is the name of its FIFO followed by its position, a time in microseconds with 16 digits.
 -- For each task, the index has one of these members:
@@ -13,12 +13,6 @@
 --                  have one location for each group
 --
 -- The script that ends a task also moves the next one to the stream; see advance.lua.
-
--- waiting_score returns the score among the delayed tasks for a task that waits at a FIFO position. The score is negative,
--- and a floating-point number represents it exactly.
-local function waiting_score(position)
-  return string.format('%.0f', position - 10000000000000000)
-end
 
 -- last_positions maps each FIFO to the position of the last task that this script call has added to it.
 local last_positions = {}
@@ -32,22 +26,45 @@ local function last_position(fifo)
   return last and tonumber(sub(last, #fifo + 1, #fifo + 16))
 end
 
--- fifos_for returns the FIFOs that a task joins, each as {group, name of the FIFO, last position or nil}.
-local function fifos_for(fields)
-  local key, only, fifos, all_empty = field(fields, 'key'), field(fields, 'group'), {}, true
+-- joined_shared is the set of groups, each after the name of a shared FIFO, for which this script call has added a task.
+local joined_shared = {}
+
+-- move_to_shared changes the places of a task's copies (see places_for) to the end of a shared FIFO that is not empty.
+local function move_to_shared(places, fifo, last)
+  local cursors, waits = cursors_of(fifo), {}
+  for _, cursor in pairs(cursors) do
+    last = math.max(last, tonumber(cursor.position)) -- a group would not see a task before its cursor
+  end
+  local groups = groups_of(tasks)
+  for _, group in ipairs(#groups > 1 and groups or {}) do
+    waits[group[2]] = joined_shared[fifo .. group[2]] or not search_shared(fifo, group, cursors[group[2]]).idle
+  end
+  for _, place in ipairs(places) do
+    place.fifo, place.last, place.waits = fifo, last, waits[place.group] ~= false
+    joined_shared[fifo .. place.group] = true
+  end
+end
+
+-- places_for returns the place of each copy of a task that joins its FIFOs. A place has the fields group, fifo, last (the
+-- last position in that FIFO, or nil) and waits (whether the copy has a predecessor).
+local function places_for(fields)
+  local key, only, places, all_empty = field(fields, 'key'), field(fields, 'group'), {}, true
   for i, group in ipairs(only and {{'name', only}} or groups_of(tasks)) do
     local fifo = pack({key, group[2]})
-    fifos[i] = {group[2], fifo, last_position(fifo)}
-    all_empty = all_empty and not fifos[i][3]
+    local last = last_position(fifo)
+    places[i] = {group = group[2], fifo = fifo, last = last, waits = last ~= nil}
+    all_empty = all_empty and not last
   end
   if all_empty then -- check the shared FIFO: the task must not overtake tasks published before any group existed
     local shared = pack({key, ''})
     local last = last_position(shared)
-    if last or #fifos == 0 then
-      return {{'', shared, last}}
+    if #places == 0 then
+      return {{group = '', fifo = shared, last = last, waits = last ~= nil}}
+    elseif last then
+      move_to_shared(places, shared, last)
     end
   end
-  return fifos
+  return places
 end
 
 -- position is the FIFO position that join assigned last. Each task of a script call gets a different position, so that few
@@ -57,26 +74,29 @@ local position = 0
 -- join adds a task with an ordering key to the end of its FIFOs. For a new task, prefix is not nil, and join returns the task's
 -- id, which begins with prefix.
 local function join(fields, prefix)
-  local fifos = fifos_for(fields)
+  local places = places_for(fields)
   position = math.max(position + 1, microseconds())
-  for _, each in ipairs(fifos) do
-    position = math.max(position, (each[3] or 0) + 1) -- stay behind the last task even if the clock was set back
+  for _, place in ipairs(places) do
+    position = math.max(position, (place.last or 0) + 1) -- stay behind the last task even if the clock was set back
   end
   local digits = string.format('%016.0f', position)
   local task = prefix and prefix .. '-' .. digits
-  for _, each in ipairs(fifos) do
-    local group, fifo, waits = each[1], each[2], each[3]
-    local set = {'turn', fifo .. digits, task and 'task', task}
-    for _, other in ipairs(group ~= '' and fifos or {}) do
-      set[#set + 1] = other == each and 'group' or 'other_group:' .. other[1]
-      set[#set + 1] = other == each and group or ''
+  for i, place in ipairs(places) do
+    if i > 1 and place.fifo == places[1].fifo then -- the copies in a shared FIFO follow each other
+      position = position + 1
+      digits = string.format('%016.0f', position)
     end
-    if waits then
+    local set = {'turn', place.fifo .. digits, task and 'task', task}
+    for _, other in ipairs(place.group ~= '' and places or {}) do
+      set[#set + 1] = other == place and 'group' or 'other_group:' .. other.group
+      set[#set + 1] = other == place and place.group or ''
+    end
+    if place.waits then
       store(delayed, waiting_score(position), with_fields(fields, set))
     else
       append(tasks, with_fields(fields, set))
     end
-    last_positions[fifo] = position
+    last_positions[place.fifo] = position
   end
   return task
 end

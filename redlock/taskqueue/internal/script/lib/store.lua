@@ -24,6 +24,12 @@ local function prepare_index(stream, fields)
   return true
 end
 
+-- waiting_score returns the score among the delayed tasks for a task that waits at a FIFO position. The score is negative,
+-- and a floating-point number represents it exactly.
+local function waiting_score(position)
+  return string.format('%.0f', position - 10000000000000000)
+end
+
 -- order_member returns the index member for a task at a location. turn is the task's FIFO and its position there. A task
 -- that waits for its predecessor has a negative score, and its member has no location; see order.lua.
 local function order_member(turn, location)

@@ -3,6 +3,9 @@
 -- Such a task reserves its key through members of the index, called holds. A hold is HOLDS followed by the key, the task's
 -- id, a group and a location, encoded by pack. The group '' stands for all groups. The key is free when it has no hold.
 --
+-- A task from UniqueUntilStarted also has the field unique_until. Its holds count only until the task is first delivered to
+-- a group. Consumers read the stream without a script, so the delivery changes no hold: find_holder checks for it instead.
+--
 -- Earlier versions move and end tasks without updating holds. So a hold counts only while its task is at the recorded
 -- location. Otherwise the hold is stale, and relocate.lua searches for the task.
 --
@@ -21,10 +24,19 @@ local function parse_hold(hold)
   return parts[2] or '', parts[3], parts[4] or '@0'
 end
 
+local function frees_at_start(fields)
+  return field(fields, 'unique_until') == 'started'
+end
+
+-- was_given_back reports whether a consumer has retried or released the task. Every version sets this field then.
+local function was_given_back(fields)
+  return field(fields, 'earlier_deliveries') ~= nil
+end
+
 -- hold_unique reserves the uniqueness key of a task, if it has one, by recording the task's location in the index.
 local function hold_unique(fields, location, group)
   local key = field(fields, 'unique_key')
-  if key then
+  if key and not (frees_at_start(fields) and was_given_back(fields)) then
     add_member(HOLDS .. pack({key, field(fields, 'task') or location, group or field(fields, 'group') or '', location}))
   end
 end
@@ -38,6 +50,9 @@ local function release_unique(fields, location, group)
   end
   local task = field(fields, 'task') or location
   group = group and (field(fields, 'group') or group)
+  if frees_at_start(fields) and not score_of(location) then
+    group = nil -- a group has received the task, so its holds would only pile up while another group lags behind
+  end
   for _, hold in ipairs(holds_of(key)) do
     local holder, held_for, held_at = parse_hold(hold)
     if holder == task and (not group or held_for == group) then
@@ -63,14 +78,55 @@ local function is_wanted(fields, id)
   return #groups_of(tasks) == 0
 end
 
--- is_stale reports whether the task of a hold (a reservation of a uniqueness key) has ended or has left the location that
--- the hold records.
-local function is_stale(hold)
-  local task, _, location = parse_hold(hold)
-  if score_of(location) then
-    return not find_delayed(score_of(location), 'task', task, published_at(task))
+-- held_task returns the fields of the task of a hold (a reservation of a uniqueness key). It returns nil if the hold is
+-- stale: the task has ended, or has left the location that the hold records.
+local function held_task(hold)
+  local task, group, location = parse_hold(hold)
+  local score = score_of(location)
+  if score then
+    local copy = find_delayed(score, 'task', task, published_at(task))
+    if copy and tonumber(score) < 0 and (field(copy, 'group') or group) ~= group then -- the waiting copies share a score
+      copy = find_delayed(score, 'turn', pack({field(copy, 'key'), group}) .. sub(field(copy, 'turn'), -16))
+    end
+    return copy
   end
   local fields = read_entry(tasks, location)
   copied_bytes = copied_bytes + size(fields or {})
-  return not (fields and is_wanted(fields, location))
+  return fields and is_wanted(fields, location) and fields or nil
+end
+
+-- awaits_all_groups reports whether every group has yet to receive a task. A task can have a copy for each group, so the
+-- caller passes the copies one by one, with the same set awaited, which collects the groups that have not received theirs.
+local function awaits_all_groups(fields, location, awaited)
+  if was_given_back(fields) then
+    return false
+  end
+  for _, group in ipairs(readers_of(tasks, fields)) do
+    if score_of(location) or is_unread(group, location) then
+      awaited[group[2]] = true
+    end
+  end
+  for _, group in ipairs(groups_of(tasks)) do
+    if not awaited[group[2]] then
+      return false
+    end
+  end
+  return true
+end
+
+-- find_holder returns the id of a task for which the new task must be skipped. If there is none, it returns nil and the stale
+-- holds of the key. If either task is unique only until it starts, a task that any group has received is no reason to skip.
+local function find_holder(new)
+  local stale, awaited = {}, {}
+  for _, hold in ipairs(holds_of(field(new, 'unique_key'))) do
+    local task, _, location = parse_hold(hold)
+    local fields = held_task(hold)
+    awaited[task] = awaited[task] or {}
+    if not fields then
+      stale[#stale + 1] = hold
+    elseif not (frees_at_start(new) or frees_at_start(fields)) or awaits_all_groups(fields, location, awaited[task]) then
+      return task
+    end
+  end
+  return nil, stale
 end
