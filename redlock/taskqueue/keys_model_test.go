@@ -25,6 +25,9 @@ type modelTask struct {
 	long bool
 	// shared is true if the task waits until all groups have finished its predecessors.
 	shared bool
+	// followed is true once a task with the same key has become due while groups exist. A shared task may then stop waiting
+	// for other groups at any time.
+	followed bool
 	copies []*modelCopy
 }
 
@@ -53,6 +56,9 @@ const (
 // enqueue makes a task due for some groups.
 func (m *keyModel) enqueue(t *modelTask, groups ...string) {
 	t.shared = !m.started
+	for _, earlier := range m.due {
+		earlier.followed = earlier.followed || m.started && earlier.key == t.key
+	}
 	for _, group := range groups {
 		t.copies = append(t.copies, &modelCopy{task: t, group: group})
 	}
@@ -74,10 +80,10 @@ func (m *keyModel) copies(meets func(*modelCopy) bool) (found []*modelCopy) {
 // isHeld reports whether a consumer has the copy, so that it counts towards the limit.
 func (c *modelCopy) isHeld() bool { return c.state == stateRunning || c.state == stateCanceled }
 
-// predecessor returns the copy that c has to wait for, or nil.
-func (m *keyModel) predecessor(c *modelCopy) *modelCopy {
+// predecessor returns the copy that c has to wait for, or nil. With allGroups, the copies of other groups count too.
+func (m *keyModel) predecessor(c *modelCopy, allGroups bool) *modelCopy {
 	first := m.copies(func(other *modelCopy) bool {
-		return other.task.key == c.task.key && (other.group == c.group || c.task.shared)
+		return other.task.key == c.task.key && (other.group == c.group || allGroups)
 	})[0]
 	if c.task.key == "" || first.task == c.task {
 		return nil

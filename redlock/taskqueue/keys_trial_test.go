@@ -158,7 +158,7 @@ func (tr *keyTrial) take() {
 	}
 	held := len(tr.m.copies(func(c *modelCopy) bool { return c.group == group && c.isHeld() }))
 	ready := tr.m.copies(func(c *modelCopy) bool {
-		return c.group == group && c.state == stateQueued && tr.m.predecessor(c) == nil
+		return c.group == group && c.state == stateQueued && tr.m.predecessor(c, c.task.shared) == nil
 	})
 	if held > tr.limit {
 		tr.fatal("limit: %s runs %d tasks", group, held)
@@ -175,7 +175,8 @@ func (tr *keyTrial) start(e taskqueue.Entry) {
 	if len(found) != 1 {
 		tr.fatal("delivery: %s gets %s, which is not queued", group, id)
 	}
-	if before := tr.m.predecessor(found[0]); before != nil && before.isHeld() {
+	task := found[0].task
+	if before := tr.m.predecessor(found[0], task.shared && !task.followed); before != nil && before.isHeld() {
 		tr.fatal("exclusion: %s gets %s while %s runs", group, id, before.task.id)
 	} else if before != nil {
 		tr.fatal("order: %s gets %s before %s", group, id, before.task.id)

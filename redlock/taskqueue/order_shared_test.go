@@ -45,7 +45,7 @@ func finishNext(t *testing.T, c *redis.Client, group string, ids ...string) {
 	}
 }
 
-// One task is published before any group exists. The group workers runs all later tasks, whatever the group audit does.
+// Three tasks are published before any group exists. The group workers runs all later tasks, whatever the group audit does.
 func TestOneAtATime_EarlyTaskDoesNotCoupleGroups(t *testing.T) {
 	ordered := taskqueue.OneAtATime("ada")
 	// Each case stalls audit, and returns a function that lets it continue and reports how many tasks it has finished.
@@ -69,7 +69,8 @@ func TestOneAtATime_EarlyTaskDoesNotCoupleGroups(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newClient(t)
-			ids := []string{publish(t, c, "early", ordered)}
+			ids, err := producer(t, c).PublishMany(t.Context(), make([]string, 3), ordered)
+			must(t, err)
 			createGroups(t, c, taskqueue.DefaultGroup, "audit")
 			later, err := producer(t, c).PublishMany(t.Context(), make([]string, 55), ordered) // more copies than one search examines
 			must(t, err)
@@ -84,6 +85,19 @@ func TestOneAtATime_EarlyTaskDoesNotCoupleGroups(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The copies that a destroyed group leaves behind do not delay the group that was ahead of it.
+func TestOneAtATime_DestroyedGroupDelaysNobody(t *testing.T) {
+	c := newClient(t)
+	ids := []string{publish(t, c, "early", taskqueue.OneAtATime("ada"))}
+	createGroups(t, c, taskqueue.DefaultGroup, "audit")
+	later, err := producer(t, c).PublishMany(t.Context(), make([]string, 6), taskqueue.OneAtATime("ada"))
+	must(t, err)
+	ids = append(ids, later...)
+	finishNext(t, c, taskqueue.DefaultGroup, ids[:5]...)
+	must(t, c.XGroupDestroy(t.Context(), tasksKey, "audit").Err())
+	finishNext(t, c, taskqueue.DefaultGroup, ids[5:]...)
 }
 
 // sharedFIFO is the name of the FIFO that all groups share for the key "ada", and cursorPrefix begins its cursors.

@@ -70,8 +70,8 @@ func Delay(d time.Duration) PublishOption {
 // it returns the ID of the first one. With a key, Publish can safely be repeated after an [ErrUnknown].
 //
 // The key stays taken for the whole ttl, even if the task is done, dead-lettered or canceled earlier. So use Dedupe for an
-// event that must be published once, such as one order, and [Unique] for work that may be requested again. Default: no
-// deduplication.
+// event that must be published once, such as one order, and [UniqueUntilStarted] or [Unique] for work that may be requested
+// again. Default: no deduplication.
 func Dedupe(key string, ttl time.Duration) PublishOption {
 	return func(p *publishConfig) { p.key, p.ttl, p.hasDedupe = key, ttl, true }
 }
@@ -95,16 +95,17 @@ func Unique(key string) PublishOption {
 }
 
 // UniqueUntilStarted skips the task if another task with the same uniqueness key is delayed or waiting, and has not started
-// yet. [Receipt.Already] then is true, and [Receipt.ID] identifies that task. So whether the task is added or skipped, a task
-// with the key starts after this call. Use it for work that reads the current state: publish after each change, and any
-// number of changes during a run cause one more run.
+// yet. [Receipt.Already] then is true, and [Receipt.ID] identifies that task. That task starts after this call, unless it is
+// canceled. Use the option for work that reads the current state: publish after each change, and a change during a run
+// causes another run.
 //
 // A task starts, and frees its key, when Redis first delivers it to a consumer of any group. With [WithPrefetch], that can
 // be shortly before the handler is called. A retry, [Later], and a dead letter that is requeued neither take the key nor
 // free it.
 //
-// Two tasks with the key can run at the same time, and the older one may finish last. Add [OneAtATime] to prevent that.
-// Several tasks with the key can then wait in a group that lags behind another group; none of them is dropped.
+// Two tasks with the key can run at the same time, and the older one may finish last. Add [OneAtATime] to prevent that;
+// any number of changes during a run then cause one more run. Several tasks with the key can wait in a group that lags behind
+// another group; none of them is dropped.
 //
 // UniqueUntilStarted and [Unique] share their keys, and a task that has started never causes a skip if either task uses
 // UniqueUntilStarted. If one call has both options, the last one applies. Like Unique, the option does not make it safe to
@@ -126,9 +127,12 @@ func UniqueUntilStarted(key string) PublishOption {
 //
 // Tasks with a key are stored for each group that exists; a group that is created later gets none of them. Tasks that are
 // published before any group exists are for all groups, and each one runs when all groups have finished its predecessor; a
-// group that is created later gets the remaining ones, in order. A task that is published once groups exist waits only
-// for its own group. After a plain XACK or [Queue.Ack], the next task with the key waits for a Consumer or a Maintainer to
-// notice: about a second, and another second for every hundred keys that wait.
+// group that is created later gets the remaining ones, in order. That ends when a task with the key is published while groups
+// exist: from then on, each group proceeds at its own pace, and the remaining tasks go to the groups that exist when the
+// first group reaches them.
+//
+// After a plain XACK or [Queue.Ack], the next task with the key waits for a Consumer or a Maintainer to notice: about a
+// second, and another second for every hundred keys that wait.
 //
 // A task with a key costs the server about five times as much as a plain task, mostly in Lua. With twenty keys and empty
 // handlers, a full queue drains at a fifth to a quarter of the rate without keys (BenchmarkKeys).

@@ -39,10 +39,13 @@ func TestUniqueUntilStarted_EditsDuringRunCauseOneMoreRun(t *testing.T) {
 	c := newClient(t)
 	first := wantAdded(t, c)
 	wantSkipped(t, c, first)
-	began, resume := make(chan string), make(chan bool)
+	began, resume := make(chan string, 3), make(chan bool)
 	stop := start(t, c, func(_ context.Context, task taskqueue.Task[string]) error {
 		began <- task.ID
-		<-resume
+		select {
+		case <-resume:
+		case <-t.Context().Done():
+		}
 		return nil
 	}, taskqueue.WithConcurrency(1), taskqueue.WithPrefetch(0))
 	<-began
@@ -188,7 +191,10 @@ func TestProveReindexingMissesNoEdit(t *testing.T) {
 		editors.Go(edit)
 		editors.Go(edit)
 		editors.Wait()
-		await(t, fmt.Sprint("the end of round ", round), func() bool { return c.Exists(t.Context(), turnsKey).Val() == 0 })
+		await(t, fmt.Sprint("the end of round ", round), func() bool {
+			left, err := c.Exists(t.Context(), turnsKey).Result()
+			return err == nil && left == 0
+		})
 		if indexes[0].Load() == row.Load() && indexes[1].Load() == row.Load() {
 			current++
 		}

@@ -76,10 +76,15 @@ local function cancel_unmoved()
   if all <= 1 or #time ~= 16 then
     return fields and visit(fields, '@' .. score, member)
   end
-  for _, copy in ipairs(by_score[score]) do -- each group has its own copy of a waiting task
-    fields = string.find(copy, task, 1, true) and unpacked(copy)
-    if fields and visit(fields, '@' .. score, copy) then
-      return true
+  -- Each group has its own copy of a waiting task. In a shared FIFO, the copies have the following positions; see shared.lua.
+  for offset = 0, all do
+    score = waiting_score(time + offset)
+    find_delayed(score, 'task', task, nil, true) -- fills by_score
+    for _, copy in ipairs(by_score[score]) do
+      fields = string.find(copy, task, 1, true) and unpacked(copy)
+      if fields and visit(fields, '@' .. score, copy) then
+        return true
+      end
     end
   end
   return false

@@ -39,8 +39,11 @@ for _ = 1, 100 do
   end
   local fifo = fifo_of(first)
   if sub(first, 1, #CURSORS) == CURSORS then -- an earlier version leaves the cursors behind when it empties a shared FIFO
-    removals[first] = not last_position(fifo_of(sub(first, #CURSORS + 1)) or first) or nil
-    fifo = nil
+    local shared = fifo_of(sub(first, #CURSORS + 1)) or sub(first, #CURSORS + 1)
+    for _, cursor in pairs(last_member(shared) and {} or cursors_of(shared)) do
+      removals[cursor.member] = true
+    end
+    fifo = CURSORS .. shared
   elseif fifo then
     if not prepared then
       redis.call('XDEL', tasks, '0-0') -- deletes nothing; fails early if the user lacks the permission
@@ -48,7 +51,7 @@ for _ = 1, 100 do
     end
     advance(fifo, is_gone)
   end
-  from = fifo and '(' .. fifo .. ':' or '(' .. first
+  from = '(' .. (fifo or first) .. ':'
   if copied_bytes >= MAX_COPY_BYTES then
     break
   end

@@ -56,8 +56,11 @@ end
 local function admit_ahead(fifo, cursors)
   for _, group in ipairs(groups_of(tasks)) do
     local found = search_shared(fifo, group, cursors[group[2]])
-    if found.ready then
-      admit(found.ready)
+    if found.waiting and not found.own and copy_for_groups(fifo, found.waiting) then
+      found = search_shared(fifo, group, found)
+    end
+    if found.waiting and found.own then
+      admit(found.waiting)
     end
     if found.position then
       add_member(CURSORS .. fifo .. found.position .. group[2])
@@ -76,7 +79,7 @@ local function advance(fifo, is_obsolete)
   for _, cursor in pairs(cursors) do
     removals[cursor.member] = true
   end
-  if has_tasks and #groups_of(tasks) > 1 then
+  if has_tasks and (#groups_of(tasks) > 1 or next(cursors)) then -- a destroyed group may have left its copies behind
     admit_ahead(fifo, cursors)
   end
 end

@@ -22,7 +22,7 @@ local function last_position(fifo)
   if last_positions[fifo] then
     return last_positions[fifo]
   end
-  local last = redis.call('ZRANGE', index, '(' .. fifo .. ':', '[' .. fifo .. '0', 'BYLEX', 'REV', 'LIMIT', '0', '1')[1]
+  local last = last_member(fifo)
   return last and tonumber(sub(last, #fifo + 1, #fifo + 16))
 end
 
@@ -36,7 +36,7 @@ local function move_to_shared(places, fifo, last)
     last = math.max(last, tonumber(cursor.position)) -- a group would not see a task before its cursor
   end
   local groups = groups_of(tasks)
-  for _, group in ipairs(#groups > 1 and groups or {}) do
+  for _, group in ipairs((#groups > 1 or next(cursors)) and groups or {}) do
     waits[group[2]] = joined_shared[fifo .. group[2]] or not search_shared(fifo, group, cursors[group[2]]).idle
   end
   for _, place in ipairs(places) do
@@ -45,8 +45,8 @@ local function move_to_shared(places, fifo, last)
   end
 end
 
--- places_for returns the place of each copy of a task that joins its FIFOs. A place has the fields group, fifo, last (the
--- last position in that FIFO, or nil) and waits (whether the copy has a predecessor).
+-- places_for returns the place of each copy of a task that joins its FIFOs. A place has the fields group, fifo, last (a
+-- position that the copy must follow, or nil) and waits (whether the copy has a predecessor).
 local function places_for(fields)
   local key, only, places, all_empty = field(fields, 'key'), field(fields, 'group'), {}, true
   for i, group in ipairs(only and {{'name', only}} or groups_of(tasks)) do
@@ -58,6 +58,7 @@ local function places_for(fields)
   if all_empty then -- check the shared FIFO: the task must not overtake tasks published before any group existed
     local shared = pack({key, ''})
     local last = last_position(shared)
+    last = last and last + COPY_ROOM
     if #places == 0 then
       return {{group = '', fifo = shared, last = last, waits = last ~= nil}}
     elseif last then
@@ -74,9 +75,10 @@ local position = 0
 -- join adds a task with an ordering key to the end of its FIFOs. For a new task, prefix is not nil, and join returns the task's
 -- id, which begins with prefix.
 local function join(fields, prefix)
-  local places = places_for(fields)
+  local places, names = places_for(fields), {}
   position = math.max(position + 1, microseconds())
-  for _, place in ipairs(places) do
+  for i, place in ipairs(places) do
+    names[i] = place.group ~= '' and place.group or nil
     position = math.max(position, (place.last or 0) + 1) -- stay behind the last task even if the clock was set back
   end
   local digits = string.format('%016.0f', position)
@@ -86,10 +88,10 @@ local function join(fields, prefix)
       position = position + 1
       digits = string.format('%016.0f', position)
     end
-    local set = {'turn', place.fifo .. digits, task and 'task', task}
-    for _, other in ipairs(place.group ~= '' and places or {}) do
-      set[#set + 1] = other == place and 'group' or 'other_group:' .. other.group
-      set[#set + 1] = other == place and place.group or ''
+    local set = copy_fields(place.fifo .. digits, place.group, names)
+    if task then
+      set[#set + 1] = 'task'
+      set[#set + 1] = task
     end
     if place.waits then
       store(delayed, waiting_score(position), with_fields(fields, set))

@@ -30,6 +30,11 @@ local function waiting_score(position)
   return string.format('%.0f', position - 10000000000000000)
 end
 
+-- last_member returns the last index member of a FIFO, or nil if the FIFO is empty.
+local function last_member(fifo)
+  return redis.call('ZRANGE', index, '(' .. fifo .. ':', '[' .. fifo .. '0', 'BYLEX', 'REV', 'LIMIT', '0', '1')[1]
+end
+
 -- order_member returns the index member for a task at a location. turn is the task's FIFO and its position there. A task
 -- that waits for its predecessor has a negative score, and its member has no location; see order.lua.
 local function order_member(turn, location)
@@ -64,6 +69,7 @@ end
 local function store(key, score, fields)
   redis.call('ZADD', key, score, pack(fields))
   if key == delayed then
+    by_score[score] = nil -- find_delayed must read this score again
     record(fields, '@' .. score)
   end
 end
