@@ -28,7 +28,7 @@ type modelTask struct {
 	// followed is true once a task with the same key has become due while groups exist. A shared task may then stop waiting
 	// for other groups at any time.
 	followed bool
-	copies []*modelCopy
+	copies   []*modelCopy
 }
 
 // A modelCopy is a task from the view of one group.
