@@ -38,7 +38,13 @@ for _ = 1, 100 do
     break
   end
   local fifo = fifo_of(first)
-  if fifo then
+  if sub(first, 1, #CURSORS) == CURSORS then -- an earlier version leaves the cursors behind when it empties a shared FIFO
+    local shared = fifo_of(sub(first, #CURSORS + 1)) or sub(first, #CURSORS + 1)
+    for _, cursor in pairs(last_member(shared) and {} or cursors_of(shared)) do
+      removals[cursor.member] = true
+    end
+    fifo = CURSORS .. shared
+  elseif fifo then
     if not prepared then
       redis.call('XDEL', tasks, '0-0') -- deletes nothing; fails early if the user lacks the permission
       prepare_index(tasks, {'turn', first})
