@@ -14,7 +14,7 @@
 //
 // Each server is called a node. A [Lease] is one acquisition of a lock. It is renewed in the background until it is
 // released, and expires after its TTL if its holder dies.
-//   - [Locker.TryDo] skips the work if the lock is held.
+//   - [Locker.TryDo] skips the work if the lock is held. With [WithOutageWait], it still waits for the nodes.
 //   - [Locker.Acquire] and [Locker.TryAcquire] return a Lease that you release yourself.
 //   - [Locker.DoAll] acquires several locks without deadlocks.
 //   - [WithShared] makes a read-write lock, and [WithPermits] a semaphore.

@@ -13,7 +13,7 @@ type origin struct {
 	how originKind
 	// ticketToken is the fencing token in the ticket, or 0. It is set for byResume.
 	ticketToken uint64
-	// previous is the lease that the new lease continues. It is set for byRestart.
+	// previous is the lease that the new lease continues. It is set for byRestart and byHold.
 	previous *Lease
 }
 
@@ -25,6 +25,7 @@ const (
 	byRecover                    // Locker.Recover has replaced an earlier lease
 	byResume                     // Locker.Resume continues an earlier lease
 	byRestart                    // AcquireAll continues one of its intermediate leases
+	byHold                       // the Locker continues a released lease until the end of its WithRenewedHold
 )
 
 // startLease begins every lease. It creates the lease for claim, the lock that c has got, schedules its renewal, updates the
@@ -41,16 +42,19 @@ func (l *Locker) startLease(ctx context.Context, c *call, claim *quorum.Claim, f
 		case byHandOver:
 			l.abandon(claim, c.Key)
 		case byRecover, byResume: // the earlier holder may still rely on the lock, so it is left to expire
+		case byHold: // the caller releases the lock
 		}
 		return nil, ErrClosed
 	}
-	c.cfg.kind.started(c, lease)
+	if from.how != byHold { // for the kind, the lease has ended with its release
+		c.cfg.kind.started(c, lease)
+	}
 	switch from.how {
 	case byAttempt, byHandOver, byRecover:
 		l.acquired(c, lease, began, from.how == byHandOver)
 	case byResume:
 		lease.reportResumed(began, from.ticketToken)
-	case byRestart:
+	case byRestart, byHold:
 		// To the user both leases are the same lease, so the new lease's hooks wait for the pending hooks of the old lease.
 		if !from.previous.hooks.AddIfBusy(lease.resumeHooks) {
 			lease.resumeHooks()
@@ -84,8 +88,11 @@ func (l *Locker) newLease(ctx context.Context, c *call, claim *quorum.Claim, fro
 	if from.how == byHandOver {
 		lease.streak = c.Streak
 	}
-	if from.how == byRestart {
+	if from.previous != nil {
 		lease.inherit(from.previous)
+	}
+	if from.how == byHold {
+		lease.acquired = from.previous.acquired
 	}
 	lease.hooks.TryPause()
 	parent := c.cfg.parent

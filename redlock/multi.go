@@ -147,6 +147,9 @@ func (c *collector) collect(ctx context.Context, get func(ctx context.Context, i
 			}
 			continue
 		}
+		if c.noWait && c.cfg.outageWait > 0 && -c.outageWaitLeft() > maxOversleep {
+			return nil, fmt.Errorf("%w for %q: %w", ErrNoQuorum, c.names[i], errOutageWaitOver)
+		}
 		c.releaseFrom(ctx, i)
 		lease, err := c.getWhileHolding(ctx, i, get)
 		c.leases[i] = lease
@@ -200,12 +203,17 @@ func (c *collector) tryAtOnce(ctx context.Context) error {
 			}
 		case errors.Is(err, ErrSplitVote): // collect retries this name
 			c.locker.contended.add(c.names[i], c.locker.clock.Now())
-		case c.noWait && c.missing() == i, !errors.Is(err, ErrNoQuorum):
+		case c.failsInOutage() && c.missing() == i, !errors.Is(err, ErrNoQuorum):
 			return err
 		}
 	}
 	return nil
 }
+
+// failsInOutage reports whether the call has to give up now if too few nodes vote.
+func (c *collector) failsInOutage() bool { return c.noWait && c.outageWaitLeft() <= 0 }
+
+func (c *collector) outageWaitLeft() time.Duration { return c.cfg.outageWait - c.locker.since(c.began) }
 
 // waitsForItself returns an error if the call would wait for names[i] although its own caller holds that lock. Without this
 // early check, the call might notice the self-deadlock only after it has waited for other locks.
@@ -296,13 +304,17 @@ func (c *collector) backoff(ctx context.Context) error {
 	return nil
 }
 
-// options returns the options for acquiring one of the locks. If the call has a MaxWait, the options limit the wait to the
-// time that remains.
+// options returns the options for acquiring one of the locks. If the call has a MaxWait or an outage wait, the options limit
+// these to the time that remains.
 func (c *collector) options() []AcquireOption {
-	if !c.cfg.limitsWait {
-		return c.opts
+	opts := c.opts
+	if c.cfg.outageWait > 0 {
+		opts = append(slices.Clip(opts), WithOutageWait(max(c.outageWaitLeft(), time.Nanosecond))) // 0 would lift the limit
 	}
-	return append(slices.Clip(c.opts), WithMaxWait(c.cfg.maxWait-c.locker.since(c.began)))
+	if c.cfg.limitsWait {
+		opts = append(slices.Clip(opts), WithMaxWait(c.cfg.maxWait-c.locker.since(c.began)))
+	}
+	return opts
 }
 
 // releaseTime is how long releaseFrom waits for the nodes to confirm the releases. After that the releases continue in the
@@ -323,7 +335,7 @@ func (c *collector) releaseFrom(ctx context.Context, i int) {
 
 // finish converts the intermediate leases into the Leases for the caller. It first extends all leases if any has less than
 // MinValidity left. If a lease is still too short, or has been lost, finish releases that lease and at least all later ones,
-// and returns nil, nil: collect then acquires them again. With noWait, a lease that is too short is an error.
+// and returns nil, nil: collect then acquires them again. If the call may not wait, a lease that is too short is an error.
 func (c *collector) finish(ctx context.Context) (*Leases, error) {
 	least := c.cfg.effectiveMinValidity()
 	short := func(lease *Lease) bool { return lease.Remaining() < least }
@@ -331,7 +343,7 @@ func (c *collector) finish(ctx context.Context) (*Leases, error) {
 		c.locker.engine.Together(ctx, len(c.leases), func(ctx context.Context, i int) { _ = c.leases[i].Extend(ctx) })
 	}
 	if i := slices.IndexFunc(c.leases, short); i >= 0 {
-		if c.noWait {
+		if c.failsInOutage() {
 			return nil, fmt.Errorf("%w for %q: too few nodes confirmed the lock in time", ErrNoQuorum, c.names[i])
 		}
 		c.releaseFrom(ctx, i)

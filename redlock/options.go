@@ -67,7 +67,9 @@ type leaseConfig struct {
 	// minValidity is 0 if it was not set; effectiveMinValidity applies the default.
 	minValidity      time.Duration
 	minHold, maxHold time.Duration
-	maxWait          time.Duration
+	// renewsHold is true if minHold comes from WithRenewedHold, and so may exceed MaxTTL.
+	renewsHold          bool
+	maxWait, outageWait time.Duration
 	// limitsWait is true if WithMaxWait was given. Otherwise maxWait is ignored.
 	limitsWait bool
 	holder     string
@@ -177,7 +179,10 @@ func (c leaseConfig) validationErrors(locker config) []error {
 		rule(c.effectiveMinValidity() > valid, "MinValidity %v is over the %v that TTL %v leaves after drift",
 			c.effectiveMinValidity(), valid, c.ttl)
 	}
-	rule(c.minHold < 0 || c.minHold > locker.maxTTL, "MinHold %v is not in [0, MaxTTL %v]", c.minHold, locker.maxTTL)
+	rule(c.minHold < 0, "MinHold %v is negative", c.minHold)
+	rule(!c.renewsHold && c.minHold > locker.maxTTL, "MinHold %v is over MaxTTL %v: use WithRenewedHold", c.minHold, locker.maxTTL)
+	rule(c.renewsHold && c.minHold > limitMaxTTL, "RenewedHold %v is over a year, %v", c.minHold, limitMaxTTL)
+	rule(c.outageWait < 0, "OutageWait %v is negative", c.outageWait)
 	rule(c.maxHold < 0, "MaxHold %v is negative", c.maxHold)
 	rule(c.maxHold > 0 && c.maxHold < MinTTL, "MaxHold %v is under %v", c.maxHold, MinTTL)
 	rule(c.maxHold >= MinTTL && c.maxHold < c.effectiveMinValidity(), "MaxHold %v is under MinValidity %v",
@@ -233,9 +238,10 @@ func WithMaxHold(d time.Duration) LeaseOption {
 
 // WithMinHold keeps the lock for at least d after its acquisition, even if it is released earlier. So a job that takes one
 // second does not run again on a machine whose clock is two seconds behind. Release returns at once, and the nodes keep the
-// lock for the rest of d. If the holder dies, they keep the lock for the TTL only. d must not exceed MaxTTL. Default 0.
+// lock for the rest of d. If the holder dies, they keep the lock for the TTL only. d must not exceed MaxTTL; for a longer
+// hold, use [WithRenewedHold]. Default 0.
 func WithMinHold(d time.Duration) LeaseOption {
-	return leaseOption(func(c *leaseConfig) { c.minHold = d })
+	return leaseOption(func(c *leaseConfig) { c.minHold, c.renewsHold = d, false })
 }
 
 // WithHolder sets the label that shows other clients who holds the lock, for example "billing-7:4711". Everyone who can
@@ -300,8 +306,8 @@ func WithMaxWait(d time.Duration) AcquireOption {
 // period is its quarantine; see [GuardPolicy].
 //
 // Use the same value for all clients. The nodes remember the largest value that any client has used: once a single client
-// has used one hour, every later quarantine lasts an hour, until the command redlock lower-ttl lowers the value. The range
-// is [MinTTL] to a year. Default [DefaultMaxTTL].
+// has used one hour, every later quarantine lasts an hour, until the command redlock lower-ttl lowers the value. A Locker
+// that raises the value logs a warning. The range is [MinTTL] to a year. Default [DefaultMaxTTL].
 func WithMaxTTL(d time.Duration) Option {
 	return lockerOption(func(c *config) { c.maxTTL = d })
 }

@@ -43,7 +43,7 @@ func (l *Locker) mayRetry(ctx context.Context, c *call, err error) (*quorum.Miss
 		return nil, nil
 	case !isFailure:
 		return nil, l.gaveUp(c, err)
-	case failure.Permanent(), conflict(failure) != nil:
+	case isHopeless(failure):
 		return nil, l.fromEngine(c.name, failure)
 	case c.cfg.limitsWait && c.cfg.maxWait <= 0: // the call does not wait, so it cannot wait for itself
 	default:
@@ -53,6 +53,11 @@ func (l *Locker) mayRetry(ctx context.Context, c *call, err error) (*quorum.Miss
 	}
 	c.lastErr = l.fromEngine(c.name, failure)
 	return failure, nil
+}
+
+// isHopeless reports whether retries are useless until an operator fixes the nodes or the settings.
+func isHopeless(failure *quorum.MissError) bool {
+	return failure.Permanent() || conflict(failure) != nil
 }
 
 // orUnguarded returns a permanent failure if, since the given time, so many nodes have turned out not to support the restart guard
@@ -72,10 +77,10 @@ func (l *Locker) orUnguarded(since clock.Instant, failure *quorum.MissError) *qu
 	return failure
 }
 
-// limitWait starts a timer for the rest of the call's MaxWait. The timer interrupts the waits between attempts. It never
+// limitWait starts a timer that fires when the call has lasted for limit. The timer interrupts the waits between attempts. It never
 // interrupts an attempt, because the result of that attempt would stay unknown.
-func (l *Locker) limitWait(c *call) (stop func()) {
-	timer := l.clock.NewTimer(c.cfg.maxWait - l.since(c.Started))
+func (l *Locker) limitWait(c *call, limit time.Duration) (stop func()) {
+	timer := l.clock.NewTimer(limit - l.since(c.Started))
 	c.WaitOver = timer.C()
 	return func() { timer.Stop() }
 }

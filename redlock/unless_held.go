@@ -20,6 +20,8 @@ import (
 // [*HeldError], or a [*QuarantineError] if a node in quarantine could have decided the vote. Keys that dead clients have left
 // behind can split the votes until they expire. Use [WithMaxWait] or ctx to give up earlier.
 //
+// The call fails at once if too few nodes reply or too many are in quarantine, unless it has [WithOutageWait].
+//
 // Errors: the same as for TryAcquire. If the call gives up, the error of ctx or [context.DeadlineExceeded] is joined with the
 // error of the last attempt.
 func (l *Locker) AcquireUnlessHeld(ctx context.Context, name string, opts ...AcquireOption) (*Lease, error) {
@@ -28,6 +30,9 @@ func (l *Locker) AcquireUnlessHeld(ctx context.Context, name string, opts ...Acq
 		return nil, err
 	}
 	defer l.calls.Done()
+	if c.cfg.outageWait > 0 {
+		return l.acquireAfterOutage(ctx, c)
+	}
 	var seen suspects
 	var inQuarantine error // the last split vote that nodes in quarantine could have decided
 	for {
@@ -71,7 +76,7 @@ func (l *Locker) backOff(ctx context.Context, c *call, failure *quorum.MissError
 		if l.since(c.Started) >= c.cfg.maxWait {
 			return waiting.ErrWaitOver
 		}
-		defer l.limitWait(c)()
+		defer l.limitWait(c, c.cfg.maxWait)()
 	}
 	return l.queues.Backoff(ctx, &c.Call, failure)
 }

@@ -1,0 +1,133 @@
+package redlock
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/redlock/internal/waiting"
+)
+
+// WithRenewedHold is [WithMinHold] for a duration that may exceed MaxTTL, up to a year. If more than MaxTTL of d is left when
+// the lease is released, Release returns at once, and the Locker keeps renewing the lock in the background until d has
+// passed. Hooks, [Stats] and [Locker.Leases] report the lock as held until then. Default 0.
+//
+// Such a hold needs a running process. If the process dies, the lock expires within the TTL, and after [Locker.Close] within
+// MaxTTL. So call [Locker.AwaitHolds] before Close. Of WithRenewedHold and WithMinHold, the later option applies.
+func WithRenewedHold(d time.Duration) LeaseOption {
+	return leaseOption(func(c *leaseConfig) { c.minHold, c.renewsHold = d, true })
+}
+
+// AwaitHolds waits until the locks that the Locker is renewing because of [WithRenewedHold] have been released. It does not
+// wait for leases that their callers have not released yet.
+//
+// Errors: [ErrLost] or [ErrClosed] if one of these holds has ended early; the error of ctx, which does not end any hold.
+func (l *Locker) AwaitHolds(ctx context.Context) error {
+	if err := validateContext(ctx); err != nil {
+		return err
+	}
+	var errs []error
+	for _, h := range l.holds.list() {
+		select {
+		case <-h.done:
+			errs = append(errs, h.err)
+		case <-ctx.Done():
+			return callError("waiting for holds", quorum.ContextError(ctx))
+		}
+	}
+	return joinOnce(errs)
+}
+
+// A hold is the time between the release of a lease and the end of its WithRenewedHold.
+type hold struct {
+	// done is closed when the hold has ended.
+	done chan struct{}
+	// err is why the hold has ended early, or nil. It is valid once done is closed.
+	err error
+}
+
+// A holdSet holds the holds in progress. The zero value is empty.
+type holdSet struct {
+	mu  sync.Mutex
+	all map[*hold]struct{}
+}
+
+func (s *holdSet) add() *hold {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.all == nil {
+		s.all = make(map[*hold]struct{})
+	}
+	h := &hold{done: make(chan struct{})}
+	s.all[h] = struct{}{}
+	return h
+}
+
+func (s *holdSet) finish(h *hold, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.all, h)
+	h.err = err
+	close(h.done)
+}
+
+func (s *holdSet) list() []*hold {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(s.all))
+}
+
+// holdLeft returns how much of the lease's minimum hold remains.
+func (l *Lease) holdLeft(now moment) time.Duration {
+	return max(l.acquired.Add(l.cfg.minHold).Sub(now.instant), 0)
+}
+
+// keepOnNodes returns for how long a release asks the nodes to keep the lock. That is never longer than MaxTTL, or the lock
+// could outlast the quarantine of a node that forgets it.
+func (l *Lease) keepOnNodes(now moment) time.Duration {
+	return min(l.holdLeft(now), l.locker.cfg.maxTTL)
+}
+
+// startHold continues a lease that was just released with an internal lease on the same claim, if the nodes cannot keep the
+// lock for the rest of its hold. It returns false if the caller has to release the claim.
+func (l *Lease) startHold(ctx context.Context, now moment) bool {
+	locker := l.locker
+	if !l.cfg.renewsHold || l.holdLeft(now) <= locker.cfg.maxTTL || !locker.addCall() {
+		return false
+	}
+	cfg := *l.cfg
+	cfg.renew, cfg.renewsHold, cfg.maxHold, cfg.parent = true, false, 0, nil
+	c := &call{cfg: &cfg, Call: waiting.Call{Key: l.queue}}
+	next, err := locker.startLease(ctx, c, l.claim, origin{how: byHold, previous: l})
+	if err != nil {
+		locker.calls.Done()
+		return false
+	}
+	h := locker.holds.add()
+	go func() {
+		defer locker.calls.Done()
+		locker.holds.finish(h, next.finishHold())
+	}()
+	return true
+}
+
+// finishHold releases the internal lease of a hold when the hold is over. It returns why the lease has ended earlier, or nil.
+// Errors of the release are ignored, because an unreleased lock expires.
+func (l *Lease) finishHold() error {
+	timer := l.locker.clock.NewTimer(l.holdLeft(l.locker.now()))
+	defer timer.Stop()
+	select {
+	case <-timer.C():
+		_ = l.Release(context.Background())
+	case <-l.ctx.Done():
+		// A lost lease is not released: its remaining keys may still keep other clients out.
+		if errors.Is(context.Cause(l.ctx), ErrClosed) {
+			_ = l.claim.Release(context.Background(), l.keepOnNodes(l.locker.now()))
+		}
+	}
+	return l.endedEarly()
+}

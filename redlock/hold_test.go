@@ -1,0 +1,123 @@
+package redlock_test
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// wantHeldUntil checks that the lock "job" is held until shortly before end, and is free shortly after.
+func wantHeldUntil(t *testing.T, f *fleet, end time.Time) {
+	t.Helper()
+	rival := f.locker()
+	sleep(time.Until(end) - 100*time.Millisecond)
+	_, err := rival.TryAcquire(t.Context(), "job")
+	wantIs(t, "TryAcquire before the end of the hold", err, redlock.ErrHeld)
+	sleep(200 * time.Millisecond)
+	mustRelease(t, mustTry(t, rival, "job"))
+}
+
+func TestRenewedHold_KeepsLockAfterRelease(t *testing.T) {
+	kinds := map[string]redlock.AcquireOption{
+		"exclusive": nil, "shared": redlock.WithShared(), "without renewal": redlock.WithoutRenewal(),
+		"with MaxHold": redlock.WithMaxHold(time.Minute),
+	}
+	inBubbles(t, kinds, func(t *testing.T, f *fleet, kind redlock.AcquireOption) {
+		l, end := f.locker(), time.Now().Add(time.Minute)
+		lease := mustTry(t, l, "job", redlock.WithRenewedHold(time.Minute), kind)
+		sleep(time.Second)
+		mustRelease(t, lease)
+		wantIs(t, "the released lease", ended(lease.Context()), redlock.ErrReleased)
+		wantHeldUntil(t, f, end)
+	})
+}
+
+func TestRenewedHold_KeepsSeveralLocksAndPermits(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		l, end := f.locker(redlock.WithRenewedHold(time.Minute)), time.Now().Add(time.Minute)
+		must(t, l.DoAll(t.Context(), []string{"job", "other"}, func(context.Context, *redlock.Leases) error { return nil }))
+		for range 2 {
+			mustRelease(t, mustTry(t, l, "pool", redlock.WithPermits(2)))
+		}
+		sleep(50 * time.Second)
+		_, err := l.TryAcquire(t.Context(), "pool", redlock.WithPermits(2))
+		wantIs(t, "a third permit", err, redlock.ErrHeld)
+		wantHeldUntil(t, f, end)
+		mustTry(t, l, "pool", redlock.WithPermits(2))
+	})
+}
+
+func TestRenewedHold_LeavesShortRestToNodes(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		l, end := f.locker(), time.Now().Add(time.Minute)
+		lease := mustTry(t, l, "job", redlock.WithRenewedHold(time.Minute))
+		sleep(40 * time.Second)
+		mustRelease(t, lease)
+		if held := l.Leases(); len(held) != 0 {
+			t.Errorf("the Locker still renews %d leases, want none", len(held))
+		}
+		wantHeldUntil(t, f, end)
+	})
+}
+
+func TestRenewedHold_ReportsOneLeaseToHooks(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		var events record
+		l, start := f.locker(redlock.WithHooks(events.hooks())), time.Now()
+		mustRelease(t, mustTry(t, l, "job", redlock.WithRenewedHold(time.Minute)))
+		must(t, l.AwaitHolds(t.Context()))
+		if took := time.Since(start); took < time.Minute || took > time.Minute+time.Second {
+			t.Errorf("AwaitHolds returned after %v, want 1m", took)
+		}
+		got := slices.DeleteFunc(events.take(), func(event string) bool { return strings.HasPrefix(event, "renewed") })
+		if want := []string{"acquired job after 1 attempts", "released job <nil>"}; !slices.Equal(got, want) {
+			t.Errorf("events %q, want %q", got, want)
+		}
+		if s := l.Stats(); s.Acquired != 1 || s.Released != 1 {
+			t.Errorf("Stats count %d acquisitions and %d releases, want one of each", s.Acquired, s.Released)
+		}
+	})
+}
+
+func TestRenewedHold_CloseLeavesLockForMaxTTL(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		l := f.locker()
+		mustRelease(t, mustTry(t, l, "job", redlock.WithRenewedHold(time.Hour)))
+		sleep(time.Minute)
+		f.close(l)
+		wantHeldUntil(t, f, time.Now().Add(redlock.DefaultMaxTTL))
+	})
+}
+
+func TestAwaitHolds_ReportsLossAndHonorsContext(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		l := f.locker()
+		mustRelease(t, mustTry(t, l, "job", redlock.WithRenewedHold(time.Hour)))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		wantIs(t, "AwaitHolds with a deadline", l.AwaitHolds(ctx), context.DeadlineExceeded)
+		f.each(3, func(n *memnode.Node) { n.Kill(false) })
+		wantIs(t, "AwaitHolds", l.AwaitHolds(t.Context()), redlock.ErrLost)
+	})
+}
+
+func TestRenewedHoldAndOutageWait_RejectInvalidDurations(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		l := f.locker(redlock.WithRenewedHold(time.Hour))
+		for want, option := range map[string]redlock.AcquireOption{
+			"MinHold -1s is negative":               redlock.WithRenewedHold(-time.Second),
+			"RenewedHold 10000h0m0s is over a year": redlock.WithRenewedHold(10000 * time.Hour),
+			"MinHold 1m0s is over MaxTTL 30s":       redlock.WithMinHold(time.Minute),
+			"OutageWait -1s is negative":            redlock.WithOutageWait(-time.Second),
+		} {
+			if _, err := l.AcquireUnlessHeld(t.Context(), "job", option); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("got %v, want an error with %q", err, want)
+			}
+		}
+	})
+}

@@ -1,0 +1,77 @@
+package redlock
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/redlock/internal/waiting"
+)
+
+// WithOutageWait makes [Locker.TryDo], [Locker.AcquireUnlessHeld] and [Locker.TryAcquireAll] wait for up to d for the nodes,
+// but not for a holder. The call retries while too few nodes reply, while nodes are in quarantine, and while the votes are
+// split. It still returns [ErrHeld] as soon as it finds the lock held, and [ErrNoQuorum] as soon as it finds a permanent
+// failure, such as a wrong password. Other calls ignore the option. Default 0: no waiting.
+//
+// d should cover the outage and the quarantine after it, which lasts about MaxTTL. When d has elapsed, the call makes a last
+// attempt. If that fails, its error is joined with [context.DeadlineExceeded]. ctx and [WithMaxWait] can end the wait earlier.
+//
+// A call that has waited cannot know whether another client has done the work meanwhile. If the work must be done only once,
+// keep the lock for longer than d plus the lateness of the slowest machine; see [WithRenewedHold]. The work can still be done
+// twice if the holder dies or loses the lock during that time.
+func WithOutageWait(d time.Duration) AcquireOption {
+	return acquireOption(func(c *leaseConfig) { c.outageWait = d })
+}
+
+// maxOversleep is how long after the end of its outage wait a call may still start an attempt. A process that was paused for
+// longer must not try, because the holder that it would have found may have released the lock by now.
+const maxOversleep = time.Second
+
+var errOutageWaitOver = fmt.Errorf("the outage wait has elapsed: %w", context.DeadlineExceeded)
+
+// acquireAfterOutage is AcquireUnlessHeld for a call with an outage wait.
+func (l *Locker) acquireAfterOutage(ctx context.Context, c *call) (*Lease, error) {
+	limit := c.cfg.outageWait
+	if c.cfg.limitsWait {
+		limit = min(limit, c.cfg.maxWait)
+	}
+	defer l.limitWait(c, limit)()
+	for last := limit <= 0; ; {
+		lease, err := l.attempt(ctx, c)
+		if err == nil {
+			return lease, nil
+		}
+		failure, isFailure := errors.AsType[*quorum.MissError](err)
+		if !isFailure {
+			return nil, l.gaveUp(c, err)
+		}
+		failure = l.orUnguarded(c.Started, failure)
+		if c.blockedByOwnAttempt(failure) {
+			failure = &quorum.MissError{Reason: quorum.Split, RetryAfter: failure.RetryAfter, Size: failure.Size, Need: failure.Need}
+		}
+		if c.lastErr = l.fromEngine(c.name, failure); failure.Reason == quorum.Held || isHopeless(failure) {
+			return nil, c.lastErr
+		}
+		if last {
+			return nil, l.gaveUp(c, errOutageWaitOver)
+		}
+		l.explainWait(c, failure)
+		err = l.queues.Backoff(ctx, &c.Call, failure)
+		switch last = errors.Is(err, waiting.ErrWaitOver); {
+		case err != nil && !last:
+			return nil, l.gaveUp(c, err)
+		case l.since(c.Started)-limit > maxOversleep:
+			return nil, l.gaveUp(c, errOutageWaitOver)
+		}
+	}
+}
+
+// blockedByOwnAttempt reports whether the holder that failure names is an earlier attempt of c. Nodes can execute an attempt
+// whose replies are lost. Nobody works under such a lock, so the call must not give up.
+func (c *call) blockedByOwnAttempt(failure *quorum.MissError) bool {
+	isOwn := func(value string) bool { return slices.Contains(c.sentValues, value) }
+	return failure.Reason == quorum.Held && (isOwn(failure.Holder) || slices.ContainsFunc(c.holders, isOwn))
+}

@@ -1,0 +1,173 @@
+package redlock_test
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+// callsUnlessHeld has each call that WithOutageWait applies to. All of them lock "job".
+var callsUnlessHeld = map[string]func(context.Context, *redlock.Locker, ...redlock.AcquireOption) error{
+	"TryDo": func(ctx context.Context, l *redlock.Locker, opts ...redlock.AcquireOption) error {
+		return l.TryDo(ctx, "job", func(context.Context, *redlock.Lease) error { return nil }, opts...)
+	},
+	"shared": func(ctx context.Context, l *redlock.Locker, opts ...redlock.AcquireOption) error {
+		_, err := l.AcquireUnlessHeld(ctx, "job", append(opts, redlock.WithShared())...)
+		return err
+	},
+	"permits": func(ctx context.Context, l *redlock.Locker, opts ...redlock.AcquireOption) error {
+		_, err := l.AcquireUnlessHeld(ctx, "job", append(opts, redlock.WithPermits(2))...)
+		return err
+	},
+	"TryAcquireAll": func(ctx context.Context, l *redlock.Locker, opts ...redlock.AcquireOption) error {
+		_, err := l.TryAcquireAll(ctx, []string{"job", "other"}, opts...)
+		return err
+	},
+}
+
+type callUnlessHeld = func(context.Context, *redlock.Locker, ...redlock.AcquireOption) error
+
+func TestOutageWait_WaitsThroughOutageAndQuarantine(t *testing.T) {
+	inBubbles(t, callsUnlessHeld, func(t *testing.T, f *fleet, call callUnlessHeld) {
+		l := f.locker()
+		mustRelease(t, mustTry(t, l, "warm-up"))
+		f.each(5, func(n *memnode.Node) { n.Kill(false) })
+		time.AfterFunc(10*time.Second, func() { f.each(5, (*memnode.Node).Restart) })
+		wantIs(t, "without the option", call(t.Context(), l), redlock.ErrNoQuorum)
+		start := time.Now()
+		must(t, call(t.Context(), l, redlock.WithOutageWait(time.Minute)))
+		if took := time.Since(start); took < 39*time.Second || took > 45*time.Second {
+			t.Errorf("the call took %v, want the outage of 10s plus the quarantine of 30s", took)
+		}
+	})
+}
+
+func TestOutageWait_DoesNotWaitForHolder(t *testing.T) {
+	inBubbles(t, callsUnlessHeld, func(t *testing.T, f *fleet, call callUnlessHeld) {
+		holder := f.locker()
+		mustTry(t, holder, "job")
+		mustTry(t, holder, redlock.PermitName("job", 1))
+		start := time.Now()
+		wantIs(t, "the call", call(t.Context(), f.locker(), redlock.WithOutageWait(time.Minute)), redlock.ErrHeld)
+		if took := time.Since(start); took > 100*time.Millisecond {
+			t.Errorf("the call took %v, want it to give up at once", took)
+		}
+	})
+}
+
+func TestOutageWait_GivesUpAtItsLimit(t *testing.T) {
+	inBubbles(t, callsUnlessHeld, func(t *testing.T, f *fleet, call callUnlessHeld) {
+		l := f.locker()
+		f.each(3, func(n *memnode.Node) { n.Kill(true) })
+		for want, opts := range map[time.Duration][]redlock.AcquireOption{
+			time.Minute:     {redlock.WithOutageWait(time.Minute)},
+			5 * time.Second: {redlock.WithOutageWait(time.Minute), redlock.WithMaxWait(5 * time.Second)},
+		} {
+			start := time.Now()
+			err := call(t.Context(), l, opts...)
+			wantIs(t, "the call", err, redlock.ErrNoQuorum)
+			wantIs(t, "the call", err, context.DeadlineExceeded)
+			if took := time.Since(start); took < want || took > want+2*time.Second {
+				t.Errorf("the call took %v, want %v", took, want)
+			}
+		}
+	})
+}
+
+func TestOutageWait_MakesLastAttempt(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		l := f.locker()
+		f.each(5, func(n *memnode.Node) { n.Refuse(errors.New("down")) })
+		time.AfterFunc(time.Minute-time.Nanosecond, func() { f.each(5, func(n *memnode.Node) { n.Refuse(nil) }) })
+		must(t, callsUnlessHeld["TryDo"](t.Context(), l, redlock.WithOutageWait(time.Minute)))
+	})
+}
+
+func TestOutageWait_MakesNoAttemptAfterLongPause(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		machine := clock.NewSkewed(f.clock)
+		l := f.locker(redlock.WithClock(machine))
+		f.each(5, func(n *memnode.Node) { n.Refuse(errors.New("down")) })
+		result := make(chan error)
+		go func() { result <- callsUnlessHeld["TryDo"](t.Context(), l, redlock.WithOutageWait(time.Minute)) }()
+		synctest.Wait()
+		machine.Suspend(time.Hour)
+		f.each(5, func(n *memnode.Node) { n.Refuse(nil) })
+		wantIs(t, "TryDo", <-result, context.DeadlineExceeded)
+	})
+}
+
+func TestOutageWait_ReturnsPermanentFailureAtOnce(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		l := f.seen(func(n quorum.Node) quorum.Node {
+			return altered{n, func(_ context.Context, batch []quorum.Op) []quorum.Answer {
+				return failed(batch, &quorum.NodeError{Node: n.Name(), Code: "WRONGPASS", Permanent: true, Err: errors.New("wrong password")})
+			}}
+		})
+		start := time.Now()
+		wantIs(t, "TryDo", callsUnlessHeld["TryDo"](t.Context(), l, redlock.WithOutageWait(time.Minute)), redlock.ErrNoQuorum)
+		if took := time.Since(start); took > time.Second {
+			t.Errorf("TryDo took %v, want it to give up at once", took)
+		}
+	})
+}
+
+// The node executes the first attempt, but its reply and all releases are lost. The key then stays for its TTL.
+func TestOutageWait_DoesNotMistakeOwnAttemptForHolder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var attempted atomic.Bool
+		l := newFleet(t, 1).seen(func(n quorum.Node) quorum.Node {
+			return altered{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+				switch {
+				case batch[0].Kind == quorum.Release:
+				case batch[0].Kind == quorum.Acquire && !attempted.Swap(true):
+					n.Ask(ctx, batch)
+				default:
+					return n.Ask(ctx, batch)
+				}
+				return failed(batch, errors.New("connection reset"))
+			}}
+		})
+		must(t, callsUnlessHeld["TryDo"](t.Context(), l, redlock.WithOutageWait(time.Minute)))
+	})
+}
+
+// The recipe of docs/scheduled-jobs.md. One machine reaches the nodes only long after MaxTTL.
+func TestOutageWait_WithRenewedHoldRunsJobOnce(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		reachable := time.Now().Add(110 * time.Second)
+		cutOff := f.seen(func(n quorum.Node) quorum.Node {
+			return altered{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+				if time.Now().Before(reachable) {
+					return failed(batch, errors.New("no route to host"))
+				}
+				return n.Ask(ctx, batch)
+			}}
+		})
+		var runs, skips atomic.Int32
+		var machines sync.WaitGroup
+		for _, l := range []*redlock.Locker{f.locker(), f.locker(), cutOff} {
+			machines.Go(func() {
+				err := l.TryDo(t.Context(), "job", func(context.Context, *redlock.Lease) error {
+					runs.Add(1)
+					return nil
+				}, redlock.WithOutageWait(2*time.Minute), redlock.WithRenewedHold(3*time.Minute))
+				if errors.Is(err, redlock.ErrHeld) {
+					skips.Add(1)
+				}
+			})
+		}
+		if machines.Wait(); runs.Load() != 1 || skips.Load() != 2 {
+			t.Errorf("%d machines ran the job and %d found it held, want 1 and 2", runs.Load(), skips.Load())
+		}
+	})
+}
