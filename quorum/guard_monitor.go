@@ -244,6 +244,22 @@ func (p *peer) recordQuarantine(until clock.Instant) {
 	}
 }
 
+// noticeQuarantine starts the monitor for a quarantine that the node has reported by itself. The monitor's first check finds
+// out how much of the quarantine is left.
+func (p *peer) noticeQuarantine() {
+	e := p.engine
+	if e.begin() != nil {
+		return
+	}
+	defer e.calls.Done()
+	m := e.monitor
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.nodes[p.index].quarantined {
+		p.recordQuarantine(e.clock.Now().Add(m.quarantine()))
+	}
+}
+
 // quarantine returns how long a node that has forgotten its grants must not vote. The caller holds mu.
 func (m *guardMonitor) quarantine() time.Duration {
 	longest := m.rules.Guard.MaxTTL

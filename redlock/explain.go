@@ -16,7 +16,7 @@ import (
 // notices holds the rate-limited log warnings that explain why calls wait although no client holds the lock, and why leases
 // are lost. Each reason has its own rate limit, so that one warning cannot suppress another. For example, a quarantine
 // warning often follows right after an outage warning.
-type notices struct{ unreachable, busy, late, quarantined, endless, lost notice.Notice }
+type notices struct{ unreachable, busy, late, quarantined, endless, lost, raised notice.Notice }
 
 // quarantineAdvice says what to do about a quarantine, in both the log warning and QuarantineError. onGroups says whether a
 // node is a replicated group, whose holders continue during a quarantine, and may be unknown to the new primary. endless
@@ -153,15 +153,29 @@ func inQuarantine(err error) bool {
 }
 
 // logWarnings makes each Redis node log its warning about an unsafe deployment, if it ever has one.
-func logWarnings(nodes []quorum.Node) {
+func (l *Locker) logWarnings(nodes []quorum.Node) {
 	for _, node := range nodes {
 		if n, is := node.(*redisnode.Node); is {
 			n.OnWarning(func(warning string) { slog.Warn("redlock: "+warning, "node", n.Name()) })
+			n.OnRaisedMaxTTL(l.warnOfRaisedMaxTTL)
 			n.OnNewInstallation(func(from, to string) {
 				slog.Error("redlock: the node's addresses now lead to another Redis installation: unless you have rebuilt it, "+
 					"correct them at once, because a lock can have a holder in each installation", "node", n.Name(), "from", from, "to", to)
 			})
 		}
+	}
+}
+
+// warnOfRaisedMaxTTL logs what it costs that this Locker has raised the MaxTTL that a node stores. from is the previous value. If
+// the node had none, other clients are assumed to use the default.
+func (l *Locker) warnOfRaisedMaxTTL(from time.Duration) {
+	if from < MinTTL { // operator tools that know no MaxTTL report a shorter placeholder
+		from = DefaultMaxTTL
+	}
+	if to := l.cfg.maxTTL; to > from {
+		l.notices.raised.Warn(fmt.Sprintf("redlock: this client has raised the nodes' MaxTTL from %v to %v, so after a restart or "+
+			"failover a node grants no locks to any client for %v: to undo that, give all clients a MaxTTL of %[1]v, and run "+
+			"`redlock lower-ttl --max-ttl %[1]v`", from, to, l.cfg.drift.Quarantine(to).Round(100*time.Millisecond)))
 	}
 }
 

@@ -22,9 +22,9 @@ import (
 // releases still work.
 //
 // To detect a restart, an opened node stores a marker that identifies the current run of its process. If the marker is
-// gone, or belongs to an earlier run, the quarantine starts with the next request. Afterwards a client opens the node
-// again. The node's fencing tokens continue from the greatest token known to a majority of the other nodes or, if fewer
-// know a token, from the nodes' time.
+// gone, or belongs to an earlier run, the quarantine starts with the next connection or request. An idle Locker reconnects
+// by itself when a connection closes. Afterwards a client opens the node again. The node's fencing tokens continue from the
+// greatest token known to a majority of the other nodes or, if fewer know a token, from the nodes' time.
 type GuardPolicy uint8
 
 const (

@@ -69,8 +69,8 @@ func TestOutageWait_GivesUpAtItsLimit(t *testing.T) {
 		l := f.locker()
 		f.each(3, func(n *memnode.Node) { n.Kill(true) })
 		for want, opts := range map[time.Duration][]redlock.AcquireOption{
-			time.Minute:     {redlock.WithOutageWait(time.Minute)},
-			5 * time.Second: {redlock.WithOutageWait(time.Minute), redlock.WithMaxWait(5 * time.Second)},
+			6 * time.Second: {redlock.WithOutageWait(6 * time.Second)},
+			2 * time.Second: {redlock.WithOutageWait(time.Minute), redlock.WithMaxWait(2 * time.Second)},
 		} {
 			start := time.Now()
 			err := call(t.Context(), l, opts...)
@@ -87,8 +87,8 @@ func TestOutageWait_MakesLastAttempt(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
 		f.each(5, func(n *memnode.Node) { n.Refuse(errors.New("down")) })
-		time.AfterFunc(time.Minute-time.Nanosecond, func() { f.each(5, func(n *memnode.Node) { n.Refuse(nil) }) })
-		must(t, callsUnlessHeld["TryDo"](t.Context(), l, redlock.WithOutageWait(time.Minute)))
+		time.AfterFunc(10*time.Second-time.Nanosecond, func() { f.each(5, func(n *memnode.Node) { n.Refuse(nil) }) })
+		must(t, callsUnlessHeld["TryDo"](t.Context(), l, redlock.WithOutageWait(10*time.Second)))
 	})
 }
 
@@ -141,10 +141,10 @@ func TestOutageWait_DoesNotMistakeOwnAttemptForHolder(t *testing.T) {
 	})
 }
 
-// The recipe of docs/scheduled-jobs.md. One machine reaches the nodes only long after MaxTTL.
+// The recipe of docs/scheduled-jobs.md. One machine reaches the nodes only after MaxTTL.
 func TestOutageWait_WithRenewedHoldRunsJobOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
-		reachable := time.Now().Add(110 * time.Second)
+		reachable := time.Now().Add(35 * time.Second)
 		cutOff := f.seen(func(n quorum.Node) quorum.Node {
 			return altered{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 				if time.Now().Before(reachable) {
@@ -160,7 +160,7 @@ func TestOutageWait_WithRenewedHoldRunsJobOnce(t *testing.T) {
 				err := l.TryDo(t.Context(), "job", func(context.Context, *redlock.Lease) error {
 					runs.Add(1)
 					return nil
-				}, redlock.WithOutageWait(2*time.Minute), redlock.WithRenewedHold(3*time.Minute))
+				}, redlock.WithOutageWait(40*time.Second), redlock.WithRenewedHold(time.Minute))
 				if errors.Is(err, redlock.ErrHeld) {
 					skips.Add(1)
 				}

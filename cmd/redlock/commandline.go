@@ -113,6 +113,7 @@ func parse(args []string, env *cli.Env) (*kong.Context, error) {
 		kong.Writers(env.Stdout, env.Stderr),
 		kong.Exit(func(int) { printed = true }), // kong calls this instead of os.Exit after printing the help, and parses on
 		kong.Configuration(connect.ReadSettings),
+		kong.Resolvers(kong.ResolverFunc(connect.ResolveMaxTTL)),
 		kong.Help(printHelp),
 	)
 	if err != nil {

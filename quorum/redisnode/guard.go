@@ -71,6 +71,7 @@ const (
 	guardMicros
 	guardLowered
 	guardReplicas
+	guardFoundMaxTTL
 	guardNumbers
 )
 
@@ -114,6 +115,11 @@ func (n *Node) guardHandshake(ctx context.Context, cn *redis.Conn, g *quorum.Gua
 		return nil, err
 	}
 	state, _, err := reply.state(g)
+	if err == nil {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.checkMaxTTL(reply)
+	}
 	return state, err
 }
 
@@ -165,6 +171,7 @@ func (n *Node) guardAnswer(l *link, r *request, reply stateReply) *request {
 	if l.state != nil && l.state.RunID != state.RunID {
 		l.stale = true // the connection now leads to a different server process
 	}
+	n.checkMaxTTL(reply)
 	n.noteGuardState(l, state)
 	r.settled = true
 	r.answer = quorum.Answer{Verdict: quorum.Mine, Guard: state, NodeTime: now}

@@ -3,6 +3,7 @@ package redisnode
 import (
 	"net/url"
 	"strconv"
+	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
@@ -25,6 +26,25 @@ func (n *Node) OnNewInstallation(report func(from, to string)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.newInstallation = report
+}
+
+// OnRaisedMaxTTL sets a function that is called when this client has raised the MaxTTL that the server stores, which lengthens
+// the server's quarantines for all clients. from is the previous value. It is 0 if the server had stored none, and this client
+// has never seen the server vote. Call OnRaisedMaxTTL before the node is used. report runs in a goroutine that Close waits for.
+func (n *Node) OnRaisedMaxTTL(report func(from time.Duration)) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.raisedMaxTTL = report
+}
+
+// checkMaxTTL reports if the call of guard.lua that returned the valid reply r has raised the stored MaxTTL. Restoring the value
+// on a server that has lost its data does not count. The caller holds mu.
+func (n *Node) checkMaxTTL(r stateReply) {
+	found := r.numbers[guardFoundMaxTTL]
+	restored := found == 0 && n.guardClient.sawOpen
+	if report := n.raisedMaxTTL; report != nil && found < r.numbers[guardMaxTTL] && !restored {
+		n.spawn(func() { report(remaining(found)) })
+	}
 }
 
 // checkInstallation reports the change if the new primary belongs to another installation than the old one. Both may be nil.

@@ -30,9 +30,9 @@ type Check struct {
 }
 
 const (
-	// trialTTL is the TTL of the lock that Run acquires on each node. Any keys that the trial leaves behind expire after
-	// twice that time.
-	trialTTL = time.Second
+	// trialTTL is the TTL of the lock that Run acquires on each node, and releases in the same batch. It is shorter than any
+	// client's MaxTTL, because a node raises its stored MaxTTL to the TTL of a lock with a token.
+	trialTTL = time.Millisecond
 	// sampleInterval is the time between two samples of the nodes' clocks.
 	sampleInterval = 50 * time.Millisecond
 	// timeout bounds each request.

@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/alecthomas/kong"
+
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/connect"
@@ -23,7 +25,7 @@ type Command struct {
 	Callers []int         `default:"1,8,64" placeholder:"N,..." help:"Numbers of concurrent callers to measure, one number after another."`
 	Clients int           `default:"8" help:"Number of clients that compete for one lock. 0 skips that measurement."`
 	For     time.Duration `default:"3s" help:"How long each measurement takes, from 10ms to 10m."`
-	TTL     time.Duration `name:"ttl" default:"10s" help:"TTL of the locks."`
+	TTL     time.Duration `name:"ttl" default:"10s" help:"TTL of the locks. The default is shortened to the MaxTTL that the nodes have stored. A longer value raises that MaxTTL."`
 	cli.JSONFlag
 }
 
@@ -47,15 +49,22 @@ func (c Command) Validate() error {
 }
 
 // Run measures, and prints the results.
-func (c Command) Run(env *cli.Env) error {
+func (c Command) Run(env *cli.Env, parsed *kong.Context) error {
 	ctx, stop := cli.UntilSignal(env.Ctx, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
+	ttl, maxTTL, err := c.chooseTTLs(ctx, connect.FlagOrigin(parsed, "ttl") == "--ttl")
+	if err != nil && ctx.Err() == nil {
+		return err
+	}
+	open := func(ctx context.Context) (*redlock.Locker, error) {
+		return c.Connect(ctx, c.GuardOption(), redlock.WithTTL(ttl), redlock.WithMaxTTL(maxTTL), redlock.WithEvenNodes(), connect.QuietHooks(true))
+	}
 	b := &bench{
-		open: c.newLocker, length: c.For, progress: cli.NewProgress(env.Stderr),
+		open: open, length: c.For, progress: cli.NewProgress(env.Stderr),
 		prefix: "redlock-bench:" + strconv.FormatUint(rand.Uint64(), 36) + ":",
 	}
-	p := Report{TTL: cli.Millis(c.TTL), For: cli.Millis(c.For)}
-	err := b.measure(ctx, c, &p)
+	p := Report{TTL: cli.Millis(ttl), For: cli.Millis(c.For)}
+	err = b.measure(ctx, c, &p)
 	b.progress.Clear()
 	p.Interrupted = ctx.Err() != nil
 	if err != nil && !p.Interrupted {
@@ -66,15 +75,11 @@ func (c Command) Run(env *cli.Env) error {
 
 // A bench holds the settings that all measurements share.
 type bench struct {
+	// open returns a Locker with its own connections.
 	open     func(context.Context) (*redlock.Locker, error)
 	length   time.Duration
 	prefix   string
 	progress *cli.Progress
-}
-
-// newLocker returns a Locker with its own connections.
-func (c Command) newLocker(ctx context.Context) (*redlock.Locker, error) {
-	return c.Connect(ctx, c.GuardOption(), redlock.WithTTL(c.TTL), redlock.WithMaxTTL(max(c.TTL, redlock.DefaultMaxTTL)), redlock.WithEvenNodes(), connect.QuietHooks(true))
 }
 
 // measure runs all measurements and adds them to the report. It stops when ctx is canceled.

@@ -13,7 +13,10 @@ func (Command) Describe() cli.Help {
 for one lock. This puts the nodes under full load, so avoid it in production.`,
 		Details: `The lock names start with "redlock-bench:" and a random number, so your own locks are not affected. All locks
 are released at the end, also after Ctrl-C. Times include the network between this machine and the nodes. To
-compare with other libraries, run "make bench" in a checkout.`,
+compare with other libraries, run "make bench" in a checkout.
+
+The benchmark uses the MaxTTL that the nodes have stored, unless --ttl is longer. If they have stored none, it uses
+REDLOCK_MAX_TTL, or 30s.`,
 		Exits: []cli.Exit{
 			{Code: "75", Meaning: "Too few nodes are available."},
 		},

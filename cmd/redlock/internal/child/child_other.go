@@ -32,6 +32,9 @@ type Process struct{}
 // Forward does nothing: the console sends an interrupt to all its processes.
 func (*Child) Forward(os.Signal, bool) (terminates bool) { return false }
 
+// Signal does nothing, like Forward.
+func (*Child) Signal(os.Signal, bool) {}
+
 // Terminate kills the command, because there is no SIGTERM.
 func (c *Child) Terminate() { c.kill(nil) }
 

@@ -61,14 +61,20 @@ type processTree struct {
 // process group have already received sig, and are skipped.
 func (c *Child) Forward(sig os.Signal, reachedGroup bool) (terminates bool) {
 	code, terminates := terminationCode(sig)
-	signalled := map[int]bool{syscall.Getpgrp(): reachedGroup}
-	switch {
-	case terminates:
-		c.signalAll(syscall.Signal(code-cli.ExitSignal), signalled)
-	case sig != syscall.SIGPIPE && !slices.Contains(stopSignals, sig) && !c.hasExited() && !signalled[c.group()]:
-		_ = syscall.Kill(c.pid, sig.(syscall.Signal)) // see terminationCode; Kill fails only if the command has just exited
+	if terminates {
+		c.signalAll(syscall.Signal(code-cli.ExitSignal), map[int]bool{syscall.Getpgrp(): reachedGroup})
+	} else {
+		c.Signal(sig, reachedGroup)
 	}
 	return terminates
+}
+
+// Signal is like Forward, but sends every signal only to the command's main process.
+func (c *Child) Signal(sig os.Signal, reachedGroup bool) {
+	received := reachedGroup && c.group() == syscall.Getpgrp()
+	if sig != syscall.SIGPIPE && !slices.Contains(stopSignals, sig) && !c.hasExited() && !received {
+		_ = syscall.Kill(c.pid, sig.(syscall.Signal)) // see terminationCode; Kill fails only if the command has just exited
+	}
 }
 
 // group returns the process group of the command, or -1 if the command has exited.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"os"
 	"os/signal"
+	"syscall"
 	"time"
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
@@ -18,6 +19,10 @@ type Signals struct {
 	witness witness
 	// Interrupted is true once the whole process group has received SIGINT, as it does for Ctrl-C.
 	Interrupted bool
+	// HangupReloads makes SIGHUP a request to reload instead of a termination signal. Set it before any other call.
+	HangupReloads bool
+	// Terminating is true once NoteTermination has been called with a termination signal.
+	Terminating bool
 	// witnessWasDead is true if the last call of CheckWitness found that the witness process had died.
 	witnessWasDead bool
 }
@@ -74,6 +79,14 @@ func (s *Signals) ReachedGroup(sig os.Signal) bool {
 	return true
 }
 
+// NoteTermination reports whether sig is a termination signal, and sets Terminating if so.
+func (s *Signals) NoteTermination(sig os.Signal) bool {
+	_, terminates := terminationCode(sig)
+	terminates = terminates && !(s.HangupReloads && sig == syscall.SIGHUP)
+	s.Terminating = s.Terminating || terminates
+	return terminates
+}
+
 // Pending returns a termination signal that the process group has received but redlock has not handled yet, or nil. The
 // command may exit because of such a signal before the signal arrives in Caught.
 func (s *Signals) Pending() os.Signal {
@@ -113,7 +126,8 @@ func (s *Signals) awaitTermination(ctx context.Context) error {
 		select {
 		case sig := <-s.Caught:
 			s.ReachedGroup(sig) // called to set s.Interrupted after Ctrl-C
-			if code, terminates := terminationCode(sig); terminates {
+			if s.NoteTermination(sig) {
+				code, _ := terminationCode(sig)
 				return cli.ExitWith(code, nil)
 			}
 		case <-ctx.Done():

@@ -1,8 +1,6 @@
 package connect
 
 import (
-	"time"
-
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -21,17 +19,6 @@ type GuardFlag struct {
 
 // GuardOption returns the Locker option that --guard selects.
 func (f GuardFlag) GuardOption() redlock.Option { return redlock.WithGuard(GuardPolicies[f.Guard]) }
-
-// A MaxTTLFlag is the flag --max-ttl.
-type MaxTTLFlag struct {
-	MaxTTL time.Duration `name:"max-ttl" default:"30s" help:"The longest TTL of any lock, the same for all clients. A quarantine lasts about this long."`
-}
-
-// CheckRange returns an error if --max-ttl is under a millisecond. It is not named Validate, because kong would then call it
-// for every command that embeds the flag. Commands that create a Locker should report the Locker's own error for this value.
-func (f MaxTTLFlag) CheckRange() error {
-	return cli.ErrorIf(f.MaxTTL < time.Millisecond, "--max-ttl %v must be at least 1ms", f.MaxTTL)
-}
 
 // CheckPermits returns an error if n, the value of --permits, is out of range. n is nil if the flag is not set.
 func CheckPermits(n *int) error {

@@ -280,5 +280,13 @@ func QuietHooks(quiet bool) redlock.Option {
 	return redlock.WithHooks(hooks)
 }
 
+// MuteWarnings keeps the nodes of a new Locker from logging warnings about the deployment.
+func MuteWarnings(nodes []quorum.Node) {
+	for _, node := range nodes {
+		node.(*redisnode.Node).OnWarning(nil)
+		node.(*redisnode.Node).OnRaisedMaxTTL(nil)
+	}
+}
+
 // NodeName returns the name under which the library reports the node with these options.
 func NodeName(opts *redis.Options) string { return (&redisnode.Endpoint{Options: opts}).Name() }

@@ -16,7 +16,7 @@ import (
 // LowerTTLCommand is redlock lower-ttl.
 type LowerTTLCommand struct {
 	connect.NodesFlag
-	MaxTTL time.Duration `name:"max-ttl" default:"30s" help:"The new MaxTTL: the longest TTL of any lock."`
+	MaxTTL time.Duration `name:"max-ttl" default:"30s" help:"The new MaxTTL: the longest TTL of any lock. REDLOCK_MAX_TTL has no effect on it."`
 	cli.JSONFlag
 }
 

@@ -14,8 +14,6 @@ import (
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/connect"
-	"github.com/quorumlock/quorumlock/quorum"
-	"github.com/quorumlock/quorumlock/quorum/redisnode"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -51,8 +49,8 @@ func (c DoctorCommand) Run(env *cli.Env) error {
 	if err != nil {
 		return err
 	}
-	defer locker.Close() //nolint:errcheck // a failed Close loses nothing: the check has released its locks
-	muteWarnings(nodes)
+	defer locker.Close()        //nolint:errcheck // a failed Close loses nothing: the check has released its locks
+	connect.MuteWarnings(nodes) // the findings would repeat them
 	ctx, stop := cli.UntilSignal(env.Ctx, syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	opts := []redlock.CheckOption{redlock.WithCheckTime(c.For)}
@@ -84,13 +82,6 @@ func (c DoctorCommand) Run(env *cli.Env) error {
 		return cli.ExitWith(cli.ExitFailed, nil)
 	}
 	return nil
-}
-
-// muteWarnings keeps the nodes from logging warnings about the deployment, which the findings would repeat.
-func muteWarnings(nodes []quorum.Node) {
-	for _, node := range nodes {
-		node.(*redisnode.Node).OnWarning(nil)
-	}
 }
 
 // A DoctorDocument is the output of redlock doctor --json.

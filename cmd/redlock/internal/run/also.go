@@ -51,7 +51,7 @@ func (c Command) acquireAll(ctx context.Context, locker *redlock.Locker) (heldLo
 		ctx, cancel = context.WithTimeout(ctx, c.Wait)
 		defer cancel()
 	}
-	leases, err := acquire(ctx, names)
+	leases, err := acquire(ctx, names, redlock.WithOutageWait(c.OutageWait))
 	if err != nil {
 		return nil, err
 	}

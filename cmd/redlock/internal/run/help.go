@@ -9,7 +9,8 @@ func (Command) Describe() cli.Help {
 			"export REDLOCK_NODES=10.0.0.1:6379,10.0.0.2:6379,10.0.0.3:6379",
 			"redlock run nightly-report -- ./report.sh --full",
 			"redlock run --wait 1m deploy -- make deploy",
-			"redlock run --min-hold 30s --skip-held backup -- ./backup.sh",
+			"redlock run --outage-wait 2m --min-hold 3m --skip-held backup -- ./backup.sh",
+			"redlock run --service --wait 24h indexer -- ./indexer",
 		},
 		About: `The lock is renewed while the command runs, and released when it exits. If the lock is lost, the command and its
 child processes get SIGTERM, and SIGKILL after --kill-after.
@@ -20,7 +21,17 @@ REDLOCK_NAME holds the name of the lock.`,
 -u REDLOCK_DATA COMMAND".
 
 The time to connect does not count toward --wait. Name lookup, TCP and TLS may take up to 5 seconds, or
-dial_timeout in the URL, and the first replies another second.
+dial_timeout in the URL, and the first replies another second. That time does count toward --outage-wait.
+
+A copy of a job that has waited for the nodes cannot know whether another copy has run meanwhile. So make
+--min-hold longer than --outage-wait plus the lateness of the slowest machine, and shorter than the job's period.
+The job can still run twice if the holder dies or loses the lock during --min-hold.
+
+Once the command has exited, redlock exits with the command's code, even if the lock is lost while it is renewed
+for --min-hold. A signal does not end that time. A second signal ends redlock, and leaves the lock on the nodes
+for up to --max-ttl.
+
+If --ttl is longer than REDLOCK_MAX_TTL, redlock warns and uses the default of --max-ttl.
 
 An executable text file without #! is run by /bin/sh. If the command cannot start, the error names the cause: a
 missing interpreter (also behind "#!/usr/bin/env"), a missing dynamic loader, Windows line endings (CRLF), or a
@@ -35,10 +46,14 @@ SIGINT, SIGTERM, SIGHUP and SIGQUIT are forwarded to the command and all process
 SIGUSR2, SIGWINCH and SIGCONT go to the command only. A signal that was ignored when redlock started, such as
 SIGHUP under nohup, stays ignored, also by the command.
 
-If the command exits normally, its background processes keep running without the lock. If redlock was told to
-terminate, or a signal killed the command, redlock sends them SIGTERM, kills them after --kill-after, and only
-then releases the lock. If the lock is lost, because too few nodes renewed it in time or it was released by
-force, another client may hold it before the command has exited.
+With --service, all of these signals go to the command only, and SIGHUP does not end a wait for the lock. However
+the command exits, its remaining processes then get SIGTERM, and SIGKILL after --kill-after. If the lock is lost,
+all processes get SIGTERM at once, as they do without the flag.
+
+Without --service, if the command exits normally, its background processes keep running without the lock. If
+redlock was told to terminate, or a signal killed the command, redlock sends them SIGTERM, kills them after
+--kill-after, and only then releases the lock. If the lock is lost, because too few nodes renewed it in time or it
+was released by force, another client may hold it before the command has exited.
 
 On Linux, the command's parent is a process called "lock-watcher". It kills the command and its child processes
 if redlock is killed with SIGKILL or, with --on-lost=kill, is still stopped a tenth of the TTL before the lock
@@ -67,7 +82,7 @@ killed, the command continues without the lock.`,
 }
 
 var messageFields = map[string]string{
-	"event":       `One of "acquired", "lost", "unreleased" (the lock may remain until it expires), "waiting" (for a process that this user may not kill), "stopped" (a process of the command is stopped), "suspended", "not_suspended" (the command was continued because no shell could do that), "exited", "not_acquired" and "failed".`,
+	"event":       `One of "acquired", "lost", "unreleased" (the lock may remain until it expires), "waiting" (for a process that this user may not kill), "stopped" (a process of the command is stopped), "suspended", "not_suspended" (the command was continued because no shell could do that), "holding" (the command has exited, and the lock is renewed for --min-hold), "hold_lost" (the lock was lost during that time), "exited", "not_acquired" and "failed".`,
 	"name":        "Name of the lock.",
 	"votes":       `For "acquired": the number of nodes that granted the lock.`,
 	"validity_ms": `For "acquired": how long the lock is valid without renewal. For "suspended": the time until the command is killed.`,

@@ -66,6 +66,23 @@ func (l *runLog) lost(err error, action string) {
 	l.write(text, Message{Event: "lost", Action: action, Error: cli.Explain(err)})
 }
 
+// holding reports that redlock stays alive for --min-hold. Without --json, it writes a message only if redlock was told to
+// terminate.
+func (l *runLog) holding(terminating bool) {
+	text := ""
+	if terminating {
+		text = "the command has exited, but the lock is renewed until --min-hold has passed; " +
+			"another signal ends redlock, and lets the lock expire within --max-ttl"
+	}
+	l.write(text, Message{Event: "holding", Error: text})
+}
+
+// holdLost reports that the lock was lost after the command had exited.
+func (l *runLog) holdLost(err error) {
+	text := cli.Explain(err) + "; the command had exited, but --min-hold had not passed, so another machine may run it again"
+	l.write(text, Message{Event: "hold_lost", Error: text})
+}
+
 func (l *runLog) unreleased(err error) {
 	text := "the lock could not be released, and may remain until it expires: " + cli.Explain(err)
 	l.write(text, Message{Event: "unreleased", Error: cli.Explain(err)})
@@ -105,14 +122,18 @@ func (l *runLog) Suspended(left time.Duration) {
 func (l *runLog) finish(err error) error {
 	defer l.flush()
 	code, text := cli.ExitCode(err), cli.Explain(err)
+	failure, failed := errors.AsType[*notAcquiredError](err)
 	if !l.json {
-		if code == 0 {
-			return nil // --skip-held is silent
+		if code != 0 {
+			return err
 		}
-		return err
+		if failed && failure.readers { // otherwise --skip-held is silent, because the holder runs the job
+			l.write("skipped: "+failure.text, Message{})
+		}
+		return nil
 	}
 	last := Message{Event: "exited", Error: text, Exit: &code}
-	if failure, failed := errors.AsType[*notAcquiredError](err); failed {
+	if failed {
 		last.Event, last.Reason = "not_acquired", failure.reason
 	} else if text != "" {
 		last.Event = "failed"

@@ -23,18 +23,20 @@ const (
 type Command struct {
 	connect.NodesFlag
 	connect.GuardFlag
-	TTL       time.Duration `name:"ttl" default:"10s" help:"How long the lock lasts without renewal, and so how long others wait if this machine crashes."`
-	Wait      time.Duration `help:"How long to wait for the lock. Without this flag, run does not wait."`
-	Also      []string      `sep:"none" placeholder:"NAME" help:"Another lock to hold as well. Can be repeated."`
-	Permits   *int          `placeholder:"N" help:"Semaphore: let up to N commands run at once. Use the same N everywhere."`
-	Shared    bool          `help:"Read lock: run together with other --shared commands, but never with an exclusive one."`
-	MinHold   time.Duration `help:"Hold the lock for at least this long, even if the command exits earlier."`
-	MaxTTL    time.Duration `name:"max-ttl" default:"30s" help:"Upper limit for --ttl and --min-hold, the same for all clients."`
+	TTL        time.Duration `name:"ttl" default:"10s" help:"How long the lock lasts without renewal, and so how long others wait if this machine crashes."`
+	Wait       time.Duration `help:"How long to wait for the lock. Without this flag, run does not wait."`
+	OutageWait time.Duration `help:"How long to wait for nodes that are down or in quarantine, but not for a holder. Use it with a longer --min-hold."`
+	Also       []string      `sep:"none" placeholder:"NAME" help:"Another lock to hold as well. Can be repeated."`
+	Permits    *int          `placeholder:"N" help:"Semaphore: let up to N commands run at once. Use the same N everywhere."`
+	Shared     bool          `help:"Read lock: run together with other --shared commands, but never with an exclusive one."`
+	MinHold    time.Duration `help:"Hold the lock for at least this long, even if the command exits earlier. If more than --max-ttl is left then, run stays alive and renews the lock."`
+	connect.MaxTTLFlag
 	EvenNodes bool          `help:"Allow an even number of nodes."`
 	OnLost    string        `enum:"kill,warn" default:"kill" placeholder:"ACTION" help:"What to do if the lock is lost: kill the command, or warn and let it continue."`
 	KillAfter time.Duration `default:"10s" help:"Time between SIGTERM and SIGKILL."`
+	Service   bool          `help:"Forward signals only to the command, which reloads or stops its own child processes."`
 
-	SkipHeld        bool `help:"Exit silently with 0 if another client holds the lock."`
+	SkipHeld        bool `help:"Exit with 0 if another client holds the lock: silently, unless readers hold it."`
 	ExitUnavailable int  `default:"75" placeholder:"CODE" help:"Exit code if too many nodes are down or in quarantine."`
 	cli.JSONFlag
 	Name    string   `arg:"" help:"Name of the lock."`
@@ -45,8 +47,9 @@ type Command struct {
 func (c Command) Validate() error {
 	return errors.Join(
 		cli.ErrorIf(c.TTL > c.MaxTTL, "--ttl %v exceeds --max-ttl %v: use a shorter TTL, since the lock is renewed while the command runs", c.TTL, c.MaxTTL),
-		cli.ErrorIf(c.MinHold > c.MaxTTL, "--min-hold %v exceeds --max-ttl %v", c.MinHold, c.MaxTTL),
 		cli.ErrorIf(c.Wait < 0, "--wait %v must not be negative", c.Wait),
+		cli.ErrorIf(c.OutageWait < 0, "--outage-wait %v must not be negative", c.OutageWait),
+		cli.ErrorIf(c.OutageWait > 0 && c.Wait > 0, "--outage-wait cannot be combined with --wait, which also waits for the nodes"),
 		cli.ErrorIf(c.MinHold < 0, "--min-hold %v must not be negative", c.MinHold),
 		cli.ErrorIf(c.KillAfter < 0, "--kill-after %v must not be negative", c.KillAfter),
 		cli.ErrorIf(c.ExitUnavailable < 1 || c.ExitUnavailable > 255, "--exit-unavailable %d must be between 1 and 255", c.ExitUnavailable),
@@ -59,6 +62,7 @@ func (c Command) Validate() error {
 func (c Command) Run(env *cli.Env) error {
 	log := &runLog{out: env.Stderr, json: c.JSON, name: c.Name}
 	signals := child.CatchSignals()
+	signals.HangupReloads = c.Service
 	err := c.run(env, signals, log)
 	log.flush() // flush before Stop, so that a closed pipe cannot kill redlock with SIGPIPE
 	signals.Stop()
@@ -77,11 +81,15 @@ func (c Command) run(env *cli.Env, signals *child.Signals, log *runLog) error {
 	if err := c.checkNodes(); err != nil {
 		return err
 	}
+	started := time.Now()
 	locker, err := c.open(env.Ctx, signals)
 	if err != nil {
 		return err
 	}
-	defer locker.Close() //nolint:errcheck // c.release has already reported any failure to release the lock
+	defer locker.Close()  //nolint:errcheck // c.release has already reported any failure to release the lock
+	if c.OutageWait > 0 { // connecting counts, so that --min-hold needs no allowance for it
+		c.OutageWait = max(c.OutageWait-time.Since(started), time.Nanosecond)
+	}
 	lease, err := c.acquire(env.Ctx, locker, signals, log)
 	if err != nil {
 		return err
@@ -92,6 +100,7 @@ func (c Command) run(env *cli.Env, signals *child.Signals, log *runLog) error {
 	if log.lossReported && c.OnLost == onLostKill {
 		return cli.ExitWith(cli.ExitLost, nil)
 	}
+	awaitMinHold(env.Ctx, locker, signals, log)
 	return err
 }
 
@@ -125,7 +134,7 @@ func (c Command) checkNodes() error {
 func (c Command) open(ctx context.Context, signals *child.Signals) (locker *redlock.Locker, err error) {
 	err = signals.RunUntilSignal(ctx, func(ctx context.Context) (err error) {
 		locker, err = c.Connect(ctx, redlock.WithEvenNodes(), c.GuardOption(),
-			redlock.WithTTL(c.TTL), redlock.WithMaxTTL(c.MaxTTL), redlock.WithMinHold(c.MinHold), connect.QuietHooks(c.JSON || c.Wait == 0))
+			redlock.WithTTL(c.TTL), redlock.WithMaxTTL(c.MaxTTL), redlock.WithRenewedHold(c.MinHold), connect.QuietHooks(c.isQuiet()))
 		return err
 	})
 	if err != nil && locker != nil {
@@ -133,6 +142,10 @@ func (c Command) open(ctx context.Context, signals *child.Signals) (locker *redl
 	}
 	return locker, err
 }
+
+// isQuiet reports whether to omit the library's messages about nodes that are down or in quarantine. They explain a wait to a
+// user, but would make cron send mail for a job with --skip-held.
+func (c Command) isQuiet() bool { return c.JSON || c.Wait == 0 && (c.OutageWait == 0 || c.SkipHeld) }
 
 // acquire acquires the lock. A termination signal aborts the wait.
 func (c Command) acquire(ctx context.Context, locker *redlock.Locker, signals *child.Signals, log *runLog) (lease heldLocks, err error) {
@@ -158,6 +171,9 @@ const splitVoteTimeout = 2 * time.Second
 // holds the lock, but retries a split vote: cron starts a job on all machines at the same time, and if all gave up after
 // splitting the votes, no machine would run the job.
 func (c Command) tryOrWait(ctx context.Context, locker *redlock.Locker) (*redlock.Lease, error) {
+	if c.OutageWait > 0 {
+		return locker.AcquireUnlessHeld(ctx, c.Name, c.modeOption(), redlock.WithOutageWait(c.OutageWait))
+	}
 	if c.Wait == 0 {
 		return locker.AcquireUnlessHeld(ctx, c.Name, c.modeOption(), redlock.WithMaxWait(splitVoteTimeout))
 	}
@@ -183,7 +199,11 @@ const (
 )
 
 // A notAcquiredError says why the lock was not acquired.
-type notAcquiredError struct{ reason, text string }
+type notAcquiredError struct {
+	reason, text string
+	// readers is true if the lock is held by readers or reserved for a writer, so that no other machine may be running the job.
+	readers bool
+}
 
 func (e *notAcquiredError) Error() string { return "not acquired: " + e.text }
 
@@ -195,13 +215,13 @@ func notAcquired(err error) error {
 	var failure *notAcquiredError
 	switch {
 	case isHeld && held.Split:
-		failure = &notAcquiredError{reasonContended, describeHeld(held)}
+		failure = &notAcquiredError{reason: reasonContended, text: describeHeld(held)}
 	case isHeld:
-		failure = &notAcquiredError{reasonHeld, describeHeld(held)}
+		failure = &notAcquiredError{reason: reasonHeld, text: describeHeld(held), readers: held.Shared}
 	case inQuarantine:
-		failure = &notAcquiredError{reasonQuarantine, cli.Explain(err)}
+		failure = &notAcquiredError{reason: reasonQuarantine, text: cli.Explain(err)}
 	case errors.Is(err, redlock.ErrNoQuorum), errors.Is(err, context.DeadlineExceeded):
-		failure = &notAcquiredError{reasonUnavailable, cli.Explain(err)}
+		failure = &notAcquiredError{reason: reasonUnavailable, text: cli.Explain(err)}
 	default:
 		return err
 	}

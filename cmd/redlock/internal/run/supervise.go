@@ -83,7 +83,8 @@ const minPollInterval = 10 * time.Millisecond
 // supervise waits for the command to exit, and returns its exit code. Meanwhile it forwards signals and watches the lease.
 //
 // If the command was told to terminate or was killed by a signal, supervise also waits for all its descendants, which would
-// otherwise keep working without the lock. After a normal exit, background processes are left running.
+// otherwise keep working without the lock. After a normal exit, background processes are left running, except with
+// --service.
 func (c Command) supervise(job *child.Child, lease heldLocks, signals *child.Signals, log *runLog) int {
 	defer job.Close()
 	var (
@@ -98,9 +99,9 @@ func (c Command) supervise(job *child.Child, lease heldLocks, signals *child.Sig
 		select {
 		case <-exited:
 			if sig := signals.Pending(); sig != nil {
-				terminating = job.Forward(sig, signals.ReachedGroup(sig))
+				terminating = c.forward(job, sig, signals)
 			}
-			if !terminating && !job.Signalled {
+			if !terminating && c.leavesDaemons(job) {
 				return job.ExitCode
 			}
 			exited, poll = nil, time.After(0)
@@ -109,7 +110,7 @@ func (c Command) supervise(job *child.Child, lease heldLocks, signals *child.Sig
 		case sig := <-signals.Caught:
 			renewIfContinued(sig, lease)
 			job.RefuseSuspension(sig, log)
-			terminating = job.Forward(sig, signals.ReachedGroup(sig)) || terminating
+			terminating = c.forward(job, sig, signals) || terminating
 		case <-stopCheck:
 			began := time.Now()
 			job.CheckStopped(log)
@@ -132,6 +133,19 @@ func (c Command) supervise(job *child.Child, lease heldLocks, signals *child.Sig
 			poll = time.After(max(minPollInterval, 10*time.Since(began))) // listing processes is slow on a large machine
 		}
 	}
+}
+
+// leavesDaemons reports whether the remaining processes of a command that has exited by itself may keep running.
+func (c Command) leavesDaemons(job *child.Child) bool { return !job.Signalled && !c.Service }
+
+// forward sends a caught signal on, and reports whether it has told all processes of the command to terminate.
+func (c Command) forward(job *child.Child, sig os.Signal, signals *child.Signals) (terminates bool) {
+	signals.NoteTermination(sig)
+	if !c.Service {
+		return job.Forward(sig, signals.ReachedGroup(sig))
+	}
+	job.Signal(sig, signals.ReachedGroup(sig))
+	return false
 }
 
 // renewIfContinued renews the lock immediately if sig is SIGCONT, because the lock may have been released by force while

@@ -1,7 +1,6 @@
 package serve
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -92,16 +91,12 @@ func (b *backend) openNodes(ctx context.Context, c Command, log *slog.Logger) er
 	if err != nil {
 		return err
 	}
-	warner := &quarantineWarner{maxTTL: c.MaxTTL, log: log}
 	for _, e := range endpoints {
 		name := e.Options.Addr
 		if e.Group != nil {
 			name = e.Name()
 		}
 		b.nodes = append(b.nodes, name)
-		if connect.GuardPolicies[c.Guard] != redlock.GuardOff { // with the guard off, the nodes do not store a longest TTL
-			e.Options.OnConnect = warner.onConnect(e)
-		}
 	}
 	if b.DataNode, err = connect.OpenData(c.Data, c.MaxBlocked, c.NodesTLS); err != nil {
 		return cli.ExitWith(cli.ExitUsage, fmt.Errorf("--data: %w", err))
@@ -141,42 +136,6 @@ func (c Command) warnAboutNodes(nodes []*redisnode.Endpoint, dataAddress string,
 		log.Warn(fmt.Sprintf("the lock node is a replicated group, which grants no new locks for %v after each failover or "+
 			"reconnection of a replica: set --max-ttl to the longest TTL that clients need, and to the same value in all programs",
 			clock.Drift{Rate: clock.DefaultRate}.Quarantine(c.MaxTTL).Round(time.Second)))
-	}
-}
-
-// A quarantineWarner logs a warning if the gateway's --max-ttl exceeds the longest TTL that a lock node has stored. The node
-// then stores the new value, which lengthens its quarantine (the time without voting after a restart) for all its clients,
-// until an operator runs redlock lower-ttl.
-type quarantineWarner struct {
-	maxTTL time.Duration
-	log    *slog.Logger
-
-	mu       sync.Mutex
-	warnedAt time.Time
-}
-
-// onConnect returns the function that runs on each new connection to a lock node, before the gateway sends its --max-ttl to
-// the node. Checking every connection also covers nodes that were unreachable at startup, and nodes whose TTL has been
-// lowered since.
-func (w *quarantineWarner) onConnect(node *redisnode.Endpoint) func(context.Context, *redis.Conn) error {
-	return func(ctx context.Context, cn *redis.Conn) error {
-		before, err := node.LongestTTL(ctx, cn)
-		if before = cmp.Or(before, redlock.DefaultMaxTTL); err == nil && before < w.maxTTL {
-			w.warn(before)
-		}
-		return nil // if the connection is broken, its next command reports the error
-	}
-}
-
-// warn logs that the gateway raises the longest TTL that a node has stored. before is the node's previous value.
-func (w *quarantineWarner) warn(before time.Duration) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if now := time.Now(); now.Sub(w.warnedAt) > time.Minute { // at most one warning a minute, not one per node
-		w.warnedAt = now
-		w.log.Warn(fmt.Sprintf("a restarted lock node now grants no locks to any client for %v, because this gateway's --max-ttl is %v: "+
-			"to undo that, restart the gateway with --max-ttl %v and run redlock lower-ttl",
-			clock.Drift{Rate: clock.DefaultRate}.Quarantine(w.maxTTL).Round(time.Second), w.maxTTL, before))
 	}
 }
 
@@ -222,13 +181,16 @@ func (b *backend) embedServers(ctx context.Context, c Command, log *slog.Logger)
 	if err != nil {
 		return err
 	}
-	var nodes []*redis.Options
 	for _, s := range servers {
 		b.nodes, b.closers = append(b.nodes, s.Addr()), append(b.closers, s.Close)
-		nodes = append(nodes, &redis.Options{Addr: s.Addr()})
+	}
+	nodes, err := connect.NodesFlag{Nodes: b.nodes}.Open(false)
+	if err != nil {
+		return err
 	}
 	b.mode, b.DataNode = ModeServers, connect.NewStandalone(&redis.Options{Addr: data.Addr()}, c.MaxBlocked)
-	b.locker, err = redlock.New(nodes, c.embeddedOptions(log)...)
+	b.locker, err = redlock.NewWithNodes(nodes, c.embeddedOptions(log)...)
+	connect.MuteWarnings(nodes) // temporary nodes have no other clients that a long MaxTTL could affect
 	return b.bootstrap(ctx, err)
 }
 
