@@ -56,7 +56,7 @@ test: redis ### tests of the library, race detector on, in three minutes: the co
 test-long: redis databases clients history ### what make test leaves out but containers, in short forms: also the command, the examples and faults on real servers
 	$(GO_TEST) -short -run '^TestProve' $(LIBRARY)
 	$(GO_TEST) -short ./cmd/... ./chaos/... ./benchmarks/...
-	for module in examples redlock/redlockotel redlock/redlockprom; do (cd $$module && $(GO_TEST) -short ./...); done
+	for module in examples redlock/redlockgocron redlock/redlockotel redlock/redlockprom; do (cd $$module && $(GO_TEST) -short ./...); done
 	cd benchmarks/peers && $(GO_TEST) -short . ./rollout
 	cd chaos/failover && $(GO_TEST) -short .
 

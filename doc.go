@@ -37,6 +37,7 @@
 //     overlapping holders.
 //   - [github.com/quorumlock/quorumlock/redlock/redlockprom] and [github.com/quorumlock/quorumlock/redlock/redlockotel]:
 //     Prometheus metrics and OpenTelemetry instrumentation. Each is a separate module.
+//   - [github.com/quorumlock/quorumlock/redlock/redlockgocron]: runs a gocron job once per tick. It is a separate module.
 //
 // # For operators
 //

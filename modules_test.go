@@ -31,12 +31,13 @@ func TestModulesInstallFromGit(t *testing.T) {
 
 	// A user's program is in testdata/users, in a folder with the name of the package that it imports.
 	users := map[string]struct{ pkg, prints string }{
-		".":                   {"redlock", "locked"},
-		"redlock/redlockprom": {"redlock/redlockprom", "locked"},
-		"redlock/redlockotel": {"redlock/redlockotel", "locked"},
-		"chaos/containers":    {"chaos/containers", "containers"},
-		"benchmarks/peers":    {"benchmarks/peers", "redsync"},
-		"examples":            {"examples/migrate/after", "100 increments done"},
+		".":                     {"redlock", "locked"},
+		"redlock/redlockprom":   {"redlock/redlockprom", "locked"},
+		"redlock/redlockotel":   {"redlock/redlockotel", "locked"},
+		"redlock/redlockgocron": {"redlock/redlockgocron", "locked"},
+		"chaos/containers":      {"chaos/containers", "containers"},
+		"benchmarks/peers":      {"benchmarks/peers", "redsync"},
+		"examples":              {"examples/migrate/after", "100 increments done"},
 	}
 	for _, folder := range moduleFolders(t) {
 		if folder == "chaos/failover" { // it has only tests, so no program can use it

@@ -1,0 +1,30 @@
+// Package redlockgocron runs a gocron job once per tick, however many processes schedule it. A tick is one of the times that
+// the job's cron expression names.
+//
+// Call [NewJob] in every process, in place of the scheduler's own NewJob:
+//
+//	job := redlockgocron.Job{Name: "report", Schedule: "0 3 * * *", Run: report}
+//	_, err := redlockgocron.NewJob(scheduler, locker, job)
+//
+// Each tick has its own lock, called NAME:TICK. The process that acquires it runs the job, and keeps the lock until no other
+// process may start that tick. Processes wait through an outage or a quarantine of the lock servers. All durations are
+// independent of MaxTTL. To shut down, call the scheduler's Shutdown, then [redlock.Locker.AwaitHolds], then Close.
+//
+// The package does not implement gocron.Locker. That interface does not say which tick is due, cannot cancel a job whose lock
+// is lost, and makes gocron drop the ticks that pass while Lock waits.
+//
+// # Limits
+//
+//   - A tick can run twice if its holder dies or loses the lock while another process may still start the tick; see
+//     [Job.MaxDelay]. A run that fails is not retried.
+//   - gocron's singleton mode and concurrency limit work in both limit modes, but apply to each process separately. If several
+//     runs of a job are queued, the newest tick runs first.
+//   - gocron counts a run that this process skips as a failed run, whose error is [ErrSkipped]. The run also counts toward
+//     gocron.WithLimitedRuns.
+//   - Runs that belong to no tick are skipped, such as those of RunNow, WithStartImmediately and
+//     DaylightSavingsTimeRunAfterTransition.
+//   - All processes need the same time zone. The package uses the real clock, so test it with testing/synctest instead of
+//     gocron.WithClock.
+//
+// This package is a separate module, so that applications without it do not depend on gocron.
+package redlockgocron
