@@ -2,6 +2,7 @@ package redlock_test
 
 import (
 	"context"
+	"errors"
 	"net"
 	"sync/atomic"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -56,5 +58,56 @@ func TestIdleLocker_ReconnectsWithBackoff(t *testing.T) {
 	eventually(t, "the Locker keeps reconnecting", func() bool { return dials.Load() >= before+5 })
 	if took := time.Since(start); took < 3*maxTTL/2 {
 		t.Errorf("five more connections were opened within %v, want at most one per %v", took, maxTTL/2)
+	}
+}
+
+// An idle Locker gets a lock at its first try, two quarantines after a restart.
+func TestProveIdleLockerIsReadyAfterRestart(t *testing.T) {
+	if !proving() {
+		t.Skip("a busy machine can miss this deadline: set REDLOCK_PROVE=1")
+	}
+	const maxTTL, rounds = 2 * time.Second, 10
+	restartAll := func(t *testing.T, n int) ([]string, func()) {
+		servers := quorumtest.Fleet(t, n)
+		return addrs(servers), func() {
+			for _, s := range servers {
+				must(t, s.Kill())
+			}
+			time.Sleep(maxTTL) // lets the backoff reach its limit
+			for _, s := range servers {
+				must(t, s.Restart(t.Context()))
+			}
+		}
+	}
+	for name, start := range map[string]func(*testing.T) (urls []string, restart func()){
+		"one server":    func(t *testing.T) ([]string, func()) { return restartAll(t, 1) },
+		"three servers": func(t *testing.T) ([]string, func()) { return restartAll(t, 3) },
+		"Sentinel": func(t *testing.T) ([]string, func()) {
+			s, err := topology.StartSentinel(t.Context(), topology.Config{})
+			must(t, err)
+			t.Cleanup(func() { _ = s.Close() })
+			url := "redis+sentinel://" + s.Addrs()[0] + "?replicas=0&master_name=" + topology.MasterName
+			return []string{url}, func() { must(t, errors.Join(s.Servers[0].Crash(), s.Servers[0].Restart(t.Context()))) }
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			urls, restart := start(t)
+			l, err := redlock.Open(t.Context(), urls, redlock.WithMaxTTL(maxTTL), redlock.WithTTL(maxTTL))
+			must(t, err)
+			defer l.Close()
+			must(t, l.Bootstrap(t.Context()))
+			granted := 0
+			for range rounds {
+				restart()
+				time.Sleep(2 * maxTTL)
+				if err := l.TryDo(t.Context(), "job", func(context.Context, *redlock.Lease) error { return nil }); err != nil {
+					t.Error(err)
+				} else {
+					granted++
+				}
+			}
+			t.Logf("the first try succeeded after %d of %d restarts", granted, rounds)
+		})
 	}
 }

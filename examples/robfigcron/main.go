@@ -22,15 +22,24 @@ type tickJob struct {
 	locker    *redlock.Locker
 	name      string
 	work      func(ctx context.Context, tick time.Time) error
+	// maxDelay is how long after its tick a run may start. It should cover an outage of the servers and their quarantine.
+	maxDelay time.Duration
+	// maxSkew is the largest difference between the machines' clocks, plus a few seconds.
+	maxSkew time.Duration
 }
 
-// Run locks the current tick. The lock stays on the servers for at least 30 seconds, so that late processes find it.
+// Run locks the current tick, and keeps the lock until no other process may start that tick.
 func (j *tickJob) Run() {
 	tick := j.scheduler.Entry(j.id).Prev // the scheduled time, which is the same in every process
 	name := j.name + ":" + tick.UTC().Format(time.RFC3339Nano)
+	wait := time.Until(tick.Add(j.maxDelay))
+	if wait <= 0 {
+		log.Printf("%s skipped: it is more than %v late", name, j.maxDelay)
+		return
+	}
 	err := j.locker.TryDo(context.Background(), name, func(ctx context.Context, _ *redlock.Lease) error {
 		return j.work(ctx, tick) // this ctx is canceled if the lock is lost
-	}, redlock.WithTTL(30*time.Second), redlock.WithMinHold(30*time.Second))
+	}, redlock.WithOutageWait(wait), redlock.WithRenewedHold(wait+j.maxSkew))
 	if err != nil && !errors.Is(err, redlock.ErrHeld) { // ErrHeld means that another process has the tick
 		log.Printf("%s failed: %v", name, err)
 	}
@@ -44,7 +53,10 @@ func main() {
 	defer locker.Close()
 
 	scheduler := cron.New(cron.WithSeconds(), cron.WithLocation(time.UTC))
-	job := &tickJob{scheduler: scheduler, locker: locker, name: "digest", work: digest}
+	job := &tickJob{
+		scheduler: scheduler, locker: locker, name: "digest", work: digest,
+		maxDelay: time.Minute + 2*locker.MaxTTL(), maxSkew: 30 * time.Second,
+	}
 	job.id, err = scheduler.AddJob("* * * * * *", job) // every second
 	if err != nil {
 		log.Fatal(err)
@@ -52,6 +64,11 @@ func main() {
 	scheduler.Start()
 	time.Sleep(8 * time.Second) // a service would wait for SIGTERM
 	<-scheduler.Stop().Done()
+
+	// Keep the locks of the latest ticks for as long as the shutdown may take.
+	grace, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	_ = locker.AwaitHolds(grace)
 }
 
 func digest(_ context.Context, tick time.Time) error {

@@ -61,6 +61,7 @@ func serve(config childConfig) error {
 		time.Sleep(config.Work)
 		return nil
 	}}
+	job.maxDelay, job.maxSkew = time.Minute, time.Minute
 	job.id = scheduler.Schedule(aligned{}, cron.FuncJob(func() {
 		time.Sleep(config.Lag)
 		job.Run()

@@ -71,7 +71,7 @@ const (
 	guardMicros
 	guardLowered
 	guardReplicas
-	guardFoundMaxTTL
+	guardRaisedFrom // present only if the call has raised the stored MaxTTL
 	guardNumbers
 )
 
@@ -80,7 +80,7 @@ func (r stateReply) state(g *quorum.Guard) (*quorum.GuardState, time.Duration, e
 	if len(r.numbers) == 1 {
 		return nil, 0, &quorum.FleetError{Fleet: g.Fleet, Size: int(r.numbers[0]), Mine: g.Size}
 	}
-	if len(r.numbers) != guardNumbers || r.id == "" {
+	if len(r.numbers) < guardRaisedFrom || len(r.numbers) > guardNumbers || r.id == "" {
 		return nil, 0, malformed("not a guard state")
 	}
 	for _, n := range r.numbers {

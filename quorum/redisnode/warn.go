@@ -40,10 +40,11 @@ func (n *Node) OnRaisedMaxTTL(report func(from time.Duration)) {
 // checkMaxTTL reports if the call of guard.lua that returned the valid reply r has raised the stored MaxTTL. Restoring the value
 // on a server that has lost its data does not count. The caller holds mu.
 func (n *Node) checkMaxTTL(r stateReply) {
-	found := r.numbers[guardFoundMaxTTL]
-	restored := found == 0 && n.guardClient.sawOpen
-	if report := n.raisedMaxTTL; report != nil && found < r.numbers[guardMaxTTL] && !restored {
-		n.spawn(func() { report(remaining(found)) })
+	if n.raisedMaxTTL == nil || len(r.numbers) <= guardRaisedFrom {
+		return
+	}
+	if report, from := n.raisedMaxTTL, r.numbers[guardRaisedFrom]; from > 0 || !n.guardClient.sawOpen {
+		n.spawn(func() { report(remaining(from)) })
 	}
 }
 

@@ -10,8 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/go-co-op/gocron/v2"
-
 	"github.com/quorumlock/quorumlock/examples/gocron/internal/lockstep"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/process"
@@ -42,9 +40,7 @@ func serve(ctx context.Context, config lockstep.Config) error {
 	}
 	defer elector.Close()
 	go func() { _ = elector.Run(ctx, leader.Idle) }()
-	return lockstep.Serve(config, nil, func(func() time.Time) gocron.SchedulerOption {
-		return gocron.WithDistributedElector(skewElector{elector, time.Second})
-	})
+	return lockstep.Serve(config, skewElector{elector, time.Second})
 }
 
 // The first leader is killed and the second one shuts down. No tick runs twice, and each leader runs 40 ticks in a row.

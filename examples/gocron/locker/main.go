@@ -3,7 +3,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log"
 	"os"
@@ -11,27 +10,10 @@ import (
 	"time"
 
 	"github.com/go-co-op/gocron/v2"
-	"github.com/google/uuid"
 
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/redlockgocron"
 )
-
-// tickLocker is a gocron.Locker that grants each tick of a job to one process.
-type tickLocker struct {
-	locker *redlock.Locker
-	unit   time.Duration // every tick is a multiple of this: time.Minute for a five-field cron expression
-	now    func() time.Time
-}
-
-// Lock claims the current tick. The claim stays on the servers for 30 seconds, so that late processes find it.
-func (l tickLocker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
-	name := job + ":" + l.now().Round(l.unit).UTC().Format(time.RFC3339Nano)
-	claim := func(context.Context, *redlock.Lease) error { return nil }
-	return l, l.locker.TryDo(ctx, name, claim, redlock.WithTTL(30*time.Second), redlock.WithMinHold(30*time.Second))
-}
-
-// Unlock does nothing: the claim expires by itself.
-func (tickLocker) Unlock(context.Context) error { return nil }
 
 func main() {
 	locker, err := redlock.Open(context.Background(), strings.Split(os.Getenv("REDLOCK_NODES"), ","))
@@ -40,21 +22,12 @@ func main() {
 	}
 	defer locker.Close()
 
-	scheduler, err := gocron.NewScheduler(gocron.WithDistributedLocker(tickLocker{locker, time.Second, time.Now}))
+	scheduler, err := gocron.NewScheduler()
 	if err != nil {
 		log.Fatal(err)
 	}
-	_, err = scheduler.NewJob(
-		gocron.CronJob("* * * * * *", true), // every second
-		gocron.NewTask(func() { fmt.Println(time.Now().Format(time.TimeOnly), "report by process", os.Getpid()) }),
-		gocron.WithName("report"),
-		gocron.WithEventListeners(gocron.AfterLockError(func(_ uuid.UUID, job string, err error) {
-			if !errors.Is(err, redlock.ErrHeld) { // ErrHeld means that another process has claimed the tick
-				log.Printf("%s skipped: %v", job, err)
-			}
-		})),
-	)
-	if err != nil {
+	job := redlockgocron.Job{Name: "report", Schedule: "* * * * * *", Run: report} // every second
+	if _, err := redlockgocron.NewJob(scheduler, locker, job); err != nil {
 		log.Fatal(err)
 	}
 	scheduler.Start()
@@ -62,4 +35,15 @@ func main() {
 	if err := scheduler.Shutdown(); err != nil {
 		log.Print(err)
 	}
+
+	// Keep the locks of the latest ticks for as long as the shutdown may take.
+	grace, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	_ = locker.AwaitHolds(grace)
+}
+
+// report does the work of one tick. Its context is canceled if the lock is lost.
+func report(_ context.Context, tick time.Time) error {
+	fmt.Println(tick.Format(time.TimeOnly), "report by process", os.Getpid())
+	return nil
 }

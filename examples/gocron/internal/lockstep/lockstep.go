@@ -1,5 +1,5 @@
 // Package lockstep runs gocron schedulers in child processes, and lets a test advance each process's clock tick by tick.
-// The test therefore knows to which tick a run belongs, however busy the machine is, and can let a clock lag behind.
+// The test therefore knows to which tick a run belongs, however busy the machine is.
 package lockstep
 
 import (
@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"sync/atomic"
 	"time"
 
 	"github.com/go-co-op/gocron/v2"
@@ -21,7 +20,7 @@ import (
 
 const variable = "LOCKSTEP_CONFIG"
 
-// The outcomes of a tick in one process. Any other outcome is the text of an error from the gocron.Locker.
+// The outcomes of a tick in one process.
 const (
 	Ran     = "ran"
 	Skipped = "skipped"
@@ -30,8 +29,6 @@ const (
 // Config is what a test tells a child process.
 type Config struct {
 	Nodes []string
-	// Variant selects among several setups of one test binary.
-	Variant string
 	// LongJobs makes every run last until the process exits, and so longer than any tick.
 	LongJobs bool
 }
@@ -66,15 +63,13 @@ func Child() (Config, bool) {
 	return config, isChild && err == nil
 }
 
-// Serve runs a job every second of a fake clock, which advances by one second for each line of standard input. option
-// returns the locker or elector under test. A lock error that matches held counts as Skipped. Serve returns at the end of
-// the input.
-func Serve(config Config, held error, option func(now func() time.Time) gocron.SchedulerOption) (err error) {
+// Serve runs a job every second of a fake clock, which advances by one second for each line of standard input, if elector
+// allows it. Serve returns at the end of the input.
+func Serve(config Config, elector gocron.Elector) (err error) {
 	// Like a real clock, this one is slightly past each tick when the job starts. If it stood exactly on the tick, gocron
 	// could take that tick for the next one, and run it again.
 	clock := clockwork.NewFakeClockAt(time.Date(2030, time.January, 1, 0, 0, 0, 0, time.UTC).Add(time.Millisecond))
-	skips := &skipReporter{held: held}
-	scheduler, err := gocron.NewScheduler(gocron.WithClock(clock), gocron.WithMonitor(skips), option(clock.Now))
+	scheduler, err := gocron.NewScheduler(gocron.WithClock(clock), gocron.WithMonitor(skipReporter{}), gocron.WithDistributedElector(elector))
 	if err != nil {
 		return err
 	}
@@ -85,8 +80,7 @@ func Serve(config Config, held error, option func(now func() time.Time) gocron.S
 			<-ctx.Done()
 		}
 	})
-	_, err = scheduler.NewJob(gocron.CronJob("* * * * * *", true), task, gocron.WithName("report"),
-		gocron.WithEventListeners(gocron.AfterLockError(skips.lockFailed)))
+	_, err = scheduler.NewJob(gocron.CronJob("* * * * * *", true), task, gocron.WithName("report"))
 	if err != nil {
 		return err
 	}
@@ -101,23 +95,12 @@ func Serve(config Config, held error, option func(now func() time.Time) gocron.S
 }
 
 // A skipReporter is a gocron.Monitor that prints the outcome of each skipped tick.
-type skipReporter struct {
-	held error
-	// lockErr is the latest error from the gocron.Locker.
-	lockErr atomic.Pointer[error]
-}
+type skipReporter struct{}
 
-func (r *skipReporter) lockFailed(_ uuid.UUID, _ string, err error) { r.lockErr.Store(&err) }
-
-func (r *skipReporter) IncrementJob(_ uuid.UUID, _ string, _ []string, status gocron.JobStatus) {
-	if status != gocron.Skip {
-		return
-	}
-	if err := r.lockErr.Load(); err == nil || errors.Is(*err, r.held) {
+func (skipReporter) IncrementJob(_ uuid.UUID, _ string, _ []string, status gocron.JobStatus) {
+	if status == gocron.Skip {
 		fmt.Println(Skipped)
-	} else {
-		fmt.Printf("%q\n", *err)
 	}
 }
 
-func (*skipReporter) RecordJobTiming(_, _ time.Time, _ uuid.UUID, _ string, _ []string) {}
+func (skipReporter) RecordJobTiming(_, _ time.Time, _ uuid.UUID, _ string, _ []string) {}

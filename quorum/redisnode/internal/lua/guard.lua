@@ -17,7 +17,7 @@
 -- ARGV[7]  the length of the quarantine, in microseconds since born; 0 if no lock can be held
 -- ARGV[8]  upper bound of all tokens issued so far
 --
--- Returns {run, born, up, flags, tmax, size, top, s, us, lowered, replicas, found}:
+-- Returns {run, born, up, flags, tmax, size, top, s, us, lowered, replicas, raised}:
 --   run, born  see the fields below
 --   up         the uptime in seconds, or 0 if the clock was set back to before the start of the process
 --   flags      the sum of 1 if the server votes, 2 if it remembers having voted, and 4 if it has forgotten having voted
@@ -27,7 +27,7 @@
 --   s, us      TIME
 --   lowered    the tmax that lower.lua has stored last, or 0
 --   replicas   the number of connected replicas
---   found      the tmax before this call, or 0
+--   raised     the previous tmax, or 0 if there was none; left out unless this call has raised tmax
 -- If ARGV[2] differs from the stored size, the script returns only {size} and writes nothing.
 --
 -- The script is idempotent: a retry finds what the first call has written.
@@ -109,12 +109,13 @@ if knew and not open and not forgot then
   forgot = '1'
   call('HSET', META, 'forgot', forgot)
 end
-local longest, found = whole(ARGV[3]), tmax
+local longest, raised = whole(ARGV[3]), nil
 if known[13] and whole(known[13]) < longest and not looks then
   call('HDEL', META, 'lower')
 end
 if longest > tmax and not looks then
   -- The length of periods changes, so the counter bounds of the old periods move to floor; see tokens.lua.
+  raised = tmax
   tmax, floor = longest, max(floor, prev, cur)
   cur, prev = 0, 0
   call('HSET', META, 'tmax', format('%.0f', tmax), 'period', format('%.0f', math.floor(micros / (1000 * tmax))),
@@ -133,4 +134,4 @@ end
 
 local flags = (open == run and 1 or 0) + (open and 2 or 0) + (forgot and 4 or 0)
 return {run, born, max(tonumber(up), 0), flags, tmax, tonumber(ARGV[2]), max(cur, prev, floor), seconds, fraction,
-  whole(known[12]), tonumber(string.match(replication, 'connected_slaves:(%d+)') or 0), found}
+  whole(known[12]), tonumber(string.match(replication, 'connected_slaves:(%d+)') or 0), raised}

@@ -1,0 +1,77 @@
+//go:build unix
+
+// Package crontab_test runs the crontab line of docs/command.md, with one tick per second.
+package crontab_test
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/examples/internal/ticktrial"
+)
+
+func TestProveEachTickRunsOnce(t *testing.T) {
+	if os.Getenv("REDLOCK_PROVE") == "" {
+		t.Skip("three processes per second are too many for a busy machine: set REDLOCK_PROVE=1")
+	}
+	binary := filepath.Join(t.TempDir(), "redlock")
+	build := exec.CommandContext(t.Context(), "go", "build", "-o", binary, "./cmd/redlock")
+	build.Dir, build.Env = "../..", append(os.Environ(), "GOFLAGS=-buildvcs=false") // the race detector would make each start ten times as slow
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	ticktrial.Prove(t, func(ctx context.Context, m *ticktrial.Machine) error {
+		var running sync.WaitGroup
+		defer running.Wait()
+		for tick := time.Now().Truncate(time.Second).Add(time.Second); tick.Before(m.End); tick = tick.Add(time.Second) {
+			if err := clock.Sleep(ctx, time.Until(tick)+m.Lag); err != nil {
+				return err
+			}
+			running.Go(func() {
+				if err := runTick(ctx, binary, m, tick); err != nil && ctx.Err() == nil {
+					t.Errorf("cannot start redlock: %v", err)
+				}
+			})
+		}
+		return nil
+	})
+}
+
+// runTick does what cron does at a tick. The lock's name contains the tick, because the hold is longer than the period.
+func runTick(ctx context.Context, binary string, m *ticktrial.Machine, tick time.Time) error {
+	name := "report:" + tick.UTC().Format(time.RFC3339Nano)
+	cmd := exec.CommandContext(ctx, binary, "run", "--json", "--ttl", m.MaxTTL.String(), "--outage-wait", m.Wait.String(),
+		"--min-hold", (m.Wait + m.Skew).String(), "--skip-held", name, "--", "sh", "-c", "echo ran; sleep 0.2")
+	cmd.Env = append(os.Environ(), "REDLOCK_NODES="+strings.Join(m.Nodes, ","), "REDLOCK_MAX_TTL="+m.MaxTTL.String())
+	output, err := cmd.StdoutPipe()
+	if err != nil {
+		return err
+	}
+	cmd.Stderr = cmd.Stdout
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	record(output, m, tick)
+	_ = cmd.Wait() // the trial judges the runs, not the exit codes
+	return nil
+}
+
+func record(output io.Reader, m *ticktrial.Machine, tick time.Time) {
+	for lines := bufio.NewScanner(output); lines.Scan(); {
+		switch line := lines.Text(); {
+		case line == "ran":
+			m.Ran(tick)
+		case strings.Contains(line, `"event":"lost"`), strings.Contains(line, `"event":"hold_lost"`):
+			m.Lost(tick)
+		}
+	}
+}

@@ -1,0 +1,34 @@
+package main
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/robfig/cron/v3"
+
+	"github.com/quorumlock/quorumlock/examples/internal/ticktrial"
+)
+
+func TestProveEachTickRunsOnce(t *testing.T) {
+	ticktrial.Prove(t, func(ctx context.Context, m *ticktrial.Machine) error {
+		locker, err := m.Open(ctx)
+		if err != nil {
+			return err
+		}
+		scheduler := cron.New(cron.WithSeconds())
+		job := &tickJob{scheduler: scheduler, locker: locker, name: "digest", work: m.Work, maxDelay: m.Wait, maxSkew: m.Skew}
+		job.id, err = scheduler.AddFunc("* * * * * *", func() {
+			time.Sleep(m.Lag)
+			job.Run()
+		})
+		if err == nil {
+			scheduler.Start()
+			<-ctx.Done()
+		}
+		stopped := scheduler.Stop()
+		locker.Close() // ends the runs that wait
+		<-stopped.Done()
+		return err
+	})
+}
