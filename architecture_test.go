@@ -115,7 +115,7 @@ var layering = map[string][]string{
 	"cmd/redlock/internal/run":     {"clock", "redlock", cmdCLI, cmdConnect, cmdChild},
 	"cmd/redlock/internal/queue":   {"redlock/taskqueue", cmdCLI, cmdConnect},
 	"cmd/redlock/internal/serve":   {"clock", "quorum/...", "redlock", "redlock/gateway", cmdCLI, cmdConnect},
-	"cmd/redlock/internal/bench":   {"clock", "quorum/quorumtest/histogram", "redlock", cmdCLI, cmdConnect},
+	"cmd/redlock/internal/bench":   {"clock", "quorum", "quorum/quorumtest/histogram", "redlock", cmdCLI, cmdConnect},
 	"cmd/redlock/internal/demo":    {"quorum/quorumtest/...", "redlock", "chaos/experiment", "chaos/judge", "chaos/servers", "chaos/sim", cmdCLI},
 	"cmd/redlock/internal/inspect": {"clock", "quorum", "quorum/redisnode", "redlock", cmdCLI, cmdConnect},
 	"cmd/redlock/internal/fleet":   {"clock", "quorum", "quorum/redisnode", "redlock", "redlock/reconfigure", cmdCLI, cmdConnect, cmdChild},

@@ -3,6 +3,11 @@
 package main
 
 import (
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -139,4 +144,21 @@ func TestRun_ServiceKeepsWaitingAfterReload(t *testing.T) {
 	f.checkHeld(t) // also gives the signal time to arrive
 	check(t, lease.Release(t.Context()))
 	p.prints(0, "ran\n", whatever)
+}
+
+// The crontab entries, the systemd unit, the entrypoint and the CronJob are no shell blocks, so TestCommandsInDocs skips them.
+func TestRun_AcceptsRecipesOfGuide(t *testing.T) {
+	text := string(must(os.ReadFile(filepath.Join(root, "docs", "command.md")))) +
+		string(must(os.ReadFile(filepath.Join(root, "examples", "crontab", "cronjob.yaml"))))
+	text = strings.NewReplacer(`"`, "", ",", "", "]", " ").Replace(text)
+	recipes := regexp.MustCompile(`(?m)(?:/usr/local/bin/|\[)redlock (run .* --) `).FindAllStringSubmatch(text, -1)
+	if len(recipes) != 5 {
+		t.Fatalf("found %d recipes, want 5: %q", len(recipes), recipes)
+	}
+	for _, recipe := range recipes {
+		args := slices.Insert(append(strings.Fields(recipe[1]), "true"), 1, "--nodes", "127.0.0.1:22000")
+		if _, err := parse(args, &cli.Env{Stdout: io.Discard, Stderr: io.Discard}); err != nil {
+			t.Errorf("%s: %v", recipe[1], err)
+		}
+	}
 }

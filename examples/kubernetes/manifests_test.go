@@ -12,6 +12,7 @@ import (
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	policyv1 "k8s.io/api/policy/v1"
@@ -171,10 +172,24 @@ func TestPortsAgree(t *testing.T) {
 	}
 }
 
+func TestCronJob_HoldsLockForLongerThanCopiesMayWait(t *testing.T) {
+	var job batchv1.CronJob
+	text, err := os.ReadFile("../crontab/cronjob.yaml")
+	check(t, errors.Join(err, decodeStrictly(string(text), &job)))
+	container := job.Spec.JobTemplate.Spec.Template.Spec.Containers[0]
+	wait, err := time.ParseDuration(flagValue(t, container, "--outage-wait"))
+	check(t, err)
+	hold, err := time.ParseDuration(flagValue(t, container, "--min-hold"))
+	check(t, err)
+	if late := wait + time.Duration(*job.Spec.StartingDeadlineSeconds)*time.Second; hold <= late {
+		t.Errorf("the lock is held for %v, but a copy may try after %v", hold, late)
+	}
+}
+
 // flagValue returns the value of a container's argument --flag=value.
 func flagValue(t *testing.T, container corev1.Container, flag string) string {
 	t.Helper()
-	for _, arg := range container.Args {
+	for _, arg := range slices.Concat(container.Command, container.Args) {
 		if value, ok := strings.CutPrefix(arg, flag+"="); ok {
 			return value
 		}

@@ -27,6 +27,7 @@ var referencePackages = []referencePackage{
 	{dir: "redlock/taskqueue", about: "A task queue with at-least-once delivery"},
 	{dir: "redlock/gateway", about: "A Redis-protocol server for other languages"},
 	{dir: "redlock/atomic", about: "Counters, rate limits and stock reservation"},
+	{dir: "redlock/redlockgocron", about: "Scheduled jobs with gocron"},
 	{dir: "redlock/redlockprom", about: "Prometheus metrics"},
 	{dir: "redlock/redlockotel", about: "OpenTelemetry spans and metrics"},
 }

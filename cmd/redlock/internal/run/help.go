@@ -24,8 +24,9 @@ The time to connect does not count toward --wait. Name lookup, TCP and TLS may t
 dial_timeout in the URL, and the first replies another second. That time does count toward --outage-wait.
 
 A copy of a job that has waited for the nodes cannot know whether another copy has run meanwhile. So make
---min-hold longer than --outage-wait plus the lateness of the slowest machine, and shorter than the job's period.
-The job can still run twice if the holder dies or loses the lock during --min-hold.
+--min-hold longer than --outage-wait plus the lateness of the slowest machine. Keep both flags together shorter
+than the job's period, or put the scheduled time into NAME. The job can still run twice if the holder dies or
+loses the lock during --min-hold.
 
 Once the command has exited, redlock exits with the command's code, even if the lock is lost while it is renewed
 for --min-hold. A signal does not end that time. A second signal ends redlock, and leaves the lock on the nodes
