@@ -167,16 +167,19 @@ func (l *Locker) logWarnings(nodes []quorum.Node) {
 }
 
 // warnOfRaisedMaxTTL logs what it costs that this Locker has raised the MaxTTL that a node stores. from is the previous value. If
-// the node had none, other clients are assumed to use the default.
+// the node had none, only a value above the default is worth a warning.
 func (l *Locker) warnOfRaisedMaxTTL(from time.Duration) {
-	if from < MinTTL { // operator tools that know no MaxTTL report a shorter placeholder
-		from = DefaultMaxTTL
+	to := l.cfg.maxTTL
+	change := fmt.Sprintf("this client has raised the nodes' MaxTTL from %v to %v", from, to)
+	if from < MinTTL { // operator tools that know no MaxTTL leave a shorter placeholder
+		if to <= DefaultMaxTTL {
+			return
+		}
+		change = fmt.Sprintf("this client has stored a MaxTTL of %v on a node that had none", to)
 	}
-	if to := l.cfg.maxTTL; to > from {
-		l.notices.raised.Warn(fmt.Sprintf("redlock: this client has raised the nodes' MaxTTL from %v to %v, so after a restart or "+
-			"failover a node grants no locks to any client for %v: to undo that, give all clients a MaxTTL of %[1]v, and run "+
-			"`redlock lower-ttl --max-ttl %[1]v`", from, to, l.cfg.drift.Quarantine(to).Round(100*time.Millisecond)))
-	}
+	l.notices.raised.Warn(fmt.Sprintf("redlock: %s, so after a restart or failover a node grants no locks to any client for %v: "+
+		"if that is not intended, give all clients a shorter MaxTTL, and run `redlock lower-ttl`",
+		change, l.cfg.drift.Quarantine(to).Round(100*time.Millisecond)))
 }
 
 func warnOfUnguardedNode(err *NodeError) {

@@ -14,7 +14,8 @@ import (
 
 // WithRenewedHold is [WithMinHold] for a duration that may exceed MaxTTL, up to a year. If more than MaxTTL of d is left when
 // the lease is released, Release returns at once, and the Locker keeps renewing the lock in the background until d has
-// passed. Hooks, [Stats] and [Locker.Leases] report the lock as held until then. Default 0.
+// passed. Hooks, [Stats] and [Locker.Leases] report the lock as held until then. Releasing such a lease from Leases
+// shortens its hold to at most MaxTTL. Default 0.
 //
 // Such a hold needs a running process. If the process dies, the lock expires within the TTL, and after [Locker.Close] within
 // MaxTTL. So call [Locker.AwaitHolds] before Close. Of WithRenewedHold and WithMinHold, the later option applies.
@@ -25,7 +26,8 @@ func WithRenewedHold(d time.Duration) LeaseOption {
 // AwaitHolds waits until the locks that the Locker is renewing because of [WithRenewedHold] have been released. It does not
 // wait for leases that their callers have not released yet.
 //
-// Errors: [ErrLost] or [ErrClosed] if one of these holds has ended early; the error of ctx, which does not end any hold.
+// Errors: [ErrLost] or [ErrClosed] if one of these holds ends early during the call; the error of ctx, which does not end any
+// hold. To learn of every loss, use the Lost hook.
 func (l *Locker) AwaitHolds(ctx context.Context) error {
 	if err := validateContext(ctx); err != nil {
 		return err
@@ -36,7 +38,7 @@ func (l *Locker) AwaitHolds(ctx context.Context) error {
 		case <-h.done:
 			errs = append(errs, h.err)
 		case <-ctx.Done():
-			return callError("waiting for holds", quorum.ContextError(ctx))
+			return joinOnce(append(errs, callError("waiting for holds", quorum.ContextError(ctx))))
 		}
 	}
 	return joinOnce(errs)

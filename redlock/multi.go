@@ -88,6 +88,8 @@ type collector struct {
 	leases []*Lease
 	// holders[i] is the lock value of the client that held names[i] during tryAtOnce, or empty.
 	holders []string
+	// sentValues has the lock values of all attempts, if the call waits through outages.
+	sentValues []string
 }
 
 func (l *Locker) newCollector(ctx context.Context, names []string, opts []AcquireOption) (*collector, error) {
@@ -134,7 +136,8 @@ func (c *collector) collect(ctx context.Context, get func(ctx context.Context, i
 			c.releaseFrom(ctx, 0)
 		}
 	}()
-	if !c.isContended(ctx) {
+	// tryAtOnce cannot tell a holder from the keys that its own failed attempts leave behind in an outage.
+	if !c.waitsThroughOutages() && !c.isContended(ctx) {
 		if err := c.tryAtOnce(ctx); err != nil {
 			return nil, err
 		}
@@ -147,7 +150,7 @@ func (c *collector) collect(ctx context.Context, get func(ctx context.Context, i
 			}
 			continue
 		}
-		if c.noWait && c.cfg.outageWait > 0 && -c.outageWaitLeft() > maxOversleep {
+		if c.waitsThroughOutages() && -c.outageWaitLeft() > maxOversleep {
 			return nil, fmt.Errorf("%w for %q: %w", ErrNoQuorum, c.names[i], errOutageWaitOver)
 		}
 		c.releaseFrom(ctx, i)
@@ -203,15 +206,15 @@ func (c *collector) tryAtOnce(ctx context.Context) error {
 			}
 		case errors.Is(err, ErrSplitVote): // collect retries this name
 			c.locker.contended.add(c.names[i], c.locker.clock.Now())
-		case c.failsInOutage() && c.missing() == i, !errors.Is(err, ErrNoQuorum):
+		case c.noWait && c.missing() == i, !errors.Is(err, ErrNoQuorum):
 			return err
 		}
 	}
 	return nil
 }
 
-// failsInOutage reports whether the call has to give up now if too few nodes vote.
-func (c *collector) failsInOutage() bool { return c.noWait && c.outageWaitLeft() <= 0 }
+// waitsThroughOutages reports whether the call is a TryAcquireAll with an outage wait.
+func (c *collector) waitsThroughOutages() bool { return c.noWait && c.cfg.outageWait > 0 }
 
 func (c *collector) outageWaitLeft() time.Duration { return c.cfg.outageWait - c.locker.since(c.began) }
 
@@ -308,8 +311,9 @@ func (c *collector) backoff(ctx context.Context) error {
 // these to the time that remains.
 func (c *collector) options() []AcquireOption {
 	opts := c.opts
-	if c.cfg.outageWait > 0 {
-		opts = append(slices.Clip(opts), WithOutageWait(max(c.outageWaitLeft(), time.Nanosecond))) // 0 would lift the limit
+	if c.waitsThroughOutages() {
+		left := max(c.outageWaitLeft(), time.Nanosecond) // 0 would lift the limit
+		opts = append(slices.Clip(opts), acquireOption(func(cfg *leaseConfig) { cfg.outageWait, cfg.sentValues = left, &c.sentValues }))
 	}
 	if c.cfg.limitsWait {
 		opts = append(slices.Clip(opts), WithMaxWait(c.cfg.maxWait-c.locker.since(c.began)))
@@ -343,7 +347,7 @@ func (c *collector) finish(ctx context.Context) (*Leases, error) {
 		c.locker.engine.Together(ctx, len(c.leases), func(ctx context.Context, i int) { _ = c.leases[i].Extend(ctx) })
 	}
 	if i := slices.IndexFunc(c.leases, short); i >= 0 {
-		if c.failsInOutage() {
+		if c.noWait && c.outageWaitLeft() <= 0 {
 			return nil, fmt.Errorf("%w for %q: too few nodes confirmed the lock in time", ErrNoQuorum, c.names[i])
 		}
 		c.releaseFrom(ctx, i)

@@ -70,6 +70,8 @@ type leaseConfig struct {
 	// renewsHold is true if minHold comes from WithRenewedHold, and so may exceed MaxTTL.
 	renewsHold          bool
 	maxWait, outageWait time.Duration
+	// sentValues, if not nil, becomes call.sentValues. The consecutive calls of one TryAcquireAll share it.
+	sentValues *[]string
 	// limitsWait is true if WithMaxWait was given. Otherwise maxWait is ignored.
 	limitsWait bool
 	holder     string
@@ -307,7 +309,8 @@ func WithMaxWait(d time.Duration) AcquireOption {
 //
 // Use the same value for all clients. The nodes remember the largest value that any client has used: once a single client
 // has used one hour, every later quarantine lasts an hour, until the command redlock lower-ttl lowers the value. A Locker
-// that raises the value logs a warning. The range is [MinTTL] to a year. Default [DefaultMaxTTL].
+// that raises the value logs a warning, unless it has [GuardOff] and so does not read the value. The range is
+// [MinTTL] to a year. Default [DefaultMaxTTL].
 func WithMaxTTL(d time.Duration) Option {
 	return lockerOption(func(c *config) { c.maxTTL = d })
 }

@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,21 +27,24 @@ func WithOutageWait(d time.Duration) AcquireOption {
 	return acquireOption(func(c *leaseConfig) { c.outageWait = d })
 }
 
-// maxOversleep is how long after the end of its outage wait a call may still start an attempt. A process that was paused for
-// longer must not try, because the holder that it would have found may have released the lock by now.
+// maxOversleep is how long after the end of its outage wait a call may still acquire the lock. A process that was paused or
+// overloaded for longer must give up, because the holder that it would have found may have released the lock by now.
 const maxOversleep = time.Second
 
 var errOutageWaitOver = fmt.Errorf("the outage wait has elapsed: %w", context.DeadlineExceeded)
 
 // acquireAfterOutage is AcquireUnlessHeld for a call with an outage wait.
 func (l *Locker) acquireAfterOutage(ctx context.Context, c *call) (*Lease, error) {
+	c.sentValues = cmp.Or(c.cfg.sentValues, new([]string))
 	limit := c.cfg.outageWait
 	if c.cfg.limitsWait {
 		limit = min(limit, c.cfg.maxWait)
 	}
 	defer l.limitWait(c, limit)()
+	inTime, cancel := context.WithTimeout(ctx, max(limit+maxOversleep, limit, maxOversleep)) // the sum may overflow
+	defer cancel()
 	for last := limit <= 0; ; {
-		lease, err := l.attempt(ctx, c)
+		lease, err := l.attempt(inTime, c)
 		if err == nil {
 			return lease, nil
 		}
@@ -72,6 +76,6 @@ func (l *Locker) acquireAfterOutage(ctx context.Context, c *call) (*Lease, error
 // blockedByOwnAttempt reports whether the holder that failure names is an earlier attempt of c. Nodes can execute an attempt
 // whose replies are lost. Nobody works under such a lock, so the call must not give up.
 func (c *call) blockedByOwnAttempt(failure *quorum.MissError) bool {
-	isOwn := func(value string) bool { return slices.Contains(c.sentValues, value) }
+	isOwn := func(value string) bool { return slices.Contains(*c.sentValues, value) }
 	return failure.Reason == quorum.Held && (isOwn(failure.Holder) || slices.ContainsFunc(c.holders, isOwn))
 }

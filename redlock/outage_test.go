@@ -106,6 +106,25 @@ func TestOutageWait_MakesNoAttemptAfterLongPause(t *testing.T) {
 	})
 }
 
+// The attempt starts in time, but is slow: the process is too busy twice, and then the nodes take 900ms.
+func TestOutageWait_AcquiresNothingLongAfterItsLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var attempts atomic.Int32
+		l := newFleet(t, 1).seen(func(n quorum.Node) quorum.Node {
+			return altered{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+				if batch[0].Kind != quorum.Acquire {
+					return n.Ask(ctx, batch)
+				}
+				if sleep(900 * time.Millisecond); attempts.Add(1) <= 2 {
+					return failed(batch, quorum.ErrBusy)
+				}
+				return n.Ask(ctx, batch)
+			}}
+		}, redlock.WithTTL(30*time.Second))
+		wantIs(t, "TryDo", callsUnlessHeld["TryDo"](t.Context(), l, redlock.WithOutageWait(time.Second)), context.DeadlineExceeded)
+	})
+}
+
 func TestOutageWait_ReturnsPermanentFailureAtOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.seen(func(n quorum.Node) quorum.Node {
@@ -123,7 +142,7 @@ func TestOutageWait_ReturnsPermanentFailureAtOnce(t *testing.T) {
 
 // The node executes the first attempt, but its reply and all releases are lost. The key then stays for its TTL.
 func TestOutageWait_DoesNotMistakeOwnAttemptForHolder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubbles(t, callsUnlessHeld, func(t *testing.T, _ *fleet, call callUnlessHeld) {
 		var attempted atomic.Bool
 		l := newFleet(t, 1).seen(func(n quorum.Node) quorum.Node {
 			return altered{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
@@ -137,7 +156,7 @@ func TestOutageWait_DoesNotMistakeOwnAttemptForHolder(t *testing.T) {
 				return failed(batch, errors.New("connection reset"))
 			}}
 		})
-		must(t, callsUnlessHeld["TryDo"](t.Context(), l, redlock.WithOutageWait(time.Minute)))
+		must(t, call(t.Context(), l, redlock.WithOutageWait(time.Minute)))
 	})
 }
 

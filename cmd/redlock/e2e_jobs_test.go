@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -88,6 +89,14 @@ func TestRun_LossDuringMinHoldKeepsExitCode(t *testing.T) {
 	p.awaitEvent("holding")
 	f.takeAway(t)
 	p.ends(4, `"event":"hold_lost"`)
+}
+
+func TestRun_DoesNotStayAliveForCommandThatCannotStart(t *testing.T) {
+	t.Parallel()
+	script := filepath.Join(t.TempDir(), "script")
+	clitest.WriteProgram(t, script, "#!/no/such/interpreter\n")
+	newFleet(t).start(t, "run", "--outage-wait", "2h", "--min-hold", "1h", "--ttl", "20s", "job", "--", script).
+		ends(cli.ExitNoCommand, "--min-hold 1h0m0s is not longer than --outage-wait 2h0m0s")
 }
 
 func TestRun_SkipHeldReportsReaders(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 
 // A tickJob is a cron.Job that runs in one process per tick. Add it to the scheduler before Start.
 type tickJob struct {
+	ctx       context.Context // canceling it stops the runs, and their wait for the servers
 	scheduler *cron.Cron
 	id        cron.EntryID
 	locker    *redlock.Locker
@@ -37,10 +38,10 @@ func (j *tickJob) Run() {
 		log.Printf("%s skipped: it is more than %v late", name, j.maxDelay)
 		return
 	}
-	err := j.locker.TryDo(context.Background(), name, func(ctx context.Context, _ *redlock.Lease) error {
+	err := j.locker.TryDo(j.ctx, name, func(ctx context.Context, _ *redlock.Lease) error {
 		return j.work(ctx, tick) // this ctx is canceled if the lock is lost
 	}, redlock.WithOutageWait(wait), redlock.WithRenewedHold(wait+j.maxSkew))
-	if err != nil && !errors.Is(err, redlock.ErrHeld) { // ErrHeld means that another process has the tick
+	if err != nil && !errors.Is(err, redlock.ErrHeld) && j.ctx.Err() == nil { // ErrHeld means that another process has the tick
 		log.Printf("%s failed: %v", name, err)
 	}
 }
@@ -52,9 +53,11 @@ func main() {
 	}
 	defer locker.Close()
 
+	ctx, stopRuns := context.WithCancel(context.Background())
+	defer stopRuns()
 	scheduler := cron.New(cron.WithSeconds(), cron.WithLocation(time.UTC))
 	job := &tickJob{
-		scheduler: scheduler, locker: locker, name: "digest", work: digest,
+		ctx: ctx, scheduler: scheduler, locker: locker, name: "digest", work: digest,
 		maxDelay: time.Minute + 2*locker.MaxTTL(), maxSkew: 30 * time.Second,
 	}
 	job.id, err = scheduler.AddJob("* * * * * *", job) // every second
@@ -63,7 +66,9 @@ func main() {
 	}
 	scheduler.Start()
 	time.Sleep(8 * time.Second) // a service would wait for SIGTERM
-	<-scheduler.Stop().Done()
+	stopped := scheduler.Stop()
+	stopRuns()
+	<-stopped.Done()
 
 	// Keep the locks of the latest ticks for as long as the shutdown may take.
 	grace, cancel := context.WithTimeout(context.Background(), time.Second)

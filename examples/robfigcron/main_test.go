@@ -56,7 +56,7 @@ func serve(config childConfig) error {
 	}
 	defer locker.Close()
 	scheduler := cron.New()
-	job := &tickJob{scheduler: scheduler, locker: locker, name: "digest", work: func(_ context.Context, tick time.Time) error {
+	job := &tickJob{ctx: context.Background(), scheduler: scheduler, locker: locker, name: "digest", work: func(_ context.Context, tick time.Time) error {
 		fmt.Println(tick.UTC().Format(time.RFC3339Nano))
 		time.Sleep(config.Work)
 		return nil

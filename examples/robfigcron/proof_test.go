@@ -16,8 +16,9 @@ func TestProveEachTickRunsOnce(t *testing.T) {
 		if err != nil {
 			return err
 		}
+		defer locker.Close()
 		scheduler := cron.New(cron.WithSeconds())
-		job := &tickJob{scheduler: scheduler, locker: locker, name: "digest", work: m.Work, maxDelay: m.Wait, maxSkew: m.Skew}
+		job := &tickJob{ctx: ctx, scheduler: scheduler, locker: locker, name: "digest", work: m.Work, maxDelay: m.Wait, maxSkew: m.Skew}
 		job.id, err = scheduler.AddFunc("* * * * * *", func() {
 			time.Sleep(m.Lag)
 			job.Run()
@@ -26,9 +27,7 @@ func TestProveEachTickRunsOnce(t *testing.T) {
 			scheduler.Start()
 			<-ctx.Done()
 		}
-		stopped := scheduler.Stop()
-		locker.Close() // ends the runs that wait
-		<-stopped.Done()
+		<-scheduler.Stop().Done()
 		return err
 	})
 }

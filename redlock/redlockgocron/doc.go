@@ -10,19 +10,21 @@
 // process may start that tick. Processes wait through an outage or a quarantine of the lock servers. All durations are
 // independent of MaxTTL. To shut down, call the scheduler's Shutdown, then [redlock.Locker.AwaitHolds], then Close.
 //
-// The package does not implement gocron.Locker. That interface does not say which tick is due, cannot cancel a job whose lock
-// is lost, and makes gocron drop the ticks that pass while Lock waits.
+// The package does not implement gocron.Locker. That interface does not say which tick is due, and cannot cancel a job whose
+// lock is lost.
 //
 // # Limits
 //
 //   - A tick can run twice if its holder dies or loses the lock while another process may still start the tick; see
 //     [Job.MaxDelay]. A run that fails is not retried.
-//   - gocron's singleton mode and concurrency limit work in both limit modes, but apply to each process separately. If several
-//     runs of a job are queued, the newest tick runs first.
+//   - gocron's singleton mode and concurrency limit apply to each process separately, and count a run that waits for the lock
+//     servers as running. So with LimitModeReschedule, gocron drops the ticks that pass during an outage. With LimitModeWait it
+//     queues them, and the newest tick of a job runs first.
 //   - gocron counts a run that this process skips as a failed run, whose error is [ErrSkipped]. The run also counts toward
 //     gocron.WithLimitedRuns.
-//   - Runs that belong to no tick are skipped, such as those of RunNow, WithStartImmediately and
-//     DaylightSavingsTimeRunAfterTransition.
+//   - A run that the schedule has not started, such as one from RunNow, never adds to the ticks. It is skipped, unless it can
+//     take a tick that is due, or is less than MaxSkew and a tenth of the period away. DaylightSavingsTimeRunAfterTransition
+//     therefore has no effect.
 //   - All processes need the same time zone. The package uses the real clock, so test it with testing/synctest instead of
 //     gocron.WithClock.
 //

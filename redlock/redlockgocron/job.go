@@ -36,7 +36,8 @@ type Job struct {
 	// MaxSkew is the largest difference between the clocks of the processes. The default is 30 seconds.
 	MaxSkew time.Duration
 	// NoOutageWait makes a process skip a tick at once if the lock servers are down or in quarantine. Set it for jobs that had
-	// better be skipped than repeated.
+	// better be skipped than repeated. The lock's TTL is then MaxTTL, so that the death of a holder causes no second run as long as
+	// MaxDelay plus MaxSkew is less than MaxTTL.
 	NoOutageWait bool
 }
 
@@ -115,14 +116,15 @@ func (r *runner) runTick(ctx context.Context) (ran bool, err error) {
 		return false, fmt.Errorf("no tick of the last %v (MaxDelay) is left to run: the run has waited too long in gocron's queue, "+
 			"or was not started by the schedule", r.job.MaxDelay)
 	}
-	wait := redlock.WithOutageWait(left)
+	options := []redlock.AcquireOption{redlock.WithOutageWait(left)}
 	if r.job.NoOutageWait {
-		wait = redlock.WithMaxWait(left)
+		options = []redlock.AcquireOption{redlock.WithMaxWait(left), redlock.WithTTL(r.locker.MaxTTL()), redlock.WithGrace(0)}
 	}
+	options = append(options, redlock.WithRenewedHold(left+r.job.MaxSkew+lastAttemptTime))
 	name := r.job.Name + ":" + tick.UTC().Format(time.RFC3339Nano)
 	err = r.locker.TryDo(ctx, name, func(ctx context.Context, _ *redlock.Lease) error {
 		ran = true
 		return r.job.Run(ctx, tick)
-	}, wait, redlock.WithRenewedHold(left+r.job.MaxSkew+lastAttemptTime))
+	}, options...)
 	return ran, err
 }

@@ -187,6 +187,22 @@ func TestNewJob_WaitsThroughOutageUnlessToldNotTo(t *testing.T) {
 	})
 }
 
+func TestNewJob_NoOutageWaitOutlastsDeadHolder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var j journal
+		lockers := redlocktest.New(t)
+		holder, job := lockers.Elsewhere(), j.job("report", "1 0 * * * *", time.Hour)
+		job.NoOutageWait = true
+		j.add(t, newScheduler(t), holder, job)
+		time.Sleep(2 * time.Second)
+		must(t, holder.Close()) // like a crash, this ends the renewal of a running job's lock
+		time.Sleep(25 * time.Second)
+		if _, err := lockers.TryAcquire(t.Context(), "report:2000-01-01T00:00:01Z"); !errors.Is(err, redlock.ErrHeld) {
+			t.Errorf("a late process got %v, want ErrHeld", err)
+		}
+	})
+}
+
 func TestNewJob_CancelsRunWhenLockIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var j journal

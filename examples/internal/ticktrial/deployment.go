@@ -46,14 +46,13 @@ func startServers(t *testing.T, n int) *deployment {
 		}
 		return err
 	}
-	d.bootstrap(t)
 	return d
 }
 
 // startSentinel starts a primary with two replicas and three Sentinels. Its faults crash the primary, wait for the failover, and
 // restart the server as a replica.
 func startSentinel(t *testing.T) *deployment {
-	s, err := topology.StartSentinel(t.Context(), topology.Config{Replicas: 2, FailureTimeout: 2 * time.Second})
+	s, err := topology.StartSentinel(t.Context(), topology.Config{Replicas: 2, FailureTimeout: 3 * time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,12 +79,11 @@ func startSentinel(t *testing.T) *deployment {
 		}
 		return primary.AwaitReplicas(ctx, slices.DeleteFunc(slices.Clone(s.Servers), func(other *topology.Server) bool { return other == primary })...)
 	}
-	d.bootstrap(t)
 	return d
 }
 
 // bootstrap ends the quarantine of the new servers. It retries, because they may reply too late on a busy machine.
-func (d *deployment) bootstrap(t *testing.T) {
+func (d *deployment) bootstrap(t *testing.T, maxTTL time.Duration) {
 	locker, err := redlock.Open(t.Context(), d.urls(d.addrs), redlock.WithMaxTTL(maxTTL), redlock.WithTTL(maxTTL))
 	if err != nil {
 		t.Fatal(err)

@@ -15,13 +15,10 @@ import (
 )
 
 const (
-	maxTTL = time.Second
-	// cutOff is how long the first machine cannot reach the servers, from the start of a trial.
-	cutOff = 4 * maxTTL
 	// lag is how late the last machine starts each tick.
 	lag = 150 * time.Millisecond
 	// faultInterval is the number of ticks between the recovery from one fault and the next fault.
-	faultInterval = 8
+	faultInterval = 15
 )
 
 // A Machine has the settings of one machine, and records what the machine does.
@@ -55,64 +52,6 @@ func (m *Machine) Work(ctx context.Context, tick time.Time) error {
 	return clock.Sleep(ctx, 200*time.Millisecond)
 }
 
-// A record holds what has happened to each tick, by its Unix time.
-type record struct {
-	mu   sync.Mutex
-	runs map[int64]int
-	// losses counts the holders that have lost the tick's lock.
-	losses map[int64]int
-	// closed is true once the machines are about to be stopped, which ends their holds.
-	closed bool
-}
-
-// Ran records that the job has started for a tick.
-func (r *record) Ran(tick time.Time) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if !r.closed {
-		r.runs[tick.Unix()]++
-	}
-}
-
-// Lost records that a holder has lost the lock of a tick.
-func (r *record) Lost(tick time.Time) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.losses[tick.Unix()]++
-}
-
-func (r *record) close() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.closed = true
-}
-
-// counts classifies the ticks of a period.
-type counts struct {
-	missed, lost int
-	// repeatedAfterLoss counts the documented case, in which each further run follows the loss of the lock. repeated counts the
-	// other ticks that have run more than once.
-	repeatedAfterLoss, repeated int
-}
-
-// count classifies n ticks, starting with first.
-func (r *record) count(first time.Time, n int) (c counts) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for tick := first.Unix(); tick < first.Unix()+int64(n); tick++ {
-		c.lost += min(r.losses[tick], 1)
-		switch runs := r.runs[tick]; {
-		case runs == 0:
-			c.missed++
-		case runs > 1+r.losses[tick]:
-			c.repeated++
-		case runs > 1:
-			c.repeatedAfterLoss++
-		}
-	}
-	return c
-}
-
 // A Scheduler runs the job on one machine, until ctx is canceled.
 type Scheduler func(ctx context.Context, m *Machine) error
 
@@ -120,7 +59,7 @@ type Scheduler func(ctx context.Context, m *Machine) error
 // one server, and tolerates missed ticks, because schedulers drop ticks when a busy machine stalls.
 func Prove(t *testing.T, schedule Scheduler) {
 	if os.Getenv("REDLOCK_PROVE") == "" {
-		trial{servers: startServers(t, 1), ticks: 9, wait: time.Minute, mayMiss: 8}.run(t, schedule)
+		trial{servers: startServers(t, 1), ticks: 7, maxTTL: time.Second, wait: time.Minute, mayMiss: 6, reportDelay: time.Minute}.run(t, schedule)
 		return
 	}
 	for name, start := range map[string]func(*testing.T) *deployment{
@@ -130,7 +69,7 @@ func Prove(t *testing.T, schedule Scheduler) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			trial{servers: start(t), ticks: 200, wait: 30 * time.Second}.run(t, schedule)
+			trial{servers: start(t), ticks: 200, maxTTL: 4 * time.Second, wait: 45 * time.Second, reportDelay: time.Second}.run(t, schedule)
 		})
 	}
 }
@@ -138,11 +77,17 @@ func Prove(t *testing.T, schedule Scheduler) {
 type trial struct {
 	servers        *deployment
 	ticks, mayMiss int
-	wait           time.Duration
+	maxTTL, wait   time.Duration
+	// reportDelay is how late a holder may report the loss of its lock.
+	reportDelay time.Duration
 }
 
+// cutOff returns how long the first machine cannot reach the servers, from the first tick.
+func (tr trial) cutOff() time.Duration { return 3 * tr.maxTTL }
+
 func (tr trial) run(t *testing.T, schedule Scheduler) {
-	r := &record{runs: make(map[int64]int), losses: make(map[int64]int)}
+	tr.servers.bootstrap(t, tr.maxTTL)
+	r := newRecord(tr.reportDelay)
 	ctx, cancel := context.WithCancel(t.Context())
 	var machines sync.WaitGroup
 	stop := func() {
@@ -155,26 +100,26 @@ func (tr trial) run(t *testing.T, schedule Scheduler) {
 	direct := tr.servers.urls(tr.servers.addrs)
 	isolated, reconnect := tr.servers.isolatedURLs(t)
 	for _, m := range []Machine{{Nodes: isolated}, {Nodes: direct}, {Nodes: direct, Lag: lag}} {
-		m.MaxTTL, m.Wait, m.Skew, m.End, m.record = maxTTL, tr.wait, 5*time.Second, end, r
+		m.MaxTTL, m.Wait, m.Skew, m.End, m.record = tr.maxTTL, tr.wait, 5*time.Second, end, r
 		machines.Go(func() {
 			if err := schedule(ctx, &m); err != nil && ctx.Err() == nil {
 				t.Errorf("a machine has failed: %v", err)
 			}
 		})
 	}
-	time.Sleep(time.Until(first.Add(cutOff)))
+	time.Sleep(time.Until(first.Add(tr.cutOff())))
 	reconnect()
 	faults, longest := tr.injectFaults(t, first, end)
 	// The last ticks may still wait, and a machine that waits must get its chance to repeat one.
 	for r.count(first, tr.ticks).missed > tr.mayMiss && time.Since(end) < tr.wait {
 		time.Sleep(100 * time.Millisecond)
 	}
-	time.Sleep(2 * time.Second)
+	time.Sleep(tr.maxTTL + time.Second)
 	r.close()
-	time.Sleep(2 * maxTTL) // holders notice a loss within the TTL
+	time.Sleep(2 * tr.maxTTL) // holders notice a loss within the TTL
 	stop()
 
-	c, duringCutOff := r.count(first, tr.ticks), r.count(first, int(cutOff/time.Second))
+	c, duringCutOff := r.count(first, tr.ticks), r.count(first, int(tr.cutOff()/time.Second))
 	t.Logf("%d ticks, %d faults of up to %v: %d ticks missed, %d locks lost, %d ticks repeated after a loss, %d repeated otherwise; "+
 		"of the ticks while a machine was cut off, %d repeated", tr.ticks, faults, longest.Round(100*time.Millisecond),
 		c.missed, c.lost, c.repeatedAfterLoss, c.repeated, duringCutOff.repeated+duringCutOff.repeatedAfterLoss)
@@ -186,7 +131,7 @@ func (tr trial) run(t *testing.T, schedule Scheduler) {
 // injectFaults makes the servers fail until the last tick: alternately during a tick, before the last machine has started it,
 // and between two ticks. It returns the number of faults, and the longest time that the servers took to recover.
 func (tr trial) injectFaults(t *testing.T, first, end time.Time) (faults int, longest time.Duration) {
-	for tick := first.Add(cutOff + 2*time.Second); tick.Before(end); faults++ {
+	for tick := first.Add(tr.cutOff() + 2*time.Second); tick.Before(end); faults++ {
 		offset := []time.Duration{lag / 2, 700 * time.Millisecond}[faults%2]
 		time.Sleep(time.Until(tick.Add(offset)))
 		began := time.Now()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"syscall"
 	"time"
 
@@ -81,6 +82,9 @@ func (c Command) run(env *cli.Env, signals *child.Signals, log *runLog) error {
 	if err := c.checkNodes(); err != nil {
 		return err
 	}
+	if 0 < c.MinHold && c.MinHold <= c.OutageWait {
+		slog.Warn(fmt.Sprintf("redlock: --min-hold %v is not longer than --outage-wait %v, so a machine that has waited can repeat the job", c.MinHold, c.OutageWait))
+	}
 	started := time.Now()
 	locker, err := c.open(env.Ctx, signals)
 	if err != nil {
@@ -95,26 +99,29 @@ func (c Command) run(env *cli.Env, signals *child.Signals, log *runLog) error {
 		return err
 	}
 	defer lease.Release(context.Background()) //nolint:errcheck // only has an effect after a panic; c.release is the normal path
-	err = c.execute(env, path, lease, signals, log)
+	ran, err := c.execute(env, path, lease, signals, log)
 	c.release(lease, log)
 	if log.lossReported && c.OnLost == onLostKill {
 		return cli.ExitWith(cli.ExitLost, nil)
 	}
-	awaitMinHold(env.Ctx, locker, signals, log)
+	if ran {
+		awaitMinHold(env.Ctx, locker, signals, log)
+	}
 	return err
 }
 
-// execute starts and supervises the command, and returns an error that carries its exit code.
-func (c Command) execute(env *cli.Env, path string, lease heldLocks, signals *child.Signals, log *runLog) error {
+// execute starts and supervises the command, and returns an error that carries its exit code. ran is false if the command
+// could not be started.
+func (c Command) execute(env *cli.Env, path string, lease heldLocks, signals *child.Signals, log *runLog) (ran bool, err error) {
 	job, err := c.start(env, path, lease, signals, log)
 	if err != nil {
-		return err
+		return false, err
 	}
 	code := c.supervise(job, lease, signals, log)
 	if err := job.ExpiryError(); err != nil {
 		log.lost(err, c.OnLost)
 	}
-	return cli.ExitWith(code, child.DiagnoseExit(c.Command[0], code))
+	return true, cli.ExitWith(code, child.DiagnoseExit(c.Command[0], code))
 }
 
 // checkNodes returns an error for invalid URLs, and for an even number of nodes without --even-nodes.
