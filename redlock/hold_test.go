@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -91,6 +92,27 @@ func TestRenewedHold_CloseLeavesLockForMaxTTL(t *testing.T) {
 		sleep(time.Minute)
 		f.close(l)
 		wantHeldUntil(t, f, time.Now().Add(redlock.DefaultMaxTTL))
+	})
+}
+
+// A slow attempt keeps Close from closing the nodes, so that the release after the canceled work still reaches them.
+func TestMinHold_AppliesToWorkThatCloseHasStopped(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		l := f.seen(func(n quorum.Node) quorum.Node {
+			return altered{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+				if batch[0].Key == "slow" {
+					sleep(100 * time.Millisecond)
+				}
+				return n.Ask(ctx, batch)
+			}}
+		})
+		end := time.Now().Add(20 * time.Second)
+		lease := mustTry(t, l, "job", redlock.WithMinHold(20*time.Second))
+		go func() { _, _ = l.TryAcquire(t.Context(), "slow") }()
+		time.AfterFunc(time.Millisecond, func() { f.close(l) })
+		<-lease.Context().Done()
+		wantIs(t, "Release", lease.Release(t.Context()), redlock.ErrClosed)
+		wantHeldUntil(t, f, end)
 	})
 }
 

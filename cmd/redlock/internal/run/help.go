@@ -17,7 +17,21 @@ child processes get SIGTERM, and SIGKILL after --kill-after.
 
 The command inherits the standard streams and the environment, including any passwords in REDLOCK_NODES.
 REDLOCK_NAME holds the name of the lock.`,
-		Details: `To hide the passwords of the Redis servers from the command, run it as "redlock run NAME -- env -u REDLOCK_NODES
+		Details: details,
+		Exits: []cli.Exit{
+			{Code: "75", Meaning: "The lock was not acquired. See --skip-held and --exit-unavailable."},
+			{Code: "76", Meaning: "The lock was lost, with --on-lost=kill."},
+			{Code: "126", Meaning: "The command cannot be executed."},
+			{Code: "127", Meaning: "The command or its interpreter does not exist."},
+			{Code: "other", Meaning: "The exit code of the command, or 128+n if signal n killed it. Invalid arguments give 2."},
+		},
+		JSON: []cli.Output{
+			{When: `With --json, redlock writes one object per event to standard error. The last event is "exited", "not_acquired" or "failed". Invalid arguments give an error object without an event.`, Document: Message{}, Fields: messageFields},
+		},
+	}
+}
+
+const details = `To hide the passwords of the Redis servers from the command, run it as "redlock run NAME -- env -u REDLOCK_NODES
 -u REDLOCK_DATA COMMAND".
 
 The time to connect does not count toward --wait. Name lookup, TCP and TLS may take up to 5 seconds, or
@@ -68,19 +82,7 @@ assumes that SIGINT and SIGQUIT come from the keyboard, and does not forward the
 
 On Windows, Ctrl-C is the only signal, and the console sends it to the command directly. --on-lost=kill
 terminates the command at once, without --kill-after, but not the processes that it started. If redlock is
-killed, the command continues without the lock.`,
-		Exits: []cli.Exit{
-			{Code: "75", Meaning: "The lock was not acquired. See --skip-held and --exit-unavailable."},
-			{Code: "76", Meaning: "The lock was lost, with --on-lost=kill."},
-			{Code: "126", Meaning: "The command cannot be executed."},
-			{Code: "127", Meaning: "The command or its interpreter does not exist."},
-			{Code: "other", Meaning: "The exit code of the command, or 128+n if signal n killed it. Invalid arguments give 2."},
-		},
-		JSON: []cli.Output{
-			{When: `With --json, redlock writes one object per event to standard error. The last event is "exited", "not_acquired" or "failed". Invalid arguments give an error object without an event.`, Document: Message{}, Fields: messageFields},
-		},
-	}
-}
+killed, the command continues without the lock.`
 
 var messageFields = map[string]string{
 	"event":       `One of "acquired", "lost", "unreleased" (the lock may remain until it expires), "waiting" (for a process that this user may not kill), "stopped" (a process of the command is stopped), "suspended", "not_suspended" (the command was continued because no shell could do that), "holding" (the command has exited, and the lock is renewed for --min-hold), "hold_lost" (the lock was lost during that time), "exited", "not_acquired" and "failed".`,
