@@ -1,6 +1,6 @@
 //go:build unix
 
-// Package crontab_test runs the crontab line of docs/command.md, with one tick per second.
+// Package crontab_test runs the crontab line of docs/command.md, with a short period.
 package crontab_test
 
 import (
@@ -19,9 +19,13 @@ import (
 	"github.com/quorumlock/quorumlock/examples/internal/ticktrial"
 )
 
+// period is longer than in the trials of the Go schedulers. Each tick starts three processes, and its holder stays alive for the
+// whole hold, which at one tick per second overloads a small machine.
+const period = 3 * time.Second
+
 func TestProveEachTickRunsOnce(t *testing.T) {
 	if os.Getenv("REDLOCK_PROVE") == "" {
-		t.Skip("three processes per second are too many for a busy machine: set REDLOCK_PROVE=1")
+		t.Skip("this trial starts too many processes for a busy machine: set REDLOCK_PROVE=1")
 	}
 	binary := filepath.Join(t.TempDir(), "redlock")
 	build := exec.CommandContext(t.Context(), "go", "build", "-o", binary, "./cmd/redlock")
@@ -29,10 +33,10 @@ func TestProveEachTickRunsOnce(t *testing.T) {
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	ticktrial.Prove(t, func(ctx context.Context, m *ticktrial.Machine) error {
+	ticktrial.Prove(t, period, func(ctx context.Context, m *ticktrial.Machine) error {
 		var running sync.WaitGroup
 		defer running.Wait()
-		for tick := time.Now().Truncate(time.Second).Add(time.Second); tick.Before(m.End); tick = tick.Add(time.Second) {
+		for tick := time.Now().Truncate(period).Add(period); tick.Before(m.End); tick = tick.Add(period) {
 			if err := clock.Sleep(ctx, time.Until(tick)+m.Lag); err != nil {
 				return err
 			}

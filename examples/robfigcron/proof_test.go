@@ -11,7 +11,7 @@ import (
 )
 
 func TestProveEachTickRunsOnce(t *testing.T) {
-	ticktrial.Prove(t, func(ctx context.Context, m *ticktrial.Machine) error {
+	ticktrial.Prove(t, time.Second, func(ctx context.Context, m *ticktrial.Machine) error {
 		locker, err := m.Open(ctx)
 		if err != nil {
 			return err

@@ -18,7 +18,7 @@ import (
 func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(m)) }
 
 func TestProveEachTickRunsOnce(t *testing.T) {
-	ticktrial.Prove(t, func(ctx context.Context, m *ticktrial.Machine) error {
+	ticktrial.Prove(t, time.Second, func(ctx context.Context, m *ticktrial.Machine) error {
 		locker, err := m.Open(ctx)
 		if err != nil {
 			return err

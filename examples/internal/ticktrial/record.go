@@ -8,7 +8,7 @@ import (
 
 // A record holds what has happened to each tick, by its Unix time.
 type record struct {
-	reportDelay time.Duration
+	period, reportDelay time.Duration
 
 	mu sync.Mutex
 	// runs has the times at which the job has started, and losses those at which a holder has reported the loss of its lock.
@@ -17,8 +17,8 @@ type record struct {
 	closed bool
 }
 
-func newRecord(reportDelay time.Duration) *record {
-	return &record{reportDelay: reportDelay, runs: make(map[int64][]time.Time), losses: make(map[int64][]time.Time)}
+func newRecord(period, reportDelay time.Duration) *record {
+	return &record{period: period, reportDelay: reportDelay, runs: make(map[int64][]time.Time), losses: make(map[int64][]time.Time)}
 }
 
 // Ran records that the job has started for a tick.
@@ -55,7 +55,8 @@ type counts struct {
 func (r *record) count(first time.Time, n int) (c counts) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for tick := first.Unix(); tick < first.Unix()+int64(n); tick++ {
+	for i := range n {
+		tick := first.Add(time.Duration(i) * r.period).Unix()
 		runs, losses := r.runs[tick], r.losses[tick]
 		c.lost += min(len(losses), 1)
 		switch {

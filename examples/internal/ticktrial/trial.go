@@ -1,4 +1,4 @@
-// Package ticktrial runs a job once per second on three machines while the lock servers fail, and counts the ticks that were
+// Package ticktrial runs a job on three machines while the lock servers fail, and counts the ticks that were
 // missed or ran twice. The tests of each scheduler supply the machines. Only tests import this package.
 package ticktrial
 
@@ -17,8 +17,8 @@ import (
 const (
 	// lag is how late the last machine starts each tick.
 	lag = 150 * time.Millisecond
-	// faultInterval is the number of ticks between the recovery from one fault and the next fault.
-	faultInterval = 15
+	// faultInterval is about the time between the recovery from one fault and the next fault.
+	faultInterval = 15 * time.Second
 )
 
 // A Machine has the settings of one machine, and records what the machine does.
@@ -55,11 +55,12 @@ func (m *Machine) Work(ctx context.Context, tick time.Time) error {
 // A Scheduler runs the job on one machine, until ctx is canceled.
 type Scheduler func(ctx context.Context, m *Machine) error
 
-// Prove runs the trial. The full form, with REDLOCK_PROVE=1, has 200 ticks on each topology. The short form has one restart of
-// one server, and tolerates missed ticks, because schedulers drop ticks when a busy machine stalls.
-func Prove(t *testing.T, schedule Scheduler) {
+// Prove runs the trial for a job whose ticks are the multiples of period, a whole number of seconds. The full form, with
+// REDLOCK_PROVE=1, has 200 ticks on each topology. The short form has one restart of one server, and tolerates missed ticks,
+// because schedulers drop ticks when a busy machine stalls.
+func Prove(t *testing.T, period time.Duration, schedule Scheduler) {
 	if os.Getenv("REDLOCK_PROVE") == "" {
-		trial{servers: startServers(t, 1), ticks: 7, maxTTL: time.Second, wait: time.Minute, mayMiss: 6, reportDelay: time.Minute}.run(t, schedule)
+		trial{servers: startServers(t, 1), period: period, ticks: 7, maxTTL: time.Second, wait: time.Minute, mayMiss: 6, reportDelay: time.Minute}.run(t, schedule)
 		return
 	}
 	for name, start := range map[string]func(*testing.T) *deployment{
@@ -69,15 +70,15 @@ func Prove(t *testing.T, schedule Scheduler) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			trial{servers: start(t), ticks: 200, maxTTL: 4 * time.Second, wait: 45 * time.Second, reportDelay: time.Second}.run(t, schedule)
+			trial{servers: start(t), period: period, ticks: 200, maxTTL: 4 * time.Second, wait: 45 * time.Second, reportDelay: time.Second}.run(t, schedule)
 		})
 	}
 }
 
 type trial struct {
-	servers        *deployment
-	ticks, mayMiss int
-	maxTTL, wait   time.Duration
+	servers              *deployment
+	ticks, mayMiss       int
+	period, maxTTL, wait time.Duration
 	// reportDelay is how late a holder may report the loss of its lock.
 	reportDelay time.Duration
 }
@@ -87,7 +88,7 @@ func (tr trial) cutOff() time.Duration { return 3 * tr.maxTTL }
 
 func (tr trial) run(t *testing.T, schedule Scheduler) {
 	tr.servers.bootstrap(t, tr.maxTTL)
-	r := newRecord(tr.reportDelay)
+	r := newRecord(tr.period, tr.reportDelay)
 	ctx, cancel := context.WithCancel(t.Context())
 	var machines sync.WaitGroup
 	stop := func() {
@@ -95,8 +96,8 @@ func (tr trial) run(t *testing.T, schedule Scheduler) {
 		machines.Wait()
 	}
 	defer stop()
-	first := time.Now().Truncate(time.Second).Add(3 * time.Second) // Open takes up to a second
-	end := first.Add(time.Duration(tr.ticks) * time.Second)
+	first := time.Now().Add(2 * time.Second).Truncate(tr.period).Add(tr.period) // Open takes up to a second
+	end := first.Add(time.Duration(tr.ticks) * tr.period)
 	direct := tr.servers.urls(tr.servers.addrs)
 	isolated, reconnect := tr.servers.isolatedURLs(t)
 	for _, m := range []Machine{{Nodes: isolated}, {Nodes: direct}, {Nodes: direct, Lag: lag}} {
@@ -119,7 +120,7 @@ func (tr trial) run(t *testing.T, schedule Scheduler) {
 	time.Sleep(2 * tr.maxTTL) // holders notice a loss within the TTL
 	stop()
 
-	c, duringCutOff := r.count(first, tr.ticks), r.count(first, int(tr.cutOff()/time.Second))
+	c, duringCutOff := r.count(first, tr.ticks), r.count(first, int(tr.cutOff()/tr.period))
 	t.Logf("%d ticks, %d faults of up to %v: %d ticks missed, %d locks lost, %d ticks repeated after a loss, %d repeated otherwise; "+
 		"of the ticks while a machine was cut off, %d repeated", tr.ticks, faults, longest.Round(100*time.Millisecond),
 		c.missed, c.lost, c.repeatedAfterLoss, c.repeated, duringCutOff.repeated+duringCutOff.repeatedAfterLoss)
@@ -131,7 +132,7 @@ func (tr trial) run(t *testing.T, schedule Scheduler) {
 // injectFaults makes the servers fail until the last tick: alternately during a tick, before the last machine has started it,
 // and between two ticks. It returns the number of faults, and the longest time that the servers took to recover.
 func (tr trial) injectFaults(t *testing.T, first, end time.Time) (faults int, longest time.Duration) {
-	for tick := first.Add(tr.cutOff() + 2*time.Second); tick.Before(end); faults++ {
+	for tick := first.Add(tr.cutOff() + 2*tr.period); tick.Before(end); faults++ {
 		offset := []time.Duration{lag / 2, 700 * time.Millisecond}[faults%2]
 		time.Sleep(time.Until(tick.Add(offset)))
 		began := time.Now()
@@ -139,7 +140,7 @@ func (tr trial) injectFaults(t *testing.T, first, end time.Time) (faults int, lo
 			t.Fatalf("fault %d: %v", faults, err)
 		}
 		longest = max(longest, time.Since(began))
-		tick = time.Now().Truncate(time.Second).Add(faultInterval * time.Second)
+		tick = time.Now().Add(faultInterval).Truncate(tr.period)
 	}
 	time.Sleep(time.Until(end))
 	return faults, longest
