@@ -16,7 +16,7 @@ import (
 // notices holds the rate-limited log warnings that explain why calls wait although no client holds the lock, and why leases
 // are lost. Each reason has its own rate limit, so that one warning cannot suppress another. For example, a quarantine
 // warning often follows right after an outage warning.
-type notices struct{ unreachable, busy, late, quarantined, endless, lost notice.Notice }
+type notices struct{ unreachable, busy, late, quarantined, endless, lost, raised notice.Notice }
 
 // quarantineAdvice says what to do about a quarantine, in both the log warning and QuarantineError. onGroups says whether a
 // node is a replicated group, whose holders continue during a quarantine, and may be unknown to the new primary. endless
@@ -153,16 +153,33 @@ func inQuarantine(err error) bool {
 }
 
 // logWarnings makes each Redis node log its warning about an unsafe deployment, if it ever has one.
-func logWarnings(nodes []quorum.Node) {
+func (l *Locker) logWarnings(nodes []quorum.Node) {
 	for _, node := range nodes {
 		if n, is := node.(*redisnode.Node); is {
 			n.OnWarning(func(warning string) { slog.Warn("redlock: "+warning, "node", n.Name()) })
+			n.OnRaisedMaxTTL(l.warnOfRaisedMaxTTL)
 			n.OnNewInstallation(func(from, to string) {
 				slog.Error("redlock: the node's addresses now lead to another Redis installation: unless you have rebuilt it, "+
 					"correct them at once, because a lock can have a holder in each installation", "node", n.Name(), "from", from, "to", to)
 			})
 		}
 	}
+}
+
+// warnOfRaisedMaxTTL logs what it costs that this Locker has raised the MaxTTL that a node stores. from is the previous value. If
+// the node had none, only a value above the default is worth a warning.
+func (l *Locker) warnOfRaisedMaxTTL(from time.Duration) {
+	to := l.cfg.maxTTL
+	change := fmt.Sprintf("this client has raised the nodes' MaxTTL from %v to %v", from, to)
+	if from < MinTTL { // operator tools that know no MaxTTL leave a shorter placeholder
+		if to <= DefaultMaxTTL {
+			return
+		}
+		change = fmt.Sprintf("this client has stored a MaxTTL of %v on a node that had none", to)
+	}
+	l.notices.raised.Warn(fmt.Sprintf("redlock: %s, so after a restart or failover a node grants no locks to any client for %v: "+
+		"if that is not intended, give all clients a shorter MaxTTL, and run `redlock lower-ttl`",
+		change, l.cfg.drift.Quarantine(to).Round(100*time.Millisecond)))
 }
 
 func warnOfUnguardedNode(err *NodeError) {

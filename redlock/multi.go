@@ -88,6 +88,8 @@ type collector struct {
 	leases []*Lease
 	// holders[i] is the lock value of the client that held names[i] during tryAtOnce, or empty.
 	holders []string
+	// sentValues has the lock values of all attempts, if the call waits through outages.
+	sentValues []string
 }
 
 func (l *Locker) newCollector(ctx context.Context, names []string, opts []AcquireOption) (*collector, error) {
@@ -134,7 +136,8 @@ func (c *collector) collect(ctx context.Context, get func(ctx context.Context, i
 			c.releaseFrom(ctx, 0)
 		}
 	}()
-	if !c.isContended(ctx) {
+	// tryAtOnce cannot tell a holder from the keys that its own failed attempts leave behind in an outage.
+	if !c.waitsThroughOutages() && !c.isContended(ctx) {
 		if err := c.tryAtOnce(ctx); err != nil {
 			return nil, err
 		}
@@ -146,6 +149,9 @@ func (c *collector) collect(ctx context.Context, get func(ctx context.Context, i
 				return all, err
 			}
 			continue
+		}
+		if c.waitsThroughOutages() && -c.outageWaitLeft() > maxOversleep {
+			return nil, fmt.Errorf("%w for %q: %w", ErrNoQuorum, c.names[i], errOutageWaitOver)
 		}
 		c.releaseFrom(ctx, i)
 		lease, err := c.getWhileHolding(ctx, i, get)
@@ -206,6 +212,11 @@ func (c *collector) tryAtOnce(ctx context.Context) error {
 	}
 	return nil
 }
+
+// waitsThroughOutages reports whether the call is a TryAcquireAll with an outage wait.
+func (c *collector) waitsThroughOutages() bool { return c.noWait && c.cfg.outageWait > 0 }
+
+func (c *collector) outageWaitLeft() time.Duration { return c.cfg.outageWait - c.locker.since(c.began) }
 
 // waitsForItself returns an error if the call would wait for names[i] although its own caller holds that lock. Without this
 // early check, the call might notice the self-deadlock only after it has waited for other locks.
@@ -296,13 +307,18 @@ func (c *collector) backoff(ctx context.Context) error {
 	return nil
 }
 
-// options returns the options for acquiring one of the locks. If the call has a MaxWait, the options limit the wait to the
-// time that remains.
+// options returns the options for acquiring one of the locks. If the call has a MaxWait or an outage wait, the options limit
+// these to the time that remains.
 func (c *collector) options() []AcquireOption {
-	if !c.cfg.limitsWait {
-		return c.opts
+	opts := c.opts
+	if c.waitsThroughOutages() {
+		left := max(c.outageWaitLeft(), time.Nanosecond) // 0 would lift the limit
+		opts = append(slices.Clip(opts), acquireOption(func(cfg *leaseConfig) { cfg.outageWait, cfg.sentValues = left, &c.sentValues }))
 	}
-	return append(slices.Clip(c.opts), WithMaxWait(c.cfg.maxWait-c.locker.since(c.began)))
+	if c.cfg.limitsWait {
+		opts = append(slices.Clip(opts), WithMaxWait(c.cfg.maxWait-c.locker.since(c.began)))
+	}
+	return opts
 }
 
 // releaseTime is how long releaseFrom waits for the nodes to confirm the releases. After that the releases continue in the
@@ -323,7 +339,7 @@ func (c *collector) releaseFrom(ctx context.Context, i int) {
 
 // finish converts the intermediate leases into the Leases for the caller. It first extends all leases if any has less than
 // MinValidity left. If a lease is still too short, or has been lost, finish releases that lease and at least all later ones,
-// and returns nil, nil: collect then acquires them again. With noWait, a lease that is too short is an error.
+// and returns nil, nil: collect then acquires them again. If the call may not wait, a lease that is too short is an error.
 func (c *collector) finish(ctx context.Context) (*Leases, error) {
 	least := c.cfg.effectiveMinValidity()
 	short := func(lease *Lease) bool { return lease.Remaining() < least }
@@ -331,7 +347,7 @@ func (c *collector) finish(ctx context.Context) (*Leases, error) {
 		c.locker.engine.Together(ctx, len(c.leases), func(ctx context.Context, i int) { _ = c.leases[i].Extend(ctx) })
 	}
 	if i := slices.IndexFunc(c.leases, short); i >= 0 {
-		if c.noWait {
+		if c.noWait && c.outageWaitLeft() <= 0 {
 			return nil, fmt.Errorf("%w for %q: too few nodes confirmed the lock in time", ErrNoQuorum, c.names[i])
 		}
 		c.releaseFrom(ctx, i)

@@ -56,11 +56,12 @@ func serve(config childConfig) error {
 	}
 	defer locker.Close()
 	scheduler := cron.New()
-	job := &tickJob{scheduler: scheduler, locker: locker, name: "digest", work: func(_ context.Context, tick time.Time) error {
+	job := &tickJob{ctx: context.Background(), scheduler: scheduler, locker: locker, name: "digest", work: func(_ context.Context, tick time.Time) error {
 		fmt.Println(tick.UTC().Format(time.RFC3339Nano))
 		time.Sleep(config.Work)
 		return nil
 	}}
+	job.maxDelay, job.maxSkew = time.Minute, time.Minute
 	job.id = scheduler.Schedule(aligned{}, cron.FuncJob(func() {
 		time.Sleep(config.Lag)
 		job.Run()

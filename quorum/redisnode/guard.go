@@ -71,6 +71,7 @@ const (
 	guardMicros
 	guardLowered
 	guardReplicas
+	guardRaisedFrom // present only if the call has raised the stored MaxTTL
 	guardNumbers
 )
 
@@ -79,7 +80,7 @@ func (r stateReply) state(g *quorum.Guard) (*quorum.GuardState, time.Duration, e
 	if len(r.numbers) == 1 {
 		return nil, 0, &quorum.FleetError{Fleet: g.Fleet, Size: int(r.numbers[0]), Mine: g.Size}
 	}
-	if len(r.numbers) != guardNumbers || r.id == "" {
+	if len(r.numbers) < guardRaisedFrom || len(r.numbers) > guardNumbers || r.id == "" {
 		return nil, 0, malformed("not a guard state")
 	}
 	for _, n := range r.numbers {
@@ -114,6 +115,11 @@ func (n *Node) guardHandshake(ctx context.Context, cn *redis.Conn, g *quorum.Gua
 		return nil, err
 	}
 	state, _, err := reply.state(g)
+	if err == nil {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.checkMaxTTL(reply)
+	}
 	return state, err
 }
 
@@ -165,6 +171,7 @@ func (n *Node) guardAnswer(l *link, r *request, reply stateReply) *request {
 	if l.state != nil && l.state.RunID != state.RunID {
 		l.stale = true // the connection now leads to a different server process
 	}
+	n.checkMaxTTL(reply)
 	n.noteGuardState(l, state)
 	r.settled = true
 	r.answer = quorum.Answer{Verdict: quorum.Mine, Guard: state, NodeTime: now}

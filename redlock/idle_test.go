@@ -1,0 +1,113 @@
+package redlock_test
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+func TestIdleLocker_EndsQuarantineAfterRestart(t *testing.T) {
+	t.Parallel()
+	// After many consecutive calls on a single node, no goroutine reads from the idle connection.
+	for name, locks := range map[string]int{"never used": 0, "after many calls": 40} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			server := quorumtest.RedisServer(t)
+			const maxTTL = 500 * time.Millisecond
+			l, err := redlock.Open(t.Context(), []string{server.Addr()}, redlock.WithMaxTTL(maxTTL), redlock.WithTTL(maxTTL))
+			must(t, err)
+			defer l.Close()
+			eventually(t, "the server is bootstrapped", func() bool { return l.Bootstrap(t.Context(), redlock.Forced()) == nil })
+			for range locks {
+				_ = mustAcquire(t, l, "job").Release(t.Context()) // on a busy machine, the short lease may be lost
+			}
+			must(t, server.Kill())
+			must(t, server.Restart(t.Context()))
+			client := redis.NewClient(&redis.Options{Addr: server.Addr()})
+			defer client.Close()
+			eventually(t, "the restarted server votes", func() bool { return len(client.HGet(t.Context(), "redlock:meta", "open").Val()) > 1 })
+		})
+	}
+}
+
+// A proxy without a server behind it closes every connection at once.
+func TestIdleLocker_ReconnectsWithBackoff(t *testing.T) {
+	t.Parallel()
+	var dials atomic.Int32
+	closing := func(context.Context, string, string) (net.Conn, error) {
+		dials.Add(1)
+		client, proxy := net.Pipe()
+		return client, proxy.Close()
+	}
+	const maxTTL = 400 * time.Millisecond
+	l, err := redlock.New([]*redis.Options{{Addr: "proxy", Dialer: closing}}, redlock.WithMaxTTL(maxTTL), redlock.WithTTL(maxTTL))
+	must(t, err)
+	defer l.Close()
+	must(t, l.Connect(t.Context()))
+	eventually(t, "the backoff has reached its limit", func() bool { return dials.Load() >= 5 })
+	start, before := time.Now(), dials.Load()
+	eventually(t, "the Locker keeps reconnecting", func() bool { return dials.Load() >= before+5 })
+	if took := time.Since(start); took < 3*maxTTL/2 {
+		t.Errorf("five more connections were opened within %v, want at most one per %v", took, maxTTL/2)
+	}
+}
+
+// An idle Locker gets a lock at its first try, two quarantines after a restart.
+func TestProveIdleLockerIsReadyAfterRestart(t *testing.T) {
+	if !proving() {
+		t.Skip("a busy machine can miss this deadline: set REDLOCK_PROVE=1")
+	}
+	const maxTTL, rounds = 2 * time.Second, 10
+	restartAll := func(t *testing.T, n int) ([]string, func()) {
+		servers := quorumtest.Fleet(t, n)
+		return addrs(servers), func() {
+			for _, s := range servers {
+				must(t, s.Kill())
+			}
+			time.Sleep(maxTTL) // lets the backoff reach its limit
+			for _, s := range servers {
+				must(t, s.Restart(t.Context()))
+			}
+		}
+	}
+	for name, start := range map[string]func(*testing.T) (urls []string, restart func()){
+		"one server":    func(t *testing.T) ([]string, func()) { return restartAll(t, 1) },
+		"three servers": func(t *testing.T) ([]string, func()) { return restartAll(t, 3) },
+		"Sentinel": func(t *testing.T) ([]string, func()) {
+			s, err := topology.StartSentinel(t.Context(), topology.Config{})
+			must(t, err)
+			t.Cleanup(func() { _ = s.Close() })
+			url := "redis+sentinel://" + s.Addrs()[0] + "?replicas=0&master_name=" + topology.MasterName
+			return []string{url}, func() { must(t, errors.Join(s.Servers[0].Crash(), s.Servers[0].Restart(t.Context()))) }
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			urls, restart := start(t)
+			l, err := redlock.Open(t.Context(), urls, redlock.WithMaxTTL(maxTTL), redlock.WithTTL(maxTTL))
+			must(t, err)
+			defer l.Close()
+			must(t, l.Bootstrap(t.Context()))
+			granted := 0
+			for range rounds {
+				restart()
+				time.Sleep(2 * maxTTL)
+				if err := l.TryDo(t.Context(), "job", func(context.Context, *redlock.Lease) error { return nil }); err != nil {
+					t.Error(err)
+				} else {
+					granted++
+				}
+			}
+			t.Logf("the first try succeeded after %d of %d restarts", granted, rounds)
+		})
+	}
+}
