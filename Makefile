@@ -45,7 +45,7 @@ test test-long test-containers test-all race repeat-changed repeat-virtual lint:
 
 # What programs import. Its tests need nothing but Redis; those that take long are named TestProve. The queue comes first,
 # because its tests wait for a minute, and other packages can be compiled meanwhile.
-LIBRARY := ./redlock/taskqueue . ./clock/... ./internal/... ./quorum/... ./redlock/...
+LIBRARY := ./redlock/taskqueue . ./clock/... ./quorum/... ./redlock/...
 
 .PHONY: test
 test: redis ### tests of the library, race detector on, in three minutes: the command to run before a commit

@@ -21,7 +21,7 @@ const (
 	goRedis = "github.com/redis/go-redis"
 
 	// safeText has no dependencies, and every package may import it.
-	safeText = "internal/safetext"
+	safeText = "redlock/safetext"
 
 	// The packages that the commands of cmd/redlock share.
 	cmdCLI     = "cmd/redlock/internal/cli"

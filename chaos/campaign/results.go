@@ -9,7 +9,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 	"github.com/quorumlock/quorumlock/chaos/judge"
-	"github.com/quorumlock/quorumlock/internal/safetext"
+	"github.com/quorumlock/quorumlock/redlock/safetext"
 )
 
 // Results are the results of a campaign. They can be written as JSON and read again.

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorumlock/quorumlock/internal/safetext"
+	"github.com/quorumlock/quorumlock/redlock/safetext"
 )
 
 // A Recorder records the events of a run. Its methods may be called from several goroutines.

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/crypto/bcrypt"
 
-	"github.com/quorumlock/quorumlock/internal/safetext"
+	"github.com/quorumlock/quorumlock/redlock/safetext"
 )
 
 // ParseUsers reads a users file. Each line has a user name, a bcrypt hash (from [HashPassword] or htpasswd -B) and the

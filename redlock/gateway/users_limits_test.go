@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/internal/safetext"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
+	"github.com/quorumlock/quorumlock/redlock/safetext"
 )
 
 func TestParseUsers_ErrorsStayShort(t *testing.T) {

@@ -20,8 +20,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorumlock/quorumlock/internal/safetext"
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/safetext"
 )
 
 // Hooks returns hooks for [redlock.WithHooks] that write a line to w whenever a lock is acquired, resumed, renewed,

@@ -6,8 +6,8 @@ import (
 	"io"
 	"strings"
 
-	"github.com/quorumlock/quorumlock/internal/safetext"
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/safetext"
 )
 
 // Exit codes. 75 is EX_TEMPFAIL in sysexits.h.

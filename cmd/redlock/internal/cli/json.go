@@ -6,7 +6,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/quorumlock/quorumlock/internal/safetext"
+	"github.com/quorumlock/quorumlock/redlock/safetext"
 )
 
 // writeJSON writes one indented document.

@@ -13,9 +13,9 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/quorumlock/quorumlock/internal/safetext"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
+	"github.com/quorumlock/quorumlock/redlock/safetext"
 )
 
 // NodesTLS holds the flags for rediss:// servers that require a client certificate or use a private certificate authority.

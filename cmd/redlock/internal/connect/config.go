@@ -17,8 +17,8 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/quorumlock/quorumlock/internal/safetext"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
+	"github.com/quorumlock/quorumlock/redlock/safetext"
 )
 
 // A settingsFile has values for flags that are set neither on the command line nor in the environment. Its keys are

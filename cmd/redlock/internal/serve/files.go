@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/internal/safetext"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
+	"github.com/quorumlock/quorumlock/redlock/safetext"
 )
 
 // FilesInterval is the time between two checks for changes to the users and certificate files.

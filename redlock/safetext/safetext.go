@@ -1,4 +1,6 @@
 // Package safetext keeps untrusted text from exhausting memory, flooding a log, or controlling a terminal.
+//
+// It is exported because the command and the chaos tools share it with the library. It is not part of the stable API.
 package safetext
 
 import (
