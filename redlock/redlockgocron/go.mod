@@ -7,7 +7,7 @@ toolchain go1.26.8
 require (
 	github.com/go-co-op/gocron/v2 v2.23.2
 	github.com/google/uuid v1.6.0
-	github.com/quorumlock/quorumlock v0.0.0-20261227050437-ddacc42e2f3e
+	github.com/quorumlock/quorumlock v0.0.0-20261227062018-e8b42aae6503
 )
 
 require (
