@@ -153,9 +153,11 @@ func (t *trial) directoryOf(server *topology.Server) string {
 // One of two replicas cannot create the file for the snapshot, and so asks for one full synchronization after the other.
 func replicaNeverSynchronizes(ctx context.Context, t *trial) {
 	g := t.groupWithData(2, defaultSync)
-	before, err := g.a.Counter(ctx, "sync_full")
-	t.must(err, os.RemoveAll(t.directoryOf(g.b.Server)), g.b.Promote(ctx), g.b.Do(ctx, "SET", "diverged", ""), g.b.Follow(ctx, g.a))
-	t.awaitCounter(g.a, "sync_full", before+3)
+	t.must(os.RemoveAll(t.directoryOf(g.b.Server)), g.b.Promote(ctx), g.b.Do(ctx, "SET", "diverged", ""), g.b.Follow(ctx, g.a))
+	sleep(ctx, 15*time.Second) // about three attempts, which Redis 8 does not count
+	if status, err := g.b.Admin().Info(ctx, "master_link_status"); err != nil || status != "down" {
+		t.Fatalf("the replica's link is %q (%v), but the scenario needs it to be down", status, err)
+	}
 	t.observeRecovery(contender)
 }
 

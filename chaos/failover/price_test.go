@@ -98,6 +98,15 @@ func (t *trial) meters(yield func(*meter) bool) {
 	}
 }
 
+// pace waits between two requests of a meter, and reports whether ctx is still live. Only the full form bounds the gaps. The
+// other forms may run on a busy machine, which the meters must not overload.
+func pace(ctx context.Context, interval time.Duration) bool {
+	if fullForm() {
+		return sleep(ctx, interval)
+	}
+	return backOff(ctx, pollInterval)
+}
+
 // meterGrants makes the meters acquire and release a lock again and again, until the trial ends.
 func (t *trial) meterGrants() {
 	for m := range t.meters {
@@ -105,7 +114,7 @@ func (t *trial) meterGrants() {
 		m.lastErr.Store(new(error))
 		m.grants.note()
 		t.pollers.Go(func() {
-			for n := 0; sleep(t.Context(), meterInterval); n++ {
+			for n := 0; pace(t.Context(), meterInterval); n++ {
 				// A slow release is no pause. The names repeat, so that the token counters do not add to the servers' data.
 				if granted := m.acquire(t.Context(), fmt.Sprint("meter-", n%meterNames)); granted != nil {
 					t.pollers.Go(func() { _ = granted.Release(t.Context()) }) // if the release fails, the key expires
@@ -145,7 +154,7 @@ func (t *trial) meterRenewals() {
 	for m := range t.meters {
 		m.renewals.note()
 		t.pollers.Go(func() {
-			for sleep(t.Context(), meterInterval/4) {
+			for pace(t.Context(), meterInterval/4) {
 				if m.leases[0].Extend(t.Context()) == nil {
 					m.renewals.note()
 				}
