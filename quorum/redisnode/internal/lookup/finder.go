@@ -138,7 +138,8 @@ func (f *Finder) evaluate(answers []answer) (d decision, usable bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	d = f.config.decide(f.memory, answers)
-	return d, f.isUsable(&d)
+	usable = f.isUsable(&d)
+	return d, usable
 }
 
 // isUsable reports whether a server has named a candidate that has not failed. The caller holds mu.

@@ -31,6 +31,9 @@ type poll struct {
 	answers  []answer
 	// askedLearned is true once the listed addresses have failed to name a usable primary.
 	askedLearned bool
+	// timeout fires when the poll has waited long enough for the addresses that it has asked last, and overdue is true afterwards.
+	timeout <-chan time.Time
+	overdue bool
 }
 
 // startPoll asks the listed addresses. The caller must call join.
@@ -60,26 +63,15 @@ func (p *poll) join() {
 
 // await collects answers until they suffice for a decision. It fails only if ctx is done.
 func (p *poll) await(ctx context.Context) error {
-	var timeout <-chan time.Time
 	if p.finder.canCheck() {
-		timeout = after(ctx, patience)
+		p.timeout = after(ctx, patience)
 	}
-	for overdue := false; ; {
-		select {
-		case a := <-p.arrivals:
-			p.answers, p.pending = append(p.answers, a), p.pending-1
-			if timeout == nil && a.err == nil {
-				timeout = after(ctx, firstPatience)
-			}
-		case <-timeout:
-			overdue = true
-		case <-ctx.Done():
-		}
-		if err := ctx.Err(); err != nil {
+	for {
+		if err := p.receive(ctx); err != nil {
 			return err
 		}
 		d, usable := p.finder.evaluate(p.answers)
-		if !p.askedLearned && !d.hasMajority() && !overdue && p.pending > 0 {
+		if !p.askedLearned && !d.hasMajority() && !p.overdue && p.pending > 0 {
 			continue // the listed addresses may still reach a majority
 		}
 		if usable {
@@ -87,12 +79,27 @@ func (p *poll) await(ctx context.Context) error {
 		}
 		if !p.askedLearned {
 			p.ask(ctx, p.chooseLearned(d.memory.learned), false)
-			p.askedLearned, overdue, timeout = true, false, after(ctx, patience)
+			p.askedLearned, p.overdue, p.timeout = true, false, after(ctx, patience)
 		}
-		if p.pending == 0 || overdue && len(d.candidates) > 0 {
+		if p.pending == 0 || p.overdue && len(d.candidates) > 0 {
 			return nil
 		}
 	}
+}
+
+// receive waits for the next answer or for the timeout. It fails only if ctx is done.
+func (p *poll) receive(ctx context.Context) error {
+	select {
+	case a := <-p.arrivals:
+		p.answers, p.pending = append(p.answers, a), p.pending-1
+		if p.timeout == nil && a.err == nil {
+			p.timeout = after(ctx, firstPatience)
+		}
+	case <-p.timeout:
+		p.overdue = true
+	case <-ctx.Done():
+	}
+	return ctx.Err()
 }
 
 // after is like time.After, but leaves most of the time until the deadline of ctx to the steps that follow.
