@@ -309,8 +309,8 @@ func TestEveryCallThatGetsLocksIsTraced(t *testing.T) {
 		}, "acquire, hold, release"},
 	}
 	others := []string{
-		"Bootstrap", "Check", "Close", "Connect", "EvictReaders", "FindTicket", "Guards", "Leases", "MaxTTL", "Ready", "Replicated",
-		"Stats", "Status",
+		"AwaitHolds", "Bootstrap", "Check", "Close", "Connect", "EvictReaders", "FindTicket", "Guards", "Leases", "MaxTTL", "Ready",
+		"Replicated", "Stats", "Status",
 	}
 	for method := range reflect.TypeFor[*redlock.Locker]().Methods() {
 		if _, is := traced[method.Name]; !is && !slices.Contains(others, method.Name) {
