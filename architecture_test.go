@@ -47,6 +47,7 @@ var layering = map[string][]string{
 	"quorum/quorumtest":             {"clock", "quorum", "quorum/quorumtest/..."},
 	"quorum/quorumtest/process":     {}, // children of tests and benchmarks
 	"quorum/quorumtest/quantile":    {},
+	"quorum/quorumtest/testkit":     {},
 	"quorum/quorumtest/histogram":   {},
 	"quorum/quorumtest/faultproxy":  {},
 	"quorum/quorumtest/redisserver": {"quorum/quorumtest/process"},
