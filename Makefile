@@ -160,6 +160,7 @@ publish: ## generate the tables and plots of docs/benchmarks.md and the README's
 .PHONY: timeline
 timeline: redis ## record redsync and this lock during a Redis restart, and draw the timeline in docs/benchmarks.md again
 	cd benchmarks/peers && go run ./timeline ../publish/data/restart.json
+	cd benchmarks/peers && go run ./timeline -failover ../publish/data/failover.json
 	go run ./benchmarks/publish
 
 .PHONY: growth

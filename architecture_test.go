@@ -108,7 +108,7 @@ var layering = map[string][]string{
 	"benchmarks/growth":                  {"redlock/...", "benchmarks/measure", "benchmarks/internal/must"},
 	"benchmarks/peers":                   {"clock", "quorum/...", "redlock/...", "benchmarks/cache", "benchmarks/election", "benchmarks/lock", "benchmarks/measure", "benchmarks/queue", "benchmarks", "chaos/experiment"}, // runs its peers through chaos
 	"benchmarks/peers/chaos":             {},                                                                                                                                                                               // a program as of any user
-	"benchmarks/peers/timeline":          {"quorum/quorumtest/redisserver", "redlock", "benchmarks/measure", "benchmarks/internal/timeline"},
+	"benchmarks/peers/timeline":          {"clock", "quorum/quorumtest/redisserver", "quorum/quorumtest/topology", "redlock", "benchmarks/measure", "benchmarks/internal/timeline"},
 	"benchmarks/peers/bench":             {"benchmarks", "benchmarks/peers"},
 	"benchmarks/peers/example":           {"benchmarks", "benchmarks/peers"},
 

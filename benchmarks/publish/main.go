@@ -7,9 +7,9 @@
 // Several files are combined if they were measured with the same plan, commit and machine. If two of them contain the
 // same scenario, the later argument wins.
 //
-// The figures that the pages use are stored in data/figures.json, and the events of the restart timeline are read from
-// data/restart.json. In the pages, only the text between <!-- benchmark:NAME --> and <!-- /benchmark:NAME --> is replaced.
-// Nothing is written if a figure is missing, or if its scenario failed.
+// The figures that the pages use are stored in data/figures.json, and the events of the timelines are read from
+// data/restart.json and data/failover.json. In the pages, only the text between <!-- benchmark:NAME --> and
+// <!-- /benchmark:NAME --> is replaced. Nothing is written if a figure is missing, or if its scenario failed.
 package main
 
 import (
@@ -28,7 +28,8 @@ import (
 // Paths relative to the root of the repository.
 const (
 	figuresFile  = "benchmarks/publish/data/figures.json"
-	timelineFile = "benchmarks/publish/data/restart.json"
+	restartFile  = "benchmarks/publish/data/restart.json"
+	failoverFile = "benchmarks/publish/data/failover.json"
 	pageFile     = "docs/benchmarks.md"
 	readmeFile   = "README.md"
 	plotsFolder  = "docs/plots"
@@ -66,12 +67,19 @@ func generate(root string, results []string) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	recording, err := timeline.Read(filepath.Join(root, timelineFile))
+	restart, err := timeline.Read(filepath.Join(root, restartFile))
+	if err != nil {
+		return nil, err
+	}
+	failover, err := timeline.Read(filepath.Join(root, failoverFile))
 	if err != nil {
 		return nil, err
 	}
 	r := newReport(f)
-	pages := map[string]map[string]string{pageFile: r.regions(recording), readmeFile: {"headline": r.headline()}}
+	pages := map[string]map[string]string{
+		pageFile:   r.regions(restart),
+		readmeFile: {"headline": r.headline(), "failover": r.failover(failover)},
+	}
 	if err := r.err(); err != nil {
 		return nil, err
 	}

@@ -1,5 +1,5 @@
-// Package timeline describes who held a lock while its server crashed and restarted. Program benchmarks/peers/timeline
-// records the events, and program benchmarks/publish draws them.
+// Package timeline describes who held a lock during a server restart or a Sentinel failover. The program
+// benchmarks/peers/timeline records the events, and the program benchmarks/publish draws them.
 package timeline
 
 import (
@@ -17,7 +17,7 @@ const (
 	Quorumlock = "quorumlock"
 )
 
-// The clients of each library. First acquires the lock before the crash, and Second waits for it.
+// The clients of each library. First asks for the lock before Second does.
 const (
 	First  = "A"
 	Second = "B"
@@ -30,6 +30,8 @@ type Kind string
 const (
 	Killed    Kind = "killed"
 	Restarted Kind = "restarted"
+	Promoted  Kind = "promoted"  // a replica has become the primary
+	Announced Kind = "announced" // all Sentinels name the new primary
 
 	Waiting  Kind = "waiting"  // the client has asked for the lock
 	Acquired Kind = "acquired" // the client has entered the critical section
@@ -89,8 +91,11 @@ func (r Recording) span(library, client string, from Kind, to ...Kind) (s Span) 
 	return s
 }
 
-// Down returns when the server was not running.
+// Down returns when the server was not running. It is empty in a recording of a failover.
 func (r Recording) Down() Span { return r.span("", "", Killed, Restarted) }
+
+// Failover returns the time between the promotion and its announcement. It is empty in a recording of a restart.
+func (r Recording) Failover() Span { return r.span("", "", Promoted, Announced) }
 
 // Wait returns when a client waited for the lock.
 func (r Recording) Wait(library, client string) Span {
@@ -108,6 +113,22 @@ func (r Recording) Overlap(library string) Span {
 	return Span{max(first.From, second.From), min(first.To, second.To)}
 }
 
+// Pause returns the longest period in which a client of the library waited and no client was in the critical section.
+func (r Recording) Pause(library string) Span {
+	earlier, later := r.Hold(library, First), r.Hold(library, Second)
+	if later.From < earlier.From {
+		earlier, later = later, earlier
+	}
+	before, between := Span{r.Wait(library, First).From, earlier.From}, Span{earlier.To, later.From}
+	if before.Seconds() > between.Seconds() {
+		return before
+	}
+	return between
+}
+
+// End returns the time of the last event.
+func (r Recording) End() float64 { return r.Events[len(r.Events)-1].At }
+
 // Check returns an error unless the recording is complete, redsync had two holders, and quorumlock did not.
 func (r Recording) Check() error {
 	down := r.Down()
@@ -115,9 +136,9 @@ func (r Recording) Check() error {
 		first, second := r.Hold(library, First), r.Hold(library, Second)
 		_, lost := r.find(library, First, Lost)
 		switch {
-		case down.Seconds() == 0 || first.Seconds() == 0 || second.Seconds() == 0:
-			return fmt.Errorf("incomplete recording: want a restart, and a hold by each client of %s", library)
-		case !lost || first.From > down.From || first.To < down.From:
+		case down.Seconds()+r.Failover().Seconds() == 0 || first.Seconds() == 0 || second.Seconds() == 0:
+			return fmt.Errorf("incomplete recording: want a restart or a failover, and a hold by each client of %s", library)
+		case down.Seconds() > 0 && (!lost || first.From > down.From || first.To < down.From):
 			return fmt.Errorf("inconclusive recording: client %s of %s did not lose its lock through the crash", First, library)
 		}
 	}

@@ -13,13 +13,19 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A withLock connects to a server, waits for its library's lock, and calls critical while it holds the lock. The context
+// A target says how each library connects to the servers of a run.
+type target struct {
+	newClient func() *redis.Client // for redsync
+	url       string               // for this project's lock
+}
+
+// A withLock connects to the target, waits for its library's lock, and calls critical while it holds the lock. The context
 // of critical is canceled as soon as the client learns that the lock is lost.
-type withLock func(ctx context.Context, addr string, critical func(held context.Context)) error
+type withLock func(ctx context.Context, to target, critical func(held context.Context)) error
 
 // withRedsync renews the lock as often as this project's lock does, and stops the work at the first renewal that fails.
-func withRedsync(ctx context.Context, addr string, critical func(context.Context)) (err error) {
-	client := redis.NewClient(&redis.Options{Addr: addr})
+func withRedsync(ctx context.Context, to target, critical func(context.Context)) (err error) {
+	client := to.newClient()
 	defer func() { err = errors.Join(err, client.Close()) }()
 	mutex := redsync.New(goredis.NewPool(client)).NewMutex("with-redsync", redsync.WithExpiry(ttl), redsync.WithTries(math.MaxInt))
 	if err := mutex.LockContext(ctx); err != nil {
@@ -42,8 +48,8 @@ func withRedsync(ctx context.Context, addr string, critical func(context.Context
 	return nil
 }
 
-func withQuorumlock(ctx context.Context, addr string, critical func(context.Context)) error {
-	locker, err := open(ctx, addr)
+func withQuorumlock(ctx context.Context, to target, critical func(context.Context)) error {
+	locker, err := open(ctx, to)
 	if err != nil {
 		return err
 	}
@@ -57,14 +63,14 @@ func withQuorumlock(ctx context.Context, addr string, critical func(context.Cont
 	return errors.Join(err, locker.Close())
 }
 
-// open sets MaxTTL to the TTL, so that the quarantine after a restart is as short as it can safely be.
-func open(ctx context.Context, addr string) (*redlock.Locker, error) {
-	return redlock.Open(ctx, []string{addr}, redlock.WithTTL(ttl), redlock.WithMaxTTL(ttl))
+// open sets MaxTTL to the TTL, so that the quarantine is as short as it can safely be.
+func open(ctx context.Context, to target) (*redlock.Locker, error) {
+	return redlock.Open(ctx, []string{to.url}, redlock.WithTTL(ttl), redlock.WithMaxTTL(ttl))
 }
 
-// bootstrap skips the quarantine of the new server. The quarantine after its restart still applies.
-func bootstrap(ctx context.Context, addr string) error {
-	locker, err := open(ctx, addr)
+// bootstrap skips the quarantine of new servers. The quarantine after a restart or a failover still applies.
+func bootstrap(ctx context.Context, to target) error {
+	locker, err := open(ctx, to)
 	if err != nil {
 		return err
 	}

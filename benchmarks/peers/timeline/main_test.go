@@ -1,25 +1,25 @@
 package main
 
 import (
-	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/quorumlock/quorumlock/benchmarks/internal/timeline"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// A new run shows what the published one shows: two holders with redsync, and one with this project's lock.
-func TestProveTheTimelineCanBeReproduced(t *testing.T) {
-	if os.Getenv("REDLOCK_PROVE") == "" {
-		t.Skip("it needs a quiet machine, on which a server restarts between two renewals: make prove")
-	}
-	quorumtest.RedisServer(t) // or skip
-	path := filepath.Join(t.TempDir(), "restart.json")
-	if err := run(path); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := timeline.Read(path); err != nil {
-		t.Error(err)
+// A new run shows what the published one shows: two holders with redsync, and one with this project's lock. Both
+// scenarios need a quiet machine, because the fault must fall between two renewals.
+func TestProveTimeline_IsReproducible(t *testing.T) {
+	testkit.SkipUnlessFullRun(t)
+	quorumtest.RedisServer(t) // skips the test if Redis is not installed
+	for name, record := range map[string]scenario{"restart": recordRestart, "failover": recordFailover} {
+		t.Run(name, func(t *testing.T) {
+			path := filepath.Join(t.TempDir(), name+".json")
+			testkit.Must(t, run(record, path))
+			_, err := timeline.Read(path)
+			testkit.Must(t, err)
+		})
 	}
 }
