@@ -1,4 +1,4 @@
-# Everything one does with a checkout; `make` alone lists it.
+# The commands for a checkout. `make` lists the most important ones, and `make help-all` lists all.
 #
 # A target that says "each module" visits the root and the nested modules of go.work.
 
@@ -29,11 +29,21 @@ TIMEOUT := -timeout 30m
 # Suites that measure time do not share the machine.
 .NOTPARALLEL:
 
-.PHONY: help
-help: ## list the targets (this text)
-	@awk -F ':.*### ' '/^[a-z-]+:.*### / { printf "  %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
-	@echo "more:"
-	@awk -F ':.*[^#]## ' '/^[a-z-]+:.*[^#]## / { printf "  %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+# A target is listed if its line ends with "## GROUP: description".
+list = @echo "$(2)"; awk -F ':.*\#\# $(1): ' 'NF == 2 && /^[a-z-]+:/ { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+
+.PHONY: help help-all
+help:
+	$(call list,first,Before a commit:)
+	@echo "make help-all also lists the targets that verify, measure and generate."
+
+help-all:
+	$(call list,first,Before a commit:)
+	$(call list,test,More tests:)
+	$(call list,verify,Verify the guarantees:)
+	$(call list,compatibility,Check compatibility:)
+	$(call list,measure,Measure performance:)
+	$(call list,generate,Generate files:)
 
 # Each module alone, as its users get it, without the versions that the workspace agrees on. Lint runs vet. Most tests
 # wait more than they compute, so more packages are tested at once than there are processors.
@@ -41,19 +51,19 @@ GO_TEST := GOWORK=off go test -vet=off -p $(shell echo $$((2 * $$(getconf _NPROC
 
 # Programs that tests build, and lint, use the same flags, or everything would be compiled a second time. Nobody debugs
 # these binaries, and compiling takes two thirds of the time without inlined calls and without debug information.
-test test-long test-containers test-all race repeat-changed repeat-virtual lint: export GOFLAGS := $(shell go env GOFLAGS) $(RACE) '-gcflags=all=-dwarf=false -l'
+test test-long test-containers test-all repeat lint: export GOFLAGS := $(shell go env GOFLAGS) $(RACE) '-gcflags=all=-dwarf=false -l'
 
 # What programs import. Its tests need nothing but Redis; those that take long are named TestProve. The queue comes first,
 # because its tests wait for a minute, and other packages can be compiled meanwhile.
 LIBRARY := ./redlock/taskqueue . ./clock/... ./quorum/... ./redlock/...
 
 .PHONY: test
-test: redis ### tests of the library, race detector on, in three minutes: the command to run before a commit
+test: redis ## first: test the library with the race detector, in about three minutes; run this before a commit
 	$(GO_TEST) -short -skip '^TestProve' $(LIBRARY)
 	@echo "All passed. The command, faults on real servers, databases and other languages are tested by: make test-long"
 
 .PHONY: test-long
-test-long: redis databases clients history ### what make test leaves out but containers, in short forms: also the command, the examples and faults on real servers
+test-long: redis databases clients history ## first: test the command, the examples and faults on real servers, in short form
 	$(GO_TEST) -short -run '^TestProve' $(LIBRARY)
 	$(GO_TEST) -short ./cmd/... ./chaos/... ./benchmarks/...
 	for module in examples redlock/redlockgocron redlock/redlockotel redlock/redlockprom; do (cd $$module && $(GO_TEST) -short ./...); done
@@ -62,7 +72,7 @@ test-long: redis databases clients history ### what make test leaves out but con
 
 # The image is built from this machine's redis-server, so that the result does not depend on a registry.
 .PHONY: test-containers
-test-containers: redis docker ## the module chaos/containers in short form, with Redis containers that are killed and restarted under load
+test-containers: redis docker ## test: kill and restart Redis containers under load, in short form
 	cd chaos/containers && REDLOCK_REDIS_IMAGE=$${REDLOCK_REDIS_IMAGE:-local} $(GO_TEST) -short ./...
 
 # These do not inherit the race detector from test-all: under it some simulations skip themselves, and a test of watermill
@@ -70,60 +80,66 @@ test-containers: redis docker ## the module chaos/containers in short form, with
 simulate suites: export GOFLAGS := $(shell go env GOFLAGS)
 
 .PHONY: test-all
-test-all: redis databases clients history docker simulate suites ## every test of every module, also the long ones: before a release
+test-all: redis databases clients history docker simulate suites ## test: run every test of every module in its long form; run this before a release
 	$(EACH) env $(GO_TEST) -skip '^TestProveSuites' ./...
 
-# These three repeat tests in random order with 1, 2 and 8 processors, and print how often each test failed.
-REPEAT := go run ./chaos/internal/repeat
+# The target repeat runs tests in random order with 1, 2 and 8 processors, and prints how often each test failed. PACKAGES
+# narrows the selection.
+WHICH ?= all
 
-.PHONY: race
-race: redis databases clients docker ## each test COUNT times (3), beside busy loops; PACKAGES and TESTS pick some
-	$(REPEAT) -busy -count $(COUNT) -run '$(TESTS)' $(PACKAGES)
+# Each test that matches TESTS, COUNT times, beside busy loops.
+REPEAT_all = -busy -count $(COUNT) -run '$(TESTS)'
 
-# It leaves out the tests that start containers, which would outlive a test that is killed when the time is up, and the
-# suites of other projects.
-.PHONY: repeat-changed
-repeat-changed: redis databases clients history ## the tests that were added or changed since the release, or since the commit SINCE, for FOR (4m)
-	$(REPEAT) -changed-since $(or $(SINCE),$(RELEASE)) -for $(or $(FOR),4m) -skip-packages '/chaos/containers|/peers/suites' $(PACKAGES)
+# The tests that were added or changed since the release, or since the commit SINCE. This leaves out the tests that start
+# containers, which would outlive a test that is killed when the time is up, and the suites of other projects.
+REPEAT_changed = -changed-since $(or $(SINCE),$(RELEASE)) -for $(or $(FOR),4m) -skip-packages '/chaos/containers|/peers/suites'
 
-.PHONY: repeat-virtual
-repeat-virtual: redis ## each test in virtual time, except simulations and models, 100 times with each number of processors, for at most FOR (45m)
-	$(REPEAT) -virtual -count 300 -for $(or $(FOR),45m) -skip-packages '/(chaos|sim|fakeredis|quorumtest|termmodel|tokenmodel)$$' $(PACKAGES)
+# Each test in virtual time, except simulations and models, 100 times with each number of processors.
+REPEAT_virtual = -virtual -count 300 -for $(or $(FOR),45m) -skip-packages '/(chaos|sim|fakeredis|quorumtest|termmodel|tokenmodel)$$'
+
+.PHONY: repeat race repeat-changed repeat-virtual
+repeat: ## test: find flaky tests by repeating them; WHICH=all, changed or virtual
+	for need in redis $(if $(filter-out virtual,$(WHICH)),databases clients history) $(if $(filter all,$(WHICH)),docker); do scripts/ensure $$need; done
+	go run ./chaos/internal/repeat $(or $(REPEAT_$(WHICH)),$(error WHICH is "$(WHICH)", but must be all, changed or virtual)) $(PACKAGES)
+
+race repeat-changed repeat-virtual: repeat
+repeat-changed: WHICH = changed
+repeat-virtual: WHICH = virtual
 
 .PHONY: prove
-prove: redis docker browser ### the figures this project claims, measured in full, one package at a time
+prove: redis docker browser ## verify: run the tests behind the published claims at full size
 	REDLOCK_PROVE=1 $(EACH) go test -count=1 -v -timeout 60m -p 1 -run '^TestProve' ./...
 
 # Packages that only simulate: one goroutine at a time does all of it, so the race detector would find nothing, in minutes.
 SIMULATORS := ./quorum/termmodel ./quorum/tokenmodel ./quorum/quorumtest ./chaos/internal/fakeredis
 
 .PHONY: simulate
-simulate: redis ## the simulation, on seeds 1 to 100 of each kind; FIRST and LAST choose others
+simulate: redis ## verify: run each simulation profile with the seeds FIRST (1) to LAST (100)
 	scripts/simulate
 	go test -skip '^TestProve' $(SIMULATORS)
 
 .PHONY: model
-model: ## every state of larger models of the token protocol and of replicated groups; about seven minutes and 1 GB of memory
+model: ## verify: check the larger models of tokens and replicated groups; 7 minutes, 1 GB
 	REDLOCK_PROVE=1 go test -count=1 -v -timeout 60m -p 1 ./quorum/termmodel ./quorum/tokenmodel
 
 .PHONY: upgrade
-upgrade: redis history ## this version and the released one on the same servers, 20 times; and whether all its exports remain
+upgrade: redis history ## compatibility: share servers with the released version, and compare the exported API
 	REDLOCK_PROVE=1 GOWORK=off go test $(RACE) -count=1 -v $(TIMEOUT) ./chaos/upgrade
 
 .PHONY: installs
-installs: redis history ## each module and the command, as committed, fetched from a git URL outside the checkout and run once
+installs: redis history ## compatibility: install each module and the command from a git URL
 	GOWORK=off go test -count=1 -v $(TIMEOUT) -run '^TestModulesInstallFromGit$$' .
 
 .PHONY: failover
-failover: redis ## this lock, redsync and redislock under failovers of replicated Redis, 10 trials each, and under random faults for SOAK (30m)
+failover: redis ## verify: fail over replicated Redis in 10 trials per scenario, then soak for SOAK (30m)
 	cd chaos/failover && REDLOCK_PROVE=1 REDLOCK_SOAK=$(SOAK) GOWORK=off go test -count=1 -v -timeout 0 .
 
 .PHONY: versions
-versions: ## what talks to servers, on each version of Redis and Valkey that Debian has; SERVERS='redis-6.0 valkey-*' picks some
+versions: ## compatibility: test each Redis and Valkey version that Debian has, or those in SERVERS
 	SKIP='^TestProve' SERVERS='$(SERVERS)' scripts/test-servers
 
 .PHONY: suites
-suites: redis ## the test suites of Vault, watermill, redsync and redislock against this lock; and of redis-py, if REDIS_PY names a checkout
+suites: redis ## compatibility: run the test suites of Vault, watermill, redsync, redislock and, with REDIS_PY, redis-py
 	cd benchmarks/peers/suites && GOWORK=off go test -count=1 $(TIMEOUT)
 
 # Compiling is most of its time, and a third faster with fewer garbage collections. Some tests wait, so one more mutant is
@@ -131,7 +147,7 @@ suites: redis ## the test suites of Vault, watermill, redsync and redislock agai
 .PHONY: mutants
 mutants: export GOGC ?= 400
 mutants: export GOFLAGS := $(shell go env GOFLAGS) -gcflags=all=-dwarf=false '-ldflags=-s -w'
-mutants: redis ## broken variants of the lock, each of which some test must notice; FLAGS=-all names all tests that do
+mutants: redis ## verify: check that a test catches each broken variant of the code; FLAGS=-all names all
 	go run ./chaos/mutants -parallel $$(($$(getconf _NPROCESSORS_ONLN) + 1)) $(FLAGS)
 
 # Chaos on real servers: SCENARIO names some, SEED chooses others' victims, CHAOS_FOR is how long each makes faults.
@@ -141,42 +157,42 @@ CHAOS_FOR ?= 1m
 CHAOS := go run ./chaos/containers/cmd/redlock-chaos --seed $(SEED)
 
 .PHONY: chaos
-chaos: redis docker ### every kind of fault on real servers in containers, about 50 minutes: a page in chaos/report
+chaos: redis docker ## verify: inject every kind of fault into containers; 50 minutes, report in chaos/report
 	$(CHAOS) --scenario $(SCENARIO) --for $(CHAOS_FOR) --out chaos/report
 
 .PHONY: chaos-examples
-chaos-examples: redis docker ## two such pages in chaos/examples: one of a good run, one of a lock that is broken on purpose
+chaos-examples: redis docker ## generate: the two sample reports in chaos/examples
 	$(CHAOS) --scenario mixed --for 1m --out chaos/examples/good
 	$(CHAOS) --scenario broken --for 20s --out chaos/examples/broken
 
 .PHONY: bench
-bench: redis ### this lock beside others: figures and plots in benchmarks/results; PLAN=quick for a look
+bench: redis ## measure: compare with other libraries; results in benchmarks/results; PLAN=quick is shortest
 	cd benchmarks/peers && go run ./bench -plan $(PLAN) -out ../results
 
 .PHONY: publish
-publish: ## generate the tables and plots of docs/benchmarks.md and the README's headline from the last make bench, or from RESULTS
+publish: ## generate: the published tables and plots, from the last make bench or from RESULTS
 	go run ./benchmarks/publish $(RESULTS)
 
 .PHONY: timeline
-timeline: redis ## record redsync and this lock during a Redis restart, and draw the timeline in docs/benchmarks.md again
+timeline: redis ## generate: the timelines of a restart and a failover, from new recordings
 	cd benchmarks/peers && go run ./timeline ../publish/data/restart.json
 	cd benchmarks/peers && go run ./timeline -failover ../publish/data/failover.json
 	go run ./benchmarks/publish
 
 .PHONY: growth
-growth: redis ## whether ten and a hundred times as much work costs more than that, in five minutes; OLD=DIR measures another checkout beside this one
+growth: redis ## measure: check that cost grows no faster than the work; OLD=DIR compares another checkout
 	go run ./benchmarks/growth $(if $(OLD),-old $(OLD))
 
 .PHONY: microbench
-microbench: redis ## Go benchmarks of each module; BENCH=regexp picks some
+microbench: redis ## measure: run the Go benchmarks that match BENCH
 	$(EACH) go test -run '^$$' -bench '$(BENCH)' -benchmem ./...
 
 .PHONY: fuzz
-fuzz: redis ## every fuzz target of each module for FUZZTIME (1m)
+fuzz: redis ## test: run every fuzz target for FUZZTIME (1m)
 	FUZZTIME=$(FUZZTIME) $(EACH) $(CURDIR)/scripts/fuzz
 
 .PHONY: cover
-cover: redis ## which share of the root module its tests reach; details in cover.out
+cover: redis ## test: measure the statement coverage of the root module; details in cover.out
 	go test -coverpkg=./... -coverprofile=cover.out ./...
 	go tool cover -func=cover.out | tail -n 1
 
@@ -184,7 +200,7 @@ cover: redis ## which share of the root module its tests reach; details in cover
 SYSTEMS := linux/amd64 linux/arm64 linux/386 linux/arm darwin/amd64 darwin/arm64 windows/amd64 windows/arm64 freebsd/amd64
 
 .PHONY: dist
-dist: ## the command for each system, one file that needs nothing else, and their SHA-256 checksums: in the folder dist
+dist: ## generate: the command for each system, with checksums, in dist
 	rm -rf dist
 	mkdir dist
 	for system in $(SYSTEMS); do \
@@ -197,7 +213,7 @@ dist: ## the command for each system, one file that needs nothing else, and thei
 	ls -l dist
 
 .PHONY: lint
-lint: $(LINT) luacheck ### gofmt, golangci-lint, which runs vet as well, luacheck, tidiness of each module, and whether other systems can build the command
+lint: $(LINT) luacheck ## first: check formatting, vet and lint rules, Lua, go.mod files, and builds for other systems
 	@unformatted=$$(gofmt -l .); \
 		if [[ -n "$$unformatted" ]]; then echo "not formatted, run gofmt -w on:" $$unformatted >&2; exit 1; fi
 	if command -v luacheck >/dev/null; then luacheck --quiet --no-color .; fi
@@ -206,20 +222,20 @@ lint: $(LINT) luacheck ### gofmt, golangci-lint, which runs vet as well, luachec
 	GOFLAGS= go test -run '^TestProveOtherSystems$$' .
 
 .PHONY: fmt
-fmt: $(LINT) ## format the code of each module as lint wants it
+fmt: $(LINT) ## first: format the code as lint requires
 	$(EACH) $(LINT) fmt
 
 .PHONY: tidy
-tidy: ## go mod tidy in each module
+tidy: ## generate: go.mod and go.sum of each module
 	$(EACH) go mod tidy
 
 .PHONY: golden
-golden: ## regenerate the batch script (quorum/redisnode/internal/lua/generated) and the lock's dependencies (testdata/redlock-deps.golden)
+golden: ## generate: the assembled Lua script, and the list of the dependencies of the lock
 	go test -run '^TestGeneratedScripts_AreCurrent$$' ./quorum/redisnode/internal/lua -update
 	go test -run '^TestLockDependencies$$' . -update
 
 .PHONY: reference
-reference: redis ## generate the pages in docs/reference from the code
+reference: redis ## generate: docs/reference, from the code
 	REDLOCK_UPDATE=1 $(EACH) go test -count=1 -vet=off -run '^TestReference' ./...
 
 .PHONY: redis databases clients history docker browser luacheck

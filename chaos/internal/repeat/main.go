@@ -7,7 +7,7 @@
 //	go run ./chaos/internal/repeat [flags] [packages]
 //
 // Without packages, it looks at all modules. Tests run in their short form, and are compiled with the flags in GOFLAGS.
-// The Makefile's targets race, repeat-changed and repeat-virtual call it with the race detector.
+// The Makefile's target repeat calls it with the race detector.
 //
 // The exit code is 1 if a test failed or could not be run, and 2 if the command line is wrong.
 package main
