@@ -13,14 +13,15 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// documentedUser is the command in docs/servers.md that creates a user with all permissions that the lock needs.
+// documentedUser returns the command in docs/servers.md that creates a user with all permissions that the lock needs.
 func documentedUser(t *testing.T) []any {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("..", "docs", "servers.md"))
-	must(t, err)
+	testkit.Must(t, err)
 	_, command, found := strings.Cut(string(text), "\nACL SETUSER ")
 	command, _, ended := strings.Cut(command, "```")
 	if !found || !ended {
@@ -33,9 +34,9 @@ func documentedUser(t *testing.T) []any {
 	return quorumtest.SetUser(words...)
 }
 
-// restricted starts servers with that user, but without some of its permissions. A missing one that ends with a star
-// stands for all that begin like it.
-func restricted(t *testing.T, missing ...string) (nodes []*redis.Options, admin []*redis.Client) {
+// restrictedServers starts three servers that have the documented user without the permissions in missing. An entry of
+// missing that ends with a star matches every permission with that prefix.
+func restrictedServers(t *testing.T, missing ...string) (nodes []*redis.Options, admin []*redis.Client) {
 	t.Helper()
 	command := slices.DeleteFunc(documentedUser(t), func(word any) bool {
 		return slices.ContainsFunc(missing, func(pattern string) bool {
@@ -55,34 +56,35 @@ func restricted(t *testing.T, missing ...string) (nodes []*redis.Options, admin 
 	return nodes, admin
 }
 
-// The documented user can open a new fleet, and do all that the lock does, but nothing else.
-func TestTheDocumentedUserIsAllThatIsNeeded(t *testing.T) {
-	nodes, admin := restricted(t)
+// The documented user can bootstrap new nodes, acquire, extend, wait and run Check, but cannot write the keys of other
+// locks.
+func TestACL_DocumentedUserCanUseEveryFeature(t *testing.T) {
+	nodes, admin := restrictedServers(t)
 	open := func() *redlock.Locker {
 		l, err := redlock.New(nodes)
-		must(t, err)
+		testkit.Must(t, err)
 		t.Cleanup(func() { _ = l.Close() })
 		return l
 	}
 	l, rival := open(), open()
 	for _, c := range admin {
-		must(t, c.Del(t.Context(), "redlock:meta").Err())
+		testkit.Must(t, c.Del(t.Context(), "redlock:meta").Err())
 	}
-	must(t, l.Bootstrap(t.Context()))
-	lease := mustAcquire(t, l, "jobs:nightly") // not TryAcquire, since a slow machine may answer late
+	testkit.Must(t, l.Bootstrap(t.Context()))
+	lease := mustAcquire(t, l, "jobs:nightly") // Acquire instead of TryAcquire, because a node on a slow machine may time out
 	if lease.Token() == 0 || lease.Extend(t.Context()) != nil {
-		t.Errorf("token %d, and an extension that failed", lease.Token())
+		t.Errorf("token = %d, want a nonzero token and a successful Extend", lease.Token())
 	}
-	next := calls(t.Context(), rival, "jobs:nightly")
+	next := goAcquire(t.Context(), rival, "jobs:nightly")
 	for _, c := range admin {
-		eventually(t, "somebody is noted as waiting", func() bool { return c.Exists(t.Context(), "redlock:waiting").Val() > 0 })
+		testkit.Eventually(t, "the node has recorded the waiter", func() bool { return c.Exists(t.Context(), "redlock:waiting").Val() > 0 })
 	}
 	mustRelease(t, lease)
 	got := <-next
-	must(t, got.err)
+	testkit.Must(t, got.err)
 	mustRelease(t, got.lease)
 	r, err := l.Check(t.Context(), redlock.WithCheckName("jobs:check"))
-	if got := codes(r); err != nil || len(got) > 0 {
+	if got := findingCodes(r); err != nil || len(got) > 0 {
 		t.Errorf("findings for the documented user: %v, error %v", r.Findings, err)
 	}
 	for _, c := range admin {
@@ -94,16 +96,16 @@ func TestTheDocumentedUserIsAllThatIsNeeded(t *testing.T) {
 	own := redis.NewClient(nodes[0])
 	defer own.Close()
 	if err := own.Set(t.Context(), "redlock:token:payroll", 1, 0).Err(); !redis.HasErrorPrefix(err, "NOPERM") {
-		t.Errorf("the counter of another lock: %v, want that it is out of reach", err)
+		t.Errorf("writing the token counter of another lock: error %v, want NOPERM", err)
 	}
 }
 
-func TestMissingRightsAreNamed(t *testing.T) {
+func TestACL_CheckAndAcquireNameMissingPermission(t *testing.T) {
 	tests := map[string]struct {
 		missing []string
 		code    string   // the expected code of the finding
-		says    []string // what the finding must contain
-		locks   bool     // whether the lock works anyway
+		says    []string // substrings that the finding must contain
+		locks   bool     // whether TryAcquire succeeds despite the missing permission
 	}{
 		"no scripts":            {[]string{"+eval", "+evalsha"}, "silent", []string{"+eval", "NOPERM", "+evalsha"}, false},
 		"no records for tokens": {[]string{"~redlock:*"}, "rights", []string{"~redlock:*", "WithoutToken"}, false},
@@ -113,8 +115,8 @@ func TestMissingRightsAreNamed(t *testing.T) {
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			nodes, admin := restricted(t, tc.missing...)
-			r := checked(t, nodes, redlock.WithCheckName("jobs:check"))
+			nodes, admin := restrictedServers(t, tc.missing...)
+			r := runCheck(t, nodes, redlock.WithCheckName("jobs:check"))
 			at := slices.IndexFunc(r.Findings, func(f redlock.Finding) bool { return f.Code == tc.code })
 			if at < 0 {
 				t.Fatalf("no finding %q: %v", tc.code, r.Findings)
@@ -126,11 +128,11 @@ func TestMissingRightsAreNamed(t *testing.T) {
 			}
 			for _, c := range admin {
 				if left := c.Exists(t.Context(), "jobs:check").Val(); left != 0 {
-					t.Error("a key is left")
+					t.Error("Check left its test key on a server")
 				}
 			}
 			l, err := redlock.New(nodes)
-			must(t, err)
+			testkit.Must(t, err)
 			defer l.Close()
 			lease, err := l.TryAcquire(t.Context(), "jobs:nightly")
 			if tc.locks != (err == nil) {

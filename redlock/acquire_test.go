@@ -3,6 +3,7 @@ package redlock_test
 import (
 	"context"
 	"errors"
+	"io"
 	"slices"
 	"strings"
 	"sync"
@@ -16,7 +17,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-func TestExactlyOneOfAHundredWins(t *testing.T) {
+func TestTryAcquire_RefusesAllConcurrentCallsWhileHeld(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		winner := mustTry(t, f.locker(), "job")
 		var wins, held atomic.Int32
@@ -42,8 +43,8 @@ func TestExactlyOneOfAHundredWins(t *testing.T) {
 	})
 }
 
-// Calls of one Locker share an attempt. Who loses to another call learns that the lock is held, and for how long at most.
-func TestALockThatAnotherCallHasJustWonHasATimeLimit(t *testing.T) {
+// Concurrent calls on one Locker share an attempt. The call that loses gets a HeldError whose RetryAfter is at most the TTL.
+func TestTryAcquire_LoserInSameLockerGetsRetryAfter(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		f.each(5, func(n *memnode.Node) { n.Delay(trip/2, trip/2) })
 		l := f.locker()
@@ -57,12 +58,12 @@ func TestALockThatAnotherCallHasJustWonHasATimeLimit(t *testing.T) {
 		err := errors.Join(<-refusals, <-refusals)
 		var held *redlock.HeldError
 		if !errors.As(err, &held) || held.Endless || held.RetryAfter <= 0 || held.RetryAfter > redlock.DefaultTTL {
-			t.Errorf("the call that lost got %v, want held, and for a TTL at most", err)
+			t.Errorf("the losing call returned %v, want a HeldError with 0 < RetryAfter <= TTL", err)
 		}
 	})
 }
 
-func TestWaitersTakeTurns(t *testing.T) {
+func TestAcquire_ContendersHoldLockOneAtATime(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		f.each(5, func(n *memnode.Node) { n.Delay(100*time.Microsecond, 100*time.Microsecond) })
 		var inside, most, turns atomic.Int32
@@ -86,13 +87,13 @@ func TestWaitersTakeTurns(t *testing.T) {
 		}
 		group.Wait()
 		if most.Load() != 1 || turns.Load() != 80 {
-			t.Errorf("%d turns with up to %d at once, want 80 with 1", turns.Load(), most.Load())
+			t.Errorf("%d acquisitions with up to %d holders at once, want 80 with 1", turns.Load(), most.Load())
 		}
-		f.gone()
+		f.wantNoKeys()
 	})
 }
 
-func TestARefusalTellsWhoHasTheLockAndForHowLong(t *testing.T) {
+func TestTryAcquire_HeldErrorReportsHolderAndRetryAfter(t *testing.T) {
 	type test struct {
 		take func(f *fleet)
 		want redlock.HeldError
@@ -116,12 +117,12 @@ func TestARefusalTellsWhoHasTheLockAndForHowLong(t *testing.T) {
 		_, err := f.locker().TryAcquire(t.Context(), "job")
 		held, is := errors.AsType[*redlock.HeldError](err)
 		if !is || held.Name != tc.want.Name || held.Holder != tc.want.Holder || held.Split != tc.want.Split || held.RetryAfter != tc.want.RetryAfter {
-			t.Errorf("%+v, error %v, want %+v", held, err, tc.want)
+			t.Errorf("HeldError = %+v (error %v), want %+v", held, err, tc.want)
 		}
 	})
 }
 
-func TestTooFewNodesIsNoQuorumNamingEachNode(t *testing.T) {
+func TestTryAcquire_NoQuorumErrorNamesEachFailedNode(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		f.nodes[0].Kill(true)
 		f.nodes[2].Cut()
@@ -141,11 +142,11 @@ func TestTooFewNodesIsNoQuorumNamingEachNode(t *testing.T) {
 		if _, ok := errors.AsType[*redlock.NodeError](err); !ok {
 			t.Error("no *NodeError in the error")
 		}
-		f.gone()
+		f.wantNoKeys()
 	})
 }
 
-func TestAcquireDoesNotWaitForWhatDoesNotMend(t *testing.T) {
+func TestAcquire_FailsAtOnceOnPermanentNodeErrors(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		f.each(3, func(n *memnode.Node) {
 			n.Refuse(&quorum.NodeError{Node: n.Name(), Code: "WRONGPASS", Permanent: true, Err: errors.New("WRONGPASS")})
@@ -161,7 +162,7 @@ func TestAcquireDoesNotWaitForWhatDoesNotMend(t *testing.T) {
 	})
 }
 
-func TestCancelAtAnyMomentLeavesNothing(t *testing.T) {
+func TestTryAcquire_CancellationLeavesNoKeys(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		f.each(5, func(n *memnode.Node) { n.Delay(10*time.Millisecond, 10*time.Millisecond) })
 		f.nodes[4].Delay(30*time.Millisecond, 30*time.Millisecond)
@@ -178,7 +179,7 @@ func TestCancelAtAnyMomentLeavesNothing(t *testing.T) {
 				wantIs(t, "TryAcquire", err, context.Canceled)
 			}
 			sleep(150 * time.Millisecond)
-			if n := f.keys(); n != 0 {
+			if n := f.nodesWithKeys(); n != 0 {
 				t.Fatalf("cancelled after %v: %d nodes keep a key", at, n)
 			}
 			cancel()
@@ -186,49 +187,9 @@ func TestCancelAtAnyMomentLeavesNothing(t *testing.T) {
 	})
 }
 
-func TestCloseEndsWaiters(t *testing.T) {
+func TestHooks_ReportLeaseLifecycleInOrder(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
-		holder, waiter := f.locker(), f.locker()
-		mustTry(t, holder, "job")
-		done := make(chan error)
-		go func() {
-			_, err := waiter.Acquire(t.Context(), "job")
-			done <- err
-		}()
-		sleep(time.Second)
-		f.close(waiter)
-		wantIs(t, "Acquire", <-done, redlock.ErrClosed)
-	})
-}
-
-// A Locker that is closed while an attempt succeeds leaves no key behind.
-func TestCloseDuringAnAttemptLeavesNothing(t *testing.T) {
-	inBubble(t, func(t *testing.T, f *fleet) {
-		f.each(5, func(n *memnode.Node) { n.Delay(10*time.Millisecond, 10*time.Millisecond) })
-		for at := time.Duration(0); at < 25*time.Millisecond; at += 500 * time.Microsecond {
-			l := f.locker(redlock.WithGuard(redlock.GuardOff)) // otherwise the wiped nodes would be in quarantine
-			done := make(chan error)
-			go func() {
-				_, err := l.TryAcquire(t.Context(), "job")
-				done <- err
-			}()
-			sleep(at + time.Nanosecond)
-			f.close(l)
-			err := <-done
-			if err != nil {
-				wantIs(t, "TryAcquire", err, redlock.ErrClosed)
-				if n := f.keys(); n != 0 {
-					t.Fatalf("closed after %v: %d nodes keep a key that nobody got", at, n)
-				}
-			}
-			f.each(5, (*memnode.Node).Wipe)
-		}
-	})
-}
-
-func TestHooksTellTheStoryOfALock(t *testing.T) {
-	inBubble(t, func(t *testing.T, f *fleet) {
-		events := &record{}
+		events := &eventLog{}
 		l := f.locker(redlock.WithHooks(events.hooks()), redlock.WithHolder("me"))
 		lease := mustTry(t, l, "job")
 		synctest.Wait() // all five nodes have the key, so none has to be healed
@@ -237,69 +198,93 @@ func TestHooksTellTheStoryOfALock(t *testing.T) {
 		mustRelease(t, lease)
 		want := []string{"acquired job after 1 attempts", "held job by me", "renewed job", "released job <nil>"}
 		if got := events.take(); !slices.Equal(got, want) {
-			t.Errorf("hooks told %q, want %q", got, want)
+			t.Errorf("hook calls = %q, want %q", got, want)
 		}
 	})
 }
 
-func TestStatus(t *testing.T) {
-	inBubble(t, func(t *testing.T, f *fleet) {
-		l := f.locker(redlock.WithHolder("me"))
-		free, err := l.Status(t.Context(), "job")
-		if err != nil || free.Held || len(free.Nodes) != 5 || free.Ticket != "" {
-			t.Errorf("of a free lock: %+v, %v", free, err)
-		}
-		lease := mustTry(t, l, "job", redlock.WithoutRenewal())
+// Of three nodes, one is unreachable and one has a long quarantine ahead. The Locker knows that after its first check of the
+// quarantine. Each later check takes a second because of the unreachable node, and TryAcquire must not wait for it.
+func TestTryAcquire_FailsFastDuringLongQuarantine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleet(t, 3)
+		f.each(3, func(n *memnode.Node) { n.Delay(trip/2, trip/2) })
+		l := f.locker()
+		mustRelease(t, mustTry(t, l, "job"))
 		synctest.Wait()
-		f.nodes[0].Wipe()
-		f.nodes[1].Kill(true)
-		f.nodes[2].Put("job", "other", 0)
-		sleep(time.Second)
-		split, err := l.Status(t.Context(), "job")
-		if !errors.Is(err, redlock.ErrNoQuorum) || split.Held {
-			t.Errorf("with two of five nodes: %+v, %v", split, err)
+		f.nodes[0].Cut()
+		f.nodes[1].Wipe()
+		_, _ = l.TryAcquire(t.Context(), "job")
+		sleep(3 * time.Second)
+		atOnce := 0
+		for range 50 {
+			sleep(37 * time.Millisecond)
+			start := time.Now()
+			_, err := l.TryAcquire(t.Context(), "job")
+			wantIs(t, "TryAcquire", err, redlock.ErrNoQuorum)
+			if time.Since(start) < fewTrips {
+				atOnce++
+			}
 		}
-		f.nodes[0].Put("job", split.Nodes[3].Holder, 0)
-		f.nodes[2].Wipe()
-		partial, _ := l.Status(t.Context(), "job")
-		if n := partial.Nodes; n[1].Err == nil || n[2].Held || n[3].Remaining != 9*time.Second || n[3].Holder != "me" || n[0].Remaining >= 0 {
-			t.Errorf("nodes %+v", n)
-		}
-		mustRelease(t, lease)
-	})
-}
-
-func mustStatus(t *testing.T, l *redlock.Locker) redlock.Status {
-	t.Helper()
-	status, err := l.Status(t.Context(), "job")
-	must(t, err)
-	return status
-}
-
-func TestStatusOfAHeldLockResumesIt(t *testing.T) {
-	inBubble(t, func(t *testing.T, f *fleet) {
-		l := f.locker(redlock.WithHolder("me"))
-		lease := mustTry(t, l, "job", redlock.WithoutRenewal())
-		sleep(time.Second)
-		f.nodes[3].Kill(true)
-		status := mustStatus(t, l)
-		if !status.Held || status.Holder != "me" || status.Remaining != 9*time.Second {
-			t.Errorf("status %+v, want held by me for 9s", status)
-		}
-		resumed, err := f.locker().Resume(t.Context(), status.Ticket)
-		if err != nil || resumed.Token() <= lease.Token() {
-			t.Errorf("Resume: error %v, token %d; want one greater than %d", err, resumed.Token(), lease.Token())
+		if atOnce < 50 {
+			t.Errorf("%d of 50 calls returned within a few round trips, want all", atOnce)
 		}
 	})
 }
 
-func TestStatusWithTooFewNodesStillTellsWhatItKnows(t *testing.T) {
+// Hosting providers close connections that have been idle for minutes (here: one second), and the client notices only on its
+// next request. That request must not fail. The same happens to a process that its platform freezes between two calls.
+func TestTryAcquire_SurvivesClosedIdleConnections(t *testing.T) {
+	withDelayedFleet(t, func(t *testing.T, f *delayedFleet) {
+		l := f.seen(func(n quorum.Node) quorum.Node {
+			var asked atomic.Int64
+			asked.Store(time.Now().UnixNano())
+			return interceptedNode{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+				if now := time.Now().UnixNano(); now-asked.Swap(now) >= int64(time.Second) {
+					return failed(batch, io.EOF)
+				}
+				return n.Ask(ctx, batch)
+			}}
+		})
+		for range 3 {
+			mustRelease(t, mustTry(t, l, "job"))
+			sleep(time.Minute)
+		}
+	})
+}
+
+// However many concurrent TryAcquire calls one Locker makes for a name, each waits for at most two attempts: the one in
+// flight and the next.
+func TestTryAcquire_ConcurrentCallsWaitAtMostTwoRoundTrips(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
-		f.each(3, func(n *memnode.Node) { n.Kill(true) })
-		status, err := f.locker().Status(t.Context(), "job")
-		wantIs(t, "Status", err, redlock.ErrNoQuorum)
-		if len(status.Nodes) != 5 || status.Nodes[0].Err == nil || status.Nodes[4].Err != nil {
-			t.Errorf("nodes %+v", status.Nodes)
+		mustTry(t, f.locker(), "job")
+		synctest.Wait()
+		f.each(5, func(n *memnode.Node) { n.Delay(25*time.Millisecond, 25*time.Millisecond) })
+		l := f.locker()
+		var group sync.WaitGroup
+		for i := range 100 {
+			group.Go(func() {
+				sleep(time.Duration(i) * time.Millisecond)
+				start := time.Now()
+				_, err := l.TryAcquire(t.Context(), "job")
+				wantIs(t, "TryAcquire", err, redlock.ErrHeld)
+				if took := time.Since(start); took > 100*time.Millisecond {
+					t.Errorf("attempt %d took %v, want two round trips, 100ms", i, took)
+				}
+			})
+		}
+		group.Wait()
+	})
+}
+
+func TestTryAcquire_LeftoverKeyDoesNotMakeHeldLockSplit(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		f.nodes[0].Put("job", "a leftover", time.Minute)
+		mustTry(t, f.locker(redlock.WithHolder("me")), "job")
+		synctest.Wait()
+		_, err := f.locker().TryAcquire(t.Context(), "job")
+		if held, ok := errors.AsType[*redlock.HeldError](err); !ok || held.Split || held.Holder != "me" {
+			t.Errorf("error %v, want held by me", err)
 		}
 	})
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // A field that is added to the types of package doctor must also reach the public report.
-func TestTheCheckReportCopiesEveryField(t *testing.T) {
+func TestNewCheckReport_CopiesEveryField(t *testing.T) {
 	var from doctor.CheckReport
 	fillExported(reflect.ValueOf(&from).Elem(), new(int))
 	got, want := exportedValues(reflect.ValueOf(newCheckReport(from))), exportedValues(reflect.ValueOf(from))

@@ -13,23 +13,24 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// checked returns the report of a Locker's Check on servers.
-func checked(t *testing.T, nodes []*redis.Options, opts ...redlock.CheckOption) redlock.CheckReport {
+// runCheck opens a Locker on nodes and returns the report of its Check.
+func runCheck(t *testing.T, nodes []*redis.Options, opts ...redlock.CheckOption) redlock.CheckReport {
 	t.Helper()
 	l, err := redlock.New(nodes)
-	must(t, err)
+	testkit.Must(t, err)
 	defer l.Close()
 	report, err := l.Check(t.Context(), opts...)
-	must(t, err)
+	testkit.Must(t, err)
 	return report
 }
 
-// codes returns the severities and codes of the findings, without those about the machine that tests run on: it is a single
-// one, and may correct its clock meanwhile.
-func codes(r redlock.CheckReport) []string {
+// findingCodes returns the sorted severities and codes of the findings. It omits findings that the test machine causes: all
+// servers run on one host, whose clock may be adjusted during the test.
+func findingCodes(r redlock.CheckReport) []string {
 	var list []string
 	for _, f := range r.Findings {
 		if f.Code != "one-host" && !strings.HasPrefix(f.Code, "clock-") {
@@ -40,14 +41,14 @@ func codes(r redlock.CheckReport) []string {
 	return slices.Compact(list)
 }
 
-// isVersion fits what a server is and its own version, such as "valkey 9.1.2".
+// isVersion matches a server's product name and version, such as "valkey 9.1.2".
 var isVersion = regexp.MustCompile(`^(redis|valkey) \d+\.\d+\.\d+$`)
 
-func TestCheckOfHealthyServers(t *testing.T) {
+func TestCheck_FindsNothingOnHealthyServers(t *testing.T) {
 	lab := newLab(t, 3, redisserver.WithPersistence())
 	r, err := lab.direct().Check(t.Context())
-	must(t, err)
-	if got := codes(r); len(got) > 0 {
+	testkit.Must(t, err)
+	if got := findingCodes(r); len(got) > 0 {
 		t.Errorf("findings on healthy servers: %v", r.Findings)
 	}
 	for _, n := range r.Nodes {
@@ -63,7 +64,7 @@ func TestCheckOfHealthyServers(t *testing.T) {
 	}
 }
 
-func TestCheckOfServersInTrouble(t *testing.T) {
+func TestCheck_ReportsMisconfiguredServers(t *testing.T) {
 	start := func(config ...string) *redis.Options {
 		server := quorumtest.RedisServer(t, redisserver.WithPersistence(), redisserver.WithConfig(config...))
 		return &redis.Options{Addr: server.Addr()}
@@ -72,7 +73,7 @@ func TestCheckOfServersInTrouble(t *testing.T) {
 		t.Helper()
 		c := redis.NewClient(o)
 		defer c.Close()
-		must(t, c.Do(t.Context(), words...).Err())
+		testkit.Must(t, c.Do(t.Context(), words...).Err())
 	}
 	nodes := []*redis.Options{
 		start("--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru"),
@@ -81,30 +82,30 @@ func TestCheckOfServersInTrouble(t *testing.T) {
 		start(),
 		start(),
 	}
-	for _, i := range []int{0, 2, 3} { // the others accept no writes
+	for _, i := range []int{0, 2, 3} { // the cluster node accepts no writes, and node 4 becomes a replica
 		open, err := redlock.New(nodes[i:i+1], redlock.WithNamespace("another"))
-		must(t, err)
+		testkit.Must(t, err)
 		err = open.Bootstrap(t.Context())
 		if err = errors.Join(err, open.Close()); err != nil {
 			t.Fatal(err)
 		}
 	}
 	command(nodes[4], "REPLICAOF", "127.0.0.1", "1")
-	r := checked(t, append(nodes[:4:4], nodes[4]))
+	r := runCheck(t, append(nodes[:4:4], nodes[4]))
 	want := []string{"fault cluster", "fault eviction", "fault replica", "fault silent", "note persistence"}
-	if got := codes(r); !slices.Equal(got, want) {
+	if got := findingCodes(r); !slices.Equal(got, want) {
 		t.Errorf("findings %v, want %v:\n%v", got, want, r.Findings)
 	}
 	if r.Worst() != redlock.Fault || r.Findings[0].Severity != redlock.Fault {
-		t.Errorf("the worst finding is a %v, and the first a %v", r.Worst(), r.Findings[0].Severity)
+		t.Errorf("Worst() = %v and the first finding is a %v, want Fault for both", r.Worst(), r.Findings[0].Severity)
 	}
-	twice := checked(t, []*redis.Options{nodes[3], nodes[0], {Addr: strings.Replace(nodes[3].Addr, "127.0.0.1", "localhost", 1)}})
-	if got := codes(twice); !slices.Contains(got, "fault twice") {
-		t.Errorf("findings about a server at two addresses: %v", got)
+	twice := runCheck(t, []*redis.Options{nodes[3], nodes[0], {Addr: strings.Replace(nodes[3].Addr, "127.0.0.1", "localhost", 1)}})
+	if got := findingCodes(twice); !slices.Contains(got, "fault twice") {
+		t.Errorf("findings for one server listed under two addresses = %v, want \"fault twice\"", got)
 	}
 }
 
-func TestCheckRefusesNonsense(t *testing.T) {
+func TestCheck_RejectsInvalidOptions(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
 		if _, err := l.Check(t.Context(), redlock.WithCheckTime(-time.Second)); err == nil {
@@ -116,18 +117,18 @@ func TestCheckRefusesNonsense(t *testing.T) {
 	})
 }
 
-// Nodes that are not Redis servers are checked as far as possible.
-func TestCheckOfNodesInMemory(t *testing.T) {
+// Check also runs on nodes that are not Redis servers, where it can still measure the clocks.
+func TestCheck_DetectsFastClockOnMemoryNodes(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
 		f.nodes[1].SetClockRate(1.02)
 		r, err := l.Check(t.Context(), redlock.WithCheckTime(10*time.Second))
-		must(t, err)
+		testkit.Must(t, err)
 		if len(r.Findings) != 1 || r.Findings[0].Severity != redlock.Fault || r.Findings[0].Code != "clock-rate" {
 			t.Errorf("findings %v, want the clock that is two percent fast", r.Findings)
 		}
-		if f.keys() > 0 {
-			t.Error("a key was left")
+		if f.nodesWithKeys() > 0 {
+			t.Error("Check left its test key on a node")
 		}
 	})
 }

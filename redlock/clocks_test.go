@@ -9,27 +9,28 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/memnode"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// The clock of one node steps forward by three seconds while three of five nodes hold a lease. The lease then ends
-// three seconds earlier (or what drift leaves of that), and its holder knows after the next clock check. Nobody else
-// gets the lock before.
-func TestLeaseEndsEarlierWhereAClockHasStepped(t *testing.T) {
+// Three of five nodes hold a lease, and the clock of one of them jumps forward by three seconds. The next clock probe
+// shortens the lease by three seconds (less the allowance for drift), so that no other client gets the lock while the lease
+// is valid.
+func TestClockStep_ShortensLease(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
-		told := &record{}
-		hooks := told.hooks()
-		hooks.ClockStepped = func(e redlock.ClockEvent) { told.add("stepped %s by %v", e.Node, e.Ahead.Round(time.Second)) }
+		events := &eventLog{}
+		hooks := events.hooks()
+		hooks.ClockStepped = func(e redlock.ClockEvent) { events.add("stepped %s by %v", e.Node, e.Ahead.Round(time.Second)) }
 		l, rival := f.locker(redlock.WithHooks(hooks)), f.locker()
 		for _, node := range f.nodes[3:] {
 			node.Kill(false)
 		}
 		lease := mustTry(t, l, "job", redlock.WithoutRenewal())
-		synctest.Wait() // also for the replies of the nodes that are down
+		synctest.Wait() // waits for the failed requests to the killed nodes, too
 		for _, node := range f.nodes[3:] {
 			node.Restart()
 		}
-		told.take()
+		events.take()
 		before := lease.Remaining()
 		f.nodes[0].StepClock(3 * time.Second)
 		sleep(time.Second + time.Millisecond)
@@ -37,13 +38,13 @@ func TestLeaseEndsEarlierWhereAClockHasStepped(t *testing.T) {
 		if want := 3 * time.Second * 98 / 100; shorter < want || shorter > 3*time.Second {
 			t.Errorf("the lease became shorter by %v, want %v at least", shorter, want)
 		}
-		if got := told.take(); !slices.Contains(got, "stepped mem-1 by 3s") {
+		if got := events.take(); !slices.Contains(got, "stepped mem-1 by 3s") {
 			t.Errorf("events %q, want the step", got)
 		}
 		until, start := lease.Remaining(), f.clock.Now()
-		wantIs(t, "the lease", ended(lease.Context()), redlock.ErrLost)
+		wantIs(t, "the lease", awaitCause(lease.Context()), redlock.ErrLost)
 		if late := f.clock.Now().Sub(start) - until; late > time.Millisecond {
-			t.Errorf("its context ended %v after it", late)
+			t.Errorf("the lease's context was canceled %v after the lease expired", late)
 		}
 		if got, err := rival.TryAcquire(t.Context(), "job"); err == nil && got.Remaining() > 0 && lease.Valid() {
 			t.Error("two leases are valid")
@@ -51,32 +52,33 @@ func TestLeaseEndsEarlierWhereAClockHasStepped(t *testing.T) {
 	})
 }
 
-// If every vote is needed, a step by more than the whole lease ends it at the next clock check.
-func TestLeaseIsLostWhereAClockHasSteppedTooFar(t *testing.T) {
+// If the lease needs the votes of all nodes, a clock step of more than the TTL on one node ends the lease at the next clock
+// probe.
+func TestClockStep_LongerThanTTLLosesLease(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker(redlock.WithVotes(5), redlock.WithTTL(5*time.Second))
 		lease := mustTry(t, l, "job", redlock.WithoutRenewal())
 		start := f.clock.Now()
 		f.nodes[0].StepClock(time.Minute)
-		wantIs(t, "the lease", ended(lease.Context()), redlock.ErrLost)
+		wantIs(t, "the lease", awaitCause(lease.Context()), redlock.ErrLost)
 		if took := f.clock.Now().Sub(start); took > 500*time.Millisecond+time.Millisecond {
-			t.Errorf("the holder knew after %v, want half a second, a tenth of the TTL", took)
+			t.Errorf("the loss was detected after %v, want at most 500ms (a tenth of the TTL)", took)
 		}
 	})
 }
 
-// With one vote more than a majority, the step of one clock lets nobody else in, and the lease continues. It is renewed
-// at once, so the node that has dropped its key gets it back.
-func TestLeaseWithAVoteMoreSurvivesAStep(t *testing.T) {
+// A lease with one vote more than a majority survives the clock step of one node, and no other client gets the lock. The
+// lease is renewed at once, which restores the key on the node where it expired early.
+func TestClockStep_LeaseWithSpareVoteSurvives(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
-		told := &record{}
-		l, rival := f.locker(redlock.WithVotes(4), redlock.WithHooks(told.hooks())), f.locker()
+		events := &eventLog{}
+		l, rival := f.locker(redlock.WithVotes(4), redlock.WithHooks(events.hooks())), f.locker()
 		lease := mustTry(t, l, "job")
-		sleep(time.Millisecond) // the fifth node may have been about to vote
+		sleep(time.Millisecond) // lets the fifth node vote, too
 		f.nodes[0].StepClock(time.Minute)
 		for range 100 {
 			if _, err := rival.TryAcquire(t.Context(), "job"); err == nil {
-				t.Fatal("a rival has won")
+				t.Fatal("another client acquired the lock while the lease was valid")
 			}
 			sleep(10 * time.Millisecond)
 		}
@@ -88,16 +90,16 @@ func TestLeaseWithAVoteMoreSurvivesAStep(t *testing.T) {
 	})
 }
 
-// A lease that would end before its next renewal is renewed at once.
-func TestRenewalIsBroughtForward(t *testing.T) {
+// If a clock step shortens a lease so much that it would expire before its next renewal, the lease is renewed at once.
+func TestClockStep_TriggersEarlyRenewal(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
-		told := &record{}
-		l := f.locker(redlock.WithVotes(5), redlock.WithHooks(told.hooks()))
+		events := &eventLog{}
+		l := f.locker(redlock.WithVotes(5), redlock.WithHooks(events.hooks()))
 		lease := mustTry(t, l, "job")
 		sleep(100 * time.Millisecond)
 		f.nodes[0].StepClock(7 * time.Second) // 2.9 s are left, and the renewal is due in 3.2 s
 		sleep(time.Second)
-		if got := told.take(); !slices.Contains(got, "jeopardy job") || !slices.Contains(got, "renewed job") {
+		if got := events.take(); !slices.Contains(got, "jeopardy job") || !slices.Contains(got, "renewed job") {
 			t.Errorf("events %q, want a jeopardy and a renewal", got)
 		}
 		if left := lease.Remaining(); left < 9*time.Second {
@@ -107,24 +109,24 @@ func TestRenewalIsBroughtForward(t *testing.T) {
 	})
 }
 
-// Leases are not shortened by nodes whose clocks are correct, or off by no more than the drift.
-func TestSteadyClocksTakeNothing(t *testing.T) {
+// A lease is not shortened by a node whose clock is fast within the allowed drift, is slow, or was set back.
+func TestClockProbes_HarmlessClocksDoNotShortenLease(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
-		told := &record{}
-		hooks := told.hooks()
-		hooks.ClockStepped = func(e redlock.ClockEvent) { told.add("stepped %s by %v", e.Node, e.Ahead) }
+		events := &eventLog{}
+		hooks := events.hooks()
+		hooks.ClockStepped = func(e redlock.ClockEvent) { events.add("stepped %s by %v", e.Node, e.Ahead) }
 		l := f.locker(redlock.WithHooks(hooks))
 		f.nodes[0].SetClockRate(1.009)
 		f.nodes[1].SetClockRate(0.9)
 		f.nodes[2].StepClock(-time.Hour)
 		lease := mustTry(t, l, "job", redlock.WithoutRenewal())
-		told.take()
+		events.take()
 		before := lease.Remaining()
 		sleep(9 * time.Second)
 		if lost := before - 9*time.Second - lease.Remaining(); lost != 0 {
-			t.Errorf("the lease has lost %v", lost)
+			t.Errorf("the lease was shortened by %v, want 0", lost)
 		}
-		if got := told.take(); len(got) > 0 {
+		if got := events.take(); len(got) > 0 {
 			t.Errorf("events %q, want none", got)
 		}
 		mustRelease(t, lease)
@@ -133,49 +135,49 @@ func TestSteadyClocksTakeNothing(t *testing.T) {
 
 // While leases are held, each node is asked for its time once a second, or ten times per TTL, regardless of the number
 // of leases. Renewals count as well, since their replies contain the time.
-func TestProbes(t *testing.T) {
+func TestClockProbes_RateDependsOnTTLNotOnLeaseCount(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		var ops atomic.Int64
-		l := f.lockerOn([]quorum.Node{counted{view{f.nodes[0]}, &ops}})
+		l := f.lockerOn([]quorum.Node{countingNode{sharedNode{f.nodes[0]}, &ops}})
 		asked := func(during time.Duration) int64 {
 			before := ops.Load()
 			sleep(during)
 			return ops.Load() - before
 		}
 		if n := asked(time.Minute); n != 0 {
-			t.Errorf("%d questions in a minute without a lease, want none", n)
+			t.Errorf("%d requests in a minute without a lease, want none", n)
 		}
 		var leases []*redlock.Lease
 		for _, name := range []string{"a", "b", "c", "d"} {
 			leases = append(leases, mustTry(t, l, name, redlock.WithTTL(30*time.Second)))
 		}
 		if n := asked(9500 * time.Millisecond); n != 9 {
-			t.Errorf("%d questions in nine seconds and a half with four leases, want 9", n)
+			t.Errorf("%d requests in 9.5s with four leases, want 9", n)
 		}
 		leases = append(leases, mustTry(t, l, "e", redlock.WithoutRenewal(), redlock.WithTTL(2*time.Second)))
 		sleep(100 * time.Millisecond)
 		if n := asked(1500 * time.Millisecond); n < 7 || n > 12 { // including the renewals
-			t.Errorf("%d questions in 1.5 s with a TTL of two seconds, want one each 200ms, and 4 renewals", n)
+			t.Errorf("%d requests in 1.5s with a TTL of 2s, want one every 200ms plus 4 renewals", n)
 		}
 		for _, lease := range leases {
 			_ = lease.Release(t.Context())
 		}
 		if n := asked(time.Minute); n != 0 {
-			t.Errorf("%d questions in a minute after the last lease, want none", n)
+			t.Errorf("%d requests in a minute after the last release, want none", n)
 		}
 		lease := mustTry(t, l, "f", redlock.WithTTL(3*time.Second), redlock.WithoutClockProbes())
 		if n := asked(9500 * time.Millisecond); n < 9 || n > 12 {
-			t.Errorf("%d questions in nine seconds and a half without probes, want the renewals alone", n)
+			t.Errorf("%d requests in 9.5s without probes, want only the 9 to 12 renewals", n)
 		}
 		mustRelease(t, lease)
 	})
 }
 
-func TestStatsTellOfClocks(t *testing.T) {
+func TestStats_ReportNodeClockRateAndOffset(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker(redlock.WithVotes(4))
 		if c := l.Stats().Nodes[0].Clock; c.Known {
-			t.Errorf("clock of a node that nobody has asked: %+v", c)
+			t.Errorf("Clock = %+v before the first request, want Known to be false", c)
 		}
 		f.nodes[0].SetClockRate(1.02)
 		f.nodes[1].StepClock(-time.Minute)
@@ -190,5 +192,19 @@ func TestStatsTellOfClocks(t *testing.T) {
 			t.Errorf("clock that is a minute behind: %+v", behind)
 		}
 		mustRelease(t, lease)
+	})
+}
+
+// The Locker must update its estimate of a node's clock from a reply before it counts the vote in that reply. Otherwise a
+// reply from a clock that was set back would look old, and the new lease would be shortened by the size of the step.
+func TestClockStep_BackwardStepDoesNotShortenLaterLease(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		l := f.locker()
+		mustRelease(t, mustTry(t, l, "job"))
+		f.each(5, func(n *memnode.Node) { n.StepClock(-5 * time.Second) })
+		time.Sleep(time.Second)
+		if left := mustTry(t, l, "job").Remaining(); left < redlock.DefaultTTL*9/10 {
+			t.Errorf("the lease has %v left, want nearly %v", left, redlock.DefaultTTL)
+		}
 	})
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// No call waits for a node that does not answer after its context has ended.
-func TestCallsEndWithTheirContext(t *testing.T) {
+// While a node is unreachable, each method returns as soon as its context expires instead of waiting for the node timeout.
+func TestLocker_MethodsReturnWhenContextExpires(t *testing.T) {
 	calls := map[string]func(context.Context, *redlock.Locker) error{
 		"Guards":    func(ctx context.Context, l *redlock.Locker) error { _, err := l.Guards(ctx); return err },
 		"Ready":     func(ctx context.Context, l *redlock.Locker) error { return l.Ready(ctx) },
@@ -36,18 +36,19 @@ func TestCallsEndWithTheirContext(t *testing.T) {
 	}
 }
 
-// A call that checks whether a conflict between nodes still exists may meet a node that does not answer.
-func TestACallThatLooksAtAConflictEndsWithItsContext(t *testing.T) {
+// After the Locker has found that two addresses lead to the same server, a later call checks whether that is still so. The
+// check must honor the caller's context even if a node is unreachable.
+func TestTryAcquire_DuplicateServerRecheckHonorsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t, 3)
-		moved := newAsNode("mem-2", f.nodes[1])
-		l := f.lockerOn([]quorum.Node{view{f.nodes[0]}, moved, view{f.nodes[2]}})
+		moved := newMovableNode("mem-2", f.nodes[1])
+		l := f.lockerOn([]quorum.Node{sharedNode{f.nodes[0]}, moved, sharedNode{f.nodes[2]}})
 		mustRelease(t, mustTry(t, l, "job"))
-		moved.moveTo(f.nodes[0]) // its address now belongs to another node
+		moved.moveTo(f.nodes[0]) // mem-2's address now leads to the same server as mem-1's
 		_, _ = l.TryAcquire(t.Context(), "job")
 		synctest.Wait() // all nodes have sent their IDs
 		_, err := l.TryAcquire(t.Context(), "job")
-		wantRules(t, err, "same server")
+		wantInvalidConfig(t, err, "same server")
 		sleep(2 * time.Second) // after this time the Locker checks again
 		f.nodes[2].Cut()
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)

@@ -10,33 +10,33 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A deed is a call of Do, as seen by its work.
-type deed struct {
+// A doCall is what a test's function can use while it runs inside Do.
+type doCall struct {
 	*fleet
 	ctx       context.Context
 	lease     *redlock.Lease
 	locker    *redlock.Locker
-	endCaller func() // ends the context that Do was called with
+	endCaller func() // cancels the context that was passed to Do
 }
 
-func TestDo(t *testing.T) {
+func TestDo_ReturnsErrorsOfWorkAndLease(t *testing.T) {
 	failed := errors.New("failed")
 	type test struct {
-		fn   func(d deed) error
+		fn   func(d doCall) error
 		want []error
 	}
 	tests := map[string]test{
-		"returns nil if fn does":                               {func(deed) error { return nil }, nil},
-		"returns the error of fn":                              {func(deed) error { return failed }, []error{failed}},
-		"joins a loss to no error":                             {func(d deed) error { d.lose(d.ctx); return nil }, []error{redlock.ErrLost}},
-		"joins a loss to fn's error":                           {func(d deed) error { d.lose(d.ctx); return failed }, []error{failed, redlock.ErrLost}},
-		"tells a loss though fn has released the lock":         {func(d deed) error { d.lose(d.ctx); _ = d.lease.Release(d.ctx); return nil }, []error{redlock.ErrLost}},
-		"a failed release does not hide fn's error":            {func(d deed) error { d.each(5, (*memnode.Node).Cut); return failed }, []error{failed}},
-		"a failed release does not make done work look undone": {func(d deed) error { d.each(5, (*memnode.Node).Cut); return nil }, nil},
-		"fn may release the lock with its own context":         {func(d deed) error { return d.lease.Release(d.ctx) }, nil},
-		"fn ends with its caller":                              {func(d deed) error { d.endCaller(); return ended(d.ctx) }, []error{context.Canceled}},
-		"fn ends with the Locker":                              {func(d deed) error { _ = d.locker.Close(); <-d.ctx.Done(); return nil }, []error{redlock.ErrClosed}},
-		"the caller leaves during the release":                 {func(d deed) error { time.AfterFunc(time.Millisecond, d.endCaller); return nil }, nil},
+		"returns nil if fn does":                           {func(doCall) error { return nil }, nil},
+		"returns the error of fn":                          {func(doCall) error { return failed }, []error{failed}},
+		"returns ErrLost after a loss if fn returns nil":   {func(d doCall) error { d.lose(d.ctx); return nil }, []error{redlock.ErrLost}},
+		"joins ErrLost to the error of fn":                 {func(d doCall) error { d.lose(d.ctx); return failed }, []error{failed, redlock.ErrLost}},
+		"returns ErrLost although fn has called Release":   {func(d doCall) error { d.lose(d.ctx); _ = d.lease.Release(d.ctx); return nil }, []error{redlock.ErrLost}},
+		"a failed release does not hide fn's error":        {func(d doCall) error { d.each(5, (*memnode.Node).Cut); return failed }, []error{failed}},
+		"a failed release is not an error if fn succeeded": {func(d doCall) error { d.each(5, (*memnode.Node).Cut); return nil }, nil},
+		"fn may release the lock with its own context":     {func(d doCall) error { return d.lease.Release(d.ctx) }, nil},
+		"canceling the caller's context cancels fn":        {func(d doCall) error { d.endCaller(); return awaitCause(d.ctx) }, []error{context.Canceled}},
+		"closing the Locker cancels fn":                    {func(d doCall) error { _ = d.locker.Close(); <-d.ctx.Done(); return nil }, []error{redlock.ErrClosed}},
+		"cancellation during the release is not an error":  {func(d doCall) error { time.AfterFunc(time.Millisecond, d.endCaller); return nil }, nil},
 	}
 	inBubbles(t, tests, func(t *testing.T, f *fleet, tc test) {
 		f.each(5, func(n *memnode.Node) { n.Delay(10*time.Millisecond, 10*time.Millisecond) })
@@ -47,7 +47,7 @@ func TestDo(t *testing.T) {
 			if !lease.Valid() {
 				t.Error("fn runs without a valid lease")
 			}
-			return tc.fn(deed{f, ctx, lease, l, endCaller})
+			return tc.fn(doCall{f, ctx, lease, l, endCaller})
 		})
 		if len(tc.want) == 0 && err != nil {
 			t.Errorf("Do: %v, want nil", err)
@@ -55,20 +55,20 @@ func TestDo(t *testing.T) {
 		for _, want := range tc.want {
 			wantIs(t, "Do", err, want)
 		}
-		if errors.Is(err, context.Canceled) { // what the caller has left is released
-			f.gone()
+		if errors.Is(err, context.Canceled) { // Do releases the lock even though its context was canceled
+			f.wantNoKeys()
 		}
 	})
 }
 
-// lose disconnects all nodes and waits until ctx ends, which must happen when the lease does.
+// lose disconnects all nodes until ctx is canceled, checks that the cause is ErrLost, and reconnects the nodes.
 func (f *fleet) lose(ctx context.Context) {
 	f.each(5, (*memnode.Node).Cut)
-	wantIs(f.t, "fn's context", ended(ctx), redlock.ErrLost)
+	wantIs(f.t, "fn's context", awaitCause(ctx), redlock.ErrLost)
 	f.each(5, (*memnode.Node).Restore)
 }
 
-func TestDoReleasesAfterAPanic(t *testing.T) {
+func TestDo_ReleasesLockAfterPanic(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
 		func() {
@@ -83,8 +83,8 @@ func TestDoReleasesAfterAPanic(t *testing.T) {
 	})
 }
 
-// Three machines start the same job on the same schedule, but a second apart.
-func TestTryDoRunsOnce(t *testing.T) {
+// Three machines start the same scheduled job one second apart. The minimum hold time makes the later two skip it.
+func TestTryDo_MinHoldRunsScheduledJobOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		ran := 0
 		for i, want := range []error{nil, redlock.ErrHeld, redlock.ErrHeld} {
@@ -98,7 +98,7 @@ func TestTryDoRunsOnce(t *testing.T) {
 			sleep(time.Second)
 		}
 		if ran != 1 {
-			t.Errorf("the job ran %d times", ran)
+			t.Errorf("the job ran %d times, want once", ran)
 		}
 	})
 }

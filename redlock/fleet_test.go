@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,10 +14,11 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A fleet is a set of nodes in memory with one virtual clock, for tests in a synctest bubble.
+// A fleet is a set of in-memory nodes that share one virtual clock, for tests in a synctest bubble.
 type fleet struct {
 	t     *testing.T
 	clock clock.Clock
@@ -31,23 +33,23 @@ func newFleet(t *testing.T, n int) *fleet {
 	return f
 }
 
-// A view is a shared node that a test can wrap to intercept Ask. Closing it does not stop the node. Unlike a
-// [memnode.Conn], it executes requests in any order, and possibly after their call has returned.
-type view struct{ *memnode.Node }
+// A sharedNode is a node that several Lockers use, and that a test can wrap to intercept Ask. Closing it does not stop the
+// node. Unlike a [memnode.Conn], it executes requests in any order, and possibly after their call has returned.
+type sharedNode struct{ *memnode.Node }
 
-func (view) Close() error { return nil }
+func (sharedNode) Close() error { return nil }
 
-// An altered node answers one client as a test says.
-type altered struct {
+// An interceptedNode passes one client's requests to a function of the test instead of to the node.
+type interceptedNode struct {
 	quorum.Node
 	ask func(ctx context.Context, batch []quorum.Op) []quorum.Answer
 }
 
-func (n altered) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+func (n interceptedNode) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 	return n.ask(ctx, batch)
 }
 
-// failed returns the answers to requests that have failed.
+// failed returns an answer with err for each request of batch.
 func failed(batch []quorum.Op, err error) []quorum.Answer {
 	return slices.Repeat([]quorum.Answer{{Err: err}}, len(batch))
 }
@@ -62,12 +64,12 @@ func (f *fleet) locker(opts ...redlock.Option) *redlock.Locker {
 	return f.lockerOn(nodes, opts...)
 }
 
-// seen returns such a Locker. as may replace its view of each node.
+// seen is like locker, but the Locker reaches each node through the wrapper that as returns for that node.
 func (f *fleet) seen(as func(quorum.Node) quorum.Node, opts ...redlock.Option) *redlock.Locker {
 	f.t.Helper()
 	nodes := make([]quorum.Node, len(f.nodes))
 	for i, node := range f.nodes {
-		nodes[i] = as(view{node})
+		nodes[i] = as(sharedNode{node})
 	}
 	return f.lockerOn(nodes, opts...)
 }
@@ -76,7 +78,7 @@ func (f *fleet) seen(as func(quorum.Node) quorum.Node, opts ...redlock.Option) *
 func (f *fleet) lockerOn(nodes []quorum.Node, opts ...redlock.Option) *redlock.Locker {
 	f.t.Helper()
 	l, err := redlock.NewWithNodes(nodes, append([]redlock.Option{redlock.WithClock(f.clock)}, opts...)...)
-	must(f.t, err)
+	testkit.Must(f.t, err)
 	f.t.Cleanup(func() { f.close(l) })
 	return l
 }
@@ -88,8 +90,8 @@ func (f *fleet) close(l *redlock.Locker) {
 	}
 }
 
-// keys returns the number of nodes that have a key.
-func (f *fleet) keys() int {
+// nodesWithKeys returns the number of nodes that have a key.
+func (f *fleet) nodesWithKeys() int {
 	n := 0
 	for _, node := range f.nodes {
 		n += min(len(node.Keys()), 1)
@@ -97,21 +99,21 @@ func (f *fleet) keys() int {
 	return n
 }
 
-// gone fails the test if anything is left on the nodes, some moments after all locks were released.
-func (f *fleet) gone() {
+// wantNoKeys waits for pending releases to finish, and fails the test if any node still has a key.
+func (f *fleet) wantNoKeys() {
 	f.t.Helper()
 	sleep(500 * time.Millisecond)
-	if n := f.keys(); n != 0 {
+	if n := f.nodesWithKeys(); n != 0 {
 		f.t.Errorf("%d nodes still have a key", n)
 	}
 }
 
-// forgotten is gone, and also fails the test if the Locker still knows something about names that were used.
-func (f *fleet) forgotten(l *redlock.Locker) {
+// wantNoState is like wantNoKeys, and also fails the test if the Locker still has a wait queue for any key.
+func (f *fleet) wantNoState(l *redlock.Locker) {
 	f.t.Helper()
-	f.gone()
+	f.wantNoKeys()
 	if n := redlock.KeysKnownTo(l); n != 0 {
-		f.t.Errorf("the Locker still knows something about %d keys", n)
+		f.t.Errorf("the Locker still has wait queues for %d keys, want 0", n)
 	}
 }
 
@@ -128,11 +130,11 @@ func inBubble(t *testing.T, test func(t *testing.T, f *fleet)) {
 	synctest.Test(t, func(t *testing.T) { test(t, newFleet(t, 5)) })
 }
 
-// inBubbles does that for each entry of a table.
+// inBubbles runs each entry of a table as a subtest with inBubble.
 func inBubbles[C any](t *testing.T, tests map[string]C, test func(t *testing.T, f *fleet, tc C)) {
 	t.Helper()
-	for sentence, tc := range tests {
-		t.Run(sentence, func(t *testing.T) {
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, f *fleet) { test(t, f, tc) })
 		})
 	}
@@ -150,11 +152,11 @@ func mustTry(t *testing.T, l *redlock.Locker, name string, opts ...redlock.Acqui
 func mustAcquire(t *testing.T, l *redlock.Locker, name string, opts ...redlock.AcquireOption) *redlock.Lease {
 	t.Helper()
 	lease, err := l.Acquire(t.Context(), name, opts...)
-	must(t, err)
+	testkit.Must(t, err)
 	return lease
 }
 
-// A releaser is a lease, or several.
+// A releaser is a *redlock.Lease or a *redlock.Leases.
 type releaser interface {
 	Release(ctx context.Context) error
 }
@@ -173,19 +175,19 @@ func wantIs(t *testing.T, what string, err, want error) {
 	}
 }
 
-// record collects the events of hooks, one per line.
-type record struct {
+// An eventLog collects one line of text for each hook call.
+type eventLog struct {
 	mu    sync.Mutex
 	lines []string
 }
 
-func (r *record) add(format string, args ...any) {
+func (r *eventLog) add(format string, args ...any) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.lines = append(r.lines, fmt.Sprintf(format, args...))
 }
 
-func (r *record) take() []string {
+func (r *eventLog) take() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	lines := r.lines
@@ -193,7 +195,7 @@ func (r *record) take() []string {
 	return lines
 }
 
-func (r *record) hooks() redlock.Hooks {
+func (r *eventLog) hooks() redlock.Hooks {
 	return redlock.Hooks{
 		Acquired: func(e redlock.AcquiredEvent) { r.add("acquired %s after %d attempts", e.Name, e.Attempts) },
 		Held:     func(e redlock.HeldEvent) { r.add("held %s by %s", e.Name, e.Holder) },
@@ -211,23 +213,49 @@ func (r *record) hooks() redlock.Hooks {
 // sleep lets virtual time pass.
 func sleep(d time.Duration) { <-time.After(d) }
 
-// ended waits until ctx has ended, and returns its cause.
-func ended(ctx context.Context) error {
+// awaitCause waits until ctx is done, and returns its cause.
+func awaitCause(ctx context.Context) error {
 	<-ctx.Done()
 	return context.Cause(ctx)
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// giveBack releases a lease. On a busy machine the nodes may be too slow to confirm that, which is not a failure here.
-func giveBack(t *testing.T, lease *redlock.Lease) {
+// releaseOrTimeOut releases a lease and tolerates ErrNoQuorum, because on a busy machine the nodes may not confirm in time.
+func releaseOrTimeOut(t *testing.T, lease *redlock.Lease) {
 	t.Helper()
 	if err := lease.Release(context.Background()); err != nil && !errors.Is(err, redlock.ErrNoQuorum) {
 		t.Errorf("Release: %v", err)
 	}
 }
+
+// A movableNode is a node address that a test can point at another server, and that can drop hand-over requests.
+type movableNode struct {
+	name string
+	to   atomic.Pointer[memnode.Node]
+	lose atomic.Bool // if true, hand-over requests fail without reaching the server
+}
+
+func newMovableNode(name string, n *memnode.Node) *movableNode {
+	a := &movableNode{name: name}
+	a.to.Store(n)
+	return a
+}
+
+// moveTo makes the node's address lead to n. It first waits for the requests that are under way, whose replies would
+// otherwise report the old node's identity after the new one's.
+func (a *movableNode) moveTo(n *memnode.Node) {
+	synctest.Wait()
+	a.to.Store(n)
+}
+
+func (a *movableNode) Name() string { return a.name }
+
+func (a *movableNode) Close() error { return nil }
+
+func (a *movableNode) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+	if a.lose.Load() && batch[0].Kind == quorum.HandOver {
+		return []quorum.Answer{{Err: errors.New("lost")}}
+	}
+	return a.to.Load().Ask(ctx, batch)
+}
+
+var must = testkit.Must

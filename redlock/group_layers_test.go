@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -44,15 +45,15 @@ func onGroupAndTag(t *testing.T, test func(t *testing.T, s *groupSite)) {
 	t.Run("tag", func(t *testing.T) {
 		t.Parallel()
 		c, err := topology.StartCluster(t.Context(), topology.Config{Shards: 2, Replicas: 1})
-		noError(t, err)
+		testkit.Must(t, err)
 		data := redis.NewClusterClient(&redis.ClusterOptions{Addrs: c.Addrs()})
-		t.Cleanup(func() { noError(t, errors.Join(data.Close(), c.Close())) })
+		t.Cleanup(func() { testkit.Must(t, errors.Join(data.Close(), c.Close())) })
 		url := "redis+cluster://" + c.Addrs()[0] + "?replicas=1&tag=" + c.Tag(1, "locks")
 		test(t, &groupSite{open(t, url), data, c.Shards[1][0], c.Shards[1][1]})
 	})
 }
 
-// beginTerm makes the replica reconnect, and waits until both Lockers are refused new locks.
+// beginTerm makes the replica reconnect, which starts a quarantine, and waits until both Lockers are refused new locks.
 func (s *groupSite) beginTerm(t *testing.T) {
 	t.Helper()
 	reconnect(t, &topology.Member{Server: s.primary}, &topology.Member{Server: s.replica})
@@ -68,7 +69,8 @@ func (s *groupSite) endQuarantine(t *testing.T) {
 	}
 }
 
-// runUntilStopped calls run in a goroutine. stop cancels its context and waits for it, as the end of the test does.
+// runUntilStopped calls run in a goroutine. stop cancels run's context and waits for it to return. The test's cleanup calls
+// stop, too.
 func runUntilStopped(t *testing.T, run func(context.Context) error) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
@@ -85,12 +87,12 @@ func runUntilStopped(t *testing.T, run func(context.Context) error) (stop func()
 func newGroupElector(t *testing.T, l *redlock.Locker, opts ...leader.Option) *leader.Elector {
 	t.Helper()
 	e, err := leader.New(l, "role", opts...)
-	noError(t, err)
-	t.Cleanup(func() { noError(t, e.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, e.Close()) })
 	return e
 }
 
-func TestProveALeaderKeepsItsRoleThroughAGroupsQuarantine(t *testing.T) {
+func TestProveGroup_LeaderKeepsRoleDuringQuarantine(t *testing.T) {
 	t.Parallel()
 	onGroupAndTag(t, func(t *testing.T, s *groupSite) {
 		const ttl = 8 * time.Second
@@ -105,33 +107,33 @@ func TestProveALeaderKeepsItsRoleThroughAGroupsQuarantine(t *testing.T) {
 		select {
 		case <-before.Context().Done():
 			t.Fatalf("the leader has lost its role: %v", context.Cause(before.Context()))
-		case <-time.After(ttl): // only renewals during the quarantine carry the lease this far
+		case <-time.After(ttl): // the lease lasts this long only if it is renewed during the quarantine
 		}
 		awaitRefusal(t, s.lockers[1], "quarantine")
-		noError(t, first.IsLeader(t.Context()))
+		testkit.Must(t, first.IsLeader(t.Context()))
 		guard, err := fence.NewRedis(s.data)
-		noError(t, err)
-		noError(t, guard.Set(t.Context(), "report", before.Token, "first", 0))
+		testkit.Must(t, err)
+		testkit.Must(t, guard.Set(t.Context(), "report", before.Token, "first", 0))
 
 		s.endQuarantine(t)
 		stopFirst()
 		retry(t, func() error { return second.IsLeader(t.Context()) })
 		after, _ := second.Term()
-		noError(t, guard.Set(t.Context(), "report", after.Token, "second", 0))
+		testkit.Must(t, guard.Set(t.Context(), "report", after.Token, "second", 0))
 		if err := guard.Set(t.Context(), "report", before.Token, "late", 0); !errors.Is(err, fence.ErrStale) {
 			t.Errorf("a write with token %d after token %d: %v, want ErrStale", before.Token, after.Token, err)
 		}
 	})
 }
 
-func TestProveTheCacheLoadsOnceOnAGroup(t *testing.T) {
+func TestProveGroup_CacheLoadsEachKeyOnce(t *testing.T) {
 	t.Parallel()
 	onGroupAndTag(t, func(t *testing.T, s *groupSite) {
 		var caches []*stampede.Cache[string]
 		for _, l := range s.lockers {
 			cache, err := stampede.New[string](s.data, l, stampede.WithLockTTL(30*time.Second))
-			noError(t, err)
-			t.Cleanup(func() { noError(t, cache.Close()) })
+			testkit.Must(t, err)
+			t.Cleanup(func() { testkit.Must(t, cache.Close()) })
 			caches = append(caches, cache)
 		}
 		// loadOnce returns the token under which the value was loaded.
@@ -171,14 +173,14 @@ func TestProveTheCacheLoadsOnceOnAGroup(t *testing.T) {
 	})
 }
 
-func TestProveSchedulesContinueInAGroupsQuarantine(t *testing.T) {
+func TestProveGroup_CronSchedulesContinueDuringQuarantine(t *testing.T) {
 	t.Parallel()
 	onGroupAndTag(t, func(t *testing.T, s *groupSite) {
 		const every = 100 * time.Millisecond
 		for _, l := range s.lockers {
 			m, err := taskqueue.NewMaintainer(s.data, "ticks", newGroupElector(t, l), taskqueue.WithTick(every),
 				taskqueue.WithCron("tick", taskqueue.Every(every), func(tick time.Time) time.Time { return tick }))
-			noError(t, err)
+			testkit.Must(t, err)
 			runUntilStopped(t, m.Run)
 		}
 		var ticks sync.Map
@@ -188,7 +190,7 @@ func TestProveSchedulesContinueInAGroupsQuarantine(t *testing.T) {
 			}
 			return nil
 		})
-		noError(t, err)
+		testkit.Must(t, err)
 		runUntilStopped(t, consumer.Run)
 		awaitNewTick := func() {
 			t.Helper()
@@ -209,11 +211,11 @@ func TestProveSchedulesContinueInAGroupsQuarantine(t *testing.T) {
 	})
 }
 
-func TestTheURLsOnTheTopologiesPageAreValid(t *testing.T) {
+func TestDocs_TopologyURLsParse(t *testing.T) {
 	page, err := os.ReadFile("../docs/topologies.md")
-	noError(t, err)
+	testkit.Must(t, err)
 	groups, err := os.ReadFile("../docs/replicated-groups.md")
-	noError(t, err)
+	testkit.Must(t, err)
 	urls := regexp.MustCompile("rediss?(\\+\\w+)?://[^\\s`\",]+").FindAllString(string(page)+string(groups), -1)
 	if len(urls) < 3 {
 		t.Fatalf("too few URLs: %q", urls)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -27,8 +28,8 @@ func startSentinels(t *testing.T, config topology.Config) *topology.Sentinel {
 	t.Helper()
 	quorumtest.NeedsRedis(t, 7, 0, "the test's Sentinels")
 	s, err := topology.StartSentinel(t.Context(), config)
-	noError(t, err)
-	t.Cleanup(func() { noError(t, s.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, s.Close()) })
 	return s
 }
 
@@ -36,8 +37,8 @@ func startCluster(t *testing.T, config topology.Config) *topology.Cluster {
 	t.Helper()
 	quorumtest.NeedsRedis(t, 7, 0, "the test's Cluster")
 	c, err := topology.StartCluster(t.Context(), config)
-	noError(t, err)
-	t.Cleanup(func() { noError(t, c.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, c.Close()) })
 	return c
 }
 
@@ -45,14 +46,14 @@ func startCluster(t *testing.T, config topology.Config) *topology.Cluster {
 func openDataClient(t *testing.T, url string) redis.UniversalClient {
 	t.Helper()
 	d, err := redisnode.ParseDeployment(url)
-	noError(t, err)
+	testkit.Must(t, err)
 	client, err := d.NewClient()
-	noError(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = client.Close() }) // the test may have closed its sockets
 	return client
 }
 
-// awaitGrant acquires new names until one is granted. It skips the quarantine of a new term.
+// awaitGrant tries to acquire new names until one is granted. It ends any quarantine with a forced Bootstrap.
 func awaitGrant(t *testing.T, l *redlock.Locker) {
 	t.Helper()
 	retry(t, func() error {
@@ -87,7 +88,8 @@ func reuseAddress(s, other *topology.Server) {
 	s.Front.Reset()
 }
 
-// The Cluster still announces the address of the tag's primary, but a server of another Cluster has it.
+// The Cluster still announces the old address of the tag's primary, but that address now belongs to a server of another
+// Cluster.
 func TestProveLookup_WritesNothingToAServerOfAnotherCluster(t *testing.T) {
 	t.Parallel()
 	own, other := startCluster(t, topology.Config{Shards: 1}), startCluster(t, topology.Config{Shards: 1})
@@ -115,9 +117,9 @@ func TestProveLookup_RecognizesThePrimaryWithoutSentinels(t *testing.T) {
 	primary := own.Servers[0]
 	l := openGroup(t, "redis+sentinel://"+own.Addrs()[0]+"?master_name=m&replicas=0")
 	for _, sentinel := range own.Sentinels {
-		noError(t, sentinel.Crash())
+		testkit.Must(t, sentinel.Crash())
 	}
-	time.Sleep(time.Second) // the Sentinels' latest answer is believed for a moment
+	time.Sleep(time.Second) // the Locker trusts the Sentinels' last answer for a short time
 	reuseAddress(primary, foreign.Server)
 	awaitRefusal(t, l, anotherInstallation, "the previous primary")
 	wantNoKeys(t, foreign.Server)
@@ -126,12 +128,13 @@ func TestProveLookup_RecognizesThePrimaryWithoutSentinels(t *testing.T) {
 	awaitGrant(t, l)
 }
 
-// New clients would use the installation to which the URL leads now, so running clients must join them.
+// The URL's host name now leads to a rebuilt installation. New clients would use that one, so running clients must switch to
+// it.
 func TestProveLookup_FollowsTheURLToARebuiltInstallation(t *testing.T) {
 	log := captureDefaultLog(t)
 	old, rebuilt := startSentinels(t, topology.Config{}), startSentinels(t, topology.Config{})
 	name, err := old.NewAddress(old.Sentinels[0])
-	noError(t, err)
+	testkit.Must(t, err)
 	url := "redis+sentinel://" + name.String() + "?master_name=m&replicas=0"
 	openGroup(t, url)
 	data := openDataClient(t, url)
@@ -139,7 +142,7 @@ func TestProveLookup_FollowsTheURLToARebuiltInstallation(t *testing.T) {
 
 	name.LeadTo(rebuilt.Sentinels[0])
 	retry(t, func() error {
-		_ = data.Set(t.Context(), "key", "value", 0).Err() // what counts is where the key arrives
+		_ = data.Set(t.Context(), "key", "value", 0).Err() // the error does not matter; the test checks which server gets the key
 		if n := rebuilt.Servers[0].Client.Exists(t.Context(), "key", "redlock:meta").Val(); n != 2 || log.count("level=ERROR") != 1 {
 			return fmt.Errorf("%d of 2 clients have moved, and %d errors were logged, want 1", n, log.count("level=ERROR"))
 		}
@@ -153,8 +156,8 @@ func TestProveLookup_FindsThePrimaryThroughAnOutdatedServer(t *testing.T) {
 	c := startCluster(t, topology.Config{Shards: 1, Replicas: 2})
 	old, promoted, outdated := c.Shards[0][0], c.Shards[0][1], c.Shards[0][2]
 	c.SetBusCut(outdated, true)
-	noError(t, c.Failover(t.Context(), promoted))
-	noError(t, promoted.AwaitReplicas(t.Context(), old))
+	testkit.Must(t, c.Failover(t.Context(), promoted))
+	testkit.Must(t, promoted.AwaitReplicas(t.Context(), old))
 	awaitGrant(t, openGroup(t, "redis+cluster://"+outdated.Addr()+"?replicas=2&tag=t"))
 }
 
@@ -164,8 +167,8 @@ func TestProveLookup_NeedsNoNewPermission(t *testing.T) {
 		t.Parallel()
 		s := startSentinels(t, topology.Config{})
 		for _, sentinel := range s.Sentinels {
-			noError(t, sentinel.Do(t.Context(), "ACL", "SETUSER", "finder", "on", ">pw", "+sentinel|get-master-addr-by-name"))
-			noError(t, sentinel.Do(t.Context(), "ACL", "SETUSER", "nobody", "on", ">pw"))
+			testkit.Must(t, sentinel.Do(t.Context(), "ACL", "SETUSER", "finder", "on", ">pw", "+sentinel|get-master-addr-by-name"))
+			testkit.Must(t, sentinel.Do(t.Context(), "ACL", "SETUSER", "nobody", "on", ">pw"))
 		}
 		hosts := ":pw@" + s.Addrs()[0] + "?master_name=m&replicas=0&addr=" + s.Addrs()[1] + "&addr=" + s.Addrs()[2]
 		awaitGrant(t, openGroup(t, "redis+sentinel://finder"+hosts))
@@ -173,7 +176,7 @@ func TestProveLookup_NeedsNoNewPermission(t *testing.T) {
 		retry(t, func() error { return data.Ping(t.Context()).Err() })
 
 		refused, err := redlock.Open(t.Context(), []string{"redis+sentinel://nobody" + hosts})
-		noError(t, err)
+		testkit.Must(t, err)
 		defer refused.Close()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
@@ -189,7 +192,7 @@ func TestProveLookup_NeedsNoNewPermission(t *testing.T) {
 		for rule := range strings.FieldsSeq(rules) {
 			command = append(command, rule)
 		}
-		noError(t, primary.Do(t.Context(), command...))
+		testkit.Must(t, primary.Do(t.Context(), command...))
 		awaitGrant(t, openGroup(t, "redis+cluster://locker:pw@"+primary.Addr()+"?replicas=1&tag=t"))
 	})
 }
@@ -199,12 +202,12 @@ func TestProveLookup_ErrorsNameTheCause(t *testing.T) {
 	s := startSentinels(t, topology.Config{Replicas: 1, SentinelPassword: "watch"})
 	sentinel, server := s.Addrs()[0], s.Servers[0]
 	dead, err := s.NewAddress(server)
-	noError(t, err)
+	testkit.Must(t, err)
 	dead.Refuse()
 	host, port, _ := net.SplitHostPort(dead.String())
-	noError(t, s.Sentinels[0].Do(t.Context(), "SENTINEL", "MONITOR", "dead", host, port, 2))
+	testkit.Must(t, s.Sentinels[0].Do(t.Context(), "SENTINEL", "MONITOR", "dead", host, port, 2))
 	empty, err := redisserver.Start(t.Context(), redisserver.WithConfig("--cluster-enabled", "yes"))
-	noError(t, err)
+	testkit.Must(t, err)
 	defer empty.Close()
 	for _, tc := range []struct{ url, want string }{
 		{"redis+sentinel://" + sentinel + "?master_name=m&replicas=1", "the password before the @ is for the Sentinels"},
@@ -217,9 +220,9 @@ func TestProveLookup_ErrorsNameTheCause(t *testing.T) {
 		{"redis+cluster://" + empty.Addr() + "?tag=t&replicas=1", "the Cluster has not been created"},
 	} {
 		l, err := redlock.Open(t.Context(), []string{tc.url})
-		noError(t, err)
+		testkit.Must(t, err)
 		awaitRefusal(t, l, tc.want)
-		noError(t, l.Close())
+		testkit.Must(t, l.Close())
 	}
 }
 
@@ -227,18 +230,18 @@ func TestProveLookup_ErrorsNameTheCause(t *testing.T) {
 func TestProveClusterDown_RestartsOnlyARunningQuarantine(t *testing.T) {
 	t.Parallel()
 	primary := startCluster(t, topology.Config{Shards: 1}).Shards[0][0]
-	noError(t, primary.Do(t.Context(), "CONFIG", "SET", "cluster-require-full-coverage", "yes"))
+	testkit.Must(t, primary.Do(t.Context(), "CONFIG", "SET", "cluster-require-full-coverage", "yes"))
 	l, err := redlock.Open(t.Context(), []string{"redis+cluster://" + primary.Addr() + "?replicas=0&tag=t"}, redlock.WithMaxTTL(time.Hour))
-	noError(t, err)
+	testkit.Must(t, err)
 	defer l.Close()
 	tryAcquire := func() error {
 		_, err := l.TryAcquire(t.Context(), fmt.Sprint(time.Now().UnixNano()))
 		return err
 	}
 	goDownAndUp := func() {
-		noError(t, primary.Do(t.Context(), "CLUSTER", "DELSLOTS", 0))
+		testkit.Must(t, primary.Do(t.Context(), "CLUSTER", "DELSLOTS", 0))
 		awaitError(t, "CLUSTERDOWN", tryAcquire)
-		noError(t, primary.Do(t.Context(), "CLUSTER", "ADDSLOTS", 0))
+		testkit.Must(t, primary.Do(t.Context(), "CLUSTER", "ADDSLOTS", 0))
 	}
 	quarantineStart := func() string { return primary.Client.HGet(t.Context(), "redlock:{t}:meta", "born").Val() }
 
@@ -254,6 +257,6 @@ func TestProveClusterDown_RestartsOnlyARunningQuarantine(t *testing.T) {
 
 	awaitGrant(t, l)
 	goDownAndUp()
-	noError(t, primary.Do(t.Context(), "CLIENT", "KILL", "TYPE", "normal")) // or the old connection could get the grant
+	testkit.Must(t, primary.Do(t.Context(), "CLIENT", "KILL", "TYPE", "normal")) // otherwise the grant could arrive on the old connection
 	retry(t, tryAcquire)
 }

@@ -10,13 +10,14 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // These tests cover how a Locker reports the outage of a replicated group, and how soon it continues afterwards.
 
-func TestProveTheFirstResumeAfterAQuarantineSucceeds(t *testing.T) {
+func TestProveGroup_FirstResumeAfterQuarantineSucceeds(t *testing.T) {
 	t.Parallel()
 	primary, g := startGroup(t, 1)
 	l := openGroup(t, groupURL(primary, 1))
@@ -26,9 +27,9 @@ func TestProveTheFirstResumeAfterAQuarantineSucceeds(t *testing.T) {
 			return errors.Join(err, l.Bootstrap(t.Context(), redlock.Forced()))
 		}
 		reconnect(t, primary, g.Members[1])
-		retry(t, func() error { return lease.Extend(t.Context()) }) // begins the term
+		retry(t, func() error { return lease.Extend(t.Context()) }) // the first request after the reconnection starts the quarantine
 		anHourAgo := time.Now().Add(-time.Hour).UnixMicro()
-		noError(t, primary.Do(t.Context(), "HSET", "redlock:meta", "born", anHourAgo))
+		testkit.Must(t, primary.Do(t.Context(), "HSET", "redlock:meta", "born", anHourAgo))
 		start := time.Now()
 		_, err = l.Resume(t.Context(), lease.Ticket())
 		if _, is := errors.AsType[*redlock.QuarantineError](err); is && time.Since(start) < quorum.MaxTimeout {
@@ -38,18 +39,19 @@ func TestProveTheFirstResumeAfterAQuarantineSucceeds(t *testing.T) {
 	})
 }
 
-func TestProveASentinelThatHangsIsReplaced(t *testing.T) {
+func TestProveGroup_HangingSentinelIsReplaced(t *testing.T) {
 	t.Parallel()
 	s := startSentinels(t, topology.Config{Replicas: 1})
-	// As with the default timeouts, one read uses up the time that a dial may take.
+	// ReadTimeout equals DialTimeout, as it does by default, so one read from the hanging Sentinel uses up the whole dial
+	// timeout.
 	l := openClients(t, redlock.Client{Replicas: 1, Redis: redis.NewFailoverClient(&redis.FailoverOptions{
 		MasterName: topology.MasterName, SentinelAddrs: s.Addrs()[:1], ReadTimeout: time.Second, DialTimeout: time.Second,
 	})})
 	bootstrap := func() error { return l.Bootstrap(t.Context(), redlock.Forced()) }
 	retry(t, bootstrap)
-	noError(t, s.Sentinels[0].Pause())
-	defer func() { noError(t, s.Sentinels[0].Resume()) }()
-	noError(t, s.Servers[0].Do(t.Context(), "CLIENT", "KILL", "TYPE", "normal"))
+	testkit.Must(t, s.Sentinels[0].Pause())
+	defer func() { testkit.Must(t, s.Sentinels[0].Resume()) }()
+	testkit.Must(t, s.Servers[0].Do(t.Context(), "CLIENT", "KILL", "TYPE", "normal"))
 	retry(t, bootstrap)
 }
 
@@ -58,17 +60,18 @@ func commandCalls(t *testing.T, server *topology.Member, command string) (calls 
 	t.Helper()
 	stats := server.Client.InfoMap(t.Context(), "commandstats").Item("Commandstats", "cmdstat_"+command)
 	_, err := fmt.Sscanf(stats, "calls=%d", &calls)
-	noError(t, err)
+	testkit.Must(t, err)
 	return calls
 }
 
-func TestProveRefusedCallsMakeTheNodeLookForItsReplica(t *testing.T) {
+func TestProveGroup_RefusedCallsRecheckReplicaAtLimitedRate(t *testing.T) {
 	t.Parallel()
 	primary, g := startGroup(t, 1)
 	l := openGroup(t, groupURL(primary, 1))
-	noError(t, errors.Join(g.Members[1].Kill(), primary.AwaitReplicas(t.Context())))
+	testkit.Must(t, errors.Join(g.Members[1].Kill(), primary.AwaitReplicas(t.Context())))
 	awaitRefusal(t, l, "too few replicas are online")
-	// Each check is two script calls. Those of new connections, which send HELLO, do not count.
+	// Each check for the replica makes two script calls. A new connection, counted by its HELLO, also makes one check, which
+	// is subtracted.
 	checks := func() int { return commandCalls(t, primary, "evalsha")/2 - commandCalls(t, primary, "hello") }
 	retry(t, func() error {
 		start, before := time.Now(), checks()
@@ -83,12 +86,12 @@ func TestProveRefusedCallsMakeTheNodeLookForItsReplica(t *testing.T) {
 	})
 }
 
-func TestProveAGroupWithoutItsReplicaIsNotReady(t *testing.T) {
+func TestProveGroup_NotReadyWithoutReplica(t *testing.T) {
 	t.Parallel()
 	primary, g := startGroup(t, 1)
 	l := openGroup(t, groupURL(primary, 1))
 	retry(t, func() error { return l.Ready(t.Context()) })
-	noError(t, errors.Join(g.Members[1].Kill(), primary.AwaitReplicas(t.Context())))
+	testkit.Must(t, errors.Join(g.Members[1].Kill(), primary.AwaitReplicas(t.Context())))
 	retry(t, func() error {
 		if err := l.Ready(t.Context()); !errors.Is(err, redlock.ErrNoQuorum) || !strings.Contains(err.Error(), "too few replicas") {
 			return errors.Join(errors.New("want ErrNoQuorum because of the replica"), err)
@@ -97,7 +100,7 @@ func TestProveAGroupWithoutItsReplicaIsNotReady(t *testing.T) {
 	})
 }
 
-func TestProveAdviceFitsAGroup(t *testing.T) {
+func TestProveGroup_WarningsGiveAdviceForGroups(t *testing.T) {
 	log := captureDefaultLog(t)
 	primary, g := startGroup(t, 1)
 	l := openGroup(t, groupURL(primary, 1))
@@ -114,16 +117,16 @@ func TestProveAdviceFitsAGroup(t *testing.T) {
 	reconnect(t, primary, g.Members[1])
 	awaitRefusal(t, l, "replica reconnection", "holders keep their locks")
 	awaitWarning("holders keep their locks")
-	noError(t, g.Members[1].Kill())
+	testkit.Must(t, g.Members[1].Kill())
 	awaitWarning("the only node failed")
 }
 
-func TestProveAGroupIsNotAdvisedToTurnTheGuardOff(t *testing.T) {
+func TestProveGroup_PermissionErrorDoesNotSuggestGuardOff(t *testing.T) {
 	t.Parallel()
 	primary, _ := startGroup(t, 0)
-	noError(t, primary.Do(t.Context(), "ACL", "SETUSER", "default", "-hdel"))
+	testkit.Must(t, primary.Do(t.Context(), "ACL", "SETUSER", "default", "-hdel"))
 	l, err := redlock.Open(t.Context(), []string{groupURL(primary, 0)}, redlock.WithMaxTTL(time.Minute))
-	noError(t, err)
+	testkit.Must(t, err)
 	defer l.Close()
 	retry(t, func() error {
 		err := l.Bootstrap(t.Context(), redlock.Forced())
@@ -134,18 +137,19 @@ func TestProveAGroupIsNotAdvisedToTurnTheGuardOff(t *testing.T) {
 	})
 }
 
-// The quarantine is over, but nobody has opened the primary since. It still lists its promoted replica as online.
-func TestProveADeposedPrimaryReportsNeitherFreeNorReady(t *testing.T) {
+// The old primary's quarantine has run out, but no client has marked it open yet, and it still lists its promoted replica as
+// online. Status and Ready must fail instead of trusting it.
+func TestProveGroup_DeposedPrimaryFailsStatusAndReady(t *testing.T) {
 	t.Parallel()
 	primary, g := startGroup(t, 1)
 	l := openGroup(t, groupURL(primary, 1))
 	anHourAgo := time.Now().Add(-time.Hour).UnixMicro()
-	noError(t, primary.Do(t.Context(), "HSET", "redlock:meta", "open", 0, "born", anHourAgo))
+	testkit.Must(t, primary.Do(t.Context(), "HSET", "redlock:meta", "open", 0, "born", anHourAgo))
 	retry(t, func() error { _, err := l.Status(t.Context(), "job"); return err })
 	retry(t, func() error { return l.Ready(t.Context()) })
 
 	g.Members[1].StallReplication()
-	noError(t, g.Members[1].Promote(t.Context()))
+	testkit.Must(t, g.Members[1].Promote(t.Context()))
 	if status, err := l.Status(t.Context(), "job"); !errors.Is(err, redlock.ErrNoQuorum) {
 		t.Errorf("Status returned %+v and %v, want ErrNoQuorum", status, err)
 	}

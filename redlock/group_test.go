@@ -14,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -24,17 +25,18 @@ import (
 func startGroup(t *testing.T, replicas int) (primary *topology.Member, all *topology.Group) {
 	t.Helper()
 	g, err := topology.StartGroup(t.Context(), topology.Config{Replicas: replicas})
-	noError(t, err)
-	t.Cleanup(func() { noError(t, g.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, g.Close()) })
 	return g.Members[0], g
 }
 
-// openGroup returns a Locker whose nodes are open for votes. The long TTL gives a busy machine the longest node timeout.
+// openGroup returns a Locker whose nodes are bootstrapped. The long TTL selects the longest node timeout, which helps on a
+// busy machine.
 func openGroup(t *testing.T, urls ...string) *redlock.Locker {
 	t.Helper()
 	l, err := redlock.Open(t.Context(), urls, redlock.WithTTL(30*time.Second))
-	noError(t, err)
-	t.Cleanup(func() { noError(t, l.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, l.Close()) })
 	retry(t, func() error { return l.Bootstrap(t.Context(), redlock.Forced()) })
 	return l
 }
@@ -43,14 +45,8 @@ func groupURL(primary *topology.Member, replicas int) string {
 	return fmt.Sprintf("redis://%s?replicas=%d", primary.Addr(), replicas)
 }
 
-func noError(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// retry calls f until it succeeds.
+// retry calls f until it succeeds. Unlike testkit.EventuallySucceeds, it gives up after 20 seconds, so a test cannot pass by
+// waiting out a quarantine of 30 seconds.
 func retry(t *testing.T, f func() error) {
 	t.Helper()
 	for start := time.Now(); ; time.Sleep(10 * time.Millisecond) {
@@ -79,19 +75,19 @@ func awaitRefusal(t *testing.T, l *redlock.Locker, words ...string) {
 	})
 }
 
-// reconnect makes a replica resynchronize, which begins a new term.
+// reconnect makes a replica resynchronize with its primary, which causes a quarantine.
 func reconnect(t *testing.T, primary, replica *topology.Member) {
 	t.Helper()
 	syncs := func() string { return primary.Client.InfoMap(t.Context(), "stats").Item("Stats", "sync_partial_ok") }
 	before := syncs()
-	noError(t, replica.Do(t.Context(), "CLIENT", "KILL", "TYPE", "master"))
+	testkit.Must(t, replica.Do(t.Context(), "CLIENT", "KILL", "TYPE", "master"))
 	retry(t, func() error {
 		if syncs() == before {
 			return errors.New("the replica has not reconnected")
 		}
 		return nil
 	})
-	noError(t, primary.AwaitReplicas(t.Context(), replica))
+	testkit.Must(t, primary.AwaitReplicas(t.Context(), replica))
 }
 
 // A logBuffer collects the output of the default logger.
@@ -119,7 +115,7 @@ func captureDefaultLog(t *testing.T) *logBuffer {
 	return b
 }
 
-func TestNewWithClientsRefuses(t *testing.T) {
+func TestNewWithClients_RejectsInvalidClients(t *testing.T) {
 	plain := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1"})
 	sentinel := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "m", SentinelAddrs: []string{"127.0.0.1:1"}})
 	routing := redis.NewFailoverClusterClient(&redis.FailoverOptions{MasterName: "m", SentinelAddrs: []string{"127.0.0.1:1"}})
@@ -154,37 +150,37 @@ func TestNewWithClientsRefuses(t *testing.T) {
 	}
 }
 
-func TestUndeclaredReplicasAreReportedOnce(t *testing.T) {
+func TestGroup_UndeclaredReplicasAreLoggedOnce(t *testing.T) {
 	primary, _ := startGroup(t, 1)
 	for declared, want := range []int{1, 0} {
 		log := captureDefaultLog(t)
 		l, err := redlock.NewWithClients([]redlock.Client{{Redis: primary.Client, Replicas: declared}})
-		noError(t, err)
-		for range 3 { // each is a new connection
+		testkit.Must(t, err)
+		for range 3 { // each iteration opens a new connection
 			retry(t, func() error { return l.Bootstrap(t.Context(), redlock.Forced()) })
-			noError(t, primary.Do(t.Context(), "CLIENT", "KILL", "TYPE", "normal"))
+			testkit.Must(t, primary.Do(t.Context(), "CLIENT", "KILL", "TYPE", "normal"))
 		}
-		noError(t, l.Close())
+		testkit.Must(t, l.Close())
 		if got := log.count("use " + groupURL(primary, 1)); got != want {
 			t.Errorf("Replicas %d: %d warnings, want %d: %s", declared, got, want, &log.text)
 		}
 	}
 }
 
-func TestProveClientsOfAGroupThatDifferInMaxTTLAreWarned(t *testing.T) {
+func TestProveGroup_DifferentMaxTTLsAreLogged(t *testing.T) {
 	primary, _ := startGroup(t, 1)
 	log := captureDefaultLog(t)
 	openGroup(t, groupURL(primary, 1))
 	l, err := redlock.Open(t.Context(), []string{groupURL(primary, 1)}, redlock.WithMaxTTL(15*time.Second))
-	noError(t, err)
+	testkit.Must(t, err)
 	retry(t, func() error { return l.Bootstrap(t.Context()) })
-	noError(t, l.Close())
+	testkit.Must(t, l.Close())
 	if got := log.count("MaxTTL of 15s, but another client of the replicated group has used 30s"); got != 1 {
 		t.Errorf("%d warnings, want 1: %s", got, &log.text)
 	}
 }
 
-func TestProveAGroupThatCannotConfirmSaysWhy(t *testing.T) {
+func TestProveGroup_UnconfirmedWriteErrorNamesCause(t *testing.T) {
 	for name, tc := range map[string]struct {
 		replicas int
 		fault    func(ctx context.Context, primary, replica *topology.Member) error
@@ -208,7 +204,7 @@ func TestProveAGroupThatCannotConfirmSaysWhy(t *testing.T) {
 			t.Parallel()
 			primary, g := startGroup(t, tc.replicas)
 			l := openGroup(t, groupURL(primary, 1))
-			noError(t, tc.fault(t.Context(), primary, g.Members[1]))
+			testkit.Must(t, tc.fault(t.Context(), primary, g.Members[1]))
 			awaitRefusal(t, l, tc.words...)
 			retry(t, func() error { // an unconfirmed grant is undone
 				if keys, err := primary.Client.Keys(t.Context(), "refused:*").Result(); err != nil || len(keys) > 0 {
@@ -220,13 +216,13 @@ func TestProveAGroupThatCannotConfirmSaysWhy(t *testing.T) {
 	}
 }
 
-func TestProveHoldersContinueInTheQuarantineOfANewTerm(t *testing.T) {
+func TestProveGroup_HoldersKeepLeasesDuringQuarantine(t *testing.T) {
 	t.Parallel()
 	primary, g := startGroup(t, 1)
 	l, other := openGroup(t, groupURL(primary, 1)), openGroup(t, groupURL(primary, 1))
 	var lease *redlock.Lease
 	retry(t, func() (err error) { lease, err = l.Acquire(t.Context(), "held"); return err })
-	noError(t, primary.Do(t.Context(), "SCRIPT", "FLUSH"))
+	testkit.Must(t, primary.Do(t.Context(), "SCRIPT", "FLUSH"))
 	retry(t, func() error { return lease.Extend(t.Context()) })
 
 	reconnect(t, primary, g.Members[1])
@@ -249,19 +245,20 @@ func TestProveHoldersContinueInTheQuarantineOfANewTerm(t *testing.T) {
 	retry(t, func() (err error) { status, err = other.Status(t.Context(), "held"); return err })
 	wantQuarantine("token counter", status.Ticket, redlock.WithStillHeld())
 	ticket, err := lease.Detach()
-	noError(t, err)
+	testkit.Must(t, err)
 	retry(t, func() (err error) {
 		lease, err = other.Resume(t.Context(), ticket, redlock.WithStillHeld())
 		return err
 	})
-	noError(t, lease.Release(t.Context()))
+	testkit.Must(t, lease.Release(t.Context()))
 	if keys := primary.Client.Exists(t.Context(), "held").Val(); keys != 0 {
 		t.Error("the released key is still there")
 	}
 }
 
-// Otherwise repeated attempts would keep the key of an expired lease alive on a deposed primary.
-func TestProveResumeExtendsNothingWithoutConfirmation(t *testing.T) {
+// A Resume that the replicas do not confirm must not extend the key. Otherwise repeated attempts would keep the key of an
+// expired lease alive on a deposed primary.
+func TestProveGroup_UnconfirmedResumeDoesNotExtendKey(t *testing.T) {
 	t.Parallel()
 	primary, g := startGroup(t, 1)
 	l := openGroup(t, groupURL(primary, 1))
@@ -271,7 +268,7 @@ func TestProveResumeExtendsNothingWithoutConfirmation(t *testing.T) {
 		return err
 	})
 	ticket, err := lease.Detach()
-	noError(t, err)
+	testkit.Must(t, err)
 	g.Members[1].StallReplication()
 	if _, err := l.Resume(t.Context(), ticket, redlock.WithStillHeld()); !errors.Is(err, redlock.ErrNoQuorum) {
 		t.Errorf("Resume: %v, want ErrNoQuorum", err)
@@ -281,12 +278,12 @@ func TestProveResumeExtendsNothingWithoutConfirmation(t *testing.T) {
 	}
 }
 
-func TestProveAnIdleLockerFollowsTheHeirAndItsNewReplica(t *testing.T) {
+func TestProveGroup_IdleLockerFollowsFailoverAndNewReplica(t *testing.T) {
 	t.Parallel()
 	old, g := startGroup(t, 1)
-	heir := g.Members[1]
+	promoted := g.Members[1]
 	endpoint, err := g.NewEndpoint(old)
-	noError(t, err)
+	testkit.Must(t, err)
 	l := openGroup(t, "redis://"+endpoint.Addr()+"?replicas=1")
 	awaitField := func(on *topology.Member, field string, holds func(value string) bool) {
 		t.Helper()
@@ -298,11 +295,11 @@ func TestProveAnIdleLockerFollowsTheHeirAndItsNewReplica(t *testing.T) {
 		})
 	}
 	oldEnough := fmt.Sprint(time.Now().Add(3 * time.Second).UnixMicro())
-	awaitField(heir, "beat", func(beat string) bool { return beat > oldEnough })
+	awaitField(promoted, "beat", func(beat string) bool { return beat > oldEnough })
 
-	noError(t, heir.Promote(t.Context()))
-	endpoint.Point(heir) // the open connection still leads to the old primary
-	awaitField(heir, "alone", func(alone string) bool { return alone == "1" })
+	testkit.Must(t, promoted.Promote(t.Context()))
+	endpoint.Point(promoted) // the open connection still leads to the old primary
+	awaitField(promoted, "alone", func(alone string) bool { return alone == "1" })
 	awaitRefusal(t, l, "quarantine")
 	retry(t, func() error { return l.Bootstrap(t.Context(), redlock.Forced()) })
 	lockOnce := func() error {
@@ -310,9 +307,9 @@ func TestProveAnIdleLockerFollowsTheHeirAndItsNewReplica(t *testing.T) {
 	}
 	retry(t, lockOnce)
 
-	noError(t, old.Follow(t.Context(), heir))
-	awaitField(heir, "alone", func(alone string) bool { return alone == "0" })
-	retry(t, lockOnce) // within less than a quarantine
+	testkit.Must(t, old.Follow(t.Context(), promoted))
+	awaitField(promoted, "alone", func(alone string) bool { return alone == "0" })
+	retry(t, lockOnce) // retry gives up before a quarantine would end, so this shows that none has started
 	old.StallReplication()
 	awaitRefusal(t, l, "too few replicas")
 }
@@ -323,10 +320,10 @@ func useEveryKindOfLock(t *testing.T, l, other *redlock.Locker) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	nothing := func(context.Context, *redlock.Lease) error { return nil }
-	noError(t, l.Do(ctx, "permit", nothing, redlock.WithPermits(3)))
-	noError(t, l.DoAll(ctx, []string{"a", "{b}", "c{"}, func(context.Context, *redlock.Leases) error { return nil }))
+	testkit.Must(t, l.Do(ctx, "permit", nothing, redlock.WithPermits(3)))
+	testkit.Must(t, l.DoAll(ctx, []string{"a", "{b}", "c{"}, func(context.Context, *redlock.Leases) error { return nil }))
 	first, err := l.Acquire(ctx, "name")
-	noError(t, err)
+	testkit.Must(t, err)
 	retry(t, func() error {
 		if status, err := other.Status(ctx, "name"); err != nil || !status.Held {
 			return errors.Join(fmt.Errorf("status %+v, want held", status), err)
@@ -335,33 +332,33 @@ func useEveryKindOfLock(t *testing.T, l, other *redlock.Locker) {
 	})
 	time.AfterFunc(300*time.Millisecond, func() { _ = first.Release(ctx) })
 	second, err := other.Acquire(ctx, "name")
-	noError(t, err)
+	testkit.Must(t, err)
 	if second.Token() <= first.Token() || first.Valid() {
 		t.Errorf("token %d follows %d; the first lease is valid: %v", second.Token(), first.Token(), first.Valid())
 	}
-	noError(t, second.Release(ctx))
+	testkit.Must(t, second.Release(ctx))
 	reader, err := l.Acquire(ctx, "name", redlock.WithShared())
-	noError(t, err)
-	noError(t, other.Do(ctx, "name", nothing, redlock.WithShared()))
+	testkit.Must(t, err)
+	testkit.Must(t, other.Do(ctx, "name", nothing, redlock.WithShared()))
 	time.AfterFunc(100*time.Millisecond, func() { _ = reader.Release(ctx) })
-	if noError(t, other.Do(ctx, "name", nothing)); reader.Valid() {
-		t.Error("a writer got the lock beside a reader")
+	if testkit.Must(t, other.Do(ctx, "name", nothing)); reader.Valid() {
+		t.Error("a writer acquired the lock while a reader held it")
 	}
 }
 
 func openClients(t *testing.T, clients ...redlock.Client) *redlock.Locker {
 	t.Helper()
 	l, err := redlock.NewWithClients(clients, redlock.WithTTL(30*time.Second))
-	noError(t, err)
-	t.Cleanup(func() { noError(t, errors.Join(l.Close(), clients[0].Redis.Close())) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, errors.Join(l.Close(), clients[0].Redis.Close())) })
 	return l
 }
 
-func TestProveLocksBehindSentinel(t *testing.T) {
+func TestProveSentinel_SupportsEveryLockKind(t *testing.T) {
 	quorumtest.NeedsRedis(t, 7, 0, "the test's Sentinels")
 	s, err := topology.StartSentinel(t.Context(), topology.Config{Replicas: 2, Password: "data", SentinelPassword: "watch"})
-	noError(t, err)
-	t.Cleanup(func() { noError(t, s.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, s.Close()) })
 	url := "redis+sentinel://:watch@" + s.Addrs()[0] + "/2?addr=" + s.Addrs()[1] + "&master_name=m&replicas=2"
 	client := redis.NewFailoverClient(&redis.FailoverOptions{
 		MasterName: topology.MasterName, SentinelAddrs: s.Addrs(), SentinelPassword: "watch", Password: "data", DB: 2,
@@ -369,25 +366,25 @@ func TestProveLocksBehindSentinel(t *testing.T) {
 	useEveryKindOfLock(t, openGroup(t, url+"&password=data"), openClients(t, redlock.Client{Redis: client, Replicas: 2}))
 
 	withoutPassword, err := redlock.Open(t.Context(), []string{url})
-	noError(t, err)
+	testkit.Must(t, err)
 	defer withoutPassword.Close()
 	awaitRefusal(t, withoutPassword, "password= are for the primary")
 
 	log := captureDefaultLog(t)
 	asPlainNode, err := redlock.New([]*redis.Options{client.Options()})
-	noError(t, err)
+	testkit.Must(t, err)
 	retry(t, func() error { return asPlainNode.Bootstrap(t.Context()) })
-	noError(t, asPlainNode.Close())
+	testkit.Must(t, asPlainNode.Close())
 	if got := log.count("a Sentinel client is used as a single server"); got != 1 {
 		t.Errorf("%d warnings, want 1: %s", got, &log.text)
 	}
 }
 
-func TestProveLocksOnACluster(t *testing.T) {
+func TestProveCluster_SupportsEveryLockKind(t *testing.T) {
 	quorumtest.NeedsRedis(t, 7, 0, "the test's Cluster")
 	c, err := topology.StartCluster(t.Context(), topology.Config{Shards: 2, Replicas: 1, Password: "data"})
-	noError(t, err)
-	t.Cleanup(func() { noError(t, c.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, c.Close()) })
 	url := func(tag string) string { return "redis+cluster://:data@" + c.Addrs()[0] + "?replicas=1&tag=" + tag }
 	tag, primary := c.Tag(1, "one"), c.Shards[1][0]
 
@@ -406,7 +403,7 @@ func TestProveLocksOnACluster(t *testing.T) {
 	tags := []string{url(c.Tag(0, "a")), url(c.Tag(1, "b")), url(c.Tag(1, "c"))}
 	l := openGroup(t, tags...)
 	useEveryKindOfLock(t, l, openGroup(t, tags...))
-	noError(t, l.Close())
+	testkit.Must(t, l.Close())
 	if got := log.count("two tags are on the same shard"); got == 0 || got > 2 {
 		t.Errorf("%d warnings, want at most one per Locker: %s", got, &log.text)
 	}
@@ -414,9 +411,9 @@ func TestProveLocksOnACluster(t *testing.T) {
 	tag = c.Tag(0, "twice")
 	twice, err := redlock.Open(t.Context(), []string{url(tag), strings.Replace(url(tag), c.Addrs()[0], c.Addrs()[1], 1)},
 		redlock.WithEvenNodes())
-	noError(t, err)
+	testkit.Must(t, err)
 	defer twice.Close()
 	if _, err := twice.TryAcquire(t.Context(), "name"); err == nil || !strings.Contains(err.Error(), "vote twice") {
-		t.Errorf("one tag through two seeds: %v, want a refusal", err)
+		t.Errorf("one tag listed under two seed addresses: error %v, want one with \"vote twice\"", err)
 	}
 }

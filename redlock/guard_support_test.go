@@ -13,6 +13,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice/noticetest"
 )
@@ -22,8 +23,9 @@ func lackGuard(n *memnode.Node) {
 	n.Refuse(&quorum.NodeError{Node: n.Name(), Code: "ERR", Permanent: true, Err: quorum.ErrGuardUnsupported})
 }
 
-// An attempt ends with its third failure of five, so the node that is down always hides one of the other three.
-func TestAMajorityWithoutGuardSupportEndsTheWait(t *testing.T) {
+// Three of five nodes do not support the restart guard, and a fourth is down. An attempt stops at its third failure, so it
+// sees only two of the three permanent errors. Acquire must still notice that waiting is pointless.
+func TestGuard_UnsupportedOnMajorityFailsAcquireAtOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		f.each(3, func(n *memnode.Node) {
 			lackGuard(n)
@@ -41,7 +43,7 @@ func TestAMajorityWithoutGuardSupportEndsTheWait(t *testing.T) {
 }
 
 // The end of the third node's quarantine will not complete a quorum, so the error must not tell the caller to wait for it.
-func TestAQuarantineDoesNotHideAMajorityWithoutGuardSupport(t *testing.T) {
+func TestGuard_UnsupportedOnMajorityIsNotReportedAsQuarantine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newUnopened(t, 3, 0)
 		f.each(2, lackGuard)
@@ -59,7 +61,7 @@ func TestAQuarantineDoesNotHideAMajorityWithoutGuardSupport(t *testing.T) {
 	})
 }
 
-func TestAMinorityWithoutGuardSupportIsLoggedOnce(t *testing.T) {
+func TestGuard_UnsupportedOnMinorityIsLoggedOnce(t *testing.T) {
 	log := noticetest.Capture(t)
 	inBubble(t, func(t *testing.T, f *fleet) {
 		lackGuard(f.nodes[0])
@@ -68,7 +70,7 @@ func TestAMinorityWithoutGuardSupportIsLoggedOnce(t *testing.T) {
 			mustRelease(t, mustTry(t, l, "job"))
 			time.Sleep(time.Minute)
 		}
-		// A further outage is temporary, so the call waits for its end.
+		// Two more nodes fail, but only temporarily, so Acquire waits for them instead of giving up.
 		for _, n := range f.nodes[1:3] {
 			n.Refuse(errors.New("connection refused"))
 			time.AfterFunc(time.Second, func() { n.Refuse(nil) })
@@ -80,18 +82,18 @@ func TestAMinorityWithoutGuardSupportIsLoggedOnce(t *testing.T) {
 	}
 }
 
-func TestTheLockerRecoversWhenTheServerSupportsTheGuard(t *testing.T) {
+func TestGuard_LockerRecoversOnceServerAllowsInfo(t *testing.T) {
 	server := quorumtest.LockNodes(t, 1)[0]
 	admin := redis.NewClient(&redis.Options{Addr: server.Addr()})
 	defer admin.Close()
-	must(t, admin.Do(t.Context(), quorumtest.SetUser("default", "-info")...).Err())
+	testkit.Must(t, admin.Do(t.Context(), quorumtest.SetUser("default", "-info")...).Err())
 	l, err := redlock.Open(t.Context(), []string{server.Addr()})
-	must(t, err)
+	testkit.Must(t, err)
 	defer l.Close()
 	_, err = l.Acquire(t.Context(), "job")
 	wantIs(t, "Acquire without INFO", err, redlock.ErrNoQuorum)
 	wantIs(t, "Acquire without INFO", err, quorum.ErrGuardUnsupported)
-	must(t, admin.Do(t.Context(), quorumtest.SetUser("default", "+info")...).Err())
-	eventually(t, "the Locker is ready", func() bool { return l.Ready(t.Context()) == nil })
+	testkit.Must(t, admin.Do(t.Context(), quorumtest.SetUser("default", "+info")...).Err())
+	testkit.Eventually(t, "the Locker is ready", func() bool { return l.Ready(t.Context()) == nil })
 	mustRelease(t, mustAcquire(t, l, "job"))
 }

@@ -14,13 +14,14 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // wholeQuarantine is the length of a quarantine with the default MaxTTL and drift: 30 s, plus one percent and 2 ms.
 const wholeQuarantine = 30*time.Second + 300*time.Millisecond + 2*time.Millisecond
 
-// newUnopened returns a fleet that was never used, whose processes have run for up.
+// newUnopened returns a fleet of n nodes that no client has used yet, with the uptime up.
 func newUnopened(t *testing.T, n int, up time.Duration) *fleet {
 	f := &fleet{t: t, clock: clock.Process()}
 	for i := range n {
@@ -29,7 +30,7 @@ func newUnopened(t *testing.T, n int, up time.Duration) *fleet {
 	return f
 }
 
-// wantQuarantine fails the test unless the error is a QuarantineError with an end.
+// wantQuarantine fails the test unless err is a QuarantineError whose quarantine ends after the duration until.
 func wantQuarantine(t *testing.T, err error, until time.Duration) {
 	t.Helper()
 	var quarantine *redlock.QuarantineError
@@ -41,9 +42,9 @@ func wantQuarantine(t *testing.T, err error, until time.Duration) {
 	}
 }
 
-// The holder can reach only three of five nodes, and two of these lose its key. Without the guard somebody else gets
-// the lock at once. With it, nobody does before the holder's lease has ended.
-func TestANodeThatForgetsGrantsNothingTwice(t *testing.T) {
+// The holder has its key on only three of five nodes, and two of those lose it. Without the restart guard, a second client
+// gets the lock at once. With the guard, the second client is refused while the holder's lease is valid.
+func TestGuard_PreventsSecondHolderAfterDataLoss(t *testing.T) {
 	forgets := map[string]func(*memnode.Node){
 		"a restart without memory":       func(n *memnode.Node) { n.Kill(false); n.Restart() },
 		"a flush":                        (*memnode.Node).Wipe,
@@ -56,14 +57,14 @@ func TestANodeThatForgetsGrantsNothingTwice(t *testing.T) {
 				inBubble(t, func(t *testing.T, f *fleet) {
 					f.each(2, (*memnode.Node).Cut)
 					holder := mustTry(t, f.locker(redlock.WithGuard(policy)), "job", redlock.WithTTL(20*time.Second))
-					synctest.Wait() // until requests to those two have arrived
+					synctest.Wait() // lets the requests to the two unreachable nodes finish
 					f.each(2, (*memnode.Node).Restore)
 					for _, node := range f.nodes[2:4] {
 						forget(node)
 					}
 					_, err := f.locker(redlock.WithGuard(policy)).TryAcquire(t.Context(), "job")
 					if off := policy == redlock.GuardOff; off != (err == nil) || !holder.Valid() {
-						t.Errorf("somebody else: %v; the holder is valid: %v", err, holder.Valid())
+						t.Errorf("second TryAcquire: error %v, first lease valid: %v; want a valid lease, and success only with GuardOff", err, holder.Valid())
 					}
 				})
 			})
@@ -71,37 +72,37 @@ func TestANodeThatForgetsGrantsNothingTwice(t *testing.T) {
 	}
 }
 
-func TestTheFirstUseOfAFleet(t *testing.T) {
+func TestGuard_QuarantineOnFirstUseOfNodes(t *testing.T) {
 	const long = time.Hour
 	tests := map[string]struct {
-		nodes int
-		up    time.Duration
-		opts  []redlock.Option
-		spoil func(f *fleet)
-		wait  time.Duration
+		nodes   int
+		up      time.Duration
+		opts    []redlock.Option
+		disrupt func(f *fleet)
+		wait    time.Duration
 	}{
 		"all nodes answer and have run for long":   {nodes: 5, up: long},
 		"they have run for less than a quarantine": {nodes: 5, up: wholeQuarantine - 2*time.Second, wait: 2 * time.Second},
 		"one does not answer": {
-			nodes: 3, up: long, spoil: func(f *fleet) { f.nodes[2].Refuse(errors.New("down")) }, wait: wholeQuarantine,
+			nodes: 3, up: long, disrupt: func(f *fleet) { f.nodes[2].Refuse(errors.New("down")) }, wait: wholeQuarantine,
 		},
 		"there is one node":    {nodes: 1, up: long, wait: wholeQuarantine},
 		"the policy is strict": {nodes: 3, up: long, opts: []redlock.Option{redlock.WithGuard(redlock.GuardStrict)}, wait: wholeQuarantine},
 		"MaxTTL is short": {
 			nodes: 3, up: time.Second, opts: []redlock.Option{redlock.WithMaxTTL(10 * time.Second)}, wait: 9*time.Second + 102*time.Millisecond,
 		},
-		"two nodes forget what a process knows": {nodes: 3, up: long, spoil: func(f *fleet) {
+		"all nodes are flushed after use": {nodes: 3, up: long, disrupt: func(f *fleet) {
 			lease := mustTry(f.t, f.locker(), "job")
 			mustRelease(f.t, lease)
 			f.each(3, (*memnode.Node).Wipe)
 		}, wait: wholeQuarantine},
 	}
-	for sentence, tc := range tests {
-		t.Run(sentence, func(t *testing.T) {
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newUnopened(t, tc.nodes, tc.up)
-				if tc.spoil != nil {
-					tc.spoil(f)
+				if tc.disrupt != nil {
+					tc.disrupt(f)
 				}
 				began := time.Now()
 				l := f.locker(tc.opts...)
@@ -126,19 +127,19 @@ func TestTheFirstUseOfAFleet(t *testing.T) {
 	}
 }
 
-// A client with short leases does not shorten the quarantine that protects long ones.
-func TestQuarantineIsAsLongAsTheLongestLease(t *testing.T) {
+// A client with a short MaxTTL does not shorten the quarantine that protects the longer leases of other clients.
+func TestGuard_QuarantineUsesLargestKnownMaxTTL(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		mustRelease(t, mustTry(t, f.locker(), "job"))
 		short := f.locker(redlock.WithMaxTTL(10 * time.Second))
 		mustRelease(t, mustTry(t, short, "job"))
-		f.each(4, (*memnode.Node).Wipe) // the last one still knows the MaxTTL
+		f.each(4, (*memnode.Node).Wipe) // the fifth node still has the larger MaxTTL
 		_, err := short.TryAcquire(t.Context(), "job")
 		wantQuarantine(t, err, wholeQuarantine)
 	})
 }
 
-func TestWaitingEndsInQuarantine(t *testing.T) {
+func TestAcquire_DeadlineDuringQuarantineReturnsQuarantineError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newUnopened(t, 3, 0)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
@@ -146,14 +147,15 @@ func TestWaitingEndsInQuarantine(t *testing.T) {
 		_, err := f.locker().Acquire(ctx, "job")
 		wantIs(t, "Acquire", err, context.DeadlineExceeded)
 		wantQuarantine(t, err, wholeQuarantine-5*time.Second)
-		if f.keys() != 0 {
-			t.Errorf("%d nodes keep a key", f.keys())
+		if f.nodesWithKeys() != 0 {
+			t.Errorf("%d nodes keep a key", f.nodesWithKeys())
 		}
 	})
 }
 
-// Whoever watches a Locker sees which nodes do not vote, and not only that they answer.
-func TestQuarantineIsVisible(t *testing.T) {
+// A node in quarantine replies but does not vote. Errors and Stats must distinguish it from a healthy node and from a failed
+// one.
+func TestGuard_QuarantineAppearsInErrorsAndStats(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
 		f.nodes[0].Kill(false)
@@ -163,10 +165,10 @@ func TestQuarantineIsVisible(t *testing.T) {
 		f.nodes[2].Cut()
 		_, err := l.TryAcquire(t.Context(), "job")
 		if quarantine, is := errors.AsType[*redlock.QuarantineError](err); !is || quarantine.Failed != 1 {
-			t.Errorf("TryAcquire: %+v, want one node that failed beside those in quarantine", err)
+			t.Errorf("TryAcquire: error %+v, want a QuarantineError with Failed = 1", err)
 		}
 		if quarantine, is := errors.AsType[*redlock.QuarantineError](l.Ready(t.Context())); !is || quarantine.Failed != 1 {
-			t.Errorf("Ready: %+v, want the same", err)
+			t.Errorf("Ready: error %+v, want a QuarantineError with Failed = 1", err)
 		}
 		got := ""
 		for _, n := range l.Stats().Nodes {
@@ -178,8 +180,8 @@ func TestQuarantineIsVisible(t *testing.T) {
 	})
 }
 
-// Several machines that start at the same time may all open the new fleet.
-func TestBootstrapAtOnce(t *testing.T) {
+// Several machines that start at the same time may all call Bootstrap on the new nodes.
+func TestBootstrap_ConcurrentCallsAllSucceed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newUnopened(t, 5, 0)
 		for i, node := range f.nodes {
@@ -199,42 +201,42 @@ func TestBootstrapAtOnce(t *testing.T) {
 	})
 }
 
-func TestBootstrap(t *testing.T) {
+func TestBootstrap_RefusesUnsafeNodesUnlessForced(t *testing.T) {
 	tests := map[string]struct {
-		fleet  func(t *testing.T) *fleet
-		spoil  func(f *fleet)
-		opts   []redlock.BootstrapOption
-		refuse string
+		fleet   func(t *testing.T) *fleet
+		disrupt func(f *fleet)
+		opts    []redlock.BootstrapOption
+		refuse  string
 	}{
 		"a fleet that was never used": {fleet: func(t *testing.T) *fleet { return newUnopened(t, 3, 0) }},
 		"a single node":               {fleet: func(t *testing.T) *fleet { return newUnopened(t, 1, 0) }},
 		"a fleet that is open":        {fleet: func(t *testing.T) *fleet { return newFleet(t, 3) }},
 		"one node was restarted": {
-			fleet: func(t *testing.T) *fleet { return newFleet(t, 3) }, spoil: func(f *fleet) { f.nodes[1].NewRun() },
+			fleet: func(t *testing.T) *fleet { return newFleet(t, 3) }, disrupt: func(f *fleet) { f.nodes[1].NewRun() },
 			refuse: "refused without redlock.Forced(): node mem-2: restarted, flushed or added",
 		},
 		"one node was restarted, forced": {
-			fleet: func(t *testing.T) *fleet { return newFleet(t, 3) }, spoil: func(f *fleet) { f.nodes[1].NewRun() },
+			fleet: func(t *testing.T) *fleet { return newFleet(t, 3) }, disrupt: func(f *fleet) { f.nodes[1].NewRun() },
 			opts: []redlock.BootstrapOption{redlock.Forced()},
 		},
 		"one node is new among open ones": {
-			fleet: func(t *testing.T) *fleet { return newFleet(t, 3) }, spoil: func(f *fleet) {
+			fleet: func(t *testing.T) *fleet { return newFleet(t, 3) }, disrupt: func(f *fleet) {
 				_ = f.nodes[1].Close()
 				f.nodes[1] = memnode.New("mem-2", f.clock, memnode.Unopened(time.Hour))
 			},
 			refuse: "mem-2: restarted, flushed or added",
 		},
 		"all nodes were flushed a moment ago": {
-			fleet: func(t *testing.T) *fleet { return newFleet(t, 3) }, spoil: func(f *fleet) {
+			fleet: func(t *testing.T) *fleet { return newFleet(t, 3) }, disrupt: func(f *fleet) {
 				l := f.locker()
 				mustTry(f.t, l, "job") // somebody holds a lock
 				f.each(3, (*memnode.Node).Wipe)
-				_, _ = l.TryAcquire(f.t.Context(), "another") // tells the nodes that they have forgotten something
+				_, _ = l.TryAcquire(f.t.Context(), "another") // this request records the data loss on the nodes
 			},
 			refuse: "nodes mem-1, mem-2, mem-3: restarted, flushed or added",
 		},
 		"one node has forgotten locks, and the others have not": {
-			fleet: func(t *testing.T) *fleet { return newFleet(t, 3) }, spoil: func(f *fleet) {
+			fleet: func(t *testing.T) *fleet { return newFleet(t, 3) }, disrupt: func(f *fleet) {
 				l := f.locker()
 				mustRelease(f.t, mustTry(f.t, l, "job"))
 				f.nodes[1].Wipe()
@@ -243,17 +245,17 @@ func TestBootstrap(t *testing.T) {
 			refuse: "mem-2: restarted, flushed or added",
 		},
 		"one node is down": {
-			fleet:  func(t *testing.T) *fleet { return newUnopened(t, 3, 0) },
-			spoil:  func(f *fleet) { f.nodes[2].Refuse(errors.New("down")) },
-			refuse: "mem-3: down",
+			fleet:   func(t *testing.T) *fleet { return newUnopened(t, 3, 0) },
+			disrupt: func(f *fleet) { f.nodes[2].Refuse(errors.New("down")) },
+			refuse:  "mem-3: down",
 		},
 	}
-	for sentence, tc := range tests {
-		t.Run(sentence, func(t *testing.T) {
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := tc.fleet(t)
-				if tc.spoil != nil {
-					tc.spoil(f)
+				if tc.disrupt != nil {
+					tc.disrupt(f)
 				}
 				l := f.locker(redlock.WithGuard(redlock.GuardStrict))
 				err := l.Bootstrap(t.Context(), tc.opts...)
@@ -273,7 +275,7 @@ func TestBootstrap(t *testing.T) {
 				}
 				for _, g := range guards {
 					if !g.Open || g.Quarantine != 0 || g.RunID == "" || g.MaxTTL != redlock.DefaultMaxTTL || g.Nodes != len(f.nodes) || g.Err != nil {
-						t.Errorf("a bootstrapped node says %+v", g)
+						t.Errorf("guard state after Bootstrap = %+v, want an open node", g)
 					}
 				}
 			})
@@ -281,65 +283,67 @@ func TestBootstrap(t *testing.T) {
 	}
 }
 
-// A process with another list of nodes could get a lock that somebody else holds.
-func TestClientsThatDisagree(t *testing.T) {
+// A client with a different list of nodes could get a lock that another client holds, so its calls fail with a ConfigError.
+func TestGuard_RejectsClientWithDifferentNodeCount(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		held := mustTry(t, f.locker(), "held")
-		synctest.Wait() // all five nodes know how many they are
+		synctest.Wait() // lets all five nodes record the number of nodes
 		f.nodes = f.nodes[:3]
 		l := f.locker()
 		_, tried := l.TryAcquire(t.Context(), "job")
-		wantRules(t, tried, "one of 5 nodes", "lists 3")
+		wantInvalidConfig(t, tried, "one of 5 nodes", "lists 3")
 		_, acquired := l.Acquire(t.Context(), "job")
 		_, resumed := l.Resume(t.Context(), held.Ticket())
 		for _, err := range []error{acquired, resumed, l.Bootstrap(t.Context())} {
-			wantRules(t, err)
+			wantInvalidConfig(t, err)
 		}
 		mustRelease(t, held)
 		mustRelease(t, mustTry(t, f.locker(redlock.WithNamespace("other")), "job"))
 		synctest.Wait()
-		if f.keys() != 0 {
-			t.Errorf("%d nodes keep a key", f.keys())
+		if f.nodesWithKeys() != 0 {
+			t.Errorf("%d nodes keep a key", f.nodesWithKeys())
 		}
 	})
 }
 
-// Once that is repaired, locks can be acquired again without any further action.
-func TestOneServerUnderTwoNames(t *testing.T) {
+// A server that is listed under two addresses would vote twice, so calls fail with a ConfigError. Once the address is
+// corrected, the same Locker acquires locks again.
+func TestGuard_RejectsOneServerUnderTwoAddresses(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
-		vip := newAsNode("vip", f.nodes[0])
-		l := f.lockerOn([]quorum.Node{view{f.nodes[0]}, vip, view{f.nodes[1]}})
+		vip := newMovableNode("vip", f.nodes[0])
+		l := f.lockerOn([]quorum.Node{sharedNode{f.nodes[0]}, vip, sharedNode{f.nodes[1]}})
 		if lease, err := l.TryAcquire(t.Context(), "job"); err == nil { // two of the votes come from one server
 			mustRelease(t, lease)
 		}
 		synctest.Wait()
 		_, err := l.TryAcquire(t.Context(), "job")
-		wantRules(t, err, "vip", "same server")
-		f.gone()
+		wantInvalidConfig(t, err, "vip", "same server")
+		f.wantNoKeys()
 		vip.moveTo(f.nodes[2])
 		sleep(2 * time.Second)
 		mustRelease(t, mustTry(t, l, "job"))
 	})
 }
 
-func TestTrustedPersistence(t *testing.T) {
+func TestGuardTrustPersistence_QuarantinesOnlyAfterDataLoss(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker(redlock.WithGuard(redlock.GuardTrustPersistence))
 		mustRelease(t, mustTry(t, l, "job"))
 		f.each(5, (*memnode.Node).NewRun)
-		mustRelease(t, mustTry(t, l, "job")) // the nodes still have their markers
+		mustRelease(t, mustTry(t, l, "job")) // no quarantine, because the restarted nodes kept their data
 		f.each(3, (*memnode.Node).Wipe)
 		_, err := l.TryAcquire(t.Context(), "job")
 		wantQuarantine(t, err, wholeQuarantine)
 	})
 }
 
-// Tokens continue to grow after nodes have forgotten them.
-func TestTokensGoOnAfterNodesHaveForgotten(t *testing.T) {
+// Fencing tokens keep increasing after nodes have lost their counters. Only if a majority has lost them does the new minimum
+// come from the clock.
+func TestToken_IncreasesAfterNodesLoseData(t *testing.T) {
 	for _, forgetful := range []int{1, 2, 3, 5} {
 		t.Run(fmt.Sprint(forgetful, " of five"), func(t *testing.T) {
 			inBubble(t, func(t *testing.T, f *fleet) {
-				byClock := &record{}
+				byClock := &eventLog{}
 				l := f.locker(redlock.WithHooks(redlock.Hooks{
 					NodeQuarantined: func(redlock.QuarantinedEvent) {},
 					NodeOpened: func(e redlock.OpenedEvent) {
@@ -372,16 +376,16 @@ func TestTokensGoOnAfterNodesHaveForgotten(t *testing.T) {
 				}
 				synctest.Wait()
 				if many, on := forgetful > 2, byClock.take(); many != (len(on) > 0) {
-					t.Errorf("floors by the clock on %v, with %d nodes that forget", on, forgetful)
+					t.Errorf("FloorByClock was reported for %v after %d nodes lost their data; want it only if a majority did", on, forgetful)
 				}
 			})
 		})
 	}
 }
 
-// A node that has forgotten the greatest token learns it from the others. So it grants a greater one even if none of
-// the nodes that vote remembers it.
-func TestAReopenedNodeKnowsTheLargestToken(t *testing.T) {
+// A node that has lost its data learns the greatest token from the other nodes when its quarantine ends. So later tokens are
+// greater, even if no other node in the quorum has seen that token.
+func TestToken_NodeLearnsGreatestTokenAfterQuarantine(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker(redlock.WithHooks(quietHooks()))
 		take := func() uint64 {
@@ -400,15 +404,15 @@ func TestAReopenedNodeKnowsTheLargestToken(t *testing.T) {
 			for _, node := range nodes {
 				node.Refuse(nil)
 			}
-			sleep(2 * time.Second) // until the nodes are asked again
+			sleep(2 * time.Second) // lets the Locker start using these nodes again
 		}
 		var last uint64
 		apart(f.nodes[3:], func() { last = take() })                 // only the first three nodes know this token
-		f.each(5, func(n *memnode.Node) { n.StepClock(-time.Hour) }) // so clocks do not help
-		f.nodes[2].Wipe()                                            // one of the three forgets it
-		mustRelease(t, mustTry(t, l, "another"))                     // the Locker notices this
-		sleep(wholeQuarantine + 2*time.Second)                       // the node is open again
-		apart(f.nodes[:2], func() {                                  // the other two cannot be reached
+		f.each(5, func(n *memnode.Node) { n.StepClock(-time.Hour) }) // so a token derived from the clock would be too small
+		f.nodes[2].Wipe()                                            // one of the three nodes loses the token
+		mustRelease(t, mustTry(t, l, "another"))                     // the Locker notices the data loss
+		sleep(wholeQuarantine + 2*time.Second)                       // the node leaves its quarantine
+		apart(f.nodes[:2], func() {                                  // the other two nodes that know the token are unreachable
 			if token := take(); token <= last || last <= first {
 				t.Errorf("tokens %d, %d and %d, want them to rise", first, last, token)
 			}
@@ -416,12 +420,12 @@ func TestAReopenedNodeKnowsTheLargestToken(t *testing.T) {
 	})
 }
 
-func TestStrictTokensWaitForBootstrap(t *testing.T) {
+func TestStrictTokens_QuarantineLastsUntilBootstrap(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker(redlock.WithStrictTokens())
 		mustRelease(t, mustTry(t, l, "job"))
 		f.each(3, (*memnode.Node).Wipe)
-		_, _ = l.TryAcquire(t.Context(), "job") // the first request starts their quarantine
+		_, _ = l.TryAcquire(t.Context(), "job") // the first request after the flush starts the quarantine
 		sleep(2 * wholeQuarantine)
 		_, err := l.TryAcquire(t.Context(), "job")
 		var quarantine *redlock.QuarantineError
@@ -430,17 +434,17 @@ func TestStrictTokensWaitForBootstrap(t *testing.T) {
 		}
 		guards, err := l.Guards(t.Context())
 		if err != nil || guards[0].Quarantine >= 0 || guards[4].Quarantine != 0 {
-			t.Errorf("Guards = %+v, %v; want the first to wait for somebody, and the last not at all", guards, err)
+			t.Errorf("Guards = %+v, %v; want an indefinite quarantine on the first node, and none on the last", guards, err)
 		}
-		must(t, l.Bootstrap(t.Context()))
+		testkit.Must(t, l.Bootstrap(t.Context()))
 		mustRelease(t, mustTry(t, l, "job"))
 	})
 }
 
-func TestQuarantineIsToldOnce(t *testing.T) {
+func TestHooks_ReportEachQuarantineOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newUnopened(t, 3, 0)
-		events := &record{}
+		events := &eventLog{}
 		hooks := events.hooks()
 		hooks.NodeQuarantined = func(e redlock.QuarantinedEvent) { events.add("quarantined %s", e.Node) }
 		hooks.NodeOpened = func(e redlock.OpenedEvent) { events.add("opened %s %v", e.Node, e.FloorByClock) }
@@ -455,41 +459,41 @@ func TestQuarantineIsToldOnce(t *testing.T) {
 			"quarantined mem-1", "quarantined mem-2", "quarantined mem-3",
 		}
 		if !slices.Equal(got, want) {
-			t.Errorf("hooks said %q, want %q", got, want)
+			t.Errorf("hook calls = %q, want %q", got, want)
 		}
 		if n := l.Stats().MissedQuarantined; n == 0 {
-			t.Error("Stats know of no attempt that quarantine made miss")
+			t.Error("Stats.MissedQuarantined = 0, want at least 1")
 		}
 	})
 }
 
 // Ready reports whether locks can be acquired now.
-func TestReady(t *testing.T) {
+func TestReady_ReportsWhetherQuorumCanGrantLocks(t *testing.T) {
 	type test struct {
-		opts  []redlock.Option
-		spoil func(f *fleet)
-		want  func(err error) bool
+		opts    []redlock.Option
+		disrupt func(f *fleet)
+		want    func(err error) bool
 	}
 	tests := map[string]test{
-		"yes":                    {nil, func(*fleet) {}, func(err error) bool { return err == nil }},
-		"without a minority":     {nil, func(f *fleet) { f.each(2, (*memnode.Node).Cut) }, func(err error) bool { return err == nil }},
-		"not without a majority": {nil, func(f *fleet) { f.each(3, (*memnode.Node).Cut) }, isError(redlock.ErrNoQuorum)},
-		"nor where nothing is guarded": {
+		"all nodes are healthy":     {nil, func(*fleet) {}, func(err error) bool { return err == nil }},
+		"a minority is unreachable": {nil, func(f *fleet) { f.each(2, (*memnode.Node).Cut) }, func(err error) bool { return err == nil }},
+		"a majority is unreachable": {nil, func(f *fleet) { f.each(3, (*memnode.Node).Cut) }, isError(redlock.ErrNoQuorum)},
+		"a majority is unreachable, guard off": {
 			[]redlock.Option{redlock.WithGuard(redlock.GuardOff)}, func(f *fleet) { f.each(3, (*memnode.Node).Cut) }, isError(redlock.ErrNoQuorum),
 		},
-		"not in quarantine": {nil, func(f *fleet) { f.each(3, (*memnode.Node).Wipe) }, func(err error) bool {
+		"a majority is in quarantine": {nil, func(f *fleet) { f.each(3, (*memnode.Node).Wipe) }, func(err error) bool {
 			quarantine, is := errors.AsType[*redlock.QuarantineError](err)
 			return is && quarantine.Until.Sub(clock.Wall(clock.Process())) > 0
 		}},
-		"nor where nothing is guarded and all votes are wanted": {
+		"one node is unreachable, all votes required, guard off": {
 			[]redlock.Option{redlock.WithGuard(redlock.GuardOff), redlock.WithVotes(5)}, func(f *fleet) { f.nodes[0].Cut() }, isError(redlock.ErrNoQuorum),
 		},
-		"when quarantine is over, though nobody has asked for a lock yet": {nil, func(f *fleet) {
+		"the quarantine has run out, and no lock was requested since": {nil, func(f *fleet) {
 			f.each(3, (*memnode.Node).Wipe)
 			_ = f.locker().Ready(f.t.Context()) // the quarantine begins with the first request
 			sleep(time.Minute)
 		}, func(err error) bool { return err == nil }},
-		"not for a client of another fleet": {nil, func(f *fleet) { f.nodes = f.nodes[:3] }, func(err error) bool {
+		"the client lists a different number of nodes": {nil, func(f *fleet) { f.nodes = f.nodes[:3] }, func(err error) bool {
 			_, is := errors.AsType[*redlock.ConfigError](err)
 			return is
 		}},
@@ -497,9 +501,9 @@ func TestReady(t *testing.T) {
 	inBubbles(t, tests, func(t *testing.T, f *fleet, tc test) {
 		mustRelease(t, mustTry(t, f.locker(), "job"))
 		synctest.Wait()
-		tc.spoil(f)
+		tc.disrupt(f)
 		if err := f.locker(tc.opts...).Ready(t.Context()); !tc.want(err) {
-			t.Errorf("Ready: %v", err)
+			t.Errorf("Ready returned an unexpected result: %v", err)
 		}
 	})
 }

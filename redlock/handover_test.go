@@ -13,8 +13,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// queue starts n calls of l, one after the other, and returns the order in which they got the lock.
-func queue(t *testing.T, l *redlock.Locker, who string, n int, hold time.Duration, turns chan<- string, opts ...redlock.AcquireOption) {
+// startQueuedCalls starts n Acquire calls on l, one after the other. Each call sends its name to turns when it gets the
+// lock, and holds the lock for the duration hold.
+func startQueuedCalls(t *testing.T, l *redlock.Locker, who string, n int, hold time.Duration, turns chan<- string, opts ...redlock.AcquireOption) {
 	t.Helper()
 	for i := range n {
 		go func() {
@@ -34,51 +35,51 @@ func queue(t *testing.T, l *redlock.Locker, who string, n int, hold time.Duratio
 	}
 }
 
-func TestCallsOfOneLockerTakeTheLockInOrderAndNeverLetItGo(t *testing.T) {
-	inWaitingRoom(t, func(t *testing.T, f *waitingRoom) {
+func TestHandOver_ServesLocalWaitersInOrderWithoutFreeingLock(t *testing.T) {
+	withDelayedFleet(t, func(t *testing.T, f *delayedFleet) {
 		const calls = 30
 		l := f.locker()
 		lease := mustTry(t, l, "job")
 		turns := make(chan string, calls)
-		queue(t, l, "a", calls, 2*time.Millisecond, turns)
-		sleep(50 * time.Millisecond) // the first of them is not asking the nodes now
+		startQueuedCalls(t, l, "a", calls, 2*time.Millisecond, turns)
+		sleep(50 * time.Millisecond) // by now the first waiter has no request in flight
 		f.removals()
 		mustRelease(t, lease)
 		for i := range calls {
 			if i == calls-1 {
 				if n := f.removals(); n != 0 {
-					t.Errorf("a node's key was removed %d times while somebody held or was handed the lock", n)
+					t.Errorf("keys were removed from nodes %d times during the hand-overs, want 0", n)
 				}
 			}
 			if got := <-turns; got != "a"+string(rune('0'+i)) {
-				t.Errorf("turn %d is that of %q", i, got)
+				t.Errorf("acquisition %d went to %q, want the order of arrival", i, got)
 			}
 		}
 		if s := l.Stats(); s.HandedOver != calls || s.Acquired != calls+1 {
 			t.Errorf("HandedOver %d of %d, want all but the first", s.HandedOver, s.Acquired)
 		}
-		f.forgotten(l)
+		f.wantNoState(l)
 	})
 }
 
 // While other processes wait, a lock may stay with one Locker for a limited number of hand-overs and a limited time.
-func TestHandOversAreBounded(t *testing.T) {
+func TestHandOver_IsLimitedWhileOtherProcessesWait(t *testing.T) {
 	type test struct {
 		hold, ttl time.Duration
-		most      int // the most leases in a row
+		most      int // the most consecutive leases that one Locker may get
 	}
 	tests := map[string]test{
 		"by their number": {2 * time.Millisecond, 10 * time.Second, 9},
 		"by the TTL":      {400 * time.Millisecond, time.Second, 4},
 	}
-	inWaitingRooms(t, tests, func(t *testing.T, f *waitingRoom, tc test) {
+	withDelayedFleets(t, tests, func(t *testing.T, f *delayedFleet, tc test) {
 		const calls = 30
 		a, b := f.locker(redlock.WithTTL(tc.ttl)), f.locker(redlock.WithTTL(tc.ttl))
 		lease := mustTry(t, a, "job")
 		turns := make(chan string, 2*calls)
-		queue(t, a, "a", calls, tc.hold, turns)
+		startQueuedCalls(t, a, "a", calls, tc.hold, turns)
 		sleep(5 * trip)
-		queue(t, b, "b", 4, tc.hold, turns)
+		startQueuedCalls(t, b, "b", 4, tc.hold, turns)
 		sleep(5 * trip)
 		mustRelease(t, lease)
 		var inRow, most, served int
@@ -92,14 +93,14 @@ func TestHandOversAreBounded(t *testing.T) {
 				most = max(most, inRow)
 			}
 			if i == 2*tc.most && served == 0 {
-				t.Errorf("after %d turns the other one has not had any", i+1)
+				t.Errorf("the second Locker got none of the first %d leases", i+1)
 			}
 		}
 		if most > tc.most || most < 2 {
-			t.Errorf("one had up to %d turns in a row while the other waited, want %d at most, and more than one", most, tc.most)
+			t.Errorf("one Locker got %d consecutive leases while the other waited, want 2 to %d", most, tc.most)
 		}
 		sleep(tc.hold)
-		f.gone()
+		f.wantNoKeys()
 	})
 }
 
@@ -113,15 +114,15 @@ func aroundAHandOver() []time.Duration {
 	return moments
 }
 
-// Whatever happens to a call while the lock is handed over to it, the lock never stays held without an owner, and the
-// next call gets it at once.
-func TestAnHeirThatLeaves(t *testing.T) {
+// The successor's context is canceled at various moments around a hand-over. The lock must never stay held without an owner,
+// and the next waiter must get it at once.
+func TestHandOver_CanceledSuccessorPassesLockToNextWaiter(t *testing.T) {
 	for _, after := range aroundAHandOver() {
-		inWaitingRoom(t, func(t *testing.T, f *waitingRoom) {
+		withDelayedFleet(t, func(t *testing.T, f *delayedFleet) {
 			l := f.locker()
 			lease := mustTry(t, l, "job")
 			ctx, cancel := context.WithCancel(t.Context())
-			successor, next := waits(ctx, l, "job"), waits(t.Context(), l, "job")
+			successor, next := startWaiter(ctx, l, "job"), startWaiter(t.Context(), l, "job")
 			sleep(50 * time.Millisecond)
 			go func() { sleep(after); cancel() }()
 			released := time.Now()
@@ -135,22 +136,22 @@ func TestAnHeirThatLeaves(t *testing.T) {
 			}
 			got = <-next
 			if took := got.at.Sub(released); got.err != nil || took > 20*time.Millisecond+3*trip {
-				t.Errorf("the successor left after %v: the next one has the lock after %v, error %v", after, took, got.err)
+				t.Errorf("successor canceled after %v: the next waiter returned after %v with error %v, want the lock at once", after, took, got.err)
 			}
 			if got.err == nil {
 				mustRelease(t, got.lease)
 			}
-			f.forgotten(l)
+			f.wantNoState(l)
 		})
 	}
 }
 
-func TestClosingALockerThatHandsOverLeavesNothing(t *testing.T) {
+func TestHandOver_CloseLeavesNoKeys(t *testing.T) {
 	for _, after := range aroundAHandOver() {
-		inWaitingRoom(t, func(t *testing.T, f *waitingRoom) {
+		withDelayedFleet(t, func(t *testing.T, f *delayedFleet) {
 			l := f.locker()
 			lease := mustTry(t, l, "job")
-			successor := waits(t.Context(), l, "job")
+			successor := startWaiter(t.Context(), l, "job")
 			sleep(50 * time.Millisecond)
 			closed := make(chan error, 1)
 			go func() { sleep(after); closed <- l.Close() }()
@@ -160,64 +161,64 @@ func TestClosingALockerThatHandsOverLeavesNothing(t *testing.T) {
 				t.Errorf("Close: %v", err)
 			}
 			if got.err == nil {
-				return // the Locker was closed while somebody had a lease
+				return // the successor got its lease before Close, and Close leaves the keys of leases
 			}
 			wantIs(t, "the successor", got.err, redlock.ErrClosed)
 			if after < trip/8 {
 				return // the Locker may have been closed before the release
 			}
 			sleep(time.Second)
-			if n := f.keys(); n > 0 {
-				t.Errorf("closed after %v: %d nodes keep the key for nobody", after, n)
+			if n := f.nodesWithKeys(); n > 0 {
+				t.Errorf("closed after %v: %d nodes still have a key that no lease owns", after, n)
 			}
 		})
 	}
 }
 
 // After a failed hand-over the lock is free, and the successor acquires it on its own.
-func TestAHandOverThatMisses(t *testing.T) {
+func TestHandOver_SuccessorAcquiresNormallyAfterFailure(t *testing.T) {
 	type test struct {
-		fault func(f *waitingRoom)
+		fault func(f *delayedFleet)
 		limit time.Duration
 		err   error
 	}
 	tests := map[string]test{
-		"a majority is wiped": {func(f *waitingRoom) { f.each(3, (*memnode.Node).Wipe) }, 20 * time.Millisecond, nil},
-		"a majority does not answer for a while": {func(f *waitingRoom) {
+		"a majority is wiped": {func(f *delayedFleet) { f.each(3, (*memnode.Node).Wipe) }, 20 * time.Millisecond, nil},
+		"a majority does not answer for a while": {func(f *delayedFleet) {
 			f.each(3, (*memnode.Node).Cut)
 			go func() { sleep(600 * time.Millisecond); f.each(3, (*memnode.Node).Restore) }()
 		}, 600*time.Millisecond + 2*pollCap, redlock.ErrNoQuorum},
 	}
-	inWaitingRooms(t, tests, func(t *testing.T, f *waitingRoom, tc test) {
+	withDelayedFleets(t, tests, func(t *testing.T, f *delayedFleet, tc test) {
 		l := f.locker(redlock.WithGuard(redlock.GuardOff)) // otherwise the next call would wait for the wiped nodes
 		lease := mustTry(t, l, "job")
-		successor := waits(t.Context(), l, "job")
+		successor := startWaiter(t.Context(), l, "job")
 		sleep(50 * time.Millisecond)
 		tc.fault(f)
 		released := time.Now()
 		if err := lease.Release(t.Context()); !errors.Is(err, tc.err) {
 			t.Errorf("Release: %v, want %v", err, tc.err)
 		}
-		next := takes(t, "the successor", successor, released, tc.limit)
+		next := wantAcquiredWithin(t, "the successor", successor, released, tc.limit)
 		if s := l.Stats(); s.HandedOver != 0 {
 			t.Errorf("HandedOver %d, want none", s.HandedOver)
 		}
 		mustRelease(t, next)
-		f.gone()
+		f.wantNoKeys()
 	})
 }
 
-// A hand-over also removes the earlier value where it does not replace it, even on nodes that answer late.
-func TestAHandOverLeavesNoOldValue(t *testing.T) {
-	inWaitingRoom(t, func(t *testing.T, f *waitingRoom) {
+// A hand-over removes the previous holder's value even from nodes where it fails to write the new value, or that reply late.
+func TestHandOver_RemovesPreviousValueFromAllNodes(t *testing.T) {
+	withDelayedFleet(t, func(t *testing.T, f *delayedFleet) {
 		l := f.locker()
 		lease := mustTry(t, l, "job", redlock.WithoutRenewal())
-		successor := waits(t.Context(), l, "job", redlock.WithoutRenewal())
+		successor := startWaiter(t.Context(), l, "job", redlock.WithoutRenewal())
 		sleep(50 * time.Millisecond)
 		f.each(2, func(n *memnode.Node) { n.DropReplies(1) })
 		f.nodes[1].Pause()
 		mustRelease(t, lease)
-		next := takes(t, "the successor", successor, time.Now(), atOnce)
+		next := wantAcquiredWithin(t, "the successor", successor, time.Now(), atOnce)
 		sleep(2 * time.Second)
 		f.nodes[1].Resume()
 		sleep(2 * time.Second)
@@ -232,11 +233,11 @@ func TestAHandOverLeavesNoOldValue(t *testing.T) {
 			t.Errorf("nodes keep %d values, want one", len(values))
 		}
 		mustRelease(t, next)
-		f.gone()
+		f.wantNoKeys()
 	})
 }
 
-func TestALostLeaseAndAMinimalHoldAreNotHandedOver(t *testing.T) {
+func TestHandOver_SkippedForLostLeaseAndMinHold(t *testing.T) {
 	type test struct {
 		opts  []redlock.AcquireOption
 		hold  time.Duration
@@ -248,11 +249,11 @@ func TestALostLeaseAndAMinimalHoldAreNotHandedOver(t *testing.T) {
 		"a lost lease":   {[]redlock.AcquireOption{redlock.WithMaxHold(100 * time.Millisecond), redlock.WithMinValidity(50 * time.Millisecond)}, 150 * time.Millisecond, 150 * time.Millisecond, 150*time.Millisecond + atOnce + trip, redlock.ErrLost},
 		"a minimal hold": {[]redlock.AcquireOption{redlock.WithMinHold(300 * time.Millisecond)}, 20 * time.Millisecond, 300*time.Millisecond - trip, 300*time.Millisecond + pollCap + slack, nil},
 	}
-	inWaitingRooms(t, tests, func(t *testing.T, f *waitingRoom, tc test) {
+	withDelayedFleets(t, tests, func(t *testing.T, f *delayedFleet, tc test) {
 		l := f.locker()
 		granted := time.Now()
 		lease := mustTry(t, l, "job", tc.opts...)
-		call := waits(t.Context(), l, "job")
+		call := startWaiter(t.Context(), l, "job")
 		sleep(tc.hold - time.Since(granted))
 		if err := lease.Release(t.Context()); !errors.Is(err, tc.err) {
 			t.Errorf("Release: %v, want %v", err, tc.err)
@@ -265,38 +266,38 @@ func TestALostLeaseAndAMinimalHoldAreNotHandedOver(t *testing.T) {
 			t.Errorf("HandedOver %d, want none", s.HandedOver)
 		}
 		mustRelease(t, got.lease)
-		f.gone()
+		f.wantNoKeys()
 	})
 }
 
-// A Locker that releases a lock for which others wait does not get it again before them.
-func TestWhoReleasesIsCourteous(t *testing.T) {
-	inWaitingRoom(t, func(t *testing.T, f *waitingRoom) {
+// A Locker that releases a lock and immediately asks for it again must queue behind the waiters of other Lockers.
+func TestRelease_ReleaserDoesNotOvertakeWaiters(t *testing.T) {
+	withDelayedFleet(t, func(t *testing.T, f *delayedFleet) {
 		a, b := f.locker(), f.locker()
 		for range 20 {
 			lease := mustTry(t, a, "job")
-			other := waits(t.Context(), b, "job")
-			sleep(1100 * time.Millisecond) // every node has the waiter on its list
+			other := startWaiter(t.Context(), b, "job")
+			sleep(1100 * time.Millisecond) // by now every node has the waiter on its waiter list
 			mustRelease(t, lease)
-			again := calls(t.Context(), a, "job")
+			again := goAcquire(t.Context(), a, "job")
 			select {
 			case got := <-other:
 				sleep(2 * trip)
 				mustRelease(t, got.lease)
 				mustRelease(t, (<-again).lease)
 			case <-again:
-				t.Fatal("who released the lock has it again before who waited for it")
+				t.Fatal("the releasing Locker reacquired the lock before the waiter got it")
 			}
 			sleep(20 * time.Millisecond)
 		}
 	})
 }
 
-// A Locker that releases a lock to waiters of other processes lets them try first. If they have left, its own waiting
-// call gets the lock soon, and not by its next poll.
-func TestWhoYieldsToOneThatHasLeftTriesSoon(t *testing.T) {
+// A Locker that releases a lock lets the waiters of other processes try first. If those waiters are gone, the Locker's own
+// waiter gets the lock after a short delay instead of at its next poll.
+func TestRelease_LocalWaiterRetriesSoonIfRemoteWaiterIsGone(t *testing.T) {
 	for early := time.Duration(0); early < 3*trip; early += trip / 4 {
-		inWaitingRoom(t, func(t *testing.T, f *waitingRoom) {
+		withDelayedFleet(t, func(t *testing.T, f *delayedFleet) {
 			l := f.locker()
 			lease := mustTry(t, l, "job")
 			for _, node := range f.nodes {
@@ -304,9 +305,9 @@ func TestWhoYieldsToOneThatHasLeftTriesSoon(t *testing.T) {
 					Kind: quorum.Acquire, Key: "job", Value: "gone", TTL: time.Hour, Waiter: &quorum.Waiter{ID: "gone", Waited: time.Hour},
 				}})
 			}
-			call := calls(t.Context(), l, "job")
-			sleep(early) // the call asks the nodes, so the lock cannot be handed over to it
-			mustRelease(t, takes(t, fmt.Sprintf("a call that has begun %v before the release", early), call, freed(t, lease), 2*afterHolding))
+			call := goAcquire(t.Context(), l, "job")
+			sleep(early) // the call has a request in flight, so the lock cannot be handed over to it
+			mustRelease(t, wantAcquiredWithin(t, fmt.Sprintf("a call that has begun %v before the release", early), call, timedRelease(t, lease), 2*afterDeferral))
 		})
 	}
 }

@@ -5,10 +5,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -33,7 +35,7 @@ func TestRenewedHold_KeepsLockAfterRelease(t *testing.T) {
 		lease := mustTry(t, l, "job", redlock.WithRenewedHold(time.Minute), kind)
 		sleep(time.Second)
 		mustRelease(t, lease)
-		wantIs(t, "the released lease", ended(lease.Context()), redlock.ErrReleased)
+		wantIs(t, "the released lease", awaitCause(lease.Context()), redlock.ErrReleased)
 		wantHeldUntil(t, f, end)
 	})
 }
@@ -41,7 +43,7 @@ func TestRenewedHold_KeepsLockAfterRelease(t *testing.T) {
 func TestRenewedHold_KeepsSeveralLocksAndPermits(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l, end := f.locker(redlock.WithRenewedHold(time.Minute)), time.Now().Add(time.Minute)
-		must(t, l.DoAll(t.Context(), []string{"job", "other"}, func(context.Context, *redlock.Leases) error { return nil }))
+		testkit.Must(t, l.DoAll(t.Context(), []string{"job", "other"}, func(context.Context, *redlock.Leases) error { return nil }))
 		for range 2 {
 			mustRelease(t, mustTry(t, l, "pool", redlock.WithPermits(2)))
 		}
@@ -68,10 +70,10 @@ func TestRenewedHold_LeavesShortRestToNodes(t *testing.T) {
 
 func TestRenewedHold_ReportsOneLeaseToHooks(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
-		var events record
+		var events eventLog
 		l, start := f.locker(redlock.WithHooks(events.hooks())), time.Now()
 		mustRelease(t, mustTry(t, l, "job", redlock.WithRenewedHold(time.Minute)))
-		must(t, l.AwaitHolds(t.Context()))
+		testkit.Must(t, l.AwaitHolds(t.Context()))
 		if took := time.Since(start); took < time.Minute || took > time.Minute+time.Second {
 			t.Errorf("AwaitHolds returned after %v, want 1m", took)
 		}
@@ -99,7 +101,7 @@ func TestRenewedHold_CloseLeavesLockForMaxTTL(t *testing.T) {
 func TestMinHold_AppliesToWorkThatCloseHasStopped(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.seen(func(n quorum.Node) quorum.Node {
-			return altered{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+			return interceptedNode{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 				if batch[0].Key == "slow" {
 					sleep(100 * time.Millisecond)
 				}
@@ -141,5 +143,19 @@ func TestRenewedHoldAndOutageWait_RejectInvalidDurations(t *testing.T) {
 				t.Errorf("got %v, want an error with %q", err, want)
 			}
 		}
+	})
+}
+
+func TestMinHold_LateRenewalDoesNotProlongHold(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		lease := mustTry(t, f.locker(), "job", redlock.WithMinHold(4*time.Second))
+		synctest.Wait()
+		f.nodes[4].Delay(700*time.Millisecond, 0) // longer than the node timeout of 500ms
+		testkit.Must(t, lease.Extend(t.Context()))
+		sleep(time.Second / 2)
+		f.nodes[4].Delay(0, 0)
+		mustRelease(t, lease)
+		sleep(4 * time.Second)
+		f.wantNoKeys()
 	})
 }

@@ -3,18 +3,21 @@ package redlock_test
 import (
 	"context"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A program that recovers from a panic in a hook, as servers do, has no lease to release. Others must still get the
-// lock.
-func TestAHookThatPanicsKeepsNoLock(t *testing.T) {
+// If a hook panics inside Acquire and the program recovers, as servers do, the caller has no lease to release. The lock must
+// still become available to later calls.
+func TestHooks_PanicDoesNotLeakLock(t *testing.T) {
 	type test struct {
 		wait  bool
 		hooks func(fail func()) redlock.Hooks
@@ -57,7 +60,7 @@ func TestAHookThatPanicsKeepsNoLock(t *testing.T) {
 		defer cancel()
 		lease, err := l.Acquire(ctx, "job")
 		if err != nil {
-			t.Fatalf("the next one: %v", err)
+			t.Fatalf("Acquire after the panic: %v", err)
 		}
 		mustRelease(t, lease)
 	})
@@ -84,7 +87,7 @@ func TestHooks_EventTimesNeverRunBackward(t *testing.T) {
 		"Release": func(t *testing.T, lease *redlock.Lease) { mustRelease(t, lease) },
 		"Detach": func(t *testing.T, lease *redlock.Lease) {
 			_, err := lease.Detach()
-			must(t, err)
+			testkit.Must(t, err)
 		},
 	}
 	inBubbles(t, ends, func(t *testing.T, f *fleet, end func(*testing.T, *redlock.Lease)) {
@@ -99,11 +102,11 @@ func TestHooks_EventTimesNeverRunBackward(t *testing.T) {
 		start := time.Now()
 		lease := mustTry(t, l, "job", redlock.WithoutRenewal(), redlock.WithoutClockProbes())
 		sleep(time.Second)
-		synctest.Wait() // the Locker checks its leases at this instant, and must not get the reading that stalls
-		// The call that ends the lease reads the time, and then a renewal gets ahead of it.
+		synctest.Wait() // lets the scheduler's check at this instant finish, so that it does not get the stalled reading
+		// Release or Detach reads the clock and is then stalled, while a renewal completes with a later time.
 		clk.stall = func() {
 			sleep(time.Millisecond)
-			must(t, lease.Extend(t.Context()))
+			testkit.Must(t, lease.Extend(t.Context()))
 			sleep(time.Millisecond)
 		}
 		clk.readings.Store(1)
@@ -113,6 +116,44 @@ func TestHooks_EventTimesNeverRunBackward(t *testing.T) {
 		}
 		if want := released.Time.Sub(start); released.HeldFor != want {
 			t.Errorf("HeldFor = %v, but the events are %v apart", released.HeldFor, want)
+		}
+	})
+}
+
+func TestLeaseValid_DoesNotCallLostHookSynchronously(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		var mu sync.Mutex // held by the caller while it calls the Locker, and by the hook
+		told := make(chan struct{})
+		l := f.locker(redlock.WithHooks(redlock.Hooks{Lost: func(redlock.LostEvent) {
+			mu.Lock()
+			defer mu.Unlock()
+			close(told)
+		}}))
+		lease := mustTry(t, l, "job", redlock.WithoutRenewal())
+		f.each(5, (*memnode.Node).Cut)
+		sleep(lease.Remaining() - time.Nanosecond)
+		mu.Lock()
+		for lease.Valid() {
+			sleep(time.Nanosecond)
+		}
+		mu.Unlock()
+		<-told
+	})
+}
+
+func TestExtend_CallerDeadlineDoesNotTriggerJeopardy(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		events := &eventLog{}
+		f.each(5, func(n *memnode.Node) { n.Delay(10*time.Millisecond, 10*time.Millisecond) })
+		lease := mustTry(t, f.locker(redlock.WithHooks(events.hooks())), "job")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		wantIs(t, "Extend", lease.Extend(ctx), context.DeadlineExceeded)
+		mustRelease(t, lease)
+		for _, line := range events.take() {
+			if line == "jeopardy job" {
+				t.Error("the Jeopardy hook was called because the caller's context expired")
+			}
 		}
 	})
 }

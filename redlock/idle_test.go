@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -24,22 +25,22 @@ func TestIdleLocker_EndsQuarantineAfterRestart(t *testing.T) {
 			server := quorumtest.RedisServer(t)
 			const maxTTL = 500 * time.Millisecond
 			l, err := redlock.Open(t.Context(), []string{server.Addr()}, redlock.WithMaxTTL(maxTTL), redlock.WithTTL(maxTTL))
-			must(t, err)
+			testkit.Must(t, err)
 			defer l.Close()
-			eventually(t, "the server is bootstrapped", func() bool { return l.Bootstrap(t.Context(), redlock.Forced()) == nil })
+			testkit.Eventually(t, "the server is bootstrapped", func() bool { return l.Bootstrap(t.Context(), redlock.Forced()) == nil })
 			for range locks {
 				_ = mustAcquire(t, l, "job").Release(t.Context()) // on a busy machine, the short lease may be lost
 			}
-			must(t, server.Kill())
-			must(t, server.Restart(t.Context()))
+			testkit.Must(t, server.Kill())
+			testkit.Must(t, server.Restart(t.Context()))
 			client := redis.NewClient(&redis.Options{Addr: server.Addr()})
 			defer client.Close()
-			eventually(t, "the restarted server votes", func() bool { return len(client.HGet(t.Context(), "redlock:meta", "open").Val()) > 1 })
+			testkit.Eventually(t, "the restarted server votes", func() bool { return len(client.HGet(t.Context(), "redlock:meta", "open").Val()) > 1 })
 		})
 	}
 }
 
-// A proxy without a server behind it closes every connection at once.
+// The dialer behaves like a proxy without a server behind it: it closes every connection at once. The Locker must back off.
 func TestIdleLocker_ReconnectsWithBackoff(t *testing.T) {
 	t.Parallel()
 	var dials atomic.Int32
@@ -50,32 +51,30 @@ func TestIdleLocker_ReconnectsWithBackoff(t *testing.T) {
 	}
 	const maxTTL = 400 * time.Millisecond
 	l, err := redlock.New([]*redis.Options{{Addr: "proxy", Dialer: closing}}, redlock.WithMaxTTL(maxTTL), redlock.WithTTL(maxTTL))
-	must(t, err)
+	testkit.Must(t, err)
 	defer l.Close()
-	must(t, l.Connect(t.Context()))
-	eventually(t, "the backoff has reached its limit", func() bool { return dials.Load() >= 5 })
+	testkit.Must(t, l.Connect(t.Context()))
+	testkit.Eventually(t, "the backoff has reached its limit", func() bool { return dials.Load() >= 5 })
 	start, before := time.Now(), dials.Load()
-	eventually(t, "the Locker keeps reconnecting", func() bool { return dials.Load() >= before+5 })
+	testkit.Eventually(t, "the Locker keeps reconnecting", func() bool { return dials.Load() >= before+5 })
 	if took := time.Since(start); took < 3*maxTTL/2 {
 		t.Errorf("five more connections were opened within %v, want at most one per %v", took, maxTTL/2)
 	}
 }
 
 // An idle Locker gets a lock at its first try, two quarantines after a restart.
-func TestProveIdleLockerIsReadyAfterRestart(t *testing.T) {
-	if !proving() {
-		t.Skip("a busy machine can miss this deadline: set REDLOCK_PROVE=1")
-	}
+func TestProveIdleLocker_IsReadyAfterRestart(t *testing.T) {
+	testkit.SkipUnlessFullRun(t) // a busy machine can miss the deadline
 	const maxTTL, rounds = 2 * time.Second, 10
 	restartAll := func(t *testing.T, n int) ([]string, func()) {
 		servers := quorumtest.Fleet(t, n)
 		return addrs(servers), func() {
 			for _, s := range servers {
-				must(t, s.Kill())
+				testkit.Must(t, s.Kill())
 			}
 			time.Sleep(maxTTL) // lets the backoff reach its limit
 			for _, s := range servers {
-				must(t, s.Restart(t.Context()))
+				testkit.Must(t, s.Restart(t.Context()))
 			}
 		}
 	}
@@ -84,19 +83,19 @@ func TestProveIdleLockerIsReadyAfterRestart(t *testing.T) {
 		"three servers": func(t *testing.T) ([]string, func()) { return restartAll(t, 3) },
 		"Sentinel": func(t *testing.T) ([]string, func()) {
 			s, err := topology.StartSentinel(t.Context(), topology.Config{})
-			must(t, err)
+			testkit.Must(t, err)
 			t.Cleanup(func() { _ = s.Close() })
 			url := "redis+sentinel://" + s.Addrs()[0] + "?replicas=0&master_name=" + topology.MasterName
-			return []string{url}, func() { must(t, errors.Join(s.Servers[0].Crash(), s.Servers[0].Restart(t.Context()))) }
+			return []string{url}, func() { testkit.Must(t, errors.Join(s.Servers[0].Crash(), s.Servers[0].Restart(t.Context()))) }
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			urls, restart := start(t)
 			l, err := redlock.Open(t.Context(), urls, redlock.WithMaxTTL(maxTTL), redlock.WithTTL(maxTTL))
-			must(t, err)
+			testkit.Must(t, err)
 			defer l.Close()
-			must(t, l.Bootstrap(t.Context()))
+			testkit.Must(t, l.Bootstrap(t.Context()))
 			granted := 0
 			for range rounds {
 				restart()

@@ -12,12 +12,12 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
-func TestValuesAreFreshAndCarryTheLabel(t *testing.T) {
+func TestNewValue_IsUniqueAndContainsHolderLabel(t *testing.T) {
 	seen := make(map[string]bool)
 	for range 1000 {
 		value := newValue("host:1")
 		if seen[value] {
-			t.Fatalf("value %q came twice", value)
+			t.Fatalf("newValue returned %q twice", value)
 		}
 		seen[value] = true
 		if got := holderOf(value); got != "host:1" {
@@ -41,12 +41,12 @@ func FuzzTicket(f *testing.F) {
 			t.Errorf("(%d, %q, %q): %v", token, key, value, err)
 		}
 		if n, k, v, err := parseTicket(junk); err == nil && newTicket(n, k, v) != junk {
-			t.Errorf("%q is read as (%d, %q, %q), whose ticket is another", junk, n, k, v)
+			t.Errorf("%q parses as (%d, %q, %q), which encodes to a different ticket", junk, n, k, v)
 		}
 	})
 }
 
-// FuzzOptions checks that any combination of options is either rejected or gives valid terms for the engine.
+// FuzzOptions checks that any combination of options is either rejected or gives valid lease parameters for the engine.
 func FuzzOptions(f *testing.F) {
 	f.Add(int64(DefaultTTL), int64(0), int64(0), int64(DefaultMaxTTL), 0.01, int64(0), 5, 0, "me")
 	f.Add(int64(-1), int64(1)<<62, int64(1)<<62, int64(-1), 2.0, int64(-5), 0, 9, "\x00")
@@ -71,20 +71,20 @@ func FuzzOptions(f *testing.F) {
 	})
 }
 
-func TestRenewalBackoff(t *testing.T) {
+func TestRenewalBackoff_DependsOnFailuresAndRemainingTime(t *testing.T) {
 	const ms = time.Millisecond
 	tests := map[string]struct {
 		failures             int
 		remaining, roundTrip time.Duration
 		want                 time.Duration
 	}{
-		"the first retry is soon":                    {1, 6 * time.Second, ms, 50 * ms},
-		"later ones are rarer":                       {4, 60 * time.Second, ms, 400 * ms},
-		"but at least every second":                  {50, 60 * time.Second, ms, time.Second},
-		"a quarter of what remains bounds them":      {4, 400 * ms, ms, 100 * ms},
-		"near the end they come every round trip":    {4, 10 * ms, 20 * ms, 20 * ms},
-		"and never more often than every 5ms":        {4, ms, ms, 5 * ms},
-		"a lease that is over is not asked in haste": {4, -time.Second, ms, 5 * ms},
+		"the first retry is soon":                 {1, 6 * time.Second, ms, 50 * ms},
+		"grows with the number of failures":       {4, 60 * time.Second, ms, 400 * ms},
+		"at most one second":                      {50, 60 * time.Second, ms, time.Second},
+		"at most a quarter of the remaining time": {4, 400 * ms, ms, 100 * ms},
+		"at least one round trip":                 {4, 10 * ms, 20 * ms, 20 * ms},
+		"at least 5ms":                            {4, ms, ms, 5 * ms},
+		"at least 5ms for an expired lease":       {4, -time.Second, ms, 5 * ms},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -95,7 +95,7 @@ func TestRenewalBackoff(t *testing.T) {
 	}
 }
 
-func TestLogHooksSetEveryHook(t *testing.T) {
+func TestLogHooks_LogEveryEvent(t *testing.T) {
 	var out strings.Builder
 	h := LogHooks(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug})))
 	err := errors.New("why")
@@ -120,7 +120,7 @@ func TestLogHooksSetEveryHook(t *testing.T) {
 }
 
 // A sweep reads the whole map, so sweeping on every insert would take quadratic time.
-func TestContendedNamesAreSweptWhenTheirNumberHasDoubled(t *testing.T) {
+func TestContendedNames_SweptWhenCountHasDoubled(t *testing.T) {
 	var d contendedNames
 	for i := range 200 {
 		d.add("early "+strconv.Itoa(i), 0) // one sweep, at 128 names

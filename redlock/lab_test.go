@@ -2,7 +2,6 @@ package redlock_test
 
 import (
 	"context"
-	"os"
 	"slices"
 	"testing"
 	"time"
@@ -12,18 +11,17 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// The proofs test the promises of docs/guarantees.md on real redis-server processes, with injected faults. Under "make
-// test" they are short and check facts only. Under "make prove" they run in full, and also check and print the figures.
+// The tests whose names start with TestProve check the promises of docs/guarantees.md on real redis-server processes, with
+// injected faults. Under "make test" they are short and check only correctness. Under "make prove" they run in full, and
+// also check and print timing figures.
 
-// proving reports whether the proofs run in full.
-func proving() bool { return os.Getenv("REDLOCK_PROVE") != "" }
-
-// scaled returns a number of rounds: all of them in full runs, otherwise few.
+// scaled returns the number of rounds to run: all in a full run, otherwise few.
 func scaled(few, all int) int {
-	if proving() {
+	if testkit.FullRun() {
 		return all
 	}
 	return few
@@ -49,7 +47,7 @@ func labOn(t *testing.T, servers []*redisserver.Server) *lab {
 	l := &lab{t: t, servers: servers}
 	for i, server := range l.servers {
 		proxy, err := faultproxy.Start(server.Addr(), uint64(i+1))
-		must(t, err)
+		testkit.Must(t, err)
 		admin := redis.NewClient(&redis.Options{Addr: server.Addr()})
 		l.proxies, l.admin = append(l.proxies, proxy), append(l.admin, admin)
 		t.Cleanup(func() { _ = proxy.Close() })
@@ -72,7 +70,7 @@ func addrs[S interface{ Addr() string }](list []S) (all []string) {
 func (l *lab) open(addrs []string, opts []redlock.Option) *redlock.Locker {
 	l.t.Helper()
 	locker, err := redlock.Open(l.t.Context(), addrs, opts...)
-	must(l.t, err)
+	testkit.Must(l.t, err)
 	l.t.Cleanup(func() { _ = locker.Close() })
 	return locker
 }
@@ -84,15 +82,15 @@ func (l *lab) holders(key string) []string {
 	for i, admin := range l.admin {
 		value, err := admin.Get(context.Background(), key).Result()
 		if err != nil && err != redis.Nil { //nolint:errorlint // go-redis returns it bare
-			l.t.Fatalf("looking behind node %d: %v", i, err)
+			l.t.Fatalf("GET on node %d: %v", i, err)
 		}
 		values[i] = value
 	}
 	return values
 }
 
-// awaitFree waits until no node has key, and returns how long that took. It gives up before keys expire by themselves,
-// since that would prove nothing.
+// awaitFree waits until no node has key, and returns how long that took. limit must be shorter than the TTL, because a key
+// that merely expired would not show that it was removed.
 func (l *lab) awaitFree(key string, limit time.Duration) time.Duration {
 	l.t.Helper()
 	start := time.Now()
@@ -107,18 +105,5 @@ func (l *lab) awaitFree(key string, limit time.Duration) time.Duration {
 			return took
 		}
 		<-time.After(time.Millisecond)
-	}
-}
-
-// eventually waits until a condition is true.
-func eventually(t *testing.T, what string, so func() bool) {
-	t.Helper()
-	giveUp := time.After(30 * time.Second)
-	for !so() {
-		select {
-		case <-time.After(5 * time.Millisecond):
-		case <-giveUp:
-			t.Fatalf("%s: not in time", what)
-		}
 	}
 }

@@ -3,18 +3,22 @@ package redlock_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-func TestALeaseIsRenewedUntilItIsReleased(t *testing.T) {
+func TestLease_IsRenewedUntilReleased(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
 		lease := mustTry(t, l, "job")
@@ -25,14 +29,14 @@ func TestALeaseIsRenewedUntilItIsReleased(t *testing.T) {
 			}
 		}
 		mustRelease(t, lease)
-		wantIs(t, "cause after release", ended(lease.Context()), redlock.ErrReleased)
-		f.gone()
+		wantIs(t, "cause after release", awaitCause(lease.Context()), redlock.ErrReleased)
+		f.wantNoKeys()
 		mustRelease(t, lease)
 		wantIs(t, "Extend after release", lease.Extend(t.Context()), redlock.ErrReleased)
 	})
 }
 
-func TestValidityIsTheFormula(t *testing.T) {
+func TestLease_ValidityIsTTLMinusDriftAndRoundTrip(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		f.each(5, func(n *memnode.Node) { n.Delay(20*time.Millisecond, 30*time.Millisecond) })
 		lease := mustTry(t, f.locker(redlock.WithDrift(0.01, 5*time.Millisecond)), "job",
@@ -47,11 +51,11 @@ func TestValidityIsTheFormula(t *testing.T) {
 	})
 }
 
-func TestALeaseThatNobodyRenewsEndsAtItsDeadline(t *testing.T) {
+func TestLease_WithoutRenewalExpiresAtDeadline(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		lease := mustTry(t, f.locker(), "job", redlock.WithTTL(time.Second), redlock.WithoutRenewal())
 		left, start := lease.Remaining(), time.Now()
-		wantIs(t, "cause", ended(lease.Context()), redlock.ErrLost)
+		wantIs(t, "cause", awaitCause(lease.Context()), redlock.ErrLost)
 		if took := time.Since(start); took != left {
 			t.Errorf("the context ended after %v, want %v", took, left)
 		}
@@ -64,13 +68,13 @@ func TestALeaseThatNobodyRenewsEndsAtItsDeadline(t *testing.T) {
 }
 
 // A holder that is disconnected from all nodes learns of its loss before anybody else can get the lock.
-func TestAHolderCutOffIsToldBeforeARivalWins(t *testing.T) {
+func TestLease_PartitionedHolderLosesLeaseBeforeLockIsFree(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		holder, rival := f.locker(), f.locker()
 		lease := mustTry(t, holder, "job", redlock.WithTTL(2*time.Second))
 		sleep(3 * time.Second)
 		f.each(5, (*memnode.Node).Cut)
-		wantIs(t, "cause", ended(lease.Context()), redlock.ErrLost)
+		wantIs(t, "cause", awaitCause(lease.Context()), redlock.ErrLost)
 		f.each(5, (*memnode.Node).Restore)
 		_, err := rival.TryAcquire(t.Context(), "job")
 		wantIs(t, "a rival at the moment of the loss", err, redlock.ErrHeld)
@@ -79,35 +83,35 @@ func TestAHolderCutOffIsToldBeforeARivalWins(t *testing.T) {
 	})
 }
 
-func TestASuspendEndsALeaseAtTheFirstLook(t *testing.T) {
+func TestLease_ValidIsFalseRightAfterSuspend(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		skewed := clock.NewSkewed(f.clock)
 		lease := mustTry(t, f.locker(redlock.WithClock(skewed)), "job")
-		synctest.Wait() // the scheduler sleeps, and cannot look first
+		synctest.Wait() // the scheduler is now asleep, so Valid is the first to notice the suspend
 		skewed.Suspend(time.Minute)
 		if lease.Valid() {
-			t.Error("Valid right after a suspend of a minute")
+			t.Error("Valid() = true right after a suspend of a minute, want false")
 		}
 		wantIs(t, "cause", context.Cause(lease.Context()), redlock.ErrLost)
 	})
 }
 
-func TestASuspendIsNoticedWithoutAnybodyLooking(t *testing.T) {
+func TestLease_ContextIsCanceledSoonAfterSuspend(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		skewed := clock.NewSkewed(f.clock)
-		// The next renewal is seconds away, and clocks are not checked, which would end the lease, too.
+		// The next renewal is seconds away and clock probes are off, so only the detection of the suspend can end the lease.
 		lease := mustTry(t, f.locker(redlock.WithClock(skewed), redlock.WithoutClockProbes()), "job")
 		sleep(time.Second)
 		skewed.Suspend(time.Minute)
 		start := time.Now()
-		wantIs(t, "cause", ended(lease.Context()), redlock.ErrLost)
+		wantIs(t, "cause", awaitCause(lease.Context()), redlock.ErrLost)
 		if took := time.Since(start); took > 250*time.Millisecond {
 			t.Errorf("the context ended %v after the suspend, want 250ms at most", took)
 		}
 	})
 }
 
-func TestALostLeaseStaysLost(t *testing.T) {
+func TestLease_LateRepliesDoNotReviveLostLease(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		lease := mustTry(t, f.locker(), "job", redlock.WithTTL(time.Second), redlock.WithGrace(10*time.Second))
 		// The nodes execute the renewals, but their replies arrive after the lease has ended. So the nodes have kept the key
@@ -115,18 +119,18 @@ func TestALostLeaseStaysLost(t *testing.T) {
 		f.each(5, func(n *memnode.Node) { n.Delay(0, 49*time.Millisecond) })
 		sleep(200 * time.Millisecond)
 		f.each(5, (*memnode.Node).Pause)
-		wantIs(t, "cause", ended(lease.Context()), redlock.ErrLost)
+		wantIs(t, "cause", awaitCause(lease.Context()), redlock.ErrLost)
 		f.each(5, (*memnode.Node).Resume)
 		sleep(time.Second)
 		if lease.Valid() {
-			t.Error("late answers brought a lost lease back")
+			t.Error("late replies made a lost lease valid again")
 		}
 	})
 }
 
-func TestRenewalSurvivesAMinority(t *testing.T) {
+func TestRenewal_SurvivesFailureOfMinority(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
-		events := &record{}
+		events := &eventLog{}
 		lease := mustTry(t, f.locker(redlock.WithHooks(events.hooks())), "job", redlock.WithTTL(3*time.Second))
 		f.nodes[0].Pause()
 		f.nodes[1].Kill(false)
@@ -143,21 +147,21 @@ func TestRenewalSurvivesAMinority(t *testing.T) {
 		got := events.take()
 		for _, want := range []string{"down mem-1", "down mem-2", "up mem-1", "up mem-2", "healed job on mem-2"} {
 			if !slices.Contains(got, want) {
-				t.Errorf("no hook said %q", want)
+				t.Errorf("the hook call %q is missing", want)
 			}
 		}
 		if slices.Contains(got, "jeopardy job") {
-			t.Error("a minority put the lease in jeopardy")
+			t.Error("the Jeopardy hook was called although only a minority failed")
 		}
 	})
 }
 
-func TestJeopardyIsToldOnceThenTheLoss(t *testing.T) {
+func TestHooks_JeopardyIsCalledOnceBeforeLost(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
-		events := &record{}
+		events := &eventLog{}
 		lease := mustTry(t, f.locker(redlock.WithHooks(events.hooks())), "job", redlock.WithTTL(3*time.Second))
 		f.each(3, (*memnode.Node).Cut)
-		wantIs(t, "cause", ended(lease.Context()), redlock.ErrLost)
+		wantIs(t, "cause", awaitCause(lease.Context()), redlock.ErrLost)
 		synctest.Wait()
 		var told []string
 		for _, line := range events.take() {
@@ -167,13 +171,14 @@ func TestJeopardyIsToldOnceThenTheLoss(t *testing.T) {
 		}
 		want := []string{"acquired job after 1 attempts", "jeopardy job", "lost job"}
 		if !slices.Equal(told, want) {
-			t.Errorf("hooks told %q, want %q", told, want)
+			t.Errorf("hook calls = %q, want %q", told, want)
 		}
 	})
 }
 
-// Nothing prolongs or heals a lease that is lost, not even a minimal hold.
-func TestALeaseOnTooFewNodesIsLostAtOnce(t *testing.T) {
+// A lease whose key is gone from a majority is lost. It is not healed, and its minimum hold time does not keep the remaining
+// keys.
+func TestExtend_LosesLeaseIfMajorityLacksKey(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		lease := mustTry(t, f.locker(), "job", redlock.WithMinHold(20*time.Second))
 		synctest.Wait() // all five nodes have the key
@@ -181,33 +186,33 @@ func TestALeaseOnTooFewNodesIsLostAtOnce(t *testing.T) {
 		wantIs(t, "Extend after three of five nodes lost the key", lease.Extend(t.Context()), redlock.ErrLost)
 		synctest.Wait()
 		wantIs(t, "cause", context.Cause(lease.Context()), redlock.ErrLost)
-		if n := f.keys(); n != 2 {
+		if n := f.nodesWithKeys(); n != 2 {
 			t.Errorf("%d nodes have the key, want the 2 that kept it: a lost lock must not be healed", n)
 		}
 		wantIs(t, "Release", lease.Release(t.Context()), redlock.ErrLost)
-		f.gone()
+		f.wantNoKeys()
 	})
 }
 
-func TestMaxHoldEndsALease(t *testing.T) {
+func TestMaxHold_EndsLease(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		lease := mustTry(t, f.locker(), "job", redlock.WithMaxHold(25*time.Second))
 		start := time.Now()
-		err := ended(lease.Context())
+		err := awaitCause(lease.Context())
 		wantIs(t, "cause", err, redlock.ErrLost)
 		if took := time.Since(start); took != 25*time.Second {
 			t.Errorf("ended after %v, want 25s", took)
 		}
 		if !strings.Contains(err.Error(), "MaxHold of 25s") {
-			t.Errorf("cause %q does not name the rule", err)
+			t.Errorf("cause %q does not mention MaxHold", err)
 		}
-		if f.keys() == 0 {
-			t.Error("the lock was freed under work that may still be running")
+		if f.nodesWithKeys() == 0 {
+			t.Error("the keys were removed, although the holder's work may still be running")
 		}
 	})
 }
 
-func TestMinHoldKeepsTheLock(t *testing.T) {
+func TestMinHold_KeepsLockAfterRelease(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
 		lease := mustTry(t, l, "job", redlock.WithMinHold(4*time.Second))
@@ -220,11 +225,11 @@ func TestMinHoldKeepsTheLock(t *testing.T) {
 		long := mustTry(t, l, "job", redlock.WithMinHold(time.Second))
 		sleep(2 * time.Second)
 		mustRelease(t, long)
-		f.gone()
+		f.wantNoKeys()
 	})
 }
 
-func TestGraceLetsNodesOutlastTheHolder(t *testing.T) {
+func TestGrace_KeepsKeysAfterLeaseExpires(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
 		lease := mustTry(t, l, "job", redlock.WithTTL(2*time.Second), redlock.WithGrace(3*time.Second), redlock.WithoutRenewal())
@@ -237,12 +242,12 @@ func TestGraceLetsNodesOutlastTheHolder(t *testing.T) {
 	})
 }
 
-func TestTheLeaseContextCarriesValuesAndOutlivesTheWait(t *testing.T) {
+func TestLeaseContext_KeepsValuesButNotCancellationOfAcquire(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		type key struct{}
 		ctx, cancel := context.WithCancel(context.WithValue(t.Context(), key{}, "trace"))
 		lease, err := f.locker().Acquire(ctx, "job")
-		must(t, err)
+		testkit.Must(t, err)
 		cancel()
 		if lease.Context().Err() != nil || lease.Context().Value(key{}) != "trace" {
 			t.Errorf("context error %v, value %v", lease.Context().Err(), lease.Context().Value(key{}))
@@ -250,19 +255,20 @@ func TestTheLeaseContextCarriesValuesAndOutlivesTheWait(t *testing.T) {
 	})
 }
 
-// The end of the parent does not hide a loss, either.
-func TestAParentEndsTheContextButNotTheLock(t *testing.T) {
+// Canceling the parent cancels the lease's context but does not release the lock. If the lease then expires, Extend and
+// Release still report ErrLost.
+func TestWithParent_CancelsContextButKeepsLock(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		parent, cancel := context.WithCancelCause(t.Context())
 		l, stop := f.locker(), errors.New("stop")
 		released := mustTry(t, l, "another job", redlock.WithParent(parent))
 		lost := mustTry(t, l, "job", redlock.WithParent(parent), redlock.WithoutRenewal())
 		cancel(stop)
-		wantIs(t, "cause", ended(lost.Context()), stop)
+		wantIs(t, "cause", awaitCause(lost.Context()), stop)
 		mustRelease(t, released)
 		synctest.Wait()
-		if f.keys() != 5 {
-			t.Error("the end of the parent released the lock")
+		if f.nodesWithKeys() != 5 {
+			t.Error("canceling the parent context released the lock")
 		}
 		sleep(redlock.DefaultTTL)
 		wantIs(t, "Extend", lost.Extend(t.Context()), redlock.ErrLost)
@@ -270,7 +276,7 @@ func TestAParentEndsTheContextButNotTheLock(t *testing.T) {
 	})
 }
 
-func TestATicketMovesALease(t *testing.T) {
+func TestResume_TakesOverLeaseInAnotherLocker(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		first, second := f.locker(redlock.WithNamespace("app")), f.locker(redlock.WithNamespace("app"))
 		lease := mustTry(t, first, "job")
@@ -291,7 +297,7 @@ func TestATicketMovesALease(t *testing.T) {
 	})
 }
 
-func TestResumeRefusesOtherTickets(t *testing.T) {
+func TestResume_RejectsInvalidTickets(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		foreign := mustTry(t, f.locker(redlock.WithNamespace("b")), "job").Ticket()
 		l := f.locker(redlock.WithNamespace("a"))
@@ -308,18 +314,18 @@ func TestResumeRefusesOtherTickets(t *testing.T) {
 	})
 }
 
-func TestCloseEndsLeasesAndLeavesTheirKeys(t *testing.T) {
+func TestClose_EndsLeasesButLeavesTheirKeys(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
 		lease := mustTry(t, l, "job")
 		f.close(l)
 		wantIs(t, "cause", context.Cause(lease.Context()), redlock.ErrClosed)
 		wantIs(t, "Release after Close", lease.Release(t.Context()), redlock.ErrClosed)
-		if f.keys() != 5 {
-			t.Error("Close freed a lock under its holder")
+		if f.nodesWithKeys() != 5 {
+			t.Error("Close removed the keys of a lease that was not released")
 		}
 		sleep(11 * time.Second)
-		if n := f.keys(); n != 0 {
+		if n := f.nodesWithKeys(); n != 0 {
 			t.Errorf("%d nodes have the key after its TTL: something still renews it", n)
 		}
 		for what, call := range map[string]func() error{
@@ -333,4 +339,116 @@ func TestCloseEndsLeasesAndLeavesTheirKeys(t *testing.T) {
 		}
 		f.close(l)
 	})
+}
+
+// ReleaseIfHeld reports true for a valid lease, whether or not another call is waiting, and even if nodes hang or have
+// restarted.
+func TestReleaseIfHeld_ReportsHeldDespiteNodeFaults(t *testing.T) {
+	tests := map[string]func(f *fleet){
+		"a node hangs": func(f *fleet) { f.nodes[1].Cut() },
+		"two nodes restart without data": func(f *fleet) {
+			f.each(2, func(n *memnode.Node) {
+				n.Kill(false)
+				n.Restart()
+			})
+		},
+		"two nodes restart with their data": func(f *fleet) { f.each(2, (*memnode.Node).NewRun) },
+	}
+	for name, disrupt := range tests {
+		for _, waited := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s, others wait: %t", name, waited), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					f := newFleet(t, 3)
+					f.each(3, func(n *memnode.Node) { n.Delay(trip/2, trip/2) })
+					l := f.locker()
+					f.nodes[0].Cut() // this node misses the grant
+					lease := mustTry(t, l, "job", redlock.WithoutRenewal())
+					f.nodes[0].Restore()
+					if name != "a node hangs" {
+						sleep(time.Second)
+						testkit.Must(t, lease.Extend(t.Context()))
+					}
+					if waited {
+						ctx, cancel := context.WithCancel(t.Context())
+						defer cancel()
+						startWaiter(ctx, l, "job")
+					}
+					disrupt(f)
+					held, err := lease.ReleaseIfHeld(t.Context())
+					if err != nil || !held {
+						t.Errorf("ReleaseIfHeld = %t, %v; want true, nil", held, err)
+					}
+					f.nodes[1].Restore()
+				})
+			})
+		}
+	}
+}
+
+// Workers acquire and release one lock, and hand it to each other, while another goroutine releases every lease that
+// Locker.Leases returns. That is allowed even before the call that acquired the lease has returned.
+func TestLeases_CanBeReleasedByAnotherGoroutine(t *testing.T) {
+	const workers, rounds = 4, 100
+	f := newFleet(t, 3)
+	l := f.locker()
+	var working sync.WaitGroup
+	for range workers {
+		working.Go(func() {
+			for range rounds {
+				lease, err := l.Acquire(t.Context(), "job")
+				if err != nil {
+					t.Errorf("Acquire: %v", err)
+					return
+				}
+				releaseOrTimeOut(t, lease)
+			}
+		})
+	}
+	running, done := context.WithCancel(t.Context())
+	go func() { working.Wait(); done() }()
+	for running.Err() == nil {
+		for _, lease := range l.Leases() {
+			releaseOrTimeOut(t, lease)
+		}
+		runtime.Gosched()
+	}
+	if s := l.Stats(); s.Acquired != workers*rounds || s.Released != s.Acquired || len(l.Leases()) > 0 {
+		t.Errorf("%d leases were acquired, %d released, and %d are left; want %d, each released once",
+			s.Acquired, s.Released, len(l.Leases()), workers*rounds)
+	}
+}
+
+// TryAcquire returns once a majority has granted the lock, but it sends the request to all nodes. So the lease keeps a
+// majority if any one node fails, even immediately after the call has returned.
+func TestLease_SurvivesSingleNodeFaultAtAnyTime(t *testing.T) {
+	faults := map[string]func(*memnode.Node){
+		"it is killed":            func(n *memnode.Node) { n.Kill(true) },
+		"it loses its data":       (*memnode.Node).Wipe,
+		"it cannot be reached":    (*memnode.Node).Cut,
+		"it is frozen":            (*memnode.Node).Pause,
+		"its clock jumps an hour": func(n *memnode.Node) { n.StepClock(time.Hour) },
+	}
+	for name, fault := range faults {
+		for _, after := range []time.Duration{0, 15 * time.Millisecond, time.Second} {
+			t.Run(name+" after "+after.String(), func(t *testing.T) {
+				for size := 3; size <= 5; size += 2 {
+					for victim := range size {
+						synctest.Test(t, func(t *testing.T) {
+							f := newFleet(t, size)
+							for i, n := range f.nodes {
+								n.Delay(time.Duration(i)*5*time.Millisecond, time.Millisecond)
+							}
+							lease := mustTry(t, f.locker(), "job")
+							time.Sleep(after)
+							fault(f.nodes[victim])
+							time.Sleep(time.Minute)
+							if !lease.Valid() {
+								t.Errorf("with %d nodes, the lease was lost after a fault of node %d", size, victim+1)
+							}
+						})
+					}
+				}
+			})
+		}
+	}
 }

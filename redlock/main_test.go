@@ -7,5 +7,5 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
-// No test may leave a goroutine running.
+// TestMain fails the run if any test leaves a goroutine running.
 func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(quorumtest.WithExampleServers(m))) }

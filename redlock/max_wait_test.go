@@ -11,8 +11,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// "Wait 2 s, then work for up to 20 s" is one call.
-func TestMaxWaitLimitsTheWaitAlone(t *testing.T) {
+// WithMaxWait limits only the wait for the lock: a call that may wait for 2 s can then work for 20 s.
+func TestMaxWait_DoesNotLimitWork(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
 		held := mustTry(t, f.locker(), "job")
@@ -30,25 +30,25 @@ func TestMaxWaitLimitsTheWaitAlone(t *testing.T) {
 	})
 }
 
-func TestMaxWaitEnds(t *testing.T) {
+func TestMaxWait_ErrorReportsDeadlineAndCause(t *testing.T) {
 	const ms = time.Millisecond
 	hold := func(f *fleet) {
 		mustTry(f.t, f.locker(redlock.WithHolder("billing-7")), "job", redlock.WithTTL(30*time.Second))
 	}
 	refuse := func(f *fleet) { f.each(3, func(n *memnode.Node) { n.Refuse(errors.New("connection refused")) }) }
 	type test struct {
-		spoil      func(*fleet)
+		disrupt    func(*fleet)
 		limit      time.Duration
-		deadline   time.Duration // of ctx
-		least      time.Duration // what the call takes
+		deadline   time.Duration // the timeout of ctx; 0 for none
+		least      time.Duration // least and most bound the duration of the call
 		most       time.Duration
 		want, wont error
 	}
 	tests := map[string]test{
 		"somebody holds the lock":                 {hold, 2 * time.Second, 0, 2 * time.Second, 2 * time.Second, redlock.ErrHeld, redlock.ErrNoQuorum},
 		"without waiting":                         {hold, 0, 0, 0, 0, redlock.ErrHeld, redlock.ErrNoQuorum},
-		"the time was used up before":             {hold, -time.Second, 0, 0, 0, redlock.ErrHeld, redlock.ErrNoQuorum},
-		"a moment":                                {hold, 1, 0, 1, 1, redlock.ErrHeld, redlock.ErrNoQuorum},
+		"a negative limit":                        {hold, -time.Second, 0, 0, 0, redlock.ErrHeld, redlock.ErrNoQuorum},
+		"a limit of 1ns":                          {hold, 1, 0, 1, 1, redlock.ErrHeld, redlock.ErrNoQuorum},
 		"a deadline comes earlier":                {hold, time.Hour, 3 * time.Second, 3 * time.Second, 3 * time.Second, redlock.ErrHeld, redlock.ErrNoQuorum},
 		"a deadline comes later":                  {hold, 2 * time.Second, time.Hour, 2 * time.Second, 2 * time.Second, redlock.ErrHeld, redlock.ErrNoQuorum},
 		"too few nodes answer":                    {refuse, 2 * time.Second, 0, 2 * time.Second, 2 * time.Second, redlock.ErrNoQuorum, redlock.ErrHeld},
@@ -56,7 +56,7 @@ func TestMaxWaitEnds(t *testing.T) {
 		"nodes that hang are waited for, briefly": {func(f *fleet) { f.each(3, (*memnode.Node).Cut) }, 100 * ms, 0, 100 * ms, time.Second, redlock.ErrNoQuorum, redlock.ErrHeld},
 	}
 	inBubbles(t, tests, func(t *testing.T, f *fleet, tc test) {
-		tc.spoil(f)
+		tc.disrupt(f)
 		ctx := t.Context()
 		if tc.deadline > 0 {
 			var cancel context.CancelFunc
@@ -81,13 +81,13 @@ func TestMaxWaitEnds(t *testing.T) {
 	})
 }
 
-// Whoever waits behind others has made no attempt of its own. It learns all the same who has the lock now, and for how
-// long at most.
-func TestMaxWaitSaysHowThingsAreNow(t *testing.T) {
+// A call that is queued behind another call of its Locker makes no attempt of its own. When its MaxWait expires, its error
+// must still name the current holder and the remaining TTL.
+func TestMaxWait_QueuedCallReportsCurrentHolder(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
 		first := mustTry(t, f.locker(redlock.WithHolder("first")), "job")
-		go func() { _, _ = l.Acquire(context.Background(), "job", redlock.WithHolder("third")) }() // ends with the Locker
+		go func() { _, _ = l.Acquire(context.Background(), "job", redlock.WithHolder("third")) }() // returns when the Locker is closed
 		go func() {
 			sleep(time.Second)
 			f.each(5, func(n *memnode.Node) { n.Drop("job") })
@@ -97,14 +97,14 @@ func TestMaxWaitSaysHowThingsAreNow(t *testing.T) {
 		_, err := l.Acquire(t.Context(), "job", redlock.WithMaxWait(4*time.Second))
 		held, is := errors.AsType[*redlock.HeldError](err)
 		if !is || held.Holder != "second" || held.RetryAfter != 6500*time.Millisecond {
-			t.Errorf("error %v, want that second has the lock for 6.5s", err)
+			t.Errorf(`error %v, want a HeldError with Holder "second" and RetryAfter 6.5s`, err)
 		}
-		_ = first.Release(t.Context()) // it was lost
+		_ = first.Release(t.Context()) // fails, because the lease was lost
 	})
 }
 
-// A call whose time is over leaves nothing behind: neither a key nor a place in the queue.
-func TestAfterMaxWaitNothingIsLeft(t *testing.T) {
+// A call whose MaxWait has expired leaves neither a key nor an entry in the wait queue.
+func TestMaxWait_LeavesNoKeyOrQueueEntry(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
 		held := mustTry(t, f.locker(), "job")
@@ -113,16 +113,16 @@ func TestAfterMaxWaitNothingIsLeft(t *testing.T) {
 			wantIs(t, "Acquire", err, redlock.ErrHeld)
 		}
 		if n := l.Stats().Waiting; n != 0 {
-			t.Errorf("%d calls wait", n)
+			t.Errorf("Stats.Waiting = %d, want 0", n)
 		}
 		mustRelease(t, held)
-		f.forgotten(l)
+		f.wantNoState(l)
 		mustRelease(t, mustTry(t, f.locker(), "job"))
 	})
 }
 
-// TryDo waits only while several calls compete, or seem to.
-func TestMaxWaitOfTryDo(t *testing.T) {
+// TryDo waits only to retry a split vote. WithMaxWait limits those retries.
+func TestMaxWait_LimitsTryDoRetriesOfSplitVote(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		for i, value := range []string{"a", "a", "b", "b", "c"} {
 			f.nodes[i].Put("job", value, time.Minute)
@@ -138,15 +138,16 @@ func TestMaxWaitOfTryDo(t *testing.T) {
 	})
 }
 
-// A lock that is on its way to a call when its time is over arrives in as little time as an answer would.
-func TestMaxWaitEndsDuringAHandOver(t *testing.T) {
+// If MaxWait expires while the lock is being handed over to the call, the call waits for the outcome of the hand-over, which
+// takes no longer than a normal request.
+func TestMaxWait_ExpiresDuringHandOver(t *testing.T) {
 	type test struct {
-		spoil func(*fleet)
-		want  error
+		disrupt func(*fleet)
+		want    error
 	}
 	tests := map[string]test{
-		"which succeeds": {func(*fleet) {}, nil},
-		"which fails":    {func(f *fleet) { f.each(3, func(n *memnode.Node) { n.Refuse(errors.New("connection refused")) }) }, redlock.ErrNoQuorum},
+		"the hand-over succeeds": {func(*fleet) {}, nil},
+		"the hand-over fails":    {func(f *fleet) { f.each(3, func(n *memnode.Node) { n.Refuse(errors.New("connection refused")) }) }, redlock.ErrNoQuorum},
 	}
 	inBubbles(t, tests, func(t *testing.T, f *fleet, tc test) {
 		l := f.locker()
@@ -154,14 +155,14 @@ func TestMaxWaitEndsDuringAHandOver(t *testing.T) {
 		held := mustTry(t, l, "job")
 		go func() {
 			sleep(2*time.Second - 5*time.Millisecond)
-			tc.spoil(f)
+			tc.disrupt(f)
 			_ = held.Release(context.Background())
 		}()
 		start := time.Now()
 		lease, err := l.Acquire(t.Context(), "job", redlock.WithMaxWait(2*time.Second))
 		wantIs(t, "Acquire", err, tc.want)
 		if took := time.Since(start); took > 2*time.Second+100*time.Millisecond {
-			t.Errorf("it took %v", took)
+			t.Errorf("Acquire took %v, want at most 2.1s", took)
 		}
 		if err == nil {
 			mustRelease(t, lease)

@@ -5,31 +5,32 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// Free locks are acquired together, and released together, with one script call of each server.
-func TestSeveralFreeLocksTakeOneScriptCall(t *testing.T) {
-	lab := newLab(t, 1) // of several servers, the call would wait for a majority only
+// Several free locks are acquired with one script call per server, and released with one more.
+func TestTryAcquireAll_UsesOneScriptCall(t *testing.T) {
+	lab := newLab(t, 1) // with more servers, the call could return before the counted server has run the script
 	l := lab.direct(redlock.WithoutClockProbes())
 	calls := func() int {
 		text, err := lab.admin[0].Info(t.Context(), "commandstats").Result()
-		must(t, err)
+		testkit.Must(t, err)
 		found := regexp.MustCompile(`cmdstat_evalsha:calls=(\d+)`).FindStringSubmatch(text)
 		if found == nil {
 			return 0
 		}
 		n, err := strconv.Atoi(found[1])
-		must(t, err)
+		testkit.Must(t, err)
 		return n
 	}
 	names := []string{"a", "b", "c", "d"}
 	acquiring, releasing := len(names), len(names)
-	for range 20 { // without CPU time, this process may send some requests alone
+	for range 20 { // takes the best of 20 rounds, because a starved process may split a batch
 		before := calls()
 		leases := mustTryAll(t, l, names)
 		held := calls()
-		must(t, leases.Release(t.Context()))
+		testkit.Must(t, leases.Release(t.Context()))
 		acquiring, releasing = min(acquiring, held-before), min(releasing, calls()-held)
 	}
 	if acquiring != 1 || releasing != 1 {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -26,11 +27,11 @@ func mustTryAll(t *testing.T, l *redlock.Locker, names []string, opts ...redlock
 	return leases
 }
 
-func TestAcquireAllReturnsALeaseForEachName(t *testing.T) {
+func TestAcquireAll_ReturnsLeaseForEachName(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
 		leases, err := l.AcquireAll(t.Context(), []string{"b", "a", "b", "c"})
-		must(t, err)
+		testkit.Must(t, err)
 		for _, name := range []string{"a", "b", "c"} {
 			lease := leases.Of(name)
 			if lease == nil || lease.Name() != name || !lease.Valid() || lease.Token() == 0 {
@@ -51,12 +52,12 @@ func TestAcquireAllReturnsALeaseForEachName(t *testing.T) {
 			t.Errorf("released leases are valid: %t, cause %v", leases.Valid(), context.Cause(leases.Context()))
 		}
 		mustRelease(t, leases)
-		f.gone()
+		f.wantNoKeys()
 	})
 }
 
-// While a call waits for one name, others can get those that come after it, but not those before it.
-func TestAcquireAllHoldsOnlyWhatComesBefore(t *testing.T) {
+// AcquireAll acquires names in sorted order. While it waits for "m", it holds "a", but other clients can still get "z".
+func TestAcquireAll_HoldsOnlyEarlierNamesWhileWaiting(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l, other := f.locker(), f.locker()
 		held := mustTry(t, other, "m")
@@ -70,7 +71,7 @@ func TestAcquireAllHoldsOnlyWhatComesBefore(t *testing.T) {
 		}()
 		sleep(3 * redlock.DefaultTTL) // "a" is renewed meanwhile
 		if _, err := other.TryAcquire(t.Context(), "a"); !errors.Is(err, redlock.ErrHeld) {
-			t.Errorf("TryAcquire(a) while another call waits for m with it: %v, want ErrHeld", err)
+			t.Errorf("TryAcquire(a) while AcquireAll holds a and waits for m: %v, want ErrHeld", err)
 		}
 		mustRelease(t, mustTry(t, other, "z"))
 		mustRelease(t, held)
@@ -86,19 +87,20 @@ func TestAcquireAllHoldsOnlyWhatComesBefore(t *testing.T) {
 			t.Error("leases without renewal are still valid after their TTL")
 		}
 		_ = leases.Release(t.Context())
-		f.gone()
+		f.wantNoKeys()
 	})
 }
 
-// What a call has got before it waited for the rest is extended if it is not valid for long enough.
-func TestAcquireAllReturnsOnlyFreshLeases(t *testing.T) {
+// A lock that AcquireAll acquired before it had to wait is extended if less than MinValidity is left. Its MaxHold starts
+// only when the call returns.
+func TestAcquireAll_ExtendsEarlyLeasesBeforeReturning(t *testing.T) {
 	const least = redlock.DefaultTTL * 9 / 10
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l, other := f.locker(), f.locker()
 		held := mustTry(t, other, "b")
 		time.AfterFunc(3*time.Second, func() { _ = held.Release(context.Background()) })
 		leases, err := l.AcquireAll(t.Context(), []string{"a", "b"}, redlock.WithMinValidity(least), redlock.WithMaxHold(redlock.DefaultTTL))
-		must(t, err)
+		testkit.Must(t, err)
 		if left := leases.Remaining(); left < least {
 			t.Errorf("the leases are valid for %v, want at least %v", left, least)
 		}
@@ -110,8 +112,8 @@ func TestAcquireAllReturnsOnlyFreshLeases(t *testing.T) {
 	})
 }
 
-// Whoever waits for a lock gets it as soon as a call for several gives it back.
-func TestWaitersHearOfLocksThatACallGivesBack(t *testing.T) {
+// When AcquireAll times out and releases the locks that it has collected, a waiter for one of them is woken at once.
+func TestAcquireAll_TimeoutWakesWaitersOfCollectedLocks(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l, holder, waiter := f.locker(), f.locker(), f.locker()
 		mustTry(t, holder, "b")
@@ -130,8 +132,8 @@ func TestWaitersHearOfLocksThatACallGivesBack(t *testing.T) {
 	})
 }
 
-// Whatever ends a call, none of its locks stays behind.
-func TestNothingStaysBehindOfACallForSeveral(t *testing.T) {
+// However a call for several names fails, it releases all locks that it has collected.
+func TestAcquireAll_FailureLeavesNoKeys(t *testing.T) {
 	names := []string{"a", "b", "c", "d"}
 	for _, taken := range names {
 		for end, run := range map[string]func(t *testing.T, f *fleet, l *redlock.Locker) error{
@@ -168,15 +170,15 @@ func TestNothingStaysBehindOfACallForSeveral(t *testing.T) {
 						t.Errorf("the error is %v, want one about %q", held, taken)
 					}
 					mustRelease(t, lease)
-					f.gone()
+					f.wantNoKeys()
 				})
 			})
 		}
 	}
 }
 
-// A panic of a hook or of the work reaches the caller, and leaves no lock behind.
-func TestPanicsReleaseAllLocks(t *testing.T) {
+// A panic in a hook or in DoAll's function reaches the caller, and leaves no lock held.
+func TestAcquireAll_PanicReleasesAllLocks(t *testing.T) {
 	names := []string{"a", "b", "c"}
 	recovered := func(do func()) (cause any) {
 		defer func() { cause = recover() }()
@@ -192,19 +194,19 @@ func TestPanicsReleaseAllLocks(t *testing.T) {
 		if cause := recovered(func() { _, _ = hooked.AcquireAll(t.Context(), names) }); cause != "hook" {
 			t.Errorf("AcquireAll with a hook that panics: recovered %v", cause)
 		}
-		f.gone()
+		f.wantNoKeys()
 		l := f.locker()
 		if cause := recovered(func() {
 			_ = l.DoAll(t.Context(), names, func(context.Context, *redlock.Leases) error { panic("work") })
 		}); cause != "work" {
 			t.Errorf("DoAll with work that panics: recovered %v", cause)
 		}
-		f.gone()
+		f.wantNoKeys()
 	})
 }
 
-// If a lock is lost while the call waits for another, it gets that one again.
-func TestAcquireAllStartsAgainAfterALoss(t *testing.T) {
+// If AcquireAll loses one lock while it waits for another, it acquires the lost lock again.
+func TestAcquireAll_ReacquiresLockLostWhileWaiting(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l, other := f.locker(), f.locker()
 		held := mustTry(t, other, "b")
@@ -219,7 +221,7 @@ func TestAcquireAllStartsAgainAfterALoss(t *testing.T) {
 		sleep(time.Second)
 		for _, lease := range l.Leases() { // as redlock release --force does
 			taken, err := other.Resume(t.Context(), lease.Ticket())
-			must(t, err)
+			testkit.Must(t, err)
 			mustRelease(t, taken)
 		}
 		sleep(redlock.DefaultTTL)
@@ -234,8 +236,8 @@ func TestAcquireAllStartsAgainAfterALoss(t *testing.T) {
 	})
 }
 
-// The common context ends no later than the first lease, and with its cause.
-func TestTheCommonContextEndsWithTheFirstLease(t *testing.T) {
+// Leases.Context is canceled no later than the context of the first lease that ends, and with the same cause.
+func TestLeasesContext_CanceledWhenAnyLeaseEnds(t *testing.T) {
 	names := []string{"a", "b", "c"}
 	for _, first := range names {
 		t.Run(first, func(t *testing.T) {
@@ -246,25 +248,25 @@ func TestTheCommonContextEndsWithTheFirstLease(t *testing.T) {
 				mustRelease(t, leases.Of(first))
 				synctest.Wait()
 				if leases.Context().Err() == nil || late.Load() || leases.Valid() {
-					t.Errorf("without %q, the common context has ended: %v, later than the lease: %t, valid: %t",
+					t.Errorf("after releasing %q: Context().Err() = %v, canceled late: %t, Valid() = %t; want an error, false and false",
 						first, leases.Context().Err(), late.Load(), leases.Valid())
 				}
 				mustRelease(t, leases)
-				f.gone()
+				f.wantNoKeys()
 			})
 		})
 	}
 }
 
-func TestDoAllTellsHowItEnded(t *testing.T) {
+func TestDoAll_ReportsLossOrCancellation(t *testing.T) {
 	type test struct {
 		work func(ctx context.Context, endParent func()) error
 		want error
 	}
 	tests := map[string]test{
-		"the first lease ends the work":        {func(ctx context.Context, _ func()) error { return ended(ctx) }, redlock.ErrLost},
-		"a loss that the work has not noticed": {func(context.Context, func()) error { sleep(2 * time.Second); return nil }, redlock.ErrLost},
-		"the parent ends the work":             {func(ctx context.Context, end func()) error { end(); return ended(ctx) }, context.Canceled},
+		"losing a lease cancels the work":       {func(ctx context.Context, _ func()) error { return awaitCause(ctx) }, redlock.ErrLost},
+		"a loss that the work has not noticed":  {func(context.Context, func()) error { sleep(2 * time.Second); return nil }, redlock.ErrLost},
+		"canceling the parent cancels the work": {func(ctx context.Context, end func()) error { end(); return awaitCause(ctx) }, context.Canceled},
 	}
 	inBubbles(t, tests, func(t *testing.T, f *fleet, tc test) {
 		parent, end := context.WithCancel(t.Context())
@@ -273,12 +275,12 @@ func TestDoAllTellsHowItEnded(t *testing.T) {
 			return tc.work(ctx, end)
 		}, redlock.WithMaxHold(time.Second), redlock.WithParent(parent))
 		wantIs(t, "DoAll", err, tc.want)
-		f.gone()
+		f.wantNoKeys()
 	})
 }
 
-// Calls for overlapping sets of names never wait for each other in a circle, whatever order they use.
-func TestCallsForSeveralNeverBlockEachOther(t *testing.T) {
+// Calls for overlapping sets of names never deadlock, in whatever order they list the names.
+func TestDoAll_OverlappingNamesDoNotDeadlock(t *testing.T) {
 	all := []string{"a", "b", "c", "d", "e", "f"}
 	for place, shared := range map[string]bool{"in one process": true, "in several": false} {
 		t.Run(place, func(t *testing.T) {
@@ -321,20 +323,20 @@ func TestCallsForSeveralNeverBlockEachOther(t *testing.T) {
 					})
 				}
 				calls.Wait()
-				f.gone()
+				f.wantNoKeys()
 			})
 		})
 	}
 }
 
-// Locks that are released together go to the next caller that wants them all in the time of one.
-func TestAcquireAllTakesWhatIsReleasedTogether(t *testing.T) {
+// A waiter gets four locks that are released together as quickly as it gets a single lock.
+func TestAcquireAll_WaitsNoLongerForFourLocksThanForOne(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		f.each(5, func(node *memnode.Node) { node.Delay(time.Millisecond, time.Millisecond) })
 		holder, waiter := f.locker(), f.locker()
 		handOver := func(names ...string) time.Duration {
 			leases, err := holder.AcquireAll(t.Context(), names)
-			must(t, err)
+			testkit.Must(t, err)
 			var (
 				next sync.WaitGroup
 				got  time.Time
@@ -356,13 +358,14 @@ func TestAcquireAllTakesWhatIsReleasedTogether(t *testing.T) {
 		}
 		one, four := handOver("one"), handOver("a", "b", "c", "d")
 		if four > one {
-			t.Errorf("four locks have their next holder after %v, and one lock after %v", four, one)
+			t.Errorf("the waiter got four locks after %v, want no later than one lock (%v)", four, one)
 		}
 	})
 }
 
-// A lock that goes from one holder to the next is held, too.
-func TestProveTriesEndAlthoughTheHoldersChange(t *testing.T) {
+// A lock that keeps passing from one holder to the next counts as held, so TryAcquireAll returns ErrHeld instead of
+// retrying.
+func TestProveTryAcquireAll_ReturnsErrHeldWhileHoldersChange(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l, other := f.locker(), f.locker()
 		ctx, cancel := context.WithCancel(t.Context())
@@ -384,12 +387,12 @@ func TestProveTriesEndAlthoughTheHoldersChange(t *testing.T) {
 			t.Errorf("TryAcquireAll: %v after %v, want ErrHeld soon", err, took)
 		}
 		cancel()
-		f.gone()
+		f.wantNoKeys()
 	})
 }
 
-// Of several calls that do not wait, one gets all its names.
-func TestProveOneOfSeveralTriesWins(t *testing.T) {
+// Of several concurrent TryAcquireAll calls with overlapping names, at least one gets all of its names.
+func TestProveTryAcquireAll_OneOfConcurrentCallsSucceeds(t *testing.T) {
 	sets := [][]string{{"a", "b"}, {"b", "c"}, {"c", "a"}, {"a", "b", "c"}}
 	inBubble(t, func(t *testing.T, f *fleet) {
 		dice := rand.New(rand.NewPCG(1, 2))
@@ -406,7 +409,7 @@ func TestProveOneOfSeveralTriesWins(t *testing.T) {
 				won   atomic.Int32
 			)
 			for i, names := range sets {
-				late := time.Duration(dice.IntN(8000)) * time.Microsecond // some find what others are about to give back
+				late := time.Duration(dice.IntN(8000)) * time.Microsecond // so that some calls see keys that a failed call is about to remove
 				calls.Go(func() {
 					sleep(late)
 					leases, err := lockers[i].TryAcquireAll(t.Context(), names)
@@ -427,8 +430,9 @@ func TestProveOneOfSeveralTriesWins(t *testing.T) {
 	})
 }
 
-// A call for several names within work under one of them would wait for ever, and says so before it waits for others.
-func TestACallForSeveralThatWaitsForItself(t *testing.T) {
+// A nested call that needs a lock which its caller already holds would deadlock. It returns a ConfigError at once, before it
+// waits for any of its other names.
+func TestDoAll_DetectsSelfDeadlock(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l, other := f.locker(), f.locker()
 		mustTry(t, other, "a")
@@ -453,13 +457,13 @@ func TestACallForSeveralThatWaitsForItself(t *testing.T) {
 			began := time.Now()
 			_, is := errors.AsType[*redlock.ConfigError](call())
 			if took := time.Since(began); !is || took > time.Second {
-				t.Errorf("%s: a ConfigError: %t, after %v", name, is, took)
+				t.Errorf("%s: got a ConfigError: %t, after %v; want one within a second", name, is, took)
 			}
 		}
 	})
 }
 
-func TestBadNamesAreRefusedBeforeAnythingIsSent(t *testing.T) {
+func TestAcquireAll_RejectsInvalidNamesBeforeAnyAttempt(t *testing.T) {
 	many := make([]string, redlock.MaxNames+1)
 	for i := range many {
 		many[i] = fmt.Sprint("n", i)
@@ -483,32 +487,33 @@ func TestBadNamesAreRefusedBeforeAnythingIsSent(t *testing.T) {
 		_, tried := l.TryAcquireAll(t.Context(), tc.names, tc.opts...)
 		done := l.DoAll(t.Context(), tc.names, func(context.Context, *redlock.Leases) error { return nil }, tc.opts...)
 		for _, err := range []error{waited, tried, done} {
-			wantRules(t, err, tc.want)
+			wantInvalidConfig(t, err, tc.want)
 		}
 		if n := l.Stats().Attempts; n != 0 {
-			t.Errorf("%d attempts", n)
+			t.Errorf("Stats.Attempts = %d, want 0", n)
 		}
 	})
 	inBubble(t, func(t *testing.T, f *fleet) {
 		leases := mustTryAll(t, f.locker(), append(many[:redlock.MaxNames], many[:5]...))
 		mustRelease(t, leases)
-		f.gone()
+		f.wantNoKeys()
 	})
 }
 
-// A startling context has something happen when a lease is made under it.
-type startling struct {
+// A callbackContext calls a function whenever Done is called, which happens when a lease derives its context from it.
+type callbackContext struct {
 	context.Context
 	happens func()
 }
 
-func (s *startling) Done() <-chan struct{} {
+func (s *callbackContext) Done() <-chan struct{} {
 	s.happens()
 	return s.Context.Done()
 }
 
-// What is left of a lock that is lost in the last moment is removed. Otherwise the call would wait for its own key.
-func TestAcquireAllGivesBackWhatItLosesAtLast(t *testing.T) {
+// A lease expires just before AcquireAll returns. AcquireAll must remove that lease's keys before it starts again, or it
+// would wait for its own keys to expire.
+func TestAcquireAll_RemovesKeysOfLeaseLostAtLastMoment(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		clk := clock.NewSkewed(f.clock)
 		l := f.locker(redlock.WithClock(clk))
@@ -519,12 +524,12 @@ func TestAcquireAllGivesBackWhatItLosesAtLast(t *testing.T) {
 			}
 		})
 		start := time.Now()
-		leases, err := l.AcquireAll(t.Context(), []string{"a", "b"}, redlock.WithParent(&startling{t.Context(), lose}))
-		must(t, err)
+		leases, err := l.AcquireAll(t.Context(), []string{"a", "b"}, redlock.WithParent(&callbackContext{t.Context(), lose}))
+		testkit.Must(t, err)
 		if took := time.Since(start); took > time.Second || l.Stats().Lost == 0 {
 			t.Errorf("the call took %v after it had lost %d leases, want less than a second, and one at least", took, l.Stats().Lost)
 		}
 		_ = leases.Release(t.Context())
-		f.gone()
+		f.wantNoKeys()
 	})
 }

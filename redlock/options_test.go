@@ -14,6 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -30,8 +31,8 @@ func someNodes(n int, names ...string) []quorum.Node {
 	return nodes
 }
 
-// wantRules checks that err is a single *ConfigError that names every value and rule.
-func wantRules(t *testing.T, err error, rules ...string) {
+// wantInvalidConfig checks that err is a *ConfigError whose message contains each of rules.
+func wantInvalidConfig(t *testing.T, err error, rules ...string) {
 	t.Helper()
 	if _, ok := errors.AsType[*redlock.ConfigError](err); !ok {
 		t.Fatalf("error %v, want a *ConfigError", err)
@@ -43,28 +44,28 @@ func wantRules(t *testing.T, err error, rules ...string) {
 	}
 }
 
-func TestALockerRejectsWhatBreaksARule(t *testing.T) {
+func TestNewWithNodes_RejectsInvalidOptions(t *testing.T) {
 	tests := map[string]struct {
 		nodes []quorum.Node
 		opts  []redlock.Option
 		rules []string
 	}{
-		"no nodes":            {nil, nil, []string{"no nodes"}},
-		"a nil node":          {[]quorum.Node{nil}, nil, []string{"node 1 of 1 is nil"}},
-		"an even number":      {someNodes(4), nil, []string{"4 nodes", "WithEvenNodes"}},
-		"a node twice":        {someNodes(3, "x", "x"), nil, []string{"node x is listed twice"}},
-		"too few votes":       {someNodes(5), []redlock.Option{redlock.WithVotes(2)}, []string{"2 votes", "majority (3)"}},
-		"too many votes":      {someNodes(5), []redlock.Option{redlock.WithVotes(6)}, []string{"6 votes", "all 5"}},
-		"a TTL too short":     {someNodes(1), []redlock.Option{redlock.WithTTL(9 * time.Millisecond)}, []string{"TTL 9ms is under 10ms"}},
-		"a TTL too long":      {someNodes(1), []redlock.Option{redlock.WithTTL(31 * time.Second)}, []string{"TTL 31s", "MaxTTL 30s"}},
-		"TTL and grace":       {someNodes(1), []redlock.Option{redlock.WithGrace(21 * time.Second)}, []string{"plus grace 21s is over MaxTTL 30s"}},
-		"a huge grace":        {someNodes(1), []redlock.Option{redlock.WithGrace(math.MaxInt64)}, []string{"over MaxTTL"}},
-		"a negative grace":    {someNodes(1), []redlock.Option{redlock.WithGrace(-1)}, []string{"grace -1ns is negative"}},
-		"a drift of one":      {someNodes(1), []redlock.Option{redlock.WithDrift(1, 0)}, []string{"drift rate 1 "}},
-		"a drift of NaN":      {someNodes(1), []redlock.Option{redlock.WithDrift(math.NaN(), 0)}, []string{"drift rate NaN"}},
-		"a negative step":     {someNodes(1), []redlock.Option{redlock.WithDrift(0, -time.Second)}, []string{"drift step -1s"}},
-		"all validity wanted": {someNodes(1), []redlock.Option{redlock.WithMinValidity(10 * time.Second)}, []string{"MinValidity 10s", "9.898s"}},
-		"a long minimal hold": {someNodes(1), []redlock.Option{redlock.WithMinHold(time.Minute)}, []string{"MinHold 1m0s", "MaxTTL 30s"}},
+		"no nodes":                       {nil, nil, []string{"no nodes"}},
+		"a nil node":                     {[]quorum.Node{nil}, nil, []string{"node 1 of 1 is nil"}},
+		"an even number":                 {someNodes(4), nil, []string{"4 nodes", "WithEvenNodes"}},
+		"a node twice":                   {someNodes(3, "x", "x"), nil, []string{"node x is listed twice"}},
+		"too few votes":                  {someNodes(5), []redlock.Option{redlock.WithVotes(2)}, []string{"2 votes", "majority (3)"}},
+		"too many votes":                 {someNodes(5), []redlock.Option{redlock.WithVotes(6)}, []string{"6 votes", "all 5"}},
+		"a TTL too short":                {someNodes(1), []redlock.Option{redlock.WithTTL(9 * time.Millisecond)}, []string{"TTL 9ms is under 10ms"}},
+		"a TTL too long":                 {someNodes(1), []redlock.Option{redlock.WithTTL(31 * time.Second)}, []string{"TTL 31s", "MaxTTL 30s"}},
+		"TTL and grace":                  {someNodes(1), []redlock.Option{redlock.WithGrace(21 * time.Second)}, []string{"plus grace 21s is over MaxTTL 30s"}},
+		"a huge grace":                   {someNodes(1), []redlock.Option{redlock.WithGrace(math.MaxInt64)}, []string{"over MaxTTL"}},
+		"a negative grace":               {someNodes(1), []redlock.Option{redlock.WithGrace(-1)}, []string{"grace -1ns is negative"}},
+		"a drift of one":                 {someNodes(1), []redlock.Option{redlock.WithDrift(1, 0)}, []string{"drift rate 1 "}},
+		"a drift of NaN":                 {someNodes(1), []redlock.Option{redlock.WithDrift(math.NaN(), 0)}, []string{"drift rate NaN"}},
+		"a negative step":                {someNodes(1), []redlock.Option{redlock.WithDrift(0, -time.Second)}, []string{"drift step -1s"}},
+		"a MinValidity equal to the TTL": {someNodes(1), []redlock.Option{redlock.WithMinValidity(10 * time.Second)}, []string{"MinValidity 10s", "9.898s"}},
+		"a long minimal hold":            {someNodes(1), []redlock.Option{redlock.WithMinHold(time.Minute)}, []string{"MinHold 1m0s", "MaxTTL 30s"}},
 		"holds that contradict": {
 			someNodes(1),
 			[]redlock.Option{redlock.WithMinHold(9 * time.Second), redlock.WithMaxHold(8 * time.Second)},
@@ -76,9 +77,9 @@ func TestALockerRejectsWhatBreaksARule(t *testing.T) {
 			[]redlock.Option{redlock.WithMaxHold(time.Second), redlock.WithMinValidity(2 * time.Second)},
 			[]string{"MaxHold 1s is under MinValidity 2s"},
 		},
-		"a reserved namespace": {someNodes(1), []redlock.Option{redlock.WithNamespace("redlock")}, []string{`namespace "redlock"`, "reserved"}},
-		"a long label":         {someNodes(1), []redlock.Option{redlock.WithHolder(strings.Repeat("x", 129))}, []string{"129 bytes is over 128"}},
-		"a label's bytes":      {someNodes(1), []redlock.Option{redlock.WithHolder("a\nb")}, []string{`"a\nb"`, "control character"}},
+		"a reserved namespace":             {someNodes(1), []redlock.Option{redlock.WithNamespace("redlock")}, []string{`namespace "redlock"`, "reserved"}},
+		"a long label":                     {someNodes(1), []redlock.Option{redlock.WithHolder(strings.Repeat("x", 129))}, []string{"129 bytes is over 128"}},
+		"a control character in the label": {someNodes(1), []redlock.Option{redlock.WithHolder("a\nb")}, []string{`"a\nb"`, "control character"}},
 		"a long namespace": {
 			someNodes(1),
 			[]redlock.Option{redlock.WithNamespace(strings.Repeat("x", 300))},
@@ -95,12 +96,12 @@ func TestALockerRejectsWhatBreaksARule(t *testing.T) {
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			_, err := redlock.NewWithNodes(tc.nodes, tc.opts...)
-			wantRules(t, err, tc.rules...)
+			wantInvalidConfig(t, err, tc.rules...)
 		})
 	}
 }
 
-func TestALockerAcceptsTheEdges(t *testing.T) {
+func TestNewWithNodes_AcceptsBoundaryValues(t *testing.T) {
 	tests := map[string]struct {
 		nodes int
 		opts  []redlock.Option
@@ -117,15 +118,15 @@ func TestALockerAcceptsTheEdges(t *testing.T) {
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			l, err := redlock.NewWithNodes(someNodes(tc.nodes), tc.opts...)
-			must(t, err)
-			must(t, l.Close())
+			testkit.Must(t, err)
+			testkit.Must(t, l.Close())
 		})
 	}
 }
 
-func TestACallRejectsWhatBreaksARule(t *testing.T) {
+func TestAcquire_RejectsInvalidNamesAndOptions(t *testing.T) {
 	l, err := redlock.NewWithNodes(someNodes(3), redlock.WithNamespace("app"))
-	must(t, err)
+	testkit.Must(t, err)
 	defer l.Close()
 	tests := map[string]struct {
 		name  string
@@ -140,9 +141,9 @@ func TestACallRejectsWhatBreaksARule(t *testing.T) {
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			_, err := l.TryAcquire(t.Context(), tc.name, tc.opts...)
-			wantRules(t, err, tc.rules...)
+			wantInvalidConfig(t, err, tc.rules...)
 			_, err = l.Acquire(t.Context(), tc.name, tc.opts...)
-			wantRules(t, err, tc.rules...)
+			wantInvalidConfig(t, err, tc.rules...)
 		})
 	}
 	if lease, err := l.TryAcquire(t.Context(), strings.Repeat("x", 508)); err != nil {
@@ -152,17 +153,17 @@ func TestACallRejectsWhatBreaksARule(t *testing.T) {
 	}
 }
 
-func TestTheReservedPrefixIsRefused(t *testing.T) {
+func TestTryAcquire_RejectsReservedPrefix(t *testing.T) {
 	l, err := redlock.NewWithNodes(someNodes(1))
-	must(t, err)
+	testkit.Must(t, err)
 	defer l.Close()
 	_, err = l.TryAcquire(t.Context(), "redlock:x")
-	wantRules(t, err, `"redlock:x" begins with "redlock:", which is reserved`)
+	wantInvalidConfig(t, err, `"redlock:x" begins with "redlock:", which is reserved`)
 }
 
-func TestContextsAreChecked(t *testing.T) {
+func TestLocker_RejectsNilAndCanceledContexts(t *testing.T) {
 	l, err := redlock.NewWithNodes(someNodes(1))
-	must(t, err)
+	testkit.Must(t, err)
 	defer l.Close()
 	over, cancel := context.WithCancelCause(t.Context())
 	why := errors.New("user left")
@@ -183,7 +184,7 @@ func TestContextsAreChecked(t *testing.T) {
 	}
 	for name, call := range calls {
 		t.Run(name, func(t *testing.T) {
-			wantRules(t, call(nil), "ctx is nil")
+			wantInvalidConfig(t, call(nil), "ctx is nil")
 			wantIs(t, "with an ended ctx", call(over), context.Canceled)
 		})
 	}
@@ -192,7 +193,7 @@ func TestContextsAreChecked(t *testing.T) {
 	}
 }
 
-func TestOpenRejectsURLsWithoutTellingPasswords(t *testing.T) {
+func TestOpen_RejectsInvalidURLsWithoutLeakingPasswords(t *testing.T) {
 	tests := map[string][]string{
 		"another scheme":  {"http://user:hunter2@127.0.0.1"},
 		"not a URL":       {"redis://user:hunter2@[::1"},
@@ -205,41 +206,41 @@ func TestOpenRejectsURLsWithoutTellingPasswords(t *testing.T) {
 	for name, urls := range tests {
 		t.Run(name, func(t *testing.T) {
 			_, err := redlock.Open(t.Context(), urls)
-			wantRules(t, err)
+			wantInvalidConfig(t, err)
 			if strings.Contains(err.Error(), "hunter2") {
-				t.Errorf("the error tells the password: %v", err)
+				t.Errorf("the error contains the password: %v", err)
 			}
 		})
 	}
 }
 
-func TestOpenSucceedsWithAllNodesDown(t *testing.T) {
+func TestOpen_SucceedsWithAllNodesDown(t *testing.T) {
 	l, err := redlock.Open(t.Context(), []string{"redis://127.0.0.1:1", "redis://127.0.0.1:2", "redis://127.0.0.1:3"})
-	must(t, err)
+	testkit.Must(t, err)
 	defer l.Close()
 	_, err = l.TryAcquire(t.Context(), "x")
 	wantIs(t, "TryAcquire", err, redlock.ErrNoQuorum)
 }
 
-func TestConnectOpensTheConnections(t *testing.T) {
+func TestConnect_OpensConnections(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	l, err := redlock.New([]*redis.Options{{Addr: server.Addr(), ClientName: "ours"}})
-	must(t, err)
+	testkit.Must(t, err)
 	client := redis.NewClient(&redis.Options{Addr: server.Addr()})
 	defer client.Close()
 	for _, want := range []int{0, 1} {
 		if want == 1 {
-			must(t, l.Connect(t.Context()))
+			testkit.Must(t, l.Connect(t.Context()))
 		}
 		if got := strings.Count(client.ClientList(t.Context()).Val(), " name=ours "); got != want {
 			t.Errorf("%d connections, want %d", got, want)
 		}
 	}
-	must(t, l.Close())
+	testkit.Must(t, l.Close())
 	wantIs(t, "Connect after Close", l.Connect(t.Context()), redlock.ErrClosed)
 }
 
-func TestNewRejectsNilOptions(t *testing.T) {
+func TestNew_RejectsNilOptions(t *testing.T) {
 	_, err := redlock.New([]*redis.Options{nil, {Addr: "127.0.0.1:1"}, {Addr: "127.0.0.1:2"}})
-	wantRules(t, err, "node 1 of 3")
+	wantInvalidConfig(t, err, "node 1 of 3")
 }

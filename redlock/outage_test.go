@@ -12,6 +12,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -44,7 +45,7 @@ func TestOutageWait_WaitsThroughOutageAndQuarantine(t *testing.T) {
 		time.AfterFunc(10*time.Second, func() { f.each(5, (*memnode.Node).Restart) })
 		wantIs(t, "without the option", call(t.Context(), l), redlock.ErrNoQuorum)
 		start := time.Now()
-		must(t, call(t.Context(), l, redlock.WithOutageWait(time.Minute)))
+		testkit.Must(t, call(t.Context(), l, redlock.WithOutageWait(time.Minute)))
 		if took := time.Since(start); took < 39*time.Second || took > 45*time.Second {
 			t.Errorf("the call took %v, want the outage of 10s plus the quarantine of 30s", took)
 		}
@@ -88,7 +89,7 @@ func TestOutageWait_MakesLastAttempt(t *testing.T) {
 		l := f.locker()
 		f.each(5, func(n *memnode.Node) { n.Refuse(errors.New("down")) })
 		time.AfterFunc(10*time.Second-time.Nanosecond, func() { f.each(5, func(n *memnode.Node) { n.Refuse(nil) }) })
-		must(t, callsUnlessHeld["TryDo"](t.Context(), l, redlock.WithOutageWait(10*time.Second)))
+		testkit.Must(t, callsUnlessHeld["TryDo"](t.Context(), l, redlock.WithOutageWait(10*time.Second)))
 	})
 }
 
@@ -111,7 +112,7 @@ func TestOutageWait_AcquiresNothingLongAfterItsLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var attempts atomic.Int32
 		l := newFleet(t, 1).seen(func(n quorum.Node) quorum.Node {
-			return altered{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+			return interceptedNode{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 				if batch[0].Kind != quorum.Acquire {
 					return n.Ask(ctx, batch)
 				}
@@ -128,7 +129,7 @@ func TestOutageWait_AcquiresNothingLongAfterItsLimit(t *testing.T) {
 func TestOutageWait_ReturnsPermanentFailureAtOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.seen(func(n quorum.Node) quorum.Node {
-			return altered{n, func(_ context.Context, batch []quorum.Op) []quorum.Answer {
+			return interceptedNode{n, func(_ context.Context, batch []quorum.Op) []quorum.Answer {
 				return failed(batch, &quorum.NodeError{Node: n.Name(), Code: "WRONGPASS", Permanent: true, Err: errors.New("wrong password")})
 			}}
 		})
@@ -145,7 +146,7 @@ func TestOutageWait_DoesNotMistakeOwnAttemptForHolder(t *testing.T) {
 	inBubbles(t, callsUnlessHeld, func(t *testing.T, _ *fleet, call callUnlessHeld) {
 		var attempted atomic.Bool
 		l := newFleet(t, 1).seen(func(n quorum.Node) quorum.Node {
-			return altered{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+			return interceptedNode{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 				switch {
 				case batch[0].Kind == quorum.Release:
 				case batch[0].Kind == quorum.Acquire && !attempted.Swap(true):
@@ -156,7 +157,7 @@ func TestOutageWait_DoesNotMistakeOwnAttemptForHolder(t *testing.T) {
 				return failed(batch, errors.New("connection reset"))
 			}}
 		})
-		must(t, call(t.Context(), l, redlock.WithOutageWait(time.Minute)))
+		testkit.Must(t, call(t.Context(), l, redlock.WithOutageWait(time.Minute)))
 	})
 }
 
@@ -165,7 +166,7 @@ func TestOutageWait_WithRenewedHoldRunsJobOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		reachable := time.Now().Add(35 * time.Second)
 		cutOff := f.seen(func(n quorum.Node) quorum.Node {
-			return altered{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+			return interceptedNode{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 				if time.Now().Before(reachable) {
 					return failed(batch, errors.New("no route to host"))
 				}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -28,8 +29,8 @@ func releaseAtEnd(t *testing.T, lease *redlock.Lease) {
 	})
 }
 
-// tryPermit is mustTry for a permit of "pool". It also waits until all nodes have granted that: a call looks at one of them
-// to find a free permit.
+// tryPermit is mustTry for a permit of "pool". It also waits until all nodes have granted the permit, because the next call
+// reads a single node to find a free one.
 func tryPermit(t *testing.T, l *redlock.Locker, opts ...redlock.AcquireOption) *redlock.Lease {
 	t.Helper()
 	defer synctest.Wait()
@@ -43,7 +44,7 @@ func releasePermit(t *testing.T, lease *redlock.Lease) {
 	mustRelease(t, lease)
 }
 
-// slots returns the numbers of the leases' permits in order.
+// slots returns the sorted slot numbers of the leases.
 func slots(leases []*redlock.Lease) []int {
 	var all []int
 	for _, lease := range leases {
@@ -53,7 +54,7 @@ func slots(leases []*redlock.Lease) []int {
 	return all
 }
 
-func TestPermitsAreSharedOut(t *testing.T) {
+func TestPermits_EachSlotIsGrantedOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		const n = 5
 		one, other := f.locker(), f.locker()
@@ -85,8 +86,8 @@ func TestPermitsAreSharedOut(t *testing.T) {
 	})
 }
 
-// A waiting call gets a permit of another process as soon as it is released, whichever it is.
-func TestWaitingCallsGetAnyPermit(t *testing.T) {
+// A waiter gets a permit as soon as another process releases one, whichever slot that is.
+func TestPermits_WaiterGetsAnyReleasedSlot(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		const n = 3
 		f.each(5, func(node *memnode.Node) { node.Delay(time.Millisecond, time.Millisecond) })
@@ -96,10 +97,10 @@ func TestWaitingCallsGetAnyPermit(t *testing.T) {
 			for range n {
 				leases = append(leases, tryPermit(t, l, redlock.WithPermits(n)))
 			}
-			got := calls(t.Context(), waiter, "pool", redlock.WithPermits(n))
+			got := goAcquire(t.Context(), waiter, "pool", redlock.WithPermits(n))
 			sleep(1700 * time.Millisecond)
 			i := slices.IndexFunc(leases, func(lease *redlock.Lease) bool { return lease.Slot() == slot })
-			next := takes(t, "the waiting call", got, freed(t, leases[i]), 20*time.Millisecond)
+			next := wantAcquiredWithin(t, "the waiting call", got, timedRelease(t, leases[i]), 20*time.Millisecond)
 			if next.Slot() != slot {
 				t.Errorf("slot %d was released, and the waiting call got %d", slot, next.Slot())
 			}
@@ -108,12 +109,12 @@ func TestWaitingCallsGetAnyPermit(t *testing.T) {
 				releasePermit(t, lease)
 			}
 		}
-		f.gone()
+		f.wantNoKeys()
 	})
 }
 
-// A permit that is handed over within the process keeps its number.
-func TestHandedOverPermitKeepsItsSlot(t *testing.T) {
+// A permit that is handed over within a Locker keeps its slot number.
+func TestPermits_HandOverKeepsSlot(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		const n = 3
 		l := f.locker()
@@ -123,9 +124,9 @@ func TestHandedOverPermitKeepsItsSlot(t *testing.T) {
 		}
 		names := make(map[string]bool)
 		for _, lease := range leases {
-			got := calls(t.Context(), l, "pool", redlock.WithPermits(n))
+			got := goAcquire(t.Context(), l, "pool", redlock.WithPermits(n))
 			sleep(100 * time.Millisecond)
-			next := takes(t, "the call", got, freed(t, lease), promptly)
+			next := wantAcquiredWithin(t, "the call", got, timedRelease(t, lease), promptly)
 			if next.Slot() != lease.Slot() || next.Name() != lease.Name() || next.Token() <= lease.Token() {
 				t.Errorf("%s with token %d was handed over as %s with token %d", lease.Name(), lease.Token(), next.Name(), next.Token())
 			}
@@ -138,15 +139,16 @@ func TestHandedOverPermitKeepsItsSlot(t *testing.T) {
 	})
 }
 
-// A call first asks for the permit that its Locker has released last. If that is free, it takes as long as a free lock.
-func TestAPermitThatWasFreeIsFoundAtOnce(t *testing.T) {
+// A call first tries the slot that its Locker released last. If that slot is free, the call takes one round trip, like a
+// call for an ordinary free lock.
+func TestPermits_LastReleasedSlotIsTriedFirst(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		f.each(5, func(node *memnode.Node) { node.Delay(time.Millisecond, time.Millisecond) })
 		eight, other := redlock.WithPermits(8), f.locker()
 		for range 7 {
 			releaseAtEnd(t, tryPermit(t, other, eight))
 		}
-		for range 5 { // each of them would begin with another permit
+		for range 5 { // without the hint, each new Locker would start at a different slot
 			l := f.locker()
 			releasePermit(t, tryPermit(t, l, eight))
 			sleep(time.Second)
@@ -161,7 +163,7 @@ func TestAPermitThatWasFreeIsFoundAtOnce(t *testing.T) {
 	})
 }
 
-func TestRefusedCallLearnsWhenTheFirstPermitIsFree(t *testing.T) {
+func TestPermits_RetryAfterIsEarliestExpiry(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		other := f.locker()
 		for slot, ttl := range []time.Duration{9 * time.Second, 4 * time.Second, 7 * time.Second} {
@@ -176,7 +178,7 @@ func TestRefusedCallLearnsWhenTheFirstPermitIsFree(t *testing.T) {
 	})
 }
 
-func TestBadPermits(t *testing.T) {
+func TestPermits_RejectInvalidCountsAndNames(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
 		long := strings.Repeat("x", redlock.MaxNameBytes-8)
@@ -185,14 +187,14 @@ func TestBadPermits(t *testing.T) {
 			n     int
 			wants string
 		}{
-			"no permits":                  {"pool", 0, "0 permits"},
-			"a negative number":           {"pool", -3, "-3 permits"},
-			"too many":                    {"pool", redlock.MaxPermits + 1, "1025 permits"},
-			"a name without room":         {long, 3, "is too long for 3 permits"},
-			"no name":                     {"", 3, "empty"},
-			"the name of a permit":        {redlock.PermitName("pool", 2), 3, `"pool:permit:2" is the name of a single permit`},
-			"a slot that does not exist":  {redlock.PermitName("pool", 1024), 1, `slot 1024 of "pool" is not in [0, 1024)`},
-			"a slot with a negative name": {redlock.PermitName("a:b", -1), 1, `slot -1 of "a:b" is not in [0, 1024)`},
+			"no permits":                     {"pool", 0, "0 permits"},
+			"a negative number":              {"pool", -3, "-3 permits"},
+			"too many":                       {"pool", redlock.MaxPermits + 1, "1025 permits"},
+			"a name too long for the suffix": {long, 3, "is too long for 3 permits"},
+			"no name":                        {"", 3, "empty"},
+			"the name of a permit":           {redlock.PermitName("pool", 2), 3, `"pool:permit:2" is the name of a single permit`},
+			"a slot that does not exist":     {redlock.PermitName("pool", 1024), 1, `slot 1024 of "pool" is not in [0, 1024)`},
+			"a slot with a negative name":    {redlock.PermitName("a:b", -1), 1, `slot -1 of "a:b" is not in [0, 1024)`},
 		}
 		for _, test := range tests {
 			opts := []redlock.AcquireOption{redlock.WithPermits(test.n), redlock.WithHolder("me")}
@@ -203,21 +205,21 @@ func TestBadPermits(t *testing.T) {
 			for _, err := range []error{
 				tried, acquired, recovered, l.Do(t.Context(), test.name, work, opts...), l.TryDo(t.Context(), test.name, work, opts...),
 			} {
-				wantRules(t, err, test.wants)
+				wantInvalidConfig(t, err, test.wants)
 			}
 		}
 		_, all := l.AcquireAll(t.Context(), []string{"a", "b"}, redlock.WithPermits(2))
-		wantRules(t, all)
+		wantInvalidConfig(t, all)
 		_, status := l.Status(t.Context(), redlock.PermitName("pool", -1))
-		wantRules(t, status)
+		wantInvalidConfig(t, status)
 		if n := l.Stats().Attempts; n > 0 {
-			t.Errorf("there were %d attempts", n)
+			t.Errorf("Stats.Attempts = %d, want 0", n)
 		}
-		f.gone()
+		f.wantNoKeys()
 	})
 }
 
-func TestClientsWithDifferentNumbersOfPermits(t *testing.T) {
+func TestPermits_HookReportsDifferentPermitCounts(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		var events []redlock.PermitsEvent
 		few := f.locker(redlock.WithHooks(redlock.Hooks{PermitsDiffer: func(e redlock.PermitsEvent) { events = append(events, e) }}))
@@ -237,8 +239,8 @@ func TestClientsWithDifferentNumbersOfPermits(t *testing.T) {
 	})
 }
 
-// A call without the option, also one of an older client, has permit 0.
-func TestOrdinaryLockIsPermitZero(t *testing.T) {
+// A call without WithPermits, including a call from an older client, competes for slot 0.
+func TestPermits_OrdinaryLockIsSlotZero(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l, other := f.locker(), f.locker()
 		plain := tryPermit(t, other)
@@ -261,14 +263,14 @@ func TestOrdinaryLockIsPermitZero(t *testing.T) {
 	})
 }
 
-func TestCallerWithAllPermitsWouldWaitForItself(t *testing.T) {
+func TestPermits_DetectSelfDeadlockWhenCallerHoldsAll(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
 		two := redlock.WithPermits(2)
 		err := l.Do(t.Context(), "pool", func(ctx context.Context, _ *redlock.Lease) error {
 			return l.Do(ctx, "pool", func(ctx context.Context, _ *redlock.Lease) error {
 				_, err := l.Acquire(ctx, "pool", two)
-				wantRules(t, err, "holds all 2")
+				wantInvalidConfig(t, err, "holds all 2")
 				return nil
 			}, two)
 		}, two)
@@ -278,7 +280,7 @@ func TestCallerWithAllPermitsWouldWaitForItself(t *testing.T) {
 	})
 }
 
-func TestRecoveredPermitKeepsItsSlot(t *testing.T) {
+func TestPermits_RecoverAndResumeKeepSlot(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		const n = 3
 		var leases []*redlock.Lease
@@ -307,7 +309,7 @@ func TestRecoveredPermitKeepsItsSlot(t *testing.T) {
 	})
 }
 
-func TestPermitsWithALimitedWait(t *testing.T) {
+func TestPermits_WaitHonorsMaxWaitAndDeadline(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l, other := f.locker(), f.locker()
 		two := redlock.WithPermits(2)
@@ -327,21 +329,22 @@ func TestPermitsWithALimitedWait(t *testing.T) {
 		wantIs(t, "Acquire with a deadline", err, context.DeadlineExceeded)
 		releasePermit(t, first)
 		releasePermit(t, second)
-		f.gone()
+		f.wantNoKeys()
 	})
 }
 
-// promptly is longer than it takes from a release to the next lease, and much shorter than a poll.
+// promptly is longer than the time from a release to a woken waiter's acquisition, and much shorter than the polling
+// interval.
 const promptly = 30 * time.Millisecond
 
-// A farView is a client's connection to a distant node.
-type farView struct{ view }
+// A farNode is a client's connection to a distant node.
+type farNode struct{ sharedNode }
 
 const farTrip = 4 * time.Millisecond
 
-func (v farView) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+func (v farNode) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 	sleep(farTrip)
-	answers := v.view.Ask(ctx, batch)
+	answers := v.sharedNode.Ask(ctx, batch)
 	sleep(farTrip)
 	return answers
 }
@@ -351,31 +354,32 @@ func (f *fleet) farLocker() *redlock.Locker {
 	f.t.Helper()
 	var far []quorum.Node
 	for _, node := range f.nodes {
-		far = append(far, farView{view{node}})
+		far = append(far, farNode{sharedNode{node}})
 	}
 	return f.lockerOn(far)
 }
 
-// Whatever a call is doing at the moment of a release, it hears of it or sees that the permit is free.
-func TestNoReleaseOfAPermitIsMissed(t *testing.T) {
+// A permit is released at every stage of a waiter's first attempt. The waiter must either get the announcement or see the
+// free permit, and never depend on a poll.
+func TestPermits_WaiterMissesNoRelease(t *testing.T) {
 	for moment := time.Duration(0); moment < 16*farTrip; moment += farTrip / 4 {
 		inBubble(t, func(t *testing.T, f *fleet) {
 			l, two := f.locker(), redlock.WithPermits(2)
 			leases := []*redlock.Lease{tryPermit(t, l, two), tryPermit(t, l, two)}
-			got := calls(t.Context(), f.farLocker(), "pool", two)
+			got := goAcquire(t.Context(), f.farLocker(), "pool", two)
 			sleep(moment)
 			i := slices.IndexFunc(leases, func(lease *redlock.Lease) bool { return lease.Slot() == 1 })
-			next := takes(t, fmt.Sprintf("a call that had waited for %v", moment), got, freed(t, leases[i]), 3*promptly)
+			next := wantAcquiredWithin(t, fmt.Sprintf("a call that had waited for %v", moment), got, timedRelease(t, leases[i]), 3*promptly)
 			releasePermit(t, next)
 			releasePermit(t, leases[1-i])
 		})
 	}
 }
 
-// Many calls of several processes compete. No permit has two leases. A call that is told of a free permit, and finds that
-// others were quicker, is told of the next one, too. So nobody waits for much longer than the others, however often permits
-// change hands.
-func TestNobodyWaitsLongForAPermit(t *testing.T) {
+// Eight Lockers compete for three permits, and no slot may have two holders. A waiter that is woken but loses the race for
+// the permit is woken for the next one, too. So no waiter waits much longer than the others, however often permits change
+// hands.
+func TestPermits_NoWaiterStarves(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		const clients, n, turns, work = 8, 3, 150, time.Millisecond
 		f.each(5, func(node *memnode.Node) { node.Delay(time.Millisecond, time.Millisecond) })
@@ -406,7 +410,7 @@ func TestNobodyWaitsLongForAPermit(t *testing.T) {
 			})
 		}
 		all.Wait()
-		share := time.Since(start) / turns // in which each client gets a permit once
+		share := time.Since(start) / turns // the average time between two acquisitions of one client
 		sum := time.Duration(0)
 		for _, wait := range longest {
 			sum += wait
@@ -415,12 +419,13 @@ func TestNobodyWaitsLongForAPermit(t *testing.T) {
 		if sum/clients > 9*share {
 			t.Errorf("each client gets a permit every %v, and the longest waits are %v", share, longest)
 		}
-		f.gone()
+		f.wantNoKeys()
 	})
 }
 
-// A call that gets permit 0 takes its Locker off the list of waiters. So the next call has to put that on the list again.
-func TestCallsBehindPermitZeroHearOfOthers(t *testing.T) {
+// A call that acquires slot 0 removes its Locker from the nodes' waiter lists. The next queued call of that Locker must
+// register again, or it would miss the release of another slot.
+func TestPermits_NextWaiterIsWokenAfterSlotZeroIsTaken(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		const ttl = 2 * time.Second
 		f.each(5, func(node *memnode.Node) { node.Delay(time.Millisecond, time.Millisecond) }) // keeps requests in their order
@@ -428,40 +433,40 @@ func TestCallsBehindPermitZeroHearOfOthers(t *testing.T) {
 		expires := mustTry(t, other, "pool", redlock.WithTTL(ttl), redlock.WithoutRenewal())
 		theirs := tryPermit(t, other, two)
 		sleep(ttl - 500*time.Millisecond)
-		waiting := []<-chan arrival{calls(t.Context(), l, "pool", two), calls(t.Context(), l, "pool", two)}
+		waiting := []<-chan acquireResult{goAcquire(t.Context(), l, "pool", two), goAcquire(t.Context(), l, "pool", two)}
 		sleep(600 * time.Millisecond)
-		released := freed(t, theirs)
+		released := timedRelease(t, theirs)
 		for _, got := range waiting {
-			releaseAtEnd(t, takes(t, "a call", got, released, promptly))
+			releaseAtEnd(t, wantAcquiredWithin(t, "a call", got, released, promptly))
 		}
 		wantIs(t, "Release of a lease that has expired", expires.Release(t.Context()), redlock.ErrLost)
 	})
 }
 
-// A hand-over within the process does not keep its other calls from hearing of releases elsewhere.
-func TestCallsBehindAHandOverHearOfPermits(t *testing.T) {
+// After a hand-over within a Locker, its remaining waiters must still be woken by releases in other processes.
+func TestPermits_NextWaiterIsWokenAfterHandOver(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		f.each(5, func(node *memnode.Node) { node.Delay(time.Millisecond, time.Millisecond) })
 		l, other, two := f.locker(), f.locker(), redlock.WithPermits(2)
 		theirs, ours := tryPermit(t, other, two), tryPermit(t, l, two)
-		if theirs.Slot() == 0 { // permit 0 has to be ours
+		if theirs.Slot() == 0 { // l must be the Locker that holds slot 0
 			l, ours, theirs = other, theirs, ours
 		}
-		first := calls(t.Context(), l, "pool", two)
+		first := goAcquire(t.Context(), l, "pool", two)
 		sleep(50 * time.Millisecond)
-		second := calls(t.Context(), l, "pool", two)
+		second := goAcquire(t.Context(), l, "pool", two)
 		sleep(50 * time.Millisecond)
 		releasePermit(t, ours)
 		one := <-first
 		sleep(50 * time.Millisecond)
-		releasePermit(t, takes(t, "the second call", second, freed(t, theirs), promptly))
+		releasePermit(t, wantAcquiredWithin(t, "the second call", second, timedRelease(t, theirs), promptly))
 		releasePermit(t, one.lease)
 	})
 }
 
-// Of several calls that wait, only the first one looks which permits are free. The others take two round trips
-// each, as their homes are asked first.
-func TestWaitingCallsShareWhatOneHasSeen(t *testing.T) {
+// Of several waiters in one Locker, only the first scans for free slots, and the others reuse its result. Each of them needs
+// two round trips, because a waiter asks the slot's home node before the other nodes.
+func TestPermits_WaitersShareOneScan(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		const n = 24
 		f.each(5, func(node *memnode.Node) { node.Delay(trip, trip) })
@@ -470,9 +475,9 @@ func TestWaitingCallsShareWhatOneHasSeen(t *testing.T) {
 		for range n {
 			leases = append(leases, tryPermit(t, other, redlock.WithPermits(n)))
 		}
-		var waiting []<-chan arrival
+		var waiting []<-chan acquireResult
 		for range n {
-			waiting = append(waiting, calls(t.Context(), l, "pool", redlock.WithPermits(n)))
+			waiting = append(waiting, goAcquire(t.Context(), l, "pool", redlock.WithPermits(n)))
 		}
 		sleep(50 * time.Millisecond)
 		released := time.Now()
@@ -482,27 +487,28 @@ func TestWaitingCallsShareWhatOneHasSeen(t *testing.T) {
 		}
 		all.Wait()
 		for _, got := range waiting {
-			releaseAtEnd(t, takes(t, "a call", got, released, 2*n*2*trip+promptly))
+			releaseAtEnd(t, wantAcquiredWithin(t, "a call", got, released, 2*n*2*trip+promptly))
 		}
 	})
 }
 
-// A permit that somebody else has released is free for the Locker that had it, before that notices.
-func TestPermitThatWasReleasedElsewhere(t *testing.T) {
+// If another Locker resumes and releases a permit, the original Locker can acquire that slot again, even before it notices
+// that its own lease is gone.
+func TestPermits_SlotReleasedByAnotherLockerIsReusable(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l, other := f.locker(), f.locker()
 		for range 2 {
 			lease := tryPermit(t, l, redlock.WithPermits(2))
 			resumed, err := other.Resume(t.Context(), lease.Ticket(), redlock.WithPermits(2))
-			must(t, err)
+			testkit.Must(t, err)
 			releasePermit(t, resumed)
 		}
 		releasePermit(t, tryPermit(t, l, redlock.WithPermits(2)))
 	})
 }
 
-// Without nodes, the error says so, even if the Locker has all permits itself.
-func TestPermitsWithoutNodes(t *testing.T) {
+// If all nodes are down, the error is ErrNoQuorum, even though the Locker itself holds all permits.
+func TestPermits_ReturnNoQuorumWhenNodesAreDown(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
 		two := redlock.WithPermits(2)
@@ -510,7 +516,7 @@ func TestPermitsWithoutNodes(t *testing.T) {
 		f.each(5, func(node *memnode.Node) { node.Kill(true) })
 		_, err := l.TryAcquire(t.Context(), "pool", two)
 		wantIs(t, "TryAcquire without nodes", err, redlock.ErrNoQuorum)
-		got := calls(t.Context(), l, "pool", two)
+		got := goAcquire(t.Context(), l, "pool", two)
 		sleep(time.Second)
 		f.each(5, func(node *memnode.Node) { node.Restart() })
 		sleep(2 * time.Second)
@@ -521,13 +527,14 @@ func TestPermitsWithoutNodes(t *testing.T) {
 	})
 }
 
-// A process that is too busy to look which permits are free tries again, and does not blame the nodes.
-func TestPermitsInABusyProcess(t *testing.T) {
-	for times, want := range map[int32]error{3 * 5: redlock.ErrHeld, 1000: redlock.ErrBusy} { // with 5 nodes
+// If the scan for free slots fails because this process is overloaded, the call retries. If the overload lasts, it returns
+// ErrBusy instead of blaming the nodes.
+func TestPermits_ScanIsRetriedWhenProcessIsBusy(t *testing.T) {
+	for times, want := range map[int32]error{3 * 5: redlock.ErrHeld, 1000: redlock.ErrBusy} { // 3*5 fails three scans on all five nodes
 		inBubble(t, func(t *testing.T, f *fleet) {
 			var busy atomic.Int32
 			l := f.seen(func(n quorum.Node) quorum.Node {
-				return altered{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+				return interceptedNode{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 					if batch[0].Kind == quorum.Inspect && busy.Add(-1) >= 0 {
 						return failed(batch, fmt.Errorf("%w: %w", quorum.ErrUnsent, quorum.ErrBusy))
 					}
@@ -544,8 +551,9 @@ func TestPermitsInABusyProcess(t *testing.T) {
 	}
 }
 
-// Nodes that have become slower than ever before, but answer in time, are asked which permits are free.
-func TestPermitsOnNodesThatBecomeSlow(t *testing.T) {
+// The scan for free slots must wait for nodes that have become much slower than before but still reply within the node
+// timeout.
+func TestPermits_ScanWaitsForNodesThatSlowDown(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
 		f.each(5, func(node *memnode.Node) { node.Delay(time.Millisecond, 0) })
@@ -558,18 +566,18 @@ func TestPermitsOnNodesThatBecomeSlow(t *testing.T) {
 	})
 }
 
-// The node at which a call looks may have lost a permit that is held. The call then tries again soon, as somebody may be
-// about to release it, and does not sleep until the next poll.
-func TestPermitThatOnlyLooksFree(t *testing.T) {
+// The node that a waiter scans has lost the key of a held permit, so the permit looks free but cannot be acquired. The
+// holder might be in the middle of releasing it, so the waiter retries soon instead of sleeping until the next poll.
+func TestPermits_WaiterRetriesSoonIfSlotLooksFree(t *testing.T) {
 	most := uint64(0)
-	for i := range 5 { // one of them is that node
+	for i := range 5 { // the test cannot know which node is scanned, so it tries each
 		inBubble(t, func(t *testing.T, f *fleet) {
 			l, waiter := f.locker(), f.locker()
 			for range 2 {
 				releaseAtEnd(t, tryPermit(t, l, redlock.WithPermits(2)))
 			}
 			status, err := l.Status(t.Context(), redlock.PermitName("pool", 1))
-			must(t, err)
+			testkit.Must(t, err)
 			f.nodes[i].Ask(t.Context(), []quorum.Op{{Kind: quorum.Release, Key: status.Name, Value: status.Nodes[i].Value}})
 			_, err = waiter.Acquire(t.Context(), "pool", redlock.WithPermits(2), redlock.WithMaxWait(2*time.Second))
 			wantIs(t, "Acquire while both permits are held", err, redlock.ErrHeld)
@@ -579,4 +587,55 @@ func TestPermitThatOnlyLooksFree(t *testing.T) {
 	if most < 12 {
 		t.Errorf("a call has tried %d times within two seconds, want at least 12", most)
 	}
+}
+
+// One node was unreachable while all permits were granted, so it reports them as free. A call that reads this node must
+// still return promptly with a HeldError that is not a split vote.
+func TestPermits_HeldErrorAlthoughOneNodeMissedGrants(t *testing.T) {
+	calls := map[string]func(ctx context.Context, l *redlock.Locker) error{
+		"TryDo": func(ctx context.Context, l *redlock.Locker) error {
+			return l.TryDo(ctx, "pool", func(context.Context, *redlock.Lease) error { return nil }, redlock.WithPermits(3))
+		},
+		"TryAcquire": func(ctx context.Context, l *redlock.Locker) error {
+			_, err := l.TryAcquire(ctx, "pool", redlock.WithPermits(3))
+			return err
+		},
+	}
+	for name, call := range calls {
+		for missing := range 5 {
+			withDelayedFleet(t, func(t *testing.T, f *delayedFleet) {
+				f.nodes[missing].Cut()
+				l := f.locker()
+				for range 3 {
+					tryPermit(t, l, redlock.WithPermits(3), redlock.WithoutRenewal())
+				}
+				sleep(time.Second)
+				f.nodes[missing].Restore()
+				err := wantSoon(t, name, func() error { return call(t.Context(), f.locker()) })
+				if held, is := errors.AsType[*redlock.HeldError](err); !is || held.Split {
+					t.Errorf("%s after node %d missed the grants: error %v, want a HeldError without Split", name, missing, err)
+				}
+			})
+		}
+	}
+}
+
+func TestPermits_WaiterIsWokenAfterHomeNodeRecovers(t *testing.T) {
+	withDelayedFleet(t, func(t *testing.T, f *delayedFleet) {
+		l, two := f.locker(), redlock.WithPermits(2)
+		first, second := tryPermit(t, l, two), tryPermit(t, l, two)
+		if second.Slot() == 0 {
+			first, second = second, first
+		}
+		releaseAtEnd(t, first)
+		call := startWaiter(t.Context(), f.locker(), "pool", two)
+		sleep(300 * time.Millisecond)
+		home := f.home("pool")
+		home.Refuse(errors.New("connection refused"))
+		freed := time.Now()
+		mustRelease(t, second)
+		sleep(20 * trip)
+		home.Refuse(nil)
+		releaseAtEnd(t, wantAcquiredWithin(t, "the waiting call", call, freed, 100*time.Millisecond))
+	})
 }

@@ -11,10 +11,11 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// byOwner returns the options of a lease that is identified by its owner.
+// byOwner returns the options of a lease with the holder label owner, the given TTL, and no renewal.
 func byOwner(owner string, ttl time.Duration) []redlock.AcquireOption {
 	return []redlock.AcquireOption{redlock.WithHolder(owner), redlock.WithTTL(ttl), redlock.WithoutRenewal()}
 }
@@ -28,7 +29,7 @@ func mustRecover(t *testing.T, l *redlock.Locker, name string, opts ...redlock.A
 	return lease
 }
 
-func TestRecoverGivesAFreshLeaseWithAFullTTLAndAGreaterToken(t *testing.T) {
+func TestRecover_ReturnsLeaseWithFullTTLAndGreaterToken(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		a, b := f.locker(), f.locker()
 		old := mustTry(t, a, "job", byOwner("worker", 2*time.Second)...)
@@ -44,13 +45,13 @@ func TestRecoverGivesAFreshLeaseWithAFullTTLAndAGreaterToken(t *testing.T) {
 		_, err := a.TryAcquire(t.Context(), "job", byOwner("other", time.Second)...)
 		wantIs(t, "another owner", err, redlock.ErrHeld)
 		mustRelease(t, lease)
-		sleep(time.Second) // late requests must not remove it
-		f.gone()
+		sleep(time.Second) // lets late requests finish
+		f.wantNoKeys()
 	})
 }
 
-// This is why the value is new: a late release of the earlier lease affects only the earlier value.
-func TestADelayedReleaseDoesNotTouchARecoveredLease(t *testing.T) {
+// Recover writes a new value, so a late release of the earlier lease cannot delete the recovered lease's keys.
+func TestRecover_LateReleaseOfOldLeaseHasNoEffect(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		a, b := f.locker(), f.locker()
 		old := mustTry(t, a, "job", byOwner("worker", 10*time.Second)...)
@@ -61,20 +62,21 @@ func TestADelayedReleaseDoesNotTouchARecoveredLease(t *testing.T) {
 			t.Errorf("ReleaseIfHeld of the earlier lease = %v, %v, want false", held, err)
 		}
 		sleep(time.Second) // until the other nodes have answered, too
-		if n := f.keys(); n != 5 {
-			t.Errorf("%d nodes have the key, want all: the release took some away", n)
+		if n := f.nodesWithKeys(); n != 5 {
+			t.Errorf("%d nodes have the key after the old lease's release, want all 5", n)
 		}
-		must(t, lease.Extend(t.Context()))
+		testkit.Must(t, lease.Extend(t.Context()))
 	})
 }
 
-// The owner may have given up on the call in the meantime, and acquired the lock again.
-func TestRecoverLeavesAloneWhatItHasFoundTooLate(t *testing.T) {
+// The process is suspended after Recover has found the lease. Recover must then not take the lease over, because the owner
+// may have given up on the call in the meantime and acquired the lock again.
+func TestRecover_AbortsIfLookupIsStale(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		clk := clock.NewSkewed(f.clock)
 		stop := sync.OnceFunc(func() { clk.Suspend(time.Second) })
 		l := f.seen(func(n quorum.Node) quorum.Node {
-			return altered{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+			return interceptedNode{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 				defer func() {
 					if batch[0].Kind == quorum.Inspect {
 						stop()
@@ -85,27 +87,27 @@ func TestRecoverLeavesAloneWhatItHasFoundTooLate(t *testing.T) {
 		}, redlock.WithClock(clk))
 		lease := mustTry(t, f.locker(), "job", byOwner("worker", 10*time.Second)...)
 		_, err := l.Recover(t.Context(), "job", byOwner("worker", 5*time.Second)...)
-		wantIs(t, "Recover by a process that stood still", err, redlock.ErrNoQuorum)
-		must(t, lease.Extend(t.Context()))
+		wantIs(t, "Recover in a suspended process", err, redlock.ErrNoQuorum)
+		testkit.Must(t, lease.Extend(t.Context()))
 		mustRelease(t, mustRecover(t, l, "job", byOwner("worker", 5*time.Second)...))
 	})
 }
 
-func TestRecoverTakesOnlyFromTheSameLabel(t *testing.T) {
+func TestRecover_RequiresSameHolderLabel(t *testing.T) {
 	type test struct {
 		holder string // "" if nobody holds the lock
 		down   int
 		want   error
 	}
 	tests := map[string]test{
-		"from somebody else":                    {holder: "other", want: redlock.ErrHeld},
-		"from a label that begins alike":        {holder: "worker-2", want: redlock.ErrHeld},
-		"from nobody":                           {want: redlock.ErrLost},
-		"from itself, with two nodes down":      {holder: "worker", down: 2},
-		"from itself, with a majority down":     {holder: "worker", down: 3, want: redlock.ErrNoQuorum},
-		"from nobody, with a majority down":     {down: 3, want: redlock.ErrNoQuorum},
-		"from somebody else, with two down":     {holder: "other", down: 2, want: redlock.ErrHeld},
-		"from nobody that answers, if too few ": {down: 4, want: redlock.ErrNoQuorum},
+		"from somebody else":                {holder: "other", want: redlock.ErrHeld},
+		"from a label with the same prefix": {holder: "worker-2", want: redlock.ErrHeld},
+		"from nobody":                       {want: redlock.ErrLost},
+		"from itself, with two nodes down":  {holder: "worker", down: 2},
+		"from itself, with a majority down": {holder: "worker", down: 3, want: redlock.ErrNoQuorum},
+		"from nobody, with a majority down": {down: 3, want: redlock.ErrNoQuorum},
+		"from somebody else, with two down": {holder: "other", down: 2, want: redlock.ErrHeld},
+		"from nobody, with four nodes down": {down: 4, want: redlock.ErrNoQuorum},
 	}
 	inBubbles(t, tests, func(t *testing.T, f *fleet, tc test) {
 		l := f.locker()
@@ -123,12 +125,12 @@ func TestRecoverTakesOnlyFromTheSameLabel(t *testing.T) {
 
 // A Recover that fails half way does not weaken the earlier lease: nobody else gets the lock before its end, and the
 // owner gets it back as soon as a majority answers.
-func TestARecoverThatFailsHalfWayFreesNothing(t *testing.T) {
+func TestRecover_PartialFailureDoesNotFreeLock(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l, rival := f.locker(redlock.WithGuard(redlock.GuardTrustPersistence)), f.locker(redlock.WithGuard(redlock.GuardTrustPersistence))
 		mustTry(t, l, "job", byOwner("worker", 10*time.Second)...)
 		sleep(100 * time.Millisecond)
-		// The nodes answer the question who holds the lock, but cannot be reached when it is to be replaced.
+		// Three nodes reply to the lookup of the holder, but are killed before the request that replaces the value arrives.
 		f.each(3, func(n *memnode.Node) { n.Delay(20*time.Millisecond, 0) })
 		failed := make(chan error, 1)
 		go func() {
@@ -144,74 +146,74 @@ func TestARecoverThatFailsHalfWayFreesNothing(t *testing.T) {
 		wantIs(t, "a rival before the end of the lease", err, redlock.ErrHeld)
 		lease := mustRecover(t, rival, "job", byOwner("worker", 10*time.Second)...)
 		if lease.Votes() < 3 {
-			t.Errorf("%d votes", lease.Votes())
+			t.Errorf("Votes() = %d, want at least 3", lease.Votes())
 		}
 	})
 }
 
-func TestExtendForChangesTheTime(t *testing.T) {
+func TestExtendFor_SetsTTLButNeverShortensLease(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker(redlock.WithMaxTTL(time.Minute))
 		lease := mustTry(t, l, "job", byOwner("worker", time.Second)...)
-		must(t, lease.ExtendFor(t.Context(), 20*time.Second))
+		testkit.Must(t, lease.ExtendFor(t.Context(), 20*time.Second))
 		if left := lease.Remaining(); left < 19*time.Second {
 			t.Errorf("%v left, want about 20s", left)
 		}
-		must(t, lease.ExtendFor(t.Context(), 2*time.Second))
+		testkit.Must(t, lease.ExtendFor(t.Context(), 2*time.Second))
 		if left := lease.Remaining(); left < 19*time.Second {
 			t.Errorf("%v left after a shorter extension, want as much as before", left)
 		}
-		wantRules(t, lease.ExtendFor(t.Context(), 2*time.Minute), "MaxTTL")
+		wantInvalidConfig(t, lease.ExtendFor(t.Context(), 2*time.Minute), "MaxTTL")
 		sleep(15 * time.Second)
-		if !lease.Valid() || f.keys() != 5 {
-			t.Errorf("after 15 of 20 seconds: valid %v, %d keys", lease.Valid(), f.keys())
+		if !lease.Valid() || f.nodesWithKeys() != 5 {
+			t.Errorf("after 15 of 20 seconds: valid %v, %d keys", lease.Valid(), f.nodesWithKeys())
 		}
 		sleep(6 * time.Second)
-		if lease.Valid() || f.keys() != 0 {
-			t.Errorf("after 21 of 20 seconds: valid %v, %d keys", lease.Valid(), f.keys())
+		if lease.Valid() || f.nodesWithKeys() != 0 {
+			t.Errorf("after 21 of 20 seconds: valid %v, %d keys", lease.Valid(), f.nodesWithKeys())
 		}
 		wantIs(t, "ExtendFor of a lost lease", lease.ExtendFor(t.Context(), time.Second), redlock.ErrLost)
 	})
 }
 
-// A shorter lease leaves less time for each node. Otherwise a single silent node would use it up.
-func TestExtendForBoundsWhatANodeMayTake(t *testing.T) {
+// ExtendFor with a shorter TTL also shortens the node timeout. Otherwise one lost reply would use up the whole lease.
+func TestExtendFor_ShorterTTLShortensNodeTimeout(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		lease := mustTry(t, f.locker(), "job", redlock.WithTTL(20*time.Second))
-		must(t, lease.ExtendFor(t.Context(), 200*time.Millisecond))
-		sleep(25 * time.Second) // until the longer promises have ended
+		testkit.Must(t, lease.ExtendFor(t.Context(), 200*time.Millisecond))
+		sleep(25 * time.Second) // lets the original TTL of 20s run out
 		f.each(2, (*memnode.Node).Cut)
 		sleep(5 * time.Second)
 		f.nodes[2].DropReplies(1)
 		sleep(2 * time.Second)
 		if !lease.Valid() {
-			t.Error("the lease is lost by one reply")
+			t.Error("one lost reply made the lease invalid")
 		}
 	})
 }
 
-func TestReleaseIfHeldTellsWhetherTheLeaseWasThere(t *testing.T) {
+func TestReleaseIfHeld_ReportsWhetherMajorityHadKey(t *testing.T) {
 	type test struct {
 		before func(f *fleet, lease *redlock.Lease)
 		held   bool
 		want   error
 	}
 	tests := map[string]test{
-		"it was": {before: func(*fleet, *redlock.Lease) {}, held: true},
-		"it was, with two nodes down": {before: func(f *fleet, _ *redlock.Lease) {
+		"held": {before: func(*fleet, *redlock.Lease) {}, held: true},
+		"held, with two nodes down": {before: func(f *fleet, _ *redlock.Lease) {
 			f.each(2, func(n *memnode.Node) { n.Kill(true) })
 		}, held: true},
-		"two nodes have lost it": {before: func(f *fleet, _ *redlock.Lease) {
+		"two nodes have lost the key": {before: func(f *fleet, _ *redlock.Lease) {
 			f.each(2, func(n *memnode.Node) { n.Wipe() })
 		}, held: true},
-		"three have": {before: func(f *fleet, _ *redlock.Lease) {
+		"three nodes have lost the key": {before: func(f *fleet, _ *redlock.Lease) {
 			f.each(3, func(n *memnode.Node) { n.Wipe() })
 		}},
-		"it had run out": {before: func(*fleet, *redlock.Lease) { sleep(11 * time.Second) }, want: redlock.ErrLost},
+		"expired": {before: func(*fleet, *redlock.Lease) { sleep(11 * time.Second) }, want: redlock.ErrLost},
 		"too few nodes answer": {before: func(f *fleet, _ *redlock.Lease) {
 			f.each(3, func(n *memnode.Node) { n.Kill(true) })
 		}, want: redlock.ErrNoQuorum},
-		"it had been released": {before: func(_ *fleet, lease *redlock.Lease) { _ = lease.Release(context.Background()) }},
+		"already released": {before: func(_ *fleet, lease *redlock.Lease) { _ = lease.Release(context.Background()) }},
 	}
 	inBubbles(t, tests, func(t *testing.T, f *fleet, tc test) {
 		lease := mustTry(t, f.locker(), "job", byOwner("worker", 10*time.Second)...)
@@ -224,8 +226,9 @@ func TestReleaseIfHeldTellsWhetherTheLeaseWasThere(t *testing.T) {
 	})
 }
 
-// The waiting call that receives the lock may get it too late for its short TTL. The lock was held nevertheless.
-func TestReleaseIfHeldToASlowSuccessor(t *testing.T) {
+// The release hands the lock over to a waiter, but the nodes reply too slowly for that waiter's short TTL. ReleaseIfHeld
+// must still report that the released lease was held.
+func TestReleaseIfHeld_TrueAlthoughHandOverIsTooSlow(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
 		lease := mustTry(t, l, "job")
@@ -245,24 +248,24 @@ func TestReleaseIfHeldToASlowSuccessor(t *testing.T) {
 	})
 }
 
-func TestStopRenewingLetsALeaseRunOut(t *testing.T) {
+func TestStopRenewing_LetsLeaseExpire(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		lease := mustTry(t, f.locker(), "job", redlock.WithTTL(3*time.Second))
 		sleep(10 * time.Second)
 		if !lease.Valid() {
-			t.Fatal("it was not renewed")
+			t.Fatal("the lease was not renewed before StopRenewing")
 		}
 		lease.StopRenewing()
 		sleep(4 * time.Second)
-		if lease.Valid() || f.keys() != 0 {
-			t.Errorf("after its TTL: valid %v, %d keys", lease.Valid(), f.keys())
+		if lease.Valid() || f.nodesWithKeys() != 0 {
+			t.Errorf("after its TTL: valid %v, %d keys", lease.Valid(), f.nodesWithKeys())
 		}
 	})
 }
 
-// All callers in a process have the same default label, so one could take the lock from another. Locks of other libraries
-// have none, so an empty one would match all of them.
-func TestRecoverNeedsALabelThatWasChosen(t *testing.T) {
+// Recover rejects the default holder label, because all callers in a process share it and could take each other's locks. It
+// also rejects the empty label, which would match the locks of all other libraries.
+func TestRecover_RequiresExplicitHolderLabel(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
 		mustTry(t, l, "job")
@@ -270,7 +273,7 @@ func TestRecoverNeedsALabelThatWasChosen(t *testing.T) {
 		_, byDefault := l.Recover(t.Context(), "job")
 		_, empty := l.Recover(t.Context(), "theirs", redlock.WithHolder(""))
 		for _, err := range []error{byDefault, empty} {
-			wantRules(t, err)
+			wantInvalidConfig(t, err)
 		}
 		own := f.locker(redlock.WithHolder("worker"))
 		mustTry(t, own, "own")
@@ -278,31 +281,32 @@ func TestRecoverNeedsALabelThatWasChosen(t *testing.T) {
 	})
 }
 
-// A node that does not answer keeps the earlier value. That is removed once the node can be reached, and then the node
-// also votes for the new lease.
-func TestRecoverWhileANodeIsSilent(t *testing.T) {
+// A node that is unreachable during Recover keeps the old value. Once the node is back, that value is removed, and the node
+// votes for the new lease.
+func TestRecover_ReplacesOldValueOnNodeThatReturns(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		mustTry(t, f.locker(), "job", byOwner("worker", 20*time.Second)...)
 		l := f.locker()
-		mustRelease(t, mustTry(t, l, "something else")) // connects it to all nodes
+		mustRelease(t, mustTry(t, l, "something else")) // connects the Locker to all nodes
 		sleep(100 * time.Millisecond)                   // until the other nodes have answered, too
 		f.nodes[2].Cut()
 		lease := mustRecover(t, l, "job", byOwner("worker", 20*time.Second)...)
 		sleep(time.Second)
 		f.nodes[2].Restore()
 		sleep(3 * time.Second)
-		must(t, lease.Extend(t.Context()))
+		testkit.Must(t, lease.Extend(t.Context()))
 		sleep(time.Second)
 		if v := lease.Votes(); v != len(f.nodes) {
 			t.Errorf("%d votes after an extension, want %d", v, len(f.nodes))
 		}
 		mustRelease(t, lease)
-		f.gone()
+		f.wantNoKeys()
 	})
 }
 
-// Somebody may have removed the TTL of the key. The value on a silent node is removed all the same.
-func TestRecoverOfAKeyWithoutATTL(t *testing.T) {
+// An operator may have removed the key's TTL. Recover must still remove the old value from a node that was paused at the
+// time.
+func TestRecover_RemovesOldValueWithoutTTL(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
 		mustTry(t, l, "job", byOwner("worker", 10*time.Second)...)
@@ -314,18 +318,18 @@ func TestRecoverOfAKeyWithoutATTL(t *testing.T) {
 		f.nodes[4].Resume()
 		sleep(3 * time.Second)
 		mustRelease(t, lease)
-		f.gone()
+		f.wantNoKeys()
 	})
 }
 
 // Permits are searched 128 at a time, so the last of 1,024 takes eight round trips.
-func TestRecoverReachesEveryPermitOnDistantNodes(t *testing.T) {
+func TestRecover_FindsAnyPermitOnSlowNodes(t *testing.T) {
 	inBubbles(t, map[string]int{"the first search": 5, "the last search": 1000}, func(t *testing.T, f *fleet, slot int) {
 		l := f.locker(redlock.WithHolder("worker"))
 		mustTry(t, l, redlock.PermitName("pool", slot))
 		f.each(5, func(n *memnode.Node) { n.Delay(35*time.Millisecond, 35*time.Millisecond) })
 		lease, err := l.Recover(t.Context(), "pool", redlock.WithPermits(1024))
-		must(t, err)
+		testkit.Must(t, err)
 		if want := redlock.PermitName("pool", slot); lease.Name() != want {
 			t.Errorf("recovered %q, want %q", lease.Name(), want)
 		}
@@ -358,10 +362,61 @@ func TestFindTicket_CountsOnlyReplies(t *testing.T) {
 				wantIs(t, "FindTicket", err, tc.want)
 				if err == nil {
 					_, err = l.Resume(t.Context(), ticket, redlock.WithoutRenewal())
-					must(t, err)
+					testkit.Must(t, err)
 				}
-				sleep(time.Second) // for the delayed replies
+				sleep(time.Second) // lets the delayed replies arrive
 			})
+		})
+	}
+}
+
+// A Recover with a shorter TTL that succeeds on only some nodes must not shorten the keys there. Otherwise another client
+// could get the lock while the original lease is still valid.
+func TestRecover_PartialFailureDoesNotShortenLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleet(t, 3)
+		f.nodes[2].Cut()
+		holder := mustTry(t, f.locker(), "job", byOwner("worker", 20*time.Second)...)
+		sleep(time.Second)
+		f.nodes[2].Restore()
+		lossy := newMovableNode("mem-2", f.nodes[1])
+		lossy.lose.Store(true)
+		again := f.lockerOn([]quorum.Node{sharedNode{f.nodes[0]}, lossy, sharedNode{f.nodes[2]}})
+		_, err := again.Recover(t.Context(), "job", byOwner("worker", time.Second)...)
+		if err == nil {
+			t.Fatal("Recover succeeded")
+		}
+		t.Logf("Recover: %v", err)
+		sleep(1500 * time.Millisecond)
+		rival, err := f.locker().TryAcquire(t.Context(), "job", byOwner("rival", 10*time.Second)...)
+		if err == nil && rival.Valid() && holder.Valid() {
+			t.Errorf("two leases are valid: the original one for %v, and another client's for %v", holder.Remaining(), rival.Remaining())
+		}
+	})
+}
+
+// If too few nodes can say whether the lock is held, Recover must return ErrNoQuorum instead of ErrLost.
+func TestRecover_ReturnsNoQuorumIfLockStateIsUnknown(t *testing.T) {
+	for why, locker := range map[string]func(f *fleet) *redlock.Locker{
+		"two nodes have restarted with their data": func(f *fleet) *redlock.Locker {
+			f.each(2, (*memnode.Node).NewRun)
+			return f.locker()
+		},
+		"one node fails, and another lacks the key": func(f *fleet) *redlock.Locker {
+			f.nodes[2].Drop("job")
+			lossy := newMovableNode("mem-2", f.nodes[1])
+			lossy.lose.Store(true)
+			return f.lockerOn([]quorum.Node{sharedNode{f.nodes[0]}, lossy, sharedNode{f.nodes[2]}})
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFleet(t, 3)
+			mustTry(t, f.locker(), "job", byOwner("worker", 20*time.Second)...)
+			sleep(time.Second)
+			_, err := locker(f).Recover(t.Context(), "job", byOwner("worker", 20*time.Second)...)
+			if errors.Is(err, redlock.ErrLost) || !errors.Is(err, redlock.ErrNoQuorum) {
+				t.Errorf("%s: Recover: %v; want ErrNoQuorum", why, err)
+			}
 		})
 	}
 }

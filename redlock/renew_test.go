@@ -6,15 +6,18 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // A lease whose validity is shorter than a third of its TTL is renewed before it expires.
-func TestRenewalFollowsTheValidity(t *testing.T) {
+func TestRenewal_IsScheduledByValidityNotTTL(t *testing.T) {
 	tests := map[string]func(t *testing.T, f *fleet) *redlock.Lease{
 		"a large clock drift": func(t *testing.T, f *fleet) *redlock.Lease {
 			t.Helper()
@@ -24,7 +27,7 @@ func TestRenewalFollowsTheValidity(t *testing.T) {
 			t.Helper()
 			var failures atomic.Int32
 			l := f.seen(func(n quorum.Node) quorum.Node {
-				return altered{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+				return interceptedNode{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 					if batch[0].Kind == quorum.Extend && batch[0].TTL == 30*time.Second && failures.Add(1) <= 5 {
 						return failed(batch, errors.New("connection reset"))
 					}
@@ -45,12 +48,69 @@ func TestRenewalFollowsTheValidity(t *testing.T) {
 	})
 }
 
-func TestALeaseExpiresAsPlannedAfterStopRenewing(t *testing.T) {
+func TestStopRenewing_CauseSaysRenewalIsOff(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		lease := mustTry(t, f.locker(), "job")
 		lease.StopRenewing()
-		if cause := ended(lease.Context()); !errors.Is(cause, redlock.ErrLost) || !strings.Contains(cause.Error(), "automatic renewal is off") {
+		if cause := awaitCause(lease.Context()); !errors.Is(cause, redlock.ErrLost) || !strings.Contains(cause.Error(), "automatic renewal is off") {
 			t.Errorf("the cause is %q, want ErrLost with the TTL as its reason", cause)
 		}
+	})
+}
+
+type countingClock struct {
+	clock.Clock
+	n atomic.Int64
+}
+
+func (c *countingClock) Now() clock.Instant { c.n.Add(1); return c.Clock.Now() }
+
+// After StopRenewing and a clock step, the scheduler must not spin until the lease ends, which Extend can postpone
+// forever.
+func TestScheduler_DoesNotSpinAfterStopRenewingAndClockStep(t *testing.T) {
+	clk := &countingClock{Clock: clock.Process()}
+	f := newFleet(t, 3)
+	f.clock = clk
+	reads := func() int64 {
+		before := clk.n.Load()
+		time.Sleep(500 * time.Millisecond)
+		return clk.n.Load() - before
+	}
+	lease := mustTry(t, f.locker(), "job", redlock.WithTTL(10*time.Second))
+	lease.StopRenewing()
+	time.Sleep(300 * time.Millisecond)
+	quiet := reads()
+	f.each(2, func(n *memnode.Node) { n.StepClock(time.Second) })
+	time.Sleep(1200 * time.Millisecond) // long enough for a clock probe
+	for _, when := range []string{"a step", "an extension"} {
+		if spun := reads(); spun > 20*quiet+1000 {
+			t.Errorf("after %s the clock was read %d times in 500 ms, %d before: the scheduler spins", when, spun, quiet)
+		}
+		testkit.Must(t, lease.Extend(t.Context()))
+	}
+	mustRelease(t, lease)
+}
+
+// If two addresses lead to the same server, a renewal must count that server's vote only once. Acquire rejects such
+// duplicates, too.
+func TestRenewal_CountsDuplicateServerOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleet(t, 3)
+		f.nodes[2].Cut()
+		moved := newMovableNode("mem-2", f.nodes[1])
+		l := f.lockerOn([]quorum.Node{sharedNode{f.nodes[0]}, moved, sharedNode{f.nodes[2]}})
+		holder := mustTry(t, l, "job", redlock.WithTTL(6*time.Second))
+		moved.moveTo(f.nodes[0]) // mem-2's address now leads to the same server as mem-1's
+		_, err := l.TryAcquire(t.Context(), "other")
+		t.Logf("Acquire: %v", err)
+		rivals := f.lockerOn([]quorum.Node{newMovableNode("mem-1", f.nodes[0]), newMovableNode("mem-2", f.nodes[1]), newMovableNode("mem-3", f.nodes[2])})
+		sleep(7 * time.Second)
+		f.nodes[2].Restore()
+		// The holder does not reach node 3.
+		rival, err := rivals.TryAcquire(t.Context(), "job")
+		if err == nil && rival.Valid() && holder.Valid() {
+			t.Error("two leases are valid: renewals count one server twice")
+		}
+		t.Logf("rival: %v", err)
 	})
 }

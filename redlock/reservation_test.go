@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -49,13 +50,15 @@ func blockWriters(t *testing.T, f *fleet) *redlock.Lease {
 	t.Helper()
 	l := f.locker()
 	mustTry(t, l, redlock.PermitName("doc", 1))
-	defer sleep(time.Millisecond) // for the grants on the minority
+	defer sleep(time.Millisecond) // lets the slower nodes grant the lock, too
 	return mustTry(t, l, "doc")
 }
 
-// The writer never fails because of readers: only one node has a reader, and the writer wins with the other nodes.
+// Only one node has a reader, so the writer wins with the other nodes and never fails because of readers. The writer must
+// still withdraw the reservation that its attempt left on that node.
 func TestAcquire_WinnerLeavesNoReservation(t *testing.T) {
-	// slow delays the requests to the node with the reader, or its replies. A delay of one second exceeds the node timeout.
+	// Each function delays the requests to the node with the reader, or that node's replies. One second exceeds the node
+	// timeout.
 	delays := map[string]func(slow *memnode.Node){
 		"prompt refusal": func(*memnode.Node) {},
 		"late request":   func(slow *memnode.Node) { slow.Delay(20*time.Millisecond, 0) },
@@ -71,15 +74,15 @@ func TestAcquire_WinnerLeavesNoReservation(t *testing.T) {
 						slow.Drop("doc")
 						askAsReader(t, slow, quorum.Acquire, time.Minute)
 						delay(slow)
-						giveBack(t, holder)
+						releaseOrTimeOut(t, holder)
 					})
 					lease, err := acquire(t.Context(), f.locker())
-					must(t, err)
+					testkit.Must(t, err)
 					mustRelease(t, lease)
 					sleep(1500 * time.Millisecond)
 					slow.Delay(0, 0)
 					wantNoReservation(t, f)
-					sleep(time.Second) // for the delayed replies
+					sleep(time.Second) // lets the delayed replies arrive
 				})
 			})
 		}
@@ -103,7 +106,7 @@ func TestAcquire_WriterThatStopsWaitingLeavesNoReservation(t *testing.T) {
 				var writer *redlock.Locker
 				var stopping atomic.Bool
 				writer = f.seen(func(n quorum.Node) quorum.Node {
-					return altered{n, func(askCtx context.Context, batch []quorum.Op) []quorum.Answer {
+					return interceptedNode{n, func(askCtx context.Context, batch []quorum.Op) []quorum.Answer {
 						if batch[0].Kind == quorum.Acquire && batch[0].Waiter != nil {
 							if !stopping.Swap(true) {
 								time.AfterFunc(time.Millisecond, func() { stop(writer, cancel) })
@@ -131,9 +134,9 @@ func TestRelease_ReservesNothingForWriterThatGaveUp(t *testing.T) {
 		defer cancel()
 		_, err := acquire(ctx, f.locker())
 		wantIs(t, "the writer", err, context.DeadlineExceeded)
-		reader := calls(t.Context(), f.locker(), "doc", shared)
+		reader := goAcquire(t.Context(), f.locker(), "doc", shared)
 		sleep(200 * time.Millisecond)
-		takes(t, "the reader", reader, freed(t, holder), time.Millisecond)
+		wantAcquiredWithin(t, "the reader", reader, timedRelease(t, holder), time.Millisecond)
 		sleep(time.Millisecond)
 		wantNoReservation(t, f)
 	})
@@ -142,7 +145,7 @@ func TestRelease_ReservesNothingForWriterThatGaveUp(t *testing.T) {
 func TestAcquire_WithdrawsNothingWithoutReaders(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.seen(func(n quorum.Node) quorum.Node {
-			return altered{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+			return interceptedNode{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 				if batch[0].Kind == quorum.Withdraw {
 					t.Errorf("%s got a withdrawal", n.Name())
 				}
@@ -151,7 +154,7 @@ func TestAcquire_WithdrawsNothingWithoutReaders(t *testing.T) {
 		})
 		mustRelease(t, mustAcquire(t, l, "free"))
 		holder := mustTry(t, f.locker(), "held")
-		time.AfterFunc(time.Second, func() { giveBack(t, holder) })
+		time.AfterFunc(time.Second, func() { releaseOrTimeOut(t, holder) })
 		mustRelease(t, mustAcquire(t, l, "held"))
 	})
 }

@@ -4,9 +4,11 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-func TestTheSchedulerEndsLeasesInTimeAndInOrder(t *testing.T) {
+func TestScheduler_ExpiresLeasesInDeadlineOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, _ := lockerInMemory(t)
 		start := time.Now()
@@ -14,14 +16,14 @@ func TestTheSchedulerEndsLeasesInTimeAndInOrder(t *testing.T) {
 		l.hooks.Lost = func(e LostEvent) { lost <- e }
 		hold := func(name string, d time.Duration) *Lease {
 			lease, err := l.TryAcquire(t.Context(), name, WithMaxHold(d))
-			must(t, err)
+			testkit.Must(t, err)
 			return lease
 		}
 		hold("third", 2*time.Second)
 		hold("first", 200*time.Millisecond)
 		released := hold("released", 150*time.Millisecond)
 		hold("second", time.Second)
-		must(t, released.Release(t.Context()))
+		testkit.Must(t, released.Release(t.Context()))
 		l.sched.remove(released)
 		l.sched.update(released)
 		expect := func(name string, after time.Duration) {
@@ -33,16 +35,16 @@ func TestTheSchedulerEndsLeasesInTimeAndInOrder(t *testing.T) {
 		expect("second", time.Second)
 		expect("third", 2*time.Second)
 
-		time.Sleep(time.Second) // the goroutine has ended, and is started again
+		time.Sleep(time.Second) // the idle scheduler's goroutine exits, and the next lease must restart it
 		hold("late", 100*time.Millisecond)
 		expect("late", 3100*time.Millisecond)
 		left := hold("left", time.Hour)
-		synctest.Wait() // the scheduler still has to forget the late one
+		synctest.Wait() // lets the scheduler remove the lease "late"
 		if leases := l.sched.close(); len(leases) != 1 || leases[0] != left {
 			t.Errorf("close returned %v, want the lease that was left", leases)
 		}
 		if l.sched.add(left) {
-			t.Error("a closed scheduler took a lease")
+			t.Error("add() = true on a closed scheduler, want false")
 		}
 	})
 }

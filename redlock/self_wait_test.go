@@ -8,28 +8,30 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A call that waits for a lock of its own would wait for ever.
-func TestACallThatWaitsForItself(t *testing.T) {
+// Locks are not reentrant, so a call that waits for a lock which its caller holds would deadlock. It returns a ConfigError
+// at once.
+func TestAcquire_DetectsSelfDeadlock(t *testing.T) {
 	idle := func(context.Context, *redlock.Lease) error { return errors.New("ran") }
-	tests := map[string]func(d deed) error{
-		"Do within Do": func(d deed) error { return d.locker.Do(d.ctx, "job", idle) },
-		"Acquire within Do": func(d deed) error {
+	tests := map[string]func(d doCall) error{
+		"Do within Do": func(d doCall) error { return d.locker.Do(d.ctx, "job", idle) },
+		"Acquire within Do": func(d doCall) error {
 			_, err := d.locker.Acquire(d.ctx, "job", redlock.WithParent(context.Background()))
 			return err
 		},
-		"with a limit": func(d deed) error { return d.locker.Do(d.ctx, "job", idle, redlock.WithMaxWait(time.Hour)) },
-		"through another lock": func(d deed) error {
+		"with a limit": func(d doCall) error { return d.locker.Do(d.ctx, "job", idle, redlock.WithMaxWait(time.Hour)) },
+		"through another lock": func(d doCall) error {
 			return d.locker.Do(d.ctx, "other job", func(ctx context.Context, _ *redlock.Lease) error { return d.locker.Do(ctx, "job", idle) })
 		},
-		"through the parent of another lock": func(d deed) error {
+		"through the parent of another lock": func(d doCall) error {
 			return d.locker.Do(context.Background(), "other job", func(ctx context.Context, _ *redlock.Lease) error {
 				return d.locker.Do(ctx, "job", idle)
 			}, redlock.WithParent(d.ctx))
 		},
-		"in a helper with contexts of its own": func(d deed) error {
+		"in a helper with contexts of its own": func(d doCall) error {
 			type key struct{}
 			ctx, cancel := context.WithCancel(context.WithValue(d.ctx, key{}, "trace"))
 			defer cancel()
@@ -37,15 +39,15 @@ func TestACallThatWaitsForItself(t *testing.T) {
 			defer cancelLate()
 			return d.locker.Do(ctx, "job", idle)
 		},
-		"in a goroutine": func(d deed) error {
+		"in a goroutine": func(d doCall) error {
 			done := make(chan error)
 			go func() { done <- d.locker.Do(d.ctx, "job", idle) }()
 			return <-done
 		},
-		"with another Locker on the same nodes": func(d deed) error { return d.fleet.locker().Do(d.ctx, "job", idle) },
-		"with one in whose queue others wait": func(d deed) error {
+		"with another Locker on the same nodes": func(d doCall) error { return d.fleet.locker().Do(d.ctx, "job", idle) },
+		"with another Locker that already has a waiter": func(d doCall) error {
 			other := d.fleet.locker()
-			go func() { _, _ = other.Acquire(context.Background(), "job") }() // ends with the Locker
+			go func() { _, _ = other.Acquire(context.Background(), "job") }() // returns when the Locker is closed
 			synctest.Wait()
 			return other.Do(d.ctx, "job", idle)
 		},
@@ -54,7 +56,7 @@ func TestACallThatWaitsForItself(t *testing.T) {
 		"the context of Do": func(ctx context.Context, l *redlock.Locker, work func(context.Context)) error {
 			return l.Do(ctx, "job", func(ctx context.Context, _ *redlock.Lease) error { work(ctx); return nil })
 		},
-		"that of a lease": func(ctx context.Context, l *redlock.Locker, work func(context.Context)) error {
+		"the context of a lease": func(ctx context.Context, l *redlock.Locker, work func(context.Context)) error {
 			lease, err := l.Acquire(ctx, "job")
 			if err == nil {
 				work(lease.Context())
@@ -64,12 +66,12 @@ func TestACallThatWaitsForItself(t *testing.T) {
 		},
 	}
 	for whose, hold := range outer {
-		inBubbles(t, tests, func(t *testing.T, f *fleet, nested func(deed) error) {
+		inBubbles(t, tests, func(t *testing.T, f *fleet, nested func(doCall) error) {
 			l := f.locker()
-			must(t, hold(t.Context(), l, func(ctx context.Context) {
+			testkit.Must(t, hold(t.Context(), l, func(ctx context.Context) {
 				start := time.Now()
-				err := nested(deed{fleet: f, ctx: ctx, locker: l})
-				wantRules(t, err, `waiting for "job" would never end: the caller holds it`)
+				err := nested(doCall{fleet: f, ctx: ctx, locker: l})
+				wantInvalidConfig(t, err, `waiting for "job" would never end: the caller holds it`)
 				if took := time.Since(start); took != 0 {
 					t.Errorf("with %s, it took %v", whose, took)
 				}
@@ -78,36 +80,36 @@ func TestACallThatWaitsForItself(t *testing.T) {
 	}
 }
 
-// wrapped is a context of another package that ends with the one inside.
+// wrapped is a third-party context type that is canceled together with the context that it wraps.
 type wrapped struct{ context.Context }
 
-// detached is how contexts were detached before context.WithoutCancel.
+// detached hides the cancellation of the context that it wraps, as programs did before context.WithoutCancel existed.
 type detached struct{ context.Context }
 
 func (detached) Done() <-chan struct{} { return nil }
 
-// Nothing changes for those that do not wait for themselves.
-func TestWhatMayBeLockedWithinDo(t *testing.T) {
+// The detection of self-deadlocks must not affect nested calls that do not wait for the caller's own lock.
+func TestDo_AllowsNestedCallsThatCannotDeadlock(t *testing.T) {
 	type test struct {
-		run  func(d deed) error
+		run  func(d doCall) error
 		want error
 	}
 	idle := func(context.Context, *redlock.Lease) error { return nil }
 	tests := map[string]test{
-		"TryAcquire is refused as by anybody": {func(d deed) error { _, err := d.locker.TryAcquire(d.ctx, "job"); return err }, redlock.ErrHeld},
-		"nor does a call wait without time": {func(d deed) error {
+		"TryAcquire of the same name returns ErrHeld": {func(d doCall) error { _, err := d.locker.TryAcquire(d.ctx, "job"); return err }, redlock.ErrHeld},
+		"Acquire of the same name with MaxWait 0 returns ErrHeld": {func(d doCall) error {
 			_, err := d.locker.Acquire(d.ctx, "job", redlock.WithMaxWait(0))
 			return err
 		}, redlock.ErrHeld},
-		"another name": {func(d deed) error { return d.locker.Do(d.ctx, "other job", idle) }, nil},
-		"another name that somebody holds for a while": {func(d deed) error {
+		"another name": {func(d doCall) error { return d.locker.Do(d.ctx, "other job", idle) }, nil},
+		"another name that somebody holds for a while": {func(d doCall) error {
 			mustTry(d.t, d.fleet.locker(), "other job", redlock.WithoutRenewal())
 			return d.locker.Do(d.ctx, "other job", idle)
 		}, nil},
-		"the same name in another namespace": {func(d deed) error {
+		"the same name in another namespace": {func(d doCall) error {
 			return d.fleet.locker(redlock.WithNamespace("tests")).Do(d.ctx, "job", idle)
 		}, nil},
-		"the same name on other nodes, held by somebody for a while": {func(d deed) error {
+		"the same name on other nodes, held by somebody for a while": {func(d doCall) error {
 			others := newFleet(d.t, 3)
 			mustTry(d.t, others.locker(), "job", redlock.WithoutRenewal())
 			return others.locker().Do(d.ctx, "job", idle)
@@ -115,20 +117,22 @@ func TestWhatMayBeLockedWithinDo(t *testing.T) {
 	}
 	inBubbles(t, tests, func(t *testing.T, f *fleet, tc test) {
 		l := f.locker()
-		err := l.Do(t.Context(), "job", func(ctx context.Context, _ *redlock.Lease) error { return tc.run(deed{fleet: f, ctx: ctx, locker: l}) })
+		err := l.Do(t.Context(), "job", func(ctx context.Context, _ *redlock.Lease) error {
+			return tc.run(doCall{fleet: f, ctx: ctx, locker: l})
+		})
 		if !errors.Is(err, tc.want) {
 			t.Errorf("error %v, want %v", err, tc.want)
 		}
 	})
 }
 
-// A goroutine that outlives the work may wait for the lock of that work, and gets it then.
-func TestAGoroutineThatOutlivesDoMayWaitForItsLock(t *testing.T) {
+// A goroutine whose context is detached from Do's may wait for the same lock, and gets it after Do has returned.
+func TestDo_DetachedGoroutineMayWaitForSameLock(t *testing.T) {
 	tests := map[string]func(context.Context) (context.Context, context.CancelFunc){
-		"without an end": func(ctx context.Context) (context.Context, context.CancelFunc) {
+		"WithoutCancel": func(ctx context.Context) (context.Context, context.CancelFunc) {
 			return context.WithoutCancel(ctx), func() {}
 		},
-		"with an end of its own": func(ctx context.Context) (context.Context, context.CancelFunc) {
+		"WithoutCancel and a timeout": func(ctx context.Context) (context.Context, context.CancelFunc) {
 			return context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 		},
 		"with a context type of its own": func(ctx context.Context) (context.Context, context.CancelFunc) {
@@ -146,12 +150,13 @@ func TestAGoroutineThatOutlivesDoMayWaitForItsLock(t *testing.T) {
 			sleep(5 * time.Second)
 			return nil
 		})
-		must(t, errors.Join(err, <-later))
+		testkit.Must(t, errors.Join(err, <-later))
 	})
 }
 
-// The votes for the outer lock may not be seen at first.
-func TestACallThatWaitsForItselfIsToldOnceTheNodesAnswer(t *testing.T) {
+// If the nodes are down, the nested call cannot see at first that its caller holds the lock. It reports the self-deadlock as
+// soon as they reply.
+func TestAcquire_DetectsSelfDeadlockAfterOutage(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
 		err := l.Do(t.Context(), "job", func(ctx context.Context, _ *redlock.Lease) error {
@@ -162,6 +167,6 @@ func TestACallThatWaitsForItselfIsToldOnceTheNodesAnswer(t *testing.T) {
 			}()
 			return l.Do(ctx, "job", func(context.Context, *redlock.Lease) error { return nil })
 		})
-		wantRules(t, err)
+		wantInvalidConfig(t, err)
 	})
 }

@@ -9,11 +9,12 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // slowHooks returns hooks that record the events of leases. The hook called slow blocks for d before it records.
-func (r *record) slowHooks(slow string, d time.Duration) redlock.Option {
+func (r *eventLog) slowHooks(slow string, d time.Duration) redlock.Option {
 	call := func(hook string) {
 		if hook == slow {
 			sleep(d)
@@ -34,11 +35,12 @@ func (r *record) slowHooks(slow string, d time.Duration) redlock.Option {
 	})
 }
 
-// With a hook that takes longer than the TTL, the same hooks are called in the same order as with quick ones.
-func TestASlowHookCostsNoLease(t *testing.T) {
+// A hook that blocks for longer than the TTL does not stop the renewals, and the hooks are called in the same order as
+// usual.
+func TestHooks_SlowHookDoesNotLoseLease(t *testing.T) {
 	tests := map[string]string{"none": "", "Acquired": "acquired", "Renewed": "renewed", "Jeopardy": "jeopardy", "NodeDown": "down"}
 	inBubbles(t, tests, func(t *testing.T, f *fleet, slow string) {
-		var events record
+		var events eventLog
 		l := f.locker(events.slowHooks(slow, 11*time.Second))
 		time.AfterFunc(3*time.Second, func() { f.each(5, (*memnode.Node).Cut) })
 		time.AfterFunc(4*time.Second, func() { f.each(5, (*memnode.Node).Restore) })
@@ -58,26 +60,26 @@ func TestASlowHookCostsNoLease(t *testing.T) {
 	})
 }
 
-func TestASlowHookDoesNotDelayTheNextExtend(t *testing.T) {
+func TestHooks_SlowHookDoesNotDelayExtend(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
-		var events record
+		var events eventLog
 		lease := mustTry(t, f.locker(events.slowHooks("renewed", time.Minute)), "job", redlock.WithoutRenewal())
 		for range 5 {
 			sleep(5 * time.Second)
-			must(t, lease.Extend(t.Context()))
+			testkit.Must(t, lease.Extend(t.Context()))
 		}
 		mustRelease(t, lease)
 	})
 }
 
-func TestLostWaitsForEarlierHooksButTheContextDoesNot(t *testing.T) {
+func TestHooks_SlowHookDelaysLostButNotContextCancellation(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
-		var events record
+		var events eventLog
 		l := f.locker(events.slowHooks("jeopardy", time.Minute))
 		began := time.Now()
 		lease := mustTry(t, l, "job")
 		f.each(5, (*memnode.Node).Cut)
-		wantIs(t, "the lease's context", ended(lease.Context()), redlock.ErrLost)
+		wantIs(t, "the lease's context", awaitCause(lease.Context()), redlock.ErrLost)
 		if took := time.Since(began); took > 10*time.Second {
 			t.Errorf("the context ended after %v, want at most the TTL", took)
 		}
@@ -88,18 +90,19 @@ func TestLostWaitsForEarlierHooksButTheContextDoesNot(t *testing.T) {
 	})
 }
 
-// AcquireAll replaces the leases that it has collected. Users must not notice that in the order of the hooks.
-func TestHooksOfACollectedLeaseKeepTheirOrder(t *testing.T) {
+// AcquireAll internally replaces the leases that it collected while waiting. The hooks of each lock must still be called in
+// order.
+func TestHooks_KeepOrderForLeasesOfAcquireAll(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		other := mustTry(t, f.locker(), "b")
 		time.AfterFunc(5*time.Second, func() { _ = other.Release(context.Background()) })
-		var events record
+		var events eventLog
 		l := f.locker(redlock.WithHooks(redlock.Hooks{
 			Renewed:  func(e redlock.RenewedEvent) { sleep(time.Minute); events.add("renewed %s", e.Name) },
 			Released: func(e redlock.ReleasedEvent) { events.add("released %s", e.Name) },
 		}))
 		leases, err := l.AcquireAll(t.Context(), []string{"a", "b"})
-		must(t, err)
+		testkit.Must(t, err)
 		mustRelease(t, leases)
 		f.close(l)
 		if got, want := fmt.Sprint(events.take()), "[released b renewed a released a]"; got != want {
@@ -108,9 +111,9 @@ func TestHooksOfACollectedLeaseKeepTheirOrder(t *testing.T) {
 	})
 }
 
-func TestAHookMayReleaseItsLease(t *testing.T) {
+func TestHooks_HookMayReleaseItsLease(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
-		var events record
+		var events eventLog
 		var l *redlock.Locker
 		l = f.locker(redlock.WithHooks(redlock.Hooks{
 			Renewed:  func(redlock.RenewedEvent) { events.add("release: %v", l.Leases()[0].Release(context.Background())) },
@@ -121,6 +124,6 @@ func TestAHookMayReleaseItsLease(t *testing.T) {
 		if got, want := fmt.Sprint(events.take()), "[release: <nil> released]"; got != want {
 			t.Errorf("hooks %s, want %s", got, want)
 		}
-		f.gone()
+		f.wantNoKeys()
 	})
 }

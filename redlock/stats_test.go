@@ -11,10 +11,11 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-func TestStatsCountWhatHappened(t *testing.T) {
+func TestStats_CountLeasesAttemptsAndNodeFailures(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l, rival := f.locker(redlock.WithTTL(3*time.Second)), f.locker()
 		if s := l.Stats(); s.Held != 0 || len(s.Nodes) != 5 || s.Nodes[4].Node != "mem-5" {
@@ -52,25 +53,25 @@ func TestStatsCountWhatHappened(t *testing.T) {
 	})
 }
 
-func TestStatsAreJSONWhateverTheNodesDo(t *testing.T) {
+func TestStats_MarshalToJSONInAnyNodeState(t *testing.T) {
 	type test struct {
-		spoil func(n *memnode.Node)
-		after time.Duration
-		want  string // for the first node
+		disrupt func(n *memnode.Node)
+		after   time.Duration
+		want    string // for the first node
 	}
 	tests := map[string]test{
 		"before the first answer": {want: `{"Node":"mem-1","Down":false,"Quarantined":false,"Asked":0,"Undos":0,"Err":null,` +
 			`"Clock":{"Known":false,"Offset":0,"OffsetError":0,"Steps":0,"Age":0}}`},
 		"a node is down": {
-			spoil: func(n *memnode.Node) { n.Refuse(errors.New("connection refused")) }, after: time.Second,
+			disrupt: func(n *memnode.Node) { n.Refuse(errors.New("connection refused")) }, after: time.Second,
 			want: `"Error":"node mem-1: connection refused"`,
 		},
 		"the rate is known": {after: 5 * time.Minute, want: `"Rate":0,"RateError":`},
 	}
 	inBubbles(t, tests, func(t *testing.T, f *fleet, tc test) {
 		l := f.locker()
-		if tc.spoil != nil {
-			tc.spoil(f.nodes[0])
+		if tc.disrupt != nil {
+			tc.disrupt(f.nodes[0])
 		}
 		if tc.after > 0 {
 			lease := mustTry(t, l, "job")
@@ -78,16 +79,16 @@ func TestStatsAreJSONWhateverTheNodesDo(t *testing.T) {
 			defer mustRelease(t, lease)
 		}
 		text, err := json.Marshal(l.Stats())
-		must(t, err)
+		testkit.Must(t, err)
 		if first, _, _ := strings.Cut(string(text), `,{"Node":"mem-2"`); !strings.Contains(first, tc.want) {
 			t.Errorf("%s\nwant %s for the first node", first, tc.want)
 		}
 	})
 }
 
-// Leases have no goroutines of their own. Those that are due at the same instant are all renewed, but not all at the same
-// time.
-func TestManyLeasesAreRenewed(t *testing.T) {
+// Leases have no goroutines of their own. Thousands of leases that are due at the same instant are all renewed, although the
+// number of concurrent renewals is limited.
+func TestRenewal_HandlesThousandsOfLeasesWithFewGoroutines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const held = 4200 // more than maxRenewing
 		f := newFleet(t, 1)
@@ -103,6 +104,39 @@ func TestManyLeasesAreRenewed(t *testing.T) {
 		sleep(1500 * time.Millisecond)
 		if s := l.Stats(); s.Held != held || s.Lost != 0 || s.Renewed < held || s.RenewalsFailed != 0 {
 			t.Errorf("stats = %+v, want all of %d leases held and renewed within a second", s, held)
+		}
+	})
+}
+
+func TestStatsLatency_IgnoresTimeoutsDuringOutage(t *testing.T) {
+	withDelayedFleet(t, func(t *testing.T, f *delayedFleet) {
+		l := f.locker()
+		mustRelease(t, mustTry(t, l, "first"))
+		mustRelease(t, mustTry(t, l, "second"))
+		near := l.Stats().Latency
+		f.each(3, (*memnode.Node).Cut)
+		for range 10 {
+			_, err := l.TryAcquire(t.Context(), "third")
+			wantIs(t, "TryAcquire without a majority", err, redlock.ErrNoQuorum)
+		}
+		if far := l.Stats().Latency; far != near {
+			t.Errorf("Latency = %v after the outage, want %v as before", far, near)
+		}
+		f.each(3, (*memnode.Node).Restore)
+	})
+}
+
+func TestStatsLatency_IgnoresConnectionSetup(t *testing.T) {
+	withDelayedFleet(t, func(t *testing.T, f *delayedFleet) {
+		const connecting = 200 * time.Millisecond
+		l := f.locker()
+		f.each(5, func(n *memnode.Node) { n.Delay(connecting, 0) })
+		first := mustTry(t, l, "first")
+		f.each(5, func(n *memnode.Node) { n.Delay(trip/2, trip/2) })
+		mustRelease(t, first)
+		mustRelease(t, mustTry(t, l, "second"))
+		if far := l.Stats().Latency; far > 2*trip {
+			t.Errorf("Latency = %v, want about %v", far, trip)
 		}
 	})
 }

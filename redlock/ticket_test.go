@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // A holder that has detached its lease may still call Release, as usual. This must not release the lock of the new
 // holder.
-func TestDetachGivesALeaseAway(t *testing.T) {
+func TestDetach_LaterReleaseDoesNotAffectNewHolder(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		first, second := f.locker(), f.locker()
 		lease := mustTry(t, first, "job")
@@ -23,7 +24,7 @@ func TestDetachGivesALeaseAway(t *testing.T) {
 		}
 		wantIs(t, "cause in the first process", context.Cause(lease.Context()), redlock.ErrReleased)
 		if lease.Valid() || first.Stats().Held != 0 {
-			t.Error("it still holds the lease that it has given away")
+			t.Error("the first Locker still holds the lease after Detach")
 		}
 		resumed, err := second.Resume(t.Context(), ticket)
 		if err != nil {
@@ -32,30 +33,30 @@ func TestDetachGivesALeaseAway(t *testing.T) {
 		mustRelease(t, lease)
 		sleep(time.Minute)
 		if !resumed.Valid() || resumed.Token() != token || resumed.Votes() != 5 {
-			t.Errorf("after the release by who had it before: valid %v, token %d of %d, %d votes",
+			t.Errorf("after the previous holder's Release: valid %v, token %d (want %d), %d votes (want 5)",
 				resumed.Valid(), resumed.Token(), token, resumed.Votes())
 		}
 		mustRelease(t, resumed)
-		f.gone()
+		f.wantNoKeys()
 	})
 }
 
-func TestWhatIsDetachedAndNotResumedRunsOut(t *testing.T) {
+func TestDetach_LockExpiresIfNeverResumed(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
 		if _, err := mustTry(t, l, "job").Detach(); err != nil {
 			t.Fatal(err)
 		}
 		sleep(redlock.DefaultTTL - time.Second)
-		if f.keys() != 5 {
-			t.Errorf("%d nodes keep the key before its TTL is over, want 5", f.keys())
+		if f.nodesWithKeys() != 5 {
+			t.Errorf("%d nodes keep the key before its TTL is over, want 5", f.nodesWithKeys())
 		}
 		sleep(2 * time.Second)
 		mustRelease(t, mustTry(t, l, "job"))
 	})
 }
 
-func TestDetachOfWhatIsNotHeld(t *testing.T) {
+func TestDetach_FailsForReleasedOrLostLease(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
 		lease := mustTry(t, l, "job")
@@ -70,23 +71,23 @@ func TestDetachOfWhatIsNotHeld(t *testing.T) {
 	})
 }
 
-// A call that waits behind a lease of its own Locker is on no node's list. The process that takes the lease over cannot
-// wake it, so it has to ask the nodes.
-func TestDetachLetsWhoWaitsHereAsk(t *testing.T) {
-	inWaitingRoom(t, func(t *testing.T, f *waitingRoom) {
+// A call that waits behind a lease of its own Locker is not on the nodes' waiter lists, so the process that resumes the
+// lease could not wake it. After Detach, the waiter must therefore contact the nodes itself.
+func TestDetach_MakesLocalWaiterContactNodes(t *testing.T) {
+	withDelayedFleet(t, func(t *testing.T, f *delayedFleet) {
 		l := f.locker()
 		early := mustTry(t, l, "job")
-		heir, call := waits(t.Context(), l, "job"), waits(t.Context(), l, "job")
+		successor, call := startWaiter(t.Context(), l, "job"), startWaiter(t.Context(), l, "job")
 		mustRelease(t, early)
-		lease := (<-heir).lease
+		lease := (<-successor).lease
 		sleep(atOnce)
-		f.asks()
+		f.takeOpCount()
 		if _, err := lease.Detach(); err != nil {
 			t.Fatal(err)
 		}
 		sleep(atOnce)
-		if f.asks() == 0 {
-			t.Error("it still waits for a release by this Locker")
+		if f.takeOpCount() == 0 {
+			t.Error("the waiter sent no request after Detach")
 		}
 		sleep(redlock.DefaultTTL)
 		mustRelease(t, (<-call).lease)
@@ -95,26 +96,27 @@ func TestDetachLetsWhoWaitsHereAsk(t *testing.T) {
 
 // A renewal that is under way when a lease is detached must not restore the key on any node: the new holder may have
 // released it.
-func TestDetachEndsARenewalUnderWay(t *testing.T) {
+func TestDetach_StopsHealingByRenewalInFlight(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		lease := mustTry(t, f.locker(), "job")
 		synctest.Wait()
 		f.nodes[0].Drop("job")
 		f.nodes[0].Delay(0, 20*time.Millisecond)
 		go func() { _ = lease.Extend(t.Context()) }()
-		sleep(10 * time.Millisecond) // the node's reply, that it has no key, is on its way
+		sleep(10 * time.Millisecond) // the node's reply that it lacks the key is now in flight
 		if _, err := lease.Detach(); err != nil {
 			t.Fatal(err)
 		}
 		sleep(time.Second)
-		if n := f.keys(); n != 4 {
+		if n := f.nodesWithKeys(); n != 4 {
 			t.Errorf("%d nodes have the key, want the 4 that had it", n)
 		}
 	})
 }
 
-// Leftovers that a failed Resume extended would keep their nodes from voting for anybody else.
-func TestAFailedResumeExtendsNothing(t *testing.T) {
+// A failed Resume must not extend the keys that remain on a minority, because those nodes could then not vote for other
+// clients.
+func TestResume_FailureDoesNotExtendRemainingKeys(t *testing.T) {
 	type test struct {
 		fault func(*memnode.Node)
 		want  error
@@ -128,12 +130,12 @@ func TestAFailedResumeExtendsNothing(t *testing.T) {
 		lease := mustTry(t, l, "job", redlock.WithTTL(2*time.Second))
 		sleep(time.Millisecond)
 		ticket, err := lease.Detach()
-		must(t, err)
+		testkit.Must(t, err)
 		f.each(3, tc.fault)
 		_, err = l.Resume(t.Context(), ticket, redlock.WithTTL(30*time.Second))
 		wantIs(t, "Resume", err, tc.want)
 		sleep(2 * time.Second)
-		f.gone()
+		f.wantNoKeys()
 	})
 }
 
@@ -147,14 +149,14 @@ func TestResume_CallsResumedHook(t *testing.T) {
 			Resumed:  func(e redlock.ResumedEvent) { events = append(events, e) },
 		}))
 		ticket, err := mustTry(t, f.locker(), "job").Detach()
-		must(t, err)
+		testkit.Must(t, err)
 		if !tc.ticketHasToken {
 			status, err := worker.Status(t.Context(), "job")
-			must(t, err)
+			testkit.Must(t, err)
 			ticket = status.Ticket
 		}
 		lease, err := worker.Resume(t.Context(), ticket)
-		must(t, err)
+		testkit.Must(t, err)
 		if len(events) != 1 {
 			t.Fatalf("Resumed was called %d times, want once", len(events))
 		}
@@ -164,6 +166,24 @@ func TestResume_CallsResumedHook(t *testing.T) {
 		}
 		if n := worker.Stats().Acquired; n != 0 {
 			t.Errorf("Stats.Acquired = %d, want 0", n)
+		}
+	})
+}
+
+func TestResume_FailsIfTooLittleValidityRemains(t *testing.T) {
+	tests := map[string][]redlock.AcquireOption{
+		"the TTL is shorter than the round trip": {redlock.WithTTL(20 * time.Millisecond)},
+		"less than MinValidity remains": {
+			redlock.WithTTL(200 * time.Millisecond), redlock.WithMinValidity(190 * time.Millisecond),
+		},
+	}
+	inBubbles(t, tests, func(t *testing.T, f *fleet, opts []redlock.AcquireOption) {
+		ticket := mustTry(t, f.locker(), "job").Ticket()
+		f.each(5, func(n *memnode.Node) { n.Delay(12*time.Millisecond, 13*time.Millisecond) })
+		_, err := f.locker().Resume(t.Context(), ticket, opts...)
+		wantIs(t, "Resume", err, redlock.ErrNoQuorum)
+		if f.nodesWithKeys() == 0 {
+			t.Error("a Resume that failed has released the lease")
 		}
 	})
 }

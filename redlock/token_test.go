@@ -9,18 +9,19 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// An order checks that tokens increase.
-type order struct {
+// A tokenOrder checks that each token is greater than the previous one.
+type tokenOrder struct {
 	t    *testing.T
 	mu   sync.Mutex
 	last uint64
 	n    int
 }
 
-func (o *order) add(token uint64) {
+func (o *tokenOrder) add(token uint64) {
 	o.t.Helper()
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -31,12 +32,12 @@ func (o *order) add(token uint64) {
 	o.n++
 }
 
-// Whatever happens to the nodes, a later lease has the greater token: after releases and expiries, on any majority, and
-// from one call of a Locker to the next.
-func TestTokensGrow(t *testing.T) {
+// Each lease has a greater fencing token than the previous one, while nodes fail: after releases, expiries and hand-overs,
+// and whichever majority grants the lease.
+func TestToken_IncreasesUnderNodeFaults(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		const lockers, callers, rounds = 4, 3, 10
-		o := &order{t: t}
+		o := &tokenOrder{t: t}
 		var all sync.WaitGroup
 		handed := uint64(0)
 		var made []*redlock.Locker
@@ -63,7 +64,7 @@ func TestTokensGrow(t *testing.T) {
 		}
 		stop := make(chan struct{})
 		var faults sync.WaitGroup
-		faults.Go(func() { f.trouble(stop) })
+		faults.Go(func() { f.injectFaults(stop) })
 		all.Wait()
 		close(stop)
 		faults.Wait()
@@ -71,13 +72,13 @@ func TestTokensGrow(t *testing.T) {
 			handed += l.Stats().HandedOver
 		}
 		if o.n != lockers*callers*rounds || handed == 0 {
-			t.Errorf("%d leases, %d handed over", o.n, handed)
+			t.Errorf("%d leases, of which %d were handed over; want one for each call, and at least one hand-over", o.n, handed)
 		}
 	})
 }
 
-// trouble makes two nodes at a time hang, be unreachable, or lose replies, until stop is closed.
-func (f *fleet) trouble(stop <-chan struct{}) {
+// injectFaults makes two nodes at a time hang, be unreachable, or lose replies, until stop is closed.
+func (f *fleet) injectFaults(stop <-chan struct{}) {
 	kinds := []struct{ begin, end func(*memnode.Node) }{
 		{(*memnode.Node).Cut, (*memnode.Node).Restore},
 		{(*memnode.Node).Pause, (*memnode.Node).Resume},
@@ -104,7 +105,7 @@ func (f *fleet) trouble(stop <-chan struct{}) {
 	}
 }
 
-func TestWithoutToken(t *testing.T) {
+func TestWithoutToken_DoesNotAdvanceCounter(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
 		lease := mustTry(t, l, "job", redlock.WithoutToken())
@@ -117,28 +118,28 @@ func TestWithoutToken(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if got := f.nodes[0].Ask(ctx, []quorum.Op{ask})[0].Token; got != 1 {
-			t.Errorf("the next number is %d, want the first: nothing was counted", got)
+			t.Errorf("the node's next token is %d, want 1", got)
 		}
 	})
 }
 
-// A walled clock has its own wall clock time.
-type walled struct {
+// A fixedWallClock always reports the same wall clock time.
+type fixedWallClock struct {
 	clock.Clock
 	wall time.Time
 }
 
-func (w walled) Wall() time.Time { return w.wall }
+func (w fixedWallClock) Wall() time.Time { return w.wall }
 
-// A client whose wall clock is wrong by centuries does no harm: nodes accept no hint that is more than a second ahead
-// of their own time, and the tokens of others continue to grow.
-func TestATimeOfDayThatIsFarOff(t *testing.T) {
+// A client proposes tokens from its wall clock. If that clock is wrong by centuries, it does no harm: nodes accept no
+// proposal that is more than a second ahead of their own time, and tokens keep increasing.
+func TestToken_ToleratesWrongClientWallClock(t *testing.T) {
 	for name, year := range map[string]int{"the year 2300": 2300, "the year 1970": 1970, "before all time": 1601} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, f *fleet) {
-				mad := walled{f.clock, time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)}
-				wrong, right := f.locker(redlock.WithClock(mad)), f.locker()
-				o := &order{t: t}
+				wrongClock := fixedWallClock{f.clock, time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)}
+				wrong, right := f.locker(redlock.WithClock(wrongClock)), f.locker()
+				o := &tokenOrder{t: t}
 				for range 20 {
 					for _, l := range []*redlock.Locker{wrong, right, right, wrong} {
 						f.nodes[1].StepClock(time.Millisecond) // makes the nodes' times differ
@@ -165,43 +166,45 @@ func TestATimeOfDayThatIsFarOff(t *testing.T) {
 	}
 }
 
-// Neither does a client that takes over a lease whose token it does not know, for example one found by its label.
-func TestATimeOfDayThatIsFarOffOnResume(t *testing.T) {
+// Resume needs a new token if the ticket has none, like a ticket from Status. A wrong wall clock must not push that token
+// far ahead of the nodes' time.
+func TestToken_ResumeToleratesWrongClientWallClock(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
-		wrong, right := f.locker(redlock.WithClock(walled{f.clock, time.Date(2300, 1, 1, 0, 0, 0, 0, time.UTC)})), f.locker()
+		wrong, right := f.locker(redlock.WithClock(fixedWallClock{f.clock, time.Date(2300, 1, 1, 0, 0, 0, 0, time.UTC)})), f.locker()
 		mustTry(t, right, "job", byOwner("worker", 10*time.Second)...)
 		status, err := right.Status(t.Context(), "job")
-		must(t, err)
+		testkit.Must(t, err)
 		lease, err := wrong.Resume(t.Context(), status.Ticket)
-		must(t, err)
+		testkit.Must(t, err)
 		if ahead := time.Duration(lease.Token())*time.Microsecond - f.nodes[0].Time(); ahead > time.Second+time.Millisecond {
 			t.Errorf("token %d is %v ahead of the nodes' time", lease.Token(), ahead)
 		}
 		mustRelease(t, lease)
-		sleep(2 * time.Minute) // until nodes have dropped the counters of names, and know only the greatest one
+		sleep(2 * time.Minute) // by now the nodes have dropped their per-name counters, and keep only the greatest token
 		mustRelease(t, mustTry(t, right, "another"))
 	})
 }
 
-// A Locker whose wall clock is behind suggests more than the greatest token it has seen, so that the nodes agree.
-func TestHintsFollowWhatWasSeen(t *testing.T) {
+// A Locker whose wall clock is behind proposes one more than the greatest token that it has seen, so that all nodes agree on
+// the token.
+func TestToken_HintExceedsGreatestTokenSeen(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
-		old := f.locker(redlock.WithClock(walled{f.clock, time.Unix(1, 0)}))
+		old := f.locker(redlock.WithClock(fixedWallClock{f.clock, time.Unix(1, 0)}))
 		first := mustTry(t, old, "a")
 		mustRelease(t, first)
 		if second := mustTry(t, old, "b"); second.Token() != first.Token()+1 {
-			t.Errorf("token %d of another name after %d: the hint was not taken from what was seen", second.Token(), first.Token())
+			t.Errorf("the second token is %d, want one more than %d", second.Token(), first.Token())
 		}
 	})
 }
 
-func TestTokensAreTold(t *testing.T) {
+func TestToken_IsReportedInHooksAndStats(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
-		var told []redlock.AcquiredEvent
-		l := f.locker(redlock.WithHooks(redlock.Hooks{Acquired: func(e redlock.AcquiredEvent) { told = append(told, e) }}))
+		var events []redlock.AcquiredEvent
+		l := f.locker(redlock.WithHooks(redlock.Hooks{Acquired: func(e redlock.AcquiredEvent) { events = append(events, e) }}))
 		lease := mustTry(t, l, "job")
-		if len(told) != 1 || told[0].Token != lease.Token() || told[0].TokenRaised || l.Stats().TokensRaised != 0 {
-			t.Errorf("told %+v of token %d, %d raised", told, lease.Token(), l.Stats().TokensRaised)
+		if len(events) != 1 || events[0].Token != lease.Token() || events[0].TokenRaised || l.Stats().TokensRaised != 0 {
+			t.Errorf("events = %+v for token %d, TokensRaised = %d; want one event with that token, and 0", events, lease.Token(), l.Stats().TokensRaised)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -213,14 +216,15 @@ func TestTokensAreTold(t *testing.T) {
 		f.nodes[3].Cut()
 		f.nodes[4].Cut()
 		other := mustTry(t, l, "other")
-		if s := l.Stats(); s.TokensRaised != 1 || len(told) != 2 || !told[1].TokenRaised || told[1].Token != other.Token() {
-			t.Errorf("told %+v, %d raised, want the second one", told, s.TokensRaised)
+		if s := l.Stats(); s.TokensRaised != 1 || len(events) != 2 || !events[1].TokenRaised || events[1].Token != other.Token() {
+			t.Errorf("events = %+v, TokensRaised = %d; want only the second token to be raised", events, s.TokensRaised)
 		}
 	})
 }
 
-// A ticket contains the token. A lease without a token gets one when it is taken over, and not that of an earlier lease.
-func TestATicketCarriesTheToken(t *testing.T) {
+// A resumed lease keeps the token in its ticket. If the lease had no token, Resume assigns one that is greater than all
+// earlier tokens.
+func TestResume_KeepsTokenOrAssignsGreaterOne(t *testing.T) {
 	for name, opts := range map[string][]redlock.AcquireOption{
 		"with a token": nil, "without one": {redlock.WithoutToken()},
 	} {
@@ -230,7 +234,7 @@ func TestATicketCarriesTheToken(t *testing.T) {
 			mustRelease(t, earlier)
 			lease := mustTry(t, first, "job", opts...)
 			resumed, err := second.Resume(t.Context(), lease.Ticket())
-			must(t, err)
+			testkit.Must(t, err)
 			if resumed.Token() <= earlier.Token() || lease.Token() != 0 && resumed.Token() != lease.Token() {
 				t.Errorf("%s: token %d of a lease with %d, after %d", name, resumed.Token(), lease.Token(), earlier.Token())
 			}

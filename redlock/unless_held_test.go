@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -17,7 +18,7 @@ import (
 func splitDuringQuarantine(t *testing.T, d time.Duration, names []string, opts ...redlock.Option) *redlock.Locker {
 	f := newFleet(t, 3)
 	l := f.seen(func(n quorum.Node) quorum.Node {
-		return altered{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+		return interceptedNode{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 			if batch[0].Kind == quorum.Acquire { // an attempt must not overtake the cleanup of the previous attempt
 				sleep(time.Microsecond)
 			}
@@ -74,7 +75,7 @@ func TestAcquireUnlessHeld_TellsCompetitorFromHolderDuringQuarantine(t *testing.
 	for kind, acquire := range kinds {
 		t.Run(kind+"/competitor", func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				must(t, acquire(t.Context(), splitDuringQuarantine(t, 20*time.Millisecond, names)))
+				testkit.Must(t, acquire(t.Context(), splitDuringQuarantine(t, 20*time.Millisecond, names)))
 			})
 		})
 		t.Run(kind+"/holder", func(t *testing.T) {

@@ -12,15 +12,16 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// trip is the round trip to the nodes of a waitingRoom.
+// trip is the round-trip time to the nodes of a delayedFleet.
 const trip = time.Millisecond
 
-// A waitingRoom is a fleet of five nodes with a network delay. It counts operations, and records when a key was removed
-// from a node.
-type waitingRoom struct {
+// A delayedFleet is a fleet of five nodes with a network delay. It counts the operations that Lockers send, and the keys
+// that nodes remove.
+type delayedFleet struct {
 	*fleet
 	asked atomic.Int64 // operations on all nodes
 
@@ -28,11 +29,11 @@ type waitingRoom struct {
 	freed int // how often a key was removed from a node
 }
 
-// inWaitingRoom runs a test with a waitingRoom, in virtual time.
-func inWaitingRoom(t *testing.T, test func(t *testing.T, f *waitingRoom)) {
+// withDelayedFleet runs a test with a delayedFleet, in virtual time.
+func withDelayedFleet(t *testing.T, test func(t *testing.T, f *delayedFleet)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		f := &waitingRoom{fleet: &fleet{t: t, clock: clock.Process()}}
+		f := &delayedFleet{fleet: &fleet{t: t, clock: clock.Process()}}
 		for i := range 5 {
 			f.nodes = append(f.nodes, memnode.New(fmt.Sprintf("mem-%d", i+1), f.clock, memnode.WithAudit(f.audit)))
 		}
@@ -41,17 +42,17 @@ func inWaitingRoom(t *testing.T, test func(t *testing.T, f *waitingRoom)) {
 	})
 }
 
-// inWaitingRooms does that for each entry of a table.
-func inWaitingRooms[C any](t *testing.T, tests map[string]C, test func(t *testing.T, f *waitingRoom, tc C)) {
+// withDelayedFleets runs each entry of a table as a subtest with withDelayedFleet.
+func withDelayedFleets[C any](t *testing.T, tests map[string]C, test func(t *testing.T, f *delayedFleet, tc C)) {
 	t.Helper()
-	for sentence, tc := range tests {
-		t.Run(sentence, func(t *testing.T) {
-			inWaitingRoom(t, func(t *testing.T, f *waitingRoom) { test(t, f, tc) })
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			withDelayedFleet(t, func(t *testing.T, f *delayedFleet) { test(t, f, tc) })
 		})
 	}
 }
 
-func (f *waitingRoom) audit(c memnode.Change) {
+func (f *delayedFleet) audit(c memnode.Change) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if c.After == "" {
@@ -60,7 +61,7 @@ func (f *waitingRoom) audit(c memnode.Change) {
 }
 
 // removals returns how often a key was removed from a node since the last call.
-func (f *waitingRoom) removals() int {
+func (f *delayedFleet) removals() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	n := f.freed
@@ -68,50 +69,50 @@ func (f *waitingRoom) removals() int {
 	return n
 }
 
-// asks returns the number of operations since the last call.
-func (f *waitingRoom) asks() int { return int(f.asked.Swap(0)) }
+// takeOpCount returns the number of operations since the last call.
+func (f *delayedFleet) takeOpCount() int { return int(f.asked.Swap(0)) }
 
-// A counted is a view that counts operations.
-type counted struct {
-	view
+// A countingNode counts the operations that are sent to a node.
+type countingNode struct {
+	sharedNode
 	asked *atomic.Int64
 }
 
-func (c counted) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+func (c countingNode) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 	c.asked.Add(int64(len(batch)))
-	return c.view.Ask(ctx, batch)
+	return c.sharedNode.Ask(ctx, batch)
 }
 
-// mute is a node that announces nothing.
-type mute struct{ quorum.Node }
+// A nonAnnouncingNode hides a node's support for announcing releases.
+type nonAnnouncingNode struct{ quorum.Node }
 
-// silent is a node that could announce, but rejects all subscriptions.
-type silent struct{ quorum.Node }
+// A noSubscriptionNode supports announcements, but no subscription to them ever becomes active.
+type noSubscriptionNode struct{ quorum.Node }
 
-func (silent) Announcements(string, string, func(quorum.Announcement)) (stop func()) {
+func (noSubscriptionNode) Announcements(string, string, func(quorum.Announcement)) (stop func()) {
 	return func() {}
 }
 
-// seen returns a client of the room. as may replace the client's view of each node.
-func (f *waitingRoom) seen(as func(quorum.Node) quorum.Node, opts ...redlock.Option) *redlock.Locker {
+// seen is like fleet.seen, but also counts the Locker's operations.
+func (f *delayedFleet) seen(as func(quorum.Node) quorum.Node, opts ...redlock.Option) *redlock.Locker {
 	f.t.Helper()
-	return f.fleet.seen(func(n quorum.Node) quorum.Node { return as(counted{n.(view), &f.asked}) }, opts...)
+	return f.fleet.seen(func(n quorum.Node) quorum.Node { return as(countingNode{n.(sharedNode), &f.asked}) }, opts...)
 }
 
-func (f *waitingRoom) locker(opts ...redlock.Option) *redlock.Locker {
+func (f *delayedFleet) locker(opts ...redlock.Option) *redlock.Locker {
 	f.t.Helper()
 	return f.seen(func(n quorum.Node) quorum.Node { return n }, opts...)
 }
 
-// home returns the home node of a key, whose announcements take precedence.
-func (f *waitingRoom) home(key string) *memnode.Node {
+// home returns the key's home node: the node that waiters try first, and whose announcements take precedence.
+func (f *delayedFleet) home(key string) *memnode.Node {
 	f.t.Helper()
 	nodes := make([]quorum.Node, len(f.nodes))
 	for i, node := range f.nodes {
-		nodes[i] = view{node}
+		nodes[i] = sharedNode{node}
 	}
 	e, err := quorum.NewEngine(nodes, quorum.Config{Clock: f.clock})
-	must(f.t, err)
+	testkit.Must(f.t, err)
 	defer func() { _ = e.Close() }()
 	for i, node := range f.nodes {
 		if e.Rank(key, i) == 0 {
@@ -122,53 +123,53 @@ func (f *waitingRoom) home(key string) *memnode.Node {
 	return nil
 }
 
-func (f *waitingRoom) loseAnnouncements() {
+func (f *delayedFleet) loseAnnouncements() {
 	f.each(5, func(n *memnode.Node) { n.LoseAnnouncements(true) })
 }
 
-// An arrival is the result of a call that has waited.
-type arrival struct {
+// An acquireResult is what an Acquire call returned, and when.
+type acquireResult struct {
 	lease *redlock.Lease
 	err   error
 	at    time.Time
 }
 
-// calls starts a call for a lock.
-func calls(ctx context.Context, l *redlock.Locker, name string, opts ...redlock.AcquireOption) <-chan arrival {
-	done := make(chan arrival, 1)
+// goAcquire calls Acquire in a new goroutine.
+func goAcquire(ctx context.Context, l *redlock.Locker, name string, opts ...redlock.AcquireOption) <-chan acquireResult {
+	done := make(chan acquireResult, 1)
 	go func() {
 		lease, err := l.Acquire(ctx, name, opts...)
-		done <- arrival{lease, err, time.Now()}
+		done <- acquireResult{lease, err, time.Now()}
 	}()
 	return done
 }
 
-// waits starts a call for a lock that somebody holds, and returns once it waits.
-func waits(ctx context.Context, l *redlock.Locker, name string, opts ...redlock.AcquireOption) <-chan arrival {
+// startWaiter calls Acquire for a held lock in a new goroutine, and returns once that call is waiting.
+func startWaiter(ctx context.Context, l *redlock.Locker, name string, opts ...redlock.AcquireOption) <-chan acquireResult {
 	defer sleep(5 * trip)
-	return calls(ctx, l, name, opts...)
+	return goAcquire(ctx, l, name, opts...)
 }
 
-// crowd makes as many Lockers wait for the lock. Their calls arrive on one channel.
-func (f *waitingRoom) crowd(n int, opts ...redlock.AcquireOption) <-chan arrival {
-	all := make(chan arrival, n)
+// startWaiters makes n new Lockers wait for the lock "job". All results arrive on the returned channel.
+func (f *delayedFleet) startWaiters(n int, opts ...redlock.AcquireOption) <-chan acquireResult {
+	all := make(chan acquireResult, n)
 	for range n {
-		call := waits(f.t.Context(), f.locker(), "job", opts...)
+		call := startWaiter(f.t.Context(), f.locker(), "job", opts...)
 		go func() { all <- <-call }()
 	}
 	return all
 }
 
-// freed releases a lease, and returns when it began to.
-func freed(t *testing.T, lease *redlock.Lease) (at time.Time) {
+// timedRelease releases a lease, and returns the time at which the release started.
+func timedRelease(t *testing.T, lease *redlock.Lease) (at time.Time) {
 	t.Helper()
 	at = time.Now()
 	mustRelease(t, lease)
 	return at
 }
 
-// takes fails the test unless the call gets the lock within d after since.
-func takes(t *testing.T, what string, call <-chan arrival, since time.Time, d time.Duration) *redlock.Lease {
+// wantAcquiredWithin fails the test unless the call gets the lock within d after since.
+func wantAcquiredWithin(t *testing.T, what string, call <-chan acquireResult, since time.Time, d time.Duration) *redlock.Lease {
 	t.Helper()
 	a := <-call
 	if a.err != nil {
@@ -178,4 +179,18 @@ func takes(t *testing.T, what string, call <-chan arrival, since time.Time, d ti
 		t.Errorf("%s: the lock was taken after %v, want %v at most", what, took, d)
 	}
 	return a.lease
+}
+
+// fewTrips is the time limit for a call that should need only a few round trips.
+const fewTrips = 12 * trip
+
+// wantSoon fails the test unless call returns after a few round trips.
+func wantSoon(t *testing.T, what string, call func() error) error {
+	t.Helper()
+	start := time.Now()
+	err := call()
+	if took := time.Since(start); took > fewTrips {
+		t.Errorf("%s took %v, want %v at most; it returned %v", what, took, fewTrips, err)
+	}
+	return err
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -15,6 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/clockshim"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -23,14 +23,14 @@ func skewedLab(t *testing.T, n int) (l *lab, clocks []*clockshim.Clock) {
 	t.Helper()
 	dir := t.TempDir()
 	library, err := clockshim.Build(t.Context(), dir)
-	if (errors.Is(err, clockshim.ErrNoCompiler) || errors.Is(err, errors.ErrUnsupported)) && os.Getenv("CI") != "true" {
-		t.Skip(err)
+	if errors.Is(err, clockshim.ErrNoCompiler) || errors.Is(err, errors.ErrUnsupported) {
+		testkit.SkipOutsideCI(t, "%v", err)
 	}
-	must(t, err)
+	testkit.Must(t, err)
 	var servers []*redisserver.Server
 	for i := range n {
 		c, err := clockshim.NewClock(filepath.Join(dir, strconv.Itoa(i)))
-		must(t, err)
+		testkit.Must(t, err)
 		t.Cleanup(func() { _ = c.Close() })
 		clocks = append(clocks, c)
 		servers = append(servers, quorumtest.RedisServer(t, redisserver.Opened(), redisserver.WithEnv(clockshim.Env(library, c.Path())...)))
@@ -38,23 +38,23 @@ func skewedLab(t *testing.T, n int) (l *lab, clocks []*clockshim.Clock) {
 	return labOn(t, servers), clocks
 }
 
-// The clock of one node steps forward by two TTLs right after an acquisition, while a rival keeps trying. With one vote
-// more than a majority, nobody else gets the lock while it is held. With a majority, all of whose votes are needed, two
-// clients hold it until the holder has checked that clock: for one interval between clock checks, or up to a third of
-// the TTL without such checks.
-func TestProveAStepOfOneClock(t *testing.T) {
+// The clock of one node jumps forward by two TTLs right after an acquisition, while a second client keeps trying. If the
+// holder has one vote more than a majority, the second client never gets the lock. If the holder has a bare majority, both
+// clients hold the lock until the holder notices the jump: for one interval between clock probes, or for up to a third of
+// the TTL without probes.
+func TestProveClockStep_OverlapOfHoldersIsBounded(t *testing.T) {
 	const ttl = 3 * time.Second
 	lab, clocks := skewedLab(t, 5)
 	rounds := scaled(2, 30)
 	tests := []struct {
 		name  string
-		votes int // and how many nodes the holder can reach
+		votes int // the number of required votes, and of nodes that the holder can reach
 		opts  []redlock.Option
 		limit time.Duration // the longest overlap allowed; 0 means none
 	}{
 		{"one vote more than a majority", 4, nil, 0},
 		{"a majority", 3, nil, ttl/10 + 50*time.Millisecond},
-		{"a majority, and nobody looks", 3, []redlock.Option{redlock.WithoutClockProbes()}, ttl/3 + 100*time.Millisecond},
+		{"a majority, without clock probes", 3, []redlock.Option{redlock.WithoutClockProbes()}, ttl/3 + 100*time.Millisecond},
 	}
 	longest := make([]time.Duration, len(tests))
 	for i, tc := range tests {
@@ -74,27 +74,27 @@ func TestProveAStepOfOneClock(t *testing.T) {
 		slices.Sort(overlaps)
 		t.Logf("%-30s %2d rounds, a rival won while the lease was valid in %2d of them, for %v", tc.name+":", rounds, len(overlaps), overlaps)
 		if tc.limit == 0 && len(overlaps) > 0 {
-			t.Errorf("%s: two held the lock in %d rounds", tc.name, len(overlaps))
+			t.Errorf("%s: two clients held the lock at once in %d rounds, want 0", tc.name, len(overlaps))
 		}
-		if proving() && longest[i] > tc.limit {
-			t.Errorf("%s: two held the lock for %v, want %v at most", tc.name, longest[i], tc.limit)
+		if testkit.FullRun() && longest[i] > tc.limit {
+			t.Errorf("%s: two clients held the lock at once for %v, want at most %v", tc.name, longest[i], tc.limit)
 		}
 	}
 	if longest[2] == 0 {
-		t.Error("no overlap where nobody looks at clocks: nothing is shown")
+		t.Error("no overlap even without clock probes, so the test shows nothing")
 	}
-	if proving() && longest[2] < 2*longest[1] {
-		t.Errorf("looking at clocks made overlaps no shorter: %v, and %v without", longest[1], longest[2])
+	if testkit.FullRun() && longest[2] < 2*longest[1] {
+		t.Errorf("the longest overlap was %v with clock probes and %v without, want at most half", longest[1], longest[2])
 	}
 }
 
-// overlap lets the holder acquire the lock, the clock step, and the rival try for the given time. It returns how long
-// both leases were valid, if the rival got one while the holder's was.
+// overlap acquires the lock as holder, calls step, and lets rival try for the duration patience. It reports whether both
+// leases were valid at the same time, and for how long.
 func overlap(t *testing.T, holder, rival *redlock.Locker, name string, patience time.Duration, step func() error) (both time.Duration, won bool) {
 	t.Helper()
-	held := mustAcquire(t, holder, name) // not TryAcquire: all nodes that it can reach are needed, and one may be late
+	held := mustAcquire(t, holder, name) // Acquire instead of TryAcquire, because every reachable node must vote and one may time out
 	defer held.Release(context.Background())
-	must(t, step())
+	testkit.Must(t, step())
 	lease, err := rival.TryAcquire(t.Context(), name)
 	for start := time.Now(); err != nil && time.Since(start) < patience; {
 		<-time.After(time.Millisecond)
@@ -113,11 +113,11 @@ func overlap(t *testing.T, holder, rival *redlock.Locker, name string, patience 
 }
 
 // A server whose clock was set back to before its start reports a negative uptime. New clients still get locks there.
-func TestServersWithNegativeUptimeGrantLocks(t *testing.T) {
+func TestTryAcquire_SucceedsOnServersWithNegativeUptime(t *testing.T) {
 	lab, clocks := skewedLab(t, 3)
 	for i, admin := range lab.admin {
-		must(t, clocks[i].Set(-time.Hour, 0))
-		eventually(t, "the server has updated its uptime", func() bool {
+		testkit.Must(t, clocks[i].Set(-time.Hour, 0))
+		testkit.Eventually(t, "the server has updated its uptime", func() bool {
 			return strings.Contains(admin.Info(t.Context(), "server").Val(), "uptime_in_seconds:-")
 		})
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// Whatever becomes of the requests of a failed attempt, no key is left on a server that can be reached.
-func TestRedisKeepsNothingOfFailedAttempts(t *testing.T) {
+// A failed attempt leaves no key on any reachable server, whether its replies are lost or its requests arrive late.
+func TestTryAcquire_FailedAttemptLeavesNoKeysOnRedis(t *testing.T) {
 	const nodeTimeout = 500 * time.Millisecond // with the default TTL
 	faults := map[string]struct {
 		kind   faultproxy.Fault
@@ -25,7 +25,7 @@ func TestRedisKeepsNothingOfFailedAttempts(t *testing.T) {
 		"the replies never come": {faultproxy.ReplyDropped, func(p *faultproxy.Proxy, request faultproxy.Match) {
 			p.DropReply(1, request, faultproxy.ThenSilence)
 		}},
-		"they arrive after their release": {faultproxy.CommandHeld, func(p *faultproxy.Proxy, request faultproxy.Match) {
+		"the requests arrive after the cleanup": {faultproxy.CommandHeld, func(p *faultproxy.Proxy, request faultproxy.Match) {
 			p.HoldCommand(1, request, nodeTimeout*3/2)
 		}},
 	}
@@ -40,26 +40,26 @@ func TestRedisKeepsNothingOfFailedAttempts(t *testing.T) {
 			lab.awaitFree("job", redlock.DefaultTTL*3/4)
 			for _, proxy := range lab.proxies[:2] {
 				if proxy.Count(fault.kind) == 0 {
-					t.Error("a node had no fault: too little is shown")
+					t.Error("the proxy injected no fault, so the test shows nothing")
 				}
 			}
 		})
 	}
 }
 
-// Each attempt has its own value, so the release of an earlier one deletes no later acquisition. Other libraries use one
-// value for all attempts of a call, and lose the lock here.
-func TestADelayedReleaseHitsNothingLater(t *testing.T) {
+// Each attempt uses its own value, so a delayed cleanup of an earlier attempt cannot delete the key of a later one.
+// Libraries that use one value for all attempts of a call lose the lock in this scenario.
+func TestAcquire_DelayedCleanupDoesNotDeleteLaterKey(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		f.nodes = f.nodes[:1]
 		var acquired, released atomic.Bool
 		l := f.seen(func(n quorum.Node) quorum.Node {
-			return altered{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+			return interceptedNode{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 				answers := n.Ask(ctx, batch)
 				switch {
-				case batch[0].Kind == quorum.Acquire && !acquired.Swap(true): // it is carried out, but not answered
+				case batch[0].Kind == quorum.Acquire && !acquired.Swap(true): // the node executes the first attempt, but the reply is lost
 					return failed(batch, errors.New("connection reset"))
-				case batch[0].Kind == quorum.Release && !released.Swap(true): // it arrives once more, much later
+				case batch[0].Kind == quorum.Release && !released.Swap(true): // a duplicate of the first release arrives a second later
 					time.AfterFunc(time.Second, func() { n.Ask(context.Background(), batch) })
 				}
 				return answers
@@ -67,7 +67,7 @@ func TestADelayedReleaseHitsNothingLater(t *testing.T) {
 		})
 		lease := mustAcquire(t, l, "job", redlock.WithoutRenewal())
 		sleep(2 * time.Second)
-		if f.keys() != 1 {
+		if f.nodesWithKeys() != 1 {
 			t.Error("the release of an earlier attempt has deleted the key")
 		}
 		mustRelease(t, lease)

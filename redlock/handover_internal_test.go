@@ -12,6 +12,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // lockerInMemory returns a Locker over three nodes, with a virtual clock.
@@ -20,7 +21,7 @@ func lockerInMemory(t *testing.T) (l *Locker, nodes []*memnode.Node) {
 	clk := clock.Process()
 	cluster := memnode.Cluster(3, clk)
 	l, err := NewWithNodes(cluster, WithClock(clk))
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = l.Close() })
 	for _, node := range cluster {
 		nodes = append(nodes, node.(*memnode.Node))
@@ -28,15 +29,15 @@ func lockerInMemory(t *testing.T) (l *Locker, nodes []*memnode.Node) {
 	return l, nodes
 }
 
-// KeysKnownTo returns the number of keys about which the Locker still knows something.
+// KeysKnownTo returns the number of keys for which the Locker still has a wait queue.
 func KeysKnownTo(l *Locker) int { return l.queues.Keys() }
 
-// The successor of a hand-over may not be able to use the lock: its Locker was closed before it has woken up, or too little
-// is left of the lock, and it joins the queue again.
-func TestALockThatIsHandedOverInVainIsGivenBack(t *testing.T) {
+// The successor of a hand-over may be unable to use the lock: its Locker was closed before the successor woke up, or so
+// little validity is left that the successor queues again. The lock must then be released.
+func TestAcceptHandOver_ReleasesUnusableLock(t *testing.T) {
 	for why, tc := range map[string]struct {
-		spoil func(l *Locker, c *call)
-		want  error
+		disrupt func(l *Locker, c *call)
+		want    error
 	}{
 		"its Locker is closing": {func(l *Locker, _ *call) { l.sched.close() }, ErrClosed},
 		"it comes too late":     {func(_ *Locker, c *call) { time.Sleep(c.cfg.ttl * 3 / 4) }, errTooOld},
@@ -44,13 +45,13 @@ func TestALockThatIsHandedOverInVainIsGivenBack(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			l, nodes := lockerInMemory(t)
 			c, err := l.begin(t.Context(), "job", nil)
-			must(t, err)
+			testkit.Must(t, err)
 			defer l.calls.Done()
 			claim, err := l.engine.Acquire(t.Context(), "job", newValue("me"), *c.Params)
-			must(t, err)
-			tc.spoil(l, c)
+			testkit.Must(t, err)
+			tc.disrupt(l, c)
 			if lease, err := l.acceptHandOver(t.Context(), c, claim); !errors.Is(err, tc.want) {
-				t.Errorf("%s: it made the lease %v, error %v", why, lease, err)
+				t.Errorf("%s: acceptHandOver = %v, %v; want the case's error", why, lease, err)
 			}
 			time.Sleep(time.Second)
 			wantNoKeys(t, nodes)
@@ -67,14 +68,15 @@ func wantNoKeys(t *testing.T, nodes []*memnode.Node) {
 	}
 }
 
-// A call may give up at the moment when it gets the lock. The next call then gets it at once.
-func TestAnHeirThatLeavesInTheMomentOfTheHandOver(t *testing.T) {
+// The successor's context is canceled at the very moment when the lock is delivered to it. The next waiter gets the lock at
+// once.
+func TestHandOver_SuccessorCanceledAtDeliveryPassesLockOn(t *testing.T) {
 	for _, lost := range []bool{false, true} {
-		t.Run(fmt.Sprintf("announcements lost: %v", lost), func(t *testing.T) { leaveInTheMoment(t, lost) })
+		t.Run(fmt.Sprintf("announcements lost: %v", lost), func(t *testing.T) { cancelAtDelivery(t, lost) })
 	}
 }
 
-func leaveInTheMoment(t *testing.T, lost bool) {
+func cancelAtDelivery(t *testing.T, lost bool) {
 	t.Helper()
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // the successor does not run before the hand-over is complete
 	synctest.Test(t, func(t *testing.T) {
@@ -83,7 +85,7 @@ func leaveInTheMoment(t *testing.T, lost bool) {
 			node.LoseAnnouncements(lost)
 		}
 		lease, err := l.TryAcquire(t.Context(), "job")
-		must(t, err)
+		testkit.Must(t, err)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		successor, next := make(chan error, 1), make(chan *Lease, 1)
@@ -113,21 +115,14 @@ func leaveInTheMoment(t *testing.T, lost bool) {
 			return l.queues.Deliver(s, claim, lease.streak.Next())
 		})
 		if err := <-successor; !errors.Is(err, context.Canceled) {
-			t.Errorf("the successor: error %v, want that of its context", err)
+			t.Errorf("the successor returned %v, want context.Canceled", err)
 		}
 		second := <-next
 		if took := time.Since(start); took > 50*time.Millisecond {
-			t.Errorf("the next one has the lock after %v", took)
+			t.Errorf("the next waiter got the lock after %v, want at most 50ms", took)
 		}
 		_ = second.Release(t.Context())
 		synctest.Wait()
 		wantNoKeys(t, nodes)
 	})
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -12,28 +12,28 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A drowsy clock delays each timer that is longer than longestPause by an hour. So a call that is not woken, and would find
-// the free lock only by its next poll, never returns in time.
-type drowsy struct{ clock.Clock }
+// A noPollClock delays each timer that is longer than longestPause by an hour, which disables polling. A waiter that misses
+// its wake-up therefore times out.
+type noPollClock struct{ clock.Clock }
 
-func (c drowsy) NewTimer(d time.Duration) clock.Timer {
+func (c noPollClock) NewTimer(d time.Duration) clock.Timer {
 	if d > longestPause {
 		d += time.Hour
 	}
 	return c.Clock.NewTimer(d)
 }
 
-// longestPause is longer than any pause beside a lock that may be free, and shorter than the time between two polls.
+// longestPause is longer than any retry delay for a lock that may be free, and shorter than the polling interval.
 const longestPause = 500 * time.Millisecond
 
-// Callers come and go, also two from one client: some try once, some give up, some hold the lock for a while. Each of the
-// others gets it, though polls would come too late.
-func TestProveWhoeverWaitsIsWoken(t *testing.T) {
+// Four Lockers each run one or two callers at random: some try once, some give up after a few milliseconds, and some wait.
+// Polling is disabled, so each caller that waits gets the lock only if it is woken.
+func TestProveAcquire_EveryWaiterIsWokenWithoutPolling(t *testing.T) {
 	for _, nodes := range []int{3, 5} {
 		lab := newLab(t, nodes)
 		var clients []*redlock.Locker
 		for range 4 {
-			clients = append(clients, lab.direct(redlock.WithClock(drowsy{clock.Process()})))
+			clients = append(clients, lab.direct(redlock.WithClock(noPollClock{clock.Process()})))
 		}
 		for i := range scaled(10, 1000) {
 			var group sync.WaitGroup
@@ -41,7 +41,7 @@ func TestProveWhoeverWaitsIsWoken(t *testing.T) {
 				for range 1 + rand.IntN(2) {
 					group.Go(func() {
 						for range 3 {
-							comeAndGo(t, l, fmt.Sprintf("busy-%d", i))
+							makeRandomCall(t, l, fmt.Sprintf("busy-%d", i))
 						}
 					})
 				}
@@ -51,8 +51,8 @@ func TestProveWhoeverWaitsIsWoken(t *testing.T) {
 	}
 }
 
-// comeAndGo makes one call of a random kind.
-func comeAndGo(t *testing.T, l *redlock.Locker, name string) {
+// makeRandomCall makes one call of a random kind.
+func makeRandomCall(t *testing.T, l *redlock.Locker, name string) {
 	<-time.After(rand.N(3 * time.Millisecond))
 	acquire, patience, leaves := l.Acquire, 30*time.Second, false
 	switch rand.IntN(5) {
@@ -67,8 +67,8 @@ func comeAndGo(t *testing.T, l *redlock.Locker, name string) {
 	switch {
 	case err == nil:
 		<-time.After(max(rand.N(4*time.Millisecond)-2*time.Millisecond, 0))
-		giveBack(t, lease)
+		releaseOrTimeOut(t, lease)
 	case !leaves:
-		t.Errorf("nobody holds %q for long, and yet: %v", name, err)
+		t.Errorf("Acquire(%q) failed although the lock is held only briefly: %v", name, err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -53,8 +54,8 @@ var criticalSections = map[string]criticalSection{
 		waiting, cancel := context.WithCancel(ctx)
 		defer cancel()
 		return l.Do(ctx, "job", underLease(func(name string) {
-			sleep(time.Millisecond) // or the waiter could get to a node before the last grants do
-			calls(waiting, l, name)
+			sleep(time.Millisecond) // otherwise the waiter could reach a node before the holder's last requests do
+			goAcquire(waiting, l, name)
 			sleep(time.Millisecond)
 			work(name)
 		}))
@@ -89,20 +90,20 @@ func TestDo_ReportsLossThatOnlyReleaseReveals(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inBubbles(t, criticalSections, func(t *testing.T, f *fleet, run criticalSection) {
 				l := f.seen(func(n quorum.Node) quorum.Node {
-					return altered{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+					return interceptedNode{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 						answers := n.Ask(ctx, batch)
 						answers[0].Resent = tc.resent
 						return answers
 					}}
 				})
 				err := run(t.Context(), l, func(name string) {
-					sleep(time.Millisecond) // for the grants on the minority
+					sleep(time.Millisecond) // lets the slower nodes grant the lock, too
 					tc.during(f, name)
 				})
 				if errors.Is(err, redlock.ErrLost) != tc.lost || !tc.lost && err != nil {
 					t.Errorf("error %v, want ErrLost: %v", err, tc.lost)
 				}
-				sleep(time.Second) // for the delayed replies
+				sleep(time.Second) // lets the delayed replies arrive
 			})
 		})
 	}
@@ -120,7 +121,7 @@ func TestDo_IgnoresHolderThatCameAfterExpiry(t *testing.T) {
 			})
 			return nil
 		}, redlock.WithTTL(ttl), redlock.WithoutRenewal(), redlock.WithoutClockProbes())
-		must(t, err)
-		sleep(time.Second) // for the delayed requests
+		testkit.Must(t, err)
+		sleep(time.Second) // lets the delayed requests finish
 	})
 }

@@ -14,21 +14,22 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A guardStage is a set of three servers. The holder cannot reach the third. It holds its lock on the first two, of
-// which the second forgets it. Whoever gets the second and the third has a majority.
-type guardStage struct {
+// A guardScenario has three servers, a holder and a rival. The holder cannot reach the third server, so its lock is on the
+// first two. The second server then loses the lock, after which the second and third would give the rival a majority.
+type guardScenario struct {
 	*lab
 	holder, rival *redlock.Locker
-	spare         *redisserver.Server // replaces the second one
+	spare         *redisserver.Server // can take over the second server's address
 }
 
-func newGuardStage(t *testing.T, policy redlock.GuardPolicy, f forgetting) *guardStage {
+func newGuardScenario(t *testing.T, policy redlock.GuardPolicy, f dataLoss) *guardScenario {
 	t.Helper()
-	soon := redisserver.WithConfig("--repl-diskless-sync-delay", "0") // a replica gets its data at once
-	s := &guardStage{lab: labOn(t, quorumtest.Fleet(t, 3, soon)), spare: quorumtest.RedisServer(t, soon)}
+	soon := redisserver.WithConfig("--repl-diskless-sync-delay", "0") // a replica gets its data without delay
+	s := &guardScenario{lab: labOn(t, quorumtest.Fleet(t, 3, soon)), spare: quorumtest.RedisServer(t, soon)}
 	settings := []redlock.Option{
 		redlock.WithGuard(policy), redlock.WithMaxTTL(10 * time.Second), redlock.WithHooks(quietHooks()),
 	}
@@ -48,67 +49,67 @@ func newGuardStage(t *testing.T, policy redlock.GuardPolicy, f forgetting) *guar
 	return s
 }
 
-// bootstrap opens all nodes. It tries again on a slow machine.
+// bootstrap ends the quarantine of all nodes. It retries, because requests can time out on a slow machine.
 func bootstrap(t *testing.T, l *redlock.Locker) {
 	t.Helper()
-	eventually(t, "all nodes are open", func() bool { return l.Bootstrap(t.Context(), redlock.Forced()) == nil })
+	testkit.Eventually(t, "all nodes are open", func() bool { return l.Bootstrap(t.Context(), redlock.Forced()) == nil })
 }
 
 // redirect makes the second node's address lead to another server.
-func (s *guardStage) redirect() {
+func (s *guardScenario) redirect() {
 	s.proxies[1].Retarget(s.spare.Addr())
 	s.proxies[1].Reset()
 }
 
-// quietHooks log no quarantines.
+// quietHooks returns hooks that suppress the default warning about a quarantine.
 func quietHooks() redlock.Hooks {
 	return redlock.Hooks{NodeQuarantined: func(redlock.QuarantinedEvent) {}}
 }
 
-// A forgetting is a way in which a server loses a lock.
-type forgetting struct {
-	clients []redlock.Option // options with which the guard detects it
-	// before runs before the lock is taken, and returns the function that makes the server forget it afterwards.
-	before func(s *guardStage) (forget func())
+// A dataLoss is one way in which a server can lose a lock.
+type dataLoss struct {
+	clients []redlock.Option // the options that the guard needs to detect this loss
+	// before runs before the lock is acquired. It returns the function that later makes the server lose the lock.
+	before func(s *guardScenario) (forget func())
 }
 
-func forgettings() map[string]forgetting {
-	return map[string]forgetting{
-		"a restart without persistence": {before: func(s *guardStage) func() { return s.restart }},
-		"a new server at the address":   {before: func(s *guardStage) func() { return s.redirect }},
-		"a restart from a snapshot older than the lock": {before: func(s *guardStage) func() {
-			must(s.t, s.admin[1].Save(s.t.Context()).Err())
+func dataLosses() map[string]dataLoss {
+	return map[string]dataLoss{
+		"a restart without persistence": {before: func(s *guardScenario) func() { return s.restart }},
+		"a new server at the address":   {before: func(s *guardScenario) func() { return s.redirect }},
+		"a restart from a snapshot older than the lock": {before: func(s *guardScenario) func() {
+			testkit.Must(s.t, s.admin[1].Save(s.t.Context()).Err())
 			return s.restart
 		}},
-		"FLUSHALL": {before: func(s *guardStage) func() {
-			return func() { must(s.t, s.admin[1].FlushAll(s.t.Context()).Err()) }
+		"FLUSHALL": {before: func(s *guardScenario) func() {
+			return func() { testkit.Must(s.t, s.admin[1].FlushAll(s.t.Context()).Err()) }
 		}},
-		"a warm standby that has all but the lock": {before: func(s *guardStage) func() {
+		"a warm standby that has all but the lock": {before: func(s *guardScenario) func() {
 			meta := s.admin[1].HGetAll(s.t.Context(), "redlock:meta").Val()
 			return func() {
 				if len(meta) > 0 {
-					must(s.t, s.spareClient().HSet(s.t.Context(), "redlock:meta", meta).Err())
+					testkit.Must(s.t, s.spareClient().HSet(s.t.Context(), "redlock:meta", meta).Err())
 				}
 				s.redirect()
 			}
 		}},
-		"REPLICAOF another server, and back": {before: func(s *guardStage) func() {
+		"REPLICAOF another server, and back": {before: func(s *guardScenario) func() {
 			l := s.open([]string{s.spare.Addr()}, []redlock.Option{redlock.WithNamespace("elsewhere"), redlock.WithHooks(quietHooks())})
 			bootstrap(s.t, l) // the spare server is a lock node of another fleet
 			return s.follow
 		}},
 		"REPLICAOF its own replica from before, and back": {
 			clients: []redlock.Option{redlock.WithRunCheck()},
-			before: func(s *guardStage) func() {
+			before: func(s *guardScenario) func() {
 				s.replicate()
 				return s.follow
 			},
 		},
-		"a replica takes over, and gives back": {before: func(s *guardStage) func() {
+		"a replica takes over, and gives back": {before: func(s *guardScenario) func() {
 			s.replicate()
 			return func() {
 				s.redirect()
-				s.seen()
+				s.awaitRivalConnected()
 				s.follow()
 				s.proxies[1].Retarget(s.servers[1].Addr())
 				s.proxies[1].Reset()
@@ -118,27 +119,27 @@ func forgettings() map[string]forgetting {
 }
 
 // restart crashes the second server and starts it again.
-func (s *guardStage) restart() {
-	must(s.t, s.servers[1].Kill())
-	must(s.t, s.servers[1].Restart(s.t.Context()))
+func (s *guardScenario) restart() {
+	testkit.Must(s.t, s.servers[1].Kill())
+	testkit.Must(s.t, s.servers[1].Restart(s.t.Context()))
 }
 
-func (s *guardStage) spareClient() *redis.Client {
+func (s *guardScenario) spareClient() *redis.Client {
 	client := redis.NewClient(&redis.Options{Addr: s.spare.Addr()})
 	s.t.Cleanup(func() { _ = client.Close() })
 	return client
 }
 
 // replicate makes the spare server a copy of the second one in its current state.
-func (s *guardStage) replicate() {
+func (s *guardScenario) replicate() {
 	s.t.Helper()
 	copyOf(s.t, s.spareClient(), s.servers[1].Addr(), func() bool { return true })
 }
 
-// seen makes the rival connect to all addresses, so that it knows the servers there.
-func (s *guardStage) seen() {
+// awaitRivalConnected makes the rival connect to all addresses, so that it learns the identity of each server.
+func (s *guardScenario) awaitRivalConnected() {
 	s.t.Helper()
-	eventually(s.t, "the rival sees all servers", func() bool {
+	testkit.Eventually(s.t, "the rival sees all servers", func() bool {
 		guards, err := s.rival.Guards(s.t.Context())
 		return err == nil && !slices.ContainsFunc(guards, func(g redlock.NodeGuard) bool { return g.Err != nil })
 	})
@@ -146,7 +147,7 @@ func (s *guardStage) seen() {
 
 // follow makes the second server a replica of the spare one until it has its data, and then a master again, while
 // clients are connected.
-func (s *guardStage) follow() {
+func (s *guardScenario) follow() {
 	s.t.Helper()
 	copyOf(s.t, s.admin[1], s.spare.Addr(), func() bool { return s.admin[1].Exists(s.t.Context(), "job").Val() == 0 })
 }
@@ -155,39 +156,39 @@ func (s *guardStage) follow() {
 func copyOf(t *testing.T, server *redis.Client, addr string, copied func() bool) {
 	t.Helper()
 	host, port, err := net.SplitHostPort(addr)
-	must(t, err)
-	must(t, server.Do(t.Context(), "REPLICAOF", host, port).Err())
-	eventually(t, "the replica has its master's data", func() bool {
+	testkit.Must(t, err)
+	testkit.Must(t, server.Do(t.Context(), "REPLICAOF", host, port).Err())
+	testkit.Eventually(t, "the replica has its master's data", func() bool {
 		info := server.Info(t.Context(), "replication").Val()
 		return copied() && strings.Contains(info, "master_link_status:up") && strings.Contains(info, "master_sync_in_progress:0")
 	})
-	must(t, server.Do(t.Context(), "REPLICAOF", "NO", "ONE").Err())
+	testkit.Must(t, server.Do(t.Context(), "REPLICAOF", "NO", "ONE").Err())
 }
 
-// This breaks redsync and other locks that trust restarted nodes: a node forgets a lock that is held, and two clients
-// hold it. Without the guard that happens here, too. With it, the second client is refused.
-func TestProveForgetfulNodesGrantNothingTwice(t *testing.T) {
-	for name, f := range forgettings() {
+// A server loses a lock that is still held. With redsync and other libraries that trust a restarted server, a second client
+// then gets the lock, and so it does here with GuardOff. With the restart guard, the second client is refused.
+func TestProveGuard_PreventsSecondHolderAfterRedisLosesData(t *testing.T) {
+	for name, f := range dataLosses() {
 		for _, policy := range []redlock.GuardPolicy{redlock.GuardOff, redlock.GuardDefault} {
 			t.Run(fmt.Sprintf("%s, guard %v", name, policy), func(t *testing.T) {
-				s := newGuardStage(t, policy, f)
+				s := newGuardScenario(t, policy, f)
 				forget := f.before(s)
 				lease := mustTry(t, s.holder, "job", redlock.WithTTL(10*time.Second), redlock.WithoutRenewal())
 				forget()
-				second, err := s.takes()
+				second, err := s.rivalTries()
 				switch {
 				case !lease.Valid():
-					t.Fatalf("the first holder's lease is over: this machine is too busy to tell")
+					t.Fatalf("the first lease has already expired: this machine is too busy for the test")
 				case policy == redlock.GuardOff && err != nil:
-					t.Errorf("without the guard a second one is refused: %v; this proves nothing", err)
+					t.Errorf("the second client was refused even without the guard, so the test shows nothing: %v", err)
 				case policy == redlock.GuardOff:
 					mustRelease(t, second)
 				default:
 					var quarantine *redlock.QuarantineError
 					if !errors.As(err, &quarantine) || quarantine.Until.IsZero() {
-						t.Errorf("a second one: %v, want a QuarantineError", err)
+						t.Errorf("the second client got %v, want a QuarantineError with an end time", err)
 					}
-					s.wantClosed()
+					s.wantOnlySecondInQuarantine()
 				}
 				mustRelease(t, lease)
 			})
@@ -195,8 +196,9 @@ func TestProveForgetfulNodesGrantNothingTwice(t *testing.T) {
 	}
 }
 
-// takes makes the rival try until the nodes have decided. Connections that have just been closed may need a moment.
-func (s *guardStage) takes() (lease *redlock.Lease, err error) {
+// rivalTries calls TryAcquire until it succeeds or reports a quarantine. It retries other errors, because connections that
+// were just closed need a moment to reopen.
+func (s *guardScenario) rivalTries() (lease *redlock.Lease, err error) {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), 5*time.Second)
 	defer cancel()
@@ -210,11 +212,11 @@ func (s *guardStage) takes() (lease *redlock.Lease, err error) {
 	}
 }
 
-// wantClosed fails the test unless only the second node is in quarantine.
-func (s *guardStage) wantClosed() {
+// wantOnlySecondInQuarantine fails the test unless only the second node is in quarantine.
+func (s *guardScenario) wantOnlySecondInQuarantine() {
 	s.t.Helper()
 	guards, err := s.rival.Guards(s.t.Context())
-	must(s.t, err)
+	testkit.Must(s.t, err)
 	for i, g := range guards {
 		if g.Err != nil || g.Open != (i != 1) || g.RunID == "" || (g.Quarantine > 0) != (i == 1) {
 			s.t.Errorf("node %d: %+v", i, g)
