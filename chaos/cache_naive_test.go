@@ -13,17 +13,17 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// A naiveCache is a simple cache as many programs have it: a lock key on one node, set with SET NX PX, and polling. A
-// scenario in which it works as well proves nothing about the real cache.
+// A naiveCache is the kind of cache that many programs have: it takes a lock on one node with SET NX PX, and polls. It is
+// the control: a scenario that naiveCache also passes proves nothing about the real cache.
 type naiveCache struct {
 	member        experiment.Member
 	locks, values *redis.Client
 
 	lockTTL, ttl time.Duration
 	poll         time.Duration
-	lockFirst    bool // take the lock before reading, too
+	lockFirst    bool // take the lock even for a cache hit
 	twoSteps     bool // set the lock's TTL only after the value was stored
-	collapse     bool // callers of one client share a call, which uses the first one's context
+	collapse     bool // callers of one client share a call, which uses the first caller's context
 
 	mu    sync.Mutex
 	calls map[string]*naiveCall
@@ -128,7 +128,7 @@ func (n *naiveCache) lead(ctx context.Context, key, id string, load experiment.C
 			return value, nil
 		}
 	}
-	const token = 1 // it assumes that its lock is valid
+	const token = 1 // a constant, because naiveCache has no fencing tokens
 	if value, err = load(ctx, token); err != nil {
 		return "", err
 	}
@@ -143,7 +143,7 @@ func (n *naiveCache) unlock(ctx context.Context, key, id string) {
 	}
 }
 
-// pause waits for d on the client's clock. It returns false if ctx ends first.
+// pause waits for d on the client's clock. It returns false if ctx is canceled first.
 func pause(ctx context.Context, clk clock.Clock, d time.Duration) bool {
 	timer := clk.NewTimer(d)
 	defer timer.Stop()

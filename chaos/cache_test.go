@@ -10,12 +10,13 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/judge"
 	"github.com/quorumlock/quorumlock/chaos/load"
 	"github.com/quorumlock/quorumlock/chaos/sim"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/stampede"
 )
 
-// A cacheRow is one property of the cache: a scenario in which the real cache must satisfy the invariants, and a naive
-// cache that violates them.
-type cacheRow struct {
+// A cacheProperty is a scenario in which the real cache must satisfy the invariants, together with the settings of a naive
+// cache that must violate them.
+type cacheProperty struct {
 	scenario func(seed uint64) experiment.Scenario
 	own      []stampede.Option
 	naive    func(*naiveCache)
@@ -53,55 +54,55 @@ func changingScenario(schedule ...experiment.Fault) experiment.Scenario {
 	return s
 }
 
-func whateverSeed(s experiment.Scenario) func(uint64) experiment.Scenario {
+func forAnySeed(s experiment.Scenario) func(uint64) experiment.Scenario {
 	return func(uint64) experiment.Scenario { return s }
 }
 
-// deaths stops one loading client after the other, for longer than its lock is valid.
-func deaths(every, lasting time.Duration) (all []experiment.Fault) {
+// loaderPauses returns faults that repeatedly pause the next client that starts a load, for longer than its lock is valid.
+func loaderPauses(every, lasting time.Duration) (all []experiment.Fault) {
 	for at := every / 2; at < 10*time.Second; at += every {
 		all = append(all, experiment.Fault{Kind: experiment.StopClient, On: experiment.LoadBegan, At: at, For: lasting})
 	}
 	return all
 }
 
-// rows are the properties C1 to C10 of the README.
-var rows = map[string]cacheRow{
+// cacheProperties are the properties C1 to C10 in development.md.
+var cacheProperties = map[string]cacheProperty{
 	"C1 one load per miss, however long it takes": {
-		scenario: whateverSeed(herdScenario(10, 10, 10*time.Millisecond, 3*cacheTTL/2)),
+		scenario: forAnySeed(herdScenario(10, 10, 10*time.Millisecond, 3*cacheTTL/2)),
 		judges:   []experiment.Invariant{judge.LoadedOnce(time.Hour), judge.EveryLoadStored},
 	},
-	"C1 also while loaders stop and a minority of lock nodes dies": {
-		scenario: whateverSeed(herdScenario(10, 3, 10*time.Millisecond, 3*cacheTTL/2, append(deaths(2*time.Second, 2*cacheTTL),
+	"C1 also while loaders are paused and a minority of lock nodes fails": {
+		scenario: forAnySeed(herdScenario(10, 3, 10*time.Millisecond, 3*cacheTTL/2, append(loaderPauses(2*time.Second, 2*cacheTTL),
 			experiment.Fault{Kind: experiment.Kill, At: time.Second, For: 3 * time.Second, Nodes: []int{0, 2}},
 			experiment.Fault{Kind: experiment.KillWiped, At: 5 * time.Second, For: 2 * cacheTTL, Nodes: []int{1, 3}},
 			experiment.Fault{Kind: experiment.Pause, At: 8 * time.Second, For: 2 * time.Second, Nodes: []int{2, 4}})...)),
 		judges: []experiment.Invariant{judge.LoadedOnce(time.Hour)},
 	},
-	"C2 loads overlap only after a loss": {
-		scenario: whateverSeed(herdScenario(6, 2, 500*time.Millisecond, 2*cacheTTL, deaths(1500*time.Millisecond, 3*cacheTTL/2)...)),
+	"C2 loads overlap only after a lock is lost": {
+		scenario: forAnySeed(herdScenario(6, 2, 500*time.Millisecond, 2*cacheTTL, loaderPauses(1500*time.Millisecond, 3*cacheTTL/2)...)),
 		judges:   []experiment.Invariant{judge.LoadsDoNotOverlap},
 	},
-	"C3 nothing stale is stored, and nothing comes back": {
-		scenario: whateverSeed(changingScenario(deaths(700*time.Millisecond, 3*cacheTTL/2)...)),
+	"C3 stale values are neither stored nor restored": {
+		scenario: forAnySeed(changingScenario(loaderPauses(700*time.Millisecond, 3*cacheTTL/2)...)),
 		judges:   []experiment.Invariant{judge.NoStaleValues(0)},
 	},
-	"C4 who waits is woken": {
-		scenario: whateverSeed(herdScenario(10, 10, 20*time.Millisecond, 200*time.Millisecond)),
+	"C4 waiters are woken": {
+		scenario: forAnySeed(herdScenario(10, 10, 20*time.Millisecond, 200*time.Millisecond)),
 		judges:   []experiment.Invariant{judge.WaitersGetValues(10 * time.Millisecond)},
 	},
-	"C4 at the latest by the poll if no announcement arrives": {
-		scenario: whateverSeed(herdScenario(10, 10, 20*time.Millisecond, 900*time.Millisecond,
+	"C4 polling wakes waiters if notifications are lost": {
+		scenario: forAnySeed(herdScenario(10, 10, 20*time.Millisecond, 900*time.Millisecond,
 			experiment.Fault{Kind: experiment.LoseAnnouncements, Nodes: dataNode, Amount: 1})),
-		naive:  func(n *naiveCache) { n.poll = cacheTTL }, // the lock's TTL, since it does not know how long a load takes
+		naive:  func(n *naiveCache) { n.poll = cacheTTL }, // the lock's TTL, because the naive cache does not know how long a load takes
 		judges: []experiment.Invariant{judge.WaitersGetValues(stampede.DefaultPollFallback*11/10 + 50*time.Millisecond)},
 	},
 	"C5 a dead loader is replaced within its lock's TTL": {
-		scenario: whateverSeed(herdScenario(6, 3, 300*time.Millisecond, 600*time.Millisecond, deaths(1500*time.Millisecond, 3*cacheTTL)...)),
+		scenario: forAnySeed(herdScenario(6, 3, 300*time.Millisecond, 600*time.Millisecond, loaderPauses(1500*time.Millisecond, 3*cacheTTL)...)),
 		naive:    func(n *naiveCache) { n.lockTTL = 30 * time.Second }, // without renewal, the TTL must be longer than the slowest load
 		judges:   []experiment.Invariant{judge.StoppedLoadersReplaced(cacheTTL + 250*time.Millisecond)},
 	},
-	"C6 one caller's end is its own": {
+	"C6 a canceled call does not affect other callers": {
 		scenario: func(uint64) experiment.Scenario {
 			s := herdScenario(5, 5, 20*time.Millisecond, 200*time.Millisecond)
 			s.Load.Work = load.Ask(load.CacheUse{Callers: 5, Every: 250 * time.Millisecond, Hurry: 0.3, Patience: 100 * time.Millisecond})
@@ -110,7 +111,7 @@ var rows = map[string]cacheRow{
 		naive:  func(n *naiveCache) { n.collapse = true },
 		judges: []experiment.Invariant{judge.CallsIndependent},
 	},
-	"C6 a source that fails is spared": {
+	"C6 errors of a failing source are cached": {
 		scenario: func(uint64) experiment.Scenario {
 			s := changingScenario()
 			s.Load.Source.Takes, s.Load.Source.Most = time.Millisecond, 30*time.Millisecond
@@ -135,7 +136,7 @@ var rows = map[string]cacheRow{
 		naive:  func(n *naiveCache) { n.lockFirst = true },
 		judges: []experiment.Invariant{judge.LoadedOnce(time.Hour), judge.StoredKeysNeverBlock(5 * time.Millisecond), judge.OperationsBounded(cacheNodes, 5, cacheTTL/3)},
 	},
-	"C8 nobody waits while there is something stale": {
+	"C8 callers do not wait while a stale value exists": {
 		scenario: func(uint64) experiment.Scenario {
 			s := herdScenario(5, 2, 200*time.Millisecond, 300*time.Millisecond)
 			s.Load.Locks = []string{"hot"}
@@ -147,41 +148,40 @@ var rows = map[string]cacheRow{
 		naive:  func(n *naiveCache) { n.ttl = 500 * time.Millisecond },
 		judges: []experiment.Invariant{judge.StoredKeysNeverBlock(5 * time.Millisecond)},
 	},
-	"C9 nothing is left behind": {
-		scenario: whateverSeed(herdScenario(6, 2, 100*time.Millisecond, 300*time.Millisecond, deaths(1500*time.Millisecond, 2*cacheTTL)...)),
+	"C9 every key expires": {
+		scenario: forAnySeed(herdScenario(6, 2, 100*time.Millisecond, 300*time.Millisecond, loaderPauses(1500*time.Millisecond, 2*cacheTTL)...)),
 		naive:    func(n *naiveCache) { n.twoSteps = true },
 		judges:   []experiment.Invariant{judge.EveryKeyExpires(time.Hour)},
 	},
-	"C10 a herd costs the lock nodes little": {
-		scenario: whateverSeed(herdScenario(10, 10, 400*time.Millisecond, 500*time.Millisecond)),
+	"C10 a stampede of 10 clients sends few commands to the lock nodes": {
+		scenario: forAnySeed(herdScenario(10, 10, 400*time.Millisecond, 500*time.Millisecond)),
 		judges:   []experiment.Invariant{judge.OperationsBounded(cacheNodes, 10, cacheTTL/3)},
 	},
-	"C10 nor does a larger one": {
-		scenario: whateverSeed(herdScenario(50, 2, 400*time.Millisecond, 500*time.Millisecond)),
+	"C10 a stampede of 50 clients sends few commands to the lock nodes": {
+		scenario: forAnySeed(herdScenario(50, 2, 400*time.Millisecond, 500*time.Millisecond)),
 		judges:   []experiment.Invariant{judge.OperationsBounded(cacheNodes, 50, cacheTTL/3)},
 	},
 }
 
-// TestSimulatedCaches tests each property on the real cache, and then on the naive one, which must violate the same
-// invariant.
-func TestSimulatedCaches(t *testing.T) {
-	simulated(t)
+// The real cache must satisfy each property, and the naive cache must violate the same invariants in the same scenario.
+func TestSimulatedCache_SatisfiesProperties(t *testing.T) {
+	skipUnderRace(t)
 	playCaches(t, 2)
 }
 
-// TestProveCaches does the same with more seeds.
-func TestProveCaches(t *testing.T) {
-	prove(t)
+// This test checks the properties of the cache with 20 seeds instead of 2.
+func TestProveCache_SatisfiesProperties(t *testing.T) {
+	testkit.SkipUnlessFullRun(t)
 	playCaches(t, 20)
 }
 
-func playCaches(t *testing.T, few int) {
+func playCaches(t *testing.T, seedCount int) {
 	t.Helper()
 	redisSimulator := simulators[1]
-	for name, row := range rows {
+	for name, row := range cacheProperties {
 		t.Run(strings.ReplaceAll(name, " ", "-"), func(t *testing.T) {
 			loads, calls, broken := 0, 0, 0
-			all := seeds(t, few)
+			all := seeds(t, seedCount)
 			for _, seed := range all {
 				s := row.scenario(seed)
 				s.Holds = row.judges
@@ -197,19 +197,19 @@ func playCaches(t *testing.T, few int) {
 					broken += v.Total
 				}
 			}
-			t.Logf("%d seeds: %d loads for %d calls, and the naive cache breaks it %d times", len(all), loads, calls, broken)
+			t.Logf("%d seeds: %d loads for %d calls; the naive cache has %d violations", len(all), loads, calls, broken)
 			if broken == 0 {
-				t.Error("the naive cache does as well, so this proves nothing")
+				t.Error("the naive cache has no violation either, so the scenario proves nothing")
 			}
 		})
 	}
 }
 
-// A claim can end when the source has delivered the value, but the loader has not returned yet. Then the cache discards the
-// value, and the next load of the key is no second one.
-func TestSimulatedLoadersReturnLate(t *testing.T) {
-	simulated(t)
-	s := herdScenario(3, 1, 10*time.Millisecond, 3*cacheTTL/2, deaths(2*time.Second, 2*cacheTTL)...)
+// A loader can lose its lock after the source has delivered the value but before the loader returns. The cache then discards
+// the value, so LoadedOnce must not count the next load of the key as a duplicate.
+func TestSimulatedCache_ReloadAfterDiscardedValueIsNoDuplicate(t *testing.T) {
+	skipUnderRace(t)
+	s := herdScenario(3, 1, 10*time.Millisecond, 3*cacheTTL/2, loaderPauses(2*time.Second, 2*cacheTTL)...)
 	s.Holds = []experiment.Invariant{judge.LoadedOnce(time.Hour)}
 	s.Load.Cache = func(m experiment.Member) (experiment.Cache, error) {
 		cache, err := experiment.Stampede()(m)
@@ -220,7 +220,7 @@ func TestSimulatedLoadersReturnLate(t *testing.T) {
 	}
 }
 
-// lateLoads is a cache whose loaders return a moment after they have got the value.
+// lateLoads is a cache whose loaders return 1 ms after they have fetched the value.
 type lateLoads struct{ experiment.Cache }
 
 func (c lateLoads) Get(ctx context.Context, key string, loader experiment.CacheLoader) (string, error) {

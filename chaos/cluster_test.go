@@ -16,8 +16,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// plain returns a scenario of 1.5 seconds in which clients compete for a lock.
-func plain(schedule ...experiment.Fault) experiment.Scenario {
+// contentionScenario returns a scenario of 1.5 seconds in which clients compete for a lock.
+func contentionScenario(schedule ...experiment.Fault) experiment.Scenario {
 	s := experiment.Scenario{
 		Name: "plain", About: "clients compete", Nodes: 3, For: 1500 * time.Millisecond, Schedule: schedule,
 		Holds: judge.Default(judge.Bounds{Nodes: 3, Lifetime: 600 * time.Millisecond}),
@@ -29,8 +29,8 @@ func plain(schedule ...experiment.Fault) experiment.Scenario {
 }
 
 // Every fault that a cluster supports takes effect and ends, and the lock works afterwards.
-func TestSimulatedFaultsTakeEffect(t *testing.T) {
-	simulated(t)
+func TestSimulatedFaults_TakeEffectAndEnd(t *testing.T) {
+	skipUnderRace(t)
 	const (
 		at   = 200 * time.Millisecond
 		long = 600 * time.Millisecond
@@ -63,12 +63,12 @@ func TestSimulatedFaultsTakeEffect(t *testing.T) {
 	}
 	for _, s := range simulators {
 		for _, f := range faults {
-			if slices.Contains(s.cannot, f.Kind) {
+			if slices.Contains(s.unsupported, f.Kind) {
 				continue
 			}
 			f.At, f.For = at, long
 			t.Run(s.name+"/"+f.String(), func(t *testing.T) {
-				scenario := plain(f)
+				scenario := contentionScenario(f)
 				if f.Kind == experiment.LoseAnnouncements || f.Kind == experiment.CutSubscriber { // only waiting clients are affected
 					scenario.Load.Work = load.Contend(load.LockUse{Wait: 1})
 				}
@@ -76,17 +76,17 @@ func TestSimulatedFaultsTakeEffect(t *testing.T) {
 				if !r.OK() || r.Covered.Faults[f.Kind] == 0 {
 					t.Errorf("the fault took effect %d times:\n%s", r.Covered.Faults[f.Kind], textOf(t, r))
 				}
-				began, ended := moments(h, f.Kind)
+				began, ended := faultInterval(h, f.Kind)
 				if f.On == "" && (began != at || ended > at+long || ended != at && ended < at+long) {
-					t.Errorf("it lasted from %v to %v, want from %v to %v, or a moment", began, ended, at, at+long)
+					t.Errorf("the fault lasted from %v to %v, want from %v to %v, or an instantaneous fault", began, ended, at, at+long)
 				}
 			})
 		}
 	}
 }
 
-// moments returns when the first fault of the kind started, and when the last one ended.
-func moments(h experiment.History, kind experiment.FaultKind) (began, ended time.Duration) {
+// faultInterval returns when the first fault of the kind started, and when the last one ended.
+func faultInterval(h experiment.History, kind experiment.FaultKind) (began, ended time.Duration) {
 	began = -1
 	for _, e := range h {
 		switch {
@@ -100,13 +100,13 @@ func moments(h experiment.History, kind experiment.FaultKind) (began, ended time
 	return began, ended
 }
 
-// A stopped client does nothing, and its lease ends meanwhile.
-func TestAStoppedClientIsStill(t *testing.T) {
+// A paused or suspended client records no events. Its lease expires meanwhile, and other clients acquire the lock.
+func TestPausedClient_RecordsNoEvents(t *testing.T) {
 	for _, kind := range []experiment.FaultKind{experiment.StopClient, experiment.SuspendClient} {
 		for _, s := range simulators {
 			t.Run(s.name+"/"+string(kind), func(t *testing.T) {
 				f := experiment.Fault{Kind: kind, At: 100 * time.Millisecond, On: experiment.Acquired, For: 800 * time.Millisecond}
-				scenario := plain(f)
+				scenario := contentionScenario(f)
 				scenario.For = 4 * time.Second // the fault waits for an acquisition, and then others wait for the TTL
 				_, h := s.play(t, 1, scenario, sim.Network{})
 				var from experiment.Event
@@ -124,7 +124,7 @@ func TestAStoppedClientIsStill(t *testing.T) {
 					}
 				}
 				if acquired == 0 {
-					t.Error("nobody else has acquired anything while the holder stood still")
+					t.Error("no other client acquired the lock while the holder was paused")
 				}
 			})
 		}
@@ -132,11 +132,11 @@ func TestAStoppedClientIsStill(t *testing.T) {
 }
 
 // Requests that a client sent before it was stopped still arrive: nodes grant the lock, but the client does not know.
-func TestWhatAStoppedClientHasSentArrives(t *testing.T) {
+func TestPausedClient_EarlierRequestsStillArrive(t *testing.T) {
 	slow := sim.Network{Least: 2 * time.Millisecond, Most: 3 * time.Millisecond}
 	for _, s := range simulators {
 		t.Run(s.name, func(t *testing.T) {
-			scenario := plain(experiment.Fault{Kind: experiment.StopClient, At: 300 * time.Millisecond, On: experiment.AcquireInvoked, For: 200 * time.Millisecond})
+			scenario := contentionScenario(experiment.Fault{Kind: experiment.StopClient, At: 300 * time.Millisecond, On: experiment.AcquireInvoked, For: 200 * time.Millisecond})
 			scenario.Load.Clients = 1
 			scenario.Least.Contended = 0
 			_, h := s.play(t, 1, scenario, slow)
@@ -148,18 +148,18 @@ func TestWhatAStoppedClientHasSentArrives(t *testing.T) {
 				case stopped && e.Kind == experiment.Changed:
 					changes++
 					if e.Op != "acquire" {
-						t.Errorf("%s of %s at %v: the client has not sent that before it was stopped", e.Op, e.Value, e.At)
+						t.Errorf("%s of %s at %v, want only the acquire that the client sent before it was paused", e.Op, e.Value, e.At)
 					}
 				}
 			}
 			if changes != 3 {
-				t.Errorf("%d nodes have granted what the client had asked for, want 3", changes)
+				t.Errorf("%d nodes granted the paused client's request, want 3", changes)
 			}
 		})
 	}
 }
 
-func TestRunSaysWhatIsWrong(t *testing.T) {
+func TestRun_RejectsInvalidScenario(t *testing.T) {
 	tests := map[string]struct {
 		change func(*experiment.Scenario)
 		want   string
@@ -167,34 +167,34 @@ func TestRunSaysWhatIsWrong(t *testing.T) {
 		"no name":       {func(s *experiment.Scenario) { s.Name = "" }, "no name"},
 		"no nodes":      {func(s *experiment.Scenario) { s.Nodes = 0 }, "0 nodes"},
 		"no clients":    {func(s *experiment.Scenario) { s.Load.Clients = 0 }, "0 clients"},
-		"no time":       {func(s *experiment.Scenario) { s.For = 0 }, "it lasts 0s"},
-		"nothing holds": {func(s *experiment.Scenario) { s.Holds = nil }, "nothing to judge by"},
+		"no duration":   {func(s *experiment.Scenario) { s.For = 0 }, "it lasts 0s"},
+		"no invariants": {func(s *experiment.Scenario) { s.Holds = nil }, "nothing to judge by"},
 		"an unknown fault": {
 			func(s *experiment.Scenario) { s.Schedule = experiment.Schedule{{Kind: "flood"}} }, `fault 0 (flood): unknown kind`,
 		},
-		"a fault of no node": {
+		"a node fault without nodes": {
 			func(s *experiment.Scenario) { s.Schedule = experiment.Schedule{{Kind: experiment.Pause}} }, "names no node",
 		},
-		"a fault of a node that is not there": {
+		"a node index out of range": {
 			func(s *experiment.Scenario) {
 				s.Schedule = experiment.Schedule{{Kind: experiment.Pause, Nodes: []int{3}}}
 			}, "there are 3, from 0 on",
 		},
-		"a fault of a client that is not there": {
+		"a client index out of range": {
 			func(s *experiment.Scenario) {
 				s.Schedule = experiment.Schedule{{Kind: experiment.StopClient, Clients: []int{-1}}}
 			},
 			"clients [-1]",
 		},
-		"a fault of nobody": {
+		"a client fault without clients": {
 			func(s *experiment.Scenario) { s.Schedule = experiment.Schedule{{Kind: experiment.StopClient}} }, "names no client",
 		},
-		"a share of more than all": {
+		"a share above 1": {
 			func(s *experiment.Scenario) {
 				s.Schedule = experiment.Schedule{{Kind: experiment.LoseAnnouncements, Nodes: []int{0}, Amount: 2}}
 			}, "share 2",
 		},
-		"a clock that stands still": {
+		"a clock rate of 0": {
 			func(s *experiment.Scenario) {
 				s.Schedule = experiment.Schedule{{Kind: experiment.ClockRate, Nodes: []int{0}}}
 			}, "rate 0 is not positive",
@@ -208,7 +208,7 @@ func TestRunSaysWhatIsWrong(t *testing.T) {
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := plain()
+				s := contentionScenario()
 				tc.change(&s)
 				_, _, err := chaos.Run(t.Context(), s, sim.NewMemory(1, sim.Network{}), experiment.Settings{})
 				if err == nil || !strings.Contains(err.Error(), tc.want) {
@@ -219,38 +219,38 @@ func TestRunSaysWhatIsWrong(t *testing.T) {
 	}
 }
 
-func TestAFaultThatAClusterCannotMakeFailsTheRun(t *testing.T) {
+func TestRun_FailsOnUnsupportedFault(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := plain(experiment.Fault{Kind: experiment.Duplicate, Nodes: []int{0}, By: time.Millisecond})
+		s := contentionScenario(experiment.Fault{Kind: experiment.Duplicate, Nodes: []int{0}, By: time.Millisecond})
 		_, _, err := chaos.Run(t.Context(), s, sim.NewSimulatedRedis(1, sim.Network{}), experiment.Settings{})
 		if !errors.Is(err, experiment.ErrUnsupported) || !strings.Contains(err.Error(), "duplicate of nodes [0]") {
-			t.Errorf("error %v, want ErrCannot with the fault", err)
+			t.Errorf("Run() = %v, want ErrUnsupported with a description of the fault", err)
 		}
 	})
 }
 
-// A sleeper is a cluster that only notes for how long its nodes are told to sleep.
-type sleeper struct {
+// A sleepRecorder is a cluster that injects no faults, and only records the duration of the last one.
+type sleepRecorder struct {
 	experiment.Cluster
 	told time.Duration
 }
 
-func (s *sleeper) Inject(_ context.Context, f experiment.Fault) (mend func() error, err error) {
+func (s *sleepRecorder) Inject(_ context.Context, f experiment.Fault) (mend func() error, err error) {
 	s.told = f.For
 	return func() error { return nil }, nil
 }
 
-// Nothing wakes a server that sleeps, so it must be told beforehand when the fault ends.
-func TestASleepEndsWithTheFaults(t *testing.T) {
+// A server cannot be woken from a Sleep fault, so Run must shorten the fault beforehand to end with the fault phase.
+func TestRun_LimitsSleepToFaultPhase(t *testing.T) {
 	for name, tc := range map[string]struct{ planned, want time.Duration }{
-		"one that ends in time keeps its length": {time.Second, time.Second},
-		"one that is too long is cut":            {time.Hour, 3 * time.Second},
-		"one without a length lasts to the end":  {0, 3 * time.Second},
+		"a short sleep keeps its duration":               {time.Second, time.Second},
+		"a long sleep is shortened":                      {time.Hour, 3 * time.Second},
+		"a sleep without a duration lasts until the end": {0, 3 * time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := plain(experiment.Fault{Kind: experiment.Sleep, Nodes: []int{0}, At: time.Second, For: tc.planned})
+			s := contentionScenario(experiment.Fault{Kind: experiment.Sleep, Nodes: []int{0}, At: time.Second, For: tc.planned})
 			s.For = 4 * time.Second
-			cluster := &sleeper{Cluster: sim.NewMemory(1, sim.Network{})}
+			cluster := &sleepRecorder{Cluster: sim.NewMemory(1, sim.Network{})}
 			if _, _, err := chaos.Run(t.Context(), s, cluster, experiment.Settings{}); err != nil || cluster.told.Round(time.Millisecond) != tc.want {
 				t.Errorf("%s: told to sleep for %v, want %v; error %v", name, cluster.told, tc.want, err)
 			}
@@ -258,30 +258,31 @@ func TestASleepEndsWithTheFaults(t *testing.T) {
 	}
 }
 
-// If the context of a run ends, Run returns after it has ended all faults and closed everything. Otherwise the bubble
-// would fail.
-func TestARunCanBeEnded(t *testing.T) {
+// When its context expires, Run ends all faults and closes everything before it returns. synctest fails the test if a
+// goroutine is left.
+func TestRun_CleansUpWhenContextExpires(t *testing.T) {
 	for _, s := range simulators {
 		t.Run(s.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				scenario := plain(experiment.Fault{Kind: experiment.Cut, Nodes: []int{0, 1, 2}, At: 100 * time.Millisecond},
+				scenario := contentionScenario(experiment.Fault{Kind: experiment.Cut, Nodes: []int{0, 1, 2}, At: 100 * time.Millisecond},
 					experiment.Fault{Kind: experiment.StopClient, Clients: []int{1}, At: 50 * time.Millisecond})
 				ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 				defer cancel()
 				_, h, err := chaos.Run(ctx, scenario, s.make(1, sim.Network{}), experiment.Settings{Seed: 1})
 				if err == nil || !strings.Contains(err.Error(), "the run was ended") || len(h) == 0 {
-					t.Errorf("error %v with %d events, want one that says so, with what happened", err, len(h))
+					t.Errorf("Run() = %v with %d events, want an error that the run was ended, and the history so far", err, len(h))
 				}
 			})
 		})
 	}
 }
 
-// In every cluster, the recorded changes have the names of the nodes' operations, even if those also notify waiters.
-func TestTheAccountNamesOperations(t *testing.T) {
+// Every simulator records a change of a key under the name of the node operation (acquire, release and so on), even if the
+// operation also notifies waiters.
+func TestHistory_NamesOperationOfEachChange(t *testing.T) {
 	for _, s := range simulators {
 		t.Run(s.name, func(t *testing.T) {
-			scenario := plain()
+			scenario := contentionScenario()
 			scenario.Load.Work = load.Contend(load.LockUse{Wait: 1})
 			_, h := s.play(t, 1, scenario, sim.Network{})
 			named := make(map[string]int)
@@ -300,7 +301,7 @@ func TestTheAccountNamesOperations(t *testing.T) {
 				delete(named, op)
 			}
 			if len(named) > 0 {
-				t.Errorf("changes by operations that no judge knows: %v", named)
+				t.Errorf("the history has changes by unknown operations: %v", named)
 			}
 		})
 	}

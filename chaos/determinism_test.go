@@ -11,12 +11,12 @@ import (
 )
 
 // hashes runs the seeds on every simulator, and returns the hashes of the histories.
-func hashes(t *testing.T, few int) []string {
+func hashes(t *testing.T, seedCount int) []string {
 	t.Helper()
 	var list []string
 	for _, s := range simulators {
 		for _, p := range profile.Profiles() {
-			for _, seed := range seeds(t, few) {
+			for _, seed := range seeds(t, seedCount) {
 				r, _ := s.play(t, seed, p.Scenario(seed), p.Network)
 				list = append(list, fmt.Sprintf("%s/%s/%d %s", s.name, p.Name, seed, r.Hash))
 			}
@@ -25,8 +25,8 @@ func hashes(t *testing.T, few int) []string {
 	return list
 }
 
-// repeated is how many seeds of each profile are repeated.
-const repeated = 12
+// repeatedSeeds is how many seeds of each profile are run several times.
+const repeatedSeeds = 12
 
 // printHashes is the environment variable that makes the test print its hashes for another process.
 const printHashes = "REDLOCK_PRINT_HASHES"
@@ -34,20 +34,20 @@ const printHashes = "REDLOCK_PRINT_HASHES"
 // A seed usually produces the same history again, also in another process. There are exceptions, because the scheduler may
 // change the order of events with the same time, which also affects the order in which the client library reuses
 // connections.
-func TestProveSeedsRepeat(t *testing.T) {
+func TestProveSimulation_SameSeedRepeatsHistory(t *testing.T) {
 	if raceEnabled {
 		t.Skip("the race detector reorders goroutines on purpose")
 	}
 	if os.Getenv(printHashes) != "" {
-		fmt.Println(strings.Join(hashes(t, repeated), "\n"))
+		fmt.Println(strings.Join(hashes(t, repeatedSeeds), "\n"))
 		return
 	}
-	first, second := hashes(t, repeated), hashes(t, repeated)
+	first, second := hashes(t, repeatedSeeds), hashes(t, repeatedSeeds)
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
-	command := exec.CommandContext(t.Context(), self, "-test.run=^TestProveSeedsRepeat$")
+	command := exec.CommandContext(t.Context(), self, "-test.run=^"+t.Name()+"$")
 	command.Env = append(os.Environ(), printHashes+"=1")
 	out, err := command.CombinedOutput()
 	if err != nil {

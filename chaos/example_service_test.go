@@ -44,7 +44,7 @@ func Example_yourOwnService() {
 		return nil
 	}
 
-	for _, proxy := range proxies[:2] { // a majority carries out the next request for a lock, and nobody learns of it
+	for _, proxy := range proxies[:2] { // a majority executes the next acquire, but the replies are lost
 		proxy.DropReply(1, faultproxy.Containing("acquire"), faultproxy.ThenReset)
 	}
 	err = locker.TryDo(ctx, "invoice:42", book)

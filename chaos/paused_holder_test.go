@@ -36,9 +36,10 @@ func pausedHolders(fencing experiment.Fencing) experiment.Scenario {
 	return s
 }
 
-// No lock can prevent a paused holder from writing when it continues. A register that checks tokens can.
-func TestSimulatedPausedHoldersLoseNoUpdateIfFenced(t *testing.T) {
-	simulated(t)
+// No lock can prevent a paused holder from writing when it resumes. A register that checks fencing tokens rejects that
+// write, so only the unfenced register loses updates.
+func TestSimulatedFencing_PreventsLostUpdates(t *testing.T) {
+	skipUnderRace(t)
 	var table strings.Builder
 	for _, s := range simulators {
 		for name, fencing := range map[string]experiment.Fencing{"unfenced": experiment.Unfenced, "fenced": experiment.Fenced} {
@@ -60,9 +61,10 @@ func TestSimulatedPausedHoldersLoseNoUpdateIfFenced(t *testing.T) {
 	t.Logf("\n%s", table.String())
 }
 
-// The clients' wall clocks differ by hours or centuries. Tokens still follow the nodes' clocks.
-func TestSimulatedWrongTimesOfDayDoNoLastingHarm(t *testing.T) {
-	simulated(t)
+// The clients' wall clocks are wrong by hours or centuries. Fencing tokens must still stay within a second of the nodes'
+// clocks.
+func TestSimulatedTokens_IgnoreWrongClientClocks(t *testing.T) {
+	skipUnderRace(t)
 	for _, s := range simulators {
 		raised := 0
 		for _, seed := range seeds(t, 4) {
@@ -71,7 +73,7 @@ func TestSimulatedWrongTimesOfDayDoNoLastingHarm(t *testing.T) {
 			began := uint64(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC).UnixMicro())
 			r, h := s.play(t, seed, scenario, sim.Network{})
 			if !r.OK() {
-				t.Fatalf("%s, seed %d does not hold", s.name, seed)
+				t.Fatalf("%s: seed %d violates an invariant or has too little coverage", s.name, seed)
 			}
 			raised += r.Covered.TokenRaised
 			for _, e := range h {
@@ -82,7 +84,7 @@ func TestSimulatedWrongTimesOfDayDoNoLastingHarm(t *testing.T) {
 			}
 		}
 		if raised == 0 {
-			t.Errorf("%s: no hints disagreed", s.name)
+			t.Errorf("%s: no token had to be raised, so the wrong clocks had no effect", s.name)
 		}
 	}
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A sleepy lock never tries again while it waits, because nothing wakes it.
-type sleepy struct{ experiment.Lock }
+// A neverWokenLock makes one attempt, and then blocks until its context is canceled, like a waiter that is never woken.
+type neverWokenLock struct{ experiment.Lock }
 
-func (l sleepy) Acquire(ctx context.Context, name string, terms experiment.Terms) (experiment.Lease, error) {
+func (l neverWokenLock) Acquire(ctx context.Context, name string, terms experiment.Terms) (experiment.Lease, error) {
 	terms.Wait = false
 	lease, err := l.Lock.Acquire(ctx, name, terms)
 	if err != nil {
@@ -23,12 +23,13 @@ func (l sleepy) Acquire(ctx context.Context, name string, terms experiment.Terms
 	return lease, err
 }
 
-// A profile proves something only if a lock without the part that it tests soon fails in it.
-func TestSimulatedProfilesNeedWhatTheyTest(t *testing.T) {
-	simulated(t)
+// Each profile tests one mechanism of the lock. A lock without that mechanism must fail the profile within a few seeds;
+// otherwise the profile proves nothing.
+func TestSimulatedProfiles_DetectMissingMechanism(t *testing.T) {
+	skipUnderRace(t)
 	tests := map[string]struct {
 		without string
-		broken  string // the invariant
+		broken  string // the invariant that must be violated
 		open    func(m experiment.Member) (experiment.Lock, error)
 	}{
 		"forgetful": {"the restart guard", "mutual-exclusion", func(m experiment.Member) (experiment.Lock, error) {
@@ -36,7 +37,7 @@ func TestSimulatedProfilesNeedWhatTheyTest(t *testing.T) {
 		}},
 		"waiting": {"being woken", "waking", func(m experiment.Member) (experiment.Lock, error) {
 			lock, err := experiment.Redlock()(m)
-			return sleepy{lock}, err
+			return neverWokenLock{lock}, err
 		}},
 	}
 	for _, p := range profile.Profiles() {
@@ -55,7 +56,7 @@ func TestSimulatedProfilesNeedWhatTheyTest(t *testing.T) {
 						return
 					}
 				}
-				t.Errorf("without %s, %s holds as well: that it holds otherwise proves nothing", tc.without, tc.broken)
+				t.Errorf("without %s, no seed violates %s, so the profile proves nothing", tc.without, tc.broken)
 			})
 		}
 	}

@@ -21,13 +21,14 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/judge"
 	"github.com/quorumlock/quorumlock/chaos/profile"
 	"github.com/quorumlock/quorumlock/chaos/sim"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // A simulator is one of the two clusters that run in virtual time.
 type simulator struct {
-	name   string
-	make   func(seed uint64, network sim.Network) experiment.Cluster
-	cannot []experiment.FaultKind
+	name        string
+	make        func(seed uint64, network sim.Network) experiment.Cluster
+	unsupported []experiment.FaultKind
 	// At most one in this many seeds may produce a different history when it is repeated.
 	repeats int
 }
@@ -45,9 +46,10 @@ var simulators = []simulator{
 	},
 }
 
-// simulated skips the test under the race detector, which makes it eight times slower, and finds the same races in
-// TestSimulation. The names of tests that call it start with TestSimulated, because scripts/simulate runs those.
-func simulated(t *testing.T) {
+// skipUnderRace skips the test under the race detector, which makes it eight times slower and finds no races that
+// TestSimulation would miss. The names of tests that call it must start with TestSimulated, because scripts/simulate selects
+// them by that prefix.
+func skipUnderRace(t *testing.T) {
 	t.Helper()
 	if raceEnabled {
 		t.Skip("make simulate runs it, without the race detector")
@@ -66,7 +68,7 @@ func (s simulator) play(t *testing.T, seed uint64, scenario experiment.Scenario,
 		err     error
 	)
 	synctest.Test(t, func(t *testing.T) {
-		report, history, err = chaos.Run(t.Context(), scenario.Without(s.cannot...), s.make(seed, network), experiment.Settings{Seed: seed})
+		report, history, err = chaos.Run(t.Context(), scenario.Without(s.unsupported...), s.make(seed, network), experiment.Settings{Seed: seed})
 	})
 	if err != nil {
 		t.Fatalf("seed %d: %v", seed, err)
@@ -75,11 +77,11 @@ func (s simulator) play(t *testing.T, seed uint64, scenario experiment.Scenario,
 }
 
 // seeds returns the seeds in REDLOCK_SEEDS, such as "42", "100-200" or "1,5-7". By default, it returns the first few.
-func seeds(t *testing.T, few int) []uint64 {
+func seeds(t *testing.T, seedCount int) []uint64 {
 	t.Helper()
 	text := os.Getenv("REDLOCK_SEEDS")
 	if text == "" {
-		text = fmt.Sprintf("1-%d", few)
+		text = fmt.Sprintf("1-%d", seedCount)
 	}
 	var list []uint64
 	for part := range strings.SplitSeq(text, ",") {
@@ -137,11 +139,11 @@ func (y *tally) String() string {
 		y.seeds, y.lasted.Round(time.Second), y.acquired, y.contended, y.handed, y.numbered, y.raised, y.fenced, y.longest.For, strings.Join(faults, ", "))
 }
 
-// enough is the number of seeds that must have shown every kind of fault.
-const enough = 50
+// seedsForFullCoverage is the number of seeds after which every kind of fault must have taken effect.
+const seedsForFullCoverage = 50
 
-// demand fails the test if the runs have shown too little.
-func (y *tally) demand(t *testing.T, profileName string, cannot []experiment.FaultKind) {
+// requireCoverage fails the test if the runs had too few acquisitions, hand-overs or faults to prove anything.
+func (y *tally) requireCoverage(t *testing.T, profileName string, unsupported []experiment.FaultKind) {
 	t.Helper()
 	t.Log(y)
 	if y.acquired < 10*y.seeds || y.contended < 5*y.seeds {
@@ -150,7 +152,7 @@ func (y *tally) demand(t *testing.T, profileName string, cannot []experiment.Fau
 	if y.numbered != y.acquired && profileName != "shared" { // readers have no tokens
 		t.Errorf("%d of %d leases have a token", y.numbered, y.acquired)
 	}
-	if y.seeds < enough {
+	if y.seeds < seedsForFullCoverage {
 		return
 	}
 	if y.raised < y.seeds {
@@ -159,20 +161,20 @@ func (y *tally) demand(t *testing.T, profileName string, cannot []experiment.Fau
 	if y.handed < 5*y.seeds && handsOver(profileName) {
 		t.Errorf("%d hand-overs in %d seeds: too few to show anything", y.handed, y.seeds)
 	}
-	for _, kind := range drawn(profileName) {
-		if y.faults[kind] == 0 && !slices.Contains(cannot, kind) {
+	for _, kind := range faultKindsOf(profileName) {
+		if y.faults[kind] == 0 && !slices.Contains(unsupported, kind) {
 			t.Errorf("no fault of kind %q took effect in %d seeds", kind, y.seeds)
 		}
 	}
 }
 
-// handsOver reports whether the clients of a profile make several calls at once.
+// handsOver reports whether the clients of a profile make concurrent calls, and so hand locks over between them.
 func handsOver(profileName string) bool {
 	return profileName == "random" || profileName == "litter" || profileName == "waiting" || profileName == "rush"
 }
 
-// drawn returns the kinds of faults that a profile generates.
-func drawn(profileName string) []experiment.FaultKind {
+// faultKindsOf returns the kinds of faults that a profile generates.
+func faultKindsOf(profileName string) []experiment.FaultKind {
 	usual := []experiment.FaultKind{
 		experiment.Kill, experiment.KillWiped, experiment.Pause, experiment.Delay, experiment.SlowReply, experiment.Stall,
 		experiment.CutAsks, experiment.CutReply, experiment.Cut, experiment.Reset, experiment.DropReply,
@@ -182,7 +184,7 @@ func drawn(profileName string) []experiment.FaultKind {
 	switch profileName {
 	case "random":
 		return append(usual, experiment.ClockRate, experiment.ClockStep, experiment.ClientRate)
-	case "clocks": // it draws few others, and resets so rarely that they may be missing
+	case "clocks": // this profile has few network faults, and Reset is so rare that it may be missing
 		return slices.DeleteFunc(usual, func(kind experiment.FaultKind) bool { return kind == experiment.Reset })
 	case "litter":
 		return slices.DeleteFunc(usual, func(kind experiment.FaultKind) bool {
@@ -211,7 +213,7 @@ func drawn(profileName string) []experiment.FaultKind {
 }
 
 // simulateAll runs some seeds of every profile on every simulator.
-func simulateAll(t *testing.T, few int) *tally {
+func simulateAll(t *testing.T, seedCount int) *tally {
 	t.Helper()
 	all := new(tally)
 	for _, s := range simulators {
@@ -219,7 +221,7 @@ func simulateAll(t *testing.T, few int) *tally {
 			for _, p := range profile.Profiles() {
 				t.Run(p.Name, func(t *testing.T) {
 					var y tally
-					for _, seed := range seeds(t, few) {
+					for _, seed := range seeds(t, seedCount) {
 						// Each seed is a separate test, so that the output names a seed that hangs or panics.
 						ok := t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 							r, h := s.play(t, seed, p.Scenario(seed), p.Network)
@@ -233,7 +235,7 @@ func simulateAll(t *testing.T, few int) *tally {
 							return
 						}
 					}
-					y.demand(t, p.Name, s.cannot)
+					y.requireCoverage(t, p.Name, s.unsupported)
 				})
 			}
 		})
@@ -241,8 +243,8 @@ func simulateAll(t *testing.T, few int) *tally {
 	return all
 }
 
-// explain describes why a seed has failed: the report, the smallest set of faults with which it still fails, and what
-// happened just before. With REDLOCK_SHRINK=no it only includes the report, which is faster.
+// explain fails the test with the report of a failed seed, the smallest set of faults with which the seed still fails, and
+// the events just before the violation. With REDLOCK_SHRINK=no it prints only the report, which is faster.
 func (s simulator) explain(t *testing.T, p profile.Profile, seed uint64, r judge.Report, h experiment.History) {
 	t.Helper()
 	r.Replay = fmt.Sprintf("REDLOCK_SEEDS=%d go test ./chaos -run '^TestSimulation$/^%s$/^%s$'", seed, s.name, p.Name)
@@ -253,7 +255,7 @@ func (s simulator) explain(t *testing.T, p profile.Profile, seed uint64, r judge
 		t.Error(text.String())
 		return
 	}
-	scenario := p.Scenario(seed).Without(s.cannot...)
+	scenario := p.Scenario(seed).Without(s.unsupported...)
 	scenario.Schedule = experiment.Shrink(scenario.Schedule, func(schedule experiment.Schedule) bool {
 		smaller := scenario
 		smaller.Schedule = schedule
@@ -273,12 +275,12 @@ func (s simulator) explain(t *testing.T, p profile.Profile, seed uint64, r judge
 		const before = 500 * time.Millisecond
 		_ = h.WriteTimeline(&text, v.At-before, v.At)
 	}
-	fmt.Fprintf(&text, "history and picture: %s (kept with go test -artifacts)\n", keep(t, h))
+	fmt.Fprintf(&text, "history and picture: %s (kept with go test -artifacts)\n", saveArtifacts(t, h))
 	t.Error(text.String())
 }
 
-// keep writes the history and its porcupine visualization to the folder for test artifacts.
-func keep(t *testing.T, h experiment.History) string {
+// saveArtifacts writes the history and its porcupine visualization to the folder for test artifacts.
+func saveArtifacts(t *testing.T, h experiment.History) string {
 	t.Helper()
 	folder := t.ArtifactDir()
 	for name, write := range map[string]func(io.Writer) error{
@@ -305,18 +307,19 @@ func firstViolation(r judge.Report) (experiment.Violation, bool) {
 	return experiment.Violation{}, false
 }
 
-// As long as faults stay within the assumptions, the lock keeps its promises, for every profile and on both simulators.
+// While faults stay within the lock's assumptions, no invariant is violated, for every profile and on both simulators.
+// Scripts and the mutant runner select the subtests by name, as in TestSimulation/memory/edge.
 func TestSimulation(t *testing.T) {
-	few := 100 // times the profiles, times two simulators
+	seedCount := 100 // seeds for each profile on each simulator
 	if raceEnabled {
-		few = 1
+		seedCount = 1
 	}
-	simulateAll(t, few)
+	simulateAll(t, seedCount)
 }
 
-// TestProveSimulation does the same with thousands of seeds.
-func TestProveSimulation(t *testing.T) {
-	prove(t)
+// This test runs every profile on both simulators, like TestSimulation, but with 5,000 seeds in total.
+func TestProveSimulation_HoldsForThousandsOfSeeds(t *testing.T) {
+	testkit.SkipUnlessFullRun(t)
 	const least, acquisitions = 5000, 200_000
 	all := simulateAll(t, least/(len(simulators)*len(profile.Profiles())))
 	t.Log("all together:", all)
@@ -325,15 +328,8 @@ func TestProveSimulation(t *testing.T) {
 	}
 }
 
-func prove(t *testing.T) {
-	t.Helper()
-	if os.Getenv("REDLOCK_PROVE") == "" {
-		t.Skip("takes minutes: set REDLOCK_PROVE=1, or make prove")
-	}
-}
-
-// make simulate has a process for each profile, so it has a list of them.
-func TestTheScriptPlaysEveryProfile(t *testing.T) {
+// scripts/simulate starts one process for each profile, so it has its own list of profiles, which must be complete.
+func TestSimulateScript_ListsEveryProfile(t *testing.T) {
 	var names []string
 	for _, p := range profile.Profiles() {
 		names = append(names, p.Name)

@@ -8,14 +8,14 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// In a browser, every lane, band and line is visible, the planted overlap covers the lanes of both holders, and zooming
-// in enlarges it.
-func TestProvePageInABrowser(t *testing.T) {
-	if os.Getenv("REDLOCK_PROVE") == "" {
-		t.Skip("make prove opens the page in a browser")
-	}
+// In a real browser, every lane, band and line of the report page is visible. The mark for the example's overlap spans the
+// lanes of both holders, and zooming in enlarges it.
+func TestProvePage_RendersInBrowser(t *testing.T) {
+	testkit.SkipUnlessFullRun(t)
 	var text strings.Builder
 	if err := example().WritePage(&text); err != nil {
 		t.Fatal(err)
@@ -47,7 +47,7 @@ func TestProvePageInABrowser(t *testing.T) {
 	if over.top > one.top || over.top+over.height < other.top+other.height {
 		t.Errorf("the overlap %v does not reach from %v to %v", over, one, other)
 	}
-	// The planted overlap is 100 ms of half a minute: without a minimum width it would be invisible.
+	// The overlap lasts 100 ms in a run of 30 s, so it would be invisible without a minimum width.
 	if over.width < 3 {
 		t.Errorf("the overlap is %d wide", over.width)
 	}

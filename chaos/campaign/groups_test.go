@@ -1,8 +1,6 @@
 package campaign
 
 import (
-	"os"
-	"os/exec"
 	"runtime"
 	"slices"
 	"strings"
@@ -14,18 +12,21 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/servers"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// The lock holds through the faults of groups on real servers. With a plain URL, the same split brain produces two holders.
-func TestProveGroups(t *testing.T) {
-	if _, err := exec.LookPath("redis-server"); err != nil && os.Getenv("CI") != "true" || runtime.GOOS != "linux" {
-		t.Skip("this test needs redis-server and Linux")
+// On real servers, the lock stays safe through the failovers and split brains of replicated groups. As a control, the same
+// split brain must produce two holders if the client uses a plain URL.
+func TestProveGroups_LockSurvivesFailovers(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("this test needs Linux")
 	}
+	testkit.NeedProgram(t, "redis-server")
 	p := Plan{For: 40 * time.Second, Seed: 1}
 	if testing.Short() {
 		p.For = Shortest
 	}
-	// The scenarios' servers write to the disk before they reply, so a slow disk is a stall too.
+	// The servers write to disk before they reply, so a slow disk also counts as a stall of the machine.
 	stalls := quorumtest.WatchStalls(t, redisserver.WithPersistence())
 	var all sync.WaitGroup // t.Parallel would run only as many as there are cores, and the scenarios mostly wait
 	for _, s := range append(p.Groups(), plainURL().scenario(p)) {
@@ -36,19 +37,19 @@ func TestProveGroups(t *testing.T) {
 	all.Wait()
 }
 
-// explainingStall maps each invariant that depends on time to the shortest stall of the machine that explains a violation.
-// A stall as long as the node timeout makes requests fail, and so costs progress.
+// explainingStall maps each timing-dependent invariant to the shortest stall of the machine that excuses a violation. A
+// stall as long as the node timeout makes requests fail, which can violate the invariants about progress.
 var explainingStall = map[string]time.Duration{
 	"punctual": late / 2, "lost-in-time": late / 2,
 	"liveness": nodeTimeout, grantedAgain.Name: nodeTimeout, faultsMet.Name: nodeTimeout,
 }
 
-// playGroup plays the scenario on processes. A run that was late or made too little progress is a miss of the trial. Any
-// other violation fails the test.
+// playGroup runs the scenario on real servers. Lateness or too little progress is reported with trial.Miss, which allows a
+// retry if the machine stalled. Any other violation fails the test.
 func playGroup(t *testing.T, trial *quorumtest.Trial, p Plan, s experiment.Scenario) {
 	t.Helper()
 	stage := Stage{Cluster: func(seed uint64) experiment.Cluster {
-		if s.Name == "split-brain" { // one scenario is enough to test clients that are processes, which cost more
+		if s.Name == "split-brain" { // clients in separate processes are expensive, so only one scenario uses them
 			return servers.NewSeparateProcesses(seed)
 		}
 		return servers.NewProcesses(seed)
@@ -72,13 +73,14 @@ func playGroup(t *testing.T, trial *quorumtest.Trial, p Plan, s experiment.Scena
 	if covered := run.Report.Covered; covered.Numbered != covered.Acquired {
 		t.Fatalf("%d of %d leases have a fencing token", covered.Numbered, covered.Acquired)
 	}
-	if !run.OK() { // also if it has too little coverage, or lacks a violation that the scenario provokes
+	if !run.OK() { // also if the run has too little coverage, or lacks an expected violation
 		trial.Miss(nodeTimeout, "the run did not pass")
 	}
 }
 
-// Other locks get the scenarios of groups only on request, and then with one node, whatever Servers is.
-func TestGroupsForOtherLocks(t *testing.T) {
+// A plan for another lock library omits the scenarios of replicated groups. Plan.Groups still returns them, always with one
+// node, regardless of Plan.Servers.
+func TestPlan_OmitsGroupsForOtherLocks(t *testing.T) {
 	isGroup := func(s experiment.Scenario) bool { return s.Topology != experiment.Independent }
 	if !slices.ContainsFunc(Plan{}.Scenarios(), isGroup) {
 		t.Error("this project's lock is not tested on groups")
@@ -103,7 +105,7 @@ func TestGroupsForOtherLocks(t *testing.T) {
 	}
 }
 
-func TestGrantedAgain(t *testing.T) {
+func TestGrantedAgain_RequiresGrantAfterEachFault(t *testing.T) {
 	for _, tc := range []struct {
 		grants []time.Duration
 		want   int

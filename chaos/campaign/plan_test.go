@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 )
 
-func TestPlanValidates(t *testing.T) {
+func TestPlan_RejectsShortDurationAndUnknownScenario(t *testing.T) {
 	if err := (Plan{For: Shortest - 1}).Validate(); err == nil {
 		t.Error("a plan that is too short is valid")
 	}
@@ -18,12 +18,12 @@ func TestPlanValidates(t *testing.T) {
 		t.Errorf("the default plan: %v", err)
 	}
 	if _, err := (Plan{}).Named("nothing"); !errors.Is(err, ErrUnknown) {
-		t.Errorf("an unknown scenario is %v", err)
+		t.Errorf("Named(unknown scenario) = %v, want ErrUnknown", err)
 	}
 }
 
-// Every name belongs to one scenario, for which there is a load.
-func TestNamesAreUnique(t *testing.T) {
+// Scenario names are unique, and each name has a scenario and a workload.
+func TestNames_IdentifyOneScenarioEach(t *testing.T) {
 	names := Names()
 	slices.Sort(names)
 	if n := len(slices.Compact(slices.Clone(names))); n != len(names) {
@@ -40,9 +40,9 @@ func TestNamesAreUnique(t *testing.T) {
 	}
 }
 
-// Nodes are opened once, before the run. After that, only the guard decides whether a node votes. The nodes of another
-// library are not changed.
-func TestNodesAreOpenedOnce(t *testing.T) {
+// Every scenario bootstraps its nodes once, before the run. After that, only the restart guard decides whether a node votes.
+// Nodes that another lock library uses are not bootstrapped.
+func TestPlan_BootstrapsNodesOnlyForOwnLock(t *testing.T) {
 	for _, name := range Names() {
 		if s, err := (Plan{}).Named(name); err != nil || s.Prepare == nil || s.Quarantine <= ttl {
 			t.Errorf("%s: nodes are not opened, or the quarantine is %v (%v)", name, s.Quarantine, err)
@@ -54,9 +54,9 @@ func TestNodesAreOpenedOnce(t *testing.T) {
 	}
 }
 
-// Every kind of fault that real servers support is used, on one victim and on two, and never on more. The same seed
-// produces the same faults. There is a healthy time between two faults.
-func TestSchedulesKeepToAMinority(t *testing.T) {
+// Every kind of fault that real servers support is injected on one target and on two, and never on more. The same seed
+// produces the same faults, and faults do not overlap.
+func TestPlan_FaultsAffectOnlyMinority(t *testing.T) {
 	supported := make(map[experiment.FaultKind]map[int]bool)
 	for _, d := range []time.Duration{Shortest, 30 * time.Second, 2 * time.Minute} {
 		for seed := range uint64(5) {
@@ -69,7 +69,7 @@ func TestSchedulesKeepToAMinority(t *testing.T) {
 					t.Errorf("%s for %v has no faults, or expects violations", s.Name, d)
 				}
 				checkSchedule(t, s, supported)
-				// If leases are used until their end, there is no time for more of them.
+				// If every lease is held for its whole TTL, only this many fit into the run.
 				if most := len(s.Load.Locks) * int(s.For/s.Load.TTL); s.Least.Contended > most {
 					t.Errorf("%s for %v requires %d contended leases, and there is time for %d", s.Name, d, s.Least.Contended, most)
 				}
@@ -90,7 +90,7 @@ func checkSchedule(t *testing.T, s experiment.Scenario, supported map[experiment
 	t.Helper()
 	for i, f := range s.Schedule {
 		victims := max(len(f.Nodes), len(f.Clients))
-		if s.Name == "drift" || s.Name == "amnesia-guarded" || s.Topology != experiment.Independent { // they affect more than a minority, and must hold anyway
+		if s.Name == "drift" || s.Name == "amnesia-guarded" || s.Topology != experiment.Independent { // these scenarios affect more than a minority on purpose
 			continue
 		}
 		if victims < 1 || victims > 2 || f.At+f.For > s.For {
@@ -113,13 +113,13 @@ func checkSchedule(t *testing.T, s experiment.Scenario, supported map[experiment
 }
 
 // Scenarios with unsupported faults are left out, and listed as omitted.
-func TestOmitted(t *testing.T) {
+func TestPlan_OmitsUnsupportedFaults(t *testing.T) {
 	p := Plan{Makes: func(kind experiment.FaultKind) bool { return kind != experiment.FullDisk }}
 	if got := p.Omitted(); !slices.Equal(got, []string{string(experiment.FullDisk)}) {
 		t.Errorf("omitted %q", got)
 	}
 	if _, err := p.Named(string(experiment.FullDisk)); !errors.Is(err, experiment.ErrUnsupported) || errors.Is(err, ErrUnknown) {
-		t.Errorf("by its name, it is %v", err)
+		t.Errorf("Named(full-disk) = %v, want ErrUnsupported", err)
 	}
 	for _, s := range p.Scenarios() {
 		if slices.ContainsFunc(s.Schedule, func(f experiment.Fault) bool { return f.Kind == experiment.FullDisk }) {

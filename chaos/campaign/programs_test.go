@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/judge"
 )
 
-func TestScenariosForProgramsDoNotDescribeThisLock(t *testing.T) {
+func TestPrograms_ScenarioDescriptionsFitAnyLock(t *testing.T) {
 	for _, s := range (Plan{Servers: 1}).Scenarios() {
 		if strings.Contains(s.About, "guard") || strings.Contains(s.About, "the lock") {
 			t.Errorf("%s: %q", s.Name, s.About)
@@ -18,7 +18,7 @@ func TestScenariosForProgramsDoNotDescribeThisLock(t *testing.T) {
 	}
 }
 
-func TestUnreleasedLocksAndStaleWritesAreDrawn(t *testing.T) {
+func TestPicture_ShowsUnreleasedLocksAndStaleWrites(t *testing.T) {
 	run := Witnessed("pause", 0, experiment.History{
 		{At: 1 * time.Second, Kind: experiment.Acquired, Client: "a", Lease: 1, Name: "job", Held: true},
 		{At: 2 * time.Second, Kind: experiment.Acquired, Client: "b", Lease: 1, Name: "job", Held: true},
@@ -51,7 +51,7 @@ func programRun(t *testing.T, scenario string, more ...experiment.Event) Run {
 	return run
 }
 
-// leaseEvents returns the events of a lease between two seconds.
+// leaseEvents returns the events of a lease that lasts from second from to second to.
 func leaseEvents(client string, from, to int, end experiment.Kind) experiment.History {
 	return experiment.History{
 		{At: time.Duration(from) * time.Second, Kind: experiment.AcquireInvoked, Client: client, Lease: 1, Name: "job"},
@@ -60,7 +60,7 @@ func leaseEvents(client string, from, to int, end experiment.Kind) experiment.Hi
 	}
 }
 
-// faultEvents returns the events of a fault between two seconds.
+// faultEvents returns the events of a fault that lasts from second from to second to.
 func faultEvents(kind experiment.FaultKind, client, node string, from, to int) experiment.History {
 	return experiment.History{
 		{At: time.Duration(from) * time.Second, Kind: experiment.FaultBegan, Fault: kind, Client: client, Node: node},

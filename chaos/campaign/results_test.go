@@ -18,11 +18,11 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// ms returns a time in the story.
+// ms returns n milliseconds.
 func ms(n int) time.Duration { return time.Duration(n) * time.Millisecond }
 
-// story is a short history in which c2 gets a lock that c1 still holds, while n1 is down.
-func story() experiment.History {
+// exampleHistory returns a short history in which c2 acquires a lock that c1 still holds, while n1 is down.
+func exampleHistory() experiment.History {
 	const job = "invoice:42"
 	h := experiment.History{
 		{At: ms(0), Kind: experiment.AcquireInvoked, Client: "c1", Lease: 1, Name: job},
@@ -42,7 +42,7 @@ func story() experiment.History {
 		{At: ms(716), Kind: experiment.Quarantined, Client: "c1", Node: "n1", Remaining: ms(44)},
 		{At: ms(720), Kind: experiment.FaultBegan, Fault: experiment.StopClient, Client: "c2"},
 		{At: ms(800), Kind: experiment.FaultEnded, Fault: experiment.StopClient, Client: "c2"},
-		{At: ms(900), Kind: experiment.Quarantined, Client: "c1", Node: "n1", Remaining: -1}, // until somebody opens it
+		{At: ms(900), Kind: experiment.Quarantined, Client: "c1", Node: "n1", Remaining: -1}, // a quarantine that only an operator can end
 	}
 	lease := 10
 	own := func(client string, at, took int, won bool) {
@@ -54,17 +54,17 @@ func story() experiment.History {
 		}
 		h = append(h, about)
 	}
-	own("c1", 20, 5, true)   // before
-	own("c1", 300, 40, true) // during
+	own("c1", 20, 5, true)   // before the faults
+	own("c1", 300, 40, true) // during a fault
 	own("c1", 350, 400, false)
 	own("c2", 730, 60, true)   // while c2 is paused
-	own("c1", 1800, 7, true)   // after
-	own("c1", 30000, 90, true) // long after the faults, so it counts as before the next one
+	own("c1", 1800, 7, true)   // after the faults
+	own("c1", 30000, 90, true) // so long after the faults that it counts as "before" again
 	h = append(h, experiment.Event{At: ms(31000), Kind: experiment.Healed}, experiment.Event{At: ms(32000), Kind: experiment.Ended}, experiment.Event{At: ms(32001), Kind: experiment.Looked})
 	return experiment.MergeHistories(h)
 }
 
-// exampleRun is the run of the story.
+// exampleRun returns the Run that results from checking exampleHistory.
 func exampleRun() Run {
 	s := experiment.Scenario{
 		Name: "story", About: "it is <made> up", Nodes: 5,
@@ -72,9 +72,9 @@ func exampleRun() Run {
 		Schedule: experiment.Schedule{{Kind: experiment.KillWiped, At: ms(200), For: ms(500), Nodes: []int{0}}},
 	}
 	s.Load.Clients, s.Load.Locks = 2, []string{"invoice:42"}
-	report := judge.Judge(s, story())
+	report := judge.Judge(s, exampleHistory())
 	report.Cluster, report.Replay = "containers", "play it again"
-	return newRun(s, report, story())
+	return newRun(s, report, exampleHistory())
 }
 
 func example() *Results {
@@ -88,12 +88,12 @@ func example() *Results {
 	}
 }
 
-func TestPictureShowsWhatHappened(t *testing.T) {
+func TestPicture_ShowsLanesOverlapsAndFaults(t *testing.T) {
 	p := exampleRun().Picture
 	if len(p.Nodes) != 5 || len(p.Clients) != 2 || p.Healed != 31_000_000 {
 		t.Fatalf("%d nodes and %d clients, healed at %d", len(p.Nodes), len(p.Clients), p.Healed)
 	}
-	job := func(s Span) Span { // of the only lock that both want
+	job := func(s Span) Span { // job assigns a span to the only contended lock
 		s.Lock = 1
 		return s
 	}
@@ -134,7 +134,7 @@ func TestPictureShowsWhatHappened(t *testing.T) {
 	}
 }
 
-func TestPhases(t *testing.T) {
+func TestPhases_SplitAttemptsAroundFaults(t *testing.T) {
 	r := exampleRun()
 	for i, want := range []Phase{
 		{Name: "before", Attempts: 2, Won: 2, P50: ms(5), P90: ms(90), P99: ms(90), Max: ms(90)},
@@ -150,13 +150,14 @@ func TestPhases(t *testing.T) {
 		t.Errorf("availability %+v, want %+v", r.Availability, want)
 	}
 	if sum := example().Available(); sum.Attempts != 4 || sum.Within != 2 || sum.Healthy != 4 {
-		t.Errorf("of two runs it is %+v", sum)
+		t.Errorf("availability of two runs = %+v, want twice that of one run", sum)
 	}
 }
 
-// An attempt that is cancelled at the end of the run has not failed. Faults of a majority are not counted.
-func TestWhatAvailabilityLeavesOut(t *testing.T) {
-	h := append(story(),
+// An attempt that is canceled at the end of the run does not count as a failure. A scenario that breaks a majority of the
+// nodes does not count at all.
+func TestAvailability_ExcludesCanceledAttemptsAndMajorityFaults(t *testing.T) {
+	h := append(exampleHistory(),
 		experiment.Event{At: ms(400), Kind: experiment.AcquireInvoked, Client: "c1", Lease: 99, Name: ownPrefix + "c1"},
 		experiment.Event{At: ms(450), Kind: experiment.Refused, Client: "c1", Lease: 99, Name: ownPrefix + "c1", Err: "gave up: context canceled; the last one: n1: no answer"})
 	s := experiment.Scenario{Nodes: 5, Schedule: experiment.Schedule{{Kind: experiment.Cut, Nodes: []int{0, 1}}}}
@@ -165,14 +166,14 @@ func TestWhatAvailabilityLeavesOut(t *testing.T) {
 	}
 	s.Schedule[0].Nodes = []int{0, 1, 2}
 	if a := newRun(s, judge.Report{}, h).Availability; a != (Availability{}) {
-		t.Errorf("with a majority broken it is %+v", a)
+		t.Errorf("availability with a broken majority = %+v, want zero", a)
 	}
 }
 
-// An aborted run is checked by its events, but not by its end.
-func TestARunThatWasBrokenOff(t *testing.T) {
+// The history of an aborted run has no end, so the invariants that need the end are left out of the report.
+func TestNewRun_SkipsEndChecksForAbortedRun(t *testing.T) {
 	s := experiment.Scenario{Nodes: 5, Holds: []experiment.Invariant{judge.MutualExclusion, judge.NoOrphans, judge.Liveness(time.Second)}}
-	h := story()
+	h := exampleHistory()
 	for _, tc := range []struct {
 		h    experiment.History
 		want int
@@ -183,57 +184,58 @@ func TestARunThatWasBrokenOff(t *testing.T) {
 	}
 }
 
-// A run in which two nodes never failed at the same time is insufficient, if there was time for it.
-func TestFaultsOnTwoAtOnceAreNeeded(t *testing.T) {
+// A run lacks coverage if no fault hit two nodes at once, unless its schedule was too short for that.
+func TestMissing_RequiresFaultOnTwoNodes(t *testing.T) {
 	one, two := experiment.Fault{Kind: experiment.Kill, Nodes: []int{0}}, experiment.Fault{Kind: experiment.Kill, Nodes: []int{1, 2}}
 	bands := []Band{{Victims: []string{"n1"}}}
 	s := experiment.Scenario{Nodes: 5, Schedule: experiment.Schedule{one, two, one, two}}
 	if got := missing(s, bands); len(got) != 1 || !strings.Contains(got[0], "with 2 targets") {
-		t.Errorf("missing: %q", got)
+		t.Errorf("missing() = %q, want one entry about 2 targets", got)
 	}
 	if got := missing(s, append(bands, Band{Victims: []string{"n2", "n3"}})); got != nil {
-		t.Errorf("if nothing is missing: %q", got)
+		t.Errorf("missing() = %q after a fault on two nodes, want nil", got)
 	}
 	s.Schedule = s.Schedule[:2]
 	if got := missing(s, bands); got != nil {
-		t.Errorf("without time for it: %q", got)
+		t.Errorf("missing() = %q for a short schedule, want nil", got)
 	}
 }
 
-// A fault of a link that affected no message is a violation, even if the same fault on another node did.
-func TestFaultsAreMet(t *testing.T) {
+// A network fault that affected no message is a violation, even if the same fault on another node did affect one.
+func TestFaultsMet_ReportsFaultWithoutEffect(t *testing.T) {
 	h := experiment.History{
 		{At: ms(10), Kind: experiment.FaultBegan, Fault: experiment.Cut, Node: "n1"},
 		{At: ms(10), Kind: experiment.FaultBegan, Fault: experiment.Cut, Node: "n2"},
 		{At: ms(50), Kind: experiment.FaultMet, Fault: experiment.Cut, Node: "n1", Client: "c3"},
 		{At: ms(51), Kind: experiment.FaultEnded, Fault: experiment.Cut, Node: "n1"},
 		{At: ms(51), Kind: experiment.FaultEnded, Fault: experiment.Cut, Node: "n2"},
-		{At: ms(60), Kind: experiment.FaultBegan, Fault: experiment.Pause, Node: "n2"}, // verified on the server instead
+		{At: ms(60), Kind: experiment.FaultBegan, Fault: experiment.Pause, Node: "n2"}, // a pause is verified on the server, so it needs no FaultMet event
 	}
 	violations := faultsMet.Check(h)
 	if len(violations) != 1 || !strings.Contains(violations[0].Text, "cut of n2") {
-		t.Errorf("%+v", violations)
+		t.Errorf("violations = %+v, want one for the cut of n2", violations)
 	}
 	h[2].Node = "n2"
 	if violations := faultsMet.Check(h); len(violations) != 1 || !strings.Contains(violations[0].Text, "cut of n1") {
-		t.Errorf("%+v", violations)
+		t.Errorf("violations = %+v, want one for the cut of n1", violations)
 	}
 }
 
-// Saved histories give the same results again, also of a campaign that was interrupted. Processes have no disks of their own,
-// so a run on them without a full disk was complete, and still is. A missing history is an error.
-func TestJudgeAgain(t *testing.T) {
+// JudgeAgain computes the same results from saved histories, even for an interrupted campaign. Faults that the original
+// cluster did not support, such as a full disk for local processes, must not be reported as missing. A missing history is an
+// error.
+func TestJudgeAgain_ReproducesResults(t *testing.T) {
 	unsupported := []experiment.FaultKind{experiment.Disconnect, experiment.KillByMemory, experiment.FullDisk}
 	p := Plan{For: 2 * time.Minute, Seed: 1, Makes: func(kind experiment.FaultKind) bool { return !slices.Contains(unsupported, kind) }}
 	old := &Results{For: p.For, Seed: p.Seed, Command: "as it was", Err: "interrupted", Runs: []Run{{Scenario: "aborted", Err: "no server"}}}
 	for _, s := range append(p.Scenarios(), p.Broken()...) {
-		report := judge.Judge(s, story())
+		report := judge.Judge(s, exampleHistory())
 		report.Replay = "play it again"
-		old.Runs = append(old.Runs, newRun(s, report, story()))
+		old.Runs = append(old.Runs, newRun(s, report, exampleHistory()))
 	}
 	again, err := JudgeAgain(old, func(string) (io.ReadCloser, error) {
 		var text bytes.Buffer
-		_, err := story().WriteTo(&text)
+		_, err := exampleHistory().WriteTo(&text)
 		return io.NopCloser(&text), err
 	})
 	if err != nil {
@@ -241,18 +243,18 @@ func TestJudgeAgain(t *testing.T) {
 	}
 	for i, run := range again.Runs {
 		if old := old.Runs[i]; !reflect.DeepEqual(run, old) {
-			t.Errorf("%s: it lacks %q with the faults %q, and lacked %q with %q", run.Scenario, run.Report.Short, run.Faults, old.Report.Short, old.Faults)
+			t.Errorf("%s: missing coverage %q with faults %q, want %q with %q", run.Scenario, run.Report.Short, run.Faults, old.Report.Short, old.Faults)
 		}
 	}
 	if again.Runs = old.Runs; !reflect.DeepEqual(again, old) || again.OK() {
-		t.Errorf("judged again it is %+v", again)
+		t.Errorf("JudgeAgain() = %+v, want the original results", again)
 	}
 	if _, err := JudgeAgain(old, func(string) (io.ReadCloser, error) { return nil, io.ErrUnexpectedEOF }); err == nil {
 		t.Error("a missing history is no error")
 	}
 }
 
-func TestGrouped(t *testing.T) {
+func TestNumberFormats_GroupDigitsAndRoundDown(t *testing.T) {
 	for n, want := range map[int]string{0: "0", 999: "999", 1000: "1,000", 123456: "123,456", 1234567: "1,234,567"} {
 		if got := grouped(n); got != want {
 			t.Errorf("grouped(%d) = %q, want %q", n, got, want)
@@ -263,34 +265,34 @@ func TestGrouped(t *testing.T) {
 	}
 }
 
-func TestViolationsAreLines(t *testing.T) {
+func TestViolations_ReturnsOneLineEach(t *testing.T) {
 	run := exampleRun()
 	lines := run.Violations()
 	if run.OK() || len(lines) != 1 || !strings.HasPrefix(lines[0], "story: mutual-exclusion at 300ms:") ||
 		strings.Contains(lines[0], "\n") {
-		t.Errorf("%q", lines)
+		t.Errorf("Violations() = %q, want one line about mutual exclusion", lines)
 	}
 	run.Err = "it broke\nhere" // violations before the error are still listed
 	lines = run.Violations()
 	if len(lines) != 2 || !strings.Contains(lines[0], "could not run: it broke") || !strings.Contains(lines[1], "mutual-exclusion") {
-		t.Errorf("%q", lines)
+		t.Errorf("Violations() = %q, want the error and then the violation", lines)
 	}
 	run = exampleRun()
 	run.Report.Verdicts = run.Report.Verdicts[:1]
 	run.Report.Verdicts[0].MustBreak = true
 	if lines := run.Violations(); run.OK() || len(lines) != 1 || !strings.Contains(lines[0], "was expected, but none") {
-		t.Errorf("%q", lines)
+		t.Errorf("Violations() = %q, want one line about the expected violation", lines)
 	}
 }
 
-func TestResultsAreReadAgain(t *testing.T) {
+func TestResults_RoundTripThroughJSON(t *testing.T) {
 	var text bytes.Buffer
 	if err := example().WriteJSON(&text); err != nil {
 		t.Fatal(err)
 	}
 	again, err := ReadResults(&text)
 	if err != nil || again.OK() || again.Acquired() != example().Acquired() || !reflect.DeepEqual(again.Runs[1].Picture, example().Runs[1].Picture) {
-		t.Errorf("they read as %+v, %v", again, err)
+		t.Errorf("ReadResults() = %+v, %v, want the results that were written", again, err)
 	}
 	for what, text := range map[string]string{"incomplete results": "{", "two documents": "{} {}"} {
 		if _, err := ReadResults(strings.NewReader(text)); err == nil {
@@ -299,7 +301,7 @@ func TestResultsAreReadAgain(t *testing.T) {
 	}
 }
 
-func TestPageSaysWhatItShows(t *testing.T) {
+func TestWritePage_IsCompleteAndSelfContained(t *testing.T) {
 	var page strings.Builder
 	if err := example().WritePage(&page); err != nil {
 		t.Fatal(err)
@@ -313,12 +315,12 @@ func TestPageSaysWhatItShows(t *testing.T) {
 		}
 	}
 	if strings.Contains(page.String(), "src=") || strings.Contains(page.String(), "http://") && !strings.Contains(page.String(), "http://www.w3.org/2000/svg") {
-		t.Error("the page loads something else")
+		t.Error("the page loads an external resource")
 	}
 }
 
 // Play reports the progress and returns results, even if a scenario cannot be played.
-func TestPlay(t *testing.T) {
+func TestPlay_ReturnsResultsWhenScenarioCannotRun(t *testing.T) {
 	p := Plan{For: Shortest, Seed: 7}
 	s, err := p.Named(string(experiment.FullDisk)) // not supported by local processes
 	if err != nil {
@@ -334,17 +336,17 @@ func TestPlay(t *testing.T) {
 		t.Errorf("Play: %+v, %v", results, err)
 	}
 	if len(told) < 2 || told[len(told)-1].Run == nil {
-		t.Errorf("it told %+v", told)
+		t.Errorf("progress reports = %+v, want at least two, the last with the run", told)
 	}
 	if _, err := Play(t.Context(), Plan{For: 1}, nil, Stage{}); err == nil {
 		t.Error("a plan that is too short was played")
 	}
 }
 
-// A campaign whose context ends is not OK, even if every scenario that it played is.
-func TestInterrupted(t *testing.T) {
+// A campaign whose context is canceled is not OK, even if every scenario that ran has passed.
+func TestPlay_InterruptedCampaignIsNotOK(t *testing.T) {
 	for name, tc := range map[string]struct {
-		judged, ended bool // whether the context ends while the first history is judged, or after the first scenario
+		judged, ended bool // cancel while the first history is checked, or after the first scenario
 		runs          int
 	}{
 		"while a history is judged": {judged: true, runs: 1},

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"math"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -15,6 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/clockshim"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // shim builds the library and creates a clock, or skips the test if that is impossible here.
@@ -22,8 +22,8 @@ func shim(t *testing.T) (library string, clock *clockshim.Clock) {
 	t.Helper()
 	dir := t.TempDir()
 	library, err := clockshim.Build(t.Context(), dir)
-	if (errors.Is(err, clockshim.ErrNoCompiler) || errors.Is(err, errors.ErrUnsupported)) && os.Getenv("CI") != "true" {
-		t.Skip(err)
+	if errors.Is(err, clockshim.ErrNoCompiler) || errors.Is(err, errors.ErrUnsupported) {
+		testkit.SkipOutsideCI(t, "%v", err)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -36,8 +36,8 @@ func shim(t *testing.T) (library string, clock *clockshim.Clock) {
 	return library, clock
 }
 
-// between returns the server's TIME, and the true times before and after the request.
-func between(t *testing.T, c *redis.Client) (before, node, after time.Time) {
+// serverTime returns the server's TIME, and the true times before and after the request.
+func serverTime(t *testing.T, c *redis.Client) (before, node, after time.Time) {
 	t.Helper()
 	before = time.Now()
 	node, err := c.Time(t.Context()).Result()
@@ -47,7 +47,7 @@ func between(t *testing.T, c *redis.Client) (before, node, after time.Time) {
 	return before.Truncate(time.Microsecond), node, time.Now()
 }
 
-func TestServerHasTheClock(t *testing.T) {
+func TestClock_ControlsServerTimeAndExpiry(t *testing.T) {
 	library, clock := shim(t)
 	server := quorumtest.RedisServer(t, redisserver.WithEnv(clockshim.Env(library, clock.Path())...))
 	c := redis.NewClient(&redis.Options{Addr: server.Addr()})
@@ -55,7 +55,7 @@ func TestServerHasTheClock(t *testing.T) {
 
 	shows := func(name string, atLeast, atMost time.Duration) {
 		t.Helper()
-		before, node, after := between(t, c)
+		before, node, after := serverTime(t, c)
 		if node.Before(before.Add(atLeast)) || node.After(after.Add(atMost)) {
 			t.Errorf("%s: the server's clock is %v to %v ahead, want %v to %v",
 				name, node.Sub(after), node.Sub(before), atLeast, atMost)
@@ -76,10 +76,10 @@ func TestServerHasTheClock(t *testing.T) {
 	}
 	shows("an hour behind", -time.Hour, -time.Hour)
 
-	set(t, clock, 0, 9) // ten times as fast: a key lives a tenth
+	set(t, clock, 0, 9) // ten times as fast, so a key expires after a tenth of its TTL
 	earlier := clock.Offset()
-	shows("fast", earlier, clock.Offset()+time.Second) // the clock ran on while the answer was on its way
-	stored := time.Now()                               // the clock continues while the reply is on its way
+	shows("fast", earlier, clock.Offset()+time.Second) // the extra second allows for the clock's advance during the request
+	stored := time.Now()
 	if err := c.Set(t.Context(), "key", "value", 2*time.Second).Err(); err != nil {
 		t.Fatal(err)
 	}
@@ -100,7 +100,7 @@ func set(t *testing.T, clock *clockshim.Clock, offset time.Duration, rate float6
 	}
 }
 
-func TestSetRejectsClocksThatStopOrRunBackwards(t *testing.T) {
+func TestSet_RejectsInvalidRate(t *testing.T) {
 	clock, err := clockshim.NewClock(filepath.Join(t.TempDir(), "clock"))
 	if err != nil {
 		t.Fatal(err)
@@ -113,7 +113,7 @@ func TestSetRejectsClocksThatStopOrRunBackwards(t *testing.T) {
 	}
 }
 
-func TestBuildSaysWhatIsMissing(t *testing.T) {
+func TestBuild_ReportsMissingCompiler(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	_, err := clockshim.Build(context.Background(), t.TempDir())
 	if !errors.Is(err, clockshim.ErrNoCompiler) && !errors.Is(err, errors.ErrUnsupported) {

@@ -10,8 +10,8 @@ import (
 	"github.com/moby/moby/client"
 )
 
-// Objects of a running process are kept, and those of a killed one are removed.
-func TestSweepRemovesWhatKilledRunsHaveLeft(t *testing.T) {
+// Sweep keeps the Docker objects of a running process, and removes those of a process that no longer exists.
+func TestSweep_RemovesLeftoversOfKilledRuns(t *testing.T) {
 	needsEngine(t)
 	engine, err := connect(t.Context())
 	if err != nil {
@@ -43,7 +43,7 @@ func TestSweepRemovesWhatKilledRunsHaveLeft(t *testing.T) {
 	}
 }
 
-func TestAbandoned(t *testing.T) {
+func TestAbandoned_DetectsDeadOwnerFromLabel(t *testing.T) {
 	self, gone := strconv.Itoa(os.Getpid()), strconv.Itoa(os.Getpid())+"-1"
 	for name, tc := range map[string]struct {
 		owner string
@@ -67,11 +67,13 @@ func TestAbandoned(t *testing.T) {
 	}
 }
 
-// labelVariable makes the test binary print its own label, and whether it takes the owner of that one for gone.
+// labelVariable makes the test binary print its own owner label, and whether it considers the label in the variable
+// abandoned.
 const labelVariable = "REDLOCK_TEST_LABEL"
 
-// Campaigns in different containers share an engine, and cannot see each other's processes.
-func TestAProcessElsewhereIsNotTakenForGone(t *testing.T) {
+// Campaigns in different containers may share a Docker Engine without seeing each other's processes. Neither may consider
+// the other's objects abandoned.
+func TestAbandoned_IgnoresOwnerInOtherPIDNamespace(t *testing.T) {
 	for name, options := range map[string][]string{"a container": {"--mount-proc"}, "with the /proc of the machine": nil} {
 		elsewhere := exec.Command("unshare", append(append([]string{"--pid", "--fork"}, options...), os.Args[0])...)
 		elsewhere.Env = append(os.Environ(), labelVariable+"="+owner())
@@ -81,13 +83,13 @@ func TestAProcessElsewhereIsNotTakenForGone(t *testing.T) {
 		}
 		theirs, gone, _ := strings.Cut(strings.TrimSpace(string(out)), " ")
 		if gone != "false" || abandoned(map[string]string{Label: theirs}) || strings.HasSuffix(theirs, home()) {
-			t.Errorf("%s: it says %s; here its label means gone: %v", name, out, abandoned(map[string]string{Label: theirs}))
+			t.Errorf("%s: the other process printed %s, and abandoned(its label) = %v; want different labels, and false on both sides", name, out, abandoned(map[string]string{Label: theirs}))
 		}
 	}
 }
 
-// The image contains all libraries that a binary loads, and the loader.
-func TestLibraries(t *testing.T) {
+// The image must contain every library that a binary loads, so librariesOf lists libc and the dynamic loader.
+func TestLibrariesOf_IncludesLibcAndLoader(t *testing.T) {
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/campaign"
 	"github.com/quorumlock/quorumlock/chaos/servers"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // The test binary is also the program of the clients. The tests must not leak goroutines.
@@ -35,9 +36,6 @@ func TestMain(m *testing.M) {
 func needsEngine(t *testing.T) {
 	t.Helper()
 	if err := Available(t.Context()); err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatal(err)
-		}
-		t.Skipf("this test needs a Docker Engine: %v", err)
+		testkit.SkipOutsideCI(t, "this test needs a Docker Engine: %v", err)
 	}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // On a busy machine, the engine may give up before all threads of a container are frozen. Pause then tries again.
-func TestAnEngineThatCannotFreezeIsAskedAgain(t *testing.T) {
+func TestPause_RetriesWhenEngineCannotFreeze(t *testing.T) {
 	asked := 0
 	engine := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")

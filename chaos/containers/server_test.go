@@ -36,15 +36,16 @@ func startFleet(t *testing.T, nodes int) (*Fleet, []*server) {
 	return f, servers
 }
 
-func ask(t *testing.T, s *server) *redis.Client {
+func clientOf(t *testing.T, s *server) *redis.Client {
 	t.Helper()
 	c := redis.NewClient(&redis.Options{Addr: s.Addr(), MaxRetries: -1, DialerRetries: 1, ContextTimeoutEnabled: true, DialTimeout: time.Second})
 	t.Cleanup(func() { c.Close() })
 	return c
 }
 
-// A server can be stopped in every way, and returns with or without its data.
-func TestServersEndAndComeBack(t *testing.T) {
+// After each kind of fault that stops a container, the server restarts with or without its data. The other server keeps
+// running.
+func TestDownAndUp_KeepOrWipeData(t *testing.T) {
 	_, servers := startFleet(t, 2)
 	s, other := servers[0], servers[1]
 	for _, tc := range []struct {
@@ -61,22 +62,22 @@ func TestServersEndAndComeBack(t *testing.T) {
 	} {
 		t.Run(string(tc.kind), func(t *testing.T) {
 			start := time.Now()
-			if err := ask(t, s).Set(t.Context(), "before", string(tc.kind), 0).Err(); err != nil {
+			if err := clientOf(t, s).Set(t.Context(), "before", string(tc.kind), 0).Err(); err != nil {
 				t.Fatal(err)
 			}
 			if err := s.Down(t.Context(), tc.kind); err != nil {
 				t.Fatal(err)
 			}
-			if s.Alive() || ask(t, s).Ping(t.Context()).Err() == nil {
+			if s.Alive() || clientOf(t, s).Ping(t.Context()).Err() == nil {
 				t.Error("the server still runs")
 			}
-			if err := ask(t, other).Ping(t.Context()).Err(); err != nil {
-				t.Errorf("the other one: %v", err)
+			if err := clientOf(t, other).Ping(t.Context()).Err(); err != nil {
+				t.Errorf("PING of the other server: %v", err)
 			}
 			if err := s.Up(t.Context(), tc.forget); err != nil {
 				t.Fatal(err)
 			}
-			got, err := ask(t, s).Get(t.Context(), "before").Result()
+			got, err := clientOf(t, s).Get(t.Context(), "before").Result()
 			if tc.forget && !errors.Is(err, redis.Nil) || !tc.forget && got != string(tc.kind) {
 				t.Errorf("after the restart it has %q (%v)", got, err)
 			}
@@ -86,29 +87,29 @@ func TestServersEndAndComeBack(t *testing.T) {
 }
 
 // A disconnected server does not respond. It responds again after the fault.
-func TestDisconnect(t *testing.T) {
+func TestDisconnect_BlocksServerUntilFaultEnds(t *testing.T) {
 	_, servers := startFleet(t, 1)
 	s := servers[0]
 	mend, err := s.Inject(t.Context(), experiment.Fault{Kind: experiment.Disconnect})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if ask(t, s).Ping(t.Context()).Err() == nil {
+	if clientOf(t, s).Ping(t.Context()).Err() == nil {
 		t.Error("the disconnected server responds")
 	}
 	if err := mend(); err != nil {
 		t.Fatal(err)
 	}
-	if err := ask(t, s).Ping(t.Context()).Err(); err != nil {
+	if err := clientOf(t, s).Ping(t.Context()).Err(); err != nil {
 		t.Error(err)
 	}
 }
 
 // A paused server accepts a command, and executes it after Resume.
-func TestPause(t *testing.T) {
+func TestPause_DelaysCommandUntilResume(t *testing.T) {
 	_, servers := startFleet(t, 1)
 	s := servers[0]
-	c := ask(t, s)
+	c := clientOf(t, s)
 	if err := c.Ping(t.Context()).Err(); err != nil {
 		t.Fatal(err)
 	}
@@ -131,14 +132,14 @@ func TestPause(t *testing.T) {
 }
 
 // The clock of one container changes, and those of others do not.
-func TestClocks(t *testing.T) {
+func TestClockStep_AffectsOnlyOneContainer(t *testing.T) {
 	_, servers := startFleet(t, 2)
 	mend, err := servers[0].Inject(t.Context(), experiment.Fault{Kind: experiment.ClockStep, By: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i, want := range []time.Duration{time.Hour, 0} {
-		shown, err := ask(t, servers[i]).Time(t.Context()).Result()
+		shown, err := clientOf(t, servers[i]).Time(t.Context()).Result()
 		if got := time.Until(shown).Round(time.Minute); err != nil || got != want {
 			t.Errorf("server %d is %v ahead (%v), want %v", i, got, err, want)
 		}

@@ -24,7 +24,7 @@ func ticker() func() time.Duration {
 	}
 }
 
-func TestRecorderKeepsAndWrites(t *testing.T) {
+func TestRecorder_KeepsAndWritesEvents(t *testing.T) {
 	var out bytes.Buffer
 	r := NewRecorder(ticker(), &out)
 	r.Append(Event{At: time.Hour, Kind: AcquireInvoked, Client: "c1", Lease: 1, Name: "job"})
@@ -42,17 +42,18 @@ func TestRecorderKeepsAndWrites(t *testing.T) {
 	}
 }
 
-// If a client is stopped between its question and the recording of the answer, it must not seem to have held the lease
-// meanwhile.
-func TestObserveTellsOfTheQuestion(t *testing.T) {
+// A client may be paused between checking its lease and recording the result. A valid lease is therefore recorded with the
+// time before the check, so that the client does not seem to have held it during the pause. An expired lease is recorded
+// with the time after the check.
+func TestObserve_ChoosesConservativeTimestamp(t *testing.T) {
 	tests := map[string]struct {
 		left time.Duration
 		want Event
 	}{
-		"a valid lease was so when it was asked":    {time.Second, Event{At: time.Millisecond, Held: true, Remaining: time.Second}},
-		"one that has ended had when it answered":   {0, Event{At: time.Hour + 2*time.Millisecond}},
-		"less than no time is none":                 {-time.Second, Event{At: time.Hour + 2*time.Millisecond}},
-		"the last nanosecond is still a valid time": {1, Event{At: time.Millisecond, Held: true, Remaining: 1}},
+		"a valid lease has the time before the check":   {time.Second, Event{At: time.Millisecond, Held: true, Remaining: time.Second}},
+		"an expired lease has the time after the check": {0, Event{At: time.Hour + 2*time.Millisecond}},
+		"negative remaining time counts as expired":     {-time.Second, Event{At: time.Hour + 2*time.Millisecond}},
+		"one remaining nanosecond counts as valid":      {1, Event{At: time.Millisecond, Held: true, Remaining: 1}},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -71,8 +72,8 @@ func TestObserveTellsOfTheQuestion(t *testing.T) {
 	}
 }
 
-// An observation has the time of its question, however late it is recorded.
-func TestHistoryIsInOrderOfTime(t *testing.T) {
+// An observation is sorted by the time at which the check began, even if other events are recorded during the check.
+func TestHistory_IsSortedByTime(t *testing.T) {
 	var out bytes.Buffer
 	r := NewRecorder(ticker(), &out)
 	r.Observe(Event{Kind: Observed}, func() time.Duration {
@@ -90,7 +91,7 @@ func TestHistoryIsInOrderOfTime(t *testing.T) {
 	}
 }
 
-func TestRecorderIsForSeveralGoroutines(t *testing.T) {
+func TestRecorder_IsSafeForConcurrentUse(t *testing.T) {
 	var (
 		out  bytes.Buffer
 		r    = NewRecorder(ticker(), &out)
@@ -127,7 +128,7 @@ func (w *fullWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func TestRecorderTellsOfTheFirstWriteError(t *testing.T) {
+func TestRecorder_ReportsFirstWriteError(t *testing.T) {
 	r := NewRecorder(ticker(), &fullWriter{left: 1})
 	r.Append(Event{Kind: Read})
 	if err := r.Err(); err != nil {
@@ -138,25 +139,25 @@ func TestRecorderTellsOfTheFirstWriteError(t *testing.T) {
 		t.Errorf("Err = %v, want that the disk is full", err)
 	}
 	if got := len(r.History()); got != 2 {
-		t.Errorf("%d events kept, want 2: memory does not need the disk", got)
+		t.Errorf("%d events kept in memory after a write error, want 2", got)
 	}
 	if _, err := r.History().WriteTo(&fullWriter{left: 1}); err == nil {
-		t.Error("WriteTo is content with a full disk")
+		t.Error("WriteTo() = nil with a full disk, want an error")
 	}
 }
 
-func TestReadHistoryRefuses(t *testing.T) {
+func TestReadHistory_RejectsMalformedLines(t *testing.T) {
 	const good = `{"at":1,"kind":"read"}` + "\n"
 	tests := map[string]struct{ text, want string }{
 		"an unknown field":  {good + `{"at":2,"kind":"read","colour":"red"}`, `line 2 of the history: json: unknown field "colour"`},
 		"no kind":           {good + good + `{"at":2}`, "line 3 of the history: the event has no kind"},
 		"an empty line":     {good + "\n" + good, "line 2 of the history: it is empty"},
 		"two on a line":     {`{"at":1,"kind":"read"}{"at":1,"kind":"read"}`, "line 1 of the history: something follows"},
-		"rubbish behind it": {`{"at":1,"kind":"read"} x`, "line 1 of the history: something follows"},
-		"a torn line":       {good + `{"at":2,"ki`, "line 2 of the history: unexpected EOF"},
+		"trailing data":     {`{"at":1,"kind":"read"} x`, "line 1 of the history: something follows"},
+		"a truncated line":  {good + `{"at":2,"ki`, "line 2 of the history: unexpected EOF"},
 		"a negative time":   {`{"at":-5,"kind":"read"}`, "line 1 of the history: the event is 5ns before the run began"},
-		"another type":      {`{"at":"soon","kind":"read"}`, "line 1 of the history: json: cannot unmarshal"},
-		"a line of a novel": {good + strings.Repeat("x", maxLine+1), "line 2 of the history: bufio.Scanner: token too long"},
+		"a wrong type":      {`{"at":"soon","kind":"read"}`, "line 1 of the history: json: cannot unmarshal"},
+		"an oversized line": {good + strings.Repeat("x", maxLine+1), "line 2 of the history: bufio.Scanner: token too long"},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -168,7 +169,7 @@ func TestReadHistoryRefuses(t *testing.T) {
 	}
 }
 
-func TestMergeHistories(t *testing.T) {
+func TestMergeHistories_SortsStablyByTime(t *testing.T) {
 	a := History{{At: 1, Client: "a"}, {At: 3, Client: "a"}, {At: 3, Client: "aa"}}
 	b := History{{At: 1, Client: "b"}, {At: 2, Client: "b"}, {At: 3, Client: "b"}}
 	var order []string
@@ -179,22 +180,22 @@ func TestMergeHistories(t *testing.T) {
 		t.Errorf("order %s, want %s", got, want)
 	}
 	if a[1].At != 3 || b[1].At != 2 {
-		t.Error("the parts were changed")
+		t.Error("MergeHistories modified its arguments")
 	}
 }
 
-func TestHash(t *testing.T) {
+func TestHash_IgnoresOnlyOrderOfSimultaneousEvents(t *testing.T) {
 	a, b, c := Event{At: 1, Kind: Read}, Event{At: 1, Kind: Wrote}, Event{At: 2, Kind: Wrote}
 	tests := map[string]struct {
 		one, two History
 		same     bool
 	}{
-		"the same":                    {History{a, c}, History{a, c}, true},
-		"another order in an instant": {History{a, b, c}, History{b, a, c}, true},
-		"another time":                {History{a, b}, History{a, c}, false},
-		"another event":               {History{a}, History{b}, false},
-		"one event more":              {History{a}, History{a, a}, false},
-		"nothing":                     {nil, History{}, true},
+		"the same":                             {History{a, c}, History{a, c}, true},
+		"simultaneous events in another order": {History{a, b, c}, History{b, a, c}, true},
+		"another time":                         {History{a, b}, History{a, c}, false},
+		"another event":                        {History{a}, History{b}, false},
+		"one event more":                       {History{a}, History{a, a}, false},
+		"nothing":                              {nil, History{}, true},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 )
 
-func TestShrink(t *testing.T) {
+func TestShrink_FindsMinimalFailingSchedule(t *testing.T) {
 	var all experiment.Schedule
 	for i := range 40 {
 		all = append(all, experiment.Fault{Kind: experiment.Pause, Nodes: []int{i}, For: time.Second})
@@ -22,14 +22,14 @@ func TestShrink(t *testing.T) {
 		fails func(experiment.Schedule) bool
 		want  string
 	}{
-		"one fault is to blame": {
+		"one fault causes the failure": {
 			func(s experiment.Schedule) bool { return has(s, 17, 0) }, "[17] 1.953125ms",
 		},
-		"two faults are, far apart": {
+		"two distant faults cause the failure": {
 			func(s experiment.Schedule) bool { return has(s, 3, 300*time.Millisecond) && has(s, 38, 0) },
 			"[3] 500ms, [38] 1.953125ms",
 		},
-		"no fault is": {func(experiment.Schedule) bool { return true }, ""},
+		"the run fails without any fault": {func(experiment.Schedule) bool { return true }, ""},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -46,7 +46,7 @@ func TestShrink(t *testing.T) {
 				t.Errorf("shrunk to %q, want %q", text, tc.want)
 			}
 			if plays > 200 {
-				t.Errorf("it took %d plays", plays)
+				t.Errorf("Shrink needed %d runs, want at most 200", plays)
 			}
 		})
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestFaultsMustFitTheTopology(t *testing.T) {
+func TestValidate_RejectsFaultsThatDoNotFitTopology(t *testing.T) {
 	for _, tc := range []struct {
 		topology Topology
 		kind     FaultKind

@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -20,7 +21,8 @@ import (
 // installation, with the same master name and no password either, may get the addresses that servers have announced before.
 
 const (
-	// crowdSize is the number of Lockers in a trial. With a wrong lookup, only some of them go astray.
+	// crowdSize is the number of Lockers in a trial. There are several, because a bug in discovery misdirects only some of
+	// them.
 	crowdSize = 6
 	// addressTTL is also the MaxTTL, and so about one quarantine.
 	addressTTL = 5 * time.Second
@@ -45,7 +47,9 @@ var addressScenarios = []struct {
 	{"cluster/failover-after-moves", false, clusterFailoverAfterMoves},
 }
 
-func TestProveMovingAddresses(t *testing.T) {
+// While the addresses of servers and Sentinels change, every Locker must find the right primary, and none may write to the
+// second installation.
+func TestProveMovingAddresses_LockersFindOwnPrimary(t *testing.T) {
 	quorumtest.NeedsRedis(t, 7, 0, "package topology")
 	trials := 1
 	if fullForm() {
@@ -101,7 +105,7 @@ func summarizeAddressOutcomes(outcomes []addressOutcome) string {
 	return fmt.Sprintf("%d\t%d\t%d\t%d\t%d\t%.1f s", len(outcomes), sum.overlaps, sum.foreignKeys, sum.leasesLost, sum.late, sum.longestWait.Seconds())
 }
 
-// An addressTrial is a crowd of Lockers with one URL.
+// An addressTrial is one run of a scenario with several Lockers that use the same URL.
 type addressTrial struct {
 	*testing.T
 	*addressOutcome
@@ -191,7 +195,7 @@ func (t *addressTrial) expectLeasesKept() {
 // startSentinel starts a primary with two replicas, whose Sentinels can move.
 func startSentinel(t *testing.T) *topology.Sentinel {
 	s, err := topology.StartSentinel(t.Context(), topology.Config{Replicas: 2, MovableSentinels: true})
-	must(t, err)
+	testkit.Must(t, err)
 	stopAtEnd(t, s)
 	return s
 }
@@ -199,7 +203,7 @@ func startSentinel(t *testing.T) *topology.Sentinel {
 // startCluster starts a Cluster with one replica for each shard.
 func startCluster(t *testing.T, shards int) *topology.Cluster {
 	c, err := topology.StartCluster(t.Context(), topology.Config{Shards: shards, Replicas: 1})
-	must(t, err)
+	testkit.Must(t, err)
 	stopAtEnd(t, c)
 	return c
 }
@@ -229,13 +233,13 @@ func primaryAddrs(c *topology.Cluster) (addrs []string) {
 func awaitPromotion(t *testing.T, s *topology.Sentinel, old *topology.Server, sentinels ...*topology.Server) *topology.Server {
 	for i, sentinel := range sentinels { // with equal timeouts, each Sentinel might vote for itself
 		timeout := failureTimeout/2 + time.Duration(i)*300*time.Millisecond
-		must(t, sentinel.Do(t.Context(), "SENTINEL", "SET", topology.MasterName, "down-after-milliseconds", timeout.Milliseconds()))
+		testkit.Must(t, sentinel.Do(t.Context(), "SENTINEL", "SET", topology.MasterName, "down-after-milliseconds", timeout.Milliseconds()))
 	}
 	voters := &topology.Sentinel{Servers: s.Servers, Sentinels: sentinels}
 	primary, err := voters.AwaitFailover(t.Context(), old)
-	must(t, err)
+	testkit.Must(t, err)
 	for _, sentinel := range sentinels {
-		must(t, sentinel.Do(t.Context(), "SENTINEL", "SET", topology.MasterName, "down-after-milliseconds", time.Minute.Milliseconds()))
+		testkit.Must(t, sentinel.Do(t.Context(), "SENTINEL", "SET", topology.MasterName, "down-after-milliseconds", time.Minute.Milliseconds()))
 	}
 	eventually(t, "a replica of the new primary", func() error {
 		// On a busy machine, a second failover may have begun before the timeout was raised.
@@ -263,11 +267,11 @@ func sentinelAddressReused(t *addressTrial) {
 	t.open(stableSentinelURL(own.Addrs()))
 	for i, sentinel := range own.Sentinels {
 		old, err := own.MoveSentinel(t.Context(), sentinel)
-		must(t, err)
+		testkit.Must(t, err)
 		old.LeadTo(other.Sentinels[i])
 	}
-	must(t, own.Sentinels[0].Crash())
-	must(t, own.Servers[0].Crash())
+	testkit.Must(t, own.Sentinels[0].Crash())
+	testkit.Must(t, own.Servers[0].Crash())
 	awaitPromotion(t.T, own, own.Servers[0], own.Sentinels[1:]...)
 	t.observe()
 }
@@ -278,11 +282,11 @@ func unlistedSentinelAddressReused(t *addressTrial) {
 	own, other := startSentinel(t.T), startSentinel(t.T)
 	t.foreign = other.Servers[0]
 	listed, err := own.NewAddress(own.Sentinels[0])
-	must(t, err)
+	testkit.Must(t, err)
 	t.open(stableSentinelURL([]string{listed.String()}))
 	listed.Refuse()
 	for i, sentinel := range own.Sentinels {
-		must(t, sentinel.Pause())
+		testkit.Must(t, sentinel.Pause())
 		sentinel.Front.Retarget(other.Sentinels[i].Addr())
 		sentinel.Front.Reset()
 	}
@@ -291,7 +295,7 @@ func unlistedSentinelAddressReused(t *addressTrial) {
 	for _, sentinel := range own.Sentinels {
 		sentinel.Front.Retarget(sentinel.Addr())
 		sentinel.Front.Reset()
-		must(t, sentinel.Resume())
+		testkit.Must(t, sentinel.Resume())
 	}
 	listed.LeadTo(own.Sentinels[0])
 	t.observe()
@@ -300,10 +304,10 @@ func unlistedSentinelAddressReused(t *addressTrial) {
 // closeEverySecondLocker closes half of the connections that have last run a script on the server.
 func closeEverySecondLocker(t *testing.T, server *topology.Server) {
 	clients, err := server.Client.ClientList(t.Context()).Result()
-	must(t, err)
+	testkit.Must(t, err)
 	lockers := slices.DeleteFunc(strings.Split(clients, "\n"), func(line string) bool { return !strings.Contains(line, " cmd=eval") })
 	for pair := range slices.Chunk(lockers, 2) {
-		must(t, server.Do(t.Context(), "CLIENT", "KILL", "ID", strings.TrimPrefix(strings.Fields(pair[0])[0], "id=")))
+		testkit.Must(t, server.Do(t.Context(), "CLIENT", "KILL", "ID", strings.TrimPrefix(strings.Fields(pair[0])[0], "id=")))
 	}
 }
 
@@ -315,7 +319,7 @@ func oneSentinelOutdated(t *addressTrial) {
 	old := own.Servers[0]
 	old.Front.Retarget("")
 	old.Front.Reset()
-	must(t, own.Misdirect(t.Context(), own.Sentinels[0], old.Addr()))
+	testkit.Must(t, own.Misdirect(t.Context(), own.Sentinels[0], old.Addr()))
 	awaitPromotion(t.T, own, old, own.Sentinels[1:]...)
 	t.observe()
 }
@@ -325,9 +329,9 @@ func oneSentinelNamesDeadAddress(t *addressTrial) {
 	own := startSentinel(t.T)
 	bootstrap(t.T, openLocker(t.T, t.ttl, stableSentinelURL(own.Addrs())))
 	dead, err := own.NewAddress(own.Servers[0])
-	must(t, err)
+	testkit.Must(t, err)
 	dead.Refuse()
-	must(t, own.Misdirect(t.Context(), own.Sentinels[0], dead.String()))
+	testkit.Must(t, own.Misdirect(t.Context(), own.Sentinels[0], dead.String()))
 	for range crowdSize {
 		t.lockers = append(t.lockers, openLocker(t.T, t.ttl, stableSentinelURL(own.Addrs())))
 	}
@@ -341,11 +345,11 @@ func clusterAddressReused(t *addressTrial) {
 	t.open(stableClusterURL(primaryAddrs(own), own.Tag(0, "locks")))
 	for _, shard := range own.Shards[1:] {
 		old, err := own.Move(t.Context(), shard[1])
-		must(t, err)
+		testkit.Must(t, err)
 		old.LeadTo(t.foreign)
 	}
-	must(t, own.Failover(t.Context(), own.Shards[0][1]))
-	must(t, own.Shards[0][1].AwaitReplicas(t.Context(), own.Shards[0][0]))
+	testkit.Must(t, own.Failover(t.Context(), own.Shards[0][1]))
+	testkit.Must(t, own.Shards[0][1].AwaitReplicas(t.Context(), own.Shards[0][0]))
 	t.observe()
 }
 
@@ -357,13 +361,13 @@ func clusterPrimaryAddressReused(t *addressTrial) {
 	primary, replica := own.Shards[0][0], own.Shards[0][1]
 	url := stableClusterURL(primaryAddrs(own), own.Tag(0, "locks"))
 	t.open(url)
-	must(t, replica.Crash()) // it would replicate whatever server has the old address
+	testkit.Must(t, replica.Crash()) // it would replicate whatever server has the old address
 	reused := primary.Front
 	_, err := own.Move(t.Context(), primary)
-	must(t, err)
+	testkit.Must(t, err)
 	reused.Retarget(t.foreign.Addr())
-	must(t, own.RestartServer(t.Context(), replica))
-	must(t, primary.AwaitReplicas(t.Context(), replica))
+	testkit.Must(t, own.RestartServer(t.Context(), replica))
+	testkit.Must(t, primary.AwaitReplicas(t.Context(), replica))
 	t.lockers[0] = openLocker(t.T, t.ttl, url)
 	t.observe()
 }
@@ -375,11 +379,11 @@ func clusterFailoverAfterMoves(t *addressTrial) {
 	t.open(stableClusterURL(primaryAddrs(own), own.Tag(0, "locks")))
 	for _, server := range slices.Concat(own.Shards[1:]...) {
 		old, err := own.Move(t.Context(), server)
-		must(t, err)
+		testkit.Must(t, err)
 		old.TimeOut()
 	}
-	must(t, own.Failover(t.Context(), own.Shards[0][1]))
-	must(t, own.Shards[0][1].AwaitReplicas(t.Context(), own.Shards[0][0]))
+	testkit.Must(t, own.Failover(t.Context(), own.Shards[0][1]))
+	testkit.Must(t, own.Shards[0][1].AwaitReplicas(t.Context(), own.Shards[0][0]))
 	t.observe()
 	t.expectLeasesKept()
 }

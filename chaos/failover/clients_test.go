@@ -13,6 +13,7 @@ import (
 	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -43,7 +44,7 @@ func lockerOptions(ttl time.Duration) []redlock.Option {
 func openLocker(t *testing.T, ttl time.Duration, urls ...string) *redlock.Locker {
 	t.Helper()
 	locker, err := redlock.Open(t.Context(), urls, lockerOptions(ttl)...)
-	must(t, err)
+	testkit.Must(t, err)
 	return closeAtEnd(t, locker)
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/quantile"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -56,12 +57,12 @@ func TestProveGroup_ThroughputComparedToPlainNode(t *testing.T) {
 // startDirectPair starts a primary and a replica with no proxy between them, and returns the primary's address.
 func startDirectPair(t *testing.T) string {
 	servers, err := topology.StartGroup(t.Context(), topology.Config{})
-	must(t, err)
+	testkit.Must(t, err)
 	stopAtEnd(t, servers)
 	primary := servers.Members[0]
 	replica, err := servers.AddMember(t.Context())
-	must(t, err)
-	must(t, primary.Admin().AttachReplicas(t.Context(), replica.Admin()))
+	testkit.Must(t, err)
+	testkit.Must(t, primary.Admin().AttachReplicas(t.Context(), replica.Admin()))
 	return primary.Addr()
 }
 
@@ -115,7 +116,7 @@ func TestProveCluster_SpreadsLoadOverShards(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*stepTimeout)
 	defer cancel()
 	cluster, err := topology.StartCluster(ctx, topology.Config{Shards: 3, Replicas: 1})
-	must(t, err)
+	testkit.Must(t, err)
 	stopAtEnd(t, cluster)
 	var lockers []*redlock.Locker
 	for shard := range cluster.Shards {
@@ -126,7 +127,7 @@ func TestProveCluster_SpreadsLoadOverShards(t *testing.T) {
 	commands := func() (counts []int64) {
 		for _, shard := range cluster.Shards {
 			n, err := shard[0].Counter(ctx, "total_commands_processed")
-			must(t, err)
+			testkit.Must(t, err)
 			counts = append(counts, n)
 		}
 		return counts
@@ -136,7 +137,7 @@ func TestProveCluster_SpreadsLoadOverShards(t *testing.T) {
 	for n := range names {
 		name := fmt.Sprint("order:", n)
 		held, err := lockers[crc32.ChecksumIEEE([]byte(name))%3].Acquire(ctx, name)
-		must(t, err)
+		testkit.Must(t, err)
 		_ = held.Release(ctx) // a failed release has still cost its shard the work
 	}
 	executed := commands()

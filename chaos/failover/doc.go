@@ -1,14 +1,14 @@
 // Package failover tests locks on a replicated Redis while its primary is replaced. It has only tests, and they run
 // real servers: a primary with replicas behind an endpoint, the same under Sentinel, and a Cluster.
 //
-//   - TestProveScenarios runs the named faults of scenarios_test.go, and the routine events of maintenance_test.go. In each
-//     trial redislock, redsync, this lock as a plain node and this lock as a replicated group use the same servers and meet
-//     the same fault.
-//   - TestProveRandomFaults promotes, restarts, partitions and routes at random. In the full form, clients of the released
-//     version take part.
-//   - TestProveMovingAddresses moves servers to new addresses, and gives old addresses to a second installation.
-//     TestProveRandomMoves does that at random.
-//   - TestProveBrokenMigrations lets the migration of a Cluster slot go wrong.
+//   - TestProveScenarios_GroupsMeetExpectations runs the named faults of scenarios_test.go, and the routine events of
+//     maintenance_test.go. In each trial redislock, redsync, this lock as a plain node and this lock as a replicated group
+//     use the same servers and meet the same fault.
+//   - TestProveRandomFaults_GroupStaysSafeAndRecovers promotes, restarts, partitions and routes at random. In the full form,
+//     clients of the released version take part.
+//   - TestProveMovingAddresses_LockersFindOwnPrimary moves servers to new addresses, and gives old addresses to a second
+//     installation. TestProveRandomMoves_LockStaysSafeAndRecovers does that at random.
+//   - TestProveBrokenMigrations_KeepMutualExclusion lets the migration of a Cluster slot go wrong.
 //   - The tests in cost_test.go measure a group without faults.
 //
 // Package topology runs the servers, and package judge checks the recorded grants. This is a separate module, so that

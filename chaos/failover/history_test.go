@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 	"github.com/quorumlock/quorumlock/chaos/judge"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // A history records the grants of one lock implementation as events for package judge.
@@ -111,7 +112,7 @@ func TestHistory_ReportsOverlapsAndTokensOutOfOrder(t *testing.T) {
 			h := newHistory()
 			for _, granted := range tc.leases {
 				_, err := h.acquire(t.Context(), func(context.Context, string) (lease, error) { return granted, nil }, "name")
-				must(t, err)
+				testkit.Must(t, err)
 			}
 			if overlaps, misordered := h.violations(); len(overlaps) != tc.overlaps || len(misordered) != tc.misordered {
 				t.Errorf("got %v and %v, want %d overlaps and %d tokens out of order", overlaps, misordered, tc.overlaps, tc.misordered)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 func TestMain(m *testing.M) {
@@ -31,17 +32,12 @@ var started = time.Now()
 func now() time.Duration { return time.Since(started) }
 
 // fullForm reports whether the tests run at the size of the published figures.
-func fullForm() bool { return os.Getenv("REDLOCK_PROVE") != "" && !testing.Short() }
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+func fullForm() bool { return testkit.FullRun() && !testing.Short() }
 
 // stopAtEnd stops a deployment when the test ends.
-func stopAtEnd(t testing.TB, servers io.Closer) { t.Cleanup(func() { must(t, servers.Close()) }) }
+func stopAtEnd(t testing.TB, servers io.Closer) {
+	t.Cleanup(func() { testkit.Must(t, servers.Close()) })
+}
 
 // closeAtEnd closes a Locker or a Redis client when the test ends. It ignores errors, because the servers may be down.
 func closeAtEnd[C io.Closer](t testing.TB, client C) C {
@@ -75,7 +71,8 @@ func retry(ctx context.Context, f func() error) error {
 	}
 }
 
-// eventually fails the test unless f succeeds within stepTimeout.
+// eventually fails the test unless f succeeds within stepTimeout. Failovers need a longer limit and slower polling than
+// testkit.EventuallySucceeds has.
 func eventually(t testing.TB, what string, f func() error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), stepTimeout)

@@ -14,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -22,7 +23,7 @@ import (
 const migrationTTL = 6 * time.Second
 
 // In these trials, the migration of the tag's slot goes wrong while one client holds a lock and another one wants it.
-func TestProveBrokenMigrations(t *testing.T) {
+func TestProveBrokenMigrations_KeepMutualExclusion(t *testing.T) {
 	quorumtest.NeedsRedis(t, 7, 0, "package topology")
 	scenarios := map[string]func(*migrationTrial){"closed by --cluster fix": migrationClosedByFix}
 	trials := 1
@@ -75,7 +76,7 @@ func (t *migrationTrial) openBeside(servers ...*topology.Server) *redlock.Locker
 	}
 	rdb := closeAtEnd(t, redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs, Dialer: dial}))
 	locker, err := redlock.NewWithClients([]redlock.Client{{Redis: rdb, Replicas: 1, Tag: t.tag}}, lockerOptions(migrationTTL)...)
-	must(t, err)
+	testkit.Must(t, err)
 	return closeAtEnd(t, locker)
 }
 
@@ -110,13 +111,13 @@ func migrationClosedByFix(t *migrationTrial) {
 	bootstrap(t.T, holder)
 	t.acquire("holder", holder)
 	migration, err := t.cluster.BeginMigration(t.Context(), t.tag, t.source, t.destination)
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = migration.MoveKeys(t.Context(), func(key string) bool { return strings.HasSuffix(key, ":job") })
-	must(t, err)
+	testkit.Must(t, err)
 	t.awaitRefusal(contender, "moving")
-	must(t, t.destination.Do(t.Context(), "FLUSHALL"))
+	testkit.Must(t, t.destination.Do(t.Context(), "FLUSHALL"))
 	for _, s := range []*topology.Server{t.destination, t.source} {
-		must(t, s.Do(t.Context(), "CLUSTER", "SETSLOT", topology.Slot(t.tag), "STABLE"))
+		testkit.Must(t, s.Do(t.Context(), "CLUSTER", "SETSLOT", topology.Slot(t.tag), "STABLE"))
 	}
 	t.acquire("contender", contender)
 	t.expectOneHolder()
@@ -130,11 +131,11 @@ func destinationCutOff(t *migrationTrial) {
 	holder := t.openBeside(t.source)
 	bootstrap(t.T, holder)
 	t.cluster.SetBusCut(t.destination, true)
-	must(t, t.destination.Do(ctx, "CLUSTER", "SETSLOT", slot, "IMPORTING", t.source.Client.ClusterMyID(ctx).Val()))
-	must(t, t.destination.Do(ctx, "CLUSTER", "SETSLOT", slot, "NODE", t.destination.Client.ClusterMyID(ctx).Val()))
+	testkit.Must(t, t.destination.Do(ctx, "CLUSTER", "SETSLOT", slot, "IMPORTING", t.source.Client.ClusterMyID(ctx).Val()))
+	testkit.Must(t, t.destination.Do(ctx, "CLUSTER", "SETSLOT", slot, "NODE", t.destination.Client.ClusterMyID(ctx).Val()))
 	contender := t.openBeside(t.destination)
 	t.awaitRefusal(contender, "quarantine")
-	must(t, t.destination.Do(ctx, "CONFIG", "SET", "cluster-node-timeout", 500))
+	testkit.Must(t, t.destination.Do(ctx, "CONFIG", "SET", "cluster-node-timeout", 500))
 	t.awaitRefusal(contender, "CLUSTERDOWN")
 	sleep(ctx, migrationTTL)
 	t.acquire("holder", holder)

@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -20,7 +21,7 @@ import (
 // Servers and Sentinels move at random, between failovers and restarts of clients. Old addresses refuse, time out, or lead to a
 // second installation, and so does one address of the URL at a time. The faults leave out what no lookup can survive: a majority
 // of the URL that leads elsewhere, and Sentinels that name a reused address.
-func TestProveRandomMoves(t *testing.T) {
+func TestProveRandomMoves_LockStaysSafeAndRecovers(t *testing.T) {
 	quorumtest.NeedsRedis(t, 7, 0, "package topology")
 	t.Parallel()
 	duration, seed := soakSettings(t)
@@ -74,7 +75,7 @@ func (s *movingSoak) run(serverFault func(), duration time.Duration) {
 		case n < 4:
 			s.note("disconnect", "all servers close their clients' connections")
 			for _, server := range s.servers {
-				must(s.t, server.Do(s.t.Context(), "CLIENT", "KILL", "TYPE", "normal"))
+				testkit.Must(s.t, server.Do(s.t.Context(), "CLIENT", "KILL", "TYPE", "normal"))
 			}
 		default:
 			serverFault()
@@ -118,7 +119,7 @@ func (s *movingSoak) startClient(i int) {
 func (s *movingSoak) list(newAddress func(*topology.Server) (topology.Address, error), informants []*topology.Server) (addrs []string) {
 	for _, informant := range informants {
 		address, err := newAddress(informant)
-		must(s.t, err)
+		testkit.Must(s.t, err)
 		s.listed, addrs = append(s.listed, address), append(addrs, address.String())
 	}
 	s.informants = informants
@@ -158,7 +159,7 @@ func (s *movingSoak) startSentinel() (fault func()) {
 	primary := own.Servers[0]
 	moveReplica := func(replica *topology.Server) {
 		old, err := own.MoveReplica(ctx, replica, primary)
-		must(t, err)
+		testkit.Must(t, err)
 		s.note("move", "a replica's old address %s", s.abandon(old, nil))
 		eventually(t, "the replica", func() error { return replica.AwaitCaughtUp(ctx, primary) })
 	}
@@ -167,7 +168,7 @@ func (s *movingSoak) startSentinel() (fault func()) {
 		switch n := s.rng.IntN(6); {
 		case n < 2:
 			old, err := own.MoveSentinel(ctx, sentinel)
-			must(t, err)
+			testkit.Must(t, err)
 			s.note("move", "a Sentinel's old address %s", s.abandon(old, s.foreignInformant))
 		case n < 3:
 			replicas := slices.DeleteFunc(slices.Clone(own.Servers), func(server *topology.Server) bool { return server == primary })
@@ -175,16 +176,16 @@ func (s *movingSoak) startSentinel() (fault func()) {
 		case n < 4:
 			s.note("disagree", "a Sentinel names an address that refuses")
 			dead, err := own.NewAddress(primary)
-			must(t, err)
+			testkit.Must(t, err)
 			dead.Refuse()
-			must(t, own.Misdirect(ctx, sentinel, dead.String()))
+			testkit.Must(t, own.Misdirect(ctx, sentinel, dead.String()))
 			s.pause(soakTTL, 3*soakTTL)
-			must(t, own.Correct(ctx, sentinel, primary))
+			testkit.Must(t, own.Correct(ctx, sentinel, primary))
 		default:
 			s.note("failover", "the primary crashes, and returns at a new address")
 			old := primary
 			awaitKnownReplicas(t, own, old)
-			must(t, old.Crash())
+			testkit.Must(t, old.Crash())
 			primary = awaitPromotion(t, own, old, own.Sentinels...)
 			moveReplica(old)
 		}
@@ -223,14 +224,14 @@ func (s *movingSoak) startCluster() (fault func()) {
 		moving := s.servers[s.rng.IntN(len(s.servers))]
 		if time.Since(lastFailover) > failoverInterval {
 			s.note("failover", "the tag's shard fails over")
-			must(t, own.Failover(ctx, replica))
+			testkit.Must(t, own.Failover(ctx, replica))
 			primary, replica, lastFailover = replica, primary, time.Now()
-			must(t, own.AwaitRoles(ctx, primary, replica))
+			testkit.Must(t, own.AwaitRoles(ctx, primary, replica))
 			moving = replica // without a restart, Redis would reuse the votes of this server's last election for its next one
 		}
 		old, err := own.Move(ctx, moving)
-		must(t, err)
+		testkit.Must(t, err)
 		s.note("move", "the old address of server %d %s", slices.Index(s.servers, moving), s.abandon(old, s.foreignInformant))
-		must(t, primary.AwaitReplicas(ctx, replica))
+		testkit.Must(t, primary.AwaitReplicas(ctx, replica))
 	}
 }

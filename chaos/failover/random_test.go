@@ -16,6 +16,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -55,7 +56,7 @@ func soakSettings(t *testing.T) (duration time.Duration, seed uint64) {
 // Servers are promoted, restarted and partitioned at random, whether or not they have the latest data, and each client is
 // routed to any of them. A group must stay safe, and must grant locks again after the faults. In the full form, all groups but
 // the first two also have a client of the released version.
-func TestProveRandomFaults(t *testing.T) {
+func TestProveRandomFaults_GroupStaysSafeAndRecovers(t *testing.T) {
 	t.Parallel()
 	duration, seed := soakSettings(t)
 	groups := soakReplicas
@@ -153,12 +154,12 @@ func (s *soak) run(t *testing.T, duration time.Duration) {
 func (s *soak) start() (lockers []*redlock.Locker) {
 	t := s.t
 	servers, err := topology.StartGroup(t.Context(), topology.Config{Replicas: s.replicas})
-	must(t, err)
+	testkit.Must(t, err)
 	stopAtEnd(t, servers)
 	s.members = servers.Members
 	for range soakClients {
 		endpoint, err := servers.NewEndpoint(s.members[0])
-		must(t, err)
+		testkit.Must(t, err)
 		s.endpoints = append(s.endpoints, endpoint)
 		plain := openLocker(t, soakTTL, plainURL(endpoint.Addr()))
 		group := openLocker(t, soakTTL, groupURL(endpoint.Addr(), s.replicas))
@@ -262,13 +263,13 @@ func (s *soak) injectFault() {
 		s.endpoints[c].Hold(faultproxy.Both)
 	case n < 10:
 		s.note("snapshot", "server %d", i)
-		must(s.t, s.members[i].Snapshot(ctx))
+		testkit.Must(s.t, s.members[i].Snapshot(ctx))
 	case n < 11:
 		s.note("restart", "server %d as a primary", i)
-		must(s.t, s.members[i].RestartAsPrimary(ctx))
+		testkit.Must(s.t, s.members[i].RestartAsPrimary(ctx))
 	case n < 13:
 		s.note("restart", "server %d as a replica of %d", i, other)
-		must(s.t, s.members[i].RestartAsReplica(ctx, s.members[other]))
+		testkit.Must(s.t, s.members[i].RestartAsReplica(ctx, s.members[other]))
 	case n < 16:
 		s.route(c, i)
 	case n < 20:
@@ -293,7 +294,7 @@ func (s *soak) reconfigure(command func(context.Context) error) {
 	for redis.HasErrorPrefix(err, "LOADING") && sleep(s.t.Context(), pollInterval) {
 		err = command(s.t.Context())
 	}
-	must(s.t, err)
+	testkit.Must(s.t, err)
 }
 
 func (s *soak) promote(i int) {

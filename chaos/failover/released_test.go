@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // release is the latest released commit, as in chaos/upgrade.
@@ -28,7 +30,7 @@ func buildReleased(t *testing.T) string {
 	}
 	run("../..", "git", "read-tree", release)
 	run("../..", "git", "checkout-index", "--all", "--prefix="+tree+"/")
-	must(t, os.CopyFS(filepath.Join(tree, "released"), os.DirFS("testdata/released")))
+	testkit.Must(t, os.CopyFS(filepath.Join(tree, "released"), os.DirFS("testdata/released")))
 	program := filepath.Join(tree, "released-client")
 	run(tree, "go", "build", "-o", program, "./released")
 	return program
@@ -40,17 +42,17 @@ func releasedClient(t *testing.T, program, url string, ttl time.Duration) client
 	cmd := exec.Command(program, url, ttl.String())
 	cmd.Stderr = t.Output()
 	in, err := cmd.StdinPipe()
-	must(t, err)
+	testkit.Must(t, err)
 	out, err := cmd.StdoutPipe()
-	must(t, err)
-	must(t, cmd.Start())
+	testkit.Must(t, err)
+	testkit.Must(t, cmd.Start())
 	process := rpc.NewClient(struct {
 		io.Reader
 		io.WriteCloser
 	}{out, in})
 	t.Cleanup(func() {
 		_ = process.Close() // the program exits at the end of its input
-		must(t, cmd.Wait())
+		testkit.Must(t, cmd.Wait())
 	})
 	var leases atomic.Int64
 	return func(_ context.Context, name string) (lease, error) {

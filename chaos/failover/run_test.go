@@ -22,7 +22,9 @@ const (
 	stallThreshold = 150 * time.Millisecond
 )
 
-func TestProveScenarios(t *testing.T) {
+// Each scenario injects one fault or maintenance event into real servers. A replicated group must never have two holders,
+// and must keep leases and resume granting as the scenario expects.
+func TestProveScenarios_GroupsMeetExpectations(t *testing.T) {
 	t.Parallel()
 	useMoreThreads(t)
 	trials := 1

@@ -12,6 +12,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/wait"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -89,7 +90,7 @@ type polledName struct {
 // must fails the trial if a step returned an error. The steps run in the order of the arguments.
 func (t *trial) must(errs ...error) {
 	t.Helper()
-	must(t, errors.Join(errs...))
+	testkit.Must(t, errors.Join(errs...))
 }
 
 func (t *trial) miss(format string, args ...any) {

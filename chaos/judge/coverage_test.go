@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 )
 
-func TestContended(t *testing.T) {
+func TestCover_CountsContendedLeases(t *testing.T) {
 	const alone = `
 		10ms c1/1 acquire-invoked
 		20ms c1/1 acquired
@@ -19,22 +19,22 @@ func TestContended(t *testing.T) {
 		more string
 		want int
 	}{
-		"alone":                               {"", 0},
-		"another client asks meanwhile":       {"25ms c2/1 acquire-invoked\n 26ms c2/1 refused", 1},
-		"another has asked all the while":     {"5ms c2/1 acquire-invoked\n 50ms c2/1 refused", 1},
-		"another asks while this one asks":    {"11ms c2/1 acquire-invoked\n 12ms c2/1 refused", 1},
-		"another gives up as this one begins": {"5ms c2/1 acquire-invoked\n 10ms c2/1 refused", 0},
-		"another begins as this one ends":     {"30ms c2/1 acquire-invoked\n 35ms c2/1 refused", 0},
-		"another never hears":                 {"25ms c2/1 acquire-invoked", 1},
-		"it asks again itself":                {"25ms c1/2 acquire-invoked\n 26ms c1/2 refused", 0},
-		"another asks for another lock":       {"25ms c2/1 acquire-invoked name=x\n 26ms c2/1 refused name=x", 0},
-		"another waits and gets it":           {"25ms c2/1 acquire-invoked\n 50ms c2/1 acquired", 2},
-		"both overlap":                        {"25ms c2/1 acquire-invoked\n 28ms c2/1 acquired", 2},
-		"another has it, as far as it knows":  {"5ms c2/1 acquire-invoked\n 6ms c2/1 acquired left=5ms", 2},
-		"another had it":                      {"5ms c2/1 acquire-invoked\n 6ms c2/1 acquired left=4ms", 0},
-		"another had it and gave it back":     {"5ms c2/1 acquire-invoked\n 6ms c2/1 acquired left=50ms\n 9ms c2/1 release-invoked", 0},
-		"another is told that it has lost it": {"5ms c2/1 acquire-invoked\n 6ms c2/1 acquired left=50ms\n 9ms c2/1 lost", 0},
-		"a third asks both":                   {"25ms c2/1 acquire-invoked\n 50ms c2/1 acquired\n 26ms c3/1 acquire-invoked\n 49ms c3/1 refused", 2},
+		"alone":                                  {"", 0},
+		"another client asks meanwhile":          {"25ms c2/1 acquire-invoked\n 26ms c2/1 refused", 1},
+		"another has asked all the while":        {"5ms c2/1 acquire-invoked\n 50ms c2/1 refused", 1},
+		"another asks while this one asks":       {"11ms c2/1 acquire-invoked\n 12ms c2/1 refused", 1},
+		"another gives up as this one begins":    {"5ms c2/1 acquire-invoked\n 10ms c2/1 refused", 0},
+		"another begins as this one ends":        {"30ms c2/1 acquire-invoked\n 35ms c2/1 refused", 0},
+		"another client's attempt never returns": {"25ms c2/1 acquire-invoked", 1},
+		"the same client asks again":             {"25ms c1/2 acquire-invoked\n 26ms c1/2 refused", 0},
+		"another asks for another lock":          {"25ms c2/1 acquire-invoked name=x\n 26ms c2/1 refused name=x", 0},
+		"another waits and gets it":              {"25ms c2/1 acquire-invoked\n 50ms c2/1 acquired", 2},
+		"both overlap":                           {"25ms c2/1 acquire-invoked\n 28ms c2/1 acquired", 2},
+		"another client's lease is still valid":  {"5ms c2/1 acquire-invoked\n 6ms c2/1 acquired left=5ms", 2},
+		"another client's lease has expired":     {"5ms c2/1 acquire-invoked\n 6ms c2/1 acquired left=4ms", 0},
+		"another client has released its lease":  {"5ms c2/1 acquire-invoked\n 6ms c2/1 acquired left=50ms\n 9ms c2/1 release-invoked", 0},
+		"another is told that it has lost it":    {"5ms c2/1 acquire-invoked\n 6ms c2/1 acquired left=50ms\n 9ms c2/1 lost", 0},
+		"a third client competes with both":      {"25ms c2/1 acquire-invoked\n 50ms c2/1 acquired\n 26ms c3/1 acquire-invoked\n 49ms c3/1 refused", 2},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -46,7 +46,7 @@ func TestContended(t *testing.T) {
 	}
 }
 
-func TestCover(t *testing.T) {
+func TestCover_CountsLeasesHandOversAndEffectiveFaults(t *testing.T) {
 	got := Cover(parse(t, `
 		1ms n1 fault-began fault=delay
 		1ms n2 fault-began fault=stall
@@ -76,11 +76,11 @@ func TestCover(t *testing.T) {
 	}
 	want := map[experiment.FaultKind]int{experiment.Delay: 2, experiment.Wipe: 2, experiment.StopClient: 1, experiment.ClientRate: 2}
 	if !maps.Equal(got.Faults, want) {
-		t.Errorf("Faults = %v, want %v: a stall that nobody met does not count", got.Faults, want)
+		t.Errorf("Faults = %v, want %v: a stall that affected no message does not count", got.Faults, want)
 	}
 }
 
-func TestShort(t *testing.T) {
+func TestShort_ListsMissingCoverage(t *testing.T) {
 	least := experiment.Coverage{Acquired: 10, Contended: 5, HandedOver: 1, Faults: map[experiment.FaultKind]int{experiment.Kill: 2, experiment.Delay: 1}}
 	tests := map[string]struct {
 		got  experiment.Coverage

@@ -33,8 +33,9 @@ func drawLeases(t *rapid.T) history {
 	return experiment.MergeHistories(h)
 }
 
-// Two independent algorithms come to the same verdict on random leases, valid or not.
-func TestSweepAgreesWithTheSearch(t *testing.T) {
+// The sweep over lease intervals and the linearizability search are independent algorithms. They must reach the same verdict
+// on random histories, valid or not.
+func TestChecksAgree_OnRandomHistories(t *testing.T) {
 	verdicts := make(map[bool]int)
 	rapid.Check(t, func(t *rapid.T) {
 		h := drawLeases(t)

@@ -52,7 +52,7 @@ func pausedScenario() experiment.Scenario {
 	}
 }
 
-// judged returns the report for a story.
+// judged parses a history, checks it against the scenario, and returns the report.
 func judged(t *testing.T, scenario experiment.Scenario, story string) Report {
 	t.Helper()
 	report := Judge(scenario, experiment.MergeHistories(parse(t, story)))
@@ -60,7 +60,7 @@ func judged(t *testing.T, scenario experiment.Scenario, story string) Report {
 	return report
 }
 
-func TestReportText(t *testing.T) {
+func TestWriteText_MatchesGoldenFile(t *testing.T) {
 	var text bytes.Buffer
 	for _, change := range []func(*experiment.Scenario, *string){
 		func(*experiment.Scenario, *string) {},
@@ -107,26 +107,26 @@ func golden(t *testing.T, name string, got []byte) {
 	}
 }
 
-func TestReportOK(t *testing.T) {
+func TestReportOK_RequiresExpectedVerdictsAndCoverage(t *testing.T) {
 	tests := map[string]struct {
 		change func(*experiment.Scenario, *string)
 		want   bool
 	}{
 		"as the scenario says": {func(*experiment.Scenario, *string) {}, true},
-		"a break that was not seen": {func(_ *experiment.Scenario, story *string) {
+		"an expected violation is missing": {func(_ *experiment.Scenario, story *string) {
 			*story = strings.Replace(*story, "data=a held", "data=a", 1)
 		}, false},
-		"a break that was to hold": {func(s *experiment.Scenario, _ *string) {
+		"an unexpected violation": {func(s *experiment.Scenario, _ *string) {
 			s.Holds, s.Breaks = append(s.Holds, WritesFenced), nil
 		}, false},
 		"too few acquisitions": {func(s *experiment.Scenario, _ *string) { s.Least.Acquired = 4 }, false},
 		"too few contended":    {func(s *experiment.Scenario, _ *string) { s.Least.Contended = 3 }, false},
-		"a fault that nobody met": {func(s *experiment.Scenario, _ *string) {
+		"a required fault had no effect": {func(s *experiment.Scenario, _ *string) {
 			s.Least.Faults = map[experiment.FaultKind]int{experiment.Delay: 1}
 		}, false},
-		"no judges":  {func(s *experiment.Scenario, _ *string) { s.Holds, s.Breaks = nil, nil }, false},
-		"no minimum": {func(s *experiment.Scenario, _ *string) { s.Least = experiment.Coverage{} }, true},
-		"nothing won": {func(s *experiment.Scenario, story *string) {
+		"no invariants": {func(s *experiment.Scenario, _ *string) { s.Holds, s.Breaks = nil, nil }, false},
+		"no minimum":    {func(s *experiment.Scenario, _ *string) { s.Least = experiment.Coverage{} }, true},
+		"no acquisitions": {func(s *experiment.Scenario, story *string) {
 			*s, *story = experiment.Scenario{Holds: []experiment.Invariant{MutualExclusion}}, ""
 		}, false},
 	}
@@ -152,7 +152,7 @@ func TestReportOK(t *testing.T) {
 	}
 }
 
-func TestReportAsJSON(t *testing.T) {
+func TestReport_RoundTripsThroughJSON(t *testing.T) {
 	report := judged(t, pausedScenario(), paused)
 	text, err := json.Marshal(report)
 	if err != nil {
@@ -170,16 +170,16 @@ func TestReportAsJSON(t *testing.T) {
 	}
 }
 
-func TestReportTellsOfWriteErrors(t *testing.T) {
+func TestReport_ReturnsWriteErrors(t *testing.T) {
 	if err := judged(t, pausedScenario(), paused).WriteText(failingWriter{}); err == nil {
-		t.Error("WriteText is content with a full disk")
+		t.Error("WriteText() = nil with a full disk, want an error")
 	}
 	if err := Visualize(nil, failingWriter{}); err == nil || errors.Unwrap(err) == nil {
-		t.Errorf("Visualize says %v of a full disk", err)
+		t.Errorf("Visualize() = %v with a full disk, want a wrapped error", err)
 	}
 }
 
-func TestVisualize(t *testing.T) {
+func TestVisualize_ShowsLeasesAndFaults(t *testing.T) {
 	var page bytes.Buffer
 	if err := Visualize(parse(t, paused), &page); err != nil {
 		t.Fatal(err)
@@ -191,7 +191,7 @@ func TestVisualize(t *testing.T) {
 	}
 }
 
-// failingWriter returns an error.
+// failingWriter fails every write.
 type failingWriter struct{}
 
 func (failingWriter) Write([]byte) (int, error) { return 0, errors.New("disk full") }

@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// The test is in an importer of the changed package. A harmless mutant fills the compiler cache first, so a cache that
-// ignores one of the compiler's inputs lets another mutant survive.
-func TestCachedImportersSeeEveryChange(t *testing.T) {
+// The test that kills the mutants is in a package that imports the mutated one. A harmless mutant fills the compiler cache
+// first, so a cache key that omits one of the compiler's inputs would let a later mutant survive.
+func TestCompileCache_RebuildsImportersOfMutatedPackage(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("GOWORK", "off")
 	if err := os.Mkdir("lib", 0o700); err != nil {

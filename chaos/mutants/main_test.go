@@ -34,7 +34,7 @@ test: ./b .
 >>>>
 `
 
-func TestParse(t *testing.T) {
+func TestParse_ReadsAllFields(t *testing.T) {
 	mutants, err := parse(example + "\n" + example)
 	if err != nil || len(mutants) != 2 {
 		t.Fatalf("parse: %d mutants, error %v, want 2", len(mutants), err)
@@ -46,15 +46,15 @@ func TestParse(t *testing.T) {
 	}
 }
 
-func TestParseSaysWhatIsMissing(t *testing.T) {
+func TestParse_RejectsIncompleteMutant(t *testing.T) {
 	tests := map[string]struct{ old, new, want string }{
-		"no name":          {"# name: about", "# : about", "no name"},
-		"no file":          {"file: a.go", "", "no file"},
-		"no test":          {"test: ./a TestA\ntest: ./b .", "", "no test"},
-		"nothing changed":  {"\tnew", "\told", "changes nothing"},
-		"no end":           {">>>>\n", "", "does not have the marks"},
-		"no head":          {"# name: about", "", "no name"},
-		"a mutant too few": {"<<<<", "", "does not have the marks"},
+		"no name":         {"# name: about", "# : about", "no name"},
+		"no file":         {"file: a.go", "", "no file"},
+		"no test":         {"test: ./a TestA\ntest: ./b .", "", "no test"},
+		"nothing changed": {"\tnew", "\told", "changes nothing"},
+		"no end":          {">>>>\n", "", "does not have the marks"},
+		"no head":         {"# name: about", "", "no name"},
+		"no opening mark": {"<<<<", "", "does not have the marks"},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -68,7 +68,7 @@ func TestParseSaysWhatIsMissing(t *testing.T) {
 
 // Every mutant matches the current code: the lines that it replaces occur exactly once in its file, and its tests
 // exist.
-func TestMutantsFitTheCode(t *testing.T) {
+func TestMutants_FitTheCode(t *testing.T) {
 	mutants, err := readAll(".")
 	if err != nil {
 		t.Fatal(err)
@@ -100,8 +100,8 @@ func TestMutantsFitTheCode(t *testing.T) {
 
 var testFunction = regexp.MustCompile(`(?m)^func (Test\w+)`)
 
-// exists reports whether the suite has tests. It does not look for subtests. tests has the tests of the packages seen so
-// far.
+// exists reports whether a top-level test matches the suite's pattern; subtests are not checked. tests caches the test names
+// of each package.
 func exists(t *testing.T, s suite, tests map[string][]string) bool {
 	t.Helper()
 	if tests[s.pkg] == nil {
@@ -124,7 +124,7 @@ func exists(t *testing.T, s suite, tests map[string][]string) bool {
 }
 
 const (
-	planted = `
+	sumMutants = `
 # wrong-sum: it subtracts
 file: sum.go
 test: . SUITE
@@ -143,13 +143,13 @@ test: . SUITE
 	return 0
 >>>>
 `
-	plantedIn = `package sum
+	sumSource = `package sum
 
 func sum(a, b int) int {
 	return a + b
 }
 `
-	plantedTests = `package sum
+	sumTests = `package sum
 
 import (
 	"os"
@@ -176,15 +176,15 @@ func TestNothing(t *testing.T) { _ = sum(1, 2) }
 `
 )
 
-// plantIn makes a module with the mutants and the tests, in a folder that becomes the current one.
-func plantIn(t *testing.T, suite, tests string) {
+// setUpModule creates a temporary module with two mutants and the given tests, and changes into its directory.
+func setUpModule(t *testing.T, suite, tests string) {
 	t.Helper()
 	t.Chdir(t.TempDir())
 	t.Setenv("GOWORK", "off")
 	write(t, "go.mod", "module sum\n\ngo 1.25\n")
-	write(t, "sum.go", plantedIn)
+	write(t, "sum.go", sumSource)
 	write(t, "sum_test.go", tests)
-	write(t, "sum.mutant", strings.ReplaceAll(planted, "SUITE", suite))
+	write(t, "sum.mutant", strings.ReplaceAll(sumMutants, "SUITE", suite))
 }
 
 func write(t *testing.T, file, text string) {
@@ -194,19 +194,19 @@ func write(t *testing.T, file, text string) {
 	}
 }
 
-// A module in which sum is broken twice, and where the only tests for that are those of the suite.
-func TestRun(t *testing.T) {
+// Each case runs two mutants of the function sum against one test of a small module.
+func TestRun_CountsKilledAndSurvivingMutants(t *testing.T) {
 	for name, tc := range map[string]struct {
 		suite    string
 		change   func(*options)
 		ok       bool
-		err      string // or none
+		err      string // part of the error, or empty for none
 		out      string // how the output ends
 		detail   string // what is printed for a survivor
-		testRuns int    // of TestSum
+		testRuns int    // how often TestSum must run
 	}{
 		"a good test kills both, and first runs once without them": {suite: "TestSum", ok: true, out: "mutants: 2 killed of 2\n", testRuns: 3},
-		"two at once share the run without a mutant": {
+		"parallel workers share the baseline run": {
 			suite: "TestSum", change: func(o *options) { o.parallel = 2 }, ok: true, out: "mutants: 2 killed of 2\n", testRuns: 3,
 		},
 		"a test that always fails kills nothing": {suite: "TestAlwaysFails", err: "no server", out: "mutants: 0 killed of 0\n"},
@@ -221,7 +221,7 @@ func TestRun(t *testing.T) {
 		"no such mutant": {suite: "TestSum", change: func(o *options) { o.pick = "wrong-name" }, err: "matches no mutant"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			plantIn(t, tc.suite, plantedTests)
+			setUpModule(t, tc.suite, sumTests)
 			o := options{dir: ".", parallel: 1, selections: [][]string{nil}, limit: time.Minute}
 			if tc.change != nil {
 				tc.change(&o)
@@ -241,20 +241,20 @@ func TestRun(t *testing.T) {
 	}
 }
 
-// The error of one worker ends the run, also if another one finishes its mutant after that.
-func TestAnErrorEndsAllWorkers(t *testing.T) {
+// An error of one worker stops the run, even if another worker finishes its mutant successfully afterwards.
+func TestResults_FirstErrorStopsAllWorkers(t *testing.T) {
 	r := &results{table: tabwriter.NewWriter(io.Discard, 0, 0, 0, ' ', 0)}
 	failed := errors.New("no server")
 	if r.add(mutant{}, verdict{}, failed, 0) || r.add(mutant{}, verdict{killed: true}, nil, 0) || !errors.Is(r.err, failed) {
-		t.Errorf("the run goes on, or ends with %v", r.err)
+		t.Errorf("add() let the run continue, or the error is %v; want it to stop with the first error", r.err)
 	}
 }
 
-// With -all, each test that notices a mutant is named, also one after a panic. A second run knows the answer, until code
-// changes.
-func TestAll(t *testing.T) {
+// With -all, the output names every test that kills a mutant, even a test that runs after another has panicked. A second run
+// uses the cached result until the code changes.
+func TestRunAll_ListsEveryKillingTest(t *testing.T) {
 	const panics = "\nfunc TestPanics(t *testing.T) { _ = 1 / sum(1, 2) }\n"
-	plantIn(t, "TestSum", plantedTests+panics)
+	setUpModule(t, "TestSum", sumTests+panics)
 	table := func(want string) {
 		t.Helper()
 		var out, detail strings.Builder
@@ -263,9 +263,9 @@ func TestAll(t *testing.T) {
 			t.Errorf("run = %v, %v\n%s%s\nwant %q", ok, err, &out, &detail, want)
 		}
 	}
-	table("TestAlwaysFails") // says nothing about a mutant
+	table("TestAlwaysFails") // a test that fails without a mutant is reported as an error
 
-	healthy := strings.NewReplacer(`t.Error("no server")`, "", "time.Hour", "0").Replace(plantedTests)
+	healthy := strings.NewReplacer(`t.Error("no server")`, "", "time.Hour", "0").Replace(sumTests)
 	write(t, "sum_test.go", healthy+panics)
 	table(". TestPanics TestSum ")
 	if err := os.Remove("runs"); err != nil {
@@ -273,14 +273,14 @@ func TestAll(t *testing.T) {
 	}
 	table(". TestPanics TestSum ")
 	if _, err := os.Stat("runs"); err == nil {
-		t.Error("the second run tried again what the first one had found")
+		t.Error("the second run ran the tests again, want the cached result")
 	}
 	write(t, "sum_test.go", healthy)
 	table(". TestSum ")
 }
 
 // A sample has mutants from the whole list, at equal distances.
-func TestSample(t *testing.T) {
+func TestSample_SpreadsEvenlyOverMutants(t *testing.T) {
 	all, err := options{dir: ".", parallel: 1}.choose()
 	if err != nil {
 		t.Fatal(err)
@@ -301,7 +301,7 @@ func TestSample(t *testing.T) {
 	}
 }
 
-func TestFailedTest(t *testing.T) {
+func TestFailedTest_FindsNameInOutput(t *testing.T) {
 	tests := map[string]struct{ out, want string }{
 		"a test fails":      {"--- FAIL: TestA (0.00s)\n    --- FAIL: TestA/b\nFAIL\n", "TestA"},
 		"a test hangs":      {"panic: test timed out after 1s\n\trunning tests:\n\t\tTestB (1s)\n", "TestB"},

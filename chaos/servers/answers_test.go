@@ -9,12 +9,13 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 	"github.com/quorumlock/quorumlock/chaos/judge"
 	"github.com/quorumlock/quorumlock/chaos/load"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// Calls that try once are told the truth on real servers, too, and soon, while a minority of these stands still or is cut
-// off. What takes a few round trips is under two seconds on the busiest machine, and a lease lasts for ten.
-func TestAnswersOfServers(t *testing.T) {
-	needsServers(t)
+// On real servers, calls that do not wait get a correct and prompt answer while some nodes are paused or cut off. The limit
+// of 2 s allows a few round trips on a very busy machine, and is far below the TTL of 10 s.
+func TestTryAcquire_AnswersCorrectlyAndPromptlyUnderFaults(t *testing.T) {
+	testkit.NeedProgram(t, "redis-server")
 	use := load.LockUse{Rest: 5 * time.Millisecond, Hold: 5 * time.Millisecond, Wait: 0.2, HomeFirst: 0.5, Job: 0.5, Calls: 2}
 	works := map[string]func(context.Context, *experiment.Client){
 		"a lock": load.Contend(use), "permits": load.ContendForPermits(use, 3), "several locks": load.ContendForSeveral(use),
@@ -34,7 +35,7 @@ func TestAnswersOfServers(t *testing.T) {
 						{Kind: experiment.Cut, Clients: []int{0}, Nodes: []int{1, 2}, At: 1500 * time.Millisecond, For: time.Second},
 					},
 				}
-				_, h := playWell(t, s, NewProcesses(1).RecordChanges(), 1)
+				_, h := mustPlay(t, s, NewProcesses(1).RecordChanges(), 1)
 				answers := make(map[experiment.Answer]int)
 				for _, e := range h {
 					answers[e.Answer]++

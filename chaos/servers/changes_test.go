@@ -7,8 +7,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 )
 
-// What a server tells about its commands shows which locks have changed.
-func TestChangesFollowFromCommands(t *testing.T) {
+// The commands that MONITOR shows are translated into changes of lock keys. Each case follows a SET that takes the lock.
+func TestWatchedKeys_DeriveChangesFromCommands(t *testing.T) {
 	const taken = `+1700000000.000000 [0 lua] "SET" "job" "a" "NX" "PX" "10000"` + "\r\n"
 	change := func(op, before, next string, left time.Duration) *experiment.Event {
 		return &experiment.Event{Kind: experiment.Changed, At: time.Second, Name: "job", Op: op, Before: before, Next: next, Remaining: left}
@@ -17,13 +17,13 @@ func TestChangesFollowFromCommands(t *testing.T) {
 		then string
 		want *experiment.Event
 	}{
-		"a lock that is taken is not taken again":   {`"SET" "job" "b" "PX" "5000" "GET" "NX"`, nil},
-		"it is handed over":                         {`"SET" "job" "b\"\x00" "PX" "5000"`, change("set", "a", "b\"\x00", 5*time.Second)},
-		"it is extended":                            {`"PEXPIRE" "job" "20000"`, change("pexpire", "a", "a", 20*time.Second)},
-		"it is released, with others":               {`"DEL" "other" "job"`, change("del", "a", "", 0)},
+		"SET NX on a held lock changes nothing":     {`"SET" "job" "b" "PX" "5000" "GET" "NX"`, nil},
+		"a hand-over":                               {`"SET" "job" "b\"\x00" "PX" "5000"`, change("set", "a", "b\"\x00", 5*time.Second)},
+		"an extension":                              {`"PEXPIRE" "job" "20000"`, change("pexpire", "a", "a", 20*time.Second)},
+		"a release of several keys":                 {`"DEL" "other" "job"`, change("del", "a", "", 0)},
 		"a lock that nobody has cannot be extended": {`"PEXPIRE" "other" "20000"`, nil},
-		"the lock's own records are no locks":       {`"SET" "redlock:waiting" "" "PX" "5000"`, nil},
-		"a question changes nothing":                {`"GET" "job"`, nil},
+		"the library's metadata keys are ignored":   {`"SET" "redlock:waiting" "" "PX" "5000"`, nil},
+		"a read changes nothing":                    {`"GET" "job"`, nil},
 		"a command without arguments":               {`"PING"`, nil},
 		"a line that is cut off":                    {`"DEL" "jo`, nil},
 	}
@@ -32,7 +32,7 @@ func TestChangesFollowFromCommands(t *testing.T) {
 			keys, epoch := make(watchedKeys), time.Unix(1700000000, 0)
 			at, command := parseCommand(taken)
 			if got := keys.apply(at.Sub(epoch), command); len(got) != 1 || got[0].Next != "a" {
-				t.Fatalf("the lock was taken: %+v", got)
+				t.Fatalf("changes after the first SET = %+v, want one that stores the value a", got)
 			}
 			at, command = parseCommand(`+1700000001.000000 [0 127.0.0.1:5000] ` + tc.then + "\r\n")
 			got := keys.apply(at.Sub(epoch), command)
@@ -44,7 +44,7 @@ func TestChangesFollowFromCommands(t *testing.T) {
 }
 
 // A lock that has expired can be taken again.
-func TestWatchedKeysExpire(t *testing.T) {
+func TestWatchedKeys_ExpiredKeyCanBeSetAgain(t *testing.T) {
 	keys := make(watchedKeys)
 	keys.apply(0, []string{"SET", "job", "a", "NX", "PX", "100"})
 	got := keys.apply(100*time.Millisecond, []string{"SET", "job", "b", "NX", "PX", "100"})
@@ -53,9 +53,9 @@ func TestWatchedKeysExpire(t *testing.T) {
 	}
 }
 
-// Machines correct the time of day while a run is under way, and commands that the server has stamped before are still on
-// their way.
-func TestStampsAreReadWhenTheTimeOfDayIsCorrected(t *testing.T) {
+// The wall clock may be stepped during a run, while MONITOR lines with timestamps from before the step are still in flight.
+// Timestamps from before and after the step must both map to the right time of the run.
+func TestStampReader_SurvivesWallClockStep(t *testing.T) {
 	for _, by := range []time.Duration{-4 * time.Millisecond, 4 * time.Millisecond, time.Hour} {
 		var now, ahead time.Duration
 		day := func() time.Time { return time.Unix(1e9, 0).Add(now + ahead) }

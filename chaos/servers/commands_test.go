@@ -14,17 +14,18 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 	"github.com/quorumlock/quorumlock/chaos/internal/wait"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// While a fault by a Redis command lasts, the server replies with the corresponding error, also if two faults of the
-// same kind overlap. Afterwards it works again.
-func TestFaultsByCommands(t *testing.T) {
+// Some faults are injected with a Redis command. While such a fault lasts, the server replies with the corresponding error.
+// If two of the same kind overlap, the server recovers only when both have ended.
+func TestCommandFaults_LastUntilLastOneEnds(t *testing.T) {
 	for kind, says := range map[experiment.FaultKind]string{
 		experiment.RefuseWrites: "OOM", experiment.MaxClients: tooManyClients, experiment.SlowCommand: "BUSY",
 	} {
 		t.Run(string(kind), func(t *testing.T) {
 			p, r := startProcesses(t)
-			c := through(t, p)
+			c := proxiedClient(t, p)
 			f := experiment.Fault{Kind: kind, Nodes: []int{0}, For: time.Second}
 			first, second := inject(t, p, f), inject(t, p, f)
 			broken := func() {
@@ -48,10 +49,10 @@ func TestFaultsByCommands(t *testing.T) {
 			broken()
 			second()
 			if err := c.Set(t.Context(), "after", "x", 0).Err(); err != nil {
-				t.Errorf("it is still broken: %v", err)
+				t.Errorf("SET after both faults ended: %v", err)
 			}
-			if kind != experiment.MaxClients && !met(r, kind) {
-				t.Error("nobody was told that it was met")
+			if kind != experiment.MaxClients && !faultTookEffect(r, kind) {
+				t.Error("the history has no FaultMet event for the fault")
 			}
 		})
 	}
@@ -61,9 +62,9 @@ func isTimeout(err error) bool {
 	return errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded)
 }
 
-func TestAServerSleeps(t *testing.T) {
+func TestSleepFault_EndWaitsUntilServerAnswers(t *testing.T) {
 	p, _ := startProcesses(t)
-	c := through(t, p)
+	c := proxiedClient(t, p)
 	mend := inject(t, p, experiment.Fault{Kind: experiment.Sleep, Nodes: []int{0}, For: 300 * time.Millisecond})
 	mend() // blocks until the server is awake
 	if err := c.Ping(t.Context()).Err(); err != nil {
@@ -71,9 +72,9 @@ func TestAServerSleeps(t *testing.T) {
 	}
 }
 
-func TestServersForgetScriptsAndConnections(t *testing.T) {
+func TestInject_FlushesScriptsAndKillsConnections(t *testing.T) {
 	p, _ := startProcesses(t)
-	c := through(t, p)
+	c := proxiedClient(t, p)
 	script := redis.NewScript("return 1")
 	if err := script.Load(t.Context(), c).Err(); err != nil {
 		t.Fatal(err)
@@ -94,41 +95,43 @@ func TestServersForgetScriptsAndConnections(t *testing.T) {
 }
 
 // A fault that needs a Redis command fails if the server is down or paused.
-func TestCommandsNeedAServerThatHears(t *testing.T) {
+func TestCommandFaults_FailIfServerIsDownOrPaused(t *testing.T) {
 	p, _ := startProcesses(t)
 	for _, kind := range []experiment.FaultKind{experiment.Kill, experiment.Pause} {
 		mend := inject(t, p, experiment.Fault{Kind: kind, Nodes: []int{0}})
 		if _, err := p.Inject(t.Context(), experiment.Fault{Kind: experiment.RefuseWrites, Nodes: []int{0}}); err == nil {
-			t.Errorf("RefuseWrites was made during %s", kind)
+			t.Errorf("injecting RefuseWrites during %s succeeded, want an error", kind)
 		}
 		mend()
 	}
 }
 
-// A server that was shut down cleanly has exited, and returns with or without its data.
-func TestShutdowns(t *testing.T) {
+// A server does not answer after a clean shutdown. It restarts with its data after Shutdown, and without after
+// ShutdownWiped.
+func TestShutdown_RestartsWithOrWithoutData(t *testing.T) {
 	for _, kind := range []experiment.FaultKind{experiment.Shutdown, experiment.ShutdownWiped} {
 		t.Run(string(kind), func(t *testing.T) {
 			p, _ := startProcesses(t)
-			c := through(t, p)
+			c := proxiedClient(t, p)
 			if err := c.Set(t.Context(), "before", "x", 0).Err(); err != nil {
 				t.Fatal(err)
 			}
 			mend := inject(t, p, experiment.Fault{Kind: kind, Nodes: []int{0}})
 			if set(t, c, "during") == nil {
-				t.Error("it answers")
+				t.Error("the server answers after its shutdown")
 			}
 			mend()
-			if remembers := slices.Contains(found(t, p), "before"); remembers != (kind == experiment.Shutdown) {
-				t.Errorf("it remembers: %v", remembers)
+			if remembers := slices.Contains(storedKeys(t, p), "before"); remembers != (kind == experiment.Shutdown) {
+				t.Errorf("the key survived the restart: %v, want the opposite", remembers)
 			}
 		})
 	}
 }
 
-// The clocks of servers can be changed, and a server that does not use its clock is detected.
-func TestClocksOfProcesses(t *testing.T) {
-	needsServers(t)
+// Clock faults change the clock of only the target server, and verifyClock detects a server that does not use the given
+// clock.
+func TestClockFaults_ChangeOnlyTargetServer(t *testing.T) {
+	testkit.NeedProgram(t, "redis-server")
 	s := mixed(1, time.Second)
 	s.Nodes, s.Schedule = 2, experiment.Schedule{{Kind: experiment.ClockStep, Nodes: []int{0}}}
 	p := NewProcesses(1)
@@ -163,7 +166,7 @@ func TestClocksOfProcesses(t *testing.T) {
 	mend := inject(t, p, experiment.Fault{Kind: experiment.ClockRate, Nodes: []int{0}, Amount: 1001})
 	if err := wait.Until(t.Context(), answerLimit, func(context.Context) error {
 		if ahead(0) < before+time.Second {
-			return errors.New("its clock runs as always")
+			return errors.New("the server's clock is not running fast yet")
 		}
 		return nil
 	}); err != nil {
@@ -176,8 +179,9 @@ func TestClocksOfProcesses(t *testing.T) {
 	}
 }
 
-// The end of a sleep waits for the server, and must not keep the end of a pause from letting it continue.
-func TestASleepingServerIsPaused(t *testing.T) {
+// Ending a Sleep fault waits until the server answers. That wait must not block the end of a Pause fault on the same server,
+// or neither would finish.
+func TestSleepFault_DoesNotDeadlockWithPause(t *testing.T) {
 	p, _ := startProcesses(t)
 	awake := inject(t, p, experiment.Fault{Kind: experiment.Sleep, Nodes: []int{0}, For: 300 * time.Millisecond})
 	resume := inject(t, p, experiment.Fault{Kind: experiment.Pause, Nodes: []int{0}})

@@ -8,12 +8,14 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 )
 
-// Each node is a group of its own. A fault moves the endpoints that it says it moves, and leaves the other node alone.
-func TestFaultsOfGroupsMoveTheEndpoints(t *testing.T) {
-	needsServers(t)
+// Each of the two nodes is a replicated group. A failover fault points the expected clients at the promoted replica, and
+// does not affect the other node.
+func TestGroupFaults_MoveClientEndpoints(t *testing.T) {
+	testkit.NeedProgram(t, "redis-server")
 	p := NewProcesses(1)
 	s := experiment.Scenario{Nodes: 2, Topology: experiment.Replicated, Load: experiment.Load{Clients: 2}}
 	t.Cleanup(func() {
@@ -65,8 +67,9 @@ func TestFaultsOfGroupsMoveTheEndpoints(t *testing.T) {
 	}
 }
 
-// A fleet that does not know of groups is refused, instead of running the scenario on single servers.
-func TestGroupsNeedAFleetOfPeers(t *testing.T) {
+// A scenario with replicated groups is rejected if there are too few servers, or if they cannot replicate to each other. It
+// must not silently run on single servers.
+func TestNewGroups_RequiresEnoughReplicatingServers(t *testing.T) {
 	type notPeer struct{ Server }
 	s := experiment.Scenario{Nodes: 1, Topology: experiment.Replicated}
 	if _, err := newGroups(s, []Server{notPeer{}}); err == nil || !strings.Contains(err.Error(), "needs 2") {

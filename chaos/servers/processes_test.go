@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"runtime"
 	"slices"
 	"strings"
@@ -21,38 +20,32 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/load"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // processLoads returns the loads of clients in separate processes, by the name of the scenario.
 func processLoads() map[string]experiment.Load {
 	return map[string]experiment.Load{
-		"mixed": {Work: load.Contend(allManners())},
+		"mixed": {Work: load.Contend(allLockUses())},
 		"crash": {Work: func(context.Context, *experiment.Client) { panic("the client crashes") }},
-		"leave": {Work: func(context.Context, *experiment.Client) { os.Exit(0) }}, //nolint:revive // it is what is tested
+		"leave": {Work: func(context.Context, *experiment.Client) { os.Exit(0) }}, //nolint:revive // the early exit is under test
 		"cut": {Work: func(context.Context, *experiment.Client) {
 			_, _ = os.Stdout.WriteString(`{"at":1,"kind":"acq`)
-			os.Exit(0) //nolint:revive // it is what is tested
+			os.Exit(0) //nolint:revive // the early exit is under test
 		}},
 	}
 }
 
-// allManners returns a Manner with everything that clients can do.
-func allManners() load.LockUse {
+// allLockUses returns a LockUse in which clients use the lock in every possible way.
+func allLockUses() load.LockUse {
 	return load.LockUse{Wait: 0.5, Hurry: 0.1, Renew: 0.1, Whole: 0.15, Extend: 0.1, Abandon: 0.03}
 }
 
-// needsServers skips the test if redis-server is not installed, or fails it in CI.
-func needsServers(t *testing.T) {
+// needsSeparateProcesses skips the test if clients cannot run in separate processes, which requires a clock that all
+// processes share.
+func needsSeparateProcesses(t *testing.T) {
 	t.Helper()
-	if _, err := exec.LookPath("redis-server"); err != nil && os.Getenv("CI") != "true" {
-		t.Skipf("this test needs redis-server (apt install redis-server, brew install redis): %v", err)
-	}
-}
-
-// needsOneTimeLine skips the test if clients cannot run in separate processes.
-func needsOneTimeLine(t *testing.T) {
-	t.Helper()
-	needsServers(t)
+	testkit.NeedProgram(t, "redis-server")
 	if errNoSharedClock != nil {
 		t.Skip(errNoSharedClock)
 	}
@@ -69,7 +62,7 @@ func mixed(seed uint64, d time.Duration) experiment.Scenario {
 		Name:  "mixed",
 		About: "real servers die, stand still and are cut off, a minority at a time, and clients stand still",
 		Nodes: 5,
-		Load:  experiment.Load{Clients: 4, Locks: []string{"a", "b"}, TTL: time.Second, Work: load.Contend(allManners())},
+		Load:  experiment.Load{Clients: 4, Locks: []string{"a", "b"}, TTL: time.Second, Work: load.Contend(allLockUses())},
 		For:   d,
 		Holds: onProcesses(judge.Bounds{Nodes: 5, Lifetime: time.Second, Late: 2 * time.Second}),
 		Least: experiment.Coverage{Acquired: 1},
@@ -84,8 +77,8 @@ func run(ctx context.Context, s experiment.Scenario, cluster experiment.Cluster,
 	return judge.Judge(s, h), h, err
 }
 
-// playWell runs the scenario, and fails the test if the report is not OK.
-func playWell(t *testing.T, s experiment.Scenario, cluster experiment.Cluster, seed uint64) (judge.Report, experiment.History) {
+// mustPlay runs the scenario, and fails the test if the report is not OK.
+func mustPlay(t *testing.T, s experiment.Scenario, cluster experiment.Cluster, seed uint64) (judge.Report, experiment.History) {
 	t.Helper()
 	report, h, err := run(t.Context(), s, cluster, experiment.Settings{Seed: seed})
 	if err != nil {
@@ -103,20 +96,21 @@ func wantOK(t *testing.T, report judge.Report) {
 	}
 	t.Logf("\n%s", text.String())
 	if !report.OK() {
-		t.Errorf("the run of seed %d did not hold", report.Seed)
+		t.Errorf("the run of seed %d violated an invariant or had too little coverage", report.Seed)
 	}
 }
 
 // shortestNodeTimeout is the least time that the lock waits for a node. A stall of that length makes requests fail.
 const shortestNodeTimeout = 50 * time.Millisecond
 
-// playEveryFault runs the scenario on a new cluster, and requires each planned fault to start and end on each victim. If the
-// machine stalls, a run may be over before the lock was acquired as often as the faults require. The next run is then longer.
+// playEveryFault runs the scenario on a new cluster, and requires each planned fault to start and end on each target. Some
+// faults wait for an acquisition, so a run on a stalled machine may end before they start. It is then repeated for twice as
+// long.
 func playEveryFault[C experiment.Cluster](t *testing.T, s experiment.Scenario, newCluster func(seed uint64) C, seed uint64) (r judge.Report, h experiment.History, cluster C) {
 	t.Helper()
 	quorumtest.WatchStalls(t, redisserver.WithPersistence()).Run(t, 4, func(trial *quorumtest.Trial) {
 		cluster = newCluster(seed)
-		r, h = playWell(t, s, cluster, seed)
+		r, h = mustPlay(t, s, cluster, seed)
 		for _, missing := range missingFaults(s, h) {
 			trial.Miss(shortestNodeTimeout, "%s", missing)
 		}
@@ -125,7 +119,7 @@ func playEveryFault[C experiment.Cluster](t *testing.T, s experiment.Scenario, n
 	return r, h, cluster
 }
 
-// missingFaults says which planned faults have not started or ended on each victim.
+// missingFaults lists the planned faults that did not start or end on each of their targets.
 func missingFaults(s experiment.Scenario, h experiment.History) (missing []string) {
 	for _, kind := range []experiment.Kind{experiment.FaultBegan, experiment.FaultEnded} {
 		got, want := make(map[experiment.FaultKind]int), make(map[experiment.FaultKind]int)
@@ -146,20 +140,20 @@ func missingFaults(s experiment.Scenario, h experiment.History) (missing []strin
 	return missing
 }
 
-// wantTokens checks that every lease has reported its token, so that the invariants have checked them.
+// wantTokens checks that every lease has a fencing token, and that the order of the tokens was checked.
 func wantTokens(t *testing.T, r judge.Report) {
 	t.Helper()
 	if r.Covered.Numbered != r.Covered.Acquired || r.Covered.Acquired == 0 {
 		t.Errorf("%d of %d leases have a token", r.Covered.Numbered, r.Covered.Acquired)
 	}
 	if !slices.ContainsFunc(r.Verdicts, func(v judge.Verdict) bool { return v.Invariant == judge.TokensIncrease.Name }) {
-		t.Error("nobody has judged the order of tokens")
+		t.Error("the report has no verdict on the order of tokens")
 	}
 	t.Logf("%d leases with a token, %d of them raised", r.Covered.Numbered, r.Covered.TokenRaised)
 }
 
-func TestSeparateProcesses(t *testing.T) {
-	needsOneTimeLine(t)
+func TestSeparateProcesses_RunEveryFaultAndExit(t *testing.T) {
+	needsSeparateProcesses(t)
 	const seed = 1
 	s := mixed(seed, 3*time.Second)
 	r, h, cluster := playEveryFault(t, s, func(seed uint64) *SeparateProcesses { return NewSeparateProcesses(seed) }, seed)
@@ -181,8 +175,8 @@ func TestSeparateProcesses(t *testing.T) {
 	}
 }
 
-func TestClientsOfThisProcess(t *testing.T) {
-	needsServers(t)
+func TestProcesses_RunEveryFaultWithInProcessClients(t *testing.T) {
+	testkit.NeedProgram(t, "redis-server")
 	const seed = 2
 	s := mixed(seed, 2*time.Second)
 	r, _, _ := playEveryFault(t, s, NewProcesses, seed)
@@ -190,8 +184,8 @@ func TestClientsOfThisProcess(t *testing.T) {
 }
 
 // The checks detect that a majority of real servers has lost its data.
-func TestServersThatForgetAreCaught(t *testing.T) {
-	needsServers(t)
+func TestProcesses_MajorityDataLossIsDetected(t *testing.T) {
+	testkit.NeedProgram(t, "redis-server")
 	s := mixed(0, 6*time.Second)
 	s.Name, s.About = "forgetful", "a majority forgets a lock the moment it was acquired"
 	s.Calm = time.Second
@@ -203,12 +197,12 @@ func TestServersThatForgetAreCaught(t *testing.T) {
 			Kind: experiment.Wipe, At: time.Duration(at) * s.For / 10, On: experiment.Acquired, Nodes: []int{0, 1, 2},
 		})
 	}
-	playWell(t, s, NewProcesses(3), 3)
+	mustPlay(t, s, NewProcesses(3), 3)
 }
 
 // Servers are prepared before the first client starts. If that fails, the run returns an error.
-func TestServersAreMadeReady(t *testing.T) {
-	needsServers(t)
+func TestPrepare_ErrorStopsRunBeforeClientsStart(t *testing.T) {
+	testkit.NeedProgram(t, "redis-server")
 	s := mixed(0, time.Second)
 	s.Schedule, s.Holds, s.Least = nil, []experiment.Invariant{judge.WellFormed}, experiment.Coverage{}
 	refusal := errors.New("not today")
@@ -229,7 +223,7 @@ func TestServersAreMadeReady(t *testing.T) {
 	}
 }
 
-func TestWhatProcessesCannotDo(t *testing.T) {
+func TestProcesses_RejectUnsupportedFaults(t *testing.T) {
 	for _, kind := range []experiment.FaultKind{
 		experiment.ClientRate, experiment.SuspendClient, experiment.Duplicate, experiment.Disconnect,
 		experiment.KillByMemory, experiment.FullDisk,
@@ -237,20 +231,20 @@ func TestWhatProcessesCannotDo(t *testing.T) {
 		t.Run(string(kind), func(t *testing.T) {
 			f := experiment.Fault{Kind: kind, Nodes: []int{0}, Clients: []int{0}, Amount: 1.1, For: time.Second}
 			if _, err := NewProcesses(1).Inject(t.Context(), f); !errors.Is(err, experiment.ErrUnsupported) {
-				t.Errorf("Inject: %v, want ErrCannot", err)
+				t.Errorf("Inject() = %v, want ErrUnsupported", err)
 			}
 			s := mixed(1, time.Second)
 			s.Schedule = experiment.Schedule{f}
 			if _, _, err := run(t.Context(), s, NewSeparateProcesses(1), experiment.Settings{}); !errors.Is(err, experiment.ErrUnsupported) {
-				t.Errorf("Run: %v, want ErrCannot, before anything is started", err)
+				t.Errorf("Run() = %v, want ErrUnsupported", err)
 			}
 		})
 	}
 }
 
 // A client that exits too early is an error. Otherwise it would look like a client that is idle.
-func TestClientsThatEndTooEarly(t *testing.T) {
-	needsOneTimeLine(t)
+func TestSeparateProcesses_EarlyClientExitIsError(t *testing.T) {
+	needsSeparateProcesses(t)
 	for name, want := range map[string]string{
 		"crash":   "the client crashes",
 		"leave":   "the client exited in the middle of its work",
@@ -268,21 +262,21 @@ func TestClientsThatEndTooEarly(t *testing.T) {
 	}
 }
 
-func TestACommandThatIsNotThere(t *testing.T) {
-	needsOneTimeLine(t)
+func TestSeparateProcesses_MissingExecutableIsError(t *testing.T) {
+	needsSeparateProcesses(t)
 	s := mixed(1, 100*time.Millisecond)
 	s.Nodes, s.Calm = 1, time.Millisecond
 	s.Schedule = experiment.Schedule{{Kind: experiment.StopClient, Clients: []int{0}, For: time.Millisecond}}
 	_, _, err := run(t.Context(), s, NewSeparateProcesses(1, "/nowhere/at/all"), experiment.Settings{})
 	if err == nil || !strings.Contains(err.Error(), "starting c") {
-		t.Errorf("Run: %v, want an error of the start", err)
+		t.Errorf("Run() = %v, want an error about starting the client", err)
 	}
 }
 
 // startProcesses starts nodes and the proxies of one client, without a run.
 func startProcesses(t *testing.T) (*Processes, *experiment.Recorder) {
 	t.Helper()
-	needsServers(t)
+	testkit.NeedProgram(t, "redis-server")
 	p := NewProcesses(1)
 	r := experiment.NewRecorder(p.Now, nil)
 	t.Cleanup(func() {
@@ -310,8 +304,8 @@ func inject(t *testing.T, c experiment.Cluster, f experiment.Fault) (mend func()
 	}
 }
 
-// through returns a client that connects through the proxy between the first client and the first node.
-func through(t *testing.T, p *Processes) *redis.Client {
+// proxiedClient returns a client that connects through the proxy between the first client and the first node.
+func proxiedClient(t *testing.T, p *Processes) *redis.Client {
 	t.Helper()
 	m, err := p.Join(0, []int{0})
 	if err != nil {
@@ -331,8 +325,8 @@ func set(t *testing.T, c *redis.Client, key string) error {
 	return c.Set(ctx, key, "x", time.Minute).Err()
 }
 
-// found returns the keys on the servers.
-func found(t *testing.T, p *Processes) []string {
+// storedKeys returns the keys on the servers.
+func storedKeys(t *testing.T, p *Processes) []string {
 	t.Helper()
 	events, err := p.foundKeys(t.Context())
 	if err != nil {
@@ -346,55 +340,55 @@ func found(t *testing.T, p *Processes) []string {
 	return slices.Compact(keys)
 }
 
-func met(r *experiment.Recorder, kind experiment.FaultKind) bool {
+func faultTookEffect(r *experiment.Recorder, kind experiment.FaultKind) bool {
 	return slices.ContainsFunc(r.History(), func(e experiment.Event) bool { return e.Kind == experiment.FaultMet && e.Fault == kind })
 }
 
-// While a fault lasts, what it breaks does not work, also if two faults of the same kind overlap. Afterwards it works
-// again.
-func TestFaultsOfProcesses(t *testing.T) {
+// A write fails while the fault lasts. If two faults of the same kind overlap, writes succeed again only when both have
+// ended. Only KillWiped loses earlier data.
+func TestProcessFaults_BlockWritesUntilLastOneEnds(t *testing.T) {
 	for _, kind := range []experiment.FaultKind{
 		experiment.Kill, experiment.KillWiped, experiment.Pause, experiment.Stall, experiment.CutAsks,
 		experiment.CutReply, experiment.Cut, experiment.DropReply,
 	} {
 		t.Run(string(kind), func(t *testing.T) {
 			p, r := startProcesses(t)
-			c := through(t, p)
+			c := proxiedClient(t, p)
 			if err := c.Set(t.Context(), "before", "x", 0).Err(); err != nil {
 				t.Fatal(err)
 			}
 			f := experiment.Fault{Kind: kind, Nodes: []int{0}, For: time.Second}
 			first, second := inject(t, p, f), inject(t, p, f)
 			if set(t, c, "during") == nil {
-				t.Error("nothing was broken")
+				t.Error("SET succeeded during the fault")
 			}
 			first()
 			if set(t, c, "overlap") == nil {
-				t.Error("nothing was broken after the end of the first fault")
+				t.Error("SET succeeded although the second fault is still active")
 			}
 			second()
 			if err := c.Set(t.Context(), "after", "x", 0).Err(); err != nil {
-				t.Errorf("it is still broken: %v", err)
+				t.Errorf("SET after both faults ended: %v", err)
 			}
-			if kind != experiment.KillWiped && !met(r, kind) {
-				t.Error("nobody was told that it was met")
+			if kind != experiment.KillWiped && !faultTookEffect(r, kind) {
+				t.Error("the history has no FaultMet event for the fault")
 			}
-			keys := found(t, p)
+			keys := storedKeys(t, p)
 			if !slices.Contains(keys, "after") {
-				t.Errorf("keys %q: want the last one", keys)
+				t.Errorf("keys = %q, want the key written after the faults", keys)
 			}
 			if remembers := slices.Contains(keys, "before"); remembers == (kind == experiment.KillWiped) {
-				t.Errorf("keys %q: the first one is among them: %v", keys, remembers)
+				t.Errorf("keys = %q: the key from before the fault survived: %v, want the opposite", keys, remembers)
 			}
 		})
 	}
 }
 
-func TestFaultsThatOnlySlowDown(t *testing.T) {
+func TestDelayFaults_SlowDownCommands(t *testing.T) {
 	for _, kind := range []experiment.FaultKind{experiment.Delay, experiment.SlowReply} {
 		t.Run(string(kind), func(t *testing.T) {
 			p, r := startProcesses(t)
-			c := through(t, p)
+			c := proxiedClient(t, p)
 			if err := c.Ping(t.Context()).Err(); err != nil {
 				t.Fatal(err)
 			}
@@ -408,36 +402,36 @@ func TestFaultsThatOnlySlowDown(t *testing.T) {
 				t.Errorf("it took %v, want at least %v", took, by)
 			}
 			mend()
-			if !met(r, kind) {
-				t.Error("nobody was told that it was met")
+			if !faultTookEffect(r, kind) {
+				t.Error("the history has no FaultMet event for the fault")
 			}
 		})
 	}
 }
 
-func TestFaultsThatAreOverAtOnce(t *testing.T) {
+func TestResetAndWipe_TakeEffectImmediately(t *testing.T) {
 	p, r := startProcesses(t)
-	c := through(t, p)
+	c := proxiedClient(t, p)
 	if err := c.Set(t.Context(), "before", "x", 0).Err(); err != nil {
 		t.Fatal(err)
 	}
 	inject(t, p, experiment.Fault{Kind: experiment.Reset, Nodes: []int{0}})()
-	if !met(r, experiment.Reset) {
+	if !faultTookEffect(r, experiment.Reset) {
 		t.Error("the open connection was not reset")
 	}
-	if got := found(t, p); !slices.Equal(got, []string{"before"}) {
+	if got := storedKeys(t, p); !slices.Equal(got, []string{"before"}) {
 		t.Errorf("keys %q after a reset", got)
 	}
 	inject(t, p, experiment.Fault{Kind: experiment.Wipe, Nodes: []int{0}})()
-	if got := found(t, p); len(got) > 0 {
+	if got := storedKeys(t, p); len(got) > 0 {
 		t.Errorf("keys %q after a wipe", got)
 	}
 }
 
 // A server that is killed during a pause is restarted, and stays paused until the pause ends.
-func TestFaultsOfSeveralKindsOverlap(t *testing.T) {
+func TestPause_OutlastsOverlappingKill(t *testing.T) {
 	p, _ := startProcesses(t)
-	c := through(t, p)
+	c := proxiedClient(t, p)
 	if err := c.Set(t.Context(), "before", "x", 0).Err(); err != nil {
 		t.Fatal(err)
 	}
@@ -450,13 +444,13 @@ func TestFaultsOfSeveralKindsOverlap(t *testing.T) {
 		t.Error("the server answers before its pause is over")
 	}
 	resume()
-	if got := found(t, p); slices.Contains(got, "before") {
-		t.Errorf("keys %q: the server was to forget what was before", got)
+	if got := storedKeys(t, p); slices.Contains(got, "before") {
+		t.Errorf("keys = %q, want the Wipe to have removed the earlier key", got)
 	}
 }
 
 // A server that cannot be searched is an error, because it could have leftover keys.
-func TestLookNeedsEveryServer(t *testing.T) {
+func TestLook_FailsIfServerIsDown(t *testing.T) {
 	p, _ := startProcesses(t)
 	mend := inject(t, p, experiment.Fault{Kind: experiment.Kill, Nodes: []int{4}})
 	defer mend()
@@ -465,11 +459,11 @@ func TestLookNeedsEveryServer(t *testing.T) {
 	}
 }
 
-// Look reports the locks that are still there after a TTL, but none that expire before. It reports internal records of
-// the lock only if they have no TTL.
-func TestLookTellsWhatStays(t *testing.T) {
+// Look reports the lock keys that outlive a TTL, but not those that expire earlier. It reports the library's metadata keys
+// only if they have no TTL, and never redlock:meta.
+func TestLook_ReportsLeftoverKeys(t *testing.T) {
 	p, r := startProcesses(t)
-	c := through(t, p)
+	c := proxiedClient(t, p)
 	for key, ttl := range map[string]time.Duration{
 		"brief": 500 * time.Millisecond, "long": time.Minute, "endless": 0, "redlock:meta": 0, "redlock:record": time.Minute, "redlock:endless": 0,
 	} {
@@ -495,8 +489,8 @@ func TestLookTellsWhatStays(t *testing.T) {
 	}
 }
 
-// stops returns a scenario in which the only client is stopped twice at the same time.
-func stops() experiment.Scenario {
+// overlappingPauses returns a scenario in which the only client is paused by two faults at the same time.
+func overlappingPauses() experiment.Scenario {
 	s := mixed(1, 2*time.Second)
 	s.Load.Clients, s.Nodes, s.Calm = 1, 1, time.Second
 	s.Holds = []experiment.Invariant{judge.WellFormed}
@@ -507,14 +501,14 @@ func stops() experiment.Scenario {
 	return s
 }
 
-func TestStoppedClientOfThisProcess(t *testing.T) {
-	needsServers(t)
-	playEveryFault(t, stops(), NewProcesses, 1)
+func TestStopClient_PausesInProcessClient(t *testing.T) {
+	testkit.NeedProgram(t, "redis-server")
+	playEveryFault(t, overlappingPauses(), NewProcesses, 1)
 }
 
-// A killed client leaves no attempt open, and another process continues in its place.
-func TestKilledClients(t *testing.T) {
-	needsOneTimeLine(t)
+// When a client is killed, the history ends its open attempts and leases, and a new process takes its place.
+func TestKillClient_EndsLeasesAndRestartsClient(t *testing.T) {
+	needsSeparateProcesses(t)
 	s := mixed(1, 4*time.Second)
 	s.Schedule = nil
 	for i := range 6 {
@@ -523,7 +517,7 @@ func TestKilledClients(t *testing.T) {
 		})
 	}
 	s.Holds = append(s.Holds, judge.Liveness(2*s.Load.TTL))
-	r, h := playWell(t, s, NewSeparateProcesses(1), 1)
+	r, h := mustPlay(t, s, NewSeparateProcesses(1), 1)
 	if r.Covered.Faults[experiment.KillClient] < 3 {
 		t.Errorf("%d clients were killed, want at least 3", r.Covered.Faults[experiment.KillClient])
 	}
@@ -539,14 +533,14 @@ func TestKilledClients(t *testing.T) {
 		}
 	}
 	if told == 0 || dead == 0 {
-		t.Errorf("%d leases and attempts were told to have ended with their client, and %d clients went on", told, dead)
+		t.Errorf("%d leases and attempts ended with their killed client, and %d clients acquired a lock afterwards; want some of both", told, dead)
 	}
 }
 
 // A stopped process records nothing until it continues.
-func TestStoppedProcessesStandStill(t *testing.T) {
-	needsOneTimeLine(t)
-	_, h, cluster := playEveryFault(t, stops(), func(seed uint64) *timedStops {
+func TestStopClient_PausedProcessRecordsNothing(t *testing.T) {
+	needsSeparateProcesses(t)
+	_, h, cluster := playEveryFault(t, overlappingPauses(), func(seed uint64) *timedStops {
 		return &timedStops{SeparateProcesses: NewSeparateProcesses(seed)}
 	}, 1)
 	if len(cluster.stops) != 2 {
@@ -555,7 +549,7 @@ func TestStoppedProcessesStandStill(t *testing.T) {
 	for _, stop := range cluster.stops {
 		for _, e := range h {
 			if e.Client != "" && e.Fault == "" && stop[0] < e.At && e.At < stop[1] {
-				t.Errorf("%s of %s at %v, but it stood still from %v to %v", e.Kind, e.Client, e.At, stop[0], stop[1])
+				t.Errorf("%s of %s at %v, but the client was paused from %v to %v", e.Kind, e.Client, e.At, stop[0], stop[1])
 			}
 		}
 	}
@@ -580,7 +574,7 @@ func (c *timedStops) Inject(ctx context.Context, f experiment.Fault) (mend func(
 	}, err
 }
 
-func TestProcessFaultsLeaveAMajority(t *testing.T) {
+func TestProcessFaults_LeaveMajorityHealthy(t *testing.T) {
 	for seed := range uint64(50) {
 		s := mixed(seed, time.Minute)
 		if other := ProcessFaults(seed, s); !slices.EqualFunc(s.Schedule, other, func(a, b experiment.Fault) bool { return a.String() == b.String() }) {
@@ -602,12 +596,10 @@ func TestProcessFaultsLeaveAMajority(t *testing.T) {
 	}
 }
 
-// TestProveProcesses is a long run with five real servers, four client processes and all kinds of faults.
-func TestProveProcesses(t *testing.T) {
-	if os.Getenv("REDLOCK_PROVE") == "" {
-		t.Skip("takes 10 minutes: make prove")
-	}
-	needsOneTimeLine(t)
+// This is a run of 10 minutes with five real servers, four client processes and all kinds of faults.
+func TestProveProcesses_LongRunWithAllFaults(t *testing.T) {
+	testkit.SkipUnlessFullRun(t)
+	needsSeparateProcesses(t)
 	seed, d := proveSettings(t)
 	s := mixed(seed, d)
 	s.Holds = onProcesses(judge.Bounds{Nodes: 5, Lifetime: s.Load.TTL, Late: 2 * time.Second, Idle: 5 * time.Second})
@@ -616,7 +608,7 @@ func TestProveProcesses(t *testing.T) {
 	for _, f := range s.Schedule {
 		s.Least.Faults[f.Kind] = 1
 	}
-	_, h := playWell(t, s, NewSeparateProcesses(seed), seed)
+	_, h := mustPlay(t, s, NewSeparateProcesses(seed), seed)
 	for _, missing := range missingFaults(s, h) {
 		t.Error(missing)
 	}
@@ -681,10 +673,10 @@ func writeHistory(t *testing.T, path string, h experiment.History) {
 	}
 }
 
-// A client that is killed while it is stopped cannot continue, and need not: another process takes its place.
-func TestAStoppedProcessIsKilled(t *testing.T) {
-	needsOneTimeLine(t)
-	s := stops()
+// If a paused client is killed, ending the pause must not fail, although a new process has replaced the paused one.
+func TestKillClient_WorksWhileClientIsPaused(t *testing.T) {
+	needsSeparateProcesses(t)
+	s := overlappingPauses()
 	s.Schedule = experiment.Schedule{
 		{Kind: experiment.StopClient, On: experiment.Acquired, Clients: []int{0}, For: time.Second},
 		{Kind: experiment.KillClient, At: 700 * time.Millisecond, Clients: []int{0}, For: 100 * time.Millisecond},

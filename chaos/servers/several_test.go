@@ -1,7 +1,6 @@
 package servers
 
 import (
-	"os"
 	"slices"
 	"testing"
 	"time"
@@ -11,11 +10,12 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/load"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// Clients that acquire several locks with one call get all of them or none, and never wait for each other in a circle,
-// while real servers are frozen, killed, restarted and cut off.
-func TestProveSeveralNamesOnRealServers(t *testing.T) {
+// A call that acquires several locks gets all of them or none, and such calls never deadlock, while real servers are paused,
+// killed, restarted and cut off.
+func TestProveAcquireAll_IsAtomicAndDeadlockFreeUnderFaults(t *testing.T) {
 	const ttl = 2 * time.Second
 	playUnderFaults(t, experiment.Scenario{
 		Name:  "several",
@@ -30,9 +30,9 @@ func TestProveSeveralNamesOnRealServers(t *testing.T) {
 	})
 }
 
-// There are never more leases than permits, and none is free in vain, while real servers are frozen, killed, restarted
-// and cut off.
-func TestProvePermitsOnRealServers(t *testing.T) {
+// A semaphore never has more holders than permits, and no permit stays free for long while clients wait, even as real
+// servers are paused, killed, restarted and cut off.
+func TestProvePermits_StayWithinLimitUnderFaults(t *testing.T) {
 	const ttl, permits = time.Second, 3
 	playUnderFaults(t, experiment.Scenario{
 		Name:  "permits",
@@ -51,10 +51,10 @@ func TestProvePermitsOnRealServers(t *testing.T) {
 // because the machine stalled, the next run is longer.
 func playUnderFaults(t *testing.T, s experiment.Scenario) {
 	t.Helper()
-	needsServers(t)
+	testkit.NeedProgram(t, "redis-server")
 	seed := uint64(4)
 	s.For = 3 * time.Second
-	if os.Getenv("REDLOCK_PROVE") != "" {
+	if testkit.FullRun() {
 		seed, s.For = uint64(time.Now().UnixNano()), 2*time.Minute
 	}
 	quorumtest.WatchStalls(t, redisserver.WithPersistence()).Run(t, 3, func(trial *quorumtest.Trial) {

@@ -11,7 +11,7 @@ import (
 
 // Readers and writers exclude each other, and neither overlapping nor dead readers starve a writer, while real servers are
 // frozen, killed, restarted and cut off.
-func TestProveSharedLeasesOnRealServers(t *testing.T) {
+func TestProveSharedLeases_ExcludeWritersUnderFaults(t *testing.T) {
 	const ttl = 2 * time.Second
 	playUnderFaults(t, experiment.Scenario{
 		Name:  "shared",

@@ -7,8 +7,9 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/fakeredis"
 )
 
-// A negative time would mean that the key has no TTL.
-func TestAKeyInItsLastMillisecondHasNoTimeLeft(t *testing.T) {
+// A key still exists during the millisecond after its expiry time. Its remaining time must then be 0, because a negative
+// value would mean that the key has no TTL.
+func TestChangeOf_ClampsRemainingTimeToZero(t *testing.T) {
 	e := fakeredis.Execution{At: time.Second + 990*time.Microsecond}
 	e.After.Exists, e.After.Expires = true, time.Second
 	if left := changeOf(0, e).Remaining; left != 0 {

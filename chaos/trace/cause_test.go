@@ -10,8 +10,9 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/trace"
 )
 
-// A fault of a group is the likely cause of an overlap only if it lasted between the grants, and the lock had not expired.
-func TestCausesInASplitBrain(t *testing.T) {
+// A split brain is named as the likely cause of an overlap only if it was active between the two grants, and the first lease
+// had not expired.
+func TestExplained_BlamesSplitBrainOnlyWhileActive(t *testing.T) {
 	const s = time.Second
 	for name, tc := range map[string]struct {
 		from, to, ttl time.Duration

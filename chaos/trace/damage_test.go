@@ -26,7 +26,7 @@ const (
 
 var lockKinds = []string{exclusiveLock, fencedLock, readWriteLock, semaphoreLock, resumedLock}
 
-// A trueLease is a lease as it really happened.
+// A trueLease is a lease as it really happened, regardless of what the damaged log says.
 type trueLease struct {
 	lock, client    string
 	id, token       uint64
@@ -117,7 +117,7 @@ var damages = map[string]func(*rand.Rand, []*logLine){
 			l.spelling = rng.IntN(len(spellings))
 		}
 	},
-	"step": func(rng *rand.Rand, lines []*logLine) { // an hour passes, less some seconds, and summer time ends meanwhile
+	"step": func(rng *rand.Rand, lines []*logLine) { // the local time steps back by some seconds, as when summer time ends during an idle period of almost an hour
 		step := -time.Duration(2+rng.IntN(30)) * time.Second
 		quiet := lines[0].at.Truncate(time.Minute).Add(time.Duration(1+rng.IntN(11)) * 4 * time.Second)
 		for _, l := range lines {
@@ -148,7 +148,8 @@ func foreignLine(l *logLine) string {
 	return text + "}"
 }
 
-// ownLines returns a function that formats a line with package redlockhistory, which logs UTC and has only some of the events.
+// ownLines returns a function that formats a line with package redlockhistory, which logs UTC and has only some of the
+// events.
 func ownLines() func(*logLine) string {
 	var out strings.Builder
 	hooks := make(map[string]redlock.Hooks)
@@ -218,8 +219,8 @@ func outcome(v *trace.Verdict) string {
 }
 
 // hidesDamage reports whether the damaged lines could also be the complete log of another history. That is the case if a
-// client's lines of two leases look like those of one lease, or if the time has stepped without running backward in any file.
-// Such damage counts as visible all the same if a client ends one lease twice, which shows that the log loses lines.
+// client's lines of two leases look like those of one lease, or if the time has stepped without running backward in any
+// file. Merged leases are detectable after all if a client ends one lease twice, which shows that the log loses lines.
 func (s logStyle) hidesDamage(lines []*logLine) bool {
 	var (
 		current                      = make(map[string]*trueLease)
@@ -256,8 +257,9 @@ func (s logStyle) hidesDamage(lines []*logLine) bool {
 	return merged && !losses || steps && !shown
 }
 
-// TestVerdict_DamagedLogs checks the rule for verdicts on random histories. With -v, it prints how often each verdict occurs.
-func TestVerdict_DamagedLogs(t *testing.T) {
+// On random histories with damaged logs, visible damage must never make a correct history BROKEN, and unreadable lines must
+// never make an overlap ok. With -v, the test prints how often each verdict occurs.
+func TestVerdict_DamagedLogsCauseNoFalseResult(t *testing.T) {
 	seeds := uint64(1000)
 	if testing.Short() {
 		seeds = 60

@@ -38,68 +38,69 @@ const (
 	laterOverlap = ", 50.5 x granted, 51.5 y granted, 52.5 y released, 53.5 x released"
 )
 
-// singleFileCases are histories whose gaps show in the lines of each client, as redlock-chaos run reads them.
+// singleFileCases are single logs, most of them with missing lines. Both Verdict and the line-by-line translation of
+// "redlock-chaos run" must reach the expected result.
 var singleFileCases = map[string]gapCase{
-	"the log begins during a shared lease":   {files(typed("1.5 a renewed, 2.5 b granted shared=true, 4.5 a released, 5.5 b released")), isUnsure, `:1: the client has no earlier "granted"`},
-	"the first line says that it is shared":  {files(typed("1.5 a renewed shared=true, 2.5 b granted shared=true, 4.5 a released, 5.5 b released")), isOK, ""},
-	"a lease of any kind beside a writer":    {files(typed("1.5 a renewed, 2.5 b granted, 4.5 a released, 5.5 b released")), isBroken, ""},
-	"two leases of unknown kind":             {files(typed("1.5 a renewed, 2.5 b renewed, 4.5 a released, 5.5 b released")), isUnsure, ""},
-	"a permit without its grant":             {files(typed("1.5 a renewed, 2.5 b granted permits=2, 4.5 a released, 5.5 b released")), isOK, ""},
-	"a release that may follow a loss":       {files(typed("1.5 b granted, 2.5 a released, 3.5 b released")), isUnsure, ":2: "},
-	"a loss without its grant":               {files(typed("1.5 b granted, 2.5 b released, 3.5 a lost")), isUnsure, ":3: "},
-	"a missing grant hides no later overlap": {files(typed("1.5 a released" + laterOverlap)), isBroken, ""},
+	"the log begins during a shared lease":   {files(jsonLines("1.5 a renewed, 2.5 b granted shared=true, 4.5 a released, 5.5 b released")), isUnsure, `:1: the client has no earlier "granted"`},
+	"the first line says that it is shared":  {files(jsonLines("1.5 a renewed shared=true, 2.5 b granted shared=true, 4.5 a released, 5.5 b released")), isOK, ""},
+	"a lease of any kind beside a writer":    {files(jsonLines("1.5 a renewed, 2.5 b granted, 4.5 a released, 5.5 b released")), isBroken, ""},
+	"two leases of unknown kind":             {files(jsonLines("1.5 a renewed, 2.5 b renewed, 4.5 a released, 5.5 b released")), isUnsure, ""},
+	"a permit without its grant":             {files(jsonLines("1.5 a renewed, 2.5 b granted permits=2, 4.5 a released, 5.5 b released")), isOK, ""},
+	"a release that may follow a loss":       {files(jsonLines("1.5 b granted, 2.5 a released, 3.5 b released")), isUnsure, ":2: "},
+	"a loss without its grant":               {files(jsonLines("1.5 b granted, 2.5 b released, 3.5 a lost")), isUnsure, ":3: "},
+	"a missing grant hides no later overlap": {files(jsonLines("1.5 a released" + laterOverlap)), isBroken, ""},
 
-	"a missing end, and another holder":   {files(typed("1.5 a granted, 2.5 b granted, 3.5 b released, 4.5 a granted, 5.5 a released")), isUnsure, ":4: the client acquires the lock again"},
-	"a missing end, and no other holder":  {files(typed("1.5 a granted, 4.5 a granted, 5.5 a released")), isOK, ""},
-	"a program that never releases":       {files(typed("1.5 a granted, 1.6 a valid, 2.5 b granted, 3.5 b valid, 4.5 a granted")), isOK, ""},
-	"a crash hides no later overlap":      {files(typed("1.5 a granted ttl=2, 4.5 a granted, 5.5 a released" + laterOverlap)), isBroken, ""},
-	"ends are missing again and again":    {files(typed("1.5 a granted, 2.5 a granted, 3.5 a granted, 4.5 a released" + laterOverlap)), isUnsure, "turn off log sampling"},
-	"a second grant before the expiry":    {files(typed("1.5 a granted ttl=9, 2.5 a granted, 4.5 a released" + laterOverlap)), isUnsure, "already holds the lock"},
-	"sampling drops a grant":              {files(typed("1.5 a granted, 2.5 a released, 3.5 b granted, 4.5 b released, 5.5 a written, 6.5 a released")), isUnsure, ":6: "},
-	"a write after an unanswered attempt": {files(typed("1.5 a granted, 2.5 a released, 3.5 b granted, 4.5 b released, 5.1 a asked, 5.5 a written")), isUnsure, ":6: "},
-	"a write after the release":           {files(typed("1.5 a granted, 2.5 a released, 3.5 b granted, 4.5 b released, 5.5 a written")), isBroken, "STALE WRITE"},
+	"a missing end, and another holder":   {files(jsonLines("1.5 a granted, 2.5 b granted, 3.5 b released, 4.5 a granted, 5.5 a released")), isUnsure, ":4: the client acquires the lock again"},
+	"a missing end, and no other holder":  {files(jsonLines("1.5 a granted, 4.5 a granted, 5.5 a released")), isOK, ""},
+	"a program that never releases":       {files(jsonLines("1.5 a granted, 1.6 a valid, 2.5 b granted, 3.5 b valid, 4.5 a granted")), isOK, ""},
+	"a crash hides no later overlap":      {files(jsonLines("1.5 a granted ttl=2, 4.5 a granted, 5.5 a released" + laterOverlap)), isBroken, ""},
+	"ends are missing again and again":    {files(jsonLines("1.5 a granted, 2.5 a granted, 3.5 a granted, 4.5 a released" + laterOverlap)), isUnsure, "turn off log sampling"},
+	"a second grant before the expiry":    {files(jsonLines("1.5 a granted ttl=9, 2.5 a granted, 4.5 a released" + laterOverlap)), isUnsure, "already holds the lock"},
+	"sampling drops a grant":              {files(jsonLines("1.5 a granted, 2.5 a released, 3.5 b granted, 4.5 b released, 5.5 a written, 6.5 a released")), isUnsure, ":6: "},
+	"a write after an unanswered attempt": {files(jsonLines("1.5 a granted, 2.5 a released, 3.5 b granted, 4.5 b released, 5.1 a asked, 5.5 a written")), isUnsure, ":6: "},
+	"a write after the release":           {files(jsonLines("1.5 a granted, 2.5 a released, 3.5 b granted, 4.5 b released, 5.5 a written")), isBroken, "STALE WRITE"},
 	"a line with the token of another lease": {
-		files(typed("1.5 a granted token=1, 3.5 b granted token=2, 4.5 b released token=2, 5.5 a released token=3")), isUnsure, ":4: ",
+		files(jsonLines("1.5 a granted token=1, 3.5 b granted token=2, 4.5 b released token=2, 5.5 a released token=3")), isUnsure, ":4: ",
 	},
 	"tokens identify the leases of a sampled log": {
-		files(typed("0.1 c granted, 0.2 c released, 0.3 c released, 1.5 a granted token=1, 3.5 b granted token=2, 4.5 b released token=2, 5.5 a released token=1")), isBroken, "",
+		files(jsonLines("0.1 c granted, 0.2 c released, 0.3 c released, 1.5 a granted token=1, 3.5 b granted token=2, 4.5 b released token=2, 5.5 a released token=1")), isBroken, "",
 	},
 	"lease IDs keep two leases apart": {
-		files(typed(`1.5 a granted lease_id="1", 3.5 b granted, 4.5 b released, 5.5 a released lease_id="2"`)), isUnsure, "",
+		files(jsonLines(`1.5 a granted lease_id="1", 3.5 b granted, 4.5 b released, 5.5 a released lease_id="2"`)), isUnsure, "",
 	},
 	"a restarted process has no missing end": {
-		files(typed(`1.5 a granted lease_id="p/1", 2.5 b granted, 3.5 b released, 4.5 a granted lease_id="q/1", 5.5 a released lease_id="q/1"`)), isOK, "",
+		files(jsonLines(`1.5 a granted lease_id="p/1", 2.5 b granted, 3.5 b released, 4.5 a granted lease_id="q/1", 5.5 a released lease_id="q/1"`)), isOK, "",
 	},
 
 	"a slash in a random lease ID": {
-		files(typed(`1.5 a granted lease_id="Zk3/9xQ", 2.5 b granted, 3.5 b released, 4.5 a granted lease_id="p0Tq7w", 5.5 a released lease_id="p0Tq7w"`)), isUnsure, "",
+		files(jsonLines(`1.5 a granted lease_id="Zk3/9xQ", 2.5 b granted, 3.5 b released, 4.5 a granted lease_id="p0Tq7w", 5.5 a released lease_id="p0Tq7w"`)), isUnsure, "",
 	},
 	"only grants have lease IDs": {
-		files(typed(`1.5 a granted lease_id="1" ttl=9, 2.5 a granted lease_id="2", 3.5 b granted, 4.5 b released, 6.5 a released`)), isUnsure, "",
+		files(jsonLines(`1.5 a granted lease_id="1" ttl=9, 2.5 a granted lease_id="2", 3.5 b granted, 4.5 b released, 6.5 a released`)), isUnsure, "",
 	},
 	"a client that releases another lock": {
-		files(strings.ReplaceAll(typed("0.1 a granted, 0.2 a released"), "job", "other") + typed("1.5 a granted, 2.5 b granted, 3.5 b released, 4.5 a granted")), isUnsure, "",
+		files(strings.ReplaceAll(jsonLines("0.1 a granted, 0.2 a released"), "job", "other") + jsonLines("1.5 a granted, 2.5 b granted, 3.5 b released, 4.5 a granted")), isUnsure, "",
 	},
-	"two clients restart once":           {files(typed("1.5 a granted, 2.5 a granted, 3.5 a released, 4.5 b granted, 5.5 b granted, 6.5 b released" + laterOverlap)), isBroken, ""},
-	"a failed attempt is logged as lost": {files(typed("1.5 a asked, 1.6 a lost" + laterOverlap)), isBroken, ""},
+	"two clients restart once":           {files(jsonLines("1.5 a granted, 2.5 a granted, 3.5 a released, 4.5 b granted, 5.5 b granted, 6.5 b released" + laterOverlap)), isBroken, ""},
+	"a failed attempt is logged as lost": {files(jsonLines("1.5 a asked, 1.6 a lost" + laterOverlap)), isBroken, ""},
 
-	"a loss after the next grant": {files(typed("1.5 a granted ttl=2, 4.5 b granted, 5.5 b released, 6.5 a lost")), isUnsure, `1.log:1: to decide it, log "valid"`},
+	"a loss after the next grant": {files(jsonLines("1.5 a granted ttl=2, 4.5 b granted, 5.5 b released, 6.5 a lost")), isUnsure, `1.log:1: to decide it, log "valid"`},
 	"an unknown event ends a lease": {
-		files(typed(`1.5 a granted, 12.5 b granted, 13.5 a heartbeat level="info", 14.5 b released, 20.5 a done level="info"`)), isUnsure, ":5: the event is unknown",
+		files(jsonLines(`1.5 a granted, 12.5 b granted, 13.5 a heartbeat level="info", 14.5 b released, 20.5 a done level="info"`)), isUnsure, ":5: the event is unknown",
 	},
-	"a message during a lease": {files(typed(`1.5 a granted, 2.5 a heartbeat level="info", 3.5 a released, 4.5 b granted, 5.5 a done level="info"`)), isOK, ""},
+	"a message during a lease": {files(jsonLines(`1.5 a granted, 2.5 a heartbeat level="info", 3.5 a released, 4.5 b granted, 5.5 a done level="info"`)), isOK, ""},
 	"three writes under two permits": {
-		files(typed("1.5 a granted permits=2, 2.5 b granted permits=2, 3.5 c granted permits=2, 4.5 a written, 5.5 b released, 6.5 c released")), isBroken, "TOO MANY",
+		files(jsonLines("1.5 a granted permits=2, 2.5 b granted permits=2, 3.5 c granted permits=2, 4.5 a written, 5.5 b released, 6.5 c released")), isBroken, "TOO MANY",
 	},
 	"a write after the loss of a permit": {
-		files(typed("1.5 a granted permits=2, 2.5 b granted permits=2, 3.1 a lost, 3.5 c granted permits=2, 4.5 a written, 5.5 b released, 6.5 c released")), isBroken, "TOO MANY",
+		files(jsonLines("1.5 a granted permits=2, 2.5 b granted permits=2, 3.1 a lost, 3.5 c granted permits=2, 4.5 a written, 5.5 b released, 6.5 c released")), isBroken, "TOO MANY",
 	},
-	"readers that log 1": {files(typed("1.5 a granted shared=1, 2.5 b granted shared=1, 3.5 a released, 4.5 b released")), isOK, ""},
-	"permits as a float": {files(typed("1.5 a granted permits=2.0, 2.5 b granted permits=2.0, 3.5 a released, 4.5 b released")), isOK, ""},
-	"a token falls":      {files(typed("1.5 a granted token=2, 2.5 a released, 3.1 b asked, 3.5 b granted token=1")), isBroken, "TOKEN FELL"},
+	"readers that log 1": {files(jsonLines("1.5 a granted shared=1, 2.5 b granted shared=1, 3.5 a released, 4.5 b released")), isOK, ""},
+	"permits as a float": {files(jsonLines("1.5 a granted permits=2.0, 2.5 b granted permits=2.0, 3.5 a released, 4.5 b released")), isOK, ""},
+	"a token falls":      {files(jsonLines("1.5 a granted token=2, 2.5 a released, 3.1 b asked, 3.5 b granted token=1")), isBroken, "TOKEN FELL"},
 }
 
-func TestVerdict_Gaps(t *testing.T) { checkVerdicts(t, singleFileCases) }
+func TestVerdict_HandlesMissingLogLines(t *testing.T) { checkVerdicts(t, singleFileCases) }
 
 // redlock-chaos run translates each line as it arrives, and checks the events with Invariants and Doubt.
 func TestInvariants_AgreeWithVerdict(t *testing.T) {
@@ -131,9 +132,9 @@ func TestInvariants_AgreeWithVerdict(t *testing.T) {
 	}
 }
 
-func TestVerdict_TimeRunsBackward(t *testing.T) {
+func TestVerdict_BackwardTimeMakesOverlapUncertain(t *testing.T) {
 	at := func(prefix, suffix, rows string) string {
-		return strings.NewReplacer(`"time":`, `"time":"`+prefix, `,"client"`, suffix+`","client"`).Replace(typed(rows))
+		return strings.NewReplacer(`"time":`, `"time":"`+prefix, `,"client"`, suffix+`","client"`).Replace(jsonLines(rows))
 	}
 	const (
 		day     = "2026-10-25T"
@@ -168,16 +169,16 @@ func TestVerdict_TimeRunsBackward(t *testing.T) {
 	})
 }
 
-func TestVerdict_UnreadableLinesAndValues(t *testing.T) {
+func TestVerdict_UnreadableLinesMakeOverlapUncertain(t *testing.T) {
 	around := func(lines ...string) []string {
-		return files(typed("1.5 a granted")+strings.Join(lines, "\n")+"\n"+typed("9.5 a released"), typed("4.5 b granted, 5.5 b released"))
+		return files(jsonLines("1.5 a granted")+strings.Join(lines, "\n")+"\n"+jsonLines("9.5 a released"), jsonLines("4.5 b granted, 5.5 b released"))
 	}
 	pairs := func(a, b string) []string {
 		return files(fmt.Sprintf("time=1.5 client=a event=granted lock=%[1]s\ntime=2.5 client=b event=granted lock=%[2]s\n"+
 			"time=3.5 client=a event=released lock=%[1]s\ntime=4.5 client=b event=released lock=%[2]s\n", a, b))
 	}
 	twoHolders := func(field string) []string {
-		return files(typed("1.5 a granted " + field + ", 2.5 b granted " + field + ", 3.5 a released, 4.5 b released"))
+		return files(jsonLines("1.5 a granted " + field + ", 2.5 b granted " + field + ", 3.5 a released, 4.5 b released"))
 	}
 	const nameless = `{"time":2.5,"client":"a","ev`
 	checkVerdicts(t, map[string]gapCase{
@@ -185,9 +186,9 @@ func TestVerdict_UnreadableLinesAndValues(t *testing.T) {
 		"lines of another lock":            {around(`{"lock":"other","event":"rel`, `{"lock":"other","event":"gra`), isBroken, ""},
 		"one line without a lock":          {around(nameless), isBroken, ""},
 		"two lines without a lock":         {around(nameless, nameless), isUnsure, "1.log:2: the line cannot be read"},
-		"a file with another kind of time": {append(around(), typed("1797818402 a released")), isUnsure, "3.log:1: the line cannot be read"},
+		"a file with another kind of time": {append(around(), jsonLines("1797818402 a released")), isUnsure, "3.log:1: the line cannot be read"},
 		"a name that another file quotes": {
-			append(pairs("invoice 41", "other"), strings.ReplaceAll(typed("2.1 c granted, 2.2 c released"), "job", "invoice 41")), isUnsure, "1.log:1: the name of the lock",
+			append(pairs("invoice 41", "other"), strings.ReplaceAll(jsonLines("2.1 c granted, 2.2 c released"), "job", "invoice 41")), isUnsure, "1.log:1: the name of the lock",
 		},
 		"an invalid value of shared":    {twoHolders(`shared="read"`), isUnsure, `"shared" is "read"`},
 		"an invalid number of permits":  {twoHolders(`permits="two"`), isUnsure, `"permits" is "two"`},
@@ -200,11 +201,11 @@ func TestVerdict_UnreadableLinesAndValues(t *testing.T) {
 }
 
 func TestVerdict_StatesItsAssumptions(t *testing.T) {
-	got := scan(t, typed("1.5 a granted ttl=10, 2.5 b granted, 3.5 b released")).Verdict(time.Time{}).Assumptions
+	got := scan(t, jsonLines("1.5 a granted ttl=10, 2.5 b granted, 3.5 b released")).Verdict(time.Time{}).Assumptions
 	if len(got) != 2 || !strings.Contains(got[0], "its ttl had not passed (1 of 2 leases, such as that of 1.log:1)") || got[1] != trace.Completeness {
 		t.Errorf("assumptions %q, want the unexpired lease and completeness", got)
 	}
-	got = scan(t, typed("1.5 a granted, 5.5 a released, 2.5 b granted, 6.5 b released")).Verdict(time.Time{}).Assumptions
+	got = scan(t, jsonLines("1.5 a granted, 5.5 a released, 2.5 b granted, 6.5 b released")).Verdict(time.Time{}).Assumptions
 	if !strings.HasPrefix(got[0], "1.log:3 goes back in time because logs were merged") {
 		t.Errorf("assumptions %q, want one about line 3", got)
 	}

@@ -98,7 +98,7 @@ var wrappers = map[string]func(line string) string{
 	"CRI file":       func(line string) string { return runtimeTime + " stdout F " + line },
 }
 
-// unrelated are lines that say nothing about who has a lock.
+// unrelated are log lines that are not lock events.
 var unrelated = []string{
 	"Starting worker, version 1.2",
 	`{"level":30,"msg":"request","client":{"ip":"127.0.0.1"}}`,
@@ -112,7 +112,8 @@ var unrelated = []string{
 	"\tat com.example.Lock.acquire(Lock.java:12)",
 }
 
-// turns returns a history in which three clients take turns. In the round planted, the next one gets the lock too early.
+// turns returns a history in which three clients hold a lock one after another. The lease of round planted overlaps the next
+// one; -1 means no overlap.
 func turns(rounds, planted int) (list []entry) {
 	for round := range rounds {
 		at, client := time.Date(2026, 12, 21, 2, 0, 10*round, 125e6, time.UTC), string(rune('a'+round%3))
@@ -127,7 +128,8 @@ func turns(rounds, planted int) (list []entry) {
 	return list
 }
 
-func TestLoggers(t *testing.T) {
+// Each logger format is read inside each container runtime's wrapper, with unrelated lines in between.
+func TestScan_ReadsEveryLoggerFormat(t *testing.T) {
 	for name, log := range loggers {
 		for wrapper, wrap := range wrappers {
 			for planted, proven := range map[int]int{-1: 0, 1: 1} {
@@ -145,8 +147,8 @@ func TestLoggers(t *testing.T) {
 	}
 }
 
-// The files are the output of the real libraries; testdata/capture.* have written them.
-func TestScan_RealLoggers(t *testing.T) {
+// The files are the output of real logging libraries, captured by the programs testdata/capture.*.
+func TestScan_ReadsOutputOfRealLoggers(t *testing.T) {
 	names, err := filepath.Glob("testdata/loggers/*.log")
 	if err != nil || len(names) == 0 {
 		t.Fatalf("no logs: %v", err)
@@ -231,9 +233,9 @@ func scramble(rng *rand.Rand, history []entry, spoiled float64) []string {
 	return texts
 }
 
-// However a history is encoded, split, copied and padded, an overlap is proven if all lines can be read, and never OK. A
-// clean history stays OK.
-func TestScrambledHistories(t *testing.T) {
+// The verdict does not depend on how a history is formatted, split into files, duplicated or mixed with unrelated lines. A
+// correct history stays OK. An overlap is never OK, and is proven if all lines are readable.
+func TestVerdict_IsIndependentOfLogLayout(t *testing.T) {
 	seeds := uint64(300)
 	if testing.Short() {
 		seeds = 50

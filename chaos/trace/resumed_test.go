@@ -10,21 +10,21 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/trace"
 )
 
-func TestVerdict_ResumedLeases(t *testing.T) {
+func TestVerdict_AcceptsResumedLeasesUnlessTheyOverlap(t *testing.T) {
 	// Each event is a time in seconds, a client, the event's name and a token.
 	const detached = "1 server granted 7, 2 server released 0, "
 	tests := map[string]struct {
 		events string
 		want   trace.Fact
 	}{
-		"another process resumes":    {events: detached + "3 a resumed 7, 4 a released 0, 5 b granted 8, 6 b released 0"},
-		"the same process resumes":   {events: detached + "3 server resumed 7, 4 server valid 7, 5 server released 7"},
-		"one worker resumes twice":   {events: detached + "3 a resumed 7, 4 a released 0, 4 a resumed 7, 5 a released 0"},
-		"resumed within one instant": {events: detached + "3 a resumed 7, 3 a released 0, 3 a resumed 7, 3 a released 0"},
-		"the grant is not logged":    {events: "3 a resumed 7, 4 a released 0, 5 b resumed 7, 6 b released 0"},
-		"two workers at once":        {detached + "3 a resumed 7, 4 b resumed 7, 5 a released 0, 6 b released 0", trace.HeldTwice},
-		"the first holder goes on":   {"1 server granted 7, 2 a resumed 7, 3 server valid 0, 4 a released 0", trace.HeldTwice},
-		"a grant repeats the token":  {detached + "3 a resumed 7, 4 a released 0, 5 b granted 7, 6 b released 0", trace.TokenFell},
+		"another process resumes":                {events: detached + "3 a resumed 7, 4 a released 0, 5 b granted 8, 6 b released 0"},
+		"the same process resumes":               {events: detached + "3 server resumed 7, 4 server valid 7, 5 server released 7"},
+		"one worker resumes twice":               {events: detached + "3 a resumed 7, 4 a released 0, 4 a resumed 7, 5 a released 0"},
+		"resumed within one instant":             {events: detached + "3 a resumed 7, 3 a released 0, 3 a resumed 7, 3 a released 0"},
+		"the grant is not logged":                {events: "3 a resumed 7, 4 a released 0, 5 b resumed 7, 6 b released 0"},
+		"two workers at once":                    {detached + "3 a resumed 7, 4 b resumed 7, 5 a released 0, 6 b released 0", trace.HeldTwice},
+		"the first holder keeps using the lease": {"1 server granted 7, 2 a resumed 7, 3 server valid 0, 4 a released 0", trace.HeldTwice},
+		"a grant repeats the token":              {detached + "3 a resumed 7, 4 a released 0, 5 b granted 7, 6 b released 0", trace.TokenFell},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {

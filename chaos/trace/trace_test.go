@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/trace"
 )
 
-// clean is a history without a fault: b gets the lock after a has released it.
+// clean is a correct history: b acquires the lock after a has released it.
 const clean = `{"time":"2026-12-21T02:00:00.000Z","client":"a","event":"asked","lock":"job"}
 {"time":"2026-12-21T02:00:00.100Z","client":"a","event":"granted","lock":"job","token":1,"ttl":10}
 {"time":"2026-12-21T02:00:01.000Z","client":"b","event":"asked","lock":"job"}
@@ -23,7 +23,7 @@ const clean = `{"time":"2026-12-21T02:00:00.000Z","client":"a","event":"asked","
 {"time":"2026-12-21T02:00:04.000Z","client":"b","event":"released","lock":"job"}
 `
 
-// overlap is the same, but b gets the lock before a has released it.
+// overlap is the history clean, except that b acquires the lock before a has released it.
 var overlap = strings.Replace(clean, "02:00:03.500Z", "02:00:02.000Z", 1)
 
 func read(t *testing.T, clocks time.Duration, texts ...string) *trace.Trace {
@@ -39,8 +39,8 @@ func read(t *testing.T, clocks time.Duration, texts ...string) *trace.Trace {
 	return judged
 }
 
-// told is the verdict in lines.
-func told(judged *trace.Trace) string {
+// findingsText returns the findings and the invalid lines of a trace, one per line.
+func findingsText(judged *trace.Trace) string {
 	var lines []string
 	for _, f := range judged.Judge() {
 		lines = append(lines, f.String())
@@ -51,13 +51,13 @@ func told(judged *trace.Trace) string {
 	return strings.Join(lines, "\n")
 }
 
-func TestFilesAsPeopleSaveThem(t *testing.T) {
+func TestRead_AcceptsCommonFileEncodings(t *testing.T) {
 	lines := func(text string) []string { return strings.SplitAfter(strings.TrimSuffix(text, "\n"), "\n") }
 	for name, save := range map[string]func(text string) string{
-		"as it is":             func(text string) string { return text },
-		"CRLF":                 func(text string) string { return strings.ReplaceAll(text, "\n", "\r\n") },
-		"with a BOM":           func(text string) string { return "\ufeff" + text },
-		"two files, each with": func(text string) string { return "\ufeff\n\ufeff" + text },
+		"as it is":                     func(text string) string { return text },
+		"CRLF":                         func(text string) string { return strings.ReplaceAll(text, "\n", "\r\n") },
+		"with a BOM":                   func(text string) string { return "\ufeff" + text },
+		"concatenated files with BOMs": func(text string) string { return "\ufeff\n\ufeff" + text },
 		"UTF-16 of Windows": func(text string) string {
 			var all strings.Builder
 			for _, unit := range utf16.Encode([]rune("\ufeff" + text)) {
@@ -75,19 +75,19 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 		"fields of a logger": func(text string) string { return strings.ReplaceAll(text, "{", `{"level":"info","msg":{"a":1},`) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			if got := told(read(t, 0, save(clean))); got != "" {
+			if got := findingsText(read(t, 0, save(clean))); got != "" {
 				t.Errorf("a clean history: %s", got)
 			}
 			const want = `HELD TWICE "job": a and b both held the lock from 2026-12-21 02:00:02.000Z, for 1s
 STALE WRITE "job": a wrote at 2026-12-21 02:00:03.000Z, 1s after b acquired the lock`
-			if got := told(read(t, 0, save(overlap))); got != want {
-				t.Errorf("it tells\n%s\nwant\n%s", got, want)
+			if got := findingsText(read(t, 0, save(overlap))); got != want {
+				t.Errorf("findings:\n%s\nwant\n%s", got, want)
 			}
 		})
 	}
 }
 
-func TestLinesThatAreLeftOut(t *testing.T) {
+func TestRead_ReportsInvalidLines(t *testing.T) {
 	for line, want := range map[string]string{
 		`{'event': 'granted', 'lock': 'x'}`:                                                                 "not valid JSON",
 		`{"event":"granted"}`:                                                                               `"client" is missing`,
@@ -106,14 +106,14 @@ func TestLinesThatAreLeftOut(t *testing.T) {
 		`{"event":"granted","client":"c","lock":"x","time":"2026-12-21T02:00:05Z" and something after that`: "not valid JSON",
 	} {
 		judged := read(t, 0, line+"\n"+clean)
-		if got := told(judged); !strings.HasPrefix(got, "1.jsonl:1: ") || !strings.Contains(got, want) || strings.Contains(got, "\n") {
+		if got := findingsText(judged); !strings.HasPrefix(got, "1.jsonl:1: ") || !strings.Contains(got, want) || strings.Contains(got, "\n") {
 			t.Errorf("%s: %q, want one line with %q", line, got, want)
 		}
 	}
 }
 
-// typed returns the lines for rows such as "12.5 worker granted ttl=10".
-func typed(rows string) string {
+// jsonLines returns the lines for rows such as "12.5 worker granted ttl=10".
+func jsonLines(rows string) string {
 	var text strings.Builder
 	for row := range strings.SplitSeq(rows, ",") {
 		words := strings.Fields(row)
@@ -127,7 +127,7 @@ func typed(rows string) string {
 	return text.String()
 }
 
-func TestCauses(t *testing.T) {
+func TestJudge_NamesLikelyCauseOfOverlap(t *testing.T) {
 	for want, rows := range map[string]string{
 		"expired after 10s":                        "0 a granted ttl=10, 12 b granted, 13 a valid, 14 b valid",
 		"logged nothing for 13s":                   "0 a granted ttl=10, 12 b granted, 13 a valid, 14 b valid",
@@ -137,16 +137,16 @@ func TestCauses(t *testing.T) {
 		"c released the lock after a had acquired": "0 c granted ttl=10, 11 a granted ttl=10, 12 c released, 12.1 b granted, 13 a valid, 14 b valid",
 	} {
 		found := false
-		for _, f := range read(t, 0, typed(rows)).Judge() {
+		for _, f := range read(t, 0, jsonLines(rows)).Judge() {
 			found = found || f.Client == "a" && f.Next == "b" && strings.Contains(f.Cause, want)
 		}
 		if !found {
-			t.Errorf("no finding with the cause %q in %s: %+v", want, rows, read(t, 0, typed(rows)).Judge())
+			t.Errorf("no finding with the cause %q in %s: %+v", want, rows, read(t, 0, jsonLines(rows)).Judge())
 		}
 	}
 }
 
-func TestTokensAndPermits(t *testing.T) {
+func TestJudge_ChecksTokenOrderAndPermitCount(t *testing.T) {
 	for name, tc := range map[string]struct{ rows, want string }{
 		"tokens that rise": {"0 a granted token=7, 1 a released, 2 b asked, 3 b granted token=8", ""},
 		"a later token that is less": {
@@ -157,11 +157,11 @@ func TestTokensAndPermits(t *testing.T) {
 			"0 a granted token=8, 1 a released, 3 b granted token=8",
 			`TOKEN FELL "job": b received token 8 at 00:00:03.000, after a had received token 8`,
 		},
-		"nobody knows which was asked for later": {
+		"the order of the requests is unknown": {
 			"0 a granted token=8, 1 a released, 3 b granted token=7",
 			`CANNOT TELL "job": b received token 7 at 00:00:03.000, after a had received token 8`,
 		},
-		"clocks that do not show the order": {
+		"the requests are within the clock error": {
 			"0 a granted token=8, 0.1 a released, 0.2 b asked, 3 b granted token=7",
 			`CANNOT TELL "job": b received token 7 at 00:00:03.000, after a had received token 8`,
 		},
@@ -176,44 +176,44 @@ func TestTokensAndPermits(t *testing.T) {
 		},
 		"a write beside other permits": {"0 a granted permits=2, 1 b granted permits=2, 2 a written, 3 a released", ""},
 	} {
-		if got := told(read(t, 300*time.Millisecond, typed(tc.rows))); got != tc.want {
+		if got := findingsText(read(t, 300*time.Millisecond, jsonLines(tc.rows))); got != tc.want {
 			t.Errorf("%s: %q, want %q", name, got, tc.want)
 		}
 	}
 }
 
-// What the clocks cannot show is neither an overlap nor none.
-func TestClockErrors(t *testing.T) {
+// An overlap that is shorter than the possible clock error is reported as CANNOT TELL.
+func TestJudge_OverlapWithinClockErrorIsUncertain(t *testing.T) {
 	stated := `{"clock_error":"1500ms"}` + "\n"
 	for name, tc := range map[string]struct {
 		clocks time.Duration
 		text   string
 		want   string
 	}{
-		"an overlap of a second":                       {0, overlap, "HELD TWICE"},
-		"clocks that differ by more":                   {2 * time.Second, overlap, "CANNOT TELL"},
-		"a file says that they do":                     {-1, stated + overlap, "CANNOT TELL"},
-		"a flag knows better":                          {0, stated + overlap, "HELD TWICE"},
-		"no file says so":                              {-1, overlap, "HELD TWICE"},
-		"times without fractions show a second or two": {0, strings.ReplaceAll(overlap, ".000Z", "Z"), "HELD TWICE"},
+		"an overlap of a second":                     {0, overlap, "HELD TWICE"},
+		"a clock error above the overlap":            {2 * time.Second, overlap, "CANNOT TELL"},
+		"the file states a clock error":              {-1, stated + overlap, "CANNOT TELL"},
+		"an explicit clock error overrides the file": {0, stated + overlap, "HELD TWICE"},
+		"the default clock error":                    {-1, overlap, "HELD TWICE"},
+		"timestamps in whole seconds":                {0, strings.ReplaceAll(overlap, ".000Z", "Z"), "HELD TWICE"},
 	} {
-		if got := told(read(t, tc.clocks, tc.text)); !strings.HasPrefix(got, tc.want) {
+		if got := findingsText(read(t, tc.clocks, tc.text)); !strings.HasPrefix(got, tc.want) {
 			t.Errorf("%s: %q, want %s", name, got, tc.want)
 		}
 	}
 	late := strings.Replace(strings.Replace(overlap, `"released"`, `"lost"`, 1), "written", "valid", 1)
 	late = strings.Replace(late, "02:00:02.000Z", "02:00:02.900Z", 1)
 	late = strings.ReplaceAll(late, `03.000Z","client":"a","event":"valid"`, `00.500Z","client":"a","event":"valid"`)
-	if got := told(read(t, 0, late)); !strings.HasPrefix(got, "CANNOT TELL") {
+	if got := findingsText(read(t, 0, late)); !strings.HasPrefix(got, "CANNOT TELL") {
 		t.Errorf("a client that noticed the loss late: %q", got)
 	}
 }
 
 // The same name in two files is one client if the second file continues the first, and two if both worked at once.
-func TestClientsOfSeveralFiles(t *testing.T) {
+func TestRead_TellsApartClientsWithSameName(t *testing.T) {
 	lines := strings.SplitAfter(clean, "\n")
-	if judged := read(t, 0, strings.Join(lines[4:], ""), strings.Join(lines[:4], "")); told(judged) != "" || judged.Clients != 2 {
-		t.Errorf("a file that was continued: %d clients, %s", judged.Clients, told(judged))
+	if judged := read(t, 0, strings.Join(lines[4:], ""), strings.Join(lines[:4], "")); findingsText(judged) != "" || judged.Clients != 2 {
+		t.Errorf("a file that was continued: %d clients, %s", judged.Clients, findingsText(judged))
 	}
 	same := strings.ReplaceAll(overlap, `"b"`, `"a"`)
 	var files [2]strings.Builder
@@ -224,7 +224,7 @@ func TestClientsOfSeveralFiles(t *testing.T) {
 		}
 		files[own].WriteString(strings.SplitAfter(same, "\n")[i])
 	}
-	if got := told(read(t, 0, files[0].String(), files[1].String())); !strings.HasPrefix(got, `HELD TWICE "job": a (1.jsonl) and a (2.jsonl)`) {
+	if got := findingsText(read(t, 0, files[0].String(), files[1].String())); !strings.HasPrefix(got, `HELD TWICE "job": a (1.jsonl) and a (2.jsonl)`) {
 		t.Errorf("two machines that use one name: %s", got)
 	}
 }
@@ -245,8 +245,9 @@ var formats = map[string]func(at time.Time) string{
 	"nanoseconds": func(at time.Time) string { return fmt.Sprint(at.UnixNano()) },
 }
 
-// A world has what really happened, and writes it down as several programs would, each with a clock of its own.
-type world struct {
+// A logSimulator generates lock activity, and logs it as several programs would, each with its own clock error and time
+// format.
+type logSimulator struct {
 	rng    *rand.Rand
 	clocks time.Duration // how far two clocks may differ
 	logs   []strings.Builder
@@ -255,8 +256,8 @@ type world struct {
 	grants string // more fields of each grant
 }
 
-func newWorld(seed uint64) *world {
-	w := &world{rng: rand.New(rand.NewPCG(seed, 1)), logs: make([]strings.Builder, 4)}
+func newLogSimulator(seed uint64) *logSimulator {
+	w := &logSimulator{rng: rand.New(rand.NewPCG(seed, 1)), logs: make([]strings.Builder, 4)}
 	w.clocks = time.Duration(w.rng.IntN(60)) * time.Millisecond
 	for range w.logs {
 		w.errors = append(w.errors, time.Duration(w.rng.Int64N(int64(w.clocks)+1)))
@@ -272,7 +273,7 @@ func newWorld(seed uint64) *world {
 	return w
 }
 
-func (w *world) write(client int, at time.Time, event, lock, more string) {
+func (w *logSimulator) write(client int, at time.Time, event, lock, more string) {
 	if event == "granted" {
 		more += w.grants
 	}
@@ -280,15 +281,15 @@ func (w *world) write(client int, at time.Time, event, lock, more string) {
 	fmt.Fprintf(&w.logs[client], `{"event":%q,"lock":%q,"client":"worker %d","time":%s%s}`+"\n", event, lock, client, stamp, more)
 }
 
-// The kinds of harm.
+// The kinds of violations that play can introduce.
 const (
-	held  = iota // the next client gets the lock while the first still works
-	stale        // it does, and the first writes without another look at the lock
+	held  = iota // the next client acquires the lock while the first still holds it
+	stale        // the next client acquires the lock, and the first writes without checking its lease
 	fell         // the client gets a token that is no greater than an earlier one
 )
 
-// play lets the clients take turns. In round harm, something goes wrong.
-func (w *world) play(rounds, harm, kind int) {
+// play lets the clients hold the lock one after another. It introduces a violation of the given kind in round harm.
+func (w *logSimulator) play(rounds, harm, kind int) {
 	at := time.Date(2026, 12, 21, 2, 0, 0, 0, time.UTC)
 	pause := func(most time.Duration) { at = at.Add(time.Millisecond + time.Duration(w.rng.Int64N(int64(most)))) }
 	client := w.rng.IntN(len(w.logs))
@@ -326,7 +327,7 @@ func (w *world) play(rounds, harm, kind int) {
 }
 
 // judge returns the verdict on what was written, with the lines of each file in any order.
-func (w *world) judge(t *testing.T) (broken bool, text string) {
+func (w *logSimulator) judge(t *testing.T) (broken bool, text string) {
 	t.Helper()
 	var files []string
 	for i := range w.logs {
@@ -341,15 +342,16 @@ func (w *world) judge(t *testing.T) (broken bool, text string) {
 	for _, f := range judged.Judge() {
 		broken = broken || f.What != trace.Unsure
 	}
-	return broken, told(judged)
+	return broken, findingsText(judged)
 }
 
-// Histories of other programs: whoever plants an overlap, a stale write or a token that does not rise must find it, and nobody
-// else may. Two clients at once are no harm to a lock with two permits.
-func TestHistoriesOfOtherPrograms(t *testing.T) {
+// In generated logs with various time formats and clock errors, an overlap, a stale write or a token that does not increase
+// must be reported, and a correct log must never be called broken. Two simultaneous holders are no violation if the lock has
+// two permits.
+func TestJudge_FindsViolationsInGeneratedLogs(t *testing.T) {
 	unsure := 0
 	for seed := range uint64(100) {
-		w := newWorld(seed)
+		w := newLogSimulator(seed)
 		w.play(12, -1, int(seed)%3)
 		switch broken, text := w.judge(t); {
 		case broken:
@@ -357,17 +359,18 @@ func TestHistoriesOfOtherPrograms(t *testing.T) {
 		case text != "":
 			unsure++
 		}
-		w = newWorld(seed)
+		w = newLogSimulator(seed)
 		w.play(12, 1+w.rng.IntN(11), int(seed)%3)
 		if broken, text := w.judge(t); text == "" {
-			t.Errorf("seed %d, harmed, with the times of %q: it finds nothing", seed, w.format)
+			t.Errorf("seed %d, with a violation and the time formats %q: no finding", seed, w.format)
 		} else if !broken {
 			unsure++
 		}
-		w = newWorld(seed)
+		w = newLogSimulator(seed)
 		w.grants = `,"permits":2`
 		w.play(12, 1+w.rng.IntN(11), int(seed)%3)
-		// A client that never logs its release may have kept its permit, so that a hand-over within the clock error is in doubt.
+		// A client that never logs its release may still hold its permit, so a later grant within the clock error is
+		// uncertain.
 		if broken, text := w.judge(t); broken || text != "" && int(seed)%3 != stale {
 			t.Errorf("seed %d, two permits, with the times of %q: %s", seed, w.format, text)
 		}

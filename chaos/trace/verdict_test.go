@@ -45,8 +45,8 @@ func summary(v *trace.Verdict) string {
 	return strings.Join(append(lines, v.Lacking), "\n")
 }
 
-func TestVerdicts(t *testing.T) {
-	one := typed("1.5 a granted, 5.5 a released")
+func TestVerdict_HandlesIrregularLogs(t *testing.T) {
+	one := jsonLines("1.5 a granted, 5.5 a released")
 	for name, tc := range map[string]struct {
 		files []string
 		want  string
@@ -62,60 +62,60 @@ func TestVerdicts(t *testing.T) {
 		"a line cut and continued":    {[]string{`{"time":2.5,"cl` + one}, "1.log:1: a JSON object is truncated"},
 		"a grant with other keys":     {[]string{one + `{"time":2.5,"billing":{"event":"granted","worker":"b","key":"job"}}`}, `"client" is missing`},
 		"a release with an early time": {
-			[]string{typed("1.5 a granted, 2.5 b granted, 3.5 b released, 0.5 a released, 7.5 a granted, 8.5 a released")}, "the event follows the grant in line 1",
+			[]string{jsonLines("1.5 a granted, 2.5 b granted, 3.5 b released, 0.5 a released, 7.5 a granted, 8.5 a released")}, "the event follows the grant in line 1",
 		},
-		"two events in a line":     {[]string{one + strings.ReplaceAll(typed("2.5 b granted, 3.5 b released"), "\n", "")}, "HELD TWICE"},
+		"two events in a line":     {[]string{one + strings.ReplaceAll(jsonLines("2.5 b granted, 3.5 b released"), "\n", "")}, "HELD TWICE"},
 		"indented objects":         {[]string{strings.NewReplacer("{", "{\n  ", ",", ",\n  ", "}", "\n}").Replace(one)}, "ok"},
-		"two clients in a line":    {[]string{one + typed(`2.5 b granted client="c"`)}, `"client" is both "b" and "c"`},
+		"two clients in a line":    {[]string{one + jsonLines(`2.5 b granted client="c"`)}, `"client" is both "b" and "c"`},
 		"two times in a line":      {[]string{`{"ts":1797818400.5,"timestamp":1797818500.5,"client":"a","event":"granted","lock":"job"}`}, "are different times"},
 		"only Docker has the time": {[]string{wrappers["docker file"](`{"client":"a","event":"granted","lock":"job"}`)}, "the program's own time"},
-		"a misspelled event":       {[]string{one + typed(`2.5 a relased level="info"`)}, `event "relased"`},
-		"a client with other words": {
-			[]string{one + typed(`2.5 b begin level="info", 3.5 b end level="info"`)}, `1.log:3: client "b" has no known event`,
+		"a misspelled event":       {[]string{one + jsonLines(`2.5 a relased level="info"`)}, `event "relased"`},
+		"a client that logs only unknown events": {
+			[]string{one + jsonLines(`2.5 b begin level="info", 3.5 b end level="info"`)}, `1.log:3: client "b" has no known event`,
 		},
-		"a bad token hides nothing": {[]string{one + typed(`2.5 b granted token="x", 3.5 b released`)}, "HELD TWICE"},
+		"a bad token hides nothing": {[]string{one + jsonLines(`2.5 b granted token="x", 3.5 b released`)}, "HELD TWICE"},
 		"one lock in two encodings": {
-			[]string{strings.ReplaceAll(one, "job", "café"), strings.ReplaceAll(typed("2.5 b granted, 3.5 b released"), "job", "caf\xe9")}, "HELD TWICE",
+			[]string{strings.ReplaceAll(one, "job", "café"), strings.ReplaceAll(jsonLines("2.5 b granted, 3.5 b released"), "job", "caf\xe9")}, "HELD TWICE",
 		},
 		"an overlap at midnight": {
-			[]string{typed(`"23:59:58.0" a granted, "00:00:01.0" b granted, "00:00:03.0" b released, "00:00:05.0" a released`)}, "HELD TWICE",
+			[]string{jsonLines(`"23:59:58.0" a granted, "00:00:01.0" b granted, "00:00:03.0" b released, "00:00:05.0" a released`)}, "HELD TWICE",
 		},
-		"midnight without an overlap": {[]string{typed(`"23:59:58.0" a granted, "00:00:05.0" a released`)}, "may cross midnight"},
+		"midnight without an overlap": {[]string{jsonLines(`"23:59:58.0" a granted, "00:00:05.0" a released`)}, "may cross midnight"},
 		"a lease of thirteen hours": {
-			[]string{typed(`"20:00:00.0" a granted, "20:30:00.0" b granted, "20:31:00.0" b released, "09:00:00.0" a released`)}, "1.log:4: the event follows the grant in line 1",
+			[]string{jsonLines(`"20:00:00.0" a granted, "20:30:00.0" b granted, "20:31:00.0" b released, "09:00:00.0" a released`)}, "1.log:4: the event follows the grant in line 1",
 		},
-		"a zero time beside an overlap": {[]string{overlap + typed(`"0001-01-01T00:00:00Z" a note`)}, "HELD TWICE"},
-		"a zero time in a release":      {[]string{clean + typed(`"0001-01-01T00:00:00Z" a released`)}, "check that the time is set"},
-		"one date among times of day":   {[]string{one + typed("2.5 b granted, 3.5 b released, 1797818400 c granted")}, "HELD TWICE"},
+		"a zero time beside an overlap": {[]string{overlap + jsonLines(`"0001-01-01T00:00:00Z" a note`)}, "HELD TWICE"},
+		"a zero time in a release":      {[]string{clean + jsonLines(`"0001-01-01T00:00:00Z" a released`)}, "check that the time is set"},
+		"one date among times of day":   {[]string{one + jsonLines("2.5 b granted, 3.5 b released, 1797818400 c granted")}, "HELD TWICE"},
 		"two time zones": {
-			[]string{typed(`"2026-12-21T02:00:00.5" a granted, "2026-12-21T02:00:05.5" a released`), typed(`"2026-12-21T03:00:02.5" b granted, "2026-12-21T03:00:03.5" b released`)},
+			[]string{jsonLines(`"2026-12-21T02:00:00.5" a granted, "2026-12-21T02:00:05.5" a released`), jsonLines(`"2026-12-21T03:00:02.5" b granted, "2026-12-21T03:00:03.5" b released`)},
 			"2.log:1: the timestamp is 59m57s after",
 		},
-		"two leases within a second": {[]string{typed("1 a granted, 1 a released, 1 b granted, 1 b released")}, "only whole seconds"},
-		"a release without a grant":  {[]string{typed("2.5 b granted, 3.5 b released, 5.5 a released")}, `no earlier "granted" event`},
-		"a log that begins later":    {[]string{typed("2.5 b granted, 3.5 b released"), typed("5.5 a released")}, `2.log:1: the client has no earlier "granted" event`},
+		"two leases within a second": {[]string{jsonLines("1 a granted, 1 a released, 1 b granted, 1 b released")}, "only whole seconds"},
+		"a release without a grant":  {[]string{jsonLines("2.5 b granted, 3.5 b released, 5.5 a released")}, `no earlier "granted" event`},
+		"a log that begins later":    {[]string{jsonLines("2.5 b granted, 3.5 b released"), jsonLines("5.5 a released")}, `2.log:1: the client has no earlier "granted" event`},
 		"two streams of one client": {
-			[]string{typed("1.5 a granted, 2.5 a valid, 4.5 b granted, 5.5 b released, 9.5 a asked"), typed("3.5 a lost, 6.5 a written")}, `STALE WRITE "job": a wrote`,
+			[]string{jsonLines("1.5 a granted, 2.5 a valid, 4.5 b granted, 5.5 b released, 9.5 a asked"), jsonLines("3.5 a lost, 6.5 a written")}, `STALE WRITE "job": a wrote`,
 		},
 		"a copy":                   {[]string{clean, clean}, "ok"},
 		"a copy in the same file":  {[]string{clean + clean}, "ok"},
-		"two threads":              {[]string{typed("1.5 a granted, 2.5 a granted, 3.5 a lost, 4.5 a released")}, "a unique client name"},
-		"two threads, one unended": {[]string{typed("1.5 a granted ttl=10, 2.5 a granted, 3.5 a released")}, "already holds the lock"},
-		"a restart after expiry":   {[]string{typed("1.5 a granted ttl=10, 12.5 a granted, 13.5 a released")}, "ok"},
+		"two threads":              {[]string{jsonLines("1.5 a granted, 2.5 a granted, 3.5 a lost, 4.5 a released")}, "a unique client name"},
+		"two threads, one unended": {[]string{jsonLines("1.5 a granted ttl=10, 2.5 a granted, 3.5 a released")}, "already holds the lock"},
+		"a restart after expiry":   {[]string{jsonLines("1.5 a granted ttl=10, 12.5 a granted, 13.5 a released")}, "ok"},
 		"two machines in one second": {
-			[]string{typed("1 a granted pid=7, 5 a released pid=7"), typed("1 a granted pid=8, 5 a released pid=8")}, "a (1.log)",
+			[]string{jsonLines("1 a granted pid=7, 5 a released pid=7"), jsonLines("1 a granted pid=8, 5 a released pid=8")}, "a (1.log)",
 		},
 		"a late write under a shared name": {
-			[]string{typed("1.5 a granted, 2.5 a lost, 4.5 a written"), typed("3.5 a granted, 5.5 a released")}, "1.log:3: another file has a lease",
+			[]string{jsonLines("1.5 a granted, 2.5 a lost, 4.5 a written"), jsonLines("3.5 a granted, 5.5 a released")}, "1.log:3: another file has a lease",
 		},
 		"two containers with one name": {
-			[]string{"w-1 | " + typed("1.5 a granted") + "w-2 | " + typed("2.5 a granted") + "w-1 | " + typed("4.5 a released") + "w-2 | " + typed("5.5 a released")},
+			[]string{"w-1 | " + jsonLines("1.5 a granted") + "w-2 | " + jsonLines("2.5 a granted") + "w-1 | " + jsonLines("4.5 a released") + "w-2 | " + jsonLines("5.5 a released")},
 			`HELD TWICE "job": a (w-1) and a (w-2)`,
 		},
-		"permits that differ":      {[]string{one + typed("2.5 b granted, 3.5 b released, 7.5 c granted permits=2")}, `differ in "permits"`},
-		"readers":                  {[]string{typed("1.5 a granted shared=true ttl=9, 2.5 a granted shared=true, 2.6 b granted shared=true, 3.5 a released, 4.5 a released, 4.6 b released")}, "ok"},
-		"a reader beside a writer": {[]string{one + typed("2.5 b granted shared=true, 3.5 b released")}, "HELD TWICE"},
-		"a writer beside a reader": {[]string{one + typed("0.5 b granted shared=true, 3.5 b released")}, "HELD TWICE"},
+		"permits that differ":      {[]string{one + jsonLines("2.5 b granted, 3.5 b released, 7.5 c granted permits=2")}, `differ in "permits"`},
+		"readers":                  {[]string{jsonLines("1.5 a granted shared=true ttl=9, 2.5 a granted shared=true, 2.6 b granted shared=true, 3.5 a released, 4.5 a released, 4.6 b released")}, "ok"},
+		"a reader beside a writer": {[]string{one + jsonLines("2.5 b granted shared=true, 3.5 b released")}, "HELD TWICE"},
+		"a writer beside a reader": {[]string{one + jsonLines("0.5 b granted shared=true, 3.5 b released")}, "HELD TWICE"},
 	} {
 		if got := summary(scan(t, tc.files...).Verdict(time.Time{})); got != tc.want && (tc.want == "ok" || !strings.Contains(got, tc.want)) {
 			t.Errorf("%s: %q, want %q", name, got, tc.want)
@@ -124,7 +124,7 @@ func TestVerdicts(t *testing.T) {
 }
 
 // The package has its own checks, which need little memory. They must find a violation if and only if package judge does.
-func TestTheChecksAgreeWithTheInvariants(t *testing.T) {
+func TestJudge_AgreesWithInvariantsOfPackageJudge(t *testing.T) {
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 4))
 		var rows []string
@@ -137,7 +137,7 @@ func TestTheChecksAgreeWithTheInvariants(t *testing.T) {
 				rows = append(rows, fmt.Sprintf("%.6f c%d %s", at, client, event))
 			}
 		}
-		judged := read(t, 0, typed(strings.Join(rows, ",")))
+		judged := read(t, 0, jsonLines(strings.Join(rows, ",")))
 		for _, tc := range []struct {
 			invariant experiment.Invariant
 			facts     []trace.Fact
@@ -155,11 +155,11 @@ func TestTheChecksAgreeWithTheInvariants(t *testing.T) {
 }
 
 // If every lease overlaps all others, the findings are counted exactly and grouped, and the trace stays small.
-func TestManyOverlaps(t *testing.T) {
+func TestVerdict_GroupsManyOverlapsInLittleMemory(t *testing.T) {
 	const leases = 10_500
 	var text strings.Builder
 	for i := range leases {
-		text.WriteString(typed(fmt.Sprintf("%d.5 c%d granted, %d.5 c%d released", 1797818400+i, i, 1797818400+leases+i, i)))
+		text.WriteString(jsonLines(fmt.Sprintf("%d.5 c%d granted, %d.5 c%d released", 1797818400+i, i, 1797818400+leases+i, i)))
 	}
 	inUse := func() int {
 		var stats runtime.MemStats
@@ -177,7 +177,7 @@ func TestManyOverlaps(t *testing.T) {
 	}
 }
 
-func TestAHistoryThatIsTooLarge(t *testing.T) {
+func TestScan_RejectsOversizedFileWithoutReading(t *testing.T) {
 	file, err := os.Create(filepath.Join(t.TempDir(), "sparse"))
 	if err != nil {
 		t.Fatal(err)
@@ -194,18 +194,19 @@ func TestAHistoryThatIsTooLarge(t *testing.T) {
 	}
 }
 
-func TestFaultsQuoteLittle(t *testing.T) {
+func TestScan_TruncatesLongLinesInMessages(t *testing.T) {
 	long := strings.Repeat("x", 1<<17)
-	for _, line := range []string{typed(`1 a ` + long), typed(`"` + long + `" a granted`), `{"event":"granted",` + long} {
+	for _, line := range []string{jsonLines(`1 a ` + long), jsonLines(`"` + long + `" a granted`), `{"event":"granted",` + long} {
 		if faults := scan(t, line).Faults; len(faults) != 1 || len(faults[0].String()) > 400 {
 			t.Errorf("%.500v, want one short fault", faults)
 		}
 	}
 }
 
-// A server that the harness has flushed explains two grants in quick succession, and the program is not blamed.
-func TestAnInjectedFaultIsBlamedFirst(t *testing.T) {
-	h := read(t, 0, typed("0 a granted ttl=10, 0.05 b granted, 5 a valid, 6 b valid")).History
+// If the harness flushed a server between two grants, that fault is named as the cause of the overlap, and not the program's
+// locking.
+func TestExplained_BlamesInjectedFaultFirst(t *testing.T) {
+	h := read(t, 0, jsonLines("0 a granted ttl=10, 0.05 b granted, 5 a valid, 6 b valid")).History
 	wipe := experiment.History{{At: 60 * time.Millisecond, Kind: experiment.FaultBegan, Fault: experiment.Wipe, Node: "n1"}}
 	violations := trace.Explained(judge.MutualExclusion, 0).Check(experiment.MergeHistories(h, wipe))
 	if len(violations) != 1 || !strings.Contains(violations[0].Text, "likely cause: the injected wipe of n1") || strings.Contains(violations[0].Text, "not atomic") {
@@ -224,7 +225,7 @@ func FuzzScan(f *testing.F) {
 	})
 }
 
-func TestPrintable(t *testing.T) {
+func TestPrintable_EscapesControlCharacters(t *testing.T) {
 	if got, want := trace.Printable("café\x1b[2J\nok\u202e"), `café\x1b[2J\nok\u202e`; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

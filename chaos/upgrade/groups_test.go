@@ -11,18 +11,12 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // These tests follow the rolling steps of docs/changing-topology.md.
-
-func noError(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // retryFor calls f until it succeeds.
 func retryFor(t *testing.T, limit time.Duration, f func() error) {
@@ -36,7 +30,7 @@ func retryFor(t *testing.T, limit time.Duration, f func() error) {
 	}
 }
 
-// withoutQuarantine is how long a step may take that must not cause a quarantine. It is half of one.
+// withoutQuarantine is the time limit for a step that must not cause a quarantine. It is half as long as a quarantine.
 const withoutQuarantine = redlock.DefaultMaxTTL / 2
 
 // A contender tries to acquire a lock, releases it again, and reports whether the lock was free.
@@ -92,19 +86,19 @@ func startPair(t *testing.T) (primary *topology.Member, all *topology.Group) {
 	t.Helper()
 	quorumtest.NeedsRedis(t, 7, 0, "the test's replicated group")
 	g, err := topology.StartGroup(t.Context(), topology.Config{Replicas: 1})
-	noError(t, err)
-	t.Cleanup(func() { noError(t, g.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, g.Close()) })
 	return g.Members[0], g
 }
 
-// longTTL gives a busy machine the longest node timeout.
+// longTTL maximizes the node timeout, which grows with the TTL, so that a busy machine does not fail requests.
 var longTTL = redlock.WithTTL(redlock.DefaultMaxTTL)
 
 func openLocker(t *testing.T, url string) *redlock.Locker {
 	t.Helper()
 	l, err := redlock.Open(t.Context(), []string{url}, longTTL)
-	noError(t, err)
-	t.Cleanup(func() { noError(t, l.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, l.Close()) })
 	return l
 }
 
@@ -117,15 +111,17 @@ func skipQuarantine(t *testing.T, l *redlock.Locker) {
 func hold(t *testing.T, l *redlock.Locker, name string) (renew func()) {
 	t.Helper()
 	lease, err := l.Acquire(t.Context(), name, redlock.WithMaxWait(withoutQuarantine))
-	noError(t, err)
+	testkit.Must(t, err)
 	return func() {
 		t.Helper()
 		retryFor(t, withoutQuarantine, func() error { return lease.Extend(t.Context()) })
 	}
 }
 
-// Released clients with a plain URL run throughout. The test waits for the real quarantine, which outlasts their TTL.
-func TestProveFromAPlainURLToAGroupAndBack(t *testing.T) {
+// A deployment moves from a plain URL to a replicated group and back, while clients of the last release keep running with
+// the plain URL. Only the first group client may cause a quarantine. The test waits for that quarantine in real time, which
+// is longer than the clients' TTL.
+func TestProveTopologyChange_PlainURLToGroupAndBack(t *testing.T) {
 	t.Parallel()
 	primary, _ := startPair(t)
 	addUser(t, primary.Server.Server, releasedUser)
@@ -159,7 +155,7 @@ func TestProveFromAPlainURLToAGroupAndBack(t *testing.T) {
 	acquire(holder, job)
 	passAround(old, upgraded)
 
-	noError(t, primary.Do(t.Context(), "ACL", "SETUSER", "locker", "+wait"))
+	testkit.Must(t, primary.Do(t.Context(), "ACL", "SETUSER", "locker", "+wait"))
 	began := time.Now()
 	first := startPresent(t, group)
 	wantRefusal(t, "quarantine", first.try, old.try, upgraded.try)
@@ -173,30 +169,30 @@ func TestProveFromAPlainURLToAGroupAndBack(t *testing.T) {
 	// Neither kind of client causes another quarantine when it starts or stops.
 	second := startPresent(t, group)
 	passAround(second, startReleased(t, plain), first)
-	noError(t, errors.Join(first.client.Close(), second.client.Close()))
+	testkit.Must(t, errors.Join(first.client.Close(), second.client.Close()))
 	passAround(startReleased(t, plain), old)
 	passAround(startPresent(t, group), old)
 
 	call[None](holder, "Locks.Release", job) // fails if the lease was lost at any time
 	denied, err := primary.Client.ACLLog(t.Context(), 10).Result()
-	noError(t, err)
+	testkit.Must(t, err)
 	for _, entry := range denied {
 		t.Errorf("the released user with +wait lacks the permission for %s %s", entry.Reason, entry.Object)
 	}
 }
 
-func TestProveAGroupNeedsThePermissionForWait(t *testing.T) {
+func TestProveGroup_RequiresWaitPermission(t *testing.T) {
 	t.Parallel()
 	primary, _ := startPair(t)
 	addUser(t, primary.Server.Server, releasedUser)
 	l := openLocker(t, "redis://locker:secret@"+primary.Addr()+"?replicas=1")
 	skipQuarantine(t, l)
 	wantRefusal(t, "+wait", contenderOf(t, l))
-	noError(t, primary.Do(t.Context(), "ACL", "SETUSER", "locker", "+wait"))
+	testkit.Must(t, primary.Do(t.Context(), "ACL", "SETUSER", "locker", "+wait"))
 	hold(t, l, Prefix+"job")
 }
 
-func TestProveFromOneReplicaToTwoAndBack(t *testing.T) {
+func TestProveTopologyChange_OneReplicaToTwoAndBack(t *testing.T) {
 	t.Parallel()
 	primary, g := startPair(t)
 	url := "redis://" + primary.Addr() + "?replicas="
@@ -209,11 +205,11 @@ func TestProveFromOneReplicaToTwoAndBack(t *testing.T) {
 	wantService(t, "one", contenderOf(t, two))
 	wantService(t, "two", contenderOf(t, one))
 	renewOne()
-	noError(t, one.Close())
+	testkit.Must(t, one.Close())
 
 	added, err := g.AddMember(t.Context())
-	noError(t, err)
-	noError(t, errors.Join(added.Follow(t.Context(), primary), primary.AwaitReplicas(t.Context(), g.Members[1:]...)))
+	testkit.Must(t, err)
+	testkit.Must(t, errors.Join(added.Follow(t.Context(), primary), primary.AwaitReplicas(t.Context(), g.Members[1:]...)))
 	renewTwo()
 	// On a busy machine, the first replica may confirm too late that it has stayed attached. chaos/failover measures that step.
 	retryFor(t, withoutQuarantine, func() error {
@@ -223,25 +219,25 @@ func TestProveFromOneReplicaToTwoAndBack(t *testing.T) {
 		return nil
 	})
 
-	// This is why the clients have to change first.
+	// A client that still declares one replica is now refused, which is why clients must change before the replica is added.
 	wantRefusal(t, "declare replicas=2", contenderOf(t, openLocker(t, url+"1")))
 
-	noError(t, errors.Join(added.Kill(), primary.AwaitReplicas(t.Context(), g.Members[1])))
+	testkit.Must(t, errors.Join(added.Kill(), primary.AwaitReplicas(t.Context(), g.Members[1])))
 	wantService(t, "two", contenderOf(t, two), contenderOf(t, openLocker(t, url+"1")))
 	renewTwo()
 }
 
-func TestProveFromASentinelClientAsPlainNodeToAGroupAndBack(t *testing.T) {
+func TestProveTopologyChange_PlainSentinelClientToGroupAndBack(t *testing.T) {
 	t.Parallel()
 	quorumtest.NeedsRedis(t, 7, 0, "the test's Sentinels")
 	s, err := topology.StartSentinel(t.Context(), topology.Config{Replicas: 2})
-	noError(t, err)
+	testkit.Must(t, err)
 	sentinel := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: topology.MasterName, SentinelAddrs: s.Addrs()})
-	t.Cleanup(func() { noError(t, errors.Join(sentinel.Close(), s.Close())) })
+	t.Cleanup(func() { testkit.Must(t, errors.Join(sentinel.Close(), s.Close())) })
 	openPlain := func() *redlock.Locker {
 		l, err := redlock.New([]*redis.Options{sentinel.Options()}, longTTL)
-		noError(t, err)
-		t.Cleanup(func() { noError(t, l.Close()) })
+		testkit.Must(t, err)
+		t.Cleanup(func() { testkit.Must(t, l.Close()) })
 		return l
 	}
 	plain := openPlain()
@@ -249,7 +245,7 @@ func TestProveFromASentinelClientAsPlainNodeToAGroupAndBack(t *testing.T) {
 	renew := hold(t, plain, "plain")
 
 	locker, err := redlock.NewWithClients([]redlock.Client{{Redis: sentinel, Replicas: 2}})
-	noError(t, err)
+	testkit.Must(t, err)
 	defer locker.Close()
 	wantRefusal(t, "quarantine", contenderOf(t, locker), contenderOf(t, plain))
 	renew()
@@ -258,7 +254,7 @@ func TestProveFromASentinelClientAsPlainNodeToAGroupAndBack(t *testing.T) {
 	hold(t, locker, "group")
 	wantService(t, "group", contenderOf(t, plain))
 
-	noError(t, locker.Close())
+	testkit.Must(t, locker.Close())
 	wantService(t, "plain", contenderOf(t, openPlain()))
 	renew()
 }
@@ -272,13 +268,14 @@ func doWithBoth(ctx context.Context, old, next *redlock.Locker, name string, wor
 	})
 }
 
-// The Cluster's user is the released user with the additions that docs/topologies.md lists.
-func TestProveToAClusterWithBothLocks(t *testing.T) {
+// During a move to a Redis Cluster, a client that holds the lock on both deployments excludes the clients of either. The
+// Cluster's ACL user is the one that the last release documented, plus the additions in docs/topologies.md.
+func TestProveTopologyChange_MoveToClusterHoldingBothLocks(t *testing.T) {
 	t.Parallel()
 	quorumtest.NeedsRedis(t, 7, 0, "the test's Cluster")
 	c, err := topology.StartCluster(t.Context(), topology.Config{Shards: 2, Replicas: 1})
-	noError(t, err)
-	t.Cleanup(func() { noError(t, c.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, c.Close()) })
 	_, additions, _ := strings.Cut(string(read(t, root+"/docs/topologies.md")), "```\nACL SETUSER ")
 	additions, _, _ = strings.Cut(additions, "```")
 	command := []any{"ACL", "SETUSER"}
@@ -287,7 +284,7 @@ func TestProveToAClusterWithBothLocks(t *testing.T) {
 	}
 	for _, server := range c.Servers() {
 		addUser(t, server.Server, releasedUser)
-		noError(t, server.Do(t.Context(), command...))
+		testkit.Must(t, server.Do(t.Context(), command...))
 	}
 	plain := newServers(t, quorumtest.LockNodes(t, 1), releasedUser).addresses
 	released, old := startReleased(t, plain), openLocker(t, plain.Nodes[0])
@@ -296,7 +293,7 @@ func TestProveToAClusterWithBothLocks(t *testing.T) {
 	skipQuarantine(t, next)
 
 	const job = Prefix + "job"
-	noError(t, doWithBoth(t.Context(), old, next, job, func(context.Context) error {
+	testkit.Must(t, doWithBoth(t.Context(), old, next, job, func(context.Context) error {
 		wantService(t, job, released.try, contenderOf(t, moved))
 		return nil
 	}))

@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// Facts are what one version tells another one about what it has left on the servers.
+// Facts describe the data that one version has stored on the servers, so that another version can check it.
 type Facts struct {
 	Token  uint64 `json:",omitzero"`
 	Ticket string `json:",omitzero"`
@@ -19,7 +19,8 @@ type Facts struct {
 	Tasks  []Task `json:",omitzero"`
 }
 
-// inherited is what one version leaves on the servers, and another one finds there later. id is unique.
+// inherited has the cases in which one version stores data (leave) and another version uses it later (find). id makes the
+// names of a case unique. The map's keys also occur in the recorded facts.json files.
 var inherited = map[string]struct {
 	leave func(a *peer, id string) Facts
 	find  func(b *peer, id string, left Facts)
@@ -31,7 +32,8 @@ var inherited = map[string]struct {
 			return Facts{Token: held.Token}
 		},
 		find: func(b *peer, id string, left Facts) {
-			// Tokens follow the time, too. So let the lock have been in use by somebody whose time was ahead.
+			// Tokens also grow with the clock, which would hide a lost counter. Store a token that is an hour ahead, so that
+			// only a version that reads the counter can exceed it.
 			last := left.Token + uint64(time.Hour/time.Microsecond)
 			for _, node := range b.at.Nodes {
 				addr := node[strings.LastIndexAny(node, "/@")+1:]
@@ -119,7 +121,7 @@ var inherited = map[string]struct {
 		find: func(b *peer, id string, left Facts) {
 			queue := id + " schedules"
 			upkeep := Upkeep{queue, 3}
-			if id == recordedID { // of a long pause, only the end is caught up with
+			if id == recordedID { // after the long gap since the recording, only the latest ticks are caught up
 				upkeep.Ticks = taskqueue.DefaultCatchUp
 			}
 			time.Sleep(3 * Often) // these ticks are missed, and added later
@@ -166,7 +168,7 @@ var inherited = map[string]struct {
 	},
 }
 
-// hasMissedTicks reports whether there is a tick from just before a leader began, when nobody led.
+// hasMissedTicks reports whether a tick was published for the time just before began, when the queue had no leader.
 func hasMissedTicks(b *peer, ticks []string, began time.Time) bool {
 	b.Helper()
 	return slices.ContainsFunc(ticks, func(tick string) bool {
@@ -178,7 +180,7 @@ func hasMissedTicks(b *peer, ticks []string, began time.Time) bool {
 	})
 }
 
-// leaveTasks leaves tasks of all kinds.
+// leaveTasks stores abandoned, failed, dead, deduplicated and delayed tasks, and pauses the queue.
 func leaveTasks(a *peer, id string) Facts {
 	queue := id + " tasks"
 	publish := func(task Task) Task {
@@ -205,7 +207,7 @@ func leaveTasks(a *peer, id string) Facts {
 	}}
 }
 
-// findTasks does what leaveTasks has left.
+// findTasks checks the state of the queue that leaveTasks stored, and runs its tasks.
 func findTasks(b *peer, id string, left Facts) {
 	queue := id + " tasks"
 	state := call[State](b, "Tasks.Inspect", queue)

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// A peer is a process of this program.
+// A peer is a client process of the released or the current version, which the test controls over RPC.
 type peer struct {
 	*testing.T
 	name   string
@@ -45,7 +45,7 @@ func start(t *testing.T, name, program string, environ []string, at Addresses) *
 	}
 	p := &peer{t, name, jsonrpc.NewClient(pipes{out, in}), at}
 	t.Cleanup(func() {
-		_ = p.client.Close() // the program ends with its input
+		_ = p.client.Close() // the program exits when its input is closed
 		if err := cmd.Wait(); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -54,7 +54,7 @@ func start(t *testing.T, name, program string, environ []string, at Addresses) *
 	return p
 }
 
-// in returns the peer for a subtest.
+// in returns a copy of the peer that reports failures to the subtest t.
 func (p *peer) in(t *testing.T) *peer { return &peer{t, p.name, p.client, p.at} }
 
 // call returns the result of a call that must succeed.
@@ -67,7 +67,7 @@ func call[R any](p *peer, method string, args any) R {
 	return result
 }
 
-// begin begins such a call, and returns a function that waits for its result.
+// begin starts a call that must succeed, and returns a function that waits for its result.
 func begin[R any](p *peer, method string, args any) func() R {
 	p.Helper()
 	result := new(R)

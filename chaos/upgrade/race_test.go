@@ -2,5 +2,5 @@
 
 package main
 
-// The release is built as this test is, so that they share the standard library.
+// The released client is built with the same race flag as this test, so that it reuses the cached standard library.
 var raceFlags, raceSuffix = []string{"-race"}, "-race"

@@ -20,10 +20,11 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
-// A folder of testdata has what a release left on three lock nodes and a data server: one file for each, with the commands
-// that restore its keys, as Redis writes them to its append-only file. facts.json has when that was, and the facts.
+// Each folder in testdata holds the data that one release stored on three lock nodes and a data server. There is one file
+// per server, with the commands that restore its keys, as Redis writes them to its append-only file. facts.json holds the
+// time of the recording and the Facts of each case.
 
-// recordedID is the id of what was recorded.
+// recordedID is the id with which the cases in inherited were recorded.
 const recordedID = "recorded"
 
 var update = flag.Bool("update", false, "record the release's data anew")
@@ -33,8 +34,9 @@ type recording struct {
 	Facts map[string]Facts
 }
 
-// The present version opens everything that any release has stored, as the Redis user that its docs/servers.md shows.
-func TestRecordedData(t *testing.T) {
+// This version can use the data that any earlier release stored, with the ACL user that the release documented in
+// docs/servers.md.
+func TestRecordedData_IsUsableByCurrentVersion(t *testing.T) {
 	if *update {
 		record(t)
 	}
@@ -62,7 +64,7 @@ func openRecording(t *testing.T, folder string) {
 	}
 	present := startPresent(t, s.addresses)
 	if states := call[[]string](present, "Locks.Voting", None{}); !slices.Equal(states, []string{"restarted", "restarted", "restarted"}) {
-		t.Errorf("the nodes have voted in another process, and are seen as %q", states)
+		t.Errorf("node states = %q, want all restarted, because the data comes from other server processes", states)
 	}
 	call[None](present, "Locks.Bootstrap", None{})
 	for _, subject := range slices.Sorted(maps.Keys(r.Facts)) { // earlier releases have fewer subjects
@@ -75,7 +77,7 @@ const factsFile = "facts.json"
 
 func nodeFile(folder string, i int) string { return fmt.Sprintf("%s/%d.redis", folder, i+1) }
 
-// restore sends the commands of a file to a server. Keys live as much longer as the recording is old.
+// restore sends the commands in a file to a server. It postpones each expiry by the age of the recording.
 func restore(t *testing.T, server *redis.Client, file string, age time.Duration) {
 	t.Helper()
 	for line := range strings.Lines(string(read(t, file))) {
@@ -101,7 +103,7 @@ func restore(t *testing.T, server *redis.Client, file string, age time.Duration)
 	}
 }
 
-// record has the release leave its data on new servers, and writes the files.
+// record lets the released client store its data on new servers, and writes that data to testdata.
 func record(t *testing.T) {
 	t.Helper()
 	nodes := quorumtest.LockNodes(t, 3)

@@ -14,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/atomic"
 	"github.com/quorumlock/quorumlock/redlock/fence"
@@ -29,7 +30,7 @@ var standardUser = []string{
 	"Locking", "Fencing tokens", "Restart guard", "Waiting in line", "Waking waiters", "Checking the configuration",
 }
 
-func TestThePermissionsPageExplainsTheStandardUser(t *testing.T) {
+func TestPermissionsPage_MatchesStandardUser(t *testing.T) {
 	_, command, _ := strings.Cut(string(read(t, root+"/docs/servers.md")), "```\nACL SETUSER")
 	command, _, _ = strings.Cut(command, "```")
 	want := aclRule.FindAllString(command, -1)
@@ -40,7 +41,7 @@ func TestThePermissionsPageExplainsTheStandardUser(t *testing.T) {
 }
 
 // Each feature works with the rules of its rows in permissions.md, and uses only what keys.md lists.
-func TestTheReferenceCoversEachFeature(t *testing.T) {
+func TestPermissionsAndKeysPages_CoverEachFeature(t *testing.T) {
 	quorumtest.NeedsRedis(t, 6, 2, "the cache, the queue and channel permissions")
 	for name, feature := range map[string]struct {
 		rows []string
@@ -66,14 +67,14 @@ func TestTheReferenceCoversEachFeature(t *testing.T) {
 			for _, rule := range append(documentedRules(t, feature.rows), strings.Fields(feature.ownKeys)...) {
 				command = append(command, rule)
 			}
-			noError(t, admin.Do(t.Context(), command...).Err())
+			testkit.Must(t, admin.Do(t.Context(), command...).Err())
 			user := redis.NewClient(&redis.Options{Addr: admin.Options().Addr, Username: "user", Password: "secret", DisableIdentity: true})
 			defer user.Close()
 
 			checkKeys(t, admin, func() { feature.use(t, user) })
 			checkFields(t, admin)
 			denied, err := admin.ACLLog(t.Context(), 100).Result()
-			noError(t, err)
+			testkit.Must(t, err)
 			for _, entry := range denied {
 				t.Errorf("permissions.md lacks the %s %s", entry.Reason, entry.Object)
 			}
@@ -148,17 +149,17 @@ var typeOfEvent = map[string]string{
 func checkKeys(t *testing.T, admin *redis.Client, use func()) {
 	t.Helper()
 	ctx := t.Context()
-	noError(t, admin.Set(ctx, "own:stock", 5, 0).Err())
-	noError(t, admin.ConfigSet(ctx, "notify-keyspace-events", "KA").Err())
+	testkit.Must(t, admin.Set(ctx, "own:stock", 5, 0).Err())
+	testkit.Must(t, admin.ConfigSet(ctx, "notify-keyspace-events", "KA").Err())
 	events := admin.PSubscribe(ctx, "*")
 	defer events.Close()
 	_, err := events.Receive(ctx)
-	noError(t, err)
+	testkit.Must(t, err)
 	use()
-	noError(t, admin.Publish(ctx, "end", "").Err())
+	testkit.Must(t, admin.Publish(ctx, "end", "").Err())
 	for seen := 0; ; seen++ {
 		event, err := events.ReceiveMessage(ctx)
-		noError(t, err)
+		testkit.Must(t, err)
 		key, isKey := strings.CutPrefix(event.Channel, "__keyspace@0__:")
 		switch {
 		case event.Channel == "end":
@@ -178,9 +179,9 @@ func checkKeys(t *testing.T, admin *redis.Client, use func()) {
 func checkFields(t *testing.T, admin *redis.Client) {
 	t.Helper()
 	fields, err := admin.HKeys(t.Context(), "redlock:meta").Result()
-	noError(t, err)
+	testkit.Must(t, err)
 	letters, err := admin.XRange(t.Context(), "tq:{mail}:dead", "-", "+").Result()
-	noError(t, err)
+	testkit.Must(t, err)
 	for _, letter := range letters {
 		for field := range letter.Values {
 			fields = append(fields, field)
@@ -201,7 +202,7 @@ func useLocks(t *testing.T, user *redis.Client) {
 	holder, waiter, admin := openLocker(t, urlOf(user)), openLocker(t, urlOf(user)), connect(t, user.Options().Addr)
 	var waiting sync.WaitGroup
 	defer waiting.Wait()
-	noError(t, holder.Do(ctx, "jobs:a", func(context.Context, *redlock.Lease) error {
+	testkit.Must(t, holder.Do(ctx, "jobs:a", func(context.Context, *redlock.Lease) error {
 		waiting.Go(func() {
 			if err := waiter.Do(ctx, "jobs:a", noWork); err != nil {
 				t.Error(err)
@@ -210,10 +211,10 @@ func useLocks(t *testing.T, user *redis.Client) {
 		retryFor(t, time.Minute, func() error { return admin.Get(ctx, "redlock:waiting").Err() })
 		return nil
 	}))
-	noError(t, holder.Do(ctx, "jobs:b", noWork, redlock.WithShared()))
+	testkit.Must(t, holder.Do(ctx, "jobs:b", noWork, redlock.WithShared()))
 	for range 2 {
 		_, err := holder.Acquire(ctx, "jobs:c", redlock.WithPermits(2), redlock.WithoutToken())
-		noError(t, err)
+		testkit.Must(t, err)
 	}
 }
 
@@ -221,13 +222,13 @@ func useGroup(t *testing.T, user *redis.Client) {
 	t.Helper()
 	locker := openLocker(t, urlOf(user)+"?replicas=0")
 	skipQuarantine(t, locker)
-	noError(t, locker.Do(t.Context(), "jobs:a", noWork))
+	testkit.Must(t, locker.Do(t.Context(), "jobs:a", noWork))
 }
 
 func useLeader(t *testing.T, user *redis.Client) {
 	t.Helper()
 	elector, err := leader.New(openLocker(t, urlOf(user)), "jobs:r")
-	noError(t, err)
+	testkit.Must(t, err)
 	defer elector.Close()
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
@@ -247,17 +248,17 @@ func useCache(t *testing.T, user *redis.Client) {
 	t.Helper()
 	ctx := t.Context()
 	cache, err := stampede.New[string](user, ownLocker(t), stampede.WithErrorTTL(time.Minute))
-	noError(t, err)
+	testkit.Must(t, err)
 	defer cache.Close()
 	_, err = cache.GetOrLoad(ctx, "good", func(context.Context, *stampede.Load) (string, error) { return "value", nil })
-	noError(t, err)
+	testkit.Must(t, err)
 	failure := errors.New("no value")
 	_, err = cache.GetOrLoad(ctx, "bad", func(context.Context, *stampede.Load) (string, error) { return "", failure })
 	if !errors.Is(err, failure) {
 		t.Errorf("got %v, want the loader's error", err)
 	}
-	noError(t, cache.Put(ctx, "good", "newer", 0))
-	noError(t, cache.Invalidate(ctx, "good"))
+	testkit.Must(t, cache.Put(ctx, "good", "newer", 0))
+	testkit.Must(t, cache.Invalidate(ctx, "good"))
 }
 
 func useQueue(t *testing.T, user *redis.Client) {
@@ -267,7 +268,7 @@ func useQueue(t *testing.T, user *redis.Client) {
 	producer, err1 := taskqueue.NewProducer[string](user, "mail", taskqueue.WithKind("letter"))
 	inspector, err2 := taskqueue.NewInspector(user, "mail")
 	elector, err3 := leader.New(ownLocker(t), "maintainer")
-	noError(t, errors.Join(err1, err2, err3))
+	testkit.Must(t, errors.Join(err1, err2, err3))
 	defer elector.Close()
 	ticks := taskqueue.WithCron("ticks", taskqueue.Every(100*time.Millisecond), func(time.Time) string { return "tick" })
 	maintainer, err1 := taskqueue.NewMaintainer(user, "mail", elector, ticks)
@@ -276,7 +277,7 @@ func useQueue(t *testing.T, user *redis.Client) {
 	}, taskqueue.WithName("me"), taskqueue.WithLimit(2), taskqueue.WithMaxRetries(0), taskqueue.WithBackoff(0, 0))
 	_, err3 = producer.Publish(ctx, "task", taskqueue.OneAtATime("a"), taskqueue.Unique("b"), taskqueue.Dedupe("c", time.Minute),
 		taskqueue.Delay(time.Millisecond), taskqueue.MaxRetries(1), taskqueue.Header("trace", "1"))
-	noError(t, errors.Join(err1, err2, err3))
+	testkit.Must(t, errors.Join(err1, err2, err3))
 
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -291,7 +292,7 @@ func useQueue(t *testing.T, user *redis.Client) {
 		return err
 	})
 	_, err := inspector.Pause(ctx)
-	noError(t, err)
+	testkit.Must(t, err)
 }
 
 func wantCanceled(t *testing.T, err error) {
@@ -304,20 +305,20 @@ func wantCanceled(t *testing.T, err error) {
 func useFence(t *testing.T, user *redis.Client) {
 	t.Helper()
 	guard, err := fence.NewRedis(user)
-	noError(t, err)
-	noError(t, guard.Set(t.Context(), "accounts:1", 1, "value", 0))
-	noError(t, guard.Register(t.Context(), "accounts:1", 1)) // a repeated token takes another path in the script
-	noError(t, guard.Forget(t.Context(), "accounts:1"))
+	testkit.Must(t, err)
+	testkit.Must(t, guard.Set(t.Context(), "accounts:1", 1, "value", 0))
+	testkit.Must(t, guard.Register(t.Context(), "accounts:1", 1)) // a repeated token takes another path in the script
+	testkit.Must(t, guard.Forget(t.Context(), "accounts:1"))
 }
 
 func useAtomic(t *testing.T, user *redis.Client) {
 	t.Helper()
 	ctx := t.Context()
 	recipes, err := atomic.New(user)
-	noError(t, err)
+	testkit.Must(t, err)
 	_, err1 := recipes.Hit(ctx, "own:window", 1, time.Minute)
 	_, err2 := recipes.Increment(ctx, "own:counter", 1)
 	_, err3 := recipes.PushUnique(ctx, "own:list", "element")
 	_, err4 := recipes.Reserve(ctx, atomic.Order{Stock: "own:stock", Log: "own:log", ID: "1", Quantity: 1})
-	noError(t, errors.Join(err1, err2, err3, err4))
+	testkit.Must(t, errors.Join(err1, err2, err3, err4))
 }

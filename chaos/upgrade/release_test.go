@@ -10,12 +10,16 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// release is the commit whose programs have to go on working, and whose clients share servers with present ones.
+// release is the commit of the last release. Programs written for it must keep working, and its clients must be able to
+// share servers with current ones.
 const release = "210aa2a67c45"
 
-// releaseData has what the release has left on servers, see recorded_test.go. Its siblings have that of earlier releases.
+// releaseData is the folder with the data that the release stored on servers; see recorded_test.go. The other folders in
+// testdata belong to earlier releases.
 const releaseData = "testdata/" + release
 
 // root is the folder of the project.
@@ -58,16 +62,12 @@ func releasedClient(t *testing.T, commit string, omitted ...string) string {
 	return binary
 }
 
-// releasedTree returns a folder with the files of a released commit. If the history lacks it, the test is skipped, and fails
-// in CI.
+// releasedTree returns a folder with the files of a released commit. If the Git history lacks the commit, the test is
+// skipped, or fails in CI.
 func releasedTree(t *testing.T, commit string) string {
 	t.Helper()
 	if err := exec.Command("git", "-C", root, "cat-file", "-e", commit+"^{commit}").Run(); err != nil {
-		const lacks = "the history lacks the release %s (%v): fetch it with git fetch --unshallow"
-		if os.Getenv("CI") == "true" {
-			t.Fatalf(lacks, commit, err)
-		}
-		t.Skipf(lacks, commit, err)
+		testkit.SkipOutsideCI(t, "the history lacks the release %s (%v): fetch it with git fetch --unshallow", commit, err)
 	}
 	tree := t.TempDir()
 	index := []string{"GIT_INDEX_FILE=" + filepath.Join(t.TempDir(), "index")}
@@ -76,7 +76,7 @@ func releasedTree(t *testing.T, commit string) string {
 	return tree
 }
 
-// run runs a command of the release, which has no workspace, and returns its output.
+// run runs a command with GOWORK=off, because the release has no workspace, and returns its output.
 func run(t *testing.T, folder string, environ []string, name string, args ...string) []byte {
 	t.Helper()
 	cmd := exec.Command(name, args...)

@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
-// shared is what two versions do together. id is unique.
+// shared has the cases in which two versions use the same servers at the same time. id makes the names of a case unique.
 var shared = map[string]func(a, b *peer, id string){
 	"a lock excludes both": func(a, b *peer, id string) {
 		name := Prefix + id
@@ -28,7 +28,7 @@ var shared = map[string]func(a, b *peer, id string){
 			b.Errorf("the lock is taken after its release")
 		}
 	},
-	"a release wakes who waits": func(a, b *peer, id string) {
+	"a release wakes the other version's waiter": func(a, b *peer, id string) {
 		// A waiter that is not woken polls half a second after its last refusal, at the earliest.
 		const quiet, atOnce = 100 * time.Millisecond, 350 * time.Millisecond
 		quorumtest.WatchStalls(b.T).Run(b.T, 19, func(trial *quorumtest.Trial) {
@@ -67,7 +67,7 @@ var shared = map[string]func(a, b *peer, id string){
 			}
 		}
 	},
-	"one stores what the other has claimed": func(a, b *peer, id string) {
+	"one version stores a value that the other has claimed": func(a, b *peer, id string) {
 		key := id + " claimed"
 		token := call[uint64](a, "Cache.Claim", key)
 		fails(b, "Cache.Store", Value{Key: key, Text: "late", Token: token - 1})
@@ -80,13 +80,13 @@ var shared = map[string]func(a, b *peer, id string){
 		key := id + " loaded once"
 		token := call[uint64](a, "Cache.Claim", key)
 		load := begin[Value](b, "Cache.Load", Value{Key: key, Text: "loaded twice"})
-		time.Sleep(100 * time.Millisecond) // meanwhile b would load, if it did not know the lock or the claim
+		time.Sleep(100 * time.Millisecond) // long enough for b to load the value if it ignored the lock or the claim
 		call[None](a, "Cache.Store", Value{Key: key, Text: "text", Token: token})
 		if got := load(); got.Text != "text" {
 			b.Errorf("%s reads %+v, while %s loads", b.name, got, a.name)
 		}
 	},
-	"a namespace is one for both": func(a, b *peer, id string) {
+	"both versions use the same keys in a namespace": func(a, b *peer, id string) {
 		lock := Scoped{strings.TrimSuffix(Prefix, ":"), id + " scoped"}
 		if !call[bool](a, "Locks.Hold", lock) || call[bool](b, "Locks.Hold", lock) {
 			b.Errorf("%s and %s do not exclude each other in a namespace", a.name, b.name)

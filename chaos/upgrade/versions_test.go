@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -13,13 +12,15 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// The released and the present version use the same servers in turns, as the Redis user that the release documents.
-func TestVersionsShareServers(t *testing.T) {
+// Clients of the last release and of this version run every case in shared and inherited, in both roles. They connect as the
+// ACL user that the release documented.
+func TestVersions_ShareServers(t *testing.T) {
 	s := newServers(t, quorumtest.LockNodes(t, 3), releasedUser)
 	rounds := 1
-	if os.Getenv("REDLOCK_PROVE") != "" {
+	if testkit.FullRun() {
 		rounds = 20
 	}
 	for round := range rounds {
@@ -41,8 +42,8 @@ func TestVersionsShareServers(t *testing.T) {
 	s.checkDenials(t)
 }
 
-// Both versions see that a node must not vote after it has forgotten its locks, and when it may again.
-func TestVersionsAgreeOnQuarantine(t *testing.T) {
+// Both versions see that a node is in quarantine after it has lost its data, and that it votes again after a bootstrap.
+func TestVersions_AgreeOnQuarantine(t *testing.T) {
 	s := newServers(t, quorumtest.Fleet(t, 3), releasedUser)
 	released, present := startReleased(t, s.addresses), startPresent(t, s.addresses)
 	agree := func(want ...string) {
@@ -86,7 +87,7 @@ func newServers(t *testing.T, nodes []*redisserver.Server, user string) *sharedS
 	return s
 }
 
-// addUser makes the Redis user of a file.
+// addUser creates a Redis user by running the ACL SETUSER command in the file named user.
 func addUser(t *testing.T, node *redisserver.Server, user string) {
 	t.Helper()
 	var command []any

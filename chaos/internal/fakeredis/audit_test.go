@@ -12,7 +12,7 @@ import (
 )
 
 // Every change of a key is reported, with the state before and after it.
-func TestAudit(t *testing.T) {
+func TestAudit_ReportsEveryKeyChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log []string
 		server := fakeredis.New(7, clock.Process(), fakeredis.Config{Audit: func(e fakeredis.Execution) {

@@ -8,11 +8,12 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/fakeredis"
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
-// The lock's own node behaves the same with the fake as with a real server.
-func TestConformance(t *testing.T) {
+// redisnode.Node passes the conformance suite against the fake, as it does against a real server.
+func TestServer_PassesNodeConformanceSuite(t *testing.T) {
 	if testing.Short() {
 		t.Skip("make simulate runs it, without the race detector")
 	}
@@ -32,12 +33,12 @@ func TestConformance(t *testing.T) {
 func fixture(t *testing.T, change func(*redis.Options)) quorumtest.Fixture {
 	clk := clock.Process()
 	server := fakeredis.New(0, clk, fakeredis.Config{})
-	t.Cleanup(func() { must(t, server.Close()) })
+	t.Cleanup(func() { testkit.Must(t, server.Close()) })
 	opts := server.Link(0).Options()
 	change(opts)
 	node, err := redisnode.New(opts, clk)
-	must(t, err)
-	t.Cleanup(func() { must(t, node.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, node.Close()) })
 	return quorumtest.Fixture{
 		Node: node, Clock: clk, Wipe: server.Wipe, Spoil: server.Spoil,
 		Plant: func(key, value string) { server.Put(key, value, 0) },

@@ -3,7 +3,6 @@ package fakeredis_test
 import (
 	"math/rand/v2"
 	"net"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,38 +12,39 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/fakeredis"
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// A duel sends the same commands to the fake and to a real server.
-type duel struct {
-	apart  int  // how often a key expired earlier on one of them
-	lapsed bool // a key has expired on one of them before the other; nothing is compared until begin
+// A serverPair sends the same commands to the fake and to a real server.
+type serverPair struct {
+	apart    int  // number of runs in which the replies diverged, as when a key expires earlier on one server
+	diverged bool // the replies have diverged; nothing is compared until the next call of begin
 	*testing.T
 	fake         *fakeredis.Server
-	ours, theirs *speaker
-	behind       *speaker // another connection to the real server
-	exact        bool     // the real server has the version that the fake imitates
+	ours, theirs *respConn
+	behind       *respConn // another connection to the real server
+	exact        bool      // the real server has the version that the fake imitates
 }
 
-func newDuel(t *testing.T, addr string) *duel {
-	d := &duel{T: t, fake: fakeredis.New(0, clock.Process(), fakeredis.Config{})}
-	t.Cleanup(func() { must(t, d.fake.Close()) })
+func newServerPair(t *testing.T, addr string) *serverPair {
+	d := &serverPair{T: t, fake: fakeredis.New(0, clock.Process(), fakeredis.Config{})}
+	t.Cleanup(func() { testkit.Must(t, d.fake.Close()) })
 	d.ours, d.theirs, d.behind = dial(t, d.fake.Link(0)), dialReal(t, addr), dialReal(t, addr)
 	return d
 }
 
-func dialReal(t testing.TB, addr string) *speaker {
+func dialReal(t testing.TB, addr string) *respConn {
 	t.Helper()
 	c, err := new(net.Dialer).DialContext(t.Context(), "tcp", addr)
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { c.Close() })
-	return speak(c)
+	return newRESPConn(c)
 }
 
 // begin deletes all data on both servers, and selects the RESP version.
-func (d *duel) begin(protocol string) {
+func (d *serverPair) begin(protocol string) {
 	d.Helper()
-	d.lapsed = false
+	d.diverged = false
 	d.both([]string{"FLUSHALL"}, []string{"SCRIPT", "FLUSH"}, []string{"HELLO", protocol})
 	d.exact = imitated(d.behind.do(d, "HELLO", "3"))
 }
@@ -73,9 +73,9 @@ func field(v value, name string) string {
 }
 
 // both sends a batch to both servers, and requires the same replies.
-func (d *duel) both(batch ...[]string) {
+func (d *serverPair) both(batch ...[]string) {
 	d.Helper()
-	for _, s := range []*speaker{d.ours, d.theirs} {
+	for _, s := range []*respConn{d.ours, d.theirs} {
 		s.send(d, batch...)
 	}
 	for _, args := range batch {
@@ -87,18 +87,18 @@ func (d *duel) both(batch ...[]string) {
 	}
 }
 
-// alike reports whether the replies are equal, as far as they can be. Keys may expire slightly earlier on one server.
-// After the first difference, nothing is compared until begin.
-func (d *duel) alike(args []string, ours, theirs value) bool {
-	if !d.lapsed && !d.compare(args, ours, theirs) {
+// alike records whether the replies differ, and always returns true. A key may expire slightly earlier on one server, so a
+// difference only ends the comparison until the next call of begin. The test limits how often that may happen.
+func (d *serverPair) alike(args []string, ours, theirs value) bool {
+	if !d.diverged && !d.compare(args, ours, theirs) {
 		d.Logf("from here on nothing is compared: %.70q = %v, of a real server %v", args, ours, theirs)
-		d.lapsed = true
+		d.diverged = true
 		d.apart++
 	}
 	return true
 }
 
-func (d *duel) compare(args []string, ours, theirs value) bool {
+func (d *serverPair) compare(args []string, ours, theirs value) bool {
 	if ours.kind == '-' || theirs.kind == '-' {
 		return ours.kind == theirs.kind && d.sameError(ours.text, theirs.text)
 	}
@@ -118,7 +118,7 @@ func (d *duel) compare(args []string, ours, theirs value) bool {
 }
 
 // sameError compares error texts. If they depend on the version or on Lua, it only compares the error codes.
-func (d *duel) sameError(ours, theirs string) bool {
+func (d *serverPair) sameError(ours, theirs string) bool {
 	theirs, _, _ = strings.Cut(theirs, ", with args beginning with")
 	if !d.exact || strings.Contains(theirs, "user_script") {
 		ours, _, _ = strings.Cut(ours, " ")
@@ -127,8 +127,8 @@ func (d *duel) sameError(ours, theirs string) bool {
 	return ours == theirs
 }
 
-// near reports whether both values are equal, or are numbers of the same type that differ by at most apart and are not
-// negative.
+// near reports whether a and b are equal, or are non-negative numbers of the same type that differ by at most the given
+// amount.
 func near(a, b value, apart float64) bool {
 	x, errX := strconv.ParseFloat(a.text, 64)
 	y, errY := strconv.ParseFloat(b.text, 64)
@@ -136,9 +136,9 @@ func near(a, b value, apart float64) bool {
 		a.kind == b.kind && errX == nil && errY == nil && x >= 0 && y >= 0 && max(x-y, y-x) <= apart
 }
 
-// sameVerdicts compares replies of the batch script: the time, followed by the result of each operation; or the time alone, as a
-// string.
-func (d *duel) sameVerdicts(a, b value) bool {
+// sameVerdicts compares two replies of the batch script. A reply is either a list of the time and the result of each
+// operation, or a string with only the time.
+func (d *serverPair) sameVerdicts(a, b value) bool {
 	if a.kind == '$' && b.kind == '$' {
 		return len(strings.Fields(a.text)) == 2 && len(strings.Fields(b.text)) == 2
 	}
@@ -180,10 +180,10 @@ func sameOfCache(a, b value) bool {
 }
 
 // The fake replies to random commands like a real server.
-func TestProveSameAsARealServer(t *testing.T) {
+func TestProveServer_MatchesRedisOnRandomCommands(t *testing.T) {
 	seeds, batches := 50, 20
 	switch {
-	case os.Getenv("REDLOCK_PROVE") != "":
+	case testkit.FullRun():
 		seeds = 1000
 	case testing.Short():
 		seeds = 10
@@ -191,17 +191,17 @@ func TestProveSameAsARealServer(t *testing.T) {
 	addr := quorumtest.RedisServer(t).Addr()
 	for _, protocol := range []string{"2", "3"} {
 		t.Run("RESP"+protocol, func(t *testing.T) {
-			d := newDuel(t, addr)
+			d := newServerPair(t, addr)
 			for seed := range seeds {
 				d.begin(protocol)
-				a := asker{Rand: rand.New(rand.NewPCG(uint64(seed), 1)), scripts: scripts(t)}
+				a := commandGenerator{Rand: rand.New(rand.NewPCG(uint64(seed), 1)), scripts: scripts(t)}
 				for range batches {
 					d.both(a.batch(20)...)
 					d.spoil(a.of("k1", "k2", "k3", "redlock:since:k1", "redlock:waiting", "redlock:token:k1", "redlock:meta"))
 				}
 			}
 			if d.apart > max(1, seeds/4) {
-				t.Errorf("%d of %d runs came apart, more than keys can that run out at one of both first", d.apart, seeds)
+				t.Errorf("the replies diverged in %d of %d runs, more than different expiry times can explain", d.apart, seeds)
 			}
 			t.Logf("%d commands had the same replies", seeds*batches*20)
 		})
@@ -209,37 +209,37 @@ func TestProveSameAsARealServer(t *testing.T) {
 }
 
 // spoil stores a list under a key of database 0.
-func (d *duel) spoil(key string) {
+func (d *serverPair) spoil(key string) {
 	d.behind.do(d, "DEL", key)
 	d.behind.do(d, "RPUSH", key, "item")
 	d.fake.Spoil(key)
 }
 
-// An asker generates random commands.
-type asker struct {
+// A commandGenerator generates random commands.
+type commandGenerator struct {
 	*rand.Rand
 	scripts map[string]string
 }
 
-func (a asker) of(words ...string) string { return words[a.IntN(len(words))] }
+func (a commandGenerator) of(words ...string) string { return words[a.IntN(len(words))] }
 
-func (a asker) key() string {
+func (a commandGenerator) key() string {
 	if a.IntN(16) == 0 {
 		return "redlock:token:k1"
 	}
 	return a.of("k1", "k2", "k3")
 }
 
-func (a asker) value() string {
+func (a commandGenerator) value() string {
 	return a.of("mine", "theirs", "", "5", "with\r\nline\x00s", "-7", "9223372036854775807")
 }
 
-// ttl returns a random TTL in milliseconds. The possible values are far apart, so that the remaining TTL of one is
-// never similar to another.
-func (a asker) ttl() string { return strconv.Itoa(100_000 + 10_000*a.IntN(1_000_000)) }
+// ttl returns a random TTL in milliseconds. The possible values are 10 s apart, so that a wrong TTL cannot pass for a
+// correct one that has partly elapsed.
+func (a commandGenerator) ttl() string { return strconv.Itoa(100_000 + 10_000*a.IntN(1_000_000)) }
 
 // number returns a TTL, or sometimes an invalid value.
-func (a asker) number() string {
+func (a commandGenerator) number() string {
 	if a.IntN(8) > 0 {
 		return a.ttl()
 	}
@@ -247,7 +247,7 @@ func (a asker) number() string {
 }
 
 // some returns each of the words with a probability of 1/n, in random order.
-func (a asker) some(n int, words ...string) []string {
+func (a commandGenerator) some(n int, words ...string) []string {
 	var list []string
 	for _, i := range a.Perm(len(words)) {
 		if a.IntN(n) == 0 {
@@ -257,7 +257,7 @@ func (a asker) some(n int, words ...string) []string {
 	return list
 }
 
-func (a asker) batch(n int) [][]string {
+func (a commandGenerator) batch(n int) [][]string {
 	list := make([][]string, n)
 	for i := range list {
 		list[i] = a.command()
@@ -266,7 +266,7 @@ func (a asker) batch(n int) [][]string {
 }
 
 // command returns a random command. Half of them run the lock's script.
-func (a asker) command() []string {
+func (a commandGenerator) command() []string {
 	switch a.IntN(8) {
 	case 0, 1, 2, 3:
 		return a.script()
@@ -290,7 +290,7 @@ func (a asker) command() []string {
 	return plain[a.IntN(len(plain))]()
 }
 
-func (a asker) set() []string {
+func (a commandGenerator) set() []string {
 	args := append([]string{"SET", a.key(), a.value()}, a.some(5, "NX", "GET", "nonsense")...)
 	switch a.IntN(4) {
 	case 0:
@@ -302,11 +302,11 @@ func (a asker) set() []string {
 	return append(args, a.some(9, "nx", "PX")...)
 }
 
-func (a asker) pexpire() []string {
+func (a commandGenerator) pexpire() []string {
 	return []string{"PEXPIRE", a.key(), a.number()}
 }
 
-func (a asker) hash() []string {
+func (a commandGenerator) hash() []string {
 	key := a.of("hash", "hash", "hash", "k1")
 	return [][]string{
 		append([]string{"HSET", key, a.of("a", "b", "c"), a.value()}, a.some(3, "d", "e")...),
@@ -316,7 +316,7 @@ func (a asker) hash() []string {
 	}[a.IntN(4)]
 }
 
-func (a asker) ranking() []string {
+func (a commandGenerator) ranking() []string {
 	key, score := a.of("ranking", "ranking", "ranking", "k1"), func() string { return a.of("1", "2", "2.5", "-3", "1e3", "x", "inf") }
 	return [][]string{
 		{"ZADD", key, score(), a.of("a", "b"), score(), a.of("c", "d")},
@@ -331,7 +331,7 @@ func (a asker) ranking() []string {
 }
 
 // script calls the batch script with some operations.
-func (a asker) script() []string {
+func (a commandGenerator) script() []string {
 	source := a.scripts["batch"]
 	args := []string{"EVALSHA", sha(source)}
 	switch a.IntN(8) {
@@ -353,7 +353,7 @@ func (a asker) script() []string {
 }
 
 // cacheScript calls one of the cache's scripts. There are few different values and claims, so that they often match.
-func (a asker) cacheScript() []string {
+func (a commandGenerator) cacheScript() []string {
 	name := a.of("claim", "claim", "store", "store", "renew", "fail", "put", "invalidate")
 	id := a.of("7-one", "8-two", "0-three", "mine")
 	blob := "xx" + a.of("\x00\x00\x00\x00\x00\x00\x00\x07", "mark of it", "", "short") + "value"
@@ -374,7 +374,7 @@ func (a asker) cacheScript() []string {
 	return slices.Concat([]string{"EVAL", source, strconv.Itoa(len(keys))}, keys, all[name])
 }
 
-func (a asker) operation() operation {
+func (a commandGenerator) operation() operation {
 	o := operation{
 		kind: a.of("acquire", "acquire", "extend", "heal", "release", "inspect",
 			"acquire/w", "acquire/wt", "acquire/n", "acquire/n", "acquire/wn", "acquire/wtn",
@@ -395,9 +395,9 @@ func (a asker) operation() operation {
 	return o
 }
 
-// more returns the additional arguments of an operation. The hints are so small that the result does not depend on the
-// time.
-func (a asker) more(word string) (list []string) {
+// more returns the additional arguments of an operation. Token hints are small enough that the result does not depend on the
+// server's clock.
+func (a commandGenerator) more(word string) (list []string) {
 	kind, flags, _ := strings.Cut(word, "/")
 	if kind == "handover" {
 		list = append(list, a.of("mine", "theirs", "other"))
@@ -415,14 +415,14 @@ func (a asker) more(word string) (list []string) {
 }
 
 // rarely returns the first word, or one of the others with a probability of 1/8.
-func (a asker) rarely(word string, others ...string) string {
+func (a commandGenerator) rarely(word string, others ...string) string {
 	if a.IntN(8) > 0 {
 		return word
 	}
 	return a.of(others...)
 }
 
-func (a asker) scriptCommand() []string {
+func (a commandGenerator) scriptCommand() []string {
 	source := a.scripts["batch"]
 	return [][]string{
 		{"SCRIPT", "FLUSH"},
@@ -436,7 +436,7 @@ func (a asker) scriptCommand() []string {
 	}[a.IntN(8)]
 }
 
-func (a asker) connection() []string {
+func (a commandGenerator) connection() []string {
 	return [][]string{
 		{"PING"},
 		{"PING", "hello"},
@@ -450,7 +450,7 @@ func (a asker) connection() []string {
 }
 
 // unusual returns commands that are invalid, or that delete data or change the protocol.
-func (a asker) unusual() []string {
+func (a commandGenerator) unusual() []string {
 	return [][]string{
 		{a.of("GET", "SET", "PEXPIRE", "PTTL", "DEL", "EVAL", "CLIENT")},
 		{a.of("GET", "PTTL", "TIME"), "k1", "k2", "k3"},

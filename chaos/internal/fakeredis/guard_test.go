@@ -8,15 +8,15 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
-// The scripts for the restart guard, and those that move a server to another fleet and lower its longest TTL, have the
-// same effect as on a real server. In the arguments, RUN and BORN stand for what guard.lua has returned.
-func TestSameGuardAsARealServer(t *testing.T) {
+// The scripts for the restart guard, for reconfiguring the node list and for lowering MaxTTL have the same effect on the
+// fake as on a real server. In the steps, RUN and BORN stand for the run ID and start time that guard.lua last returned.
+func TestGuardScripts_MatchRealServer(t *testing.T) {
 	steps := []string{
 		"guard cfg 3 1000 l",
 		"guard cfg 3 1000 -",
 		"guard cfg 5 1000 -",
 		"acquire/g job 1 RUN",
-		"guard cfg 3 1000 - RUN 1 0 50", // another state than the present one
+		"guard cfg 3 1000 - RUN 1 0 50", // a start time that does not match the server's
 		"guard cfg 3 1000 - RUN BORN 0 50",
 		"acquire/g job 1 RUN",
 		"acquire/ng numbered 1 RUN",
@@ -41,9 +41,9 @@ func TestSameGuardAsARealServer(t *testing.T) {
 		"guard cfg:ours 3 1000 o",
 	}
 	addr := quorumtest.RedisServer(t).Addr()
-	d := newDuel(t, addr)
+	d := newServerPair(t, addr)
 	d.begin("2")
-	ours, theirs := &guarded{speaker: d.ours, scripts: scripts(t)}, &guarded{speaker: d.theirs, scripts: scripts(t)}
+	ours, theirs := &guardClient{respConn: d.ours, scripts: scripts(t)}, &guardClient{respConn: d.theirs, scripts: scripts(t)}
 	for _, step := range steps {
 		if got, want := ours.take(t, step), theirs.take(t, step); got != want {
 			t.Errorf("%s = %s, on a real server %s", step, got, want)
@@ -54,18 +54,18 @@ func TestSameGuardAsARealServer(t *testing.T) {
 	}
 }
 
-// guarded is a client of one server that remembers the last reply of guard.lua.
-type guarded struct {
-	*speaker
+// guardClient is a client of one server that remembers the last reply of guard.lua.
+type guardClient struct {
+	*respConn
 	scripts   map[string]string
 	run, born string
 }
 
-// times are the positions in the replies of the scripts where times and durations are.
+// times lists, for each script, the positions in its reply that contain a time or a duration.
 var times = map[string][]int{"batch": {0, 1}, "guard": {1, 2, 7, 8}, "lower": {1}, "reconfigure": {1, 5, 6}}
 
-// take calls the script that a step names, and returns the reply without what differs between any two servers.
-func (g *guarded) take(t *testing.T, step string) string {
+// take calls the script that a step names, and returns the reply with placeholders for times and run IDs.
+func (g *guardClient) take(t *testing.T, step string) string {
 	t.Helper()
 	name, rest, _ := strings.Cut(step, " ")
 	args := strings.Fields(strings.NewReplacer("RUN", g.run, "BORN", g.born).Replace(rest))
@@ -95,7 +95,7 @@ func (g *guarded) take(t *testing.T, step string) string {
 }
 
 // meta returns the guard's state on the server.
-func (g *guarded) meta(t *testing.T) string {
+func (g *guardClient) meta(t *testing.T) string {
 	t.Helper()
 	var fields []string
 	list := g.do(t, "HGETALL", "redlock:meta").list

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/internal/fakeredis"
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // scripts returns the Lua scripts of the lock and of the cache by name.
@@ -22,13 +23,13 @@ func scripts(t testing.TB) map[string]string {
 		"quorum/redisnode/internal/operator/*.lua", "redlock/stampede/*.lua",
 	} {
 		some, err := filepath.Glob(filepath.Join("..", "..", "..", filepath.FromSlash(pattern)))
-		must(t, err)
+		testkit.Must(t, err)
 		files = append(files, some...)
 	}
 	sources := make(map[string]string)
 	for _, file := range files {
 		text, err := os.ReadFile(file)
-		must(t, err)
+		testkit.Must(t, err)
 		sources[strings.TrimSuffix(filepath.Base(file), ".lua")] = string(text)
 	}
 	if len(sources) == 0 {
@@ -47,7 +48,7 @@ func batch(ops ...operation) []string {
 	terms := []string{}
 	for i, o := range ops {
 		args = append(args, o.key)
-		if o.kind == "release/t" && o.ttl == "0" { // it needs no terms
+		if o.kind == "release/t" && o.ttl == "0" { // a plain release needs no further arguments
 			plan += "/"
 			if releases == i {
 				releases++
@@ -80,12 +81,12 @@ func inBubble(t *testing.T, test func(t *testing.T, s *fakeredis.Server, l *fake
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		server := fakeredis.New(0, clock.Process(), fakeredis.Config{})
-		t.Cleanup(func() { must(t, server.Close()) })
+		t.Cleanup(func() { testkit.Must(t, server.Close()) })
 		test(t, server, server.Link(0))
 	})
 }
 
-// moment is longer than a message takes without faults, also after a release.
+// moment is longer than the delivery of a message without faults, including one that a held link has just let through.
 const moment = time.Millisecond
 
 // pass waits in virtual time.
@@ -94,8 +95,8 @@ func pass(d time.Duration) { time.Sleep(d) }
 // settle waits until the client library has finished its background work.
 func settle() { pass(5 * time.Second) }
 
-// holds checks the value that the server stores under the key. An empty want means that the key must not exist.
-func holds(t testing.TB, s *fakeredis.Server, key, want string) {
+// wantValue checks the value that the server stores under the key. An empty want means that the key must not exist.
+func wantValue(t testing.TB, s *fakeredis.Server, key, want string) {
 	t.Helper()
 	got := ""
 	for _, held := range s.Keys() {
@@ -105,12 +106,5 @@ func holds(t testing.TB, s *fakeredis.Server, key, want string) {
 	}
 	if got != want {
 		t.Errorf("%s holds %q, want %q", key, got, want)
-	}
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

@@ -9,29 +9,30 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/network"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // wantNext checks the next message that arrives without a request.
-func (s *speaker) wantNext(t testing.TB, want string) {
+func (s *respConn) wantNext(t testing.TB, want string) {
 	t.Helper()
 	if got, err := s.read(); err != nil || got.String() != want {
-		t.Errorf("next came %v (%v), want %s", got, err, want)
+		t.Errorf("next message = %v (%v), want %s", got, err, want)
 	}
 }
 
-// Subscriptions behave the same on both servers, with one connection that subscribes and one that publishes.
-func TestSameSubscriptionsAsARealServer(t *testing.T) {
+// Pub/Sub behaves the same on the fake and on a real server. Each has one subscriber and one publisher.
+func TestPubSub_MatchesRealServer(t *testing.T) {
 	addr := quorumtest.RedisServer(t).Addr()
 	for _, protocol := range []string{"2", "3"} {
-		d := newDuel(t, addr)
+		d := newServerPair(t, addr)
 		d.begin(protocol)
-		publishers := map[*speaker]*speaker{d.ours: dial(t, d.fake.Link(1)), d.theirs: dialReal(t, addr)}
+		publishers := map[*respConn]*respConn{d.ours: dial(t, d.fake.Link(1)), d.theirs: dialReal(t, addr)}
 		unasked := func() {
 			t.Helper()
 			ours, errO := d.ours.read()
 			theirs, errT := d.theirs.read()
 			if errO != nil || errT != nil || ours.String() != theirs.String() {
-				t.Fatalf("RESP%s: came %v (%v), of a real server %v (%v)", protocol, ours, errO, theirs, errT)
+				t.Fatalf("RESP%s: the fake pushed %v (%v), the real server %v (%v)", protocol, ours, errO, theirs, errT)
 			}
 		}
 		publish := func(channel, text string, receivers int) {
@@ -57,7 +58,7 @@ func TestSameSubscriptionsAsARealServer(t *testing.T) {
 }
 
 // Published messages travel over the subscriber's link, and are lost with its connection.
-func TestMessagesCrossLinks(t *testing.T) {
+func TestPubSub_MessagesSufferFaultsOfSubscriberLink(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *fakeredis.Server, l *fakeredis.Link) {
 		publisher, subscriber := dial(t, s.Link(1)), dial(t, l)
 		subscriber.want(t, `*[$"subscribe" $"news" :1]`, "SUBSCRIBE", "news")
@@ -66,7 +67,7 @@ func TestMessagesCrossLinks(t *testing.T) {
 		publisher.want(t, ":1", "PUBLISH", "news", "first")
 		subscriber.wantNext(t, `*[$"message" $"news" $"first"]`)
 		if took := time.Since(began); took < time.Second {
-			t.Errorf("it took %v", took)
+			t.Errorf("the message arrived after %v, want a delay of at least 1s", took)
 		}
 		l.Hold(faultproxy.ToClient)
 		publisher.want(t, ":1", "PUBLISH", "news", "held")
@@ -78,7 +79,7 @@ func TestMessagesCrossLinks(t *testing.T) {
 	})
 }
 
-func TestLostAnnouncements(t *testing.T) {
+func TestLoseAnnouncements_DropsGivenShareOfMessages(t *testing.T) {
 	for share, within := range map[float64][2]int{0: {0, 0}, 0.5: {400, 600}, 1: {1000, 1000}} {
 		inBubble(t, func(t *testing.T, s *fakeredis.Server, l *fakeredis.Link) {
 			publisher, subscriber := dial(t, s.Link(1)), dial(t, l)
@@ -91,7 +92,7 @@ func TestLostAnnouncements(t *testing.T) {
 			publisher.want(t, ":1", "PUBLISH", "news", "last")
 			heard := 0
 			for v, err := subscriber.read(); v.list[2].text != "last"; v, err = subscriber.read() {
-				must(t, err)
+				testkit.Must(t, err)
 				heard++
 			}
 			if lost := l.CountIn(0, network.Unheard); lost != 1000-heard || lost < within[0] || lost > within[1] {

@@ -7,25 +7,25 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/fakeredis"
 )
 
-// Programs under test may use their own scripts.
-func TestScripts(t *testing.T) {
+// Programs under test may send their own scripts, so the fake must convert values between Lua and RESP as Redis does.
+func TestEval_ConvertsValuesLikeRedis(t *testing.T) {
 	for name, tc := range map[string]struct {
 		source string
 		want   string // the reply to a call with a key "k" and an argument "a"
 	}{
-		"a string":                {"return ARGV[1]", `$"a"`},
-		"a number":                {"return 7.9", ":7"},
-		"true":                    {"return true", ":1"},
-		"false":                   {"return false", "_2"},
-		"nothing":                 {"local x = 1", "_2"},
-		"a list up to the nil":    {"return {1, 'b', {3}, nil, 5}", `*[:1 $"b" *[:3]]`},
-		"a status":                {"return {ok = 'FINE'}", "+FINE"},
-		"an error":                {"return {err = 'BAD thing'}", "-BAD thing"},
-		"a command's status":      {"return redis.call('SET', KEYS[1], 5)", "+OK"},
-		"a command's text":        {"return redis.call('GET', 'old')", `$"text"`},
-		"what there is not":       {"return redis.call('GET', 'none') == false", ":1"},
-		"an error that is caught": {"return redis.pcall('GET').err", `$"ERR wrong number of arguments for 'get' command"`},
-		"the same with pcall":     {"return {pcall(redis.call, 'GET')}", "*[_2 -ERR wrong number of arguments for 'get' command]"},
+		"a string":                          {"return ARGV[1]", `$"a"`},
+		"a number":                          {"return 7.9", ":7"},
+		"true":                              {"return true", ":1"},
+		"false":                             {"return false", "_2"},
+		"nothing":                           {"local x = 1", "_2"},
+		"a list up to the nil":              {"return {1, 'b', {3}, nil, 5}", `*[:1 $"b" *[:3]]`},
+		"a status":                          {"return {ok = 'FINE'}", "+FINE"},
+		"an error":                          {"return {err = 'BAD thing'}", "-BAD thing"},
+		"a command's status":                {"return redis.call('SET', KEYS[1], 5)", "+OK"},
+		"a command's text":                  {"return redis.call('GET', 'old')", `$"text"`},
+		"a missing key":                     {"return redis.call('GET', 'none') == false", ":1"},
+		"an error that is caught":           {"return redis.pcall('GET').err", `$"ERR wrong number of arguments for 'get' command"`},
+		"an error that Lua's pcall catches": {"return {pcall(redis.call, 'GET')}", "*[_2 -ERR wrong number of arguments for 'get' command]"},
 		"variables after an error": {"local n, f = 1 f = function() n = n + 1 return n end\n" +
 			"pcall(error, 'x') f() n = n + 10 return {f(), n}", "*[:13 :13]"},
 		"the SHA1 of a text": {"return redis.sha1hex('')", `$"da39a3ee5e6b4b0d3255bfef95601890afd80709"`},
@@ -44,10 +44,10 @@ func TestScripts(t *testing.T) {
 	}
 }
 
-// What a script has written before an error stays.
-func TestFailedScripts(t *testing.T) {
+// A script that fails returns an error, and the writes that it made before the error are not rolled back.
+func TestEval_FailedScriptKeepsEarlierWrites(t *testing.T) {
 	for name, tc := range map[string]struct{ source, want string }{
-		"no Lua": {"return return", "-ERR Error compiling script"},
+		"a syntax error": {"return return", "-ERR Error compiling script"},
 		"a line that the interpreter would misread": {"local a, b = 1, 2\na, b = b, a\nreturn a", "-ERR Error compiling script"},
 		"a wrong command": {"redis.call('SET', 'done', 'stays') redis.call('GET') redis.call('SET', 'after', 1)", "-ERR wrong number of arguments"},
 		"a wrong type":    {"redis.call('SET', 'done', 'stays') return redis.call('GET', 'spoiled')", "-WRONGTYPE Operation"},
@@ -62,9 +62,9 @@ func TestFailedScripts(t *testing.T) {
 					t.Errorf("the reply is %s, want %s...", got, tc.want)
 				}
 				if strings.Contains(tc.source, "done") {
-					holds(t, s, "done", "stays")
+					wantValue(t, s, "done", "stays")
 				}
-				holds(t, s, "after", "")
+				wantValue(t, s, "after", "")
 				c.want(t, ":2", "EVAL", "return 2", "0")
 			})
 		})

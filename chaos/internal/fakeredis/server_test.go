@@ -15,10 +15,11 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/fakeredis"
 	"github.com/quorumlock/quorumlock/chaos/internal/network"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-func TestKill(t *testing.T) {
-	for name, keep := range map[string]bool{"with its memory": true, "without": false} {
+func TestKill_DropsConnectionsAndScripts(t *testing.T) {
+	for name, keep := range map[string]bool{"keeping its data": true, "losing its data": false} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, s *fakeredis.Server, l *fakeredis.Link) {
 				c := dial(t, l)
@@ -34,7 +35,7 @@ func TestKill(t *testing.T) {
 				pass(time.Second)
 				s.Restart()
 				c = dial(t, l)
-				holds(t, s, "key", map[bool]string{true: "value"}[keep])
+				wantValue(t, s, "key", map[bool]string{true: "value"}[keep])
 				c.want(t, "_2", "GET", "short")
 				c.want(t, "-NOSCRIPT No matching script. Please use EVAL.", "EVALSHA", sum, "0")
 				if killed, refused := l.CountIn(0, network.Killed), l.CountIn(0, faultproxy.Refused); killed != 1 || refused != 1 {
@@ -45,8 +46,8 @@ func TestKill(t *testing.T) {
 	}
 }
 
-// Data that the dead process has sent still arrives. Requests that it had not processed are never executed.
-func TestKillLosesRequestsAndNoReplies(t *testing.T) {
+// Replies that the server sent before it was killed still arrive. Requests that it had not processed are never executed.
+func TestKill_LosesPendingRequestsButNotSentReplies(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *fakeredis.Server, l *fakeredis.Link) {
 		l.Delay(faultproxy.ToClient, 100*time.Millisecond, 0)
 		c, unread := dial(t, l), dial(t, l)
@@ -63,22 +64,22 @@ func TestKillLosesRequestsAndNoReplies(t *testing.T) {
 		wantReset(t, c)
 		wantReset(t, unread)
 		pass(time.Second)
-		holds(t, s, "key", "")
+		wantValue(t, s, "key", "")
 	})
 }
 
-func TestPauseMakesExecutionLate(t *testing.T) {
+func TestPause_DelaysCommandsUntilResume(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *fakeredis.Server, l *fakeredis.Link) {
 		gone, there := dial(t, l), dial(t, l)
 		s.Pause()
 		s.Pause()
 		gone.send(t, []string{"SET", "gone", "value"})
-		must(t, gone.Close())
+		testkit.Must(t, gone.Close())
 		there.send(t, []string{"SET", "there", "value"})
 		fresh := dial(t, s.Link(1)) // the kernel accepts the connection
 		fresh.send(t, []string{"PING"})
 		pass(time.Minute)
-		holds(t, s, "gone", "")
+		wantValue(t, s, "gone", "")
 		began := time.Now()
 		time.AfterFunc(time.Second, s.Resume)
 		if v, err := there.read(); err != nil || v.text != "OK" || time.Since(began) < time.Second {
@@ -88,28 +89,28 @@ func TestPauseMakesExecutionLate(t *testing.T) {
 			t.Errorf("reply = %v, %v", v, err)
 		}
 		pass(moment)
-		holds(t, s, "gone", "value")
-		holds(t, s, "there", "value")
+		wantValue(t, s, "gone", "value")
+		wantValue(t, s, "there", "value")
 	})
 }
 
-func TestClosePausedServer(t *testing.T) {
+func TestClose_DiscardsCommandsOfPausedServer(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *fakeredis.Server, l *fakeredis.Link) {
 		c := dial(t, l)
 		s.Pause()
 		c.send(t, []string{"SET", "key", "value"})
 		pass(moment)
-		must(t, s.Close())
+		testkit.Must(t, s.Close())
 		wantReset(t, c)
 		if _, err := l.Dial(t.Context()); !errors.Is(err, net.ErrClosed) {
 			t.Errorf("dial to a closed server: %v", err)
 		}
-		holds(t, s, "key", "")
+		wantValue(t, s, "key", "")
 	})
 }
 
-// Close ends waiting dials and reads.
-func TestCloseEndsWaiting(t *testing.T) {
+// Close unblocks dials and reads that are waiting on a held link.
+func TestClose_UnblocksDialsAndReads(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *fakeredis.Server, l *fakeredis.Link) {
 		c := dial(t, l)
 		l.Hold(faultproxy.Both)
@@ -123,7 +124,7 @@ func TestCloseEndsWaiting(t *testing.T) {
 			errs <- err
 		}()
 		pass(time.Second)
-		must(t, s.Close())
+		testkit.Must(t, s.Close())
 		for range 2 {
 			if err := <-errs; !errors.Is(err, syscall.ECONNRESET) {
 				t.Errorf("waiting ended with %v", err)
@@ -133,15 +134,15 @@ func TestCloseEndsWaiting(t *testing.T) {
 }
 
 // Keys expire at an absolute time of the server's wall clock.
-func TestClockSteps(t *testing.T) {
+func TestStepClock_ChangesRemainingTTL(t *testing.T) {
 	tests := map[string]struct {
 		step time.Duration
 		left time.Duration // remaining TTL of a key with a TTL of 10s after 4s
 	}{
-		"forward":           {2 * time.Second, 4 * time.Second},
-		"forward, too far":  {7 * time.Second, 0},
-		"back":              {-8 * time.Second, 14 * time.Second},
-		"nowhere, to check": {0, 6 * time.Second},
+		"forward":                 {2 * time.Second, 4 * time.Second},
+		"forward past the expiry": {7 * time.Second, 0},
+		"back":                    {-8 * time.Second, 14 * time.Second},
+		"no step":                 {0, 6 * time.Second},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -175,7 +176,7 @@ func wantKeys(t *testing.T, s *fakeredis.Server, left time.Duration) {
 	}
 }
 
-func TestClockRate(t *testing.T) {
+func TestSetClockRate_SpeedsUpExpiry(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *fakeredis.Server, _ *fakeredis.Link) {
 		s.SetClockRate(1.5)
 		s.Put("key", "value", 9*time.Second)
@@ -187,7 +188,7 @@ func TestClockRate(t *testing.T) {
 }
 
 // A key exists until the end of its last millisecond.
-func TestExpiryToTheMillisecond(t *testing.T) {
+func TestExpiry_HasMillisecondPrecision(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *fakeredis.Server, _ *fakeredis.Link) {
 		pass(time.Millisecond - s.Time()%time.Millisecond)
 		s.Put("key", "value", 50*time.Millisecond)
@@ -198,7 +199,7 @@ func TestExpiryToTheMillisecond(t *testing.T) {
 	})
 }
 
-func TestBehindTheClientsBacks(t *testing.T) {
+func TestPutSpoilAndWipe_ChangeKeysWithoutClient(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *fakeredis.Server, l *fakeredis.Link) {
 		s.Put("b", "text", 0)
 		s.Put("a", "short", time.Second)
@@ -219,8 +220,8 @@ func TestBehindTheClientsBacks(t *testing.T) {
 	})
 }
 
-// After a lost reply, none arrives on the same connection.
-func TestDroppedReplies(t *testing.T) {
+// After a reply is dropped, no later reply arrives on the same connection.
+func TestDropReply_SilencesConnection(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *fakeredis.Server, l *fakeredis.Link) {
 		drop := true
 		l.DropReply = func(command []string) bool { return drop && command[0] == "SET" }
@@ -232,7 +233,7 @@ func TestDroppedReplies(t *testing.T) {
 		if v, err := c.read(); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("the dropped reply = %v, %v", v, err)
 		}
-		holds(t, s, "key", "value")
+		wantValue(t, s, "key", "value")
 		drop = false
 		dial(t, l).want(t, "+OK", "SET", "key", "again")
 		if got := l.CountIn(0, faultproxy.ReplyDropped); got != 1 {
@@ -242,7 +243,7 @@ func TestDroppedReplies(t *testing.T) {
 }
 
 // The client library notices that an idle connection is broken before it uses it.
-func TestClientSeesDeadIdleConnections(t *testing.T) {
+func TestIdleConnection_ClientDetectsBreak(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *fakeredis.Server, l *fakeredis.Link) {
 		opts := l.Options()
 		opts.MaxRetries = -1
@@ -254,10 +255,10 @@ func TestClientSeesDeadIdleConnections(t *testing.T) {
 			func() { l.Reset() },
 			func() { s.Pause(); s.Resume() },
 		} {
-			must(t, client.Set(t.Context(), "key", "value", 0).Err())
+			testkit.Must(t, client.Set(t.Context(), "key", "value", 0).Err())
 			disturb()
 			pass(moment)
-			must(t, client.Get(t.Context(), "key").Err())
+			testkit.Must(t, client.Get(t.Context(), "key").Err())
 		}
 	})
 }

@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // A value is a decoded reply.
@@ -34,13 +36,13 @@ func (v value) String() string {
 	return string(v.kind) + v.text
 }
 
-// A speaker sends and receives RESP on a plain connection.
-type speaker struct {
+// A respConn sends and receives RESP on a plain connection.
+type respConn struct {
 	net.Conn
 	in *bufio.Reader
 }
 
-func speak(c net.Conn) *speaker { return &speaker{Conn: c, in: bufio.NewReader(c)} }
+func newRESPConn(c net.Conn) *respConn { return &respConn{Conn: c, in: bufio.NewReader(c)} }
 
 // request encodes a command like a client.
 func request(args ...string) []byte {
@@ -52,7 +54,7 @@ func request(args ...string) []byte {
 }
 
 // send sends commands as one message.
-func (s *speaker) send(t testing.TB, batch ...[]string) {
+func (s *respConn) send(t testing.TB, batch ...[]string) {
 	t.Helper()
 	var b []byte
 	for _, args := range batch {
@@ -64,7 +66,7 @@ func (s *speaker) send(t testing.TB, batch ...[]string) {
 }
 
 // do sends a command and returns the reply.
-func (s *speaker) do(t testing.TB, args ...string) value {
+func (s *respConn) do(t testing.TB, args ...string) value {
 	t.Helper()
 	s.send(t, args)
 	v, err := s.read()
@@ -75,7 +77,7 @@ func (s *speaker) do(t testing.TB, args ...string) value {
 }
 
 // want sends a command and compares the reply with want, which has the format of value.String.
-func (s *speaker) want(t testing.TB, want string, args ...string) {
+func (s *respConn) want(t testing.TB, want string, args ...string) {
 	t.Helper()
 	if got := s.do(t, args...).String(); got != want {
 		t.Errorf("%q = %s, want %s", args, got, want)
@@ -83,7 +85,7 @@ func (s *speaker) want(t testing.TB, want string, args ...string) {
 }
 
 // read reads one reply.
-func (s *speaker) read() (value, error) {
+func (s *respConn) read() (value, error) {
 	if err := s.SetReadDeadline(time.Now().Add(10 * time.Second)); err != nil {
 		return value{}, err
 	}
@@ -122,7 +124,7 @@ func (s *speaker) read() (value, error) {
 }
 
 // wantReset requires the connection to be broken.
-func wantReset(t testing.TB, c *speaker) {
+func wantReset(t testing.TB, c *respConn) {
 	t.Helper()
 	if v, err := c.read(); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("reading gave %v, %v; want a reset", v, err)
@@ -133,14 +135,14 @@ func wantReset(t testing.TB, c *speaker) {
 func dial(t testing.TB, d interface {
 	Dial(ctx context.Context) (net.Conn, error)
 },
-) *speaker {
+) *respConn {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
 	c, err := d.Dial(ctx)
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { c.Close() })
-	return speak(c)
+	return newRESPConn(c)
 }
 
 // sha returns the SHA1 that identifies a script.

@@ -11,8 +11,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/network"
 )
 
-// A deadline ends a read, also one that is already waiting, and loses no data.
-func TestReadDeadline(t *testing.T) {
+// A deadline interrupts a read that is already blocked, and no data is lost.
+func TestReadDeadline_InterruptsBlockedRead(t *testing.T) {
 	for name, tc := range map[string]struct {
 		deadline func() time.Time
 		want     time.Duration // when the read ends after the deadline was set
@@ -29,27 +29,27 @@ func TestReadDeadline(t *testing.T) {
 				}
 				time.AfterFunc(time.Minute, func() { _ = client.SetDeadline(tc.deadline()) })
 				began := time.Now()
-				fails(t, client, os.ErrDeadlineExceeded)
+				wantReadError(t, client, os.ErrDeadlineExceeded)
 				if took := time.Since(began); took != time.Minute+tc.want {
 					t.Errorf("the read ended after %v, want %v", took, time.Minute+tc.want)
 				}
 				send(t, server, "text")
 				time.Sleep(moment)
-				fails(t, client, os.ErrDeadlineExceeded) // the deadline still applies
+				wantReadError(t, client, os.ErrDeadlineExceeded) // the deadline still applies
 				if _, err := client.Write([]byte("x")); !errors.Is(err, os.ErrDeadlineExceeded) {
 					t.Errorf("writing past the deadline: %v", err)
 				}
 				if err := client.SetDeadline(time.Time{}); err != nil {
 					t.Error(err)
 				}
-				arrives(t, client, "text", 0)
+				wantArrival(t, client, "text", 0)
 			})
 		})
 	}
 }
 
-// What was sent before the client closes the connection arrives, and nothing else works on it any more.
-func TestClose(t *testing.T) {
+// Data that the client sent before Close still arrives. Every other operation on the connection returns net.ErrClosed.
+func TestClose_DeliversSentDataAndFailsOtherCalls(t *testing.T) {
 	inBubble(t, func(t *testing.T, l *network.Link) {
 		client, server := connect(t, l)
 		waiting := make(chan error)
@@ -72,8 +72,8 @@ func TestClose(t *testing.T) {
 				t.Errorf("%s on a closed connection (%v): %v", name, errClose, err)
 			}
 		}
-		arrives(t, server, "last", 0) // a reader gets as much as fits into its buffer
-		arrives(t, server, " words", 0)
+		wantArrival(t, server, "last", 0) // a reader gets as much as fits into its buffer
+		wantArrival(t, server, " words", 0)
 		if _, err := server.Read(make([]byte, 1)); err != io.EOF { //nolint:errorlint // readers compare with ==
 			t.Errorf("the end of the stream: %v, want a bare EOF", err)
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
 )
 
-// A busyLine can only be held once it has dealt with a command.
+// A busyLine is a Line whose Hold first has to finish processing a command.
 type busyLine struct {
 	Line
 	command func()
@@ -16,8 +16,9 @@ type busyLine struct {
 
 func (l *busyLine) Hold(faultproxy.Direction) { l.command() }
 
-// A proxy asks whether to drop a reply while it has the mutex that a fault needs to begin.
-func TestALineMayAskForDropsWhileAFaultBegins(t *testing.T) {
+// A proxy calls Drops while it holds its own mutex, and starting a fault needs that mutex too. Drops must therefore not wait
+// for a fault that is starting.
+func TestFaults_DropsDoesNotDeadlockWithHold(t *testing.T) {
 	line := new(busyLine)
 	faults := NewFaults(line, "c1", "n1", experiment.NewRecorder(nil, nil))
 	line.command = func() { faults.Drops() }
@@ -29,6 +30,6 @@ func TestALineMayAskForDropsWhileAFaultBegins(t *testing.T) {
 	select {
 	case <-begun:
 	case <-time.After(10 * time.Second):
-		t.Fatal("the fault and the line wait for each other")
+		t.Fatal("Hold and Drops are deadlocked")
 	}
 }

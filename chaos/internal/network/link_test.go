@@ -19,7 +19,7 @@ import (
 
 const (
 	toServer, toClient, both = faultproxy.ToServer, faultproxy.ToClient, faultproxy.Both
-	// moment is longer than a message takes without faults, also after a release.
+	// moment is longer than the delivery of a message without faults, including one that a held link has just let through.
 	moment = time.Millisecond
 )
 
@@ -50,25 +50,25 @@ func send(t *testing.T, c *network.Conn, text string) {
 	}
 }
 
-// arrives requires text to arrive after d, within a moment.
-func arrives(t *testing.T, c *network.Conn, text string, d time.Duration) {
+// wantArrival requires text to arrive after d, within a moment.
+func wantArrival(t *testing.T, c *network.Conn, text string, d time.Duration) {
 	t.Helper()
 	began, got := time.Now(), make([]byte, len(text))
 	_, err := io.ReadFull(c, got)
 	if took := time.Since(began); string(got) != text || took < d || took > d+moment {
-		t.Errorf("after %v came %q (%v), want %q after %v", took, got, err, text, d)
+		t.Errorf("after %v, read %q (%v), want %q after %v", took, got, err, text, d)
 	}
 }
 
-// fails requires the next read to return the error.
-func fails(t *testing.T, c *network.Conn, want error) {
+// wantReadError requires the next read to return the error.
+func wantReadError(t *testing.T, c *network.Conn, want error) {
 	t.Helper()
 	if n, err := c.Read(make([]byte, 1)); !errors.Is(err, want) {
 		t.Errorf("read %d bytes, %v; want %v", n, err, want)
 	}
 }
 
-func TestWeatherAndDelays(t *testing.T) {
+func TestLink_AppliesLatencyAndJitter(t *testing.T) {
 	inBubble(t, func(t *testing.T, l *network.Link) {
 		carry := func() time.Duration {
 			began := time.Now()
@@ -104,8 +104,9 @@ func TestWeatherAndDelays(t *testing.T) {
 	})
 }
 
-// Bytes keep their order. Messages of their own overtake each other, but never arrive at the same time.
-func TestOrder(t *testing.T) {
+// Bytes on one connection keep their order. Separate messages sent with Carry may overtake each other, but never arrive at
+// the same instant.
+func TestLink_OrdersStreamsButNotMessages(t *testing.T) {
 	inBubble(t, func(t *testing.T, l *network.Link) {
 		client, server := connect(t, l)
 		l.Delay(toServer, 0, 10*time.Millisecond)
@@ -142,7 +143,7 @@ func TestOrder(t *testing.T) {
 	})
 }
 
-func TestHold(t *testing.T) {
+func TestHold_BuffersOneDirectionUntilRelease(t *testing.T) {
 	inBubble(t, func(t *testing.T, l *network.Link) {
 		client, server := connect(t, l)
 		l.Hold(toServer)
@@ -151,13 +152,13 @@ func TestHold(t *testing.T) {
 		time.Sleep(time.Second)
 		send(t, client, "late")
 		send(t, server, "answer")
-		arrives(t, client, "answer", 0)
+		wantArrival(t, client, "answer", 0)
 		if err := client.Close(); err != nil {
 			t.Error(err)
 		}
 		time.AfterFunc(time.Minute, func() { l.Release(toServer) })
-		arrives(t, server, "early late", time.Minute)
-		fails(t, server, io.EOF)
+		wantArrival(t, server, "early late", time.Minute)
+		wantReadError(t, server, io.EOF)
 		if held := l.CountIn(toServer, faultproxy.Held); held != 3 { // including the end of the stream
 			t.Errorf("%d messages were held, want 3", held)
 		}
@@ -165,7 +166,7 @@ func TestHold(t *testing.T) {
 }
 
 // While a client is halted, what it has sent before still arrives.
-func TestHalt(t *testing.T) {
+func TestHalt_DelaysOnlyLaterWrites(t *testing.T) {
 	inBubble(t, func(t *testing.T, l *network.Link) {
 		client, server := connect(t, l)
 		l.Delay(toServer, time.Second, 0)
@@ -174,15 +175,15 @@ func TestHalt(t *testing.T) {
 		l.Halt()
 		l.Halt()
 		send(t, client, "during")
-		arrives(t, server, "before ", time.Second-moment)
+		wantArrival(t, server, "before ", time.Second-moment)
 		time.AfterFunc(time.Minute, l.GoOn)
 		time.AfterFunc(time.Hour, l.GoOn)
-		arrives(t, server, "during", time.Hour)
+		wantArrival(t, server, "during", time.Hour)
 	})
 }
 
-// A reset loses what is on its way, but not what has arrived. Both ends notice it, even if the link is held.
-func TestReset(t *testing.T) {
+// A reset loses data in flight, but not data that has arrived. Both ends notice the reset, even if the link is held.
+func TestReset_LosesDataInFlight(t *testing.T) {
 	inBubble(t, func(t *testing.T, l *network.Link) {
 		client, server := connect(t, l)
 		send(t, client, "arrived")
@@ -192,29 +193,29 @@ func TestReset(t *testing.T) {
 		if n := l.Reset(); n != 1 || l.CountIn(0, faultproxy.WasReset) != 1 {
 			t.Errorf("%d connections were reset, want 1", n)
 		}
-		fails(t, client, syscall.ECONNRESET)
+		wantReadError(t, client, syscall.ECONNRESET)
 		if _, err := client.Write([]byte("x")); !errors.Is(err, syscall.ECONNRESET) {
 			t.Errorf("writing to a connection that was reset: %v", err)
 		}
 		l.Release(both)
-		arrives(t, server, "arrived", 0)
-		fails(t, server, syscall.ECONNRESET)
+		wantArrival(t, server, "arrived", 0)
+		wantReadError(t, server, syscall.ECONNRESET)
 	})
 }
 
-func TestALostMessageDoesNotArrive(t *testing.T) {
+func TestCarry_ReportsLostMessage(t *testing.T) {
 	inBubble(t, func(t *testing.T, l *network.Link) {
 		lost := make(chan struct{})
 		l.Hold(both)
 		time.AfterFunc(time.Second, func() { close(lost) })
 		if l.Carry(toClient, 1, 0, lost) {
-			t.Error("it arrived")
+			t.Error("Carry() = true for a lost message, want false")
 		}
 	})
 }
 
-// Dialling blocks while the link is held, until its context ends.
-func TestDialling(t *testing.T) {
+// Dialing blocks while the link is held, until the context expires. A server that refuses causes ECONNREFUSED.
+func TestDial_TimesOutOrIsRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T, l *network.Link) {
 		l.Hold(toServer)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -233,7 +234,7 @@ func TestDialling(t *testing.T) {
 }
 
 // Faults that overlap add up, and a direction is held until its last hold ends.
-func TestOverlappingFaults(t *testing.T) {
+func TestFaults_OverlappingFaultsAddUp(t *testing.T) {
 	inBubble(t, func(t *testing.T, l *network.Link) {
 		r := experiment.NewRecorder(func() time.Duration { return 0 }, nil)
 		faults := network.NewFaults(l, "c1", "n1", r)
@@ -258,17 +259,17 @@ func TestOverlappingFaults(t *testing.T) {
 		cut, oneWay := start(experiment.Fault{Kind: experiment.Cut}), start(experiment.Fault{Kind: experiment.CutReply})
 		cut()
 		send(t, client, "asks")
-		arrives(t, server, "asks", 0)
+		wantArrival(t, server, "asks", 0)
 		send(t, server, "reply")
 		time.AfterFunc(time.Minute, oneWay)
-		arrives(t, client, "reply", time.Minute)
+		wantArrival(t, client, "reply", time.Minute)
 		start(experiment.Fault{Kind: experiment.Reset})()
 		drop := start(experiment.Fault{Kind: experiment.DropReply})
 		if !faults.Drops() {
 			t.Error("replies are not dropped")
 		}
 		if drop(); faults.Drops() {
-			t.Error("replies are dropped for ever")
+			t.Error("replies are still dropped after the fault has ended")
 		}
 		if _, err := faults.Start(experiment.Fault{Kind: experiment.Lose}); !errors.Is(err, experiment.ErrUnsupported) {
 			t.Errorf("a link that loses messages: %v", err)

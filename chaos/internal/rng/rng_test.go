@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/internal/rng"
 )
 
-func TestDiceDependOnEachPart(t *testing.T) {
+func TestNew_DependsOnEverySeedPart(t *testing.T) {
 	seen := make(map[uint64]bool)
 	for _, parts := range [][]uint64{{}, {0}, {1}, {0, 0}, {0, 1}, {1, 0}, {1, 1}, {2, 1}} {
 		d, again := rng.New(parts...), rng.New(parts...)
@@ -23,7 +23,7 @@ func TestDiceDependOnEachPart(t *testing.T) {
 	}
 }
 
-func TestDrawsKeepTheirBounds(t *testing.T) {
+func TestDraws_StayWithinBounds(t *testing.T) {
 	const rolls = 2000
 	d := rng.New(7)
 	shares, low, high := 0, false, false
@@ -54,7 +54,7 @@ func TestDrawsKeepTheirBounds(t *testing.T) {
 	}
 }
 
-func TestSomeAreDifferent(t *testing.T) {
+func TestSome_ReturnsDistinctIndexes(t *testing.T) {
 	d := rng.New(1)
 	for k := range 6 {
 		some := d.Some(k, 5)

@@ -1,4 +1,4 @@
-// This program writes the logs of zap, zerolog, logrus and slog to the current directory, for TestScan_RealLoggers. Copy it to an
+// This program writes the logs of zap, zerolog, logrus and slog to the current directory, for TestScan_ReadsOutputOfRealLoggers. Copy it to an
 // empty module, and run go mod tidy and go run there. The files in loggers come from zap 1.28.0, zerolog 1.35.1, logrus 1.10.2
 // and Go 1.26.
 package main

@@ -1,4 +1,4 @@
-// Writes the logs of winston to the current directory, for TestScan_RealLoggers. The files in loggers come from Debian 12.
+// Writes the logs of winston to the current directory, for TestScan_ReadsOutputOfRealLoggers. The files in loggers come from Debian 12.
 const { createLogger, format, transports } = require("winston");
 
 const loggers = Object.entries({ winston: format.json(), "winston-simple": format.simple() }).map(([name, last]) =>

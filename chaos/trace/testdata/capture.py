@@ -1,4 +1,4 @@
-"""Writes the logs of Python's loggers to the current directory, for TestScan_RealLoggers.
+"""Writes the logs of Python's loggers to the current directory, for TestScan_ReadsOutputOfRealLoggers.
 
 The files in loggers come from Debian 12: Python 3.11, loguru 0.6.0, structlog 22.3.0 and python-json-logger 2.0.1.
 """

@@ -14,9 +14,10 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/containers"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// fakeDocker puts a docker command first on the PATH that writes down what it is asked to do.
+// fakeDocker puts a fake docker command first on the PATH. The returned function lists the calls that changed something.
 func fakeDocker(t *testing.T) (calls func() string) {
 	t.Helper()
 	folder := t.TempDir()
@@ -45,7 +46,7 @@ esac
 	}
 }
 
-func TestAttacksOnContainers(t *testing.T) {
+func TestAttack_InjectsAndUndoesContainerFaults(t *testing.T) {
 	for fault, want := range map[string]string{
 		"pause":      "pause web\nunpause web\n",
 		"kill":       "kill web\nstart web\n",
@@ -53,51 +54,52 @@ func TestAttacksOnContainers(t *testing.T) {
 		"disconnect": "network disconnect net web\nnetwork connect --alias redis --ip 10.1.2.3 net web\n",
 	} {
 		calls := fakeDocker(t)
-		code, stdout, stderr := called(t, "attack", "--for", "1ms", fault, "container:web")
+		code, stdout, stderr := runCLI(t, "attack", "--for", "1ms", fault, "container:web")
 		if code != 0 || calls() != want {
 			t.Errorf("%s: exit code %d, and docker was asked for\n%swant\n%s%s%s", fault, code, calls(), want, stdout, stderr)
 		}
 	}
 }
 
-// A target that cannot be attacked keeps all others from being touched. A fault that fails half-way is put back.
-func TestAttacksThatFail(t *testing.T) {
+// If one target is invalid, no target is touched. If a fault fails partway, the part that took effect is undone.
+func TestAttack_ReportsErrorsAndUndoesPartialFault(t *testing.T) {
 	for name, tc := range map[string]struct {
 		args       []string
 		code       int
 		says, does string
 	}{
-		"no fault":                   {nil, exitUsage, "want a fault and at least one target", ""},
-		"an unknown target":          {[]string{"pause", "container:web", "web"}, exitUsage, "want a target", ""},
-		"an option for Docker":       {[]string{"pause", "container:web", "container:-f"}, exitUsage, "want a target", ""},
-		"a fault that is not":        {[]string{"freeze", "container:web"}, exitUsage, "want one of pause, kill", ""},
-		"this process":               {[]string{"pause", fmt.Sprintf("pid:%d", os.Getpid())}, exitUsage, "want a process ID", ""},
-		"all processes":              {[]string{"kill", "pid:-1"}, exitUsage, "want a target", ""},
-		"a container that is down":   {[]string{"pause", "container:web", "container:stopped"}, exitFailed, "stopped or paused", ""},
-		"a container that is not":    {[]string{"pause", "container:gone"}, exitFailed, "no such container", ""},
-		"the ID of another one":      {[]string{"pause", "container:web-by-id"}, exitFailed, "no such container", ""},
-		"one that would be removed":  {[]string{"kill", "container:web", "container:brief"}, exitFailed, "--rm", ""},
-		"the second fault fails":     {[]string{"pause", "container:web", "container:broken"}, exitFailed, "no such thing", "pause web\nunpause web\n"},
-		"a target named twice":       {[]string{"pause", "container:web", "container:web"}, exitUsage, "named twice", ""},
-		"a negative duration":        {[]string{"--for", "-1s", "pause", "container:web"}, exitUsage, "cannot last", ""},
-		"a check that is missing":    {[]string{"--check", "./missing.sh 1", "pause", "container:web"}, exitUsage, "missing.sh", ""},
-		"a history that is missing":  {[]string{"--history", "missing.log", "pause", "container:web"}, exitFailed, "missing.log", ""},
-		"a check that cannot run":    {[]string{"--check", "A=1 ./missing.sh", "pause", "container:web"}, exitFailed, "could not run", "pause web\nunpause web\n"},
-		"a check that forges a line": {[]string{"--check", `printf 'x\033[2J\nok'; exit 1`, "pause", "container:web"}, exitBroken, `x\x1b[2J\nok`, "pause web\nunpause web\n"},
-		"an engine that goes away":   {[]string{"pause", "container:unreachable"}, exitFailed, "still in effect", "pause unreachable\n"},
-		"a container that goes away": {[]string{"pause", "container:removed"}, exitFailed, "cannot be restored", "pause removed\n"},
-		"a check that finds damage":  {[]string{"--check", "echo charged twice; exit 1", "pause", "container:web"}, exitBroken, "charged twice", "pause web\nunpause web\n"},
+		"no fault":                              {nil, exitUsage, "want a fault and at least one target", ""},
+		"an unknown target":                     {[]string{"pause", "container:web", "web"}, exitUsage, "want a target", ""},
+		"an option for Docker":                  {[]string{"pause", "container:web", "container:-f"}, exitUsage, "want a target", ""},
+		"an unknown fault":                      {[]string{"freeze", "container:web"}, exitUsage, "want one of pause, kill", ""},
+		"this process":                          {[]string{"pause", fmt.Sprintf("pid:%d", os.Getpid())}, exitUsage, "want a process ID", ""},
+		"all processes":                         {[]string{"kill", "pid:-1"}, exitUsage, "want a target", ""},
+		"a container that is down":              {[]string{"pause", "container:web", "container:stopped"}, exitFailed, "stopped or paused", ""},
+		"a container that does not exist":       {[]string{"pause", "container:gone"}, exitFailed, "no such container", ""},
+		"a name that is another container's ID": {[]string{"pause", "container:web-by-id"}, exitFailed, "no such container", ""},
+		"a container that a kill would remove":  {[]string{"kill", "container:web", "container:brief"}, exitFailed, "--rm", ""},
+		"the second fault fails":                {[]string{"pause", "container:web", "container:broken"}, exitFailed, "no such thing", "pause web\nunpause web\n"},
+		"a target named twice":                  {[]string{"pause", "container:web", "container:web"}, exitUsage, "named twice", ""},
+		"a negative duration":                   {[]string{"--for", "-1s", "pause", "container:web"}, exitUsage, "cannot last", ""},
+		"a check that is missing":               {[]string{"--check", "./missing.sh 1", "pause", "container:web"}, exitUsage, "missing.sh", ""},
+		"a history that is missing":             {[]string{"--history", "missing.log", "pause", "container:web"}, exitFailed, "missing.log", ""},
+		"a check that cannot run":               {[]string{"--check", "A=1 ./missing.sh", "pause", "container:web"}, exitFailed, "could not run", "pause web\nunpause web\n"},
+		"a check that forges a line":            {[]string{"--check", `printf 'x\033[2J\nok'; exit 1`, "pause", "container:web"}, exitBroken, `x\x1b[2J\nok`, "pause web\nunpause web\n"},
+		"an engine that goes away":              {[]string{"pause", "container:unreachable"}, exitFailed, "still in effect", "pause unreachable\n"},
+		"a container that goes away":            {[]string{"pause", "container:removed"}, exitFailed, "cannot be restored", "pause removed\n"},
+		"a check that finds damage":             {[]string{"--check", "echo charged twice; exit 1", "pause", "container:web"}, exitBroken, "charged twice", "pause web\nunpause web\n"},
 	} {
 		calls := fakeDocker(t)
-		code, stdout, stderr := called(t, append([]string{"attack", "--for", "1ms"}, tc.args...)...)
+		code, stdout, stderr := runCLI(t, append([]string{"attack", "--for", "1ms"}, tc.args...)...)
 		if code != tc.code || !strings.Contains(stdout+stderr, tc.says) || calls() != tc.does {
 			t.Errorf("%s: exit code %d, want %d, %q in\n%s%sand docker asked for\n%s", name, code, tc.code, tc.says, stdout, stderr, calls())
 		}
 	}
 }
 
-// What a service has written down is judged, and stands on the page beside the fault.
-func TestAnAttackOnAServiceWithAHistory(t *testing.T) {
+// With --history, attack checks the service's lock log for the time of the attack, and the report page shows the leases
+// beside the fault.
+func TestAttack_ChecksHistoryOfService(t *testing.T) {
 	fakeDocker(t)
 	line := func(after time.Duration, client, event string) string {
 		return fmt.Sprintf(`{"time":"<%v>","client":%q,"event":%q,"lock":"job","ttl":1}`+"\n", after, client, event)
@@ -118,17 +120,17 @@ func TestAnAttackOnAServiceWithAHistory(t *testing.T) {
 		code    int
 		says    string
 	}{
-		"held twice":              {long + now, exitBroken, "worker 1 and worker 2 both held"},
-		"held once":               {long + line(0, "worker 1", "valid"), 0, "ok: mutual-exclusion"},
-		"a line that is wrong":    {long + line(0, "worker 1", "valid") + `{"event":"valid"` + "\n", exitFailed, "cannot tell: 1 line invalid or ambiguous"},
-		"no tokens":               {long + line(0, "worker 1", "valid"), 0, "not checked: token-order"},
-		"a loss noticed late":     {line(0, "worker 1", "granted") + line(0, "worker 1", "valid") + line(time.Second, "worker 2", "granted") + line(2*time.Second, "worker 1", "lost"), exitFailed, "cannot tell: mutual-exclusion"},
-		"nothing but grants":      {line(0, "worker 1", "granted") + line(0, "worker 2", "granted"), exitFailed, "how long a lock was held"},
-		"releases only long ago":  {line(-time.Hour, "worker 2", "granted") + line(-time.Hour, "worker 2", "released") + line(0, "worker 1", "granted") + line(0, "worker 2", "granted"), exitFailed, "how long a lock was held"},
-		"nothing about that time": {line(-time.Hour, "former worker", "granted"), exitFailed, "during the attack"},
+		"held twice":                  {long + now, exitBroken, "worker 1 and worker 2 both held"},
+		"held once":                   {long + line(0, "worker 1", "valid"), 0, "ok: mutual-exclusion"},
+		"a line that is wrong":        {long + line(0, "worker 1", "valid") + `{"event":"valid"` + "\n", exitFailed, "cannot tell: 1 line invalid or ambiguous"},
+		"no tokens":                   {long + line(0, "worker 1", "valid"), 0, "not checked: token-order"},
+		"a loss noticed late":         {line(0, "worker 1", "granted") + line(0, "worker 1", "valid") + line(time.Second, "worker 2", "granted") + line(2*time.Second, "worker 1", "lost"), exitFailed, "cannot tell: mutual-exclusion"},
+		"nothing but grants":          {line(0, "worker 1", "granted") + line(0, "worker 2", "granted"), exitFailed, "how long a lock was held"},
+		"releases only long ago":      {line(-time.Hour, "worker 2", "granted") + line(-time.Hour, "worker 2", "released") + line(0, "worker 1", "granted") + line(0, "worker 2", "granted"), exitFailed, "how long a lock was held"},
+		"no events during the attack": {line(-time.Hour, "former worker", "granted"), exitFailed, "during the attack"},
 	} {
 		junit := filepath.Join(t.TempDir(), "junit.xml")
-		code, stdout, stderr := called(t, "attack", "--for", "1ms", "--history", history(tc.history), "--out", folder, "--junit", junit, "pause", "container:web")
+		code, stdout, stderr := runCLI(t, "attack", "--for", "1ms", "--history", history(tc.history), "--out", folder, "--junit", junit, "pause", "container:web")
 		if text, err := os.ReadFile(junit); err == nil && bytes.Contains(text, []byte("<failure")) != (code != 0) {
 			t.Errorf("%s: exit code %d, but for CI it writes\n%s", name, code, text)
 		}
@@ -136,7 +138,7 @@ func TestAnAttackOnAServiceWithAHistory(t *testing.T) {
 			t.Errorf("%s: exit code %d, want %d, and %q in\n%s%s", name, code, tc.code, tc.says, stdout, stderr)
 		}
 	}
-	called(t, "attack", "--for", "1ms", "--history", history(long+now), "--out", folder, "pause", "container:web")
+	runCLI(t, "attack", "--for", "1ms", "--history", history(long+now), "--out", folder, "pause", "container:web")
 	page, err := os.ReadFile(filepath.Join(folder, pageName))
 	for _, untrue := range []string{"new servers", "A proxy", "one machine"} {
 		if bytes.Contains(page, []byte(untrue)) {
@@ -146,15 +148,16 @@ func TestAnAttackOnAServiceWithAHistory(t *testing.T) {
 	if err != nil || !bytes.Contains(page, []byte("worker 1")) || !bytes.Contains(page, []byte("container:web")) || bytes.Contains(page, []byte("former worker")) {
 		t.Errorf("the page does not show who had locks during the attack, and its target, or shows more: %v", err)
 	}
-	if code, _, stderr := called(t, "attack", "--out", folder, "pause", "container:web"); code != exitUsage {
+	if code, _, stderr := runCLI(t, "attack", "--out", folder, "pause", "container:web"); code != exitUsage {
 		t.Errorf("a page without a history: exit code %d, %s", code, stderr)
 	}
 }
 
-// A killed attack on a real container is undone, and another container in the same network notices nothing but the absence.
-func TestContainersComeBack(t *testing.T) {
-	if err := containers.Available(t.Context()); err != nil && os.Getenv("CI") != "true" {
-		t.Skipf("this test needs a Docker Engine: %v", err)
+// If the attack command is killed, its fault on a real container is still undone. Another container in the same network is
+// unaffected, and reaches the target by its alias again.
+func TestAttack_RestoresContainerAfterBeingKilled(t *testing.T) {
+	if err := containers.Available(t.Context()); err != nil {
+		testkit.SkipOutsideCI(t, "this test needs a Docker Engine: %v", err)
 	}
 	if err := containers.Prepare(); err != nil {
 		t.Fatal(err)
@@ -211,13 +214,13 @@ func TestContainersComeBack(t *testing.T) {
 	}
 }
 
-func TestAKilledProcessIsNotCalledRestored(t *testing.T) {
+func TestAttack_ReportsKilledProcessAsNotRestarted(t *testing.T) {
 	fakeDocker(t)
 	victim := exec.CommandContext(t.Context(), "sleep", "600")
 	if err := victim.Start(); err != nil {
 		t.Fatal(err)
 	}
-	code, stdout, stderr := called(t, "attack", "--for", "1ms", "kill", fmt.Sprintf("pid:%d", victim.Process.Pid))
+	code, stdout, stderr := runCLI(t, "attack", "--for", "1ms", "kill", fmt.Sprintf("pid:%d", victim.Process.Pid))
 	if code != 0 || !strings.Contains(stdout, "not restarted") || strings.Contains(stdout, "undone") {
 		t.Fatalf("exit code %d\n%s%s", code, stdout, stderr)
 	}
@@ -236,6 +239,7 @@ func stopped(t *testing.T, pid int) bool {
 	return bytes.Contains(text, []byte(") T "))
 }
 
+// await is like testkit.Eventually, but polls less often, because some conditions run a docker command.
 func await(t *testing.T, what string, is func() bool) {
 	t.Helper()
 	for range 600 {
@@ -247,8 +251,9 @@ func await(t *testing.T, what string, is func() bool) {
 	t.Fatalf("%s: not within half a minute", what)
 }
 
-// A paused process goes on although the attack was killed, and also if its guard was: then the next start names it.
-func TestNothingStaysPaused(t *testing.T) {
+// If the attack command is killed, its guard process resumes the paused target. If the guard is killed too, the next attack
+// command reports the target, and --undo resumes it.
+func TestAttack_LeavesNoProcessPaused(t *testing.T) {
 	fakeDocker(t)
 	victim := exec.Command("sleep", "600")
 	if err := victim.Start(); err != nil {
@@ -267,13 +272,13 @@ func TestNothingStaysPaused(t *testing.T) {
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
-		await(t, "it is paused", func() bool { return stopped(t, victim.Process.Pid) })
+		await(t, "the target is paused", func() bool { return stopped(t, victim.Process.Pid) })
 		return cmd
 	}
 	first := attack()
 	_ = first.Process.Kill()
 	_ = first.Wait()
-	await(t, "the guard lets it go on", func() bool { return !stopped(t, victim.Process.Pid) })
+	await(t, "the guard resumes the target", func() bool { return !stopped(t, victim.Process.Pid) })
 
 	second := attack()
 	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", second.Process.Pid))
@@ -285,7 +290,7 @@ func TestNothingStaysPaused(t *testing.T) {
 		own, _ := os.ReadFile(thread) // a thread may have ended
 		children = append(children, own...)
 	}
-	_ = second.Process.Signal(syscall.SIGSTOP) // or it would do the guard's work
+	_ = second.Process.Signal(syscall.SIGSTOP) // otherwise the attack would undo the fault when its guard dies
 	for child := range strings.FieldsSeq(string(children)) {
 		if pid, err := strconv.Atoi(child); err == nil {
 			_ = syscall.Kill(pid, syscall.SIGKILL)
@@ -294,14 +299,14 @@ func TestNothingStaysPaused(t *testing.T) {
 	_ = second.Process.Kill()
 	_ = second.Wait()
 	want := fmt.Sprintf("left behind by an earlier attack: pid:%d", victim.Process.Pid)
-	await(t, "the next start names it", func() bool {
-		_, stdout, _ := called(t, "attack")
+	await(t, "the next attack reports the paused target", func() bool {
+		_, stdout, _ := runCLI(t, "attack")
 		return strings.Contains(stdout, want)
 	})
-	if code, stdout, stderr := called(t, "attack", "--undo"); code != 0 || !strings.Contains(stdout, want) || stopped(t, victim.Process.Pid) {
+	if code, stdout, stderr := runCLI(t, "attack", "--undo"); code != 0 || !strings.Contains(stdout, want) || stopped(t, victim.Process.Pid) {
 		t.Errorf("--undo: exit code %d\n%s%s", code, stdout, stderr)
 	}
-	if _, stdout, _ := called(t, "attack"); stdout != "" {
-		t.Errorf("after that: %s", stdout)
+	if _, stdout, _ := runCLI(t, "attack"); stdout != "" {
+		t.Errorf("attack printed %q after --undo, want nothing", stdout)
 	}
 }

@@ -17,7 +17,7 @@ func readPage(t *testing.T, page string) string {
 	return string(text)
 }
 
-// blocks returns the blocks of code of a kind on a page of docs.
+// blocks returns the fenced code blocks of the given kind on a page in docs.
 func blocks(t *testing.T, page, kind string) (list []string) {
 	t.Helper()
 	for _, block := range regexp.MustCompile("(?ms)^```"+kind+"\n(.*?)^```").FindAllStringSubmatch(readPage(t, page), -1) {
@@ -35,10 +35,10 @@ func write(t *testing.T, name, text string) (path string) {
 	return path
 }
 
-func TestTheHistoryOnThePage(t *testing.T) {
+func TestJudge_PrintsOutputShownInDocs(t *testing.T) {
 	lines, answers := blocks(t, "histories.md", "json"), blocks(t, "histories.md", "text output")
 	if len(lines) != 1 || strings.Count(lines[0], "\n") != 12 || len(answers) != 1 {
-		t.Fatalf("%q, %q", lines, answers)
+		t.Fatalf("histories.md has the logs %q and the outputs %q, want one log of 12 lines and one output", lines, answers)
 	}
 	command := blocks(t, "histories.md", "sh")[0]
 	t.Chdir(t.TempDir())
@@ -49,12 +49,12 @@ func TestTheHistoryOnThePage(t *testing.T) {
 		}
 	}
 	args := strings.Fields(command)[1:]
-	if code, stdout, stderr := called(t, args...); code != exitBroken || stdout != answers[0] {
+	if code, stdout, stderr := runCLI(t, args...); code != exitBroken || stdout != answers[0] {
 		t.Errorf("exit code %d, it says\n%s%s\nwant\n%s", code, stdout, stderr, answers[0])
 	}
 }
 
-func TestJudgingHistories(t *testing.T) {
+func TestJudge_ExitCodeAndMessage(t *testing.T) {
 	const held = `{"time":1,"client":"a","event":"granted","lock":"x"}` + "\n"
 	const another = `{"time":9,"client":"a","event":"granted","lock":"y"}` + "\n"
 	const ended = `{"time":9,"client":"a","event":"released","lock":"x"}` + "\n"
@@ -64,36 +64,36 @@ func TestJudgingHistories(t *testing.T) {
 		code int
 		says string
 	}{
-		"a holder has died":         {[]string{write(t, "a", held+later)}, 0, "ok: no violation in 2 acquisitions"},
-		"one writes only grants":    {[]string{write(t, "a", held+later+another)}, exitFailed, "no event of client a shows how long"},
-		"and their losses":          {[]string{write(t, "a", held+later+another+strings.Replace(another, "granted", "lost", 1))}, exitFailed, "no event of client a"},
-		"nothing was held twice":    {[]string{write(t, "a", held)}, 0, "ok: no violation in 1 acquisition by 1 client "},
-		"a file that is empty":      {[]string{write(t, "a", "")}, exitFailed, `no "granted" event`},
-		"nothing but grants":        {[]string{write(t, "a", held+strings.Replace(held, `"a"`, `"b"`, 1))}, exitFailed, "how long a lock was held"},
-		"a line that is wrong":      {[]string{write(t, "a", held+held[:45]+"\n")}, exitFailed, "a:2: the line looks like an event"},
-		"a line of plain text":      {[]string{write(t, "a", held+"Starting\n")}, 0, "a: 1 event, 1 unrelated line\n"},
-		"a file without events":     {[]string{write(t, "a", held), write(t, "b", "Starting\n")}, exitFailed, "b: the file has no lock events"},
-		"an empty archive":          {[]string{write(t, "a", held), write(t, "b.gz", "")}, exitFailed, "b.gz: the file is empty"},
-		"a broken archive":          {[]string{write(t, "b.1", "\x1f\x8b")}, exitFailed, "b.1: unexpected EOF"},
-		"no tokens":                 {[]string{write(t, "a", held+later)}, 0, "not checked: token-order"},
-		"an overlap and a fault":    {[]string{write(t, "a", held+later+ended), write(t, "b", "")}, exitBroken, "BROKEN: 1 violation"},
-		"a name that forges a line": {[]string{write(t, "a", held+strings.ReplaceAll(later, `"b"`, `"b\u001b[2J\nok"`)+ended)}, exitBroken, `b\x1b[2J\nok both held`},
-		"a file that is not":        {[]string{"nothing.jsonl"}, exitFailed, "nothing.jsonl"},
-		"no file":                   {nil, exitUsage, "want at least one log file"},
-		"a flag after the files":    {[]string{write(t, "a", held), "--clock-error", "1s"}, exitUsage, "flags come first"},
-		"a flag that is not":        {[]string{"--clocks", "1s"}, exitUsage, "not defined"},
-		"clocks that are no time":   {[]string{"--clock-error", "much", "a"}, exitUsage, "invalid value"},
-		"help":                      {[]string{"--help"}, 0, "redlock-chaos judge [flags] FILE..."},
+		"a holder has died":                    {[]string{write(t, "a", held+later)}, 0, "ok: no violation in 2 acquisitions"},
+		"a client logs only grants":            {[]string{write(t, "a", held+later+another)}, exitFailed, "no event of client a shows how long"},
+		"a client logs only grants and losses": {[]string{write(t, "a", held+later+another+strings.Replace(another, "granted", "lost", 1))}, exitFailed, "no event of client a"},
+		"nothing was held twice":               {[]string{write(t, "a", held)}, 0, "ok: no violation in 1 acquisition by 1 client "},
+		"a file that is empty":                 {[]string{write(t, "a", "")}, exitFailed, `no "granted" event`},
+		"nothing but grants":                   {[]string{write(t, "a", held+strings.Replace(held, `"a"`, `"b"`, 1))}, exitFailed, "how long a lock was held"},
+		"a line that is wrong":                 {[]string{write(t, "a", held+held[:45]+"\n")}, exitFailed, "a:2: the line looks like an event"},
+		"a line of plain text":                 {[]string{write(t, "a", held+"Starting\n")}, 0, "a: 1 event, 1 unrelated line\n"},
+		"a file without events":                {[]string{write(t, "a", held), write(t, "b", "Starting\n")}, exitFailed, "b: the file has no lock events"},
+		"an empty archive":                     {[]string{write(t, "a", held), write(t, "b.gz", "")}, exitFailed, "b.gz: the file is empty"},
+		"a broken archive":                     {[]string{write(t, "b.1", "\x1f\x8b")}, exitFailed, "b.1: unexpected EOF"},
+		"no tokens":                            {[]string{write(t, "a", held+later)}, 0, "not checked: token-order"},
+		"an overlap and a fault":               {[]string{write(t, "a", held+later+ended), write(t, "b", "")}, exitBroken, "BROKEN: 1 violation"},
+		"a name that forges a line":            {[]string{write(t, "a", held+strings.ReplaceAll(later, `"b"`, `"b\u001b[2J\nok"`)+ended)}, exitBroken, `b\x1b[2J\nok both held`},
+		"a missing file":                       {[]string{"nothing.jsonl"}, exitFailed, "nothing.jsonl"},
+		"no file":                              {nil, exitUsage, "want at least one log file"},
+		"a flag after the files":               {[]string{write(t, "a", held), "--clock-error", "1s"}, exitUsage, "flags come first"},
+		"an unknown flag":                      {[]string{"--clocks", "1s"}, exitUsage, "not defined"},
+		"an invalid clock error":               {[]string{"--clock-error", "much", "a"}, exitUsage, "invalid value"},
+		"help":                                 {[]string{"--help"}, 0, "redlock-chaos judge [flags] FILE..."},
 	} {
-		code, stdout, stderr := called(t, append([]string{"judge"}, tc.args...)...)
+		code, stdout, stderr := runCLI(t, append([]string{"judge"}, tc.args...)...)
 		if code != tc.code || !strings.Contains(stdout+stderr, tc.says) {
 			t.Errorf("%s: exit code %d, want %d, and %q in\n%s%s", name, code, tc.code, tc.says, stdout, stderr)
 		}
 	}
 }
 
-// GitLab shows only the first test of a name.
-func TestJUnitNamesAreUnique(t *testing.T) {
+// GitLab shows only the first of several test cases with the same name.
+func TestJUnit_NamesAreUnique(t *testing.T) {
 	var s junitSuite
 	s.add("job: cannot tell", "one")
 	s.add("job: cannot tell", "another")

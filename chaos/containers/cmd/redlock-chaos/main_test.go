@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"log"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -14,9 +13,10 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/judge"
 	"github.com/quorumlock/quorumlock/chaos/servers"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// The test binary is also the program of the clients, and the guard of an attack, like the command itself.
+// Like the real command, the test binary also serves as a client process and as the guard process that undoes an attack.
 func TestMain(m *testing.M) {
 	if filepath.Base(os.Args[0]) == "redlock-chaos" || len(os.Args) > 1 && (os.Args[1] == "guard" || os.Args[1] == "attack") {
 		os.Exit(run(os.Args[1:], os.Stdout, os.Stderr))
@@ -29,8 +29,8 @@ func TestMain(m *testing.M) {
 	os.Exit(quorumtest.LeakFree(m))
 }
 
-// called runs the command as on a machine without a Docker Engine.
-func called(t *testing.T, args ...string) (code int, stdout, stderr string) {
+// runCLI runs the command as on a machine without a Docker Engine.
+func runCLI(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	t.Setenv("DOCKER_HOST", "unix://"+t.TempDir()+"/none.sock")
 	var out, errs bytes.Buffer
@@ -38,7 +38,7 @@ func called(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	return code, out.String(), errs.String()
 }
 
-func TestWrongCalls(t *testing.T) {
+func TestRun_ReportsUsageErrors(t *testing.T) {
 	t.Setenv("CI", "")
 	for name, tc := range map[string]struct {
 		args []string
@@ -63,7 +63,7 @@ func TestWrongCalls(t *testing.T) {
 		"help of run":                         {[]string{"run", "--help"}, 0, "--scenario NAMES"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			code, _, stderr := called(t, tc.args...)
+			code, _, stderr := runCLI(t, tc.args...)
 			if code != tc.code || !strings.Contains(stderr, tc.says) {
 				t.Errorf("exit code %d, output %q; want %d and %q", code, stderr, tc.code, tc.says)
 			}
@@ -71,25 +71,26 @@ func TestWrongCalls(t *testing.T) {
 	}
 }
 
-// Without an engine, the command runs what it can, and lists what it skips. In CI, that is an error.
-func TestWithoutAnEngine(t *testing.T) {
+// Without a Docker Engine, the command runs the scenarios that it can, and lists those that it skips. In CI, a missing
+// engine is an error.
+func TestRun_SkipsContainerScenariosWithoutEngine(t *testing.T) {
 	t.Setenv("CI", "")
-	code, out, _ := called(t, "--list")
+	code, out, _ := runCLI(t, "--list")
 	for _, want := range []string{"kill ", "no-owner", "skipped: containers: no Docker Engine", "skipped: full-disk needs containers"} {
 		if code != 0 || !strings.Contains(out, want) {
 			t.Errorf("exit code %d, output without %q:\n%s", code, want, out)
 		}
 	}
-	if _, out, _ := called(t, "--list", "--scenario", "stall"); !strings.Contains(out, "stall") || strings.Contains(out, "full-disk") {
-		t.Errorf("stall is taken for all:\n%s", out)
+	if _, out, _ := runCLI(t, "--list", "--scenario", "stall"); !strings.Contains(out, "stall") || strings.Contains(out, "full-disk") {
+		t.Errorf("--scenario stall must list only that scenario, although its name contains \"all\":\n%s", out)
 	}
 	t.Setenv("CI", "true")
-	if code, _, stderr := called(t, "--list"); code != exitFailed || !strings.Contains(stderr, "no Docker Engine") {
+	if code, _, stderr := runCLI(t, "--list"); code != exitFailed || !strings.Contains(stderr, "no Docker Engine") {
 		t.Errorf("with CI=true: exit code %d, output %q", code, stderr)
 	}
 }
 
-func TestEachScenarioIsPlayedOnce(t *testing.T) {
+func TestScenarioFlag_RemovesDuplicates(t *testing.T) {
 	t.Setenv("CI", "")
 	for names, want := range map[string]int{"mixed": 1, "mixed,pause,mixed": 2, "pause,all": len((campaign.Plan{}).Scenarios())} {
 		list, err := options{scenarios: names}.pick()
@@ -97,18 +98,16 @@ func TestEachScenarioIsPlayedOnce(t *testing.T) {
 			t.Errorf("--scenario %s: %d scenarios, error %v; want %d", names, len(list), err, want)
 		}
 	}
-	if code, out, _ := called(t, "--cluster", "process", "--list", "--scenario", "pause,wipe,pause"); code != 0 || strings.Count(out, "pause ") != 1 || strings.Contains(out, "no-owner ") {
+	if code, out, _ := runCLI(t, "--cluster", "process", "--list", "--scenario", "pause,wipe,pause"); code != 0 || strings.Count(out, "pause ") != 1 || strings.Contains(out, "no-owner ") {
 		t.Errorf("exit code %d, and it lists:\n%s", code, out)
 	}
 }
 
 // A scenario on processes writes a page, its JSON and the history.
-func TestAReportIsWritten(t *testing.T) {
-	if _, err := exec.LookPath("redis-server"); err != nil && os.Getenv("CI") != "true" {
-		t.Skipf("this test needs redis-server: %v", err)
-	}
+func TestRun_WritesReportFiles(t *testing.T) {
+	testkit.NeedProgram(t, "redis-server")
 	folder := t.TempDir()
-	code, out, stderr := called(t, "--cluster", "process", "--scenario", "client-kill", "--for", "9s", "--out", folder)
+	code, out, stderr := runCLI(t, "--cluster", "process", "--scenario", "client-kill", "--for", "9s", "--out", folder)
 	if code != 0 || !strings.Contains(out, "client-kill") || !strings.Contains(out, "1 scenario in") || !strings.Contains(out, "ok") {
 		t.Fatalf("exit code %d:\n%s%s", code, out, stderr)
 	}
@@ -131,20 +130,20 @@ func judgeAgain(t *testing.T, folder string) {
 	if err := os.Remove(page); err != nil {
 		t.Fatal(err)
 	}
-	if code, out, stderr := called(t, "--judge", folder); code != 0 || !strings.Contains(out, "ok") {
+	if code, out, stderr := runCLI(t, "--judge", folder); code != 0 || !strings.Contains(out, "ok") {
 		t.Errorf("--judge: exit code %d:\n%s%s", code, out, stderr)
 	}
 	if _, err := os.Stat(page); err != nil {
 		t.Error(err)
 	}
-	if code, _, _ := called(t, "--judge", t.TempDir()); code != exitFailed {
+	if code, _, _ := runCLI(t, "--judge", t.TempDir()); code != exitFailed {
 		t.Errorf("--judge without a report: exit code %d, want %d", code, exitFailed)
 	}
 }
 
-// A violation makes the command exit with 1, and print a line with the command that repeats the run. What was interrupted or
-// could not be played is no success either, also when it is judged again.
-func TestTheVerdictIsTheExitCode(t *testing.T) {
+// After a violation, the command exits with 1 and prints the command that repeats the run. A campaign that was interrupted,
+// or has a scenario that could not run, does not exit with 0 either.
+func TestVerdict_DeterminesExitCode(t *testing.T) {
 	good := campaign.Run{Scenario: "kill", Report: judge.Report{Covered: experiment.Coverage{Acquired: 1}, Verdicts: []judge.Verdict{{Invariant: "mutual-exclusion"}}}}
 	aborted, broken, silent := good, good, good
 	silent.Doubt, silent.Report.Short = "no events", []string{"acquired: 0, want at least 4"}

@@ -46,7 +46,7 @@ func looksLike(output, sample string) bool {
 	return regexp.MustCompile(`(?s)^` + strings.Join(words, `\s+`) + `\n$`).MatchString(output)
 }
 
-func TestTheWorkerOnThePageIsTheExample(t *testing.T) {
+func TestFaultTestingPage_ShowsExampleWorker(t *testing.T) {
 	text, err := os.ReadFile("../../../../examples/anylock/worker.py")
 	if shown := blocks(t, "fault-testing.md", "python"); err != nil || len(shown) != 1 || shown[0] != string(text) {
 		t.Errorf("fault-testing.md shows %q, want worker.py: %v", shown, err)
@@ -54,7 +54,7 @@ func TestTheWorkerOnThePageIsTheExample(t *testing.T) {
 }
 
 // The commands in fault-testing.md exit and print as the page says. The test replaces Docker and the ports.
-func TestTheCommandsOnThePage(t *testing.T) {
+func TestFaultTestingPage_CommandsWorkAsShown(t *testing.T) {
 	program(t, "", "python3 --version", "/usr/bin/python3 -c 'import redis'", "curl --version")
 	calls := fakeDocker(t)
 	folder := t.TempDir()

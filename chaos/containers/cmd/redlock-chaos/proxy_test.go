@@ -14,7 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
 )
 
-func TestTheProxyDoesAsItIsTold(t *testing.T) {
+func TestProxy_AppliesFaultsFromControlAPI(t *testing.T) {
 	proxy, err := faultproxy.Start(quorumtest.RedisServer(t).Addr(), 1)
 	if err != nil {
 		t.Fatal(err)
@@ -53,7 +53,7 @@ func TestTheProxyDoesAsItIsTold(t *testing.T) {
 		}
 		ask("POST", "/heal", "")
 		answers := false
-		for range 20 { // connections that were cut are found out first
+		for range 20 { // the first requests may fail on connections that the fault broke
 			answers = answers || client.Ping(t.Context()).Err() == nil
 		}
 		if !answers {
@@ -66,16 +66,16 @@ func TestTheProxyDoesAsItIsTold(t *testing.T) {
 		}
 	}
 	if code, _ := ask("POST", "/cut", "http://a.web.page"); code != http.StatusForbidden {
-		t.Errorf("a web page may cut: %d", code)
+		t.Errorf("a request with an Origin header got status %d, want 403", code)
 	}
 	if _, text := ask("GET", "/", ""); !strings.Contains(text, `"held":`) || !strings.Contains(text, `"reset":`) {
-		t.Errorf("it says it did %s", text)
+		t.Errorf("GET / = %s, want counters for held and reset", text)
 	}
 	for want, args := range map[string][]string{
 		"want the address of one Redis server": {"proxy"},
 		"want a loopback address":              {"proxy", "--control", "0.0.0.0:0", proxy.Addr()},
 	} {
-		if code, _, stderr := called(t, args...); code != exitUsage || !strings.Contains(stderr, want) {
+		if code, _, stderr := runCLI(t, args...); code != exitUsage || !strings.Contains(stderr, want) {
 			t.Errorf("%q: exit code %d, %s", args, code, stderr)
 		}
 	}

@@ -123,9 +123,9 @@ func writeRow(page *strings.Builder, cells ...string) {
 func sentence(text string) string { return strings.ToUpper(text[:1]) + text[1:] + "." }
 
 // The help of each command starts with its usage, an example and its flags, and the flags of the example exist.
-func TestHelpStartsWithUsageExampleAndFlags(t *testing.T) {
+func TestHelp_StartsWithUsageExampleAndFlags(t *testing.T) {
 	for _, c := range subcommands {
-		code, _, help := called(t, c.name, "--help")
+		code, _, help := runCLI(t, c.name, "--help")
 		example, flags := strings.Index(help, "\nExample:\n"), strings.Index(help, "\nFlags:\n")
 		if code != 0 || !strings.HasPrefix(help, "Usage: redlock-chaos "+c.name) || example < 0 || flags < example || flags > 400 {
 			t.Errorf("%s --help: exit code %d\n%s", c.name, code, help)
@@ -139,7 +139,7 @@ func TestHelpStartsWithUsageExampleAndFlags(t *testing.T) {
 }
 
 // The help of attack describes exactly the faults that package attack supports.
-func TestHelpListsTheFaultsOfAttack(t *testing.T) {
+func TestHelp_ListsFaultsOfAttack(t *testing.T) {
 	var listed []string
 	for _, row := range attackCommand.sections[0].rows {
 		listed = append(listed, row[0])

@@ -10,11 +10,11 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/sim"
 )
 
-// With Apart, a fault waits until earlier ones have ended, even if that takes longer than planned. Faults for which no
-// time is left do not start.
-func TestFaultsAreKeptApart(t *testing.T) {
+// With Scenario.Apart, a fault is postponed until the earlier faults have ended, even if they last longer than planned. A
+// fault that no longer fits into the run does not start.
+func TestApart_PostponesOverlappingFaults(t *testing.T) {
 	at := func(n int) time.Duration { return time.Duration(n) * 100 * time.Millisecond }
-	s := plain(
+	s := contentionScenario(
 		experiment.Fault{Kind: experiment.Pause, Nodes: []int{0}, At: at(2), For: at(4)},
 		experiment.Fault{Kind: experiment.Cut, Nodes: []int{1}, At: at(3), For: at(1)}, // starts during the first fault
 		experiment.Fault{Kind: experiment.Pause, Nodes: []int{2}, At: at(7), For: at(4)},
@@ -23,7 +23,7 @@ func TestFaultsAreKeptApart(t *testing.T) {
 	)
 	s.For, s.Apart, s.Holds, s.Least = at(18), at(3), []experiment.Invariant{judge.WellFormed}, experiment.Coverage{}
 	_, h := simulators[0].play(t, 1, s, sim.Network{})
-	began, schedule := begins(h), s.Schedule
+	began, schedule := faultStarts(h), s.Schedule
 	want := []time.Duration{at(2), at(3), at(9), at(16)}
 	if !slices.Equal(began, want) {
 		t.Fatalf("faults began at %v, want %v", began, want)
@@ -35,31 +35,31 @@ func TestFaultsAreKeptApart(t *testing.T) {
 		{Kind: experiment.Pause, Nodes: []int{2}, At: at(8), For: at(2)},
 	}
 	_, h = simulators[0].play(t, 1, s, sim.Network{})
-	if got := begins(h); !slices.Equal(got, []time.Duration{at(2), at(12), at(17)}) {
-		t.Errorf("faults began at %v: a node that restarted was to be waited for", got)
+	if got := faultStarts(h); !slices.Equal(got, []time.Duration{at(2), at(12), at(17)}) {
+		t.Errorf("faults began at %v, want each to wait for the quarantine of the restarted node", got)
 	}
 	s.For, s.Quarantine, s.Schedule = at(15), 0, schedule
 	_, h = simulators[0].play(t, 1, s, sim.Network{})
 	for _, e := range h {
 		if e.Kind == experiment.FaultBegan && e.At > at(14) {
-			t.Errorf("%s began at %v, with no time left", e.Fault, e.At)
+			t.Errorf("%s began at %v, want no fault so near the end of the run", e.Fault, e.At)
 		}
 	}
 }
 
 func TestAwaitGrant_PostponesAFaultUntilALockIsAcquired(t *testing.T) {
 	const planned = 333 * time.Millisecond
-	s := plain(experiment.Fault{Kind: experiment.Pause, Nodes: []int{0}, At: planned, For: 100 * time.Millisecond, AwaitGrant: time.Minute})
+	s := contentionScenario(experiment.Fault{Kind: experiment.Pause, Nodes: []int{0}, At: planned, For: 100 * time.Millisecond, AwaitGrant: time.Minute})
 	s.Holds, s.Least = []experiment.Invariant{judge.WellFormed}, experiment.Coverage{}
 	_, h := simulators[0].play(t, 1, s, sim.Network{})
 	grant := slices.IndexFunc(h, func(e experiment.Event) bool { return e.Kind == experiment.Acquired && e.At > planned })
-	if got := begins(h); grant < 0 || !slices.Equal(got, []time.Duration{h[grant].At.Round(time.Millisecond)}) {
+	if got := faultStarts(h); grant < 0 || !slices.Equal(got, []time.Duration{h[grant].At.Round(time.Millisecond)}) {
 		t.Errorf("faults began at %v, want one at the first grant after %v", got, planned)
 	}
 }
 
-// begins returns when the faults started, except the reactive one.
-func begins(h experiment.History) []time.Duration {
+// faultStarts returns the start times of all faults except the Wipe, which an event triggers.
+func faultStarts(h experiment.History) []time.Duration {
 	var began []time.Duration
 	for _, e := range h {
 		if e.Kind == experiment.FaultBegan && e.Fault != experiment.Wipe {

@@ -13,10 +13,10 @@ import (
 // releaseWithoutOrder is the last release that lacks taskqueue.OneAtATime.
 const releaseWithoutOrder = "bd20a5018c0d"
 
-// After a rollback to releaseWithoutOrder, a consumer finds and runs every task that waits for its turn, also those whose
-// predecessor is to be retried, or has a consumer that died. When the present version comes back, the next task with the key
-// does not wait for them.
-func TestAReleasedConsumerRunsWhatWaitsForItsTurn(t *testing.T) {
+// After a rollback to a release without OneAtATime, its consumer must run every task that was waiting for an earlier task
+// with the same key, even if that earlier task awaits a retry or its consumer has died. After upgrading again, a new task
+// with the key must not wait for the tasks that have already run.
+func TestOneAtATime_RollbackRunsBlockedTasks(t *testing.T) {
 	at := newServers(t, quorumtest.LockNodes(t, 3), releasedUser).addresses
 	released, present := start(t, "released", releasedClient(t, releaseWithoutOrder, "ordered.go"), nil, at), startPresent(t, at)
 	const queue = "turns"

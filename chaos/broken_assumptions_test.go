@@ -8,11 +8,13 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/judge"
 	"github.com/quorumlock/quorumlock/chaos/load"
 	"github.com/quorumlock/quorumlock/chaos/sim"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// The checks must detect every broken assumption. A check that does not would accept anything.
-func TestSimulatedBrokenAssumptionsAreCaught(t *testing.T) {
-	simulated(t)
+// Each case breaks one assumption of the lock on purpose, and the checks of mutual exclusion must report a violation. This
+// shows that the checks can fail.
+func TestSimulatedBrokenAssumptions_AreDetected(t *testing.T) {
+	skipUnderRace(t)
 	const ttl = 2 * time.Second
 	all := []int{0, 1, 2, 3, 4}
 	tests := map[string]struct {
@@ -20,12 +22,12 @@ func TestSimulatedBrokenAssumptionsAreCaught(t *testing.T) {
 		schedule experiment.Schedule
 		open     func(experiment.Member) (experiment.Lock, error) // nil: the default lock
 	}{
-		"amnesia of a majority": {
-			"three nodes forget right after a lease was given, and come back at once",
+		"a majority loses its data": {
+			"three nodes restart without their data right after a grant",
 			every(ttl/2, experiment.Fault{Kind: experiment.KillWiped, On: experiment.Acquired, Nodes: []int{0, 1, 2}, For: time.Millisecond}), nil,
 		},
-		"amnesia of a minority": {
-			"two nodes forget right after a lease was given by the only three that its client reached",
+		"a minority loses its data": {
+			"two nodes lose their data right after a grant by the only three nodes that the client can reach",
 			append(every(ttl/8, experiment.Fault{Kind: experiment.Wipe, On: experiment.Acquired, Nodes: []int{0, 1}}),
 				experiment.Fault{Kind: experiment.Cut, Clients: []int{0, 1}, Nodes: []int{3, 4}}), nil,
 		},
@@ -52,7 +54,7 @@ func TestSimulatedBrokenAssumptionsAreCaught(t *testing.T) {
 			for _, s := range simulators {
 				t.Run(s.name, func(t *testing.T) {
 					for _, seed := range seeds(t, 3) {
-						scenario := planted(tc.about, ttl, tc.schedule)
+						scenario := violatingScenario(tc.about, ttl, tc.schedule)
 						scenario.Load.Open = tc.open
 						r, _ := s.play(t, seed, scenario, sim.Network{})
 						if !r.OK() {
@@ -74,8 +76,8 @@ func every(pause time.Duration, f experiment.Fault) experiment.Schedule {
 	return schedule
 }
 
-// planted returns a scenario in which both checks of mutual exclusion must find violations.
-func planted(about string, ttl time.Duration, schedule experiment.Schedule) experiment.Scenario {
+// violatingScenario returns a scenario in which both checks of mutual exclusion must find violations.
+func violatingScenario(about string, ttl time.Duration, schedule experiment.Schedule) experiment.Scenario {
 	s := experiment.Scenario{
 		Name: "planted", About: about, Nodes: 5, Schedule: schedule, For: 10 * time.Second,
 		Holds:  []experiment.Invariant{judge.WellFormed, judge.ChecksAgree(time.Minute), judge.OnlyOwnersChangeKeys},
@@ -90,21 +92,21 @@ func planted(about string, ttl time.Duration, schedule experiment.Schedule) expe
 	return s
 }
 
-// The drift limit is where theory predicts it, to a tenth of a percent of a clock's rate. A client relies on a lease
-// for TTL*(1-Rate) - Granularity. So nodes keep it long enough if their clocks run at up to
-// TTL/(TTL*(1-Rate)-Granularity), provided that the client does not check their clocks.
-func TestSimulatedDriftHasASharpBoundary(t *testing.T) {
-	simulated(t)
+// Mutual exclusion fails at the clock rate that theory predicts, to within 0.1%. A client relies on a lease for TTL*(1-Rate)
+// - Granularity. Nodes therefore keep the key long enough if their clocks run at a rate of up to
+// TTL/(TTL*(1-Rate)-Granularity). The clients in this test do not check the nodes' clocks.
+func TestSimulatedDrift_FailsAtPredictedRate(t *testing.T) {
+	skipUnderRace(t)
 	findDriftBoundary(t, 1)
 }
 
-// TestProveDriftHasASharpBoundary does the same with more seeds.
-func TestProveDriftHasASharpBoundary(t *testing.T) {
-	prove(t)
+// This test looks for the clock rate at which mutual exclusion fails with 8 seeds instead of 1.
+func TestProveDrift_FailsAtPredictedRate(t *testing.T) {
+	testkit.SkipUnlessFullRun(t)
 	findDriftBoundary(t, 8)
 }
 
-func findDriftBoundary(t *testing.T, few int) {
+func findDriftBoundary(t *testing.T, seedCount int) {
 	t.Helper()
 	const (
 		ttl    = 2 * time.Second
@@ -114,23 +116,23 @@ func findDriftBoundary(t *testing.T, few int) {
 		rate float64
 		want int // number of failing seeds; -1: any
 	}{
-		{0.0095, 0}, {0.0105, 0}, {0.0110, 0}, {0.0115, -1}, {0.0125, few}, {0.0200, few},
+		{0.0095, 0}, {0.0105, 0}, {0.0110, 0}, {0.0115, -1}, {0.0125, seedCount}, {0.0200, seedCount},
 	} {
 		bad := 0
-		for seed := range uint64(few) {
-			if r, _ := simulators[0].play(t, seed, drifting(ttl, 1+tc.rate, experiment.Timeless(experiment.Redlock())), still); !r.OK() {
+		for seed := range uint64(seedCount) {
+			if r, _ := simulators[0].play(t, seed, drifting(ttl, 1+tc.rate, experiment.Timeless(experiment.Redlock())), fastNetwork); !r.OK() {
 				bad++
 			}
 		}
-		t.Logf("node clocks %+.2f %% (theory: safe up to %+.2f %%): %d of %d seeds bad", tc.rate*100, theory*100, bad, few)
+		t.Logf("node clocks %+.2f %% (theory: safe up to %+.2f %%): %d of %d seeds bad", tc.rate*100, theory*100, bad, seedCount)
 		if tc.want >= 0 && bad != tc.want {
-			t.Errorf("node clocks %+.2f %%: %d of %d seeds bad, want %d", tc.rate*100, bad, few, tc.want)
+			t.Errorf("node clocks %+.2f %%: %d of %d seeds bad, want %d", tc.rate*100, bad, seedCount, tc.want)
 		}
 	}
 }
 
-// still is a network almost without delays, because every delay makes the lock a little safer.
-var still = sim.Network{Least: time.Microsecond, Most: 10 * time.Microsecond}
+// fastNetwork has almost no delays, because every delay makes the lock a little safer and would hide the limit.
+var fastNetwork = sim.Network{Least: time.Microsecond, Most: 10 * time.Microsecond}
 
 // drifting returns a scenario in which the clocks of all nodes run at the given rate. Leases are used until their end,
 // and other clients compete for the lock all the time.

@@ -28,7 +28,7 @@ const (
 	queueCommands = "+hello +client|id +client|unblock +eval +evalsha +time +exists +pttl +get +set +setnx +del +hget +hset " +
 		"+zadd +zcard +zrange +zrangebyscore +zrem +xadd +xlen +xrange +xreadgroup +xgroup +xinfo +xpending +xclaim +xack +xdel +xtrim"
 
-	// The releases with taskqueue.OneAtATime need more.
+	// Releases that have taskqueue.OneAtATime need additional keys and commands.
 	orderedQueueKeys     = queueKeys + " turns permits:*"
 	orderedQueueCommands = queueCommands + " +zscan +xrevrange"
 )
@@ -61,8 +61,9 @@ func startCommit(t *testing.T, at Addresses, commit string) *peer {
 	return start(t, commit, releasedClient(t, commit, omitted...), nil, withQueueUser(t, at, commit))
 }
 
-// A uniqueness key stays taken while a released worker retries its task, and is free when that worker has ended the task.
-func TestUniqueBesideReleasedWorkers(t *testing.T) {
+// A uniqueness key stays taken while a worker of an earlier release retries its task. The key is free once that worker has
+// completed the task or moved it to the dead-letter queue.
+func TestUnique_WorksWithReleasedWorkers(t *testing.T) {
 	at := newServers(t, quorumtest.LockNodes(t, 3), releasedUser).addresses
 	data := connect(t, strings.TrimPrefix(at.Data, "redis://"))
 	for commit := range queueRights {
@@ -95,8 +96,9 @@ func TestUniqueBesideReleasedWorkers(t *testing.T) {
 	}
 }
 
-// This version runs tasks without keys, and their retries and dead letters, with the permissions of every release.
-func TestQueuesWithoutKeysNeedNoNewPermissions(t *testing.T) {
+// With the ACL permissions that any earlier release documented, this version can run tasks that have no ordering or
+// uniqueness key, including their retries and dead letters.
+func TestQueue_NeedsNoNewPermissionsWithoutKeys(t *testing.T) {
 	at := newServers(t, quorumtest.LockNodes(t, 3), releasedUser).addresses
 	for commit := range queueRights {
 		t.Run(commit, func(t *testing.T) {
@@ -115,8 +117,9 @@ func TestQueuesWithoutKeysNeedNoNewPermissions(t *testing.T) {
 	}
 }
 
-// Workers of the release and of this version replace each other after any step, while both versions publish.
-func TestOrderBesideReleasedWorkers(t *testing.T) {
+// Tasks with the same key run in order even if workers of the last release and of this version take turns, and both versions
+// publish.
+func TestOneAtATime_KeepsOrderAcrossVersions(t *testing.T) {
 	at := newServers(t, quorumtest.LockNodes(t, 3), releasedUser).addresses
 	peers := []*peer{startCommit(t, at, release), startPresent(t, withQueueUser(t, at, release))}
 	const queue = "mixed"
@@ -141,8 +144,8 @@ func TestOrderBesideReleasedWorkers(t *testing.T) {
 	}
 }
 
-// Beside a released worker, a key from UniqueUntilStarted is free once its task has started, and every task runs.
-func TestUniqueUntilStarted_BesideReleasedWorkers(t *testing.T) {
+// With a worker of an earlier release, a key from UniqueUntilStarted is free once its task has started, and every task runs.
+func TestUniqueUntilStarted_WorksWithReleasedWorkers(t *testing.T) {
 	at := newServers(t, quorumtest.LockNodes(t, 3), releasedUser).addresses
 	data := connect(t, strings.TrimPrefix(at.Data, "redis://"))
 	for commit := range queueRights {
@@ -179,8 +182,9 @@ func TestUniqueUntilStarted_BesideReleasedWorkers(t *testing.T) {
 	}
 }
 
-// The first task is published before any group exists. The group audit runs ahead on this version, while both versions
-// publish. Then only released workers are left for the default group, as after a rollback, and they keep the order.
+// The first task is published before any consumer group exists. The group "audit" runs ahead on this version, while both
+// versions publish. Then only workers of an earlier release serve the default group, as after a rollback. They must run all
+// tasks in order.
 func TestOneAtATime_ReleasedWorkersDrainSharedFIFO(t *testing.T) {
 	at := newServers(t, quorumtest.LockNodes(t, 3), releasedUser).addresses
 	data := connect(t, strings.TrimPrefix(at.Data, "redis://"))

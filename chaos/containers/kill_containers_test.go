@@ -41,11 +41,12 @@ func runScenario(t *testing.T, name string, d time.Duration, seed uint64) campai
 func skipIfShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("takes minutes; TestTheLockHoldsWhileContainersAreKilled is the short form")
+		t.Skip("takes minutes; TestKilledContainers_LockStaysSafe is the short form")
 	}
 }
 
-// safety are the invariants that hold however slow the machine is. The others limit how long something takes.
+// safety lists the invariants that must hold however slow the machine is. The other invariants limit how long something
+// takes.
 var safety = []string{"well-formed", "mutual-exclusion", "token-order", "linearizable", "judges-agree", "every-key-expires"}
 
 // wantHeld fails the test unless each invariant was checked and has held.
@@ -60,7 +61,7 @@ func wantHeld(t *testing.T, run campaign.Run, invariants ...string) {
 
 // Containers are killed with SIGKILL and restarted under load, with and without their data. CI runs this test on machines of
 // any speed, so it checks only safety, and one kill of each kind is enough.
-func TestTheLockHoldsWhileContainersAreKilled(t *testing.T) {
+func TestKilledContainers_LockStaysSafe(t *testing.T) {
 	for _, kind := range []experiment.FaultKind{experiment.Kill, experiment.KillWiped} {
 		t.Run(string(kind), func(t *testing.T) {
 			run := runScenario(t, string(kind), campaign.Shortest, 1)
@@ -90,7 +91,7 @@ var firstKinds = []experiment.FaultKind{
 }
 
 // The lock holds on five containers through faults of many kinds, one after the other.
-func TestTheLockHoldsThroughFaultsOfContainers(t *testing.T) {
+func TestMixedContainerFaults_ViolateNoInvariant(t *testing.T) {
 	skipIfShort(t)
 	run := runScenario(t, "mixed", time.Minute, 1)
 	for _, violation := range run.Violations() {
@@ -105,9 +106,10 @@ func TestTheLockHoldsThroughFaultsOfContainers(t *testing.T) {
 	}
 }
 
-// The checks detect a lock without a guard, without an allowance for drift, or without a check of the owner. That
-// requires two clients that compete within a few seconds or milliseconds. If the machine stalls, they may miss each other.
-func TestBrokenLocksAreSeen(t *testing.T) {
+// The checks must detect a lock without a restart guard, without an allowance for clock drift, or without a check of the
+// owner. Detection needs two clients that compete within a few seconds or milliseconds, so a run is repeated if the machine
+// stalled.
+func TestBrokenLocks_AreDetected(t *testing.T) {
 	skipIfShort(t)
 	const stall = 20 * time.Millisecond // about half of the overlap that no-drift provokes
 	for name, d := range map[string]time.Duration{"amnesia": 15 * time.Second, "no-drift": 20 * time.Second, "no-owner": 15 * time.Second} {
@@ -122,7 +124,7 @@ func TestBrokenLocksAreSeen(t *testing.T) {
 }
 
 // The lock holds on containers that replicate to each other, or form a Redis Cluster.
-func TestTheLockHoldsOnGroupsOfContainers(t *testing.T) {
+func TestReplicatedContainers_FailoversViolateNoInvariant(t *testing.T) {
 	skipIfShort(t)
 	for _, s := range (campaign.Plan{}).Groups() {
 		t.Run(s.Name, func(t *testing.T) {

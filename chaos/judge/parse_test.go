@@ -14,8 +14,8 @@ import (
 //
 //	20ms c1/3 acquired token=1 left=1s votes=3
 //
-// The fields are the time, the client with its lease, the client, the node or "-", the kind, and further fields. The
-// lock is called "job" unless name= sets another name.
+// The fields are the time, the actor, the kind of event, and optional attributes. The actor is a client and lease number
+// (c1/3), a client (c1), a node (n1) or "-". The lock is called "job" unless name= sets another name.
 func parse(t *testing.T, story string) history {
 	t.Helper()
 	var h history
@@ -23,7 +23,7 @@ func parse(t *testing.T, story string) history {
 		if strings.TrimSpace(text) == "" {
 			continue
 		}
-		e, err := parseStory(strings.Fields(text))
+		e, err := parseEvent(strings.Fields(text))
 		if err != nil {
 			t.Fatalf("%q: %v", text, err)
 		}
@@ -32,7 +32,7 @@ func parse(t *testing.T, story string) history {
 	return h
 }
 
-func parseStory(words []string) (event, error) {
+func parseEvent(words []string) (event, error) {
 	if len(words) < 3 {
 		return event{}, fmt.Errorf("want a time, who, and a kind")
 	}
@@ -103,7 +103,7 @@ func set(e *event, word string) (err error) {
 	case "err":
 		e.Err = value
 	default:
-		err = fmt.Errorf("%q says nothing", word)
+		err = fmt.Errorf("unknown attribute %q", word)
 	}
 	return err
 }

@@ -30,8 +30,8 @@ func charging() experiment.Scenario {
 }
 
 // The scenario in README.md reaches its minimum coverage, and violates no invariant.
-func TestSimulatedScenarioOfThePage(t *testing.T) {
-	simulated(t)
+func TestSimulatedReadmeScenario_Passes(t *testing.T) {
+	skipUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		ctx, scenario, seed := t.Context(), charging(), uint64(1)
 		report, history, err := chaos.Run(ctx, scenario, sim.NewMemory(seed, sim.Network{}), experiment.Settings{Seed: seed})

@@ -1,22 +1,22 @@
 package main
 
 import (
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/quorumlock/quorumlock/chaos/upgrade/api"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// Programs that were written for the release compile with this version, and find the same names in JSON.
-func TestProgramsOfTheReleaseCompile(t *testing.T) {
+// The exported API and the JSON field names of the last release still exist, so programs written for it keep compiling.
+func TestAPI_IsCompatibleWithRelease(t *testing.T) {
 	tree := releasedTree(t, release)
 	for module, dependencies := range map[string]string{
 		".": "", "redlock/redlockotel": "", "redlock/redlockprom": "", "chaos/containers": "that of Docker", "benchmarks/peers": "those of etcd",
 	} {
 		t.Run(module, func(t *testing.T) {
-			if dependencies != "" && testing.Short() && os.Getenv("CI") != "true" {
+			if dependencies != "" && testing.Short() && !testkit.InCI() {
 				t.Skipf("it would download dozens of modules, %s among them", dependencies)
 			}
 			released, err := api.Load(filepath.Join(tree, module))
@@ -34,13 +34,14 @@ func TestProgramsOfTheReleaseCompile(t *testing.T) {
 	}
 }
 
-// documentedUser is the file, among the data of a release, with the command by which its docs/servers.md makes a Redis user.
+// documentedUser is the file in a release's test data that holds the ACL SETUSER command from its docs/servers.md.
 const documentedUser = "user.acl"
 
 const releasedUser = releaseData + "/" + documentedUser
 
-// Nobody has adapted the user to a change.
-func TestTheUserIsThatOfTheRelease(t *testing.T) {
+// The ACL user in the test data must be exactly the one that the release documented. Otherwise somebody could make the
+// compatibility tests pass by granting more permissions.
+func TestReleasedUser_MatchesReleaseDocs(t *testing.T) {
 	_, user, _ := strings.Cut(string(read(t, filepath.Join(releasedTree(t, release), "docs", "servers.md"))), "```\nACL SETUSER")
 	user, _, _ = strings.Cut("ACL SETUSER"+user, "```")
 	if *update {
