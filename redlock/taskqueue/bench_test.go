@@ -9,6 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
@@ -22,7 +23,7 @@ func BenchmarkDrain(b *testing.B) {
 			for left := b.N; left > 0; {
 				batch := make([]string, min(left, taskqueue.MaxCount))
 				_, err := p.PublishMany(b.Context(), batch)
-				must(b, err)
+				testkit.Must(b, err)
 				left -= len(batch)
 			}
 			var done atomic.Int64
@@ -51,14 +52,14 @@ func BenchmarkPublish(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {
 			_, err := p.Publish(b.Context(), "p")
-			must(b, err)
+			testkit.Must(b, err)
 		}
 	})
 	b.Run("many", func(b *testing.B) {
 		batch := make([]string, 100)
 		for b.Loop() {
 			_, err := p.PublishMany(b.Context(), batch)
-			must(b, err)
+			testkit.Must(b, err)
 		}
 		b.ReportMetric(float64(len(batch)*b.N)/b.Elapsed().Seconds(), "tasks/s")
 	})

@@ -12,30 +12,31 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/leader"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
 // All keys of a queue are in one Cluster slot, and every operation works there.
-func TestOnACluster(t *testing.T) {
+func TestCluster_SupportsAllOperations(t *testing.T) {
 	nodes := quorumtest.Cluster(t)
 	c := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{nodes[0].Options().Addr}})
 	t.Cleanup(func() { _ = c.Close() })
 	names := []string{"queue 0", "queue 1", "queue 2", "queue 3"} // on both nodes
 	for _, name := range names {
-		wholeQueue(t, c, name)
+		exerciseQueue(t, c, name)
 	}
 	if found, err := taskqueue.Queues(t.Context(), c); err != nil || !slices.Equal(found, names) {
-		t.Errorf("there are %q, %v; want %q", found, err, names)
+		t.Errorf("Queues() = %q, %v; want %q", found, err, names)
 	}
 	for i, node := range nodes {
 		if node.DBSize(t.Context()).Val() == 0 {
-			t.Errorf("node %d has no keys, so half of this was not tested", i)
+			t.Errorf("node %d has no keys, want queues on both nodes", i)
 		}
 	}
 }
 
-func TestOnARing(t *testing.T) {
+func TestRing_SupportsAllOperations(t *testing.T) {
 	addrs := make(map[string]string)
 	for i, s := range quorumtest.Fleet(t, 2) {
 		addrs[fmt.Sprint("shard ", i)] = s.Addr()
@@ -43,19 +44,19 @@ func TestOnARing(t *testing.T) {
 	ring := redis.NewRing(&redis.RingOptions{Addrs: addrs})
 	t.Cleanup(func() { _ = ring.Close() })
 	for n := range 4 {
-		wholeQueue(t, ring, fmt.Sprint("queue ", n))
+		exerciseQueue(t, ring, fmt.Sprint("queue ", n))
 	}
 }
 
-// wholeQueue publishes tasks of every kind and checks their outcomes.
-func wholeQueue(t *testing.T, c redis.UniversalClient, queue string) {
+// exerciseQueue publishes tasks of every kind and checks their outcomes.
+func exerciseQueue(t *testing.T, c redis.UniversalClient, queue string) {
 	t.Helper()
 	p, err := taskqueue.NewProducer[string](c, queue)
-	must(t, err)
+	testkit.Must(t, err)
 	m, err := taskqueue.NewMaintainer(c, queue, nil, taskqueue.WithTick(taskqueue.MinTick))
-	must(t, err)
+	testkit.Must(t, err)
 	i, err := taskqueue.NewInspector(c, queue)
-	must(t, err)
+	testkit.Must(t, err)
 	var l journal
 	consumer, err := taskqueue.NewConsumer(c, queue, func(_ context.Context, task taskqueue.Task[string]) error {
 		l.add("%s %d", task.Payload, task.Retries)
@@ -67,32 +68,32 @@ func wholeQueue(t *testing.T, c redis.UniversalClient, queue string) {
 		}
 		return nil
 	}, taskqueue.WithBackoff(time.Millisecond, time.Millisecond), taskqueue.WithReclaim(taskqueue.MinReclaim), taskqueue.WithLimit(2))
-	must(t, err)
+	testkit.Must(t, err)
 	for task, opts := range map[string][]taskqueue.PublishOption{
 		"plain": {taskqueue.OneAtATime("ada")}, "late": {taskqueue.Delay(time.Millisecond)}, "keyed": {taskqueue.Dedupe("k", time.Hour)}, "bad": nil, "flaky": {taskqueue.OneAtATime("ada")},
 	} {
 		_, err := p.Publish(t.Context(), task, opts...)
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error, 2)
 	go func() { ended <- m.Lead(ctx, leader.Term{Token: 1}) }()
 	go func() { ended <- consumer.Run(ctx) }()
-	await(t, "all tasks", func() bool {
+	testkit.Eventually(t, "all tasks are done", func() bool {
 		s, err := i.Stats(ctx)
-		must(t, err)
+		testkit.Must(t, err)
 		return len(l.all()) >= 6 && s.Entries == 0 && s.Delayed == 0 && s.Dead == 1
 	})
 	letters, err := i.Dead(ctx, "", 1)
-	must(t, err)
+	testkit.Must(t, err)
 	if n, err := i.Requeue(ctx, letters[0].ID); n != 1 || err != nil {
-		t.Errorf("Requeue = %d, %v", n, err)
+		t.Errorf("Requeue() = %d, %v; want 1", n, err)
 	}
-	await(t, "the dead one again", func() bool { return l.count("bad 0") == 2 })
+	testkit.Eventually(t, "the requeued task has run again", func() bool { return l.count("bad 0") == 2 })
 	stop()
 	for range 2 {
 		if err := <-ended; !errors.Is(err, context.Canceled) {
-			t.Errorf("ended with %v", err)
+			t.Errorf("Lead or Run returned %v, want context.Canceled", err)
 		}
 	}
 	for _, want := range []string{"plain 0", "late 0", "keyed 0", "flaky 0", "flaky 1"} {
@@ -103,7 +104,7 @@ func wholeQueue(t *testing.T, c redis.UniversalClient, queue string) {
 }
 
 // Keys in different slots are rejected before anything is sent.
-func TestKeysApartOnACluster(t *testing.T) {
+func TestCluster_RejectsKeysInDifferentSlots(t *testing.T) {
 	c := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{"127.0.0.1:1"}})
 	t.Cleanup(func() { _ = c.Close() })
 	q := newQueue(t, c)

@@ -50,13 +50,13 @@ import (
 //	set back       a dead consumer's task is taken over after V + 2.4 R, counted from the change; a delayed task that would wait
 //	               for longer than its delay restarts the delay; a pause takes effect within 1.2 R + 1 s; a key of Dedupe
 //	               lives longer
-//	               (TestProveAClockThatIsSetBack)
+//	               (TestProveServerClock_StepBackDelaysNoTask)
 //	set forward    delayed tasks are due, and keys of Dedupe expire, earlier by as much; live consumers keep their tasks,
 //	               unless another consumer starts just then; tasks of dead consumers wait for up to V + 1.2 R more
-//	               (TestProveAClockThatIsSetForward)
-//	slow or fast   all these times are longer or shorter by as much; the clock must gain less than 1 % (TestProveASlowClock)
+//	               (TestProveServerClock_StepForwardRedeliversNoRunningTask)
+//	slow or fast   all these times are longer or shorter by as much; the clock must gain less than 1 % (TestProveServerClock_SlowClockRunsNoTaskTwice)
 //	was ahead      a schedule whose last run is more than a minute ahead restarts from now, with a warning; the runs that
-//	               were added too early are added again (TestAScheduleAfterAClockThatWasAhead)
+//	               were added too early are added again (TestCron_RestartsIfLastRunIsFarInFuture)
 //
 // # Goroutines
 //

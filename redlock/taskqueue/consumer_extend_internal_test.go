@@ -10,8 +10,9 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// Timers stop while a machine is suspended, but time on the server goes on, so other consumers may have the task.
-func TestATaskIsLostSoonAfterTheMachineHasSlept(t *testing.T) {
+// Timers stop while a machine is suspended, but the server's time goes on, so the task may have been redelivered. The
+// handler's context must be canceled soon after the machine wakes up.
+func TestExpiryLoop_CancelsTaskSoonAfterMachineSuspend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clk := clock.NewSkewed(clock.Process())
 		e := &engine{cfg: config{visibility: 30 * time.Second}, clock: clk, jobs: newJobTable(1, 0)}
@@ -23,13 +24,13 @@ func TestATaskIsLostSoonAfterTheMachineHasSlept(t *testing.T) {
 
 		time.Sleep(time.Second)
 		if ctx.Err() != nil {
-			t.Fatal("the task is lost, and the machine has not slept yet")
+			t.Fatal("the task's context was canceled before the suspend")
 		}
 		clk.Suspend(time.Minute)
 		woke := time.Now()
 		<-ctx.Done()
 		if took := time.Since(woke); took > 1500*time.Millisecond || !errors.Is(context.Cause(ctx), ErrAttemptLost) {
-			t.Errorf("it ends %v after the machine woke, with %v", took, context.Cause(ctx))
+			t.Errorf("the context was canceled %v after the machine woke, with cause %v; want ErrAttemptLost within 1.5s", took, context.Cause(ctx))
 		}
 	})
 }

@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// One command fetches fewer tasks than there are workers, as their size is not known yet. The others must not wait until one
-// of the first has finished.
-func TestAllWorkersGetTasks(t *testing.T) {
+// The first fetch asks for fewer tasks than there are workers, because the size of the tasks is not known yet. The remaining
+// workers must get tasks as soon as the first batch has started, without waiting for a task to finish.
+func TestJobTable_FetchesForIdleWorkersOnceFirstBatchStarts(t *testing.T) {
 	const workers = 100
 	table := newJobTable(workers, 0)
 	var jobs []*job
@@ -16,22 +16,23 @@ func TestAllWorkersGetTasks(t *testing.T) {
 	}
 	for _, j := range table.add(jobs) {
 		if table.capacity() > 0 {
-			t.Fatal("more tasks are fetched one by one")
+			t.Fatal("capacity() > 0 while fetched tasks still wait for a worker, want 0")
 		}
 		_ = table.start(j, nil)
 	}
 	select {
 	case <-table.changed:
 	default:
-		t.Errorf("nobody is told that no task waits any more, and %d of %d workers are free", workers-len(jobs), workers)
+		t.Errorf("the table did not signal a change after the last task started, although %d of %d workers are idle", workers-len(jobs), workers)
 	}
 	if got := len(jobs) + table.capacity(); got != workers {
 		t.Errorf("room for %d tasks, want %d", got, workers)
 	}
 }
 
-// A suspect that was given back does not make room for another one while the first still runs.
-func TestOnlyTheSuspectThatRunsMakesRoom(t *testing.T) {
+// A consumer runs only one suspect (a task that may crash it) at a time. Releasing a second suspect must not make room for a
+// third while the first one still runs.
+func TestJobTable_ReleasedSuspectDoesNotAdmitAnother(t *testing.T) {
 	table := newJobTable(10, 0)
 	suspect := func(id string) *job { return newJob(Attempt{ID: id, Deliveries: suspectDeliveries}, nil) }
 	first, second, third := suspect("1-0"), suspect("2-0"), suspect("3-0")
@@ -43,25 +44,26 @@ func TestOnlyTheSuspectThatRunsMakesRoom(t *testing.T) {
 	table.skip(second)
 	table.remove(second)
 	if table.add([]*job{third}); !table.hasOtherSuspect(third) || table.suspectCapacity() != 0 {
-		t.Error("two suspects run")
+		t.Error("a third suspect is admitted while the first one runs")
 	}
 	table.remove(first, third)
 	if table.suspectCapacity() != 1 {
-		t.Error("there is no room when no suspect is left")
+		t.Error("suspectCapacity() != 1 after all suspects were removed")
 	}
 }
 
-// An extension finds a task gone whose outcome has just been stored. That is no loss.
-func TestATaskWithAnOutcomeIsNotLost(t *testing.T) {
+// An extension can find a task missing on the server because its outcome has just been stored. The task must not count as
+// lost then.
+func TestJobTable_FinishedTaskIsNotReportedAsLost(t *testing.T) {
 	table := newJobTable(1, 0)
 	j := newJob(Attempt{ID: "1-0"}, nil)
 	table.add([]*job{j})
 	_ = table.start(j, nil)
 	if !table.extended(j, codeLost, 0) {
-		t.Error("a running task that the server does not know any more is not lost")
+		t.Error("extended() = false for a running task that the server no longer has, want it reported as lost")
 	}
 	table.finish(j, 0)
 	if table.extended(j, codeLost, 0) {
-		t.Error("a task is lost although this process has its outcome")
+		t.Error("extended() = true for a finished task, want it not reported as lost")
 	}
 }

@@ -11,18 +11,19 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice/noticetest"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// An invoice is the payload of tasks of another kind.
+// An invoice is a second payload type, for tests with several kinds of tasks.
 type invoice struct{ Number, Cents int }
 
-// Each handler gets the tasks of its kind. Others wait for another consumer.
-func TestKinds(t *testing.T) {
+// Each handler gets the tasks of its kind. A task whose kind has no handler is delayed, so that another consumer can run it.
+func TestHandleKind_RoutesTasksByKind(t *testing.T) {
 	tests := map[string]struct {
-		kinds []string // of the handlers: that of WithKind, unless it is "-", and those of HandleKind
-		want  []string // which handler gets the tasks of kind "", mail and fax; "-" for none
+		kinds []string // the argument of WithKind ("-" omits the option), then the arguments of HandleKind
+		want  []string // want names the handlers that get the tasks of the kinds "", mail and fax; "-" means none
 	}{
 		"without any kind, nothing is checked":                   {[]string{"-"}, []string{"first", "first", "first"}},
 		"tasks without a kind go to the first handler":           {[]string{"mail"}, []string{"first", "first", "-"}},
@@ -51,14 +52,14 @@ func TestKinds(t *testing.T) {
 			var want []string
 			for i, kind := range []string{"", "mail", "fax"} {
 				_, err := producer(t, c, taskqueue.WithKind(kind)).Publish(t.Context(), "p")
-				must(t, err)
+				testkit.Must(t, err)
 				if tc.want[i] != "-" {
 					want = append(want, fmt.Sprintf("%q to %q", kind, tc.want[i]))
 				}
 			}
 			start(t, c, handler("first"), opts...)
 			waiting := int64(3 - len(want))
-			await(t, "all tasks done or waiting", func() bool { s := stats(t, c); return s.Entries == 0 && s.Delayed == waiting })
+			testkit.Eventually(t, "every task is done or delayed", func() bool { s := stats(t, c); return s.Entries == 0 && s.Delayed == waiting })
 			got := l.all()
 			slices.Sort(got)
 			slices.Sort(want)
@@ -69,20 +70,20 @@ func TestKinds(t *testing.T) {
 	}
 }
 
-// The kind, the ID and the headers stay with a task, however it is published, fails and comes back, also as a dead letter.
-func TestWhatStaysWithATask(t *testing.T) {
+// A task keeps its kind, ID and headers, however it was published, and through a retry, dead-lettering and a requeue.
+func TestTask_KeepsKindIDAndHeadersThroughRetryAndRequeue(t *testing.T) {
 	c := newClient(t)
 	other := taskqueue.WithCron("other", taskqueue.Every(time.Second), func(time.Time) string { return "tock" })
-	lead(t, c, 7, taskqueue.WithKind("tick"), reports(time.Second), other, taskqueue.WithCronKind("other", "tock"))
+	lead(t, c, 7, taskqueue.WithKind("tick"), reportSchedule(time.Second), other, taskqueue.WithCronKind("other", "tock"))
 	p := producer(t, c, taskqueue.WithKind("mail"))
 	for name, opts := range map[string][]taskqueue.PublishOption{
 		"plain": nil, "delayed": {taskqueue.Delay(time.Millisecond)}, "keyed": {taskqueue.Dedupe("k", time.Minute)},
 	} {
 		_, err := p.Publish(t.Context(), name, append(opts, taskqueue.Header("h", "v"))...)
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	_, err := p.PublishMany(t.Context(), []string{"many"}, taskqueue.Header("h", "v"))
-	must(t, err)
+	testkit.Must(t, err)
 	var l, ids journal
 	start(t, c, func(_ context.Context, task taskqueue.Task[string]) error {
 		l.add("%s %s %d %s", task.Kind, task.Payload, task.Retries, task.Headers["h"])
@@ -98,22 +99,22 @@ func TestWhatStaysWithATask(t *testing.T) {
 		l.add("tock of %s", task.Headers["cron"])
 		return nil
 	}))
-	await(t, "dead letters and ticks", func() bool {
+	testkit.Eventually(t, "four tasks are dead-lettered and both schedules have run", func() bool {
 		return stats(t, c).Dead == 4 && l.count("tick of report") > 0 && l.count("tock of other") > 0
 	})
 	letters, err := inspector(t, c).Dead(t.Context(), "", 1)
-	must(t, err)
+	testkit.Must(t, err)
 	more, err := inspector(t, c).Dead(t.Context(), letters[0].ID, 10)
-	must(t, err)
+	testkit.Must(t, err)
 	for _, letter := range append(letters, more...) {
 		if letter.Kind != "mail" || letter.Reason != "skip" || letter.Err != "for ever" || letter.Retries != 1 || letter.Deliveries != 1 {
-			t.Errorf("the dead letter is %+v", letter)
+			t.Errorf("the dead letter is %+v, want kind mail, reason skip, the handler's error, 1 retry and 1 delivery", letter)
 		}
 		if n, err := inspector(t, c).Requeue(t.Context(), letter.ID, letter.ID); n != 1 || err != nil {
 			t.Errorf("requeued %d, %v, want it once", n, err)
 		}
 	}
-	await(t, "the requeued tasks", func() bool { return stats(t, c).Dead == 4 && stats(t, c).Entries == 0 })
+	testkit.Eventually(t, "the requeued tasks are dead-lettered again", func() bool { return stats(t, c).Dead == 4 && stats(t, c).Entries == 0 })
 	for _, name := range []string{"plain", "delayed", "keyed", "many"} {
 		for retries := range 2 {
 			if l.count(fmt.Sprintf("mail %s %d v", name, retries)) != 2 {
@@ -124,46 +125,47 @@ func TestWhatStaysWithATask(t *testing.T) {
 	all := ids.all()
 	slices.Sort(all)
 	if n := len(slices.Compact(all)); n != 4 {
-		t.Errorf("four tasks have %d IDs", n)
+		t.Errorf("four tasks have %d IDs, want 4", n)
 	}
 }
 
-// A task that its consumers cannot handle waits, and comes to one that can as if it had never been delivered.
-func TestATaskWaitsForAHandler(t *testing.T) {
+// A task whose kind has no handler is delayed without using up retries or deliveries. A consumer that starts later and has
+// the handler gets it as a first delivery.
+func TestHandleKind_TaskWaitsForConsumerWithHandler(t *testing.T) {
 	c := newClient(t)
 	lines := noticetest.Capture(t)
 	var l journal
 	_, err := producer(t, c, taskqueue.WithKind("fax")).Publish(t.Context(), "p")
-	must(t, err)
+	testkit.Must(t, err)
 	stop := start(t, c, doNothing, taskqueue.WithKind("mail"), taskqueue.WithHooks(l.hooks()), taskqueue.WithMaxRetries(0),
 		taskqueue.WithMaxDeliveries(1))
-	await(t, "the task to wait", func() bool { return stats(t, c).Delayed == 1 })
+	testkit.Eventually(t, "the task is delayed", func() bool { return stats(t, c).Delayed == 1 })
 	stop()
 	if text := lines.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, "has a handler for their kind") || !strings.Contains(text, "kind=fax") {
 		t.Errorf("the log is %q, want one line about the kind fax", text)
 	}
 	if n := len(l.all()); n > 5 {
-		t.Errorf("a lone consumer gave it back %d times before it waited: %q", n, l.all())
+		t.Errorf("the only consumer released the task %d times before delaying it, want at most 5: %q", n, l.all())
 	}
 	lead(t, c, 7)
 	start(t, c, func(_ context.Context, task taskqueue.Task[string]) error {
 		l.add("%s: retry %d, delivery %d", task.Kind, task.Retries, task.Deliveries)
 		return nil
 	}, taskqueue.WithKind("fax"))
-	await(t, "the task", func() bool { return idle(t, c) })
+	testkit.Eventually(t, "the task is done", func() bool { return idle(t, c) })
 	if l.count("fax: retry 0, delivery 1") != 1 {
 		t.Errorf("log %q, want the first delivery of the first try", l.all())
 	}
 }
 
-// If only one consumer of many can handle a task, it comes to that one at once, and not after ever longer pauses, or after
-// its retries are used up.
-func TestATaskFindsTheOneConsumerThatCanHandleIt(t *testing.T) {
+// If only one of many consumers can handle a task, the others pass it on immediately. The task reaches that consumer without
+// backoff and without using up retries.
+func TestHandleKind_TaskReachesOnlyCapableConsumerWithoutDelay(t *testing.T) {
 	tests := map[string]struct{ others, one taskqueue.ConsumerOption }{
 		"the others have no handler for its kind": {taskqueue.WithKind("mail"), taskqueue.WithKind("fax")},
-		"the others cannot read it":               {taskqueue.WithCodec[string](illiterate{}), nil},
+		"the others cannot read it":               {taskqueue.WithCodec[string](failingCodec{}), nil},
 	}
-	patient := taskqueue.WithReclaim(taskqueue.DefaultReclaim) // the server serves consumers in turn only while they wait
+	patient := taskqueue.WithReclaim(taskqueue.DefaultReclaim) // Redis serves consumers round-robin only while they are blocked
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			c := newClient(t)
@@ -178,31 +180,32 @@ func TestATaskFindsTheOneConsumerThatCanHandleIt(t *testing.T) {
 			for range 5 {
 				awaitBlocked(t, c, 10)
 				_, err := producer(t, c, taskqueue.WithKind("fax")).Publish(t.Context(), "p")
-				must(t, err)
-				await(t, "the task to be done or to wait", func() bool { return idle(t, c) || stats(t, c).Delayed > 0 })
+				testkit.Must(t, err)
+				testkit.Eventually(t, "the task is done or delayed", func() bool { return idle(t, c) || stats(t, c).Delayed > 0 })
 			}
 			if l.count("retry 0") != 5 {
-				t.Errorf("%q, and %d tasks wait; want that all five were done at once", l.all(), stats(t, c).Delayed)
+				t.Errorf("log %q, and %d tasks are delayed; want all five done without a delay", l.all(), stats(t, c).Delayed)
 			}
 		})
 	}
 }
 
-// An illiterate codec can read nothing.
-type illiterate struct{}
+// A failingCodec fails to decode every payload.
+type failingCodec struct{}
 
-func (illiterate) Marshal(task string) ([]byte, error) { return []byte(task), nil }
-func (illiterate) Unmarshal([]byte) (string, error)    { return "", errors.New("no idea") }
+func (failingCodec) Marshal(task string) ([]byte, error) { return []byte(task), nil }
+func (failingCodec) Unmarshal([]byte) (string, error)    { return "", errors.New("no idea") }
 
-// JSON of another struct decodes without an error. The log says so, since the handler may take it for an empty task.
-func TestForeignJSONIsTold(t *testing.T) {
+// The JSON of an unrelated struct decodes without an error, and the handler gets a zero value. The consumer logs a warning
+// about that, once.
+func TestConsumer_LogsPayloadWithOnlyUnknownFields(t *testing.T) {
 	c := newClient(t)
 	lines := noticetest.Capture(t)
 	for _, payload := range []string{`{"To":"ada","Text":"hello"}`, `{"To":"bob"}`, `{"Number":0}`, `{}`} {
-		must(t, c.XAdd(t.Context(), &redis.XAddArgs{Stream: tasksKey, Values: []any{"payload", payload}}).Err())
+		testkit.Must(t, c.XAdd(t.Context(), &redis.XAddArgs{Stream: tasksKey, Values: []any{"payload", payload}}).Err())
 	}
 	stop := start(t, c, func(context.Context, taskqueue.Task[invoice]) error { return nil })
-	await(t, "the tasks", func() bool { return idle(t, c) })
+	testkit.Eventually(t, "the tasks are done", func() bool { return idle(t, c) })
 	stop()
 	if text := lines.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, "none of the fields of taskqueue_test.invoice") {
 		t.Errorf("the log is %q, want one line about the fields of an invoice", text)

@@ -11,11 +11,12 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// However many consumers there are, they never have more tasks than the limit, and use all of it.
-func TestALimitHoldsForAllConsumers(t *testing.T) {
+// Four consumers together never hold more tasks than the limit, and they do reach it.
+func TestWithLimit_CapsTasksAcrossConsumers(t *testing.T) {
 	const limit, tasks = 3, 120
 	c := newClient(t)
 	var running, most, done atomic.Int64
@@ -35,8 +36,8 @@ func TestALimitHoldsForAllConsumers(t *testing.T) {
 	}
 	awaitBlocked(t, c, limit)
 	_, err := producer(t, c).PublishMany(t.Context(), make([]string, tasks))
-	must(t, err)
-	await(t, "all tasks", func() bool {
+	testkit.Must(t, err)
+	testkit.Eventually(t, "all tasks are done", func() bool {
 		if groups := stats(t, c).Groups; groups[0].Pending > limit {
 			t.Fatalf("consumers have %d tasks, and %d are permitted", groups[0].Pending, limit)
 		}
@@ -48,7 +49,7 @@ func TestALimitHoldsForAllConsumers(t *testing.T) {
 }
 
 // A consumer that waits for a task has reserved a permit, so no other consumer may reserve that permit.
-func TestWaitingConsumersCountTowardsTheLimit(t *testing.T) {
+func TestWithLimit_CountsPermitsOfBlockedConsumers(t *testing.T) {
 	c := newClient(t)
 	var l journal
 	start(t, c, l.payloads, taskqueue.WithLimit(1))
@@ -64,14 +65,15 @@ func TestWaitingConsumersCountTowardsTheLimit(t *testing.T) {
 		return err
 	}))
 	start(t, second, l.payloads, taskqueue.WithLimit(1))
-	await(t, "the second consumer to ask for a permit", func() bool { return reservations.Load() != nil })
+	testkit.Eventually(t, "the second consumer has asked for a permit", func() bool { return reservations.Load() != nil })
 	if reserved, err := c.ZCard(t.Context(), reservations.Load().(string)).Result(); reserved > 1 || err != nil {
 		t.Errorf("%d permits are reserved (error %v), want at most 1", reserved, err)
 	}
 }
 
-// A task takes one permit, also if its consumer has waited for it with one, and none before a worker can run it.
-func TestPermitsAreCountedOnce(t *testing.T) {
+// A running task uses exactly one permit, even if its consumer reserved a permit while waiting for it. A consumer takes no
+// permit for a task that none of its workers can start yet.
+func TestWithLimit_UsesOnePermitPerRunningTask(t *testing.T) {
 	c := newClient(t)
 	long, begun := make(chan bool), make(chan bool, 1)
 	defer close(long)
@@ -83,7 +85,7 @@ func TestPermitsAreCountedOnce(t *testing.T) {
 			}
 			return nil
 		}, taskqueue.WithLimit(2), taskqueue.WithConcurrency(1), taskqueue.WithReclaim(taskqueue.DefaultReclaim),
-			taskqueue.WithHooks(taskqueue.Hooks{Released: func(taskqueue.ReleasedEvent) { t.Error("a task has waited for the long one") }}))
+			taskqueue.WithHooks(taskqueue.Hooks{Released: func(taskqueue.ReleasedEvent) { t.Error("a task was prefetched behind the long one, and then released") }}))
 	}
 	run := func(task string) {
 		awaitBlocked(t, c, 1)
@@ -91,7 +93,7 @@ func TestPermitsAreCountedOnce(t *testing.T) {
 		<-begun
 	}
 	begin()
-	run("short") // so that it knows how long tasks take, and could fetch more
+	run("short") // the consumer learns that tasks are short, so it would prefetch without the limit
 	run("long")
 	began := time.Now()
 	begin()
@@ -99,19 +101,20 @@ func TestPermitsAreCountedOnce(t *testing.T) {
 		run("short")
 	}
 	if took := time.Since(began); took > taskqueue.DefaultVisibility/10 {
-		t.Errorf("three tasks took %v beside a long one", took)
+		t.Errorf("three short tasks took %v while a long one ran, want them not to wait for a permit", took)
 	}
 }
 
-// The rate limit of docs/queue-ordering.md keeps to its rate, and neither runs nor stores a task a second time.
-func TestProveTheRateLimitCostsOneCallPerTask(t *testing.T) {
+// The rate limit recipe in docs/queue-ordering.md stays within its rate, and neither runs a task twice nor adds it to the
+// stream again.
+func TestProveRateLimitRecipe_KeepsRateWithoutRepublishing(t *testing.T) {
 	tasks := scaled(210, 2000)
 	c := newClient(t)
 	p, err := taskqueue.NewProducer[Bill](c, "bills")
-	must(t, err)
+	testkit.Must(t, err)
 	for range tasks {
 		_, err := p.Publish(t.Context(), Bill{})
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()

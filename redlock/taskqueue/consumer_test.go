@@ -13,6 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
@@ -29,14 +30,14 @@ const (
 func producer(t testing.TB, c redis.UniversalClient, opts ...taskqueue.ProducerOption) *taskqueue.Producer[string] {
 	t.Helper()
 	p, err := taskqueue.NewProducer[string](c, queue, opts...)
-	must(t, err)
+	testkit.Must(t, err)
 	return p
 }
 
 func publish(t testing.TB, c redis.UniversalClient, task string, opts ...taskqueue.PublishOption) string {
 	t.Helper()
 	r, err := producer(t, c).Publish(t.Context(), task, opts...)
-	must(t, err)
+	testkit.Must(t, err)
 	return r.ID
 }
 
@@ -67,7 +68,7 @@ func (l *journal) count(line string) (n int) {
 	return n
 }
 
-// payloads, ids and deliveries are handlers that log one thing of each task.
+// payloads, ids and deliveries are handlers that record the payload, the ID or the delivery count of each task.
 func (l *journal) payloads(_ context.Context, task taskqueue.Task[string]) error {
 	l.add("%s", task.Payload)
 	return nil
@@ -103,7 +104,7 @@ func start[T any](t testing.TB, c redis.UniversalClient, h taskqueue.Handler[T],
 	t.Helper()
 	opts = append([]taskqueue.ConsumerOption{taskqueue.WithReclaim(50 * time.Millisecond), taskqueue.WithBackoff(0, 0)}, opts...)
 	consumer, err := taskqueue.NewConsumer(c, queue, h, opts...)
-	must(t, err)
+	testkit.Must(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- consumer.Run(ctx) }()
@@ -117,8 +118,9 @@ func start[T any](t testing.TB, c redis.UniversalClient, h taskqueue.Handler[T],
 	return stop
 }
 
-// left returns how many tasks a queue has. It reads all keys in one step, since tasks move between them.
-func left(t testing.TB, c redis.UniversalClient) (int64, error) {
+// tasksLeft returns how many tasks a queue has. It reads the stream and the delayed tasks in one transaction, because tasks
+// move between them.
+func tasksLeft(t testing.TB, c redis.UniversalClient) (int64, error) {
 	t.Helper()
 	var entries, delayed *redis.IntCmd
 	_, err := c.TxPipelined(t.Context(), func(tx redis.Pipeliner) error {
@@ -134,12 +136,12 @@ func left(t testing.TB, c redis.UniversalClient) (int64, error) {
 // idle reports whether a queue has no tasks left.
 func idle(t testing.TB, c redis.UniversalClient) bool {
 	t.Helper()
-	n, err := left(t, c)
+	n, err := tasksLeft(t, c)
 	return err == nil && n == 0
 }
 
 // The handler's error determines what happens to the task.
-func TestOutcomes(t *testing.T) {
+func TestConsumer_HandlerErrorDecidesOutcome(t *testing.T) {
 	broken := errors.New("broken")
 	tests := map[string]struct {
 		handle taskqueue.Handler[string]
@@ -151,11 +153,11 @@ func TestOutcomes(t *testing.T) {
 		"an error":      {func(context.Context, taskqueue.Task[string]) error { return broken }, 3, "max_retries", "broken"},
 		"skip":          {func(context.Context, taskqueue.Task[string]) error { return taskqueue.Skip(broken) }, 1, "skip", "broken"},
 		"retry at once": {func(context.Context, taskqueue.Task[string]) error { return taskqueue.RetryAfter(0, broken) }, 3, "max_retries", "broken"},
-		"skip, not later": {func(context.Context, taskqueue.Task[string]) error {
+		"Skip overrides Later": {func(context.Context, taskqueue.Task[string]) error {
 			return errors.Join(taskqueue.Later(time.Hour), taskqueue.Skip(broken))
 		}, 1, "skip", "the handler postponed the task by 1h0m0s\nbroken"},
 		"a panic":        {func(context.Context, taskqueue.Task[string]) error { panic("boo") }, 3, "max_retries", "the handler panicked: boo"},
-		"the end of all": {func(context.Context, taskqueue.Task[string]) error { runtime.Goexit(); return nil }, 3, "max_retries", "the handler called runtime.Goexit"},
+		"runtime.Goexit": {func(context.Context, taskqueue.Task[string]) error { runtime.Goexit(); return nil }, 3, "max_retries", "the handler called runtime.Goexit"},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -166,7 +168,7 @@ func TestOutcomes(t *testing.T) {
 				l.add("run %s %d", task.ID, task.Retries)
 				return tc.handle(ctx, task)
 			}, taskqueue.WithMaxRetries(2), taskqueue.WithConcurrency(1), taskqueue.WithHooks(l.hooks()))
-			await(t, "an outcome", func() bool { return idle(t, c) })
+			testkit.Eventually(t, "the task is done or dead-lettered", func() bool { return idle(t, c) })
 			for n := range tc.runs {
 				if l.count(fmt.Sprintf("run %s %d", id, n)) != 1 {
 					t.Errorf("log %q, want try %d once", l.all(), n)
@@ -187,111 +189,74 @@ func TestOutcomes(t *testing.T) {
 }
 
 // Entries that no consumer can decode become dead letters once their retries are used up, and do not delay others.
-func TestUndecodableEntriesAreSetAside(t *testing.T) {
+func TestConsumer_DeadLettersUndecodableEntries(t *testing.T) {
 	c := newClient(t)
 	var l journal
-	must(t, c.XAdd(t.Context(), &redis.XAddArgs{Stream: tasksKey, Values: []any{"payload", "{not json"}}).Err())
-	must(t, c.XAdd(t.Context(), &redis.XAddArgs{Stream: tasksKey, Values: []any{"something", "else"}}).Err())
+	testkit.Must(t, c.XAdd(t.Context(), &redis.XAddArgs{Stream: tasksKey, Values: []any{"payload", "{not json"}}).Err())
+	testkit.Must(t, c.XAdd(t.Context(), &redis.XAddArgs{Stream: tasksKey, Values: []any{"something", "else"}}).Err())
 	publish(t, c, "good")
 	start(t, c, l.payloads)
-	await(t, "the good one", func() bool { return idle(t, c) })
+	testkit.Eventually(t, "the queue is empty", func() bool { return idle(t, c) })
 	if l.count("good") != 1 || len(l.all()) != 1 {
 		t.Errorf("handled %q, want the good one", l.all())
 	}
-	dead := c.XRange(t.Context(), deadKey, "-", "+").Val() // what has no payload is no task and has no retries
+	dead := c.XRange(t.Context(), deadKey, "-", "+").Val() // an entry without a payload is dead-lettered without retries
 	if len(dead) != 2 || dead[0].Values["something"] != "else" || dead[0].Values["reason"] != "decode" ||
 		dead[1].Values["payload"] != "{not json" || dead[1].Values["reason"] != "decode" || dead[1].Values["retry_count"] != fmt.Sprint(taskqueue.DefaultRetries) {
 		t.Errorf("dead letters %v, want the two others", dead)
 	}
 }
 
-// An entry with more fields than a script can copy becomes a dead letter, too.
-func TestAWideEntryIsSetAside(t *testing.T) {
+// An entry with more fields than a Lua script can pass to XADD is still dead-lettered, with all fields packed into the
+// payload.
+func TestConsumer_DeadLettersEntryWithTooManyFields(t *testing.T) {
 	c := newClient(t)
 	fields := make([]any, 20_000)
 	for i := range fields {
 		fields[i] = i
 	}
-	must(t, c.XAdd(t.Context(), &redis.XAddArgs{Stream: tasksKey, Values: fields}).Err())
+	testkit.Must(t, c.XAdd(t.Context(), &redis.XAddArgs{Stream: tasksKey, Values: fields}).Err())
 	start(t, c, doNothing)
-	await(t, "the entry to be set aside", func() bool { return idle(t, c) })
+	testkit.Eventually(t, "the entry is dead-lettered", func() bool { return idle(t, c) })
 	letters, err := inspector(t, c).Dead(t.Context(), "", 10)
-	must(t, err)
+	testkit.Must(t, err)
 	if len(letters) != 1 || letters[0].Reason != "decode" || !strings.HasPrefix(letters[0].Payload, "0\n1\n2\n") {
 		t.Errorf("%d dead letters, want one with all fields", len(letters))
 	}
 }
 
-// A server that is out of memory takes all outcomes, or it would never have free memory again.
-func TestAFullServerIsDrained(t *testing.T) {
-	c := newClient(t)
-	var l journal
-	for _, task := range []string{"bad", "again", "good"} {
-		publish(t, c, task)
-	}
-	later := publish(t, c, "later")
-	for range 2 {
-		publish(t, c, "keyed", taskqueue.OneAtATime("ada"))
-	}
-	publish(t, c, "unique", taskqueue.Unique("k"))
-	must(t, c.ConfigSet(t.Context(), "maxmemory", "1").Err()) // there is no group yet
-	for _, option := range []taskqueue.PublishOption{taskqueue.OneAtATime("ada"), taskqueue.OneAtATime("bob"), taskqueue.Unique("other")} {
-		if _, err := producer(t, c).Publish(t.Context(), "too many", option); err == nil {
-			t.Error("a full server accepts a task")
-		}
-	}
-	start(t, c, func(_ context.Context, task taskqueue.Task[string]) error {
-		switch {
-		case task.Payload == "bad":
-			return taskqueue.Skip(errors.New("no"))
-		case task.Payload == "again" && task.Retries == 0:
-			return taskqueue.RetryAfter(0, errors.New("no"))
-		case task.Payload == "later" && task.Retries == 0:
-			return taskqueue.RetryAfter(time.Millisecond, errors.New("no"))
-		}
-		return nil
-	}, taskqueue.WithHooks(l.hooks()))
-	await(t, "all outcomes", func() bool {
-		s := stats(t, c)
-		return s.Entries+s.Delayed+s.InTurn == 0 && s.Dead == 1 && l.count("done "+later) == 1
-	})
-	if l.count("error settle")+l.count("error move") > 0 {
-		t.Errorf("log %q, want no outcome refused", l.all())
-	}
-}
-
-// An outcome that the server refuses does not delay others. Each task here waits until the server has the outcome of the
-// previous one.
-func TestARefusedOutcomeDelaysNoOther(t *testing.T) {
+// While Redis rejects the outcome of one task, the outcomes of other tasks are stored without delay. Each handler here waits
+// until the outcome of the previous task is stored, so any delay would add up.
+func TestSettle_RejectedOutcomeDoesNotDelayOthers(t *testing.T) {
 	const tasks = 60
 	c := newClient(t)
 	var l journal
-	must(t, c.Set(t.Context(), deadKey, "no stream, so it takes no dead letters", 0).Err())
+	testkit.Must(t, c.Set(t.Context(), deadKey, "no stream, so it takes no dead letters", 0).Err())
 	publish(t, c, "bad")
 	for range tasks {
 		publish(t, c, "good")
 	}
-	told := make(chan struct{}, tasks+1)
-	told <- struct{}{}
+	reported := make(chan struct{}, tasks+1)
+	reported <- struct{}{}
 	hooks := l.hooks()
-	hooks.Done = func(taskqueue.DoneEvent) { told <- struct{}{} }
+	hooks.Done = func(taskqueue.DoneEvent) { reported <- struct{}{} }
 	start(t, c, func(_ context.Context, task taskqueue.Task[string]) error {
 		if task.Payload == "bad" {
 			return taskqueue.Skip(errors.New("no"))
 		}
-		<-told
+		<-reported
 		return nil
 	}, taskqueue.WithConcurrency(1), taskqueue.WithPrefetch(0), taskqueue.WithHooks(hooks))
-	await(t, "the good ones", func() bool { return c.XLen(t.Context(), tasksKey).Val() == 1 })
+	testkit.Eventually(t, "the good tasks are done", func() bool { return c.XLen(t.Context(), tasksKey).Val() == 1 })
 	if l.count("error settle") == 0 {
-		t.Error("the server took everything, so this proves nothing")
+		t.Error("the server rejected no outcome, so the test did not reach its scenario")
 	}
-	must(t, c.Del(t.Context(), deadKey).Err())
-	await(t, "the bad one", func() bool { return idle(t, c) && stats(t, c).Dead == 1 })
+	testkit.Must(t, c.Del(t.Context(), deadKey).Err())
+	testkit.Eventually(t, "the bad task is dead-lettered", func() bool { return idle(t, c) && stats(t, c).Dead == 1 })
 }
 
-// A task that takes longer than the visibility timeout stays with its worker.
-func TestLongTasksAreNotStolen(t *testing.T) {
+// A task that runs for longer than the visibility timeout is not redelivered, because its consumer extends the timeout.
+func TestConsumer_ExtendsVisibilityOfLongTask(t *testing.T) {
 	const visibility = time.Second // long enough for extensions to arrive in time on a busy machine
 	c := newClient(t)
 	var l journal
@@ -308,134 +273,35 @@ func TestLongTasksAreNotStolen(t *testing.T) {
 	for range 2 {
 		start(t, c, handle, taskqueue.WithVisibility(visibility), taskqueue.WithReclaim(taskqueue.MinReclaim))
 	}
-	await(t, "the outcome", func() bool { return idle(t, c) })
+	testkit.Eventually(t, "the task is done", func() bool { return idle(t, c) })
 	if all := l.all(); len(all) != 1 {
 		t.Errorf("log %q, want one run to the end", all)
 	}
 }
 
 // A consumer that restarts under the same name resumes its tasks.
-func TestAConsumerComesBack(t *testing.T) {
+func TestConsumer_ResumesOwnTasksAfterRestart(t *testing.T) {
 	c := newClient(t)
 	var l journal
 	publish(t, c, "p")
 	takeAs(t, c, "me")
 	start(t, c, l.deliveries, taskqueue.WithName("me")) // the default visibility timeout is longer than this test
-	await(t, "the outcome", func() bool { return idle(t, c) })
+	testkit.Eventually(t, "the task is done", func() bool { return idle(t, c) })
 	if l.count("run 2") != 1 {
 		t.Errorf("log %q, want one run, the second delivery", l.all())
 	}
 }
 
-// Q8. A consumer that stops lets running tasks finish, gives back those that have not started, and cancels those that
-// exceed the grace period.
-func TestStopping(t *testing.T) {
-	c := newClient(t)
-	var l journal
-	for range 5 {
-		publish(t, c, "p")
-	}
-	stop := start(t, c, func(ctx context.Context, _ taskqueue.Task[string]) error {
-		l.add("run")
-		<-ctx.Done()
-		l.add("%v", context.Cause(ctx))
-		return ctx.Err()
-	}, taskqueue.WithConcurrency(2), taskqueue.WithGrace(20*time.Millisecond), taskqueue.WithHooks(l.hooks()))
-	await(t, "two runs", func() bool { return l.count("run") == 2 })
-	stop()
-	if n := l.count(taskqueue.ErrStopping.Error()); n != 2 {
-		t.Errorf("log %q, want two tasks cut short", l.all())
-	}
-	groups := c.XInfoGroups(t.Context(), tasksKey).Val()
-	if n := c.XLen(t.Context(), tasksKey).Val(); n != 5 || groups[0].Pending != 0 || groups[0].Consumers != 0 {
-		t.Errorf("the stream has %d tasks, the group %+v; want 5, none pending, no consumer", n, groups[0])
-	}
-	for _, e := range c.XRange(t.Context(), tasksKey, "-", "+").Val() {
-		if e.Values["retry_count"] != "0" {
-			t.Errorf("entry %v counts a retry that was none", e)
-		}
-	}
-}
-
-// An idle consumer stops at once, even while it waits on the server.
-func TestAnIdleConsumerStopsAtOnce(t *testing.T) {
-	c := newClient(t)
-	stop := start(t, c, doNothing, taskqueue.WithReclaim(time.Hour))
-	awaitBlocked(t, c, 1)
-	began := time.Now()
-	stop()
-	if took := time.Since(began); took > 3*time.Second {
-		t.Errorf("Run returned after %v", took)
-	}
-}
-
-// awaitBlocked waits until so many consumers wait for tasks.
+// awaitBlocked waits until the given number of consumers are blocked in a read.
 func awaitBlocked(t *testing.T, c redis.UniversalClient, consumers int) {
 	t.Helper()
-	await(t, "consumers to wait for tasks", func() bool {
+	testkit.Eventually(t, "the consumers are blocked in a read", func() bool {
 		return strings.Contains(c.Info(t.Context(), "clients").Val(), fmt.Sprintf("blocked_clients:%d\r", consumers))
 	})
 }
 
-// Q9. A consumer does not leave the group while it has entries that it does not know of: they would be lost.
-func TestNobodyLeavesWithTasks(t *testing.T) {
-	c := newClient(t)
-	var l journal
-	begun := make(chan struct{})
-	stop := start(t, c, func(context.Context, taskqueue.Task[string]) error {
-		close(begun)
-		// Another reader uses the same name.
-		_, err := newQueue(t, c).Consume(t.Context(), taskqueue.ConsumeArgs{Stream: tasksKey, Group: taskqueue.DefaultGroup, Consumer: "me", Count: 1, Block: time.Minute})
-		return err
-	}, taskqueue.WithName("me"), taskqueue.WithConcurrency(1), taskqueue.WithPrefetch(0), taskqueue.WithHooks(l.hooks()))
-	first := publish(t, c, "p")
-	<-begun
-	publish(t, c, "q")
-	stop()
-	if s := stats(t, c); l.count("done "+first) != 1 || s.Groups[0].Pending != 1 || s.Groups[0].Consumers != 1 {
-		t.Errorf("the group is %+v, want one consumer with what it has", s.Groups[0])
-	}
-}
-
-// Of the tasks that may have killed two consumers, a third consumer runs only one at a time.
-func TestOneSuspectAtATime(t *testing.T) {
-	c := newClient(t)
-	q := newQueue(t, c)
-	for range 6 {
-		publish(t, c, "p")
-	}
-	entries, err := q.Consume(t.Context(), taskqueue.ConsumeArgs{Stream: tasksKey, Group: taskqueue.DefaultGroup, Consumer: "dead", Count: 6})
-	must(t, err)
-	for n, e := range entries {
-		deliveries := 2 - n/4 // the last two are not suspects
-		must(t, c.Do(t.Context(), "XCLAIM", tasksKey, taskqueue.DefaultGroup, "dead", 0, e.ID, "IDLE", 60_000, "RETRYCOUNT", deliveries, "JUSTID").Err())
-	}
-	var l journal
-	var now, most atomic.Int64
-	start(t, c, func(_ context.Context, task taskqueue.Task[string]) error {
-		if task.Deliveries < 3 {
-			l.add("other")
-			return nil
-		}
-		most.Store(max(most.Load(), now.Add(1)))
-		<-time.After(20 * time.Millisecond)
-		now.Add(-1)
-		l.add("suspect")
-		return nil
-	}, taskqueue.WithReclaim(taskqueue.MinReclaim))
-	await(t, "all of them", func() bool { return idle(t, c) })
-	if most.Load() != 1 || l.count("suspect") != 4 || l.count("other") != 2 {
-		t.Errorf("%d suspects at a time; log %q", most.Load(), l.all())
-	}
-	stream, err := c.XInfoStream(t.Context(), tasksKey).Result()
-	must(t, err)
-	if last := entries[len(entries)-1].ID; stream.LastGeneratedID != last {
-		t.Error("suspects were taken together, and given back: had their consumer died first, all would have been blamed")
-	}
-}
-
-// Prefetched tasks that wait behind long ones are given back, so that other consumers run them.
-func TestNothingWaitsBehindLongTasks(t *testing.T) {
+// Prefetched tasks that wait behind long ones are released, so that other consumers can run them.
+func TestPrefetch_ReleasesTasksStuckBehindLongOnes(t *testing.T) {
 	c := newClient(t)
 	var l journal
 	blocked := make(chan struct{})
@@ -450,21 +316,21 @@ func TestNothingWaitsBehindLongTasks(t *testing.T) {
 	for range 100 {
 		publish(t, c, "warm")
 	}
-	await(t, "an idea of how long tasks take", func() bool { return l.count("warm") == 100 })
+	testkit.Eventually(t, "the warm-up tasks have shown the consumer that tasks are short", func() bool { return l.count("warm") == 100 })
 	tasks := []string{"long", "long"}
 	for range 20 {
 		tasks = append(tasks, "short")
 	}
 	_, err := producer(t, c).PublishMany(t.Context(), tasks)
-	must(t, err)
-	await(t, "all of them with the first one", func() bool {
+	testkit.Must(t, err)
+	testkit.Eventually(t, "the first consumer has fetched all tasks", func() bool {
 		s := stats(t, c)
 		return s.Groups[0].Pending == 22
 	})
 	two := start(t, c, handle)
-	await(t, "the short ones", func() bool { return l.count("short") == 20 })
+	testkit.Eventually(t, "the short tasks are done", func() bool { return l.count("short") == 20 })
 	close(blocked)
-	await(t, "the long ones", func() bool { return idle(t, c) })
+	testkit.Eventually(t, "the long tasks are done", func() bool { return idle(t, c) })
 	one()
 	two()
 	if l.count("long") != 2 || l.count("short") != 20 {
@@ -472,7 +338,7 @@ func TestNothingWaitsBehindLongTasks(t *testing.T) {
 	}
 }
 
-func TestATaskThatTakesTooLong(t *testing.T) {
+func TestWithTaskTimeout_CancelsHandlerAndRetries(t *testing.T) {
 	c := newClient(t)
 	var l journal
 	publish(t, c, "p", taskqueue.MaxRetries(1))
@@ -481,8 +347,114 @@ func TestATaskThatTakesTooLong(t *testing.T) {
 		l.add("%v", context.Cause(ctx))
 		return ctx.Err()
 	}, taskqueue.WithTaskTimeout(time.Millisecond))
-	await(t, "the end", func() bool { return stats(t, c).Dead == 1 })
+	testkit.Eventually(t, "the task is dead-lettered", func() bool { return stats(t, c).Dead == 1 })
 	if n := l.count(context.DeadlineExceeded.Error()); n != 2 {
 		t.Errorf("log %q, want two tries", l.all())
 	}
+}
+
+// If a stream entry is deleted while its handler runs, the consumer must not conclude that another consumer has finished the
+// task. This also holds after an extension, which makes Redis 7 and later drop the entry from the pending list.
+func TestConsumer_DeletedEntryIsNotReportedAsLost(t *testing.T) {
+	t.Parallel()
+	const visibility = time.Second // a busy machine can delay an extension by more than MinVisibility
+	outcomes := map[string]struct {
+		err  error
+		want string
+	}{"done": {nil, "done"}, "failed": {errors.New("no"), "none"}}
+	for name, tc := range outcomes {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newClient(t)
+			var l journal
+			id := publish(t, c, "p")
+			begun, end := make(chan struct{}), make(chan struct{})
+			start(t, c, func(ctx context.Context, _ taskqueue.Task[string]) error {
+				close(begun)
+				select {
+				case <-end:
+				case <-ctx.Done():
+				}
+				return tc.err
+			}, taskqueue.WithVisibility(visibility), taskqueue.WithHooks(l.hooks()))
+			<-begun
+			_, err := c.TxPipelined(t.Context(), func(both redis.Pipeliner) error { // only the first extension after XDEL runs XCLAIM on the entry
+				both.XDel(t.Context(), tasksKey, id)
+				return both.ConfigResetStat(t.Context()).Err()
+			})
+			testkit.Must(t, err)
+			testkit.Eventually(t, "the visibility timeout was extended", func() bool { return commandCalls(t, c, "xclaim") > 0 })
+			<-time.After(2 * visibility) // let further extensions happen and the visibility timeout pass
+			close(end)
+			testkit.Eventually(t, "the outcome is reported", func() bool { return l.count(tc.want+" "+id) == 1 })
+			if all := l.all(); len(all) != 1 {
+				t.Errorf("log %q, want one line", all)
+			}
+		})
+	}
+	c := newClient(t)
+	q, a := deliverOne(t, c)
+	testkit.Must(t, c.XDel(t.Context(), "tasks", a.ID).Err())
+	err := q.Extend(t.Context(), a)
+	if err == nil { // before Redis 7
+		_, err = q.Fail(t.Context(), a, failure())
+	}
+	if !errors.Is(err, taskqueue.ErrDeleted) {
+		t.Errorf("a deleted entry: %v, want ErrDeleted", err)
+	}
+}
+
+// A handler can return Later any number of times without using up retries or deliveries. Later also resets the delivery
+// count that an earlier consumer's death had raised.
+func TestLater_UsesNoRetriesOrDeliveries(t *testing.T) {
+	t.Parallel()
+	const times = 3 // more than the maximum number of deliveries
+	c := newClient(t)
+	var l, events journal
+	id := publish(t, c, "p", taskqueue.MaxRetries(0))
+	takeAs(t, c, "dead")
+	start(t, c, func(_ context.Context, task taskqueue.Task[string]) error {
+		l.add("retries %d, deliveries %d", task.Retries, task.Deliveries)
+		if len(l.all()) <= times {
+			return fmt.Errorf("the customer is busy: %w", taskqueue.Later(time.Duration(len(l.all())%2)*time.Millisecond))
+		}
+		return nil
+	}, taskqueue.WithVisibility(time.Second), taskqueue.WithReclaim(taskqueue.MinReclaim), taskqueue.WithMaxDeliveries(2),
+		taskqueue.WithHooks(events.hooks()))
+	testkit.Eventually(t, "the task is done", func() bool { return idle(t, c) })
+	if events.count("reclaimed "+id) != 1 || l.count("retries 0, deliveries 2") != 1 || l.count("retries 0, deliveries 1") != times || stats(t, c).Dead != 0 {
+		t.Errorf("log %q, events %q, and %d dead letters; want one redelivery, then first deliveries without retries, and no dead letter", l.all(), events.all(), stats(t, c).Dead)
+	}
+}
+
+// Without a Maintainer, consumers delete the entries that all groups have finished, and remove consumers that died long ago.
+// A group that is created later therefore runs no old tasks.
+func TestConsumer_TrimsFinishedEntriesWithoutMaintainer(t *testing.T) {
+	const tasks = 250
+	c := newClient(t)
+	ctx := t.Context()
+	i := inspector(t, c)
+	for _, group := range []string{taskqueue.DefaultGroup, "audit"} {
+		if created, err := i.CreateGroup(ctx, group, taskqueue.AllTasks); !created || err != nil {
+			t.Fatalf("CreateGroup() = %v, %v; want true", created, err)
+		}
+	}
+	for range tasks {
+		publish(t, c, "p")
+	}
+	var runs atomic.Int64
+	count := func(context.Context, taskqueue.Task[string]) error {
+		runs.Add(1)
+		return nil
+	}
+	for _, group := range []string{taskqueue.DefaultGroup, "audit"} {
+		start(t, c, count, taskqueue.WithGroup(group), taskqueue.WithReclaim(100*time.Millisecond))
+	}
+	testkit.Eventually(t, "both groups have finished all tasks", func() bool {
+		groups, err := c.XInfoGroups(ctx, tasksKey).Result()
+		testkit.Must(t, err)
+		return runs.Load() == 2*tasks && groups[0].Pending+groups[1].Pending == 0
+	})
+	start(t, c, doNothing) // a new consumer cleans up when it starts, so the test need not wait a minute
+	testkit.Eventually(t, "the finished entries are deleted", func() bool { return c.XLen(ctx, tasksKey).Val() == 0 })
 }

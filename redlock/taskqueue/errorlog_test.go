@@ -10,14 +10,13 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice/noticetest"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-func doNothing(context.Context, taskqueue.Task[string]) error { return nil }
-
-// Run never returns because of a fault, so without a hook the log says why there are no tasks.
-func TestFaultsAreLogged(t *testing.T) {
+// Run keeps running when Redis fails. Without an Error hook, one log line must explain why no tasks are processed.
+func TestErrorLog_ExplainsConnectionAndPermissionErrors(t *testing.T) {
 	tests := map[string]struct {
 		client func(t *testing.T) *redis.Client
 		want   []string
@@ -31,8 +30,8 @@ func TestFaultsAreLogged(t *testing.T) {
 		"a missing permission": {
 			func(t *testing.T) *redis.Client {
 				c := newClient(t)
-				must(t, c.Do(t.Context(), "ACL", "SETUSER", "guest", "on", "nopass", "~*", "+@all", "-xreadgroup", "-zrange").Err())
-				must(t, c.Set(t.Context(), moverKey, "another consumer", 6*time.Second).Err())
+				testkit.Must(t, c.Do(t.Context(), "ACL", "SETUSER", "guest", "on", "nopass", "~*", "+@all", "-xreadgroup", "-zrange").Err())
+				testkit.Must(t, c.Set(t.Context(), moverKey, "another consumer", 6*time.Second).Err())
 				return client(t, &redis.Options{Addr: c.Options().Addr, Username: "guest", Password: "any"})
 			},
 			[]string{"grant the Redis user the command", "NOPERM"},
@@ -40,7 +39,7 @@ func TestFaultsAreLogged(t *testing.T) {
 		"a server that is down": {
 			func(t *testing.T) *redis.Client {
 				server := quorumtest.RedisServer(t)
-				must(t, server.Kill())
+				testkit.Must(t, server.Kill())
 				return client(t, &redis.Options{Addr: server.Addr(), MaxRetries: -1})
 			},
 			[]string{"check that Redis is running", "connection refused"},
@@ -58,8 +57,8 @@ func TestFaultsAreLogged(t *testing.T) {
 			t.Run(loop+": "+name, func(t *testing.T) {
 				c, log := tc.client(t), noticetest.Capture(t)
 				l.run(t, c)
-				await(t, "a line in the log", func() bool { return log.String() != "" })
-				<-time.After(100 * time.Millisecond) // in which it tries again
+				testkit.Eventually(t, "the problem is logged", func() bool { return log.String() != "" })
+				<-time.After(100 * time.Millisecond) // let it retry, which must not log a second line
 				text := log.String()
 				if strings.Count(text, "\n") != 1 {
 					t.Errorf("the log is %q, want one line", text)
@@ -74,8 +73,8 @@ func TestFaultsAreLogged(t *testing.T) {
 	}
 }
 
-// A task that is not retried any more waits for a person, so the log says so, unless the program has a hook for that.
-func TestDeadLettersAreLogged(t *testing.T) {
+// A dead letter needs an operator's attention, so it is logged, unless the program has set a hook for that event.
+func TestErrorLog_ReportsDeadLettersUnlessHookIsSet(t *testing.T) {
 	skip := func(_ context.Context, task taskqueue.Task[string]) error {
 		if task.Retries == 0 {
 			return errors.New("this is tried again, so nobody needs to know")
@@ -83,7 +82,7 @@ func TestDeadLettersAreLogged(t *testing.T) {
 		return taskqueue.Skip(errors.New("no such address"))
 	}
 	tests := map[string]struct {
-		deliveries int64 // to consumers that died
+		deliveries int64 // earlier deliveries, to consumers that died
 		hooks      taskqueue.Hooks
 		want       string
 	}{
@@ -96,14 +95,14 @@ func TestDeadLettersAreLogged(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := newClient(t)
 			log := noticetest.Capture(t)
-			must(t, c.XGroupCreateMkStream(t.Context(), tasksKey, taskqueue.DefaultGroup, "0").Err())
+			testkit.Must(t, c.XGroupCreateMkStream(t.Context(), tasksKey, taskqueue.DefaultGroup, "0").Err())
 			id := publish(t, c, "p")
 			if tc.deliveries > 0 {
-				must(t, c.XReadGroup(t.Context(), &redis.XReadGroupArgs{Group: taskqueue.DefaultGroup, Consumer: "dead", Streams: []string{tasksKey, ">"}}).Err())
-				must(t, c.Do(t.Context(), "XCLAIM", tasksKey, taskqueue.DefaultGroup, "dead", 0, id, "IDLE", 60_000, "RETRYCOUNT", tc.deliveries, "JUSTID").Err())
+				testkit.Must(t, c.XReadGroup(t.Context(), &redis.XReadGroupArgs{Group: taskqueue.DefaultGroup, Consumer: "dead", Streams: []string{tasksKey, ">"}}).Err())
+				testkit.Must(t, c.Do(t.Context(), "XCLAIM", tasksKey, taskqueue.DefaultGroup, "dead", 0, id, "IDLE", 60_000, "RETRYCOUNT", tc.deliveries, "JUSTID").Err())
 			}
 			stop := start(t, c, skip, taskqueue.WithHooks(tc.hooks))
-			await(t, "the dead letter", func() bool { return stats(t, c).Dead == 1 })
+			testkit.Eventually(t, "the task is dead-lettered", func() bool { return stats(t, c).Dead == 1 })
 			stop()
 			if text := log.String(); tc.want == "" && text != "" || !strings.Contains(text, tc.want) || tc.want != "" && !strings.Contains(text, "redlock queue dead") {
 				t.Errorf("the log is %q, want %q", text, tc.want)
@@ -112,20 +111,20 @@ func TestDeadLettersAreLogged(t *testing.T) {
 	}
 }
 
-// A consumer that loses a right while it works on a task says what that means for the task.
-func TestWhatCannotBeToldOfATaskIsLogged(t *testing.T) {
+// If a consumer loses a Redis permission while it runs a task, the log says which step of the task fails.
+func TestErrorLog_ReportsFailedExtensionAndAcknowledgement(t *testing.T) {
 	tests := map[string]struct {
 		denied, want string
-		returns      bool // the handler has returned when the right is missing
+		returns      bool // returns is true if the handler returns while the permission is missing
 	}{
-		"that it is worked on": {"-xclaim", "the consumer of queue mail cannot extend the visibility timeout of its tasks", false},
-		"what became of it":    {"-xack", "the consumer of queue mail cannot acknowledge its tasks", true},
+		"extension":       {"-xclaim", "the consumer of queue mail cannot extend the visibility timeout of its tasks", false},
+		"acknowledgement": {"-xack", "the consumer of queue mail cannot acknowledge its tasks", true},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			admin := newClient(t)
 			allow := func(rule string) {
-				must(t, admin.Do(t.Context(), "ACL", "SETUSER", "worker", "on", "nopass", "~*", "&*", "+@all", rule).Err())
+				testkit.Must(t, admin.Do(t.Context(), "ACL", "SETUSER", "worker", "on", "nopass", "~*", "&*", "+@all", rule).Err())
 			}
 			allow("+@all")
 			c := client(t, &redis.Options{Addr: admin.Options().Addr, Username: "worker", Password: "any"})
@@ -141,7 +140,7 @@ func TestWhatCannotBeToldOfATaskIsLogged(t *testing.T) {
 			if tc.returns {
 				close(end)
 			}
-			await(t, "a line in the log", func() bool { return log.String() != "" })
+			testkit.Eventually(t, "the problem is logged", func() bool { return log.String() != "" })
 			allow("+@all")
 			if !tc.returns {
 				close(end)

@@ -18,7 +18,7 @@ type Steps struct {
 
 func (s Steps) names() names { return namesOf(DefaultPrefix, s.Queue) }
 
-// Take reads as many entries as the limit of the group permits.
+// Take reads as many entries as the concurrency limit of the group permits.
 func (s Steps) Take(ctx context.Context, group, consumer string, limit int) (entries []Entry, err error) {
 	m := member{s.names().tasks, group, consumer}
 	raw, err := run(ctx, s.Client, redisscript.Call{
@@ -34,12 +34,12 @@ func (s Steps) Take(ctx context.Context, group, consumer string, limit int) (ent
 	return entries, err
 }
 
-// Skip passes over an entry for another group.
+// Skip acknowledges, without running it, an entry that is addressed to another group.
 func (s Steps) Skip(ctx context.Context, e Entry) error {
 	return (&Queue{client: s.Client}).runOne(ctx, script.Skip, e.Attempt, e.Fields[fieldGroup])
 }
 
-// Later gives back tasks of one consumer in one call, as if their handlers had returned Later.
+// Later releases tasks of one consumer in one call, as if their handlers had returned Later.
 func (s Steps) Later(ctx context.Context, delay time.Duration, attempts ...Attempt) error {
 	c := attempts[0].member().call(script.Release)
 	c.Keys = append(c.Keys, s.names().delayed)
@@ -50,7 +50,7 @@ func (s Steps) Later(ctx context.Context, delay time.Duration, attempts ...Attem
 	return err
 }
 
-// Promote moves the delayed tasks that are due. It repairs nothing.
+// Promote moves the delayed tasks that are due to the stream. Unlike a Maintainer, it does not repair the index.
 func (s Steps) Promote(ctx context.Context) error {
 	n := s.names()
 	_, err := fencedClient{client: s.Client, names: n}.run(ctx, 2, script.Promote, []string{n.delayed, n.tasks, n.dead}, MaxCount)

@@ -3,7 +3,6 @@ package taskqueue_test
 import (
 	"context"
 	"net"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
@@ -34,7 +34,7 @@ func newSentinelPair(t *testing.T) *sentinelPair {
 	servers := quorumtest.Fleet(t, 2, redisserver.WithConfig("--repl-diskless-sync-delay", "0"))
 	p := &sentinelPair{t: t, primary: client(t, &redis.Options{Addr: servers[0].Addr()}), replica: client(t, &redis.Options{Addr: servers[1].Addr()})}
 	host, port, _ := net.SplitHostPort(servers[0].Addr())
-	must(t, p.replica.Do(t.Context(), "REPLICAOF", host, port).Err())
+	testkit.Must(t, p.replica.Do(t.Context(), "REPLICAOF", host, port).Err())
 	p.awaitReplica()
 	p.addr = sentinel(t, servers[0].Addr())
 	p.sentinel = redis.NewSentinelClient(&redis.Options{Addr: p.addr})
@@ -43,7 +43,7 @@ func newSentinelPair(t *testing.T) *sentinelPair {
 }
 
 func (p *sentinelPair) awaitReplica() {
-	await(p.t, "the replica to be online", func() bool {
+	testkit.Eventually(p.t, "the replica is online", func() bool {
 		return strings.Contains(p.primary.Info(p.t.Context(), "replication").Val(), "state=online")
 	})
 }
@@ -58,14 +58,14 @@ func (p *sentinelPair) client(poolSize int) *redis.Client {
 // still accepts writes then, until Sentinel demotes it some seconds later.
 func (p *sentinelPair) failOver(c *redis.Client, started func()) {
 	ctx := p.t.Context()
-	await(p.t, "Sentinel to accept a failover", func() bool { return p.sentinel.Failover(ctx, "main").Err() == nil })
+	testkit.Eventually(p.t, "Sentinel accepts the failover", func() bool { return p.sentinel.Failover(ctx, "main").Err() == nil })
 	started()
 	p.primary, p.replica = p.replica, p.primary
 	_, port, _ := net.SplitHostPort(p.primary.Options().Addr)
-	await(p.t, "the client to move", func() bool { return strings.Contains(c.Info(ctx, "server").Val(), "tcp_port:"+port+"\r") })
+	testkit.Eventually(p.t, "the client has moved to the new primary", func() bool { return strings.Contains(c.Info(ctx, "server").Val(), "tcp_port:"+port+"\r") })
 }
 
-func TestProveAConsumerLeavesTheOldPrimaryWithItsClient(t *testing.T) {
+func TestProveSentinelFailover_ConsumerFollowsClientToNewPrimary(t *testing.T) {
 	for name, poolSize := range map[string]int{"waiting on the pool": 10, "polling, since the pool is too small": 1} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -74,29 +74,26 @@ func TestProveAConsumerLeavesTheOldPrimaryWithItsClient(t *testing.T) {
 			var l journal
 			start(t, c, l.payloads, taskqueue.WithReclaim(time.Minute))
 			publish(t, c, "before")
-			await(t, "the first task", func() bool { return l.count("before") == 1 })
+			testkit.Eventually(t, "the first task has run", func() bool { return l.count("before") == 1 })
 
 			pair.failOver(c, func() {})
-			await(t, "the old primary to have no reader", func() bool {
+			testkit.Eventually(t, "no consumer reads from the old primary", func() bool {
 				return !strings.Contains(pair.replica.ClientList(t.Context()).Val(), "cmd=xreadgroup")
 			})
 			if role := pair.replica.Info(t.Context(), "replication").Val(); !strings.Contains(role, "role:master") {
 				t.Fatal("the consumer stayed with the old primary until Sentinel demoted it")
 			}
 			publish(t, c, "after")
-			await(t, "a task on the new primary", func() bool { return l.count("after") == 1 })
+			testkit.Eventually(t, "a task has run on the new primary", func() bool { return l.count("after") == 1 })
 		})
 	}
 }
 
 // Each round publishes tasks, waits until the replica has them, and fails over while they run. Redis loses what the old
 // primary accepts between the promotion and the move of the client, so only tasks from that time may run twice.
-func TestProveTasksThroughSentinelFailovers(t *testing.T) {
+func TestProveSentinelFailover_LosesNoReplicatedTask(t *testing.T) {
 	const perRound, concurrency = 2000, 8
-	rounds := 1
-	if os.Getenv("REDLOCK_PROVE") != "" {
-		rounds = 10
-	}
+	rounds := scaled(1, 10)
 	pair := newSentinelPair(t)
 	c := pair.client(0)
 	var runs, distinct atomic.Int64
@@ -117,21 +114,21 @@ func TestProveTasksThroughSentinelFailovers(t *testing.T) {
 		for i := range tasks {
 			tasks[i] = strconv.Itoa(round*perRound + i)
 		}
-		await(t, "Sentinel to see the replica", func() bool {
+		testkit.Eventually(t, "Sentinel sees the replica", func() bool {
 			replicas := pair.sentinel.Replicas(t.Context(), "main").Val()
 			return len(replicas) == 1 && replicas[0]["flags"] == "slave" && replicas[0]["master-link-status"] == "ok"
 		})
 		for some := range slices.Chunk(tasks, taskqueue.MaxCount) {
 			_, err := producer(t, c).PublishMany(t.Context(), some)
-			must(t, err)
+			testkit.Must(t, err)
 		}
-		must(t, c.Set(t.Context(), "round", round, 0).Err())
-		await(t, "the replica to have the tasks", func() bool { return pair.replica.Get(t.Context(), "round").Val() == strconv.Itoa(round) })
+		testkit.Must(t, c.Set(t.Context(), "round", round, 0).Err())
+		testkit.Eventually(t, "the replica has the tasks", func() bool { return pair.replica.Get(t.Context(), "round").Val() == strconv.Itoa(round) })
 
 		var before int64
 		pair.failOver(c, func() { before = runs.Load() })
 		withTwoPrimaries += runs.Load() - before
-		await(t, "every task to run", func() bool { return distinct.Load() == int64((round+1)*perRound) && idle(t, c) })
+		testkit.Eventually(t, "every task has run", func() bool { return distinct.Load() == int64((round+1)*perRound) && idle(t, c) })
 		if round+1 < rounds {
 			pair.awaitReplica()
 		}
@@ -144,8 +141,9 @@ func TestProveTasksThroughSentinelFailovers(t *testing.T) {
 	}
 }
 
-// go-redis reloads its slot map once a minute, unless it is told to.
-func TestProveAConsumerFollowsAClusterFailover(t *testing.T) {
+// On its own, go-redis reloads the Cluster's slot map only once a minute. The consumer must force a reload to find the new
+// primary sooner.
+func TestProveClusterFailover_ConsumerFindsNewPrimary(t *testing.T) {
 	tests := map[string]func(*redisserver.Server) error{
 		"the primary is killed": (*redisserver.Server).Kill,
 		"the primary hangs":     (*redisserver.Server).Pause,
@@ -160,13 +158,13 @@ func TestProveAConsumerFollowsAClusterFailover(t *testing.T) {
 			var l journal
 			start(t, c, l.payloads, taskqueue.WithReclaim(taskqueue.DefaultReclaim), taskqueue.WithHooks(taskqueue.Hooks{Error: func(taskqueue.ErrorEvent) {}}))
 			publish(t, c, "before")
-			await(t, "the first task", func() bool { return l.count("before") == 1 && idle(t, c) })
+			testkit.Eventually(t, "the first task is done", func() bool { return l.count("before") == 1 && idle(t, c) })
 
-			must(t, fault(primary))
-			must(t, replica.Do(ctx, "CLUSTER", "FAILOVER", "TAKEOVER").Err())
+			testkit.Must(t, fault(primary))
+			testkit.Must(t, replica.Do(ctx, "CLUSTER", "FAILOVER", "TAKEOVER").Err())
 			began := time.Now()
 			publish(t, replica, "after")
-			await(t, "a task on the new primary", func() bool { return l.count("after") == 1 })
+			testkit.Eventually(t, "a task has run on the new primary", func() bool { return l.count("after") == 1 })
 			t.Logf("the consumer followed after %v", time.Since(began).Round(time.Millisecond))
 		})
 	}
@@ -177,6 +175,6 @@ func replicatedShard(t *testing.T) (primary *redisserver.Server, replica *redis.
 	t.Helper()
 	servers := quorumtest.Fleet(t, 2, redisserver.WithConfig("--cluster-enabled", "yes", "--cluster-node-timeout", "60000", "--repl-diskless-sync-delay", "0"))
 	first, replica := client(t, &redis.Options{Addr: servers[0].Addr()}), client(t, &redis.Options{Addr: servers[1].Addr()})
-	must(t, topology.FormCluster(t.Context(), []topology.Admin{{Client: first, PeerAddr: servers[0].Addr()}, {Client: replica, PeerAddr: servers[1].Addr()}}))
+	testkit.Must(t, topology.FormCluster(t.Context(), []topology.Admin{{Client: first, PeerAddr: servers[0].Addr()}, {Client: replica, PeerAddr: servers[1].Addr()}}))
 	return servers[0], replica
 }

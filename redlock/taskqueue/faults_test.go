@@ -13,11 +13,12 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/clockshim"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/process"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// faultSeed returns the seed for the random faults of a proof: the value of REDLOCK_SEEDS, or a random one. The same
-// seed produces the same faults, but not the same run, because the timing of the processes differs.
+// faultSeed returns the seed for a test's random faults: the value of REDLOCK_SEEDS, or a random one. The same seed produces
+// the same faults, but not the same run, because the timing of the processes differs.
 func faultSeed(t *testing.T) uint64 {
 	t.Helper()
 	seed := rand.Uint64N(1_000_000)
@@ -30,22 +31,22 @@ func faultSeed(t *testing.T) uint64 {
 	return seed
 }
 
-// faults configures the faults of a testbed. As a result it holds the number of faults that happened.
+// faults configures the faults of a testbed. When returned as a result, it counts the faults that happened.
 type faults struct {
 	seed    uint64
 	every   time.Duration    // mean interval between faults of workers
 	crashes int              // number of times that the queue's server is killed
-	clock   *clockshim.Clock // of the queue's server, which is set forward and back by an hour
+	clock   *clockshim.Clock // clock is the queue server's clock, which is set forward and back by an hour
 	steps   int
-	pauses  int // of workers; their deaths are in the ledger
+	pauses  int // pauses counts suspended workers; killed workers are counted in the ledger
 }
 
 // A fault is one random fault of a worker.
 type fault struct {
-	after  time.Duration // since the previous fault
+	after  time.Duration // after is the time since the previous fault
 	victim *slot
 	kill   bool
-	step   time.Duration // by which the server's clock is set instead, if it is not 0
+	step   time.Duration // step, if not 0, changes the server's clock instead of harming a worker
 	extra  time.Duration // how long a worker is paused beyond the visibility timeout
 }
 
@@ -75,7 +76,7 @@ func (p *testbed) runFaults(f faults, ending <-chan struct{}) (happened faults) 
 	var waking sync.WaitGroup
 	defer waking.Wait()
 	chance := rand.New(rand.NewPCG(f.seed, 0))
-	all, _ := left(p.t, p.client) // if this fails, the server is never killed, which the proof notices
+	all, _ := tasksLeft(p.t, p.client) // after an error the server is never killed, which fails the test later
 	for {
 		next := p.draw(chance, f.every)
 		select {
@@ -84,7 +85,7 @@ func (p *testbed) runFaults(f faults, ending <-chan struct{}) (happened faults) 
 		case <-time.After(next.after):
 		}
 		share := all * int64(f.crashes-happened.crashes) / int64(f.crashes+1)
-		switch n, err := left(p.t, p.client); {
+		switch n, err := tasksLeft(p.t, p.client); {
 		case err == nil && happened.crashes < f.crashes && n <= share:
 			happened.crashes++
 			p.crash(2 * next.extra)
@@ -117,15 +118,15 @@ func (p *testbed) crash(down time.Duration) {
 	}
 }
 
-// publishSlowly publishes one task after the other, even while the server is down: each has a deduplication key, so it
-// can be published again until there is a receipt.
+// publishSlowly publishes n tasks one at a time, even while the server is down. Each task has a deduplication key, so
+// Publish can be retried until it succeeds.
 func (p *testbed) publishSlowly(n int) {
 	p.t.Helper()
 	producer := producer(p.t, p.client, taskqueue.WithCodec(taskqueue.Raw[string]()))
 	pace := time.NewTicker(20 * time.Millisecond)
 	defer pace.Stop()
 	for i := range n {
-		await(p.t, "a receipt", func() bool {
+		testkit.Eventually(p.t, "Publish succeeds", func() bool {
 			_, err := producer.Publish(p.t.Context(), fmt.Sprint("late ", i), taskqueue.Dedupe(fmt.Sprint(i), 1000*time.Hour))
 			return err == nil
 		})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
@@ -20,8 +21,9 @@ func cancelTask(t *testing.T, i *taskqueue.Inspector, id string, want taskqueue.
 	}
 }
 
-// Wherever a task is, it can be cancelled, once, and nothing is left of it. The next one with its key runs.
-func TestCancel(t *testing.T) {
+// A task can be canceled in every state: delayed, waiting for its ordering key, waiting for a consumer, or running. A second
+// Cancel finds nothing, no data is left behind, and the next task with the same ordering key runs.
+func TestCancel_RemovesTaskInEveryState(t *testing.T) {
 	c := newClient(t)
 	i, turns := inspector(t, c), taskqueue.OneAtATime("ada")
 	began, ended := make(chan string), make(chan error)
@@ -39,9 +41,9 @@ func TestCancel(t *testing.T) {
 	plain := publish(t, c, "plain")
 	<-began
 	tasks := map[string]string{
-		"delayed":                publish(t, c, "delayed", taskqueue.Delay(time.Hour)),
-		"waiting for its turn":   publish(t, c, "waits", turns),
-		"waiting for a consumer": publish(t, c, "another"),
+		"delayed":                      publish(t, c, "delayed", taskqueue.Delay(time.Hour)),
+		"waiting for its ordering key": publish(t, c, "waits", turns),
+		"waiting for a consumer":       publish(t, c, "another"),
 	}
 	last := publish(t, c, "last", turns)
 	for name, id := range tasks {
@@ -53,7 +55,7 @@ func TestCancel(t *testing.T) {
 	for _, id := range []string{plain, running} {
 		cancelTask(t, i, id, taskqueue.Interrupted)
 		if cause := <-ended; !errors.Is(cause, taskqueue.ErrCancelled) {
-			t.Errorf("the context of a cancelled task ends with %v", cause)
+			t.Errorf("the context of a canceled task has the cause %v, want ErrCancelled", cause)
 		}
 		cancelTask(t, i, id, taskqueue.NotFound)
 	}
@@ -64,11 +66,12 @@ func TestCancel(t *testing.T) {
 	if cause := <-ended; cause == nil {
 		t.Error("the context of the last task has not ended")
 	}
-	await(t, "an empty queue", func() bool { return idle(t, c) && c.Exists(t.Context(), turnsKey).Val() == 0 })
+	testkit.Eventually(t, "the queue and its index are empty", func() bool { return idle(t, c) && c.Exists(t.Context(), turnsKey).Val() == 0 })
 }
 
-// A task that is cancelled while it waits for a worker ends when one is free, and the next one with its key runs at once.
-func TestCancelWhatWaitsForAWorker(t *testing.T) {
+// A prefetched task that is canceled never runs. As soon as a worker is free, the consumer drops it, and the next task with
+// the same ordering key runs.
+func TestCancel_PrefetchedTaskNeverRuns(t *testing.T) {
 	c, turns := newClient(t), taskqueue.OneAtATime("ada")
 	var l journal
 	long, begun := make(chan bool), make(chan string)
@@ -79,37 +82,38 @@ func TestCancelWhatWaitsForAWorker(t *testing.T) {
 		}
 		return nil
 	}, taskqueue.WithConcurrency(1), taskqueue.WithVisibility(2*time.Second), taskqueue.WithHooks(l.hooks()))
-	for _, task := range []string{"short", "long"} { // after the short one, it fetches more than it can run
+	for _, task := range []string{"short", "long"} { // after the short task, the consumer starts to prefetch
 		publish(t, c, task)
 		<-begun
 	}
 	id := publish(t, c, "cancelled", turns)
 	publish(t, c, "next", turns)
-	await(t, "the consumer to have it", func() bool { return stats(t, c).Groups[0].Pending == 2 })
+	testkit.Eventually(t, "the consumer has prefetched the task", func() bool { return stats(t, c).Groups[0].Pending == 2 })
 	cancelTask(t, inspector(t, c), id, taskqueue.Interrupted)
-	await(t, "the consumer to notice", func() bool { return l.count("lost "+id)+l.count("refused "+id) > 0 })
+	testkit.Eventually(t, "the consumer has noticed the cancellation", func() bool { return l.count("lost "+id)+l.count("refused "+id) > 0 })
 	close(long)
 	if next := <-begun; next != "next" || l.count("refused "+id) != 1 {
 		t.Errorf("%q runs next; log %q, want the end of the cancelled task before", next, l.all())
 	}
 }
 
-// Nobody takes over a cancelled task, also if its consumer has died.
-func TestACancelledTaskIsNotTakenOver(t *testing.T) {
+// A canceled task is not redelivered, even if its consumer has died.
+func TestCancel_TaskOfDeadConsumerIsNotRedelivered(t *testing.T) {
 	c := newClient(t)
 	id := publish(t, c, "cancelled")
 	takeAs(t, c, "dying")
 	cancelTask(t, inspector(t, c), id, taskqueue.Interrupted)
 	var l journal
 	start(t, c, l.payloads, taskqueue.WithVisibility(taskqueue.MinVisibility))
-	await(t, "its end", func() bool { return stats(t, c).Groups[0].Pending == 0 })
+	testkit.Eventually(t, "the task is no longer pending", func() bool { return stats(t, c).Groups[0].Pending == 0 })
 	if ran := l.all(); len(ran) > 0 {
-		t.Errorf("a consumer ran %q", ran)
+		t.Errorf("a consumer ran %q, want no task", ran)
 	}
 }
 
-// A canceled task keeps its key and its permit for as long as its handler runs, and the Inspector shows it.
-func TestProveACancelledTaskKeepsItsKeyAndPermit(t *testing.T) {
+// A canceled task keeps its ordering key and its WithLimit permit for as long as its handler runs, and Inspector.Running
+// lists it.
+func TestProveCancel_KeepsKeyAndPermitUntilHandlerReturns(t *testing.T) {
 	const timeout = 2 * time.Second
 	for name, tc := range map[string]struct {
 		key   taskqueue.PublishOption
@@ -131,7 +135,7 @@ func TestProveACancelledTaskKeepsItsKeyAndPermit(t *testing.T) {
 			publish(t, c, "second", tc.key)
 			cancelTask(t, i, first, taskqueue.Interrupted)
 			time.Sleep(timeout)
-			await(t, "an extension", func() bool {
+			testkit.Eventually(t, "the visibility timeout was extended", func() bool {
 				running, err := i.Running(t.Context(), taskqueue.DefaultGroup, 10)
 				if err != nil || len(running) != 1 || running[0].ID != first || !running[0].Cancelled || running[0].Consumer != "busy" {
 					t.Fatalf("Running = %+v, %v; want the canceled task", running, err)
@@ -156,15 +160,15 @@ func TestProveACancelledTaskKeepsItsKeyAndPermit(t *testing.T) {
 // commandsOf returns how many commands the server runs during do, including those of scripts.
 func commandsOf(t *testing.T, c *redis.Client, do func()) int {
 	t.Helper()
-	must(t, c.ConfigResetStat(t.Context()).Err())
+	testkit.Must(t, c.ConfigResetStat(t.Context()).Err())
 	do()
 	total, err := strconv.Atoi(c.InfoMap(t.Context(), "stats").Item("Stats", "total_commands_processed"))
-	must(t, err)
+	testkit.Must(t, err)
 	return total
 }
 
-// Cancel does not search for a task that is where Publish put it.
-func TestCancelDoesNotScan(t *testing.T) {
+// Cancel finds a task that has not moved since Publish with a few commands, without scanning the queue.
+func TestCancel_DoesNotScanQueue(t *testing.T) {
 	for _, groups := range [][]string{nil, {"bills"}, {"bills", "audit"}} {
 		c, key := newClient(t), taskqueue.OneAtATime("ada")
 		createGroups(t, c, groups...)
@@ -172,20 +176,20 @@ func TestCancelDoesNotScan(t *testing.T) {
 		for range 2 {
 			for _, option := range []taskqueue.PublishOption{nil, key} {
 				_, err := producer(t, c).PublishMany(t.Context(), make([]string, taskqueue.MaxCount), option)
-				must(t, err)
+				testkit.Must(t, err)
 			}
 			ids = append(ids, publish(t, c, "plain"), publish(t, c, "waits", key), publish(t, c, "delayed", taskqueue.Delay(time.Hour)))
 		}
 		for _, id := range ids {
 			if n := commandsOf(t, c, func() { cancelTask(t, inspector(t, c), id, taskqueue.Cancelled) }); n > 20 {
-				t.Errorf("with the groups %q, canceling %s takes %d commands", groups, id, n)
+				t.Errorf("with the groups %q, canceling %s takes %d commands, want at most 20", groups, id, n)
 			}
 		}
 	}
 }
 
 // Cancel finds a task that moves between the stream and the delayed tasks before every step of the search.
-func TestCancelWhatMoves(t *testing.T) {
+func TestCancel_FindsTaskThatMovesDuringSearch(t *testing.T) {
 	for phase := range 4 {
 		c := newClient(t)
 		steps := taskqueue.Steps{Client: c, Queue: queue}
@@ -193,21 +197,21 @@ func TestCancelWhatMoves(t *testing.T) {
 		attempt := takeAs(t, c, "one")
 		for range 3 * (phase / 2) { // the search of the stream takes several steps
 			_, err := producer(t, c).PublishMany(t.Context(), make([]string, taskqueue.MaxCount))
-			must(t, err)
+			testkit.Must(t, err)
 		}
-		must(t, c.XGroupSetID(t.Context(), tasksKey, taskqueue.DefaultGroup, "$").Err())
-		delayMany(t, c, 2500, 4e12) // so does the search of the delayed tasks, in which these come before the task
+		testkit.Must(t, c.XGroupSetID(t.Context(), tasksKey, taskqueue.DefaultGroup, "$").Err())
+		delayMany(t, c, 2500, 4e12) // these sort before the task, so searching the delayed tasks takes several steps too
 		moves := 0
 		move := func() {
 			if moves++; moves%2 == 1 {
-				must(t, steps.Later(t.Context(), 100*365*24*time.Hour, attempt))
+				testkit.Must(t, steps.Later(t.Context(), 100*365*24*time.Hour, attempt))
 				return
 			}
-			must(t, c.ZAdd(t.Context(), delayedKey, redis.Z{Score: 1, Member: c.ZRange(t.Context(), delayedKey, -1, -1).Val()[0]}).Err())
-			must(t, steps.Promote(t.Context()))
+			testkit.Must(t, c.ZAdd(t.Context(), delayedKey, redis.Z{Score: 1, Member: c.ZRange(t.Context(), delayedKey, -1, -1).Val()[0]}).Err())
+			testkit.Must(t, steps.Promote(t.Context()))
 			attempt = takeAs(t, c, "one")
 		}
-		cancelTask(t, inspector(t, c), "none", taskqueue.NotFound) // so that the server knows the script
+		cancelTask(t, inspector(t, c), "none", taskqueue.NotFound) // loads the script into the server's cache
 		for range phase % 2 {
 			move()
 		}
@@ -219,13 +223,13 @@ func TestCancelWhatMoves(t *testing.T) {
 			return send(ctx, cmd)
 		}))
 		if got, err := inspector(t, moving).Cancel(t.Context(), id); got == taskqueue.NotFound || err != nil {
-			t.Errorf("phase %d: Cancel = %v, %v after %d moves", phase, got, err, moves)
+			t.Errorf("phase %d: Cancel() = %v, %v after %d moves; want the task to be found", phase, got, err, moves)
 		}
 	}
 }
 
 // Cancel finds a retried task behind many delayed ones, also among others with the same due time.
-func TestCancelSearchesAllDelayedTasks(t *testing.T) {
+func TestCancel_FindsTaskAmongThousandsOfDelayedTasks(t *testing.T) {
 	c := newClient(t)
 	for n := range 3 {
 		delayMany(t, c, 2500*(3-n), float64(4e12-n)) // the lowest numbers get the earliest time

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestGroups(t *testing.T) {
+func TestParseGroups_ReadsAllXINFOReplyFormats(t *testing.T) {
 	list := func(lag ...any) []any {
 		return append([]any{"name", "workers", "consumers", int64(2), "pending", int64(3), "last-delivered-id", "1-1"}, lag...)
 	}
@@ -14,9 +14,9 @@ func TestGroups(t *testing.T) {
 		unread int64
 	}{
 		"before Redis 7 there is no lag": {list(), -1},
-		"the server does not know it":    {list("entries-read", nil, "lag", nil), -1},
-		"the server knows it":            {list("entries-read", int64(1), "lag", int64(4)), 4},
-		"a map, as the newer protocol has": {
+		"lag is unknown":                 {list("entries-read", nil, "lag", nil), -1},
+		"lag is known":                   {list("entries-read", int64(1), "lag", int64(4)), 4},
+		"RESP3 map": {
 			map[any]any{"name": "workers", "consumers": int64(2), "pending": int64(3), "lag": int64(0)}, 0,
 		},
 	}

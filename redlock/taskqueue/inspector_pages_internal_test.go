@@ -1,9 +1,13 @@
 package taskqueue
 
-import "testing"
+import (
+	"testing"
 
-// A page of large entries ends early, and the next one continues.
-func TestPagesHaveALimitInBytes(t *testing.T) {
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
+)
+
+// A page of large entries ends at MaxPageBytes, and the next page continues where it ended.
+func TestReadPage_StopsAtByteLimit(t *testing.T) {
 	const n, megabytes = 100, 8
 	read, most := 0, int64(0)
 	page := func() int {
@@ -13,9 +17,7 @@ func TestPagesHaveALimitInBytes(t *testing.T) {
 			most = max(most, int64(len(chunk)))
 			return chunk, nil
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		return len(entries)
 	}
 	if first, second := page(), page(); first != MaxPageBytes>>20/megabytes || first+second != n || most > firstChunk {

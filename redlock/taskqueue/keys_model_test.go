@@ -6,7 +6,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// A keyModel is the reference for ordering, uniqueness and cancellation: a list of tasks, each with a state for every group.
+// A keyModel is the reference implementation of ordering keys, uniqueness keys and cancellation: a list of tasks, each with
+// a state for every consumer group.
 type keyModel struct {
 	// groups are the groups of the trial. They do not exist on the server until started is true.
 	groups  []string
@@ -91,7 +92,8 @@ func (m *keyModel) predecessor(c *modelCopy, allGroups bool) *modelCopy {
 	return first
 }
 
-// holders returns the IDs of the tasks for which a new task with a uniqueness key is skipped.
+// holders returns the IDs of the tasks that hold a uniqueness key, and so would cause a new task with that key to be
+// skipped.
 func (m *keyModel) holders(unique string, untilStarted bool) (ids []string) {
 	for _, t := range slices.Concat(m.delayed, m.due) {
 		open := len(t.copies) == 0 || slices.ContainsFunc(t.copies, func(c *modelCopy) bool { return c.state < stateCanceled })

@@ -12,31 +12,33 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/internal/redisscript/scripttest"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// Random steps with ordering keys, both kinds of uniqueness keys, delays, retries, Later, cancellation, limits, several groups and crashes
-// have the same effect on a server and on keyModel. The index is never repaired, so each script has to keep it right by itself.
-func TestProveKeysAgainstTheModel(t *testing.T) {
+// Random sequences of operations must have the same effect on Redis as on keyModel. They cover ordering keys, both kinds of
+// uniqueness keys, delays, retries, Later, cancellation, limits, several groups and crashes. The index is never repaired
+// here, so every script has to keep it correct.
+func TestProveOrderingAndUniqueness_MatchModel(t *testing.T) {
 	c := newClient(t)
 	for seed := range scaled(40, 2_000) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { playKeys(t, c, seed) })
 	}
 }
 
-// The steps of the model test, in all their combinations, touch only the keys that they declare.
-func TestProveScriptsDeclareTheirKeys(t *testing.T) {
+// In the random sequences of the model test, every script accesses only the Redis keys that it declares in KEYS.
+func TestProveScripts_AccessOnlyDeclaredKeys(t *testing.T) {
 	c := newClient(t)
 	for seed := range scaled(4, 100) {
 		scripttest.OnlyDeclaredKeys(t, c, func() { playKeys(t, c, seed) })
 	}
 }
 
-// playKeys plays one trial. If the machine is too slow for the visibility timeout, it starts again with a longer one.
+// playKeys runs one random trial. If the machine is too slow for the visibility timeout, it starts again with a longer one.
 func playKeys(t *testing.T, c *redis.Client, seed int) {
 	for timeout := 10 * time.Millisecond; ; timeout *= 2 {
-		must(t, c.FlushAll(t.Context()).Err())
+		testkit.Must(t, c.FlushAll(t.Context()).Err())
 		tr := &keyTrial{
 			t: t, c: c, q: newQueue(t, c), i: inspector(t, c), steps: taskqueue.Steps{Client: c, Queue: queue},
 			dice: rand.New(rand.NewPCG(uint64(seed), 2)), visibility: timeout,
@@ -112,7 +114,7 @@ func (tr *keyTrial) publish() {
 	p := producer(tr.t, tr.c)
 	for range 1 + tr.dice.IntN(3) {
 		r, err := p.Publish(tr.t.Context(), fmt.Sprint(tr.dice.IntN(10)), opts...)
-		must(tr.t, err)
+		testkit.Must(tr.t, err)
 		tr.note("publish with key %q, unique %q (until started: %t), delay %v: %+v", key, unique, untilStarted, delay, r)
 		holders := tr.m.holders(unique, untilStarted)
 		if r.Already != (len(holders) > 0) || r.Already && !slices.Contains(holders, r.ID) {
@@ -130,28 +132,28 @@ func (tr *keyTrial) publish() {
 	}
 }
 
-// tick lets the short delays end.
+// tick waits until the short delays have passed, and moves the due tasks to the stream.
 func (tr *keyTrial) tick() {
 	time.Sleep(5 * time.Millisecond) // a delay of 1 ms may be a millisecond longer for each group
-	must(tr.t, tr.steps.Promote(tr.t.Context()))
+	testkit.Must(tr.t, tr.steps.Promote(tr.t.Context()))
 	tr.note("tick")
 	tr.m.endShortDelays()
 }
 
-// take lets a group read all that it can get.
+// take reads all tasks that a random group can get, and checks them against the model.
 func (tr *keyTrial) take() {
 	group := pick(tr, tr.m.groups...)
 	for more := true; more; {
 		entries, err := tr.steps.Take(tr.t.Context(), group, "one", tr.limit)
-		must(tr.t, err)
+		testkit.Must(tr.t, err)
 		for _, e := range entries {
 			switch {
 			case cmp.Or(e.Fields["group"], group) == group:
 				tr.start(e)
 			case group == "audit": // like a client of the gateway
-				must(tr.t, tr.q.Finish(tr.t.Context(), e.Attempt))
+				testkit.Must(tr.t, tr.q.Finish(tr.t.Context(), e.Attempt))
 			default:
-				must(tr.t, tr.steps.Skip(tr.t.Context(), e))
+				testkit.Must(tr.t, tr.steps.Skip(tr.t.Context(), e))
 			}
 		}
 		more = len(entries) > 0
@@ -184,10 +186,10 @@ func (tr *keyTrial) start(e taskqueue.Entry) {
 	found[0].state, found[0].attempt, found[0].delivered = stateRunning, e.Attempt, true
 }
 
-// pauseStates are the states of a task that is given back for some time.
+// pauseStates maps the delay of a retry or of Later to the state that the task then has.
 var pauseStates = map[time.Duration]copyState{0: stateQueued, time.Millisecond: stateShortPause, time.Hour: stateLongPause}
 
-// end lets a handler return.
+// end finishes, releases or fails a random running task.
 func (tr *keyTrial) end() {
 	held := tr.m.copies((*modelCopy).isHeld)
 	if len(held) == 0 {
@@ -220,7 +222,7 @@ func (tr *keyTrial) end() {
 	}
 }
 
-// later lets all handlers of a group return Later at once.
+// later postpones all running tasks of a random group in one call, as if their handlers had returned Later.
 func (tr *keyTrial) later() {
 	group, pause := pick(tr, tr.m.groups...), pick(tr, time.Millisecond, time.Millisecond, time.Hour)
 	var attempts []taskqueue.Attempt
@@ -229,7 +231,7 @@ func (tr *keyTrial) later() {
 		tr.note("%s: %s later by %v", group, c.task.id, pause)
 	}
 	if len(attempts) > 0 {
-		must(tr.t, tr.steps.Later(tr.t.Context(), pause, attempts...))
+		testkit.Must(tr.t, tr.steps.Later(tr.t.Context(), pause, attempts...))
 	}
 }
 
@@ -246,7 +248,7 @@ func (tr *keyTrial) cancel() {
 
 func (tr *keyTrial) cancelTask(id string) {
 	got, err := tr.i.Cancel(tr.t.Context(), id)
-	must(tr.t, err)
+	testkit.Must(tr.t, err)
 	tr.note("cancel %s: %v", id, got)
 	if want := tr.m.cancel(id); got != want {
 		tr.fatal("cancel: the result is %q, want %q", got, want)
@@ -256,10 +258,10 @@ func (tr *keyTrial) cancelTask(id string) {
 // requeue requeues the oldest dead letter.
 func (tr *keyTrial) requeue() {
 	letters, err := tr.i.Dead(tr.t.Context(), "", 1)
-	must(tr.t, err)
+	testkit.Must(tr.t, err)
 	for _, l := range letters {
 		_, err := tr.i.Requeue(tr.t.Context(), l.ID)
-		must(tr.t, err)
+		testkit.Must(tr.t, err)
 		tr.note("%s: requeue %s", l.Fields["group"], l.Task)
 		task := &modelTask{id: l.Task, key: l.Fields["key"]}
 		if l.Fields["unique_until"] == "" { // Unique takes its key again
@@ -269,7 +271,8 @@ func (tr *keyTrial) requeue() {
 	}
 }
 
-// crash lets the visibility timeout pass. The workers of some tasks of a group have died, and the others extend theirs.
+// crash lets the visibility timeout pass for a random group. Some of its tasks are abandoned, as if their workers had died,
+// and must be reclaimed. The others are extended.
 func (tr *keyTrial) crash() {
 	group := pick(tr, tr.m.groups...)
 	time.Sleep(tr.visibility + 2*time.Millisecond)
@@ -310,7 +313,7 @@ func (tr *keyTrial) reclaim(group string) map[string]taskqueue.Attempt {
 	}
 	for more := true; more; more = args.Cursor != "" {
 		r, err := tr.q.Reclaim(tr.t.Context(), args)
-		must(tr.t, err)
+		testkit.Must(tr.t, err)
 		for _, e := range r.Entries {
 			taken[e.ID] = e.Attempt
 		}
@@ -322,7 +325,7 @@ func (tr *keyTrial) reclaim(group string) map[string]taskqueue.Attempt {
 // addLateGroup checks that a group that is created now gets at most one task with each key.
 func (tr *keyTrial) addLateGroup() {
 	entries, err := tr.q.Consume(tr.t.Context(), taskqueue.ConsumeArgs{Stream: tasksKey, Group: "late", Consumer: "one", Count: taskqueue.MaxCount})
-	must(tr.t, errors.Join(err, tr.c.XGroupDestroy(tr.t.Context(), tasksKey, "late").Err()))
+	testkit.Must(tr.t, errors.Join(err, tr.c.XGroupDestroy(tr.t.Context(), tasksKey, "late").Err()))
 	running := make(map[string]bool)
 	for _, e := range entries {
 		if key := e.Fields["key"]; key != "" && e.Fields["group"] == "" {

@@ -18,6 +18,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/memnode"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/process"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice/noticetest"
 	"github.com/quorumlock/quorumlock/redlock/leader"
@@ -48,27 +49,28 @@ func (c *lockNodes) elector(opts ...leader.Option) *leader.Elector {
 		nodes[i] = node.Connect()
 	}
 	l, err := redlock.NewWithNodes(nodes, redlock.WithClock(c.clock), redlock.WithTTL(time.Second))
-	must(c.t, err)
+	testkit.Must(c.t, err)
 	c.t.Cleanup(func() { _ = l.Close() })
 	e, err := leader.New(l, "mail", append(opts, leader.WithBackoff(time.Millisecond, time.Second))...)
-	must(c.t, err)
+	testkit.Must(c.t, err)
 	c.t.Cleanup(func() { _ = e.Close() })
 	return e
 }
 
 // Without fencing tokens, no term could maintain the queue. Run returns that error at once instead of campaigning for
 // ever.
-func TestAMaintainerWhoseRoleHasNoTokensEnds(t *testing.T) {
+func TestMaintainer_RunRejectsElectorWithoutFencingTokens(t *testing.T) {
 	elector := newLockNodes(t).elector(leader.WithLease(redlock.WithoutToken()))
 	m, err := taskqueue.NewMaintainer(newClient(t), "mail", elector)
-	must(t, err)
+	testkit.Must(t, err)
 	var config *taskqueue.ConfigError
 	if err := m.Run(t.Context()); !errors.As(err, &config) || !strings.Contains(err.Error(), "WithoutToken") {
 		t.Errorf("Run: %v, want a *ConfigError that names the option", err)
 	}
 }
 
-// newMaintained starts a testbed whose workers maintain the queue, one at a time. Their lock is on other servers.
+// newMaintained starts a testbed whose workers run Maintainers and elect one leader. The election uses three separate lock
+// nodes.
 func newMaintained(t *testing.T, spec workerSpec) *testbed {
 	t.Helper()
 	for _, server := range quorumtest.LockNodes(t, 3) {
@@ -77,13 +79,14 @@ func newMaintained(t *testing.T, spec workerSpec) *testbed {
 	return newTestbed(t, 3, spec)
 }
 
-// Q7. Each tick of a schedule adds exactly one task, while leaders alternately are killed and resign.
-func TestProveCronAcrossFailOvers(t *testing.T) {
+// Each tick of a schedule adds exactly one task, while successive leaders are alternately killed and made to resign. This is
+// guarantee Q7 in chaos/development.md.
+func TestProveCron_AddsEachTickOnceAcrossLeaderChanges(t *testing.T) {
 	const every = 100 * time.Millisecond
 	reign, ticks := scaled(4, 20), scaled(8, 1_000)
 	p := newMaintained(t, workerSpec{Cron: every})
 	awaitTicks := func(n int) {
-		await(t, "ticks", func() bool { return p.client.XLen(t.Context(), tasksKey).Val() >= int64(n) })
+		testkit.Eventually(t, "the schedule has added more tasks", func() bool { return p.client.XLen(t.Context(), tasksKey).Val() >= int64(n) })
 	}
 	resignations, token := 0, uint64(0)
 	for n, kill := reign, true; n <= ticks; n, kill = n+reign, !kill {
@@ -107,9 +110,9 @@ func TestProveCronAcrossFailOvers(t *testing.T) {
 	}
 }
 
-// L2. A leader that was paused until another one leads cannot change the queue any more. The test observes every
-// command that the server runs.
-func TestProveAPausedLeaderIsRefused(t *testing.T) {
+// A leader whose process was suspended until another one took over can no longer change the queue. The test checks every
+// command that the server runs, using MONITOR. This is guarantee L2 in chaos/development.md.
+func TestProveMaintainer_SuspendedLeaderCannotWrite(t *testing.T) {
 	p := newMaintained(t, workerSpec{})
 	m := newMonitor(t, p.data.Addr())
 	rounds := scaled(4, 100)
@@ -119,11 +122,11 @@ func TestProveAPausedLeaderIsRefused(t *testing.T) {
 		token = newest
 		p.do(sl, (*process.Process).Suspend)
 		publish(t, p.client, "p", taskqueue.Delay(time.Millisecond))
-		await(t, "another leader", func() bool { return stats(t, p.client).Token > token })
+		testkit.Eventually(t, "another process leads", func() bool { return stats(t, p.client).Token > token })
 		p.do(sl, (*process.Process).Resume)
-		await(t, "the refusal", func() bool { return p.find(lineStale, token) != nil })
+		testkit.Eventually(t, "the server has rejected the old leader", func() bool { return p.find(lineStale, token) != nil })
 	}
-	await(t, "the tasks", func() bool { return stats(t, p.client).Delayed == 0 })
+	testkit.Eventually(t, "all delayed tasks are moved", func() bool { return stats(t, p.client).Delayed == 0 })
 	terms, writes, accepted := m.verdict(t, p.client)
 	t.Logf("%d leaders paused: %d terms, %d writes; stale maintenance tried %d times, accepted %d", rounds, terms, writes, p.totals(0).refused, accepted)
 	// The first term may have started before the monitor, and may not have written since.
@@ -132,24 +135,24 @@ func TestProveAPausedLeaderIsRefused(t *testing.T) {
 	}
 }
 
-// An idle queue causes few commands.
-func TestProveIdle(t *testing.T) {
+// A consumer and a Maintainer of an empty queue together cause at most five commands per second.
+func TestProveIdleQueue_SendsFewCommands(t *testing.T) {
 	c, lockNodes := newClient(t), newLockNodes(t)
 	m, err := taskqueue.NewMaintainer(c, queue, lockNodes.elector())
-	must(t, err)
+	testkit.Must(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { _ = m.Run(ctx) })
 	t.Cleanup(running.Wait)
 	t.Cleanup(cancel)
 	start(t, c, doNothing, taskqueue.WithReclaim(taskqueue.DefaultReclaim))
-	await(t, "both at work", func() bool {
+	testkit.Eventually(t, "the consumer and the leader have started", func() bool {
 		s := stats(t, c)
 		return s.Token > 0 && len(s.Groups) == 1
 	})
 	commands := func() (n int64) {
 		_, err := fmt.Sscan(c.InfoMap(t.Context(), "stats").Val()["Stats"]["total_commands_processed"], &n)
-		must(t, err)
+		testkit.Must(t, err)
 		return n
 	}
 	took := time.Duration(scaled(1, 60)) * time.Second
@@ -157,14 +160,14 @@ func TestProveIdle(t *testing.T) {
 	<-time.After(took)
 	rate := float64(commands()-before-1) / took.Seconds()
 	t.Logf("an idle consumer with a leader asks %.2f commands a second, those within scripts included", rate)
-	if proving() && rate > 5 {
-		t.Errorf("%.2f commands a second, want 5", rate)
+	if testkit.FullRun() && rate > 5 {
+		t.Errorf("%.2f commands a second, want at most 5", rate)
 	}
 }
 
-// Staging and production have servers of their own for their data, and share the lock servers. Only one of them leads, and
-// the other one says so.
-func TestProveALeaderElsewhereIsNoticed(t *testing.T) {
+// Staging and production have separate data servers but share the lock servers, so only one of them gets a leader. The
+// Maintainer of the other environment logs advice to use WithNamespace.
+func TestProveMaintainer_WarnsIfLeaderUsesAnotherDataServer(t *testing.T) {
 	locks, lines := newLockNodes(t), noticetest.Capture(t)
 	var running sync.WaitGroup
 	ctx, stop := context.WithCancel(t.Context())
@@ -174,17 +177,17 @@ func TestProveALeaderElsewhereIsNoticed(t *testing.T) {
 	})
 	run := func(c *redis.Client) {
 		m, err := taskqueue.NewMaintainer(c, queue, locks.elector(), taskqueue.WithHousekeeping(taskqueue.MinTick))
-		must(t, err)
+		testkit.Must(t, err)
 		running.Go(func() { _ = m.Run(ctx) })
 	}
 	staging, production := newClient(t), newClient(t)
 	run(staging)
-	await(t, "staging to lead", func() bool { return stats(t, staging).Token > 0 })
-	run(staging) // waits for the role, too, and has no reason to complain
+	testkit.Eventually(t, "staging has a leader", func() bool { return stats(t, staging).Token > 0 })
+	run(staging) // a second candidate on the same data server must not warn
 	<-time.After(5 * time.Second)
 	if lines.String() != "" {
-		t.Errorf("the log of one environment is %q", lines.String())
+		t.Errorf("with only one environment the log is %q, want it empty", lines.String())
 	}
 	run(production)
-	await(t, "a line in the log", func() bool { return strings.Contains(lines.String(), "WithNamespace") })
+	testkit.Eventually(t, "the problem is logged", func() bool { return strings.Contains(lines.String(), "WithNamespace") })
 }

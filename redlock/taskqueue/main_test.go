@@ -4,20 +4,22 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"regexp"
+	"strconv"
 	"testing"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// TestMain checks that the tests leave nothing behind. Some tests start this program again as a worker. Without
-// redis-server, tests skip themselves; examples cannot, so they are left out here.
+// TestMain checks that the tests leak no goroutines or other resources. Some tests start this program again as a worker
+// process. Without redis-server, tests skip themselves; examples cannot skip, so they are not run at all.
 func TestMain(m *testing.M) {
-	logging.Disable() // tests make servers fail
+	logging.Disable() // go-redis would log the server failures that tests cause on purpose
 	if ran, err := runWorker(os.Stdin); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
@@ -25,28 +27,6 @@ func TestMain(m *testing.M) {
 		os.Exit(0)
 	}
 	os.Exit(quorumtest.LeakFree(quorumtest.WithExampleServers(m)))
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// await waits until a condition holds.
-func await(t testing.TB, what string, holds func() bool) {
-	t.Helper()
-	look := time.NewTicker(2 * time.Millisecond)
-	defer look.Stop()
-	limit := time.After(30 * time.Second)
-	for !holds() {
-		select {
-		case <-look.C:
-		case <-limit:
-			t.Fatalf("%s: still not so", what)
-		}
-	}
 }
 
 func client(t testing.TB, opts *redis.Options) *redis.Client {
@@ -62,7 +42,7 @@ func newClient(t testing.TB) *redis.Client {
 	return client(t, &redis.Options{Addr: quorumtest.RedisServer(t).Addr()})
 }
 
-// A commandHook sees each single command of a client, and calls next to send it.
+// A commandHook intercepts each command of a client that is not pipelined, and calls next to send it.
 type commandHook func(ctx context.Context, cmd redis.Cmder, next redis.ProcessHook) error
 
 func (commandHook) DialHook(next redis.DialHook) redis.DialHook { return next }
@@ -78,6 +58,59 @@ func (h commandHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 func newQueue(t testing.TB, c redis.UniversalClient) *taskqueue.Queue {
 	t.Helper()
 	q, err := taskqueue.NewQueue(c)
-	must(t, err)
+	testkit.Must(t, err)
 	return q
+}
+
+func doNothing(context.Context, taskqueue.Task[string]) error { return nil }
+
+// commandCalls returns how often the server has run a command, including calls from scripts.
+func commandCalls(t *testing.T, c *redis.Client, command string) int {
+	t.Helper()
+	found := regexp.MustCompile(`cmdstat_` + command + `:calls=(\d+)`).FindStringSubmatch(c.Info(t.Context(), "commandstats").Val())
+	if found == nil {
+		return 0
+	}
+	n, err := strconv.Atoi(found[1])
+	testkit.Must(t, err)
+	return n
+}
+
+// takeAs reads one task as the named consumer and leaves it pending, as if that consumer had then died.
+func takeAs(t *testing.T, c *redis.Client, consumer string) taskqueue.Attempt {
+	t.Helper()
+	entries, err := newQueue(t, c).Consume(t.Context(), taskqueue.ConsumeArgs{
+		Stream: tasksKey, Group: taskqueue.DefaultGroup, Consumer: consumer, Count: 1,
+	})
+	testkit.Must(t, err)
+	if len(entries) != 1 {
+		t.Fatalf("Consume returned %d tasks, want 1", len(entries))
+	}
+	return entries[0].Attempt
+}
+
+// packed encodes field names and values as a member of the sorted set of delayed tasks.
+func packed(fields ...string) (text string) {
+	for _, each := range fields {
+		text += fmt.Sprintf("%d:%s", len(each), each)
+	}
+	return text
+}
+
+// delayMany adds n delayed tasks that are due at the given Unix time in milliseconds.
+func delayMany(t *testing.T, c *redis.Client, n int, due float64) {
+	t.Helper()
+	tasks := make([]redis.Z, n)
+	for i := range tasks {
+		tasks[i] = redis.Z{Score: due, Member: packed("payload", `"p"`, "timestamp", "1", "retry_count", "0", "task", fmt.Sprint("d-", i))}
+	}
+	testkit.Must(t, c.ZAdd(t.Context(), delayedKey, tasks...).Err())
+}
+
+// scaled returns all in a full run, and few otherwise.
+func scaled(few, all int) int {
+	if testkit.FullRun() {
+		return all
+	}
+	return few
 }

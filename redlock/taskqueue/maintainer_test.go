@@ -13,6 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice/noticetest"
 	"github.com/quorumlock/quorumlock/redlock/leader"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
@@ -21,7 +22,7 @@ import (
 func maintainer(t testing.TB, c redis.UniversalClient, opts ...taskqueue.MaintainerOption) *taskqueue.Maintainer {
 	t.Helper()
 	m, err := taskqueue.NewMaintainer(c, queue, nil, opts...)
-	must(t, err)
+	testkit.Must(t, err)
 	return m
 }
 
@@ -44,7 +45,7 @@ func lead(t testing.TB, c redis.UniversalClient, token uint64, opts ...taskqueue
 func inspector(t testing.TB, c redis.UniversalClient) *taskqueue.Inspector {
 	t.Helper()
 	i, err := taskqueue.NewInspector(c, queue)
-	must(t, err)
+	testkit.Must(t, err)
 	return i
 }
 
@@ -52,48 +53,48 @@ func createGroups(t *testing.T, c *redis.Client, names ...string) {
 	t.Helper()
 	for _, name := range names {
 		_, err := inspector(t, c).CreateGroup(t.Context(), name, taskqueue.AllTasks)
-		must(t, err)
+		testkit.Must(t, err)
 	}
 }
 
 func stats(t testing.TB, c redis.UniversalClient) taskqueue.Stats {
 	t.Helper()
 	s, err := inspector(t, c).Stats(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	return s
 }
 
-// A new task that is due before all other delayed tasks is noticed.
-func TestAnEarlierTaskIsNotOverlooked(t *testing.T) {
+// The leader is waiting for a task that is due in an hour. A new task that is due earlier must still be moved on time.
+func TestMaintainer_MovesNewTaskThatIsDueEarlier(t *testing.T) {
 	c := newClient(t)
 	publish(t, c, "late", taskqueue.Delay(time.Hour))
 	lead(t, c, 7)
-	await(t, "the leader", func() bool { return stats(t, c).Token == 7 })
+	testkit.Eventually(t, "the leader has started", func() bool { return stats(t, c).Token == 7 })
 	publish(t, c, "soon", taskqueue.Delay(time.Millisecond))
-	await(t, "the task", func() bool { return c.XLen(t.Context(), tasksKey).Val() == 1 })
+	testkit.Eventually(t, "the earlier task is in the stream", func() bool { return c.XLen(t.Context(), tasksKey).Val() == 1 })
 }
 
 // Invalid members among the delayed tasks become dead letters.
-func TestBrokenDelayedTasks(t *testing.T) {
+func TestMaintainer_DeadLettersMalformedDelayedTasks(t *testing.T) {
 	c := newClient(t)
 	for _, member := range []string{"", "x", "3:ab", "1:a", "99999999999999999999:a", "-1:a", "1:a1", ":", "1:a1:b1:c"} {
-		must(t, c.ZAdd(t.Context(), delayedKey, redis.Z{Score: 1, Member: member}).Err())
+		testkit.Must(t, c.ZAdd(t.Context(), delayedKey, redis.Z{Score: 1, Member: member}).Err())
 	}
 	publish(t, c, "good", taskqueue.Delay(time.Millisecond))
 	lead(t, c, 7)
-	await(t, "all of them", func() bool { return stats(t, c).Delayed == 0 })
+	testkit.Eventually(t, "no delayed task is left", func() bool { return stats(t, c).Delayed == 0 })
 	if s := stats(t, c); s.Entries != 1 || s.Dead != 9 {
 		t.Errorf("stats are %+v, want one task and 9 dead letters", s)
 	}
 }
 
-// leaderActions returns everything that a leader does to a queue.
+// leaderActions returns every operation that is fenced by a leader's token, as functions of that token.
 func leaderActions(t *testing.T, c redis.UniversalClient) map[string]func(token uint64) error {
 	t.Helper()
 	admin := func(act func(i *taskqueue.Inspector) error) func(uint64) error {
 		return func(token uint64) error {
 			i, err := inspector(t, c).As(leader.Term{Token: token})
-			must(t, err)
+			testkit.Must(t, err)
 			return act(i)
 		}
 	}
@@ -124,7 +125,7 @@ func leaderActions(t *testing.T, c redis.UniversalClient) map[string]func(token 
 		}),
 		"cancel": admin(func(i *taskqueue.Inspector) error {
 			delayed, err := i.Delayed(t.Context(), 1)
-			must(t, err)
+			testkit.Must(t, err)
 			_, err = i.Cancel(t.Context(), delayed[0].ID)
 			return err
 		}),
@@ -142,94 +143,95 @@ func contents(t testing.TB, c redis.UniversalClient) map[string]string {
 }
 
 // Once a newer leader has acted, every action of the old one is rejected and writes nothing.
-func TestAStaleLeaderIsRefused(t *testing.T) {
+func TestFencing_RejectsEveryActionOfStaleLeader(t *testing.T) {
 	for name := range leaderActions(t, nil) {
 		t.Run(name, func(t *testing.T) {
 			c := newClient(t)
 			act := leaderActions(t, c)[name]
-			must(t, c.XAdd(t.Context(), &redis.XAddArgs{Stream: deadKey, ID: "1-1", Values: []any{"payload", "p"}}).Err())
+			testkit.Must(t, c.XAdd(t.Context(), &redis.XAddArgs{Stream: deadKey, ID: "1-1", Values: []any{"payload", "p"}}).Err())
 			publish(t, c, "p", taskqueue.Delay(time.Millisecond))
-			await(t, "the time of the task", func() bool { return time.Now().After(stats(t, c).NextDue) })
-			must(t, c.Set(t.Context(), "tq:{mail}:fence", "9007199254740000", 0).Err())
+			testkit.Eventually(t, "the delayed task is due", func() bool { return time.Now().After(stats(t, c).NextDue) })
+			testkit.Must(t, c.Set(t.Context(), "tq:{mail}:fence", "9007199254740000", 0).Err())
 			before := contents(t, c)
 			if err := act(9007199254739999); !errors.Is(err, taskqueue.ErrStale) {
 				t.Errorf("with an old token: %v, want ErrStale", err)
 			}
 			if after := contents(t, c); fmt.Sprint(after) != fmt.Sprint(before) {
-				t.Errorf("it has written: %q, and before there was %q", after, before)
+				t.Errorf("the stale leader changed the data to %q, want %q", after, before)
 			}
 			for _, token := range []uint64{9007199254740000, 9007199254740001} {
-				publish(t, c, "p", taskqueue.Delay(time.Hour)) // to cancel
+				publish(t, c, "p", taskqueue.Delay(time.Hour)) // gives the action "cancel" a task
 				if err := act(token); errors.Is(err, taskqueue.ErrStale) {
-					t.Errorf("with token %d: %v", token, err)
+					t.Errorf("with token %d: %v, want the token to be accepted", token, err)
 				}
 			}
 			if got := stats(t, c).Token; got != 9007199254740001 {
-				t.Errorf("the newest token is %d", got)
+				t.Errorf("the newest token is %d, want 9007199254740001", got)
 			}
 		})
 	}
 }
 
-// reports adds a schedule whose payloads are its ticks in milliseconds.
-func reports(every time.Duration) taskqueue.MaintainerOption {
+// reportSchedule adds a schedule named "report". Each payload is the time of its tick in Unix milliseconds.
+func reportSchedule(every time.Duration) taskqueue.MaintainerOption {
 	return taskqueue.WithCron("report", taskqueue.Every(every), func(tick time.Time) string { return fmt.Sprint(tick.UnixMilli()) })
 }
 
-// Q7. Each tick is added once, regardless of which leader adds it.
-func TestCron(t *testing.T) {
+// Each tick is added once, regardless of which leader adds it. This is guarantee Q7 in chaos/development.md.
+func TestCron_AddsEachTickOnceWithOverlappingLeaders(t *testing.T) {
 	c := newClient(t)
 	// Two leaders overlap, so that one of them is stale at any moment. A third one follows.
-	cron := reports(20 * time.Millisecond)
+	cron := reportSchedule(20 * time.Millisecond)
 	first := lead(t, c, 7, cron)
-	await(t, "ticks", func() bool { return stats(t, c).Entries > 3 })
+	testkit.Eventually(t, "the first leader has added tasks", func() bool { return stats(t, c).Entries > 3 })
 	_ = lead(t, c, 8, cron)
 	if err := first(); !errors.Is(err, taskqueue.ErrStale) && !errors.Is(err, context.Canceled) {
 		t.Errorf("the first leader: %v, want ErrStale", err)
 	}
-	await(t, "more ticks", func() bool { return stats(t, c).Entries > 10 })
+	testkit.Eventually(t, "the second leader has added tasks", func() bool { return stats(t, c).Entries > 10 })
 	_ = lead(t, c, 9, cron)
-	await(t, "more ticks", func() bool { return stats(t, c).Entries > 20 })
+	testkit.Eventually(t, "the third leader has added tasks", func() bool { return stats(t, c).Entries > 20 })
 	checkTicks(t, c, 20)
 }
 
-// A schedule catches up with what was missed only if nobody has changed it, and no leader did without it.
-func TestWhatAScheduleHasMissed(t *testing.T) {
+// After an outage, a schedule catches up on its missed ticks only if the schedule is unchanged, and if no leader ran without
+// it in between.
+func TestCron_CatchesUpOnlyIfScheduleIsUnchanged(t *testing.T) {
 	const every, outage = 250 * time.Millisecond, 10 * time.Second
 	const none, one, many = 0, 1, int(outage / every)
 	tests := map[string]struct {
-		change func(t *testing.T, c *redis.Client) // after the first leader
+		change func(t *testing.T, c *redis.Client) // change runs after the first leader has stopped
 		then   taskqueue.MaintainerOption
 		most   int // for WithCatchUp
 		late   int
 	}{
-		"the same schedule": {then: reports(every), most: taskqueue.DefaultCatchUp, late: many},
-		"one late run":      {then: reports(every), most: 1, late: one},
-		"another schedule":  {then: reports(every + time.Millisecond), most: taskqueue.DefaultCatchUp, late: none},
-		"a schedule that comes back": {func(t *testing.T, c *redis.Client) {
+		"the same schedule": {then: reportSchedule(every), most: taskqueue.DefaultCatchUp, late: many},
+		"one late run":      {then: reportSchedule(every), most: 1, late: one},
+		"another schedule":  {then: reportSchedule(every + time.Millisecond), most: taskqueue.DefaultCatchUp, late: none},
+		"a schedule that was removed and added again": {func(t *testing.T, c *redis.Client) {
 			stop := lead(t, c, 2)
-			await(t, "a leader without it", func() bool { return stats(t, c).Token == 2 })
+			testkit.Eventually(t, "a leader without the schedule has started", func() bool { return stats(t, c).Token == 2 })
 			_ = stop()
-		}, reports(every), taskqueue.DefaultCatchUp, none},
-		"one of a version that does not record schedules": {func(t *testing.T, c *redis.Client) {
-			must(t, c.Del(t.Context(), "tq:{mail}:schedules").Err())
-		}, reports(every), taskqueue.DefaultCatchUp, many},
+		}, reportSchedule(every), taskqueue.DefaultCatchUp, none},
+		"the previous leader's version did not record schedules": {func(t *testing.T, c *redis.Client) {
+			testkit.Must(t, c.Del(t.Context(), "tq:{mail}:schedules").Err())
+		}, reportSchedule(every), taskqueue.DefaultCatchUp, many},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			c, lines := newClient(t), noticetest.Capture(t)
-			stop := lead(t, c, 1, reports(every))
-			await(t, "a tick", func() bool { return stats(t, c).Entries > 0 })
+			stop := lead(t, c, 1, reportSchedule(every))
+			testkit.Eventually(t, "the schedule has added a task", func() bool { return stats(t, c).Entries > 0 })
 			_ = stop()
-			must(t, c.Del(t.Context(), tasksKey).Err())
-			must(t, c.HSet(t.Context(), cronKey, "report", time.Now().Add(-outage).UnixMilli()).Err())
+			testkit.Must(t, c.Del(t.Context(), tasksKey).Err())
+			testkit.Must(t, c.HSet(t.Context(), cronKey, "report", time.Now().Add(-outage).UnixMilli()).Err())
 			if tc.change != nil {
 				tc.change(t, c)
 			}
 			began := time.Now().UnixMilli()
 			stop = lead(t, c, 3, tc.then, taskqueue.WithCatchUp(tc.most))
 			late, current := 0, 0
-			await(t, "a tick that is not late", func() bool {
+			testkit.Eventually(t, "the schedule has added a current tick", func() bool {
 				late, current = 0, 0
 				for _, e := range c.XRange(t.Context(), tasksKey, "-", "+").Val() {
 					var tick int64
@@ -245,35 +247,36 @@ func TestWhatAScheduleHasMissed(t *testing.T) {
 				return current > 0
 			})
 			_ = stop()
-			if spread := tc.late / 10; late > tc.late+spread || late < tc.late-1-spread { // a busy machine takes its time
+			if spread := tc.late / 10; late > tc.late+spread || late < tc.late-1-spread { // allow 10% for a busy machine
 				t.Errorf("%d late runs, want %d", late, tc.late)
 			}
 			if changed := strings.Contains(lines.String(), "report of queue mail has changed"); changed != (name == "another schedule") {
-				t.Errorf("the log is %q", lines.String())
+				t.Errorf("the log is %q, want a line about a change only if the schedule has changed", lines.String())
 			}
-			told := strings.Contains(lines.String(), "schedule report of queue mail has added")
-			if tc.late != none && told != (tc.late == many) {
+			reported := strings.Contains(lines.String(), "schedule report of queue mail has added")
+			if tc.late != none && reported != (tc.late == many) {
 				t.Errorf("with %d late runs, the log is %q", late, lines.String())
 			}
 		})
 	}
 }
 
-// Two Maintainers can share a term. To the next leader, neither one's schedules are new.
-func TestSchedulesOfTwoMaintainers(t *testing.T) {
+// Two Maintainers with different schedules can share one leader term. The next leader must recognize both schedules and
+// catch up on their missed ticks.
+func TestCron_CatchesUpSchedulesOfTwoMaintainersInOneTerm(t *testing.T) {
 	c := newClient(t)
 	lead2 := func(token uint64) (stop func()) {
-		first := lead(t, c, token, reports(time.Hour))
+		first := lead(t, c, token, reportSchedule(time.Hour))
 		second := lead(t, c, token, taskqueue.WithCron("other", taskqueue.Every(time.Hour), func(time.Time) string { return "0" }))
 		return func() { _, _ = first(), second() }
 	}
 	stop := lead2(1)
-	await(t, "both schedules", func() bool { return c.HLen(t.Context(), cronKey).Val() == 2 })
+	testkit.Eventually(t, "both schedules are recorded", func() bool { return c.HLen(t.Context(), cronKey).Val() == 2 })
 	stop()
 	before := time.Now().Add(-3 * time.Hour).UnixMilli()
-	must(t, c.HSet(t.Context(), cronKey, "report", before, "other", before).Err())
+	testkit.Must(t, c.HSet(t.Context(), cronKey, "report", before, "other", before).Err())
 	lead2(2)
-	await(t, "what both have missed", func() bool {
+	testkit.Eventually(t, "both schedules have caught up", func() bool {
 		late := make(map[any]int)
 		for _, e := range c.XRange(t.Context(), tasksKey, "-", "+").Val() {
 			late[e.Values["h:cron"]]++
@@ -308,20 +311,20 @@ func parseMilliseconds(id string) (ms, number int64, err error) {
 	return ms, number, err
 }
 
-// Q9. Trimming deletes no entry that a group still has to work on.
-func TestTrim(t *testing.T) {
+// Trimming deletes no entry that a group still has to work on. This is guarantee Q9 in chaos/development.md.
+func TestTrim_KeepsUnreadAndPendingEntries(t *testing.T) {
 	c := newClient(t)
 	const tasks = 1000
 	for range tasks {
 		publish(t, c, "p")
 	}
 	for _, group := range []string{"fast", "slow"} {
-		must(t, c.XGroupCreate(t.Context(), tasksKey, group, "0").Err())
+		testkit.Must(t, c.XGroupCreate(t.Context(), tasksKey, group, "0").Err())
 	}
 	q := newQueue(t, c)
 	take := func(group string, n int64) (attempts []taskqueue.Attempt) {
 		entries, err := q.Consume(t.Context(), taskqueue.ConsumeArgs{Stream: tasksKey, Group: group, Consumer: "one", Count: n})
-		must(t, err)
+		testkit.Must(t, err)
 		for _, e := range entries {
 			attempts = append(attempts, e.Attempt)
 		}
@@ -329,13 +332,13 @@ func TestTrim(t *testing.T) {
 	}
 	finish := func(attempts []taskqueue.Attempt) {
 		for _, a := range attempts {
-			must(t, q.Finish(t.Context(), a))
+			testkit.Must(t, q.Finish(t.Context(), a))
 		}
 	}
 	left := func(token uint64) int64 {
-		before := calls(t, c, "xtrim")
+		before := commandCalls(t, c, "xtrim")
 		stop := lead(t, c, token)
-		await(t, "the leader to trim", func() bool { return calls(t, c, "xtrim") > before })
+		testkit.Eventually(t, "the leader has trimmed the stream", func() bool { return commandCalls(t, c, "xtrim") > before })
 		_ = stop()
 		return c.XLen(t.Context(), tasksKey).Val()
 	}
@@ -359,20 +362,20 @@ func TestTrim(t *testing.T) {
 	}
 }
 
-func TestRetentionOfDeadLetters(t *testing.T) {
+func TestWithRetention_TrimsDeadLettersByAgeAndCount(t *testing.T) {
 	c := newClient(t)
 	for n := range 10 {
 		id := fmt.Sprint(time.Now().Add(time.Duration(n-5)*time.Hour).UnixMilli(), "-1")
-		must(t, c.XAdd(t.Context(), &redis.XAddArgs{Stream: deadKey, ID: id, Values: []any{"payload", "p"}}).Err())
+		testkit.Must(t, c.XAdd(t.Context(), &redis.XAddArgs{Stream: deadKey, ID: id, Values: []any{"payload", "p"}}).Err())
 	}
 	lead(t, c, 1, taskqueue.WithRetention(150*time.Minute, 0))
-	await(t, "the old ones gone", func() bool { return stats(t, c).Dead == 7 })
+	testkit.Eventually(t, "the old dead letters are deleted", func() bool { return stats(t, c).Dead == 7 })
 	lead(t, c, 2, taskqueue.WithRetention(0, 3))
-	await(t, "but three gone", func() bool { return stats(t, c).Dead == 3 })
+	testkit.Eventually(t, "only three dead letters are left", func() bool { return stats(t, c).Dead == 3 })
 }
 
-// During a pause nobody takes tasks, neither new ones nor those of dead consumers.
-func TestPause(t *testing.T) {
+// While a queue is paused, consumers neither read new tasks nor reclaim the tasks of dead consumers.
+func TestPause_StopsDeliveryUntilResume(t *testing.T) {
 	c := newClient(t)
 	var l journal
 	start(t, c, func(context.Context, taskqueue.Task[string]) error {
@@ -380,7 +383,7 @@ func TestPause(t *testing.T) {
 		return nil
 	}, taskqueue.WithVisibility(visibility))
 	publish(t, c, "before")
-	await(t, "a task", func() bool { return idle(t, c) && len(l.all()) == 1 })
+	testkit.Eventually(t, "the first task is done", func() bool { return idle(t, c) && len(l.all()) == 1 })
 	change := func(to func(context.Context) (bool, error)) {
 		t.Helper()
 		for _, want := range []bool{true, false} {
@@ -389,9 +392,9 @@ func TestPause(t *testing.T) {
 			}
 		}
 	}
-	twice := func() { // the first check may have started before
-		before := calls(t, c, "exists")
-		await(t, "looks at the pause", func() bool { return calls(t, c, "exists") > before+1 })
+	twice := func() { // waits for two polls, because the first may have started before the change
+		before := commandCalls(t, c, "exists")
+		testkit.Eventually(t, "the consumer has polled the pause flag twice", func() bool { return commandCalls(t, c, "exists") > before+1 })
 	}
 	change(inspector(t, c).Pause)
 	twice()
@@ -403,49 +406,62 @@ func TestPause(t *testing.T) {
 		t.Errorf("stats %+v, log %q; want a pause", s, l.all())
 	}
 	change(inspector(t, c).Resume)
-	await(t, "both tasks", func() bool { return idle(t, c) })
+	testkit.Eventually(t, "both tasks are done", func() bool { return idle(t, c) })
 }
 
-// Q7. A step of the server's clock during a term does not delay a schedule. Here the first time that the leader is told is an hour
-// too old, as if the clock had been set forward after it.
-func TestACronSurvivesAStepOfTheClock(t *testing.T) {
-	c, told := newClient(t), false
+// A step of the server's clock during a term does not delay a schedule. The test makes the first server time that the leader
+// reads an hour too old, as if the clock had then been set forward. This is guarantee Q7 in chaos/development.md.
+func TestCron_IsNotDelayedByServerClockStep(t *testing.T) {
+	c, reported := newClient(t), false
 	stepped := client(t, c.Options())
 	stepped.AddHook(commandHook(func(ctx context.Context, cmd redis.Cmder, next redis.ProcessHook) error {
 		err := next(ctx, cmd)
-		if reply, is := cmd.(interface{ Val() any }); is && !told && slices.Contains(cmd.Args(), any(cronKey)) {
+		if reply, is := cmd.(interface{ Val() any }); is && !reported && slices.Contains(cmd.Args(), any(cronKey)) {
 			if list, is := reply.Val().([]any); is && len(list) == 3 {
 				list[2] = list[2].(int64) - time.Hour.Milliseconds()
-				told = true
+				reported = true
 			}
 		}
 		return err
 	}))
-	stop := lead(t, stepped, 7, reports(20*time.Millisecond))
-	await(t, "ticks", func() bool { return c.XLen(t.Context(), tasksKey).Val() > 3 })
+	stop := lead(t, stepped, 7, reportSchedule(20*time.Millisecond))
+	testkit.Eventually(t, "the schedule has added tasks", func() bool { return c.XLen(t.Context(), tasksKey).Val() > 3 })
 	_ = stop()
-	if !told {
-		t.Error("the clock was not set, so this proves nothing")
+	if !reported {
+		t.Error("no reply was altered, so the test did not reach its scenario")
 	}
 }
 
-// A leader that is rejected reports it: if its role is not the one that all others use, the queue may have no
-// Maintainer.
-func TestARefusalIsTold(t *testing.T) {
+// A leader whose token is rejected reports ErrStale to its error hook. If it campaigns for a different role than the other
+// processes do, the queue may be left without a Maintainer.
+func TestMaintainer_ReportsStaleTokenToErrorHook(t *testing.T) {
 	c := newClient(t)
 	lead(t, c, 8)
-	await(t, "a leader", func() bool { return stats(t, c).Token == 8 })
-	told := make(chan error, 1)
-	lead(t, c, 7, taskqueue.WithMaintainerError(func(err error) { told <- err }))
-	if err := <-told; !errors.Is(err, taskqueue.ErrStale) {
-		t.Errorf("told of %v, want ErrStale", err)
+	testkit.Eventually(t, "the first leader has started", func() bool { return stats(t, c).Token == 8 })
+	reported := make(chan error, 1)
+	lead(t, c, 7, taskqueue.WithMaintainerError(func(err error) { reported <- err }))
+	if err := <-reported; !errors.Is(err, taskqueue.ErrStale) {
+		t.Errorf("the hook got %v, want ErrStale", err)
 	}
 }
 
-func TestAScheduleThatCannotBeEncodedHoldsUpNoOther(t *testing.T) {
+func TestCron_EncodingErrorDoesNotBlockOtherSchedules(t *testing.T) {
 	c := newClient(t)
 	lead(t, c, 7,
 		taskqueue.WithCron("bad", taskqueue.Every(10*time.Millisecond), func(time.Time) float64 { return math.NaN() }),
 		taskqueue.WithCron("good", taskqueue.Every(10*time.Millisecond), func(time.Time) string { return "tick" }))
-	await(t, "a tick of the other", func() bool { return c.XLen(t.Context(), tasksKey).Val() > 0 })
+	testkit.Eventually(t, "the valid schedule has added a task", func() bool { return c.XLen(t.Context(), tasksKey).Val() > 0 })
+}
+
+// A delayed task for a consumer group that no longer exists loses its group field. Every group then runs it, including
+// programs that read the stream directly.
+func TestPromote_TaskOfDestroyedGroupGoesToAllGroups(t *testing.T) {
+	c := newClient(t)
+	testkit.Must(t, c.XGroupCreateMkStream(t.Context(), tasksKey, "workers", "0").Err())
+	testkit.Must(t, c.ZAdd(t.Context(), delayedKey, redis.Z{Score: 1, Member: packed("payload", `"p"`, "group", "old")}).Err())
+	lead(t, c, 1)
+	testkit.Eventually(t, "the task is in the stream", func() bool { return c.XLen(t.Context(), tasksKey).Val() == 1 })
+	if task := c.XRange(t.Context(), tasksKey, "-", "+").Val()[0]; len(task.Values) != 1 {
+		t.Errorf("the task is %v, want only its payload", task.Values)
+	}
 }

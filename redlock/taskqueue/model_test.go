@@ -9,6 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
@@ -78,12 +79,13 @@ type trial struct {
 
 var consumers = []string{"one", "two", "three"}
 
-// Q3, Q5. Random steps have the same effect on a server and on the model. Nothing is taken from old attempts, and a task that was
-// delivered too often becomes a dead letter.
-func TestAgainstTheModel(t *testing.T) {
+// Random sequences of Queue operations must have the same effect on Redis as on the model. In particular, calls with an
+// outdated Attempt are rejected, and a task that was delivered too often is dead-lettered. These are guarantees Q3 and Q5 in
+// chaos/development.md.
+func TestQueue_MatchesModel(t *testing.T) {
 	c := newClient(t)
 	for seed := range scaled(30, 1_000) {
-		must(t, c.FlushAll(t.Context()).Err())
+		testkit.Must(t, c.FlushAll(t.Context()).Err())
 		tr := &trial{t: t, dice: rand.New(rand.NewPCG(uint64(seed), 1)), c: c, q: newQueue(t, c)}
 		tr.play()
 		if t.Failed() {
@@ -107,7 +109,8 @@ func (tr *trial) note(format string, args ...any) {
 	tr.steps = append(tr.steps, fmt.Sprintf(format, args...))
 }
 
-// act lets a random attempt, current or old, make a call. It returns the entry in the model if the attempt is the latest.
+// act makes a call with a random Attempt, current or outdated, and checks the error. It returns the model's entry if the
+// Attempt is current.
 func (tr *trial) act(name string, call func(context.Context, taskqueue.Attempt) error) *modelEntry {
 	if len(tr.attempts) == 0 {
 		return nil
@@ -124,7 +127,7 @@ func (tr *trial) act(name string, call func(context.Context, taskqueue.Attempt) 
 
 func (tr *trial) publish() {
 	id, err := tr.q.Publish(tr.t.Context(), "tasks", "p")
-	must(tr.t, err)
+	testkit.Must(tr.t, err)
 	tr.note("publish %s", id)
 	tr.m.add(id, "", 0, 0)
 }
@@ -132,7 +135,7 @@ func (tr *trial) publish() {
 func (tr *trial) consume() {
 	consumer := consumers[tr.dice.IntN(len(consumers))]
 	entries, err := tr.q.Consume(tr.t.Context(), taskqueue.ConsumeArgs{Stream: "tasks", Group: "workers", Consumer: consumer, Count: 1})
-	must(tr.t, err)
+	testkit.Must(tr.t, err)
 	got := ""
 	if len(entries) > 0 {
 		got = entries[0].ID
@@ -193,7 +196,7 @@ func (tr *trial) reclaim() {
 	r := reclaiming(consumer)
 	r.MaxDeliveries, r.Count = modelDeliveries, taskqueue.MaxCount
 	got, err := tr.q.Reclaim(tr.t.Context(), r)
-	must(tr.t, err)
+	testkit.Must(tr.t, err)
 	tr.note("reclaim %s of %v: %+v", consumer, late, got)
 	var taken, dead []string
 	for _, e := range tr.m.entries {

@@ -10,30 +10,31 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/internal/redisscript/scripttest"
 )
 
 // A monitor observes every command that a server runs, and counts the writes of leaders.
 type monitor struct {
 	mu       sync.Mutex
-	token    uint64 // of the current script
+	token    uint64 // token is the fencing token of the script that is running
 	newest   uint64 // the newest token that has written
 	tokens   map[uint64]bool
 	accepted int // writes with a token older than the newest
 	writes   int
-	ended    chan struct{} // closed when the monitor has seen lastWord
+	ended    chan struct{} // ended is closed when the monitor has seen endMarker
 }
 
-// lastWord is sent to the server after all commands to observe.
-const lastWord = "the last word"
+// endMarker is sent to the server with ECHO after the last command to observe.
+const endMarker = "the last word"
 
 func newMonitor(t testing.TB, addr string) *monitor {
 	t.Helper()
 	m := &monitor{tokens: make(map[uint64]bool), ended: make(chan struct{})}
 	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", addr)
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = conn.Write([]byte("MONITOR\r\n"))
-	must(t, err)
+	testkit.Must(t, err)
 	lines := bufio.NewScanner(conn)
 	lines.Scan() // the reply to MONITOR
 	var reader sync.WaitGroup
@@ -47,7 +48,7 @@ func newMonitor(t testing.TB, addr string) *monitor {
 	return m
 }
 
-// see processes a line of the output: a script call, or a command within a script.
+// see processes one line of MONITOR output: a script call, or a command within a script.
 func (m *monitor) see(line string) {
 	source, words := scripttest.ParseMonitored(line)
 	if len(words) == 0 {
@@ -56,7 +57,7 @@ func (m *monitor) see(line string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	command := strings.ToLower(words[0])
-	if command == "echo" && words[1] == lastWord {
+	if command == "echo" && words[1] == endMarker {
 		close(m.ended)
 		return
 	}
@@ -96,7 +97,7 @@ func tokenOf(command string, words []string) uint64 {
 // verdict waits until all commands so far are processed, and returns the totals. It can be called once.
 func (m *monitor) verdict(t testing.TB, c redis.UniversalClient) (terms, writes, accepted int) {
 	t.Helper()
-	must(t, c.Echo(t.Context(), lastWord).Err())
+	testkit.Must(t, c.Echo(t.Context(), endMarker).Err())
 	<-m.ended
 	m.mu.Lock()
 	defer m.mu.Unlock()

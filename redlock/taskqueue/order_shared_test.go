@@ -8,6 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
@@ -16,10 +17,10 @@ func takeReady(t *testing.T, c *redis.Client, group string) (ids []string, attem
 	t.Helper()
 	steps := taskqueue.Steps{Client: c, Queue: queue}
 	entries, err := steps.Take(t.Context(), group, "one", taskqueue.MaxCount)
-	must(t, err)
+	testkit.Must(t, err)
 	for _, e := range entries {
 		if cmp.Or(e.Fields["group"], group) != group {
-			must(t, steps.Skip(t.Context(), e))
+			testkit.Must(t, steps.Skip(t.Context(), e))
 			continue
 		}
 		ids, attempts = append(ids, e.Fields["task"]), append(attempts, e.Attempt)
@@ -41,12 +42,13 @@ func takeNext(t *testing.T, c *redis.Client, group, id string) taskqueue.Attempt
 func finishNext(t *testing.T, c *redis.Client, group string, ids ...string) {
 	t.Helper()
 	for _, id := range ids {
-		must(t, newQueue(t, c).Finish(t.Context(), takeNext(t, c, group, id)))
+		testkit.Must(t, newQueue(t, c).Finish(t.Context(), takeNext(t, c, group, id)))
 	}
 }
 
-// Three tasks are published before any group exists. The group workers runs all later tasks, whatever the group audit does.
-func TestOneAtATime_EarlyTaskDoesNotCoupleGroups(t *testing.T) {
+// Three tasks with an ordering key are published before any group exists, so the groups share one FIFO for them. The group
+// "workers" must be able to run all tasks even while the group "audit" is stalled.
+func TestOneAtATime_StalledGroupDoesNotBlockOtherGroup(t *testing.T) {
 	ordered := taskqueue.OneAtATime("ada")
 	// Each case stalls audit, and returns a function that lets it continue and reports how many tasks it has finished.
 	for name, stall := range map[string]func(t *testing.T, c *redis.Client, ids []string) (resume func() int){
@@ -54,13 +56,13 @@ func TestOneAtATime_EarlyTaskDoesNotCoupleGroups(t *testing.T) {
 		"audit still runs the early task": func(t *testing.T, c *redis.Client, ids []string) func() int {
 			running := takeNext(t, c, "audit", ids[0])
 			return func() int {
-				must(t, newQueue(t, c).Finish(t.Context(), running))
+				testkit.Must(t, newQueue(t, c).Finish(t.Context(), running))
 				return 1
 			}
 		},
 		"audit retries the fourth task": func(t *testing.T, c *redis.Client, ids []string) func() int {
 			finishNext(t, c, "audit", ids[:3]...)
-			must(t, taskqueue.Steps{Client: c, Queue: queue}.Later(t.Context(), time.Hour, takeNext(t, c, "audit", ids[3])))
+			testkit.Must(t, taskqueue.Steps{Client: c, Queue: queue}.Later(t.Context(), time.Hour, takeNext(t, c, "audit", ids[3])))
 			return func() int {
 				cancelTask(t, inspector(t, c), ids[3], taskqueue.Cancelled)
 				return 4
@@ -70,10 +72,10 @@ func TestOneAtATime_EarlyTaskDoesNotCoupleGroups(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := newClient(t)
 			ids, err := producer(t, c).PublishMany(t.Context(), make([]string, 3), ordered)
-			must(t, err)
+			testkit.Must(t, err)
 			createGroups(t, c, taskqueue.DefaultGroup, "audit")
 			later, err := producer(t, c).PublishMany(t.Context(), make([]string, 55), ordered) // more copies than one search examines
-			must(t, err)
+			testkit.Must(t, err)
 			ids = append(ids, later...)
 			resume := stall(t, c, ids)
 			finishNext(t, c, taskqueue.DefaultGroup, ids...)
@@ -87,37 +89,39 @@ func TestOneAtATime_EarlyTaskDoesNotCoupleGroups(t *testing.T) {
 	}
 }
 
-// The copies that a destroyed group leaves behind do not delay the group that was ahead of it.
-func TestOneAtATime_DestroyedGroupDelaysNobody(t *testing.T) {
+// The task copies that a destroyed group leaves behind do not block the group that was ahead of it.
+func TestOneAtATime_DestroyedGroupDoesNotBlockOtherGroup(t *testing.T) {
 	c := newClient(t)
 	ids := []string{publish(t, c, "early", taskqueue.OneAtATime("ada"))}
 	createGroups(t, c, taskqueue.DefaultGroup, "audit")
 	later, err := producer(t, c).PublishMany(t.Context(), make([]string, 6), taskqueue.OneAtATime("ada"))
-	must(t, err)
+	testkit.Must(t, err)
 	ids = append(ids, later...)
 	finishNext(t, c, taskqueue.DefaultGroup, ids[:5]...)
-	must(t, c.XGroupDestroy(t.Context(), tasksKey, "audit").Err())
+	testkit.Must(t, c.XGroupDestroy(t.Context(), tasksKey, "audit").Err())
 	finishNext(t, c, taskqueue.DefaultGroup, ids[5:]...)
 }
 
 // sharedFIFO is the name of the FIFO that all groups share for the key "ada", and cursorPrefix begins its cursors.
 const sharedFIFO, cursorPrefix = "3:ada0:", "0:0:%" + sharedFIFO
 
-// A cursor is ahead of the server's clock after that was set back. The group must still see the tasks that are added then.
-func TestOneAtATime_TaskJoinsBehindCursors(t *testing.T) {
+// A group's cursor is its position in a shared FIFO, and is a timestamp. After the server's clock is set back, the cursor is
+// in the future. New tasks must still be placed after it, so that the group sees them.
+func TestOneAtATime_GroupSeesNewTasksWhenCursorIsAheadOfClock(t *testing.T) {
 	c := newClient(t)
 	early := publish(t, c, "early", taskqueue.OneAtATime("ada"))
 	createGroups(t, c, taskqueue.DefaultGroup, "audit")
 	finishNext(t, c, taskqueue.DefaultGroup, early)
-	must(t, c.ZRemRangeByLex(t.Context(), turnsKey, "["+cursorPrefix, "("+cursorPrefix+":").Err())
-	must(t, c.ZAdd(t.Context(), turnsKey, redis.Z{Member: cursorPrefix + "8000000000000000" + taskqueue.DefaultGroup}).Err())
+	testkit.Must(t, c.ZRemRangeByLex(t.Context(), turnsKey, "["+cursorPrefix, "("+cursorPrefix+":").Err())
+	testkit.Must(t, c.ZAdd(t.Context(), turnsKey, redis.Z{Member: cursorPrefix + "8000000000000000" + taskqueue.DefaultGroup}).Err())
 	finishNext(t, c, taskqueue.DefaultGroup, publish(t, c, "second", taskqueue.OneAtATime("ada")), publish(t, c, "third", taskqueue.OneAtATime("ada")))
 }
 
-// A worker of an earlier version leaves the cursors behind when it finishes the last task of a shared FIFO.
+// A worker of an earlier version leaves the groups' cursors in the index when it finishes the last task of a shared FIFO.
+// The Maintainer's sweep must delete them.
 func TestSweep_RemovesCursorsOfEmptyFIFO(t *testing.T) {
 	c := newClient(t)
-	must(t, c.ZAdd(t.Context(), turnsKey, redis.Z{Member: cursorPrefix + "1797874600501168audit"}, redis.Z{Member: cursorPrefix + "1797874600501168audit2"}).Err())
+	testkit.Must(t, c.ZAdd(t.Context(), turnsKey, redis.Z{Member: cursorPrefix + "1797874600501168audit"}, redis.Z{Member: cursorPrefix + "1797874600501168audit2"}).Err())
 	lead(t, c, 1)
-	await(t, "the removal of the cursors", func() bool { return c.Exists(t.Context(), turnsKey).Val() == 0 })
+	testkit.Eventually(t, "the cursors are removed", func() bool { return c.Exists(t.Context(), turnsKey).Val() == 0 })
 }

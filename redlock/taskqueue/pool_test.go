@@ -16,28 +16,29 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/process"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice/noticetest"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// sentinel starts a Sentinel that watches a server, and returns its address, a socket.
+// sentinel starts a Sentinel that monitors a server, and returns the path of its Unix socket.
 func sentinel(t *testing.T, master string) string {
 	t.Helper()
 	dir := t.TempDir()
 	config, socket := filepath.Join(dir, "sentinel.conf"), filepath.Join(dir, "socket")
 	host, port, _ := strings.Cut(master, ":")
-	must(t, os.WriteFile(config, fmt.Appendf(nil, "port 0\nunixsocket %s\nsentinel monitor main %s %s 1\nsentinel failover-timeout main 1000\n", socket, host, port), 0o600))
+	testkit.Must(t, os.WriteFile(config, fmt.Appendf(nil, "port 0\nunixsocket %s\nsentinel monitor main %s %s 1\nsentinel failover-timeout main 1000\n", socket, host, port), 0o600))
 	p, err := process.Start(exec.Command("redis-server", config, "--sentinel"))
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = p.Kill() })
 	c := client(t, &redis.Options{Addr: socket})
-	await(t, "the Sentinel", func() bool { return c.Ping(t.Context()).Err() == nil })
+	testkit.Eventually(t, "the Sentinel responds", func() bool { return c.Ping(t.Context()).Err() == nil })
 	return socket
 }
 
-// Consumers share their client, whose pool is as small as a container with one processor makes it. Each waits on a
-// connection of its own, so the pool is free for all other commands.
-func TestConsumersDoNotUseUpThePool(t *testing.T) {
+// Many consumers share a client with a small pool, such as go-redis creates in a container with one CPU. Each consumer
+// blocks on a dedicated connection, so the pool stays free for other commands.
+func TestConsumer_BlockedReadsDoNotExhaustPool(t *testing.T) {
 	tests := map[string]struct {
 		consumers int
 		client    func(t *testing.T) redis.UniversalClient
@@ -72,19 +73,19 @@ func TestConsumersDoNotUseUpThePool(t *testing.T) {
 					Done:  func(taskqueue.DoneEvent) { done <- queues[i] },
 					Error: func(e taskqueue.ErrorEvent) { t.Errorf("%s: %s: %v", e.Queue, e.Op, e.Err) },
 				}))
-				must(t, err)
+				testkit.Must(t, err)
 				go func() { ended <- consumer.Run(ctx) }()
 			}
 			for _, queue := range queues {
-				await(t, "the consumer to wait", func() bool {
+				testkit.Eventually(t, "the consumer has joined its group", func() bool {
 					return len(c.XInfoConsumers(ctx, "tq:{"+queue+"}:tasks", taskqueue.DefaultGroup).Val()) > 0
 				})
 			}
 			for _, queue := range queues {
 				p, err := taskqueue.NewProducer[string](c, queue)
-				must(t, err)
+				testkit.Must(t, err)
 				_, err = p.Publish(ctx, "p")
-				must(t, err)
+				testkit.Must(t, err)
 			}
 			for range queues {
 				select {
@@ -103,21 +104,21 @@ func TestConsumersDoNotUseUpThePool(t *testing.T) {
 	}
 }
 
-// Whoever uses up the pool otherwise is told so.
-func TestAPoolThatIsUsedUpIsNamed(t *testing.T) {
+// If other code exhausts the client's connection pool, the consumer logs advice to raise PoolSize.
+func TestErrorLog_ReportsExhaustedPool(t *testing.T) {
 	c := client(t, &redis.Options{Addr: quorumtest.RedisServer(t).Addr(), PoolSize: 1, PoolTimeout: time.Millisecond})
 	conn := c.Conn()
-	must(t, conn.Ping(t.Context()).Err())
+	testkit.Must(t, conn.Ping(t.Context()).Err())
 	log := noticetest.Capture(t)
 	stop := start(t, c, doNothing)
-	await(t, "a line in the log", func() bool { return strings.Contains(log.String(), "PoolSize") })
-	must(t, conn.Close())
+	testkit.Eventually(t, "the problem is logged", func() bool { return strings.Contains(log.String(), "PoolSize") })
+	testkit.Must(t, conn.Close())
 	stop()
 }
 
-// A server that hangs while a Consumer waits for tasks is noticed soon after the wait should have ended, as another one may
-// have taken its place.
-func TestProveAWaitOnASilentServerEnds(t *testing.T) {
+// If the server hangs during a blocked read, the Consumer gives up soon after the read should have returned, because a
+// failover may have replaced that server.
+func TestProveConsumer_BlockedReadTimesOutOnHungServer(t *testing.T) {
 	proxy, through, plain := behindProxy(t)
 	failed := make(chan time.Time, 1)
 	start(t, through, doNothing, taskqueue.WithReclaim(time.Second), taskqueue.WithHooks(taskqueue.Hooks{Error: func(e taskqueue.ErrorEvent) {
@@ -134,20 +135,21 @@ func TestProveAWaitOnASilentServerEnds(t *testing.T) {
 	took := (<-failed).Sub(began)
 	proxy.Release(faultproxy.Both)
 	if t.Logf("noticed after %v", took); took > 9*time.Second {
-		t.Error("want some 4 s")
+		t.Error("the read failed too late, want about 4s")
 	}
 	publish(t, plain, "p")
-	await(t, "the task", func() bool { return idle(t, plain) })
+	testkit.Eventually(t, "the task is done", func() bool { return idle(t, plain) })
 }
 
-// The commands between two reads succeed here. They must not reset the backoff, since each failed read costs a connection.
-func TestProveAConsumerBacksOffFromAServerThatRejectsReads(t *testing.T) {
+// Redis rejects only XREADGROUP here, so the commands between two reads succeed. Those successes must not reset the backoff,
+// because each failed read costs a new connection.
+func TestProveConsumer_BacksOffWhenReadsAreRejected(t *testing.T) {
 	admin := newClient(t)
-	must(t, admin.Do(t.Context(), quorumtest.SetUser("worker", "on", ">s3cret", "~*", "+@all", "-xreadgroup")...).Err())
+	testkit.Must(t, admin.Do(t.Context(), quorumtest.SetUser("worker", "on", ">s3cret", "~*", "+@all", "-xreadgroup")...).Err())
 	var l journal
 	began := time.Now()
 	start(t, client(t, &redis.Options{Addr: admin.Options().Addr, Username: "worker", Password: "s3cret"}), doNothing, taskqueue.WithHooks(l.hooks()))
-	await(t, "seven failed reads", func() bool { return l.count("error read") >= 7 })
+	testkit.Eventually(t, "seven reads have failed", func() bool { return l.count("error read") >= 7 })
 	if took := time.Since(began); took < time.Second {
 		t.Errorf("seven reads within %v, want a backoff that doubles from 20 ms", took)
 	}

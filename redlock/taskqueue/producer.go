@@ -138,7 +138,7 @@ func UniqueUntilStarted(key string) PublishOption {
 // handlers, a full queue drains at a fifth to a quarter of the rate without keys (BenchmarkKeys).
 //
 // With G groups, a handler call for a task with a key takes about G + 3 commands, and each copy of the task lists the other
-// groups (TestProveTheCostOfGroups).
+// groups (TestProveOneAtATime_CostGrowsLinearlyWithGroups).
 //
 // Without the permission +xinfo, every operation on a task with a key fails with an error that names XINFO. In a
 // Maintainer, that failure also blocks other delayed tasks. If a queue has tasks with an ordering or uniqueness key, all its

@@ -7,6 +7,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
@@ -17,7 +18,7 @@ func deliverOne(t *testing.T, c *redis.Client) (*taskqueue.Queue, taskqueue.Atte
 	t.Helper()
 	q := newQueue(t, c)
 	_, err := q.Publish(t.Context(), "tasks", "p")
-	must(t, err)
+	testkit.Must(t, err)
 	return q, consume(t, q, "one").Attempt
 }
 
@@ -27,17 +28,17 @@ func reclaiming(consumer string) taskqueue.ReclaimArgs {
 	}
 }
 
-// expire makes an attempt so old that other consumers may take over its entry.
+// expire ages a pending entry past the visibility timeout, so that other consumers can reclaim it.
 func expire(t *testing.T, c *redis.Client, a taskqueue.Attempt) {
 	t.Helper()
-	must(t, c.Do(t.Context(), "XCLAIM", a.Stream, a.Group, a.Consumer, 0, a.ID, "IDLE", visibility.Milliseconds(), "JUSTID").Err())
+	testkit.Must(t, c.Do(t.Context(), "XCLAIM", a.Stream, a.Group, a.Consumer, 0, a.ID, "IDLE", visibility.Milliseconds(), "JUSTID").Err())
 }
 
 func failure() taskqueue.Failure {
 	return taskqueue.Failure{RetryStream: "tasks", DeadStream: "dead", Delayed: "delayed", MaxRetries: 3, Err: "no luck"}
 }
 
-// attemptCalls returns all calls that an attempt can make.
+// attemptCalls returns every Queue method that takes an Attempt.
 func attemptCalls(q *taskqueue.Queue) map[string]func(t *testing.T, a taskqueue.Attempt) error {
 	return map[string]func(t *testing.T, a taskqueue.Attempt) error{
 		"finish":  func(t *testing.T, a taskqueue.Attempt) error { return q.Finish(t.Context(), a) },
@@ -50,10 +51,10 @@ func attemptCalls(q *taskqueue.Queue) map[string]func(t *testing.T, a taskqueue.
 	}
 }
 
-func TestAStreamThatIsGoneLosesItsAttempts(t *testing.T) {
+func TestQueue_ReturnsErrAttemptLostAfterStreamIsDeleted(t *testing.T) {
 	c := newClient(t)
 	q, a := deliverOne(t, c)
-	must(t, c.FlushAll(t.Context()).Err())
+	testkit.Must(t, c.FlushAll(t.Context()).Err())
 	for name, call := range attemptCalls(q) {
 		if err := call(t, a); !errors.Is(err, taskqueue.ErrAttemptLost) {
 			t.Errorf("%s: %v, want ErrAttemptLost", name, err)
@@ -64,18 +65,18 @@ func TestAStreamThatIsGoneLosesItsAttempts(t *testing.T) {
 	}
 }
 
-func TestFailing(t *testing.T) {
+func TestFail_RetriesDelaysOrDeadLetters(t *testing.T) {
 	tests := map[string]struct {
 		change func(*taskqueue.Failure)
 		want   taskqueue.FailResult
 		key    string
 	}{
-		"tried again":         {func(*taskqueue.Failure) {}, taskqueue.Retried, "tasks"},
-		"in another stream":   {func(f *taskqueue.Failure) { f.RetryStream = "retry" }, taskqueue.Retried, "retry"},
-		"later":               {func(f *taskqueue.Failure) { f.Delay = time.Hour }, taskqueue.Delayed, "delayed"},
-		"too often":           {func(f *taskqueue.Failure) { f.MaxRetries = 0 }, taskqueue.DeadLettered, "dead"},
-		"for good":            {func(f *taskqueue.Failure) { f.Reason = "skip" }, taskqueue.DeadLettered, "dead"},
-		"later, but too late": {func(f *taskqueue.Failure) { f.Delay, f.MaxRetries = time.Hour, 0 }, taskqueue.DeadLettered, "dead"},
+		"immediate retry":           {func(*taskqueue.Failure) {}, taskqueue.Retried, "tasks"},
+		"retry in another stream":   {func(f *taskqueue.Failure) { f.RetryStream = "retry" }, taskqueue.Retried, "retry"},
+		"delayed retry":             {func(f *taskqueue.Failure) { f.Delay = time.Hour }, taskqueue.Delayed, "delayed"},
+		"no retries left":           {func(f *taskqueue.Failure) { f.MaxRetries = 0 }, taskqueue.DeadLettered, "dead"},
+		"permanent failure":         {func(f *taskqueue.Failure) { f.Reason = "skip" }, taskqueue.DeadLettered, "dead"},
+		"delay but no retries left": {func(f *taskqueue.Failure) { f.Delay, f.MaxRetries = time.Hour, 0 }, taskqueue.DeadLettered, "dead"},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -90,7 +91,7 @@ func TestFailing(t *testing.T) {
 				t.Errorf("keys are %q, want %s, and the stream", keys, tc.key)
 			}
 			if n := c.XPending(t.Context(), "tasks", "workers").Val().Count; n != 0 {
-				t.Errorf("%d entries are pending", n)
+				t.Errorf("%d entries are pending, want 0", n)
 			}
 			switch tc.want {
 			case taskqueue.Retried:
@@ -113,28 +114,28 @@ func TestFailing(t *testing.T) {
 	}
 }
 
-func TestReclaimAcknowledgesWhatWasDeleted(t *testing.T) {
+func TestReclaim_AcknowledgesDeletedEntries(t *testing.T) {
 	c := newClient(t)
 	q, a := deliverOne(t, c)
 	expire(t, c, a)
-	must(t, c.XDel(t.Context(), "tasks", a.ID).Err())
+	testkit.Must(t, c.XDel(t.Context(), "tasks", a.ID).Err())
 	got, err := q.Reclaim(t.Context(), reclaiming("two"))
 	if err != nil || len(got.Deleted) != 1 || c.XPending(t.Context(), "tasks", "workers").Val().Count != 0 {
 		t.Errorf("Reclaim = %+v, %v; want one that is deleted, and none pending", got, err)
 	}
 }
 
-// Reclaim covers all pages of the pending entries, however few a call may take.
-func TestReclaimInPages(t *testing.T) {
+// Following the cursor of Reclaim reaches every pending entry, whether Count is large or small.
+func TestReclaim_CursorCoversAllPendingEntries(t *testing.T) {
 	c := newClient(t)
 	q := newQueue(t, c)
 	const tasks = 700
 	for range tasks {
 		_, err := q.Publish(t.Context(), "tasks", "p")
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	entries, err := q.Consume(t.Context(), taskqueue.ConsumeArgs{Stream: "tasks", Group: "workers", Consumer: "one", Count: tasks})
-	must(t, err)
+	testkit.Must(t, err)
 	for _, count := range []int64{1000, 70} {
 		for _, e := range entries {
 			expire(t, c, e.Attempt)
@@ -144,7 +145,7 @@ func TestReclaimInPages(t *testing.T) {
 		r.Count = count
 		for again := true; again; again = r.Cursor != "" {
 			got, err := q.Reclaim(t.Context(), r)
-			must(t, err)
+			testkit.Must(t, err)
 			for _, e := range got.Entries {
 				taken[e.ID] = true
 			}
@@ -156,24 +157,25 @@ func TestReclaimInPages(t *testing.T) {
 	}
 }
 
-// The groups of the stream that a task comes from say nothing about those of the stream for its retry.
-func TestARetryInAnotherStreamRunsThere(t *testing.T) {
+// A retry that goes to another stream must not be addressed to the consumer group of the source stream, because the retry
+// stream has its own groups.
+func TestFail_RetryInOtherStreamRunsInThatStreamsGroup(t *testing.T) {
 	c := newClient(t)
 	q := newQueue(t, c)
 	for _, group := range []string{taskqueue.DefaultGroup, "audit"} {
-		must(t, c.XGroupCreateMkStream(t.Context(), "source", group, "0").Err())
+		testkit.Must(t, c.XGroupCreateMkStream(t.Context(), "source", group, "0").Err())
 	}
-	must(t, c.XAdd(t.Context(), &redis.XAddArgs{Stream: "source", Values: []string{"payload", `"p"`}}).Err())
+	testkit.Must(t, c.XAdd(t.Context(), &redis.XAddArgs{Stream: "source", Values: []string{"payload", `"p"`}}).Err())
 	entries, err := q.Consume(t.Context(), taskqueue.ConsumeArgs{Stream: "source", Group: "audit", Consumer: "one", Count: 1})
-	must(t, err)
+	testkit.Must(t, err)
 	retry := failure()
 	retry.RetryStream = tasksKey
 	_, err = q.Fail(t.Context(), entries[0].Attempt, retry)
-	must(t, err)
+	testkit.Must(t, err)
 
 	var l journal
 	start(t, c, l.payloads)
-	await(t, "the retry to end", func() bool { return idle(t, c) })
+	testkit.Eventually(t, "the retry is done", func() bool { return idle(t, c) })
 	if l.count("p") != 1 {
 		t.Errorf("the retry ran %d times, want once", l.count("p"))
 	}

@@ -12,12 +12,13 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// A hook that blocks stops neither the extension of a running task nor the outcomes of others. When the hook returns,
-// the calls that it has held up follow in their order.
-func TestProveABlockedHookStopsNoTask(t *testing.T) {
+// A blocked hook delays neither the visibility extensions of a running task nor the outcomes of other tasks. When the hook
+// returns, the queued hook calls follow in order.
+func TestProveHooks_BlockedHookDoesNotStallTasks(t *testing.T) {
 	c := newClient(t)
 	var failNext atomic.Bool
 	var extensions atomic.Int64
@@ -52,12 +53,12 @@ func TestProveABlockedHookStopsNoTask(t *testing.T) {
 	release := sync.OnceFunc(func() { close(unblock) })
 	defer release()
 
-	await(t, "the hook to block", func() bool { return events.count("error extend") == 1 })
-	await(t, "an extension while the hook blocks", func() bool { return extensions.Load() > 0 })
+	testkit.Eventually(t, "the hook blocks", func() bool { return events.count("error extend") == 1 })
+	testkit.Eventually(t, "the visibility timeout is extended while the hook blocks", func() bool { return extensions.Load() > 0 })
 	close(finish)
-	await(t, "the long task to be done", func() bool { return idle(t, c) })
+	testkit.Eventually(t, "the long task is done", func() bool { return idle(t, c) })
 	short := publish(t, c, "short")
-	await(t, "the short task to be done", func() bool { return idle(t, c) })
+	testkit.Eventually(t, "the short task is done", func() bool { return idle(t, c) })
 	release()
 	stop()
 	if want := []string{"error extend", "done " + id, "done " + short}; !slices.Equal(events.all(), want) {

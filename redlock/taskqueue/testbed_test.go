@@ -18,6 +18,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/process"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
@@ -27,7 +28,7 @@ type testbed struct {
 	t      *testing.T
 	spec   workerSpec
 	data   *redisserver.Server
-	client *redis.Client // of the queue's server
+	client *redis.Client // client connects to the queue's server
 	ledger *redis.Client
 
 	mu      sync.Mutex
@@ -77,7 +78,7 @@ func (p *testbed) recordDeath(w *process.Worker) {
 	}
 }
 
-// died reports whether a worker was killed, or has met a poisoned task, instead of failing.
+// died reports whether a worker was killed or crashed on a poison task, as opposed to exiting with an error.
 func died(err error) bool {
 	exit, exited := errors.AsType[*exec.ExitError](err)
 	return exited && exit.ExitCode() != 1
@@ -93,7 +94,7 @@ func (p *testbed) startWorker(sl *slot) bool {
 	p.started++
 	spec := p.spec
 	spec.Name = fmt.Sprint("worker-", p.started)
-	worker, err := process.StartWorker(context.Background(), workerVariable, spec) // end ends it
+	worker, err := process.StartWorker(context.Background(), workerVariable, spec) // p.end stops the worker
 	if err != nil {
 		p.t.Error(err)
 		return false
@@ -117,7 +118,7 @@ func (p *testbed) resign(sl *slot) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	_, err := io.WriteString(sl.worker.In, "resign\n")
-	must(p.t, err)
+	testkit.Must(p.t, err)
 }
 
 // end stops all workers, including paused ones, and waits for them.
@@ -151,7 +152,7 @@ func (p *testbed) publish(n int, text string) {
 			batch[i] = fmt.Sprint(text, " ", n-i)
 		}
 		_, err := producer.PublishMany(p.t.Context(), batch)
-		must(p.t, err)
+		testkit.Must(p.t, err)
 		n -= len(batch)
 	}
 }
@@ -197,7 +198,7 @@ type record struct {
 func (p *testbed) records() []record {
 	p.t.Helper()
 	lines, err := p.ledger.LRange(p.t.Context(), ledgerKey, 0, -1).Result()
-	must(p.t, err)
+	testkit.Must(p.t, err)
 	all := make([]record, len(lines))
 	for i, text := range lines {
 		r := &all[i]
@@ -211,9 +212,9 @@ func (p *testbed) records() []record {
 // totals are the results of a run, computed from the ledger and the dead letters.
 type totals struct {
 	tasks      int
-	runs       int // of handlers
+	runs       int // handler calls
 	takenOver  int // runs of entries that had started before in a process that was still alive
-	deaths     int // of workers
+	deaths     int // killed or crashed workers
 	refused    int // rejected outcomes of stale attempts
 	accepted   int // accepted outcomes of stale attempts
 	lost       int // tasks that were neither completed nor became dead letters
@@ -258,7 +259,7 @@ func (p *testbed) totals(tasks int) totals {
 		}
 	}
 	letters, err := p.client.XRange(p.t.Context(), deadKey, "-", "+").Result()
-	must(p.t, err)
+	testkit.Must(p.t, err)
 	for _, m := range letters {
 		task, _ := m.Values["task"].(string)
 		a.dead++
@@ -297,7 +298,7 @@ func (p *testbed) starts(task string) (all []record) {
 func (p *testbed) awaitStart(task string, times int) record {
 	p.t.Helper()
 	var all []record
-	await(p.t, "a task to begin", func() bool {
+	testkit.Eventually(p.t, "the task has started", func() bool {
 		all = p.starts(task)
 		return len(all) >= times
 	})
@@ -308,7 +309,7 @@ func (p *testbed) awaitStart(task string, times int) record {
 func (p *testbed) leader(than uint64) (sl *slot, token uint64) {
 	p.t.Helper()
 	var begun *record
-	await(p.t, "a leader", func() bool {
+	testkit.Eventually(p.t, "a new leader has started", func() bool {
 		token = stats(p.t, p.client).Token
 		begun = p.find(lineLead, token)
 		return token > than && begun != nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
@@ -35,7 +36,7 @@ func wantSkipped(t *testing.T, c *redis.Client, holder string) {
 	}
 }
 
-func TestUniqueUntilStarted_EditsDuringRunCauseOneMoreRun(t *testing.T) {
+func TestUniqueUntilStarted_PublishesDuringRunCauseOneMoreRun(t *testing.T) {
 	c := newClient(t)
 	first := wantAdded(t, c)
 	wantSkipped(t, c, first)
@@ -68,15 +69,15 @@ func TestUniqueUntilStarted_RetryNeitherTakesNorFreesKey(t *testing.T) {
 	retry := taskqueue.Failure{RetryStream: tasksKey, DeadStream: deadKey, Delayed: delayedKey, MaxRetries: 5}
 	wantAdded(t, c)
 	_, err := q.Fail(t.Context(), takeAs(t, c, "one"), retry)
-	must(t, err)
+	testkit.Must(t, err)
 	if holds := c.ZRange(t.Context(), turnsKey, 0, -1).Val(); len(holds) > 0 {
 		t.Errorf("the retry has reserved the key: %q", holds)
 	}
 	second := wantAdded(t, c, taskqueue.Delay(time.Hour))
 	_, err = q.Fail(t.Context(), takeAs(t, c, "one"), retry)
-	must(t, err)
+	testkit.Must(t, err)
 	wantSkipped(t, c, second)
-	must(t, q.Finish(t.Context(), takeAs(t, c, "one")))
+	testkit.Must(t, q.Finish(t.Context(), takeAs(t, c, "one")))
 	wantSkipped(t, c, second)
 }
 
@@ -84,15 +85,16 @@ func TestUniqueUntilStarted_RequeueDoesNotTakeKey(t *testing.T) {
 	c := newClient(t)
 	wantAdded(t, c)
 	_, err := newQueue(t, c).Fail(t.Context(), takeAs(t, c, "one"), taskqueue.Failure{RetryStream: tasksKey, DeadStream: deadKey, Delayed: delayedKey})
-	must(t, err)
+	testkit.Must(t, err)
 	if n, err := inspector(t, c).RequeueAll(t.Context(), ""); n != 1 || err != nil {
 		t.Fatalf("RequeueAll = %d, %v; want 1", n, err)
 	}
 	wantAdded(t, c)
 }
 
-// The group audit lags behind. It gets every task, one at a time, and its waiting tasks never cause a skip.
-func TestUniqueUntilStarted_FirstGroupFreesKey(t *testing.T) {
+// The uniqueness key is freed as soon as the first group starts the task. The group "audit" lags behind: it still gets every
+// task, one at a time, and its waiting tasks never cause a new task to be skipped.
+func TestUniqueUntilStarted_FirstGroupToStartFreesKey(t *testing.T) {
 	const tasks = 5
 	c := newClient(t)
 	createGroups(t, c, taskqueue.DefaultGroup, "audit")
@@ -118,8 +120,9 @@ func TestUniqueUntilStarted_TaskThatWaitsInEveryGroupKeepsKey(t *testing.T) {
 	wantSkipped(t, c, wantAdded(t, c, taskqueue.OneAtATime("k")))
 }
 
-// A waiting task with an ordering key has no copy for a newer group, so that group would miss an edit that is skipped.
-func TestUniqueUntilStarted_NewGroupGetsNextEdit(t *testing.T) {
+// A waiting task with an ordering key has no copy for a group that was created after it. The next task with the same
+// uniqueness key must therefore be added, or the new group would miss the update.
+func TestUniqueUntilStarted_AddsTaskAgainForNewGroup(t *testing.T) {
 	c := newClient(t)
 	createGroups(t, c, taskqueue.DefaultGroup)
 	wantAdded(t, c, taskqueue.OneAtATime("k"))
@@ -127,7 +130,8 @@ func TestUniqueUntilStarted_NewGroupGetsNextEdit(t *testing.T) {
 	wantSkipped(t, c, wantAdded(t, c, taskqueue.OneAtATime("k")))
 }
 
-// Workers of earlier versions move tasks without updating the index.
+// Workers of earlier versions move tasks without updating the index. Publish must find the moved task, which still holds its
+// uniqueness key only if it has not started yet.
 func TestUniqueUntilStarted_FollowsTaskThatWasMoved(t *testing.T) {
 	for name, tc := range map[string]struct {
 		fields []string
@@ -141,7 +145,7 @@ func TestUniqueUntilStarted_FollowsTaskThatWasMoved(t *testing.T) {
 			c := newClient(t)
 			id := wantAdded(t, c, taskqueue.Delay(time.Hour))
 			fields := append([]string{"payload", `"edit"`, "unique_key", "k", "task", id}, tc.fields...)
-			must(t, errors.Join(c.Del(t.Context(), delayedKey).Err(), c.XAdd(t.Context(), &redis.XAddArgs{Stream: tasksKey, Values: fields}).Err()))
+			testkit.Must(t, errors.Join(c.Del(t.Context(), delayedKey).Err(), c.XAdd(t.Context(), &redis.XAddArgs{Stream: tasksKey, Values: fields}).Err()))
 			if tc.held {
 				wantSkipped(t, c, id)
 			} else {
@@ -153,7 +157,7 @@ func TestUniqueUntilStarted_FollowsTaskThatWasMoved(t *testing.T) {
 
 // Two editors change a row at random times and publish as examples/reindex does. Two groups index the row, each with two
 // consumers whose handlers sometimes fail. When the queue is empty, both indexes must be current.
-func TestProveReindexingMissesNoEdit(t *testing.T) {
+func TestProveUniqueUntilStarted_ReindexingMissesNoEdit(t *testing.T) {
 	c := newClient(t)
 	groups := []string{"search", "reports"}
 	createGroups(t, c, groups...)
@@ -191,7 +195,7 @@ func TestProveReindexingMissesNoEdit(t *testing.T) {
 		editors.Go(edit)
 		editors.Go(edit)
 		editors.Wait()
-		await(t, fmt.Sprint("the end of round ", round), func() bool {
+		testkit.Eventually(t, fmt.Sprint("the queue is empty after round ", round), func() bool {
 			left, err := c.Exists(t.Context(), turnsKey).Result()
 			return err == nil && left == 0
 		})

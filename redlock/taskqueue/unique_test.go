@@ -11,6 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
@@ -23,8 +24,8 @@ func wantHolder(t *testing.T, c redis.UniversalClient, holder string) {
 	}
 }
 
-// A Consumer keeps the key while the task runs and is retried, and frees it when the task ends.
-func TestUniqueUntilTheTaskEnds(t *testing.T) {
+// A task keeps its uniqueness key while it runs and is retried. The key is freed when the task is done or dead-lettered.
+func TestUnique_HoldsKeyUntilTaskEnds(t *testing.T) {
 	for name, last := range map[string]error{"done": nil, "dead": taskqueue.Skip(errors.New("no"))} {
 		t.Run(name, func(t *testing.T) {
 			c := newClient(t)
@@ -49,8 +50,9 @@ func TestUniqueUntilTheTaskEnds(t *testing.T) {
 	}
 }
 
-// The key follows a task that is moved or ended by something that does not update the index, as workers of earlier versions do.
-func TestUniqueBesideOtherWorkers(t *testing.T) {
+// Workers of earlier versions retry or finish a task without updating the index. The uniqueness key must stay held after
+// such a retry, and be free after such a finish.
+func TestUnique_FollowsTaskMovedByOlderWorker(t *testing.T) {
 	tests := map[string]struct {
 		// add stores the task again before its entry is acknowledged.
 		add  func(ctx context.Context, c *redis.Client, fields []string) error
@@ -70,8 +72,8 @@ func TestUniqueBesideOtherWorkers(t *testing.T) {
 			id := publish(t, c, "task", taskqueue.Unique("k"))
 			a := takeAs(t, c, "other")
 			delayMany(t, c, 5000, 3e12) // the search takes several steps
-			must(t, tc.add(t.Context(), c, []string{"payload", `"task"`, "unique_key", "k", "task", id, "group", a.Group}))
-			must(t, c.XAck(t.Context(), tasksKey, a.Group, a.ID).Err())
+			testkit.Must(t, tc.add(t.Context(), c, []string{"payload", `"task"`, "unique_key", "k", "task", id, "group", a.Group}))
+			testkit.Must(t, c.XAck(t.Context(), tasksKey, a.Group, a.ID).Err())
 			if tc.free {
 				id = ""
 			}
@@ -84,17 +86,17 @@ func TestUniqueBesideOtherWorkers(t *testing.T) {
 }
 
 // A group that finishes a task does not free the key for a group whose worker has retried the task without updating the index.
-func TestUniqueWaitsForEveryGroup(t *testing.T) {
+func TestUnique_HoldsKeyUntilEveryGroupFinishes(t *testing.T) {
 	c := newClient(t)
 	createGroups(t, c, taskqueue.DefaultGroup, "audit")
 	id := publish(t, c, "task", taskqueue.Unique("k"))
-	must(t, c.XReadGroup(t.Context(), &redis.XReadGroupArgs{Group: "audit", Consumer: "old", Streams: []string{tasksKey, ">"}, NoAck: true}).Err())
-	must(t, c.ZAdd(t.Context(), delayedKey, redis.Z{Score: 4e12, Member: packed("unique_key", "k", "task", id, "group", "audit")}).Err())
-	must(t, newQueue(t, c).Finish(t.Context(), takeAs(t, c, "new")))
+	testkit.Must(t, c.XReadGroup(t.Context(), &redis.XReadGroupArgs{Group: "audit", Consumer: "old", Streams: []string{tasksKey, ">"}, NoAck: true}).Err())
+	testkit.Must(t, c.ZAdd(t.Context(), delayedKey, redis.Z{Score: 4e12, Member: packed("unique_key", "k", "task", id, "group", "audit")}).Err())
+	testkit.Must(t, newQueue(t, c).Finish(t.Context(), takeAs(t, c, "new")))
 	wantHolder(t, c, id)
 }
 
-func TestOneOfManyUniqueTasksIsAdded(t *testing.T) {
+func TestUnique_ConcurrentPublishesAddOneTask(t *testing.T) {
 	c := newClient(t)
 	var publishers sync.WaitGroup
 	for range 20 {
@@ -111,7 +113,7 @@ func TestOneOfManyUniqueTasksIsAdded(t *testing.T) {
 }
 
 // A task that is skipped does not take its deduplication key, so it can be published once the uniqueness key is free.
-func TestUniqueWithDedupe(t *testing.T) {
+func TestUnique_SkippedTaskDoesNotUseDedupeKey(t *testing.T) {
 	c := newClient(t)
 	both := []taskqueue.PublishOption{taskqueue.Unique("k"), taskqueue.Dedupe("k", time.Hour)}
 	first := publish(t, c, "first", taskqueue.Unique("k"), taskqueue.Delay(time.Hour))
@@ -122,7 +124,7 @@ func TestUniqueWithDedupe(t *testing.T) {
 	wantHolder(t, c, publish(t, c, "second", both...))
 }
 
-func TestUniqueRefusesBadInput(t *testing.T) {
+func TestUnique_RejectsEmptyKeyAndBatches(t *testing.T) {
 	p := producer(t, newClient(t))
 	_, empty := p.Publish(t.Context(), "task", taskqueue.Unique(""))
 	_, many := p.PublishMany(t.Context(), []string{"a", "b"}, taskqueue.Unique("k"))
@@ -135,23 +137,24 @@ func TestUniqueRefusesBadInput(t *testing.T) {
 	}
 }
 
-// Reminders for the same moment share a score. Finding one of them must not read the others.
-func TestTasksWithOneDueTimeAreNotSearched(t *testing.T) {
+// Delayed tasks that are due at the same time have the same score in the sorted set. Publish and Cancel must find one of
+// them without reading all the others.
+func TestDelayedTaskLookup_DoesNotReadAllTasksWithSameDueTime(t *testing.T) {
 	c := newClient(t)
 	id := publish(t, c, "reminder", taskqueue.Unique("ada"), taskqueue.Delay(time.Hour))
 	due := c.ZRangeWithScores(t.Context(), delayedKey, 0, 0).Val()[0].Score
 	for i := range int64(250) { // others that were published before and after it
 		for _, published := range []int64{1e15 + i, 9e15 + i} {
-			must(t, c.ZAdd(t.Context(), delayedKey, redis.Z{Score: due, Member: fmt.Sprintf(`12:published_us16:%d7:payload3:"p"`, published)}).Err())
+			testkit.Must(t, c.ZAdd(t.Context(), delayedKey, redis.Z{Score: due, Member: fmt.Sprintf(`12:published_us16:%d7:payload3:"p"`, published)}).Err())
 		}
 	}
-	must(t, errors.Join(c.ConfigSet(t.Context(), "slowlog-log-slower-than", "0").Err(), c.ConfigSet(t.Context(), "slowlog-max-len", "1000").Err()))
+	testkit.Must(t, errors.Join(c.ConfigSet(t.Context(), "slowlog-log-slower-than", "0").Err(), c.ConfigSet(t.Context(), "slowlog-max-len", "1000").Err()))
 
 	if again, err := producer(t, c).Publish(t.Context(), "again", taskqueue.Unique("ada")); err != nil || !again.Already || again.ID != id {
-		t.Fatalf("a duplicate: %+v, %v", again, err)
+		t.Fatalf("Publish() of a duplicate = %+v, %v; want Already and the first task's ID", again, err)
 	}
 	if result, err := inspector(t, c).Cancel(t.Context(), id); result != taskqueue.Cancelled || err != nil {
-		t.Fatalf("Cancel: %v, %v", result, err)
+		t.Fatalf("Cancel() = %v, %v; want Cancelled", result, err)
 	}
 	reads := 0
 	for _, command := range c.SlowLogGet(t.Context(), 1000).Val() {

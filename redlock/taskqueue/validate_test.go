@@ -9,18 +9,19 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/leader"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// nowhere returns a client without a server, for tests that send nothing.
-func nowhere(t *testing.T) *redis.Client {
+// unconnectedClient returns a client without a server, for tests that send nothing.
+func unconnectedClient(t *testing.T) *redis.Client {
 	return client(t, &redis.Options{Addr: "127.0.0.1:1"})
 }
 
-// An error lists all broken rules at once.
-func TestRules(t *testing.T) {
-	c := nowhere(t)
+// An invalid call returns one single-line ConfigError that lists every invalid argument and option.
+func TestValidation_ReportsAllInvalidArgumentsInOneError(t *testing.T) {
+	c := unconnectedClient(t)
 	q := newQueue(t, c)
 	p := producer(t, c)
 	handler := doNothing
@@ -40,8 +41,8 @@ func TestRules(t *testing.T) {
 			_, err := q.Consume(ctx, taskqueue.ConsumeArgs{Stream: strings.Repeat("x", 1025), Count: 1001, Block: -1})
 			return err
 		}, []string{"of 1025 bytes is over 1024", "the group is empty", "the consumer is empty", "count 1001 is not in", "block -1ns is negative"}},
-		"an acknowledgement": {func() error { _, err := q.Ack(ctx, "s", "g", "x"); return err }, []string{`id "x" is not of the form`}},
-		"of nothing":         {func() error { _, err := q.Ack(ctx, "s", "g"); return err }, []string{"no IDs were given"}},
+		"an acknowledgement":             {func() error { _, err := q.Ack(ctx, "s", "g", "x"); return err }, []string{`id "x" is not of the form`}},
+		"an acknowledgement without IDs": {func() error { _, err := q.Ack(ctx, "s", "g"); return err }, []string{"no IDs were given"}},
 		"a retry": {
 			func() error { _, _, err := q.Retry(ctx, taskqueue.RetryArgs{ID: "1-x", RetryCount: -1}); return err },
 			[]string{"the stream is empty", "the retry stream is empty", "the dead stream is empty", `id "1-x"`, "retry count -1"},
@@ -99,7 +100,7 @@ func TestRules(t *testing.T) {
 		}, []string{"of 1025 bytes is over 1024"}},
 		"a run": {func() error {
 			consumer, err := taskqueue.NewConsumer(c, "q", handler)
-			must(t, err)
+			testkit.Must(t, err)
 			return consumer.Run(none)
 		}, []string{"ctx is nil"}},
 		"a maintainer": {func() error {
@@ -138,23 +139,23 @@ func TestRules(t *testing.T) {
 }
 
 // If the server cannot be reached, the error is not ErrUnknown, and a Consumer keeps running.
-func TestNobodyListens(t *testing.T) {
+func TestUnreachableServer_PublishFailsAndConsumerKeepsRetrying(t *testing.T) {
 	c := client(t, &redis.Options{Addr: "127.0.0.1:1", DialerRetries: 1, MaxRetries: -1})
 	if _, err := producer(t, c).Publish(t.Context(), "p"); err == nil || errors.Is(err, taskqueue.ErrUnknown) {
-		t.Errorf("Publish: %v, want an error without doubt", err)
+		t.Errorf("Publish() = %v, want an error other than ErrUnknown", err)
 	}
 	var l journal
 	start(t, c, doNothing, taskqueue.WithHooks(l.hooks()))
-	await(t, "errors", func() bool { return l.count("error read") > 2 })
+	testkit.Eventually(t, "three reads have failed", func() bool { return l.count("error read") > 2 })
 }
 
-func TestARunOnlyOnce(t *testing.T) {
+func TestConsumer_SecondRunReturnsErrRunning(t *testing.T) {
 	consumer, err := taskqueue.NewConsumer(newClient(t), "q", doNothing)
-	must(t, err)
+	testkit.Must(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
 	if err := consumer.Run(ctx); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("Run = %v", err)
+		t.Errorf("Run() = %v, want context.DeadlineExceeded", err)
 	}
 	if err := consumer.Run(t.Context()); !errors.Is(err, taskqueue.ErrRunning) {
 		t.Errorf("a second Run = %v, want ErrRunning", err)

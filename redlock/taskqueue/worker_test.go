@@ -122,7 +122,7 @@ func (w *worker) consume(ctx context.Context) error {
 	return c.Run(ctx)
 }
 
-// lockTTL is the lease time of leaders in proofs.
+// lockTTL is the TTL of the leader's lease in worker processes.
 const lockTTL = 500 * time.Millisecond
 
 // maintain maintains the queue while this process leads. After a lost term it continues like a leader that has not
@@ -143,7 +143,7 @@ func (w *worker) maintain(ctx context.Context, resign <-chan struct{}) error {
 	}
 	opts := []taskqueue.MaintainerOption{taskqueue.WithTick(taskqueue.MinTick), taskqueue.WithHousekeeping(taskqueue.MinTick)}
 	if w.Cron > 0 {
-		opts = append(opts, reports(w.Cron))
+		opts = append(opts, reportSchedule(w.Cron))
 	}
 	m, err := taskqueue.NewMaintainer(w.data, queue, e, opts...)
 	if err != nil {
@@ -174,7 +174,7 @@ func (w *worker) maintain(ctx context.Context, resign <-chan struct{}) error {
 func (w *worker) handle(ctx context.Context, a taskqueue.Attempt, task, payload string, retries int) error {
 	w.ledger.RPush(context.Background(), ledgerKey, ledgerLine(lineStart, a, task))
 	if strings.HasPrefix(payload, "poison") {
-		os.Exit(3) //nolint:revive // the effect of poison
+		os.Exit(3) //nolint:revive // a poison task crashes its process
 	}
 	if payload == `"stuck"` && a.Deliveries == 1 {
 		<-ctx.Done()

@@ -11,22 +11,23 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// Workers are killed and paused while the tasks of twenty customers take turns. None is lost, none has two outcomes, and none
-// begins before the one before it has run to its end. Only a worker that was paused for longer than the visibility timeout may
-// work on a task when the next one runs; its outcome never counts.
-func TestProveTurnsSurviveCrashes(t *testing.T) {
+// Workers are killed and paused while they run the ordered tasks of twenty customers. No task is lost, has two outcomes, or
+// starts before its predecessor has finished. Only a worker that was paused for longer than the visibility timeout may still
+// be running a task when the next one starts, and its outcome is rejected.
+func TestProveOneAtATime_KeepsOrderWhenWorkersCrash(t *testing.T) {
 	const customers = 20
 	each := scaled(12, 1000)
 	p := newTestbed(t, 10, workerSpec{
 		Visibility: time.Second, Reclaim: 200 * time.Millisecond, Concurrency: 1, Work: time.Duration(scaled(10, 50)) * time.Millisecond, Most: 12,
 	})
-	numbers, next := make(map[string]int), make(map[string]string) // by task, the latter its successor
+	numbers, next := make(map[string]int), make(map[string]string) // a task's position and its successor, by task ID
 	for customer := range customers {
 		ids, err := producer(t, p.client).PublishMany(t.Context(), make([]string, each), taskqueue.OneAtATime(fmt.Sprint("customer-", customer)))
-		must(t, err)
+		testkit.Must(t, err)
 		for n, id := range ids {
 			numbers[id] = n
 			if n > 0 {
@@ -67,9 +68,9 @@ func TestProveTurnsSurviveCrashes(t *testing.T) {
 	}
 }
 
-// Tasks that take turns, and a limit that is not reached, cost little: ten workers with tasks of 5 ms do nearly as many as
-// without them. It is the median of several runs.
-func TestProveTurnsAndLimitsCostLittle(t *testing.T) {
+// Ordering keys, and a limit that is not reached, cost little: ten workers with tasks of 5 ms keep at least 80% of their
+// throughput. The test compares the medians of several runs.
+func TestProveOrderingKeysAndLimit_KeepMostThroughput(t *testing.T) {
 	const work = 5 * time.Millisecond
 	variants := map[string]struct {
 		key   func(n int) taskqueue.PublishOption
@@ -91,8 +92,8 @@ func TestProveTurnsAndLimitsCostLittle(t *testing.T) {
 		slices.Sort(all)
 		median := all[len(all)/2]
 		t.Logf("%s: %.2f of the throughput, the median of %.2f", name, median, all)
-		if proving() && median < 0.8 {
-			t.Errorf("%s: %.2f of the throughput, want 0.8", name, median)
+		if testkit.FullRun() && median < 0.8 {
+			t.Errorf("%s: %.2f of the throughput, want at least 0.8", name, median)
 		}
 	}
 }
@@ -100,8 +101,8 @@ func TestProveTurnsAndLimitsCostLittle(t *testing.T) {
 func ownKey(n int) taskqueue.PublishOption     { return taskqueue.OneAtATime(fmt.Sprint("customer-", n)) }
 func twentyKeys(n int) taskqueue.PublishOption { return ownKey(n % 20) }
 
-// BenchmarkKeys measures the throughput of empty tasks with twenty keys, as a share of that without keys in the same run: while
-// twenty goroutines publish them, and for a queue that is full at the start. It reports medians.
+// BenchmarkKeys measures the throughput of empty tasks with twenty ordering keys, relative to tasks without keys in the same
+// run. It reports two medians: one while twenty goroutines publish, and one for draining a full queue.
 func BenchmarkKeys(b *testing.B) {
 	const tasks = 20_000
 	var published, drained []float64
@@ -121,7 +122,7 @@ func drainRate(t testing.TB, tasks int, key func(n int) taskqueue.PublishOption)
 	c := newClient(t)
 	for n := range 20 {
 		_, err := producer(t, c).PublishMany(t.Context(), make([]string, tasks/20), key(n))
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	var done atomic.Int64
 	began := time.Now()
@@ -130,7 +131,7 @@ func drainRate(t testing.TB, tasks int, key func(n int) taskqueue.PublishOption)
 		return nil
 	}, taskqueue.WithReclaim(taskqueue.DefaultReclaim))
 	defer stop()
-	await(t, "all tasks", func() bool { return done.Load() == int64(tasks) })
+	testkit.Eventually(t, "all tasks are done", func() bool { return done.Load() == int64(tasks) })
 	return float64(tasks) / time.Since(began).Seconds()
 }
 
@@ -163,12 +164,13 @@ func rateOf(t testing.TB, tasks int, work time.Duration, key func(n int) taskque
 		})
 	}
 	publishing.Wait()
-	await(t, "all tasks", func() bool { return done.Load() == int64(tasks) })
+	testkit.Eventually(t, "all tasks are done", func() bool { return done.Load() == int64(tasks) })
 	return float64(tasks) / time.Since(began).Seconds()
 }
 
-// Each group passes over the copies of all others, so the cost of a handler call grows with the number of groups, but no faster.
-func TestProveTheCostOfGroups(t *testing.T) {
+// Each consumer group has to skip the task copies of all other groups. The commands per handler call may therefore grow with
+// the number of groups, but at most linearly.
+func TestProveOneAtATime_CostGrowsLinearlyWithGroups(t *testing.T) {
 	tasks := scaled(100, 500)
 	for _, groups := range []int{1, 2, 5, 20}[:scaled(3, 4)] {
 		c := newClient(t)
@@ -187,15 +189,15 @@ func TestProveTheCostOfGroups(t *testing.T) {
 					return nil
 				}, taskqueue.WithGroup(fmt.Sprint("group-", n)), taskqueue.WithReclaim(taskqueue.DefaultReclaim)))
 			}
-			await(t, "all tasks", func() bool { return calls.Load() == int64(groups*tasks) })
+			testkit.Eventually(t, "all tasks are done", func() bool { return calls.Load() == int64(groups*tasks) })
 		})
 		for _, stop := range stops {
 			stop()
 		}
 		perCall := commands / (groups * tasks)
 		t.Logf("%d groups: %d commands per handler call", groups, perCall)
-		if proving() && perCall > 10+3*groups {
-			t.Errorf("want at most %d", 10+3*groups)
+		if testkit.FullRun() && perCall > 10+3*groups {
+			t.Errorf("too many commands per handler call, want at most %d", 10+3*groups)
 		}
 	}
 }

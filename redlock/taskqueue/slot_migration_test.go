@@ -14,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
@@ -35,7 +36,7 @@ func newSlotMover(t *testing.T) (*slotMover, *redis.ClusterClient) {
 
 func (m *slotMover) setSlot(on *redis.Client, state string, node *redis.Client) {
 	id, err := node.Do(m.t.Context(), "CLUSTER", "MYID").Text()
-	must(m.t, errors.Join(err, on.Do(m.t.Context(), "CLUSTER", "SETSLOT", m.slot, state, id).Err()))
+	testkit.Must(m.t, errors.Join(err, on.Do(m.t.Context(), "CLUSTER", "SETSLOT", m.slot, state, id).Err()))
 }
 
 func (m *slotMover) begin() {
@@ -43,10 +44,10 @@ func (m *slotMover) begin() {
 	m.setSlot(m.from, "MIGRATING", m.to)
 }
 
-// move fails the test with BUSYKEY if a script has created the key on the other node.
+// move migrates one key. It fails the test with BUSYKEY if a script has already created the key on the target node.
 func (m *slotMover) move(key string) {
 	host, port, _ := net.SplitHostPort(m.to.Options().Addr)
-	must(m.t, m.from.Migrate(m.t.Context(), host, port, key, 0, time.Minute).Err())
+	testkit.Must(m.t, m.from.Migrate(m.t.Context(), host, port, key, 0, time.Minute).Err())
 }
 
 // finish moves the remaining keys, and gives the slot to the other node. It pauses before each of the queue's main keys, so
@@ -54,7 +55,7 @@ func (m *slotMover) move(key string) {
 func (m *slotMover) finish(pause time.Duration) {
 	for {
 		keys, err := m.from.ClusterGetKeysInSlot(m.t.Context(), m.slot, 1).Result()
-		must(m.t, err)
+		testkit.Must(m.t, err)
 		if len(keys) == 0 {
 			break
 		}
@@ -66,7 +67,7 @@ func (m *slotMover) finish(pause time.Duration) {
 	time.Sleep(pause)
 	m.setSlot(m.to, "NODE", m.to)
 	m.setSlot(m.from, "NODE", m.to)
-	await(m.t, "the new epoch to spread", func() bool { // otherwise a late message could undo the next migration
+	testkit.Eventually(m.t, "both nodes know the new epoch", func() bool { // otherwise a late message could undo the next migration
 		return infoField(m.from, "cluster_current_epoch") == infoField(m.to, "cluster_my_epoch")
 	})
 	m.from, m.to = m.to, m.from
@@ -79,11 +80,11 @@ func infoField(node *redis.Client, name string) string {
 }
 
 // While the queue's slot moves under load, no acknowledged task is lost, none runs twice, and every key keeps its order.
-func TestProveSlotMigrationsLoseNothing(t *testing.T) {
+func TestProveSlotMigration_LosesAndRepeatsNoTask(t *testing.T) {
 	const customers = 20
 	tasks, migrations := scaled(1_000, 20_000), scaled(2, 10)
 	mover, c := newSlotMover(t)
-	r := newReferee(t)
+	r := newOrderChecker(t)
 	var ran journal
 	for _, limit := range []int{0, 1000} {
 		start(t, c, func(ctx context.Context, task taskqueue.Task[string]) error {
@@ -115,14 +116,14 @@ func TestProveSlotMigrationsLoseNothing(t *testing.T) {
 	for n := range migrations { // each begins while the producers are in the middle of their next share
 		share := int64(tasks / migrations)
 		allowed.Store(int64(n+1) * share)
-		await(t, "more tasks", func() bool { return published.Load() >= int64(n)*share+share/3 })
+		testkit.Eventually(t, "more tasks are published", func() bool { return published.Load() >= int64(n)*share+share/3 })
 		mover.begin()
 		mover.move([]string{tasksKey, turnsKey, delayedKey}[n%3])
 		mover.finish(15 * time.Millisecond)
 	}
 	producers.Wait()
 	keyed := tasks / tasksPerRound * keyedPerRound
-	await(t, "all tasks", func() bool { return r.isDone(keyed)() && len(ran.all()) >= tasks-keyed && idle(t, c) })
+	testkit.Eventually(t, "all tasks are done", func() bool { return r.isDone(keyed)() && len(ran.all()) >= tasks-keyed && idle(t, c) })
 	distinct := make(map[string]bool)
 	for _, payload := range ran.all() {
 		distinct[payload] = true
@@ -130,13 +131,13 @@ func TestProveSlotMigrationsLoseNothing(t *testing.T) {
 	lost, twice := tasks-r.done-len(distinct), len(ran.all())-len(distinct)
 	t.Logf("%d tasks through %d migrations: %d lost, %d ran twice", tasks, migrations, lost, twice)
 	if lost != 0 || twice != 0 {
-		t.Error("want none of either")
+		t.Error("tasks were lost or ran twice, want neither")
 	}
 }
 
 const tasksPerRound, keyedPerRound = 10, 6
 
-// publishRound publishes tasks in every way. It repeats a call that the Cluster has refused.
+// publishRound publishes tasks with each kind of option. It retries a call that the Cluster has rejected.
 func publishRound(t *testing.T, p *taskqueue.Producer[string], customer string, round int) {
 	insist := func(call func() error) {
 		for err := call(); err != nil && !t.Failed(); err = call() {
@@ -162,12 +163,13 @@ func publishRound(t *testing.T, p *taskqueue.Producer[string], customer string, 
 	one(name+" unique", taskqueue.Unique(name))
 }
 
-// A call with a key is refused while the stream is on one node and the index on the other.
-func TestProveAHalfMovedSlotRefusesKeys(t *testing.T) {
+// During a slot migration, publishing with an ordering key is rejected while the stream is on one node and the index is on
+// the other.
+func TestProveSlotMigration_RejectsOrderedPublishWhileKeysAreSplit(t *testing.T) {
 	mover, c := newSlotMover(t)
 	p, key := producer(t, c), taskqueue.OneAtATime("ada")
 	_, err := p.PublishMany(t.Context(), []string{"0", "1", "2"}, key)
-	must(t, err)
+	testkit.Must(t, err)
 	mover.begin()
 	mover.move(tasksKey)
 	if _, err := p.PublishMany(t.Context(), []string{"3", "4", "5"}, key); err == nil || errors.Is(err, taskqueue.ErrUnknown) {

@@ -8,19 +8,20 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// The scenario of the guide: three tasks are published and two consumers of one group read them; one task is
-// acknowledged, the other is retried and then becomes a dead letter.
-func TestTheGuidesScenario(t *testing.T) {
+// This test uses the low-level Queue methods: three tasks are published, and two consumers of one group read one each. One
+// task is acknowledged; the other is retried and then dead-lettered.
+func TestQueue_PublishConsumeAckAndRetry(t *testing.T) {
 	c := newClient(t)
 	q := newQueue(t, c)
-	must(t, c.XGroupCreateMkStream(t.Context(), "tasks", "workers", "$").Err())
+	testkit.Must(t, c.XGroupCreateMkStream(t.Context(), "tasks", "workers", "$").Err())
 	before := time.Now().Add(-time.Second)
 	for n := range 3 {
 		_, err := q.Publish(t.Context(), "tasks", "task "+strconv.Itoa(n))
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	if n := c.XLen(t.Context(), "tasks").Val(); n != 3 {
 		t.Fatalf("XLEN is %d after three publishes", n)
@@ -34,7 +35,7 @@ func TestTheGuidesScenario(t *testing.T) {
 		t.Errorf("retry_count is %q, want 0", first.Fields["retry_count"])
 	}
 	if at := first.Published(); at.Before(before) || at.After(time.Now()) {
-		t.Errorf("timestamp %q is not the time of now in seconds", first.Fields["timestamp"])
+		t.Errorf("timestamp is %q, want the current Unix time in seconds", first.Fields["timestamp"])
 	}
 	for _, want := range []int64{1, 0} {
 		if n, err := q.Ack(t.Context(), "tasks", "workers", first.ID); n != want || err != nil {
@@ -61,7 +62,7 @@ func TestTheGuidesScenario(t *testing.T) {
 func consume(t *testing.T, q *taskqueue.Queue, consumer string) taskqueue.Entry {
 	t.Helper()
 	entries, err := q.Consume(t.Context(), taskqueue.ConsumeArgs{Stream: "tasks", Group: "workers", Consumer: consumer, Count: 1})
-	must(t, err)
+	testkit.Must(t, err)
 	if len(entries) != 1 {
 		t.Fatalf("consumer %s got %d entries, want 1", consumer, len(entries))
 	}
@@ -76,7 +77,7 @@ func retry(t *testing.T, q *taskqueue.Queue, r taskqueue.RetryArgs, wantDead boo
 }
 
 // Consume waits for a task for the given time, and creates a missing group.
-func TestConsumeWaits(t *testing.T) {
+func TestConsume_BlocksUntilTaskOrTimeout(t *testing.T) {
 	q := newQueue(t, newClient(t))
 	ask := taskqueue.ConsumeArgs{Stream: "tasks", Group: "workers", Consumer: "one", Count: 10, Block: 20 * time.Millisecond}
 	began := time.Now()
@@ -90,14 +91,14 @@ func TestConsumeWaits(t *testing.T) {
 		got <- entries
 	}()
 	_, err := q.Publish(t.Context(), "tasks", "p")
-	must(t, err)
+	testkit.Must(t, err)
 	if entries := <-got; len(entries) != 1 || entries[0].Payload() != "p" {
 		t.Errorf("Consume = %v, want the task that was published meanwhile", entries)
 	}
 }
 
-// When a waiting caller leaves, its wait on the server ends too, and other consumers get later tasks.
-func TestWhoLeavesWhileWaitingTakesNothing(t *testing.T) {
+// Canceling a blocked Consume also ends its read on the server, so that a task published later goes to another consumer.
+func TestConsume_CancellationUnblocksReadOnServer(t *testing.T) {
 	c := newClient(t)
 	q := newQueue(t, c)
 	ask := taskqueue.ConsumeArgs{Stream: "tasks", Group: "workers", Consumer: "one", Count: 1, Block: time.Minute}
@@ -110,15 +111,15 @@ func TestWhoLeavesWhileWaitingTakesNothing(t *testing.T) {
 	awaitBlocked(t, c, 1)
 	leave()
 	if err := <-left; !errors.Is(err, context.Canceled) {
-		t.Errorf("Consume: %v", err)
+		t.Errorf("Consume() = %v, want context.Canceled", err)
 	}
 	if !strings.Contains(c.Info(t.Context(), "commandstats").Val(), "client|unblock") {
-		t.Error("the server was not told to end the wait")
+		t.Error("the server received no CLIENT UNBLOCK")
 	}
 	_, err := q.Publish(t.Context(), "tasks", "p")
-	must(t, err)
+	testkit.Must(t, err)
 	ask.Consumer = "two"
 	if entries, err := q.Consume(t.Context(), ask); err != nil || len(entries) != 1 {
-		t.Errorf("the next one got %v, %v, want the task", entries, err)
+		t.Errorf("the next Consume() = %v, %v; want the task", entries, err)
 	}
 }

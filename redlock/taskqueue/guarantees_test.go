@@ -4,7 +4,6 @@ package taskqueue_test
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,29 +14,18 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/process"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// The proofs check the guarantees of the package on real servers, with workers in separate processes. For comparison,
-// they run the naive loop that many programs use. "make test" runs them with few tasks and checks correctness only;
-// "make prove" runs them in full, and also checks and prints the figures.
+// The tests in this file check the guarantees of the package on real servers, with workers in separate processes. For
+// comparison, they run the naive loop that many programs use. "make test" runs them with few tasks and checks correctness
+// only; "make prove" runs them at full size, and also checks and prints the figures.
 
-// proving reports whether the proofs run in full.
-func proving() bool { return os.Getenv("REDLOCK_PROVE") != "" }
-
-// scaled returns all when proving, otherwise few.
-func scaled(few, all int) int {
-	if proving() {
-		return all
-	}
-	return few
-}
-
-// Q1, Q2, Q3. Workers are killed and paused at random, the server is killed and restarted with its data, and its clock is set
-// forward and back by an hour. No task is
-// lost, none has two outcomes, a fault repeats only the tasks that were being worked on, and the outcomes of workers
-// that were paused for too long are rejected.
-func TestProveNothingIsLostAndNothingEndsTwice(t *testing.T) {
+// Workers are killed and paused at random, the server is killed and restarted with its data, and its clock is set forward
+// and back by an hour. No task is lost, none has two outcomes, a fault repeats only the tasks that were running, and the
+// outcomes of workers that were paused for too long are rejected. These are guarantees Q1 to Q3 in chaos/development.md.
+func TestProveDelivery_EachTaskHasOneOutcomeUnderFaults(t *testing.T) {
 	seed := faultSeed(t)
 	t.Run("taskqueue", func(t *testing.T) {
 		a := runUnderFaults(t, seed, scaled(600, 100_000), false)
@@ -45,19 +33,19 @@ func TestProveNothingIsLostAndNothingEndsTwice(t *testing.T) {
 			t.Errorf("%v; want no task lost, none with two outcomes, nothing stale accepted", a)
 		}
 		if a.dead != 0 {
-			t.Errorf("%d good tasks were taken for poison", a.dead)
+			t.Errorf("%d healthy tasks were dead-lettered, want 0", a.dead)
 		}
-		if proving() && a.refused == 0 {
-			t.Error("nothing stale was tried, so this proves less than it should")
+		if testkit.FullRun() && a.refused == 0 {
+			t.Error("no stale outcome was sent, so their rejection was not tested")
 		}
 	})
-	if !proving() {
+	if !testkit.FullRun() {
 		return
 	}
 	t.Run("naive", func(t *testing.T) {
 		a := runUnderFaults(t, seed, 20_000, true)
 		if a.lost+a.outcomes+a.accepted == 0 {
-			t.Error("the naive loop has no fault, so this proves nothing")
+			t.Error("the naive loop made no mistake, so the faults are too mild to test anything")
 		}
 	})
 }
@@ -75,7 +63,7 @@ func runUnderFaults(t *testing.T, seed uint64, tasks int, naive bool) totals {
 		Most: deliveries, Naive: naive,
 	}, redisserver.WithPersistence(), ownClock)
 	lead(t, p.client, 1)
-	flaky, late := tasks/5, max(tasks/50, 40) // late ones are published while the server is killed
+	flaky, late := tasks/5, max(tasks/50, 40) // the late tasks are published during the faults
 	p.publish(tasks-flaky-late, "plain")
 	p.publish(flaky, "flaky")
 	crashes := scaled(1, 10)
@@ -98,30 +86,31 @@ func runUnderFaults(t *testing.T, seed uint64, tasks int, naive bool) totals {
 	return a
 }
 
-// Q5. A task that kills its process becomes a dead letter after the maximum of deliveries, and the other tasks are
-// done.
-func TestProvePoisonIsContained(t *testing.T) {
+// A poison task, which crashes the process that runs it, is dead-lettered after the maximum number of deliveries. The other
+// tasks are done at nearly their usual rate. This is guarantee Q5 in chaos/development.md.
+func TestProvePoisonTask_IsDeadLetteredWithoutSlowingOthers(t *testing.T) {
 	tasks := scaled(400, 50_000)
 	var shares []float64
 	for range scaled(1, 7) { // compare consecutive runs, since the load of the machine varies
-		shares = append(shares, rateBeside(t, 1, tasks)/rateBeside(t, 0, tasks))
+		shares = append(shares, rateWithPoison(t, 1, tasks)/rateWithPoison(t, 0, tasks))
 	}
 	slices.Sort(shares)
 	share := 100 * shares[len(shares)/2]
 	t.Logf("the others had %.0f %% of their rate, the median of %.2f", share, shares)
-	if proving() && share < 90 {
+	if testkit.FullRun() && share < 90 {
 		t.Errorf("the others had %.0f %% of their rate, want 90", share)
 	}
 }
 
-// rateBeside returns how many tasks per second are done next to poisoned ones, and checks the outcome of the latter.
-func rateBeside(t *testing.T, poison, tasks int) float64 {
+// rateWithPoison publishes poison tasks and healthy tasks, and returns how many healthy tasks are done per second. It also
+// checks that the poison tasks are dead-lettered.
+func rateWithPoison(t *testing.T, poison, tasks int) float64 {
 	t.Helper()
 	p := newTestbed(t, 4, workerSpec{Visibility: 300 * time.Millisecond, Reclaim: 50 * time.Millisecond, Concurrency: 8, Work: 5 * time.Millisecond})
 	p.publish(poison, "poison")
 	began := time.Now()
 	p.publish(tasks, "plain")
-	await(t, "the others", func() bool {
+	testkit.Eventually(t, "the healthy tasks are done", func() bool {
 		n, err := p.client.XLen(t.Context(), tasksKey).Result()
 		return err == nil && n <= int64(poison)
 	})
@@ -130,7 +119,7 @@ func rateBeside(t *testing.T, poison, tasks int) float64 {
 	p.end()
 	a := p.totals(tasks + poison)
 	letters, err := inspector(t, p.client).Dead(t.Context(), "", 1000)
-	must(t, err)
+	testkit.Must(t, err)
 	runs := 0
 	for _, letter := range letters {
 		runs += len(p.starts(letter.Task))
@@ -148,33 +137,34 @@ func rateBeside(t *testing.T, poison, tasks int) float64 {
 	return rate
 }
 
-// Q6. Each delayed task is delivered once and never early, while two leaders run, one of which is stale at any moment.
-func TestProveDelays(t *testing.T) {
+// Each delayed task is delivered once and never early, even while a stale leader runs beside the current one. This is
+// guarantee Q6 in chaos/development.md.
+func TestProveDelay_DeliversOnceAndNeverEarly(t *testing.T) {
 	delay := time.Duration(scaled(200, 2_000)) * time.Millisecond
 	tasks := scaled(200, 5_000)
 	c := newClient(t)
-	must(t, c.XGroupCreateMkStream(t.Context(), tasksKey, taskqueue.DefaultGroup, "0").Err())
+	testkit.Must(t, c.XGroupCreateMkStream(t.Context(), tasksKey, taskqueue.DefaultGroup, "0").Err())
 	p := producer(t, c, taskqueue.WithCodec(taskqueue.Raw[string]()))
 	for n := range tasks {
 		_, err := p.Publish(t.Context(), strconv.Itoa(n), taskqueue.Delay(delay))
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	due := dueTimes(t, c)
 	all := func() bool {
 		return c.ZCard(t.Context(), delayedKey).Val() == 0 || c.XLen(t.Context(), tasksKey).Val() > int64(tasks)
 	}
-	for token := uint64(1); !all(); token++ { // the previous leader goes on
+	for token := uint64(1); !all(); token++ { // the previous leader keeps running
 		lead(t, c, token)
-		await(t, "the next leader", func() bool { return stats(t, c).Token == token })
+		testkit.Eventually(t, "the next leader has started", func() bool { return stats(t, c).Token == token })
 	}
 	early, twice, late := judgeDelays(t, c, due)
 	if early != 0 || twice != 0 || len(late) != len(due) {
-		t.Fatalf("early %d, twice %d, moved %d of %d", early, twice, len(late), len(due))
+		t.Fatalf("%d tasks were early, %d were moved twice, and %d of %d were moved; want each moved once and none early", early, twice, len(late), len(due))
 	}
 	slices.Sort(late)
 	p99 := late[len(late)*99/100]
 	t.Logf("%d delayed tasks: 99%% of them late by %v at most, and all by %v", len(due), p99, late[len(late)-1])
-	if limit := taskqueue.MinTick + 50*time.Millisecond; proving() && p99 > limit {
+	if limit := taskqueue.MinTick + 50*time.Millisecond; testkit.FullRun() && p99 > limit {
 		t.Errorf("99%% of them are late by %v at most, want %v", p99, limit)
 	}
 }
@@ -200,9 +190,9 @@ func judgeDelays(t *testing.T, c *redis.Client, due []float64) (early, twice int
 		}
 		seen[payload] = true
 		n, err := strconv.Atoi(payload)
-		must(t, err)
+		testkit.Must(t, err)
 		ms, _, err := parseMilliseconds(e.ID)
-		must(t, err)
+		testkit.Must(t, err)
 		by := time.Duration((float64(ms) - due[n]) * float64(time.Millisecond))
 		if by < 0 {
 			early++
@@ -212,8 +202,9 @@ func judgeDelays(t *testing.T, c *redis.Client, due []float64) (early, twice int
 	return early, twice, late
 }
 
-// Q8. The tasks of a dead worker soon run again.
-func TestProveRecovery(t *testing.T) {
+// The tasks of a killed worker are redelivered within the visibility timeout plus about one reclaim interval. This is
+// guarantee Q8 in chaos/development.md.
+func TestProveReclaim_RedeliversTaskOfKilledWorkerInTime(t *testing.T) {
 	p := newTestbed(t, 2, workerSpec{Visibility: time.Second, Reclaim: time.Second, Concurrency: 4})
 	limit := p.spec.Visibility + p.spec.Reclaim*12/10
 	var worst time.Duration
@@ -230,7 +221,7 @@ func TestProveRecovery(t *testing.T) {
 		p.awaitIdle("the task")
 	}
 	t.Logf("after the death of a worker its task ran again after %v at most, limit %v", worst, limit)
-	if proving() && worst > limit+50*time.Millisecond {
+	if testkit.FullRun() && worst > limit+50*time.Millisecond {
 		t.Errorf("recovery took %v, want %v", worst, limit)
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
@@ -23,14 +24,14 @@ func behindProxy(t *testing.T) (proxy *faultproxy.Proxy, through, plain *redis.C
 	t.Helper()
 	server := quorumtest.RedisServer(t)
 	proxy, err := faultproxy.Start(server.Addr(), 1)
-	must(t, err)
-	t.Cleanup(func() { must(t, proxy.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, proxy.Close()) })
 	through = client(t, &redis.Options{Addr: proxy.Addr()})
 	return proxy, through, client(t, &redis.Options{Addr: server.Addr()})
 }
 
-// about matches script calls that contain all the given words, such as a key or an entry ID.
-func about(words ...string) faultproxy.Match {
+// scriptCallWith matches script calls that contain all the given words, such as a key or an entry ID.
+func scriptCallWith(words ...string) faultproxy.Match {
 	return func(c faultproxy.Command) bool {
 		for _, word := range words {
 			if !faultproxy.Containing(word)(c) {
@@ -41,8 +42,9 @@ func about(words ...string) faultproxy.Match {
 	}
 }
 
-// Q4. An outcome whose reply is lost is sent again, and the task does not run again.
-func TestALostOutcomeHeals(t *testing.T) {
+// If the reply to a task's outcome is lost, the consumer sends the outcome again, and the task does not run again. This is
+// guarantee Q4 in chaos/development.md.
+func TestLostReply_OutcomeIsResentWithoutRerunningTask(t *testing.T) {
 	outcomes := map[string]struct {
 		err  error
 		hook string
@@ -62,10 +64,10 @@ func TestALostOutcomeHeals(t *testing.T) {
 					if task.Retries > 0 {
 						return nil
 					}
-					proxy.DropReply(faults, about(id), faultproxy.ThenReset)
+					proxy.DropReply(faults, scriptCallWith(id), faultproxy.ThenReset)
 					return tc.err
 				}, taskqueue.WithHooks(l.hooks()))
-				await(t, "the outcome", func() bool { return idle(t, plain) })
+				testkit.Eventually(t, "the task is done", func() bool { return idle(t, plain) })
 				if n := l.count("run 0"); n != 1 {
 					t.Errorf("the task ran %d times: %q", n, l.all())
 				}
@@ -73,7 +75,7 @@ func TestALostOutcomeHeals(t *testing.T) {
 					t.Errorf("%d replies were lost, want %d", got, faults)
 				}
 				if letters := stats(t, plain).Dead; letters != map[string]int64{"skipped": 1}[name] {
-					t.Errorf("%d dead letters", letters)
+					t.Errorf("%d dead letters, want one for a skipped task and none otherwise", letters)
 				}
 				if l.count("refused "+id) != 0 {
 					t.Errorf("log %q, want no outcome refused", l.all())
@@ -83,7 +85,8 @@ func TestALostOutcomeHeals(t *testing.T) {
 	}
 }
 
-// droppingClient returns a client of the same server, and how many of its next script calls do not reach the server.
+// droppingClient returns a second client of the same server, and a counter. While the counter is positive, each script call
+// decrements it and fails without reaching the server.
 func droppingClient(t *testing.T, c *redis.Client) (dropping *redis.Client, left *atomic.Int32) {
 	t.Helper()
 	dropping, left = client(t, c.Options()), new(atomic.Int32)
@@ -98,9 +101,10 @@ func droppingClient(t *testing.T, c *redis.Client) (dropping *redis.Client, left
 	return dropping, left
 }
 
-// Q4. An outcome that has not reached the server is sent again. If that takes longer than the visibility timeout, another
-// worker may have finished the task by then. In that case, the first worker does not report it as done.
-func TestALateOutcomeIsNotTakenForItsOwn(t *testing.T) {
+// An outcome that has not reached the server is sent again. If that takes longer than the visibility timeout, another worker
+// may have finished the task. The first worker must then report its outcome as refused, not as done. This is guarantee Q4 in
+// chaos/development.md.
+func TestSettle_LateOutcomeIsRefusedIfAnotherWorkerFinished(t *testing.T) {
 	outcomes := map[string]error{"done": nil, "failed": errors.New("no")}
 	for name, outcome := range outcomes {
 		t.Run(name, func(t *testing.T) {
@@ -116,16 +120,16 @@ func TestALateOutcomeIsNotTakenForItsOwn(t *testing.T) {
 			}, taskqueue.WithVisibility(taskqueue.MinVisibility), taskqueue.WithHooks(l.hooks()))
 			<-began
 			other := newQueue(t, c)
-			await(t, "another worker", func() bool {
+			testkit.Eventually(t, "another worker has reclaimed and finished the task", func() bool {
 				got, err := other.Reclaim(t.Context(), taskqueue.ReclaimArgs{
 					Stream: tasksKey, Group: taskqueue.DefaultGroup, Consumer: "other", DeadStream: deadKey,
 					Visibility: taskqueue.MinVisibility, Count: 1, MaxDeliveries: taskqueue.DefaultMaxDeliveries,
 				})
-				must(t, err)
+				testkit.Must(t, err)
 				return len(got.Entries) == 1 && other.Finish(t.Context(), got.Entries[0].Attempt) == nil
 			})
 			left.Store(0)
-			await(t, "an answer", func() bool {
+			testkit.Eventually(t, "the first worker has reported its outcome", func() bool {
 				return l.count("refused "+id)+l.count("done "+id)+l.count("none "+id) > 0
 			})
 			if l.count("refused "+id) != 1 {
@@ -137,19 +141,19 @@ func TestALateOutcomeIsNotTakenForItsOwn(t *testing.T) {
 
 // Several lost replies in a row, as when the server is stalled for a while, do not count as deaths of consumers: the
 // number of deliveries does not grow, and the task does not become a dead letter.
-func TestLostRepliesAreNoDeaths(t *testing.T) {
+func TestLostReply_OfReadDoesNotCountAsDelivery(t *testing.T) {
 	const lost = taskqueue.DefaultMaxDeliveries + 1
 	proxy, through, plain := behindProxy(t)
 	var l journal
 	start(t, through, l.deliveries, taskqueue.WithReclaim(time.Hour))
 	awaitBlocked(t, plain, 1)
 	proxy.DropReply(lost, func(c faultproxy.Command) bool {
-		return faultproxy.Named("xreadgroup")(c) || about(deadKey)(c)
+		return faultproxy.Named("xreadgroup")(c) || scriptCallWith(deadKey)(c)
 	}, faultproxy.ThenReset)
-	publish(t, plain, "p") // answers the current wait; the reply to the next one is lost
-	await(t, "the first task", func() bool { return len(l.all()) == 1 })
+	publish(t, plain, "p") // ends the current blocked read; the reply to the next read is lost
+	testkit.Eventually(t, "the first task has run", func() bool { return len(l.all()) == 1 })
 	publish(t, plain, "p")
-	await(t, "the tasks", func() bool { return idle(t, plain) })
+	testkit.Eventually(t, "the tasks are done", func() bool { return idle(t, plain) })
 	if got := proxy.Count(faultproxy.ReplyDropped); got != lost {
 		t.Errorf("%d replies were lost, want %d", got, lost)
 	}
@@ -158,27 +162,28 @@ func TestLostRepliesAreNoDeaths(t *testing.T) {
 	}
 }
 
-// The same applies to replies that are lost while a Consumer starts and takes over a dead consumer's task.
-func TestLostRepliesAtTheStartAreNoDeaths(t *testing.T) {
+// A Consumer starts and reclaims a dead consumer's task, but several replies in a row are lost. That counts as one delivery,
+// so the task is not dead-lettered.
+func TestLostReply_OfReclaimDoesNotCountAsDelivery(t *testing.T) {
 	const lost = taskqueue.DefaultMaxDeliveries + 1
 	proxy, through, plain := behindProxy(t)
 	id := publish(t, plain, "p")
-	must(t, plain.XGroupCreate(t.Context(), tasksKey, taskqueue.DefaultGroup, "0").Err())
+	testkit.Must(t, plain.XGroupCreate(t.Context(), tasksKey, taskqueue.DefaultGroup, "0").Err())
 	read := redis.XReadGroupArgs{Group: taskqueue.DefaultGroup, Consumer: "dead", Streams: []string{tasksKey, ">"}}
-	must(t, plain.XReadGroup(t.Context(), &read).Err())
+	testkit.Must(t, plain.XReadGroup(t.Context(), &read).Err())
 	reclaiming := taskqueue.ReclaimArgs{ // caches the script
 		Stream: tasksKey, DeadStream: deadKey, Group: taskqueue.DefaultGroup, Consumer: "other", Visibility: time.Hour, Count: 1, MaxDeliveries: 1,
 	}
 	q, err := taskqueue.NewQueue(plain)
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = q.Reclaim(t.Context(), reclaiming)
-	must(t, err)
+	testkit.Must(t, err)
 	long := time.Hour.Milliseconds() // how long the dead consumer has been silent
-	must(t, plain.Do(t.Context(), "XCLAIM", tasksKey, taskqueue.DefaultGroup, "dead", 0, id, "IDLE", long, "RETRYCOUNT", 1, "JUSTID").Err())
-	proxy.DropReply(lost, about(deadKey), faultproxy.ThenReset)
+	testkit.Must(t, plain.Do(t.Context(), "XCLAIM", tasksKey, taskqueue.DefaultGroup, "dead", 0, id, "IDLE", long, "RETRYCOUNT", 1, "JUSTID").Err())
+	proxy.DropReply(lost, scriptCallWith(deadKey), faultproxy.ThenReset)
 	var l journal
 	start(t, through, l.deliveries)
-	await(t, "the task", func() bool { return idle(t, plain) })
+	testkit.Eventually(t, "the task is done", func() bool { return idle(t, plain) })
 	if l.count("run 2") != 1 || stats(t, plain).Dead != 0 {
 		t.Errorf("log %q, %d dead letters; want the second delivery", l.all(), stats(t, plain).Dead)
 	}
@@ -186,7 +191,7 @@ func TestLostRepliesAtTheStartAreNoDeaths(t *testing.T) {
 
 // A publish whose reply is lost returns ErrUnknown and is not retried implicitly. With a deduplication key, a repeat is
 // safe.
-func TestALostPublish(t *testing.T) {
+func TestLostReply_PublishReturnsErrUnknown(t *testing.T) {
 	publishes := map[string]struct {
 		opts        []taskqueue.PublishOption
 		after       string // the reply to the first command that contains this is lost
@@ -205,7 +210,7 @@ func TestALostPublish(t *testing.T) {
 				return plain.XLen(t.Context(), tasksKey).Val() + plain.ZCard(t.Context(), delayedKey).Val()
 			}
 			_, _ = p.Publish(t.Context(), "warm", taskqueue.Dedupe("warm", time.Hour)) // caches the script
-			must(t, plain.Del(t.Context(), tasksKey).Err())
+			testkit.Must(t, plain.Del(t.Context(), tasksKey).Err())
 			proxy.DropReply(1, faultproxy.Containing(tc.after), faultproxy.ThenReset)
 			if _, err := p.Publish(t.Context(), "p", tc.opts...); !errors.Is(err, taskqueue.ErrUnknown) {
 				t.Fatalf("error %v, want ErrUnknown", err)
@@ -215,7 +220,7 @@ func TestALostPublish(t *testing.T) {
 			}
 			r, err := p.Publish(t.Context(), "p", tc.opts...)
 			if err != nil || r.Already != (tc.once == tc.twice) || r.ID == "" {
-				t.Errorf("repeat = %+v, %v", r, err)
+				t.Errorf("repeated Publish() = %+v, %v; want an ID, and Already only with a deduplication key", r, err)
 			}
 			if n := there(); n != tc.twice {
 				t.Errorf("%d tasks are there after the repeat, want %d", n, tc.twice)
@@ -234,9 +239,9 @@ func TestALostPublish(t *testing.T) {
 	})
 }
 
-// If the server cannot be reached for longer than the visibility timeout, the contexts of tasks end, even if the client
-// waits longer for a reply.
-func TestACutOffWorkerStops(t *testing.T) {
+// If the server is unreachable for longer than the visibility timeout, the handlers' contexts are canceled, even if the
+// client's read timeout is longer.
+func TestConsumer_CancelsHandlersWhenServerIsUnreachable(t *testing.T) {
 	proxy, _, plain := behindProxy(t)
 	through := client(t, &redis.Options{Addr: proxy.Addr(), ReadTimeout: time.Hour})
 	var l journal
@@ -253,35 +258,7 @@ func TestACutOffWorkerStops(t *testing.T) {
 	}, taskqueue.WithVisibility(taskqueue.MinVisibility))
 	<-began
 	proxy.Hold(faultproxy.Both)
-	await(t, "the end of the context", func() bool { return l.count(taskqueue.ErrAttemptLost.Error()) == 1 })
+	testkit.Eventually(t, "the handler's context is canceled", func() bool { return l.count(taskqueue.ErrAttemptLost.Error()) == 1 })
 	proxy.Release(faultproxy.Both)
-	await(t, "another run", func() bool { return idle(t, plain) })
-}
-
-// A server that does not answer extends neither the grace period of a Consumer that stops nor the contexts of its
-// tasks.
-func TestASilentServerDoesNotProlongTheGrace(t *testing.T) {
-	server := quorumtest.RedisServer(t)
-	c := client(t, &redis.Options{Addr: server.Addr()})
-	publish(t, c, "p")
-	begun, ended := make(chan struct{}), make(chan error, 1)
-	stop := start(t, c, func(ctx context.Context, _ taskqueue.Task[string]) error {
-		close(begun)
-		<-ctx.Done()
-		ended <- context.Cause(ctx)
-		return nil
-	}, taskqueue.WithVisibility(10*time.Second), taskqueue.WithGrace(50*time.Millisecond)) // shorter than a wait on the server
-	<-begun
-	must(t, server.Pause())
-	stopped := make(chan struct{})
-	go func() {
-		defer close(stopped)
-		stop()
-	}()
-	err := <-ended
-	must(t, server.Resume())
-	<-stopped
-	if !errors.Is(err, taskqueue.ErrStopping) {
-		t.Errorf("the task ended with %v, want ErrStopping", err)
-	}
+	testkit.Eventually(t, "the task has run again", func() bool { return idle(t, plain) })
 }
