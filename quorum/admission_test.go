@@ -14,16 +14,17 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// A counter is a node that counts the attempts to get a lock which it has not answered yet.
-type counter struct {
+// A countingNode counts its in-flight acquire requests, and records the peak.
+type countingNode struct {
 	*memnode.Node
 	now, most atomic.Int64
-	cost      time.Duration // how much longer each of them makes the others take
+	cost      time.Duration // extra delay for each in-flight acquire
 }
 
-func (n *counter) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+func (n *countingNode) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 	if batch[0].Kind == quorum.Acquire {
 		now := n.now.Add(1)
 		defer n.now.Add(-1)
@@ -34,27 +35,27 @@ func (n *counter) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 	return n.Node.Ask(ctx, batch)
 }
 
-// counters returns a fleet whose nodes need some time for each answer.
-func counters(t *testing.T, answer time.Duration) (*quorum.Engine, []*counter) {
+// newCountingEngine returns an engine on three countingNodes, each with the given reply delay.
+func newCountingEngine(t *testing.T, answer time.Duration) (*quorum.Engine, []*countingNode) {
 	t.Helper()
 	clk := clock.Process()
-	counters, nodes := make([]*counter, 3), make([]quorum.Node, 3)
+	counters, nodes := make([]*countingNode, 3), make([]quorum.Node, 3)
 	for i := range nodes {
-		counters[i] = &counter{Node: memnode.New(fmt.Sprint("mem-", i), clk)}
+		counters[i] = &countingNode{Node: memnode.New(fmt.Sprint("mem-", i), clk)}
 		counters[i].Delay(answer, 0)
 		nodes[i] = counters[i]
 	}
 	return newEngine(t, nodes, clk), counters
 }
 
-// However many calls want a lock, the nodes get a bounded number of attempts at once, the others wait for their turn, and
-// all succeed. Those who have a lock do not wait behind them.
-func TestAttemptsTakeTurns(t *testing.T) {
+// Admission control bounds the concurrent acquire attempts on a node. Excess calls queue, and all eventually succeed.
+// Extend and Release bypass the queue.
+func TestAdmission_BoundsConcurrentAttempts(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		const calls, trip = 2000, 20 * ms
-		e, nodes := counters(t, trip)
+		e, nodes := newCountingEngine(t, trip)
 		held, err := e.Acquire(t.Context(), "held", "value", terms)
-		must(t, err)
+		testkit.Must(t, err)
 		var all sync.WaitGroup
 		for i := range calls {
 			all.Go(func() {
@@ -68,21 +69,22 @@ func TestAttemptsTakeTurns(t *testing.T) {
 		wantWithin(t, "a release", trip, func(ctx context.Context) error { return held.Release(ctx, 0) })
 		all.Wait()
 		for _, n := range nodes {
-			if most := n.most.Load(); most < 256 || most > 1024 { // a vote may still be on its way when its attempt has ended
+			if most := n.most.Load(); most < 256 || most > 1024 { // the last vote may still be in flight after its attempt has returned
 				t.Errorf("%d attempts at once on one node, want 256 to 1024", most)
 			}
 		}
 	})
 }
 
-// Distant nodes get so many attempts at once that they are busy, too. Rounds that end without a trip do not make them near.
-func TestDistantNodesGetMoreAttemptsAtOnce(t *testing.T) {
+// The admission limit grows with the round-trip time, so that distant nodes are fully used. A round that ends without a
+// network round trip must not lower the estimate of that time.
+func TestAdmission_RaisesLimitForDistantNodes(t *testing.T) {
 	type test struct {
 		nodes int
-		last  func(f *fleet, held *quorum.Claim) // before the many attempts
+		last  func(f *fleet, held *quorum.Claim) // runs just before the burst of attempts
 	}
 	inBubbles(t, map[string]test{
-		"usually": {3, func(*fleet, *quorum.Claim) {}},
+		"after a normal acquire": {3, func(*fleet, *quorum.Claim) {}},
 		"after nodes have refused connections": {3, func(f *fleet, _ *quorum.Claim) {
 			refuse := func(with error) {
 				for _, n := range f.nodes {
@@ -91,7 +93,7 @@ func TestDistantNodesGetMoreAttemptsAtOnce(t *testing.T) {
 			}
 			refuse(errors.New("connection refused"))
 			defer refuse(nil)
-			_ = f.missed("refused", terms)
+			_ = f.acquireFails("refused", terms)
 		}},
 		"after an extension of a claim that was released": {3, func(f *fleet, held *quorum.Claim) {
 			f.release(held)
@@ -119,7 +121,7 @@ func TestDistantNodesGetMoreAttemptsAtOnce(t *testing.T) {
 	})
 }
 
-// acquireMany makes many calls at once, or one every so often, which must all succeed. It returns how long they take.
+// acquireMany starts concurrent Acquire calls, spaced by every, and returns their total duration. All must succeed.
 func acquireMany(t *testing.T, e *quorum.Engine, calls int, every time.Duration) time.Duration {
 	t.Helper()
 	var all sync.WaitGroup
@@ -136,27 +138,27 @@ func acquireMany(t *testing.T, e *quorum.Engine, calls int, every time.Duration)
 	return time.Since(start)
 }
 
-// Calls that are in line already when the first answers show the distance need not wait one after the other.
-func TestCallsInLineLearnTheDistance(t *testing.T) {
+// When the first replies reveal a long round-trip time, the higher limit also applies to the calls that are already queued.
+func TestAdmission_RaisedLimitAppliesToQueuedCalls(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		const trip = 200 * ms
-		e, _ := counters(t, trip)
+		e, _ := newCountingEngine(t, trip)
 		if took := acquireMany(t, e, 1200, 0); took > trip*5/2 {
 			t.Errorf("the first 1200 calls took %v, where one takes %v", took, trip)
 		}
 	})
 }
 
-// If rounds take long for another reason than the distance, more attempts at once would make it worse.
-func TestNearNodesGetNoMoreAttemptsAtOnce(t *testing.T) {
+// If rounds are slow because of connection setup or load, not distance, more concurrent attempts would make them slower.
+func TestAdmission_KeepsLimitWhenNodesAreSlowButNear(t *testing.T) {
 	type test struct{ first, later, cost, every time.Duration }
 	inBubbles(t, map[string]test{
-		"the first round had to connect":       {first: 200 * ms, later: ms},
-		"each attempt takes time from another": {first: 60 * ms, later: 60 * ms, cost: ms / 4, every: ms / 5},
+		"the first round had to connect": {first: 200 * ms, later: ms},
+		"attempts slow each other down":  {first: 60 * ms, later: 60 * ms, cost: ms / 4, every: ms / 5},
 	}, func(t *testing.T, tc test) {
-		e, nodes := counters(t, tc.first)
+		e, nodes := newCountingEngine(t, tc.first)
 		_, err := e.Acquire(t.Context(), "first", "value", terms)
-		must(t, err)
+		testkit.Must(t, err)
 		synctest.Wait()
 		for _, n := range nodes {
 			n.Delay(tc.later, 0)
@@ -164,17 +166,17 @@ func TestNearNodesGetNoMoreAttemptsAtOnce(t *testing.T) {
 		}
 		acquireMany(t, e, 2500, tc.every)
 		for _, n := range nodes {
-			if most := n.most.Load(); most > 1024 { // see above
-				t.Errorf("%d attempts at once on one node, want 512, and as many whose vote is on its way", most)
+			if most := n.most.Load(); most > 1024 { // the last vote may still be in flight after its attempt has returned
+				t.Errorf("%d concurrent attempts on one node, want at most 512 admitted plus 512 whose vote is in flight", most)
 			}
 		}
 	})
 }
 
-// While too few nodes answer, each call fails soon, however many there are.
-func TestProveTheLineDoesNotGrowInAnOutage(t *testing.T) {
+// While a majority of the nodes is unresponsive, every call fails within a few timeouts, however many calls are queued.
+func TestProveAdmission_QueueStaysBoundedDuringOutage(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		e, nodes := counters(t, ms)
+		e, nodes := newCountingEngine(t, ms)
 		for _, n := range nodes[1:] {
 			n.Delay(time.Hour, 0)
 		}
@@ -185,10 +187,10 @@ func TestProveTheLineDoesNotGrowInAnOutage(t *testing.T) {
 				_, err := e.Acquire(t.Context(), fmt.Sprint("key-", i), "value", terms)
 				miss, _ := errors.AsType[*quorum.MissError](err)
 				if took := time.Since(start); miss == nil || miss.Reason != quorum.NoQuorum || len(miss.Nodes) != 2 || took > 4*terms.Timeout {
-					t.Errorf("call %d: %v after %v, want that two nodes have failed, within %v", i, err, took, 4*terms.Timeout)
+					t.Errorf("call %d: %v after %v, want NoQuorum with two failed nodes within %v", i, err, took, 4*terms.Timeout)
 				}
 			})
-			time.Sleep(terms.Timeout / 2000) // twice as many as have a turn
+			time.Sleep(terms.Timeout / 2000) // calls arrive at twice the rate at which they are admitted
 		}
 		all.Wait()
 	})
@@ -202,10 +204,10 @@ func wantWithin(t *testing.T, what string, limit time.Duration, ask func(context
 	}
 }
 
-// Calls that only poll leave room for those that expect to get a lock.
-func TestPollsAreFew(t *testing.T) {
+// Polling attempts have a lower admission limit, which leaves room for calls that expect to get their lock.
+func TestAdmission_PollsDoNotDelayOtherCalls(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		e, nodes := counters(t, 20*ms)
+		e, nodes := newCountingEngine(t, 20*ms)
 		poll := terms
 		poll.Poll = true
 		var all sync.WaitGroup
@@ -219,22 +221,22 @@ func TestPollsAreFew(t *testing.T) {
 		})
 		all.Wait()
 		if most := nodes[0].most.Load(); most > 256+1 {
-			t.Errorf("%d polls at once, want 128, and as many whose last vote is on its way", most)
+			t.Errorf("%d concurrent polls, want at most 128 admitted plus 128 whose last vote is in flight", most)
 		}
 	})
 }
 
-// A call whose ctx ends, or whose engine is retired, does not ask the nodes any more if it is still waiting for its turn.
-func TestWhoWaitsForATurnMayGiveUp(t *testing.T) {
+// A call that is queued for admission sends nothing to the nodes if its context is canceled or the engine is retired.
+func TestAdmission_QueuedCallCanBeCanceled(t *testing.T) {
 	type test struct {
 		end  func(e *quorum.Engine, cancel func())
 		want error
 	}
 	inBubbles(t, map[string]test{
-		"its ctx ends":          {func(_ *quorum.Engine, cancel func()) { cancel() }, context.Canceled},
-		"the engine is retired": {func(e *quorum.Engine, _ func()) { e.Retire() }, quorum.ErrClosed},
+		"the context is canceled": {func(_ *quorum.Engine, cancel func()) { cancel() }, context.Canceled},
+		"the engine is retired":   {func(e *quorum.Engine, _ func()) { e.Retire() }, quorum.ErrClosed},
 	}, func(t *testing.T, tc test) {
-		e, nodes := counters(t, 50*ms)
+		e, nodes := newCountingEngine(t, 50*ms)
 		busy, free := context.WithCancel(t.Context())
 		defer free()
 		var all sync.WaitGroup
@@ -254,23 +256,23 @@ func TestWhoWaitsForATurnMayGiveUp(t *testing.T) {
 		}
 		for _, n := range nodes {
 			if slices.ContainsFunc(n.Keys(), func(held memnode.Held) bool { return held.Key == "late" }) {
-				t.Error("it has asked a node")
+				t.Error("the canceled call has written its key to a node, want no request")
 			}
 		}
 	})
 }
 
-// A process that is too busy to ask the nodes does not blame them, and goes on asking them.
-func TestOwnBacklogIsNoFaultOfTheNodes(t *testing.T) {
+// ErrBusy means that the client is overloaded. Such a failure has the reason Busy, and does not mark the node as down.
+func TestErrBusy_DoesNotMarkNodesDown(t *testing.T) {
 	busy, errDown := fmt.Errorf("%w: %w", quorum.ErrUnsent, quorum.ErrBusy), errors.New("connection refused")
 	type test struct {
 		faults []error // by node
 		want   quorum.MissReason
 	}
 	inBubbles(t, map[string]test{
-		"all nodes":                       {[]error{busy, busy, busy}, quorum.Busy},
-		"enough, and another one is down": {[]error{busy, busy, errDown}, quorum.Busy},
-		"none":                            {[]error{errDown, errDown, errDown}, quorum.NoQuorum},
+		"all nodes report ErrBusy":        {[]error{busy, busy, busy}, quorum.Busy},
+		"two report ErrBusy, one is down": {[]error{busy, busy, errDown}, quorum.Busy},
+		"all nodes are down":              {[]error{errDown, errDown, errDown}, quorum.NoQuorum},
 	}, func(t *testing.T, tc test) {
 		f := newFleet(t, 3)
 		held := f.acquire("value")
@@ -280,7 +282,7 @@ func TestOwnBacklogIsNoFaultOfTheNodes(t *testing.T) {
 		for range 5 {
 			_, err := f.Acquire(t.Context(), "another", "value", terms)
 			wantReason(t, "acquire", err, tc.want)
-			if _, err := f.Inspect(t.Context(), key, sec); err != nil { // an attempt may end before it has asked all nodes
+			if _, err := f.Inspect(t.Context(), key, sec); err != nil { // Inspect reaches every node; Acquire may return before it has
 				t.Error(err)
 			}
 		}
@@ -288,7 +290,7 @@ func TestOwnBacklogIsNoFaultOfTheNodes(t *testing.T) {
 		wantReason(t, "release", held.Release(t.Context(), 0), tc.want)
 		for i, n := range f.Nodes() {
 			if n.Down != !errors.Is(tc.faults[i], quorum.ErrBusy) {
-				t.Errorf("node %d is down: %v", i, n.Down)
+				t.Errorf("node %d: Down = %v, want true only for errors other than ErrBusy", i, n.Down)
 			}
 		}
 	})

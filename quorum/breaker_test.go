@@ -7,39 +7,39 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// A breaker's life as a script: what happens, and what it says to that.
-func TestBreaker(t *testing.T) {
+// Each case is a sequence of calls to a node's circuit breaker, with the expected result and state after each call.
+func TestBreaker_OpensAfterThreeFailuresAndBacksOff(t *testing.T) {
 	const ms = clock.Instant(time.Millisecond)
 	type step struct {
 		at   clock.Instant
-		does string // silent, answered or allow
-		want bool   // opened, closed, allowed
-		open bool   // afterwards
+		does string // "failure", "success" or "allow"
+		want bool   // the call's result: whether it opened the breaker, closed it, or allowed a request
+		open bool   // the breaker's state after the call
 	}
-	thrice := []step{{0, "silent", false, false}, {0, "silent", false, false}, {0, "silent", true, true}}
+	thrice := []step{{0, "failure", false, false}, {0, "failure", false, false}, {0, "failure", true, true}}
 	after := func(steps ...step) []step { return append(thrice[:3:3], steps...) }
 	tests := map[string][]step{
-		"closed, it lets everything through": {{0, "allow", true, false}, {0, "allow", true, false}},
-		"two failures do not open it":        {{0, "silent", false, false}, {0, "silent", false, false}, {0, "allow", true, false}},
-		"three in a row do":                  thrice,
-		"an answer between them starts anew": {
-			{0, "silent", false, false},
-			{0, "silent", false, false},
-			{0, "answered", false, false},
-			{0, "silent", false, false},
-			{0, "silent", false, false},
+		"a closed breaker allows all requests": {{0, "allow", true, false}, {0, "allow", true, false}},
+		"two failures do not open it":          {{0, "failure", false, false}, {0, "failure", false, false}, {0, "allow", true, false}},
+		"three consecutive failures open it":   thrice,
+		"a success resets the failure count": {
+			{0, "failure", false, false},
+			{0, "failure", false, false},
+			{0, "success", false, false},
+			{0, "failure", false, false},
+			{0, "failure", false, false},
 			{0, "allow", true, false},
 		},
-		"open, it lets nothing through":   after(step{0, "allow", false, true}, step{100*ms - 1, "allow", false, true}),
-		"an answer closes it":             after(step{0, "answered", true, false}, step{0, "allow", true, false}),
-		"one trial per pause":             after(step{100 * ms, "allow", true, true}, step{100 * ms, "allow", false, true}, step{200*ms - 1, "allow", false, true}, step{200 * ms, "allow", true, true}),
-		"a failed trial doubles the wait": after(step{100 * ms, "allow", true, true}, step{150 * ms, "silent", false, true}, step{350*ms - 1, "allow", false, true}, step{350 * ms, "allow", true, true}),
-		"but not without end": after(
-			step{0, "silent", false, true}, step{0, "silent", false, true}, step{0, "silent", false, true}, step{0, "silent", false, true},
-			step{0, "silent", false, true}, step{1000*ms - 1, "allow", false, true}, step{1000 * ms, "allow", true, true}),
-		"an answer forgets the doubling": after(
-			step{0, "silent", false, true}, step{0, "answered", true, false},
-			step{0, "silent", false, false}, step{0, "silent", false, false}, step{0, "silent", true, true},
+		"an open breaker allows no request":  after(step{0, "allow", false, true}, step{100*ms - 1, "allow", false, true}),
+		"a success closes it":                after(step{0, "success", true, false}, step{0, "allow", true, false}),
+		"one trial request per backoff":      after(step{100 * ms, "allow", true, true}, step{100 * ms, "allow", false, true}, step{200*ms - 1, "allow", false, true}, step{200 * ms, "allow", true, true}),
+		"a failed trial doubles the backoff": after(step{100 * ms, "allow", true, true}, step{150 * ms, "failure", false, true}, step{350*ms - 1, "allow", false, true}, step{350 * ms, "allow", true, true}),
+		"the backoff is capped at 1s": after(
+			step{0, "failure", false, true}, step{0, "failure", false, true}, step{0, "failure", false, true}, step{0, "failure", false, true},
+			step{0, "failure", false, true}, step{1000*ms - 1, "allow", false, true}, step{1000 * ms, "allow", true, true}),
+		"a success resets the backoff": after(
+			step{0, "failure", false, true}, step{0, "success", true, false},
+			step{0, "failure", false, false}, step{0, "failure", false, false}, step{0, "failure", true, true},
 			step{100*ms - 1, "allow", false, true}, step{100 * ms, "allow", true, true}),
 	}
 	for name, script := range tests {
@@ -48,15 +48,15 @@ func TestBreaker(t *testing.T) {
 			for i, s := range script {
 				var got bool
 				switch s.does {
-				case "silent":
+				case "failure":
 					got = b.recordFailure(s.at)
-				case "answered":
+				case "success":
 					got = b.recordSuccess()
 				case "allow":
 					got = b.allow(s.at)
 				}
 				if got != s.want || b.open != s.open {
-					t.Fatalf("step %d: %s at %v says %v and leaves open = %v, want %v and %v",
+					t.Fatalf("step %d: %s at %v returned %v with open = %v, want %v and %v",
 						i, s.does, time.Duration(s.at), got, b.open, s.want, s.open)
 				}
 			}

@@ -15,9 +15,10 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-func TestNewEngine(t *testing.T) {
+func TestNewEngine_ValidatesNodesAndConfig(t *testing.T) {
 	clk := clock.Process()
 	nodes := func(names ...string) []quorum.Node {
 		var list []quorum.Node
@@ -32,17 +33,17 @@ func TestNewEngine(t *testing.T) {
 		need  int
 		errs  []string // parts of the error
 	}{
-		"a majority by default":   {nodes("a", "b", "c"), quorum.Config{Clock: clk}, 2, nil},
-		"of one":                  {nodes("a"), quorum.Config{Clock: clk}, 1, nil},
-		"more than a majority":    {nodes("a", "b", "c"), quorum.Config{Clock: clk, Votes: 3}, 3, nil},
-		"fewer than a majority":   {nodes("a", "b", "c", "d"), quorum.Config{Clock: clk, Votes: 2}, 0, []string{"2 votes: the quorum must be at least a majority (3) and at most all 4"}},
-		"more than all":           {nodes("a"), quorum.Config{Clock: clk, Votes: 2}, 0, []string{"2 votes: the quorum must be at least a majority (1) and at most all 1"}},
-		"no nodes":                {nil, quorum.Config{Clock: clk}, 0, []string{"no nodes"}},
-		"no clock":                {nodes("a"), quorum.Config{}, 0, []string{"no clock"}},
-		"a nil node":              {append(nodes("a"), nil), quorum.Config{Clock: clk}, 0, []string{"node 2 of 2 is nil"}},
-		"a node twice":            {nodes("a", "b", "a"), quorum.Config{Clock: clk}, 0, []string{"node a is listed twice"}},
-		"a drift that is no rate": {nodes("a"), quorum.Config{Clock: clk, Drift: clock.Drift{Rate: math.NaN()}}, 0, []string{"drift rate NaN"}},
-		"everything at once": {
+		"a majority by default": {nodes("a", "b", "c"), quorum.Config{Clock: clk}, 2, nil},
+		"a single node":         {nodes("a"), quorum.Config{Clock: clk}, 1, nil},
+		"more than a majority":  {nodes("a", "b", "c"), quorum.Config{Clock: clk, Votes: 3}, 3, nil},
+		"fewer than a majority": {nodes("a", "b", "c", "d"), quorum.Config{Clock: clk, Votes: 2}, 0, []string{"2 votes: the quorum must be at least a majority (3) and at most all 4"}},
+		"more than all":         {nodes("a"), quorum.Config{Clock: clk, Votes: 2}, 0, []string{"2 votes: the quorum must be at least a majority (1) and at most all 1"}},
+		"no nodes":              {nil, quorum.Config{Clock: clk}, 0, []string{"no nodes"}},
+		"no clock":              {nodes("a"), quorum.Config{}, 0, []string{"no clock"}},
+		"a nil node":            {append(nodes("a"), nil), quorum.Config{Clock: clk}, 0, []string{"node 2 of 2 is nil"}},
+		"a node twice":          {nodes("a", "b", "a"), quorum.Config{Clock: clk}, 0, []string{"node a is listed twice"}},
+		"a drift rate of NaN":   {nodes("a"), quorum.Config{Clock: clk, Drift: clock.Drift{Rate: math.NaN()}}, 0, []string{"drift rate NaN"}},
+		"several errors are all reported": {
 			nodes("a", "a"),
 			quorum.Config{Votes: 7, Drift: clock.Drift{Step: -1}},
 			0,
@@ -74,7 +75,7 @@ func TestNewEngine(t *testing.T) {
 	}
 }
 
-func TestInspect(t *testing.T) {
+func TestInspect_ReportsEachNodesState(t *testing.T) {
 	onFleet(t, 4, func(t *testing.T, f *fleet) {
 		f.each(put("x", time.Hour), 1)
 		f.each(put("y", 0), 2)
@@ -96,12 +97,12 @@ func TestInspect(t *testing.T) {
 		if fmt.Sprint(got) != fmt.Sprint(want) {
 			t.Errorf("answers are %q, want %q", got, want)
 		}
-		f.wantKept("x y - -", "looked at")
+		f.wantValues("after Inspect", "looked at")
 	})
 }
 
-// Whoever leaves gets what has come until then.
-func TestInspectCanBeLeft(t *testing.T) {
+// When its context expires, Inspect returns the context's error and the replies that have arrived so far.
+func TestInspect_ReturnsPartialResultsOnCancel(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
 		f.nodes[1].Pause()
 		ctx, cancel := context.WithTimeout(t.Context(), 100*ms)
@@ -116,8 +117,8 @@ func TestInspectCanBeLeft(t *testing.T) {
 	})
 }
 
-// Reach returns when a majority has answered, or all have failed to.
-func TestReach(t *testing.T) {
+// Reach returns when a majority of the nodes has replied, or when every node has replied or failed. It writes nothing.
+func TestReach_ReturnsOnceMajorityReplies(t *testing.T) {
 	type test struct {
 		fault func(f *fleet)
 		took  time.Duration
@@ -130,11 +131,11 @@ func TestReach(t *testing.T) {
 	}, func(t *testing.T, tc test) {
 		f := newFleet(t, 3)
 		tc.fault(f)
-		before := f.kept()
+		before := f.values()
 		if err := f.Reach(t.Context(), 300*ms); err != nil || f.now() != tc.took {
 			t.Errorf("Reach = %v at %v, want nil at %v", err, f.now(), tc.took)
 		}
-		f.wantKept(before, "reached")
+		f.wantValues(before, "after Reach")
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		f.each((*memnode.Node).Cut, 1, 2, 3)
@@ -144,14 +145,14 @@ func TestReach(t *testing.T) {
 	})
 }
 
-// A slow round of a claim does not make the engine's hint about waiting worse for having been left.
-func TestLeftRoundsDoNotCountAsLatency(t *testing.T) {
+// A round that the caller abandons is not a latency sample.
+func TestLatency_IgnoresCanceledRounds(t *testing.T) {
 	onFleet(t, 1, func(t *testing.T, f *fleet) {
 		f.nodes[0].Pause()
 		ctx, cancel := context.WithTimeout(t.Context(), 100*ms)
 		defer cancel()
 		if _, err := f.Acquire(ctx, key, "a", terms); err == nil {
-			t.Fatal("Acquire = nil")
+			t.Fatal("Acquire = nil, want the context's error")
 		}
 		if got := f.Latency(); got != 0 {
 			t.Errorf("Latency() = %v before the first decision, want 0", got)
@@ -159,11 +160,11 @@ func TestLeftRoundsDoNotCountAsLatency(t *testing.T) {
 	})
 }
 
-// Close ends every call under way, undoes what they leave, joins what runs, and closes each node once.
-func TestClose(t *testing.T) {
+// Close fails all in-flight calls, undoes their partial writes, waits for its goroutines, and closes each node once.
+func TestClose_AbortsCallsAndUndoesTheirWrites(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
-		held := f.won(f.Acquire(t.Context(), "held", "h", terms))
-		loose := f.won(f.Acquire(t.Context(), "loose", "l", terms))
+		held := f.mustClaim(f.Acquire(t.Context(), "held", "h", terms))
+		loose := f.mustClaim(f.Acquire(t.Context(), "loose", "l", terms))
 		synctest.Wait()
 		f.each(func(n *memnode.Node) { n.Delay(100*ms, 100*ms) }, 1, 2, 3)
 
@@ -186,7 +187,7 @@ func TestClose(t *testing.T) {
 				}
 			})
 		}
-		f.until(50 * ms)
+		f.sleepUntil(50 * ms)
 		if err := f.Close(); err != nil {
 			t.Errorf("Close = %v", err)
 		}
@@ -196,10 +197,10 @@ func TestClose(t *testing.T) {
 		}
 		for i, p := range f.taps {
 			if p.closes != 1 {
-				t.Errorf("node %d was closed %d times", i+1, p.closes)
+				t.Errorf("node %d was closed %d times, want once", i+1, p.closes)
 			}
 			if got := fmt.Sprint(f.nodes[i].Keys()); !strings.Contains(got, "held") || strings.Contains(got, "loose") || strings.Contains(got, key) {
-				t.Errorf("node %d keeps %s, want what is held, and nothing else", i+1, got)
+				t.Errorf("node %d has the keys %s, want only the lock that is still held", i+1, got)
 			}
 		}
 		for name, call := range calls {
@@ -211,8 +212,8 @@ func TestClose(t *testing.T) {
 	})
 }
 
-// However many call it, the engine is closed once, and all wait for that.
-func TestCloseIsSharedAndDoneOnce(t *testing.T) {
+// Concurrent calls of Close shut the engine down once, and each call waits for the shutdown.
+func TestClose_IsIdempotentUnderConcurrentCalls(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
 		f.nodes[0].Pause()
 		_ = f.acquire("a")
@@ -229,20 +230,20 @@ func TestCloseIsSharedAndDoneOnce(t *testing.T) {
 		}
 		all.Wait()
 		if err := f.Close(); err != nil {
-			t.Errorf("Close, once more, = %v", err)
+			t.Errorf("a later Close = %v, want nil", err)
 		}
 		if got := f.taps[0].closes; got != 1 {
-			t.Errorf("the node was closed %d times", got)
+			t.Errorf("the node was closed %d times, want once", got)
 		}
 	})
 }
 
-func TestCloseTellsWhichNodesFail(t *testing.T) {
+func TestClose_ReportsEachNodesError(t *testing.T) {
 	clk := clock.Process()
 	e, err := quorum.NewEngine([]quorum.Node{
 		badCloser{memnode.New("mem-1", clk)}, memnode.New("mem-2", clk), badCloser{memnode.New("mem-3", clk)},
 	}, quorum.Config{Clock: clk})
-	must(t, err)
+	testkit.Must(t, err)
 	err = e.Close()
 	if err == nil || err.Error() != "node mem-1: stuck\nnode mem-3: stuck" {
 		t.Errorf("Close = %v, want both nodes' errors", err)
@@ -253,8 +254,9 @@ type badCloser struct{ *memnode.Node }
 
 func (c badCloser) Close() error { return errors.New("stuck") }
 
-// Whatever the nodes do, Close takes a few timeouts at most, and tries each undo that is still due.
-func TestCloseWaitsForUndosThatAreDue(t *testing.T) {
+// Close attempts every pending undo (the removal of a failed attempt's value), but takes at most a few timeouts, even if
+// nodes do not reply.
+func TestClose_AttemptsPendingUndosWithinBoundedTime(t *testing.T) {
 	type test struct {
 		fault func(f *fleet)
 		most  time.Duration
@@ -265,7 +267,7 @@ func TestCloseWaitsForUndosThatAreDue(t *testing.T) {
 			func(f *fleet) { f.each(func(n *memnode.Node) { n.DropReplies(1) }, 1, 2, 3) },
 			600 * ms, "- - -",
 		},
-		"nodes that stay away are given up": {
+		"all nodes are unreachable": {
 			func(f *fleet) { f.each((*memnode.Node).Cut, 1, 2, 3) },
 			1600 * ms, "- - -",
 		},
@@ -273,27 +275,28 @@ func TestCloseWaitsForUndosThatAreDue(t *testing.T) {
 			func(f *fleet) { f.each(func(n *memnode.Node) { n.Delay(0, time.Minute) }, 1, 2, 3) },
 			1600 * ms, "- - -",
 		},
-		"one is gone for ever": {
+		"one node is unreachable": {
 			func(f *fleet) { f.each((*memnode.Node).Cut, 2) },
-			1600 * ms, "a - a", // it was won before Close
+			1600 * ms, "a - a", // the lock was acquired before Close
 		},
 	}, func(t *testing.T, tc test) {
 		f := newFleet(t, 3)
 		tc.fault(f)
 		go func() { _, _ = f.Acquire(t.Context(), key, "a", terms) }()
-		f.until(10 * ms)
+		f.sleepUntil(10 * ms)
 		if err := f.Close(); err != nil {
 			t.Errorf("Close = %v", err)
 		}
 		if got := f.now() - 10*ms; got > tc.most {
 			t.Errorf("Close took %v, want no more than %v", got, tc.most)
 		}
-		f.wantKept(tc.kept, "after Close")
+		f.wantValues(tc.kept, "after Close")
 	})
 }
 
-// An undo that is waiting for its time is done before Close returns, and no second time.
-func TestCloseHastensNoUndo(t *testing.T) {
+// An undo is scheduled for after the last moment at which the node could execute the acquire. Close waits for that moment
+// instead of sending the undo early, and sends it only once.
+func TestClose_WaitsForScheduledUndo(t *testing.T) {
 	onFleet(t, 1, func(t *testing.T, f *fleet) {
 		f.reply(1, func(op quorum.Op, ask func() quorum.Answer) quorum.Answer {
 			if answer := ask(); op.Kind != quorum.Acquire {
@@ -301,9 +304,9 @@ func TestCloseHastensNoUndo(t *testing.T) {
 			}
 			return quorum.Answer{Err: errors.New("lost"), Slack: 300 * ms}
 		})
-		_ = f.missed("a", terms)
-		f.until(100 * ms)
-		must(t, f.Close())
+		_ = f.acquireFails("a", terms)
+		f.sleepUntil(100 * ms)
+		testkit.Must(t, f.Close())
 		if got := f.now(); got != 800*ms+1 {
 			t.Errorf("Close returned at %v, want just after 800ms: until then the node may write", got)
 		}
@@ -311,8 +314,8 @@ func TestCloseHastensNoUndo(t *testing.T) {
 	})
 }
 
-// Calls and Close may meet in any order.
-func TestCloseAmidCalls(t *testing.T) {
+// Calls that race with Close either succeed or return ErrClosed.
+func TestClose_IsSafeDuringConcurrentCalls(t *testing.T) {
 	for range 100 {
 		onFleet(t, 3, func(t *testing.T, f *fleet) {
 			var all sync.WaitGroup
@@ -351,7 +354,7 @@ func TestClose_EndsCallsAndJoinsTheirRequests(t *testing.T) {
 			t.Fatalf("Extend returned %v, want it to wait for the paused nodes", <-extended)
 		}
 
-		must(t, f.Close())
+		testkit.Must(t, f.Close())
 		for _, node := range f.Nodes() {
 			if node.Asked > 0 {
 				t.Errorf("Close returned while %d requests were under way: %+v", node.Asked, node)
@@ -363,10 +366,10 @@ func TestClose_EndsCallsAndJoinsTheirRequests(t *testing.T) {
 	})
 }
 
-// A closing clock lets something happen at one of the moments at which it is read.
+// A closingClock runs a callback during a chosen call of Now.
 type closingClock struct {
 	clock.Clock
-	reads atomic.Int32 // until then
+	reads atomic.Int32 // calls of Now that remain until the callback runs
 	then  func()
 }
 
@@ -377,7 +380,7 @@ func (c *closingClock) Now() clock.Instant {
 	return c.Clock.Now()
 }
 
-// An openNode notes whether it is asked after it was closed.
+// An openNode records whether it receives a request after Close.
 type openNode struct {
 	*memnode.Node
 	answered func(quorum.Kind)
@@ -398,23 +401,24 @@ func (n *openNode) Close() error {
 	return n.Node.Close()
 }
 
-// Resume asks twice if it has to find a token. The engine may be closed at any moment in between.
-func TestNoNodeIsAskedAfterItWasClosed(t *testing.T) {
+// Resume runs a second round if it needs a new fencing token. The test closes the engine at each of the clock readings
+// between the two rounds.
+func TestClose_NoRequestReachesClosedNode(t *testing.T) {
 	for moment := range int32(8) {
 		clk := &closingClock{Clock: clock.Process()}
 		node := &openNode{Node: memnode.New("mem-1", clk.Clock), answered: func(quorum.Kind) {}}
 		e, err := quorum.NewEngine([]quorum.Node{node}, quorum.Config{Clock: clk})
-		must(t, err)
+		testkit.Must(t, err)
 		numbered := terms
 		numbered.TokenHint, numbered.MaxTTL = 1, terms.TTL
 		_, err = e.Acquire(t.Context(), key, "a", numbered)
-		must(t, err)
+		testkit.Must(t, err)
 		ended := make(chan struct{})
 		clk.then = func() {
 			go func() { defer close(ended); _ = e.Close() }()
 			select {
 			case <-ended:
-			case <-time.After(20 * ms): // it waits for us, as it should
+			case <-time.After(20 * ms): // Close is waiting for Resume, which is correct
 			}
 		}
 		node.answered = func(k quorum.Kind) {
@@ -425,13 +429,13 @@ func TestNoNodeIsAskedAfterItWasClosed(t *testing.T) {
 		_, _ = e.Resume(t.Context(), key, "a", 0, numbered)
 		_ = e.Close()
 		if node.late.Load() {
-			t.Errorf("closed at the clock's reading number %d after the extension: the node was asked after that", moment+1)
+			t.Errorf("Close at clock reading %d after the extension: the node received a request after it was closed", moment+1)
 		}
 	}
 }
 
 // Look and LookAtAll return one answer for each key, or an error.
-func TestLook(t *testing.T) {
+func TestLook_ReturnsOneAnswerPerKey(t *testing.T) {
 	looks := map[string]func(*quorum.Engine, context.Context, []string) ([]quorum.Answer, error){
 		"Look": func(e *quorum.Engine, ctx context.Context, keys []string) ([]quorum.Answer, error) {
 			return e.Look(ctx, keys, terms.Timeout)
@@ -446,25 +450,25 @@ func TestLook(t *testing.T) {
 		onFleet(t, 3, func(t *testing.T, f *fleet) {
 			f.acquire("a")
 			if answers, err := look(f.Engine, t.Context(), nil); len(answers) != 0 || err != nil {
-				t.Errorf("%s without keys: %v, %v", name, answers, err)
+				t.Errorf("%s without keys = %v, %v, want no answers and no error", name, answers, err)
 			}
 			answers, err := look(f.Engine, t.Context(), []string{key, "free"})
 			if err != nil || len(answers) != 2 || answers[0].Holder != "a" || answers[1].Verdict != quorum.Free {
-				t.Errorf("%s: %+v, %v", name, answers, err)
+				t.Errorf("%s = %+v, %v, want one key held by a and one free key", name, answers, err)
 			}
 			if answers, err := look(f.Engine, ended, []string{key}); !errors.Is(err, context.Canceled) {
-				t.Errorf("%s after the end of its context: %+v, %v", name, answers, err)
+				t.Errorf("%s with a canceled context = %+v, %v, want context.Canceled", name, answers, err)
 			}
-			must(t, f.Close())
+			testkit.Must(t, f.Close())
 			if answers, err := look(f.Engine, t.Context(), []string{key}); !errors.Is(err, quorum.ErrClosed) {
-				t.Errorf("%s after Close: %+v, %v", name, answers, err)
+				t.Errorf("%s after Close = %+v, %v, want ErrClosed", name, answers, err)
 			}
 		})
 	}
 }
 
-// Nodes that have become slower than they were still tell who holds a lock.
-func TestLookAtAllWaitsForSlowNodes(t *testing.T) {
+// LookAtAll reports the holder even if the nodes have become much slower than the measured latency.
+func TestLookAtAll_WaitsForSlowNodes(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
 		for _, n := range f.nodes {
 			n.Delay(ms, 0)
@@ -476,14 +480,14 @@ func TestLookAtAllWaitsForSlowNodes(t *testing.T) {
 			n.Delay(100*ms, 0)
 		}
 		if answers, err := f.LookAtAll(t.Context(), []string{key}, terms.Timeout); err != nil || answers[0].Holder != "holder" {
-			t.Errorf("LookAtAll: %+v, %v", answers, err)
+			t.Errorf("LookAtAll = %+v, %v, want the lock's holder", answers, err)
 		}
 	})
 }
 
-// The first miss on closed nodes only guesses how long they stay closed. The check that it starts knows, and may end
-// before the attempt does: the caller has to hear of it all the same.
-func TestAwaitOpeningKnowsACheckThatEndedFirst(t *testing.T) {
+// The first failure on quarantined nodes only estimates the remaining quarantine, and starts a background check for the
+// exact time. AwaitOpening must advise a retry even if that check finished before Acquire returned.
+func TestAwaitOpening_AdvisesRetryAfterFinishedCheck(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		const left = 2 * sec
 		rules := &quorum.GuardRules{Guard: &quorum.Guard{MaxTTL: 30 * sec, Size: 3}}
@@ -503,14 +507,14 @@ func TestAwaitOpeningKnowsACheckThatEndedFirst(t *testing.T) {
 			return miss
 		}
 		if !e.AwaitOpening(t.Context(), missed()) {
-			t.Error("after the first check: nothing new, want a retry")
+			t.Error("AwaitOpening = false after the first check, want true")
 		}
 		again := missed()
 		if got := again.RetryAfter.Round(10 * ms); got != left {
-			t.Errorf("the retry says %v, want %v", got, left)
+			t.Errorf("RetryAfter of the second attempt = %v, want %v", got, left)
 		}
 		if e.AwaitOpening(t.Context(), again) {
-			t.Error("no check has ended since, but a retry is advised")
+			t.Error("AwaitOpening = true, want false: no check has finished since the attempt")
 		}
 	})
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
-func TestMissErrorText(t *testing.T) {
+func TestMissError_MessageStatesReason(t *testing.T) {
 	refused := &quorum.NodeError{Node: "n2", Err: errors.New("connection refused")}
 	auth := &quorum.NodeError{Node: "n3", Code: "NOAUTH", Permanent: true, Err: errors.New("NOAUTH authentication required")}
 	tests := map[string]struct {
@@ -17,7 +17,7 @@ func TestMissErrorText(t *testing.T) {
 	}{
 		"held": {
 			quorum.MissError{Reason: quorum.Held, Holder: "secret value", Size: 3, Need: 2},
-			"another owner holds the lock on a majority of the nodes", // whose it is, is not for logs
+			"another owner holds the lock on a majority of the nodes", // the holder's value must not appear in logs
 		},
 		"split": {quorum.MissError{Reason: quorum.Split}, "no owner holds the lock on a majority of the nodes"},
 		"slow": {
@@ -25,7 +25,7 @@ func TestMissErrorText(t *testing.T) {
 			"the nodes granted the lock too late, with 1.5s of validity left (use a longer TTL)",
 		},
 		"gone": {quorum.MissError{Reason: quorum.Gone}, "too few nodes still hold the lock"},
-		"silent": {
+		"no quorum": {
 			quorum.MissError{Reason: quorum.NoQuorum, Size: 3, Need: 2, Nodes: []*quorum.NodeError{refused, auth}},
 			"2 of 3 nodes failed, and the quorum is 2; node n2: connection refused; node n3: NOAUTH authentication required",
 		},
@@ -47,7 +47,7 @@ func TestMissErrorText(t *testing.T) {
 	}
 }
 
-func TestJoinNodeErrorsListsEachCauseOnce(t *testing.T) {
+func TestJoinNodeErrors_ListsEachCauseOnce(t *testing.T) {
 	on := func(node string, err error) error { return &quorum.NodeError{Node: node, Err: err} }
 	refused := func(addr string) error { return fmt.Errorf("dial tcp %s: connect: connection refused", addr) }
 	dialing := func(took string) error { return fmt.Errorf("the dial has not finished after %s, and continues", took) }
@@ -93,8 +93,8 @@ func TestJoinNodeErrorsListsEachCauseOnce(t *testing.T) {
 	}
 }
 
-// Every node's reason can be reached through the miss, also through one more layer.
-func TestMissErrorUnwraps(t *testing.T) {
+// errors.Is and errors.As reach every node's error through a MissError, even a wrapped one.
+func TestMissError_UnwrapsToNodeErrors(t *testing.T) {
 	cause := errors.New("no route to host")
 	miss := &quorum.MissError{Nodes: []*quorum.NodeError{
 		{Node: "n1", Err: errors.New("other")},
@@ -120,18 +120,18 @@ func TestMissErrorUnwraps(t *testing.T) {
 	}
 }
 
-// A miss is permanent if the nodes that failed for good are more than can be done without.
-func TestMissErrorPermanent(t *testing.T) {
+// A MissError is permanent if so many nodes have permanent errors that the rest cannot form a quorum.
+func TestMissError_IsPermanentWhenQuorumIsImpossible(t *testing.T) {
 	tests := map[string]struct {
 		size, need, permanent, passing int
 		want                           bool
 	}{
-		"none":                          {3, 2, 0, 3, false},
-		"one of three can be spared":    {3, 2, 1, 2, false},
-		"three of five cannot":          {5, 3, 3, 0, true},
-		"with all needed none can":      {3, 3, 1, 0, true},
-		"the only one":                  {1, 1, 1, 0, true},
-		"two of five where four matter": {5, 4, 2, 1, true},
+		"only transient errors":                      {3, 2, 0, 3, false},
+		"one of three is permanent":                  {3, 2, 1, 2, false},
+		"three of five are permanent":                {5, 3, 3, 0, true},
+		"one is permanent, all are needed":           {3, 3, 1, 0, true},
+		"the only node is permanent":                 {1, 1, 1, 0, true},
+		"two of five are permanent, four are needed": {5, 4, 2, 1, true},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -140,14 +140,14 @@ func TestMissErrorPermanent(t *testing.T) {
 				miss.Nodes = append(miss.Nodes, &quorum.NodeError{Permanent: i < tc.permanent, Err: errors.New("x")})
 			}
 			if got := miss.Permanent(); got != tc.want {
-				t.Errorf("Permanent() with %d of %d failed for good, %d needed, = %v, want %v",
+				t.Errorf("Permanent() with %d of %d permanent errors and a quorum of %d = %v, want %v",
 					tc.permanent, tc.size, tc.need, got, tc.want)
 			}
 		})
 	}
 }
 
-func TestNames(t *testing.T) {
+func TestKindAndVerdict_HaveStringNames(t *testing.T) {
 	var kinds, verdicts []string
 	for k := quorum.Acquire; k <= quorum.Withdraw+1; k++ {
 		kinds = append(kinds, k.String())

@@ -12,9 +12,9 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/memnode"
 )
 
-// Two claimants ask three nodes for one key. The values are the claimants' own, and new for each attempt.
+// Two clients compete for one key on three nodes. Each attempt must use a new, unique value.
 func ExampleEngine_Acquire() {
-	clk := clock.Process() // clock.System(), outside of examples
+	clk := clock.Process() // use clock.System() in a real program
 	engine, err := quorum.NewEngine(memnode.Cluster(3, clk), quorum.Config{Clock: clk})
 	if err != nil {
 		log.Fatal(err)
@@ -38,8 +38,8 @@ func ExampleEngine_Acquire() {
 	// Output: held by worker-1/7f3a
 }
 
-// The arithmetic needs no engine: of three promises, two are needed, so that one late node does not
-// matter, and one long promise does not help.
+// Three nodes keep a key until the instants 15, 17 and 10. With a quorum of two, the claim is valid until the second latest
+// instant: the earliest expiry does not shorten it, and the latest does not extend it.
 func ExampleValidUntil() {
 	promises := []clock.Instant{15, 17, 10}
 	fmt.Println(quorum.ValidUntil(promises, 2))

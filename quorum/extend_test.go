@@ -14,21 +14,22 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// An extension resets a node's life to the TTL: it never adds to what is left.
-func TestExtendResets(t *testing.T) {
+// Extend resets the key's TTL on each node. It never adds to the remaining time.
+func TestExtend_ResetsTTL(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
 		claim := f.acquire("a")
 		for _, at := range []time.Duration{0, 0, sec, sec, 6 * sec} {
-			f.until(at)
+			f.sleepUntil(at)
 			if err := claim.Extend(t.Context()); err != nil {
 				t.Fatalf("Extend at %v = %v", at, err)
 			}
 			synctest.Wait()
 			wantValidUntil(t, claim, at+validity, fmt.Sprintf("extended at %v", at))
 			for i := 1; i <= 3; i++ {
-				if got := f.lives(i); got != 10*sec {
+				if got := f.remainingTTL(i); got != 10*sec {
 					t.Errorf("extended at %v, node %d keeps the key for %v, want 10s", at, i, got)
 				}
 			}
@@ -36,13 +37,13 @@ func TestExtendResets(t *testing.T) {
 	})
 }
 
-// Renewals that reach only some of the nodes add up as an order statistic: no round can make the claim
-// longer than enough nodes have promised, and one slow node a round cannot shorten it.
-func TestPartialRenewals(t *testing.T) {
+// When renewals reach only some nodes, the claim is valid for as long as a quorum of nodes keeps the key. Renewing a
+// minority cannot extend the claim, and missing one node in each round does not shorten it.
+func TestExtend_PartialRenewalsAccumulatePerNode(t *testing.T) {
 	const gran = clock.Granularity
 	type round struct {
 		at    time.Duration
-		nodes []int // that are reached
+		nodes []int // the nodes that this renewal reaches
 		want  time.Duration
 	}
 	type test struct {
@@ -50,11 +51,11 @@ func TestPartialRenewals(t *testing.T) {
 		rounds      []round
 	}
 	inBubbles(t, map[string]test{
-		"15, 17 and 10 are 15": {3, 0, []round{{5 * sec, []int{1}, 10 * sec}, {7 * sec, []int{2}, 15 * sec}}},
-		"one node alone moves nothing": {3, 0, []round{
+		"expiries at 15s, 17s and 10s give 15s": {3, 0, []round{{5 * sec, []int{1}, 10 * sec}, {7 * sec, []int{2}, 15 * sec}}},
+		"renewing one node does not extend the claim": {3, 0, []round{
 			{2 * sec, []int{1}, 10 * sec}, {4 * sec, []int{1}, 10 * sec}, {6 * sec, []int{1}, 10 * sec},
 		}},
-		"a node that misses each other round": {3, 0, []round{
+		"each round misses another node": {3, 0, []round{
 			{2 * sec, []int{1, 2}, 12 * sec}, {4 * sec, []int{1, 3}, 14 * sec}, {6 * sec, []int{2, 3}, 16 * sec},
 		}},
 		"where all are needed the slowest decides": {3, 3, []round{
@@ -67,7 +68,7 @@ func TestPartialRenewals(t *testing.T) {
 		f := newFleet(t, tc.size, withVotes(tc.votes))
 		claim := f.acquire("a")
 		for _, r := range tc.rounds {
-			f.until(r.at)
+			f.sleepUntil(r.at)
 			f.each(func(n *memnode.Node) { n.Refuse(&quorum.NodeError{Code: "LOADING", Err: errors.New("loading")}) }, allOf(tc.size)...)
 			f.each(func(n *memnode.Node) { n.Refuse(nil) }, r.nodes...)
 			err := claim.Extend(t.Context())
@@ -88,13 +89,13 @@ func allOf(n int) []int {
 	return all
 }
 
-// A node that says "not yours" takes its promise back, at once.
-func TestDenialsCountAtOnce(t *testing.T) {
+// A node that replies that it no longer has the claim's value immediately stops counting toward the claim's validity.
+func TestExtend_DropsVotesOfNodesThatLostKey(t *testing.T) {
 	type test struct {
 		size, votes int
 		denied      func(f *fleet)
 		err         bool
-		want        time.Duration // after the extension; -1 for never
+		want        time.Duration // ValidUntil after Extend, or -1 for clock.Never
 		left        int
 	}
 	inBubbles(t, map[string]test{
@@ -107,7 +108,7 @@ func TestDenialsCountAtOnce(t *testing.T) {
 	}, func(t *testing.T, tc test) {
 		f := newFleet(t, tc.size, withVotes(tc.votes))
 		claim := f.acquire("a")
-		f.until(sec)
+		f.sleepUntil(sec)
 		tc.denied(f)
 		err := claim.Extend(t.Context())
 		synctest.Wait()
@@ -130,17 +131,17 @@ func TestDenialsCountAtOnce(t *testing.T) {
 		}
 		for i, p := range f.taps {
 			if got := p.asked(quorum.Heal); len(got) > 0 {
-				t.Errorf("node %d was asked to heal what is another's, or can no longer be healed", i+1)
+				t.Errorf("node %d received a heal, want none: another owner has its key, or the claim has lost its majority", i+1)
 			}
 		}
 	})
 }
 
-// stolen is what an operator's mistake leaves: another value under the key.
+// stolen overwrites the key with another value, as an operator might by mistake.
 func stolen(n *memnode.Node) { n.Put(key, "x", time.Hour) }
 
-// A denial counts though the call that asked has long returned.
-func TestDenialOfAStraggler(t *testing.T) {
+// A node's reply that it has another value invalidates the claim even if the reply arrives after Extend has returned.
+func TestExtend_AppliesDenialThatArrivesAfterReturn(t *testing.T) {
 	onFleet(t, 5, func(t *testing.T, f *fleet) {
 		claim := f.acquire("a")
 		var moves []time.Duration
@@ -150,7 +151,7 @@ func TestDenialOfAStraggler(t *testing.T) {
 			defer mu.Unlock()
 			moves = append(moves, f.now())
 		})
-		f.until(sec)
+		f.sleepUntil(sec)
 		f.each(stolen, 1, 2)
 		f.nodes[4].Delay(0, 100*ms)
 		f.reply(5, func(_ quorum.Op, ask func() quorum.Answer) quorum.Answer {
@@ -163,7 +164,7 @@ func TestDenialOfAStraggler(t *testing.T) {
 			t.Errorf("Extend = %v, want the context's error", err)
 		}
 		wantValidUntil(t, claim, validity, "before the straggler's denial")
-		f.until(1100 * ms)
+		f.sleepUntil(1100 * ms)
 		if got := claim.ValidUntil(); got != clock.Never {
 			t.Errorf("after the straggler's denial the claim is valid until %d, want Never", got)
 		}
@@ -175,18 +176,18 @@ func TestDenialOfAStraggler(t *testing.T) {
 	})
 }
 
-// A node that lost the key gets it back, once a majority has said in the same round that it holds it.
-func TestHeal(t *testing.T) {
+// Extend restores the key on a node that lost it, once a majority has confirmed in the same round that it has the key.
+func TestHeal_RestoresKeyAfterMajorityConfirms(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var healed []string
 		f := newFleet(t, 3, withObserver(quorum.Observer{Healed: func(key, node string) { healed = append(healed, key+" on "+node) }}))
 		claim := f.acquire("a")
-		f.until(sec)
+		f.sleepUntil(sec)
 		f.nodes[0].Wipe()
 		f.nodes[1].Delay(0, 100*ms)
 		f.nodes[2].Delay(0, 200*ms)
 		f.extend(claim)
-		f.until(2 * sec)
+		f.sleepUntil(2 * sec)
 		heals := f.taps[0].asked(quorum.Heal)
 		if len(heals) != 1 || heals[0].from != clock.Instant(1200*ms) {
 			t.Fatalf("the node was healed as %+v, want once, at 1.2s, when two others had said that they hold the key", heals)
@@ -194,7 +195,7 @@ func TestHeal(t *testing.T) {
 		if op := heals[0].op; op.TTL != 10*sec || op.NotAfter != clock.Instant(1700*ms) || op.Value != "a" {
 			t.Errorf("heal asks for %+v, want the value for 10s, by 1.7s", op)
 		}
-		f.wantKept("a a a", "healed")
+		f.wantValues("a a a", "healed")
 		if got := claim.Votes(); got != 3 {
 			t.Errorf("Votes() = %d, want 3", got)
 		}
@@ -203,35 +204,35 @@ func TestHeal(t *testing.T) {
 		}
 		f.release(claim)
 		synctest.Wait()
-		f.wantKept("- - -", "released")
+		f.wantValues("- - -", "released")
 	})
 }
 
-// Where a majority does not say in this round that it holds the key, nothing is healed: someone may
-// have come and gone.
-func TestNoHealWithoutAMajority(t *testing.T) {
+// Unless a majority confirms the key in the same round, Extend heals no node: another client may have acquired and released
+// the lock in the meantime.
+func TestHeal_RequiresMajorityInSameRound(t *testing.T) {
 	type test struct {
 		size  int
 		fault func(f *fleet)
 	}
 	inBubbles(t, map[string]test{
-		"two of three lost it":             {3, func(f *fleet) { f.each((*memnode.Node).Wipe, 1, 2) }},
-		"all lost it":                      {3, func(f *fleet) { f.each((*memnode.Node).Wipe, 1, 2, 3) }},
-		"one lost it, one is cut off":      {3, func(f *fleet) { f.each((*memnode.Node).Wipe, 1); f.each((*memnode.Node).Cut, 2) }},
-		"one lost it, one is another's":    {3, func(f *fleet) { f.each((*memnode.Node).Wipe, 1); f.each(stolen, 2) }},
-		"one lost it, one loses an answer": {3, func(f *fleet) { f.each((*memnode.Node).Wipe, 1); f.nodes[1].DropReplies(1) }},
-		"three of five lost it":            {5, func(f *fleet) { f.each((*memnode.Node).Wipe, 1, 2, 3) }},
-		"the only one lost it":             {1, func(f *fleet) { f.each((*memnode.Node).Wipe, 1) }},
-		"half of four":                     {4, func(f *fleet) { f.each((*memnode.Node).Wipe, 1, 2) }},
+		"two of three lost it":               {3, func(f *fleet) { f.each((*memnode.Node).Wipe, 1, 2) }},
+		"all lost it":                        {3, func(f *fleet) { f.each((*memnode.Node).Wipe, 1, 2, 3) }},
+		"one lost it, one is cut off":        {3, func(f *fleet) { f.each((*memnode.Node).Wipe, 1); f.each((*memnode.Node).Cut, 2) }},
+		"one lost it, one has another value": {3, func(f *fleet) { f.each((*memnode.Node).Wipe, 1); f.each(stolen, 2) }},
+		"one lost it, one loses an answer":   {3, func(f *fleet) { f.each((*memnode.Node).Wipe, 1); f.nodes[1].DropReplies(1) }},
+		"three of five lost it":              {5, func(f *fleet) { f.each((*memnode.Node).Wipe, 1, 2, 3) }},
+		"the only one lost it":               {1, func(f *fleet) { f.each((*memnode.Node).Wipe, 1) }},
+		"half of four":                       {4, func(f *fleet) { f.each((*memnode.Node).Wipe, 1, 2) }},
 	}, func(t *testing.T, tc test) {
 		f := newFleet(t, tc.size, withObserver(quorum.Observer{Healed: func(_, node string) { t.Errorf("%s was healed", node) }}))
 		claim := f.acquire("a")
-		f.until(sec)
+		f.sleepUntil(sec)
 		tc.fault(f)
 		if err := claim.Extend(t.Context()); err == nil {
-			t.Error("Extend = nil")
+			t.Error("Extend = nil, want an error")
 		}
-		f.until(5 * sec)
+		f.sleepUntil(5 * sec)
 		for i, p := range f.taps {
 			if heals := p.asked(quorum.Heal); len(heals) > 0 {
 				t.Errorf("node %d was asked to heal at %v", i+1, time.Duration(heals[0].from))
@@ -240,8 +241,9 @@ func TestNoHealWithoutAMajority(t *testing.T) {
 	})
 }
 
-// Nodes that were not asked because they are down do not speak for a majority, nor hold one up.
-func TestNoHealWhileNodesAreSuspended(t *testing.T) {
+// Suspended nodes are skipped after repeated failures. They do not count toward the majority that healing needs, and Extend
+// does not wait for them.
+func TestHeal_DoesNotCountSuspendedNodes(t *testing.T) {
 	onFleet(t, 5, func(t *testing.T, f *fleet) {
 		claim := f.acquire("a")
 		f.each((*memnode.Node).Cut, 4, 5)
@@ -262,21 +264,21 @@ func TestNoHealWhileNodesAreSuspended(t *testing.T) {
 	})
 }
 
-// A healed vote counts only before the claim would have run out without it, and a node refuses a heal
-// that gets there later.
-func TestHealThatComesTooLate(t *testing.T) {
+// A healed node's vote counts only if it arrives before the claim would otherwise expire. A node rejects a heal that
+// reaches it after that instant.
+func TestHeal_DoesNotReviveExpiredClaim(t *testing.T) {
 	short := quorum.Terms{TTL: sec, Timeout: 3 * sec}
 	setup := func(t *testing.T) (*fleet, *quorum.Claim) {
 		f := newFleet(t, 3, withObserver(quorum.Observer{Healed: func(_, node string) { t.Errorf("%s was healed", node) }}))
-		claim := f.won(f.Acquire(t.Context(), key, "a", short))
-		f.until(900 * ms)
+		claim := f.mustClaim(f.Acquire(t.Context(), key, "a", short))
+		f.sleepUntil(900 * ms)
 		f.nodes[2].Wipe()
 		return f, claim
 	}
 	const limit = 900*ms + sec - clock.Granularity
 	check := func(t *testing.T, f *fleet, claim *quorum.Claim) {
 		f.extend(claim)
-		f.until(2500 * ms)
+		f.sleepUntil(2500 * ms)
 		heals := f.taps[2].asked(quorum.Heal)
 		if len(heals) != 1 || heals[0].op.NotAfter != clock.Instant(limit) {
 			t.Fatalf("heals are %+v, want one, with NotAfter %v: when the claim runs out", heals, limit)
@@ -285,7 +287,7 @@ func TestHealThatComesTooLate(t *testing.T) {
 			t.Errorf("Votes() = %d, want 0", got)
 		}
 	}
-	t.Run("on the way there", func(t *testing.T) {
+	t.Run("the request is delayed", func(t *testing.T) {
 		inBubble(t, func(t *testing.T) {
 			f, claim := setup(t)
 			f.taps[2].delayOnly(quorum.Heal, 1100*ms)
@@ -293,42 +295,42 @@ func TestHealThatComesTooLate(t *testing.T) {
 			if got := f.taps[2].asked(quorum.Heal)[0].got.Verdict; got != quorum.Late {
 				t.Errorf("the node answered %v, want late", got)
 			}
-			f.wantKept("- - -", "in the end")
+			f.wantValues("- - -", "in the end")
 		})
 	})
-	t.Run("on the way back", func(t *testing.T) {
+	t.Run("the reply is delayed", func(t *testing.T) {
 		inBubble(t, func(t *testing.T) {
 			f, claim := setup(t)
 			f.taps[2].delayOnly(quorum.Heal, 900*ms)
 			f.taps[2].delayAnswersOnly(quorum.Heal, 500*ms)
 			check(t, f, claim)
-			f.wantKept("- - a", "when the answer has come too late")
+			f.wantValues("- - a", "when the answer has come too late")
 			f.release(claim)
 			synctest.Wait()
-			f.wantKept("- - -", "released")
+			f.wantValues("- - -", "released")
 		})
 	})
 }
 
-// A value that is being released is not written again.
-func TestNoHealAfterRelease(t *testing.T) {
+// A renewal that races with Release must not write the value back to a node.
+func TestHeal_StopsOnceReleaseBegins(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		f := newFleet(t, 3, withObserver(quorum.Observer{Healed: func(_, node string) { t.Errorf("%s was healed", node) }}))
 		claim := f.acquire("a")
-		f.until(sec)
+		f.sleepUntil(sec)
 		f.nodes[0].Wipe()
 		f.nodes[2].Delay(0, 100*ms)
 		extended := make(chan error, 1)
 		go func() { extended <- claim.Extend(t.Context()) }()
-		f.until(1050 * ms)
+		f.sleepUntil(1050 * ms)
 		released := make(chan error, 1)
 		go func() { released <- claim.Release(t.Context(), 0) }()
 		if err := <-released; err != nil {
 			t.Errorf("Release = %v", err)
 		}
 		t.Logf("the extension that met the release: %v", <-extended)
-		f.until(3 * sec)
-		f.wantKept("- - -", "in the end")
+		f.sleepUntil(3 * sec)
+		f.wantValues("- - -", "in the end")
 		if got := f.taps[0].asked(quorum.Heal); len(got) > 0 {
 			t.Errorf("the node that lost the key was asked to heal at %v", time.Duration(got[0].from))
 		}
@@ -336,8 +338,7 @@ func TestNoHealAfterRelease(t *testing.T) {
 	})
 }
 
-// An extension after the release asks nobody.
-func TestExtendAfterRelease(t *testing.T) {
+func TestExtend_AfterReleaseFailsWithoutRequests(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
 		claim := f.acquire("a")
 		f.release(claim)
@@ -350,30 +351,30 @@ func TestExtendAfterRelease(t *testing.T) {
 	})
 }
 
-// A heal that was not answered may be carried out until its end: it is released again after that.
-func TestUnansweredHealIsReleasedAgain(t *testing.T) {
+// A node may execute an unanswered heal until the heal's deadline, so the release is repeated after that deadline.
+func TestRelease_RemovesKeyWrittenByDelayedHeal(t *testing.T) {
 	onFleet(t, 3, func(_ *testing.T, f *fleet) {
 		claim := f.acquire("a")
-		f.until(sec)
+		f.sleepUntil(sec)
 		f.nodes[2].Wipe()
 		f.reply(3, func(op quorum.Op, ask func() quorum.Answer) quorum.Answer {
 			if op.Kind != quorum.Heal {
 				return ask()
 			}
-			// Lost now, carried out at the last moment.
+			// The request fails now, but the node executes it at the last possible moment.
 			time.AfterFunc(op.NotAfter.Add(100*ms).Sub(f.clock.Now()), func() { f.nodes[2].Put(key, op.Value, op.TTL) })
 			return quorum.Answer{Err: errors.New("lost"), Slack: 100 * ms}
 		})
 		f.extend(claim)
 		f.release(claim)
-		f.until(3 * sec)
-		f.wantKept("- - -", "in the end")
+		f.sleepUntil(3 * sec)
+		f.wantValues("- - -", "in the end")
 	})
 }
 
-// Several extensions of one claim at once: rounds take their turns on every node in the same order, so
-// that none waits for another that waits for it, also where nodes have lost the key.
-func TestConcurrentExtends(t *testing.T) {
+// Concurrent extensions of one claim run in the same order on every node. They therefore cannot deadlock, even when some
+// nodes have lost the key and their heals wait for the other nodes' votes.
+func TestExtend_ConcurrentCallsDoNotDeadlock(t *testing.T) {
 	tests := map[string]struct {
 		size      int
 		wiped     []int
@@ -393,16 +394,16 @@ func TestConcurrentExtends(t *testing.T) {
 					f := newFleet(t, tc.size)
 					claim := f.acquire("a")
 					f.each((*memnode.Node).Cut, tc.suspended...)
-					f.fail(claim)
+					f.openBreakers(claim)
 					f.each((*memnode.Node).Wipe, tc.wiped...)
-					for _, p := range f.taps { // to let the rounds meet where nodes are left out
+					for _, p := range f.taps { // yield where the engine skips a node, so that the rounds interleave
 						p.set(func(p *tap) { p.named = yield })
 					}
 					var all sync.WaitGroup
 					for range 4 {
 						all.Go(func() {
 							if err := claim.Extend(t.Context()); (err == nil) != tc.works {
-								t.Errorf("Extend = %v", err)
+								t.Errorf("Extend = %v, want success: %v", err, tc.works)
 							}
 						})
 					}
@@ -420,8 +421,8 @@ func yield() {
 	}
 }
 
-// An extension does not queue behind one that hangs for longer than anybody waits.
-func TestExtendBehindABusyNode(t *testing.T) {
+// An extension that is queued behind a hung request to a node fails at its own timeout, and is never sent to that node.
+func TestExtend_TimesOutBehindHungRequest(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		f := newFleet(t, 3, withVotes(3))
 		claim := f.acquire("a")
@@ -444,59 +445,60 @@ func TestExtendBehindABusyNode(t *testing.T) {
 	})
 }
 
-func TestResume(t *testing.T) {
+func TestResume_TakesOverExistingClaim(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
 		f.acquire("a") // in another process
-		f.until(sec)
+		f.sleepUntil(sec)
 		f.nodes[0].Wipe()
-		claim := f.won(f.Resume(t.Context(), key, "a", 0, terms))
+		claim := f.mustClaim(f.Resume(t.Context(), key, "a", 0, terms))
 		synctest.Wait()
 		wantValidUntil(t, claim, sec+validity, "resumed")
-		f.wantKept("- a a", "resumed")
+		f.wantValues("- a a", "resumed")
 		if claim.Votes() != 2 || claim.Value() != "a" {
 			t.Errorf("resumed %q with %d votes, want a with 2", claim.Value(), claim.Votes())
 		}
 		f.extend(claim)
-		f.wantKept("a a a", "extended, and healed")
+		f.wantValues("a a a", "extended, and healed")
 		f.release(claim)
 		synctest.Wait()
-		f.wantKept("- - -", "released")
+		f.wantValues("- - -", "released")
 	})
 }
 
-// Who has made a claim may still be asking a node for it while another process releases it.
-func TestAResumedClaimLeavesNothingOfItsMaker(t *testing.T) {
+// The original owner's acquire may still be in flight to a node when another process resumes and releases the claim. The
+// key that this late request writes must be removed too.
+func TestResume_ReleaseRemovesOriginalOwnersLateWrite(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
 		f.taps[0].delayOnly(quorum.Acquire, 50*ms)
 		f.acquire("a") // in another process
-		claim := f.won(f.Resume(t.Context(), key, "a", 0, terms))
+		claim := f.mustClaim(f.Resume(t.Context(), key, "a", 0, terms))
 		f.release(claim)
-		f.until(100 * ms)
-		f.wantKept("a - -", "the late request has arrived")
-		f.until(quorum.MaxTimeout + 100*ms)
-		f.wantKept("- - -", "some time later")
+		f.sleepUntil(100 * ms)
+		f.wantValues("a - -", "the late request has arrived")
+		f.sleepUntil(quorum.MaxTimeout + 100*ms)
+		f.wantValues("- - -", "some time later")
 
 		f.acquire("a")
-		claim = f.won(f.Resume(t.Context(), key, "a", 0, terms))
-		f.until(3 * sec)
-		f.wantKept("a a a", "the late request has arrived long ago")
+		claim = f.mustClaim(f.Resume(t.Context(), key, "a", 0, terms))
+		f.sleepUntil(3 * sec)
+		f.wantValues("a a a", "the late request has arrived long ago")
 		f.release(claim)
-		f.wantKept("- - -", "released")
+		f.wantValues("- - -", "released")
 	})
 }
 
-func TestResumeMisses(t *testing.T) {
+func TestResume_FailsWithoutMajorityAndChangesNothing(t *testing.T) {
 	type test struct {
 		fault func(f *fleet)
 		why   quorum.MissReason
 		kept  string
 	}
 	inBubbles(t, map[string]test{
-		"another holds it":         {func(f *fleet) { f.each(put("x", 0), 1, 2) }, quorum.Gone, "x x -"},
-		"too few hold it":          {func(f *fleet) { f.each(put("a", 0), 2) }, quorum.Gone, "- a -"},
-		"nobody holds it":          {func(*fleet) {}, quorum.Gone, "- - -"},
-		"too few answer":           {func(f *fleet) { f.each(put("a", 0), 1); f.each((*memnode.Node).Cut, 2, 3) }, quorum.NoQuorum, "a - -"},
-		"two hold it, one is lost": {func(f *fleet) { f.each(put("a", 0), 1, 2); f.each((*memnode.Node).Cut, 2) }, quorum.Gone, "a a -"},
+		"another holds it":                        {func(f *fleet) { f.each(put("x", 0), 1, 2) }, quorum.Gone, "x x -"},
+		"too few hold it":                         {func(f *fleet) { f.each(put("a", 0), 2) }, quorum.Gone, "- a -"},
+		"nobody holds it":                         {func(*fleet) {}, quorum.Gone, "- - -"},
+		"too few answer":                          {func(f *fleet) { f.each(put("a", 0), 1); f.each((*memnode.Node).Cut, 2, 3) }, quorum.NoQuorum, "a - -"},
+		"two hold it, one of them is unreachable": {func(f *fleet) { f.each(put("a", 0), 1, 2); f.each((*memnode.Node).Cut, 2) }, quorum.Gone, "a a -"},
 	}, func(t *testing.T, tc test) {
 		f := newFleet(t, 3)
 		tc.fault(f)
@@ -504,32 +506,31 @@ func TestResumeMisses(t *testing.T) {
 		if miss := wantMiss(t, claim, err); miss.Reason != tc.why {
 			t.Errorf("Resume = %v, want a miss of kind %d", err, tc.why)
 		}
-		f.until(5 * sec)
-		f.wantKept(tc.kept, "as they were")
+		f.sleepUntil(5 * sec)
+		f.wantValues(tc.kept, "after the failed Resume")
 	})
 }
 
-// A resumed claim that has been left behind is released on every node, whether it has said anything or
-// not.
-func TestResumedClaimIsReleasedEverywhere(t *testing.T) {
+// Releasing a resumed claim removes the key from every node, including one that did not reply to Resume.
+func TestResume_ReleaseReachesNodesThatDidNotReply(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
 		f.acquire("a")
 		f.nodes[2].Cut()
-		claim := f.won(f.Resume(t.Context(), key, "a", 0, terms))
+		claim := f.mustClaim(f.Resume(t.Context(), key, "a", 0, terms))
 		f.release(claim)
 		f.nodes[2].Restore()
-		f.until(3 * sec)
-		f.wantKept("- - -", "in the end")
+		f.sleepUntil(3 * sec)
+		f.wantValues("- - -", "in the end")
 	})
 }
 
-// More votes than a majority are needed for a claim, not for healing: a node that is silent keeps its
-// promise, and does not keep another from getting the key back.
-func TestHealNeedsAMajorityOnly(t *testing.T) {
+// Healing needs only a majority, even if the configured quorum is larger. An unreachable node's earlier vote stays valid,
+// and does not prevent another node from being healed.
+func TestHeal_NeedsOnlyMajorityWithLargerQuorum(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		f := newFleet(t, 5, withVotes(4))
 		claim := f.acquire("a")
-		f.until(sec)
+		f.sleepUntil(sec)
 		f.nodes[0].Wipe()
 		f.nodes[1].Cut()
 		if err := claim.Extend(t.Context()); err != nil {
@@ -538,14 +539,14 @@ func TestHealNeedsAMajorityOnly(t *testing.T) {
 		if got := f.now(); got != sec {
 			t.Errorf("Extend took until %v, want 1s", got)
 		}
-		f.wantKept("a a a a a", "healed")
+		f.wantValues("a a a a a", "healed")
 		wantValidUntil(t, claim, sec+validity, "healed")
 		f.nodes[1].Restore()
 	})
 }
 
-// A claim that was resumed too slowly is not handed out, and not taken away either.
-func TestResumeTooSlowly(t *testing.T) {
+// If too little validity remains, Resume fails, but leaves the keys on the nodes.
+func TestResume_FailsBelowMinValidityAndKeepsKeys(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
 		f.acquire("a")
 		f.each(func(n *memnode.Node) { n.Delay(0, 100*ms) }, 1, 2, 3)
@@ -554,8 +555,8 @@ func TestResumeTooSlowly(t *testing.T) {
 		if miss := wantMiss(t, claim, err); miss.Reason != quorum.Slow || miss.Left != 9898*ms {
 			t.Errorf("Resume = %v, want Slow with 9.898s left", err)
 		}
-		f.until(sec)
-		f.wantKept("a a a", "as they were")
+		f.sleepUntil(sec)
+		f.wantValues("after the failed Resume", "as they were")
 	})
 }
 
@@ -564,8 +565,9 @@ type replicatedNode struct{ *memnode.Node }
 
 func (replicatedNode) Replicated() bool { return true }
 
-// On a single server, the key proves that nobody else has held the lock. On a replicated group it may be a stale copy.
-func TestRenewalAfterExpiryCountsOnlyOnASingleServer(t *testing.T) {
+// On a single server, a key that is still present proves that nobody else has held the lock. On a replicated group, the key
+// may be a stale copy.
+func TestExtend_AfterExpirySucceedsOnlyOnUnreplicatedNode(t *testing.T) {
 	inBubbles(t, map[string]bool{"single server": false, "replicated group": true}, func(t *testing.T, replicated bool) {
 		clk := clock.Process()
 		var node quorum.Node = memnode.New("mem", clk)
@@ -575,12 +577,12 @@ func TestRenewalAfterExpiryCountsOnlyOnASingleServer(t *testing.T) {
 		params := terms
 		params.Grace = terms.TTL // the key outlives the claim
 		claim, err := newEngine(t, []quorum.Node{node}, clk).Acquire(t.Context(), key, "a", params)
-		must(t, err)
-		must(t, claim.Extend(t.Context()))
+		testkit.Must(t, err)
+		testkit.Must(t, claim.Extend(t.Context()))
 		time.Sleep(terms.TTL + sec)
 		err = claim.Extend(t.Context())
 		if valid := clk.Now().Before(claim.ValidUntil()); valid == replicated || (err == nil) != valid {
-			t.Errorf("Extend = %v, and the claim is valid: %v", err, valid)
+			t.Errorf("Extend = %v, claim valid = %v, want success and a valid claim only on a single server", err, valid)
 		}
 	})
 }

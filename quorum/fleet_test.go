@@ -14,6 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 const (
@@ -22,13 +23,12 @@ const (
 	key = "invoice:42"
 )
 
-// terms are what claims ask for in these tests, if nothing else is said. A round with no delay at all
-// is then worth validity.
+// terms are the default lock parameters of these tests. With instant replies, they make a claim valid for validity.
 var terms = quorum.Terms{TTL: 10 * sec, MinValidity: 5 * sec, Timeout: 500 * ms}
 
 const validity = 10*sec - clock.Granularity
 
-// inBubble runs test in virtual time. The bubble fails it if a goroutine stays behind.
+// inBubble runs test in virtual time, and fails it if a goroutine leaks.
 func inBubble(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
 	synctest.Test(t, test)
@@ -48,14 +48,7 @@ func onFleet(t *testing.T, n int, test func(t *testing.T, f *fleet)) {
 	inBubble(t, func(t *testing.T) { test(t, newFleet(t, n)) })
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// A fleet is an engine over nodes in memory, each behind a tap.
+// A fleet is an engine on in-memory nodes, each wrapped in a tap that records its requests.
 type fleet struct {
 	*quorum.Engine
 	t     *testing.T
@@ -102,30 +95,30 @@ func withObserver(o quorum.Observer) func(*quorum.Config) {
 	return func(c *quorum.Config) { c.Observer = o }
 }
 
-// acquire makes a claim that must be won, and waits until all nodes have been asked.
+// acquire acquires key, fails the test on an error, and waits until every node has received the request.
 func (f *fleet) acquire(value string) *quorum.Claim {
 	f.t.Helper()
-	claim := f.won(f.Acquire(f.t.Context(), key, value, terms))
+	claim := f.mustClaim(f.Acquire(f.t.Context(), key, value, terms))
 	synctest.Wait()
 	return claim
 }
 
-// won returns the claim of an attempt that must work.
-func (f *fleet) won(claim *quorum.Claim, err error) *quorum.Claim {
+// mustClaim returns the claim, or fails the test if err is not nil.
+func (f *fleet) mustClaim(claim *quorum.Claim, err error) *quorum.Claim {
 	f.t.Helper()
-	must(f.t, err)
+	testkit.Must(f.t, err)
 	return claim
 }
 
-// extend renews a claim, which must work, and waits until all nodes have been asked.
+// extend renews a claim, fails the test on an error, and waits until every node has received the request.
 func (f *fleet) extend(claim *quorum.Claim) {
 	f.t.Helper()
-	must(f.t, claim.Extend(f.t.Context()))
+	testkit.Must(f.t, claim.Extend(f.t.Context()))
 	synctest.Wait()
 }
 
-// missed makes an attempt that must miss.
-func (f *fleet) missed(value string, terms quorum.Terms) *quorum.MissError {
+// acquireFails calls Acquire, and returns the MissError that it must fail with.
+func (f *fleet) acquireFails(value string, terms quorum.Terms) *quorum.MissError {
 	f.t.Helper()
 	claim, err := f.Acquire(f.t.Context(), key, value, terms)
 	return wantMiss(f.t, claim, err)
@@ -140,14 +133,14 @@ func wantMiss(t *testing.T, claim *quorum.Claim, err error) *quorum.MissError {
 	return miss
 }
 
-// release ends a claim, which must work.
+// release releases a claim, and fails the test on an error.
 func (f *fleet) release(claim *quorum.Claim) {
 	f.t.Helper()
-	must(f.t, claim.Release(f.t.Context(), 0))
+	testkit.Must(f.t, claim.Release(f.t.Context(), 0))
 }
 
-// kept lists the values under key, node by node: "-" where there is none.
-func (f *fleet) kept() string {
+// values lists each node's value for key, with "-" for a node that has none.
+func (f *fleet) values() string {
 	values := make([]string, len(f.nodes))
 	for i, node := range f.nodes {
 		values[i] = "-"
@@ -160,16 +153,16 @@ func (f *fleet) kept() string {
 	return strings.Join(values, " ")
 }
 
-func (f *fleet) wantKept(want, when string) {
+func (f *fleet) wantValues(want, when string) {
 	f.t.Helper()
-	synctest.Wait() // for what happens at this very moment
-	if got := f.kept(); got != want {
-		f.t.Errorf("%s, the nodes keep %q, want %q", when, got, want)
+	synctest.Wait() // let the events of the current instant finish
+	if got := f.values(); got != want {
+		f.t.Errorf("%s, the nodes have the values %q, want %q", when, got, want)
 	}
 }
 
-// lives returns how long node i (from 1) keeps the key.
-func (f *fleet) lives(i int) time.Duration {
+// remainingTTL returns the TTL of key on node i, counted from 1.
+func (f *fleet) remainingTTL(i int) time.Duration {
 	for _, h := range f.nodes[i-1].Keys() {
 		if h.Key == key {
 			return h.Remaining
@@ -181,8 +174,8 @@ func (f *fleet) lives(i int) time.Duration {
 // now is the time since the fleet was made.
 func (f *fleet) now() time.Duration { return time.Duration(f.clock.Now()) }
 
-// until waits until the time since the fleet was made.
-func (f *fleet) until(at time.Duration) {
+// sleepUntil sleeps until the given time after the fleet's creation.
+func (f *fleet) sleepUntil(at time.Duration) {
 	f.t.Helper()
 	if at < f.now() {
 		f.t.Fatalf("the time is %v, past %v", f.now(), at)
@@ -207,7 +200,7 @@ func wantValidUntil(t *testing.T, c *quorum.Claim, want time.Duration, when stri
 	}
 }
 
-// A tap stands in front of a node, writes down what it is asked, and may change it.
+// A tap wraps a node, records its requests, and can delay them or replace the answers.
 type tap struct {
 	quorum.Node
 	clock clock.Clock
@@ -221,12 +214,12 @@ type tap struct {
 	named  func()                                                     // runs when the node is asked for its name
 }
 
-// An asked is one operation that a node was asked for.
+// An asked records one operation that a node received.
 type asked struct {
 	op        quorum.Op
 	from, to  clock.Instant // to is Forever while there is no answer
 	got       quorum.Answer
-	remaining time.Duration // of the context
+	remaining time.Duration // time until the context's deadline when the request was made
 }
 
 func (p *tap) Ask(ctx context.Context, ops []quorum.Op) []quorum.Answer {
@@ -292,8 +285,8 @@ func (p *tap) asked(kinds ...quorum.Kind) []asked {
 	return list
 }
 
-// wantAsked demands what each node was asked for, in order: "acquire release". Nodes for which nothing is said may have
-// been asked for anything.
+// wantAsked checks the sequence of operations that each node received, such as "acquire release". An empty or missing
+// string skips that node.
 func (f *fleet) wantAsked(want ...string) {
 	f.t.Helper()
 	synctest.Wait()
@@ -319,7 +312,7 @@ func (p *tap) set(change func(p *tap)) {
 	change(p)
 }
 
-// reply lets node i (from 1) answer each operation by how, which may ask the node.
+// reply makes node i, counted from 1, answer each operation with how. Calling ask forwards the operation to the real node.
 func (f *fleet) reply(i int, how func(op quorum.Op, ask func() quorum.Answer) quorum.Answer) {
 	f.taps[i-1].set(func(p *tap) {
 		p.answer = func(ctx context.Context, ops []quorum.Op) []quorum.Answer {
@@ -332,12 +325,12 @@ func (f *fleet) reply(i int, how func(op quorum.Op, ask func() quorum.Answer) qu
 	})
 }
 
-// delayOnly makes operations of one kind take longer by d, on the way there.
+// delayOnly delays requests of one kind by d before they reach the node.
 func (p *tap) delayOnly(kind quorum.Kind, d time.Duration) {
 	p.set(func(p *tap) { p.ahead = pauseAt(kind, d) })
 }
 
-// delayAnswersOnly makes operations of one kind take longer by d, on the way back.
+// delayAnswersOnly delays the replies to one kind of request by d.
 func (p *tap) delayAnswersOnly(kind quorum.Kind, d time.Duration) {
 	p.set(func(p *tap) { p.behind = pauseAt(kind, d) })
 }
@@ -353,8 +346,7 @@ func pauseAt(kind quorum.Kind, d time.Duration) func(context.Context, quorum.Op)
 	}
 }
 
-// wantSerial fails the test if two operations of one claim on one node were ever under way at once, or
-// one was sent past its context's bound.
+// wantSerial fails the test if two operations of one claim were ever in flight on one node at the same time.
 func (f *fleet) wantSerial() {
 	f.t.Helper()
 	synctest.Wait()

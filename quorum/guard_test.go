@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// What follows for the first node of a fleet, by what all of them have said.
-func TestJudge(t *testing.T) {
+// Given every node's restart guard state, decide computes the first node's remaining quarantine and its token floor, the
+// value at which its fencing counters restart.
+func TestGuardRules_DecideQuarantineAndTokenFloor(t *testing.T) {
 	const wait, now = 10 * time.Second, time.Hour
 	var (
 		unknown = guardReport{}
@@ -24,29 +25,29 @@ func TestJudge(t *testing.T) {
 		found []guardReport
 		want  openDecision
 	}{
-		"an open node has nothing to wait for":            {found: []guardReport{open, rested, rested}},
-		"nor has one that does not answer":                {found: []guardReport{unknown, rested, rested}},
-		"one that has forgotten waits":                    {found: []guardReport{reborn, open, older}, want: openDecision{quarantined: true, left: 6 * time.Second, floor: 700}},
-		"then it has the largest number of the others":    {found: []guardReport{rested, open, older}, want: openDecision{quarantined: true, floor: 700}},
-		"without a majority of others it has the time":    {found: []guardReport{rested, open, unknown}, want: openDecision{quarantined: true, floor: byClock, floorByClock: true}},
-		"so has a single node":                            {found: []guardReport{rested}, want: openDecision{quarantined: true, floor: byClock, floorByClock: true}},
-		"a fleet that was never used opens at once":       {found: []guardReport{fresh, fresh, fresh}, want: openDecision{quarantined: true, fresh: true, floor: byClock, floorByClock: true}},
-		"or once all have run for long":                   {found: []guardReport{fresh, young, fresh}, want: openDecision{quarantined: true, left: 3 * time.Second, floor: byClock, floorByClock: true}},
-		"but not if one was open":                         {found: []guardReport{fresh, fresh, rested}, want: openDecision{quarantined: true, left: wait, floor: byClock, floorByClock: true}},
-		"nor if somebody knows that one was":              {found: []guardReport{fresh, forgot, fresh}, want: openDecision{quarantined: true, left: wait, floor: byClock, floorByClock: true}},
-		"nor if one does not answer":                      {found: []guardReport{fresh, fresh, unknown}, want: openDecision{quarantined: true, left: wait, floor: byClock, floorByClock: true}},
-		"nor if there is only one":                        {found: []guardReport{fresh}, want: openDecision{quarantined: true, left: wait, floor: byClock, floorByClock: true}},
-		"nor under the strict policy":                     {rules: GuardRules{Strict: true}, found: []guardReport{fresh, fresh, fresh}, want: openDecision{quarantined: true, left: wait, floor: byClock, floorByClock: true}},
-		"strict tokens wait for somebody":                 {rules: GuardRules{StrictTokens: true}, found: []guardReport{rested, open, unknown}, want: openDecision{quarantined: true, left: NoExpiry, floor: byClock, floorByClock: true}},
-		"but not where the others remember":               {rules: GuardRules{StrictTokens: true}, found: []guardReport{rested, open, older}, want: openDecision{quarantined: true, floor: 700}},
-		"a clock that is set back begins another wait":    {found: []guardReport{{known: true, now: now, GuardState: GuardState{FirstAsked: now + time.Minute, Opened: true}}, open, older}, want: openDecision{quarantined: true, left: wait + time.Minute, floor: 700}},
-		"the time is that of the clock furthest ahead":    {found: []guardReport{rested, {known: true, now: 2 * now, GuardState: GuardState{Open: true}}, unknown}, want: openDecision{quarantined: true, floor: micros(2*now + MaxTokenLead), floorByClock: true}},
-		"or a number that is larger than any clock's now": {found: []guardReport{rested, {known: true, now: now, GuardState: GuardState{Open: true, MaxCounter: 1 << 50}}, unknown}, want: openDecision{quarantined: true, floor: 1 << 50, floorByClock: true}},
+		"an open node is not quarantined":                        {found: []guardReport{open, rested, rested}},
+		"an unreachable node gets no decision":                   {found: []guardReport{unknown, rested, rested}},
+		"a restarted node waits out its quarantine":              {found: []guardReport{reborn, open, older}, want: openDecision{quarantined: true, left: 6 * time.Second, floor: 700}},
+		"the floor is the largest counter of the other nodes":    {found: []guardReport{rested, open, older}, want: openDecision{quarantined: true, floor: 700}},
+		"without a majority of open nodes the floor is the time": {found: []guardReport{rested, open, unknown}, want: openDecision{quarantined: true, floor: byClock, floorByClock: true}},
+		"a single node's floor is the time":                      {found: []guardReport{rested}, want: openDecision{quarantined: true, floor: byClock, floorByClock: true}},
+		"an unused fleet opens at once":                          {found: []guardReport{fresh, fresh, fresh}, want: openDecision{quarantined: true, fresh: true, floor: byClock, floorByClock: true}},
+		"an unused fleet waits for its youngest node":            {found: []guardReport{fresh, young, fresh}, want: openDecision{quarantined: true, left: 3 * time.Second, floor: byClock, floorByClock: true}},
+		"full quarantine if another node was open before":        {found: []guardReport{fresh, fresh, rested}, want: openDecision{quarantined: true, left: wait, floor: byClock, floorByClock: true}},
+		"full quarantine if a node is known to have lost data":   {found: []guardReport{fresh, forgot, fresh}, want: openDecision{quarantined: true, left: wait, floor: byClock, floorByClock: true}},
+		"full quarantine if a node is unreachable":               {found: []guardReport{fresh, fresh, unknown}, want: openDecision{quarantined: true, left: wait, floor: byClock, floorByClock: true}},
+		"full quarantine for a single new node":                  {found: []guardReport{fresh}, want: openDecision{quarantined: true, left: wait, floor: byClock, floorByClock: true}},
+		"full quarantine under the strict policy":                {rules: GuardRules{Strict: true}, found: []guardReport{fresh, fresh, fresh}, want: openDecision{quarantined: true, left: wait, floor: byClock, floorByClock: true}},
+		"StrictTokens waits if the floor would be the time":      {rules: GuardRules{StrictTokens: true}, found: []guardReport{rested, open, unknown}, want: openDecision{quarantined: true, left: NoExpiry, floor: byClock, floorByClock: true}},
+		"StrictTokens opens with the other nodes' counters":      {rules: GuardRules{StrictTokens: true}, found: []guardReport{rested, open, older}, want: openDecision{quarantined: true, floor: 700}},
+		"a clock that is set back prolongs the quarantine":       {found: []guardReport{{known: true, now: now, GuardState: GuardState{FirstAsked: now + time.Minute, Opened: true}}, open, older}, want: openDecision{quarantined: true, left: wait + time.Minute, floor: 700}},
+		"a floor from the time uses the clock furthest ahead":    {found: []guardReport{rested, {known: true, now: 2 * now, GuardState: GuardState{Open: true}}, unknown}, want: openDecision{quarantined: true, floor: micros(2*now + MaxTokenLead), floorByClock: true}},
+		"a counter larger than every clock is the floor":         {found: []guardReport{rested, {known: true, now: now, GuardState: GuardState{Open: true, MaxCounter: 1 << 50}}, unknown}, want: openDecision{quarantined: true, floor: 1 << 50, floorByClock: true}},
 	}
-	for sentence, tc := range tests {
-		t.Run(sentence, func(t *testing.T) {
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
 			if got := tc.rules.decide(tc.found, wait)[0]; got != tc.want {
-				t.Errorf("judge = %+v, want %+v", got, tc.want)
+				t.Errorf("decide() = %+v, want %+v", got, tc.want)
 			}
 		})
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // A handedOver is the outcome of a hand-over.
@@ -33,87 +34,87 @@ func (f *fleet) handOver(claim *quorum.Claim, value string, terms quorum.Terms) 
 	return out
 }
 
-// Whatever a node is like, after a hand-over it has the next value or none, and the old claim is over.
-func TestHandOver(t *testing.T) {
+// A hand-over replaces the claim's value "a" with "b". Whatever faults occur, the old claim ends and no node keeps "a".
+func TestHandOver_ReplacesOrRemovesOldValue(t *testing.T) {
 	type test struct {
 		fault func(f *fleet)
 		took  time.Duration
-		why   quorum.MissReason // of a miss
-		kept  string            // when it is decided
-		later string            // after all has been mended, and some time
+		why   quorum.MissReason // the reason for the failure, or 0 for success
+		kept  string            // each node's value when the outcome is reported
+		later string            // each node's value some time after paused nodes have resumed
 	}
 	inBubbles(t, map[string]test{
-		"of a healthy fleet": {func(*fleet) {}, 0, 0, "b b b b b", "b b b b b"},
-		"with a minority hung: it is too late when they go on": {
+		"healthy nodes": {func(*fleet) {}, 0, 0, "b b b b b", "b b b b b"},
+		"a minority is paused past the deadline": {
 			func(f *fleet) { f.each((*memnode.Node).Pause, 1, 2) }, 0, 0, "a a b b b", "- - b b b",
 		},
-		"with another's value on a minority": {
+		"a minority has another owner's value": {
 			func(f *fleet) { f.each(func(n *memnode.Node) { n.Wipe(); n.Put(key, "x", 0) }, 1, 2) },
 			0, 0, "x x b b b", "x x b b b",
 		},
-		"with a majority wiped: nothing is left of either": {
+		"a majority has lost the key": {
 			func(f *fleet) { f.each((*memnode.Node).Wipe, 1, 2, 3) }, 0, quorum.Split, "- - - - -", "- - - - -",
 		},
-		"with a majority hung": {
+		"a majority is paused": {
 			func(f *fleet) { f.each((*memnode.Node).Pause, 1, 2, 3) }, 500 * ms, quorum.NoQuorum, "a a a - -", "- - - - -",
 		},
-		"with a majority of lost answers": {
+		"a majority's replies are lost": {
 			func(f *fleet) { f.each(func(n *memnode.Node) { n.DropReplies(1) }, 1, 2, 3) },
 			500 * ms, quorum.NoQuorum, "- - - - -", "- - - - -",
 		},
-		"with a majority another's": {
+		"a majority has another owner's value": {
 			func(f *fleet) { f.each(func(n *memnode.Node) { n.Wipe(); n.Put(key, "x", 0) }, 1, 2, 3) },
 			0, quorum.Held, "x x x - -", "x x x - -",
 		},
 	}, func(t *testing.T, tc test) {
 		f := newFleet(t, 5)
 		claim := f.acquire("a")
-		f.until(sec)
+		f.sleepUntil(sec)
 		tc.fault(f)
 		out := f.handOver(claim, "b", terms)
 		if got := out.at - sec; got != tc.took {
-			t.Errorf("it took %v, want %v", got, tc.took)
+			t.Errorf("HandOver took %v, want %v", got, tc.took)
 		}
-		f.wantKept(tc.kept, "when it is decided")
+		f.wantValues(tc.kept, "when it is decided")
 		if tc.why == 0 {
 			if out.err != nil || out.claim.Value() != "b" || validUntil(out.claim) != sec+validity {
-				t.Fatalf("claim %+v, error %v", out.claim, out.err)
+				t.Fatalf("HandOver = %+v, %v, want a claim on b with full validity", out.claim, out.err)
 			}
 		} else if miss := wantMiss(t, out.claim, out.err); miss.Reason != tc.why {
-			t.Errorf("it missed with %v, want %v", miss.Reason, tc.why)
+			t.Errorf("Reason = %v, want %v", miss.Reason, tc.why)
 		}
 		if err := claim.Release(t.Context(), 0); err != nil {
-			t.Errorf("a release after it: %v", err)
+			t.Errorf("Release of the old claim = %v, want nil", err)
 		}
-		f.until(3 * sec)
+		f.sleepUntil(3 * sec)
 		f.each((*memnode.Node).Resume, 1, 2, 3, 4, 5)
-		f.until(5 * sec)
-		f.wantKept(tc.later, "in the end")
+		f.sleepUntil(5 * sec)
+		f.wantValues(tc.later, "in the end")
 	})
 }
 
-func TestAHandOverThatNobodyTakesIsReleased(t *testing.T) {
+func TestHandOver_ReleasesClaimThatCallbackRejects(t *testing.T) {
 	onFleet(t, 3, func(_ *testing.T, f *fleet) {
 		claim := f.acquire("a")
 		claim.HandOver("b", terms, func(*quorum.Claim, error) bool { return false })
 		synctest.Wait()
-		f.wantKept("- - -", "after it")
+		f.wantValues("- - -", "after the hand-over")
 	})
 }
 
-func TestAHandOverAfterTheReleaseFails(t *testing.T) {
+func TestHandOver_FailsAfterRelease(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
 		claim := f.acquire("a")
 		f.release(claim)
 		if out := f.handOver(claim, "b", terms); out.err == nil || out.claim != nil {
-			t.Errorf("it made the claim %v", out.claim)
+			t.Errorf("HandOver returned the claim %v, want an error", out.claim)
 		}
-		f.wantKept("- - -", "after it")
+		f.wantValues("- - -", "after the hand-over")
 	})
 }
 
-// An extension under way when the hand-over begins comes first on each node, and brings nothing back after it.
-func TestAHandOverWaitsForWhatIsUnderWay(t *testing.T) {
+// An extension that is in flight when the hand-over begins runs first on each node, and cannot restore the old value later.
+func TestHandOver_WaitsForInFlightExtend(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
 		claim := f.acquire("a")
 		f.each(func(n *memnode.Node) { n.Wipe(); n.Delay(100*ms, 0) }, 1)
@@ -128,16 +129,16 @@ func TestAHandOverWaitsForWhatIsUnderWay(t *testing.T) {
 			t.Fatal(out.err)
 		}
 		<-extended
-		f.until(3 * sec)
-		if kept := f.kept(); kept != "- b b" && kept != "b b b" {
-			t.Errorf("kept is %q: the old value came back", kept)
+		f.sleepUntil(3 * sec)
+		if kept := f.values(); kept != "- b b" && kept != "b b b" {
+			t.Errorf("the nodes have the values %q, want b on a majority and a nowhere", kept)
 		}
 	})
 }
 
-// If a node is silent for so long that nobody waits for the hand-over there any more, it takes part in the next claim again
-// once it answers.
-func TestAHandOverPassesOverANodeThatIsBusyForTooLong(t *testing.T) {
+// The hand-over gives up on a node that is stuck on an earlier request. Once that node replies again, an extension heals it
+// with the new claim's value.
+func TestHandOver_SkipsHungNodeAndHealsItLater(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
 		claim := f.acquire("a")
 		f.each((*memnode.Node).Pause, 1)
@@ -146,21 +147,21 @@ func TestAHandOverPassesOverANodeThatIsBusyForTooLong(t *testing.T) {
 		if out.err != nil {
 			t.Fatal(out.err)
 		}
-		f.until(sec)
+		f.sleepUntil(sec)
 		f.each((*memnode.Node).Resume, 1)
-		f.until(2 * sec)
-		f.wantKept("- b b", "after it")
-		must(t, out.claim.Extend(t.Context()))
-		f.wantKept("b b b", "after an extension")
+		f.sleepUntil(2 * sec)
+		f.wantValues("- b b", "after the hand-over")
+		testkit.Must(t, out.claim.Extend(t.Context()))
+		f.wantValues("b b b", "after an extension")
 		f.release(out.claim)
-		f.wantKept("- - -", "after the release")
+		f.wantValues("- - -", "after the release")
 	})
 }
 
-func TestClosingEndsAHandOver(t *testing.T) {
+func TestHandOver_FailsAfterClose(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
 		claim := f.acquire("a")
-		must(t, f.Close())
+		testkit.Must(t, f.Close())
 		if out := f.handOver(claim, "b", terms); !errors.Is(out.err, quorum.ErrClosed) {
 			t.Errorf("error %v, want ErrClosed", out.err)
 		}

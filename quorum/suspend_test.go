@@ -42,39 +42,39 @@ func (j *journal) want(t *testing.T, lines ...string) {
 	}
 }
 
-// fail makes operations fail on the nodes that are down, until their breakers have opened, at this moment.
-func (f *fleet) fail(claim *quorum.Claim) {
+// openBreakers lets three extensions time out on the unreachable nodes. Their circuit breakers have just opened on return.
+func (f *fleet) openBreakers(claim *quorum.Claim) {
 	f.t.Helper()
 	for range 3 {
 		next := f.now() + terms.Timeout
 		_ = claim.Extend(f.t.Context())
-		f.until(next)
+		f.sleepUntil(next)
 	}
 }
 
-// A node that has failed to answer three times in a row is left alone, until its pause is over; an
-// answer brings it back.
-func TestHungNodeIsSuspended(t *testing.T) {
+// After three consecutive failures, a node is suspended: it gets no requests until its backoff has elapsed, and then a
+// single trial request. A successful reply ends the suspension.
+func TestSuspension_SkipsFailingNodeUntilTrialSucceeds(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var j journal
 		f := newFleet(t, 3, withObserver(j.observer()))
 		claim := f.acquire("a")
 		f.nodes[2].Cut()
-		f.fail(claim)
+		f.openBreakers(claim)
 		const down = "mem-3 down: node mem-3: context deadline exceeded"
 		j.want(t, down)
 		asks := len(f.taps[2].asked())
 
-		for range 5 { // within the pause of 100ms
+		for range 5 { // all within the backoff of 100ms
 			f.extend(claim)
-			f.until(f.now() + 19*ms)
+			f.sleepUntil(f.now() + 19*ms)
 		}
 		if got := len(f.taps[2].asked()); got != asks {
 			t.Errorf("the suspended node was asked %d times", got-asks)
 		}
 
-		f.until(f.now() + 5*ms)
-		for range 5 { // one of them tries it out
+		f.sleepUntil(f.now() + 5*ms)
+		for range 5 { // only one of these is the trial request
 			f.extend(claim)
 		}
 		if got := len(f.taps[2].asked()) - asks; got != 1 {
@@ -82,10 +82,10 @@ func TestHungNodeIsSuspended(t *testing.T) {
 		}
 
 		f.nodes[2].Restore()
-		f.until(f.now() + 2*sec)
+		f.sleepUntil(f.now() + 2*sec)
 		f.extend(claim)
 		j.want(t, down, "mem-3 up")
-		f.until(f.now() + ms)
+		f.sleepUntil(f.now() + ms)
 		before := len(f.taps[2].asked())
 		_ = claim.Extend(t.Context())
 		synctest.Wait()
@@ -95,30 +95,31 @@ func TestHungNodeIsSuspended(t *testing.T) {
 	})
 }
 
-// If too few nodes are left, all are asked: a wrong guess would deny the lock.
-func TestAllAreAskedIfTooFewAreLeft(t *testing.T) {
+// If the remaining nodes cannot form a quorum, suspended nodes get the request too. They may have recovered, and skipping
+// them would certainly fail.
+func TestSuspension_IsIgnoredWhenQuorumNeedsNode(t *testing.T) {
 	type test struct {
 		size, votes int
 		down        []int
-		asked       bool // while they are suspended
+		asked       bool // whether the suspended nodes get the request
 	}
 	inBubbles(t, map[string]test{
-		"one of three":                    {3, 0, []int{3}, false},
-		"two of three":                    {3, 0, []int{2, 3}, true},
-		"two of five, where four are due": {5, 4, []int{1, 2}, true},
-		"one of three, where all are due": {3, 3, []int{3}, true},
-		"the only one":                    {1, 0, []int{1}, true},
-		"one of five, where four are due": {5, 4, []int{5}, false},
+		"one of three":             {3, 0, []int{3}, false},
+		"two of three":             {3, 0, []int{2, 3}, true},
+		"two of five, four needed": {5, 4, []int{1, 2}, true},
+		"one of three, all needed": {3, 3, []int{3}, true},
+		"the only one":             {1, 0, []int{1}, true},
+		"one of five, four needed": {5, 4, []int{5}, false},
 	}, func(t *testing.T, tc test) {
 		f := newFleet(t, tc.size, withVotes(tc.votes))
 		claim := f.acquire("a")
 		f.each((*memnode.Node).Cut, tc.down...)
-		f.fail(claim)
+		f.openBreakers(claim)
 		f.each((*memnode.Node).Restore, tc.down...)
 		err := claim.Extend(t.Context())
 		synctest.Wait()
 		if err != nil {
-			t.Errorf("Extend = %v, though all nodes are well", err)
+			t.Errorf("Extend = %v, want nil: all nodes have recovered", err)
 		}
 		for _, i := range tc.down {
 			asks := f.taps[i-1].asked(quorum.Extend)
@@ -130,21 +131,21 @@ func TestAllAreAskedIfTooFewAreLeft(t *testing.T) {
 	})
 }
 
-// Every failure names its node and its reason, also that of a node that was not asked.
-func TestMissesNameEachNodesReason(t *testing.T) {
+// The error names every failed node and its cause, including nodes that were skipped because they are suspended.
+func TestMissError_IncludesSuspendedNodes(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		f := newFleet(t, 5, withVotes(3))
 		claim := f.acquire("a")
 		f.each((*memnode.Node).Cut, 1, 2)
-		f.fail(claim)
+		f.openBreakers(claim)
 		f.nodes[3].Refuse(&quorum.NodeError{Node: "mem-4", Code: "NOAUTH", Permanent: true, Err: errors.New("NOAUTH authentication required")})
-		f.nodes[4].Delay(0, ms) // so that the others have spoken
-		miss := f.missed("b", terms)
+		f.nodes[4].Delay(0, ms) // so that the other nodes reply first
+		miss := f.acquireFails("b", terms)
 		want := "3 of 5 nodes failed, and the quorum is 3" +
 			"; nodes mem-1, mem-2: context deadline exceeded" +
 			"; node mem-4: NOAUTH authentication required"
 		if got := miss.Error(); got != want {
-			t.Errorf("missed with %q, want %q", got, want)
+			t.Errorf("Error() = %q, want %q", got, want)
 		}
 		if !errors.Is(miss, quorum.ErrSuspended) {
 			t.Errorf("the miss is not ErrSuspended to errors.Is: %v", miss)
@@ -159,37 +160,37 @@ func TestMissesNameEachNodesReason(t *testing.T) {
 	})
 }
 
-// A node that is suspended still gets its releases, in the background.
-func TestReleasesReachSuspendedNodes(t *testing.T) {
+// A suspended node still receives releases, in the background.
+func TestRelease_ReachesSuspendedNodes(t *testing.T) {
 	onFleet(t, 3, func(_ *testing.T, f *fleet) {
 		claim := f.acquire("a")
 		f.nodes[2].Cut()
-		f.fail(claim)
+		f.openBreakers(claim)
 		f.nodes[2].Restore()
 		f.release(claim)
 		synctest.Wait()
-		f.wantKept("- - -", "released")
+		f.wantValues("- - -", "released")
 	})
 }
 
-// Releases that have nothing to do on a suspended node do not use up its trials: a caller that gets the
-// lock again right after each release would never learn that the node is back.
-func TestReleasesOfOthersLeaveTheTrialAlone(t *testing.T) {
+// A release that has nothing to remove from a suspended node must not consume the node's trial request. Otherwise a caller
+// that reacquires right after each release would never notice that the node has recovered.
+func TestSuspension_ReleaseDoesNotConsumeTrialRequest(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var j journal
 		f := newFleet(t, 3, withObserver(j.observer()))
 		claim := f.acquire("a")
 		f.nodes[2].Cut()
-		f.fail(claim)
+		f.openBreakers(claim)
 		f.release(claim)
-		f.until(20 * sec)
-		if _, err := f.Inspect(t.Context(), key, 500*ms); err != nil { // one more failure: a pause of a second
+		f.sleepUntil(20 * sec)
+		if _, err := f.Inspect(t.Context(), key, 500*ms); err != nil { // one more failure raises the backoff to 1s
 			t.Fatal(err)
 		}
 		f.nodes[2].Restore()
 		claim = f.acquire("b")
 		for i := range 10 {
-			f.until(f.now() + 2*sec)
+			f.sleepUntil(f.now() + 2*sec)
 			f.release(claim)
 			claim = f.acquire(fmt.Sprint("c", i))
 		}
@@ -197,8 +198,9 @@ func TestReleasesOfOthersLeaveTheTrialAlone(t *testing.T) {
 	})
 }
 
-// A node that lets operations pile up is not asked for more, though none of them has failed yet.
-func TestStalledNodeIsNotAsked(t *testing.T) {
+// A node is stalled when at least 8 requests have been unanswered for more than 200ms. It is then skipped, although no
+// request has timed out yet.
+func TestStalledNode_IsSkippedBeforeRequestsTimeOut(t *testing.T) {
 	acquire := func(f *fleet, i int) (asked bool) {
 		f.t.Helper()
 		before := len(f.taps[2].asked(quorum.Acquire))
@@ -218,13 +220,13 @@ func TestStalledNodeIsNotAsked(t *testing.T) {
 		looks    []look
 	}
 	inBubbles(t, map[string]test{
-		"a few that wait are no pile":       {7, nil, []look{{201 * ms, true}}},
-		"a pile has to be of some age":      {8, nil, []look{{200 * ms, true}}},
-		"then the node is left alone":       {8, nil, []look{{200*ms + 1, false}, {499 * ms, false}}},
-		"their failures suspend it":         {8, nil, []look{{501 * ms, false}, {1500 * ms, true}}},
-		"an answer to one of them will do":  {8, func(f *fleet) { f.nodes[2].DropReplies(7); f.nodes[2].Resume() }, []look{{80 * ms, true}}},
-		"an answer makes the pile younger":  {20, func(f *fleet) { f.nodes[2].DropReplies(10); f.nodes[2].Resume(); f.nodes[2].Pause() }, []look{{80 * ms, true}}},
-		"where two do it, all are asked on": {8, nil, nil},
+		"7 pending requests are not a stall":   {7, nil, []look{{201 * ms, true}}},
+		"8 pending for 200ms are not a stall":  {8, nil, []look{{200 * ms, true}}},
+		"8 pending for over 200ms are a stall": {8, nil, []look{{200*ms + 1, false}, {499 * ms, false}}},
+		"their timeouts suspend the node":      {8, nil, []look{{501 * ms, false}, {1500 * ms, true}}},
+		"one reply ends the stall":             {8, func(f *fleet) { f.nodes[2].DropReplies(7); f.nodes[2].Resume() }, []look{{80 * ms, true}}},
+		"a reply restarts the stall timer":     {20, func(f *fleet) { f.nodes[2].DropReplies(10); f.nodes[2].Resume(); f.nodes[2].Pause() }, []look{{80 * ms, true}}},
+		"two stalled nodes are not skipped":    {8, nil, nil},
 	}, func(t *testing.T, tc test) {
 		var j journal
 		f := newFleet(t, 3, withObserver(j.observer()))
@@ -234,7 +236,7 @@ func TestStalledNodeIsNotAsked(t *testing.T) {
 			for range tc.underWay + 1 {
 				go func() { _, _ = f.Acquire(t.Context(), key, "a", terms) }()
 			}
-			f.until(260 * ms)
+			f.sleepUntil(260 * ms)
 			go func() { _, _ = f.Acquire(t.Context(), key, "b", terms) }()
 			synctest.Wait()
 			if got, want := len(f.taps[2].asked(quorum.Acquire)), tc.underWay+2; got != want {
@@ -246,13 +248,13 @@ func TestStalledNodeIsNotAsked(t *testing.T) {
 			acquire(f, i)
 		}
 		if tc.change != nil {
-			f.until(30 * ms)
+			f.sleepUntil(30 * ms)
 			tc.change(f)
 		}
 		for i, l := range tc.looks {
-			f.until(l.at)
+			f.sleepUntil(l.at)
 			if l.at < terms.Timeout {
-				j.want(t) // it is no verdict
+				j.want(t) // a stall does not report the node as down
 			}
 			if got := acquire(f, 100+i); got != l.asked {
 				t.Errorf("with %d under way, at %v the node was asked = %v, want %v", tc.underWay, l.at, got, l.asked)
@@ -261,8 +263,8 @@ func TestStalledNodeIsNotAsked(t *testing.T) {
 	})
 }
 
-// Callers that leave say nothing about the nodes, which may be on their way to answer.
-func TestCallersThatLeaveDoNotCountAgainstNodes(t *testing.T) {
+// A canceled call is not a node failure: the request stays in flight, and the node may still reply.
+func TestSuspension_IsNotTriggeredByCanceledCalls(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var j journal
 		f := newFleet(t, 3, withObserver(j.observer()))
@@ -281,7 +283,7 @@ func TestCallersThatLeaveDoNotCountAgainstNodes(t *testing.T) {
 				cancel()
 			}
 		}
-		f.until(2 * sec)
+		f.sleepUntil(2 * sec)
 		j.want(t)
 		for i, p := range f.taps {
 			for _, a := range p.asked() {
@@ -293,8 +295,8 @@ func TestCallersThatLeaveDoNotCountAgainstNodes(t *testing.T) {
 	})
 }
 
-// A node that is not asked says why it fails now, not why it failed long ago.
-func TestOldFailuresExplainNothing(t *testing.T) {
+// The error for a skipped node must not cite an old failure from which the node has since recovered.
+func TestStalledNode_ErrorOmitsEarlierFailure(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		f := newFleet(t, 5, withVotes(3))
 		claim := f.acquire("a")
@@ -307,11 +309,11 @@ func TestOldFailuresExplainNothing(t *testing.T) {
 
 		f.nodes[0].Pause()
 		for i := range 8 {
-			f.won(f.Acquire(t.Context(), fmt.Sprint("job:", i), "a", terms))
+			f.mustClaim(f.Acquire(t.Context(), fmt.Sprint("job:", i), "a", terms))
 		}
-		f.until(260 * ms)
+		f.sleepUntil(260 * ms)
 		f.each(func(n *memnode.Node) { n.Refuse(errors.New("no")) }, 2, 3)
-		miss := f.missed("b", terms)
+		miss := f.acquireFails("b", terms)
 		if got, want := miss.Nodes[0].Error(), "node mem-1: skipped after repeated failures"; got != want {
 			t.Errorf("the stalled node's failure is %q, want %q", got, want)
 		}

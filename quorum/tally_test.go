@@ -8,8 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
-// naiveOutcome judges a question by playing through every way in which the nodes that have not voted
-// may still vote.
+// naiveOutcome computes the outcome by brute force, trying every way in which the remaining nodes could vote.
 func naiveOutcome(size, need int, votes []bool) quorum.Outcome {
 	yes := 0
 	for _, v := range votes {
@@ -34,8 +33,8 @@ func naiveOutcome(size, need int, votes []bool) quorum.Outcome {
 	return quorum.Missed
 }
 
-// Every question to up to seven nodes, with every need, in every order of votes, after each vote.
-func TestTallyAgreesWithItsNaiveTwin(t *testing.T) {
+// The test covers up to seven nodes, every quorum size and every order of votes, and compares after each vote.
+func TestTally_MatchesBruteForce(t *testing.T) {
 	for size := range 8 {
 		for need := range size + 2 {
 			for order := range 1 << size {
@@ -56,14 +55,14 @@ func TestTallyAgreesWithItsNaiveTwin(t *testing.T) {
 	}
 }
 
-// Any two majorities share a node, and no smaller group has that property.
-func TestMajoritiesIntersect(t *testing.T) {
+// Any two majorities share a node, and no smaller group size has that property.
+func TestMajority_IsSmallestIntersectingSize(t *testing.T) {
 	for n := 1; n <= 9; n++ {
 		q := quorum.Majority(n)
 		if q > n {
 			t.Fatalf("Majority(%d) = %d, more than there are", n, q)
 		}
-		disjoint := false // two groups of one node less
+		disjoint := false // whether two groups of size q-1 can be disjoint
 		for a := range 1 << n {
 			for b := range 1 << n {
 				if bits.OnesCount(uint(a)) == q && bits.OnesCount(uint(b)) == q && a&b == 0 {
@@ -80,7 +79,7 @@ func TestMajoritiesIntersect(t *testing.T) {
 	}
 }
 
-func TestOutcomeString(t *testing.T) {
+func TestOutcome_HasStringNames(t *testing.T) {
 	got := fmt.Sprint(quorum.Undecided, quorum.Reached, quorum.Missed, quorum.Outcome(9))
 	if want := "undecided reached missed unknown"; got != want {
 		t.Errorf("outcomes are called %q, want %q", got, want)

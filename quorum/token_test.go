@@ -11,17 +11,18 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// numbered are terms that ask for a token of at least hint.
-func numbered(hint uint64) quorum.Terms {
+// withToken returns terms that request a fencing token of at least hint.
+func withToken(hint uint64) quorum.Terms {
 	t := terms
 	t.TokenHint, t.MaxTTL = hint, time.Minute
 	return t
 }
 
-// tell asks node i (from 1) directly, past its tap.
-func (f *fleet) tell(i int, op quorum.Op) quorum.Answer {
+// askDirectly sends op to node i, counted from 1, bypassing its tap.
+func (f *fleet) askDirectly(i int, op quorum.Op) quorum.Answer {
 	f.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), sec)
 	defer cancel()
@@ -29,29 +30,29 @@ func (f *fleet) tell(i int, op quorum.Op) quorum.Answer {
 	return f.nodes[i-1].Ask(ctx, []quorum.Op{op})[0]
 }
 
-// counted makes the counters of some nodes what they are after an earlier claim: 0 leaves one alone.
-func (f *fleet) counted(counters ...uint64) {
+// setCounters sets each node's fencing counter by acquiring and releasing the key on it. A 0 skips that node.
+func (f *fleet) setCounters(counters ...uint64) {
 	f.t.Helper()
 	for i, n := range counters {
 		if n == 0 {
 			continue
 		}
-		ans := f.tell(i+1, quorum.Op{Kind: quorum.Acquire, Value: "earlier", TTL: sec, TokenHint: n})
+		ans := f.askDirectly(i+1, quorum.Op{Kind: quorum.Acquire, Value: "earlier", TTL: sec, TokenHint: n})
 		if ans.Token != n {
 			f.t.Fatalf("the counter of node %d is %+v, want %d", i+1, ans, n)
 		}
-		f.tell(i+1, quorum.Op{Kind: quorum.Release, Value: "earlier"})
+		f.askDirectly(i+1, quorum.Op{Kind: quorum.Release, Value: "earlier"})
 	}
 }
 
-// counters lists the nodes' counters, "-" where value is not.
+// counters lists the nodes' fencing counters, with "-" for a node that does not hold value.
 func (f *fleet) counters(value string) string {
 	f.t.Helper()
 	var list []string
 	for i := range f.nodes {
 		text := "-"
-		// A raise to 1 changes nothing where a counter is.
-		if ans := f.tell(i+1, quorum.Op{Kind: quorum.Raise, Value: value, Token: 1}); ans.Verdict == quorum.Mine {
+		// Raising to 1 reads an existing counter without changing it.
+		if ans := f.askDirectly(i+1, quorum.Op{Kind: quorum.Raise, Value: value, Token: 1}); ans.Verdict == quorum.Mine {
 			text = fmt.Sprint(ans.Token)
 		}
 		list = append(list, text)
@@ -59,7 +60,7 @@ func (f *fleet) counters(value string) string {
 	return strings.Join(list, " ")
 }
 
-// onRaise does something before node i is asked to raise.
+// onRaise runs do just before node i receives a Raise.
 func (f *fleet) onRaise(i int, do func()) {
 	f.taps[i-1].set(func(p *tap) {
 		p.ahead = func(_ context.Context, op quorum.Op) {
@@ -79,8 +80,9 @@ func (f *fleet) asked() string {
 	return strings.Join(list, "|")
 }
 
-// The token is a number that a majority gave exactly. What is printed are the counters in the end.
-func TestTheTokenOfAClaim(t *testing.T) {
+// A claim's fencing token is a counter value on which a majority agrees exactly. If the votes differ, the engine raises the
+// lower counters to the highest one.
+func TestToken_IsAgreedByMajority(t *testing.T) {
 	type test struct {
 		size     int
 		before   []uint64
@@ -88,7 +90,7 @@ func TestTheTokenOfAClaim(t *testing.T) {
 		token    uint64
 		took     time.Duration
 		raised   bool
-		asked    string // of each node; any if empty
+		asked    string // the operations that each node received; not checked if empty
 		counters string
 	}
 	inBubbles(t, map[string]test{
@@ -107,7 +109,7 @@ func TestTheTokenOfAClaim(t *testing.T) {
 				f.taps[2].delayAnswersOnly(quorum.Acquire, 10*ms)
 			}, 901, 10 * ms, true, "acquire raise|acquire raise|acquire", "901 501 901",
 		},
-		"a larger counter comes when all is settled": {
+		"a larger counter arrives after the token is decided": {
 			3,
 			[]uint64{0, 0, 900},
 			func(f *fleet) { f.taps[2].delayAnswersOnly(quorum.Acquire, 10*ms) },
@@ -122,7 +124,7 @@ func TestTheTokenOfAClaim(t *testing.T) {
 		"a node's counter turns out larger than its vote said": {
 			3, []uint64{500}, func(f *fleet) {
 				f.taps[2].delayAnswersOnly(quorum.Acquire, 10*ms)
-				f.onRaise(2, func() { f.tell(2, quorum.Op{Kind: quorum.Raise, Value: "a", Token: 700}) })
+				f.onRaise(2, func() { f.askDirectly(2, quorum.Op{Kind: quorum.Raise, Value: "a", Token: 700}) })
 			}, 700, 0, true, "acquire raise|acquire raise|acquire", "700 700 100",
 		},
 		"the answer of a raise is lost: another node makes the majority": {
@@ -131,26 +133,26 @@ func TestTheTokenOfAClaim(t *testing.T) {
 				f.taps[2].delayAnswersOnly(quorum.Acquire, 10*ms)
 			}, 501, 10 * ms, true, "acquire|acquire raise|acquire raise", "501 501 501",
 		},
-		"a minority does not number what it grants": {
+		"a minority grants without a token": {
 			3, nil, func(f *fleet) {
-				f.unnumbered(1)
+				f.omitTokens(1)
 				f.taps[2].delayAnswersOnly(quorum.Acquire, 10*ms)
 			}, 100, 10 * ms, true, "", "100 100 100",
 		},
 	}, func(t *testing.T, tc test) {
 		f := newFleet(t, tc.size)
-		f.counted(tc.before...)
+		f.setCounters(tc.before...)
 		if tc.fault != nil {
 			tc.fault(f)
 		}
-		claim := f.won(f.Acquire(t.Context(), key, "a", numbered(100)))
+		claim := f.mustClaim(f.Acquire(t.Context(), key, "a", withToken(100)))
 		if got := f.now(); got != tc.took {
-			t.Errorf("it took %v, want %v", got, tc.took)
+			t.Errorf("Acquire took %v, want %v", got, tc.took)
 		}
 		if claim.Token() != tc.token || claim.TokenRaised() != tc.raised {
 			t.Errorf("token %d, raised %v, want %d, %v", claim.Token(), claim.TokenRaised(), tc.token, tc.raised)
 		}
-		f.until(sec)
+		f.sleepUntil(sec)
 		if got := f.asked(); tc.asked != "" && got != tc.asked {
 			t.Errorf("the nodes were asked to %q, want %q", got, tc.asked)
 		}
@@ -161,8 +163,8 @@ func TestTheTokenOfAClaim(t *testing.T) {
 	})
 }
 
-// unnumbered makes some nodes say no number.
-func (f *fleet) unnumbered(which ...int) {
+// omitTokens makes the given nodes reply without a fencing token.
+func (f *fleet) omitTokens(which ...int) {
 	for _, i := range which {
 		f.answers(i, func(_ quorum.Op, ans *quorum.Answer) { ans.Token = 0 })
 	}
@@ -181,8 +183,8 @@ func (f *fleet) answers(i int, change func(op quorum.Op, ans *quorum.Answer)) {
 	})
 }
 
-// Where no majority can be brought to one number there is no claim, and nothing is left of it.
-func TestNoTokenNoClaim(t *testing.T) {
+// If no majority can agree on a fencing token, Acquire fails and removes its value from the nodes.
+func TestToken_AcquireFailsWithoutAgreement(t *testing.T) {
 	hangUp := func(f *fleet, i int) { f.nodes[i-1].Cut() }
 	type test struct {
 		terms quorum.Terms
@@ -192,24 +194,24 @@ func TestNoTokenNoClaim(t *testing.T) {
 	}
 	inBubbles(t, map[string]test{
 		"a node lost the key before it was raised": {
-			numbered(100), func(f *fleet) { hangUp(f, 3); f.onRaise(2, f.nodes[1].Wipe) }, 500 * ms, quorum.Split,
+			withToken(100), func(f *fleet) { hangUp(f, 3); f.onRaise(2, f.nodes[1].Wipe) }, 500 * ms, quorum.Split,
 		},
 		"a node has another's key when it is to be raised": {
-			numbered(100), func(f *fleet) {
+			withToken(100), func(f *fleet) {
 				hangUp(f, 3)
 				f.onRaise(2, func() { f.nodes[1].Wipe(); f.nodes[1].Put(key, "x", 200*ms) })
 			}, 500 * ms, quorum.Split,
 		},
 		"the answer of a raise is lost": {
-			numbered(100), func(f *fleet) { hangUp(f, 3); f.onRaise(2, func() { f.nodes[1].DropReplies(1) }) },
+			withToken(100), func(f *fleet) { hangUp(f, 3); f.onRaise(2, func() { f.nodes[1].DropReplies(1) }) },
 			500 * ms, quorum.NoQuorum,
 		},
-		"the promises are over when the numbers are equal": {
+		"the key expires before the counters agree": {
 			quorum.Terms{TTL: 300 * ms, Timeout: 500 * ms, TokenHint: 100, MaxTTL: time.Minute},
 			func(f *fleet) { hangUp(f, 3); f.taps[1].delayOnly(quorum.Raise, 400*ms) }, 500 * ms, quorum.Split,
 		},
 		"a node raises to less than it was asked to": {
-			numbered(100), func(f *fleet) {
+			withToken(100), func(f *fleet) {
 				hangUp(f, 3)
 				f.answers(2, func(op quorum.Op, ans *quorum.Answer) {
 					if op.Kind == quorum.Raise {
@@ -219,7 +221,7 @@ func TestNoTokenNoClaim(t *testing.T) {
 			}, 500 * ms, quorum.NoQuorum,
 		},
 		"nodes that always raise to more than they were asked to": {
-			numbered(100), func(f *fleet) {
+			withToken(100), func(f *fleet) {
 				hangUp(f, 3)
 				for _, i := range []int{1, 2} {
 					f.answers(i, func(op quorum.Op, ans *quorum.Answer) {
@@ -230,8 +232,8 @@ func TestNoTokenNoClaim(t *testing.T) {
 				}
 			}, 500 * ms, quorum.Split,
 		},
-		"a node gives a number that no node may": {
-			numbered(100), func(f *fleet) {
+		"a node returns a token out of range": {
+			withToken(100), func(f *fleet) {
 				hangUp(f, 3)
 				f.answers(2, func(op quorum.Op, ans *quorum.Answer) {
 					if op.Kind == quorum.Acquire {
@@ -242,48 +244,48 @@ func TestNoTokenNoClaim(t *testing.T) {
 		},
 	}, func(t *testing.T, tc test) {
 		f := newFleet(t, 3)
-		f.counted(500)
+		f.setCounters(500)
 		tc.fault(f)
-		miss := f.missed("a", tc.terms)
+		miss := f.acquireFails("a", tc.terms)
 		if miss.Reason != tc.why {
-			t.Errorf("it missed with %v (%v), want %v", miss.Reason, miss, tc.why)
+			t.Errorf("Reason = %v (%v), want %v", miss.Reason, miss, tc.why)
 		}
 		if got := f.now(); got > tc.took {
-			t.Errorf("it took %v, want %v at most", got, tc.took)
+			t.Errorf("Acquire took %v, want at most %v", got, tc.took)
 		}
-		f.until(5 * sec)
+		f.sleepUntil(5 * sec)
 		f.nodes[2].Restore()
-		f.until(20 * sec)
-		f.wantKept("- - -", "in the end")
+		f.sleepUntil(20 * sec)
+		f.wantValues("- - -", "in the end")
 	})
 }
 
-// Here an acquire has to wait for a raise until half a second.
-func TestWhatEndsLevelling(t *testing.T) {
+// Acquire needs a slow Raise to agree on the token. Cancellation or Close after 100ms ends that wait at once.
+func TestToken_WaitForRaiseEndsOnCancelOrClose(t *testing.T) {
 	type test struct {
 		end  func(f *fleet, cancel func())
 		want error
 	}
 	inBubbles(t, map[string]test{
-		"its context": {func(_ *fleet, cancel func()) { cancel() }, context.Canceled},
-		"Close":       {func(f *fleet, _ func()) { must(f.t, f.Close()) }, quorum.ErrClosed},
+		"the context is canceled": {func(_ *fleet, cancel func()) { cancel() }, context.Canceled},
+		"Close":                   {func(f *fleet, _ func()) { testkit.Must(f.t, f.Close()) }, quorum.ErrClosed},
 	}, func(t *testing.T, tc test) {
 		f := newFleet(t, 3)
-		f.counted(500)
+		f.setCounters(500)
 		f.each((*memnode.Node).Cut, 3)
 		f.taps[1].delayOnly(quorum.Raise, 400*ms)
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(100*ms, func() { tc.end(f, cancel) })
-		if claim, err := f.Acquire(ctx, key, "a", numbered(100)); !errors.Is(err, tc.want) || claim != nil || f.now() != 100*ms {
+		if claim, err := f.Acquire(ctx, key, "a", withToken(100)); !errors.Is(err, tc.want) || claim != nil || f.now() != 100*ms {
 			t.Errorf("claim %v, error %v at %v, want %v at 100ms", claim, err, f.now(), tc.want)
 		}
-		f.until(5 * sec)
-		f.wantKept("- - -", "in the end")
+		f.sleepUntil(5 * sec)
+		f.wantValues("- - -", "in the end")
 	})
 }
 
-// A hand-over is a grant: its token is greater than that of the claim it ends.
-func TestAHandOverIsNumbered(t *testing.T) {
+// A hand-over is a new acquisition, so its fencing token is greater than the previous claim's.
+func TestHandOver_IssuesGreaterToken(t *testing.T) {
 	type test struct {
 		hint     uint64
 		fault    func(f *fleet)
@@ -292,87 +294,87 @@ func TestAHandOverIsNumbered(t *testing.T) {
 		counters string
 	}
 	inBubbles(t, map[string]test{
-		"one more than before":    {50, func(*fleet) {}, 101, false, "101 101 101"},
-		"the hint, if it is more": {300, func(*fleet) {}, 300, false, "300 300 300"},
-		"raised, if nodes differ": {50, func(f *fleet) {
-			f.tell(2, quorum.Op{Kind: quorum.Raise, Value: "a", Token: 700})
+		"the previous token plus one": {50, func(*fleet) {}, 101, false, "101 101 101"},
+		"the hint, if it is greater":  {300, func(*fleet) {}, 300, false, "300 300 300"},
+		"counters differ and are raised": {50, func(f *fleet) {
+			f.askDirectly(2, quorum.Op{Kind: quorum.Raise, Value: "a", Token: 700})
 			f.taps[2].delayAnswersOnly(quorum.HandOver, 10*ms)
 		}, 701, true, "701 701 101"},
-		"on those that still hold the claim": {50, func(f *fleet) { f.nodes[2].Wipe() }, 101, false, "101 101 -"},
-		"by the others, if a node loses the key before it is raised": {50, func(f *fleet) {
-			f.tell(2, quorum.Op{Kind: quorum.Raise, Value: "a", Token: 700})
+		"one node has lost the key": {50, func(f *fleet) { f.nodes[2].Wipe() }, 101, false, "101 101 -"},
+		"a node loses the key before it is raised": {50, func(f *fleet) {
+			f.askDirectly(2, quorum.Op{Kind: quorum.Raise, Value: "a", Token: 700})
 			f.taps[2].delayAnswersOnly(quorum.HandOver, 10*ms)
 			f.onRaise(1, f.nodes[0].Wipe)
 		}, 701, true, "- 701 701"},
 	}, func(t *testing.T, tc test) {
 		f := newFleet(t, 3)
-		claim := f.won(f.Acquire(t.Context(), key, "a", numbered(100)))
+		claim := f.mustClaim(f.Acquire(t.Context(), key, "a", withToken(100)))
 		synctest.Wait()
 		tc.fault(f)
-		out := f.handOver(claim, "b", numbered(tc.hint))
+		out := f.handOver(claim, "b", withToken(tc.hint))
 		if out.err != nil {
 			t.Fatal(out.err)
 		}
 		if out.claim.Token() != tc.token || out.claim.TokenRaised() != tc.raised {
 			t.Errorf("token %d, raised %v, want %d, %v", out.claim.Token(), out.claim.TokenRaised(), tc.token, tc.raised)
 		}
-		f.until(sec)
+		f.sleepUntil(sec)
 		if got := f.counters("b"); got != tc.counters {
 			t.Errorf("the counters are %q, want %q", got, tc.counters)
 		}
 	})
 }
 
-func TestAHandOverWithoutATokenIsReleased(t *testing.T) {
+func TestHandOver_ReleasesLockIfNoTokenIsAgreed(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
-		claim := f.won(f.Acquire(t.Context(), key, "a", numbered(100)))
+		claim := f.mustClaim(f.Acquire(t.Context(), key, "a", withToken(100)))
 		synctest.Wait()
-		f.tell(1, quorum.Op{Kind: quorum.Raise, Value: "a", Token: 700})
+		f.askDirectly(1, quorum.Op{Kind: quorum.Raise, Value: "a", Token: 700})
 		f.each((*memnode.Node).Wipe, 3)
 		f.onRaise(2, f.nodes[1].Wipe)
-		out := f.handOver(claim, "b", numbered(50))
+		out := f.handOver(claim, "b", withToken(50))
 		_ = wantMiss(t, out.claim, out.err)
-		f.until(sec)
-		f.wantKept("- - -", "after it")
+		f.sleepUntil(sec)
+		f.wantValues("- - -", "after the hand-over")
 	})
 }
 
-// Who asks the home first gets its number from there, and the others are brought to it.
-func TestHomeFirstIsNumbered(t *testing.T) {
+// With HomeFirst, the token comes from the home node, and the other nodes' counters are brought up to it.
+func TestHomeFirst_IssuesIncreasingTokens(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
-		home := numbered(100)
+		home := withToken(100)
 		home.HomeFirst = true
-		first := f.won(f.Acquire(t.Context(), key, "a", home))
+		first := f.mustClaim(f.Acquire(t.Context(), key, "a", home))
 		f.release(first)
 		synctest.Wait()
-		f.counted(500, 500)
-		second := f.won(f.Acquire(t.Context(), key, "b", home))
+		f.setCounters(500, 500)
+		second := f.mustClaim(f.Acquire(t.Context(), key, "b", home))
 		if first.Token() != 100 || first.TokenRaised() || second.Token() != 501 {
 			t.Errorf("tokens %d (raised %v) and %d, want 100 at once and 501", first.Token(), first.TokenRaised(), second.Token())
 		}
 	})
 }
 
-// More votes than a majority are wanted for the lease, not for its token.
-func TestATokenNeedsAMajority(t *testing.T) {
+// A quorum larger than a majority applies to the lock only. A majority is enough to agree on the token.
+func TestToken_NeedsOnlyMajorityWithLargerQuorum(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		f := newFleet(t, 5, withVotes(4))
-		f.counted(500)
+		f.setCounters(500)
 		f.taps[4].delayAnswersOnly(quorum.Acquire, 10*ms)
 		f.taps[3].delayOnly(quorum.Raise, 50*ms)
-		claim := f.won(f.Acquire(t.Context(), key, "a", numbered(100)))
+		claim := f.mustClaim(f.Acquire(t.Context(), key, "a", withToken(100)))
 		if claim.Token() != 501 || !claim.TokenRaised() || f.now() >= 50*ms {
 			t.Errorf("token %d, raised %v at %v, want 501 by three of five", claim.Token(), claim.TokenRaised(), f.now())
 		}
-		f.until(sec)
+		f.sleepUntil(sec)
 		if got := f.counters("a"); strings.Count(got, "501") < 3 {
 			t.Errorf("the counters are %q, want a majority at 501", got)
 		}
 	})
 }
 
-// A claim that is taken over has the token it had, or, if nobody knows that any more, a new one that is greater.
-func TestResumeIsNumbered(t *testing.T) {
+// A resumed claim keeps the token that the caller passes. If the caller has none and requests one, it gets a greater token.
+func TestResume_KeepsTokenOrIssuesGreaterOne(t *testing.T) {
 	type test struct {
 		token uint64
 		terms quorum.Terms
@@ -382,23 +384,23 @@ func TestResumeIsNumbered(t *testing.T) {
 	}
 	const noRaise = "inspect extend|inspect extend|inspect extend"
 	inBubbles(t, map[string]test{
-		"with its token":                              {100, numbered(900), func(*fleet) {}, 100, noRaise},
-		"without, if none is asked":                   {0, terms, func(*fleet) {}, 0, noRaise},
-		"without: a new one":                          {0, numbered(900), func(*fleet) {}, 900, ""},
-		"without: more than the nodes gave the other": {0, numbered(5), func(*fleet) {}, 101, ""},
-		"without, and the nodes differ": {0, numbered(900), func(f *fleet) {
-			f.tell(2, quorum.Op{Kind: quorum.Raise, Value: "a", Token: 700})
+		"known token":                             {100, withToken(900), func(*fleet) {}, 100, noRaise},
+		"unknown token, none requested":           {0, terms, func(*fleet) {}, 0, noRaise},
+		"unknown token, high hint":                {0, withToken(900), func(*fleet) {}, 900, ""},
+		"unknown token, hint below the old token": {0, withToken(5), func(*fleet) {}, 101, ""},
+		"unknown token, counters differ": {0, withToken(900), func(f *fleet) {
+			f.askDirectly(2, quorum.Op{Kind: quorum.Raise, Value: "a", Token: 700})
 			f.taps[2].delayOnly(quorum.Extend, 10*ms)
 		}, 900, ""},
 	}, func(t *testing.T, tc test) {
 		f := newFleet(t, 3)
-		before := f.won(f.Acquire(t.Context(), key, "a", numbered(100)))
+		before := f.mustClaim(f.Acquire(t.Context(), key, "a", withToken(100)))
 		synctest.Wait()
 		tc.fault(f)
 		for _, p := range f.taps {
 			p.set(func(p *tap) { p.asks = nil })
 		}
-		claim := f.won(f.Resume(t.Context(), key, "a", tc.token, tc.terms))
+		claim := f.mustClaim(f.Resume(t.Context(), key, "a", tc.token, tc.terms))
 		synctest.Wait()
 		if claim.Token() != tc.want {
 			t.Errorf("token %d, want %d", claim.Token(), tc.want)
@@ -411,23 +413,22 @@ func TestResumeIsNumbered(t *testing.T) {
 	})
 }
 
-// The claims of any two that follow each other on different majorities have tokens in their order, whatever
-// the second one's hint.
-func TestTokensFollowTheOrderOfClaims(t *testing.T) {
+// Successive claims get increasing tokens, even if different majorities grant them and the later hint is lower.
+func TestToken_IncreasesAcrossDifferentMajorities(t *testing.T) {
 	onFleet(t, 5, func(t *testing.T, f *fleet) {
 		last := uint64(0)
 		for n := range 60 {
 			out := []int{1 + n%5, 1 + (n+1+n/5%3)%5}
 			f.each((*memnode.Node).Cut, out...)
 			value := fmt.Sprint("v", n)
-			claim := f.won(f.Acquire(t.Context(), key, value, numbered(uint64(1+n*7%40))))
+			claim := f.mustClaim(f.Acquire(t.Context(), key, value, withToken(uint64(1+n*7%40))))
 			if claim.Token() <= last {
 				t.Fatalf("claim %d has token %d after %d", n, claim.Token(), last)
 			}
 			last = claim.Token()
 			f.release(claim)
 			f.each((*memnode.Node).Restore, out...)
-			f.until(f.now() + 12*sec) // also for nodes that are left alone after failures
+			f.sleepUntil(f.now() + 12*sec) // long enough for suspended nodes to be tried again
 		}
 	})
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-func TestKeepFor(t *testing.T) {
+func TestKeepFor_ConvertsDeadlineToTTL(t *testing.T) {
 	const now = clock.Instant(time.Hour)
 	tests := map[string]struct {
 		until clock.Instant
@@ -17,7 +17,7 @@ func TestKeepFor(t *testing.T) {
 		"not at all":              {clock.Never, 0},
 		"until before":            {now - 1, 0},
 		"until now":               {now, 0},
-		"for less than nodes can": {now + 1, time.Millisecond},
+		"less than a millisecond": {now + 1, time.Millisecond},
 		"for a while":             {now.Add(3 * time.Second), 3 * time.Second},
 		"for ever":                {clock.Forever, 1<<63 - 1},
 	}
@@ -30,7 +30,7 @@ func TestKeepFor(t *testing.T) {
 	}
 }
 
-// idlePeer returns a peer whose undos nobody serves, so that a test can look at its queue.
+// idlePeer returns a peer without a goroutine that sends its undos, so that a test can inspect the queue.
 func idlePeer(closing bool) *peer {
 	e := &Engine{clock: clock.Process(), closing: make(chan struct{})}
 	if closing {
@@ -39,7 +39,7 @@ func idlePeer(closing bool) *peer {
 	return &peer{engine: e, undos: undoQueue{serving: true, wake: make(chan struct{}, 1)}}
 }
 
-func TestDueUndos(t *testing.T) {
+func TestDueUndos_SelectsDueAndDropsExpired(t *testing.T) {
 	const now = clock.Instant(time.Hour)
 	due := undo{subject: subject{key: "due"}, notBefore: now, giveUp: clock.Forever}
 	tried := undo{subject: subject{key: "tried"}, notBefore: now, giveUp: clock.Forever, tried: true}
@@ -55,14 +55,14 @@ func TestDueUndos(t *testing.T) {
 		next      clock.Instant
 		left      bool
 	}{
-		"nothing":                               {false, false, nil, "[]", "[]", clock.Forever, false},
-		"what is due, in order":                 {false, false, []undo{due, later, tried}, "[due tried]", "[later]", now + 7, true},
-		"the next of several":                   {false, false, []undo{later, soon}, "[]", "[later soon]", now + 5, true},
-		"what has run out is dropped":           {false, false, []undo{over, last}, "[last]", "[]", clock.Forever, true},
-		"only what has run out":                 {false, false, []undo{over}, "[]", "[]", clock.Forever, false},
-		"closing, what was tried need not wait": {true, false, []undo{due, tried, soon, later}, "[due tried soon]", "[later]", now + 7, true},
-		"closing, what a silent node was sent before is dropped": {true, true, []undo{due, tried, soon, later}, "[due]", "[later]", now + 7, true},
-		"closing, a silent node was sent all before":             {true, true, []undo{tried, soon}, "[]", "[]", clock.Forever, false},
+		"nothing":                                           {false, false, nil, "[]", "[]", clock.Forever, false},
+		"what is due, in order":                             {false, false, []undo{due, later, tried}, "[due tried]", "[later]", now + 7, true},
+		"the next of several":                               {false, false, []undo{later, soon}, "[]", "[later soon]", now + 5, true},
+		"expired undos are dropped":                         {false, false, []undo{over, last}, "[last]", "[]", clock.Forever, true},
+		"all undos have expired":                            {false, false, []undo{over}, "[]", "[]", clock.Forever, false},
+		"closing skips the backoff of retries":              {true, false, []undo{due, tried, soon, later}, "[due tried soon]", "[later]", now + 7, true},
+		"closing drops retries to an unresponsive node":     {true, true, []undo{due, tried, soon, later}, "[due]", "[later]", now + 7, true},
+		"closing with only retries to an unresponsive node": {true, true, []undo{tried, soon}, "[]", "[]", clock.Forever, false},
 	}
 	keys := func(undos []undo) string {
 		list := make([]string, 0, len(undos))
@@ -90,8 +90,8 @@ func TestDueUndos(t *testing.T) {
 	}
 }
 
-// A batch is bounded, and what it leaves is due at once.
-func TestDueUndosAreBatched(t *testing.T) {
+// A batch has at most undoBatch undos. The remainder is due immediately.
+func TestDueUndos_LimitsBatchSize(t *testing.T) {
 	const now = clock.Instant(time.Hour)
 	p := idlePeer(false)
 	for i := range undoBatch + 3 {
@@ -107,9 +107,8 @@ func TestDueUndosAreBatched(t *testing.T) {
 	}
 }
 
-// A node that stays away for long does not cost memory without end: the oldest undo goes first, as its
-// key runs out first.
-func TestUndosAreBounded(t *testing.T) {
+// A long outage must not use unbounded memory. A full queue drops its oldest undo, whose key expires first.
+func TestUndoQueue_DropsOldestWhenFull(t *testing.T) {
 	p := idlePeer(false)
 	p.undos.pending = make([]undo, undoLimit)
 	p.undos.pending[1].subject.key = "second"

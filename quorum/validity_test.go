@@ -37,7 +37,7 @@ func checkValidUntil(t *testing.T, promises []clock.Instant, need int) {
 	if !slices.Equal(promises, before) {
 		t.Fatalf("ValidUntil(%d, need %d) turned its argument into %d", before, need, promises)
 	}
-	// The definition it stands for: need promises stand until then, and no longer.
+	// Check the definition too: at least need promises are unexpired just before the result, and fewer at the result.
 	if got == clock.Never {
 		return
 	}
@@ -49,8 +49,8 @@ func checkValidUntil(t *testing.T, promises []clock.Instant, need int) {
 	}
 }
 
-// Every fleet of up to five nodes, each of which promised one of four instants.
-func TestValidUntilAgreesWithItsNaiveTwin(t *testing.T) {
+// The test covers up to five nodes, with every combination of four expiry instants.
+func TestValidUntil_MatchesBruteForce(t *testing.T) {
 	domain := []clock.Instant{clock.Never, -1, 7, 8}
 	for n := range 6 {
 		promises := make([]clock.Instant, n)
@@ -65,7 +65,7 @@ func TestValidUntilAgreesWithItsNaiveTwin(t *testing.T) {
 	}
 }
 
-func TestValidUntilOfLargeFleets(t *testing.T) {
+func TestValidUntil_MatchesBruteForceOnLargeFleets(t *testing.T) {
 	random := rand.New(rand.NewPCG(9, 10))
 	for range 5000 {
 		promises := make([]clock.Instant, random.IntN(20))

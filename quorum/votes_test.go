@@ -11,9 +11,9 @@ import (
 
 var errRefused = errors.New("connection refused")
 
-// A ballot is the nodes' votes in the order in which they come, a letter each: M for mine, F for free, L
-// for late, - for a failure, and any other letter for another value, which is called like that. The
-// first value found has one second left, the second one two, and so on.
+// A ballot lists the nodes' votes in order of arrival, one letter each: M for Mine, F for Free, L for Late, and - for a
+// failure. Any other letter is another owner's value, which expires after 1s on the first node, 2s on the second, and so
+// on.
 type ballot string
 
 func (b ballot) answer(i int) Answer {
@@ -36,8 +36,7 @@ func refusal(i int) Answer {
 	return Answer{Err: &NodeError{Node: fmt.Sprintf("n%d", i+1), Err: errRefused}}
 }
 
-// play feeds the votes to an attempt until it is done, and returns how many it took: one more than
-// there are if it never was.
+// play counts votes until the attempt is decided, and returns how many that took, or len(b)+1 if it stays undecided.
 func (b ballot) play(need int) (a *votes, took int) {
 	a = newVotes(len(b), need)
 	for took = 0; !a.done() && took <= len(b); took++ {
@@ -58,7 +57,7 @@ func (b ballot) count(letters string) int {
 	return n
 }
 
-// Every kind of end that an attempt can have.
+// The possible outcomes of an attempt.
 const (
 	won    = "won"
 	held   = "held"
@@ -66,7 +65,7 @@ const (
 	silent = "silent"
 )
 
-// naive judges with all votes on the table.
+// naive computes the outcome from the complete ballot.
 func (b ballot) naive(need int) (end, holder string) {
 	if b.count("M") >= need {
 		return won, ""
@@ -90,13 +89,12 @@ func (v *votes) end() (end, holder string) {
 	return map[MissReason]string{Held: held, Split: split, NoQuorum: silent}[failure.Reason], failure.Holder
 }
 
-// settled reports whether every way in which the ballot may go on to size votes ends in the same way: then
-// waiting for more is vain.
+// settled reports whether every completion of the ballot to size votes has the same outcome, so that waiting is pointless.
 func (b ballot) settled(size, need int) bool {
 	sorted := []byte(b)
 	slices.Sort(sorted)
-	plainRequest := fmt.Sprint(string(sorted), size, need)
-	if known, found := settledBallots[plainRequest]; found {
+	cacheKey := fmt.Sprint(string(sorted), size, need)
+	if known, found := settledBallots[cacheKey]; found {
 		return known
 	}
 	ends := make(map[string]bool)
@@ -104,11 +102,11 @@ func (b ballot) settled(size, need int) bool {
 		end, holder := all.naive(need)
 		ends[end+holder] = true
 	})
-	settledBallots[plainRequest] = len(ends) == 1
+	settledBallots[cacheKey] = len(ends) == 1
 	return len(ends) == 1
 }
 
-// votesIn yields b with every set of votes over the letters that fills it up to size.
+// votesIn yields every completion of b to size votes, drawn from letters and ignoring their order.
 func votesIn(letters string, b ballot, size int, yield func(ballot)) {
 	if len(b) == size {
 		yield(b)
@@ -119,7 +117,7 @@ func votesIn(letters string, b ballot, size int, yield func(ballot)) {
 	}
 }
 
-// settledBallots remembers what settled has found, as the order of votes does not matter to it.
+// settledBallots caches the results of settled by sorted ballot, because the order of votes does not affect them.
 var settledBallots = make(map[string]bool)
 
 func checkBallot(t *testing.T, b ballot, need int) {
@@ -187,8 +185,9 @@ func ballots(n int, letters string, yield func(ballot)) {
 	fill(0)
 }
 
-// Every attempt on up to five nodes, with every need that an engine takes, in every order of votes.
-func TestAttemptAgreesWithItsNaiveTwin(t *testing.T) {
+// The test covers up to five nodes, every valid quorum size and every order of votes. The outcome must be decided at the
+// first vote after which it cannot change.
+func TestAcquireVotes_MatchBruteForce(t *testing.T) {
 	for n, letters := range []string{"", "MFLab-", "MFLab-", "MFLab-", "MFLab-", "MFab-"} {
 		for need := Majority(n); need <= n; need++ {
 			ballots(n, letters, func(b ballot) { checkBallot(t, b, need) })
@@ -211,20 +210,20 @@ func FuzzAttempt(f *testing.F) {
 	})
 }
 
-func TestReleaseVotes(t *testing.T) {
-	// R has removed it, C is a clean node that was not asked, - has failed.
+func TestReleaseVotes_WaitForNodesThatHadKey(t *testing.T) {
+	// R is a node that removed the key, C a clean node that never had it and got no request, and - a node that failed.
 	tests := map[string]struct {
 		votes   string
 		took    int
 		outcome Outcome
 	}{
-		"a majority removes it":                           {"RRR", 2, Reached},
-		"too many fail":                                   {"--R", 2, Missed},
-		"nothing was anywhere":                            {"CCC", 3, Reached},
-		"clean nodes do not speak for those that are not": {"CCRRR", 5, Reached},
-		"they do when the others have spoken":             {"CCR--", 5, Reached},
-		"one clean node leaves the majority to the rest":  {"CRR", 3, Reached},
-		"a failure too many after clean nodes":            {"C---R", 4, Missed},
+		"a majority removes it": {"RRR", 2, Reached},
+		"too many fail":         {"--R", 2, Missed},
+		"no node had the key":   {"CCC", 3, Reached},
+		"clean nodes do not count while others are pending": {"CCRRR", 5, Reached},
+		"clean nodes count once all others have replied":    {"CCR--", 5, Reached},
+		"one clean node leaves the majority to the rest":    {"CRR", 3, Reached},
+		"a failure too many after clean nodes":              {"C---R", 4, Missed},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {

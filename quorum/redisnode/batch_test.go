@@ -17,10 +17,11 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
-// A burst sends operations without waiting, and keeps their answers.
+// A burst sends operations without waiting, and collects their answers.
 type burst struct {
 	node    *redisnode.Node
 	left    sync.WaitGroup
@@ -34,22 +35,22 @@ func newBurst(node *redisnode.Node, size int) *burst {
 // send sends the i-th operation.
 func (b *burst) send(i int, timeout time.Duration, op quorum.Op) {
 	b.left.Add(1)
-	b.node.Send(op, time.Now().Add(timeout), place{b, i})
+	b.node.Send(op, time.Now().Add(timeout), burstSlot{b, i})
 }
 
-// A place is that of one answer.
-type place struct {
+// A burstSlot receives the answer to one operation of a burst.
+type burstSlot struct {
 	burst *burst
 	i     int
 }
 
-// Receive keeps the answer.
-func (p place) Receive(a quorum.Answer) {
+// Receive stores the answer.
+func (p burstSlot) Receive(a quorum.Answer) {
 	p.burst.answers[p.i] = a
 	p.burst.left.Done()
 }
 
-// wait waits for all answers, and not much longer than they may take.
+// wait waits for all answers, and fails the test if they take twice as long as patience.
 func (b *burst) wait(t *testing.T) {
 	t.Helper()
 	all := make(chan struct{})
@@ -66,7 +67,7 @@ func (b *burst) wait(t *testing.T) {
 	}
 }
 
-// number reads a number from what INFO or CLIENT says.
+// number returns the integer that pattern captures in the output of INFO or CLIENT, or 0 if there is no match.
 func number(t *testing.T, text, pattern string) int {
 	t.Helper()
 	found := regexp.MustCompile(pattern).FindStringSubmatch(text)
@@ -74,54 +75,54 @@ func number(t *testing.T, text, pattern string) int {
 		return 0
 	}
 	n, err := strconv.Atoi(found[1])
-	must(t, err)
+	testkit.Must(t, err)
 	return n
 }
 
 func scriptCalls(t *testing.T, plain *redis.Client) int {
 	t.Helper()
 	text, err := plain.Info(t.Context(), "commandstats").Result()
-	must(t, err)
+	testkit.Must(t, err)
 	return number(t, text, `cmdstat_evalsha:calls=(\d+)`)
 }
 
 func connections(t *testing.T, plain *redis.Client) int {
 	t.Helper()
 	text, err := plain.Info(t.Context(), "stats").Result()
-	must(t, err)
+	testkit.Must(t, err)
 	return number(t, text, `total_connections_received:(\d+)`)
 }
 
-// What is asked while the server is busy goes to it in few script calls, and each gets its own answer.
-func TestConcurrentRequestsShareScriptCalls(t *testing.T) {
+// Requests that arrive while the server is busy are combined into a few script calls, and each gets its own answer.
+func TestBatching_CombinesConcurrentRequests(t *testing.T) {
 	server, plain, node := serve(t)
 	wantVerdict(t, ask(t, node, patience, acquire("warm")), quorum.Mine)
 	const all = 2000
 	for i := range all {
 		if i%2 == 1 {
-			must(t, plain.Set(t.Context(), fmt.Sprint("key ", i), fmt.Sprint("holder ", i), time.Minute).Err())
+			testkit.Must(t, plain.Set(t.Context(), fmt.Sprint("key ", i), fmt.Sprint("holder ", i), time.Minute).Err())
 		}
 	}
 	before := scriptCalls(t, plain)
-	must(t, server.Pause())
+	testkit.Must(t, server.Pause())
 	b := newBurst(node, all)
 	for i := range all {
 		b.send(i, patience, acquire(fmt.Sprint("key ", i)))
 	}
-	must(t, server.Resume())
+	testkit.Must(t, server.Resume())
 	b.wait(t)
 	for i, answer := range b.answers {
 		if i%2 == 0 && answer.Verdict != quorum.Mine || i%2 == 1 && answer.Holder != fmt.Sprint("holder ", i) {
-			t.Fatalf("answer %d = %+v", i, answer)
+			t.Fatalf("answer %d = %+v, want Mine for a free key, or the key's own holder", i, answer)
 		}
 	}
 	if calls := scriptCalls(t, plain) - before; calls > all/20 {
-		t.Errorf("%d operations took %d script calls", all, calls)
+		t.Errorf("%d operations took %d script calls, want at most one call per 20 operations", all, calls)
 	}
 }
 
-// One after the other, each request is a script call of its own: nothing waits for company.
-func TestAnIdleServerIsAskedAtOnce(t *testing.T) {
+// Sequential requests each get their own script call: a request never waits for others to fill a batch.
+func TestBatching_SendsAtOnceToIdleServer(t *testing.T) {
 	_, plain, node := serve(t)
 	wantVerdict(t, ask(t, node, patience, acquire("warm")), quorum.Mine)
 	before := scriptCalls(t, plain)
@@ -129,16 +130,16 @@ func TestAnIdleServerIsAskedAtOnce(t *testing.T) {
 		wantVerdict(t, ask(t, node, patience, acquire(fmt.Sprint("key ", i))), quorum.Mine)
 	}
 	if calls := scriptCalls(t, plain) - before; calls != 50 {
-		t.Errorf("50 requests took %d script calls", calls)
+		t.Errorf("50 requests took %d script calls, want 50", calls)
 	}
 }
 
-// A name that was released is free for what was sent behind the release, also while the server does not
-// know the script and refuses what comes first.
-func TestOrderPerNameIsKept(t *testing.T) {
+// An acquire that is sent after a release of the same key finds the key free. That holds even when the server rejects the
+// first batch with NOSCRIPT, so that the batch is resent.
+func TestBatching_PreservesOrderPerKey(t *testing.T) {
 	_, plain, node := serve(t)
 	for round := range 5 {
-		must(t, plain.ScriptFlush(t.Context()).Err())
+		testkit.Must(t, plain.ScriptFlush(t.Context()).Err())
 		const names = 300
 		b := newBurst(node, 3*names)
 		for step := range 3 {
@@ -146,7 +147,7 @@ func TestOrderPerNameIsKept(t *testing.T) {
 				op := acquire(fmt.Sprint("round ", round, " name ", i))
 				switch step {
 				case 1:
-					op.Kind, op.TTL, op.Announce = quorum.Release, 0, i%2 == 0 // those that announce may go first
+					op.Kind, op.TTL, op.Announce = quorum.Release, 0, i%2 == 0 // announcing releases may be moved to the front of a batch
 				case 2:
 					op.Value = "the next"
 				}
@@ -157,13 +158,13 @@ func TestOrderPerNameIsKept(t *testing.T) {
 		b.wait(t)
 		for i, answer := range b.answers {
 			if answer.Verdict != quorum.Mine {
-				t.Fatalf("round %d, operation %d = %+v", round, i, answer)
+				t.Fatalf("round %d, operation %d = %+v, want Mine", round, i, answer)
 			}
 		}
 	}
 }
 
-// inARow sends operations on one name one behind the other, whose outcome depends on their order.
+// inARow sends alternating acquires and releases of one key. They all succeed only if they run in order.
 func (b *burst) inARow(t *testing.T, op quorum.Op) {
 	t.Helper()
 	const turns = 20
@@ -178,37 +179,37 @@ func (b *burst) inARow(t *testing.T, op quorum.Op) {
 	row.wait(t)
 	for i, answer := range row.answers {
 		if answer.Verdict != quorum.Mine {
-			t.Errorf("operation %d in a row = %+v", i, answer)
+			t.Errorf("operation %d on one key = %+v, want Mine", i, answer)
 		}
 	}
 }
 
-// Releases that go to the server together are as careful as others.
-func TestReleasesTogether(t *testing.T) {
+// Releases in one batch check each key's value and type just as a single release does.
+func TestBatchedReleases_CheckEachKeysOwner(t *testing.T) {
 	_, plain, node := serve(t)
 	tests := map[string]struct {
-		keys []string // which begin with what is the matter
+		keys []string // one-letter keys are ours; the other names describe the key's state
 		want []quorum.Verdict
 	}{
-		"all held":           {[]string{"a", "b", "c"}, []quorum.Verdict{quorum.Mine, quorum.Mine, quorum.Mine}},
-		"one twice":          {[]string{"a", "b", "a"}, []quorum.Verdict{quorum.Mine, quorum.Mine, quorum.Free}},
-		"one gone":           {[]string{"a", "gone", "c"}, []quorum.Verdict{quorum.Mine, quorum.Free, quorum.Mine}},
-		"one somebody's":     {[]string{"a", "b", "theirs"}, []quorum.Verdict{quorum.Mine, quorum.Mine, quorum.Other}},
-		"one that is a list": {[]string{"a", "list", "c"}, []quorum.Verdict{quorum.Mine, quorum.Failed, quorum.Mine}},
+		"all held":              {[]string{"a", "b", "c"}, []quorum.Verdict{quorum.Mine, quorum.Mine, quorum.Mine}},
+		"one twice":             {[]string{"a", "b", "a"}, []quorum.Verdict{quorum.Mine, quorum.Mine, quorum.Free}},
+		"one gone":              {[]string{"a", "gone", "c"}, []quorum.Verdict{quorum.Mine, quorum.Free, quorum.Mine}},
+		"one has another owner": {[]string{"a", "b", "theirs"}, []quorum.Verdict{quorum.Mine, quorum.Mine, quorum.Other}},
+		"one that is a list":    {[]string{"a", "list", "c"}, []quorum.Verdict{quorum.Mine, quorum.Failed, quorum.Mine}},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			must(t, plain.FlushAll(t.Context()).Err())
-			must(t, plain.Set(t.Context(), "theirs", "somebody", time.Minute).Err())
-			must(t, plain.RPush(t.Context(), "list", "x").Err())
+			testkit.Must(t, plain.FlushAll(t.Context()).Err())
+			testkit.Must(t, plain.Set(t.Context(), "theirs", "somebody", time.Minute).Err())
+			testkit.Must(t, plain.RPush(t.Context(), "list", "x").Err())
 			batch := make([]quorum.Op, len(tc.keys))
 			for i, key := range tc.keys {
 				batch[i] = quorum.Op{Kind: quorum.Release, Key: key, Value: "mine", Announce: true}
 				if len(key) == 1 {
-					must(t, plain.Set(t.Context(), key, "mine", time.Minute).Err())
+					testkit.Must(t, plain.Set(t.Context(), key, "mine", time.Minute).Err())
 				}
 			}
-			wantInTurn(t, node, batch, tc.want...)
+			wantVerdicts(t, node, batch, tc.want...)
 			if left := plain.Keys(t.Context(), "*").Val(); len(left) != 2 {
 				t.Errorf("left %q, want the keys of others", left)
 			}
@@ -216,17 +217,17 @@ func TestReleasesTogether(t *testing.T) {
 	}
 }
 
-// A server refuses a whole script call for one key that its user may not touch.
-func TestAForbiddenKeyFailsAlone(t *testing.T) {
+// Redis rejects a whole script call if the user's ACL forbids one of its keys. Only the operations on those keys may fail.
+func TestBatching_ForbiddenKeyFailsOnlyItsOwnOperation(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	plain := plainClient(t, &redis.Options{Addr: server.Addr()})
-	must(t, plain.Do(t.Context(), "ACL", "SETUSER", "locker", "on", ">s3cret", "~lock:*", "+@all").Err())
+	testkit.Must(t, plain.Do(t.Context(), "ACL", "SETUSER", "locker", "on", ">s3cret", "~lock:*", "+@all").Err())
 	node := open(t, &redis.Options{Addr: server.Addr(), Username: "locker", Password: "s3cret"})
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	batch := make([]quorum.Op, 100)
 	for i := range batch {
-		batch[i] = limited(acquire(fmt.Sprint("lock:", i)))
+		batch[i] = withDeadline(acquire(fmt.Sprint("lock:", i)))
 		if i == 17 || i == 18 || i == 99 {
 			batch[i].Key = fmt.Sprint("private:", i)
 		}
@@ -243,15 +244,15 @@ func TestAForbiddenKeyFailsAlone(t *testing.T) {
 	}
 }
 
-// A caller leaves at its deadline; the answer that comes after it finds the connection still there.
-func TestALateAnswerCostsNoConnection(t *testing.T) {
+// A reply that arrives after its request has timed out does not make the node reconnect.
+func TestTimeout_LateReplyKeepsConnectionOpen(t *testing.T) {
 	server, plain, node := serve(t)
 	wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Mine)
 	before := connections(t, plain)
 	for i := range 3 {
-		must(t, server.Pause())
+		testkit.Must(t, server.Pause())
 		wantError(t, ask(t, node, 50*time.Millisecond, acquire(fmt.Sprint("late ", i))), "", false, "deadline exceeded")
-		must(t, server.Resume())
+		testkit.Must(t, server.Resume())
 		answer := ask(t, node, patience, acquire(fmt.Sprint("in time ", i)))
 		wantVerdict(t, answer, quorum.Mine)
 		if now := plain.Exists(t.Context(), fmt.Sprint("late ", i)).Val(); now != 1 {
@@ -259,23 +260,23 @@ func TestALateAnswerCostsNoConnection(t *testing.T) {
 		}
 	}
 	if opened := connections(t, plain) - before; opened > 0 {
-		t.Errorf("%d connections were opened", opened)
+		t.Errorf("%d connections were opened, want none", opened)
 	}
 }
 
-// A server that hangs fails what is asked of it by its deadline, and what is too much at once. Nothing
-// piles up, and it needs no goroutines.
-func TestAHungServerIsBounded(t *testing.T) {
+// Requests to a hung server fail at their deadlines, or immediately once the queue is full. The node starts no goroutine
+// per request.
+func TestHungServer_QueueAndGoroutinesStayBounded(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	quorumtest.NoLeaks(t)
 	node := open(t, &redis.Options{Addr: server.Addr()})
 	wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Mine)
-	must(t, server.Pause())
+	testkit.Must(t, server.Pause())
 	single := newBurst(node, 1)
 	single.send(0, patience/20, acquire("key"))
 	single.wait(t)
 	if err := single.answers[0].Err; !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("a request fails with %v, want that its own deadline ends it", err)
+		t.Errorf("a request failed with %v, want context.DeadlineExceeded", err)
 	}
 	const all = 20_000
 	goroutines := runtime.NumGoroutine()
@@ -288,7 +289,7 @@ func TestAHungServerIsBounded(t *testing.T) {
 		}
 		sent := time.Since(start)
 		if more := runtime.NumGoroutine() - goroutines; more > 5 {
-			t.Errorf("%d goroutines more for %d requests", more, all)
+			t.Errorf("%d additional goroutines for %d requests, want at most 5", more, all)
 		}
 		b.wait(t)
 		if took := time.Since(start); took > sent+deadline+patience/2 {
@@ -296,7 +297,7 @@ func TestAHungServerIsBounded(t *testing.T) {
 		}
 		if sent < deadline/2 || deadline > patience {
 			break
-		} // a busy machine: the first requests had ended before the last one was sent
+		} // otherwise the machine is busy, and early requests expired before the last was sent
 	}
 	unsent, busy := 0, 0
 	for _, answer := range b.answers {
@@ -309,14 +310,14 @@ func TestAHungServerIsBounded(t *testing.T) {
 		}
 	}
 	if unsent < all/2 || busy < all/4 {
-		t.Errorf("of %d requests %d were not sent, %d of them refused at once", all, unsent, busy)
+		t.Errorf("of %d requests, %d were unsent and %d failed with ErrBusy; want at least a half and a quarter", all, unsent, busy)
 	}
-	must(t, server.Resume())
+	testkit.Must(t, server.Resume())
 	wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Mine)
 }
 
-// What a caller has given up before there was a connection is never sent.
-func TestWhatWasGivenUpIsNotSent(t *testing.T) {
+// A request that is canceled while the node is still connecting is never sent.
+func TestAsk_DoesNotSendRequestCanceledWhileConnecting(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	plain := plainClient(t, &redis.Options{Addr: server.Addr()})
 	dialing, gate := make(chan struct{}), make(chan struct{})
@@ -330,7 +331,7 @@ func TestWhatWasGivenUpIsNotSent(t *testing.T) {
 	asking.Go(func() {
 		answer := node.Ask(ctx, []quorum.Op{acquire("given up")})[0]
 		if !errors.Is(answer.Err, context.Canceled) || !errors.Is(answer.Err, quorum.ErrUnsent) {
-			t.Errorf("error %v, want that of the ctx, and unsent", answer.Err)
+			t.Errorf("error %v, want context.Canceled and ErrUnsent", answer.Err)
 		}
 	})
 	<-dialing
@@ -342,13 +343,14 @@ func TestWhatWasGivenUpIsNotSent(t *testing.T) {
 	b.wait(t)
 	wantVerdict(t, b.answers[0], quorum.Mine)
 	if n := plain.Exists(t.Context(), "given up").Val(); n != 0 {
-		t.Error("it was sent")
+		t.Error("the canceled request has written its key, want it unsent")
 	}
 }
 
-// A connection that hangs while the server is well is replaced by another one.
-func TestADeadConnectionIsReplaced(t *testing.T) {
-	proxy := behind(t, quorumtest.RedisServer(t))
+// The proxy stalls one connection while the server stays healthy. The node must give up on that connection and open
+// another.
+func TestConnection_IsReplacedWhenItHangs(t *testing.T) {
+	proxy := startProxy(t, quorumtest.RedisServer(t))
 	node := open(t, &redis.Options{Addr: proxy.Addr()})
 	wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Mine)
 	held := proxy.HoldCommand(1, faultproxy.Containing("stuck"), 0)
@@ -361,8 +363,9 @@ func TestADeadConnectionIsReplaced(t *testing.T) {
 	held.Release()
 }
 
-// Requests of a batch are one script call. A caller that never ends its batch does not stop the node.
-func TestABatchIsOneScriptCall(t *testing.T) {
+// Requests between Node.Batch and its send function share one script call. If a caller never calls that function, later
+// requests are still sent.
+func TestBatch_SendsRequestsInOneScriptCall(t *testing.T) {
 	_, plain, node := serve(t)
 	wantVerdict(t, ask(t, node, patience, acquire("warm")), quorum.Mine)
 	const size = 32
@@ -375,7 +378,7 @@ func TestABatchIsOneScriptCall(t *testing.T) {
 		}
 		send()
 		b.wait(t)
-		if calls := scriptCalls(t, plain) - before; calls != 1 { // a few stalls can use up the hold of 10 ms
+		if calls := scriptCalls(t, plain) - before; calls != 1 { // on a busy machine, stalls can exceed the 10ms for which Batch holds requests
 			trial.Miss(2*time.Millisecond, "a batch of %d takes %d script calls, want 1", size, calls)
 		}
 	})

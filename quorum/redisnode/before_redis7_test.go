@@ -8,13 +8,15 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
 //go:embed testdata/before_redis7.lua
 var beforeRedis7 string
 
-// The batch script has branches for servers before Redis 7, which the server of most machines never takes.
+// The batch script has branches for servers before Redis 7, which most test machines never reach. A Lua prelude makes a
+// newer server behave like an old one.
 func TestBatchScript_BeforeRedis7(t *testing.T) {
 	redisnode.PrependToBatchScript(t, beforeRedis7)
 
@@ -23,16 +25,16 @@ func TestBatchScript_BeforeRedis7(t *testing.T) {
 		quorumtest.Conformance(t, func(t *testing.T) quorumtest.Fixture { return fixture(t, opts) })
 	})
 	t.Run("permissions", func(t *testing.T) {
-		t.Run("of a lock", TestUserNeedsOnlyTheDocumentedRights)
-		t.Run("of a listener", TestListenerNeedsOnlyTheDocumentedRights)
-		t.Run("missing", TestMissingRights)
-		t.Run("for one key of a batch", TestAForbiddenKeyFailsAlone)
+		t.Run("of a lock", TestACL_DocumentedPermissionsSufficeForLocks)
+		t.Run("of a listener", TestACL_DocumentedPermissionsSufficeForWaiters)
+		t.Run("missing", TestACL_ErrorNamesMissingPermission)
+		t.Run("for one key of a batch", TestBatching_ForbiddenKeyFailsOnlyItsOwnOperation)
 	})
-	t.Run("tokens", TestHintsAsTokens)
-	t.Run("releases in one batch", TestServerWithoutMGET)
+	t.Run("tokens", TestToken_UsesHintIfAboveCounterAndFloor)
+	t.Run("releases in one batch", TestBatchedReleases_WorkWithoutMGET)
 	t.Run("error codes", func(t *testing.T) {
 		_, plain, node := serve(t)
-		must(t, plain.RPush(t.Context(), "list", "no lock").Err())
+		testkit.Must(t, plain.RPush(t.Context(), "list", "no lock").Err())
 		answers := askAll(t, node, []quorum.Op{acquire("list"), acquire("free")})
 		wantError(t, answers[0], "WRONGTYPE", true, "other data")
 		wantVerdict(t, answers[1], quorum.Mine)

@@ -15,7 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-func TestClassifyServerErrors(t *testing.T) {
+func TestClassify_GivesCodeAndPermanenceOfServerErrors(t *testing.T) {
 	const (
 		sha = "5c8ab2dcfd1a8b2c7f2a9f0f2f4b1d1c0a9e8d7c"
 		old = "ERR Error running script (call to f_" + sha + "): @user_script:8: @user_script: 8: "
@@ -67,13 +67,13 @@ func TestClassifyServerErrors(t *testing.T) {
 				t.Errorf("classify(%q) = %q, permanent %v; want %q, %v", tc.reply, alone.code, alone.permanent, tc.code, tc.permanent)
 			}
 			if got.permanent && got.advice == "" {
-				t.Errorf("no advice on %q, which does not mend itself", tc.reply)
+				t.Errorf("classify(%q) has no advice, want some for a permanent error", tc.reply)
 			}
 		})
 	}
 }
 
-func TestClassifyOtherErrors(t *testing.T) {
+func TestClassify_TreatsOnlyTLSMisconfigurationAsPermanentNetworkError(t *testing.T) {
 	refused := &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
 	tests := map[string]struct {
 		err       error
@@ -104,7 +104,8 @@ func TestClassifyOtherErrors(t *testing.T) {
 	}
 }
 
-func TestEchoIsCutOff(t *testing.T) {
+// For an unknown command, Redis echoes the arguments in its error. For AUTH, they include the password.
+func TestPresentable_RemovesEchoedPassword(t *testing.T) {
 	reply := serverError("ERR unknown command 'AUTH', with args beginning with: 'alice' 'hunter2' ")
 	got := presentable(fmt.Errorf("failed to authenticate: %w", reply))
 	if strings.Contains(got.Error(), "hunter2") || !strings.Contains(got.Error(), "unknown command 'AUTH'") || !fromServer(got) {
@@ -121,8 +122,8 @@ func TestEchoIsCutOff(t *testing.T) {
 	}
 }
 
-// A terminal would carry out what such characters say, and a log would show a line that nobody has written.
-func TestRepliesAreText(t *testing.T) {
+// Control characters in a server's error could run terminal escape sequences or forge log lines.
+func TestPresentable_EscapesControlCharacters(t *testing.T) {
 	for reply, want := range map[string]string{
 		"ERR \x1b[2Jall is well":  `ERR \x1b[2Jall is well`,
 		"ERR one\nERROR another":  `ERR one\nERROR another`,

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
@@ -21,7 +22,7 @@ end
 local redis = {call = frozen, pcall = frozen}
 `
 
-// A groupClient is a node on an open group of real servers. It holds the lock "held".
+// A groupClient is a node on a replicated group of real servers that is out of quarantine. It holds the lock "held".
 type groupClient struct {
 	t        *testing.T
 	node     *redisnode.Node
@@ -34,8 +35,8 @@ type groupClient struct {
 func newGroupClient(t *testing.T, replicas int) *groupClient {
 	t.Helper()
 	g, err := topology.StartGroup(t.Context(), topology.Config{Replicas: replicas})
-	must(t, err)
-	t.Cleanup(func() { must(t, g.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, g.Close()) })
 	c := &groupClient{t: t, primary: g.Members[0], replicas: g.Members[1:], guard: &quorum.Guard{MaxTTL: time.Hour, Size: 1}}
 	c.url = fmt.Sprintf("redis://%s?replicas=%d", c.primary.Addr(), replicas)
 	c.node = openURL(t, c.url)
@@ -58,7 +59,7 @@ func (c *groupClient) ask(op quorum.Op) quorum.Answer {
 // awaitVerdict repeats op while it fails, as it may on a busy machine, and then requires the verdict.
 func (c *groupClient) awaitVerdict(op quorum.Op, want quorum.Verdict) (answer quorum.Answer) {
 	c.t.Helper()
-	await(c.t, fmt.Sprint("an answer to ", op.Kind), func() bool {
+	testkit.Eventually(c.t, fmt.Sprint("the group answers ", op.Kind), func() bool {
 		answer = c.ask(op)
 		return answer.Answered()
 	})
@@ -69,7 +70,7 @@ func (c *groupClient) awaitVerdict(op quorum.Op, want quorum.Verdict) (answer qu
 // awaitError repeats op, which must fail, until the error has the code. The error must be temporary.
 func (c *groupClient) awaitError(op quorum.Op, code string) {
 	c.t.Helper()
-	await(c.t, "the error "+code, func() bool {
+	testkit.Eventually(c.t, "the error has the code "+code, func() bool {
 		answer := c.ask(op)
 		wantVerdict(c.t, answer, quorum.Failed)
 		err, is := errors.AsType[*quorum.NodeError](answer.Err)
@@ -81,11 +82,13 @@ func (c *groupClient) awaitError(op quorum.Op, code string) {
 func (c *groupClient) reconnect(replica *topology.Member) {
 	c.t.Helper()
 	before := readReplication(c.t, c.primary.Client).attachments()
-	must(c.t, replica.Do(c.t.Context(), "CLIENT", "KILL", "TYPE", "master"))
-	await(c.t, "the replica reconnects", func() bool { return readReplication(c.t, c.primary.Client).attachments() > before })
+	testkit.Must(c.t, replica.Do(c.t.Context(), "CLIENT", "KILL", "TYPE", "master"))
+	testkit.Eventually(c.t, "the replica reconnects", func() bool { return readReplication(c.t, c.primary.Client).attachments() > before })
 }
 
-func TestProveGroup_ConfirmsOnlyRenewalsUntilAnOldLinkAcknowledgesTheProbe(t *testing.T) {
+// When a replica reconnects, term.lua writes a probe to learn whether a majority stayed attached. Until a replica that
+// stayed attached acknowledges the probe, the group renews locks, but grants none.
+func TestProveGroup_OnlyRenewsUntilReconnectionProbeIsAcknowledged(t *testing.T) {
 	redisnode.PrependToTermScript(t, timeStandsStill)
 	c := newGroupClient(t, 2)
 	c.replicas[0].StallReplication()
@@ -105,8 +108,9 @@ func TestProveGroup_ConfirmsOnlyRenewalsUntilAnOldLinkAcknowledgesTheProbe(t *te
 	c.awaitVerdict(lockOp(quorum.Acquire, "granted"), quorum.Mine)
 }
 
-// The grant is executed while the probe is pending, and the term begins before its confirmation.
-func TestProveGroup_RefusesAGrantIfItsProbeFails(t *testing.T) {
+// The primary executes an acquire while a reconnection probe is pending. The probe then times out, which starts a
+// quarantine before the acquire is confirmed.
+func TestProveGroup_RefusesAcquireIfReconnectionProbeTimesOut(t *testing.T) {
 	redisnode.PrependToTermScript(t, timeStandsStill+`if redis.call('EXISTS', 'refused') == 1 then
   local probe = redis.call('HGET', KEYS[1], 'probe')
   if probe then redis.call('HSET', KEYS[1], 'probe', (string.gsub(probe, '%d+$', '99000000'))) end -- times out
@@ -119,16 +123,16 @@ end
 	c.awaitVerdict(lockOp(quorum.Acquire, "refused"), quorum.Quarantined)
 }
 
-func TestProveGroup_RenewsLocksOnAFullPrimary(t *testing.T) {
+func TestProveGroup_RenewsLocksWhenPrimaryIsOutOfMemory(t *testing.T) {
 	redisnode.PrependToTermScript(t, timeStandsStill)
 	c := newGroupClient(t, 2)
-	must(t, c.primary.Do(t.Context(), "CONFIG", "SET", "maxmemory", 1))
+	testkit.Must(t, c.primary.Do(t.Context(), "CONFIG", "SET", "maxmemory", 1))
 	c.awaitVerdict(lockOp(quorum.Extend, "held"), quorum.Mine)
 
 	c.reconnect(c.replicas[0])
 	c.node = openURL(t, c.url) // its handshake writes the probe, or stores the counters
 	c.awaitVerdict(lockOp(quorum.Extend, "held"), quorum.Mine)
-	await(t, "the probe is verified", func() bool {
+	testkit.Eventually(t, "the probe is verified", func() bool {
 		state := c.ask(quorum.Op{Kind: quorum.Hello, Confirmed: true}).Guard
 		return state != nil && state.Open && state.Refusal == nil
 	})
@@ -147,10 +151,12 @@ func TestProveGroup_RenewsLocksDespiteReplicationLag(t *testing.T) {
 	c.awaitVerdict(lockOp(quorum.Extend, "held"), quorum.Mine)
 }
 
-func TestProveGroup_ObserverIsNoWitnessWhileATermIsPending(t *testing.T) {
+// After a replica has reconnected, a quarantine is due. A read-only observer does not start the quarantine, but must not
+// report a key as free either. The next ordinary client starts it.
+func TestProveGroup_ObserverReportsPendingQuarantineWithoutStartingIt(t *testing.T) {
 	t.Parallel()
 	c := newGroupClient(t, 1)
-	must(t, c.node.Close())
+	testkit.Must(t, c.node.Close())
 	c.reconnect(c.replicas[0])
 	c.node = openURL(t, c.url)
 	c.node.ObserveOnly()
@@ -168,7 +174,7 @@ func TestProveGroup_ObserverIsNoWitnessWhileATermIsPending(t *testing.T) {
 	}
 }
 
-func TestProveGroup_TooManyReplicasIsTemporary(t *testing.T) {
+func TestProveGroup_MoreReplicasThanDeclaredIsTemporaryError(t *testing.T) {
 	t.Parallel()
 	c := newGroupClient(t, 2)
 	c.node = openURL(t, fmt.Sprintf("redis://%s?replicas=1", c.primary.Addr()))

@@ -9,6 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
@@ -16,10 +17,10 @@ import (
 func TestConformance(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	tests := map[string]*redis.Options{
-		"RESP3":            {Addr: server.Addr()},
-		"RESP2":            {Addr: server.Addr(), Protocol: 2},
-		"another database": {Addr: server.Addr(), DB: 3},
-		"another client's": initialised(t, &redis.Options{Addr: server.Addr()}),
+		"RESP3":                         {Addr: server.Addr()},
+		"RESP2":                         {Addr: server.Addr(), Protocol: 2},
+		"another database":              {Addr: server.Addr(), DB: 3},
+		"options of an existing client": initialised(t, &redis.Options{Addr: server.Addr()}),
 	}
 	for name, opts := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -28,17 +29,17 @@ func TestConformance(t *testing.T) {
 	}
 }
 
-func TestProveConformanceOfAGroup(t *testing.T) {
+func TestProveConformance_ReplicatedGroup(t *testing.T) {
 	pair, err := topology.StartGroup(t.Context(), topology.Config{Replicas: 1})
-	must(t, err)
-	t.Cleanup(func() { must(t, pair.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, pair.Close()) })
 	primary := pair.Members[0].Addr()
 	quorumtest.Conformance(t, func(t *testing.T) quorumtest.Fixture {
 		return groupFixture(t, "redis://"+primary+"?replicas=1", primary, "")
 	})
 }
 
-func TestProveConformanceOfATag(t *testing.T) {
+func TestProveConformance_ClusterHashTag(t *testing.T) {
 	quorumtest.NeedsRedis(t, 7, 0, "the test's Cluster")
 	shards := quorumtest.Cluster(t)
 	seed, primary := shards[0].Options().Addr, shards[1].Options().Addr // the tag "a" is in slot 15495
@@ -60,23 +61,23 @@ func groupFixture(t *testing.T, url, primary, prefix string) quorumtest.Fixture 
 func openURL(t testing.TB, url string) *redisnode.Node {
 	t.Helper()
 	endpoint, err := redisnode.ParseEndpoint(url)
-	must(t, err)
+	testkit.Must(t, err)
 	node, err := endpoint.NewNode(clock.System())
-	must(t, err)
-	t.Cleanup(func() { must(t, node.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, node.Close()) })
 	return node
 }
 
-// fixture opens a node and the plain client that goes behind its back.
+// fixture opens a node, and a plain client with which the suite changes the server's data directly.
 func fixture(t *testing.T, opts *redis.Options) quorumtest.Fixture {
 	plain := plainClient(t, &redis.Options{Addr: opts.Addr, DB: opts.DB})
 	clk := clock.System()
 	return quorumtest.Fixture{
 		Node:  open(t, opts),
 		Clock: clk,
-		Plant: func(key, value string) { must(t, plain.Set(t.Context(), key, value, 0).Err()) },
-		Wipe:  func() { must(t, plain.FlushAll(t.Context()).Err()) },
-		Spoil: func(key string) { must(t, plain.RPush(t.Context(), key, "no lock").Err()) },
+		Plant: func(key, value string) { testkit.Must(t, plain.Set(t.Context(), key, value, 0).Err()) },
+		Wipe:  func() { testkit.Must(t, plain.FlushAll(t.Context()).Err()) },
+		Spoil: func(key string) { testkit.Must(t, plain.RPush(t.Context(), key, "no lock").Err()) },
 	}
 }
 
@@ -88,12 +89,12 @@ func serve(t testing.TB, opts ...redisserver.Option) (*redisserver.Server, *redi
 	return server, plainClient(t, at), open(t, at)
 }
 
-// behind starts a proxy in front of a server.
-func behind(t testing.TB, server *redisserver.Server) *faultproxy.Proxy {
+// startProxy starts a fault-injecting proxy in front of a server.
+func startProxy(t testing.TB, server *redisserver.Server) *faultproxy.Proxy {
 	t.Helper()
 	proxy, err := faultproxy.Start(server.Addr(), 1)
-	must(t, err)
-	t.Cleanup(func() { must(t, proxy.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, proxy.Close()) })
 	return proxy
 }
 
@@ -104,11 +105,11 @@ func open(t testing.TB, opts *redis.Options) *redisnode.Node {
 	if err != nil {
 		t.Fatalf("New: %v", err)
 	}
-	t.Cleanup(func() { must(t, node.Close()) })
+	t.Cleanup(func() { testkit.Must(t, node.Close()) })
 	return node
 }
 
-// plainClient is a client as anybody would open it, to look behind a node's back.
+// plainClient opens an ordinary go-redis client, for inspecting and changing the server's data directly.
 func plainClient(t testing.TB, opts *redis.Options) *redis.Client {
 	t.Helper()
 	client := redis.NewClient(opts)
@@ -116,7 +117,7 @@ func plainClient(t testing.TB, opts *redis.Options) *redis.Client {
 	return client
 }
 
-// initialised returns opts as an existing client has them.
+// initialised returns opts with the defaults that redis.NewClient fills in.
 func initialised(t testing.TB, opts *redis.Options) *redis.Options {
 	client := redis.NewClient(opts)
 	t.Cleanup(func() { _ = client.Close() })

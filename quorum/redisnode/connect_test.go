@@ -17,9 +17,10 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-func TestPasswordIsNotEchoed(t *testing.T) {
+func TestConnect_ErrorOmitsPassword(t *testing.T) {
 	server := quorumtest.RedisServer(t, redisserver.WithConfig(
 		"--rename-command", "HELLO", "HELLO2", "--rename-command", "AUTH", "AUTH2"))
 	node := open(t, &redis.Options{Addr: server.Addr(), Username: "alice", Password: "hunter2"})
@@ -30,7 +31,7 @@ func TestPasswordIsNotEchoed(t *testing.T) {
 	}
 }
 
-func TestOnConnectIsKept(t *testing.T) {
+func TestConnect_RunsOnConnectHook(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	broken := errors.New("broken")
 	var fail error
@@ -55,8 +56,8 @@ func TestOnConnectIsKept(t *testing.T) {
 	}
 }
 
-// Dialers that client libraries and users bring may not care about ctx.
-func TestDialerThatIgnoresItsContext(t *testing.T) {
+// A request times out at its deadline even if a custom Dialer ignores its context.
+func TestConnect_TimesOutWhenDialerIgnoresContext(t *testing.T) {
 	quorumtest.NoLeaks(t)
 	hold := make(chan struct{})
 	node := open(t, &redis.Options{Addr: "nowhere", Dialer: func(context.Context, string, string) (net.Conn, error) {
@@ -72,7 +73,7 @@ func TestDialerThatIgnoresItsContext(t *testing.T) {
 	close(hold)
 }
 
-func TestCloseEndsDials(t *testing.T) {
+func TestClose_CancelsPendingDial(t *testing.T) {
 	quorumtest.NoLeaks(t)
 	dialing := make(chan struct{})
 	node := open(t, &redis.Options{Addr: "nowhere", Dialer: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -83,12 +84,12 @@ func TestCloseEndsDials(t *testing.T) {
 	var asking sync.WaitGroup
 	asking.Go(func() { wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Failed) })
 	<-dialing
-	must(t, node.Close())
+	testkit.Must(t, node.Close())
 	asking.Wait()
 	wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Failed)
 }
 
-func TestUnixSocket(t *testing.T) {
+func TestConnect_SupportsUnixSocket(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "redis.sock")
 	server := quorumtest.RedisServer(t, redisserver.WithConfig("--unixsocket", path))
 	node := open(t, &redis.Options{Addr: path, DB: 2})
@@ -96,13 +97,14 @@ func TestUnixSocket(t *testing.T) {
 	if want := path + "/2"; node.Name() != want {
 		t.Errorf("Name() = %q, want %q", node.Name(), want)
 	}
-	must(t, server.Kill())
+	testkit.Must(t, server.Kill())
 	wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Failed) // may still be written to the dead connection
 	wantError(t, ask(t, node, patience, acquire("key")), "", false, "connect")
 }
 
-// The options of all Sentinel clients have the same address. That does not make them one server listed several times.
-func TestSentinelClientsAreNoLockNodes(t *testing.T) {
+// All go-redis Sentinel clients have the same placeholder address in their options. The error must explain that such
+// clients are unsupported, instead of reporting a duplicate node.
+func TestNewEngine_RejectsOptionsOfSentinelClients(t *testing.T) {
 	var nodes []quorum.Node
 	for _, master := range []string{"a", "b", "c"} {
 		client := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: master, SentinelAddrs: []string{"127.0.0.1:1"}})
@@ -111,6 +113,6 @@ func TestSentinelClientsAreNoLockNodes(t *testing.T) {
 	}
 	_, err := quorum.NewEngine(nodes, quorum.Config{Clock: clock.System()})
 	if err == nil || strings.Count(err.Error(), "Sentinel clients") != 1 || strings.Contains(err.Error(), "listed twice") {
-		t.Errorf("three Sentinel clients as nodes: %v", err)
+		t.Errorf("NewEngine = %v, want one error about Sentinel clients, and none about duplicates", err)
 	}
 }

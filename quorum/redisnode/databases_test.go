@@ -6,7 +6,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-func TestDatabaseURLKeepsTheTopologyAndDropsCredentials(t *testing.T) {
+func TestDatabaseURL_KeepsTopologyAndDropsCredentials(t *testing.T) {
 	for url, want := range map[string]string{
 		"host:6379":                             "redis://host:6379/5",
 		"rediss://app:secret@host:6380/1":       "rediss://host:6380/5",

@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
-func TestParseEndpoint(t *testing.T) {
+func TestParseEndpoint_AcceptsEachTopology(t *testing.T) {
 	type parsed struct {
 		name, password string
 		group          redisnode.Group
@@ -47,7 +47,7 @@ func TestParseEndpoint(t *testing.T) {
 	}
 }
 
-func TestParseEndpointNamesTheBrokenRule(t *testing.T) {
+func TestParseEndpoint_ErrorExplainsInvalidURL(t *testing.T) {
 	for url, want := range map[string]string{
 		"redis+sentinel://s:1?master_name=m":                                   "add replicas=N",
 		"redis+sentinel://s:1?replicas=1":                                      "add master_name=NAME",
@@ -81,7 +81,7 @@ func TestParseEndpointNamesTheBrokenRule(t *testing.T) {
 	}
 }
 
-// go-redis panics in the background if it applies such a jitter to a connection.
+// go-redis panics in a background goroutine if it applies an enormous lifetime jitter to a connection.
 func TestNode_IgnoresLifetimeJitter(t *testing.T) {
 	url := "redis://" + quorumtest.RedisServer(t).Addr() + "?conn_max_lifetime=2000000h&conn_max_lifetime_jitter=2000000h"
 	wantVerdict(t, ask(t, openURL(t, url), patience, acquire("key")), quorum.Mine)

@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
-// A node that nobody runs is an answer too: the error says which node, and why.
+// An unreachable server yields an answer too. Its error names the node and the cause.
 func Example() {
 	opts, err := redisnode.ParseURL("redis://locker:secret@127.0.0.1:1/3")
 	if err != nil {

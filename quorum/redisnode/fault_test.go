@@ -16,17 +16,18 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
+// patience is the timeout of requests that are expected to succeed.
 const patience = 10 * time.Second
 
 func acquire(key string) quorum.Op {
 	return quorum.Op{Kind: quorum.Acquire, Key: key, Value: "value of " + key, TTL: time.Minute}
 }
 
-// ask asks for one operation, and fails the test if the answer took longer than the deadline by more
-// than a busy machine explains.
+// ask sends one operation, and fails the test if the call overruns its timeout by more than a second.
 func ask(t testing.TB, node *redisnode.Node, timeout time.Duration, op quorum.Op) quorum.Answer {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
@@ -39,20 +40,7 @@ func ask(t testing.TB, node *redisnode.Node, timeout time.Duration, op quorum.Op
 	return answer
 }
 
-// await waits until a condition holds.
-func await(t testing.TB, what string, holds func() bool) {
-	t.Helper()
-	giveUp := time.After(30 * time.Second)
-	for !holds() {
-		select {
-		case <-time.After(2 * time.Millisecond):
-		case <-giveUp:
-			t.Fatalf("waited in vain for %s", what)
-		}
-	}
-}
-
-// askAll asks for a batch.
+// askAll sends several operations in one call.
 func askAll(t testing.TB, node *redisnode.Node, batch []quorum.Op) []quorum.Answer {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -67,7 +55,7 @@ func wantVerdict(t testing.TB, answer quorum.Answer, want quorum.Verdict) {
 	}
 }
 
-// wantError demands a failure with this code, permanence and words.
+// wantError fails the test unless the answer is a NodeError with the given code, permanence and substring.
 func wantError(t testing.TB, answer quorum.Answer, code string, permanent bool, words string) {
 	t.Helper()
 	wantVerdict(t, answer, quorum.Failed)
@@ -81,11 +69,13 @@ func wantError(t testing.TB, answer quorum.Answer, code string, permanent bool, 
 	}
 }
 
-func TestServerErrors(t *testing.T) {
+func TestServerErrors_ReportCodeAndAdvice(t *testing.T) {
 	ctx := t.Context()
 	type setup func(t *testing.T, plain *redis.Client, opts *redis.Options) // runs before the node exists
 	do := func(args ...any) setup {
-		return func(t *testing.T, plain *redis.Client, _ *redis.Options) { must(t, plain.Do(ctx, args...).Err()) }
+		return func(t *testing.T, plain *redis.Client, _ *redis.Options) {
+			testkit.Must(t, plain.Do(ctx, args...).Err())
+		}
 	}
 	tests := map[string]struct {
 		prepare   setup
@@ -94,19 +84,19 @@ func TestServerErrors(t *testing.T) {
 		words     string
 	}{
 		"password missing": {func(t *testing.T, plain *redis.Client, _ *redis.Options) {
-			must(t, plain.Do(ctx, "CONFIG", "SET", "requirepass", "s3cret").Err())
+			testkit.Must(t, plain.Do(ctx, "CONFIG", "SET", "requirepass", "s3cret").Err())
 		}, "NOAUTH", true, "in the URL: redis://:PASSWORD@host:port"},
 		"password wrong": {func(t *testing.T, plain *redis.Client, opts *redis.Options) {
-			must(t, plain.Do(ctx, "CONFIG", "SET", "requirepass", "s3cret").Err())
+			testkit.Must(t, plain.Do(ctx, "CONFIG", "SET", "requirepass", "s3cret").Err())
 			opts.Password = "hunter2"
 		}, "WRONGPASS", true, "check user name and password: write redis://:PASSWORD@host:port"},
 		"user unknown": {func(_ *testing.T, _ *redis.Client, opts *redis.Options) {
 			opts.Username, opts.Password = "nobody", "hunter2"
 		}, "WRONGPASS", true, "check user name and password"},
-		"no right to run scripts": {user("+time", "+get"), "NOPERM", true, "+evalsha"},
-		"no right to store keys":  {user("+time", "+eval", "+evalsha", "+get"), "NOPERM", true, "+pexpire"},
+		"no right to run scripts": {aclUser("+time", "+get"), "NOPERM", true, "+evalsha"},
+		"no right to store keys":  {aclUser("+time", "+eval", "+evalsha", "+get"), "NOPERM", true, "+pexpire"},
 		"no right to ask for the time": {
-			user("+eval", "+evalsha", "+get", "+set"),
+			aclUser("+eval", "+evalsha", "+get", "+set"),
 			"NOPERM", true, "+time",
 		},
 		"no such database": {
@@ -118,12 +108,12 @@ func TestServerErrors(t *testing.T) {
 		"replica":             {do("REPLICAOF", "127.0.0.1", "1"), "READONLY", false, "replica"},
 		"too few replicas": {func(t *testing.T, plain *redis.Client, _ *redis.Options) {
 			quorumtest.NeedsRedis(t, 6, 2, "scripts that heed min-replicas-to-write")
-			must(t, plain.ConfigSet(ctx, "min-replicas-to-write", "1").Err())
+			testkit.Must(t, plain.ConfigSet(ctx, "min-replicas-to-write", "1").Err())
 		}, "NOREPLICAS", false, "replicas"},
 		"too many connections": {do("CONFIG", "SET", "maxclients", "1"), "ERR", false, "maxclients"},
 		"replica without its master": {func(t *testing.T, plain *redis.Client, _ *redis.Options) {
-			must(t, plain.Do(ctx, "CONFIG", "SET", "replica-serve-stale-data", "no").Err())
-			must(t, plain.Do(ctx, "REPLICAOF", "127.0.0.1", "1").Err())
+			testkit.Must(t, plain.Do(ctx, "CONFIG", "SET", "replica-serve-stale-data", "no").Err())
+			testkit.Must(t, plain.Do(ctx, "REPLICAOF", "127.0.0.1", "1").Err())
 		}, "MASTERDOWN", false, "MASTERDOWN"},
 	}
 	for name, tc := range tests {
@@ -133,7 +123,7 @@ func TestServerErrors(t *testing.T) {
 			opts := &redis.Options{Addr: server.Addr()}
 			tc.prepare(t, plainClient(t, opts), opts)
 			node := open(t, opts)
-			for _, op := range []quorum.Op{acquire("key"), limited(acquire("key"))} {
+			for _, op := range []quorum.Op{acquire("key"), withDeadline(acquire("key"))} {
 				answer := ask(t, node, patience, op)
 				wantError(t, answer, tc.code, tc.permanent, tc.words)
 				if strings.Contains(answer.Err.Error(), "hunter2") {
@@ -147,14 +137,14 @@ func TestServerErrors(t *testing.T) {
 	}
 }
 
-// limited returns op with a limit in the far future.
-func limited(op quorum.Op) quorum.Op {
+// withDeadline returns op with a NotAfter of one minute from now.
+func withDeadline(op quorum.Op) quorum.Op {
 	op.NotAfter = clock.System().Now().Add(time.Minute)
 	return op
 }
 
-// user makes the node ask as a user with these rights, on all keys if none are named.
-func user(rights ...string) func(*testing.T, *redis.Client, *redis.Options) {
+// aclUser makes the node log in as a user with these permissions. They apply to all keys unless they include a key pattern.
+func aclUser(rights ...string) func(*testing.T, *redis.Client, *redis.Options) {
 	return func(t *testing.T, plain *redis.Client, opts *redis.Options) {
 		t.Helper()
 		command := []any{"ACL", "SETUSER", "locker", "on", ">s3cret"}
@@ -164,12 +154,12 @@ func user(rights ...string) func(*testing.T, *redis.Client, *redis.Options) {
 		for _, right := range rights {
 			command = append(command, right)
 		}
-		must(t, plain.Do(t.Context(), command...).Err())
+		testkit.Must(t, plain.Do(t.Context(), command...).Err())
 		opts.Username, opts.Password = "locker", "s3cret"
 	}
 }
 
-func TestBusyServer(t *testing.T) {
+func TestBusyServer_ReportsBusyUntilScriptIsKilled(t *testing.T) {
 	server := quorumtest.RedisServer(t, redisserver.WithConfig("--lua-time-limit", "1"))
 	plain := plainClient(t, &redis.Options{Addr: server.Addr(), ReadTimeout: -1})
 	node := open(t, &redis.Options{Addr: server.Addr()})
@@ -182,12 +172,12 @@ func TestBusyServer(t *testing.T) {
 		answer = ask(t, node, patience, acquire("key"))
 	}
 	wantError(t, answer, "BUSY", false, "SCRIPT KILL")
-	must(t, plain.ScriptKill(t.Context()).Err())
+	testkit.Must(t, plain.ScriptKill(t.Context()).Err())
 	script.Wait()
 	wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Mine)
 }
 
-func TestPausedServer(t *testing.T) {
+func TestPausedServer_RequestsTimeOutUntilItResumes(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	quorumtest.NoLeaks(t)
 	for name, warm := range map[string]bool{"on an open connection": true, "on a new connection": false} {
@@ -196,46 +186,46 @@ func TestPausedServer(t *testing.T) {
 			if warm {
 				wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Mine)
 			}
-			must(t, server.Pause())
-			for _, op := range []quorum.Op{acquire("key"), limited(acquire("key"))} {
+			testkit.Must(t, server.Pause())
+			for _, op := range []quorum.Op{acquire("key"), withDeadline(acquire("key"))} {
 				answer := ask(t, node, 50*time.Millisecond, op)
 				wantError(t, answer, "", false, "deadline exceeded")
 				if !errors.Is(answer.Err, context.DeadlineExceeded) {
 					t.Errorf("error %v is not a DeadlineExceeded", answer.Err)
 				}
 			}
-			must(t, server.Resume())
+			testkit.Must(t, server.Resume())
 			wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Mine)
 		})
 	}
 }
 
-func TestKilledServerAnswersAgainOnTheNextAsk(t *testing.T) {
+func TestKilledServer_FirstRequestAfterRestartSucceeds(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	quorumtest.NoLeaks(t)
 	node := open(t, &redis.Options{Addr: server.Addr()})
 	wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Mine)
-	must(t, server.Kill())
-	for range 200 { // more than the pool has places
+	testkit.Must(t, server.Kill())
+	for range 200 { // more attempts than a connection pool has slots
 		answer := ask(t, node, patience, acquire("key"))
 		wantError(t, answer, "", false, "connection refused")
 		if !errors.Is(answer.Err, syscall.ECONNREFUSED) {
 			t.Fatalf("error %v is not ECONNREFUSED", answer.Err)
 		}
 	}
-	must(t, server.Restart(t.Context()))
+	testkit.Must(t, server.Restart(t.Context()))
 	wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Mine)
-	must(t, server.Kill())
-	must(t, server.Restart(t.Context()))
+	testkit.Must(t, server.Kill())
+	testkit.Must(t, server.Restart(t.Context()))
 	wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Mine)
 }
 
-// A server so far away that a connection takes longer to open than an operation may take is asked all the
-// same, once the connection is there.
-func TestFarServerIsReachedThoughAskingIsShorterThanConnecting(t *testing.T) {
+// Connecting to a distant server takes longer than a request's timeout. The connection attempt must continue across
+// requests, so that a later request succeeds.
+func TestConnect_SucceedsWhenSlowerThanRequestTimeout(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	quorumtest.NoLeaks(t)
-	proxy := behind(t, server)
+	proxy := startProxy(t, server)
 	proxy.Delay(faultproxy.Both, 40*time.Millisecond, 0)
 	node := open(t, &redis.Options{Addr: proxy.Addr()})
 	answer := ask(t, node, 120*time.Millisecond, acquire("key"))
@@ -245,10 +235,10 @@ func TestFarServerIsReachedThoughAskingIsShorterThanConnecting(t *testing.T) {
 	wantVerdict(t, answer, quorum.Mine)
 }
 
-// A connection that was greeted more slowly than an operation may take is of use all the same once the network is
-// fast again: nothing that the greeting has told of the server may keep operations from being sent.
-func TestASlowGreetingLocksNobodyOut(t *testing.T) {
-	p := behind(t, quorumtest.RedisServer(t))
+// The handshake takes longer than a request's timeout, and then the network becomes fast again. Nothing that the node
+// measured during the slow handshake may keep it from sending requests.
+func TestConnect_SlowHandshakeDoesNotBlockLaterRequests(t *testing.T) {
+	p := startProxy(t, quorumtest.RedisServer(t))
 	n := open(t, &redis.Options{Addr: p.Addr()})
 	ask := func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
@@ -256,7 +246,7 @@ func TestASlowGreetingLocksNobodyOut(t *testing.T) {
 		return n.Ask(ctx, []quorum.Op{{Kind: quorum.Inspect, Key: "k"}})[0].Err
 	}
 	p.Delay(faultproxy.ToClient, 60*time.Millisecond, 0)
-	for p.Count(faultproxy.Delayed) == 0 { // until the greeting is under way
+	for p.Count(faultproxy.Delayed) == 0 { // until the handshake is in flight
 		if ask() == nil {
 			t.Fatal("an answer within 50ms over a network that takes 60ms")
 		}

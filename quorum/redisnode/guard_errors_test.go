@@ -31,7 +31,7 @@ func (c refusingConn) Write(command []byte) (int, error) {
 	return len(command), err
 }
 
-func TestALackOfGuardSupportIsToldFromAnOutage(t *testing.T) {
+func TestGuard_DistinguishesUnsupportedServerFromOutage(t *testing.T) {
 	tests := map[string]struct {
 		words, reply string
 		unsupported  bool

@@ -16,21 +16,20 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
-// Most of what a lock costs is the work of its servers. It is counted in instructions, which are the same on a busy
-// machine, with valgrind (apt install valgrind):
+// Most of a lock's cost is the servers' CPU time. This test counts the server's instructions with valgrind (apt install
+// valgrind), because that count does not depend on the machine's load:
 //
-//	REDLOCK_PROVE=1 go test -v -run TestProveInstructionsOfALock ./quorum/redisnode
-func TestProveInstructionsOfALock(t *testing.T) {
-	if os.Getenv("REDLOCK_PROVE") == "" {
-		t.Skip("runs a server in valgrind: set REDLOCK_PROVE=1")
-	}
+//	REDLOCK_PROVE=1 go test -v -run TestProveLock_StaysWithinServerInstructionBudget ./quorum/redisnode
+func TestProveLock_StaysWithinServerInstructionBudget(t *testing.T) {
+	testkit.SkipUnlessFullRun(t)
 	server := startCounted(t)
 	node := open(t, &redis.Options{Addr: server.addr})
 	for _, tc := range []struct{ keys, rounds, most int }{{1, 400, 150_000}, {8, 100, 62_000}, {64, 20, 50_000}} {
-		server.lock(node, tc.keys, 5) // the first time, memory and counters are new
+		server.lock(node, tc.keys, 5) // warm up: the first rounds allocate memory and create counters
 		before := server.instructions()
 		server.lock(node, tc.keys, tc.rounds)
 		each := (server.instructions() - before) / (tc.keys * tc.rounds)
@@ -46,21 +45,21 @@ type countedServer struct {
 	*testing.T
 	addr, out         string
 	pid, dumps, total int
-	hint              uint64 // grows by 1: the server writes ahead for each second of tokens, which would take longer here
+	hint              uint64 // grows by 1, not with time: each second of tokens costs a write, and valgrind is slow
 }
 
 func startCounted(t *testing.T) *countedServer {
 	t.Helper()
 	valgrind, err := exec.LookPath("valgrind")
-	must(t, err)
+	testkit.Must(t, err)
 	binary, err := exec.LookPath("redis-server")
-	must(t, err)
+	testkit.Must(t, err)
 	s := &countedServer{T: t, out: filepath.Join(t.TempDir(), "out"), hint: uint64(time.Now().UnixMicro())}
 	wrapper := fmt.Sprintf("#!/bin/sh\nexec '%s' --tool=callgrind --callgrind-out-file='%s' '%s' \"$@\"\n", valgrind, s.out, binary)
 	dir := t.TempDir()
-	must(t, os.WriteFile(filepath.Join(dir, "redis-server"), []byte(wrapper), 0o700))
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "redis-server"), []byte(wrapper), 0o700))
 	t.Setenv("PATH", dir+string(os.PathListSeparator)+os.Getenv("PATH"))
-	server := quorumtest.LockNodes(t, 1, redisserver.WithConfig("--hz", "1"))[0] // hardly any work of its own
+	server := quorumtest.LockNodes(t, 1, redisserver.WithConfig("--hz", "1"))[0] // minimizes the server's background work
 	s.addr, s.pid = server.Addr(), server.PID()
 	return s
 }
@@ -75,7 +74,7 @@ func (s *countedServer) instructions() int {
 	}
 	s.dumps++
 	dump, err := os.ReadFile(fmt.Sprint(s.out, ".", s.dumps))
-	must(s, err)
+	testkit.Must(s, err)
 	s.total += number(s.T, string(dump), callgrindTotals.String())
 	return s.total
 }

@@ -11,21 +11,21 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 )
 
-func TestShouldMove_LeavesAWorkingPrimaryOnlyForAMajority(t *testing.T) {
+func TestShouldMove_RequiresMajorityOfSentinelsTwice(t *testing.T) {
 	// A lookup is written as the primaries that three Sentinels name, with - for a Sentinel that is down. The node uses the
 	// primary a. The primary x is of another installation.
 	for name, tc := range map[string]struct {
 		lookups []string
 		want    bool
 	}{
-		"all Sentinels are down":           {[]string{"---", "---"}, false},
-		"only one Sentinel replies":        {[]string{"b--", "b--"}, false},
-		"a minority names another primary": {[]string{"baa", "baa"}, false},
-		"one Sentinel seconds a majority":  {[]string{"b--", "bba"}, false},
-		"a majority does so once":          {[]string{"aaa", "bba"}, false},
-		"a majority does so twice":         {[]string{"bba", "bba"}, true},
-		"a minority is foreign":            {[]string{"x--", "xaa"}, false},
-		"a majority is foreign":            {[]string{"aaa", "xxa"}, true},
+		"all Sentinels are down":                   {[]string{"---", "---"}, false},
+		"only one Sentinel replies":                {[]string{"b--", "b--"}, false},
+		"a minority names another primary":         {[]string{"baa", "baa"}, false},
+		"a majority once, after a single Sentinel": {[]string{"b--", "bba"}, false},
+		"a majority names another primary once":    {[]string{"aaa", "bba"}, false},
+		"a majority names another primary twice":   {[]string{"bba", "bba"}, true},
+		"a minority is foreign":                    {[]string{"x--", "xaa"}, false},
+		"a majority is foreign":                    {[]string{"aaa", "xxa"}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

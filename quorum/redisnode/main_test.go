@@ -28,8 +28,8 @@ func (j *journal) Printf(_ context.Context, format string, args ...any) {
 	j.lines = append(j.lines, fmt.Sprintf(format, args...))
 }
 
-// TestMain fails a run during which anything would have been printed: a library is silent, whatever
-// happens to its nodes. Nor may a goroutine be left.
+// TestMain fails the run if go-redis logged anything, because the library must stay silent whatever happens to its nodes.
+// It also fails the run if a goroutine leaks.
 func TestMain(m *testing.M) {
 	var printed journal
 	redis.SetLogger(&printed)

@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// full are options with a value that matters in every field that a node changes or keeps.
+// full returns options with a non-default value in every field that a node overrides or must preserve.
 func full() *redis.Options {
 	return &redis.Options{
 		Addr: "example.com:7000", Username: "alice", Password: "hunter2", DB: 4, ClientName: "me", Protocol: 2,
@@ -39,7 +39,7 @@ type limiter struct{}
 func (limiter) Allow() error       { return nil }
 func (limiter) ReportResult(error) {}
 
-func TestTunedOptions(t *testing.T) {
+func TestNew_OverridesRetryPoolAndTimeoutOptions(t *testing.T) {
 	existing := redis.NewClient(&redis.Options{Addr: "example.com:7000", MaxRetries: -1, ReadTimeout: -1, WriteTimeout: -2})
 	t.Cleanup(func() { _ = existing.Close() })
 	for name, opts := range map[string]*redis.Options{
@@ -57,7 +57,7 @@ func TestTunedOptions(t *testing.T) {
 			}
 			client := redis.NewClient(&node.opts)
 			defer func() { _ = client.Close() }()
-			got := client.Options() // as the client library understood them
+			got := client.Options() // after go-redis has applied its defaults
 			if !got.ContextTimeoutEnabled || got.MaxRetries != 0 || got.DialerRetries != 1 || got.DialerRetryBackoff != nil {
 				t.Errorf("contexts %v, %d retries, %d dials", got.ContextTimeoutEnabled, got.MaxRetries, got.DialerRetries)
 			}
@@ -74,7 +74,7 @@ func TestTunedOptions(t *testing.T) {
 					got.MaxIdleConns, got.MaxActiveConns, got.MaxConcurrentDials, got.PipelinePoolSize)
 			}
 			if !got.DisableIdentity {
-				t.Error("each connection tells the server the library's name, which it may have to deny")
+				t.Error("DisableIdentity = false, want true: the server's ACL may deny CLIENT SETINFO")
 			}
 			if got.Limiter != nil || got.ClientSideCacheConfig != nil || got.ClientSideCache != nil ||
 				got.MaintNotificationsConfig.Mode != maintnotifications.ModeDisabled {
@@ -84,7 +84,7 @@ func TestTunedOptions(t *testing.T) {
 	}
 }
 
-func TestKeptOptions(t *testing.T) {
+func TestTune_PreservesCallersConnectionOptions(t *testing.T) {
 	opts := full()
 	changed := differences(*opts, *tune(opts))
 	for _, field := range []string{
@@ -96,7 +96,7 @@ func TestKeptOptions(t *testing.T) {
 		}
 	}
 	if tune(&redis.Options{IdentitySuffix: "x"}).DisableIdentity {
-		t.Error("a name with a suffix is not told")
+		t.Error("DisableIdentity = true with an IdentitySuffix, want false")
 	}
 	opts.DialTimeout = 10 * ms
 	if own := tune(opts); own.DialTimeout != 10*ms {
@@ -108,8 +108,7 @@ func TestKeptOptions(t *testing.T) {
 	}
 }
 
-// differences names the exported fields in which a and b differ; functions are told apart by their
-// code.
+// differences returns the exported fields in which a and b differ. Functions are compared by code pointer.
 func differences(a, b redis.Options) map[string]bool {
 	changed := make(map[string]bool)
 	va, vb := reflect.ValueOf(a), reflect.ValueOf(b)
@@ -127,26 +126,26 @@ func differences(a, b redis.Options) map[string]bool {
 	return changed
 }
 
-func TestUnusableOptions(t *testing.T) {
+func TestNew_RejectsInvalidOptions(t *testing.T) {
 	dial := func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
 	enormous := int64(1) << 31 // negative as an int on 32-bit systems
 	tests := map[string]struct {
 		opts    *redis.Options
 		problem string
 	}{
-		"none":                     {nil, "no options"},
-		"negative database":        {&redis.Options{DB: -1}, "database -1"},
-		"protocol 4":               {&redis.Options{Protocol: 4}, "protocol 4"},
-		"negative pool":            {&redis.Options{PoolSize: -1}, "pool size -1"},
-		"enormous pool":            {&redis.Options{PoolSize: int(enormous)}, "2147483648"},
-		"address without port":     {&redis.Options{Addr: "example.com"}, "host:port"},
-		"address with empty port":  {&redis.Options{Addr: "example.com:"}, "no port"},
-		"address with port 0":      {&redis.Options{Addr: "example.com:0"}, "no port"},
-		"password in the address":  {&redis.Options{Addr: "alice:hunter2@example.com:1"}, "the fields Username and Password"},
-		"the same with a dialer":   {&redis.Options{Addr: "alice:hunter2@example.com:1", Dialer: dial}, "the fields Username and Password"},
-		"a socket":                 {&redis.Options{Addr: "/run/a@b.sock"}, ""},
-		"a name for a dialer":      {&redis.Options{Addr: "node one", Dialer: dial}, ""},
-		"nothing but the defaults": {&redis.Options{}, ""},
+		"none":                                   {nil, "no options"},
+		"negative database":                      {&redis.Options{DB: -1}, "database -1"},
+		"protocol 4":                             {&redis.Options{Protocol: 4}, "protocol 4"},
+		"negative pool":                          {&redis.Options{PoolSize: -1}, "pool size -1"},
+		"enormous pool":                          {&redis.Options{PoolSize: int(enormous)}, "2147483648"},
+		"address without port":                   {&redis.Options{Addr: "example.com"}, "host:port"},
+		"address with empty port":                {&redis.Options{Addr: "example.com:"}, "no port"},
+		"address with port 0":                    {&redis.Options{Addr: "example.com:0"}, "no port"},
+		"password in the address":                {&redis.Options{Addr: "alice:hunter2@example.com:1"}, "the fields Username and Password"},
+		"password in the address, with a dialer": {&redis.Options{Addr: "alice:hunter2@example.com:1", Dialer: dial}, "the fields Username and Password"},
+		"a socket":                               {&redis.Options{Addr: "/run/a@b.sock"}, ""},
+		"a name for a dialer":                    {&redis.Options{Addr: "node one", Dialer: dial}, ""},
+		"nothing but the defaults":               {&redis.Options{}, ""},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -167,16 +166,16 @@ func TestUnusableOptions(t *testing.T) {
 	}
 }
 
-func TestName(t *testing.T) {
+func TestName_IsAddressAndDatabase(t *testing.T) {
 	tests := map[string]struct {
 		opts redis.Options
 		want string
 	}{
-		"host and port":      {redis.Options{Addr: "10.0.0.7:6379", Username: "alice", Password: "hunter2"}, "10.0.0.7:6379"},
-		"default":            {redis.Options{}, "localhost:6379"},
-		"another database":   {redis.Options{Addr: "[::1]:7000", DB: 2}, "[::1]:7000/2"},
-		"socket":             {redis.Options{Network: "unix", Addr: "/run/redis.sock"}, "/run/redis.sock"},
-		"socket by its look": {redis.Options{Addr: "/run/redis.sock", DB: 1}, "/run/redis.sock/1"},
+		"host and port":            {redis.Options{Addr: "10.0.0.7:6379", Username: "alice", Password: "hunter2"}, "10.0.0.7:6379"},
+		"default":                  {redis.Options{}, "localhost:6379"},
+		"another database":         {redis.Options{Addr: "[::1]:7000", DB: 2}, "[::1]:7000/2"},
+		"socket":                   {redis.Options{Network: "unix", Addr: "/run/redis.sock"}, "/run/redis.sock"},
+		"socket without a Network": {redis.Options{Addr: "/run/redis.sock", DB: 1}, "/run/redis.sock/1"},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -192,7 +191,7 @@ func TestName(t *testing.T) {
 	}
 }
 
-// The options that New documents must reach a node, whichever type of go-redis they were given in.
+// The options that New documents must survive conversion to and from the Sentinel and Cluster option types of go-redis.
 func TestWithOptions_CopiesWhatANodeUses(t *testing.T) {
 	want := full()
 	want.AuthEmptyPassword, want.StreamingCredentialsProvider = true, new(credentialsWatcher)

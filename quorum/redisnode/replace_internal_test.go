@@ -13,7 +13,8 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 )
 
-func TestTheEndOfAMigrationRestartsTheBackoffOnce(t *testing.T) {
+// ASK means that a Cluster slot is migrating, and the first MOVED that the migration has ended.
+func TestNoteRejection_FirstMovedResetsReconnectBackoff(t *testing.T) {
 	noServer := func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("no server") }
 	n, err := newNode(newCluster(&Group{Tag: "t"}, []string{"seed:1"}), &redis.Options{Dialer: noServer}, clock.System())
 	if err != nil {

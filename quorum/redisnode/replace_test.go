@@ -16,6 +16,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
@@ -33,7 +34,8 @@ func (m *movingName) options(addr string) *redis.Options {
 	}}
 }
 
-// demotions make a server reject writes without closing its connections, by the code of the error.
+// demotions maps error codes to the commands that make a server reject writes with that code while its connections stay
+// open.
 func demotions(primary string) map[string][][]any {
 	host, port, _ := strings.Cut(primary, ":")
 	return map[string][][]any{
@@ -43,9 +45,9 @@ func demotions(primary string) map[string][][]any {
 	}
 }
 
-func TestProveAConnectionFollowsItsNameToANewPrimary(t *testing.T) {
+func TestProveReconnect_FollowsHostNameToNewPrimary(t *testing.T) {
 	gone := quorumtest.RedisServer(t)
-	must(t, gone.Pause()) // so that its replicas never finish their synchronization
+	testkit.Must(t, gone.Pause()) // so that its replicas never finish their synchronization
 	for code, commands := range demotions(gone.Addr()) {
 		t.Run(code, func(t *testing.T) {
 			servers := quorumtest.Fleet(t, 2)
@@ -54,23 +56,23 @@ func TestProveAConnectionFollowsItsNameToANewPrimary(t *testing.T) {
 			node := open(t, name.options(servers[0].Addr()))
 			defer node.Announcements("key", "me", func(quorum.Announcement) {})()
 			subscribed := func(c *redis.Client) bool { return len(c.PubSubChannels(t.Context(), "*").Val()) > 0 }
-			await(t, "the subscription", func() bool { return subscribed(old) })
+			testkit.Eventually(t, "the node has subscribed", func() bool { return subscribed(old) })
 			wantVerdict(t, ask(t, node, patience, acquire("before")), quorum.Mine)
 
 			for _, command := range commands {
-				must(t, old.Do(t.Context(), command...).Err())
+				testkit.Must(t, old.Do(t.Context(), command...).Err())
 			}
 			name.addr.Store(servers[1].Addr())
 			wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Failed)
-			await(t, "a grant", func() bool { return ask(t, node, patience, limited(acquire("key"))).Verdict == quorum.Mine })
-			await(t, "the subscription to move", func() bool { return subscribed(current) })
+			testkit.Eventually(t, "an acquire succeeds", func() bool { return ask(t, node, patience, withDeadline(acquire("key"))).Verdict == quorum.Mine })
+			testkit.Eventually(t, "the subscription has moved", func() bool { return subscribed(current) })
 		})
 	}
 }
 
-func TestProveReplacementsBackOff(t *testing.T) {
+func TestProveReconnect_BacksOffWhileServerRejectsWrites(t *testing.T) {
 	server := quorumtest.RedisServer(t)
-	must(t, plainClient(t, &redis.Options{Addr: server.Addr()}).ConfigSet(t.Context(), "min-replicas-to-write", "1").Err())
+	testkit.Must(t, plainClient(t, &redis.Options{Addr: server.Addr()}).ConfigSet(t.Context(), "min-replicas-to-write", "1").Err())
 	var name movingName
 	node := open(t, name.options(server.Addr()))
 	began := time.Now()
@@ -82,19 +84,19 @@ func TestProveReplacementsBackOff(t *testing.T) {
 	}
 }
 
-// After a minute without requests, the node first asks for the server's time. If the server rejects that, the requests
-// behind it fail with the server's error.
-func TestARejectedRequestForTheTimeFailsThoseBehindIt(t *testing.T) {
+// After a minute without requests, the node first reads the server's clock again. If the server rejects that call, the
+// requests queued behind it fail with the server's error.
+func TestClockRefresh_RejectionFailsQueuedRequests(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	admin := plainClient(t, &redis.Options{Addr: server.Addr()})
-	must(t, admin.Do(t.Context(), quorumtest.SetUser("locker", "on", ">s3cret", "~*", "+@all")...).Err())
+	testkit.Must(t, admin.Do(t.Context(), quorumtest.SetUser("locker", "on", ">s3cret", "~*", "+@all")...).Err())
 	clk := clock.NewSkewed(clock.System())
 	node, err := redisnode.New(&redis.Options{Addr: server.Addr(), Username: "locker", Password: "s3cret"}, clk)
-	must(t, err)
+	testkit.Must(t, err)
 	defer node.Close()
 	wantVerdict(t, ask(t, node, patience, acquire("before")), quorum.Mine)
 
-	must(t, admin.Do(t.Context(), "ACL", "SETUSER", "locker", "-eval", "-evalsha").Err())
+	testkit.Must(t, admin.Do(t.Context(), "ACL", "SETUSER", "locker", "-eval", "-evalsha").Err())
 	clk.Suspend(61 * time.Second)
 	answer := ask(t, node, patience, acquire("key"))
 	wantError(t, answer, "NOPERM", true, "evalsha")
@@ -132,12 +134,13 @@ func (p *echoingProvider) change(user string) {
 	}
 }
 
-// The old connection carries requests until the new one is open, and a steady load does not keep it in use for good.
-func TestNewCredentialsInterruptNoRequests(t *testing.T) {
+// When the credentials change, the old connection serves requests until the new one is open. It is then closed, even under
+// steady load.
+func TestCredentials_RotationDoesNotInterruptRequests(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	admin := plainClient(t, &redis.Options{Addr: server.Addr()})
 	for _, user := range []string{"first", "second"} {
-		must(t, admin.Do(t.Context(), quorumtest.SetUser(user, "on", ">s3cret", "~*", "+@all")...).Err())
+		testkit.Must(t, admin.Do(t.Context(), quorumtest.SetUser(user, "on", ">s3cret", "~*", "+@all")...).Err())
 	}
 	provider := &echoingProvider{user: "first", listeners: make(map[auth.CredentialsListener]bool)}
 	var dials atomic.Int64
@@ -159,7 +162,7 @@ func TestNewCredentialsInterruptNoRequests(t *testing.T) {
 	}
 
 	provider.change("second")
-	await(t, "a dial without a request", func() bool { return dials.Load() > 1 })
+	testkit.Eventually(t, "the node dials without a request", func() bool { return dials.Load() > 1 })
 	wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Mine)
 	var load sync.WaitGroup
 	var done atomic.Bool
@@ -176,10 +179,10 @@ func TestNewCredentialsInterruptNoRequests(t *testing.T) {
 	defer load.Wait()
 	defer done.Store(true)
 	close(slow)
-	await(t, "the end of the old connection", func() bool { return !strings.Contains(admin.ClientList(t.Context()).Val(), "user=first") })
+	testkit.Eventually(t, "the old connection is closed", func() bool { return !strings.Contains(admin.ClientList(t.Context()).Val(), "user=first") })
 }
 
-func TestALoopOfRejectedLoginsOpensFewConnections(t *testing.T) {
+func TestRejectedLogin_LimitsReconnectRate(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	var name movingName
 	opts := name.options(server.Addr())
@@ -190,14 +193,14 @@ func TestALoopOfRejectedLoginsOpensFewConnections(t *testing.T) {
 		wantError(t, ask(t, node, patience, acquire("key")), "WRONGPASS", true, "")
 	}
 	if dials := name.dials.Load(); dials > calls/2 {
-		t.Errorf("%d dials for %d calls", dials, calls)
+		t.Errorf("%d dials for %d calls, want at most half as many dials", dials, calls)
 	}
-	must(t, plainClient(t, &redis.Options{Addr: server.Addr()}).Do(t.Context(), quorumtest.SetUser("locker", "on", ">s3cret", "~*", "+@all")...).Err())
-	await(t, "a grant", func() bool { return ask(t, node, patience, acquire("key")).Verdict == quorum.Mine })
+	testkit.Must(t, plainClient(t, &redis.Options{Addr: server.Addr()}).Do(t.Context(), quorumtest.SetUser("locker", "on", ">s3cret", "~*", "+@all")...).Err())
+	testkit.Eventually(t, "an acquire succeeds", func() bool { return ask(t, node, patience, acquire("key")).Verdict == quorum.Mine })
 }
 
-// ConnMaxLifetime is set below the timeout of a NAT gateway, which drops older connections without a word.
-func TestAnIdleConnectionIsNotUsedAfterItsLifetime(t *testing.T) {
+// Users set ConnMaxLifetime below the timeout of a NAT gateway that silently drops older connections.
+func TestConnMaxLifetime_ExpiredIdleConnectionIsNotReused(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	var name movingName
 	opts := name.options(server.Addr())

@@ -13,10 +13,12 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // term.lua relies on these facts about INFO, which Redis does not document. "make versions" checks them on each version of
-// Redis and Valkey. The tests play the replicas themselves, and so decide when a link attaches and what it acknowledges.
+// Redis and Valkey. The tests act as the replicas, so they control when a replication link attaches and what it
+// acknowledges.
 
 // A replicationInfo is what one reply of INFO says about the links of a primary.
 type replicationInfo struct {
@@ -30,7 +32,7 @@ var linkLine = regexp.MustCompile(`slave\d+:ip=[^,]*,port=(\d+),state=(\w+),offs
 func readReplication(t *testing.T, primary *redis.Client) replicationInfo {
 	t.Helper()
 	text, err := primary.Info(t.Context()).Result()
-	must(t, err)
+	testkit.Must(t, err)
 	info := replicationInfo{fields: make(map[string]string)}
 	for line := range strings.Lines(text) {
 		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
@@ -59,18 +61,18 @@ func attachLink(t *testing.T, primary *redis.Client, port string, commands ...st
 	t.Helper()
 	before := psyncCalls(t, primary)
 	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", primary.Options().Addr)
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = conn.Close() })
 	// Redis refuses PSYNC while replies are unread.
 	for i, command := range append([]string{"REPLCONF listening-port " + port}, commands...) {
 		_, err = io.WriteString(conn, command+"\r\n")
-		must(t, err)
+		testkit.Must(t, err)
 		if i < len(commands) {
 			_, err = io.ReadFull(conn, make([]byte, len("+OK\r\n")))
-			must(t, err)
+			testkit.Must(t, err)
 		}
 	}
-	await(t, "PSYNC is executed", func() bool { return psyncCalls(t, primary) != before })
+	testkit.Eventually(t, "PSYNC is executed", func() bool { return psyncCalls(t, primary) != before })
 	return conn
 }
 
@@ -78,14 +80,14 @@ func psyncCalls(t *testing.T, primary *redis.Client) string {
 	return primary.InfoMap(t.Context(), "commandstats").Item("Commandstats", "cmdstat_psync")
 }
 
-func TestReplicationFacts_LinksAreCountedAndListedInOrderOfAttachment(t *testing.T) {
+func TestRedisInfo_ListsReplicasInOrderOfAttachment(t *testing.T) {
 	t.Parallel()
 	_, primary, _ := serve(t, redisserver.WithConfig("--repl-diskless-sync", "no"))
 	attachments := 0
 	wantLinks := func(ports ...string) replicationInfo {
 		t.Helper()
 		var info replicationInfo
-		await(t, "all links are online", func() bool {
+		testkit.Eventually(t, "all links are online", func() bool {
 			info = readReplication(t, primary)
 			return slices.Equal(info.states, slices.Repeat([]string{"online"}, len(ports)))
 		})
@@ -108,7 +110,7 @@ func TestReplicationFacts_LinksAreCountedAndListedInOrderOfAttachment(t *testing
 	attach("21003", partial)
 	last := attach("21001", partial)
 	wantLinks("21002", "21003", "21001")
-	must(t, first.Close())
+	testkit.Must(t, first.Close())
 	wantLinks("21003", "21001")
 	attach("21002", partial)
 	if info = wantLinks("21003", "21001", "21002"); info.number("sync_partial_ok") != 3 {
@@ -116,17 +118,17 @@ func TestReplicationFacts_LinksAreCountedAndListedInOrderOfAttachment(t *testing
 	}
 
 	// A link's offset is what that link has acknowledged, and not what the primary has sent.
-	must(t, primary.Set(t.Context(), "key", "value", 0).Err())
+	testkit.Must(t, primary.Set(t.Context(), "key", "value", 0).Err())
 	_, err := io.WriteString(last, "REPLCONF ACK 7\r\n")
-	must(t, err)
-	await(t, "the acknowledgement arrives", func() bool { return slices.Contains(readReplication(t, primary).offsets, "7") })
+	testkit.Must(t, err)
+	testkit.Eventually(t, "the acknowledgement arrives", func() bool { return slices.Contains(readReplication(t, primary).offsets, "7") })
 	if info = wantLinks("21003", "21001", "21002"); !slices.Equal(info.offsets, []string{"0", "7", "0"}) {
 		t.Errorf("the offsets are %v, want 0, 7 and 0", info.offsets)
 	}
 }
 
 // A replica that can fetch the snapshot on a second connection opens its main connection first.
-func TestReplicationFacts_OnlyRedis8ListsALinkBeforeCountingIt(t *testing.T) {
+func TestRedisInfo_OnlyRedis8ListsReplicaBeforeCountingItsSync(t *testing.T) {
 	t.Parallel()
 	_, primary, _ := serve(t, redisserver.WithConfig("--repl-diskless-sync", "yes", "--repl-diskless-sync-delay", "1000"))
 	_ = primary.ConfigSet(t.Context(), "dual-channel-replication-enabled", "yes").Err() // only Valkey has this setting

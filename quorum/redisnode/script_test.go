@@ -12,25 +12,26 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
-func TestScriptForgotten(t *testing.T) {
+func TestScript_IsReloadedAfterScriptFlush(t *testing.T) {
 	_, plain, node := serve(t)
 	for range 2 {
-		must(t, plain.ScriptFlush(t.Context()).Err())
+		testkit.Must(t, plain.ScriptFlush(t.Context()).Err())
 		wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Mine)
 	}
-	must(t, plain.ScriptFlush(t.Context()).Err())
+	testkit.Must(t, plain.ScriptFlush(t.Context()).Err())
 	op := acquire("batch")
 	release, again := op, op
 	release.Kind, release.TTL = quorum.Release, 0
 	again.Value = "another"
-	wantInTurn(t, node, []quorum.Op{op, release, again, op, limited(acquire("other"))},
+	wantVerdicts(t, node, []quorum.Op{op, release, again, op, withDeadline(acquire("other"))},
 		quorum.Mine, quorum.Mine, quorum.Mine, quorum.Other, quorum.Mine)
 }
 
-func wantInTurn(t *testing.T, node *redisnode.Node, batch []quorum.Op, want ...quorum.Verdict) {
+func wantVerdicts(t *testing.T, node *redisnode.Node, batch []quorum.Op, want ...quorum.Verdict) {
 	t.Helper()
 	for i, answer := range askAll(t, node, batch) {
 		if answer.Verdict != want[i] {
@@ -39,11 +40,11 @@ func wantInTurn(t *testing.T, node *redisnode.Node, batch []quorum.Op, want ...q
 	}
 }
 
-func TestUserNeedsOnlyTheDocumentedRights(t *testing.T) {
+func TestACL_DocumentedPermissionsSufficeForLocks(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	opts := &redis.Options{Addr: server.Addr()}
 	asUser := *opts
-	user("+eval", "+evalsha", "+time", "+get", "+set", "+pttl", "+pexpire", "+del")(t, plainClient(t, opts), &asUser)
+	aclUser("+eval", "+evalsha", "+time", "+get", "+set", "+pttl", "+pexpire", "+del")(t, plainClient(t, opts), &asUser)
 	node := open(t, &asUser)
 	for _, kind := range []quorum.Kind{quorum.Acquire, quorum.Extend, quorum.Heal, quorum.Inspect, quorum.Release} {
 		op := acquire("key")
@@ -55,28 +56,28 @@ func TestUserNeedsOnlyTheDocumentedRights(t *testing.T) {
 	wantVerdict(t, ask(t, node, patience, op), quorum.Mine)
 }
 
-// A server whose operator has turned off a command that is optional does not refuse releases that are sent together.
-func TestServerWithoutMGET(t *testing.T) {
+// MGET is only an optimization for batched releases, so they must work on a server that has disabled it.
+func TestBatchedReleases_WorkWithoutMGET(t *testing.T) {
 	node := open(t, &redis.Options{Addr: quorumtest.RedisServer(t, redisserver.WithConfig("--rename-command", "MGET", "")).Addr()})
 	batch := []quorum.Op{acquire("one"), acquire("two")}
-	wantInTurn(t, node, batch, quorum.Mine, quorum.Mine)
+	wantVerdicts(t, node, batch, quorum.Mine, quorum.Mine)
 	for i := range batch {
 		batch[i].Kind, batch[i].TTL, batch[i].Announce = quorum.Release, 0, true
 	}
-	wantInTurn(t, node, batch, quorum.Mine, quorum.Mine)
+	wantVerdicts(t, node, batch, quorum.Mine, quorum.Mine)
 }
 
-// The rights that the package's doc asks for are enough to announce and to listen.
-func TestListenerNeedsOnlyTheDocumentedRights(t *testing.T) {
+// The permissions in the package documentation are enough to publish and receive release announcements.
+func TestACL_DocumentedPermissionsSufficeForWaiters(t *testing.T) {
 	addr := quorumtest.RedisServer(t).Addr()
-	s := newScene(t, addr)
+	s := newWaitFixture(t, addr)
 	rights := strings.Fields("+eval +evalsha +time +get +set +pttl +pexpire +del +exists +zadd +zcard +zrange +zrangebyscore " +
 		"+zrem +zscore +publish +subscribe +unsubscribe +ping resetkeys ~the* ~redlock:* resetchannels &redlock:freed:* &redlock:taken:*")
 	rules := []any{"locker", "on", ">s3cret"}
 	for _, right := range rights {
 		rules = append(rules, right)
 	}
-	must(t, s.plain.Do(t.Context(), quorumtest.SetUser(rules...)...).Err())
+	testkit.Must(t, s.plain.Do(t.Context(), quorumtest.SetUser(rules...)...).Err())
 	opts := &redis.Options{Addr: addr, Username: "locker", Password: "s3cret"}
 	s.stop()
 	s.node = open(t, opts)
@@ -89,7 +90,7 @@ func TestListenerNeedsOnlyTheDocumentedRights(t *testing.T) {
 }
 
 // Redis names a script by the SHA-1 of its source, so a file that the server has in its cache is exactly what was sent.
-func TestProveScripts_AreSentAsCommitted(t *testing.T) {
+func TestProveScripts_SentToServerMatchCommittedFiles(t *testing.T) {
 	wantCached := func(t *testing.T, url string, servers []*redis.Client, files ...string) {
 		t.Helper()
 		vote := acquire("key")
@@ -97,7 +98,7 @@ func TestProveScripts_AreSentAsCommitted(t *testing.T) {
 		wantVerdict(t, ask(t, openURL(t, url), patience, vote), quorum.Quarantined)
 		for _, file := range files {
 			source, err := os.ReadFile("internal/lua/" + file)
-			must(t, err)
+			testkit.Must(t, err)
 			if !slices.ContainsFunc(servers, func(server *redis.Client) bool {
 				return slices.Contains(redis.NewScript(string(source)).Exists(t.Context(), server).Val(), true)
 			}) {

@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// A shared limit is never later than an operation's own, and earlier by little.
-func TestCoarseLimits(t *testing.T) {
+// Deadlines are rounded down so that the operations of a batch can share one. Rounding takes at most 4% of the remaining
+// time.
+func TestRoundLimit_RoundsDeadlineDownSlightly(t *testing.T) {
 	const now = int64(1_700_000_000_000_000)
 	for _, left := range []time.Duration{-time.Second, 0, 1, 3 * ms, 50 * ms, 499 * ms, time.Second, time.Hour} {
 		at := now + left.Microseconds()

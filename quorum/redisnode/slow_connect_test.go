@@ -14,9 +14,10 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// A gate holds up a step of connecting until it is opened.
+// A gate blocks one step of connection setup until the channel is closed.
 type gate chan struct{}
 
 func (g gate) pass(ctx context.Context) error {
@@ -28,7 +29,7 @@ func (g gate) pass(ctx context.Context) error {
 	}
 }
 
-// slowSteps returns, for each step as errors name it, options with which that step waits for the gate.
+// slowSteps maps each step of connection setup, as errors name it, to options that block that step on a gate.
 func slowSteps(t *testing.T) map[string]func(gate) *redis.Options {
 	t.Helper()
 	server := quorumtest.TLSServer(t)
@@ -72,7 +73,7 @@ func slowSteps(t *testing.T) map[string]func(gate) *redis.Options {
 	}
 }
 
-func TestASlowStepIsNamedAndConnectingContinues(t *testing.T) {
+func TestConnect_ErrorNamesSlowStepWhileConnectingContinues(t *testing.T) {
 	for step, options := range slowSteps(t) {
 		t.Run(step, func(t *testing.T) {
 			g := make(gate)
@@ -80,7 +81,7 @@ func TestASlowStepIsNamedAndConnectingContinues(t *testing.T) {
 			opts.DialTimeout = time.Minute
 			node := open(t, opts)
 			var err error
-			await(t, "an error that names the step", func() bool {
+			testkit.Eventually(t, "an error names the step", func() bool {
 				err = ask(t, node, 20*time.Millisecond, acquire("slow")).Err
 				return strings.Contains(err.Error(), step+" has not finished")
 			})
@@ -93,7 +94,7 @@ func TestASlowStepIsNamedAndConnectingContinues(t *testing.T) {
 	}
 }
 
-func TestProveADialThatTimesOutNamesTheStep(t *testing.T) {
+func TestProveDialTimeout_ErrorNamesSlowStep(t *testing.T) {
 	steps := slowSteps(t)
 	for _, step := range []string{"the Dialer", "the name lookup", "the TLS handshake"} {
 		t.Run(step, func(t *testing.T) {
@@ -105,8 +106,9 @@ func TestProveADialThatTimesOutNamesTheStep(t *testing.T) {
 	}
 }
 
-// No request can wait for the dial, and each dial takes longer than the later attempts beside the first may take.
-func TestProveASlowDialSucceeds(t *testing.T) {
+// Each dial takes 5.5s. That exceeds every request's timeout, and the time limit of the extra dials that the node starts
+// alongside the first. The first dial must be allowed to finish.
+func TestProveDial_SucceedsWithinLongDialTimeout(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	node := open(t, &redis.Options{Addr: server.Addr(), DialTimeout: time.Minute, Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
 		select {
@@ -115,11 +117,11 @@ func TestProveASlowDialSucceeds(t *testing.T) {
 		}
 		return new(net.Dialer).DialContext(ctx, network, addr)
 	}})
-	await(t, "a grant", func() bool { return ask(t, node, 200*time.Millisecond, acquire("key")).Verdict == quorum.Mine })
+	testkit.Eventually(t, "an acquire succeeds", func() bool { return ask(t, node, 200*time.Millisecond, acquire("key")).Verdict == quorum.Mine })
 }
 
 // Dials that hang for their long DialTimeout do not keep the node from connecting once the network is back.
-func TestProveHangingDialsDoNotBlockNewOnes(t *testing.T) {
+func TestProveDial_HangingDialsDoNotBlockNewOnes(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	var dials, running, most atomic.Int64
 	node := open(t, &redis.Options{Addr: server.Addr(), DialTimeout: time.Hour, Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -130,14 +132,14 @@ func TestProveHangingDialsDoNotBlockNewOnes(t *testing.T) {
 		}
 		return new(net.Dialer).DialContext(ctx, network, addr)
 	}})
-	await(t, "a grant", func() bool { return ask(t, node, 200*time.Millisecond, acquire("key")).Verdict == quorum.Mine })
-	await(t, "the end of the other dials", func() bool { return running.Load() == 0 })
+	testkit.Eventually(t, "an acquire succeeds", func() bool { return ask(t, node, 200*time.Millisecond, acquire("key")).Verdict == quorum.Mine })
+	testkit.Eventually(t, "the other dials have ended", func() bool { return running.Load() == 0 })
 	if most.Load() > 5 {
 		t.Errorf("%d dials ran at once, want at most 4 and one that was just canceled", most.Load())
 	}
 }
 
-func TestDialOpensTheNextConnectionInAdvance(t *testing.T) {
+func TestDial_OpensConnectionInAdvance(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	var dials atomic.Int64
 	node := open(t, &redis.Options{Addr: server.Addr(), DialTimeout: time.Minute, Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -146,7 +148,7 @@ func TestDialOpensTheNextConnectionInAdvance(t *testing.T) {
 		}
 		return new(net.Dialer).DialContext(ctx, network, addr)
 	}})
-	must(t, node.Dial(t.Context()))
+	testkit.Must(t, node.Dial(t.Context()))
 	wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Mine)
 	if _, is := errors.AsType[*quorum.NodeError](node.Dial(t.Context())); !is {
 		t.Error("a failed Dial returns no NodeError")

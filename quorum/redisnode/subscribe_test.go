@@ -14,31 +14,32 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
-// Whatever happens to the connection or the server, it is listened to again soon, and said so.
-func TestListeningAgain(t *testing.T) {
-	for name, strike := range map[string]func(t *testing.T, server *redisserver.Server, plain *redis.Client){
+// After its Pub/Sub connection or the server fails, the node resubscribes, and announces Listening again.
+func TestAnnouncements_ResubscribeAfterFailure(t *testing.T) {
+	for name, fault := range map[string]func(t *testing.T, server *redisserver.Server, plain *redis.Client){
 		"the connection is killed": func(t *testing.T, _ *redisserver.Server, plain *redis.Client) {
-			must(t, plain.ClientKillByFilter(t.Context(), "TYPE", "pubsub").Err())
+			testkit.Must(t, plain.ClientKillByFilter(t.Context(), "TYPE", "pubsub").Err())
 		},
 		"the server restarts": func(t *testing.T, server *redisserver.Server, _ *redis.Client) {
-			must(t, server.Kill())
-			must(t, server.Restart(t.Context()))
+			testkit.Must(t, server.Kill())
+			testkit.Must(t, server.Restart(t.Context()))
 		},
 		"the server hangs": func(t *testing.T, server *redisserver.Server, _ *redis.Client) {
-			must(t, server.Pause())
+			testkit.Must(t, server.Pause())
 			hangs := time.NewTimer(2500 * time.Millisecond)
 			<-hangs.C
-			must(t, server.Resume())
+			testkit.Must(t, server.Resume())
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			server := quorumtest.RedisServer(t)
-			s := newScene(t, server.Addr())
-			strike(t, server, s.plain)
+			s := newWaitFixture(t, server.Addr())
+			fault(t, server, s.plain)
 			s.hears(quorum.Listening, "")
 			answer := ask(t, s.node, patience, hold("holder"))
 			wantVerdict(t, answer, quorum.Mine)
@@ -49,12 +50,13 @@ func TestListeningAgain(t *testing.T) {
 	}
 }
 
-// A user that may not subscribe hears nothing, and asks less and less often.
-func TestWhoMayNotSubscribe(t *testing.T) {
+// If the ACL forbids the channels, the node delivers no announcements and retries SUBSCRIBE with backoff. Locking still
+// works.
+func TestAnnouncements_BackOffWhenSubscribeIsForbidden(t *testing.T) {
 	quorumtest.NeedsRedis(t, 6, 2, "permissions for channels")
 	server := quorumtest.RedisServer(t)
 	plain := plainClient(t, &redis.Options{Addr: server.Addr()})
-	must(t, plain.Do(t.Context(), "ACL", "SETUSER", "locker", "on", ">s3cret", "~*", "resetchannels", "+@all").Err())
+	testkit.Must(t, plain.Do(t.Context(), "ACL", "SETUSER", "locker", "on", ">s3cret", "~*", "resetchannels", "+@all").Err())
 	node := open(t, &redis.Options{Addr: server.Addr(), Username: "locker", Password: "s3cret"})
 	stop := node.Announcements(lock, "", func(a quorum.Announcement) { t.Errorf("heard %v", a) })
 	defer stop()
@@ -63,35 +65,35 @@ func TestWhoMayNotSubscribe(t *testing.T) {
 		return number(t, text, `cmdstat_subscribe:calls=\d+,usec=\d+,usec_per_call=[\d.]+,rejected_calls=(\d+)`)
 	}
 	before := connections(t, plain)
-	waitFor(t, func() bool { return refused() >= 5 }) // 50 + 100 + 200 + 400 ms
+	testkit.Eventually(t, "SUBSCRIBE has been refused five times", func() bool { return refused() >= 5 }) // 50 + 100 + 200 + 400 ms
 	if opened := connections(t, plain) - before; opened > 8 {
-		t.Errorf("%d connections were opened", opened)
+		t.Errorf("%d connections were opened, want at most 8", opened)
 	}
-	wantVerdict(t, ask(t, node, patience, as("w", 0, hold("holder"))), quorum.Mine)
-	wantVerdict(t, ask(t, node, patience, as("w", 0, hold("other"))), quorum.Other)
+	wantVerdict(t, ask(t, node, patience, asWaiter("w", 0, hold("holder"))), quorum.Mine)
+	wantVerdict(t, ask(t, node, patience, asWaiter("w", 0, hold("other"))), quorum.Other)
 	if answer := ask(t, node, patience, free("holder")); answer.Verdict != quorum.Mine || !answer.Waiting {
 		t.Errorf("release = %+v, want mine, and that somebody waits", answer)
 	}
 }
 
-// Close ends the listening, also while it is being set up again, and joins it.
-func TestCloseEndsListening(t *testing.T) {
+// Close stops the subscriber and waits for it, even while the subscriber is reconnecting.
+func TestClose_StopsSubscriber(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	quorumtest.NoLeaks(t)
 	for _, test := range []struct {
-		name   string
-		strike func()
+		name  string
+		fault func()
 	}{
 		{"listening", func() {}},
-		{"server hangs", func() { must(t, server.Pause()) }},
-		{"nobody is there", func() { must(t, server.Resume()); must(t, server.Kill()) }},
+		{"server hangs", func() { testkit.Must(t, server.Pause()) }},
+		{"server is down", func() { testkit.Must(t, server.Resume()); must(t, server.Kill()) }},
 	} {
 		node, err := redisnode.New(&redis.Options{Addr: server.Addr()}, clock.System())
-		must(t, err)
+		testkit.Must(t, err)
 		stop := node.Announcements(lock, "", func(quorum.Announcement) {})
-		test.strike()
+		test.fault()
 		start := time.Now()
-		must(t, node.Close())
+		testkit.Must(t, node.Close())
 		if took := time.Since(start); took > patience/2 {
 			t.Errorf("%s: Close took %v", test.name, took)
 		}
@@ -100,8 +102,8 @@ func TestCloseEndsListening(t *testing.T) {
 	}
 }
 
-// Any number of listeners share a connection, and leave nothing behind.
-func TestProveAThousandListenersLeaveNothing(t *testing.T) {
+// A thousand listeners share one connection. Once they stop, no subscription, connection or goroutine remains.
+func TestProveAnnouncements_ListenersShareOneConnection(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	quorumtest.NoLeaks(t)
 	plain := plainClient(t, &redis.Options{Addr: server.Addr()})
@@ -116,18 +118,20 @@ func TestProveAThousandListenersLeaveNothing(t *testing.T) {
 	}
 	listening.Wait()
 	if opened := connections(t, plain) - before; opened != 1 {
-		t.Errorf("%d connections were opened", opened)
+		t.Errorf("%d connections were opened, want 1", opened)
 	}
 	if more := runtime.NumGoroutine() - goroutines; more > 5 {
-		t.Errorf("%d goroutines more", more)
+		t.Errorf("%d additional goroutines, want at most 5", more)
 	}
 	channels := func() int { return len(plain.PubSubChannels(t.Context(), "*").Val()) }
 	if n := channels(); n != 128 {
-		t.Errorf("%d channels", n)
+		t.Errorf("%d subscribed channels, want 128", n)
 	}
 	for _, stop := range stops {
 		stop()
 	}
 	clients := func() int { return len(strings.Split(strings.TrimSpace(plain.ClientList(t.Context()).Val()), "\n")) }
-	waitFor(t, func() bool { return channels() == 0 && clients() == 2 && runtime.NumGoroutine() <= goroutines })
+	testkit.Eventually(t, "the subscriber has exited", func() bool {
+		return channels() == 0 && clients() == 2 && runtime.NumGoroutine() <= goroutines
+	})
 }

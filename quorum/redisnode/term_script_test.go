@@ -10,11 +10,13 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lua"
 )
 
-// These tests run term.lua on a real server, but supply its INFO and TIME. replication_facts_test.go checks that servers report
-// what the tests supply.
+// These tests run term.lua on a real server, but with fake INFO and TIME replies. replication_facts_test.go checks that
+// real servers report what these tests supply. A term is a period in which one primary has kept a majority of its group; a
+// new term starts a quarantine. A probe is a write that replicas acknowledge to prove that they stayed attached.
 
 const (
 	metaKey = "redlock:meta"
@@ -59,7 +61,7 @@ type termReply struct {
 // newScriptedPrimary returns an open primary whose replicas, on the ports from 1 on, are up to date.
 func newScriptedPrimary(t *testing.T, client *redis.Client, replicas int, version string) *scriptedPrimary {
 	t.Helper()
-	must(t, client.Del(t.Context(), metaKey).Err())
+	testkit.Must(t, client.Del(t.Context(), metaKey).Err())
 	p := &scriptedPrimary{t: t, client: client, declared: replicas, now: time.Hour, fields: map[string]any{
 		"redis_version": version, "run_id": "run1", "uptime_in_seconds": 100, "role": "master", "master_replid": "id1",
 		"master_replid2": 0, "master_repl_offset": probeOffset, "sync_full": 10, "sync_partial_ok": 10, "evicted_keys": 5,
@@ -90,9 +92,9 @@ func (p *scriptedPrimary) check(links ...string) termReply {
 	ctx := p.t.Context()
 	r, err := p.client.Eval(ctx, suppliedInfo+lua.Term.Source, []string{metaKey},
 		p.declared, p.observer, info.String()+"\r\n", int(p.now.Seconds())).Slice()
-	must(p.t, err)
+	testkit.Must(p.t, err)
 	quarantined := p.stored()["open"] != "yes"
-	must(p.t, p.client.HSet(ctx, metaKey, "open", "yes").Err())
+	testkit.Must(p.t, p.client.HSet(ctx, metaKey, "open", "yes").Err())
 	n := func(i int) int64 { return r[i].(int64) }
 	return termReply{
 		Term:   quorum.Term{ID: r[0].(string), Cause: quorum.TermCause(n(5)), Pending: quorum.TermCause(n(6)), Avoidable: n(7) == 1},
@@ -103,7 +105,7 @@ func (p *scriptedPrimary) check(links ...string) termReply {
 func (p *scriptedPrimary) stored() map[string]string {
 	p.t.Helper()
 	fields, err := p.client.HGetAll(p.t.Context(), metaKey).Result()
-	must(p.t, err)
+	testkit.Must(p.t, err)
 	return fields
 }
 
@@ -129,12 +131,12 @@ func (p *scriptedPrimary) want(want string, links ...string) termReply {
 	return r
 }
 
-// promote makes the primary the heir of a pair.
+// promote simulates a failover: the server is now a promoted replica.
 func (p *scriptedPrimary) promote() {
 	maps.Copy(p.fields, map[string]any{"run_id": "run2", "master_replid": "id2", "master_replid2": "id1"})
 }
 
-func TestTermScript_ReconnectionNeedsAMajorityOfOldLinks(t *testing.T) {
+func TestTermScript_ReconnectionAvoidsQuarantineIfMajorityStayedAttached(t *testing.T) {
 	_, client, _ := serve(t)
 	type links = []string
 	const redis7, redis8 = "7.2.4", "8.0.2"
@@ -186,7 +188,7 @@ func TestTermScript_ReconnectionNeedsAMajorityOfOldLinks(t *testing.T) {
 	}
 }
 
-func TestTermScript_Probe(t *testing.T) {
+func TestTermScript_PendingProbeIsVerifiedOrStartsQuarantine(t *testing.T) {
 	_, client, _ := serve(t)
 	for name, test := range map[string]func(*scriptedPrimary){
 		"times out": func(p *scriptedPrimary) {
@@ -225,8 +227,8 @@ func TestTermScript_Probe(t *testing.T) {
 	}
 }
 
-// A link can join a snapshot that is running, and so get beyond wait_bgsave without another fork.
-func TestTermScript_Redis8TrustsForksOnlyBetweenSnapshots(t *testing.T) {
+// A replica can join a snapshot that is already running, and so get past the state wait_bgsave without another fork.
+func TestTermScript_Redis8TrustsForkCountOnlyBetweenSnapshots(t *testing.T) {
 	_, client, _ := serve(t)
 	for endSeen, want := range map[bool]string{false: begins, true: probes} {
 		p := newScriptedPrimary(t, client, 2, "8.0.2")
@@ -263,7 +265,7 @@ func TestTermScript_CountsSilentReplicasIfTheyCouldConfirmLocks(t *testing.T) {
 	}
 }
 
-func TestTermScript_HeirWorksAloneUntilAReplicaHasAcknowledged(t *testing.T) {
+func TestTermScript_PromotedReplicaWorksAloneUntilItHasReplica(t *testing.T) {
 	_, client, _ := serve(t)
 	for _, first := range []string{upToDate(1), silent(1)} {
 		p := newScriptedPrimary(t, client, 1, "7.0.15")
@@ -288,10 +290,10 @@ func TestTermScript_HeirWorksAloneUntilAReplicaHasAcknowledged(t *testing.T) {
 	}
 }
 
-func TestTermScript_ObserverReportsTheCauseThatAClientRecords(t *testing.T) {
+func TestTermScript_ObserverReportsSameCauseAsClient(t *testing.T) {
 	_, client, _ := serve(t)
 	for want, event := range map[quorum.TermCause]func(*scriptedPrimary){
-		quorum.TermFirstUse:        func(p *scriptedPrimary) { must(t, client.HDel(p.t.Context(), metaKey, "replid").Err()) },
+		quorum.TermFirstUse:        func(p *scriptedPrimary) { testkit.Must(t, client.HDel(p.t.Context(), metaKey, "replid").Err()) },
 		quorum.TermNewPrimary:      (*scriptedPrimary).promote,
 		quorum.TermEviction:        func(p *scriptedPrimary) { p.add("evicted_keys", 1) },
 		quorum.TermReconnection:    func(p *scriptedPrimary) { p.add("sync_partial_ok", 2) },
@@ -315,7 +317,7 @@ func TestTermScript_ObserverReportsTheCauseThatAClientRecords(t *testing.T) {
 	}
 }
 
-func TestTermScript_ObserverWritesNoProbe(t *testing.T) {
+func TestTermScript_ObserverDoesNotWriteProbe(t *testing.T) {
 	_, client, _ := serve(t)
 	p := newScriptedPrimary(t, client, 2, "7.0.15")
 	before := p.stored()
@@ -329,21 +331,22 @@ func TestTermScript_ObserverWritesNoProbe(t *testing.T) {
 	}
 }
 
-// An observer writes to a primary that was never opened, but may have declared too few replicas.
-func TestTermScript_ObserverVerifiesNoProbe(t *testing.T) {
+// An observer does write to a primary that was never opened. It must not verify a probe there, because it may have declared
+// too few replicas.
+func TestTermScript_ObserverDoesNotVerifyProbe(t *testing.T) {
 	_, client, _ := serve(t)
 	p := newScriptedPrimary(t, client, 4, "7.0.15")
 	p.add("sync_partial_ok", 1)
 	p.want(probes, upToDate(1), upToDate(2), upToDate(3))
-	must(t, client.HDel(t.Context(), metaKey, "open").Err())
+	testkit.Must(t, client.HDel(t.Context(), metaKey, "open").Err())
 	born := p.stored()["born"]
 	p.observer, p.declared, p.now = true, 2, p.now+time.Second
 	if p.check(pastProbe(1), upToDate(3)); p.stored()["born"] == born {
-		t.Error("the quarantine has not begun anew")
+		t.Error("the quarantine's start is unchanged, want it restarted")
 	}
 }
 
-func TestTermScript_CauseLastsAsLongAsItsTerm(t *testing.T) {
+func TestTermScript_KeepsCauseUntilNextTerm(t *testing.T) {
 	_, client, _ := serve(t)
 	p := newScriptedPrimary(t, client, 2, "7.0.15")
 	p.add("sync_partial_ok", 1)
@@ -353,7 +356,7 @@ func TestTermScript_CauseLastsAsLongAsItsTerm(t *testing.T) {
 		t.Errorf("after a harmless reconnection, the cause is %v", got)
 	}
 	p.add("evicted_keys", 1)
-	must(t, client.HSet(t.Context(), metaKey, "evicted", p.fields["evicted_keys"]).Err()) // as an older client begins a term
+	testkit.Must(t, client.HSet(t.Context(), metaKey, "evicted", p.fields["evicted_keys"]).Err()) // as an older client begins a term
 	if got := p.want(continues, pastProbe(1), upToDate(2)).Cause; got != quorum.NoTermCause {
 		t.Errorf("the term of an older client has the cause %v", got)
 	}

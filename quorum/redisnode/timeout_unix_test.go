@@ -10,8 +10,9 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 )
 
-// A server that owes a reply is silent unless replies wait to be read, and somebody is free to read them.
-func TestSilence(t *testing.T) {
+// A server with an overdue reply counts as unresponsive, unless a reply is waiting in the socket and the read loop is free
+// to read it.
+func TestSilence_ExcludesRepliesWaitingToBeRead(t *testing.T) {
 	tests := map[string]struct {
 		unread, writing, silent bool
 	}{
@@ -39,8 +40,8 @@ func TestSilence(t *testing.T) {
 	}
 }
 
-// A request gets more time only as long as replies wait to be read. If the server falls silent then, the request fails soon.
-func TestMoreTimeOnlyWhileRepliesAreUnread(t *testing.T) {
+// An overdue request gets extra time only while replies are waiting in the socket. Once they are read, it soon fails.
+func TestTimeout_IsExtendedOnlyWhileRepliesAreUnread(t *testing.T) {
 	here, there := loopback(t)
 	now := time.Now()
 	late := &request{deadline: now}
@@ -58,7 +59,7 @@ func TestMoreTimeOnlyWhileRepliesAreUnread(t *testing.T) {
 	}
 	node.link.heard = now
 	if failed := node.takeLate(now.Add(recently)); len(failed) != 1 {
-		t.Error("it still waits, though the only reply has been read")
+		t.Error("the request has not failed, want a timeout once the only reply is read")
 	}
 }
 

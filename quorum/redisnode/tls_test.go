@@ -17,10 +17,11 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
-func TestTLS(t *testing.T) {
+func TestTLS_VerifiesServerCertificate(t *testing.T) {
 	secure := quorumtest.TLSServer(t)
 	addr, roots := secure.TLSAddr, secure.Roots
 	quorumtest.NoLeaks(t)
@@ -38,7 +39,7 @@ func TestTLS(t *testing.T) {
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			node := open(t, tc.opts)
-			answer := ask(t, node, patience, limited(acquire("key")))
+			answer := ask(t, node, patience, withDeadline(acquire("key")))
 			if tc.problem != "" {
 				wantError(t, answer, "", true, tc.problem)
 				return
@@ -49,9 +50,9 @@ func TestTLS(t *testing.T) {
 	}
 }
 
-// With TLS 1.3 the client learns of the rejection after its handshake, now and then only from a failed write. Hence the
-// repetitions.
-func TestRejectedClientCertificate(t *testing.T) {
+// With TLS 1.3, the client learns of the rejection only after its handshake, and sometimes only from a failed write. The
+// test repeats the attempt to cover those cases.
+func TestTLS_ExplainsRejectedClientCertificate(t *testing.T) {
 	secure := quorumtest.TLSServer(t, redisserver.WithConfig("--tls-auth-clients", "yes"))
 	addr, roots := secure.TLSAddr, secure.Roots
 	unknown := quorumtest.TLSServer(t).Certificate
@@ -86,7 +87,7 @@ func TestRejectedClientCertificate(t *testing.T) {
 	}
 }
 
-func TestTLSAndPlainPortsMixedUp(t *testing.T) {
+func TestTLS_ExplainsMixedUpPorts(t *testing.T) {
 	secure := quorumtest.TLSServer(t)
 	server, addr, roots := secure.Server, secure.TLSAddr, secure.Roots
 	quorumtest.NoLeaks(t)
@@ -104,20 +105,21 @@ func TestTLSAndPlainPortsMixedUp(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			node := open(t, tc.opts)
 			wantError(t, ask(t, node, patience, acquire("key")), "", false, tc.advice)
-			// Operations have less time than a connection needs to fail. They repeat what is known from the last one.
+			// This request times out before a new connection can fail, so its error repeats the previous connection's
+			// advice.
 			wantError(t, ask(t, node, time.Millisecond, acquire("key")), "", false, tc.advice)
 		})
 	}
 }
 
-func TestDeadlineEndsTLSHandshake(t *testing.T) {
+func TestTLS_RequestDeadlineAppliesDuringHandshake(t *testing.T) {
 	secure := quorumtest.TLSServer(t)
 	server, addr, roots := secure.Server, secure.TLSAddr, secure.Roots
 	quorumtest.NoLeaks(t)
 	node := open(t, &redis.Options{Addr: addr, TLSConfig: &tls.Config{RootCAs: roots}})
-	must(t, server.Pause())
+	testkit.Must(t, server.Pause())
 	wantError(t, ask(t, node, 50*time.Millisecond, acquire("key")), "", false, "deadline exceeded")
-	must(t, server.Resume())
+	testkit.Must(t, server.Resume())
 	wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Mine)
 }
 
@@ -131,22 +133,22 @@ func TestSentinelURL_VerifiesEachHostOnRequest(t *testing.T) {
 		"sentinel resolve-hostnames yes", "sentinel announce-hostnames yes", "sentinel monitor m localhost "+port+" 2"))
 	roots := primary.Roots.Clone()
 	certificate, err := x509.ParseCertificate(sentinel.Certificate.Certificate[0])
-	must(t, err)
+	testkit.Must(t, err)
 	roots.AddCert(certificate)
 	url := "rediss+sentinel://" + sentinel.TLSAddr + "?master_name=m&replicas=0&tls_verify_node_host="
 
 	for _, eachHost := range []bool{false, true} {
 		endpoint, err := redisnode.ParseEndpoint(url + strconv.FormatBool(eachHost))
-		must(t, err)
+		testkit.Must(t, err)
 		endpoint.Options.TLSConfig.RootCAs = roots
 		node, err := endpoint.NewNode(clock.System())
-		must(t, err)
-		if answer := ask(t, node, patience, limited(acquire("key"))); eachHost {
+		testkit.Must(t, err)
+		if answer := ask(t, node, patience, withDeadline(acquire("key"))); eachHost {
 			wantError(t, answer, "", true, "primary localhost:"+port+" (named by Sentinel "+sentinel.TLSAddr+"): tls: failed to verify")
 		} else {
 			wantVerdict(t, answer, quorum.Mine)
 		}
-		must(t, node.Close())
+		testkit.Must(t, node.Close())
 	}
 	if _, err := redisnode.ParseEndpoint(url + "maybe"); err == nil || !strings.Contains(err.Error(), "neither true nor false") {
 		t.Errorf("an invalid value: got the error %v", err)

@@ -14,38 +14,39 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
-// A mint is a server that numbers grants, seen from before and behind.
-type mint struct {
+// A tokenServer is a server that issues fencing tokens, with a node and a plain client connected to it.
+type tokenServer struct {
 	*testing.T
 	plain *redis.Client
 	node  *redisnode.Node
 }
 
-func newMint(t *testing.T) mint {
+func newTokenServer(t *testing.T) tokenServer {
 	opts := &redis.Options{Addr: quorumtest.RedisServer(t).Addr()}
-	return mint{t, plainClient(t, opts), open(t, opts)}
+	return tokenServer{t, plainClient(t, opts), open(t, opts)}
 }
 
 const meta = "redlock:meta"
 
-// hinted is an acquire that asks for a number. The longest TTL is an hour.
+// hinted returns an acquire that requests a fencing token of at least hint, with a MaxTTL of one hour.
 func hinted(key string, hint uint64) quorum.Op {
 	op := acquire(key)
 	op.TokenHint, op.MaxTTL = hint, time.Hour
 	return op
 }
 
-func (m mint) token(op quorum.Op) uint64 {
+func (m tokenServer) token(op quorum.Op) uint64 {
 	m.Helper()
 	answer := ask(m, m.node, patience, op)
 	wantVerdict(m, answer, quorum.Mine)
 	return answer.Token
 }
 
-func (m mint) wantToken(op quorum.Op, want uint64) {
+func (m tokenServer) wantToken(op quorum.Op, want uint64) {
 	m.Helper()
 	if got := m.token(op); got != want {
 		m.Fatalf("%v of %q with hint %d = token %d, want %d", op.Kind, op.Key, op.TokenHint, got, want)
@@ -53,26 +54,26 @@ func (m mint) wantToken(op quorum.Op, want uint64) {
 }
 
 // free releases the key of an acquire.
-func (m mint) free(op quorum.Op) {
+func (m tokenServer) free(op quorum.Op) {
 	m.Helper()
 	op.Kind, op.TTL = quorum.Release, 0
 	wantVerdict(m, ask(m, m.node, patience, op), quorum.Mine)
 }
 
-// know sets what the server knows of all counters, in whole periods of an hour before the present one.
-func (m mint) know(ago int64, cur, prev, floor string) {
+// setBounds stores the upper bounds of all counters (see tokens.lua), as if last written ago one-hour periods earlier.
+func (m tokenServer) setBounds(ago int64, cur, prev, floor string) {
 	m.Helper()
-	must(m, m.plain.Del(m.Context(), meta).Err())
+	testkit.Must(m, m.plain.Del(m.Context(), meta).Err())
 	m.set("tmax", "3600000", "period", strconv.FormatInt(m.period()-ago, 10), "cur", cur, "prev", prev, "floor", floor)
 }
 
-func (m mint) set(fields ...string) {
+func (m tokenServer) set(fields ...string) {
 	m.Helper()
-	must(m, m.plain.HSet(m.Context(), meta, fields).Err())
+	testkit.Must(m, m.plain.HSet(m.Context(), meta, fields).Err())
 }
 
-// period is the number of the present hour, which does not end soon.
-func (m mint) period() int64 {
+// period returns the number of the current hour since 1970. If that hour is about to end, it waits for the next one.
+func (m tokenServer) period() int64 {
 	m.Helper()
 	for {
 		now := m.plain.Time(m.Context()).Val()
@@ -85,30 +86,32 @@ func (m mint) period() int64 {
 	}
 }
 
-// What is known of forgotten counters moves from period to period, and is never less than they were.
-func TestFloorRotates(t *testing.T) {
-	m := newMint(t)
+// A key without a counter starts above every counter that may have expired. As periods of MaxTTL pass, that floor takes
+// over the bounds of the previous period (100) and then of the current one (1000).
+func TestToken_FloorCoversExpiredCounters(t *testing.T) {
+	m := newTokenServer(t)
 	tests := map[string]struct {
 		ago  int64
-		want uint64 // of a fresh name with the hint 1
+		want uint64 // the token of a new key with the hint 1
 	}{
-		"in the period of the last number, its own counters are still there": {0, 11},
-		"in the next one, those of the period before it are":                 {1, 101},
-		"later all may have gone":                                            {2, 1001},
-		"much later too":                                                     {1000, 1001},
-		"and if the clock was set back, who knows":                           {-1, 1001},
+		"in the same period":           {0, 11},
+		"one period later":             {1, 101},
+		"two periods later":            {2, 1001},
+		"much later":                   {1000, 1001},
+		"after the clock was set back": {-1, 1001},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(*testing.T) {
-			m.know(tc.ago, "1000", "100", "10")
+			m.setBounds(tc.ago, "1000", "100", "10")
 			m.wantToken(hinted(name, 1), tc.want)
 		})
 	}
 }
 
-// A hint that is above everything is the token. All tokens here have as many digits as those of real clocks.
-func TestHintsAsTokens(t *testing.T) {
-	m := newMint(t)
+// The hint becomes the token if it exceeds both the counter and the floor. The tokens here have as many digits as real
+// ones, which are microsecond timestamps.
+func TestToken_UsesHintIfAboveCounterAndFloor(t *testing.T) {
+	m := newTokenServer(t)
 	const second, base = 1_000_000, 1_700_000_000_000_000 // 2023
 	tests := map[string]struct {
 		ago                 int64
@@ -120,15 +123,15 @@ func TestHintsAsTokens(t *testing.T) {
 		"below the counter":                 {0, base + 2*second, base + second + 1, base + 2*second + 1},
 		"at the floor":                      {0, 0, base + second, base + second + 1},
 		"below the floor, over the counter": {0, base + 1, base + 2, base + second + 1},
-		"beyond all that was written down":  {0, base + 2*second, base + 10*second, base + 10*second},
+		"above the stored upper bound":      {0, base + 2*second, base + 10*second, base + 10*second},
 		"when counters may be forgotten":    {2, 0, base + 2*second, base + 9*second + 1},
 		"when the clock was set back":       {-1, 0, base + 2*second, base + 9*second + 1},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			m.know(tc.ago, fmt.Sprint(uint64(base+9*second)), "0", fmt.Sprint(uint64(base+second)))
+			m.setBounds(tc.ago, fmt.Sprint(uint64(base+9*second)), "0", fmt.Sprint(uint64(base+second)))
 			if tc.counter > 0 {
-				must(t, m.plain.Set(t.Context(), "redlock:token:"+name, tc.counter, time.Minute).Err())
+				testkit.Must(t, m.plain.Set(t.Context(), "redlock:token:"+name, tc.counter, time.Minute).Err())
 			}
 			m.wantToken(hinted(name, tc.hint), tc.want)
 			if stored := m.plain.Get(t.Context(), "redlock:token:"+name).Val(); stored != fmt.Sprint(tc.want) {
@@ -138,16 +141,17 @@ func TestHintsAsTokens(t *testing.T) {
 	}
 }
 
-// What the script writes down is what it reads again, and reaches beyond each number by a second at most.
-func TestMetaIsWrittenAhead(t *testing.T) {
-	m := newMint(t)
-	m.know(1, "1000", "2000", "10")
+// The script stores the upper bound "cur" at most one second of tokens ahead of the latest token, and leaves the other
+// fields stable across calls.
+func TestToken_StoredUpperBoundStaysAheadOfCounter(t *testing.T) {
+	m := newTokenServer(t)
+	m.setBounds(1, "1000", "2000", "10")
 	m.set("run", "somebody else's")
 	for range 3 {
 		token := m.token(hinted("key", 5_000_001))
 		got := m.plain.HGetAll(t.Context(), meta).Val()
 		cur, err := strconv.ParseUint(got["cur"], 10, 64)
-		must(t, err)
+		testkit.Must(t, err)
 		if cur < token || cur > token+1_000_000 {
 			t.Errorf("cur = %d with a counter of %d, want at least that and up to a second more", cur, token)
 		}
@@ -162,11 +166,11 @@ func TestMetaIsWrittenAhead(t *testing.T) {
 	}
 }
 
-// The longest TTL that anybody names counts for all, also for the life of counters.
-func TestLongestTTLCounts(t *testing.T) {
-	m := newMint(t)
+// The server keeps the longest MaxTTL that any client has sent, and every counter lives twice that long.
+func TestToken_CounterLifetimeFollowsLongestMaxTTL(t *testing.T) {
+	m := newTokenServer(t)
 	for i, maxTTL := range []time.Duration{time.Minute, time.Hour, time.Second} {
-		hint := uint64(i+1) * 10_000_000 // well above what counts as forgotten when periods change
+		hint := uint64(i+1) * 10_000_000 // well above the floor, which rises when the period changes
 		op := hinted(fmt.Sprint("key ", i), hint)
 		op.MaxTTL = maxTTL
 		m.wantToken(op, hint)
@@ -177,21 +181,22 @@ func TestLongestTTLCounts(t *testing.T) {
 		}
 	}
 	if tmax := m.plain.HGet(t.Context(), meta, "tmax").Val(); tmax != "3600000" {
-		t.Errorf("tmax = %s", tmax)
+		t.Errorf("tmax = %s, want 3600000", tmax)
 	}
 }
 
-// A longer TTL makes longer periods, with other numbers: nothing that may have been forgotten is lost.
-func TestFloorSurvivesALongerTTL(t *testing.T) {
-	m := newMint(t)
-	m.know(0, "1000", "100", "10")
+// A longer MaxTTL renumbers the periods. The floor must still cover every counter that may have expired.
+func TestToken_FloorSurvivesLongerMaxTTL(t *testing.T) {
+	m := newTokenServer(t)
+	m.setBounds(0, "1000", "100", "10")
 	op := hinted("key", 1)
 	op.MaxTTL += time.Millisecond
 	m.wantToken(op, 1001)
 }
 
-// What somebody has written to the counters' keys fails what needs them, and takes no lock.
-func TestSpoiltCounters(t *testing.T) {
+// If a counter or the metadata key holds invalid data, operations that need a token fail and change nothing. Operations
+// without a token still work.
+func TestToken_CorruptCounterFailsWithoutAcquiring(t *testing.T) {
 	tests := map[string]struct {
 		spoil []any
 		words string
@@ -208,11 +213,11 @@ func TestSpoiltCounters(t *testing.T) {
 		"a counter of a list": {[]any{"RPUSH", "redlock:token:the key", "x"}, "WRONGTYPE"},
 		"meta of a list":      {[]any{"RPUSH", meta, "x"}, "WRONGTYPE"},
 	}
-	m := newMint(t)
+	m := newTokenServer(t)
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			must(t, m.plain.FlushAll(t.Context()).Err())
-			must(t, m.plain.Do(t.Context(), tc.spoil...).Err())
+			testkit.Must(t, m.plain.FlushAll(t.Context()).Err())
+			testkit.Must(t, m.plain.Do(t.Context(), tc.spoil...).Err())
 			before := m.dump()
 			code, _, _ := strings.Cut(tc.words+" ", " ")
 			if code != "WRONGTYPE" {
@@ -232,15 +237,15 @@ func TestSpoiltCounters(t *testing.T) {
 	}
 }
 
-// handOver hands the key of an acquire over, with a number.
+// handOver returns an operation that hands over the key of acquire(key), and requests a token.
 func handOver(key string, hint uint64) quorum.Op {
 	op := hinted(key, hint)
 	op.Kind, op.Next = quorum.HandOver, "the next"
 	return op
 }
 
-// dump is what is under which key.
-func (m mint) dump() string {
+// dump returns all of the server's keys and values.
+func (m tokenServer) dump() string {
 	m.Helper()
 	keys := m.plain.Keys(m.Context(), "*").Val()
 	slices.Sort(keys)
@@ -250,18 +255,19 @@ func (m mint) dump() string {
 	return fmt.Sprintf("%q", keys)
 }
 
-// A number costs one command more, and one or two a call; no number costs none.
-func TestCommandsOfANumberedGrant(t *testing.T) {
+// A token costs one extra Redis command per acquire, plus a few per script call. An acquire without a token costs nothing
+// extra.
+func TestToken_CostsOneExtraCommandPerAcquire(t *testing.T) {
 	quorumtest.NeedsRedis(t, 7, 0, "a SET that returns what it finds")
-	m := newMint(t)
-	m.token(hinted("warm", 1<<50)) // this writes down that there are counters up to somewhat more
+	m := newTokenServer(t)
+	m.token(hinted("warm", 1<<50)) // stores an upper bound slightly above 1<<50
 	tests := map[string]struct {
 		size int
 		hint uint64
-		most time.Duration // MaxTTL, if not that of the grant before
+		most time.Duration // MaxTTL, if it differs from the warm-up's
 		want map[string]int
 	}{
-		"without number":                 {10, 0, 0, map[string]int{"set": 10}},
+		"without a token":                {10, 0, 0, map[string]int{"set": 10}},
 		"one":                            {1, 1<<50 + 1, 0, map[string]int{"set": 2, "hmget": 1}},
 		"ten":                            {10, 1<<50 + 1, 0, map[string]int{"set": 20, "hmget": 1}},
 		"ten far ahead":                  {10, 1<<50 + 1e9, 0, map[string]int{"set": 20, "get": 1, "hmget": 3, "hset": 1}},
@@ -274,14 +280,14 @@ func TestCommandsOfANumberedGrant(t *testing.T) {
 				batch[i] = hinted(fmt.Sprint(name, i), tc.hint)
 				batch[i].MaxTTL = cmp.Or(tc.most, batch[i].MaxTTL)
 			}
-			must(t, m.plain.ConfigResetStat(t.Context()).Err())
+			testkit.Must(t, m.plain.ConfigResetStat(t.Context()).Err())
 			for _, answer := range askAll(t, m.node, batch) {
 				wantVerdict(t, answer, quorum.Mine)
 			}
 			stats := m.plain.Info(t.Context(), "commandstats").Val()
 			for _, command := range []string{"set", "get", "hmget", "hset", "del", "pttl", "pexpire", "exists"} {
 				if got := number(t, stats, "cmdstat_"+command+`:calls=(\d+)`); got != tc.want[command] {
-					t.Errorf("%d times %s, want %d", got, command, tc.want[command])
+					t.Errorf("%d calls of %s, want %d", got, command, tc.want[command])
 				}
 			}
 		})

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestParseURL(t *testing.T) {
+func TestParseURL_AcceptsValidURLsAndHidesPasswordInErrors(t *testing.T) {
 	tests := map[string]struct{ url, addr, user, password, problem string }{
 		"host alone":               {url: "redis://example.com", addr: "example.com:6379"},
 		"everything":               {url: "redis://alice:pa%2Fss%40@example.com:7000/2?dial_timeout=1s", addr: "example.com:7000", user: "alice", password: "pa/ss@"},
@@ -65,7 +65,7 @@ func TestParseURL(t *testing.T) {
 	}
 }
 
-// However a URL is mangled, an error does not tell the password: s3cr3t and what follows it.
+// However malformed a URL is, the error never contains the password, which starts with s3cr3t.
 func FuzzParseURL(f *testing.F) {
 	f.Add("redis://", "alice:", "", "@", "example.com/1")
 	f.Add("rediss://", ":", "/x", "@", "example.com?pool_size=9")
@@ -78,7 +78,7 @@ func FuzzParseURL(f *testing.F) {
 		}
 		_, err := ParseURL(scheme + user + "s3cr3t" + rest + at + host)
 		if err != nil && strings.Contains(err.Error(), "s3cr3t") {
-			t.Errorf("error tells the password: %v", err)
+			t.Errorf("the error contains the password: %v", err)
 		}
 	})
 }

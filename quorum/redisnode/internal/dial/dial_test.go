@@ -25,13 +25,13 @@ func dialing(t *testing.T, timeout time.Duration, dial Func) (*Dialer, net.Conn)
 	return d, c
 }
 
-// until is a dial that lasts as long as it is let.
-func until(ctx context.Context, _, _ string) (net.Conn, error) {
+// hangingDial blocks until its context is done.
+func hangingDial(ctx context.Context, _, _ string) (net.Conn, error) {
 	<-ctx.Done()
 	return nil, ctx.Err()
 }
 
-func TestFailedDial(t *testing.T) {
+func TestConn_RemembersFailedDial(t *testing.T) {
 	broken := errors.New("broken")
 	var dials atomic.Int32
 	_, c := dialing(t, time.Minute, func(context.Context, string, string) (net.Conn, error) {
@@ -39,37 +39,37 @@ func TestFailedDial(t *testing.T) {
 		return nil, broken
 	})
 	if _, err := c.(*Conn).SyscallConn(); err != nil {
-		t.Errorf("before the dial, a look at the socket says %v", err)
+		t.Errorf("SyscallConn before the dial = %v, want nil", err)
 	}
 	for range 2 {
 		_, err := c.Write([]byte("x"))
 		if stripped := errors.Unwrap(err); !errors.Is(stripped, broken) {
-			t.Errorf("one layer below %v is %v, want what the dial said", err, stripped)
+			t.Errorf("Unwrap(%v) = %v, want the dial's error", err, stripped)
 		}
 	}
 	if n := dials.Load(); n != 1 {
-		t.Errorf("%d dials for one connection", n)
+		t.Errorf("%d dials for one connection, want 1", n)
 	}
 	if _, err := c.(*Conn).SyscallConn(); !errors.Is(err, broken) {
-		t.Errorf("after the dial, a look at the socket says %v", err)
+		t.Errorf("SyscallConn after the dial = %v, want the dial's error", err)
 	}
 }
 
-func TestDialEnds(t *testing.T) {
+func TestConn_PendingDialEndsOnDeadlineOrClose(t *testing.T) {
 	tests := map[string]struct {
 		end  func(*Dialer, net.Conn)
 		want error
 	}{
-		"at the deadline for writing": {func(_ *Dialer, c net.Conn) { _ = c.SetWriteDeadline(time.Now().Add(ms)) }, os.ErrDeadlineExceeded},
-		"at a deadline in the past":   {func(_ *Dialer, c net.Conn) { _ = c.SetDeadline(time.Now().Add(-ms)) }, os.ErrDeadlineExceeded},
-		"at the dial timeout":         {func(*Dialer, net.Conn) {}, os.ErrDeadlineExceeded},
-		"with the connection":         {func(_ *Dialer, c net.Conn) { _ = c.Close() }, net.ErrClosed},
-		"with the node":               {func(d *Dialer, _ net.Conn) { d.Stop() }, net.ErrClosed},
-		"after the node":              {func(d *Dialer, _ net.Conn) { d.Stop(); d.Join() }, net.ErrClosed},
+		"at the deadline for writing":      {func(_ *Dialer, c net.Conn) { _ = c.SetWriteDeadline(time.Now().Add(ms)) }, os.ErrDeadlineExceeded},
+		"at a deadline in the past":        {func(_ *Dialer, c net.Conn) { _ = c.SetDeadline(time.Now().Add(-ms)) }, os.ErrDeadlineExceeded},
+		"at the dial timeout":              {func(*Dialer, net.Conn) {}, os.ErrDeadlineExceeded},
+		"the connection is closed":         {func(_ *Dialer, c net.Conn) { _ = c.Close() }, net.ErrClosed},
+		"the dialer is stopped":            {func(d *Dialer, _ net.Conn) { d.Stop() }, net.ErrClosed},
+		"the dialer is stopped and joined": {func(d *Dialer, _ net.Conn) { d.Stop(); d.Join() }, net.ErrClosed},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			d, c := dialing(t, 20*ms, until)
+			d, c := dialing(t, 20*ms, hangingDial)
 			tc.end(d, c)
 			_, err := c.Write([]byte("x"))
 			var network net.Error
@@ -83,8 +83,8 @@ func TestDialEnds(t *testing.T) {
 	}
 }
 
-// A dial that nobody waits for any more may still succeed.
-func TestConnectionThatComesTooLateIsClosed(t *testing.T) {
+// A dial may succeed after its timeout, when nobody waits for it any more. Its connection must not leak.
+func TestConn_ClosesConnectionThatArrivesAfterTimeout(t *testing.T) {
 	ours, theirs := net.Pipe()
 	d, c := dialing(t, 20*ms, func(ctx context.Context, _, _ string) (net.Conn, error) {
 		<-ctx.Done()
@@ -99,27 +99,28 @@ func TestConnectionThatComesTooLateIsClosed(t *testing.T) {
 	}
 }
 
-func TestDeadlinesReachTheConnection(t *testing.T) {
+func TestConn_ForwardsDeadlinesToDialedConnection(t *testing.T) {
 	ours, theirs := net.Pipe()
 	defer func() { _ = theirs.Close() }()
 	_, c := dialing(t, time.Minute, func(context.Context, string, string) (net.Conn, error) { return ours, nil })
 	if got := c.RemoteAddr().String() + c.LocalAddr().Network(); got != "example.com:1tcp" {
 		t.Errorf("addresses before the dial: %q", got)
 	}
-	_ = c.SetReadDeadline(time.Now().Add(-ms)) // before it is open
+	_ = c.SetReadDeadline(time.Now().Add(-ms)) // set before the dial
 	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("Read: %v, want a timeout", err)
 	}
 	if c.RemoteAddr() != ours.RemoteAddr() || c.LocalAddr() != ours.LocalAddr() {
 		t.Errorf("addresses after the dial: %v, %v", c.RemoteAddr(), c.LocalAddr())
 	}
-	_ = c.SetWriteDeadline(time.Now().Add(-ms)) // while it is open
+	_ = c.SetWriteDeadline(time.Now().Add(-ms)) // set after the dial
 	if _, err := c.Write([]byte("x")); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("Write: %v, want a timeout", err)
 	}
 }
 
-func TestRefusal(t *testing.T) {
+// If a server sends a refusal and then closes the connection, Read reports the refusal instead of EOF.
+func TestConn_ReportsServersRefusalInsteadOfEOF(t *testing.T) {
 	tests := map[string]struct{ first, want string }{
 		"too many clients": {"-ERR max number of clients reached\r\n", "ERR max number of clients reached"},
 		"protected mode":   {"-DENIED Redis is running in protected mode\r\n", "DENIED Redis is running in protected mode"},

@@ -114,7 +114,9 @@ func (f *testFinder) tryAll() (offered []string) {
 	}
 }
 
-func TestFinder_OffersOnlyPrimariesOfItsInstallation(t *testing.T) {
+// An installation is one set of Sentinels that know each other. Listed addresses come from the URL, and learned addresses
+// from the Sentinels' replies. Either kind may since have been reassigned to a foreign installation.
+func TestFinder_OffersOnlyPrimariesOfItsOwnSentinels(t *testing.T) {
 	for name, tc := range map[string]struct {
 		// before is the network in which the Finder has connected earlier, or nil for a new Finder.
 		before, now network
@@ -160,7 +162,7 @@ func TestFinder_OffersOnlyPrimariesOfItsInstallation(t *testing.T) {
 	}
 }
 
-func TestFinder_OffersTheMinorityByItsPolicy(t *testing.T) {
+func TestFinder_PolicyDecidesWhetherToTryMinoritysPrimary(t *testing.T) {
 	for _, tc := range []struct {
 		policy Minority
 		// epoch is that of the minority. The majority has the epoch 1, unless the minority has none.
@@ -178,7 +180,7 @@ func TestFinder_OffersTheMinorityByItsPolicy(t *testing.T) {
 	}
 }
 
-func TestFinder_RefreshDoesNotWaitForASilentMinority(t *testing.T) {
+func TestFinder_RefreshDoesNotWaitForUnresponsiveMinority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newTestFinder(t)
 		f.change(network{"a": silent, "b": own("p1", 1), "c": own("p1", 1)})
@@ -191,7 +193,7 @@ func TestFinder_RefreshDoesNotWaitForASilentMinority(t *testing.T) {
 	})
 }
 
-func TestFinder_WaitsForSilentAddressesOnlyWithoutAMajority(t *testing.T) {
+func TestFinder_WaitsForUnresponsiveSentinelsOnlyWithoutMajority(t *testing.T) {
 	for name, tc := range map[string]struct {
 		before, now network
 		want        time.Duration
@@ -236,7 +238,7 @@ func TestFinder_AsksLearnedAddressesOnlyIfTheListedOnesFail(t *testing.T) {
 	})
 }
 
-func TestFinder_FallsBackToThePreviousProcessWhileNoSentinelReplies(t *testing.T) {
+func TestFinder_FallsBackToLastPrimaryWhileNoSentinelReplies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newTestFinder(t)
 		f.connect(healthy, "process")
@@ -251,7 +253,7 @@ func TestFinder_FallsBackToThePreviousProcessWhileNoSentinelReplies(t *testing.T
 	})
 }
 
-func TestFinder_ForgetsTheOldInstallationAfterARebuild(t *testing.T) {
+func TestFinder_ForgetsOldSentinelsAfterTheyAreReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newTestFinder(t)
 		first := f.connect(healthy, "process")

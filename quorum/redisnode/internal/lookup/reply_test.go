@@ -46,7 +46,8 @@ func TestSlotReply_NamesTheOwnerAndAllServers(t *testing.T) {
 	}
 }
 
-// SENTINEL SENTINELS leaves out the Sentinel that is asked, so the lists of two Sentinels share an ID only with SENTINEL MYID.
+// SENTINEL SENTINELS omits the Sentinel that replies. With only two Sentinels, their replies therefore share an ID only if
+// SENTINEL MYID is available.
 func TestSentinelReply_TwoSentinelsDoNotContradictEachOther(t *testing.T) {
 	reply := func(peer, ownID string) Reply {
 		r, err := sentinelReply([]string{"primary", "6379"}, nil, []map[string]string{{"runid": peer, "ip": peer, "port": "1"}}, ownID)

@@ -6,7 +6,7 @@ import (
 	"testing/fstest"
 )
 
-func TestAssemble(t *testing.T) {
+func TestAssemble_InsertsSectionsAndConstants(t *testing.T) {
 	for name, tc := range map[string]struct{ frame, part, want, wantErr string }{
 		"sections are inserted in the order of their files": {
 			frame: "first()\n  --@insert s\nlast()\n--@section s\nb()", part: "-- about\n--@section s\na()\n--@insert t\n--@section t\nt()",

@@ -7,8 +7,9 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// Otherwise two heals could wait for each other: each for votes of nodes that have to end the other one first.
-func TestAllNodesRunTheRoundsOfAClaimInOneOrder(t *testing.T) {
+// If nodes ran a claim's rounds in different orders, two heals could deadlock: each would wait for the votes of nodes that
+// must finish the other heal first.
+func TestClaim_QueuesRoundsInSameOrderOnAllNodes(t *testing.T) {
 	const size, rounds = 5, 5_000
 	e := &Engine{clock: clock.Process(), byName: []int{0, 1, 2, 3, 4}}
 	c := &Claim{engine: e, nodes: make([]nodeClaim, size)}

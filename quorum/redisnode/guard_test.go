@@ -10,11 +10,13 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
-// A user that lacks a right is told which one, and what works without it, and nothing is left on the server.
-func TestMissingRights(t *testing.T) {
+// If the Redis user lacks a permission, the error names that permission and the mode that works without it. The failed
+// operation leaves no key on the server.
+func TestACL_ErrorNamesMissingPermission(t *testing.T) {
 	const lock = "+eval +evalsha +time +get +set +pttl +pexpire +del +client +select +ping"
 	guarded, numbered := acquire("job"), hinted("job", 5)
 	guarded.Guard = &quorum.Guard{MaxTTL: time.Second, Size: 3}
@@ -22,29 +24,29 @@ func TestMissingRights(t *testing.T) {
 		vote                   quorum.Op
 		rights, missing, works string
 	}{
-		"none, for a guard":             {guarded, lock + " +info +hmget +hset +hdel ~*", "", ""},
-		"INFO":                          {guarded, lock + " +hmget +hset +hdel ~*", "+info", "WithGuard(redlock.GuardOff)"},
-		"the key that the guard needs":  {guarded, lock + " +info +hmget +hset +hdel ~job*", "~redlock:*", "WithGuard(redlock.GuardOff)"},
-		"the commands for that key":     {guarded, lock + " +info ~*", "+hmget +hset +hdel", "WithGuard(redlock.GuardOff)"},
-		"writing commands for that key": {guarded, lock + " +info +hmget ~*", "+hmget +hset +hdel", "WithGuard(redlock.GuardOff)"},
-		"HDEL, which ends a quarantine": {guarded, lock + " +info +hmget +hset ~*", "+hdel", "WithGuard(redlock.GuardOff)"},
-		"TIME":                          {guarded, lock + " -time +info +hmget +hset +hdel ~*", "+time", "no mode works without it"},
-		"scripts":                       {guarded, "+info +hmget +hset +hdel +time +client +select +ping ~*", "+eval +evalsha", "no mode works without scripts"},
-		"none, for a number":            {numbered, lock + " +hmget +hset ~*", "", ""},
-		"the keys that numbers need":    {numbered, lock + " +hmget +hset ~job*", "redlock:*", "WithoutToken"},
-		"reading those":                 {numbered, lock + " +hset ~*", "+hmget", "WithoutToken"},
-		"writing those":                 {numbered, lock + " +hmget ~*", "+hset", "WithoutToken"},
+		"guard: nothing is missing":       {guarded, lock + " +info +hmget +hset +hdel ~*", "", ""},
+		"INFO":                            {guarded, lock + " +hmget +hset +hdel ~*", "+info", "WithGuard(redlock.GuardOff)"},
+		"guard: the metadata key":         {guarded, lock + " +info +hmget +hset +hdel ~job*", "~redlock:*", "WithGuard(redlock.GuardOff)"},
+		"guard: all hash commands":        {guarded, lock + " +info ~*", "+hmget +hset +hdel", "WithGuard(redlock.GuardOff)"},
+		"guard: hash commands that write": {guarded, lock + " +info +hmget ~*", "+hmget +hset +hdel", "WithGuard(redlock.GuardOff)"},
+		"HDEL, which ends a quarantine":   {guarded, lock + " +info +hmget +hset ~*", "+hdel", "WithGuard(redlock.GuardOff)"},
+		"TIME":                            {guarded, lock + " -time +info +hmget +hset +hdel ~*", "+time", "no mode works without it"},
+		"scripts":                         {guarded, "+info +hmget +hset +hdel +time +client +select +ping ~*", "+eval +evalsha", "no mode works without scripts"},
+		"token: nothing is missing":       {numbered, lock + " +hmget +hset ~*", "", ""},
+		"token: the counter keys":         {numbered, lock + " +hmget +hset ~job*", "redlock:*", "WithoutToken"},
+		"token: HMGET":                    {numbered, lock + " +hset ~*", "+hmget", "WithoutToken"},
+		"token: HSET":                     {numbered, lock + " +hmget ~*", "+hset", "WithoutToken"},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			server, plain, _ := serve(t)
 			opts := &redis.Options{Addr: server.Addr()}
-			user(strings.Fields(tc.rights)...)(t, plain, opts)
+			aclUser(strings.Fields(tc.rights)...)(t, plain, opts)
 			node := open(t, opts)
 			answer := ask(t, node, patience, tc.vote)
 			if tc.missing == "" {
 				if answer.Verdict != quorum.Quarantined && answer.Token != tc.vote.TokenHint {
-					t.Errorf("answer %+v", answer)
+					t.Errorf("answer = %+v, want a quarantine or the requested token", answer)
 				}
 				return
 			}
@@ -65,16 +67,16 @@ func TestMissingRights(t *testing.T) {
 	}
 }
 
-// Without the right to one of the commands, a server is not drained by half: its clients would go on voting, while the
-// next step takes it for drained.
-func TestNoServerIsDrainedByHalf(t *testing.T) {
+// If the user lacks one of the commands that Drain needs, Drain must change nothing. A half-drained server would keep
+// granting locks while the next step of the reconfiguration assumes that it is drained.
+func TestDrain_ChangesNothingWhenPermissionIsMissing(t *testing.T) {
 	for _, denied := range []string{"-hdel", "-hset"} {
 		t.Run(denied, func(t *testing.T) {
 			server := quorumtest.LockNodes(t, 1)[0]
 			plain := plainClient(t, &redis.Options{Addr: server.Addr()})
-			must(t, plain.Do(t.Context(), quorumtest.SetUser("alice", "on", ">secret", "~*", "&*", "+@all", denied)...).Err())
+			testkit.Must(t, plain.Do(t.Context(), quorumtest.SetUser("alice", "on", ">secret", "~*", "&*", "+@all", denied)...).Err())
 			operator := open(t, &redis.Options{Addr: server.Addr(), Username: "alice", Password: "secret"}).Reconfigure("three more")
-			defer func() { must(t, operator.Close()) }()
+			defer func() { testkit.Must(t, operator.Close()) }()
 			for range 2 {
 				if state, err := operator.Drain(t.Context()); err == nil {
 					t.Errorf("the server is %+v, want an error", state)
@@ -88,9 +90,9 @@ func TestNoServerIsDrainedByHalf(t *testing.T) {
 	}
 }
 
-// Some providers rename INFO or forbid it. The advice says so, whether the server is greeted on a new connection or on
-// one that was opened without the guard.
-func TestServerWithoutInfo(t *testing.T) {
+// Some providers rename or forbid INFO. The error explains that, both on a new connection and on one that was opened
+// without the restart guard.
+func TestGuard_ExplainsUnavailableInfoCommand(t *testing.T) {
 	tests := map[string]struct {
 		config       []string
 		code, advice string
@@ -114,7 +116,7 @@ func TestServerWithoutInfo(t *testing.T) {
 }
 
 // Without HDEL, a quarantine could never end.
-func TestServerWithoutHDEL(t *testing.T) {
+func TestGuard_RequiresHDELCommand(t *testing.T) {
 	addr := quorumtest.RedisServer(t, redisserver.WithConfig("--rename-command", "HDEL", "HIDDEN")).Addr()
 	hello := quorum.Op{Kind: quorum.Hello, Guard: &quorum.Guard{MaxTTL: time.Second, Size: 3}}
 	answer := ask(t, open(t, &redis.Options{Addr: addr}), patience, hello)
@@ -122,19 +124,19 @@ func TestServerWithoutHDEL(t *testing.T) {
 	wantError(t, answer, "ERR", true, "WithGuard(redlock.GuardOff)")
 }
 
-// Where an asker's connection outlives its server, as behind some proxies, the server itself looks with each vote which
-// run it is: the run that the asker names is then not taken on trust.
-func TestRunIsLookedForWithEachVote(t *testing.T) {
+// Behind some proxies, a client's connection survives a restart of the server. With Guard.EachVote (script option i), the
+// script reads the server's run_id for every vote instead of trusting the one that the client sends (option g).
+func TestGuard_EachVoteDetectsRestartBehindProxy(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	plain := plainClient(t, &redis.Options{Addr: server.Addr()})
-	must(t, plain.HSet(t.Context(), "redlock:meta", "open", "of-another-life").Err())
+	testkit.Must(t, plain.HSet(t.Context(), "redlock:meta", "open", "of-another-life").Err())
 	const unknown = -4
 	for flag, refused := range map[string]bool{"g": false, "i": true} {
 		reply, err := plain.Eval(t.Context(), redisnode.BatchSource, []string{"job" + flag},
 			"00/", "me", "acquire", "---"+flag, "1000", "0", "0", "of-another-life").Result()
-		must(t, err)
+		testkit.Must(t, err)
 		if list, is := reply.([]any); is != refused || is && list[2] != int64(unknown) {
-			t.Errorf("a vote with %s in the name of a run that is over = %v, refused: %v", flag, reply, refused)
+			t.Errorf("a vote with option %s and a stale run_id = %v, want refused: %v", flag, reply, refused)
 		}
 	}
 	node := open(t, &redis.Options{Addr: server.Addr()})
@@ -143,8 +145,9 @@ func TestRunIsLookedForWithEachVote(t *testing.T) {
 	wantVerdict(t, ask(t, node, patience, vote), quorum.Quarantined)
 }
 
-// Who looks at a new server alone, in a fleet of three, does not make it a fleet of one, which would lock the others out.
-func TestOnlookersLeaveNoMark(t *testing.T) {
+// A read-only observer inspects one new server of a fleet of three. It must not store its own fleet size or MaxTTL there: a
+// stored size of one would lock the real clients out.
+func TestObserveOnly_DoesNotStoreFleetSettings(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	greet := func(size int, longest time.Duration, looks bool) quorum.Answer {
 		node := open(t, &redis.Options{Addr: server.Addr()})
@@ -157,7 +160,7 @@ func TestOnlookersLeaveNoMark(t *testing.T) {
 	answer := greet(3, time.Second, false)
 	wantVerdict(t, answer, quorum.Mine)
 	if s := answer.Guard; s != nil && s.MaxTTL != time.Second {
-		t.Errorf("MaxTTL = %v, and only an onlooker has said more than a second", s.MaxTTL)
+		t.Errorf("MaxTTL = %v, want 1s: only the observer asked for more", s.MaxTTL)
 	}
 	wantError(t, greet(1, time.Second, true), "FLEET", true, "one of 3 nodes")
 }

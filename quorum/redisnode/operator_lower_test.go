@@ -11,10 +11,11 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
-// A lowerer lowers the longest TTL of a server from long to shortTTL.
+// A lowerer lowers a server's stored MaxTTL from long to shortTTL.
 type lowerer struct {
 	voter
 	long  time.Duration
@@ -34,7 +35,7 @@ func newLowerer(t *testing.T, long time.Duration) *lowerer {
 	node := open(t, opts)
 	l.voter = voter{t, &quorum.Guard{MaxTTL: shortTTL, Size: 1}, func(op quorum.Op) quorum.Answer {
 		answer := ask(t, node, patience, op)
-		for try := 0; !answer.Answered() && try < 10; try++ { // only a question shows that its connection was closed
+		for try := 0; !answer.Answered() && try < 10; try++ { // a closed connection is noticed only when a request fails on it
 			answer = ask(t, node, patience, op)
 		}
 		return answer
@@ -42,15 +43,15 @@ func newLowerer(t *testing.T, long time.Duration) *lowerer {
 	l.open()
 	l.grant("long", long)
 	l.steps = open(t, opts).Lower(shortTTL)
-	t.Cleanup(func() { must(t, l.steps.Close()) })
+	t.Cleanup(func() { testkit.Must(t, l.steps.Close()) })
 	return l
 }
 
-// finish tries to lower the TTL, and returns the longest one afterwards.
+// finish tries to complete the lowering, and returns the server's MaxTTL afterwards.
 func (l *lowerer) finish() time.Duration {
 	l.Helper()
 	state, err := l.steps.Finish(l.Context(), l.long)
-	must(l.T, err)
+	testkit.Must(l.T, err)
 	return state.MaxTTL
 }
 
@@ -58,7 +59,7 @@ func (l *lowerer) finish() time.Duration {
 func (l *lowerer) begin() {
 	l.Helper()
 	state, err := l.steps.Begin(l.Context())
-	must(l.T, err)
+	testkit.Must(l.T, err)
 	if !state.Begun {
 		l.Errorf("Begin = %+v, want that it has begun", state)
 	}
@@ -76,29 +77,29 @@ func (l *lowerer) awaitEnd() {
 func (l *lowerer) now() time.Time {
 	l.Helper()
 	now, err := l.plain.Time(l.Context()).Result()
-	must(l.T, err)
+	testkit.Must(l.T, err)
 	return now
 }
 
-func TestTheLongestTTLIsLoweredOnlyWhenNobodyNeedsIt(t *testing.T) {
+func TestLower_ReducesMaxTTLOnlyIfNoClientNeedsIt(t *testing.T) {
 	tests := map[string]struct {
 		long  time.Duration
 		spoil func(l *lowerer) // after begin
 		want  time.Duration
 	}{
-		"no client is there":      {longTTL, func(*lowerer) {}, shortTTL},
-		"a client allows as much": {longTTL, func(l *lowerer) { l.grant("another", shortTTL) }, shortTTL},
-		"a client allows more": {longTTL, func(l *lowerer) {
+		"no client is connected":         {longTTL, func(*lowerer) {}, shortTTL},
+		"a client uses the lower MaxTTL": {longTTL, func(l *lowerer) { l.grant("another", shortTTL) }, shortTTL},
+		"a client uses a higher MaxTTL": {longTTL, func(l *lowerer) {
 			l.guard = &quorum.Guard{MaxTTL: 2 * shortTTL, Size: 1}
 			l.grant("another", shortTTL)
 		}, longTTL},
-		"a lock with more may still be held": {time.Hour, func(*lowerer) {}, time.Hour},
-		"the server does not vote": {longTTL, func(l *lowerer) {
-			must(l.T, l.plain.HSet(l.Context(), "redlock:meta", "open", "0").Err())
+		"a lock with a longer TTL may still be held": {time.Hour, func(*lowerer) {}, time.Hour},
+		"the server is in quarantine": {longTTL, func(l *lowerer) {
+			testkit.Must(l.T, l.plain.HSet(l.Context(), "redlock:meta", "open", "0").Err())
 		}, longTTL},
 	}
-	for sentence, tc := range tests {
-		t.Run(sentence, func(t *testing.T) {
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			l := newLowerer(t, tc.long)
 			l.begin()
@@ -111,8 +112,9 @@ func TestTheLongestTTLIsLoweredOnlyWhenNobodyNeedsIt(t *testing.T) {
 	}
 }
 
-// Tokens grow, also for a key whose counter has expired, and clients that are left tell their TTL again.
-func TestAfterTheLongestTTLWasLowered(t *testing.T) {
+// After MaxTTL is lowered, tokens still increase, even for a key whose counter has expired. A client that still uses the
+// old MaxTTL raises it again when it reconnects.
+func TestLower_KeepsTokensIncreasingAndYieldsToOldClients(t *testing.T) {
 	l := newLowerer(t, longTTL)
 	last := l.grant("job", shortTTL)
 	l.begin()
@@ -120,31 +122,31 @@ func TestAfterTheLongestTTLWasLowered(t *testing.T) {
 	if got := l.finish(); got != shortTTL {
 		t.Fatalf("longest TTL %v, want %v", got, shortTTL)
 	}
-	must(t, l.plain.Del(t.Context(), "job", "redlock:token:job").Err())
+	testkit.Must(t, l.plain.Del(t.Context(), "job", "redlock:token:job").Err())
 	if next := l.grant("job", shortTTL); next <= last {
-		t.Errorf("token %d after token %d", next, last)
+		t.Errorf("token %d follows token %d, want a greater one", next, last)
 	}
 	if state := l.hello(); state.MaxTTL != shortTTL || state.Lowered != shortTTL || !state.Open {
 		t.Errorf("the server says %+v, want the lower TTL", state)
 	}
 	l.guard = &quorum.Guard{MaxTTL: longTTL, Size: 1} // of a client that was not restarted
 	l.grant("another", shortTTL)
-	must(t, l.plain.Do(t.Context(), "CLIENT", "KILL", "TYPE", "normal").Err())
+	testkit.Must(t, l.plain.Do(t.Context(), "CLIENT", "KILL", "TYPE", "normal").Err())
 	l.grant("a third", shortTTL)
 	if state := l.hello(); state.MaxTTL != longTTL || state.Lowered != shortTTL {
 		t.Errorf("the server says %+v, want the longer TTL, and that it was lowered", state)
 	}
 }
 
-// The user is that of docs/servers.md.
-func TestLoweringNeedsTheDocumentedPermissions(t *testing.T) {
+// The test reads the ACL user from docs/servers.md, and the extra permission from the reference.
+func TestLower_WorksWithDocumentedPermissions(t *testing.T) {
 	const extra = "+client|kill"
 	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "servers.md"))
-	must(t, err)
+	testkit.Must(t, err)
 	_, user, _ := strings.Cut(string(page), "\nACL SETUSER ")
 	user, _, found := strings.Cut(user, "```")
 	permissions, err := os.ReadFile(filepath.Join("..", "..", "docs", "reference", "permissions.md"))
-	must(t, err)
+	testkit.Must(t, err)
 	if !found || !strings.Contains(strings.ReplaceAll(string(permissions), `\|`, "|"), "| `redlock lower-ttl` | `"+extra+"` |") {
 		t.Fatalf("docs/servers.md has no user, or docs/reference/permissions.md does not list %s", extra)
 	}
@@ -153,12 +155,12 @@ func TestLoweringNeedsTheDocumentedPermissions(t *testing.T) {
 		rules = append(rules, word)
 	}
 	l := newLowerer(t, longTTL)
-	must(t, l.plain.Do(t.Context(), quorumtest.SetUser(rules...)...).Err())
+	testkit.Must(t, l.plain.Do(t.Context(), quorumtest.SetUser(rules...)...).Err())
 	opts := l.plain.Options()
 	admin := l.steps
 	l.steps = open(t, &redis.Options{Addr: opts.Addr, Username: "locker", Password: "PASSWORD"}).Lower(shortTTL)
 	defer func() {
-		must(t, l.steps.Close())
+		testkit.Must(t, l.steps.Close())
 		l.steps = admin
 	}()
 	if state, err := l.steps.Begin(t.Context()); err == nil || !strings.Contains(err.Error(), "grant the user +client") {
@@ -167,7 +169,7 @@ func TestLoweringNeedsTheDocumentedPermissions(t *testing.T) {
 	if state, err := l.steps.Inspect(t.Context()); err != nil || state.Begun {
 		t.Errorf("Inspect = %+v, %v; want nothing changed", state, err)
 	}
-	must(t, l.plain.Do(t.Context(), "ACL", "SETUSER", "locker", extra).Err())
+	testkit.Must(t, l.plain.Do(t.Context(), "ACL", "SETUSER", "locker", extra).Err())
 	l.begin()
 	l.awaitEnd()
 	if got := l.finish(); got != shortTTL {
@@ -175,10 +177,11 @@ func TestLoweringNeedsTheDocumentedPermissions(t *testing.T) {
 	}
 }
 
-// Who may not close connections may not lower anything: a client with a longer TTL could stay unnoticed.
-func TestLoweringNeedsTheRightToCloseConnections(t *testing.T) {
+// Lowering closes all client connections, so that each client reports its MaxTTL again. Without that permission it must
+// fail, because a client with a longer TTL could go unnoticed.
+func TestLower_RequiresPermissionToCloseConnections(t *testing.T) {
 	l := newLowerer(t, longTTL)
-	must(t, l.plain.Do(t.Context(), "ACL", "SETUSER", "alice", "on", ">secret", "~*", "+@all", "-client").Err())
+	testkit.Must(t, l.plain.Do(t.Context(), "ACL", "SETUSER", "alice", "on", ">secret", "~*", "+@all", "-client").Err())
 	opts := l.plain.Options()
 	steps := open(t, &redis.Options{Addr: opts.Addr, Username: "alice", Password: "secret"}).Lower(shortTTL)
 	defer steps.Close()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
@@ -42,27 +43,27 @@ func (r *pausedReader) Read(b []byte) (int, error) {
 	return r.TCPConn.Read(b)
 }
 
-// A process that gets no CPU time for a while is late to read its replies. That is no reason to call the server
-// silent, drop the connection and lose the replies.
-func TestUnreadRepliesAreNoSilence(t *testing.T) {
+// A client process that gets no CPU time for a while reads its replies late. It must not conclude that the server is
+// unresponsive, because closing the connection would lose those replies.
+func TestConnection_SurvivesPauseOfClientProcess(t *testing.T) {
 	node, first := openPausable(t, quorumtest.RedisServer(t).Addr())
 	first.paused.Store(true)
-	time.AfterFunc(time.Second, func() { close(first.resume) }) // longer than a silent connection is kept
+	time.AfterFunc(time.Second, func() { close(first.resume) }) // longer than the node keeps an unresponsive connection
 	wantVerdict(t, ask(t, node, patience, acquire("meanwhile")), quorum.Mine)
 }
 
-// A process is frozen while an answer is on its way, and the server closes the connection meanwhile. The next request must not
-// follow on that connection.
-func TestAConnectionThatHasEndedBehindAnUnreadReply(t *testing.T) {
+// The client process is frozen while a reply is in flight, and meanwhile the server closes the connection. The next request
+// must use a new connection.
+func TestConnection_ClosedBehindUnreadReplyIsNotReused(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	plain := plainClient(t, &redis.Options{Addr: server.Addr()})
 	node, first := openPausable(t, server.Addr())
 	first.paused.Store(true)
 	b := newBurst(node, 2)
 	b.send(0, patience, acquire("on its way"))
-	waitFor(t, func() bool { return plain.Exists(t.Context(), "on its way").Val() == 1 })
-	must(t, plain.Do(t.Context(), "CLIENT", "KILL", "TYPE", "normal").Err())
-	time.Sleep(20 * time.Millisecond) // the end arrives behind the reply, where nothing shows it; see quietBeforeCheck, too
+	testkit.Eventually(t, "the server has executed the request", func() bool { return plain.Exists(t.Context(), "on its way").Val() == 1 })
+	testkit.Must(t, plain.Do(t.Context(), "CLIENT", "KILL", "TYPE", "normal").Err())
+	time.Sleep(20 * time.Millisecond) // the EOF queues behind the unread reply, hidden from a peek; see quietBeforeCheck
 	b.send(1, patience, acquire("after that"))
 	close(first.resume)
 	b.wait(t)
@@ -70,7 +71,7 @@ func TestAConnectionThatHasEndedBehindAnUnreadReply(t *testing.T) {
 	wantVerdict(t, b.answers[1], quorum.Mine)
 }
 
-// openPausable returns a node that has asked its server once, and its first connection.
+// openPausable returns a node that has completed one request, and its first connection.
 func openPausable(t *testing.T, addr string) (*redisnode.Node, *pausedReader) {
 	t.Helper()
 	first := &pausedReader{resume: make(chan struct{})}

@@ -17,28 +17,29 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/memnode"
 )
 
-var seeds = flag.Uint64("seeds", 1, "worlds of each kind to play through in TestMutualExclusion")
+var seeds = flag.Uint64("seeds", 1, "number of random seeds for each profile of TestMutualExclusion_HoldsUnderRandomFaults")
 
-// A profile is a kind of bad day.
+// A profile configures one randomized run: the number of nodes, the quorum, and the kinds of faults.
 type profile struct {
 	size, votes int
-	forgets     bool // nodes lose their memory, too, and some claims last for longer
+	forgets     bool // restarts lose data, and some claims use longTTL
 }
 
-// The promise of the whole package: whatever happens to nodes that do not forget, or are guarded, no two claims of one
-// key are valid at once, operations of one claim on one node are serial, and when all is well again and all are released,
-// nothing is left anywhere. The simulations of package chaos say so of leases, also at the very edge of what is allowed.
-func TestMutualExclusion(t *testing.T) {
+// This test checks the package's guarantee under random faults, on nodes that either keep their data or have the restart
+// guard. No two claims on a key are valid at once, a claim's operations on a node never overlap, and no key remains once
+// the faults have ended and all claims are released. Package chaos checks the same for leases, at the limits of the
+// assumptions.
+func TestMutualExclusion_HoldsUnderRandomFaults(t *testing.T) {
 	for seed := range *seeds {
 		inBubbles(t, map[string]profile{
-			"three nodes":                   {size: 3},
-			"five nodes, and one more vote": {size: 5, votes: 4},
-			"five nodes that forget":        {size: 5, forgets: true},
+			"three nodes":                {size: 3},
+			"five nodes, quorum of four": {size: 5, votes: 4},
+			"five nodes that lose data":  {size: 5, forgets: true},
 		}, func(t *testing.T, p profile) { newWorld(t, p, seed).run() })
 	}
 }
 
-// A world is some programs, each with an engine of its own, over the same nodes.
+// A world simulates several programs that each have their own engine and share the same nodes.
 type world struct {
 	*fleet
 	profile profile
@@ -53,7 +54,7 @@ type world struct {
 }
 
 const (
-	longTTL   = 8 * sec // of some claims on nodes that forget
+	longTTL   = 8 * sec // the TTL of some claims in profiles that lose data
 	programs  = 3
 	claimants = 3 // in each program
 )
@@ -92,15 +93,15 @@ func newWorld(t *testing.T, p profile, seed uint64) *world {
 	return w
 }
 
-// shared is a node that other engines need when this one closes.
+// shared wraps a node so that closing one engine does not close the node for the others.
 type shared struct{ *memnode.Node }
 
 func (shared) Close() error { return nil }
 
-// random returns a source of its own for each part of the world.
+// random returns a separate deterministic random source for each goroutine of the simulation.
 func (w *world) random(part int) *rand.Rand { return rand.New(rand.NewPCG(w.seed, uint64(part))) }
 
-// upTo draws a duration.
+// upTo returns a random duration in [0, d).
 func upTo(random *rand.Rand, d time.Duration) time.Duration {
 	return time.Duration(random.Int64N(int64(d)))
 }
@@ -121,7 +122,7 @@ func (w *world) run() {
 		all.Go(func() { w.nemesis(ctx, i) })
 	}
 	all.Wait()
-	// A release that was not answered is tried again within the second.
+	// Wait for unanswered releases, which are retried within a second.
 	time.Sleep(2*w.terms.Timeout + 2*sec)
 	synctest.Wait()
 	for i, n := range w.nodes {
@@ -134,16 +135,16 @@ func (w *world) run() {
 		w.wantSerial()
 	}
 	if w.won < enough || w.missed < 20 || w.faults < 20 {
-		w.t.Errorf("seed %d: %d won, %d missed, %d faults: too quiet to show anything", w.seed, w.won, w.missed, w.faults)
+		w.t.Errorf("seed %d: %d successful and %d failed attempts with %d faults, too few for a meaningful run", w.seed, w.won, w.missed, w.faults)
 	}
 }
 
-// claimant asks for the key, holds it for a while, and gives it back, until ctx ends.
+// claimant repeatedly acquires, holds and releases the key until ctx expires.
 func (w *world) claimant(ctx context.Context, i int) {
 	random := w.random(i + 1)
 	for ctx.Err() == nil {
 		terms, patience, cancel := w.terms, ctx, context.CancelFunc(func() {})
-		if random.IntN(4) == 0 { // callers leave, too
+		if random.IntN(4) == 0 { // some callers give up early
 			patience, cancel = context.WithTimeout(ctx, upTo(random, 300*ms))
 		}
 		if w.profile.forgets && random.IntN(3) == 0 {
@@ -175,7 +176,7 @@ func (w *world) value() string {
 	return fmt.Sprint(w.values)
 }
 
-// note counts a miss.
+// note counts a failed attempt, and fails the test on an unexpected error.
 func (w *world) note(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -186,7 +187,8 @@ func (w *world) note(err error) {
 	}
 }
 
-// enter notes a claim, and looks at it each time its validity has moved: it cannot become valid at any other moment.
+// enter registers a claim, and checks mutual exclusion whenever its validity changes. A claim cannot become valid at any
+// other moment.
 func (w *world) enter(claim *quorum.Claim) {
 	w.mu.Lock()
 	w.won++
@@ -221,7 +223,7 @@ func (w *world) leave(claim *quorum.Claim, patience time.Duration) {
 	_ = claim.Release(ctx, 0)
 }
 
-// nemesis makes a fault, waits, mends it, and so on.
+// nemesis repeatedly injects a random fault, waits, and repairs the fault.
 func (w *world) nemesis(ctx context.Context, i int) {
 	random := w.random(1000 + i)
 	for ctx.Err() == nil {

@@ -11,10 +11,11 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
-func TestScanFindsStringsThatExpire(t *testing.T) {
+func TestScan_FindsExpiringStringKeysAtLimitedRate(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	plain, ctx := plainClient(t, &redis.Options{Addr: server.Addr(), DB: 1}), t.Context()
 	pipe := plain.Pipeline()
@@ -27,13 +28,13 @@ func TestScanFindsStringsThatExpire(t *testing.T) {
 	pipe.Set(ctx, "redlock:token:lock:1", "1", time.Hour)
 	pipe.RPush(ctx, "list", "value")
 	_, err := pipe.Exec(ctx)
-	must(t, err)
+	testkit.Must(t, err)
 
 	node := open(t, &redis.Options{Addr: server.Addr(), DB: 1})
 	const rate = 5000
 	found, looked := make(map[string]string), 0
 	start := time.Now()
-	must(t, node.Scan(ctx, redisnode.Scan{Rate: rate}, func(page redisnode.ScanPage) {
+	testkit.Must(t, node.Scan(ctx, redisnode.Scan{Rate: rate}, func(page redisnode.ScanPage) {
 		if took, least := time.Since(start), time.Duration(looked)*time.Second/rate; took < least {
 			t.Errorf("after %v it has gone through %d keys, which should take %v", took, looked, least)
 		}
@@ -49,7 +50,7 @@ func TestScanFindsStringsThatExpire(t *testing.T) {
 	}
 
 	clear(found)
-	must(t, node.Scan(ctx, redisnode.Scan{Match: "lock:14?", Rate: 1e6}, func(page redisnode.ScanPage) {
+	testkit.Must(t, node.Scan(ctx, redisnode.Scan{Match: "lock:14?", Rate: 1e6}, func(page redisnode.ScanPage) {
 		for _, key := range page.Found {
 			found[key.Key] = key.Value
 		}
@@ -59,7 +60,7 @@ func TestScanFindsStringsThatExpire(t *testing.T) {
 	}
 }
 
-func TestAScanEndsWithItsContext(t *testing.T) {
+func TestScan_StopsWhenContextIsCanceled(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	plain := plainClient(t, &redis.Options{Addr: server.Addr()})
 	pipe := plain.Pipeline()
@@ -67,10 +68,10 @@ func TestAScanEndsWithItsContext(t *testing.T) {
 		pipe.Set(t.Context(), fmt.Sprint(i), "value", 0)
 	}
 	_, err := pipe.Exec(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	err = open(t, &redis.Options{Addr: server.Addr()}).Scan(ctx, redisnode.Scan{Rate: 1}, func(redisnode.ScanPage) { cancel() })
 	if !errors.Is(err, context.Canceled) {
-		t.Errorf("the scan ended with %v", err)
+		t.Errorf("Scan = %v, want context.Canceled", err)
 	}
 }

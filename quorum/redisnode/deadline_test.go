@@ -11,13 +11,14 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
-// A request that lies in a paused server's socket is carried out when the server runs again. The
-// second operation has no limit and shows that both were delivered; the last one, on the same
-// connection, that the server is done with them.
-func TestDelayedRequestWritesNothingAfterItsLimit(t *testing.T) {
+// A paused server executes the requests in its socket buffer when it resumes. The first operation's deadline has passed by
+// then, so it must write nothing. The second has no deadline, and proves that the batch was delivered. The third shows that
+// the server has finished the batch.
+func TestNotAfter_DelayedRequestWritesNothing(t *testing.T) {
 	server, plain, node := serve(t)
 	clk := clock.System()
 	for _, kind := range []quorum.Kind{quorum.Acquire, quorum.Heal} {
@@ -26,7 +27,7 @@ func TestDelayedRequestWritesNothingAfterItsLimit(t *testing.T) {
 		warm.Kind = kind
 		wantVerdict(t, ask(t, node, patience, warm), quorum.Mine)
 
-		must(t, server.Pause())
+		testkit.Must(t, server.Pause())
 		const timeout = 50 * time.Millisecond
 		late, proof, last := acquire(name+" late"), acquire(name+" proof"), acquire(name+" last")
 		late.Kind, proof.Kind, last.Kind = kind, kind, kind
@@ -40,28 +41,28 @@ func TestDelayedRequestWritesNothingAfterItsLimit(t *testing.T) {
 		if answers[0].Slack <= 0 || answers[0].Slack > patience {
 			t.Fatalf("slack of the failed %v = %v", kind, answers[0].Slack)
 		}
-		waitFor(t, func() bool { return late.NotAfter.Add(answers[0].Slack).Before(clk.Now()) })
-		must(t, server.Resume())
+		testkit.Eventually(t, "the deadline has passed", func() bool { return late.NotAfter.Add(answers[0].Slack).Before(clk.Now()) })
+		testkit.Must(t, server.Resume())
 
 		exists := func(key string) bool { return plain.Exists(t.Context(), key).Val() == 1 }
-		waitFor(t, func() bool { return exists(last.Key) })
+		testkit.Eventually(t, "the server has executed the batch", func() bool { return exists(last.Key) })
 		if !exists(proof.Key) || exists(late.Key) {
-			t.Errorf("%v: carried out without limit: %v; after its limit: %v; want true, false",
+			t.Errorf("%v: key without a deadline exists: %v; key past its deadline exists: %v; want true, false",
 				kind, exists(proof.Key), exists(late.Key))
 		}
 	}
 }
 
-// A stuck receiver keeps the node's goroutine from reading further answers until it is free.
+// A stuck receiver blocks the node's read loop until free is closed.
 type stuck struct{ free chan struct{} }
 
 func (s stuck) Receive(quorum.Answer) { <-s.free }
 
-// If this process does not come to reading an answer in time, the server is not to blame: the request gets its answer
-// later, or says whose fault it is.
-func TestAnAnswerThatWaitsToBeRead(t *testing.T) {
+// If the client is too busy to read a reply before the deadline, the server is not at fault. The request either gets its
+// answer late, or fails with ErrBusy.
+func TestTimeout_UnreadReplyIsDeliveredLateOrReportedAsBusy(t *testing.T) {
 	const timeout = 300 * time.Millisecond
-	for _, busy := range []time.Duration{100 * time.Millisecond, 1500 * time.Millisecond} { // after the deadline
+	for _, busy := range []time.Duration{100 * time.Millisecond, 1500 * time.Millisecond} { // how long the read loop stays blocked after the deadline
 		node := open(t, &redis.Options{Addr: quorumtest.RedisServer(t).Addr()})
 		wantVerdict(t, ask(t, node, patience, acquire("warm")), quorum.Mine)
 		s, b := stuck{make(chan struct{})}, newBurst(node, 1)
@@ -69,42 +70,26 @@ func TestAnAnswerThatWaitsToBeRead(t *testing.T) {
 		time.Sleep(50 * time.Millisecond)
 		deadline := time.Now().Add(timeout)
 		b.send(0, timeout, acquire("late"))
-		waitFor(t, node.Behind)
+		testkit.Eventually(t, "the node has unread replies", node.Behind)
 		time.Sleep(time.Until(deadline.Add(busy)))
 		close(s.free)
 		took := time.Since(deadline)
 		b.wait(t)
 		ans := b.answers[0]
 		if took < time.Second/2 && ans.Verdict != quorum.Mine || ans.Verdict != quorum.Mine && !errors.Is(ans.Err, quorum.ErrBusy) {
-			t.Errorf("read %v after its deadline: %+v", took, ans)
+			t.Errorf("read %v after its deadline: %+v, want Mine, or ErrBusy after a long delay", took, ans)
 		}
 	}
 }
 
-// waitFor looks again and again until it is so.
-func waitFor(t *testing.T, so func() bool) {
-	t.Helper()
-	giveUp := time.NewTimer(patience)
-	defer giveUp.Stop()
-	look := time.NewTicker(2 * time.Millisecond)
-	defer look.Stop()
-	for !so() {
-		select {
-		case <-look.C:
-		case <-giveUp.C:
-			t.Fatal("not so in time")
-		}
-	}
-}
-
-// A client clock that stood still for a while is, for the client, a server's clock that was set
-// forward: what is in time comes out late, once.
-func TestLateAnswerTellsTheTime(t *testing.T) {
+// The client's clock stops for a while, which looks like a forward step of the server's clock. A timely request is then
+// rejected as Late. That reply corrects the clock offset, so a retry succeeds.
+func TestNotAfter_LateReplyCorrectsClockOffset(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	clk := clock.NewSkewed(clock.System())
 	node, err := redisnode.New(&redis.Options{Addr: server.Addr()}, clk)
-	must(t, err)
-	t.Cleanup(func() { must(t, node.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, node.Close()) })
 	wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Mine)
 
 	const step, limit = 300 * time.Millisecond, 200 * time.Millisecond
@@ -114,7 +99,7 @@ func TestLateAnswerTellsTheTime(t *testing.T) {
 	clk.SetRate(1)
 	op := acquire("key")
 	verdicts := make(map[quorum.Verdict]int)
-	waitFor(t, func() bool {
+	testkit.Eventually(t, "an acquire succeeds", func() bool {
 		op.NotAfter = clk.Now().Add(limit)
 		verdict := ask(t, node, patience, op).Verdict
 		verdicts[verdict]++

@@ -9,9 +9,11 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// These tests check that the engine relies on no answer that a deposed primary can give.
+// A deposed primary has been replaced in a failover, but still replies. These tests check that the engine does not rely on
+// its stale replies. A term identifies one server's time as the primary.
 
 // A scriptedGroup is a replicated node that answers with a function.
 type scriptedGroup struct {
@@ -43,7 +45,8 @@ func TestRuleOut_TrustsTheFirstReplyOnlyWithinOneTerm(t *testing.T) {
 	type testCase struct {
 		// firstTerm is the term of the plain Inspect, which finds no key. All later answers are from the term "current".
 		firstTerm string
-		// guarded is the verdict of the guarded Inspect. A quarantine is over, but nobody has opened the node.
+		// guarded is the verdict of the guarded Inspect. Quarantined means that the quarantine has elapsed, but no client
+		// has opened the node yet.
 		guarded  quorum.Verdict
 		wantFree bool
 	}
@@ -67,7 +70,7 @@ func TestRuleOut_TrustsTheFirstReplyOnlyWithinOneTerm(t *testing.T) {
 			return quorum.Answer{Verdict: quorum.Free, Guard: state(tc.firstTerm)}
 		}})
 		replies, err := e.Inspect(t.Context(), key, sec)
-		must(t, err)
+		testkit.Must(t, err)
 		if err := e.RuleOut(t.Context(), key, sec, replies, func(value string) string { return value }); (err == nil) != tc.wantFree {
 			t.Errorf("RuleOut returned %v, want the lock to be free: %v", err, tc.wantFree)
 		}
@@ -105,16 +108,16 @@ func TestOpening_TakesNoTokenFloorFromADeposedPrimary(t *testing.T) {
 		}
 		e := engineOnGroups(t, restarted, open("second", false), open("third", tc.deposed))
 		if tc.bootstrap {
-			must(t, e.Bootstrap(t.Context(), true))
+			testkit.Must(t, e.Bootstrap(t.Context(), true))
 		}
-		_, err := e.Acquire(t.Context(), key, "value", terms) // finds any quarantine, which is over
-		must(t, err)
+		_, err := e.Acquire(t.Context(), key, "value", terms) // notices that the quarantine has elapsed, and opens the node
+		testkit.Must(t, err)
 		synctest.Wait()
 		if len(floors) == 0 {
 			t.Fatal("the node was not opened")
 		}
 		if floor := <-floors; (floor > counter) != tc.deposed {
-			t.Errorf("the floor is %d; want the others' counter %d unless one is deposed, and then the clock", floor, counter)
+			t.Errorf("token floor = %d, want the other nodes' counter %d, or a larger floor from the clock if one is deposed", floor, counter)
 		}
 	})
 }

@@ -19,17 +19,18 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
-// A voter is a server that grants locks.
+// A voter sends operations to one server with the restart guard enabled.
 type voter struct {
 	*testing.T
 	guard *quorum.Guard
 	asks  func(quorum.Op) quorum.Answer
 }
 
-// hello asks what the server remembers.
+// hello returns the server's restart guard state.
 func (v *voter) hello() quorum.GuardState {
 	v.Helper()
 	answer := v.asks(quorum.Op{Kind: quorum.Hello, Guard: v.guard})
@@ -37,7 +38,7 @@ func (v *voter) hello() quorum.GuardState {
 	return *answer.Guard
 }
 
-// open opens the server for votes, as redlock bootstrap --force does.
+// open ends the server's quarantine, as redlock bootstrap --force does.
 func (v *voter) open() {
 	v.Helper()
 	state := v.hello()
@@ -46,7 +47,7 @@ func (v *voter) open() {
 	}), quorum.Mine)
 }
 
-// grant takes a key with a token, which it returns.
+// grant acquires a key, and returns its fencing token.
 func (v *voter) grant(key string, ttl time.Duration) uint64 {
 	v.Helper()
 	answer := v.asks(quorum.Op{
@@ -56,14 +57,15 @@ func (v *voter) grant(key string, ttl time.Duration) uint64 {
 	return answer.Token
 }
 
-// A restarter restarts a server on which somebody holds the lock "held".
+// A restarter performs a planned restart of a server on which a client holds the lock "held". A planned restart writes a
+// random marker just before the server stops, and skips the quarantine if the restarted server still has the marker.
 type restarter struct {
 	voter
 	server   *redisserver.Server
-	proxy    *faultproxy.Proxy // between the restart and the server
+	proxy    *faultproxy.Proxy // between the Restart and the server
 	plain    *redis.Client
-	snapshot string // the server's file
-	token    uint64 // of the lock
+	snapshot string // the path of the server's RDB file
+	token    uint64 // the fencing token of the lock "held"
 	restart  *redisnode.Restart
 }
 
@@ -80,40 +82,40 @@ func newRestarter(t *testing.T, maxTTL time.Duration, opts ...redisserver.Option
 	}}
 	r.plain = plainClient(t, &redis.Options{Addr: r.server.Addr(), MaxRetries: -1})
 	config, err := r.plain.ConfigGet(t.Context(), "dir").Result()
-	must(t, err)
+	testkit.Must(t, err)
 	r.snapshot = filepath.Join(config["dir"], "dump.rdb")
 	r.open()
 	r.token = r.grant("held", r.guard.MaxTTL)
-	r.proxy = behind(t, r.server)
+	r.proxy = startProxy(t, r.server)
 	r.restart = open(t, &redis.Options{Addr: r.proxy.Addr()}).Restart(clock.Drift{Rate: clock.DefaultRate})
 	return r
 }
 
 func (r *restarter) stop() {
 	r.Helper()
-	must(r.T, r.restart.Stop(r.Context()))
+	testkit.Must(r.T, r.restart.Stop(r.Context()))
 }
 
-// start starts the server, which may still be about to end.
+// start waits for the old server process to exit, and starts a new one.
 func (r *restarter) start() {
 	r.Helper()
 	for r.server.Alive() {
 		<-time.After(time.Millisecond)
 	}
-	must(r.T, r.server.Restart(r.Context()))
+	testkit.Must(r.T, r.server.Restart(r.Context()))
 }
 
 // crash kills the server and starts it again.
 func (r *restarter) crash() {
 	r.Helper()
-	must(r.T, r.server.Kill())
+	testkit.Must(r.T, r.server.Kill())
 	r.start()
 }
 
 func (r *restarter) readSnapshot() []byte {
 	r.Helper()
 	file, err := os.ReadFile(r.snapshot)
-	must(r.T, err)
+	testkit.Must(r.T, err)
 	return file
 }
 
@@ -121,30 +123,30 @@ func (r *restarter) readSnapshot() []byte {
 func (r *restarter) replicate(replica *redis.Client, addr string) {
 	r.Helper()
 	host, port, _ := strings.Cut(addr, ":")
-	must(r.T, replica.Do(r.Context(), "REPLICAOF", host, port).Err())
+	testkit.Must(r.T, replica.Do(r.Context(), "REPLICAOF", host, port).Err())
 	for !strings.Contains(replica.Info(r.Context(), "replication").Val(), "master_link_status:up") {
 		<-time.After(10 * time.Millisecond)
 	}
 }
 
-func TestAServerVotesAtOnceAfterAPlannedRestart(t *testing.T) {
+func TestRestart_SkipsQuarantineWhenDataIsIntact(t *testing.T) {
 	log := func(fsync string) redisserver.Option {
 		return redisserver.WithConfig("--appendonly", "yes", "--appendfsync", fsync)
 	}
 	tests := map[string]struct {
 		opts      []redisserver.Option
-		meanwhile func(r *restarter) // before it is opened
+		meanwhile func(r *restarter) // runs between the start of the server and Restart.Open
 	}{
-		"with snapshots":                           {opts: []redisserver.Option{snapshots}},
-		"with a log that is synced at once":        {opts: []redisserver.Option{log("always")}},
-		"with a log that is synced every second":   {opts: []redisserver.Option{log("everysec")}},
-		"with a log that is never synced":          {opts: []redisserver.Option{log("no")}},
-		"with a log, and with snapshots":           {opts: []redisserver.Option{log("everysec"), snapshots}},
-		"though clients have asked it in between":  {[]redisserver.Option{snapshots}, func(r *restarter) { r.hello() }},
-		"though somebody has opened it in between": {[]redisserver.Option{snapshots}, func(r *restarter) { r.open() }},
+		"with snapshots":                          {opts: []redisserver.Option{snapshots}},
+		"with an AOF synced always":               {opts: []redisserver.Option{log("always")}},
+		"with an AOF synced every second":         {opts: []redisserver.Option{log("everysec")}},
+		"with an AOF that is never synced":        {opts: []redisserver.Option{log("no")}},
+		"with an AOF and snapshots":               {opts: []redisserver.Option{log("everysec"), snapshots}},
+		"a client connects in between":            {[]redisserver.Option{snapshots}, func(r *restarter) { r.hello() }},
+		"a client ends the quarantine in between": {[]redisserver.Option{snapshots}, func(r *restarter) { r.open() }},
 	}
-	for sentence, tc := range tests {
-		t.Run(sentence, func(t *testing.T) {
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRestarter(t, longEnough, tc.opts...)
 			r.stop()
@@ -152,17 +154,17 @@ func TestAServerVotesAtOnceAfterAPlannedRestart(t *testing.T) {
 			if tc.meanwhile != nil {
 				tc.meanwhile(r)
 			}
-			must(t, r.restart.Open(t.Context()))
-			r.wantsAll()
+			testkit.Must(t, r.restart.Open(t.Context()))
+			r.wantOpenWithData()
 		})
 	}
 }
 
-// wantsAll checks that the server votes and has forgotten nothing.
-func (r *restarter) wantsAll() {
+// wantOpenWithData checks that the server is out of quarantine, and still has the lock and its fencing counter.
+func (r *restarter) wantOpenWithData() {
 	r.Helper()
 	if state := r.hello(); !state.Open || state.Forgot {
-		r.Errorf("the server says %+v, want that it votes", state)
+		r.Errorf("the guard state is %+v, want an open server that has lost nothing", state)
 	}
 	rival := quorum.Op{Kind: quorum.Acquire, Key: "held", Value: "rival", TTL: time.Second, Guard: r.guard}
 	wantVerdict(r.T, r.asks(rival), quorum.Other)
@@ -171,19 +173,19 @@ func (r *restarter) wantsAll() {
 	}
 }
 
-// Redis 7 and later let replicas go on after a restart, for which the server keeps the ID of its data.
-func TestAPlannedRestartOfAServerWithAReplica(t *testing.T) {
+// Since Redis 7, a primary keeps its replication ID across a restart, so that its replicas can resume.
+func TestRestart_SkipsQuarantineOnServerWithReplica(t *testing.T) {
 	t.Parallel()
 	r := newRestarter(t, longEnough, snapshots)
 	r.replicate(plainClient(t, &redis.Options{Addr: quorumtest.RedisServer(t).Addr()}), r.server.Addr())
 	r.stop()
 	r.start()
-	must(t, r.restart.Open(t.Context()))
-	r.wantsAll()
+	testkit.Must(t, r.restart.Open(t.Context()))
+	r.wantOpenWithData()
 }
 
-// The operator's user is that of docs/servers.md.
-func TestAPlannedRestartNeedsFewRights(t *testing.T) {
+// The operator's ACL user is the one in docs/servers.md.
+func TestRestart_WorksWithDocumentedPermissions(t *testing.T) {
 	t.Parallel()
 	const rights = "on >secret ~redlock:* -@all +hello +eval +evalsha +time +hmget +hset +hdel +info +config|get "
 	for _, right := range []string{"+shutdown", "+client|pause"} {
@@ -193,17 +195,17 @@ func TestAPlannedRestartNeedsFewRights(t *testing.T) {
 		if right == "+shutdown" {
 			r.stop()
 		} else {
-			must(t, r.restart.Freeze(t.Context(), time.Minute))
+			testkit.Must(t, r.restart.Freeze(t.Context(), time.Minute))
 			r.terminate()
 		}
 		r.start()
-		must(t, r.restart.Open(t.Context()))
-		r.wantsAll()
+		testkit.Must(t, r.restart.Open(t.Context()))
+		r.wantOpenWithData()
 	}
 }
 
-// All of these servers were stopped with a number, and now they may lack a lock that is held.
-func TestAServerThatMayHaveForgottenStaysInQuarantine(t *testing.T) {
+// In each case, the planned restart begins normally, but the server that comes back may lack a lock that is still held.
+func TestRestart_KeepsQuarantineWhenDataMayBeLost(t *testing.T) {
 	log := redisserver.WithPersistence()
 	tests := map[string]struct {
 		opts   redisserver.Option
@@ -211,38 +213,38 @@ func TestAServerThatMayHaveForgottenStaysInQuarantine(t *testing.T) {
 		broken func(r *restarter)
 		why    string
 	}{
-		"its file is from before": {opts: snapshots, broken: func(r *restarter) {
-			must(r.T, r.plain.Save(r.Context()).Err())
+		"the snapshot is from before the restart": {opts: snapshots, broken: func(r *restarter) {
+			testkit.Must(r.T, r.plain.Save(r.Context()).Err())
 			old := r.readSnapshot()
 			r.stop()
-			must(r.T, os.WriteFile(r.snapshot, old, 0o600))
+			testkit.Must(r.T, os.WriteFile(r.snapshot, old, 0o600))
 			r.start()
 		}, why: "differs from its data before"},
-		"its file is from an earlier planned restart": {opts: snapshots, broken: func(r *restarter) {
+		"the snapshot is from an earlier planned restart": {opts: snapshots, broken: func(r *restarter) {
 			r.stop()
 			old := r.readSnapshot()
 			r.start()
-			must(r.T, r.restart.Open(r.Context()))
+			testkit.Must(r.T, r.restart.Open(r.Context()))
 			r.grant("forgotten", r.guard.MaxTTL)
 			r.stop()
-			must(r.T, os.WriteFile(r.snapshot, old, 0o600))
+			testkit.Must(r.T, os.WriteFile(r.snapshot, old, 0o600))
 			r.start()
 		}, why: "differs from its data before"},
-		"it has crashed since its number was accepted": {opts: snapshots, broken: func(r *restarter) {
+		"the server crashed after the restart was completed": {opts: snapshots, broken: func(r *restarter) {
 			r.stop()
 			r.start()
-			must(r.T, r.restart.Open(r.Context()))
+			testkit.Must(r.T, r.restart.Open(r.Context()))
 			r.grant("forgotten", r.guard.MaxTTL)
 			r.crash()
 		}, why: "needs a successful Stop or Freeze"},
-		"it has crashed since somebody else opened it": {opts: log, broken: func(r *restarter) {
+		"the server crashed after another client opened it": {opts: log, broken: func(r *restarter) {
 			r.stop()
 			r.start()
 			r.open()
 			r.grant("forgotten", r.guard.MaxTTL)
 			r.crash()
 		}, why: "differs from its data before"},
-		"it has crashed since its quarantine was over": {opts: snapshots, maxTTL: 200 * time.Millisecond, broken: func(r *restarter) {
+		"the server crashed after its quarantine elapsed": {opts: snapshots, maxTTL: 200 * time.Millisecond, broken: func(r *restarter) {
 			r.stop()
 			r.start()
 			<-time.After(r.guard.MaxTTL)
@@ -250,9 +252,9 @@ func TestAServerThatMayHaveForgottenStaysInQuarantine(t *testing.T) {
 			r.grant("forgotten", r.guard.MaxTTL)
 			r.crash()
 		}, why: "unreachable for"},
-		"it was started twice": {opts: snapshots, broken: func(r *restarter) {
+		"the server was started twice": {opts: snapshots, broken: func(r *restarter) {
 			r.stop()
-			held := r.proxy.HoldCommand(1, faultproxy.Named("time"), 0) // the first process is seen, and not yet opened
+			held := r.proxy.HoldCommand(1, faultproxy.Named("time"), 0) // stall Open after it has seen the first new process
 			r.start()
 			ctx, cancel := context.WithCancel(r.Context())
 			ended := make(chan struct{})
@@ -277,141 +279,142 @@ func TestAServerThatMayHaveForgottenStaysInQuarantine(t *testing.T) {
 			replica := quorumtest.RedisServer(r.T, redisserver.WithConfig("--repl-diskless-sync-delay", "0"))
 			r.replicate(plainClient(r.T, &redis.Options{Addr: replica.Addr()}), r.server.Addr())
 			r.stop()
-			must(r.T, plainClient(r.T, &redis.Options{Addr: replica.Addr()}).Do(r.Context(), "REPLICAOF", "NO", "ONE").Err())
+			testkit.Must(r.T, plainClient(r.T, &redis.Options{Addr: replica.Addr()}).Do(r.Context(), "REPLICAOF", "NO", "ONE").Err())
 			r.start()
 			r.replicate(r.plain, replica.Addr())
-			must(r.T, r.plain.Do(r.Context(), "REPLICAOF", "NO", "ONE").Err())
+			testkit.Must(r.T, r.plain.Do(r.Context(), "REPLICAOF", "NO", "ONE").Err())
 		}, why: "differs from its data before"},
 	}
-	for sentence, tc := range tests {
-		t.Run(sentence, func(t *testing.T) {
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRestarter(t, cmp.Or(tc.maxTTL, longEnough), tc.opts)
 			tc.broken(r)
-			r.wantsQuarantine(tc.why)
+			r.wantQuarantine(tc.why)
 		})
 	}
 }
 
-// wantsQuarantine checks that the restart does not open the server.
-func (r *restarter) wantsQuarantine(why string) {
+// wantQuarantine checks that the restart does not open the server.
+func (r *restarter) wantQuarantine(why string) {
 	r.Helper()
 	if err := r.restart.Open(r.Context()); !errors.Is(err, redisnode.ErrMayHaveForgotten) || !strings.Contains(err.Error(), why) {
-		r.Errorf("Open = %v, want that it may have forgotten locks: %s", err, why)
+		r.Errorf("Open = %v, want ErrMayHaveForgotten with %q", err, why)
 	}
 	if state := r.hello(); state.Open {
-		r.Errorf("the server votes: %+v", state)
+		r.Errorf("the guard state is %+v, want a quarantine", state)
 	}
 }
 
-// The file is complete only when the server has stopped.
-func TestAServerThatCrashesWhileItSaves(t *testing.T) {
+// The server is killed while it writes its final snapshot, so it restarts from an older one.
+func TestRestart_KeepsQuarantineAfterCrashDuringSave(t *testing.T) {
 	t.Parallel()
 	r := newRestarter(t, longEnough, snapshots)
-	must(t, r.plain.Save(t.Context()).Err()) // an older file, without a number
+	testkit.Must(t, r.plain.Save(t.Context()).Err()) // an older snapshot, without the marker
 	r.grant("forgotten", r.guard.MaxTTL)
-	must(t, r.plain.ConfigSet(t.Context(), "rdb-key-save-delay", "60000000").Err()) // a minute for each key
+	testkit.Must(t, r.plain.ConfigSet(t.Context(), "rdb-key-save-delay", "60000000").Err()) // a minute for each key
 	stopped := make(chan error, 1)
 	go func() { stopped <- r.restart.Stop(t.Context()) }()
 	for files := []string(nil); len(files) == 0; files, _ = filepath.Glob(filepath.Join(filepath.Dir(r.snapshot), "temp-*.rdb")) {
 		<-time.After(time.Millisecond)
 	}
 	r.crash()
-	must(t, <-stopped)
-	r.wantsQuarantine("differs from its data before")
+	testkit.Must(t, <-stopped)
+	r.wantQuarantine("differs from its data before")
 }
 
-// Redis removes expired keys while it loads its data. With a clock that is ahead, these may be locks that are held.
-func TestAClockThatStepsDuringAPlannedRestart(t *testing.T) {
+// Redis removes expired keys while it loads its data. If its clock has stepped forward, those may be locks that are still
+// held.
+func TestRestart_KeepsQuarantineOnlyIfClockStepsForward(t *testing.T) {
 	tests := map[string]struct {
 		step time.Duration
-		why  string // "" if the server votes
+		why  string // part of the error, or "" if the quarantine is skipped
 	}{
 		"forward": {time.Minute, "stepped forward by 59"},
 		"back":    {-time.Minute, ""},
 	}
-	for sentence, tc := range tests {
-		t.Run(sentence, func(t *testing.T) {
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
 			library, err := clockshim.Build(t.Context(), dir)
 			if errors.Is(err, clockshim.ErrNoCompiler) || errors.Is(err, errors.ErrUnsupported) {
 				t.Skip(err)
 			}
-			must(t, err)
+			testkit.Must(t, err)
 			wall, err := clockshim.NewClock(filepath.Join(dir, "clock"))
-			must(t, err)
+			testkit.Must(t, err)
 			defer wall.Close()
 			r := newRestarter(t, longEnough, snapshots, redisserver.WithEnv(clockshim.Env(library, wall.Path())...))
 			r.stop()
-			must(t, wall.Step(tc.step))
+			testkit.Must(t, wall.Step(tc.step))
 			r.start()
 			if tc.why != "" {
-				r.wantsQuarantine(tc.why)
+				r.wantQuarantine(tc.why)
 				return
 			}
-			must(t, r.restart.Open(t.Context()))
-			r.wantsAll()
+			testkit.Must(t, r.restart.Open(t.Context()))
+			r.wantOpenWithData()
 		})
 	}
 }
 
-// A platform stops the server and starts it again.
-func TestAServerThatSomethingElseRestarts(t *testing.T) {
+// With Freeze, a service manager such as systemd or Kubernetes stops and starts the server.
+func TestFreeze_SkipsQuarantineOnlyIfServerSavesInTime(t *testing.T) {
 	tests := map[string]struct {
 		opts    redisserver.Option
 		freeze  time.Duration
 		restart func(r *restarter)
-		why     string // "" if the server votes at once
+		why     string // part of the error, or "" if the quarantine is skipped
 	}{
-		"by a signal": {snapshots, time.Minute, func(r *restarter) { r.terminate(); r.start() }, ""},
-		"by a command": {snapshots, time.Minute, func(r *restarter) {
+		"stopped by SIGTERM": {snapshots, time.Minute, func(r *restarter) { r.terminate(); r.start() }, ""},
+		"stopped by SHUTDOWN": {snapshots, time.Minute, func(r *restarter) {
 			r.needsUnpause()
 			_ = r.plain.Shutdown(r.Context())
 			r.start()
 		}, ""},
-		"without time to save":          {snapshots, time.Minute, func(r *restarter) { r.crash() }, "differs from its data before"},
-		"with a kill, but with its log": {redisserver.WithPersistence(), time.Minute, func(r *restarter) { r.crash() }, ""},
-		"too late": {snapshots, 50 * time.Millisecond, func(r *restarter) {
-			r.grant("later", r.guard.MaxTTL) // it waits until the server answers again
+		"killed without saving":   {snapshots, time.Minute, func(r *restarter) { r.crash() }, "differs from its data before"},
+		"killed, but with an AOF": {redisserver.WithPersistence(), time.Minute, func(r *restarter) { r.crash() }, ""},
+		"stopped after the freeze has ended": {snapshots, 50 * time.Millisecond, func(r *restarter) {
+			r.grant("later", r.guard.MaxTTL) // blocks until the freeze ends
 			r.terminate()
 			r.start()
 		}, "not stopped in time"},
-		"not at all": {snapshots, 50 * time.Millisecond, func(*restarter) {}, "not stopped in time, and still grants locks"},
+		"never stopped": {snapshots, 50 * time.Millisecond, func(*restarter) {}, "not stopped in time, and still grants locks"},
 	}
-	for sentence, tc := range tests {
-		t.Run(sentence, func(t *testing.T) {
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRestarter(t, longEnough, tc.opts)
-			must(t, r.restart.Freeze(t.Context(), tc.freeze))
+			testkit.Must(t, r.restart.Freeze(t.Context(), tc.freeze))
 			tc.restart(r)
 			err := r.restart.Open(t.Context())
 			if tc.why == "" {
-				must(t, err)
-				r.wantsAll()
+				testkit.Must(t, err)
+				r.wantOpenWithData()
 			} else if err == nil || !strings.Contains(err.Error(), tc.why) {
 				t.Errorf("Open = %v, want %q", err, tc.why)
 			}
 			if number := r.plain.HGet(t.Context(), "redlock:meta", "forgot").Val(); number != "" && r.hello().Open {
-				t.Errorf("the server votes, and keeps the number %q", number)
+				t.Errorf("the server is open and still has the marker %q, want the marker removed", number)
 			}
 		})
 	}
 }
 
-func TestAFreezeThatIsGivenUp(t *testing.T) {
+func TestThaw_ResumesWritesAndCancelsRestart(t *testing.T) {
 	t.Parallel()
 	r := newRestarter(t, longEnough, snapshots)
 	r.needsUnpause()
-	must(t, r.restart.Freeze(t.Context(), time.Minute))
+	testkit.Must(t, r.restart.Freeze(t.Context(), time.Minute))
 	r.restart.Thaw(t.Context())
-	r.grant("another", r.guard.MaxTTL) // in less than a minute
+	r.grant("another", r.guard.MaxTTL) // would block for the whole minute without Thaw
 	if err := r.restart.Open(t.Context()); !errors.Is(err, redisnode.ErrMayHaveForgotten) {
-		t.Errorf("Open = %v, want that there is no number", err)
+		t.Errorf("Open = %v, want ErrMayHaveForgotten", err)
 	}
 }
 
-// needsUnpause skips the test where a server that writes nothing cannot be reached by commands.
+// needsUnpause skips the test on servers that cannot receive commands while their writes are paused.
 func (r *restarter) needsUnpause() {
 	r.Helper()
 	quorumtest.NeedsRedis(r, 6, 2, "CLIENT UNPAUSE")
@@ -421,31 +424,31 @@ func (r *restarter) needsUnpause() {
 func (r *restarter) terminate() {
 	r.Helper()
 	process, err := os.FindProcess(r.server.PID())
-	must(r.T, err)
-	must(r.T, process.Signal(syscall.SIGTERM))
+	testkit.Must(r.T, err)
+	testkit.Must(r.T, process.Signal(syscall.SIGTERM))
 }
 
-// A server that would forget its locks, or cannot save them, is not stopped.
-func TestServersThatArePlannedToRestartButGoOn(t *testing.T) {
+// Stop leaves a server running if the server would lose its locks, or cannot save them.
+func TestRestart_StopRefusesWhenUnsafe(t *testing.T) {
 	tests := map[string]struct {
 		opts  redisserver.Option
 		spoil func(r *restarter)
 		why   string
 	}{
-		"it keeps no data": {redisserver.WithConfig(), func(*restarter) {}, "has no persistence"},
-		"it does not vote": {snapshots, func(r *restarter) {
-			must(r.T, r.plain.HSet(r.Context(), "redlock:meta", "open", "0").Err())
+		"no persistence": {redisserver.WithConfig(), func(*restarter) {}, "has no persistence"},
+		"in quarantine": {snapshots, func(r *restarter) {
+			testkit.Must(r.T, r.plain.HSet(r.Context(), "redlock:meta", "open", "0").Err())
 		}, "is in quarantine"},
-		"it cannot save its snapshot": {snapshots, func(r *restarter) { must(r.T, os.RemoveAll(filepath.Dir(r.snapshot))) }, "was not stopped"},
-		"it cannot save beside its log": {redisserver.WithPersistence(), func(r *restarter) {
-			must(r.T, os.RemoveAll(filepath.Dir(r.snapshot)))
+		"the snapshot cannot be saved": {snapshots, func(r *restarter) { testkit.Must(r.T, os.RemoveAll(filepath.Dir(r.snapshot))) }, "was not stopped"},
+		"the snapshot cannot be saved beside an AOF": {redisserver.WithPersistence(), func(r *restarter) {
+			testkit.Must(r.T, os.RemoveAll(filepath.Dir(r.snapshot)))
 		}, "was not stopped"},
-		"the user may not stop it": {snapshots, func(r *restarter) {
-			must(r.T, r.plain.Do(r.Context(), "ACL", "SETUSER", "default", "-shutdown").Err())
+		"the user lacks SHUTDOWN": {snapshots, func(r *restarter) {
+			testkit.Must(r.T, r.plain.Do(r.Context(), "ACL", "SETUSER", "default", "-shutdown").Err())
 		}, "grant the user +shutdown"},
 	}
-	for sentence, tc := range tests {
-		t.Run(sentence, func(t *testing.T) {
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRestarter(t, longEnough, tc.opts)
 			tc.spoil(r)
@@ -453,10 +456,10 @@ func TestServersThatArePlannedToRestartButGoOn(t *testing.T) {
 				t.Errorf("Stop = %v, want %q", err, tc.why)
 			}
 			if left := r.plain.HGet(t.Context(), "redlock:meta", "forgot").Val(); left != "" || !r.server.Alive() {
-				t.Errorf("the server runs: %v, with the number %q; want that it runs without one", r.server.Alive(), left)
+				t.Errorf("server alive = %v, marker = %q; want a running server without a marker", r.server.Alive(), left)
 			}
 			if err := r.restart.Open(t.Context()); !errors.Is(err, redisnode.ErrMayHaveForgotten) {
-				t.Errorf("Open = %v, want that there is no number", err)
+				t.Errorf("Open = %v, want ErrMayHaveForgotten", err)
 			}
 		})
 	}
