@@ -29,12 +29,12 @@ const (
 	cmdChild   = "cmd/redlock/internal/child"
 )
 
-// layering maps each package of the project, present or planned, to the packages of the project
-// that it may import. "x/..." stands for x and all below it. What lies in x/internal has the place
-// of x, unless it is listed itself. Tests may import what they like.
+// layering maps each package of the project to the project's packages that it may import. "x/..." stands for x and all
+// packages below it. A package in x/internal follows the rule for x, unless it is listed itself. Test files may import
+// anything.
 //
-// Each line down the list may lean on those above it, never the other way round: clocks know
-// nothing of nodes, the engine nothing of Redis, the lock nothing of what is built on it.
+// Lower layers never import higher ones: clock does not depend on nodes, the quorum engine does not depend on Redis, and the
+// lock does not depend on the packages that are built on it.
 var layering = map[string][]string{
 	".":                             {}, // only the module's documentation
 	"clock":                         {},
@@ -45,7 +45,7 @@ var layering = map[string][]string{
 	"quorum/termmodel":              {}, // a model of the rules for replicated groups, not of the code
 	"quorum/tokenmodel":             {}, // a model of the protocol, not of the code
 	"quorum/quorumtest":             {"clock", "quorum", "quorum/quorumtest/..."},
-	"quorum/quorumtest/process":     {}, // children of tests and benchmarks
+	"quorum/quorumtest/process":     {}, // manages child processes of tests and benchmarks
 	"quorum/quorumtest/quantile":    {},
 	"quorum/quorumtest/testkit":     {},
 	"quorum/quorumtest/histogram":   {},
@@ -61,12 +61,12 @@ var layering = map[string][]string{
 	"quorum/redisnode/internal/dial":   {"quorum/redisnode/internal/lookup"},
 	"quorum/redisnode/internal/lua":    {},
 
-	// What operators need stays out of the way of the lock.
+	// Code for operators is kept apart from the code that acquires locks.
 	"quorum/redisnode/internal/operator": {"clock", "quorum", "quorum/redisnode/internal/lookup"},
 	"redlock/internal/doctor":            {"clock", "quorum"},
 
-	// The layers use the lock as any other program would.
-	"redlock/internal/layer":  {"quorum", "redlock"}, // what they have in common
+	// The packages that are built on the lock use its public API, like any other program.
+	"redlock/internal/layer":  {"quorum", "redlock"}, // code that these packages share
 	"redlock/redlocktest":     {"clock", "quorum", "quorum/memnode", "redlock"},
 	"redlock/fence":           {"redlock", "redlock/internal/layer", "redlock/internal/redisscript"},
 	"redlock/fence/fencetest": {"redlock/fence"},
@@ -83,17 +83,17 @@ var layering = map[string][]string{
 
 	"chaos":                              {"clock", "quorum/quorumtest/faultproxy", "chaos/experiment", "chaos/judge", "chaos/load", "chaos/sim", "chaos/servers", "chaos/profile"},
 	"chaos/experiment":                   {"clock", "quorum", "quorum/redisnode", "redlock", "redlock/fence", "redlock/stampede", "chaos/internal/..."},
-	"chaos/judge":                        {"chaos/experiment"},                // a history says all
-	"chaos/attack":                       {},                                  // what already runs
-	"chaos/trace":                        {"chaos/experiment", "chaos/judge"}, // histories of any program
+	"chaos/judge":                        {"chaos/experiment"},                // needs only the recorded history
+	"chaos/attack":                       {},                                  // injects faults into a deployment that is already running
+	"chaos/trace":                        {"chaos/experiment", "chaos/judge"}, // judges histories that any program has logged
 	"chaos/load":                         {"chaos/experiment", "chaos/internal/..."},
 	"chaos/sim":                          {"clock", "quorum/...", "chaos/experiment", "chaos/internal/..."},
 	"chaos/servers":                      {"clock", "quorum/...", "chaos/experiment", "chaos/load", "chaos/clockshim", "chaos/trace", "chaos/internal/..."},
 	"chaos/profile":                      {"clock", "redlock", "chaos/experiment", "chaos/judge", "chaos/load", "chaos/sim", "chaos/internal/..."},
-	"chaos/clockshim":                    {},              // of the processes that tests start, not of the lock
+	"chaos/clockshim":                    {},              // changes the clocks of child processes
 	"chaos/mutants":                      {},              // rewrites source files and runs their tests
-	"chaos/upgrade":                      {"redlock/..."}, // is built with the release, too
-	"chaos/upgrade/api":                  {},              // reads what packages export
+	"chaos/upgrade":                      {"redlock/..."}, // is also compiled against the previous release
+	"chaos/upgrade/api":                  {},              // lists the exported API of packages
 	"chaos/campaign":                     {"clock", "quorum/quorumtest/quantile", "redlock", "chaos", "chaos/experiment", "chaos/judge", "chaos/load", "chaos/trace", "chaos/internal/wait"},
 	"chaos/failover":                     {},
 	"chaos/containers":                   {"clock", "quorum/...", "redlock/...", "chaos/experiment", "chaos/servers", "chaos/clockshim", "chaos/campaign", "chaos/internal/..."},
@@ -106,8 +106,8 @@ var layering = map[string][]string{
 	"benchmarks/election":                {"clock", "redlock/...", "benchmarks/measure", "benchmarks/internal/..."},
 	"benchmarks/publish":                 {"benchmarks/..."},
 	"benchmarks/growth":                  {"redlock/...", "benchmarks/measure", "benchmarks/internal/must"},
-	"benchmarks/peers":                   {"clock", "quorum/...", "redlock/...", "benchmarks/cache", "benchmarks/election", "benchmarks/lock", "benchmarks/measure", "benchmarks/queue", "benchmarks", "chaos/experiment"}, // runs its peers through chaos
-	"benchmarks/peers/chaos":             {},                                                                                                                                                                               // a program as of any user
+	"benchmarks/peers":                   {"clock", "quorum/...", "redlock/...", "benchmarks/cache", "benchmarks/election", "benchmarks/lock", "benchmarks/measure", "benchmarks/queue", "benchmarks", "chaos/experiment"}, // runs the other libraries through the chaos harness
+	"benchmarks/peers/chaos":             {},                                                                                                                                                                               // a standalone program, like one that a user would write
 	"benchmarks/peers/timeline":          {"clock", "quorum/quorumtest/redisserver", "quorum/quorumtest/topology", "redlock", "benchmarks/measure", "benchmarks/internal/timeline"},
 	"benchmarks/peers/bench":             {"benchmarks", "benchmarks/peers"},
 	"benchmarks/peers/example":           {"benchmarks", "benchmarks/peers"},
@@ -126,7 +126,7 @@ var layering = map[string][]string{
 	"cmd/redlock/internal/inspect": {"clock", "quorum", "quorum/redisnode", "redlock", cmdCLI, cmdConnect},
 	"cmd/redlock/internal/fleet":   {"clock", "quorum", "quorum/redisnode", "redlock", "redlock/reconfigure", cmdCLI, cmdConnect, cmdChild},
 
-	// What users read and copy.
+	// Example programs for users.
 	"examples/quickstart":   {"redlock"},
 	"examples/webservice":   {"redlock", "redlock/fence"},
 	"examples/pausedholder": {"redlock/fence"},
@@ -158,11 +158,11 @@ var layering = map[string][]string{
 	"examples/election":                 {"redlock", "redlock/leader"},
 }
 
-// withoutRedis are the packages that decide or count and must not know what a node is made of.
+// withoutRedis lists the packages that must not import the Redis client, because their logic applies to any kind of node.
 var withoutRedis = []string{"clock", "quorum", "quorum/memnode", "quorum/termmodel", "quorum/tokenmodel"}
 
-// checkImports returns what is wrong with a package at path pkg, relative to the module, that
-// imports the given packages, named in full.
+// checkImports returns the violations of layering by one package. pkg is relative to the module, and imports are full import
+// paths.
 func checkImports(pkg string, imports []string) []string {
 	place := pkg
 	if _, listed := layering[pkg]; !listed {
@@ -201,8 +201,9 @@ func within(pkg, root string) bool {
 	return pkg == root || strings.HasPrefix(pkg, root+"/")
 }
 
-// A package that is missing from layering would get the place of cmd/redlock, which may import every command.
-func TestEveryPackageOfTheCommandHasItsOwnPlace(t *testing.T) {
+// A package below cmd/redlock that is missing from layering would inherit the rule for cmd/redlock, which may import every
+// command.
+func TestLayering_ListsEveryPackageOfTheCommand(t *testing.T) {
 	for pkg := range sourceImports(t) {
 		if _, listed := layering[pkg]; within(pkg, "cmd/redlock") && !listed {
 			t.Errorf("add %s to layering in architecture_test.go", pkg)
@@ -210,7 +211,7 @@ func TestEveryPackageOfTheCommandHasItsOwnPlace(t *testing.T) {
 	}
 }
 
-func TestImportsFollowTheArchitecture(t *testing.T) {
+func TestLayering_AllowsEveryImport(t *testing.T) {
 	imports := sourceImports(t)
 	if len(imports) == 0 {
 		t.Fatal("found no package at all, so this test tests nothing")
@@ -271,47 +272,48 @@ func walkFiles(t *testing.T, root string, visit func(file string)) {
 	}
 }
 
-// Scripts belong to the node that runs them. A lock that carried its own would bypass the quorum
-// engine, and with it every rule about late and lost answers.
-func TestLockHasNoScripts(t *testing.T) {
+// Lua scripts belong in quorum/redisnode. A script in package redlock would bypass the quorum engine, and with it the
+// handling of late and lost replies.
+func TestPackageRedlock_ContainsNoLuaScripts(t *testing.T) {
 	scripts, err := filepath.Glob("redlock/*.lua")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, file := range scripts {
-		t.Errorf("%s does not belong into the lock: scripts live in quorum/redisnode", file)
+		t.Errorf("%s must move to quorum/redisnode, where all scripts of the lock are", file)
 	}
 }
 
-// A checker that finds nothing proves little unless it can find something.
-func TestCheckImports(t *testing.T) {
+// The layering test passes if checkImports reports nothing, so this test shows that checkImports can report each kind of
+// violation.
+func TestCheckImports_ReportsLayeringViolations(t *testing.T) {
 	tests := map[string]struct {
 		pkg     string
 		imports []string
 		want    string // part of the only fault; empty for none
 	}{
-		"the standard library is free":       {"clock", []string{"time", "testing/synctest"}, ""},
-		"a layer below is free":              {"redlock", []string{module + "/quorum"}, ""},
-		"a pattern covers its root":          {"redlock/gateway", []string{module + "/redlock"}, ""},
-		"a pattern covers what is below":     {"cmd/redlock/internal/serve", []string{module + "/quorum/quorumtest/redisserver"}, ""},
-		"nodes of the kind Redis know it":    {"quorum/redisnode", []string{goRedis + "/v9"}, ""},
-		"recipes need no lock, only Redis":   {"redlock/atomic", []string{goRedis + "/v9"}, ""},
-		"an inner package is its owner's":    {"chaos", []string{module + "/chaos/internal/x"}, ""},
-		"and keeps its owner's rules":        {"clock/internal/x", []string{module + "/quorum"}, "clock/internal/x imports quorum"},
-		"unless it has its own":              {"redlock/internal/layer", []string{module + "/redlock"}, ""},
-		"a layer above":                      {"clock", []string{module + "/quorum"}, "clock imports quorum"},
-		"a neighbour":                        {"quorum/memnode", []string{module + "/quorum/redisnode"}, "memnode imports quorum/redisnode"},
-		"a layer reaching below the lock":    {"redlock/fence", []string{module + "/quorum"}, "fence imports quorum"},
-		"the lock in memory":                 {"redlock", []string{module + "/quorum/memnode"}, "redlock imports quorum/memnode"},
-		"the lock without its tests":         {"redlock", []string{module + "/chaos/experiment"}, "redlock imports chaos/experiment"},
-		"the demo needs no other fault":      {"cmd/redlock/internal/demo", []string{module + "/chaos/campaign"}, "demo imports chaos/campaign"},
-		"a command imports another one":      {"cmd/redlock/internal/run", []string{module + "/cmd/redlock/internal/serve"}, "run imports cmd/redlock/internal/serve"},
-		"shared code imports a command":      {"cmd/redlock/internal/child", []string{module + "/cmd/redlock/internal/run"}, "child imports cmd/redlock/internal/run"},
-		"benchmarks are for nobody":          {"chaos", []string{module + "/benchmarks"}, "chaos imports benchmarks"},
-		"a name that only begins alike":      {"chaos", []string{module + "/quorumx"}, "chaos imports quorumx"},
-		"the engine does not know Redis":     {"quorum", []string{goRedis + "/v9"}, "must not know Redis"},
-		"nor does it know its inner folders": {"quorum", []string{goRedis + "/v9/auth"}, "must not know Redis"},
-		"a new package gets a place":         {"redlock/semaphore", nil, "add it to layering"},
+		"the standard library":                           {"clock", []string{"time", "testing/synctest"}, ""},
+		"a lower layer":                                  {"redlock", []string{module + "/quorum"}, ""},
+		"a pattern covers its root":                      {"redlock/gateway", []string{module + "/redlock"}, ""},
+		"a pattern covers what is below":                 {"cmd/redlock/internal/serve", []string{module + "/quorum/quorumtest/redisserver"}, ""},
+		"redisnode may import go-redis":                  {"quorum/redisnode", []string{goRedis + "/v9"}, ""},
+		"atomic may import go-redis":                     {"redlock/atomic", []string{goRedis + "/v9"}, ""},
+		"a package may import its internal packages":     {"chaos", []string{module + "/chaos/internal/x"}, ""},
+		"an internal package inherits its parent's rule": {"clock/internal/x", []string{module + "/quorum"}, "clock/internal/x imports quorum"},
+		"a listed internal package has its own rule":     {"redlock/internal/layer", []string{module + "/redlock"}, ""},
+		"a higher layer":                                 {"clock", []string{module + "/quorum"}, "clock imports quorum"},
+		"a sibling package":                              {"quorum/memnode", []string{module + "/quorum/redisnode"}, "memnode imports quorum/redisnode"},
+		"fence bypasses the lock":                        {"redlock/fence", []string{module + "/quorum"}, "fence imports quorum"},
+		"redlock imports memnode":                        {"redlock", []string{module + "/quorum/memnode"}, "redlock imports quorum/memnode"},
+		"redlock imports the chaos harness":              {"redlock", []string{module + "/chaos/experiment"}, "redlock imports chaos/experiment"},
+		"the demo imports an unlisted chaos package":     {"cmd/redlock/internal/demo", []string{module + "/chaos/campaign"}, "demo imports chaos/campaign"},
+		"a command imports another one":                  {"cmd/redlock/internal/run", []string{module + "/cmd/redlock/internal/serve"}, "run imports cmd/redlock/internal/serve"},
+		"shared code imports a command":                  {"cmd/redlock/internal/child", []string{module + "/cmd/redlock/internal/run"}, "child imports cmd/redlock/internal/run"},
+		"chaos imports benchmarks":                       {"chaos", []string{module + "/benchmarks"}, "chaos imports benchmarks"},
+		"a name with an allowed prefix":                  {"chaos", []string{module + "/quorumx"}, "chaos imports quorumx"},
+		"the engine imports go-redis":                    {"quorum", []string{goRedis + "/v9"}, "must not know Redis"},
+		"the engine imports a subpackage of go-redis":    {"quorum", []string{goRedis + "/v9/auth"}, "must not know Redis"},
+		"an unlisted package":                            {"redlock/semaphore", nil, "add it to layering"},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {

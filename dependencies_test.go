@@ -14,8 +14,8 @@ const dependenciesFile = "testdata/redlock-deps.golden"
 
 var update = flag.Bool("update", false, "write golden files anew instead of comparing with them")
 
-// Whoever imports the lock gets these modules with it, in these versions. The list is a file so
-// that a change of it is seen and wanted: accept one with `make golden`.
+// A program that imports package redlock also gets these modules, in these versions. The list is a golden file, so that
+// every change of it is deliberate. Accept a change with `make golden`.
 func TestLockDependencies(t *testing.T) {
 	got := lockDependencies(t)
 	if *update {
@@ -34,13 +34,13 @@ func TestLockDependencies(t *testing.T) {
 	}
 }
 
-// lockDependencies returns the modules beneath package redlock, one "path version" a line. It asks
-// for one platform, as some modules are there for one system only, and without the workspace,
-// whose other modules would raise the versions.
+// lockDependencies returns the modules that package redlock depends on, one "path version" per line. It asks for one fixed
+// platform, because some modules are needed on only one system. It turns the workspace off, because the other modules would
+// raise the versions.
 func lockDependencies(t *testing.T) string {
 	t.Helper()
-	// A cached result of this test holds only while the files that the test itself opened stay the
-	// same; what go list reads does not count.
+	// Reading go.mod makes go test discard its cached result when that file changes. The cache tracks only files that the
+	// test itself opens, not those that go list reads.
 	if _, err := os.ReadFile("go.mod"); err != nil {
 		t.Fatal(err)
 	}

@@ -86,7 +86,7 @@ func fromLocalGit(t *testing.T) []string {
 }
 
 // All nested modules require the same version of the core, and the go command can resolve that version.
-func TestModulesRequireOneRealCommit(t *testing.T) {
+func TestModules_RequireSameExistingCoreCommit(t *testing.T) {
 	const fix = "run scripts/require-core with a recent commit of the main branch"
 	var version, first string
 	for _, folder := range moduleFolders(t) {
@@ -121,7 +121,7 @@ func TestModulesRequireOneRealCommit(t *testing.T) {
 
 // The workspace selects the highest version that any of its modules requires. If a module requires a lower one,
 // `go run` (in the workspace) and `make test` (outside it) download and compile different code.
-func TestModulesAgreeOnVersions(t *testing.T) {
+func TestModules_AgreeOnDependencyVersions(t *testing.T) {
 	type requirement struct{ version, folder string }
 	first := make(map[string]requirement)
 	for _, folder := range moduleFolders(t) {

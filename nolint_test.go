@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// golangci-lint reports a directive that has no effect only if its linter is enabled.
+// golangci-lint reports a useless nolint directive only if the named linter is enabled, so this test finds directives for
+// disabled linters.
 func TestNolint_NamesOnlyEnabledLinters(t *testing.T) {
 	config, err := os.ReadFile(".golangci.yaml")
 	if err != nil {

@@ -1,6 +1,6 @@
 //go:build !race
 
-// The race detector would make this six times as slow, so make lint runs it.
+// The race detector would make this test six times as slow, so make lint runs it instead of make test.
 
 package quorumlock_test
 
@@ -21,17 +21,17 @@ import (
 	"testing"
 )
 
-// A listedPackage is what go list says about one.
+// A listedPackage is the output of go list for one package.
 type listedPackage struct {
 	ImportPath, Dir string
 	GoFiles         []string
-	ImportMap       map[string]string // of those that are vendored
+	ImportMap       map[string]string // maps import paths to vendored packages
 	Standard        bool
 }
 
-// The command and the library compile for the systems that make dist builds for: on each of them, and with 32 bits. Only
-// types are checked, which finds numbers that are too large, and functions that a system lacks. That takes seconds, and
-// compiling minutes.
+// The command and the library must compile for each operating system that make dist builds for, and for a 32-bit
+// architecture. The test only type-checks them, which finds overflowing constants and missing system functions in seconds
+// instead of minutes.
 func TestProveOtherSystems(t *testing.T) {
 	for _, system := range []string{"linux/386", "darwin/arm64", "windows/amd64", "freebsd/amd64"} {
 		t.Run(system, func(t *testing.T) {
@@ -43,7 +43,7 @@ func TestProveOtherSystems(t *testing.T) {
 	}
 }
 
-// typeErrors checks the types of the command, the library and all that they import, as on another system.
+// typeErrors type-checks the command, the library and all their imports for system, which has the form GOOS/GOARCH.
 func typeErrors(t *testing.T, system string) (faults []error) {
 	t.Helper()
 	goos, arch, _ := strings.Cut(system, "/")
@@ -55,7 +55,7 @@ func typeErrors(t *testing.T, system string) (faults []error) {
 		t.Fatal(err)
 	}
 	checked := map[string]*types.Package{"unsafe": types.Unsafe}
-	for packages := json.NewDecoder(bytes.NewReader(out)); ; { // each one behind those that it imports
+	for packages := json.NewDecoder(bytes.NewReader(out)); ; { // go list prints each package after its imports
 		var p listedPackage
 		if err := packages.Decode(&p); errors.Is(err, io.EOF) {
 			return faults
@@ -87,11 +87,11 @@ func typeErrors(t *testing.T, system string) (faults []error) {
 				return nil, fmt.Errorf("%s is not listed", path)
 			}),
 		}
-		checked[p.ImportPath], _ = conf.Check(p.ImportPath, files, parsed, nil) // Error has the errors
+		checked[p.ImportPath], _ = conf.Check(p.ImportPath, files, parsed, nil) // conf.Error collects the errors
 	}
 }
 
-// An importer is a function that finds packages.
+// An importer adapts a function to [types.Importer].
 type importer func(path string) (*types.Package, error)
 
 func (f importer) Import(path string) (*types.Package, error) { return f(path) }

@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-func TestDriftDeadline(t *testing.T) {
+func TestDriftDeadline_SubtractsRateStepAndGranularity(t *testing.T) {
 	const sent = clock.Instant(3 * time.Second)
 	tests := map[string]struct {
 		drift clock.Drift
@@ -22,12 +22,12 @@ func TestDriftDeadline(t *testing.T) {
 		"the default rate":                   {clock.Drift{Rate: clock.DefaultRate}, 10 * time.Second, 9898 * time.Millisecond},
 		"a node that may be set forward":     {clock.Drift{Step: time.Second}, 10 * time.Second, 8998 * time.Millisecond},
 		"both":                               {clock.Drift{Rate: 0.1, Step: time.Second}, 10 * time.Second, 7998 * time.Millisecond},
-		"chrony as it comes":                 {clock.Drift{Rate: 0.16}, 10 * time.Second, 8398 * time.Millisecond},
+		"chrony's default slew limit":        {clock.Drift{Rate: 0.16}, 10 * time.Second, 8398 * time.Millisecond},
 		"a TTL of the granularity":           {clock.Drift{}, clock.Granularity, 0},
 		"a TTL too short for the step":       {clock.Drift{Step: time.Second}, 100 * time.Millisecond, -902 * time.Millisecond},
 		"a TTL too short for the rate":       {clock.Drift{Rate: 0.9}, 10 * time.Millisecond, -time.Millisecond},
 		"no TTL at all":                      {clock.Drift{Rate: 0.5}, 0, -2 * time.Millisecond},
-		"what a rate takes is rounded up":    {clock.Drift{Rate: 0.25}, 1_000_000_001, 750_000_000 - 2_000_000},
+		"the allowance is rounded up":        {clock.Drift{Rate: 0.25}, 1_000_000_001, 750_000_000 - 2_000_000},
 		"a rate that takes less than 1 ns":   {clock.Drift{Rate: 1e-12}, time.Second, 998*time.Millisecond - 1},
 		"a year":                             {clock.Drift{Rate: 0.5}, 365 * 24 * time.Hour, 365*12*time.Hour - 2*time.Millisecond},
 		"the longest TTL with a quarter off": {clock.Drift{Rate: 0.25}, longest, longest/4*3 + 2 - 2_000_000},
@@ -44,8 +44,8 @@ func TestDriftDeadline(t *testing.T) {
 	}
 }
 
-// The end of time stays the end of time.
-func TestDriftDeadlineSaturates(t *testing.T) {
+// A deadline that would overflow becomes Forever or Never instead of wrapping around.
+func TestDriftDeadline_SaturatesOnOverflow(t *testing.T) {
 	if got := (clock.Drift{}).Deadline(clock.Forever-5, time.Hour); got != clock.Forever {
 		t.Errorf("Deadline(Forever-5, 1h) = %d, want Forever", got)
 	}
@@ -54,9 +54,9 @@ func TestDriftDeadlineSaturates(t *testing.T) {
 	}
 }
 
-// A deadline is never later than the formula says, and less than 1 ns earlier than that: what
-// rounding costs is paid by the client. Both sides allow for the float's own 53 bits, which a TTL
-// uses up after a hundred days.
+// checkValidity checks that Validity is never longer than the exact formula gives, and at most 1 ns shorter, so that
+// rounding is always on the safe side. Both bounds allow for the 53-bit precision of a float64, which a TTL of a hundred
+// days exceeds.
 func checkValidity(t *testing.T, d clock.Drift, ttl time.Duration) {
 	t.Helper()
 	exact := func(n int64) *big.Float { return new(big.Float).SetPrec(256).SetInt64(n) }
@@ -69,14 +69,14 @@ func checkValidity(t *testing.T, d clock.Drift, ttl time.Duration) {
 	excess, _ := new(big.Float).Sub(exact(int64(got)), want).Float64()
 	slop := math.Ldexp(float64(ttl), -52)
 	if excess > slop {
-		t.Errorf("%+v.Validity(%d) = %d, generous by %g ns", d, ttl, got, excess)
+		t.Errorf("%+v.Validity(%d) = %d, too long by %g ns", d, ttl, got, excess)
 	}
 	if excess < -1-slop {
-		t.Errorf("%+v.Validity(%d) = %d, short by %g ns", d, ttl, got, -excess)
+		t.Errorf("%+v.Validity(%d) = %d, too short by %g ns", d, ttl, got, -excess)
 	}
 }
 
-func TestDriftRoundingIsNeverGenerous(t *testing.T) {
+func TestDriftValidity_NeverRoundsUp(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 20_000 {
 		ttl := time.Duration(random.Int64() >> random.IntN(63))
@@ -89,7 +89,7 @@ func TestDriftRoundingIsNeverGenerous(t *testing.T) {
 	}
 }
 
-func TestQuarantineLastsLongerThanAnyLease(t *testing.T) {
+func TestDriftQuarantine_AddsDriftToMaxTTL(t *testing.T) {
 	drift := clock.Drift{Rate: 0.01, Step: 50 * time.Millisecond}
 	if got, want := drift.Quarantine(30*time.Second), 30*time.Second+300*time.Millisecond+50*time.Millisecond+clock.Granularity; got != want {
 		t.Errorf("quarantine = %v, want %v", got, want)
@@ -102,29 +102,29 @@ func FuzzDrift(f *testing.F) {
 	f.Fuzz(func(t *testing.T, rate float64, step, ttl int64) {
 		d := clock.Drift{Rate: rate, Step: time.Duration(step)}
 		if d.Validate() != nil || ttl < 0 || step > math.MaxInt64/2 {
-			t.Skip("not a drift, a TTL, or a step within 146 years")
+			t.Skip("invalid drift, negative TTL, or a step of over 146 years")
 		}
 		checkValidity(t, d, time.Duration(ttl))
 	})
 }
 
-// The package's guarantee, played through: a node whose clock is as fast as it may be, and set
-// forward by as much as it may be, still has the key when a client whose clock is as slow as it may
-// be gives up believing in it.
-func TestDriftCoversTheWorstClocks(t *testing.T) {
+// This checks the package's guarantee in the worst case. The node's clock runs as fast as allowed and is stepped forward as
+// far as allowed, and the client's clock runs as slowly as allowed. The node must still have the key when the client's lease
+// expires.
+func TestDriftValidity_CoversWorstCaseClocks(t *testing.T) {
 	for _, rho := range []float64{0, 0.0005, 0.005, 0.05} {
 		drift := clock.Drift{Rate: 1 - (1-rho)/(1+rho), Step: 20 * time.Millisecond}
 		for _, ttl := range []time.Duration{30 * time.Millisecond, time.Second, 10 * time.Second, time.Hour} {
 			trusted := float64(drift.Validity(ttl)) / (1 - rho) // in real time
 			kept := (float64(ttl) - float64(drift.Step)) / (1 + rho)
 			if trusted > kept {
-				t.Errorf("clocks wrong by %g: a TTL of %v is trusted for %g ns and kept for %g ns", rho, ttl, trusted, kept)
+				t.Errorf("with clock rates off by %g and a TTL of %v, the client trusts the lease for %g ns, but the node keeps it for %g ns", rho, ttl, trusted, kept)
 			}
 		}
 	}
 }
 
-func TestDriftValidate(t *testing.T) {
+func TestDriftValidate_RejectsInvalidRateAndStep(t *testing.T) {
 	tests := map[string]struct {
 		drift clock.Drift
 		want  string // part of the error; empty for none

@@ -7,12 +7,12 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// How long may a lease be believed that was asked for, for ten seconds, at some instant? The clock is
-// read before the request is sent, so that the time under way is charged already.
+// Compute until when a lease with a TTL of ten seconds is valid. The clock is read before the request is sent, so the
+// network delay counts against the lease.
 func ExampleDrift_Deadline() {
 	drift := clock.Drift{Rate: clock.DefaultRate}
 
-	const sent = clock.Instant(5 * time.Second) // clock.System().Now(), in real life
+	const sent = clock.Instant(5 * time.Second) // a real program uses clock.System().Now()
 	until := drift.Deadline(sent, 10*time.Second)
 
 	for _, now := range []clock.Instant{sent.Add(9 * time.Second), sent.Add(10 * time.Second)} {
@@ -23,7 +23,7 @@ func ExampleDrift_Deadline() {
 	// 10s false -102ms
 }
 
-// A test sees how its code takes a machine that was asleep.
+// Simulate a suspended machine in a test.
 func ExampleSkewed() {
 	c := clock.NewSkewed(clock.System())
 	lease := c.Now().Add(10 * time.Second)

@@ -14,7 +14,7 @@ const (
 	longest  time.Duration = math.MaxInt64
 )
 
-func TestInstantAdd(t *testing.T) {
+func TestInstantAdd_SaturatesAtNeverAndForever(t *testing.T) {
 	tests := map[string]struct {
 		t    clock.Instant
 		d    time.Duration
@@ -46,24 +46,24 @@ func TestInstantAdd(t *testing.T) {
 	}
 }
 
-func TestInstantSub(t *testing.T) {
+func TestInstantSub_SaturatesOnOverflow(t *testing.T) {
 	tests := map[string]struct {
 		t, u clock.Instant
 		want time.Duration
 	}{
-		"forward":                       {8, 5, 3},
-		"back":                          {5, 8, -3},
-		"the same":                      {5, 5, 0},
-		"until Forever":                 {clock.Forever, 5, longest},
-		"until Forever, from before 0":  {clock.Forever, -5, longest},
-		"until Never":                   {clock.Never, 5, shortest},
-		"until Never, from before 0":    {clock.Never, -5, shortest},
-		"from Never to Forever":         {clock.Forever, clock.Never, longest},
-		"from Forever to Never":         {clock.Never, clock.Forever, shortest},
-		"Forever is as far as itself":   {clock.Forever, clock.Forever, 0},
-		"Never is as far as itself":     {clock.Never, clock.Never, 0},
-		"a difference above all others": {clock.Forever - 1, -2, longest},
-		"a difference below all others": {clock.Never + 1, 2, shortest},
+		"forward":                      {8, 5, 3},
+		"back":                         {5, 8, -3},
+		"the same":                     {5, 5, 0},
+		"until Forever":                {clock.Forever, 5, longest},
+		"until Forever, from before 0": {clock.Forever, -5, longest},
+		"until Never":                  {clock.Never, 5, shortest},
+		"until Never, from before 0":   {clock.Never, -5, shortest},
+		"from Never to Forever":        {clock.Forever, clock.Never, longest},
+		"from Forever to Never":        {clock.Never, clock.Forever, shortest},
+		"from Forever to Forever":      {clock.Forever, clock.Forever, 0},
+		"from Never to Never":          {clock.Never, clock.Never, 0},
+		"positive overflow":            {clock.Forever - 1, -2, longest},
+		"negative overflow":            {clock.Never + 1, 2, shortest},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -74,7 +74,7 @@ func TestInstantSub(t *testing.T) {
 	}
 }
 
-func TestInstantBefore(t *testing.T) {
+func TestInstantBefore_OrdersAllInstants(t *testing.T) {
 	ordered := []clock.Instant{clock.Never, clock.Never + 1, -1, 0, 1, clock.Forever - 1, clock.Forever}
 	for i, a := range ordered {
 		for j, b := range ordered {
@@ -85,7 +85,7 @@ func TestInstantBefore(t *testing.T) {
 	}
 }
 
-// FuzzInstant compares the arithmetic with that of numbers which cannot overflow.
+// FuzzInstant compares Add and Sub with big.Int arithmetic, which cannot overflow.
 func FuzzInstant(f *testing.F) {
 	for _, a := range []int64{math.MinInt64, math.MinInt64 + 1, -1, 0, 1, math.MaxInt64 - 1, math.MaxInt64} {
 		f.Add(a, int64(7))
@@ -102,7 +102,7 @@ func FuzzInstant(f *testing.F) {
 			t.Errorf("Instant(%d).Add(%d) = %d, want %d", a, b, got, want)
 		}
 		if ends && a != b {
-			want = a // as far as can be
+			want = a // the distance from Never or Forever saturates
 		} else {
 			want = clamp(new(big.Int).Sub(big.NewInt(a), big.NewInt(b)))
 		}
@@ -112,7 +112,7 @@ func FuzzInstant(f *testing.F) {
 	})
 }
 
-// clamp returns the closest number to n that fits.
+// clamp returns the int64 that is closest to n.
 func clamp(n *big.Int) int64 {
 	switch {
 	case n.IsInt64():

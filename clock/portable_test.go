@@ -9,23 +9,23 @@ import (
 	"unsafe"
 )
 
-func TestRatchet(t *testing.T) {
+func TestRatchet_SumsOnlyIncreasesOfWallClockLead(t *testing.T) {
 	const ms, s = time.Millisecond, time.Second
 	tests := map[string]struct {
 		leads []time.Duration
 		want  []time.Duration
 	}{
-		"clocks that agree":                      {[]time.Duration{0, 0}, []time.Duration{0, 0}},
-		"a suspend is counted":                   {[]time.Duration{0, 5 * s}, []time.Duration{0, 5 * s}},
-		"once":                                   {[]time.Duration{5 * s, 5 * s}, []time.Duration{5 * s, 5 * s}},
-		"jitter is not":                          {[]time.Duration{300, -200, ms - 1, 1 - ms}, []time.Duration{0, 0, 0, 0}},
-		"a whole step is no jitter":              {[]time.Duration{ms}, []time.Duration{ms}},
-		"small suspends add up":                  {[]time.Duration{ms / 2, ms, ms + ms/2, 2 * ms}, []time.Duration{0, ms, ms, 2 * ms}},
-		"a slewed clock is taken for suspends":   {[]time.Duration{ms - 1, ms, 2*ms - 1, 2 * ms}, []time.Duration{0, ms, ms, 2 * ms}},
-		"a backward step takes nothing back":     {[]time.Duration{5 * s, -s}, []time.Duration{5 * s, 5 * s}},
-		"nor hides a later suspend":              {[]time.Duration{0, -60 * s, -55 * s}, []time.Duration{0, 0, 5 * s}},
-		"a step back by less than a step is not": {[]time.Duration{5 * s, 5*s - ms + 1, 6 * s}, []time.Duration{5 * s, 5 * s, 6 * s}},
-		"slewing back hides nothing either": {
+		"clocks that agree":                              {[]time.Duration{0, 0}, []time.Duration{0, 0}},
+		"a suspend is counted":                           {[]time.Duration{0, 5 * s}, []time.Duration{0, 5 * s}},
+		"a suspend is counted once":                      {[]time.Duration{5 * s, 5 * s}, []time.Duration{5 * s, 5 * s}},
+		"jitter is ignored":                              {[]time.Duration{300, -200, ms - 1, 1 - ms}, []time.Duration{0, 0, 0, 0}},
+		"an increase of one threshold counts":            {[]time.Duration{ms}, []time.Duration{ms}},
+		"small suspends add up":                          {[]time.Duration{ms / 2, ms, ms + ms/2, 2 * ms}, []time.Duration{0, ms, ms, 2 * ms}},
+		"a slewed clock is taken for suspends":           {[]time.Duration{ms - 1, ms, 2*ms - 1, 2 * ms}, []time.Duration{0, ms, ms, 2 * ms}},
+		"a backward step subtracts nothing":              {[]time.Duration{5 * s, -s}, []time.Duration{5 * s, 5 * s}},
+		"a backward step hides no later suspend":         {[]time.Duration{0, -60 * s, -55 * s}, []time.Duration{0, 0, 5 * s}},
+		"a backward step below the threshold is ignored": {[]time.Duration{5 * s, 5*s - ms + 1, 6 * s}, []time.Duration{5 * s, 5 * s, 6 * s}},
+		"backward slewing hides no later suspend": {
 			[]time.Duration{-ms, -2 * ms, -3 * ms, 2*s - 3*ms},
 			[]time.Duration{0, 0, 0, 2 * s},
 		},
@@ -42,14 +42,15 @@ func TestRatchet(t *testing.T) {
 	}
 }
 
-// A machine's two clocks, as one [time.Time] carries them, and a test sets them.
+// A machine has a monotonic clock and a wall clock that a test sets separately.
 type machine struct {
 	boot       time.Time
 	mono, wall time.Duration // since boot
 }
 
-// read returns a time whose two readings differ. No method of [time.Time] makes one: Add moves both, and
-// the others drop the monotonic reading. So the test reaches into it, and checks what it got.
+// read returns a time whose monotonic and wall clock readings differ. No method of [time.Time] can create such a value: Add
+// moves both readings, and the other methods drop the monotonic one. So read modifies the struct through unsafe, and
+// verifies the result.
 func (m *machine) read() time.Time {
 	now := m.boot.Add(m.wall)
 	layout := (*struct {
@@ -64,18 +65,18 @@ func (m *machine) read() time.Time {
 	return now
 }
 
-func TestPortable(t *testing.T) {
+func TestPortable_CountsSuspendsAndIgnoresBackwardSteps(t *testing.T) {
 	const ms, s = time.Millisecond, time.Second
-	type step struct{ mono, wall, want time.Duration } // what each clock moves by
+	type step struct{ mono, wall, want time.Duration } // how far each clock moves
 	tests := map[string][]step{
-		"both clocks agree":                        {{s, s, s}, {1, 1, 1}, {0, 0, 0}},
-		"a suspend shows on the wall clock only":   {{s, s, s}, {ms, 8 * time.Hour, 8 * time.Hour}, {s, s, s}},
-		"the wall clock is set forward":            {{s, 61 * s, 61 * s}, {s, s, s}},
-		"the wall clock is set back":               {{s, -time.Hour, s}, {s, s, s}},
-		"a suspend after it was set back":          {{s, -time.Hour, s}, {s, 9 * s, 9 * s}},
-		"a suspend, and the correction after it":   {{0, 9 * s, 9 * s}, {s, -8 * s, s}, {s, s, s}},
-		"two readings that are not quite together": {{s, s + ms/2, s}, {s, s - ms/2, s}},
-		"a slewed clock is never trusted for more": {{s, s + ms/2, s}, {s, s + ms/2, s + ms}},
+		"both clocks agree":                                    {{s, s, s}, {1, 1, 1}, {0, 0, 0}},
+		"a suspend shows on the wall clock only":               {{s, s, s}, {ms, 8 * time.Hour, 8 * time.Hour}, {s, s, s}},
+		"the wall clock is set forward":                        {{s, 61 * s, 61 * s}, {s, s, s}},
+		"the wall clock is set back":                           {{s, -time.Hour, s}, {s, s, s}},
+		"a suspend after it was set back":                      {{s, -time.Hour, s}, {s, 9 * s, 9 * s}},
+		"a suspend, and the correction after it":               {{0, 9 * s, 9 * s}, {s, -8 * s, s}, {s, s, s}},
+		"jitter between the two readings":                      {{s, s + ms/2, s}, {s, s - ms/2, s}},
+		"a slewed wall clock makes the clock fast, never slow": {{s, s + ms/2, s}, {s, s + ms/2, s + ms}},
 	}
 	for name, script := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -97,9 +98,9 @@ func TestPortable(t *testing.T) {
 	}
 }
 
-// However the wall clock is thrown about, the portable clock never goes backwards, nor slower than the
-// monotonic one.
-func TestPortableIsMonotone(t *testing.T) {
+// However the wall clock is changed, the portable clock never goes backward and never runs more slowly than the monotonic
+// clock.
+func TestPortable_NeverRunsSlowerThanMonotonicClock(t *testing.T) {
 	random := rand.New(rand.NewPCG(3, 4))
 	for range 200 {
 		m := machine{boot: time.Now()}
@@ -117,8 +118,8 @@ func TestPortableIsMonotone(t *testing.T) {
 	}
 }
 
-// In normal life the portable clock is the monotonic one, and its timers are the runtime's.
-func TestPortableOnThisMachine(t *testing.T) {
+// Without suspends or clock steps, the portable clock follows the monotonic clock, and so do its timers.
+func TestPortable_AgreesWithRuntimeTimers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPortable(time.Now)
 		timer := p.NewTimer(time.Hour)
@@ -130,7 +131,7 @@ func TestPortableOnThisMachine(t *testing.T) {
 	})
 }
 
-func TestPortableIsShared(t *testing.T) {
+func TestPortable_IsSafeForConcurrentUse(t *testing.T) {
 	p := newPortable(time.Now)
 	var all sync.WaitGroup
 	for range 4 {

@@ -10,25 +10,25 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-func TestSkewedNow(t *testing.T) {
+func TestSkewedNow_FollowsRateAndSuspends(t *testing.T) {
 	type step struct {
-		rate    float64 // set if not negative
+		rate    float64 // passed to SetRate, unless it is negative
 		suspend time.Duration
-		sleep   time.Duration // of the clock below
-		want    time.Duration // what Now moves by
+		sleep   time.Duration // how far the base clock advances
+		want    time.Duration // how far Now must advance
 	}
 	const s = time.Second
 	tests := map[string][]step{
-		"agrees until told otherwise":      {{-1, 0, s, s}, {-1, 0, 1, 1}},
-		"runs fast":                        {{1.01, 0, 100 * s, 101 * s}},
-		"runs slow":                        {{0.5, 0, 100 * s, 50 * s}},
-		"a new rate counts from now on":    {{2, 0, s, 2 * s}, {0.5, 0, s, s / 2}, {1, 0, s, s}},
-		"stands still":                     {{0, 0, time.Hour, 0}, {1, 0, s, s}},
-		"never runs backwards":             {{-0.5, 0, time.Hour, time.Hour}},
-		"a suspend comes at once":          {{-1, 9 * s, 0, 9 * s}, {-1, 0, s, s}},
-		"a suspend is not scaled":          {{2, 9 * s, s, 11 * s}},
-		"a suspend shows on a still clock": {{0, 9 * s, s, 9 * s}},
-		"a suspend is never taken back":    {{-1, -9 * s, s, s}},
+		"follows its base by default":        {{-1, 0, s, s}, {-1, 0, 1, 1}},
+		"runs fast":                          {{1.01, 0, 100 * s, 101 * s}},
+		"runs slow":                          {{0.5, 0, 100 * s, 50 * s}},
+		"a new rate counts from now on":      {{2, 0, s, 2 * s}, {0.5, 0, s, s / 2}, {1, 0, s, s}},
+		"stands still":                       {{0, 0, time.Hour, 0}, {1, 0, s, s}},
+		"no rate is set":                     {{-0.5, 0, time.Hour, time.Hour}},
+		"a suspend takes effect at once":     {{-1, 9 * s, 0, 9 * s}, {-1, 0, s, s}},
+		"a suspend is not scaled":            {{2, 9 * s, s, 11 * s}},
+		"a suspend advances a stopped clock": {{0, 9 * s, s, 9 * s}},
+		"a negative suspend is ignored":      {{-1, -9 * s, s, s}},
 	}
 	for name, script := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -52,7 +52,7 @@ func TestSkewedNow(t *testing.T) {
 	}
 }
 
-func TestSkewedRateBelowZeroStandsStill(t *testing.T) {
+func TestSkewed_NegativeRateStopsClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		skewed := clock.NewSkewed(clock.Process())
 		skewed.SetRate(-1)
@@ -63,7 +63,7 @@ func TestSkewedRateBelowZeroStandsStill(t *testing.T) {
 	})
 }
 
-func TestSkewedStartsWhereItsBaseIs(t *testing.T) {
+func TestSkewed_StartsAtTimeOfBaseClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		base := clock.Process()
 		time.Sleep(time.Minute)
@@ -73,19 +73,19 @@ func TestSkewedStartsWhereItsBaseIs(t *testing.T) {
 	})
 }
 
-func TestSkewedTimer(t *testing.T) {
+func TestSkewedTimer_ScalesDurationByRate(t *testing.T) {
 	tests := map[string]struct {
 		rate float64
 		d    time.Duration
-		want time.Duration // on the clock below
+		want time.Duration // measured on the base clock
 	}{
-		"right":                {1, 10 * time.Second, 10 * time.Second},
-		"fast":                 {2, 10 * time.Second, 5 * time.Second},
-		"slow":                 {0.5, 10 * time.Second, 20 * time.Second},
-		"over at once":         {2, 0, 0},
-		"over already":         {2, -time.Second, 0},
-		"never early by a bit": {2, 3, 2},
-		"nor by less":          {1.01, 1, 1},
+		"normal rate":       {1, 10 * time.Second, 10 * time.Second},
+		"fast":              {2, 10 * time.Second, 5 * time.Second},
+		"slow":              {0.5, 10 * time.Second, 20 * time.Second},
+		"zero duration":     {2, 0, 0},
+		"negative duration": {2, -time.Second, 0},
+		"rounds 1.5 ns up":  {2, 3, 2},
+		"rounds 0.99 ns up": {1.01, 1, 1},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -110,7 +110,7 @@ func TestSkewedTimer(t *testing.T) {
 	}
 }
 
-func TestSkewedTimerOfAStillClockNeverFires(t *testing.T) {
+func TestSkewedTimer_NeverFiresAtRateZero(t *testing.T) {
 	for _, d := range []time.Duration{0, 1, time.Hour, longest} {
 		synctest.Test(t, func(t *testing.T) {
 			skewed := clock.NewSkewed(clock.Process())
@@ -123,14 +123,14 @@ func TestSkewedTimerOfAStillClockNeverFires(t *testing.T) {
 			default:
 			}
 			if !timer.Stop() {
-				t.Errorf("timer of %v: Stop says that it is over", d)
+				t.Errorf("timer of %v: Stop() = false, want true", d)
 			}
 		})
 	}
 }
 
-// A suspend does not wake the timers: that is why code that waits looks at Now.
-func TestSkewedTimerSleepsThroughASuspend(t *testing.T) {
+// A suspend advances Now but does not fire timers, as on a real machine. That is why code that waits must also check Now.
+func TestSkewedTimer_IgnoresSuspend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		skewed := clock.NewSkewed(clock.Process())
 		timer := skewed.NewTimer(10 * time.Second)
@@ -143,9 +143,9 @@ func TestSkewedTimerSleepsThroughASuspend(t *testing.T) {
 	})
 }
 
-// Whoever waits for an instant in the way that [clock.Clock] asks for gets there, and does not spin on
-// timers that fire a little early, at a virtual time that stands still meanwhile.
-func TestSkewedTimersReachAnInstant(t *testing.T) {
+// Code waits for an instant by setting a timer, checking Now and repeating, as [clock.Clock] requires. It must arrive within
+// three timers. Timers that fire slightly early could otherwise make it spin forever in virtual time.
+func TestSkewedTimer_WaitLoopReachesInstant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		random := rand.New(rand.NewPCG(5, 6))
 		skewed := clock.NewSkewed(clock.Process())
@@ -166,7 +166,7 @@ func TestSkewedTimersReachAnInstant(t *testing.T) {
 	})
 }
 
-func TestSkewedIsMonotone(t *testing.T) {
+func TestSkewed_NeverGoesBackward(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		random := rand.New(rand.NewPCG(7, 8))
 		skewed := clock.NewSkewed(clock.Process())
@@ -189,7 +189,7 @@ func TestSkewedIsMonotone(t *testing.T) {
 	})
 }
 
-func TestSkewedIsShared(t *testing.T) {
+func TestSkewed_IsSafeForConcurrentUse(t *testing.T) {
 	skewed := clock.NewSkewed(clock.Process())
 	var all sync.WaitGroup
 	for range 4 {

@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-func TestSleepOn(t *testing.T) {
+func TestSleepOn_EndsOnTimerCancellationOrStop(t *testing.T) {
 	const never = time.Hour
 	tests := map[string]struct {
 		cancelAfter, stopAfter, wantSlept time.Duration
@@ -38,7 +38,7 @@ func TestSleepOn(t *testing.T) {
 }
 
 // Loops of the form "for Sleep(ctx, d) == nil" must end even if the timer is ready as well.
-func TestSleepReportsCancellationWithoutDelay(t *testing.T) {
+func TestSleep_CancellationWinsOverReadyTimer(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	for range 100 {

@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// A sleeper is a machine with a clock that runs on while it sleeps.
+// A sleeper is a machine that also has a boot-time clock, which keeps running during a suspend.
 type sleeper struct {
 	machine
 	asleep time.Duration
-	asked  int // the source
+	asked  int // how often the boot-time clock has been read
 }
 
 func newSleeper() *sleeper { return &sleeper{machine: machine{boot: time.Now()}} }
@@ -21,42 +21,42 @@ func (s *sleeper) set(d time.Duration)   { s.wall += d }
 func (s *sleeper) boottime() Instant     { s.asked++; return s.truth() }
 func (s *sleeper) truth() Instant        { return Instant(time.Hour + s.mono + s.asleep) }
 
-func TestAnAnchoredClockIsItsSource(t *testing.T) {
+func TestAnchored_MatchesSourceAndRereadsItOnlyWhenNeeded(t *testing.T) {
 	tests := map[string]struct {
 		happens func(s *sleeper)
-		asked   bool // the source, again
+		asked   bool // whether Now must read the source clock again
 	}{
-		"a moment later":                           {func(s *sleeper) { s.run(time.Millisecond) }, false},
-		"after a while":                            {func(s *sleeper) { s.run(anchorAge) }, true},
-		"after a suspend":                          {func(s *sleeper) { s.sleep(3 * time.Second) }, true},
-		"after a short one":                        {func(s *sleeper) { s.sleep(ratchetStep) }, true},
-		"after the wall clock was set forward":     {func(s *sleeper) { s.set(time.Hour) }, true},
-		"after it was set back":                    {func(s *sleeper) { s.set(-time.Hour) }, true},
-		"after a suspend that was set back partly": {func(s *sleeper) { s.sleep(time.Minute); s.set(-59 * time.Second) }, true},
-		"after one that was set back wholly, soon": {func(s *sleeper) { s.sleep(time.Minute); s.set(-time.Minute); s.run(anchorAge) }, true},
+		"a moment later":                                           {func(s *sleeper) { s.run(time.Millisecond) }, false},
+		"after a while":                                            {func(s *sleeper) { s.run(anchorAge) }, true},
+		"after a suspend":                                          {func(s *sleeper) { s.sleep(3 * time.Second) }, true},
+		"after a short suspend":                                    {func(s *sleeper) { s.sleep(ratchetStep) }, true},
+		"after the wall clock was set forward":                     {func(s *sleeper) { s.set(time.Hour) }, true},
+		"after the wall clock was set back":                        {func(s *sleeper) { s.set(-time.Hour) }, true},
+		"after a suspend that a backward step partly hides":        {func(s *sleeper) { s.sleep(time.Minute); s.set(-59 * time.Second) }, true},
+		"a while after a suspend that a backward step fully hides": {func(s *sleeper) { s.sleep(time.Minute); s.set(-time.Minute); s.run(anchorAge) }, true},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			s := newSleeper()
 			c := newAnchored(s.read, s.boottime)
 			if got := c.Now(); got != s.truth() {
-				t.Fatalf("at first it says %v, want %v", got, s.truth())
+				t.Fatalf("the first Now() = %v, want %v", got, s.truth())
 			}
 			before := s.asked
 			test.happens(s)
 			if got := c.Now(); got != s.truth() {
-				t.Errorf("it says %v, want %v", got, s.truth())
+				t.Errorf("Now() = %v, want %v", got, s.truth())
 			}
 			if asked := s.asked > before; asked != test.asked {
-				t.Errorf("it asked its source: %v, want %v", asked, test.asked)
+				t.Errorf("Now read the source clock: %v, want %v", asked, test.asked)
 			}
 		})
 	}
 }
 
-// Whatever happens, and however long the thread is kept waiting between two readings, the clock never goes back, is
-// never ahead of its source, and hardly behind it.
-func TestAnAnchoredClockNeverGoesBack(t *testing.T) {
+// With random suspends, wall clock steps, and preemptions between two readings, the anchored clock never goes backward, is
+// never ahead of its source, and is at most anchorWidth behind it.
+func TestAnchored_IsMonotonicAndStaysCloseToSource(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	s := newSleeper()
 	wait := func() {
@@ -81,7 +81,7 @@ func TestAnAnchoredClockNeverGoesBack(t *testing.T) {
 		from := s.truth()
 		got := c.Now()
 		if got.Before(last) || s.truth().Before(got) || got.Add(anchorWidth).Before(from) {
-			t.Fatalf("step %d: it says %v, after %v; it is between %v and %v", step, got, last, from, s.truth())
+			t.Fatalf("step %d: Now() = %v after %v, while the source went from %v to %v", step, got, last, from, s.truth())
 		}
 		last = got
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// Real clocks in real time: they advance, and never go backwards.
-func TestClocksAdvance(t *testing.T) {
+// In real time, each clock advances and never goes backward.
+func TestClocks_AdvanceMonotonically(t *testing.T) {
 	clocks := map[string]func() clock.Clock{
 		"System":  clock.System,
 		"Process": clock.Process,
@@ -33,14 +33,14 @@ func TestClocksAdvance(t *testing.T) {
 			}
 			timer.Reset(time.Hour)
 			if !timer.Stop() {
-				t.Error("Stop of a timer that has an hour to go says that it is over")
+				t.Error("Stop() = false for a pending timer, want true")
 			}
 		})
 	}
 }
 
-// The machine's clock runs as fast as Go's own, and all of a program shares its origin.
-func TestSystemIsOneClock(t *testing.T) {
+// All clocks that System returns in one process have the same origin, so their instants can be compared.
+func TestSystem_InstancesShareOneOrigin(t *testing.T) {
 	a, b := clock.System(), clock.System()
 	first := a.Now()
 	second := b.Now()
@@ -49,7 +49,7 @@ func TestSystemIsOneClock(t *testing.T) {
 	}
 }
 
-func TestProcessFollowsTheBubble(t *testing.T) {
+func TestProcess_FollowsSynctestVirtualTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clock.Process()
 		if got := c.Now(); got != 0 {

@@ -7,44 +7,46 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/reconfigure"
 )
 
-// Clients had a MaxTTL of two seconds. It is lowered while others use the nodes.
-func TestTheLongestTTLIsLowered(t *testing.T) {
+// Clients have used a MaxTTL of two seconds. LowerMaxTTL lowers the value that the nodes have recorded, but only if no
+// client still uses the longer one and all nodes are healthy.
+func TestLowerMaxTTL_SucceedsOnlyWhenSafe(t *testing.T) {
 	const before = 2 * time.Second
 	tests := map[string]struct {
-		left  bool // a client still has the longer MaxTTL
-		spoil func(t *testing.T, servers []*redisserver.Server) error
-		err   string
+		left    bool // a client still has the longer MaxTTL
+		disrupt func(t *testing.T, servers []*redisserver.Server) error
+		err     string
 	}{
-		"no client has the longer one": {},
-		"a client has the longer one":  {left: true, err: "still has a longer MaxTTL"},
-		"a node is down":               {spoil: func(_ *testing.T, servers []*redisserver.Server) error { return servers[1].Kill() }, err: "refused"},
-		"a node has restarted": {spoil: func(t *testing.T, servers []*redisserver.Server) error {
+		"no client has the longer MaxTTL": {},
+		"a client has the longer MaxTTL":  {left: true, err: "still has a longer MaxTTL"},
+		"a node is down":                  {disrupt: func(_ *testing.T, servers []*redisserver.Server) error { return servers[1].Kill() }, err: "refused"},
+		"a node has restarted": {disrupt: func(t *testing.T, servers []*redisserver.Server) error {
 			if err := servers[1].Kill(); err != nil {
 				return err
 			}
 			return servers[1].Restart(t.Context())
 		}, err: "is in quarantine: try again"},
 	}
-	for sentence, tc := range tests {
-		t.Run(sentence, func(t *testing.T) {
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			servers := quorumtest.Fleet(t, 3)
 			long, err := redlock.New(optionsOf(servers...), redlock.WithTTL(before), redlock.WithMaxTTL(before))
-			must(t, err)
+			testkit.Must(t, err)
 			defer long.Close()
-			must(t, long.Bootstrap(t.Context()))
+			testkit.Must(t, long.Bootstrap(t.Context()))
 			held, err := long.Acquire(t.Context(), "held")
-			must(t, err)
+			testkit.Must(t, err)
 			if !tc.left {
-				must(t, held.Release(t.Context()))
-				must(t, long.Close())
+				testkit.Must(t, held.Release(t.Context()))
+				testkit.Must(t, long.Close())
 			}
-			if tc.spoil != nil {
-				must(t, tc.spoil(t, servers))
+			if tc.disrupt != nil {
+				testkit.Must(t, tc.disrupt(t, servers))
 			}
 			longest, err := reconfigure.LowerMaxTTL(t.Context(), lowering(servers))
 			if tc.err != "" {
@@ -58,13 +60,13 @@ func TestTheLongestTTLIsLowered(t *testing.T) {
 			}
 			short := newLocker(t, servers...)
 			lease, err := short.Acquire(t.Context(), "job")
-			must(t, err)
-			must(t, lease.Release(t.Context()))
+			testkit.Must(t, err)
+			testkit.Must(t, lease.Release(t.Context()))
 			guards, err := short.Guards(t.Context())
-			must(t, err)
+			testkit.Must(t, err)
 			for _, g := range guards {
 				if !g.Open || g.MaxTTL != maxTTL || g.LoweredTo != maxTTL {
-					t.Errorf("a node says %+v, want the lower TTL", g)
+					t.Errorf("guard state = %+v, want an open node with the lower MaxTTL", g)
 				}
 			}
 			if longest, err := reconfigure.LowerMaxTTL(t.Context(), lowering(servers)); err != nil || longest != maxTTL {

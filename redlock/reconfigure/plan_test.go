@@ -22,7 +22,7 @@ func newFleet(lists string, phases ...redisnode.ReconfigurePhase) (f fleet) {
 	return f
 }
 
-func TestUndrained(t *testing.T) {
+func TestUndrained_ListsNodesThatStillNeedDraining(t *testing.T) {
 	const (
 		no      = redisnode.ReconfigureNotStarted
 		drained = redisnode.ReconfigureDrained
@@ -34,30 +34,30 @@ func TestUndrained(t *testing.T) {
 		want  []int
 	}{
 		"nothing was done":                      {newFleet("kkra", no, no, no, no), []int{0, 1, 2, 3}},
-		"it was interrupted in between":         {newFleet("kkra", waiting, drained, no, waiting), []int{1, 2}},
+		"draining was interrupted":              {newFleet("kkra", waiting, drained, no, waiting), []int{1, 2}},
 		"all are drained":                       {newFleet("kkra", waiting, waiting, waiting, waiting), nil},
 		"some are open":                         {newFleet("kkra", done, waiting, waiting, done), nil},
 		"some are open since an earlier change": {newFleet("kkra", done, no, waiting, done), []int{0, 1, 3}},
 	}
-	for sentence, tc := range tests {
+	for name, tc := range tests {
 		if got := tc.fleet.undrained(); !slices.Equal(got, tc.want) {
-			t.Errorf("%s: %v are to be drained, want %v", sentence, got, tc.want)
+			t.Errorf("%s: %v are to be drained, want %v", name, got, tc.want)
 		}
 	}
 	silent := newFleet("kkr", waiting, waiting, no)
 	silent[2].err = errors.New("down")
 	if got := silent.undrained(); got != nil {
-		t.Errorf("a node that does not answer is to be drained: %v", got)
+		t.Errorf("undrained() = %v, want none, because the only undrained node is down", got)
 	}
 }
 
-func TestOpening(t *testing.T) {
+func TestOpening_SetsTokenFloorAboveAllTokensAndClocks(t *testing.T) {
 	f := newFleet("kra", 0, 0, 0)
 	f[0].Sizes, f[1].Sizes, f[2].Sizes = map[string]int{"cfg": 0, "cfg:jobs": 0}, map[string]int{"cfg": 2}, map[string]int{"cfg:strange": 0}
 	f[0].Top, f[1].Time = 3_000_000, 5*time.Second
 	s := f.opening(time.Minute)
 	if s.Size != 2 || s.Wait != time.Minute || s.Floor != 6_000_000 || !slices.Equal(s.Fields, []string{"cfg", "cfg:jobs"}) {
-		t.Errorf("opening %+v, want two nodes, a minute, the greatest time and a second, and the fleets of old nodes", s)
+		t.Errorf("opening() = %+v, want Size 2, Wait 1m, a Floor one second above the latest clock, and the Fields of the old nodes", s)
 	}
 	f[2].Top = 7_000_000
 	if got := f.opening(0).Floor; got != f[2].Top {
@@ -65,7 +65,7 @@ func TestOpening(t *testing.T) {
 	}
 }
 
-func TestWait(t *testing.T) {
+func TestWait_CoversLargestMaxTTLOfAnyNode(t *testing.T) {
 	f := newFleet("kk", redisnode.ReconfigureWaiting, redisnode.ReconfigureWaiting)
 	f[1].MaxTTL, f[0].Passed, f[1].Passed = 20*time.Second, 5*time.Second, time.Second
 	wait := f.wait(10*time.Second, clock.Drift{Rate: 0.1, Step: time.Second})
@@ -73,6 +73,6 @@ func TestWait(t *testing.T) {
 		t.Errorf("wait %v, want %v for the longest lease of any client", wait, want)
 	}
 	if got, want := f.left(wait), 22*time.Second+clock.Granularity; got != want {
-		t.Errorf("left %v, want %v until the last one is done", got, want)
+		t.Errorf("left() = %v, want %v, the time until the last node has waited long enough", got, want)
 	}
 }

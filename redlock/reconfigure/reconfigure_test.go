@@ -3,6 +3,7 @@ package reconfigure_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/reconfigure"
@@ -21,7 +23,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(m)) }
 
-// maxTTL is the longest lease in these tests, and thereby how long a change takes.
+// maxTTL is the MaxTTL of all Lockers in these tests. It determines how long a reconfiguration takes.
 const maxTTL = 500 * time.Millisecond
 
 func optionsOf(servers ...*redisserver.Server) []*redis.Options {
@@ -50,17 +52,9 @@ func settings(from, to []*redisserver.Server) reconfigure.Settings {
 	return s
 }
 
-// must ends the test if err is not nil.
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func TestAFleetGetsOtherNodes(t *testing.T) {
+func TestRun_MovesLocksToNewNodeList(t *testing.T) {
 	tests := map[string]struct {
-		from, to []int // of six servers
+		from, to []int // indexes into six servers
 		down     []int
 	}{
 		"a node is replaced":                      {from: []int{0, 1, 2}, to: []int{0, 1, 3}},
@@ -69,8 +63,8 @@ func TestAFleetGetsOtherNodes(t *testing.T) {
 		"five become three":                       {from: []int{0, 1, 2, 3, 4}, to: []int{0, 1, 2}},
 		"all nodes are replaced":                  {from: []int{0, 1, 2}, to: []int{3, 4, 5}},
 	}
-	for sentence, tc := range tests {
-		t.Run(sentence, func(t *testing.T) {
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			servers := quorumtest.Fleet(t, 6)
 			pick := func(list []int) (picked []*redisserver.Server) {
@@ -81,11 +75,11 @@ func TestAFleetGetsOtherNodes(t *testing.T) {
 			}
 			from, to := pick(tc.from), pick(tc.to)
 			old := newLocker(t, from...)
-			must(t, old.Bootstrap(t.Context()))
+			testkit.Must(t, old.Bootstrap(t.Context()))
 			lease, err := old.Acquire(t.Context(), "job")
-			must(t, err)
+			testkit.Must(t, err)
 			for _, server := range pick(tc.down) {
-				must(t, server.Kill())
+				testkit.Must(t, server.Kill())
 			}
 			began := time.Now()
 			s := settings(from, to)
@@ -95,25 +89,25 @@ func TestAFleetGetsOtherNodes(t *testing.T) {
 					opened = append(opened, e.Opened)
 				}
 			}
-			must(t, reconfigure.Run(t.Context(), s))
+			testkit.Must(t, reconfigure.Run(t.Context(), s))
 			if took := time.Since(began); took < maxTTL || len(opened) != len(to) {
-				t.Errorf("it took %v and opened %v, want all of the new list after %v at least", took, opened, maxTTL)
+				t.Errorf("Run took %v and opened %v, want all nodes of the new list to be opened after at least %v", took, opened, maxTTL)
 			}
-			if lease.Valid() { // it was renewed until nodes were drained
-				t.Fatal("a lease of the old fleet outlives it")
+			if lease.Valid() { // the lease could be renewed only until the nodes were drained
+				t.Fatal("a lease on the old nodes is still valid after Run")
 			}
 			next := newLocker(t, to...)
 			after, err := next.Acquire(t.Context(), "job")
-			must(t, err)
+			testkit.Must(t, err)
 			if after.Token() <= lease.Token() {
 				t.Errorf("token %d after token %d", after.Token(), lease.Token())
 			}
 			_ = after.Release(t.Context()) // on a busy machine, the short lease may have ended
 			guards, err := next.Guards(t.Context())
-			must(t, err)
+			testkit.Must(t, err)
 			for _, g := range guards {
 				if !g.Open || g.Nodes != len(to) {
-					t.Errorf("a node of the new fleet says %+v", g)
+					t.Errorf("guard state = %+v, want an open node that knows the new number of nodes", g)
 				}
 			}
 			_, err = old.TryAcquire(t.Context(), "job")
@@ -125,9 +119,9 @@ func TestAFleetGetsOtherNodes(t *testing.T) {
 			}
 			plan, err := reconfigure.Preview(t.Context(), settings(from, to))
 			if err != nil || !plan.Done {
-				t.Errorf("afterwards something is left to do: %+v, %v", plan, err)
+				t.Errorf("Preview after Run = %+v, %v; want Done", plan, err)
 			}
-			must(t, reconfigure.Run(t.Context(), settings(from, to)))
+			testkit.Must(t, reconfigure.Run(t.Context(), settings(from, to)))
 		})
 	}
 }
@@ -137,52 +131,53 @@ func isConfig(err error) bool {
 	return is
 }
 
-// A drained node does not vote for clients that were connected before, either.
-func TestReconfigurationStopsVotes(t *testing.T) {
+// Drain removes the field "open" from the node's marker, which stops the votes even for clients that are already connected.
+// Draining twice changes nothing, and Finish does not reopen the node before the wait is over.
+func TestDrain_ClosesNodeUntilWaitIsOver(t *testing.T) {
 	server := quorumtest.Fleet(t, 1)[0]
-	must(t, newLocker(t, server).Bootstrap(t.Context()))
+	testkit.Must(t, newLocker(t, server).Bootstrap(t.Context()))
 	client := redis.NewClient(&redis.Options{Addr: server.Addr()})
 	defer client.Close()
 	node, err := redisnode.New(&redis.Options{Addr: server.Addr()}, clock.System())
-	must(t, err)
+	testkit.Must(t, err)
 	defer node.Close()
 	change := node.Reconfigure("a change")
 	defer change.Close()
 	state, err := change.Drain(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	if state.Open || state.Phase != redisnode.ReconfigureWaiting || state.Sizes["cfg"] != 0 {
-		t.Errorf("drained, a node says %+v", state)
+		t.Errorf("state after Drain = %+v, want closed and waiting, with the size reset to 0", state)
 	}
 	if open, err := client.HGet(t.Context(), "redlock:meta", "open").Result(); !errors.Is(err, redis.Nil) {
-		t.Errorf("its mark says %q, %v: votes look for that alone", open, err)
+		t.Errorf("the marker's field open = %q, %v; want it deleted, because a vote checks only that field", open, err)
 	}
 	again, err := change.Drain(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	if again.Passed < state.Passed || again.Phase != redisnode.ReconfigureWaiting {
-		t.Errorf("drained twice, it counts %+v, after %+v", again, state)
+		t.Errorf("state after a second Drain = %+v, want the wait to continue from %+v", again, state)
 	}
 	early, err := change.Finish(t.Context(), redisnode.NewFleet{Size: 1, Wait: time.Hour})
-	must(t, err)
+	testkit.Must(t, err)
 	if early.Open || early.Phase != redisnode.ReconfigureWaiting {
-		t.Errorf("settled too early, it says %+v", early)
+		t.Errorf("state after an early Finish = %+v, want closed and waiting", early)
 	}
 }
 
-// A node that was removed from its fleet votes for nobody, in any namespace. Otherwise clients with the old list and
-// clients with the new one could hold the same lock.
-func TestDrainedNodesStayClosedForNewNamespaces(t *testing.T) {
+// A node that was removed from the list grants no locks, even in a namespace that it has never seen. Otherwise clients with
+// the old list and clients with the new list could hold the same lock.
+func TestRun_RemovedNodesStayClosedForNewNamespaces(t *testing.T) {
 	servers := quorumtest.Fleet(t, 6)
 	from, to := servers[:3], servers[3:]
-	must(t, newLocker(t, from...).Bootstrap(t.Context()))
-	must(t, reconfigure.Run(t.Context(), settings(from, to)))
+	testkit.Must(t, newLocker(t, from...).Bootstrap(t.Context()))
+	testkit.Must(t, reconfigure.Run(t.Context(), settings(from, to)))
 	tenant := func(servers []*redisserver.Server) *redlock.Locker {
 		l, err := redlock.New(optionsOf(servers...), redlock.WithTTL(maxTTL), redlock.WithMaxTTL(maxTTL), redlock.WithNamespace("tenant"))
-		must(t, err)
+		testkit.Must(t, err)
 		t.Cleanup(func() { _ = l.Close() })
 		return l
 	}
 	lease, err := tenant(to).Acquire(t.Context(), "job")
-	must(t, err)
+	testkit.Must(t, err)
 	defer lease.Release(t.Context())
 	_, err = tenant(from).Acquire(t.Context(), "job")
 	if _, is := errors.AsType[*redlock.ConfigError](err); !is {
@@ -190,17 +185,18 @@ func TestDrainedNodesStayClosedForNewNamespaces(t *testing.T) {
 	}
 }
 
-// Wherever a change is interrupted, no two clients hold the same lock, and the next run completes it.
-func TestInterrupted(t *testing.T) {
+// Run is canceled after each of its progress events in turn. No two clients may hold the same lock, and a second Run
+// completes the change.
+func TestRun_IsSafeToInterruptAndRepeat(t *testing.T) {
 	for _, events := range []int{1, 2, 3, 4, 5, 6, 7} {
-		t.Run("", func(t *testing.T) {
+		t.Run(fmt.Sprint("after event ", events), func(t *testing.T) {
 			t.Parallel()
 			servers := quorumtest.Fleet(t, 5)
 			from, to := servers[:3], servers
 			old, next := newLocker(t, from...), newLocker(t, to...)
-			must(t, old.Bootstrap(t.Context()))
+			testkit.Must(t, old.Bootstrap(t.Context()))
 			lease, err := old.Acquire(t.Context(), "job")
-			must(t, err)
+			testkit.Must(t, err)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			s := settings(from, to)
@@ -212,26 +208,26 @@ func TestInterrupted(t *testing.T) {
 			}
 			interrupted := reconfigure.Run(ctx, s)
 			if lost, err := next.TryAcquire(t.Context(), "job"); err == nil && lease.Valid() {
-				t.Errorf("interrupted with %v, two hold the lock: %v", interrupted, lost)
+				t.Errorf("after Run returned %v, the old and the new list both granted the lock: %v", interrupted, lost)
 			}
 			<-lease.Context().Done()
 			if _, err := old.TryAcquire(t.Context(), "job"); err == nil {
 				t.Error("a client with the old list gets the lock from nodes that are drained")
 			}
-			must(t, reconfigure.Run(t.Context(), settings(from, to)))
+			testkit.Must(t, reconfigure.Run(t.Context(), settings(from, to)))
 			got, err := newLocker(t, to...).Acquire(t.Context(), "another")
-			must(t, err)
-			if err := got.Release(t.Context()); err != nil && !errors.Is(err, redlock.ErrNoQuorum) { // a busy machine confirms late
+			testkit.Must(t, err)
+			if err := got.Release(t.Context()); err != nil && !errors.Is(err, redlock.ErrNoQuorum) { // on a busy machine the release may time out
 				t.Error(err)
 			}
 		})
 	}
 }
 
-// A node that restarts without its marker, while others wait, is drained again.
-func TestANodeThatForgetsMeanwhile(t *testing.T) {
+// A node that restarts and loses its marker while Run waits for the old leases to expire is drained again.
+func TestRun_DrainsRestartedNodeAgain(t *testing.T) {
 	servers := quorumtest.Fleet(t, 4)
-	must(t, newLocker(t, servers[:3]...).Bootstrap(t.Context()))
+	testkit.Must(t, newLocker(t, servers[:3]...).Bootstrap(t.Context()))
 	s := settings(servers[:3], []*redisserver.Server{servers[0], servers[1], servers[3]})
 	var drained []string
 	s.Progress = func(e reconfigure.Event) {
@@ -239,20 +235,20 @@ func TestANodeThatForgetsMeanwhile(t *testing.T) {
 			drained = append(drained, e.Drained)
 		}
 		if e.Left > 0 {
-			must(t, servers[1].Kill())
-			must(t, servers[1].Restart(t.Context()))
+			testkit.Must(t, servers[1].Kill())
+			testkit.Must(t, servers[1].Restart(t.Context()))
 		}
 	}
-	must(t, reconfigure.Run(t.Context(), s))
+	testkit.Must(t, reconfigure.Run(t.Context(), s))
 	if want := []string{servers[0].Addr(), servers[1].Addr(), servers[2].Addr(), servers[3].Addr(), servers[1].Addr()}; !slices.Equal(drained, want) {
 		t.Errorf("drained %v, want %v", drained, want)
 	}
 }
 
-func TestRefusals(t *testing.T) {
+func TestRun_RejectsUnsafeChanges(t *testing.T) {
 	servers := quorumtest.Fleet(t, 6)
-	must(t, newLocker(t, servers[:3]...).Bootstrap(t.Context()))
-	must(t, newLocker(t, servers[3:]...).Bootstrap(t.Context()))
+	testkit.Must(t, newLocker(t, servers[:3]...).Bootstrap(t.Context()))
+	testkit.Must(t, newLocker(t, servers[3:]...).Bootstrap(t.Context()))
 	tests := map[string]struct {
 		from, to []*redisserver.Server
 		want     string
@@ -262,25 +258,25 @@ func TestRefusals(t *testing.T) {
 		"a new node of another fleet": {from: servers[:3], to: servers[1:4], want: "already grants locks with other nodes"},
 		"another number of old nodes": {from: servers[:2], to: servers[:1], want: "is in use as one of 3 nodes (cfg)"},
 	}
-	for sentence, tc := range tests {
-		t.Run(sentence, func(t *testing.T) {
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
 			if err := reconfigure.Run(t.Context(), settings(tc.from, tc.to)); err == nil || !strings.Contains(err.Error(), tc.want) {
 				t.Errorf("error %v, want %q", err, tc.want)
 			}
 		})
 	}
-	must(t, errors.Join(servers[0].Kill(), servers[1].Kill()))
+	testkit.Must(t, errors.Join(servers[0].Kill(), servers[1].Kill()))
 	if _, err := reconfigure.Preview(t.Context(), settings(servers[:3], servers[2:3])); err == nil || !strings.Contains(err.Error(), "they are a majority") {
-		t.Errorf("with a majority away: %v", err)
+		t.Errorf("Preview with a majority of the old nodes down: error %v, want a refusal", err)
 	}
 	if _, err := reconfigure.Preview(t.Context(), settings(servers[:3], servers[:3])); err == nil || !strings.Contains(err.Error(), "of the new list is unavailable") {
-		t.Errorf("with new nodes away: %v", err)
+		t.Errorf("Preview with nodes of the new list down: error %v, want a refusal", err)
 	}
 	guards, err := newLocker(t, servers[3:]...).Guards(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	for _, g := range guards {
 		if !g.Open {
-			t.Errorf("a refused change has changed %+v", g)
+			t.Errorf("guard state after a refused change = %+v, want the node to be still open", g)
 		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/reconfigure"
 )
@@ -29,13 +30,13 @@ func newSavingFleet(t *testing.T, n int, opts ...redisserver.Option) []*redisser
 	t.Helper()
 	servers := quorumtest.Fleet(t, n, append(opts, saving)...)
 	l, err := redlock.New(optionsOf(servers...), redlock.WithEvenNodes())
-	must(t, err)
+	testkit.Must(t, err)
 	defer l.Close()
-	must(t, l.Bootstrap(t.Context()))
+	testkit.Must(t, l.Bootstrap(t.Context()))
 	return servers
 }
 
-// starts returns a func that starts a server once it has stopped, as a supervisor does.
+// starts returns a function that restarts the server once it has stopped, as a supervisor does.
 func starts(server *redisserver.Server) func(context.Context) error {
 	return func(ctx context.Context) error {
 		for server.Alive() {
@@ -45,15 +46,15 @@ func starts(server *redisserver.Server) func(context.Context) error {
 				return ctx.Err()
 			}
 		}
-		return server.Restart(context.WithoutCancel(ctx)) // the node may answer first, which ends ctx, and would end the server
+		return server.Restart(context.WithoutCancel(ctx)) // ctx is canceled as soon as the node replies, which must not kill the server
 	}
 }
 
 // Clients hold locks and take new ones while all servers are restarted, one after another.
-func TestProveARollingRestartIsNotNoticed(t *testing.T) {
+func TestProveRestart_RollingRestartDoesNotDisturbClients(t *testing.T) {
 	const clients = 8
 	rounds, longest := 1, 20*time.Second // less than a quarantine
-	if os.Getenv("REDLOCK_PROVE") != "" {
+	if testkit.FullRun() {
 		rounds, longest = 10, time.Second
 	}
 	servers := newSavingFleet(t, 3)
@@ -64,22 +65,22 @@ func TestProveARollingRestartIsNotNoticed(t *testing.T) {
 	var pause grants
 	for i := range clients {
 		l, err := redlock.New(optionsOf(servers...))
-		must(t, err)
+		testkit.Must(t, err)
 		t.Cleanup(func() { _ = l.Close() })
 		held, err := l.Acquire(ctx, fmt.Sprint("held by ", i))
-		must(t, err)
+		testkit.Must(t, err)
 		all.Go(func() {
 			for last := uint64(0); ctx.Err() == nil; taken.Add(1) {
 				lease, err := l.Acquire(ctx, "job")
 				if err != nil {
 					if ctx.Err() == nil {
-						t.Errorf("client %d gets no lock: %v", i, err)
+						t.Errorf("client %d: Acquire: %v", i, err)
 					}
 					break
 				}
 				pause.add(time.Now())
 				if inside.Add(1) > 1 || lease.Token() <= last {
-					t.Errorf("client %d is not alone, or has token %d after %d", i, lease.Token(), last)
+					t.Errorf("client %d overlaps another holder, or got token %d after token %d", i, lease.Token(), last)
 				}
 				last = lease.Token()
 				inside.Add(-1)
@@ -114,7 +115,7 @@ func TestProveARollingRestartIsNotNoticed(t *testing.T) {
 	t.Logf("%d restarts in %v: %d clients took %d locks, with %v between two of them at most",
 		rounds*len(servers), took.Round(time.Second), clients, taken.Load(), pause.longest.Round(time.Millisecond))
 	if pause.longest > longest {
-		t.Errorf("nobody got a lock for %v", pause.longest)
+		t.Errorf("no client acquired the lock for %v", pause.longest)
 	}
 }
 
@@ -134,28 +135,28 @@ func (g *grants) add(now time.Time) {
 	g.last = now
 }
 
-func TestANodeIsNotRestartedIfNobodyCouldGetALock(t *testing.T) {
+func TestRestart_RefusesToBreakQuorumUnlessOutageIsAllowed(t *testing.T) {
 	tests := map[string]struct {
-		nodes int
-		spoil func(t *testing.T, servers []*redisserver.Server)
-		why   string
+		nodes   int
+		disrupt func(t *testing.T, servers []*redisserver.Server)
+		why     string
 	}{
 		"a fleet of one": {nodes: 1, why: "0 of 1 nodes are not a majority"},
 		"a fleet of two": {nodes: 2, why: "1 of 2 nodes are not a majority"},
 		"another node is down": {3, func(t *testing.T, servers []*redisserver.Server) {
-			must(t, servers[1].Kill())
+			testkit.Must(t, servers[1].Kill())
 		}, "refused"},
 		"another node is in quarantine": {3, func(t *testing.T, servers []*redisserver.Server) {
-			must(t, servers[1].Kill())
-			must(t, servers[1].Restart(t.Context()))
+			testkit.Must(t, servers[1].Kill())
+			testkit.Must(t, servers[1].Restart(t.Context()))
 		}, "in quarantine"},
 	}
-	for sentence, tc := range tests {
-		t.Run(sentence, func(t *testing.T) {
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			servers := newSavingFleet(t, tc.nodes)
-			if tc.spoil != nil {
-				tc.spoil(t, servers)
+			if tc.disrupt != nil {
+				tc.disrupt(t, servers)
 			}
 			s := reconfigure.Restarting{Nodes: optionsOf(servers...), Start: starts(servers[0])}
 			if err := reconfigure.Restart(t.Context(), s); err == nil || !strings.Contains(err.Error(), tc.why) {
@@ -166,7 +167,7 @@ func TestANodeIsNotRestartedIfNobodyCouldGetALock(t *testing.T) {
 				t.Fatal("the node was stopped")
 			}
 			s.Outage = true
-			must(t, reconfigure.Restart(t.Context(), s))
+			testkit.Must(t, reconfigure.Restart(t.Context(), s))
 			if servers[0].PID() == pid {
 				t.Error("with Outage the node was not restarted")
 			}
@@ -174,15 +175,16 @@ func TestANodeIsNotRestartedIfNobodyCouldGetALock(t *testing.T) {
 	}
 }
 
-// A node that comes back without its data waits for its quarantine, and Restart for the node.
-func TestARestartedNodeThatHasForgottenEverything(t *testing.T) {
+// A node that comes back without its data is put in quarantine. Restart reports that, and returns only when the node votes
+// again.
+func TestRestart_WaitsForQuarantineAfterDataLoss(t *testing.T) {
 	t.Parallel()
 	servers := quorumtest.Fleet(t, 3, saving)
-	must(t, newLocker(t, servers...).Bootstrap(t.Context()))
+	testkit.Must(t, newLocker(t, servers...).Bootstrap(t.Context()))
 	client := redis.NewClient(optionsOf(servers[2])[0])
 	defer client.Close()
 	folder, err := client.ConfigGet(t.Context(), "dir").Result()
-	must(t, err)
+	testkit.Must(t, err)
 	s := reconfigure.Restarting{Nodes: optionsOf(servers...), Node: 2}
 	s.Start = func(ctx context.Context) error {
 		for servers[2].Alive() {
@@ -192,18 +194,18 @@ func TestARestartedNodeThatHasForgottenEverything(t *testing.T) {
 	}
 	var events []reconfigure.RestartEvent
 	s.Progress = func(e reconfigure.RestartEvent) { events = append(events, e) }
-	must(t, reconfigure.Restart(t.Context(), s))
+	testkit.Must(t, reconfigure.Restart(t.Context(), s))
 	if len(events) != 3 || !events[0].Stopped || !events[1].Quarantine || events[1].Left <= 0 || events[1].Reason == nil || !events[2].Votes {
-		t.Errorf("events %+v, want that it has stopped, is in quarantine, and votes", events)
+		t.Errorf("events = %+v, want Stopped, Quarantine and Votes, in that order", events)
 	}
 	guards, err := newLocker(t, servers...).Guards(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	if !guards[2].Open {
-		t.Errorf("the node says %+v, want that it votes", guards[2])
+		t.Errorf("guard state = %+v, want an open node", guards[2])
 	}
 }
 
-func TestARestartThatIsGivenUp(t *testing.T) {
+func TestRestart_FailsIfNodeDoesNotComeBack(t *testing.T) {
 	tests := map[string]struct {
 		start    func(context.Context) error
 		patience time.Duration
@@ -212,8 +214,8 @@ func TestARestartThatIsGivenUp(t *testing.T) {
 		"nobody starts the node": {nil, 100 * time.Millisecond, "has not come back within 100ms: start it"},
 		"it cannot be started":   {func(context.Context) error { return errors.New("no such unit") }, 0, "no such unit"},
 	}
-	for sentence, tc := range tests {
-		t.Run(sentence, func(t *testing.T) {
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			servers := newSavingFleet(t, 3)
 			err := reconfigure.Restart(t.Context(), reconfigure.Restarting{Nodes: optionsOf(servers...), Start: tc.start, Patience: tc.patience})
@@ -224,20 +226,21 @@ func TestARestartThatIsGivenUp(t *testing.T) {
 	}
 }
 
-// Kubernetes and package managers stop a server themselves.
-func TestANodeThatSomethingElseRestarts(t *testing.T) {
+// With Stops, the Start function also stops the server, as Kubernetes and package managers do. The node must still avoid a
+// quarantine.
+func TestRestart_AvoidsQuarantineIfStartFunctionStopsServer(t *testing.T) {
 	t.Parallel()
 	servers := newSavingFleet(t, 3)
 	s := reconfigure.Restarting{Nodes: optionsOf(servers...), Stops: true, Progress: func(e reconfigure.RestartEvent) {
 		if e.Quarantine {
-			t.Errorf("it is in quarantine: %v", e.Reason)
+			t.Errorf("the node is in quarantine: %v", e.Reason)
 		}
 	}}
 	s.Start = func(ctx context.Context) error {
 		process, err := os.FindProcess(servers[0].PID())
-		must(t, err)
-		must(t, process.Signal(syscall.SIGTERM))
+		testkit.Must(t, err)
+		testkit.Must(t, process.Signal(syscall.SIGTERM))
 		return starts(servers[0])(ctx)
 	}
-	must(t, reconfigure.Restart(t.Context(), s))
+	testkit.Must(t, reconfigure.Restart(t.Context(), s))
 }

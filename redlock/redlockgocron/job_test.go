@@ -144,8 +144,9 @@ func TestNewJob_RunsEachTickOnceInEveryMode(t *testing.T) {
 	}
 }
 
-// Each of two processes is busy with a job of its own when the tick of a shared job comes.
-func TestNewJob_QueuedRunFindsLockOrIsRefused(t *testing.T) {
+// Two processes are busy with other jobs when the tick of a shared job is due. The first to become free runs it. The other
+// one skips it: either it finds the lock still held, or it is later than MaxDelay.
+func TestNewJob_DelayedRunDoesNotRepeatTick(t *testing.T) {
 	for busy, want := range map[time.Duration]string{19 * time.Second: "is held by", 40 * time.Second: "waited too long"} {
 		t.Run(busy.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -187,7 +188,7 @@ func TestNewJob_WaitsThroughOutageUnlessToldNotTo(t *testing.T) {
 	})
 }
 
-func TestNewJob_NoOutageWaitOutlastsDeadHolder(t *testing.T) {
+func TestNewJob_LockOutlivesCrashedHolderWithNoOutageWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var j journal
 		lockers := redlocktest.New(t)

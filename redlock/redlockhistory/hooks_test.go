@@ -10,13 +10,15 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/trace"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlockhistory"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// Two workers take turns, and one of them loses the lock in the end. Their lines tell all of it, and have no overlap.
-func TestHooksWriteAHistory(t *testing.T) {
+// Two workers alternate on one lock, and the first finally loses it. Their logs have a line for every event, and the judge
+// finds no overlap.
+func TestHooks_LogEveryEventForTheJudge(t *testing.T) {
 	var files [2]bytes.Buffer
 	lost := make(chan redlock.LostEvent, 2)
 	own := redlock.Hooks{Lost: func(e redlock.LostEvent) { lost <- e }}
@@ -24,25 +26,19 @@ func TestHooksWriteAHistory(t *testing.T) {
 	second := first.Elsewhere(redlock.WithHooks(redlockhistory.Hooks(&files[1], "", redlock.Hooks{})))
 	acquire := func(locker *redlock.Locker) *redlock.Lease {
 		lease, err := locker.Acquire(t.Context(), "job")
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		return lease
 	}
 	for range 3 {
 		for _, locker := range []*redlock.Locker{first.Locker, second} {
 			lease := acquire(locker)
-			if err := lease.ExtendFor(t.Context(), 20*time.Second); err != nil {
-				t.Fatal(err)
-			}
-			if err := lease.Release(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, lease.ExtendFor(t.Context(), 20*time.Second))
+			testkit.Must(t, lease.Release(t.Context()))
 		}
 	}
 	lease := acquire(first.Locker)
 	first.Lose("job")
-	<-lost // the line was written before
+	<-lost // the caller's hook runs after the line has been written
 	_ = lease.Release(t.Context())
 
 	for event, want := range map[string][2]int{"granted": {4, 3}, "renewed": {3, 3}, "released": {3, 3}, "lost": {1, 0}} {
@@ -53,19 +49,18 @@ func TestHooksWriteAHistory(t *testing.T) {
 		}
 	}
 	if len(lost) > 0 {
-		t.Error("the own hook was called twice")
+		t.Error("the caller's Lost hook was called twice, want once")
 	}
 	judged, err := trace.Read(0, trace.File{Name: "one.jsonl", Text: &files[0]}, trace.File{Name: "two.jsonl", Text: &files[1]})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	if findings := judged.Judge(); len(judged.Faults)+len(findings) > 0 || judged.Granted != 7 || judged.Clients != 2 {
 		t.Errorf("%d granted to %d clients, faults %v, findings %v", judged.Granted, judged.Clients, judged.Faults, findings)
 	}
 }
 
-// The release of a later lease can be reported before that of an earlier one, whose hooks are slow.
-func TestALateHookIsWrittenWithTheTimeOfItsEvent(t *testing.T) {
+// Slow hooks can report events late and out of order, so each line must have the time of its event instead of the time of
+// writing.
+func TestHooks_LogTimeOfEventNotOfWrite(t *testing.T) {
 	var file bytes.Buffer
 	hooks := redlockhistory.Hooks(&file, "one", redlock.Hooks{Lost: func(redlock.LostEvent) {}})
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
@@ -79,9 +74,9 @@ func TestALateHookIsWrittenWithTheTimeOfItsEvent(t *testing.T) {
 	}
 }
 
-// Two readers of one process overlap a reader of another, and writers come before and after them. Whichever lines are lost,
-// the rest proves no overlap, and a log that was rotated at any line is still conclusive.
-func TestHooks_IncompleteLogsProveNoOverlap(t *testing.T) {
+// Two writers hold the lock one after the other, and then three readers of two processes overlap. Whichever lines of this
+// correct history are lost, the judge must not find a violation. A log that was rotated at any line must still pass.
+func TestHooks_IncompleteLogsCauseNoFalseViolation(t *testing.T) {
 	var log bytes.Buffer
 	synctest.Test(t, func(t *testing.T) {
 		out := &lockedWriter{out: &log}
@@ -90,20 +85,16 @@ func TestHooks_IncompleteLogsProveNoOverlap(t *testing.T) {
 		acquire := func(locker *redlock.Locker, opts ...redlock.AcquireOption) *redlock.Lease {
 			time.Sleep(100 * time.Millisecond)
 			lease, err := locker.Acquire(t.Context(), "job", opts...)
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			return lease
 		}
 		release := func(leases ...*redlock.Lease) {
 			for _, lease := range leases {
 				time.Sleep(100 * time.Millisecond)
-				if err := lease.Release(t.Context()); err != nil {
-					t.Fatal(err)
-				}
+				testkit.Must(t, lease.Release(t.Context()))
 			}
 		}
-		time.Sleep(time.Millisecond) // so that the times have a fraction
+		time.Sleep(time.Millisecond) // so that the timestamps have fractional seconds
 		release(acquire(first.Locker))
 		release(acquire(second))
 		release(acquire(first.Locker, redlock.WithShared()), acquire(second, redlock.WithShared()), acquire(first.Locker, redlock.WithShared()))
@@ -111,9 +102,7 @@ func TestHooks_IncompleteLogsProveNoOverlap(t *testing.T) {
 	lines := slices.Collect(strings.Lines(log.String()))
 	verdict := func(lines []string) *trace.Verdict {
 		judged, err := trace.Scan(0, trace.File{Name: "log", Text: strings.NewReader(strings.Join(lines, ""))})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		return judged.Verdict(time.Time{})
 	}
 	if len(lines) != 10 {

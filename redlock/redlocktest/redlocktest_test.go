@@ -9,41 +9,40 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// Whatever a Locker starts ends with its test.
+// TestMain fails the run if a Locker leaves a goroutine running after its test.
 func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(m)) }
 
-// everywhere runs a test with real time, and in a bubble with virtual time.
-func everywhere(t *testing.T, test func(t *testing.T)) {
+// inRealAndVirtualTime runs a test twice: in real time, and in a synctest bubble.
+func inRealAndVirtualTime(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
 	t.Run("real time", test)
 	t.Run("virtual time", func(t *testing.T) { synctest.Test(t, test) })
 }
 
-func TestLose(t *testing.T) {
-	everywhere(t, func(t *testing.T) {
+func TestLose_CancelsOnlyThatLeaseAtOnce(t *testing.T) {
+	inRealAndVirtualTime(t, func(t *testing.T) {
 		l := redlocktest.New(t, redlock.WithNamespace("tests"), redlock.WithMinHold(time.Minute), redlock.WithMaxTTL(time.Minute))
 		kept, err := l.TryAcquire(t.Context(), "kept")
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		start := time.Now()
 		err = l.Do(t.Context(), "job", func(ctx context.Context, _ *redlock.Lease) error {
 			l.Lose("job")
 			if cause := context.Cause(ctx); !errors.Is(cause, redlock.ErrLost) {
 				t.Errorf("the context of the work: %v, want ErrLost", cause)
 			}
-			l.HoldElsewhere("job")() // it is free
+			l.HoldElsewhere("job")() // fails the test unless the lock is free
 			return nil
 		})
 		if !errors.Is(err, redlock.ErrLost) {
 			t.Errorf("Do: %v, want ErrLost", err)
 		}
 		if took := time.Since(start); took > 3*time.Second {
-			t.Errorf("it took %v: no renewal is due earlier", took)
+			t.Errorf("Do took %v, want the loss to be noticed before the first renewal", took)
 		}
 		if !kept.Valid() {
 			t.Error("another lease was lost, too")
@@ -51,13 +50,13 @@ func TestLose(t *testing.T) {
 	})
 }
 
-func TestHoldElsewhere(t *testing.T) {
-	everywhere(t, func(t *testing.T) {
+func TestHoldElsewhere_BlocksLockUntilReleased(t *testing.T) {
+	inRealAndVirtualTime(t, func(t *testing.T) {
 		l := redlocktest.New(t)
 		release := l.HoldElsewhere("job")
 		_, err := l.TryAcquire(t.Context(), "job")
 		if held, is := errors.AsType[*redlock.HeldError](err); !is || held.Holder != "elsewhere" {
-			t.Errorf("TryAcquire: %v, want that it is held elsewhere", err)
+			t.Errorf(`TryAcquire: error %v, want a HeldError with Holder "elsewhere"`, err)
 		}
 		release()
 		if _, err := l.TryAcquire(t.Context(), "job"); err != nil {
@@ -66,8 +65,8 @@ func TestHoldElsewhere(t *testing.T) {
 	})
 }
 
-func TestStopNodes(t *testing.T) {
-	everywhere(t, func(t *testing.T) {
+func TestStopNodes_FailsCallsOnlyWithoutMajority(t *testing.T) {
+	inRealAndVirtualTime(t, func(t *testing.T) {
 		l := redlocktest.New(t)
 		try := func(when string, want error) {
 			t.Helper()
@@ -82,7 +81,7 @@ func TestStopNodes(t *testing.T) {
 		l.StopNodes(1)
 		try("one of three is down", nil)
 		l.StopNodes(2)
-		for range 5 { // after some failures the Locker asks them only now and then
+		for range 5 { // enough failures for the Locker to mark the nodes as down
 			try("two are down", redlock.ErrNoQuorum)
 		}
 		l.StartNodes()
@@ -90,7 +89,7 @@ func TestStopNodes(t *testing.T) {
 	})
 }
 
-func TestElsewhere(t *testing.T) {
+func TestElsewhere_InheritsOptionsButNotHooks(t *testing.T) {
 	events := 0
 	l := redlocktest.New(t, redlock.WithTTL(20*time.Second), redlock.WithHooks(redlock.Hooks{Acquired: func(redlock.AcquiredEvent) { events++ }}))
 	lease, err := l.Elsewhere(redlock.WithHolder("web-2")).TryAcquire(t.Context(), "job")
@@ -99,11 +98,11 @@ func TestElsewhere(t *testing.T) {
 	}
 	_, err = l.TryAcquire(t.Context(), "job")
 	if held, is := errors.AsType[*redlock.HeldError](err); !is || held.Holder != "web-2" {
-		t.Errorf("TryAcquire: %v, want that web-2 has it", err)
+		t.Errorf(`TryAcquire: error %v, want a HeldError with Holder "web-2"`, err)
 	}
 }
 
-// A reporter is a test that records its errors.
+// A reporter is a testing.TB that counts calls of Errorf instead of failing.
 type reporter struct {
 	testing.TB
 	errors int
@@ -111,8 +110,8 @@ type reporter struct {
 
 func (r *reporter) Errorf(string, ...any) { r.errors++ }
 
-// A mistake in a test must not look like a success.
-func TestMistakesFailTheTest(t *testing.T) {
+// A test that misuses a helper, for example by losing a lock that is not held, must fail instead of passing silently.
+func TestHelpers_MisuseFailsTheTest(t *testing.T) {
 	tests := map[string]func(l *redlocktest.Locker){
 		"losing what is not held":            func(l *redlocktest.Locker) { l.Lose("free") },
 		"losing it while nodes are down":     func(l *redlocktest.Locker) { l.StopNodes(3); l.Lose("job") },
@@ -120,8 +119,8 @@ func TestMistakesFailTheTest(t *testing.T) {
 		"stopping more nodes than there are": func(l *redlocktest.Locker) { l.StopNodes(4) },
 		"stopping less than none":            func(l *redlocktest.Locker) { l.StopNodes(-1) },
 	}
-	for sentence, mistake := range tests {
-		t.Run(sentence, func(t *testing.T) {
+	for name, mistake := range tests {
+		t.Run(name, func(t *testing.T) {
 			r := &reporter{TB: t}
 			l := redlocktest.New(r)
 			if _, err := l.TryAcquire(t.Context(), "job"); err != nil {
@@ -134,8 +133,8 @@ func TestMistakesFailTheTest(t *testing.T) {
 	}
 }
 
-func TestReaders(t *testing.T) {
-	everywhere(t, func(t *testing.T) {
+func TestReadElsewhere_BlocksWritersAndLoseEndsAllReaders(t *testing.T) {
+	inRealAndVirtualTime(t, func(t *testing.T) {
 		locker := redlocktest.New(t)
 		release := locker.ReadElsewhere("doc")
 		if _, err := locker.TryAcquire(t.Context(), "doc"); !errors.Is(err, redlock.ErrHeld) {
@@ -144,9 +143,7 @@ func TestReaders(t *testing.T) {
 		var leases []*redlock.Lease
 		for range 2 {
 			lease, err := locker.Acquire(t.Context(), "doc", redlock.WithShared())
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			leases = append(leases, lease)
 		}
 		release()

@@ -38,8 +38,9 @@ func flush(ctx context.Context, locker *redlock.Locker, servers []*redis.Client)
 	return locker.Bootstrap(ctx, redlock.Forced()) // nobody holds a lock now
 }
 
-// Without Bootstrap, servers that were flushed wait until the locks that they have forgotten would have ended.
-func TestFlushBetweenTests(t *testing.T) {
+// A flushed server grants no locks until all locks that it may have lost have expired. A forced Bootstrap ends that
+// quarantine.
+func TestBootstrap_EndsQuarantineAfterFlushBetweenTests(t *testing.T) {
 	var nodes []string
 	var servers []*redis.Client
 	for _, server := range quorumtest.LockNodes(t, 3) {

@@ -9,15 +9,15 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-// Code that takes several locks is tested like code that takes one.
-func TestSeveralLocks(t *testing.T) {
+// Lose and HoldElsewhere also work for code that acquires several locks at once.
+func TestHelpers_WorkWithSeveralLocks(t *testing.T) {
 	l := redlocktest.New(t)
 	names := []string{"account:2", "account:1"}
 	for _, lost := range names {
 		err := l.DoAll(t.Context(), names, func(ctx context.Context, _ *redlock.Leases) error {
 			l.Lose(lost)
 			if ctx.Err() == nil {
-				t.Errorf("the work goes on without %s", lost)
+				t.Errorf("the work's context is still active after losing %s", lost)
 			}
 			return nil
 		})
@@ -28,8 +28,8 @@ func TestSeveralLocks(t *testing.T) {
 	release := l.HoldElsewhere("account:2")
 	_, err := l.TryAcquireAll(t.Context(), names)
 	if held, is := errors.AsType[*redlock.HeldError](err); !is || held.Name != "account:2" {
-		t.Errorf("TryAcquireAll: %v, want that account:2 is held", err)
+		t.Errorf("TryAcquireAll: error %v, want a HeldError for account:2", err)
 	}
 	release()
-	l.HoldElsewhere("account:1")() // it was given back
+	l.HoldElsewhere("account:1")() // fails the test unless TryAcquireAll has released account:1
 }

@@ -37,6 +37,6 @@ func TestJSONWriter_EscapesControlCharacters(t *testing.T) {
 	}
 	var decoded string
 	if err := json.Unmarshal([]byte(out.String()), &decoded); err != nil || decoded != name {
-		t.Errorf("it decodes to %q, %v", decoded, err)
+		t.Errorf("the output decodes to %q, %v; want the original text", decoded, err)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/callbacks"
 )
 
-func TestSlowFunctionsKeepTheirOrderAndBlockNobody(t *testing.T) {
+func TestQueue_RunsSlowFunctionsInOrderWithoutBlockingCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var q callbacks.Queue
 		var g callbacks.Group
@@ -36,7 +36,7 @@ func TestSlowFunctionsKeepTheirOrderAndBlockNobody(t *testing.T) {
 	})
 }
 
-func TestPause(t *testing.T) {
+func TestQueue_PauseDefersFunctionsUntilResume(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var q callbacks.Queue
 		var g callbacks.Group

@@ -83,10 +83,10 @@ func (p *sourcePackage) initialValues(fields []types.Object) (values []string) {
 			}
 		}
 	}
-	return slices.DeleteFunc(values, func(value string) bool { return value == "-1" }) // it stands for "not set"
+	return slices.DeleteFunc(values, func(value string) bool { return value == "-1" }) // -1 means "not set"
 }
 
-func TestAMissingOrWrongDefaultIsFound(t *testing.T) {
+func TestCheckedDefault_RejectsMissingOrWrongDefault(t *testing.T) {
 	pkg := newSources().load(t, "redlock/leader")
 	tests := []struct{ option, comment, want string }{
 		{"WithPoll", "Polls. Default [DefaultPoll].", ""},

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // publicFiles parses the Go files of all packages that other modules can import. It returns either the test files or the
@@ -28,9 +30,7 @@ func publicFiles(t *testing.T, tests bool) map[string][]*ast.File {
 			continue
 		}
 		parsed, err := parser.ParseFile(token.NewFileSet(), file, source, parser.ParseComments)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		if parsed.Name.Name != "main" {
 			files[path.Dir(file)] = append(files[path.Dir(file)], parsed)
 		}
@@ -38,7 +38,7 @@ func publicFiles(t *testing.T, tests bool) map[string][]*ast.File {
 	return files
 }
 
-func TestEveryPublicPackageHasOneOverview(t *testing.T) {
+func TestPublicPackages_HaveOnePackageComment(t *testing.T) {
 	for dir, files := range publicFiles(t, false) {
 		overviews := slices.DeleteFunc(files, func(f *ast.File) bool { return f.Doc == nil })
 		if len(overviews) != 1 || !strings.HasPrefix(overviews[0].Doc.Text(), "Package "+overviews[0].Name.Name+" ") {
@@ -47,9 +47,9 @@ func TestEveryPublicPackageHasOneOverview(t *testing.T) {
 	}
 }
 
-// go doc shows neither the fields nor the methods of an alias, and pkg.go.dev hides internal packages. So an alias must lead
-// to a public type. In the packages that applications use, its comment must also name that type and all its fields.
-func TestAliasesHideNothing(t *testing.T) {
+// go doc shows neither the fields nor the methods of an alias, and pkg.go.dev hides internal packages. So an exported alias
+// must refer to a public type. Under redlock/, the alias's comment must also name that type and all its fields.
+func TestExportedAliases_ReferToDocumentedPublicTypes(t *testing.T) {
 	sources, checked := newSources(), 0
 	sources.skipBodies = true
 	for dir, files := range publicFiles(t, false) {
@@ -92,9 +92,7 @@ func exportedAliases(file *ast.File) map[string]string {
 func aliasTarget(t *testing.T, sources *sources, dir, name string) *types.TypeName {
 	t.Helper()
 	pkg, err := sources.Import(module + "/" + dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	if named, is := types.Unalias(pkg.Scope().Lookup(name).Type()).(*types.Named); is {
 		return named.Obj()
 	}
@@ -116,9 +114,9 @@ func unmentioned(target *types.TypeName, comment string) (missing []string) {
 	return missing
 }
 
-// pkg.go.dev shows an example as a complete program only if everything that it uses is declared in its own file. The
-// examples of the packages that applications use must also connect as an application does.
-func TestExamplesCanBeCopied(t *testing.T) {
+// pkg.go.dev shows an example as a complete program only if everything that it uses is declared in its own file. Examples
+// under redlock/ must also connect as an application does, without importing the quorum packages.
+func TestExamples_AreSelfContainedPrograms(t *testing.T) {
 	byDir := publicFiles(t, true)
 	if len(byDir) == 0 {
 		t.Fatal("found no example at all, so this test tests nothing")

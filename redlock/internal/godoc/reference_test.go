@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // A referencePackage is a package that gets a page docs/reference/go-NAME.md.
@@ -80,9 +82,7 @@ func TestReferenceGo(t *testing.T) {
 func checkGenerated(t *testing.T, file, want string) {
 	t.Helper()
 	if os.Getenv("REDLOCK_UPDATE") == "1" {
-		if err := os.WriteFile(file, []byte(want), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, os.WriteFile(file, []byte(want), 0o644))
 	} else if readText(t, file) != want {
 		t.Errorf("%s is stale; run: REDLOCK_UPDATE=1 go test -run TestReferenceGo ./redlock/internal/godoc", file)
 	}

@@ -84,7 +84,7 @@ func (s *sources) Import(path string) (*types.Package, error) {
 	p := &sourcePackage{sources: s, files: files, info: &types.Info{
 		Types: make(map[ast.Expr]types.TypeAndValue), Uses: make(map[*ast.Ident]types.Object),
 	}}
-	config := types.Config{Importer: s, IgnoreFuncBodies: s.skipBodies || !isReferenced(path), Error: func(error) {}} // every use of a dependency is an error
+	config := types.Config{Importer: s, IgnoreFuncBodies: s.skipBodies || !isReferenced(path), Error: func(error) {}} // type errors are ignored, because dependencies are not loaded
 	p.types, _ = config.Check(path, s.positions, files, p.info)
 	s.packages[path] = p
 	return p.types, nil

@@ -1,6 +1,6 @@
 package kindspec_test
 
-// This file has the situations of Do, TryDo and TryAcquire.
+// This file has the scenarios for Do, TryDo and TryAcquire.
 
 import (
 	"errors"

@@ -15,14 +15,15 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/redlockhistory"
 )
 
-// A cell is one run of a row, for one kind and on one fleet.
+// A cell is one run of a row of the specification, for one kind of lock and one state of the nodes.
 type cell struct {
 	*fleet
 	t    *testing.T
 	kind kind
 	// name is the lock's name, or the first of several names.
 	name string
-	// ctx bounds all calls of the cell. In virtual time it expires before a lease can, so no call succeeds by outwaiting a holder.
+	// ctx bounds all calls of the cell. In virtual time it expires before a lease can, so no call can succeed merely by
+	// waiting until the holder's lease expires.
 	ctx     context.Context
 	clients []*client
 	// notes has the full text of errors, to explain a wrong result.
@@ -102,7 +103,7 @@ func (c *cell) names(k kind) []string {
 	return names
 }
 
-// settle lets the in-memory nodes execute the requests that were still under way when a call returned.
+// settle lets the in-memory nodes execute the requests that were still in flight when a call returned.
 func (c *cell) settle() {
 	if c.inMemory() {
 		time.Sleep(3 * lateness)
@@ -157,7 +158,7 @@ func (c *cell) clientOf(k kind, label string, opts ...redlock.Option) *client {
 	return cl
 }
 
-// rival returns a new client whose leases keep the cell's kind out.
+// rival returns a new client whose leases conflict with the cell's kind of lock.
 func (c *cell) rival() *client { return c.clientOf(kindNamed(c.kind.rival), "rival") }
 
 // acquire acquires a lock that is free.
@@ -168,7 +169,7 @@ func (cl *client) acquire() holding {
 	return h
 }
 
-// occupy acquires leases until only the given number of places is left for the cell's kind.
+// occupy acquires leases until the lock has room for only left more holders. Only a semaphore has room for more than one.
 func (cl *client) occupy(left int) (h holding) {
 	for range cl.cell.kind.holders - left {
 		h = append(h, cl.acquire()...)
@@ -189,17 +190,18 @@ func (c *cell) detach(h holding) []string {
 	return tickets
 }
 
-// thenFree checks that no lease is left, by acquiring all places of the lock.
+// thenFree checks that the lock is entirely free by acquiring it, or all of its permits.
 func (c *cell) thenFree() string {
 	c.settle()
 	c.rival().occupy(0)
 	return "; then free"
 }
 
-// compete makes clients call for the last free place of the lock at the same moment, and returns their results. The first
-// client has the cell's kind, and the others are its rivals. On in-memory nodes, their first attempts split the vote.
+// compete makes several clients request the lock, or its last free permit, at the same moment, and returns their results.
+// The first client has the cell's kind, and the others are its rivals. On in-memory nodes, their first attempts split the
+// vote.
 //
-// prepare returns the call of a client.
+// prepare sets up one client, and returns the call that this client makes.
 func (c *cell) compete(prepare func(*client) func() string) []string {
 	taken := c.rival().occupy(1)
 	clients := []*client{c.client("first")}
@@ -220,12 +222,12 @@ func (c *cell) compete(prepare func(*client) func() string) []string {
 	}
 	running.Wait()
 	if c.inMemory() && !split.happened() {
-		panic(earlyResult(fmt.Sprint("the calls did not meet: ", results.all())))
+		panic(earlyResult(fmt.Sprint("the calls did not split the vote: ", results.all())))
 	}
 	return results.all()
 }
 
-// oneWinner describes the results of competing calls, of which exactly one should be won.
+// oneWinner summarizes the results of competing calls. Exactly one result should equal won.
 func oneWinner(results []string, won string) string {
 	others := slices.DeleteFunc(slices.Clone(results), func(result string) bool { return result == won })
 	times := "once"

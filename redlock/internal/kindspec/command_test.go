@@ -1,6 +1,6 @@
 package kindspec_test
 
-// This file has the situations of redlock run.
+// This file has the scenarios for the command redlock run.
 
 import (
 	"bytes"
@@ -17,13 +17,14 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// program is the path of the command that TestProveCommand has built.
+// program is the path of the command that TestProveCommand_MatchesSpecification has built.
 var program string
 
-func TestProveCommand(t *testing.T) {
+func TestProveCommand_MatchesSpecification(t *testing.T) {
 	program = buildCommand(t)
 	for _, s := range states {
 		t.Run(s.name, func(t *testing.T) {
@@ -35,8 +36,9 @@ func TestProveCommand(t *testing.T) {
 
 func buildCommand(t *testing.T) string {
 	const source = "../../../cmd/redlock"
-	// go test reuses a cached result unless a file that the test itself has looked at changes.
-	check(t, filepath.WalkDir(source, func(_ string, _ fs.DirEntry, err error) error { return err }))
+	// The walk makes go test notice changes to the command's source: it reuses a cached result unless a file that the test
+	// itself has opened changes.
+	testkit.Must(t, filepath.WalkDir(source, func(_ string, _ fs.DirEntry, err error) error { return err }))
 	path := filepath.Join(t.TempDir(), "redlock")
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-o", path, source).CombinedOutput(); err != nil {
 		t.Fatalf("building the command: %v\n%s", err, out)
@@ -110,9 +112,10 @@ func runAfterRelease(c *cell) string {
 	return <-outcome
 }
 
-// Processes do not start at the same instant, so the test plays the competitors. Each competitor has the vote of one server,
-// and only one server is left for the command. The competitors undo their attempts when the command undoes its own. If a frozen
-// server delays that, they go first, so that the command's next attempt does not race with them.
+// runAfterSplitVote makes the command's first attempt end in a split vote. Processes cannot be started at the same instant,
+// so the test simulates the competitors: it writes a different key value to every healthy server but one. It deletes those
+// keys when the command undoes its own attempt. If a frozen server delays that, the test deletes them first, so that the
+// command's next attempt does not race with the deletion.
 func runAfterSplitVote(c *cell) string {
 	if len(c.voters) == 0 {
 		return <-c.startRun()

@@ -12,12 +12,13 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/memnode"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
 const (
-	// ttl gives the nodes the longest possible time to reply, one second.
+	// ttl is long enough to select the longest node timeout, one second.
 	ttl = 20 * time.Second
 	// maxTTL makes a quarantine outlast every test.
 	maxTTL = time.Hour
@@ -42,8 +43,8 @@ type fleet struct {
 	clock clock.Clock
 	nodes []*memnode.Node
 	urls  []string
-	// voters has the indexes of the nodes without a fault. It is empty for a topology from state.start. Such a topology counts
-	// as one node, so its votes cannot split or disagree, and the cells play their situations without faults on the links.
+	// voters has the indexes of the nodes without a fault. It is empty for a topology from state.start. Such a topology
+	// counts as one node, so its votes cannot split or disagree, and the cells run their scenarios without network faults.
 	voters []int
 	// injectFault puts in-memory nodes into the state. Real servers are in their state from the start.
 	injectFault func()
@@ -53,7 +54,7 @@ func newMemoryFleet(t *testing.T, s state, size, faulty int) *fleet {
 	f := &fleet{clock: clock.Process(), injectFault: func() {}}
 	for i := range size {
 		node := memnode.New(fmt.Sprint("node-", i+1), f.clock)
-		t.Cleanup(func() { check(t, node.Close()) })
+		t.Cleanup(func() { testkit.Must(t, node.Close()) })
 		f.nodes = append(f.nodes, node)
 		if i == faulty && s.breakNode != nil {
 			f.injectFault = func() { s.breakNode(node) }
@@ -81,7 +82,7 @@ func newServerFleet(t *testing.T, s state) *fleet {
 	}
 	f.bootstrap(t)
 	if s.breakServer != nil {
-		check(t, s.breakServer(servers[0]))
+		testkit.Must(t, s.breakServer(servers[0]))
 	}
 	return f
 }
@@ -89,14 +90,9 @@ func newServerFleet(t *testing.T, s state) *fleet {
 // bootstrap ends the quarantine of new servers. It retries, because a busy machine may make the servers miss a deadline.
 func (f *fleet) bootstrap(t *testing.T) {
 	locker, err := redlock.Open(t.Context(), f.urls, redlock.WithTTL(ttl), redlock.WithMaxTTL(maxTTL), redlock.WithHooks(quietHooks()))
-	check(t, err)
-	defer func() { check(t, locker.Close()) }()
-	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
-		if err = locker.Bootstrap(t.Context(), redlock.Forced()); err == nil || time.Since(began) > time.Minute {
-			check(t, err)
-			return
-		}
-	}
+	testkit.Must(t, err)
+	defer func() { testkit.Must(t, locker.Close()) }()
+	testkit.EventuallySucceeds(t, "the servers are bootstrapped", func() error { return locker.Bootstrap(t.Context(), redlock.Forced()) })
 }
 
 // quietHooks keeps the expected faults of the nodes out of the log.
@@ -117,14 +113,7 @@ func restartServer(s *redisserver.Server) error {
 // startGroup starts a primary with one replica.
 func startGroup(t *testing.T) []string {
 	g, err := topology.StartGroup(t.Context(), topology.Config{Replicas: 1})
-	check(t, err)
-	t.Cleanup(func() { check(t, g.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, g.Close()) })
 	return []string{"redis://" + g.Members[0].Addr() + "?replicas=1"}
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

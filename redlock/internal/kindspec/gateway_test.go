@@ -1,6 +1,6 @@
 package kindspec_test
 
-// This file has the situations of the gateway.
+// This file has the scenarios for the gateway.
 
 import (
 	"bufio"
@@ -16,6 +16,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 )
 
@@ -83,7 +84,7 @@ func (cl *client) connect(p protocol) *session {
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = g.Serve(listener) }) // returns ErrClosed
 	c.t.Cleanup(func() {
-		check(c.t, errors.Join(conn.Close(), g.Close(), data.Close()))
+		testkit.Must(c.t, errors.Join(conn.Close(), g.Close(), data.Close()))
 		serving.Wait()
 	})
 	s := &session{commands: cmds, conn: conn, replies: bufio.NewReader(conn)}
@@ -159,7 +160,7 @@ func gatewayHeld(p protocol) func(*cell) string {
 	}
 }
 
-// Each owner uses a gateway of its own.
+// gatewaySimultaneously lets several owners compete for a lock, each through a gateway of its own.
 func gatewaySimultaneously(p protocol) func(*cell) string {
 	return func(c *cell) string {
 		return oneWinner(c.compete(func(cl *client) func() string {

@@ -11,7 +11,7 @@ import (
 // A kind is a kind of lock.
 type kind struct {
 	name string
-	// rival names the kind whose leases keep this kind out, and holders is the number of such leases that it takes.
+	// rival names the kind whose leases conflict with this kind. holders is the number of such leases that fill the lock.
 	rival   string
 	holders int
 	// locks is the number of names that one call acquires.

@@ -25,7 +25,7 @@ type link struct {
 	owner *client
 }
 
-// lateness is far longer than a round trip, and far shorter than the time that a node has to reply.
+// lateness is the delay of a slow link: far longer than a round trip, and far shorter than the node timeout.
 const lateness = 10 * time.Millisecond
 
 var errUnreachable = errors.New("the node is unreachable")
@@ -76,8 +76,9 @@ func (cl *client) hearLateFrom(nodes []int) {
 func (f *fleet) firstVoters(n int) []int { return f.voters[:min(n, len(f.voters))] }
 func (f *fleet) otherVoters(n int) []int { return f.voters[min(n, len(f.voters)):] }
 
-// A splitVote makes the first attempts of several clients meet, so that each client gets the vote of exactly one node. Retries
-// meet in the same way if all clients send them at the same instant. Only a random backoff ends the split, as in production.
+// A splitVote makes the first attempts of several clients collide, so that each client gets the vote of exactly one node.
+// Retries collide in the same way if all clients send them at the same instant. Only a random backoff ends the split, as in
+// production.
 type splitVote struct {
 	clients int
 	// taken has the keys that were held from the start. The clients do not compete for these keys.
@@ -109,8 +110,9 @@ func (s *splitVote) contests(op quorum.Op) bool {
 	return op.Kind == quorum.Acquire && !slices.Contains(s.taken, op.Key)
 }
 
-// ask sends an acquire. If it meets those of all other clients, each node executes the request of its near client first, and no
-// client gets a reply, and so undoes its attempt, before all requests have been executed.
+// ask sends an acquire request. If all other clients send theirs at the same instant, each node executes the request of its
+// near client first. All replies are held back until every request has been executed, so that no client undoes its attempt
+// early.
 func (s *splitVote) ask(ctx context.Context, l *link, batch []quorum.Op) []quorum.Answer {
 	s.begin(l.owner)
 	select {

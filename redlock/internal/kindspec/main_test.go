@@ -16,15 +16,15 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(m)) }
 
-// A row is one situation at one entry point.
+// A row of the specification is one scenario for one entry point, such as Do or the gateway.
 type row struct {
 	name string
-	// run plays the situation, and describes the result.
+	// run runs the scenario, and describes the result.
 	run func(*cell) string
 	// want is the result in every cell to which no exception applies.
 	want   string
 	except []exception
-	// nodes is the number of in-memory nodes, if the situation needs more than three.
+	// nodes is the number of in-memory nodes, if the scenario needs more than three.
 	nodes int
 	// lateFault means that run starts with healthy nodes, and calls fleet.injectFault itself.
 	lateFault bool
@@ -50,8 +50,8 @@ func (r row) expected(k kind, s state) exception {
 	return exception{want: r.want}
 }
 
-// TestLibrary runs the library's rows in virtual time, except in the states that only real servers have.
-func TestLibrary(t *testing.T) {
+// The library's rows run in virtual time, except in the states that only real servers can have.
+func TestLibrary_MatchesSpecification(t *testing.T) {
 	for _, s := range states {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
@@ -64,8 +64,9 @@ func TestLibrary(t *testing.T) {
 	}
 }
 
-// Each key has a preferred node, which some requests go to first. So it matters which node has the fault.
-func TestProveLibrary_WhicheverNodeIsFaulty(t *testing.T) {
+// Each key has a preferred node, to which some requests go first, so it can matter which node has the fault. This test
+// repeats the library's rows with the fault on the second and on the third node.
+func TestProveLibrary_MatchesSpecificationWithFaultOnAnyNode(t *testing.T) {
 	for _, s := range slices.DeleteFunc(slices.Clone(states), func(s state) bool { return s.breakNode == nil }) {
 		for _, faulty := range []int{1, 2} {
 			t.Run(fmt.Sprintf("%s, node %d", s.name, faulty+1), func(t *testing.T) {

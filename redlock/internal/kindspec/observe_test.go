@@ -1,6 +1,6 @@
 package kindspec_test
 
-// This file has the situations of hooks, Stats and the history.
+// This file has the scenarios for hooks, Stats and the history.
 
 import (
 	"context"

@@ -1,8 +1,8 @@
 // Package kindspec_test specifies how every kind of lock behaves at every entry point, in every state of the nodes.
 //
 // This file is the specification. Each row is run for each kind in each state, and each such run is a cell with a subtest of
-// its own, such as TestLibrary/one_frozen/TryDo/simultaneous_calls/permits. A cell describes what it observed in a line of
-// text, which must equal the row's result.
+// its own, such as TestLibrary_MatchesSpecification/one_frozen/TryDo/simultaneous_calls/permits. A cell describes what it
+// observed in a line of text, which must equal the row's result.
 //
 // To add a kind of lock or a state, add a row to kinds or states. Then add an exception to each row whose result differs.
 package kindspec_test

@@ -1,6 +1,6 @@
 package kindspec_test
 
-// This file has the situations of Resume, Recover and Status.
+// This file has the scenarios for Resume, Recover and Status.
 
 import (
 	"fmt"

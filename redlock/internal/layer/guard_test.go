@@ -7,12 +7,13 @@ import (
 	"testing/synctest"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
-func TestNeedsGuardOff(t *testing.T) {
+func TestNeedsGuardOff_OnlyIfServersNeverSupportedGuard(t *testing.T) {
 	tests := map[string]struct {
 		cause              error
 		workedBefore, want bool
@@ -27,9 +28,7 @@ func TestNeedsGuardOff(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				locker := redlocktest.New(t)
 				if tc.workedBefore {
-					if err := locker.Do(t.Context(), "job", work); err != nil {
-						t.Fatal(err)
-					}
+					testkit.Must(t, locker.Do(t.Context(), "job", work))
 				}
 				for _, node := range locker.Nodes() {
 					node.Refuse(&quorum.NodeError{Node: node.Name(), Code: "ERR", Permanent: true, Err: tc.cause})

@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 )
 
-func TestErrorTexts(t *testing.T) {
+func TestErrorHelpers_FormatMessages(t *testing.T) {
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	stopped, stop := context.WithCancelCause(t.Context())
@@ -19,13 +19,13 @@ func TestErrorTexts(t *testing.T) {
 		err  error
 		want string // empty for nil
 	}{
-		"no fault":                   {layer.ConfigError("leader", nil, nil), ""},
-		"several faults":             {layer.ConfigError("leader", errors.New("a is 0"), nil, errors.New("b is 0")), "leader: a is 0; b is 0"},
-		"a context":                  {layer.CheckContext(t.Context()), ""},
-		"no context":                 {layer.CheckContext(nil), "ctx is nil: use context.Background()"}, //nolint:staticcheck // that is the test
-		"a context that goes on":     {layer.ContextError(t.Context(), "leader"), ""},
-		"an ended context":           {layer.ContextError(ended, "leader"), "leader: context canceled"},
-		"one that ended for a cause": {layer.ContextError(stopped, "leader"), "leader: context canceled: the program stops"},
+		"no fault":                        {layer.ConfigError("leader", nil, nil), ""},
+		"several faults":                  {layer.ConfigError("leader", errors.New("a is 0"), nil, errors.New("b is 0")), "leader: a is 0; b is 0"},
+		"a context":                       {layer.CheckContext(t.Context()), ""},
+		"no context":                      {layer.CheckContext(nil), "ctx is nil: use context.Background()"}, //nolint:staticcheck // a nil context is the input under test
+		"an active context":               {layer.ContextError(t.Context(), "leader"), ""},
+		"a canceled context":              {layer.ContextError(ended, "leader"), "leader: context canceled"},
+		"a context canceled with a cause": {layer.ContextError(stopped, "leader"), "leader: context canceled: the program stops"},
 	}
 	for name, tc := range tests {
 		text := ""
@@ -41,12 +41,12 @@ func TestErrorTexts(t *testing.T) {
 	}
 }
 
-// An overdue context has a deadline that has passed, but does not know it yet.
+// An overdue context has a deadline in the past, but its Err method still returns nil.
 type overdue struct{ context.Context }
 
 func (overdue) Deadline() (time.Time, bool) { return time.Unix(1, 0), true }
 
-func TestEndOf(t *testing.T) {
+func TestEndOf_ReportsCancellationAndPassedDeadline(t *testing.T) {
 	reason := errors.New("the program stops")
 	stopped, stop := context.WithCancelCause(t.Context())
 	stop(reason)
@@ -54,7 +54,7 @@ func TestEndOf(t *testing.T) {
 	defer cancel()
 	tests := map[string]struct {
 		ctx  context.Context
-		want []error // nil if the context goes on
+		want []error // nil if the context is still active
 	}{
 		"no deadline":                {t.Context(), nil},
 		"a deadline to come":         {later, nil},
@@ -74,7 +74,7 @@ func TestEndOf(t *testing.T) {
 	}
 }
 
-func TestCallHook(t *testing.T) {
+func TestCallHook_CallsHookAndIgnoresNil(t *testing.T) {
 	got := ""
 	layer.CallHook(func(event string) { got = event }, "lost")
 	layer.CallHook(nil, "found")
@@ -83,7 +83,7 @@ func TestCallHook(t *testing.T) {
 	}
 }
 
-func TestCodecs(t *testing.T) {
+func TestCodecs_RoundTripValues(t *testing.T) {
 	type codec interface {
 		Marshal(value string) ([]byte, error)
 		Unmarshal(data []byte) (string, error)

@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/notice/noticetest"
 )
 
-func TestANoticeIsWrittenAtOnceAndThenOnceAMinute(t *testing.T) {
+func TestWarn_LogsAtOnceAndThenOncePerMinute(t *testing.T) {
 	log := noticetest.Capture(t)
 	synctest.Test(t, func(*testing.T) {
 		var n notice.Notice

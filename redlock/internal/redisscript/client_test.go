@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/redisscript"
 )
 
-func TestClients(t *testing.T) {
+func TestClientChecks_DetectNilAndShardedClients(t *testing.T) {
 	tests := map[string]struct {
 		client       redis.UniversalClient
 		nil, sharded bool

@@ -15,24 +15,24 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/redisscript"
 )
 
-// A call may have run unless the kind of the failure excludes it.
-func TestMayHaveRun(t *testing.T) {
+// After a failure, a script may have run on the server unless the error shows that the request was refused or never sent.
+func TestMayHaveRun_FalseOnlyIfRefusedOrNotSent(t *testing.T) {
 	tests := map[string]struct {
 		err  error
 		want bool
 	}{
-		"the server refuses":           {redis.ErrCrossSlot, false},
-		"the same, wrapped":            {fmt.Errorf("node: %w", redis.ErrCrossSlot), false},
-		"nobody listens":               {&net.OpError{Op: "dial", Err: errors.New("refused")}, false},
-		"no connection is free":        {redis.ErrPoolTimeout, false},
-		"none may be made":             {redis.ErrPoolExhausted, false},
-		"the client is closed":         {redis.ErrClosed, false},
-		"the context had ended before": {redisscript.NotSent(context.Canceled), false},
-		"the context ended":            {context.Canceled, true},
-		"writing failed":               {&net.OpError{Op: "write", Err: errors.New("broken pipe")}, true},
-		"reading failed":               {&net.OpError{Op: "read", Err: errors.New("reset")}, true},
-		"the connection ended":         {io.EOF, true},
-		"an empty answer":              {redis.Nil, true},
+		"the server refuses":                {redis.ErrCrossSlot, false},
+		"the server refuses, wrapped error": {fmt.Errorf("node: %w", redis.ErrCrossSlot), false},
+		"nobody listens":                    {&net.OpError{Op: "dial", Err: errors.New("refused")}, false},
+		"no connection is free":             {redis.ErrPoolTimeout, false},
+		"the pool is exhausted":             {redis.ErrPoolExhausted, false},
+		"the client is closed":              {redis.ErrClosed, false},
+		"canceled before sending":           {redisscript.NotSent(context.Canceled), false},
+		"canceled after sending":            {context.Canceled, true},
+		"writing failed":                    {&net.OpError{Op: "write", Err: errors.New("broken pipe")}, true},
+		"reading failed":                    {&net.OpError{Op: "read", Err: errors.New("reset")}, true},
+		"the connection ended":              {io.EOF, true},
+		"an empty answer":                   {redis.Nil, true},
 	}
 	for name, tc := range tests {
 		if got := redisscript.MayHaveRun(tc.err); got != tc.want {
@@ -41,7 +41,7 @@ func TestMayHaveRun(t *testing.T) {
 	}
 }
 
-// A movingSlot is a client whose server refuses some commands with TRYAGAIN, and then runs them.
+// A movingSlot is a client whose server, as during a Cluster slot migration, refuses the first commands with TRYAGAIN.
 type movingSlot struct {
 	redis.UniversalClient
 	refusals int
@@ -59,14 +59,15 @@ type tryAgainError struct{}
 func (tryAgainError) Error() string { return "TRYAGAIN Multiple keys request during rehashing of slot" }
 func (tryAgainError) RedisError()   {}
 
-// Run waits for a slot that moves, but not for long, and the error then says that nothing was written.
-func TestRunWhileASlotMoves(t *testing.T) {
+// Run retries TRYAGAIN during a Cluster slot migration, for less than a second. If it gives up, the error shows that the
+// script has not run.
+func TestRun_RetriesBrieflyDuringSlotMigration(t *testing.T) {
 	for refusals, fails := range map[int]bool{3: false, 100: true} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
 			_, err := redisscript.Run(t.Context(), &movingSlot{refusals: refusals}, redisscript.Call{})
 			if (err != nil) != fails || fails && redisscript.MayHaveRun(err) || time.Since(began) > time.Second {
-				t.Errorf("after %d refusals: %v in %v", refusals, err, time.Since(began))
+				t.Errorf("after %d refusals, Run returned %v after %v; want an error only for 100 refusals, and a return within a second", refusals, err, time.Since(began))
 			}
 		})
 	}

@@ -11,10 +11,12 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// Very many polls at once stand in line. Who tries once has a line of its own, and does not wait for one of them.
-func TestNobodyWaitsForAPollThatStandsInLine(t *testing.T) {
+// When very many polls are due at once, the engine queues them. A call that tries only once must not wait behind a queued
+// poll for the same key.
+func TestBegin_SingleAttemptDoesNotWaitForQueuedPoll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clk := clock.Process()
 		nodes := memnode.Cluster(3, clk)
@@ -22,9 +24,7 @@ func TestNobodyWaitsForAPollThatStandsInLine(t *testing.T) {
 			node.(*memnode.Node).Delay(100*time.Millisecond, 0)
 		}
 		e, err := quorum.NewEngine(nodes, quorum.Config{Clock: clk})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		q := New(Config{Engine: e, Clock: clk, Calls: new(sync.WaitGroup)})
 		params := quorum.Terms{TTL: time.Minute, Timeout: time.Second, Poll: true}
 		attempt := func(c *Call, ask func() (*quorum.Claim, error)) {
@@ -46,7 +46,7 @@ func TestNobodyWaitsForAPollThatStandsInLine(t *testing.T) {
 		start := time.Now()
 		attempt(&Call{}, func() (*quorum.Claim, error) { return nil, context.Canceled })
 		if took := time.Since(start); took > 0 {
-			t.Errorf("it waits for %v before it asks", took)
+			t.Errorf("the single attempt waited %v before it started, want 0", took)
 		}
 		polls.Wait()
 		if err := e.Close(); err != nil {
@@ -55,8 +55,9 @@ func TestNobodyWaitsForAPollThatStandsInLine(t *testing.T) {
 	})
 }
 
-// A waiting call that one node has refused asks all others next. A call that tries once would not.
-func TestOneNodesRefusalIsOnlyForThoseWhoWait(t *testing.T) {
+// Concurrent calls for one key normally share the result of one attempt. A refusal by the home node alone is shared only
+// with waiters, which will ask all nodes next. A call that tries once has no next attempt, so it must make its own.
+func TestBegin_SharesHomeNodeRefusalOnlyWithWaiters(t *testing.T) {
 	for who, waiter := range map[string]*quorum.Waiter{"a waiting call": {ID: "us"}, "a call that tries once": nil} {
 		synctest.Test(t, func(t *testing.T) {
 			q, asked := queues(), 0
@@ -72,7 +73,8 @@ func TestOneNodesRefusalIsOnlyForThoseWhoWait(t *testing.T) {
 			var all sync.WaitGroup
 			all.Go(func() { attempt(&quorum.Waiter{ID: "us"}) })
 			synctest.Wait()
-			// Two calls begin during that attempt. Either one makes the second attempt, and the other gets its refusal.
+			// Two calls begin during the first attempt. One of them makes the second attempt, and the other may share its
+			// refusal.
 			all.Go(func() { attempt(waiter) })
 			attempt(waiter)
 			all.Wait()

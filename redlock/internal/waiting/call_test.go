@@ -9,17 +9,16 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// A lock that is on its way when the time is over is waited for. But if too little is left of it, the call does not begin
-// to wait anew.
-func TestACallWaitsOnlyOnce(t *testing.T) {
+// If a call's wait limit expires during a hand-over, the call still receives the lock. If it then calls Wait again, because
+// too little validity is left, Wait must return ErrWaitOver instead of starting a new wait.
+func TestWait_DoesNotRestartAfterLimitExpired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := queues()
 		engine, err := quorum.NewEngine(memnode.Cluster(3, q.Clock), quorum.Config{Clock: q.Clock})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		defer engine.Close()
 		q.Engine, q.MayHold = engine, func(context.Context, string, string) bool { return false }
 		ahead := q.joined("key", 0)
@@ -36,13 +35,13 @@ func TestACallWaitsOnlyOnce(t *testing.T) {
 			q.Deliver(c, new(quorum.Claim), Streak{})
 		})
 		if claim, err := q.Wait(t.Context(), c, nil); claim == nil || err != nil {
-			t.Fatalf("it gets %v, error %v, want the lock that was on its way", claim, err)
+			t.Fatalf("Wait = %v, %v; want the lock that was being handed over", claim, err)
 		}
 		q.joined("key", 0)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		if _, err := q.Wait(ctx, c, nil); !errors.Is(err, ErrWaitOver) {
-			t.Errorf("then it waits again, and gets error %v, want %v", err, ErrWaitOver)
+			t.Errorf("the second Wait returned %v, want %v", err, ErrWaitOver)
 		}
 		q.Calls.Wait()
 	})

@@ -8,10 +8,10 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
-// queues returns Queues without an engine: enough for calls that do not block.
+// queues returns Queues without an engine, which is enough for methods that do not block.
 func queues() *Queues { return New(Config{Clock: clock.Process(), Calls: new(sync.WaitGroup)}) }
 
-// joined returns a new call for key that has joined its queue, and began at that time.
+// joined creates a call for key with the start time started, and adds it to the key's queue.
 func (q *Queues) joined(key string, started clock.Instant) *Call {
 	c := &Call{Key: key, Started: started}
 	q.join(c)
@@ -27,22 +27,22 @@ func (c *Call) isFirst() bool {
 	}
 }
 
-func TestAQueueIsFirstComeFirstServed(t *testing.T) {
+func TestQueue_IsFirstInFirstOut(t *testing.T) {
 	q := queues()
 	a, b, c := q.joined("key", 1), q.joined("key", 2), q.joined("key", 3)
 	other := q.joined("other", 0)
 	if !a.isFirst() || b.isFirst() || c.isFirst() || !other.isFirst() {
-		t.Error("not exactly the first of each queue is the first")
+		t.Error("want exactly the oldest call of each key at the head of its queue")
 	}
 	q.leave(b, false, false)
 	if c.isFirst() {
-		t.Error("one who leaves from the middle makes the one behind it the first")
+		t.Error("a call became the head because a call in the middle of the queue left")
 	}
 	if _, unused := q.leave(a, true, false); unused != nil || !c.isFirst() || !c.heldLocally {
-		t.Error("the winner's next is not the first, or does not know that the lock is ours")
+		t.Error("after the head won the lock, want the next call to be the head and to have heldLocally set")
 	}
 	if next := q.first("key"); next != c || q.Waiting() != 2 {
-		t.Errorf("%p is the first and %d wait, want %p and 2", next, q.Waiting(), c)
+		t.Errorf("the head is %p and %d calls wait, want %p and 2", next, q.Waiting(), c)
 	}
 	q.leave(c, false, false)
 	q.leave(other, false, false)
@@ -51,21 +51,21 @@ func TestAQueueIsFirstComeFirstServed(t *testing.T) {
 	}
 }
 
-func TestCallsStandInLineAsTheyBegan(t *testing.T) {
+func TestQueue_OrdersCallsBehindHeadByStartTime(t *testing.T) {
 	q := queues()
 	first, third, second := &Call{Started: 5}, &Call{Started: 3}, &Call{Started: 2}
 	if q.join(first) || !q.join(third) || !q.join(second) {
-		t.Error("not exactly the first one was the first from the beginning")
+		t.Error("want join() = false for the first call and true for the later ones")
 	}
 	for i, want := range []*Call{first, second, third} {
 		if q.first("") != want || !want.isFirst() {
-			t.Errorf("number %d of the queue is another", i+1)
+			t.Errorf("the wrong call is at position %d of the queue", i+1)
 		}
 		q.leave(want, true, false)
 	}
 }
 
-func TestAHandOverGoesToTheFirstThatWaits(t *testing.T) {
+func TestHandOver_GoesToIdleHeadOfQueue(t *testing.T) {
 	claim := new(quorum.Claim)
 	tests := map[string]struct {
 		before    func(q *Queues, c *Call)
@@ -74,14 +74,14 @@ func TestAHandOverGoesToTheFirstThatWaits(t *testing.T) {
 		taken     bool
 		unclaimed bool // the lock is delivered to a call that has left
 	}{
-		"who takes it": {claim: claim, successor: true, taken: true},
-		"who waits on, if it does not come about":     {successor: true},
-		"nobody, if the first asks the nodes":         {before: func(q *Queues, c *Call) { q.begin(c) }},
-		"nobody, if the first is a successor already": {before: func(q *Queues, _ *Call) { q.Successor("key", Streak{}, 0, false) }},
-		"nobody, if it leaves before it is handed":    {claim: claim, successor: true, unclaimed: true},
+		"the head accepts the lock":                         {claim: claim, successor: true, taken: true},
+		"the head keeps waiting if the hand-over fails":     {successor: true},
+		"no successor if the head has an attempt in flight": {before: func(q *Queues, c *Call) { q.begin(c) }},
+		"no successor if the head is already a successor":   {before: func(q *Queues, _ *Call) { q.Successor("key", Streak{}, 0, false) }},
+		"not delivered if the head has left":                {claim: claim, successor: true, unclaimed: true},
 	}
-	for sentence, test := range tests {
-		t.Run(sentence, func(t *testing.T) {
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
 			q := queues()
 			c, othersAhead := q.joined("key", 0), q.joined("key", 0)
 			if test.before != nil {
@@ -89,13 +89,13 @@ func TestAHandOverGoesToTheFirstThatWaits(t *testing.T) {
 			}
 			successor := q.Successor("key", Streak{}, 0, false)
 			if (successor == c) != test.successor {
-				t.Fatalf("the successor is %v", successor)
+				t.Fatalf("Successor() = %v, which the case does not expect", successor)
 			}
 			if successor == nil {
 				return
 			}
 			if q.begin(c) {
-				t.Error("the successor asks the nodes while it is handed the lock")
+				t.Error("the successor may start an attempt during the hand-over, want it to wait")
 			}
 			if test.unclaimed {
 				q.leave(c, false, false)
@@ -104,80 +104,80 @@ func TestAHandOverGoesToTheFirstThatWaits(t *testing.T) {
 				t.Errorf("taken: %v, want %v", taken, test.taken)
 			}
 			if want := test.taken || test.unclaimed; othersAhead.isFirst() != want {
-				t.Errorf("the one behind is first: %v, want %v", !want, want)
+				t.Errorf("the second call is the head: %v, want %v", !want, want)
 			}
 			if test.claim == nil && !q.begin(c) {
-				t.Error("it may not try for itself afterwards")
+				t.Error("the call may not start an attempt after the failed hand-over")
 			}
 		})
 	}
 }
 
-func TestALockThatIsHandedToOneWhoLeavesIsGivenBack(t *testing.T) {
+func TestLeave_ReturnsUnusedHandedOverClaim(t *testing.T) {
 	q := queues()
 	claim := new(quorum.Claim)
 	c := q.joined("key", 0)
 	if successor := q.Successor("key", Streak{}, 0, false); !q.Deliver(successor, claim, Streak{}) {
-		t.Fatal("not taken")
+		t.Fatal("Deliver() = false, want true")
 	}
 	if _, unused := q.leave(c, false, false); unused != claim {
-		t.Error("the lock that it did not take up is lost")
+		t.Error("leave did not return the delivered claim, so nobody would release it")
 	}
 	if len(q.keys) != 0 {
-		t.Error("the queue is left")
+		t.Error("the empty queue was not deleted")
 	}
 }
 
-func TestACallTriesBeforeItWaits(t *testing.T) {
+func TestMayTry_FalseWithWaitersOrDuringCooldown(t *testing.T) {
 	tests := map[string]struct {
 		before func(q *Queues)
 		want   bool
 	}{
-		"at first":                            {func(*Queues) {}, true},
-		"not while somebody waits":            {func(q *Queues) { q.joined("key", 0) }, false},
-		"when another key is waited for":      {func(q *Queues) { q.joined("other", 0) }, true},
-		"not while it is left to others":      {func(q *Queues) { q.startCooldown("key", 0, 11) }, false},
-		"when it was left to others for long": {func(q *Queues) { q.startCooldown("key", 0, 10) }, true},
+		"no waiters":                {func(*Queues) {}, true},
+		"a waiter for the same key": {func(q *Queues) { q.joined("key", 0) }, false},
+		"a waiter for another key":  {func(q *Queues) { q.joined("other", 0) }, true},
+		"during a cooldown":         {func(q *Queues) { q.startCooldown("key", 0, 11) }, false},
+		"after a cooldown":          {func(q *Queues) { q.startCooldown("key", 0, 10) }, true},
 	}
-	for sentence, test := range tests {
-		t.Run(sentence, func(t *testing.T) {
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
 			q := queues()
 			test.before(q)
 			if got := q.mayTry("key", 10); got != test.want {
-				t.Errorf("it tries: %v, want %v", got, test.want)
+				t.Errorf("mayTry() = %v, want %v", got, test.want)
 			}
 		})
 	}
 }
 
-func TestAKeyIsLeftToOthersForAWhile(t *testing.T) {
+func TestCooldown_ExpiresAtLatestDeadline(t *testing.T) {
 	q := queues()
 	q.startCooldown("a", 0, 10)
 	q.startCooldown("b", 5, 15)
 	q.startCooldown("a", 8, 18)
 	for _, test := range []struct {
-		sentence string
-		key      string
-		at       clock.Instant
-		free     bool
+		name string
+		key  string
+		at   clock.Instant
+		free bool
 	}{
-		{"a key that was never released", "c", 8, true},
-		{"a key that was", "b", 14, false},
-		{"a key that was released again", "a", 14, false},
-		{"a key whose time is over", "b", 15, true},
-		{"a key whose last time is not over", "a", 17, false},
-		{"a key whose last time is", "a", 18, true},
+		{"a key without a cooldown", "c", 8, true},
+		{"a key during its cooldown", "b", 14, false},
+		{"a key whose cooldown was restarted", "a", 14, false},
+		{"a key at the end of its cooldown", "b", 15, true},
+		{"a key just before the end of its restarted cooldown", "a", 17, false},
+		{"a key at the end of its restarted cooldown", "a", 18, true},
 	} {
 		if got := q.mayTry(test.key, test.at); got != test.free {
-			t.Errorf("%s is free: %v, want %v", test.sentence, got, test.free)
+			t.Errorf("%s: mayTry() = %v, want %v", test.name, got, test.free)
 		}
 	}
 	if keys := q.Keys(); keys+len(q.cooling) > 0 {
-		t.Errorf("%d keys and %d cooldowns are left when all is over", keys, len(q.cooling))
+		t.Errorf("%d keys and %d cooldowns are left after all cooldowns have ended, want 0", keys, len(q.cooling))
 	}
 }
 
-func TestAReaderRejoinsTheListsAfterTheGrantOfAnAdmittedReader(t *testing.T) {
+func TestLeave_GrantToReaderMakesWaitingReaderRetry(t *testing.T) {
 	q := queues()
 	reader := func(started clock.Instant) *Call {
 		c := &Call{Key: "readers", Policy: AllAtOnce, Started: started}

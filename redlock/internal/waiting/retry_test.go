@@ -5,33 +5,33 @@ import (
 	"time"
 )
 
-func TestBackoff(t *testing.T) {
+func TestBackoff_GrowsUpToItsLimits(t *testing.T) {
 	const ms = time.Millisecond
 	tests := map[string]struct {
 		next func(b *backoff) time.Duration
 		want []time.Duration
 	}{
-		"a split doubles from two round trips": {
+		"split: doubles from two round trips": {
 			func(b *backoff) time.Duration { return b.split(3*ms, 1) },
 			[]time.Duration{6 * ms, 12 * ms, 24 * ms, 48 * ms, 96 * ms, 192 * ms, 250 * ms, 250 * ms},
 		},
-		"a split may wait for nothing": {
+		"split: the jitter can make the delay 0": {
 			func(b *backoff) time.Duration { return b.split(3*ms, 0) }, []time.Duration{0, 0, 0},
 		},
-		"a fast fleet still gets a bound to draw from": {
+		"split: the bound starts at 2ms for fast nodes": {
 			func(b *backoff) time.Duration { return b.split(10*time.Microsecond, 1) }, []time.Duration{2 * ms, 4 * ms},
 		},
-		"held waits at least half of its bound": {
+		"held: waits at least half of the bound": {
 			func(b *backoff) time.Duration { return b.held(0, 0, time.Second, 0) },
 			[]time.Duration{2 * ms, 4 * ms, 8 * ms, 16 * ms, 32 * ms, 50 * ms, 50 * ms},
 		},
-		"held is bounded by half of a short TTL": {
+		"held: at most half of a short TTL": {
 			func(b *backoff) time.Duration { return b.held(0, 0, 20*ms, 1) }, []time.Duration{4 * ms, 8 * ms, 10 * ms, 10 * ms},
 		},
-		"held ends with the holder's time": {
+		"held: retries when the holder's TTL ends": {
 			func(b *backoff) time.Duration { return b.held(time.Millisecond, 0, time.Second, 0.5) }, []time.Duration{2 * ms, 2 * ms},
 		},
-		"a silent fleet is asked ever less often": {
+		"down: doubles up to one second": {
 			func(b *backoff) time.Duration { return b.down(1) },
 			[]time.Duration{50 * ms, 100 * ms, 200 * ms, 400 * ms, 800 * ms, time.Second, time.Second},
 		},

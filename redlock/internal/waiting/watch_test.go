@@ -26,9 +26,9 @@ func (w *watch) listensTo(nodes ...int) {
 	}
 }
 
-// If the home node confirms the subscription later than a majority, it may have named the waiter before the waiter
-// could hear it.
-func TestAHomeThatIsHeardLateIsAskedAgain(t *testing.T) {
+// If the home node confirms the subscription after a majority has, the waiter may have missed a wake-up from the home node.
+// So the waiter must try again.
+func TestWatch_RetriesWhenHomeNodeSubscribesLate(t *testing.T) {
 	w := watchOfTwo()
 	w.sleepUntil(clock.Forever)
 	w.listensTo(1, 2)
@@ -36,27 +36,28 @@ func TestAHomeThatIsHeardLateIsAskedAgain(t *testing.T) {
 	w.sleepUntil(clock.Forever)
 	w.listensTo(3)
 	if w.due() != clock.Forever {
-		t.Error("another node that is heard makes it try again")
+		t.Error("a late subscription to a node other than the home node caused a retry")
 	}
 	w.listensTo(0)
 	if w.due() == clock.Forever {
-		t.Error("it sleeps on, though its home may have named it")
+		t.Error("no retry is due, although a wake-up from the home node may have been missed")
 	}
 }
 
-// The same during an attempt: if somebody takes the lock then, the waiter is still not on the list again.
-func TestATurnThatMayHaveBeenMissedIsMadeUpFor(t *testing.T) {
+// A subscription becomes active during an attempt, so the waiter may have missed a wake-up that removed it from the waiter
+// list. It must try again to get back on the list, even if another client takes the lock meanwhile.
+func TestWatch_RetriesIfSubscriptionStartsDuringAttempt(t *testing.T) {
 	tests := map[string]struct {
 		sleeps         func(*watch, clock.Instant)
 		before, during []int
 	}{
-		"a majority is heard during the try":          {(*watch).sleepUntil, []int{1}, []int{0}},
-		"the home is heard after a majority":          {(*watch).sleepUntil, []int{1, 2}, []int{0}},
-		"the lock was left to others before that try": {(*watch).yield, []int{1}, []int{0}},
-		"the home's connection had broken":            {(*watch).sleepUntil, []int{1, 2, 0}, []int{0}},
+		"the majority is completed during the attempt":        {(*watch).sleepUntil, []int{1}, []int{0}},
+		"the home node confirms after a majority":             {(*watch).sleepUntil, []int{1, 2}, []int{0}},
+		"the waiter had yielded to others before the attempt": {(*watch).yield, []int{1}, []int{0}},
+		"the home node reconnects":                            {(*watch).sleepUntil, []int{1, 2, 0}, []int{0}},
 	}
-	for sentence, test := range tests {
-		t.Run(sentence, func(t *testing.T) {
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
 			w := watchOfTwo()
 			test.sleeps(w, clock.Forever)
 			w.listensTo(test.before...)
@@ -65,31 +66,33 @@ func TestATurnThatMayHaveBeenMissedIsMadeUpFor(t *testing.T) {
 			w.handle(0, quorum.Announcement{Kind: quorum.Taken, Waiter: "other"})
 			w.sleepUntil(clock.Forever)
 			if w.due() == clock.Forever {
-				t.Error("it sleeps on, and is on no list")
+				t.Error("no retry is due, although the waiter may be on no waiter list")
 			}
 		})
 	}
 }
 
-// A call that leaves the lock to others for a while has not asked the nodes, so they cannot have named it.
-func TestAHomeThatIsHeardDoesNotEndAYield(t *testing.T) {
+// A call that yields the lock to other waiters has not contacted the nodes yet, so it cannot have missed a wake-up. A
+// confirmed subscription to the home node must not end the yield.
+func TestWatch_SubscriptionDoesNotEndYield(t *testing.T) {
 	w := watchOfTwo()
 	w.listensTo(1, 2, 0)
 	w.yield(clock.Forever)
 	if w.due() != clock.Forever {
-		t.Error("it tries before those whose turn it is")
+		t.Error("an attempt is due, want the call to keep yielding")
 	}
 }
 
-// The nodes wait for the waiter that they have named, even if it leaves without trying.
-func TestWhoWasNamedHasTheTurnUntilItsNextTry(t *testing.T) {
+// After a release, other waiters defer to the waiter that the nodes have notified. If that waiter leaves, it has to pass the
+// wake-up on. takeWakeUp reports such a wake-up once, until the attempt after the notified one begins.
+func TestTakeWakeUp_TrueUntilAttemptAfterNotifiedOne(t *testing.T) {
 	tests := map[string]struct {
 		tries  int
 		wakeUp bool
 	}{
-		"before its try":    {0, true},
-		"during its try":    {1, true},
-		"after another try": {2, false},
+		"before the notified attempt": {0, true},
+		"during the notified attempt": {1, true},
+		"after a further attempt":     {2, false},
 	}
 	for when, test := range tests {
 		w := watchOfTwo()
@@ -99,16 +102,17 @@ func TestWhoWasNamedHasTheTurnUntilItsNextTry(t *testing.T) {
 			w.begin()
 		}
 		if w.takeWakeUp(false) != test.wakeUp {
-			t.Errorf("%s: its turn is %t, want %t", when, !test.wakeUp, test.wakeUp)
+			t.Errorf("%s: takeWakeUp() = %t, want %t", when, !test.wakeUp, test.wakeUp)
 		}
 		if w.takeWakeUp(false) {
-			t.Errorf("%s: it has the turn twice", when)
+			t.Errorf("%s: the second takeWakeUp() = true, want false", when)
 		}
 	}
 }
 
-// A queue that is never empty keeps its watch, and the nodes may come nearer meanwhile.
-func TestWhoHoldsBackDoesSoForPresentRoundTrips(t *testing.T) {
+// A queue that never empties keeps the same watch while the latency changes. The time for which a waiter holds back must
+// follow the current round-trip time.
+func TestWatch_HoldBackUsesCurrentRoundTripTime(t *testing.T) {
 	w := watchOfTwo()
 	for _, rtt := range []time.Duration{100 * time.Millisecond, time.Millisecond} {
 		w.rtt = func() time.Duration { return rtt }
@@ -118,7 +122,7 @@ func TestWhoHoldsBackDoesSoForPresentRoundTrips(t *testing.T) {
 		w.handle(0, quorum.Announcement{Kind: quorum.Freed, Waiter: "other"})
 		want := rtt + holdBack(rtt, 0)
 		if left := w.due().Sub(freed); left < want || left > want+time.Second/20 {
-			t.Errorf("with round trips of %v it tries after %v, want %v", rtt, left, want)
+			t.Errorf("with a round trip of %v, the next attempt is after %v, want %v", rtt, left, want)
 		}
 	}
 }

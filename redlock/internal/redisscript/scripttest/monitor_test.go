@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestParseMonitored(t *testing.T) {
+func TestParseMonitored_SplitsQuotedArguments(t *testing.T) {
 	for command, want := range map[string][]string{
 		`"GET" "key"`:                            {"GET", "key"},
 		`"SET" "" "a \" \"" "\\"`:                {"SET", "", `a \" \"`, `\\`},
