@@ -235,7 +235,7 @@ type sleepRecorder struct {
 	told time.Duration
 }
 
-func (s *sleepRecorder) Inject(_ context.Context, f experiment.Fault) (mend func() error, err error) {
+func (s *sleepRecorder) Inject(_ context.Context, f experiment.Fault) (endFault func() error, err error) {
 	s.told = f.For
 	return func() error { return nil }, nil
 }

@@ -97,7 +97,7 @@ func vanished(undos []Action) (err error) {
 	return err
 }
 
-// A guard is the process that puts everything back.
+// A guard is the process that undoes the faults, even if the attacking process is killed.
 type guard struct {
 	cmd     *exec.Cmd
 	journal string
@@ -105,7 +105,7 @@ type guard struct {
 	stderr  bytes.Buffer
 }
 
-// startGuard writes down what is to be undone, and starts the process that does it.
+// startGuard writes the undo actions to a file, and starts the guard process that will perform them.
 func (a Attack) startGuard(undos []Action) (*guard, error) {
 	if err := os.MkdirAll(Folder(), 0o700); err != nil {
 		return nil, err
@@ -114,8 +114,8 @@ func (a Attack) startGuard(undos []Action) (*guard, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer journal.Close() //nolint:errcheck // the guard has its own
-	// The lock lasts as long as the guard, which inherits it.
+	defer journal.Close() //nolint:errcheck // the guard has its own descriptor
+	// The guard inherits the file lock, so the lock is held for as long as the guard runs.
 	err = errors.Join(syscall.Flock(int(journal.Fd()), syscall.LOCK_EX), json.NewEncoder(journal).Encode(undos))
 	if err != nil {
 		return nil, errors.Join(err, os.Remove(journal.Name()))
@@ -132,7 +132,7 @@ func (a Attack) startGuard(undos []Action) (*guard, error) {
 	return g, nil
 }
 
-// end lets the guard do its work, and waits for it. If it fails, or was killed, there is still this process.
+// end tells the guard to undo the faults, and waits for it. If the guard fails or was killed, this process undoes them.
 func (g *guard) end() error {
 	_ = g.input.Close()
 	if err := g.cmd.Wait(); err != nil {
@@ -170,7 +170,7 @@ func FindLeft() ([]Left, error) {
 	for _, name := range files {
 		file, failed := os.Open(name)
 		if errors.Is(failed, os.ErrNotExist) {
-			continue // just now it was undone
+			continue // its guard has just finished
 		}
 		if failed == nil && syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil {
 			l := Left{File: name}
@@ -229,7 +229,7 @@ const undoLimit = 2 * time.Minute
 // isGone reports whether the action's target is known to exist no longer.
 func (a Action) isGone() bool {
 	if a.PID != 0 {
-		state, err := look(a.PID)
+		state, err := readProcessState(a.PID)
 		return errors.Is(err, syscall.ESRCH) || err == nil && (state.started != a.Started || state.dead)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), undoLimit)
@@ -238,7 +238,7 @@ func (a Action) isGone() bool {
 	return errors.Is(err, errNoContainer)
 }
 
-// undo runs the action, unless somebody else has done it, or its target has gone.
+// undo runs the action, unless the fault has already been undone or the target no longer exists.
 func (a Action) undo() error {
 	ctx, cancel := context.WithTimeout(context.Background(), undoLimit)
 	defer cancel()
@@ -246,7 +246,7 @@ func (a Action) undo() error {
 		return nil
 	}
 	err := a.run(ctx)
-	if err != nil && a.PID == 0 && isBack(ctx, a.Command) {
+	if err != nil && a.PID == 0 && isRestored(ctx, a.Command) {
 		return nil
 	}
 	return err

@@ -39,7 +39,7 @@ func validate(fault, target string) error {
 	return nil
 }
 
-// prepare looks at a valid target, without touching it. It returns what begins the fault, and what ends it.
+// prepare inspects a valid target without changing it. It returns the actions that start the fault and those that end it.
 func prepare(ctx context.Context, fault, target string) (do, undo []Action, err error) {
 	kind, name, _ := strings.Cut(target, ":")
 	if kind == "pid" {
@@ -53,7 +53,7 @@ func ofProcess(fault, target, name string) (do, undo []Action, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	state, err := look(pid)
+	state, err := readProcessState(pid)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -61,7 +61,7 @@ func ofProcess(fault, target, name string) (do, undo []Action, err error) {
 		return []Action{{Target: target, PID: pid, Started: state.started, Signal: s}}
 	}
 	switch {
-	case fault == "kill": // whoever has started the process starts it again, or nobody does
+	case fault == "kill": // there is no undo: only the process's supervisor can restart it
 		return signal(syscall.SIGKILL), nil, nil
 	case state.stopped:
 		return nil, nil, errors.New("the process is already paused")
@@ -69,20 +69,20 @@ func ofProcess(fault, target, name string) (do, undo []Action, err error) {
 	return signal(syscall.SIGSTOP), signal(syscall.SIGCONT), nil
 }
 
-// A processState tells a process from another one that gets its ID later, where the system says so.
+// A processState distinguishes a process from a later one with the same ID, on systems that report start times.
 type processState struct {
 	started string
 	stopped bool
 	dead    bool // it has exited, and its parent has not collected it
 }
 
-func look(pid int) (s processState, err error) {
+func readProcessState(pid int) (s processState, err error) {
 	if err := syscall.Kill(pid, 0); err != nil {
 		return s, err
 	}
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if errors.Is(err, os.ErrNotExist) {
-		return s, nil // no Linux
+		return s, nil // not Linux, so there is no /proc
 	}
 	rest := string(text[bytes.LastIndexByte(text, ')')+1:]) // the name of the program may have any character
 	if fields := strings.Fields(rest); len(fields) > 19 {
@@ -91,7 +91,7 @@ func look(pid int) (s processState, err error) {
 	return s, err
 }
 
-// A container is what Docker says of it.
+// A container has the fields of the output of docker inspect that an attack needs.
 type container struct {
 	ID, Name        string
 	HostConfig      struct{ AutoRemove bool }
@@ -99,7 +99,7 @@ type container struct {
 	NetworkSettings struct{ Networks map[string]network }
 }
 
-// A network is how a container is connected to one.
+// A network describes a container's connection to one Docker network.
 type network struct {
 	Aliases, Links []string
 	IPAMConfig     *struct{ IPv4Address, IPv6Address string }
@@ -111,7 +111,7 @@ var errNoContainer = errors.New("there is no such container")
 // noContainer matches what Docker says about a missing container. It also says "no such" about a missing socket or host.
 var noContainer = regexp.MustCompile(`(?i)no such (container|object)`)
 
-// inspect returns the container with that name, or with an ID that begins so.
+// inspect returns the container with that name, or whose ID has that prefix.
 func inspect(ctx context.Context, name string) (c container, err error) {
 	text, err := run(ctx, "docker", "inspect", "--type", "container", name)
 	if err != nil && noContainer.MatchString(err.Error()) {
@@ -126,16 +126,16 @@ func inspect(ctx context.Context, name string) (c container, err error) {
 	return found[0], nil
 }
 
-// shortID is how long the IDs are that Docker shows. It also accepts shorter ones, so that a mistyped name could be another
-// container's ID.
-const shortID = 12
+// shortIDLength is the length of the IDs that Docker displays. Docker also accepts shorter prefixes, so a mistyped name could
+// match another container's ID.
+const shortIDLength = 12
 
 func ofContainer(ctx context.Context, fault, target, name string) (do, undo []Action, err error) {
 	c, err := inspect(ctx, name)
 	switch {
 	case err != nil:
 		return nil, nil, err
-	case c.Name != "/"+name && len(name) < shortID:
+	case c.Name != "/"+name && len(name) < shortIDLength:
 		return nil, nil, errNoContainer
 	case !c.State.Running || c.State.Paused:
 		return nil, nil, errors.New("the container is stopped or paused")
@@ -165,7 +165,7 @@ func ofContainer(ctx context.Context, fault, target, name string) (do, undo []Ac
 	return do, undo, nil
 }
 
-// options returns the options of docker network connect for the names and the address that others know the container by.
+// options returns the options of docker network connect that restore the container's aliases and address.
 func (n network) options() (list []string) {
 	add := func(option string, values ...string) {
 		for _, value := range values {
@@ -186,9 +186,9 @@ func (n network) options() (list []string) {
 	return list
 }
 
-// isBack reports whether there is nothing to undo any more: the fault never began, or somebody else has ended it. undo is
-// one of the commands of [ofContainer].
-func isBack(ctx context.Context, undo []string) bool {
+// isRestored reports whether there is nothing to undo, because the fault never began or has already been undone. undo is one of
+// the commands of [ofContainer].
+func isRestored(ctx context.Context, undo []string) bool {
 	c, err := inspect(ctx, undo[len(undo)-1])
 	switch {
 	case err != nil:

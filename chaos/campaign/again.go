@@ -47,7 +47,7 @@ func judgeAgain(p Plan, old Run, history func(scenario string) (io.ReadCloser, e
 	report := judge.Judge(s, h)
 	report.Seed, report.Cluster, report.Replay = old.Report.Seed, old.Report.Cluster, old.Report.Replay
 	for _, v := range old.Report.Verdicts {
-		if strings.HasPrefix(v.About, CheckPrefix) { // only the past knows
+		if strings.HasPrefix(v.About, CheckPrefix) { // an external check cannot be repeated, so keep its old verdict
 			report.Verdicts = append(report.Verdicts, v)
 		}
 	}

@@ -9,35 +9,35 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 )
 
-// careless opens a lock like that of [experiment.Redlock], except that a release deletes the key on every node without
+// openWithoutOwnerCheck opens a lock like that of [experiment.Redlock], except that a release deletes the key on every node without
 // checking who holds it.
-func careless(m experiment.Member) (experiment.Lock, error) {
+func openWithoutOwnerCheck(m experiment.Member) (experiment.Lock, error) {
 	inner, err := experiment.Redlock()(m)
-	return carelessLock{Lock: inner, nodes: m.Redis}, err
+	return noOwnerCheckLock{Lock: inner, nodes: m.Redis}, err
 }
 
-type carelessLock struct {
+type noOwnerCheckLock struct {
 	experiment.Lock
 	nodes []*redis.Options
 }
 
 // Acquire implements [experiment.Lock].
-func (l carelessLock) Acquire(ctx context.Context, name string, terms experiment.Terms) (experiment.Lease, error) {
+func (l noOwnerCheckLock) Acquire(ctx context.Context, name string, terms experiment.Terms) (experiment.Lease, error) {
 	lease, err := l.Lock.Acquire(ctx, name, terms)
 	if err != nil {
 		return nil, err
 	}
-	return carelessLease{Lease: lease, nodes: l.nodes, name: name}, nil
+	return noOwnerCheckLease{Lease: lease, nodes: l.nodes, name: name}, nil
 }
 
-type carelessLease struct {
+type noOwnerCheckLease struct {
 	experiment.Lease
 	nodes []*redis.Options
 	name  string
 }
 
 // Release deletes the key on all nodes, and then releases the lease normally.
-func (l carelessLease) Release(ctx context.Context) error {
+func (l noOwnerCheckLease) Release(ctx context.Context) error {
 	var deletes sync.WaitGroup
 	for _, opts := range l.nodes {
 		deletes.Go(func() {

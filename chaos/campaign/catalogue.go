@@ -31,7 +31,7 @@ var catalogue = []entry{
 	single(experiment.ClockStep, "node clocks jump by 100 ms; the lock's drift setting allows for that"),
 	{
 		name: "clock-jump", about: "one node's clock jumps forward by more than a TTL; the lock requires one node more than a majority, and detects the jump",
-		kinds: []experiment.FaultKind{experiment.ClockStep}, draw: clockJumps, votes: majority + 1,
+		kinds: []experiment.FaultKind{experiment.ClockStep}, faultGenerator: clockJumps, votes: majority + 1,
 	},
 	single(experiment.ClockRate, "node clocks run 0.9% fast; the lock allows for 1% of clock drift"),
 	single(experiment.RefuseWrites, "nodes are out of memory and refuse writes"),
@@ -46,16 +46,16 @@ var catalogue = []entry{
 	single(experiment.KillClient, "clients are killed with SIGKILL and replaced"),
 	{
 		name: "mixed", about: "faults of many kinds, one after the other",
-		kinds: []experiment.FaultKind{experiment.KillWiped, experiment.ClockStep, experiment.StopClient, experiment.KillClient}, draw: mixed,
+		kinds: []experiment.FaultKind{experiment.KillWiped, experiment.ClockStep, experiment.StopClient, experiment.KillClient}, faultGenerator: mixed,
 	},
 	{
 		name: "drift", about: "all node clocks run 0.9% fast, and locks are held until they expire; the lock allows for 1% of clock drift",
-		kinds: []experiment.FaultKind{experiment.ClockRate}, draw: fastClocks, opts: longLeases(clock.DefaultRate), manner: useToEnd,
+		kinds: []experiment.FaultKind{experiment.ClockRate}, faultGenerator: fastClocks, opts: longLeases(clock.DefaultRate), lockUse: useToEnd,
 	},
 	{
 		name: "amnesia-guarded", about: "two of the three nodes that a client can reach restart at once without data; the restart guard quarantines them",
-		kinds: []experiment.FaultKind{experiment.KillWiped}, draw: amnesia, opts: longLeases(clock.DefaultRate), shared: true,
-		manner: useWhole,
+		kinds: []experiment.FaultKind{experiment.KillWiped}, faultGenerator: amnesia, opts: longLeases(clock.DefaultRate), shared: true,
+		lockUse: useWhole,
 	},
 	ofGroup(experiment.Failover, "a primary is killed while replication lags, and its replica is promoted without the last writes"),
 	ofGroup(experiment.SplitBrain, "a replica is promoted while half of the clients keep using the old primary"),
@@ -65,18 +65,18 @@ var catalogue = []entry{
 
 	{
 		name: "amnesia", about: "two of the three nodes that a client can reach restart at once without data, and the restart guard is off",
-		kinds: []experiment.FaultKind{experiment.KillWiped}, draw: amnesia, breaks: true, opts: longLeases(clock.DefaultRate), shared: true,
-		manner: useWhole,
+		kinds: []experiment.FaultKind{experiment.KillWiped}, faultGenerator: amnesia, breaks: true, opts: longLeases(clock.DefaultRate), shared: true,
+		lockUse: useWhole,
 	},
 	{
 		name: "no-drift", about: "all node clocks run 0.9% fast, and the lock neither checks them nor allows for clock drift",
-		kinds: []experiment.FaultKind{experiment.ClockRate}, draw: fastClocks, breaks: true, manner: useToEnd,
+		kinds: []experiment.FaultKind{experiment.ClockRate}, faultGenerator: fastClocks, breaks: true, lockUse: useToEnd,
 		open: experiment.Timeless(experiment.Redlock(longLeases(0)...)), // a lock that checks the clocks would notice
 	},
 	{
 		name: "no-owner", about: "a release deletes the key without checking who holds the lock",
-		kinds: []experiment.FaultKind{experiment.StopClient}, draw: lateReleases, breaks: true, open: careless, shared: true,
-		manner: load.LockUse{Rest: 10 * time.Millisecond, Hold: ttl, Whole: 0.5, Watch: true},
+		kinds: []experiment.FaultKind{experiment.StopClient}, faultGenerator: lateReleases, breaks: true, open: openWithoutOwnerCheck, shared: true,
+		lockUse: load.LockUse{Rest: 10 * time.Millisecond, Hold: ttl, Whole: 0.5, Watch: true},
 	},
 	plainURL(),
 }
@@ -96,31 +96,31 @@ func longLeases(drift float64) []redlock.Option {
 
 // single returns the scenario for one kind of fault.
 func single(kind experiment.FaultKind, about string) entry {
-	return entry{name: string(kind), about: about, kinds: []experiment.FaultKind{kind}, draw: func(p Plan, s *experiment.Scenario) {
-		d := newDraw(p, kind)
+	return entry{name: string(kind), about: about, kinds: []experiment.FaultKind{kind}, faultGenerator: func(p Plan, s *experiment.Scenario) {
+		d := newFaultGenerator(p, kind)
 		for i, at := range d.times() {
 			s.Schedule = append(s.Schedule, d.fault(kind, i, at))
 		}
 	}}
 }
 
-// A draw generates random faults.
-type draw struct {
+// A faultGenerator generates the random faults of one scenario.
+type faultGenerator struct {
 	*rand.Rand
 	total time.Duration
 	turn  int // next victim
 }
 
-func newDraw(p Plan, salt experiment.FaultKind) *draw {
+func newFaultGenerator(p Plan, salt experiment.FaultKind) *faultGenerator {
 	var number uint64
 	for _, b := range []byte(salt) {
 		number = number*31 + uint64(b)
 	}
-	return &draw{Rand: rand.New(rand.NewPCG(p.Seed, number)), total: p.For}
+	return &faultGenerator{Rand: rand.New(rand.NewPCG(p.Seed, number)), total: p.For}
 }
 
 // times returns when the faults start. There are at least two.
-func (d *draw) times() []time.Duration {
+func (d *faultGenerator) times() []time.Duration {
 	var list []time.Duration
 	rest := min(healthyTime, (d.total-2*faultTime)/3)
 	for at := rest; at+faultTime <= d.total; at += faultTime + rest {
@@ -130,7 +130,7 @@ func (d *draw) times() []time.Duration {
 }
 
 // victims returns one of n victims for even i, and two for odd i. It goes through all of them in turn.
-func (d *draw) victims(i, n int) []int {
+func (d *faultGenerator) victims(i, n int) []int {
 	var list []int
 	for range 1 + i%2 {
 		list = append(list, d.turn%n)
@@ -151,7 +151,7 @@ const (
 )
 
 // fault returns the i-th fault of a scenario.
-func (d *draw) fault(kind experiment.FaultKind, i int, at time.Duration) experiment.Fault {
+func (d *faultGenerator) fault(kind experiment.FaultKind, i int, at time.Duration) experiment.Fault {
 	f := experiment.Fault{Kind: kind, At: at, For: faultTime}
 	switch kind {
 	case experiment.StopClient, experiment.KillClient:
@@ -179,14 +179,14 @@ func (d *draw) fault(kind experiment.FaultKind, i int, at time.Duration) experim
 
 // clockJumps makes the clock of one node after another step forward, so far that the node forgets every lock.
 func clockJumps(p Plan, s *experiment.Scenario) {
-	d := newDraw(p, "clock-jump")
+	d := newFaultGenerator(p, "clock-jump")
 	for _, at := range d.times() {
 		s.Schedule = append(s.Schedule, experiment.Fault{Kind: experiment.ClockStep, At: at, Nodes: d.victims(0, nodes), By: ttl + ttl/2})
 	}
 }
 
-// mixture lists the faults of the scenario mixed.
-var mixture = []experiment.FaultKind{
+// mixedFaultKinds lists the faults of the scenario mixed.
+var mixedFaultKinds = []experiment.FaultKind{
 	experiment.Kill, experiment.StopClient, experiment.Pause, experiment.KillWiped, experiment.DropReply, experiment.Cut,
 	experiment.RefuseWrites, experiment.ClockStep, experiment.KillClient, experiment.Disconnect, experiment.KillByMemory,
 	experiment.SlowCommand, experiment.CutReply, experiment.FlushScripts, experiment.Reset, experiment.FullDisk,
@@ -194,20 +194,20 @@ var mixture = []experiment.FaultKind{
 }
 
 const (
-	// mixedLasts is how long most faults of the scenario mixed last, and mixedHealthy the time between two of them.
-	mixedLasts, mixedHealthy = 1200 * time.Millisecond, 800 * time.Millisecond
+	// mixedFaultTime is how long most faults of the scenario mixed last, and mixedHealthy the time between two of them.
+	mixedFaultTime, mixedHealthy = 1200 * time.Millisecond, 800 * time.Millisecond
 )
 
-// mixed plays the faults of mixture in turn, as many as there is time for.
+// mixed plays the faults of mixedFaultKinds in turn, as many as there is time for.
 func mixed(p Plan, s *experiment.Scenario) {
-	d := newDraw(p, "mixed")
+	d := newFaultGenerator(p, "mixed")
 	for i, at := 0, mixedHealthy; at < d.total; i++ {
-		kind := mixture[i%len(mixture)]
+		kind := mixedFaultKinds[i%len(mixedFaultKinds)]
 		if p.lacks(kind) {
 			continue
 		}
 		f := d.fault(kind, i, at)
-		f.For = min(f.For, mixedLasts)
+		f.For = min(f.For, mixedFaultTime)
 		if kind == experiment.StopClient { // long enough for leases to end meanwhile
 			f.For = faultTime
 		}

@@ -27,7 +27,7 @@ const (
 
 // ofGroup returns the scenario for one kind of fault of a group. It has a single node, so no other vote hides a mistake.
 func ofGroup(kind experiment.FaultKind, about string) entry {
-	draw := func(_ Plan, s *experiment.Scenario) {
+	faultGenerator := func(_ Plan, s *experiment.Scenario) {
 		s.Nodes, s.Topology = 1, kind.Topology()
 		f := experiment.Fault{Kind: kind, At: groupWarmUp, For: promotedTime, By: replicationLag, Nodes: []int{0}}
 		rest := quarantine + healthyTime
@@ -41,7 +41,7 @@ func ofGroup(kind experiment.FaultKind, about string) entry {
 			s.Schedule = append(s.Schedule, f)
 		}
 	}
-	return entry{name: string(kind), about: about, kinds: []experiment.FaultKind{kind}, draw: draw}
+	return entry{name: string(kind), about: about, kinds: []experiment.FaultKind{kind}, faultGenerator: faultGenerator}
 }
 
 // sentinel returns the scenario in which real Sentinels replace the primary.
@@ -55,7 +55,7 @@ func sentinel() entry {
 func plainURL() entry {
 	e := ofGroup(experiment.SplitBrain, "a split brain with a node URL that declares no replica, so both primaries grant locks")
 	e.name, e.plain, e.breaks, e.shared = "plain-url", true, true, true
-	e.manner = load.LockUse{Rest: 20 * time.Millisecond} // many short leases, so that some of them overlap in every run
+	e.lockUse = load.LockUse{Rest: 20 * time.Millisecond} // many short leases, so that some of them overlap in every run
 	return e
 }
 

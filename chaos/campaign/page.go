@@ -120,7 +120,7 @@ func (r Run) verdictOn(invariant string) *judge.Verdict {
 	return nil
 }
 
-// problem says why the run shows little, if it does.
+// problem returns why the run is inconclusive, if it is.
 func (r Run) problem() string {
 	if r.Err != "" {
 		return firstLine(r.Err)
@@ -168,7 +168,7 @@ func plural(n int) string {
 	return "s"
 }
 
-// rounded leaves out what nobody reads of a duration.
+// rounded rounds a duration for display.
 func rounded(d time.Duration) time.Duration {
 	if d > 10*time.Second {
 		return d.Round(time.Second)

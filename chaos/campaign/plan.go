@@ -84,21 +84,21 @@ func (p Plan) Validate() error {
 
 // An entry describes one scenario of the catalogue.
 type entry struct {
-	name, about string
-	kinds       []experiment.FaultKind // faults that the cluster must support
-	draw        func(p Plan, s *experiment.Scenario)
+	name, about    string
+	kinds          []experiment.FaultKind // faults that the cluster must support
+	faultGenerator func(p Plan, s *experiment.Scenario)
 	// opts and votes configure this project's lock, if they differ from the usual ones. open replaces the lock.
-	opts   []redlock.Option
-	votes  int
-	open   func(experiment.Member) (experiment.Lock, error)
-	manner load.LockUse
-	breaks bool // breaks an assumption or the lock on purpose, without the restart guard unless plain is set
-	plain  bool // the lock is not told that its node is a group
-	shared bool // clients use no uncontended locks
+	opts    []redlock.Option
+	votes   int
+	open    func(experiment.Member) (experiment.Lock, error)
+	lockUse load.LockUse
+	breaks  bool // breaks an assumption or the lock on purpose, without the restart guard unless plain is set
+	plain   bool // the lock is not told that its node is a group
+	shared  bool // clients use no uncontended locks
 }
 
-// usual is the default behaviour of the clients, which includes everything.
-var usual = load.LockUse{Wait: 0.5, Hurry: 0.1, Renew: 0.15, Whole: 0.15, Extend: 0.1, Abandon: 0.03, Watch: true}
+// defaultLockUse is the default behaviour of the clients, which includes everything.
+var defaultLockUse = load.LockUse{Wait: 0.5, Hurry: 0.1, Renew: 0.15, Whole: 0.15, Extend: 0.1, Abandon: 0.03, Watch: true}
 
 // ErrUnknown is returned for a scenario that is not in the catalogue.
 var ErrUnknown = errors.New("campaign: no such scenario")
@@ -182,10 +182,10 @@ func (e entry) load(open func(experiment.Member) (experiment.Lock, error)) exper
 	if e.plain {
 		open = withoutTopology(open)
 	}
-	manner := cmp.Or(e.manner, usual)
-	does := work(manner)
+	lockUse := cmp.Or(e.lockUse, defaultLockUse)
+	does := work(lockUse)
 	if e.shared {
-		does = load.Contend(manner)
+		does = load.Contend(lockUse)
 	}
 	return experiment.Load{Clients: clients, Locks: []string{"invoice:42", "report"}, TTL: ttl, Open: open, Work: does}
 }
@@ -207,7 +207,7 @@ func (e entry) options() []redlock.Option {
 	return append(slices.Clip(opts), redlock.WithGuard(policy))
 }
 
-// bootstrap opens the new servers for votes, before the first client starts. Nothing opens them after a restart.
+// bootstrap ends the quarantine of the new servers before the first client starts. It is not repeated after a restart.
 func (e entry) bootstrap(ctx context.Context, servers []*redis.Options) error {
 	locker, err := e.lockTopology().NewLocker(ctx, servers, e.options()...)
 	if err != nil {
@@ -218,8 +218,8 @@ func (e entry) bootstrap(ctx context.Context, servers []*redis.Options) error {
 	return errors.Join(err, locker.Close())
 }
 
-// certain returns the first third of the faults, for which there is enough time even if servers take long to restart.
-func certain(s experiment.Schedule) experiment.Schedule { return s[:(len(s)+2)/3] }
+// guaranteedFaults returns the first third of the faults, for which there is enough time even if servers take long to restart.
+func guaranteedFaults(s experiment.Schedule) experiment.Schedule { return s[:(len(s)+2)/3] }
 
 // scenario generates the scenario of the entry.
 func (e entry) scenario(p Plan) experiment.Scenario {
@@ -233,8 +233,8 @@ func (e entry) scenario(p Plan) experiment.Scenario {
 	if p.Open == nil {
 		s.Prepare = e.bootstrap
 	}
-	e.draw(p, &s)
-	for _, f := range certain(s.Schedule) {
+	e.faultGenerator(p, &s)
+	for _, f := range guaranteedFaults(s.Schedule) {
 		s.Least.Faults[f.Kind] = 1
 	}
 	switch {

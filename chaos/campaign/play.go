@@ -72,11 +72,11 @@ func Play(ctx context.Context, p Plan, scenarios []experiment.Scenario, stage St
 		}
 		if p.Servers > 0 {
 			run.addDoubts(h)
-			results.Err = silence(run, h)
+			results.Err = whyTooFewEvents(run, h)
 			run.Doubt = cmp.Or(results.Err, run.Doubt)
 		}
 		results.Runs = append(results.Runs, run)
-		if watched.tell(&run); results.Err != "" { // another scenario would not change that
+		if watched.reportProgress(&run); results.Err != "" { // another scenario would not change that
 			break
 		}
 	}
@@ -89,8 +89,8 @@ func Play(ctx context.Context, p Plan, scenarios []experiment.Scenario, stage St
 	return results, errors.Join(errs...)
 }
 
-// silence says why programs have written too little to be judged, or returns "".
-func silence(run Run, h experiment.History) string {
+// whyTooFewEvents returns why the programs logged too little to be checked, or "" if they logged enough.
+func whyTooFewEvents(run Run, h experiment.History) string {
 	switch {
 	case run.Report.Covered.Acquired > 0:
 		return trace.Lacking(h)
@@ -142,7 +142,7 @@ func (w *watch) everySecond() (stop func()) {
 	var telling sync.WaitGroup
 	telling.Go(func() {
 		for ticks := time.Tick(time.Second); ; {
-			w.tell(nil)
+			w.reportProgress(nil)
 			select {
 			case <-ticks:
 			case <-done:
@@ -156,7 +156,7 @@ func (w *watch) everySecond() (stop func()) {
 	}
 }
 
-func (w *watch) tell(run *Run) {
+func (w *watch) reportProgress(run *Run) {
 	if w.stage.Progress == nil {
 		return
 	}

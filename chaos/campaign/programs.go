@@ -15,8 +15,8 @@ import (
 // this prefix.
 const CheckPrefix = "the command succeeds: "
 
-// forPrograms makes the scenario one for programs whose lock uses so many servers. Nothing is known of the lock but who has
-// it, so no check is about its votes, or about what it stores.
+// forPrograms adapts the scenario to external programs whose lock uses the given number of servers. Their logs show only who
+// holds the lock, so votes and stored keys are not checked.
 func forPrograms(s *experiment.Scenario, servers int) {
 	s.Prepare = nil
 	if s.Topology == experiment.Independent { // a group keeps its one node, and its time to recover, which grantedAgain needs

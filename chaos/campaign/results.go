@@ -83,7 +83,7 @@ func newRun(s experiment.Scenario, report judge.Report, h experiment.History) Ru
 	return r
 }
 
-// tooFewVictims begins what missing returns.
+// tooFewVictims is the prefix of each message that missing returns.
 const tooFewVictims = "faults with "
 
 // missing lists the numbers of simultaneous victims that never occurred, although there was certainly time for such a
@@ -91,7 +91,7 @@ const tooFewVictims = "faults with "
 func missing(s experiment.Scenario, bands []Band) []string {
 	var list []string
 	for victims := 1; victims <= s.Nodes; victims++ {
-		planned := slices.ContainsFunc(certain(s.Schedule), func(f experiment.Fault) bool {
+		planned := slices.ContainsFunc(guaranteedFaults(s.Schedule), func(f experiment.Fault) bool {
 			return f.On == "" && max(len(f.Nodes), len(f.Clients)) == victims
 		})
 		if planned && !slices.ContainsFunc(bands, func(b Band) bool { return len(b.Victims) == victims }) {

@@ -326,17 +326,17 @@ func TestPlay_ReturnsResultsWhenScenarioCannotRun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var told []Progress
+	var updates []Progress
 	results, err := Play(t.Context(), p, []experiment.Scenario{s}, Stage{
 		Cluster:  func(seed uint64) experiment.Cluster { return servers.NewSeparateProcesses(seed) },
-		Progress: func(p Progress) { told = append(told, p) },
+		Progress: func(p Progress) { updates = append(updates, p) },
 		History:  func(string) (io.WriteCloser, error) { return nopCloser{io.Discard}, nil },
 	})
 	if err == nil || results == nil || results.OK() || len(results.Runs) != 1 || results.Runs[0].Err == "" {
 		t.Errorf("Play: %+v, %v", results, err)
 	}
-	if len(told) < 2 || told[len(told)-1].Run == nil {
-		t.Errorf("progress reports = %+v, want at least two, the last with the run", told)
+	if len(updates) < 2 || updates[len(updates)-1].Run == nil {
+		t.Errorf("progress reports = %+v, want at least two, the last with the run", updates)
 	}
 	if _, err := Play(t.Context(), Plan{For: 1}, nil, Stage{}); err == nil {
 		t.Error("a plan that is too short was played")

@@ -26,8 +26,8 @@ const ownNames = 4096
 const ownRest = 20 * time.Millisecond
 
 // work competes for the load's locks, and uses uncontended locks at the same time.
-func work(manner load.LockUse) func(context.Context, *experiment.Client) {
-	compete := load.Contend(manner)
+func work(lockUse load.LockUse) func(context.Context, *experiment.Client) {
+	compete := load.Contend(lockUse)
 	return func(ctx context.Context, c *experiment.Client) {
 		var both sync.WaitGroup
 		both.Go(func() { compete(ctx, c) })

@@ -76,11 +76,13 @@ func connect(ctx context.Context) (*testcontainers.DockerClient, error) {
 }
 
 // owner identifies this process by its id and start time, because process ids are reused, and by where they are valid.
-func owner() string { return fmt.Sprintf("%d-%s@%s", os.Getpid(), startOf(os.Getpid()), home()) }
+func owner() string {
+	return fmt.Sprintf("%d-%s@%s", os.Getpid(), startOf(os.Getpid()), processScope())
+}
 
-// home identifies the boot of this machine and the namespace of this process's id. Processes elsewhere may use the same
-// engine, and cannot be seen from here.
-func home() string {
+// processScope identifies the current boot of this machine and this process's PID namespace. Processes on other machines or in other
+// namespaces may use the same engine, and are not visible from here.
+func processScope() string {
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	space, failed := os.Readlink("/proc/self/ns/pid")
 	if err != nil || failed != nil { // a system without /proc
@@ -88,13 +90,14 @@ func home() string {
 		return name
 	}
 	if self, _ := os.Readlink("/proc/self"); self != strconv.Itoa(os.Getpid()) {
-		return hidden
+		return unknownScope
 	}
 	return strings.TrimSpace(string(boot)) + "/" + space
 }
 
-// hidden is the home of a process whose /proc shows those of another namespace, so that it can tell of none whether it lives.
-const hidden = "hidden"
+// unknownScope is the scope of a process whose /proc belongs to another PID namespace. Such a process cannot check whether any
+// owner is alive.
+const unknownScope = "hidden"
 
 // startOf returns when a process was started, in clock ticks since boot, or "" if it does not exist.
 func startOf(pid int) string {
@@ -113,12 +116,12 @@ func startOf(pid int) string {
 }
 
 // abandoned reports whether the process that created the labelled object is known to be gone.
-func abandoned(labels map[string]string) bool { return isGone(labels[Label], home()) }
+func abandoned(labels map[string]string) bool { return isGone(labels[Label], processScope()) }
 
-// isGone reports whether an owner is known to be gone, as seen from here. Earlier versions wrote owners without a home.
+// isGone reports whether an owner is known to be gone, as seen from here. Earlier versions wrote owners without a scope.
 func isGone(owner, here string) bool {
-	process, home, known := strings.Cut(owner, "@")
-	if here == hidden || known && home != here {
+	process, processScope, known := strings.Cut(owner, "@")
+	if here == unknownScope || known && processScope != here {
 		return false
 	}
 	id, ticks, _ := strings.Cut(process, "-")

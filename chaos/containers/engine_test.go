@@ -25,7 +25,7 @@ func TestSweep_RemovesLeftoversOfKilledRuns(t *testing.T) {
 		}
 		return len(list.Items) > 0
 	}
-	previous := strconv.Itoa(os.Getpid()) + "-1@" + home() // an earlier process with the same id
+	previous := strconv.Itoa(os.Getpid()) + "-1@" + processScope() // an earlier process with the same id
 	for name, owner := range map[string]string{"redlock-sweep-mine": owner(), "redlock-sweep-left": previous} {
 		if _, err := engine.VolumeCreate(t.Context(), client.VolumeCreateOptions{Name: name, Labels: map[string]string{Label: owner}}); err != nil {
 			t.Fatal(err)
@@ -50,9 +50,9 @@ func TestAbandoned_DetectsDeadOwnerFromLabel(t *testing.T) {
 		want  bool
 	}{
 		"this process":                                   {owner(), false},
-		"an older process with this id":                  {gone + "@" + home(), true},
-		"a process after another boot":                   {gone + "@another-boot/" + home()[strings.LastIndex(home(), "/")+1:], false},
-		"a process in another container of this machine": {gone + "@" + home() + "0", false},
+		"an older process with this id":                  {gone + "@" + processScope(), true},
+		"a process after another boot":                   {gone + "@another-boot/" + processScope()[strings.LastIndex(processScope(), "/")+1:], false},
+		"a process in another container of this machine": {gone + "@" + processScope() + "0", false},
 		"this process, as earlier versions wrote it":     {self + "-" + startOf(os.Getpid()), false},
 		"an older process, as earlier versions wrote it": {gone, true},
 		"an impossible process id":                       {"0-", true},
@@ -82,7 +82,7 @@ func TestAbandoned_IgnoresOwnerInOtherPIDNamespace(t *testing.T) {
 			t.Skipf("no new namespace for processes: %v", err)
 		}
 		theirs, gone, _ := strings.Cut(strings.TrimSpace(string(out)), " ")
-		if gone != "false" || abandoned(map[string]string{Label: theirs}) || strings.HasSuffix(theirs, home()) {
+		if gone != "false" || abandoned(map[string]string{Label: theirs}) || strings.HasSuffix(theirs, processScope()) {
 			t.Errorf("%s: the other process printed %s, and abandoned(its label) = %v; want different labels, and false on both sides", name, out, abandoned(map[string]string{Label: theirs}))
 		}
 	}

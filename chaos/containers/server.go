@@ -265,7 +265,7 @@ func (s *server) Resume(ctx context.Context) error {
 }
 
 // Inject implements [servers.Server].
-func (s *server) Inject(ctx context.Context, f experiment.Fault) (mend func() error, err error) {
+func (s *server) Inject(ctx context.Context, f experiment.Fault) (endFault func() error, err error) {
 	if f.Kind == experiment.Disconnect {
 		return s.disconnect(ctx)
 	}
@@ -273,12 +273,12 @@ func (s *server) Inject(ctx context.Context, f experiment.Fault) (mend func() er
 }
 
 // disconnect removes the container from its network, and verifies that the server does not respond any more.
-func (s *server) disconnect(ctx context.Context) (mend func() error, err error) {
+func (s *server) disconnect(ctx context.Context) (endFault func() error, err error) {
 	_, err = s.fleet.engine.NetworkDisconnect(ctx, s.fleet.run, client.NetworkDisconnectOptions{Container: s.ID})
 	if err != nil {
 		return nil, err
 	}
-	mend = func() error {
+	endFault = func() error {
 		ctx := context.WithoutCancel(ctx)
 		_, err := s.fleet.engine.NetworkConnect(ctx, s.fleet.run, client.NetworkConnectOptions{Container: s.ID})
 		if err != nil {
@@ -289,9 +289,9 @@ func (s *server) disconnect(ctx context.Context) (mend func() error, err error) 
 	brief, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	if s.ping(brief) == nil {
-		return nil, errors.Join(errors.New("the container was disconnected, but still responds"), mend())
+		return nil, errors.Join(errors.New("the container was disconnected, but still responds"), endFault())
 	}
-	return mend, nil
+	return endFault, nil
 }
 
 // exhaustMemory makes the server create a value that is larger than its memory limit. Sending a large value would not

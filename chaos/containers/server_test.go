@@ -90,14 +90,14 @@ func TestDownAndUp_KeepOrWipeData(t *testing.T) {
 func TestDisconnect_BlocksServerUntilFaultEnds(t *testing.T) {
 	_, servers := startFleet(t, 1)
 	s := servers[0]
-	mend, err := s.Inject(t.Context(), experiment.Fault{Kind: experiment.Disconnect})
+	endFault, err := s.Inject(t.Context(), experiment.Fault{Kind: experiment.Disconnect})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if clientOf(t, s).Ping(t.Context()).Err() == nil {
 		t.Error("the disconnected server responds")
 	}
-	if err := mend(); err != nil {
+	if err := endFault(); err != nil {
 		t.Fatal(err)
 	}
 	if err := clientOf(t, s).Ping(t.Context()).Err(); err != nil {
@@ -134,7 +134,7 @@ func TestPause_DelaysCommandUntilResume(t *testing.T) {
 // The clock of one container changes, and those of others do not.
 func TestClockStep_AffectsOnlyOneContainer(t *testing.T) {
 	_, servers := startFleet(t, 2)
-	mend, err := servers[0].Inject(t.Context(), experiment.Fault{Kind: experiment.ClockStep, By: time.Hour})
+	endFault, err := servers[0].Inject(t.Context(), experiment.Fault{Kind: experiment.ClockStep, By: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -144,7 +144,7 @@ func TestClockStep_AffectsOnlyOneContainer(t *testing.T) {
 			t.Errorf("server %d is %v ahead (%v), want %v", i, got, err, want)
 		}
 	}
-	if err := mend(); err != nil {
+	if err := endFault(); err != nil {
 		t.Error(err)
 	}
 }

@@ -158,7 +158,7 @@ func (c *Client) AcquirePermit(ctx context.Context, name string, terms Terms) (*
 	return c.hold(base, lease, terms), nil
 }
 
-// call asks for a lease. It records the start, and the end if it failed, as events of these kinds.
+// call requests a lease. It records the start of the request, and its end if it failed, as events of the given kinds.
 func (c *Client) call(ctx context.Context, base Event, began, failed Kind, terms Terms) (Lease, error) {
 	invoked := c.until(ctx, base.as(began))
 	invoked.Once, invoked.Job = !terms.Wait, !terms.Wait && terms.Job
@@ -261,7 +261,7 @@ func (e Event) failed(kind Kind, err error) Event {
 	return e
 }
 
-// refused is the end of a call that got no lease.
+// refused returns the event that ends a call which got no lease.
 func (e Event) refused(kind Kind, terms Terms, err error) Event {
 	e = e.failed(kind, err)
 	e.Answer = answerTo(e.Name, terms, err)

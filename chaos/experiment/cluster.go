@@ -25,10 +25,10 @@ type Cluster interface {
 	Start(ctx context.Context, scenario Scenario, recorder *Recorder) error
 	// Join returns what a client needs to use the given nodes. Clients and nodes are numbered from 0.
 	Join(client int, nodes []int) (Member, error)
-	// Inject starts a fault, and returns a function that ends it. If the fault is over at once, mend does nothing.
+	// Inject starts a fault, and returns a function that ends it. If the fault is over at once, endFault does nothing.
 	// Faults of the same kind on the same victim may overlap. If the cluster does not support the fault, Inject
 	// returns [ErrUnsupported].
-	Inject(ctx context.Context, fault Fault) (mend func() error, err error)
+	Inject(ctx context.Context, fault Fault) (endFault func() error, err error)
 	// Look records every lock that is still stored on a node ([Found]). It returns an error if it cannot read a node.
 	Look(ctx context.Context) error
 	// Close stops the nodes and releases all resources.

@@ -99,7 +99,7 @@ func (p *play) runFault(ctx context.Context, f Fault, end, delay time.Duration) 
 		f.For = min(cmp.Or(f.For, left), left)
 	}
 	p.recordFault(FaultBegan, f)
-	mend, err := p.cluster.Inject(ctx, f)
+	endFault, err := p.cluster.Inject(ctx, f)
 	if err != nil {
 		return err
 	}
@@ -110,7 +110,7 @@ func (p *play) runFault(ctx context.Context, f Fault, end, delay time.Duration) 
 		}
 		err = p.sleepUntil(ctx, over)
 	}
-	if failed := mend(); failed != nil {
+	if failed := endFault(); failed != nil {
 		return failed
 	}
 	p.recordFault(FaultEnded, f)

@@ -80,7 +80,7 @@ func Redlock(opts ...redlock.Option) func(Member) (Lock, error) {
 					}
 				},
 				NodeQuarantined: func(e redlock.QuarantinedEvent) { m.Quarantined(e.Node, e.Left) },
-				NodeDown:        func(redlock.NodeEvent) {}, // faults are no news for the log
+				NodeDown:        func(redlock.NodeEvent) {}, // expected during faults, so not logged
 				Lost:            func(redlock.LostEvent) {},
 				PermitsDiffer:   func(redlock.PermitsEvent) {},
 			}),
@@ -169,7 +169,7 @@ func (o redlockLock) acquireForJob(ctx context.Context, name string, opts ...red
 	}
 }
 
-// answerTo returns what the error says about the lock with that name, if the call did not wait.
+// answerTo classifies the error of a call that did not wait for the named lock.
 func answerTo(name string, terms Terms, err error) Answer {
 	held, is := errors.AsType[*redlock.HeldError](err)
 	switch {

@@ -115,7 +115,7 @@ func (p *play) runLoad(ctx context.Context) error {
 		})
 	}
 	if err = p.runFaults(complete); errors.Is(err, errClientFailed) {
-		err = nil // its client says more
+		err = nil // the client's own error is more specific
 	}
 	stop()
 	work.Wait()

@@ -37,12 +37,12 @@ type Answering struct {
 //     count (see [PromptAnswers]), because the client could not read the other nodes. For a call that acquires a permit,
 //     this must be true for at least one permit.
 func TrueAnswers(a Answering) experiment.Invariant {
-	return newInvariant("true-answers", `a single attempt fails with "held" or "contended" only if that is true`, a.judge(func(c answered) string {
+	return newInvariant("true-answers", `a single attempt fails with "held" or "contended" only if that is true`, a.judge(func(c finishedCall) string {
 		majority := a.Nodes/2 + 1
 		switch c.ended.Answer {
 		case experiment.IsHeld:
 			for _, key := range c.keys {
-				if most := c.most(key, c.begun.At, c.ended.At, func(string, spell) bool { return true }); most < majority {
+				if most := c.most(key, c.begun.At, c.ended.At, func(string, valuePeriod) bool { return true }); most < majority {
 					return fmt.Sprintf("was told that the lock is held, but no value of %q was on more than %d of %d nodes", key, most, a.Nodes)
 				}
 			}
@@ -79,13 +79,13 @@ func TrueAnswers(a Answering) experiment.Invariant {
 // they may wait for the quarantine to expire.
 func PromptAnswers(a Answering) experiment.Invariant {
 	about := fmt.Sprintf("a single attempt returns within %v if the replies of a majority decide it", a.Limit)
-	return newInvariant("prompt-answers", about, a.judge(func(c answered) string {
+	return newInvariant("prompt-answers", about, a.judge(func(c finishedCall) string {
 		took, patience := c.ended.At-c.begun.At, a.Limit
 		if c.begun.Kind == experiment.PermitInvoked {
 			patience *= 3
 		}
 		if c.begun.Lease <= 2 {
-			patience += firstPatience
+			patience += firstCallAllowance
 		}
 		if !c.begun.Once || took <= patience {
 			return ""
@@ -93,7 +93,7 @@ func PromptAnswers(a Answering) experiment.Invariant {
 		votes, from := max(a.Nodes/2+1, a.Votes), c.begun.At
 		known := c.known(votes, from, from+patience)
 		if known == "" && c.begun.Job {
-			patience += splitPause
+			patience += maxSplitVoteBackoff
 			for _, from = range c.changes(c.ended.At - patience) {
 				if known = c.known(votes, from, from+patience); known != "" {
 					break
@@ -107,8 +107,8 @@ func PromptAnswers(a Answering) experiment.Invariant {
 	}))
 }
 
-// overdue tells of a call that makes one attempt, if it has taken longer than several timeouts.
-func (a Answering) overdue(c answered) string {
+// overdue describes the violation if a call that makes one attempt took longer than several timeouts.
+func (a Answering) overdue(c finishedCall) string {
 	took, one := c.ended.At-c.begun.At, c.begun.Kind == experiment.AcquireInvoked && !c.begun.Job
 	if !one || a.Timeout == 0 || took <= 4*a.Timeout+a.Limit || c.outages.hit(c.begun.Client, "", c.begun.At, c.ended.At) {
 		return ""
@@ -116,13 +116,13 @@ func (a Answering) overdue(c answered) string {
 	return fmt.Sprintf("took %v, though no node may take longer than %v", took, a.Timeout)
 }
 
-const firstPatience = 50 * time.Millisecond
+const firstCallAllowance = 50 * time.Millisecond
 
-// splitPause is the longest pause of a call for a job.
-const splitPause = 250 * time.Millisecond
+// maxSplitVoteBackoff is the longest backoff of a call for a job after a split vote.
+const maxSplitVoteBackoff = 250 * time.Millisecond
 
-// An answered call has ended. It knows what the nodes had meanwhile.
-type answered struct {
+// A finishedCall is a call that has returned, with the values that the nodes stored during the call.
+type finishedCall struct {
 	states
 	outages      faultTimes
 	nodes        []string
@@ -133,11 +133,11 @@ type answered struct {
 }
 
 // judge returns a check that finds a violation in each call for which describe returns a text.
-func (a Answering) judge(describe func(answered) string) func(history, reporter) {
+func (a Answering) judge(describe func(finishedCall) string) func(history, reporter) {
 	return func(h history, report reporter) {
 		var (
 			begun = make(map[event]event)
-			c     = answered{states: statesOf(h, a.Margin), outages: outagesOf(h, a.Recovery), all: begun, ends: make(map[event]time.Duration)}
+			c     = finishedCall{states: statesOf(h, a.Margin), outages: outagesOf(h, a.Recovery), all: begun, ends: make(map[event]time.Duration)}
 		)
 		for i := range a.Nodes {
 			c.nodes = append(c.nodes, experiment.NodeName(i))
@@ -175,8 +175,9 @@ func (a Answering) judge(describe func(answered) string) func(history, reporter)
 	}
 }
 
-// known says what that many nodes can tell about the locks between from and to, and is empty if they cannot.
-func (c answered) known(votes int, from, to time.Duration) string {
+// known describes the state of the locks (held or free) on which the given number of nodes agreed between from and to. The
+// result is empty if they did not agree.
+func (c finishedCall) known(votes int, from, to time.Duration) string {
 	var free, held []string
 	for _, key := range c.keys {
 		switch {
@@ -197,40 +198,40 @@ func (c answered) known(votes int, from, to time.Duration) string {
 }
 
 // isHeld reports whether that many nodes that were able to answer had the same value from from to to.
-func (c answered) isHeld(key string, votes int, from, to time.Duration) bool {
-	return votes <= c.most(key, from, to, func(node string, one spell) bool {
-		return one.from <= from && one.least >= to && c.able(node, from, to)
+func (c finishedCall) isHeld(key string, votes int, from, to time.Duration) bool {
+	return votes <= c.most(key, from, to, func(node string, one valuePeriod) bool {
+		return one.from <= from && one.least >= to && c.couldReply(node, from, to)
 	})
 }
 
 // isFree reports whether that many nodes that were able to answer had no value but those of the call, and nobody had a majority.
-func (c answered) isFree(key string, votes int, from, to time.Duration) bool {
+func (c finishedCall) isFree(key string, votes int, from, to time.Duration) bool {
 	free := 0
 	for _, node := range c.nodes {
-		others := slices.ContainsFunc(c.during(key, node, from, to), func(one spell) bool {
+		others := slices.ContainsFunc(c.during(key, node, from, to), func(one valuePeriod) bool {
 			return one.from < c.begun.At || !strings.HasSuffix(one.value, "."+c.begun.Client)
 		})
-		if !others && c.able(node, from, to) {
+		if !others && c.couldReply(node, from, to) {
 			free++
 		}
 	}
-	return free >= votes && c.most(key, from, to, func(string, spell) bool { return true }) <= len(c.nodes)/2
+	return free >= votes && c.most(key, from, to, func(string, valuePeriod) bool { return true }) <= len(c.nodes)/2
 }
 
-// able reports whether the node was able to answer the client from from to to.
-func (c answered) able(node string, from, to time.Duration) bool {
+// couldReply reports whether the node was able to answer the client from from to to.
+func (c finishedCall) couldReply(node string, from, to time.Duration) bool {
 	return !c.outages.hit(c.begun.Client, node, from, to)
 }
 
 // isBehindOthers reports whether an earlier call of the client for the same lock was under way when this one began, and may wait
 // for a node that was not able to answer.
-func (c answered) isBehindOthers() bool {
+func (c finishedCall) isBehindOthers() bool {
 	for _, other := range c.all {
 		end, ended := c.ends[other]
 		if other.Client != c.begun.Client || other.Name != c.begun.Name || other.At >= c.begun.At || ended && end < c.begun.At {
 			continue
 		}
-		if slices.ContainsFunc(c.nodes, func(node string) bool { return !c.able(node, other.At, c.begun.At) }) {
+		if slices.ContainsFunc(c.nodes, func(node string) bool { return !c.couldReply(node, other.At, c.begun.At) }) {
 			return true
 		}
 	}
@@ -238,7 +239,7 @@ func (c answered) isBehindOthers() bool {
 }
 
 // changes returns the times from the start of the call to last after which a majority may know more than before.
-func (c answered) changes(last time.Duration) []time.Duration {
+func (c finishedCall) changes(last time.Duration) []time.Duration {
 	var times []time.Duration
 	add := func(at time.Duration) {
 		if at >= c.begun.At && at < last {

@@ -12,14 +12,14 @@ import (
 
 // An attempt is one try to acquire a lock, with its lease if it succeeded.
 //
-// A lease was certainly valid from given to last. This is less than it promised, but it can be proven: if two leases on a
+// A lease was certainly valid from granted to last. This is less than it promised, but it can be proven: if two leases on a
 // name overlap, two clients held the lock at the same time.
 type attempt struct {
 	id    experiment.LeaseID
 	begin time.Duration
 	// outcome is when the client learned whether it got the lease, or the end of the history if it never did.
 	outcome time.Duration
-	given   *event // the Acquired event, in the history; nil if there is no lease
+	granted *event // the Acquired event, in the history; nil if there is no lease
 	last    *event // the last event that shows the lease valid
 	// free is when others could expect to get the lock: when the lease was released or lost, or otherwise when its last
 	// known validity ends. For a failed attempt, it equals outcome.
@@ -27,14 +27,14 @@ type attempt struct {
 	over bool // no later event changes free
 }
 
-// String returns the lease with the times of given and last, such as "c3/17 [1s, 2s]".
-func (a *attempt) String() string { return fmt.Sprintf("%v [%v, %v]", a.id, a.given.At, a.last.At) }
+// String returns the lease with the times of granted and last, such as "c3/17 [1s, 2s]".
+func (a *attempt) String() string { return fmt.Sprintf("%v [%v, %v]", a.id, a.granted.At, a.last.At) }
 
 // take updates the attempt with its next event.
 func (a *attempt) take(e *event) {
 	switch e.Kind {
 	case experiment.Acquired:
-		a.given, a.outcome, a.over = e, e.At, false
+		a.granted, a.outcome, a.over = e, e.At, false
 	case experiment.Refused:
 		a.outcome = e.At
 	}
@@ -76,7 +76,7 @@ func attemptsByName(h history) map[string][]*attempt {
 	for i := range h {
 		e := &h[i]
 		a := byKey[leaseOn{e.ID(), e.Name}]
-		if e.Kind == experiment.AcquireInvoked || e.Kind == experiment.Acquired && (a == nil || a.given != nil) {
+		if e.Kind == experiment.AcquireInvoked || e.Kind == experiment.Acquired && (a == nil || a.granted != nil) {
 			last := h[len(h)-1].At
 			a = &attempt{id: e.ID(), begin: e.At, outcome: last, free: last}
 			byName[e.Name], byKey[leaseOn{a.id, e.Name}] = append(byName[e.Name], a), a
@@ -91,9 +91,9 @@ func attemptsByName(h history) map[string][]*attempt {
 // leasesOf returns the successful attempts, ordered by acquisition. Leases that were valid at a single known moment come
 // before others that were acquired then.
 func leasesOf(attempts []*attempt) []*attempt {
-	leases := slices.DeleteFunc(slices.Clone(attempts), func(a *attempt) bool { return a.given == nil })
+	leases := slices.DeleteFunc(slices.Clone(attempts), func(a *attempt) bool { return a.granted == nil })
 	slices.SortStableFunc(leases, func(a, b *attempt) int {
-		return cmp.Or(cmp.Compare(a.given.At, b.given.At), cmp.Compare(a.last.At, b.last.At), cmp.Compare(a.given.Token, b.given.Token))
+		return cmp.Or(cmp.Compare(a.granted.At, b.granted.At), cmp.Compare(a.last.At, b.last.At), cmp.Compare(a.granted.Token, b.granted.Token))
 	})
 	return leases
 }

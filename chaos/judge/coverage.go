@@ -91,7 +91,7 @@ func contended(attempts []*attempt) int {
 // contendedPermits counts the calls that got a permit after another client had released one meanwhile.
 func contendedPermits(h history) int {
 	count := 0
-	waited := make(map[experiment.LeaseID]bool) // the calls under way, and whether that has happened
+	waited := make(map[experiment.LeaseID]bool) // the calls in progress, and whether another client has released a permit since each began
 	for _, e := range h {
 		switch e.Kind {
 		case experiment.PermitInvoked:

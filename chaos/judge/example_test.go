@@ -34,13 +34,13 @@ func Example_ownInvariant() {
 		Name: "brief", About: "nobody keeps a lock for longer than a second",
 		Check: func(h experiment.History) []experiment.Violation {
 			var violations []experiment.Violation
-			given := make(map[string]time.Duration)
+			granted := make(map[string]time.Duration)
 			for _, e := range h {
 				switch e.Kind {
 				case experiment.Acquired:
-					given[e.Client] = e.At
+					granted[e.Client] = e.At
 				case experiment.ReleaseInvoked:
-					if held := e.At - given[e.Client]; held > time.Second {
+					if held := e.At - granted[e.Client]; held > time.Second {
 						violations = append(violations, experiment.Violation{
 							Invariant: "brief", At: e.At, Text: fmt.Sprintf("%s kept %q for %v", e.Client, e.Name, held),
 						})

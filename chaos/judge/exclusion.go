@@ -28,7 +28,7 @@ func OverlapWithin(limit time.Duration) experiment.Invariant {
 // a difference cannot explain.
 func ExclusionBeyond(clocks time.Duration) experiment.Invariant {
 	i := newInvariant("mutual-exclusion", fmt.Sprintf("no two clients hold a lock at the same time, allowing for a clock error of %v", clocks),
-		overlaps(func(a, b *attempt) bool { return min(a.last.At-b.given.At, b.last.At-a.given.At) > clocks }))
+		overlaps(func(a, b *attempt) bool { return min(a.last.At-b.granted.At, b.last.At-a.granted.At) > clocks }))
 	return needing(i, 1, "no lock was granted", func(e *event) bool { return e.Kind == experiment.Acquired })
 }
 
@@ -46,7 +46,7 @@ func always(_, _ *attempt) bool { return true }
 func permitsOf(leases []*attempt) int {
 	permits := 1
 	for _, l := range leases {
-		permits = max(permits, l.given.Count)
+		permits = max(permits, l.granted.Count)
 	}
 	return permits
 }
@@ -64,7 +64,7 @@ func reportOverlaps(name string, leases []*attempt, permits int, counts func(a, 
 		pairs int
 	)
 	for _, l := range leases {
-		live = slices.DeleteFunc(live, func(other *attempt) bool { return other.last.At <= l.given.At })
+		live = slices.DeleteFunc(live, func(other *attempt) bool { return other.last.At <= l.granted.At })
 		others := slices.DeleteFunc(slices.Clone(live), func(other *attempt) bool { return bothRead(other, l) || !counts(other, l) })
 		live = append(live, l)
 		if len(others) < permits {
@@ -89,10 +89,10 @@ func reportOverlaps(name string, leases []*attempt, permits int, counts func(a, 
 }
 
 func reportPair(a, b *attempt, text string, report reporter) {
-	report(b.given.At, text, *a.given, *a.last, *b.given, *b.last)
+	report(b.granted.At, text, *a.granted, *a.last, *b.granted, *b.last)
 }
 
 // overlapLength returns how long both leases were valid. It is zero if one of them was valid at a single known moment.
 func overlapLength(a, b *attempt) time.Duration {
-	return min(a.last.At, b.last.At) - max(a.given.At, b.given.At)
+	return min(a.last.At, b.last.At) - max(a.granted.At, b.granted.At)
 }

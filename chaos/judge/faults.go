@@ -35,7 +35,7 @@ func faultsOf(h history) faultTimes {
 	return faults
 }
 
-// pausesOf returns the faults during which a client stands still.
+// pausesOf returns the faults during which a client is paused or suspended.
 func pausesOf(h history) faultTimes {
 	return slices.DeleteFunc(faultsOf(h), func(f faultTime) bool {
 		return f.kind != experiment.StopClient && f.kind != experiment.SuspendClient && f.kind != experiment.KillClient

@@ -42,10 +42,10 @@ func inOrder(permits int, search time.Duration) func(name string, leases []*atte
 		case porcupine.Illegal:
 			_, info := porcupine.CheckOperationsVerbose(model, operations, search)
 			first := firstUnplaced(leases, info)
-			report(first.given.At, fmt.Sprintf("%q: no valid order includes %v with token %d, granted at %v",
-				name, first.id, first.given.Token, first.given.At), *first.given, *first.last)
+			report(first.granted.At, fmt.Sprintf("%q: no valid order includes %v with token %d, granted at %v",
+				name, first.id, first.granted.Token, first.granted.At), *first.granted, *first.last)
 		case porcupine.Unknown:
-			report(leases[0].given.At, fmt.Sprintf("%q: no verdict on %s within %v", name, count(len(leases), "lease"), search))
+			report(leases[0].granted.At, fmt.Sprintf("%q: no verdict on %s within %v", name, count(len(leases), "lease"), search))
 		}
 	}
 }
@@ -68,7 +68,7 @@ func firstUnplaced(leases []*attempt, info porcupine.LinearizationInfo) *attempt
 // A lockOp is one operation on a lock: a lease starts or ends.
 type lockOp struct {
 	lease *attempt
-	sign  rune // of the lease in a lockState
+	sign  rune // identifies the lease in a lockState
 	ends  bool
 }
 
@@ -87,13 +87,13 @@ func lockModel(permits int) porcupine.Model {
 		Init: func() any { return lockState{} },
 		Step: func(state, input, _ any) (bool, any) {
 			s, op := state.(lockState), input.(lockOp)
-			if op.lease.given.Shared {
+			if op.lease.granted.Shared {
 				return s.read(op)
 			}
 			if op.ends {
 				return strings.ContainsRune(s.holders, op.sign), lockState{holders: strings.ReplaceAll(s.holders, string(op.sign), ""), token: s.token}
 			}
-			token := op.lease.given.Token
+			token := op.lease.granted.Token
 			legal := s.readers == "" && utf8.RuneCountInString(s.holders) < permits && (permits > 1 || token == 0 || token > s.token)
 			holders := append([]rune(s.holders), op.sign)
 			slices.Sort(holders)
@@ -110,10 +110,10 @@ func (op lockOp) String() string {
 	switch {
 	case op.ends:
 		return fmt.Sprintf("%v ends", op.lease.id)
-	case op.lease.given.Token == 0:
+	case op.lease.granted.Token == 0:
 		return fmt.Sprintf("%v acquires", op.lease.id)
 	}
-	return fmt.Sprintf("%v acquires with token %d", op.lease.id, op.lease.given.Token)
+	return fmt.Sprintf("%v acquires with token %d", op.lease.id, op.lease.granted.Token)
 }
 
 // String describes the state for the visualization.
@@ -140,13 +140,13 @@ func operationsOf(leases []*attempt) []porcupine.Operation {
 		}
 		sign := firstSign + rune(i) // no history has a million leases on one name
 		operations = append(operations,
-			porcupine.Operation{ClientId: client, Input: lockOp{lease: l, sign: sign}, Call: int64(l.begin), Return: int64(l.given.At)},
+			porcupine.Operation{ClientId: client, Input: lockOp{lease: l, sign: sign}, Call: int64(l.begin), Return: int64(l.granted.At)},
 			porcupine.Operation{ClientId: client, Input: lockOp{lease: l, sign: sign, ends: true}, Call: int64(l.last.At), Return: int64(l.last.At + 1)})
 	}
 	return operations
 }
 
-// firstSign is the first of more than a million characters, without a gap.
+// firstSign is the rune that identifies the first lease. More than a million valid runes follow it without a gap.
 const firstSign = 0x10000
 
 // Visualize writes an HTML page that shows the leases on each name as operations, the longest valid order that was
@@ -183,7 +183,7 @@ func ChecksAgree(search time.Duration) experiment.Invariant {
 // compare reports whether the two verdicts on one name differ. A search that did not finish has no verdict.
 func compare(name string, leases []*attempt, fits bool, found porcupine.CheckResult, report reporter) {
 	if found != porcupine.Unknown && fits != (found == porcupine.Ok) {
-		report(leases[0].given.At, fmt.Sprintf("judges disagree on %q with %s: mutual-exclusion holds: %t, linearizable: %s",
+		report(leases[0].granted.At, fmt.Sprintf("judges disagree on %q with %s: mutual-exclusion holds: %t, linearizable: %s",
 			name, count(len(leases), "lease"), fits, found))
 	}
 }
@@ -192,8 +192,8 @@ func compare(name string, leases []*attempt, fits bool, found porcupine.CheckRes
 func fits(leases []*attempt) bool {
 	fit, greatest := true, uint64(0)
 	for _, l := range leases {
-		fit = fit && (l.given.Token == 0 || l.given.Token > greatest)
-		greatest = max(greatest, l.given.Token)
+		fit = fit && (l.granted.Token == 0 || l.granted.Token > greatest)
+		greatest = max(greatest, l.granted.Token)
 	}
 	reportOverlaps("", leases, 1, always, func(time.Duration, string, ...event) { fit = false })
 	return fit

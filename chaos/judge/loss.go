@@ -47,7 +47,7 @@ func LossNoticedInTime(late time.Duration) experiment.Invariant {
 				}
 				if t := terms[e.ID()]; t != nil {
 					if text := t.next(e); text != "" {
-						report(e.At, text, t.word, e)
+						report(e.At, text, t.lastValidity, e)
 					}
 				}
 			}
@@ -61,12 +61,12 @@ type term struct {
 	pauses   faultTimes
 	promised *promise
 
-	word    event         // last event that stated a validity
-	most    time.Duration // latest end of validity that any event stated
-	asked   bool          // an extension was requested since word
-	failing bool          // a renewal has failed, and none has succeeded since
-	ended   event         // first event that shows the end; no Kind before
-	settled bool          // it was lost or released, or was reported as overdue
+	lastValidity event         // last event that stated a validity
+	most         time.Duration // latest end of validity that any event stated
+	asked        bool          // an extension was requested since lastValidity
+	failing      bool          // a renewal has failed, and none has succeeded since
+	ended        event         // first event that shows the end; no Kind before
+	settled      bool          // it was lost or released, or was reported as overdue
 }
 
 // next processes an event of the lease, and describes what is wrong with it, if anything.
@@ -77,7 +77,7 @@ func (t *term) next(e event) string {
 		return fmt.Sprintf("%v on %q was valid again after %s at %v", e.ID(), e.Name, t.ended.Kind, t.ended.At)
 	case provesValidity(&e):
 		if e.Remaining > 0 {
-			t.word, t.asked = e, false
+			t.lastValidity, t.asked = e, false
 			t.most = max(t.most, e.At+e.Remaining)
 		}
 		return ""
@@ -100,7 +100,7 @@ func (t *term) end(e event) string {
 	default:
 		return ""
 	}
-	overdue := !t.settled && t.word.Kind != "" && e.At > t.limit()
+	overdue := !t.settled && t.lastValidity.Kind != "" && e.At > t.limit()
 	t.settled = t.settled || settles || overdue
 	if t.ended.Kind == "" {
 		t.ended = e
@@ -109,7 +109,7 @@ func (t *term) end(e event) string {
 		return ""
 	}
 	return fmt.Sprintf("%v on %q was not reported as lost before %v, although it had expired by %v",
-		e.ID(), e.Name, e.At, t.word.At+t.word.Remaining)
+		e.ID(), e.Name, e.At, t.lastValidity.At+t.lastValidity.Remaining)
 }
 
 // promises are the validities that nodes have granted, according to their own records ([experiment.Changed]).
@@ -178,7 +178,7 @@ const wakeDelay = 250 * time.Millisecond
 
 // limit returns the latest time at which Lost must be recorded.
 func (t *term) limit() time.Duration {
-	limit := t.word.At + t.word.Remaining + t.late
+	limit := t.lastValidity.At + t.lastValidity.Remaining + t.late
 	if t.asked {
 		limit = max(limit, t.most+t.late, t.promised.until+t.late)
 	}
@@ -190,7 +190,7 @@ func (t *term) limit() time.Duration {
 		if p.kind == experiment.SuspendClient {
 			late = max(late, wakeDelay)
 		}
-		mine := p.client == "" || p.client == t.word.Client
+		mine := p.client == "" || p.client == t.lastValidity.Client
 		if mine && p.from <= limit && p.to+late > limit {
 			limit = p.to + late
 		}

@@ -53,16 +53,16 @@ func parseEvent(words []string) (event, error) {
 	case client != "-":
 		e.Client = client
 	}
-	for _, word := range words[3:] {
-		if err := set(&e, word); err != nil {
+	for _, lastValidity := range words[3:] {
+		if err := set(&e, lastValidity); err != nil {
 			return event{}, err
 		}
 	}
 	return e, nil
 }
 
-func set(e *event, word string) (err error) {
-	key, value, _ := strings.Cut(word, "=")
+func set(e *event, lastValidity string) (err error) {
+	key, value, _ := strings.Cut(lastValidity, "=")
 	switch key {
 	case "held":
 		e.Held = true
@@ -103,7 +103,7 @@ func set(e *event, word string) (err error) {
 	case "err":
 		e.Err = value
 	default:
-		err = fmt.Errorf("unknown attribute %q", word)
+		err = fmt.Errorf("unknown attribute %q", lastValidity)
 	}
 	return err
 }

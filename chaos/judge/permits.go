@@ -20,8 +20,8 @@ func LeasesWithinPermits(sizes ...int) experiment.Invariant {
 		}))
 }
 
-// perPool applies a check to the leases on all permits of each name together. Each was asked for when its call began: until
-// it got one, the client did not know which permit it would be.
+// perPool applies a check to the leases on all permits of each name together. A lease counts as requested from the start of
+// its call, because the client did not know until the grant which permit it would get.
 func perPool(check func(pool string, leases []*attempt, report reporter)) func(history, reporter) {
 	return func(h history, report reporter) {
 		began := make(map[experiment.LeaseID]time.Duration)
@@ -46,7 +46,7 @@ func perPool(check func(pool string, leases []*attempt, report reporter)) func(h
 	}
 }
 
-// permitMark is what stands between a name and the number of a permit, except for the first, whose lock has the name itself.
+// permitMark separates a name from the number of a permit. The first permit's lock has the plain name.
 const permitMark = ":permit:"
 
 // PermitsInRange holds if no client gets a permit outside the number of permits that the client is configured with.

@@ -106,9 +106,9 @@ var RenewedLeasesKept = newInvariant("kept", "after the faults, a lease that is 
 		case e.Kind == experiment.ReleaseInvoked:
 			delete(renewed, e.ID())
 		}
-		given, watched := renewed[e.ID()]
+		granted, watched := renewed[e.ID()]
 		if watched && healthy && (e.Kind == experiment.Lost || e.Kind == experiment.Observed && !e.Held) {
-			report(e.At, fmt.Sprintf("%v on %q, which renews itself, was lost: %s", e.ID(), e.Name, e.Err), given, e)
+			report(e.At, fmt.Sprintf("%v on %q, which renews itself, was lost: %s", e.ID(), e.Name, e.Err), granted, e)
 			delete(renewed, e.ID())
 		}
 	}

@@ -13,7 +13,7 @@ import (
 const sharedValue = "shared"
 
 // bothRead reports whether two leases are shared, so that they may be valid together.
-func bothRead(a, b *attempt) bool { return a.given.Shared && b.given.Shared }
+func bothRead(a, b *attempt) bool { return a.granted.Shared && b.granted.Shared }
 
 // read applies an operation of a shared lease to the model's state, and reports whether the operation is legal.
 func (s lockState) read(op lockOp) (legal bool, next lockState) {
@@ -60,15 +60,15 @@ func WritersGoFirst(lead, idle time.Duration) experiment.Invariant {
 
 // turnOf returns when the last of the leases ahead of writer ended; see [WritersGoFirst]. The leases are ordered by acquisition.
 func turnOf(writer *attempt, leases []*attempt, lead time.Duration) time.Duration {
-	if after := slices.IndexFunc(leases, func(l *attempt) bool { return l.given.At >= writer.outcome }); after >= 0 {
+	if after := slices.IndexFunc(leases, func(l *attempt) bool { return l.granted.At >= writer.outcome }); after >= 0 {
 		leases = leases[:after]
 	}
 	turn, cutoff := writer.begin, writer.begin+lead
 	for _, l := range leases {
-		if !l.given.Shared {
+		if !l.granted.Shared {
 			cutoff = max(cutoff, l.free+lead)
 		}
-		if !l.given.Shared || l.begin <= cutoff {
+		if !l.granted.Shared || l.begin <= cutoff {
 			turn = max(turn, l.free)
 		}
 	}

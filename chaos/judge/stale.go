@@ -25,9 +25,9 @@ func NoStaleWrites(clocks time.Duration) experiment.Invariant {
 			}
 			for i, own := range leases {
 				for _, e := range writes[own.id] {
-					if next := successor(leases[i:]); next != nil && next.given.At+clocks < e.At {
-						report(e.At, fmt.Sprintf("%v wrote under %q, %v after it was granted to %v", own.id, name, e.At-next.given.At, next.id),
-							*own.given, e, *next.given)
+					if next := successor(leases[i:]); next != nil && next.granted.At+clocks < e.At {
+						report(e.At, fmt.Sprintf("%v wrote under %q, %v after it was granted to %v", own.id, name, e.At-next.granted.At, next.id),
+							*own.granted, e, *next.granted)
 					}
 				}
 			}
@@ -38,11 +38,11 @@ func NoStaleWrites(clocks time.Duration) experiment.Invariant {
 	})
 }
 
-// successor returns the first lease of another client that was given after the first of these, or nil. They are sorted by when
-// their clients learned of them, so one with a smaller token was given earlier.
+// successor returns the first lease of another client that was granted after the first lease in the list, or nil. The list
+// is sorted by when the clients learned of their grants, so a later entry with a smaller token was granted earlier.
 func successor(leases []*attempt) *attempt {
 	for _, l := range leases {
-		if l.id.Client != leases[0].id.Client && (l.given.Token >= leases[0].given.Token || l.given.Token == 0) {
+		if l.id.Client != leases[0].id.Client && (l.granted.Token >= leases[0].granted.Token || l.granted.Token == 0) {
 			return l
 		}
 	}

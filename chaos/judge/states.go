@@ -8,16 +8,16 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 )
 
-// A spell is a time in which a node had one value for a key. The end is known exactly if the value was replaced or
-// deleted, and otherwise as far as the node's clock is right.
-type spell struct {
+// A valuePeriod is a period in which a node stored one value for a key. Its end is exact if the value was replaced or deleted. If
+// the key expired, the end is only as accurate as the node's clock.
+type valuePeriod struct {
 	value       string
 	from        time.Duration
 	least, most time.Duration // the node had the value until least for certain, and no longer than most
 }
 
 // states are the values that the nodes had for each key, by its name and by node, in order.
-type states map[string]map[string][]spell
+type states map[string]map[string][]valuePeriod
 
 // statesOf follows the nodes' own records ([experiment.Changed]). Nodes may keep keys for up to margin longer or shorter
 // than they say.
@@ -29,7 +29,7 @@ func statesOf(h history, margin time.Duration) states {
 		}
 		byNode := all[e.Name]
 		if byNode == nil {
-			byNode = make(map[string][]spell)
+			byNode = make(map[string][]valuePeriod)
 			all[e.Name] = byNode
 		}
 		byNode[e.Node] = follow(byNode[e.Node], e, margin)
@@ -37,9 +37,9 @@ func statesOf(h history, margin time.Duration) states {
 	return all
 }
 
-// follow adds a change to the spells of its key on its node.
-func follow(spells []spell, e event, margin time.Duration) []spell {
-	after := spell{value: cmp.Or(e.Next, e.Value), from: e.At, least: e.At + e.Remaining - margin, most: e.At + e.Remaining + margin}
+// follow adds a change to the periods of its key on its node.
+func follow(spells []valuePeriod, e event, margin time.Duration) []valuePeriod {
+	after := valuePeriod{value: cmp.Or(e.Next, e.Value), from: e.At, least: e.At + e.Remaining - margin, most: e.At + e.Remaining + margin}
 	if e.Remaining < 0 {
 		after.least, after.most = forever, forever
 	}
@@ -60,10 +60,10 @@ func follow(spells []spell, e event, margin time.Duration) []spell {
 	return append(spells, after)
 }
 
-// during returns the spells on a node that may have touched the time between from and to.
-func (s states) during(name, node string, from, to time.Duration) []spell {
+// during returns the periods on a node that may have touched the time between from and to.
+func (s states) during(name, node string, from, to time.Duration) []valuePeriod {
 	spells := s[name][node]
-	first, _ := slices.BinarySearchFunc(spells, from, func(one spell, at time.Duration) int { return cmp.Compare(one.most, at) })
+	first, _ := slices.BinarySearchFunc(spells, from, func(one valuePeriod, at time.Duration) int { return cmp.Compare(one.most, at) })
 	last := first
 	for last < len(spells) && spells[last].from <= to {
 		last++
@@ -72,7 +72,7 @@ func (s states) during(name, node string, from, to time.Duration) []spell {
 }
 
 // most returns how many nodes had the same value, out of those for which count returns true.
-func (s states) most(name string, from, to time.Duration, count func(node string, one spell) bool) int {
+func (s states) most(name string, from, to time.Duration, count func(node string, one valuePeriod) bool) int {
 	most, byValue := 0, make(map[string]int)
 	for node := range s[name] {
 		seen := make(map[string]bool)
@@ -87,26 +87,27 @@ func (s states) most(name string, from, to time.Duration, count func(node string
 	return most
 }
 
-// harmless are the faults during which nodes answer at once. After a step of its clock, a node takes requests for late.
-var harmless = []experiment.FaultKind{
+// nonBlockingFaults are the faults during which nodes still reply promptly. A clock step is not among them, because the node then
+// rejects requests as late.
+var nonBlockingFaults = []experiment.FaultKind{
 	experiment.ClockRate, experiment.ClientRate, experiment.LoseAnnouncements, experiment.CutSubscriber, experiment.Duplicate,
 }
 
-// openingPause is how long a client may wait for a node whose quarantine ends, before and after that.
-const openingPause = time.Second
+// quarantineEndWait is how long a client may wait for a node whose quarantine ends, before and after that.
+const quarantineEndWait = time.Second
 
 // outagesOf returns all times in which a node may not have answered a client at once. Each fault counts as recovery longer
 // than it lasts. The end of a quarantine counts like a fault of the client that has noticed it, because its calls may wait
 // for that.
 func outagesOf(h history, recovery time.Duration) faultTimes {
-	outages := slices.DeleteFunc(faultsOf(h), func(f faultTime) bool { return slices.Contains(harmless, f.kind) })
+	outages := slices.DeleteFunc(faultsOf(h), func(f faultTime) bool { return slices.Contains(nonBlockingFaults, f.kind) })
 	for i := range outages {
 		outages[i].to += recovery
 	}
 	for _, e := range h {
 		if e.Kind == experiment.Quarantined {
 			ends := e.At + e.Remaining
-			outages = append(outages, faultTime{client: e.Client, from: ends - openingPause, to: ends + openingPause})
+			outages = append(outages, faultTime{client: e.Client, from: ends - quarantineEndWait, to: ends + quarantineEndWait})
 		}
 	}
 	return outages

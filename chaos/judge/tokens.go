@@ -21,42 +21,42 @@ var TokensIncrease = newInvariant("token-order", "each grant of a lock has a gre
 // if the history does not show when the attempt for the later lease started.
 func TokensIncreaseBeyond(clocks time.Duration) experiment.Invariant {
 	i := newInvariant(TokensIncrease.Name, TokensIncrease.About,
-		tokensIncrease(clocks, func(later *attempt) bool { return later.begin < later.given.At }))
+		tokensIncrease(clocks, func(later *attempt) bool { return later.begin < later.granted.At }))
 	return needing(i, 2, "fewer than two grants of exclusive locks have a token", func(e *event) bool {
 		return e.Kind == experiment.Acquired && e.Token != 0 && e.Count < 2
 	})
 }
 
-// tokensIncrease compares each lease with the one that has the same token, and with the greatest token that was granted by
-// more than clocks before its attempt started. The order matters if ordered says so of the later lease.
+// tokensIncrease compares each lease with any lease that has the same token, and with the greatest token that was granted
+// more than clocks before its attempt started. The order is checked only if ordered returns true for the later lease.
 func tokensIncrease(clocks time.Duration, ordered func(later *attempt) bool) func(history, reporter) {
 	return perName(func(name string, leases []*attempt, report reporter) {
 		if permitsOf(leases) > 1 {
 			return
 		}
 		wrong := func(how string, earlier, later *attempt) {
-			report(later.given.At, fmt.Sprintf("%q: %v with token %d, granted at %v, %s %v with token %d, granted at %v",
-				name, later.id, later.given.Token, later.given.At, how, earlier.id, earlier.given.Token, earlier.given.At),
-				*earlier.given, *later.given)
+			report(later.granted.At, fmt.Sprintf("%q: %v with token %d, granted at %v, %s %v with token %d, granted at %v",
+				name, later.id, later.granted.Token, later.granted.At, how, earlier.id, earlier.granted.Token, earlier.granted.At),
+				*earlier.granted, *later.granted)
 		}
-		leases = slices.DeleteFunc(leases, func(l *attempt) bool { return l.given.Token == 0 })
+		leases = slices.DeleteFunc(leases, func(l *attempt) bool { return l.granted.Token == 0 })
 		owners := make(map[uint64]*attempt)
 		for _, l := range leases {
-			if other := owners[l.given.Token]; other != nil {
+			if other := owners[l.granted.Token]; other != nil {
 				wrong("has the same token as", other, l)
 			}
-			owners[l.given.Token] = l
+			owners[l.granted.Token] = l
 		}
 		asked := slices.Clone(leases)
 		slices.SortStableFunc(asked, func(a, b *attempt) int { return cmp.Compare(a.begin, b.begin) })
-		greatest := &attempt{given: new(event)}
+		greatest := &attempt{granted: new(event)}
 		for _, l := range asked {
-			for ; len(leases) > 0 && leases[0].given.At+clocks < l.begin; leases = leases[1:] {
-				if leases[0].given.Token > greatest.given.Token {
+			for ; len(leases) > 0 && leases[0].granted.At+clocks < l.begin; leases = leases[1:] {
+				if leases[0].granted.Token > greatest.granted.Token {
 					greatest = leases[0]
 				}
 			}
-			if greatest.given.Token > l.given.Token && ordered(l) {
+			if greatest.granted.Token > l.granted.Token && ordered(l) {
 				wrong("was requested later but has a smaller token than", greatest, l)
 			}
 		}
@@ -71,7 +71,7 @@ func FullyGranted(votes int) experiment.Invariant {
 			pauses := pausesOf(h)
 			perName(func(name string, leases []*attempt, report reporter) {
 				for _, l := range leases {
-					e := *l.given
+					e := *l.granted
 					if (e.Remaining <= 0 || e.Votes < votes) && !pauses.hit(e.Client, "", l.begin, e.At) {
 						report(e.At, fmt.Sprintf("%v was granted %q with %s and %v left", l.id, name, count(e.Votes, "vote"), max(e.Remaining, 0)), e)
 					}

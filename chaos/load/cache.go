@@ -30,8 +30,8 @@ type CacheUse struct {
 // Ask returns a function for [experiment.Load].Work that requests keys from a cache.
 func Ask(how CacheUse) func(ctx context.Context, c *experiment.Client) {
 	return func(ctx context.Context, c *experiment.Client) {
-		atOnce(ctx, c, how.Callers, func(ctx context.Context, caller int, apart time.Duration) {
-			a := asker{CacheUse: how, Client: c, rand: rng.New(c.Seed(), askDraws, uint64(caller))}
+		runConcurrentCalls(ctx, c, how.Callers, func(ctx context.Context, caller int, apart time.Duration) {
+			a := cacheCaller{CacheUse: how, Client: c, rand: rng.New(c.Seed(), askDraws, uint64(caller))}
 			a.work(ctx, apart)
 		})
 	}
@@ -40,8 +40,8 @@ func Ask(how CacheUse) func(ctx context.Context, c *experiment.Client) {
 // askDraws separates the random numbers of callers from those of loads.
 const askDraws = 1
 
-// An asker is one caller of a client.
-type asker struct {
+// A cacheCaller is one caller of a client.
+type cacheCaller struct {
 	CacheUse
 	*experiment.Client
 	rand rng.Rand
@@ -49,7 +49,7 @@ type asker struct {
 
 // work requests keys until ctx ends. apart separates callers by a few nanoseconds, so that their order is always the
 // same.
-func (a *asker) work(ctx context.Context, apart time.Duration) {
+func (a *cacheCaller) work(ctx context.Context, apart time.Duration) {
 	for round := 1; a.Every > 0; round++ {
 		wait := time.Duration(round)*a.Every + apart - a.Now()
 		if wait > 0 && !a.Sleep(ctx, wait) || a.Rounds > 0 && round > a.Rounds {
@@ -69,7 +69,7 @@ func (a *asker) work(ctx context.Context, apart time.Duration) {
 	}
 }
 
-func (a *asker) ask(ctx context.Context, key string) {
+func (a *cacheCaller) ask(ctx context.Context, key string) {
 	if a.rand.Share(a.Hurry) {
 		hurried, cancel := context.WithTimeout(ctx, a.rand.UpTo(a.Patience))
 		defer cancel()

@@ -76,7 +76,7 @@ func Contend(how LockUse) func(ctx context.Context, c *experiment.Client) {
 
 // contend calls work with a contender for each of the client's concurrent calls.
 func (m LockUse) contend(ctx context.Context, c *experiment.Client, work func(context.Context, *contender)) {
-	atOnce(ctx, c, m.Calls, func(ctx context.Context, call int, _ time.Duration) {
+	runConcurrentCalls(ctx, c, m.Calls, func(ctx context.Context, call int, _ time.Duration) {
 		work(ctx, &contender{
 			LockUse: m, Client: c,
 			rand:    rng.New(c.Seed(), uint64(call)),
@@ -85,9 +85,9 @@ func (m LockUse) contend(ctx context.Context, c *experiment.Client, work func(co
 	})
 }
 
-// atOnce calls work in as many goroutines as the client has concurrent calls, which is one by default. apart is a time
-// that no other call has: the calls end so much later than ctx, one after another.
-func atOnce(ctx context.Context, c *experiment.Client, calls int, work func(ctx context.Context, call int, apart time.Duration)) {
+// runConcurrentCalls calls work in one goroutine for each of the client's concurrent calls; the default is one. Each call gets a
+// different offset, apart, and is canceled that long after ctx, so that the calls end in a fixed order.
+func runConcurrentCalls(ctx context.Context, c *experiment.Client, calls int, work func(ctx context.Context, call int, apart time.Duration)) {
 	calls = max(calls, 1)
 	var all sync.WaitGroup
 	for call := range calls {
@@ -152,8 +152,8 @@ func (w *contender) round(ctx context.Context) {
 	terms := w.terms()
 	terms.Renew, terms.Wait = use == renewing, w.rand.Share(w.Wait)
 	terms.Shared = w.Shared > 0 && w.options.Share(w.Shared)
-	asking, cancel := w.asking(ctx, w.Load().TTL)
-	held, err := w.Acquire(asking, name, terms)
+	attemptContext, cancel := w.attemptContext(ctx, w.Load().TTL)
+	held, err := w.Acquire(attemptContext, name, terms)
 	cancel()
 	if err != nil {
 		return
@@ -175,8 +175,9 @@ func (w *contender) terms() experiment.Terms {
 	return experiment.Terms{TTL: w.Load().TTL, HomeFirst: w.options.Share(w.HomeFirst), Job: w.options.Share(w.Job)}
 }
 
-// asking returns the context of an attempt. It ends early for those that hurry, and otherwise after patience, unless that is 0.
-func (w *contender) asking(ctx context.Context, patience time.Duration) (context.Context, context.CancelFunc) {
+// attemptContext returns the context of an attempt. For the share Hurry of attempts it expires early. Otherwise it expires after
+// patience, unless that is 0.
+func (w *contender) attemptContext(ctx context.Context, patience time.Duration) (context.Context, context.CancelFunc) {
 	if w.rand.Share(w.Hurry) {
 		patience = w.rand.UpTo(min(w.Load().TTL/40, 50*time.Millisecond))
 	} else if patience == 0 {
@@ -254,7 +255,7 @@ func (w *contender) useUntilEnd(ctx context.Context, held *experiment.Held) {
 			held.Observe()
 			return
 		}
-		if !w.Sleep(ctx, w.nextLook(left)) {
+		if !w.Sleep(ctx, w.nextCheckDelay(left)) {
 			return
 		}
 		if w.Watch {
@@ -263,13 +264,13 @@ func (w *contender) useUntilEnd(ctx context.Context, held *experiment.Held) {
 	}
 }
 
-// minLookInterval is the shortest time between two observations of a lease.
-const minLookInterval = time.Millisecond
+// minCheckInterval is the shortest time between two observations of a lease.
+const minCheckInterval = time.Millisecond
 
-// nextLook returns how long to wait before the next observation, when the lease is valid for left.
-func (w *contender) nextLook(left time.Duration) time.Duration {
+// nextCheckDelay returns how long to wait before the next observation, when the lease is valid for left.
+func (w *contender) nextCheckDelay(left time.Duration) time.Duration {
 	if w.Watch {
-		return min(max(left/4, minLookInterval), left)
+		return min(max(left/4, minCheckInterval), left)
 	}
 	return left - lastMoment
 }

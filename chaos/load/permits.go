@@ -24,9 +24,9 @@ func ContendForPermits(how LockUse, sizes ...int) func(ctx context.Context, c *e
 
 // usePermit makes one attempt.
 func usePermit(ctx context.Context, w *contender, terms experiment.Terms) {
-	asking, cancel := w.asking(ctx, 0)
+	attemptContext, cancel := w.attemptContext(ctx, 0)
 	terms.Wait = w.rand.Share(w.Wait)
-	held, err := w.AcquirePermit(asking, w.Load().Locks[0], terms)
+	held, err := w.AcquirePermit(attemptContext, w.Load().Locks[0], terms)
 	cancel()
 	if err != nil {
 		return

@@ -24,8 +24,8 @@ func (w *contender) useSeveral(ctx context.Context) {
 	for _, i := range w.rand.Some(1+w.rand.Pick(len(w.Load().Locks)), len(w.Load().Locks)) {
 		names = append(names, w.Load().Locks[i])
 	}
-	asking, cancel := w.asking(ctx, 0)
-	held, err := w.AcquireAll(asking, names, experiment.Terms{TTL: w.Load().TTL, Wait: w.rand.Share(w.Wait)})
+	attemptContext, cancel := w.attemptContext(ctx, 0)
+	held, err := w.AcquireAll(attemptContext, names, experiment.Terms{TTL: w.Load().TTL, Wait: w.rand.Share(w.Wait)})
 	cancel()
 	if err != nil {
 		return

@@ -28,8 +28,8 @@ func ReadAndWrite(how LockUse, writers int) func(ctx context.Context, c *experim
 
 // write makes one call for the exclusive lock.
 func (w *contender) write(ctx context.Context) {
-	asking, cancel := w.asking(ctx, 0)
-	held, err := w.Acquire(asking, w.Load().Locks[0], experiment.Terms{TTL: w.Load().TTL, Wait: true})
+	attemptContext, cancel := w.attemptContext(ctx, 0)
+	held, err := w.Acquire(attemptContext, w.Load().Locks[0], experiment.Terms{TTL: w.Load().TTL, Wait: true})
 	cancel()
 	if err == nil {
 		w.watchFor(ctx, held, w.rand.UpTo(w.Hold))

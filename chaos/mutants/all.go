@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// every names all quick tests that notice the mutant, in the package that it changes and in those of its tests. If there
-// are none, one of the mutant's own tests has to notice it.
+// every lists all quick tests that kill the mutant, in the mutated package and in the packages of the mutant's tests. If
+// there are none, one of the tests that the mutant lists must kill it.
 func (t *tests) every(ctx context.Context, m mutant, overlay string) (verdict, error) {
 	var packages []string
 	if dir := filepath.ToSlash(filepath.Dir(m.file)); dir != "." {
@@ -44,7 +44,7 @@ func (t *tests) every(ctx context.Context, m mutant, overlay string) (verdict, e
 	return verdict{killed: true, by: strings.Join(by, ", ")}, nil
 }
 
-// failing returns the quick tests that fail with the overlay. One that hangs or panics ends the others, too, so they run
+// failing returns the quick tests that fail with the overlay. A test that hangs or panics aborts the others, so they are run
 // again without it.
 func (t *tests) failing(ctx context.Context, s suite, limit time.Duration, overlay string) []string {
 	var all []string
@@ -71,20 +71,20 @@ func (t *tests) failing(ctx context.Context, s suite, limit time.Duration, overl
 	return all
 }
 
-// A notebook keeps what a run with -all has found, so that the next one goes on where it was interrupted. It is only
-// valid for the code that was tested: its first line is a checksum of that.
-type notebook struct {
+// A checkpoint saves the results of a run with -all, so that the next run can resume after an interruption. Its first line is
+// a checksum of the code, because the results are valid only for that code.
+type checkpoint struct {
 	file *os.File
 	rows map[string]verdict // by the mutant's name
 }
 
-// openNotebook opens the notebook in dir. One of other code is begun anew.
-func openNotebook(dir string) (*notebook, error) {
+// openCheckpoint opens the checkpoint in dir. It discards the saved results if the code has changed.
+func openCheckpoint(dir string) (*checkpoint, error) {
 	sum, err := checksum()
 	if err != nil {
 		return nil, err
 	}
-	path, n := filepath.Join(dir, "all.tsv"), &notebook{rows: make(map[string]verdict)}
+	path, n := filepath.Join(dir, "all.tsv"), &checkpoint{rows: make(map[string]verdict)}
 	text, _ := os.ReadFile(path) // there is none before the first run
 	if !strings.HasPrefix(string(text), sum+"\n") {
 		text = []byte(sum + "\n")
@@ -101,16 +101,16 @@ func openNotebook(dir string) (*notebook, error) {
 	return n, err
 }
 
-// find returns what is known of a mutant. Without a notebook, that is nothing.
-func (n *notebook) find(m mutant) (v verdict, known bool) {
+// find returns the saved result for a mutant. A nil checkpoint has no results.
+func (n *checkpoint) find(m mutant) (v verdict, known bool) {
 	if n != nil {
 		v, known = n.rows[m.name]
 	}
 	return v, known
 }
 
-// add notes that a mutant was killed. The others are tried again.
-func (n *notebook) add(m mutant, v verdict) error {
+// add saves the result for a killed mutant. Surviving mutants are not saved, so the next run tries them again.
+func (n *checkpoint) add(m mutant, v verdict) error {
 	if _, known := n.find(m); n == nil || known || !v.killed {
 		return nil
 	}
@@ -118,7 +118,7 @@ func (n *notebook) add(m mutant, v verdict) error {
 	return err
 }
 
-// checksum is that of all code below the current folder.
+// checksum returns a checksum of all code below the current folder.
 func checksum() (string, error) {
 	sum := sha256.New()
 	err := filepath.WalkDir(".", func(path string, entry fs.DirEntry, err error) error {

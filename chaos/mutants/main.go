@@ -98,7 +98,7 @@ func run(ctx context.Context, o options, stdout, stderr io.Writer) (bool, error)
 		return false, err
 	}
 	if o.all {
-		if r.notes, err = openNotebook(o.dir); err != nil {
+		if r.notes, err = openCheckpoint(o.dir); err != nil {
 			return false, err
 		}
 		defer func() { _ = r.notes.file.Close() }()
@@ -138,7 +138,7 @@ type results struct {
 	table         *tabwriter.Writer
 	stderr        io.Writer
 	lenient       bool // mutants may survive
-	notes         *notebook
+	notes         *checkpoint
 }
 
 // add prints the verdict on a mutant, and reports whether the run goes on.

@@ -33,7 +33,7 @@ func (v verdict) word() string {
 type tests struct {
 	options
 	toolexec string   // the flag of go test that caches the compiler's output
-	healthy  sync.Map // of functions that return what pass does, by the arguments of go test
+	healthy  sync.Map // maps the arguments of go test to a function that returns the result of pass
 }
 
 // try runs the mutant's test suites until one fails. If the mutant has seeds, it then runs the simulation, too. It

@@ -9,9 +9,9 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/load"
 )
 
-// awake is the longest time for which a permit may stay free on healthy nodes while a call waits for one. It is shorter
-// than any poll, so a missed release shows.
-const awake = 200 * time.Millisecond
+// maxPermitIdle is the longest time for which a permit may stay free on healthy nodes while a call waits for one. It is shorter than
+// any polling interval, so a missed wake-up is a violation.
+const maxPermitIdle = 200 * time.Millisecond
 
 // permitsScenario generates scenarios in which clients compete for the permits of one name, while one node after
 // another fails, including the home of the list of waiters. In a third of them, clients use two different numbers of
@@ -38,7 +38,7 @@ func permitsScenario(seed uint64) experiment.Scenario {
 	s.Holds = append(judge.Default(b), judge.LeasesWithinPermits(sizes...), judge.Semaphore(slices.Max(sizes), time.Minute), judge.PermitsInRange)
 	if !differ { // otherwise only some clients want the last permits
 		recovery := time.Duration(recoveryShare * float64(s.Load.TTL))
-		s.Holds = append(s.Holds, judge.NoPermitIdle(sizes[0], 0, recovery), judge.NoPermitIdle(sizes[0], recovery, awake))
+		s.Holds = append(s.Holds, judge.NoPermitIdle(sizes[0], 0, recovery), judge.NoPermitIdle(sizes[0], recovery, maxPermitIdle))
 	}
 	s.Least = experiment.Coverage{Acquired: 20, Numbered: 20}
 	return s

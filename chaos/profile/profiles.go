@@ -63,7 +63,7 @@ func Profiles() []Profile {
 	}
 	for i, p := range profiles {
 		profiles[i].Scenario = func(seed uint64) experiment.Scenario {
-			s := answering(p.Scenario(seed), p)
+			s := withAnswerChecks(p.Scenario(seed), p)
 			if seed%4 == 0 {
 				s.Load.Locks = longNames(s.Load.Locks)
 			}
@@ -301,8 +301,8 @@ func reactiveScenario(seed uint64) experiment.Scenario {
 	}, 0)
 }
 
-// tidyFaults are the usual faults without those that may legitimately leave keys behind.
-var tidyFaults = slices.DeleteFunc(slices.Clone(usualFaults), func(kind experiment.FaultKind) bool {
+// faultsWithoutLeftovers are the usual faults without those that may legitimately leave keys behind.
+var faultsWithoutLeftovers = slices.DeleteFunc(slices.Clone(usualFaults), func(kind experiment.FaultKind) bool {
 	return kind == experiment.KillWiped || kind == experiment.Duplicate
 })
 
@@ -314,7 +314,7 @@ func litterScenario(seed uint64) experiment.Scenario {
 	d.Load.TTL = 10 * time.Second
 	d.Calm = 3 * time.Second
 	for range 10 + d.Pick(10) {
-		f := d.fault(tidyFaults, time.Second)
+		f := d.fault(faultsWithoutLeftovers, time.Second)
 		if d.Share(0.3) {
 			f.On = []experiment.Kind{experiment.AcquireInvoked, experiment.ReleaseInvoked}[d.Pick(2)]
 		}
@@ -327,8 +327,8 @@ func litterScenario(seed uint64) experiment.Scenario {
 	return s
 }
 
-// answering adds the invariants of calls that try once.
-func answering(s experiment.Scenario, p Profile) experiment.Scenario {
+// withAnswerChecks adds the invariants of calls that try once.
+func withAnswerChecks(s experiment.Scenario, p Profile) experiment.Scenario {
 	a := judge.Answering{
 		Nodes: s.Nodes, Votes: s.Nodes/2 + 1,
 		// After a single slow answer, a client may ask one node alone for 30ms.
@@ -346,7 +346,7 @@ func answering(s experiment.Scenario, p Profile) experiment.Scenario {
 	}
 	for _, f := range s.Schedule {
 		if f.Kind == experiment.SlowReply && f.For == 0 { // for the whole run: this is how far away the node is
-			a.Limit = max(a.Limit, 10*time.Millisecond+4*f.By) // the home refuses, may be wrong, and then all are asked
+			a.Limit = max(a.Limit, 10*time.Millisecond+4*f.By) // the home node refuses, perhaps wrongly, and then all nodes are asked
 		}
 	}
 	s.Holds = append(slices.Clip(s.Holds), judge.TrueAnswers(a), judge.PromptAnswers(a))

@@ -30,8 +30,8 @@ func severalScenario(seed uint64) experiment.Scenario {
 	}
 	s := d.finish(load.LockUse{}, 0)
 	s.Load.Work = load.ContendForSeveral(load.LockUse{Rest: 60 * time.Millisecond, Hold: 20 * time.Millisecond, Wait: 0.8, Hurry: 0.1})
-	// The history does not say which lock of a set a call waits for, so it cannot show that one is free in vain. And a
-	// lease may be older than the call's return.
+	// The history does not record which lock of a set a call is waiting for, so it cannot show that a wanted lock stayed
+	// free. Also, a lease may have been granted long before the call returns.
 	b := d.bounds(0)
 	b.TTL, b.Idle = 0, 0
 	s.Holds = append(judge.Default(b), judge.AllOrNone(s.Load.TTL/2), judge.CommonContextEndsFirst, judge.NoDeadlockAfter(outage, severalBound))

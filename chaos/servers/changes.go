@@ -34,7 +34,7 @@ func (p *Processes) watchChanges(ctx context.Context, n *processNode) error {
 	lines := bufio.NewReader(conn)
 	_, err = conn.Write([]byte("MONITOR\r\n"))
 	if err == nil {
-		_, err = lines.ReadString('\n') // all later commands are told
+		_, err = lines.ReadString('\n') // from here on, MONITOR reports every command
 	}
 	if err != nil {
 		return errors.Join(fmt.Errorf("chaos: watching %s: %w", n.name, err), conn.Close())
@@ -60,8 +60,9 @@ func (p *Processes) watchChanges(ctx context.Context, n *processNode) error {
 	return nil
 }
 
-// A stampReader tells when the server stamped a command. Stamps are times of day, which a machine may correct by some
-// milliseconds at any time, while a client's call takes less than one.
+// A stampReader converts the timestamps of MONITOR lines to the run's clock. The timestamps are wall-clock times, which the
+// machine may correct by some milliseconds at any moment. That matters because a client's call takes less than a
+// millisecond.
 type stampReader struct {
 	now       func() time.Duration // the run's clock
 	day       func() time.Time
@@ -70,11 +71,11 @@ type stampReader struct {
 	corrected time.Duration
 }
 
-// read returns when a stamp was made that has just arrived.
+// read converts a timestamp that has just arrived to the run's clock.
 func (r *stampReader) read(stamp time.Time) time.Duration {
 	const exact = time.Millisecond / 4
 	now, day := r.now(), r.day()
-	for r.now()-now > exact { // the goroutine stood still in between
+	for r.now()-now > exact { // the goroutine was descheduled between the two readings
 		now, day = r.now(), r.day()
 	}
 	zero := day.Round(0).Add(-now) // without Go's monotonic reading

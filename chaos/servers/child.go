@@ -38,8 +38,8 @@ type child struct {
 	open     map[int]experiment.Event
 }
 
-// startChild starts the process of a client, and calls failed if that ends in a wrong way. The process does not end with
-// a context, but by kill or end.
+// startChild starts the process of a client, and calls failed if the process exits unexpectedly. No context stops the
+// process; use kill or end.
 func (p *SeparateProcesses) startChild(spec clientSpec, failed func()) (c *child, err error) {
 	c = &child{
 		name: experiment.ClientName(spec.Client), recorder: p.recorder, ended: make(chan struct{}),
@@ -63,12 +63,12 @@ func (p *SeparateProcesses) startChild(spec clientSpec, failed func()) (c *child
 	return c, nil
 }
 
-// follow records the child's events until it is gone, and returns what was wrong with them or with its end. Of a program,
-// the first error says it all.
+// follow records the child's events until it exits, and returns the errors in its events or its exit. For an external
+// program, only the first error is returned.
 func (c *child) follow() error {
 	err := c.adopt()
 	if c.program != nil && !c.told.Load() { // without its output, a program that goes on cannot be judged
-		err = errors.Join(err, c.worker.End(leave))
+		err = errors.Join(err, c.worker.End(programExitTimeout))
 	}
 	if exit := c.worker.Err(); !c.killed.Load() && (err == nil || c.program == nil) {
 		err = errors.Join(err, exit)
@@ -86,7 +86,7 @@ func (c *child) adopt() error {
 	for {
 		text, err := trace.ReadLine(c.worker.Out)
 		switch {
-		case failed != nil && c.program != nil && err == nil: // the program is being killed, and its first error says it all
+		case failed != nil && c.program != nil && err == nil: // the program is being killed, and only its first error matters
 		case errors.Is(err, trace.ErrLineTooLong):
 			return errors.Join(failed, err, c.worker.Kill())
 		case err == nil:
@@ -174,13 +174,13 @@ func (c *child) kill() error {
 	return nil
 }
 
-// end tells the child to stop, waits for it, and kills it if that takes longer than patience. A program is ended whatever
-// it does about that. An error has the child's name, and its last output on standard error.
+// end tells the child to stop, waits for it, and kills it if that takes longer than patience. An external program may ignore
+// the request. An error includes the child's name and its last output on standard error.
 func (c *child) end(patience time.Duration) (err error) {
 	c.told.Store(true)
 	if c.program != nil {
 		c.killed.Store(true)
-		patience = leave
+		patience = programExitTimeout
 	}
 	err = c.worker.End(patience)
 	<-c.ended
@@ -188,7 +188,7 @@ func (c *child) end(patience time.Duration) (err error) {
 		return nil
 	}
 	err = c.worker.Failed(err)
-	if _, exited := errors.AsType[*exec.ExitError](c.err); exited && c.program != nil { // its last words say why
+	if _, exited := errors.AsType[*exec.ExitError](c.err); exited && c.program != nil { // its standard error explains the exit
 		text := strings.TrimSpace(err.Error())
 		return fmt.Errorf("chaos: %s: %s: %w", c.name, text[strings.LastIndex(text, "\n")+1:], err)
 	}

@@ -17,8 +17,8 @@ import (
 )
 
 // injectByCommand starts a fault that uses Redis commands. The caller holds mu, also for the function that ends it.
-func (n *processNode) injectByCommand(ctx context.Context, f experiment.Fault) (mend func() error, err error) {
-	if !n.hears() {
+func (n *processNode) injectByCommand(ctx context.Context, f experiment.Fault) (endFault func() error, err error) {
+	if !n.isResponsive() {
 		return nil, errors.New("the server does not hear commands now: it is down or stands still")
 	}
 	var end func() error
@@ -39,8 +39,9 @@ func (n *processNode) injectByCommand(ctx context.Context, f experiment.Fault) (
 	}, err
 }
 
-// lastingFault keeps the server from working, until the last fault of the kind has ended. What is begun and fails is ended.
-func (n *processNode) lastingFault(ctx context.Context, kind experiment.FaultKind) (mend func() error, err error) {
+// lastingFault keeps the server from working until the last fault of the kind has ended. If the fault fails to start, its
+// partial effect is undone.
+func (n *processNode) lastingFault(ctx context.Context, kind experiment.FaultKind) (endFault func() error, err error) {
 	begin := map[experiment.FaultKind]func(context.Context) (end func() error, err error){
 		experiment.RefuseWrites: n.refuseWrites, experiment.MaxClients: n.refuseClients, experiment.SlowCommand: n.runEndlessScript,
 	}[kind]
@@ -99,7 +100,7 @@ func (n *processNode) refuseWrites(ctx context.Context) (end func() error, err e
 	return end, nil
 }
 
-// errNone stands in messages for an answer that is no error.
+// errNone stands for a successful reply in messages that expected an error.
 var errNone = errors.New("OK")
 
 // refuseClients makes the server close all connections and refuse new ones. It keeps one connection to end the fault.

@@ -65,8 +65,8 @@ func isTimeout(err error) bool {
 func TestSleepFault_EndWaitsUntilServerAnswers(t *testing.T) {
 	p, _ := startProcesses(t)
 	c := proxiedClient(t, p)
-	mend := inject(t, p, experiment.Fault{Kind: experiment.Sleep, Nodes: []int{0}, For: 300 * time.Millisecond})
-	mend() // blocks until the server is awake
+	endFault := inject(t, p, experiment.Fault{Kind: experiment.Sleep, Nodes: []int{0}, For: 300 * time.Millisecond})
+	endFault() // blocks until the server is awake
 	if err := c.Ping(t.Context()).Err(); err != nil {
 		t.Error(err)
 	}
@@ -98,11 +98,11 @@ func TestInject_FlushesScriptsAndKillsConnections(t *testing.T) {
 func TestCommandFaults_FailIfServerIsDownOrPaused(t *testing.T) {
 	p, _ := startProcesses(t)
 	for _, kind := range []experiment.FaultKind{experiment.Kill, experiment.Pause} {
-		mend := inject(t, p, experiment.Fault{Kind: kind, Nodes: []int{0}})
+		endFault := inject(t, p, experiment.Fault{Kind: kind, Nodes: []int{0}})
 		if _, err := p.Inject(t.Context(), experiment.Fault{Kind: experiment.RefuseWrites, Nodes: []int{0}}); err == nil {
 			t.Errorf("injecting RefuseWrites during %s succeeded, want an error", kind)
 		}
-		mend()
+		endFault()
 	}
 }
 
@@ -116,11 +116,11 @@ func TestShutdown_RestartsWithOrWithoutData(t *testing.T) {
 			if err := c.Set(t.Context(), "before", "x", 0).Err(); err != nil {
 				t.Fatal(err)
 			}
-			mend := inject(t, p, experiment.Fault{Kind: kind, Nodes: []int{0}})
+			endFault := inject(t, p, experiment.Fault{Kind: kind, Nodes: []int{0}})
 			if set(t, c, "during") == nil {
 				t.Error("the server answers after its shutdown")
 			}
-			mend()
+			endFault()
 			if remembers := slices.Contains(storedKeys(t, p), "before"); remembers != (kind == experiment.Shutdown) {
 				t.Errorf("the key survived the restart: %v, want the opposite", remembers)
 			}
@@ -163,7 +163,7 @@ func TestClockFaults_ChangeOnlyTargetServer(t *testing.T) {
 		t.Errorf("the other's clock is %v ahead", got)
 	}
 	before := ahead(0)
-	mend := inject(t, p, experiment.Fault{Kind: experiment.ClockRate, Nodes: []int{0}, Amount: 1001})
+	endFault := inject(t, p, experiment.Fault{Kind: experiment.ClockRate, Nodes: []int{0}, Amount: 1001})
 	if err := wait.Until(t.Context(), answerLimit, func(context.Context) error {
 		if ahead(0) < before+time.Second {
 			return errors.New("the server's clock is not running fast yet")
@@ -172,7 +172,7 @@ func TestClockFaults_ChangeOnlyTargetServer(t *testing.T) {
 	}); err != nil {
 		t.Error(err)
 	}
-	mend()
+	endFault()
 	other := p.nodes[1].server.(*localServer)
 	if err := verifyClock(t.Context(), p.nodes[0].server, other.clock); err == nil {
 		t.Error("a server with another clock was not noticed")

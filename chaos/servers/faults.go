@@ -33,24 +33,24 @@ func (p *Processes) Makes(kind experiment.FaultKind) bool {
 }
 
 // Inject implements [experiment.Cluster]. The returned function ends the fault on all victims concurrently.
-func (p *Processes) Inject(ctx context.Context, f experiment.Fault) (mend func() error, err error) {
+func (p *Processes) Inject(ctx context.Context, f experiment.Fault) (endFault func() error, err error) {
 	if err := p.can(f); err != nil {
 		return nil, err
 	}
 	var mends []func() error
-	mend = func() error { return wait.All(len(mends), func(i int) error { return mends[i]() }) }
+	endFault = func() error { return wait.All(len(mends), func(i int) error { return mends[i]() }) }
 	for _, victim := range f.Victims(len(p.clients)) {
 		end, err := p.start(ctx, f, victim)
 		if err != nil {
-			return nil, errors.Join(err, mend())
+			return nil, errors.Join(err, endFault())
 		}
 		mends = append(mends, end)
 	}
-	return mend, nil
+	return endFault, nil
 }
 
 // start starts the fault on one victim, and returns a function that ends it.
-func (p *Processes) start(ctx context.Context, f experiment.Fault, v experiment.Victim) (mend func() error, err error) {
+func (p *Processes) start(ctx context.Context, f experiment.Fault, v experiment.Victim) (endFault func() error, err error) {
 	switch f.Kind.Target() {
 	case experiment.TargetNodes:
 		n := p.nodes[v.Node]
@@ -59,10 +59,10 @@ func (p *Processes) start(ctx context.Context, f experiment.Fault, v experiment.
 		}
 		return n.fault(ctx, f)
 	case experiment.TargetClients:
-		if mend, err = p.clients[v.Client].fault(ctx, f.Kind); err != nil {
+		if endFault, err = p.clients[v.Client].fault(ctx, f.Kind); err != nil {
 			return nil, fmt.Errorf("%s: %w", experiment.ClientName(v.Client), err)
 		}
-		return mend, nil
+		return endFault, nil
 	default:
 		return p.nodes[v.Node].links[v.Client].fault(f)
 	}

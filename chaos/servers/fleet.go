@@ -48,7 +48,7 @@ type Server interface {
 	Resume(ctx context.Context) error
 	// Inject starts a fault that leaves the server alive, verifies that it took effect, and returns a function that
 	// ends it.
-	Inject(ctx context.Context, fault experiment.Fault) (mend func() error, err error)
+	Inject(ctx context.Context, fault experiment.Fault) (endFault func() error, err error)
 	// Close stops the server and deletes its files.
 	Close() error
 }

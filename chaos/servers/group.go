@@ -111,7 +111,7 @@ func (n *processNode) swap() {
 }
 
 // groupFault starts a fault of the node's group. The caller holds mu, also for the returned function.
-func (n *processNode) groupFault(ctx context.Context, f experiment.Fault) (mend func() error, err error) {
+func (n *processNode) groupFault(ctx context.Context, f experiment.Fault) (endFault func() error, err error) {
 	switch {
 	case n.group == nil || n.group.topology != f.Kind.Topology():
 		return nil, fmt.Errorf("%w: %s, on a node whose topology is not %q", experiment.ErrUnsupported, f.Kind, f.Kind.Topology())

@@ -47,7 +47,7 @@ func TestGroupFaults_MoveClientEndpoints(t *testing.T) {
 	} {
 		old, fault := reached(0, 1), experiment.Fault{Kind: tc.kind, Nodes: []int{1}}
 		moved := func() [2]bool { return [2]bool{reached(0, 1) != old, reached(1, 1) != old} }
-		mend, err := p.Inject(t.Context(), fault)
+		endFault, err := p.Inject(t.Context(), fault)
 		if err != nil {
 			t.Fatalf("%s: %v", tc.kind, err)
 		}
@@ -55,7 +55,7 @@ func TestGroupFaults_MoveClientEndpoints(t *testing.T) {
 		if _, err := p.Inject(t.Context(), fault); err == nil || !strings.Contains(err.Error(), "must not overlap") {
 			t.Errorf("a second %s at the same time: %v", tc.kind, err)
 		}
-		if err := mend(); err != nil {
+		if err := endFault(); err != nil {
 			t.Fatalf("the end of %s: %v", tc.kind, err)
 		}
 		if after := moved(); during != tc.during || after != tc.after {

@@ -42,7 +42,7 @@ func (l *processLink) drop(c faultproxy.Command) bool {
 func (l *processLink) commands() int { return int(l.seen.Load()) }
 func (l *processLink) refused() int  { return l.proxy.Count(faultproxy.Unreachable) }
 
-func (l *processLink) fault(f experiment.Fault) (mend func() error, err error) {
+func (l *processLink) fault(f experiment.Fault) (endFault func() error, err error) {
 	end, err := l.Start(f)
 	return func() error { end(); return nil }, err
 }

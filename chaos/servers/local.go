@@ -37,7 +37,7 @@ func (*localFleet) Can(kind experiment.FaultKind) bool {
 // compiler.
 func (f *localFleet) Start(ctx context.Context, s experiment.Scenario) (servers []Server, err error) {
 	library := ""
-	if turnsClocks(s.Schedule) {
+	if changesClocks(s.Schedule) {
 		if f.folder, err = os.MkdirTemp("", "redlock-chaos-"); err != nil {
 			return nil, fmt.Errorf("chaos: %w", err)
 		}
@@ -63,8 +63,8 @@ func (f *localFleet) Start(ctx context.Context, s experiment.Scenario) (servers 
 // Close deletes the files of the clocks, if there are any.
 func (f *localFleet) Close() error { return os.RemoveAll(f.folder) }
 
-// turnsClocks reports whether a fault changes a server's clock.
-func turnsClocks(schedule experiment.Schedule) bool {
+// changesClocks reports whether a fault changes a server's clock.
+func changesClocks(schedule experiment.Schedule) bool {
 	return slices.ContainsFunc(schedule, func(f experiment.Fault) bool { return f.Kind == experiment.ClockRate || f.Kind == experiment.ClockStep })
 }
 
@@ -148,7 +148,7 @@ func (s *localServer) Up(ctx context.Context, forget bool) error {
 func (s *localServer) Pause(context.Context) error  { return s.Server.Pause() }
 func (s *localServer) Resume(context.Context) error { return s.Server.Resume() }
 
-func (s *localServer) Inject(ctx context.Context, f experiment.Fault) (mend func() error, err error) {
+func (s *localServer) Inject(ctx context.Context, f experiment.Fault) (endFault func() error, err error) {
 	if s.clock == nil {
 		return nil, fmt.Errorf("%w: %s, without a clock of its own", experiment.ErrUnsupported, f.Kind)
 	}
@@ -168,7 +168,7 @@ func (s *localServer) Close() (err error) {
 
 // TurnClock applies a [experiment.ClockRate] or [experiment.ClockStep] fault to a server's clock, and verifies that the
 // server uses it. It is for implementations of [Fleet].
-func TurnClock(ctx context.Context, s Server, c *clockshim.Clock, f experiment.Fault) (mend func() error, err error) {
+func TurnClock(ctx context.Context, s Server, c *clockshim.Clock, f experiment.Fault) (endFault func() error, err error) {
 	switch f.Kind {
 	case experiment.ClockStep:
 		if err := c.Step(f.By); err != nil {

@@ -49,7 +49,7 @@ func (n *processNode) close() (err error) {
 	return errors.Join(err, n.server.Close())
 }
 
-func (n *processNode) fault(ctx context.Context, f experiment.Fault) (mend func() error, err error) {
+func (n *processNode) fault(ctx context.Context, f experiment.Fault) (endFault func() error, err error) {
 	ctx = context.WithoutCancel(ctx) // faults are also ended if the run was cancelled
 	return guarded(&n.mu, func() (func() error, error) {
 		switch f.Kind {
@@ -71,7 +71,7 @@ func (n *processNode) fault(ctx context.Context, f experiment.Fault) (mend func(
 }
 
 // kill stops the server. The caller holds mu, also for the following methods and for the functions that they return.
-func (n *processNode) kill(ctx context.Context, kind experiment.FaultKind) (mend func() error, err error) {
+func (n *processNode) kill(ctx context.Context, kind experiment.FaultKind) (endFault func() error, err error) {
 	record := n.watch(kind, (*processLink).refused)
 	end, err := n.dead.add(func() (func() error, error) {
 		err := n.server.Down(ctx, kind)
@@ -127,12 +127,12 @@ func (n *processNode) wasUsed() bool {
 	return slices.ContainsFunc(n.links, func(l *processLink) bool { return l.commands() > 0 })
 }
 
-// hears reports whether the server handles commands now.
-func (n *processNode) hears() bool { return !n.dead.active() && !n.paused.active() }
+// isResponsive reports whether the server handles commands now.
+func (n *processNode) isResponsive() bool { return !n.dead.active() && !n.paused.active() }
 
 // wipeData deletes the server's data. If it is dead or paused, this happens when it continues.
 func (n *processNode) wipeData(ctx context.Context) error {
-	if n.wipe = !n.hears(); n.wipe {
+	if n.wipe = !n.isResponsive(); n.wipe {
 		return nil
 	}
 	return askServer(ctx, n.server, func(ctx context.Context, c *redis.Client) error {
@@ -149,7 +149,7 @@ func (n *processNode) wipeData(ctx context.Context) error {
 	})
 }
 
-func (n *processNode) pause(ctx context.Context) (mend func() error, err error) {
+func (n *processNode) pause(ctx context.Context) (endFault func() error, err error) {
 	record := n.watch(experiment.Pause, (*processLink).commands)
 	end, err := n.paused.add(func() (resume func() error, err error) {
 		if !n.dead.active() {
@@ -178,7 +178,7 @@ func (n *processNode) resume(ctx context.Context) error {
 }
 
 // inject starts a fault that the server itself implements.
-func (n *processNode) inject(ctx context.Context, f experiment.Fault) (mend func() error, err error) {
+func (n *processNode) inject(ctx context.Context, f experiment.Fault) (endFault func() error, err error) {
 	record := n.watch(f.Kind, (*processLink).refused)
 	end, err := n.server.Inject(ctx, f)
 	return func() error {

@@ -12,7 +12,7 @@ type overlap struct {
 func (o *overlap) active() bool { return o.faults > 0 }
 
 // add adds a fault, and returns a function that ends it. It calls begin unless another fault is active.
-func (o *overlap) add(begin func() (end func() error, err error)) (mend func() error, err error) {
+func (o *overlap) add(begin func() (end func() error, err error)) (endFault func() error, err error) {
 	if !o.active() {
 		if o.end, err = begin(); err != nil {
 			return nil, err
@@ -28,7 +28,7 @@ func (o *overlap) add(begin func() (end func() error, err error)) (mend func() e
 }
 
 // guarded holds mu while a fault begins, and again while it ends.
-func guarded(mu *sync.Mutex, begin func() (end func() error, err error)) (mend func() error, err error) {
+func guarded(mu *sync.Mutex, begin func() (end func() error, err error)) (endFault func() error, err error) {
 	mu.Lock()
 	defer mu.Unlock()
 	end, err := begin()

@@ -73,7 +73,7 @@ type Processes struct {
 // A processClient is a client that can be stopped and perhaps killed.
 type processClient interface {
 	// fault starts a fault of a kind that the cluster supports, and returns a function that ends it. Faults may overlap.
-	fault(ctx context.Context, kind experiment.FaultKind) (mend func() error, err error)
+	fault(ctx context.Context, kind experiment.FaultKind) (endFault func() error, err error)
 }
 
 // NewProcesses returns a cluster whose clients run in this process. The seed determines the jitter of delays.
@@ -192,7 +192,7 @@ func redisOptions(addresses []string) (list []*redis.Options) {
 // reach a server legitimately leaves its key there until its TTL, so Look waits for up to the load's TTL until no lock
 // is left. It ignores the lock's internal records.
 func (p *Processes) Look(ctx context.Context) error {
-	for patience := p.Now() + p.scenario.Load.TTL + lookPause; ; {
+	for patience := p.Now() + p.scenario.Load.TTL + searchInterval; ; {
 		found, err := p.foundKeys(ctx)
 		if err != nil {
 			return err
@@ -203,14 +203,14 @@ func (p *Processes) Look(ctx context.Context) error {
 			}
 			return nil
 		}
-		if err := wait.For(ctx, lookPause); err != nil {
+		if err := wait.For(ctx, searchInterval); err != nil {
 			return err
 		}
 	}
 }
 
-// lookPause is the time between two searches.
-const lookPause = 50 * time.Millisecond
+// searchInterval is the time between two searches.
+const searchInterval = 50 * time.Millisecond
 
 // foundKeys returns the locks that the servers store now.
 func (p *Processes) foundKeys(ctx context.Context) (found []experiment.Event, err error) {

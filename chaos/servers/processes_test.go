@@ -290,7 +290,7 @@ func startProcesses(t *testing.T) (*Processes, *experiment.Recorder) {
 	return p, r
 }
 
-func inject(t *testing.T, c experiment.Cluster, f experiment.Fault) (mend func()) {
+func inject(t *testing.T, c experiment.Cluster, f experiment.Fault) (endFault func()) {
 	t.Helper()
 	end, err := c.Inject(t.Context(), f)
 	if err != nil {
@@ -393,7 +393,7 @@ func TestDelayFaults_SlowDownCommands(t *testing.T) {
 				t.Fatal(err)
 			}
 			const by = 20 * time.Millisecond
-			mend := inject(t, p, experiment.Fault{Kind: kind, Nodes: []int{0}, By: by})
+			endFault := inject(t, p, experiment.Fault{Kind: kind, Nodes: []int{0}, By: by})
 			start := time.Now()
 			if err := c.Ping(t.Context()).Err(); err != nil {
 				t.Fatal(err)
@@ -401,7 +401,7 @@ func TestDelayFaults_SlowDownCommands(t *testing.T) {
 			if took := time.Since(start); took < by {
 				t.Errorf("it took %v, want at least %v", took, by)
 			}
-			mend()
+			endFault()
 			if !faultTookEffect(r, kind) {
 				t.Error("the history has no FaultMet event for the fault")
 			}
@@ -452,8 +452,8 @@ func TestPause_OutlastsOverlappingKill(t *testing.T) {
 // A server that cannot be searched is an error, because it could have leftover keys.
 func TestLook_FailsIfServerIsDown(t *testing.T) {
 	p, _ := startProcesses(t)
-	mend := inject(t, p, experiment.Fault{Kind: experiment.Kill, Nodes: []int{4}})
-	defer mend()
+	endFault := inject(t, p, experiment.Fault{Kind: experiment.Kill, Nodes: []int{4}})
+	defer endFault()
 	if err := p.Look(t.Context()); err == nil || !strings.Contains(err.Error(), "n5") {
 		t.Errorf("Look: %v, want an error of n5", err)
 	}
@@ -563,7 +563,7 @@ type timedStops struct {
 	stops [][2]time.Duration
 }
 
-func (c *timedStops) Inject(ctx context.Context, f experiment.Fault) (mend func() error, err error) {
+func (c *timedStops) Inject(ctx context.Context, f experiment.Fault) (endFault func() error, err error) {
 	end, err := c.SeparateProcesses.Inject(ctx, f)
 	from := c.Now()
 	return func() error {

@@ -64,8 +64,8 @@ const maxWhole = 3
 // timeSlack is how far a program's times may lie outside the run, for example because they are rounded.
 const timeSlack = 2 * time.Second
 
-// read returns the events of a line. What is about no lock is the program's own business. With an error, the events
-// describe the gap in the program's output, if there are any.
+// read returns the events of a line. It ignores lines that are not about a lock. If it returns an error, any events describe
+// the gap in the program's output.
 func (p *program) read(text []byte) (experiment.History, error) {
 	line, err := trace.ParseLine(text, p.client)
 	if p.number++; err != nil || line.At.IsZero() {
@@ -84,11 +84,11 @@ func (p *program) read(text []byte) (experiment.History, error) {
 	if line.At.Before(p.began.Add(-timeSlack)) || time.Until(line.At) > timeSlack { // such times would hide every overlap
 		return nil, errors.New(`"time" is not the current time: want a Unix time, or a date with a time zone`)
 	}
-	if line.TTL == 0 { // it was told how long its locks last
+	if line.TTL == 0 { // the program got its TTL from the environment
 		line.TTL = p.ttl
 	}
 	return p.lines.Translate(line, max(line.At.Sub(p.began), 0))
 }
 
-// leave is how long a program may take to end by itself.
-const leave = 2 * time.Second
+// programExitTimeout is how long a program may take to exit by itself.
+const programExitTimeout = 2 * time.Second

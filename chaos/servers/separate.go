@@ -127,7 +127,7 @@ func (s *clientSlot) child() *child {
 }
 
 // fault stops or kills the process. One that is dead cannot be stopped, so there is nothing to do.
-func (s *clientSlot) fault(ctx context.Context, kind experiment.FaultKind) (mend func() error, err error) {
+func (s *clientSlot) fault(ctx context.Context, kind experiment.FaultKind) (endFault func() error, err error) {
 	select {
 	case <-s.started:
 	case <-ctx.Done():

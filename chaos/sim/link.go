@@ -12,7 +12,7 @@ import (
 type link interface {
 	line
 	// fault starts a fault of the link, and returns a function that ends it.
-	fault(f experiment.Fault) (mend func(), err error)
+	fault(f experiment.Fault) (endFault func(), err error)
 	// halt stops the client's end of the link until the returned function is called.
 	halt() (goOn func())
 	// join lets the client use the link.
@@ -27,17 +27,17 @@ type line interface {
 	CutSubscribers()
 }
 
-// disturbance implements the faults of a link.
-type disturbance struct {
+// linkFaults implements the faults of a link.
+type linkFaults struct {
 	faults *network.Faults
 	line   line
 }
 
-func disturb(l line, client, node int, r *experiment.Recorder) disturbance {
-	return disturbance{network.NewFaults(l, experiment.ClientName(client), experiment.NodeName(node), r), l}
+func newLinkFaults(l line, client, node int, r *experiment.Recorder) linkFaults {
+	return linkFaults{network.NewFaults(l, experiment.ClientName(client), experiment.NodeName(node), r), l}
 }
 
-func (d disturbance) fault(f experiment.Fault) (mend func(), err error) {
+func (d linkFaults) fault(f experiment.Fault) (endFault func(), err error) {
 	if f.Kind == experiment.CutSubscriber {
 		record := d.faults.Watch(f.Kind)
 		d.line.CutSubscribers()
@@ -47,10 +47,10 @@ func (d disturbance) fault(f experiment.Fault) (mend func(), err error) {
 }
 
 // halt holds all answers, and what the client sends from now on. Messages that it has already sent still arrive.
-func (d disturbance) halt() (goOn func()) {
+func (d linkFaults) halt() (goOn func()) {
 	release := d.faults.Hold(faultproxy.ToClient)
 	d.line.Halt()
-	return mends{d.line.GoOn, release}.mend
+	return faultEnders{d.line.GoOn, release}.endFault
 }
 
 // without removes the first element that is equal to e.

@@ -60,8 +60,8 @@ type memServer struct {
 	clock *machine.WallClock
 	links []*memLink
 
-	mu      sync.Mutex
-	unheard float64 // share of announcements that are lost
+	mu        sync.Mutex
+	lostShare float64 // share of announcements that are lost
 }
 
 func newMemServer(name string, r *experiment.Recorder) *memServer {
@@ -109,7 +109,7 @@ func (s *memServer) StepClock(d time.Duration) {
 func (s *memServer) LoseAnnouncements(share float64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.unheard = share
+	s.lostShare = share
 }
 
 func (s *memServer) look(tell func(key, value string, remaining time.Duration)) {

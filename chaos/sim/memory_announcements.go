@@ -101,7 +101,7 @@ func (l *memLink) loses(number uint64) bool {
 	l.server.mu.Lock()
 	defer l.server.mu.Unlock()
 	d := l.draws(number, 0)
-	return d.Share(l.server.unheard)
+	return d.Share(l.server.lostShare)
 }
 
 // numberOf returns a hash that identifies a message between the subscription and the node, as [numberOf] does.

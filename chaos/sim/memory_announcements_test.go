@@ -131,14 +131,14 @@ func TestAnnouncements_AreDelayedOrLostByFaults(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withSubscriber(t, func(s *pubSubFixture) {
 				s.lockAndWait()
-				mend, err := s.cluster.Inject(t.Context(), tc.fault)
+				endFault, err := s.cluster.Inject(t.Context(), tc.fault)
 				if err != nil {
 					t.Fatal(err)
 				}
 				s.pass(100 * time.Millisecond)
 				s.release()
 				s.wantAnnouncements(tc.during...)
-				if err := mend(); err != nil {
+				if err := endFault(); err != nil {
 					t.Error(err)
 				}
 				s.pass(100 * time.Millisecond)
@@ -167,13 +167,13 @@ func TestSubscription_ResumesAfterNodeReturns(t *testing.T) {
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			withSubscriber(t, func(s *pubSubFixture) {
-				mend, err := s.cluster.Inject(t.Context(), experiment.Fault{Kind: tc.kind, Nodes: []int{0}})
+				endFault, err := s.cluster.Inject(t.Context(), experiment.Fault{Kind: tc.kind, Nodes: []int{0}})
 				if err != nil {
 					t.Fatal(err)
 				}
 				s.pass(time.Second)
 				s.wantAnnouncements()
-				if err := mend(); err != nil {
+				if err := endFault(); err != nil {
 					t.Error(err)
 				}
 				s.pass(100 * time.Millisecond)
@@ -202,8 +202,8 @@ func TestSubscription_PendingRequestIsResentAfterKill(t *testing.T) {
 		}
 		s.pass(time.Second)
 		s.wantAnnouncements()
-		for _, mend := range []func() error{pause, kill} {
-			if err := mend(); err != nil {
+		for _, endFault := range []func() error{pause, kill} {
+			if err := endFault(); err != nil {
 				t.Error(err)
 			}
 		}

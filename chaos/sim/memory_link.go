@@ -23,7 +23,7 @@ import (
 // A memLink is the connection between one client and one node. It implements [quorum.Node] and [quorum.Announcer] for
 // the client. Requests travel independently of each other.
 type memLink struct {
-	disturbance
+	linkFaults
 	*network.Link
 	memory  *Memory
 	machine *machine.Machine
@@ -62,7 +62,7 @@ func newMemLink(m *Memory, client, node int, s *memServer) *memLink {
 		broken: make(chan struct{}), subscriberConn: make(chan struct{}),
 	}
 	l.SetWeather(m.weather)
-	l.disturbance = disturb(l, client, node, m.recorder)
+	l.linkFaults = newLinkFaults(l, client, node, m.recorder)
 	now := l.machine.Now()
 	l.sample = memSample{sent: now, received: now, node: s.Time()}
 	s.links = append(s.links, l)
@@ -72,7 +72,7 @@ func newMemLink(m *Memory, client, node int, s *memServer) *memLink {
 func (l *memLink) join(m *experiment.Member) { m.Nodes = append(m.Nodes, l) }
 
 // fault also implements [experiment.Duplicate].
-func (l *memLink) fault(f experiment.Fault) (mend func(), err error) {
+func (l *memLink) fault(f experiment.Fault) (endFault func(), err error) {
 	switch f.Kind {
 	case experiment.Duplicate:
 		record := l.faults.Watch(f.Kind)
@@ -84,7 +84,7 @@ func (l *memLink) fault(f experiment.Fault) (mend func(), err error) {
 	case experiment.Cut: // the client hears nothing for so long that it gives up the subscriber's connection
 		defer l.breakSubscriberConn()
 	}
-	return l.disturbance.fault(f)
+	return l.linkFaults.fault(f)
 }
 
 func (l *memLink) setDuplicates(change func([]time.Duration) []time.Duration) {

@@ -20,7 +20,7 @@ type node struct {
 	mu           sync.Mutex
 	dead, paused int
 	rate         float64
-	unheard      []float64 // shares of announcements that are lost, one per fault
+	lostShare    []float64 // shares of announcements that are lost, one per fault
 }
 
 // A server is the process of a node.
@@ -52,13 +52,13 @@ func (n *node) fault(f experiment.Fault) (func(), error) {
 	defer n.mu.Unlock()
 	met := experiment.Event{Kind: experiment.FaultMet, Node: n.name, Fault: f.Kind}
 	record := network.Watch(n.recorder, met, func() int { return n.effects(f.Kind) })
-	mend := func() {}
+	endFault := func() {}
 	old, isReplaceable := n.server.(replaceable)
 	switch kind := f.Kind; {
 	case kind == experiment.Kill, kind == experiment.KillWiped:
 		n.dead++
 		n.Kill(kind == experiment.Kill)
-		mend = func() {
+		endFault = func() {
 			if n.dead--; n.dead == 0 {
 				n.Restart()
 			}
@@ -66,23 +66,23 @@ func (n *node) fault(f experiment.Fault) (func(), error) {
 	case kind == experiment.Wipe:
 		n.Wipe()
 	case kind == experiment.RollBack && isReplaceable:
-		mend = old.Successor(0)
+		endFault = old.Successor(0)
 	case kind == experiment.StandIn && isReplaceable:
-		mend = old.Successor(longUptime)
+		endFault = old.Successor(longUptime)
 	case kind == experiment.Pause:
 		n.paused++
 		n.Pause()
-		mend = func() {
+		endFault = func() {
 			if n.paused--; n.paused == 0 {
 				n.Resume()
 			}
 		}
 	case kind == experiment.LoseAnnouncements:
-		n.loseAnnouncements(append(n.unheard, f.Amount))
-		mend = func() { n.loseAnnouncements(without(n.unheard, f.Amount)) }
+		n.loseAnnouncements(append(n.lostShare, f.Amount))
+		endFault = func() { n.loseAnnouncements(without(n.lostShare, f.Amount)) }
 	case kind == experiment.ClockRate:
 		n.changeRate(f.Amount - 1)
-		mend = func() { n.changeRate(1 - f.Amount) }
+		endFault = func() { n.changeRate(1 - f.Amount) }
 	case kind == experiment.ClockStep:
 		n.StepClock(f.By)
 	default:
@@ -91,14 +91,14 @@ func (n *node) fault(f experiment.Fault) (func(), error) {
 	return func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		mend()
+		endFault()
 		record()
 	}, nil
 }
 
 // loseAnnouncements sets the shares of announcements that are lost. The caller holds mu, also for the next method.
 func (n *node) loseAnnouncements(shares []float64) {
-	n.unheard = shares
+	n.lostShare = shares
 	kept := 1.0
 	for _, share := range shares {
 		kept *= 1 - share

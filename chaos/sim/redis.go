@@ -47,7 +47,7 @@ func (r *SimulatedRedis) Start(_ context.Context, s experiment.Scenario, recorde
 	r.populate(s, func(client, node int) link {
 		l := redisLink{Link: servers[node].Link(client)}
 		l.SetWeather(r.weather)
-		l.disturbance = disturb(l.Link, client, node, recorder)
+		l.linkFaults = newLinkFaults(l.Link, client, node, recorder)
 		scripts := faultproxy.Named("evalsha", "eval")
 		l.DropReply = func(command []string) bool { return l.faults.Drops() && scripts(command) }
 		return l
@@ -121,7 +121,7 @@ func (s redisServer) look(tell func(key, value string, remaining time.Duration))
 
 // A redisLink connects a client to a server.
 type redisLink struct {
-	disturbance
+	linkFaults
 	*fakeredis.Link
 }
 

@@ -127,33 +127,33 @@ var forgettingFaults = []experiment.FaultKind{
 }
 
 // Inject implements [experiment.Cluster].
-func (s *simulation) Inject(_ context.Context, f experiment.Fault) (mend func() error, err error) {
-	var all mends
+func (s *simulation) Inject(_ context.Context, f experiment.Fault) (endFault func() error, err error) {
+	var all faultEnders
 	for _, victim := range f.Victims(len(s.machines)) {
 		m, err := s.start(f, victim)
 		if err != nil {
-			all.mend()
+			all.endFault()
 			return nil, err
 		}
 		all = append(all, m)
 	}
 	return func() error {
-		all.mend()
+		all.endFault()
 		return nil
 	}, nil
 }
 
-// mends are the functions that end the parts of a fault, in order.
-type mends []func()
+// faultEnders are the functions that end the parts of a fault, in order.
+type faultEnders []func()
 
-func (all mends) mend() {
-	for _, mend := range all {
-		mend()
+func (all faultEnders) endFault() {
+	for _, endFault := range all {
+		endFault()
 	}
 }
 
 // start starts the fault on one victim, and returns a function that ends it.
-func (s *simulation) start(f experiment.Fault, v experiment.Victim) (mend func(), err error) {
+func (s *simulation) start(f experiment.Fault, v experiment.Victim) (endFault func(), err error) {
 	switch f.Kind.Target() {
 	case experiment.TargetNodes:
 		return s.nodes[v.Node].fault(f)
@@ -167,15 +167,15 @@ func (s *simulation) start(f experiment.Fault, v experiment.Victim) (mend func()
 // clientFault starts a fault of a client's machine. A stopped client does not communicate: messages that it has sent
 // arrive, and replies wait in its kernel. Deadlines of contexts still pass, as for a real process, which notices them
 // when it continues. What the client sends because of that is held until then.
-func (s *simulation) clientFault(client int, f experiment.Fault) (mend func(), err error) {
+func (s *simulation) clientFault(client int, f experiment.Fault) (endFault func(), err error) {
 	m := s.machines[client]
 	switch f.Kind {
 	case experiment.StopClient, experiment.SuspendClient:
-		all := mends{m.Halt(f.Kind == experiment.SuspendClient)}
+		all := faultEnders{m.Halt(f.Kind == experiment.SuspendClient)}
 		for _, l := range s.links[client] {
 			all = append(all, l.halt())
 		}
-		return all.mend, nil
+		return all.endFault, nil
 	case experiment.ClientRate:
 		m.SetRate(f.Amount)
 		return func() { m.SetRate(1) }, nil

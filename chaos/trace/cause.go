@@ -9,16 +9,16 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 )
 
-// A detective guesses why something went wrong in a history.
-type detective struct {
+// A causeFinder finds the likely cause of a violation in a history.
+type causeFinder struct {
 	leases map[experiment.LeaseID]*lease
 	faults []injection
 	clocks time.Duration
 }
 
-func newDetective(h experiment.History, clocks time.Duration) detective {
+func newCauseFinder(h experiment.History, clocks time.Duration) causeFinder {
 	g := newLedger()
-	d := detective{leases: g.leases, faults: injectionsOf(h), clocks: clocks}
+	d := causeFinder{leases: g.leases, faults: injectionsOf(h), clocks: clocks}
 	for _, e := range h {
 		g.add(e)
 	}
@@ -34,7 +34,7 @@ func Explained(i experiment.Invariant, clocks time.Duration) experiment.Invarian
 		if len(violations) == 0 {
 			return nil
 		}
-		d, last := newDetective(h, clocks), ""
+		d, last := newCauseFinder(h, clocks), ""
 		for i, v := range violations {
 			first, next := d.parties(v)
 			if len(v.Events) == 4 && v.Events[0].Count < 2 { // two leases, each from its beginning to where it was last seen
@@ -54,17 +54,17 @@ func Explained(i experiment.Invariant, clocks time.Duration) experiment.Invarian
 	return i
 }
 
-// parties returns the lease that came first, and the one that was granted although the first went on.
-func (d detective) parties(v experiment.Violation) (first, next *lease) {
+// parties returns the earlier lease of an overlap, and the lease that was granted while it was still in use.
+func (d causeFinder) parties(v experiment.Violation) (first, next *lease) {
 	return d.leases[v.Events[0].ID()], d.leases[v.Events[len(v.Events)-1].ID()]
 }
 
-// together is how close two grants are that were probably one race.
-const together = 100 * time.Millisecond
+// raceWindow is the longest time between two grants that probably result from one race.
+const raceWindow = 100 * time.Millisecond
 
-// cause returns why the next client probably got the lock, although the first one went on.
-func (d detective) cause(first, next *lease) string {
-	late := max(d.clocks, first.ttl/10) // a busy client writes down later that it has got the lock
+// cause returns the likely reason why the next client got the lock while the first still used it.
+func (d causeFinder) cause(first, next *lease) string {
+	late := max(d.clocks, first.ttl/10) // a busy client logs its grant late
 	expired := first.until > 0 && next.granted+late >= first.until
 	for _, fault := range d.faults {
 		if why, known := groupCauses[fault.kind]; known && !expired && fault.affects(first, next) {
@@ -91,7 +91,7 @@ var groupCauses = map[experiment.FaultKind]string{
 }
 
 // guess returns the cause that the leases themselves suggest.
-func (d detective) guess(first, next *lease, expired bool) string {
+func (d causeFinder) guess(first, next *lease, expired bool) string {
 	if next.token != 0 && next.token <= first.token {
 		return "the server lost its token counter (restart, failover or FLUSHALL), or the clients use different servers"
 	}
@@ -102,7 +102,7 @@ func (d detective) guess(first, next *lease, expired bool) string {
 	switch {
 	case expired:
 		return fmt.Sprintf("the lock held by %s expired after %v, and %s", brief(first.id.Client), first.ttl, first.silence(next.granted))
-	case after <= together+d.clocks:
+	case after <= raceWindow+d.clocks:
 		return fmt.Sprintf("both acquired the lock within %v: checking and setting the key is not atomic, or the clients use different servers", readable(after))
 	case first.until > 0:
 		return fmt.Sprintf("the lock held by %s had %v left: the server lost the key (restart, failover or FLUSHALL), someone deleted it, or the clients use different servers",
@@ -112,7 +112,7 @@ func (d detective) guess(first, next *lease, expired bool) string {
 }
 
 // freed returns a third lease whose release has probably deleted the first one, or nil.
-func (d detective) freed(first, next *lease) *lease {
+func (d causeFinder) freed(first, next *lease) *lease {
 	const candidates = 8 // the last releases before the next grant
 	releases := first.lock.releases
 	end, _ := slices.BinarySearchFunc(releases, next.granted+d.clocks+1, func(l *lease, at time.Duration) int { return cmp.Compare(l.released, at) })
@@ -124,7 +124,7 @@ func (d detective) freed(first, next *lease) *lease {
 	return nil
 }
 
-// silence says what the client did when the next one got the lock.
+// silence describes what the client was doing when the next client got the lock.
 func (l *lease) silence(at time.Duration) string {
 	after, _ := slices.BinarySearch(l.seen, at+1)
 	before := l.granted
@@ -137,7 +137,7 @@ func (l *lease) silence(at time.Duration) string {
 	return "the client kept working"
 }
 
-// readable rounds what is longer than some milliseconds.
+// readable rounds durations of more than a few milliseconds for display.
 func readable(d time.Duration) time.Duration {
 	if d > 10*time.Millisecond {
 		return d.Round(time.Millisecond)

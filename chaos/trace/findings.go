@@ -22,7 +22,7 @@ type Finding struct {
 	// Cause is the likely cause, in a sentence.
 	Cause string
 
-	about   Fact      // is What, or what nobody can tell
+	about   Fact      // equals What or, if What is Unsure, the suspected kind
 	permits int       // of the lock
 	tokens  [2]uint64 // of the two clients
 	zone    zone
@@ -56,7 +56,7 @@ func (t *Trace) Judge() []Finding {
 }
 
 // eachViolation calls found for each violation, lock by lock, and adds the history to counts, unless that is nil.
-func (t *Trace) eachViolation(counts *census, found func(violation)) {
+func (t *Trace) eachViolation(counts *eventCounts, found func(violation)) {
 	g, c := newLedger(), checker{clocks: t.Clocks, wholeSeconds: t.wholeSeconds, releasers: t.releasers(), found: found}
 	t.eachEvent(func(e experiment.Event) {
 		if g.add(e); counts != nil {
@@ -80,7 +80,7 @@ func (t *Trace) finding(v violation) Finding {
 		about: v.what, permits: v.permits, tokens: [2]uint64{v.first.token, v.next.token}, zone: t.zone,
 	}
 	if f.Cause == "" {
-		f.Cause = Printable(detective{clocks: t.Clocks}.cause(v.first, v.next))
+		f.Cause = Printable(causeFinder{clocks: t.Clocks}.cause(v.first, v.next))
 	}
 	if !v.sure && v.cause == "" {
 		f.Cause += "; " + Printable(v.first.locate("to decide it, "+v.remedy))

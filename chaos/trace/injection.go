@@ -49,11 +49,11 @@ func (i injection) losesData() bool {
 // affects reports whether the fault was in effect between the two grants, and could affect the first client. The harness
 // records a fault a little before or after its effect.
 func (i injection) affects(first, next *lease) bool {
-	return i.to >= first.granted-together && i.from <= next.granted+together && (i.client == "" || i.client == first.id.Client)
+	return i.to >= first.granted-raceWindow && i.from <= next.granted+raceWindow && (i.client == "" || i.client == first.id.Client)
 }
 
 // injected names the selected faults that affected the two leases.
-func (d detective) injected(first, next *lease, selected func(injection) bool) string {
+func (d causeFinder) injected(first, next *lease, selected func(injection) bool) string {
 	names := make(map[string]bool)
 	for _, i := range d.faults {
 		if i.affects(first, next) && selected(i) {

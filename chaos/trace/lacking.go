@@ -16,15 +16,15 @@ import (
 // An overlap is visible only if a line shows that the first holder kept using the lock. A client may crash, or its file may
 // end, before it writes such a line, so one grant without such a line does not mean that the client never writes them.
 func Lacking(h experiment.History) string {
-	var c census
+	var c eventCounts
 	for _, e := range h {
 		c.add(e)
 	}
 	return c.lacking()
 }
 
-// A census counts the kinds of events that the checks depend on.
-type census struct {
+// An eventCounts counts the kinds of events that the checks depend on.
+type eventCounts struct {
 	// grants is the number of grants of each client, and total that of all clients.
 	grants map[string]int
 	total  int
@@ -38,7 +38,7 @@ type census struct {
 	firstCutShort string
 }
 
-func (c *census) add(e experiment.Event) {
+func (c *eventCounts) add(e experiment.Event) {
 	if c.grants == nil {
 		c.grants, c.lasted = make(map[string]int), make(map[string]bool)
 	}
@@ -56,7 +56,7 @@ func (c *census) add(e experiment.Event) {
 }
 
 // addCutShort counts the leases of a lock that were cut short. They must be sorted.
-func (c *census) addCutShort(k *lockLeases, clocks time.Duration) {
+func (c *eventCounts) addCutShort(k *lockLeases, clocks time.Duration) {
 	for i, l := range k.leases[:max(len(k.leases)-1, 0)] {
 		if !l.ended && !l.shared && l.permits == 1 && k.leases[i+1].granted+clocks < l.until {
 			c.cutShort, c.firstCutShort = c.cutShort+1, cmp.Or(c.firstCutShort, l.place)
@@ -64,7 +64,7 @@ func (c *census) addCutShort(k *lockLeases, clocks time.Duration) {
 	}
 }
 
-func (c *census) lacking() string {
+func (c *eventCounts) lacking() string {
 	const howLong = `how long a lock was held: log "valid", "renewed" or "released" events`
 	switch {
 	case c.total == 0:

@@ -100,8 +100,8 @@ type store struct {
 	began map[int32]int64
 	// stated is the largest clock error that a line states.
 	stated time.Duration
-	// strangers has, by client, the first line with a lock and an unknown event.
-	strangers map[string]Fault
+	// unknownClients has, by client, the first line with a lock and an unknown event.
+	unknownClients map[string]Fault
 }
 
 // readFile adds the events of a file to the store.
@@ -159,8 +159,8 @@ func (t *Trace) add(l *Line, file, number int) {
 	summary := &t.Files[file]
 	if l.Event == "" {
 		t.stated, summary.settings = max(t.stated, l.clockError), summary.settings || l.unknown == ""
-		if _, known := t.strangers[l.Client]; l.unknown != "" && l.Client != "" && !known && len(t.strangers) < maxFaults {
-			t.strangers[l.Client] = Fault{File: summary.Name, Line: number, Rule: fmt.Sprintf("client %q has no known event; %v", brief(l.Client), unknownEvent(l.unknown))}
+		if _, known := t.unknownClients[l.Client]; l.unknown != "" && l.Client != "" && !known && len(t.unknownClients) < maxFaults {
+			t.unknownClients[l.Client] = Fault{File: summary.Name, Line: number, Rule: fmt.Sprintf("client %q has no known event; %v", brief(l.Client), unknownEvent(l.unknown))}
 		}
 		if l.unknown != "" && !l.At.IsZero() {
 			t.unknownEvents = append(t.unknownEvents, record{
@@ -258,9 +258,9 @@ func (t *Trace) faultAt(r *record, err error) {
 	t.fault(Fault{File: t.fileName(r), Line: int(r.line), Rule: err.Error()})
 }
 
-// reportStrangers records a fault for each client that names locks only in events that are unknown.
-func (t *Trace) reportStrangers() {
-	for client, f := range t.strangers {
+// reportUnknownClients records a fault for each client that names locks only in events that are unknown.
+func (t *Trace) reportUnknownClients() {
+	for client, f := range t.unknownClients {
 		if _, known := t.clients.index[client]; !known {
 			t.fault(f)
 		}

@@ -72,7 +72,7 @@ func Scan(clockError time.Duration, files ...File) (*Trace, error) {
 	}
 	t := &Trace{
 		Clocks: clockError, wholeSeconds: make(map[string]bool),
-		store: store{began: make(map[int32]int64), strangers: make(map[string]Fault), unreadable: make(unreadableLines), unorderedLocks: make(map[int32]unorderedPeriod)},
+		store: store{began: make(map[int32]int64), unknownClients: make(map[string]Fault), unreadable: make(unreadableLines), unorderedLocks: make(map[int32]unorderedPeriod)},
 	}
 	text := &meteredReader{left: MaxSize}
 	for _, file := range files {
@@ -85,7 +85,7 @@ func Scan(clockError time.Duration, files ...File) (*Trace, error) {
 	if clockError < 0 {
 		t.Clocks = cmp.Or(t.stated, DefaultClockError)
 	}
-	t.reportStrangers()
+	t.reportUnknownClients()
 	t.reportUnquotedNames()
 	t.alignTimes()
 	t.identifyClients()

@@ -56,7 +56,7 @@ func (t *Trace) Verdict(since time.Time) *Verdict {
 	}
 	var (
 		v      = &Verdict{Faults: slices.Clone(t.Faults)}
-		c      census
+		c      eventCounts
 		groups = make(map[kind]int)
 		sizes  = make(map[bool]int)
 		totals = map[bool]*int{true: &v.Proven, false: &v.Doubtful}
@@ -88,7 +88,7 @@ func (t *Trace) Verdict(since time.Time) *Verdict {
 }
 
 // addLimits adds what the check could not see.
-func (t *Trace) addLimits(v *Verdict, c *census) {
+func (t *Trace) addLimits(v *Verdict, c *eventCounts) {
 	for _, file := range t.Files {
 		if file.silent() && file.Ignored == 0 {
 			v.Faults = append(v.Faults, Fault{File: file.Name, Rule: "the file is empty: make its program log lock events, or omit the file if the program used no lock"})

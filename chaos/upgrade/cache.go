@@ -22,7 +22,7 @@ type Value struct {
 func (c *Cache) use(do func(context.Context, *stampede.Cache[string]) error) error {
 	cache, err := stampede.New[string](c.c.data, c.c.locker, stampede.WithPrefix(Prefix), stampede.WithTTL(time.Hour),
 		stampede.WithNegativeTTL(time.Hour), stampede.WithErrorTTL(time.Hour), stampede.WithJitter(0),
-		stampede.WithPollFallback(time.Hour)) // whoever waits must be told
+		stampede.WithPollFallback(time.Hour)) // so that only a notification wakes a waiter
 	if err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func (c *Cache) Load(wanted Value, got *Value) error {
 	})
 }
 
-// Claim gets the right to load a key, and leaves the load to whoever knows the token.
+// Claim acquires the right to load a key, and returns the token with which any client can store the value.
 func (c *Cache) Claim(key string, token *uint64) error {
 	return c.use(func(ctx context.Context, cache *stampede.Cache[string]) error {
 		decision, claim, err := cache.Lock(ctx, key, 0)

@@ -17,8 +17,8 @@ import (
 // Prefix begins the names of all locks, which the Redis user of docs/servers.md may use.
 const Prefix = "jobs:"
 
-// patience limits the calls of a Client, so that a version that waits for ever fails its test.
-const patience = 10 * time.Minute
+// callTimeout limits the calls of a Client, so that a version that waits for ever fails its test.
+const callTimeout = 10 * time.Minute
 
 // A Client uses one version of this project as a user's program does. Its parts, [Servers], [Locks], [Cache], [Tasks]
 // and [Resources], have the calls, in the form that package net/rpc requires.
@@ -38,7 +38,7 @@ type None struct{}
 
 // serve carries out the calls that come in over a connection, until it ends.
 func serve(conn io.ReadWriteCloser) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
 	c, server := &Client{ctx: ctx, leases: make(map[string]*redlock.Lease)}, rpc.NewServer()
 	for _, part := range []any{&Servers{c}, &Locks{c}, &Cache{c}, &Tasks{c}, &Resources{c}} {

@@ -116,14 +116,14 @@ func (l *Locks) Recover(name string, held *Held) error {
 	return l.keep(lease, held, 0, err)
 }
 
-// Holder returns the label of who holds a lock.
+// Holder returns the holder label of a lock.
 func (l *Locks) Holder(name string, holder *string) error {
 	status, err := l.c.locker.Status(l.c.ctx, name)
 	*holder = status.Holder
 	return err
 }
 
-// Voting returns what each node says about its right to vote.
+// Voting returns the state of each node's restart guard.
 func (l *Locks) Voting(_ None, states *[]string) error {
 	guards, err := l.c.locker.Guards(l.c.ctx)
 	for _, g := range guards {

@@ -37,7 +37,7 @@ type Sold struct {
 	Again, New        bool
 }
 
-// Sell reserves one piece of the stock for an order, and counts it in all ways there are.
+// Sell reserves one item of the stock for an order, and records the order with the other recipes of package atomic.
 func (r *Resources) Sell(order string, sold *Sold) error {
 	recipes, err := atomic.New(r.c.data)
 	if err != nil {

@@ -55,15 +55,15 @@ func (q *Tasks) Publish(t Task, published *Task) error {
 	return err
 }
 
-// Work is how many tries of a queue's tasks a consumer has to make, and how long a consumer may be silent until it takes
-// over that one's tasks.
+// Work tells a consumer how many attempts to make on a queue's tasks, and after how long it may take over the tasks of an
+// unresponsive consumer.
 type Work struct {
 	Queue  string
 	Tries  int
 	Silent time.Duration
 }
 
-// Work makes the tries and returns them in order.
+// Work runs a consumer for that many attempts, and returns the attempted tasks in order.
 func (q *Tasks) Work(w Work, tries *[]Task) error {
 	ctx, stop := context.WithCancel(q.c.ctx)
 	defer stop()
@@ -137,7 +137,7 @@ func (q *Tasks) runUntil(queue string, run func(context.Context) error, done fun
 	})
 }
 
-// Drop takes a task and forgets it, as a consumer does that dies.
+// Drop fetches a task and never acknowledges it, like a consumer that crashes.
 func (q *Tasks) Drop(queue string, dropped *Task) error {
 	steps, err := taskqueue.NewQueue(q.c.data)
 	if err != nil {

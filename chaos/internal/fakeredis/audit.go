@@ -43,11 +43,11 @@ func (s store) look(key string, now int64) State {
 	return state
 }
 
-// A witness is told the states of a key before and after something was done.
-type witness func(key string, before, after State)
+// A keyObserver is a callback that receives the state of a key before and after a command.
+type keyObserver func(key string, before, after State)
 
-// watch returns a function that tells the witness what has happened to the keys since.
-func (s store) watch(keys []string, now int64, tell witness) (done func()) {
+// watch records the current state of the keys, and returns a function that reports their changes to the observer.
+func (s store) watch(keys []string, now int64, tell keyObserver) (done func()) {
 	before := make([]State, len(keys))
 	for i, key := range keys {
 		before[i] = s.look(key, now)
@@ -59,8 +59,8 @@ func (s store) watch(keys []string, now int64, tell witness) (done func()) {
 	}
 }
 
-// auditor returns a witness that reports to the audit. Its caller holds mu.
-func (s *Server) auditor(client int, op, asked string) witness {
+// auditor returns a observer that reports to the audit. Its caller holds mu.
+func (s *Server) auditor(client int, op, asked string) keyObserver {
 	return func(key string, before, after State) {
 		if s.audit != nil {
 			s.audit(Execution{Client: client, At: s.now(), Op: op, Key: key, Asked: asked, Before: before, After: after})

@@ -40,7 +40,7 @@ func (c *call) run(s script) Reply {
 	return reply
 }
 
-// note adds what a command of the script has done to a key to the effect on it.
+// note merges the change that one command of the script made to a key into the script's effect on that key.
 func (c *call) note(key string, before, after State) {
 	at := c.position(key)
 	if at < 0 {

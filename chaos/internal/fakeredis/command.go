@@ -80,8 +80,8 @@ func (s *Server) execute(from *session, args []string) (reply Reply, alive bool)
 	return e.do(args, s.auditor(from.link.Client(), name, asked)), true
 }
 
-// do executes a command of a client or of its script, and tells the witness about each of its keys.
-func (e execution) do(args []string, tell witness) (reply Reply) {
+// do executes a command of a client or of its script, and tells the observer about each of its keys.
+func (e execution) do(args []string, tell keyObserver) (reply Reply) {
 	defer func() {
 		switch failed := recover().(type) {
 		case nil:
@@ -98,7 +98,7 @@ func (e execution) do(args []string, tell witness) (reply Reply) {
 		return Fault(fmt.Sprintf("ERR unknown command '%.128s'", args[0]))
 	case c.arity > 0 && len(args) != c.arity || len(args) < -c.arity:
 		return wrongNumber(name)
-	case e.session.onlyListens() && !whileSubscribed[name]:
+	case e.session.isRESP2Subscriber() && !whileSubscribed[name]:
 		return notWhileSubscribed(name)
 	}
 	e.args = args
@@ -106,8 +106,8 @@ func (e execution) do(args []string, tell witness) (reply Reply) {
 	return c.run(&e)
 }
 
-// require ends the command that is being executed with the fault as its reply, unless all is fine. It does so by a panic,
-// which [execution.do] recovers, so that what reads an argument or a key need not return an error.
+// require aborts the current command with the fault as its reply, unless the condition is true. It panics, and
+// [execution.do] recovers, so that the helpers that read arguments and keys need not return errors.
 func require(fine bool, otherwise Fault) {
 	if !fine {
 		panic(otherwise)

@@ -284,7 +284,7 @@ func (a commandGenerator) command() []string {
 			return append([]string{a.of("DEL", "EXISTS", "MGET"), a.key()}, a.some(2, "k1", "k2", "k3")...)
 		},
 		func() []string { return append([]string{"TIME"}, a.some(9, "now")...) },
-		a.hash, a.hash, a.ranking, a.ranking,
+		a.hash, a.hash, a.sortedSet, a.sortedSet,
 		a.unusual,
 	}
 	return plain[a.IntN(len(plain))]()
@@ -316,7 +316,7 @@ func (a commandGenerator) hash() []string {
 	}[a.IntN(4)]
 }
 
-func (a commandGenerator) ranking() []string {
+func (a commandGenerator) sortedSet() []string {
 	key, score := a.of("ranking", "ranking", "ranking", "k1"), func() string { return a.of("1", "2", "2.5", "-3", "1e3", "x", "inf") }
 	return [][]string{
 		{"ZADD", key, score(), a.of("a", "b"), score(), a.of("c", "d")},

@@ -17,7 +17,7 @@ func (s *Server) Kill(keepData bool) {
 	s.down = true
 	s.die()
 	if !keepData {
-		s.forget(nobody, "kill")
+		s.forget(noClient, "kill")
 	}
 }
 
@@ -31,8 +31,8 @@ func (s *Server) die() {
 	}
 }
 
-// nobody is the client number for changes that no client made.
-const nobody = -1
+// noClient is the client number for changes that no client made.
+const noClient = -1
 
 // Restart starts the server again after [Server.Kill]. Keys have continued to expire meanwhile.
 func (s *Server) Restart() {
@@ -74,7 +74,7 @@ func (s *Server) resume() {
 func (s *Server) Wipe() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.forget(nobody, "wipe")
+	s.forget(noClient, "wipe")
 }
 
 // StepClock moves the server's clock forward by d, or back if d is negative. Keys then expire earlier or later by d.
@@ -106,9 +106,9 @@ func (s *Server) Successor(up time.Duration) (takeOver func()) {
 		s.die()
 		s.runs++
 		s.since = time.Now().Add(-up)
-		s.forget(nobody, "takeover")
+		s.forget(noClient, "takeover")
 		now := s.millis()
-		defer s.store.watch(remembered.keys(now), now, s.auditor(nobody, "takeover", ""))()
+		defer s.store.watch(remembered.keys(now), now, s.auditor(noClient, "takeover", ""))()
 		maps.Copy(s.store, remembered)
 		s.store.expire(now)
 	}

@@ -19,8 +19,8 @@ type field[V any] struct {
 type (
 	// A hash has its fields in the order in which they were added, as in Redis while there are few.
 	hash = fields[string]
-	// A ranking is a sorted set: members by their score, and equal ones by name.
-	ranking = fields[float64]
+	// A sortedSet is a sorted set: members by their score, and equal ones by name.
+	sortedSet = fields[float64]
 )
 
 // fieldsOf returns a copy of the fields under the command's key.
@@ -100,7 +100,7 @@ func hgetAll(e *execution) Reply {
 
 func zadd(e *execution) Reply {
 	require(len(e.args)%2 == 0, badSyntax)
-	var given ranking
+	var given sortedSet
 	for pair := range slices.Chunk(e.args[2:], 2) {
 		given = append(given, field[float64]{pair[1], score(pair[0], "ERR value is not a valid float")})
 	}

@@ -29,7 +29,7 @@ func hello(e *execution) Reply {
 func ping(e *execution) Reply {
 	require(len(e.args) <= 2, wrongNumber("ping"))
 	switch {
-	case e.session.onlyListens():
+	case e.session.isRESP2Subscriber():
 		return Array{Bulk("pong"), Bulk(strings.Join(e.args[1:], ""))}
 	case len(e.args) == 2:
 		return Bulk(e.args[1])

@@ -49,6 +49,6 @@ func (s *Server) Spoil(key string) {
 func (s *Server) putDirectly(op, key string, e entry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	defer s.store.watch([]string{key}, s.millis(), s.auditor(nobody, op, e.text()))()
+	defer s.store.watch([]string{key}, s.millis(), s.auditor(noClient, op, e.text()))()
 	s.store[key] = e
 }

@@ -56,7 +56,7 @@ func compile(source string) (*lua.FunctionProto, error) {
 	if known, found := compiled.Load(source); found {
 		return known.(*lua.FunctionProto), nil
 	}
-	if line := misread(source); line != "" {
+	if line := findUnsupportedSwap(source); line != "" {
 		return nil, fmt.Errorf("the interpreter would assign a variable before it reads it in %q: use two statements", line)
 	}
 	const name = "user_script"
@@ -76,8 +76,8 @@ var (
 	word       = regexp.MustCompile(`\w+`)
 )
 
-// misread returns a line that the interpreter may execute wrongly: in "a, b = b, a", it changes a before it reads it.
-func misread(source string) string {
+// findUnsupportedSwap returns a line that the interpreter may execute wrongly: in "a, b = b, a", it changes a before it reads it.
+func findUnsupportedSwap(source string) string {
 	for _, found := range assignment.FindAllStringSubmatch(source, -1) {
 		names, read := strings.Split(found[1], ", "), word.FindAllString(found[2], -1)
 		for _, name := range names[:len(names)-1] {

@@ -28,7 +28,7 @@ func publish(e *execution) Reply {
 func (s *Server) loses(to *session) bool {
 	to.published++
 	d := rng.New(s.seed, uint64(s.number), uint64(to.link.Client()), uint64(to.conn.Number()), to.published)
-	lost := d.Share(s.unheard)
+	lost := d.Share(s.lostShare)
 	if lost {
 		to.link.Count(network.Unheard)
 	}
@@ -40,7 +40,7 @@ func (s *Server) loses(to *session) bool {
 func (s *Server) LoseAnnouncements(share float64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.unheard = share
+	s.lostShare = share
 }
 
 // subscribe sends its reply immediately, so that later messages arrive after it.
@@ -72,8 +72,8 @@ func unsubscribe(e *execution) Reply {
 	return nil
 }
 
-// onlyListens reports whether the session is a subscriber in RESP2, which has no type that tells messages from replies.
-func (s *session) onlyListens() bool { return len(s.channels) > 0 && s.protocol == 2 }
+// isRESP2Subscriber reports whether the session is a subscriber in RESP2, which has no type that tells messages from replies.
+func (s *session) isRESP2Subscriber() bool { return len(s.channels) > 0 && s.protocol == 2 }
 
 // whileSubscribed are the commands that such a session accepts.
 var whileSubscribed = map[string]bool{"subscribe": true, "unsubscribe": true, "ping": true}

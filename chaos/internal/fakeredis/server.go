@@ -30,19 +30,19 @@ type Server struct {
 	table    map[string]command
 	sessions sync.WaitGroup // only grows while mu is held
 
-	mu      sync.Mutex
-	shut    bool
-	down    bool
-	runs    int           // number of earlier processes
-	since   time.Time     // start of the current process
-	resumed chan struct{} // closed by Resume; nil while the server runs
-	wall    *machine.WallClock
-	store   store
-	scripts map[string]script // the cache, by the SHA1 of their source
-	lua     *interpreter
-	links   []*Link    // by client
-	open    []*session // whose connections the current process has accepted
-	unheard float64    // share of published messages that are lost
+	mu        sync.Mutex
+	shut      bool
+	down      bool
+	runs      int           // number of earlier processes
+	since     time.Time     // start of the current process
+	resumed   chan struct{} // closed by Resume; nil while the server runs
+	wall      *machine.WallClock
+	store     store
+	scripts   map[string]script // the cache, by the SHA1 of their source
+	lua       *interpreter
+	links     []*Link    // by client
+	open      []*session // whose connections the current process has accepted
+	lostShare float64    // share of published messages that are lost
 }
 
 // A Config configures a server.

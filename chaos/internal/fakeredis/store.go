@@ -11,7 +11,7 @@ const forever = math.MaxInt64
 
 // An entry is the value of a key.
 type entry struct {
-	content any   // a string, a hash, a ranking or spoiled
+	content any   // a string, a hash, a sortedSet or spoiled
 	until   int64 // last millisecond in which it exists, since the Unix epoch
 }
 

@@ -28,8 +28,8 @@ type Machine struct {
 	rate    float64
 	halts   int
 	resumed chan struct{} // closed when the last halt ends; nil while the machine runs
-	sleeps  int           // those of the halts that keep it asleep
-	slept   time.Duration // in all, until counted
+	sleeps  int           // number of active halts that are suspensions
+	slept   time.Duration // total time suspended, up to counted
 	counted time.Time
 	due     []*machineTimer
 }
@@ -135,13 +135,13 @@ func (t *machineTimer) set(after time.Duration) {
 		t.machine.mu.Lock()
 		defer t.machine.mu.Unlock()
 		if t.alarm == alarm {
-			t.ring()
+			t.fire()
 		}
 	})
 	t.alarm = alarm
 }
 
-func (t *machineTimer) ring() {
+func (t *machineTimer) fire() {
 	m := t.machine
 	switch missed := m.slept - t.slept; {
 	case m.resumed != nil:

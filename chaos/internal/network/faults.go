@@ -33,8 +33,8 @@ type Line interface {
 	CountIn(dir faultproxy.Direction, f faultproxy.Fault) int
 }
 
-// A loser is a [Line] that can also lose messages.
-type loser interface {
+// A lossyLine is a [Line] that can also lose messages.
+type lossyLine interface {
 	Lose(dir faultproxy.Direction, share float64)
 }
 
@@ -48,10 +48,10 @@ func NewFaults(line Line, client, node string, r *experiment.Recorder) *Faults {
 
 // Start starts a fault, and returns a function that ends it. The returned function also records whether the fault has
 // affected anything.
-func (f *Faults) Start(fault experiment.Fault) (mend func(), err error) {
+func (f *Faults) Start(fault experiment.Fault) (endFault func(), err error) {
 	record := f.Watch(fault.Kind)
 	end := func() {}
-	_, loses := f.line.(loser)
+	_, loses := f.line.(lossyLine)
 	switch kind := fault.Kind; {
 	case kind == experiment.Delay, kind == experiment.SlowReply, kind == experiment.Lose && loses:
 		end = f.slowDown(fault)
@@ -151,7 +151,7 @@ func (f *Faults) slowDown(fault experiment.Fault) (end func()) {
 		}
 		f.line.Delay(faultproxy.ToServer, asks, asks)
 		f.line.Delay(faultproxy.ToClient, replies, replies)
-		if l, loses := f.line.(loser); loses {
+		if l, loses := f.line.(lossyLine); loses {
 			l.Lose(faultproxy.Both, 1-arrives)
 		}
 	})

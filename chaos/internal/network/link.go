@@ -16,14 +16,14 @@ type Link struct {
 
 	mu       sync.Mutex
 	weather  Weather
-	up, down way
+	up, down linkDirection
 	conns    []*Conn // the servers' ends of connections with at least one open end, by number
 	dialed   int
 	counts   map[counted]int
 }
 
-// A way is one direction of a link.
-type way struct {
+// A linkDirection is one direction of a link.
+type linkDirection struct {
 	dir           faultproxy.Direction
 	delay, jitter time.Duration // that faults add
 	held          bool
@@ -33,7 +33,7 @@ type way struct {
 	wires         []*wire
 }
 
-// Weather determines how long messages take without faults. With the zero value they take a few microseconds.
+// Weather is the latency of a link without faults. With the zero value, messages take a few microseconds.
 type Weather struct {
 	Least, Most time.Duration
 	// TailShare is the share of messages, from 0 to 1, that take up to Tail longer.
@@ -59,7 +59,7 @@ type counted struct {
 func New(seed uint64, client, server int) *Link {
 	return &Link{
 		seed: seed, client: client, server: server, counts: make(map[counted]int),
-		up: way{dir: faultproxy.ToServer}, down: way{dir: faultproxy.ToClient},
+		up: linkDirection{dir: faultproxy.ToServer}, down: linkDirection{dir: faultproxy.ToClient},
 	}
 }
 
@@ -73,8 +73,8 @@ func (l *Link) SetWeather(weather Weather) {
 	l.weather = weather
 }
 
-// trip draws how long a message takes.
-func (l *Link) trip(w *way, d *rng.Rand) time.Duration {
+// transitTime returns a random transit time for one message.
+func (l *Link) transitTime(w *linkDirection, d *rng.Rand) time.Duration {
 	took := l.weather.Least + w.delay + d.UpTo(l.weather.Most-l.weather.Least+w.jitter)
 	if d.Share(l.weather.TailShare) {
 		took += d.UpTo(l.weather.Tail)
@@ -101,10 +101,10 @@ func (l *Link) CountIn(dir faultproxy.Direction, f faultproxy.Fault) int {
 }
 
 // alter changes the directions given by dir.
-func (l *Link) alter(dir faultproxy.Direction, how func(w *way)) {
+func (l *Link) alter(dir faultproxy.Direction, how func(w *linkDirection)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, w := range []*way{&l.up, &l.down} {
+	for _, w := range []*linkDirection{&l.up, &l.down} {
 		if dir&w.dir != 0 {
 			how(w)
 		}
@@ -113,13 +113,13 @@ func (l *Link) alter(dir faultproxy.Direction, how func(w *way)) {
 
 // Delay makes messages that are sent from now on take d longer, and up to jitter more. Zero ends it.
 func (l *Link) Delay(dir faultproxy.Direction, d, jitter time.Duration) {
-	l.alter(dir, func(w *way) { w.delay, w.jitter = d, jitter })
+	l.alter(dir, func(w *linkDirection) { w.delay, w.jitter = d, jitter })
 }
 
 // Hold holds all messages that are on their way or sent later, including the closing of connections, until
 // [Link.Release]. Holding only one direction is a one-way block.
 func (l *Link) Hold(dir faultproxy.Direction) {
-	l.alter(dir, func(w *way) {
+	l.alter(dir, func(w *linkDirection) {
 		if w.held {
 			return
 		}
@@ -133,7 +133,7 @@ func (l *Link) Hold(dir faultproxy.Direction) {
 // Release ends Hold. The held messages are delivered now, in order, even if their senders have closed the connection
 // meanwhile.
 func (l *Link) Release(dir faultproxy.Direction) {
-	l.alter(dir, func(w *way) {
+	l.alter(dir, func(w *linkDirection) {
 		if !w.held {
 			return
 		}
@@ -147,7 +147,7 @@ func (l *Link) Release(dir faultproxy.Direction) {
 // Halt holds what the client sends from now on, until each call of Halt is matched by a call of [Link.GoOn]. Messages
 // already on their way still arrive.
 func (l *Link) Halt() {
-	l.alter(faultproxy.ToServer, func(w *way) {
+	l.alter(faultproxy.ToServer, func(w *linkDirection) {
 		if w.halts++; w.halts == 1 {
 			w.haltedSince = now()
 		}
@@ -156,7 +156,7 @@ func (l *Link) Halt() {
 
 // GoOn ends Halt. The held messages are delivered now, in order.
 func (l *Link) GoOn() {
-	l.alter(faultproxy.ToServer, func(w *way) {
+	l.alter(faultproxy.ToServer, func(w *linkDirection) {
 		if w.halts--; w.halts > 0 {
 			return
 		}
@@ -210,11 +210,11 @@ func (l *Link) Close() {
 func (l *Link) Carry(dir faultproxy.Direction, number uint64, later time.Duration, lost <-chan struct{}) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	way := &l.up
+	linkDirection := &l.up
 	if dir == faultproxy.ToClient {
-		way = &l.down
+		linkDirection = &l.down
 	}
-	w := l.newWire(way, number)
+	w := l.newWire(linkDirection, number)
 	defer w.remove()
 	w.send(segment{}, later)
 	arrived, _ := w.await(lost) // only the wires of connections have errors

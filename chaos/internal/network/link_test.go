@@ -238,13 +238,13 @@ func TestFaults_OverlappingFaultsAddUp(t *testing.T) {
 	inBubble(t, func(t *testing.T, l *network.Link) {
 		r := experiment.NewRecorder(func() time.Duration { return 0 }, nil)
 		faults := network.NewFaults(l, "c1", "n1", r)
-		start := func(f experiment.Fault) (mend func()) {
+		start := func(f experiment.Fault) (endFault func()) {
 			t.Helper()
-			mend, err := faults.Start(f)
+			endFault, err := faults.Start(f)
 			if err != nil {
 				t.Fatal(err)
 			}
-			return mend
+			return endFault
 		}
 		client, server := connect(t, l)
 		slow := start(experiment.Fault{Kind: experiment.SlowReply, By: time.Second})

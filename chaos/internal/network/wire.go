@@ -38,11 +38,11 @@ type segment struct {
 // Times of arrival never decrease. A reader takes data that has arrived. Otherwise it waits for the timer, which is set
 // to the next time at which there is something to do, or for a message on wake.
 type wire struct {
-	link   *Link
-	way    *way
-	number uint64 // of the connection or message
-	class  int64  // of its times of arrival, see ownInstant
-	draws  uint64
+	link          *Link
+	linkDirection *linkDirection
+	number        uint64 // of the connection or message
+	class         int64  // of its times of arrival, see ownInstant
+	draws         uint64
 
 	queue []segment
 	last  int64 // latest time of arrival
@@ -55,17 +55,17 @@ type wire struct {
 	wake  chan struct{}
 }
 
-// newWire adds a wire to the way. The caller holds mu.
-func (l *Link) newWire(way *way, number uint64) *wire {
+// newWire adds a wire to the direction. The caller holds mu.
+func (l *Link) newWire(linkDirection *linkDirection, number uint64) *wire {
 	timer := time.NewTimer(time.Hour) // which the first message changes
-	w := &wire{link: l, way: way, number: number, timer: timer, wake: make(chan struct{}, 1)}
-	w.class = int64((uint64(l.client)%32*16+uint64(l.server)%16)*16+number%16)*2 + int64(way.dir-faultproxy.ToServer)
-	way.wires = append(way.wires, w)
+	w := &wire{link: l, linkDirection: linkDirection, number: number, timer: timer, wake: make(chan struct{}, 1)}
+	w.class = int64((uint64(l.client)%32*16+uint64(l.server)%16)*16+number%16)*2 + int64(linkDirection.dir-faultproxy.ToServer)
+	linkDirection.wires = append(linkDirection.wires, w)
 	return w
 }
 
 func (w *wire) remove() {
-	w.way.wires = slices.DeleteFunc(w.way.wires, func(other *wire) bool { return other == w })
+	w.linkDirection.wires = slices.DeleteFunc(w.linkDirection.wires, func(other *wire) bool { return other == w })
 }
 
 // now returns the network's time.
@@ -77,12 +77,12 @@ const releaseJitter = 200 * time.Microsecond
 // instantClasses is the number of classes of wires, each with its own nanoseconds.
 const instantClasses = 1 << 14
 
-// ownInstant returns the first time, at t or later, that belongs to the wire's class and that no other wire of its way
+// ownInstant returns the first time, at t or later, that belongs to the wire's class and that no other wire of its direction
 // uses. So no two messages of different connections arrive at the same time, and the result does not depend on the
 // scheduler.
 func (w *wire) ownInstant(t int64) int64 {
 	t += (w.class - t%instantClasses + instantClasses) % instantClasses
-	for slices.ContainsFunc(w.way.wires, func(other *wire) bool { return other != w && other.last == t }) {
+	for slices.ContainsFunc(w.linkDirection.wires, func(other *wire) bool { return other != w && other.last == t }) {
 		t += instantClasses
 	}
 	return t
@@ -102,8 +102,8 @@ func (w *wire) send(s segment, later time.Duration) {
 	}
 	present, d := now(), w.rand()
 	s.sent = present
-	s.at = w.ownInstant(max(present+int64(w.link.trip(w.way, &d)+later), w.last))
-	w.link.count(faultproxy.Delayed, w.way.dir, 1)
+	s.at = w.ownInstant(max(present+int64(w.link.transitTime(w.linkDirection, &d)+later), w.last))
+	w.link.count(faultproxy.Delayed, w.linkDirection.dir, 1)
 	w.last = s.at
 	w.queue = append(w.queue, s)
 	if len(w.queue) == 1 {
@@ -155,7 +155,7 @@ func (w *wire) endReading(err error) {
 
 // isHeld reports whether a message is currently held.
 func (w *wire) isHeld(s *segment) bool {
-	return (w.way.held && s.at > w.way.heldSince || w.way.halts > 0 && s.sent >= w.way.haltedSince) && !s.forced
+	return (w.linkDirection.held && s.at > w.linkDirection.heldSince || w.linkDirection.halts > 0 && s.sent >= w.linkDirection.haltedSince) && !s.forced
 }
 
 func (w *wire) hasArrived(s *segment, present int64) bool {

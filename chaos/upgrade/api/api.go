@@ -28,8 +28,8 @@ func Missing(older, newer *Version) []string {
 	return slices.Compact(c.missing)
 }
 
-// A comparison looks for all that the older version exports in the newer one. Its methods take the name for messages,
-// what it was, and what it is.
+// A comparison checks that the newer version has everything that the older one exports. Its methods take a name for
+// messages, the old declaration and the new one.
 type comparison struct {
 	newer   *Version
 	aliases map[*types.TypeName]*types.TypeName // by which users name hidden types
@@ -52,7 +52,7 @@ func (c *comparison) learn(object types.Object) {
 	}
 }
 
-// successor returns what has the package and the name of an object in the newer version, or nil.
+// successor returns the object in the newer version with the same package and name, or nil.
 func (c *comparison) successor(object types.Object) types.Object {
 	if object.Pkg() == nil { // error or comparable
 		return object
@@ -114,7 +114,7 @@ func typeParams(object types.Object) *types.TypeParamList {
 	return nil
 }
 
-// value compares constants, as defaults are documented. The values of an enumeration are nobody's business.
+// value compares the values of constants, because defaults are documented. The values of an enumeration may change.
 func (c *comparison) value(name string, was, is *types.Const) {
 	if named, ok := types.Unalias(was.Type()).(*types.Named); ok && c.public(named.Obj()).Pkg() == was.Pkg() {
 		return
@@ -154,8 +154,8 @@ func (c *comparison) methods(name string, was, is types.Type) {
 	}
 }
 
-// fields compares the fields of s, which is the struct of a type or embedded in it. Only structs that have some are
-// compared by users: others are used by pointer.
+// fields compares the fields of s, which is a type's struct or is embedded in it. Only a struct with exported fields must
+// stay comparable, because users handle other structs by pointer.
 func (c *comparison) fields(name string, s *types.Struct, was, is types.Type) {
 	for field := range s.Fields() {
 		if inner, ok := field.Type().Underlying().(*types.Struct); ok && field.Embedded() {

@@ -85,7 +85,8 @@ func isHidden(t *types.TypeName) bool {
 // public returns the name by which users know a type of the older version.
 func (c *comparison) public(t *types.TypeName) *types.TypeName { return cmp.Or(c.aliases[t], t) }
 
-// olderName calls a type of the older version as the newer one does, where it may have moved and left an alias.
+// olderName returns the name that a type of the older version has in the newer one, where it may have moved and left an
+// alias.
 func (c *comparison) olderName(t *types.TypeName) string {
 	if t = c.public(t); isHidden(t) {
 		return hidden

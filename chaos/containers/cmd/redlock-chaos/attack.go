@@ -24,9 +24,9 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/trace"
 )
 
-// attackNamed injects a fault into what already runs, and returns the exit code.
-func attackNamed(args []string, stdout, stderr io.Writer) int {
-	var a attacking
+// runAttack runs the command attack on the processes and containers that the arguments name, and returns the exit code.
+func runAttack(args []string, stdout, stderr io.Writer) int {
+	var a attackOptions
 	flags := a.flags()
 	if code, stop := attackCommand.parse(flags, args, stderr); stop {
 		return code
@@ -69,8 +69,8 @@ func needsQuotes(r rune) bool {
 	return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("-_.:/=,", r)
 }
 
-// An attacking is one attack, and what is asked afterwards.
-type attacking struct {
+// An attackOptions holds the options of the command attack: the fault, and the checks that follow it.
+type attackOptions struct {
 	attack.Attack
 	outputs
 	histories []string
@@ -79,7 +79,7 @@ type attacking struct {
 }
 
 // flags returns the flags of the command attack, which set the fields of a.
-func (a *attacking) flags() *flag.FlagSet {
+func (a *attackOptions) flags() *flag.FlagSet {
 	flags := attackCommand.newFlags()
 	flags.DurationVar(&a.For, "for", 5*time.Second, "how long the fault lasts")
 	flags.BoolVar(&a.undo, "undo", false, "undo the faults that earlier attacks left behind, and inject none")
@@ -91,7 +91,7 @@ func (a *attacking) flags() *flag.FlagSet {
 }
 
 // prepareFiles returns an error if a history cannot be read, or the folder of the page cannot be created.
-func (a attacking) prepareFiles() error {
+func (a attackOptions) prepareFiles() error {
 	for _, name := range a.histories {
 		if name == "-" {
 			continue
@@ -113,8 +113,8 @@ func (a attacking) prepareFiles() error {
 // readable is R_OK of access(2).
 const readable = 4
 
-// run attacks, judges what it has done to the service, and returns the exit code.
-func (a attacking) run(stdout, stderr io.Writer) int {
+// run injects the fault, checks its effect on the service, and returns the exit code.
+func (a attackOptions) run(stdout, stderr io.Writer) int {
 	self, err := os.Executable()
 	if err != nil {
 		return report(stderr, err)
@@ -128,10 +128,10 @@ func (a attacking) run(stdout, stderr io.Writer) int {
 		return report(stderr, err)
 	}
 	if err := ctx.Err(); err != nil {
-		return report(stderr, fmt.Errorf("%s: interrupted%s", name, a.aftermath()))
+		return report(stderr, fmt.Errorf("%s: interrupted%s", name, a.targetsState()))
 	}
 	ended := time.Now()
-	printLine(stdout, "%s: done%s", name, a.aftermath())
+	printLine(stdout, "%s: done%s", name, a.targetsState())
 	run := campaign.Run{Scenario: name}
 	verdicts := a.check(ctx, name)
 	if len(a.histories) > 0 {
@@ -142,7 +142,7 @@ func (a attacking) run(stdout, stderr io.Writer) int {
 	run.AddChecks(verdicts)
 	run.Report.Replay = a.command
 	results := &campaign.Results{Attack: true, Command: a.command, Started: began.UTC(), Took: ended.Sub(began), For: a.For, Runs: []campaign.Run{run}}
-	code := tellVerdicts(stdout, run)
+	code := printVerdicts(stdout, run)
 	if code == 0 && run.Doubt != "" {
 		results.Err = "cannot tell: " + run.Doubt
 		code = report(stderr, errors.New(results.Err))
@@ -150,8 +150,8 @@ func (a attacking) run(stdout, stderr io.Writer) int {
 	return max(code, report(stderr, a.write(results)))
 }
 
-// aftermath says in what state the attack has left its targets.
-func (a attacking) aftermath() string {
+// targetsState describes the state of the targets after the attack.
+func (a attackOptions) targetsState() string {
 	switch dead := a.Permanent(); len(dead) {
 	case 0:
 		return "; the fault was undone"
@@ -162,14 +162,14 @@ func (a attacking) aftermath() string {
 	}
 }
 
-// judge checks what the histories say about the time of the attack.
-func (a attacking) judge(stdout io.Writer, name string, began, ended time.Time) (campaign.Run, error) {
+// judge checks the part of the histories that covers the attack.
+func (a attackOptions) judge(stdout io.Writer, name string, began, ended time.Time) (campaign.Run, error) {
 	t, err := readTrace(-1, a.histories)
 	if err != nil {
 		return campaign.Run{Scenario: name}, err
 	}
-	verdict := t.Verdict(began.Add(-around))
-	tellInput(stdout, t, verdict)
+	verdict := t.Verdict(began.Add(-historyLeadTime))
+	printInput(stdout, t, verdict)
 	h := during(t, experiment.FaultKind(a.Fault), a.Targets, began, ended)
 	run := campaign.Witnessed(name, t.Clocks, h)
 	if run.Doubt = cmp.Or(doubt(t, verdict), trace.Lacking(h)); len(verdict.Faults) > 0 {
@@ -183,8 +183,8 @@ func (a attacking) judge(stdout io.Writer, name string, began, ended time.Time) 
 	return run, nil
 }
 
-// tellVerdicts prints a line for each invariant, and returns exitBroken if one was violated.
-func tellVerdicts(stdout io.Writer, run campaign.Run) (code int) {
+// printVerdicts prints a line for each invariant, and returns exitBroken if one was violated.
+func printVerdicts(stdout io.Writer, run campaign.Run) (code int) {
 	for _, v := range run.Report.Verdicts {
 		switch {
 		case !v.OK():
@@ -204,13 +204,13 @@ func tellVerdicts(stdout io.Writer, run campaign.Run) (code int) {
 	return code
 }
 
-// around is how much of a history is shown before an attack.
-const around = 10 * time.Second
+// historyLeadTime is how much of the history before an attack is included in the report.
+const historyLeadTime = 10 * time.Second
 
 // during returns the part of a trace that is about the time from shortly before the attack, with the fault. Leases that
 // began earlier keep their true times, which the checks depend on.
 func during(t *trace.Trace, fault experiment.FaultKind, targets []string, began, ended time.Time) experiment.History {
-	start := began.Add(-around)
+	start := began.Add(-historyLeadTime)
 	h := t.Since(start)
 	if len(h) > 0 && t.Began.Add(h[0].At).Before(start) {
 		start = t.Began.Add(h[0].At)

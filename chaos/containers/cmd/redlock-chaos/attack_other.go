@@ -9,6 +9,6 @@ import (
 
 var errNotUnix = errors.New("redlock-chaos attack requires a Unix system, such as Linux")
 
-func attackNamed(_ []string, _, stderr io.Writer) int { return report(stderr, errNotUnix) }
+func runAttack(_ []string, _, stderr io.Writer) int { return report(stderr, errNotUnix) }
 
 func guardAttack(_ []string, stderr io.Writer) int { return report(stderr, errNotUnix) }

@@ -46,7 +46,7 @@ func judgeHistories(args []string, stdout, stderr io.Writer) int {
 		return report(stderr, err)
 	}
 	verdict := t.Verdict(time.Time{})
-	code := tellVerdict(stdout, t, verdict)
+	code := printVerdict(stdout, t, verdict)
 	if o.junit != "" {
 		if err := writeFile(o.junit, junitOfVerdict(verdict).write); err != nil {
 			return report(stderr, err)

@@ -98,7 +98,7 @@ func junitOf(results *campaign.Results) (j junit) {
 			}
 			s.add(v.Invariant, lines...)
 		}
-		var played []string // what is no invariant: it did too little, or could not be played
+		var played []string // problems other than violations: too little coverage, or a scenario that could not run
 		if run.Err != "" || len(run.Report.Short) > 0 {
 			played = run.Violations()
 		}

@@ -13,7 +13,7 @@ import (
 // revision returns the version of the checkout, and whether it has uncommitted changes. It is read before the first
 // scenario, because the checkout may change during the run.
 func revision() string {
-	out, _ := exec.Command("git", "describe", "--always", "--dirty", "--exclude", "*").Output() // or it is no checkout
+	out, _ := exec.Command("git", "describe", "--always", "--dirty", "--exclude", "*").Output() // empty outside a Git checkout
 	return strings.TrimSpace(string(out))
 }
 

@@ -56,7 +56,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 		case "judge":
 			return judgeHistories(args[1:], stdout, stderr)
 		case "attack":
-			return attackNamed(args[1:], stdout, stderr)
+			return runAttack(args[1:], stdout, stderr)
 		case "guard":
 			return guardAttack(args[1:], stderr)
 		case "proxy":
@@ -210,7 +210,7 @@ func (o options) command(scenarios string) string {
 
 // programName returns the command that starts this program.
 func programName() string {
-	if strings.Contains(os.Args[0], "go-build") { // it is gone after go run
+	if strings.Contains(os.Args[0], "go-build") { // go run deletes its temporary binary
 		return "go run ./chaos/containers/cmd/redlock-chaos"
 	}
 	return os.Args[0]

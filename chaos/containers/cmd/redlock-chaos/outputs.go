@@ -19,7 +19,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/judge"
 )
 
-// outputs are the commands that judge besides the invariants, and the files for results.
+// outputs holds the user's --check commands and the paths of the result files.
 type outputs struct {
 	checks []string
 	folder string // of the report, or none
@@ -55,7 +55,7 @@ func (o outputs) validate() error {
 // The exit codes with which a shell says that it could not run a command.
 const notExecutable, notFound = 126, 127
 
-// check runs the commands that judge something of their own. A command that could not run has checked nothing.
+// check runs the user's --check commands. A command that could not run counts as unchecked.
 func (o outputs) check(ctx context.Context, scenario string) (verdicts []judge.Verdict) {
 	for _, command := range o.checks {
 		name := strings.Fields(command + " check")[0]

@@ -41,7 +41,7 @@ On local processes, the scenarios that change clocks need a C compiler.
 // referenceFlags returns the flags of each command, by its name.
 func referenceFlags() map[string]*flag.FlagSet {
 	return map[string]*flag.FlagSet{
-		"run": new(options).flags(), "attack": new(attacking).flags(), "judge": new(judgeOptions).flags(), "proxy": new(proxyOptions).flags(),
+		"run": new(options).flags(), "attack": new(attackOptions).flags(), "judge": new(judgeOptions).flags(), "proxy": new(proxyOptions).flags(),
 	}
 }
 

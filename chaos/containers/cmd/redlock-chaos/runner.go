@@ -118,7 +118,7 @@ func (r *runner) verdict(results *campaign.Results, failed error) int {
 	incomplete := failed != nil || results.Err != ""
 	for _, run := range results.Runs {
 		incomplete = incomplete || run.Err != "" || run.Doubt != ""
-		r.tellProblems(run, results.Err)
+		r.printProblems(run, results.Err)
 	}
 	if results.Servers > 0 {
 		r.say("assumed: " + trace.Completeness)
@@ -143,8 +143,8 @@ func (r *runner) verdict(results *campaign.Results, failed error) int {
 	return 0
 }
 
-// tellProblems prints what went wrong in a run. told is an error that was printed already.
-func (r *runner) tellProblems(run campaign.Run, told string) {
+// printProblems prints what went wrong in a run. told is an error that was printed already.
+func (r *runner) printProblems(run campaign.Run, told string) {
 	if run.Doubt != "" && run.Doubt != told {
 		r.say(fmt.Sprintf("CANNOT TELL %s: %s", run.Scenario, run.Doubt))
 	}

@@ -17,10 +17,10 @@ func printLine(out io.Writer, format string, args ...any) {
 	_, _ = fmt.Fprintln(out, trace.Printable(fmt.Sprintf(format, args...)))
 }
 
-// tellVerdict prints the verdict on a history, and returns the exit code.
-func tellVerdict(out io.Writer, t *trace.Trace, v *trace.Verdict) int {
-	tellFindings(out, v)
-	tellInput(out, t, v)
+// printVerdict prints the verdict on a history, and returns the exit code.
+func printVerdict(out io.Writer, t *trace.Trace, v *trace.Verdict) int {
+	printFindings(out, v)
+	printInput(out, t, v)
 	for _, text := range v.Unchecked {
 		printLine(out, "not checked: %s", text)
 	}
@@ -40,8 +40,8 @@ func tellVerdict(out io.Writer, t *trace.Trace, v *trace.Verdict) int {
 	return exitFailed
 }
 
-// tellFindings prints the first findings of each group.
-func tellFindings(out io.Writer, v *trace.Verdict) {
+// printFindings prints the first findings of each group.
+func printFindings(out io.Writer, v *trace.Verdict) {
 	left, printed, last := v.Proven+v.Doubtful, 0, ""
 	for _, group := range v.Groups {
 		if printed >= shown {
@@ -65,8 +65,8 @@ func tellFindings(out io.Writer, v *trace.Verdict) {
 	}
 }
 
-// tellInput prints what could not be used, and what each file has contributed.
-func tellInput(out io.Writer, t *trace.Trace, v *trace.Verdict) {
+// printInput prints what could not be used, and what each file has contributed.
+func printInput(out io.Writer, t *trace.Trace, v *trace.Verdict) {
 	for _, f := range v.Faults[:min(len(v.Faults), shown)] {
 		printLine(out, "invalid input: %v", f)
 	}
