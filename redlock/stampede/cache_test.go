@@ -3,6 +3,7 @@ package stampede_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -10,11 +11,11 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/stampede"
 )
 
-func TestConcurrentMissesLoadOnce(t *testing.T) {
+func TestGetOrLoad_ConcurrentMissesLoadOnce(t *testing.T) {
 	s := newTestEnv(t)
 	a, b := s.cache(), s.cache()
 	src := &source{slow: 20 * time.Millisecond}
@@ -40,36 +41,37 @@ func TestConcurrentMissesLoadOnce(t *testing.T) {
 		t.Errorf("Get = %+v, %v, %v; want v1", got, ok, err)
 	}
 	if _, ok, err := a.Get(t.Context(), "user:9999"); ok || err != nil {
-		t.Errorf("Get of nothing = %v, %v; want none", ok, err)
+		t.Errorf("Get of a missing key = %v, %v; want not found", ok, err)
 	}
 	s.checkTTLs()
 }
 
-func TestPutInvalidateRefresh(t *testing.T) {
+func TestPutInvalidateRefresh_AreVisibleToOtherProcesses(t *testing.T) {
 	s := newTestEnv(t)
 	a, b := s.cache(), s.cache()
 	src := &source{}
-	must(t, a.Put(t.Context(), "k", "put", time.Minute))
-	want(t, b, src, "k", "put")
-	must(t, b.Invalidate(t.Context(), "k"))
-	want(t, a, src, "k", "v1")
+	testkit.Must(t, a.Put(t.Context(), "k", "put", time.Minute))
+	wantGetOrLoad(t, b, src, "k", "put")
+	testkit.Must(t, b.Invalidate(t.Context(), "k"))
+	wantGetOrLoad(t, a, src, "k", "v1")
 	entry, err := b.Refresh(t.Context(), "k", src.load)
 	if err != nil || entry.Value != "v2" || entry.Source != stampede.Loaded {
 		t.Errorf("Refresh = %+v, %v; want v2", entry, err)
 	}
-	want(t, a, src, "k", "v2")
+	wantGetOrLoad(t, a, src, "k", "v2")
 	s.checkTTLs()
 }
 
-// Processes of the released version listen on this channel. Without it they find new values only by polling.
-func TestChannelOfStoredValues(t *testing.T) {
+// Processes of the released version subscribe to this Pub/Sub channel, so its name must not change. Without the announcement
+// they would find new values only by polling.
+func TestGetOrLoad_AnnouncesValueOnCompatibleChannel(t *testing.T) {
 	s := newTestEnv(t)
 	heard := s.client().Subscribe(t.Context(), "rl:{k}:n")
 	defer heard.Close()
 	if _, err := heard.Receive(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	want(t, s.cache(), &source{}, "k", "v1")
+	wantGetOrLoad(t, s.cache(), &source{}, "k", "v1")
 	select {
 	case <-heard.Channel():
 	case <-time.After(20 * time.Second):
@@ -77,29 +79,20 @@ func TestChannelOfStoredValues(t *testing.T) {
 	}
 }
 
-// want fails the test unless GetOrLoad returns the value.
-func want(t *testing.T, c *stampede.Cache[string], src *source, key, value string) {
-	t.Helper()
-	entry, err := c.GetOrLoad(t.Context(), key, src.load)
-	if err != nil || entry.Value != value {
-		t.Errorf("GetOrLoad(%q) = %q, %v; want %q", key, entry.Value, err, value)
-	}
-}
-
-// Who waits for the load of another process gets its outcome, even if nothing of that is stored.
-func TestWaitersShareTheOutcome(t *testing.T) {
+// A caller that waits for another process's load gets the result of that load, even if the result is not stored in Redis.
+func TestGetOrLoad_WaiterGetsResultThatIsNotStored(t *testing.T) {
 	broken := errors.New("database is down")
 	for name, tc := range map[string]struct {
 		value string
 		err   error
 	}{
-		"a value that is over":         {value: "v"},
-		"an error":                     {err: broken},
-		"the source has no such value": {err: stampede.ErrNotFound},
+		"a value that has already expired": {value: "v"},
+		"an error":                         {err: broken},
+		"the source has no such value":     {err: stampede.ErrNotFound},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newTestEnv(t)
-			wait := stampede.WithPollFallback(time.Minute) // so whoever waits must be told
+			wait := stampede.WithPollFallback(time.Minute) // polling is too slow, so the waiter depends on the announcement
 			loads, waits, src := newBlockedLoad(t, s.database(3, wait), stampede.WithTTL(-1)), s.database(3, wait), &source{}
 			got := s.waiting(waits, src.load)
 			if own := loads.end(tc.value, tc.err); own.Value != tc.value || !errors.Is(own.err, tc.err) {
@@ -107,25 +100,16 @@ func TestWaitersShareTheOutcome(t *testing.T) {
 			}
 			other := <-got
 			failed, is := errors.AsType[*stampede.LoadError](other.err)
-			told := errors.Is(other.err, tc.err) || is && failed.Remote && failed.Err.Error() == broken.Error()
-			if other.Value != tc.value || !told || is != errors.Is(tc.err, broken) || src.loads.Load() != 0 {
+			reported := errors.Is(other.err, tc.err) || is && failed.Remote && failed.Err.Error() == broken.Error()
+			if other.Value != tc.value || !reported || is != errors.Is(tc.err, broken) || src.loads.Load() != 0 {
 				t.Errorf("the other caller got %+v after %d loads of its own, want %q, %v", other, src.loads.Load(), tc.value, tc.err)
 			}
-			want(t, waits, src, "k", "v1")
+			wantGetOrLoad(t, waits, src, "k", "v1")
 		})
 	}
 }
 
-// awaitListener blocks until somebody has subscribed to the channel.
-func awaitListener(t *testing.T, s *testEnv, channel string) {
-	t.Helper()
-	client := s.client()
-	await(t, "a waiter listens", func() bool {
-		return client.PubSubNumSub(t.Context(), channel).Val()[channel] > 0
-	})
-}
-
-func TestErrorsAreRemembered(t *testing.T) {
+func TestGetOrLoad_CachesErrorsAndNotFound(t *testing.T) {
 	for _, failure := range []error{errors.New("boom"), stampede.ErrNotFound} {
 		t.Run(failure.Error(), func(t *testing.T) {
 			s := newTestEnv(t)
@@ -141,7 +125,7 @@ func TestErrorsAreRemembered(t *testing.T) {
 			}
 			_, found, err := caches[0].Get(t.Context(), "k")
 			if notFound := errors.Is(failure, stampede.ErrNotFound); found || errors.Is(err, stampede.ErrNotFound) != notFound {
-				t.Errorf("Get = %v, %v", found, err)
+				t.Errorf("Get = %v, %v; want no value, and ErrNotFound only if the loader returned it", found, err)
 			}
 			if n := src.loads.Load(); n != 1 {
 				t.Errorf("%d loads, want 1", n)
@@ -151,53 +135,7 @@ func TestErrorsAreRemembered(t *testing.T) {
 	}
 }
 
-func TestStaleWhileRevalidate(t *testing.T) {
-	s := newTestEnv(t)
-	c := s.cache(stampede.WithTTL(20*time.Millisecond), stampede.WithStale(time.Minute), stampede.WithEarlyRefresh(0))
-	src := &source{}
-	want(t, c, src, "k", "v1")
-	client := s.client()
-	await(t, "it is stale", func() bool { return client.PTTL(t.Context(), "rl:{k}:v").Val() <= time.Minute-time.Millisecond })
-	hold := make(chan struct{})
-	slow := func(_ context.Context, l *stampede.Load) (string, error) {
-		if !l.Stale {
-			t.Error("the loader was not told that there is a stale value")
-		}
-		<-hold
-		return "v2", nil
-	}
-	for range 3 { // without waiting for the load
-		entry, err := c.GetOrLoad(t.Context(), "k", slow)
-		if err != nil || entry.Value != "v1" || entry.Source != stampede.Stale {
-			t.Errorf("GetOrLoad = %+v, %v; want v1, stale", entry, err)
-		}
-	}
-	close(hold)
-	await(t, "the new value is there", func() bool {
-		entry, _, _ := c.Get(t.Context(), "k")
-		return entry.Value == "v2"
-	})
-}
-
-func TestStaleIfError(t *testing.T) {
-	s := newTestEnv(t)
-	c := s.cache(stampede.WithTTL(5*time.Millisecond), stampede.WithStaleIfError(time.Minute))
-	src := &source{}
-	want(t, c, src, "k", "v1")
-	client := s.client()
-	await(t, "the value has expired", func() bool { return client.PTTL(t.Context(), "rl:{k}:v").Val() < time.Minute-time.Millisecond })
-	fails := &source{answer: func(int64) (string, error) { return "", errors.New("boom") }}
-	entry, err := c.GetOrLoad(t.Context(), "k", fails.load)
-	if err != nil || entry.Value != "v1" || entry.Source != stampede.Stale {
-		t.Errorf("GetOrLoad = %+v, %v; want v1, stale", entry, err)
-	}
-	if n := fails.loads.Load(); n != 1 {
-		t.Errorf("%d loads, want 1: callers wait for it", n)
-	}
-	want(t, c, &source{answer: func(int64) (string, error) { return "v2", nil }}, "k", "v2")
-}
-
-func TestCancellingOneCallerKeepsTheLoad(t *testing.T) {
+func TestGetOrLoad_CancelingOneCallerDoesNotCancelLoad(t *testing.T) {
 	c := newTestEnv(t).cache()
 	begun, goOn := make(chan struct{}), make(chan struct{})
 	load := func(ctx context.Context, _ *stampede.Load) (string, error) {
@@ -217,7 +155,7 @@ func TestCancellingOneCallerKeepsTheLoad(t *testing.T) {
 	go func() {
 		entry, err := c.GetOrLoad(t.Context(), "k", load)
 		if err == nil && entry.Value != "v" {
-			t.Errorf("second got %+v", entry)
+			t.Errorf("the second caller got %+v, want v", entry)
 		}
 		second <- err
 	}()
@@ -226,10 +164,10 @@ func TestCancellingOneCallerKeepsTheLoad(t *testing.T) {
 		t.Errorf("first: %v, want context.Canceled", err)
 	}
 	close(goOn)
-	must(t, <-second)
+	testkit.Must(t, <-second)
 }
 
-func TestAPanickingLoaderReleasesTheKey(t *testing.T) {
+func TestGetOrLoad_LoaderPanicReturnsErrorAndFreesKey(t *testing.T) {
 	s := newTestEnv(t)
 	a, b := s.cache(), s.cache()
 	_, err := a.GetOrLoad(t.Context(), "k", func(context.Context, *stampede.Load) (string, error) { panic("ouch") })
@@ -237,17 +175,17 @@ func TestAPanickingLoaderReleasesTheKey(t *testing.T) {
 		t.Errorf("error = %v, want a *PanicError", err)
 	}
 	start := time.Now()
-	want(t, b, &source{}, "k", "v1")
+	wantGetOrLoad(t, b, &source{}, "k", "v1")
 	if took := time.Since(start); took > 3*time.Second {
 		t.Errorf("the next load began only after %v", took)
 	}
 }
 
-func TestInvalidationDiscardsARunningLoad(t *testing.T) {
+func TestInvalidate_DiscardsResultOfRunningLoad(t *testing.T) {
 	s := newTestEnv(t)
 	a, b := s.cache(), s.cache()
-	old := newBlockedLoad(t, a, stampede.WithOnFenced(stampede.ReturnUncached)) // ignores the end of its context
-	must(t, b.Invalidate(t.Context(), "k"))
+	old := newBlockedLoad(t, a, stampede.WithOnFenced(stampede.ReturnUncached)) // this loader ignores the cancellation of its context
+	testkit.Must(t, b.Invalidate(t.Context(), "k"))
 	// Callers of both processes must not get the value that was read before the invalidation.
 	late := make(chan string, 2)
 	src := &source{answer: func(int64) (string, error) { return "new", nil }}
@@ -260,10 +198,10 @@ func TestInvalidationDiscardsARunningLoad(t *testing.T) {
 			t.Errorf("a caller after the invalidation got %q, want new", got)
 		}
 	}
-	want(t, b, src, "k", "new")
+	wantGetOrLoad(t, b, src, "k", "new")
 }
 
-func TestInvalidationCancelsTheLoadersContext(t *testing.T) {
+func TestInvalidate_CancelsContextOfRunningLoader(t *testing.T) {
 	s := newTestEnv(t)
 	a, b := s.cache(), s.cache()
 	begun, cause := make(chan struct{}), make(chan error, 1)
@@ -280,41 +218,16 @@ func TestInvalidationCancelsTheLoadersContext(t *testing.T) {
 	got := make(chan string, 1)
 	go func() { entry, _ := a.GetOrLoad(t.Context(), "k", load); got <- entry.Value }()
 	<-begun
-	must(t, b.Invalidate(t.Context(), "k"))
+	testkit.Must(t, b.Invalidate(t.Context(), "k"))
 	if err := <-cause; !errors.Is(err, stampede.ErrFenced) {
 		t.Errorf("cause = %v, want ErrFenced", err)
 	}
 	if v := <-got; v != "second" {
-		t.Errorf("its caller got %q, want the value of a second load", v)
+		t.Errorf("the caller got %q, want the value of a second load", v)
 	}
 }
 
-func TestWithoutLockNodes(t *testing.T) {
-	s := newTestEnv(t)
-	for _, node := range s.nodes[:3] {
-		node.Cut()
-	}
-	t.Run("LoadLocally: the claim on the data server decides", func(t *testing.T) {
-		src := &source{slow: 30 * time.Millisecond}
-		caches := []*stampede.Cache[string]{s.cache(), s.cache()}
-		concurrently(20, func(i int) { want(t, caches[i%2], src, "open", "v1") })
-		if n := src.loads.Load(); n != 1 {
-			t.Errorf("%d loads, want 1", n)
-		}
-	})
-	t.Run("FailClosed: nobody loads", func(t *testing.T) {
-		src := &source{}
-		_, err := s.cache(stampede.WithUnavailable(stampede.FailClosed)).GetOrLoad(t.Context(), "closed", src.load)
-		if !errors.Is(err, stampede.ErrUnavailable) || !errors.Is(err, redlock.ErrNoQuorum) {
-			t.Errorf("error = %v, want ErrUnavailable with ErrNoQuorum", err)
-		}
-		if n := src.loads.Load(); n != 0 {
-			t.Errorf("%d loads, want 0", n)
-		}
-	})
-}
-
-func TestTheLoaderSetsHowItsValueIsStored(t *testing.T) {
+func TestLoad_SetTTLSetStaleAndNoStoreControlStorage(t *testing.T) {
 	s := newTestEnv(t)
 	c, client := s.cache(stampede.WithJitter(0)), s.client()
 	_, err := c.GetOrLoad(t.Context(), "ttl", func(_ context.Context, l *stampede.Load) (string, error) {
@@ -325,7 +238,7 @@ func TestTheLoaderSetsHowItsValueIsStored(t *testing.T) {
 		l.SetStale(time.Hour)
 		return "v", nil
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	if ttl := client.PTTL(t.Context(), "rl:{ttl}:v").Val(); ttl < 119*time.Minute || ttl > 2*time.Hour {
 		t.Errorf("TTL = %v, want 2h", ttl)
 	}
@@ -333,61 +246,13 @@ func TestTheLoaderSetsHowItsValueIsStored(t *testing.T) {
 		l.NoStore()
 		return "v", nil
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	if n := client.Exists(t.Context(), "rl:{none}:v", "rl:{none}:l").Val(); n != 0 {
 		t.Errorf("%d keys left of a value that is not to be stored", n)
 	}
 }
 
-func TestGetOrLoadMany(t *testing.T) {
-	s := newTestEnv(t)
-	c, other := s.cache(), s.cache()
-	src := &source{}
-	want(t, c, src, "a", "v1")
-	// Another process is loading one of them.
-	decision, claim, err := other.Lock(t.Context(), "b", 0)
-	if decision != stampede.ToLoad || err != nil {
-		t.Fatalf("Lock = %v, %v", decision, err)
-	}
-	var batches atomic.Int64
-	entries := make(chan map[string]stampede.Entry[string], 1)
-	go func() {
-		got, err := c.GetOrLoadMany(t.Context(), []string{"a", "b", "c", "d", "c", "none"},
-			func(_ context.Context, loads []*stampede.Load) (map[string]string, error) {
-				batches.Add(1)
-				values := make(map[string]string)
-				for _, l := range loads {
-					if l.Key == "a" || l.Key == "b" {
-						t.Errorf("%q was loaded", l.Key)
-					}
-					if l.Key != "none" {
-						values[l.Key] = "batch " + l.Key
-					}
-				}
-				return values, nil
-			})
-		if err != nil {
-			t.Errorf("GetOrLoadMany: %v", err)
-		}
-		entries <- got
-	}()
-	awaitListener(t, s, "rl:{b}:n")
-	must(t, claim.Set(t.Context(), "elsewhere", 0))
-	got := <-entries
-	for key, value := range map[string]string{"a": "v1", "b": "elsewhere", "c": "batch c", "d": "batch d"} {
-		if got[key].Value != value {
-			t.Errorf("%q = %+v, want %q", key, got[key], value)
-		}
-	}
-	if _, there := got["none"]; there || len(got) != 4 {
-		t.Errorf("%d entries, want 4, without none", len(got))
-	}
-	if n := batches.Load(); n != 1 {
-		t.Errorf("%d batches, want 1", n)
-	}
-}
-
-func TestBadInput(t *testing.T) {
+func TestCache_RejectsInvalidArguments(t *testing.T) {
 	s := newTestEnv(t)
 	c := s.cache()
 	src := &source{}
@@ -400,17 +265,17 @@ func TestBadInput(t *testing.T) {
 		"a long key": {func() error { _, _, err := c.Get(t.Context(), long); return err }, "of 449 bytes is over 448"},
 		"a brace":    {func() error { return c.Invalidate(t.Context(), "}k") }, `"}k" begins with a brace`},
 		"no loader":  {func() error { _, err := c.Refresh(t.Context(), "k", nil); return err }, "the loader is nil"},
-		"no context": {func() error { return c.Put(nil, "k", "v", 0) }, "ctx is nil"}, //nolint:staticcheck // that is the point
-		"a short TTL for all values": {func() error {
+		"no context": {func() error { return c.Put(nil, "k", "v", 0) }, "ctx is nil"}, //nolint:staticcheck // the test passes a nil context on purpose
+		"a default TTL under 1ms": {func() error {
 			_, err := stampede.New[string](s.client(), s.locker(), stampede.WithTTL(999*time.Microsecond))
 			return err
 		}, "TTL 999µs is under 1ms"},
-		"a short lock": {func() error {
+		"a short lock TTL": {func() error {
 			_, err := c.GetOrLoad(t.Context(), "k", src.load, stampede.WithLockTTL(time.Millisecond))
 			return err
 		}, "lock TTL 1ms is under 100ms"},
 		"a negative wait": {func() error { _, _, err := c.Lock(t.Context(), "k", -1); return err }, "wait -1ns is negative"},
-		"a wide prefix and a wild jitter": {func() error {
+		"a prefix with braces and too much jitter": {func() error {
 			_, err := stampede.New[string](s.client(), s.locker(), stampede.WithPrefix("{a}"), stampede.WithJitter(2))
 			return err
 		}, `prefix "{a}" has a brace, which would change the Redis Cluster hash tag; jitter 2 is not in [0, 0.9]`},
@@ -418,7 +283,7 @@ func TestBadInput(t *testing.T) {
 			_, err := stampede.New[int](s.client(), s.locker(), stampede.WithCodec(stampede.Raw[string]()))
 			return err
 		}, "is not for values of type int"},
-		"nothing at all": {func() error { _, err := stampede.New[int](nil, nil); return err }, "the client is nil; the Locker is nil"},
+		"no client and no Locker": {func() error { _, err := stampede.New[int](nil, nil); return err }, "the client is nil; the Locker is nil"},
 		"no clock": {func() error {
 			_, err := stampede.New[string](s.client(), s.locker(), stampede.WithClock(nil))
 			return err
@@ -443,7 +308,7 @@ func TestBadInput(t *testing.T) {
 	}
 }
 
-func TestCloseCancelsLoads(t *testing.T) {
+func TestClose_CancelsRunningLoads(t *testing.T) {
 	s := newTestEnv(t)
 	c := s.cache()
 	begun := make(chan struct{})
@@ -457,13 +322,95 @@ func TestCloseCancelsLoads(t *testing.T) {
 		errs <- err
 	}()
 	<-begun
-	must(t, c.Close())
+	testkit.Must(t, c.Close())
 	if err := <-errs; !errors.Is(err, stampede.ErrClosed) {
-		t.Errorf("its caller got %v, want ErrClosed", err)
+		t.Errorf("the caller of the running load got %v, want ErrClosed", err)
 	}
 	src := &source{}
 	if _, err := c.GetOrLoad(t.Context(), "k", src.load); !errors.Is(err, stampede.ErrClosed) {
 		t.Errorf("GetOrLoad after Close = %v, want ErrClosed", err)
 	}
-	want(t, s.cache(), src, "k", "v1")
+	wantGetOrLoad(t, s.cache(), src, "k", "v1")
+}
+
+// A cache hit takes two commands in one round trip, and does not contact the lock nodes.
+func TestGetOrLoad_HitTakesOneRoundTrip(t *testing.T) {
+	s := newTestEnv(t)
+	client, trips, src := s.client(), &roundTripCounter{}, &source{}
+	client.AddHook(trips)
+	c := cacheOn(t, client, s.locker())
+	testkit.Must(t, s.cache().Put(t.Context(), "k", "v", time.Hour))
+	for _, node := range s.nodes {
+		node.Cut()
+	}
+	wantGetOrLoad(t, c, src, "k", "v") // opens the connection
+	const hits = 100
+	before, commands := trips.n.Load(), trips.commands.Load()
+	for range hits {
+		wantGetOrLoad(t, c, src, "k", "v")
+	}
+	if n, sent := trips.n.Load()-before, trips.commands.Load()-commands; n != hits || sent != 2*hits {
+		t.Errorf("%d commands in %d round trips for %d hits, want two commands and one round trip per hit", sent, n, hits)
+	}
+}
+
+// A string that the Cache cannot decode counts as a miss, and is replaced. If the Redis key has another type, such as a
+// list, the error names the key.
+func TestGetOrLoad_ReplacesUndecodableValue(t *testing.T) {
+	s := newTestEnv(t)
+	c, client := s.cache(), s.client()
+	for i, text := range []string{"", "x", "shorter than a header", strings.Repeat("\x00", 64), "\x01\x00" + strings.Repeat("\x00", 32) + "{no json"} {
+		key := fmt.Sprint("k", i)
+		testkit.Must(t, client.Set(t.Context(), "rl:{"+key+"}:v", text, time.Minute).Err())
+		wantGetOrLoad(t, c, &source{}, key, "v1")
+	}
+	testkit.Must(t, client.LPush(t.Context(), "rl:{list}:v", "a").Err())
+	if _, _, err := c.Get(t.Context(), "list"); err == nil || !strings.Contains(err.Error(), "WRONGTYPE") || !strings.Contains(err.Error(), `"list"`) {
+		t.Errorf("Get of a list = %v, want its key and WRONGTYPE", err)
+	}
+}
+
+// If a reload finds no value, or one that has already expired, the stored value is outdated and is deleted. After NoStore it
+// stays, because the loader's result may be just a fallback for one call.
+func TestRefresh_DeletesOldValueUnlessNoStore(t *testing.T) {
+	c := newTestEnv(t).cache()
+	tests := map[string]struct {
+		load  stampede.Loader[string]
+		stays bool
+	}{
+		"the source has no such value any more": {load: func(context.Context, *stampede.Load) (string, error) {
+			return "", stampede.ErrNotFound
+		}},
+		"the new value has just expired": {load: func(_ context.Context, l *stampede.Load) (string, error) {
+			l.SetTTL(-time.Second)
+			return "new", nil
+		}},
+		"the new value is not to be stored": {stays: true, load: func(_ context.Context, l *stampede.Load) (string, error) {
+			l.NoStore()
+			return "new", nil
+		}},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			testkit.Must(t, c.Put(t.Context(), name, "old", time.Hour))
+			if entry, err := c.Refresh(t.Context(), name, tc.load); entry.Value != "new" && !errors.Is(err, stampede.ErrNotFound) {
+				t.Errorf("Refresh = %+v, %v; want what the loader returned", entry, err)
+			}
+			if entry, found, err := c.Get(t.Context(), name); found != tc.stays || err != nil {
+				t.Errorf("Get = %+v, %v, %v; want found = %v", entry, found, err, tc.stays)
+			}
+		})
+	}
+}
+
+func TestWithLoadTimeout_FailsSlowLoadAndFreesKey(t *testing.T) {
+	s := newTestEnv(t)
+	c := s.cache(stampede.WithLoadTimeout(30 * time.Millisecond))
+	goOn := make(chan struct{})
+	defer close(goOn)
+	_, err := c.GetOrLoad(t.Context(), "k", func(context.Context, *stampede.Load) (string, error) { <-goOn; return "late", nil })
+	if !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("error = %v, want DeadlineExceeded", err)
+	}
+	wantGetOrLoad(t, s.cache(), &source{}, "k", "v1")
 }

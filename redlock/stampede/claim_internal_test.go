@@ -9,8 +9,9 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
-// The table says what the data server has, and what claim.lua then replies to a claim with token 5.
-func TestClaimReplies(t *testing.T) {
+// A claim is the key on the data server that names the current loader. Each case sets the stored value, claim and cached
+// failure, and checks the reply of claim.lua to a caller with the fencing token 5.
+func TestClaimScript_ReplyDependsOnStoredState(t *testing.T) {
 	client := redis.NewClient(&redis.Options{Addr: quorumtest.RedisServer(t).Addr()})
 	t.Cleanup(func() { client.Close() })
 	d, n := newData(client), namesOf(DefaultPrefix, "k")
@@ -24,7 +25,7 @@ func TestClaimReplies(t *testing.T) {
 		noTTL   bool // the existing claim has no TTL
 		want    int64
 	}{
-		"nothing":                                                  {want: claimGranted},
+		"nothing is stored":                                        {want: claimGranted},
 		"a value that was stored meanwhile":                        {value: value, want: claimHasValue},
 		"the value that the caller has seen":                       {value: value, seen: markOf(value), want: claimGranted},
 		"a newer value than the caller has seen":                   {value: value, seen: "12345678", want: claimHasValue},
@@ -69,7 +70,23 @@ func TestClaimReplies(t *testing.T) {
 			}
 			mine := client.Get(t.Context(), n.claim).Val() == "5-mine"
 			if mine != (tc.want == claimGranted) {
-				t.Errorf("the caller has the claim: %v, after code %d", mine, got.code)
+				t.Errorf("the caller holds the claim = %v after code %d, want true only if it was granted", mine, got.code)
+			}
+		})
+	}
+}
+
+func TestParseClaim_RejectsMalformedReplies(t *testing.T) {
+	for name, raw := range map[string][]any{
+		"nothing":         {},
+		"no code":         {"1"},
+		"an unknown code": {int64(7)},
+		"half a value":    {int64(claimHasValue), "v"},
+		"no text":         {int64(claimLoadFailed)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if _, err := parseClaim(raw); err == nil {
+				t.Errorf("parseClaim(%v) succeeded", raw)
 			}
 		})
 	}

@@ -8,9 +8,10 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-func TestOnACluster(t *testing.T) {
+func TestCluster_SupportsLoadingWaitingAndInvalidation(t *testing.T) {
 	s := newTestEnv(t)
 	nodes := quorumtest.Cluster(t)
 	client := func() *redis.ClusterClient {
@@ -19,7 +20,7 @@ func TestOnACluster(t *testing.T) {
 		return c
 	}
 	a, b := cacheOn(t, client(), s.locker()), cacheOn(t, client(), s.locker())
-	for i := range 8 { // on both nodes
+	for i := range 8 { // enough keys to reach both nodes
 		key := fmt.Sprint("key ", i)
 		claim := mustLock(t, a, key)
 		src := &source{}
@@ -31,27 +32,27 @@ func TestOnACluster(t *testing.T) {
 			}
 			got <- entry.Value
 		}()
-		await(t, "a waiter listens", func() bool {
+		testkit.Eventually(t, "a waiter has subscribed", func() bool {
 			channel, n := "rl:{"+key+"}:n", int64(0)
 			for _, node := range nodes {
 				n += node.PubSubNumSub(t.Context(), channel).Val()[channel]
 			}
 			return n > 0
 		})
-		must(t, claim.Set(t.Context(), "from a", time.Minute))
+		testkit.Must(t, claim.Set(t.Context(), "from a", time.Minute))
 		if v := <-got; v != "from a" {
-			t.Errorf("%q = %q, want that of a", key, v)
+			t.Errorf("%q = %q, want the value that the other process stored", key, v)
 		}
-		must(t, b.Invalidate(t.Context(), key))
-		want(t, a, src, key, "v1")
+		testkit.Must(t, b.Invalidate(t.Context(), key))
+		wantGetOrLoad(t, a, src, key, "v1")
 	}
 	entries, err := b.GetOrLoadMany(t.Context(), []string{"key 0", "key 1", "key 2", "key 3"}, nil)
 	if err == nil {
-		t.Errorf("GetOrLoadMany without loader = %v", entries)
+		t.Errorf("GetOrLoadMany without a loader = %v, want an error", entries)
 	}
 	for i, node := range nodes {
 		if node.DBSize(t.Context()).Val() == 0 {
-			t.Errorf("node %d has no keys, so half of this was not tested", i)
+			t.Errorf("node %d has no keys, want keys on both nodes", i)
 		}
 	}
 }

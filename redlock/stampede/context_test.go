@@ -9,8 +9,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/stampede"
 )
 
-// Callers whose context has ended get its error, and the cause if there is another one, as with errgroup.
-func TestCallersGetTheErrorOfTheirContext(t *testing.T) {
+// If a caller's context is canceled, the error wraps both ctx.Err() and the cancellation cause, such as errgroup sets.
+func TestCanceledContext_ErrorWrapsErrAndCause(t *testing.T) {
 	s := newTestEnv(t)
 	mustLock(t, s.cache(stampede.WithLockTTL(30*time.Second)), "k")
 	c, src, shutdown := s.cache(), &source{}, errors.New("shutdown")
@@ -40,36 +40,36 @@ func TestCallersGetTheErrorOfTheirContext(t *testing.T) {
 				}
 				err := <-errs
 				if !errors.Is(err, context.Canceled) || !errors.Is(err, shutdown) || errors.Is(err, stampede.ErrUnavailable) {
-					t.Errorf("error %v, want that the context was cancelled, and why", err)
+					t.Errorf("error %v, want context.Canceled and its cause", err)
 				}
 			})
 		}
 	}
 }
 
-// An overdue context has a deadline that has passed, but does not know it yet.
-type overdue struct{ context.Context }
+// A pastDeadlineContext has a deadline in the past, but its Err is still nil, as if its timer had not fired yet.
+type pastDeadlineContext struct{ context.Context }
 
-func (overdue) Deadline() (time.Time, bool) { return time.Unix(1, 0), true }
+func (pastDeadlineContext) Deadline() (time.Time, bool) { return time.Unix(1, 0), true }
 
-// The connection to the data server has the deadline of its caller, and may notice it first. That says nothing about the data
-// node.
-func TestADeadlineIsNoFaultOfTheDataNode(t *testing.T) {
+// The connection to the data server inherits the caller's deadline, and may time out before the context does. The caller
+// must get DeadlineExceeded. The data server must not count as unavailable, which would start a local load.
+func TestExpiredDeadline_IsNotReportedAsUnavailable(t *testing.T) {
 	s := newTestEnv(t)
 	client := s.client()
-	client.AddHook(&unreachable{})
+	client.AddHook(&unreachableHook{})
 	for name, policy := range map[string]stampede.Unavailable{"load locally": stampede.LoadLocally, "fail closed": stampede.FailClosed} {
 		t.Run(name, func(t *testing.T) {
 			c, src := cacheOn(t, client, s.locker(), stampede.WithUnavailable(policy)), &source{}
-			_, err := c.GetOrLoad(overdue{t.Context()}, "k", src.load)
-			_, _, lockErr := c.Lock(overdue{t.Context()}, "k", 0)
+			_, err := c.GetOrLoad(pastDeadlineContext{t.Context()}, "k", src.load)
+			_, _, lockErr := c.Lock(pastDeadlineContext{t.Context()}, "k", 0)
 			for _, err := range []error{err, lockErr} {
 				if !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, stampede.ErrUnavailable) {
 					t.Errorf("error %v, want DeadlineExceeded", err)
 				}
 			}
 			if n := src.loads.Load(); n != 0 {
-				t.Errorf("%d loads for a caller that is gone", n)
+				t.Errorf("%d loads after the caller's deadline, want 0", n)
 			}
 		})
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/stampede"
 )
 
-// database returns a Cache with the values of one database of the data server.
+// database returns a Cache that uses the numbered Redis database of the data server.
 func (s *testEnv) database(number int, opts ...stampede.Option) *stampede.Cache[string] {
 	s.t.Helper()
 	client := redis.NewClient(&redis.Options{Addr: s.data.Addr(), DB: number})
@@ -19,9 +19,9 @@ func (s *testEnv) database(number int, opts ...stampede.Option) *stampede.Cache[
 	return cacheOn(s.t, client, s.locker(), opts...)
 }
 
-// Databases of one server share channels, and may share the lock nodes. What a caller gets comes from its own one all the
-// same: staging's loads say nothing about production.
-func TestDatabasesAreSeparateCaches(t *testing.T) {
+// The numbered databases of one Redis server share Pub/Sub channels, and their Caches may share lock nodes. A caller must
+// still get results only from its own database: a load in staging must not answer a caller in production.
+func TestDatabases_DoNotShareLoadResults(t *testing.T) {
 	staged := map[string]struct {
 		value string
 		err   error
@@ -30,7 +30,7 @@ func TestDatabasesAreSeparateCaches(t *testing.T) {
 		"an error":  {err: errors.New("staging has no source")},
 		"not found": {err: stampede.ErrNotFound},
 	}
-	wait := stampede.WithPollFallback(time.Minute) // whoever waits must be told
+	wait := stampede.WithPollFallback(time.Minute) // polling is too slow, so a waiter depends on the announcement
 	for name, tc := range staged {
 		t.Run(name+" is loaded, with common lock nodes", func(t *testing.T) {
 			s := newTestEnv(t)
@@ -52,7 +52,7 @@ func TestDatabasesAreSeparateCaches(t *testing.T) {
 				t.Errorf("production got %+v, want the value of its own load", r)
 			}
 		})
-		t.Run(name+" is loaded, and production asks for the right to load", func(t *testing.T) {
+		t.Run(name+" is loaded while production waits in Lock", func(t *testing.T) {
 			s := newTestEnv(t)
 			staging, production := newBlockedLoad(t, s.database(1)), s.database(0, wait)
 			got := make(chan string)
@@ -63,7 +63,7 @@ func TestDatabasesAreSeparateCaches(t *testing.T) {
 			awaitListener(t, s, "rl:{k}:n")
 			staging.end(tc.value, tc.err)
 			if v := <-got; v != "LOAD <nil>" {
-				t.Errorf("production was told %s, want LOAD, as it has no value", v)
+				t.Errorf("Lock in production = %s, want LOAD, because its database has no value", v)
 			}
 		})
 	}

@@ -11,15 +11,17 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice/noticetest"
 	"github.com/quorumlock/quorumlock/redlock/stampede"
 )
 
-// Without the hook Error, the log says once why values are not cached, although all callers get theirs.
-func TestFaultsAreLogged(t *testing.T) {
+// When Redis fails, callers still get their values from the loader. Without an Error hook, one log line must explain why the
+// values are not cached.
+func TestErrorLog_ExplainsRedisErrorsOnce(t *testing.T) {
 	admin := func(t *testing.T, s *testEnv, args ...any) {
 		t.Helper()
-		must(t, s.client().Do(t.Context(), args...).Err())
+		testkit.Must(t, s.client().Do(t.Context(), args...).Err())
 	}
 	as := func(s *testEnv, user, password string) *redis.Client {
 		c := redis.NewClient(&redis.Options{Addr: s.data.Addr(), Username: user, Password: password})
@@ -50,7 +52,7 @@ func TestFaultsAreLogged(t *testing.T) {
 		},
 		"a data server that is down": {
 			func(t *testing.T, s *testEnv) *redis.Client {
-				must(t, s.data.Kill())
+				testkit.Must(t, s.data.Kill())
 				c := redis.NewClient(&redis.Options{Addr: s.data.Addr(), MaxRetries: -1})
 				t.Cleanup(func() { _ = c.Close() })
 				return c
@@ -73,13 +75,13 @@ func TestFaultsAreLogged(t *testing.T) {
 			client := tc.client(t, s)
 			heard, log := make(chan string, 100), noticetest.Capture(t)
 			hooked := cacheOn(t, client, s.locker(), stampede.WithHooks(stampede.Hooks{Error: func(e stampede.ErrorEvent) { heard <- e.Op }}))
-			want(t, hooked, &source{}, "hooked", "v1")
+			wantGetOrLoad(t, hooked, &source{}, "hooked", "v1")
 			if text := log.String(); text != "" || len(heard) == 0 {
 				t.Errorf("with the hook Error, %d events and the log %q, want events only", len(heard), text)
 			}
 			c, src := cacheOn(t, client, s.locker()), &source{answer: func(int64) (string, error) { return "v", nil }}
 			for _, key := range []string{"a", "b", "c"} {
-				want(t, c, src, key, "v")
+				wantGetOrLoad(t, c, src, key, "v")
 			}
 			text := log.String()
 			if strings.Count(text, "\n") != 1 {
@@ -94,26 +96,26 @@ func TestFaultsAreLogged(t *testing.T) {
 	}
 }
 
-// A password that a server repeats in its error does not get into the log.
-func TestTheLogHasNoPassword(t *testing.T) {
+// Redis can echo a password in an error reply. The log must not contain it.
+func TestErrorLog_RedactsPassword(t *testing.T) {
 	log := noticetest.Capture(t)
 	server := quorumtest.RedisServer(t)
 	client := redis.NewClient(&redis.Options{Addr: server.Addr()})
 	t.Cleanup(func() { _ = client.Close() })
-	client.AddHook(failing{errors.New("ERR unknown command 'AUTH', with args beginning with: 'secret'")})
-	want(t, cacheOn(t, client, newTestEnv(t).locker()), &source{}, "k", "v1")
+	client.AddHook(failingHook{errors.New("ERR unknown command 'AUTH', with args beginning with: 'secret'")})
+	wantGetOrLoad(t, cacheOn(t, client, newTestEnv(t).locker()), &source{}, "k", "v1")
 	if text := log.String(); strings.Contains(text, "secret") || !strings.Contains(text, "unknown command 'AUTH'") {
 		t.Errorf("the log is %q, want the error without the password", text)
 	}
 }
 
-// A failing hook fails all pipelines of a client, and with them all reads.
-type failing struct{ err error }
+// A failingHook makes all pipelines of a client fail, and therefore all reads.
+type failingHook struct{ err error }
 
-func (failing) DialHook(next redis.DialHook) redis.DialHook          { return next }
-func (failing) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+func (failingHook) DialHook(next redis.DialHook) redis.DialHook          { return next }
+func (failingHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
 
-func (f failing) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+func (f failingHook) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(_ context.Context, cmds []redis.Cmder) error {
 		for _, cmd := range cmds {
 			cmd.SetErr(f.err)
@@ -122,10 +124,10 @@ func (f failing) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPip
 	}
 }
 
-// Who gets an old value learns nothing of the load that has failed.
-func TestALoadThatFailsBehindAnOldValueIsLogged(t *testing.T) {
+// Callers that get a stale value never see the error of the failed reload, so that error must be logged.
+func TestErrorLog_ReportsFailedReloadOfStaleValue(t *testing.T) {
 	for name, option := range map[string]stampede.Option{
-		"while callers get it at once": stampede.WithStale(time.Minute), "after callers have waited": stampede.WithStaleIfError(time.Minute),
+		"WithStale": stampede.WithStale(time.Minute), "WithStaleIfError": stampede.WithStaleIfError(time.Minute),
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, log := newTestEnv(t), noticetest.Capture(t)
@@ -136,12 +138,12 @@ func TestALoadThatFailsBehindAnOldValueIsLogged(t *testing.T) {
 				}
 				return "v", nil
 			}}
-			want(t, c, src, "k", "v")
-			await(t, "a line in the log", func() bool {
-				want(t, c, src, "k", "v")
+			wantGetOrLoad(t, c, src, "k", "v")
+			testkit.Eventually(t, "the failed reload is logged", func() bool {
+				wantGetOrLoad(t, c, src, "k", "v")
 				return log.String() != ""
 			})
-			want(t, c, src, "k", "v")
+			wantGetOrLoad(t, c, src, "k", "v")
 			if text := log.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, "callers get the stale value") || !strings.Contains(text, "no such table") {
 				t.Errorf("the log is %q, want one line with the loader's error", text)
 			}
@@ -149,13 +151,13 @@ func TestALoadThatFailsBehindAnOldValueIsLogged(t *testing.T) {
 	}
 }
 
-// Loaders that fail, callers that leave, invalidations and the end of the Cache are no faults.
-func TestAHealthyCacheLogsNothing(t *testing.T) {
+// Loader errors, canceled callers, invalidations and Close are part of normal operation, and are not logged.
+func TestErrorLog_StaysEmptyInNormalOperation(t *testing.T) {
 	s := newTestEnv(t)
 	log := noticetest.Capture(t)
 	a, b := s.cache(), s.cache()
 	src := &source{slow: 5 * time.Millisecond}
-	concurrently(8, func(i int) { want(t, []*stampede.Cache[string]{a, b}[i%2], src, "k", "v1") })
+	concurrently(8, func(i int) { wantGetOrLoad(t, []*stampede.Cache[string]{a, b}[i%2], src, "k", "v1") })
 	if _, err := a.GetOrLoad(t.Context(), "fails", func(context.Context, *stampede.Load) (string, error) {
 		return "", errors.New("the database is down")
 	}); err == nil {
@@ -178,24 +180,24 @@ func TestAHealthyCacheLogsNothing(t *testing.T) {
 	call(ctx, b, "running")
 	awaitListener(t, s, "rl:{running}:n")
 	leave()
-	for range 20 { // the context ends at any moment of the search
+	for range 20 { // the deadline expires at a different step of the call each time
 		short, cancel := context.WithTimeout(t.Context(), 100*time.Microsecond)
 		_, _ = b.GetOrLoad(short, "running", untilCancelled)
 		cancel()
 	}
-	must(t, a.Close())
-	must(t, b.Close())
+	testkit.Must(t, a.Close())
+	testkit.Must(t, b.Close())
 	callers.Wait()
 	if text := log.String(); text != "" {
 		t.Errorf("the log is %q, want nothing", text)
 	}
 }
 
-// A loader whose claim cannot be renewed is not alone for much longer.
-func TestAClaimThatCannotBeRenewedIsLogged(t *testing.T) {
+// If a loader's claim cannot be renewed, it soon expires and a second loader may start. The log must say so.
+func TestErrorLog_ReportsFailedClaimRenewal(t *testing.T) {
 	s := newTestEnv(t)
 	allow := func(rule string) {
-		must(t, s.client().Do(t.Context(), "ACL", "SETUSER", "loader", "on", "nopass", "~*", "&*", "+@all", rule).Err())
+		testkit.Must(t, s.client().Do(t.Context(), "ACL", "SETUSER", "loader", "on", "nopass", "~*", "&*", "+@all", rule).Err())
 	}
 	allow("+@all")
 	client := redis.NewClient(&redis.Options{Addr: s.data.Addr(), Username: "loader", Password: "any"})
@@ -209,8 +211,8 @@ func TestAClaimThatCannotBeRenewedIsLogged(t *testing.T) {
 		allow("+@all")
 		return "v", nil
 	}, stampede.WithLockTTL(time.Second))
-	must(t, err)
+	testkit.Must(t, err)
 	if text := log.String(); !strings.Contains(text, "cannot record which process is loading") || !strings.Contains(text, "op=renew") {
-		t.Errorf("the log is %q, want what it means that the claim is not renewed", text)
+		t.Errorf("the log is %q, want a line about the failed renewal and its effect", text)
 	}
 }

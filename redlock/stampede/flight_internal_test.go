@@ -12,14 +12,16 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A caller must not get a value that may have been stored, and then invalidated, before it called.
-func TestCallersThatJoinTooLateRetry(t *testing.T) {
+// A flight is one load that the callers of a process share. A caller that joins it too late must retry, because the flight's
+// value may have been invalidated before that call began.
+func TestAwaitFlight_LateCallerRetries(t *testing.T) {
 	tests := map[string]struct {
 		phase   phase
-		loadSeq uint64 // of the load; the call's is 5
+		loadSeq uint64 // the sequence number of the load; the call has number 5
 		fenced  bool
 		retry   bool
 	}{
@@ -48,18 +50,14 @@ func TestCallersThatJoinTooLateRetry(t *testing.T) {
 	}
 }
 
-// newCache returns a Cache with its values at addr, a client of the same, and a lock node of its own.
+// newCache returns a Cache whose data server is at addr, and its client. The Cache has its own in-memory lock node.
 func newCache(t *testing.T, addr string) (*Cache[string], *redis.Client) {
 	t.Helper()
 	client := redis.NewClient(&redis.Options{Addr: addr})
 	locker, err := redlock.NewWithNodes([]quorum.Node{memnode.New("a", clock.Process())})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	c, err := New[string](client, locker)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(func() { c.Close(); locker.Close(); client.Close() })
 	return c, client
 }
@@ -68,9 +66,7 @@ func newCache(t *testing.T, addr string) (*Cache[string], *redis.Client) {
 func newUnreachableCache(t *testing.T) *Cache[string] {
 	t.Helper()
 	c, client := newCache(t, "127.0.0.1:1")
-	if err := client.Close(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, client.Close())
 	return c
 }
 
@@ -78,9 +74,9 @@ func answer(value string) Loader[string] {
 	return func(context.Context, *Load) (string, error) { return value, nil }
 }
 
-// An earlier search may still find what was stored before a change. Who calls after the change must not get that, even if
-// the new value has expired by then.
-func TestCallersAfterAChangeDoNotJoinAnEarlierSearch(t *testing.T) {
+// A lookup that is in flight may return the value from before a Put or an Invalidate. A caller that starts after that change
+// must not share the lookup, even if the new value has already expired.
+func TestGetOrLoad_DoesNotJoinLookupFromBeforeChange(t *testing.T) {
 	c, client := newCache(t, quorumtest.RedisServer(t).Addr())
 	changes := map[string]func(key string) error{
 		"Put":        func(key string) error { return c.Put(t.Context(), key, "newer", time.Minute) },
@@ -102,9 +98,7 @@ func TestCallersAfterAChangeDoNotJoinAnEarlierSearch(t *testing.T) {
 			c.mu.Lock()
 			c.flights[name] = search
 			c.mu.Unlock()
-			if err := change(name); err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, change(name))
 			client.Del(t.Context(), namesOf(DefaultPrefix, name).value)
 			if entry, err := c.GetOrLoad(t.Context(), name, answer("newest")); err != nil || entry.Value != "newest" {
 				t.Errorf("GetOrLoad = %+v, %v; want what is in the source now", entry, err)
@@ -113,8 +107,9 @@ func TestCallersAfterAChangeDoNotJoinAnEarlierSearch(t *testing.T) {
 	}
 }
 
-// A load that began before an invalidation fails after it. Who called in between gets the result of a new load.
-func TestAnErrorFromBeforeAnInvalidation(t *testing.T) {
+// A load starts, the key is invalidated, and then the load fails. A caller that arrives after the invalidation must get the
+// result of a new load, not the old load's error.
+func TestGetOrLoad_DoesNotShareErrorFromBeforeInvalidation(t *testing.T) {
 	addr := quorumtest.RedisServer(t).Addr()
 	c, _ := newCache(t, addr)
 	other, _ := newCache(t, addr)
@@ -130,9 +125,7 @@ func TestAnErrorFromBeforeAnInvalidation(t *testing.T) {
 		})
 	}()
 	<-begun
-	if err := other.Invalidate(t.Context(), "k"); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, other.Invalidate(t.Context(), "k"))
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -140,7 +133,7 @@ func TestAnErrorFromBeforeAnInvalidation(t *testing.T) {
 			t.Errorf("GetOrLoad = %+v, %v; want a new value", entry, err)
 		}
 	}()
-	await(t, "the second caller waits, too, or has its value", func() bool {
+	testkit.Eventually(t, "the second caller has joined the load or returned", func() bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		fl := c.flights["k"]
@@ -150,24 +143,23 @@ func TestAnErrorFromBeforeAnInvalidation(t *testing.T) {
 	<-done
 }
 
-// A value that could not be stored may have been invalidated during its load, so later callers must not get it.
-func TestResultsThatAreNotStoredAreFenced(t *testing.T) {
+// If a result cannot be stored, nobody has checked whether the key was invalidated during the load. The result is therefore
+// marked as fenced, so that callers who joined later do not get it.
+func TestLoadResult_IsFencedIfItCannotBeStored(t *testing.T) {
 	c := newUnreachableCache(t)
-	about, err := c.newTask(t.Context(), "k", nil, nil, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	request, err := c.newTask(t.Context(), "k", nil, nil, nil)
+	testkit.Must(t, err)
 	for name, end := range map[string]func(*Claim[string]) outcome[string]{
-		"a value":     func(cl *Claim[string]) outcome[string] { return c.storeLoaded(cl, about, &Load{}, "v") },
-		"ErrNotFound": func(cl *Claim[string]) outcome[string] { return c.storeNotFound(cl, about, ErrNotFound) },
+		"a value":     func(cl *Claim[string]) outcome[string] { return c.storeLoaded(cl, request, &Load{}, "v") },
+		"ErrNotFound": func(cl *Claim[string]) outcome[string] { return c.storeNotFound(cl, request, ErrNotFound) },
 		"ErrNotFound, without a claim": func(*Claim[string]) outcome[string] {
-			about := about
-			about.load = func(context.Context, *Load) (string, error) { return "", ErrNotFound }
-			return c.loadWithoutClaim(t.Context(), about)
+			request := request
+			request.load = func(context.Context, *Load) (string, error) { return "", ErrNotFound }
+			return c.loadWithoutClaim(t.Context(), request)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			cl := c.newClaim(t.Context(), about, nil)
+			cl := c.newClaim(t.Context(), request, nil)
 			defer cl.release(t.Context())
 			if out := end(cl); !out.fenced || out.retry {
 				t.Errorf("outcome %+v, want a fenced one", out)
@@ -176,12 +168,13 @@ func TestResultsThatAreNotStoredAreFenced(t *testing.T) {
 	}
 }
 
-// If the Cache is closed before the last key is decided, the batch is not loaded.
-func TestABatchIsNotLoadedAfterClose(t *testing.T) {
+// A batch waits until each of its keys is either found or claimed. If the Cache is closed before that, the batch loader is
+// not called.
+func TestBatch_IsNotLoadedAfterClose(t *testing.T) {
 	c := newUnreachableCache(t)
 	b := &batch[string]{ctx: t.Context(), cache: c, undecided: map[string]bool{"k": true}, members: []*member[string]{{}}}
 	b.load = func(context.Context, []*Load) (map[string]string, error) {
-		t.Error("loaded")
+		t.Error("the batch loader was called after Close")
 		return nil, nil
 	}
 	c.Close()
@@ -189,31 +182,29 @@ func TestABatchIsNotLoadedAfterClose(t *testing.T) {
 	c.wg.Wait()
 }
 
-// Most loaders only say that their context has ended. If that is because their Cache is closed, the source has not failed:
-// other processes load at once, whatever the error TTL is.
-func TestCloseIsNoFailureOfTheSource(t *testing.T) {
+// When Close cancels a load, most loaders return just context.Canceled. That must not be cached as a failed load: other
+// processes can load immediately, regardless of WithErrorTTL.
+func TestClose_CanceledLoadIsNotCachedAsError(t *testing.T) {
 	c, client := newCache(t, quorumtest.RedisServer(t).Addr())
-	about, err := c.newTask(t.Context(), "k", nil, []CallOption{WithErrorTTL(time.Minute)}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cl := c.newClaim(t.Context(), about, nil)
+	request, err := c.newTask(t.Context(), "k", nil, []CallOption{WithErrorTTL(time.Minute)}, nil)
+	testkit.Must(t, err)
+	cl := c.newClaim(t.Context(), request, nil)
 	defer cl.release(t.Context())
-	if out, mine := c.writeClaim(t.Context(), about, cl, ""); !mine {
+	if out, mine := c.writeClaim(t.Context(), request, cl, ""); !mine {
 		t.Fatalf("the claim is refused: %+v", out)
 	}
 	c.cancel(ErrClosed) // as Close does
-	if out := c.loadFailed(cl, about, context.Canceled); !errors.Is(out.err, ErrClosed) {
+	if out := c.loadFailed(cl, request, context.Canceled); !errors.Is(out.err, ErrClosed) {
 		t.Errorf("outcome %+v, want ErrClosed", out)
 	}
-	if n := client.Exists(t.Context(), about.names.claim, about.names.failed).Val(); n != 0 {
-		t.Errorf("%d keys keep others from loading", n)
+	if n := client.Exists(t.Context(), request.names.claim, request.names.failed).Val(); n != 0 {
+		t.Errorf("%d claim or failure keys are left, which would keep other processes from loading", n)
 	}
 }
 
-// Without the data server, a batch loads its other keys while one of them is being loaded for somebody else. Otherwise two
-// batches could wait for each other.
-func TestABatchDoesNotWaitForAnotherLoad(t *testing.T) {
+// While the data server is unreachable, a batch loads its other keys even if another caller is already loading one of them.
+// Otherwise two batches could deadlock, each waiting for the other.
+func TestGetOrLoadMany_DoesNotWaitForOverlappingLocalLoad(t *testing.T) {
 	c := newUnreachableCache(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
@@ -230,6 +221,6 @@ func TestABatchDoesNotWaitForAnotherLoad(t *testing.T) {
 		return values, nil
 	})
 	if err != nil || len(found) != 2 {
-		t.Errorf("%v, %v; want both values", found, err)
+		t.Errorf("GetOrLoadMany = %v, %v; want both values", found, err)
 	}
 }

@@ -7,11 +7,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/stampede"
 )
 
-// A loader that needs its own value would wait for itself until the load timeout.
-func TestALoaderThatNeedsItsOwnValue(t *testing.T) {
+// A loader that asks for its own key, directly or indirectly, would wait for itself until the load timeout. The inner call
+// must fail immediately with a ConfigError that names the cycle.
+func TestGetOrLoad_DetectsLoaderCycle(t *testing.T) {
 	s := newTestEnv(t)
 	c, other := s.cache(), s.cache(stampede.WithPrefix("other:"))
 	get := func(c *stampede.Cache[string], key string, load stampede.Loader[string]) stampede.Loader[string] {
@@ -71,15 +73,16 @@ func TestALoaderThatNeedsItsOwnValue(t *testing.T) {
 	}
 }
 
-// A loader may read its old value, load the same key of another cache, and start what asks for its key later.
-func TestWhatLoadersMayAsk(t *testing.T) {
+// These are not cycles: a loader may read the old value of its key, load the same key in another Cache, and start a
+// goroutine that asks for the key after the loader has returned.
+func TestGetOrLoad_AllowsNestedCallsThatAreNotCycles(t *testing.T) {
 	s := newTestEnv(t)
 	c, other := s.cache(), s.cache(stampede.WithPrefix("other:"))
 	src := &source{}
-	must(t, c.Put(t.Context(), "k", "old", time.Hour))
+	testkit.Must(t, c.Put(t.Context(), "k", "old", time.Hour))
 	returned, later := make(chan struct{}), make(chan string, 1)
 	entry, err := c.Refresh(t.Context(), "k", func(ctx context.Context, _ *stampede.Load) (string, error) {
-		want(t, c, src, "k", "old")
+		wantGetOrLoad(t, c, src, "k", "old")
 		if entry, err := other.GetOrLoad(ctx, "k", src.load); err != nil || entry.Value != "v1" {
 			t.Errorf("the other cache has %+v, %v; want v1", entry, err)
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/memnode"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/stampede"
 )
@@ -52,7 +53,7 @@ func (s *testEnv) locker(opts ...redlock.Option) *redlock.Locker {
 		nodes[i] = node.Connect()
 	}
 	l, err := redlock.NewWithNodes(nodes, append([]redlock.Option{redlock.WithClock(s.clock)}, opts...)...)
-	must(s.t, err)
+	testkit.Must(s.t, err)
 	s.t.Cleanup(func() { l.Close() })
 	return l
 }
@@ -73,7 +74,7 @@ func (s *testEnv) cache(opts ...stampede.Option) *stampede.Cache[string] {
 func cacheOn(t *testing.T, client redis.UniversalClient, l *redlock.Locker, opts ...stampede.Option) *stampede.Cache[string] {
 	t.Helper()
 	c, err := stampede.New[string](client, l, opts...)
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { c.Close() })
 	return c
 }
@@ -89,7 +90,7 @@ func (s *testEnv) checkTTLs() {
 	}
 }
 
-// A source counts its loads, and how many run at the same time.
+// A source is a fake database. It counts its loads, and the most that ran at the same time.
 type source struct {
 	loads, now, most atomic.Int64
 	slow             time.Duration
@@ -121,7 +122,7 @@ type result struct {
 	err error
 }
 
-// waiting calls GetOrLoad for the key k, and returns once that waits for another process.
+// waiting calls GetOrLoad for the key "k" in a goroutine, and returns once that call waits for another process's load.
 func (s *testEnv) waiting(c *stampede.Cache[string], load stampede.Loader[string]) <-chan result {
 	s.t.Helper()
 	got := make(chan result, 1)
@@ -133,7 +134,7 @@ func (s *testEnv) waiting(c *stampede.Cache[string], load stampede.Loader[string
 	return got
 }
 
-// A blockedLoad is a load of the key k that has begun, and ends when the test says so.
+// A blockedLoad is a running load of the key "k" whose loader blocks until the test calls end.
 type blockedLoad struct{ answer, got chan result }
 
 func newBlockedLoad(t *testing.T, c *stampede.Cache[string], opts ...stampede.CallOption) blockedLoad {
@@ -151,19 +152,10 @@ func newBlockedLoad(t *testing.T, c *stampede.Cache[string], opts ...stampede.Ca
 	return l
 }
 
-// end ends the load, and returns what its caller got.
+// end makes the loader return value and err, and returns the result of its GetOrLoad call.
 func (l blockedLoad) end(value string, err error) result {
 	l.answer <- result{stampede.Entry[string]{Value: value}, err}
 	return <-l.got
-}
-
-var await = stampede.Await
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // concurrently calls call from n goroutines at the same time, and waits for them.
@@ -199,4 +191,32 @@ func (c *roundTripCounter) ProcessPipelineHook(next redis.ProcessPipelineHook) r
 		c.commands.Add(int64(len(cmds)))
 		return next(ctx, cmds)
 	}
+}
+
+// wantGetOrLoad fails the test unless GetOrLoad returns the given value.
+func wantGetOrLoad(t *testing.T, c *stampede.Cache[string], src *source, key, value string) {
+	t.Helper()
+	entry, err := c.GetOrLoad(t.Context(), key, src.load)
+	if err != nil || entry.Value != value {
+		t.Errorf("GetOrLoad(%q) = %q, %v; want %q", key, entry.Value, err, value)
+	}
+}
+
+// awaitListener blocks until the Pub/Sub channel has a subscriber.
+func awaitListener(t *testing.T, s *testEnv, channel string) {
+	t.Helper()
+	client := s.client()
+	testkit.Eventually(t, "a waiter has subscribed", func() bool {
+		return client.PubSubNumSub(t.Context(), channel).Val()[channel] > 0
+	})
+}
+
+// mustLock claims an unclaimed key. It may have to wait for a lock node that is still processing an earlier release.
+func mustLock(t *testing.T, c *stampede.Cache[string], key string) *stampede.Claim[string] {
+	t.Helper()
+	decision, claim, err := c.Lock(t.Context(), key, time.Minute)
+	if decision != stampede.ToLoad || err != nil {
+		t.Fatalf("Lock(%q) = %v, %v; want LOAD", key, decision, err)
+	}
+	return claim
 }

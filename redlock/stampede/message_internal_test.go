@@ -8,8 +8,9 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// What was made in another database, or may have been, only makes a waiter read again.
-func TestMessagesOfOtherDatabases(t *testing.T) {
+// Pub/Sub channels are shared by all Redis databases. A value or error that may come from another database is downgraded to
+// msgStored, which only makes the waiter read its own database again.
+func TestDecodeMessage_IgnoresResultsFromOtherDatabases(t *testing.T) {
 	blob := frame{mark: 7, fresh: time.Minute, hard: time.Minute, delta: time.Second, payload: []byte("v")}.encode()
 	failed := func(database int) message {
 		return message{kind: msgFailed, body: []byte(failure{reason: "boom (again)\nand again", database: database}.String())}
@@ -19,25 +20,25 @@ func TestMessagesOfOtherDatabases(t *testing.T) {
 		database  int // of the waiter
 		want      byte
 	}{
-		"a value of the waiter's database":          {valueMessage(blob, 0), 0, msgValue},
-		"a value of its database with a number":     {valueMessage(blob, 5), 5, msgValue},
-		"a value of another one":                    {valueMessage(blob, 1), 0, msgStored},
-		"a value of an earlier version":             {message{kind: msgValue, body: blob}, 0, msgStored},
-		"a value of an unknown database":            {valueMessage(blob, unknownDatabase), 0, msgStored},
-		"a value, and nobody knows the database":    {valueMessage(blob, unknownDatabase), unknownDatabase, msgStored},
-		"no value":                                  {message{kind: msgValue, body: []byte("short")}, 0, msgStored},
-		"an error of the waiter's database":         {failed(0), 0, msgFailed},
-		"an error of another one":                   {failed(1), 0, msgStored},
-		"an error of an earlier version":            {message{kind: msgFailed, body: []byte("boom")}, 0, msgStored},
-		"an error, and nobody knows the database":   {failed(unknownDatabase), unknownDatabase, msgStored},
-		"not found, as an early version told it":    {message{kind: 'N'}, 0, 'N'},
-		"an invalidation, from whichever database":  {message{kind: msgInvalidated}, 3, msgInvalidated},
-		"a value that is too large to be announced": {valueMessage(make([]byte, maxAnnounced+1), 1), 0, msgStored},
+		"a value of the waiter's database":             {valueMessage(blob, 0), 0, msgValue},
+		"a value of the waiter's non-zero database":    {valueMessage(blob, 5), 5, msgValue},
+		"a value of another database":                  {valueMessage(blob, 1), 0, msgStored},
+		"a value of an earlier version":                {message{kind: msgValue, body: blob}, 0, msgStored},
+		"a value of an unknown database":               {valueMessage(blob, unknownDatabase), 0, msgStored},
+		"a value, and nobody knows the database":       {valueMessage(blob, unknownDatabase), unknownDatabase, msgStored},
+		"no value":                                     {message{kind: msgValue, body: []byte("short")}, 0, msgStored},
+		"an error of the waiter's database":            {failed(0), 0, msgFailed},
+		"an error of another database":                 {failed(1), 0, msgStored},
+		"an error of an earlier version":               {message{kind: msgFailed, body: []byte("boom")}, 0, msgStored},
+		"an error, and nobody knows the database":      {failed(unknownDatabase), unknownDatabase, msgStored},
+		"not found, in the format of an early version": {message{kind: 'N'}, 0, 'N'},
+		"an invalidation, from whichever database":     {message{kind: msgInvalidated}, 3, msgInvalidated},
+		"a value that is too large to be announced":    {valueMessage(make([]byte, maxAnnounced+1), 1), 0, msgStored},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			if got := decodeMessage(string(tc.announced.encode()), tc.database); got.kind != tc.want {
-				t.Errorf("the waiter reads %c, want %c", got.kind, tc.want)
+				t.Errorf("decodeMessage() has kind %c, want %c", got.kind, tc.want)
 			}
 		})
 	}
@@ -45,11 +46,11 @@ func TestMessagesOfOtherDatabases(t *testing.T) {
 		t.Errorf("earlier versions read %+v, %v; want the value and its mark", got, err)
 	}
 	if got := parseFailure(string(failed(0).body)).reason; got != "boom (again)\nand again" {
-		t.Errorf("the reason is %q", got)
+		t.Errorf("the reason is %q, want the loader's error text unchanged", got)
 	}
 }
 
-func TestDatabaseOfClients(t *testing.T) {
+func TestDatabaseOf_FindsDatabaseNumberOfEachClientType(t *testing.T) {
 	type wrapped struct{ *redis.Client }
 	type hidden struct{ redis.UniversalClient }
 	single := redis.NewClient(&redis.Options{DB: 4})
@@ -57,12 +58,12 @@ func TestDatabaseOfClients(t *testing.T) {
 		client redis.UniversalClient
 		want   int
 	}{
-		"one server":                   {single, 4},
-		"one server, in a wrapper":     {wrapped{single}, 4},
-		"one server, hidden":           {hidden{single}, unknownDatabase},
-		"Sentinel":                     {redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "m", DB: 3}), 3},
-		"a Cluster":                    {redis.NewClusterClient(&redis.ClusterOptions{}), 0},
-		"a Cluster that sets it later": {redis.NewClusterClient(&redis.ClusterOptions{OnConnect: func(context.Context, *redis.Conn) error { return nil }}), unknownDatabase},
+		"one server":                      {single, 4},
+		"one server, in a wrapper":        {wrapped{single}, 4},
+		"one server, behind an interface": {hidden{single}, unknownDatabase},
+		"Sentinel":                        {redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "m", DB: 3}), 3},
+		"a Cluster":                       {redis.NewClusterClient(&redis.ClusterOptions{}), 0},
+		"a Cluster with OnConnect, which may select a database": {redis.NewClusterClient(&redis.ClusterOptions{OnConnect: func(context.Context, *redis.Conn) error { return nil }}), unknownDatabase},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {

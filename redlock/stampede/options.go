@@ -219,7 +219,7 @@ func (o loadOption) applyCall(s *settings) { o(s) }
 //
 // The age of a value follows from its TTL on the server, so no client's clock matters. The server's clock does matter:
 //
-//	server clock   values, errors and claims of crashed loaders     running loads          case of TestProveClocks
+//	server clock   values, errors and claims of crashed loaders     running loads          case of TestProveServerClock_CacheSurvivesStepsAndDrift
 //	steps back     expire at once, or late by at most the step      continue               a step back and ...
 //	steps ahead    expire at once, or early by the step             may start once more    a step forward
 //	runs slow      expire late by the time that the clock loses     continue               a slow clock

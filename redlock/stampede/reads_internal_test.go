@@ -17,12 +17,13 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A heldNode is a client hook that plays the data server. Every key has the same value. A pipeline reads the value when it
-// is sent, but gets its reply only when the test releases it.
-type heldNode struct {
+// A fakeServer is a go-redis hook that acts as the data server. Every key has the same value. A pipeline reads the value
+// when it is sent, but gets its reply only when the test releases it.
+type fakeServer struct {
 	mu    sync.Mutex
 	value string
 	held  []heldTrip
@@ -33,10 +34,10 @@ type heldTrip struct {
 	reply    chan error
 }
 
-func (*heldNode) DialHook(next redis.DialHook) redis.DialHook          { return next }
-func (*heldNode) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+func (*fakeServer) DialHook(next redis.DialHook) redis.DialHook          { return next }
+func (*fakeServer) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
 
-func (h *heldNode) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+func (h *fakeServer) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder) error {
 		h.mu.Lock()
 		blob := frame{fresh: time.Hour, hard: time.Hour, payload: []byte(h.value)}.encode()
@@ -63,14 +64,14 @@ func (h *heldNode) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessP
 	}
 }
 
-func (h *heldNode) set(value string) {
+func (h *fakeServer) set(value string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.value = value
 }
 
 // take returns the round trips that were sent since the last call.
-func (h *heldNode) take() []heldTrip {
+func (h *fakeServer) take() []heldTrip {
 	synctest.Wait()
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -80,7 +81,7 @@ func (h *heldNode) take() []heldTrip {
 }
 
 // hang withholds the replies to the round trips in flight, even from replyToAll, until release is called.
-func (h *heldNode) hang() (release func()) {
+func (h *fakeServer) hang() (release func()) {
 	held := h.take()
 	return func() {
 		for _, trip := range held {
@@ -90,7 +91,7 @@ func (h *heldNode) hang() (release func()) {
 }
 
 // replyToAll ends round trips with err until no more are sent, and returns how many commands each had.
-func (h *heldNode) replyToAll(err error) (commands []int) {
+func (h *fakeServer) replyToAll(err error) (commands []int) {
 	for held := h.take(); len(held) > 0; held = h.take() {
 		for _, trip := range held {
 			commands = append(commands, trip.commands)
@@ -107,23 +108,19 @@ func noDial(context.Context, string, string) (net.Conn, error) {
 func rawCache(t *testing.T, client redis.UniversalClient) *Cache[[]byte] {
 	t.Helper()
 	locker, err := redlock.NewWithNodes([]quorum.Node{memnode.New("a", clock.Process())}, redlock.WithClock(clock.Process()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	c, err := New[[]byte](client, locker, WithCodec(Raw[[]byte]()), WithClock(clock.Process()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(func() { c.Close(); locker.Close(); client.Close() })
 	return c
 }
 
-// withHeldNode runs test in a synctest bubble, with a Cache whose data server has the value "old".
-func withHeldNode(t *testing.T, test func(*testing.T, *Cache[[]byte], *heldNode)) {
+// withFakeServer runs test in a synctest bubble, with a Cache whose data server has the value "old".
+func withFakeServer(t *testing.T, test func(*testing.T, *Cache[[]byte], *fakeServer)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		// The address is never dialed. It is numeric because go-redis looks up host names, which a bubble does not allow.
-		node, client := &heldNode{value: "old"}, redis.NewClient(&redis.Options{Addr: "127.0.0.1:0", Dialer: noDial})
+		node, client := &fakeServer{value: "old"}, redis.NewClient(&redis.Options{Addr: "127.0.0.1:0", Dialer: noDial})
 		client.AddHook(node)
 		c := rawCache(t, client)
 		defer node.replyToAll(nil)
@@ -158,8 +155,8 @@ func wantValue(t *testing.T, got <-chan result[[]byte], want string) []byte {
 	return r.value
 }
 
-func TestSharedReadIsNotJoinedOnceSent(t *testing.T) {
-	withHeldNode(t, func(t *testing.T, c *Cache[[]byte], node *heldNode) {
+func TestSharedRead_IsNotJoinedAfterItIsSent(t *testing.T) {
+	withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
 		direct, shared := startGet(t.Context(), c, "k"), startGet(t.Context(), c, "k")
 		node.set("new")
 		later := startGet(t.Context(), c, "k")
@@ -170,8 +167,8 @@ func TestSharedReadIsNotJoinedOnceSent(t *testing.T) {
 	})
 }
 
-func TestSharedReadGivesEachCallerItsOwnBytes(t *testing.T) {
-	withHeldNode(t, func(t *testing.T, c *Cache[[]byte], node *heldNode) {
+func TestSharedRead_GivesEachCallerItsOwnBytes(t *testing.T) {
+	withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
 		occupySenders(t.Context(), c)
 		var callers []<-chan result[[]byte]
 		for range 10 {
@@ -189,8 +186,8 @@ func TestSharedReadGivesEachCallerItsOwnBytes(t *testing.T) {
 	})
 }
 
-func TestSharedReadOutlivesItsFirstCaller(t *testing.T) {
-	withHeldNode(t, func(t *testing.T, c *Cache[[]byte], node *heldNode) {
+func TestSharedRead_SurvivesCancellationOfFirstCaller(t *testing.T) {
+	withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
 		occupySenders(t.Context(), c)
 		ctx, cancel := context.WithCancelCause(t.Context())
 		first, second, shutdown := startGet(ctx, c, "k"), startGet(t.Context(), c, "k"), errors.New("shutdown")
@@ -203,8 +200,8 @@ func TestSharedReadOutlivesItsFirstCaller(t *testing.T) {
 	})
 }
 
-func TestSharedReadIsNotStartedWithACanceledContext(t *testing.T) {
-	withHeldNode(t, func(t *testing.T, c *Cache[[]byte], node *heldNode) {
+func TestSharedRead_IsNotStartedWithCanceledContext(t *testing.T) {
+	withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
 		startGet(t.Context(), c, "k")
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
@@ -217,8 +214,8 @@ func TestSharedReadIsNotStartedWithACanceledContext(t *testing.T) {
 	})
 }
 
-func TestSharedReadThatIsStalledIsBypassed(t *testing.T) {
-	withHeldNode(t, func(t *testing.T, c *Cache[[]byte], node *heldNode) {
+func TestSharedRead_IsBypassedWhenStalled(t *testing.T) {
+	withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
 		occupySenders(t.Context(), c)
 		defer node.hang()()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -234,8 +231,8 @@ func TestSharedReadThatIsStalledIsBypassed(t *testing.T) {
 	})
 }
 
-func TestSharedReadFailsWithTheDataNode(t *testing.T) {
-	withHeldNode(t, func(t *testing.T, c *Cache[[]byte], node *heldNode) {
+func TestSharedRead_QueuedCallersGetServerErrorImmediately(t *testing.T) {
+	withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
 		occupySenders(t.Context(), c)
 		first, second, timeout := startGet(t.Context(), c, "k"), startGet(t.Context(), c, "k"), errors.New("i/o timeout")
 		if trips := len(node.replyToAll(timeout)); trips != 1+maxSenders {
@@ -252,8 +249,8 @@ func TestSharedReadFailsWithTheDataNode(t *testing.T) {
 	})
 }
 
-func TestSharedReadsDoNotDelayClaims(t *testing.T) {
-	withHeldNode(t, func(t *testing.T, c *Cache[[]byte], node *heldNode) {
+func TestSharedRead_DoesNotDelayClaimRenewal(t *testing.T) {
+	withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
 		occupySenders(t.Context(), c)
 		defer node.hang()()
 		c.data.renew(t.Context(), namesOf("", "other"), "id", time.Second, func(bool, error) {})
@@ -263,13 +260,13 @@ func TestSharedReadsDoNotDelayClaims(t *testing.T) {
 	})
 }
 
-func TestSharedReadsLimitTheSizeOfAReply(t *testing.T) {
+func TestSharedRead_LimitsReplySize(t *testing.T) {
 	for name, tc := range map[string]struct{ size, keys, most int }{
 		"small values": {size: 1, keys: 2 * firstChunkSize, most: firstChunkSize},
 		"large values": {size: maxRequestBytes / 2, keys: 8, most: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withHeldNode(t, func(t *testing.T, c *Cache[[]byte], node *heldNode) {
+			withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
 				node.set(strings.Repeat("x", tc.size))
 				startGet(t.Context(), c, "k")
 				node.replyToAll(nil)
@@ -284,8 +281,8 @@ func TestSharedReadsLimitTheSizeOfAReply(t *testing.T) {
 	}
 }
 
-func TestSharedReadsEndWithClose(t *testing.T) {
-	withHeldNode(t, func(t *testing.T, c *Cache[[]byte], node *heldNode) {
+func TestSharedRead_CloseWaitsForReadInFlight(t *testing.T) {
+	withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
 		startGet(t.Context(), c, "k")
 		shared, closed := startGet(t.Context(), c, "k"), make(chan struct{})
 		go func() { c.Close(); close(closed) }()
@@ -306,7 +303,7 @@ func TestSharedReadsEndWithClose(t *testing.T) {
 	})
 }
 
-func TestSharedReadHonorsItsContextWhileAClusterHangs(t *testing.T) {
+func TestSharedRead_HonorsContextWhileClusterHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		end := make(chan struct{})
 		defer close(end)

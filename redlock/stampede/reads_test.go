@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// Callers share reads, but none that was sent before they began.
-func TestSharedReadsAreCurrent(t *testing.T) {
+// Concurrent callers share one GET, but never a GET that was sent before their call began. A Get therefore always sees a Put
+// that has already returned.
+func TestSharedRead_NeverReturnsOutdatedValue(t *testing.T) {
 	s := newTestEnv(t)
 	client, counter := s.client(), new(roundTripCounter)
 	client.AddHook(counter)
@@ -33,6 +34,6 @@ func TestSharedReadsAreCurrent(t *testing.T) {
 		}
 	})
 	if commands := counter.commands.Load(); commands > reads.Load() {
-		t.Errorf("%d commands for %d reads, want at most half of the two that one takes alone", commands, reads.Load())
+		t.Errorf("%d commands for %d reads, want at most one per read (an unshared read takes two)", commands, reads.Load())
 	}
 }

@@ -14,9 +14,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/redisscript/scripttest"
 )
 
-// Redis does not roll back, so a script that fails, because its user may not run one of its commands, must not have written.
-// No script touches a key that it does not declare.
-func TestAScriptThatFailsWritesNothing(t *testing.T) {
+// Redis does not roll back a script. If a script fails because the ACL denies one of its commands, it must have written
+// nothing. The test also checks that no script accesses an undeclared key.
+func TestScripts_WriteNothingWhenACommandIsDenied(t *testing.T) {
 	admin := redis.NewClient(&redis.Options{Addr: quorumtest.RedisServer(t).Addr()})
 	t.Cleanup(func() { _ = admin.Close() })
 	n := namesOf(DefaultPrefix, "k")
@@ -46,7 +46,7 @@ func TestAScriptThatFailsWritesNothing(t *testing.T) {
 	for name, call := range calls {
 		t.Run(name, func(t *testing.T) {
 			prepare := func() error {
-				forgotten := admin.ScriptFlush(t.Context()).Err() // so the server has to get them again
+				forgotten := admin.ScriptFlush(t.Context()).Err() // so that the client has to send the script again
 				return errors.Join(forgotten, admin.MSet(t.Context(), n.claim, "5-mine", n.failed, "an older error").Err())
 			}
 			scripttest.AllOrNothing(t, admin, prepare, func(ctx context.Context, c *redis.Client) error { return call(ctx, newData(c)) })

@@ -6,15 +6,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/stampede"
 )
 
-// While an old value is served, each process asks for the lock a few times a second, however often it is called.
-func TestOldValuesCostFewLocks(t *testing.T) {
+// While a stale value is served, each process tries to acquire the reload lock only a few times a second, however many calls
+// it gets.
+func TestWithStale_LimitsRateOfLockAttempts(t *testing.T) {
 	tests := map[string]func(t *testing.T, other *stampede.Cache[string]) stampede.Loader[string]{
 		"somebody else loads": func(t *testing.T, other *stampede.Cache[string]) stampede.Loader[string] {
 			_, claim, err := other.Lock(t.Context(), "k", 0)
-			must(t, err)
+			testkit.Must(t, err)
 			t.Cleanup(func() { _ = claim.Fail(context.Background(), errors.New("the test is over")) })
 			return (&source{}).load
 		},
@@ -28,7 +30,7 @@ func TestOldValuesCostFewLocks(t *testing.T) {
 			opts := []stampede.Option{stampede.WithTTL(time.Millisecond), stampede.WithStale(time.Minute)}
 			l := s.locker()
 			c := cacheOn(t, s.client(), l, append(opts, stampede.WithHooks(stampede.Hooks{Error: func(stampede.ErrorEvent) {}}))...)
-			must(t, c.Put(t.Context(), "k", "old", 0))
+			testkit.Must(t, c.Put(t.Context(), "k", "old", 0))
 			time.Sleep(5 * time.Millisecond)
 			load := begin(t, s.cache(opts...))
 			began, before, calls := time.Now(), l.Stats().Attempts, 0
@@ -43,4 +45,50 @@ func TestOldValuesCostFewLocks(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestWithStale_ServesOldValueWhileReloading(t *testing.T) {
+	s := newTestEnv(t)
+	c := s.cache(stampede.WithTTL(20*time.Millisecond), stampede.WithStale(time.Minute), stampede.WithEarlyRefresh(0))
+	src := &source{}
+	wantGetOrLoad(t, c, src, "k", "v1")
+	client := s.client()
+	testkit.Eventually(t, "the value is stale", func() bool { return client.PTTL(t.Context(), "rl:{k}:v").Val() <= time.Minute-time.Millisecond })
+	hold := make(chan struct{})
+	slow := func(_ context.Context, l *stampede.Load) (string, error) {
+		if !l.Stale {
+			t.Error("Load.Stale = false, want true")
+		}
+		<-hold
+		return "v2", nil
+	}
+	for range 3 { // these calls must not wait for the load
+		entry, err := c.GetOrLoad(t.Context(), "k", slow)
+		if err != nil || entry.Value != "v1" || entry.Source != stampede.Stale {
+			t.Errorf("GetOrLoad = %+v, %v; want v1, stale", entry, err)
+		}
+	}
+	close(hold)
+	testkit.Eventually(t, "the new value is stored", func() bool {
+		entry, _, _ := c.Get(t.Context(), "k")
+		return entry.Value == "v2"
+	})
+}
+
+func TestWithStaleIfError_ServesOldValueWhenLoadFails(t *testing.T) {
+	s := newTestEnv(t)
+	c := s.cache(stampede.WithTTL(5*time.Millisecond), stampede.WithStaleIfError(time.Minute))
+	src := &source{}
+	wantGetOrLoad(t, c, src, "k", "v1")
+	client := s.client()
+	testkit.Eventually(t, "the value has expired", func() bool { return client.PTTL(t.Context(), "rl:{k}:v").Val() < time.Minute-time.Millisecond })
+	fails := &source{answer: func(int64) (string, error) { return "", errors.New("boom") }}
+	entry, err := c.GetOrLoad(t.Context(), "k", fails.load)
+	if err != nil || entry.Value != "v1" || entry.Source != stampede.Stale {
+		t.Errorf("GetOrLoad = %+v, %v; want v1, stale", entry, err)
+	}
+	if n := fails.loads.Load(); n != 1 {
+		t.Errorf("%d loads, want 1, because the caller waits for the reload before it gets the stale value", n)
+	}
+	wantGetOrLoad(t, c, &source{answer: func(int64) (string, error) { return "v2", nil }}, "k", "v2")
 }

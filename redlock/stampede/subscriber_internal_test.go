@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // A fastClock runs 20 times as fast as the real one.
@@ -23,57 +24,57 @@ type fastTimer struct{ clock.Timer }
 
 func (t fastTimer) Reset(d time.Duration) bool { return t.Timer.Reset(d / 20) }
 
-// A forgottenConn is a connection that a firewall forgets: what is sent is lost, and nothing comes back.
-type forgottenConn struct {
+// A blackholeConn simulates a connection that a firewall has silently dropped: writes are lost, and nothing is received.
+type blackholeConn struct {
 	net.Conn
-	forgotten *atomic.Int64 // how many connections are
-	number    int64
+	dropped *atomic.Int64 // connections with a number up to this one are dropped
+	number  int64
 }
 
-func (c *forgottenConn) Write(p []byte) (int, error) {
-	if c.number <= c.forgotten.Load() {
+func (c *blackholeConn) Write(p []byte) (int, error) {
+	if c.number <= c.dropped.Load() {
 		return len(p), nil
 	}
 	return c.Conn.Write(p)
 }
 
-func (c *forgottenConn) Read(p []byte) (int, error) {
+func (c *blackholeConn) Read(p []byte) (int, error) {
 	for {
 		n, err := c.Conn.Read(p)
-		if err != nil || c.number > c.forgotten.Load() {
+		if err != nil || c.number > c.dropped.Load() {
 			return n, err
 		}
 	}
 }
 
-// A subscriber notices that its connection is dead although nothing says so, and listens on another one.
-func TestSubscriberLeavesADeadConnection(t *testing.T) {
+// A subscriber detects a connection that was dropped without an error, and subscribes again on a new one.
+func TestSubscriber_ReplacesSilentlyDroppedConnection(t *testing.T) {
 	addr := quorumtest.RedisServer(t).Addr()
 	publisher := redis.NewClient(&redis.Options{Addr: addr})
 	t.Cleanup(func() { publisher.Close() })
 	tests := map[string]func(s *subscriber) *listener{
-		"with a new listener":      func(s *subscriber) *listener { return s.listen("b") },
-		"with an old listener":     func(*subscriber) *listener { return nil },
-		"with one that comes late": func(s *subscriber) *listener { time.Sleep(300 * time.Millisecond); return s.listen("b") },
+		"with a new listener":  func(s *subscriber) *listener { return s.listen("b") },
+		"with an old listener": func(*subscriber) *listener { return nil },
+		"with a late listener": func(s *subscriber) *listener { time.Sleep(300 * time.Millisecond); return s.listen("b") },
 	}
 	for name, listen := range tests {
 		t.Run(name, func(t *testing.T) {
-			var dialed, forgotten atomic.Int64
+			var dialed, dropped atomic.Int64
 			client := redis.NewClient(&redis.Options{Addr: addr, Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
 				nc, err := new(net.Dialer).DialContext(ctx, network, addr)
-				return &forgottenConn{nc, &forgotten, dialed.Add(1)}, err
+				return &blackholeConn{nc, &dropped, dialed.Add(1)}, err
 			}})
 			t.Cleanup(func() { client.Close() })
 			s := newSubscriber(client, fastClock{clock.Process()})
 			defer s.close()
 			l := s.listen("a")
 			l.awaitConfirmed(t.Context(), 100*time.Second)
-			forgotten.Store(dialed.Load())
+			dropped.Store(dialed.Load())
 			if another := listen(s); another != nil {
 				l.stop()
 				l = another
 			}
-			await(t, "it hears something", func() bool {
+			testkit.Eventually(t, "the listener receives a message", func() bool {
 				publisher.Publish(t.Context(), l.channel, "X")
 				return len(l.messages) > 0
 			})
@@ -82,7 +83,7 @@ func TestSubscriberLeavesADeadConnection(t *testing.T) {
 }
 
 // While the server replies, the subscriber keeps its connection.
-func TestProveSubscriberKeepsAGoodConnection(t *testing.T) {
+func TestProveSubscriber_KeepsHealthyConnection(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	client := redis.NewClient(&redis.Options{Addr: server.Addr()})
 	t.Cleanup(func() { client.Close() })
@@ -95,6 +96,46 @@ func TestProveSubscriberKeepsAGoodConnection(t *testing.T) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if l.topic.confirmed != confirmed {
-		t.Error("it has left a good connection")
+		t.Error("the subscriber replaced a healthy connection")
 	}
+}
+
+// A subscriber receives announcements again after its connection was cut, and unsubscribes from channels without
+// listeners.
+func TestSubscriber_ResubscribesAfterDisconnect(t *testing.T) {
+	client := redis.NewClient(&redis.Options{Addr: quorumtest.RedisServer(t).Addr()})
+	t.Cleanup(func() { client.Close() })
+	s := newSubscriber(client, clock.Process())
+	defer s.close()
+	l := s.listen("a")
+	for round := range 3 {
+		l.awaitConfirmed(t.Context(), 10*time.Second)
+		testkit.Must(t, client.Publish(t.Context(), "a", "Xhello").Err())
+		select {
+		case m := <-l.messages:
+			if m.kind != msgInvalidated || string(m.body) != "hello" {
+				t.Errorf("round %d: got message %c%s", round, m.kind, m.body)
+			}
+		case <-time.After(10 * time.Second):
+			t.Fatalf("round %d: no message", round)
+		}
+		s.mu.Lock()
+		before := l.topic.confirmed
+		s.mu.Unlock()
+		testkit.Must(t, client.ClientKillByFilter(t.Context(), "TYPE", "pubsub").Err())
+		testkit.Eventually(t, "the subscriber has noticed the disconnect", func() bool {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			return l.topic.confirmed != before
+		})
+	}
+	l.stop()
+	s.mu.Lock()
+	if len(s.topics) != 0 {
+		t.Errorf("there are listeners for %v, want none", s.topics)
+	}
+	s.mu.Unlock()
+	testkit.Eventually(t, "the server has no subscriber", func() bool {
+		return client.PubSubNumSub(t.Context(), "a").Val()["a"] == 0
+	})
 }

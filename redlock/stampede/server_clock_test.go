@@ -3,7 +3,6 @@ package stampede_test
 import (
 	"context"
 	"errors"
-	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/clockshim"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/stampede"
 )
 
@@ -19,24 +19,24 @@ func newClockEnv(t *testing.T) (*testEnv, *clockshim.Clock) {
 	t.Helper()
 	dir := t.TempDir()
 	library, err := clockshim.Build(t.Context(), dir)
-	if (errors.Is(err, clockshim.ErrNoCompiler) || errors.Is(err, errors.ErrUnsupported)) && os.Getenv("CI") != "true" {
-		t.Skip(err)
+	if errors.Is(err, clockshim.ErrNoCompiler) || errors.Is(err, errors.ErrUnsupported) {
+		testkit.SkipOutsideCI(t, "%v", err)
 	}
-	must(t, err)
+	testkit.Must(t, err)
 	clock, err := clockshim.NewClock(filepath.Join(dir, "clock"))
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = clock.Close() })
 	s := newTestEnv(t)
 	s.data = quorumtest.RedisServer(t, redisserver.WithEnv(clockshim.Env(library, clock.Path())...))
 	return s, clock
 }
 
-// What a step back, a step forward and a slow clock of the data server do. The names are those in the table of the package
-// comment.
-func TestProveClocks(t *testing.T) {
+// Each case sets the data server's clock back or forward, or slows it down, and checks the effect on values, cached errors
+// and the claims of crashed loaders. Setting the clock back must not make any of them last longer.
+func TestProveServerClock_CacheSurvivesStepsAndDrift(t *testing.T) {
 	const day = 24 * time.Hour
 	boom := &source{answer: func(int64) (string, error) { return "", errors.New("boom") }}
-	// soon fails the test if a caller waits for much longer than a dead loader's lock lasts.
+	// soon calls GetOrLoad, and fails the test if that takes much longer than the lock TTL of a crashed loader.
 	soon := func(t *testing.T, c *stampede.Cache[string], src *source) {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
@@ -52,17 +52,17 @@ func TestProveClocks(t *testing.T) {
 	tests := map[string]func(t *testing.T, s *testEnv, clock *clockshim.Clock){
 		"a step back and values": func(t *testing.T, s *testEnv, clock *clockshim.Clock) {
 			c, src := s.cache(stampede.WithTTL(time.Minute)), &source{}
-			want(t, c, src, "k", "v1")
-			must(t, clock.Step(-day))
-			want(t, c, src, "k", "v2")
-			want(t, c, src, "k", "v2")
+			wantGetOrLoad(t, c, src, "k", "v1")
+			testkit.Must(t, clock.Step(-day))
+			wantGetOrLoad(t, c, src, "k", "v2")
+			wantGetOrLoad(t, c, src, "k", "v2")
 		},
 		"a step back and stale values": func(t *testing.T, s *testEnv, clock *clockshim.Clock) {
 			c, src := s.cache(stampede.WithTTL(time.Minute), stampede.WithStale(time.Minute)), &source{}
-			want(t, c, src, "k", "v1")
-			must(t, clock.Step(-day))
-			want(t, c, src, "k", "v1")
-			await(t, "it was reloaded", func() bool {
+			wantGetOrLoad(t, c, src, "k", "v1")
+			testkit.Must(t, clock.Step(-day))
+			wantGetOrLoad(t, c, src, "k", "v1")
+			testkit.Eventually(t, "the value is reloaded", func() bool {
 				entry, err := c.GetOrLoad(t.Context(), "k", src.load)
 				return err == nil && entry.Value == "v2" && entry.Source == stampede.Hit
 			})
@@ -70,7 +70,7 @@ func TestProveClocks(t *testing.T) {
 		"a step back and dead loaders": func(t *testing.T, s *testEnv, clock *clockshim.Clock) {
 			dead, waits, later := s.cache(stampede.WithLockTTL(time.Second)), s.cache(), s.cache()
 			_, claim, err := dead.Lock(t.Context(), "k", 0)
-			must(t, err)
+			testkit.Must(t, err)
 			done, src := make(chan struct{}), &source{}
 			go func() {
 				defer close(done)
@@ -78,7 +78,7 @@ func TestProveClocks(t *testing.T) {
 			}()
 			awaitListener(t, s, "rl:{k}:n")
 			claim.Leave() // as if its process had died
-			must(t, clock.Step(-day))
+			testkit.Must(t, clock.Step(-day))
 			soon(t, later, src)
 			<-done
 		},
@@ -88,50 +88,50 @@ func TestProveClocks(t *testing.T) {
 			}
 			quiet := stampede.WithHooks(stampede.Hooks{Error: func(stampede.ErrorEvent) {}})
 			_, claim, err := s.cache(quiet).Lock(t.Context(), "k", 0)
-			must(t, err)
+			testkit.Must(t, err)
 			claim.Leave()
-			must(t, clock.Step(-day))
+			testkit.Must(t, clock.Step(-day))
 			soon(t, s.cache(quiet), &source{})
 		},
 		"a step back and errors": func(t *testing.T, s *testEnv, clock *clockshim.Clock) {
 			c := s.cache(stampede.WithErrorTTL(time.Minute))
 			_, _ = c.GetOrLoad(t.Context(), "k", boom.load)
 			if !fails(t, c) {
-				t.Error("nobody remembers the error")
+				t.Error("GetOrLoad succeeded, want the cached error")
 			}
-			must(t, clock.Step(-day))
+			testkit.Must(t, clock.Step(-day))
 			if fails(t, c) || fails(t, s.cache()) {
 				t.Error("callers still get the old error")
 			}
 		},
 		"a step forward": func(t *testing.T, s *testEnv, clock *clockshim.Clock) {
 			c, src := s.cache(stampede.WithErrorTTL(time.Minute)), &source{}
-			want(t, c, src, "k", "v1")
+			wantGetOrLoad(t, c, src, "k", "v1")
 			_, _ = c.GetOrLoad(t.Context(), "broken", boom.load)
 			loads := &source{}
 			entry, err := c.GetOrLoad(t.Context(), "loading", func(ctx context.Context, _ *stampede.Load) (string, error) {
 				if loads.loads.Add(1) == 1 {
-					must(t, clock.Step(day))
+					testkit.Must(t, clock.Step(day))
 					<-ctx.Done() // its claim has expired
 					return "", ctx.Err()
 				}
 				return "again", nil
 			})
 			if err != nil || entry.Value != "again" {
-				t.Errorf("the load that ran returned %q, %v; want that of another one", entry.Value, err)
+				t.Errorf("GetOrLoad during the step = %q, %v; want the value of a second load", entry.Value, err)
 			}
-			want(t, c, src, "k", "v2")
-			want(t, c, &source{}, "broken", "v1")
+			wantGetOrLoad(t, c, src, "k", "v2")
+			wantGetOrLoad(t, c, &source{}, "broken", "v1")
 		},
 		"a slow clock": func(t *testing.T, s *testEnv, clock *clockshim.Clock) {
 			c, src := s.cache(stampede.WithTTL(time.Second), stampede.WithJitter(0)), &source{}
-			must(t, clock.Set(0, -0.9))
-			want(t, c, src, "k", "v1")
+			testkit.Must(t, clock.Set(0, -0.9))
+			wantGetOrLoad(t, c, src, "k", "v1")
 			time.Sleep(1500 * time.Millisecond)
-			want(t, c, src, "k", "v1")
-			must(t, clock.Set(0, 9))
+			wantGetOrLoad(t, c, src, "k", "v1")
+			testkit.Must(t, clock.Set(0, 9))
 			time.Sleep(200 * time.Millisecond)
-			want(t, c, src, "k", "v2")
+			wantGetOrLoad(t, c, src, "k", "v2")
 		},
 	}
 	for name, test := range tests {

@@ -19,17 +19,18 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/stampede"
 )
 
-// A value is loaded without a lease, as too few lock nodes answer. A caller that gets a lease meanwhile still waits
-// for that load.
-func TestTheLockNodesComeBackDuringALoad(t *testing.T) {
+// A load starts without a lease, because the lock nodes have no quorum. When the quorum returns, a second caller can acquire
+// the lease, but must still wait for the running load.
+func TestGetOrLoad_WaitsForLoadThatBeganWithoutQuorum(t *testing.T) {
 	s := newTestEnv(t)
-	told := make(chan string, 10)
+	events := make(chan string, 10)
 	a := s.cache()
-	b := s.cache(stampede.WithHooks(stampede.Hooks{Wait: func(stampede.WaitEvent) { told <- "waits" }}))
+	b := s.cache(stampede.WithHooks(stampede.Hooks{Wait: func(stampede.WaitEvent) { events <- "waits" }}))
 	for _, node := range s.nodes[:3] {
 		node.Cut()
 	}
@@ -38,28 +39,28 @@ func TestTheLockNodesComeBackDuringALoad(t *testing.T) {
 		node.Restore()
 	}
 	lease, err := s.locker().TryAcquire(t.Context(), "another")
-	must(t, err)
-	must(t, lease.Release(t.Context()))
+	testkit.Must(t, err)
+	testkit.Must(t, lease.Release(t.Context()))
 	second := make(chan string, 1)
 	go func() {
 		entry, _ := b.GetOrLoad(t.Context(), "k", func(context.Context, *stampede.Load) (string, error) {
-			told <- "loads"
+			events <- "loads"
 			return "again", nil
 		})
 		second <- entry.Value
 	}()
-	if got := <-told; got != "waits" {
+	if got := <-events; got != "waits" {
 		t.Errorf("the second caller %s, want that it waits", got)
 	}
 	if got := first.end("v", nil); got.err != nil || got.Value != "v" || got.Token != 0 {
-		t.Errorf("who loads got %+v; want v, without a token", got)
+		t.Errorf("the loading caller got %+v; want v, without a token", got)
 	}
 	if got := <-second; got != "v" {
 		t.Errorf("the second caller got %q, want v", got)
 	}
 }
 
-// A busyNode is asked by a process that is too busy to do so in time, until left requests have failed.
+// A busyNode simulates an overloaded client process: the next left requests fail with ErrBusy without being sent.
 type busyNode struct {
 	quorum.Node
 	left *atomic.Int64
@@ -76,8 +77,9 @@ func (n busyNode) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 	return answers
 }
 
-// A process that is too busy to ask the lock nodes tries again, and does not take them for missing.
-func TestABusyProcessStillLoadsWithALease(t *testing.T) {
+// If a process is too overloaded to send its lock requests in time, it retries them. It must not treat the lock nodes as
+// unavailable.
+func TestGetOrLoad_RetriesLockWhenProcessIsOverloaded(t *testing.T) {
 	s := newTestEnv(t)
 	left := new(atomic.Int64)
 	nodes := make([]quorum.Node, len(s.nodes))
@@ -85,12 +87,12 @@ func TestABusyProcessStillLoadsWithALease(t *testing.T) {
 		nodes[i] = busyNode{node.Connect(), left}
 	}
 	l, err := redlock.NewWithNodes(nodes)
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { l.Close() })
 	for name, policy := range map[string]stampede.Unavailable{"load locally": stampede.LoadLocally, "fail closed": stampede.FailClosed} {
 		t.Run(name, func(t *testing.T) {
 			c := cacheOn(t, s.client(), l, stampede.WithUnavailable(policy))
-			left.Store(40) // more than one call of TryAcquire sends
+			left.Store(40) // more requests than one TryAcquire sends
 			entry, err := c.GetOrLoad(t.Context(), name, (&source{}).load)
 			if err != nil || entry.Token == 0 {
 				t.Errorf("GetOrLoad = %+v, %v; want a value that was loaded with a lease", entry, err)
@@ -99,16 +101,16 @@ func TestABusyProcessStillLoadsWithALease(t *testing.T) {
 	}
 }
 
-// An unreachable hook fails all commands of a client, pipelines after a delay that differs from call to call.
-type unreachable struct{ calls atomic.Int64 }
+// An unreachableHook fails all commands of a client. Pipelines fail after a delay that varies between calls.
+type unreachableHook struct{ calls atomic.Int64 }
 
-func (a *unreachable) DialHook(next redis.DialHook) redis.DialHook { return next }
+func (a *unreachableHook) DialHook(next redis.DialHook) redis.DialHook { return next }
 
-func (a *unreachable) ProcessHook(redis.ProcessHook) redis.ProcessHook {
+func (a *unreachableHook) ProcessHook(redis.ProcessHook) redis.ProcessHook {
 	return func(context.Context, redis.Cmder) error { return io.ErrUnexpectedEOF }
 }
 
-func (a *unreachable) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+func (a *unreachableHook) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(_ context.Context, cmds []redis.Cmder) error {
 		<-time.After(time.Duration(a.calls.Add(1)%60) * time.Millisecond)
 		for _, cmd := range cmds {
@@ -118,11 +120,12 @@ func (a *unreachable) ProcessPipelineHook(redis.ProcessPipelineHook) redis.Proce
 	}
 }
 
-// Without the data server, callers share running loads only: a caller that comes too late for one shares the next.
-func TestAHerdWithoutDataNode(t *testing.T) {
+// While the data server is unreachable, a process still runs only one load of a key at a time. A caller that arrives too
+// late for one load shares the next.
+func TestUnreachableDataServer_ProcessRunsOneLoadAtATime(t *testing.T) {
 	s := newTestEnv(t)
 	client := s.client()
-	client.AddHook(&unreachable{})
+	client.AddHook(&unreachableHook{})
 	c := cacheOn(t, client, s.locker())
 	tests := map[string]func(load stampede.Loader[string]) error{
 		"GetOrLoad": func(load stampede.Loader[string]) error {
@@ -146,7 +149,7 @@ func TestAHerdWithoutDataNode(t *testing.T) {
 			src := &source{slow: 20 * time.Millisecond}
 			concurrently(200, func(int) {
 				if err := call(src.load); err != nil {
-					t.Errorf("%v, want a value without cache", err)
+					t.Errorf("error = %v, want the loader's value", err)
 				}
 			})
 			if most := src.most.Load(); most != 1 {
@@ -160,15 +163,15 @@ func TestAHerdWithoutDataNode(t *testing.T) {
 	}
 }
 
-// A frozen hook stands for a data server that does not answer, which its client notices after frozenFor.
-type frozen struct {
-	unreachable
-	read bool // it has answered the first requests but one: there were no values
+// A frozenHook simulates a data server that does not respond. Each pipeline times out after frozenFor.
+type frozenHook struct {
+	unreachableHook
+	read bool // read makes pipelines of reads return promptly: the first command fails, and the others miss
 }
 
 const frozenFor = 12 * time.Second
 
-func (f *frozen) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+func (f *frozenHook) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(_ context.Context, cmds []redis.Cmder) error {
 		answered := f.read && cmds[0].Name() == "get"
 		if !answered {
@@ -186,21 +189,21 @@ func (f *frozen) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPip
 	}
 }
 
-// While the data server does not answer, a call for many keys waits as long as one for a single key would, not for each round
-// trip.
-func TestProveManyKeysWithAFrozenDataNode(t *testing.T) {
-	for name, hook := range map[string]*frozen{"from the beginning": {}, "after the values were read": {read: true}} {
+// While the data server does not respond, GetOrLoadMany waits for a few timeouts in total, like a call for a single key, and
+// not for one timeout per round trip.
+func TestProveGetOrLoadMany_HungDataServerCostsFewTimeouts(t *testing.T) {
+	for name, hook := range map[string]*frozenHook{"from the beginning": {}, "after the values were read": {read: true}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				clk := clock.Process()
 				l, err := redlock.NewWithNodes(memnode.Cluster(3, clk), redlock.WithClock(clk))
-				must(t, err)
+				testkit.Must(t, err)
 				defer l.Close()
 				client := redis.NewClient(&redis.Options{Addr: "127.0.0.1:0"})
 				defer client.Close()
 				client.AddHook(hook)
 				c, err := stampede.New[string](client, l, stampede.WithLoadTimeout(time.Second), stampede.WithClock(clk))
-				must(t, err)
+				testkit.Must(t, err)
 				defer c.Close()
 				keys := make([]string, 2000)
 				for i := range keys {
@@ -215,7 +218,7 @@ func TestProveManyKeysWithAFrozenDataNode(t *testing.T) {
 					return values, nil
 				})
 				if took := time.Since(begun); len(found) != len(keys) || took > 5*frozenFor {
-					t.Errorf("%d of %d values after %v, %v", len(found), len(keys), took, err)
+					t.Errorf("GetOrLoadMany returned %d of %d values after %v, error %v; want all within five timeouts", len(found), len(keys), took, err)
 				}
 			})
 		})
@@ -230,87 +233,51 @@ type panickingCodec struct {
 
 func (c panickingCodec) Marshal(v string) ([]byte, error) {
 	if c.panicOnMarshal.Load() {
-		panic("no pen")
+		panic("cannot encode")
 	}
 	return c.Codec.Marshal(v)
 }
 
 func (c panickingCodec) Unmarshal(data []byte) (string, error) {
 	if c.panicOnUnmarshal.Load() {
-		panic("no glasses")
+		panic("cannot decode")
 	}
 	return c.Codec.Unmarshal(data)
 }
 
-func TestACodecThatPanics(t *testing.T) {
+func TestCodec_PanicBecomesErrorOrReload(t *testing.T) {
 	s := newTestEnv(t)
 	codec := panickingCodec{stampede.JSON[string](), new(atomic.Bool), new(atomic.Bool)}
 	c := s.cache(stampede.WithCodec[string](codec))
 	src := &source{}
 	codec.panicOnMarshal.Store(true)
 	_, err := c.GetOrLoad(t.Context(), "k", src.load)
-	if p, ok := errors.AsType[*stampede.PanicError](err); !ok || p.Value != "no pen" {
+	if p, ok := errors.AsType[*stampede.PanicError](err); !ok || p.Value != "cannot encode" {
 		t.Errorf("error = %v, want a *PanicError", err)
 	}
 	if err := c.Put(t.Context(), "k", "v", 0); err == nil {
 		t.Error("Put succeeded, want the codec's panic as its error")
 	}
 	codec.panicOnMarshal.Store(false)
-	want(t, c, src, "k", "v2")
+	wantGetOrLoad(t, c, src, "k", "v2")
 	codec.panicOnUnmarshal.Store(true) // a value that cannot be decoded is loaded again
-	want(t, c, src, "k", "v3")
+	wantGetOrLoad(t, c, src, "k", "v3")
 }
 
-// Stale values are reloaded in one batch, like missing ones.
-func TestManyStaleValuesAreOneBatch(t *testing.T) {
+// An authentication error from the data server must be returned, and not look like a cache miss.
+func TestGet_ReturnsAuthenticationError(t *testing.T) {
 	s := newTestEnv(t)
-	c := s.cache(stampede.WithTTL(time.Millisecond), stampede.WithStale(time.Minute), stampede.WithEarlyRefresh(0))
-	client := s.client()
-	keys := []string{"a", "b", "c"}
-	for _, key := range keys {
-		must(t, c.Put(t.Context(), key, "old", 0))
-	}
-	await(t, "all are stale", func() bool { return client.PTTL(t.Context(), "rl:{c}:v").Val() < time.Minute })
-	sizes := make(chan int, len(keys))
-	got, err := c.GetOrLoadMany(t.Context(), keys, func(_ context.Context, loads []*stampede.Load) (map[string]string, error) {
-		sizes <- len(loads)
-		return map[string]string{"a": "new", "b": "new", "c": "new"}, nil
-	})
-	must(t, err)
-	for _, key := range keys {
-		if got[key].Value != "old" || got[key].Source != stampede.Stale {
-			t.Errorf("%q = %+v, want the old value", key, got[key])
-		}
-	}
-	if n := <-sizes; n != len(keys) {
-		t.Errorf("a batch of %d, want all %d", n, len(keys))
-	}
-}
-
-func TestABatchUsesTheLoadTimeoutOfItsCall(t *testing.T) {
-	c := newTestEnv(t).cache(stampede.WithLoadTimeout(time.Minute))
-	_, err := c.GetOrLoadMany(t.Context(), []string{"a"}, func(ctx context.Context, _ []*stampede.Load) (map[string]string, error) {
-		if end, ok := ctx.Deadline(); !ok || time.Until(end) < time.Minute {
-			t.Errorf("the loader has until %v, want what the call said", end)
-		}
-		return nil, nil
-	}, stampede.WithLoadTimeout(time.Hour))
-	must(t, err)
-}
-
-// A data server that refuses the login must not look like one that has no value.
-func TestADataNodeThatRefusesTheLogin(t *testing.T) {
-	s := newTestEnv(t)
-	must(t, cacheOn(t, s.client(), s.locker()).Put(t.Context(), "k", "v", time.Minute))
+	testkit.Must(t, cacheOn(t, s.client(), s.locker()).Put(t.Context(), "k", "v", time.Minute))
 	stranger := redis.NewClient(&redis.Options{Addr: s.data.Addr(), Username: "nobody", Password: "wrong"})
 	t.Cleanup(func() { _ = stranger.Close() })
 	if entry, found, err := cacheOn(t, stranger, s.locker()).Get(t.Context(), "k"); err == nil || !strings.Contains(err.Error(), "WRONGPASS") {
-		t.Errorf("Get = %v, %v, %v, want the refusal", entry, found, err)
+		t.Errorf("Get = %v, %v, %v; want WRONGPASS", entry, found, err)
 	}
 }
 
-// The subscription stays on a former primary that still answers, while the client's commands go to the new one.
-func TestProveASubscriptionFollowsItsClientToANewPrimary(t *testing.T) {
+// After a failover, the Pub/Sub connection can stay on a former primary that still responds, while the client's commands go
+// to the new primary. The subscriber must notice that and reconnect.
+func TestProveSubscriber_FollowsClientToNewPrimary(t *testing.T) {
 	s := newTestEnv(t)
 	former := quorumtest.RedisServer(t)
 	var addr atomic.Value
@@ -321,10 +288,10 @@ func TestProveASubscriptionFollowsItsClientToANewPrimary(t *testing.T) {
 	t.Cleanup(func() { _ = client.Close() })
 	conns := []*redis.Conn{client.Conn(), client.Conn(), client.Conn(), client.Conn()}
 	for _, conn := range conns { // fills the pool, so that the next dial is for the subscription
-		must(t, conn.Ping(t.Context()).Err())
+		testkit.Must(t, conn.Ping(t.Context()).Err())
 	}
 	for _, conn := range conns {
-		must(t, conn.Close())
+		testkit.Must(t, conn.Close())
 	}
 	addr.Store(former.Addr())
 	stale := redis.NewClient(&redis.Options{Addr: former.Addr()})
@@ -333,21 +300,61 @@ func TestProveASubscriptionFollowsItsClientToANewPrimary(t *testing.T) {
 	loader, waiter, current := s.cache(), cacheOn(t, client, s.locker()), s.client()
 	subscribed := func(c *redis.Client) bool { return c.PubSubNumSub(t.Context(), "rl:{k}:n").Val()["rl:{k}:n"] > 0 }
 	rounds := 0
-	await(t, "the subscription to move", func() bool {
-		must(t, loader.Invalidate(t.Context(), "k"))
+	testkit.Eventually(t, "the subscription is on the new primary", func() bool {
+		testkit.Must(t, loader.Invalidate(t.Context(), "k"))
 		load, got := newBlockedLoad(t, loader), make(chan error, 1)
 		go func() {
 			_, err := waiter.GetOrLoad(t.Context(), "k", new(source).load)
 			got <- err
 		}()
-		await(t, "a subscription", func() bool { return subscribed(stale) || subscribed(current) })
+		testkit.Eventually(t, "the waiter has subscribed", func() bool { return subscribed(stale) || subscribed(current) })
 		moved := subscribed(current)
-		must(t, errors.Join(load.end("v", nil).err, <-got))
-		await(t, "the end of the subscription", func() bool { return !subscribed(stale) })
+		testkit.Must(t, errors.Join(load.end("v", nil).err, <-got))
+		testkit.Eventually(t, "the former primary has no subscriber", func() bool { return !subscribed(stale) })
 		rounds++
 		return moved
 	})
 	if rounds == 1 {
 		t.Error("the subscription was never on the former primary, so nothing was tested")
 	}
+}
+
+func TestWithUnavailable_AppliesWhenLockQuorumIsLost(t *testing.T) {
+	s := newTestEnv(t)
+	for _, node := range s.nodes[:3] {
+		node.Cut()
+	}
+	t.Run("LoadLocally: the claim on the data server decides", func(t *testing.T) {
+		src := &source{slow: 30 * time.Millisecond}
+		caches := []*stampede.Cache[string]{s.cache(), s.cache()}
+		concurrently(20, func(i int) { wantGetOrLoad(t, caches[i%2], src, "open", "v1") })
+		if n := src.loads.Load(); n != 1 {
+			t.Errorf("%d loads, want 1", n)
+		}
+	})
+	t.Run("FailClosed: nobody loads", func(t *testing.T) {
+		src := &source{}
+		_, err := s.cache(stampede.WithUnavailable(stampede.FailClosed)).GetOrLoad(t.Context(), "closed", src.load)
+		if !errors.Is(err, stampede.ErrUnavailable) || !errors.Is(err, redlock.ErrNoQuorum) {
+			t.Errorf("error = %v, want ErrUnavailable with ErrNoQuorum", err)
+		}
+		if n := src.loads.Load(); n != 0 {
+			t.Errorf("%d loads, want 0", n)
+		}
+	})
+}
+
+// Values are stored and invalidated even if the Redis user may not use Pub/Sub channels.
+func TestACL_CacheWorksWithoutPubSubPermission(t *testing.T) {
+	s := newTestEnv(t)
+	admin := s.client()
+	testkit.Must(t, admin.Do(t.Context(), "ACL", "SETUSER", "mute", "on", "nopass", "~*", "+@all", "resetchannels").Err())
+	mute := redis.NewClient(&redis.Options{Addr: s.data.Addr(), Username: "mute", Password: "x"})
+	t.Cleanup(func() { mute.Close() })
+	c := cacheOn(t, mute, s.locker())
+	src := &source{}
+	wantGetOrLoad(t, c, src, "k", "v1")
+	wantGetOrLoad(t, s.cache(), src, "k", "v1")
+	testkit.Must(t, c.Invalidate(t.Context(), "k"))
+	wantGetOrLoad(t, c, src, "k", "v2")
 }
