@@ -120,7 +120,7 @@ func ExampleCache_Invalidate() {
 	// Ada Lovelace
 }
 
-// Lock is for loads that do not fit into a function: the caller is reported to LOAD or to WAIT, and then stores the value
+// Lock is for loads that do not fit into a function: the caller is told to LOAD or to WAIT, and then stores the value
 // or reports the failure.
 func ExampleCache_Lock() {
 	ctx := context.Background()
