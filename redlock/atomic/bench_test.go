@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/atomic"
 )
 
@@ -20,8 +21,8 @@ func BenchmarkRecipes(b *testing.B) {
 	c := redis.NewClient(&redis.Options{Addr: quorumtest.RedisServer(b).Addr()})
 	defer c.Close()
 	r, err := atomic.New(c)
-	must(b, err)
-	must(b, c.Set(b.Context(), "{shoe}:stock", atomic.MaxInteger, 0).Err())
+	testkit.Must(b, err)
+	testkit.Must(b, c.Set(b.Context(), "{shoe}:stock", atomic.MaxInteger, 0).Err())
 	orders := 0
 	calls := map[string]func() error{
 		"INCR":      func() error { return c.Incr(b.Context(), "plain").Err() },
@@ -37,7 +38,7 @@ func BenchmarkRecipes(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
-				must(b, calls[name]())
+				testkit.Must(b, calls[name]())
 			}
 		})
 	}
@@ -48,7 +49,7 @@ func BenchmarkPushUnique(b *testing.B) {
 	c := redis.NewClient(&redis.Options{Addr: quorumtest.RedisServer(b).Addr()})
 	defer c.Close()
 	r, err := atomic.New(c)
-	must(b, err)
+	testkit.Must(b, err)
 	for _, length := range []int{10, 1_000, 100_000} {
 		b.Run(fmt.Sprint("length=", length), func(b *testing.B) {
 			key := fmt.Sprint("list of ", length)
@@ -57,7 +58,7 @@ func BenchmarkPushUnique(b *testing.B) {
 				fill.RPush(b.Context(), key, fmt.Sprintf("element %09d", n))
 			}
 			_, err := fill.Exec(b.Context())
-			must(b, err)
+			testkit.Must(b, err)
 			last := fmt.Sprintf("element %09d", length-1)
 			for b.Loop() {
 				if pushed, err := r.PushUnique(b.Context(), key, last); pushed || err != nil {

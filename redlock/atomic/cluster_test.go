@@ -9,17 +9,18 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/atomic"
 )
 
-func TestOnACluster(t *testing.T) {
+func TestCluster_SupportsAllRecipes(t *testing.T) {
 	nodes := quorumtest.Cluster(t)
 	c := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{nodes[0].Options().Addr}})
 	t.Cleanup(func() { c.Close() })
 	r := recipes(t, c)
-	for shop := range 16 { // on both nodes, each of which has its own script cache
+	for shop := range 16 { // enough hash tags to reach both nodes, each with its own script cache
 		tag := fmt.Sprintf("{shop %d}", shop)
-		must(t, c.Set(t.Context(), tag+"stock", 5, 0).Err())
+		testkit.Must(t, c.Set(t.Context(), tag+"stock", 5, 0).Err())
 		order := atomic.Order{Stock: tag + "stock", Log: tag + "log", ID: "o1", Quantity: 2}
 		for _, already := range []bool{false, true} {
 			if got, err := r.Reserve(t.Context(), order); err != nil || got.Left != 3 || got.Already != already {
@@ -38,13 +39,14 @@ func TestOnACluster(t *testing.T) {
 	}
 	for i, node := range nodes {
 		if node.DBSize(t.Context()).Val() == 0 {
-			t.Errorf("node %d has no keys, so half of this was not tested", i)
+			t.Errorf("node %d has no keys, want keys on both nodes", i)
 		}
 	}
 }
 
-// If the type of the client is not known, as for a wrapped one, the error about hash tags comes from the server.
-func TestTheServersWordOnKeysApart(t *testing.T) {
+// If Recipes cannot tell that its client talks to a Cluster, it does not check hash tags itself. The server's CROSSSLOT
+// error must then lead to the same advice.
+func TestReserve_ExplainsCrossSlotErrorFromServer(t *testing.T) {
 	node := quorumtest.Cluster(t)[0]
 	_, err := recipes(t, node).Reserve(t.Context(), atomic.Order{Stock: "{a}s", Log: "{b}l", ID: "o1", Quantity: 1})
 	if err == nil || !strings.Contains(err.Error(), "need the same hash tag") {

@@ -12,27 +12,29 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/atomic"
 )
 
 const (
-	clients  = 8 // each with connections of its own
-	callers  = 8 // per client
-	contends = clients * callers
+	clients      = 8 // each with connections of its own
+	callers      = 8 // per client
+	totalCallers = clients * callers
 )
 
-// rush runs many callers of several clients on one server at the same time, and returns another client of it.
-func rush(t *testing.T, given []string, caller func(ctx context.Context, r *atomic.Recipes, number int) error) *redis.Client {
+// runConcurrently starts a server, runs the commands in given, and then runs caller from many goroutines of several clients
+// at once. It returns another client of that server.
+func runConcurrently(t *testing.T, given []string, caller func(ctx context.Context, r *atomic.Recipes, number int) error) *redis.Client {
 	t.Helper()
 	addr := quorumtest.RedisServer(t).Addr()
 	plain := client(t, &redis.Options{Addr: addr})
 	for _, line := range given {
-		must(t, plain.Do(t.Context(), command(line)...).Err())
+		testkit.Must(t, plain.Do(t.Context(), command(line)...).Err())
 	}
 	var (
 		start = make(chan struct{})
 		work  sync.WaitGroup
-		errs  = make([]error, contends)
+		errs  = make([]error, totalCallers)
 	)
 	for c := range clients {
 		r := recipes(t, client(t, &redis.Options{Addr: addr, PoolSize: callers}))
@@ -46,7 +48,7 @@ func rush(t *testing.T, given []string, caller func(ctx context.Context, r *atom
 	}
 	close(start)
 	work.Wait()
-	must(t, errors.Join(errs...))
+	testkit.Must(t, errors.Join(errs...))
 	return plain
 }
 
@@ -62,12 +64,12 @@ func (c *tally[T]) add(item T) {
 	c.all = append(c.all, item)
 }
 
-// Windows end while the callers run. Each window returns each count at most once and in order, so no count is returned
-// more often than the one before it, and none is over the limit.
-func TestLimitHoldsAcrossWindows(t *testing.T) {
+// Many callers call Hit while short windows expire. Each window returns the counts 1, 2, 3 and so on at most once each. So
+// no count may occur more often than the count below it, and none may exceed the limit.
+func TestHit_NeverExceedsLimitUnderConcurrency(t *testing.T) {
 	const limit = 20
 	var allowed tally[int64]
-	rush(t, nil, func(ctx context.Context, r *atomic.Recipes, _ int) error {
+	runConcurrently(t, nil, func(ctx context.Context, r *atomic.Recipes, _ int) error {
 		for range 200 {
 			window, err := r.Hit(ctx, "h", limit, 10*time.Millisecond)
 			if err == nil {
@@ -91,16 +93,16 @@ func TestLimitHoldsAcrossWindows(t *testing.T) {
 		}
 	}
 	if times[1] < 2 {
-		t.Errorf("%d windows in all, so nothing was tested", times[1])
+		t.Errorf("only %d windows began, want several", times[1])
 	}
 }
 
-// Two callers reserve each order, and one of them finds it reserved. In the end stock, log and the hash of reserved
-// orders match the results of the callers.
-func TestStockIsNeverNegativeAndTheLogComplete(t *testing.T) {
+// Two callers race to reserve each order, and exactly one of them takes stock for it. At the end, the stock, the order log
+// and the hash of reserved orders must match what the callers were told.
+func TestReserve_KeepsStockAndLogConsistentUnderConcurrency(t *testing.T) {
 	const stock, rounds = 400, 20
 	var reserved tally[atomic.Order]
-	plain := rush(t, []string{fmt.Sprint("SET {shoe}:stock ", stock)}, func(ctx context.Context, r *atomic.Recipes, number int) error {
+	plain := runConcurrently(t, []string{fmt.Sprint("SET {shoe}:stock ", stock)}, func(ctx context.Context, r *atomic.Recipes, number int) error {
 		for round := range rounds {
 			order := shoes(fmt.Sprintf("order %d of %d", round, number/2), int64(1+(number/2+round)%3))
 			done, err := r.Reserve(ctx, order)
@@ -135,6 +137,6 @@ func TestStockIsNeverNegativeAndTheLogComplete(t *testing.T) {
 		t.Errorf("the log has %q, and callers reserved %q", log, ids)
 	}
 	if left > 2 {
-		t.Errorf("%d left: the stock was never short, so nothing was tested", left)
+		t.Errorf("%d left: the stock never ran out, so the test did not reach its scenario", left)
 	}
 }

@@ -9,13 +9,14 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/atomic"
 )
 
-// TestMain checks that the tests leave nothing behind. Without redis-server, tests skip themselves; examples cannot, so
-// they are left out here.
+// TestMain checks that the tests leak no goroutines or processes. Without redis-server, tests skip themselves; examples
+// cannot skip, so they are not run at all.
 func TestMain(m *testing.M) {
-	logging.Disable() // tests make servers fail
+	logging.Disable() // go-redis would log the server failures that tests cause on purpose
 	os.Exit(quorumtest.LeakFree(quorumtest.WithExampleServers(m)))
 }
 
@@ -36,18 +37,11 @@ func client(t *testing.T, opts *redis.Options) *redis.Client {
 func recipes(t *testing.T, c redis.UniversalClient) *atomic.Recipes {
 	t.Helper()
 	r, err := atomic.New(c)
-	must(t, err)
+	testkit.Must(t, err)
 	return r
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// shoes is the order that most tests use.
+// shoes returns an Order for the stock and log keys that most tests use.
 func shoes(id string, quantity int64) atomic.Order {
 	return atomic.Order{Stock: "{shoe}:stock", Log: "{shoe}:orders", ID: id, Quantity: quantity}
 }
@@ -56,14 +50,14 @@ func shoes(id string, quantity int64) atomic.Order {
 func scripts(t *testing.T) map[string]string {
 	t.Helper()
 	files, err := filepath.Glob("*.lua")
-	must(t, err)
+	testkit.Must(t, err)
 	if len(files) == 0 {
 		t.Fatal("found no script, so this test tests nothing")
 	}
 	sources := make(map[string]string)
 	for _, file := range files {
 		text, err := os.ReadFile(file)
-		must(t, err)
+		testkit.Must(t, err)
 		sources[file] = string(text)
 	}
 	return sources

@@ -138,7 +138,7 @@ func (m model) setField(key, field, text string) {
 	m[key] = value{kind: "hash", hash: hash}
 }
 
-// A pair is the model and the server. Each step is done on both.
+// A pair holds the model and a real server. Each step runs on both.
 type pair struct {
 	ctx   context.Context
 	model model
@@ -163,8 +163,8 @@ var (
 	)
 )
 
-// same fails the test unless results and errors agree. It ignores details that only the server knows.
-func same(t *rapid.T, what string, got, want any, gotErr, wantErr error) {
+// wantSameResult fails the test unless results and errors agree. It ignores details that only the server knows.
+func wantSameResult(t *rapid.T, what string, got, want any, gotErr, wantErr error) {
 	if bad, ok := errors.AsType[*atomic.CorruptError](gotErr); ok {
 		bad.Want = ""
 	}
@@ -186,14 +186,14 @@ func (p *pair) increment(t *rapid.T) {
 	key, maximum := someKey.Draw(t, "key"), someCount.Draw(t, "maximum")
 	got, err := p.r.Increment(p.ctx, key, maximum)
 	want, wantErr := p.model.increment(key, maximum)
-	same(t, "Increment", got, want, err, wantErr)
+	wantSameResult(t, "Increment", got, want, err, wantErr)
 }
 
 func (p *pair) push(t *rapid.T) {
 	key, element := someKey.Draw(t, "key"), someElement.Draw(t, "element")
 	got, err := p.r.PushUnique(p.ctx, key, element)
 	want, wantErr := p.model.push(key, element)
-	same(t, "PushUnique", got, want, err, wantErr)
+	wantSameResult(t, "PushUnique", got, want, err, wantErr)
 }
 
 func (p *pair) hit(t *rapid.T) {
@@ -204,7 +204,7 @@ func (p *pair) hit(t *rapid.T) {
 	}
 	got.Reset = 0
 	want, wantErr := p.model.hit(key, limit)
-	same(t, "Hit", got, want, err, wantErr)
+	wantSameResult(t, "Hit", got, want, err, wantErr)
 }
 
 func (p *pair) reserve(t *rapid.T) {
@@ -215,14 +215,14 @@ func (p *pair) reserve(t *rapid.T) {
 	}
 	got, err := p.r.Reserve(p.ctx, order)
 	want, wantErr := p.model.reserve(order)
-	same(t, "Reserve", got, want, err, wantErr)
+	wantSameResult(t, "Reserve", got, want, err, wantErr)
 }
 
-// The following steps are what other programs do to the keys.
+// set, setField and del simulate other programs that change the keys.
 func (p *pair) set(t *rapid.T) {
 	key, text := someKey.Draw(t, "key"), someText.Draw(t, "text")
 	p.model[key] = value{kind: "string", text: text}
-	fine(t, p.plain.Set(p.ctx, key, text, 0).Err())
+	failOnError(t, p.plain.Set(p.ctx, key, text, 0).Err())
 }
 
 func (p *pair) setField(t *rapid.T) {
@@ -231,16 +231,16 @@ func (p *pair) setField(t *rapid.T) {
 		t.Skip("not a hash")
 	}
 	p.model.setField(key, id, text)
-	fine(t, p.plain.HSet(p.ctx, key, id, text).Err())
+	failOnError(t, p.plain.HSet(p.ctx, key, id, text).Err())
 }
 
 func (p *pair) del(t *rapid.T) {
 	key := someKey.Draw(t, "key")
 	delete(p.model, key)
-	fine(t, p.plain.Del(p.ctx, key).Err())
+	failOnError(t, p.plain.Del(p.ctx, key).Err())
 }
 
-func fine(t *rapid.T, err error) {
+func failOnError(t *rapid.T, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -267,11 +267,11 @@ func (p *pair) agree(t *rapid.T) {
 	}
 }
 
-// Any calls in any order, on keys that other programs change too, have the same effect as on the model.
-func TestRecipesAgreeWithAModel(t *testing.T) {
+// Random sequences of recipe calls, mixed with writes by other programs, must have the same effect on Redis as on the model.
+func TestRecipes_MatchModel(t *testing.T) {
 	r, plain := onServer(t)
 	rapid.Check(t, func(rt *rapid.T) {
-		fine(rt, plain.FlushAll(t.Context()).Err())
+		failOnError(rt, plain.FlushAll(t.Context()).Err())
 		p := &pair{ctx: t.Context(), model: model{}, r: r, plain: plain}
 		rt.Repeat(map[string]func(*rapid.T){
 			"increment": p.increment,

@@ -28,7 +28,7 @@ import (
 //
 // Windows, and counters with a TTL, expire by the server's clock:
 //
-//	server clock   windows of Hit                           counters with a TTL        case of TestProveClocks
+//	server clock   windows of Hit                           counters with a TTL        case of TestProveServerClock_AffectsWindowsAsDocumented
 //	steps back     expire at most one window's length late  expire later by the step   a step back
 //	steps ahead    expire early: hits are allowed again     expire early               a step forward
 //	runs slow      last longer by the time it loses         last longer as well        a slow clock

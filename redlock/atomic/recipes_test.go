@@ -13,10 +13,11 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/atomic"
 )
 
-// A call is one call of a recipe, as a value.
+// A call invokes one recipe with fixed arguments, so that tables can list it.
 type call func(ctx context.Context, r *atomic.Recipes) (any, error)
 
 func increment(key string, maximum int64) call {
@@ -49,7 +50,7 @@ func contents(t testing.TB, c *redis.Client) map[string]string {
 	t.Helper()
 	ctx := context.Background()
 	keys, err := c.Keys(ctx, "*").Result()
-	must(t, err)
+	testkit.Must(t, err)
 	all := make(map[string]string)
 	for _, key := range keys {
 		var value any
@@ -64,13 +65,13 @@ func contents(t testing.TB, c *redis.Client) map[string]string {
 		case "set":
 			value, err = c.SMembers(ctx, key).Result()
 		}
-		must(t, err)
+		testkit.Must(t, err)
 		all[key] = fmt.Sprint(value)
 	}
 	return all
 }
 
-func TestRecipes(t *testing.T) {
+func TestRecipes_ReturnResultAndUpdateKeys(t *testing.T) {
 	const most = atomic.MaxInteger
 	type stored = map[string]string
 	limit := func(key string, limit, count int64) error {
@@ -84,12 +85,12 @@ func TestRecipes(t *testing.T) {
 		call  call
 		want  any
 		err   error
-		after stored // nil: unchanged
+		after stored // after is nil if no key should change
 	}{
 		"a missing counter is 0":                 {nil, increment("c", 3), int64(1), nil, stored{"c": "1"}},
 		"a counter below its maximum":            {[]string{"SET c 2"}, increment("c", 3), int64(3), nil, stored{"c": "3"}},
 		"a counter at its maximum":               {[]string{"SET c 3"}, increment("c", 3), int64(0), limit("c", 3, 3), nil},
-		"a counter over a maximum that sank":     {[]string{"SET c 9"}, increment("c", 3), int64(0), limit("c", 3, 9), nil},
+		"a counter over a lowered maximum":       {[]string{"SET c 9"}, increment("c", 3), int64(0), limit("c", 3, 9), nil},
 		"a negative counter":                     {[]string{"SET c -1"}, increment("c", 3), int64(0), nil, stored{"c": "0"}},
 		"the lowest counter":                     {[]string{fmt.Sprint("SET c ", -most)}, increment("c", 1), -most + 1, nil, stored{"c": fmt.Sprint(-most + 1)}},
 		"the step to the largest exact integer":  {[]string{fmt.Sprint("SET c ", most-1)}, increment("c", most), most, nil, stored{"c": fmt.Sprint(most)}},
@@ -132,15 +133,15 @@ func TestRecipes(t *testing.T) {
 			nil,
 			stored{"{shoe}:stock": "1", "{shoe}:orders": "[o2 o1]", "{shoe}:stock:reserved": "map[o1:1 o2:1]"},
 		},
-		"less in stock than asked for":  {[]string{"SET {shoe}:stock 2"}, reserve(shoes("o1", 3)), atomic.Reservation{}, short(3, 2, false), nil},
-		"an empty stock":                {[]string{"SET {shoe}:stock 0"}, reserve(shoes("o1", 1)), atomic.Reservation{}, short(1, 0, false), nil},
-		"a stock that others oversold":  {[]string{"SET {shoe}:stock -4"}, reserve(shoes("o1", 1)), atomic.Reservation{}, short(1, -4, false), nil},
-		"a stock that nobody has set":   {nil, reserve(shoes("o1", 1)), atomic.Reservation{}, short(1, 0, true), nil},
-		"all that an integer can be":    {[]string{fmt.Sprint("SET {shoe}:stock ", most)}, reserve(shoes("o1", most)), atomic.Reservation{}, nil, stored{"{shoe}:stock": "0", "{shoe}:orders": "[o1]", "{shoe}:stock:reserved": fmt.Sprintf("map[o1:%d]", most)}},
-		"a repeat takes nothing":        {[]string{"SET {shoe}:stock 5", "HSET {shoe}:stock:reserved o1 2"}, reserve(shoes("o1", 2)), atomic.Reservation{Left: 5, Already: true}, nil, nil},
-		"a repeat when all is sold":     {[]string{"SET {shoe}:stock 0", "HSET {shoe}:stock:reserved o1 2"}, reserve(shoes("o1", 2)), atomic.Reservation{Already: true}, nil, nil},
-		"a repeat when the sale is off": {[]string{"HSET {shoe}:stock:reserved o1 2"}, reserve(shoes("o1", 2)), atomic.Reservation{Already: true}, nil, nil},
-		"an id for another quantity": {
+		"less in stock than asked for": {[]string{"SET {shoe}:stock 2"}, reserve(shoes("o1", 3)), atomic.Reservation{}, short(3, 2, false), nil},
+		"an empty stock":               {[]string{"SET {shoe}:stock 0"}, reserve(shoes("o1", 1)), atomic.Reservation{}, short(1, 0, false), nil},
+		"a stock that others oversold": {[]string{"SET {shoe}:stock -4"}, reserve(shoes("o1", 1)), atomic.Reservation{}, short(1, -4, false), nil},
+		"a stock that nobody has set":  {nil, reserve(shoes("o1", 1)), atomic.Reservation{}, short(1, 0, true), nil},
+		"the largest quantity":         {[]string{fmt.Sprint("SET {shoe}:stock ", most)}, reserve(shoes("o1", most)), atomic.Reservation{}, nil, stored{"{shoe}:stock": "0", "{shoe}:orders": "[o1]", "{shoe}:stock:reserved": fmt.Sprintf("map[o1:%d]", most)}},
+		"a repeat takes nothing":       {[]string{"SET {shoe}:stock 5", "HSET {shoe}:stock:reserved o1 2"}, reserve(shoes("o1", 2)), atomic.Reservation{Left: 5, Already: true}, nil, nil},
+		"a repeat when all is sold":    {[]string{"SET {shoe}:stock 0", "HSET {shoe}:stock:reserved o1 2"}, reserve(shoes("o1", 2)), atomic.Reservation{Already: true}, nil, nil},
+		"a repeat without a stock key": {[]string{"HSET {shoe}:stock:reserved o1 2"}, reserve(shoes("o1", 2)), atomic.Reservation{Already: true}, nil, nil},
+		"the same order ID with another quantity": {
 			[]string{"SET {shoe}:stock 5", "HSET {shoe}:stock:reserved o1 2"},
 			reserve(shoes("o1", 3)),
 			atomic.Reservation{},
@@ -151,9 +152,9 @@ func TestRecipes(t *testing.T) {
 	r, plain := onServer(t)
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			must(t, plain.FlushAll(t.Context()).Err())
+			testkit.Must(t, plain.FlushAll(t.Context()).Err())
 			for _, line := range tc.given {
-				must(t, plain.Do(t.Context(), command(line)...).Err())
+				testkit.Must(t, plain.Do(t.Context(), command(line)...).Err())
 			}
 			if tc.after == nil {
 				tc.after = contents(t, plain)
@@ -169,45 +170,45 @@ func TestRecipes(t *testing.T) {
 	}
 }
 
-// A value that no recipe has written is reported, and nothing is written to any key.
-func TestUnusableValues(t *testing.T) {
+// If a key has the wrong type or an invalid value, the call returns a CorruptError and writes to no key.
+func TestRecipes_RejectCorruptValuesWithoutWriting(t *testing.T) {
 	tests := map[string]struct {
 		given []string
 		call  call
 		want  atomic.CorruptError
 	}{
-		"a list for a counter":            {[]string{"RPUSH c 1"}, increment("c", 3), atomic.CorruptError{Key: "c", Type: "list"}},
-		"a word for a counter":            {[]string{"SET c many"}, increment("c", 3), atomic.CorruptError{Key: "c", Value: "many"}},
-		"a fraction":                      {[]string{"SET c 1.0"}, increment("c", 3), atomic.CorruptError{Key: "c", Value: "1.0"}},
-		"a power":                         {[]string{"SET c 1e0"}, increment("c", 3), atomic.CorruptError{Key: "c", Value: "1e0"}},
-		"hexadecimal":                     {[]string{"SET c 0x1"}, increment("c", 3), atomic.CorruptError{Key: "c", Value: "0x1"}},
-		"a leading zero":                  {[]string{"SET c 01"}, increment("c", 3), atomic.CorruptError{Key: "c", Value: "01"}},
-		"a plus":                          {[]string{"SET c +1"}, increment("c", 3), atomic.CorruptError{Key: "c", Value: "+1"}},
-		"less than nothing":               {[]string{"SET c -0"}, increment("c", 3), atomic.CorruptError{Key: "c", Value: "-0"}},
-		"the first inexact integer":       {[]string{"SET c 9007199254740992"}, increment("c", 3), atomic.CorruptError{Key: "c", Value: "9007199254740992"}},
-		"one that rounds to another":      {[]string{"SET c 9007199254740993"}, increment("c", 3), atomic.CorruptError{Key: "c", Value: "9007199254740993"}},
-		"the same below zero":             {[]string{"SET c -9007199254740992"}, increment("c", 3), atomic.CorruptError{Key: "c", Value: "-9007199254740992"}},
-		"digits without end":              {[]string{"SET c " + strings.Repeat("9", 500)}, increment("c", 3), atomic.CorruptError{Key: "c", Value: strings.Repeat("9", 64)}},
-		"a string for a list":             {[]string{"SET l a"}, push("l", "a"), atomic.CorruptError{Key: "l", Type: "string"}},
-		"a set for a list":                {[]string{"SADD l a"}, push("l", "a"), atomic.CorruptError{Key: "l", Type: "set"}},
-		"a hash for hits":                 {[]string{"HSET h a 1"}, hit("h", 3, time.Second), atomic.CorruptError{Key: "h", Type: "hash"}},
-		"negative hits":                   {[]string{"SET h -1"}, hit("h", 3, time.Second), atomic.CorruptError{Key: "h", Value: "-1"}},
-		"hits beyond counting":            {[]string{"SET h 9007199254740991"}, hit("h", 3, time.Second), atomic.CorruptError{Key: "h", Value: "9007199254740991"}},
-		"no number of hits":               {[]string{"SET h x"}, hit("h", 3, time.Second), atomic.CorruptError{Key: "h", Value: "x"}},
-		"a list for the stock":            {[]string{"RPUSH {shoe}:stock 5"}, reserve(shoes("o1", 1)), atomic.CorruptError{Key: "{shoe}:stock", Type: "list"}},
-		"a word for the stock":            {[]string{"SET {shoe}:stock lots"}, reserve(shoes("o1", 1)), atomic.CorruptError{Key: "{shoe}:stock", Value: "lots"}},
-		"a string for the log":            {[]string{"SET {shoe}:stock 5", "SET {shoe}:orders x"}, reserve(shoes("o1", 1)), atomic.CorruptError{Key: "{shoe}:orders", Type: "string"}},
-		"a string for the hash":           {[]string{"SET {shoe}:stock 5", "SET {shoe}:stock:reserved x"}, reserve(shoes("o1", 1)), atomic.CorruptError{Key: "{shoe}:stock:reserved", Type: "string"}},
-		"a word for a quantity":           {[]string{"SET {shoe}:stock 5", "HSET {shoe}:stock:reserved o1 x"}, reserve(shoes("o1", 1)), atomic.CorruptError{Key: "{shoe}:stock:reserved", Value: "x"}},
-		"a quantity of nothing":           {[]string{"SET {shoe}:stock 5", "HSET {shoe}:stock:reserved o1 0"}, reserve(shoes("o1", 1)), atomic.CorruptError{Key: "{shoe}:stock:reserved", Value: "0"}},
-		"a word for the stock of repeats": {[]string{"SET {shoe}:stock x", "HSET {shoe}:stock:reserved o1 1"}, reserve(shoes("o1", 1)), atomic.CorruptError{Key: "{shoe}:stock", Value: "x"}},
+		"a list for a counter":                     {[]string{"RPUSH c 1"}, increment("c", 3), atomic.CorruptError{Key: "c", Type: "list"}},
+		"a word for a counter":                     {[]string{"SET c many"}, increment("c", 3), atomic.CorruptError{Key: "c", Value: "many"}},
+		"a fraction":                               {[]string{"SET c 1.0"}, increment("c", 3), atomic.CorruptError{Key: "c", Value: "1.0"}},
+		"an exponent":                              {[]string{"SET c 1e0"}, increment("c", 3), atomic.CorruptError{Key: "c", Value: "1e0"}},
+		"hexadecimal":                              {[]string{"SET c 0x1"}, increment("c", 3), atomic.CorruptError{Key: "c", Value: "0x1"}},
+		"a leading zero":                           {[]string{"SET c 01"}, increment("c", 3), atomic.CorruptError{Key: "c", Value: "01"}},
+		"a plus":                                   {[]string{"SET c +1"}, increment("c", 3), atomic.CorruptError{Key: "c", Value: "+1"}},
+		"negative zero":                            {[]string{"SET c -0"}, increment("c", 3), atomic.CorruptError{Key: "c", Value: "-0"}},
+		"the first inexact integer":                {[]string{"SET c 9007199254740992"}, increment("c", 3), atomic.CorruptError{Key: "c", Value: "9007199254740992"}},
+		"an integer that a float64 rounds":         {[]string{"SET c 9007199254740993"}, increment("c", 3), atomic.CorruptError{Key: "c", Value: "9007199254740993"}},
+		"the first inexact negative integer":       {[]string{"SET c -9007199254740992"}, increment("c", 3), atomic.CorruptError{Key: "c", Value: "-9007199254740992"}},
+		"500 digits":                               {[]string{"SET c " + strings.Repeat("9", 500)}, increment("c", 3), atomic.CorruptError{Key: "c", Value: strings.Repeat("9", 64)}},
+		"a string for a list":                      {[]string{"SET l a"}, push("l", "a"), atomic.CorruptError{Key: "l", Type: "string"}},
+		"a set for a list":                         {[]string{"SADD l a"}, push("l", "a"), atomic.CorruptError{Key: "l", Type: "set"}},
+		"a hash for hits":                          {[]string{"HSET h a 1"}, hit("h", 3, time.Second), atomic.CorruptError{Key: "h", Type: "hash"}},
+		"negative hits":                            {[]string{"SET h -1"}, hit("h", 3, time.Second), atomic.CorruptError{Key: "h", Value: "-1"}},
+		"hits at the largest integer":              {[]string{"SET h 9007199254740991"}, hit("h", 3, time.Second), atomic.CorruptError{Key: "h", Value: "9007199254740991"}},
+		"a word for hits":                          {[]string{"SET h x"}, hit("h", 3, time.Second), atomic.CorruptError{Key: "h", Value: "x"}},
+		"a list for the stock":                     {[]string{"RPUSH {shoe}:stock 5"}, reserve(shoes("o1", 1)), atomic.CorruptError{Key: "{shoe}:stock", Type: "list"}},
+		"a word for the stock":                     {[]string{"SET {shoe}:stock lots"}, reserve(shoes("o1", 1)), atomic.CorruptError{Key: "{shoe}:stock", Value: "lots"}},
+		"a string for the log":                     {[]string{"SET {shoe}:stock 5", "SET {shoe}:orders x"}, reserve(shoes("o1", 1)), atomic.CorruptError{Key: "{shoe}:orders", Type: "string"}},
+		"a string for the hash":                    {[]string{"SET {shoe}:stock 5", "SET {shoe}:stock:reserved x"}, reserve(shoes("o1", 1)), atomic.CorruptError{Key: "{shoe}:stock:reserved", Type: "string"}},
+		"a word for a quantity":                    {[]string{"SET {shoe}:stock 5", "HSET {shoe}:stock:reserved o1 x"}, reserve(shoes("o1", 1)), atomic.CorruptError{Key: "{shoe}:stock:reserved", Value: "x"}},
+		"a reserved quantity of zero":              {[]string{"SET {shoe}:stock 5", "HSET {shoe}:stock:reserved o1 0"}, reserve(shoes("o1", 1)), atomic.CorruptError{Key: "{shoe}:stock:reserved", Value: "0"}},
+		"a word for the stock of a repeated order": {[]string{"SET {shoe}:stock x", "HSET {shoe}:stock:reserved o1 1"}, reserve(shoes("o1", 1)), atomic.CorruptError{Key: "{shoe}:stock", Value: "x"}},
 	}
 	r, plain := onServer(t)
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			must(t, plain.FlushAll(t.Context()).Err())
+			testkit.Must(t, plain.FlushAll(t.Context()).Err())
 			for _, line := range tc.given {
-				must(t, plain.Do(t.Context(), command(line)...).Err())
+				testkit.Must(t, plain.Do(t.Context(), command(line)...).Err())
 			}
 			before := contents(t, plain)
 			_, err := tc.call(t.Context(), r)
@@ -226,9 +227,9 @@ func TestUnusableValues(t *testing.T) {
 	}
 }
 
-func TestCounterKeepsItsTTL(t *testing.T) {
+func TestIncrement_KeepsTTLOfCounter(t *testing.T) {
 	r, plain := onServer(t)
-	must(t, plain.Set(t.Context(), "c", 1, time.Hour).Err())
+	testkit.Must(t, plain.Set(t.Context(), "c", 1, time.Hour).Err())
 	if got, err := r.Increment(t.Context(), "c", 5); got != 2 || err != nil {
 		t.Fatalf("Increment = %d, %v; want 2", got, err)
 	}
@@ -237,12 +238,12 @@ func TestCounterKeepsItsTTL(t *testing.T) {
 	}
 }
 
-func TestWindow(t *testing.T) {
+func TestHit_CountsAndRejectsWithinFixedWindow(t *testing.T) {
 	ctx := t.Context()
 	r, plain := onServer(t)
 	for want := int64(1); want <= 3; want++ {
 		got, err := r.Hit(ctx, "h", 3, time.Hour)
-		must(t, err)
+		testkit.Must(t, err)
 		if got.Count != want || got.Remaining != 3-want || got.Reset <= 0 || got.Reset > time.Hour {
 			t.Errorf("hit %d = %+v, want %d remaining and a reset within the hour", want, got, 3-want)
 		}
@@ -254,20 +255,21 @@ func TestWindow(t *testing.T) {
 			t.Fatalf("hit %d: error %v, want a LimitError", want, err)
 		}
 		if got.Key != "h" || got.Limit != 3 || got.Count != want || got.RetryAfter <= 0 || got.RetryAfter > time.Hour+time.Millisecond {
-			t.Errorf("hit %d = %+v", want, got)
+			t.Errorf("hit %d = %+v, want a LimitError with that count and a RetryAfter within the hour", want, got)
 		}
 	}
 	if left := plain.PTTL(ctx, "h").Val(); left <= 0 || left > time.Hour {
 		t.Errorf("TTL = %v, want what is left of the first hit's hour", left)
 	}
-	must(t, plain.Del(ctx, "h").Err()) // simulates the end of the window
+	testkit.Must(t, plain.Del(ctx, "h").Err()) // simulates the end of the window
 	if got, err := r.Hit(ctx, "h", 3, time.Minute); err != nil || got.Count != 1 || got.Reset > time.Minute {
-		t.Errorf("first hit of the next window = %+v, %v", got, err)
+		t.Errorf("first hit of the next window = %+v, %v; want count 1 and a reset within a minute", got, err)
 	}
 }
 
-// A window that ends never, or later than one can last, would reject hits for too long.
-func TestWindowsWithoutTheirEndGetOne(t *testing.T) {
+// If the key of a window has no TTL, or a longer one than the window, Hit resets the TTL. Otherwise it would reject hits for
+// too long.
+func TestHit_RepairsMissingOrExcessiveTTL(t *testing.T) {
 	r, plain := onServer(t)
 	for name, ttl := range map[string]int64{"no TTL": 0, "a longer TTL than any window": 1 << 61, "an hour more, as after a step of the clock": 3_660_000} {
 		t.Run(name, func(t *testing.T) {
@@ -275,10 +277,10 @@ func TestWindowsWithoutTheirEndGetOne(t *testing.T) {
 			if ttl > 0 {
 				args = append(args, "PX", ttl)
 			}
-			must(t, plain.Do(t.Context(), args...).Err())
+			testkit.Must(t, plain.Do(t.Context(), args...).Err())
 			_, err := r.Hit(t.Context(), "h", 3, time.Minute)
 			if got, ok := errors.AsType[*atomic.LimitError](err); !ok || got.Count != 8 || got.RetryAfter != time.Minute+time.Millisecond {
-				t.Errorf("error = %+v, want one that ends with a new minute", err)
+				t.Errorf("error = %+v, want a LimitError with count 8 and a RetryAfter of a minute", err)
 			}
 			if left := plain.PTTL(t.Context(), "h").Val(); left <= 0 || left > time.Minute {
 				t.Errorf("TTL = %v, want up to a minute", left)
@@ -287,8 +289,9 @@ func TestWindowsWithoutTheirEndGetOne(t *testing.T) {
 	}
 }
 
-// A hit after RetryAfter is in a new window. Redis keeps a key until the end of its last millisecond.
-func TestRetryAfterIsLongEnough(t *testing.T) {
+// A caller that waits for RetryAfter must land in a new window. RetryAfter has to allow for Redis keeping a key until the
+// end of its last millisecond.
+func TestHit_SucceedsAfterRetryAfter(t *testing.T) {
 	r, _ := onServer(t)
 	for range 20 {
 		_, err := r.Hit(t.Context(), "h", 1, 15*time.Millisecond)
@@ -307,7 +310,7 @@ func TestRetryAfterIsLongEnough(t *testing.T) {
 }
 
 // The text of each error contains its details.
-func TestErrorsNameWhatTheyAreAbout(t *testing.T) {
+func TestErrors_IncludeKeyAndValuesInMessage(t *testing.T) {
 	tests := map[string]struct {
 		err   error
 		words []string
@@ -331,8 +334,9 @@ func TestErrorsNameWhatTheyAreAbout(t *testing.T) {
 	}
 }
 
-// Windows that programs compute are rarely whole milliseconds. A shorter one would allow too many hits.
-func TestWindowsAreRoundedUp(t *testing.T) {
+// A computed window is rarely a whole number of milliseconds. Hit rounds it up, because a shorter window would allow too
+// many hits.
+func TestHit_RoundsWindowUpToMilliseconds(t *testing.T) {
 	r, _ := onServer(t)
 	for window, want := range map[time.Duration]time.Duration{
 		time.Nanosecond:              time.Millisecond,
@@ -340,7 +344,7 @@ func TestWindowsAreRoundedUp(t *testing.T) {
 		time.Hour + time.Microsecond: time.Hour + time.Millisecond,
 		time.Hour - time.Nanosecond:  time.Hour,
 		time.Minute / 7:              8572 * time.Millisecond,
-		math.MaxInt64:                time.Duration(math.MaxInt64/1_000_000-1) * time.Millisecond, // what a caller can still add 1 ms to
+		math.MaxInt64:                time.Duration(math.MaxInt64/1_000_000-1) * time.Millisecond, // capped, so that adding 1 ms does not overflow
 	} {
 		got, err := r.Hit(t.Context(), window.String(), 1, window)
 		if err != nil || got.Reset != want {

@@ -10,28 +10,28 @@ import (
 
 var aScript = newScript("test", "return {1}", "a string", "a list", "a hash")
 
-func TestDecode(t *testing.T) {
+func TestDecode_ParsesRepliesAndRejectsMalformedOnes(t *testing.T) {
 	keys := []string{"k1", "k2", "k3"}
 	tests := map[string]struct {
 		raw  any
 		want reply
 		err  string // empty: none
 	}{
-		"a code":                    {[]any{int64(1)}, reply{code: 1}, ""},
-		"a code and integers":       {[]any{int64(2), int64(7), int64(-8)}, reply{2, []int64{7, -8}}, ""},
-		"another type":              {[]any{int64(-1), int64(2), "hash"}, reply{}, `atomic: unusable stored value: key "k2" is of type hash, want a list`},
-		"another value":             {[]any{int64(-2), int64(3), "x"}, reply{}, `atomic: unusable stored value: key "k3" holds "x", want a hash`},
-		"nothing":                   {nil, reply{}, "malformed reply: a <nil>, want a list"},
-		"an empty list":             {[]any{}, reply{}, "malformed reply: a []interface {}, want a list"},
-		"not a list":                {int64(1), reply{}, "malformed reply: a int64, want a list"},
-		"no code":                   {[]any{"1"}, reply{}, "malformed reply: a string as code, want an integer"},
-		"text among the integers":   {[]any{int64(1), "7"}, reply{}, "malformed reply: a string, want an integer"},
-		"a key before the first":    {[]any{int64(-1), int64(0), "hash"}, reply{}, "malformed reply: the index of the key is out of range"},
-		"a key after the last":      {[]any{int64(-1), int64(4), "hash"}, reply{}, "malformed reply: the index of the key is out of range"},
-		"a key that is no number":   {[]any{int64(-2), "1", "x"}, reply{}, "malformed reply: the index of the key is out of range"},
-		"a value that is no text":   {[]any{int64(-2), int64(1), int64(1)}, reply{}, "malformed reply: the index of the key is out of range"},
-		"a key without details":     {[]any{int64(-2), int64(1)}, reply{}, "malformed reply: 1 details of a key, want 2"},
-		"a key with more than that": {[]any{int64(-2), int64(1), "x", "y"}, reply{}, "malformed reply: 3 details of a key, want 2"},
+		"a code":                      {[]any{int64(1)}, reply{code: 1}, ""},
+		"a code and integers":         {[]any{int64(2), int64(7), int64(-8)}, reply{2, []int64{7, -8}}, ""},
+		"another type":                {[]any{int64(-1), int64(2), "hash"}, reply{}, `atomic: unusable stored value: key "k2" is of type hash, want a list`},
+		"another value":               {[]any{int64(-2), int64(3), "x"}, reply{}, `atomic: unusable stored value: key "k3" holds "x", want a hash`},
+		"nothing":                     {nil, reply{}, "malformed reply: a <nil>, want a list"},
+		"an empty list":               {[]any{}, reply{}, "malformed reply: a []interface {}, want a list"},
+		"not a list":                  {int64(1), reply{}, "malformed reply: a int64, want a list"},
+		"no code":                     {[]any{"1"}, reply{}, "malformed reply: a string as code, want an integer"},
+		"text among the integers":     {[]any{int64(1), "7"}, reply{}, "malformed reply: a string, want an integer"},
+		"a key before the first":      {[]any{int64(-1), int64(0), "hash"}, reply{}, "malformed reply: the index of the key is out of range"},
+		"a key after the last":        {[]any{int64(-1), int64(4), "hash"}, reply{}, "malformed reply: the index of the key is out of range"},
+		"a key that is no number":     {[]any{int64(-2), "1", "x"}, reply{}, "malformed reply: the index of the key is out of range"},
+		"a value that is no text":     {[]any{int64(-2), int64(1), int64(1)}, reply{}, "malformed reply: the index of the key is out of range"},
+		"a key without details":       {[]any{int64(-2), int64(1)}, reply{}, "malformed reply: 1 details of a key, want 2"},
+		"a key with too many details": {[]any{int64(-2), int64(1), "x", "y"}, reply{}, "malformed reply: 3 details of a key, want 2"},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -47,8 +47,8 @@ func TestDecode(t *testing.T) {
 	}
 }
 
-// Each recipe accepts the replies of its own script only.
-func TestUnexpectedReplies(t *testing.T) {
+// Each recipe rejects a reply that its script cannot return, such as an unknown code or an impossible count.
+func TestReply_RejectsImpossibleResults(t *testing.T) {
 	order := Order{Stock: "s", Log: "l", ID: "o", Quantity: 2}
 	recipes := map[string]func(reply) error{
 		"increment": func(r reply) error { _, err := r.incremented("c", 3); return err },
@@ -65,13 +65,13 @@ func TestUnexpectedReplies(t *testing.T) {
 	for name, replies := range tests {
 		for _, r := range replies {
 			if err := recipes[name](r); !errors.Is(err, errMalformed) {
-				t.Errorf("%s makes %v of the reply %v, want a malformed one", name, err, r)
+				t.Errorf("%s returned %v for the reply %v, want errMalformed", name, err, r)
 			}
 		}
 	}
 }
 
-func TestMilliseconds(t *testing.T) {
+func TestMilliseconds_SaturatesInsteadOfOverflowing(t *testing.T) {
 	for n, want := range map[int64]time.Duration{
 		0: 0, 1: time.Millisecond, maxMilliseconds: time.Duration(maxMilliseconds) * time.Millisecond,
 		maxMilliseconds + 1: time.Duration(maxMilliseconds) * time.Millisecond, math.MaxInt64: time.Duration(maxMilliseconds) * time.Millisecond,
@@ -98,7 +98,7 @@ func item(kind, n byte, text string) any {
 	return int64(int8(n))
 }
 
-// Any reply leads to an error or to a result that keeps the guarantees of the recipe.
+// FuzzReplies checks that any reply leads either to an error or to a result within the recipe's guarantees.
 func FuzzReplies(f *testing.F) {
 	const number = 4 // the kind of item that is an integer
 	f.Add([]byte{number, 1, number, 2}, "")

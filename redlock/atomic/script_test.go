@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/internal/redisscript/scripttest"
 )
 
@@ -33,11 +34,11 @@ func repeatable() map[string]struct {
 }
 
 // If the server has lost its script cache, as after a restart or a failover, the scripts are sent again.
-func TestScriptForgotten(t *testing.T) {
+func TestScripts_AreResentAfterScriptFlush(t *testing.T) {
 	r, plain := onServer(t)
-	must(t, plain.Set(t.Context(), "{shoe}:stock", 5, 0).Err())
+	testkit.Must(t, plain.Set(t.Context(), "{shoe}:stock", 5, 0).Err())
 	for range 3 {
-		must(t, plain.ScriptFlush(t.Context()).Err())
+		testkit.Must(t, plain.ScriptFlush(t.Context()).Err())
 		for name, tc := range repeatable() {
 			for range 2 {
 				if _, err := tc.call(t.Context(), r); err != nil {
@@ -61,7 +62,7 @@ var statCalls = regexp.MustCompile(`cmdstat_([^:]+):calls=(\d+)`)
 func commandStats(t *testing.T, plain *redis.Client) map[string]string {
 	t.Helper()
 	info, err := plain.Info(t.Context(), "commandstats").Result()
-	must(t, err)
+	testkit.Must(t, err)
 	stats := make(map[string]string)
 	for _, match := range statCalls.FindAllStringSubmatch(info, -1) {
 		if name := match[1]; name != "info" && !strings.HasPrefix(name, "config") {
@@ -72,22 +73,22 @@ func commandStats(t *testing.T, plain *redis.Client) map[string]string {
 }
 
 // If the server has the script, an operation is a single EVALSHA.
-func TestOneCallAnOperation(t *testing.T) {
+func TestRecipes_SendOneEvalshaPerCall(t *testing.T) {
 	r, plain := onServer(t)
-	must(t, plain.Set(t.Context(), "{shoe}:stock", 5, 0).Err())
+	testkit.Must(t, plain.Set(t.Context(), "{shoe}:stock", 5, 0).Err())
 	for name, tc := range repeatable() {
 		t.Run(name, func(t *testing.T) {
 			_, err := tc.call(t.Context(), r)
-			must(t, err)
-			must(t, plain.ConfigResetStat(t.Context()).Err())
+			testkit.Must(t, err)
+			testkit.Must(t, plain.ConfigResetStat(t.Context()).Err())
 			_, err = tc.call(t.Context(), r)
-			must(t, err)
+			testkit.Must(t, err)
 			want := map[string]string{"evalsha": "1"}
 			for _, name := range tc.commands {
 				want[name] = "1"
 			}
 			if name == "reserve" {
-				want["type"] = "3" // of three keys
+				want["type"] = "3" // Reserve checks the type of three keys
 			}
 			if got := commandStats(t, plain); !maps.Equal(got, want) {
 				t.Errorf("the server ran %v, want %v", got, want)
@@ -97,21 +98,21 @@ func TestOneCallAnOperation(t *testing.T) {
 }
 
 // The permissions listed in the documentation of New are sufficient.
-func TestUserNeedsOnlyTheDocumentedRights(t *testing.T) {
+func TestACL_DocumentedPermissionsAreSufficient(t *testing.T) {
 	addr := quorumtest.RedisServer(t).Addr()
 	plain := client(t, &redis.Options{Addr: addr})
-	must(t, plain.Set(t.Context(), "{shoe}:stock", 5, 0).Err())
+	testkit.Must(t, plain.Set(t.Context(), "{shoe}:stock", 5, 0).Err())
 	rights := map[string]string{
 		"increment":   "+get +incr",
 		"push unique": "+lpos +rpush",
 		"hit":         "+get +incr +pttl +pexpire",
 		"reserve":     "+get +hget +decrby +lpush +hset",
 	}
-	for name, call := range every() {
+	for name, call := range allRecipes() {
 		t.Run(name, func(t *testing.T) {
 			user := strings.ReplaceAll(name, " ", "-")
 			rules := command(fmt.Sprintf("%s on >secret ~* resetchannels -@all +eval +evalsha +type %s", user, rights[name]))
-			must(t, plain.Do(t.Context(), quorumtest.SetUser(rules...)...).Err())
+			testkit.Must(t, plain.Do(t.Context(), quorumtest.SetUser(rules...)...).Err())
 			c := client(t, &redis.Options{Addr: addr, Username: user, Password: "secret", DisableIdentity: true})
 			if _, err := call(t.Context(), recipes(t, c)); err != nil {
 				t.Error(err)
@@ -120,14 +121,15 @@ func TestUserNeedsOnlyTheDocumentedRights(t *testing.T) {
 	}
 }
 
-// A user who lacks one of the rights gets an error, and nothing is written. No script touches a key that it does not declare.
-func TestAScriptThatFailsWritesNothing(t *testing.T) {
+// If the ACL denies one of a script's commands, the call fails and has written nothing. The test also checks that no script
+// accesses an undeclared key.
+func TestScripts_WriteNothingWhenACommandIsDenied(t *testing.T) {
 	admin := client(t, &redis.Options{Addr: quorumtest.RedisServer(t).Addr()})
 	var tested []string
-	for name, call := range every() {
+	for name, call := range allRecipes() {
 		tested = append(tested, strings.ReplaceAll(name, " ", "_"))
 		t.Run(name, func(t *testing.T) {
-			if name == "hit" || name == "reserve" { // as the package's doc says, these leave something on older servers
+			if name == "hit" || name == "reserve" { // before Redis 7, these may write partially, as documented
 				quorumtest.NeedsRedis(t, 7, 0, "scripts that can ask for permissions")
 			}
 			stock := func() error { return admin.Set(t.Context(), "{shoe}:stock", 5, 0).Err() }
@@ -141,9 +143,9 @@ func TestAScriptThatFailsWritesNothing(t *testing.T) {
 }
 
 // The comment at the top of each script documents its arguments and replies.
-func TestScriptsSayWhatTheyTake(t *testing.T) {
+func TestScripts_DocumentKeysArgumentsAndReplies(t *testing.T) {
 	for name, source := range scripts(t) {
-		if name == "number.lua" { // a part of others
+		if name == "number.lua" { // a library that other scripts include
 			continue
 		}
 		head, _, _ := strings.Cut(source, "\nlocal ")

@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/atomic"
 )
 
-func TestNewRefusesNoClient(t *testing.T) {
+func TestNew_RejectsNilClient(t *testing.T) {
 	for name, c := range map[string]redis.UniversalClient{
 		"nil": nil, "a nil client": (*redis.Client)(nil), "a nil cluster": (*redis.ClusterClient)(nil), "a nil ring": (*redis.Ring)(nil),
 	} {
@@ -26,26 +26,26 @@ func TestNewRefusesNoClient(t *testing.T) {
 
 // One error lists all invalid arguments of a call, each with its value and its rule. Nothing is sent: there is no
 // server at the client's address.
-func TestArguments(t *testing.T) {
+func TestValidation_ReportsAllInvalidArgumentsInOneError(t *testing.T) {
 	const over = atomic.MaxInteger + 1
 	long := strings.Repeat("k", atomic.MaxKeyBytes+1)
 	tests := map[string]struct {
 		call call
 		want []string
 	}{
-		"a counter of nothing":           {increment("", 0), []string{"the counter key is empty", "maximum 0 is not in [1, 2^53)"}},
-		"a negative maximum":             {increment("c", -1), []string{"maximum -1 is not in [1, 2^53)"}},
-		"a maximum of 2^53":              {increment("c", over), []string{"maximum 9007199254740992 is not in [1, 2^53)"}},
-		"a key too long":                 {increment(long, 1), []string{"the counter key of 1025 bytes", "over 1024 bytes"}},
-		"a list of nothing":              {push("", strings.Repeat("e", atomic.MaxElementBytes+1)), []string{"the list key is empty", "the element of 1048577 bytes", "over 1048576 bytes"}},
-		"no hits, no limit, no time":     {hit("", 0, 0), []string{"the hits key is empty", "limit 0 is not in [1, 2^53)", "window 0s is not positive"}},
-		"a limit of 2^53":                {hit("h", over, time.Second), []string{"limit 9007199254740992 is not in"}},
-		"a negative window":              {hit("h", 1, -time.Second), []string{"window -1s is not positive"}},
-		"an order of nothing":            {reserve(atomic.Order{}), []string{"the stock key is empty", "the log key is empty", "the order id is empty", "quantity 0 is not in [1, 2^53)"}},
-		"an order of 2^53":               {reserve(shoes("o", over)), []string{"quantity 9007199254740992 is not in"}},
-		"an id too long":                 {reserve(shoes(strings.Repeat("o", atomic.MaxIDBytes+1), 1)), []string{"the order id of 513 bytes", "over 512 bytes"}},
-		"a log that is the stock":        {reserve(atomic.Order{Stock: "x", Log: "x", ID: "o", Quantity: -1}), []string{`the log key "x" is one of the stock's own keys`, "quantity -1"}},
-		"a log that is beside the stock": {reserve(atomic.Order{Stock: "x", Log: "x:reserved", ID: "o", Quantity: 1}), []string{`the log key "x:reserved" is one of`}},
+		"an empty counter key and a maximum of 0":   {increment("", 0), []string{"the counter key is empty", "maximum 0 is not in [1, 2^53)"}},
+		"a negative maximum":                        {increment("c", -1), []string{"maximum -1 is not in [1, 2^53)"}},
+		"a maximum of 2^53":                         {increment("c", over), []string{"maximum 9007199254740992 is not in [1, 2^53)"}},
+		"a key too long":                            {increment(long, 1), []string{"the counter key of 1025 bytes", "over 1024 bytes"}},
+		"an empty list key and a long element":      {push("", strings.Repeat("e", atomic.MaxElementBytes+1)), []string{"the list key is empty", "the element of 1048577 bytes", "over 1048576 bytes"}},
+		"an empty key, limit and window":            {hit("", 0, 0), []string{"the hits key is empty", "limit 0 is not in [1, 2^53)", "window 0s is not positive"}},
+		"a limit of 2^53":                           {hit("h", over, time.Second), []string{"limit 9007199254740992 is not in"}},
+		"a negative window":                         {hit("h", 1, -time.Second), []string{"window -1s is not positive"}},
+		"an empty order":                            {reserve(atomic.Order{}), []string{"the stock key is empty", "the log key is empty", "the order id is empty", "quantity 0 is not in [1, 2^53)"}},
+		"an order of 2^53":                          {reserve(shoes("o", over)), []string{"quantity 9007199254740992 is not in"}},
+		"an id too long":                            {reserve(shoes(strings.Repeat("o", atomic.MaxIDBytes+1), 1)), []string{"the order id of 513 bytes", "over 512 bytes"}},
+		"a log that is the stock":                   {reserve(atomic.Order{Stock: "x", Log: "x", ID: "o", Quantity: -1}), []string{`the log key "x" is one of the stock's own keys`, "quantity -1"}},
+		"a log that is the hash of reserved orders": {reserve(atomic.Order{Stock: "x", Log: "x:reserved", ID: "o", Quantity: 1}), []string{`the log key "x:reserved" is one of`}},
 	}
 	r := recipes(t, client(t, &redis.Options{Addr: "127.0.0.1:1"}))
 	for name, tc := range tests {
@@ -67,24 +67,25 @@ func TestArguments(t *testing.T) {
 				}
 			}
 			if len(err.Error()) > 600 || strings.Contains(err.Error(), "\n") {
-				t.Errorf("error %q is not one line that one can read", err)
+				t.Errorf("error %q, want one line of at most 600 bytes", err)
 			}
 		})
 	}
 }
 
-// A client that picks the server by hash tag would send the call to the server of its first key.
-func TestKeysOfOneCallShareAHashTag(t *testing.T) {
+// A Cluster or Ring client routes a script by its first key, so Reserve must reject keys with different hash tags. A client
+// of a single server accepts them.
+func TestReserve_RequiresOneHashTagOnClusterAndRing(t *testing.T) {
 	tests := map[string]struct {
 		order atomic.Order
 		fault bool
 	}{
-		"one tag":                           {atomic.Order{Stock: "{a}s", Log: "{a}l"}, false},
-		"one tag, elsewhere in the key":     {atomic.Order{Stock: "s{a}", Log: "l:{a}:x"}, false},
-		"a log that is the tag of others":   {atomic.Order{Stock: "{a}s", Log: "a"}, false},
-		"no tags":                           {atomic.Order{Stock: "s", Log: "l"}, true},
-		"two tags":                          {atomic.Order{Stock: "{a}s", Log: "{b}l"}, true},
-		"a tag that is lost beside it":      {atomic.Order{Stock: "a", Log: "{a}l"}, true},
+		"one tag":                         {atomic.Order{Stock: "{a}s", Log: "{a}l"}, false},
+		"one tag, elsewhere in the key":   {atomic.Order{Stock: "s{a}", Log: "l:{a}:x"}, false},
+		"a log that is the tag of others": {atomic.Order{Stock: "{a}s", Log: "a"}, false},
+		"no tags":                         {atomic.Order{Stock: "s", Log: "l"}, true},
+		"two tags":                        {atomic.Order{Stock: "{a}s", Log: "{b}l"}, true},
+		"a stock key without braces, so that the derived key differs": {atomic.Order{Stock: "a", Log: "{a}l"}, true},
 		"empty tags are none":               {atomic.Order{Stock: "{}s", Log: "{}l"}, true},
 		"open tags are none":                {atomic.Order{Stock: "{as", Log: "{al"}, true},
 		"only the first tag counts":         {atomic.Order{Stock: "{a}{b}", Log: "{b}{a}"}, true},

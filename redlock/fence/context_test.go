@@ -10,16 +10,17 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-func TestCallsWithoutAContext(t *testing.T) {
+func TestGuards_RejectNilContext(t *testing.T) {
 	db := new(sqlStub).open(t)
 	table, err := fence.NewTable(db, fence.PostgreSQL, "fence")
-	must(t, err)
+	testkit.Must(t, err)
 	column, err := fence.NewColumn(fence.PostgreSQL, "accounts", "id", "fence")
-	must(t, err)
+	testkit.Must(t, err)
 	var none context.Context
 	for name, err := range map[string]error{
 		"Memory":         fence.NewMemory().Register(none, "a", 1),
@@ -36,7 +37,7 @@ func TestCallsWithoutAContext(t *testing.T) {
 	}
 }
 
-// A watchedContext counts the functions that wait for its end.
+// A watchedContext counts the context.AfterFunc callbacks that are registered on it and not yet stopped.
 type watchedContext struct {
 	context.Context
 	end     chan struct{}
@@ -50,8 +51,8 @@ func (c *watchedContext) AfterFunc(func()) func() bool {
 	return func() bool { c.waiting.Add(-1); return true }
 }
 
-// The context of a long-running program must not keep anything of each call.
-func TestTransactionsLeaveNothingInTheirContext(t *testing.T) {
+// InTx must unregister its context.AfterFunc callback. Otherwise a long-lived context would accumulate one for every call.
+func TestInTx_LeaksNoContextCallbacks(t *testing.T) {
 	for name, answers := range map[string][]any{
 		"the token is admitted": {int64(1), nil},
 		"the token is stale":    {int64(0), []any{int64(35)}, nil},
@@ -59,11 +60,11 @@ func TestTransactionsLeaveNothingInTheirContext(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			table, err := fence.NewTable((&sqlStub{answers: answers}).open(t), fence.PostgreSQL, "fence")
-			must(t, err)
+			testkit.Must(t, err)
 			ctx := &watchedContext{Context: t.Context(), end: make(chan struct{})}
 			_ = table.InTx(ctx, "account 42", 34, func(context.Context, *sql.Tx) error { return nil })
 			if n := ctx.waiting.Load(); n != 0 {
-				t.Errorf("%d functions still wait for the end of the context", n)
+				t.Errorf("%d AfterFunc callbacks are still registered, want 0", n)
 			}
 		})
 	}

@@ -15,17 +15,18 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-// byPath guards a handler. Each path is a resource of its own.
+// byPath wraps a handler in fence.Handler, with the URL path as the resource name.
 func byPath(guard fence.WriteGuard, next http.HandlerFunc, opts ...fence.HandlerOption) http.Handler {
 	return fence.Handler(guard, func(r *http.Request) string { return r.URL.Path }, next, opts...)
 }
 
-func TestHandler(t *testing.T) {
+func TestHandler_StatusDependsOnTokenAndMethod(t *testing.T) {
 	guard := fence.NewMemory()
-	must(t, guard.Register(t.Context(), "/a", 34))
+	testkit.Must(t, guard.Register(t.Context(), "/a", 34))
 	strict := byPath(guard, func(http.ResponseWriter, *http.Request) {})
 	lax := byPath(guard, func(http.ResponseWriter, *http.Request) {}, nil, fence.PlainReads()) // a nil option does nothing
 	nameless := fence.Handler(guard, func(*http.Request) string { return "" }, http.NotFoundHandler())
@@ -37,27 +38,27 @@ func TestHandler(t *testing.T) {
 		tokens  []string
 		want    int
 	}{
-		"the holder writes":                  {strict, "PUT", []string{"34"}, 200},
-		"the holder reads":                   {strict, "GET", []string{"34"}, 200},
-		"an old holder writes":               {strict, "PUT", []string{"33"}, 412},
-		"an old holder reads":                {strict, "GET", []string{"33"}, 412},
-		"an old holder deletes":              {strict, "DELETE", []string{"33"}, 412},
-		"nobody in particular writes":        {strict, "POST", nil, 428},
-		"nobody in particular reads":         {strict, "GET", nil, 428},
-		"a plain read":                       {lax, "GET", nil, 200},
-		"a plain look":                       {lax, "HEAD", nil, 200},
-		"a plain write":                      {lax, "PATCH", nil, 428},
-		"an old holder's read is never lax":  {lax, "GET", []string{"33"}, 412},
-		"a lease without a token":            {strict, "PUT", []string{"0"}, 400},
-		"an empty token":                     {strict, "PUT", []string{""}, 400},
-		"a word":                             {strict, "PUT", []string{"newest"}, 400},
-		"two tokens":                         {strict, "PUT", []string{"34", "35"}, 400},
-		"two tokens in one line":             {strict, "PUT", []string{"34, 35"}, 400},
-		"a resource without a name":          {nameless, "PUT", []string{"34"}, 400},
-		"the guard does not answer a write":  {broken, "PUT", []string{"34"}, 503},
-		"the guard does not answer a read":   {broken, "GET", []string{"34"}, 503},
-		"a method that nobody knows, stale":  {strict, "BREW", []string{"33"}, 412},
-		"a method that nobody knows, newest": {strict, "BREW", []string{"34"}, 200},
+		"the holder writes":                       {strict, "PUT", []string{"34"}, 200},
+		"the holder reads":                        {strict, "GET", []string{"34"}, 200},
+		"an old holder writes":                    {strict, "PUT", []string{"33"}, 412},
+		"an old holder reads":                     {strict, "GET", []string{"33"}, 412},
+		"an old holder deletes":                   {strict, "DELETE", []string{"33"}, 412},
+		"a write without a token":                 {strict, "POST", nil, 428},
+		"a read without a token":                  {strict, "GET", nil, 428},
+		"PlainReads, GET without a token":         {lax, "GET", nil, 200},
+		"PlainReads, HEAD without a token":        {lax, "HEAD", nil, 200},
+		"PlainReads, write without a token":       {lax, "PATCH", nil, 428},
+		"PlainReads, read with a stale token":     {lax, "GET", []string{"33"}, 412},
+		"a lease without a token":                 {strict, "PUT", []string{"0"}, 400},
+		"an empty token":                          {strict, "PUT", []string{""}, 400},
+		"a word":                                  {strict, "PUT", []string{"newest"}, 400},
+		"two tokens":                              {strict, "PUT", []string{"34", "35"}, 400},
+		"two tokens in one line":                  {strict, "PUT", []string{"34, 35"}, 400},
+		"a resource without a name":               {nameless, "PUT", []string{"34"}, 400},
+		"the guard does not answer a write":       {broken, "PUT", []string{"34"}, 503},
+		"the guard does not answer a read":        {broken, "GET", []string{"34"}, 503},
+		"an unknown method with a stale token":    {strict, "BREW", []string{"33"}, 412},
+		"an unknown method with the newest token": {strict, "BREW", []string{"34"}, 200},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -69,11 +70,11 @@ func TestHandler(t *testing.T) {
 				t.Errorf("status %d, want %d: %s", answer.Code, tc.want, answer.Body)
 			}
 			if strings.Contains(answer.Body.String(), "hunter2") {
-				t.Errorf("the answer has the guard's error: %s", answer.Body)
+				t.Errorf("the response leaks the guard's error: %s", answer.Body)
 			}
 			newest := answer.Header().Get(fence.NewestHeader)
 			if stale := tc.want == 412; stale != (newest == "34") {
-				t.Errorf("status %d tells newest token %q", answer.Code, newest)
+				t.Errorf("status %d with the newest token %q, want 34 only with status 412", answer.Code, newest)
 			}
 		})
 	}
@@ -94,25 +95,25 @@ func (brokenGuard) Write(context.Context, string, uint64, func(context.Context) 
 func put(t *testing.T, client *http.Client, ctx context.Context, url string) (*http.Response, error) { //nolint:revive // t comes first in a helper
 	t.Helper()
 	request, err := http.NewRequestWithContext(ctx, http.MethodPut, url, http.NoBody)
-	must(t, err)
+	testkit.Must(t, err)
 	guarded := *client
 	guarded.Transport = fence.Transport(client.Transport)
 	return guarded.Do(request)
 }
 
-// Nobody with a newer token gets in while an older holder writes. A read holds nobody off, however long it takes, nor does
-// a handler that checks its own writes: it presents tokens to the guard meanwhile.
-func TestWhomAHandlerHoldsOff(t *testing.T) {
+// While Handler serves a write, a holder with a newer token has to wait. It does not have to wait for a read, however long
+// that takes, or for a RegisterHandler, whose inner handler presents the token with its own writes.
+func TestHandler_BlocksNewerTokenOnlyDuringWrite(t *testing.T) {
 	path := func(r *http.Request) string { return r.URL.Path }
 	tests := map[string]struct {
 		method string
 		guard  func(guard *fence.Memory, next http.Handler) http.Handler
-		newer  error // for the newer holder
-		then   error // for a write by the older one
+		newer  error // newer is the result of Register with a newer token, during the request
+		then   error // then is the result of Register with the old token, after the request
 	}{
-		"a write":                 {http.MethodPut, func(g *fence.Memory, next http.Handler) http.Handler { return fence.Handler(g, path, next) }, context.DeadlineExceeded, nil},
-		"a read":                  {http.MethodGet, func(g *fence.Memory, next http.Handler) http.Handler { return fence.Handler(g, path, next) }, nil, fence.ErrStale},
-		"a write that is checked": {http.MethodPut, func(g *fence.Memory, next http.Handler) http.Handler { return fence.RegisterHandler(g, path, next) }, nil, fence.ErrStale},
+		"a write":                         {http.MethodPut, func(g *fence.Memory, next http.Handler) http.Handler { return fence.Handler(g, path, next) }, context.DeadlineExceeded, nil},
+		"a read":                          {http.MethodGet, func(g *fence.Memory, next http.Handler) http.Handler { return fence.Handler(g, path, next) }, nil, fence.ErrStale},
+		"a write through RegisterHandler": {http.MethodPut, func(g *fence.Memory, next http.Handler) http.Handler { return fence.RegisterHandler(g, path, next) }, nil, fence.ErrStale},
 	}
 	for what, tc := range tests {
 		synctest.Test(t, func(t *testing.T) {
@@ -126,7 +127,7 @@ func TestWhomAHandlerHoldsOff(t *testing.T) {
 				}
 			}))
 			request := httptest.NewRequest(tc.method, "/a", http.NoBody)
-			must(t, fence.SetToken(request, 34))
+			testkit.Must(t, fence.SetToken(request, 34))
 			handler.ServeHTTP(httptest.NewRecorder(), request)
 			if err := guard.Register(t.Context(), "/a", 34); !served || !errors.Is(err, tc.then) {
 				t.Errorf("%s: served with its token: %v; then %v, want %v", what, served, err, tc.then)
@@ -135,15 +136,16 @@ func TestWhomAHandlerHoldsOff(t *testing.T) {
 	}
 }
 
-// forgetful loses its lock while something is written.
-type forgetful struct{ *fence.Memory }
+// A failsAfterWriteGuard runs the write and then returns an error, like a guard that lost its lock on the resource during
+// the write.
+type failsAfterWriteGuard struct{ *fence.Memory }
 
-func (g forgetful) Write(ctx context.Context, resource string, token uint64, write func(context.Context) error) error {
+func (g failsAfterWriteGuard) Write(ctx context.Context, resource string, token uint64, write func(context.Context) error) error {
 	return errors.Join(g.Memory.Write(ctx, resource, token, write), errBroken)
 }
 
-// Whatever the handler has sent by then, the client does not take it for a success.
-func TestNoResponseIsCompleteIfTheLockWasLost(t *testing.T) {
+// If the guard fails after the handler has run, the client must get an error, however much of the response was already sent.
+func TestHandler_AbortsResponseIfGuardFailsAfterWrite(t *testing.T) {
 	respond := func(w http.ResponseWriter, r *http.Request) {
 		size, _ := strconv.Atoi(r.URL.Query().Get("size"))
 		if r.URL.Query().Has("announced") {
@@ -161,7 +163,7 @@ func TestNoResponseIsCompleteIfTheLockWasLost(t *testing.T) {
 			}
 		}
 	}
-	good, bad := httptest.NewServer(byPath(fence.NewMemory(), respond)), httptest.NewServer(byPath(forgetful{fence.NewMemory()}, respond))
+	good, bad := httptest.NewServer(byPath(fence.NewMemory(), respond)), httptest.NewServer(byPath(failsAfterWriteGuard{fence.NewMemory()}, respond))
 	defer good.Close()
 	defer bad.Close()
 	for protocol, put := range map[string]func(server *httptest.Server, path string) (*http.Response, error){
@@ -169,7 +171,7 @@ func TestNoResponseIsCompleteIfTheLockWasLost(t *testing.T) {
 			return put(t, server.Client(), fence.WithToken(t.Context(), 34), server.URL+path)
 		},
 		"HTTP/1.0": func(server *httptest.Server, path string) (*http.Response, error) {
-			return putAsOldProxies(t, server, path)
+			return putHTTP10(t, server, path)
 		},
 	} {
 		for _, size := range []int{0, 1, 2000, 3000, 100_000} {
@@ -194,8 +196,8 @@ func TestNoResponseIsCompleteIfTheLockWasLost(t *testing.T) {
 	}
 }
 
-// putAsOldProxies sends a PUT with HTTP/1.0.
-func putAsOldProxies(t *testing.T, server *httptest.Server, path string) (*http.Response, error) {
+// putHTTP10 sends a PUT request with HTTP/1.0, as some proxies do.
+func putHTTP10(t *testing.T, server *httptest.Server, path string) (*http.Response, error) {
 	t.Helper()
 	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", server.Listener.Addr().String())
 	if err != nil {
@@ -208,7 +210,7 @@ func putAsOldProxies(t *testing.T, server *httptest.Server, path string) (*http.
 	return http.ReadResponse(bufio.NewReader(conn), nil)
 }
 
-func TestClientAndServer(t *testing.T) {
+func TestTransport_SendsTokenAndCheckResponseReportsStale(t *testing.T) {
 	server := httptest.NewServer(byPath(fence.NewMemory(), func(http.ResponseWriter, *http.Request) {}))
 	defer server.Close()
 	for _, step := range []struct {
@@ -223,7 +225,7 @@ func TestClientAndServer(t *testing.T) {
 		{t.Context(), 428, 0},
 	} {
 		response, err := put(t, server.Client(), step.ctx, server.URL+"/a")
-		must(t, err)
+		testkit.Must(t, err)
 		response.Body.Close()
 		if response.StatusCode != step.status {
 			t.Errorf("status %d, want %d", response.StatusCode, step.status)
@@ -239,7 +241,7 @@ func TestClientAndServer(t *testing.T) {
 	}
 }
 
-func TestTransportSendsNoBadToken(t *testing.T) {
+func TestTransport_RejectsInvalidTokenAndClosesBody(t *testing.T) {
 	body := &closable{Reader: strings.NewReader("x")}
 	request := httptest.NewRequestWithContext(fence.WithToken(t.Context(), 0), http.MethodPut, "http://127.0.0.1:1/", body)
 	response, err := fence.Transport(nil).RoundTrip(request)
@@ -258,7 +260,7 @@ type closable struct {
 
 func (c *closable) Close() error { c.closed = true; return nil }
 
-func TestAnotherPreconditionIsNotOurs(t *testing.T) {
+func TestCheckResponse_RequiresStatus412AndValidHeader(t *testing.T) {
 	request := httptest.NewRequest(http.MethodPut, "/a", http.NoBody)
 	for name, tc := range map[string]struct {
 		response http.Response
@@ -279,7 +281,7 @@ type roundTripper func(*http.Request) (*http.Response, error)
 func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
 // A RoundTripper must not change the request that it was given.
-func TestTransportLeavesTheRequestAlone(t *testing.T) {
+func TestTransport_DoesNotModifyRequest(t *testing.T) {
 	sent := ""
 	base := roundTripper(func(r *http.Request) (*http.Response, error) {
 		sent = r.Header.Get(fence.TokenHeader)

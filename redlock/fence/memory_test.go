@@ -8,24 +8,25 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 	"github.com/quorumlock/quorumlock/redlock/fence/fencetest"
 )
 
-func TestMemoryConforms(t *testing.T) {
+func TestMemory_PassesConformanceSuite(t *testing.T) {
 	fencetest.Conformance(t, func(*testing.T) fencetest.Fixture {
 		return fencetest.Fixture{Guard: fence.NewMemory()}
 	})
 }
 
-func TestMemoryKeepsOnlyWhatWasAdmitted(t *testing.T) {
+func TestMemory_StoresOnlyAdmittedResourcesUntilForget(t *testing.T) {
 	m := fence.NewMemory()
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	for name, err := range map[string]error{
-		"no token":      m.Register(t.Context(), "a", 0),
-		"an ended wait": m.Register(ended, "a", 1),
-		"no name":       m.Register(t.Context(), "", 1),
+		"no token":           m.Register(t.Context(), "a", 0),
+		"a canceled context": m.Register(ended, "a", 1),
+		"no name":            m.Register(t.Context(), "", 1),
 	} {
 		if err == nil {
 			t.Errorf("%s was admitted", name)
@@ -35,7 +36,7 @@ func TestMemoryKeepsOnlyWhatWasAdmitted(t *testing.T) {
 		t.Errorf("%d resources are kept, want none", kept)
 	}
 	for range 3 {
-		must(t, m.Register(t.Context(), "a", 34))
+		testkit.Must(t, m.Register(t.Context(), "a", 34))
 	}
 	if kept := m.Len(); kept != 1 {
 		t.Errorf("%d resources are kept, want 1", kept)
@@ -45,12 +46,12 @@ func TestMemoryKeepsOnlyWhatWasAdmitted(t *testing.T) {
 	if kept := m.Len(); kept != 0 {
 		t.Errorf("%d resources are kept after Forget, want none", kept)
 	}
-	must(t, m.Register(t.Context(), "a", 1))
+	testkit.Must(t, m.Register(t.Context(), "a", 1))
 }
 
-// Forget during a write must not let another write run at the same time, neither one that is waiting already nor a
-// later one.
-func TestMemoryForgetsUnderAWrite(t *testing.T) {
+// Calling Forget during a write must not let a second write run at the same time, whether that write is already waiting or
+// starts later.
+func TestMemory_ForgetDuringWriteKeepsWritesExclusive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := fence.NewMemory()
 		var others sync.WaitGroup
@@ -81,29 +82,29 @@ func TestMemoryForgetsUnderAWrite(t *testing.T) {
 	})
 }
 
-// A call that waits behind one with a newer token is refused as stale when its turn comes. A call that gives up leaves
-// no record behind.
-func TestMemoryJudgesAtTheTurn(t *testing.T) {
+// Two calls wait while a write with token 34 runs. The one with token 33 is rejected as stale once the write ends. The one
+// with token 35 times out, and its token must not be recorded.
+func TestMemory_ChecksTokenOnlyAfterWaitingForWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := fence.NewMemory()
 		var others sync.WaitGroup
 		write := func(ctx context.Context) error {
 			others.Go(func() {
 				if err := m.Register(ctx, "a", 33); !errors.Is(err, fence.ErrStale) {
-					t.Errorf("the older one: %v, want ErrStale", err)
+					t.Errorf("Register with the older token = %v, want ErrStale", err)
 				}
 			})
 			impatient, cancel := context.WithTimeoutCause(ctx, time.Second, errors.New("enough"))
 			defer cancel()
 			err := m.Register(impatient, "a", 35)
 			if err == nil || err.Error() != "enough" || !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("the impatient one: %v, want the cause of the end", err)
+				t.Errorf("Register with a timeout = %v, want DeadlineExceeded with the context's cause", err)
 			}
 			return nil
 		}
-		must(t, m.Write(t.Context(), "a", 34, write))
+		testkit.Must(t, m.Write(t.Context(), "a", 34, write))
 		others.Wait()
-		must(t, m.Register(t.Context(), "a", 34))
+		testkit.Must(t, m.Register(t.Context(), "a", 34))
 	})
 }
 
@@ -112,8 +113,6 @@ func BenchmarkMemory(b *testing.B) {
 	m := fence.NewMemory()
 	b.ReportAllocs()
 	for b.Loop() {
-		if err := m.Register(b.Context(), "a", 34); err != nil {
-			b.Fatal(err)
-		}
+		testkit.Must(b, m.Register(b.Context(), "a", 34))
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 	"github.com/quorumlock/quorumlock/redlock/fence/fencetest"
@@ -31,11 +32,11 @@ func connect(t *testing.T, server *redisserver.Server) *redis.Client {
 func newRedis(t *testing.T, client redis.UniversalClient, opts ...fence.RedisOption) *fence.Redis {
 	t.Helper()
 	guard, err := fence.NewRedis(client, opts...)
-	must(t, err)
+	testkit.Must(t, err)
 	return guard
 }
 
-func TestRedisConforms(t *testing.T) {
+func TestRedis_PassesConformanceSuite(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	for name, opts := range map[string][]fence.RedisOption{"forever": nil, "with a TTL": {fence.WithGuardTTL(time.Hour)}} {
 		t.Run(name, func(t *testing.T) {
@@ -46,15 +47,15 @@ func TestRedisConforms(t *testing.T) {
 	}
 }
 
-func TestRedisGuardsAKey(t *testing.T) {
+func TestRedis_GetAndSetRejectStaleToken(t *testing.T) {
 	client := connect(t, quorumtest.RedisServer(t))
 	guard := newRedis(t, client)
 	ctx := t.Context()
 
 	if _, err := guard.Get(ctx, "stock", 33); !errors.Is(err, redis.Nil) {
-		t.Errorf("reading nothing: %v, want redis.Nil", err)
+		t.Errorf("Get of a missing key = %v, want redis.Nil", err)
 	}
-	must(t, guard.Set(ctx, "stock", 33, "7", 0))
+	testkit.Must(t, guard.Set(ctx, "stock", 33, "7", 0))
 	if got, err := guard.Get(ctx, "stock", 34); got != "7" || err != nil {
 		t.Errorf("the next holder reads %q, %v, want 7", got, err)
 	}
@@ -70,24 +71,25 @@ func TestRedisGuardsAKey(t *testing.T) {
 	if got := client.Get(ctx, "stock").Val(); got != "7" {
 		t.Errorf("the key is %q after a refused write, want 7", got)
 	}
-	must(t, guard.Set(ctx, "stock", 34, "6", time.Hour))
+	testkit.Must(t, guard.Set(ctx, "stock", 34, "6", time.Hour))
 	if left := client.PTTL(ctx, "stock").Val(); left <= 0 {
 		t.Errorf("the key lives for %v, want about an hour", left)
 	}
 	if err := guard.Set(ctx, "stock", 34, "6", time.Microsecond); err == nil {
-		t.Error("a TTL of less than a millisecond was taken")
+		t.Error("Set accepted a TTL under 1ms, want an error")
 	}
 }
 
-// The body of a script gets only its own keys and arguments, and may return anything.
-func TestRedisRunsScriptsUnderTheGuard(t *testing.T) {
+// A script that runs under the guard sees only its own KEYS and ARGV, not those of the guard. Its reply or error is passed
+// through, and it does not run if the token is stale or invalid.
+func TestRedisRun_RunsScriptOnlyWithValidToken(t *testing.T) {
 	client := connect(t, quorumtest.RedisServer(t))
 	guard := newRedis(t, client)
 	script, err := fence.NewScript("local all = {#KEYS, #ARGV}\n" +
 		"for _, k in ipairs(KEYS) do all[#all+1] = k end\n" +
 		"for _, a in ipairs(ARGV) do all[#all+1] = a end\n" +
 		"redis.call('INCR', 'runs')\nreturn all")
-	must(t, err)
+	testkit.Must(t, err)
 	keys, args := []string{"k1", "k2"}, append(make([]any, 0, 8), "a1", 2, "a3")
 	got, err := guard.Run(t.Context(), script, "stock", 34, keys, args...).Slice()
 	want := []any{int64(2), int64(3), "k1", "k2", "a1", "2", "a3"}
@@ -95,7 +97,7 @@ func TestRedisRunsScriptsUnderTheGuard(t *testing.T) {
 		t.Errorf("the body saw %v, %v, want %v", got, err, want)
 	}
 	if beyond := args[:4][3]; beyond != nil {
-		t.Errorf("Run wrote %v behind the caller's arguments", beyond)
+		t.Errorf("Run wrote %v into the spare capacity of the caller's slice", beyond)
 	}
 	if got, err := guard.Run(t.Context(), script, "stock", 34, nil).Slice(); err != nil || !slices.Equal(got, []any{int64(0), int64(0)}) {
 		t.Errorf("without keys, the body saw %v, %v", got, err)
@@ -111,36 +113,36 @@ func TestRedisRunsScriptsUnderTheGuard(t *testing.T) {
 	}
 
 	failing, err := fence.NewScript("return redis.error_reply('BADSTOCK it is empty')")
-	must(t, err)
+	testkit.Must(t, err)
 	if err := guard.Run(t.Context(), failing, "stock", 34, nil).Err(); err == nil || err.Error() != "BADSTOCK it is empty" {
-		t.Errorf("an error of the body's own: %v", err)
+		t.Errorf("Run = %v, want the script's own error", err)
 	}
 }
 
-func TestRedisSendsTheScriptAgainToAServerThatForgotIt(t *testing.T) {
+func TestRedis_ResendsScriptAfterScriptFlush(t *testing.T) {
 	client := connect(t, quorumtest.RedisServer(t))
 	guard := newRedis(t, client)
 	for i := range uint64(3) {
-		must(t, guard.Register(t.Context(), "stock", 34+i))
-		must(t, client.ScriptFlush(t.Context()).Err())
+		testkit.Must(t, guard.Register(t.Context(), "stock", 34+i))
+		testkit.Must(t, client.ScriptFlush(t.Context()).Err())
 	}
 }
 
-// The code that Lua returns is all that the scripts of users need.
-func TestLuaStandsBeforeAnyScript(t *testing.T) {
+// Users can prepend fence.Lua() to their own scripts, and check tokens there without any other code.
+func TestLua_ChecksTokensInUserScript(t *testing.T) {
 	client := connect(t, quorumtest.RedisServer(t))
 	guard := newRedis(t, client)
 	key, err := guard.Key("stock")
-	must(t, err)
+	testkit.Must(t, err)
 	own := fence.Lua() + "\nlocal stale = fence(KEYS[2], ARGV[1])\nif stale then return stale end\nreturn redis.call('INCR', KEYS[1])"
 	run := func(token any) error {
 		return client.Eval(t.Context(), own, []string{"stock", key}, token).Err()
 	}
-	must(t, run(fence.FormatToken(fence.MaxToken-1)))
+	testkit.Must(t, run(fence.FormatToken(fence.MaxToken-1)))
 	if got := client.Get(t.Context(), key).Val(); got != "9007199254740990" {
-		t.Errorf("the guard key has %q", got)
+		t.Errorf("the guard key has %q, want the exact token", got)
 	}
-	must(t, guard.Register(t.Context(), "stock", fence.MaxToken))
+	testkit.Must(t, guard.Register(t.Context(), "stock", fence.MaxToken))
 	stale, ok := errors.AsType[*fence.StaleError](fence.FromRedis("stock", fence.MaxToken-1, run(fence.FormatToken(fence.MaxToken-1))))
 	if !ok || stale.Newest != fence.MaxToken {
 		t.Errorf("an old token: %v, want a *StaleError", stale)
@@ -155,30 +157,30 @@ func TestLuaStandsBeforeAnyScript(t *testing.T) {
 	}
 }
 
-// If the guard key has an invalid value, nobody is admitted.
-func TestRedisRefusesAllIfItsKeyIsNoToken(t *testing.T) {
+// If the key that stores the newest token holds anything else, every token is rejected.
+func TestRedis_RejectsAllTokensIfGuardKeyIsCorrupt(t *testing.T) {
 	client := connect(t, quorumtest.RedisServer(t))
 	guard := newRedis(t, client)
 	key, err := guard.Key("stock")
-	must(t, err)
-	for _, spoilt := range []string{"", "x", "0", "1e3", "34 "} {
-		client.Set(t.Context(), key, spoilt, 0)
+	testkit.Must(t, err)
+	for _, corrupt := range []string{"", "x", "0", "1e3", "34 "} {
+		client.Set(t.Context(), key, corrupt, 0)
 		if err := guard.Register(t.Context(), "stock", 34); !errors.Is(err, fence.ErrBadToken) {
-			t.Errorf("guard key with %q: %v, want ErrBadToken", spoilt, err)
+			t.Errorf("guard key with %q: %v, want ErrBadToken", corrupt, err)
 		}
 	}
 	client.Del(t.Context(), key)
 	client.RPush(t.Context(), key, "34")
 	if err := guard.Register(t.Context(), "stock", 34); err == nil {
-		t.Error("a guard key that is a list was taken")
+		t.Error("Register succeeded although the guard key is a list, want an error")
 	}
 }
 
-func TestRedisGuardKeysLiveAsLongAsTold(t *testing.T) {
+func TestWithGuardTTL_AppliesOnEveryAdmittedToken(t *testing.T) {
 	client := connect(t, quorumtest.RedisServer(t))
 	forEver, forAnHour := newRedis(t, client), newRedis(t, client, fence.WithGuardTTL(time.Hour))
 	key, err := forEver.Key("stock")
-	must(t, err)
+	testkit.Must(t, err)
 	const never = -1
 	for i, step := range []struct {
 		guard *fence.Redis
@@ -190,7 +192,7 @@ func TestRedisGuardKeysLiveAsLongAsTold(t *testing.T) {
 		{forAnHour, 34, true}, // the same token sets the TTL again
 		{forAnHour, 35, true},
 		{forEver, 35, false},
-		{forAnHour, 34, false}, // a refused token does not
+		{forAnHour, 34, false}, // a rejected token leaves the TTL unchanged
 	} {
 		err := step.guard.Register(t.Context(), "stock", step.token)
 		if err != nil && !errors.Is(err, fence.ErrStale) {
@@ -200,11 +202,11 @@ func TestRedisGuardKeysLiveAsLongAsTold(t *testing.T) {
 			t.Errorf("step %d: the guard key lives for %v", i, left)
 		}
 	}
-	must(t, forEver.Forget(t.Context(), "stock"))
-	must(t, forEver.Register(t.Context(), "stock", 1))
+	testkit.Must(t, forEver.Forget(t.Context(), "stock"))
+	testkit.Must(t, forEver.Register(t.Context(), "stock", 1))
 }
 
-func TestNewRedisNamesAllFaults(t *testing.T) {
+func TestNewRedisAndNewScript_RejectInvalidArguments(t *testing.T) {
 	for _, ttl := range []time.Duration{0, -1, time.Microsecond} {
 		_, err := fence.NewRedis(nil, fence.WithGuardTTL(ttl))
 		if err == nil || !strings.Contains(err.Error(), "client is nil") || !strings.Contains(err.Error(), ttl.String()) {
@@ -221,7 +223,7 @@ func TestNewRedisNamesAllFaults(t *testing.T) {
 	}
 	for _, body := range []string{"", " \n", "#!lua flags=no-writes\nreturn 1"} {
 		if _, err := fence.NewScript(body); err == nil {
-			t.Errorf("NewScript(%q) was taken", body)
+			t.Errorf("NewScript(%q) succeeded, want an error", body)
 		}
 	}
 }
@@ -232,18 +234,16 @@ func clusterOfOne(t *testing.T) *redis.ClusterClient {
 	t.Helper()
 	server := quorumtest.RedisServer(t, redisserver.WithConfig("--cluster-enabled", "yes"))
 	node := connect(t, server)
-	must(t, node.ClusterAddSlotsRange(t.Context(), 0, 16383).Err())
+	testkit.Must(t, node.ClusterAddSlotsRange(t.Context(), 0, 16383).Err())
 	cluster := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{server.Addr()}})
 	t.Cleanup(func() { cluster.Close() })
-	look := time.NewTicker(20 * time.Millisecond)
-	defer look.Stop()
-	for !strings.Contains(node.ClusterInfo(t.Context()).Val(), "cluster_state:ok") {
-		<-look.C // there is no event for this state
-	}
+	testkit.Eventually(t, "the cluster is up", func() bool {
+		return strings.Contains(node.ClusterInfo(t.Context()).Val(), "cluster_state:ok")
+	})
 	return cluster
 }
 
-func TestRedisOnACluster(t *testing.T) {
+func TestRedis_GuardKeySharesClusterSlotWithResource(t *testing.T) {
 	cluster := clusterOfOne(t)
 	guard := newRedis(t, cluster)
 
@@ -284,9 +284,9 @@ func TestRedisOnACluster(t *testing.T) {
 	}
 }
 
-// Several holders at the same time, each with its own connection, repeatedly read a number, add one and write it. Some
-// have old tokens.
-func TestRedisLosesNoUpdate(t *testing.T) {
+// Several holders concurrently read a number, add one and write it back, some of them with stale tokens. The final sum must
+// equal the number of admitted writes.
+func TestRedis_LosesNoConcurrentUpdate(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	client := connect(t, server)
 	guard := newRedis(t, client)
@@ -300,12 +300,12 @@ func TestRedisLosesNoUpdate(t *testing.T) {
 		want += <-added
 	}
 	if got := client.Get(t.Context(), "sum").Val(); got != strconv.Itoa(want) || want == 0 {
-		t.Errorf("the sum is %q, but %d additions were taken", got, want)
+		t.Errorf("the sum is %q, but %d additions were admitted", got, want)
 	}
 }
 
-// addOnes presents a new token in each round, and adds one if it is admitted. It returns how often it was. In each
-// round, the tokens grow from holder to holder.
+// addOnes tries to increment the sum once per round, each time with a new token, and returns how many writes were admitted.
+// Within a round, a holder with a higher number has a higher token.
 func addOnes(ctx context.Context, t *testing.T, guard *fence.Redis, holder, holders uint64, rounds int) (added int) {
 	for round := range uint64(rounds) {
 		token := 1 + round*holders + holder

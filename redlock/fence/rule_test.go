@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-func TestCheck(t *testing.T) {
+func TestCheck_AdmitsTokensAtLeastAsNewAsNewest(t *testing.T) {
 	tests := map[string]struct {
 		token, newest uint64
 		want          error
@@ -32,7 +32,7 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-func TestARefusalSaysWhatToDo(t *testing.T) {
+func TestStaleError_NamesResourceTokensAndCause(t *testing.T) {
 	err := fence.Check("account 42", 33, 34)
 	const want = `fence: stale token: "account 42" has seen token 34, newer than 33: the lock has passed to another holder`
 	if err == nil || err.Error() != want {
@@ -40,8 +40,8 @@ func TestARefusalSaysWhatToDo(t *testing.T) {
 	}
 }
 
-// A register is read, and written with a value computed from what was read. A write that overwrites a value that its
-// writer has not read is a lost update.
+// A register is a shared variable that holders read and then write. A write that overwrites a value that its writer has not
+// read is a lost update.
 type register struct {
 	version int
 	newest  uint64
@@ -89,18 +89,18 @@ func (r *register) play(schedule []int) (lost, writes int) {
 	return lost, writes
 }
 
-// This tests every order of the steps of three holders with four steps each, which covers all ways in which leases may
-// overlap. If tokens are checked at reads and writes, no update is lost. If either check is missing, some are.
-func TestNoOrderOfStepsLosesAnUpdate(t *testing.T) {
+// This test tries every interleaving of three holders with four steps each, which covers all ways in which leases can
+// overlap. If tokens are checked on both reads and writes, no update is lost. If either check is missing, some are.
+func TestCheck_OnReadsAndWritesLosesNoUpdateInAnyInterleaving(t *testing.T) {
 	guards := map[string]struct {
 		guard func(r *register, token uint64, writing bool) bool
 		loses bool
 	}{
-		"no guard":          {func(*register, uint64, bool) bool { return true }, true},
-		"on writes alone":   {func(r *register, token uint64, writing bool) bool { return !writing || r.admitted(token) }, true},
-		"on reads alone":    {func(r *register, token uint64, writing bool) bool { return writing || r.admitted(token) }, true},
-		"on both":           {func(r *register, token uint64, _ bool) bool { return r.admitted(token) }, false},
-		"both, but only up": {func(r *register, token uint64, _ bool) bool { return token > r.newest && r.admitted(token) }, false},
+		"no guard":                          {func(*register, uint64, bool) bool { return true }, true},
+		"on writes alone":                   {func(r *register, token uint64, writing bool) bool { return !writing || r.admitted(token) }, true},
+		"on reads alone":                    {func(r *register, token uint64, writing bool) bool { return writing || r.admitted(token) }, true},
+		"on both":                           {func(r *register, token uint64, _ bool) bool { return r.admitted(token) }, false},
+		"on both, rejecting an equal token": {func(r *register, token uint64, _ bool) bool { return token > r.newest && r.admitted(token) }, false},
 	}
 	for name, tc := range guards {
 		t.Run(name, func(t *testing.T) {
@@ -127,8 +127,8 @@ func TestNoOrderOfStepsLosesAnUpdate(t *testing.T) {
 				t.Errorf("%d updates lost in %d orders, want some: %v", lost, schedules, tc.loses)
 			}
 			// A rule that refuses the holder's own write is safe, but useless.
-			if useless := name == "both, but only up"; writes == 0 != useless {
-				t.Errorf("%d writes were taken", writes)
+			if useless := name == "on both, rejecting an equal token"; writes == 0 != useless {
+				t.Errorf("%d writes were admitted, want none only if equal tokens are rejected", writes)
 			}
 		})
 	}

@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// A sqlStub is a database that returns prepared answers, and records the statements it gets. The module examples tests
-// with real databases.
+// A sqlStub is a fake database that returns prepared answers and records the statements that it gets. The tests against real
+// databases are in the examples module.
 type sqlStub struct {
 	mu sync.Mutex
 	// For a statement, an answer is an int64, the number of rows changed. For a query, it is a []any, the only row, or nil

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
@@ -18,7 +19,7 @@ var writeGolden = flag.Bool("update", false, "update golden files instead of com
 
 var errDown = errors.New("the database is down")
 
-func TestTableAsksTheDatabase(t *testing.T) {
+func TestTableRegister_SendsStatementsForEachRowState(t *testing.T) {
 	row := func(token int64) []any { return []any{token} }
 	tests := map[string]struct {
 		dialect fence.Dialect
@@ -26,25 +27,25 @@ func TestTableAsksTheDatabase(t *testing.T) {
 		want    error // found by errors.Is; nil for success
 		verbs   string
 	}{
-		"the row has an older token, or ours":  {fence.PostgreSQL, []any{int64(1)}, nil, "UPDATE"},
-		"the row has a newer one":              {fence.PostgreSQL, []any{int64(0), row(35)}, fence.ErrStale, "UPDATE SELECT"},
-		"there is no row yet":                  {fence.PostgreSQL, []any{int64(0), nil, int64(1), int64(1)}, nil, "UPDATE SELECT INSERT UPDATE"},
-		"another adds it first, with an older": {fence.PostgreSQL, []any{int64(0), nil, int64(0), int64(1)}, nil, "UPDATE SELECT INSERT UPDATE"},
-		"another adds it first, with a newer":  {fence.PostgreSQL, []any{int64(0), nil, int64(0), int64(0), row(35)}, fence.ErrStale, "UPDATE SELECT INSERT UPDATE SELECT"},
-		"it appears between two looks":         {fence.PostgreSQL, []any{int64(0), row(34), int64(1)}, nil, "UPDATE SELECT UPDATE"},
-		"the count of an insert says nothing":  {fence.MySQL, []any{int64(0), nil, int64(1), int64(0), row(35)}, fence.ErrStale, "UPDATE SELECT INSERT UPDATE SELECT"},
-		"MySQL counts no row that is as it was": {
+		"the row has an older token, or ours":       {fence.PostgreSQL, []any{int64(1)}, nil, "UPDATE"},
+		"the row has a newer one":                   {fence.PostgreSQL, []any{int64(0), row(35)}, fence.ErrStale, "UPDATE SELECT"},
+		"there is no row yet":                       {fence.PostgreSQL, []any{int64(0), nil, int64(1), int64(1)}, nil, "UPDATE SELECT INSERT UPDATE"},
+		"a concurrent insert with an older token":   {fence.PostgreSQL, []any{int64(0), nil, int64(0), int64(1)}, nil, "UPDATE SELECT INSERT UPDATE"},
+		"a concurrent insert with a newer token":    {fence.PostgreSQL, []any{int64(0), nil, int64(0), int64(0), row(35)}, fence.ErrStale, "UPDATE SELECT INSERT UPDATE SELECT"},
+		"the row appears between UPDATE and SELECT": {fence.PostgreSQL, []any{int64(0), row(34), int64(1)}, nil, "UPDATE SELECT UPDATE"},
+		"the row count of INSERT is not trusted":    {fence.MySQL, []any{int64(0), nil, int64(1), int64(0), row(35)}, fence.ErrStale, "UPDATE SELECT INSERT UPDATE SELECT"},
+		"MySQL does not count an unchanged row": {
 			fence.MySQL, []any{int64(0), row(34)}, nil, "UPDATE SELECT",
 		},
-		"another adds it first, and Oracle says so": {
+		"a concurrent insert is an error in Oracle": {
 			fence.Oracle, []any{int64(0), nil, errors.New("ORA-00001: unique constraint violated"), int64(1)}, nil, "UPDATE SELECT INSERT UPDATE",
 		},
-		"the update fails":           {fence.SQLite, []any{errDown}, errDown, "UPDATE"},
-		"the look fails":             {fence.SQLite, []any{int64(0), errDown}, errDown, "UPDATE SELECT"},
-		"the insert fails":           {fence.SQLite, []any{int64(0), nil, errDown}, errDown, "UPDATE SELECT INSERT"},
-		"the token there is NULL":    {fence.SQLite, []any{int64(0), []any{nil}}, errAny, "UPDATE SELECT"},
-		"the token there is under 0": {fence.SQLite, []any{int64(0), row(-1)}, errAny, "UPDATE SELECT"},
-		"it never settles": {
+		"the update fails":             {fence.SQLite, []any{errDown}, errDown, "UPDATE"},
+		"the select fails":             {fence.SQLite, []any{int64(0), errDown}, errDown, "UPDATE SELECT"},
+		"the insert fails":             {fence.SQLite, []any{int64(0), nil, errDown}, errDown, "UPDATE SELECT INSERT"},
+		"the token there is NULL":      {fence.SQLite, []any{int64(0), []any{nil}}, errAny, "UPDATE SELECT"},
+		"the stored token is negative": {fence.SQLite, []any{int64(0), row(-1)}, errAny, "UPDATE SELECT"},
+		"the update never matches": {
 			fence.SQLite,
 			[]any{int64(0), row(3), int64(0), row(3), int64(0), row(3), int64(0), row(3)},
 			errAny,
@@ -55,9 +56,9 @@ func TestTableAsksTheDatabase(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			stub := &sqlStub{answers: tc.answers}
 			table, err := fence.NewTable(stub.open(t), tc.dialect, "fence")
-			must(t, err)
+			testkit.Must(t, err)
 			err = table.Register(t.Context(), "account 42", 34)
-			if ok := errors.Is(err, tc.want) || tc.want == errAny && err != nil && !errors.Is(err, fence.ErrStale); !ok { //nolint:errorlint // a mark of this table
+			if ok := errors.Is(err, tc.want) || tc.want == errAny && err != nil && !errors.Is(err, fence.ErrStale); !ok { //nolint:errorlint // errAny is a marker in this table
 				t.Errorf("error %v, want %v", err, tc.want)
 			}
 			if got := stub.verbs(); got != tc.verbs || len(stub.answers) > 0 {
@@ -80,7 +81,7 @@ func (s *sqlStub) verbs() string {
 	return strings.Join(verbs, " ")
 }
 
-func TestTransactionsEndAsTheyShould(t *testing.T) {
+func TestInTx_CommitsOnSuccessAndOtherwiseRollsBack(t *testing.T) {
 	tests := map[string]struct {
 		answers []any
 		do      error
@@ -98,7 +99,7 @@ func TestTransactionsEndAsTheyShould(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			stub := &sqlStub{answers: tc.answers}
 			table, err := fence.NewTable(stub.open(t), fence.PostgreSQL, "fence")
-			must(t, err)
+			testkit.Must(t, err)
 			err = table.InTx(t.Context(), "account 42", tc.token, func(context.Context, *sql.Tx) error { return tc.do })
 			if !errors.Is(err, tc.want) || stub.verbs() != tc.verbs {
 				t.Errorf("error %v after %s, want %v after %s", err, stub.verbs(), tc.want, tc.verbs)
@@ -107,11 +108,12 @@ func TestTransactionsEndAsTheyShould(t *testing.T) {
 	}
 }
 
-// While do runs, the row stays locked, even if the context ends.
-func TestATransactionOutlivesItsContext(t *testing.T) {
+// Canceling the context while the callback runs must not roll the transaction back, because that would unlock the row too
+// early.
+func TestInTx_CommitsIfContextIsCanceledDuringCallback(t *testing.T) {
 	stub := &sqlStub{answers: []any{int64(1), nil}}
 	table, err := fence.NewTable(stub.open(t), fence.PostgreSQL, "fence")
-	must(t, err)
+	testkit.Must(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	err = table.InTx(ctx, "account 42", 34, func(context.Context, *sql.Tx) error { cancel(); return nil })
 	if want := "UPDATE COMMIT"; err != nil || stub.verbs() != want {
@@ -119,13 +121,13 @@ func TestATransactionOutlivesItsContext(t *testing.T) {
 	}
 }
 
-func TestATransactionThatWasGivenUpDoesNothing(t *testing.T) {
+func TestInTx_SkipsCallbackIfContextIsCanceledBefore(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	stub := &sqlStub{answers: []any{func() any { cancel(); return int64(1) }, nil}}
 	table, err := fence.NewTable(stub.open(t), fence.PostgreSQL, "fence")
-	must(t, err)
+	testkit.Must(t, err)
 	err = table.InTx(ctx, "account 42", 34, func(context.Context, *sql.Tx) error {
-		t.Error("the wait was over, and something was done all the same")
+		t.Error("the callback ran although the context was already canceled")
 		return nil
 	})
 	if !errors.Is(err, context.Canceled) {
@@ -133,17 +135,17 @@ func TestATransactionThatWasGivenUpDoesNothing(t *testing.T) {
 	}
 }
 
-// This compares the text of every statement for every database with a file, since no test runs those for Oracle and SQL
-// Server. Those for the others run in the example pausedholder.
-func TestStatements(t *testing.T) {
+// This test compares every statement of every SQL dialect with a golden file, because no test runs against Oracle or SQL
+// Server. The example pausedholder runs the statements of the other dialects.
+func TestStatements_MatchGoldenFile(t *testing.T) {
 	var got strings.Builder
 	for _, dialect := range []fence.Dialect{fence.PostgreSQL, fence.MySQL, fence.SQLite, fence.Oracle, fence.SQLServer} {
 		stub := &sqlStub{answers: []any{int64(0), nil, int64(1), int64(1), int64(1), int64(1), int64(1)}}
 		db := stub.open(t)
 		table, err := fence.NewTable(db, dialect, "app.fence")
-		must(t, err)
+		testkit.Must(t, err)
 		column, err := fence.NewColumn(dialect, "accounts", "id", "fence")
-		must(t, err)
+		testkit.Must(t, err)
 		if err := errors.Join(
 			table.Register(t.Context(), "account 42", 34),
 			table.Forget(t.Context(), "account 42"),
@@ -160,17 +162,18 @@ func TestStatements(t *testing.T) {
 	}
 	const file = "testdata/statements.golden"
 	if *writeGolden {
-		must(t, os.WriteFile(file, []byte(got.String()), 0o644))
+		testkit.Must(t, os.WriteFile(file, []byte(got.String()), 0o644))
 	}
 	want, err := os.ReadFile(file)
-	must(t, err)
+	testkit.Must(t, err)
 	if got.String() != string(want) {
 		t.Errorf("statements:\n%s\nwant, by %s (-update rewrites it):\n%s", got.String(), file, want)
 	}
 }
 
-// Names are inserted into the text of statements, so anything but a plain name must be rejected.
-func TestNamesAreNamesAlone(t *testing.T) {
+// Table and column names are inserted into SQL text, so anything but a plain identifier must be rejected to prevent SQL
+// injection.
+func TestIdentifiers_MustBePlainSQLNames(t *testing.T) {
 	bad := []string{
 		"", " ", "a b", "a;", "a--", "a'", `"a"`, "`a`", "[a]", "a)", "1a", "a.b.c", ".a", "a.", "a\n", "a\x00", "ä", "a*",
 		"a=1", "fence SET x=1", strings.Repeat("a", 64),
@@ -187,27 +190,27 @@ func TestNamesAreNamesAlone(t *testing.T) {
 	for _, name := range bad {
 		for i, err := range try(name, name, name, name) {
 			if err == nil {
-				t.Errorf("%q was taken for a name, at place %d", name, i)
+				t.Errorf("%q was accepted as an identifier by call %d, want an error", name, i)
 			}
 		}
 	}
 	for _, name := range good {
 		if err := errors.Join(try(name, name, name, name)...); err != nil {
-			t.Errorf("%q was not taken for a name: %v", name, err)
+			t.Errorf("%q was rejected as an identifier: %v", name, err)
 		}
 	}
-	must(t, errors.Join(try("app.fence", "id", "fence", "x")...))
+	testkit.Must(t, errors.Join(try("app.fence", "id", "fence", "x")...))
 	for i, err := range try("fence", "a.id", "a.fence", "a.x")[2:] {
 		if err == nil {
-			t.Errorf("a dot was taken in a column's name, at place %d", i)
+			t.Errorf("a column name with a dot was accepted by call %d, want an error", i)
 		}
 	}
 	if err := update(t, "FENCE"); err == nil {
-		t.Error("the token's own column was taken for a value")
+		t.Error("Update accepted a value for the token column, want an error")
 	}
 }
 
-func TestNamesInOracleBeginWithALetter(t *testing.T) {
+func TestIdentifiers_MustStartWithLetterInOracle(t *testing.T) {
 	db := (&sqlStub{}).open(t)
 	for _, name := range []string{"_fence", "app._fence"} {
 		if _, err := fence.NewTable(db, fence.Oracle, name); err == nil || !strings.Contains(err.Error(), name) {
@@ -218,7 +221,7 @@ func TestNamesInOracleBeginWithALetter(t *testing.T) {
 		}
 	}
 	column, err := fence.NewColumn(fence.Oracle, "accounts", "id", "fence")
-	must(t, err)
+	testkit.Must(t, err)
 	if err := column.Update(t.Context(), db, 42, 34, fence.Values{"_x": 1}); err == nil || !strings.Contains(err.Error(), "_x") {
 		t.Errorf("column _x: %v, want an error that names it", err)
 	}
@@ -232,11 +235,11 @@ func update(t *testing.T, name string) error {
 	t.Helper()
 	stub := &sqlStub{answers: []any{int64(1)}}
 	column, err := fence.NewColumn(fence.SQLite, "accounts", "id", "fence")
-	must(t, err)
+	testkit.Must(t, err)
 	return column.Update(t.Context(), stub.open(t), 42, 34, fence.Values{name: 1})
 }
 
-func TestConstructorsNameAllFaults(t *testing.T) {
+func TestNewTableAndNewColumn_ReportAllInvalidArguments(t *testing.T) {
 	_, table := fence.NewTable(nil, 0, "a b")
 	_, column := fence.NewColumn(9, "a b", "c d", "e f")
 	for _, tc := range []struct {
@@ -252,15 +255,15 @@ func TestConstructorsNameAllFaults(t *testing.T) {
 	}
 }
 
-func TestColumnSaysWhyNoRowWasWritten(t *testing.T) {
+func TestColumn_ReportsWhyNoRowWasUpdated(t *testing.T) {
 	tests := map[string]struct {
 		answers []any
 		want    error
 	}{
-		"a newer token":              {[]any{int64(0), []any{int64(35)}}, fence.ErrStale},
-		"no such row":                {[]any{int64(0), nil}, sql.ErrNoRows},
-		"the database is down":       {[]any{errDown}, errDown},
-		"nothing that keeps it away": {[]any{int64(0), []any{int64(34)}}, errAny},
+		"a newer token":                         {[]any{int64(0), []any{int64(35)}}, fence.ErrStale},
+		"no such row":                           {[]any{int64(0), nil}, sql.ErrNoRows},
+		"the database is down":                  {[]any{errDown}, errDown},
+		"no row updated despite an equal token": {[]any{int64(0), []any{int64(34)}}, errAny},
 	}
 	for name, tc := range tests {
 		for what, call := range map[string]func(c *fence.Column, db *sql.DB) error{
@@ -272,9 +275,9 @@ func TestColumnSaysWhyNoRowWasWritten(t *testing.T) {
 			t.Run(what+": "+name, func(t *testing.T) {
 				stub := &sqlStub{answers: slices.Clone(tc.answers)}
 				column, err := fence.NewColumn(fence.PostgreSQL, "accounts", "id", "fence")
-				must(t, err)
+				testkit.Must(t, err)
 				err = call(column, stub.open(t))
-				if ok := errors.Is(err, tc.want) || tc.want == errAny && err != nil && !errors.Is(err, fence.ErrStale); !ok { //nolint:errorlint // a mark of this table
+				if ok := errors.Is(err, tc.want) || tc.want == errAny && err != nil && !errors.Is(err, fence.ErrStale); !ok { //nolint:errorlint // errAny is a marker in this table
 					t.Errorf("error %v, want %v", err, tc.want)
 				}
 			})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/leader"
 )
@@ -18,7 +19,7 @@ import (
 // Schedulers such as gocron define an interface like this one.
 var _ interface{ IsLeader(context.Context) error } = (*leader.Elector)(nil)
 
-func TestRunLeadsAgainAfterEveryTerm(t *testing.T) {
+func TestRun_CampaignsAgainAfterWorkReturns(t *testing.T) {
 	withFleet(t, func(t *testing.T, f *fleet) {
 		var h history
 		e := f.process("a").elector()
@@ -35,31 +36,31 @@ func TestRunLeadsAgainAfterEveryTerm(t *testing.T) {
 	})
 }
 
-func TestFailingWorkIsTriedLessAndLessOften(t *testing.T) {
+func TestRun_BacksOffExponentiallyWhenWorkFails(t *testing.T) {
 	withFleet(t, func(t *testing.T, f *fleet) {
 		var h history
-		var told []leader.Ended
+		var reported []leader.Ended
 		broken := errors.New("broken")
 		e := f.process("a").elector(leader.WithBackoff(time.Second, 4*time.Second),
-			leader.WithEnded(func(end leader.Ended) { told = append(told, end) }))
+			leader.WithEnded(func(end leader.Ended) { reported = append(reported, end) }))
 		run(t, e, h.work("a", func(context.Context, leader.Term) error { return broken }))
 		sleep(time.Minute)
 		all := h.all()
 		for i, most := range []time.Duration{time.Second, 2 * time.Second, 4 * time.Second, 4 * time.Second} {
 			wantWithin(t, "pause", all[i+1].start.Sub(all[i].returned), most/2, most)
 		}
-		for _, end := range told {
-			if end.Err != broken || end.Cause != nil || end.Release != nil { //nolint:errorlint // the very same
-				t.Errorf("told of %+v, want the error of the work and nothing else", end)
+		for _, end := range reported {
+			if end.Err != broken || end.Cause != nil || end.Release != nil { //nolint:errorlint // the error must not be wrapped
+				t.Errorf("WithEnded got %+v, want only the error of the work", end)
 			}
 		}
-		if len(told) != len(all) {
-			t.Errorf("told of %d terms, want %d", len(told), len(all))
+		if len(reported) != len(all) {
+			t.Errorf("WithEnded was called for %d terms, want %d", len(reported), len(all))
 		}
 	})
 }
 
-func TestAnotherElectorLeadsSoonAfterResign(t *testing.T) {
+func TestResign_HandsOverToAnotherElectorQuickly(t *testing.T) {
 	withFleet(t, func(t *testing.T, f *fleet) {
 		var h history
 		f.each(5, func(n *memnode.Node) { n.Delay(time.Millisecond, time.Millisecond) })
@@ -74,10 +75,10 @@ func TestAnotherElectorLeadsSoonAfterResign(t *testing.T) {
 				from, to = b, a
 			}
 			resigned := time.Now()
-			must(t, from.Resign(t.Context()))
+			testkit.Must(t, from.Resign(t.Context()))
 			wantIs(t, "IsLeader after Resign", from.IsLeader(t.Context()), leader.ErrNotLeader)
 			sleep(200 * time.Millisecond)
-			must(t, to.IsLeader(t.Context()))
+			testkit.Must(t, to.IsLeader(t.Context()))
 			wantWithin(t, "hand-over", h.latest(t).start.Sub(resigned), 0, handOver)
 			all := h.all()
 			wantIs(t, "cause", all[len(all)-2].cause, leader.ErrResigned)
@@ -86,8 +87,8 @@ func TestAnotherElectorLeadsSoonAfterResign(t *testing.T) {
 	})
 }
 
-// An Elector that resigns keeps the role until its work has returned, however long that takes.
-func TestTheRoleIsKeptUntilTheWorkHasReturned(t *testing.T) {
+// An Elector that resigns keeps renewing its lease until the leader function has returned, however long that takes.
+func TestResign_KeepsRoleUntilWorkReturns(t *testing.T) {
 	withFleet(t, func(t *testing.T, f *fleet) {
 		var h history
 		a, b := f.process("a").elector(), f.process("b").elector()
@@ -119,8 +120,9 @@ func TestTheRoleIsKeptUntilTheWorkHasReturned(t *testing.T) {
 	})
 }
 
-// L1. The term of a leader that cannot renew its lease ends before another one starts.
-func TestALostLeaseEndsTheWorkBeforeOthersLead(t *testing.T) {
+// If a leader cannot renew its lease, its context is canceled before another term starts. This is guarantee L1 in
+// chaos/development.md.
+func TestLostLease_CancelsWorkBeforeAnotherElectorLeads(t *testing.T) {
 	withFleet(t, func(t *testing.T, f *fleet) {
 		var h history
 		pa, pb := f.process("a"), f.process("b")
@@ -130,7 +132,7 @@ func TestALostLeaseEndsTheWorkBeforeOthersLead(t *testing.T) {
 			if errors.Is(context.Cause(ctx), redlock.ErrLost) && term.Valid() {
 				t.Error("the term is valid after its lease was lost")
 			}
-			<-time.After(10 * ttl) // work that ignores the end of its context
+			<-time.After(10 * ttl) // the work keeps running after its context is canceled
 			return nil
 		}))
 		sleep(time.Second)
@@ -148,7 +150,8 @@ func TestALostLeaseEndsTheWorkBeforeOthersLead(t *testing.T) {
 		wantWithin(t, "take-over after the cut", all[1].start.Sub(cut), 0, ttl+200*time.Millisecond)
 		wantIs(t, "IsLeader", a.IsLeader(t.Context()), leader.ErrNotLeader)
 
-		// Process a can reach the nodes again, and b leaves. But a may not lead while its old work still runs.
+		// Process a can reach the nodes again, and b shuts down. Still, a must not lead while its old leader function is
+		// running.
 		pa.cut.Store(false)
 		_ = b.Close()
 		sleep(5 * ttl)
@@ -164,14 +167,15 @@ func TestALostLeaseEndsTheWorkBeforeOthersLead(t *testing.T) {
 	})
 }
 
-// The lease may be lost after it was acquired and before the work starts.
-func TestWorkDoesNotBeginOnALostLease(t *testing.T) {
+// The lease can be lost after it was acquired but before the leader function starts. That function must not be called for
+// such a lease.
+func TestRun_DoesNotStartWorkOnLostLease(t *testing.T) {
 	withFleet(t, func(t *testing.T, f *fleet) {
 		var h history
 		p := f.process("a")
 		asked := 0
 		e := p.elector(leader.WithHealthCheck(func(context.Context) error {
-			if asked++; asked == 2 { // the second check runs between the two
+			if asked++; asked == 2 { // the second check runs between the election and the work
 				p.cut.Store(true)
 				<-time.After(2 * ttl)
 				p.cut.Store(false)
@@ -192,7 +196,7 @@ func TestWorkDoesNotBeginOnALostLease(t *testing.T) {
 	})
 }
 
-func TestADeadLeaderIsReplaced(t *testing.T) {
+func TestFailover_ReplacesDeadLeaderWithinTTL(t *testing.T) {
 	withFleet(t, func(t *testing.T, f *fleet) {
 		for range 20 {
 			var h history
@@ -213,8 +217,8 @@ func TestADeadLeaderIsReplaced(t *testing.T) {
 	})
 }
 
-// L5. As long as a majority of the nodes is up, the leader stays.
-func TestAMinorityOfNodesChangesNothing(t *testing.T) {
+// As long as a majority of the nodes is up, the leader keeps its role. This is guarantee L5 in chaos/development.md.
+func TestRun_KeepsLeaderWhileMinorityOfNodesIsDown(t *testing.T) {
 	withFleet(t, func(t *testing.T, f *fleet) {
 		var h history
 		run(t, f.process("a").elector(), h.work("a", nil))
@@ -231,8 +235,8 @@ func TestAMinorityOfNodesChangesNothing(t *testing.T) {
 	})
 }
 
-// L5. If a majority of the nodes is down, the term ends, and no other one starts.
-func TestWithoutAMajorityNobodyLeads(t *testing.T) {
+// If a majority of the nodes is down, the term ends, and no other term starts. This is guarantee L5 in chaos/development.md.
+func TestRun_ElectsNobodyWithoutQuorum(t *testing.T) {
 	withFleet(t, func(t *testing.T, f *fleet) {
 		var h history
 		run(t, f.process("a").elector(), h.work("a", nil))
@@ -255,8 +259,8 @@ func TestWithoutAMajorityNobodyLeads(t *testing.T) {
 	})
 }
 
-// Tokens increase over a thousand terms, while a minority of the nodes loses its memory again and again.
-func TestProveTokensRise(t *testing.T) {
+// Fencing tokens increase over a thousand terms, while a minority of the nodes repeatedly loses all its data.
+func TestProveTerm_TokensIncreaseDespiteNodeDataLoss(t *testing.T) {
 	withFleet(t, func(t *testing.T, f *fleet) {
 		var h history
 		for _, name := range []string{"a", "b", "c"} {
@@ -274,7 +278,7 @@ func TestProveTokensRise(t *testing.T) {
 	})
 }
 
-func TestAPanicReleasesTheRoleAndReachesTheCaller(t *testing.T) {
+func TestRun_ReleasesRoleAndPropagatesPanic(t *testing.T) {
 	for name, fall := range map[string]func(){
 		"a panic":              func() { panic("fallen") },
 		"an exiting goroutine": runtime.Goexit,
@@ -282,8 +286,8 @@ func TestAPanicReleasesTheRoleAndReachesTheCaller(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withFleet(t, func(t *testing.T, f *fleet) {
 				var h history
-				var told []leader.Ended
-				a := f.process("a").elector(leader.WithEnded(func(end leader.Ended) { told = append(told, end) }))
+				var reported []leader.Ended
+				a := f.process("a").elector(leader.WithEnded(func(end leader.Ended) { reported = append(reported, end) }))
 				b := f.process("b").elector()
 				done := make(chan any, 1)
 				go func() {
@@ -302,11 +306,11 @@ func TestAPanicReleasesTheRoleAndReachesTheCaller(t *testing.T) {
 				fell := time.Now()
 				sleep(time.Second)
 				wantWithin(t, "take-over", h.latest(t).start.Sub(fell), -handOver, handOver)
-				if len(told) != 1 || !errors.Is(told[0].Err, leader.ErrPanicked) {
-					t.Errorf("told of %+v, want one term that panicked", told)
+				if len(reported) != 1 || !errors.Is(reported[0].Err, leader.ErrPanicked) {
+					t.Errorf("WithEnded got %+v, want one term with ErrPanicked", reported)
 				}
 				wantIs(t, "Healthy", a.Healthy(0), leader.ErrNotRunning)
-				run(t, a, leader.Idle) // it can run again
+				run(t, a, leader.Idle) // the Elector can be run again after the panic
 			})
 		})
 	}
@@ -314,13 +318,13 @@ func TestAPanicReleasesTheRoleAndReachesTheCaller(t *testing.T) {
 
 func sleepOnly(d time.Duration) { <-time.After(d) }
 
-func TestSeveralRolesInOneProcess(t *testing.T) {
+func TestElectors_OfDifferentRolesAreIndependent(t *testing.T) {
 	withFleet(t, func(t *testing.T, f *fleet) {
 		p := f.process("a")
 		var electors []*leader.Elector
 		for _, name := range []string{"planner", "cleaner", "mailer"} {
 			e, err := leader.New(p.Locker, name)
-			must(t, err)
+			testkit.Must(t, err)
 			electors = append(electors, e)
 			run(t, e, leader.Idle)
 		}
@@ -330,22 +334,22 @@ func TestSeveralRolesInOneProcess(t *testing.T) {
 		}
 		for i, e := range electors {
 			if err := e.IsLeader(t.Context()); (err == nil) != (i != 1) {
-				t.Errorf("%s: IsLeader is %v", e.Role(), err)
+				t.Errorf("%s: IsLeader() = %v, want an error only for the role that resigned", e.Role(), err)
 			}
 		}
 	})
 }
 
-func TestWhatEndsRun(t *testing.T) {
+func TestRun_ReturnsOnCancelOrCloseInEveryState(t *testing.T) {
 	stopped := errors.New("stopped")
 	tests := map[string]struct {
 		end  func(process, *leader.Elector, context.CancelCauseFunc)
 		want error
 	}{
-		"its context ends":     {func(_ process, _ *leader.Elector, c context.CancelCauseFunc) { c(nil) }, context.Canceled},
-		"with a cause":         {func(_ process, _ *leader.Elector, c context.CancelCauseFunc) { c(stopped) }, stopped},
-		"the Elector is close": {func(_ process, e *leader.Elector, _ context.CancelCauseFunc) { _ = e.Close() }, leader.ErrClosed},
-		"the Locker is closed": {func(p process, _ *leader.Elector, _ context.CancelCauseFunc) { _ = p.Locker.Close() }, redlock.ErrClosed},
+		"the context is canceled":              {func(_ process, _ *leader.Elector, c context.CancelCauseFunc) { c(nil) }, context.Canceled},
+		"the context is canceled with a cause": {func(_ process, _ *leader.Elector, c context.CancelCauseFunc) { c(stopped) }, stopped},
+		"the Elector is closed":                {func(_ process, e *leader.Elector, _ context.CancelCauseFunc) { _ = e.Close() }, leader.ErrClosed},
+		"the Locker is closed":                 {func(p process, _ *leader.Elector, _ context.CancelCauseFunc) { _ = p.Locker.Close() }, redlock.ErrClosed},
 	}
 	for name, tc := range tests {
 		for _, state := range []string{"leading", "waiting", "pausing"} {
@@ -379,7 +383,7 @@ func TestWhatEndsRun(t *testing.T) {
 	}
 }
 
-func TestCloseWaitsForTheWork(t *testing.T) {
+func TestClose_WaitsForWorkAndReleasesRole(t *testing.T) {
 	withFleet(t, func(t *testing.T, f *fleet) {
 		returned := false
 		e := f.process("a").elector()
@@ -404,7 +408,7 @@ func TestCloseWaitsForTheWork(t *testing.T) {
 	})
 }
 
-func TestNewRefusesSettingsThatBreakARule(t *testing.T) {
+func TestNew_RejectsInvalidSettings(t *testing.T) {
 	withFleet(t, func(t *testing.T, f *fleet) {
 		locker := f.process("a").Locker
 		tests := map[string]struct {
@@ -413,20 +417,20 @@ func TestNewRefusesSettingsThatBreakARule(t *testing.T) {
 			opts   []leader.Option
 			want   string // part of the error
 		}{
-			"no locker":              {nil, role, nil, "the locker is nil"},
-			"no role":                {locker, "", nil, "the role is empty"},
-			"a long role":            {locker, strings.Repeat("x", leader.MaxRoleBytes+1), nil, "over 505"},
-			"a reserved role":        {locker, "redlock:x", nil, "reserved"},
-			"a role of requests":     {locker, "x:resign", nil, "reserved for requests"},
-			"no backoff":             {locker, role, []leader.Option{leader.WithBackoff(0, 0)}, "backoff 0s is not positive"},
-			"a shrinking backoff":    {locker, role, []leader.Option{leader.WithBackoff(2, 1)}, "under the initial backoff"},
-			"a hasty poll":           {locker, role, []leader.Option{leader.WithPoll(time.Millisecond)}, "poll interval 1ms"},
-			"a check that is nil":    {locker, role, []leader.Option{leader.WithHealthCheck(nil, 1)}, "check is nil"},
-			"a check without pause":  {locker, role, []leader.Option{leader.WithHealthCheck(healthy, 0)}, "check interval 0s"},
-			"a shared lease":         {locker, role, []leader.Option{leader.WithLease(redlock.WithShared())}, "WithShared"},
-			"two faults, one told":   {nil, "", nil, "the role is empty"},
-			"two faults, both told":  {nil, "", nil, "the locker is nil"},
-			"nothing wrong with nil": {locker, role, []leader.Option{nil}, ""},
+			"no locker":                          {nil, role, nil, "the locker is nil"},
+			"no role":                            {locker, "", nil, "the role is empty"},
+			"a long role":                        {locker, strings.Repeat("x", leader.MaxRoleBytes+1), nil, "over 505"},
+			"a reserved role":                    {locker, "redlock:x", nil, "reserved"},
+			"a role with the resign suffix":      {locker, "x:resign", nil, "reserved for requests"},
+			"no backoff":                         {locker, role, []leader.Option{leader.WithBackoff(0, 0)}, "backoff 0s is not positive"},
+			"a shrinking backoff":                {locker, role, []leader.Option{leader.WithBackoff(2, 1)}, "under the initial backoff"},
+			"a short poll interval":              {locker, role, []leader.Option{leader.WithPoll(time.Millisecond)}, "poll interval 1ms"},
+			"a check that is nil":                {locker, role, []leader.Option{leader.WithHealthCheck(nil, 1)}, "check is nil"},
+			"a check interval of zero":           {locker, role, []leader.Option{leader.WithHealthCheck(healthy, 0)}, "check interval 0s"},
+			"a shared lease":                     {locker, role, []leader.Option{leader.WithLease(redlock.WithShared())}, "WithShared"},
+			"two errors, the second is reported": {nil, "", nil, "the role is empty"},
+			"two errors, the first is reported":  {nil, "", nil, "the locker is nil"},
+			"a nil option is ignored":            {locker, role, []leader.Option{nil}, ""},
 		}
 		for name, tc := range tests {
 			_, err := leader.New(tc.locker, tc.role, tc.opts...)
@@ -440,17 +444,17 @@ func TestNewRefusesSettingsThatBreakARule(t *testing.T) {
 		}
 		e := f.process("a").elector(leader.WithLease(redlock.WithTTL(time.Hour)))
 		if _, ok := errors.AsType[*redlock.ConfigError](e.Run(t.Context(), leader.Idle)); !ok {
-			t.Error("Run campaigns with a TTL over MaxTTL")
+			t.Error("Run with a TTL over MaxTTL returned no ConfigError")
 		}
 		if _, ok := errors.AsType[*redlock.ConfigError](e.Run(t.Context(), nil)); !ok {
-			t.Error("Run takes a work that is nil")
+			t.Error("Run with a nil function returned no ConfigError")
 		}
 	})
 }
 
 func healthy(context.Context) error { return nil }
 
-func TestIsLeader(t *testing.T) {
+func TestIsLeader_SucceedsOnlyDuringValidTerm(t *testing.T) {
 	withFleet(t, func(t *testing.T, f *fleet) {
 		p := f.process("a")
 		e := p.elector()
@@ -458,7 +462,7 @@ func TestIsLeader(t *testing.T) {
 			t.Helper()
 			wantIs(t, "IsLeader "+when, e.IsLeader(t.Context()), want)
 			if _, ok := e.Term(); ok != (want == nil) {
-				t.Errorf("Term %s: %v", when, ok)
+				t.Errorf("Term() %s reports %v, which disagrees with IsLeader", when, ok)
 			}
 		}
 		ask("before Run", leader.ErrNotLeader)
@@ -475,7 +479,7 @@ func TestIsLeader(t *testing.T) {
 		wantIs(t, "IsLeader with an ended context", e.IsLeader(ended), context.Canceled)
 		term, _ := e.Term()
 		if term.Role != role || !term.Valid() || !term.Started.Equal(time.Now().Add(-time.Second)) || term.Context().Err() != nil {
-			t.Errorf("term %+v", term)
+			t.Errorf("Term() = %+v, want a valid term of the role that started a second ago", term)
 		}
 		f.each(5, func(n *memnode.Node) { n.Wipe(); n.Kill(true) })
 		for e.IsLeader(t.Context()) == nil {
@@ -488,12 +492,12 @@ func TestIsLeader(t *testing.T) {
 		wantIs(t, "IsLeader after the loss", e.IsLeader(t.Context()), redlock.ErrLost)
 		none := leader.Term{}
 		if none.Valid() || none.Remaining() != 0 || none.Context().Err() == nil {
-			t.Error("the zero Term is one")
+			t.Error("the zero Term looks valid, want it invalid with a canceled context")
 		}
 	})
 }
 
-// A leapingClock can jump forward, like a clock that includes suspend time, while the timers of the process do not.
+// A leapingClock can jump forward while the timers of the process do not, as happens when a machine is suspended.
 type leapingClock struct {
 	clock.Clock
 	offset atomic.Int64
@@ -501,8 +505,9 @@ type leapingClock struct {
 
 func (c *leapingClock) Now() clock.Instant { return c.Clock.Now().Add(time.Duration(c.offset.Load())) }
 
-// After a suspend, the context may end a little late, but IsLeader is exact.
-func TestIsLeaderIsExact(t *testing.T) {
+// After the machine was suspended past the lease's expiry, the term's context may be canceled a little late. IsLeader must
+// report the loss immediately.
+func TestIsLeader_DetectsExpiryImmediatelyAfterSuspend(t *testing.T) {
 	withFleet(t, func(t *testing.T, f *fleet) {
 		leap := &leapingClock{Clock: f.clock}
 		e := f.process("a", redlock.WithClock(leap)).elector()
@@ -510,18 +515,19 @@ func TestIsLeaderIsExact(t *testing.T) {
 		sleep(time.Second)
 		term, ok := e.Term()
 		if !ok {
-			t.Fatal("it does not lead")
+			t.Fatal("the Elector is not the leader")
 		}
 		leap.offset.Add(int64(2 * ttl))
 		if term.Context().Err() != nil {
-			t.Fatal("the context is not late, so this proves nothing")
+			t.Fatal("the context is already canceled, so the test did not reach its scenario")
 		}
 		wantIs(t, "IsLeader", e.IsLeader(t.Context()), redlock.ErrLost)
 	})
 }
 
-// The work may call Resign with its own context. Resign then does not wait for the work.
-func TestWorkThatResigns(t *testing.T) {
+// The leader function may call Resign with its own context. Resign must not wait for that function then, which would
+// deadlock.
+func TestResign_FromWithinWorkDoesNotDeadlock(t *testing.T) {
 	withFleet(t, func(t *testing.T, f *fleet) {
 		var h history
 		e := f.process("a").elector()
@@ -536,5 +542,28 @@ func TestWorkThatResigns(t *testing.T) {
 			t.Errorf("%d terms, want several", len(all))
 		}
 		h.check(t)
+	})
+}
+
+// WithLease options apply, except that the parent of a term's context is always the context of Run.
+func TestWithLease_AppliesOptionsExceptParent(t *testing.T) {
+	withFleet(t, func(t *testing.T, f *fleet) {
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		e := f.process("a").elector(leader.WithLease(redlock.WithHolder("x"), redlock.WithParent(ended)),
+			leader.WithLease(redlock.WithMaxHold(10*time.Second)))
+		var h history
+		run(t, e, h.work("a", nil))
+		sleep(5 * time.Second)
+		if got, err := e.Leader(t.Context()); err != nil || got.Holder != "x" || !got.Self {
+			t.Errorf("Leader: %+v, %v; want x", got, err)
+		}
+		sleep(10 * time.Second)
+		all := h.all()
+		if len(all) != 2 {
+			t.Fatalf("%d terms, want the second one after MaxHold", len(all))
+		}
+		wantIs(t, "cause", all[0].cause, redlock.ErrLost)
+		wantWithin(t, "term", all[0].end.Sub(all[0].start), 10*time.Second, 10*time.Second)
 	})
 }

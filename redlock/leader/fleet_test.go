@@ -13,6 +13,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/leader"
 )
@@ -51,7 +52,7 @@ func (f *fleet) each(n int, do func(*memnode.Node)) {
 	}
 }
 
-// A process is a client of the fleet that can be cut off from all nodes.
+// A process simulates one client process of the fleet. The test can cut it off from all nodes.
 type process struct {
 	*redlock.Locker
 	f    *fleet
@@ -87,7 +88,7 @@ func (c nodeConn) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 	return answers
 }
 
-// process returns a client, which is closed at the end of the test.
+// process returns a new simulated process with its own Locker, which is closed at the end of the test.
 func (f *fleet) process(name string, opts ...redlock.Option) process {
 	f.t.Helper()
 	p := process{f: f, name: name, cut: new(atomic.Bool)}
@@ -108,7 +109,7 @@ func (f *fleet) process(name string, opts ...redlock.Option) process {
 func (p process) elector(opts ...leader.Option) *leader.Elector {
 	p.f.t.Helper()
 	e, err := leader.New(p.Locker, role, opts...)
-	must(p.f.t, err)
+	testkit.Must(p.f.t, err)
 	p.f.t.Cleanup(func() { _ = e.Close() })
 	return e
 }
@@ -130,7 +131,7 @@ func run(t *testing.T, e *leader.Elector, lead func(context.Context, leader.Term
 type termRecord struct {
 	process    string
 	token      uint64
-	start, end time.Time // of the context
+	start, end time.Time // when the term's context was created and canceled
 	returned   time.Time // when the work returned
 	cause      error
 }
@@ -234,13 +235,6 @@ func awaitIdle() { synctest.Wait() }
 func sleep(d time.Duration) {
 	<-time.After(d)
 	synctest.Wait()
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func wantIs(t *testing.T, what string, err, want error) {

@@ -14,9 +14,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/leader"
 )
 
-func TestAnElectorSaysWhyItCannotCampaign(t *testing.T) {
+func TestLog_ExplainsWhyElectorCannotCampaign(t *testing.T) {
 	tests := map[string]struct {
-		spoil func(*fleet)
+		setUp func(*fleet)
 		opts  []leader.Option
 		want  string // in each line, or "" for an empty log
 	}{
@@ -25,22 +25,22 @@ func TestAnElectorSaysWhyItCannotCampaign(t *testing.T) {
 			want: `err="leader: health check failed: disk full"`,
 		},
 		"the password is wrong": {
-			spoil: func(f *fleet) {
+			setUp: func(f *fleet) {
 				f.each(5, func(n *memnode.Node) {
 					n.Refuse(&quorum.NodeError{Node: n.Name(), Code: "WRONGPASS", Permanent: true, Err: errors.New("WRONGPASS invalid password")})
 				})
 			},
 			want: "WRONGPASS invalid password",
 		},
-		"another process leads": {spoil: func(f *fleet) { run(f.t, f.process("leader").elector(), leader.Idle) }},
+		"another process leads": {setUp: func(f *fleet) { run(f.t, f.process("leader").elector(), leader.Idle) }},
 		"it leads":              {},
 	}
-	for sentence, tc := range tests {
-		t.Run(sentence, func(t *testing.T) {
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
 			log := noticetest.Capture(t)
 			withFleet(t, func(t *testing.T, f *fleet) {
-				if tc.spoil != nil {
-					tc.spoil(f)
+				if tc.setUp != nil {
+					tc.setUp(f)
 					awaitIdle()
 				}
 				run(t, f.process("candidate").elector(tc.opts...), leader.Idle)
@@ -59,39 +59,40 @@ func TestAnElectorSaysWhyItCannotCampaign(t *testing.T) {
 	}
 }
 
-// Run calls work that fails again and again, so somebody has to hear why.
-func TestTheErrorOfTheWorkIsTold(t *testing.T) {
+// Run calls a failing leader function again and again without returning its error. That error must therefore be logged, at
+// most once a minute, unless WithEnded receives it.
+func TestLog_ReportsErrorOfWorkUnlessWithEndedIsSet(t *testing.T) {
 	fail := func(context.Context, leader.Term) error { return errors.New("no such table") }
 	tests := map[string]struct {
-		opts []leader.Option
-		work func(context.Context, leader.Term) error
-		told bool
+		opts     []leader.Option
+		work     func(context.Context, leader.Term) error
+		reported bool
 	}{
-		"the work fails":            {work: fail, told: true},
-		"WithEnded gets the error":  {work: fail, opts: []leader.Option{leader.WithEnded(func(leader.Ended) {})}},
-		"the work has nothing left": {work: func(context.Context, leader.Term) error { return nil }},
+		"the work fails":           {work: fail, reported: true},
+		"WithEnded gets the error": {work: fail, opts: []leader.Option{leader.WithEnded(func(leader.Ended) {})}},
+		"the work returns nil":     {work: func(context.Context, leader.Term) error { return nil }},
 		"the work ends with its context": {work: func(ctx context.Context, _ leader.Term) error {
 			<-ctx.Done()
 			return ctx.Err()
 		}},
 	}
-	for sentence, tc := range tests {
-		t.Run(sentence, func(t *testing.T) {
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
 			log := noticetest.Capture(t)
 			withFleet(t, func(t *testing.T, f *fleet) {
 				run(t, f.process("a").elector(tc.opts...), tc.work)
 				sleep(150 * time.Second)
 			})
 			lines := strings.Count(log.String(), "\n")
-			told := strings.Count(log.String(), `the leader function for \"planner\" failed`) == lines && strings.Contains(log.String(), `err="no such table"`)
-			if lines > 3 || (lines > 0) != tc.told || told != tc.told {
+			reported := strings.Count(log.String(), `the leader function for \"planner\" failed`) == lines && strings.Contains(log.String(), `err="no such table"`)
+			if lines > 3 || (lines > 0) != tc.reported || reported != tc.reported {
 				t.Errorf("%d lines in 150 s, want one a minute if the work fails:\n%s", lines, log)
 			}
 		})
 	}
 }
 
-func TestARequestToResignSaysWhyItWaits(t *testing.T) {
+func TestLog_ExplainsWhyRequestResignIsBlocked(t *testing.T) {
 	log := noticetest.Capture(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		if _, err := f.process("foreign").TryAcquire(t.Context(), role); err != nil { // the holder is not an Elector
@@ -102,7 +103,7 @@ func TestARequestToResignSaysWhyItWaits(t *testing.T) {
 		e := f.process("a").elector()
 		time.AfterFunc(time.Second, func() {
 			if log.String() != "" {
-				t.Errorf("while the leader can be asked: %s", log)
+				t.Errorf("while the nodes are healthy the log is %s, want it empty", log)
 			}
 			f.each(3, func(n *memnode.Node) { n.Refuse(errors.New("out of order")) })
 		})

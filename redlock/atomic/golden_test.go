@@ -12,13 +12,15 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/atomic"
 )
 
-// The typed calls return the same results as the raw replies in the guide.
-func TestTheGuidesReplies(t *testing.T) {
+// testdata/guide.golden lists calls with the raw Redis replies that a guide to these recipes shows. The typed methods must
+// return the same results.
+func TestRecipes_MatchGoldenReplies(t *testing.T) {
 	text, err := os.ReadFile("testdata/guide.golden")
-	must(t, err)
+	testkit.Must(t, err)
 	r, plain := onServer(t)
 	calls := 0
 	for line := range strings.Lines(string(text)) {
@@ -42,7 +44,7 @@ func callFromGuide(ctx context.Context, r *atomic.Recipes, plain *redis.Client, 
 	number := func(at int) int64 {
 		n, err := strconv.ParseInt(line[at], 10, 64)
 		if err != nil {
-			panic(err) // the file belongs to this test
+			panic(err) // the golden file is malformed
 		}
 		return n
 	}

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestBackoff(t *testing.T) {
+func TestBackoff_PauseDependsOnWhyTermEnded(t *testing.T) {
 	const first, most = time.Second, 5 * time.Second
 	type step struct {
 		end    endReason
@@ -13,14 +13,14 @@ func TestBackoff(t *testing.T) {
 		want   time.Duration // without the random part
 	}
 	tests := map[string][]step{
-		"a lost lease needs no pause":        {{endLost, 0, 0}},
-		"who yields lets others come first":  {{endYielded, 0, first}, {endYielded, 0, first}},
-		"work that returns does not run hot": {{endReturned, 0, first}, {endReturned, 0, first}},
-		"failures double the pause, up to most": {
+		"a lost lease needs no pause":                         {{endLost, 0, 0}},
+		"a leader that yields pauses, so that others can win": {{endYielded, 0, first}, {endYielded, 0, first}},
+		"work that returns does not cause a busy loop":        {{endReturned, 0, first}, {endReturned, 0, first}},
+		"failures double the pause, up to the limit": {
 			{endFailed, 0, first}, {endFailed, 0, 2 * first}, {endFailed, 0, 4 * first}, {endFailed, 0, most}, {endFailed, 0, most},
 		},
-		"a long term is no failure in a row": {{endFailed, 0, first}, {endFailed, most + 1, first}, {endFailed, most, 2 * first}},
-		"any other end begins anew":          {{endFailed, 0, first}, {endFailed, 0, 2 * first}, {endLost, 0, 0}, {endFailed, 0, first}},
+		"a long term resets the backoff":                      {{endFailed, 0, first}, {endFailed, most + 1, first}, {endFailed, most, 2 * first}},
+		"a term that ends without failing resets the backoff": {{endFailed, 0, first}, {endFailed, 0, 2 * first}, {endLost, 0, 0}, {endFailed, 0, first}},
 	}
 	for name, steps := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/atomic"
 )
 
@@ -20,14 +21,14 @@ func behindProxy(t *testing.T) (*atomic.Recipes, *faultproxy.Proxy, *redis.Clien
 	t.Helper()
 	server := quorumtest.RedisServer(t)
 	proxy, err := faultproxy.Start(server.Addr(), 1)
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { proxy.Close() })
 	return recipes(t, client(t, &redis.Options{Addr: proxy.Addr()})), proxy, client(t, &redis.Options{Addr: server.Addr()})
 }
 
-// A call whose reply is lost runs once and returns ErrUnknown. A repeat by the caller then does what the package
-// documentation says.
-func TestLostReplies(t *testing.T) {
+// A call whose reply is lost runs once and returns ErrUnknown. If the caller then repeats it, Increment and Hit count twice,
+// while PushUnique and Reserve are idempotent, as the documentation says.
+func TestLostReply_ReturnsErrUnknownWithoutRetrying(t *testing.T) {
 	tests := map[string]struct {
 		call   call
 		once   map[string]string // what the server holds after the lost call
@@ -40,7 +41,7 @@ func TestLostReplies(t *testing.T) {
 			int64(2),
 			map[string]string{"{shoe}:stock": "5", "c": "2"},
 		},
-		"an element is there once, and seems somebody else's": {
+		"an element is pushed once, and the repeat returns false": {
 			push("l", "a"),
 			map[string]string{"{shoe}:stock": "5", "l": "[a]"},
 			false,
@@ -52,7 +53,7 @@ func TestLostReplies(t *testing.T) {
 			nil,
 			map[string]string{"{shoe}:stock": "5", "h": "2"},
 		},
-		"an order is reserved once, and says so": {
+		"an order is reserved once, and the repeat reports Already": {
 			reserve(shoes("o1", 2)),
 			map[string]string{"{shoe}:stock": "3", "{shoe}:orders": "[o1]", "{shoe}:stock:reserved": "map[o1:2]"},
 			atomic.Reservation{Left: 3, Already: true},
@@ -62,7 +63,7 @@ func TestLostReplies(t *testing.T) {
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			r, proxy, plain := behindProxy(t)
-			must(t, plain.Set(t.Context(), "{shoe}:stock", 5, 0).Err())
+			testkit.Must(t, plain.Set(t.Context(), "{shoe}:stock", 5, 0).Err())
 			proxy.DropReply(1, faultproxy.Named("eval"), faultproxy.ThenReset)
 			if _, err := tc.call(t.Context(), r); !errors.Is(err, atomic.ErrUnknown) {
 				t.Fatalf("call whose reply is lost: error %v, want ErrUnknown", err)
@@ -81,55 +82,55 @@ func TestLostReplies(t *testing.T) {
 	}
 }
 
-// every returns one call of each recipe.
-func every() map[string]call {
+// allRecipes returns one call of each recipe.
+func allRecipes() map[string]call {
 	return map[string]call{
 		"increment": increment("c", 3), "push unique": push("l", "a"), "hit": hit("h", 3, time.Second), "reserve": reserve(shoes("o1", 1)),
 	}
 }
 
-func TestContextThatHasEnded(t *testing.T) {
+func TestCanceledContext_SendsNothing(t *testing.T) {
 	r, plain := onServer(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	for name, call := range every() {
+	for name, call := range allRecipes() {
 		if _, err := call(ctx, r); !errors.Is(err, context.Canceled) || errors.Is(err, atomic.ErrUnknown) {
-			t.Errorf("%s: error %v, want context.Canceled, and no doubt", name, err)
+			t.Errorf("%s: error %v, want context.Canceled and not ErrUnknown", name, err)
 		}
 	}
 	if got := contents(t, plain); len(got) > 0 {
-		t.Errorf("the server has %q", got)
+		t.Errorf("the server has %q, want no keys", got)
 	}
 }
 
-// If the context ends between EVALSHA and EVAL, the second one is not sent.
-func TestContextThatEndsBeforeTheScriptIsSent(t *testing.T) {
-	for name, call := range every() {
+// If the server lacks the script and the context is canceled after EVALSHA, the fallback EVAL is not sent.
+func TestCanceledContext_SkipsEvalFallback(t *testing.T) {
+	for name, call := range allRecipes() {
 		c := client(t, &redis.Options{Addr: quorumtest.RedisServer(t).Addr()})
 		ctx, cancel := context.WithCancel(t.Context())
-		c.AddHook(after{"evalsha", cancel})
+		c.AddHook(afterHook{"evalsha", cancel})
 		if _, err := call(ctx, recipes(t, c)); !errors.Is(err, context.Canceled) || errors.Is(err, atomic.ErrUnknown) {
-			t.Errorf("%s: error %v, want context.Canceled, and no doubt", name, err)
+			t.Errorf("%s: error %v, want context.Canceled and not ErrUnknown", name, err)
 		}
 		if got := contents(t, c); len(got) > 0 {
-			t.Errorf("%s: the server has %q", name, got)
+			t.Errorf("%s: the server has %q, want no keys", name, got)
 		}
 	}
 }
 
-// An after is a hook that calls a function after each command with the given name.
-type after struct {
+// An afterHook calls a function after each command with the given name.
+type afterHook struct {
 	name string
 	do   func()
 }
 
-func (after) DialHook(next redis.DialHook) redis.DialHook { return next }
+func (afterHook) DialHook(next redis.DialHook) redis.DialHook { return next }
 
-func (after) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+func (afterHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return next
 }
 
-func (h after) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+func (h afterHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
 		err := next(ctx, cmd)
 		if cmd.Name() == h.name {
@@ -139,80 +140,81 @@ func (h after) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	}
 }
 
-// A client with ContextTimeoutEnabled returns at the deadline with ErrUnknown. Here the call is still carried out.
-func TestDeadlineDuringACall(t *testing.T) {
-	for name, call := range every() {
+// With ContextTimeoutEnabled, a call to a paused server returns at the deadline. The error includes ErrUnknown, because the
+// server may still run the script when it resumes.
+func TestDeadline_DuringCallReturnsErrUnknown(t *testing.T) {
+	for name, call := range allRecipes() {
 		server := quorumtest.RedisServer(t)
 		plain := client(t, &redis.Options{Addr: server.Addr()})
-		must(t, plain.Set(t.Context(), "{shoe}:stock", 5, 0).Err())
+		testkit.Must(t, plain.Set(t.Context(), "{shoe}:stock", 5, 0).Err())
 		c := client(t, &redis.Options{Addr: server.Addr(), ContextTimeoutEnabled: true})
-		must(t, c.Ping(t.Context()).Err()) // opening a connection would wait for its greeting
-		must(t, server.Pause())
+		testkit.Must(t, c.Ping(t.Context()).Err()) // connect now, because the handshake would block on the paused server
+		testkit.Must(t, server.Pause())
 		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 		_, err := call(ctx, recipes(t, c))
 		cancel()
 		if !errors.Is(err, atomic.ErrUnknown) || !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("%s: error %v, want ErrUnknown and context.DeadlineExceeded", name, err)
 		}
-		must(t, server.Resume())
+		testkit.Must(t, server.Resume())
 		if _, err := call(t.Context(), recipes(t, c)); err != nil {
 			t.Errorf("%s, once the server runs: %v", name, err)
 		}
 	}
 }
 
-// After these failures it is certain that nothing was carried out.
-func TestFailuresWithoutDoubt(t *testing.T) {
+// After these failures the script has certainly not changed anything, so the error must not be ErrUnknown.
+func TestDefiniteFailure_IsNotErrUnknown(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	closed := redis.NewClient(&redis.Options{Addr: server.Addr()})
-	must(t, closed.Close())
+	testkit.Must(t, closed.Close())
 	replica := quorumtest.RedisServer(t)
-	must(t, client(t, &redis.Options{Addr: replica.Addr()}).Do(t.Context(), "REPLICAOF", "127.0.0.1", "1").Err())
+	testkit.Must(t, client(t, &redis.Options{Addr: replica.Addr()}).Do(t.Context(), "REPLICAOF", "127.0.0.1", "1").Err())
 	full := quorumtest.RedisServer(t)
-	must(t, client(t, &redis.Options{Addr: full.Addr()}).ConfigSet(t.Context(), "maxmemory", "1").Err())
+	testkit.Must(t, client(t, &redis.Options{Addr: full.Addr()}).ConfigSet(t.Context(), "maxmemory", "1").Err())
 	tests := map[string]*redis.Client{
-		"nobody listens":      client(t, &redis.Options{Addr: "127.0.0.1:1", DialerRetries: 1}),
-		"the client's closed": closed,
-		"a wrong password":    client(t, &redis.Options{Addr: server.Addr(), Username: "nobody", Password: "x"}),
-		"a replica":           client(t, &redis.Options{Addr: replica.Addr()}),
-		"out of memory":       client(t, &redis.Options{Addr: full.Addr()}),
+		"nobody listens":   client(t, &redis.Options{Addr: "127.0.0.1:1", DialerRetries: 1}),
+		"a closed client":  closed,
+		"a wrong password": client(t, &redis.Options{Addr: server.Addr(), Username: "nobody", Password: "x"}),
+		"a replica":        client(t, &redis.Options{Addr: replica.Addr()}),
+		"out of memory":    client(t, &redis.Options{Addr: full.Addr()}),
 	}
 	for name, c := range tests {
 		t.Run(name, func(t *testing.T) {
-			for recipe, call := range every() {
+			for recipe, call := range allRecipes() {
 				if name == "out of memory" && recipe == "reserve" {
 					continue // there is no stock to take from
 				}
 				if _, err := call(t.Context(), recipes(t, c)); err == nil || errors.Is(err, atomic.ErrUnknown) {
-					t.Errorf("%s: error %v, want one without doubt", recipe, err)
+					t.Errorf("%s: error %v, want an error other than ErrUnknown", recipe, err)
 				}
 			}
 		})
 	}
 }
 
-// A foreign is a hook that answers every command itself, with a reply that no script gives.
-type foreign struct{ reply any }
+// A fixedReplyHook answers every command with the same reply, without contacting a server.
+type fixedReplyHook struct{ reply any }
 
-func (foreign) DialHook(next redis.DialHook) redis.DialHook { return next }
+func (fixedReplyHook) DialHook(next redis.DialHook) redis.DialHook { return next }
 
-func (foreign) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+func (fixedReplyHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return next
 }
 
-func (f foreign) ProcessHook(redis.ProcessHook) redis.ProcessHook {
+func (f fixedReplyHook) ProcessHook(redis.ProcessHook) redis.ProcessHook {
 	return func(_ context.Context, cmd redis.Cmder) error {
 		cmd.(interface{ SetVal(any) }).SetVal(f.reply)
 		return nil
 	}
 }
 
-// After a malformed reply it is unknown whether the call was carried out.
-func TestForeignReplies(t *testing.T) {
+// A malformed reply does not say whether the script has run, so the call returns ErrUnknown.
+func TestMalformedReply_ReturnsErrUnknown(t *testing.T) {
 	for _, reply := range []any{nil, "OK", []any{}, []any{int64(99)}, []any{int64(-1), int64(9), "list"}} {
 		c := client(t, &redis.Options{Addr: "127.0.0.1:1"})
-		c.AddHook(foreign{reply})
-		for name, call := range every() {
+		c.AddHook(fixedReplyHook{reply})
+		for name, call := range allRecipes() {
 			if _, err := call(t.Context(), recipes(t, c)); !errors.Is(err, atomic.ErrUnknown) {
 				t.Errorf("%s, answered with %v: error %v, want ErrUnknown", name, reply, err)
 			}
