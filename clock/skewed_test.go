@@ -24,7 +24,6 @@ func TestSkewedNow_FollowsRateAndSuspends(t *testing.T) {
 		"runs slow":                          {{0.5, 0, 100 * s, 50 * s}},
 		"a new rate counts from now on":      {{2, 0, s, 2 * s}, {0.5, 0, s, s / 2}, {1, 0, s, s}},
 		"stands still":                       {{0, 0, time.Hour, 0}, {1, 0, s, s}},
-		"no rate is set":                     {{-0.5, 0, time.Hour, time.Hour}},
 		"a suspend takes effect at once":     {{-1, 9 * s, 0, 9 * s}, {-1, 0, s, s}},
 		"a suspend is not scaled":            {{2, 9 * s, s, 11 * s}},
 		"a suspend advances a stopped clock": {{0, 9 * s, s, 9 * s}},

@@ -180,7 +180,7 @@ func TestTryAcquire_CancellationLeavesNoKeys(t *testing.T) {
 			}
 			sleep(150 * time.Millisecond)
 			if n := f.nodesWithKeys(); n != 0 {
-				t.Fatalf("cancelled after %v: %d nodes keep a key", at, n)
+				t.Fatalf("canceled after %v: %d nodes still have a key, want 0", at, n)
 			}
 			cancel()
 		}

@@ -53,7 +53,7 @@ func TestCheck_FindsNothingOnHealthyServers(t *testing.T) {
 	}
 	for _, n := range r.Nodes {
 		if n.Err != nil || n.Role != "master" || n.Persistence != "always" || !isVersion.MatchString(n.Version) || len(n.RunID) != 40 || n.RoundTrip <= 0 {
-			t.Errorf("node: %+v", n)
+			t.Errorf("node report = %+v, want a master with persistence, a version, a run ID and a round-trip time", n)
 		}
 	}
 	for i, admin := range lab.admin {

@@ -186,10 +186,10 @@ func TestStats_ReportNodeClockRateAndOffset(t *testing.T) {
 		s := l.Stats()
 		fast, behind := s.Nodes[0].Clock, s.Nodes[1].Clock
 		if !fast.Known || math.Abs(fast.Rate-0.02) > fast.RateError+1e-4 || fast.RateError > 0.001 || fast.Steps == 0 {
-			t.Errorf("clock that is two percent fast: %+v", fast)
+			t.Errorf("Clock of the fast node = %+v, want a rate of 0.02 and at least one step", fast)
 		}
 		if off := behind.Offset + time.Minute; off.Abs() > time.Second || behind.Steps != 0 || math.Abs(behind.Rate) > 0.001 {
-			t.Errorf("clock that is a minute behind: %+v", behind)
+			t.Errorf("Clock of the node that is behind = %+v, want an offset of -1m, no steps and a rate of 0", behind)
 		}
 		mustRelease(t, lease)
 	})

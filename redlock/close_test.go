@@ -93,3 +93,30 @@ func TestClose_IsSafeToCallConcurrently(t *testing.T) {
 		group.Wait()
 	})
 }
+
+func TestClose_EndsLeasesButLeavesTheirKeys(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		l := f.locker()
+		lease := mustTry(t, l, "job")
+		f.close(l)
+		wantIs(t, "cause", context.Cause(lease.Context()), redlock.ErrClosed)
+		wantIs(t, "Release after Close", lease.Release(t.Context()), redlock.ErrClosed)
+		if f.nodesWithKeys() != 5 {
+			t.Error("Close removed the keys of a lease that was not released")
+		}
+		sleep(11 * time.Second)
+		if n := f.nodesWithKeys(); n != 0 {
+			t.Errorf("%d nodes have the key after its TTL: something still renews it", n)
+		}
+		for what, call := range map[string]func() error{
+			"TryAcquire": func() error { _, err := l.TryAcquire(t.Context(), "x"); return err },
+			"Acquire":    func() error { _, err := l.Acquire(t.Context(), "x"); return err },
+			"Status":     func() error { _, err := l.Status(t.Context(), "x"); return err },
+			"Resume":     func() error { _, err := l.Resume(t.Context(), lease.Ticket()); return err },
+			"Extend":     func() error { return lease.Extend(t.Context()) },
+		} {
+			wantIs(t, what+" after Close", call(), redlock.ErrClosed)
+		}
+		f.close(l)
+	})
+}

@@ -148,7 +148,7 @@ func TestProveGroup_CacheLoadsEachKeyOnce(t *testing.T) {
 						return "value", nil
 					})
 					if err != nil || entry.Value != "value" {
-						t.Errorf("%s: %q, %v", key, entry.Value, err)
+						t.Errorf(`GetOrLoad(%s) = %q, %v; want "value"`, key, entry.Value, err)
 					}
 				})
 			}

@@ -219,7 +219,7 @@ func (s *guardScenario) wantOnlySecondInQuarantine() {
 	testkit.Must(s.t, err)
 	for i, g := range guards {
 		if g.Err != nil || g.Open != (i != 1) || g.RunID == "" || (g.Quarantine > 0) != (i == 1) {
-			s.t.Errorf("node %d: %+v", i, g)
+			s.t.Errorf("guard state of node %d = %+v, want only node 1 in quarantine", i, g)
 		}
 	}
 }

@@ -271,7 +271,7 @@ func TestBootstrap_RefusesUnsafeNodesUnlessForced(t *testing.T) {
 				mustRelease(t, mustTry(t, l, "job"))
 				guards, err := l.Guards(t.Context())
 				if err != nil || len(guards) != len(f.nodes) {
-					t.Fatalf("Guards = %v, %v", guards, err)
+					t.Fatalf("Guards = %v, %v; want an entry for each node", guards, err)
 				}
 				for _, g := range guards {
 					if !g.Open || g.Quarantine != 0 || g.RunID == "" || g.MaxTTL != redlock.DefaultMaxTTL || g.Nodes != len(f.nodes) || g.Err != nil {
@@ -357,7 +357,7 @@ func TestToken_IncreasesAfterNodesLoseData(t *testing.T) {
 					for range 5 {
 						lease := mustAcquire(t, l, "job")
 						if lease.Token() <= last {
-							t.Fatalf("round %d: token %d after token %d", round, lease.Token(), last)
+							t.Fatalf("round %d: token %d follows token %d, want a greater one", round, lease.Token(), last)
 						}
 						last = lease.Token()
 						mustRelease(t, lease)

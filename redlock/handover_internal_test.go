@@ -109,7 +109,7 @@ func cancelAtDelivery(t *testing.T, lost bool) {
 		lease.claim.HandOver(newValue("successor"), params, func(claim *quorum.Claim, err error) bool {
 			defer l.calls.Done()
 			if s == nil || claim == nil || err != nil {
-				t.Errorf("successor %v, claim %v, error %v", s, claim, err)
+				t.Errorf("successor %v, claim %v, error %v; want a successful hand-over", s, claim, err)
 			}
 			cancel()
 			return l.queues.Deliver(s, claim, lease.streak.Next())

@@ -21,7 +21,7 @@ func TestNewValue_IsUniqueAndContainsHolderLabel(t *testing.T) {
 		}
 		seen[value] = true
 		if got := holderOf(value); got != "host:1" {
-			t.Fatalf("holderOf(%q) = %q", value, got)
+			t.Fatalf("holderOf(%q) = %q, want host:1", value, got)
 		}
 	}
 	for _, thirdParty := range []string{"", "x", "b2hsYWxhbGFsYWxhbGFsYQ==", "worker-01.prod.example.com", strings.Repeat("x", valueRandom)} {
@@ -62,11 +62,11 @@ func FuzzOptions(f *testing.F) {
 		valid := c.drift.Validity(params.TTL)
 		switch {
 		case params.TTL < MinTTL, params.Lifetime() > c.maxTTL, params.Lifetime() < params.TTL:
-			t.Errorf("terms %+v with MaxTTL %v", params, c.maxTTL)
+			t.Errorf("accepted %+v, want MinTTL <= TTL <= lifetime <= MaxTTL (%v)", params, c.maxTTL)
 		case params.MinValidity < 0, params.MinValidity > valid, valid <= 0, valid >= params.TTL:
-			t.Errorf("terms %+v leave %v", params, valid)
+			t.Errorf("accepted %+v with a validity of %v, want 0 <= MinValidity <= validity and 0 < validity < TTL", params, valid)
 		case params.Timeout < 50*time.Millisecond, params.Timeout > time.Second:
-			t.Errorf("node timeout %v", params.Timeout)
+			t.Errorf("node timeout = %v, want 50ms to 1s", params.Timeout)
 		}
 	})
 }

@@ -3,11 +3,8 @@ package redlock_test
 import (
 	"context"
 	"errors"
-	"fmt"
-	"runtime"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -60,7 +57,7 @@ func TestLease_WithoutRenewalExpiresAtDeadline(t *testing.T) {
 			t.Errorf("the context ended after %v, want %v", took, left)
 		}
 		if lease.Valid() || lease.Remaining() != 0 || lease.Votes() != 0 {
-			t.Errorf("after the loss: Valid %v, Remaining %v, Votes %d", lease.Valid(), lease.Remaining(), lease.Votes())
+			t.Errorf("after the loss: Valid %v, Remaining %v, Votes %d; want false, 0 and 0", lease.Valid(), lease.Remaining(), lease.Votes())
 		}
 		wantIs(t, "Extend", lease.Extend(t.Context()), redlock.ErrLost)
 		wantIs(t, "Release", lease.Release(t.Context()), redlock.ErrLost)
@@ -250,7 +247,7 @@ func TestLeaseContext_KeepsValuesButNotCancellationOfAcquire(t *testing.T) {
 		testkit.Must(t, err)
 		cancel()
 		if lease.Context().Err() != nil || lease.Context().Value(key{}) != "trace" {
-			t.Errorf("context error %v, value %v", lease.Context().Err(), lease.Context().Value(key{}))
+			t.Errorf("the lease's context has the error %v and the value %v, want nil and trace", lease.Context().Err(), lease.Context().Value(key{}))
 		}
 	})
 }
@@ -274,148 +271,6 @@ func TestWithParent_CancelsContextButKeepsLock(t *testing.T) {
 		wantIs(t, "Extend", lost.Extend(t.Context()), redlock.ErrLost)
 		wantIs(t, "Release", lost.Release(t.Context()), redlock.ErrLost)
 	})
-}
-
-func TestResume_TakesOverLeaseInAnotherLocker(t *testing.T) {
-	inBubble(t, func(t *testing.T, f *fleet) {
-		first, second := f.locker(redlock.WithNamespace("app")), f.locker(redlock.WithNamespace("app"))
-		lease := mustTry(t, first, "job")
-		ticket := lease.Ticket()
-		f.close(first)
-		wantIs(t, "cause in the first process", context.Cause(lease.Context()), redlock.ErrClosed)
-		resumed, err := second.Resume(t.Context(), ticket)
-		if err != nil {
-			t.Fatalf("Resume: %v", err)
-		}
-		sleep(time.Minute)
-		if !resumed.Valid() || resumed.Name() != "job" || resumed.Ticket() != ticket {
-			t.Errorf("resumed: Valid %v, Name %q, same ticket %v", resumed.Valid(), resumed.Name(), resumed.Ticket() == ticket)
-		}
-		mustRelease(t, resumed)
-		_, err = second.Resume(t.Context(), ticket)
-		wantIs(t, "Resume of a released lease", err, redlock.ErrLost)
-	})
-}
-
-func TestResume_RejectsInvalidTickets(t *testing.T) {
-	inBubble(t, func(t *testing.T, f *fleet) {
-		foreign := mustTry(t, f.locker(redlock.WithNamespace("b")), "job").Ticket()
-		l := f.locker(redlock.WithNamespace("a"))
-		for what, ticket := range map[string]string{
-			"of another namespace": foreign,
-			"empty":                "",
-			"not base64":           "???",
-			"cut short":            foreign[:4],
-		} {
-			if _, err := l.Resume(t.Context(), ticket); !errors.As(err, new(*redlock.ConfigError)) {
-				t.Errorf("a ticket %s: error %v, want a *ConfigError", what, err)
-			}
-		}
-	})
-}
-
-func TestClose_EndsLeasesButLeavesTheirKeys(t *testing.T) {
-	inBubble(t, func(t *testing.T, f *fleet) {
-		l := f.locker()
-		lease := mustTry(t, l, "job")
-		f.close(l)
-		wantIs(t, "cause", context.Cause(lease.Context()), redlock.ErrClosed)
-		wantIs(t, "Release after Close", lease.Release(t.Context()), redlock.ErrClosed)
-		if f.nodesWithKeys() != 5 {
-			t.Error("Close removed the keys of a lease that was not released")
-		}
-		sleep(11 * time.Second)
-		if n := f.nodesWithKeys(); n != 0 {
-			t.Errorf("%d nodes have the key after its TTL: something still renews it", n)
-		}
-		for what, call := range map[string]func() error{
-			"TryAcquire": func() error { _, err := l.TryAcquire(t.Context(), "x"); return err },
-			"Acquire":    func() error { _, err := l.Acquire(t.Context(), "x"); return err },
-			"Status":     func() error { _, err := l.Status(t.Context(), "x"); return err },
-			"Resume":     func() error { _, err := l.Resume(t.Context(), lease.Ticket()); return err },
-			"Extend":     func() error { return lease.Extend(t.Context()) },
-		} {
-			wantIs(t, what+" after Close", call(), redlock.ErrClosed)
-		}
-		f.close(l)
-	})
-}
-
-// ReleaseIfHeld reports true for a valid lease, whether or not another call is waiting, and even if nodes hang or have
-// restarted.
-func TestReleaseIfHeld_ReportsHeldDespiteNodeFaults(t *testing.T) {
-	tests := map[string]func(f *fleet){
-		"a node hangs": func(f *fleet) { f.nodes[1].Cut() },
-		"two nodes restart without data": func(f *fleet) {
-			f.each(2, func(n *memnode.Node) {
-				n.Kill(false)
-				n.Restart()
-			})
-		},
-		"two nodes restart with their data": func(f *fleet) { f.each(2, (*memnode.Node).NewRun) },
-	}
-	for name, disrupt := range tests {
-		for _, waited := range []bool{false, true} {
-			t.Run(fmt.Sprintf("%s, others wait: %t", name, waited), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
-					f := newFleet(t, 3)
-					f.each(3, func(n *memnode.Node) { n.Delay(trip/2, trip/2) })
-					l := f.locker()
-					f.nodes[0].Cut() // this node misses the grant
-					lease := mustTry(t, l, "job", redlock.WithoutRenewal())
-					f.nodes[0].Restore()
-					if name != "a node hangs" {
-						sleep(time.Second)
-						testkit.Must(t, lease.Extend(t.Context()))
-					}
-					if waited {
-						ctx, cancel := context.WithCancel(t.Context())
-						defer cancel()
-						startWaiter(ctx, l, "job")
-					}
-					disrupt(f)
-					held, err := lease.ReleaseIfHeld(t.Context())
-					if err != nil || !held {
-						t.Errorf("ReleaseIfHeld = %t, %v; want true, nil", held, err)
-					}
-					f.nodes[1].Restore()
-				})
-			})
-		}
-	}
-}
-
-// Workers acquire and release one lock, and hand it to each other, while another goroutine releases every lease that
-// Locker.Leases returns. That is allowed even before the call that acquired the lease has returned.
-func TestLeases_CanBeReleasedByAnotherGoroutine(t *testing.T) {
-	const workers, rounds = 4, 100
-	f := newFleet(t, 3)
-	l := f.locker()
-	var working sync.WaitGroup
-	for range workers {
-		working.Go(func() {
-			for range rounds {
-				lease, err := l.Acquire(t.Context(), "job")
-				if err != nil {
-					t.Errorf("Acquire: %v", err)
-					return
-				}
-				releaseOrTimeOut(t, lease)
-			}
-		})
-	}
-	running, done := context.WithCancel(t.Context())
-	go func() { working.Wait(); done() }()
-	for running.Err() == nil {
-		for _, lease := range l.Leases() {
-			releaseOrTimeOut(t, lease)
-		}
-		runtime.Gosched()
-	}
-	if s := l.Stats(); s.Acquired != workers*rounds || s.Released != s.Acquired || len(l.Leases()) > 0 {
-		t.Errorf("%d leases were acquired, %d released, and %d are left; want %d, each released once",
-			s.Acquired, s.Released, len(l.Leases()), workers*rounds)
-	}
 }
 
 // TryAcquire returns once a majority has granted the lock, but it sends the request to all nodes. So the lease keeps a

@@ -85,11 +85,11 @@ func TestStatus_DoesNotWaitForUnreachableNode(t *testing.T) {
 			return err
 		})
 		if err != nil || !status.Held {
-			t.Errorf("Status: %+v, %v", status, err)
+			t.Errorf("Status = %+v, %v; want held", status, err)
 		}
 		for i, node := range status.Nodes {
 			if (node.Err != nil) != (i == 2) || node.Held != (i != 2) {
-				t.Errorf("node %d: %+v", i, node)
+				t.Errorf("node %d = %+v, want an error for node 2 and the lock on all others", i, node)
 			}
 		}
 	})

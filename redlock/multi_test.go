@@ -42,14 +42,14 @@ func TestAcquireAll_ReturnsLeaseForEachName(t *testing.T) {
 			t.Errorf("Of(d) is %v, want nil", other)
 		}
 		if !leases.Valid() || leases.Remaining() < redlock.DefaultTTL*9/10 || leases.Context().Err() != nil {
-			t.Errorf("the leases are valid for %v, context %v", leases.Remaining(), leases.Context().Err())
+			t.Errorf("Remaining() = %v, Context().Err() = %v; want nearly the TTL, and nil", leases.Remaining(), leases.Context().Err())
 		}
 		if n := len(l.Leases()); n != 3 || l.Stats().Held != 3 || l.Stats().Acquired != 3 {
 			t.Errorf("the Locker has %d leases, stats %+v, want 3", n, l.Stats())
 		}
 		mustRelease(t, leases)
 		if leases.Valid() || !errors.Is(context.Cause(leases.Context()), redlock.ErrReleased) {
-			t.Errorf("released leases are valid: %t, cause %v", leases.Valid(), context.Cause(leases.Context()))
+			t.Errorf("after Release: Valid() = %t, cause %v; want false and ErrReleased", leases.Valid(), context.Cause(leases.Context()))
 		}
 		mustRelease(t, leases)
 		f.wantNoKeys()
@@ -124,7 +124,7 @@ func TestAcquireAll_TimeoutWakesWaitersOfCollectedLocks(t *testing.T) {
 			lease := mustAcquire(t, waiter, "a")
 			ended, _ := ctx.Deadline()
 			if late := time.Since(ended); late < 0 || late > 100*time.Millisecond {
-				t.Errorf("a waiter got the lock %v after the call ended", late)
+				t.Errorf("the waiter got the lock %v after AcquireAll timed out, want 0 to 100ms", late)
 			}
 			cancel()
 			mustRelease(t, lease)
@@ -192,14 +192,14 @@ func TestAcquireAll_PanicReleasesAllLocks(t *testing.T) {
 			}
 		}}))
 		if cause := recovered(func() { _, _ = hooked.AcquireAll(t.Context(), names) }); cause != "hook" {
-			t.Errorf("AcquireAll with a hook that panics: recovered %v", cause)
+			t.Errorf("AcquireAll with a panicking hook: recovered %v, want the hook's panic", cause)
 		}
 		f.wantNoKeys()
 		l := f.locker()
 		if cause := recovered(func() {
 			_ = l.DoAll(t.Context(), names, func(context.Context, *redlock.Leases) error { panic("work") })
 		}); cause != "work" {
-			t.Errorf("DoAll with work that panics: recovered %v", cause)
+			t.Errorf("DoAll with a panicking function: recovered %v, want the function's panic", cause)
 		}
 		f.wantNoKeys()
 	})
@@ -424,7 +424,7 @@ func TestProveTryAcquireAll_OneOfConcurrentCallsSucceeds(t *testing.T) {
 			}
 			calls.Wait()
 			if won.Load() == 0 {
-				t.Errorf("round %d: nobody got all names", round)
+				t.Errorf("round %d: no call got all of its names, want at least one", round)
 			}
 		}
 	})

@@ -175,7 +175,7 @@ func TestLocker_RejectsNilAndCanceledContexts(t *testing.T) {
 		"Status":     func(ctx context.Context) error { _, err := l.Status(ctx, "x"); return err },
 		"Resume":     func(ctx context.Context) error { _, err := l.Resume(ctx, "AgABeHk"); return err },
 		"Do": func(ctx context.Context) error {
-			return l.Do(ctx, "x", func(context.Context, *redlock.Lease) error { t.Error("fn ran"); return nil })
+			return l.Do(ctx, "Do called fn with an invalid context", func(context.Context, *redlock.Lease) error { t.Error("fn ran"); return nil })
 		},
 		"Open": func(ctx context.Context) error {
 			_, err := redlock.Open(ctx, []string{"redis://127.0.0.1:1"})

@@ -63,7 +63,7 @@ func TestPermits_EachSlotIsGrantedOnce(t *testing.T) {
 			leases = append(leases, tryPermit(t, []*redlock.Locker{one, other}[i%2], redlock.WithPermits(n)))
 		}
 		if got := slots(leases); !slices.Equal(got, []int{0, 1, 2, 3, 4}) {
-			t.Errorf("%d leases have the slots %v", n, got)
+			t.Errorf("%d leases have the slots %v, want 0 to 4", n, got)
 		}
 		for _, l := range []*redlock.Locker{one, other, f.locker()} {
 			_, err := l.TryAcquire(t.Context(), "pool", redlock.WithPermits(n))
@@ -74,7 +74,7 @@ func TestPermits_EachSlotIsGrantedOnce(t *testing.T) {
 		}
 		for _, lease := range leases {
 			if lease.Name() != redlock.PermitName("pool", lease.Slot()) || lease.Token() == 0 {
-				t.Errorf("slot %d has the name %q, token %d", lease.Slot(), lease.Name(), lease.Token())
+				t.Errorf("slot %d has the name %q and the token %d, want its PermitName and a nonzero token", lease.Slot(), lease.Name(), lease.Token())
 			}
 			releasePermit(t, lease)
 			again := tryPermit(t, other, redlock.WithPermits(n))
@@ -134,7 +134,7 @@ func TestPermits_HandOverKeepsSlot(t *testing.T) {
 			releaseAtEnd(t, next)
 		}
 		if handed := l.Stats().HandedOver; handed != n || len(names) != n {
-			t.Errorf("%d of %d leases were handed over, with the names %v", handed, n, names)
+			t.Errorf("%d of %d leases were handed over, with the names %v; want all, with different names", handed, n, names)
 		}
 	})
 }
@@ -291,11 +291,11 @@ func TestPermits_RecoverAndResumeKeepSlot(t *testing.T) {
 		for i, lease := range leases {
 			again, err := l.Recover(t.Context(), "pool", redlock.WithPermits(n), redlock.WithHolder(fmt.Sprint("worker-", i)))
 			if err != nil || again.Slot() != lease.Slot() {
-				t.Fatalf("worker %d had slot %d, and recovers %v, %v", i, lease.Slot(), again, err)
+				t.Fatalf("worker %d had slot %d, but Recover = %v, %v", i, lease.Slot(), again, err)
 			}
 			resumed, err := l.Resume(t.Context(), again.Ticket(), redlock.WithPermits(n))
 			if err != nil || resumed.Slot() != lease.Slot() {
-				t.Fatalf("worker %d had slot %d, and resumes %v, %v", i, lease.Slot(), resumed, err)
+				t.Fatalf("worker %d had slot %d, but Resume = %v, %v", i, lease.Slot(), resumed, err)
 			}
 			leases[i] = resumed
 		}
@@ -417,7 +417,7 @@ func TestPermits_NoWaiterStarves(t *testing.T) {
 		}
 		t.Logf("the longest waits of the clients are %.1f fair shares on average", float64(sum)/clients/float64(share))
 		if sum/clients > 9*share {
-			t.Errorf("each client gets a permit every %v, and the longest waits are %v", share, longest)
+			t.Errorf("each client gets a permit every %v, but the longest waits are %v; want at most nine times that on average", share, longest)
 		}
 		f.wantNoKeys()
 	})

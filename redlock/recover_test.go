@@ -39,7 +39,7 @@ func TestRecover_ReturnsLeaseWithFullTTLAndGreaterToken(t *testing.T) {
 			t.Errorf("%v left, want about 10s", left)
 		}
 		if lease.Token() <= old.Token() {
-			t.Errorf("token %d after %d", lease.Token(), old.Token())
+			t.Errorf("the recovered token is %d, want more than %d", lease.Token(), old.Token())
 		}
 		sleep(5 * time.Second) // until the earlier lease would have ended
 		_, err := a.TryAcquire(t.Context(), "job", byOwner("other", time.Second)...)
@@ -147,118 +147,6 @@ func TestRecover_PartialFailureDoesNotFreeLock(t *testing.T) {
 		lease := mustRecover(t, rival, "job", byOwner("worker", 10*time.Second)...)
 		if lease.Votes() < 3 {
 			t.Errorf("Votes() = %d, want at least 3", lease.Votes())
-		}
-	})
-}
-
-func TestExtendFor_SetsTTLButNeverShortensLease(t *testing.T) {
-	inBubble(t, func(t *testing.T, f *fleet) {
-		l := f.locker(redlock.WithMaxTTL(time.Minute))
-		lease := mustTry(t, l, "job", byOwner("worker", time.Second)...)
-		testkit.Must(t, lease.ExtendFor(t.Context(), 20*time.Second))
-		if left := lease.Remaining(); left < 19*time.Second {
-			t.Errorf("%v left, want about 20s", left)
-		}
-		testkit.Must(t, lease.ExtendFor(t.Context(), 2*time.Second))
-		if left := lease.Remaining(); left < 19*time.Second {
-			t.Errorf("%v left after a shorter extension, want as much as before", left)
-		}
-		wantInvalidConfig(t, lease.ExtendFor(t.Context(), 2*time.Minute), "MaxTTL")
-		sleep(15 * time.Second)
-		if !lease.Valid() || f.nodesWithKeys() != 5 {
-			t.Errorf("after 15 of 20 seconds: valid %v, %d keys", lease.Valid(), f.nodesWithKeys())
-		}
-		sleep(6 * time.Second)
-		if lease.Valid() || f.nodesWithKeys() != 0 {
-			t.Errorf("after 21 of 20 seconds: valid %v, %d keys", lease.Valid(), f.nodesWithKeys())
-		}
-		wantIs(t, "ExtendFor of a lost lease", lease.ExtendFor(t.Context(), time.Second), redlock.ErrLost)
-	})
-}
-
-// ExtendFor with a shorter TTL also shortens the node timeout. Otherwise one lost reply would use up the whole lease.
-func TestExtendFor_ShorterTTLShortensNodeTimeout(t *testing.T) {
-	inBubble(t, func(t *testing.T, f *fleet) {
-		lease := mustTry(t, f.locker(), "job", redlock.WithTTL(20*time.Second))
-		testkit.Must(t, lease.ExtendFor(t.Context(), 200*time.Millisecond))
-		sleep(25 * time.Second) // lets the original TTL of 20s run out
-		f.each(2, (*memnode.Node).Cut)
-		sleep(5 * time.Second)
-		f.nodes[2].DropReplies(1)
-		sleep(2 * time.Second)
-		if !lease.Valid() {
-			t.Error("one lost reply made the lease invalid")
-		}
-	})
-}
-
-func TestReleaseIfHeld_ReportsWhetherMajorityHadKey(t *testing.T) {
-	type test struct {
-		before func(f *fleet, lease *redlock.Lease)
-		held   bool
-		want   error
-	}
-	tests := map[string]test{
-		"held": {before: func(*fleet, *redlock.Lease) {}, held: true},
-		"held, with two nodes down": {before: func(f *fleet, _ *redlock.Lease) {
-			f.each(2, func(n *memnode.Node) { n.Kill(true) })
-		}, held: true},
-		"two nodes have lost the key": {before: func(f *fleet, _ *redlock.Lease) {
-			f.each(2, func(n *memnode.Node) { n.Wipe() })
-		}, held: true},
-		"three nodes have lost the key": {before: func(f *fleet, _ *redlock.Lease) {
-			f.each(3, func(n *memnode.Node) { n.Wipe() })
-		}},
-		"expired": {before: func(*fleet, *redlock.Lease) { sleep(11 * time.Second) }, want: redlock.ErrLost},
-		"too few nodes answer": {before: func(f *fleet, _ *redlock.Lease) {
-			f.each(3, func(n *memnode.Node) { n.Kill(true) })
-		}, want: redlock.ErrNoQuorum},
-		"already released": {before: func(_ *fleet, lease *redlock.Lease) { _ = lease.Release(context.Background()) }},
-	}
-	inBubbles(t, tests, func(t *testing.T, f *fleet, tc test) {
-		lease := mustTry(t, f.locker(), "job", byOwner("worker", 10*time.Second)...)
-		sleep(100 * time.Millisecond) // all nodes have answered
-		tc.before(f, lease)
-		held, err := lease.ReleaseIfHeld(t.Context())
-		if held != tc.held || !errors.Is(err, tc.want) {
-			t.Errorf("ReleaseIfHeld = %v, %v, want %v, %v", held, err, tc.held, tc.want)
-		}
-	})
-}
-
-// The release hands the lock over to a waiter, but the nodes reply too slowly for that waiter's short TTL. ReleaseIfHeld
-// must still report that the released lease was held.
-func TestReleaseIfHeld_TrueAlthoughHandOverIsTooSlow(t *testing.T) {
-	inBubble(t, func(t *testing.T, f *fleet) {
-		l := f.locker()
-		lease := mustTry(t, l, "job")
-		ctx, leave := context.WithCancel(t.Context())
-		waits := make(chan error)
-		go func() {
-			_, err := l.Acquire(ctx, "job", redlock.WithTTL(100*time.Millisecond))
-			waits <- err
-		}()
-		sleep(300 * time.Millisecond)
-		f.each(5, func(n *memnode.Node) { n.Delay(0, 48*time.Millisecond) })
-		if held, err := lease.ReleaseIfHeld(t.Context()); !held || err != nil {
-			t.Errorf("ReleaseIfHeld = %v, %v of a lease that all nodes held, want true", held, err)
-		}
-		leave()
-		wantIs(t, "the successor", <-waits, context.Canceled)
-	})
-}
-
-func TestStopRenewing_LetsLeaseExpire(t *testing.T) {
-	inBubble(t, func(t *testing.T, f *fleet) {
-		lease := mustTry(t, f.locker(), "job", redlock.WithTTL(3*time.Second))
-		sleep(10 * time.Second)
-		if !lease.Valid() {
-			t.Fatal("the lease was not renewed before StopRenewing")
-		}
-		lease.StopRenewing()
-		sleep(4 * time.Second)
-		if lease.Valid() || f.nodesWithKeys() != 0 {
-			t.Errorf("after its TTL: valid %v, %d keys", lease.Valid(), f.nodesWithKeys())
 		}
 	})
 }
@@ -384,7 +272,7 @@ func TestRecover_PartialFailureDoesNotShortenLease(t *testing.T) {
 		again := f.lockerOn([]quorum.Node{sharedNode{f.nodes[0]}, lossy, sharedNode{f.nodes[2]}})
 		_, err := again.Recover(t.Context(), "job", byOwner("worker", time.Second)...)
 		if err == nil {
-			t.Fatal("Recover succeeded")
+			t.Fatal("Recover succeeded, want it to fail on the node that drops hand-overs")
 		}
 		t.Logf("Recover: %v", err)
 		sleep(1500 * time.Millisecond)

@@ -114,3 +114,59 @@ func TestRenewal_CountsDuplicateServerOnce(t *testing.T) {
 		t.Logf("rival: %v", err)
 	})
 }
+
+func TestExtendFor_SetsTTLButNeverShortensLease(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		l := f.locker(redlock.WithMaxTTL(time.Minute))
+		lease := mustTry(t, l, "job", byOwner("worker", time.Second)...)
+		testkit.Must(t, lease.ExtendFor(t.Context(), 20*time.Second))
+		if left := lease.Remaining(); left < 19*time.Second {
+			t.Errorf("%v left, want about 20s", left)
+		}
+		testkit.Must(t, lease.ExtendFor(t.Context(), 2*time.Second))
+		if left := lease.Remaining(); left < 19*time.Second {
+			t.Errorf("%v left after a shorter extension, want as much as before", left)
+		}
+		wantInvalidConfig(t, lease.ExtendFor(t.Context(), 2*time.Minute), "MaxTTL")
+		sleep(15 * time.Second)
+		if !lease.Valid() || f.nodesWithKeys() != 5 {
+			t.Errorf("after 15 of 20 seconds: valid %v, %d keys; want true and 5", lease.Valid(), f.nodesWithKeys())
+		}
+		sleep(6 * time.Second)
+		if lease.Valid() || f.nodesWithKeys() != 0 {
+			t.Errorf("after 21 of 20 seconds: valid %v, %d keys; want false and 0", lease.Valid(), f.nodesWithKeys())
+		}
+		wantIs(t, "ExtendFor of a lost lease", lease.ExtendFor(t.Context(), time.Second), redlock.ErrLost)
+	})
+}
+
+// ExtendFor with a shorter TTL also shortens the node timeout. Otherwise one lost reply would use up the whole lease.
+func TestExtendFor_ShorterTTLShortensNodeTimeout(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		lease := mustTry(t, f.locker(), "job", redlock.WithTTL(20*time.Second))
+		testkit.Must(t, lease.ExtendFor(t.Context(), 200*time.Millisecond))
+		sleep(25 * time.Second) // lets the original TTL of 20s run out
+		f.each(2, (*memnode.Node).Cut)
+		sleep(5 * time.Second)
+		f.nodes[2].DropReplies(1)
+		sleep(2 * time.Second)
+		if !lease.Valid() {
+			t.Error("one lost reply made the lease invalid")
+		}
+	})
+}
+
+func TestStopRenewing_LetsLeaseExpire(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		lease := mustTry(t, f.locker(), "job", redlock.WithTTL(3*time.Second))
+		sleep(10 * time.Second)
+		if !lease.Valid() {
+			t.Fatal("the lease was not renewed before StopRenewing")
+		}
+		lease.StopRenewing()
+		sleep(4 * time.Second)
+		if lease.Valid() || f.nodesWithKeys() != 0 {
+			t.Errorf("after the TTL: valid %v, %d keys; want false and 0", lease.Valid(), f.nodesWithKeys())
+		}
+	})
+}

@@ -73,7 +73,7 @@ func TestAcquire_DetectsSelfDeadlock(t *testing.T) {
 				err := nested(doCall{fleet: f, ctx: ctx, locker: l})
 				wantInvalidConfig(t, err, `waiting for "job" would never end: the caller holds it`)
 				if took := time.Since(start); took != 0 {
-					t.Errorf("with %s, it took %v", whose, took)
+					t.Errorf("with %s, the error came after %v, want it at once", whose, took)
 				}
 			}))
 		})

@@ -19,7 +19,7 @@ func TestStats_CountLeasesAttemptsAndNodeFailures(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l, rival := f.locker(redlock.WithTTL(3*time.Second)), f.locker()
 		if s := l.Stats(); s.Held != 0 || len(s.Nodes) != 5 || s.Nodes[4].Node != "mem-5" {
-			t.Errorf("stats of a fresh Locker: %+v", s)
+			t.Errorf("Stats of a new Locker = %+v, want no leases and five nodes", s)
 		}
 		first := mustTry(t, l, "first")
 		mustTry(t, rival, "theirs")
@@ -36,19 +36,19 @@ func TestStats_CountLeasesAttemptsAndNodeFailures(t *testing.T) {
 		}
 		s := l.Stats()
 		if s.Acquired != 2 || s.Renewed != 1 || s.RenewalsFailed != 0 || s.Released != 1 || s.Lost != 1 || s.Held != 0 || s.Renewing != 0 {
-			t.Errorf("leases: %+v", s)
+			t.Errorf("Stats = %+v, want 2 acquired, 1 renewed, 1 released, 1 lost and no other lease counts", s)
 		}
 		if s.MissedHeld != 1 || s.MissedNoQuorum != 1 || s.MissedSplit != 0 || s.MissedSlow != 0 {
-			t.Errorf("attempts that missed: %+v", s)
+			t.Errorf("Stats = %+v, want one attempt each in MissedHeld and MissedNoQuorum, and no other", s)
 		}
 		if s.Nodes[0].Err == nil || s.Nodes[3].Err != nil {
-			t.Errorf("errors of a node that is cut off and of one that is not: %v, %v", s.Nodes[0].Err, s.Nodes[3].Err)
+			t.Errorf("Err of an unreachable and of a healthy node = %v, %v; want an error and nil", s.Nodes[0].Err, s.Nodes[3].Err)
 		}
 		for range 3 {
 			_, _ = l.TryAcquire(t.Context(), "nobody's")
 		}
 		if s := l.Stats(); !s.Nodes[0].Down || s.Nodes[0].Undos == 0 || s.Nodes[3].Down {
-			t.Errorf("a node that is cut off and one that is not: %+v", s.Nodes)
+			t.Errorf("Nodes = %+v, want node 0 down with pending undos, and node 3 up", s.Nodes)
 		}
 	})
 }
@@ -98,7 +98,7 @@ func TestRenewal_HandlesThousandsOfLeasesWithFewGoroutines(t *testing.T) {
 		}
 		synctest.Wait()
 		if n := runtime.NumGoroutine(); n > 100 {
-			t.Errorf("%d goroutines for %d leases of which none is due", n, held)
+			t.Errorf("%d goroutines for %d idle leases, want at most 100", n, held)
 		}
 		f.each(1, func(n *memnode.Node) { n.Delay(time.Millisecond, time.Millisecond) })
 		sleep(1500 * time.Millisecond)

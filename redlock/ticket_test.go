@@ -2,6 +2,7 @@ package redlock_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -184,6 +185,44 @@ func TestResume_FailsIfTooLittleValidityRemains(t *testing.T) {
 		wantIs(t, "Resume", err, redlock.ErrNoQuorum)
 		if f.nodesWithKeys() == 0 {
 			t.Error("a Resume that failed has released the lease")
+		}
+	})
+}
+
+func TestResume_TakesOverLeaseInAnotherLocker(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		first, second := f.locker(redlock.WithNamespace("app")), f.locker(redlock.WithNamespace("app"))
+		lease := mustTry(t, first, "job")
+		ticket := lease.Ticket()
+		f.close(first)
+		wantIs(t, "cause in the first process", context.Cause(lease.Context()), redlock.ErrClosed)
+		resumed, err := second.Resume(t.Context(), ticket)
+		if err != nil {
+			t.Fatalf("Resume: %v", err)
+		}
+		sleep(time.Minute)
+		if !resumed.Valid() || resumed.Name() != "job" || resumed.Ticket() != ticket {
+			t.Errorf("resumed lease: Valid %v, Name %q, same ticket %v; want true, job and true", resumed.Valid(), resumed.Name(), resumed.Ticket() == ticket)
+		}
+		mustRelease(t, resumed)
+		_, err = second.Resume(t.Context(), ticket)
+		wantIs(t, "Resume of a released lease", err, redlock.ErrLost)
+	})
+}
+
+func TestResume_RejectsInvalidTickets(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		foreign := mustTry(t, f.locker(redlock.WithNamespace("b")), "job").Ticket()
+		l := f.locker(redlock.WithNamespace("a"))
+		for what, ticket := range map[string]string{
+			"of another namespace": foreign,
+			"empty":                "",
+			"not base64":           "???",
+			"cut short":            foreign[:4],
+		} {
+			if _, err := l.Resume(t.Context(), ticket); !errors.As(err, new(*redlock.ConfigError)) {
+				t.Errorf("a ticket %s: error %v, want a *ConfigError", what, err)
+			}
 		}
 	})
 }

@@ -26,7 +26,7 @@ func (o *tokenOrder) add(token uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if token <= o.last || token >= 1<<53 {
-		o.t.Errorf("lease %d has token %d after %d", o.n+1, token, o.last)
+		o.t.Errorf("lease %d has token %d, want more than %d and less than 2^53", o.n+1, token, o.last)
 	}
 	o.last = max(o.last, token)
 	o.n++
@@ -236,11 +236,11 @@ func TestResume_KeepsTokenOrAssignsGreaterOne(t *testing.T) {
 			resumed, err := second.Resume(t.Context(), lease.Ticket())
 			testkit.Must(t, err)
 			if resumed.Token() <= earlier.Token() || lease.Token() != 0 && resumed.Token() != lease.Token() {
-				t.Errorf("%s: token %d of a lease with %d, after %d", name, resumed.Token(), lease.Token(), earlier.Token())
+				t.Errorf("%s: the resumed token is %d, the ticket's %d, and an earlier lease's %d; want the ticket's if any, and more than the earlier one", name, resumed.Token(), lease.Token(), earlier.Token())
 			}
 			mustRelease(t, resumed)
 			if next := mustTry(t, second, "job"); next.Token() <= resumed.Token() {
-				t.Errorf("%s: token %d after %d of a resumed lease", name, next.Token(), resumed.Token())
+				t.Errorf("%s: the next token is %d, want more than the resumed lease's %d", name, next.Token(), resumed.Token())
 			}
 		})
 	}

@@ -118,7 +118,7 @@ func TestAcquireUnlessHeld_RecognizesHoldersOfPermits(t *testing.T) {
 					_, err := l.AcquireUnlessHeld(t.Context(), "pool", redlock.WithPermits(tc.permits))
 					wantIs(t, "AcquireUnlessHeld", err, tc.want)
 					if took, attempts := time.Since(start), l.Stats().Attempts-1; took > 10*time.Second || tc.want == nil && attempts > 1 {
-						t.Errorf("the call returned after %v and %d attempts", took, attempts)
+						t.Errorf("the call returned after %v and %d attempts, want at most 10s, and one attempt if a permit is free", took, attempts)
 					}
 				})
 			})

@@ -130,7 +130,7 @@ func TestClose_DoesNotDependOnClockTimers(t *testing.T) {
 		start := time.Now()
 		f.close(l)
 		if took := time.Since(start); took > time.Second {
-			t.Errorf("Close took %v", took)
+			t.Errorf("Close took %v, want at most 1s", took)
 		}
 	})
 }
@@ -185,7 +185,7 @@ func TestAcquire_WaiterDoesNotSpinIfHomeNodeLacksKey(t *testing.T) {
 		f.takeOpCount()
 		sleep(4 * time.Second)
 		if n := f.takeOpCount(); n > 200 {
-			t.Errorf("a waiter asked for %d operations in 4s", n)
+			t.Errorf("the waiter sent %d operations in 4s, want at most 200", n)
 		}
 		mustRelease(t, lease)
 		mustRelease(t, wantAcquiredWithin(t, "the waiter", call, time.Now(), pollCap+slack))
@@ -344,7 +344,7 @@ func TestStats_ReportWaitersAndWaitTimes(t *testing.T) {
 			t.Fatalf("Acquired events = %+v, want one after several attempts and one hand-over", events)
 		}
 		if s.Waited != events[0].Waited+events[1].Waited || s.WaitedMost != events[1].Waited || s.WaitedMost < 300*time.Millisecond {
-			t.Errorf("Waited %v, WaitedMost %v; the events say %v and %v", s.Waited, s.WaitedMost, events[0].Waited, events[1].Waited)
+			t.Errorf("Waited %v, WaitedMost %v; want the sum and the maximum of the events' %v and %v", s.Waited, s.WaitedMost, events[0].Waited, events[1].Waited)
 		}
 	})
 }
