@@ -72,7 +72,7 @@ test-long: redis databases clients history ## first: test the command, the examp
 
 # The image is built from this machine's redis-server, so that the result does not depend on a registry.
 .PHONY: test-containers
-test-containers: redis docker ## test: kill and restart Redis containers under load, in short form
+test-containers: redis docker compose ## test: kill and restart Redis containers under load, in short form
 	cd chaos/containers && REDLOCK_REDIS_IMAGE=$${REDLOCK_REDIS_IMAGE:-local} $(GO_TEST) -short ./...
 
 # These do not inherit the race detector from test-all: under it some simulations skip themselves, and a test of watermill
@@ -80,7 +80,7 @@ test-containers: redis docker ## test: kill and restart Redis containers under l
 simulate suites: export GOFLAGS := $(shell go env GOFLAGS)
 
 .PHONY: test-all
-test-all: redis databases clients history docker simulate suites ## test: run every test of every module in its long form; run this before a release
+test-all: redis databases clients history docker compose simulate suites ## test: run every test of every module in its long form; run this before a release
 	$(EACH) env $(GO_TEST) -skip '^TestProveSuites' ./...
 
 # The target repeat runs tests in random order with 1, 2 and 8 processors, and prints how often each test failed. PACKAGES
@@ -99,7 +99,7 @@ REPEAT_virtual = -virtual -count 300 -for $(or $(FOR),45m) -skip-packages '/(cha
 
 .PHONY: repeat race repeat-changed repeat-virtual
 repeat: ## test: find flaky tests by repeating them; WHICH=all, changed or virtual
-	for need in redis $(if $(filter-out virtual,$(WHICH)),databases clients history) $(if $(filter all,$(WHICH)),docker); do scripts/ensure $$need; done
+	for need in redis $(if $(filter-out virtual,$(WHICH)),databases clients history) $(if $(filter all,$(WHICH)),docker compose); do scripts/ensure $$need; done
 	go run ./chaos/internal/repeat $(or $(REPEAT_$(WHICH)),$(error WHICH is "$(WHICH)", but must be all, changed or virtual)) $(PACKAGES)
 
 race repeat-changed repeat-virtual: repeat
@@ -238,8 +238,8 @@ golden: ## generate: the assembled Lua script, and the list of the dependencies 
 reference: redis ## generate: docs/reference, from the code
 	REDLOCK_UPDATE=1 $(EACH) go test -count=1 -vet=off -run '^TestReference' ./...
 
-.PHONY: redis databases clients history docker browser luacheck
-redis databases clients history docker browser luacheck:
+.PHONY: redis databases clients history docker compose browser luacheck
+redis databases clients history docker compose browser luacheck:
 	@scripts/ensure $@
 
 .PHONY: linter

@@ -144,6 +144,7 @@ var layering = map[string][]string{
 	"examples/rwlock":       {"redlock"},
 	"examples/semaphore":    {"redlock"},
 	"examples/shards":       {"redlock"},
+	"examples/sentinel":     {"redlock"},
 
 	// Examples for other tools and libraries.
 	"examples/migrate/before":           {},

@@ -11,13 +11,13 @@ import (
 	"testing"
 )
 
-// docLink is what package doc/comment makes a link of, if it leads anywhere: [Name], [Type.Method] or [pkg.Name].
+// docLink matches the syntax of a link in a doc comment: [Name], [Type.Method] or [pkg.Name].
 var docLink = regexp.MustCompile(`\[\*?((?:[a-z]\w*\.)?[A-Z]\w*(?:\.[A-Z]\w*)?)\]`)
 
-// A renamed thing leaves comments behind that name it. Links to other modules are not looked at.
-func TestDocLinksLeadSomewhere(t *testing.T) {
+// Renaming an identifier can leave broken links to it in doc comments. Links to other modules are not checked.
+func TestDocLinks_NameExistingIdentifiers(t *testing.T) {
 	parsed := parsePackages(t)
-	exported := make(map[string]map[string]bool) // by the last part of the path, as comments write it
+	exported := make(map[string]map[string]bool) // by package name, as in [pkg.Name]
 	for _, p := range parsed {
 		exported[p.name] = p.symbols
 	}
@@ -28,16 +28,16 @@ func TestDocLinksLeadSomewhere(t *testing.T) {
 				if pkg, rest, qualified := strings.Cut(name, "."); qualified && strings.ToLower(pkg) == pkg {
 					name, symbols = rest, exported[pkg]
 				}
-				usage := strings.ToUpper(name) == name // such as LOCK.ACQUIRE name owner ttl_ms [RENEW]
+				usage := strings.ToUpper(name) == name // an optional argument, as in LOCK.ACQUIRE name owner ttl_ms [RENEW]
 				if symbols != nil && !symbols[name] && !usage {
-					t.Errorf("package %s: [%s] leads nowhere, in\n%s", p.dir, link[1], text)
+					t.Errorf("package %s: the link [%s] has no target, in\n%s", p.dir, link[1], text)
 				}
 			}
 		}
 	}
 }
 
-// A parsedPackage is what a package declares and says.
+// A parsedPackage has the identifiers and the comments of a package.
 type parsedPackage struct {
 	dir, name string
 	symbols   map[string]bool // Name, Type.Method and Type.Field
@@ -72,7 +72,7 @@ func parsePackages(t *testing.T) (parsed []*parsedPackage) {
 func (p *parsedPackage) read(tree *ast.File) {
 	for _, group := range tree.Comments {
 		for paragraph := range strings.SplitSeq(group.Text(), "\n\n") {
-			if !strings.HasPrefix(paragraph, "\t") { // not code
+			if !strings.HasPrefix(paragraph, "\t") { // indented paragraphs are code blocks
 				p.comments = append(p.comments, paragraph)
 			}
 		}
@@ -118,7 +118,7 @@ func (p *parsedPackage) declare(spec ast.Spec) {
 	}
 }
 
-// receiver is the name of a method's type.
+// receiver returns the name of a method's receiver type.
 func receiver(expr ast.Expr) string {
 	switch expr := expr.(type) {
 	case *ast.StarExpr:

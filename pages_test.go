@@ -7,26 +7,26 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 )
 
-// pages returns the text of what users read, by its path. What they type is tested in cmd/redlock.
+// pages returns the text of each page of the manual, by its path. The shell commands on the pages are run by tests in cmd/redlock.
 func pages(t *testing.T) map[string]string {
 	t.Helper()
-	found, err := filepath.Glob("docs/*.md")
-	if err != nil || len(found) == 0 {
-		t.Fatalf("no pages: %v", err)
-	}
-	reference, err := filepath.Glob("docs/reference/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	found = append(found, reference...)
 	text := make(map[string]string)
-	for _, path := range append(found, "README.md", "chaos/README.md", "chaos/development.md", "chaos/upgrade/README.md", "benchmarks/README.md") {
-		text[path] = readText(t, path)
+	for _, pattern := range []string{
+		"*.md", "docs/*.md", "docs/reference/*.md", "chaos/*.md", "chaos/upgrade/README.md", "benchmarks/README.md", "redlock/atomic/README.md",
+	} {
+		found, err := filepath.Glob(pattern)
+		if err != nil || len(found) == 0 {
+			t.Fatalf("no page matches %s: %v", pattern, err)
+		}
+		for _, path := range found {
+			text[path] = readText(t, path)
+		}
 	}
 	return text
 }
@@ -40,10 +40,9 @@ func readText(t *testing.T, path string) string {
 	return string(text)
 }
 
-// Links lead to files that there are, and to headings that these have.
-func TestThePagesLinks(t *testing.T) {
+func TestPages_LinkToExistingFilesAndHeadings(t *testing.T) {
 	link := regexp.MustCompile(`\]\(([^)#]*)#?([^)]*)\)`)
-	code := regexp.MustCompile("(?s)```.*?```") // NewProducer[email](data, "mail") is no link
+	code := regexp.MustCompile("(?s)```.*?```") // NewProducer[email](data, "mail") is not a link
 	for path, text := range pages(t) {
 		for _, to := range link.FindAllStringSubmatch(code.ReplaceAllString(text, ""), -1) {
 			if strings.Contains(to[1], "://") {
@@ -54,11 +53,30 @@ func TestThePagesLinks(t *testing.T) {
 				target = path
 			}
 			if _, err := os.Stat(target); err != nil {
-				t.Errorf("%s: %s leads nowhere", path, to[0])
+				t.Errorf("%s: the target of %s does not exist", path, to[0])
 			} else if to[2] != "" && !hasHeading(readText(t, target), to[2]) {
 				t.Errorf("%s: %s has no heading #%s", path, target, to[2])
 			}
 		}
+	}
+}
+
+// Comments, error messages, scripts and examples refer to pages by their path from the project's root.
+func TestSources_NameExistingPages(t *testing.T) {
+	page := regexp.MustCompile(`\b(?:docs|chaos)/[a-z/-]+\.md\b`)
+	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || !slices.Contains([]string{".go", ".yaml", ".yml", ".txt"}, filepath.Ext(path)) {
+			return err
+		}
+		for _, name := range page.FindAllString(readText(t, path), -1) {
+			if _, err := os.Stat(name); err != nil {
+				t.Errorf("%s refers to %s, which does not exist", path, name)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -77,8 +95,8 @@ func hasHeading(text, anchor string) bool {
 	return false
 }
 
-// Go on the pages is a part of some file of Go, word for word, and so it compiles. The tests that they name exist.
-func TestThePagesCode(t *testing.T) {
+// Each Go snippet on a page appears word for word in a Go file, so it compiles. Each test that a page names exists.
+func TestPages_QuoteExistingGoCode(t *testing.T) {
 	var code strings.Builder
 	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
 		if err == nil && filepath.Ext(path) == ".go" {
@@ -92,12 +110,12 @@ func TestThePagesCode(t *testing.T) {
 	for path, text := range pages(t) {
 		for _, block := range regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(text, -1) {
 			if !strings.Contains(code.String(), "\n"+withoutIndent(block[1])) {
-				t.Errorf("%s shows what is in no file:\n%s", path, block[1])
+				t.Errorf("%s shows code that is in no Go file:\n%s", path, block[1])
 			}
 		}
 		for _, test := range regexp.MustCompile(`\bTest[A-Z]\w+`).FindAllString(text, -1) {
-			if !strings.Contains(code.String(), "\nfunc "+test) { // it may be the beginning of several names
-				t.Errorf("%s names %s, which is in no file", path, test)
+			if !strings.Contains(code.String(), "\nfunc "+test) { // a page may name the prefix of several tests
+				t.Errorf("%s names the test %s, which does not exist", path, test)
 			}
 		}
 	}
@@ -105,7 +123,7 @@ func TestThePagesCode(t *testing.T) {
 
 // The messages in the first column of the troubleshooting tables are string constants of the product. In a quoted message,
 // "..." stands for a value.
-func TestTroubleshootingQuotesRealMessages(t *testing.T) {
+func TestTroubleshooting_QuotesRealMessages(t *testing.T) {
 	texts, quoted := productTexts(t), 0
 	for _, row := range regexp.MustCompile("(?m)^\\| (`[^|]*) \\|").FindAllStringSubmatch(readText(t, "docs/troubleshooting.md"), -1) {
 		for _, message := range regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(row[1], -1) {

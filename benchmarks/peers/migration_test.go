@@ -3,7 +3,6 @@ package peers
 import (
 	"context"
 	"errors"
-	"os"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -14,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -43,10 +43,10 @@ func chargeWithRedlock(ctx context.Context, locker *redlock.Locker, charge func(
 	}, redlock.WithTTL(30*time.Second))
 }
 
-func TestMigrationFromRedislock(t *testing.T) {
+func TestMigration_RedislockAndRedlockExcludeEachOther(t *testing.T) {
 	client := newClient(t, quorumtest.LockNodes(t, 1)[0].Addr())
 	locker, err := redlock.New([]*redis.Options{client.Options()})
-	must(t, err)
+	testkit.Must(t, err)
 	defer locker.Close()
 	theirs := redislock.New(client)
 
@@ -57,7 +57,7 @@ func TestMigrationFromRedislock(t *testing.T) {
 	err = chargeWithRedlock(t.Context(), locker, func(ctx context.Context) error {
 		lock, err := theirs.Obtain(ctx, "invoice:42", time.Second, nil)
 		if err == nil {
-			return errors.Join(errors.New("redislock has got it, too"), lock.Release(ctx))
+			return errors.Join(errors.New("redislock acquired the lock too"), lock.Release(ctx))
 		}
 		if !errors.Is(err, redislock.ErrNotObtained) {
 			return err
@@ -65,14 +65,14 @@ func TestMigrationFromRedislock(t *testing.T) {
 		return nil
 	})
 	if err != nil {
-		t.Errorf("while we have the lock: %v", err)
+		t.Errorf("while quorumlock has the lock: %v", err)
 	}
 }
 
-// While a service migrates, programs with either library compete for one name. Two never hold it at once.
-func TestProveInteroperation(t *testing.T) {
+// While a service migrates, programs with either library compete for one name. The lock must never have two holders.
+func TestProveMigration_RedsyncAndRedlockExcludeEachOther(t *testing.T) {
 	visits := 5
-	if os.Getenv("REDLOCK_PROVE") != "" {
+	if testkit.FullRun() {
 		visits = 200
 	}
 	var servers []*redis.Options
@@ -80,7 +80,7 @@ func TestProveInteroperation(t *testing.T) {
 		servers = append(servers, &redis.Options{Addr: server.Addr()})
 	}
 	locker, err := redlock.New(servers)
-	must(t, err)
+	testkit.Must(t, err)
 	defer locker.Close()
 	theirs := newRedsync(servers)
 	defer theirs.Close()
@@ -90,7 +90,7 @@ func TestProveInteroperation(t *testing.T) {
 	)
 	visit := func(context.Context) error {
 		if inside.Add(1) > 1 {
-			t.Error("a visitor meets another one inside")
+			t.Error("two clients are in the critical section")
 		}
 		time.Sleep(time.Millisecond) // long enough to meet a second holder, if there is one
 		inside.Add(-1)
@@ -100,7 +100,7 @@ func TestProveInteroperation(t *testing.T) {
 		all.Go(func() {
 			for range visits {
 				if err := chargeWithRedlock(t.Context(), locker, visit); err != nil {
-					t.Errorf("with our lock: %v", err)
+					t.Errorf("with quorumlock: %v", err)
 				}
 			}
 		})
@@ -108,7 +108,7 @@ func TestProveInteroperation(t *testing.T) {
 			for range visits {
 				err := chargeWithRedsync(t.Context(), theirs.locks, visit)
 				for taken := new(redsync.ErrTaken); errors.As(err, &taken); {
-					err = chargeWithRedsync(t.Context(), theirs.locks, visit) // it gives up after some tries
+					err = chargeWithRedsync(t.Context(), theirs.locks, visit) // redsync gives up after 32 tries
 				}
 				if err != nil {
 					t.Errorf("with redsync: %v", err)
@@ -130,7 +130,7 @@ func newClient(t *testing.T, addr string) *redis.Client {
 func wantHeld(ctx context.Context, locker *redlock.Locker) error {
 	switch _, err := locker.TryAcquire(ctx, "invoice:42"); {
 	case err == nil:
-		return errors.New("we have got it, too")
+		return errors.New("quorumlock acquired the lock too")
 	case !errors.Is(err, redlock.ErrHeld):
 		return err
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/servers"
 )
 
-// In a split brain, redsync and redislock grant a lock twice, as docs/fault-testing.md says. They run as programs, in the way of
+// In a split brain, redsync and redislock grant a lock twice, as chaos/fault-testing.md says. They run as programs, in the way of
 // redlock-chaos run --client.
 func TestProvePeersInASplitBrain(t *testing.T) {
 	if _, err := exec.LookPath("redis-server"); err != nil && os.Getenv("CI") != "true" || runtime.GOOS != "linux" {

@@ -97,7 +97,7 @@ func whyTooFewEvents(run Run, h experiment.History) string {
 	case run.Err != "":
 		return "the client program failed before it acquired a lock"
 	}
-	return `the client program printed no "granted" event: it must print the events of docs/histories.md to standard output, and flush each line`
+	return `the client program printed no "granted" event: it must print the events of chaos/histories.md to standard output, and flush each line`
 }
 
 // A watch runs one scenario and reports its progress. As the writer of the history, it counts events and passes them

@@ -16,7 +16,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 )
 
-// maintenanceScenarios are routine events. docs/maintenance.md publishes what they cost.
+// maintenanceScenarios are routine events. docs/benchmarks.md publishes what they cost.
 var maintenanceScenarios = []scenario{
 	{"maintenance/replica-reconnects", true, manualTTL, noCost, replicaReconnects},
 	{"maintenance/replica-restarts", false, manualTTL, noCost, replicaRestarts(defaultSync)},
@@ -36,7 +36,7 @@ var maintenanceScenarios = []scenario{
 	{"limit/backup-of-pair-without-delay", false, manualTTL, expectation{kept, eitherWay, nil}, backup(1, immediateSync)},
 	{"limit/replica-restarts-from-disk", false, manualTTL, expectation{kept, eitherWay, nil}, replicaRestarts(diskSync)},
 
-	// These follow the procedures of docs/maintenance.md.
+	// These follow the procedures of docs/replicas.md and docs/cluster.md.
 	{"rolling/sentinel-two-replicas", false, automaticTTL, oneQuarantine, sentinelRollingRestart(2)},
 	{"rolling/sentinel-one-replica", false, automaticTTL, expectation{keptOrLost, afterQuarantine, nil}, sentinelRollingRestart(1)},
 	{"rolling/cluster-two-replicas", false, automaticTTL, oneQuarantine, clusterRollingRestart(2)},

@@ -14,7 +14,7 @@ import (
 // NewPrograms returns a cluster like [NewSeparateServers], whose clients run a shell command, which may be any program that
 // uses a lock.
 //
-// The program gets the environment variables that redlock-chaos run --help lists, and writes the lines of docs/histories.md
+// The program gets the environment variables that redlock-chaos run --help lists, and writes the lines of chaos/histories.md
 // to its standard output, with the time of the machine. It must keep running when a server fails. When its standard input
 // is closed, it has two seconds to exit before it is killed. Pauses and kills reach every process that the command has started.
 func NewPrograms(seed uint64, fleet Fleet, command string) *SeparateProcesses {

@@ -1,7 +1,7 @@
 // Package trace checks the log files of clients of any lock for violations of mutual exclusion. It reports which clients
 // held a lock at the same time, when, and the likely cause.
 //
-// The files may come from programs in any language, and from several machines. docs/histories.md describes their lines.
+// The files may come from programs in any language, and from several machines. chaos/histories.md describes their lines.
 // [Scan] reads them, and [Trace.Verdict] says whether the history is correct. [Read] also builds a history for package judge.
 //
 // A client counts as holding a lock from its "granted" or "resumed" line to the last line that shows it still relying on the

@@ -153,7 +153,7 @@ func (t *Trace) readFile(name string, text *meteredReader) error {
 
 var errCutOff = errors.New("a JSON object is truncated, and may have been an event: restore the line, or delete it if it is unrelated")
 
-const noEvents = `the file has no lock events: log "event", "lock" and "client" as described in docs/histories.md, or omit the file`
+const noEvents = `the file has no lock events: log "event", "lock" and "client" as described in chaos/histories.md, or omit the file`
 
 func (t *Trace) add(l *Line, file, number int) {
 	summary := &t.Files[file]

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// ParseLine reads one line, in any of the formats that docs/histories.md lists. A line that names no client is attributed
+// ParseLine reads one line, in any of the formats that chaos/histories.md lists. A line that names no client is attributed
 // to the given client. A line without a known event has an empty Event. An error means that the line resembles an
 // event but cannot be read, or that it has several events.
 func ParseLine(source []byte, client string) (Line, error) {

@@ -16,7 +16,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// These tests follow the rolling steps of docs/changing-topology.md.
+// These tests follow the rolling steps of docs/replicas.md and docs/topologies.md.
 
 // retryFor calls f until it succeeds.
 func retryFor(t *testing.T, limit time.Duration, f func() error) {
@@ -269,14 +269,14 @@ func doWithBoth(ctx context.Context, old, next *redlock.Locker, name string, wor
 }
 
 // During a move to a Redis Cluster, a client that holds the lock on both deployments excludes the clients of either. The
-// Cluster's ACL user is the one that the last release documented, plus the additions in docs/topologies.md.
+// Cluster's ACL user is the one that the last release documented, plus the additions in docs/cluster.md.
 func TestProveTopologyChange_MoveToClusterHoldingBothLocks(t *testing.T) {
 	t.Parallel()
 	quorumtest.NeedsRedis(t, 7, 0, "the test's Cluster")
 	c, err := topology.StartCluster(t.Context(), topology.Config{Shards: 2, Replicas: 1})
 	testkit.Must(t, err)
 	t.Cleanup(func() { testkit.Must(t, c.Close()) })
-	_, additions, _ := strings.Cut(string(read(t, root+"/docs/topologies.md")), "```\nACL SETUSER ")
+	_, additions, _ := strings.Cut(string(read(t, root+"/docs/cluster.md")), "```\nACL SETUSER ")
 	additions, _, _ = strings.Cut(additions, "```")
 	command := []any{"ACL", "SETUSER"}
 	for word := range strings.FieldsSeq(additions) {

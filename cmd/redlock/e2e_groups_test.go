@@ -158,7 +158,7 @@ func TestCommandsOnAPair(t *testing.T) {
 
 	plain, u := userOf(t, primary.Addr()), userOf(t, url(primary, 1))
 	plain.says("bootstrap --force", 0)
-	plain.says("doctor --for 100ms --ttl 20s", 0, "use "+url(primary, 1)+" ", "docs/changing-topology.md")
+	plain.says("doctor --for 100ms --ttl 20s", 0, "use "+url(primary, 1)+" ", "docs/replicas.md")
 	u.finds("", 0, "note first-use")
 	plain.says("run --ttl 20s --json job -- true", 0, `"level":"WARN"`) // doctor has started no quarantine
 

@@ -18,6 +18,7 @@ import (
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/serve"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // A gatewayProcess is a running redlock serve process.
@@ -32,20 +33,20 @@ func startGateway(t *testing.T, environ []string, args ...string) *gatewayProces
 	return serveBy(t, nil, environ, args...)
 }
 
-// serveBy starts a gateway by another program.
+// serveBy starts a gateway through the wrapper command in starter, such as nohup.
 func serveBy(t *testing.T, starter, environ []string, args ...string) *gatewayProcess {
 	t.Helper()
 	p := startBy(t, starter, environ, append([]string{"serve", "--json", "--listen", "127.0.0.1:0", "--log-level", "error"}, args...)...)
 	g := &gatewayProcess{process: p}
 	line := p.line(p.stdout)
 	if err := json.Unmarshal([]byte(line), &g.ready); err != nil || g.ready.Event != "ready" {
-		t.Fatalf("the gateway says %q (%v)", line, err)
+		t.Fatalf("the gateway printed %q (%v), want the ready event", line, err)
 	}
 	t.Cleanup(func() { g.stop(t) })
 	return g
 }
 
-// stop ends the gateway with SIGTERM and checks its exit.
+// stop sends SIGTERM to the gateway, and checks that it exits cleanly.
 func (g *gatewayProcess) stop(t *testing.T) {
 	t.Helper()
 	if g.cmd.ProcessState != nil {
@@ -53,7 +54,7 @@ func (g *gatewayProcess) stop(t *testing.T) {
 	}
 	g.signal(syscall.SIGTERM)
 	if stdout, stderr, code := g.end(); code != 0 || stdout != "{\"event\":\"stopped\"}\n" {
-		t.Errorf("exit code %d\n%s%s", code, stdout, stderr)
+		t.Errorf("exit code %d, want 0 and the stopped event; output:\n%s%s", code, stdout, stderr)
 	}
 }
 
@@ -68,14 +69,8 @@ type console struct {
 // openTerminal starts redis-cli with the output format that it has in a terminal.
 func openTerminal(t *testing.T, address string, args ...string) *console {
 	t.Helper()
-	binary, err := exec.LookPath("redis-cli")
-	if err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatal(err)
-		}
-		t.Skipf("this test needs redis-cli (apt install redis-tools, brew install redis): %v", err)
-	}
-	cmd := exec.Command(binary, append([]string{"--no-raw", "-p", port(address)}, args...)...)
+	testkit.NeedProgram(t, "redis-cli")
+	cmd := exec.Command("redis-cli", append([]string{"--no-raw", "-p", port(address)}, args...)...)
 	cmd.Stderr = os.Stderr
 	in, out := must(cmd.StdinPipe()), must(cmd.StdoutPipe())
 	check(t, cmd.Start())
@@ -107,7 +102,7 @@ func (c *console) answer() []string {
 	for {
 		line, err := c.out.ReadString('\n')
 		if err != nil {
-			c.Fatalf("%q: %v", lines, err)
+			c.Fatalf("reading the reply after %q: %v", lines, err)
 		}
 		line = strings.TrimRight(line, "\r\n")
 		if line == end {
@@ -156,7 +151,7 @@ func readSession(t *testing.T, file string) []step {
 
 var placeholder = regexp.MustCompile(`<([a-z]+)(?::([a-z]+))?>`)
 
-// kinds are what placeholders match.
+// kinds maps each kind of placeholder to the pattern that it matches.
 var kinds = map[string]string{"id": `\d+-\d+`, "number": `\d+`, "any": `.*`}
 
 // expected has the values of placeholders in a session. <id:x> and <number:x> match an ID or a number and store it as
@@ -215,7 +210,6 @@ func play(t *testing.T, address, file string, halfway func()) {
 		if s.later {
 			continue
 		}
-		// The reply to INFO ends with white space line.
 		if got := term.answer(); !known.matches(got, s.want) {
 			t.Fatalf("%s:%d: %s\n%s\nwant\n%s", file, s.line, s.command, strings.Join(got, "\n"), strings.Join(s.want, "\n"))
 		}
@@ -227,19 +221,19 @@ func sessions(t *testing.T) []string {
 	t.Helper()
 	files, err := filepath.Glob("testdata/guide/*.txt")
 	if err != nil || len(files) < 5 {
-		t.Fatalf("%v, %v", files, err)
+		t.Fatalf("found the sessions %v (%v), want at least 5", files, err)
 	}
 	return files
 }
 
-// TestGuideSessions runs the guide's sessions with the real redis-cli, in two terminals at once.
-func TestGuideSessions(t *testing.T) {
+// Each session in testdata/guide runs against a gateway, with the real redis-cli in two terminals at once.
+func TestGatewaySessions_ReplyAsRecorded(t *testing.T) {
 	quorumtest.RedisServer(t) // skips the test if redis-server is not installed
 	for mode, args := range map[string][]string{serve.ModeServers: nil, serve.ModeMemory: {"--memory"}} {
 		t.Run(mode, func(t *testing.T) {
 			g := startGateway(t, nil, args...)
 			if g.ready.Mode != mode || mode == serve.ModeServers && len(g.ready.Nodes) != serve.EmbeddedNodes {
-				t.Errorf("%+v", g.ready)
+				t.Errorf("the gateway reported %+v, want mode %s with its default nodes", g.ready, mode)
 			}
 			for _, file := range sessions(t) {
 				t.Run(filepath.Base(file), func(t *testing.T) { play(t, g.ready.Listen, file, nil) })
@@ -253,7 +247,7 @@ func TestGuideSessions(t *testing.T) {
 			t.Run(filepath.Base(file), func(t *testing.T) {
 				node := nodes[i%len(nodes)]
 				play(t, g.ready.Listen, file, func() { check(t, node.Kill()) })
-				check(t, node.Restart(t.Context())) // with its data
+				check(t, node.Restart(t.Context())) // the node keeps its data
 			})
 		}
 	})

@@ -20,21 +20,27 @@ import (
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/serve"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
+	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
 // root is the root folder of the project.
 var root = filepath.Join("..", "..")
 
-const gatewayPage = "docs/gateway.md"
+// These pages have tests of their own: TestGatewayPage_CommandsWork, and a test of the Compose file in chaos/containers.
+const (
+	gatewayPage  = "docs/gateway.md"
+	replicasPage = "docs/replicas.md"
+)
 
-// pages returns the README and the pages in docs, as paths from the root.
+// pages returns the README and the guides, as paths from the root.
 func pages(t *testing.T) []string {
 	t.Helper()
 	found, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
 	if err != nil || len(found) == 0 {
 		t.Fatalf("no pages: %v", err)
 	}
-	list := []string{"README.md"}
+	list := []string{"README.md", "CONTRIBUTING.md", "chaos/fault-testing.md", "chaos/histories.md", "redlock/atomic/README.md"}
 	for _, path := range found {
 		list = append(list, "docs/"+filepath.Base(path))
 	}
@@ -64,14 +70,14 @@ func codeBlocks(t *testing.T, page, language string) []string {
 func TestCommandsInDocs(t *testing.T) {
 	for _, page := range pages(t) {
 		list := pageSteps(t, page)
-		if len(list) == 0 || page == gatewayPage { // TestGatewayPage covers that page
+		if len(list) == 0 || page == gatewayPage || page == replicasPage {
 			continue
 		}
-		t.Run(filepath.Base(page), func(t *testing.T) {
+		t.Run(strings.ReplaceAll(strings.TrimPrefix(page, "docs/"), "/", "-"), func(t *testing.T) {
 			t.Parallel()
 			r := newReader(t, page)
 			for _, s := range list {
-				if strings.Contains(s.script, "redlock-chaos") { // the tests of that command run these
+				if strings.Contains(s.script, "redlock-chaos") { // the tests of redlock-chaos run these blocks
 					continue
 				}
 				s.output = r.here.Replace(s.output)
@@ -83,6 +89,24 @@ func TestCommandsInDocs(t *testing.T) {
 	}
 }
 
+// The URLs in these guides are in tables and text blocks, which no test runs.
+func TestPages_ShowValidURLs(t *testing.T) {
+	url := regexp.MustCompile("rediss?(\\+\\w+)?://[^\\s`\"',$]+")
+	for _, page := range []string{replicasPage, "docs/cluster.md", "docs/migrate.md"} {
+		text, err := os.ReadFile(filepath.Join(root, page))
+		testkit.Must(t, err)
+		urls := url.FindAllString(string(text), -1)
+		if len(urls) == 0 {
+			t.Errorf("%s has no URL", page)
+		}
+		for _, u := range urls {
+			if _, err := redisnode.ParseEndpoint(u); err != nil {
+				t.Errorf("%s shows %s: %v", page, u, err)
+			}
+		}
+	}
+}
+
 // A reader runs the commands of a page on test servers, whose addresses replace those on the page. As after
 // docs/getting-started.md, REDLOCK_NODES lists three lock servers and REDIS_ADDR names a server for data.
 type reader struct {
@@ -90,8 +114,8 @@ type reader struct {
 	environ []string
 }
 
-// inUse is how many of the six servers vote at the start of a page. It lists the pages that open servers themselves;
-// for the others, all six vote.
+// inUse says how many of the six servers are already initialized when a page begins. It lists the pages that bootstrap
+// servers themselves; for the other pages, all six are initialized.
 var inUse = map[string]int{
 	"README.md":               0,
 	"docs/getting-started.md": 0,
@@ -130,15 +154,15 @@ func newReader(t *testing.T, page string) reader {
 // gitServer is the repository on a git server, as the pages write it.
 const gitServer = "https://git.example.com/quorumlock"
 
-// runs runs a block in the root folder, or, if it is about go.mod, in the folder of a new program. It returns
-// what the block printed.
+// runs runs a shell block, and returns what it printed. A block that installs the library runs in a new module, and every other
+// block in the root folder.
 func (r reader) runs(t *testing.T, block string) string {
 	t.Helper()
 	folder := root
 	switch {
 	case strings.Contains(block, gitServer):
 		folder, block = newProgram(t), strings.ReplaceAll(block, gitServer, "file://"+published(t))
-		r.environ = append(r.environ, privately(t)...)
+		r.environ = append(r.environ, isolatedEnviron(t)...)
 		defer r.runsIn(t, folder, "go list -deps . >modules") // fails if anything is missing
 	case strings.HasPrefix(block, "go mod "):
 		folder = newProgram(t)
@@ -146,7 +170,7 @@ func (r reader) runs(t *testing.T, block string) string {
 	return r.runsIn(t, folder, block)
 }
 
-// published returns a repository whose branch main is the present commit.
+// published returns the path of a bare repository whose branch main is the current commit.
 func published(t *testing.T) string {
 	t.Helper()
 	repository := t.TempDir()
@@ -160,9 +184,9 @@ func published(t *testing.T) string {
 	return repository
 }
 
-// privately returns an environment in which neither the settings of git nor the downloaded modules of this machine
-// change. Other modules are copied from those.
-func privately(t *testing.T) []string {
+// isolatedEnviron returns an environment in which commands change neither this machine's git settings nor its module cache.
+// Dependencies are copied from that cache.
+func isolatedEnviron(t *testing.T) []string {
 	t.Helper()
 	modules, err := exec.CommandContext(t.Context(), "go", "env", "GOMODCACHE").Output()
 	check(t, err)
@@ -197,14 +221,13 @@ func newProgram(t *testing.T) string {
 	return folder
 }
 
-// TestGatewayPage runs each command on the gateway's page.
-func TestGatewayPage(t *testing.T) {
+func TestGatewayPage_CommandsWork(t *testing.T) {
 	quorumtest.RedisServer(t) // skips the test if redis-server is not installed
 	blocks := shellBlocks(t, gatewayPage)
 	if len(blocks) != 3 || blocks[0] != "go run ./cmd/redlock serve --memory\n" {
-		t.Fatalf("%q", blocks)
+		t.Fatalf("the shell blocks are %q, want three, of which the first starts a gateway with --memory", blocks)
 	}
-	// The shell may still have what earlier pages export.
+	// The reader's shell may still have the variables that earlier pages export.
 	g := startGateway(t, append(newFleet(t).environ, "REDLOCK_DATA="+quorumtest.RedisServer(t).Addr()), "--memory")
 	if g.ready.Mode != serve.ModeMemory {
 		t.Fatalf("the gateway uses the servers of an earlier page: %+v", g.ready)
@@ -223,22 +246,20 @@ func TestGatewayPage(t *testing.T) {
 	if shown, printed := pageSteps(t, gatewayPage)[1], strings.Join(replies, "\n")+"\n"; shown.kind == "" || !shown.matches(printed) {
 		t.Errorf("the gateway replied:\n%s\nbut the page shows:\n%s", printed, shown.output)
 	}
-	checkRealUse(t, blocks[2])
+	checkProductionCommands(t, blocks[2])
 }
 
-// checkRealUse runs the commands for production, with the nodes and addresses of the test, and uses the gateway as the
+// checkProductionCommands runs the commands for production, with the nodes and addresses of the test, and uses the gateway as the
 // user that they create.
-func checkRealUse(t *testing.T, block string) {
+func checkProductionCommands(t *testing.T, block string) {
 	t.Helper()
 	before, command, found := strings.Cut(block, "redlock serve ")
 	if !found {
-		t.Fatalf("%q", block)
+		t.Fatalf("the block %q does not run redlock serve", block)
 	}
-	if _, err := exec.LookPath("openssl"); err != nil && os.Getenv("CI") != "true" {
-		t.Skip("the rest of this test needs openssl")
-	}
+	testkit.NeedProgram(t, "openssl")
 	r, data, folder := newReader(t, gatewayPage), quorumtest.RedisServer(t), t.TempDir()
-	before = strings.ReplaceAll(strings.ReplaceAll(before, "10.0.0.8", "127.0.0.1"), ":PASSWORD@", "") // the test's servers have none
+	before = strings.ReplaceAll(strings.ReplaceAll(before, "10.0.0.8", "127.0.0.1"), ":PASSWORD@", "") // the test's servers have no password
 	r.runsIn(t, folder, before)
 	file := func(name string) string { return filepath.Join(folder, name) }
 	here := strings.NewReplacer(
@@ -251,7 +272,7 @@ func checkRealUse(t *testing.T, block string) {
 	}
 	g := startGateway(t, environ, strings.Fields(here.Replace(command))...)
 	if g.ready.Mode != serve.ModeNodes || g.ready.HTTP == "" {
-		t.Errorf("%+v", g.ready)
+		t.Errorf("the gateway reported %+v, want the given nodes and an HTTP address", g.ready)
 	}
 	g.ready.Listen = "127.0.0.1:" + port(g.ready.Listen)
 	authorities := x509.NewCertPool()
@@ -272,31 +293,32 @@ func checkRealUse(t *testing.T, block string) {
 	}
 }
 
-// TestPythonOnGatewayPage runs the Python program on the gateway's page, while the lock is free and while it is held.
-func TestPythonOnGatewayPage(t *testing.T) {
+// The program runs once while the lock is free, and once while it is held.
+func TestGatewayPage_PythonProgramWorks(t *testing.T) {
 	quorumtest.RedisServer(t) // skips the test if redis-server is not installed
 	g := startGateway(t, nil)
 	wantOutput := func(arguments, want string) {
 		t.Helper()
 		if out, _ := pythonOnPage(t, g, arguments, `print("working")`).CombinedOutput(); !strings.HasSuffix("\n"+string(out), "\n"+want) {
-			t.Errorf("%s, want %s", out, want)
+			t.Errorf("the program printed %q, want it to end with %q", out, want)
 		}
 	}
 	wantOutput("", "working\n")
-	wantSays(t, g.client(t, redis.Options{}), "LOCK.ACQUIRE daily_job other 60000", "1") // the program has released it
+	wantSays(t, g.client(t, redis.Options{}), "LOCK.ACQUIRE daily_job other 60000", "1") // succeeds only if the program has released the lock
 	wantOutput(", wait=0", "TimeoutError: another process has the lock\n")
 }
 
-// pythonOnPage returns the Python program on the gateway's page, with further arguments for its lock, and with other work.
+// pythonOnPage returns the Python program on the gateway's page, with extra arguments for its lock, and with work as its
+// critical section.
 func pythonOnPage(t *testing.T, g *gatewayProcess, arguments, work string) *exec.Cmd {
 	t.Helper()
 	blocks := codeBlocks(t, gatewayPage, "python")
 	if len(blocks) != 1 {
-		t.Fatalf("%q", blocks)
+		t.Fatalf("the Python blocks are %q, want one", blocks)
 	}
 	program := strings.NewReplacer("localhost:6380", g.ready.Listen, `"):`, `"`+arguments+`):`, `print("working")`, work).Replace(blocks[0])
 	run := exec.CommandContext(t.Context(), python(t), "-B", "-c", program) // -B leaves no compiled file behind
-	run.Dir = filepath.Join(root, "examples", "serve")                      // with the file that the page tells to copy
+	run.Dir = filepath.Join(root, "examples", "serve")                      // has the module that readers copy
 	return run
 }
 
@@ -310,12 +332,12 @@ func startWith(t *testing.T, input string, args ...string) (stdout, stderr strin
 	return p.end()
 }
 
-// TestServeExamples checks that the files in examples/serve and the Dockerfile only use existing settings.
-func TestServeExamples(t *testing.T) {
+// The examples are the files in examples/serve and the Dockerfile.
+func TestServeExamples_UseExistingSettings(t *testing.T) {
 	examples := filepath.Join("..", "..", "examples", "serve")
 	_, said, code := called(t, "serve", "--config="+filepath.Join(examples, "serve.json"))
 	if code != cli.ExitUsage || !strings.Contains(said, "it needs --users or --tls-client-ca") {
-		t.Errorf("exit code %d, %q, want that the example is read, and users are missing", code, said)
+		t.Errorf("exit code %d, %q, want only the complaint that --users is missing", code, said)
 	}
 	unit, err := os.ReadFile(filepath.Join(examples, "redlock.service"))
 	check(t, err)
@@ -324,11 +346,11 @@ func TestServeExamples(t *testing.T) {
 	help, _, _ := startWith(t, "", "serve", "--help")
 	for _, name := range regexp.MustCompile(`REDLOCK_[A-Z_]+`).FindAllString(string(unit)+string(container), -1) {
 		if !strings.Contains(help, "$"+name) {
-			t.Errorf("%s is no setting", name)
+			t.Errorf("%s is not a variable of redlock serve", name)
 		}
 	}
-	// With DynamicUser, systemd makes a user and a group with the name of the unit, and refuses to start if one is there.
+	// With DynamicUser, systemd creates a user and a group named after the unit, and refuses to start if either exists.
 	if regexp.MustCompile(`(?m)^(#   groupadd --system|SupplementaryGroups=) ?redlock( |$)`).Match(unit) {
-		t.Error("the unit needs another group than one with its own name")
+		t.Error("the unit uses a group named redlock, want a name that differs from the unit's")
 	}
 }

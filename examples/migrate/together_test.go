@@ -16,10 +16,10 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
-func TestNoIncrementIsLost(t *testing.T) {
+func TestMixedLibraries_LoseNoIncrement(t *testing.T) {
 	ctx, bin := t.Context(), t.TempDir()
 	if out, err := exec.CommandContext(ctx, "go", "build", "-o", bin, "./before", "./gradual", "./after").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("building the programs: %v\n%s", err, out)
 	}
 	servers := quorumtest.LockNodes(t, 3)
 	data := redis.NewClient(&redis.Options{Addr: quorumtest.RedisServer(t).Addr()})

@@ -5,7 +5,7 @@
 //
 //	redlock-chaos judge worker-*.jsonl
 //
-// docs/histories.md describes the file format and the command's findings.
+// chaos/histories.md describes the file format and the command's findings.
 package redlockhistory
 
 import (

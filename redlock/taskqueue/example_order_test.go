@@ -36,13 +36,13 @@ func sendBills(ctx context.Context, data *redis.Client, bills ...Bill) error {
 
 // bookBills books bills until ctx ends: at most three at a time on all machines, and at most a hundred in a second.
 func bookBills(ctx context.Context, data *redis.Client, book func(Bill) error) error {
-	recipes, err := atomic.New(data)
+	limiter, err := atomic.New(data)
 	if err != nil {
 		return err
 	}
 	consumer, err := taskqueue.NewConsumer(data, "bills", func(ctx context.Context, task taskqueue.Task[Bill]) error {
 		for {
-			_, err := recipes.Hit(ctx, "bookings", 100, time.Second)
+			_, err := limiter.Hit(ctx, "bookings", 100, time.Second)
 			if err == nil {
 				return book(task.Payload)
 			}

@@ -8,6 +8,7 @@ import (
 	"log"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -21,12 +22,8 @@ func main() {
 }
 
 func run(ctx context.Context) error {
-	var clients []redlock.Client
-	for addr := range strings.SplitSeq(os.Getenv("REDLOCK_NODES"), ",") {
-		// Pass the client that redsync used. If its server has replicas, as under Sentinel, also set Replicas.
-		clients = append(clients, redlock.Client{Redis: redis.NewClient(&redis.Options{Addr: addr})})
-	}
-	locker, err := redlock.NewWithClients(clients)
+	// Under Sentinel, REDLOCK_NODES is one redis+sentinel:// URL that declares the replicas.
+	locker, err := redlock.Open(ctx, strings.Split(os.Getenv("REDLOCK_NODES"), ","), redlock.WithTTL(20*time.Second))
 	if err != nil {
 		return err
 	}
@@ -36,7 +33,7 @@ func run(ctx context.Context) error {
 	for range 100 {
 		err := locker.Do(ctx, "counter-lock", func(ctx context.Context, _ *redlock.Lease) error {
 			return increment(ctx, data) // this ctx is canceled if the lock is lost
-		})
+		}, redlock.WithMaxWait(150*time.Second)) // was redsync.WithTries(1000)
 		if err != nil {
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 	"log"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -22,12 +23,8 @@ func main() {
 }
 
 func run(ctx context.Context) error {
-	var clients []redlock.Client
-	for addr := range strings.SplitSeq(os.Getenv("REDLOCK_NODES"), ",") {
-		// Pass the client that redsync used. If its server has replicas, as under Sentinel, also set Replicas.
-		clients = append(clients, redlock.Client{Redis: redis.NewClient(&redis.Options{Addr: addr})})
-	}
-	locker, err := redlock.NewWithClients(clients)
+	// Under Sentinel, REDLOCK_NODES is one redis+sentinel:// URL that declares the replicas.
+	locker, err := redlock.Open(ctx, strings.Split(os.Getenv("REDLOCK_NODES"), ","), redlock.WithTTL(20*time.Second))
 	if err != nil {
 		return err
 	}
@@ -35,7 +32,8 @@ func run(ctx context.Context) error {
 	data := redis.NewClient(&redis.Options{Addr: os.Getenv("REDIS_ADDR")})
 
 	for range 100 {
-		if err := update(ctx, NewMutex(locker, "counter-lock"), data); err != nil {
+		mutex := NewMutex(locker, "counter-lock", redlock.WithMaxWait(150*time.Second)) // was redsync.WithTries(1000)
+		if err := update(ctx, mutex, data); err != nil {
 			return err
 		}
 	}

@@ -20,9 +20,10 @@ type Mutex interface {
 
 // NewMutex replaces redsync's NewMutex. Like a *redsync.Mutex, the result is for one goroutine at a time, and its lock
 // expires after the TTL unless the caller extends it. Automatic renewal is off, because existing code may rely on that
-// expiry instead of unlocking.
+// expiry instead of unlocking. LockContext gives up after five seconds, about as long as redsync's 32 tries take, unless
+// opts include redlock.WithMaxWait.
 func NewMutex(locker *redlock.Locker, name string, opts ...redlock.AcquireOption) Mutex {
-	defaults := []redlock.AcquireOption{redlock.WithoutRenewal()}
+	defaults := []redlock.AcquireOption{redlock.WithoutRenewal(), redlock.WithMaxWait(5 * time.Second)}
 	return &leaseMutex{locker: locker, name: name, opts: append(defaults, opts...)}
 }
 
@@ -60,12 +61,17 @@ func (m *leaseMutex) ExtendContext(ctx context.Context) (bool, error) {
 	return err == nil, err
 }
 
+// UnlockContext returns false and redlock.ErrLost if the lock had expired or its key was gone, where redsync returns
+// ErrLockAlreadyExpired.
 func (m *leaseMutex) UnlockContext(ctx context.Context) (bool, error) {
 	if m.lease == nil {
 		return false, redlock.ErrReleased
 	}
-	err := m.lease.Release(ctx)
+	held, err := m.lease.ReleaseIfHeld(ctx)
 	m.lease = nil
+	if err == nil && !held {
+		err = redlock.ErrLost
+	}
 	return err == nil, err
 }
 

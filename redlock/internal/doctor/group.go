@@ -20,7 +20,7 @@ func (s nodeFacts) declareGroup() string {
 	if s.Watched || s.IsSentinel {
 		how += " (in a Sentinel URL, the primary's credentials go in the options username and password)"
 	}
-	return how + "; before you change running clients, read the steps for a rolling change in docs/changing-topology.md"
+	return how + "; before you change running clients, read the steps for a rolling change in docs/replicas.md"
 }
 
 func isNoSentinel(s nodeFacts) []Finding {
@@ -176,7 +176,7 @@ func isInUse(s nodeFacts) []Finding {
 	quarantine := s.Drift.Quarantine(max(s.MaxTTL, s.guard.MaxTTL)).Round(100 * time.Millisecond)
 	return finding(Note, "first-use", "so far, clients have used the server only as a single server",
 		fmt.Sprintf("the first client that locks with this URL starts a quarantine of %v, in which the server grants no locks to any client", quarantine),
-		"follow the steps for a rolling change in docs/changing-topology.md")
+		"follow the steps for a rolling change in docs/replicas.md")
 }
 
 // failsOverInTime checks that a failover can begin before leases expire. A lease is renewed after a third of its TTL, so two

@@ -40,7 +40,8 @@ const generatedNotice = "<!-- Generated from Go declarations and comments by Tes
 const referenceIndex = `# Go reference
 
 These pages list every option with its default, every error, and every hook with the fields of its event. For functions and
-methods, use ` + "`go doc`" + ` or pkg.go.dev. Metrics are in the [metrics reference](metrics.md).
+methods, run ` + "`go doc -all github.com/quorumlock/quorumlock/redlock`" + ` in a checkout or in your own module.
+Metrics are in the [metrics reference](metrics.md).
 
 Test for an error value with ` + "`errors.Is`" + `, and for an error type with ` + "`errors.As`" + `. Do not compare messages: their
 wording may change.

@@ -16,7 +16,7 @@ var runCommand = command{
 					"scenario is over, its standard input is closed, and it is killed two seconds later.",
 				"For each event, the program prints a line to standard output and flushes it, such as " +
 					"`{\"time\":1797818400.123,\"event\":\"granted\",\"lock\":\"report\"}`. The time must be the current time, " +
-					"with fractions of a second. Other output is ignored. The events are listed in docs/histories.md.",
+					"with fractions of a second. Other output is ignored. The events are listed in chaos/histories.md.",
 				"Pauses and kills reach every process that the command starts, including those in the background or in another " +
 					"session, and none outlives the run. They do not reach containers or the processes of other users.",
 			},
@@ -111,7 +111,7 @@ var judgeCommand = command{
 			paragraphs: []string{
 				"Each FILE is a log with lock events, or `-` for standard input. Logs from common loggers, Docker and kubectl " +
 					"work as they are, up to 1 GiB in total. Unrelated lines are ignored. Lines may be in any order if their times have a zone. " +
-					"The events, fields and time formats are listed in docs/histories.md.",
+					"The events, fields and time formats are listed in chaos/histories.md.",
 			},
 		},
 		exitCodes(

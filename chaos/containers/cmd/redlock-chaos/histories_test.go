@@ -10,14 +10,14 @@ import (
 
 func readPage(t *testing.T, page string) string {
 	t.Helper()
-	text, err := os.ReadFile("../../../../docs/" + page)
+	text, err := os.ReadFile("../../../" + page)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return string(text)
 }
 
-// blocks returns the fenced code blocks of the given kind on a page in docs.
+// blocks returns the fenced code blocks of the given kind on a page in the folder chaos.
 func blocks(t *testing.T, page, kind string) (list []string) {
 	t.Helper()
 	for _, block := range regexp.MustCompile("(?ms)^```"+kind+"\n(.*?)^```").FindAllStringSubmatch(readPage(t, page), -1) {

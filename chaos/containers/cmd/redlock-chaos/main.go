@@ -10,7 +10,7 @@
 // The exit code is 1 for a violation, 2 for an invalid command line, and 3 for an inconclusive result. go run turns all
 // three into 1.
 //
-// docs/fault-testing.md is the guide, and docs/reference/redlock-chaos.md lists all flags and scenarios.
+// chaos/fault-testing.md is the guide, and docs/reference/redlock-chaos.md lists all flags and scenarios.
 package main
 
 import (

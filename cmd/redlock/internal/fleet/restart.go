@@ -50,7 +50,7 @@ type restartDocument struct {
 
 const restartRefusal = "whose quarantine after a restart cannot be skipped, since a replica may have been promoted meanwhile: " +
 	"restart its replicas, fail over, and restart the former primary, with your usual tools; each of these steps pauses new " +
-	"locks for one quarantine, see docs/topologies.md"
+	"locks for one quarantine, see docs/replicas.md"
 
 // Run restarts the nodes.
 func (c RestartCommand) Run(env *cli.Env) error {
