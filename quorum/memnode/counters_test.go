@@ -12,8 +12,8 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/memnode"
 )
 
-// draw takes a key and releases it, and returns its number.
-func draw(t *testing.T, n *memnode.Node, key string, hint uint64, maxTTL time.Duration) uint64 {
+// nextToken acquires and releases a key, and returns the fencing token.
+func nextToken(t *testing.T, n *memnode.Node, key string, hint uint64, maxTTL time.Duration) uint64 {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
@@ -22,26 +22,26 @@ func draw(t *testing.T, n *memnode.Node, key string, hint uint64, maxTTL time.Du
 		{Kind: quorum.Release, Key: key, Value: "v"},
 	})
 	if answers[0].Verdict != quorum.Mine || answers[1].Verdict != quorum.Mine {
-		t.Fatalf("answers %+v", answers)
+		t.Fatalf("answers = %+v, want Mine twice", answers)
 	}
 	return answers[0].Token
 }
 
-// Whatever happens to the clock, and whoever names a longer TTL, a number never comes back.
-func TestNumbersNeverComeBack(t *testing.T) {
+// A key's fencing tokens keep increasing across counter expiry, clock steps, restarts and changes of MaxTTL.
+func TestTokens_NeverRepeat(t *testing.T) {
 	const maxTTL = 10 * time.Second
 	tests := map[string]func(t *testing.T, n *memnode.Node){
-		"at once":                    func(*testing.T, *memnode.Node) {},
-		"within the period":          func(*testing.T, *memnode.Node) { time.Sleep(time.Second) },
-		"in the next period":         func(*testing.T, *memnode.Node) { time.Sleep(maxTTL) },
-		"just before it is over":     func(*testing.T, *memnode.Node) { time.Sleep(2*maxTTL - 1) },
-		"just when it is over":       func(*testing.T, *memnode.Node) { time.Sleep(2 * maxTTL) },
-		"long after":                 func(*testing.T, *memnode.Node) { time.Sleep(time.Hour) },
-		"with the clock set forward": func(_ *testing.T, n *memnode.Node) { n.StepClock(time.Hour) },
-		"with the clock set back":    func(_ *testing.T, n *memnode.Node) { n.StepClock(-time.Hour) },
-		"with it set back later": func(t *testing.T, n *memnode.Node) {
+		"at once":                         func(*testing.T, *memnode.Node) {},
+		"within the period":               func(*testing.T, *memnode.Node) { time.Sleep(time.Second) },
+		"in the next period":              func(*testing.T, *memnode.Node) { time.Sleep(maxTTL) },
+		"just before the counter expires": func(*testing.T, *memnode.Node) { time.Sleep(2*maxTTL - 1) },
+		"just as the counter expires":     func(*testing.T, *memnode.Node) { time.Sleep(2 * maxTTL) },
+		"long after":                      func(*testing.T, *memnode.Node) { time.Sleep(time.Hour) },
+		"with the clock set forward":      func(_ *testing.T, n *memnode.Node) { n.StepClock(time.Hour) },
+		"with the clock set back":         func(_ *testing.T, n *memnode.Node) { n.StepClock(-time.Hour) },
+		"with the clock set forward and back": func(t *testing.T, n *memnode.Node) {
 			n.StepClock(time.Hour)
-			draw(t, n, "other", 1, maxTTL)
+			nextToken(t, n, "other", 1, maxTTL)
 			n.StepClock(-time.Hour)
 		},
 		"after a restart with all data": func(_ *testing.T, n *memnode.Node) {
@@ -49,12 +49,12 @@ func TestNumbersNeverComeBack(t *testing.T) {
 			time.Sleep(time.Hour)
 			n.Restart()
 		},
-		"after a longer TTL":           func(t *testing.T, n *memnode.Node) { draw(t, n, "other", 1, time.Minute) },
-		"after a longer TTL, and long": func(t *testing.T, n *memnode.Node) { draw(t, n, "other", 1, time.Minute); time.Sleep(time.Hour) },
-		"after others, period by period": func(t *testing.T, n *memnode.Node) {
+		"after a longer TTL":           func(t *testing.T, n *memnode.Node) { nextToken(t, n, "other", 1, time.Minute) },
+		"after a longer TTL, and long": func(t *testing.T, n *memnode.Node) { nextToken(t, n, "other", 1, time.Minute); time.Sleep(time.Hour) },
+		"after other keys in each period": func(t *testing.T, n *memnode.Node) {
 			for i := range 10 {
 				time.Sleep(maxTTL / 2)
-				draw(t, n, fmt.Sprint("other ", i), 1, maxTTL)
+				nextToken(t, n, fmt.Sprint("other ", i), 1, maxTTL)
 			}
 		},
 	}
@@ -63,62 +63,62 @@ func TestNumbersNeverComeBack(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := memnode.New("mem-1", clock.Process())
 				defer n.Close()
-				first := draw(t, n, "key", 1_000_000, maxTTL)
+				first := nextToken(t, n, "key", 1_000_000, maxTTL)
 				meanwhile(t, n)
-				if second := draw(t, n, "key", 1, maxTTL); first != 1_000_000 || second <= first {
-					t.Errorf("numbers %d and %d, want 1000000 and a larger one", first, second)
+				if second := nextToken(t, n, "key", 1, maxTTL); first != 1_000_000 || second <= first {
+					t.Errorf("tokens %d and %d, want 1000000 and a larger one", first, second)
 				}
 			})
 		})
 	}
 }
 
-// A little longer TTL makes periods of nearly the same numbers, which are others all the same: the counter goes
-// in what would be the next one.
-func TestNumbersSurviveALittleLongerTTL(t *testing.T) {
+// Counters are tracked in periods of MaxTTL. A slightly longer MaxTTL can give the current period the same index, although
+// the boundaries differ. The counter then expires in what looks like the next period, and the floor must still cover it.
+func TestTokens_IncreaseAfterSlightlyLongerMaxTTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const maxTTL = 10 * time.Second
 		n := memnode.New("mem-1", clock.Process())
 		defer n.Close()
 		number := int64(n.Time()/maxTTL) + 1
-		time.Sleep(time.Duration(number*int64(maxTTL+1)) - n.Time()) // until the longer period of that number begins
-		first := draw(t, n, "key", 1_000_000, maxTTL)
-		draw(t, n, "other", 1, maxTTL+1)
+		time.Sleep(time.Duration(number*int64(maxTTL+1)) - n.Time()) // until the period with that index begins under the longer MaxTTL
+		first := nextToken(t, n, "key", 1_000_000, maxTTL)
+		nextToken(t, n, "other", 1, maxTTL+1)
 		time.Sleep(quorum.CounterTTLFactor * maxTTL)
-		if second := draw(t, n, "key", 1, maxTTL); second <= first {
-			t.Errorf("numbers %d and %d, want a larger one", first, second)
+		if second := nextToken(t, n, "key", 1, maxTTL); second <= first {
+			t.Errorf("tokens %d and %d, want the second to be larger", first, second)
 		}
 	})
 }
 
-// A node that has never heard of a key knows what its number can have been, and no more.
-func TestFloorLeavesOutWhatIsThere(t *testing.T) {
+// A new key's token only has to exceed counters that may have expired. Another key's live counter does not raise it.
+func TestTokens_NewKeyIgnoresUnexpiredCounters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const maxTTL = 10 * time.Second
 		n := memnode.New("mem-1", clock.Process())
 		defer n.Close()
-		draw(t, n, "key", 1_000_000, maxTTL)
-		if got := draw(t, n, "fresh", 5, maxTTL); got != 5 {
-			t.Errorf("a fresh key in the same period got %d", got)
+		nextToken(t, n, "key", 1_000_000, maxTTL)
+		if got := nextToken(t, n, "fresh", 5, maxTTL); got != 5 {
+			t.Errorf("a new key in the same period got token %d, want 5", got)
 		}
 		time.Sleep(maxTTL)
-		if got := draw(t, n, "fresh in the next", 5, maxTTL); got != 5 {
-			t.Errorf("a fresh key in the next period got %d", got)
+		if got := nextToken(t, n, "fresh in the next", 5, maxTTL); got != 5 {
+			t.Errorf("a new key in the next period got token %d, want 5", got)
 		}
 	})
 }
 
-// Keys that nobody asks for again do not pile up.
-func TestCountersAreForgotten(t *testing.T) {
+// The counters of keys that are never used again must not accumulate.
+func TestCounters_AreRemovedAfterExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := memnode.New("mem-1", clock.Process())
 		defer n.Close()
 		for i := range 10_000 {
-			draw(t, n, fmt.Sprint("key ", i), 5, 10*time.Millisecond)
+			nextToken(t, n, fmt.Sprint("key ", i), 5, 10*time.Millisecond)
 			time.Sleep(time.Millisecond)
 		}
 		if left := n.Counted(); left > 200 {
-			t.Errorf("%d counters are left of those of the last 20 ms", left)
+			t.Errorf("%d counters remain, want at most 200: only those of the last 20ms are live", left)
 		}
 	})
 }

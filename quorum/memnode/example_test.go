@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/memnode"
 )
 
-// A reply is lost: the asker knows nothing, and the node holds the key.
+// When a reply is lost, the caller sees a failure, although the node has stored the key.
 func ExampleNode_DropReplies() {
 	node := memnode.New("mem-1", clock.Process())
 	defer func() { _ = node.Close() }()

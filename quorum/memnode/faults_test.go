@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/memnode"
 )
 
-// A bench is one node in a bubble, whose asker gives up after a second.
+// A bench is one node in virtual time. Requests to it time out after a second.
 type bench struct {
 	*testing.T
 	*memnode.Node
@@ -21,8 +21,8 @@ type bench struct {
 	start clock.Instant
 }
 
-// in runs a test in a bubble, and fails it if a goroutine outlives the node.
-func in(t *testing.T, test func(b *bench)) {
+// onBench runs test in virtual time, and fails it if a goroutine outlives the node.
+func onBench(t *testing.T, test func(b *bench)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		clk := clock.Process()
@@ -32,11 +32,11 @@ func in(t *testing.T, test func(b *bench)) {
 	})
 }
 
-// inEach does so for each case.
-func inEach[C any](t *testing.T, cases map[string]C, test func(b *bench, tc C)) {
+// onBenches runs test on a new bench for each case.
+func onBenches[C any](t *testing.T, cases map[string]C, test func(b *bench, tc C)) {
 	t.Helper()
 	for name, tc := range cases {
-		t.Run(name, func(t *testing.T) { in(t, func(b *bench) { test(b, tc) }) })
+		t.Run(name, func(t *testing.T) { onBench(t, func(b *bench) { test(b, tc) }) })
 	}
 }
 
@@ -49,7 +49,7 @@ func op(kind quorum.Kind) quorum.Op {
 	return quorum.Op{Kind: kind, Key: "k", Value: "mine", TTL: ttl}
 }
 
-// ask asks for one operation, which must be answered by the deadline.
+// ask sends one operation, and fails the test if the call overruns its deadline.
 func (b *bench) ask(o quorum.Op) quorum.Answer {
 	b.Helper()
 	ctx, cancel := context.WithTimeout(b.Context(), giveUp)
@@ -62,7 +62,7 @@ func (b *bench) ask(o quorum.Op) quorum.Answer {
 	return answer
 }
 
-// want asks for an operation, wants this verdict, and returns the answer.
+// want sends an operation, checks its verdict, and returns the answer.
 func (b *bench) want(verdict quorum.Verdict, o quorum.Op) quorum.Answer {
 	b.Helper()
 	answer := b.ask(o)
@@ -72,7 +72,7 @@ func (b *bench) want(verdict quorum.Verdict, o quorum.Op) quorum.Answer {
 	return answer
 }
 
-// wantLost asks for an operation that fails only at its deadline.
+// wantLost sends an operation that must time out exactly at its deadline.
 func (b *bench) wantLost(o quorum.Op) {
 	b.Helper()
 	sent := b.clk.Now()
@@ -84,7 +84,7 @@ func (b *bench) wantLost(o quorum.Op) {
 	}
 }
 
-// wantAtOnce asks for an operation that fails with err in no time.
+// wantAtOnce sends an operation that must fail immediately with err.
 func (b *bench) wantAtOnce(err error, o quorum.Op) {
 	b.Helper()
 	sent := b.clk.Now()
@@ -96,14 +96,14 @@ func (b *bench) wantAtOnce(err error, o quorum.Op) {
 	}
 }
 
-// wait lets virtual time pass, and everything that is due happen.
+// wait advances virtual time by d, and waits for all events that are due.
 func (b *bench) wait(d time.Duration) {
 	timer := b.clk.NewTimer(d)
 	<-timer.C()
 	synctest.Wait()
 }
 
-// values returns what the node keeps.
+// values returns the node's keys as "key=value".
 func (b *bench) values() []string {
 	var list []string
 	for _, held := range b.Keys() {
@@ -119,8 +119,8 @@ func (b *bench) wantValues(want ...string) {
 	}
 }
 
-func TestDelayedRequestIsCarriedOutLate(t *testing.T) {
-	in(t, func(b *bench) {
+func TestDelay_RequestRunsAfterCallerTimedOut(t *testing.T) {
+	onBench(t, func(b *bench) {
 		b.Delay(3*time.Second, 0)
 		b.wantLost(op(quorum.Acquire))
 		b.wantValues()
@@ -132,8 +132,8 @@ func TestDelayedRequestIsCarriedOutLate(t *testing.T) {
 	})
 }
 
-func TestDelaysWithinTheDeadlineAddUp(t *testing.T) {
-	in(t, func(b *bench) {
+func TestDelay_RequestAndReplyDelaysAddUp(t *testing.T) {
+	onBench(t, func(b *bench) {
 		b.Delay(100*time.Millisecond, 200*time.Millisecond)
 		answer := b.want(quorum.Mine, op(quorum.Acquire))
 		if took := b.clk.Now().Sub(b.start); took != 300*time.Millisecond {
@@ -150,8 +150,8 @@ func TestDelaysWithinTheDeadlineAddUp(t *testing.T) {
 	})
 }
 
-func TestPausedNodeRunsWhatItHeldInOrder(t *testing.T) {
-	in(t, func(b *bench) {
+func TestPause_QueuedRequestsRunInOrderOnResume(t *testing.T) {
+	onBench(t, func(b *bench) {
 		b.Pause()
 		other := op(quorum.Acquire)
 		other.Value = "theirs"
@@ -166,15 +166,15 @@ func TestPausedNodeRunsWhatItHeldInOrder(t *testing.T) {
 	})
 }
 
-func TestCutLosesRequestsAndReplies(t *testing.T) {
-	in(t, func(b *bench) {
+func TestCut_LosesRequestsAndReplies(t *testing.T) {
+	onBench(t, func(b *bench) {
 		b.Cut()
 		b.wantLost(op(quorum.Acquire))
 		b.Restore()
 		b.wait(ttl)
 		b.wantValues()
 
-		b.Delay(0, giveUp/2) // cut off while the reply is under way
+		b.Delay(0, giveUp/2) // the link is cut while the reply is in flight
 		go func() { b.wait(giveUp / 4); b.Cut() }()
 		b.wantLost(op(quorum.Acquire))
 		b.wantValues("k=mine")
@@ -183,14 +183,14 @@ func TestCutLosesRequestsAndReplies(t *testing.T) {
 	})
 }
 
-func TestKill(t *testing.T) {
+func TestKill_KeepsOrLosesDataAsRequested(t *testing.T) {
 	type test struct {
 		keep bool
 		want []string
 	}
-	inEach(t, map[string]test{
-		"with its memory":    {true, []string{"k=mine"}},
-		"without its memory": {false, nil},
+	onBenches(t, map[string]test{
+		"with persistence":    {true, []string{"k=mine"}},
+		"without persistence": {false, nil},
 	}, func(b *bench, tc test) {
 		b.want(quorum.Mine, op(quorum.Acquire))
 		b.Kill(tc.keep)
@@ -202,10 +202,10 @@ func TestKill(t *testing.T) {
 	})
 }
 
-func TestKillLosesWhatWasUnderWay(t *testing.T) {
-	inEach(t, map[string]func(b *bench){
-		"held by a pause":          func(b *bench) { b.Pause() },
-		"delayed until it is back": func(b *bench) { b.Delay(giveUp*3/4, 0) },
+func TestKill_LosesInFlightRequests(t *testing.T) {
+	onBenches(t, map[string]func(b *bench){
+		"held by a pause":                 func(b *bench) { b.Pause() },
+		"delayed until after the restart": func(b *bench) { b.Delay(giveUp*3/4, 0) },
 	}, func(b *bench, reach func(b *bench)) {
 		reach(b)
 		restarted := make(chan struct{})
@@ -220,11 +220,11 @@ func TestKillLosesWhatWasUnderWay(t *testing.T) {
 	})
 }
 
-func TestCloseEndsWhatIsUnderWay(t *testing.T) {
-	inEach(t, map[string]func(b *bench){
-		"held":               func(b *bench) { b.Pause() },
-		"with a late answer": func(b *bench) { b.Delay(0, giveUp*3/4) },
-		"on its way":         func(b *bench) { b.Delay(giveUp*3/4, 0) },
+func TestClose_FailsInFlightRequests(t *testing.T) {
+	onBenches(t, map[string]func(b *bench){
+		"queued by a pause": func(b *bench) { b.Pause() },
+		"reply delayed":     func(b *bench) { b.Delay(0, giveUp*3/4) },
+		"request delayed":   func(b *bench) { b.Delay(giveUp*3/4, 0) },
 	}, func(b *bench, reach func(b *bench)) {
 		reach(b)
 		got := make(chan quorum.Answer)

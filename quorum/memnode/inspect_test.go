@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/memnode"
 )
 
-func TestAuditSeesEveryChangeAndNothingElse(t *testing.T) {
+func TestWithAudit_ReportsOnlyActualChanges(t *testing.T) {
 	var log []string
 	node := memnode.New("mem-1", clock.Process(), memnode.WithAudit(func(c memnode.Change) {
 		log = append(log, fmt.Sprintf("%v %s: %q became %q for %v", c.Op.Kind, c.Op.Key, c.Before, c.After, c.Kept.Round(time.Second)))
@@ -24,10 +24,10 @@ func TestAuditSeesEveryChangeAndNothingElse(t *testing.T) {
 	ops := []quorum.Op{
 		op(quorum.Inspect), op(quorum.Extend), op(quorum.Acquire), op(quorum.Release),
 		{Kind: quorum.Acquire, Key: "k", Value: "mine", TTL: time.Hour},
-		{Kind: quorum.Extend, Key: "k", Value: "mine", TTL: time.Minute}, // no longer: no change
+		{Kind: quorum.Extend, Key: "k", Value: "mine", TTL: time.Minute}, // a shorter TTL changes nothing
 		{Kind: quorum.Extend, Key: "k", Value: "theirs", TTL: 2 * time.Hour},
 		{Kind: quorum.HandOver, Key: "k", Value: "mine", Next: "next", TTL: 2 * time.Hour},
-		{Kind: quorum.HandOver, Key: "k", Value: "mine", Next: "next", TTL: time.Hour}, // a repetition: no change
+		{Kind: quorum.HandOver, Key: "k", Value: "mine", Next: "next", TTL: time.Hour}, // a repeated hand-over changes nothing
 		{Kind: quorum.Release, Key: "k", Value: "next"},
 	}
 	ops[3].TTL = time.Second
@@ -49,8 +49,8 @@ func TestAuditSeesEveryChangeAndNothingElse(t *testing.T) {
 	}
 }
 
-func TestKeysAreSortedAndSeeThroughFaults(t *testing.T) {
-	in(t, func(b *bench) {
+func TestKeys_AreSortedAndIgnoreFaults(t *testing.T) {
+	onBench(t, func(b *bench) {
 		b.Put("b", "2", 0)
 		b.Put("a", "1", time.Minute)
 		b.Put("c", "3", time.Second)
@@ -66,10 +66,9 @@ func TestKeysAreSortedAndSeeThroughFaults(t *testing.T) {
 	})
 }
 
-// Keys that nobody asks for again must not pile up: their number after many short leases is what a
-// few sweeps leave, not what was ever stored.
-func TestDeadKeysAreThrownOut(t *testing.T) {
-	in(t, func(b *bench) {
+// Expired keys that are never accessed again must be swept, so that memory does not grow with the number of past leases.
+func TestStore_SweepsExpiredKeys(t *testing.T) {
+	onBench(t, func(b *bench) {
 		for i := range 10_000 {
 			o := quorum.Op{Kind: quorum.Acquire, Key: fmt.Sprint(i), Value: "v", TTL: time.Millisecond}
 			b.want(quorum.Mine, o)
@@ -83,7 +82,7 @@ func TestDeadKeysAreThrownOut(t *testing.T) {
 	})
 }
 
-func TestClusterNamesItsNodes(t *testing.T) {
+func TestCluster_NamesNodesInSequence(t *testing.T) {
 	var names []string
 	for _, node := range memnode.Cluster(3, clock.Process()) {
 		names = append(names, node.Name())

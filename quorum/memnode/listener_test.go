@@ -11,15 +11,15 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
-// An ear notes what is announced about the bench's key, and when.
-type ear struct {
+// A recorder records the announcements about the bench's key, with their times.
+type recorder struct {
 	*bench
 	heard []string
 	stop  func()
 }
 
-func (b *bench) listen() *ear {
-	e := &ear{bench: b}
+func (b *bench) listen() *recorder {
+	e := &recorder{bench: b}
 	e.stop = b.Announcements("k", "", func(a quorum.Announcement) {
 		text := a.Kind.String()
 		if a.Waiter != "" {
@@ -30,7 +30,7 @@ func (b *bench) listen() *ear {
 	return e
 }
 
-func (e *ear) wants(want ...string) {
+func (e *recorder) wants(want ...string) {
 	e.Helper()
 	synctest.Wait()
 	if !slices.Equal(e.heard, want) {
@@ -38,8 +38,8 @@ func (e *ear) wants(want ...string) {
 	}
 }
 
-// note has somebody wait for a key that the bench holds.
-func (b *bench) note(id string) {
+// addWaiter stores the key as held, and adds a waiter for it.
+func (b *bench) addWaiter(id string) {
 	b.Helper()
 	b.Put("k", "mine", time.Hour)
 	rival := op(quorum.Acquire)
@@ -47,16 +47,16 @@ func (b *bench) note(id string) {
 	b.want(quorum.Other, rival)
 }
 
-// free releases the key, so that everybody hears it.
+// free returns a release that is announced to listeners.
 func free() quorum.Op {
 	o := op(quorum.Release)
 	o.TTL, o.Announce = 0, true
 	return o
 }
 
-func TestAnnouncementsTakeAsLongAsRequestsAndAnswers(t *testing.T) {
-	in(t, func(b *bench) {
-		b.note("w")
+func TestAnnouncements_AreDelayedLikeRequestsAndReplies(t *testing.T) {
+	onBench(t, func(b *bench) {
+		b.addWaiter("w")
 		b.Delay(100*time.Millisecond, 200*time.Millisecond)
 		e := b.listen()
 		b.wait(250 * time.Millisecond)
@@ -66,9 +66,9 @@ func TestAnnouncementsTakeAsLongAsRequestsAndAnswers(t *testing.T) {
 	})
 }
 
-func TestListeningComesAgainAfterEachBreak(t *testing.T) {
+func TestAnnouncements_ResumeAfterEachOutage(t *testing.T) {
 	type test struct{ begin, end func(b *bench) }
-	inEach(t, map[string]test{
+	onBenches(t, map[string]test{
 		"cut off": {func(b *bench) { b.Cut() }, func(b *bench) { b.Restore() }},
 		"killed":  {func(b *bench) { b.Kill(true) }, func(b *bench) { b.Restart() }},
 		"refused": {func(b *bench) { b.Refuse(errors.New("no")) }, func(b *bench) { b.Refuse(nil) }},
@@ -76,7 +76,7 @@ func TestListeningComesAgainAfterEachBreak(t *testing.T) {
 			func(b *bench) { b.Cut(); b.Kill(true) },
 			func(b *bench) { b.Restore(); b.wait(time.Second); b.Restart() },
 		},
-		"cut off and killed at the end of that": {
+		"cut off, then killed on reconnecting": {
 			func(b *bench) { b.Cut() },
 			func(b *bench) { b.Restore(); b.Kill(true); b.Restart(); b.wait(time.Second) },
 		},
@@ -89,13 +89,13 @@ func TestListeningComesAgainAfterEachBreak(t *testing.T) {
 		late.wants()
 		broken.end(b)
 		e.heard = e.heard[1:]
-		for _, l := range []*ear{e, late} {
+		for _, l := range []*recorder{e, late} {
 			if n := len(l.heard); n == 0 || n > 2 {
-				b.Errorf("after the end it heard %q, want listening", l.heard)
+				b.Errorf("after the outage, the listener received %q, want listening once or twice", l.heard)
 			}
 			l.heard = nil
 		}
-		b.note("w")
+		b.addWaiter("w")
 		b.want(quorum.Mine, free())
 		now := b.clk.Now().Sub(b.start)
 		e.wants(fmt.Sprintf("%v: freed w", now))
@@ -103,10 +103,10 @@ func TestListeningComesAgainAfterEachBreak(t *testing.T) {
 	})
 }
 
-func TestABreakLosesWhatIsUnderWay(t *testing.T) {
-	in(t, func(b *bench) {
+func TestCut_LosesInFlightAnnouncements(t *testing.T) {
+	onBench(t, func(b *bench) {
 		e := b.listen()
-		b.note("w")
+		b.addWaiter("w")
 		b.Delay(0, giveUp/2)
 		go func() { b.wait(giveUp / 4); b.Cut(); b.Restore() }()
 		b.wantLostOrMine(free())
@@ -115,7 +115,7 @@ func TestABreakLosesWhatIsUnderWay(t *testing.T) {
 	})
 }
 
-// wantLostOrMine asks for an operation whose answer may be lost.
+// wantLostOrMine sends an operation that must succeed unless its reply is lost.
 func (b *bench) wantLostOrMine(o quorum.Op) {
 	b.Helper()
 	if v := b.ask(o).Verdict; v != quorum.Failed && v != quorum.Mine {
@@ -123,10 +123,10 @@ func (b *bench) wantLostOrMine(o quorum.Op) {
 	}
 }
 
-func TestAPausedNodeAnnouncesWhenItGoesOn(t *testing.T) {
-	in(t, func(b *bench) {
+func TestPause_DefersAnnouncementsUntilResume(t *testing.T) {
+	onBench(t, func(b *bench) {
 		e := b.listen()
-		b.note("w")
+		b.addWaiter("w")
 		b.Pause()
 		b.wantLost(free())
 		late := b.listen()
@@ -139,8 +139,8 @@ func TestAPausedNodeAnnouncesWhenItGoesOn(t *testing.T) {
 	})
 }
 
-func TestWhoCameDuringAPauseIsForgottenByAKill(t *testing.T) {
-	in(t, func(b *bench) {
+func TestAnnouncements_SubscriptionDuringPauseStartsAfterRestart(t *testing.T) {
+	onBench(t, func(b *bench) {
 		b.Pause()
 		e := b.listen()
 		b.Kill(true)
@@ -151,24 +151,24 @@ func TestWhoCameDuringAPauseIsForgottenByAKill(t *testing.T) {
 	})
 }
 
-func TestLostAnnouncements(t *testing.T) {
-	in(t, func(b *bench) {
+func TestLoseAnnouncements_DropsMessagesButDequeuesWaiter(t *testing.T) {
+	onBench(t, func(b *bench) {
 		b.LoseAnnouncements(true)
 		e := b.listen()
-		b.note("w")
+		b.addWaiter("w")
 		if !b.want(quorum.Mine, free()).Waiting {
-			b.Error("nobody waits, though somebody was named")
+			b.Error("Waiting = false, want true: the release has picked a waiter")
 		}
 		e.wants("0s: listening")
 		b.LoseAnnouncements(false)
-		b.note("v")
+		b.addWaiter("v")
 		b.want(quorum.Mine, free())
 		e.wants("0s: listening", "0s: freed v")
 	})
 }
 
-func TestAnnouncementsMayBeAnsweredAtOnce(t *testing.T) {
-	in(t, func(b *bench) {
+func TestAnnouncements_CallbackMayCallNode(t *testing.T) {
+	onBench(t, func(b *bench) {
 		var answers []quorum.Verdict
 		stop := b.Announcements("k", "", func(a quorum.Announcement) {
 			if a.Kind == quorum.Freed {
@@ -178,8 +178,8 @@ func TestAnnouncementsMayBeAnsweredAtOnce(t *testing.T) {
 			}
 		})
 		defer stop()
-		b.note("w")
-		b.note("v")
+		b.addWaiter("w")
+		b.addWaiter("v")
 		b.want(quorum.Mine, free())
 		if want := []quorum.Verdict{quorum.Mine}; !slices.Equal(answers, want) {
 			b.Errorf("verdicts = %v, want %v", answers, want)
@@ -188,35 +188,35 @@ func TestAnnouncementsMayBeAnsweredAtOnce(t *testing.T) {
 	})
 }
 
-func TestWaitersSurviveWhatKeysSurvive(t *testing.T) {
+func TestWaiters_SurviveRestartsAndExpireLikeKeys(t *testing.T) {
 	for name, tc := range map[string]struct {
 		happens func(b *bench)
 		want    bool
 	}{
-		"a restart with memory":     {func(b *bench) { b.Kill(true); b.Restart() }, true},
-		"a restart without memory":  {func(b *bench) { b.Kill(false); b.Restart() }, false},
-		"a flush":                   {func(b *bench) { b.Wipe() }, false},
-		"just less than their life": {func(b *bench) { b.wait(quorum.WaiterTTL - 1) }, true},
-		"their life":                {func(b *bench) { b.wait(quorum.WaiterTTL) }, false},
-		"a step beyond their life":  {func(b *bench) { b.StepClock(quorum.WaiterTTL) }, false},
-		"that, and back":            {func(b *bench) { b.StepClock(quorum.WaiterTTL); b.StepClock(-quorum.WaiterTTL) }, false},
+		"a restart with memory":              {func(b *bench) { b.Kill(true); b.Restart() }, true},
+		"a restart without memory":           {func(b *bench) { b.Kill(false); b.Restart() }, false},
+		"a flush":                            {func(b *bench) { b.Wipe() }, false},
+		"just under WaiterTTL":               {func(b *bench) { b.wait(quorum.WaiterTTL - 1) }, true},
+		"WaiterTTL":                          {func(b *bench) { b.wait(quorum.WaiterTTL) }, false},
+		"a clock step of WaiterTTL":          {func(b *bench) { b.StepClock(quorum.WaiterTTL) }, false},
+		"a clock step of WaiterTTL and back": {func(b *bench) { b.StepClock(quorum.WaiterTTL); b.StepClock(-quorum.WaiterTTL) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			in(t, func(b *bench) {
-				b.note("w")
+			onBench(t, func(b *bench) {
+				b.addWaiter("w")
 				tc.happens(b)
 				b.Put("k", "mine", time.Hour)
 				if got := b.want(quorum.Mine, free()).Waiting; got != tc.want {
-					b.Errorf("somebody waits: %t, want %t", got, tc.want)
+					b.Errorf("Waiting = %t, want %t", got, tc.want)
 				}
 			})
 		})
 	}
 }
 
-// Waiters for keys that nobody releases must not pile up.
-func TestDeadWaitersAreThrownOut(t *testing.T) {
-	in(t, func(b *bench) {
+// The wait queues of keys that are never released must not accumulate.
+func TestWaiters_AreSweptAfterExpiry(t *testing.T) {
+	onBench(t, func(b *bench) {
 		for i := range 10_000 {
 			o := quorum.Op{Kind: quorum.Acquire, Key: fmt.Sprint(i), Value: "v", TTL: time.Second, Waiter: &quorum.Waiter{ID: "w"}}
 			b.Put(o.Key, "other", time.Millisecond)

@@ -8,27 +8,27 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
-// limited is op with a limit d from now.
-func (b *bench) limited(kind quorum.Kind, d time.Duration) quorum.Op {
+// withDeadline returns an operation whose NotAfter is d from now.
+func (b *bench) withDeadline(kind quorum.Kind, d time.Duration) quorum.Op {
 	o := op(kind)
 	o.NotAfter = b.clk.Now().Add(d)
 	return o
 }
 
-func TestLateRequestsObeyTheirLimit(t *testing.T) {
+func TestNotAfter_LateRequestWritesNothing(t *testing.T) {
 	kinds := []quorum.Kind{quorum.Acquire, quorum.Heal}
 	type test struct {
 		hold, notAfter time.Duration
 		want           []string
 	}
-	inEach(t, map[string]test{
+	onBenches(t, map[string]test{
 		"just in time": {3 * time.Second, 3 * time.Second, []string{"k=mine"}},
 		"just late":    {3 * time.Second, 3*time.Second - 1, nil},
 		"very late":    {time.Hour, time.Second, nil},
 	}, func(b *bench, tc test) {
 		for _, kind := range kinds {
 			b.Delay(tc.hold, 0)
-			b.wantLost(b.limited(kind, tc.notAfter))
+			b.wantLost(b.withDeadline(kind, tc.notAfter))
 			b.wait(tc.hold - giveUp)
 			b.wantValues(tc.want...)
 			b.Wipe()
@@ -36,25 +36,27 @@ func TestLateRequestsObeyTheirLimit(t *testing.T) {
 	})
 }
 
-func TestSlackIsTheLatestRoundTripAndTheDriftSince(t *testing.T) {
-	in(t, func(b *bench) {
+// Slack is how long after NotAfter a node may still execute a request, because the client knows the node's clock only
+// approximately.
+func TestSlack_IsLatestRoundTripPlusDrift(t *testing.T) {
+	onBench(t, func(b *bench) {
 		const (
 			roundTrip = 300 * time.Millisecond
-			drift     = time.Second/99 + 1 // of a second ahead, at one percent, rounded up
+			drift     = time.Second/99 + 1 // 1% drift over one second, rounded up
 		)
-		b.wantSlack(drift, b.want(quorum.Mine, b.limited(quorum.Acquire, time.Second)))
+		b.wantSlack(drift, b.want(quorum.Mine, b.withDeadline(quorum.Acquire, time.Second)))
 		b.Delay(100*time.Millisecond, 200*time.Millisecond)
 		b.want(quorum.Mine, op(quorum.Acquire))
-		b.wantSlack(roundTrip+drift, b.want(quorum.Mine, b.limited(quorum.Heal, 700*time.Millisecond)))
-		b.wantSlack(0, b.want(quorum.Mine, b.limited(quorum.Extend, time.Second)))
+		b.wantSlack(roundTrip+drift, b.want(quorum.Mine, b.withDeadline(quorum.Heal, 700*time.Millisecond)))
+		b.wantSlack(0, b.want(quorum.Mine, b.withDeadline(quorum.Extend, time.Second)))
 		b.wantSlack(0, b.want(quorum.Mine, op(quorum.Acquire)))
 		b.Cut()
-		b.wantSlack(roundTrip+drift, b.want(quorum.Failed, b.limited(quorum.Acquire, 700*time.Millisecond)))
+		b.wantSlack(roundTrip+drift, b.want(quorum.Failed, b.withDeadline(quorum.Acquire, 700*time.Millisecond)))
 		b.Restore()
 		b.Delay(0, 0)
-		b.wait(time.Hour) // a sample so old is not used
-		b.wantSlack(drift, b.want(quorum.Mine, b.limited(quorum.Acquire, time.Second)))
-		b.wantSlack(time.Minute/99+1, b.want(quorum.Mine, b.limited(quorum.Acquire, time.Hour)))
+		b.wait(time.Hour) // a clock sample this old is not used
+		b.wantSlack(drift, b.want(quorum.Mine, b.withDeadline(quorum.Acquire, time.Second)))
+		b.wantSlack(time.Minute/99+1, b.want(quorum.Mine, b.withDeadline(quorum.Acquire, time.Hour)))
 	})
 }
 
@@ -65,9 +67,9 @@ func (b *bench) wantSlack(want time.Duration, answer quorum.Answer) {
 	}
 }
 
-// What the asker knows of the node's clock is only as good as a round trip: by so much, and no more,
-// a limit may be missed.
-func TestALimitIsMissedByNoMoreThanTheSlack(t *testing.T) {
+// The client knows the node's clock only to within a round trip. A node may therefore execute a request that long after
+// NotAfter, but no later.
+func TestNotAfter_IsExceededByAtMostSlack(t *testing.T) {
 	for name, tc := range map[string]struct {
 		beyond time.Duration
 		want   []string
@@ -76,11 +78,11 @@ func TestALimitIsMissedByNoMoreThanTheSlack(t *testing.T) {
 		"beyond it":        {100*time.Millisecond + 1, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			in(t, func(b *bench) {
-				b.Delay(100*time.Millisecond, 0) // the node was asked 100ms after the send
+			onBench(t, func(b *bench) {
+				b.Delay(100*time.Millisecond, 0) // the node reads its clock 100ms after the request was sent
 				b.want(quorum.Free, op(quorum.Inspect))
 				b.Delay(2*time.Second+tc.beyond, 0)
-				b.wantLost(b.limited(quorum.Acquire, 2*time.Second))
+				b.wantLost(b.withDeadline(quorum.Acquire, 2*time.Second))
 				b.wait(2 * time.Second)
 				b.wantValues(tc.want...)
 			})
@@ -88,13 +90,13 @@ func TestALimitIsMissedByNoMoreThanTheSlack(t *testing.T) {
 	}
 }
 
-// A node whose clock runs slow within the drift allowance still keeps to the limit and its slack.
-func TestSlackCoversASlowClock(t *testing.T) {
-	in(t, func(b *bench) {
+// A node whose clock runs slow, but within the drift allowance, still executes nothing after NotAfter plus the slack.
+func TestSlack_CoversSlowNodeClock(t *testing.T) {
+	onBench(t, func(b *bench) {
 		b.SetClockRate(1 - clock.DefaultRate)
 		b.want(quorum.Free, op(quorum.Inspect))
 		b.wait(50 * time.Second)
-		o := b.limited(quorum.Acquire, giveUp)
+		o := b.withDeadline(quorum.Acquire, giveUp)
 		b.Pause()
 		slack := b.want(quorum.Failed, o).Slack
 		b.wait(slack + 1)
@@ -103,20 +105,20 @@ func TestSlackCoversASlowClock(t *testing.T) {
 	})
 }
 
-func TestAStepForwardMakesAcquiresLateUntilItIsKnown(t *testing.T) {
-	in(t, func(b *bench) {
+func TestStepClock_ForwardMakesNextAcquireLate(t *testing.T) {
+	onBench(t, func(b *bench) {
 		before := b.want(quorum.Free, op(quorum.Inspect)).NodeTime
 		b.StepClock(time.Minute)
-		if step := b.want(quorum.Late, b.limited(quorum.Acquire, giveUp)).NodeTime - before; step != time.Minute {
+		if step := b.want(quorum.Late, b.withDeadline(quorum.Acquire, giveUp)).NodeTime - before; step != time.Minute {
 			b.Errorf("node time went forward by %v, want 1m", step)
 		}
-		b.want(quorum.Mine, b.limited(quorum.Acquire, giveUp))
+		b.want(quorum.Mine, b.withDeadline(quorum.Acquire, giveUp))
 	})
 }
 
-func TestStepsMoveTheExpiry(t *testing.T) {
+func TestStepClock_MovesKeyExpiry(t *testing.T) {
 	type test struct{ step, want time.Duration }
-	inEach(t, map[string]test{
+	onBenches(t, map[string]test{
 		"forward": {4 * time.Second, ttl - 4*time.Second},
 		"back":    {-8 * time.Second, ttl + 8*time.Second},
 	}, func(b *bench, tc test) {
@@ -132,8 +134,8 @@ func TestStepsMoveTheExpiry(t *testing.T) {
 	})
 }
 
-func TestAStepBackBringsNothingBack(t *testing.T) {
-	in(t, func(b *bench) {
+func TestStepClock_BackwardDoesNotReviveExpiredKey(t *testing.T) {
+	onBench(t, func(b *bench) {
 		b.want(quorum.Mine, op(quorum.Acquire))
 		b.wait(ttl)
 		b.StepClock(-time.Minute)
@@ -141,8 +143,8 @@ func TestAStepBackBringsNothingBack(t *testing.T) {
 	})
 }
 
-func TestClockRateMovesTheExpiry(t *testing.T) {
-	in(t, func(b *bench) {
+func TestSetClockRate_ScalesKeyExpiry(t *testing.T) {
+	onBench(t, func(b *bench) {
 		b.SetClockRate(2)
 		b.want(quorum.Mine, op(quorum.Acquire))
 		b.wait(ttl/2 - 1)

@@ -12,10 +12,10 @@ import (
 )
 
 var batchChecks = checks{
-	"no questions, no answers": func(a *client) {
+	"an empty batch has no answers": func(a *client) {
 		a.ask()
 	},
-	"answers come in the order of the questions, which are carried out in turn": func(a *client) {
+	"operations run and are answered in order": func(a *client) {
 		want := []quorum.Verdict{
 			quorum.Free, quorum.Mine, quorum.Other,
 			quorum.Mine, quorum.Mine, quorum.Free, quorum.Mine, quorum.Other,
@@ -25,8 +25,8 @@ var batchChecks = checks{
 			a.op(quorum.Extend, long), a.op(quorum.Release, 0), a.rival(quorum.Extend, long),
 			a.rival(quorum.Acquire, long), a.op(quorum.Inspect, 0))
 	},
-	"two hundred operations in one go": twoHundred,
-	"a bad operation does not take the others down": func(a *client) {
+	"a batch may have two hundred operations": twoHundred,
+	"an invalid operation does not affect the others": func(a *client) {
 		a.wantEachBad(map[string]quorum.Op{
 			"of unknown kind":                a.op(quorum.Kind(99), long),
 			"of no kind":                     a.op(0, long),
@@ -39,9 +39,9 @@ var batchChecks = checks{
 			"release for a negative time":    a.op(quorum.Release, -time.Second),
 		})
 	},
-	"a key that is no lock does not take the others down": func(a *client) {
+	"a key of the wrong type does not affect the others": func(a *client) {
 		if a.Spoil == nil {
-			a.Skip("this node holds nothing but locks")
+			a.Skip("the fixture has no Spoil function")
 		}
 		a.Spoil(a.key)
 		for _, kind := range []quorum.Kind{quorum.Acquire, quorum.Extend, quorum.Heal, quorum.Release, quorum.Inspect, quorum.HandOver, quorum.Raise} {
@@ -51,7 +51,7 @@ var batchChecks = checks{
 	},
 }
 
-// wantEachBad asks operations that no node can carry out, and that leave the key free.
+// wantEachBad checks that each invalid operation fails alone, and leaves the key free.
 func (a *client) wantEachBad(ops map[string]quorum.Op) {
 	a.Helper()
 	for name, bad := range ops {
@@ -60,7 +60,7 @@ func (a *client) wantEachBad(ops map[string]quorum.Op) {
 	a.wantEntry(nothing)
 }
 
-// wantBadAlone asks a bad operation between two good ones, and returns its failure.
+// wantBadAlone sends an invalid operation between two valid ones, checks that only it fails, and returns its error.
 func (a *client) wantBadAlone(name string, bad quorum.Op) error {
 	a.Helper()
 	before, after := a.twin(name+" before", quorum.Acquire, long), a.twin(name+" after", quorum.Acquire, long)
@@ -68,7 +68,7 @@ func (a *client) wantBadAlone(name string, bad quorum.Op) error {
 	return a.wantVerdicts(name+" between two good ones", want, before, bad, after)[1].Err
 }
 
-// wantPermanent demands an error that says that asking again is useless, and on which node.
+// wantPermanent checks that err is a permanent NodeError that names the node.
 func (a *client) wantPermanent(err error) {
 	a.Helper()
 	if node, is := errors.AsType[*quorum.NodeError](err); !is || !node.Permanent || node.Node != a.Node.Name() {
@@ -76,7 +76,7 @@ func (a *client) wantPermanent(err error) {
 	}
 }
 
-// twoHundred takes a hundred keys and releases every other one, in the same batch.
+// twoHundred acquires a hundred keys and releases every second one, in the same batch.
 func twoHundred(a *client) {
 	batch, want := make([]quorum.Op, 200), slices.Repeat([]quorum.Verdict{quorum.Mine}, 200)
 	for i := range 100 {
@@ -88,7 +88,7 @@ func twoHundred(a *client) {
 	a.wantVerdicts("on a hundred keys", want, batch...)
 }
 
-// oneOfMany lets a hundred values race for one key.
+// oneOfMany races a hundred acquires with different values for one key.
 func oneOfMany(a *client) {
 	ctx, cancel := context.WithTimeout(a.Context(), patience)
 	defer cancel()
@@ -106,7 +106,7 @@ func oneOfMany(a *client) {
 	a.wantOther(value(winner), quorum.Op{Kind: quorum.Inspect, Key: a.key})
 	for i, answer := range answers {
 		if i != winner && (answer.Verdict != quorum.Other || answer.Holder != value(winner)) {
-			a.Errorf("value %d: %v (holder %q, error %v), want to be told that %q won", i, answer.Verdict, answer.Holder, answer.Err, value(winner))
+			a.Errorf("value %d: %v (holder %q, error %v), want other with the holder %q", i, answer.Verdict, answer.Holder, answer.Err, value(winner))
 		}
 	}
 }

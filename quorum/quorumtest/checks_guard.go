@@ -7,9 +7,9 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
-// guardChecks are made on nodes that have forgotten everything, and so were never open.
-var guardChecks = given((*client).forgets, checks{
-	"a node that was not opened grants nothing to those who ask with a guard": func(a *client) {
+// guardChecks cover the restart guard. Each starts on a wiped node, which is therefore in quarantine.
+var guardChecks = given((*client).wipe, checks{
+	"a quarantined node refuses guarded votes": func(a *client) {
 		a.wantClosed(a.op(quorum.Acquire, long))
 		a.store(own(endless))
 		a.wantClosed(a.op(quorum.Acquire, long))
@@ -18,7 +18,7 @@ var guardChecks = given((*client).forgets, checks{
 		a.wantClosed(a.hinted(1000, a.handOver(long)))
 		a.want(quorum.Mine, a.op(quorum.Inspect, 0))
 	},
-	"what is no vote is carried out in quarantine, too": func(a *client) {
+	"extend, raise and release work in quarantine": func(a *client) {
 		a.want(quorum.Free, a.guarded(a.op(quorum.Extend, long)))
 		a.store(own(endless))
 		a.want(quorum.Mine, a.guarded(a.op(quorum.Extend, long)))
@@ -32,13 +32,13 @@ var guardChecks = given((*client).forgets, checks{
 		a.open(quorum.Opening{})
 		a.want(quorum.Free, a.guarded(inspect))
 	},
-	"who asks without a guard is served": func(a *client) {
+	"an unguarded acquire works in quarantine": func(a *client) {
 		a.want(quorum.Mine, a.op(quorum.Acquire, long))
 	},
-	"hello tells the same again, and opens nothing": func(a *client) {
+	"hello is idempotent and does not end the quarantine": func(a *client) {
 		first, again := a.hello(), a.hello()
 		if first.RunID == "" || first.RunID != again.RunID || first.FirstAsked <= 0 || first.FirstAsked != again.FirstAsked {
-			a.Errorf("hello = %+v, then %+v: want one run, born once", first, again)
+			a.Errorf("hello = %+v, then %+v: want the same nonzero RunID and FirstAsked", first, again)
 		}
 		if first.Open || again.Open || first.Opened {
 			a.Errorf("hello = %+v, then %+v: want a node that was never open", first, again)
@@ -53,7 +53,7 @@ var guardChecks = given((*client).forgets, checks{
 		a.want(quorum.Mine, a.guarded(a.op(quorum.Heal, long)))
 		a.want(quorum.Mine, a.guarded(a.handOver(long)))
 		if state := a.hello(); !state.Open || !state.Opened {
-			a.Errorf("an opened node says %+v", state)
+			a.Errorf("hello after open = %+v, want Open and Opened", state)
 		}
 	},
 	"opening a node that is open changes nothing": func(a *client) {
@@ -61,10 +61,10 @@ var guardChecks = given((*client).forgets, checks{
 		state := a.hello()
 		a.want(quorum.Mine, a.opening(state, quorum.Opening{Wait: time.Hour, Floor: 1000}))
 		if after := a.hello(); after.MaxCounter != state.MaxCounter {
-			a.Errorf("the numbers of an open node were raised from %d to %d", state.MaxCounter, after.MaxCounter)
+			a.Errorf("opening an open node changed MaxCounter from %d to %d, want no change", state.MaxCounter, after.MaxCounter)
 		}
 	},
-	"a node that was judged in another run, or born at another time, stays closed": func(a *client) {
+	"open is refused with another RunID or FirstAsked": func(a *client) {
 		state := a.hello()
 		run, born := state, state
 		run.RunID += "0"
@@ -73,7 +73,7 @@ var guardChecks = given((*client).forgets, checks{
 		a.want(quorum.Quarantined, a.opening(born, quorum.Opening{}))
 		a.wantClosed(a.op(quorum.Acquire, long))
 	},
-	"a node stays closed until the wait is over": func(a *client) {
+	"open is refused until its Wait has passed": func(a *client) {
 		a.guard.MaxTTL = 20 * time.Millisecond
 		state := a.hello()
 		a.want(quorum.Quarantined, a.opening(state, quorum.Opening{Wait: time.Hour}))
@@ -81,7 +81,7 @@ var guardChecks = given((*client).forgets, checks{
 		a.pass(30 * time.Millisecond)
 		a.want(quorum.Mine, a.opening(state, quorum.Opening{Wait: 25 * time.Millisecond}))
 	},
-	"a wait that is too short for somebody's leases opens nothing": func(a *client) {
+	"open is refused if its Wait is shorter than MaxTTL": func(a *client) {
 		state := a.hello()
 		a.want(quorum.Quarantined, a.opening(state, quorum.Opening{Wait: time.Nanosecond}))
 	},
@@ -95,7 +95,7 @@ var guardChecks = given((*client).forgets, checks{
 			}
 		}
 	},
-	"a node that forgets is closed, and marked if it was known open": func(a *client) {
+	"a flush quarantines an open node and sets Forgot": func(a *client) {
 		a.open(quorum.Opening{})
 		a.want(quorum.Mine, a.guarded(a.op(quorum.Acquire, long)))
 		before := a.hello()
@@ -103,25 +103,25 @@ var guardChecks = given((*client).forgets, checks{
 		a.Wipe()
 		a.wantClosed(a.op(quorum.Acquire, long))
 		if after := a.hello(); after.Open || after.Opened || !after.Forgot || after.FirstAsked <= before.FirstAsked {
-			a.Errorf("a node that has forgotten says %+v; before it said %+v", after, before)
+			a.Errorf("hello after a flush = %+v, before it %+v; want a new quarantine with Forgot", after, before)
 		}
 		a.open(quorum.Opening{})
 		if state := a.hello(); state.Forgot {
-			a.Errorf("a node that was opened again says %+v", state)
+			a.Errorf("hello after reopening = %+v, want Forgot cleared", state)
 		}
 	},
-	"opening raises all numbers": func(a *client) {
-		a.wantToken(1000, a.hinted(1000, a.op(quorum.Acquire, long))) // kept over the quarantine, as by a snapshot
+	"opening raises every counter to the floor": func(a *client) {
+		a.wantToken(1000, a.hinted(1000, a.op(quorum.Acquire, long))) // a counter from before the quarantine, as if from a snapshot
 		a.want(quorum.Mine, a.op(quorum.Release, 0))
 		a.open(quorum.Opening{Floor: 5000})
 		a.wantToken(5001, a.guarded(a.hinted(1, a.op(quorum.Acquire, long))))
 		other := a.twin("other", quorum.Acquire, long)
 		a.wantToken(5001, a.guarded(a.hinted(1, other)))
 		if top := a.hello().MaxCounter; top < 5001 {
-			a.Errorf("top = %d, and 5001 was given", top)
+			a.Errorf("MaxCounter = %d, want at least the issued token 5001", top)
 		}
 	},
-	"a client of a fleet of another size is refused, and one of another fleet is not": func(a *client) {
+	"another size is refused only within the same fleet": func(a *client) {
 		a.open(quorum.Opening{})
 		guard := *a.guard
 		guard.Size += 2
@@ -136,7 +136,7 @@ var guardChecks = given((*client).forgets, checks{
 			a.Errorf("hello of another fleet = size %d, want %d", size, guard.Size)
 		}
 	},
-	"those who have waited and get keys in one batch have numbers of their own": func(a *client) {
+	"waiters that acquire in one batch get their own tokens": func(a *client) {
 		a.open(quorum.Opening{})
 		last := a.want(quorum.Mine, a.guarded(a.hinted(1000, a.op(quorum.Acquire, long)))).Token
 		var batch []quorum.Op
@@ -147,7 +147,7 @@ var guardChecks = given((*client).forgets, checks{
 		}
 		a.wantTokens([]uint64{last + 100, last + 200, last + 300}, batch...)
 	},
-	"questions about the guard fit into a batch": func(a *client) {
+	"hello can share a batch with other operations": func(a *client) {
 		hello := quorum.Op{Kind: quorum.Hello, Guard: a.guard}
 		waiting := a.guarded(a.hinted(1000, a.rival(quorum.Acquire, long)))
 		waiting.Waiter = &quorum.Waiter{ID: "w"}
@@ -158,14 +158,14 @@ var guardChecks = given((*client).forgets, checks{
 			hello, a.op(quorum.Acquire, long), waiting, a.guarded(a.hinted(1000, a.handOver(long))),
 			a.hinted(2000, a.twin("unguarded", quorum.Acquire, long)), hello, a.op(quorum.Release, 0))
 		if got[4].Token != 2000 {
-			a.Errorf("the grant behind refused ones has the number %d, want its hint, 2000", got[4].Token)
+			a.Errorf("the acquire after the refused ones has token %d, want its hint, 2000", got[4].Token)
 		}
 	},
 })
 
-// badGuardChecks need no node that can forget.
+// badGuardChecks also run on fixtures without a Wipe function.
 var badGuardChecks = checks{
-	"bad questions about the guard fail alone": func(a *client) {
+	"an invalid guard operation does not affect the others": func(a *client) {
 		a.wantEachBad(map[string]quorum.Op{
 			"hello without a guard":   {Kind: quorum.Hello},
 			"hello without a MaxTTL":  {Kind: quorum.Hello, Guard: &quorum.Guard{Size: 3}},
@@ -182,26 +182,26 @@ var badGuardChecks = checks{
 	},
 }
 
-// guarded lets the node refuse the operation while it may have forgotten earlier ones.
+// guarded returns op with the restart guard, so that a quarantined node refuses it.
 func (a *client) guarded(op quorum.Op) quorum.Op {
 	op.Guard = a.guard
 	return op
 }
 
-// wantClosed demands that the node refuses a vote, and writes nothing.
+// wantClosed checks that the node refuses a guarded vote because of its quarantine, and writes nothing.
 func (a *client) wantClosed(op quorum.Op) {
 	a.Helper()
 	before := a.ask(a.op(quorum.Inspect, 0))[0]
 	answer := a.want(quorum.Quarantined, a.guarded(op))
 	if s := answer.Guard; s == nil || s.Open || s.RunID == "" || s.FirstAsked <= 0 || s.FirstAsked > answer.NodeTime {
-		a.Errorf("a closed node says %+v at %v", s, answer.NodeTime)
+		a.Errorf("a quarantined node reports %+v at %v, want a closed state with a RunID and a past FirstAsked", s, answer.NodeTime)
 	}
 	if after := a.ask(a.op(quorum.Inspect, 0))[0]; after.Verdict != before.Verdict || after.Holder != before.Holder {
 		a.Errorf("a refused %v has changed %v %q to %v %q", op.Kind, before.Verdict, before.Holder, after.Verdict, after.Holder)
 	}
 }
 
-// hello asks how the node is guarded.
+// hello returns the node's restart guard state.
 func (a *client) hello() quorum.GuardState {
 	a.Helper()
 	answer := a.want(quorum.Mine, quorum.Op{Kind: quorum.Hello, Guard: a.guard})
@@ -211,16 +211,16 @@ func (a *client) hello() quorum.GuardState {
 	return *answer.Guard
 }
 
-// opening is what opens a node that is in the state.
+// opening returns the operation that ends the quarantine of a node in state s.
 func (a *client) opening(s quorum.GuardState, o quorum.Opening) quorum.Op {
 	o.RunID, o.FirstAsked = s.RunID, s.FirstAsked
 	return quorum.Op{Kind: quorum.Open, Guard: a.guard, Opening: &o}
 }
 
-// open opens the node.
+// open ends the node's quarantine.
 func (a *client) open(o quorum.Opening) {
 	a.Helper()
 	if answer := a.want(quorum.Mine, a.opening(a.hello(), o)); answer.Guard == nil || !answer.Guard.Open {
-		a.Errorf("a node that was opened says %+v", answer.Guard)
+		a.Errorf("open returned the state %+v, want an open node", answer.Guard)
 	}
 }

@@ -7,13 +7,13 @@ import (
 )
 
 var handOverChecks = checks{
-	"the next value is in the place of the old one": granted(own(long), quorum.HandOver, long, foreign(long)),
-	"the key lives for no longer than asked":        granted(own(3*long), quorum.HandOver, long, foreign(long)),
-	"the key lives for no less than asked":          granted(own(time.Minute), quorum.HandOver, 2*long, foreign(2*long)),
-	"a key without a TTL gets one":                  granted(own(endless), quorum.HandOver, long, foreign(long)),
-	"a free key stays free":                         refused(nothing, quorum.HandOver, long),
+	"replaces the value":                     granted(own(long), quorum.HandOver, long, foreign(long)),
+	"shortens the TTL to the requested one":  granted(own(3*long), quorum.HandOver, long, foreign(long)),
+	"lengthens the TTL to the requested one": granted(own(time.Minute), quorum.HandOver, 2*long, foreign(2*long)),
+	"a key without a TTL gets one":           granted(own(endless), quorum.HandOver, long, foreign(long)),
+	"a free key stays free":                  refused(nothing, quorum.HandOver, long),
 
-	"a next value without a TTL keeps none, since that would shorten it": granted(foreign(endless), quorum.HandOver, time.Second, foreign(endless)),
+	"adds no TTL to a persistent key that has the next value": granted(foreign(endless), quorum.HandOver, time.Second, foreign(endless)),
 
 	"the old value is gone": func(a *client) {
 		a.store(own(long))
@@ -24,17 +24,17 @@ var handOverChecks = checks{
 		a.want(quorum.Mine, a.rival(quorum.Release, 0))
 		a.wantEntry(nothing)
 	},
-	"a second time is a vote again, so that a lost reply does no harm": func(a *client) {
+	"is idempotent, so that a lost reply is harmless": func(a *client) {
 		a.store(own(long))
 		a.want(quorum.Mine, a.handOver(long))
 		a.wantGranted(a.handOver(time.Second), foreign(long))
 		a.wantGranted(a.handOver(2*long), foreign(2*long))
 	},
-	"a key of somebody else is left alone": func(a *client) {
+	"does not change another owner's key": func(a *client) {
 		a.store(foreign(long))
 		a.wantRefused(to("third:"+a.theirs, a.handOver(2*long)), foreign(long))
 	},
-	"it can go back and forth": func(a *client) {
+	"can be reversed by another hand-over": func(a *client) {
 		a.store(own(long))
 		for range 3 {
 			a.want(quorum.Mine, a.handOver(long))
@@ -42,7 +42,7 @@ var handOverChecks = checks{
 		}
 		a.want(quorum.Mine, a.op(quorum.Inspect, 0))
 	},
-	"after its time it is late and changes nothing": func(a *client) {
+	"changes nothing after NotAfter": func(a *client) {
 		a.store(own(long))
 		a.want(quorum.Late, a.lateBy(time.Second, a.handOver(2*long)))
 		a.wantEntry(own(long))
@@ -50,7 +50,7 @@ var handOverChecks = checks{
 		a.want(quorum.Late, a.lateBy(time.Second, a.handOver(2*long)))
 		a.wantEntry(foreign(long))
 	},
-	"in time it is carried out, and slack is all that its limit may be missed by": func(a *client) {
+	"exceeds NotAfter by at most the slack": func(a *client) {
 		a.store(own(long))
 		a.wantSlack(a.handOver(long))
 	},
@@ -61,7 +61,7 @@ var handOverChecks = checks{
 			a.wantOther(a.theirs+s, a.twin(name, quorum.Inspect, 0))
 		}
 	},
-	"one that cannot be does not take the others down": func(a *client) {
+	"an invalid hand-over does not affect the others": func(a *client) {
 		a.wantEachBad(map[string]quorum.Op{
 			"from nobody":            by("", a.handOver(long)),
 			"to nobody":              to("", a.handOver(long)),
@@ -72,7 +72,7 @@ var handOverChecks = checks{
 	},
 }
 
-// to returns the hand-over to another value.
+// to returns op with next as the value that it hands over to.
 func to(next string, op quorum.Op) quorum.Op {
 	op.Next = next
 	return op

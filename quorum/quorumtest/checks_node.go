@@ -8,31 +8,31 @@ import (
 )
 
 var nodeChecks = checks{
-	"it has a name, and keeps it": func(a *client) {
+	"Name is nonempty and constant": func(a *client) {
 		name := a.Node.Name()
 		a.wantEntry(nothing)
 		if again := a.Node.Name(); name == "" || again != name {
-			a.Errorf("names = %q, then %q", name, again)
+			a.Errorf("Name() = %q, then %q, want one nonempty name", name, again)
 		}
 	},
-	"a cancelled question fails without effect": func(a *client) {
+	"a canceled request fails without effect": func(a *client) {
 		ctx, cancel := context.WithTimeout(a.Context(), patience)
 		cancel()
 		a.wantNoEffect(ctx)
 	},
-	"a question whose deadline is over fails without effect": func(a *client) {
+	"a request past its deadline fails without effect": func(a *client) {
 		ctx, cancel := context.WithDeadline(a.Context(), time.Now().Add(-time.Second))
 		defer cancel()
 		a.wantNoEffect(ctx)
 	},
-	"closing ends": func(a *client) {
+	"Close returns after use": func(a *client) {
 		a.want(quorum.Mine, a.op(quorum.Acquire, time.Second))
 		a.wantClosing()
 	},
-	"closing without ever asking ends": (*client).wantClosing,
+	"Close returns on an unused node": (*client).wantClosing,
 }
 
-// wantClosing closes the node, which has to end in time and without an error.
+// wantClosing checks that Close returns in time and without an error.
 func (a *client) wantClosing() {
 	a.Helper()
 	closed := make(chan error, 1)
@@ -42,7 +42,7 @@ func (a *client) wantClosing() {
 	}
 }
 
-// wantNoEffect asks with a context that has ended.
+// wantNoEffect checks that requests with a canceled or expired context fail, and write nothing.
 func (a *client) wantNoEffect(ended context.Context) {
 	a.Helper()
 	for i, answer := range a.Node.Ask(ended, []quorum.Op{a.op(quorum.Acquire, long), a.op(quorum.Heal, long)}) {

@@ -103,7 +103,7 @@ var sharedChecks = checks{
 		a.wantReaders(long)
 	},
 	"in quarantine readers are renewed, but none is added": func(a *client) {
-		a.forgets().reads("a", long)
+		a.wipe().reads("a", long)
 		a.wantClosed(a.reader("b", quorum.Acquire, long))
 		a.wantClosed(a.reader("b", quorum.Heal, long))
 		a.want(quorum.Mine, a.guarded(a.reader("a", quorum.Extend, long)))
@@ -136,7 +136,8 @@ func (a *client) leaves(name string) quorum.Op {
 	return op
 }
 
-// Operations that depend on a reservation share a batch with the operation that makes it, so that it cannot expire in between.
+// priorityChecks cover the order of readers and writers. A waiting writer reserves the key for a short time. Operations
+// that depend on a reservation share a batch with the one that makes it, so that it cannot expire in between.
 var priorityChecks = given((*client).listen, map[string]func(*listener){
 	"a waiting writer keeps out only readers that arrive later": func(e *listener) {
 		e.reads("a", long)

@@ -9,7 +9,7 @@ import (
 )
 
 var timeChecks = checks{
-	"a key goes when its TTL is over, and not before": func(a *client) {
+	"a key expires after its TTL and not before": func(a *client) {
 		const ttl = 50 * time.Millisecond
 		sent := a.Clock.Now()
 		a.outlast("", ttl)
@@ -19,7 +19,7 @@ var timeChecks = checks{
 		a.want(quorum.Mine, a.rival(quorum.Acquire, long))
 	},
 	"a key that is extended outlives its first TTL": extendedInTime,
-	"what is left goes down": func(a *client) {
+	"the remaining TTL decreases": func(a *client) {
 		first := a.want(quorum.Mine, a.op(quorum.Acquire, long)).Remaining
 		a.outlast("twin", 20*time.Millisecond)
 		if left := a.want(quorum.Mine, a.op(quorum.Inspect, 0)).Remaining; left > first-15*time.Millisecond {
@@ -27,7 +27,7 @@ var timeChecks = checks{
 		}
 	},
 	"fractions of a millisecond are rounded up": roundingUp,
-	"answers say what time it is on the node": func(a *client) {
+	"answers include the node's time": func(a *client) {
 		const year = 365 * 24 * time.Hour
 		before := a.want(quorum.Free, a.op(quorum.Inspect, 0)).NodeTime
 		if before < 29*year {
@@ -40,8 +40,8 @@ var timeChecks = checks{
 	},
 }
 
-// extendedInTime watches an equal key that is not extended, to know when the first TTL is over. If the
-// machine measurably needed most of the TTL for the requests, the check is repeated with a longer TTL.
+// extendedInTime watches a second key that is not extended, to know when the original TTL has passed. If the requests took
+// more than half of the TTL, the check is repeated with a longer one.
 func extendedInTime(a *client) {
 	for ttl := 50 * time.Millisecond; ttl < patience; ttl *= 4 {
 		key, other := fmt.Sprint("extended ", ttl), fmt.Sprint("left alone ", ttl)
@@ -62,8 +62,8 @@ func extendedInTime(a *client) {
 	a.Errorf("no key could be extended before it ran out")
 }
 
-// roundingUp tries several keys, because a node that lets a millisecond pass between storing the key
-// and looking at it may answer one less; a node that rounds down never gets above the floor.
+// roundingUp tries several keys, because a millisecond may pass between storing a key and reading its TTL. A node that
+// rounds down never reports more than floor.
 func roundingUp(a *client) {
 	const floor, ttl = 200 * time.Millisecond, 200*time.Millisecond + time.Nanosecond
 	for i := range 20 {
@@ -76,15 +76,15 @@ func roundingUp(a *client) {
 }
 
 var limitChecks = checks{
-	"an acquire after its time is late and writes nothing": func(a *client) {
+	"an acquire after NotAfter is late and writes nothing": func(a *client) {
 		a.want(quorum.Late, a.lateBy(time.Second, a.op(quorum.Acquire, long)))
 		a.wantEntry(nothing)
 	},
-	"a heal after its time is late and writes nothing": func(a *client) {
+	"a heal after NotAfter is late and writes nothing": func(a *client) {
 		a.want(quorum.Late, a.lateBy(time.Second, a.op(quorum.Heal, long)))
 		a.wantEntry(nothing)
 	},
-	"a late acquire does not even lengthen": func(a *client) {
+	"a late acquire does not lengthen the TTL": func(a *client) {
 		a.store(own(long))
 		a.want(quorum.Late, a.lateBy(time.Second, a.op(quorum.Acquire, 2*long)))
 		a.want(quorum.Late, a.lateBy(time.Second, a.op(quorum.Heal, 2*long)))
@@ -94,26 +94,26 @@ var limitChecks = checks{
 		a.want(quorum.Mine, a.lateBy(-patience, a.op(quorum.Acquire, long)))
 		a.want(quorum.Mine, a.lateBy(-patience, a.op(quorum.Heal, long)))
 	},
-	"no limit is no limit": func(a *client) {
+	"a zero NotAfter means no deadline": func(a *client) {
 		a.want(quorum.Mine, quorum.Op{Kind: quorum.Acquire, Key: a.key, Value: a.mine, TTL: long, NotAfter: 0})
 	},
-	"the other kinds know no limit": func(a *client) {
+	"inspect, extend and release ignore NotAfter": func(a *client) {
 		a.store(own(long))
 		a.want(quorum.Mine, a.lateBy(time.Second, a.op(quorum.Inspect, 0)))
 		a.want(quorum.Mine, a.lateBy(time.Second, a.op(quorum.Extend, long)))
 		a.want(quorum.Mine, a.lateBy(time.Second, a.op(quorum.Release, 0)))
 	},
-	"an answer after being late is as good as any": func(a *client) {
+	"a timely acquire succeeds after a late one": func(a *client) {
 		a.want(quorum.Late, a.lateBy(time.Second, a.op(quorum.Acquire, long)))
 		a.want(quorum.Mine, a.lateBy(-patience, a.op(quorum.Acquire, long)))
 	},
-	"slack is all that a limit may be missed by": func(a *client) {
+	"NotAfter is exceeded by at most the slack": func(a *client) {
 		a.wantSlack(a.op(quorum.Acquire, long))
 		a.wantSlack(a.op(quorum.Heal, long))
 	},
 }
 
-// wantSlack sends an operation in time, and again when it is later than the slack of the first answer allows.
+// wantSlack sends op in time, and then with a NotAfter that has passed by more than the slack of the first answer.
 func (a *client) wantSlack(op quorum.Op) {
 	a.Helper()
 	slack := a.want(quorum.Mine, a.lateBy(-patience, op)).Slack
@@ -123,7 +123,7 @@ func (a *client) wantSlack(op quorum.Op) {
 	a.want(quorum.Late, a.lateBy(slack+5*clock.Granularity, op))
 }
 
-// lateBy returns op with a limit that is d in the past.
+// lateBy returns op with a NotAfter that is d in the past.
 func (a *client) lateBy(d time.Duration, op quorum.Op) quorum.Op {
 	op.NotAfter = a.Clock.Now().Add(-d)
 	return op

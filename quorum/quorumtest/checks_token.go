@@ -8,9 +8,9 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
-// tokenChecks are made on nodes that have forgotten everything, where small hints say all that is to be known
-// of a number. They count with TTLs of up to longest, unless they wait for counters to be forgotten.
-var tokenChecks = given((*client).forgets, checks{
+// tokenChecks cover fencing tokens. Each starts on a wiped node, so that small hints determine the tokens exactly. Their
+// MaxTTL is longest, except in checks that wait for counters to expire.
+var tokenChecks = given((*client).wipe, checks{
 	"the first grant takes the hint": func(a *client) {
 		a.wantToken(1000, a.hinted(1000, a.op(quorum.Acquire, long)))
 	},
@@ -20,16 +20,16 @@ var tokenChecks = given((*client).forgets, checks{
 			a.want(quorum.Mine, a.op(quorum.Release, 0))
 		}
 	},
-	"a number outlives its lock": func(a *client) {
+	"a counter outlives its lock": func(a *client) {
 		a.wantToken(1000, a.hinted(1000, a.op(quorum.Acquire, 20*time.Millisecond)))
 		a.untilFree(a.op(quorum.Inspect, 0))
 		a.wantToken(1001, a.hinted(1, a.rival(quorum.Acquire, long)))
 	},
-	"a hand-over of what has no number gives it one": func(a *client) {
+	"a hand-over of a key without a token issues one": func(a *client) {
 		a.store(own(endless))
 		a.wantToken(1000, a.hinted(1000, a.handOver(long)))
 	},
-	"a value that is there already keeps its number, so that a lost reply does no harm": func(a *client) {
+	"a repeated acquire or hand-over returns the same token": func(a *client) {
 		for range 2 {
 			a.wantToken(1000, a.hinted(1000, a.op(quorum.Acquire, long)))
 			a.wantToken(1000, a.hinted(5000, a.op(quorum.Acquire, 2*long)))
@@ -40,11 +40,11 @@ var tokenChecks = given((*client).forgets, checks{
 		}
 		a.wantToken(1001, a.hinted(5000, a.rival(quorum.Acquire, long)))
 	},
-	"a value that is there without a number gets one": func(a *client) {
+	"a repeated acquire issues a token if the first did not": func(a *client) {
 		a.wantToken(0, a.op(quorum.Acquire, long))
 		a.wantToken(1000, a.hinted(1000, a.op(quorum.Acquire, long)))
 	},
-	"who is refused gets none, and none is spent": func(a *client) {
+	"a refused operation consumes no token": func(a *client) {
 		a.wantToken(1000, a.hinted(1000, a.rival(quorum.Acquire, long)))
 		a.wantOther(a.theirs, a.hinted(5000, a.op(quorum.Acquire, long)))
 		a.want(quorum.Late, a.lateBy(time.Second, a.hinted(5000, a.rival(quorum.Acquire, long))))
@@ -72,22 +72,22 @@ var tokenChecks = given((*client).forgets, checks{
 		a.wantLeft(a.wantToken(1000, a.raiseTo(1000)), endless)
 		a.wantToken(1000, a.hinted(1, a.op(quorum.Acquire, long)))
 	},
-	"a raise knows no limit, and no TTL": func(a *client) {
+	"a raise ignores NotAfter and TTL": func(a *client) {
 		a.store(own(long))
 		a.wantLeft(a.wantToken(1000, a.lateBy(time.Second, a.raise(1000, a.op(quorum.Raise, 2*long)))), long)
 		a.wantEntry(own(long))
 	},
-	"forgotten numbers never come back": forgottenNumbers,
-	"large numbers are exact": func(a *client) {
-		defer a.Wipe() // other keys would begin there one day
+	"tokens increase after the counter has expired": expiredCounters,
+	"large tokens are exact": func(a *client) {
+		defer a.Wipe() // otherwise this counter would later become the floor for other keys
 		a.want(quorum.Mine, a.op(quorum.Acquire, long))
 		for _, n := range []uint64{1<<31 + 1, 99_999_999_999_999, 1_763_769_600_123_457, quorum.MaxToken - 2, quorum.MaxToken - 1} {
 			a.wantToken(n, a.raiseTo(n))
 			a.wantToken(n, a.hinted(1, a.op(quorum.Acquire, long)))
 		}
 	},
-	"who cannot get a number gets nothing": numbersAtTheEnd,
-	"operations of a batch are numbered in turn": func(a *client) {
+	"an operation fails without effect if tokens are exhausted": exhaustedTokens,
+	"a batch issues tokens in order": func(a *client) {
 		mine, theirs := a.hinted(10, a.op(quorum.Acquire, long)), a.hinted(5, a.rival(quorum.Acquire, long))
 		far := a.hinted(100, a.twin("far", quorum.Acquire, long))
 		far.MaxTTL = time.Millisecond
@@ -95,7 +95,7 @@ var tokenChecks = given((*client).forgets, checks{
 			mine, theirs, a.op(quorum.Release, 0), theirs, far, a.raise(50, a.rival(quorum.Raise, 0)),
 			a.rival(quorum.Release, 0), mine, a.rival(quorum.Release, 0), a.hinted(1, a.handOver(long)), a.op(quorum.Inspect, 0))
 	},
-	"those who wait are numbered like others": func(a *client) {
+	"waiters get tokens like other callers": func(a *client) {
 		known := a.twin("waiting", quorum.Acquire, long)
 		known.Waiter = &quorum.Waiter{ID: "w", Waited: time.Minute}
 		turnedDown := a.hinted(7, a.op(quorum.Acquire, long))
@@ -108,20 +108,20 @@ var tokenChecks = given((*client).forgets, checks{
 	},
 })
 
-// numberedChecks are made on the same nodes, after the client has got the key with the number 1000.
-var numberedChecks = given((*client).holdsNumber, checks{
-	"a hand-over is a grant": func(a *client) {
+// heldTokenChecks start on a wiped node on which the client has acquired the key with the token 1000.
+var heldTokenChecks = given((*client).holdsToken, checks{
+	"a hand-over issues a new token": func(a *client) {
 		a.wantToken(1001, a.hinted(1, a.handOver(long)))
 		a.wantToken(2000, a.hinted(2000, a.rival(quorum.HandOver, long)))
 	},
-	"who asks for none gets none, and none is spent": func(a *client) {
+	"an operation without a hint consumes no token": func(a *client) {
 		a.want(quorum.Mine, a.op(quorum.Release, 0))
 		a.wantToken(0, a.op(quorum.Acquire, long))
 		a.wantToken(0, a.handOver(long))
 		a.want(quorum.Mine, a.rival(quorum.Release, 0))
 		a.wantToken(1001, a.hinted(1, a.op(quorum.Acquire, long)))
 	},
-	"nothing else is numbered": func(a *client) {
+	"extend, inspect, heal and release issue no token": func(a *client) {
 		for _, op := range []quorum.Op{
 			a.op(quorum.Extend, long), a.op(quorum.Inspect, long), a.op(quorum.Heal, long), a.op(quorum.Release, 0), a.op(quorum.Heal, long),
 		} {
@@ -157,9 +157,9 @@ var numberedChecks = given((*client).holdsNumber, checks{
 	},
 })
 
-// badTokenChecks need no node that can forget.
+// badTokenChecks also run on fixtures without a Wipe function.
 var badTokenChecks = checks{
-	"what cannot be asked for does not take the others down": func(a *client) {
+	"an invalid token request does not affect the others": func(a *client) {
 		acquire, raise := a.hinted(1, a.op(quorum.Acquire, long)), a.raiseTo(1)
 		hurried, instant := acquire, raise
 		hurried.MaxTTL, instant.MaxTTL = time.Millisecond/2, 0
@@ -172,32 +172,32 @@ var badTokenChecks = checks{
 	},
 }
 
-// holdsNumber gets the key with the number 1000 from a node that has forgotten everything.
-func (a *client) holdsNumber() *client {
-	a.forgets()
+// holdsToken wipes the node, and acquires the key with the token 1000.
+func (a *client) holdsToken() *client {
+	a.wipe()
 	a.wantToken(1000, a.hinted(1000, a.op(quorum.Acquire, long)))
 	return a
 }
 
-// longest is the MaxTTL of most operations that ask for a number.
+// longest is the MaxTTL of most operations that request a token.
 const longest = 10 * long
 
-// hinted is op with that hint.
+// hinted returns op with a request for a token of at least hint.
 func (a *client) hinted(hint uint64, op quorum.Op) quorum.Op {
 	op.TokenHint, op.MaxTTL = hint, longest
 	return op
 }
 
-// raise is op with that token to raise the counter to.
+// raise returns op with the token to which it raises the counter.
 func (a *client) raise(token uint64, op quorum.Op) quorum.Op {
 	op.Token, op.MaxTTL = token, longest
 	return op
 }
 
-// raiseTo is the client's raise of the counter to that token.
+// raiseTo returns the client's operation that raises the counter to token.
 func (a *client) raiseTo(token uint64) quorum.Op { return a.raise(token, a.op(quorum.Raise, 0)) }
 
-// wantToken asks for one operation and ends the check if it is not granted with that number.
+// wantToken sends one operation, and ends the check unless it is granted with the token want.
 func (a *client) wantToken(want uint64, op quorum.Op) quorum.Answer {
 	a.Helper()
 	answer := a.want(quorum.Mine, op)
@@ -207,7 +207,7 @@ func (a *client) wantToken(want uint64, op quorum.Op) quorum.Answer {
 	return answer
 }
 
-// wantTokens asks for a batch and demands those numbers.
+// wantTokens sends a batch, and checks the token of each answer.
 func (a *client) wantTokens(want []uint64, batch ...quorum.Op) {
 	a.Helper()
 	answers := a.ask(batch...)
@@ -220,12 +220,12 @@ func (a *client) wantTokens(want []uint64, batch ...quorum.Op) {
 	}
 }
 
-// microseconds is the node time of an answer as tokens count it.
+// microseconds returns an answer's node time in the unit of tokens.
 func microseconds(answer quorum.Answer) uint64 { return uint64(answer.NodeTime / time.Microsecond) }
 
-// forgottenNumbers takes a key again and again after ever longer breaks, during some of which its counter is
-// forgotten. The hint is taken once, so that later numbers come from what the node knows.
-func forgottenNumbers(a *client) {
+// expiredCounters acquires a key repeatedly after growing pauses, during some of which its counter expires. Only the first
+// acquire has a high hint, so later tokens depend on what the node remembers.
+func expiredCounters(a *client) {
 	const maxTTL = 10 * time.Millisecond
 	hint, last := uint64(1_000_000), uint64(0)
 	for i := range 20 {
@@ -242,9 +242,9 @@ func forgottenNumbers(a *client) {
 	}
 }
 
-// numbersAtTheEnd brings a counter to the largest number that there is.
-func numbersAtTheEnd(a *client) {
-	defer a.Wipe() // other keys would begin there one day
+// exhaustedTokens raises a counter to the largest valid token.
+func exhaustedTokens(a *client) {
+	defer a.Wipe() // otherwise this counter would later become the floor for other keys
 	a.want(quorum.Mine, a.op(quorum.Acquire, long))
 	a.wantToken(quorum.MaxToken-1, a.raiseTo(quorum.MaxToken-1))
 	a.wantPermanent(a.wantBadAlone("hand-over", a.hinted(1, a.handOver(long))))

@@ -14,11 +14,11 @@ const (
 	patience = 10 * time.Second
 	// long is a TTL that does not expire during a check.
 	long = 5 * time.Minute
-	// endless is the TTL of a key that has none.
+	// endless stands for the TTL of a key that never expires.
 	endless = quorum.NoExpiry
-	// spent is the most of a TTL that may have passed at the end of a check.
+	// spent is how much of a TTL may have elapsed by the end of a check.
 	spent = time.Minute
-	// wholeMillisecond is the most by which a TTL grows if it is rounded up to whole milliseconds.
+	// wholeMillisecond is the most that rounding up to whole milliseconds adds to a TTL.
 	wholeMillisecond = time.Millisecond
 )
 
@@ -65,7 +65,7 @@ func (a *client) twin(suffix string, kind quorum.Kind, ttl time.Duration) quorum
 	return a.on(a.key+suffix).op(kind, ttl)
 }
 
-// handOver is short for the operation of that kind.
+// handOver returns a hand-over from the client's own value to the other value.
 func (a *client) handOver(ttl time.Duration) quorum.Op { return a.op(quorum.HandOver, ttl) }
 
 // by returns op for another value.
@@ -74,7 +74,7 @@ func by(value string, op quorum.Op) quorum.Op {
 	return op
 }
 
-// ask sends a batch, and checks what is true for all answers.
+// ask sends a batch, and checks that it gets one well-formed answer per operation.
 func (a *client) ask(batch ...quorum.Op) []quorum.Answer {
 	a.Helper()
 	ctx, cancel := context.WithTimeout(a.Context(), patience)
@@ -93,28 +93,28 @@ func (a *client) ask(batch ...quorum.Op) []quorum.Answer {
 func (a *client) wellFormed(op quorum.Op, answer quorum.Answer) {
 	a.Helper()
 	if answer.Answered() != (answer.Err == nil) {
-		a.Errorf("%v answered %v with error %v: only a failure has an error, and always", op.Kind, answer.Verdict, answer.Err)
+		a.Errorf("%v answered %v with error %v, want an error if and only if it failed", op.Kind, answer.Verdict, answer.Err)
 	}
 	if answer.Answered() != (answer.NodeTime > 0) {
-		a.Errorf("%v answered %v with node time %v: only an answer has one, and always", op.Kind, answer.Verdict, answer.NodeTime)
+		a.Errorf("%v answered %v with node time %v, want a time if and only if it did not fail", op.Kind, answer.Verdict, answer.NodeTime)
 	}
 	if answer.Remaining < 0 || answer.Slack < 0 {
 		a.Errorf("%v answered remaining %v, slack %v: a negative duration", op.Kind, answer.Remaining, answer.Slack)
 	}
 	if answer.Waiting && answer.Verdict != quorum.Mine && (op.Kind != quorum.Release || answer.Verdict != quorum.Free) {
-		a.Errorf("%v answered %v and that others wait: only mine says so, and free to a release", op.Kind, answer.Verdict)
+		a.Errorf("%v answered %v with Waiting, which is allowed only with mine, or with free for a release", op.Kind, answer.Verdict)
 	}
-	if answer.Token != 0 && (answer.Verdict != quorum.Mine || !numbered(op) || answer.Token >= quorum.MaxToken) {
-		a.Errorf("%v with hint %d answered %v with token %d: only a grant that is to be numbered, and a raise, have one, below 2^53",
+	if answer.Token != 0 && (answer.Verdict != quorum.Mine || !returnsToken(op) || answer.Token >= quorum.MaxToken) {
+		a.Errorf("%v with hint %d answered %v with token %d, want a token only from a granted request or a raise, and below 2^53",
 			op.Kind, op.TokenHint, answer.Verdict, answer.Token)
 	}
 	if answer.Verdict != quorum.Other && answer.Holder != "" {
-		a.Errorf("%v answered %v with holder %q: only other has one", op.Kind, answer.Verdict, answer.Holder)
+		a.Errorf("%v answered %v with holder %q, want a holder only with other", op.Kind, answer.Verdict, answer.Holder)
 	}
 }
 
-// numbered reports whether the operation returns a token if it succeeds.
-func numbered(op quorum.Op) bool { return op.Kind == quorum.Raise || op.WantsToken() }
+// returnsToken reports whether the operation returns a token if it succeeds.
+func returnsToken(op quorum.Op) bool { return op.Kind == quorum.Raise || op.WantsToken() }
 
 // want sends one operation, and ends the check unless the answer has this verdict.
 func (a *client) want(verdict quorum.Verdict, op quorum.Op) quorum.Answer {
@@ -193,8 +193,8 @@ func (a *client) pass(d time.Duration) {
 	<-timer.C()
 }
 
-// forgets lets the node forget everything. It skips the check if the node cannot.
-func (a *client) forgets() *client {
+// wipe removes all of the node's data. It skips the check if the fixture has no Wipe function.
+func (a *client) wipe() *client {
 	a.Helper()
 	if a.Wipe == nil {
 		a.Skip("this node cannot be wiped")

@@ -53,23 +53,23 @@ func outside(t *testing.T, check func(t *testing.T)) {
 	check(t)
 }
 
-// checks maps a sentence that has to be true for every node to the check that proves it.
+// checks maps a rule that every node must follow to the check for it. The rule is the name of the subtest.
 type checks map[string]func(a *client)
 
-// given returns checks that all begin with setUp, and work with its result.
+// given returns checks that each call setUp first, and receive its result.
 func given[T any](setUp func(*client) T, rest map[string]func(T)) checks {
 	all := make(checks)
-	for sentence, check := range rest {
-		all[sentence] = func(a *client) { check(setUp(a)) }
+	for rule, check := range rest {
+		all[rule] = func(a *client) { check(setUp(a)) }
 	}
 	return all
 }
 
-// topics has all checks, by the subtest that contains them.
+// topics groups all checks by the name of their parent subtest.
 var topics = map[string][]checks{
 	"acquire": {acquireChecks}, "extend": {extendChecks}, "heal": {healChecks}, "handover": {handOverChecks},
 	"release": {releaseChecks}, "inspect": {inspectChecks}, "bytes": {byteChecks}, "announcements": {announceChecks},
-	"token": {tokenChecks, numberedChecks, badTokenChecks}, "guard": {guardChecks, badGuardChecks},
+	"token": {tokenChecks, heldTokenChecks, badTokenChecks}, "guard": {guardChecks, badGuardChecks},
 	"time": {timeChecks}, "limit": {limitChecks}, "batch": {batchChecks}, "node": {nodeChecks},
 	"shared": {sharedChecks, priorityChecks},
 }
@@ -92,9 +92,9 @@ func Conformance(t *testing.T, open func(t *testing.T) Fixture, opts ...Option) 
 
 // all runs a group of checks, in a stable order.
 func (r runner) all(t *testing.T, group checks, open func(t *testing.T) Fixture) {
-	for _, sentence := range slices.Sorted(maps.Keys(group)) {
-		t.Run(sentence, func(t *testing.T) {
-			r.run(t, func(t *testing.T) { group[sentence](newClient(t, open(t))) })
+	for _, rule := range slices.Sorted(maps.Keys(group)) {
+		t.Run(rule, func(t *testing.T) {
+			r.run(t, func(t *testing.T) { group[rule](newClient(t, open(t))) })
 		})
 	}
 }

@@ -5,10 +5,10 @@ import (
 	"testing"
 )
 
-func TestServersStartWheneverAnExampleMayRun(t *testing.T) {
+func TestSelectsExample_IsTrueIfRunPatternMayMatchExample(t *testing.T) {
 	t.Chdir(t.TempDir())
 	if !selectsExample("^TestOther$") {
-		t.Error("no servers without source files, although the binary may contain examples")
+		t.Error("selectsExample() = false without source files, want true: the binary may contain examples")
 	}
 	if err := os.WriteFile("a_test.go", []byte("package a\n\nfunc ExampleOpen() {}\n"), 0o600); err != nil {
 		t.Fatal(err)

@@ -1,4 +1,4 @@
 package quorumtest
 
-// LeakFreeTelling is LeakFree with a place for its report.
-var LeakFreeTelling = leakFree
+// LeakFreeWithReport is LeakFree with a writer for its report.
+var LeakFreeWithReport = leakFree

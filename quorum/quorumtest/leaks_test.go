@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
-// A fakeT is a test that may fail without failing the one that watches it.
+// A fakeT records failures and cleanups without failing the real test.
 type fakeT struct {
 	testing.TB
 	cleanups []func()
@@ -24,7 +24,7 @@ func (f *fakeT) Errorf(format string, args ...any) {
 	f.errors = append(f.errors, fmt.Sprintf(format, args...))
 }
 
-// end does what the framework does at the end of a test.
+// end runs the cleanups, as package testing does at the end of a test.
 func (f *fakeT) end() {
 	for _, cleanup := range slices.Backward(f.cleanups) {
 		cleanup()
@@ -33,7 +33,7 @@ func (f *fakeT) end() {
 
 func linger(until chan struct{}) { <-until }
 
-func TestNoLeaks(t *testing.T) {
+func TestNoLeaks_ReportsGoroutinesThatOutliveTest(t *testing.T) {
 	tests := map[string]struct {
 		test func(f *fakeT, until chan struct{})
 		want string
@@ -50,7 +50,7 @@ func TestNoLeaks(t *testing.T) {
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			// In a bubble the check's patience takes no time.
+			// In virtual time, the check's wait for goroutines to exit is instant.
 			synctest.Test(t, func(t *testing.T) {
 				f, until := &fakeT{TB: t}, make(chan struct{})
 				defer close(until)
@@ -71,7 +71,7 @@ func lingerTwice(until chan struct{}) {
 	}
 }
 
-func TestNoLeaksForgivesWhatWasThereBefore(t *testing.T) {
+func TestNoLeaks_IgnoresPreexistingGoroutines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		until := make(chan struct{})
 		lingerTwice(until)
@@ -80,17 +80,17 @@ func TestNoLeaksForgivesWhatWasThereBefore(t *testing.T) {
 		close(until)
 		f.end()
 		if len(f.errors) > 0 {
-			t.Errorf("the check said %q", f.errors)
+			t.Errorf("NoLeaks reported %q, want nothing", f.errors)
 		}
 	})
 }
 
-// A fakeM is a package's tests.
+// A fakeM stands in for testing.M.
 type fakeM func() int
 
 func (f fakeM) Run() int { return f() }
 
-func TestLeakFree(t *testing.T) {
+func TestLeakFree_FailsPassingRunThatLeaksGoroutines(t *testing.T) {
 	tests := map[string]struct {
 		run  func(until chan struct{}) int
 		code int
@@ -109,7 +109,7 @@ func TestLeakFree(t *testing.T) {
 				until := make(chan struct{})
 				defer close(until)
 				var report strings.Builder
-				code := quorumtest.LeakFreeTelling(fakeM(func() int { return tc.run(until) }), &report)
+				code := quorumtest.LeakFreeWithReport(fakeM(func() int { return tc.run(until) }), &report)
 				if got := report.String(); code != tc.code || (got == "") != (tc.want == "") || !strings.Contains(got, tc.want) {
 					t.Errorf("exit code %d, want %d; it said %q, want %q in it", code, tc.code, got, tc.want)
 				}

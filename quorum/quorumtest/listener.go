@@ -46,8 +46,8 @@ func (e *listener) wants(kind quorum.AnnouncementKind, waiter string) {
 	}
 }
 
-// wantsSilence checks that there was no further announcement about the key, which has to be free: it causes one itself,
-// and that has to be the next, since announcements arrive in order.
+// wantsSilence checks that no further announcement about the key is pending. The key must be free. Announcements arrive in
+// order, so it causes a marker announcement, which must be the next one.
 func (e *listener) wantsSilence() {
 	e.Helper()
 	const mark = "mark"
@@ -57,14 +57,14 @@ func (e *listener) wantsSilence() {
 	e.wants(quorum.Freed, mark)
 }
 
-// wantsNamed sends a release that has to name this waiter.
+// wantsNamed sends a release that must wake this waiter.
 func (e *listener) wantsNamed(waiter string, release quorum.Op) {
 	e.Helper()
 	e.wantWaiting(true, release)
 	e.wants(quorum.Freed, waiter)
 }
 
-// wantsInTurn lets the rival hold and release the key once for each of the waiters, who have to be named in this order.
+// wantsInTurn acquires and releases the key as the rival once per waiter. The releases must wake the waiters in this order.
 func (e *listener) wantsInTurn(waiters ...string) {
 	e.Helper()
 	for _, waiter := range waiters {
@@ -80,7 +80,8 @@ func (e *listener) wantsNobody(release quorum.Op) {
 	e.wantsSilence()
 }
 
-// hold stores the rival's value, and lets others wait for the key: the last for a minute, each before it for one more.
+// hold stores the rival's value and queues the waiters. The last has waited one minute, and each earlier one a minute
+// longer.
 func (a *client) hold(waiters ...string) {
 	a.Helper()
 	a.store(foreign(long))
@@ -89,7 +90,7 @@ func (a *client) hold(waiters ...string) {
 	}
 }
 
-// free returns the rival's release, which is announced. self is the next waiter on its side, or "".
+// free returns the rival's announced release. self is a waiter in the rival's process that the release queues, or "".
 func (a *client) free(self string) quorum.Op {
 	op := quorum.Op{Kind: quorum.Release, Key: a.key, Value: a.theirs, Announce: true}
 	if self != "" {

@@ -7,5 +7,5 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
-// Whatever the tests of this package start, they end.
+// TestMain fails the run if a test leaks a goroutine.
 func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(m)) }

@@ -8,11 +8,11 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
-// Skipf and Fatal end a fake test by a panic that names the way out.
+// Skipf and Fatal stop a fake test with a panic that says whether it was skipped or failed.
 func (f *fakeT) Skipf(format string, args ...any) { panic("skipped: " + fmt.Sprintf(format, args...)) }
 func (f *fakeT) Fatal(args ...any)                { panic("failed: " + fmt.Sprint(args...)) }
 
-func TestWithoutRedisTestsAreSkippedButFailInCI(t *testing.T) {
+func TestRedisServer_MissingBinarySkipsLocallyButFailsInCI(t *testing.T) {
 	for ci, want := range map[string]string{"": "skipped: ", "false": "skipped: ", "true": "failed: "} {
 		t.Run("CI="+ci, func(t *testing.T) {
 			t.Setenv("PATH", t.TempDir())
@@ -27,7 +27,7 @@ func TestWithoutRedisTestsAreSkippedButFailInCI(t *testing.T) {
 	}
 }
 
-func TestServersLiveAsLongAsTheTest(t *testing.T) {
+func TestFleet_StopsServersWhenTestEnds(t *testing.T) {
 	quorumtest.NoLeaks(t)
 	f := &fakeT{TB: t}
 	defer func() {

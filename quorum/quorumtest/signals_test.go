@@ -8,11 +8,11 @@ import (
 	"testing"
 )
 
-// ignoring is set for a test process that ignores hangups.
+// ignoring is the environment variable that marks the test process that was started with SIGHUP ignored.
 const ignoring = "QUORUMTEST_IGNORES_HANGUPS"
 
-// Tests may start shells that trap signals, also under nohup.
-func TestChildrenHeedSignals(t *testing.T) {
+// A shell cannot trap a signal that it inherits as ignored. Shells that tests start must be able to, even under nohup.
+func TestChildProcess_CanTrapSIGHUPUnderNohup(t *testing.T) {
 	if os.Getenv(ignoring) == "" {
 		again := exec.Command("sh", "-c", `trap '' HUP; exec "$0" -test.run="$1"`, os.Args[0], "^"+t.Name()+"$")
 		again.Env = append(os.Environ(), ignoring+"=1")

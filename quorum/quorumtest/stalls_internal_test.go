@@ -14,14 +14,14 @@ type failureRecorder struct {
 func (r *failureRecorder) Error(...any) { r.failed = true }
 func (r *failureRecorder) Failed() bool { return r.failed }
 
-func TestStallWatch_RepeatsOnlyAfterAStall(t *testing.T) {
+func TestStallWatch_RepeatsTrialOnlyIfStallExplainsFailure(t *testing.T) {
 	const (
 		maxRepeats = 2
 		// brief is a stall that the test causes, and endless is one that even a busy machine never has.
 		brief, endless = 20 * time.Millisecond, time.Hour
 	)
 	for name, tc := range map[string]struct {
-		// misses holds, for each run, the stalls that would explain its misses.
+		// misses lists the timing failures of each run. Each is given as the length of a stall that would explain it.
 		misses        [][]time.Duration
 		alreadyFailed bool
 		wantRuns      int

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/termmodel"
 )
 
@@ -17,7 +17,7 @@ const (
 	switchover = termmodel.Promote | termmodel.Demote
 )
 
-func TestRules(t *testing.T) {
+func TestRules_KeepMutualExclusionInSmallModels(t *testing.T) {
 	holdIn(t, []termmodel.World{
 		{Replicas: 1, Batches: 2, Faults: 1, Kinds: all},
 		{Replicas: 1, Batches: 2, Faults: 2, Kinds: switchover},
@@ -25,8 +25,8 @@ func TestRules(t *testing.T) {
 	})
 }
 
-func TestProveRules(t *testing.T) {
-	if os.Getenv("REDLOCK_PROVE") == "" || testing.Short() {
+func TestProveRules_KeepMutualExclusionInLargeModels(t *testing.T) {
+	if !testkit.FullRun() || testing.Short() {
 		holdIn(t, []termmodel.World{
 			{Replicas: 1, Batches: 2, Faults: 3, Kinds: all},
 			{Replicas: 2, Batches: 2, Faults: 2, Kinds: switchover},
@@ -43,7 +43,8 @@ func TestProveRules(t *testing.T) {
 	})
 }
 
-// holdIn fails if a world has two holders, or lacks an event that its size allows.
+// holdIn explores each world. It fails if some schedule has two lock holders, or if an event that the world is large enough
+// for never occurs.
 func holdIn(t *testing.T, worlds []termmodel.World) {
 	for _, w := range worlds {
 		t.Run(fmt.Sprintf("%d replicas, %d batches, %d faults", w.Replicas, w.Batches, w.Faults), func(t *testing.T) {
@@ -64,14 +65,14 @@ func holdIn(t *testing.T, worlds []termmodel.World) {
 				{"a grant after a replica has joined an heir", termmodel.GrantAfterRejoin, w.Replicas == 1 && w.Faults >= 2},
 			} {
 				if e.want && report.Seen[e.event] == 0 {
-					t.Errorf("no schedule has %s, so the world shows too little", e.name)
+					t.Errorf("no schedule has %s, so the model misses a case", e.name)
 				}
 			}
 		})
 	}
 }
 
-// explore runs the world and logs how large it was.
+// explore explores the world, and logs the number of states.
 func explore(t *testing.T, w termmodel.World) termmodel.Report {
 	t.Helper()
 	start := time.Now()
@@ -83,7 +84,7 @@ func explore(t *testing.T, w termmodel.World) termmodel.Report {
 	return report
 }
 
-func TestExploreRejectsInvalidWorlds(t *testing.T) {
+func TestExplore_RejectsInvalidWorlds(t *testing.T) {
 	for want, w := range map[string]termmodel.World{
 		"Replicas is 0":  {},
 		"Replicas is 4":  {Replicas: 4},
@@ -98,7 +99,7 @@ func TestExploreRejectsInvalidWorlds(t *testing.T) {
 	}
 }
 
-func TestExploreStopsWhenCanceled(t *testing.T) {
+func TestExplore_StopsWhenCanceled(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := termmodel.Explore(ctx, termmodel.World{Replicas: 1}); !errors.Is(err, context.Canceled) {

@@ -6,8 +6,9 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/termmodel"
 )
 
-// Without any one rule there is a schedule with two holders; -v prints it. TestProveRules covers these worlds with all rules.
-func TestEachRuleIsNeeded(t *testing.T) {
+// With any one rule switched off, some schedule has two lock holders; -v prints it. The tests in explore_test.go cover the
+// same worlds with all rules on.
+func TestFlaws_EachBreaksMutualExclusion(t *testing.T) {
 	const (
 		promote = termmodel.Promote
 		demote  = termmodel.Demote

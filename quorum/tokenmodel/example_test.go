@@ -7,8 +7,8 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/tokenmodel"
 )
 
-// The obvious way to number leases: each node counts, and the largest counter of a majority is the token.
-// Two holders get the same one, and no clock is to blame.
+// In the obvious design for fencing tokens, each node has a counter, and the token is the largest counter of a majority.
+// The model shows that two holders can then get the same token, even with perfect clocks.
 func ExampleExplore() {
 	world := tokenmodel.World{Nodes: 3, Clients: 2, Ceiling: 2}
 	world.Flaws.NoWriteBack = true

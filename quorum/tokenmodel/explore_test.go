@@ -1,21 +1,21 @@
 package tokenmodel_test
 
 import (
-	"os"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/tokenmodel"
 )
 
-// The surroundings in which the protocol promises something.
+// The two sets of assumptions under which the protocol guarantees an order of tokens.
 var (
 	noClocks   = tokenmodel.World{HandOver: true, Order: tokenmodel.BeginOrder}
 	withClocks = tokenmodel.World{HandOver: true, Order: tokenmodel.ReturnOrder, Clocks: true}
 )
 
-// sized returns the world with so many nodes and clients.
+// sized returns w with the given numbers of nodes and clients.
 func sized(w tokenmodel.World, nodes, clients int) tokenmodel.World {
 	w.Nodes, w.Clients = nodes, clients
 	return w
@@ -36,8 +36,8 @@ func upTo(w tokenmodel.World, ceiling int) tokenmodel.World {
 	return w
 }
 
-// The protocol as designed keeps its promises in every state.
-func TestProtocol(t *testing.T) {
+// The protocol as designed issues unique, increasing tokens in every reachable state.
+func TestProtocol_IssuesIncreasingTokensInSmallModels(t *testing.T) {
 	skipUnderRace(t)
 	holdsIn(t, map[string]tokenmodel.World{
 		"no clocks, up to token 3": upTo(sized(noClocks, 3, 2), 3),
@@ -53,11 +53,9 @@ func TestProtocol(t *testing.T) {
 	})
 }
 
-// The same in worlds that take minutes.
-func TestProveProtocol(t *testing.T) {
-	if os.Getenv("REDLOCK_PROVE") == "" {
-		t.Skip("takes minutes: set REDLOCK_PROVE=1, or make model")
-	}
+// These larger worlds take minutes to explore; make model runs them.
+func TestProveProtocol_IssuesIncreasingTokensInLargeModels(t *testing.T) {
+	testkit.SkipUnlessFullRun(t)
 	skipUnderRace(t)
 	holdsIn(t, map[string]tokenmodel.World{
 		"no clocks, up to token 4":        upTo(sized(noClocks, 3, 2), 4),
@@ -71,7 +69,7 @@ func TestProveProtocol(t *testing.T) {
 	})
 }
 
-// holdsIn explores each world, and fails where a promise breaks or something to be met was not.
+// holdsIn explores each world. It fails if a guarantee is violated, or if an expected event never occurs.
 func holdsIn(t *testing.T, worlds map[string]tokenmodel.World) {
 	for name, w := range worlds {
 		t.Run(name, func(t *testing.T) {
@@ -81,14 +79,14 @@ func holdsIn(t *testing.T, worlds map[string]tokenmodel.World) {
 			}
 			for _, event := range expected(w) {
 				if report.Seen[event] == 0 {
-					t.Errorf("%+v never met the event %q, so it shows too little", w, event)
+					t.Errorf("the event %[2]q never occurred in %+[1]v, so the model misses a case", w, event)
 				}
 			}
 		})
 	}
 }
 
-// expected returns what a world should meet, or a fault of the model could pass as a success.
+// expected returns the events that must occur in a world. Without this check, a model that explores too little would pass.
 func expected(w tokenmodel.World) []tokenmodel.Event {
 	events := []tokenmodel.Event{tokenmodel.Duplicate, tokenmodel.Expired, tokenmodel.Disused}
 	if w.Nodes >= 3 {
@@ -103,7 +101,7 @@ func expected(w tokenmodel.World) []tokenmodel.Event {
 	return events
 }
 
-// explore runs the world and logs how large it was.
+// explore explores the world, and logs the number of states.
 func explore(t *testing.T, w tokenmodel.World) tokenmodel.Report {
 	t.Helper()
 	start := time.Now()
@@ -119,18 +117,18 @@ func explore(t *testing.T, w tokenmodel.World) tokenmodel.Report {
 func skipUnderRace(t *testing.T) {
 	t.Helper()
 	if raceEnabled {
-		t.Skip("one goroutine does all of it, and the race detector makes that ten times as slow")
+		t.Skip("the exploration is single-threaded, and ten times slower with the race detector")
 	}
 }
 
-func TestWorldIsValidated(t *testing.T) {
+func TestExplore_RejectsInvalidWorlds(t *testing.T) {
 	tests := map[string]struct {
 		world tokenmodel.World
 		want  []string // parts of the error
 	}{
 		"nothing set":     {tokenmodel.World{}, []string{"Nodes 0 is not within 1 to 5", "Clients 0 is not within 1 to 3"}},
 		"too much of all": {tokenmodel.World{Nodes: 6, Clients: 4, Forgets: 3, Ceiling: 31}, []string{"Nodes 6", "Clients 4", "Forgets 3", "Ceiling 31"}},
-		"lean without a reason": {
+		"lean with an incompatible flaw": {
 			tokenmodel.World{Nodes: 3, Clients: 2, Lean: true, Flaws: tokenmodel.Flaws{NoWriteBack: true}},
 			[]string{"a lean world does not fit"},
 		},

@@ -12,7 +12,7 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
-// What is not the protocol as designed. BeginOrder is the weaker promise, so to break that says more.
+// The base worlds for the flawed variants. They check BeginOrder, the weaker guarantee, so a violation is more significant.
 var (
 	clocks  = tokenmodel.World{Nodes: 3, Clients: 2, Clocks: true, Ceiling: 2}
 	anytime = tokenmodel.World{Nodes: 3, Clients: 2, Ceiling: 2}
@@ -24,7 +24,7 @@ func flawed(w tokenmodel.World, f tokenmodel.Flaws) tokenmodel.World {
 }
 
 var variants = map[string]tokenmodel.World{
-	// Refuted designs.
+	// Designs that omit or change one rule.
 	"no write-back":                       flawed(anytime, tokenmodel.Flaws{NoWriteBack: true}),
 	"write-back to any majority":          flawed(anytime, tokenmodel.Flaws{RaiseAnywhere: true}),
 	"a larger counter counts":             flawed(upTo(anytime, 3), tokenmodel.Flaws{AcceptLarger: true}),
@@ -35,19 +35,20 @@ var variants = map[string]tokenmodel.World{
 	"rejoin without floor":                flawed(forgetting(clocks, 1), tokenmodel.Flaws{NoFloor: true}),
 	"floor lost":                          flawed(clocks, tokenmodel.Flaws{LoseFloor: true}),
 
-	// The protocol as designed, where it promises less.
+	// The protocol as designed, checked for guarantees that it does not give.
 	"a node forgets without clocks":   forgetting(anytime, 1),
 	"order of returns without clocks": {Nodes: 3, Clients: 2, Ceiling: 2, Order: tokenmodel.ReturnOrder},
 }
 
-// Each rule is needed. The traces are kept as files, to be read; none is shorter.
-func TestFlaws(t *testing.T) {
+// Every variant violates a guarantee, so each rule is needed. The shortest counterexamples are kept as golden files for
+// readers.
+func TestFlaws_EachViolatesTokenGuarantee(t *testing.T) {
 	skipUnderRace(t)
 	for name, w := range variants {
 		t.Run(name, func(t *testing.T) {
 			report := explore(t, w)
 			if report.Violation == nil {
-				t.Fatalf("%+v keeps its promises, so the exploration is blind to something", w)
+				t.Fatalf("%+v has no violation, so the exploration misses a case", w)
 			}
 			t.Logf("\n%v", report.Violation)
 			compare(t, name, report.Violation.String()+"\n")
@@ -73,17 +74,17 @@ func compare(t *testing.T, name, got string) {
 	}
 }
 
-// What Lean leaves out must not be what breaks a variant.
-func TestLeanFindsFlawsToo(t *testing.T) {
+// A Lean world skips some interleavings. It must still find the violation in each variant that it supports.
+func TestLean_StillFindsViolations(t *testing.T) {
 	skipUnderRace(t)
 	for name, w := range variants {
 		if f := w.Flaws; f.NoWriteBack || f.RaiseAnywhere || f.AcceptLarger || f.CountExpired {
-			continue // does not fit
+			continue // Lean does not support these flaws
 		}
 		t.Run(name, func(t *testing.T) {
 			w.Lean, w.Ceiling = true, 0
 			if report := explore(t, w); report.Violation == nil {
-				t.Errorf("%+v keeps its promises, so Lean leaves out too much", w)
+				t.Errorf("%+v has no violation, so Lean skips too much", w)
 			}
 		})
 	}

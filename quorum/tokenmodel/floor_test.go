@@ -2,36 +2,36 @@ package tokenmodel_test
 
 import "testing"
 
-// The model takes it that a counter's value is in its node's floor before the counter expires. That is
-// checked here, apart, on one node, one lock and the traffic of all others, whose clock may do anything.
+// The model assumes that a node's floor covers a counter before that counter expires. This file checks the assumption
+// separately, for one node and one lock, with arbitrary traffic on other locks and arbitrary clock steps.
 //
-// Time is in units of half a tmax, so that a use lies at the beginning of a period or in its midst.
+// Time is in units of half a tmax, so a counter is used either at the start of a period or in the middle.
 const (
 	tmax     = 2
 	lastTime = 11
 	topToken = 4
 )
 
-// A keeper is what a node keeps to number the leases of one lock.
-type keeper struct {
+// A counterState is what a node stores to issue one lock's fencing tokens.
+type counterState struct {
 	now     int
-	period  int // when cur and prev were last looked at
+	period  int // the period in which cur and prev were last rotated
 	cur     int // the largest token stored in that period
-	prev    int // and in the one before
-	floor   int // and earlier
-	counter int // of the lock
-	expires int // when that is dropped
-	last    int // the largest token that the lock ever had here; the node does not know it
+	prev    int // the largest token stored in the period before
+	floor   int // the largest token stored in all earlier periods
+	counter int // the lock's counter
+	expires int // when the counter expires
+	last    int // the largest token ever issued for the lock; only the test knows it
 }
 
-// A rotation is the rule by which floors rotate, or one like it.
+// A rotation is the rule for rotating cur, prev and floor, or a flawed variant of it.
 type rotation struct {
-	life    int  // of a counter after its last use
-	anyNext bool // each change of period counts as one to the next
+	life    int  // how long a counter lives after its last use
+	anyNext bool // flaw: treat any change of period as a step to the next period
 }
 
-// look turns the floor to the present period.
-func (r rotation) look(k *keeper) {
+// rotate brings cur, prev and floor up to the current period.
+func (r rotation) rotate(k *counterState) {
 	switch now := k.now / tmax; {
 	case now == k.period:
 	case now == k.period+1 || r.anyNext:
@@ -41,9 +41,9 @@ func (r rotation) look(k *keeper) {
 	}
 }
 
-// votes returns the keeper after a vote that takes the token, and whether the node would give that.
-func (r rotation) votes(k keeper, token int) (keeper, bool) {
-	r.look(&k)
+// votes returns the state after a vote with the given token, and whether the node would issue that token.
+func (r rotation) votes(k counterState, token int) (counterState, bool) {
+	r.rotate(&k)
 	least := k.floor
 	if k.now < k.expires {
 		least = max(least, k.counter)
@@ -55,27 +55,27 @@ func (r rotation) votes(k keeper, token int) (keeper, bool) {
 	return k, true
 }
 
-// otherStores returns the keeper after a vote for another lock.
-func (r rotation) otherStores(k keeper, token int) keeper {
-	r.look(&k)
+// otherStores returns the state after a vote for another lock.
+func (r rotation) otherStores(k counterState, token int) counterState {
+	r.rotate(&k)
 	k.cur = max(k.cur, token)
 	return k
 }
 
-// lowest explores all that can happen, and returns the smallest difference between a token and the largest
-// before it, and how many states there are.
+// lowest explores every reachable state. It returns the smallest difference between a token and the largest earlier token,
+// and the number of states.
 func (r rotation) lowest() (least, states int) {
 	least = topToken
-	seen := map[keeper]bool{{}: true}
-	for queue := []keeper{{}}; len(queue) > 0; queue = queue[1:] {
+	seen := map[counterState]bool{{}: true}
+	for queue := []counterState{{}}; len(queue) > 0; queue = queue[1:] {
 		k := queue[0]
-		reach := func(next keeper) {
+		reach := func(next counterState) {
 			if !seen[next] {
 				seen[next] = true
 				queue = append(queue, next)
 			}
 		}
-		for now := range lastTime + 1 { // also backwards
+		for now := range lastTime + 1 { // the clock may also step back
 			later := k
 			later.now = now
 			reach(later)
@@ -92,11 +92,11 @@ func (r rotation) lowest() (least, states int) {
 	return least, len(seen)
 }
 
-func TestFloorOutlivesCounters(t *testing.T) {
+func TestFloor_CoversCountersBeforeTheyExpire(t *testing.T) {
 	skipUnderRace(t)
 	tests := map[string]struct {
 		rule rotation
-		want bool // tokens of one lock only rise
+		want bool // whether the lock's tokens always increase
 	}{
 		"as designed":                         {rotation{life: 2 * tmax}, true},
 		"counters live too short":             {rotation{life: 2*tmax - 1}, false},

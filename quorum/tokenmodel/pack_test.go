@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// A walk leads through some thousand states of the world, at random.
+// walk visits about a thousand states of the world on random paths.
 func walk(t *testing.T, w *World, visit func(s *state)) {
 	t.Helper()
 	if err := w.validate(); err != nil {
@@ -32,7 +32,7 @@ func walk(t *testing.T, w *World, visit func(s *state)) {
 	}
 }
 
-// renumbered returns the state with nodes and clients numbered in another way.
+// renumbered returns the state with its nodes and clients randomly permuted.
 func (s *state) renumbered(w *World, r *rand.Rand) state {
 	next := state{last: s.last, forgot: s.forgot}
 	clients, nodes := r.Perm(w.Clients), r.Perm(w.Nodes)
@@ -51,7 +51,7 @@ func (s *state) renumbered(w *World, r *rand.Rand) state {
 	return next
 }
 
-// outcomes returns what can come of the state.
+// outcomes returns the state's successors in canonical form.
 func (s *state) outcomes(w *World) []packed {
 	all := make(map[packed]bool)
 	w.expand(s, func(_ step, to *state) {
@@ -69,27 +69,27 @@ var walked = map[string]World{
 	"a ceiling":      {Nodes: 4, Clients: 3, Ceiling: 4},
 }
 
-// To explore one state in place of all that differ in numbering is sound only if they have one standard
-// form, and what can come of them is the same.
-func TestNumberingDoesNotMatter(t *testing.T) {
+// The explorer treats states that differ only in the numbering of nodes and clients as one. That is sound only if they have
+// the same canonical form and the same successors.
+func TestPack_IsInvariantUnderRenumbering(t *testing.T) {
 	for name, w := range walked {
 		t.Run(name, func(t *testing.T) {
 			r := rand.New(rand.NewPCG(3, 4))
 			walk(t, &w, func(s *state) {
 				other := s.renumbered(&w, r)
 				if s.pack(&w) != other.pack(&w) {
-					t.Fatalf("two standard forms of\n%+v\n%+v", *s, other)
+					t.Fatalf("equivalent states have different canonical forms:\n%+v\n%+v", *s, other)
 				}
 				if !slices.Equal(s.outcomes(&w), other.outcomes(&w)) {
-					t.Fatalf("not the same can come of\n%+v\n%+v", *s, other)
+					t.Fatalf("equivalent states have different successors:\n%+v\n%+v", *s, other)
 				}
 			})
 		})
 	}
 }
 
-// Nothing may get lost on the way into the frontier and back.
-func TestPacking(t *testing.T) {
+// The search queue stores packed states, so packing and unpacking must lose nothing.
+func TestPack_RoundTrips(t *testing.T) {
 	for name, w := range walked {
 		t.Run(name, func(t *testing.T) {
 			walk(t, &w, func(s *state) {

@@ -19,41 +19,43 @@ const (
 
 var drift = clock.Drift{Rate: rate}
 
-// epoch is what the node's clock shows when the client's shows 0.
+// epoch is the node's clock reading when the client's clock reads 0.
 const epoch = 1_763_769_600 * time.Second
 
-// look is a sample with a round trip of 2 ms, in the middle of which the node is ahead by so much.
-func look(at, ahead time.Duration) nodeclock.Sample {
+// sampleAt returns a clock sample with a round trip of 2ms, in the middle of which the node's clock is ahead by ahead.
+func sampleAt(at, ahead time.Duration) nodeclock.Sample {
 	return nodeclock.Sample{
 		Sent: clock.Instant(at), Received: clock.Instant(at + 2*ms), Node: epoch + at + ms + ahead,
 	}
 }
 
-// granted takes in a sample that is also a vote.
+// granted records a sample that came with a vote for a lock, and returns the vote's promise.
 func granted(c *nodeclock.Clock, s nodeclock.Sample) nodeclock.Promise {
 	c.Learn(s)
 	v, _ := c.Promise(s.Sent, s.Node, drift.Deadline(s.Sent, life))
 	return v
 }
 
-func TestPromisesLoseWhatTheClockGains(t *testing.T) {
+// A promise is the time until which a node keeps a key. If the node's clock runs ahead by more than the drift allowance,
+// the key expires early, and the promise shrinks accordingly.
+func TestLost_GrowsWhenNodeClockRunsAhead(t *testing.T) {
 	tests := map[string]struct {
 		later []nodeclock.Sample
 		want  time.Duration
 	}{
-		"nothing later":                       {nil, 0},
-		"a clock that is right":               {[]nodeclock.Sample{look(time.Second, 0)}, 0},
-		"one that is slow":                    {[]nodeclock.Sample{look(time.Second, -50*ms)}, 0},
-		"one that is as fast as was allowed":  {[]nodeclock.Sample{look(time.Second, 10*ms)}, 0},
-		"a step of three seconds":             {[]nodeclock.Sample{look(time.Second, 3*time.Second)}, 3*time.Second*99/100 - 10*ms},
-		"a step back does not bring it back":  {[]nodeclock.Sample{look(time.Second, 3*time.Second), look(2*time.Second, 0)}, 3*time.Second*99/100 - 10*ms},
-		"two steps":                           {[]nodeclock.Sample{look(time.Second, time.Second), look(2*time.Second, 3*time.Second)}, 3*time.Second*99/100 - 20*ms},
-		"two percent fast, over three second": {[]nodeclock.Sample{look(time.Second, 20*ms), look(2*time.Second, 40*ms), look(3*time.Second, 60*ms)}, 60*ms*99/100 - 30*ms},
+		"no later sample":                    {nil, 0},
+		"an accurate clock":                  {[]nodeclock.Sample{sampleAt(time.Second, 0)}, 0},
+		"a slow clock":                       {[]nodeclock.Sample{sampleAt(time.Second, -50*ms)}, 0},
+		"a clock at the drift allowance":     {[]nodeclock.Sample{sampleAt(time.Second, 10*ms)}, 0},
+		"a step of three seconds":            {[]nodeclock.Sample{sampleAt(time.Second, 3*time.Second)}, 3*time.Second*99/100 - 10*ms},
+		"a step back does not undo the loss": {[]nodeclock.Sample{sampleAt(time.Second, 3*time.Second), sampleAt(2*time.Second, 0)}, 3*time.Second*99/100 - 10*ms},
+		"two steps":                          {[]nodeclock.Sample{sampleAt(time.Second, time.Second), sampleAt(2*time.Second, 3*time.Second)}, 3*time.Second*99/100 - 20*ms},
+		"two percent fast for three seconds": {[]nodeclock.Sample{sampleAt(time.Second, 20*ms), sampleAt(2*time.Second, 40*ms), sampleAt(3*time.Second, 60*ms)}, 60*ms*99/100 - 30*ms},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			c := nodeclock.New(rate)
-			v := granted(&c, look(0, 0))
+			v := granted(&c, sampleAt(0, 0))
 			for _, s := range tc.later {
 				c.Learn(s)
 			}
@@ -64,10 +66,11 @@ func TestPromisesLoseWhatTheClockGains(t *testing.T) {
 	}
 }
 
-// Votes of one batch have one node time and were sent one after the other.
-func TestVotesOfOneBatchDoNotTightenEachOther(t *testing.T) {
+// The votes of one batch share one node time, but have different send times. That difference must not look like clock
+// drift.
+func TestLost_IsZeroForVotesOfOneBatch(t *testing.T) {
 	c := nodeclock.New(rate)
-	s := look(0, 0)
+	s := sampleAt(0, 0)
 	first := granted(&c, s)
 	s.Sent += clock.Instant(ms)
 	second := granted(&c, s)
@@ -76,25 +79,25 @@ func TestVotesOfOneBatchDoNotTightenEachOther(t *testing.T) {
 	}
 }
 
-func TestStep(t *testing.T) {
+func TestLearn_ReportsForwardClockSteps(t *testing.T) {
 	const second = time.Second
 	tests := map[string]struct {
 		samples []nodeclock.Sample
-		want    time.Duration // of the last
+		want    time.Duration // the Step reported for the last sample
 	}{
-		"the first sample":                    {[]nodeclock.Sample{look(0, 5*second)}, 0},
-		"a clock that is right":               {[]nodeclock.Sample{look(0, 0), look(second, 0)}, 0},
-		"a step":                              {[]nodeclock.Sample{look(0, 0), look(second, 3*second)}, 3 * second},
-		"no larger than the round trips":      {[]nodeclock.Sample{look(0, 0), look(10*ms, 2*ms)}, 0},
-		"as fast as was allowed":              {[]nodeclock.Sample{look(0, 0), look(second, 10*ms)}, 0},
-		"faster, but not by the granularity":  {[]nodeclock.Sample{look(0, 0), look(second, 12*ms)}, 0},
-		"twice as fast as was allowed":        {[]nodeclock.Sample{look(0, 0), look(second, 20*ms)}, 20 * ms},
-		"a creep that adds up":                {[]nodeclock.Sample{look(0, 0), look(100*ms, 3*ms), look(200*ms, 5*ms), look(300*ms, 9*ms)}, 9 * ms},
-		"a step is told once":                 {[]nodeclock.Sample{look(0, 0), look(second, 3*second), look(2*second, 3*second)}, 0},
-		"a step back":                         {[]nodeclock.Sample{look(0, 0), look(second, -3*second)}, 0},
-		"a step forward after one back":       {[]nodeclock.Sample{look(0, 0), look(second, -3*second), look(2*second, 0)}, 3 * second},
-		"a small step long after the last":    {[]nodeclock.Sample{look(0, 0), look(9*second, 0), look(18*second, 0), look(18*second+100*ms, 50*ms)}, 50 * ms},
-		"a sample that is older than another": {[]nodeclock.Sample{look(second, 0), look(0, 3*second), look(0, -3*second)}, 0},
+		"the first sample":                  {[]nodeclock.Sample{sampleAt(0, 5*second)}, 0},
+		"an accurate clock":                 {[]nodeclock.Sample{sampleAt(0, 0), sampleAt(second, 0)}, 0},
+		"a step":                            {[]nodeclock.Sample{sampleAt(0, 0), sampleAt(second, 3*second)}, 3 * second},
+		"a step within the round-trip time": {[]nodeclock.Sample{sampleAt(0, 0), sampleAt(10*ms, 2*ms)}, 0},
+		"drift at the allowance":            {[]nodeclock.Sample{sampleAt(0, 0), sampleAt(second, 10*ms)}, 0},
+		"drift that exceeds it by less than the granularity": {[]nodeclock.Sample{sampleAt(0, 0), sampleAt(second, 12*ms)}, 0},
+		"drift at twice the allowance":                       {[]nodeclock.Sample{sampleAt(0, 0), sampleAt(second, 20*ms)}, 20 * ms},
+		"small steps that add up":                            {[]nodeclock.Sample{sampleAt(0, 0), sampleAt(100*ms, 3*ms), sampleAt(200*ms, 5*ms), sampleAt(300*ms, 9*ms)}, 9 * ms},
+		"a step is reported once":                            {[]nodeclock.Sample{sampleAt(0, 0), sampleAt(second, 3*second), sampleAt(2*second, 3*second)}, 0},
+		"a step back":                                        {[]nodeclock.Sample{sampleAt(0, 0), sampleAt(second, -3*second)}, 0},
+		"a step forward after one back":                      {[]nodeclock.Sample{sampleAt(0, 0), sampleAt(second, -3*second), sampleAt(2*second, 0)}, 3 * second},
+		"a small step long after the last":                   {[]nodeclock.Sample{sampleAt(0, 0), sampleAt(9*second, 0), sampleAt(18*second, 0), sampleAt(18*second+100*ms, 50*ms)}, 50 * ms},
+		"a sample that is older than another":                {[]nodeclock.Sample{sampleAt(second, 0), sampleAt(0, 3*second), sampleAt(0, -3*second)}, 0},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -110,12 +113,12 @@ func TestStep(t *testing.T) {
 	}
 }
 
-func TestReading(t *testing.T) {
+func TestReading_EstimatesOffsetAndRate(t *testing.T) {
 	c := nodeclock.New(rate)
 	if _, ok := c.Reading(); ok {
-		t.Error("Reading of a clock that nobody has looked at: want none")
+		t.Error("Reading() succeeded before the first sample, want none")
 	}
-	c.Learn(look(0, time.Hour))
+	c.Learn(sampleAt(0, time.Hour))
 	r, _ := c.Reading()
 	if r.Offset != epoch+time.Hour || r.OffsetError != ms {
 		t.Errorf("offset %v, off by %v; want %v, off by 1ms", r.Offset, r.OffsetError, epoch+time.Hour)
@@ -124,29 +127,29 @@ func TestReading(t *testing.T) {
 		t.Errorf("rate %v, off by %v, by one sample; want nothing certain", r.Rate, r.RateError)
 	}
 	for at := range 300 {
-		c.Learn(look(time.Duration(at)*time.Second, time.Hour+20*ms*time.Duration(at)))
+		c.Learn(sampleAt(time.Duration(at)*time.Second, time.Hour+20*ms*time.Duration(at)))
 	}
 	r, _ = c.Reading()
 	if math.Abs(r.Rate-0.02) > r.RateError || r.RateError > 0.0001 {
 		t.Errorf("rate %v, off by %v, over five minutes; want 0.02, off by 0.0001 at most", r.Rate, r.RateError)
 	}
-	c.Learn(look(301*time.Second, 2*time.Hour))
+	c.Learn(sampleAt(301*time.Second, 2*time.Hour))
 	if r, _ = c.Reading(); !math.IsInf(r.RateError, 1) {
 		t.Errorf("rate %v, off by %v, right after a step; want nothing certain", r.Rate, r.RateError)
 	}
 }
 
-// A naive clock keeps everything, and looks at all of it.
+// naive is a reference implementation that keeps every sample and scans all of them.
 type naive struct {
-	samples []nodeclock.Sample // that told something new
+	samples []nodeclock.Sample // those that were not already known
 	votes   []naiveVote
 }
 
 type naiveVote struct {
 	sent   clock.Instant
 	node   time.Duration
-	since  int // samples from this on came later
-	newest int // the newest when it came, or -1
+	since  int // index of the first sample that arrived after the vote
+	newest int // index of the newest sample when the vote arrived, or -1
 	vote   nodeclock.Promise
 	lost   time.Duration
 }
@@ -164,56 +167,56 @@ func (n *naive) lost(v naiveVote) time.Duration {
 	return time.Duration(lost)
 }
 
-// A story is a random life of a node and of a client that asks it.
-type story struct {
-	dice   *rand.Rand
+// A simulation is a client that samples a node whose clock steps and drifts at random.
+type simulation struct {
+	random *rand.Rand
 	now    time.Duration
 	ahead  time.Duration
 	speed  float64
 	clock  nodeclock.Clock
 	all    naive
-	delays []nodeclock.Sample // asked, and not received yet
+	delays []nodeclock.Sample // samples whose reply has not arrived yet
 }
 
-func (s *story) next() {
-	passed := time.Duration(s.dice.ExpFloat64() * float64(200*ms))
+func (s *simulation) next() {
+	passed := time.Duration(s.random.ExpFloat64() * float64(200*ms))
 	s.now += passed
 	s.ahead += time.Duration(float64(passed) * s.speed)
-	switch s.dice.IntN(12) {
+	switch s.random.IntN(12) {
 	case 0:
-		s.ahead += time.Duration(s.dice.NormFloat64() * float64(time.Second))
+		s.ahead += time.Duration(s.random.NormFloat64() * float64(time.Second))
 	case 1:
-		s.speed = s.dice.NormFloat64() * 0.02
+		s.speed = s.random.NormFloat64() * 0.02
 	case 2, 3:
-		s.delays = append(s.delays, s.look())
+		s.delays = append(s.delays, s.takeSample())
 	case 4:
 		if len(s.delays) > 0 {
 			late := s.delays[0]
 			s.delays = s.delays[1:]
 			late.Received = clock.Instant(s.now)
-			s.hear(late)
+			s.receive(late)
 		}
 	default:
-		s.hear(s.look())
+		s.receive(s.takeSample())
 	}
 }
 
-// look asks the node; the answer takes some milliseconds.
-func (s *story) look() nodeclock.Sample {
-	there, back := time.Duration(s.dice.ExpFloat64()*float64(ms)), time.Duration(s.dice.ExpFloat64()*float64(ms))
+// takeSample samples the node's clock, with a random round-trip time of a few milliseconds.
+func (s *simulation) takeSample() nodeclock.Sample {
+	there, back := time.Duration(s.random.ExpFloat64()*float64(ms)), time.Duration(s.random.ExpFloat64()*float64(ms))
 	sample := nodeclock.Sample{Sent: clock.Instant(s.now), Node: epoch + s.now + there + s.ahead}
 	s.now += there + back
 	sample.Received = clock.Instant(s.now)
 	return sample
 }
 
-// hear takes in an answer, which is a vote half the time.
-func (s *story) hear(sample nodeclock.Sample) {
+// receive feeds a sample to both implementations. Half of the samples also count as votes.
+func (s *simulation) receive(sample nodeclock.Sample) {
 	if !s.clock.Known(sample.Sent, sample.Node) {
 		s.all.samples = append(s.all.samples, sample)
 	}
 	s.clock.Learn(sample)
-	if s.dice.IntN(2) == 0 {
+	if s.random.IntN(2) == 0 {
 		return
 	}
 	v := naiveVote{sent: sample.Sent, node: sample.Node, since: len(s.all.samples), newest: len(s.all.samples) - 1}
@@ -221,14 +224,14 @@ func (s *story) hear(sample nodeclock.Sample) {
 	s.all.votes = append(s.all.votes, v)
 }
 
-// check compares what has been lost by each vote that may still stand.
-func (s *story) check() error {
+// check compares the time that each unexpired vote has lost in the two implementations.
+func (s *simulation) check() error {
 	for _, v := range s.all.votes {
 		if drift.Deadline(v.sent, life) < clock.Instant(s.now) {
 			continue
 		}
 		want, got := s.all.lost(v), v.lost+s.clock.Lost(v.vote)
-		const rounding = 300 // ns, of the naive one
+		const rounding = 300 // nanoseconds of floating-point error in the naive implementation
 		if got < want-rounding || got > want+nodeclock.Grain+rounding {
 			return fmt.Errorf("at %v the vote sent at %v has lost %v, want %v", s.now, time.Duration(v.sent), got, want)
 		}
@@ -236,9 +239,9 @@ func (s *story) check() error {
 	return nil
 }
 
-func TestAgreesWithTheNaiveClock(t *testing.T) {
+func TestClock_MatchesNaiveImplementation(t *testing.T) {
 	for seed := range uint64(100) {
-		s := &story{dice: rand.New(rand.NewPCG(seed, 7)), clock: nodeclock.New(rate)}
+		s := &simulation{random: rand.New(rand.NewPCG(seed, 7)), clock: nodeclock.New(rate)}
 		for range 300 {
 			s.next()
 			if err := s.check(); err != nil {
@@ -251,24 +254,24 @@ func TestAgreesWithTheNaiveClock(t *testing.T) {
 	}
 }
 
-// A node keeps a key until its own clock says that the lifetime is over. As long as the clock runs as it should
-// from the newest sample on, no promise outlives its key, whatever the clock did before.
-func TestNoPromiseOutlivesItsKey(t *testing.T) {
+// A node keeps a key until the TTL has passed on its own clock. As long as that clock stays within the drift allowance
+// after the newest sample, no promise outlasts its key, whatever the clock did earlier.
+func TestPromise_NeverOutlastsKeyOnNode(t *testing.T) {
 	checked := 0
 	for seed := range uint64(100) {
-		s := &story{dice: rand.New(rand.NewPCG(seed, 11)), clock: nodeclock.New(rate)}
+		s := &simulation{random: rand.New(rand.NewPCG(seed, 11)), clock: nodeclock.New(rate)}
 		for range 300 {
 			s.next()
 			if math.Abs(s.speed) > rate {
 				continue
 			}
-			s.hear(s.look())
+			s.receive(s.takeSample())
 			for _, v := range s.all.votes {
 				left := v.node + life - (epoch + s.now + s.ahead)
 				end := clock.Instant(s.now + time.Duration(float64(left)/(1+s.speed)))
 				until := drift.Deadline(v.sent, life).Add(-v.lost - s.clock.Lost(v.vote))
 				if until > clock.Instant(s.now) && until > end {
-					t.Fatalf("seed %d: at %v the promise to what was sent at %v holds until %v, and the key until %v",
+					t.Fatalf("seed %d: at %v, the promise for the request sent at %v lasts until %v, but the key only until %v",
 						seed, s.now, time.Duration(v.sent), time.Duration(until), time.Duration(end))
 				}
 				checked++
@@ -280,13 +283,13 @@ func TestNoPromiseOutlivesItsKey(t *testing.T) {
 	}
 }
 
-// However long a client runs, what it remembers of a node stays small.
-func TestMemoryStaysSmall(t *testing.T) {
-	dice := rand.New(rand.NewPCG(1, 2))
+// The number of samples kept for a node does not grow with the client's running time.
+func TestClock_KeepsBoundedNumberOfSamples(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
 	c := nodeclock.New(rate)
 	most := 0
 	for i := range 200_000 { // 200 s, with answers that take up to 5 ms
-		s := look(time.Duration(i)*ms, -time.Duration(dice.IntN(int(4*ms))))
+		s := sampleAt(time.Duration(i)*ms, -time.Duration(random.IntN(int(4*ms))))
 		c.Learn(s)
 		c.Promise(s.Sent, s.Node, drift.Deadline(s.Sent, life))
 		most = max(most, nodeclock.Remembered(&c))
@@ -296,7 +299,7 @@ func TestMemoryStaysSmall(t *testing.T) {
 	}
 }
 
-// No word of a node makes a promise longer, or breaks what is kept about it.
+// No time that a node reports can lengthen a promise or break the Clock's invariant.
 func FuzzClock(f *testing.F) {
 	f.Add(int64(0), int64(epoch), int64(ms), int64(epoch), int64(2*ms), int64(epoch+time.Hour))
 	f.Add(int64(0), int64(math.MaxInt64), int64(ms), int64(math.MinInt64), int64(2*ms), int64(1))

@@ -2,10 +2,10 @@ package nodeclock
 
 import "fmt"
 
-// Remembered is how many samples are kept for what they took from promises.
+// Remembered returns the number of samples that the clock keeps because they shorten promises.
 func Remembered(c *Clock) int { return len(c.lows) }
 
-// Check returns how the clock's invariant is broken, or nil.
+// Check returns an error if the clock's invariant is broken.
 func Check(c *Clock) error {
 	for i := 1; i < len(c.lows); i++ {
 		before, l := c.lows[i-1], c.lows[i]

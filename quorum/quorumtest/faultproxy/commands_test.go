@@ -7,7 +7,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
 )
 
-func TestADroppedReplyWasCarriedOut(t *testing.T) {
+func TestDropReply_ServerStillExecutesCommand(t *testing.T) {
 	t.Run("then the connection is reset", func(t *testing.T) {
 		e, p := setup(t)
 		p.DropReply(1, faultproxy.Containing("lose"), faultproxy.ThenReset)
@@ -15,30 +15,30 @@ func TestADroppedReplyWasCarriedOut(t *testing.T) {
 		c.echoes("1", "2")
 		c.send("lose me")
 		c.wantReset()
-		wantCarriedOut(t, e, "1", "2", "lose me")
+		wantExecuted(t, e, "1", "2", "lose me")
 	})
 	t.Run("then the connection is silent", func(t *testing.T) {
 		e, p := setup(t)
 		p.DropReply(1, faultproxy.Containing("lose"), faultproxy.ThenSilence)
 		c := dial(t, p)
 		c.send("lose me", "1")
-		wantCarriedOut(t, e, "lose me", "1")
+		wantExecuted(t, e, "lose me", "1")
 		wantFired(t, p, faultproxy.ReplyDropped)
 		c.wantSilence()
 	})
 	t.Run("and replies to earlier commands still arrive", func(t *testing.T) {
 		e, p := setup(t)
-		p.Delay(faultproxy.ToServer, glimpse, 0) // all three are under way when the last one is seen
+		p.Delay(faultproxy.ToServer, glimpse, 0) // so that all three commands are in flight when the proxy sees the last
 		p.DropReply(1, faultproxy.Containing("lose"), faultproxy.ThenSilence)
 		c := dial(t, p)
 		c.send("1", "2", "lose me")
 		c.want("1", "2")
 		c.wantSilence()
-		wantCarriedOut(t, e, "1", "2", "lose me")
+		wantExecuted(t, e, "1", "2", "lose me")
 	})
 }
 
-func TestAsManyRepliesAreDroppedAsAskedFor(t *testing.T) {
+func TestDropReply_DropsRequestedNumberOfReplies(t *testing.T) {
 	_, p := setup(t)
 	p.DropReply(2, faultproxy.Named("echo"), faultproxy.ThenReset)
 	for range 2 {
@@ -53,7 +53,7 @@ func TestAsManyRepliesAreDroppedAsAskedFor(t *testing.T) {
 	}
 }
 
-func TestWithoutAMatchEveryCommandIsPicked(t *testing.T) {
+func TestNilMatch_SelectsEveryCommand(t *testing.T) {
 	_, p := setup(t)
 	p.HoldCommand(1, nil, time.Millisecond)
 	p.DropReply(1, nil, faultproxy.ThenReset)
@@ -63,7 +63,7 @@ func TestWithoutAMatchEveryCommandIsPicked(t *testing.T) {
 	wantFired(t, p, faultproxy.CommandHeld)
 }
 
-func TestAHeldCommandRunsAfterItsClientClosed(t *testing.T) {
+func TestHoldCommand_DeliversAfterClientHasClosed(t *testing.T) {
 	e, p := setup(t)
 	held := p.HoldCommand(1, faultproxy.Containing("late"), 0)
 	first := dial(t, p)
@@ -76,13 +76,13 @@ func TestAHeldCommandRunsAfterItsClientClosed(t *testing.T) {
 	second.echoes("overtakes", "also late, but one was asked for")
 
 	held.Release()
-	wantCarriedOut(t, e, "early", "overtakes", "also late, but one was asked for", "late", "behind it")
+	wantExecuted(t, e, "early", "overtakes", "also late, but one was asked for", "late", "behind it")
 	if got := p.Count(faultproxy.CommandHeld); got != 1 {
 		t.Errorf("held %d commands, want 1", got)
 	}
 }
 
-func TestAHeldCommandRunsWhenItsTimeIsOver(t *testing.T) {
+func TestHoldCommand_DeliversWhenDurationElapses(t *testing.T) {
 	_, p := setup(t)
 	p.HoldCommand(1, faultproxy.Named("ECHO"), 50*time.Millisecond)
 	c := dial(t, p)
@@ -93,7 +93,7 @@ func TestAHeldCommandRunsWhenItsTimeIsOver(t *testing.T) {
 	}
 }
 
-func TestHealReleasesAndDisarms(t *testing.T) {
+func TestHeal_ReleasesHeldCommandsAndClearsFaults(t *testing.T) {
 	e, p := setup(t)
 	held := p.HoldCommand(1, faultproxy.Containing("1"), 0)
 	p.DropReply(1, faultproxy.Containing("2"), faultproxy.ThenReset)
@@ -107,10 +107,10 @@ func TestHealReleasesAndDisarms(t *testing.T) {
 	p.Heal()
 	c.want("1")
 	c.echoes("2", "3")
-	wantCarriedOut(t, e, "1", "2", "3")
+	wantExecuted(t, e, "1", "2", "3")
 }
 
-func TestAReleasedHoldCatchesNothing(t *testing.T) {
+func TestHoldCommand_HasNoEffectAfterRelease(t *testing.T) {
 	_, p := setup(t)
 	p.HoldCommand(1, faultproxy.Containing(""), 0).Release()
 	c := dial(t, p)

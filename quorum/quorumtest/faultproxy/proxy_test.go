@@ -13,20 +13,21 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-func TestWithoutFaultsCommandsAndRepliesPass(t *testing.T) {
+func TestProxy_ForwardsCommandsAndRepliesWithoutFaults(t *testing.T) {
 	e, p := setup(t)
 	a, b := dial(t, p), dial(t, p)
 	a.echoes("1", "2")
 	b.echoes("3")
-	wantCarriedOut(t, e, "1", "2", "3")
+	wantExecuted(t, e, "1", "2", "3")
 	if got := p.Events(); len(got) > 0 {
 		t.Errorf("events = %v, want none", got)
 	}
 }
 
-func TestBytesOfAnyKindPassUnchanged(t *testing.T) {
+func TestProxy_ForwardsArbitraryBytesUnchanged(t *testing.T) {
 	noise := make([]byte, 3<<20)
 	rng := rand.NewChaCha8([32]byte{1})
 	_, _ = rng.Read(noise)
@@ -42,7 +43,7 @@ func TestBytesOfAnyKindPassUnchanged(t *testing.T) {
 			c := dial(t, startProxy(t, mirror(t)))
 			go func() {
 				_, _ = c.Write(stream)
-				_ = c.CloseWrite() // the replies still come
+				_ = c.CloseWrite() // half-close, so that the replies still arrive
 			}()
 			if got, err := io.ReadAll(c); err != nil || !bytes.Equal(got, stream) {
 				t.Errorf("%d bytes came back (%v), want the %d sent", len(got), err, len(stream))
@@ -51,10 +52,10 @@ func TestBytesOfAnyKindPassUnchanged(t *testing.T) {
 	}
 }
 
-// mirror starts a server that sends back what one connection sends, and returns its address.
+// mirror starts a server that echoes the bytes of one connection, and returns its address.
 func mirror(t *testing.T) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { l.Close() })
 	go func() {
 		conn, err := l.Accept()
@@ -67,19 +68,20 @@ func mirror(t *testing.T) string {
 	return l.Addr().String()
 }
 
-func TestASnapshotForAReplicaPassesWithoutAFinalCRLF(t *testing.T) {
+// A primary sends a snapshot to its replica as a bulk string without the final CRLF. The proxy must not wait for one.
+func TestProxy_ForwardsSnapshotWithoutTrailingCRLF(t *testing.T) {
 	stream := []byte("*1\r\n$5\r\nPSYNC\r\n$6\r\nREDIS\n")
 	c := dial(t, startProxy(t, mirror(t)))
 	_, err := c.Write(stream)
-	must(t, err)
-	must(t, c.SetReadDeadline(time.Now().Add(patience)))
+	testkit.Must(t, err)
+	testkit.Must(t, c.SetReadDeadline(time.Now().Add(patience)))
 	got := make([]byte, len(stream))
 	if n, err := io.ReadFull(c, got); err != nil || !bytes.Equal(got, stream) {
 		t.Errorf("%q came back (%v), want %q", got[:n], err, stream)
 	}
 }
 
-func TestDelayIsTakenAndKeepsTheOrder(t *testing.T) {
+func TestDelay_AddsLatencyAndPreservesOrder(t *testing.T) {
 	tests := map[string]struct {
 		dir  faultproxy.Direction
 		want time.Duration
@@ -98,7 +100,7 @@ func TestDelayIsTakenAndKeepsTheOrder(t *testing.T) {
 			if took := time.Since(start); took < tc.want {
 				t.Errorf("the replies took %v, want at least %v", took, tc.want)
 			}
-			wantCarriedOut(t, e, "1", "2", "3", "4", "5")
+			wantExecuted(t, e, "1", "2", "3", "4", "5")
 			if p.Count(faultproxy.Delayed) == 0 {
 				t.Error("no delay was logged")
 			}
@@ -108,7 +110,7 @@ func TestDelayIsTakenAndKeepsTheOrder(t *testing.T) {
 	}
 }
 
-func TestHeldRequestsReachTheServerAfterTheirClientClosed(t *testing.T) {
+func TestHold_DeliversRequestsAfterClientHasClosed(t *testing.T) {
 	e, p := setup(t)
 	c := dial(t, p)
 	c.echoes("before")
@@ -116,24 +118,24 @@ func TestHeldRequestsReachTheServerAfterTheirClientClosed(t *testing.T) {
 	c.send("1", "2")
 	c.Close()
 	wantFired(t, p, faultproxy.Held)
-	wantCarriedOut(t, e, "before")
+	wantExecuted(t, e, "before")
 	p.Release(faultproxy.ToServer)
-	wantCarriedOut(t, e, "before", "1", "2")
+	wantExecuted(t, e, "before", "1", "2")
 }
 
-func TestHeldRepliesArriveLate(t *testing.T) {
+func TestHold_DefersRepliesUntilRelease(t *testing.T) {
 	e, p := setup(t)
 	c := dial(t, p)
 	p.Hold(faultproxy.ToClient)
 	c.send("1")
-	wantCarriedOut(t, e, "1")
+	wantExecuted(t, e, "1")
 	wantFired(t, p, faultproxy.Held)
 	c.wantSilence()
 	p.Release(faultproxy.ToClient)
 	c.want("1")
 }
 
-func TestHoldKeepsTheServersEndFromItsClient(t *testing.T) {
+func TestHold_DefersServersEOF(t *testing.T) {
 	e, p := setup(t)
 	c := dial(t, p)
 	c.echoes("1")
@@ -147,7 +149,7 @@ func TestHoldKeepsTheServersEndFromItsClient(t *testing.T) {
 	}
 }
 
-func TestStallEndsByItself(t *testing.T) {
+func TestStall_EndsAfterItsDuration(t *testing.T) {
 	_, p := setup(t)
 	c := dial(t, p)
 	start := time.Now()
@@ -161,7 +163,7 @@ func TestStallEndsByItself(t *testing.T) {
 	}
 }
 
-func TestResetEndsEveryConnection(t *testing.T) {
+func TestReset_ClosesEveryConnection(t *testing.T) {
 	_, p := setup(t)
 	clients := []*client{dial(t, p), dial(t, p), dial(t, p)}
 	for _, c := range clients {
@@ -177,7 +179,7 @@ func TestResetEndsEveryConnection(t *testing.T) {
 	again.echoes("2")
 }
 
-// wantReset demands that the connection ends, and by a reset.
+// wantReset fails the test unless the next read fails with ECONNRESET.
 func (c *client) wantReset() {
 	c.Helper()
 	if got, err := c.read(patience); !errors.Is(err, syscall.ECONNRESET) {
@@ -185,7 +187,7 @@ func (c *client) wantReset() {
 	}
 }
 
-func TestRefuseTurnsAwayNewConnectionsOnly(t *testing.T) {
+func TestRefuse_RejectsOnlyNewConnections(t *testing.T) {
 	_, p := setup(t)
 	old := dial(t, p)
 	old.echoes("1")
@@ -200,7 +202,7 @@ func TestRefuseTurnsAwayNewConnectionsOnly(t *testing.T) {
 	again.echoes("3")
 }
 
-// wantTurnedAway demands that a new connection is reset, be it so fast that connecting fails.
+// wantTurnedAway fails the test unless a new connection is reset, either during the dial or at its first read.
 func wantTurnedAway(t *testing.T, p *faultproxy.Proxy) {
 	t.Helper()
 	conn, err := net.DialTimeout("tcp", p.Addr(), patience)
@@ -213,7 +215,7 @@ func wantTurnedAway(t *testing.T, p *faultproxy.Proxy) {
 	}
 }
 
-func TestTheServersFateIsTheClients(t *testing.T) {
+func TestProxy_PropagatesServerFailureToClient(t *testing.T) {
 	t.Run("a server that closes ends the stream", func(t *testing.T) {
 		e, p := setup(t)
 		c := dial(t, p)
@@ -233,7 +235,7 @@ func TestTheServersFateIsTheClients(t *testing.T) {
 	})
 }
 
-func TestCloseEndsWhateverIsUnderWay(t *testing.T) {
+func TestClose_EndsConnectionsDespiteActiveFaults(t *testing.T) {
 	everything := faultproxy.Containing("")
 	states := map[string]func(p *faultproxy.Proxy){
 		"nothing":         func(*faultproxy.Proxy) {},
@@ -249,9 +251,9 @@ func TestCloseEndsWhateverIsUnderWay(t *testing.T) {
 			c := dial(t, p)
 			c.send("1")
 			if name != "nothing" {
-				eventually(t, "a fault", func() bool { return len(p.Events()) > 0 })
+				testkit.Eventually(t, "a fault has taken effect", func() bool { return len(p.Events()) > 0 })
 			}
-			must(t, errors.Join(p.Close(), p.Close()))
+			testkit.Must(t, errors.Join(p.Close(), p.Close()))
 			for {
 				if _, err := c.read(patience); err != nil {
 					break
@@ -261,7 +263,7 @@ func TestCloseEndsWhateverIsUnderWay(t *testing.T) {
 	}
 }
 
-func TestAHeldDirectionTakesABoundedAmount(t *testing.T) {
+func TestHold_BuffersBoundedAmount(t *testing.T) {
 	quorumtest.NoLeaks(t)
 	p := startProxy(t, mirror(t))
 	c := dial(t, p)
@@ -276,7 +278,7 @@ func TestAHeldDirectionTakesABoundedAmount(t *testing.T) {
 		}
 	}
 	if taken > 64<<20 {
-		t.Errorf("a held proxy took %d MiB", taken>>20)
+		t.Errorf("the proxy accepted %d MiB while holding, want at most 64", taken>>20)
 	}
 	p.Release(faultproxy.ToServer)
 	_ = c.CloseWrite()
@@ -285,8 +287,8 @@ func TestAHeldDirectionTakesABoundedAmount(t *testing.T) {
 	}
 }
 
-// A lost piece costs what TCP takes to send it again, and so does what follows it.
-func TestLostPiecesArriveLateAndInOrder(t *testing.T) {
+// Simulated packet loss delays a chunk by TCP's retransmission time, and also delays the data behind it.
+func TestLose_DelaysDataButPreservesOrder(t *testing.T) {
 	_, p := setup(t)
 	c := dial(t, p)
 	c.echoes("1")
@@ -294,7 +296,7 @@ func TestLostPiecesArriveLateAndInOrder(t *testing.T) {
 	start := time.Now()
 	c.send("2")
 	p.Lose(faultproxy.ToServer, 0)
-	// The piece was read, or not yet, when the loss ended.
+	// The proxy may have read the chunk before or after the loss was turned off.
 	c.want("2")
 	if lost := p.CountIn(faultproxy.ToServer, faultproxy.Lost); lost > 0 && time.Since(start) < faultproxy.Resend {
 		t.Errorf("it was lost %d times, and arrived after %v, want at least %v", lost, time.Since(start), faultproxy.Resend)
@@ -312,12 +314,11 @@ func TestLostPiecesArriveLateAndInOrder(t *testing.T) {
 	p.Lose(faultproxy.ToClient, 0)
 }
 
-// A server that came back elsewhere is found by new connections.
-func TestRetarget(t *testing.T) {
+func TestRetarget_SendsNewConnectionsToNewServer(t *testing.T) {
 	p := startProxy(t, "127.0.0.1:1")
 	e, there := setup(t)
 	p.Retarget(there.Addr())
 	c := dial(t, p)
 	c.echoes("1")
-	wantCarriedOut(t, e, "1")
+	wantExecuted(t, e, "1")
 }

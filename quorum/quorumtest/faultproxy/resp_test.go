@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestFrameLen(t *testing.T) {
+func TestFrameLen_MeasuresCompleteRESPFrames(t *testing.T) {
 	const rest = "+next\r\n"
 	tests := map[string]string{
 		"simple string":        "+OK\r\n",
@@ -42,7 +42,7 @@ func TestFrameLen(t *testing.T) {
 	}
 }
 
-func TestForeignBytesAreNoFrame(t *testing.T) {
+func TestFrameLen_RejectsInvalidAndOversizedFrames(t *testing.T) {
 	tests := map[string]string{
 		"another protocol":   "GET / HTTP/1.1\r\n\r\n",
 		"no type":            "\r\n",
@@ -63,7 +63,7 @@ func TestForeignBytesAreNoFrame(t *testing.T) {
 	}
 }
 
-func TestParseCommand(t *testing.T) {
+func TestParseCommand_HandlesArraysAndInlineCommands(t *testing.T) {
 	tests := map[string]struct {
 		frame string
 		want  Command
@@ -88,7 +88,7 @@ func TestParseCommand(t *testing.T) {
 	}
 }
 
-func TestMatches(t *testing.T) {
+func TestMatch_SelectsCommandsByNameOrArgument(t *testing.T) {
 	c := Command{"evalsha", "5f3c", "1", "lock:a", "secret"}
 	tests := map[string]struct {
 		match Match
@@ -109,8 +109,8 @@ func TestMatches(t *testing.T) {
 	}
 }
 
-// FuzzSplitter feeds a stream in two pieces: whatever it holds, all of it comes out, and where it is
-// cut makes no difference to the frames before the first foreign byte.
+// FuzzSplitter feeds a stream to the splitter in two pieces. Every byte must come out again, and for valid RESP, the frames
+// must not depend on where the stream was cut.
 func FuzzSplitter(f *testing.F) {
 	f.Add([]byte("*1\r\n$4\r\nPING\r\n*2\r\n$3\r\nGET\r\n$1\r\nk\r\n"), 7)
 	f.Add([]byte("PING\r\n*1\r\n:1\r\n>1\r\n+x\r\n"), 3)
@@ -122,7 +122,7 @@ func FuzzSplitter(f *testing.F) {
 			whole := split(length, stream)
 			halves := split(length, stream[:cut], stream[cut:])
 			if got := bytes.Join(append(halves.frames, halves.rest), nil); !bytes.Equal(got, stream) {
-				t.Fatalf("out came %q, in went %q", got, stream)
+				t.Fatalf("output = %q, want the input %q", got, stream)
 			}
 			if !whole.raw && !slices.EqualFunc(whole.frames, halves.frames, bytes.Equal) {
 				t.Fatalf("frames %q, cut at %d %q", whole.frames, cut, halves.frames)

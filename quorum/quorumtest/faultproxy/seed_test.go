@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestJitterComesFromTheSeed(t *testing.T) {
+func TestDelay_JitterIsDeterminedBySeed(t *testing.T) {
 	draw := func(seed uint64, conn int, dir Direction) []time.Duration {
 		p, err := Start("127.0.0.1:0", seed)
 		if err != nil {

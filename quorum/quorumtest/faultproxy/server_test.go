@@ -14,16 +14,16 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// patience bounds what has to happen; glimpse is how long a test looks at what must not.
+// patience is the timeout for expected events. glimpse is how long a test watches for an event that must not occur.
 const (
 	patience = 10 * time.Second
 	glimpse  = 30 * time.Millisecond
 )
 
-// An echo is a server that answers a command with its last argument and remembers what it carried
-// out, in order.
+// An echo is a server that replies to each command with its last argument, and records those arguments in order.
 type echo struct {
 	listener net.Listener
 	work     sync.WaitGroup
@@ -36,7 +36,7 @@ type echo struct {
 func startEcho(t *testing.T) *echo {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testkit.Must(t, err)
 	e := &echo{listener: l, open: make(map[net.Conn]bool)}
 	e.work.Go(e.accept)
 	t.Cleanup(func() {
@@ -87,21 +87,14 @@ func (e *echo) closeAll() {
 	}
 }
 
-// carriedOut returns what was carried out so far.
-func (e *echo) carriedOut() []string {
+// executed returns the arguments of the commands that the server has executed so far.
+func (e *echo) executed() []string {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return slices.Clone(e.done)
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// setup is an echo behind a proxy. Nothing of them is left when the test ends.
+// setup starts an echo server behind a proxy, and checks at the end of the test that no goroutine has leaked.
 func setup(t *testing.T) (*echo, *faultproxy.Proxy) {
 	t.Helper()
 	quorumtest.NoLeaks(t)
@@ -112,8 +105,8 @@ func setup(t *testing.T) (*echo, *faultproxy.Proxy) {
 func startProxy(t *testing.T, upstream string) *faultproxy.Proxy {
 	t.Helper()
 	p, err := faultproxy.Start(upstream, 1)
-	must(t, err)
-	t.Cleanup(func() { must(t, p.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, p.Close()) })
 	return p
 }
 
@@ -127,7 +120,7 @@ type client struct {
 func dial(t *testing.T, p *faultproxy.Proxy) *client {
 	t.Helper()
 	conn, err := net.DialTimeout("tcp", p.Addr(), patience)
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { conn.Close() })
 	return &client{T: t, TCPConn: conn.(*net.TCPConn), replies: bufio.NewReader(conn)}
 }
@@ -154,14 +147,14 @@ func (c *client) want(args ...string) {
 	}
 }
 
-// echoes demands that args and their replies pass.
+// echoes sends args, and checks that each one comes back.
 func (c *client) echoes(args ...string) {
 	c.Helper()
 	c.send(args...)
 	c.want(args...)
 }
 
-// read returns one reply, or why there was none within d.
+// read returns the next reply, or an error if none arrives within d.
 func (c *client) read(d time.Duration) (string, error) {
 	if err := c.SetReadDeadline(time.Now().Add(d)); err != nil {
 		return "", err
@@ -169,7 +162,7 @@ func (c *client) read(d time.Duration) (string, error) {
 	return c.replies.ReadString('\n')
 }
 
-// wantSilence demands that nothing arrives, not even an end.
+// wantSilence fails the test if any data or an EOF arrives within glimpse.
 func (c *client) wantSilence() {
 	c.Helper()
 	got, err := c.read(glimpse)
@@ -178,30 +171,17 @@ func (c *client) wantSilence() {
 	}
 }
 
-// eventually waits until cond holds.
-func eventually(t *testing.T, what string, cond func() bool) {
+// wantExecuted waits until the server has executed exactly args, in order.
+func wantExecuted(t *testing.T, e *echo, args ...string) {
 	t.Helper()
-	timeout := time.After(patience)
-	for !cond() {
-		select {
-		case <-time.After(time.Millisecond):
-		case <-timeout:
-			t.Fatalf("%s: not after %v", what, patience)
-		}
-	}
-}
-
-// wantCarriedOut waits until the server has carried out exactly args, in order.
-func wantCarriedOut(t *testing.T, e *echo, args ...string) {
-	t.Helper()
-	eventually(t, fmt.Sprintf("carrying out %q", args), func() bool { return len(e.carriedOut()) >= len(args) })
-	if got := e.carriedOut(); !slices.Equal(got, args) {
-		t.Fatalf("carried out %q, want %q", got, args)
+	testkit.Eventually(t, fmt.Sprintf("the server has executed %q", args), func() bool { return len(e.executed()) >= len(args) })
+	if got := e.executed(); !slices.Equal(got, args) {
+		t.Fatalf("executed %q, want %q", got, args)
 	}
 }
 
 // wantFired waits until a fault took effect.
 func wantFired(t *testing.T, p *faultproxy.Proxy, f faultproxy.Fault) {
 	t.Helper()
-	eventually(t, fmt.Sprint("being ", f), func() bool { return p.Count(f) > 0 })
+	testkit.Eventually(t, fmt.Sprint("the proxy has logged the fault ", f), func() bool { return p.Count(f) > 0 })
 }

@@ -9,12 +9,13 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/process"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // sleeper prints its process ID, and ignores the end of its input.
 const sleeper = `sh -c 'echo $$; exec sleep 600'`
 
-// stateOf returns the state of a process as a letter of proc(5). A process that is gone counts as a zombie.
+// stateOf returns a process's state letter from proc(5). A process that no longer exists counts as a zombie.
 func stateOf(pid int) byte {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil || len(text) == 0 {
@@ -28,22 +29,23 @@ func readPID(t *testing.T, w *process.Worker) int {
 	line, err := w.Line()
 	pid, wrong := strconv.Atoi(line)
 	if err != nil || wrong != nil {
-		t.Fatalf("it wrote %q, %v", line, err)
+		t.Fatalf("the worker wrote %q, %v, want a process ID", line, err)
 	}
 	return pid
 }
 
-// await waits until a process is in a state that is accepted.
-func await(t *testing.T, pid int, what string, accepted func(state byte) bool) {
+// awaitState waits until the process has the given state letter.
+func awaitState(t *testing.T, pid int, want byte) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !accepted(stateOf(pid)); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("the process is in state %c, want it %s", stateOf(pid), what)
+	testkit.EventuallySucceeds(t, fmt.Sprintf("process %d is in state %c", pid, want), func() error {
+		if got := stateOf(pid); got != want {
+			return fmt.Errorf("its state is %c", got)
 		}
-	}
+		return nil
+	})
 }
 
-func TestSignalsReachAWholeTree(t *testing.T) {
+func TestStartTree_SignalsReachAllDescendants(t *testing.T) {
 	for name, script := range map[string]string{
 		"a child":                       sleeper + "; true",
 		"a pipeline":                    sleeper + " | cat",
@@ -64,11 +66,11 @@ func TestSignalsReachAWholeTree(t *testing.T) {
 			if err := w.Suspend(); err != nil {
 				t.Fatal(err)
 			}
-			await(t, pid, "stopped", func(state byte) bool { return state == 'T' })
+			awaitState(t, pid, 'T') // stopped
 			if err := w.Resume(); err != nil {
 				t.Fatal(err)
 			}
-			await(t, pid, "sleeping", func(state byte) bool { return state == 'S' })
+			awaitState(t, pid, 'S') // sleeping
 			if err := w.End(time.Millisecond); err != nil || stateOf(pid) != 'Z' {
 				t.Errorf("after End: %v, state %c", err, stateOf(pid))
 			}
@@ -76,7 +78,7 @@ func TestSignalsReachAWholeTree(t *testing.T) {
 	}
 }
 
-func TestATreeDiesWithItsOwner(t *testing.T) {
+func TestStartTree_DescendantsDieWithOwner(t *testing.T) {
 	owner, err := process.StartWorker(t.Context(), variable, job{Tree: "setsid " + sleeper + " & wait"})
 	if err != nil {
 		t.Fatal(err)
@@ -85,5 +87,5 @@ func TestATreeDiesWithItsOwner(t *testing.T) {
 	if err := owner.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	await(t, pid, "dead", func(state byte) bool { return state == 'Z' })
+	awaitState(t, pid, 'Z')
 }

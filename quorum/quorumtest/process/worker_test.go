@@ -20,7 +20,7 @@ const variable = "QUORUMLOCK_TEST_WORKER"
 // A job tells the test binary what to do as a worker.
 type job struct {
 	Greeting string
-	Deaf     bool // it does not end when it is told to
+	Deaf     bool // keep running after standard input is closed
 	Fail     bool
 	Tree     string // a script to start as a tree, whose first line replaces the greeting
 }
@@ -37,7 +37,7 @@ func TestMain(m *testing.M) {
 	}
 	if j.Tree != "" {
 		if tree, err := process.StartTree("sh", "-c", j.Tree); err == nil {
-			j.Greeting, _ = tree.Line() // the test notices an empty line
+			j.Greeting, _ = tree.Line() // on an error, the test fails on the empty line
 		}
 	}
 	fmt.Println(j.Greeting)
@@ -62,27 +62,27 @@ func start(t *testing.T, j job) *process.Worker {
 	}
 	t.Cleanup(func() { _ = w.Kill() })
 	if line, err := w.Line(); line != j.Greeting || err != nil {
-		t.Fatalf("its first line is %q, %v", line, err)
+		t.Fatalf("the worker's first line is %q, %v, want its greeting", line, err)
 	}
 	return w
 }
 
-func TestAWorkerGetsItsJobAndAnswers(t *testing.T) {
+func TestWorker_ReceivesJobAndExchangesLines(t *testing.T) {
 	w := start(t, job{Greeting: "hello"})
 	_, _ = fmt.Fprintln(w.In, "and you?")
 	if line, err := w.Line(); line != "and you?" || err != nil {
-		t.Errorf("it answers %q, %v", line, err)
+		t.Errorf("Line() = %q, %v, want the echoed line", line, err)
 	}
 	_, _ = fmt.Fprintln(w.In, "the last one")
 	if err := errors.Join(w.End(time.Minute), w.Err()); err != nil || w.Alive() {
-		t.Errorf("told to end: %v, alive %v", err, w.Alive())
+		t.Errorf("End() = %v, alive %v, want a clean exit", err, w.Alive())
 	}
 	if line, err := w.Line(); line != "the last one" || err != nil {
-		t.Errorf("what it wrote before its end: %q, %v", line, err)
+		t.Errorf("Line() after End = %q, %v, want the last echoed line", line, err)
 	}
 }
 
-func TestASuspendedWorkerAnswersLater(t *testing.T) {
+func TestWorker_RepliesOnlyAfterResume(t *testing.T) {
 	w := start(t, job{})
 	if err := w.Suspend(); err != nil {
 		t.Skip(err)
@@ -102,37 +102,37 @@ func TestASuspendedWorkerAnswersLater(t *testing.T) {
 		t.Error(err)
 	}
 	if line := <-answer; line != "late" {
-		t.Errorf("it answers %q", line)
+		t.Errorf("Line() = %q, want late", line)
 	}
 }
 
-func TestWorkersEnd(t *testing.T) {
-	t.Run("by force, if they do not listen", func(t *testing.T) {
+func TestWorker_ReportsEachKindOfExit(t *testing.T) {
+	t.Run("killed after ignoring End", func(t *testing.T) {
 		w := start(t, job{Deaf: true})
 		if err := w.End(10 * time.Millisecond); err == nil || w.Alive() {
-			t.Errorf("%v, alive %v", err, w.Alive())
+			t.Errorf("End() = %v, alive %v, want an error and a dead worker", err, w.Alive())
 		}
 	})
 	t.Run("killed while suspended", func(t *testing.T) {
 		w := start(t, job{})
 		_ = w.Suspend() // not on every system
 		if err := errors.Join(w.Kill(), w.Kill()); err != nil || w.Alive() || w.Err() == nil {
-			t.Errorf("%v, alive %v, its end %v", err, w.Alive(), w.Err())
+			t.Errorf("Kill() = %v, alive %v, Err() = %v, want a worker that was killed", err, w.Alive(), w.Err())
 		}
 	})
-	t.Run("with their last words in the error", func(t *testing.T) {
+	t.Run("the error includes the worker's stderr", func(t *testing.T) {
 		w, err := process.StartWorker(t.Context(), variable, job{Fail: true})
 		if err != nil {
 			t.Fatal(err)
 		}
 		_ = w.Err()
 		if _, err := w.Line(); err == nil || !strings.Contains(err.Error(), "no luck today") {
-			t.Error(err)
+			t.Errorf("Line() = %v, want an error with the worker's stderr", err)
 		}
 	})
-	t.Run("before they begin, if there is no such program", func(t *testing.T) {
+	t.Run("the program does not exist", func(t *testing.T) {
 		if _, err := process.StartWorker(t.Context(), variable, nil, "/no/such/program"); !errors.Is(err, exec.ErrNotFound) && !errors.Is(err, os.ErrNotExist) {
-			t.Error(err)
+			t.Errorf("StartWorker() = %v, want a not-found error", err)
 		}
 	})
 }

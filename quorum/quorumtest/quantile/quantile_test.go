@@ -2,7 +2,7 @@ package quantile
 
 import "testing"
 
-func TestOf(t *testing.T) {
+func TestOf_ReturnsNearestRankQuantile(t *testing.T) {
 	hundred := make([]int, 100)
 	for i := range hundred {
 		hundred[i] = 100 - i

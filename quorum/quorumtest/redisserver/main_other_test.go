@@ -9,5 +9,5 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
-// Whatever the tests of this package start, they end. On Linux the test of orphans says so.
+// TestMain fails the run if a test leaks a goroutine. For Linux, it is in orphan_linux_test.go.
 func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(m)) }

@@ -9,10 +9,10 @@ import (
 	"runtime"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // parent is the environment variable that turns the test binary into a program which starts a server
@@ -23,7 +23,8 @@ func TestMain(m *testing.M) {
 	if os.Getenv(parent) == "" {
 		os.Exit(quorumtest.LeakFree(m))
 	}
-	// The goroutine takes its thread along when it ends: the server must not mind.
+	// A goroutine that exits while locked to its thread terminates that thread. The server must survive that, although
+	// Linux sends the parent-death signal when the starting thread exits.
 	started := make(chan *redisserver.Server)
 	go func() {
 		runtime.LockOSThread()
@@ -38,13 +39,13 @@ func TestMain(m *testing.M) {
 	select {}
 }
 
-func TestServersDieWithTheirParent(t *testing.T) {
+func TestServer_DiesWithParentProcess(t *testing.T) {
 	quorumtest.RedisServer(t) // skips where there is no binary
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), parent+"=1", "TMPDIR="+t.TempDir())
 	out, err := cmd.StdoutPipe()
-	must(t, err)
-	must(t, cmd.Start())
+	testkit.Must(t, err)
+	testkit.Must(t, cmd.Start())
 	line, err := bufio.NewReader(out).ReadString('\n')
 	var pid int
 	if _, scan := fmt.Sscan(line, &pid); err != nil || scan != nil {
@@ -53,23 +54,10 @@ func TestServersDieWithTheirParent(t *testing.T) {
 	if gone(pid) {
 		t.Error("the server did not outlive the goroutine that started it")
 	}
-	must(t, cmd.Process.Kill())
+	testkit.Must(t, cmd.Process.Kill())
 	_ = cmd.Wait()
-	awaitEnd(t, pid)
-}
-
-// awaitEnd waits until the process no longer runs. It is no child of ours, so who reaps it, and
-// when, is the system's affair.
-func awaitEnd(t *testing.T, pid int) {
-	t.Helper()
-	timeout := time.After(10 * time.Second)
-	for !gone(pid) && !zombie(pid) {
-		select {
-		case <-time.After(5 * time.Millisecond):
-		case <-timeout:
-			t.Fatalf("process %d still runs", pid)
-		}
-	}
+	// The server is not this process's child, so it may remain a zombie until the system reaps it.
+	testkit.Eventually(t, "the server has exited", func() bool { return gone(pid) || zombie(pid) })
 }
 
 func zombie(pid int) bool {

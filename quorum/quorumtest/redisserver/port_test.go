@@ -2,14 +2,13 @@ package redisserver
 
 import (
 	"net/netip"
-	"os/exec"
 	"testing"
+
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-func TestAKilledServerKeepsItsPort(t *testing.T) {
-	if _, err := exec.LookPath("redis-server"); err != nil {
-		t.Skip(ErrNoBinary)
-	}
+func TestKill_KeepsPortReserved(t *testing.T) {
+	testkit.NeedProgram(t, "redis-server")
 	s, err := Start(t.Context())
 	if err != nil {
 		t.Fatal(err)

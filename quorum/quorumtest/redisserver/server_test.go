@@ -16,16 +16,10 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// client returns a client that tries once, and no longer than ctx says.
+// client returns a client that does not retry, and that honors context deadlines.
 func client(t *testing.T, s *redisserver.Server) *redis.Client {
 	t.Helper()
 	c := redis.NewClient(&redis.Options{Addr: s.Addr(), ContextTimeoutEnabled: true, MaxRetries: -1})
@@ -37,13 +31,13 @@ func client(t *testing.T, s *redisserver.Server) *redis.Client {
 func folder(t *testing.T, c *redis.Client) string {
 	t.Helper()
 	dir, err := c.ConfigGet(t.Context(), "dir").Result()
-	must(t, err)
+	testkit.Must(t, err)
 	return dir["dir"]
 }
 
 func gone(pid int) bool { return errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) }
 
-func TestKillAndRestart(t *testing.T) {
+func TestRestart_KeepsAddressAndOnlyPersistedData(t *testing.T) {
 	tests := map[string]struct {
 		opts []redisserver.Option
 		want string
@@ -55,7 +49,7 @@ func TestKillAndRestart(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := quorumtest.RedisServer(t, tc.opts...)
 			c := client(t, s)
-			must(t, c.Set(t.Context(), "key", "kept", 0).Err())
+			testkit.Must(t, c.Set(t.Context(), "key", "kept", 0).Err())
 			addr, pid := s.Addr(), s.PID()
 			if s.Restart(t.Context()) == nil || !s.Alive() {
 				t.Errorf("a running server can be restarted, or is gone after that: alive %v", s.Alive())
@@ -67,7 +61,7 @@ func TestKillAndRestart(t *testing.T) {
 				conn.Close()
 				t.Error("somebody listens at a killed server's address")
 			}
-			must(t, s.Restart(t.Context()))
+			testkit.Must(t, s.Restart(t.Context()))
 			if s.Addr() != addr || s.PID() == pid || !s.Alive() {
 				t.Errorf("after Restart: address %s (was %s), pid %d (was %d), alive %v", s.Addr(), addr, s.PID(), pid, s.Alive())
 			}
@@ -78,13 +72,13 @@ func TestKillAndRestart(t *testing.T) {
 	}
 }
 
-func TestPauseHoldsAndResumeRunsWhatCame(t *testing.T) {
+func TestPause_DefersCommandsUntilResume(t *testing.T) {
 	s := quorumtest.RedisServer(t)
 	c := client(t, s)
-	if err := c.Ping(t.Context()).Err(); err != nil { // a new connection would wait for its greeting
+	if err := c.Ping(t.Context()).Err(); err != nil { // connect first: a new connection would block in its handshake
 		t.Fatal(err)
 	}
-	must(t, s.Pause())
+	testkit.Must(t, s.Pause())
 	if !s.Alive() {
 		t.Error("a paused server counts as dead")
 	}
@@ -94,14 +88,14 @@ func TestPauseHoldsAndResumeRunsWhatCame(t *testing.T) {
 		t.Error("a paused server answers")
 	}
 	for range 2 { // pausing and resuming twice is the same as once
-		must(t, errors.Join(s.Pause(), s.Pause(), s.Resume(), s.Resume()))
+		testkit.Must(t, errors.Join(s.Pause(), s.Pause(), s.Resume(), s.Resume()))
 	}
 	if got, err := c.Incr(t.Context(), "n").Result(); err != nil || got != 2 {
 		t.Errorf("second INCR = %d, %v, want 2: the first one came through while paused", got, err)
 	}
 }
 
-func TestCloseLeavesNothing(t *testing.T) {
+func TestClose_RemovesProcessAndDirectory(t *testing.T) {
 	states := map[string]func(s *redisserver.Server) error{
 		"of a running server": func(*redisserver.Server) error { return nil },
 		"of a paused server":  (*redisserver.Server).Pause,
@@ -113,7 +107,7 @@ func TestCloseLeavesNothing(t *testing.T) {
 			s := quorumtest.RedisServer(t)
 			c := client(t, s)
 			pid, dir := s.PID(), folder(t, c)
-			must(t, errors.Join(reach(s), s.Close(), s.Close()))
+			testkit.Must(t, errors.Join(reach(s), s.Close(), s.Close()))
 			if s.Alive() || !gone(pid) {
 				t.Errorf("alive %v, process gone %v", s.Alive(), gone(pid))
 			}
@@ -127,7 +121,7 @@ func TestCloseLeavesNothing(t *testing.T) {
 	}
 }
 
-func TestConfig(t *testing.T) {
+func TestOptions_SetServerConfig(t *testing.T) {
 	tests := map[string]struct {
 		opts        []redisserver.Option
 		name, value string
@@ -148,28 +142,28 @@ func TestConfig(t *testing.T) {
 	}
 }
 
-func TestFailedStartsLeaveNothingAndSayWhy(t *testing.T) {
+func TestStartFleet_FailureReportsCauseAndCleansUp(t *testing.T) {
 	quorumtest.NoLeaks(t)
 	quorumtest.RedisServer(t) // skips where there is no binary
 	folders := t.TempDir()
 	t.Setenv("TMPDIR", folders)
 	_, err := redisserver.StartFleet(t.Context(), 2, redisserver.WithConfig("--no-such-directive", "1"))
 	if err == nil || !strings.Contains(err.Error(), "no-such-directive") {
-		t.Errorf("error = %v, want the server's own words", err)
+		t.Errorf("error = %v, want the server's error message", err)
 	}
 	if left, _ := os.ReadDir(folders); len(left) > 0 {
 		t.Errorf("folders left: %v", left)
 	}
 }
 
-func TestAnEndedContextStartsNothing(t *testing.T) {
+func TestStart_FailsWithCanceledContext(t *testing.T) {
 	quorumtest.NoLeaks(t)
 	quorumtest.RedisServer(t) // skips where there is no binary
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if s, err := redisserver.Start(ctx); err == nil {
 		s.Close()
-		t.Error("it started")
+		t.Error("Start succeeded, want context.Canceled")
 	} else if !errors.Is(err, context.Canceled) {
 		t.Errorf("error = %v, want %v", err, context.Canceled)
 	}

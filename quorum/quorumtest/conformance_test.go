@@ -14,16 +14,16 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
-// A mutant is a good node that breaks one promise.
+// A mutant wraps a correct node, and violates one rule of the Node contract.
 type mutant struct {
 	*memnode.Node
-	twist
+	mutation
 }
 
-// A twist is how a mutant answers by means of a good node. Each field may be nil.
-type twist struct {
-	before func(n *memnode.Node, op *quorum.Op)                  // changes what is asked
-	after  func(n *memnode.Node, op quorum.Op, a *quorum.Answer) // changes what was answered
+// A mutation changes a correct node's requests, answers or announcements. Each field may be nil.
+type mutation struct {
+	before func(n *memnode.Node, op *quorum.Op)                  // changes the request
+	after  func(n *memnode.Node, op quorum.Op, a *quorum.Answer) // changes the answer
 	listen func(n *memnode.Node, key string, tell func(quorum.Announcement)) (stop func())
 }
 
@@ -49,27 +49,27 @@ func (m mutant) Announcements(key, waiter string, tell func(quorum.Announcement)
 	return m.listen(m.Node, key, tell)
 }
 
-// asking changes what is asked with operations of one kind, or of any kind if that is 0.
-func asking(kind quorum.Kind, change func(n *memnode.Node, op *quorum.Op)) twist {
-	return twist{before: func(n *memnode.Node, op *quorum.Op) {
+// asking changes the requests of one kind, or of every kind if kind is 0.
+func asking(kind quorum.Kind, change func(n *memnode.Node, op *quorum.Op)) mutation {
+	return mutation{before: func(n *memnode.Node, op *quorum.Op) {
 		if kind == 0 || op.Kind == kind {
 			change(n, op)
 		}
 	}}
 }
 
-// answering changes what operations of one kind are answered, if that is this verdict. 0 is any.
-func answering(kind quorum.Kind, verdict quorum.Verdict, change func(n *memnode.Node, op quorum.Op, a *quorum.Answer)) twist {
-	return twist{after: func(n *memnode.Node, op quorum.Op, a *quorum.Answer) {
+// answering changes the answers with the given operation kind and verdict. A zero kind or verdict matches all.
+func answering(kind quorum.Kind, verdict quorum.Verdict, change func(n *memnode.Node, op quorum.Op, a *quorum.Answer)) mutation {
+	return mutation{after: func(n *memnode.Node, op quorum.Op, a *quorum.Answer) {
 		if (kind == 0 || op.Kind == kind) && (verdict == 0 || a.Verdict == verdict) {
 			change(n, op, a)
 		}
 	}}
 }
 
-// telling announces only what passes.
-func telling(passes func(quorum.Announcement) bool) twist {
-	return twist{listen: func(n *memnode.Node, key string, tell func(quorum.Announcement)) (stop func()) {
+// announcing delivers only the announcements for which passes returns true.
+func announcing(passes func(quorum.Announcement) bool) mutation {
+	return mutation{listen: func(n *memnode.Node, key string, tell func(quorum.Announcement)) (stop func()) {
 		return n.Announcements(key, "", func(a quorum.Announcement) {
 			if passes(a) {
 				tell(a)
@@ -78,7 +78,7 @@ func telling(passes func(quorum.Announcement) bool) twist {
 	}}
 }
 
-// holder returns what is under the key.
+// holder returns the node's entry for key.
 func holder(n *memnode.Node, key string) memnode.Held {
 	for _, held := range n.Keys() {
 		if held.Key == key {
@@ -88,14 +88,14 @@ func holder(n *memnode.Node, key string) memnode.Held {
 	return memnode.Held{}
 }
 
-// tell asks the node for one more operation.
-func tell(n *memnode.Node, op quorum.Op) quorum.Answer {
+// execute runs one extra operation on the node.
+func execute(n *memnode.Node, op quorum.Op) quorum.Answer {
 	return n.Ask(context.Background(), []quorum.Op{op})[0]
 }
 
-// note lets somebody wait for a key that is not free.
-func note(n *memnode.Node, op quorum.Op) {
-	tell(n, quorum.Op{Kind: quorum.Acquire, Key: op.Key, Value: "nobody's", TTL: time.Minute, Waiter: op.Waiter})
+// addWaiter queues op's waiter for a key that is held.
+func addWaiter(n *memnode.Node, op quorum.Op) {
+	execute(n, quorum.Op{Kind: quorum.Acquire, Key: op.Key, Value: "nobody's", TTL: time.Minute, Waiter: op.Waiter})
 }
 
 // raise raises the counter of a key that is held, and returns it.
@@ -104,28 +104,28 @@ func raise(n *memnode.Node, key string, by uint64) uint64 {
 	if op.Value == "" {
 		return 0
 	}
-	op.Token = tell(n, op).Token + by
-	return tell(n, op).Token
+	op.Token = execute(n, op).Token + by
+	return execute(n, op).Token
 }
 
 func raiseByOne(n *memnode.Node, op quorum.Op, _ *quorum.Answer) { raise(n, op.Key, 1) }
 
-// The checks that a mutant fails are not among those that another one fails, so that each has a task of its own.
-var mutants = map[string]twist{
-	"an acquire steals":                 asking(quorum.Acquire, func(n *memnode.Node, op *quorum.Op) { n.Put(op.Key, op.Value, op.TTL) }),
-	"an extend shortens":                asking(quorum.Extend, func(_ *memnode.Node, op *quorum.Op) { op.Kind = quorum.Release }),
-	"a release forgets its TTL":         asking(quorum.Release, func(_ *memnode.Node, op *quorum.Op) { op.TTL = 0 }),
-	"a release takes any value":         asking(quorum.Release, func(n *memnode.Node, op *quorum.Op) { n.Put(op.Key, op.Value, time.Hour) }),
-	"whoever releases is not noted":     asking(quorum.Release, func(_ *memnode.Node, op *quorum.Op) { op.Waiter = nil }),
-	"a heal is numbered":                asking(quorum.Heal, func(_ *memnode.Node, op *quorum.Op) { op.Kind = quorum.Acquire }),
-	"a hand-over knows no limit":        asking(quorum.HandOver, func(_ *memnode.Node, op *quorum.Op) { op.NotAfter = 0 }),
-	"who is handed the key stays noted": asking(quorum.HandOver, func(_ *memnode.Node, op *quorum.Op) { op.Waiter = nil }),
-	"every grant announces":             asking(quorum.Acquire, func(_ *memnode.Node, op *quorum.Op) { op.Announce = true }),
-	"limits are ignored":                asking(0, func(_ *memnode.Node, op *quorum.Op) { op.NotAfter = 0 }),
-	"values end at a NUL":               asking(0, func(_ *memnode.Node, op *quorum.Op) { op.Value, _, _ = strings.Cut(op.Value, "\x00") }),
-	"fractions are rounded down":        asking(0, func(_ *memnode.Node, op *quorum.Op) { op.TTL = op.TTL.Truncate(time.Millisecond) }),
-	"hints are not taken":               asking(0, func(_ *memnode.Node, op *quorum.Op) { op.TokenHint = min(op.TokenHint, 1) }),
-	"too large tokens are cut":          asking(0, func(_ *memnode.Node, op *quorum.Op) { op.Token = min(op.Token, quorum.MaxToken-1) }),
+// No mutant's failing checks are a subset of another mutant's, so none is redundant.
+var mutants = map[string]mutation{
+	"an acquire steals":                    asking(quorum.Acquire, func(n *memnode.Node, op *quorum.Op) { n.Put(op.Key, op.Value, op.TTL) }),
+	"an extend shortens":                   asking(quorum.Extend, func(_ *memnode.Node, op *quorum.Op) { op.Kind = quorum.Release }),
+	"a release forgets its TTL":            asking(quorum.Release, func(_ *memnode.Node, op *quorum.Op) { op.TTL = 0 }),
+	"a release takes any value":            asking(quorum.Release, func(n *memnode.Node, op *quorum.Op) { n.Put(op.Key, op.Value, time.Hour) }),
+	"a release does not queue its waiter":  asking(quorum.Release, func(_ *memnode.Node, op *quorum.Op) { op.Waiter = nil }),
+	"a heal issues a token":                asking(quorum.Heal, func(_ *memnode.Node, op *quorum.Op) { op.Kind = quorum.Acquire }),
+	"a hand-over ignores NotAfter":         asking(quorum.HandOver, func(_ *memnode.Node, op *quorum.Op) { op.NotAfter = 0 }),
+	"a hand-over leaves its waiter queued": asking(quorum.HandOver, func(_ *memnode.Node, op *quorum.Op) { op.Waiter = nil }),
+	"every grant announces":                asking(quorum.Acquire, func(_ *memnode.Node, op *quorum.Op) { op.Announce = true }),
+	"NotAfter is ignored":                  asking(0, func(_ *memnode.Node, op *quorum.Op) { op.NotAfter = 0 }),
+	"values end at a NUL":                  asking(0, func(_ *memnode.Node, op *quorum.Op) { op.Value, _, _ = strings.Cut(op.Value, "\x00") }),
+	"fractions are rounded down":           asking(0, func(_ *memnode.Node, op *quorum.Op) { op.TTL = op.TTL.Truncate(time.Millisecond) }),
+	"hints are not taken":                  asking(0, func(_ *memnode.Node, op *quorum.Op) { op.TokenHint = min(op.TokenHint, 1) }),
+	"too large tokens are cut":             asking(0, func(_ *memnode.Node, op *quorum.Op) { op.Token = min(op.Token, quorum.MaxToken-1) }),
 	"a release with a TTL only extends": asking(quorum.Release, func(_ *memnode.Node, op *quorum.Op) {
 		if op.TTL > 0 {
 			op.Kind = quorum.Extend
@@ -166,52 +166,52 @@ var mutants = map[string]twist{
 			n.Put(op.Key, op.Value, time.Minute)
 		}
 	}),
-	"any name will do": asking(0, func(_ *memnode.Node, op *quorum.Op) {
+	"invalid waiter IDs are accepted": asking(0, func(_ *memnode.Node, op *quorum.Op) {
 		if op.Waiter != nil && strings.ContainsAny(op.Waiter.ID, " \n") {
 			op.Waiter = &quorum.Waiter{ID: "any"}
 		}
 	}),
-	"waiters get no number": asking(0, func(_ *memnode.Node, op *quorum.Op) {
+	"waiters get no token": asking(0, func(_ *memnode.Node, op *quorum.Op) {
 		if op.Waiter != nil {
 			op.TokenHint = 0
 		}
 	}),
-	"whoever releases is noted before": asking(quorum.Release, func(n *memnode.Node, op *quorum.Op) {
+	"a release queues its waiter too early": asking(quorum.Release, func(n *memnode.Node, op *quorum.Op) {
 		if op.Announce && op.Waiter != nil {
-			note(n, *op)
+			addWaiter(n, *op)
 			op.Waiter = nil
 		}
 	}),
-	"waiters are named by what they waited before they were noted again": asking(quorum.Acquire, func(n *memnode.Node, op *quorum.Op) {
+	"a renewed waiter loses its position": asking(quorum.Acquire, func(n *memnode.Node, op *quorum.Op) {
 		if held := holder(n, op.Key); op.Waiter != nil && held.Value != "" {
 			n.Put(op.Key, op.Value, time.Hour)
-			tell(n, quorum.Op{Kind: quorum.Acquire, Key: op.Key, Value: op.Value, TTL: time.Minute, Waiter: op.Waiter}) // takes the old note off
+			execute(n, quorum.Op{Kind: quorum.Acquire, Key: op.Key, Value: op.Value, TTL: time.Minute, Waiter: op.Waiter}) // removes the old queue entry
 			n.Put(op.Key, held.Value, held.Remaining)
 		}
 	}),
 
 	"answers have no holder": answering(0, 0, func(_ *memnode.Node, _ quorum.Op, a *quorum.Answer) { a.Holder = "" }),
-	"the node's clock stands": answering(0, 0, func(_ *memnode.Node, _ quorum.Op, a *quorum.Answer) {
+	"the node's clock stands still": answering(0, 0, func(_ *memnode.Node, _ quorum.Op, a *quorum.Answer) {
 		a.NodeTime = min(a.NodeTime, 30*365*24*time.Hour)
 	}),
 	"no expiry is a long one":       answering(0, 0, func(_ *memnode.Node, _ quorum.Op, a *quorum.Answer) { a.Remaining = min(a.Remaining, 24*time.Hour) }),
 	"answers say that nobody waits": answering(0, 0, func(_ *memnode.Node, _ quorum.Op, a *quorum.Answer) { a.Waiting = false }),
 	"answers say that others wait":  answering(0, quorum.Mine, func(_ *memnode.Node, _ quorum.Op, a *quorum.Answer) { a.Waiting = true }),
-	"grants have no number":         answering(0, 0, func(_ *memnode.Node, _ quorum.Op, a *quorum.Answer) { a.Token = 0 }),
-	"numbers repeat":                answering(0, 0, func(_ *memnode.Node, _ quorum.Op, a *quorum.Answer) { a.Token &^= 1 }),
-	"numbers are printed with 14 digits": answering(0, 0, func(_ *memnode.Node, _ quorum.Op, a *quorum.Answer) {
+	"grants have no token":          answering(0, 0, func(_ *memnode.Node, _ quorum.Op, a *quorum.Answer) { a.Token = 0 }),
+	"tokens repeat":                 answering(0, 0, func(_ *memnode.Node, _ quorum.Op, a *quorum.Answer) { a.Token &^= 1 }),
+	"tokens are rounded to 14 digits": answering(0, 0, func(_ *memnode.Node, _ quorum.Op, a *quorum.Answer) {
 		a.Token -= a.Token % (1 + a.Token/100_000_000_000_000)
 	}),
 	"a raise says what it was asked for": answering(quorum.Raise, quorum.Mine, func(_ *memnode.Node, op quorum.Op, a *quorum.Answer) { a.Token = op.Token }),
 	"a raise goes one further":           answering(quorum.Raise, quorum.Mine, raiseByOne),
 	"refused raises are carried out":     answering(quorum.Raise, quorum.Other, raiseByOne),
-	"late ones are numbered":             answering(0, quorum.Late, raiseByOne),
-	"limits are for all kinds": answering(quorum.Extend, 0, func(_ *memnode.Node, op quorum.Op, a *quorum.Answer) {
+	"late operations consume a token":    answering(0, quorum.Late, raiseByOne),
+	"NotAfter applies to extensions": answering(quorum.Extend, 0, func(_ *memnode.Node, op quorum.Op, a *quorum.Answer) {
 		if op.NotAfter != 0 {
 			*a = quorum.Answer{Verdict: quorum.Late, NodeTime: a.NodeTime}
 		}
 	}),
-	"a raise has a limit": answering(quorum.Raise, 0, func(n *memnode.Node, op quorum.Op, a *quorum.Answer) {
+	"NotAfter applies to raises": answering(quorum.Raise, 0, func(n *memnode.Node, op quorum.Op, a *quorum.Answer) {
 		if op.NotAfter != 0 {
 			*a = quorum.Answer{Verdict: quorum.Late, NodeTime: n.Time()}
 		}
@@ -219,7 +219,7 @@ var mutants = map[string]twist{
 	"a raise lengthens": answering(quorum.Raise, 0, func(n *memnode.Node, op quorum.Op, _ *quorum.Answer) {
 		if op.TTL > 0 {
 			op.Kind = quorum.Extend
-			tell(n, op)
+			execute(n, op)
 		}
 	}),
 	"a hint from the future is believed": answering(0, quorum.Mine, func(n *memnode.Node, op quorum.Op, a *quorum.Answer) {
@@ -227,12 +227,12 @@ var mutants = map[string]twist{
 			a.Token = raise(n, op.Key, op.TokenHint-a.Token)
 		}
 	}),
-	"a failed grant is left": answering(quorum.Acquire, 0, func(n *memnode.Node, op quorum.Op, a *quorum.Answer) {
+	"a failed acquire leaves its key": answering(quorum.Acquire, 0, func(n *memnode.Node, op quorum.Op, a *quorum.Answer) {
 		if !a.Answered() && holder(n, op.Key).Value == "" && op.WantsToken() && op.TokenHint < quorum.MaxToken && op.MaxTTL >= time.Millisecond {
 			n.Put(op.Key, op.Value, op.TTL)
 		}
 	}),
-	"a failed hand-over is left": answering(quorum.HandOver, 0, func(n *memnode.Node, op quorum.Op, a *quorum.Answer) {
+	"a failed hand-over leaves its key": answering(quorum.HandOver, 0, func(n *memnode.Node, op quorum.Op, a *quorum.Answer) {
 		if !a.Answered() && holder(n, op.Key).Value == op.Value && op.WantsToken() && op.TokenHint < quorum.MaxToken {
 			n.Put(op.Key, op.Next, op.TTL)
 		}
@@ -240,35 +240,35 @@ var mutants = map[string]twist{
 	"a release that keeps the key announces": answering(quorum.Release, quorum.Mine, func(n *memnode.Node, op quorum.Op, _ *quorum.Answer) {
 		if op.TTL > 0 && op.Announce {
 			op.TTL = 0
-			tell(n, op)
+			execute(n, op)
 			n.Put(op.Key, op.Value, time.Hour)
 		}
 	}),
-	"whoever releases in vain is noted": answering(quorum.Release, quorum.Other, func(n *memnode.Node, op quorum.Op, _ *quorum.Answer) {
+	"a refused release queues its waiter": answering(quorum.Release, quorum.Other, func(n *memnode.Node, op quorum.Op, _ *quorum.Answer) {
 		if op.Waiter != nil {
-			note(n, op)
+			addWaiter(n, op)
 		}
 	}),
-	"who is granted the key stays noted": answering(quorum.Acquire, quorum.Mine, func(n *memnode.Node, op quorum.Op, _ *quorum.Answer) {
+	"a successful waiter stays queued": answering(quorum.Acquire, quorum.Mine, func(n *memnode.Node, op quorum.Op, _ *quorum.Answer) {
 		if op.Waiter != nil {
-			note(n, op)
+			addWaiter(n, op)
 		}
 	}),
-	"late acquires are noted": answering(0, quorum.Late, func(n *memnode.Node, op quorum.Op, _ *quorum.Answer) {
+	"a late acquire queues its waiter": answering(0, quorum.Late, func(n *memnode.Node, op quorum.Op, _ *quorum.Answer) {
 		if op.Waiter != nil {
-			note(n, op)
+			addWaiter(n, op)
 		}
 	}),
-	"a hand-over takes a waiter off": answering(quorum.HandOver, quorum.Mine, func(n *memnode.Node, op quorum.Op, a *quorum.Answer) {
+	"a hand-over dequeues another waiter": answering(quorum.HandOver, quorum.Mine, func(n *memnode.Node, op quorum.Op, a *quorum.Answer) {
 		if a.Waiting {
-			tell(n, quorum.Op{Kind: quorum.Release, Key: op.Key, Value: op.Next, Announce: true})
+			execute(n, quorum.Op{Kind: quorum.Release, Key: op.Key, Value: op.Next, Announce: true})
 			n.Put(op.Key, op.Next, op.TTL)
 		}
 	}),
 
-	"nobody is told to listen": telling(func(a quorum.Announcement) bool { return a.Kind != quorum.Listening }),
-	"grants are not announced": telling(func(a quorum.Announcement) bool { return a.Kind != quorum.Taken }),
-	"nobody can stop listening": {listen: func(n *memnode.Node, key string, tell func(quorum.Announcement)) func() {
+	"Listening is never announced": announcing(func(a quorum.Announcement) bool { return a.Kind != quorum.Listening }),
+	"grants are not announced":     announcing(func(a quorum.Announcement) bool { return a.Kind != quorum.Taken }),
+	"stopping a listener has no effect": {listen: func(n *memnode.Node, key string, tell func(quorum.Announcement)) func() {
 		n.Announcements(key, "", tell)
 		return func() {}
 	}},
@@ -277,15 +277,15 @@ var mutants = map[string]twist{
 	}},
 	"listeners hear a neighbour too": {listen: func(n *memnode.Node, key string, tell func(quorum.Announcement)) func() {
 		stop := n.Announcements(key, "", tell)
-		quiet := telling(func(a quorum.Announcement) bool { return a.Kind != quorum.Listening }).listen(n, key+"\x00", tell)
+		quiet := announcing(func(a quorum.Announcement) bool { return a.Kind != quorum.Listening }).listen(n, key+"\x00", tell)
 		return func() { quiet(); stop() }
 	}},
 }
 
-// sharing lets all keys have one counter.
-func sharing() twist {
+// sharing makes all keys use one fencing counter.
+func sharing() mutation {
 	last := uint64(0)
-	return twist{
+	return mutation{
 		before: func(n *memnode.Node, op *quorum.Op) {
 			if op.WantsToken() && op.TokenHint < quorum.MaxToken && holder(n, op.Key).Value == "" {
 				op.TokenHint = max(op.TokenHint, last+1)
@@ -297,27 +297,27 @@ func sharing() twist {
 	}
 }
 
-// A careless node breaks a promise about the whole of what it is asked.
-type careless struct {
+// A batchMutant violates a rule that concerns a whole Ask call instead of one operation.
+type batchMutant struct {
 	*memnode.Node
 	ask func(ctx context.Context, n *memnode.Node, batch []quorum.Op) []quorum.Answer
 }
 
-func (c careless) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+func (c batchMutant) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 	return c.ask(ctx, c.Node, batch)
 }
 
-// everyMutant returns how to make each of them of a good node.
+// everyMutant maps each mutant's name to a function that builds it from a correct node.
 func everyMutant() map[string]func(*memnode.Node) quorum.Node {
 	all := map[string]func(*memnode.Node) quorum.Node{
 		"keys share a counter": func(n *memnode.Node) quorum.Node { return mutant{n, sharing()} },
 		"an ended context is ignored": func(n *memnode.Node) quorum.Node {
-			return careless{n, func(_ context.Context, n *memnode.Node, batch []quorum.Op) []quorum.Answer {
+			return batchMutant{n, func(_ context.Context, n *memnode.Node, batch []quorum.Op) []quorum.Answer {
 				return n.Ask(context.Background(), batch)
 			}}
 		},
 		"large batches are cut": func(n *memnode.Node) quorum.Node {
-			return careless{n, func(ctx context.Context, n *memnode.Node, batch []quorum.Op) []quorum.Answer {
+			return batchMutant{n, func(ctx context.Context, n *memnode.Node, batch []quorum.Op) []quorum.Answer {
 				return n.Ask(ctx, batch[:min(len(batch), 100)])
 			}}
 		},
@@ -328,11 +328,11 @@ func everyMutant() map[string]func(*memnode.Node) quorum.Node {
 	return all
 }
 
-// judged is the environment variable under which the test binary runs the suite on the mutants, and fails.
+// judged is the environment variable that makes the test binary run the suite on the mutants, which must fail.
 const judged = "QUORUMTEST_MUTANTS"
 
-// TestEveryMutantIsCaught runs the suite in another process, where it may fail, and demands that it does for each mutant.
-func TestEveryMutantIsCaught(t *testing.T) {
+// The suite runs in a child process, so that its expected failures do not fail this test.
+func TestConformance_RejectsEveryFaultyNode(t *testing.T) {
 	if testing.Short() {
 		t.Skip("make simulate runs it, without the race detector")
 	}
@@ -342,12 +342,12 @@ func TestEveryMutantIsCaught(t *testing.T) {
 		}
 		return
 	}
-	cmd := exec.Command(os.Args[0], "-test.run=^TestEveryMutantIsCaught$")
+	cmd := exec.Command(os.Args[0], "-test.run=^TestConformance_RejectsEveryFaultyNode$")
 	cmd.Env = append(os.Environ(), judged+"=1")
-	out, _ := cmd.CombinedOutput() // it fails, if all is well
+	out, _ := cmd.CombinedOutput() // the child is expected to fail
 	for name := range everyMutant() {
-		if verdict := "--- FAIL: TestEveryMutantIsCaught/" + strings.ReplaceAll(name, " ", "_") + " "; !strings.Contains(string(out), verdict) {
-			t.Errorf("a node of which %s passes the suite", name)
+		if verdict := "--- FAIL: TestConformance_RejectsEveryFaultyNode/" + strings.ReplaceAll(name, " ", "_") + " "; !strings.Contains(string(out), verdict) {
+			t.Errorf("the faulty node %q passes the suite, want a failure", name)
 		}
 	}
 	if t.Failed() {

@@ -7,15 +7,15 @@ import (
 )
 
 var releaseChecks = checks{
-	"its own key is gone": func(a *client) {
+	"deletes its own key": func(a *client) {
 		a.store(own(long))
 		a.wantGranted(a.op(quorum.Release, 0), nothing)
 		a.want(quorum.Mine, a.rival(quorum.Acquire, long))
 	},
-	"a key of somebody else is left alone": func(a *client) {
+	"does not change another owner's key": func(a *client) {
 		a.store(foreign(long))
-		telling := by(a.mine, a.free("")) // as every lease is released
-		for _, op := range []quorum.Op{a.op(quorum.Release, 0), a.op(quorum.Release, time.Second), telling, a.op(quorum.Inspect, 0)} {
+		announced := by(a.mine, a.free("")) // with Announce, as every lease is released
+		for _, op := range []quorum.Op{a.op(quorum.Release, 0), a.op(quorum.Release, time.Second), announced, a.op(quorum.Inspect, 0)} {
 			a.wantRefused(op, foreign(long))
 		}
 	},
@@ -23,24 +23,24 @@ var releaseChecks = checks{
 		a.wantRefused(a.op(quorum.Release, 0), nothing)
 		a.wantRefused(a.op(quorum.Release, long), nothing)
 	},
-	"a second time does nothing": func(a *client) {
+	"is idempotent": func(a *client) {
 		a.store(own(long))
 		a.want(quorum.Mine, a.op(quorum.Release, 0))
 		a.want(quorum.Free, a.op(quorum.Release, 0))
 	},
-	"with a TTL the key is kept for no longer": func(a *client) {
+	"with a TTL shortens the key's TTL": func(a *client) {
 		a.store(own(2 * long))
 		a.wantGranted(a.op(quorum.Release, long), own(long))
 		a.wantOther(a.mine, a.rival(quorum.Acquire, long))
 	},
-	"with a TTL the key is kept for no less": granted(own(long), quorum.Release, 2*long, own(2*long)),
-	"with a TTL a key without one gets it":   granted(own(endless), quorum.Release, long, own(long)),
-	"with a TTL a second time is the same": func(a *client) {
+	"with a TTL lengthens the key's TTL":       granted(own(long), quorum.Release, 2*long, own(2*long)),
+	"with a TTL makes a persistent key expire": granted(own(endless), quorum.Release, long, own(long)),
+	"with a TTL is idempotent": func(a *client) {
 		a.store(own(long))
 		a.want(quorum.Mine, a.op(quorum.Release, long))
 		a.wantGranted(a.op(quorum.Release, long), own(long))
 	},
-	"a key kept for a while goes by itself": func(a *client) {
+	"with a TTL lets the key expire": func(a *client) {
 		a.store(own(long))
 		a.want(quorum.Mine, a.op(quorum.Release, 20*time.Millisecond))
 		a.untilFree(a.op(quorum.Inspect, 0))
@@ -48,15 +48,15 @@ var releaseChecks = checks{
 }
 
 var inspectChecks = checks{
-	"nothing is there":                        refused(nothing, quorum.Inspect, 0),
-	"its own value is there":                  granted(own(long), quorum.Inspect, 0, own(long)),
-	"another value is there":                  refused(foreign(long), quorum.Inspect, 0),
-	"a key without TTL is known to have none": refused(foreign(endless), quorum.Inspect, 0),
-	"without a value it asks who holds the key": func(a *client) {
+	"reports a free key":            refused(nothing, quorum.Inspect, 0),
+	"reports its own value":         granted(own(long), quorum.Inspect, 0, own(long)),
+	"reports another owner's value": refused(foreign(long), quorum.Inspect, 0),
+	"reports a key without a TTL":   refused(foreign(endless), quorum.Inspect, 0),
+	"without a value reports the holder": func(a *client) {
 		a.store(own(long))
 		a.wantOther(a.mine, quorum.Op{Kind: quorum.Inspect, Key: a.key})
 	},
-	"a TTL means nothing to it": func(a *client) {
+	"ignores the operation's TTL": func(a *client) {
 		a.store(own(long))
 		a.wantGranted(a.op(quorum.Inspect, time.Second), own(long))
 		a.wantGranted(a.op(quorum.Inspect, 2*long), own(long))
