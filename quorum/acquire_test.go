@@ -220,7 +220,7 @@ func TestAcquire_ReleasesNodesWhoseReplyWasLost(t *testing.T) {
 		f.sleepUntil(10 * ms)
 		_ = f.acquireFails("a", terms)
 		f.sleepUntil(510 * ms)
-		f.wantValues("when Acquire fails", "at the time of the miss")
+		f.wantValues("- - -", "when Acquire fails")
 		f.sleepUntil(20 * sec)
 		f.wantAsked("acquire release release", "acquire release release", "acquire release")
 		// The acquire request might only have been delayed, so a second release follows once its deadline has passed.

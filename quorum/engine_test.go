@@ -97,7 +97,7 @@ func TestInspect_ReportsEachNodesState(t *testing.T) {
 		if fmt.Sprint(got) != fmt.Sprint(want) {
 			t.Errorf("answers are %q, want %q", got, want)
 		}
-		f.wantValues("after Inspect", "looked at")
+		f.wantValues("x y - -", "after Inspect")
 	})
 }
 

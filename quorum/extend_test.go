@@ -556,7 +556,7 @@ func TestResume_FailsBelowMinValidityAndKeepsKeys(t *testing.T) {
 			t.Errorf("Resume = %v, want Slow with 9.898s left", err)
 		}
 		f.sleepUntil(sec)
-		f.wantValues("after the failed Resume", "as they were")
+		f.wantValues("a a a", "after the failed Resume")
 	})
 }
 

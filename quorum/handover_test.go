@@ -163,7 +163,7 @@ func TestHandOver_FailsAfterClose(t *testing.T) {
 		claim := f.acquire("a")
 		testkit.Must(t, f.Close())
 		if out := f.handOver(claim, "b", terms); !errors.Is(out.err, quorum.ErrClosed) {
-			t.Errorf("error %v, want ErrClosed", out.err)
+			t.Errorf("HandOver failed with %v, want ErrClosed", out.err)
 		}
 	})
 }

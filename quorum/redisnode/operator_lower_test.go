@@ -69,9 +69,7 @@ func (l *lowerer) begin() {
 // awaitEnd waits until a lock with the longer TTL would have ended, by the server's clock.
 func (l *lowerer) awaitEnd() {
 	l.Helper()
-	for l.now().Sub(l.begun) <= longTTL {
-		<-time.After(10 * time.Millisecond)
-	}
+	testkit.Eventually(l, "longTTL has passed on the server", func() bool { return l.now().Sub(l.begun) > longTTL })
 }
 
 func (l *lowerer) now() time.Time {

@@ -99,9 +99,7 @@ func (r *restarter) stop() {
 // start waits for the old server process to exit, and starts a new one.
 func (r *restarter) start() {
 	r.Helper()
-	for r.server.Alive() {
-		<-time.After(time.Millisecond)
-	}
+	testkit.Eventually(r, "the server has exited", func() bool { return !r.server.Alive() })
 	testkit.Must(r.T, r.server.Restart(r.Context()))
 }
 
@@ -124,9 +122,9 @@ func (r *restarter) replicate(replica *redis.Client, addr string) {
 	r.Helper()
 	host, port, _ := strings.Cut(addr, ":")
 	testkit.Must(r.T, replica.Do(r.Context(), "REPLICAOF", host, port).Err())
-	for !strings.Contains(replica.Info(r.Context(), "replication").Val(), "master_link_status:up") {
-		<-time.After(10 * time.Millisecond)
-	}
+	testkit.Eventually(r, "the replica is in sync", func() bool {
+		return strings.Contains(replica.Info(r.Context(), "replication").Val(), "master_link_status:up")
+	})
 }
 
 func TestRestart_SkipsQuarantineWhenDataIsIntact(t *testing.T) {
@@ -315,9 +313,10 @@ func TestRestart_KeepsQuarantineAfterCrashDuringSave(t *testing.T) {
 	testkit.Must(t, r.plain.ConfigSet(t.Context(), "rdb-key-save-delay", "60000000").Err()) // a minute for each key
 	stopped := make(chan error, 1)
 	go func() { stopped <- r.restart.Stop(t.Context()) }()
-	for files := []string(nil); len(files) == 0; files, _ = filepath.Glob(filepath.Join(filepath.Dir(r.snapshot), "temp-*.rdb")) {
-		<-time.After(time.Millisecond)
-	}
+	testkit.Eventually(t, "the server is saving its snapshot", func() bool {
+		files, _ := filepath.Glob(filepath.Join(filepath.Dir(r.snapshot), "temp-*.rdb"))
+		return len(files) > 0
+	})
 	r.crash()
 	testkit.Must(t, <-stopped)
 	r.wantQuarantine("differs from its data before")

@@ -86,7 +86,7 @@ func TestClose_StopsSubscriber(t *testing.T) {
 	}{
 		{"listening", func() {}},
 		{"server hangs", func() { testkit.Must(t, server.Pause()) }},
-		{"server is down", func() { testkit.Must(t, server.Resume()); must(t, server.Kill()) }},
+		{"server is down", func() { testkit.Must(t, server.Resume()); testkit.Must(t, server.Kill()) }},
 	} {
 		node, err := redisnode.New(&redis.Options{Addr: server.Addr()}, clock.System())
 		testkit.Must(t, err)
