@@ -13,43 +13,43 @@ import (
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/bench"
 )
 
-// checkOnly checks that the servers have no other key, except for the lock's own records.
+// checkOnly checks that key is the only key on each server, apart from the library's own "redlock:" records.
 func (f *testFleet) checkOnly(t *testing.T, key string) {
 	t.Helper()
 	f.each(t, func(c *redis.Client) error {
 		keys, err := c.Keys(t.Context(), "*").Result()
 		if keys = slices.DeleteFunc(keys, func(key string) bool { return strings.HasPrefix(key, "redlock:") }); !slices.Equal(keys, []string{key}) {
-			t.Errorf("a node has %q, want only %q and the lock's own records, which expire", keys, key)
+			t.Errorf("a node has the keys %q, want only %q", keys, key)
 		}
 		return err
 	})
 }
 
-// put stores a key that does not belong to the lock.
+// put stores an unrelated key on every server.
 func (f *testFleet) put(t *testing.T, key string) {
 	t.Helper()
 	f.each(t, func(c *redis.Client) error { return c.Set(t.Context(), key, "kept", 0).Err() })
 }
 
-func TestBenchLeavesNoKeys(t *testing.T) {
+func TestBench_LeavesNoKeys(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	f.put(t, "mine")
-	// A long TTL gives the nodes the maximum time to answer.
+	// A long TTL gives the nodes the longest possible timeout.
 	p := decoded[bench.Report](f.start(t, "bench", "--json", "--for", "1s", "--ttl", "20s", "--callers", "1,4", "--clients", "2"), 0)
 	if len(p.Nodes) != 3 || len(p.Loads) != 2 || p.Interrupted || p.HandOff == nil || p.HandOff.Failures != 0 || p.HandOff.HandOvers == 0 {
-		t.Errorf("measured %+v", p)
+		t.Errorf("got report %+v, want a complete run with 3 nodes, 2 loads and successful hand-overs", p)
 	}
 	for _, l := range p.Loads {
 		// A caller's last cycle is not counted if the measurement ends first.
 		if l.Failures != 0 || l.Cycles == 0 || l.Acquire.Count < l.Cycles || l.Extend.Count < l.Cycles || l.Release.Count != l.Cycles {
-			t.Errorf("%d callers: %+v", l.Callers, l)
+			t.Errorf("%d callers: got %+v, want no failures and consistent counts", l.Callers, l)
 		}
 	}
 	f.checkOnly(t, "mine")
 }
 
-func TestBenchEndsEarly(t *testing.T) {
+func TestBench_CleansUpWhenInterrupted(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	f.put(t, "mine")

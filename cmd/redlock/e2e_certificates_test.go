@@ -12,10 +12,11 @@ import (
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// Every command reaches servers that want a client certificate, and have one of a private authority.
-func TestNodesThatWantACertificate(t *testing.T) {
+// Every command can connect to servers that require a client certificate and whose own certificate is from a private CA.
+func TestCommands_ConnectWithMutualTLS(t *testing.T) {
 	quorumtest.RedisServer(t) // skips the test if redis-server is not installed
 	ca := clitest.NewAuthority(t)
 	cert, key := ca.Sign()
@@ -43,14 +44,14 @@ func TestNodesThatWantACertificate(t *testing.T) {
 			start(t, environ, append(args[:1:1], append(flags, args[1:]...)...)...).ends(0)
 			if stdout, stderr, code := start(t, environ, args...).end(); code == 0 ||
 				!strings.Contains(stdout+stderr, "requires a client certificate that it trusts: set --nodes-cert") {
-				t.Errorf("without a certificate, exit code %d\n%s%s", code, stdout, stderr)
+				t.Errorf("without a certificate: got exit code %d, want a failure that suggests --nodes-cert\n%s%s", code, stdout, stderr)
 			}
 		})
 	}
-	t.Run("from a pipe", func(t *testing.T) { // which can be read only once
+	t.Run("from a pipe", func(t *testing.T) { // a pipe can be read only once
 		p := start(t, environ, append([]string{"status", "--nodes-ca", "/dev/stdin", "job"}, flags...)...)
 		_, err := p.stdin.Write(must(os.ReadFile(ca.File)))
-		check(t, err)
+		testkit.Must(t, err)
 		p.ends(0)
 	})
 	t.Run("serve", func(t *testing.T) {

@@ -10,11 +10,12 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // Locks in different databases do not exclude each other, so a URL that lacks the database number of the old clients would
 // let two clients hold one lock.
-func TestWarningAboutOtherDatabases(t *testing.T) {
+func TestCommands_WarnIfAnotherDatabaseHasKeys(t *testing.T) {
 	t.Parallel()
 	const warning = "locks go to database"
 	for name, tc := range map[string]struct {
@@ -47,10 +48,10 @@ func TestWarningAboutOtherDatabases(t *testing.T) {
 			for _, db := range tc.used {
 				c := redis.NewClient(&redis.Options{Addr: addr, DB: db})
 				t.Cleanup(func() { c.Close() })
-				check(t, c.Set(t.Context(), "old", "1", 0).Err())
-				check(t, c.Do(t.Context(), "ACL", "SETUSER", "app", "on", ">secret", "~*", "&*", "+@all").Err())
+				testkit.Must(t, c.Set(t.Context(), "old", "1", 0).Err())
+				testkit.Must(t, c.Do(t.Context(), "ACL", "SETUSER", "app", "on", ">secret", "~*", "&*", "+@all").Err())
 				if tc.denyInfo {
-					check(t, c.Do(t.Context(), "ACL", "SETUSER", "app", "-info").Err())
+					testkit.Must(t, c.Do(t.Context(), "ACL", "SETUSER", "app", "-info").Err())
 				}
 			}
 			url := "redis://app:secret@" + addr

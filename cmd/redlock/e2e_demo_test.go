@@ -26,7 +26,7 @@ func checkGone(t *testing.T, temp string, nodes []string) {
 	for _, node := range nodes {
 		if conn, err := net.Dial("tcp", node); err == nil {
 			_ = conn.Close()
-			t.Errorf("somebody still listens at %s", node)
+			t.Errorf("a server is still listening at %s", node)
 		}
 	}
 }
@@ -34,18 +34,18 @@ func checkGone(t *testing.T, temp string, nodes []string) {
 // needServers skips the test if redis-server is not installed.
 func needServers(t *testing.T) { quorumtest.Fleet(t, 1) }
 
-func TestDemoOnServers(t *testing.T) {
+func TestDemo_RunsOnRealServersAndCleansUp(t *testing.T) {
 	t.Parallel()
 	needServers(t)
 	temp := t.TempDir()
-	p := decoded[demo.Report](start(t, []string{"TMPDIR=" + temp}, "demo", "--for", "5s", "--json"), 0) // which wants that each fault has fired
+	p := decoded[demo.Report](start(t, []string{"TMPDIR=" + temp}, "demo", "--for", "5s", "--json"), 0) // exit code 0 means that every fault took effect
 	if p.Overlaps != 0 || p.Acquisitions == 0 || p.Nodes != demo.KindServers || len(p.Faults) != 2 {
-		t.Errorf("%+v", p)
+		t.Errorf("got report %+v, want acquisitions without overlaps, on real servers, with 2 faults", p)
 	}
 	checkGone(t, temp, p.NodeNames)
 }
 
-func TestDemoCleansUpWhenInterrupted(t *testing.T) {
+func TestDemo_CleansUpWhenInterrupted(t *testing.T) {
 	t.Parallel()
 	needServers(t)
 	for _, sig := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM} {

@@ -16,6 +16,7 @@ import (
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/inspect"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 )
 
@@ -63,7 +64,8 @@ func (u groupUser) hold(name string) *process {
 	return p
 }
 
-// usesAllCommands runs every command that works on groups. data is the URL for --data, and name that of the first node.
+// usesAllCommands runs every command against a replicated group. data is the URL for --data, and name is the first node's
+// name.
 func (u groupUser) usesAllCommands(data, name string) {
 	u.Helper()
 	u.says("bootstrap --force --wait 30s", 0, name)
@@ -88,8 +90,8 @@ func (u groupUser) usesAllCommands(data, name string) {
 	wantSays(u.T, c, "CACHE.SET user:1 value 20000", "OK")
 }
 
-// secureServer starts a server that wants the password "data-secret" and, on its TLS port, a client certificate. It returns a
-// client for the port without TLS.
+// secureServer starts a server that requires the password "data-secret" and, on its TLS port, a client certificate. It also
+// returns a client for the port without TLS.
 func secureServer(t *testing.T, config ...string) (*quorumtest.SecureServer, *redis.Client) {
 	t.Helper()
 	s := quorumtest.TLSServer(t, redisserver.WithConfig(append(config, "--tls-auth-clients", "yes", "--requirepass", "data-secret",
@@ -99,15 +101,16 @@ func secureServer(t *testing.T, config ...string) (*quorumtest.SecureServer, *re
 	return s, admin
 }
 
-func TestGroupURLsWithTLSAndPasswords(t *testing.T) {
+func TestCommands_WorkOnGroupsWithTLSAndPasswords(t *testing.T) {
 	t.Parallel()
-	// Each function returns the server whose certificate all use, the URL, and the node's name.
+	// Each function starts a deployment. It returns the server whose certificate the whole deployment uses, the URL, and the
+	// node's name.
 	for kind, deploy := range map[string]func(*testing.T) (*quorumtest.SecureServer, string, string){
 		"primary endpoint": func(t *testing.T) (*quorumtest.SecureServer, string, string) {
 			t.Helper()
 			s, admin := secureServer(t)
 			quorumtest.RedisServer(t, redisserver.WithConfig("--replicaof", "127.0.0.1", port(s.Addr()), "--masterauth", "data-secret"))
-			clitest.Await(t, "the replica", func() bool { return strings.Contains(admin.Info(t.Context()).Val(), "state=online") })
+			clitest.Await(t, "the replica is online", func() bool { return strings.Contains(admin.Info(t.Context()).Val(), "state=online") })
 			return s, "rediss://:data-secret@" + s.TLSAddr + "?replicas=1", s.TLSAddr
 		},
 		"Sentinel": func(t *testing.T) (*quorumtest.SecureServer, string, string) {
@@ -128,8 +131,8 @@ func TestGroupURLsWithTLSAndPasswords(t *testing.T) {
 				s, admin = secureServer(t, "--cluster-enabled", "yes", "--tls-cluster", "yes", "--cluster-announce-ip", "127.0.0.1", "--cluster-port", port(bus))
 				return nil
 			})
-			check(t, admin.ClusterAddSlotsRange(t.Context(), 0, 16383).Err())
-			clitest.Await(t, "the Cluster", func() bool { return strings.Contains(admin.ClusterInfo(t.Context()).Val(), "cluster_state:ok") })
+			testkit.Must(t, admin.ClusterAddSlotsRange(t.Context(), 0, 16383).Err())
+			clitest.Await(t, "the Cluster is ready", func() bool { return strings.Contains(admin.ClusterInfo(t.Context()).Val(), "cluster_state:ok") })
 			return s, "rediss+cluster://:data-secret@" + s.TLSAddr + "?replicas=0&tag=locks", "{locks}@" + s.TLSAddr
 		},
 	} {
@@ -146,11 +149,11 @@ func TestGroupURLsWithTLSAndPasswords(t *testing.T) {
 	}
 }
 
-func TestCommandsOnAPair(t *testing.T) {
+func TestCommands_DiagnosePrimaryWithOneReplica(t *testing.T) {
 	t.Parallel()
 	quorumtest.NeedsRedis(t, 7, 0, "package topology")
 	g := must(topology.StartGroup(t.Context(), topology.Config{Replicas: 1}))
-	t.Cleanup(func() { check(t, g.Close()) })
+	t.Cleanup(func() { testkit.Must(t, g.Close()) })
 	primary, replica := g.Members[0], g.Members[1]
 	url := func(m *topology.Member, replicas int) string {
 		return fmt.Sprintf("redis://%s?replicas=%d", m.Addr(), replicas)
@@ -160,7 +163,7 @@ func TestCommandsOnAPair(t *testing.T) {
 	plain.says("bootstrap --force", 0)
 	plain.says("doctor --for 100ms --ttl 20s", 0, "use "+url(primary, 1)+" ", "docs/replicas.md")
 	u.finds("", 0, "note first-use")
-	plain.says("run --ttl 20s --json job -- true", 0, `"level":"WARN"`) // doctor has started no quarantine
+	plain.says("run --ttl 20s --json job -- true", 0, `"level":"WARN"`) // succeeds, so doctor has not started a quarantine
 
 	u.says("bootstrap --force", 0)
 	for _, f := range u.finds("", 0).Findings {
@@ -170,20 +173,20 @@ func TestCommandsOnAPair(t *testing.T) {
 	}
 	u.finds("--nodes "+url(primary, 0), cli.ExitFailed, "fault extra-replicas")
 	u.finds("--nodes "+url(primary, 2), 0, "warning missing-replicas")
-	check(t, primary.Do(t.Context(), "ACL", "SETUSER", "limited", "on", ">secret", "~*", "&*", "+@all", "-wait", "-config", "-pubsub"))
+	testkit.Must(t, primary.Do(t.Context(), "ACL", "SETUSER", "limited", "on", ">secret", "~*", "&*", "+@all", "-wait", "-config", "-pubsub"))
 	u.finds("--nodes "+strings.Replace(url(primary, 1), "://", "://limited:secret@", 1), cli.ExitFailed, "fault wait", "note rights")
 	third := must(g.AddMember(t.Context()))
-	check(t, third.Follow(t.Context(), replica))
-	check(t, replica.AwaitReplicas(t.Context(), third))
+	testkit.Must(t, third.Follow(t.Context(), replica))
+	testkit.Must(t, replica.AwaitReplicas(t.Context(), third))
 	u.finds("", 0, "warning chained-replicas")
-	check(t, third.Kill())
+	testkit.Must(t, third.Kill())
 
-	clitest.Await(t, "the replica is old enough to become the heir", func() bool {
+	clitest.Await(t, "the replica has run long enough to take over from the primary", func() bool {
 		return !slices.Contains([]string{"0", "1", "2", "3"}, replica.Client.InfoMap(t.Context(), "server").Item("Server", "uptime_in_seconds"))
 	})
 	holder := u.hold("job")
-	check(t, replica.Promote(t.Context()))
-	check(t, primary.AwaitReplicas(t.Context()))
+	testkit.Must(t, replica.Promote(t.Context()))
+	testkit.Must(t, primary.AwaitReplicas(t.Context()))
 	u.finds("", cli.ExitFailed, "fault missing-replicas")
 	u.says("run --ttl 20s other -- true", cli.ExitNotAcquired, "replicas are away")
 	u.says("list", 0, "job")
@@ -192,11 +195,11 @@ func TestCommandsOnAPair(t *testing.T) {
 	u.finds("--nodes "+url(replica, 1), cli.ExitFailed, "warning alone", "warning restarted", "fault quarantine")
 }
 
-func TestDoctorOnSentinel(t *testing.T) {
+func TestCommands_DiagnoseSentinelDeployment(t *testing.T) {
 	t.Parallel()
 	quorumtest.NeedsRedis(t, 7, 0, "package topology")
 	s := must(topology.StartSentinel(t.Context(), topology.Config{Replicas: 1, Password: "secret"}))
-	t.Cleanup(func() { check(t, s.Close()) })
+	t.Cleanup(func() { testkit.Must(t, s.Close()) })
 	addrs := slices.Sorted(slices.Values(s.Addrs()))
 	url := "redis+sentinel://" + addrs[0] + "?addr=" + addrs[1] + "&addr=" + addrs[2] + "&master_name=m&replicas=1"
 	u := userOf(t, url+"&password=secret")
@@ -212,11 +215,11 @@ func TestDoctorOnSentinel(t *testing.T) {
 	mixed.says("run --ttl 20s job -- true", 0)
 }
 
-func TestCommandsOnThreeTags(t *testing.T) {
+func TestCommands_UseClusterHashTagsAsNodes(t *testing.T) {
 	t.Parallel()
 	quorumtest.NeedsRedis(t, 7, 0, "package topology")
 	c := must(topology.StartCluster(t.Context(), topology.Config{Shards: 2, Replicas: 1}))
-	t.Cleanup(func() { check(t, c.Close()) })
+	t.Cleanup(func() { testkit.Must(t, c.Close()) })
 	first, second := c.Shards[0][0], c.Shards[1][0]
 	url := func(tag string) string {
 		return "redis+cluster://" + first.AnnouncedAddr() + "?addr=" + second.AnnouncedAddr() + "&replicas=1&tag=" + tag
@@ -237,7 +240,7 @@ func TestCommandsOnThreeTags(t *testing.T) {
 		t.Errorf("list shows the library's records, or the lock of another tag:\n%s", out)
 	}
 
-	check(t, first.Do(t.Context(), "CONFIG", "SET", "cluster-require-full-coverage", "yes", "cluster-allow-replica-migration", "yes"))
+	testkit.Must(t, first.Do(t.Context(), "CONFIG", "SET", "cluster-require-full-coverage", "yes", "cluster-allow-replica-migration", "yes"))
 	d := u.finds("", 0, "warning same-shard", "warning full-coverage", "warning replica-migration")
 	for i, shard := range []*topology.Server{first, second, first} {
 		if g := d.Nodes[i].Group; g.Tag != tags[i] || *g.Slot != topology.Slot(tags[i]) || g.Primary != shard.AnnouncedAddr() || g.Online != 1 {

@@ -18,11 +18,12 @@ import (
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/serve"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// TestImage builds the image of the Dockerfile and uses it as the page of the command says. The first stage needs an
-// image from a registry, so its build command runs here instead.
-func TestImage(t *testing.T) {
+// The test builds the Dockerfile's image and uses it as docs/command.md describes. The first stage needs a base image from a
+// registry, so the test runs that stage's build command on the host instead.
+func TestDockerImage_RunsDoctorRunAndServe(t *testing.T) {
 	if testing.Short() {
 		t.Skip("compiling the command for an image takes a minute")
 	}
@@ -36,10 +37,10 @@ func TestImage(t *testing.T) {
 	c := container{T: t, image: buildImage(t), nodes: strings.Join(nodes, ",")}
 
 	if out := c.run("doctor", "--for=200ms"); !strings.Contains(out, "Nothing is wrong.") {
-		t.Errorf("doctor: %s", out)
+		t.Errorf("doctor printed %s, want no findings", out)
 	}
 	if out := c.run("run", "--wait=1m", "nightly", "--", "/redlock", "status", "nightly"); !strings.Contains(out, `"nightly" is held by `) {
-		t.Errorf("run: %s", out)
+		t.Errorf("status under run printed %s, want the lock to be held", out)
 	}
 	c.serve(quorumtest.RedisServer(t).Addr())
 }
@@ -61,10 +62,10 @@ func buildImage(t *testing.T) string {
 	if out, err := compile.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %v\n%s", compile, err, out)
 	}
-	label := fmt.Sprintf("redlock.test=%d", os.Getpid()) // finds the first stage again, which Docker keeps as an image
+	label := fmt.Sprintf("redlock.test=%d", os.Getpid()) // lets the cleanup find the first stage, which Docker keeps as an image
 	stage := "FROM scratch AS build\nLABEL " + label + "\nCOPY redlock /redlock\nCOPY ca.crt /etc/ssl/certs/ca-certificates.crt\n"
 	for name, content := range map[string]string{"ca.crt": "", "Dockerfile": stage + "\nFROM scratch\n" + last} {
-		check(t, os.WriteFile(filepath.Join(folder, name), []byte(content), 0o600))
+		testkit.Must(t, os.WriteFile(filepath.Join(folder, name), []byte(content), 0o600))
 	}
 	image := filepath.Join(folder, "id")
 	if out, err := exec.CommandContext(t.Context(), "docker", "build", "--iidfile", image, folder).CombinedOutput(); err != nil {
@@ -81,7 +82,7 @@ func buildImage(t *testing.T) string {
 	return id
 }
 
-// A container runs the image on this machine's network, with the least rights.
+// A container runs the image on the host network, read-only and without capabilities.
 type container struct {
 	*testing.T
 	image, nodes string
@@ -94,7 +95,7 @@ func (c container) command(args ...string) *exec.Cmd {
 	return exec.Command("docker", append(docker, args...)...)
 }
 
-// run returns what a command prints, which must succeed.
+// run runs a command that must succeed, and returns its output.
 func (c container) run(args ...string) string {
 	c.Helper()
 	out, err := c.command(args...).CombinedOutput()
@@ -104,26 +105,26 @@ func (c container) run(args ...string) string {
 	return string(out)
 }
 
-// serve takes a lock from a gateway in a container, and stops it.
+// serve starts a gateway in a container, acquires a lock from it, and stops it.
 func (c container) serve(data string) {
 	c.Helper()
 	cmd := c.command("serve", "--json", "--listen=127.0.0.1:0", "--http=127.0.0.1:0", "--data="+data)
 	name := fmt.Sprintf("redlock-test-%d", os.Getpid())
 	cmd.Args = slices.Insert(cmd.Args, 2, "--name="+name)
-	c.Cleanup(func() { _ = exec.Command("docker", "rm", "--force", name).Run() }) // if the test has ended too early
+	c.Cleanup(func() { _ = exec.Command("docker", "rm", "--force", name).Run() }) // in case the test fails before it stops the gateway
 	stdout := must(cmd.StdoutPipe())
 	cmd.Stderr = os.Stderr
-	check(c, cmd.Start())
+	testkit.Must(c, cmd.Start())
 	var ready serve.ReadyDocument
-	check(c, json.NewDecoder(stdout).Decode(&ready))
+	testkit.Must(c, json.NewDecoder(stdout).Decode(&ready))
 	client := redis.NewClient(&redis.Options{Addr: ready.Listen, Protocol: 2})
 	if got, err := client.Do(c.Context(), "LOCK.ACQUIRE", "job", "me", 20000).Int(); err != nil || got != 1 {
-		c.Errorf("LOCK.ACQUIRE: %d, %v", got, err)
+		c.Errorf("LOCK.ACQUIRE = %d, %v, want 1", got, err)
 	}
 	_ = client.Close()
-	// docker run passes signals on.
-	check(c, cmd.Process.Signal(os.Interrupt))
+	// docker run forwards signals to the container.
+	testkit.Must(c, cmd.Process.Signal(os.Interrupt))
 	if err := cmd.Wait(); err != nil {
-		c.Errorf("the gateway ended with %v", err)
+		c.Errorf("the gateway exited with %v, want success", err)
 	}
 }

@@ -17,9 +17,10 @@ import (
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/child"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-func TestRunSharesTheTerminal(t *testing.T) {
+func TestRun_LetsJobAndPipelineReadTheTerminal(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	tests := map[string]string{
@@ -50,7 +51,7 @@ func TestRunSharesTheTerminal(t *testing.T) {
 	}
 }
 
-func TestRunIsSuspendedAndContinued(t *testing.T) {
+func TestRun_SupportsShellJobControl(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	suspend := func(s *ptySession) {
@@ -114,19 +115,20 @@ func TestRunIsSuspendedAndContinued(t *testing.T) {
 	}
 }
 
-// As with ssh -t or docker run -it, no shell could continue a suspended job.
-func TestCtrlZWithoutAShell(t *testing.T) {
+// Under ssh -t or docker run -it, there is no shell that could continue a suspended job, so the job must keep running.
+func TestRun_CtrlZWithoutShellDoesNotSuspendJob(t *testing.T) {
 	t.Parallel()
 	s := newFleet(t).startAtTerminal(t, "sh", "-c", `exec locked sh -c 'echo $$ >pid; read word; echo "got $word"'`)
 	s.awaitRedlock()
 	s.press(ctrlZ)
 	s.enter("secret")
 	s.expect("got secret")
-	check(t, s.leader.Wait())
+	testkit.Must(t, s.leader.Wait())
 }
 
-// A pager handles Ctrl-Z by restoring the terminal and then stopping itself, which may be after redlock has continued the group.
-func TestAPagerThatStopsItselfWithoutAShellIsContinued(t *testing.T) {
+// A pager handles Ctrl-Z by restoring the terminal and then stopping itself, possibly after redlock has already continued the
+// process group. Without a shell, redlock must continue the pager again.
+func TestRun_ContinuesSelfStoppedPagerWithoutShell(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	const pager = `later sh -c "kill -TSTP \$\$; prompt; touch finish"`
@@ -141,17 +143,17 @@ func TestAPagerThatStopsItselfWithoutAShellIsContinued(t *testing.T) {
 			s.expect("password:")
 			s.enter("secret")
 			s.expect("got secret")
-			check(t, s.leader.Wait())
+			testkit.Must(t, s.leader.Wait())
 		})
 	}
 }
 
-func TestAJobIsNotContinuedWithoutItsLock(t *testing.T) {
+func TestRun_DoesNotResumeSuspendedJobAfterLockExpired(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	tests := map[string]struct {
 		line    string
-		sigstop bool // to redlock alone, instead of Ctrl-Z
+		sigstop bool // send SIGSTOP to redlock alone, instead of pressing Ctrl-Z
 	}{
 		"Ctrl-Z":                 {line: `brief sh -c 'trap "" TERM; exec work'`},
 		"a job that ignores it":  {line: `brief stubborn`},
@@ -166,13 +168,13 @@ func TestAJobIsNotContinuedWithoutItsLock(t *testing.T) {
 			s := f.startBash(t)
 			s.enter(tc.line)
 			if run, _ := s.awaitRedlock(); tc.sigstop {
-				check(t, syscall.Kill(run, syscall.SIGSTOP))
+				testkit.Must(t, syscall.Kill(run, syscall.SIGSTOP))
 			} else {
 				s.press(ctrlZ)
 			}
 			s.expect("Stopped")
 			s.takeOver(f)
-			time.Sleep(300 * time.Millisecond) // a job that still runs would work now
+			time.Sleep(300 * time.Millisecond) // gives a job that is wrongly still running time to write to the log
 			s.enter("fg")
 			s.expect("lost")
 			s.expectExit(cli.ExitLost)
@@ -181,8 +183,9 @@ func TestAJobIsNotContinuedWithoutItsLock(t *testing.T) {
 	}
 }
 
-// The watcher leaves a lost lock to a redlock that runs.
-func TestAJobMayCleanUpAfterItsLockIsLost(t *testing.T) {
+// The watcher process stops a job at the lock's expiry if redlock itself is suspended. While redlock is running, the watcher
+// must not interfere, so that the job has the time of --kill-after to clean up.
+func TestRun_LetsJobCleanUpAfterLockIsLost(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	p := f.shell(t, `trap 'sleep 2; echo cleaned; exit' TERM; echo ready; while :; do sleep 0.05; done`, "--ttl", "3s", "--kill-after", "1m")
@@ -191,7 +194,7 @@ func TestAJobMayCleanUpAfterItsLockIsLost(t *testing.T) {
 	p.prints(cli.ExitLost, "cleaned\n", whatever)
 }
 
-func TestASuspendedJobGoesOnWithOnLostWarn(t *testing.T) {
+func TestRun_OnLostWarnResumesSuspendedJobWithoutLock(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	s := f.startBash(t)
@@ -206,8 +209,8 @@ func TestASuspendedJobGoesOnWithOnLostWarn(t *testing.T) {
 	s.expectExit(0)
 }
 
-// The next regular renewal would come after minutes.
-func TestRunChecksItsLockWhenItIsContinued(t *testing.T) {
+// With a TTL of 10 minutes, the next regular renewal is minutes away. redlock must check the lock as soon as it is resumed.
+func TestRun_ChecksLockWhenResumed(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	s := f.startBash(t)
@@ -221,7 +224,7 @@ func TestRunChecksItsLockWhenItIsContinued(t *testing.T) {
 	s.expectExit(cli.ExitLost)
 }
 
-func TestSignalsAtATerminalArriveOnce(t *testing.T) {
+func TestRun_DeliversEachSignalOnceAtTerminal(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	tests := map[string]struct {
@@ -230,10 +233,10 @@ func TestSignalsAtATerminalArriveOnce(t *testing.T) {
 	}{
 		"Ctrl-C":                   {`locked count INT`, func(s *ptySession, _ int) { s.press(ctrlC) }},
 		"Ctrl-C in another group":  {`locked setsid count INT`, func(s *ptySession, _ int) { s.press(ctrlC) }},
-		"SIGINT to redlock":        {`locked count INT`, func(s *ptySession, run int) { check(s, syscall.Kill(run, syscall.SIGINT)) }},
-		"SIGTERM to the group":     {`locked count TERM`, func(s *ptySession, run int) { check(s, syscall.Kill(-run, syscall.SIGTERM)) }},
-		"SIGUSR1 to the group":     {`locked count USR1`, func(s *ptySession, run int) { check(s, syscall.Kill(-run, syscall.SIGUSR1)) }},
-		"SIGTERM spares the pager": {`locked count TERM | cat`, func(s *ptySession, run int) { check(s, syscall.Kill(run, syscall.SIGTERM)) }},
+		"SIGINT to redlock":        {`locked count INT`, func(s *ptySession, run int) { testkit.Must(s, syscall.Kill(run, syscall.SIGINT)) }},
+		"SIGTERM to the group":     {`locked count TERM`, func(s *ptySession, run int) { testkit.Must(s, syscall.Kill(-run, syscall.SIGTERM)) }},
+		"SIGUSR1 to the group":     {`locked count USR1`, func(s *ptySession, run int) { testkit.Must(s, syscall.Kill(-run, syscall.SIGUSR1)) }},
+		"SIGTERM spares the pager": {`locked count TERM | cat`, func(s *ptySession, run int) { testkit.Must(s, syscall.Kill(run, syscall.SIGTERM)) }},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -248,44 +251,48 @@ func TestSignalsAtATerminalArriveOnce(t *testing.T) {
 	}
 }
 
-// At a terminal, redlock lists the processes of the job and then signals each. This job starts more of them in between.
-func TestSIGTERMReachesProcessesThatHaveJustStarted(t *testing.T) {
+// At a terminal, redlock lists the job's processes and then signals each one. This job starts more processes between those two
+// steps.
+func TestRun_SIGTERMReachesNewlyStartedProcesses(t *testing.T) {
 	t.Parallel()
 	s := newFleet(t).startBash(t)
 	s.enter(`redlock run --wait 1m --ttl 30s --kill-after 10m "$LOCK" -- ` +
 		`sh -c 'echo $$ >pid; for i in $(seq 300); do sleep 600 & sleep 0.002; done; wait'`)
 	run, _ := s.awaitRedlock()
-	check(t, syscall.Kill(run, syscall.SIGTERM))
+	testkit.Must(t, syscall.Kill(run, syscall.SIGTERM))
 	s.expectExit(cli.ExitSignal + int(syscall.SIGTERM))
 }
 
-func TestSIGTERMIsForwardedAfterTheWitnessWasKilled(t *testing.T) {
+// The witness is a helper process through which redlock detects that a signal was sent to the whole process group. Killing
+// only the witness must not make redlock drop a later signal.
+func TestRun_ForwardsSIGTERMAfterWitnessProcessIsKilled(t *testing.T) {
 	t.Parallel()
 	s := newFleet(t).startBash(t)
 	s.enter(`locked count TERM`)
 	run, watcher := s.awaitRedlock()
 	witness := s.awaitChild(run, watcher)
-	check(t, syscall.Kill(witness, syscall.SIGTERM))
+	testkit.Must(t, syscall.Kill(witness, syscall.SIGTERM))
 	s.awaitChild(run, watcher, witness)
-	check(t, syscall.Kill(run, syscall.SIGTERM))
+	testkit.Must(t, syscall.Kill(run, syscall.SIGTERM))
 	s.expect("signals: 1.")
 	s.expectExit(0)
 }
 
-// An interactive shell gives the terminal to its own jobs, and cannot take it back when it is killed.
-func TestTheCallerGetsTheTerminalBackFromAKilledShell(t *testing.T) {
+// An interactive shell gives the terminal to its own jobs, and cannot take it back when it is killed. redlock must return the
+// terminal to its caller.
+func TestRun_RestoresTerminalAfterInteractiveShellIsKilled(t *testing.T) {
 	t.Parallel()
 	s := newFleet(t).startBash(t)
 	s.enter(`sh -c 'redlock run --wait 1m --ttl 30s "$LOCK" -- bash --norc -ic "work; exit"; prompt'`)
 	_, watcher := s.awaitRedlock()
-	check(t, syscall.Kill(s.awaitChild(watcher), syscall.SIGKILL))
+	testkit.Must(t, syscall.Kill(s.awaitChild(watcher), syscall.SIGKILL))
 	s.expect("password:")
 	s.enter("secret")
 	s.expect("got secret")
 	s.expectExit(0)
 }
 
-func TestCtrlCEndsTheCallingScript(t *testing.T) {
+func TestRun_CtrlCAbortsCallingScript(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	for _, waits := range []bool{false, true} {
@@ -306,16 +313,16 @@ func TestCtrlCEndsTheCallingScript(t *testing.T) {
 	}
 }
 
-func TestDaemonsOfAJobAtATerminalAreKilled(t *testing.T) {
+func TestRun_KillsDaemonizedChildrenAtTerminal(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	tests := map[string]func(s *ptySession, run, watcher int){
 		"Ctrl-C":               func(s *ptySession, _, _ int) { s.press(ctrlC) },
-		"SIGKILL to the group": func(s *ptySession, run, _ int) { check(s, syscall.Kill(-run, syscall.SIGKILL)) },
+		"SIGKILL to the group": func(s *ptySession, run, _ int) { testkit.Must(s, syscall.Kill(-run, syscall.SIGKILL)) },
 		"SIGTERM without the watcher": func(s *ptySession, run, watcher int) {
-			check(s, syscall.Kill(watcher, syscall.SIGKILL))
+			testkit.Must(s, syscall.Kill(watcher, syscall.SIGKILL))
 			clitest.Await(s.T, "the watcher is gone", func() bool { return syscall.Kill(watcher, 0) != nil })
-			check(s, syscall.Kill(run, syscall.SIGTERM))
+			testkit.Must(s, syscall.Kill(run, syscall.SIGTERM))
 		},
 	}
 	for name, end := range tests {
@@ -327,7 +334,7 @@ func TestDaemonsOfAJobAtATerminalAreKilled(t *testing.T) {
 			end(s, run, watcher)
 			s.takeOver(f)
 			s.expect("ready> ")
-			clitest.Await(t, "the daemon has ended", func() bool { return !isRunning(s.awaitJob()) })
+			clitest.Await(t, "the daemon has exited", func() bool { return !isRunning(s.awaitJob()) })
 			s.checkNoOverlap()
 		})
 	}
@@ -337,7 +344,7 @@ func isRunning(pid int) bool {
 	return len(child.Descendants(child.Processes(), func(p child.Process) bool { return p.ID == pid })) > 0
 }
 
-func TestAStoppedJobIsReported(t *testing.T) {
+func TestRun_ReportsStoppedJob(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	t.Run("at a terminal", func(t *testing.T) {
@@ -359,23 +366,23 @@ func TestAStoppedJobIsReported(t *testing.T) {
 		pid := p.line(p.stdout)
 		p.line(p.stderr)
 		if got := p.line(p.stderr); !strings.Contains(got, `"event":"stopped"`) || !strings.Contains(got, "process "+pid+" ") {
-			t.Errorf("says %s", got)
+			t.Errorf("got %s, want a stopped event with the job's process ID", got)
 		}
 		p.signal(syscall.SIGCONT)
 		p.ends(0)
 	})
 }
 
-// stallOutput does what Ctrl-S does, and returns a function that undoes it.
+// stallOutput suspends the terminal's output like Ctrl-S, and returns a function that resumes it.
 func (s *ptySession) stallOutput() (resume func()) {
 	s.Helper()
 	terminal := must(os.OpenFile(fmt.Sprintf("/proc/%d/fd/0", s.leader.Process.Pid), os.O_RDWR|syscall.O_NOCTTY, 0))
 	s.Cleanup(func() { _ = terminal.Close() })
-	check(s, unix.IoctlSetInt(int(terminal.Fd()), unix.TCXONC, unix.TCOOFF))
-	return func() { check(s, unix.IoctlSetInt(int(terminal.Fd()), unix.TCXONC, unix.TCOON)) }
+	testkit.Must(s, unix.IoctlSetInt(int(terminal.Fd()), unix.TCXONC, unix.TCOOFF))
+	return func() { testkit.Must(s, unix.IoctlSetInt(int(terminal.Fd()), unix.TCXONC, unix.TCOON)) }
 }
 
-func TestStalledOutputDoesNotKeepAJobAlive(t *testing.T) {
+func TestRun_KillsJobOnLossEvenIfTerminalOutputIsBlocked(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	s := f.startBash(t)
@@ -383,14 +390,14 @@ func TestStalledOutputDoesNotKeepAJobAlive(t *testing.T) {
 	job := s.awaitJob()
 	resume := s.stallOutput()
 	f.takeAway(t)
-	clitest.Await(t, "the job has ended", func() bool { return !isRunning(job) })
+	clitest.Await(t, "the job has exited", func() bool { return !isRunning(job) })
 	resume()
 	s.expect("killing the command")
 	s.expectExit(cli.ExitLost)
 }
 
-// With tostop, redlock's own message stops it between acquiring the lock and starting the job.
-func TestAJobDoesNotStartAfterItsLockExpired(t *testing.T) {
+// With stty tostop, a background redlock is stopped by its own output, between acquiring the lock and starting the job.
+func TestRun_DoesNotStartJobAfterLockExpired(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	s := f.startBash(t)
@@ -403,12 +410,10 @@ func TestAJobDoesNotStartAfterItsLockExpired(t *testing.T) {
 	s.checkNoOverlap()
 }
 
-// 100 jobs in pipelines of an interactive bash, and 12 with -short. A second holder waits for the lock of each job, and no job
-// works after that holder has the lock.
-func TestProveNoJobInAPipelineRunsWithoutItsLock(t *testing.T) {
-	if _, err := child.LookUp("less"); err != nil && os.Getenv("CI") != "true" {
-		t.Skip("this test needs less")
-	}
+// The test runs 100 jobs (12 with -short) in pipelines of an interactive bash. A second client waits for each job's lock. No
+// job may do any work after that client has acquired the lock.
+func TestProveRun_PipelineJobsNeverRunWithoutLock(t *testing.T) {
+	testkit.NeedProgram(t, "less")
 	f := newFleet(t)
 	pipelines := []string{"brief %s | later less", "echo | brief %s | later less", "later prompt | brief %s", "brief %s | later prompt"}
 	jobs, overlaps := 100, atomic.Int32{}
@@ -436,7 +441,8 @@ func TestProveNoJobInAPipelineRunsWithoutItsLock(t *testing.T) {
 	t.Logf("%d of %d jobs ran without their lock", overlaps.Load(), jobs)
 }
 
-// runPipeline runs a pipeline for longer than its lock's TTL while a second holder waits, and returns when it has ended.
+// runPipeline runs a pipeline for longer than its lock's TTL while a second client waits for the lock. It returns when the
+// pipeline has exited.
 func (s *ptySession) runPipeline(f *testFleet, line, how string) {
 	s.Helper()
 	if how == "background" {
@@ -458,11 +464,11 @@ func (s *ptySession) runPipeline(f *testFleet, line, how string) {
 	if how != "foreground" {
 		s.enter("fg")
 	}
-	time.Sleep(300 * time.Millisecond) // a job that is still alive would work now
+	time.Sleep(300 * time.Millisecond) // gives a job that is wrongly still running time to write to the log
 	s.checkNoOverlap()
 	s.finish()
-	clitest.Await(s.T, "the pipeline has ended", func() bool {
-		s.enter("q") // ends less, or answers the prompt
+	clitest.Await(s.T, "the pipeline has exited", func() bool {
+		s.enter("q") // quits less, or answers the prompt
 		time.Sleep(100 * time.Millisecond)
 		return s.Failed() || len(s.processes()) == 1
 	})

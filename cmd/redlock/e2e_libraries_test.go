@@ -20,8 +20,8 @@ import (
 
 const librariesPage = "docs/existing-clients.md"
 
-// TestLockLibraries uses lock libraries on a Redis server, where they have always worked, and then with the URL of a gateway.
-func TestLockLibraries(t *testing.T) {
+// Each program exercises a lock library, first against a Redis server as the baseline, and then against a gateway.
+func TestLockLibraries_WorkOnGatewayAsOnRedis(t *testing.T) {
 	server, g, stalls := quorumtest.RedisServer(t), startGateway(t, nil), quorumtest.WatchStalls(t)
 	for program, interpreter := range map[string]func(t *testing.T, program, variant string) []string{
 		"redis_py.py":     withPython("redis"),
@@ -56,24 +56,24 @@ func TestLockLibraries(t *testing.T) {
 	}
 }
 
-// TestPythonOnLibrariesPage runs the Python program on the page about lock libraries, with the gateway that the page starts.
-func TestPythonOnLibrariesPage(t *testing.T) {
+// The test runs the Python program in docs/existing-clients.md, against a gateway with the flags from that page.
+func TestLibrariesPage_PythonProgramPrintsShownOutput(t *testing.T) {
 	quorumtest.RedisServer(t) // skips the test if redis-server is not installed
 	programs, texts := codeBlocks(t, librariesPage, "python"), codeBlocks(t, librariesPage, "text")
 	commands, output := texts[0], texts[1]
 	flags := regexp.MustCompile(`^redlock serve (.*)\npython3 job.py\n$`).FindStringSubmatch(commands)
 	if len(programs) != 1 || flags == nil {
-		t.Fatalf("%q, %q", programs, commands)
+		t.Fatalf("got programs %q and commands %q, want one program and a serve command", programs, commands)
 	}
 	binary, g := python(t), startGateway(t, nil, strings.Fields(flags[1])...)
 	program := strings.ReplaceAll(programs[0], "localhost:6380", g.ready.Listen)
 	if out, err := exec.CommandContext(t.Context(), binary, "-c", program).CombinedOutput(); err != nil || string(out) != output {
-		t.Errorf("%v: %s", err, out)
+		t.Errorf("the program returned %v and printed %s, want the output on the page", err, out)
 	}
 }
 
-// For each long expiry, the page gives the --max-ttl that the gateway's refusal advises.
-func TestLongerExpiriesOnLibrariesPage(t *testing.T) {
+// For each long expiry, docs/existing-clients.md gives the same --max-ttl that the gateway's error suggests.
+func TestLibrariesPage_MaxTTLTableMatchesGatewayAdvice(t *testing.T) {
 	c := startGateway(t, nil, "--memory", "--max-ttl=30s").client(t, redis.Options{DB: 1})
 	page := string(must(os.ReadFile(filepath.Join(root, librariesPage))))
 	rows := regexp.MustCompile("(?m)^\\| (\\d+) s \\|.+\\| `(.+)` \\|$").FindAllStringSubmatch(page, -1)
@@ -82,7 +82,7 @@ func TestLongerExpiriesOnLibrariesPage(t *testing.T) {
 	}
 	for _, row := range rows {
 		if got := says(c, "SET job one NX EX "+row[1]); !strings.HasSuffix(got, " --max-ttl "+must(time.ParseDuration(row[2])).String()) {
-			t.Errorf("%s: %s", row[0], got)
+			t.Errorf("row %s: the gateway suggests another value: %s", row[0], got)
 		}
 	}
 }

@@ -16,15 +16,16 @@ import (
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/inspect"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// What other programs store besides locks, and locks of other libraries.
+// These values are not ours: an application's session data, and the lock of another library.
 const (
 	session      = `{"user":"ada"}`
 	redsyncValue = "Zm9vYmFyYmF6cXV4cXV1eA=="
 )
 
-// occupy stores what other programs might store on every node.
+// occupy stores keys of other applications and libraries on every node.
 func (f *testFleet) occupy(t *testing.T) {
 	t.Helper()
 	f.each(t, func(c *redis.Client) error {
@@ -70,7 +71,7 @@ func (f *testFleet) list(t *testing.T, args ...string) (d inspect.ListDocument, 
 	return d, names, code
 }
 
-func TestList(t *testing.T) {
+func TestList_ShowsHeldLocksMatchingPattern(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	f.occupy(t)
@@ -97,7 +98,7 @@ func TestList(t *testing.T) {
 	}
 	d, _, _ := f.list(t, "invoice:42")
 	if l := d.Locks[0]; l.Holder != "the test" || l.Nodes != 3 || l.Remaining <= 0 || l.ThirdParty {
-		t.Errorf("%+v", l)
+		t.Errorf("got %+v, want our lock, held by the test on 3 nodes", l)
 	}
 	stdout, stderr, code := f.command(t, "list")
 	if code != 0 || stderr != "" || strings.Contains(stdout, "\x1b") || !strings.Contains(stdout, `"clear\x1b[2J"`) ||
@@ -114,10 +115,10 @@ func TestList(t *testing.T) {
 		}
 	}
 
-	// A lock that two of three nodes have is found while any one node is down, and not if two are.
+	// A lock may be stored on only two of three nodes, so the list is complete with one node down, but not with two.
 	for down, complete := range []bool{true, true, false} {
 		if down > 0 {
-			check(t, f.servers[down-1].Kill())
+			testkit.Must(t, f.servers[down-1].Kill())
 		}
 		d, names, code := f.list(t)
 		if d.Complete != complete || complete && len(names) != 3 || (code == 0) != complete {
@@ -126,40 +127,40 @@ func TestList(t *testing.T) {
 	}
 }
 
-func TestListWatch(t *testing.T) {
+func TestList_WatchFollowsLockUntilReleased(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	lease := f.hold(t)
 	p := f.start(t, "list", "--watch", "--every", "10ms", "--json")
 	document := func() (d inspect.ListDocument) {
 		t.Helper()
-		check(t, json.Unmarshal([]byte(p.line(p.stdout)), &d))
+		testkit.Must(t, json.Unmarshal([]byte(p.line(p.stdout)), &d))
 		return d
 	}
 	first, second := document(), document()
 	if len(first.Locks) != 1 || len(second.Locks) != 1 || *first.Locks[0].Seen != 0 || *second.Locks[0].Seen <= 0 {
-		t.Errorf("%+v, and then %+v", first, second)
+		t.Errorf("got %+v and then %+v, want one lock whose Seen time starts at 0 and grows", first, second)
 	}
-	check(t, lease.Release(t.Context()))
-	for len(document().Locks) > 0 { // until the test times out
+	testkit.Must(t, lease.Release(t.Context()))
+	for len(document().Locks) > 0 { // bounded only by the test timeout
 	}
 	p.signal(syscall.SIGINT)
 	p.prints(0, whatever, "")
 }
 
-// Ctrl-C is how --watch ends, also during the first search, which may take minutes.
-func TestListWatchEndsDuringItsFirstSearch(t *testing.T) {
+// Ctrl-C is the normal way to stop --watch, so it must exit with 0 even during the first scan, which may take minutes.
+func TestList_WatchExitsCleanlyDuringFirstScan(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
-	check(t, f.servers[1].Pause())
+	testkit.Must(t, f.servers[1].Pause())
 	p := f.start(t, "list", "--watch", "--json")
-	p.line(p.stderr) // it waits for that server
+	p.line(p.stderr) // the message that list is waiting for the paused server
 	p.signal(syscall.SIGINT)
 	p.ends(0)
 }
 
-// The page for operators lists the permissions that a list needs beyond those of a lock.
-func TestListNeedsTheDocumentedPermissions(t *testing.T) {
+// docs/reference/permissions.md lists the ACL permissions that redlock list needs in addition to those for locking.
+func TestList_NeedsOnlyDocumentedPermissions(t *testing.T) {
 	t.Parallel()
 	const extra = "+scan +getrange"
 	page := string(must(os.ReadFile(filepath.Join(root, "docs", "servers.md"))))
@@ -185,22 +186,22 @@ func TestListNeedsTheDocumentedPermissions(t *testing.T) {
 	f.each(t, asAdmin(user))
 	f.environ[0] = strings.ReplaceAll(f.environ[0], "redis://", "redis://locker:PASSWORD@")
 	if d, _, code := f.list(t); code != cli.ExitNotAcquired || !strings.Contains(d.Nodes[0].Error, "+scan +getrange") {
-		t.Errorf("without them: exit code %d, %+v", code, d)
+		t.Errorf("without the permissions: got exit code %d and %+v, want an error that names them", code, d)
 	}
 	f.each(t, asAdmin("locker "+extra))
 	if d, names, code := f.list(t); code != 0 || !slices.Equal(names, []string{"jobs:nightly"}) || d.Nodes[0].Unreadable != 1 {
-		t.Errorf("with them: exit code %d, %q, %+v", code, names, d)
+		t.Errorf("with the permissions: got exit code %d, %q and %+v, want only jobs:nightly", code, names, d)
 	}
 }
 
-func TestKeysThatAreNoLocks(t *testing.T) {
+func TestStatusAndRelease_RecognizeKeysThatAreNotLocks(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	f.occupy(t)
 	for name, want := range map[string]struct {
 		status, release string
-		left            int64 // on each server
-		code            int   // of release
+		left            int64 // keys that remain on each server
+		code            int   // exit code of release
 	}{
 		"a hash":     {`"a hash" is not a lock: the key is not a string`, "is not a lock, and was left unchanged", 1, cli.ExitFailed},
 		"for ever":   {`"for ever" is not a lock: the key never expires`, "is not a lock, and was left unchanged", 1, cli.ExitFailed},
@@ -222,11 +223,11 @@ func TestKeysThatAreNoLocks(t *testing.T) {
 	}
 }
 
-// A frozen server is named while list waits for it, not only at the end.
-func TestListSaysWhatItWaitsFor(t *testing.T) {
+// list names an unresponsive server while it is still waiting for that server, not only in the final output.
+func TestList_ReportsUnresponsiveNodeWhileWaiting(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
-	check(t, f.servers[1].Pause())
+	testkit.Must(t, f.servers[1].Pause())
 	for _, flag := range []string{"--json=false", "--json"} {
 		p := f.start(t, "list", flag)
 		want := "waiting for a reply from "

@@ -14,11 +14,12 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // Every command works with every login that a URL can express, and with a handshake that takes longer than any request
 // may. The logins that need Go code are tested in package gateway.
-func TestEveryCommandWithEveryLogin(t *testing.T) {
+func TestCommands_WorkWithEveryURLLoginMethod(t *testing.T) {
 	type server struct {
 		*quorumtest.SecureServer
 		socket string
@@ -43,7 +44,7 @@ func TestEveryCommandWithEveryLogin(t *testing.T) {
 			admin := redis.NewClient(&redis.Options{Addr: s.Addr()})
 			defer admin.Close()
 			for _, user := range []string{"app", "default"} {
-				check(t, admin.Do(t.Context(), quorumtest.SetUser(user, "on", ">s3cret", "~*", "&*", "+@all")...).Err())
+				testkit.Must(t, admin.Do(t.Context(), quorumtest.SetUser(user, "on", ">s3cret", "~*", "&*", "+@all")...).Err())
 			}
 			address := url(t, s)
 			environ := []string{"REDLOCK_NODES=" + address, "REDLOCK_DATA=" + address}

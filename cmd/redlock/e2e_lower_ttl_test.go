@@ -12,22 +12,24 @@ import (
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// A gateway allows locks of ten minutes, and the nodes remember that until no client does.
-func TestLowerTTLAfterAGateway(t *testing.T) {
+// A gateway raises the nodes' stored MaxTTL to ten minutes. doctor then suggests lower-ttl, which must fail while the gateway
+// still uses the longer value.
+func TestLowerTTL_FailsWhileGatewayUsesLongerMaxTTL(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	c := startGateway(t, f.environ, "--data", "redis://"+quorumtest.RedisServer(t).Addr()).client(t, redis.Options{})
 	wantSays(t, c, "LOCK.ACQUIRE job one 1000", "1")
 	stdout, stderr, _ := start(t, f.environ, "doctor", "--for=100ms").end()
 	if !strings.Contains(stdout, "redlock lower-ttl --max-ttl 30s") {
-		t.Errorf("doctor:\n%s%s", stdout, stderr)
+		t.Errorf("doctor does not suggest lower-ttl:\n%s%s", stdout, stderr)
 	}
 	lower := func() *process {
 		p := start(t, f.environ, "lower-ttl")
 		if line := p.line(p.stdout); !strings.HasPrefix(line, "Waiting 10m6") {
-			t.Errorf("lower-ttl says %q", line)
+			t.Errorf("lower-ttl printed %q, want it to wait for 10m6s", line)
 		}
 		return p
 	}
@@ -39,8 +41,8 @@ func TestLowerTTLAfterAGateway(t *testing.T) {
 	refused.ends(cli.ExitFailed, "a client still has a longer MaxTTL than 30s")
 }
 
-// A gateway says so before it makes quarantines longer, and only then.
-func TestServeTellsOfLongerQuarantines(t *testing.T) {
+// A longer MaxTTL makes quarantines longer for all clients. A gateway warns if it raises a node's MaxTTL, and only then.
+func TestServe_WarnsOnlyWhenRaisingMaxTTL(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	late := f.servers[2]
@@ -54,31 +56,31 @@ func TestServeTellsOfLongerQuarantines(t *testing.T) {
 		return strings.Count(stderr, "grants no locks to any client for 10m6s")
 	}
 	locks := func(g *gatewayProcess) {
-		clitest.Await(t, "it grants locks", func() bool { return says(g.client(t, redis.Options{}), "LOCK.ACQUIRE job one 1000") == "1" })
+		clitest.Await(t, "the gateway grants locks", func() bool { return says(g.client(t, redis.Options{}), "LOCK.ACQUIRE job one 1000") == "1" })
 	}
-	check(t, late.Kill())
+	testkit.Must(t, late.Kill())
 	for _, step := range []struct {
 		when string
 		use  func(g *gatewayProcess)
 		args []string
 		want int
 	}{
-		{"with the TTL that the servers remember", locks, []string{"--max-ttl", "30s"}, 0},
-		{"with a longer one", locks, nil, 1},
-		{"with the same once more", locks, nil, 0},
+		{"with the stored MaxTTL", locks, []string{"--max-ttl", "30s"}, 0},
+		{"with a longer MaxTTL", locks, nil, 1},
+		{"with the same longer MaxTTL again", locks, nil, 0},
 		{"when a server that was down is back", func(g *gatewayProcess) {
-			check(t, late.Restart(t.Context()))
-			clitest.Await(t, "the server is told", func() bool {
+			testkit.Must(t, late.Restart(t.Context()))
+			clitest.Await(t, "the restarted server stores the longer MaxTTL", func() bool {
 				locks(g)
 				c := redis.NewClient(&redis.Options{Addr: late.Addr()})
 				defer c.Close()
 				return c.HGet(t.Context(), "redlock:meta", "tmax").Val() == "600000"
 			})
 		}, nil, 1},
-		{"when all servers know", locks, nil, 0},
+		{"when all servers store the longer MaxTTL", locks, nil, 0},
 	} {
 		if got := gateway(step.use, step.args...); got != step.want {
-			t.Errorf("%s, it says so %d times, want %d", step.when, got, step.want)
+			t.Errorf("%s: got %d warnings, want %d", step.when, got, step.want)
 		}
 	}
 }

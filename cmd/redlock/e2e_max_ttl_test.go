@@ -65,8 +65,9 @@ func TestCommands_RaiseMaxTTLOnlyWithWarning(t *testing.T) {
 	}
 }
 
-// doctor often is the first client of a new server, and takes a test lock.
-func TestDoctor_StoresNoMaxTTLThatClientsWouldRaise(t *testing.T) {
+// doctor is often the first client of a new server, and acquires a test lock. If it stored a short MaxTTL, the next client
+// would raise that value and print a warning.
+func TestDoctor_DoesNotCauseLaterMaxTTLWarning(t *testing.T) {
 	t.Parallel()
 	environ := []string{"REDLOCK_NODES=" + quorumtest.LockNodes(t, 1)[0].Addr()}
 	start(t, environ, "doctor", "--for", "100ms").end()

@@ -13,10 +13,11 @@ import (
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/inspect"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-func TestStatusAndRelease(t *testing.T) {
+func TestRelease_ForceFreesLockThatStatusShowsHeld(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	lease := f.hold(t)
@@ -28,14 +29,15 @@ func TestStatusAndRelease(t *testing.T) {
 		t.Errorf("release --json: %+v", r)
 	}
 	if err := lease.Extend(t.Context()); !errors.Is(err, redlock.ErrLost) {
-		t.Errorf("the holder's extension ends with %v", err)
+		t.Errorf("the former holder's Extend() = %v, want ErrLost", err)
 	}
 	f.start(t, "status", t.Name()).ends(0, "is free.")
 	f.start(t, "release", "--force", t.Name()).ends(0, "was already free")
 }
 
-// A server with two addresses would count twice. A node that is down is no reason to refuse the others.
-func TestAServerWithTwoAddresses(t *testing.T) {
+// A server that is listed under two addresses would vote twice, so every command refuses the list. A node that is down cannot
+// be checked for that, and must not cause a refusal.
+func TestCommands_RejectServerListedUnderTwoAddresses(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	first, second := f.servers[0].Addr(), f.servers[1].Addr()
@@ -54,15 +56,15 @@ func TestAServerWithTwoAddresses(t *testing.T) {
 		{"doctor", "--for=100ms"},
 	} {
 		if stdout, stderr, code := start(t, environ, args...).end(); code == 0 || !strings.Contains(stdout+stderr, "the same server") {
-			t.Errorf("%q: exit code %d\n%s%s", args, code, stdout, stderr)
+			t.Errorf("%q: got exit code %d, want an error about the same server\n%s%s", args, code, stdout, stderr)
 		}
 	}
-	check(t, f.servers[0].Kill())
+	testkit.Must(t, f.servers[0].Kill())
 	f.start(t, "status", "job").ends(0)
 }
 
 // No output contains the password, whether it is correct or wrong.
-func TestNoPasswordInOutput(t *testing.T) {
+func TestCommands_NeverPrintPassword(t *testing.T) {
 	t.Parallel()
 	const password = "Xsecret9Z"
 	servers := quorumtest.LockNodes(t, 3, redisserver.WithConfig("--requirepass", password))
@@ -85,20 +87,20 @@ func TestNoPasswordInOutput(t *testing.T) {
 		} {
 			args = append(args[:1:1], append([]string{"--nodes", list}, args[1:]...)...)
 			if out, errs, code := called(t, args...); strings.Contains(out+errs, password) {
-				t.Errorf("redlock %s (exit code %d) tells the password:\n%s%s", args[0], code, out, errs)
+				t.Errorf("redlock %s (exit code %d) printed the password:\n%s%s", args[0], code, out, errs)
 			}
 		}
 	}
 }
 
 // Some providers rename or remove INFO, which the restart guard needs.
-func TestNodesWithoutInfo(t *testing.T) {
+func TestCommands_WorkWithoutINFOIfGuardIsOff(t *testing.T) {
 	t.Parallel()
 	server := quorumtest.RedisServer(t, redisserver.WithConfig("--rename-command", "INFO", ""))
 	environ := []string{"REDLOCK_NODES=" + server.Addr()}
 	_, stderr, code := start(t, environ, "run", "--ttl", "20s", "job", "--", "true").end()
 	if code != cli.ExitNotAcquired || !strings.Contains(stderr, "--guard off") || strings.Contains(stderr, "GuardOff") {
-		t.Errorf("exit code %d, %s, want that it names --guard off", code, stderr)
+		t.Errorf("got exit code %d and %s, want an error that suggests --guard off", code, stderr)
 	}
 	for _, args := range [][]string{
 		{"run", "--guard", "off", "--ttl", "20s", "job", "--", "true"},

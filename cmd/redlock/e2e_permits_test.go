@@ -9,11 +9,12 @@ import (
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/inspect"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// With --permits, as many commands run at once, and each has its own number.
-func TestRunWithPermits(t *testing.T) {
+// With --permits N, up to N commands run at once, and each gets its own REDLOCK_SLOT.
+func TestRun_PermitsLimitConcurrentCommands(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	run := func(command string, flags ...string) *process {
@@ -26,7 +27,7 @@ func TestRunWithPermits(t *testing.T) {
 		running, seen = append(running, p), seen+p.line(p.stdout)+"\n"
 	}
 	if seen != "pool 0\npool 1\n" && seen != "pool 1\npool 0\n" {
-		t.Errorf("two commands see\n%s", seen)
+		t.Errorf("the two commands printed\n%swant the slots 0 and 1", seen)
 	}
 	run("echo ran", "--json").ends(cli.ExitNotAcquired, `"reason":"held"`)
 	f.start(t, "status", "pool").ends(0, "SLOT", `Held permits of "pool": 2.`)
@@ -45,13 +46,14 @@ func TestRunWithPermits(t *testing.T) {
 	run("exit 3", "--json").ends(3, `"slot":`)
 }
 
-// A release frees one permit. Whoever wants the lock to be free has to learn of the others, and how to free them.
-func TestReleaseNamesTheOtherPermits(t *testing.T) {
+// release --force frees only one permit of a semaphore, so it must list the permits that are still held and say how to free
+// them.
+func TestRelease_ListsPermitsThatAreStillHeld(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	for range 2 {
 		_, err := f.locker.Acquire(t.Context(), "pool", redlock.WithPermits(2))
-		check(t, err)
+		testkit.Must(t, err)
 	}
 	f.start(t, "release", "--force", "pool").ends(0, "was released", "only permit 0", "redlock release --force", "pool:permit:1  the test")
 	f.start(t, "release", "--force", "pool").ends(0, "was already free", "only permit 0", "pool:permit:1  the test")
@@ -65,20 +67,20 @@ func TestReleaseNamesTheOtherPermits(t *testing.T) {
 	}
 }
 
-// The permits are asked about in several steps. A server that hangs must not cost a second in each.
-func TestPermitsWhileAServerHangs(t *testing.T) {
+// Permits are looked up in several rounds. A hanging server must not add its one-second timeout to each round.
+func TestPermitLookup_IsNotSlowedByHangingServer(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	for range 2 {
 		_, err := f.locker.Acquire(t.Context(), "pool", redlock.WithPermits(2))
-		check(t, err)
+		testkit.Must(t, err)
 	}
-	check(t, f.servers[0].Pause())
+	testkit.Must(t, f.servers[0].Pause())
 	for _, args := range [][]string{{"status", "--json", "pool"}, {"release", "--force", "pool"}} {
 		began := time.Now()
 		f.start(t, args...).ends(0, "pool:permit:1")
 		if took := time.Since(began); took > 8*time.Second {
-			t.Errorf("%q took %v", args, took)
+			t.Errorf("%q took %v, want at most 8s", args, took)
 		}
 	}
 }

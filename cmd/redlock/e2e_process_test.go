@@ -21,6 +21,7 @@ import (
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -31,7 +32,7 @@ type process struct {
 	stdin  io.WriteCloser
 	stdout *bufio.Reader
 	stderr *bufio.Reader
-	reads  io.Closer // the end of standard output that the test reads
+	reads  io.Closer // the test's end of the standard output pipe
 }
 
 // start starts redlock. It is killed at the end of the test.
@@ -40,23 +41,23 @@ func start(t *testing.T, environ []string, args ...string) *process {
 	return startBy(t, nil, environ, args...)
 }
 
-// startBy starts redlock by another program, whose last arguments are redlock and its arguments.
+// startBy starts redlock through a wrapper command, starter, which gets redlock and args as its last arguments.
 func startBy(t *testing.T, starter, environ []string, args ...string) *process {
 	t.Helper()
 	binary, err := os.Executable()
-	check(t, err)
+	testkit.Must(t, err)
 	line := slices.Concat(starter, []string{binary}, args)
 	cmd := exec.Command(line[0], line[1:]...)
 	cmd.Env = append(os.Environ(), asCommand+"=1", "GORACE=atexit_sleep_ms=0")
 	cmd.Env = append(cmd.Env, environ...)
-	// run behaves differently at a terminal, which a developer who runs the tests has.
+	// redlock run behaves differently at a terminal, so detach it from the terminal of the developer who runs the tests.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: slices.Index(args, "run") == 0}
 	p := &process{T: t, cmd: cmd}
 	p.stdin = must(cmd.StdinPipe())
 	output := must(cmd.StdoutPipe())
 	p.stdout, p.reads = bufio.NewReader(output), output
 	p.stderr = bufio.NewReader(must(cmd.StderrPipe()))
-	check(t, cmd.Start())
+	testkit.Must(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Process.Kill() })
 	return p
 }
@@ -67,17 +68,17 @@ func (p *process) line(r *bufio.Reader) string {
 	line, err := r.ReadString('\n')
 	if err != nil {
 		rest, _ := io.ReadAll(p.stderr)
-		p.Fatalf("%q instead of a line: %v\n%s", line, err, rest)
+		p.Fatalf("got %q, want a complete line: %v\n%s", line, err, rest)
 	}
 	return strings.TrimSuffix(line, "\n")
 }
 
 func (p *process) signal(sig syscall.Signal) {
 	p.Helper()
-	check(p, p.cmd.Process.Signal(sig))
+	testkit.Must(p, p.cmd.Process.Signal(sig))
 }
 
-// end waits for the end of the process, and returns the rest of its output and the exit code.
+// end closes standard input, waits for the process to exit, and returns its remaining output and its exit code.
 func (p *process) end() (stdout, stderr string, code int) {
 	p.Helper()
 	_ = p.stdin.Close()
@@ -95,7 +96,7 @@ func (p *process) end() (stdout, stderr string, code int) {
 	return string(out), stderr, p.cmd.ProcessState.ExitCode()
 }
 
-// ends waits for the end of the process, which must have an exit code and say some texts.
+// ends waits for the process to exit, and checks its exit code and that its output contains all texts.
 func (p *process) ends(code int, texts ...string) {
 	p.Helper()
 	stdout, stderr, got := p.end()
@@ -108,8 +109,8 @@ func (p *process) ends(code int, texts ...string) {
 // whatever stands for any output.
 const whatever = "*"
 
-// prints waits for the end of the process, which must have an exit code and exactly that in the rest of its standard output.
-// Its standard error must contain a text, or be empty like that.
+// prints waits for the process to exit, and checks its exit code. The remaining standard output must equal stdout. Standard
+// error must contain stderr, or be empty if stderr is empty.
 func (p *process) prints(code int, stdout, stderr string) {
 	p.Helper()
 	out, errs, got := p.end()
@@ -118,7 +119,7 @@ func (p *process) prints(code int, stdout, stderr string) {
 	}
 }
 
-// decoded waits for the end of the process, which must have an exit code, and returns the JSON document that it prints.
+// decoded waits for the process to exit, checks its exit code, and returns the JSON document that it printed.
 func decoded[D any](p *process, code int) (d D) {
 	p.Helper()
 	stdout, stderr, got := p.end()
@@ -128,7 +129,7 @@ func decoded[D any](p *process, code int) (d D) {
 	return d
 }
 
-// lineTo writes lines until the reader ends: a shell runs its trap only when its read returns.
+// lineTo writes newlines until the reader exits, because a shell runs its trap only when its read returns.
 func (p *process) lineTo(w io.Writer) {
 	p.Helper()
 	for range time.Tick(time.Millisecond) {
@@ -154,8 +155,8 @@ func newFleet(t *testing.T, opts ...redisserver.Option) *testFleet {
 		urls = append(urls, "redis://"+s.Addr())
 	}
 	locker, err := redlock.Open(t.Context(), urls, redlock.WithHolder("the test"),
-		redlock.WithTTL(20*time.Second)) // gives nodes the maximum time to answer, a second
-	check(t, err)
+		redlock.WithTTL(20*time.Second)) // gives the nodes the longest possible timeout, one second
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = locker.Close() })
 	f.locker, f.environ = locker, []string{"REDLOCK_NODES=" + strings.Join(urls, ",")}
 	return f
@@ -176,7 +177,7 @@ func (f *testFleet) startBy(t *testing.T, starter []string, args ...string) *pro
 // shell runs a script under the lock named after the test.
 func (f *testFleet) shell(t *testing.T, script string, flags ...string) *process {
 	t.Helper()
-	// This TTL gives the nodes the maximum time to answer, a second, because the machine may be slow.
+	// This TTL gives the nodes the longest possible timeout, one second, because the machine may be slow.
 	args := append([]string{"run", "--wait", "1m", "--ttl", "20s"}, flags...)
 	return f.start(t, append(args, t.Name(), "--", "sh", "-c", script)...)
 }
@@ -185,14 +186,14 @@ func (f *testFleet) shell(t *testing.T, script string, flags ...string) *process
 func (f *testFleet) hold(t *testing.T) *redlock.Lease {
 	t.Helper()
 	lease, err := f.locker.Acquire(t.Context(), t.Name())
-	check(t, err)
+	testkit.Must(t, err)
 	return lease
 }
 
 // checkFree checks that the test's lock is free, by acquiring it.
 func (f *testFleet) checkFree(t *testing.T) {
 	t.Helper()
-	check(t, f.hold(t).Release(t.Context()))
+	testkit.Must(t, f.hold(t).Release(t.Context()))
 }
 
 // awaitLocks waits until a client acquires or releases locks.
@@ -217,7 +218,7 @@ func (f *testFleet) first(t *testing.T) *redis.Client {
 	return client
 }
 
-// takeAway releases the test's lock by force. It repeats that if too few nodes answer in time.
+// takeAway releases the test's lock by force. It retries if too few nodes reply in time.
 func (f *testFleet) takeAway(t *testing.T) {
 	t.Helper()
 	for {

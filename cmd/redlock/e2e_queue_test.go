@@ -15,52 +15,53 @@ import (
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/queue"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// A post is a data server with the queue mail.
-type post struct {
+// A mailQueue is a data server with a queue named "mail".
+type mailQueue struct {
 	*testing.T
 	client *redis.Client
 }
 
-func newPost(t *testing.T) post {
+func newMailQueue(t *testing.T) mailQueue {
 	t.Helper()
-	p := post{t, redis.NewClient(&redis.Options{Addr: quorumtest.RedisServer(t).Addr()})}
+	p := mailQueue{t, redis.NewClient(&redis.Options{Addr: quorumtest.RedisServer(t).Addr()})}
 	t.Cleanup(func() { _ = p.client.Close() })
 	return p
 }
 
 // publish adds a task and returns its ID.
-func (p post) publish(payload string, opts ...taskqueue.PublishOption) string {
+func (p mailQueue) publish(payload string, opts ...taskqueue.PublishOption) string {
 	p.Helper()
 	producer, err := taskqueue.NewProducer[string](p.client, "mail", taskqueue.WithCodec(taskqueue.Raw[string]()))
-	check(p, err)
+	testkit.Must(p, err)
 	receipt, err := producer.Publish(p.Context(), payload, opts...)
-	check(p, err)
+	testkit.Must(p, err)
 	return receipt.ID
 }
 
-// take lets a consumer take a task.
-func (p post) take(consumer string) taskqueue.Attempt {
+// take delivers the next task to the named consumer.
+func (p mailQueue) take(consumer string) taskqueue.Attempt {
 	p.Helper()
 	q, err := taskqueue.NewQueue(p.client)
-	check(p, err)
+	testkit.Must(p, err)
 	entries, err := q.Consume(p.Context(), taskqueue.ConsumeArgs{
 		Stream: "tq:{mail}:tasks", Group: taskqueue.DefaultGroup, Consumer: consumer, Count: 1,
 	})
 	if err != nil || len(entries) != 1 {
-		p.Fatalf("%v, %v", entries, err)
+		p.Fatalf("Consume() = %v, %v, want one task", entries, err)
 	}
 	return entries[0].Attempt
 }
 
-// bury turns a task into a dead letter.
-func (p post) bury(payload, reason string) (task string) {
+// bury publishes a task, moves it to the dead-letter queue, and returns the task's ID.
+func (p mailQueue) bury(payload, reason string) (task string) {
 	p.Helper()
 	task = p.publish(payload)
 	q, err := taskqueue.NewQueue(p.client)
-	check(p, err)
+	testkit.Must(p, err)
 	if _, err := q.Fail(p.Context(), p.take("undertaker"), taskqueue.Failure{
 		RetryStream: "tq:{mail}:tasks", DeadStream: "tq:{mail}:dead", Delayed: "tq:{mail}:delayed", Reason: reason, Err: "no such address",
 	}); err != nil {
@@ -70,7 +71,7 @@ func (p post) bury(payload, reason string) (task string) {
 }
 
 // says runs redlock queue and returns its output.
-func (p post) says(wantCode int, args ...string) (stdout, stderr string) {
+func (p mailQueue) says(wantCode int, args ...string) (stdout, stderr string) {
 	p.Helper()
 	stdout, stderr, code := called(p, append([]string{"queue", "--data", p.client.Options().Addr}, args...)...)
 	if code != wantCode {
@@ -80,12 +81,12 @@ func (p post) says(wantCode int, args ...string) (stdout, stderr string) {
 }
 
 // wants checks that the output has all of these texts, and no control characters.
-func (p post) wants(args []string, texts ...string) {
+func (p mailQueue) wants(args []string, texts ...string) {
 	p.Helper()
 	out, _ := p.says(0, args...)
 	for _, text := range texts {
 		if !strings.Contains(out, text) {
-			p.Errorf("%q says\n%s\nwithout %q", args, out, text)
+			p.Errorf("%q printed\n%s\nwant %q in it", args, out, text)
 		}
 	}
 	if strings.ContainsFunc(out, func(r rune) bool { return r < ' ' && r != '\n' }) {
@@ -94,7 +95,7 @@ func (p post) wants(args []string, texts ...string) {
 }
 
 // document returns the JSON document of a command.
-func document[D any](p post, args ...string) (d D) {
+func document[D any](p mailQueue, args ...string) (d D) {
 	p.Helper()
 	out, _ := p.says(0, append(args, "--json")...)
 	decoder := json.NewDecoder(strings.NewReader(out))
@@ -105,9 +106,9 @@ func document[D any](p post, args ...string) (d D) {
 	return d
 }
 
-// An operator finds every task of a queue, and handles its dead letters.
-func TestQueueCommand(t *testing.T) {
-	p := newPost(t)
+// The test follows an operator who inspects tasks in every state, requeues and purges dead letters, and pauses the queue.
+func TestQueue_InspectsTasksAndManagesDeadLetters(t *testing.T) {
+	p := newMailQueue(t)
 	p.wants([]string{"list"}, `has no queues whose keys begin with "tq:"`)
 	dead := p.bury("\x1b[2Jdead", "skip")
 	p.bury("other", "mine")
@@ -130,26 +131,26 @@ func TestQueueCommand(t *testing.T) {
 
 	letters := document[queue.DeadDocument](p, "dead", "mail").Dead
 	if len(letters) != 2 || letters[1].Task != dead {
-		t.Errorf("dead letters are %+v", letters)
+		t.Errorf("got the dead letters %+v, want two, newest first", letters)
 	}
 	if older := document[queue.DeadDocument](p, "dead", "mail", "--before", letters[0].ID).Dead; len(older) != 1 || older[0].ID != letters[1].ID {
-		t.Errorf("before the newest is %+v", older)
+		t.Errorf("dead --before the newest letter = %+v, want the older letter", older)
 	}
 	if found := document[queue.FoundDocument](p, "show", "mail", dead); len(found.Tasks) != 0 || found.Dead[0].ID != letters[1].ID {
-		t.Errorf("found %+v", found)
+		t.Errorf("show = %+v, want only the task's dead letter", found)
 	}
 
-	// Programs log the ID of the task, which leads to that of the dead letter.
+	// Applications log the task's ID, so the commands must show which dead letter belongs to that ID.
 	p.wants([]string{"dead", "mail"}, letters[1].ID+"  "+dead)
 	if _, said := p.says(cli.ExitFailed, "requeue", "mail", "1-1"); strings.Contains(said, "has become") {
-		t.Errorf("no task has this ID: %s", said)
+		t.Errorf("requeue of an unknown ID printed %s, want no hint about a dead letter", said)
 	}
 	if _, said := p.says(cli.ExitFailed, "purge", "mail", dead); !strings.Contains(said, "the task "+dead+" has become the dead letter "+letters[1].ID) {
-		t.Errorf("by the ID of its task: %s", said)
+		t.Errorf("purge by task ID printed %s, want a hint with the dead letter's ID", said)
 	}
 	p.wants([]string{"requeue", "mail", letters[1].ID}, `1 dead letter of "mail" requeued.`)
 	if out, said := p.says(cli.ExitFailed, "requeue", "mail", letters[1].ID); !strings.Contains(said, letters[1].ID) || !strings.HasPrefix(out, "0 dead") {
-		t.Errorf("a repeat says %q, %q", out, said)
+		t.Errorf("the second requeue printed %q and %q, want a count of 0 and the missing ID", out, said)
 	}
 	p.wants([]string{"show", "mail", dead}, "waiting")
 	p.wants([]string{"purge", "mail", letters[0].ID}, `1 dead letter of "mail" deleted.`)
@@ -168,9 +169,9 @@ func TestQueueCommand(t *testing.T) {
 	}
 }
 
-// An operator cancels tasks, and learns what became of them.
-func TestQueueCancelCommand(t *testing.T) {
-	p := newPost(t)
+// Canceling removes a waiting task and interrupts a running one. Canceling either again is an error.
+func TestQueueCancel_ReportsOutcomeForWaitingAndRunningTasks(t *testing.T) {
+	p := newMailQueue(t)
 	runs := p.publish("runs", taskqueue.OneAtATime("ada"))
 	p.take("web-1")
 	waits := p.publish("waits", taskqueue.OneAtATime("ada"))
@@ -183,20 +184,20 @@ func TestQueueCancelCommand(t *testing.T) {
 	p.wants([]string{"list", "mail"}, "cancelled, running  "+runs, "web-1")
 	for _, id := range []string{runs, waits, "other"} {
 		if out, said := p.says(cli.ExitFailed, "cancel", "mail", id); out != "" || !strings.Contains(said, id) {
-			t.Errorf("a repeat says %q, %q", out, said)
+			t.Errorf("cancel of a canceled or unknown task printed %q and %q, want only an error with the ID", out, said)
 		}
 	}
 }
 
-// Thousands of dead letters take one command, and a repeat does no harm.
-func TestQueueCommandOnAllDeadLetters(t *testing.T) {
-	p := newPost(t)
+// One command handles thousands of dead letters, and repeating the command is harmless.
+func TestQueue_RequeuesAndPurgesDeadLettersInBulk(t *testing.T) {
+	p := newMailQueue(t)
 	for n := range 3000 {
 		reason := []string{"decode", "skip", "max_retries"}[n%3]
 		p.client.XAdd(t.Context(), &redis.XAddArgs{Stream: "tq:{mail}:dead", Values: []any{"payload", "\xff", "reason", reason}})
 	}
 	if letters := document[queue.DeadDocument](p, "dead", "mail", "--limit", "1").Dead; string(letters[0].Binary) != "\xff" || letters[0].Payload != nil {
-		t.Errorf("a payload that is no text is %+v", letters)
+		t.Errorf("got %+v, want the non-UTF-8 payload in Binary", letters)
 	}
 	for _, step := range []struct {
 		args []string
@@ -216,9 +217,9 @@ func TestQueueCommandOnAllDeadLetters(t *testing.T) {
 	p.wants([]string{"list"}, "mail   2000")
 }
 
-// A misspelt queue is unknown, not empty, for every command. The error names those that there are.
-func TestQueueCommandOnAnUnknownQueue(t *testing.T) {
-	p := newPost(t)
+// Every subcommand reports a misspelled queue as unknown instead of empty, and lists the queues that exist.
+func TestQueue_RejectsUnknownQueue(t *testing.T) {
+	p := newMailQueue(t)
 	p.publish("p")
 	for _, args := range [][]string{
 		{"list", "mial"},
@@ -233,24 +234,24 @@ func TestQueueCommandOnAnUnknownQueue(t *testing.T) {
 		{"purge", "mial", "1-1"},
 	} {
 		if out, said := p.says(cli.ExitFailed, args...); out != "" || !strings.Contains(said, `unknown queue "mial"; the queues at `) || !strings.HasSuffix(said, " are mail\n") {
-			t.Errorf("%q says %q, %q", args, out, said)
+			t.Errorf("%q printed %q and %q, want only an unknown queue error", args, out, said)
 		}
 	}
 	if keys := p.client.Keys(t.Context(), "*mial*").Val(); len(keys) != 0 {
-		t.Errorf("that left %q behind", keys)
+		t.Errorf("the commands created the keys %q, want none", keys)
 	}
 	if _, said := p.says(cli.ExitFailed, "stats", "mail", "--prefix", "other:"); !strings.Contains(said, `has no queues whose keys begin with "other:"`) {
 		t.Errorf("with another prefix: %s", said)
 	}
-	check(t, p.client.Do(t.Context(), "ACL", "SETUSER", "ops", "on", ">secret", "~*", "+@all", "-scan").Err())
+	testkit.Must(t, p.client.Do(t.Context(), "ACL", "SETUSER", "ops", "on", ">secret", "~*", "+@all", "-scan").Err())
 	_, said := p.says(cli.ExitFailed, "stats", "mial", "--data", "redis://ops:secret@"+p.client.Options().Addr)
 	if !strings.Contains(said, "cannot be listed") || !strings.Contains(said, "'scan'") || strings.Contains(said, "secret") {
 		t.Errorf("without the permission to list keys: %s", said)
 	}
 }
 
-func TestQueueCommandOnWhatIsWrong(t *testing.T) {
-	p := newPost(t)
+func TestQueue_ExplainsConnectionAndArgumentErrors(t *testing.T) {
+	p := newMailQueue(t)
 	p.publish("p")
 	address := p.client.Options().Addr
 	for want, tc := range map[string]struct {
@@ -265,15 +266,15 @@ func TestQueueCommandOnWhatIsWrong(t *testing.T) {
 			t.Errorf("%q says %q, want %q", tc.args, said, want)
 		}
 	}
-	check(t, p.client.ConfigSet(t.Context(), "requirepass", "secret").Err())
+	testkit.Must(t, p.client.ConfigSet(t.Context(), "requirepass", "secret").Err())
 	if _, said := p.says(cli.ExitFailed, "stats", "mail"); !strings.Contains(said, "data server "+address+" requires a password: put redis://:PASSWORD@host:port") {
 		t.Errorf("without the password: %s", said)
 	}
 }
 
 // The data server comes from the same variable and the same settings file as that of redlock serve.
-func TestQueueCommandSettings(t *testing.T) {
-	p := newPost(t)
+func TestQueue_ReadsSettingsFromEnvironmentAndConfigFile(t *testing.T) {
+	p := newMailQueue(t)
 	p.publish("p")
 	address := p.client.Options().Addr
 	for variable, value := range map[string]string{
@@ -289,34 +290,34 @@ func TestQueueCommandSettings(t *testing.T) {
 	p.wants([]string{"--config=" + clitest.WriteFile(t, "queue.json", `{"prefix": "jobs:"}`)}, `no queues whose keys begin with "jobs:"`)
 }
 
-// With --watch, the figures are refreshed until Ctrl-C, also when the server was away.
-func TestQueueCommandWatches(t *testing.T) {
+// With --watch, the statistics are refreshed until Ctrl-C, even across an outage of the server.
+func TestQueueStats_WatchSurvivesServerRestart(t *testing.T) {
 	t.Parallel()
 	server := quorumtest.RedisServer(t)
-	p := post{t, redis.NewClient(&redis.Options{Addr: server.Addr()})}
+	p := mailQueue{t, redis.NewClient(&redis.Options{Addr: server.Addr()})}
 	t.Cleanup(func() { _ = p.client.Close() })
 	p.publish("p")
 	watch := start(t, []string{"REDLOCK_DATA=" + server.Addr()}, "queue", "stats", "--watch", "--json", "mail")
 	var figures queue.StatsDocument
 	next := func() int64 {
 		t.Helper()
-		check(t, json.Unmarshal([]byte(watch.line(watch.stdout)), &figures))
+		testkit.Must(t, json.Unmarshal([]byte(watch.line(watch.stdout)), &figures))
 		return *figures.Waiting
 	}
 	if n := next(); n != 1 {
-		t.Errorf("at first %d wait, want 1", n)
+		t.Errorf("the first report has %d waiting tasks, want 1", n)
 	}
-	check(t, server.Kill())
+	testkit.Must(t, server.Kill())
 	if said := watch.line(watch.stderr); !strings.HasPrefix(said, `{"error":`) {
-		t.Errorf("without the server: %s", said)
+		t.Errorf("while the server is down: got %s, want a JSON error", said)
 	}
-	check(t, server.Restart(t.Context()))
+	testkit.Must(t, server.Restart(t.Context()))
 	p.publish("p")
 	p.publish("p")
 	for next() != 2 {
 	}
 	watch.signal(syscall.SIGINT)
 	if _, _, code := watch.end(); code != 0 {
-		t.Errorf("exit code %d after Ctrl-C", code)
+		t.Errorf("exit code after Ctrl-C = %d, want 0", code)
 	}
 }

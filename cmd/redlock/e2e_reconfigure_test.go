@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/fleet"
 )
 
-func TestReconfigure(t *testing.T) {
+func TestReconfigure_AddsNodesAndResumesAfterInterrupt(t *testing.T) {
 	t.Parallel()
 	servers, environ := newUnopened(t, 5)
 	all := addresses(servers)
@@ -26,7 +26,7 @@ func TestReconfigure(t *testing.T) {
 	p.ends(cli.ExitFailed, "run the command again with the same lists")
 	d := decoded[fleet.PlanDocument](start(t, environ, "reconfigure", three, five, "--max-ttl=500ms", "--yes", "--json"), 0)
 	if !d.Done || d.Nodes != 5 || len(d.Drain) != 0 || len(d.Added) != 2 {
-		t.Errorf("run again: %+v", d)
+		t.Errorf("the second run reported %+v, want a completed change that adds 2 nodes", d)
 	}
 	start(t, environ, "reconfigure", three, five, "--yes").ends(0, "The new list of 5 nodes")
 	start(t, environ, "run", "--ttl=20s", "job", "--", "true").ends(0)

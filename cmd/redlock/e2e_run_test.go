@@ -16,28 +16,29 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-func TestRunReturnsTheExitCode(t *testing.T) {
+func TestRun_ReturnsCommandsExitCode(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	bad := filepath.Join(t.TempDir(), "bad")
-	check(t, os.WriteFile(bad, []byte("\x7fELF"), 0o755))
+	testkit.Must(t, os.WriteFile(bad, []byte("\x7fELF"), 0o755))
 	tests := map[string]struct {
 		command []string
 		want    int
 		says    string
 	}{
-		"success":                  {[]string{"true"}, 0, ""},
-		"failure":                  {[]string{"sh", "-c", "exit 3"}, 3, ""},
-		"killed":                   {[]string{"sh", "-c", "kill -KILL $$"}, 137, ""},
-		"a code like one of ours":  {[]string{"sh", "-c", "exit 75"}, 75, ""},
-		"not there":                {[]string{"/no/such"}, 127, "command not found"},
-		"found, but not a program": {[]string{bad}, 126, "cannot be executed"},
-		"it can lock as well":      {[]string{"sh", "-c", `[ -n "$REDLOCK_NODES" ]`}, 0, ""},
-		"or not, as the help says": {[]string{"env", "-u", "REDLOCK_NODES", "-u", "REDLOCK_DATA", "sh", "-c", `[ -z "$REDLOCK_NODES" ]`}, 0, ""},
-		"flags are its own":        {[]string{"sh", "-c", `[ "$1 $2" = "-- --ttl" ]`, "sh", "--", "--ttl"}, 0, ""},
+		"success":                            {[]string{"true"}, 0, ""},
+		"failure":                            {[]string{"sh", "-c", "exit 3"}, 3, ""},
+		"killed":                             {[]string{"sh", "-c", "kill -KILL $$"}, 137, ""},
+		"same code as ExitNotAcquired":       {[]string{"sh", "-c", "exit 75"}, 75, ""},
+		"command not found":                  {[]string{"/no/such"}, 127, "command not found"},
+		"found, but not a program":           {[]string{bad}, 126, "cannot be executed"},
+		"the command inherits REDLOCK_NODES": {[]string{"sh", "-c", `[ -n "$REDLOCK_NODES" ]`}, 0, ""},
+		"env -u hides REDLOCK_NODES":         {[]string{"env", "-u", "REDLOCK_NODES", "-u", "REDLOCK_DATA", "sh", "-c", `[ -z "$REDLOCK_NODES" ]`}, 0, ""},
+		"flags after -- go to the command":   {[]string{"sh", "-c", `[ "$1 $2" = "-- --ttl" ]`, "sh", "--", "--ttl"}, 0, ""},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -48,15 +49,15 @@ func TestRunReturnsTheExitCode(t *testing.T) {
 	}
 }
 
-func TestRunHoldsTheLockWhileTheCommandRuns(t *testing.T) {
+func TestRun_HoldsLockWhileCommandRuns(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	p := f.shell(t, `echo "$REDLOCK_NAME"; cat; echo oops >&2`)
 	if got := p.line(p.stdout); got != t.Name() {
-		t.Errorf("the command sees the lock as %q, want %q", got, t.Name())
+		t.Errorf("REDLOCK_NAME = %q, want %q", got, t.Name())
 	}
 	if _, err := f.locker.TryAcquire(t.Context(), t.Name()); !errors.Is(err, redlock.ErrHeld) {
-		t.Errorf("while the command runs, an attempt ends with %v", err)
+		t.Errorf("while the command runs: TryAcquire() = %v, want ErrHeld", err)
 	}
 	if _, err := io.WriteString(p.stdin, "hello\n"); err != nil {
 		t.Fatal(err)
@@ -65,28 +66,28 @@ func TestRunHoldsTheLockWhileTheCommandRuns(t *testing.T) {
 	f.checkFree(t)
 }
 
-func TestRunKeepsTheLockForMinHold(t *testing.T) {
+func TestRun_MinHoldKeepsLockAfterCommandExits(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	f.shell(t, "exit 4", "--min-hold", "30s").ends(4)
 	if _, err := f.locker.TryAcquire(t.Context(), t.Name()); !errors.Is(err, redlock.ErrHeld) {
-		t.Errorf("after the command, an attempt ends with %v", err)
+		t.Errorf("after the command exited: TryAcquire() = %v, want ErrHeld", err)
 	}
 }
 
-// Cron starts a job on several machines in the same instant, so each may get the vote of one server, and none the lock.
-func TestRunTriesAgainAfterASplitVote(t *testing.T) {
+// Cron starts a job on several machines at the same instant, so each machine may win one server's vote and none a majority.
+func TestRun_RetriesAfterSplitVote(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	for i, other := range []string{"another machine's", "a third machine's"} {
 		client := redis.NewClient(&redis.Options{Addr: f.servers[i].Addr()})
 		t.Cleanup(func() { _ = client.Close() })
-		check(t, client.Set(t.Context(), "nightly", other, 700*time.Millisecond).Err())
+		testkit.Must(t, client.Set(t.Context(), "nightly", other, 700*time.Millisecond).Err())
 	}
 	f.start(t, "run", "--ttl", "20s", "nightly", "--", "true").ends(0)
 }
 
-func TestRunOnAHeldLock(t *testing.T) {
+func TestRun_DoesNotRunCommandWhileLockIsHeld(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	tests := map[string]struct {
@@ -94,10 +95,10 @@ func TestRunOnAHeldLock(t *testing.T) {
 		code  int
 		says  string
 	}{
-		"it fails at once":          {"--wait=0s", cli.ExitNotAcquired, "is held by the test"},
-		"it fails after waiting":    {"--wait=200ms", cli.ExitNotAcquired, whatever},
-		"it is silent, if asked to": {"--wait=0s --skip-held", 0, ""},
-		"it tells programs":         {"--wait=0s --json", cli.ExitNotAcquired, `{"event":"not_acquired"`},
+		"fails immediately":          {"--wait=0s", cli.ExitNotAcquired, "is held by the test"},
+		"fails after waiting":        {"--wait=200ms", cli.ExitNotAcquired, whatever},
+		"--skip-held exits silently": {"--wait=0s --skip-held", 0, ""},
+		"--json reports an event":    {"--wait=0s --json", cli.ExitNotAcquired, `{"event":"not_acquired"`},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -107,15 +108,15 @@ func TestRunOnAHeldLock(t *testing.T) {
 	}
 	lease := f.hold(t)
 	p := f.shell(t, "echo ran")
-	check(t, lease.Release(t.Context()))
+	testkit.Must(t, lease.Release(t.Context()))
 	p.prints(0, "ran\n", whatever)
 }
 
-func TestRunWithoutQuorum(t *testing.T) {
+func TestCommands_ReportMissingQuorum(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	for _, s := range f.servers[:2] {
-		check(t, s.Kill())
+		testkit.Must(t, s.Kill())
 	}
 	f.shell(t, "echo ran", "--wait", "0s").prints(cli.ExitNotAcquired, "", "no quorum")
 	f.shell(t, "echo ran", "--wait", "0s", "--json", "--skip-held", "--exit-unavailable", "69").prints(69, "", `"reason":"unavailable"`)
@@ -123,7 +124,7 @@ func TestRunWithoutQuorum(t *testing.T) {
 	f.start(t, "release", "--force", "x").ends(cli.ExitNotAcquired, "may still be held")
 }
 
-func TestRunForwardsSignals(t *testing.T) {
+func TestRun_ForwardsSignals(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGWINCH} {
@@ -139,8 +140,8 @@ func TestRunForwardsSignals(t *testing.T) {
 	}
 }
 
-// A process that was told to ignore a signal goes on, and so does its command.
-func TestRunUnderNohup(t *testing.T) {
+// If redlock is started with SIGHUP ignored, as under nohup, that signal stops neither redlock nor its command.
+func TestRun_KeepsRunningUnderNohup(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	p := f.startBy(t, []string{"sh", "-c", `trap '' HUP; exec "$0" "$@"`}, "run", "--wait", "1m", "--ttl", "20s", t.Name(), "--",
@@ -154,7 +155,7 @@ func TestRunUnderNohup(t *testing.T) {
 	f.checkFree(t)
 }
 
-func TestRunStopsWaitingForASignal(t *testing.T) {
+func TestRun_SIGTERMCancelsWaitForLock(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	defer f.hold(t).Release(t.Context())

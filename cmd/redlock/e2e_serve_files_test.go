@@ -16,16 +16,17 @@ import (
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/serve"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// A gateway follows its users and its certificate without a signal, and its clients stay connected.
-func TestServeFollowsItsFiles(t *testing.T) {
+// A gateway reloads its users file and its certificate when they change, without a signal and without disconnecting clients.
+func TestServe_ReloadsUsersAndCertificate(t *testing.T) {
 	const password = "hunter2-hunter2"
 	hash := string(must(bcrypt.GenerateFromPassword([]byte(password), bcrypt.MinCost)))
 	replace := func(file, text string) {
 		t.Helper()
-		check(t, os.WriteFile(file+".new", []byte(text), 0o600))
-		check(t, os.Rename(file+".new", file))
+		testkit.Must(t, os.WriteFile(file+".new", []byte(text), 0o600))
+		testkit.Must(t, os.Rename(file+".new", file))
 	}
 	users := clitest.WriteFile(t, "users", "app "+hash+" LOCK.*\nold "+hash+" LOCK.*\n")
 	first, second := clitest.NewAuthority(t), clitest.NewAuthority(t)
@@ -48,15 +49,15 @@ func TestServeFollowsItsFiles(t *testing.T) {
 	replace(key, string(must(os.ReadFile(newKey))))
 	clitest.Await(t, "new connections get the new certificate", func() bool { return says(client("app", second), "LOCK.EXTEND job one 60000") == "1" })
 
-	replace(users, "app "+hash+"\n") // no longer valid, so that nothing changes
+	replace(users, "app "+hash+"\n") // an invalid file must leave the current users in effect
 	const refusal = "expected a user name, a password hash and the allowed commands"
 	log := ""
-	for !strings.Contains(log, refusal) { // until the test times out
+	for !strings.Contains(log, refusal) { // bounded only by the test timeout
 		log += g.line(g.stderr)
 	}
-	time.Sleep(2 * serve.FilesInterval) // the error could come again
+	time.Sleep(2 * serve.FilesInterval) // time in which the error must not be logged again
 	wantSays(t, app, "CACHE.GET key", "value")
-	wantSays(t, app, "CLIENT ID", id) // on the same connection all the time
+	wantSays(t, app, "CLIENT ID", id) // the client never had to reconnect
 	g.signal(syscall.SIGTERM)
 	_, stderr, code := g.end()
 	if code != 0 || strings.Contains(stderr, refusal) || strings.Contains(log+stderr, hash) {
@@ -64,9 +65,9 @@ func TestServeFollowsItsFiles(t *testing.T) {
 	}
 }
 
-// Once the gateway no longer trusts an authority, its certificates open no new connections: also none that resume an
-// earlier session, for which clients need not present them again.
-func TestServeForgetsAnAuthority(t *testing.T) {
+// After a CA is removed from --tls-client-ca, its clients cannot open new connections. That includes resumed TLS sessions, in
+// which clients do not present their certificate again.
+func TestServe_RejectsClientsOfRemovedCA(t *testing.T) {
 	first, second := clitest.NewAuthority(t), clitest.NewAuthority(t)
 	cert, key := first.Sign()
 	trusted := clitest.WriteFile(t, "trusted.pem", string(must(os.ReadFile(first.File))))
@@ -78,7 +79,7 @@ func TestServeForgetsAnAuthority(t *testing.T) {
 		}
 		defer c.Close()
 		_ = c.SetDeadline(time.Now().Add(time.Minute))
-		_, _ = c.Write([]byte("PING\r\n")) // the gateway may have closed it
+		_, _ = c.Write([]byte("PING\r\n")) // the gateway may already have closed the connection
 		reply := make([]byte, len("+PONG"))
 		_, err = io.ReadFull(c, reply)
 		return c.ConnectionState().DidResume, err == nil
@@ -93,16 +94,16 @@ func TestServeForgetsAnAuthority(t *testing.T) {
 		t.Fatal("the client is refused")
 	}
 	if resumed, answered := ping(client); !resumed || !answered {
-		t.Fatalf("its second connection resumes the session: %v, and has an answer: %v", resumed, answered)
+		t.Fatalf("second connection: resumed = %v, answered = %v, want both true", resumed, answered)
 	}
 	damaged := strings.Replace(string(must(os.ReadFile(first.File))), "\nMII", "\n?II", 1)
-	check(t, os.WriteFile(trusted, append(must(os.ReadFile(second.File)), damaged...), 0o600))
-	for !strings.Contains(g.line(g.stderr), "contains an invalid PEM block") { // until the test times out
+	testkit.Must(t, os.WriteFile(trusted, append(must(os.ReadFile(second.File)), damaged...), 0o600))
+	for !strings.Contains(g.line(g.stderr), "contains an invalid PEM block") { // bounded only by the test timeout
 	}
 	if _, answered := ping(client); !answered {
 		t.Error("a client is refused because the new file is damaged")
 	}
-	check(t, os.WriteFile(trusted, must(os.ReadFile(second.File)), 0o600))
+	testkit.Must(t, os.WriteFile(trusted, must(os.ReadFile(second.File)), 0o600))
 	clitest.Await(t, "the gateway trusts the other authority", func() bool { _, answered := ping(other); return answered })
 	if resumed, answered := ping(client); answered {
 		t.Errorf("a client of the former authority is served; its session was resumed: %v", resumed)

@@ -48,28 +48,28 @@ func says(c *redis.Client, command string) string {
 func wantSays(t *testing.T, c *redis.Client, command, want string) {
 	t.Helper()
 	if got := says(c, command); got != want {
-		t.Errorf("%s: %q, want %q", command, got, want)
+		t.Errorf("%s: got %q, want %q", command, got, want)
 	}
 }
 
-// Flags take precedence over the environment, and the environment over the file. That may also be for redlock queue,
-// and have its prefix.
-func TestServeSettings(t *testing.T) {
+// Flags take precedence over the environment, and the environment over the config file. The file may also contain settings of
+// redlock queue, such as prefix.
+func TestServe_FlagsOverrideEnvironmentAndConfigFile(t *testing.T) {
 	config := clitest.WriteFile(t, "config.json", `{"max-ttl": "1m", "max-connections": 1, "http": "127.0.0.1:0", "memory": true, "prefix": "jobs:"}`)
 	tests := map[string]struct {
 		environ []string
 		args    []string
 		want    time.Duration
 	}{
-		"the file":            {nil, nil, time.Minute},
-		"and the environment": {[]string{"REDLOCK_MAX_TTL=2m"}, nil, 2 * time.Minute},
-		"and a flag":          {[]string{"REDLOCK_MAX_TTL=2m"}, []string{"--max-ttl=3m"}, 3 * time.Minute},
+		"config file":           {nil, nil, time.Minute},
+		"environment over file": {[]string{"REDLOCK_MAX_TTL=2m"}, nil, 2 * time.Minute},
+		"flag over environment": {[]string{"REDLOCK_MAX_TTL=2m"}, []string{"--max-ttl=3m"}, 3 * time.Minute},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			g := startGateway(t, append(tc.environ, "REDLOCK_CONFIG="+config), tc.args...)
 			if time.Duration(g.ready.MaxTTL) != tc.want || g.ready.HTTP == "" || time.Duration(g.ready.Quarantine) <= tc.want {
-				t.Errorf("%+v", g.ready)
+				t.Errorf("the gateway reports %+v, want the expected MaxTTL, a longer quarantine and an HTTP address", g.ready)
 			}
 			c := g.client(t, redis.Options{PoolSize: 1})
 			wantSays(t, c, fmt.Sprintf("LOCK.ACQUIRE job one %d", tc.want.Milliseconds()), "1")
@@ -77,13 +77,13 @@ func TestServeSettings(t *testing.T) {
 				fmt.Sprintf("ERR ttl_ms must be between 10 and %d, got %d: shorten it, or restart the gateway with a greater --max-ttl",
 					tc.want.Milliseconds(), tc.want.Milliseconds()+1))
 			if got := says(g.client(t, redis.Options{}), "PING"); got == "PONG" { // the error may not arrive, so only a success is wrong
-				t.Error("a second client is accepted")
+				t.Error("a second client was accepted despite max-connections 1")
 			}
 		})
 	}
 }
 
-func TestServeMonitoring(t *testing.T) {
+func TestServe_OffersHealthAndMetricsEndpoints(t *testing.T) {
 	g := startGateway(t, nil, "--http", "127.0.0.1:0", "--memory")
 	for path, want := range map[string]string{"/healthz": "alive", "/readyz": "ready", "/metrics": "redlock_gateway_lock_acquired_total 0"} {
 		request := must(http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+g.ready.HTTP+path, http.NoBody))
@@ -97,7 +97,7 @@ func TestServeMonitoring(t *testing.T) {
 }
 
 // A gateway at a public address rejects clients without a valid certificate or password.
-func TestServeRequiresLogin(t *testing.T) {
+func TestServe_RequiresClientCertificateAndPassword(t *testing.T) {
 	const password = "hunter2-hunter2"
 	hash := string(must(bcrypt.GenerateFromPassword([]byte(password), bcrypt.MinCost))) // slow under the race detector
 	users := clitest.WriteFile(t, "users", "app "+hash+" LOCK.* PING\n")
@@ -112,21 +112,21 @@ func TestServeRequiresLogin(t *testing.T) {
 		opts redis.Options
 		want string // part of the answer to a command
 	}{
-		"without TLS":             {redis.Options{}, "EOF"},
-		"without certificate":     {redis.Options{TLSConfig: ca.Trust(), Username: "app", Password: password}, "certificate required"},
-		"with a stranger's":       {redis.Options{TLSConfig: ca.Trust(strangerCert, strangerKey), Username: "app", Password: password}, "unknown certificate authority"},
-		"without password":        {redis.Options{TLSConfig: ca.Trust(clientCert, clientKey)}, "NOAUTH"},
-		"with a wrong password":   {redis.Options{TLSConfig: ca.Trust(clientCert, clientKey), Username: "app", Password: "x"}, "WRONGPASS"},
-		"with both":               {redis.Options{TLSConfig: ca.Trust(clientCert, clientKey), Username: "app", Password: password}, "1"},
-		"with both, in version 2": {redis.Options{TLSConfig: ca.Trust(clientCert, clientKey), Username: "app", Password: password, Protocol: 2}, "1"},
-		"as an unknown user":      {redis.Options{TLSConfig: ca.Trust(clientCert, clientKey), Username: "root", Password: password}, "WRONGPASS"},
+		"without TLS":                   {redis.Options{}, "EOF"},
+		"without certificate":           {redis.Options{TLSConfig: ca.Trust(), Username: "app", Password: password}, "certificate required"},
+		"with an untrusted certificate": {redis.Options{TLSConfig: ca.Trust(strangerCert, strangerKey), Username: "app", Password: password}, "unknown certificate authority"},
+		"without password":              {redis.Options{TLSConfig: ca.Trust(clientCert, clientKey)}, "NOAUTH"},
+		"with a wrong password":         {redis.Options{TLSConfig: ca.Trust(clientCert, clientKey), Username: "app", Password: "x"}, "WRONGPASS"},
+		"with both":                     {redis.Options{TLSConfig: ca.Trust(clientCert, clientKey), Username: "app", Password: password}, "1"},
+		"with both, in RESP2":           {redis.Options{TLSConfig: ca.Trust(clientCert, clientKey), Username: "app", Password: password, Protocol: 2}, "1"},
+		"as an unknown user":            {redis.Options{TLSConfig: ca.Trust(clientCert, clientKey), Username: "root", Password: password}, "WRONGPASS"},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			tc.opts.ReadTimeout = time.Minute // checking a password is slow
 			got := says(g.client(t, tc.opts), "LOCK.ACQUIRE job one 60000")
 			if !strings.Contains(got, tc.want) && !(tc.want == "EOF" && strings.Contains(got, "reset")) {
-				t.Errorf("%q, want %q", got, tc.want)
+				t.Errorf("got %q, want %q", got, tc.want)
 			}
 		})
 	}
@@ -137,13 +137,13 @@ func TestServeRequiresLogin(t *testing.T) {
 			t.Skip("this redis-cli was built without TLS")
 		}
 		if string(out) != "1\n" {
-			t.Errorf("%q, %v", out, err)
+			t.Errorf("redis-cli printed %q (%v), want 1", out, err)
 		}
 	})
 	t.Run("without revealing the password", func(t *testing.T) {
 		cmdline, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", g.cmd.Process.Pid))
 		if err == nil && (strings.Contains(string(cmdline), password) || strings.Contains(string(cmdline), hash)) {
-			t.Error("it is in the process list")
+			t.Error("the process list shows the password or its hash")
 		}
 		g.signal(syscall.SIGTERM)
 		stdout, stderr, code := g.end()
@@ -154,7 +154,7 @@ func TestServeRequiresLogin(t *testing.T) {
 }
 
 // Passwords in command-line arguments are masked in the process list.
-func TestProcessListShowsNoPassword(t *testing.T) {
+func TestServe_MasksPasswordsInProcessList(t *testing.T) {
 	const password = "hunter2-hunter2"
 	secured := redisserver.WithConfig("--requirepass", password)
 	var urls []string
@@ -168,12 +168,12 @@ func TestProcessListShowsNoPassword(t *testing.T) {
 		t.Skipf("this test needs /proc: %v", err)
 	}
 	if !strings.Contains(string(cmdline), "redis://***") || strings.Contains(string(cmdline), password) {
-		t.Errorf("it shows %q", cmdline)
+		t.Errorf("the command line is %q, want the password masked", cmdline)
 	}
 }
 
-// On SIGTERM, waiting commands get a reply before the gateway ends.
-func TestServeDrains(t *testing.T) {
+// On SIGTERM, blocked commands get a reply before the gateway exits.
+func TestServe_AnswersBlockedCommandsOnSIGTERM(t *testing.T) {
 	g := startGateway(t, nil, "--memory")
 	c := g.client(t, redis.Options{ReadTimeout: time.Minute})
 	wantSays(t, c, "LOCK.ACQUIRE job one 60000", "1")
@@ -181,16 +181,16 @@ func TestServeDrains(t *testing.T) {
 	go func() {
 		waiting <- says(g.client(t, redis.Options{ReadTimeout: time.Minute}), "LOCK.ACQUIRE job two 60000 WAIT 60000")
 	}()
-	clitest.Await(t, "it waits", func() bool { return strings.Contains(says(c, "INFO clients"), "blocked_clients:1") })
+	clitest.Await(t, "the command is blocked", func() bool { return strings.Contains(says(c, "INFO clients"), "blocked_clients:1") })
 	g.signal(syscall.SIGTERM)
 	if got := <-waiting; got != "SHUTDOWN the gateway is shutting down: reconnect" {
-		t.Errorf("the waiting client gets %q", got)
+		t.Errorf("the blocked client got %q, want SHUTDOWN", got)
 	}
 	g.ends(0)
 }
 
-// Without --nodes, the output warns that this is only for trying it out.
-func TestServeWithoutNodesWarns(t *testing.T) {
+// Without --nodes, the output warns that the gateway is only for evaluation.
+func TestServe_WarnsWithoutNodes(t *testing.T) {
 	p := start(t, nil, "serve", "--memory", "--listen", "127.0.0.1:0")
 	var said strings.Builder
 	for {

@@ -9,8 +9,8 @@ import (
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/inspect"
 )
 
-// With --shared, commands run together and keep others out, until they end or the lock is released by force.
-func TestRunShared(t *testing.T) {
+// With --shared, commands run concurrently. They exclude writers until they exit or the lock is released by force.
+func TestRun_SharedAdmitsReadersAndExcludesWriters(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	var readers []*process

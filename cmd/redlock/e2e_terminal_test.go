@@ -20,6 +20,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/child"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // Keys that make a terminal send signals.
@@ -43,14 +44,14 @@ type ptySession struct {
 
 // terminalScripts are the programs that the tests run at a terminal.
 var terminalScripts = map[string]string{
-	// locked runs a command under a lock that outlasts any delay on a busy machine, and brief under one that expires soon.
+	// locked runs a command under a lock whose TTL outlasts any delay on a busy machine. brief uses a TTL of only 3 s.
 	"locked": `exec redlock run --wait 1m --ttl 30s "$LOCK" -- "$@"`,
 	"brief":  `exec redlock run --wait 1m --ttl 3s "$LOCK" -- "$@"`,
 	// prompt reads a password as ssh and sudo do.
 	"prompt": `stty -echo </dev/tty; echo "password:" >/dev/tty; read word </dev/tty; echo "got $word" >/dev/tty`,
-	// work appends to the file log until the file finish exists. The limit ends it if the test crashes.
+	// work appends to the file "log" until the file "finish" exists. The loop is bounded in case the test crashes.
 	"work": `echo $$ >pid; for i in $(seq 3000); do [ -e finish ] && break; echo work >>log; sleep 0.05; done`,
-	// stubborn works whatever the terminal or redlock ask.
+	// stubborn runs work while ignoring SIGTERM and the terminal's stop signals.
 	"stubborn": `trap '' TSTP TTIN TTOU TERM; exec work`,
 	// later runs a command once work has started.
 	"later": `until [ -s log ]; do sleep 0.02; done; exec "$@"`,
@@ -63,13 +64,13 @@ var terminalScripts = map[string]string{
 func (f *testFleet) startAtTerminal(t *testing.T, program string, args ...string) *ptySession {
 	t.Helper()
 	s := &ptySession{T: t, folder: t.TempDir(), master: must(os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0))}
-	check(t, os.Symlink(must(os.Executable()), s.path("redlock")))
+	testkit.Must(t, os.Symlink(must(os.Executable()), s.path("redlock")))
 	for name, script := range terminalScripts {
 		clitest.WriteProgram(t, s.path(name), "#!/bin/sh\n"+script+"\n")
 	}
 	var number int
-	check(t, must(s.master.SyscallConn()).Control(func(fd uintptr) {
-		check(t, unix.IoctlSetPointerInt(int(fd), unix.TIOCSPTLCK, 0))
+	testkit.Must(t, must(s.master.SyscallConn()).Control(func(fd uintptr) {
+		testkit.Must(t, unix.IoctlSetPointerInt(int(fd), unix.TIOCSPTLCK, 0))
 		number = int(must(unix.IoctlGetUint32(int(fd), unix.TIOCGPTN)))
 	}))
 	slave := must(os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|syscall.O_NOCTTY, 0))
@@ -81,7 +82,7 @@ func (f *testFleet) startAtTerminal(t *testing.T, program string, args ...string
 	})
 	s.leader.Dir, s.leader.Stdin, s.leader.Stdout, s.leader.Stderr = s.folder, slave, slave, slave
 	s.leader.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
-	check(t, s.leader.Start())
+	testkit.Must(t, s.leader.Start())
 	var reader sync.WaitGroup
 	reader.Go(s.readScreen)
 	t.Cleanup(func() {
@@ -138,7 +139,7 @@ func (s *ptySession) read(name string) string {
 func (s *ptySession) press(keys string) {
 	s.Helper()
 	_, err := s.master.WriteString(keys)
-	check(s, err)
+	testkit.Must(s, err)
 }
 
 func (s *ptySession) enter(line string) {
@@ -146,7 +147,7 @@ func (s *ptySession) enter(line string) {
 	s.press(line + "\n")
 }
 
-// expect waits until the terminal shows a text, after the one that was expected before.
+// expect waits until the terminal shows text, somewhere after the previous match.
 func (s *ptySession) expect(text string) {
 	s.Helper()
 	clitest.Await(s.T, "the terminal shows "+text, func() bool {
@@ -168,7 +169,7 @@ func (s *ptySession) expectExit(code int) {
 	s.expect(fmt.Sprintf("exit %d.", code))
 }
 
-// awaitJob waits until work or count runs, and returns its process ID.
+// awaitJob waits until the script work or count is running, and returns its process ID.
 func (s *ptySession) awaitJob() int {
 	s.Helper()
 	clitest.Await(s.T, "the job runs", func() bool { return strings.HasSuffix(s.read("pid"), "\n") })
@@ -181,7 +182,7 @@ func (s *ptySession) awaitRedlock() (run, watcher int) {
 	s.awaitJob()
 	for _, p := range s.processes() {
 		if line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", p.ID)); strings.HasPrefix(string(line), child.WatcherName) {
-			clitest.Await(s.T, "the watcher has said that the command runs", func() bool {
+			clitest.Await(s.T, "the watcher has reported that the command started", func() bool {
 				input, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/0", p.ID))
 				return input == os.DevNull // see releaseStreams
 			})
@@ -206,27 +207,27 @@ func (s *ptySession) awaitChild(parent int, except ...int) (pid int) {
 	return pid
 }
 
-// finish lets work end.
+// finish makes the script work exit.
 func (s *ptySession) finish() {
 	s.Helper()
-	check(s, os.WriteFile(s.path("finish"), nil, 0o600))
+	testkit.Must(s, os.WriteFile(s.path("finish"), nil, 0o600))
 }
 
-// takeOver waits for the session's lock as a second holder, and notes in the log of work when it has the lock.
+// takeOver acquires the session's lock as a second holder, records that in the job's log file, and releases the lock.
 func (s *ptySession) takeOver(f *testFleet) {
 	s.Helper()
 	ctx, cancel := context.WithTimeout(s.Context(), time.Minute)
 	defer cancel()
 	lease, err := f.locker.Acquire(ctx, s.Name())
-	check(s, err)
+	testkit.Must(s, err)
 	log := must(os.OpenFile(s.path("log"), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600))
 	defer log.Close()
 	_, err = log.WriteString("second holder\n")
-	check(s, err)
-	check(s, lease.Release(s.Context()))
+	testkit.Must(s, err)
+	testkit.Must(s, lease.Release(s.Context()))
 }
 
-// checkNoOverlap fails the test if the job has worked after takeOver.
+// checkNoOverlap fails the test if the job wrote to its log after takeOver acquired the lock.
 func (s *ptySession) checkNoOverlap() {
 	s.Helper()
 	if _, after, _ := strings.Cut(s.read("log"), "second holder\n"); after != "" {

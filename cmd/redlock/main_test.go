@@ -9,6 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/run"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // asCommand is an environment variable that makes the test binary run as the command. So the end-to-end tests run the
@@ -17,7 +18,7 @@ const asCommand = "REDLOCK_TEST_AS_COMMAND"
 
 func TestMain(m *testing.M) {
 	switch {
-	case child.RunWatcher(os.Args, os.Stderr, run.NewLog): // for a test that calls run
+	case child.RunWatcher(os.Args, os.Stderr, run.NewLog): // an in-process redlock run starts this binary as its watcher
 		return
 	case os.Getenv(asCommand) != "":
 		main()
@@ -29,7 +30,7 @@ func TestMain(m *testing.M) {
 // check fails the test at once if err is not nil.
 func check(t testing.TB, err error) {
 	t.Helper()
-	clitest.Check(t, err)
+	testkit.Must(t, err)
 }
 
 func must[T any](v T, err error) T { return clitest.Must(v, err) }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 const referencePage = "../../docs/reference/commands.md"
@@ -31,7 +32,7 @@ func TestReferenceOfCommands(t *testing.T) {
 		r.command(command)
 	}
 	if os.Getenv("REDLOCK_UPDATE") == "1" {
-		check(t, os.WriteFile(referencePage, []byte(r.String()), 0o600))
+		testkit.Must(t, os.WriteFile(referencePage, []byte(r.String()), 0o600))
 	}
 	if string(must(os.ReadFile(referencePage))) != r.String() {
 		t.Errorf("%s is stale: run REDLOCK_UPDATE=1 go test ./cmd/redlock -run TestReferenceOfCommands", referencePage)
@@ -39,7 +40,7 @@ func TestReferenceOfCommands(t *testing.T) {
 }
 
 // The table of findings is written by hand, because one code can have several texts and severities.
-func TestReferenceHasEveryFinding(t *testing.T) {
+func TestReference_ListsEveryDoctorFinding(t *testing.T) {
 	var codes, listed []string
 	for _, file := range must(filepath.Glob("../../redlock/internal/doctor/*.go")) {
 		for _, match := range regexp.MustCompile(`\bfinding\(\w+, "([a-z-]+)"`).FindAllSubmatch(must(os.ReadFile(file)), -1) {
@@ -274,7 +275,7 @@ func code(text string) string {
 }
 
 // The help of every command starts with its usage and an example, and leaves the JSON fields to the reference.
-func TestHelpIsShort(t *testing.T) {
+func TestHelp_IsShortAndStartsWithUsageAndExample(t *testing.T) {
 	const maxWordsAfterFlags = 130
 	app := must(kong.New(&commandLine{}, kong.Name("redlock"))).Model.Node
 	for _, command := range append(commandsBelow(app), app) {

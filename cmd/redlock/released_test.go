@@ -21,13 +21,14 @@ import (
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/queue"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/run"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/serve"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// released lists the commands, arguments, flags and JSON fields that programs of users rely on. Lines may be added, and
-// none may go. -update records what there is.
+// released is the file that lists the commands, arguments, flags and JSON fields of released versions. Users rely on them, so
+// lines may be added but never removed. -update rewrites the file.
 const released = "testdata/released.txt"
 
-// documents has each JSON document by its command. A command with a second document has a word more.
+// documents maps each command to its JSON document. The key of a command's second document has a suffix.
 var documents = map[string]any{
 	"an error": cli.ErrorDocument{}, "bench": bench.Report{}, "bootstrap": fleet.GuardsDocument{}, "demo": demo.Report{}, "doctor": inspect.DoctorDocument{},
 	"list": inspect.ListDocument{}, "lower-ttl": fleet.LoweredDocument{}, "reconfigure": fleet.PlanDocument{}, "release": inspect.ReleaseDocument{}, "restart": fleet.RestartsDocument{},
@@ -37,9 +38,9 @@ var documents = map[string]any{
 	"queue pause": queue.PauseDocument{}, "queue resume": queue.PauseDocument{}, "queue cancel": queue.CancelDocument{},
 }
 
-func TestReleasedCommandLinesWork(t *testing.T) {
+func TestCommandLine_KeepsReleasedFlagsAndJSONFields(t *testing.T) {
 	parser, err := kong.New(&commandLine{}, kong.Name("redlock"))
-	check(t, err)
+	testkit.Must(t, err)
 	var now []string
 	for _, command := range parser.Model.Leaves(false) {
 		path := command.FullPath()
@@ -69,13 +70,13 @@ func TestReleasedCommandLinesWork(t *testing.T) {
 	}
 	slices.Sort(now)
 	if *clitest.Update {
-		check(t, os.WriteFile(released, []byte(strings.Join(now, "\n")+"\n"), 0o600))
+		testkit.Must(t, os.WriteFile(released, []byte(strings.Join(now, "\n")+"\n"), 0o600))
 	}
 	text, err := os.ReadFile(released)
-	check(t, err)
+	testkit.Must(t, err)
 	for line := range strings.Lines(string(text)) {
 		if line = strings.TrimSuffix(line, "\n"); !slices.Contains(now, line) {
-			t.Errorf("programs rely on this, and it is gone: %s", line)
+			t.Errorf("a released part of the interface was removed or changed: %s", line)
 		}
 	}
 }

@@ -21,9 +21,10 @@ func called(t testing.TB, args ...string) (stdout, stderr string, code int) {
 	return out.String(), errs.String(), code
 }
 
-// What is wrong is said in one line on standard error and, with --json, in one document with the exit code. The golden file has
-// the command lines, and -update only their answers. A word may be a string in Go, and FILE:text stands for a file with a text.
-func TestWhatIsRefused(t *testing.T) {
+// An invalid command line is reported in one line on standard error or, with --json, in one document that has the exit code.
+// The golden file supplies the command lines, and -update rewrites only their results. In that file, an argument may be a
+// quoted Go string, and FILE:text stands for a file that contains text.
+func TestUsageErrors_MatchGoldenFile(t *testing.T) {
 	t.Setenv("REDLOCK_NODES", "")
 	var said strings.Builder
 	for line := range strings.Lines(string(must(os.ReadFile("testdata/golden/refused.txt")))) {
@@ -67,7 +68,7 @@ func TestWhatIsRefused(t *testing.T) {
 	clitest.Golden(t, "refused", said.String())
 }
 
-func TestHelpAndVersion(t *testing.T) {
+func TestHelpAndVersion_PrintForEverySpelling(t *testing.T) {
 	for line, want := range map[string]string{
 		"--help": "Commands:", "help": "Commands:", "run --help": "Examples:\n\n    export", "help run": "Examples:\n\n    export", "status -h": "Examples:",
 		"version": "redlock ", "--version": "redlock ", "version --json": `"version": `, "--version --json": `"version": `,
@@ -81,7 +82,7 @@ func TestHelpAndVersion(t *testing.T) {
 	}
 }
 
-func TestWantsJSON(t *testing.T) {
+func TestWantsJSON_FindsFlagBeforeDoubleDash(t *testing.T) {
 	for args, want := range map[string]bool{
 		"status x":                   false,
 		"status --json x":            true,
@@ -101,10 +102,10 @@ func TestWantsJSON(t *testing.T) {
 	}
 }
 
-func TestDemoFallsBackToMemory(t *testing.T) {
+func TestDemo_FallsBackToMemoryWithoutRedis(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
-	out, errs, _ := called(t, "demo", "--for", "1s") // on a busy machine, a fault as short as that may have no effect
+	out, errs, _ := called(t, "demo", "--for", "1s") // the exit code is ignored: under load, such short faults may have no effect
 	if !strings.Contains(out, "redis-server is not on the PATH, so the nodes are in memory") || !strings.Contains(out, "8 workers compete for one lock on 5 nodes in memory") {
-		t.Errorf("%s%s", out, errs)
+		t.Errorf("want a notice that the nodes are in memory, got:\n%s%s", out, errs)
 	}
 }

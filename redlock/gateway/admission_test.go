@@ -12,58 +12,59 @@ import (
 
 	"golang.org/x/crypto/bcrypt"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice/noticetest"
 )
 
-// Clients that do not log in make room for those who do, the oldest one first.
-func TestStrangersMakeRoomForUsers(t *testing.T) {
+// At the connection limit, the gateway closes the oldest unauthenticated connection to admit a new one.
+func TestMaxConnections_EvictsOldestUnauthenticatedClient(t *testing.T) {
 	const most = 4
 	s := newFleet(t).gateway(gateway.WithUsers(users(t)), gateway.WithMaxConnections(most))
 	user := s.login("app")
-	strangers := make([]*rawConn, most-1)
-	for i := range strangers {
-		strangers[i] = s.dial()
-		eventually(t, "it is connected", func() bool { return s.Stats().Connections == i+2 })
+	anonymousConns := make([]*rawConn, most-1)
+	for i := range anonymousConns {
+		anonymousConns[i] = s.dial()
+		testkit.Eventually(t, "the client is connected", func() bool { return s.Stats().Connections == i+2 })
 	}
-	for i, stranger := range strangers {
+	for i, anonymousConn := range anonymousConns {
 		s.login("app")
-		if got := stranger.read(); got != "closed" {
-			t.Errorf("the oldest stranger reads %q", got)
+		if got := anonymousConn.read(); got != "closed" {
+			t.Errorf("the oldest unauthenticated connection read %q, want closed", got)
 		}
 		if got := s.Stats().CrowdedOut; got != uint64(i)+1 {
-			t.Errorf("%d connections were closed for %d logins", got, i+1)
+			t.Errorf("CrowdedOut = %d, want %d", got, i+1)
 		}
 	}
 	last := s.dial()
 	if got := last.read(); got != "-ERR max number of clients reached" {
-		t.Errorf("with users only, a new connection reads %q", got)
+		t.Errorf("with all connections authenticated, a new connection read %q, want the max clients error", got)
 	}
-	user.want("RESET", "+RESET") // it is a stranger again
+	user.want("RESET", "+RESET") // RESET logs the user out
 	s.login("app")
 	if got := user.read(); got != "closed" {
-		t.Errorf("after RESET the first user reads %q", got)
+		t.Errorf("the connection that sent RESET read %q, want closed", got)
 	}
 }
 
-// Connections that were closed to make room do not go on waiting until their passwords are checked.
-func TestProveACrowdedOutLoginEnds(t *testing.T) {
+// Password checks are slow, so logins queue up. When a connection is evicted, its queued login must be canceled.
+func TestProveMaxConnections_EvictionCancelsPendingLogin(t *testing.T) {
 	slow, err := bcrypt.GenerateFromPassword([]byte(secret), 10)
-	must(t, err)
+	testkit.Must(t, err)
 	s := newFleet(t).gateway(gateway.WithUsers(usersFile(t, "default "+string(slow)+" *\n")), gateway.WithMaxConnections(1))
 	const clients = 50
 	for range clients {
 		s.dial().send("AUTH x\r\n")
 	}
-	eventually(t, "all are accepted", func() bool { return s.Stats().Connected == clients })
-	must(t, s.Close())
+	testkit.Eventually(t, "all connections are accepted", func() bool { return s.Stats().Connected == clients })
+	testkit.Must(t, s.Close())
 	if n := s.Stats().LoginsFailed; n > clients/2 {
-		t.Errorf("%d passwords were checked for one connection", n)
+		t.Errorf("%d passwords were checked, want the logins of most evicted connections to be canceled", n)
 	}
 }
 
-// Commands that get what they want at once need no place among those that wait.
-func TestMaxBlocked(t *testing.T) {
+// The limit applies only to commands that have to wait. A blocking command that can succeed immediately still does.
+func TestMaxBlocked_RejectsOnlyCommandsThatMustWait(t *testing.T) {
 	s := newFleet(t).gateway(gateway.WithMaxBlocked(1))
 	c := s.client()
 	want(t, c, "LOCK.ACQUIRE job one 60000", "1")
@@ -72,7 +73,7 @@ func TestMaxBlocked(t *testing.T) {
 	want(t, c, "XADD tasks 1-1 payload x", "1-1")
 	l := s.dial()
 	l.send("LOCK.ACQUIRE job two 60000 WAIT 60000\r\n")
-	eventually(t, "it waits", func() bool { return s.Stats().Blocked == 1 })
+	testkit.Eventually(t, "the command is blocked", func() bool { return s.Stats().Blocked == 1 })
 	const busy = "BUSY too many commands are waiting: try again later, or raise --max-blocked"
 	tests := map[string]string{
 		"LOCK.ACQUIRE job three 60000":                "0",
@@ -89,14 +90,15 @@ func TestMaxBlocked(t *testing.T) {
 	}
 }
 
-// A crowdedListener has some connections, then for a while no files for others, and then room again.
-type crowdedListener struct {
+// A exhaustedListener simulates running out of file descriptors. Accept first returns the connections in waiting, then fails
+// with EMFILE as many times as fails says, and then works normally.
+type exhaustedListener struct {
 	*pipeListener
 	waiting []net.Conn
 	fails   int
 }
 
-func (l *crowdedListener) Accept() (net.Conn, error) {
+func (l *exhaustedListener) Accept() (net.Conn, error) {
 	if len(l.waiting) > 0 {
 		next := l.waiting[0]
 		l.waiting = l.waiting[1:]
@@ -108,17 +110,17 @@ func (l *crowdedListener) Accept() (net.Conn, error) {
 	return l.pipeListener.Accept()
 }
 
-// Strangers that take all the files of the process are disconnected, and do not end the gateway. The log says why
-// connections were not accepted.
-func TestStrangersCannotTakeAllFiles(t *testing.T) {
-	const strangers = 30
+// When the process runs out of file descriptors, the gateway closes unauthenticated connections, logs why Accept failed, and
+// keeps serving.
+func TestServe_SurvivesFileDescriptorExhaustion(t *testing.T) {
+	const anonymousConns = 30
 	known, log := users(t), new(noticetest.Log)
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		s := f.gateway(gateway.WithUsers(known), gateway.WithLogger(slog.New(slog.NewTextHandler(log, nil))))
-		synctest.Wait() // until it serves on its first listener
+		synctest.Wait() // wait until the gateway serves its first listener
 		s.pipes = newPipeListener()
-		l := &crowdedListener{pipeListener: s.pipes, fails: 150}
-		for range strangers {
+		l := &exhaustedListener{pipeListener: s.pipes, fails: 150}
+		for range anonymousConns {
 			here, there := net.Pipe()
 			t.Cleanup(func() { _ = there.Close() })
 			l.waiting = append(l.waiting, here)
@@ -126,15 +128,15 @@ func TestStrangersCannotTakeAllFiles(t *testing.T) {
 		served := make(chan error, 1)
 		go func() { served <- s.Serve(l) }()
 		time.Sleep(time.Second)
-		if n := s.Stats().CrowdedOut; n != strangers {
-			t.Errorf("%d of %d strangers are disconnected", n, strangers)
+		if n := s.Stats().CrowdedOut; n != anonymousConns {
+			t.Errorf("CrowdedOut = %d, want %d", n, anonymousConns)
 		}
 		if text := log.String(); !strings.Contains(text, "accepting a connection failed; retrying") || !strings.Contains(text, "too many open files") {
 			t.Errorf("the log is %q, want a warning", text)
 		}
 		time.Sleep(time.Hour)
 		if len(served) > 0 {
-			t.Fatalf("the gateway has ended: %v", <-served)
+			t.Fatalf("Serve() = %v, want it to keep running", <-served)
 		}
 		s.login("app")
 	})

@@ -9,7 +9,9 @@ import (
 
 	"golang.org/x/crypto/bcrypt"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
+	"github.com/quorumlock/quorumlock/redlock/safetext"
 )
 
 const secret = "correct-horse-battery"
@@ -20,7 +22,7 @@ func users(t *testing.T) *gateway.Users {
 	return usersFile(t, "# who may log in\n\napp HASH LOCK.* cache.get\ndefault\tHASH *\n")
 }
 
-func TestBeforeLoginOnlyLoginCommandsWork(t *testing.T) {
+func TestAuth_OnlyLoginCommandsWorkBeforeLogin(t *testing.T) {
 	f := newFleet(t)
 	s := f.gateway(gateway.WithUsers(users(t)))
 	const noAuth = "-NOAUTH Authentication required."
@@ -58,28 +60,28 @@ func TestBeforeLoginOnlyLoginCommandsWork(t *testing.T) {
 		})
 	}
 	if f.keys() != 0 {
-		t.Error("a client has acquired a lock without a login")
+		t.Error("an unauthenticated client acquired a lock")
 	}
 }
 
 // A client that is not logged in cannot make the gateway use much memory.
-func TestBeforeLoginRequestsMustBeSmall(t *testing.T) {
+func TestAuth_LimitsRequestSizeBeforeLogin(t *testing.T) {
 	s := newFleet(t).gateway(gateway.WithUsers(users(t)))
 	for _, in := range []string{"*17\r\n", "*2\r\n$4\r\nAUTH\r\n$1025\r\n"} {
 		l := s.dial()
 		l.send(in)
 		if got := l.read(); !strings.HasPrefix(got, "-ERR Protocol error") {
-			t.Errorf("%q: %q", in, got)
+			t.Errorf("request %q: got %q, want a protocol error", in, got)
 		}
 	}
 	l := s.dial()
 	l.send("AUTH " + secret + "\r\n" + bulk("ECHO", strings.Repeat("x", 100<<10)))
 	if got := []string{l.read(), l.read()}; got[0] != "+OK" || got[1] != "$102400" {
-		t.Errorf("after the login: %q", got)
+		t.Errorf("AUTH and a large ECHO: got %q, want both to succeed", got)
 	}
 }
 
-func TestUserPermissions(t *testing.T) {
+func TestAuth_EnforcesCommandPermissions(t *testing.T) {
 	s := newFleet(t).gateway(gateway.WithUsers(users(t)))
 	l := s.dial()
 	const noPerm = "-NOPERM User app has no permissions to run the '%' command"
@@ -92,7 +94,7 @@ func TestUserPermissions(t *testing.T) {
 		{"INFO", noPerm},
 		{"PING", "+PONG"},
 		{"AUTH wrong", "-WRONGPASS invalid username-password pair or user is disabled."},
-		{"LOCK.RELEASE job one", ":1"}, // after a wrong password, the old login remains
+		{"LOCK.RELEASE job one", ":1"}, // a failed AUTH keeps the previous login
 		{"AUTH default " + secret, "+OK"},
 		{"CACHE.SET k v 1000", "+OK"},
 		{"RESET", "+RESET"},
@@ -102,12 +104,12 @@ func TestUserPermissions(t *testing.T) {
 		l.send(step[0] + "\r\n")
 		want := strings.ReplaceAll(step[1], "'%'", "'"+strings.ToLower(strings.Fields(step[0])[0])+"'")
 		if got := l.read(); got != want {
-			t.Errorf("%s: %q, want %q", step[0], got, want)
+			t.Errorf("%s: got %q, want %q", step[0], got, want)
 		}
 	}
 }
 
-func TestAuthWithoutUsers(t *testing.T) {
+func TestAuth_WithoutUsersRepliesLikeRedis(t *testing.T) {
 	l := newFleet(t).gateway().dial()
 	for _, step := range [][2]string{
 		{"PING", "+PONG"},
@@ -119,8 +121,8 @@ func TestAuthWithoutUsers(t *testing.T) {
 	}
 }
 
-// Passwords are in no log, at any level, nor in metrics, nor in INFO.
-func TestPasswordsAreNotRevealed(t *testing.T) {
+// Passwords must not appear in replies, INFO, metrics, or the log at any level.
+func TestAuth_NeverRevealsPasswords(t *testing.T) {
 	var log bytes.Buffer
 	logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	s := newFleet(t).gateway(gateway.WithUsers(users(t)), gateway.WithLogger(logger))
@@ -147,7 +149,7 @@ func TestPasswordsAreNotRevealed(t *testing.T) {
 			break
 		}
 	}
-	must(t, s.Close())
+	testkit.Must(t, s.Close())
 	answers = strings.ReplaceAll(answers, "-ERR unknown command '"+secret+"'", "") // only the client that sent it sees this
 	_, metrics := s.page("/metrics")
 	for what, text := range map[string]string{"an answer": answers, "the log": log.String(), "a metric": metrics} {
@@ -160,65 +162,65 @@ func TestPasswordsAreNotRevealed(t *testing.T) {
 	}
 }
 
-func TestParseUsersErrors(t *testing.T) {
+func TestParseUsers_RejectsInvalidFiles(t *testing.T) {
 	hash, err := gateway.HashPassword("x")
-	must(t, err)
+	testkit.Must(t, err)
 	tests := map[string]struct{ file, want string }{
-		"no users":           {"# nobody\n", "gateway: the file has no users"},
-		"no hash":            {"app\n", "gateway: line 1: expected a user name, a password hash and the allowed commands"},
-		"no commands":        {"app " + hash + "\n", "gateway: line 1: expected a user name, a password hash and the allowed commands"},
-		"a plain password":   {"app hunter2 *\n", `gateway: line 1: the second field of user "app" is not a bcrypt hash: create one with redlock password`},
-		"twice":              {"app " + hash + " *\napp " + hash + " *\n", `gateway: line 2: user "app" is listed twice`},
-		"a byte-order mark":  {"\ufeffapp " + hash + " *\napp " + hash + " *\n", `gateway: line 2: user "app" is listed twice`},
-		"UTF-16":             {"\xff\xfe" + strings.Join(strings.Split("app\r\nbob", ""), "\x00") + "\x00", "gateway: line 1: expected a user name, a password hash and the allowed commands; line 2: expected a user name, a password hash and the allowed commands"},
-		"another encoding":   {"j\xfcrgen " + hash + " *\n", `gateway: line 1: the name "j\xfcrgen" is not valid UTF-8: save the file as UTF-8`},
-		"a quoted name":      {`"app" ` + hash + " *\n", `gateway: line 1: the name "\"app\"" begins or ends with a quotation mark: remove the quotation marks`},
-		"curly quotes":       {"“app” " + hash + " *\n", `gateway: line 1: the name "\u201capp\u201d" begins or ends with a quotation mark: remove the quotation marks`},
-		"a colon":            {"app: " + hash + " *\n", `gateway: line 1: the name "app:" ends with a colon: replace the colon with a space`},
-		"a comma":            {"app, " + hash + " *\n", `gateway: line 1: the name "app," has a comma: separate fields with spaces`},
-		"an invisible space": {"\u200bapp " + hash + " *\n", `gateway: line 1: the name "\u200bapp" has an invisible character: retype it`},
-		"a mark inside":      {"# no line end\napp " + hash + " *\nb\ufeffob " + hash + " *\n", `gateway: line 3: the name "b\ufeffob" has an invisible character: retype it`},
-		"a quoted pattern":   {"app " + hash + " * ~\"a:*\"\n", `gateway: line 1: user "app": the pattern "~\"a:*\"" begins or ends with a quotation mark: remove the quotation marks`},
-		"joined patterns":    {"app " + hash + " * ~a:*,~b:*\n", `gateway: line 1: user "app": the pattern "~a:*,~b:*" has a comma: separate fields with spaces`},
-		"a list of patterns": {"app " + hash + " * ~a:*, ~b:*\n", `gateway: line 1: user "app": the pattern "~a:*," has a comma: separate fields with spaces`},
-		"a pattern in Latin": {"app " + hash + " * ~j\xfc:*\n", `gateway: line 1: user "app": the pattern "~j\xfc:*" is not valid UTF-8: save the file as UTF-8`},
-		"an invisible end":   {"app " + hash + " * ~a:*\u200d\n", `gateway: line 1: user "app": the pattern "~a:*\u200d" has an invisible character: retype it`},
-		"an unknown command": {"app " + hash + " LOK.*\n", `gateway: line 1: user "app": pattern "lok.*" matches no command`},
-		"a broken pattern":   {"app " + hash + " [\n", `gateway: line 1: user "app": pattern "[": syntax error in pattern`},
-		"as from htpasswd":   {"app:" + hash + " *\n", "gateway: line 1: the password hash must be the second field: separate the name, the hash and the commands with spaces (htpasswd writes a colon)"},
-		"a hash too much":    {"app " + hash + " * " + hash + "\n", "gateway: line 1: the password hash must be the second field: separate the name, the hash and the commands with spaces (htpasswd writes a colon)"},
-		"half a hash":        {"app " + hash[:59] + " *\n", `gateway: line 1: the hash of user "app" is truncated: create a new one with redlock password`},
-		"a costly hash":      {"app $2a$31" + hash[6:] + " *\n", `gateway: line 1: the hash of "app" has bcrypt cost 31, and the maximum is 14: create a new one with redlock password`},
-		"several faults":     {"app\nbob\n", "gateway: line 1: expected a user name, a password hash and the allowed commands; line 2: expected a user name, a password hash and the allowed commands"},
+		"no users":                               {"# nobody\n", "gateway: the file has no users"},
+		"no hash":                                {"app\n", "gateway: line 1: expected a user name, a password hash and the allowed commands"},
+		"no commands":                            {"app " + hash + "\n", "gateway: line 1: expected a user name, a password hash and the allowed commands"},
+		"a plain password":                       {"app hunter2 *\n", `gateway: line 1: the second field of user "app" is not a bcrypt hash: create one with redlock password`},
+		"duplicate user":                         {"app " + hash + " *\napp " + hash + " *\n", `gateway: line 2: user "app" is listed twice`},
+		"duplicate user after a byte-order mark": {"\ufeffapp " + hash + " *\napp " + hash + " *\n", `gateway: line 2: user "app" is listed twice`},
+		"UTF-16":                                 {"\xff\xfe" + strings.Join(strings.Split("app\r\nbob", ""), "\x00") + "\x00", "gateway: line 1: expected a user name, a password hash and the allowed commands; line 2: expected a user name, a password hash and the allowed commands"},
+		"Latin-1 name":                           {"j\xfcrgen " + hash + " *\n", `gateway: line 1: the name "j\xfcrgen" is not valid UTF-8: save the file as UTF-8`},
+		"a quoted name":                          {`"app" ` + hash + " *\n", `gateway: line 1: the name "\"app\"" begins or ends with a quotation mark: remove the quotation marks`},
+		"curly quotes":                           {"“app” " + hash + " *\n", `gateway: line 1: the name "\u201capp\u201d" begins or ends with a quotation mark: remove the quotation marks`},
+		"a colon":                                {"app: " + hash + " *\n", `gateway: line 1: the name "app:" ends with a colon: replace the colon with a space`},
+		"a comma":                                {"app, " + hash + " *\n", `gateway: line 1: the name "app," has a comma: separate fields with spaces`},
+		"an invisible space":                     {"\u200bapp " + hash + " *\n", `gateway: line 1: the name "\u200bapp" has an invisible character: retype it`},
+		"byte-order mark inside a name":          {"# no line end\napp " + hash + " *\nb\ufeffob " + hash + " *\n", `gateway: line 3: the name "b\ufeffob" has an invisible character: retype it`},
+		"a quoted pattern":                       {"app " + hash + " * ~\"a:*\"\n", `gateway: line 1: user "app": the pattern "~\"a:*\"" begins or ends with a quotation mark: remove the quotation marks`},
+		"joined patterns":                        {"app " + hash + " * ~a:*,~b:*\n", `gateway: line 1: user "app": the pattern "~a:*,~b:*" has a comma: separate fields with spaces`},
+		"a list of patterns":                     {"app " + hash + " * ~a:*, ~b:*\n", `gateway: line 1: user "app": the pattern "~a:*," has a comma: separate fields with spaces`},
+		"Latin-1 pattern":                        {"app " + hash + " * ~j\xfc:*\n", `gateway: line 1: user "app": the pattern "~j\xfc:*" is not valid UTF-8: save the file as UTF-8`},
+		"invisible character in a pattern":       {"app " + hash + " * ~a:*\u200d\n", `gateway: line 1: user "app": the pattern "~a:*\u200d" has an invisible character: retype it`},
+		"an unknown command":                     {"app " + hash + " LOK.*\n", `gateway: line 1: user "app": pattern "lok.*" matches no command`},
+		"a broken pattern":                       {"app " + hash + " [\n", `gateway: line 1: user "app": pattern "[": syntax error in pattern`},
+		"htpasswd format":                        {"app:" + hash + " *\n", "gateway: line 1: the password hash must be the second field: separate the name, the hash and the commands with spaces (htpasswd writes a colon)"},
+		"second hash":                            {"app " + hash + " * " + hash + "\n", "gateway: line 1: the password hash must be the second field: separate the name, the hash and the commands with spaces (htpasswd writes a colon)"},
+		"truncated hash":                         {"app " + hash[:59] + " *\n", `gateway: line 1: the hash of user "app" is truncated: create a new one with redlock password`},
+		"bcrypt cost too high":                   {"app $2a$31" + hash[6:] + " *\n", `gateway: line 1: the hash of "app" has bcrypt cost 31, and the maximum is 14: create a new one with redlock password`},
+		"several errors":                         {"app\nbob\n", "gateway: line 1: expected a user name, a password hash and the allowed commands; line 2: expected a user name, a password hash and the allowed commands"},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			if _, err := gateway.ParseUsers(strings.NewReader(tc.file)); err == nil || err.Error() != tc.want {
-				t.Errorf("error %v, want %s", err, tc.want)
+				t.Errorf("ParseUsers() = %v, want %s", err, tc.want)
 			}
 		})
 	}
 	for _, password := range []string{"", strings.Repeat("x", 73)} {
 		if _, err := gateway.HashPassword(password); err == nil {
-			t.Errorf("a password of %d bytes is hashed", len(password))
+			t.Errorf("HashPassword accepted a password of %d bytes, want an error", len(password))
 		}
 	}
 }
 
-// What looks odd but is right stays allowed.
-func TestParseUsersAccepts(t *testing.T) {
+// The checks for common mistakes must not reject files that are unusual but valid.
+func TestParseUsers_AcceptsUnusualValidFiles(t *testing.T) {
 	hash, err := hashOfSecret()
-	must(t, err)
+	testkit.Must(t, err)
 	tests := map[string]string{
 		"joined files with byte-order marks": "\ufeffone HASH *\n\ufefftwo HASH *\n",
 		"Windows line ends":                  "one HASH *\r\ntwo HASH * ~a\r\n",
-		"marks inside of names":              "one HASH * ~a,b:'c':* ~jobs:\n" + `two HASH * ~\"quoted?` + "\n",
-		"other languages":                    "Jürgen HASH *\n王 HASH * ~задачи:*\n",
+		"punctuation inside patterns":        "one HASH * ~a,b:'c':* ~jobs:\n" + `two HASH * ~\"quoted?` + "\n",
+		"non-ASCII names":                    "Jürgen HASH *\n王 HASH * ~задачи:*\n",
 	}
 	for name, file := range tests {
 		t.Run(name, func(t *testing.T) {
 			users, err := gateway.ParseUsers(strings.NewReader(strings.ReplaceAll(file, "HASH", string(hash))))
-			must(t, err)
+			testkit.Must(t, err)
 			s := newFleet(t).gateway(gateway.WithUsers(users))
 			for line := range strings.Lines(strings.ReplaceAll(file, "\ufeff", "")) {
 				want(t, s.as(strings.Fields(line)[0]), "PING", "PONG")
@@ -227,25 +229,25 @@ func TestParseUsersAccepts(t *testing.T) {
 	}
 }
 
-// Close does not wait until all pending passwords are checked, which is slow on purpose.
-func TestClosingDoesNotWaitForLogins(t *testing.T) {
+// bcrypt is slow on purpose, so Close must not wait until all pending passwords are checked.
+func TestClose_DoesNotWaitForPendingLogins(t *testing.T) {
 	const clients, logins = 4, 4
-	hash, err := bcrypt.GenerateFromPassword([]byte(secret), 8) // slow, but not under the race detector on a busy machine
-	must(t, err)
+	hash, err := bcrypt.GenerateFromPassword([]byte(secret), 8) // slow, yet bearable with the race detector on a busy machine
+	testkit.Must(t, err)
 	s := newFleet(t).gateway(gateway.WithUsers(usersFile(t, "default "+string(hash)+" *\n")))
 	for range clients {
 		s.dial().send(strings.Repeat("AUTH x\r\n", logins))
 	}
-	eventually(t, "the first password is checked", func() bool { return s.Stats().LoginsFailed > 0 })
-	must(t, s.Close())
+	testkit.Eventually(t, "the first password is checked", func() bool { return s.Stats().LoginsFailed > 0 })
+	testkit.Must(t, s.Close())
 	if n := s.Stats().LoginsFailed; n == clients*logins {
-		t.Errorf("all %d passwords were checked before the gateway ended", n)
+		t.Errorf("all %d passwords were checked, want Close to cancel the pending logins", n)
 	}
 }
 
-// A connection has only a few login attempts, however many it sends at once, because checking a password is expensive.
-// Whoever has logged in cannot go on guessing the passwords of others either.
-func TestLoginAttemptsAreLimited(t *testing.T) {
+// Checking a password is expensive, so a connection gets only a few login attempts, even if it pipelines many. The limit also
+// applies after a login, so that a user cannot guess other users' passwords.
+func TestAuth_LimitsAttemptsPerConnection(t *testing.T) {
 	s := newFleet(t).gateway(gateway.WithUsers(users(t)))
 	for name, l := range map[string]*rawConn{"before a login": s.dial(), "after a login": s.login("app")} {
 		l.send(strings.Repeat("AUTH x\r\n", 100) + "QUIT\r\n")
@@ -254,28 +256,28 @@ func TestLoginAttemptsAreLimited(t *testing.T) {
 			tries++
 		}
 		if tries < 3 || tries > 10 {
-			t.Errorf("%s: %d login attempts", name, tries)
+			t.Errorf("%s: the gateway allowed %d login attempts, want 3 to 10", name, tries)
 		}
 	}
 }
 
 // A client that does not log in in time is disconnected, even if it keeps sending commands.
-func TestBeforeLoginTimeIsLimited(t *testing.T) {
+func TestAuth_DisconnectsClientThatDoesNotLogIn(t *testing.T) {
 	s := newFleet(t).gateway(gateway.WithUsers(users(t)), gateway.WithReadTimeout(200*time.Millisecond))
 	user := s.login("default")
 	silent, busy := s.dial(), s.dial()
-	eventually(t, "both others are disconnected", func() bool {
-		_, _ = busy.Write([]byte("PING\r\n")) // it may be disconnected by now
+	testkit.Eventually(t, "both unauthenticated clients are disconnected", func() bool {
+		_, _ = busy.Write([]byte("PING\r\n")) // fails once the gateway has closed the connection
 		return s.Stats().Connected == 3 && s.Stats().Connections == 1
 	})
 	if got := silent.read(); got != "closed" {
-		t.Errorf("the silent connection reads %q", got)
+		t.Errorf("the silent connection read %q, want closed", got)
 	}
 	user.want("PING", "+PONG")
 }
 
 // LOCK, TASK and forwarded commands cannot write to the keys of the CACHE commands, which need other permissions.
-func TestInternalKeysAreReserved(t *testing.T) {
+func TestCacheKeys_CannotBeWrittenByOtherCommands(t *testing.T) {
 	c := newFleet(t).gateway().client()
 	want(t, c, "CACHE.LOCK user:1 60000 0", "LOAD")
 	for _, command := range []string{
@@ -284,10 +286,22 @@ func TestInternalKeysAreReserved(t *testing.T) {
 		"XGROUP CREATE rl:{user:2}:v g $ MKSTREAM", "TASK.CONSUME g c rl:{user:2}:v 1 0",
 	} {
 		if got := do(c, command); !strings.HasPrefix(got, "ERR names that begin with 'rl:{' are reserved") {
-			t.Errorf("%s: %s", command, got)
+			t.Errorf("%s: got %s, want the error for reserved names", command, got)
 		}
 	}
 	want(t, c, "CACHE.LOCK user:1 60000 0", "WAIT")
 	want(t, c, "CACHE.SET user:1 value 60000", "OK")
 	want(t, c, "EXISTS rl:{user:1}:v", "1") // reading is allowed
+}
+
+func TestParseUsers_ErrorsStayShort(t *testing.T) {
+	for want, file := range map[string]string{
+		"larger than 16 MiB":    strings.Repeat("x", safetext.MaxFile+1),
+		"line 1: expected":      strings.Repeat("x\n", 100_000),
+		"is not a bcrypt hash:": strings.Repeat("x", 10_000) + " hash *",
+	} {
+		if _, err := gateway.ParseUsers(strings.NewReader(file)); err == nil || len(err.Error()) > 2000 || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %.3000v, want a short error with %q", err, want)
+		}
+	}
 }

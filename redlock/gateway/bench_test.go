@@ -23,7 +23,7 @@ func BenchmarkAcquireRelease(b *testing.B) {
 			for _, command := range []string{acquire, release} {
 				l.send(command)
 				if got := l.read(); got != ":1" {
-					b.Errorf("%s", got)
+					b.Errorf("got %s, want :1", got)
 					return
 				}
 			}

@@ -9,50 +9,51 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 )
 
-func TestCacheValues(t *testing.T) {
+func TestCache_SharesValuesBetweenGateways(t *testing.T) {
 	f := newFleet(t)
 	a, b := f.gateway().client(), f.gateway().client()
 	want(t, a, "CACHE.GET user:1", "nil")
 	want(t, a, "CACHE.LOCK user:1 60000 10000", "LOAD")
 	want(t, b, "CACHE.LOCK user:1 60000 10000", "WAIT")
-	want(t, b, "CACHE.SET user:1 value 60000", "OK") // through any connection and gateway
+	want(t, b, "CACHE.SET user:1 value 60000", "OK") // any connection to any gateway may store the value
 	want(t, a, "CACHE.GET user:1", "value")
-	want(t, a, "CACHE.LOCK user:1 60000 10000", "WAIT") // there is a value
+	want(t, a, "CACHE.LOCK user:1 60000 10000", "WAIT") // no load is needed, because a value is cached
 	want(t, a, "CACHE.DEL user:1", "OK")
 	want(t, b, "CACHE.GET user:1", "nil")
-	eventually(t, "somebody may load again", func() bool { return do(b, "CACHE.LOCK user:1 60000 0") == "LOAD" })
+	testkit.Eventually(t, "a client may load the deleted key", func() bool { return do(b, "CACHE.LOCK user:1 60000 0") == "LOAD" })
 	want(t, b, "CACHE.SET user:1 short 20", "OK")
-	eventually(t, "the value expires", func() bool { return do(a, "CACHE.GET user:1") == "nil" })
-	eventually(t, "and may be loaded again at once", func() bool { return do(b, "CACHE.LOCK user:1 60000 0") == "LOAD" })
+	testkit.Eventually(t, "the value expires", func() bool { return do(a, "CACHE.GET user:1") == "nil" })
+	testkit.Eventually(t, "a client may load the expired key", func() bool { return do(b, "CACHE.LOCK user:1 60000 0") == "LOAD" })
 }
 
-func TestRightToLoadExpires(t *testing.T) {
+func TestCacheLock_ExpiresAfterTTL(t *testing.T) {
 	c := newFleet(t).gateway().client()
 	for _, ttl := range []int{20, 300} { // below and above the minimum TTL of a claim
 		lock := fmt.Sprintf("CACHE.LOCK user:%d %d 0", ttl, ttl)
 		want(t, c, lock, "LOAD")
-		eventually(t, "the next one loads", func() bool { return do(c, lock) == "LOAD" })
+		testkit.Eventually(t, "the next client may load", func() bool { return do(c, lock) == "LOAD" })
 	}
 }
 
-func TestLateLoaderIsFenced(t *testing.T) {
+func TestCacheSet_RejectsStaleToken(t *testing.T) {
 	f := newFleet(t)
 	a, b := f.gateway().client(), f.gateway().client()
 	tests := map[string]struct{ meanwhile, reply, value string }{
-		"the value is there":       {"CACHE.SET % mine 60000 TOKEN $", "OK", "mine"}, // with the token, another gateway accepts it
-		"somebody has put a value": {"CACHE.SET % newer 60000", "OK", "newer"},       // without a token, it overrides the load in progress
-		"the key was deleted":      {"CACHE.DEL %", "OK", "nil"},
-		"another client loads":     {"CACHE.LOCK % 60000 60000 BLOCK", "LOAD", "nil"},
+		"the token was already used":    {"CACHE.SET % mine 60000 TOKEN $", "OK", "mine"}, // another gateway accepts the token
+		"another client stored a value": {"CACHE.SET % newer 60000", "OK", "newer"},       // a SET without a token overrides the load in progress
+		"the key was deleted":           {"CACHE.DEL %", "OK", "nil"},
+		"another client loads":          {"CACHE.LOCK % 60000 60000 BLOCK", "LOAD", "nil"},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			key := strings.ReplaceAll(name, " ", "-")
 			reply, err := a.Do(t.Context(), "CACHE.LOCK", key, 60000, 0, "TOKEN").Slice()
 			if err != nil || len(reply) != 2 || reply[0] != "LOAD" {
-				t.Fatalf("%v, %v", reply, err)
+				t.Fatalf("CACHE.LOCK = %v, %v, want LOAD and a token", reply, err)
 			}
 			want(t, b, "CACHE.LOCK "+key+" 60000 0 TOKEN", "[WAIT <nil>]")
 			if tc.reply == "LOAD" {
@@ -61,7 +62,7 @@ func TestLateLoaderIsFenced(t *testing.T) {
 			want(t, b, strings.NewReplacer("%", key, "$", fmt.Sprint(reply[1])).Replace(tc.meanwhile), tc.reply)
 			for _, c := range []*redis.Client{a, b} {
 				if got := do(c, fmt.Sprintf("CACHE.SET %s late 60000 TOKEN %d", key, reply[1])); !strings.HasPrefix(got, "FENCED ") {
-					t.Errorf("a late loader gets %q", got)
+					t.Errorf("CACHE.SET with a stale token: got %q, want FENCED", got)
 				}
 			}
 			want(t, a, "CACHE.GET "+key, tc.value)
@@ -69,36 +70,36 @@ func TestLateLoaderIsFenced(t *testing.T) {
 	}
 }
 
-// The right to load belongs to the client, not to the gateway.
-func TestRightToLoadSurvivesShutdown(t *testing.T) {
+// The lock that CACHE.LOCK grants belongs to the client, so it stays valid when the granting gateway shuts down.
+func TestCacheLock_SurvivesGatewayShutdown(t *testing.T) {
 	f := newFleet(t)
 	first := f.gateway()
 	reply, err := first.client().Do(t.Context(), "CACHE.LOCK", "user:1", 60000, 0, "TOKEN").Slice()
 	if err != nil || reply[0] != "LOAD" {
-		t.Fatalf("%v, %v", reply, err)
+		t.Fatalf("CACHE.LOCK = %v, %v, want LOAD and a token", reply, err)
 	}
-	must(t, first.Shutdown(t.Context()))
+	testkit.Must(t, first.Shutdown(t.Context()))
 	second := f.gateway().client()
 	want(t, second, "CACHE.LOCK user:1 60000 0", "WAIT")
 	want(t, second, fmt.Sprintf("CACHE.SET user:1 value 60000 TOKEN %d", reply[1]), "OK")
 	want(t, second, "CACHE.GET user:1", "value")
 }
 
-func TestCacheValuesAreBinarySafe(t *testing.T) {
+func TestCache_IsBinarySafe(t *testing.T) {
 	c := newFleet(t).gateway().client()
 	for _, value := range []string{"", "\x00\r\n\xff", strings.Repeat("v", 1<<20)} {
-		must(t, c.Do(t.Context(), "CACHE.SET", "k\x00\r\n", value, 60000).Err())
+		testkit.Must(t, c.Do(t.Context(), "CACHE.SET", "k\x00\r\n", value, 60000).Err())
 		if got, err := c.Do(t.Context(), "CACHE.GET", "k\x00\r\n").Text(); err != nil || got != value {
-			t.Errorf("%d bytes back (%v), want %d", len(got), err, len(value))
+			t.Errorf("CACHE.GET returned %d bytes (%v), want the %d that were stored", len(got), err, len(value))
 		}
 	}
 }
 
 // With a data server that never replies, commands end after the data timeout, not after the longer timeout of the Redis
 // client.
-func TestHangingDataNodeTimesOut(t *testing.T) {
+func TestDataTimeout_BoundsCommandsWhenDataServerHangs(t *testing.T) {
 	silent, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	must(t, err)
+	testkit.Must(t, err)
 	defer silent.Close()
 	f := newFleet(t)
 	f.data = silent.Addr().String()
@@ -106,10 +107,10 @@ func TestHangingDataNodeTimesOut(t *testing.T) {
 	start := time.Now()
 	for _, command := range []string{"CACHE.GET key", "CACHE.LOCK key 5000 10 BLOCK", "TASK.CONSUME group me stream 1 10", "XLEN stream"} {
 		if got := do(c, command); !strings.HasPrefix(got, "TIMEOUT ") && !strings.HasPrefix(got, "UNAVAILABLE ") && !strings.HasPrefix(got, "UNKNOWN ") {
-			t.Errorf("%s: %q", command, got)
+			t.Errorf("%s: got %q, want TIMEOUT, UNAVAILABLE or UNKNOWN", command, got)
 		}
 	}
 	if took := time.Since(start); took > 3*time.Second { // the read timeout of the data server's client
-		t.Errorf("it took %v", took)
+		t.Errorf("the commands took %v, want them to stop at the data timeout", took)
 	}
 }

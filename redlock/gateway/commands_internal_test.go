@@ -15,12 +15,13 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// released lists the commands that clients rely on, with their options. Lines and options may be added, and none may go.
+// released is the file that lists the commands and options of released versions. Clients rely on them, so entries may be added
+// but never removed.
 const released = "testdata/released.txt"
 
-var update = flag.Bool("update", false, "record the commands anew")
+var update = flag.Bool("update", false, "rewrite testdata/released.txt")
 
-func TestReleasedCommandsWork(t *testing.T) {
+func TestCommandTable_KeepsReleasedCommandsAndOptions(t *testing.T) {
 	if *update {
 		var text strings.Builder
 		for _, name := range slices.Sorted(maps.Keys(commands)) {
@@ -38,16 +39,16 @@ func TestReleasedCommandsWork(t *testing.T) {
 		words := strings.Fields(line)
 		cmd := commands[words[1]]
 		if cmd == nil {
-			t.Errorf("clients rely on %s, and it is gone", words[1])
+			t.Errorf("the released command %s was removed", words[1])
 			continue
 		}
 		if arity, err := strconv.Atoi(words[0]); err != nil || !accepts(cmd.arity, arity) {
-			t.Errorf("%s has the arity %d, and had %s (%v)", cmd.name, cmd.arity, words[0], err)
+			t.Errorf("%s has arity %d, which is incompatible with the released arity %s (%v)", cmd.name, cmd.arity, words[0], err)
 		}
 		usage := strings.Fields(cmd.usage)
 		for _, word := range words[2:] {
 			if !slices.Contains(usage, word) {
-				t.Errorf("%s no longer knows %s: %s", cmd.name, word, cmd.usage)
+				t.Errorf("%s no longer accepts the released argument %s; its usage is %s", cmd.name, word, cmd.usage)
 			}
 		}
 	}
@@ -61,18 +62,18 @@ func accepts(now, before int) bool {
 	return now == before
 }
 
-func TestCommandsAreComplete(t *testing.T) {
+func TestCommandTable_EntriesHaveAllFields(t *testing.T) {
 	for _, database := range []map[string]*command{commands, compatCommands} {
 		for name, cmd := range database {
 			if name == "" || name != strings.ToLower(name) || cmd.summary == "" || cmd.group == "" || cmd.flags == "" || cmd.arity == 0 || cmd.read == nil {
-				t.Errorf("something is missing: %+v", cmd)
+				t.Errorf("command entry lacks a required field or a lowercase name: %+v", cmd)
 			}
 		}
 	}
 }
 
-// FuzzArguments checks that any arguments are valid, or refused without control characters, and that numbers are within
-// their limits.
+// FuzzArguments checks that any arguments are either accepted or rejected with a short error that has no control characters,
+// and that accepted TTLs and wait times are within their limits.
 func FuzzArguments(f *testing.F) {
 	for _, line := range []string{
 		"LOCK.ACQUIRE job one 30000 WAIT 5 TOKEN RENEW PERMITS 2 SLOT", "LOCK.EXTEND job one 1", "CACHE.LOCK k 5000 100 BLOCK TOKEN", "CACHE.SET k v 1 TOKEN 5",
@@ -94,7 +95,7 @@ func FuzzArguments(f *testing.F) {
 			}
 			do, refusal := cmd.prepare(args, maxTTL, maxWait)
 			if refusal == "" && do == nil || strings.ContainsFunc(string(refusal), unicode.IsControl) || len(refusal) > 512 {
-				t.Errorf("%q: %q", args, refusal)
+				t.Errorf("arguments %q: got error %q, want a handler or a short, printable error", args, refusal)
 			}
 			if refusal == "" {
 				_ = cmd.names(args)
@@ -103,7 +104,7 @@ func FuzzArguments(f *testing.F) {
 		for _, arg := range args {
 			a := arguments{rest: [][]byte{arg, arg}, maxTTL: maxTTL, maxWait: maxWait}
 			if ttl, wait := a.lockTTL("ttl"), a.wait("wait"); a.refusal == "" && (ttl < redlock.MinTTL || ttl > maxTTL || wait < 0 || wait > maxWait) {
-				t.Errorf("%q: a TTL of %v and a wait of %v are allowed", arg, ttl, wait)
+				t.Errorf("argument %q: accepted a TTL of %v and a wait of %v, want values within the limits", arg, ttl, wait)
 			}
 		}
 	})

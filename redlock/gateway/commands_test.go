@@ -8,8 +8,8 @@ import (
 
 var unixTime = regexp.MustCompile(`\b\d{10}\b`)
 
-// Every form of a command is understood.
-func TestReplies(t *testing.T) {
+// The steps send each syntactic form of the commands. ID stands for the task's entry ID, and NOW for a timestamp.
+func TestCommands_ReplyToEveryValidForm(t *testing.T) {
 	c := newFleet(t).gateway().client()
 	id := do(c, "TASK.PUBLISH s payload")
 	for _, step := range [][2]string{
@@ -56,9 +56,9 @@ func TestReplies(t *testing.T) {
 		{"COMMAND DOCS QUIT", "map[quit:map[group:connection since:1.0.0 summary:Closes the connection.]]"},
 		{"QUIT now", "OK"},
 	} {
-		got := unixTime.ReplaceAllString(doUntilVoted(c, strings.ReplaceAll(step[0], "ID", id)), "NOW")
+		got := unixTime.ReplaceAllString(doWithRetry(c, strings.ReplaceAll(step[0], "ID", id)), "NOW")
 		if want := strings.ReplaceAll(step[1], "ID", id); got != want {
-			t.Errorf("%s: %q, want %q", step[0], got, want)
+			t.Errorf("%s: got %q, want %q", step[0], got, want)
 		}
 	}
 	for command, want := range map[string]string{
@@ -69,7 +69,7 @@ func TestReplies(t *testing.T) {
 		"COMMAND":                           "[xtrim -4 [write] 1 1 1 [@data] [] [] []]",
 	} {
 		if got := do(c, command); !strings.Contains(got, want) {
-			t.Errorf("%s: %q, want %q in it", command, got, want)
+			t.Errorf("%s: got %q, want %q in it", command, got, want)
 		}
 	}
 }
@@ -83,7 +83,7 @@ func split(line string) []string {
 	return args
 }
 
-func TestInvalidArguments(t *testing.T) {
+func TestCommands_RejectInvalidArguments(t *testing.T) {
 	long := strings.Repeat("x", 1<<20)
 	const (
 		arity  = "ERR wrong number of arguments for '%' command"
@@ -155,13 +155,13 @@ func TestInvalidArguments(t *testing.T) {
 		args := split(line)
 		l.send(bulk(args...))
 		if got, want := l.read(), "-"+strings.ReplaceAll(want, "'%'", "'"+strings.ToLower(args[0])+"'"); got != want {
-			t.Errorf("%.60s: %q, want %q", line, got, want)
+			t.Errorf("%.60s: got %q, want %q", line, got, want)
 		}
 	}
 	for _, line := range []string{"AUTH a hunter2 b", "HELLO 3 AUTH hunter2", "HELLO hunter2", "HELLO 3 hunter2", "HELLO 3 AUTH a hunter2 hunter2"} {
 		l.send(line + "\r\n")
 		if got := l.read(); got[0] != '-' || strings.Contains(got, "hunter2") {
-			t.Errorf("%s: %q, want an error without the password", line, got)
+			t.Errorf("%s: got %q, want an error without the password", line, got)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 )
@@ -15,12 +16,12 @@ import (
 // A dialog is a list of lines "command -> reply". A line that starts with "other:" is sent to a second gateway.
 type dialog string
 
-// check plays the dialog in database 1 of two gateways that share their nodes.
+// check runs the dialog against database 1 of two gateways that share their lock nodes.
 func (d dialog) check(t *testing.T) {
 	t.Helper()
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		first, second := f.gateway(), f.gateway()
-		firstConn, secondConn := first.forLocks(), second.forLocks()
+		firstConn, secondConn := first.dialDatabase1(), second.dialDatabase1()
 		for line := range strings.Lines(strings.TrimSpace(string(d))) {
 			command, want, _ := strings.Cut(strings.TrimSpace(line), " -> ")
 			g, l := first, firstConn
@@ -28,14 +29,15 @@ func (d dialog) check(t *testing.T) {
 				command, g, l = rest, second, secondConn
 			}
 			if got := l.ask(g, command); got != want {
-				t.Errorf("%s: %q, want %q", command, got, want)
+				t.Errorf("%s: got %q, want %q", command, got, want)
 			}
 		}
 	})
 }
 
-// The replies are those of the original scripts on Redis, for a lock that is free, the caller's, or another owner's.
-func TestScriptsOfLibraries(t *testing.T) {
+// The gateway emulates the Lua scripts of lock libraries. Its replies must equal those of the original scripts on Redis,
+// whether the lock is free, held by the caller, or held by another owner.
+func TestEmulatedScripts_ReplyLikeTheOriginals(t *testing.T) {
 	const nodeRedlock = `
 		EVAL {LIBRARY: acquire} 2 a b DB one 9000 -> :2
 		EVAL {LIBRARY: acquire} 2 a b DB one 9000 -> :0
@@ -111,8 +113,9 @@ func TestScriptsOfLibraries(t *testing.T) {
 	}
 }
 
-// EXEC acts only on the acquisition that WATCH saw, and any other transaction is rejected as a whole.
-func TestWatchedTransactions(t *testing.T) {
+// EXEC changes a lock only if the lock has not been acquired or released since WATCH. The only supported transaction is one
+// release or extension of the watched lock; any other is rejected as a whole.
+func TestWatch_AllowsOneCommandOnAnUnchangedLock(t *testing.T) {
 	const (
 		begin    = "SET job one NX PX 9000 -> +OK\nWATCH job -> +OK\nGET job -> one\n"
 		multi    = "MULTI -> +OK\n"
@@ -121,35 +124,35 @@ func TestWatchedTransactions(t *testing.T) {
 		release  = multi + "UNLINK job -> +QUEUED\n"
 	)
 	for name, d := range map[string]dialog{
-		"UNLINK":            begin + release + "other: EXISTS job -> :1\nEXEC -> [:1]\nEXISTS job -> :0",
-		"DEL":               begin + multi + "DEL job -> +QUEUED\nEXEC -> [:1]\nEXISTS job -> :0",
-		"EXPIRE":            begin + multi + "EXPIRE job 20 -> +QUEUED\nEXEC -> [:1]\nTTL job -> :20",
-		"PEXPIRE":           begin + multi + "PEXPIRE job 2000 -> +QUEUED\nEXEC -> [:1]\nTTL job -> :2",
-		"no command":        begin + multi + "EXEC -> []",
-		"a free lock":       "WATCH job -> +OK\n" + release + "EXEC -> [:0]",
-		"released since":    begin + release + "other: DEL job -> :1\nEXEC -> nil",
-		"acquired since":    "WATCH job -> +OK\nother: SET job two NX PX 9000 -> +OK\n" + release + "EXEC -> nil\nGET job -> two",
-		"acquired again":    begin + "other: DEL job -> :1\nother: SET job one NX PX 9000 -> +OK\nWATCH job -> +OK\n" + release + "EXEC -> nil\nGET job -> one",
-		"no WATCH":          "SET job one NX PX 9000 -> +OK\n" + multi + "DEL job" + rejected + aborted,
-		"after UNWATCH":     begin + "UNWATCH -> +OK\n" + multi + "DEL job" + rejected + aborted,
-		"after DISCARD":     begin + release + "DISCARD -> +OK\n" + multi + "DEL job" + rejected + aborted,
-		"after EXEC":        begin + multi + "EXEC -> []\n" + multi + "DEL job" + rejected + aborted,
-		"after RESET":       begin + "RESET -> +RESET\nSELECT 1 -> +OK\n" + multi + "DEL job" + rejected + aborted,
-		"two watched locks": begin + "WATCH b -> -ERR only one lock can be watched at a time\n" + multi + "DEL job" + rejected + aborted,
-		"another lock":      begin + multi + "DEL b" + rejected + aborted,
-		"another command":   begin + multi + "SET job two XX PX 1000" + rejected + aborted,
-		"two commands":      begin + release + "DEL job" + rejected + aborted,
-		"an invalid expiry": begin + multi + "EXPIRE job soon -> -ERR value is not an integer or out of range\n" + aborted,
+		"UNLINK":               begin + release + "other: EXISTS job -> :1\nEXEC -> [:1]\nEXISTS job -> :0",
+		"DEL":                  begin + multi + "DEL job -> +QUEUED\nEXEC -> [:1]\nEXISTS job -> :0",
+		"EXPIRE":               begin + multi + "EXPIRE job 20 -> +QUEUED\nEXEC -> [:1]\nTTL job -> :20",
+		"PEXPIRE":              begin + multi + "PEXPIRE job 2000 -> +QUEUED\nEXEC -> [:1]\nTTL job -> :2",
+		"no command":           begin + multi + "EXEC -> []",
+		"a free lock":          "WATCH job -> +OK\n" + release + "EXEC -> [:0]",
+		"released after WATCH": begin + release + "other: DEL job -> :1\nEXEC -> nil",
+		"acquired after WATCH": "WATCH job -> +OK\nother: SET job two NX PX 9000 -> +OK\n" + release + "EXEC -> nil\nGET job -> two",
+		"acquired again":       begin + "other: DEL job -> :1\nother: SET job one NX PX 9000 -> +OK\nWATCH job -> +OK\n" + release + "EXEC -> nil\nGET job -> one",
+		"no WATCH":             "SET job one NX PX 9000 -> +OK\n" + multi + "DEL job" + rejected + aborted,
+		"after UNWATCH":        begin + "UNWATCH -> +OK\n" + multi + "DEL job" + rejected + aborted,
+		"after DISCARD":        begin + release + "DISCARD -> +OK\n" + multi + "DEL job" + rejected + aborted,
+		"after EXEC":           begin + multi + "EXEC -> []\n" + multi + "DEL job" + rejected + aborted,
+		"after RESET":          begin + "RESET -> +RESET\nSELECT 1 -> +OK\n" + multi + "DEL job" + rejected + aborted,
+		"two watched locks":    begin + "WATCH b -> -ERR only one lock can be watched at a time\n" + multi + "DEL job" + rejected + aborted,
+		"another lock":         begin + multi + "DEL b" + rejected + aborted,
+		"another command":      begin + multi + "SET job two XX PX 1000" + rejected + aborted,
+		"two commands":         begin + release + "DEL job" + rejected + aborted,
+		"an invalid expiry":    begin + multi + "EXPIRE job soon -> -ERR value is not an integer or out of range\n" + aborted,
 	} {
 		t.Run(name, d.check)
 	}
 }
 
-func TestWatchedTransactionsLeaveTheLocksOfProgramsAlone(t *testing.T) {
+func TestWatch_CannotChangeLockNotAcquiredThroughGateway(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		_, err := f.locker().TryAcquire(t.Context(), "job", redlock.WithHolder("web-1"))
-		must(t, err)
-		l := f.gateway().forLocks()
+		testkit.Must(t, err)
+		l := f.gateway().dialDatabase1()
 		l.want("WATCH job", "+OK")
 		l.want("MULTI", "+OK")
 		l.want("DEL job", "+QUEUED")
@@ -157,8 +160,9 @@ func TestWatchedTransactionsLeaveTheLocksOfProgramsAlone(t *testing.T) {
 	})
 }
 
-// Any value identifies its owner at every gateway. GET returns it if the nodes can store it, or if the gateway has seen it.
-func TestValuesOfAnyBytes(t *testing.T) {
+// A lock's value may be any bytes, and every gateway recognizes the owner by it. GET returns the value if it is short enough
+// for the nodes to store, or if this gateway has seen it. Otherwise GET returns a digest.
+func TestLibraryLock_AcceptsAnyBytesAsValue(t *testing.T) {
 	for name, test := range map[string]struct {
 		value  string
 		stored bool
@@ -175,12 +179,12 @@ func TestValuesOfAnyBytes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T, f *fleet) {
 				a, b := f.gateway(), f.gateway()
-				conns := map[*testGateway]*rawConn{a: a.forLocks(), b: b.forLocks()}
+				conns := map[*testGateway]*rawConn{a: a.dialDatabase1(), b: b.dialDatabase1()}
 				want := func(at *testGateway, command, prefix string) {
 					t.Helper()
 					values := strings.NewReplacer("MINE", test.value, "OTHER", test.value[:len(test.value)-1]+"y")
 					if got := conns[at].ask(at, values.Replace(command)); !strings.HasPrefix(got, values.Replace(prefix)) {
-						t.Errorf("%s: %.200q, want %s", command, got, prefix)
+						t.Errorf("%s: got %.200q, want %s", command, got, prefix)
 					}
 				}
 				want(a, "SET job MINE NX PX 9000", "+OK")
@@ -203,8 +207,8 @@ func TestValuesOfAnyBytes(t *testing.T) {
 	}
 }
 
-// Whatever expiry or --max-ttl a refusal advises, a gateway accepts.
-func TestRefusalsAdviseWhatWorks(t *testing.T) {
+// Errors about the expiry suggest another expiry or --max-ttl. A gateway must accept each suggested value.
+func TestExpiryErrors_SuggestValuesThatWork(t *testing.T) {
 	advice := regexp.MustCompile(`such as PX (\d+), or timeout=([\d.]+) in redis-py`)
 	limits := regexp.MustCompile(`is over (\S+), .* --max-ttl (\S+)$`)
 	for _, maxTTL := range []time.Duration{time.Second, 3 * time.Second, 30 * time.Second, 31 * time.Second, 10 * time.Minute} {
@@ -216,17 +220,17 @@ func TestRefusalsAdviseWhatWorks(t *testing.T) {
 				accepts := func(s *testGateway, expiry string) {
 					t.Helper()
 					ttl, err := time.ParseDuration(expiry)
-					must(t, err)
-					l := s.forLocks()
+					testkit.Must(t, err)
+					l := s.dialDatabase1()
 					l.want(fmt.Sprintf("SET job one NX PX %d", ttl.Milliseconds()), "+OK")
 					l.want("DEL job", ":1")
 				}
 				s := withMaxTTL(maxTTL)
 				matches := func(pattern *regexp.Regexp, command string) []string {
-					reply := s.forLocks().ask(s, command)
+					reply := s.dialDatabase1().ask(s, command)
 					found := pattern.FindStringSubmatch(reply)
 					if found == nil {
-						t.Fatalf("%s: %s", command, reply)
+						t.Fatalf("%s: got %s, want an error with a suggestion", command, reply)
 					}
 					return found
 				}
@@ -238,17 +242,17 @@ func TestRefusalsAdviseWhatWorks(t *testing.T) {
 				found := matches(limits, "SET job one NX EX 3600")
 				accepts(s, found[1])
 				advised, err := time.ParseDuration(found[2])
-				must(t, err)
+				testkit.Must(t, err)
 				accepts(withMaxTTL(advised), "1h")
 			})
 		})
 	}
 }
 
-func TestRefusalsNameTheSettingOfTheLibrary(t *testing.T) {
+func TestLibraryErrors_NameTheLibrarySettingToChange(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		s := f.serve(f.locker(redlock.WithMaxTTL(30 * time.Second)))
-		l := s.forLocks()
+		l := s.dialDatabase1()
 		l.want("SET held one NX EX 20", "+OK")
 		for command, setting := range map[string]string{
 			"EVAL {Symfony: acquire} 1 job now one 300000":            "RedisStore",
@@ -261,14 +265,15 @@ func TestRefusalsNameTheSettingOfTheLibrary(t *testing.T) {
 			"SET redlock:job one EX 20 NX":                            "RedisKeyFormat",
 		} {
 			if got := l.ask(s, command); !strings.HasPrefix(got, "-ERR ") || !strings.Contains(got, setting) {
-				t.Errorf("%s: %q, want an error that names %s", command, got, setting)
+				t.Errorf("%s: got %q, want an error that names %s", command, got, setting)
 			}
 		}
 	})
 }
 
-// The client counts the expiry of all locks from one reply, and a release has only a short time to find its locks.
-func TestCommandsOnManyLocksWithDistantNodes(t *testing.T) {
+// Each command acts on 20 locks, over nodes with a 20 ms round trip. The client measures every lock's expiry from the single
+// reply, so no key may expire earlier. A release must find all 20 locks within its short time limit.
+func TestMultiKeyScripts_KeepFullExpiryOnSlowNodes(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		names := strings.Fields("a b c d e f g h i j k l m n o p q r s t")
 		all := strings.Join(names, " ")
@@ -276,7 +281,7 @@ func TestCommandsOnManyLocksWithDistantNodes(t *testing.T) {
 			node.Delay(10*time.Millisecond, 10*time.Millisecond)
 		}
 		a, b := f.gateway(), f.gateway()
-		conns := map[*testGateway]*rawConn{a: a.forLocks(), b: b.forLocks()}
+		conns := map[*testGateway]*rawConn{a: a.dialDatabase1(), b: b.dialDatabase1()}
 		for _, step := range []struct {
 			at            *testGateway
 			command, want string
@@ -285,7 +290,7 @@ func TestCommandsOnManyLocksWithDistantNodes(t *testing.T) {
 			{a, "EVAL {node-redlock: acquire} 20 ALL one 2000", ":20", 2 * time.Second},
 			{b, "EVAL {node-redlock: extend} 20 ALL one 9000", ":20", 9 * time.Second},
 			{a, "EVAL {node-redlock: extend} 20 ALL one 3000", ":20", 3 * time.Second},
-			{a, "EVAL {node-redlock: extend} 1 t one 20000", ":1", 0}, // to shorten t takes longer than to extend the others
+			{a, "EVAL {node-redlock: extend} 1 t one 20000", ":1", 0}, // next, shortening t takes longer than extending the others
 			{a, "EVAL {node-redlock: extend} 20 ALL one 1100", ":20", 1100 * time.Millisecond},
 			{b, "EVAL {node-redlock: release} 21 ALL a one", ":20", 0},
 			{a, "EVAL {redislock: obtain} 21 ALL a two 3 9000", "+OK", 9 * time.Second},
@@ -295,7 +300,7 @@ func TestCommandsOnManyLocksWithDistantNodes(t *testing.T) {
 			{b, "DEL ALL a", ":20", 0},
 		} {
 			if got := conns[step.at].ask(step.at, strings.Replace(step.command, "ALL", all, 1)); got != step.want {
-				t.Errorf("%s: %q, want %q", step.command, got, step.want)
+				t.Errorf("%s: got %q, want %q", step.command, got, step.want)
 			}
 			if step.lasts > 0 {
 				time.Sleep(step.lasts - time.Second)
@@ -319,20 +324,22 @@ func wantKeysInASecond(t *testing.T, f *fleet, after string) {
 	}
 }
 
-// The gateway cannot tell whether the client has compared the value, and a short expiry is as good as a release.
-func TestWatchDoesNotLetAUserEndTheLockOfAnother(t *testing.T) {
+// The gateway cannot tell whether a client compared the value after WATCH, and a short expiry has the effect of a release.
+// PEXPIRE in a transaction therefore needs the LOCK.RELEASE permission.
+func TestWatch_ExpireNeedsReleasePermission(t *testing.T) {
 	s := newFleet(t).gateway(gateway.WithUsers(usersFile(t, "holder HASH LOCK.*\nextender HASH LOCK.STATUS LOCK.EXTEND\n")))
 	holder, extender := s.login("holder"), s.login("extender")
-	eventually(t, "the lock is acquired", func() bool { return holder.ask(s, "LOCK.ACQUIRE job one 500000") == ":1" })
+	testkit.Eventually(t, "the lock is acquired", func() bool { return holder.ask(s, "LOCK.ACQUIRE job one 500000") == ":1" })
 	extender.want("SELECT 1", "+OK")
-	eventually(t, "the nodes reply in time", func() bool { return extender.ask(s, "WATCH job") == "+OK" })
+	testkit.Eventually(t, "the nodes reply in time", func() bool { return extender.ask(s, "WATCH job") == "+OK" })
 	extender.want("MULTI", "+OK")
 	extender.want("PEXPIRE job 1", "+QUEUED")
 	extender.want("EXEC", "-NOPERM User extender has no permissions to run the 'lock.release' command")
 }
 
-// StackExchange.Redis reads the value before each extension and before the release.
-func TestAGatewayKeepsALongValueWhileTheLockIsHeld(t *testing.T) {
+// StackExchange.Redis reads the value before each extension and before the release, so the gateway must remember a value that
+// is too long for the nodes to store.
+func TestGet_ReturnsLongValueWhileLockIsHeld(t *testing.T) {
 	dialog(strings.ReplaceAll(`
 		SET job LONG NX PX 9000 -> +OK
 		WATCH job -> +OK
@@ -344,7 +351,7 @@ func TestAGatewayKeepsALongValueWhileTheLockIsHeld(t *testing.T) {
 		GET job -> LONG`, "LONG", strings.Repeat("x", 200))).check(t)
 }
 
-func TestLockCommandsAcceptTheBinaryValueOfALibrary(t *testing.T) {
+func TestLockCommands_AcceptBinaryValueOfLibraryLock(t *testing.T) {
 	dialog(strings.NewReplacer("MINE", "\x00\xff1", "OTHER", "\x00\xff2").Replace(`
 		SET job MINE NX PX 9000 -> +OK
 		other: LOCK.EXTEND job OTHER 20000 -> :0
@@ -355,22 +362,22 @@ func TestLockCommandsAcceptTheBinaryValueOfALibrary(t *testing.T) {
 }
 
 // A gateway that has just started does not know the latency of the nodes, so Status waits for the frozen one.
-func TestANewGatewayReleasesWhileANodeIsFrozen(t *testing.T) {
+func TestLibraryLock_NewGatewayReleasesWhileNodeIsFrozen(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		a := f.gateway()
-		a.forLocks().ask(a, "SET job \x00\xff NX PX 20000")
+		a.dialDatabase1().ask(a, "SET job \x00\xff NX PX 20000")
 		synctest.Wait()
 		f.nodes[0].Pause()
 		defer f.nodes[0].Resume()
 		b := f.gateway()
-		if got := b.forLocks().ask(b, "EVAL {Laravel: release} 1 job \x00\xff"); got != ":1" {
+		if got := b.dialDatabase1().ask(b, "EVAL {Laravel: release} 1 job \x00\xff"); got != ":1" {
 			t.Errorf("the release of a binary value: %q, want :1", got)
 		}
 	})
 }
 
 // Spring Integration 7.1 extends and releases with these commands of Redis 8.4.
-func TestCommandsThatCompareTheValue(t *testing.T) {
+func TestIFEQ_ExtendsAndReleasesOnlyForMatchingValue(t *testing.T) {
 	dialog(`
 		SET job one IFEQ one PX 9000 -> nil
 		DELEX job IFEQ one -> :0
@@ -386,14 +393,15 @@ func TestCommandsThatCompareTheValue(t *testing.T) {
 		EXISTS job -> :0`).check(t)
 }
 
-// The nodes that reply first have missed an extension, and still have the value from before it.
-func TestAHolderIsFoundBehindItsOutdatedKeys(t *testing.T) {
+// The nodes that reply first missed an extension and still store the earlier value. Another gateway must find the holder's
+// current lease anyway.
+func TestLockLookup_FindsHolderDespiteStaleNodes(t *testing.T) {
 	for _, command := range []string{
 		"EVAL {node-redlock: release} 1 job one", "EVAL {node-redlock: extend} 1 job one 5000", "LOCK.EXTEND job one 30000", "LOCK.TOKEN job one",
 	} {
 		inVirtualTime(t, func(t *testing.T, f *fleet) {
 			a, b := f.gateway(), f.gateway()
-			l := a.forLocks()
+			l := a.dialDatabase1()
 			l.want("SET job one NX PX 9000", "+OK")
 			synctest.Wait()
 			outdated := f.nodes[0].Keys()[0].Value
@@ -404,8 +412,8 @@ func TestAHolderIsFoundBehindItsOutdatedKeys(t *testing.T) {
 					node.Put("job", outdated, 8*time.Second)
 				}
 			}
-			if got := b.forLocks().ask(b, command); got == ":0" || !strings.HasPrefix(got, ":") {
-				t.Errorf("%s: %q, want a success", command, got)
+			if got := b.dialDatabase1().ask(b, command); got == ":0" || !strings.HasPrefix(got, ":") {
+				t.Errorf("%s: got %q, want a success", command, got)
 			}
 		})
 	}

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 )
 
@@ -122,13 +123,13 @@ func newLimitedUser(t *testing.T, f *fleet, has []string) *limitedUser {
 		line += " lock." + permission
 	}
 	s := f.gateway(gateway.WithUsers(usersFile(t, line)))
-	u := &limitedUser{T: t, has: has, gateway: s, conn: s.login("limited"), admin: f.gateway().forLocks()}
+	u := &limitedUser{T: t, has: has, gateway: s, conn: s.login("limited"), admin: f.gateway().dialDatabase1()}
 	u.conn.want("SELECT 1", "+OK")
 	return u
 }
 
-// check sends a command for a held lock. The command must be refused, and change nothing, exactly if the user lacks one of the
-// needed permissions. Whatever the reply, only a user with LOCK.RELEASE may make the lock expire earlier.
+// check sends a command for a held lock. If the user lacks a needed permission, the command must be refused and change
+// nothing; otherwise it must succeed. In either case, only a user with LOCK.RELEASE may make the lock expire earlier.
 func (u *limitedUser) check(command string, ttl time.Duration, needs string) {
 	u.Helper()
 	u.admin.ask(u.gateway, "DEL job")
@@ -142,7 +143,7 @@ func (u *limitedUser) check(command string, ttl time.Duration, needs string) {
 	synctest.Wait()
 	var left int64
 	_, err := fmt.Sscanf(u.admin.ask(u.gateway, "PTTL job"), ":%d", &left)
-	must(u, err)
+	testkit.Must(u, err)
 
 	lacksOne := slices.ContainsFunc(strings.Fields(needs), func(permission string) bool { return !slices.Contains(u.has, permission) })
 	firstError := slices.IndexFunc(replies, func(reply string) bool { return strings.HasPrefix(reply, "-") })

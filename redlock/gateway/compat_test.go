@@ -9,26 +9,27 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 )
 
-// library returns a connection that has selected the database for lock libraries.
-func (s *testGateway) forLocks() *rawConn {
+// dialDatabase1 returns a connection that has selected database 1, the database for lock libraries.
+func (s *testGateway) dialDatabase1() *rawConn {
 	s.Helper()
 	l := s.dial()
 	l.want("SELECT 1", "+OK")
 	return l
 }
 
-// ask sends a command, split at spaces, and returns the reply on one line. {name} stands for a script with that name, and its
-// number of keys.
+// ask sends a command, split at spaces, and returns the reply on one line. {name} stands for the emulated script with that
+// name.
 func (l *rawConn) ask(s *testGateway, command string) string {
 	l.Helper()
 	var args []string
 	if before, rest, is := strings.Cut(command, "{"); is {
 		name, after, _ := strings.Cut(rest, "}")
-		args = append(strings.Fields(before), gateway.Known(s.Gateway, name))
+		args = append(strings.Fields(before), gateway.PlaceholderScript(s.Gateway, name))
 		args = append(args, strings.Fields(after)...)
 	} else {
 		args = strings.Fields(command)
@@ -47,7 +48,7 @@ func (l *rawConn) reply() string {
 		return l.read()
 	case strings.HasPrefix(reply, "*"):
 		count, err := strconv.Atoi(reply[1:])
-		must(l.TB, err)
+		testkit.Must(l.TB, err)
 		elements := make([]string, count)
 		for i := range elements {
 			elements[i] = l.reply()
@@ -58,17 +59,17 @@ func (l *rawConn) reply() string {
 	}
 }
 
-// Locks of libraries, of LOCK.ACQUIRE and of Go programs exclude each other, through any gateway.
-func TestLibraryLocks(t *testing.T) {
+// Locks acquired by lock libraries, by LOCK.ACQUIRE and by Go programs exclude each other, through any gateway.
+func TestLibraryLock_ExcludesAllOtherKindsOfClient(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		a, b := f.gateway(), f.gateway()
-		at, conns := map[string]*testGateway{"a": a, "b": b}, map[string]*rawConn{"a": a.forLocks(), "b": b.forLocks()}
+		at, conns := map[string]*testGateway{"a": a, "b": b}, map[string]*rawConn{"a": a.dialDatabase1(), "b": b.dialDatabase1()}
 		lease, err := f.locker().TryAcquire(t.Context(), "program", redlock.WithHolder("web-1"), redlock.WithTTL(time.Minute))
-		must(t, err)
+		testkit.Must(t, err)
 		for i, step := range []struct{ at, command, want string }{
 			{"a", "SET job one NX PX 30000", "+OK"},
 			{"b", "PTTL job", ":30000"},
-			{"a", "SET job one NX PX 30000", "nil"}, // a value may be a constant
+			{"a", "SET job one NX PX 30000", "nil"}, // refused even with the same value, which clients may share
 			{"b", "SET job two PX 30000 NX", "nil"},
 			{"b", "LOCK.ACQUIRE job two 30000", ":0"},
 			{"b", "GET job", "one"},
@@ -83,7 +84,7 @@ func TestLibraryLocks(t *testing.T) {
 			{"a", "SET job one EX 10 NX", "+OK"},
 			{"a", "EVAL {redis-py: extend} 1 job one 10000 0", ":1"},
 			{"a", "TTL job", ":20"},
-			{"b", "EVAL {redis-py: extend} 1 job one 5000 1", ":1"}, // shorter
+			{"b", "EVAL {redis-py: extend} 1 job one 5000 1", ":1"}, // shortens the TTL
 			{"a", "TTL job", ":5"},
 			{"a", "EVAL {redis-py: reacquire} 1 job one 60000", ":1"},
 			{"b", "TTL job", ":60"},
@@ -133,49 +134,49 @@ func TestLibraryLocks(t *testing.T) {
 			{"a", "SET program x XX PX 1000", "-ERR the lock was not acquired through a gateway, so the gateway cannot change it: let its holder release it, or run redlock release --force"},
 		} {
 			if got := conns[step.at].ask(at[step.at], step.command); got != step.want {
-				t.Errorf("step %d: %s: %q, want %q", i+1, step.command, got, step.want)
+				t.Errorf("step %d: %s: got %q, want %q", i+1, step.command, got, step.want)
 			}
 		}
 		if !lease.Valid() {
-			t.Error("the program has lost its lock")
+			t.Error("the Go program's lease is invalid, want it unaffected by the gateway's clients")
 		}
 	})
 }
 
-// Whoever gets OK can count on the lock for its whole expiry from then on, whatever the nodes and the way of the request. Then
-// others get it soon.
-func TestLibraryLocksLastFromTheReplyOn(t *testing.T) {
+// A client that gets OK holds the lock for the full expiry, measured from the reply, whatever the nodes' latency and whichever
+// command set the expiry. Soon after the expiry, another client can acquire the lock.
+func TestLibraryLock_LastsFullExpiryFromReply(t *testing.T) {
 	const ttl = 300 * time.Millisecond
 	tests := map[string][]string{
-		"taken":                         {"SET job one NX PX 300"},
+		"acquired":                      {"SET job one NX PX 300"},
 		"extended":                      {"SET job one NX PX 100", "EVAL {redis-py: reacquire} 1 job one 300"},
 		"shortened":                     {"SET job one NX PX 60000", "EVAL {redis-py: reacquire} 1 job one 300"},
 		"shortened, and extended again": {"SET job one NX PX 60000", "EVAL {redis-py: reacquire} 1 job one 500", "EVAL {redis-py: reacquire} 1 job one 300"},
-		"taken again":                   {"SET job one NX PX 60000", "EVAL {redislock: obtain} 1 job one 3 300"},
+		"acquired again":                {"SET job one NX PX 60000", "EVAL {redislock: obtain} 1 job one 3 300"},
 	}
 	for name, commands := range tests {
 		for _, delay := range []time.Duration{0, 10 * time.Millisecond, 40 * time.Millisecond} {
 			t.Run(fmt.Sprintf("%s, on nodes whose answers take %v", name, delay), func(t *testing.T) {
 				inVirtualTime(t, func(t *testing.T, f *fleet) {
 					s := f.gateway()
-					l, next := s.forLocks(), f.gateway()
+					l, next := s.dialDatabase1(), f.gateway()
 					for _, node := range f.nodes {
 						node.Delay(0, delay)
 					}
 					for _, command := range commands {
 						if got := l.ask(s, command); got != "+OK" && got != ":1" {
-							t.Fatalf("%s: %s", command, got)
+							t.Fatalf("%s: got %s, want success", command, got)
 						}
 					}
-					replied, other := time.Now(), next.forLocks()
+					replied, other := time.Now(), next.dialDatabase1()
 					for _, node := range f.nodes {
-						node.Delay(0, 0) // the next one learns at once that it has the lock
+						node.Delay(0, 0) // so that latency does not add to the measured time
 					}
 					for other.ask(next, "SET job two NX PX 60000") != "+OK" {
 						time.Sleep(time.Millisecond)
 					}
 					if after := time.Since(replied); after < ttl || after > 2*ttl {
-						t.Errorf("the next one gets the lock %v after the reply, want a little more than %v", after, ttl)
+						t.Errorf("the next client acquired the lock %v after the reply, want slightly more than %v", after, ttl)
 					}
 				})
 			})
@@ -183,12 +184,13 @@ func TestLibraryLocksLastFromTheReplyOn(t *testing.T) {
 	}
 }
 
-// A node that was frozen while a lock was made shorter does not end it early once it has been made longer again.
-func TestAFrozenNodeDoesNotShortenALaterExtension(t *testing.T) {
+// A node is frozen while a lock is shortened, and the lock is then extended again. The delayed request to shorten the lock
+// must not make it expire early.
+func TestLibraryLock_DelayedShorteningDoesNotUndoExtension(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		f.nodes = f.nodes[:3]
 		s := f.gateway()
-		l, other := s.forLocks(), s.forLocks()
+		l, other := s.dialDatabase1(), s.dialDatabase1()
 		steps := func(commands ...string) {
 			for _, command := range commands {
 				got := l.ask(s, command)
@@ -196,32 +198,32 @@ func TestAFrozenNodeDoesNotShortenALaterExtension(t *testing.T) {
 					got = l.ask(s, command)
 				}
 				if got != "+OK" && got != ":1" {
-					t.Fatalf("%s: %s", command, got)
+					t.Fatalf("%s: got %s, want success", command, got)
 				}
 			}
 		}
 		steps("SET job one NX PX 60000")
-		synctest.Wait() // until all nodes have it
+		synctest.Wait() // wait until all nodes store the lock
 		f.nodes[2].Pause()
 		steps("EVAL {redis-py: reacquire} 1 job one 10000")
-		time.Sleep(2 * time.Second) // now the request to shorten it is repeated until the node answers
+		time.Sleep(2 * time.Second) // the gateway keeps resending the shorter TTL to the frozen node
 		f.nodes[2].Resume()
 		f.nodes[1].Pause()
 		steps("EVAL {redis-py: reacquire} 1 job one 60000")
 		time.Sleep(10 * time.Second)
 		f.nodes[1].Resume()
 		if got := other.ask(s, "SET job two NX PX 1000"); got != "nil" {
-			t.Errorf("somebody else gets the lock: %s", got)
+			t.Errorf("SET NX by another owner: got %s, want nil because the lock is held", got)
 		}
 		steps("EVAL {redis-py: release} 1 job one")
 	})
 }
 
-// An error never stands for a free lock or one that somebody has: without a majority, nobody is told either.
-func TestLibraryLocksWithoutAMajority(t *testing.T) {
+// Without a quorum the gateway cannot know whether a lock is free or held, so every command must return NOQUORUM.
+func TestLibraryLock_ReturnsNoQuorumWithoutMajority(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		s := f.gateway()
-		l := s.forLocks()
+		l := s.dialDatabase1()
 		if got := l.ask(s, "SET job one NX PX 60000"); got != "+OK" {
 			t.Fatal(got)
 		}
@@ -237,59 +239,61 @@ func TestLibraryLocksWithoutAMajority(t *testing.T) {
 		} {
 			began := time.Now()
 			if got := l.ask(s, command); !strings.HasPrefix(got, "-NOQUORUM ") {
-				t.Errorf("%s: %q, want NOQUORUM", command, got)
+				t.Errorf("%s: got %q, want NOQUORUM", command, got)
 			}
 			if took := time.Since(began); took > 3*time.Second {
-				t.Errorf("%s: the reply took %v", command, took)
+				t.Errorf("%s: the reply took %v, want at most 3s", command, took)
 			}
 		}
 		for _, node := range f.nodes[:3] {
 			node.Refuse(nil)
 		}
 		time.Sleep(time.Minute)
-		if got := s.forLocks().ask(s, "SET free one NX PX 30000"); got != "+OK" {
-			t.Errorf("with all nodes: %s", got)
+		if got := s.dialDatabase1().ask(s, "SET free one NX PX 30000"); got != "+OK" {
+			t.Errorf("SET NX after the nodes recovered: got %s, want +OK", got)
 		}
 	})
 }
 
-// A majority has answered, and yet the lock may be held: on the node that has it, and on the one that is silent.
-func TestALockIsOnlyFreeIfNobodyCanHaveIt(t *testing.T) {
+// Two of three nodes reply, and only one of them stores the lock. The unreachable node may store it too, so the gateway must
+// not report that the lock is free.
+func TestLibraryLock_IsNotReportedFreeWhileItMayBeHeld(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		f.nodes = f.nodes[:3]
 		s := f.gateway()
-		l := s.forLocks()
+		l := s.dialDatabase1()
 		if got := l.ask(s, "SET job one NX PX 60000"); got != "+OK" {
 			t.Fatal(got)
 		}
-		synctest.Wait() // until all nodes have it
+		synctest.Wait() // wait until all nodes store the lock
 		f.nodes[0].Refuse(errors.New("out of order"))
 		f.nodes[1].Drop("job")
 		for _, command := range []string{"GET job", "EXISTS job", "DEL job", "SET job two NX PX 1000"} {
 			if got := l.ask(s, command); !strings.HasPrefix(got, "-NOQUORUM ") {
-				t.Errorf("%s: %q, want NOQUORUM", command, got)
+				t.Errorf("%s: got %q, want NOQUORUM", command, got)
 			}
 		}
 	})
 }
 
-// A client that has given up on its request would otherwise wait for its own lock.
-func TestAClientThatHasLeftKeepsNoLock(t *testing.T) {
+// If a client disconnects before it gets the reply to SET NX, the gateway releases the lock. Otherwise the client's retry
+// would wait for a lock that the client itself holds.
+func TestLibraryLock_IsReleasedIfClientDisconnectsBeforeReply(t *testing.T) {
 	f := newFleet(t)
 	s := f.gateway()
-	l, other := s.forLocks(), s.forLocks()
+	l, other := s.dialDatabase1(), s.dialDatabase1()
 	for _, node := range f.nodes {
 		node.Delay(100*time.Millisecond, 0)
 	}
 	asked := s.locker.Stats().Nodes[0].Asked
 	l.send(bulk("SET", "job", "one", "NX", "PX", "60000"))
-	eventually(t, "the nodes are asked", func() bool { return s.locker.Stats().Nodes[0].Asked > asked })
+	testkit.Eventually(t, "the nodes are asked", func() bool { return s.locker.Stats().Nodes[0].Asked > asked })
 	_ = l.Close()
-	eventually(t, "somebody else gets the lock", func() bool { return other.ask(s, "SET job two NX PX 60000") == "+OK" })
+	testkit.Eventually(t, "another client acquires the lock", func() bool { return other.ask(s, "SET job two NX PX 60000") == "+OK" })
 }
 
-// In database 1, nothing reaches the data server, which does not answer here.
-func TestDatabase1HasOnlyLocks(t *testing.T) {
+// Commands in database 1 never reach the data server. This test has none, so a forwarded command would fail.
+func TestDatabase1_SupportsOnlyLockCommands(t *testing.T) {
 	const (
 		only     = ": database 1 has only locks. Use database 0"
 		noExpiry = "-ERR a lock without an expiry would never be released if its holder crashed: add one, such as PX 30000, or timeout=30 in redis-py"
@@ -331,8 +335,8 @@ func TestDatabase1HasOnlyLocks(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		s := f.gateway()
 		for command, want := range tests {
-			if got := s.forLocks().ask(s, command); got != want && !(strings.HasPrefix(command, "EVAL return") && strings.HasPrefix(got, want)) {
-				t.Errorf("%.80s: %q, want %q", command, got, want)
+			if got := s.dialDatabase1().ask(s, command); got != want && !(strings.HasPrefix(command, "EVAL return") && strings.HasPrefix(got, want)) {
+				t.Errorf("%.80s: got %q, want %q", command, got, want)
 			}
 		}
 		l := s.dial()
@@ -345,8 +349,8 @@ func TestDatabase1HasOnlyLocks(t *testing.T) {
 	})
 }
 
-// Users need the permissions for LOCK.*, and may use the names that they may use there.
-func TestPermissionsInDatabase1(t *testing.T) {
+// Commands in database 1 need the permission of the corresponding LOCK.* command, and obey the same name patterns.
+func TestDatabase1_EnforcesLockPermissions(t *testing.T) {
 	s := newFleet(t).gateway(gateway.WithUsers(usersFile(t, "worker HASH LOCK.ACQUIRE LOCK.RELEASE ~jobs:*\nviewer HASH LOCK.STATUS\nall HASH LOCK.*\n")))
 	const noPermission = "-NOPERM User % has no permissions to run the '"
 	for i, step := range []struct{ user, command, want string }{
@@ -370,16 +374,17 @@ func TestPermissionsInDatabase1(t *testing.T) {
 		l.want("AUTH "+step.user+" "+secret, "+OK")
 		l.want("SELECT 1", "+OK")
 		if got, want := l.ask(s, step.command), strings.ReplaceAll(step.want, "%", step.user); got != want {
-			t.Errorf("step %d, %s: %s: %q, want %q", i+1, step.user, step.command, got, want)
+			t.Errorf("step %d, %s: %s: got %q, want %q", i+1, step.user, step.command, got, want)
 		}
 	}
 }
 
-// DEL ends the lease that the gateway itself has, as LOCK.RELEASE does: its holder does not go on until the next renewal.
-func TestDELEndsTheGatewaysLease(t *testing.T) {
+// Like LOCK.RELEASE, DEL releases the lease that the gateway renews for a client. The holder is disconnected immediately, not
+// at the next renewal.
+func TestDel_DisconnectsRenewingHolderImmediately(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		s := f.gateway()
-		holder, l := s.holder("6000"), s.forLocks()
+		holder, l := s.holder("6000"), s.dialDatabase1()
 		l.want("DEL job", ":1")
 		deleted := time.Now()
 		if got := l.ask(s, "LOCK.TOKEN job one"); got != "nil" {

@@ -15,8 +15,9 @@ func (serverError) RedisError()     {}
 
 var _ redis.Error = serverError("")
 
-// Clients must not look for a mistake of theirs if the data server refuses the gateway. In scripts that has no code.
-func TestWhoseErrorItIs(t *testing.T) {
+// If the data server refuses the gateway's credentials or permissions, the client gets UNAVAILABLE, because the mistake is not
+// the client's. Inside a script, such a refusal has only the generic code ERR. Other errors are passed on unchanged.
+func TestReplyOf_ReportsDataServerAuthErrorsAsUnavailable(t *testing.T) {
 	for reply, ours := range map[string]bool{
 		"NOAUTH Authentication required.":                                                                  true,
 		"NOPERM User data has no permissions to run the 'xadd' command":                                    true,
@@ -26,12 +27,12 @@ func TestWhoseErrorItIs(t *testing.T) {
 	} {
 		got := string(replyOf(serverError(reply)))
 		if ours != strings.HasPrefix(got, "UNAVAILABLE ") || !ours && got != reply {
-			t.Errorf("%q becomes %q; the gateway's own fault: %v", reply, got, ours)
+			t.Errorf("replyOf(%q) = %q; want UNAVAILABLE instead of the original: %v", reply, got, ours)
 		}
 	}
 }
 
-func TestAdviceNamesTheGatewaysSetting(t *testing.T) {
+func TestErrorReply_ReplacesGoOptionWithGatewayFlag(t *testing.T) {
 	got := errorReply("NOQUORUM", errors.New("redlock: disable the guard with redlock.WithGuard(redlock.GuardOff)"))
 	if want := "NOQUORUM disable the guard with the gateway's --guard off (GuardOff in Go)"; string(got) != want {
 		t.Errorf("got %q, want %q", got, want)

@@ -9,8 +9,8 @@ import (
 // MatchGlob is matchGlob for tests.
 var MatchGlob = matchGlob
 
-// HoldLogins makes all logins of the users wait until goOn is called.
-func HoldLogins(users *Users) (goOn func()) {
+// HoldLogins blocks all password checks for users until resume is called.
+func HoldLogins(users *Users) (resume func()) {
 	for range cap(users.slots) {
 		users.slots <- struct{}{}
 	}
@@ -21,8 +21,8 @@ func HoldLogins(users *Users) (goOn func()) {
 	}
 }
 
-// HasNoInput reports whether no client has any of the memory for large commands.
-func HasNoInput(g *Gateway) bool {
+// InputMemoryIsFree reports whether all the memory for large commands is free.
+func InputMemoryIsFree(g *Gateway) bool {
 	all := int64(largeArguments * g.cfg.argument)
 	free := g.input.TryAcquire(all)
 	if free {
@@ -31,9 +31,9 @@ func HasNoInput(g *Gateway) bool {
 	return free
 }
 
-// Known returns a text that the gateway takes for the script with that name in its table. So tests need not have those of
-// libraries.
-func Known(g *Gateway, name string) string {
+// PlaceholderScript returns a placeholder text that the gateway recognizes as the named script, so that tests do not need the libraries'
+// Lua source.
+func PlaceholderScript(g *Gateway, name string) string {
 	for _, does := range compatScripts {
 		if does.name == name {
 			sum := sha1.Sum([]byte(name))

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -24,15 +25,16 @@ type groupClient struct {
 	gateway *testGateway
 }
 
-// newGroupFleet returns a fleet that grants locks. Its quarantine lasts ten minutes, so no test sees it end by itself.
+// newGroupFleet returns a fleet that is ready to grant locks. A later quarantine lasts ten minutes, so it never expires during
+// a test.
 func newGroupFleet(t *testing.T, replicas int) *groupFleet {
 	t.Helper()
 	quorumtest.NeedsRedis(t, 7, 0, "the test's replicated group")
 	group, err := topology.StartGroup(t.Context(), topology.Config{Replicas: replicas})
-	must(t, err)
-	t.Cleanup(func() { must(t, group.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, group.Close()) })
 	endpoint, err := group.NewEndpoint(group.Members[0])
-	must(t, err)
+	testkit.Must(t, err)
 	f, url := newFleet(t), "redis://"+endpoint.Addr()+"?replicas="+strconv.Itoa(replicas)
 	return &groupFleet{Group: group, endpoint: endpoint, a: f.groupClient(t, url), b: f.groupClient(t, url)}
 }
@@ -41,17 +43,17 @@ func newGroupFleet(t *testing.T, replicas int) *groupFleet {
 func (f *fleet) groupClient(t *testing.T, urls ...string) *groupClient {
 	t.Helper()
 	l, err := redlock.Open(t.Context(), urls, redlock.WithMaxTTL(10*time.Minute))
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = l.Close() })
 	s := f.serve(l)
-	c := &groupClient{s.forLocks(), s}
+	c := &groupClient{s.dialDatabase1(), s}
 	c.endQuarantine(t)
 	return c
 }
 
 func (c *groupClient) endQuarantine(t *testing.T) {
 	t.Helper()
-	eventually(t, "the quarantine ends", func() bool { return c.gateway.locker.Bootstrap(t.Context(), redlock.Forced()) == nil })
+	testkit.Eventually(t, "the quarantine ends", func() bool { return c.gateway.locker.Bootstrap(t.Context(), redlock.Forced()) == nil })
 }
 
 // inQuarantine is the start of the reply to a command that a quarantine refuses.
@@ -60,31 +62,32 @@ const inQuarantine = "-TRYAGAIN too many lock nodes are in quarantine"
 // expect checks the start of the reply to a command, and returns the reply. It repeats a command that has timed out.
 func (c *groupClient) expect(t *testing.T, command, reply string) (got string) {
 	t.Helper()
-	must(t, c.SetDeadline(time.Now().Add(time.Minute)))
-	eventually(t, command, func() bool {
+	testkit.Must(t, c.SetDeadline(time.Now().Add(time.Minute)))
+	testkit.Eventually(t, command, func() bool {
 		got = c.ask(c.gateway, command)
-		return !tooLate.MatchString(strings.TrimPrefix(got, "-"))
+		return !timeoutReply.MatchString(strings.TrimPrefix(got, "-"))
 	})
 	if !strings.HasPrefix(got, reply) {
-		t.Errorf("%s: %q, want %q", command, got, reply)
+		t.Errorf("%s: got %q, want %q", command, got, reply)
 	}
 	return got
 }
 
-// reconnectReplica begins a new term, and waits until both gateways refuse new locks.
+// reconnectReplica makes the replica reconnect, which puts the group in quarantine, and waits until both gateways refuse new
+// locks.
 func (f *groupFleet) reconnectReplica(t *testing.T) {
 	t.Helper()
 	primary, replica := f.Members[0], f.Members[1]
-	must(t, replica.Do(t.Context(), "CLIENT", "KILL", "TYPE", "master"))
-	eventually(t, "the replica reconnects", func() bool {
+	testkit.Must(t, replica.Do(t.Context(), "CLIENT", "KILL", "TYPE", "master"))
+	testkit.Eventually(t, "the replica reconnects", func() bool {
 		return primary.Client.InfoMap(t.Context(), "stats").Item("Stats", "sync_partial_ok") != "0"
 	})
-	must(t, primary.AwaitReplicas(t.Context(), replica))
+	testkit.Must(t, primary.AwaitReplicas(t.Context(), replica))
 	f.a.expect(t, "LOCK.ACQUIRE new one 60000", inQuarantine)
 	f.b.expect(t, "LOCK.ACQUIRE new one 60000", inQuarantine)
 }
 
-func TestProveHoldersRenewAndReleaseInAGroupsQuarantine(t *testing.T) {
+func TestProveGroupQuarantine_HoldersCanExtendAndRelease(t *testing.T) {
 	t.Parallel()
 	f := newGroupFleet(t, 1)
 	// @ stands for the lock's name. Each lock is taken for 100 s and extended to at least 200 s.
@@ -127,30 +130,30 @@ func TestProveHoldersRenewAndReleaseInAGroupsQuarantine(t *testing.T) {
 			}
 			at.expect(t, extend, c.yes)
 			if left := f.Members[1].Client.PTTL(t.Context(), key).Val(); left <= 150*time.Second {
-				t.Errorf("%s: the replica keeps the lock for %v after an extension to 200 s", name, left)
+				t.Errorf("%s: the replica's TTL is %v after an extension to 200s, want more than 150s", name, left)
 			}
 			at.expect(t, strings.ReplaceAll(c.release, "@", name), c.yes)
-			eventually(t, name+" is released", func() bool { return f.Members[0].Client.Exists(t.Context(), key).Val() == 0 })
+			testkit.Eventually(t, name+" is released", func() bool { return f.Members[0].Client.Exists(t.Context(), key).Val() == 0 })
 		}
 	}
 	f.b.expect(t, "LOCK.ACQUIRE new one 60000", inQuarantine)
 }
 
 // The promoted replica has missed that owner one released the lock and owner two acquired it.
-func TestProveAStaleKeyDoesNotBecomeALock(t *testing.T) {
+func TestProveGroupFailover_StaleKeyIsNotTreatedAsLease(t *testing.T) {
 	t.Parallel()
 	f := newGroupFleet(t, 2)
 	old, stale, current := f.Members[0], f.Members[1], f.Members[2]
 	f.a.expect(t, "LOCK.ACQUIRE job one 100000", ":1")
-	eventually(t, "the key is replicated", func() bool { return stale.Client.Exists(t.Context(), "job").Val() == 1 })
+	testkit.Eventually(t, "the key is replicated", func() bool { return stale.Client.Exists(t.Context(), "job").Val() == 1 })
 	stale.StallReplication()
 	f.b.expect(t, "LOCK.RELEASE job one", ":1") // gateway a still has the lease in its cache
 	f.b.expect(t, "LOCK.ACQUIRE job two 100000", ":1")
 
-	must(t, old.Kill())
-	must(t, stale.Promote(t.Context()))
-	must(t, current.Follow(t.Context(), stale))
-	must(t, stale.AwaitReplicas(t.Context(), current))
+	testkit.Must(t, old.Kill())
+	testkit.Must(t, stale.Promote(t.Context()))
+	testkit.Must(t, current.Follow(t.Context(), stale))
+	testkit.Must(t, stale.AwaitReplicas(t.Context(), current))
 	f.endpoint.Switch(stale)
 
 	f.b.expect(t, "GET job", "one")
@@ -165,11 +168,11 @@ func TestProveAStaleKeyDoesNotBecomeALock(t *testing.T) {
 		}
 	}
 	if left := stale.Client.PTTL(t.Context(), "job").Val(); left > 100*time.Second {
-		t.Errorf("the stale key was extended to %v", left)
+		t.Errorf("the stale key was extended to %v, want at most 100s", left)
 	}
 }
 
-func TestProveARenewalInQuarantineIssuesNoToken(t *testing.T) {
+func TestProveGroupQuarantine_ExtendIssuesNoToken(t *testing.T) {
 	t.Parallel()
 	f := newGroupFleet(t, 1)
 	f.a.expect(t, "LOCK.ACQUIRE job one 100000", ":1")
@@ -177,30 +180,31 @@ func TestProveARenewalInQuarantineIssuesNoToken(t *testing.T) {
 	f.reconnectReplica(t)
 	f.b.expect(t, "LOCK.EXTEND job one 100000", ":1")
 	if counter := f.Members[0].Client.Get(t.Context(), "redlock:token:job").Val(); ":"+counter != token {
-		t.Errorf("the counter is %s after the token %s", counter, token)
+		t.Errorf("the token counter is %s, want it unchanged at %s", counter, token)
 	}
 	f.a.expect(t, "LOCK.TOKEN job one", token)
 	f.b.expect(t, "LOCK.TOKEN job one", inQuarantine)
 	f.b.endQuarantine(t)
 	if later := f.b.expect(t, "LOCK.TOKEN job one", ":"); len(later) < len(token) || len(later) == len(token) && later <= token {
-		t.Errorf("token %s follows %s", later, token)
+		t.Errorf("the token after the quarantine is %s, want more than %s", later, token)
 	}
 }
 
-// A renewal keeps the lock's value, so a delayed request to shorten the lock could undo a later renewal.
-func TestProveLibraryLocksOnAGroupAreNeverShortened(t *testing.T) {
+// On a replicated group, a renewal keeps the lock's value, so a delayed request to shorten the lock could undo a later
+// renewal. The gateway therefore never shortens a lock there.
+func TestProveGroup_NeverShortensLibraryLocks(t *testing.T) {
 	t.Parallel()
 	f := newGroupFleet(t, 1)
 	f.a.expect(t, "SET job one NX PX 200000", "+OK")
 	f.b.expect(t, "EVAL {redis-py: reacquire} 1 job one 50000", ":1")
 	f.b.expect(t, "SET job one XX PX 50000", "+OK")
 	if left := f.Members[0].Client.PTTL(t.Context(), "job").Val(); left <= 100*time.Second {
-		t.Errorf("the lock was shortened to %v", left)
+		t.Errorf("the lock was shortened to %v, want more than 100s", left)
 	}
 	f.b.expect(t, "EVAL {redsync: extend or lock} 1 free one 50000", ":1")
 }
 
-func TestProveLibrariesOnAGroupAndInACluster(t *testing.T) {
+func TestProveLibraryLock_WorksOnGroupAndCluster(t *testing.T) {
 	t.Parallel()
 	for name, start := range map[string]func(t *testing.T) (a, b *groupClient){
 		"group": func(t *testing.T) (a, b *groupClient) {
@@ -210,8 +214,8 @@ func TestProveLibrariesOnAGroupAndInACluster(t *testing.T) {
 		"cluster": func(t *testing.T) (a, b *groupClient) {
 			quorumtest.NeedsRedis(t, 7, 0, "the test's cluster")
 			cluster, err := topology.StartCluster(t.Context(), topology.Config{Shards: 1, Replicas: 1})
-			must(t, err)
-			t.Cleanup(func() { must(t, cluster.Close()) })
+			testkit.Must(t, err)
+			t.Cleanup(func() { testkit.Must(t, cluster.Close()) })
 			f, url := newFleet(t), "redis+cluster://"+cluster.Addrs()[0]+"?replicas=1&tag=locks"
 			return f.groupClient(t, url), f.groupClient(t, url)
 		},
@@ -231,7 +235,7 @@ func TestProveLibrariesOnAGroupAndInACluster(t *testing.T) {
 				a.expect(t, "GET job", value)
 				second := b.expect(t, "LOCK.TOKEN job "+value, ":")
 				if third := a.expect(t, "LOCK.TOKEN job "+value, ":"); second < first || third < second {
-					t.Errorf("the tokens are %s, %s and %s", first, second, third)
+					t.Errorf("the tokens are %s, %s and %s, want them not to decrease", first, second, third)
 				}
 				b.inTransaction(t, "UNLINK job")
 			}
@@ -243,7 +247,7 @@ func TestProveLibrariesOnAGroupAndInACluster(t *testing.T) {
 // out may have taken effect, so a lock that is already free counts too.
 func (c *groupClient) inTransaction(t *testing.T, command string) {
 	t.Helper()
-	eventually(t, command, func() bool {
+	testkit.Eventually(t, command, func() bool {
 		c.expect(t, "WATCH job", "+OK")
 		c.want("MULTI", "+OK")
 		c.want(command, "+QUEUED")

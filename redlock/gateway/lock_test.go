@@ -14,14 +14,15 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 )
 
-func TestLocksBelongToTheirOwners(t *testing.T) {
+func TestLock_BelongsToOwnerAcrossGateways(t *testing.T) {
 	f := newFleet(t)
 	a, b := f.gateway().client(), f.gateway().client()
-	follow(t, []step{
+	runSteps(t, []step{
 		{a, "LOCK.ACQUIRE job one 30000", "1"},
 		{b, "LOCK.ACQUIRE job two 30000", "0"},
 		{b, "LOCK.EXTEND job two 30000", "0"},
@@ -36,21 +37,21 @@ func TestLocksBelongToTheirOwners(t *testing.T) {
 		{a, "LOCK.RELEASE job two", "1"},
 		{a, "LOCK.TOKEN job two", "nil"},
 		{a, "LOCK.ACQUIRE job one 30000", "1"},
-		{a, "LOCK.ACQUIRE job one 30000", "1"}, // again
-		{b, "LOCK.ACQUIRE job one 30000", "1"}, // and through another gateway
+		{a, "LOCK.ACQUIRE job one 30000", "1"}, // the owner may acquire its lock again
+		{b, "LOCK.ACQUIRE job one 30000", "1"}, // also through another gateway
 		{a, "LOCK.ACQUIRE job one 30000", "1"},
 		{b, "LOCK.RELEASE job one", "1"},
 		{b, "LOCK.ACQUIRE job two 30000", "1"},
 	})
 }
 
-func TestAcquiringAgainGivesAFullTTLAndAGreaterToken(t *testing.T) {
+func TestLockAcquire_RepeatedByOwnerResetsTTLAndIncreasesToken(t *testing.T) {
 	f := newFleet(t)
 	a, b := f.gateway(), f.gateway()
 	token := func(c *redis.Client, command string) int64 {
 		reply, err := c.Do(t.Context(), strings.Fields(command + " TOKEN")[0], "job", "one", strings.Fields(command)[3], "TOKEN").Slice()
 		if err != nil || len(reply) != 2 || reply[0] != int64(1) {
-			t.Fatalf("%s: %v, %v", command, reply, err)
+			t.Fatalf("%s = %v, %v, want 1 and a token", command, reply, err)
 		}
 		return reply[1].(int64)
 	}
@@ -70,26 +71,26 @@ func TestAcquiringAgainGivesAFullTTLAndAGreaterToken(t *testing.T) {
 	want(t, a.client(), "LOCK.ACQUIRE job two 1000 TOKEN", "[0 <nil>]")
 }
 
-func TestLeaseSurvivesConnectionAndGateway(t *testing.T) {
+func TestLease_SurvivesDisconnectAndGatewayShutdown(t *testing.T) {
 	f := newFleet(t)
 	first := f.gateway()
 	c := first.client()
 	want(t, c, "LOCK.ACQUIRE job one 60000", "1")
 	_ = c.Close()
 	want(t, first.client(), "LOCK.EXTEND job one 60000", "1")
-	must(t, first.Shutdown(t.Context()))
-	if err := first.locker.Close(); err != nil { // this also ends its pending requests
+	testkit.Must(t, first.Shutdown(t.Context()))
+	if err := first.locker.Close(); err != nil { // also cancels the Locker's pending requests
 		t.Error(err)
 	}
 	second := f.gateway().client()
 	want(t, second, "LOCK.ACQUIRE job two 60000", "0")
 	want(t, second, "LOCK.EXTEND job one 60000", "1")
 	want(t, second, "LOCK.RELEASE job one", "1")
-	eventually(t, "no key is left", func() bool { return f.keys() == 0 })
+	testkit.Eventually(t, "no key is left", func() bool { return f.keys() == 0 })
 }
 
 // A gateway that does not know the lease can release it even if the nodes answer slowly.
-func TestAnotherGatewayReleasesOnSlowNodes(t *testing.T) {
+func TestLockRelease_WorksThroughAnotherGatewayOnSlowNodes(t *testing.T) {
 	f := newFleet(t)
 	want(t, f.gateway().client(), "LOCK.ACQUIRE job one 60000", "1")
 	c := f.gateway().client()
@@ -100,8 +101,9 @@ func TestAnotherGatewayReleasesOnSlowNodes(t *testing.T) {
 	want(t, c, "LOCK.RELEASE job one", "1")
 }
 
-// A release is queued behind a slow command when its client disconnects. By the time of its turn, it is too old.
-func TestAbandonedReleaseIsNotExecuted(t *testing.T) {
+// A client disconnects while its release is queued behind a slow command. When the gateway reaches the release, the release is
+// too old to be executed safely.
+func TestLockRelease_IsDroppedIfStaleAfterDisconnect(t *testing.T) {
 	f := newFleet(t)
 	s := f.gateway()
 	l, other := s.dial(), s.client()
@@ -110,28 +112,28 @@ func TestAbandonedReleaseIsNotExecuted(t *testing.T) {
 		node.Delay(400*time.Millisecond, 0)
 	}
 	l.send("LOCK.ACQUIRE slow one 60000\r\n")
-	eventually(t, "the nodes are asked", func() bool { return s.locker.Stats().Nodes[0].Asked > 0 })
+	testkit.Eventually(t, "the nodes are asked", func() bool { return s.locker.Stats().Nodes[0].Asked > 0 })
 	l.send("LOCK.RELEASE job one\r\n")
 	_ = l.Close()
-	eventually(t, "the gateway is done with the client", func() bool {
+	testkit.Eventually(t, "the gateway is done with the client", func() bool {
 		return strings.Contains(do(other, "INFO clients"), "connected_clients:1\r")
 	})
 	want(t, other, "LOCK.ACQUIRE job two 60000", "0")
 }
 
-// Owner names may be any bytes. Names that do not fit into a label are still distinguished.
-func TestOwnerNamesOfAnyBytes(t *testing.T) {
+// Owner names may be any bytes. Names that cannot be stored in a holder label must still be told apart.
+func TestLock_AcceptsAnyBytesAsOwner(t *testing.T) {
 	f := newFleet(t)
 	owners := []string{
 		"plain", "with space", "gw:plain", "sha256:plain", "\x00\xff\r\n", "\xfe", strings.Repeat("x", 200),
 		strings.Repeat("x", 60<<10), "snowman ☃", "sha256:" + strings.Repeat("0", 64),
 	}
 	a, b := f.gateway().client(), f.gateway().client()
-	try := func(c *redis.Client, args ...any) string { return answer(c.Do(t.Context(), args...).Result()) }
+	try := func(c *redis.Client, args ...any) string { return replyText(c.Do(t.Context(), args...).Result()) }
 	for i, owner := range owners {
 		name := fmt.Sprintf("job-%d", i)
 		if got := try(a, "LOCK.ACQUIRE", name, owner, 60000); got != "1" {
-			t.Errorf("%.20q: %s", owner, got)
+			t.Errorf("LOCK.ACQUIRE by %.20q: got %s, want 1", owner, got)
 		}
 		for j, other := range owners {
 			want := "0"
@@ -145,18 +147,18 @@ func TestOwnerNamesOfAnyBytes(t *testing.T) {
 	}
 }
 
-// An owner whose name equals the holder label of a program cannot take over the program's lease.
-func TestClientsCannotTakeLeasesOfPrograms(t *testing.T) {
+// A client whose owner name equals the holder label of a Go program cannot take over that program's lease.
+func TestLock_ClientCannotTakeOverGoProgramsLease(t *testing.T) {
 	f := newFleet(t)
 	lease, err := f.locker().TryAcquire(t.Context(), "job", redlock.WithHolder("one"))
-	must(t, err)
+	testkit.Must(t, err)
 	c := f.gateway().client()
 	want(t, c, "LOCK.ACQUIRE job one 1000", "0")
 	want(t, c, "LOCK.EXTEND job one 1000", "0")
 	want(t, c, "LOCK.RELEASE job one", "0")
-	must(t, lease.Extend(t.Context()))
+	testkit.Must(t, lease.Extend(t.Context()))
 	if got := do(c, "LOCK.STATUS job"); !strings.Contains(got, "holder:one") || !strings.Contains(got, "owner:<nil>") {
-		t.Errorf("LOCK.STATUS: %s", got)
+		t.Errorf("LOCK.STATUS = %s, want holder one and no owner", got)
 	}
 }
 
@@ -172,14 +174,14 @@ func race(n int, f func(i int) string) []string {
 }
 
 // If one owner acquires a lock concurrently through two gateways, no command reports that another owner has it.
-func TestProveOneOwnerAcquiresConcurrently(t *testing.T) {
+func TestProveLockAcquire_ConcurrentCallsBySameOwnerAreNotDenied(t *testing.T) {
 	const clients, rounds = 20, 50
 	f := newFleet(t)
 	a, b := f.gateway(), f.gateway()
 	outcomes := race(clients, func(i int) string {
 		c, won := []*testGateway{a, b}[i%2].client(), 0
 		for round := range rounds {
-			got := doUntilVoted(c, fmt.Sprintf("LOCK.ACQUIRE job-%d one 60000", round))
+			got := doWithRetry(c, fmt.Sprintf("LOCK.ACQUIRE job-%d one 60000", round))
 			if got != "1" && !strings.HasPrefix(got, "TRYAGAIN ") {
 				return fmt.Sprintf("round %d: %s", round, got)
 			}
@@ -199,7 +201,7 @@ func TestProveOneOwnerAcquiresConcurrently(t *testing.T) {
 }
 
 // A client that disconnects while it waits does not acquire the lock.
-func TestDisconnectEndsWaiting(t *testing.T) {
+func TestLockAcquire_StopsWaitingOnDisconnect(t *testing.T) {
 	for name, behind := range map[string]int{"nothing else sent": 0, "more sent than is read ahead": 20_000} {
 		t.Run(name, func(t *testing.T) {
 			s := newFleet(t).gateway()
@@ -207,18 +209,18 @@ func TestDisconnectEndsWaiting(t *testing.T) {
 			want(t, holder, "LOCK.ACQUIRE job one 60000", "1")
 			l := s.dial()
 			l.send("LOCK.ACQUIRE job two 60000 WAIT 60000\r\n" + strings.Repeat("PING\r\n", behind))
-			eventually(t, "it waits", func() bool { return s.Stats().Blocked == 1 })
+			testkit.Eventually(t, "the command is blocked", func() bool { return s.Stats().Blocked == 1 })
 			_ = l.Close()
-			eventually(t, "it no longer waits", func() bool { return s.Stats().Blocked == 0 })
+			testkit.Eventually(t, "the command is no longer blocked", func() bool { return s.Stats().Blocked == 0 })
 			want(t, holder, "LOCK.RELEASE job one", "1")
 			want(t, holder, "LOCK.ACQUIRE job three 60000", "1")
 		})
 	}
 }
 
-// Something between the client and the gateway may reset a connection, such as a load balancer that restarts. The client
-// does not hear of it, and goes on working. Only the end of the stream shows that a client has gone.
-func TestOnlyTheEndOfTheStreamReleasesATiedLease(t *testing.T) {
+// A lease acquired with RENEW is released when the client closes its connection, but not when the connection is reset. A reset
+// may come from a proxy, such as a restarting load balancer, while the client is unaware and keeps working.
+func TestRenew_ReleasesOnCloseButNotOnConnectionReset(t *testing.T) {
 	t.Parallel()
 	const wait = "LOCK.ACQUIRE other two 60000 WAIT 60000\r\n"
 	tests := map[string]string{
@@ -236,27 +238,27 @@ func TestOnlyTheEndOfTheStreamReleasesATiedLease(t *testing.T) {
 				l := s.holder("60000")
 				l.send(during)
 				if strings.HasPrefix(during, wait) {
-					eventually(t, "it waits", func() bool { return s.Stats().Blocked == 1 })
+					testkit.Eventually(t, "the command is blocked", func() bool { return s.Stats().Blocked == 1 })
 				}
 				if reset {
-					if err := l.Conn.(*net.TCPConn).SetLinger(0); err != nil { // then Close resets the connection
+					if err := l.Conn.(*net.TCPConn).SetLinger(0); err != nil { // makes Close send a TCP reset
 						t.Fatal(err)
 					}
 				}
 				_ = l.Close()
-				eventually(t, "the gateway is done with the client", func() bool { return s.Stats().Connections == 1 })
+				testkit.Eventually(t, "the gateway is done with the client", func() bool { return s.Stats().Connections == 1 })
 				if reset {
 					want(t, other, "LOCK.ACQUIRE job two 60000", "0")
 					return
 				}
-				eventually(t, "the lock is free", func() bool { return do(other, "LOCK.ACQUIRE job two 60000") == "1" })
+				testkit.Eventually(t, "the lock is free", func() bool { return do(other, "LOCK.ACQUIRE job two 60000") == "1" })
 			})
 		}
 	}
 }
 
 // Clients send a whole transaction at once and read the replies later, so each command in it must be rejected.
-func TestTransactionsAreRejected(t *testing.T) {
+func TestMulti_RejectsEveryCommandInTransaction(t *testing.T) {
 	s := newFleet(t).gateway()
 	c := s.client()
 	_, err := c.TxPipelined(t.Context(), func(p redis.Pipeliner) error {
@@ -265,7 +267,7 @@ func TestTransactionsAreRejected(t *testing.T) {
 		return nil
 	})
 	if err == nil || !strings.Contains(err.Error(), "transactions are not supported") {
-		t.Errorf("the transaction: %v", err)
+		t.Errorf("TxPipelined() = %v, want an error that transactions are not supported", err)
 	}
 	want(t, c, "LOCK.ACQUIRE job two 60000", "1")
 	want(t, c, "XLEN stream", "0")
@@ -289,20 +291,20 @@ func TestTransactionsAreRejected(t *testing.T) {
 }
 
 // A gateway that shuts down does not release the leases of connected clients, which may still be working.
-func TestShutdownKeepsTiedLeases(t *testing.T) {
+func TestShutdown_DoesNotReleaseRenewedLeases(t *testing.T) {
 	f := newFleet(t)
 	s := f.gateway()
 	l := s.holder("60000")
-	must(t, s.Shutdown(t.Context()))
+	testkit.Must(t, s.Shutdown(t.Context()))
 	if got := l.read(); got != "closed" {
-		t.Errorf("the connection reads %q", got)
+		t.Errorf("the holder read %q, want closed", got)
 	}
 	c := f.gateway().client()
 	want(t, c, "LOCK.ACQUIRE job two 1000", "0")
 	want(t, c, "LOCK.ACQUIRE job one 1000", "1")
 }
 
-func TestNoQuorumReply(t *testing.T) {
+func TestLockCommands_ReturnNoQuorumWithoutMajority(t *testing.T) {
 	f := newFleet(t)
 	c := f.gateway().client()
 	want(t, c, "LOCK.ACQUIRE job one 60000", "1")
@@ -314,14 +316,14 @@ func TestNoQuorumReply(t *testing.T) {
 		"LOCK.EXTEND job one 1000", "LOCK.EXTEND job two 1000", "LOCK.RELEASE job two", "LOCK.STATUS job",
 	} {
 		if got := do(c, command); !strings.HasPrefix(got, "NOQUORUM ") {
-			t.Errorf("%s: %s", command, got)
+			t.Errorf("%s: got %s, want NOQUORUM", command, got)
 		}
 	}
 }
 
-// While nodes are in quarantine, owners can extend their leases, but nobody can acquire a lock. The error says for how
-// long.
-func TestQuarantineReply(t *testing.T) {
+// While a majority of the nodes is in quarantine, owners can extend their leases, but nobody can acquire a lock. The error
+// says how long the quarantine lasts.
+func TestQuarantine_RefusesAcquireButAllowsExtend(t *testing.T) {
 	f := newFleet(t)
 	s := f.gateway()
 	c := s.client()
@@ -331,53 +333,53 @@ func TestQuarantineReply(t *testing.T) {
 	}
 	want(t, c, "LOCK.ACQUIRE other one 1000", "1")
 	if code, text := s.page("/readyz"); code != http.StatusOK {
-		t.Errorf("not ready although a majority votes: %s", text)
+		t.Errorf("/readyz = %s, want ready while a majority is out of quarantine", text)
 	}
 	f.nodes[2].NewRun()
 	quarantined := regexp.MustCompile(`^TRYAGAIN too many lock nodes are in quarantine after a start, restart or failover: try again in ([0-9]+m)?[0-9.]+s$`)
 	for _, command := range []string{"LOCK.ACQUIRE new one 1000", "LOCK.ACQUIRE new one 1000 WAIT 100"} {
 		if got := do(c, command); !quarantined.MatchString(got) {
-			t.Errorf("%s: %s", command, got)
+			t.Errorf("%s: got %s, want TRYAGAIN with the remaining quarantine", command, got)
 		}
 	}
 	want(t, c, "LOCK.EXTEND job one 60000", "1")
 	if code, text := s.page("/readyz"); code != http.StatusServiceUnavailable || !strings.HasPrefix(text, "TRYAGAIN ") {
-		t.Errorf("/readyz: %d %s", code, text)
+		t.Errorf("/readyz = %d %s, want 503 with TRYAGAIN", code, text)
 	}
 }
 
-// The cache and tasks need no PING, so the data server is ready without the permission for it.
-func TestReadyWithoutPing(t *testing.T) {
+// The cache and task commands do not use PING, so Ready must succeed even if the data server denies that command.
+func TestReady_DoesNotNeedPingPermission(t *testing.T) {
 	f := newFleet(t)
 	s := f.gateway()
 	for _, rule := range []string{"+ping", "-ping"} {
-		must(t, f.dataClient().Do(t.Context(), "ACL", "SETUSER", "default", rule).Err())
+		testkit.Must(t, f.dataClient().Do(t.Context(), "ACL", "SETUSER", "default", rule).Err())
 		if err := s.Ready(t.Context()); err != nil {
-			t.Errorf("with %s it is not ready: %v", rule, err)
+			t.Errorf("with ACL rule %s: Ready() = %v, want nil", rule, err)
 		}
 	}
 }
 
-func TestShutdownExecutesWhatHasArrived(t *testing.T) {
+func TestShutdown_AnswersCommandsAlreadyReceived(t *testing.T) {
 	s := newFleet(t).gateway()
 	want(t, s.client(), "LOCK.ACQUIRE job one 60000", "1")
 	l, consumer, idle := s.dial(), s.dial(), s.dial()
 	l.send("LOCK.ACQUIRE job two 60000 WAIT 60000\r\nPING\r\n")
 	consumer.send("TASK.CONSUME group me stream 1 60000\r\nPING\r\n")
 	idle.want("PING", "+PONG")
-	eventually(t, "both wait", func() bool { return s.Stats().Blocked == 2 })
+	testkit.Eventually(t, "both commands are blocked", func() bool { return s.Stats().Blocked == 2 })
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	must(t, s.Shutdown(ctx))
+	testkit.Must(t, s.Shutdown(ctx))
 	for _, want := range []string{"-SHUTDOWN the gateway is shutting down: reconnect", "+PONG", "closed"} {
 		if one, other := l.read(), consumer.read(); one != want || other != want {
 			t.Errorf("got %q and %q, want %q", one, other, want)
 		}
 	}
 	if got := idle.read(); got != "closed" {
-		t.Errorf("an idle connection reads %q", got)
+		t.Errorf("the idle connection read %q, want closed", got)
 	}
 	if err := <-s.served; !errors.Is(err, gateway.ErrClosed) {
-		t.Errorf("Serve = %v", err)
+		t.Errorf("Serve() = %v, want ErrClosed", err)
 	}
 }

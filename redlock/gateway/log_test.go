@@ -5,18 +5,19 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice/noticetest"
 )
 
-// What the cache and the queue have to say is in the gateway's log, not in that of the whole process.
-func TestFaultsOfTheDataNodeAreInTheGatewaysLog(t *testing.T) {
+// Warnings from the cache and the task queue go to the gateway's logger, not to the process's default logger.
+func TestLogger_ReceivesDataServerWarnings(t *testing.T) {
 	f, everybody, own := newFleet(t), noticetest.Capture(t), new(noticetest.Log)
-	must(t, f.dataClient().ConfigSet(t.Context(), "maxmemory", "1").Err())
+	testkit.Must(t, f.dataClient().ConfigSet(t.Context(), "maxmemory", "1").Err())
 	c := f.gateway(gateway.WithLogger(slog.New(slog.NewJSONHandler(own, nil)))).client()
 	for _, command := range []string{"CACHE.LOCK user:1 1000 0", "TASK.PUBLISH tasks hello"} {
 		if reply := do(c, command); !strings.HasPrefix(reply, "UNAVAILABLE") && !strings.Contains(reply, "maxmemory") {
-			t.Errorf("%s: %q, want an error", command, reply)
+			t.Errorf("%s: got %q, want an error", command, reply)
 		}
 	}
 	if text := own.String(); !strings.Contains(text, `"msg":"stampede: the cache's Redis server is unavailable`) {
@@ -27,8 +28,8 @@ func TestFaultsOfTheDataNodeAreInTheGatewaysLog(t *testing.T) {
 	}
 }
 
-// Whoever has configured a load balancer wrongly learns it from the log: its clients only see that the connection ends.
-func TestProveTheLogNamesAPROXYHeader(t *testing.T) {
+// If a load balancer sends a PROXY header, its clients only see a closed connection, so the log must tell the operator why.
+func TestProveLogger_ReportsPROXYHeader(t *testing.T) {
 	own := new(noticetest.Log)
 	log := gateway.WithLogger(slog.New(slog.NewJSONHandler(own, nil)))
 	f := newFleet(t)
@@ -38,7 +39,7 @@ func TestProveTheLogNamesAPROXYHeader(t *testing.T) {
 		for _, header := range []string{"PROXY TCP4 10.0.0.1 10.0.0.2 5000 6380\r\n", "\r\n\r\n\x00\r\nQUIT\n\x21\x11\x00\x00"} {
 			s.dial().send(header)
 			wanted++
-			eventually(t, "the log has it", func() bool { return strings.Count(own.String(), "remove send-proxy") == wanted })
+			testkit.Eventually(t, "the header is logged", func() bool { return strings.Count(own.String(), "remove send-proxy") == wanted })
 		}
 	}
 }
@@ -51,8 +52,8 @@ func (unblocked blockedWriter) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// The end of its connection is how a client with RENEW learns that it has lost the lock.
-func TestABlockedLoggerDoesNotHideTheLossOfALock(t *testing.T) {
+// A client that uses RENEW learns that it has lost the lock when its connection closes. A blocked logger must not delay that.
+func TestRenew_BlockedLoggerDoesNotDelayDisconnect(t *testing.T) {
 	unblock := make(chan struct{})
 	defer close(unblock)
 	s := newFleet(t).gateway(gateway.WithLogger(slog.New(slog.NewTextHandler(blockedWriter(unblock), nil))))

@@ -18,6 +18,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 	"github.com/quorumlock/quorumlock/redlock/stampede"
@@ -29,7 +30,7 @@ import (
 
 const loginPassword = "s3cret"
 
-// A loginServer is a server that admits nobody without a login.
+// A loginServer is a Redis server that requires authentication.
 type loginServer struct {
 	*quorumtest.SecureServer
 	socket string
@@ -46,7 +47,7 @@ func newLoginServer(t *testing.T) *loginServer {
 	setup := redis.NewClient(&redis.Options{Addr: s.Addr()})
 	defer setup.Close()
 	for _, user := range []string{"first", "second", "default"} {
-		must(t, setup.Do(t.Context(), quorumtest.SetUser(user, "on", ">"+loginPassword, "~*", "&*", "+@all")...).Err())
+		testkit.Must(t, setup.Do(t.Context(), quorumtest.SetUser(user, "on", ">"+loginPassword, "~*", "&*", "+@all")...).Err())
 	}
 	return s
 }
@@ -78,7 +79,7 @@ func (r *rotatingTokens) rotate() {
 	}
 }
 
-// contextTokens works only through the extension of the provider's interface that takes a context.
+// contextTokens is a streaming credentials provider that supports only SubscribeWithContext, not Subscribe.
 type contextTokens struct{ tokens *rotatingTokens }
 
 func (contextTokens) Subscribe(auth.CredentialsListener) (auth.Credentials, auth.UnsubscribeFunc, error) {
@@ -89,7 +90,7 @@ func (c contextTokens) SubscribeWithContext(_ context.Context, l auth.Credential
 	return c.tokens.Subscribe(l)
 }
 
-// A tunnel reaches a server whatever the address is. It is a Dialer, and a hook that replaces the client's Dialer.
+// A tunnel connects to one fixed server, ignoring the requested address. It can be used as a Dialer or as a DialHook.
 type tunnel struct {
 	to    string
 	delay time.Duration
@@ -109,10 +110,12 @@ func (tunnel) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessP
 	return next
 }
 
-// A loginMethod changes options that have only the server's plain address.
+// A loginMethod is one way to connect and authenticate. Its set function adds that to options that contain only the server's
+// non-TLS address.
 type loginMethod struct {
 	set func(s *loginServer, o *redis.Options)
-	// rotates is true if the credentials can change. pushes is true if the provider then tells open connections.
+	// rotates is true if the credentials can change. pushes is true if the provider also sends new credentials to open
+	// connections.
 	rotates, pushes bool
 	// dialHook is true if only a hook of the data client can dial. A Locker takes options, which have no hooks.
 	dialHook bool
@@ -154,17 +157,17 @@ func loginMethods() map[string]loginMethod {
 	}
 }
 
-// A loginEnv is a program that uses one login method for a server, which is its lock node and its data server.
+// A loginEnv is a client application that uses one login method. A single server is both its lock node and its data server.
 type loginEnv struct {
 	*loginServer
 	t       *testing.T
-	options *redis.Options // of an existing client
+	options *redis.Options // taken from an existing client
 	data    *redis.Client
 }
 
 func (e *loginEnv) locker() *redlock.Locker {
 	l, err := redlock.New([]*redis.Options{e.options}, redlock.WithGuard(redlock.GuardOff))
-	must(e.t, err)
+	testkit.Must(e.t, err)
 	e.t.Cleanup(func() { _ = l.Close() })
 	return l
 }
@@ -207,7 +210,7 @@ func connectionTypes() map[string]connectionType {
 		}},
 		"lock subscription": {listed: "flags=P", open: func(e *loginEnv) func() bool {
 			l := e.locker()
-			must(e.t, e.data.Set(e.t.Context(), "job", "somebody", time.Hour).Err())
+			testkit.Must(e.t, e.data.Set(e.t.Context(), "job", "somebody", time.Hour).Err())
 			e.background(func(ctx context.Context) { _, _ = l.Acquire(ctx, "job") })
 			return func() bool { return len(e.admin.PubSubChannels(e.t.Context(), "redlock:*").Val()) > 0 }
 		}},
@@ -230,14 +233,14 @@ func openQueueReader(e *loginEnv) func() bool {
 		done <- task.ID
 		return nil
 	}, taskqueue.WithHooks(taskqueue.Hooks{Error: func(taskqueue.ErrorEvent) {}}))
-	must(e.t, err)
+	testkit.Must(e.t, err)
 	producer, err := taskqueue.NewProducer[string](e.data, "mail")
-	must(e.t, err)
+	testkit.Must(e.t, err)
 	e.background(func(ctx context.Context) { _ = consumer.Run(ctx) })
 	var last string
 	return func() bool {
 		if last == "" && len(e.connections("flags=b")) > 0 {
-			published, _ := producer.Publish(e.t.Context(), "hello") // tried again if it fails
+			published, _ := producer.Publish(e.t.Context(), "hello") // on failure, the next poll publishes again
 			last = published.ID
 		}
 		if len(done) == 0 || <-done != last {
@@ -254,7 +257,7 @@ func openCacheSubscription(e *loginEnv) func() bool {
 	newCache := func() *stampede.Cache[string] {
 		c, err := stampede.New[string](e.data, locks.locker(), stampede.WithLoadTimeout(time.Hour),
 			stampede.WithHooks(stampede.Hooks{Error: func(stampede.ErrorEvent) {}}))
-		must(e.t, err)
+		testkit.Must(e.t, err)
 		e.t.Cleanup(func() { _ = c.Close() })
 		return c
 	}
@@ -267,38 +270,38 @@ func openCacheSubscription(e *loginEnv) func() bool {
 
 func openGateway(e *loginEnv) func() bool {
 	g, err := gateway.New(e.locker(), e.data)
-	must(e.t, err)
+	testkit.Must(e.t, err)
 	listener, err := new(net.ListenConfig).Listen(e.t.Context(), "tcp", "127.0.0.1:0")
-	must(e.t, err)
+	testkit.Must(e.t, err)
 	e.background(func(context.Context) { _ = g.Serve(listener) })
 	c := redis.NewClient(&redis.Options{Addr: listener.Addr().String()})
 	e.t.Cleanup(func() { _, _ = c.Close(), g.Close() })
 	return func() bool {
-		do(c, "TASK.CONSUME workers one tasks 1 10") // waits on a connection of its own
+		do(c, "TASK.CONSUME workers one tasks 1 10") // a blocking read uses a dedicated connection
 		do(c, "TASK.PUBLISH tasks hello")
 		return do(c, "LOCK.ACQUIRE job one 5000") == "1" && strings.Contains(do(c, "TASK.CONSUME workers one tasks 1 10"), "hello")
 	}
 }
 
-func TestProveEveryConnectionWithEveryLogin(t *testing.T) {
+func TestProveLogin_EveryMethodWorksForEveryConnectionType(t *testing.T) {
 	for login, method := range loginMethods() {
 		for kind, connection := range connectionTypes() {
 			t.Run(fmt.Sprintf("%s/%s", login, kind), func(t *testing.T) {
 				t.Parallel()
 				e := newLoginEnv(t, method)
 				works := connection.open(e)
-				eventually(t, "it works", works)
+				testkit.Eventually(t, "the connection works", works)
 				if !method.rotates {
 					return
 				}
 				e.tokens.rotate()
 				if method.pushes && connection.listed != "" {
-					eventually(t, "the open connection has the new login", func() bool {
+					testkit.Eventually(t, "the open connection has the new login", func() bool {
 						return works() && len(e.connections(connection.listed, "user=second")) > 0
 					})
 				}
-				must(t, e.admin.Do(t.Context(), "ACL", "DELUSER", "first").Err()) // also closes the user's connections
-				eventually(t, "it works without the old user", works)
+				testkit.Must(t, e.admin.Do(t.Context(), "ACL", "DELUSER", "first").Err()) // also closes the user's connections
+				testkit.Eventually(t, "the connection works without the old user", works)
 			})
 		}
 	}
@@ -316,6 +319,6 @@ func newLoginEnv(t *testing.T, method loginMethod) *loginEnv {
 		e.data.AddHook(tunnel{to: e.Addr()})
 	}
 	t.Cleanup(func() { _, _ = plain.Close(), e.data.Close() })
-	must(t, e.data.Ping(t.Context()).Err())
+	testkit.Must(t, e.data.Ping(t.Context()).Err())
 	return e
 }

@@ -22,20 +22,21 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 )
 
 func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(m)) }
 
-// A fleet is lock nodes in memory and a data server, which several gateways can share.
+// A fleet is a set of in-memory lock nodes and a data server, which several gateways can share.
 type fleet struct {
 	testing.TB
 	clock    clock.Clock
 	nodes    []*memnode.Node
 	data     string // address of the data server
-	protocol int    // version that the gateways speak with it
-	inMemory bool   // clients reach the gateways without the network
+	protocol int    // RESP version that the gateways use with the data server
+	inMemory bool   // clients connect through net.Pipe instead of TCP
 }
 
 func newFleet(t testing.TB) *fleet {
@@ -50,11 +51,11 @@ func (f *fleet) withNodes() *fleet {
 	return f
 }
 
-// inVirtualTime runs a test whose data server does not answer, and whose clients use [testGateway.dial].
+// inVirtualTime runs test under synctest. The fleet has no data server, and clients must connect with [testGateway.dial].
 func inVirtualTime(t *testing.T, test func(t *testing.T, f *fleet)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		const nowhere = "127.0.0.1:0" // a name would be looked up, outside of the virtual time
+		const nowhere = "127.0.0.1:0" // an IP address, because a DNS lookup would run outside virtual time
 		test(t, (&fleet{TB: t, clock: clock.Process(), data: nowhere, inMemory: true}).withNodes())
 	})
 }
@@ -76,7 +77,7 @@ func (f *fleet) locker(opts ...redlock.Option) *redlock.Locker {
 		nodes[i] = node.Connect()
 	}
 	l, err := redlock.NewWithNodes(nodes, append([]redlock.Option{redlock.WithMaxTTL(10 * time.Minute), redlock.WithClock(f.clock)}, opts...)...)
-	must(f, err)
+	testkit.Must(f, err)
 	f.Cleanup(func() { _ = l.Close() })
 	return l
 }
@@ -93,7 +94,7 @@ type testGateway struct {
 	*fleet
 	*gateway.Gateway
 	addr   string
-	pipes  *pipeListener // instead of addr, if the fleet is in memory
+	pipes  *pipeListener // replaces addr if the fleet is in memory
 	locker *redlock.Locker
 	served chan error
 }
@@ -138,7 +139,7 @@ func (f *fleet) gateway(opts ...gateway.Option) *testGateway {
 	return f.serve(f.locker(), opts...)
 }
 
-// serve starts a gateway with a Locker.
+// serve starts a gateway that uses the given Locker.
 func (f *fleet) serve(l *redlock.Locker, opts ...gateway.Option) *testGateway {
 	f.Helper()
 	s := &testGateway{fleet: f, locker: l, served: make(chan error, 1)}
@@ -153,7 +154,7 @@ func (f *fleet) serve(l *redlock.Locker, opts ...gateway.Option) *testGateway {
 		return s
 	}
 	listener, err := new(net.ListenConfig).Listen(f.Context(), "tcp", "127.0.0.1:0")
-	must(f, err)
+	testkit.Must(f, err)
 	s.addr = listener.Addr().String()
 	go func() { s.served <- s.Serve(listener) }()
 	return s
@@ -172,22 +173,21 @@ func do(c *redis.Client, command string) string {
 	for word := range strings.FieldsSeq(command) {
 		args = append(args, word)
 	}
-	return answer(c.Do(context.Background(), args...).Result())
+	return replyText(c.Do(context.Background(), args...).Result())
 }
 
-// doUntilVoted sends a command until the gateway and enough nodes are in time, which on a busy machine can take several
-// tries.
-func doUntilVoted(c *redis.Client, command string) string {
+// doWithRetry sends a command, and retries it while the gateway or the nodes time out, as they can on a busy machine.
+func doWithRetry(c *redis.Client, command string) string {
 	got := do(c, command)
-	for try := 0; try < 100 && tooLate.MatchString(got); try++ {
+	for try := 0; try < 100 && timeoutReply.MatchString(got); try++ {
 		got = do(c, command)
 	}
 	return got
 }
 
-var tooLate = regexp.MustCompile("^NOQUORUM |^TRYAGAIN (finding the lock took|the command was delayed for) too long")
+var timeoutReply = regexp.MustCompile("^NOQUORUM |^TRYAGAIN (finding the lock took|the command was delayed for) too long")
 
-func answer(reply any, err error) string {
+func replyText(reply any, err error) string {
 	switch {
 	case errors.Is(err, redis.Nil):
 		return "nil"
@@ -200,34 +200,20 @@ func answer(reply any, err error) string {
 // want checks the reply to a command.
 func want(t *testing.T, c *redis.Client, command, answer string) {
 	t.Helper()
-	if got := doUntilVoted(c, command); got != answer {
-		t.Errorf("%s: %q, want %q", command, got, answer)
+	if got := doWithRetry(c, command); got != answer {
+		t.Errorf("%s: got %q, want %q", command, got, answer)
 	}
 }
 
-// awaitIdle waits until that many tasks of a group have been idle for a millisecond, so that TASK.RECLAIM may take them.
+// awaitIdle waits until the given number of a group's tasks have been idle for 1 ms, so that TASK.RECLAIM can claim them.
 func awaitIdle(t *testing.T, c *redis.Client, stream, group string, tasks int) {
 	t.Helper()
-	eventually(t, "tasks are idle", func() bool {
+	testkit.Eventually(t, "tasks are idle", func() bool {
 		idle, err := c.XPendingExt(t.Context(), &redis.XPendingExtArgs{
 			Stream: stream, Group: group, Idle: time.Millisecond, Start: "-", End: "+", Count: int64(tasks),
 		}).Result()
 		return err == nil && len(idle) == tasks
 	})
-}
-
-// eventually waits until a condition holds.
-func eventually(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(20 * time.Second)
-	for range time.Tick(2 * time.Millisecond) {
-		if holds() {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("not in time: %s", what)
-		}
-	}
 }
 
 // A rawConn is a connection without a client library.
@@ -243,7 +229,7 @@ func (s *testGateway) connect() net.Conn {
 		return s.pipes.dial()
 	}
 	nc, err := new(net.Dialer).DialContext(s.Context(), "tcp", s.addr)
-	must(s, err)
+	testkit.Must(s, err)
 	return nc
 }
 
@@ -263,12 +249,12 @@ func (l *rawConn) send(text string) {
 	}
 }
 
-// want checks the reply to a command, as it was sent.
+// want sends an inline command and checks the first line of the raw reply.
 func (l *rawConn) want(command, reply string) {
 	l.Helper()
 	l.send(command + "\r\n")
 	if got := l.read(); got != reply {
-		l.Errorf("%s: %q, want %q", command, got, reply)
+		l.Errorf("%s: got %q, want %q", command, got, reply)
 	}
 }
 
@@ -292,31 +278,24 @@ func (s *testGateway) login(user string) *rawConn {
 	return l
 }
 
-// page returns the status and the text of a page for the operators.
+// page returns the status code and body of an HTTP endpoint, such as /metrics.
 func (s *testGateway) page(path string) (code int, text string) {
 	page := httptest.NewRecorder()
 	s.Handler().ServeHTTP(page, httptest.NewRequest(http.MethodGet, path, http.NoBody))
 	return page.Code, page.Body.String()
 }
 
-// A step is a command of a client, and the reply to it.
+// A step is a client, the command that it sends, and the expected reply.
 type step struct {
 	at            *redis.Client
 	command, want string
 }
 
-func follow(t *testing.T, steps []step) {
+func runSteps(t *testing.T, steps []step) {
 	t.Helper()
 	for i, step := range steps {
-		if got := doUntilVoted(step.at, step.command); got != step.want {
-			t.Errorf("step %d: %s: %q, want %q", i+1, step.command, got, step.want)
+		if got := doWithRetry(step.at, step.command); got != step.want {
+			t.Errorf("step %d: %s: got %q, want %q", i+1, step.command, got, step.want)
 		}
-	}
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

@@ -8,19 +8,19 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 )
 
-func TestOptionsThatBreakARule(t *testing.T) {
+func TestNew_RejectsInvalidOptions(t *testing.T) {
 	f := newFleet(t)
 	locker, data := f.locker(), f.dataClient()
 	tests := map[string]struct {
 		opt  gateway.Option
 		rule string
 	}{
-		"no connection allowed":    {gateway.WithMaxConnections(0), "0 connections: allow at least 1"},
-		"no wait allowed":          {gateway.WithMaxWait(0), "the maximum wait 0s is under 1ms"},
-		"a tiny argument":          {gateway.WithMaxArgument(1), "arguments of 1 bytes: the limit is from 1024"},
-		"no logger":                {gateway.WithLogger(nil), "the logger is nil"},
-		"users that were not read": {gateway.WithUsers(nil), "WithUsers has nil users"}, // or nobody would have to log in
-		"TLS without settings":     {gateway.WithTLS(nil), "WithTLS has a nil config"},
+		"no connection allowed": {gateway.WithMaxConnections(0), "0 connections: allow at least 1"},
+		"no wait allowed":       {gateway.WithMaxWait(0), "the maximum wait 0s is under 1ms"},
+		"a tiny argument":       {gateway.WithMaxArgument(1), "arguments of 1 bytes: the limit is from 1024"},
+		"no logger":             {gateway.WithLogger(nil), "the logger is nil"},
+		"nil users":             {gateway.WithUsers(nil), "WithUsers has nil users"}, // accepting nil would silently disable authentication
+		"nil TLS config":        {gateway.WithTLS(nil), "WithTLS has a nil config"},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -10,10 +10,11 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 )
 
-// fill makes a stream with entries of the given size.
+// fill creates a stream with entries of the given size.
 func (f *fleet) fill(stream string, entries, size int) {
 	f.Helper()
 	pipe := f.dataClient().Pipeline()
@@ -25,13 +26,13 @@ func (f *fleet) fill(stream string, entries, size int) {
 	}
 }
 
-// A long reply is the same as that of the data server, however little memory there is for it.
-func TestProveLongRepliesArrive(t *testing.T) {
+// A forwarded reply must equal the data server's reply byte for byte, even if the gateway has no memory to buffer it.
+func TestProveForwardedReply_MatchesDataServerAtAnyMemoryLimit(t *testing.T) {
 	f := newFleet(t)
 	f.fill("long", 60, 100_000)
 	f.fill("many", 5_000, 1)
-	must(t, f.dataClient().XAdd(t.Context(), &redis.XAddArgs{Stream: "odd", Values: []string{"", "-ERR\r\n$-1\r\n"}}).Err())
-	must(t, f.dataClient().XGroupCreate(t.Context(), "odd", "group", "0").Err())
+	testkit.Must(t, f.dataClient().XAdd(t.Context(), &redis.XAddArgs{Stream: "odd", Values: []string{"", "-ERR\r\n$-1\r\n"}}).Err())
+	testkit.Must(t, f.dataClient().XGroupCreate(t.Context(), "odd", "group", "0").Err())
 	patient := gateway.WithDataTimeout(time.Minute)
 	gateways := map[string]*testGateway{"all of it fits": f.gateway(patient), "nothing fits": f.gateway(patient, gateway.WithMaxReplies(0))}
 	direct := &testGateway{fleet: f, addr: f.data}
@@ -65,8 +66,8 @@ func TestProveLongRepliesArrive(t *testing.T) {
 	}
 }
 
-// Clients that do not read their long replies do not fill the memory, and others are served.
-func TestUnreadRepliesAreLimited(t *testing.T) {
+// Clients that do not read their large replies are cut off, so they cannot exhaust the memory or block other clients.
+func TestMaxReplies_CutsOffClientsThatDoNotRead(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	f.fill("long", 150, 100_000)
@@ -76,24 +77,24 @@ func TestUnreadRepliesAreLimited(t *testing.T) {
 		silent[i] = s.dial()
 		silent[i].send("XRANGE long - +\r\n")
 	}
-	eventually(t, "the gateway gives up on them", func() bool { return s.Stats().Commands == 4 })
+	testkit.Eventually(t, "the gateway abandons the unread replies", func() bool { return s.Stats().Commands == 4 })
 	for _, l := range silent {
 		_ = l.Conn.(*net.TCPConn).CloseWrite()
 		if n, _ := io.Copy(io.Discard, l.in); n >= 15_000_000 {
-			t.Errorf("a client that did not read in time gets all %d bytes", n)
+			t.Errorf("a client that did not read in time got all %d bytes, want a truncated reply", n)
 		}
 	}
 	other := s.client()
-	eventually(t, "others are served", func() bool { return do(other, "XLEN long") == "150" })
+	testkit.Eventually(t, "others are served", func() bool { return do(other, "XLEN long") == "150" })
 	reader := f.gateway(gateway.WithMaxReplies(1<<20), gateway.WithDataTimeout(time.Minute)).dial()
 	reader.send("XRANGE long - +\r\n")
 	if n, err := io.CopyN(io.Discard, reader.in, 15_000_000); err != nil {
-		t.Errorf("a client that reads gets %d bytes: %v", n, err)
+		t.Errorf("a client that reads got only %d bytes: %v", n, err)
 	}
 }
 
-// Clients of version 3 do not know the nulls of version 2.
-func TestNullsInLongReplies(t *testing.T) {
+// RESP3 clients do not understand RESP2 nulls, so the gateway converts the nulls in replies from a RESP2 data server.
+func TestForwardedReply_ConvertsNullsToRESP3(t *testing.T) {
 	l := newFleet(t).gateway().dial()
 	for _, step := range [][]string{
 		{"XGROUP CREATE stream group 0 MKSTREAM", "+OK"},
@@ -103,52 +104,53 @@ func TestNullsInLongReplies(t *testing.T) {
 		l.send(step[0] + "\r\n")
 		for _, want := range step[1:] {
 			if got := l.read(); got != want {
-				t.Fatalf("%s: %q, want %q", step[0], got, want)
+				t.Fatalf("%s: got %q, want %q", step[0], got, want)
 			}
 		}
 	}
 	l.send("ECHO next\r\nXPENDING stream group\r\n")
-	for l.read() != "next" { // the rest of the reply to HELLO
+	for l.read() != "next" { // skip the rest of the reply to HELLO
 		continue
 	}
 	for _, want := range []string{"*4", ":0", "_", "_", "_"} {
 		if got := l.read(); got != want {
-			t.Errorf("%q, want %q", got, want)
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }
 
-// Clients of version 2 get neither the maps nor the null of version 3, which a data server's client speaks by default.
-func TestMapsInLongReplies(t *testing.T) {
+// go-redis talks to the data server in RESP3 by default. RESP2 clients must not receive RESP3 maps or nulls.
+func TestForwardedReply_ConvertsMapsAndNullsToRESP2(t *testing.T) {
 	f := newFleet(t)
 	f.protocol = 3
 	l := f.gateway().dial()
 	for _, step := range [][]string{
 		{"XGROUP CREATE stream group 0 MKSTREAM", "+OK"},
 		{"XPENDING stream group", "*4", ":0", "$-1", "$-1", "$-1"},
-		{"XINFO GROUPS stream", "*1", "*", "$4", "name", "$5", "group"}, // how many fields there are depends on the server
+		{"XINFO GROUPS stream", "*1", "*", "$4", "name", "$5", "group"}, // the number of fields depends on the Redis version
 	} {
 		l.send(step[0] + "\r\n")
 		for _, want := range step[1:] {
 			if got := l.read(); !strings.HasPrefix(got, want) {
-				t.Fatalf("%s: %q, want %q", step[0], got, want)
+				t.Fatalf("%s: got %q, want %q", step[0], got, want)
 			}
 		}
 	}
 }
 
-// A large reply of any command counts towards the memory, so that a client that does not read it is disconnected soon.
-func TestAnyLargeReplyIsLimited(t *testing.T) {
+// The memory limit covers large replies of every command, not only forwarded ones. A client that does not read such a reply is
+// disconnected long before the write timeout.
+func TestMaxReplies_AppliesToEveryCommand(t *testing.T) {
 	t.Parallel()
 	s := newFleet(t).gateway(gateway.WithMaxArgument(64<<20), gateway.WithMaxReplies(1<<20),
 		gateway.WithWriteTimeout(time.Hour), gateway.WithDataTimeout(200*time.Millisecond))
 	silent := s.dial()
 	silent.send(bulk("ECHO", strings.Repeat("x", 16<<20)))
-	eventually(t, "the client that does not read is disconnected", func() bool { return s.Stats().Commands == 1 && s.Stats().Connections == 0 })
+	testkit.Eventually(t, "the client that does not read is disconnected", func() bool { return s.Stats().Commands == 1 && s.Stats().Connections == 0 })
 }
 
-// How many tasks a reply has depends on their size, but each of them arrives once.
-func TestLargeTasksComeInPortions(t *testing.T) {
+// TASK.CONSUME and TASK.RECLAIM return fewer tasks than requested if the tasks are large. No task appears twice in a reply.
+func TestTaskReplies_HoldFewerTasksWhenTasksAreLarge(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	f.fill("large", 20, 1_100_000)
@@ -166,7 +168,7 @@ func TestLargeTasksComeInPortions(t *testing.T) {
 				ids[id] = true
 			}
 			if n := strings.Count(got, "field"); n != want || len(ids) != want {
-				t.Errorf("%s: %d tasks of the %s ones with %d IDs, want %d", command, n, stream, len(ids), want)
+				t.Errorf("%s: got %d tasks from stream %s with %d distinct IDs, want %d", command, n, stream, len(ids), want)
 			}
 		}
 	}

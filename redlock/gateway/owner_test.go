@@ -16,17 +16,18 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 )
 
-// These tests are about owners that use several gateways, one after the other or at once, and about late commands.
+// These tests cover owners that use several gateways, in sequence or concurrently, and commands that are delayed.
 
-// A gate delays the answers of the nodes to one gateway while mu is locked.
+// A gate holds back the nodes' replies to one gateway while mu is locked.
 type gate struct {
 	mu      sync.RWMutex
-	waiting atomic.Int64 // delayed answers
-	asking  atomic.Int64 // calls of the nodes that are under way
+	waiting atomic.Int64 // number of replies that are held back
+	asking  atomic.Int64 // number of requests in flight
 }
 
 // shut locks mu until open is called, or the test has ended.
@@ -62,12 +63,12 @@ func (f *fleet) gatewayBehind(g *gate, opts ...gateway.Option) *testGateway {
 		nodes[i] = gated{node.Connect(), g}
 	}
 	l, err := redlock.NewWithNodes(nodes, redlock.WithMaxTTL(10*time.Minute), redlock.WithClock(f.clock))
-	must(f, err)
+	testkit.Must(f, err)
 	f.Cleanup(func() { _ = l.Close() })
 	return f.serve(l, opts...)
 }
 
-func TestConcurrentTokenQueriesKeepTheLock(t *testing.T) {
+func TestLockToken_ConcurrentQueriesKeepTheLock(t *testing.T) {
 	f := newFleet(t)
 	a, b := f.gateway(), f.gateway()
 	clients := []func(string) string{}
@@ -83,7 +84,7 @@ func TestConcurrentTokenQueriesKeepTheLock(t *testing.T) {
 		for _, ask := range clients {
 			all.Go(func() {
 				if token := ask("LOCK.TOKEN " + name + " one"); token == "nil" || token == "0" {
-					t.Errorf("the token is %s", token)
+					t.Errorf("LOCK.TOKEN = %s, want a token", token)
 				}
 			})
 		}
@@ -93,7 +94,7 @@ func TestConcurrentTokenQueriesKeepTheLock(t *testing.T) {
 	}
 }
 
-func TestExtendElsewhereKeepsRenewal(t *testing.T) {
+func TestRenew_ContinuesAfterExtendThroughAnotherGateway(t *testing.T) {
 	inVirtualTime(t, func(_ *testing.T, f *fleet) {
 		a, b := f.gateway(), f.gateway()
 		a.holder("2000")
@@ -106,7 +107,7 @@ func TestExtendElsewhereKeepsRenewal(t *testing.T) {
 	})
 }
 
-func TestLostLeaseClosesItsConnection(t *testing.T) {
+func TestRenew_ClosesConnectionWhenLeaseIsLost(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		holder := f.gateway().dial()
 		holder.want("LOCK.ACQUIRE job one 2000 RENEW", ":1")
@@ -119,14 +120,14 @@ func TestLostLeaseClosesItsConnection(t *testing.T) {
 			node.Cut()
 		}
 		if got := holder.read(); got != "closed" {
-			t.Errorf("%q, want a closed connection", got)
+			t.Errorf("the holder read %q, want closed", got)
 		}
 	})
 }
 
 // A gateway stalls in the middle of an acquire. Its client gives up and acquires the lock through another gateway. The
 // first gateway must not take over that lease when it continues.
-func TestLateAcquireKeepsLaterLease(t *testing.T) {
+func TestLockAcquire_DelayedCommandDoesNotTakeOverNewerLease(t *testing.T) {
 	f := newFleet(t)
 	g := new(gate)
 	a, b := f.gatewayBehind(g), f.gateway()
@@ -136,24 +137,25 @@ func TestLateAcquireKeepsLaterLease(t *testing.T) {
 	late.read()
 	open := g.shut(t)
 	late.send("LOCK.ACQUIRE job one 60000 RENEW\r\n")
-	eventually(t, "it has asked the nodes", func() bool { return g.waiting.Load() >= int64(len(f.nodes)) })
+	testkit.Eventually(t, "the gateway has asked the nodes", func() bool { return g.waiting.Load() >= int64(len(f.nodes)) })
 	time.Sleep(300 * time.Millisecond) // longer than locks.MaxFindTime
 	_ = late.Close()
 	holder := b.client()
 	want(t, holder, "LOCK.ACQUIRE job one 60000 RENEW", "1")
 	open()
-	eventually(t, "the late client is gone", func() bool { return a.Stats().Connections == 0 })
+	testkit.Eventually(t, "the late client is gone", func() bool { return a.Stats().Connections == 0 })
 	want(t, b.client(), "LOCK.ACQUIRE job two 60000", "0")
 }
 
-// Closing a TLS connection sends data. That must not make the commands sent before look recent.
-func TestLateReleaseOverTLSKeepsLaterLease(t *testing.T) {
+// Closing a TLS connection sends a close_notify alert. That traffic must not make an earlier, delayed release look recent, or
+// the release would remove the owner's newer lease.
+func TestLockRelease_DelayedOverTLSDoesNotReleaseNewerLease(t *testing.T) {
 	f := newFleet(t)
 	g := new(gate)
 	a, b := f.gatewayBehind(g, gateway.WithTLS(certificate(t))), f.gateway()
 	want(t, b.client(), "LOCK.ACQUIRE job one 60000", "1")
 	nc, err := new(net.Dialer).DialContext(t.Context(), "tcp", a.addr)
-	must(t, err)
+	testkit.Must(t, err)
 	late := tls.Client(nc, &tls.Config{InsecureSkipVerify: true})
 	if _, err := late.Write([]byte("PING\r\n")); err != nil {
 		t.Fatal(err)
@@ -165,26 +167,26 @@ func TestLateReleaseOverTLSKeepsLaterLease(t *testing.T) {
 	if _, err := late.Write([]byte("LOCK.STATUS job\r\nLOCK.RELEASE job one\r\n")); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "it has asked the nodes", func() bool { return g.waiting.Load() >= int64(len(f.nodes)) })
+	testkit.Eventually(t, "the gateway has asked the nodes", func() bool { return g.waiting.Load() >= int64(len(f.nodes)) })
 	_ = late.Close()
 	want(t, b.client(), "LOCK.ACQUIRE job one 60000", "1")
 	open()
-	eventually(t, "the late client is gone", func() bool { return a.Stats().Connections == 0 })
+	testkit.Eventually(t, "the late client is gone", func() bool { return a.Stats().Connections == 0 })
 	want(t, b.client(), "LOCK.ACQUIRE job two 60000", "0")
 }
 
 func certificate(t *testing.T) *tls.Config {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	must(t, err)
+	testkit.Must(t, err)
 	about := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour)}
 	der, err := x509.CreateCertificate(rand.Reader, about, about, &key.PublicKey, key)
-	must(t, err)
+	testkit.Must(t, err)
 	return &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}, MinVersion: tls.VersionTLS12}
 }
 
-// A release through another gateway also removes the key from nodes whose grant was still under way.
-func TestReleaseElsewhereLeavesNoKeys(t *testing.T) {
+// A release through another gateway also removes the key from nodes whose grant was still in flight.
+func TestLockRelease_ThroughAnotherGatewayLeavesNoKeys(t *testing.T) {
 	f := newFleet(t)
 	a, b := f.gateway().client(), f.gateway().client()
 	for round := range 40 {
@@ -197,5 +199,5 @@ func TestReleaseElsewhereLeavesNoKeys(t *testing.T) {
 		do(b, "LOCK.TOKEN "+name+" one")
 		want(t, a, "LOCK.RELEASE "+name+" one", "1")
 	}
-	eventually(t, "no node keeps a lock", func() bool { return f.keys() == 0 })
+	testkit.Eventually(t, "no node keeps a lock", func() bool { return f.keys() == 0 })
 }

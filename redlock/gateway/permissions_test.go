@@ -11,31 +11,32 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 )
 
-// hashOfSecret returns the same hash each time.
+// hashOfSecret returns the bcrypt hash of secret. It is computed once, so that all users files have the same hash.
 var hashOfSecret = sync.OnceValues(func() ([]byte, error) { return bcrypt.GenerateFromPassword([]byte(secret), bcrypt.MinCost) })
 
-// usersFile returns the users of a file, in whose lines HASH stands for that of secret.
+// usersFile parses text as a users file, after replacing HASH with the hash of secret.
 func usersFile(t *testing.T, text string) *gateway.Users {
 	t.Helper()
 	hash, err := hashOfSecret()
-	must(t, err)
+	testkit.Must(t, err)
 	users, err := gateway.ParseUsers(strings.NewReader(strings.ReplaceAll(text, "HASH", string(hash))))
-	must(t, err)
+	testkit.Must(t, err)
 	return users
 }
 
-// as returns a client that is logged in.
+// as returns a client that logs in as user.
 func (s *testGateway) as(user string) *redis.Client {
 	client := redis.NewClient(&redis.Options{Addr: s.addr, PoolSize: 1, Username: user, Password: secret, MaxRetries: -1, Protocol: 2})
 	s.Cleanup(func() { _ = client.Close() })
 	return client
 }
 
-// named has an example of every command that is about names, each of which is written as <NAME>. A new command belongs
-// here, or into unnamed.
+// named has an example of every command that takes lock or key names, which are written as <a>, <b> and <c>. Every new command
+// must be added here or to unnamed.
 var named = []string{
 	"LOCK.ACQUIRE <a> one 60000", "LOCK.ACQUIRE <a> one 60000 WAIT 1 TOKEN RENEW", "LOCK.EXTEND <a> one 60000", "LOCK.RELEASE <a> one",
 	"LOCK.STATUS <a>", "LOCK.TOKEN <a> one",
@@ -48,11 +49,11 @@ var named = []string{
 	"EXISTS <a> <b> <c>", "TYPE <a>", "TTL <a>", "PTTL <a>", "EXPIRE <a> 100", "DEL <a> <b> <c>",
 }
 
-// unnamed are the other commands.
+// unnamed lists the commands that take no lock or key name.
 var unnamed = strings.Fields("auth client command discard echo exec hello info module multi ping quit reset select")
 
-// A user can use only the names that match a pattern, whatever the command and wherever the name stands in it.
-func TestPatternsOfNames(t *testing.T) {
+// A user may use only names that match one of the user's patterns, in every command and every argument position.
+func TestNamePatterns_ApplyToEveryNameArgument(t *testing.T) {
 	s := newFleet(t).gateway(gateway.WithUsers(usersFile(t, "jobs HASH * ~jobs:* ~other\nall HASH *\nsame HASH * ~*\n")))
 	limited, free, same := s.as("jobs"), s.as("all"), s.as("same")
 	refused := func(reply string) bool { return strings.HasPrefix(reply, "NOPERM ") }
@@ -61,7 +62,7 @@ func TestPatternsOfNames(t *testing.T) {
 		covered = append(covered, strings.ToLower(strings.Fields(example)[0]))
 		allowed := strings.NewReplacer("<", "jobs:", ">", "")
 		if got := do(limited, allowed.Replace(example)); refused(got) {
-			t.Errorf("%s: %s", allowed.Replace(example), got)
+			t.Errorf("%s: got %s, want the command to be allowed", allowed.Replace(example), got)
 		}
 		for _, name := range []string{"<a>", "<b>", "<c>"} {
 			if !strings.Contains(example, name) {
@@ -69,7 +70,7 @@ func TestPatternsOfNames(t *testing.T) {
 			}
 			forbidden := allowed.Replace(strings.ReplaceAll(example, name, "payroll"))
 			if got := do(limited, forbidden); got != "NOPERM User jobs has no permissions to access 'payroll'" {
-				t.Errorf("%s: %s, want a refusal", forbidden, got)
+				t.Errorf("%s: got %s, want a refusal", forbidden, got)
 			}
 			for _, c := range []*redis.Client{free, same} {
 				if got := do(c, forbidden); refused(got) {
@@ -84,14 +85,14 @@ func TestPatternsOfNames(t *testing.T) {
 	}
 	for _, name := range all {
 		if !slices.Contains(covered, name) {
-			t.Errorf("this test knows no %s: add it to those with names or to those without", name)
+			t.Errorf("command %s is not covered: add it to named or unnamed", name)
 		}
 	}
 	want(t, limited, "XINFO HELP", do(free, "XINFO HELP"))
 }
 
-// Nothing that a limited user may ask for tells the names or the owners of others.
-func TestNamesOfOthersStayHidden(t *testing.T) {
+// Neither the informational commands nor the metrics reveal the lock names or owners of other users.
+func TestNamePatterns_HideNamesOfOtherUsers(t *testing.T) {
 	s := newFleet(t).gateway(gateway.WithUsers(usersFile(t, "jobs HASH * ~jobs:*\nall HASH *\n")))
 	all, limited := s.as("all"), s.as("jobs")
 	for _, line := range []string{"LOCK.ACQUIRE payroll payroll-owner 60000", "CACHE.LOCK payroll 60000 0", "TASK.PUBLISH payroll x"} {
@@ -102,12 +103,12 @@ func TestNamesOfOthersStayHidden(t *testing.T) {
 		replies += do(limited, line)
 	}
 	if strings.Contains(replies, "payroll") || !strings.Contains(replies, "leases_known:") {
-		t.Errorf("the replies to a limited user are:\n%s", replies)
+		t.Errorf("want INFO output and no mention of payroll, got:\n%s", replies)
 	}
 }
 
-// Whoever knows the name of an owner can release its lock, so only users who may do that see it.
-func TestOnlyWhoMayReleaseSeesTheOwner(t *testing.T) {
+// The owner name is enough to release a lock, so LOCK.STATUS shows it only to users who may run LOCK.RELEASE.
+func TestLockStatus_ShowsOwnerOnlyWithReleasePermission(t *testing.T) {
 	s := newFleet(t).gateway(gateway.WithUsers(usersFile(t, "all HASH *\nviewer HASH LOCK.STATUS\n")))
 	want(t, s.as("all"), "LOCK.ACQUIRE job payroll-worker 60000", "1")
 	for user, sees := range map[string]bool{"all": true, "viewer": false} {
@@ -118,8 +119,8 @@ func TestOnlyWhoMayReleaseSeesTheOwner(t *testing.T) {
 	}
 }
 
-// Redis itself says which names a pattern matches.
-func TestPatternsMatchAsInRedis(t *testing.T) {
+// Random patterns must match the same names as the KEYS command of a real Redis server.
+func TestMatchGlob_AgreesWithRedis(t *testing.T) {
 	client := redis.NewClient(&redis.Options{Addr: quorumtest.RedisServer(t).Addr()})
 	defer client.Close()
 	random := rand.New(rand.NewPCG(1, 2))
@@ -135,15 +136,15 @@ func TestPatternsMatchAsInRedis(t *testing.T) {
 		names[text("ab-]^\\*", 5)] = true
 	}
 	for name := range names {
-		must(t, client.Set(t.Context(), name, "", 0).Err())
+		testkit.Must(t, client.Set(t.Context(), name, "", 0).Err())
 	}
 	for range 2000 {
 		pattern := text("aabb**??[[]]^-\\", 7)
 		matches, err := client.Keys(t.Context(), pattern).Result()
-		must(t, err)
+		testkit.Must(t, err)
 		for name := range names {
 			if got, want := gateway.MatchGlob(pattern, name), slices.Contains(matches, name); got != want {
-				t.Fatalf("%q matches %q: %v, and %v in Redis", pattern, name, got, want)
+				t.Fatalf("MatchGlob(%q, %q) = %v, want %v as in Redis", pattern, name, got, want)
 			}
 		}
 	}

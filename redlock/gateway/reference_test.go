@@ -10,6 +10,7 @@ import (
 	"text/template"
 	"time"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 	"github.com/quorumlock/quorumlock/redlock/stampede"
@@ -25,9 +26,9 @@ func TestReferencePage(t *testing.T) {
 	page, err := template.New("reference.tmpl").Funcs(template.FuncMap{
 		"command": r.command, "example": r.example, "kind": r.kind,
 	}).ParseFiles("testdata/reference.tmpl")
-	must(t, err)
+	testkit.Must(t, err)
 	var text strings.Builder
-	must(t, page.Execute(&text, map[string]any{
+	testkit.Must(t, page.Execute(&text, map[string]any{
 		"MaxName": redlock.MaxNameBytes, "MinTTL": redlock.MinTTL.Milliseconds(), "MaxPermits": redlock.MaxPermits,
 		"MaxCacheKey": stampede.MaxKeyBytes, "MaxCount": taskqueue.MaxCount, "MaxWait": gateway.DefaultMaxWait.Milliseconds(),
 		"DataTimeout": gateway.DefaultDataTimeout, "MaxPassword": gateway.MaxPassword,
@@ -39,10 +40,10 @@ func TestReferencePage(t *testing.T) {
 		t.Errorf("testdata/reference.tmpl lacks the kind of refusal %q", name)
 	}
 	if os.Getenv("REDLOCK_UPDATE") == "1" {
-		must(t, os.WriteFile(referencePage, []byte(text.String()), 0o600))
+		testkit.Must(t, os.WriteFile(referencePage, []byte(text.String()), 0o600))
 	}
 	old, err := os.ReadFile(referencePage)
-	must(t, err)
+	testkit.Must(t, err)
 	if remaining.ReplaceAllString(string(old), "") != remaining.ReplaceAllString(text.String(), "") {
 		t.Errorf("%s is stale: run this test with REDLOCK_UPDATE=1", referencePage)
 	}
@@ -93,13 +94,13 @@ func (r *reference) example(commands ...string) (string, error) {
 	}
 	f := (&fleet{TB: r.t, clock: r.fleet.clock, data: r.fleet.data, protocol: 2}).withNodes()
 	f.nodes = f.nodes[:1]
-	must(r.t, f.dataClient().FlushAll(r.t.Context()).Err())
+	testkit.Must(r.t, f.dataClient().FlushAll(r.t.Context()).Err())
 	opts := []gateway.Option{gateway.WithDataTimeout(time.Minute)}
 	if r.current == "AUTH" {
 		hash, err := gateway.HashPassword("secret")
-		must(r.t, err)
+		testkit.Must(r.t, err)
 		known, err := gateway.ParseUsers(strings.NewReader("app " + hash + " LOCK.*"))
-		must(r.t, err)
+		testkit.Must(r.t, err)
 		opts = append(opts, gateway.WithUsers(known))
 	}
 	r.current = ""
@@ -112,7 +113,8 @@ func (r *reference) example(commands ...string) (string, error) {
 	return text + "```", nil
 }
 
-// A transcript shows fixed numbers in the place of those that come from the clock, and translates them back in commands.
+// A transcript makes examples reproducible. It replaces clock-dependent numbers in replies with fixed ones, and translates the
+// fixed numbers back when a later command uses them.
 type transcript struct {
 	*rawConn
 	t             *testing.T
@@ -135,10 +137,10 @@ func (d *transcript) say(command string) string {
 		args = append(args, strings.Trim(arg, `"`))
 	}
 	reply := ""
-	eventually(d.t, command, func() bool { // its pause also lets tasks become idle for TASK.RECLAIM
+	testkit.Eventually(d.t, command, func() bool { // the poll interval also lets tasks become idle for TASK.RECLAIM
 		d.send(bulk(args...))
 		reply = d.reply()
-		return !tooLate.MatchString(strings.TrimPrefix(reply, "(error) "))
+		return !timeoutReply.MatchString(strings.TrimPrefix(reply, "(error) "))
 	})
 	return fromClock.ReplaceAllStringFunc(reply, d.show)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice/noticetest"
 )
@@ -28,8 +29,9 @@ func (f *fleet) loggedGateway(opts ...gateway.Option) (s *testGateway, refusals 
 	}
 }
 
-// Each command is sent twice, on two connections as PHP would, and with different numbers in the place of #.
-func TestEachKindOfRefusalIsCountedAndLoggedOnce(t *testing.T) {
+// Each command is sent twice, on separate connections as PHP would, and with a different number in place of #. The metric must
+// count both refusals, and the log must have only one line.
+func TestRefusals_AreAllCountedButLoggedOnce(t *testing.T) {
 	tests := []struct {
 		kind, command string
 		fault         func(*memnode.Node)
@@ -56,7 +58,7 @@ func TestEachKindOfRefusalIsCountedAndLoggedOnce(t *testing.T) {
 				}
 			}
 			for _, number := range []string{"1", "2"} {
-				s.forLocks().ask(s, strings.ReplaceAll(tc.command, "#", number))
+				s.dialDatabase1().ask(s, strings.ReplaceAll(tc.command, "#", number))
 			}
 			if lines := refusals(); len(lines) != 1 || !strings.Contains(lines[0], "kind="+tc.kind) {
 				t.Errorf("%s: the log has %q, want one refusal of the kind %s", tc.command, lines, tc.kind)
@@ -68,21 +70,22 @@ func TestEachKindOfRefusalIsCountedAndLoggedOnce(t *testing.T) {
 	}
 }
 
-func TestProbesAreNoRefusals(t *testing.T) {
+// Client libraries probe for optional features when they connect. The resulting errors are expected, and need no attention.
+func TestRefusals_ExcludeClientFeatureProbes(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		s, refusals := f.loggedGateway()
-		l := s.forLocks()
+		l := s.dialDatabase1()
 		for _, probe := range []string{
 			"HELLO 4", "CLIENT MAINT_NOTIFICATIONS ON", "client tracking on", "CONFIG GET timeout", "CLUSTER SLOTS", "COMMAND GETKEYS x",
 			"SENTINEL MASTERS", "READONLY", "SUBSCRIBE __Booksleeve_MasterChanged", "EVALSHA 00 1 job",
 		} {
 			if reply := l.ask(s, probe); !strings.HasPrefix(reply, "-") {
-				t.Errorf("%s: %q, want an error", probe, reply)
+				t.Errorf("%s: got %q, want an error", probe, reply)
 			}
 		}
 		for kind, count := range s.Stats().Refusals {
 			if count > 0 {
-				t.Errorf("%d refusals of the kind %s", count, kind)
+				t.Errorf("got %d refusals of kind %s, want none", count, kind)
 			}
 		}
 		l.ask(s, "SET job one NX")
@@ -95,7 +98,7 @@ func TestProbesAreNoRefusals(t *testing.T) {
 	})
 }
 
-func TestTheLogOfRefusalsIsBoundedAndStartsAgainEachHour(t *testing.T) {
+func TestRefusals_LogLimitResetsEveryHour(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		s, refusals := f.loggedGateway()
 		for _, want := range []int{16, 32} {
@@ -112,27 +115,27 @@ func TestTheLogOfRefusalsIsBoundedAndStartsAgainEachHour(t *testing.T) {
 	})
 }
 
-func TestUsersAtOneAddressAreDifferentClients(t *testing.T) {
+func TestRefusals_AreLoggedPerUserAtSameAddress(t *testing.T) {
 	hash, err := gateway.HashPassword(secret)
-	must(t, err)
+	testkit.Must(t, err)
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		known, err := gateway.ParseUsers(strings.NewReader("ann " + hash + " CACHE.*\nbob " + hash + " CACHE.*"))
-		must(t, err)
+		testkit.Must(t, err)
 		s, refusals := f.loggedGateway(gateway.WithUsers(known))
 		for _, l := range []*rawConn{s.dial(), s.login("ann"), s.login("bob"), s.login("ann")} {
 			l.ask(s, "LOCK.STATUS job")
 		}
 		if lines, counts := refusals(), s.Stats().Refusals; len(lines) != 3 || counts["not_logged_in"] != 1 || counts["permission"] != 3 {
-			t.Errorf("the log has %q, and the counts are %v", lines, counts)
+			t.Errorf("got log %q and counts %v, want 3 lines, 1 not_logged_in and 3 permission", lines, counts)
 		}
 	})
 }
 
 // An application that uses the gateway as a cache by mistake sends many unknown commands.
-func TestManyCausesOfOneKindDoNotHideAnotherKind(t *testing.T) {
+func TestRefusals_FloodOfOneKindDoesNotHideAnotherKind(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		s, refusals := f.loggedGateway()
-		l := s.forLocks()
+		l := s.dialDatabase1()
 		for letter := 'A'; letter <= 'Z'; letter++ {
 			l.ask(s, fmt.Sprintf("NO%c", letter))
 		}

@@ -8,10 +8,11 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-func TestTasksAreShared(t *testing.T) {
+func TestTasks_AreDistributedAmongConsumers(t *testing.T) {
 	f := newFleet(t)
 	a, b := f.gateway().client(), f.gateway().client()
 	want(t, a, "XGROUP CREATE tasks workers $ MKSTREAM", "OK")
@@ -22,10 +23,10 @@ func TestTasksAreShared(t *testing.T) {
 	want(t, b, "XLEN tasks", "3")
 	one, other := do(a, "TASK.CONSUME workers w1 tasks 1 1000"), do(b, "TASK.CONSUME workers w2 tasks 10 1000")
 	if !strings.Contains(one, ids[0]) || strings.Contains(one, ids[1]) {
-		t.Errorf("the first consumer gets %s", one)
+		t.Errorf("the first consumer got %s, want only the first task", one)
 	}
 	if strings.Contains(other, ids[0]) || !strings.Contains(other, ids[1]) || !strings.Contains(other, ids[2]) {
-		t.Errorf("the other one gets %s", other)
+		t.Errorf("the second consumer got %s, want the second and third tasks", other)
 	}
 	want(t, a, "TASK.CONSUME workers w1 tasks 10 20", "nil")
 	want(t, a, "TASK.ACK tasks workers "+ids[0], "1")
@@ -38,7 +39,7 @@ func TestTasksAreShared(t *testing.T) {
 	want(t, a, "TYPE tasks", "stream")
 }
 
-func TestConsumeReplyFormat(t *testing.T) {
+func TestTaskConsume_RepliesInXREADGROUPFormat(t *testing.T) {
 	s := newFleet(t).gateway()
 	l := s.dial()
 	l.send("TASK.PUBLISH s hello\r\nTASK.CONSUME g c s 1 0\r\nTASK.CONSUME g c s 1 0\r\n")
@@ -55,7 +56,7 @@ func TestConsumeReplyFormat(t *testing.T) {
 	}
 }
 
-func TestFencedTasks(t *testing.T) {
+func TestTaskCommands_RejectStaleConsumerOrDeliveryCount(t *testing.T) {
 	c := newFleet(t).gateway().client()
 	publish := func() string {
 		id := do(c, "TASK.PUBLISH s hello")
@@ -81,20 +82,20 @@ func TestFencedTasks(t *testing.T) {
 	want(t, c, "XLEN s:dead", "1")
 
 	id = publish()
-	eventually(t, "another consumer takes it over", func() bool {
+	testkit.Eventually(t, "another consumer reclaims the task", func() bool {
 		return strings.Contains(do(c, "TASK.RECLAIM g two s s:dead 1 10 5"), id+" 2")
 	})
 	want(t, c, "TASK.FINISH s g "+id+" one 1", "-1")
 	want(t, c, "TASK.FINISH s g "+id+" two 2", "1")
 
-	id = publish() // if somebody deletes its entry, it is no longer pending
+	id = publish() // a task whose stream entry is deleted is no longer pending
 	want(t, c, "XDEL s "+id, "1")
 	want(t, c, "TASK.FAIL s g "+id+" one 1 s s:dead 0", "0")
 	want(t, c, "XLEN s:dead", "1")
 }
 
-// The cursor of TASK.RECLAIM leads to the tasks for which there was no room.
-func TestReclaimGoesOn(t *testing.T) {
+// If more tasks are idle than the requested count, the returned cursor continues with the remaining tasks.
+func TestTaskReclaim_ContinuesFromCursor(t *testing.T) {
 	c := newFleet(t).gateway().client()
 	ids := make([]string, 3)
 	for i := range ids {
@@ -110,59 +111,60 @@ func TestReclaimGoesOn(t *testing.T) {
 	}
 }
 
-func TestForwardedCommands(t *testing.T) {
+func TestForwarding_PassesOnlyAllowedCommandsToDataServer(t *testing.T) {
 	c := newFleet(t).gateway().client()
 	id := do(c, "XADD s * a b")
 	want(t, c, "XRANGE s - +", fmt.Sprintf("[[%s [a b]]]", id))
 	want(t, c, "PTTL nothing", "-2")
 	if got := do(c, "XINFO STREAM s"); !strings.Contains(got, "length") {
-		t.Errorf("XINFO: %s", got)
+		t.Errorf("XINFO STREAM = %s, want a length field", got)
 	}
 	if got := do(c, "XGROUP CREATE s g bad-id"); !strings.HasPrefix(got, "ERR Invalid stream ID") {
-		t.Errorf("XGROUP with a bad id: %s", got)
+		t.Errorf("XGROUP with an invalid ID: got %s, want the data server's error", got)
 	}
 	want(t, c, "CACHE.SET k v 1000", "OK")
 	if got := do(c, "XLEN rl:{k}:v"); !strings.HasPrefix(got, "WRONGTYPE") {
-		t.Errorf("XLEN of a value: %s", got)
+		t.Errorf("XLEN of a cached value: got %s, want WRONGTYPE", got)
 	}
 	for _, command := range []string{"FLUSHALL", "EVAL return", "KEYS *", "CONFIG GET *", "SET a b", "GET a", "SHUTDOWN", "SUBSCRIBE a"} {
 		if got := do(c, command); !strings.HasPrefix(got, "ERR unknown command") {
-			t.Errorf("%s: %s", command, got)
+			t.Errorf("%s: got %s, want an unknown command error", command, got)
 		}
 	}
 }
 
 // A task published after a waiting consumer has disconnected goes to the next consumer.
-func TestDisconnectedConsumerTakesNoTask(t *testing.T) {
+func TestTaskConsume_DisconnectedConsumerTakesNoTask(t *testing.T) {
 	s := newFleet(t).gateway()
 	c := s.client()
 	for range 10 {
 		l := s.dial()
 		l.send("TASK.CONSUME group dead stream 1 60000\r\n")
-		eventually(t, "it waits", func() bool { return s.Stats().Blocked == 1 })
+		testkit.Eventually(t, "the consumer is blocked", func() bool { return s.Stats().Blocked == 1 })
 		_ = l.Close()
-		eventually(t, "it no longer waits", func() bool { return s.Stats().Blocked == 0 })
+		testkit.Eventually(t, "the consumer is no longer blocked", func() bool { return s.Stats().Blocked == 0 })
 		do(c, "TASK.PUBLISH stream task")
 		if got := do(c, "TASK.CONSUME group alive stream 1 60000"); !strings.Contains(got, "task") {
-			t.Fatalf("the next consumer gets %q", got)
+			t.Fatalf("the next consumer got %q, want the task", got)
 		}
 	}
 }
 
-// A worker in another language needs no Go worker to get the next task with a key, also after a task was canceled.
-func TestTasksWithKeys(t *testing.T) {
+// Tasks that share a OneAtATime key are delivered in order. The gateway itself must queue the next task when one finishes,
+// fails or is canceled, because there may be no Go worker to do so.
+func TestTaskConsume_DeliversTasksWithSameKeyOneAtATime(t *testing.T) {
 	f := newFleet(t)
 	c := f.gateway().client()
 	data := redis.NewClient(&redis.Options{Addr: f.data})
 	defer data.Close()
 	producer, err := taskqueue.NewProducer[string](data, "mail")
-	must(t, err)
+	testkit.Must(t, err)
 	inspector, err := taskqueue.NewInspector(data, "mail")
-	must(t, err)
+	testkit.Must(t, err)
 	var tasks []string
 	for _, unique := range []string{"a", "b", "c", "d"} {
 		r, err := producer.Publish(t.Context(), unique, taskqueue.OneAtATime("ada"), taskqueue.Unique(unique))
-		must(t, err)
+		testkit.Must(t, err)
 		tasks = append(tasks, r.ID)
 	}
 	const stream = "tq:{mail}:tasks"
@@ -178,7 +180,7 @@ func TestTasksWithKeys(t *testing.T) {
 	want(t, c, "TASK.FAIL "+take(tasks[1])+" "+stream+" tq:{mail}:dead 0", "BURIED")
 	third := take(tasks[2])
 	_, err = inspector.Cancel(t.Context(), tasks[2])
-	must(t, err)
+	testkit.Must(t, err)
 	want(t, c, "TASK.TOUCH "+third, "-1")
 	want(t, c, "TASK.CONSUME g one "+stream+" 10 0", "nil")
 	want(t, c, "TASK.FINISH "+third, "-1")

@@ -9,10 +9,11 @@ import (
 
 	"golang.org/x/crypto/bcrypt"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 )
 
-// A slowListener's connections take a moment to close. What the gateway writes meanwhile still arrives.
+// A slowListener's connections take 20 ms to close. Anything that the gateway writes in that time still reaches the client.
 type slowListener struct{ net.Listener }
 
 func (l slowListener) Accept() (net.Conn, error) {
@@ -31,18 +32,18 @@ func (c slowConn) Close() error {
 func (s *testGateway) closeSlowly() {
 	s.Helper()
 	listener, err := new(net.ListenConfig).Listen(s.Context(), "tcp", "127.0.0.1:0")
-	must(s, err)
+	testkit.Must(s, err)
 	s.addr = listener.Addr().String()
-	go func() { _ = s.Serve(slowListener{listener}) }() // the gateway ends it
+	go func() { _ = s.Serve(slowListener{listener}) }() // Serve returns when the gateway closes
 }
 
-// Users can change while clients are connected: everybody has their new permissions at once, and only those whose login
-// is no longer valid are disconnected.
-func TestSetUsers(t *testing.T) {
+// SetUsers applies new permissions to connected clients immediately. It disconnects only clients whose user was removed or
+// whose password changed.
+func TestSetUsers_UpdatesConnectedClients(t *testing.T) {
 	s := newFleet(t).gateway(gateway.WithUsers(usersFile(t, "stays HASH LOCK.*\nloses HASH *\ngains HASH LOCK.*\ngone HASH *\nchanged HASH *\n")))
 	s.closeSlowly()
-	other, err := bcrypt.GenerateFromPassword([]byte(secret), bcrypt.MinCost) // another hash, as if for another password
-	must(t, err)
+	other, err := bcrypt.GenerateFromPassword([]byte(secret), bcrypt.MinCost) // a new hash counts as a password change
+	testkit.Must(t, err)
 	clients := map[string]*rawConn{}
 	for _, user := range []string{"stays", "loses", "gains", "gone", "changed"} {
 		clients[user] = s.login(user)
@@ -51,11 +52,11 @@ func TestSetUsers(t *testing.T) {
 	waiting, holding, stranger := s.login("gone"), s.login("gone"), s.dial()
 	waiting.send("LOCK.ACQUIRE job two 60000 WAIT 60000\r\n")
 	holding.want("LOCK.ACQUIRE held one 60000 RENEW", ":1")
-	eventually(t, "it waits", func() bool { return s.Stats().Blocked == 1 })
+	testkit.Eventually(t, "the command is blocked", func() bool { return s.Stats().Blocked == 1 })
 
-	// All hashes are as before, but for changed.
+	// Only the user "changed" gets a new hash.
 	file := "stays HASH LOCK.*\nloses HASH LOCK.* ~jobs:*\ngains HASH *\nchanged " + string(other) + " *\nnew HASH *\n"
-	must(t, s.SetUsers(usersFile(t, file)))
+	testkit.Must(t, s.SetUsers(usersFile(t, file)))
 	for user, l := range map[string]*rawConn{"gone": clients["gone"], "changed": clients["changed"], "gone, waiting": waiting, "gone, with RENEW": holding} {
 		if got := l.read(); got != "closed" {
 			t.Errorf("%s reads %q, want the end of the connection", user, got)
@@ -69,22 +70,23 @@ func TestSetUsers(t *testing.T) {
 	}
 	clients["loses"].send("LOCK.STATUS payroll\r\n")
 	if got := clients["loses"].read(); !strings.HasPrefix(got, "-NOPERM") {
-		t.Errorf("loses may still use all names: %q", got)
+		t.Errorf("LOCK.STATUS outside the user's new pattern: got %q, want NOPERM", got)
 	}
 	stranger.send("AUTH gone " + secret + "\r\nAUTH new " + secret + "\r\n")
 	if got := []string{stranger.read(), stranger.read()}; !strings.HasPrefix(got[0], "-WRONGPASS") || got[1] != "+OK" {
-		t.Errorf("a later login as gone and as new: %q", got)
+		t.Errorf("AUTH as the removed and the new user: got %q, want WRONGPASS and OK", got)
 	}
-	want(t, s.as("new"), "LOCK.ACQUIRE held two 60000", "0") // its client may still be working
+	want(t, s.as("new"), "LOCK.ACQUIRE held two 60000", "0") // still held: the disconnected holder may still be working
 }
 
-// Who loses a permission neither gets what a command has waited for, nor keeps what is renewed.
-func TestAWithdrawnPermissionEndsWhatItAllowed(t *testing.T) {
+// When a user loses a permission, a blocked command that needs it fails with NOPERM, and a connection that renews a lease
+// under it is closed.
+func TestSetUsers_RevokedPermissionStopsWaitsAndRenewals(t *testing.T) {
 	t.Parallel()
 	const before = "other HASH *\nuser HASH * ~jobs:* ~tasks ~key\n"
 	waiting := map[string]struct {
 		command string
-		free    []string // commands of others that would have given the client what it waits for
+		free    []string // other clients' commands that would unblock the command
 		left    [2]string
 	}{
 		"a lock":         {"LOCK.ACQUIRE jobs:1 two 60000 WAIT 60000", []string{"LOCK.RELEASE jobs:1 one"}, [2]string{"LOCK.ACQUIRE jobs:1 three 60000", "1"}},
@@ -111,24 +113,24 @@ func TestAWithdrawnPermissionEndsWhatItAllowed(t *testing.T) {
 					}
 					now.refusal = "closed"
 				} else {
-					eventually(t, "it waits", func() bool { return s.Stats().Blocked == 1 })
+					testkit.Eventually(t, "the command is blocked", func() bool { return s.Stats().Blocked == 1 })
 				}
-				must(t, s.SetUsers(usersFile(t, now.file)))
+				testkit.Must(t, s.SetUsers(usersFile(t, now.file)))
 				_ = l.SetDeadline(time.Now().Add(20 * time.Second))
 				for _, command := range tc.free {
 					do(other, command)
 				}
 				if got := l.read(); !strings.HasPrefix(got, now.refusal) {
-					t.Errorf("%s: %q, want %q", tc.command, got, now.refusal)
+					t.Errorf("%s: got %q, want %q", tc.command, got, now.refusal)
 				}
 				// A lock that was handed over to the refused command is released in the background.
-				eventually(t, tc.left[0]+" returns "+tc.left[1], func() bool { return strings.Contains(do(other, tc.left[0]), tc.left[1]) })
+				testkit.Eventually(t, tc.left[0]+" returns "+tc.left[1], func() bool { return strings.Contains(do(other, tc.left[0]), tc.left[1]) })
 			})
 		}
 	}
 }
 
-func TestSetUsersThatBreakARule(t *testing.T) {
+func TestSetUsers_RejectsInvalidCalls(t *testing.T) {
 	f := newFleet(t)
 	for name, tc := range map[string]struct {
 		s     *testGateway
@@ -138,20 +140,20 @@ func TestSetUsersThatBreakARule(t *testing.T) {
 		"a gateway without login": {f.gateway(), users(t)},
 	} {
 		if config := (*gateway.ConfigError)(nil); !errors.As(tc.s.SetUsers(tc.users), &config) {
-			t.Errorf("%s: no *ConfigError", name)
+			t.Errorf("%s: SetUsers did not return a *ConfigError", name)
 		}
 	}
 }
 
-// A user who is removed while his password is checked does not get in.
-func TestUsersChangeDuringALogin(t *testing.T) {
+// A user who is removed while the password check is pending must not be logged in.
+func TestSetUsers_RejectsPendingLoginOfRemovedUser(t *testing.T) {
 	users := usersFile(t, "gone HASH *\n")
 	s := newFleet(t).gateway(gateway.WithUsers(users))
-	goOn := gateway.HoldLogins(users)
+	resume := gateway.HoldLogins(users)
 	s.dial().send("HELLO 2\r\nAUTH gone " + secret + "\r\nLOCK.ACQUIRE job one 60000\r\n")
-	eventually(t, "the login is next", func() bool { return s.Stats().Commands > 0 })
-	must(t, s.SetUsers(usersFile(t, "stays HASH *\n")))
-	goOn()
-	eventually(t, "the connection ends", func() bool { return s.Stats().Connections == 0 })
+	testkit.Eventually(t, "HELLO is done, so AUTH is next", func() bool { return s.Stats().Commands > 0 })
+	testkit.Must(t, s.SetUsers(usersFile(t, "stays HASH *\n")))
+	resume()
+	testkit.Eventually(t, "the connection is closed", func() bool { return s.Stats().Connections == 0 })
 	want(t, s.as("stays"), "LOCK.ACQUIRE job two 60000", "1")
 }

@@ -19,23 +19,23 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-func TestBenchReportForPeople(t *testing.T) {
+func TestReport_TextMatchesGoldenFile(t *testing.T) {
 	times := latencies{Count: 10, P50: cli.Millis(120 * time.Microsecond), P99: cli.Millis(2500 * time.Microsecond), Max: cli.Millis(1234 * time.Millisecond)}
 	p := Report{
 		Nodes: []string{"a", "b", "c"}, TTL: cli.Millis(10 * time.Second), For: cli.Millis(time.Second), Interrupted: true,
 		Loads:   []loadResult{{Callers: 64, PerSecond: 1234.4, Cycles: 10, Failures: 1, Failure: "no quorum", Acquire: times, Release: times}},
 		HandOff: &handOffResult{Clients: 8, PerSecond: 250, HandOvers: 10, Gap: times},
 	}
-	clitest.Golden(t, "bench", p.String()+Report{Interrupted: true}.String()) // who interrupts it before it measures learns nothing about locks
+	clitest.Golden(t, "bench", p.String()+Report{Interrupted: true}.String()) // the second report was interrupted before any measurement
 }
 
-// A keeper is a node that ends the measurement when a lock is released, and keeps the lock.
-type keeper struct {
+// A failingReleaseNode fails every release, and stops the measurement at the first one.
+type failingReleaseNode struct {
 	quorum.Node
 	end context.CancelFunc
 }
 
-func (k keeper) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+func (k failingReleaseNode) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 	if !slices.ContainsFunc(batch, func(op quorum.Op) bool { return op.Kind == quorum.Release }) {
 		return k.Node.Ask(ctx, batch)
 	}
@@ -43,8 +43,8 @@ func (k keeper) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 	return slices.Repeat([]quorum.Answer{{Verdict: quorum.Failed, Err: errors.New("no answer")}}, len(batch))
 }
 
-// The report must not say that all locks were released if the last releases have failed, after the end.
-func TestBenchCountsReleasesThatFailAfterTheEnd(t *testing.T) {
+// If the last releases fail after the measurement has stopped, the report must not claim that all locks were released.
+func TestBench_CountsReleasesThatFailAfterMeasurement(t *testing.T) {
 	measurements := map[string]func(context.Context, *bench, *redlock.Locker) (p Report, failures int64){
 		"callers with their own locks": func(ctx context.Context, b *bench, locker *redlock.Locker) (p Report, failures int64) {
 			result := b.load(ctx, locker, 1)
@@ -63,7 +63,7 @@ func TestBenchCountsReleasesThatFailAfterTheEnd(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, end := context.WithCancel(t.Context())
 				defer end()
-				node := keeper{memnode.New("a", clock.System()), end}
+				node := failingReleaseNode{memnode.New("a", clock.System()), end}
 				open := func(context.Context) (*redlock.Locker, error) {
 					return redlock.NewWithNodes([]quorum.Node{node}, connect.QuietHooks(true))
 				}
@@ -78,8 +78,8 @@ func TestBenchCountsReleasesThatFailAfterTheEnd(t *testing.T) {
 	}
 }
 
-// If the same client acquires the lock again, that is no hand-over.
-func TestRelayCountsHandOvers(t *testing.T) {
+// A client that acquires the lock twice in a row does not count as a hand-over.
+func TestHandOffMeter_CountsOnlyChangesOfHolder(t *testing.T) {
 	r := handOffMeter{gap: newLatencyRecorder()}
 	now := time.Now()
 	for _, client := range []int{1, 1, 2, 1} {

@@ -7,15 +7,15 @@ import (
 	"testing"
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
-	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-func TestLookUp(t *testing.T) {
+func TestLookUp_FindsProgramOrReturnsShellExitCode(t *testing.T) {
 	folder := t.TempDir()
 	t.Setenv("PATH", folder)
 	write := func(name string, mode os.FileMode) string {
 		path := filepath.Join(folder, name)
-		clitest.Check(t, os.WriteFile(path, []byte("#!/bin/sh\n"), mode))
+		testkit.Must(t, os.WriteFile(path, []byte("#!/bin/sh\n"), mode))
 		return path
 	}
 	good, text := write("good", 0o755), write("text", 0o644)
@@ -23,14 +23,14 @@ func TestLookUp(t *testing.T) {
 		command, want string
 		code          int
 	}{
-		"on the PATH":          {"good", good, 0},
-		"with its folder":      {good, good, 0},
-		"not on the PATH":      {"nowhere", "", 127},
-		"not in its folder":    {filepath.Join(folder, "nowhere"), "", 127},
-		"an empty name":        {"", "", 127},
-		"not executable":       {text, "", 126},
-		"a folder":             {folder, "", 126},
-		"on the PATH, no file": {"text", "", 127}, // like a shell, which also continues to search the PATH
+		"on the PATH":                 {"good", good, 0},
+		"with its folder":             {good, good, 0},
+		"not on the PATH":             {"nowhere", "", 127},
+		"not in its folder":           {filepath.Join(folder, "nowhere"), "", 127},
+		"an empty name":               {"", "", 127},
+		"not executable":              {text, "", 126},
+		"a folder":                    {folder, "", 126},
+		"on the PATH, not executable": {"text", "", 127}, // like a shell, which also continues to search the PATH
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {

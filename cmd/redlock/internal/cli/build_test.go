@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestDescribe(t *testing.T) {
+func TestBuild_StringShowsVersionAndRevision(t *testing.T) {
 	checkout := &debug.BuildInfo{Main: debug.Module{Version: "(devel)"}, Settings: []debug.BuildSetting{
 		{Key: "vcs.revision", Value: "0123456789abcdef"}, {Key: "vcs.modified", Value: "true"},
 	}}
@@ -17,7 +17,7 @@ func TestDescribe(t *testing.T) {
 		"redlock (devel) (0123456789ab, modified), ": checkout,
 	} {
 		if got := newBuild(info).String(); !strings.HasPrefix(got, want+runtime.Version()) {
-			t.Errorf("describe(%+v) = %q, want it to begin with %q", info, got, want)
+			t.Errorf("newBuild(%+v) = %q, want it to begin with %q", info, got, want)
 		}
 	}
 }

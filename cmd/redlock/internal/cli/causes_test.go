@@ -2,7 +2,7 @@ package cli
 
 import "testing"
 
-func TestNodesWithTheSameCauseAreListedTogether(t *testing.T) {
+func TestCauses_GroupsNodesWithSameError(t *testing.T) {
 	for name, tc := range map[string]struct {
 		added [][2]string
 		want  string
@@ -20,7 +20,7 @@ func TestNodesWithTheSameCauseAreListedTogether(t *testing.T) {
 			c.Add(pair[0], pair[1])
 		}
 		if got := c.String(); got != tc.want {
-			t.Errorf("%s: %q, want %q", name, got, tc.want)
+			t.Errorf("%s: got %q, want %q", name, got, tc.want)
 		}
 	}
 }

@@ -19,6 +19,6 @@ func TestJSON_EscapesTerminalControls(t *testing.T) {
 func TestExplain_ShortensALongError(t *testing.T) {
 	got := Explain(errors.New("the value " + strings.Repeat("x", 2*maxExplanation) + " is invalid"))
 	if len(got) > maxExplanation+len("...") || !strings.HasSuffix(got, "x is invalid") {
-		t.Errorf("got %d bytes that end in %q", len(got), got[len(got)-20:])
+		t.Errorf("got %d bytes that end in %q, want a shortened text that keeps its end", len(got), got[len(got)-20:])
 	}
 }

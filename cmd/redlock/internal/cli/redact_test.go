@@ -2,7 +2,7 @@ package cli
 
 import "testing"
 
-func TestRedact(t *testing.T) {
+func TestRedact_MasksPasswordsInURLs(t *testing.T) {
 	for text, want := range map[string]string{
 		"redis://u:secret@h:1 failed":                           "redis://***@h:1 failed",
 		"write " + URLExample:                                   "write " + URLExample,

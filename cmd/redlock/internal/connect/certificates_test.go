@@ -12,11 +12,12 @@ import (
 	"testing"
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// Whoever is left out of a file of authorities would be shut out, and a certificate without those between it and the root
-// is not trusted.
-func TestADamagedCertificateIsNotLeftOut(t *testing.T) {
+// A damaged PEM block must be an error instead of being skipped. Skipping a CA would lock out its clients, and skipping an
+// intermediate certificate would break the chain.
+func TestReadCertificates_RejectsDamagedPEMBlock(t *testing.T) {
 	good, other := string(clitest.Must(os.ReadFile(clitest.NewAuthority(t).File))), string(clitest.Must(os.ReadFile(clitest.NewAuthority(t).File)))
 	cert, key := clitest.NewAuthority(t).Sign()
 	first, _ := pem.Decode([]byte(other))
@@ -24,17 +25,17 @@ func TestADamagedCertificateIsNotLeftOut(t *testing.T) {
 		other string
 		fault string // "" if the file is accepted
 	}{
-		"another one":                       {other, ""},
-		"a comment that mentions it":        {"# -----BEGIN CERTIFICATE-----\n" + other, ""},
-		"a private key":                     {other + string(clitest.Must(os.ReadFile(key))), ""},
-		"one whose text is damaged":         {strings.Replace(other, "\nMII", "\n?II", 1), "damaged"},
-		"one whose content is damaged":      {string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: first.Bytes[:99]})), "x509"},
-		"one that is cut off":               {other[:len(other)/2], "damaged"},
-		"one that is cut off, then another": {other[:len(other)/2] + "\n" + good, "damaged"},
-		"one whose first line is damaged":   {other[1:], "damaged"},
-		"one whose last line is damaged":    {strings.Replace(other, "-----END", "----END", 1), "damaged"},
-		"one that is indented":              {"  " + strings.ReplaceAll(other, "\n", "\n  "), "damaged"},
-		"one in a form of openssl":          {strings.ReplaceAll(other, "CERTIFICATE", "TRUSTED CERTIFICATE"), "TRUSTED CERTIFICATE"},
+		"a second valid certificate":         {other, ""},
+		"a comment with a PEM header":        {"# -----BEGIN CERTIFICATE-----\n" + other, ""},
+		"a private key":                      {other + string(clitest.Must(os.ReadFile(key))), ""},
+		"invalid base64":                     {strings.Replace(other, "\nMII", "\n?II", 1), "damaged"},
+		"invalid DER":                        {string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: first.Bytes[:99]})), "x509"},
+		"truncated":                          {other[:len(other)/2], "damaged"},
+		"truncated, followed by a valid one": {other[:len(other)/2] + "\n" + good, "damaged"},
+		"damaged BEGIN line":                 {other[1:], "damaged"},
+		"damaged END line":                   {strings.Replace(other, "-----END", "----END", 1), "damaged"},
+		"indented":                           {"  " + strings.ReplaceAll(other, "\n", "\n  "), "damaged"},
+		"OpenSSL's TRUSTED CERTIFICATE":      {strings.ReplaceAll(other, "CERTIFICATE", "TRUSTED CERTIFICATE"), "TRUSTED CERTIFICATE"},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -51,12 +52,12 @@ func TestADamagedCertificateIsNotLeftOut(t *testing.T) {
 }
 
 // Editors on Windows save certificates with a byte-order mark or in UTF-16.
-func TestCertificatesFromWindows(t *testing.T) {
+func TestReadCertificates_AcceptsWindowsEncodings(t *testing.T) {
 	ca := clitest.NewAuthority(t)
 	cert, key := ca.Sign()
 	for name, encode := range map[string]func(string) string{
-		"with a mark": func(text string) string { return "\ufeff" + strings.ReplaceAll(text, "\n", "\r\n") },
-		"in UTF-16":   func(text string) string { return "\xff\xfe" + clitest.AsUTF16(text) },
+		"with a BOM": func(text string) string { return "\ufeff" + strings.ReplaceAll(text, "\n", "\r\n") },
+		"in UTF-16":  func(text string) string { return "\xff\xfe" + clitest.AsUTF16(text) },
 	} {
 		saved := func(file string) string {
 			return clitest.WriteFile(t, "saved", encode(string(clitest.Must(os.ReadFile(file)))))
@@ -69,13 +70,14 @@ func TestCertificatesFromWindows(t *testing.T) {
 	}
 }
 
-// A program that runs for long presents the certificate that is in the files now, and none to servers that trust others.
-func TestTheCertificateForNodesIsFollowed(t *testing.T) {
+// A long-running process presents the client certificate that is currently in the files, as soon as the key matches it. It
+// presents no certificate to a server that accepts only other CAs.
+func TestNodesTLS_ReloadsClientCertificate(t *testing.T) {
 	ca := clitest.NewAuthority(t)
 	cert, key := ca.Sign()
 	newCert, newKey := ca.Sign()
 	cfg := new(tls.Config)
-	clitest.Check(t, (NodesTLS{Cert: cert, Key: key}).addTo(cfg))
+	testkit.Must(t, (NodesTLS{Cert: cert, Key: key}).addTo(cfg))
 	presents := func(asked tls.CertificateRequestInfo, file string) bool {
 		t.Helper()
 		asked.Version, asked.SignatureSchemes = tls.VersionTLS13, []tls.SignatureScheme{tls.ECDSAWithP256AndSHA256}
@@ -88,15 +90,15 @@ func TestTheCertificateForNodesIsFollowed(t *testing.T) {
 	}
 	old := clitest.WriteFile(t, "old", string(clitest.Must(os.ReadFile(cert))))
 	if !presents(tls.CertificateRequestInfo{}, old) {
-		t.Error("at first, it presents another certificate")
+		t.Error("the client does not present the initial certificate")
 	}
 	for _, step := range []struct{ from, to, want string }{{newCert, cert, old}, {newKey, key, newCert}} {
-		clitest.Check(t, os.WriteFile(step.to, clitest.Must(os.ReadFile(step.from)), 0o600))
+		testkit.Must(t, os.WriteFile(step.to, clitest.Must(os.ReadFile(step.from)), 0o600))
 		if !presents(tls.CertificateRequestInfo{}, step.want) {
-			t.Errorf("after a change of %s, it does not present %s", step.to, step.want)
+			t.Errorf("after %s changed, the client does not present %s", step.to, step.want)
 		}
 	}
 	if !presents(tls.CertificateRequestInfo{AcceptableCAs: [][]byte{[]byte("another")}}, "") {
-		t.Error("it presents its certificate to a server that trusts another authority")
+		t.Error("the client presents its certificate to a server that accepts only another CA")
 	}
 }

@@ -93,7 +93,7 @@ func TestOpenData_PassesOptionsToTheClient(t *testing.T) {
 	}
 }
 
-func TestOpenData_RefusesWhatNodesRefuse(t *testing.T) {
+func TestOpenData_RejectsSameURLsAsNodes(t *testing.T) {
 	const sentinel, cluster = "redis+sentinel://:s3cret@s:1?replicas=1&master_name=m&", "redis+cluster://:s3cret@c:1?replicas=1&tag=t&"
 	for url, want := range map[string]string{
 		sentinel + "route_by_latency=true":             "route_by_latency=true sends commands to replicas",
@@ -146,7 +146,7 @@ func TestOpenData_NoOptionPanics(t *testing.T) {
 			for _, value := range values {
 				node, err := OpenData(start+lifetime+option+"="+value, 1, NodesTLS{})
 				if err != nil {
-					// Errors call db the database, and say nothing about an option that may contain a password.
+					// The error for db says "database", and errors never quote an option that may contain a password.
 					if !strings.Contains(err.Error(), option) && option != "db" && option != "password" {
 						t.Errorf("%s%s=%s: the error %q does not name the option", start, option, value, err)
 					}

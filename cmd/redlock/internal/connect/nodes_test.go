@@ -7,7 +7,7 @@ import (
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 )
 
-func TestNodeAddresses(t *testing.T) {
+func TestNodesFlag_ParsesAddressLists(t *testing.T) {
 	for specs, want := range map[string]string{
 		"redis://a:1,redis://b":     "a:1 b:6379",
 		"a:1,10.0.0.1:2,[::1]:6379": "a:1 10.0.0.1:2 [::1]:6379",
@@ -43,8 +43,8 @@ func TestNodesFlag_ExplainsCommaSeparatedHosts(t *testing.T) {
 	}
 }
 
-// FuzzNodesKeepPasswords checks that no error contains a password, whatever its characters and however invalid the
-// rest.
+// FuzzNodesKeepPasswords checks that no error reveals a password, however invalid the node list is. In the input, % marks the
+// password's position.
 func FuzzNodesKeepPasswords(f *testing.F) {
 	for _, seed := range []string{"redis://u:%@h:1", "redis://:%@h:1,redis://h:2", "%@h:1", "redis://:a,%@h", "unix://:%@/x?db=y", "redis://:%@h/nodb"} {
 		f.Add(seed)
@@ -52,13 +52,13 @@ func FuzzNodesKeepPasswords(f *testing.F) {
 	const password = "Xsecret9Z"
 	f.Fuzz(func(t *testing.T, list string) {
 		before, after, ok := strings.Cut(list, "%")
-		// It is a password if an @ ends it, in the same word, before the list goes on.
+		// The text counts as a password only if an @ follows it before the next comma.
 		if !ok || !strings.Contains(strings.SplitN(after, ",", 2)[0], "@") {
 			return
 		}
 		_, err := NodesFlag{Nodes: strings.Split(before+password+after, ",")}.URLs()
 		if text := cli.Explain(err); strings.Contains(text, password) {
-			t.Errorf("the error for %q tells the password: %s", list, text)
+			t.Errorf("the error for %q reveals the password: %s", list, text)
 		}
 	})
 }

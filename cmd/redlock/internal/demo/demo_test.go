@@ -16,10 +16,12 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/judge"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// exampleDemo is a demo of 15 s, up to a moment. Worker 4 acquires the lock while worker 6 has it, and loses it.
+// exampleDemo returns the state of a scripted 15 s demo at the time until. In the script, worker 4 acquires the lock while
+// worker 6 holds it, and later loses it.
 func exampleDemo(until time.Duration) *demo {
 	const s, ms = time.Second, time.Millisecond
 	d := newDemo(15*s, 7)
@@ -43,7 +45,7 @@ func exampleDemo(until time.Duration) *demo {
 		{At: 7100 * ms, Kind: experiment.Acquired, Client: "c4", Votes: 3, Remaining: s},
 		{At: 7300 * ms, Kind: experiment.ReleaseInvoked, Client: "c6", Held: true},
 		{At: 8300 * ms, Kind: experiment.Lost, Client: "c4", Err: "no quorum"},
-		{At: 9 * s, Kind: experiment.ReleaseInvoked, Client: "c4"}, // its hold ended at 8.1 s
+		{At: 9 * s, Kind: experiment.ReleaseInvoked, Client: "c4"}, // worker 4's lease expired at 8.1 s
 		{At: 9500 * ms, Kind: experiment.Acquired, Client: "c1", Votes: 3, Remaining: 2 * s},
 		{At: 9800 * ms, Kind: experiment.ReleaseInvoked, Client: "c1", Held: true},
 		{At: 12 * s, Kind: experiment.FaultBegan, Fault: stopNode, Node: "n2"},
@@ -51,15 +53,15 @@ func exampleDemo(until time.Duration) *demo {
 		if e.At <= until {
 			d.See(e)
 		}
-		if e.Kind == experiment.FaultBegan && e.At < 9*s { // the last one has no effect
+		if e.Kind == experiment.FaultBegan && e.At < 9*s { // the fault at 12 s has no effect
 			d.markUnresponsive(slices.Index([]string{"n1", "n2", "n3"}, e.Node) + 1)
 		}
 	}
 	return d
 }
 
-// What people and programs get to see of a demo.
-func TestWhatADemoShows(t *testing.T) {
+// The golden file has the progress lines, the terminal picture, and the final report as text and as JSON.
+func TestDemo_OutputMatchesGoldenFile(t *testing.T) {
 	var text bytes.Buffer
 	printed := &linePrinter{out: &text, nextSummary: summaryInterval}
 	for _, now := range []time.Duration{6900 * time.Millisecond, 7200 * time.Millisecond, 15 * time.Second} {
@@ -70,11 +72,11 @@ func TestWhatADemoShows(t *testing.T) {
 		}
 	}
 	p := newReport(exampleDemo(15*time.Second), false, nil)
-	clitest.Check(t, errors.Join(cli.JSONFlag{}.Print(&text, p), cli.JSONFlag{JSON: true}.Print(&text, p)))
+	testkit.Must(t, errors.Join(cli.JSONFlag{}.Print(&text, p), cli.JSONFlag{JSON: true}.Print(&text, p)))
 	clitest.Golden(t, "demo", text.String())
 }
 
-func TestReportJudges(t *testing.T) {
+func TestReport_StatesVerdictOrProblems(t *testing.T) {
 	overlap := experiment.Violation{Text: `"demo" was held twice for 100ms: by c8/2 [3s, 4s] and by c4/7 [3.5s, 3.6s]`}
 	twice := func(times int) []judge.Verdict {
 		return []judge.Verdict{{Invariant: judge.MutualExclusion.Name, Total: times, Violations: slices.Repeat([]experiment.Violation{overlap}, min(times, 7))}}
@@ -84,7 +86,7 @@ func TestReportJudges(t *testing.T) {
 		change      func(*demo)
 		verdicts    []judge.Verdict
 		interrupted bool
-		want        string // the verdict, or the beginnings of the problems
+		want        string // the verdict, or prefixes of the problems, separated by |
 	}{
 		"all is well":                    {func(*demo) {}, nil, false, "No two workers held the lock at once."},
 		"a fault without an acquisition": {func(d *demo) { d.faults[0].To = cli.Millis(4 * time.Second) }, nil, false, "No two workers held the lock at once."},
@@ -108,14 +110,14 @@ func TestReportJudges(t *testing.T) {
 				said = []string{p.verdict()}
 			}
 			if !slices.EqualFunc(said, strings.Split(tc.want, "|"), strings.HasPrefix) || len(p.Problems) == 0 && said[0] != tc.want {
-				t.Errorf("it says %q, want %q", said, tc.want)
+				t.Errorf("got %q, want %q", said, tc.want)
 			}
 		})
 	}
 }
 
-// The picture fits each terminal, is drawn over the last one, and leaves the terminal as it was.
-func TestScreen(t *testing.T) {
+// The picture must fit every terminal size and overwrite the previous picture. Close must restore the terminal.
+func TestScreen_FitsTerminalAndRestoresIt(t *testing.T) {
 	const clearScreen, clearToEnd, clearBelow, endScreen = "\x1b[2J\x1b[H", "\x1b[K", "\x1b[J", "\x1b[?7h\x1b[?25h"
 	t.Setenv("NO_COLOR", "1")
 	var out bytes.Buffer
@@ -147,24 +149,24 @@ func TestScreen(t *testing.T) {
 		t.Errorf("there are no colours: %q", out.String())
 	}
 	if s.Close(); !strings.HasSuffix(out.String(), endScreen) {
-		t.Errorf("the end leaves the terminal without its cursor: %q", out.String())
+		t.Errorf("Close did not restore the cursor: %q", out.String())
 	}
 }
 
-// Whatever the seed: three of the five nodes always answer. For a while only three do, and the long job begins then.
-func TestPlanFaults(t *testing.T) {
+// For every seed, at least three of the five nodes are up at all times. The long job starts while exactly three are up.
+func TestPlanFaults_AlwaysLeavesQuorum(t *testing.T) {
 	for _, total := range []time.Duration{time.Second, 12 * time.Second, 15 * time.Second, 22 * time.Second, time.Minute, maxDemoTime} {
 		for seed := range uint64(200) {
 			plan := planFaults(total, rand.New(rand.NewPCG(seed, 0)))
 			if again := planFaults(total, rand.New(rand.NewPCG(seed, 0))); !reflect.DeepEqual(plan, again) {
-				t.Errorf("total %v, seed %d: planned %v, and then %v", total, seed, plan, again)
+				t.Errorf("total %v, seed %d: got the plans %v and %v, want the same plan twice", total, seed, plan, again)
 			}
 			last := time.Duration(0)
-			for i := 0; i < len(plan); i += 2 { // each cycle stops a node, kills another one, and has both back before the next
+			for i := 0; i < len(plan); i += 2 { // each cycle pauses one node, kills another, and restores both
 				stop, kill := plan[i], plan[i+1]
 				if stop.Kind != stopNode || kill.Kind != killNode || stop.Nodes[0] == kill.Nodes[0] || max(stop.Nodes[0], kill.Nodes[0]) >= NodeCount ||
 					stop.At <= last || kill.At <= stop.At || kill.At >= stop.At+stop.For || kill.At+kill.For <= stop.At+stop.For {
-					t.Errorf("total %v, seed %d: %q and %q", total, seed, stop, kill)
+					t.Errorf("total %v, seed %d: got %q and %q, want overlapping faults on two nodes, after the previous cycle", total, seed, stop, kill)
 				}
 				last = kill.At + kill.For
 			}

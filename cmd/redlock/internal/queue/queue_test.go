@@ -9,12 +9,13 @@ import (
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
 var noon = time.Date(2026, 12, 20, 12, 0, 0, 0, time.UTC)
 
-func TestWhatQueueSays(t *testing.T) {
+func TestDocuments_MatchGoldenFile(t *testing.T) {
 	mail := queueDocument{
 		Queue: "mail", Paused: true, Waiting: new(int64(120)), Running: 2, Delayed: 1, Dead: 1,
 		Oldest: noon.Add(-12 * time.Minute), NextDue: noon.Add(3 * time.Second), now: noon,
@@ -43,38 +44,39 @@ func TestWhatQueueSays(t *testing.T) {
 		FoundDocument{Tasks: []taskDocument{task}, Dead: []letterDocument{letter}, now: noon},
 	} {
 		fmt.Fprintf(&said, "# %T\n", d)
-		clitest.Check(t, errors.Join(cli.JSONFlag{}.Print(&said, d), cli.WriteJSONLine(&said, d)))
+		testkit.Must(t, errors.Join(cli.JSONFlag{}.Print(&said, d), cli.WriteJSONLine(&said, d)))
 	}
 	clitest.Golden(t, "queue", said.String())
 }
 
-func TestRoughTimes(t *testing.T) {
+func TestRoughDuration_TruncatesToOneUnit(t *testing.T) {
 	for want, d := range map[string]time.Duration{
 		"0s": -time.Second, "1s": 1999 * time.Millisecond, "119s": 2*time.Minute - 1, "2m": 2 * time.Minute, "119m": 2*time.Hour - 1,
 		"47h": 48*time.Hour - 1, "2d": 71 * time.Hour, "400d": 400 * 24 * time.Hour,
 	} {
 		if got := roughDuration(d); got != want {
-			t.Errorf("%v is %s, want %s", d, got, want)
+			t.Errorf("roughDuration(%v) = %s, want %s", d, got, want)
 		}
 	}
 }
 
-// With several groups, each of which gets every task, nobody can tell from the length of the stream what waits for one.
-func TestWaitingTasksThatTheServerDoesNotCount(t *testing.T) {
+// Redis may not report a group's number of unread tasks. With one group, the number follows from the stream's length. With
+// several groups, each of which gets every task, it is unknown.
+func TestQueueDocument_DerivesWaitingCountOnlyIfPossible(t *testing.T) {
 	one := taskqueue.GroupStats{Name: "one", Pending: 2, Unread: -1}
 	two := taskqueue.GroupStats{Name: "two", Unread: 7}
 	for name, tc := range map[string]struct {
 		groups []taskqueue.GroupStats
 		want   string
 	}{
-		"no group yet":       {nil, "9"},
-		"a single group":     {[]taskqueue.GroupStats{one}, "7"},
-		"a group that knows": {[]taskqueue.GroupStats{two, two}, "14"},
-		"one of two":         {[]taskqueue.GroupStats{one, two}, "?"},
+		"no group yet":                 {nil, "9"},
+		"a single group":               {[]taskqueue.GroupStats{one}, "7"},
+		"groups with known counts":     {[]taskqueue.GroupStats{two, two}, "14"},
+		"one of two counts is unknown": {[]taskqueue.GroupStats{one, two}, "?"},
 	} {
 		d := newQueueDocument("q", taskqueue.Stats{Entries: 9, Groups: tc.groups}, noon)
 		if got := orUnknown(d.Waiting); got != tc.want {
-			t.Errorf("%s: %s wait, want %s", name, got, tc.want)
+			t.Errorf("%s: Waiting = %s, want %s", name, got, tc.want)
 		}
 	}
 }

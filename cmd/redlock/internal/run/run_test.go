@@ -14,15 +14,15 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-func TestWithVariable(t *testing.T) {
+func TestWithVariable_ReplacesOnlyThatVariable(t *testing.T) {
 	got := withVariable([]string{"A=1", "REDLOCK_NAME=outer", "REDLOCK_NAMES=2"}, nameVariable, "in=ner")
 	if want := []string{"A=1", "REDLOCK_NAMES=2", "REDLOCK_NAME=in=ner"}; !slices.Equal(got, want) {
 		t.Errorf("withVariable = %q, want %q", got, want)
 	}
 }
 
-// Cron must be able to tell "another machine does it" from "no machine can do it".
-func TestWhatRunSaysWithoutTheLock(t *testing.T) {
+// The message and exit code must let a cron job distinguish "another machine runs the job" from "no machine can run it".
+func TestNotAcquired_MessagesAndExitCodesMatchGoldenFile(t *testing.T) {
 	held := &redlock.HeldError{Name: "x", Holder: "host:1", RetryAfter: 1234 * time.Millisecond}
 	var said strings.Builder
 	for _, why := range []error{
@@ -30,7 +30,7 @@ func TestWhatRunSaysWithoutTheLock(t *testing.T) {
 		fmt.Errorf("redlock: gave up: %w; the last one: %w", context.DeadlineExceeded, held),
 		&redlock.HeldError{Name: "x"},
 		&redlock.HeldError{Name: "x", Endless: true},
-		&redlock.HeldError{Name: "x", Split: true}, // perhaps nobody does it
+		&redlock.HeldError{Name: "x", Split: true}, // after a split vote, the job may run nowhere
 		fmt.Errorf("%w: a\nb", redlock.ErrNoQuorum),
 		context.DeadlineExceeded,
 		&redlock.QuarantineError{Name: "x", Err: errors.New("a, b")},
@@ -42,7 +42,7 @@ func TestWhatRunSaysWithoutTheLock(t *testing.T) {
 			fmt.Fprintf(&said, "skip-held %v, exit-unavailable %d: exits with %d\n", c.SkipHeld, c.ExitUnavailable, cli.ExitCode(err))
 			cli.PrintError(&said, (&runLog{out: &said}).finish(err), false)
 			if code := cli.ExitCode((&runLog{out: &said, json: true}).finish(err)); code != cli.ExitCode(err) {
-				t.Errorf("%v: with --json, it exits with %d", why, code)
+				t.Errorf("%v: got exit code %d with --json, want the same as without", why, code)
 			}
 		}
 	}

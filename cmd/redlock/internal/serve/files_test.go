@@ -9,39 +9,39 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// Files are read anew when their content has changed, in whatever way, and nobody is writing any more.
-func TestFilesThatChange(t *testing.T) {
+// A file is reloaded when its content has changed, however it was replaced, but only once the content has stopped changing.
+func TestFileSet_ReloadsOnceAfterContentChanges(t *testing.T) {
 	write := func(t *testing.T, file, text string) {
 		t.Helper()
-		clitest.Check(t, os.WriteFile(file, []byte(text), 0o600))
+		testkit.Must(t, os.WriteFile(file, []byte(text), 0o600))
 	}
 	tests := map[string]struct {
 		change func(t *testing.T, folder, file string)
 		loads  int
 	}{
-		"nothing":              {func(*testing.T, string, string) {}, 0},
-		"somebody writes into": {func(t *testing.T, _, file string) { write(t, file, "new") }, 1},
-		"an editor puts a new one into its place": {func(t *testing.T, folder, file string) {
+		"unchanged":            {func(*testing.T, string, string) {}, 0},
+		"overwritten in place": {func(t *testing.T, _, file string) { write(t, file, "new") }, 1},
+		"replaced by a rename": {func(t *testing.T, folder, file string) {
 			write(t, filepath.Join(folder, "draft"), "new")
-			clitest.Check(t, os.Rename(filepath.Join(folder, "draft"), file))
+			testkit.Must(t, os.Rename(filepath.Join(folder, "draft"), file))
 		}, 1},
 		"a link in its path is switched": {func(t *testing.T, folder, _ string) {
-			clitest.Check(t, os.Mkdir(filepath.Join(folder, "v2"), 0o700))
+			testkit.Must(t, os.Mkdir(filepath.Join(folder, "v2"), 0o700))
 			write(t, filepath.Join(folder, "v2", "file"), "new")
-			clitest.Check(t, os.Symlink("v2", filepath.Join(folder, "next")))
-			clitest.Check(t, os.Rename(filepath.Join(folder, "next"), filepath.Join(folder, "data")))
+			testkit.Must(t, os.Symlink("v2", filepath.Join(folder, "next")))
+			testkit.Must(t, os.Rename(filepath.Join(folder, "next"), filepath.Join(folder, "data")))
 		}, 1},
-		"it is touched": {func(t *testing.T, _, file string) { write(t, file, "old") }, 0},
-		"it is removed": {func(t *testing.T, _, file string) { clitest.Check(t, os.Remove(file)) }, 1},
+		"rewritten with the same content": {func(t *testing.T, _, file string) { write(t, file, "old") }, 0},
+		"removed":                         {func(t *testing.T, _, file string) { testkit.Must(t, os.Remove(file)) }, 1},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			folder := t.TempDir()
-			clitest.Check(t, os.Mkdir(filepath.Join(folder, "v1"), 0o700))
-			clitest.Check(t, os.Symlink("v1", filepath.Join(folder, "data")))
+			testkit.Must(t, os.Mkdir(filepath.Join(folder, "v1"), 0o700))
+			testkit.Must(t, os.Symlink("v1", filepath.Join(folder, "data")))
 			file, loads := filepath.Join(folder, "data", "file"), 0
 			write(t, file, "old")
 			files := newFileSet("file", func() error { loads++; return nil }, file)
@@ -49,28 +49,28 @@ func TestFilesThatChange(t *testing.T) {
 			files.refresh(log)
 			tc.change(t, folder, file)
 			if files.refresh(log); loads != 0 {
-				t.Error("it is read at once, while somebody may still be writing")
+				t.Error("the file was reloaded immediately, while it may still be partly written")
 			}
 			for range 3 {
 				files.refresh(log)
 			}
 			if loads != tc.loads {
-				t.Errorf("it is read %d times, want %d", loads, tc.loads)
+				t.Errorf("the file was reloaded %d times, want %d", loads, tc.loads)
 			}
 		})
 	}
 }
 
-func TestABrokenFileIsReportedOnce(t *testing.T) {
+func TestFileSet_LogsInvalidFileOnce(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	var said bytes.Buffer
 	log := slog.New(slog.NewTextHandler(&said, nil))
 	files := newFileSet("file", func() error { return errors.New("broken") }, file)
-	clitest.Check(t, os.WriteFile(file, []byte("new"), 0o600))
+	testkit.Must(t, os.WriteFile(file, []byte("new"), 0o600))
 	for range 5 {
 		files.refresh(log)
 	}
 	if n := strings.Count(said.String(), "broken"); n != 1 {
-		t.Errorf("the log tells %d times that it is broken:\n%s", n, said.String())
+		t.Errorf("the error was logged %d times, want once:\n%s", n, said.String())
 	}
 }

@@ -17,44 +17,44 @@ if value == ARGV[1] then
 end
 return {err = 'another value', value = value}`
 
-func TestTheSameScript(t *testing.T) {
+func TestNormal_IgnoresFormattingAndLocalNames(t *testing.T) {
 	for name, other := range map[string]string{
-		"without comments":        strings.Replace(release, "-- deletes the key if it has the value", "", 1),
-		"with a long comment":     strings.Replace(release, "return", "--[==[ and\nnow ]] ]==] return", 1),
-		"on one line":             strings.Join(strings.Fields(strings.Replace(release, "-- deletes the key if it has the value", "", 1)), " "),
-		"with other quotes":       strings.ReplaceAll(release, "'", `"`),
-		"with commands in a case": strings.Replace(release, "GET", "get", 1),
-		"with other variables":    strings.NewReplacer("local value", "local v", "if value", "if v", "value = value", "value = v").Replace(release),
+		"without comments":         strings.Replace(release, "-- deletes the key if it has the value", "", 1),
+		"with a long comment":      strings.Replace(release, "return", "--[==[ and\nnow ]] ]==] return", 1),
+		"on one line":              strings.Join(strings.Fields(strings.Replace(release, "-- deletes the key if it has the value", "", 1)), " "),
+		"with other quotes":        strings.ReplaceAll(release, "'", `"`),
+		"with a lowercase command": strings.Replace(release, "GET", "get", 1),
+		"with renamed variables":   strings.NewReplacer("local value", "local v", "if value", "if v", "value = value", "value = v").Replace(release),
 	} {
 		if script.Normal(other) != script.Normal(release) {
-			t.Errorf("%s, it is taken for another one:\n%s\n%s", name, script.Normal(other), script.Normal(release))
+			t.Errorf("%s: got a different normal form:\n%s\nwant:\n%s", name, script.Normal(other), script.Normal(release))
 		}
 	}
 }
 
-func TestAnotherScript(t *testing.T) {
+func TestSum_ChangesWithScriptBehavior(t *testing.T) {
 	for name, change := range map[string][2]string{
-		"another number":            {"10", "100"},
-		"another operator":          {"==", "~="},
-		"another key":               {`"del", KEYS[1]`, `"del", KEYS[2]`},
-		"another command":           {"GET", "TTL"},
-		"another text":              {"another value", "Another value"},
-		"another field":             {"{err", "{ok"},
-		"two variables changed":     {"if value", "if left"},
-		"a global variable":         {"if value", "if values"},
-		"a text for a name":         {"if value", "if 'value'"},
-		"a comment without its end": {"return", "--[[ return"},
-		"a text without its end":    {"another value'", "another value"},
+		"another number":             {"10", "100"},
+		"another operator":           {"==", "~="},
+		"another key":                {`"del", KEYS[1]`, `"del", KEYS[2]`},
+		"another command":            {"GET", "TTL"},
+		"another string":             {"another value", "Another value"},
+		"another field":              {"{err", "{ok"},
+		"another local variable":     {"if value", "if left"},
+		"a global variable":          {"if value", "if values"},
+		"a string instead of a name": {"if value", "if 'value'"},
+		"an unterminated comment":    {"return", "--[[ return"},
+		"an unterminated string":     {"another value'", "another value"},
 	} {
 		other := strings.Replace(release, change[0], change[1], 1)
 		if other == release || script.Sum(other) == script.Sum(release) {
-			t.Errorf("%s: it is taken for the same", name)
+			t.Errorf("%s: the fingerprint did not change", name)
 		}
 	}
 }
 
-// Names that scripts get from Redis are not those of their variables, and fields are no variables.
-func TestOnlyLocalVariablesHaveAnyName(t *testing.T) {
+// Only the names of local variables may be normalized. Globals such as redis, table fields and literals are significant.
+func TestNormal_KeepsGlobalsFieldsAndLiterals(t *testing.T) {
 	for _, pair := range [][2]string{
 		{"do local redis = 1 end return redis", "do local x = 1 end return x"},
 		{"local ok = 1 return {ok = ok}", "local err = 1 return {err = err}"},
@@ -66,19 +66,20 @@ func TestOnlyLocalVariablesHaveAnyName(t *testing.T) {
 		{"return 1 .. 2", "return 1. .2"},
 	} {
 		if script.Normal(pair[0]) == script.Normal(pair[1]) {
-			t.Errorf("%q and %q are taken for the same: %s", pair[0], pair[1], script.Normal(pair[0]))
+			t.Errorf("%q and %q have the same normal form %s, want different ones", pair[0], pair[1], script.Normal(pair[0]))
 		}
 	}
 }
 
-// FuzzNormal writes a script in another way, and then changes what it does.
+// FuzzNormal checks that reformatting a script keeps its fingerprint, and that changing a constant, an operator or a key
+// changes the fingerprint.
 func FuzzNormal(f *testing.F) {
 	f.Add(uint64(1), release)
 	f.Add(uint64(2), "local a = '\\")
 	f.Add(uint64(3), "--[[")
 	f.Add(uint64(4), "function f(...) for i, v in f{...} do local function g(a) return a end end end [==[")
 	f.Fuzz(func(t *testing.T, seed uint64, text string) {
-		_ = script.Normal(text) // any text has one
+		_ = script.Normal(text) // must not panic on any text
 		random := rand.New(rand.NewPCG(seed, 0))
 		written := func(constant int, operator string, key int, styled bool) string {
 			gap, quote, name, remark := " ", "'", "v", ""
@@ -94,13 +95,13 @@ func FuzzNormal(f *testing.F) {
 		constant, key := random.IntN(1000), 1+random.IntN(9)
 		same := script.Sum(written(constant, "==", key, false))
 		if other := written(constant, "==", key, true); script.Sum(other) != same {
-			t.Errorf("written like this, it is taken for another one: %q", other)
+			t.Errorf("reformatting changed the fingerprint: %q", other)
 		}
 		for _, other := range []string{
 			written(constant+1, "==", key, true), written(constant, "~=", key, true), written(constant, "==", key+1, true),
 		} {
 			if script.Sum(other) == same {
-				t.Errorf("it does something else, and is taken for the same: %q", other)
+				t.Errorf("a script with different behavior has the same fingerprint: %q", other)
 			}
 		}
 	})

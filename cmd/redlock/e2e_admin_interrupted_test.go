@@ -17,13 +17,14 @@ import (
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// A changed fleet is three servers and a spare one. They start again when they have stopped.
+// A changedFleet is three lock servers and a spare one. A server that stops is restarted automatically.
 type changedFleet struct {
 	*testing.T
 	clients  []*redis.Client
-	now, new string // the fleet, and what reconfigure changes it to
+	now, new string // the current node list, and the list that reconfigure changes to
 }
 
 func newChangedFleet(t *testing.T) *changedFleet {
@@ -42,7 +43,7 @@ func newChangedFleet(t *testing.T) *changedFleet {
 			}
 			for _, s := range servers {
 				if !s.Alive() {
-					_ = s.Restart(t.Context()) // it fails at the end of the test
+					_ = s.Restart(t.Context()) // fails only when the test is ending
 				}
 			}
 		}
@@ -70,7 +71,7 @@ func (f *changedFleet) state() string {
 type serverChange struct {
 	prepare func(f *changedFleet)
 	args    func(f *changedFleet) []string
-	after   func(f *changedFleet) // the change is complete
+	after   func(f *changedFleet) // called once the change is complete
 }
 
 const shortTTL = "--max-ttl=2s"
@@ -80,7 +81,7 @@ func (f *changedFleet) run(args ...string) (stderr string, code int) {
 	return stderr, code
 }
 
-// lock acquires a lock, which takes a quarantine at most. A lock that is lost on a busy machine was acquired, too.
+// lock acquires a lock, waiting for up to one quarantine. A lock that is then lost on a busy machine still counts as acquired.
 func (f *changedFleet) lock(flags ...string) (stderr string, acquired bool) {
 	args := slices.Concat([]string{"run", "--nodes", f.now, "--wait=25s", "--ttl=2s"}, flags, []string{"job", "--", "true"})
 	stderr, code := f.run(args...)
@@ -131,26 +132,27 @@ func serverChanges() map[string]serverChange {
 	}
 }
 
-// Whenever a command that changes servers is killed, locks can be had a quarantine later, or the error says what to do.
-func TestProveChangesOfServersMayBeKilledAtEachStep(t *testing.T) {
+// bootstrap, reconfigure, restart and lower-ttl change the servers in several steps. If one is killed at any step, either
+// locks are available again after one quarantine, or the error says how to finish the change.
+func TestProveAdminCommands_AreRecoverableIfKilledAtAnyStep(t *testing.T) {
 	for name, change := range serverChanges() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			f := newChangedFleet(t)
 			stride := 1
-			if testing.Short() && os.Getenv("REDLOCK_PROVE") == "" {
+			if testing.Short() && !testkit.FullRun() {
 				stride = 7
 			}
 			killed := 0
 			for step := 1; ; step += stride {
 				change.prepare(f)
 				if !f.killAt(step, change.args(f)) {
-					break // it has fewer steps
+					break // the command finished before this step
 				}
 				killed++
 				reconfigured := change.after != nil
 				if reconfigured {
-					f.now, f.new = f.new, f.now // what clients use next
+					f.now, f.new = f.new, f.now // clients switch to the new node list
 				}
 				stderr, acquired := f.lock(shortTTL)
 				if reconfigured {
@@ -172,13 +174,14 @@ func TestProveChangesOfServersMayBeKilledAtEachStep(t *testing.T) {
 			}
 			t.Logf("killed at %d steps", killed)
 			if killed == 0 {
-				t.Error("it was never killed")
+				t.Error("the command finished before it could be killed at any step")
 			}
 		})
 	}
 }
 
-// killAt starts a command, and kills it after some steps. It reports false if the command has ended before.
+// killAt starts a command, and kills it after it has changed the servers' state step times. It returns false if the command
+// exits first.
 func (f *changedFleet) killAt(step int, args []string) bool {
 	f.Helper()
 	seen := f.state()
@@ -193,7 +196,7 @@ func (f *changedFleet) killAt(step int, args []string) bool {
 		select {
 		case <-ended:
 			if code := p.cmd.ProcessState.ExitCode(); code != 0 {
-				f.Errorf("%q ends with %d after %d steps: %s", args, code, done, stderr)
+				f.Errorf("%q exited with %d after %d steps: %s", args, code, done, stderr)
 			}
 			return false
 		default:
@@ -202,13 +205,13 @@ func (f *changedFleet) killAt(step int, args []string) bool {
 			seen, done = now, done+1
 		}
 	}
-	_ = p.cmd.Process.Signal(syscall.SIGKILL) // it fails if it has just ended
+	_ = p.cmd.Process.Signal(syscall.SIGKILL) // fails if the command has just exited
 	<-ended
 	return true
 }
 
-// A change of servers is completed without its terminal and the reader of its output.
-func TestProveChangesOfServersOutliveTheTerminal(t *testing.T) {
+// A command that changes the servers finishes even if it gets SIGHUP and its output pipe is closed.
+func TestProveAdminCommands_FinishAfterTerminalCloses(t *testing.T) {
 	for name, change := range serverChanges() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -217,7 +220,7 @@ func TestProveChangesOfServersOutliveTheTerminal(t *testing.T) {
 			seen := f.state()
 			p := start(t, nil, change.args(f)...)
 			_ = p.reads.Close()
-			clitest.Await(t, "the first step", func() bool { return f.state() != seen })
+			clitest.Await(t, "the command has made its first change", func() bool { return f.state() != seen })
 			ended := make(chan struct{})
 			go func() {
 				defer close(ended)
@@ -234,14 +237,15 @@ func TestProveChangesOfServersOutliveTheTerminal(t *testing.T) {
 				change.after(f)
 			}
 			if stderr, acquired := f.lock(shortTTL); !acquired {
-				t.Errorf("no lock: %s", stderr)
+				t.Errorf("no lock can be acquired after the change: %s", stderr)
 			}
 		})
 	}
 }
 
-// Whoever reads the exit code must not take a change for undone because its report could not be written.
-func TestChangesAreDoneAlsoIfTheOutputIsFull(t *testing.T) {
+// A command that made its change exits with 0 even if it cannot write its report. Otherwise callers would assume that nothing
+// changed.
+func TestAdminCommands_SucceedIfOutputCannotBeWritten(t *testing.T) {
 	t.Parallel()
 	if _, err := os.Stat("/dev/full"); err != nil {
 		t.Skip(err)
@@ -251,7 +255,7 @@ func TestChangesAreDoneAlsoIfTheOutputIsFull(t *testing.T) {
 	environ = append(environ, "REDLOCK_DATA=redis://"+quorumtest.RedisServer(t).Addr())
 	data := redis.NewClient(&redis.Options{Addr: strings.TrimPrefix(environ[1], "REDLOCK_DATA=redis://")})
 	defer data.Close()
-	check(t, data.XAdd(t.Context(), &redis.XAddArgs{Stream: "tq:{mail}:tasks", Values: []string{"a", "b"}}).Err())
+	testkit.Must(t, data.XAdd(t.Context(), &redis.XAddArgs{Stream: "tq:{mail}:tasks", Values: []string{"a", "b"}}).Err())
 	for _, line := range []string{
 		"bootstrap", "bootstrap --json", "release --force job", "release --force --json job", "lower-ttl",
 		"queue pause mail", "queue resume mail", "queue purge mail --all",
@@ -260,6 +264,6 @@ func TestChangesAreDoneAlsoIfTheOutputIsFull(t *testing.T) {
 		startBy(t, full, environ, strings.Fields(line)...).ends(0, "the change was made, but the output cannot be written")
 	}
 	if _, _, code := startBy(t, full, environ, "status", "job").end(); code == 0 {
-		t.Error("status, which changes nothing, succeeds without output")
+		t.Error("status exited with 0 although it could not write its output")
 	}
 }

@@ -5,13 +5,13 @@ package main
 import (
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // python returns the path of a Python with redis-py, or skips the test.
@@ -22,26 +22,23 @@ func python(t *testing.T) string {
 			return binary
 		}
 	}
-	const want = "this test needs Python with redis-py (apt install python3-redis, pip install redis)"
-	if os.Getenv("CI") == "true" {
-		t.Fatal(want)
-	}
-	t.Skip(want)
+	testkit.SkipOutsideCI(t, "this test needs Python with redis-py (apt install python3-redis, pip install redis)")
 	return ""
 }
 
-// TestGuideWithRedisPy runs the guide with redis-py, a client in another language.
-func TestGuideWithRedisPy(t *testing.T) {
+// testdata/guide/clients.py sends the commands of the gateway guide with redis-py, and checks the replies.
+func TestServe_GuideWorksWithRedisPy(t *testing.T) {
 	quorumtest.RedisServer(t) // skips the test if redis-server is not installed
 	binary, g := python(t), startGateway(t, nil)
 	out, err := exec.CommandContext(t.Context(), binary, "testdata/guide/clients.py", "127.0.0.1", port(g.ready.Listen)).CombinedOutput()
 	if err != nil || string(out) != "as expected\n" {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("clients.py failed: %v\n%s", err, out)
 	}
 }
 
-// go-redis parses the replies in both protocol versions into its types, also those that have the format of a Redis command.
-func TestGoRedisUnderstandsTheGateway(t *testing.T) {
+// go-redis can parse the gateway's replies in RESP2 and RESP3, including those that imitate a Redis command, such as
+// XREADGROUP.
+func TestServe_RepliesParseInGoRedis(t *testing.T) {
 	g := startGateway(t, nil, "--memory")
 	for _, protocol := range []int{2, 3} {
 		ctx, c := t.Context(), g.client(t, redis.Options{Protocol: protocol, ClientName: "guide"})

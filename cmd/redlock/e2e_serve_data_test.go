@@ -19,13 +19,14 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	children "github.com/quorumlock/quorumlock/quorum/quorumtest/process"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// errPortTaken means that somebody else has got the port of a server before it.
+// errPortTaken means that another process bound the port before the server could.
 var errPortTaken = errors.New("the port was taken")
 
-// onFreePort calls start with an address at which nobody listened a moment ago, and returns it. If somebody has taken
-// it meanwhile, start gets another one.
+// onFreePort calls start with an address that was free a moment ago, and returns that address. If start returns errPortTaken,
+// onFreePort tries another address.
 func onFreePort(t *testing.T, start func(address string) error) string {
 	t.Helper()
 	for {
@@ -47,7 +48,8 @@ func newSentinel(t *testing.T, master *redisserver.Server) string {
 	return onFreePort(t, func(address string) error { return startSentinel(t, master, address) })
 }
 
-// startSentinel returns once the Sentinel answers, and not another server at its address.
+// startSentinel starts a Sentinel and waits until it replies. It checks the process ID, because another server may have taken
+// the address.
 func startSentinel(t *testing.T, master *redisserver.Server, address string) error {
 	t.Helper()
 	host, watched, _ := strings.Cut(master.Addr(), ":")
@@ -73,11 +75,12 @@ func startSentinel(t *testing.T, master *redisserver.Server, address string) err
 	if strings.Contains(out.String(), "Address already in use") {
 		return errPortTaken
 	}
-	return fmt.Errorf("the Sentinel has ended: %w\n%s", sentinel.Err(), out.String())
+	return fmt.Errorf("the Sentinel exited: %w\n%s", sentinel.Err(), out.String())
 }
 
-// A Sentinel that does not get its port is not taken for the server that has it.
-func TestServersGetPortsOfTheirOwn(t *testing.T) {
+// This tests the helpers above. If the Sentinel's port is taken, they must retry on another port, and not mistake the server
+// on that port for the Sentinel.
+func TestOnFreePort_RetriesWhenPortIsTaken(t *testing.T) {
 	t.Parallel()
 	master := quorumtest.RedisServer(t)
 	tried := 0
@@ -93,7 +96,7 @@ func TestServersGetPortsOfTheirOwn(t *testing.T) {
 }
 
 // With --data behind a Sentinel, the gateway keeps working after a failover.
-func TestServeDataBehindASentinel(t *testing.T) {
+func TestServe_SurvivesSentinelFailoverOfDataServer(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	master := quorumtest.RedisServer(t)
@@ -102,7 +105,7 @@ func TestServeDataBehindASentinel(t *testing.T) {
 	address := newSentinel(t, master)
 	sentinel := redis.NewSentinelClient(&redis.Options{Addr: address})
 	t.Cleanup(func() { _ = sentinel.Close() })
-	clitest.Await(t, "the replica in the Sentinel's view", func() bool {
+	clitest.Await(t, "the Sentinel knows the replica", func() bool {
 		replicas, err := sentinel.Replicas(t.Context(), "main").Result()
 		return err == nil && len(replicas) == 1 && replicas[0]["master-link-status"] == "ok"
 	})
@@ -112,26 +115,26 @@ func TestServeDataBehindASentinel(t *testing.T) {
 	wantSays(t, c, "CACHE.SET user:1 one 60000", "OK")
 	wantSays(t, c, "CACHE.GET user:1", "one")
 
-	clitest.Await(t, "a new master", func() bool {
+	clitest.Await(t, "the replica is promoted", func() bool {
 		_ = sentinel.Failover(t.Context(), "main").Err() // the Sentinel refuses until it has enough information about the replica
 		now, err := sentinel.GetMasterAddrByName(t.Context(), "main").Result()
 		return err == nil && now[1] != watched
 	})
-	clitest.Await(t, "a value on it", func() bool { // the old master may still have taken one, which is lost
+	clitest.Await(t, "the new master stores a value", func() bool { // a write to the old master is lost, so retry
 		return says(c, "CACHE.SET user:2 two 60000") == "OK" && says(c, "CACHE.GET user:2") == "two"
 	})
 }
 
-// With --data on a Cluster, no command may use keys of several slots. A cluster of one server rejects such commands,
-// too.
-func TestServeDataOnACluster(t *testing.T) {
+// With --data on a Cluster, no command may use keys of several hash slots. A cluster of one server is enough to test that,
+// because it rejects such commands too.
+func TestServe_WorksWithClusterAsDataServer(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	data := quorumtest.RedisServer(t, redisserver.WithConfig("--cluster-enabled", "yes"))
 	admin := redis.NewClient(&redis.Options{Addr: data.Addr()})
 	t.Cleanup(func() { _ = admin.Close() })
-	check(t, admin.ClusterAddSlotsRange(t.Context(), 0, 16383).Err())
-	clitest.Await(t, "the cluster", func() bool {
+	testkit.Must(t, admin.ClusterAddSlotsRange(t.Context(), 0, 16383).Err())
+	clitest.Await(t, "the Cluster is ready", func() bool {
 		return strings.Contains(admin.ClusterInfo(t.Context()).Val(), "cluster_state:ok")
 	})
 
@@ -150,11 +153,11 @@ func TestServeDataOnACluster(t *testing.T) {
 	wantSays(t, c, "TASK.ACK {mail}:new workers "+id, "1")
 }
 
-// Since Redis 7.2, each new connection would otherwise leave two entries in the server's log of what it has denied.
-func TestClientsOfTheDataNodeDoNotTellTheirName(t *testing.T) {
+// Since Redis 7.2, CLIENT SETINFO from a restricted user would add two entries to the server's ACL log for each connection.
+func TestOpenData_DisablesClientSetInfo(t *testing.T) {
 	node := must(connect.OpenData("redis://127.0.0.1:1", 1, connect.NodesTLS{}))
 	t.Cleanup(func() { _ = node.Client.Close() })
 	if client, is := node.Client.(*redis.Client); !is || !client.Options().DisableIdentity {
-		t.Errorf("the client is a %T that tells its name", node.Client)
+		t.Errorf("got a %T, want a *redis.Client with DisableIdentity", node.Client)
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // libraryClients is the folder of the programs that use lock libraries. Its README.md lists the variables that this test reads.
@@ -33,10 +34,10 @@ type library struct {
 	variable string
 	// variants are tested in addition to the entries of the variable.
 	variants []string
-	// program is the file in libraryClients that runs the library, and command returns what precedes its arguments.
+	// program is the file in libraryClients that uses the library. command returns the command line that runs it.
 	program string
 	command func(t *testing.T, program, variant string) []string
-	// send is set instead of program if the test only sends the library's commands.
+	// send replaces program for a library that the test cannot run. It imitates the library's Redis commands.
 	send func(t *testing.T, s *sender, checkout string) lockClient
 }
 
@@ -61,7 +62,7 @@ var libraries = map[string]library{
 
 // A libraryRow holds what the page says about a library.
 type libraryRow struct {
-	// settings are the code spans in the column of that name.
+	// settings are the code spans in the Settings column.
 	settings []string
 	// tested is "run" or "sent".
 	tested string
@@ -87,15 +88,16 @@ func libraryRows(t *testing.T) (rows map[string]libraryRow, flags []string) {
 	return rows, strings.Fields(found[1])
 }
 
-// The table lists exactly the libraries that are tested, and their programs contain its settings word for word.
-func TestTableOfLibraries(t *testing.T) {
+// The table in docs/existing-clients.md lists exactly the libraries that are tested, and each test program contains the
+// documented settings verbatim.
+func TestLibraryTable_MatchesTestedLibraries(t *testing.T) {
 	rows, _ := libraryRows(t)
 	if listed, tested := slices.Sorted(maps.Keys(rows)), slices.Sorted(maps.Keys(libraries)); !slices.Equal(listed, tested) {
 		t.Fatalf("the page lists %q, but the tests know %q", listed, tested)
 	}
 	for name, l := range libraries {
 		if (rows[name].tested == "sent") != (l.send != nil) {
-			t.Errorf("%s: the page says %q", name, rows[name].tested)
+			t.Errorf("%s: the page says %q, which is not how the library is tested", name, rows[name].tested)
 		}
 		if inCI := len(l.variants) > 0; rows[name].inCI != inCI { // CI sets none of the variables
 			t.Errorf("%s: the page says that CI runs it: %v, want %v", name, rows[name].inCI, inCI)
@@ -113,7 +115,7 @@ func TestTableOfLibraries(t *testing.T) {
 }
 
 // Two clients of each library acquire, extend and release one lock while a node restarts without its data.
-func TestLibrariesUnderContention(t *testing.T) {
+func TestLockLibraries_KeepMutualExclusionDuringNodeRestart(t *testing.T) {
 	t.Parallel()
 	rows, flags := libraryRows(t)
 	for name, l := range libraries {
@@ -135,9 +137,9 @@ func TestLibrariesUnderContention(t *testing.T) {
 				first, second := connect(address), connect(address)
 				c := startContention(t, first, second)
 				c.awaitTurns("with three nodes")
-				check(t, nodes[0].Kill())
+				testkit.Must(t, nodes[0].Kill())
 				c.awaitTurns("while a node is down")
-				check(t, nodes[0].Restart(t.Context()))
+				testkit.Must(t, nodes[0].Restart(t.Context()))
 				c.awaitTurns("while a node is in quarantine")
 			})
 		}
@@ -162,8 +164,8 @@ func startClient(t *testing.T, command []string) lockClient {
 	program := exec.CommandContext(t.Context(), command[0], command[1:]...)
 	program.Stderr = os.Stderr
 	in, out := must(program.StdinPipe()), bufio.NewReader(must(program.StdoutPipe()))
-	check(t, program.Start())
-	t.Cleanup(func() { _ = program.Wait() }) // the end of the test's context kills it
+	testkit.Must(t, program.Start())
+	t.Cleanup(func() { _ = program.Wait() }) // canceling the test's context kills the program
 	return func(step string) string {
 		_, _ = fmt.Fprintln(in, step) // if the program has exited, the read fails too
 		line, err := out.ReadString('\n')
@@ -193,7 +195,7 @@ func startContention(t *testing.T, clients ...lockClient) *contention {
 		running.Go(func() {
 			for t.Context().Err() == nil && !t.Failed() {
 				c.takeTurn(int64(i), client)
-				time.Sleep(10 * time.Millisecond) // lets the other client in
+				time.Sleep(10 * time.Millisecond) // lets the other client acquire the lock
 			}
 		})
 	}
@@ -229,8 +231,8 @@ func (c *contention) takeTurn(me int64, client lockClient) {
 	}
 }
 
-// awaitTurns waits until each client has had three more turns. If releases had no effect, each turn would have to wait for an
-// expiry of 20 s, and the time would not suffice.
+// awaitTurns waits until each client has acquired, extended and released the lock three more times. If releases had no effect,
+// each acquisition would wait for a 20 s expiry, and awaitTurns would time out.
 func (c *contention) awaitTurns(when string) {
 	c.Helper()
 	ctx, cancel := context.WithTimeout(c.Context(), 90*time.Second)
@@ -256,10 +258,8 @@ func needs(t *testing.T, remedy string, command ...string) {
 	if err == nil {
 		return
 	}
-	if os.Getenv("CI") == "true" {
-		t.Fatalf("%q must work: %v\n%s", command, err, out)
-	}
-	t.Skipf("this test needs %q: %s", command, remedy)
+	testkit.SkipOutsideCI(t, "this test needs %q (%s): %v\n%s", command, remedy, err, out)
+
 }
 
 const ensureClients = "as root on Debian, scripts/ensure clients installs it"
@@ -295,7 +295,7 @@ func withGo(t *testing.T, program, variant string) []string {
 	t.Helper()
 	folder, peers := t.TempDir(), must(filepath.Abs(filepath.Join(root, "benchmarks", "peers")))
 	for _, name := range []string{"go.mod", "go.sum"} {
-		check(t, os.WriteFile(filepath.Join(folder, name), must(os.ReadFile(filepath.Join(peers, name))), 0o600))
+		testkit.Must(t, os.WriteFile(filepath.Join(folder, name), must(os.ReadFile(filepath.Join(peers, name))), 0o600))
 	}
 	modfile, binary := "-modfile="+filepath.Join(folder, "go.mod"), filepath.Join(folder, "locks")
 	inPeers := func(args ...string) {
@@ -309,8 +309,9 @@ func withGo(t *testing.T, program, variant string) []string {
 	return []string{binary}
 }
 
-// The example workers of redlock-chaos release their lock through the gateway: otherwise each turn would take 20 s.
-func TestExampleWorkersThroughTheGateway(t *testing.T) {
+// The gateway must recognize the release script of the workers in examples/anylock. Otherwise each acquisition would wait for
+// a 20 s expiry, and the test would time out.
+func TestExampleWorkers_ReleaseThroughGateway(t *testing.T) {
 	quorumtest.RedisServer(t) // skips the test if redis-server is not installed
 	for file, interpreter := range map[string]string{"worker.py": python(t), "worker.sh": "bash"} {
 		t.Run(file, func(t *testing.T) {
@@ -320,7 +321,7 @@ func TestExampleWorkersThroughTheGateway(t *testing.T) {
 			worker := exec.CommandContext(ctx, interpreter, filepath.Join(root, "examples", "anylock", file))
 			worker.Env = append(os.Environ(), "REDIS_URL=redis://"+g.ready.Listen+"/1", "CHAOS_LOCKS=job", "CHAOS_TTL_MS=20000")
 			events := bufio.NewScanner(must(worker.StdoutPipe()))
-			check(t, worker.Start())
+			testkit.Must(t, worker.Start())
 			const want = 6
 			grants := 0
 			for grants < want && events.Scan() {

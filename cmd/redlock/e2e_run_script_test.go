@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
 )
 
-func TestRunExplainsScripts(t *testing.T) {
+func TestRun_ExplainsWhyScriptCannotStart(t *testing.T) {
 	t.Parallel()
 	f, folder := newFleet(t), t.TempDir()
 	broken := filepath.Join(folder, "broken")
@@ -45,7 +45,7 @@ func TestRunExplainsScripts(t *testing.T) {
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			if tc.text == "" && tc.code != 0 {
-				t.Skip("/bin/sh is no dynamically linked ELF program")
+				t.Skip("/bin/sh is not a dynamically linked ELF program")
 			}
 			script := filepath.Join(t.TempDir(), "job")
 			clitest.WriteProgram(t, script, tc.text)
@@ -54,7 +54,7 @@ func TestRunExplainsScripts(t *testing.T) {
 	}
 }
 
-// withoutLoader returns a copy of /bin/sh that names a loader which does not exist, or "" if it names none.
+// withoutLoader returns a copy of /bin/sh whose dynamic loader does not exist, or "" if /bin/sh uses no loader.
 func withoutLoader() string {
 	program := must(os.ReadFile("/bin/sh"))
 	if !bytes.Contains(program[:min(len(program), 4096)], []byte("/ld-")) {

@@ -21,8 +21,8 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
-// A sender sends the commands of a library that the tests cannot run, because that would take .NET, Rust crates or Spring.
-// The scripts come from a checkout of the library.
+// A sender imitates the Redis commands of a lock library that the tests cannot run, because that would need .NET, Rust crates
+// or Spring. The Lua scripts come from a checkout of the library.
 type sender struct {
 	*testing.T
 	conn *redis.Conn
@@ -72,7 +72,7 @@ func (s *sender) eval(script string, args ...any) string {
 // transient matches the errors with which a gateway may reply on a busy machine.
 var transient = regexp.MustCompile(`^(TRYAGAIN|NOQUORUM) .*`)
 
-// steps returns a client whose steps succeed with the replies OK, 1 and [1].
+// steps builds a lockClient from three functions. The replies OK, 1 and [1] count as success.
 func steps(acquire, extend, release func() string) lockClient {
 	return func(step string) string {
 		reply := map[string]func() string{"acquire": acquire, "extend": extend, "release": release}[step]()
@@ -83,7 +83,8 @@ func steps(acquire, extend, release func() string) lockClient {
 	}
 }
 
-// scriptsIn returns the Lua scripts in the first file that matches a glob. The group of pattern matches a string literal.
+// scriptsIn returns the Lua scripts in the first file that matches glob, and that file's text. The first capture group of
+// pattern must match the content of a string literal.
 func scriptsIn(t *testing.T, checkout, glob, pattern string) (scripts []string, source string) {
 	t.Helper()
 	files := must(filepath.Glob(filepath.Join(checkout, glob)))
@@ -188,7 +189,7 @@ func sendSpring(t *testing.T, s *sender, checkout string) lockClient {
 	literals, source := scriptsIn(t, checkout, file, `_SCRIPT =\s*"+(.*?)"+;`)
 	var scripts []string
 	for _, literal := range literals {
-		if !strings.Contains(strings.ToUpper(literal), "PUBLISH") { // those belong to PUB_SUB_LOCK
+		if !strings.Contains(strings.ToUpper(literal), "PUBLISH") { // scripts with PUBLISH are for Spring's PUB_SUB_LOCK mode
 			scripts = append(scripts, regexp.MustCompile(`"\s*\+\s*"`).ReplaceAllString(literal, ""))
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// With --also, the command has all locks or does not run, and none is left behind.
-func TestRunHoldsSeveralLocks(t *testing.T) {
+// With --also, the command runs only if all locks are acquired, and all of them are released afterwards.
+func TestRun_AlsoHoldsAndReleasesAllLocks(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	free := func() bool {
@@ -27,22 +27,22 @@ func TestRunHoldsSeveralLocks(t *testing.T) {
 	}
 	p := run("1m", `echo "$REDLOCK_NAME"; read line`)
 	if got := p.line(p.stdout); got != "b,c" {
-		t.Errorf("the command sees the lock as %q, want b,c", got)
+		t.Errorf("REDLOCK_NAME = %q, want b,c", got)
 	}
 	for _, name := range []string{"a", "b,c", "d"} {
 		if _, err := f.locker.TryAcquire(t.Context(), name); !errors.Is(err, redlock.ErrHeld) {
-			t.Errorf("while the command runs, an attempt to get %q ends with %v", name, err)
+			t.Errorf("while the command runs: TryAcquire(%q) = %v, want ErrHeld", name, err)
 		}
 	}
 	run("0s", "echo ran", "--json").ends(cli.ExitNotAcquired, `"reason":"held"`)
 	_ = p.stdin.Close()
-	p.prints(1, "", "") // read finds no line
+	p.prints(1, "", "") // read fails at the end of input, so the exit code is 1
 	if !free() {
-		t.Error("a lock was left behind")
+		t.Error("a lock is still held after the command exited")
 	}
 	run("1m", "true", "--also", "").ends(cli.ExitUsage, "name 4 of 4: the name is empty")
 	run("1m", "exit 3", "--json").ends(3, `"votes":`)
 	if !free() {
-		t.Error("a lock was left behind after a failure")
+		t.Error("a lock is still held after the command failed")
 	}
 }

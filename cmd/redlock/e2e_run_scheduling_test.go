@@ -16,6 +16,7 @@ import (
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -49,13 +50,13 @@ func TestRun_OutageWaitWaitsForQuarantine(t *testing.T) {
 	}
 }
 
-func TestRun_OutageWaitGivesUpOnHolderAndAtItsLimit(t *testing.T) {
+func TestRun_OutageWaitStopsAtHeldLockOrTimeout(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	defer f.hold(t).Release(t.Context())
 	f.start(t, "run", "--outage-wait", "1h", "--ttl", "20s", "--skip-held", t.Name(), "--", "echo", "ran").prints(0, "", whatever)
 	for _, server := range f.servers {
-		check(t, server.Kill())
+		testkit.Must(t, server.Kill())
 	}
 	f.start(t, "run", "--outage-wait", "300ms", "--skip-held", "--exit-unavailable", "69", "job", "--", "echo", "ran").
 		prints(69, "", "the outage wait has elapsed")
@@ -151,11 +152,12 @@ func TestRun_ServiceKeepsWaitingAfterReload(t *testing.T) {
 	f.awaitWaiter(t)
 	p.signal(syscall.SIGHUP)
 	f.checkHeld(t) // also gives the signal time to arrive
-	check(t, lease.Release(t.Context()))
+	testkit.Must(t, lease.Release(t.Context()))
 	p.prints(0, "ran\n", whatever)
 }
 
-// The crontab entries, the systemd unit, the entrypoint and the CronJob are no shell blocks, so TestCommandsInDocs skips them.
+// The crontab entries, the systemd unit, the entrypoint and the CronJob are not in shell blocks, so the tests that run the
+// pages' commands skip them.
 func TestRun_AcceptsRecipesOfGuide(t *testing.T) {
 	text := string(must(os.ReadFile(filepath.Join(root, "docs", "command.md")))) +
 		string(must(os.ReadFile(filepath.Join(root, "examples", "crontab", "cronjob.yaml"))))

@@ -15,10 +15,12 @@ import (
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/child"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// The exit code is that of the command, and signals reach all of it, also without the watcher.
-func TestRunOutlivesItsWatcher(t *testing.T) {
+// The watcher is the helper process between redlock and the command. If it is killed, redlock must still return the command's
+// exit code and forward signals to all of the command's processes.
+func TestRun_KeepsWorkingAfterWatcherIsKilled(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	tests := map[string]struct {
@@ -26,25 +28,25 @@ func TestRunOutlivesItsWatcher(t *testing.T) {
 		code int
 	}{
 		"the command ends": {func(p *process) { p.lineTo(p.stdin) }, 7},
-		"it is asked to end": {func(p *process) {
+		"redlock gets SIGTERM": {func(p *process) {
 			p.signal(syscall.SIGTERM)
-			_, _ = io.Copy(io.Discard, p.stdout) // the input stays open until the last one has ended
+			_, _ = io.Copy(io.Discard, p.stdout) // keeps standard input open until all processes have exited
 		}, cli.ExitSignal + int(syscall.SIGTERM)},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			p := f.shell(t, `echo $PPID; (setsid sleep 60 &); read line; exit 7`)
 			watcher := must(strconv.Atoi(p.line(p.stdout)))
-			clitest.Await(t, "the watcher has said that the command runs", func() bool {
+			clitest.Await(t, "the watcher has reported that the command started", func() bool {
 				input, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/0", watcher))
 				return input == os.DevNull // see releaseStreams
 			})
-			check(t, syscall.Kill(watcher, syscall.SIGKILL))
-			clitest.Await(t, "redlock is the parent", func() bool {
+			testkit.Must(t, syscall.Kill(watcher, syscall.SIGKILL))
+			clitest.Await(t, "redlock has adopted the command", func() bool {
 				return slices.ContainsFunc(child.Processes(), func(o child.Process) bool { return o.Parent == p.cmd.Process.Pid && o.ID != watcher })
 			})
 			tc.then(p)
-			if name == "the command ends" { // what it left in the background goes on, and has the output
+			if name == "the command ends" { // the background process still has the output pipes open
 				_ = p.cmd.Wait()
 			} else {
 				_, _, _ = p.end()
@@ -56,8 +58,9 @@ func TestRunOutlivesItsWatcher(t *testing.T) {
 	}
 }
 
-// Without the right to kill, redlock can at least say what goes on.
-func TestCommandThatMayNotBeKilled(t *testing.T) {
+// If redlock is killed and the command belongs to a user that cannot be signaled, the watcher must report that the command
+// continues without the lock.
+func TestRun_ReportsCommandThatCannotBeKilled(t *testing.T) {
 	t.Parallel()
 	if _, err := child.LookUp("setpriv"); err != nil || os.Getuid() != 0 {
 		t.Skip("this test needs setpriv and root")
@@ -69,13 +72,13 @@ func TestCommandThatMayNotBeKilled(t *testing.T) {
 	p.signal(syscall.SIGKILL)
 	want := "redlock: redlock was killed, and its command continues without the lock: this user has no permission to kill process " + pid
 	if got := p.line(p.stderr); got != want {
-		t.Errorf("says %q, want %q", got, want)
+		t.Errorf("got %q, want %q", got, want)
 	}
-	check(t, syscall.Kill(must(strconv.Atoi(pid)), syscall.SIGKILL))
+	testkit.Must(t, syscall.Kill(must(strconv.Atoi(pid)), syscall.SIGKILL))
 }
 
-// Background processes of a command that has ended go on.
-func TestBackgroundProcessesGoOn(t *testing.T) {
+// If the command exits by itself, redlock does not kill the background processes that the command started.
+func TestRun_LeavesBackgroundProcessesAfterNormalExit(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	stdout, stderr, code := f.shell(t, `sleep 600 </dev/null >/dev/null 2>&1 & echo $!`).end()
@@ -84,6 +87,6 @@ func TestBackgroundProcessesGoOn(t *testing.T) {
 		t.Fatalf("exit code %d, %v: %s%s", code, err, stdout, stderr)
 	}
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
-		t.Errorf("the background process has ended: %v", err)
+		t.Errorf("the background process is gone, want it still running: %v", err)
 	}
 }

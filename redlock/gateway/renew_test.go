@@ -5,61 +5,61 @@ import (
 	"testing"
 )
 
-// A holder is a client whose lease on job is renewed while its connection lives.
+// holder returns a connection that has acquired the lock "job" as owner "one" with RENEW.
 func (s *testGateway) holder(ttl string) *rawConn {
 	s.Helper()
 	l := s.dial()
 	l.send("LOCK.ACQUIRE job one " + ttl + " RENEW\r\n")
 	if got := l.read(); got != ":1" {
-		s.Fatalf("the holder gets %q", got)
+		s.Fatalf("LOCK.ACQUIRE with RENEW: got %q, want :1", got)
 	}
 	return l
 }
 
-// Whoever holds a lock with RENEW works until the connection ends. So every way in which the lease ends has to close
-// it.
-func TestTheEndOfALeaseClosesItsConnection(t *testing.T) {
-	type place struct {
+// A client that holds a lock with RENEW keeps working until its connection closes. The gateway must therefore close the
+// connection however the lease is lost.
+func TestRenew_ClosesConnectionForEveryCauseOfLoss(t *testing.T) {
+	type scenario struct {
 		*fleet
-		own, other *testGateway // the holder uses own
+		own, other *testGateway // the holder is connected to own
 	}
-	forget := func(p place) { // as redlock release and a flushed server do
+	forget := func(p scenario) { // simulates a forced release or a flushed server
 		for _, node := range p.nodes {
 			node.Drop("job")
 		}
 	}
-	tests := map[string]func(p place){
-		"somebody releases it through the same gateway": func(p place) { p.own.dial().want("LOCK.RELEASE job one", ":1") },
-		"somebody releases it through another gateway":  func(p place) { p.other.dial().want("LOCK.RELEASE job one", ":1") },
-		"its owner acquires it again through another connection": func(p place) {
+	tests := map[string]func(p scenario){
+		"somebody releases it through the same gateway": func(p scenario) { p.own.dial().want("LOCK.RELEASE job one", ":1") },
+		"somebody releases it through another gateway":  func(p scenario) { p.other.dial().want("LOCK.RELEASE job one", ":1") },
+		"its owner acquires it again through another connection": func(p scenario) {
 			p.own.dial().want("LOCK.ACQUIRE job one 60000", ":1")
 		},
-		"its owner acquires it again, with RENEW": func(p place) {
+		"its owner acquires it again, with RENEW": func(p scenario) {
 			p.own.dial().want("LOCK.ACQUIRE job one 60000 RENEW", ":1")
 		},
-		"its owner acquires it again through another gateway": func(p place) {
+		"its owner acquires it again through another gateway": func(p scenario) {
 			p.other.dial().want("LOCK.ACQUIRE job one 60000", ":1")
 		},
 		"it is released by force": forget,
-		"somebody else gets it, because the nodes have forgotten it": func(p place) {
+		"somebody else gets it, because the nodes have forgotten it": func(p scenario) {
 			forget(p)
 			p.own.dial().want("LOCK.ACQUIRE job two 60000", ":1")
 		},
-		"an extension finds that it has expired": func(p place) {
+		"an extension finds that it has expired": func(p scenario) {
 			forget(p)
 			p.own.dial().want("LOCK.EXTEND job one 2000", ":0")
 		},
-		"the nodes no longer answer": func(p place) {
+		"the nodes no longer answer": func(p scenario) {
 			for _, node := range p.nodes {
 				node.Refuse(errors.New("out of order"))
 			}
 		},
-		"the gateway shuts down": func(p place) {
+		"the gateway shuts down": func(p scenario) {
 			if err := p.own.Shutdown(p.Context()); err != nil {
 				p.Error(err)
 			}
 		},
-		"the gateway is closed": func(p place) {
+		"the gateway is closed": func(p scenario) {
 			if err := p.own.Gateway.Close(); err != nil {
 				p.Error(err)
 			}
@@ -69,7 +69,7 @@ func TestTheEndOfALeaseClosesItsConnection(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			inVirtualTime(t, func(t *testing.T, f *fleet) {
-				p := place{fleet: f, own: f.gateway(), other: f.gateway()}
+				p := scenario{fleet: f, own: f.gateway(), other: f.gateway()}
 				holder := p.own.holder("2000")
 				end(p)
 				if got := holder.read(); got != "closed" {
@@ -80,17 +80,17 @@ func TestTheEndOfALeaseClosesItsConnection(t *testing.T) {
 	}
 }
 
-// What the holder itself asks for is no surprise to it.
-func TestOwnCommandsLeaveTheConnectionOpen(t *testing.T) {
+// The holder knows the effect of its own commands, so the gateway does not need to signal it by closing the connection.
+func TestRenew_HoldersOwnCommandsKeepConnectionOpen(t *testing.T) {
 	tests := map[string][][2]string{ // commands of the holder and their replies
 		"it releases its lock": {{"LOCK.RELEASE job one", ":1"}},
 		"it releases its lock, and acquires it again": {
 			{"LOCK.RELEASE job one", ":1"}, {"LOCK.ACQUIRE job one 2000 RENEW", ":1"}, {"LOCK.RELEASE job one", ":1"},
 		},
-		"it acquires its lock again":       {{"LOCK.ACQUIRE job one 60000 RENEW", ":1"}},
-		"it extends its lock":              {{"LOCK.EXTEND job one 60000", ":1"}},
-		"it asks for another owner's lock": {{"LOCK.RELEASE job two", ":0"}, {"LOCK.ACQUIRE job two 1000", ":0"}},
-		"it starts anew":                   {{"RESET", "+RESET"}},
+		"it acquires its lock again":         {{"LOCK.ACQUIRE job one 60000 RENEW", ":1"}},
+		"it extends its lock":                {{"LOCK.EXTEND job one 60000", ":1"}},
+		"it sends commands as another owner": {{"LOCK.RELEASE job two", ":0"}, {"LOCK.ACQUIRE job two 1000", ":0"}},
+		"it sends RESET":                     {{"RESET", "+RESET"}},
 	}
 	for name, steps := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -106,8 +106,8 @@ func TestOwnCommandsLeaveTheConnectionOpen(t *testing.T) {
 	}
 }
 
-// A holder that has tried to release the lock of another owner still learns of the end of its own.
-func TestAFailedReleaseKeepsTheTie(t *testing.T) {
+// After a failed release or acquire under another owner name, the connection must still close when its own lease is released.
+func TestRenew_FailedCommandsKeepLeaseTiedToConnection(t *testing.T) {
 	s := newFleet(t).gateway()
 	holder := s.holder("60000")
 	for _, command := range []string{"LOCK.RELEASE job two", "LOCK.ACQUIRE job two 1000"} {

@@ -10,11 +10,12 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 )
 
-// A Shutdown waits for a client that does not read its replies. That must not delay what ends the gateway at once.
-func TestAShutdownThatWaitsCanBeCutShort(t *testing.T) {
+// Shutdown is blocked by a client that does not read its replies. Close, or a second Shutdown whose context expires, must
+// still stop the gateway immediately.
+func TestShutdown_CanBeInterrupted(t *testing.T) {
 	tests := map[string]func(g *gateway.Gateway) error{
 		"by Close": (*gateway.Gateway).Close,
-		"by a second Shutdown whose context ends": func(g *gateway.Gateway) error {
+		"by a second Shutdown whose context expires": func(g *gateway.Gateway) error {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Millisecond)
 			defer cancel()
 			if err := g.Shutdown(ctx); !errors.Is(err, context.DeadlineExceeded) {
@@ -39,10 +40,10 @@ func TestAShutdownThatWaitsCanBeCutShort(t *testing.T) {
 					t.Error(err)
 				}
 				if err := <-first; err != nil {
-					t.Errorf("the first Shutdown: %v", err)
+					t.Errorf("first Shutdown() = %v, want nil", err)
 				}
 				if took := time.Since(began); took > time.Second {
-					t.Errorf("it waits for the client, %v", took)
+					t.Errorf("stopping took %v, want it not to wait for the client", took)
 				}
 			})
 		})

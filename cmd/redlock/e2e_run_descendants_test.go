@@ -16,14 +16,15 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/child"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// However redlock and its lock end, nothing that the command has started goes on: 12 runs, and 204 with REDLOCK_PROVE=1.
-// For any other number, repeat it: go test ./cmd/redlock -run TestProveNothingGoesOn -count 5.
-func TestProveNothingGoesOnWithoutTheLock(t *testing.T) {
+// Whether the lock is lost or redlock is terminated or killed, no descendant of the command may keep running. The test makes
+// 12 runs, or 204 with REDLOCK_PROVE=1. Use -count for more.
+func TestProveRun_NoDescendantOutlivesTheLock(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
-	// The worker ignores that it is asked to end. Its number is on the first line.
+	// The worker ignores SIGTERM and SIGHUP, and prints its process ID on the first line.
 	const worker = `sh -c 'trap "" TERM HUP; echo $$; sleep 60; echo "went on"'`
 	jobs := map[string]string{
 		"timeout":          `timeout 60 ` + worker + `; echo "went on"`,
@@ -40,7 +41,7 @@ func TestProveNothingGoesOnWithoutTheLock(t *testing.T) {
 		"SIGKILL": func(_ *testing.T, p *process, _ string) { p.signal(syscall.SIGKILL) },
 	}
 	rounds := 1
-	if os.Getenv("REDLOCK_PROVE") != "" {
+	if testkit.FullRun() {
 		rounds = 17
 	}
 	var (
@@ -62,17 +63,17 @@ func TestProveNothingGoesOnWithoutTheLock(t *testing.T) {
 						id := must(strconv.Atoi(p.line(p.stdout)))
 						end(t, p, name)
 						_, _ = p.cmd.Process.Wait()
-						alive := how != "SIGKILL" && slices.ContainsFunc(child.Processes(), func(o child.Process) bool { // at once, as others may get the lock now
+						alive := how != "SIGKILL" && slices.ContainsFunc(child.Processes(), func(o child.Process) bool { // checked immediately, because another client may get the lock now
 							return o.ID == id && !o.Exited
 						})
-						stdout, _ := io.ReadAll(p.stdout) // until the last one has ended
+						stdout, _ := io.ReadAll(p.stdout) // returns when the last descendant has exited
 						stderr, _ := io.ReadAll(p.stderr)
 						_ = p.cmd.Wait() // closes the pipes
 						mu.Lock()
 						runs++
 						if alive || strings.Contains(string(stdout), "went on") {
 							failed++
-							t.Errorf("round %d: it went on\n%s%s", round, stdout, stderr)
+							t.Errorf("round %d: the worker kept running without the lock\n%s%s", round, stdout, stderr)
 						}
 						mu.Unlock()
 					}
@@ -80,5 +81,5 @@ func TestProveNothingGoesOnWithoutTheLock(t *testing.T) {
 			}
 		}
 	})
-	t.Logf("%d of %d jobs went on without the lock", failed, runs)
+	t.Logf("%d of %d jobs kept running without the lock", failed, runs)
 }

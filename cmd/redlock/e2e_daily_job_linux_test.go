@@ -15,14 +15,16 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// The script on the page runs its job once a day, also if the lock's servers forget everything in between.
-func TestProveTheJobOnThePageRunsOnceADay(t *testing.T) {
+// The script in docs/command.md records its runs in PostgreSQL. It must run its job once a day, even if the lock servers lose
+// all data between two calls.
+func TestProveDailyJobRecipe_RunsOncePerDay(t *testing.T) {
 	t.Parallel()
 	blocks := codeBlocks(t, "docs/command.md", "bash")
 	if len(blocks) != 1 {
-		t.Fatalf("%q", blocks)
+		t.Fatalf("got the bash blocks %q, want exactly one", blocks)
 	}
 	f, folder := newFleet(t), startPostgreSQL(t)
 	runs, script := filepath.Join(folder, "runs"), filepath.Join(folder, "once-a-day.sh")
@@ -58,16 +60,16 @@ func TestProveTheJobOnThePageRunsOnceADay(t *testing.T) {
 	}
 }
 
-// startPostgreSQL starts a server for this test alone, and returns the folder with its socket. The server refuses to run
-// as root.
+// startPostgreSQL starts a server for this test alone, and returns the folder with its socket. PostgreSQL refuses to run as
+// root, so root starts it as nobody.
 func startPostgreSQL(t *testing.T) string {
 	t.Helper()
 	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/postgres") // the pattern is valid
 	if path, err := exec.LookPath("postgres"); err == nil {
-		found = append(found, must(filepath.EvalSymlinks(path))) // initdb stands beside it
+		found = append(found, must(filepath.EvalSymlinks(path))) // initdb is in the same directory
 	}
-	if _, err := exec.LookPath("psql"); (err != nil || len(found) == 0) && os.Getenv("CI") != "true" {
-		t.Skip("this test needs PostgreSQL")
+	if _, err := exec.LookPath("psql"); err != nil || len(found) == 0 {
+		testkit.SkipOutsideCI(t, "this test needs PostgreSQL")
 	}
 	folder := must(os.MkdirTemp("", "sql-")) //nolint:usetesting // the path of t.TempDir is too long for a socket
 	t.Cleanup(func() { _ = os.RemoveAll(folder) })
@@ -75,7 +77,7 @@ func startPostgreSQL(t *testing.T) string {
 	if os.Getuid() == 0 {
 		nobody := must(user.Lookup("nobody"))
 		uid, gid := must(strconv.Atoi(nobody.Uid)), must(strconv.Atoi(nobody.Gid))
-		check(t, os.Chown(folder, uid, gid))
+		testkit.Must(t, os.Chown(folder, uid, gid))
 		own.Credential = &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
 	}
 	binary, data := slices.Max(found), filepath.Join(folder, "data")
@@ -89,12 +91,12 @@ func startPostgreSQL(t *testing.T) string {
 	server.Dir, server.SysProcAttr = folder, own
 	started, ended := make(chan error), make(chan struct{})
 	go func() {
-		runtime.LockOSThread() // the server ends with the thread that has started it
+		runtime.LockOSThread() // Pdeathsig stops the server when this thread exits
 		defer close(ended)
 		started <- server.Start()
-		_ = server.Wait() // it was killed
+		_ = server.Wait() // the server is killed, so an error is expected
 	}()
-	check(t, <-started)
+	testkit.Must(t, <-started)
 	t.Cleanup(func() { _ = server.Process.Signal(syscall.SIGQUIT); <-ended })
 	clitest.Await(t, "PostgreSQL answers", func() bool {
 		return exec.CommandContext(t.Context(), "psql", "-h", folder, "-U", "tester", "-d", "postgres", "-c", "").Run() == nil

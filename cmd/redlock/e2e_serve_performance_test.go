@@ -24,11 +24,12 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/quantile"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 )
 
-// A caller is a connection without a client library, which would need more time than the gateway.
+// A caller is a raw connection to a gateway. A client library would add more latency than the gateway itself.
 type caller struct {
 	net.Conn
 	in *bufio.Reader
@@ -37,7 +38,7 @@ type caller struct {
 func dialGateway(t *testing.T, address string) *caller {
 	t.Helper()
 	nc, err := new(net.Dialer).DialContext(t.Context(), "tcp", address)
-	check(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = nc.Close() })
 	return &caller{nc, bufio.NewReaderSize(nc, 128)}
 }
@@ -55,7 +56,7 @@ func (c *caller) call(words ...string) (string, error) {
 	return string(bytes.TrimSuffix(line, []byte("\r\n"))), err
 }
 
-// does sends commands, split at spaces, which must all have the same reply.
+// does sends commands, split at spaces, and returns an error unless each one gets the given reply.
 func (c *caller) does(reply string, commands ...string) error {
 	for _, command := range commands {
 		if got, err := c.call(strings.Fields(command)...); got != reply {
@@ -65,7 +66,7 @@ func (c *caller) does(reply string, commands ...string) error {
 	return nil
 }
 
-// guess sends wrong passwords until ctx ends, and connects again whenever the gateway ends the connection.
+// guess sends wrong passwords until ctx is canceled, and reconnects whenever the gateway closes the connection.
 func guess(ctx context.Context, t *testing.T, address string) {
 	for ctx.Err() == nil {
 		c := dialGateway(t, address)
@@ -75,7 +76,7 @@ func guess(ctx context.Context, t *testing.T, address string) {
 				break
 			}
 			if !strings.HasPrefix(got, "-") {
-				t.Errorf("a wrong password gets %q", got)
+				t.Errorf("AUTH with a wrong password = %q, want an error", got)
 			}
 		}
 		_ = c.Close()
@@ -84,15 +85,15 @@ func guess(ctx context.Context, t *testing.T, address string) {
 
 const userPassword = "hunter2-hunter2"
 
-// withUsers returns the flag for a file with two users: "app", who logs in quickly, and "guessed".
+// withUsers returns a --users flag for two users: "app" has a cheap password hash, and "guessed" has one of normal cost.
 func withUsers(t *testing.T) string {
 	t.Helper()
 	quick := string(must(bcrypt.GenerateFromPassword([]byte(userPassword), bcrypt.MinCost)))
 	return "--users=" + clitest.WriteFile(t, "users", "app "+quick+" *\nguessed "+must(gateway.HashPassword(userPassword))+" *\n")
 }
 
-// A client that has logged in gets its locks while somebody else sends wrong passwords, who is refused each time.
-func TestLocksBesideWrongPasswords(t *testing.T) {
+// An authenticated client can acquire and release locks while another client keeps sending wrong passwords.
+func TestServe_GrantsLocksDuringPasswordGuessing(t *testing.T) {
 	g := startGateway(t, nil, "--memory", withUsers(t))
 	ctx, stop := context.WithCancel(t.Context())
 	var guessing sync.WaitGroup
@@ -110,14 +111,6 @@ func TestLocksBesideWrongPasswords(t *testing.T) {
 	guessing.Wait()
 }
 
-// measures skips a test that only measures, and whose figures would say nothing beside other tests.
-func measures(t *testing.T) {
-	t.Helper()
-	if os.Getenv("REDLOCK_PROVE") == "" {
-		t.Skip("it only measures: run make prove")
-	}
-}
-
 // A gatewayBench is a Locker and a gateway on the same nodes, and a plain Redis server.
 type gatewayBench struct {
 	*testing.T
@@ -125,7 +118,7 @@ type gatewayBench struct {
 	plain   *redisserver.Server
 	gateway *gatewayProcess
 	locker  *redlock.Locker
-	script  string // by which redis-py releases a lock
+	script  string // the Lua script with which redis-py releases a lock
 }
 
 func newGatewayBench(t *testing.T, nodes int) *gatewayBench {
@@ -138,10 +131,10 @@ func newGatewayBench(t *testing.T, nodes int) *gatewayBench {
 	return b
 }
 
-// A pair acquires a lock of its own and releases it.
-type pair func() error
+// A lockCycle acquires and releases an uncontended lock.
+type lockCycle func() error
 
-func (b *gatewayBench) inGo(name string) pair {
+func (b *gatewayBench) inGo(name string) lockCycle {
 	return func() error {
 		lease, err := b.locker.TryAcquire(context.Background(), name, redlock.WithTTL(30*time.Second), redlock.WithoutRenewal())
 		if err != nil {
@@ -153,18 +146,18 @@ func (b *gatewayBench) inGo(name string) pair {
 
 func (b *gatewayBench) user() *caller {
 	c := dialGateway(b.T, b.gateway.ready.Listen)
-	check(b, c.does("+OK", "AUTH app "+userPassword))
+	testkit.Must(b, c.does("+OK", "AUTH app "+userPassword))
 	return c
 }
 
-func (b *gatewayBench) commands(name string) pair {
+func (b *gatewayBench) commands(name string) lockCycle {
 	c := b.user()
 	return func() error { return c.does(":1", "LOCK.ACQUIRE "+name+" owner 30000", "LOCK.RELEASE "+name+" owner") }
 }
 
-// redisPy returns what redis-py does on a connection.
-func (b *gatewayBench) redisPy(c *caller) pair {
-	check(b, c.does("+OK", "SELECT 1"))
+// redisPy returns a lockCycle that sends the same commands as redis-py.
+func (b *gatewayBench) redisPy(c *caller) lockCycle {
+	testkit.Must(b, c.does("+OK", "SELECT 1"))
 	_, _ = c.call("SCRIPT", "LOAD", b.script)
 	sum := strings.TrimSpace(must(c.in.ReadString('\n')))
 	return func() error {
@@ -175,7 +168,7 @@ func (b *gatewayBench) redisPy(c *caller) pair {
 	}
 }
 
-// poll asks 40 times a second for a lock that somebody has.
+// poll tries 40 times a second to acquire a lock that is held.
 func (b *gatewayBench) poll(ctx context.Context) {
 	c := b.user()
 	for _ = c.does("+OK", "SELECT 1"); clock.Sleep(ctx, 25*time.Millisecond) == nil; {
@@ -185,9 +178,9 @@ func (b *gatewayBench) poll(ctx context.Context) {
 	}
 }
 
-// each returns how long a pair takes on each side: the median, which other load hardly changes. The callers work at once, and
-// each has its turns on all sides.
-func (b *gatewayBench) each(sides ...[]pair) []time.Duration {
+// each returns the median duration of a lockCycle for each variant in sides; other load hardly affects a median. The callers
+// run concurrently, and each caller alternates between the variants.
+func (b *gatewayBench) each(sides ...[]lockCycle) []time.Duration {
 	const span = time.Second
 	var (
 		all  sync.WaitGroup
@@ -222,59 +215,60 @@ func (b *gatewayBench) each(sides ...[]pair) []time.Duration {
 	return middle
 }
 
-// beside returns the same while strangers do something else.
-func (b *gatewayBench) beside(strangers int, do func(ctx context.Context), callers []pair) time.Duration {
+// beside returns the median duration of callers while the given number of other clients run do.
+func (b *gatewayBench) beside(others int, do func(ctx context.Context), callers []lockCycle) time.Duration {
 	ctx, stop := context.WithCancel(b.Context())
 	var all sync.WaitGroup
-	for range strangers {
+	for range others {
 		all.Go(func() { do(ctx) })
 	}
-	time.Sleep(100 * time.Millisecond) // until all have begun
+	time.Sleep(100 * time.Millisecond) // let the other clients start
 	took := b.each(callers)[0]
 	stop()
 	all.Wait()
 	return took
 }
 
-// What a gateway adds to the time of a lock is limited.
-func TestProveTheGatewayIsQuick(t *testing.T) {
-	measures(t)
+// Each case measures the gateway against a baseline, and bounds the ratio of the two durations. It runs only in a full run,
+// because other tests would distort the figures.
+func TestProveServe_LatencyOverheadIsBounded(t *testing.T) {
+	testkit.SkipUnlessFullRun(t)
 	const rounds = 7
-	b, libs := newGatewayBench(t, 5), newGatewayBench(t, 3) // what libraries do has three nodes
+	b, libs := newGatewayBench(t, 5), newGatewayBench(t, 3) // the lock library cases use three nodes
 	ping, direct := b.user(), b.inGo("single")
-	var libraries, commands []pair
+	var libraries, commands []lockCycle
 	for i := range 64 {
 		name := strconv.Itoa(i)
 		libraries, commands = append(libraries, b.inGo(name)), append(commands, b.commands(name))
 	}
-	check(t, libs.user().does("+OK", "SELECT 1", "SET busy holder PX 500000 NX"))
-	trips := []pair{func() error { return errors.Join(direct(), ping.does("+PONG", "PING", "PING")) }}
-	one, onPlain, py := commands[:1], []pair{libs.redisPy(dialGateway(t, libs.plain.Addr()))}, []pair{libs.redisPy(libs.user())}
+	testkit.Must(t, libs.user().does("+OK", "SELECT 1", "SET busy holder PX 500000 NX"))
+	trips := []lockCycle{func() error { return errors.Join(direct(), ping.does("+PONG", "PING", "PING")) }}
+	one, onPlain, py := commands[:1], []lockCycle{libs.redisPy(dialGateway(t, libs.plain.Addr()))}, []lockCycle{libs.redisPy(libs.user())}
 	tests := map[string]struct {
-		measure func() (than, takes time.Duration)
-		most    float64 // how many times as long it takes
+		measure func() (baseline, measured time.Duration)
+		most    float64 // the highest allowed ratio to the baseline
 	}{
-		"two commands take two round trips and 100us more than the library": {func() (than, takes time.Duration) {
+		"acquire and release add at most two round trips and 100us to the Go library": {func() (baseline, measured time.Duration) {
 			both := b.each(trips, one)
 			return both[0], both[1] - 100*time.Microsecond
 		}, 1},
-		"64 clients get half as many locks as from the library": {func() (than, takes time.Duration) {
+		"64 clients reach half the throughput of the Go library": {func() (baseline, measured time.Duration) {
 			return b.each(libraries)[0], b.each(commands)[0]
 		}, 2},
-		"redis-py needs six times as long as on one server": {func() (than, takes time.Duration) {
+		"redis-py takes at most six times as long as on one server": {func() (baseline, measured time.Duration) {
 			both := b.each(onPlain, py)
 			return both[0], both[1]
 		}, 6},
-		"also while a server is frozen": {func() (than, takes time.Duration) {
-			check(t, libs.nodes[0].Pause())
+		"redis-py takes at most six times as long while a node is frozen": {func() (baseline, measured time.Duration) {
+			testkit.Must(t, libs.nodes[0].Pause())
 			both := b.each(onPlain, py)
-			check(t, libs.nodes[0].Resume())
+			testkit.Must(t, libs.nodes[0].Resume())
 			return both[0], both[1]
 		}, 6},
-		"beside 2000 polls a second, twice as long": {func() (than, takes time.Duration) {
+		"2000 polls a second at most double the latency": {func() (baseline, measured time.Duration) {
 			return libs.each(py)[0], libs.beside(50, libs.poll, py)
 		}, 2},
-		"beside 16 who send wrong passwords, twice as long": {func() (than, takes time.Duration) {
+		"16 password guessers at most double the latency": {func() (baseline, measured time.Duration) {
 			return b.each(one)[0], b.beside(16, func(ctx context.Context) { guess(ctx, t, b.gateway.ready.Listen) }, one)
 		}, 2},
 	}
@@ -282,20 +276,20 @@ func TestProveTheGatewayIsQuick(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			ratios := make([]float64, rounds)
 			for i := range ratios {
-				than, takes := tc.measure()
-				ratios[i] = float64(takes) / float64(than)
-				t.Logf("%v beside %v: %.2f", takes, than, ratios[i])
+				baseline, measured := tc.measure()
+				ratios[i] = float64(measured) / float64(baseline)
+				t.Logf("%v against a baseline of %v: %.2f", measured, baseline, ratios[i])
 			}
 			if middle := quantile.Of(ratios, 0.5); middle > tc.most {
-				t.Errorf("it takes %.2f times as long, want %v at most", middle, tc.most)
+				t.Errorf("the median ratio to the baseline is %.2f, want at most %v", middle, tc.most)
 			}
 		})
 	}
 }
 
-// Of the gateway's whole process, not only of its heap, an idle connection takes 20 KiB at most.
-func TestProveIdleConnections(t *testing.T) {
-	measures(t)
+// The limit applies to the resident memory of the whole gateway process, not only to its heap.
+func TestProveServe_IdleConnectionUsesAtMost20KiB(t *testing.T) {
+	testkit.SkipUnlessFullRun(t)
 	const n = 10_000
 	g := startGateway(t, nil, "--memory", "--max-connections", strconv.Itoa(n+20))
 	connect := func(n int) (resident int) {
@@ -307,7 +301,7 @@ func TestProveIdleConnections(t *testing.T) {
 		_, rest, _ := strings.Cut(string(must(os.ReadFile(fmt.Sprintf("/proc/%d/status", g.cmd.Process.Pid)))), "VmRSS:")
 		return must(strconv.Atoi(strings.Fields(rest)[0])) << 10
 	}
-	before := connect(10) // what is allocated only once
+	before := connect(10) // excludes one-time allocations
 	if each := (connect(n) - before) / n; each > 20<<10 {
 		t.Errorf("%d bytes for each of %d connections, want 20 KiB at most", each, n)
 	} else {

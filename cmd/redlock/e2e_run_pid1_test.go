@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 )
 
-// inContainer starts a program as process 1, which inherits all orphans.
+// inContainer returns a command prefix that starts a program as PID 1 of a new namespace, where it inherits all orphans.
 func inContainer(t *testing.T) []string {
 	t.Helper()
 	starter := []string{"unshare", "--pid", "--kill-child", "--mount-proc"}
@@ -20,7 +20,7 @@ func inContainer(t *testing.T) []string {
 	return starter
 }
 
-func TestRunAsProcess1(t *testing.T) {
+func TestRun_ReapsOrphansAsPID1(t *testing.T) {
 	t.Parallel()
 	starter, f := inContainer(t), newFleet(t)
 	run := func(t *testing.T, script string) *process {
@@ -32,10 +32,10 @@ func TestRunAsProcess1(t *testing.T) {
 			orphan=$(sh -c 'sleep 0.01 >&- & echo $!')
 			for i in $(seq 3000); do [ -e /proc/$orphan ] || exit 7; sleep 0.01; done`).end()
 		if code != 7 {
-			t.Errorf("exit code %d, want the 7 of the command, whose orphan has gone: %s", code, stderr)
+			t.Errorf("got exit code %d, want 7, which the command returns once its orphan is reaped: %s", code, stderr)
 		}
 	})
-	t.Run("an ended orphan does not keep a lost lock's command alive", func(t *testing.T) {
+	t.Run("a zombie orphan does not delay the exit after a lost lock", func(t *testing.T) {
 		p := run(t, `(true &); echo ready; exec sleep 600`)
 		p.line(p.stdout)
 		lost := time.Now()

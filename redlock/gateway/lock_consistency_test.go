@@ -9,10 +9,12 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// The lock is on two of three servers, and one of the two loses its data. The holder is still working.
-func TestProveAHeldLockIsNotFreeAfterAServerLosesIt(t *testing.T) {
+// The lock is stored on two of three servers, and one of the two loses its data. The holder is still working, so no command
+// may report that the lock is free.
+func TestProveDataLoss_HeldLockIsNotReportedFree(t *testing.T) {
 	t.Parallel()
 	f, urls := newFleet(t), []string{}
 	var servers []*fleet
@@ -21,12 +23,12 @@ func TestProveAHeldLockIsNotFreeAfterAServerLosesIt(t *testing.T) {
 		servers, urls = append(servers, server), append(urls, "redis://"+server.data)
 	}
 	a, b := f.groupClient(t, urls...), f.groupClient(t, urls...)
-	must(t, servers[2].dataClient().Set(t.Context(), "job", "in the way", 0).Err())
+	testkit.Must(t, servers[2].dataClient().Set(t.Context(), "job", "in the way", 0).Err())
 	a.expect(t, "SET job one NX PX 500000", "+OK")
 	b.expect(t, "GET job", "one")
-	eventually(t, "the third server has replied", func() bool { return a.gateway.locker.Stats().Nodes[2].Asked == 0 })
-	must(t, servers[2].dataClient().Del(t.Context(), "job").Err())
-	must(t, servers[0].dataClient().FlushAll(t.Context()).Err()) // unlike a restart, this breaks no connection
+	testkit.Eventually(t, "the third server has replied", func() bool { return a.gateway.locker.Stats().Nodes[2].Asked == 0 })
+	testkit.Must(t, servers[2].dataClient().Del(t.Context(), "job").Err())
+	testkit.Must(t, servers[0].dataClient().FlushAll(t.Context()).Err()) // unlike a restart, FLUSHALL keeps connections open
 
 	for _, command := range []string{
 		"GET job", "EXISTS job", "PTTL job", "TTL job", "DEL job", "SET job one XX PX 500000", "LOCK.STATUS job",
@@ -52,12 +54,12 @@ func (l *rawConn) token(command string) int64 {
 	}
 	token, err := strconv.ParseInt(strings.TrimPrefix(reply, ":"), 10, 64)
 	if err != nil {
-		l.Fatalf("%s: %q, want a token", command, reply)
+		l.Fatalf("%s: got %q, want a token", command, reply)
 	}
 	return token
 }
 
-func TestAHoldersTokenNeverDecreases(t *testing.T) {
+func TestLockToken_NeverDecreasesAcrossGateways(t *testing.T) {
 	for _, permits := range []string{"", " PERMITS 2"} {
 		inVirtualTime(t, func(t *testing.T, f *fleet) {
 			gateways := []*rawConn{f.gateway().dial(), f.gateway().dial(), f.gateway().dial()}
@@ -79,34 +81,34 @@ func TestAHoldersTokenNeverDecreases(t *testing.T) {
 				}
 				token := at.token(command + permits)
 				if token < last {
-					t.Fatalf("step %d: %s: token %d after %d", step, command, token, last)
+					t.Fatalf("step %d: %s returned token %d, want at least %d", step, command, token, last)
 				}
 				last = token
 			}
 			gateways[1].want("LOCK.RELEASE job one"+permits, ":1")
 			synctest.Wait()
 			if next := gateways[2].token("LOCK.ACQUIRE job two 60000 TOKEN" + permits); next <= last {
-				t.Errorf("the next holder has token %d after %d", next, last)
+				t.Errorf("the next holder got token %d, want more than %d", next, last)
 			}
 		})
 	}
 }
 
 // A holder that writes from several threads needs a token that does not change with each request.
-func TestGatewaysThatKnowALeaseAgreeOnItsToken(t *testing.T) {
+func TestLockToken_IsStableOnceGatewaysKnowTheLease(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		a, b := f.gateway().dial(), f.gateway().dial()
 		a.want("LOCK.ACQUIRE job one 60000", ":1")
 		first := b.token("LOCK.TOKEN job one")
 		for _, at := range []*rawConn{a, b, a} {
 			if token := at.token("LOCK.TOKEN job one"); token != first {
-				t.Errorf("token %d after %d", token, first)
+				t.Errorf("LOCK.TOKEN = %d, want %d as before", token, first)
 			}
 		}
 	})
 }
 
-func TestAPermitIsFoundAfterItsOwnerHasChangedSlots(t *testing.T) {
+func TestLockExtend_FindsPermitAfterOwnerChangesSlot(t *testing.T) {
 	inVirtualTime(t, func(_ *testing.T, f *fleet) {
 		a, b := f.gateway().dial(), f.gateway().dial()
 		a.want("LOCK.ACQUIRE pool one 60000", ":1") // permit 0

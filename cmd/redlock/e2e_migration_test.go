@@ -20,9 +20,10 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// A countingWorker is a process that counts under a lock of redis-py.
+// A countingWorker is a process that repeatedly increments a counter in a file, under a redis-py lock.
 type countingWorker struct {
 	*testing.T
 	command *exec.Cmd
@@ -30,33 +31,33 @@ type countingWorker struct {
 	out     *bufio.Reader
 }
 
-// startWorker starts a worker, and returns when it has had its first turn.
+// startWorker starts a worker, and returns once the worker has held the lock for the first time.
 func startWorker(t *testing.T, url, folder string) *countingWorker {
 	t.Helper()
 	w := &countingWorker{T: t, command: exec.CommandContext(t.Context(), python(t), "testdata/libraries/worker.py", url, folder)}
 	w.command.Stderr = os.Stderr
 	w.in = must(w.command.StdinPipe())
 	w.out = bufio.NewReader(must(w.command.StdoutPipe()))
-	check(t, w.command.Start())
+	testkit.Must(t, w.command.Start())
 	if line, err := w.out.ReadString('\n'); line != "at work\n" {
 		t.Fatalf("a worker with %s: %q, %v", url, line, err)
 	}
 	return w
 }
 
-// stop ends the worker, and returns how often it has counted.
+// stop stops the worker, and returns how often it incremented the counter.
 func (w *countingWorker) stop() int {
 	w.Helper()
 	_ = w.in.Close()
 	line, _ := w.out.ReadString('\n')
 	turns, err := strconv.Atoi(strings.TrimSpace(line))
 	if failed := w.command.Wait(); err != nil || failed != nil {
-		w.Errorf("a worker ends with %q: %v, %v", line, err, failed)
+		w.Errorf("a worker exited with output %q: %v, %v", line, err, failed)
 	}
 	return turns
 }
 
-// A migration is the page's commands, with the addresses of test servers and another database number.
+// A migration holds the commands of the migration guide, rewritten for the test's servers and database number.
 type migration struct {
 	*testing.T
 	here *strings.Replacer
@@ -70,7 +71,7 @@ func newMigration(t *testing.T, database, users string) (m migration, oldURL str
 	m = migration{T: t, here: strings.NewReplacer(
 		"10.0.0.4:6379/5", servers[0]+"/"+database, "db=5", "db="+database, "10.0.0.4:6379", servers[0], "10.0.0.5:6379", servers[1],
 		"10.0.0.6:6379", servers[2], "10.0.0.9:6379", servers[3], "0.0.0.0:6380", "127.0.0.1:0", "users users", "users "+users,
-		"--max-ttl 30s", "--max-ttl 3s", // reconfigure waits for that long
+		"--max-ttl 30s", "--max-ttl 3s", // reconfigure waits for one MaxTTL
 		"\\\n", "",
 	)}
 	_, section, _ := strings.Cut(string(must(os.ReadFile(filepath.Join(root, librariesPage)))), "\n## Migrate")
@@ -93,9 +94,9 @@ func (m migration) args(command int, prefix string) []string {
 	return strings.Fields(strings.ReplaceAll(rest, "'", ""))
 }
 
-// Services follow the page from one Redis server to a gateway, then to three nodes, and all the way back. At each step some
-// use the old URL and some the new one, and no two hold the lock at once.
-func TestMovingToTheGatewayAndBack(t *testing.T) {
+// Workers follow the guide in docs/existing-clients.md from one Redis server to a gateway, then to three nodes, and all the
+// way back. At each step some use the old URL and some the new one, and no two may hold the lock at once.
+func TestMigrationGuide_KeepsMutualExclusionToGatewayAndBack(t *testing.T) {
 	t.Parallel()
 	python(t)
 	const bootstrap, serveOnOne, listClients, reconfigure, serveOnThree = 0, 1, 2, 3, 4
@@ -106,8 +107,8 @@ func TestMovingToTheGatewayAndBack(t *testing.T) {
 			t.Parallel()
 			folder, turns := t.TempDir(), 0
 			users := filepath.Join(folder, "users")
-			check(t, os.WriteFile(users, []byte("app "+strings.TrimSpace(hash)+" LOCK.*\n"), 0o600))
-			check(t, os.WriteFile(filepath.Join(folder, "counter"), []byte("0"), 0o600))
+			testkit.Must(t, os.WriteFile(users, []byte("app "+strings.TrimSpace(hash)+" LOCK.*\n"), 0o600))
+			testkit.Must(t, os.WriteFile(filepath.Join(folder, "counter"), []byte("0"), 0o600))
 			m, oldURL := newMigration(t, database, users)
 			serve := func(command int) (g *gatewayProcess, url string) {
 				g = startGateway(t, nil, m.args(command, "redlock serve ")...)
@@ -144,13 +145,13 @@ func TestMovingToTheGatewayAndBack(t *testing.T) {
 			first, second = startWorker(t, url, folder), startWorker(t, oldURL, folder)
 			turns += first.stop() + second.stop()
 			if count := string(must(os.ReadFile(filepath.Join(folder, "counter")))); count != strconv.Itoa(turns) {
-				t.Errorf("the counter is %s after %d turns", count, turns)
+				t.Errorf("the counter is %s, want %d: two workers held the lock at once", count, turns)
 			}
 		})
 	}
 }
 
-// awaitOldClients waits until the page's command lists that many clients. The server notices a disconnect a moment later.
+// awaitOldClients waits until the guide's command lists want clients. The server notices a disconnect only after a delay.
 func awaitOldClients(t *testing.T, listed func() int, want int) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); listed() != want; time.Sleep(10 * time.Millisecond) {
@@ -173,9 +174,9 @@ func checkExclusion(t *testing.T, a, b string) {
 				break
 			}
 			if first == "OK" && second == "OK" && time.Since(began) < 2*time.Second || time.Now().After(deadline) {
-				t.Fatalf("%s replies %s, and then %s replies %s", urls[0], first, urls[1], second)
+				t.Fatalf("SET NX through %s = %s, then through %s = %s, want OK and then nil", urls[0], first, urls[1], second)
 			}
 		}
-		check(t, errors.Join(holder.Close(), other.Close()))
+		testkit.Must(t, errors.Join(holder.Close(), other.Close()))
 	}
 }

@@ -80,7 +80,7 @@ func withoutNumbers(text string) string {
 	return spaces.ReplaceAllString(wordWithDigit.ReplaceAllString(text, "N"), " ")
 }
 
-func TestShownOutputIsCompared(t *testing.T) {
+func TestPageStep_MatchesShownOutput(t *testing.T) {
 	for _, c := range []struct {
 		kind, shown, printed string
 		want                 bool

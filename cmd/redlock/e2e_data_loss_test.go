@@ -11,10 +11,11 @@ import (
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/inspect"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // A holder keeps working after the nodes have lost its key, so the commands must not report its lock as free.
-func TestALockThatNodesHaveLostIsNotShownAsFree(t *testing.T) {
+func TestCommands_DoNotReportLockFreeAfterDataLoss(t *testing.T) {
 	t.Parallel()
 	for name, flushed := range map[string]int{"a majority is flushed": 2, "all are flushed": 3} {
 		t.Run(name, func(t *testing.T) {
@@ -24,9 +25,9 @@ func TestALockThatNodesHaveLostIsNotShownAsFree(t *testing.T) {
 			for i, s := range servers {
 				c := redis.NewClient(&redis.Options{Addr: s.Addr()})
 				t.Cleanup(func() { c.Close() })
-				check(t, c.Set(t.Context(), "job", "0123456789012345678901.worker", time.Hour).Err())
+				testkit.Must(t, c.Set(t.Context(), "job", "0123456789012345678901.worker", time.Hour).Err())
 				if i < flushed {
-					check(t, c.FlushAll(t.Context()).Err())
+					testkit.Must(t, c.FlushAll(t.Context()).Err())
 				}
 			}
 			start(t, environ, "status", "job").ends(cli.ExitNotAcquired, `"job" may be held`, "in quarantine for another")
@@ -39,7 +40,7 @@ func TestALockThatNodesHaveLostIsNotShownAsFree(t *testing.T) {
 			}
 			for range 2 { // the first call may still find a key to delete
 				if stdout, _, _ := start(t, environ, "release", "--force", "job").end(); stdout == "" || strings.Contains(stdout, "free") {
-					t.Errorf("release says\n%s", stdout)
+					t.Errorf("release printed the following, want output that does not call the lock free:\n%s", stdout)
 				}
 			}
 		})

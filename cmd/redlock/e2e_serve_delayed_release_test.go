@@ -18,7 +18,7 @@ import (
 
 // A gateway is paused while a client releases a lock. The client gives up and acquires the lock again through another
 // gateway. When the first gateway continues, the late release must not end the new lease.
-func TestLateReleaseKeepsLaterLease(t *testing.T) {
+func TestServe_DelayedReleaseDoesNotReleaseNewerLease(t *testing.T) {
 	nodes, data := quorumtest.LockNodes(t, 3, redisserver.WithPersistence()), quorumtest.RedisServer(t)
 	environ := []string{
 		"REDLOCK_NODES=" + strings.Join(addresses(nodes), ","),
@@ -26,12 +26,12 @@ func TestLateReleaseKeepsLaterLease(t *testing.T) {
 	}
 	first, second := startGateway(t, environ), startGateway(t, environ)
 	watcher, other := first.client(t, redis.Options{}), second.client(t, redis.Options{})
-	t.Cleanup(func() { first.signal(syscall.SIGCONT) }) // so that it can end
+	t.Cleanup(func() { first.signal(syscall.SIGCONT) }) // a stopped process cannot exit
 	for round := range 5 {
 		name := fmt.Sprintf("job-%d", round)
 		client := dialGateway(t, first.ready.Listen)
 		if got, err := client.call("LOCK.ACQUIRE", name, "one", "60000"); got != ":1" {
-			t.Fatalf("%q, %v", got, err)
+			t.Fatalf("LOCK.ACQUIRE = %q, %v, want :1", got, err)
 		}
 		first.signal(syscall.SIGSTOP)
 		if _, err := fmt.Fprintf(client, "LOCK.RELEASE %s one\r\n", name); err != nil {
