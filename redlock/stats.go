@@ -44,6 +44,13 @@ type Stats struct {
 	Released, Lost uint64
 	// Latency is the smoothed time that the nodes take to decide a request. It is 0 before the first request.
 	Latency time.Duration
+	// Available reports whether a free lock can be acquired, as far as the Locker knows: a majority of the nodes has the
+	// condition [NodeGranting]. Unlike [Locker.Ready], it does not ask the nodes; see [NodeCondition] for what it can miss.
+	Available bool
+	// SpareServers is the number of further servers that may fail, whichever they are, while locks stay available. It is 0 if
+	// the next failure can stop locking, or if Available is false. The primary of a replicated group is left out, because a
+	// failover replaces it, at the cost of a quarantine.
+	SpareServers int
 	// Nodes has the state of each node, in the order in which they were given.
 	Nodes []NodeStats
 }
@@ -55,8 +62,7 @@ type NodeStats struct {
 	Node string
 	// Down reports whether the node has stopped replying. A node that is down gets fewer requests.
 	Down bool
-	// Quarantined reports whether the node may have forgotten locks and does not vote; see [GuardPolicy]. The Locker
-	// notices a quarantine at the next attempt to acquire a lock.
+	// Quarantined reports whether the node may have forgotten locks and does not vote; see [GuardPolicy].
 	Quarantined bool
 	// Asked is the number of requests in flight to the node.
 	Asked int
@@ -69,7 +75,55 @@ type NodeStats struct {
 	// clock is sampled every tenth of the shortest TTL, and at least once a second. Replies to other requests count as
 	// samples.
 	Clock ClockStats
+	// Condition says whether the node can grant locks, and if not, why.
+	Condition NodeCondition
+	// Replicated reports whether the node is a primary with declared replicas. Replicas counts them.
+	Replicated bool
+	Replicas   ReplicaStats
+	// Sentinels counts the Sentinels of a node that has a Sentinel URL.
+	Sentinels SentinelStats
+	// Quarantines counts the quarantines that this Locker has seen on the node, by cause.
+	Quarantines QuarantineStats
 }
+
+// A NodeCondition says whether a node can grant locks, and if not, why. The type is an alias of [quorum.Condition].
+//
+// An idle Locker notices closed connections, and checks a replicated group once a second. Only a lock operation reveals that an
+// independent server hangs or has become a replica, that a server's memory is full, or that replicas lag by less than a few
+// seconds. An error reply or a lag counts until an operation succeeds, but for at most 30 seconds.
+type NodeCondition = quorum.Condition
+
+// The conditions of a node. If several apply, a node has the first one.
+const (
+	// NodeGranting means that nothing is known to keep the node from granting locks.
+	NodeGranting = quorum.NodeGranting
+	// NodeUnreachable means that the server, or the primary of a group, cannot be reached or does not reply.
+	NodeUnreachable = quorum.NodeUnreachable
+	// NodeRejecting means that the server replies with an error, for example because the password is wrong, the server is a
+	// replica, or its memory is full.
+	NodeRejecting = quorum.NodeRejecting
+	// NodeExtraReplicas means that a group has more replicas than are declared.
+	NodeExtraReplicas = quorum.NodeExtraReplicas
+	// NodeMissingReplicas means that too few replicas of a group confirm writes: they are down, loading or lagging.
+	NodeMissingReplicas = quorum.NodeMissingReplicas
+	// NodeQuarantined means that the node renews locks but grants none; see [GuardPolicy].
+	NodeQuarantined = quorum.NodeQuarantined
+)
+
+// ReplicaStats count the replicas of a group. The type is an alias of [quorum.ReplicaCounts], with these int fields:
+//   - Declared: the number in the URL or the options;
+//   - Needed: how many must confirm a grant or a renewal;
+//   - Working: how many are online, and neither loading nor silent; 0 while the group has no primary.
+type ReplicaStats = quorum.ReplicaCounts
+
+// SentinelStats count the Sentinels of a URL. The type is an alias of [quorum.SentinelCounts], with these int fields:
+//   - Listed: the number in the URL;
+//   - Failing: how many of them named no primary when they were last asked, which happens about every five seconds.
+type SentinelStats = quorum.SentinelCounts
+
+// QuarantineStats count quarantines by cause. The type is an alias of [quorum.QuarantineCounts]. It has a uint64 field for
+// each cause, and its method ByCause yields the counts with the names that metrics use.
+type QuarantineStats = quorum.QuarantineCounts
 
 // ClockStats compare a node's clock with this machine's. The type is an alias of [quorum.ClockState], with these fields:
 //   - Known bool: whether the node has replied yet; until then, the other fields except RateError are 0;
@@ -128,9 +182,12 @@ func (l *Locker) Stats() Stats {
 		Lost:              c.lost.Load(),
 		Latency:           l.engine.Latency(),
 	}
-	for _, n := range l.engine.Nodes() {
+	nodes := l.engine.Nodes()
+	s.Available, s.SpareServers = l.engine.Availability(nodes)
+	for _, n := range nodes {
 		s.Nodes = append(s.Nodes, NodeStats{
 			Node: n.Name, Down: n.Down, Quarantined: n.Quarantined, Asked: n.Asked, Undos: n.Undos, Err: n.Err, Clock: n.Clock,
+			Condition: n.Condition, Replicated: n.Replicated, Replicas: n.Replicas, Sentinels: n.Sentinels, Quarantines: n.Quarantines,
 		})
 	}
 	return s

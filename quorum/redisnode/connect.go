@@ -90,6 +90,7 @@ func (n *Node) connected(l *link) {
 		a.cancel()
 	}
 	n.attempts, n.hint, n.rejections = nil, "", rejections{}
+	n.health.connectErr, n.health.termErr = nil, nil
 	use := !n.closed && n.successor == nil && (n.link == nil || n.link.outdated)
 	if use {
 		n.successor = l
@@ -126,6 +127,7 @@ func (n *Node) connectFailed(a *attempt, err error) {
 		n.attempts = slices.Delete(n.attempts, i, i+1)
 		n.noteConnectError(err)
 		n.rejections.add(err, time.Now())
+		n.health.connectErr = err
 		if len(n.attempts) == 0 && n.link == nil {
 			lost = n.failAll(n.box.takeWaiting(), err)
 		}
@@ -241,6 +243,7 @@ func (n *Node) connectOnce(ctx context.Context, p *dial.Progress) (*link, error)
 	defer n.mu.Unlock()
 	if state != nil {
 		n.noteGuardState(l, state)
+		n.health.noteGuard(state, l.sample.node)
 	} else {
 		n.checkDeployment(nil)
 	}

@@ -173,6 +173,7 @@ func (n *Node) guardAnswer(l *link, r *request, reply stateReply) *request {
 	}
 	n.checkMaxTTL(reply)
 	n.noteGuardState(l, state)
+	n.health.noteGuard(state, now)
 	r.settled = true
 	r.answer = quorum.Answer{Verdict: quorum.Mine, Guard: state, NodeTime: now}
 	if r.op.Kind == quorum.Open && !state.Open {

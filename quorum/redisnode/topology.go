@@ -101,6 +101,8 @@ type adviser interface {
 	warning(n *Node, s *quorum.GuardState) string
 	// describe adds what the administrative tools need to know about the topology to s.
 	describe(n *Node, s *operator.Server)
+	// countServers sets the counts of replicas and Sentinels in h; see health.go. The caller holds mu.
+	countServers(n *Node, h *quorum.Health)
 	// addToURL turns the URL of a single server, with its options in query, into the URL of this topology.
 	addToURL(u *url.URL, query url.Values)
 }

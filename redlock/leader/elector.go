@@ -81,6 +81,9 @@ func New(locker *redlock.Locker, role string, opts ...Option) (*Elector, error) 
 // Role returns the role that this Elector campaigns for.
 func (e *Elector) Role() string { return e.role }
 
+// Locker returns the Locker that was passed to [New].
+func (e *Elector) Locker() *redlock.Locker { return e.locker }
+
 // Run campaigns for the role and calls lead whenever this Elector is elected. After lead has returned, Run waits for a
 // backoff (see [WithBackoff]) and campaigns again. Run returns only when ctx is done, or when the Elector or its Locker is
 // closed. By then lead has returned and the role has been given up. If the Elector cannot campaign, because the health

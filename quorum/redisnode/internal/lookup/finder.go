@@ -52,6 +52,8 @@ type Finder struct {
 	failed map[string]time.Time
 	// redirect is the target of a MOVED reply that has not been tried yet, or nil.
 	redirect *Candidate
+	// failing is the number of listed addresses that named no primary in the latest Refresh.
+	failing int
 }
 
 // A result is a finished lookup.
@@ -106,12 +108,25 @@ func (f *Finder) Next(ctx context.Context) (*Candidate, error) {
 func (f *Finder) Refresh(ctx context.Context) (preferred *Candidate, join func()) {
 	ctx, p := f.startPoll(ctx)
 	err := f.conclude(ctx, p)
+	join = func() {
+		p.join()
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.failing = p.countFailedListed()
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err != nil || len(f.latest.candidates) == 0 {
-		return nil, p.join
+		return nil, join
 	}
-	return f.latest.candidates[0], p.join
+	return f.latest.candidates[0], join
+}
+
+// CountListed returns the number of listed addresses, and how many of them named no primary in the latest Refresh.
+func (f *Finder) CountListed() (listed, failing int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return len(f.config.Listed), f.failing
 }
 
 // conclude waits for the answers of p, and records the decision unless a lookup that began later has finished already.

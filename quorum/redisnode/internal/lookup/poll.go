@@ -61,6 +61,20 @@ func (p *poll) join() {
 	p.cancel()
 }
 
+// countFailedListed returns how many listed addresses have failed, including those whose answer came after the decision. Call it
+// after join.
+func (p *poll) countFailedListed() (failed int) {
+	for len(p.arrivals) > 0 {
+		p.answers = append(p.answers, <-p.arrivals)
+	}
+	for _, a := range p.answers {
+		if a.listed && a.err != nil {
+			failed++
+		}
+	}
+	return failed
+}
+
 // await collects answers until they suffice for a decision. It fails only if ctx is done.
 func (p *poll) await(ctx context.Context) error {
 	if p.finder.canCheck() {

@@ -1,0 +1,154 @@
+package redisnode
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/quorumlock/quorum"
+)
+
+var _ quorum.HealthReporter = (*Node)(nil)
+
+// symptomLifetime is how long a failure counts if only another lock operation can show that it is over. Without a limit, an
+// application that has become idle would report the failure forever.
+const symptomLifetime = 30 * time.Second
+
+// health holds the observations from which [Node.Health] is computed. No request depends on them. The node's mu guards it.
+type health struct {
+	// connectErr is the error of the latest attempt to connect, and termErr that of the latest term check on a connection. A new
+	// connection resets both.
+	connectErr, termErr error
+	// rejectedAt is when the server last rejected a grant with an error that any lock would get, and unconfirmedAt is when the
+	// replicas last failed to confirm a batch. A success resets each to the zero time.
+	rejectedAt, unconfirmedAt time.Time
+
+	// guard is the latest guard state, which arrived at guardAt, when the server's clock showed guardTime.
+	guard     quorum.GuardState
+	guardAt   time.Time
+	guardTime time.Duration
+
+	quarantines quorum.QuarantineCounts
+}
+
+// noteGuard records a guard state, and counts the quarantine if it is a new one.
+func (h *health) noteGuard(s *quorum.GuardState, serverTime time.Duration) {
+	if s.RunID != h.guard.RunID {
+		h.rejectedAt, h.unconfirmedAt = time.Time{}, time.Time{} // they concern another process
+	}
+	if !s.Open && s.FirstAsked != h.guard.FirstAsked {
+		h.quarantines.Add(s)
+	}
+	h.guard, h.guardAt, h.guardTime = *s, time.Now(), serverTime
+}
+
+// noteReply records what r, the reply to b that arrived at now, says about the server.
+func (h *health) noteReply(b *batch, r *reply, now time.Time) {
+	h.noteConfirmation(b.plan, &r.confirmation, now)
+	i := slices.IndexFunc(b.requests, func(q *request) bool { return q.op.Kind.Grants() })
+	switch {
+	case i < 0:
+	case r.refusal != "":
+		if rejectsEveryLock(r.refusal) {
+			h.rejectedAt = now
+		}
+	case r.results[i].what == '-':
+		if rejectsEveryLock(r.results[i].holder) {
+			h.rejectedAt = now
+		}
+	case r.results[i].what != quarantinedSince && r.results[i].number != replyUnknownServer && r.results[i].number != replyLate:
+		// Another client may have ended the quarantine early, which a single server reveals only by voting.
+		h.rejectedAt, h.guard.Open = time.Time{}, true
+	}
+}
+
+func (h *health) noteConfirmation(plan confirmationPlan, c *confirmation, now time.Time) {
+	if !plan.checksTerm || c.termErr != nil && strings.HasPrefix(c.termErr.Error(), "NOSCRIPT ") {
+		return
+	}
+	h.termErr = c.termErr
+	switch {
+	case plan.needed == 0 || plan.forProbe || c.termErr != nil:
+	case c.waitErr != nil:
+		h.rejectedAt = now
+	case c.acknowledged < plan.needed:
+		h.unconfirmedAt = now
+	default:
+		h.unconfirmedAt = time.Time{}
+	}
+}
+
+// rejectsEveryLock reports whether an error reply is due to the state of the server, and not to the key of one lock.
+func rejectsEveryLock(reply string) bool {
+	code := classifyReply(reply).code
+	return slices.Contains(wrongServerCodes, code) || code == "OOM" || code == "BUSY" ||
+		code == "NOPERM" && strings.Contains(reply, "permissions to run")
+}
+
+// Health implements [quorum.HealthReporter]. An idle node learns of a closed connection and, on a replicated group, of all that
+// the term check shows. It takes a lock operation to learn that an independent server hangs or has become a replica, that a
+// server's memory is full, or that replicas lag by less than a few seconds.
+func (n *Node) Health() quorum.Health {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	now, h := time.Now(), &n.health
+	report := quorum.Health{Quarantines: h.quarantines}
+	n.topology.countServers(n, &report)
+	report.Condition = n.condition(report.Replicas, now)
+	if !h.guardAt.IsZero() {
+		guard, age := h.guard, now.Sub(h.guardAt)
+		guard.Uptime += age
+		report.Guard, report.NodeTime = &guard, h.guardTime+age
+	}
+	return report
+}
+
+// condition returns the node's condition apart from quarantines. The caller holds mu.
+func (n *Node) condition(replicas quorum.ReplicaCounts, now time.Time) quorum.Condition {
+	if n.link == nil {
+		return n.conditionWithoutLink(now)
+	}
+	h := &n.health
+	switch silence, _ := n.silence(now); {
+	case silence > quorum.MaxTimeout:
+		return quorum.NodeUnreachable
+	case h.termErr != nil, now.Sub(h.rejectedAt) < symptomLifetime:
+		return quorum.NodeRejecting
+	case n.link.term.members > replicas.Declared:
+		return quorum.NodeExtraReplicas
+	case replicas.Working < replicas.Needed, replicas.Needed > 0 && now.Sub(h.unconfirmedAt) < symptomLifetime:
+		return quorum.NodeMissingReplicas
+	}
+	return quorum.NodeGranting
+}
+
+// conditionWithoutLink judges by the attempts to connect. The lack of a connection is no failure in itself, because the node
+// closes idle connections and opens one on demand. The caller holds mu.
+func (n *Node) conditionWithoutLink(now time.Time) quorum.Condition {
+	err := n.health.connectErr
+	_, lacksReplicas := errors.AsType[*replicasError](err)
+	switch {
+	case lacksReplicas:
+		return quorum.NodeMissingReplicas
+	case err != nil && classify(err).code != "":
+		return quorum.NodeRejecting
+	case err != nil, len(n.attempts) > 0 && now.Sub(n.attempts[0].began) > quorum.MaxTimeout:
+		return quorum.NodeUnreachable
+	}
+	return quorum.NodeGranting
+}
+
+func (single) countServers(*Node, *quorum.Health) {}
+
+func (g *group) countServers(n *Node, h *quorum.Health) {
+	h.Replicas = quorum.ReplicaCounts{Declared: g.declared.Replicas, Needed: quorum.Majority(g.declared.Replicas+1) - 1}
+	if l := n.link; l != nil && n.health.termErr == nil {
+		h.Replicas.Needed, h.Replicas.Working = l.term.needed, l.term.working
+	}
+}
+
+func (s *sentinelFromURL) countServers(n *Node, h *quorum.Health) {
+	s.group.countServers(n, h)
+	h.Sentinels.Listed, h.Sentinels.Failing = s.finder.CountListed()
+}
