@@ -92,10 +92,12 @@ spec:
               port: http
             periodSeconds: 10
             timeoutSeconds: 3
-          # /readyz queries every lock server, which also starts the quarantine of one that has restarted.
+          # /renewz succeeds while leases can be renewed. /readyz would take all gateways out of the Service during a
+          # quarantine, and holders could not reconnect to renew. The probe queries every lock server, which also starts the
+          # quarantine of one that has restarted.
           readinessProbe:
             httpGet:
-              path: /readyz
+              path: /renewz
               port: http
             periodSeconds: 5
             timeoutSeconds: 3

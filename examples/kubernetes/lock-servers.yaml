@@ -24,8 +24,9 @@ spec:
   serviceName: redlock-node
   # Do not scale: clients must agree on the list of servers, which only "redlock reconfigure" changes safely.
   replicas: 3
-  # All servers start together. Updates still replace one pod at a time.
-  podManagementPolicy: Parallel
+  # An update replaces a pod only while all others are ready. With Parallel, it could stop a second server while one is down or
+  # in quarantine, and a PodDisruptionBudget does not apply to updates. The price is that the servers start one by one.
+  podManagementPolicy: OrderedReady
   updateStrategy:
     type: RollingUpdate
   selector:

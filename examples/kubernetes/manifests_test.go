@@ -20,6 +20,8 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"sigs.k8s.io/json"
 	"sigs.k8s.io/yaml"
+
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // manifests holds every object in this folder.
@@ -29,13 +31,6 @@ type manifests struct {
 	nodeService, gatewayService corev1.Service
 	nodeBudget, gatewayBudget   policyv1.PodDisruptionBudget
 	nodePolicy                  networkingv1.NetworkPolicy
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func readManifests(t *testing.T) *manifests {
@@ -51,13 +46,13 @@ func readManifests(t *testing.T) *manifests {
 		"networking.k8s.io/v1 NetworkPolicy redlock-node": &m.nodePolicy,
 	}
 	files, err := filepath.Glob("*.yaml")
-	check(t, err)
+	testkit.Must(t, err)
 	for _, file := range files {
 		text, err := os.ReadFile(file)
-		check(t, err)
+		testkit.Must(t, err)
 		for document := range strings.SplitSeq(string(text), "\n---\n") {
 			var header metav1.PartialObjectMetadata
-			check(t, yaml.Unmarshal([]byte(document), &header))
+			testkit.Must(t, yaml.Unmarshal([]byte(document), &header))
 			id := header.APIVersion + " " + header.Kind + " " + header.Name
 			if missing[id] == nil {
 				t.Fatalf("%s: %s is unknown or defined twice", file, id)
@@ -84,7 +79,7 @@ func decodeStrictly(document string, object any) error {
 	return errors.Join(append(violations, err)...)
 }
 
-func TestDecodingIsStrict(t *testing.T) {
+func TestDecodeStrictly_RejectsInvalidFields(t *testing.T) {
 	for document, valid := range map[string]bool{
 		"args: ['yes']":      true,
 		"args: [yes]":        false,
@@ -98,7 +93,7 @@ func TestDecodingIsStrict(t *testing.T) {
 	}
 }
 
-func TestSelectorsMatchTheirPods(t *testing.T) {
+func TestSelectors_MatchTheirPods(t *testing.T) {
 	m := readManifests(t)
 	node, gateway := m.nodes.Spec.Template, m.gateway.Spec.Template
 	plain := func(s corev1.Service) *metav1.LabelSelector {
@@ -121,14 +116,14 @@ func TestSelectorsMatchTheirPods(t *testing.T) {
 		"gateways' spread":      {gateway.Spec.TopologySpreadConstraints[0].LabelSelector, false},
 	} {
 		selector, err := metav1.LabelSelectorAsSelector(tc.selector)
-		check(t, err)
+		testkit.Must(t, err)
 		if selector.Matches(labels.Set(node.Labels)) != tc.servers || selector.Matches(labels.Set(gateway.Labels)) == tc.servers {
 			t.Errorf("%s: %q selects the wrong pods", name, selector)
 		}
 	}
 }
 
-func TestDisruptionsLeaveAMajority(t *testing.T) {
+func TestDisruptionBudget_LeavesMajorityOfServers(t *testing.T) {
 	m := readManifests(t)
 	service := m.nodeService
 	if service.Name != m.nodes.Spec.ServiceName || service.Spec.ClusterIP != corev1.ClusterIPNone || !service.Spec.PublishNotReadyAddresses {
@@ -139,17 +134,31 @@ func TestDisruptionsLeaveAMajority(t *testing.T) {
 	}
 }
 
-func TestGatewaysHaveTimeToDrain(t *testing.T) {
+// With Parallel, a rolling update can stop a second server while one is unready.
+func TestRollingUpdate_WaitsForAllLockServers(t *testing.T) {
+	if policy := readManifests(t).nodes.Spec.PodManagementPolicy; policy != appsv1.OrderedReadyPodManagement {
+		t.Errorf("podManagementPolicy = %s, want OrderedReady", policy)
+	}
+}
+
+// /readyz fails on all gateways in a quarantine, while holders still have to reach a gateway to renew.
+func TestGatewayProbe_KeepsGatewaysInServiceDuringQuarantine(t *testing.T) {
+	if path := readManifests(t).gateway.Spec.Template.Spec.Containers[0].ReadinessProbe.HTTPGet.Path; path != "/renewz" {
+		t.Errorf("the readiness probe asks for %s, want /renewz", path)
+	}
+}
+
+func TestGracePeriod_CoversGatewayDrain(t *testing.T) {
 	pod := readManifests(t).gateway.Spec.Template.Spec
 	drain, err := time.ParseDuration(flagValue(t, pod.Containers[0], "--drain"))
-	check(t, err)
+	testkit.Must(t, err)
 	left := time.Duration(*pod.TerminationGracePeriodSeconds-pod.Containers[0].Lifecycle.PreStop.Sleep.Seconds) * time.Second
 	if left <= drain {
 		t.Errorf("the gateway is killed %v after SIGTERM, but drains for %v", left, drain)
 	}
 }
 
-func TestPortsAgree(t *testing.T) {
+func TestPorts_MatchListenAddresses(t *testing.T) {
 	m := readManifests(t)
 	node, gateway := m.nodes.Spec.Template.Spec.Containers[0], m.gateway.Spec.Template.Spec.Containers[0]
 	listen, http := flagValue(t, gateway, "--listen"), flagValue(t, gateway, "--http")
@@ -175,12 +184,12 @@ func TestPortsAgree(t *testing.T) {
 func TestCronJob_HoldsLockForLongerThanCopiesMayWait(t *testing.T) {
 	var job batchv1.CronJob
 	text, err := os.ReadFile("../crontab/cronjob.yaml")
-	check(t, errors.Join(err, decodeStrictly(string(text), &job)))
+	testkit.Must(t, errors.Join(err, decodeStrictly(string(text), &job)))
 	container := job.Spec.JobTemplate.Spec.Template.Spec.Containers[0]
 	wait, err := time.ParseDuration(flagValue(t, container, "--outage-wait"))
-	check(t, err)
+	testkit.Must(t, err)
 	hold, err := time.ParseDuration(flagValue(t, container, "--min-hold"))
-	check(t, err)
+	testkit.Must(t, err)
 	if late := wait + time.Duration(*job.Spec.StartingDeadlineSeconds)*time.Second; hold <= late {
 		t.Errorf("the lock is held for %v, but a copy may try after %v", hold, late)
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/process"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // dnsCache is how long CoreDNS may return a pod's old address with the settings of most clusters.
@@ -30,10 +31,8 @@ const dnsCache = 30 * time.Second
 
 // The real redis-server and redlock accept the manifests' arguments and environment, with the secrets that the commands
 // of docs/kubernetes.md create. Only addresses and folders are replaced.
-func TestTheProgramsAcceptTheirSettings(t *testing.T) {
-	if _, err := exec.LookPath("openssl"); err != nil && os.Getenv("CI") != "true" {
-		t.Skip("this test needs openssl")
-	}
+func TestManifests_StartRealPrograms(t *testing.T) {
+	testkit.NeedProgram(t, "openssl")
 	m, folder := readManifests(t), t.TempDir()
 	redlock := filepath.Join(folder, "redlock")
 	execute(t, "../..", "go", "build", "-o", redlock, "./cmd/redlock")
@@ -63,7 +62,7 @@ func TestTheProgramsAcceptTheirSettings(t *testing.T) {
 		t.Errorf("a server is ready after %v, but may be in quarantine for %v: %+v", delay, needed, gateway)
 	}
 	for _, probe := range []*corev1.Probe{container.LivenessProbe, container.ReadinessProbe} {
-		eventually(t, func() error { return get(t, "http://"+gateway.HTTP+probe.HTTPGet.Path) })
+		testkit.EventuallySucceeds(t, "the gateway passes its probe", func() error { return get(t, "http://"+gateway.HTTP+probe.HTTPGet.Path) })
 	}
 
 	authorities := x509.NewCertPool()
@@ -73,13 +72,13 @@ func TestTheProgramsAcceptTheirSettings(t *testing.T) {
 		TLSConfig: &tls.Config{RootCAs: authorities, ServerName: m.gatewayService.Name, MinVersion: tls.VersionTLS12},
 	})
 	defer client.Close()
-	eventually(t, func() error {
+	testkit.EventuallySucceeds(t, "the gateway grants a lock", func() error {
 		if acquired, err := client.Do(t.Context(), "LOCK.ACQUIRE", "job", "owner", 30_000).Bool(); !acquired {
 			return fmt.Errorf("the lock was not acquired: %w", err)
 		}
 		return nil
 	})
-	eventually(t, func() error { // doctor fails if a server could evict locks
+	testkit.EventuallySucceeds(t, "doctor finds no fault", func() error { // doctor fails if a server could evict locks
 		doctor := exec.CommandContext(t.Context(), redlock, "doctor", "--for=100ms")
 		doctor.Env = environ
 		if out, err := doctor.CombinedOutput(); err != nil {
@@ -105,7 +104,7 @@ PATH=$PWD:$PATH
 func createSecrets(t *testing.T, folder, dataAddr string) {
 	t.Helper()
 	root, err := filepath.Abs("../..")
-	check(t, err)
+	testkit.Must(t, err)
 	const dataOnPage = ":PASSWORD@my-redis:6379"
 	blocks := regexp.MustCompile("(?s)```bash\n(.*?)```").FindAllStringSubmatch(readFile(t, root, "docs/kubernetes.md"), -1)
 	if len(blocks) != 1 || !strings.Contains(blocks[0][1], dataOnPage) {
@@ -154,9 +153,9 @@ func startGateway(t *testing.T, redlock string, args, environ []string) (ready r
 	var log process.Tail
 	cmd.Env, cmd.Stderr = environ, &log
 	out, err := cmd.StdoutPipe()
-	check(t, err)
+	testkit.Must(t, err)
 	gateway, err := process.Start(cmd)
-	check(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = gateway.Kill() })
 	if err := json.NewDecoder(out).Decode(&ready); err != nil {
 		t.Fatalf("the gateway has not started: %v, %v\n%s", err, gateway.Kill(), &log)
@@ -167,7 +166,7 @@ func startGateway(t *testing.T, redlock string, args, environ []string) (ready r
 func get(t *testing.T, url string) error {
 	t.Helper()
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, http.NoBody)
-	check(t, err)
+	testkit.Must(t, err)
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
 		return err
@@ -177,18 +176,6 @@ func get(t *testing.T, url string) error {
 		return fmt.Errorf("%s: %s", url, response.Status)
 	}
 	return nil
-}
-
-// eventually repeats a step until it succeeds, because servers on a busy machine may answer too late.
-func eventually(t *testing.T, step func() error) {
-	t.Helper()
-	deadline := time.Now().Add(time.Minute)
-	for err := step(); err != nil; err = step() {
-		if time.Now().After(deadline) {
-			t.Fatal(err)
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
 }
 
 func execute(t *testing.T, folder string, args ...string) {
@@ -203,6 +190,6 @@ func execute(t *testing.T, folder string, args ...string) {
 func readFile(t *testing.T, path ...string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(path...))
-	check(t, err)
+	testkit.Must(t, err)
 	return string(text)
 }

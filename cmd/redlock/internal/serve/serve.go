@@ -32,7 +32,7 @@ import (
 type Command struct {
 	Config kong.ConfigFlag `env:"REDLOCK_CONFIG" placeholder:"FILE" help:"JSON file whose keys are flag names, such as \"max-ttl\". Flags and environment variables override it."`
 	Listen string          `env:"REDLOCK_LISTEN" default:"127.0.0.1:6380" placeholder:"ADDRESS" help:"Address for clients."`
-	HTTP   string          `name:"http" env:"REDLOCK_HTTP" placeholder:"ADDRESS" help:"Address for /healthz, /readyz and /metrics, which need no password. Off by default."`
+	HTTP   string          `name:"http" env:"REDLOCK_HTTP" placeholder:"ADDRESS" help:"Address for /healthz, /readyz, /renewz and /metrics, which need no password. Off by default."`
 	Nodes  []string        `env:"REDLOCK_NODES" placeholder:"URLS" help:"The lock nodes, separated by commas, as for the other commands. Put URLs with passwords in the environment variable. Without nodes, the gateway starts temporary ones."`
 	Data   string          `env:"REDLOCK_DATA" placeholder:"URL" help:"The data server for CACHE and TASK, required with --nodes. It may be the URL of a lock node, whose options replicas and tag are then ignored."`
 	connect.NodesTLS
