@@ -107,7 +107,7 @@ repeat-changed: WHICH = changed
 repeat-virtual: WHICH = virtual
 
 .PHONY: prove
-prove: redis docker browser ## verify: run the tests behind the published claims at full size
+prove: redis docker browser prometheus ## verify: run the tests behind the published claims at full size
 	REDLOCK_PROVE=1 $(EACH) go test -count=1 -v -timeout 60m -p 1 -run '^TestProve' ./...
 
 # Packages that only simulate: one goroutine at a time does all of it, so the race detector would find nothing, in minutes.
@@ -238,8 +238,8 @@ golden: ## generate: the assembled Lua script, and the list of the dependencies 
 reference: redis ## generate: docs/reference, from the code
 	REDLOCK_UPDATE=1 $(EACH) go test -count=1 -vet=off -run '^TestReference' ./...
 
-.PHONY: redis databases clients history docker compose browser luacheck
-redis databases clients history docker compose browser luacheck:
+.PHONY: redis databases clients history docker compose browser prometheus luacheck
+redis databases clients history docker compose browser prometheus luacheck:
 	@scripts/ensure $@
 
 .PHONY: linter

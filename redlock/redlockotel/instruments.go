@@ -53,7 +53,11 @@ func (i instruments) stop() error {
 type gauges struct {
 	held, waiting                 metric.Int64ObservableUpDownCounter
 	failed, renewals, lost, steps metric.Int64ObservableCounter
-	up, quarantined               metric.Int64ObservableGauge
+	up, quarantined, condition    metric.Int64ObservableGauge
+	available, spare              metric.Int64ObservableGauge
+	declared, working             metric.Int64ObservableGauge
+	sentinels, failingSentinels   metric.Int64ObservableGauge
+	quarantines                   metric.Int64ObservableCounter
 }
 
 func newGauges(meter metric.Meter) gauges {
@@ -67,8 +71,8 @@ func newGauges(meter metric.Meter) gauges {
 		report(err)
 		return made
 	}
-	gauge := func(name, about string) metric.Int64ObservableGauge {
-		made, err := meter.Int64ObservableGauge(name, metric.WithUnit("{node}"), metric.WithDescription(about))
+	gauge := func(name, unit, about string) metric.Int64ObservableGauge {
+		made, err := meter.Int64ObservableGauge(name, metric.WithUnit(unit), metric.WithDescription(about))
 		report(err)
 		return made
 	}
@@ -78,9 +82,21 @@ func newGauges(meter metric.Meter) gauges {
 		lost:        counter("redlock.lock.lost", "{lock}", "Locks lost before they were released. Critical sections may have overlapped."),
 		failed:      counter("redlock.attempt.failed", "{attempt}", "Failed attempts to acquire a lock."),
 		renewals:    counter("redlock.renewal", "{renewal}", "Lock renewals. Failed renewals have an error.type, and are retried."),
-		up:          gauge("redlock.node.up", "1 if the lock node responds, else 0."),
-		quarantined: gauge("redlock.node.quarantined", "1 if the lock node grants no locks because it may have lost its data, else 0."),
+		up:          gauge("redlock.node.up", "{node}", "1 if the lock node responds, else 0."),
+		quarantined: gauge("redlock.node.quarantined", "{node}", "1 if the lock node grants no locks because it may have lost its data, else 0."),
 		steps:       counter("redlock.node.clock.step", "{step}", "Times that the lock node's clock jumped forward or was found running fast."),
+		available:   gauge("redlock.lock.available", "{locker}", "1 if the lock nodes can grant a lock, else 0."),
+		spare: gauge("redlock.lock.spare_servers", "{server}",
+			"Further servers that may fail while locks stay available, not counting a primary with failover."),
+		condition: gauge("redlock.node.condition", "{node}",
+			"1 for the lock node's present condition, else 0. Only a node that is granting can grant locks."),
+		declared: gauge("redlock.node.replicas.declared", "{replica}", "Replicas that are declared for a replicated group."),
+		working: gauge("redlock.node.replicas.working", "{replica}",
+			"Replicas of a replicated group that are online, and neither loading nor silent."),
+		sentinels: gauge("redlock.node.sentinels.listed", "{sentinel}", "Sentinels in the URL of a lock node."),
+		failingSentinels: gauge("redlock.node.sentinels.failing", "{sentinel}",
+			"Sentinels in the URL of a lock node that do not reply, or name no primary."),
+		quarantines: counter("redlock.node.quarantines", "{quarantine}", "Quarantines that this process has seen on a lock node, by cause."),
 	}
 }
 
@@ -88,7 +104,8 @@ func (g gauges) register(meter metric.Meter, locker *redlock.Locker) (metric.Reg
 	return meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
 		g.observe(o, locker.Stats())
 		return nil
-	}, g.held, g.waiting, g.lost, g.failed, g.renewals, g.up, g.quarantined, g.steps)
+	}, g.held, g.waiting, g.lost, g.failed, g.renewals, g.up, g.quarantined, g.steps,
+		g.available, g.spare, g.condition, g.declared, g.working, g.sentinels, g.failingSentinels, g.quarantines)
 }
 
 func (g gauges) observe(o metric.Observer, s redlock.Stats) {
@@ -104,11 +121,32 @@ func (g gauges) observe(o metric.Observer, s redlock.Stats) {
 	o.ObserveInt64(g.failed, number(s.MissedBusy), why(busy))
 	o.ObserveInt64(g.renewals, number(s.Renewed))
 	o.ObserveInt64(g.renewals, number(s.RenewalsFailed), why(noQuorum))
+	o.ObserveInt64(g.available, truth(s.Available))
+	o.ObserveInt64(g.spare, int64(s.SpareServers))
 	for _, node := range s.Nodes {
-		name := metric.WithAttributes(attribute.String("redlock.node", node.Node))
-		o.ObserveInt64(g.up, truth(!node.Down), name)
-		o.ObserveInt64(g.quarantined, truth(node.Quarantined), name)
-		o.ObserveInt64(g.steps, number(node.Clock.Steps), name)
+		g.observeNode(o, node)
+	}
+}
+
+func (g gauges) observeNode(o metric.Observer, node redlock.NodeStats) {
+	id := attribute.String("redlock.node", node.Node)
+	name := metric.WithAttributes(id)
+	o.ObserveInt64(g.up, truth(node.Condition != redlock.NodeUnreachable), name)
+	o.ObserveInt64(g.quarantined, truth(node.Quarantined), name)
+	o.ObserveInt64(g.steps, number(node.Clock.Steps), name)
+	if node.Replicated {
+		o.ObserveInt64(g.declared, int64(node.Replicas.Declared), name)
+		o.ObserveInt64(g.working, int64(node.Replicas.Working), name)
+	}
+	if node.Sentinels.Listed > 0 {
+		o.ObserveInt64(g.sentinels, int64(node.Sentinels.Listed), name)
+		o.ObserveInt64(g.failingSentinels, int64(node.Sentinels.Failing), name)
+	}
+	for condition, is := range node.Condition.OneHot() {
+		o.ObserveInt64(g.condition, truth(is), metric.WithAttributes(id, attribute.String("redlock.condition", condition)))
+	}
+	for cause, count := range node.Quarantines.ByCause() {
+		o.ObserveInt64(g.quarantines, number(count), metric.WithAttributes(id, attribute.String("redlock.cause", cause)))
 	}
 }
 

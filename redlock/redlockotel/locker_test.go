@@ -3,6 +3,7 @@ package redlockotel_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"reflect"
 	"slices"
 	"strings"
@@ -18,7 +19,9 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlockotel"
 )
@@ -32,6 +35,19 @@ type telemetry struct {
 	reader *sdkmetric.ManualReader
 }
 
+// A degradedGroup makes a node look like a group behind Sentinel that has lost a replica and a Sentinel.
+type degradedGroup struct{ quorum.Node }
+
+func (degradedGroup) Replicated() bool { return true }
+
+func (degradedGroup) Health() quorum.Health {
+	return quorum.Health{
+		Replicas:    quorum.ReplicaCounts{Declared: 2, Needed: 1, Working: 1},
+		Sentinels:   quorum.SentinelCounts{Listed: 3, Failing: 1},
+		Quarantines: quorum.QuarantineCounts{Eviction: 4},
+	}
+}
+
 func newTelemetry(t *testing.T, opts ...redlockotel.Option) *telemetry {
 	t.Helper()
 	return newTelemetryWithClock(t, clock.System(), opts...)
@@ -39,8 +55,10 @@ func newTelemetry(t *testing.T, opts ...redlockotel.Option) *telemetry {
 
 func newTelemetryWithClock(t *testing.T, clk clock.Clock, opts ...redlockotel.Option) *telemetry {
 	t.Helper()
-	inner, err := redlock.NewWithNodes(memnode.Cluster(3, clk), redlock.WithClock(clk))
-	must(t, err)
+	nodes := memnode.Cluster(3, clk)
+	nodes[1] = degradedGroup{nodes[1]}
+	inner, err := redlock.NewWithNodes(nodes, redlock.WithClock(clk))
+	testkit.Must(t, err)
 	spans, reader := tracetest.NewInMemoryExporter(), sdkmetric.NewManualReader()
 	tracers := sdktrace.NewTracerProvider(sdktrace.WithSyncer(spans))
 	opts = append(opts, redlockotel.WithTracerProvider(tracers),
@@ -89,7 +107,7 @@ func attributesOf(span tracetest.SpanStub) string {
 	return attributes(attribute.NewSet(span.Attributes...))
 }
 
-// counts returns how often a histogram was told something, by its attributes.
+// counts returns the number of measurements in a histogram, by their attributes.
 func (s *telemetry) counts(name string) map[string]uint64 {
 	s.t.Helper()
 	counts := make(map[string]uint64)
@@ -109,14 +127,14 @@ func (s *telemetry) counts(name string) map[string]uint64 {
 func (s *telemetry) metrics() []metricdata.Metrics {
 	s.t.Helper()
 	var all metricdata.ResourceMetrics
-	must(s.t, s.reader.Collect(context.Background(), &all))
+	testkit.Must(s.t, s.reader.Collect(context.Background(), &all))
 	if len(all.ScopeMetrics) == 0 {
 		return nil
 	}
 	return all.ScopeMetrics[0].Metrics
 }
 
-func TestDoMakesThreeSpansAndTheWorkBelongsToTheHold(t *testing.T) {
+func TestDo_RecordsAcquireHoldAndReleaseSpans(t *testing.T) {
 	s := newTelemetry(t)
 	ctx, caller := s.tracer.Start(t.Context(), "caller")
 	err := s.Do(ctx, "invoice:42", func(ctx context.Context, _ *redlock.Lease) error {
@@ -125,7 +143,7 @@ func TestDoMakesThreeSpansAndTheWorkBelongsToTheHold(t *testing.T) {
 		return nil
 	})
 	caller.End()
-	must(t, err)
+	testkit.Must(t, err)
 	if got := s.names(); got != "acquire, work, hold, release, caller" {
 		t.Errorf("spans ended in the order %s", got)
 	}
@@ -133,7 +151,7 @@ func TestDoMakesThreeSpansAndTheWorkBelongsToTheHold(t *testing.T) {
 		"redlock acquire": "caller", "redlock hold": "caller", "redlock release": "caller", "work": "redlock hold",
 	} {
 		if s.span(child).Parent.SpanID() != s.span(parent).SpanContext.SpanID() {
-			t.Errorf("%s is no child of %s", child, parent)
+			t.Errorf("%s is not a child of %s", child, parent)
 		}
 	}
 	for _, name := range []string{"redlock acquire", "redlock hold", "redlock release"} {
@@ -148,71 +166,71 @@ func TestDoMakesThreeSpansAndTheWorkBelongsToTheHold(t *testing.T) {
 	}
 }
 
-func TestSpansEndWhenTheWorkPanics(t *testing.T) {
+func TestTryDo_EndsSpansOnPanic(t *testing.T) {
 	s := newTelemetry(t)
 	func() {
 		defer func() { _ = recover() }()
 		_ = s.TryDo(t.Context(), "x", func(context.Context, *redlock.Lease) error { panic("oh") })
 	}()
 	if got := s.names(); got != "acquire, hold, release" {
-		t.Errorf("ended spans: %s", got)
+		t.Errorf("ended spans = %s, want acquire, hold, release", got)
 	}
 }
 
-func TestALeaseIsTracedUntilItsRelease(t *testing.T) {
+func TestAcquire_TracesLeaseUntilRelease(t *testing.T) {
 	s := newTelemetry(t, redlockotel.WithLockAttribute(func(name string) string { return name[:1] }))
 	ctx, caller := s.tracer.Start(t.Context(), "caller")
 	defer caller.End()
 	parent, stop := context.WithCancel(ctx)
 	lease, err := s.Acquire(ctx, "x:1", redlock.WithParent(parent))
-	must(t, err)
+	testkit.Must(t, err)
 	_, work := s.tracer.Start(lease.Context(), "work")
 	work.End()
-	stop() // ends the context, and not the lease
+	stop() // cancels the lease's context, but does not release the lease
 	if got := s.names(); got != "acquire, work" {
 		t.Errorf("spans of a held lease: %s", got)
 	}
 	if held, err := lease.ReleaseIfHeld(t.Context()); !held || err != nil {
-		t.Errorf("held: %v, %v", held, err)
+		t.Errorf("ReleaseIfHeld() = %v, %v, want true, nil", held, err)
 	}
 	if got := s.names(); got != "acquire, work, hold, release" {
 		t.Errorf("spans of a released lease: %s", got)
 	}
 	hold := s.span("redlock hold")
 	if s.span("work").Parent.SpanID() != hold.SpanContext.SpanID() || hold.Parent.SpanID() != caller.SpanContext().SpanID() {
-		t.Error("the work is no child of the hold, or that is none of the caller's span")
+		t.Error("want the work span to be a child of the hold span, and the hold span a child of the caller's")
 	}
 	if got := s.counts("redlock.hold.duration"); got["redlock.lock=x"] != 1 {
 		t.Errorf("measurements are %v, want one with the attribute that was asked for", got)
 	}
 }
 
-func TestALostLockIsAnErrorOfTheHold(t *testing.T) {
+func TestHoldSpan_HasErrorIfLockIsLost(t *testing.T) {
 	s := newTelemetry(t)
 	lease, err := s.Acquire(t.Context(), "x", redlock.WithMaxHold(20*time.Millisecond))
-	must(t, err)
+	testkit.Must(t, err)
 	<-lease.Context().Done()
 	if err := lease.Release(t.Context()); !errors.Is(err, redlock.ErrLost) {
-		t.Errorf("release: %v", err)
+		t.Errorf("Release() = %v, want ErrLost", err)
 	}
 	if hold := s.span("redlock hold"); hold.Status.Code != codes.Error || attributesOf(hold) != "error.type=lost redlock.lock=x" {
 		t.Errorf("the hold has %s, status %v", attributesOf(hold), hold.Status)
 	}
 	if got := s.counts("redlock.hold.duration"); got["error.type=lost"] != 1 {
-		t.Errorf("measurements are %v", got)
+		t.Errorf("measurements are %v, want one with error.type=lost", got)
 	}
 }
 
-func TestFailedCallsSayWhy(t *testing.T) {
+func TestAcquireSpan_HasErrorTypeOfFailedCall(t *testing.T) {
 	tests := map[string]struct {
 		call   func(ctx context.Context, l *redlockotel.Locker) error
 		has    string
 		status codes.Code
 	}{
-		"somebody holds the lock, which is no fault": {func(ctx context.Context, l *redlockotel.Locker) error {
+		"held lock, which is not an error": {func(ctx context.Context, l *redlockotel.Locker) error {
 			return l.TryDo(ctx, "taken", func(context.Context, *redlock.Lease) error { return nil })
 		}, "error.type=held redlock.holder=other redlock.lock=taken", codes.Unset},
-		"the caller has left": {func(ctx context.Context, l *redlockotel.Locker) error {
+		"canceled context": {func(ctx context.Context, l *redlockotel.Locker) error {
 			ctx, cancel := context.WithCancel(ctx)
 			time.AfterFunc(time.Millisecond, cancel)
 			_, err := l.Acquire(ctx, "taken")
@@ -222,11 +240,11 @@ func TestFailedCallsSayWhy(t *testing.T) {
 			_, err := l.TryAcquire(ctx, "x", redlock.WithTTL(-1))
 			return err
 		}, "error.type=config redlock.lock=x", codes.Error},
-		"a ticket of nothing": {func(ctx context.Context, l *redlockotel.Locker) error {
+		"invalid ticket": {func(ctx context.Context, l *redlockotel.Locker) error {
 			_, err := l.Resume(ctx, "?")
 			return err
 		}, "error.type=config", codes.Error},
-		"nobody to recover from": {func(ctx context.Context, l *redlockotel.Locker) error {
+		"no lease to recover": {func(ctx context.Context, l *redlockotel.Locker) error {
 			_, err := l.Recover(ctx, "x", redlock.WithHolder("me"))
 			return err
 		}, "error.type=lost redlock.lock=x", codes.Error},
@@ -238,10 +256,10 @@ func TestFailedCallsSayWhy(t *testing.T) {
 				t.Fatal(err)
 			}
 			if err := tc.call(t.Context(), s.Locker); err == nil {
-				t.Fatal("the call has succeeded")
+				t.Fatal("the call succeeded, want an error")
 			}
 			span := s.span("redlock acquire")
-			// Whether the last attempt knew the holder depends on when the caller has left.
+			// Whether the last attempt knew the holder depends on when the context was canceled.
 			got, want := attributesOf(span), tc.has
 			if strings.HasPrefix(want, "error.type=canceled") {
 				got, want = strings.ReplaceAll(got, " redlock.holder=other", ""), strings.ReplaceAll(want, " redlock.holder=other", "")
@@ -250,14 +268,14 @@ func TestFailedCallsSayWhy(t *testing.T) {
 				t.Errorf("the span has %s, status %v, want %s, %v", got, span.Status, want, tc.status)
 			}
 			if len(s.spans.GetSpans()) != 1 {
-				t.Errorf("spans: %s", s.names())
+				t.Errorf("spans = %s, want only acquire", s.names())
 			}
 		})
 	}
 }
 
-// Each method of a Locker that gets locks is traced. The test knows all methods, so that nobody forgets a new one.
-func TestEveryCallThatGetsLocksIsTraced(t *testing.T) {
+// The test lists all methods of Locker, so that it fails when a new method is not classified.
+func TestWrap_TracesEveryMethodThatAcquiresLocks(t *testing.T) {
 	work := func(context.Context, *redlock.Lease) error { return nil }
 	all := func(context.Context, *redlock.Leases) error { return nil }
 	names := []string{"x:1", "x:2"}
@@ -314,19 +332,20 @@ func TestEveryCallThatGetsLocksIsTraced(t *testing.T) {
 	}
 	for method := range reflect.TypeFor[*redlock.Locker]().Methods() {
 		if _, is := traced[method.Name]; !is && !slices.Contains(others, method.Name) {
-			t.Errorf("does %s get a lock? Trace it, or add it to the others", method.Name)
+			t.Errorf("method %s is unknown: trace it if it acquires locks, or add it to others", method.Name)
 		}
 	}
 	for name, tc := range traced {
 		t.Run(name, func(t *testing.T) {
 			s := newTelemetry(t, redlockotel.WithLockAttribute(func(name string) string { return name[:1] }))
-			must(t, tc.call(t.Context(), s.Locker))
-			for limit := time.Now().Add(20 * time.Second); s.names() != tc.want && time.Now().Before(limit); {
-				time.Sleep(time.Millisecond) // some spans end with a context
-			}
-			if got := s.names(); got != tc.want {
-				t.Errorf("spans %s, want %s", got, tc.want)
-			}
+			testkit.Must(t, tc.call(t.Context(), s.Locker))
+			// Some spans end in the background, when the lease's context is canceled.
+			testkit.EventuallySucceeds(t, "the spans have ended", func() error {
+				if got := s.names(); got != tc.want {
+					return fmt.Errorf("ended spans = %s, want %s", got, tc.want)
+				}
+				return nil
+			})
 			if strings.HasSuffix(name, "All") {
 				if got := attributesOf(s.span("redlock hold")); got != `redlock.locks=["x:1","x:2"]` {
 					t.Errorf("the hold has %s", got)
@@ -339,10 +358,10 @@ func TestEveryCallThatGetsLocksIsTraced(t *testing.T) {
 	}
 }
 
-func TestMetricsOfTheLocker(t *testing.T) {
+func TestInstruments_ReportLockerStats(t *testing.T) {
 	s := newTelemetry(t)
 	lease, err := s.Acquire(t.Context(), "x")
-	must(t, err)
+	testkit.Must(t, err)
 	defer lease.Release(t.Context())
 	if _, err := s.TryAcquire(t.Context(), "x"); !errors.Is(err, redlock.ErrHeld) {
 		t.Fatal(err)
@@ -368,9 +387,19 @@ func TestMetricsOfTheLocker(t *testing.T) {
 		"redlock.attempt.failed error.type=held": 1, "redlock.attempt.failed error.type=no_quorum": 0,
 		"redlock.attempt.failed error.type=busy": 0,
 		"redlock.node.up redlock.node=mem-1":     1, "redlock.node.quarantined redlock.node=mem-3": 0,
+
+		"redlock.lock.available":     1,
+		"redlock.lock.spare_servers": 1,
+		"redlock.node.condition redlock.condition=granting redlock.node=mem-2":    1,
+		"redlock.node.condition redlock.condition=quarantined redlock.node=mem-2": 0,
+		"redlock.node.replicas.declared redlock.node=mem-2":                       2,
+		"redlock.node.replicas.working redlock.node=mem-2":                        1,
+		"redlock.node.sentinels.listed redlock.node=mem-2":                        3,
+		"redlock.node.sentinels.failing redlock.node=mem-2":                       1,
+		"redlock.node.quarantines redlock.cause=eviction redlock.node=mem-2":      4,
 	} {
 		if value, there := got[name]; !there || value != want {
-			t.Errorf("%s is %d (there: %v), want %d\n%v", name, value, there, want, got)
+			t.Errorf("%s is %d (exported: %v), want %d\n%v", name, value, there, want, got)
 		}
 	}
 }

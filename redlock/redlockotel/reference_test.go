@@ -16,6 +16,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlockotel"
 )
@@ -35,13 +36,15 @@ var spanMeanings = map[string]string{
 }
 
 var attributeMeanings = map[string]string{
-	"error.type":     "Why the operation failed. Absent on success.",
-	"redlock.holder": "The label of the client that holds the lock, if the call was refused and the label is known.",
-	"redlock.lock":   "On a span, the lock name. On a metric, the value that `WithLockAttribute` computes; absent without that option.",
-	"redlock.locks":  "The lock names, for a call with several locks.",
-	"redlock.node":   "The name of the lock node, usually its address.",
-	"redlock.shared": "`true` for a read lock (`WithShared`).",
-	"redlock.token":  "The fencing token of a single exclusive lock.",
+	"error.type":        "Why the operation failed. Absent on success.",
+	"redlock.cause":     "The [cause of a quarantine](../troubleshooting.md#causes-of-a-quarantine).",
+	"redlock.condition": "The [condition of a lock node](../troubleshooting.md#conditions-of-a-node).",
+	"redlock.holder":    "The label of the client that holds the lock, if the call was refused and the label is known.",
+	"redlock.lock":      "On a span, the lock name. On a metric, the value that `WithLockAttribute` computes; absent without that option.",
+	"redlock.locks":     "The lock names, for a call with several locks.",
+	"redlock.node":      "The name of the lock node, usually its address.",
+	"redlock.shared":    "`true` for a read lock (`WithShared`).",
+	"redlock.token":     "The fencing token of a single exclusive lock.",
 }
 
 // The section is generated from what a Locker exports, after calls that produce every span and attribute.
@@ -61,10 +64,10 @@ func TestReferenceOpenTelemetry(t *testing.T) {
 	}
 
 	page, err := os.ReadFile(referenceFile)
-	must(t, err)
+	testkit.Must(t, err)
 	before, _, _ := strings.Cut(string(page), referenceHeading)
 	if want := before + section.String(); os.Getenv("REDLOCK_UPDATE") == "1" {
-		must(t, os.WriteFile(referenceFile, []byte(want), 0o644))
+		testkit.Must(t, os.WriteFile(referenceFile, []byte(want), 0o644))
 	} else if string(page) != want {
 		t.Errorf("%s is stale; run: REDLOCK_UPDATE=1 go test -run TestReference ./redlock/redlockotel", referenceFile)
 	}
@@ -73,8 +76,8 @@ func TestReferenceOpenTelemetry(t *testing.T) {
 func (s *telemetry) useEveryAttribute() {
 	ctx := s.t.Context()
 	nothing := func(context.Context, *redlock.Lease) error { return nil }
-	must(s.t, s.Do(ctx, "read", nothing, redlock.WithShared()))
-	must(s.t, s.DoAll(ctx, []string{"a", "b"}, func(context.Context, *redlock.Leases) error { return nil }))
+	testkit.Must(s.t, s.Do(ctx, "read", nothing, redlock.WithShared()))
+	testkit.Must(s.t, s.DoAll(ctx, []string{"a", "b"}, func(context.Context, *redlock.Leases) error { return nil }))
 	err := s.Do(ctx, "expires", func(work context.Context, _ *redlock.Lease) error {
 		if err := s.TryDo(ctx, "expires", nothing); !errors.Is(err, redlock.ErrHeld) {
 			s.t.Errorf("TryDo on a held lock: %v, want ErrHeld", err)

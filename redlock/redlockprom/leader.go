@@ -24,8 +24,14 @@ const stuckAfter = time.Minute
 var electorGauges = []reading[*leader.Elector]{
 	gauge("redlock_leader", "1 if this process is the leader, else 0. The sum over all processes is 0 while there is no leader.",
 		func(e *leader.Elector) float64 { return truth(e.IsLeader(context.Background()) == nil) }, "role"),
-	gauge("redlock_leader_healthy", "1 if the elector is running, can be elected, and has no leader function stuck after its term, else 0.",
-		func(e *leader.Elector) float64 { return truth(e.Healthy(stuckAfter) == nil) }, "role"),
+	gauge("redlock_leader_healthy", "1 if the elector is running, leads or can be elected, and has no leader function stuck after its term, else 0.",
+		func(e *leader.Elector) float64 { return truth(canLead(e)) }, "role"),
+}
+
+// canLead reports whether the elector leads or could be elected. Elector.Healthy alone ignores outages of the nodes, because a
+// restart of the process would not end them.
+func canLead(e *leader.Elector) bool {
+	return e.Healthy(stuckAfter) == nil && (e.IsLeader(context.Background()) == nil || e.Locker().Stats().Available)
 }
 
 func (m *Metrics) collectElectors(metrics chan<- prometheus.Metric) {

@@ -9,7 +9,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// AddLocker exports the counters and gauges of a Locker. The values of several Lockers are summed.
+// AddLocker exports the counters and gauges of a Locker. The values of several Lockers are summed, except that
+// redlock_lock_available and redlock_lock_spare_servers describe the Locker that is worst off.
 func (m *Metrics) AddLocker(locker *redlock.Locker) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -80,15 +81,9 @@ var lockerGauges = []reading[redlock.Stats]{
 		func(s redlock.Stats) float64 { return float64(s.Renewed) }),
 	counter("redlock_lock_renewals_failed_total", "Failed lock renewals. They are retried; a lock is lost if they fail until it expires.",
 		func(s redlock.Stats) float64 { return float64(s.RenewalsFailed) }),
-}
-
-// nodeGauges are read for each node.
-var nodeGauges = []reading[redlock.NodeStats]{
-	gauge("redlock_node_up", "1 if the lock node responds, else 0.", func(n redlock.NodeStats) float64 { return truth(!n.Down) }, "node"),
-	gauge("redlock_node_quarantined", "1 if the lock node grants no locks because it may have lost its data (quarantine), else 0.",
-		func(n redlock.NodeStats) float64 { return truth(n.Quarantined) }, "node"),
-	counter("redlock_node_clock_steps_total", "Times that the lock node's clock jumped forward or was found running fast.",
-		func(n redlock.NodeStats) float64 { return float64(n.Clock.Steps) }, "node"),
+	gauge("redlock_lock_available", "1 if the lock nodes can grant a lock, else 0.", func(s redlock.Stats) float64 { return truth(s.Available) }),
+	gauge("redlock_lock_spare_servers", "Further servers that may fail while locks stay available, not counting a primary with failover.",
+		func(s redlock.Stats) float64 { return float64(s.SpareServers) }),
 }
 
 // missedDesc describes attempts by the reason why they failed.
@@ -113,7 +108,7 @@ func (m *Metrics) collectLockers(metrics chan<- prometheus.Metric) {
 		metrics <- prometheus.MustNewConstMetric(missedDesc, prometheus.CounterValue, float64(missed), reason)
 	}
 	for _, node := range s.Nodes {
-		collect(metrics, nodeGauges, node, text(node.Node))
+		collectNode(metrics, node)
 	}
 }
 
@@ -123,6 +118,7 @@ func total(lockers []*redlock.Locker) redlock.Stats {
 	sum := lockers[0].Stats()
 	for _, locker := range lockers[1:] {
 		s := locker.Stats()
+		sum.Available, sum.SpareServers = sum.Available && s.Available, min(sum.SpareServers, s.SpareServers)
 		sum.Held += s.Held
 		sum.Waiting += s.Waiting
 		sum.Attempts += s.Attempts

@@ -8,10 +8,3 @@ import (
 )
 
 func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(m)) }
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}

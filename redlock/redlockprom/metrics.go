@@ -62,10 +62,12 @@ func (m *Metrics) Describe(descs chan<- *prometheus.Desc) {
 	}
 	describe(descs, lockerGauges)
 	describe(descs, nodeGauges)
+	describe(descs, replicaGauges)
+	describe(descs, sentinelGauges)
 	describe(descs, queueGauges)
 	describe(descs, groupGauges)
 	describe(descs, electorGauges)
-	for _, desc := range []*prometheus.Desc{missedDesc, queueUpDesc, oldestDesc} {
+	for _, desc := range []*prometheus.Desc{missedDesc, conditionDesc, quarantinesDesc, queueUpDesc, oldestDesc} {
 		descs <- desc
 	}
 }

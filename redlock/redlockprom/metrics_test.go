@@ -22,6 +22,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice/noticetest"
 	"github.com/quorumlock/quorumlock/redlock/leader"
@@ -30,7 +31,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// scrape returns the text of /metrics, which must be whole.
+// scrape returns the text of /metrics, and fails the test if the registry rejects a metric.
 func scrape(t *testing.T, metrics prometheus.Collector) string {
 	t.Helper()
 	registry := prometheus.NewPedanticRegistry()
@@ -43,8 +44,8 @@ func scrape(t *testing.T, metrics prometheus.Collector) string {
 	return answer.Body.String()
 }
 
-// want checks that the page has these series with these values. "some" stands for any value above 0.
-func want(t *testing.T, page string, series map[string]string) {
+// wantSeries checks that the page has these series with these values. "some" stands for any value above 0.
+func wantSeries(t *testing.T, page string, series map[string]string) {
 	t.Helper()
 	for name, value := range series {
 		_, rest, there := strings.Cut("\n"+page, "\n"+name+" ")
@@ -59,12 +60,12 @@ func want(t *testing.T, page string, series map[string]string) {
 	}
 }
 
-// A service is a program with all that there is to measure, on real servers.
+// A service is an application on real servers that can use every component that has metrics.
 type service struct {
 	metrics *redlockprom.Metrics
 	locker  *redlock.Locker
 	data    *redis.Client
-	server  *redisserver.Server // of data
+	server  *redisserver.Server // the data server
 }
 
 func newService(t *testing.T, own redlock.Hooks, opts ...redlockprom.Option) *service {
@@ -76,27 +77,27 @@ func newService(t *testing.T, own redlock.Hooks, opts ...redlockprom.Option) *se
 	}
 	var err error
 	s.locker, err = redlock.Open(t.Context(), nodes, redlock.WithTTL(20*time.Second), redlock.WithHooks(s.metrics.LockHooks(own)))
-	must(t, err)
+	testkit.Must(t, err)
 	s.metrics.AddLocker(s.locker)
 	s.data = redis.NewClient(&redis.Options{Addr: s.server.Addr()})
 	t.Cleanup(func() { _ = errors.Join(s.data.Close(), s.locker.Close()) })
 	return s
 }
 
-func TestThePageOfAWholeService(t *testing.T) {
-	var own atomic.Int64 // how often the program's own hook was told of that lock
+func TestScrape_ExportsMetricsOfAllComponents(t *testing.T) {
+	var own atomic.Int64 // calls of the application's own hook for invoice:42
 	s := newService(t, redlock.Hooks{Released: func(e redlock.ReleasedEvent) {
 		if e.Name == "invoice:42" {
 			own.Add(1)
 		}
 	}})
-	must(t, s.locker.Do(t.Context(), "invoice:42", func(context.Context, *redlock.Lease) error { return nil }))
+	testkit.Must(t, s.locker.Do(t.Context(), "invoice:42", func(context.Context, *redlock.Lease) error { return nil }))
 	s.useCache(t)
 	s.useQueue(t)
 	s.lead(t, func() {
 		page := scrape(t, s.metrics)
-		want(t, page, map[string]string{
-			"redlock_lock_held": "1", // that of the leader
+		wantSeries(t, page, map[string]string{
+			"redlock_lock_held": "1", // the leader's lock
 			`redlock_lock_hold_seconds_count{outcome="released"}`:               "some",
 			`redlock_lock_hold_seconds_bucket{outcome="released",le="+Inf"}`:    "some",
 			"redlock_lock_wait_seconds_count":                                   "some",
@@ -115,16 +116,16 @@ func TestThePageOfAWholeService(t *testing.T) {
 		})
 		for field := range reflect.TypeFor[redlock.Stats]().Fields() {
 			if reason, counts := strings.CutPrefix(field.Name, "Missed"); counts && !strings.Contains(strings.ReplaceAll(page, "_", ""), `reason="`+strings.ToLower(reason)+`"`) {
-				t.Errorf("no reason for the failed attempts in Stats.%s", field.Name)
+				t.Errorf("Stats.%s is not exported as a reason for failed attempts", field.Name)
 			}
 		}
 		problems, err := promlint.New(strings.NewReader(page)).Lint()
 		if err != nil || len(problems) > 0 {
-			t.Errorf("what Prometheus advises against: %v, %v", problems, err)
+			t.Errorf("Lint() = %v, %v, want no problems", problems, err)
 		}
 	})
 	if own.Load() != 1 {
-		t.Errorf("the program's own hook was called %d times", own.Load())
+		t.Errorf("the program's own hook was called %d times, want 1", own.Load())
 	}
 }
 
@@ -132,7 +133,7 @@ func TestThePageOfAWholeService(t *testing.T) {
 func (s *service) useCache(t *testing.T) {
 	t.Helper()
 	prices, err := stampede.New[int](s.data, s.locker, stampede.WithHooks(s.metrics.CacheHooks("prices", stampede.Hooks{})))
-	must(t, err)
+	testkit.Must(t, err)
 	defer prices.Close()
 	load := func(context.Context, *stampede.Load) (int, error) { return 5, nil }
 	for range 2 {
@@ -147,11 +148,11 @@ func (s *service) useCache(t *testing.T) {
 	}
 }
 
-// useQueue does one task and gives another one up.
+// useQueue completes one task, and moves another to the dead-letter queue.
 func (s *service) useQueue(t *testing.T) {
 	t.Helper()
 	producer, err := taskqueue.NewProducer[string](s.data, "mails")
-	must(t, err)
+	testkit.Must(t, err)
 	for _, to := range []string{"ada", "nobody"} {
 		if _, err := producer.Publish(t.Context(), to); err != nil {
 			t.Fatal(err)
@@ -169,7 +170,7 @@ func (s *service) useQueue(t *testing.T) {
 		}
 		return nil
 	}, taskqueue.WithHooks(s.metrics.TaskHooks("mails", own)))
-	must(t, err)
+	testkit.Must(t, err)
 	go func() {
 		<-settled
 		<-settled
@@ -179,7 +180,7 @@ func (s *service) useQueue(t *testing.T) {
 		t.Fatal(err)
 	}
 	inspector, err := taskqueue.NewInspector(s.data, "mails")
-	must(t, err)
+	testkit.Must(t, err)
 	s.metrics.AddQueue("mails", inspector)
 }
 
@@ -187,7 +188,7 @@ func (s *service) useQueue(t *testing.T) {
 func (s *service) lead(t *testing.T, work func()) {
 	t.Helper()
 	elector, err := leader.New(s.locker, "billing")
-	must(t, err)
+	testkit.Must(t, err)
 	s.metrics.AddElector(elector)
 	ctx, stop := context.WithCancel(t.Context())
 	err = elector.Run(ctx, func(context.Context, leader.Term) error {
@@ -212,21 +213,22 @@ func describedNames() (names []string) {
 	return names
 }
 
-// The dashboard, the alert rules and the production guide use only metrics that exist.
-func TestWhatShowsMetricsNamesThem(t *testing.T) {
+// The dashboard, the alert rules and the guides must not name a metric that redlockprom lacks.
+func TestDashboardRulesAndGuides_UseExistingMetrics(t *testing.T) {
 	exists := make(map[string]bool)
 	for _, name := range describedNames() {
 		exists[name], exists[name+"_bucket"], exists[name+"_sum"], exists[name+"_count"] = true, true, true, true
 	}
 	for _, file := range []string{
 		"../../examples/grafana/redlock.json", "../../examples/prometheus/redlock.rules.yml", "../../docs/production.md",
+		"../../docs/troubleshooting.md",
 	} {
 		text, err := os.ReadFile(file)
-		must(t, err)
+		testkit.Must(t, err)
 		if strings.HasSuffix(file, ".json") && !json.Valid(text) {
-			t.Errorf("%s is no JSON", file)
+			t.Errorf("%s is not valid JSON", file)
 		}
-		for _, name := range regexp.MustCompile(`redlock_\w+`).FindAllString(string(text), -1) {
+		for _, name := range regexp.MustCompile(`redlock_\w+`).FindAllString(strings.ReplaceAll(string(text), "(gateway_)?", ""), -1) {
 			if !exists[name] && !strings.HasPrefix(name, "redlock_gateway_") { // the gateway serves those itself
 				t.Errorf("%s names %s, which does not exist", file, name)
 			}
@@ -234,84 +236,85 @@ func TestWhatShowsMetricsNamesThem(t *testing.T) {
 	}
 }
 
-// A program learns of its other metrics even while a server of the queue accepts requests and never answers.
-func TestAScrapeDoesNotWaitForAServerThatHangs(t *testing.T) {
+// A scrape returns the other metrics even while the queue's server accepts requests and never replies.
+func TestScrape_DoesNotWaitForHungQueueServer(t *testing.T) {
 	s := newService(t, redlock.Hooks{})
 	inspector, err := taskqueue.NewInspector(s.data, "mails")
-	must(t, err)
+	testkit.Must(t, err)
 	s.metrics.AddQueue("mails", inspector)
-	want(t, scrape(t, s.metrics), map[string]string{`redlock_queue_up{queue="mails"}`: "1", `redlock_queue_entries{queue="mails"}`: "0"})
-	must(t, s.server.Pause())
+	wantSeries(t, scrape(t, s.metrics), map[string]string{`redlock_queue_up{queue="mails"}`: "1", `redlock_queue_entries{queue="mails"}`: "0"})
+	testkit.Must(t, s.server.Pause())
 	start := time.Now()
 	page := scrape(t, s.metrics)
-	if took := time.Since(start); took > 10*time.Second { // after which Prometheus gives up
+	if took := time.Since(start); took > 10*time.Second { // the default scrape timeout of Prometheus
 		t.Errorf("the scrape took %v", took)
 	}
-	want(t, page, map[string]string{`redlock_queue_up{queue="mails"}`: "0", "redlock_lock_held": "0"})
-	must(t, s.server.Resume())
+	wantSeries(t, page, map[string]string{`redlock_queue_up{queue="mails"}`: "0", "redlock_lock_held": "0"})
+	testkit.Must(t, s.server.Resume())
 }
 
-// Tasks that wait for their key are counted, and have an age also while the task ahead of them waits for a retry.
-func TestABacklogBehindAKeyIsVisible(t *testing.T) {
+// Tasks that wait behind an earlier task with the same ordering key are counted. They have an age even while that task waits
+// for a retry.
+func TestQueueGauges_ShowBacklogBehindOrderingKey(t *testing.T) {
 	s := newService(t, redlock.Hooks{})
 	producer, err := taskqueue.NewProducer[string](s.data, "mails")
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = producer.PublishMany(t.Context(), make([]string, 10), taskqueue.OneAtATime("ada"))
-	must(t, err)
+	testkit.Must(t, err)
 	steps, err := taskqueue.NewQueue(s.data)
-	must(t, err)
+	testkit.Must(t, err)
 	const stream = "tq:{mails}:tasks"
 	first, err := steps.Consume(t.Context(), taskqueue.ConsumeArgs{Stream: stream, Group: "workers", Consumer: "one", Count: 1})
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = steps.Fail(t.Context(), first[0].Attempt, taskqueue.Failure{
 		RetryStream: stream, DeadStream: "tq:{mails}:dead", Delayed: "tq:{mails}:delayed", MaxRetries: 1, Delay: time.Hour,
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	inspector, err := taskqueue.NewInspector(s.data, "mails")
-	must(t, err)
+	testkit.Must(t, err)
 	s.metrics.AddQueue("mails", inspector)
 	page := scrape(t, s.metrics)
-	want(t, page, map[string]string{`redlock_queue_in_turn{queue="mails"}`: "9", `redlock_queue_delayed{queue="mails"}`: "1"})
+	wantSeries(t, page, map[string]string{`redlock_queue_in_turn{queue="mails"}`: "9", `redlock_queue_delayed{queue="mails"}`: "1"})
 	if !strings.Contains(page, `redlock_queue_oldest_timestamp_seconds{queue="mails"}`) {
 		t.Error("the backlog has no age")
 	}
 }
 
-func TestLocksAreLabelledOnlyIfAskedFor(t *testing.T) {
+func TestWithLockLabel_LabelsHistograms(t *testing.T) {
 	kind := func(name string) string { return strings.TrimSuffix(name, ":42") }
 	s := newService(t, redlock.Hooks{}, redlockprom.WithLockLabel(kind))
 	for _, name := range []string{"invoice:42", "\xff"} {
-		must(t, s.locker.Do(t.Context(), name, func(context.Context, *redlock.Lease) error { return nil }))
+		testkit.Must(t, s.locker.Do(t.Context(), name, func(context.Context, *redlock.Lease) error { return nil }))
 	}
-	want(t, scrape(t, s.metrics), map[string]string{
+	wantSeries(t, scrape(t, s.metrics), map[string]string{
 		`redlock_lock_wait_seconds_count{lock="invoice"}`:                      "1",
 		`redlock_lock_hold_seconds_count{lock="invoice",outcome="released"}`:   "1",
-		`redlock_lock_hold_seconds_count{lock="\"\\xff\"",outcome="released"}`: "1", // which is no text, and must not break the page
+		`redlock_lock_hold_seconds_count{lock="\"\\xff\"",outcome="released"}`: "1", // invalid UTF-8 must not break the scrape
 	})
 }
 
-// Several Lockers of a program share nodes, and each node is told once.
-func TestSeveralLockersAddUp(t *testing.T) {
+// Several Lockers of a program share nodes, and each node is exported only once.
+func TestAddLocker_SumsSeveralLockers(t *testing.T) {
 	s := newService(t, redlock.Hooks{})
 	var nodes []string
 	for _, node := range s.locker.Stats().Nodes {
 		nodes = append(nodes, node.Node)
 	}
 	second, err := redlock.Open(t.Context(), nodes, redlock.WithNamespace("second"))
-	must(t, err)
+	testkit.Must(t, err)
 	defer second.Close()
 	s.metrics.AddLocker(second)
 	s.metrics.AddLocker(second)
 	for _, locker := range []*redlock.Locker{s.locker, second} {
 		lease, err := locker.Acquire(t.Context(), "x", redlock.WithShared())
-		must(t, err)
+		testkit.Must(t, err)
 		t.Cleanup(func() { _ = lease.Release(context.Background()) })
 	}
-	want(t, scrape(t, s.metrics), map[string]string{"redlock_lock_held": "2", "redlock_lock_acquired_shared_total": "2", `redlock_node_up{node="` + nodes[0] + `"}`: "1"})
+	wantSeries(t, scrape(t, s.metrics), map[string]string{"redlock_lock_held": "2", "redlock_lock_acquired_shared_total": "2", `redlock_node_up{node="` + nodes[0] + `"}`: "1"})
 }
 
-// A hook for errors turns off the log of a cache or a consumer. That of the metrics must not.
-func TestErrorsStayInTheLog(t *testing.T) {
+// Setting an Error hook turns off the default log of a cache or a consumer, so the hook of the metrics has to log instead.
+func TestErrorHooks_KeepLoggingErrors(t *testing.T) {
 	log := noticetest.Capture(t)
 	metrics := redlockprom.New()
 	failed := errors.New("ERR unknown command 'HELLO', with args beginning with: 'secret'")
@@ -325,7 +328,7 @@ func TestErrorsStayInTheLog(t *testing.T) {
 		!strings.Contains(text, "a consumer of queue mails failed in operation read") || strings.Contains(text, "secret") {
 		t.Errorf("the log has:\n%s", text)
 	}
-	want(t, scrape(t, metrics), map[string]string{
+	wantSeries(t, scrape(t, metrics), map[string]string{
 		`redlock_cache_errors_total{cache="prices",operation="store"}`: "3",
 		`redlock_queue_errors_total{operation="read",queue="mails"}`:   "3",
 	})

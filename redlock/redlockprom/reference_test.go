@@ -15,6 +15,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 	"github.com/quorumlock/quorumlock/redlock/redlockprom"
@@ -44,7 +45,9 @@ its own. Durations are in seconds. Where a label has a fixed set of values, they
 // referenceSections assigns metrics to sections by the beginning of their names.
 var referenceSections = []struct{ prefix, title, intro string }{
 	{"redlock_lock_", "Locks", "The histograms come from 'Metrics.LockHooks', and the other metrics from 'Metrics.AddLocker'."},
-	{"redlock_node_", "Lock nodes", "These metrics come from 'Metrics.AddLocker'."},
+	{"redlock_node_", "Lock nodes", "These metrics come from 'Metrics.AddLocker'. Only replicated groups have those of replicas, and only " +
+		"Sentinel URLs those of\nSentinels. The runbook explains the [conditions](../troubleshooting.md#conditions-of-a-node) and the " +
+		"[causes](../troubleshooting.md#causes-of-a-quarantine)."},
 	{"redlock_leader", "Leader election", "These metrics come from 'Metrics.AddElector'."},
 	{"redlock_cache_", "Cache", "These metrics come from 'Metrics.CacheHooks'."},
 	{"redlock_queue_", "Task queue", "The gauges come from 'Metrics.AddQueue' and describe the whole queue. The other metrics " +
@@ -69,8 +72,10 @@ func TestReferenceMetrics(t *testing.T) {
 	s.useCache(t)
 	s.useQueue(t)
 	s.useEveryLabelValue(t)
+	group := monitor(sentinelGroup(t), longQuarantine...) // for the metrics of replicas and Sentinels
+	s.metrics.AddLocker(group.locker)
 	var families map[string]*family
-	s.lead(t, func() { families = parseFamilies(scrape(t, s.metrics) + s.scrapeGateway(t)) })
+	s.lead(t, func() { families = parseFamilies(scrape(t, s.metrics) + s.scrapeGateway(t, group.locker)) })
 	for _, name := range describedNames() {
 		if families[name] == nil {
 			t.Errorf("the scrape lacks %s: make useEveryLabelValue produce it", name)
@@ -78,10 +83,10 @@ func TestReferenceMetrics(t *testing.T) {
 	}
 
 	page, err := os.ReadFile(referenceFile)
-	must(t, err)
+	testkit.Must(t, err)
 	_, otel, _ := strings.Cut(string(page), otelHeading)
 	if want := referenceText(t, families) + otelHeading + otel; os.Getenv("REDLOCK_UPDATE") == "1" {
-		must(t, os.WriteFile(referenceFile, []byte(want), 0o644))
+		testkit.Must(t, os.WriteFile(referenceFile, []byte(want), 0o644))
 	} else if string(page) != want {
 		t.Errorf("%s is stale; run: REDLOCK_UPDATE=1 go test -run TestReference ./redlock/redlockprom", referenceFile)
 	}
@@ -132,16 +137,16 @@ func (s *service) useEveryLabelValue(t *testing.T) {
 		tasks.Failed(taskqueue.FailedEvent{Result: result})
 	}
 	producer, err := taskqueue.NewProducer[string](s.data, "mails")
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = producer.Publish(t.Context(), "the oldest unfinished task")
-	must(t, err)
+	testkit.Must(t, err)
 }
 
 // documentedOperations returns the values of ErrorEvent.Op that a source file lists.
 func documentedOperations(t *testing.T, file string) (ops []string) {
 	t.Helper()
 	source, err := os.ReadFile(file)
-	must(t, err)
+	testkit.Must(t, err)
 	comment := regexp.MustCompile(`(?s)// Op is .*?\n\tOp `).Find(source)
 	for _, quoted := range regexp.MustCompile(`"(\w+)"`).FindAllSubmatch(comment, -1) {
 		ops = append(ops, string(quoted[1]))
@@ -153,16 +158,16 @@ func documentedOperations(t *testing.T, file string) (ops []string) {
 }
 
 // scrapeGateway returns the metrics of a gateway that has executed a command.
-func (s *service) scrapeGateway(t *testing.T) string {
+func (s *service) scrapeGateway(t *testing.T, locker *redlock.Locker) string {
 	t.Helper()
-	g, err := gateway.New(s.locker, s.data)
-	must(t, err)
+	g, err := gateway.New(locker, s.data)
+	testkit.Must(t, err)
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	must(t, err)
+	testkit.Must(t, err)
 	served := make(chan error, 1)
 	go func() { served <- g.Serve(listener) }()
 	client := redis.NewClient(&redis.Options{Addr: listener.Addr().String()})
-	must(t, errors.Join(client.Ping(t.Context()).Err(), client.Close(), g.Close()))
+	testkit.Must(t, errors.Join(client.Ping(t.Context()).Err(), client.Close(), g.Close()))
 	if err := <-served; !errors.Is(err, gateway.ErrClosed) {
 		t.Errorf("Serve returned %v after Close", err)
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// Without metrics, the log tells of these by itself.
-func TestMetricsSilenceNoWarnings(t *testing.T) {
+// The library logs these events unless a hook is set. Adding the hooks of the metrics must not silence them.
+func TestHooks_KeepDefaultWarnings(t *testing.T) {
 	var log bytes.Buffer
 	before := slog.Default()
 	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
@@ -33,6 +33,6 @@ func TestMetricsSilenceNoWarnings(t *testing.T) {
 	log.Reset()
 	tasks.Failed(taskqueue.FailedEvent{Result: taskqueue.Retried, Err: why})
 	if log.Len() > 0 {
-		t.Errorf("a task that is retried: %s", log.String())
+		t.Errorf("a retried task logged %q, want nothing", log.String())
 	}
 }
