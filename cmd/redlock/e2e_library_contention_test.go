@@ -259,7 +259,6 @@ func needs(t *testing.T, remedy string, command ...string) {
 		return
 	}
 	testkit.SkipOutsideCI(t, "this test needs %q (%s): %v\n%s", command, remedy, err, out)
-
 }
 
 const ensureClients = "as root on Debian, scripts/ensure clients installs it"

@@ -156,8 +156,8 @@ func TestRun_ServiceKeepsWaitingAfterReload(t *testing.T) {
 	p.prints(0, "ran\n", whatever)
 }
 
-// The crontab entries, the systemd unit, the entrypoint and the CronJob are not in shell blocks, so the tests that run the
-// pages' commands skip them.
+// The crontab entries, the systemd unit, the entrypoint and the CronJob are not in shell blocks, so TestCommandsInDocs
+// skips them.
 func TestRun_AcceptsRecipesOfGuide(t *testing.T) {
 	text := string(must(os.ReadFile(filepath.Join(root, "docs", "command.md")))) +
 		string(must(os.ReadFile(filepath.Join(root, "examples", "crontab", "cronjob.yaml"))))

@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -70,9 +71,7 @@ func (e *election) await(want ...string) {
 // join starts a candidate whose OnStartedLeading calls work. stop cancels the candidate and waits for it.
 func (e *election) join(identity string, work func(context.Context)) (stop func()) {
 	locker, err := redlock.Open(e.Context(), e.nodes)
-	if err != nil {
-		e.Fatal(err)
-	}
+	testkit.Must(e, err)
 	ctx, cancel := context.WithCancel(e.Context())
 	var running sync.WaitGroup
 	running.Go(func() {
@@ -93,11 +92,11 @@ func (e *election) join(identity string, work func(context.Context)) (stop func(
 
 func returnAtOnce(context.Context) {}
 
-func TestHandover(t *testing.T) {
+func TestRunElection_SuccessorStartsAfterLeaderFinishes(t *testing.T) {
 	e := newElection(t)
 	stopA := e.join("a", func(ctx context.Context) {
 		<-ctx.Done()
-		time.Sleep(200 * time.Millisecond) // time for a successor to start too early
+		time.Sleep(200 * time.Millisecond) // gives the successor time to start too early
 		e.record("a finished")
 	})
 	e.await("a started")
@@ -113,14 +112,14 @@ func TestHandover(t *testing.T) {
 	e.await("b sees a", "b sees b")
 	e.record("shutdown")
 	stopB()
-	e.await("shutdown", "b stopped") // and not when its callback returned
+	e.await("shutdown", "b stopped") // b leads until shutdown, although its callback returned at once
 	if events := e.recorded(); slices.Contains(events, "c stopped") {
 		t.Errorf("OnStoppedLeading was called for a candidate that never led: %q", events)
 	}
 }
 
 // Unlike client-go, a leader that loses its lease campaigns again.
-func TestLostLease(t *testing.T) {
+func TestRunElection_CampaignsAgainAfterLostLease(t *testing.T) {
 	e := newElection(t)
 	e.join("a", func(ctx context.Context) {
 		if <-ctx.Done(); errors.Is(context.Cause(ctx), redlock.ErrLost) {

@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
@@ -32,8 +33,8 @@ func pay(s service, number string) *httptest.ResponseRecorder {
 	return response
 }
 
-// The guide's transcript shows the responses that the service gives.
-func TestTranscript(t *testing.T) {
+// The curl transcript in docs/http-services.md must match the service's actual responses.
+func TestPay_MatchesTranscriptInGuide(t *testing.T) {
 	s, locker := newService(t)
 	if _, err := locker.Acquire(t.Context(), "lock:invoice:43", redlock.WithHolder("another instance")); err != nil {
 		t.Fatal(err)
@@ -44,20 +45,18 @@ func TestTranscript(t *testing.T) {
 		fmt.Fprintf(&transcript, "$ curl -X POST -w '%%{http_code}\\n' localhost:8080/invoices/%s/pay\n%s%d\n",
 			number, response.Body, response.Code)
 		if retry := response.Header().Get("Retry-After"); (retry != "") != (response.Code == http.StatusServiceUnavailable) {
-			t.Errorf("status %d with Retry-After %q", response.Code, retry)
+			t.Errorf("got status %d with Retry-After %q, want that header on 503 and only there", response.Code, retry)
 		}
 	}
 	page, err := os.ReadFile("../../docs/http-services.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	if !strings.Contains(string(page), transcript.String()) {
 		t.Errorf("docs/http-services.md does not show:\n%s", &transcript)
 	}
 }
 
-// Different spellings of a number share one lock and one record.
-func TestConcurrentRequestsPayOnce(t *testing.T) {
+// The requests spell the invoice number as 42, 042 and 0042. All spellings must share one lock and one record.
+func TestPay_ConcurrentRequestsPayOnce(t *testing.T) {
 	s, _ := newService(t)
 	responses := make([]*httptest.ResponseRecorder, 20)
 	var requests sync.WaitGroup
@@ -72,6 +71,6 @@ func TestConcurrentRequestsPayOnce(t *testing.T) {
 		}
 	}
 	if paid != 1 {
-		t.Errorf("the invoice was paid %d times", paid)
+		t.Errorf("the invoice was paid %d times, want once", paid)
 	}
 }

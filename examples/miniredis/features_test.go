@@ -10,19 +10,20 @@ import (
 	"github.com/alicebob/miniredis/v2"
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/leader"
 	"github.com/quorumlock/quorumlock/redlock/stampede"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// longTTL gives the server the longest possible time to reply, and is too long for a lease to expire during a test.
+// longTTL gives the server the longest possible time to reply, and ensures that no lease expires during a test.
 var longTTL = redlock.WithTTL(30 * time.Second)
 
 func open(t *testing.T, server *miniredis.Miniredis, opts ...redlock.Option) *redlock.Locker {
 	t.Helper()
 	locker, err := redlock.Open(t.Context(), []string{server.Addr()}, append(opts, longTTL)...)
-	check(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = locker.Close() })
 	return locker
 }
@@ -37,7 +38,7 @@ func twoClients(t *testing.T) (server *miniredis.Miniredis, first, second *redlo
 func acquire(t *testing.T, locker *redlock.Locker, name string, opts ...redlock.AcquireOption) *redlock.Lease {
 	t.Helper()
 	lease, err := locker.Acquire(t.Context(), name, append(opts, redlock.WithMaxWait(time.Minute))...)
-	check(t, err)
+	testkit.Must(t, err)
 	return lease
 }
 
@@ -48,57 +49,41 @@ func wantHeld(t *testing.T, locker *redlock.Locker, name string, opts ...redlock
 	}
 }
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func await(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !holds(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within a minute: %s", what)
-		}
-	}
-}
-
-func TestAcquireRenewAndRelease(t *testing.T) {
+func TestLease_CanBeAcquiredExtendedAndReleased(t *testing.T) {
 	server, first, second := twoClients(t)
-	check(t, first.Ready(t.Context()))
-	check(t, first.Bootstrap(t.Context()))
+	testkit.Must(t, first.Ready(t.Context()))
+	testkit.Must(t, first.Bootstrap(t.Context()))
 	lease := acquire(t, first, "job")
 	wantHeld(t, second, "job")
 	if status, err := second.Status(t.Context(), "job"); err != nil || !status.Held || status.Holder != "first" {
 		t.Errorf("Status: %+v, %v, want the holder first", status, err)
 	}
 	server.FastForward(20 * time.Second)
-	check(t, lease.Extend(t.Context()))
+	testkit.Must(t, lease.Extend(t.Context()))
 	if ttl := server.TTL("job"); ttl != 30*time.Second {
 		t.Errorf("TTL after Extend: %v, want 30s", ttl)
 	}
-	check(t, lease.Release(t.Context()))
+	testkit.Must(t, lease.Release(t.Context()))
 	if next := acquire(t, second, "job"); next.Token() <= lease.Token() {
-		t.Errorf("fencing token %d follows %d", next.Token(), lease.Token())
+		t.Errorf("the next fencing token is %d, want more than %d", next.Token(), lease.Token())
 	}
 }
 
-func TestAutomaticRenewal(t *testing.T) {
+func TestLease_RenewsAutomatically(t *testing.T) {
 	_, first, _ := twoClients(t)
 	lease := acquire(t, first, "job", redlock.WithTTL(6*time.Second))
-	await(t, "a renewal", func() bool { return first.Stats().Renewed > 0 })
-	check(t, lease.Release(t.Context()))
+	testkit.Eventually(t, "the lease is renewed", func() bool { return first.Stats().Renewed > 0 })
+	testkit.Must(t, lease.Release(t.Context()))
 }
 
-func TestAReleaseIsAnnouncedToAWaiter(t *testing.T) {
+func TestRelease_NotifiesWaiter(t *testing.T) {
 	server, first, second := twoClients(t)
 	lease := acquire(t, first, "job")
 	done := make(chan error, 1)
 	go func() {
 		done <- second.Do(t.Context(), "job", func(context.Context, *redlock.Lease) error { return nil })
 	}()
-	await(t, "the waiter is listed and subscribed", func() bool {
+	testkit.Eventually(t, "the waiter is listed and subscribed", func() bool {
 		return server.Exists("redlock:waiting") && len(server.PubSubChannels("")) > 0
 	})
 	client := redis.NewClient(&redis.Options{Addr: server.Addr()})
@@ -106,65 +91,65 @@ func TestAReleaseIsAnnouncedToAWaiter(t *testing.T) {
 	announcements := client.Subscribe(t.Context(), server.PubSubChannels("")...)
 	defer announcements.Close()
 	_, err := announcements.Receive(t.Context()) // the confirmation of the subscription
-	check(t, err)
-	check(t, lease.Release(t.Context()))
+	testkit.Must(t, err)
+	testkit.Must(t, lease.Release(t.Context()))
 	select {
 	case <-announcements.Channel():
 	case <-time.After(time.Minute):
 		t.Error("the release was not announced")
 	}
-	check(t, <-done)
+	testkit.Must(t, <-done)
 }
 
-func TestPermits(t *testing.T) {
+func TestPermits_LimitNumberOfHolders(t *testing.T) {
 	_, first, second := twoClients(t)
 	two := redlock.WithPermits(2)
 	lease := acquire(t, first, "pool", two)
 	acquire(t, second, "pool", two)
 	wantHeld(t, second, "pool", two)
-	check(t, lease.Release(t.Context()))
+	testkit.Must(t, lease.Release(t.Context()))
 	acquire(t, second, "pool", two)
 }
 
-func TestReadersAndAWriter(t *testing.T) {
+func TestSharedLock_ReadersAndWriterExcludeEachOther(t *testing.T) {
 	_, first, second := twoClients(t)
 	readers := []*redlock.Lease{acquire(t, first, "doc", redlock.WithShared()), acquire(t, second, "doc", redlock.WithShared())}
 	for _, reader := range readers {
 		wantHeld(t, second, "doc")
-		check(t, reader.Extend(t.Context()))
-		check(t, reader.Release(t.Context()))
+		testkit.Must(t, reader.Extend(t.Context()))
+		testkit.Must(t, reader.Release(t.Context()))
 	}
 	acquire(t, second, "doc")
 	wantHeld(t, first, "doc", redlock.WithShared())
 }
 
-func TestSeveralNames(t *testing.T) {
+func TestAcquireAll_HoldsEveryLock(t *testing.T) {
 	_, first, second := twoClients(t)
 	leases, err := first.AcquireAll(t.Context(), []string{"a", "b"})
-	check(t, err)
+	testkit.Must(t, err)
 	wantHeld(t, second, "a")
 	wantHeld(t, second, "b")
-	check(t, leases.Release(t.Context()))
+	testkit.Must(t, leases.Release(t.Context()))
 	acquire(t, second, "b")
 }
 
-func TestResumeAndRecover(t *testing.T) {
+func TestLease_CanBeResumedAndRecovered(t *testing.T) {
 	_, first, second := twoClients(t)
 	ticket, err := acquire(t, first, "job").Detach()
-	check(t, err)
+	testkit.Must(t, err)
 	resumed, err := second.Resume(t.Context(), ticket)
-	check(t, err)
+	testkit.Must(t, err)
 	_, err = resumed.Detach()
-	check(t, err)
+	testkit.Must(t, err)
 	recovered, err := first.Recover(t.Context(), "job", redlock.WithHolder("first"))
-	check(t, err)
+	testkit.Must(t, err)
 	wantHeld(t, second, "job")
-	check(t, recovered.Release(t.Context()))
+	testkit.Must(t, recovered.Release(t.Context()))
 	acquire(t, second, "job")
 }
 
 // Keys on miniredis expire only in FastForward, and FastForward does not move the holder's clock.
-func TestExpiryNeedsFastForward(t *testing.T) {
+func TestExpiry_HappensOnlyInFastForward(t *testing.T) {
 	server, first, second := twoClients(t)
 	abandoned := acquire(t, first, "abandoned", redlock.WithTTL(time.Second), redlock.WithoutRenewal())
 	<-abandoned.Context().Done()
@@ -180,24 +165,24 @@ func TestExpiryNeedsFastForward(t *testing.T) {
 	}
 }
 
-func TestLeaderElection(t *testing.T) {
+func TestElector_BecomesLeader(t *testing.T) {
 	_, first, _ := twoClients(t)
 	elector, err := leader.New(first, "role")
-	check(t, err)
+	testkit.Must(t, err)
 	defer elector.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if err := elector.Run(ctx, func(context.Context, leader.Term) error { cancel(); return nil }); !errors.Is(err, context.Canceled) {
-		t.Errorf("Run: %v, want a term", err)
+		t.Errorf("Run() = %v, want context.Canceled after becoming leader", err)
 	}
 }
 
-// A replicated group cannot do without the restart guard, so the error must not recommend GuardOff.
-func TestAReplicatedGroupFailsAtOnce(t *testing.T) {
+// miniredis cannot support the restart guard. A replicated group requires the guard, so the error must not recommend GuardOff.
+func TestReplicatedGroup_FailsImmediatelyOnMiniredis(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	locker, err := redlock.Open(ctx, []string{"redis://" + miniredis.RunT(t).Addr() + "?replicas=1"}, longTTL)
-	check(t, err)
+	testkit.Must(t, err)
 	defer locker.Close()
 	_, err = locker.Acquire(ctx, "job")
 	if err == nil || ctx.Err() != nil || !strings.Contains(err.Error(), "a replicated group needs") ||
@@ -206,7 +191,7 @@ func TestAReplicatedGroupFailsAtOnce(t *testing.T) {
 	}
 }
 
-func TestWithoutGuardOffTheFirstCallFailsAndNamesIt(t *testing.T) {
+func TestRestartGuard_FailsImmediatelyAndSuggestsGuardOff(t *testing.T) {
 	work := func(context.Context, *redlock.Lease) error { return nil }
 	acquireWith := func(opt redlock.AcquireOption) func(context.Context, *redlock.Locker) error {
 		return func(ctx context.Context, l *redlock.Locker) error {

@@ -8,24 +8,25 @@ import (
 	"github.com/alicebob/miniredis/v2"
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// newQueue returns a producer and an inspector of a queue on a new miniredis. Its one group has not received a task yet.
+// newQueue returns a client, a producer and an inspector for an empty queue with one consumer group, on a new miniredis.
 func newQueue(t *testing.T) (*redis.Client, *taskqueue.Producer[string], *taskqueue.Inspector) {
 	t.Helper()
 	data := redis.NewClient(&redis.Options{Addr: miniredis.RunT(t).Addr()})
 	t.Cleanup(func() { _ = data.Close() })
 	producer, err := taskqueue.NewProducer[string](data, "mail")
-	check(t, err)
+	testkit.Must(t, err)
 	inspector, err := taskqueue.NewInspector(data, "mail")
-	check(t, err)
+	testkit.Must(t, err)
 	_, err = inspector.CreateGroup(t.Context(), taskqueue.DefaultGroup, taskqueue.AllTasks)
-	check(t, err)
+	testkit.Must(t, err)
 	return data, producer, inspector
 }
 
-func TestQueue_UniqueAndCancel(t *testing.T) {
+func TestQueue_CancelFreesUniqueKey(t *testing.T) {
 	for name, opts := range map[string][]taskqueue.PublishOption{
 		"Unique":             {taskqueue.Unique("k")},
 		"UniqueUntilStarted": {taskqueue.UniqueUntilStarted("k")},
@@ -35,12 +36,12 @@ func TestQueue_UniqueAndCancel(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			_, producer, inspector := newQueue(t)
 			first, err := producer.Publish(t.Context(), "first", opts...)
-			check(t, err)
+			testkit.Must(t, err)
 			if r, err := producer.Publish(t.Context(), "second", opts...); err != nil || !r.Already || r.ID != first.ID {
 				t.Errorf("the second Publish = %+v, %v; want it to be skipped because of %s", r, err, first.ID)
 			}
 			_, err = inspector.Stats(t.Context())
-			check(t, err)
+			testkit.Must(t, err)
 			if result, err := inspector.Cancel(t.Context(), first.ID); err != nil || result != taskqueue.Cancelled {
 				t.Errorf("Cancel = %v, %v; want %v", result, err, taskqueue.Cancelled)
 			}
@@ -51,11 +52,11 @@ func TestQueue_UniqueAndCancel(t *testing.T) {
 	}
 }
 
-func TestQueue_UniqueAndCancelOfRunningTask(t *testing.T) {
+func TestQueue_CancelOfRunningTaskUnblocksNextTask(t *testing.T) {
 	data, producer, inspector := newQueue(t)
 	opts := []taskqueue.PublishOption{taskqueue.UniqueUntilStarted("k"), taskqueue.OneAtATime("k")}
 	queue, err := taskqueue.NewQueue(data)
-	check(t, err)
+	testkit.Must(t, err)
 	take := func(want string) taskqueue.Attempt {
 		t.Helper()
 		entries, err := queue.Consume(t.Context(), taskqueue.ConsumeArgs{Stream: "tq:{mail}:tasks", Group: taskqueue.DefaultGroup, Consumer: "one", Count: 5})
@@ -65,7 +66,7 @@ func TestQueue_UniqueAndCancelOfRunningTask(t *testing.T) {
 		return entries[0].Attempt
 	}
 	first, err := producer.Publish(t.Context(), "first", opts...)
-	check(t, err)
+	testkit.Must(t, err)
 	running := take(first.ID)
 	second, err := producer.Publish(t.Context(), "second", opts...)
 	if err != nil || second.Already {
@@ -77,5 +78,5 @@ func TestQueue_UniqueAndCancelOfRunningTask(t *testing.T) {
 	if err := queue.Finish(t.Context(), running); !errors.Is(err, taskqueue.ErrCancelled) {
 		t.Errorf("Finish of the canceled task = %v, want ErrCancelled", err)
 	}
-	check(t, queue.Finish(t.Context(), take(second.ID)))
+	testkit.Must(t, queue.Finish(t.Context(), take(second.ID)))
 }

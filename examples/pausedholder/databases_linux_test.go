@@ -18,10 +18,12 @@ import (
 
 	_ "github.com/go-sql-driver/mysql"
 	_ "github.com/lib/pq"
+
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// A program is a database server that this test starts: in a folder of its own, for this process alone, on a socket in
-// that folder, and without syncs, since nothing has to outlive the test.
+// A program is a private database server for one test. It has its own folder, listens only on a socket in that folder, and
+// does not sync to disk.
 type program struct {
 	cmd    *exec.Cmd
 	output bytes.Buffer
@@ -32,7 +34,7 @@ type program struct {
 func startPostgreSQL(t *testing.T) *sql.DB {
 	t.Helper()
 	binary := find(t, "postgres", "/usr/lib/postgresql/*/bin")
-	folder, own := newFolder(t, syscall.SIGQUIT) // ends its children as well
+	folder, own := newFolder(t, syscall.SIGQUIT) // SIGQUIT also stops the server's child processes
 	data := filepath.Join(folder, "data")
 	create := exec.CommandContext(t.Context(), filepath.Join(filepath.Dir(binary), "initdb"),
 		"--pgdata", data, "--username", "tester", "--auth", "trust", "--encoding", "UTF8", "--no-locale", "--no-sync")
@@ -59,16 +61,14 @@ func startMariaDB(t *testing.T) *sql.DB {
 	return connect(t, "mysql", "tester@unix("+socket+")/tests")
 }
 
-// find returns the path of the newest program with that name, on the PATH or in folders where systems keep it. Without
-// one the test is skipped, but fails in CI: scripts/ensure databases installs them.
+// find returns the path of the newest version of a program in folders, or else looks in PATH. If the program is missing, find
+// skips the test, or fails it in CI, where "scripts/ensure databases" installs the servers.
 func find(t *testing.T, name string, folders ...string) string {
 	t.Helper()
 	var found []string
 	for _, folder := range folders {
 		more, err := filepath.Glob(filepath.Join(folder, name))
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		found = append(found, more...)
 	}
 	slices.SortFunc(found, func(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b)) })
@@ -76,28 +76,22 @@ func find(t *testing.T, name string, folders ...string) string {
 		return found[len(found)-1]
 	}
 	path, err := exec.LookPath(name)
-	switch {
-	case err == nil:
-	case os.Getenv("CI") == "true":
-		t.Fatal(err)
-	default:
-		t.Skip(err)
+	if err != nil {
+		testkit.SkipOutsideCI(t, "this test needs %s: %v", name, err)
 	}
 	if real, err := filepath.EvalSymlinks(path); err == nil {
-		path = real // initdb stands beside postgres
+		path = real // initdb is in the same directory as postgres
 	}
 	return path
 }
 
-// newFolder returns a folder with a short path, as sockets need it, and how to start programs that own it. They get no
-// Ctrl-C of the terminal, and the given signal when this process ends. Database servers refuse to run as root, so root
-// starts them as nobody.
+// newFolder returns a folder whose path is short enough for a socket, and process attributes for programs that use it. Such a
+// program does not get the terminal's Ctrl-C, and gets the signal end when this process exits. Database servers refuse to run
+// as root, so root starts them as nobody.
 func newFolder(t *testing.T, end syscall.Signal) (string, *syscall.SysProcAttr) {
 	t.Helper()
 	folder, err := os.MkdirTemp("", "sql-") //nolint:usetesting // the path of t.TempDir is too long for a socket
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(func() {
 		if err := os.RemoveAll(folder); err != nil {
 			t.Error(err)
@@ -108,13 +102,9 @@ func newFolder(t *testing.T, end syscall.Signal) (string, *syscall.SysProcAttr) 
 		return folder, own
 	}
 	nobody, err := user.Lookup("nobody")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	uid, err := strconv.Atoi(nobody.Uid)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	gid, err := strconv.Atoi(nobody.Gid)
 	if err = errors.Join(err, os.Chown(folder, uid, gid)); err != nil {
 		t.Fatal(err)
@@ -142,7 +132,7 @@ func start(t *testing.T, cmd *exec.Cmd, driver, source string) *sql.DB {
 		}
 		select {
 		case <-p.ended:
-			t.Fatalf("%s has ended: %v\n%s", cmd.Path, err, p.output.String())
+			t.Fatalf("%s exited before it was ready: %v\n%s", cmd.Path, err, p.output.String())
 		case <-time.After(20 * time.Millisecond):
 		}
 		if time.Now().After(deadline) {
@@ -151,7 +141,7 @@ func start(t *testing.T, cmd *exec.Cmd, driver, source string) *sql.DB {
 	}
 }
 
-// live runs the server on one thread, since Linux ends it with the thread that has started it.
+// live runs the server from a locked OS thread, because Linux sends Pdeathsig when the starting thread exits.
 func (p *program) live(started chan<- error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -159,11 +149,11 @@ func (p *program) live(started chan<- error) {
 	err := p.cmd.Start()
 	started <- err
 	if err == nil {
-		_ = p.cmd.Wait() // it is told to end
+		_ = p.cmd.Wait() // the server is stopped by a signal, so an error is expected
 	}
 }
 
-// end makes the server stop at once.
+// end stops the server immediately.
 func (p *program) end() {
 	_ = p.cmd.Process.Signal(p.cmd.SysProcAttr.Pdeathsig)
 	select {
@@ -177,9 +167,7 @@ func (p *program) end() {
 func connect(t *testing.T, driver, source string) *sql.DB {
 	t.Helper()
 	db, err := sql.Open(driver, source)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = db.Close() })
 	return db
 }

@@ -6,32 +6,31 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-func TestGuardsOnPostgreSQL(t *testing.T) {
+func TestFenceGuards_WorkOnPostgreSQL(t *testing.T) {
 	t.Parallel()
 	db := startPostgreSQL(t)
 	testGuards(t, db, fence.PostgreSQL, "VARCHAR(512)", createTogether)
 
-	t.Run("another thing has the table's name", func(t *testing.T) {
+	t.Run("DDL fails if a type has the table's name", func(t *testing.T) {
 		run(t, db, "CREATE TYPE taken AS ENUM ('x')")
 		table, err := fence.NewTable(db, fence.PostgreSQL, "taken")
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		if _, err := db.ExecContext(t.Context(), table.DDL()); err == nil {
-			t.Error("no error, and no table")
+			t.Error("DDL succeeded without creating the table, want an error")
 		}
 	})
 }
 
-func TestGuardsOnMariaDB(t *testing.T) {
+func TestFenceGuards_WorkOnMariaDB(t *testing.T) {
 	t.Parallel()
 	testGuards(t, startMariaDB(t), fence.MySQL, "VARBINARY(512)", createTogether)
 }
 
-// createTogether creates the table from several connections at once, as machines do that start together.
+// createTogether creates the table from several connections concurrently, like machines that start at the same time.
 func createTogether(t *testing.T, db *sql.DB, table *fence.Table) {
 	t.Helper()
 	const rounds, machines = 100, 3
@@ -40,9 +39,7 @@ func createTogether(t *testing.T, db *sql.DB, table *fence.Table) {
 		var all sync.WaitGroup
 		for i := range errs {
 			conn, err := db.Conn(t.Context())
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 			all.Go(func() {
 				<-begin
 				_, err := conn.ExecContext(t.Context(), table.DDL())

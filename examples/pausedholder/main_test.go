@@ -12,14 +12,15 @@ import (
 	"testing"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 	"github.com/quorumlock/quorumlock/redlock/fence/fencetest"
 )
 
-// Whatever the tests of this package start, they end.
+// TestMain fails the tests if they leave a goroutine or a process behind.
 func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(m)) }
 
-// Without a guard on both sides, somebody was told that the write was taken, and it is gone.
+// Unless both reads and writes are guarded, the database accepts the paused holder's write, and that update is then lost.
 func Example_main() {
 	main()
 	// Output:
@@ -38,9 +39,7 @@ func Example_main() {
 func open(t *testing.T) *sql.DB {
 	t.Helper()
 	db, err := sql.Open("sqlite", "file:"+filepath.Join(t.TempDir(), "test.db")+"?_pragma=busy_timeout(4000)&_pragma=journal_mode(wal)&_pragma=synchronous(off)")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(func() {
 		if err := db.Close(); err != nil {
 			t.Error(err)
@@ -67,9 +66,7 @@ func query(t *testing.T, db fence.Session, statement string) (value int) {
 func newTable(t *testing.T, db *sql.DB) *fence.Table {
 	t.Helper()
 	table, err := fence.NewTable(db, fence.SQLite, "fence")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	run(t, db, table.DDL())
 	return table
 }
@@ -77,32 +74,26 @@ func newTable(t *testing.T, db *sql.DB) *fence.Table {
 func newColumn(t *testing.T, db *sql.DB) *fence.Column {
 	t.Helper()
 	column, err := fence.NewColumn(fence.SQLite, "accounts", "id", "fence")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	run(t, db, "CREATE TABLE accounts (id TEXT PRIMARY KEY, balance INTEGER NOT NULL DEFAULT 0, fence INTEGER NOT NULL DEFAULT 0)")
 	return column
 }
 
-func TestGuardsOnSQLite(t *testing.T) {
+func TestFenceGuards_WorkOnSQLite(t *testing.T) {
 	testGuards(t, open(t), fence.SQLite, "TEXT", func(t *testing.T, db *sql.DB, table *fence.Table) {
 		t.Helper()
 		run(t, db, table.DDL())
-		run(t, db, table.DDL()) // it may be there
+		run(t, db, table.DDL()) // the DDL is idempotent
 	})
 }
 
-// testGuards tests the guards on a database in which text is the type of columns that tell all names apart. create makes
-// the table of tokens.
+// testGuards tests fence.Table and fence.Column on one database. text is the SQL type for IDs, which must compare them byte
+// for byte. create creates the table of tokens.
 func testGuards(t *testing.T, db *sql.DB, dialect fence.Dialect, text string, create func(*testing.T, *sql.DB, *fence.Table)) {
 	table, err := fence.NewTable(db, dialect, "fence")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	column, err := fence.NewColumn(dialect, "accounts", "id", "fence")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	create(t, db, table)
 	run(t, db, "CREATE TABLE accounts (id "+text+" PRIMARY KEY, balance BIGINT NOT NULL DEFAULT 0, fence BIGINT NOT NULL DEFAULT 0)")
 	addAccount := func(id string) { run(t, db, "INSERT INTO accounts (id) VALUES ("+dialect.Placeholder(1)+")", id) }
@@ -117,7 +108,7 @@ func testGuards(t *testing.T, db *sql.DB, dialect fence.Dialect, text string, cr
 	})
 	t.Run("no update is lost", func(t *testing.T) {
 		addAccount("42")
-		if err := table.Register(t.Context(), "account 42", 1); err != nil { // adds its row, see fence.Table
+		if err := table.Register(t.Context(), "account 42", 1); err != nil { // creates the resource's row; see fence.Table
 			t.Fatal(err)
 		}
 		taken := compete(t, func(ctx context.Context, token uint64) error {
@@ -130,14 +121,14 @@ func testGuards(t *testing.T, db *sql.DB, dialect fence.Dialect, text string, cr
 			})
 		})
 		if got := query(t, db, "SELECT balance FROM accounts WHERE id = '42'"); got != taken || taken == 0 {
-			t.Errorf("the balance is %d, and %d additions were taken", got, taken)
+			t.Errorf("the balance is %d after %d accepted increments, want the same nonzero number", got, taken)
 		}
 	})
 }
 
-var errRegret = errors.New("on second thoughts")
+var errWorkFailed = errors.New("the work failed")
 
-func TestTableRollsBackWhatFailed(t *testing.T) {
+func TestTableInTx_RollsBackDataAndTokenOnError(t *testing.T) {
 	db := open(t)
 	table := newTable(t, db)
 	run(t, db, "CREATE TABLE things (n INTEGER)")
@@ -150,36 +141,34 @@ func TestTableRollsBackWhatFailed(t *testing.T) {
 	if err := add(34, nil); err != nil {
 		t.Fatal(err)
 	}
-	if err := add(40, errRegret); !errors.Is(err, errRegret) {
-		t.Errorf("error %v, want %v", err, errRegret)
+	if err := add(40, errWorkFailed); !errors.Is(err, errWorkFailed) {
+		t.Errorf("error %v, want %v", err, errWorkFailed)
 	}
 	if err := add(33, nil); !errors.Is(err, fence.ErrStale) {
 		t.Errorf("an old token: %v, want ErrStale", err)
 	}
 	if err := add(35, nil); err != nil {
-		t.Errorf("a token under one whose transaction was rolled back: %v", err)
+		t.Errorf("token 35 after token 40 was rolled back: got %v, want nil", err)
 	}
 	if n := query(t, db, "SELECT COUNT(*) FROM things"); n != 2 {
-		t.Errorf("%d things, want those of the two that were admitted", n)
+		t.Errorf("got %d rows, want those of the 2 successful transactions", n)
 	}
 	if err := table.Forget(t.Context(), "things"); err != nil {
 		t.Fatal(err)
 	}
 	if err := add(1, nil); err != nil {
-		t.Errorf("the first token after Forget: %v", err)
+		t.Errorf("token 1 after Forget: got %v, want nil", err)
 	}
 }
 
-func TestColumnGuardsStatementsOfYourOwn(t *testing.T) {
+func TestColumn_GuardsHandwrittenStatements(t *testing.T) {
 	db := open(t)
 	column := newColumn(t, db)
 	run(t, db, "INSERT INTO accounts (id, balance) VALUES ('42', 100), ('43', 100)")
 	withdraw := func(id string, token uint64) error {
 		statement := "UPDATE accounts SET balance = balance - ?, " + column.Assign(2) + " WHERE id = ? AND " + column.Admits(4)
 		result, err := db.ExecContext(t.Context(), statement, 10, int64(token), id, int64(token))
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		return column.Judge(t.Context(), db, id, token, result)
 	}
 	for i, want := range []struct {
@@ -198,8 +187,8 @@ func TestColumnGuardsStatementsOfYourOwn(t *testing.T) {
 	}
 }
 
-// compete has holders take turns that overlap: each reads, adds one and writes, while older and newer ones do the same. It
-// returns how many additions were taken.
+// compete calls add concurrently from several holders with interleaved fencing tokens. It returns how many calls were
+// accepted.
 func compete(t *testing.T, add func(ctx context.Context, token uint64) error) (taken int) {
 	const holders, rounds = 4, 15
 	var (
@@ -230,8 +219,8 @@ func balance(ctx context.Context, s fence.Session) (n int, err error) {
 	return n, err
 }
 
-// What could be an attack in a value is a value.
-func TestValuesAreValues(t *testing.T) {
+// Resource names and row IDs are passed as query parameters, so SQL inside them has no effect.
+func TestFenceGuards_PreventSQLInjection(t *testing.T) {
 	db := open(t)
 	table, column := newTable(t, db), newColumn(t, db)
 	const evil = "'; DROP TABLE accounts; --"

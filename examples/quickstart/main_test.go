@@ -10,16 +10,17 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // TestMain fails the tests if they leave a goroutine or a process behind.
 func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(m)) }
 
-// The program waits for at most 10 seconds, and a quarantine lasts 30. So a run without an error has met no quarantine.
-func TestTheProgramNeverWaitsForAQuarantine(t *testing.T) {
+// The program waits for at most 10 seconds, and a quarantine lasts 30. A run without an error therefore did not wait for one.
+func TestQuickstart_NeverWaitsForQuarantine(t *testing.T) {
 	type step func(*testing.T, *redisserver.Server)
-	program := func(t *testing.T, _ *redisserver.Server) { check(t, run(t.Context())) }
+	program := func(t *testing.T, _ *redisserver.Server) { testkit.Must(t, run(t.Context())) }
 	guardedClient := func(t *testing.T, s *redisserver.Server) { lockWithGuard(t, openGuarded(t, s)) }
 	tests := map[string][]step{
 		"a new server":                          nil,
@@ -40,11 +41,11 @@ func TestTheProgramNeverWaitsForAQuarantine(t *testing.T) {
 	}
 }
 
-// Unlike a forced Bootstrap, the development line changes nothing for the server's other clients.
-func TestTheProgramLeavesTheGuardOfOtherClientsOn(t *testing.T) {
+// Unlike a forced Bootstrap, the program's development setting does not end the quarantine for the server's other clients.
+func TestQuickstart_KeepsRestartGuardForOtherClients(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	t.Setenv("REDLOCK_NODES", server.Addr())
-	check(t, run(t.Context()))
+	testkit.Must(t, run(t.Context()))
 	wantQuarantine(t, server)
 	lockWithGuard(t, openGuarded(t, server))
 }
@@ -52,7 +53,7 @@ func TestTheProgramLeavesTheGuardOfOtherClientsOn(t *testing.T) {
 func openGuarded(t *testing.T, server *redisserver.Server) *redlock.Locker {
 	t.Helper()
 	locker, err := redlock.Open(t.Context(), []string{server.Addr()})
-	check(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = locker.Close() })
 	return locker
 }
@@ -60,8 +61,8 @@ func openGuarded(t *testing.T, server *redisserver.Server) *redlock.Locker {
 // lockWithGuard bootstraps the server without force, and acquires the program's lock.
 func lockWithGuard(t *testing.T, locker *redlock.Locker) {
 	t.Helper()
-	check(t, locker.Bootstrap(t.Context()))
-	check(t, locker.Do(t.Context(), "invoice:42", func(context.Context, *redlock.Lease) error { return nil }))
+	testkit.Must(t, locker.Bootstrap(t.Context()))
+	testkit.Must(t, locker.Do(t.Context(), "invoice:42", func(context.Context, *redlock.Lease) error { return nil }))
 }
 
 func wantQuarantine(t *testing.T, server *redisserver.Server) {
@@ -76,18 +77,11 @@ func save(t *testing.T, server *redisserver.Server) {
 	t.Helper()
 	client := redis.NewClient(&redis.Options{Addr: server.Addr()})
 	defer client.Close()
-	check(t, client.Save(t.Context()).Err())
+	testkit.Must(t, client.Save(t.Context()).Err())
 }
 
 func restart(t *testing.T, server *redisserver.Server) {
 	t.Helper()
-	check(t, server.Kill())
-	check(t, server.Restart(t.Context()))
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, server.Kill())
+	testkit.Must(t, server.Restart(t.Context()))
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/process"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -72,8 +73,8 @@ func serve(config childConfig) error {
 	return err
 }
 
-// No tick runs twice, and 20 consecutive ticks run. A busy machine can only make the test wait longer for these.
-func TestOneRunPerTick(t *testing.T) {
+// No tick may run twice, and 20 consecutive ticks must run. On a busy machine, the test only waits longer for such a streak.
+func TestTickJob_RunsEachTickOnceAcrossProcesses(t *testing.T) {
 	for name, work := range map[string]time.Duration{"short jobs": 0, "jobs longer than a tick": 5 * period / 2} {
 		t.Run(name, func(t *testing.T) {
 			var nodes []string
@@ -89,9 +90,7 @@ func TestOneRunPerTick(t *testing.T) {
 			)
 			for _, lag := range []time.Duration{0, 0, period / 2} {
 				p, err := process.StartWorker(ctx, variable, childConfig{nodes, lag, work})
-				if err != nil {
-					t.Fatal(err)
-				}
+				testkit.Must(t, err)
 				t.Cleanup(func() { _ = p.Kill() })
 				readers.Go(func() {
 					for line, err := p.Line(); err == nil; line, err = p.Line() {

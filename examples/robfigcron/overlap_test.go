@@ -19,7 +19,7 @@ func withoutOverlap(ctx context.Context, locker *redlock.Locker, job string, wor
 }
 
 // docs/scheduled-jobs.md shows withoutOverlap. It also protects a run that takes much longer than MaxTTL.
-func TestRunsDoNotOverlap(t *testing.T) {
+func TestWithoutOverlap_SkipsRunWhileEarlierRunIsActive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locker := redlocktest.New(t)
 		first, second := locker.Locker, locker.Elsewhere()

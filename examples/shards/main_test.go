@@ -8,27 +8,24 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
 func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(m)) }
 
-func TestEachSetOfLocksHasItsOwnShard(t *testing.T) {
+func TestRun_StoresEachTagsLocksOnItsOwnShard(t *testing.T) {
 	quorumtest.NeedsRedis(t, 7, 0, "the test's Cluster")
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	cluster, err := topology.StartCluster(ctx, topology.Config{Shards: len(tags), Replicas: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	defer cluster.Close()
 	url := "redis+cluster://" + cluster.Addrs()[0] + "?replicas=1"
 	for _, tag := range tags { // skip the first quarantine
 		locker, err := redlock.Open(ctx, []string{url + "&tag=" + tag})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		for locker.Bootstrap(ctx, redlock.Forced()) != nil && ctx.Err() == nil {
 			time.Sleep(10 * time.Millisecond)
 		}
@@ -40,7 +37,7 @@ func TestEachSetOfLocksHasItsOwnShard(t *testing.T) {
 	if err := run(ctx, url); err != nil {
 		t.Fatal(err)
 	}
-	for i, shard := range cluster.Shards { // a token counter remains of each lock
+	for i, shard := range cluster.Shards { // each released lock leaves its token counter behind
 		if counters, err := shard[0].Client.Keys(ctx, "redlock:{*}:token:*42").Result(); err != nil || len(counters) != 1 {
 			t.Errorf("shard %d has the counters %q, want one; error: %v", i, counters, err)
 		}

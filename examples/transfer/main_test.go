@@ -9,20 +9,19 @@ import (
 	"testing"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-// Whatever the tests of this package start, they end.
+// TestMain fails the tests if they leave a goroutine or a process behind.
 func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(m)) }
 
 func balances(t *testing.T, a *accounts) (ada, bob int64) {
 	t.Helper()
 	for name, into := range map[string]*int64{"ada": &ada, "bob": &bob} {
 		cents, err := a.balance(t.Context(), a.db, name)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		*into = cents
 	}
 	return ada, bob
@@ -31,9 +30,7 @@ func balances(t *testing.T, a *accounts) (ada, bob int64) {
 func open(t *testing.T, path string) *accounts {
 	t.Helper()
 	a, err := openAccounts(t.Context(), path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(func() {
 		if err := a.db.Close(); err != nil {
 			t.Error(err)
@@ -43,7 +40,7 @@ func open(t *testing.T, path string) *accounts {
 }
 
 // Transfers in both directions at once neither block each other nor lose money.
-func TestTransfersInBothDirections(t *testing.T) {
+func TestTransfer_OppositeDirectionsNeitherDeadlockNorLoseMoney(t *testing.T) {
 	var nodes []string
 	for _, server := range quorumtest.LockNodes(t, 3) {
 		nodes = append(nodes, server.Addr())
@@ -54,12 +51,10 @@ func TestTransfersInBothDirections(t *testing.T) {
 	}
 	a := open(t, path)
 	if ada, bob := balances(t, a); ada != 70_00 || bob != 130_00 {
-		t.Fatalf("after the program, ada has %d and bob has %d", ada, bob)
+		t.Fatalf("after the program, ada has %d and bob has %d, want 7000 and 13000", ada, bob)
 	}
 	locker, err := redlock.Open(t.Context(), nodes)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	defer locker.Close()
 	var all sync.WaitGroup
 	for _, way := range [][2]string{{"ada", "bob"}, {"bob", "ada"}, {"ada", "ada"}} {
@@ -73,15 +68,15 @@ func TestTransfersInBothDirections(t *testing.T) {
 	}
 	all.Wait()
 	if ada, bob := balances(t, a); ada != 70_00 || bob != 130_00 {
-		t.Errorf("after as many transfers in each direction, ada has %d and bob has %d", ada, bob)
+		t.Errorf("after equal transfers in both directions, ada has %d and bob has %d, want 7000 and 13000", ada, bob)
 	}
 	if err := transfer(t.Context(), locker, a, "ada", "bob", 1000_00); !errors.Is(err, errTooPoor) {
-		t.Errorf("a transfer of more than there is: %v", err)
+		t.Errorf("transfer of more than the balance = %v, want errTooPoor", err)
 	}
 }
 
-// A program that stood still for longer than its locks lasted moves nothing, even if only one account was used since.
-func TestAnOldHolderMovesNothing(t *testing.T) {
+// A holder that was paused until its locks expired moves no money, even if a newer holder has used only one of the accounts.
+func TestMove_RejectsStaleTokenOnEitherAccount(t *testing.T) {
 	a := open(t, filepath.Join(t.TempDir(), "accounts.db"))
 	const old, newer = 33, 34
 	if err := a.move(context.Background(), 1_00, account{"bob", newer}, account{"bob", newer}); err != nil {
@@ -91,6 +86,6 @@ func TestAnOldHolderMovesNothing(t *testing.T) {
 		t.Errorf("the old holder's transfer: %v, want ErrStale", err)
 	}
 	if ada, bob := balances(t, a); ada != 100_00 || bob != 100_00 {
-		t.Errorf("ada has %d and bob has %d", ada, bob)
+		t.Errorf("ada has %d and bob has %d, want both unchanged at 10000", ada, bob)
 	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
@@ -24,7 +25,7 @@ import (
 // asProgram makes the test binary behave as the program.
 const asProgram = "WEBSERVICE_TEST_AS_PROGRAM"
 
-// Whatever the tests of this package start, they end.
+// TestMain fails the tests if they leave a goroutine or a process behind.
 func TestMain(m *testing.M) {
 	if os.Getenv(asProgram) != "" {
 		main()
@@ -60,15 +61,11 @@ type instance struct {
 func (s *site) start(args ...string) *instance {
 	s.t.Helper()
 	binary, err := os.Executable()
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	testkit.Must(s.t, err)
 	c := &instance{t: s.t, process: exec.Command(binary, append([]string{"-listen=127.0.0.1:0", "-db=" + s.db}, args...)...)}
 	c.process.Env = append(os.Environ(), asProgram+"=1", "GORACE=atexit_sleep_ms=0", "REDLOCK_NODES="+strings.Join(s.nodes, ","))
 	output, err := c.process.StderrPipe()
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	testkit.Must(s.t, err)
 	if err := c.process.Start(); err != nil {
 		s.t.Fatal(err)
 	}
@@ -81,18 +78,16 @@ func (s *site) start(args ...string) *instance {
 			return c
 		}
 	}
-	s.t.Fatal("the service has ended without listening")
+	s.t.Fatal("the service exited before it listened")
 	return nil
 }
 
-// call returns the status, the header and the text of an answer.
+// call sends an HTTP request, and returns the response's status, header and body.
 func (c *instance) call(method, path string) (status int, header http.Header, text string) {
 	c.t.Helper()
 	request, err := http.NewRequestWithContext(c.t.Context(), method, c.url+path, http.NoBody)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	request.Close = true // leaves no connection, and so no goroutine, behind
+	testkit.Must(c.t, err)
+	request.Close = true // an idle connection would leak a goroutine
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
 		c.t.Errorf("%s %s: %v", method, path, err)
@@ -113,24 +108,20 @@ func (c *instance) wants(method, path string, status int) {
 	}
 }
 
-// locker is that of somebody else.
+// locker returns a Locker that competes with the service for its locks.
 func (s *site) locker() *redlock.Locker {
 	s.t.Helper()
 	locker, err := redlock.Open(s.t.Context(), s.nodes)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	testkit.Must(s.t, err)
 	s.t.Cleanup(func() { _ = locker.Close() })
 	return locker
 }
 
-// payment returns how an invoice was paid.
+// payment returns the payment that the database has recorded for an invoice.
 func (s *site) payment(number int) (payment string) {
 	s.t.Helper()
 	invoices, err := openInvoices(s.t.Context(), s.db, 0)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	testkit.Must(s.t, err)
 	defer invoices.Close()
 	row := invoices.db.QueryRowContext(s.t.Context(), "SELECT payment FROM invoices WHERE number = ?", number)
 	if err := row.Scan(&payment); err != nil {
@@ -139,7 +130,7 @@ func (s *site) payment(number int) (payment string) {
 	return payment
 }
 
-func TestAnInvoiceIsChargedOnce(t *testing.T) {
+func TestCharge_PaysInvoiceOnceAcrossInstances(t *testing.T) {
 	s := newSite(t)
 	copies := []*instance{s.start(), s.start()}
 	for _, c := range copies {
@@ -153,19 +144,17 @@ func TestAnInvoiceIsChargedOnce(t *testing.T) {
 	}
 	all.Wait()
 	if again := s.payment(42); first == "" || again != first {
-		t.Errorf("paid at %q, and then at %q", first, again)
+		t.Errorf("the payment was %q and then %q, want one payment that does not change", first, again)
 	}
 	copies[0].wants("POST", "/invoices/4711/charge", http.StatusNotFound)
 	copies[0].wants("POST", "/invoices/x/charge", http.StatusBadRequest)
 }
 
-func TestTheServiceSaysWhenToComeBack(t *testing.T) {
+func TestCharge_Returns503WithRetryAfterWithoutLock(t *testing.T) {
 	s := newSite(t)
 	c := s.start()
 	lease, err := s.locker().TryAcquire(t.Context(), "invoice:42")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	comeBack := func(why string) {
 		t.Helper()
 		status, header, text := c.call("POST", "/invoices/42/charge")
@@ -190,8 +179,8 @@ func TestTheServiceSaysWhenToComeBack(t *testing.T) {
 	}
 }
 
-// On SIGTERM the running payment is finished and its lock released. Nothing is interrupted or left to expire.
-func TestShutdownFinishesWhatRuns(t *testing.T) {
+// On SIGTERM, the service finishes the payment in progress and releases its lock, instead of letting the lock expire.
+func TestShutdown_FinishesPaymentInProgress(t *testing.T) {
 	s := newSite(t)
 	c := s.start("-provider=4s", "-drain=2s")
 	charged := make(chan struct{})
@@ -208,14 +197,12 @@ func TestShutdownFinishesWhatRuns(t *testing.T) {
 		if err == nil {
 			err = lease.Release(t.Context())
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 	}
 	if err := c.process.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	for status := 0; status != http.StatusServiceUnavailable; { // load balancers learn of it while requests are still served
+	for status := 0; status != http.StatusServiceUnavailable; { // /readyz tells load balancers while requests are still served
 		status, _, _ = c.call("GET", "/readyz")
 		if status == 0 {
 			break
@@ -223,7 +210,7 @@ func TestShutdownFinishesWhatRuns(t *testing.T) {
 	}
 	<-charged
 	if err := c.process.Wait(); err != nil {
-		t.Errorf("the service ended with %v", err)
+		t.Errorf("the service exited with %v, want success", err)
 	}
 	if _, err := other.TryAcquire(t.Context(), "invoice:42"); err != nil {
 		t.Errorf("the lock is not free: %v", err)
@@ -233,12 +220,10 @@ func TestShutdownFinishesWhatRuns(t *testing.T) {
 	}
 }
 
-// A copy that stood still for longer than its lease charges after somebody else has: the database refuses.
-func TestAnOldHolderIsRefused(t *testing.T) {
+// An instance that was paused until its lease expired charges after a newer holder has. The database must reject its token.
+func TestCharge_RejectsStaleToken(t *testing.T) {
 	invoices, err := openInvoices(t.Context(), filepath.Join(t.TempDir(), "invoices.db"), 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	defer invoices.Close()
 	for i, tc := range []struct {
 		token uint64

@@ -13,6 +13,7 @@ import (
 	"github.com/quorumlock/quorumlock/examples/gocron/internal/lockstep"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/process"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/leader"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
@@ -44,7 +45,7 @@ func serve(ctx context.Context, config lockstep.Config) error {
 }
 
 // The first leader is killed and the second one shuts down. No tick runs twice, and each leader runs 40 ticks in a row.
-func TestOneRunPerTick(t *testing.T) {
+func TestElector_RunsEachTickOnceAcrossLeaderChanges(t *testing.T) {
 	config := lockstep.Config{LongJobs: true}
 	for _, server := range quorumtest.LockNodes(t, 3) {
 		config.Nodes = append(config.Nodes, server.Addr())
@@ -52,9 +53,7 @@ func TestOneRunPerTick(t *testing.T) {
 	var processes []*process.Worker
 	for range 3 {
 		p, err := lockstep.Start(t.Context(), config)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		t.Cleanup(func() { _ = p.Kill() })
 		processes = append(processes, p)
 	}
@@ -68,15 +67,13 @@ func TestOneRunPerTick(t *testing.T) {
 	}
 }
 
-// awaitStreak plays ticks until one process has run n of them in a row, and returns its index.
+// awaitStreak triggers ticks until one process has run n of them in a row, and returns that process's index.
 func awaitStreak(t *testing.T, processes []*process.Worker, n int) int {
 	t.Helper()
 	last, streak := -1, 0
 	for deadline := time.Now().Add(2 * time.Minute); streak < n; {
 		outcomes, err := lockstep.Tick(processes...)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		switch runner := slices.Index(outcomes, lockstep.Ran); {
 		case slices.Contains(outcomes[runner+1:], lockstep.Ran):
 			t.Fatalf("a tick ran twice: %q", outcomes)
@@ -95,12 +92,10 @@ func awaitStreak(t *testing.T, processes []*process.Worker, n int) int {
 }
 
 // A successor whose clock is behind reaches the predecessor's last tick after the handover, and must not run it.
-func TestANewLeaderWaitsForTheClockSkew(t *testing.T) {
+func TestSkewElector_NewLeaderWaitsForMaxSkew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		elector, err := leader.New(redlocktest.New(t).Locker, "scheduler")
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		defer elector.Close()
 		go func() { _ = elector.Run(t.Context(), leader.Idle) }()
 		adapter := skewElector{elector, time.Second}
@@ -110,11 +105,11 @@ func TestANewLeaderWaitsForTheClockSkew(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := adapter.IsLeader(t.Context()); !errors.Is(err, leader.ErrNotLeader) {
-			t.Errorf("within maxSkew of the election: %v, want ErrNotLeader", err)
+			t.Errorf("IsLeader() within maxSkew of the election = %v, want ErrNotLeader", err)
 		}
 		time.Sleep(500 * time.Millisecond)
 		if err := adapter.IsLeader(t.Context()); err != nil {
-			t.Errorf("after maxSkew: %v", err)
+			t.Errorf("IsLeader() after maxSkew = %v, want nil", err)
 		}
 	})
 }

@@ -17,16 +17,15 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/examples/internal/ticktrial"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// period is longer than in the trials of the Go schedulers. Each tick starts three processes, and its holder stays alive for the
-// whole hold, which at one tick per second overloads a small machine.
+// period is longer than in the trials of the Go schedulers. Each tick starts three processes, and the winner keeps running for
+// all of --min-hold. At one tick per second, that overloads a small machine.
 const period = 3 * time.Second
 
 func TestProveEachTickRunsOnce(t *testing.T) {
-	if os.Getenv("REDLOCK_PROVE") == "" {
-		t.Skip("this trial starts too many processes for a busy machine: set REDLOCK_PROVE=1")
-	}
+	testkit.SkipUnlessFullRun(t) // the trial starts too many processes for a busy machine
 	binary := filepath.Join(t.TempDir(), "redlock")
 	build := exec.CommandContext(t.Context(), "go", "build", "-o", binary, "./cmd/redlock")
 	build.Dir, build.Env = "../..", append(os.Environ(), "GOFLAGS=-buildvcs=false") // the race detector would make each start ten times as slow
@@ -50,7 +49,7 @@ func TestProveEachTickRunsOnce(t *testing.T) {
 	})
 }
 
-// runTick does what cron does at a tick. The lock's name contains the tick, because the hold is longer than the period.
+// runTick does what cron does at a tick. The lock's name contains the tick, because --min-hold is longer than the period.
 func runTick(ctx context.Context, binary string, m *ticktrial.Machine, tick time.Time) error {
 	name := "report:" + tick.UTC().Format(time.RFC3339Nano)
 	cmd := exec.CommandContext(ctx, binary, "run", "--json", "--ttl", m.MaxTTL.String(), "--outage-wait", m.Wait.String(),
