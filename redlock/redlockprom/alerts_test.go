@@ -89,12 +89,9 @@ var incidents = map[string]incident{
 func TestProveAlerts_FireForRealFaults(t *testing.T) {
 	testkit.SkipUnlessFullRun(t)
 	testkit.NeedProgram(t, "prometheus")
-	var all sync.WaitGroup // the subtests mostly wait, so they need not be limited by the number of processors
-	var starting sync.Mutex
 	for name, tc := range incidents {
-		all.Go(func() { t.Run(name, func(t *testing.T) { tc.run(t, &starting) }) })
+		t.Run(name, tc.run)
 	}
-	all.Wait()
 }
 
 const (
@@ -105,15 +102,10 @@ const (
 	pollInterval = time.Second
 )
 
-// run plays the incident. It holds starting while it starts processes, because a small machine cannot start those of all
-// incidents at once.
-func (tc incident) run(t *testing.T, starting *sync.Mutex) {
-	starting.Lock()
-	started := sync.OnceFunc(starting.Unlock)
-	defer started()
+func (tc incident) run(t *testing.T) {
+	t.Parallel()
 	m := monitor(tc.start(t))
 	servers := map[string]prometheusServer{"redlockprom": startPrometheus(t, metricsHandler(m.metrics)), "gateway": startPrometheus(t, m.gateway)}
-	started()
 	repeat(t, time.Second, m.acquire)
 	tc.fault(m.deployment)
 	began, fired := time.Now(), make(map[string]bool)
