@@ -45,8 +45,7 @@ func restrictedServers(t *testing.T, missing ...string) (nodes []*redis.Options,
 		})
 	})
 	for _, server := range quorumtest.LockNodes(t, 3, redisserver.WithPersistence()) {
-		c := redis.NewClient(&redis.Options{Addr: server.Addr()})
-		t.Cleanup(func() { _ = c.Close() })
+		c := connect(t, &redis.Options{Addr: server.Addr()})
 		if err := c.Do(t.Context(), command...).Err(); err != nil {
 			t.Fatalf("%v: %v", command, err)
 		}
@@ -93,8 +92,7 @@ func TestACL_DocumentedUserCanUseEveryFeature(t *testing.T) {
 			t.Errorf("commands that were denied: %v, error %v", denied, err)
 		}
 	}
-	own := redis.NewClient(nodes[0])
-	defer own.Close()
+	own := connect(t, nodes[0])
 	if err := own.Set(t.Context(), "redlock:token:payroll", 1, 0).Err(); !redis.HasErrorPrefix(err, "NOPERM") {
 		t.Errorf("writing the token counter of another lock: error %v, want NOPERM", err)
 	}

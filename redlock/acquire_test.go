@@ -17,32 +17,6 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-func TestTryAcquire_RefusesAllConcurrentCallsWhileHeld(t *testing.T) {
-	inBubble(t, func(t *testing.T, f *fleet) {
-		winner := mustTry(t, f.locker(), "job")
-		var wins, held atomic.Int32
-		var group sync.WaitGroup
-		l := f.locker()
-		for range 100 {
-			group.Go(func() {
-				switch _, err := l.TryAcquire(t.Context(), "job"); {
-				case err == nil:
-					wins.Add(1)
-				case errors.Is(err, redlock.ErrHeld):
-					held.Add(1)
-				default:
-					t.Errorf("TryAcquire: %v", err)
-				}
-			})
-		}
-		group.Wait()
-		if wins.Load() != 0 || held.Load() != 100 {
-			t.Errorf("%d won and %d were refused while somebody held the lock", wins.Load(), held.Load())
-		}
-		mustRelease(t, winner)
-	})
-}
-
 // Concurrent calls on one Locker share an attempt. The call that loses gets a HeldError whose RetryAfter is at most the TTL.
 func TestTryAcquire_LoserInSameLockerGetsRetryAfter(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
@@ -103,6 +77,11 @@ func TestTryAcquire_HeldErrorReportsHolderAndRetryAfter(t *testing.T) {
 			mustTry(f.t, f.locker(), "job", redlock.WithHolder("billing-7"), redlock.WithoutRenewal())
 			sleep(4 * time.Second)
 		}, redlock.HeldError{Name: "job", Holder: "billing-7", RetryAfter: 6 * time.Second}},
+		"a lease beside a leftover key": {func(f *fleet) {
+			f.nodes[0].Put("job", "a leftover", time.Minute)
+			mustTry(f.t, f.locker(redlock.WithHolder("me")), "job")
+			synctest.Wait()
+		}, redlock.HeldError{Name: "job", Holder: "me", RetryAfter: redlock.DefaultTTL}},
 		"another library's lock without a TTL": {func(f *fleet) {
 			f.each(5, func(n *memnode.Node) { n.Put("job", "b2hsYWxhbGFsYWxhbGFsYQ==", 0) })
 		}, redlock.HeldError{Name: "job"}},
@@ -253,18 +232,19 @@ func TestTryAcquire_SurvivesClosedIdleConnections(t *testing.T) {
 	})
 }
 
-// However many concurrent TryAcquire calls one Locker makes for a name, each waits for at most two attempts: the one in
-// flight and the next.
+// However many concurrent TryAcquire calls one Locker makes for a held lock, all are refused, and each waits for at most two
+// attempts: the one in flight and the next.
 func TestTryAcquire_ConcurrentCallsWaitAtMostTwoRoundTrips(t *testing.T) {
-	inBubble(t, func(t *testing.T, f *fleet) {
-		mustTry(t, f.locker(), "job")
+	intervals := map[string]time.Duration{"simultaneous calls": 0, "calls 1ms apart": time.Millisecond}
+	inBubbles(t, intervals, func(t *testing.T, f *fleet, interval time.Duration) {
+		holder := mustTry(t, f.locker(), "job")
 		synctest.Wait()
 		f.each(5, func(n *memnode.Node) { n.Delay(25*time.Millisecond, 25*time.Millisecond) })
 		l := f.locker()
 		var group sync.WaitGroup
 		for i := range 100 {
 			group.Go(func() {
-				sleep(time.Duration(i) * time.Millisecond)
+				sleep(time.Duration(i) * interval)
 				start := time.Now()
 				_, err := l.TryAcquire(t.Context(), "job")
 				wantIs(t, "TryAcquire", err, redlock.ErrHeld)
@@ -274,17 +254,6 @@ func TestTryAcquire_ConcurrentCallsWaitAtMostTwoRoundTrips(t *testing.T) {
 			})
 		}
 		group.Wait()
-	})
-}
-
-func TestTryAcquire_LeftoverKeyDoesNotMakeHeldLockSplit(t *testing.T) {
-	inBubble(t, func(t *testing.T, f *fleet) {
-		f.nodes[0].Put("job", "a leftover", time.Minute)
-		mustTry(t, f.locker(redlock.WithHolder("me")), "job")
-		synctest.Wait()
-		_, err := f.locker().TryAcquire(t.Context(), "job")
-		if held, ok := errors.AsType[*redlock.HeldError](err); !ok || held.Split || held.Holder != "me" {
-			t.Errorf("error %v, want held by me", err)
-		}
+		mustRelease(t, holder)
 	})
 }

@@ -71,8 +71,7 @@ func TestCheck_ReportsMisconfiguredServers(t *testing.T) {
 	}
 	command := func(o *redis.Options, words ...any) {
 		t.Helper()
-		c := redis.NewClient(o)
-		defer c.Close()
+		c := connect(t, o)
 		testkit.Must(t, c.Do(t.Context(), words...).Err())
 	}
 	nodes := []*redis.Options{

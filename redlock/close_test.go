@@ -17,14 +17,10 @@ func TestClose_FailsWaitersWithErrClosed(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		holder, waiter := f.locker(), f.locker()
 		mustTry(t, holder, "job")
-		done := make(chan error)
-		go func() {
-			_, err := waiter.Acquire(t.Context(), "job")
-			done <- err
-		}()
+		call := goAcquire(t.Context(), waiter, "job")
 		sleep(time.Second)
 		f.close(waiter)
-		wantIs(t, "Acquire", <-done, redlock.ErrClosed)
+		wantIs(t, "Acquire", (<-call).err, redlock.ErrClosed)
 	})
 }
 

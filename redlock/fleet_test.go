@@ -25,10 +25,10 @@ type fleet struct {
 	nodes []*memnode.Node
 }
 
-func newFleet(t *testing.T, n int) *fleet {
+func newFleet(t *testing.T, n int, opts ...memnode.Option) *fleet {
 	f := &fleet{t: t, clock: clock.Process()}
 	for i := range n {
-		f.nodes = append(f.nodes, memnode.New(fmt.Sprintf("mem-%d", i+1), f.clock))
+		f.nodes = append(f.nodes, memnode.New(fmt.Sprintf("mem-%d", i+1), f.clock, opts...))
 	}
 	return f
 }
@@ -155,6 +155,18 @@ func mustAcquire(t *testing.T, l *redlock.Locker, name string, opts ...redlock.A
 	testkit.Must(t, err)
 	return lease
 }
+
+func mustDetach(t *testing.T, lease *redlock.Lease) (ticket string) {
+	t.Helper()
+	ticket, err := lease.Detach()
+	if err != nil {
+		t.Fatalf("Detach: %v", err)
+	}
+	return ticket
+}
+
+// noWork is a function for Do and TryDo that returns immediately.
+func noWork(context.Context, *redlock.Lease) error { return nil }
 
 // A releaser is a *redlock.Lease or a *redlock.Leases.
 type releaser interface {

@@ -17,6 +17,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/internal/notice/noticetest"
 )
 
 // These tests cover how a Locker, and a client for data, find the primary under Sentinel and on a Cluster. The trials in which
@@ -131,7 +132,7 @@ func TestProveLookup_RecognizesThePrimaryWithoutSentinels(t *testing.T) {
 // The URL's host name now leads to a rebuilt installation. New clients would use that one, so running clients must switch to
 // it.
 func TestProveLookup_FollowsTheURLToARebuiltInstallation(t *testing.T) {
-	log := captureDefaultLog(t)
+	log := noticetest.Capture(t)
 	old, rebuilt := startSentinels(t, topology.Config{}), startSentinels(t, topology.Config{})
 	name, err := old.NewAddress(old.Sentinels[0])
 	testkit.Must(t, err)
@@ -143,8 +144,8 @@ func TestProveLookup_FollowsTheURLToARebuiltInstallation(t *testing.T) {
 	name.LeadTo(rebuilt.Sentinels[0])
 	retry(t, func() error {
 		_ = data.Set(t.Context(), "key", "value", 0).Err() // the error does not matter; the test checks which server gets the key
-		if n := rebuilt.Servers[0].Client.Exists(t.Context(), "key", "redlock:meta").Val(); n != 2 || log.count("level=ERROR") != 1 {
-			return fmt.Errorf("%d of 2 clients have moved, and %d errors were logged, want 1", n, log.count("level=ERROR"))
+		if n := rebuilt.Servers[0].Client.Exists(t.Context(), "key", "redlock:meta").Val(); n != 2 || strings.Count(log.String(), "level=ERROR") != 1 {
+			return fmt.Errorf("%d of 2 clients have moved, and %d errors were logged, want 1", n, strings.Count(log.String(), "level=ERROR"))
 		}
 		return nil
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/internal/notice/noticetest"
 )
 
 // These tests cover how a Locker reports the outage of a replicated group, and how soon it continues afterwards.
@@ -101,14 +102,14 @@ func TestProveGroup_NotReadyWithoutReplica(t *testing.T) {
 }
 
 func TestProveGroup_WarningsGiveAdviceForGroups(t *testing.T) {
-	log := captureDefaultLog(t)
+	log := noticetest.Capture(t)
 	primary, g := startGroup(t, 1)
 	l := openGroup(t, groupURL(primary, 1))
 	awaitWarning := func(words string) {
 		t.Helper()
 		retry(t, func() error {
 			_, err := l.Acquire(t.Context(), "name", redlock.WithMaxWait(time.Second))
-			if log.count(words) == 0 {
+			if strings.Count(log.String(), words) == 0 {
 				return errors.Join(fmt.Errorf("no warning says %q", words), err)
 			}
 			return nil

@@ -1,22 +1,19 @@
 package redlock_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/internal/notice/noticetest"
 )
 
 // The fault trials of replicated groups are in chaos/failover. These tests cover what callers see.
@@ -90,31 +87,6 @@ func reconnect(t *testing.T, primary, replica *topology.Member) {
 	testkit.Must(t, primary.AwaitReplicas(t.Context(), replica))
 }
 
-// A logBuffer collects the output of the default logger.
-type logBuffer struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (b *logBuffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.Write(p)
-}
-
-func (b *logBuffer) count(words string) int {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return strings.Count(b.text.String(), words)
-}
-
-func captureDefaultLog(t *testing.T) *logBuffer {
-	b, before := new(logBuffer), slog.Default()
-	slog.SetDefault(slog.New(slog.NewTextHandler(b, nil)))
-	t.Cleanup(func() { slog.SetDefault(before) })
-	return b
-}
-
 func TestNewWithClients_RejectsInvalidClients(t *testing.T) {
 	plain := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1"})
 	sentinel := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "m", SentinelAddrs: []string{"127.0.0.1:1"}})
@@ -153,7 +125,7 @@ func TestNewWithClients_RejectsInvalidClients(t *testing.T) {
 func TestGroup_UndeclaredReplicasAreLoggedOnce(t *testing.T) {
 	primary, _ := startGroup(t, 1)
 	for declared, want := range []int{1, 0} {
-		log := captureDefaultLog(t)
+		log := noticetest.Capture(t)
 		l, err := redlock.NewWithClients([]redlock.Client{{Redis: primary.Client, Replicas: declared}})
 		testkit.Must(t, err)
 		for range 3 { // each iteration opens a new connection
@@ -161,22 +133,22 @@ func TestGroup_UndeclaredReplicasAreLoggedOnce(t *testing.T) {
 			testkit.Must(t, primary.Do(t.Context(), "CLIENT", "KILL", "TYPE", "normal"))
 		}
 		testkit.Must(t, l.Close())
-		if got := log.count("use " + groupURL(primary, 1)); got != want {
-			t.Errorf("Replicas %d: %d warnings, want %d: %s", declared, got, want, &log.text)
+		if got := strings.Count(log.String(), "use "+groupURL(primary, 1)); got != want {
+			t.Errorf("Replicas %d: %d warnings, want %d: %s", declared, got, want, log)
 		}
 	}
 }
 
 func TestProveGroup_DifferentMaxTTLsAreLogged(t *testing.T) {
 	primary, _ := startGroup(t, 1)
-	log := captureDefaultLog(t)
+	log := noticetest.Capture(t)
 	openGroup(t, groupURL(primary, 1))
 	l, err := redlock.Open(t.Context(), []string{groupURL(primary, 1)}, redlock.WithMaxTTL(15*time.Second))
 	testkit.Must(t, err)
 	retry(t, func() error { return l.Bootstrap(t.Context()) })
 	testkit.Must(t, l.Close())
-	if got := log.count("MaxTTL of 15s, but another client of the replicated group has used 30s"); got != 1 {
-		t.Errorf("%d warnings, want 1: %s", got, &log.text)
+	if got := strings.Count(log.String(), "MaxTTL of 15s, but another client of the replicated group has used 30s"); got != 1 {
+		t.Errorf("%d warnings, want 1: %s", got, log)
 	}
 }
 
@@ -244,8 +216,7 @@ func TestProveGroup_HoldersKeepLeasesDuringQuarantine(t *testing.T) {
 	var status redlock.Status
 	retry(t, func() (err error) { status, err = other.Status(t.Context(), "held"); return err })
 	wantQuarantine("token counter", status.Ticket, redlock.WithStillHeld())
-	ticket, err := lease.Detach()
-	testkit.Must(t, err)
+	ticket := mustDetach(t, lease)
 	retry(t, func() (err error) {
 		lease, err = other.Resume(t.Context(), ticket, redlock.WithStillHeld())
 		return err
@@ -267,8 +238,7 @@ func TestProveGroup_UnconfirmedResumeDoesNotExtendKey(t *testing.T) {
 		lease, err = l.Acquire(t.Context(), "held", redlock.WithTTL(10*time.Second))
 		return err
 	})
-	ticket, err := lease.Detach()
-	testkit.Must(t, err)
+	ticket := mustDetach(t, lease)
 	g.Members[1].StallReplication()
 	if _, err := l.Resume(t.Context(), ticket, redlock.WithStillHeld()); !errors.Is(err, redlock.ErrNoQuorum) {
 		t.Errorf("Resume: %v, want ErrNoQuorum", err)
@@ -303,7 +273,7 @@ func TestProveGroup_IdleLockerFollowsFailoverAndNewReplica(t *testing.T) {
 	awaitRefusal(t, l, "quarantine")
 	retry(t, func() error { return l.Bootstrap(t.Context(), redlock.Forced()) })
 	lockOnce := func() error {
-		return l.TryDo(t.Context(), fmt.Sprint(time.Now().UnixNano()), func(context.Context, *redlock.Lease) error { return nil })
+		return l.TryDo(t.Context(), fmt.Sprint(time.Now().UnixNano()), noWork)
 	}
 	retry(t, lockOnce)
 
@@ -319,7 +289,7 @@ func useEveryKindOfLock(t *testing.T, l, other *redlock.Locker) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	nothing := func(context.Context, *redlock.Lease) error { return nil }
+	nothing := noWork
 	testkit.Must(t, l.Do(ctx, "permit", nothing, redlock.WithPermits(3)))
 	testkit.Must(t, l.DoAll(ctx, []string{"a", "{b}", "c{"}, func(context.Context, *redlock.Leases) error { return nil }))
 	first, err := l.Acquire(ctx, "name")
@@ -355,10 +325,7 @@ func openClients(t *testing.T, clients ...redlock.Client) *redlock.Locker {
 }
 
 func TestProveSentinel_SupportsEveryLockKind(t *testing.T) {
-	quorumtest.NeedsRedis(t, 7, 0, "the test's Sentinels")
-	s, err := topology.StartSentinel(t.Context(), topology.Config{Replicas: 2, Password: "data", SentinelPassword: "watch"})
-	testkit.Must(t, err)
-	t.Cleanup(func() { testkit.Must(t, s.Close()) })
+	s := startSentinels(t, topology.Config{Replicas: 2, Password: "data", SentinelPassword: "watch"})
 	url := "redis+sentinel://:watch@" + s.Addrs()[0] + "/2?addr=" + s.Addrs()[1] + "&master_name=m&replicas=2"
 	client := redis.NewFailoverClient(&redis.FailoverOptions{
 		MasterName: topology.MasterName, SentinelAddrs: s.Addrs(), SentinelPassword: "watch", Password: "data", DB: 2,
@@ -370,21 +337,18 @@ func TestProveSentinel_SupportsEveryLockKind(t *testing.T) {
 	defer withoutPassword.Close()
 	awaitRefusal(t, withoutPassword, "password= are for the primary")
 
-	log := captureDefaultLog(t)
+	log := noticetest.Capture(t)
 	asPlainNode, err := redlock.New([]*redis.Options{client.Options()})
 	testkit.Must(t, err)
 	retry(t, func() error { return asPlainNode.Bootstrap(t.Context()) })
 	testkit.Must(t, asPlainNode.Close())
-	if got := log.count("a Sentinel client is used as a single server"); got != 1 {
-		t.Errorf("%d warnings, want 1: %s", got, &log.text)
+	if got := strings.Count(log.String(), "a Sentinel client is used as a single server"); got != 1 {
+		t.Errorf("%d warnings, want 1: %s", got, log)
 	}
 }
 
 func TestProveCluster_SupportsEveryLockKind(t *testing.T) {
-	quorumtest.NeedsRedis(t, 7, 0, "the test's Cluster")
-	c, err := topology.StartCluster(t.Context(), topology.Config{Shards: 2, Replicas: 1, Password: "data"})
-	testkit.Must(t, err)
-	t.Cleanup(func() { testkit.Must(t, c.Close()) })
+	c := startCluster(t, topology.Config{Shards: 2, Replicas: 1, Password: "data"})
 	url := func(tag string) string { return "redis+cluster://:data@" + c.Addrs()[0] + "?replicas=1&tag=" + tag }
 	tag, primary := c.Tag(1, "one"), c.Shards[1][0]
 
@@ -399,13 +363,13 @@ func TestProveCluster_SupportsEveryLockKind(t *testing.T) {
 		t.Error("the waiter was not woken by a message")
 	}
 
-	log := captureDefaultLog(t)
+	log := noticetest.Capture(t)
 	tags := []string{url(c.Tag(0, "a")), url(c.Tag(1, "b")), url(c.Tag(1, "c"))}
 	l := openGroup(t, tags...)
 	useEveryKindOfLock(t, l, openGroup(t, tags...))
 	testkit.Must(t, l.Close())
-	if got := log.count("two tags are on the same shard"); got == 0 || got > 2 {
-		t.Errorf("%d warnings, want at most one per Locker: %s", got, &log.text)
+	if got := strings.Count(log.String(), "two tags are on the same shard"); got == 0 || got > 2 {
+		t.Errorf("%d warnings, want at most one per Locker: %s", got, log)
 	}
 
 	tag = c.Tag(0, "twice")

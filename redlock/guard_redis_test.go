@@ -125,9 +125,7 @@ func (s *guardScenario) restart() {
 }
 
 func (s *guardScenario) spareClient() *redis.Client {
-	client := redis.NewClient(&redis.Options{Addr: s.spare.Addr()})
-	s.t.Cleanup(func() { _ = client.Close() })
-	return client
+	return connect(s.t, &redis.Options{Addr: s.spare.Addr()})
 }
 
 // replicate makes the spare server a copy of the second one in its current state.

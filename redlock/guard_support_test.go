@@ -84,8 +84,7 @@ func TestGuard_UnsupportedOnMinorityIsLoggedOnce(t *testing.T) {
 
 func TestGuard_LockerRecoversOnceServerAllowsInfo(t *testing.T) {
 	server := quorumtest.LockNodes(t, 1)[0]
-	admin := redis.NewClient(&redis.Options{Addr: server.Addr()})
-	defer admin.Close()
+	admin := connect(t, &redis.Options{Addr: server.Addr()})
 	testkit.Must(t, admin.Do(t.Context(), quorumtest.SetUser("default", "-info")...).Err())
 	l, err := redlock.Open(t.Context(), []string{server.Addr()})
 	testkit.Must(t, err)

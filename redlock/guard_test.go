@@ -23,11 +23,7 @@ const wholeQuarantine = 30*time.Second + 300*time.Millisecond + 2*time.Milliseco
 
 // newUnopened returns a fleet of n nodes that no client has used yet, with the uptime up.
 func newUnopened(t *testing.T, n int, up time.Duration) *fleet {
-	f := &fleet{t: t, clock: clock.Process()}
-	for i := range n {
-		f.nodes = append(f.nodes, memnode.New(fmt.Sprintf("mem-%d", i+1), f.clock, memnode.Unopened(up)))
-	}
-	return f
+	return newFleet(t, n, memnode.Unopened(up))
 }
 
 // wantQuarantine fails the test unless err is a QuarantineError whose quarantine ends after the duration until.

@@ -33,7 +33,7 @@ func TestHomeFirst_KeyOnHomeNodeAloneDoesNotBlock(t *testing.T) {
 		for range 50 {
 			sleep(101 * time.Millisecond)
 			testkit.Must(t, wantSoon(t, "TryDo", func() error {
-				return l.TryDo(t.Context(), "job", func(context.Context, *redlock.Lease) error { return nil }, redlock.WithHomeFirst())
+				return l.TryDo(t.Context(), "job", noWork, redlock.WithHomeFirst())
 			}))
 		}
 	})

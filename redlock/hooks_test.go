@@ -85,10 +85,7 @@ func (c *stallingClock) Now() clock.Instant {
 func TestHooks_EventTimesNeverRunBackward(t *testing.T) {
 	ends := map[string]func(*testing.T, *redlock.Lease){
 		"Release": func(t *testing.T, lease *redlock.Lease) { mustRelease(t, lease) },
-		"Detach": func(t *testing.T, lease *redlock.Lease) {
-			_, err := lease.Detach()
-			testkit.Must(t, err)
-		},
+		"Detach":  func(t *testing.T, lease *redlock.Lease) { mustDetach(t, lease) },
 	}
 	inBubbles(t, ends, func(t *testing.T, f *fleet, end func(*testing.T, *redlock.Lease)) {
 		var times []time.Time

@@ -33,8 +33,7 @@ func TestIdleLocker_EndsQuarantineAfterRestart(t *testing.T) {
 			}
 			testkit.Must(t, server.Kill())
 			testkit.Must(t, server.Restart(t.Context()))
-			client := redis.NewClient(&redis.Options{Addr: server.Addr()})
-			defer client.Close()
+			client := connect(t, &redis.Options{Addr: server.Addr()})
 			testkit.Eventually(t, "the restarted server votes", func() bool { return len(client.HGet(t.Context(), "redlock:meta", "open").Val()) > 1 })
 		})
 	}
@@ -100,7 +99,7 @@ func TestProveIdleLocker_IsReadyAfterRestart(t *testing.T) {
 			for range rounds {
 				restart()
 				time.Sleep(2 * maxTTL)
-				if err := l.TryDo(t.Context(), "job", func(context.Context, *redlock.Lease) error { return nil }); err != nil {
+				if err := l.TryDo(t.Context(), "job", noWork); err != nil {
 					t.Error(err)
 				} else {
 					granted++

@@ -27,6 +27,13 @@ func scaled(few, all int) int {
 	return few
 }
 
+// connect returns a client that is closed at the end of the test.
+func connect(t *testing.T, opts *redis.Options) *redis.Client {
+	c := redis.NewClient(opts)
+	t.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
 // A lab is a set of real servers, each behind a proxy that injects faults, with direct access for the test.
 type lab struct {
 	t       *testing.T
@@ -48,10 +55,8 @@ func labOn(t *testing.T, servers []*redisserver.Server) *lab {
 	for i, server := range l.servers {
 		proxy, err := faultproxy.Start(server.Addr(), uint64(i+1))
 		testkit.Must(t, err)
-		admin := redis.NewClient(&redis.Options{Addr: server.Addr()})
-		l.proxies, l.admin = append(l.proxies, proxy), append(l.admin, admin)
+		l.proxies, l.admin = append(l.proxies, proxy), append(l.admin, connect(t, &redis.Options{Addr: server.Addr()}))
 		t.Cleanup(func() { _ = proxy.Close() })
-		t.Cleanup(func() { _ = admin.Close() })
 	}
 	return l
 }

@@ -52,39 +52,34 @@ func TestLease_IsLostAfterVirtualMachinePause(t *testing.T) {
 	})
 }
 
-// The nodes' replies have shown that the local wall clock was wrong. Correcting it must therefore not be mistaken for a
-// pause of the machine, which would shorten the lease.
-func TestLease_IsNotShortenedByWallClockCorrection(t *testing.T) {
-	for _, wrong := range []time.Duration{-time.Hour, -3 * time.Second, -500 * time.Millisecond, 500 * time.Millisecond, time.Hour} {
-		inBubble(t, func(t *testing.T, f *fleet) {
-			clk := &adjustableWallClock{Clock: f.clock}
-			clk.ahead.Store(int64(wrong))
-			lease := mustTry(t, f.locker(redlock.WithClock(clk)), "job", redlock.WithTTL(20*time.Second))
-			sleep(time.Second)
-			f.each(5, (*memnode.Node).Cut) // so that nothing extends it
-			left := lease.Remaining()
-			clk.ahead.Store(0)
-			sleep(time.Second)
-			if now := lease.Remaining(); now != left-time.Second {
-				t.Errorf("after correcting a wall clock error of %v, Remaining() = %v, want %v", wrong, now, left-time.Second)
-			}
-		})
+// Two events resemble a pause of the machine, but must not shorten the lease. One is the correction of a wall clock that the
+// nodes' replies have already shown to be wrong. The other is a stop of the process: its clocks keep running, so the stop
+// must not be subtracted from the lease a second time.
+func TestLease_IsNotShortenedWithoutMachinePause(t *testing.T) {
+	type test struct{ wallClockError, stop, wait time.Duration }
+	tests := map[string]test{
+		"wall clock was 1h behind":    {wallClockError: -time.Hour, wait: time.Second},
+		"wall clock was 3s behind":    {wallClockError: -3 * time.Second, wait: time.Second},
+		"wall clock was 500ms behind": {wallClockError: -500 * time.Millisecond, wait: time.Second},
+		"wall clock was 500ms ahead":  {wallClockError: 500 * time.Millisecond, wait: time.Second},
+		"wall clock was 1h ahead":     {wallClockError: time.Hour, wait: time.Second},
+		"process is stopped for 3s":   {stop: 3 * time.Second, wait: 5 * time.Second},
 	}
-}
-
-// Unlike a paused machine, a process that was stopped for a while has clocks that kept running. The stop must not be
-// subtracted from the lease a second time.
-func TestLease_IsNotShortenedByStoppedProcess(t *testing.T) {
-	inBubble(t, func(t *testing.T, f *fleet) {
+	inBubbles(t, tests, func(t *testing.T, f *fleet, tc test) {
 		clk := &adjustableWallClock{Clock: f.clock}
+		clk.ahead.Store(int64(tc.wallClockError))
 		lease := mustTry(t, f.locker(redlock.WithClock(clk)), "job", redlock.WithTTL(20*time.Second))
 		sleep(time.Second)
-		f.each(5, (*memnode.Node).Cut) // so that nothing extends it
-		left := lease.Remaining()
-		clk.stop.Store(int64(3 * time.Second))
-		sleep(5 * time.Second)
-		if now := lease.Remaining(); clk.stop.Load() != 0 || now != left-5*time.Second {
-			t.Errorf("5s later, %v are left of the lease, want %v", now, left-5*time.Second)
+		f.each(5, (*memnode.Node).Cut) // so that nothing extends the lease
+		want := lease.Remaining() - tc.wait
+		clk.ahead.Store(0)
+		clk.stop.Store(int64(tc.stop))
+		sleep(tc.wait)
+		if clk.stop.Load() != 0 {
+			t.Error("the Locker never read the wall clock, so the process was not stopped")
+		}
+		if got := lease.Remaining(); got != want {
+			t.Errorf("%v later, Remaining() = %v, want %v", tc.wait, got, want)
 		}
 	})
 }

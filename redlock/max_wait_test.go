@@ -128,7 +128,7 @@ func TestMaxWait_LimitsTryDoRetriesOfSplitVote(t *testing.T) {
 			f.nodes[i].Put("job", value, time.Minute)
 		}
 		start := time.Now()
-		err := f.locker().TryDo(t.Context(), "job", func(context.Context, *redlock.Lease) error { return nil },
+		err := f.locker().TryDo(t.Context(), "job", noWork,
 			redlock.WithMaxWait(100*time.Millisecond))
 		wantIs(t, "TryDo", err, context.DeadlineExceeded)
 		wantIs(t, "TryDo", err, redlock.ErrHeld)

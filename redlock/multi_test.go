@@ -27,6 +27,19 @@ func mustTryAll(t *testing.T, l *redlock.Locker, names []string, opts ...redlock
 	return leases
 }
 
+// goAcquireAll calls AcquireAll in a goroutine, and fails the test if that call fails.
+func goAcquireAll(t *testing.T, l *redlock.Locker, names []string, opts ...redlock.AcquireOption) <-chan *redlock.Leases {
+	got := make(chan *redlock.Leases)
+	go func() {
+		leases, err := l.AcquireAll(context.Background(), names, opts...)
+		if err != nil {
+			t.Error(err)
+		}
+		got <- leases
+	}()
+	return got
+}
+
 func TestAcquireAll_ReturnsLeaseForEachName(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
@@ -61,14 +74,7 @@ func TestAcquireAll_HoldsOnlyEarlierNamesWhileWaiting(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l, other := f.locker(), f.locker()
 		held := mustTry(t, other, "m")
-		got := make(chan *redlock.Leases)
-		go func() {
-			leases, err := l.AcquireAll(context.Background(), []string{"z", "m", "a"}, redlock.WithoutRenewal())
-			if err != nil {
-				t.Error(err)
-			}
-			got <- leases
-		}()
+		got := goAcquireAll(t, l, []string{"z", "m", "a"}, redlock.WithoutRenewal())
 		sleep(3 * redlock.DefaultTTL) // "a" is renewed meanwhile
 		if _, err := other.TryAcquire(t.Context(), "a"); !errors.Is(err, redlock.ErrHeld) {
 			t.Errorf("TryAcquire(a) while AcquireAll holds a and waits for m: %v, want ErrHeld", err)
@@ -210,14 +216,7 @@ func TestAcquireAll_ReacquiresLockLostWhileWaiting(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l, other := f.locker(), f.locker()
 		held := mustTry(t, other, "b")
-		got := make(chan *redlock.Leases)
-		go func() {
-			leases, err := l.AcquireAll(context.Background(), []string{"a", "b"})
-			if err != nil {
-				t.Error(err)
-			}
-			got <- leases
-		}()
+		got := goAcquireAll(t, l, []string{"a", "b"})
 		sleep(time.Second)
 		for _, lease := range l.Leases() { // as redlock release --force does
 			taken, err := other.Resume(t.Context(), lease.Ticket())
@@ -282,51 +281,47 @@ func TestDoAll_ReportsLossOrCancellation(t *testing.T) {
 // Calls for overlapping sets of names never deadlock, in whatever order they list the names.
 func TestDoAll_OverlappingNamesDoNotDeadlock(t *testing.T) {
 	all := []string{"a", "b", "c", "d", "e", "f"}
-	for place, shared := range map[string]bool{"in one process": true, "in several": false} {
-		t.Run(place, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, f *fleet) {
-				var (
-					calls sync.WaitGroup
-					held  [6]atomic.Int32
-				)
-				one := f.locker()
-				for caller := range 8 {
-					l := one
-					if !shared {
-						l = f.locker()
-					}
-					calls.Go(func() {
-						dice := rand.New(rand.NewPCG(1, uint64(caller)))
-						for range 20 {
-							names := slices.Clone(all)
-							dice.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
-							names = names[:1+dice.IntN(5)]
-							ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-							err := l.DoAll(ctx, names, func(context.Context, *redlock.Leases) error {
-								for _, name := range names {
-									if held[name[0]-'a'].Add(1) != 1 {
-										t.Errorf("%q has two holders", name)
-									}
-								}
-								sleep(2 * time.Millisecond)
-								for _, name := range names {
-									held[name[0]-'a'].Add(-1)
-								}
-								return nil
-							})
-							cancel()
-							if err != nil {
-								t.Errorf("DoAll(%q): %v", names, err)
-								return
+	inBubbles(t, map[string]bool{"in one process": true, "in several": false}, func(t *testing.T, f *fleet, shared bool) {
+		var (
+			calls sync.WaitGroup
+			held  [6]atomic.Int32
+		)
+		one := f.locker()
+		for caller := range 8 {
+			l := one
+			if !shared {
+				l = f.locker()
+			}
+			calls.Go(func() {
+				dice := rand.New(rand.NewPCG(1, uint64(caller)))
+				for range 20 {
+					names := slices.Clone(all)
+					dice.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
+					names = names[:1+dice.IntN(5)]
+					ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+					err := l.DoAll(ctx, names, func(context.Context, *redlock.Leases) error {
+						for _, name := range names {
+							if held[name[0]-'a'].Add(1) != 1 {
+								t.Errorf("%q has two holders", name)
 							}
 						}
+						sleep(2 * time.Millisecond)
+						for _, name := range names {
+							held[name[0]-'a'].Add(-1)
+						}
+						return nil
 					})
+					cancel()
+					if err != nil {
+						t.Errorf("DoAll(%q): %v", names, err)
+						return
+					}
 				}
-				calls.Wait()
-				f.wantNoKeys()
 			})
-		})
-	}
+		}
+		calls.Wait()
+		f.wantNoKeys()
+	})
 }
 
 // A waiter gets four locks that are released together as quickly as it gets a single lock.

@@ -226,8 +226,7 @@ func TestConnect_OpensConnections(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	l, err := redlock.New([]*redis.Options{{Addr: server.Addr(), ClientName: "ours"}})
 	testkit.Must(t, err)
-	client := redis.NewClient(&redis.Options{Addr: server.Addr()})
-	defer client.Close()
+	client := connect(t, &redis.Options{Addr: server.Addr()})
 	for _, want := range []int{0, 1} {
 		if want == 1 {
 			testkit.Must(t, l.Connect(t.Context()))

@@ -19,7 +19,7 @@ import (
 // callsUnlessHeld has each call that WithOutageWait applies to. All of them lock "job".
 var callsUnlessHeld = map[string]func(context.Context, *redlock.Locker, ...redlock.AcquireOption) error{
 	"TryDo": func(ctx context.Context, l *redlock.Locker, opts ...redlock.AcquireOption) error {
-		return l.TryDo(ctx, "job", func(context.Context, *redlock.Lease) error { return nil }, opts...)
+		return l.TryDo(ctx, "job", noWork, opts...)
 	},
 	"shared": func(ctx context.Context, l *redlock.Locker, opts ...redlock.AcquireOption) error {
 		_, err := l.AcquireUnlessHeld(ctx, "job", append(opts, redlock.WithShared())...)

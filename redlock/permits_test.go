@@ -201,9 +201,8 @@ func TestPermits_RejectInvalidCountsAndNames(t *testing.T) {
 			_, tried := l.TryAcquire(t.Context(), test.name, opts...)
 			_, acquired := l.Acquire(t.Context(), test.name, opts...)
 			_, recovered := l.Recover(t.Context(), test.name, opts...)
-			work := func(context.Context, *redlock.Lease) error { return nil }
 			for _, err := range []error{
-				tried, acquired, recovered, l.Do(t.Context(), test.name, work, opts...), l.TryDo(t.Context(), test.name, work, opts...),
+				tried, acquired, recovered, l.Do(t.Context(), test.name, noWork, opts...), l.TryDo(t.Context(), test.name, noWork, opts...),
 			} {
 				wantInvalidConfig(t, err, test.wants)
 			}
@@ -594,7 +593,7 @@ func TestPermits_WaiterRetriesSoonIfSlotLooksFree(t *testing.T) {
 func TestPermits_HeldErrorAlthoughOneNodeMissedGrants(t *testing.T) {
 	calls := map[string]func(ctx context.Context, l *redlock.Locker) error{
 		"TryDo": func(ctx context.Context, l *redlock.Locker) error {
-			return l.TryDo(ctx, "pool", func(context.Context, *redlock.Lease) error { return nil }, redlock.WithPermits(3))
+			return l.TryDo(ctx, "pool", noWork, redlock.WithPermits(3))
 		},
 		"TryAcquire": func(ctx context.Context, l *redlock.Locker) error {
 			_, err := l.TryAcquire(ctx, "pool", redlock.WithPermits(3))

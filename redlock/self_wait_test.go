@@ -94,25 +94,24 @@ func TestDo_AllowsNestedCallsThatCannotDeadlock(t *testing.T) {
 		run  func(d doCall) error
 		want error
 	}
-	idle := func(context.Context, *redlock.Lease) error { return nil }
 	tests := map[string]test{
 		"TryAcquire of the same name returns ErrHeld": {func(d doCall) error { _, err := d.locker.TryAcquire(d.ctx, "job"); return err }, redlock.ErrHeld},
 		"Acquire of the same name with MaxWait 0 returns ErrHeld": {func(d doCall) error {
 			_, err := d.locker.Acquire(d.ctx, "job", redlock.WithMaxWait(0))
 			return err
 		}, redlock.ErrHeld},
-		"another name": {func(d doCall) error { return d.locker.Do(d.ctx, "other job", idle) }, nil},
+		"another name": {func(d doCall) error { return d.locker.Do(d.ctx, "other job", noWork) }, nil},
 		"another name that somebody holds for a while": {func(d doCall) error {
 			mustTry(d.t, d.fleet.locker(), "other job", redlock.WithoutRenewal())
-			return d.locker.Do(d.ctx, "other job", idle)
+			return d.locker.Do(d.ctx, "other job", noWork)
 		}, nil},
 		"the same name in another namespace": {func(d doCall) error {
-			return d.fleet.locker(redlock.WithNamespace("tests")).Do(d.ctx, "job", idle)
+			return d.fleet.locker(redlock.WithNamespace("tests")).Do(d.ctx, "job", noWork)
 		}, nil},
 		"the same name on other nodes, held by somebody for a while": {func(d doCall) error {
 			others := newFleet(d.t, 3)
 			mustTry(d.t, others.locker(), "job", redlock.WithoutRenewal())
-			return others.locker().Do(d.ctx, "job", idle)
+			return others.locker().Do(d.ctx, "job", noWork)
 		}, nil},
 	}
 	inBubbles(t, tests, func(t *testing.T, f *fleet, tc test) {
@@ -165,7 +164,7 @@ func TestAcquire_DetectsSelfDeadlockAfterOutage(t *testing.T) {
 				sleep(2 * time.Second)
 				f.each(5, func(n *memnode.Node) { n.Refuse(nil) })
 			}()
-			return l.Do(ctx, "job", func(context.Context, *redlock.Lease) error { return nil })
+			return l.Do(ctx, "job", noWork)
 		})
 		wantInvalidConfig(t, err)
 	})

@@ -19,10 +19,7 @@ func TestDetach_LaterReleaseDoesNotAffectNewHolder(t *testing.T) {
 		first, second := f.locker(), f.locker()
 		lease := mustTry(t, first, "job")
 		token := lease.Token()
-		ticket, err := lease.Detach()
-		if err != nil {
-			t.Fatalf("Detach: %v", err)
-		}
+		ticket := mustDetach(t, lease)
 		wantIs(t, "cause in the first process", context.Cause(lease.Context()), redlock.ErrReleased)
 		if lease.Valid() || first.Stats().Held != 0 {
 			t.Error("the first Locker still holds the lease after Detach")
@@ -45,9 +42,7 @@ func TestDetach_LaterReleaseDoesNotAffectNewHolder(t *testing.T) {
 func TestDetach_LockExpiresIfNeverResumed(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
-		if _, err := mustTry(t, l, "job").Detach(); err != nil {
-			t.Fatal(err)
-		}
+		mustDetach(t, mustTry(t, l, "job"))
 		sleep(redlock.DefaultTTL - time.Second)
 		if f.nodesWithKeys() != 5 {
 			t.Errorf("%d nodes keep the key before its TTL is over, want 5", f.nodesWithKeys())
@@ -83,9 +78,7 @@ func TestDetach_MakesLocalWaiterContactNodes(t *testing.T) {
 		lease := (<-successor).lease
 		sleep(atOnce)
 		f.takeOpCount()
-		if _, err := lease.Detach(); err != nil {
-			t.Fatal(err)
-		}
+		mustDetach(t, lease)
 		sleep(atOnce)
 		if f.takeOpCount() == 0 {
 			t.Error("the waiter sent no request after Detach")
@@ -105,9 +98,7 @@ func TestDetach_StopsHealingByRenewalInFlight(t *testing.T) {
 		f.nodes[0].Delay(0, 20*time.Millisecond)
 		go func() { _ = lease.Extend(t.Context()) }()
 		sleep(10 * time.Millisecond) // the node's reply that it lacks the key is now in flight
-		if _, err := lease.Detach(); err != nil {
-			t.Fatal(err)
-		}
+		mustDetach(t, lease)
 		sleep(time.Second)
 		if n := f.nodesWithKeys(); n != 4 {
 			t.Errorf("%d nodes have the key, want the 4 that had it", n)
@@ -130,10 +121,9 @@ func TestResume_FailureDoesNotExtendRemainingKeys(t *testing.T) {
 		l := f.locker()
 		lease := mustTry(t, l, "job", redlock.WithTTL(2*time.Second))
 		sleep(time.Millisecond)
-		ticket, err := lease.Detach()
-		testkit.Must(t, err)
+		ticket := mustDetach(t, lease)
 		f.each(3, tc.fault)
-		_, err = l.Resume(t.Context(), ticket, redlock.WithTTL(30*time.Second))
+		_, err := l.Resume(t.Context(), ticket, redlock.WithTTL(30*time.Second))
 		wantIs(t, "Resume", err, tc.want)
 		sleep(2 * time.Second)
 		f.wantNoKeys()
@@ -149,8 +139,7 @@ func TestResume_CallsResumedHook(t *testing.T) {
 			Acquired: func(redlock.AcquiredEvent) { t.Error("Resume called the Acquired hook") },
 			Resumed:  func(e redlock.ResumedEvent) { events = append(events, e) },
 		}))
-		ticket, err := mustTry(t, f.locker(), "job").Detach()
-		testkit.Must(t, err)
+		ticket := mustDetach(t, mustTry(t, f.locker(), "job"))
 		if !tc.ticketHasToken {
 			status, err := worker.Status(t.Context(), "job")
 			testkit.Must(t, err)

@@ -134,36 +134,33 @@ func (w fixedWallClock) Wall() time.Time { return w.wall }
 // A client proposes tokens from its wall clock. If that clock is wrong by centuries, it does no harm: nodes accept no
 // proposal that is more than a second ahead of their own time, and tokens keep increasing.
 func TestToken_ToleratesWrongClientWallClock(t *testing.T) {
-	for name, year := range map[string]int{"the year 2300": 2300, "the year 1970": 1970, "before all time": 1601} {
-		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, f *fleet) {
-				wrongClock := fixedWallClock{f.clock, time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)}
-				wrong, right := f.locker(redlock.WithClock(wrongClock)), f.locker()
-				o := &tokenOrder{t: t}
-				for range 20 {
-					for _, l := range []*redlock.Locker{wrong, right, right, wrong} {
-						f.nodes[1].StepClock(time.Millisecond) // makes the nodes' times differ
-						lease := mustTry(t, l, "job")
-						o.add(lease.Token())
-						ahead := time.Duration(lease.Token())*time.Microsecond - f.nodes[1].Time()
-						if ahead > time.Second+time.Millisecond {
-							t.Fatalf("token %d is %v ahead of the nodes' time", lease.Token(), ahead)
-						}
-						mustRelease(t, lease)
-						sleep(20 * time.Millisecond)
-					}
+	years := map[string]int{"the year 2300": 2300, "the year 1970": 1970, "before all time": 1601}
+	inBubbles(t, years, func(t *testing.T, f *fleet, year int) {
+		wrongClock := fixedWallClock{f.clock, time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)}
+		wrong, right := f.locker(redlock.WithClock(wrongClock)), f.locker()
+		o := &tokenOrder{t: t}
+		for range 20 {
+			for _, l := range []*redlock.Locker{wrong, right, right, wrong} {
+				f.nodes[1].StepClock(time.Millisecond) // makes the nodes' times differ
+				lease := mustTry(t, l, "job")
+				o.add(lease.Token())
+				ahead := time.Duration(lease.Token())*time.Microsecond - f.nodes[1].Time()
+				if ahead > time.Second+time.Millisecond {
+					t.Fatalf("token %d is %v ahead of the nodes' time", lease.Token(), ahead)
 				}
-				t.Logf("raised: %d of %d leases of the client that is off, %d of %d of the other",
-					wrong.Stats().TokensRaised, wrong.Stats().Acquired, right.Stats().TokensRaised, right.Stats().Acquired)
-				sleep(2 * time.Second)
-				before := right.Stats().TokensRaised
-				mustRelease(t, mustTry(t, right, "job"))
-				if right.Stats().TokensRaised != before {
-					t.Error("two seconds later a token still takes another round trip")
-				}
-			})
-		})
-	}
+				mustRelease(t, lease)
+				sleep(20 * time.Millisecond)
+			}
+		}
+		t.Logf("raised: %d of %d leases of the client that is off, %d of %d of the other",
+			wrong.Stats().TokensRaised, wrong.Stats().Acquired, right.Stats().TokensRaised, right.Stats().Acquired)
+		sleep(2 * time.Second)
+		before := right.Stats().TokensRaised
+		mustRelease(t, mustTry(t, right, "job"))
+		if right.Stats().TokensRaised != before {
+			t.Error("two seconds later a token still takes another round trip")
+		}
+	})
 }
 
 // Resume needs a new token if the ticket has none, like a ticket from Status. A wrong wall clock must not push that token

@@ -2,14 +2,12 @@ package redlock_test
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
@@ -33,10 +31,8 @@ type delayedFleet struct {
 func withDelayedFleet(t *testing.T, test func(t *testing.T, f *delayedFleet)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		f := &delayedFleet{fleet: &fleet{t: t, clock: clock.Process()}}
-		for i := range 5 {
-			f.nodes = append(f.nodes, memnode.New(fmt.Sprintf("mem-%d", i+1), f.clock, memnode.WithAudit(f.audit)))
-		}
+		f := new(delayedFleet)
+		f.fleet = newFleet(t, 5, memnode.WithAudit(f.audit))
 		f.each(5, func(n *memnode.Node) { n.Delay(trip/2, trip/2) })
 		test(t, f)
 	})

@@ -18,9 +18,7 @@ const soon = 400 * time.Millisecond
 func startRealWaiter(ctx context.Context, t *testing.T, l *redlock.Locker, name string, opts ...redlock.AcquireOption) <-chan acquireResult {
 	t.Helper()
 	before, call := l.Stats().Waiting, goAcquire(ctx, l, name, opts...)
-	for l.Stats().Waiting <= before && len(call) == 0 {
-		time.Sleep(time.Millisecond)
-	}
+	testkit.Eventually(t, "the call is queued or has returned", func() bool { return l.Stats().Waiting > before || len(call) > 0 })
 	return call
 }
 

@@ -89,32 +89,27 @@ func allRecipes() map[string]call {
 	}
 }
 
+// No command is sent once the context is canceled. That includes the EVAL that follows EVALSHA if the server lacks the script.
 func TestCanceledContext_SendsNothing(t *testing.T) {
-	r, plain := onServer(t)
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	for name, call := range allRecipes() {
-		if _, err := call(ctx, r); !errors.Is(err, context.Canceled) || errors.Is(err, atomic.ErrUnknown) {
-			t.Errorf("%s: error %v, want context.Canceled and not ErrUnknown", name, err)
-		}
+	tests := map[string]func(c *redis.Client, cancel func()){
+		"canceled before the call": func(_ *redis.Client, cancel func()) { cancel() },
+		"canceled after EVALSHA":   func(c *redis.Client, cancel func()) { c.AddHook(afterHook{"evalsha", cancel}) },
 	}
-	if got := contents(t, plain); len(got) > 0 {
-		t.Errorf("the server has %q, want no keys", got)
-	}
-}
-
-// If the server lacks the script and the context is canceled after EVALSHA, the fallback EVAL is not sent.
-func TestCanceledContext_SkipsEvalFallback(t *testing.T) {
-	for name, call := range allRecipes() {
-		c := client(t, &redis.Options{Addr: quorumtest.RedisServer(t).Addr()})
-		ctx, cancel := context.WithCancel(t.Context())
-		c.AddHook(afterHook{"evalsha", cancel})
-		if _, err := call(ctx, recipes(t, c)); !errors.Is(err, context.Canceled) || errors.Is(err, atomic.ErrUnknown) {
-			t.Errorf("%s: error %v, want context.Canceled and not ErrUnknown", name, err)
-		}
-		if got := contents(t, c); len(got) > 0 {
-			t.Errorf("%s: the server has %q, want no keys", name, got)
-		}
+	for when, arrange := range tests {
+		t.Run(when, func(t *testing.T) {
+			addr := quorumtest.RedisServer(t).Addr()
+			for name, call := range allRecipes() {
+				c := client(t, &redis.Options{Addr: addr})
+				ctx, cancel := context.WithCancel(t.Context())
+				arrange(c, cancel)
+				if _, err := call(ctx, recipes(t, c)); !errors.Is(err, context.Canceled) || errors.Is(err, atomic.ErrUnknown) {
+					t.Errorf("%s: error %v, want context.Canceled and not ErrUnknown", name, err)
+				}
+				if got := contents(t, c); len(got) > 0 {
+					t.Errorf("%s: the server has %q, want no keys", name, got)
+				}
+			}
+		})
 	}
 }
 

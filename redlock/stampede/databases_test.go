@@ -14,8 +14,7 @@ import (
 // database returns a Cache that uses the numbered Redis database of the data server.
 func (s *testEnv) database(number int, opts ...stampede.Option) *stampede.Cache[string] {
 	s.t.Helper()
-	client := redis.NewClient(&redis.Options{Addr: s.data.Addr(), DB: number})
-	s.t.Cleanup(func() { client.Close() })
+	client := connect(s.t, &redis.Options{Addr: s.data.Addr(), DB: number})
 	return cacheOn(s.t, client, s.locker(), opts...)
 }
 

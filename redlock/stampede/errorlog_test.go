@@ -24,9 +24,7 @@ func TestErrorLog_ExplainsRedisErrorsOnce(t *testing.T) {
 		testkit.Must(t, s.client().Do(t.Context(), args...).Err())
 	}
 	as := func(s *testEnv, user, password string) *redis.Client {
-		c := redis.NewClient(&redis.Options{Addr: s.data.Addr(), Username: user, Password: password})
-		s.t.Cleanup(func() { _ = c.Close() })
-		return c
+		return connect(s.t, &redis.Options{Addr: s.data.Addr(), Username: user, Password: password})
 	}
 	tests := map[string]struct {
 		client func(t *testing.T, s *testEnv) *redis.Client
@@ -53,9 +51,7 @@ func TestErrorLog_ExplainsRedisErrorsOnce(t *testing.T) {
 		"a data server that is down": {
 			func(t *testing.T, s *testEnv) *redis.Client {
 				testkit.Must(t, s.data.Kill())
-				c := redis.NewClient(&redis.Options{Addr: s.data.Addr(), MaxRetries: -1})
-				t.Cleanup(func() { _ = c.Close() })
-				return c
+				return connect(t, &redis.Options{Addr: s.data.Addr(), MaxRetries: -1})
 			},
 			[]string{"values are loaded on every call", "check that Redis is running", "connection refused"},
 		},
@@ -100,8 +96,7 @@ func TestErrorLog_ExplainsRedisErrorsOnce(t *testing.T) {
 func TestErrorLog_RedactsPassword(t *testing.T) {
 	log := noticetest.Capture(t)
 	server := quorumtest.RedisServer(t)
-	client := redis.NewClient(&redis.Options{Addr: server.Addr()})
-	t.Cleanup(func() { _ = client.Close() })
+	client := connect(t, &redis.Options{Addr: server.Addr()})
 	client.AddHook(failingHook{errors.New("ERR unknown command 'AUTH', with args beginning with: 'secret'")})
 	wantGetOrLoad(t, cacheOn(t, client, newTestEnv(t).locker()), &source{}, "k", "v1")
 	if text := log.String(); strings.Contains(text, "secret") || !strings.Contains(text, "unknown command 'AUTH'") {
@@ -200,18 +195,13 @@ func TestErrorLog_ReportsFailedClaimRenewal(t *testing.T) {
 		testkit.Must(t, s.client().Do(t.Context(), "ACL", "SETUSER", "loader", "on", "nopass", "~*", "&*", "+@all", rule).Err())
 	}
 	allow("+@all")
-	client := redis.NewClient(&redis.Options{Addr: s.data.Addr(), Username: "loader", Password: "any"})
-	t.Cleanup(func() { _ = client.Close() })
+	client := connect(t, &redis.Options{Addr: s.data.Addr(), Username: "loader", Password: "any"})
 	log, c := noticetest.Capture(t), cacheOn(t, client, s.locker())
-	_, err := c.GetOrLoad(t.Context(), "k", func(context.Context, *stampede.Load) (string, error) {
-		allow("-pexpire")
-		for log.String() == "" && !t.Failed() {
-			<-time.After(time.Millisecond)
-		}
-		allow("+@all")
-		return "v", nil
-	}, stampede.WithLockTTL(time.Second))
-	testkit.Must(t, err)
+	load := newBlockedLoad(t, c, stampede.WithLockTTL(time.Second))
+	allow("-pexpire")
+	testkit.Eventually(t, "the Cache has logged an error", func() bool { return log.String() != "" })
+	allow("+@all")
+	testkit.Must(t, load.end("v", nil).err)
 	if text := log.String(); !strings.Contains(text, "cannot record which process is loading") || !strings.Contains(text, "op=renew") {
 		t.Errorf("the log is %q, want a line about the failed renewal and its effect", text)
 	}

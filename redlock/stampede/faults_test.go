@@ -199,8 +199,7 @@ func TestProveGetOrLoadMany_HungDataServerCostsFewTimeouts(t *testing.T) {
 				l, err := redlock.NewWithNodes(memnode.Cluster(3, clk), redlock.WithClock(clk))
 				testkit.Must(t, err)
 				defer l.Close()
-				client := redis.NewClient(&redis.Options{Addr: "127.0.0.1:0"})
-				defer client.Close()
+				client := connect(t, &redis.Options{Addr: "127.0.0.1:0"})
 				client.AddHook(hook)
 				c, err := stampede.New[string](client, l, stampede.WithLoadTimeout(time.Second), stampede.WithClock(clk))
 				testkit.Must(t, err)
@@ -268,8 +267,7 @@ func TestCodec_PanicBecomesErrorOrReload(t *testing.T) {
 func TestGet_ReturnsAuthenticationError(t *testing.T) {
 	s := newTestEnv(t)
 	testkit.Must(t, cacheOn(t, s.client(), s.locker()).Put(t.Context(), "k", "v", time.Minute))
-	stranger := redis.NewClient(&redis.Options{Addr: s.data.Addr(), Username: "nobody", Password: "wrong"})
-	t.Cleanup(func() { _ = stranger.Close() })
+	stranger := connect(t, &redis.Options{Addr: s.data.Addr(), Username: "nobody", Password: "wrong"})
 	if entry, found, err := cacheOn(t, stranger, s.locker()).Get(t.Context(), "k"); err == nil || !strings.Contains(err.Error(), "WRONGPASS") {
 		t.Errorf("Get = %v, %v, %v; want WRONGPASS", entry, found, err)
 	}
@@ -294,8 +292,7 @@ func TestProveSubscriber_FollowsClientToNewPrimary(t *testing.T) {
 		testkit.Must(t, conn.Close())
 	}
 	addr.Store(former.Addr())
-	stale := redis.NewClient(&redis.Options{Addr: former.Addr()})
-	t.Cleanup(func() { _ = stale.Close() })
+	stale := connect(t, &redis.Options{Addr: former.Addr()})
 
 	loader, waiter, current := s.cache(), cacheOn(t, client, s.locker()), s.client()
 	subscribed := func(c *redis.Client) bool { return c.PubSubNumSub(t.Context(), "rl:{k}:n").Val()["rl:{k}:n"] > 0 }
@@ -349,8 +346,7 @@ func TestACL_CacheWorksWithoutPubSubPermission(t *testing.T) {
 	s := newTestEnv(t)
 	admin := s.client()
 	testkit.Must(t, admin.Do(t.Context(), "ACL", "SETUSER", "mute", "on", "nopass", "~*", "+@all", "resetchannels").Err())
-	mute := redis.NewClient(&redis.Options{Addr: s.data.Addr(), Username: "mute", Password: "x"})
-	t.Cleanup(func() { mute.Close() })
+	mute := connect(t, &redis.Options{Addr: s.data.Addr(), Username: "mute", Password: "x"})
 	c := cacheOn(t, mute, s.locker())
 	src := &source{}
 	wantGetOrLoad(t, c, src, "k", "v1")

@@ -58,12 +58,14 @@ func (s *testEnv) locker(opts ...redlock.Option) *redlock.Locker {
 	return l
 }
 
-func (s *testEnv) client() *redis.Client {
-	s.t.Helper()
-	c := redis.NewClient(&redis.Options{Addr: s.data.Addr()})
-	s.t.Cleanup(func() { c.Close() })
+// connect returns a client that is closed at the end of the test.
+func connect(t *testing.T, opts *redis.Options) *redis.Client {
+	c := redis.NewClient(opts)
+	t.Cleanup(func() { _ = c.Close() })
 	return c
 }
+
+func (s *testEnv) client() *redis.Client { return connect(s.t, &redis.Options{Addr: s.data.Addr()}) }
 
 // cache returns a Cache with its own client and Locker, as another process would have.
 func (s *testEnv) cache(opts ...stampede.Option) *stampede.Cache[string] {

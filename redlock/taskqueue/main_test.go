@@ -76,17 +76,21 @@ func commandCalls(t *testing.T, c *redis.Client, command string) int {
 	return n
 }
 
+// consumeOne calls Consume, checks that it returns exactly one entry, and returns that entry.
+func consumeOne(t *testing.T, q *taskqueue.Queue, args taskqueue.ConsumeArgs) taskqueue.Entry {
+	t.Helper()
+	entries, err := q.Consume(t.Context(), args)
+	testkit.Must(t, err)
+	if len(entries) != 1 {
+		t.Fatalf("Consume returned %d entries to consumer %s, want 1", len(entries), args.Consumer)
+	}
+	return entries[0]
+}
+
 // takeAs reads one task as the named consumer and leaves it pending, as if that consumer had then died.
 func takeAs(t *testing.T, c *redis.Client, consumer string) taskqueue.Attempt {
 	t.Helper()
-	entries, err := newQueue(t, c).Consume(t.Context(), taskqueue.ConsumeArgs{
-		Stream: tasksKey, Group: taskqueue.DefaultGroup, Consumer: consumer, Count: 1,
-	})
-	testkit.Must(t, err)
-	if len(entries) != 1 {
-		t.Fatalf("Consume returned %d tasks, want 1", len(entries))
-	}
-	return entries[0].Attempt
+	return consumeOne(t, newQueue(t, c), taskqueue.ConsumeArgs{Stream: tasksKey, Group: taskqueue.DefaultGroup, Consumer: consumer, Count: 1}).Attempt
 }
 
 // packed encodes field names and values as a member of the sorted set of delayed tasks.

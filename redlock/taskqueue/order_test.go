@@ -187,14 +187,9 @@ func TestOneAtATime_OrderAfterRetryDelayAndRequeue(t *testing.T) {
 // takeOnlyTask reads from the queue, checks that exactly one task is ready, and returns it.
 func takeOnlyTask(t *testing.T, c *redis.Client) taskqueue.Entry {
 	t.Helper()
-	entries, err := newQueue(t, c).Consume(t.Context(), taskqueue.ConsumeArgs{
+	return consumeOne(t, newQueue(t, c), taskqueue.ConsumeArgs{
 		Stream: tasksKey, Group: taskqueue.DefaultGroup, Consumer: "one", Count: 10, Block: 20 * time.Second,
 	})
-	testkit.Must(t, err)
-	if len(entries) != 1 {
-		t.Fatalf("%d tasks are ready, want 1", len(entries))
-	}
-	return entries[0]
 }
 
 // A consumer group does not wait for other groups. When one group is replaced, the new group still runs the tasks of a key

@@ -61,12 +61,7 @@ func TestQueue_PublishConsumeAckAndRetry(t *testing.T) {
 
 func consume(t *testing.T, q *taskqueue.Queue, consumer string) taskqueue.Entry {
 	t.Helper()
-	entries, err := q.Consume(t.Context(), taskqueue.ConsumeArgs{Stream: "tasks", Group: "workers", Consumer: consumer, Count: 1})
-	testkit.Must(t, err)
-	if len(entries) != 1 {
-		t.Fatalf("consumer %s got %d entries, want 1", consumer, len(entries))
-	}
-	return entries[0]
+	return consumeOne(t, q, taskqueue.ConsumeArgs{Stream: "tasks", Group: "workers", Consumer: consumer, Count: 1})
 }
 
 func retry(t *testing.T, q *taskqueue.Queue, r taskqueue.RetryArgs, wantDead bool) {
