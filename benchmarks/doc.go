@@ -13,7 +13,7 @@
 // up first. Figures are stored per round; summaries use the median. Before anything is measured, [Suite.Check] verifies
 // that a subject's lock provides mutual exclusion: a lock that does not would win every comparison.
 //
-// Cache herds (many callers that miss one key at once) are an exception: all rounds of one subject run before those of the
+// Cache stampedes (many callers that miss one key at once) are an exception: all rounds of one subject run before those of the
 // next. Slow scenarios are measured only once: held leases, a hot key as it expires, and the queues' waits and faults. The
 // queues wait for their timeouts after a fault at the same time, each on its own servers.
 //

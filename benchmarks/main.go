@@ -32,7 +32,7 @@ func Main(s Suite) int {
 	switch {
 	case errors.Is(err, flag.ErrHelp):
 		return 0
-	case errors.As(err, new(misuse)):
+	case errors.As(err, new(usageError)):
 		fmt.Fprintf(os.Stderr, "bench: %v (-help lists the flags)\n", err)
 		return 2
 	case err != nil:
@@ -42,8 +42,8 @@ func Main(s Suite) int {
 	return 0
 }
 
-// A misuse is an error in the command, so that nothing was measured.
-type misuse struct{ error }
+// A usageError is an error in the command line. Nothing has been measured when it is returned.
+type usageError struct{ error }
 
 // command measures, or reads existing results, and writes the files.
 func (s *Suite) command(ctx context.Context, args []string) error {
@@ -59,9 +59,9 @@ func (s *Suite) command(ctx context.Context, args []string) error {
 		flags.Usage()
 		return err
 	case err != nil:
-		return misuse{err}
+		return usageError{err}
 	case flags.NArg() > 0:
-		return misuse{fmt.Errorf("unexpected argument %q", flags.Arg(0))}
+		return usageError{fmt.Errorf("unexpected argument %q", flags.Arg(0))}
 	}
 	start := time.Now()
 	s.Tell = func(format string, args ...any) {
@@ -77,13 +77,13 @@ func (s *Suite) command(ctx context.Context, args []string) error {
 	plans := []Plan{FullPlan(), PublishedPlan(), QuickPlan(), TinyPlan()}
 	i := slices.IndexFunc(plans, func(p Plan) bool { return p.Name == *plan })
 	if i < 0 {
-		return misuse{fmt.Errorf("unknown plan %q: want full, published, quick or tiny", *plan)}
+		return usageError{fmt.Errorf("unknown plan %q: want full, published, quick or tiny", *plan)}
 	}
 	s.Plan = plans[i]
 	if *only != "" {
 		s.Only = strings.Split(*only, ",")
 	}
-	if err := os.MkdirAll(*out, 0o755); err != nil { // rather now than after an hour
+	if err := os.MkdirAll(*out, 0o755); err != nil { // fail now, not after an hour of measuring
 		return err
 	}
 	results, err := s.Run(ctx)

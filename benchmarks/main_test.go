@@ -6,12 +6,13 @@ import (
 	"testing"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// The test binary is also the program of the processes that suites start.
+// TestMain also runs the worker processes of a suite, which are started by executing the test binary again.
 func TestMain(m *testing.M) {
-	suite := everything()
-	suite.Leaders = append(suite.Leaders, careless{Leader()})
+	suite := tinySuite()
+	suite.Leaders = append(suite.Leaders, brokenElection{Leader()})
 	if worked, err := suite.Work(); err != nil {
 		log.Fatal(err)
 	} else if worked {
@@ -20,8 +21,8 @@ func TestMain(m *testing.M) {
 	os.Exit(quorumtest.LeakFree(m))
 }
 
-// everything returns a suite that takes seconds.
-func everything() *Suite {
+// tinySuite returns a suite with this project's lock, cache, queue and election, and a plan that takes seconds.
+func tinySuite() *Suite {
 	return &Suite{
 		Subjects: subjects(), Caches: []CacheSubject{Stampede(), BareGet()}, Queues: []QueueSubject{Taskqueue()}, Leaders: []LeaderSubject{Leader()},
 		Plan: TinyPlan(),
@@ -36,12 +37,10 @@ func needRedis(t testing.TB) {
 	quorumtest.RedisServer(t)
 }
 
-// prove skips a test of performance figures, unless "make prove" runs it.
-func prove(t *testing.T) {
+// needFullRun skips a test of performance figures unless "make prove" runs it and Redis is installed.
+func needFullRun(t *testing.T) {
 	t.Helper()
-	if os.Getenv("REDLOCK_PROVE") == "" {
-		t.Skip("it checks performance figures: make prove")
-	}
+	testkit.SkipUnlessFullRun(t)
 	needRedis(t)
 }
 
@@ -62,25 +61,18 @@ func atLeast(t *testing.T, what string, got, limit float64) {
 	}
 }
 
-// equal fails the test if there is another number of things than wanted.
-func equal(t *testing.T, what string, got, want int) {
+// wantCount fails the test if got differs from want. what names the things that were counted.
+func wantCount(t *testing.T, what string, got, want int) {
 	t.Helper()
 	if got != want {
-		t.Errorf("%s: %d, want %d", what, got, want)
+		t.Errorf("number of %s = %d, want %d", what, got, want)
 	}
 }
 
-// sound fails the test if a result is not as it should be.
-func sound(t *testing.T, is bool, what string, result any) {
+// expect fails the test unless ok is true. want describes the expected result, and got is the actual one.
+func expect(t *testing.T, ok bool, want string, got any) {
 	t.Helper()
-	if !is {
-		t.Errorf("%s: %+v", what, result)
-	}
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
+	if !ok {
+		t.Errorf("got %+v, want %s", got, want)
 	}
 }

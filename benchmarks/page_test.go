@@ -10,19 +10,22 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// example returns the results of the tiny plan, with two subjects of each kind. They were measured once, by
+// storedResults returns the results of the tiny plan, with two subjects of each kind. They were measured once, by
 // "go run ./bench -plan tiny" in benchmarks/peers.
-func example(t testing.TB) *Results {
+func storedResults(t testing.TB) *Results {
 	t.Helper()
 	r, err := ReadResults("testdata/results.json")
-	must(t, err)
+	testkit.Must(t, err)
 	return r
 }
 
-// draw parses a page, which must be well-formed. It returns what each figure draws: its series, with their numbers of points.
-func draw(t *testing.T, page string) map[string]string {
+// parseFigures parses a page, which must be well-formed XML. It maps the ID of each figure to a list of its series, each
+// with its number of points.
+func parseFigures(t *testing.T, page string) map[string]string {
 	t.Helper()
 	figures := make(map[string]string)
 	decoder := xml.NewDecoder(strings.NewReader(page))
@@ -32,7 +35,7 @@ func draw(t *testing.T, page string) map[string]string {
 		if errors.Is(err, io.EOF) {
 			return figures
 		}
-		must(t, err)
+		testkit.Must(t, err)
 		element, ok := token.(xml.StartElement)
 		if !ok {
 			continue
@@ -48,7 +51,7 @@ func draw(t *testing.T, page string) map[string]string {
 		case attrs["data-series"] != "":
 			series = attrs["data-series"]
 		case element.Name.Local == "path" && attrs["class"] == "line" && series != "":
-			// Count what is drawn, not what the attributes say.
+			// Count the points in the path itself, because the data-points attribute could be wrong.
 			drawn := fmt.Sprintf("%s %d", series, strings.Count(attrs["d"], "L"))
 			figures[figure] = strings.TrimPrefix(figures[figure]+", "+drawn, ", ")
 			series = ""
@@ -56,11 +59,11 @@ func draw(t *testing.T, page string) map[string]string {
 	}
 }
 
-func TestPageShowsEveryPlot(t *testing.T) {
-	r := example(t)
+func TestWritePage_ShowsEveryChartAndTable(t *testing.T) {
+	r := storedResults(t)
 	r.Machine.CPU, r.Subjects[0].About = "A <fast> one", "made up & never run"
 	var page strings.Builder
-	must(t, r.WritePage(&page))
+	testkit.Must(t, r.WritePage(&page))
 	want := map[string]string{
 		"throughput-callers":   "redlock 2, redsync 2",
 		"throughput-nodes":     "redlock 2, redsync 2",
@@ -92,7 +95,7 @@ func TestPageShowsEveryPlot(t *testing.T) {
 		"leader-resigned":      "leader 4, etcd election 4",
 		"leader-killed":        "leader 2, etcd election 2",
 	}
-	if got := draw(t, page.String()); !maps.Equal(got, want) {
+	if got := parseFigures(t, page.String()); !maps.Equal(got, want) {
 		for id := range want {
 			if got[id] != want[id] {
 				t.Errorf("figure %s draws %q, want %q", id, got[id], want[id])
@@ -101,7 +104,7 @@ func TestPageShowsEveryPlot(t *testing.T) {
 		t.Errorf("%d figures, want %d", len(got), len(want))
 	}
 	text := regexp.MustCompile(`</td><td[^>]*>`).ReplaceAllString(page.String(), " | ")
-	for _, said := range []string{
+	for _, output := range []string{
 		"A &lt;fast&gt; one", "made up &amp; never run", "acquire + release per second",
 		"1 | redlock | 0.61× | 271 | 3.24 ms | 9.96 ms | 42.9 | 4365 | 745 µs | 430 µs | 6 | 30.6 | 6",
 		"stopped | redlock | acquire | 20.8 ms | 19.1 ms | 0.97× | 22.4 ms | 35 | 0",
@@ -121,35 +124,35 @@ func TestPageShowsEveryPlot(t *testing.T) {
 		"stopped | leader | 2 | 536 ms | 571 ms | 20.9 ms | 29 ms | 1 | 2 | 0 | –",
 		"1 | 1 | redlock | 0 | 169 | 7.05 ms | 16 ms | 28.7 | 3834 | 856 µs | 242 µs | 2 | 10.3 | 2",
 	} {
-		if !strings.Contains(text, said) {
-			t.Errorf("the page does not say %q", said)
+		if !strings.Contains(text, output) {
+			t.Errorf("the page does not contain %q", output)
 		}
 	}
 }
 
-// The page is a single file. It works offline and makes no requests.
-func TestPageNeedsNothingElse(t *testing.T) {
+// The page must work offline as a single file, so it may not refer to any URL, script or style sheet.
+func TestWritePage_HasNoExternalReferences(t *testing.T) {
 	var page strings.Builder
-	must(t, example(t).WritePage(&page))
+	testkit.Must(t, storedResults(t).WritePage(&page))
 	for _, reference := range []string{"://", "src=", "@import", "url(", "<link", "fetch(", "XMLHttpRequest"} {
 		if at := strings.Index(page.String(), reference); at >= 0 {
-			t.Errorf("the page refers to something else: %q", page.String()[max(at-40, 0):min(at+60, page.Len())])
+			t.Errorf("the page refers to an external resource: %q", page.String()[max(at-40, 0):min(at+60, page.Len())])
 		}
 	}
 }
 
-// A scenario that was not run leaves no empty charts.
-func TestPageOfLittle(t *testing.T) {
-	all := example(t)
+// With only the results of the load scenario, the page has no headings or empty charts for the other scenarios.
+func TestWritePage_OmitsScenariosThatDidNotRun(t *testing.T) {
+	all := storedResults(t)
 	r := &Results{Plan: all.Plan, Subjects: all.Subjects, Load: all.Load}
 	var page strings.Builder
-	must(t, r.WritePage(&page))
+	testkit.Must(t, r.WritePage(&page))
 	for _, heading := range []string{"A sick node", "Hand-off", "Held leases", "After many operations", "Own cost", "Caches", "Task queues", "Leaders"} {
 		if strings.Contains(page.String(), heading) {
-			t.Errorf("the page has %q, and nothing to show under it", heading)
+			t.Errorf("the page has the heading %q, want none for a scenario that did not run", heading)
 		}
 	}
-	if got := draw(t, page.String()); len(got) != 4 {
-		t.Errorf("%d figures, want those of the load: %v", len(got), slices.Collect(maps.Keys(got)))
+	if got := parseFigures(t, page.String()); len(got) != 4 {
+		t.Errorf("%d figures, want the 4 of the load scenario; got %v", len(got), slices.Collect(maps.Keys(got)))
 	}
 }

@@ -32,8 +32,8 @@ type Suite struct {
 // A scenario is one part of a run.
 type scenario struct {
 	name     string
-	subjects bool  // whether the suite has any for it
-	nodes    []int // on which it measures locks of the suite: any of these numbers
+	subjects bool  // whether the suite has subjects for this scenario
+	nodes    []int // the numbers of nodes on which the scenario measures the suite's locks
 	run      func() error
 }
 
@@ -70,10 +70,10 @@ func (s *Suite) chosen(ctx context.Context, r *Results) ([]scenario, error) {
 	for _, wanted := range s.Only {
 		i := slices.IndexFunc(all, func(known scenario) bool { return known.name == wanted })
 		if i < 0 {
-			return nil, misuse{fmt.Errorf("benchmarks: unknown scenario %q: want some of %s", wanted, strings.Join(Scenarios(), ", "))}
+			return nil, usageError{fmt.Errorf("benchmarks: unknown scenario %q: want some of %s", wanted, strings.Join(Scenarios(), ", "))}
 		}
 		if !all[i].subjects {
-			return nil, misuse{fmt.Errorf("benchmarks: scenario %q: the suite has nothing that it could measure", wanted)}
+			return nil, usageError{fmt.Errorf("benchmarks: scenario %q: the suite has nothing that it could measure", wanted)}
 		}
 	}
 	only := s.Only
@@ -184,10 +184,10 @@ func (s *Suite) Load(ctx context.Context) ([]LoadCell, error) {
 // Own measures the cost of the library itself, without a network and Redis.
 func (s *Suite) Own(ctx context.Context) ([]LoadCell, error) { return s.locks().Own(ctx, s.Plan.Load) }
 
-// Sick measures every lock on Redis with every fault of a node.
+// Sick measures the latency of every lock that runs on Redis while one node is paused, killed or slow.
 func (s *Suite) Sick(ctx context.Context) ([]SickRun, error) { return s.locks().Sick(ctx, s.Plan.Sick) }
 
-// HandOff measures every lock with callers in separate processes: the program starts itself, see [Suite.Work]. It
+// HandOff measures lock contention among callers in separate processes: the program starts itself, see [Suite.Work]. It
 // requires a clock that the processes share, so it only measures on Linux.
 func (s *Suite) HandOff(ctx context.Context) ([]HandOffRun, error) {
 	return s.locks().HandOff(ctx, s.Plan.HandOff)
@@ -204,10 +204,10 @@ func (s *Suite) Endure(ctx context.Context) ([]EndureRun, error) {
 // CacheHits measures the cost of a hit.
 func (s *Suite) CacheHits(ctx context.Context) ([]HitCell, error) { return s.caches().Hits(ctx) }
 
-// CacheHerds measures a missing key that all callers request at once.
+// CacheHerds measures cache stampedes, in which all callers request one missing key at once.
 func (s *Suite) CacheHerds(ctx context.Context) ([]HerdRun, error) { return s.caches().Herds(ctx) }
 
-// CacheTroubles measures herds whose load goes wrong.
+// CacheTroubles measures cache stampedes whose load is slow, fails, is canceled or loses its process.
 func (s *Suite) CacheTroubles(ctx context.Context) ([]TroubleRun, error) {
 	return s.caches().Troubles(ctx)
 }

@@ -38,7 +38,7 @@ func (r *Results) writeText(w io.Writer) error {
 		writeLoad(w, "Own", c)
 	}
 	for _, s := range r.Sick {
-		writeSick(w, s)
+		writeNodeFault(w, s)
 	}
 	for _, h := range r.HandOff {
 		writeHandOff(w, h)
@@ -61,12 +61,12 @@ func writeLoad(w io.Writer, family string, c LoadCell) {
 	}
 }
 
-func writeSick(w io.Writer, r SickRun) {
+func writeNodeFault(w io.Writer, r SickRun) {
 	for _, round := range r.Rounds {
 		for _, operation := range Operations {
-			healthy, sick := round.Healthy[operation], round.Sick[operation]
+			healthy, faulty := round.Healthy[operation], round.Sick[operation]
 			_, _ = fmt.Fprintf(w, "BenchmarkSick/subject=%s/fault=%s/op=%s %d %.0f healthy-p99-ns %.0f sick-p99-ns %.0f sick-max-ns\n",
-				key(r.Subject), r.Fault, operation, max(sick.Count, 1), float64(healthy.P99)*1000, float64(sick.P99)*1000, float64(sick.Max)*1000)
+				key(r.Subject), r.Fault, operation, max(faulty.Count, 1), float64(healthy.P99)*1000, float64(faulty.P99)*1000, float64(faulty.Max)*1000)
 		}
 	}
 }

@@ -49,20 +49,20 @@ func (s *Suite) Hits(ctx context.Context) (cells []HitCell, err error) {
 	}
 	started := measure.Closers{backend.Close}
 	defer func() { err = errors.Join(err, started.Close()) }()
-	var caches []opened
+	var caches []openSubject
 	for _, subject := range s.Subjects {
 		client, err := subject.OpenCache(ctx, s.site().on(backend))
 		if err != nil {
 			return nil, fmt.Errorf("opening %s: %w", subject.Name(), err)
 		}
 		started.Add(client.Close)
-		caches = append(caches, opened{subject, client})
+		caches = append(caches, openSubject{subject, client})
 	}
 	return measure.All(s.Plan.Hits.Bytes, func(size int) ([]HitCell, error) {
-		round := func(callers int, cache opened) (HitRound, error) {
+		round := func(callers int, cache openSubject) (HitRound, error) {
 			return s.hitRound(ctx, backend, cache, size, callers)
 		}
-		return measure.Compare(s.Plan.Hits.Callers, "hits of %d callers", caches, s.Rounds, round, func(callers int, cache opened, rounds []HitRound) HitCell {
+		return measure.Compare(s.Plan.Hits.Callers, "hits of %d callers", caches, s.Rounds, round, func(callers int, cache openSubject, rounds []HitRound) HitCell {
 			c := HitCell{Subject: cache.Name(), Callers: callers, Bytes: size, Rounds: rounds}
 			s.Tell("%s, %d callers, a hit of %d bytes: %.1f µs, %.1f allocations, %.2f commands", c.Subject, callers, size,
 				c.Median(HitRound.PerHit), c.Median(func(r HitRound) float64 { return r.Allocs }), c.Median(func(r HitRound) float64 { return r.Commands }))
@@ -71,8 +71,8 @@ func (s *Suite) Hits(ctx context.Context) (cells []HitCell, err error) {
 	})
 }
 
-// opened is a subject with a client.
-type opened struct {
+// openSubject is a subject with a client.
+type openSubject struct {
 	Subject
 	client Client
 }
@@ -86,11 +86,12 @@ func (s Site) on(b *measure.Backend) Site {
 	return s
 }
 
-// leastHits of each caller outweigh the commands that open its connection, also on a busy machine.
-const leastHits = 16
+// minHits is the minimum number of hits per caller. Even on a busy machine, that many outweigh the commands that open the
+// caller's connection.
+const minHits = 16
 
 // hitRound measures callers that request a value of that size, after the first call has loaded it.
-func (s *Suite) hitRound(ctx context.Context, backend *measure.Backend, cache opened, size, callers int) (HitRound, error) {
+func (s *Suite) hitRound(ctx context.Context, backend *measure.Backend, cache openSubject, size, callers int) (HitRound, error) {
 	key, value := fmt.Sprintf("%s:hot:%d", cache.Name(), size), strings.Repeat("x", size)
 	get := func(int) error {
 		got, err := cache.client.Get(ctx, key, func(context.Context) (string, error) { return value, nil })
@@ -107,7 +108,7 @@ func (s *Suite) hitRound(ctx context.Context, backend *measure.Backend, cache op
 	}
 	hits := new(measure.Load)
 	locks, err := measure.During(ctx, backend.Locks, func() (err error) {
-		hits, err = measure.Repeat(ctx, backend.Data, callers, s.Plan.Hits.For, leastHits, get)
+		hits, err = measure.Repeat(ctx, backend.Data, callers, s.Plan.Hits.For, minHits, get)
 		return errors.Join(err, hits.Failure)
 	})
 	return HitRound{

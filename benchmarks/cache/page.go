@@ -12,7 +12,7 @@ import (
 // Page shows the results.
 func (r Results) Page(plan Plan) page.Section {
 	first, size := measure.First(plan.Herds), measure.First(plan.Hits.Bytes)
-	herd := func(id, title string, y plot.Axis, of func(HerdRound) float64) plot.Chart {
+	stampedeChart := func(id, title string, y plot.Axis, of func(HerdRound) float64) plot.Chart {
 		return plot.Chart{
 			ID: id, Title: fmt.Sprintf("%s, %d processes with %d callers, one cold key", title, first.Processes, first.Callers),
 			X: plot.Axis{Label: "time of the load, ms", Scale: plot.Log}, Y: y,
@@ -36,22 +36,22 @@ func (r Results) Page(plan Plan) page.Section {
 					Series: page.Lines(r.Subjects, r.Hits, func(c HitCell) (string, bool) { return c.Subject, c.Bytes == size },
 						func(c HitCell) []plot.Point { return page.Median(float64(c.Callers), c.Rounds, HitRound.PerHit) }),
 				},
-				herd("cache-loads", "Loads", plot.Axis{Label: "loads a round"}, func(r HerdRound) float64 { return float64(r.Loads) }),
-				herd("cache-p99", "p99 of all callers", plot.Axis{Label: "p99 of a round", Scale: plot.Log, Format: plot.Micros},
+				stampedeChart("cache-loads", "Loads", plot.Axis{Label: "loads a round"}, func(r HerdRound) float64 { return float64(r.Loads) }),
+				stampedeChart("cache-p99", "p99 of all callers", plot.Axis{Label: "p99 of a round", Scale: plot.Log, Format: plot.Micros},
 					func(r HerdRound) float64 { return float64(r.P99) }),
 			},
 			Table: r.hitTable(),
 		},
-		{Table: page.TableOf("<herd | <cache | "+herdColumns+" | data commands | lock scripts", r.Herds, func(run HerdRun) []any {
-			cells := append([]any{run.Herd, run.Subject}, herdCells(run.Rounds)...)
+		{Table: page.TableOf("<herd | <cache | "+stampedeColumns+" | data commands | lock scripts", r.Herds, func(run HerdRun) []any {
+			cells := append([]any{run.Herd, run.Subject}, stampedeCells(run.Rounds)...)
 			return append(cells, run.Median(func(r HerdRound) float64 { return float64(r.Data) }),
 				run.Median(func(r HerdRound) float64 { return float64(r.Scripts) }))
 		})},
 		{
 			Text: fmt.Sprintf("Trouble: a load that takes longer than the lock's TTL (%v, with a TTL of %v), a loading process that is killed (waits are measured from its death), "+
 				"a source whose first three loads fail, and a caller that gives up while others wait for the load that it has started.", plan.Trouble.Slow, plan.Trouble.LockTTL),
-			Table: page.TableOf("<trouble | <cache | "+herdColumns, r.Troubles, func(run TroubleRun) []any {
-				return append([]any{run.Trouble, run.Subject}, herdCells(run.Rounds)...)
+			Table: page.TableOf("<trouble | <cache | "+stampedeColumns, r.Troubles, func(run TroubleRun) []any {
+				return append([]any{run.Trouble, run.Subject}, stampedeCells(run.Rounds)...)
 			}),
 		},
 		{
@@ -77,10 +77,10 @@ func (r Results) hitTable() page.Table {
 	})
 }
 
-const herdColumns = "loads | most loads | p50 | p99 | longest | failed"
+const stampedeColumns = "loads | most loads | p50 | p99 | longest | failed"
 
-// herdCells returns the table cells for herdColumns.
-func herdCells(rounds []HerdRound) []any {
+// stampedeCells returns the table cells for stampedeColumns.
+func stampedeCells(rounds []HerdRound) []any {
 	most, failed, longest := 0, 0, measure.Micros(0)
 	for _, r := range rounds {
 		most, failed, longest = max(most, r.Loads), failed+r.Failed, max(longest, r.Max)

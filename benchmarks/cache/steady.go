@@ -21,7 +21,7 @@ type SteadyPlan struct {
 // A SteadyRun contains the measurements of a hot key whose TTL expires repeatedly.
 type SteadyRun struct {
 	Subject string         `json:"subject"`
-	Manner  string         `json:"manner"`
+	Manner  string         `json:"manner"` // name of the refresh strategy; see [Mannered]
 	Loads   int            `json:"loads"`
 	PerTTL  float64        `json:"loads_per_ttl"`
 	Calls   int            `json:"calls"`
@@ -35,41 +35,41 @@ type SteadyRun struct {
 func (s *Suite) Steady(ctx context.Context) ([]SteadyRun, error) {
 	plan := s.Plan.Steady
 	return measure.All(s.loading(), func(subject Subject) ([]SteadyRun, error) {
-		manners := []string{""}
+		strategies := []string{""}
 		if m, several := subject.(Mannered); several {
-			manners = m.Manners()
+			strategies = m.Manners()
 		}
-		return measure.Each(manners, "%s", []Subject{subject}, func(manner string, subject Subject) (SteadyRun, error) {
-			site := Site{TTL: plan.TTL, LockTTL: s.Plan.LockTTL, Manner: manner}
-			return with(ctx, s, subject, plan.Processes, site, func(p *processes) (SteadyRun, error) { return s.steady(ctx, p, subject, manner) })
+		return measure.Each(strategies, "%s", []Subject{subject}, func(strategy string, subject Subject) (SteadyRun, error) {
+			site := Site{TTL: plan.TTL, LockTTL: s.Plan.LockTTL, Manner: strategy}
+			return with(ctx, s, subject, plan.Processes, site, func(g *workerGroup) (SteadyRun, error) { return s.steady(ctx, g, subject, strategy) })
 		})
 	})
 }
 
-// steady makes the processes use the key. The first miss does not count.
-func (s *Suite) steady(ctx context.Context, p *processes, subject Subject, manner string) (r SteadyRun, err error) {
+// steady makes the workers request the hot key repeatedly. The initial miss is not counted.
+func (s *Suite) steady(ctx context.Context, g *workerGroup, subject Subject, strategy string) (r SteadyRun, err error) {
 	plan := s.Plan.Steady
-	o := order{Key: "hot", Callers: plan.Callers, Load: plan.Load}
-	first, err := p.herd(ctx, o)
+	cmd := command{Key: "hot", Callers: plan.Callers, Load: plan.Load}
+	first, err := g.runStampede(ctx, cmd)
 	if err != nil {
 		return r, err
 	}
-	o.Pace, o.For = plan.Pace, plan.For
-	if err := send(p.workers, o); err != nil {
+	cmd.Pace, cmd.For = plan.Pace, plan.For
+	if err := send(g.workers, cmd); err != nil {
 		return r, err
 	}
-	report, loads, err := p.collect(ctx, p.workers, o)
+	report, loads, err := g.collect(ctx, g.workers, cmd)
 	if err != nil {
 		return r, err
 	}
 	waits := measure.NewHistogram(report.Waits...).Summary()
 	r = SteadyRun{
-		Subject: subject.Name(), Manner: manner, Loads: loads - first.Loads,
+		Subject: subject.Name(), Manner: strategy, Loads: loads - first.Loads,
 		Calls: len(report.Waits), Failed: report.Failed, P50: waits.P50, P999: waits.P999,
 		Blocked: len(measure.Where(report.Waits, func(wait time.Duration) bool { return wait >= plan.Load/2 })),
 	}
 	r.PerTTL = float64(r.Loads) / (plan.For.Seconds() / plan.TTL.Seconds())
 	s.Tell("%s, hot key, %s: %.2f loads per TTL, p99.9 %.2f ms, %d of %d calls blocked",
-		r.Subject, manner, r.PerTTL, float64(r.P999)/1000, r.Blocked, r.Calls)
+		r.Subject, strategy, r.PerTTL, float64(r.P999)/1000, r.Blocked, r.Calls)
 	return r, nil
 }

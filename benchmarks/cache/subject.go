@@ -35,9 +35,10 @@ type Client interface {
 	Close() error
 }
 
-// A Mannered is a Subject with several strategies for keeping a hot key fresh.
+// A Mannered is a Subject with several refresh strategies for a hot key, such as serving stale values or refreshing early.
 type Mannered interface {
 	Subject
+	// Manners returns the names of the strategies, which are the valid values of [Site].Manner.
 	Manners() []string
 }
 
@@ -48,7 +49,7 @@ type HitsOnly interface{ HitsOnly() }
 type Suite struct {
 	Subjects []Subject
 	Plan     Plan
-	Rounds   int // rounds of the hit and trouble scenarios
+	Rounds   int // rounds of the scenarios for hits and for load faults
 	Tell     func(format string, args ...any)
 }
 
@@ -57,7 +58,7 @@ type Plan struct {
 	Nodes   int           `json:"nodes"` // lock nodes
 	Hits    HitPlan       `json:"hits"`
 	Herds   []Herd        `json:"herds"`
-	Rounds  int           `json:"rounds"` // rounds for each herd
+	Rounds  int           `json:"rounds"` // rounds for each stampede in Herds
 	Trouble TroublePlan   `json:"trouble"`
 	Steady  SteadyPlan    `json:"steady"`
 	TTL     time.Duration `json:"ttl_ns"`

@@ -20,8 +20,8 @@ type job struct {
 	Source string // address of the server that counts loads
 }
 
-// An order tells all callers of a process what to do at Start.
-type order struct {
+// A command tells all callers of a process what to do at Start.
+type command struct {
 	Key     string
 	Callers int
 	Start   clock.Instant
@@ -45,7 +45,7 @@ func Work(subjects []Subject) (worked bool, err error) {
 	return measure.Work[job](subjects)
 }
 
-// Run connects, reports that it is ready, and executes orders until its input ends.
+// Run connects, reports that it is ready, and executes commands until its input is closed.
 func (j job) Run(ctx context.Context, subject Subject, in *json.Decoder, out *json.Encoder, ready func() error) error {
 	client, err := subject.OpenCache(ctx, j.Site)
 	if err != nil {
@@ -62,54 +62,54 @@ func (j job) Run(ctx context.Context, subject Subject, in *json.Decoder, out *js
 		return err
 	}
 	clk := clock.System()
-	return measure.Follow(in, func(o order) error {
-		time.Sleep(o.Start.Sub(clk.Now()))
-		return out.Encode(measure.Together(o.Callers, func(caller int) report { return o.follow(ctx, client, source, clk, caller) }))
+	return measure.Follow(in, func(cmd command) error {
+		time.Sleep(cmd.Start.Sub(clk.Now()))
+		return out.Encode(measure.Together(cmd.Callers, func(caller int) report { return cmd.execute(ctx, client, source, clk, caller) }))
 	})
 }
 
 var errSource = errors.New("the source fails")
 
 // load counts the load at the source, and takes the configured time.
-func (o order) load(ctx context.Context, source *redis.Client) (string, error) {
-	n, err := source.Incr(context.WithoutCancel(ctx), "loads:"+o.Key).Result()
+func (cmd command) load(ctx context.Context, source *redis.Client) (string, error) {
+	n, err := source.Incr(context.WithoutCancel(ctx), "loads:"+cmd.Key).Result()
 	if err != nil {
 		return "", err
 	}
-	if err := measure.Sleep(ctx, o.Load); err != nil {
+	if err := measure.Sleep(ctx, cmd.Load); err != nil {
 		return "", err
 	}
-	if n <= o.Fail {
+	if n <= cmd.Fail {
 		return "", errSource
 	}
-	return "value of " + o.Key, nil
+	return "value of " + cmd.Key, nil
 }
 
-// follow makes one caller call the cache, and returns what it has measured.
-func (o order) follow(ctx context.Context, client Client, source *redis.Client, clk clock.Clock, caller int) (r report) {
-	if caller == 0 && o.Cancel > 0 {
+// execute runs the command for one caller, and returns its measurements.
+func (cmd command) execute(ctx context.Context, client Client, source *redis.Client, clk clock.Clock, caller int) (r report) {
+	if caller == 0 && cmd.Cancel > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, o.Cancel)
+		ctx, cancel = context.WithTimeout(ctx, cmd.Cancel)
 		defer cancel()
 	} else {
-		time.Sleep(o.Cancel / 4) // so that it is the caller who gives up that starts the load
+		time.Sleep(cmd.Cancel / 4) // lets the caller that will cancel start the load
 	}
-	load := func(ctx context.Context) (string, error) { return o.load(ctx, source) }
-	for end := clk.Now().Add(o.For); ; time.Sleep(o.Pace) {
+	load := func(ctx context.Context) (string, error) { return cmd.load(ctx, source) }
+	for end := clk.Now().Add(cmd.For); ; time.Sleep(cmd.Pace) {
 		began := clk.Now()
-		if o.FromStart {
-			began = o.Start
+		if cmd.FromStart {
+			began = cmd.Start
 		}
-		value, err := client.Get(ctx, o.Key, load)
+		value, err := client.Get(ctx, cmd.Key, load)
 		now := clk.Now()
 		switch {
 		case ctx.Err() != nil:
-		case err != nil || value != "value of "+o.Key:
+		case err != nil || value != "value of "+cmd.Key:
 			r.Failed++
 		default:
 			r.Waits = append(r.Waits, now.Sub(began))
 		}
-		if o.Pace == 0 || !now.Before(end) {
+		if cmd.Pace == 0 || !now.Before(end) {
 			return r
 		}
 	}

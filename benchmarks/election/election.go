@@ -39,7 +39,7 @@ type term struct {
 	candidate int
 }
 
-// with starts the servers and the candidates of a subject, and ends them after do.
+// with starts the servers and the candidates of a subject, calls do, and stops them all.
 func (s *Suite) with(ctx context.Context, subject Subject, do func(*election) error) (err error) {
 	servers, err := measure.Serve(ctx, subject, s.Plan.Nodes)
 	if err != nil {
@@ -60,15 +60,15 @@ func (s *Suite) with(ctx context.Context, subject Subject, do func(*election) er
 	defer e.listening.Wait()
 	defer func() { e.candidates.Kill() }()
 	for range s.Plan.Candidates {
-		if err := e.enter(ctx); err != nil {
+		if err := e.addCandidate(ctx); err != nil {
 			return err
 		}
 	}
 	return do(e)
 }
 
-// enter starts the process of one more candidate.
-func (e *election) enter(ctx context.Context) error {
+// addCandidate starts the process of one more candidate.
+func (e *election) addCandidate(ctx context.Context) error {
 	started, err := measure.StartWorkers(ctx, 1, e.subject, e.job)
 	if err != nil {
 		return err
@@ -124,7 +124,7 @@ func (e *election) leader(ctx context.Context, while time.Duration) (term, error
 	})
 }
 
-// successor waits for the next term, which must have a greater token, if there are any.
+// successor waits for the next term. If the election has fencing tokens, that term must have a greater one.
 func (e *election) successor(ctx context.Context, old term) (term, error) {
 	next, err := e.await(ctx, "the next leader", func(t term) bool { return old.From.Before(t.From) })
 	if err == nil && old.Token > 0 && next.Token <= old.Token {
@@ -133,12 +133,12 @@ func (e *election) successor(ctx context.Context, old term) (term, error) {
 	return next, err
 }
 
-// over waits until a leader has noticed that its term is over.
-func (e *election) over(ctx context.Context, old term) (term, error) {
+// awaitEnd waits until a leader has noticed that its term is over.
+func (e *election) awaitEnd(ctx context.Context, old term) (term, error) {
 	return e.await(ctx, "the end of a term", func(t term) bool { return t.ID == old.ID && !t.leads() })
 }
 
-// between returns the time without a leader, or with two.
+// between returns the gap or the overlap between the end of one term and the beginning of the next.
 func between(end, begin clock.Instant) FailoverRound {
 	gap := begin.Sub(end)
 	return FailoverRound{Gap: measure.MicrosOf(max(gap, 0)), Overlap: measure.MicrosOf(max(-gap, 0))}
@@ -149,7 +149,7 @@ func (e *election) resign(ctx context.Context, old term) (FailoverRound, error) 
 	if err := e.candidates[old.candidate : old.candidate+1].Order("resign"); err != nil {
 		return FailoverRound{}, err
 	}
-	old, err1 := e.over(ctx, old)
+	old, err1 := e.awaitEnd(ctx, old)
 	next, err2 := e.successor(ctx, old)
 	return between(old.To, next.From), errors.Join(err1, err2)
 }
@@ -162,7 +162,7 @@ func (e *election) kill(ctx context.Context, old term) (FailoverRound, error) {
 	}
 	e.note(old)
 	next, err := e.successor(ctx, old)
-	return between(old.To, next.From), errors.Join(err, e.enter(ctx))
+	return between(old.To, next.From), errors.Join(err, e.addCandidate(ctx))
 }
 
 // stop suspends the leader until another one has performed an action, and then lets it continue.
@@ -179,7 +179,7 @@ func (e *election) stop(ctx context.Context, old term) (FailoverRound, error) {
 	if err := errors.Join(err, process.Resume()); err != nil {
 		return FailoverRound{}, err
 	}
-	if old, err = e.over(ctx, old); err != nil {
+	if old, err = e.awaitEnd(ctx, old); err != nil {
 		return FailoverRound{}, err
 	}
 	round := between(stopped, next.From)

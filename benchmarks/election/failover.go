@@ -87,12 +87,12 @@ func (r FailoverRun) describe() string {
 func (s *Suite) failover(ctx context.Context, subject Subject) (map[string][]FailoverRound, error) {
 	rounds := make(map[string][]FailoverRound)
 	return rounds, s.with(ctx, subject, func(e *election) error {
-		happen := map[string]func(context.Context, term) (FailoverRound, error){
+		handlers := map[string]func(context.Context, term) (FailoverRound, error){
 			Resigned: e.resign, Killed: e.kill, Stopped: e.stop, MinorityDown: e.loseNodes,
 		}
 		for _, event := range append(slices.Repeat([]string{Resigned}, s.Plan.Resignations), events[1:]...) {
 			if measure.Is[Hoster](subject) && event == MinorityDown {
-				continue // it has one node
+				continue // a subject with its own servers has only one node
 			}
 			// By then, the others are waiting for the role. The leader may be at any point between two renewals, which are TTL/3 apart.
 			tenure := s.Plan.TTL/3 + rand.N(s.Plan.TTL/3)
@@ -103,7 +103,7 @@ func (s *Suite) failover(ctx context.Context, subject Subject) (map[string][]Fai
 			if err != nil {
 				return fmt.Errorf("%s: %w", event, err)
 			}
-			round, err := happen[event](ctx, old)
+			round, err := handlers[event](ctx, old)
 			if err != nil {
 				return fmt.Errorf("%s: %w", event, err)
 			}

@@ -43,7 +43,7 @@ func Work(subjects []Subject) (worked bool, err error) {
 	return measure.Work[job](subjects)
 }
 
-// Run connects, reports that it is ready, and campaigns until its input ends. Each order makes it resign.
+// Run connects, reports that it is ready, and campaigns until its input is closed. Each command on the input makes it resign.
 func (j job) Run(ctx context.Context, subject Subject, in *json.Decoder, out *json.Encoder, ready func() error) error {
 	candidate, err := subject.OpenCandidate(ctx, j.Site)
 	if err != nil {

@@ -14,79 +14,79 @@ import (
 	"time"
 )
 
-// maxGrowth is how much more an item may cost among ten times as many. Cost that grows with the square of the amount has
-// 10; the rest is for caches of processors that are too small, and for machines that have other work.
+// maxGrowth is the factor by which the cost per item may rise when the size grows tenfold. Linear cost has a factor of 1,
+// and quadratic cost 10. The margin above 1 allows for CPU cache misses and for other load on the machine.
 const maxGrowth = 4
 
-// noise is a cost that is not compared: it depends more on what else the machine does than on the amount.
+// noise is the time below which a result does not count as growth, because it depends more on other load than on the size.
 const noise = 300 * time.Millisecond
 
-// compare measures the rows with each program in turn, and prints a table. The first program is this one: only its figures
-// can fail.
-func compare(ctx context.Context, chosen []row, out io.Writer, programs ...string) error {
+// compare measures the workloads with each program in turn, and prints a table. The first program is this one, and only
+// its results can cause an error.
+func compare(ctx context.Context, chosen []workload, out io.Writer, programs ...string) error {
 	heads := []string{"| | amount | cost | of one item | x | memory |", "| --- | --- | --- | --- | --- | --- |"}
 	if len(programs) > 1 {
 		heads = []string{"| | amount | cost | old | of one item | old | x | old | memory | old |", "|" + strings.Repeat(" --- |", 10)}
 	}
 	_, _ = fmt.Fprintln(out, strings.Join(heads, "\n"))
 	var faults []error
-	for _, r := range chosen {
+	for _, w := range chosen {
 		before := make([]result, len(programs))
-		for _, n := range r.amounts {
-			var notes, cost, ofOne, times, memory []string // one of each program
+		for _, n := range w.sizes {
+			var notes, cost, perItem, times, memory []string // one entry per program
 			for i, program := range programs {
-				now, err := measureIn(ctx, program, r.name, n)
+				now, err := measureIn(ctx, program, w.name, n)
 				if err != nil {
 					return errors.Join(append(faults, err)...)
 				}
 				growth := now.growth(before[i])
 				notes = append(notes, now.note(i))
 				cost = append(cost, now.cost())
-				ofOne = append(ofOne, now.costOfOne())
+				perItem = append(perItem, now.costPerItem())
 				times = append(times, now.times(before[i]))
 				memory = append(memory, fmt.Sprintf("%d MB", now.Memory>>20))
 				if i == 0 && now.Fault != "" {
-					faults = append(faults, fmt.Errorf("%s, %d: %s", r.name, n, now.Fault))
+					faults = append(faults, fmt.Errorf("%s, %d: %s", w.name, n, now.Fault))
 				}
 				if i == 0 && growth > maxGrowth {
-					faults = append(faults, fmt.Errorf("%s: one of %d costs %.1f times as much as one of %d", r.name, n, growth, before[i].Amount))
+					faults = append(faults, fmt.Errorf("%s: one of %d costs %.1f times as much as one of %d", w.name, n, growth, before[i].Amount))
 				}
 				before[i] = now
 			}
-			cells := slices.Concat(cost, ofOne, times, memory)
-			_, _ = fmt.Fprintf(out, "| %s%s | %d | %s |\n", r.name, strings.Join(notes, ""), n, strings.Join(cells, " | "))
+			cells := slices.Concat(cost, perItem, times, memory)
+			_, _ = fmt.Fprintf(out, "| %s%s | %d | %s |\n", w.name, strings.Join(notes, ""), n, strings.Join(cells, " | "))
 		}
 	}
 	return errors.Join(faults...)
 }
 
-// measureIn measures one row with one amount in a process of its own.
-func measureIn(ctx context.Context, program, row string, n int) (result, error) {
-	cmd := exec.CommandContext(ctx, program, "-row", row, "-measure", strconv.Itoa(n))
+// measureIn measures one workload at size n in a child process.
+func measureIn(ctx context.Context, program, name string, n int) (result, error) {
+	cmd := exec.CommandContext(ctx, program, "-row", name, "-measure", strconv.Itoa(n))
 	cmd.Stderr = os.Stderr
 	text, err := cmd.Output()
 	if err != nil {
-		return result{}, fmt.Errorf("%s with %d: %w", row, n, err)
+		return result{}, fmt.Errorf("%s with %d: %w", name, n, err)
 	}
 	var r result
 	err = json.Unmarshal(text, &r)
 	return r, err
 }
 
-// A result is what one measurement has shown.
+// A result is the outcome of one measurement. Its field names are the JSON that -measure prints.
 type result struct {
-	Amount int
-	Time   time.Duration // what the work took, or the processor time of the servers
-	Bytes  int64         // instead of Time: the memory of the servers
-	Memory uint64        // of this process
-	Note   string        // what else was seen
-	Fault  string        // what must not happen
+	Amount int           // size of the workload: the number of items
+	Time   time.Duration // elapsed time, or the CPU time of the servers
+	Bytes  int64         // memory used on the servers, for workloads that measure it instead of Time
+	Memory uint64        // memory of this process
+	Note   string        // additional observations
+	Fault  string        // describes a failure, such as a lost lease; empty if there was none
 }
 
-// want notes a fault unless it is so.
-func (r *result) want(so bool, otherwise string, args ...any) {
-	if !so {
-		r.Fault = fmt.Sprintf(otherwise, args...)
+// want records the formatted message as the Fault unless ok is true.
+func (r *result) want(ok bool, format string, args ...any) {
+	if !ok {
+		r.Fault = fmt.Sprintf(format, args...)
 	}
 }
 
@@ -97,14 +97,14 @@ func (r result) cost() string {
 	return fmt.Sprintf("%.2f s", r.Time.Seconds())
 }
 
-func (r result) costOfOne() string {
+func (r result) costPerItem() string {
 	if r.Bytes > 0 {
 		return fmt.Sprintf("%d bytes", r.Bytes/int64(r.Amount))
 	}
 	return fmt.Sprintf("%.1f µs", float64(r.Time.Nanoseconds())/1000/float64(r.Amount))
 }
 
-// times returns how many times as much one item costs now as before, with fewer, as it was measured.
+// times formats the cost per item relative to before, the result at the next smaller size. It does not correct for noise.
 func (r result) times(before result) string {
 	if before.Amount == 0 {
 		return ""
@@ -113,7 +113,7 @@ func (r result) times(before result) string {
 	return fmt.Sprintf("%.1f", one(r)/one(before))
 }
 
-// growth returns that ratio without what may be noise.
+// growth returns the cost per item relative to before, ignoring times that are too short to be reliable.
 func (r result) growth(before result) float64 {
 	if before.Amount == 0 {
 		return 1

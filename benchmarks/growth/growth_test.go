@@ -14,7 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
-// asCommand is the environment variable that makes the test binary the command.
+// asCommand is the environment variable that makes the test binary run main instead of the tests.
 const asCommand = "GROWTH_TEST_AS_COMMAND"
 
 func TestMain(m *testing.M) {
@@ -25,46 +25,47 @@ func TestMain(m *testing.M) {
 	os.Exit(quorumtest.LeakFree(m))
 }
 
-// Each row works without a fault. What it costs is not judged here.
-func TestRowsWithoutFaults(t *testing.T) {
+// Each workload runs at a tenth of its smallest size and must report no failure. Its cost is not checked.
+func TestWorkloads_RunWithoutFailures(t *testing.T) {
 	quorumtest.RedisServer(t)
-	for _, r := range rows() {
-		t.Run(r.name, func(t *testing.T) {
+	for _, w := range workloads() {
+		t.Run(w.name, func(t *testing.T) {
 			t.Parallel()
-			if found, err := rowsWith(r.name, true); len(found) != 1 {
-				t.Errorf("its name chooses %d rows (%v)", len(found), err)
+			if found, err := findWorkloads(w.name, true); len(found) != 1 {
+				t.Errorf("looking up the workload by its name found %d workloads (error %v), want 1", len(found), err)
 			}
-			if found := r.measure(t.Context(), r.amounts[0]/10+1, true); found.Fault != "" {
+			if found := w.measure(t.Context(), w.sizes[0]/10+1, true); found.Fault != "" {
 				t.Error(found.Fault)
 			}
 		})
 	}
 }
 
-// Only errors of a measurement are its result. A crash ends the program.
-func TestCrashesAreNotSwallowed(t *testing.T) {
+// An error passed to must.Do becomes the Fault of the result, whichever goroutine reports it. Any other panic, such as
+// a nil pointer dereference, must still crash the program.
+func TestMeasure_ReportsErrorsButPropagatesPanics(t *testing.T) {
 	quorumtest.RedisServer(t)
 	lose := func() { must.Do(errors.New("a lost lease")) }
-	for place, work := range map[string]func(*stage, int){
-		"at once":           func(*stage, int) { lose() },
-		"in a goroutine":    func(*stage, int) { each(3, 3, func(int) { lose() }) },
-		"in the background": func(*stage, int) { meanwhile(lose)() },
+	for place, work := range map[string]func(*fixture, int){
+		"in the caller":     func(*fixture, int) { lose() },
+		"in a goroutine":    func(*fixture, int) { each(3, 3, func(int) { lose() }) },
+		"in the background": func(*fixture, int) { inBackground(lose)() },
 	} {
-		r := row{"a row", []int{1}, work}
-		if found := r.measure(t.Context(), 1, true); !strings.HasPrefix(found.Fault, "a lost lease") {
-			t.Errorf("%s: an error gives %+v", place, found)
+		w := workload{"a workload", []int{1}, work}
+		if found := w.measure(t.Context(), 1, true); !strings.HasPrefix(found.Fault, "a lost lease") {
+			t.Errorf("%s: result = %+v, want the error as its Fault", place, found)
 		}
 	}
 	defer func() {
 		if crash := fmt.Sprint(recover()); !strings.Contains(crash, "nil pointer") {
-			t.Errorf("a crash gives a panic with %s", crash)
+			t.Errorf("recovered %s, want the nil pointer panic", crash)
 		}
 	}()
-	var nothing *row
-	t.Errorf("a crash gives the error %v", must.Catch(func() { nothing.name = "a nil pointer" }))
+	var nothing *workload
+	t.Errorf("Catch() returned %v, want the nil pointer panic to propagate", must.Catch(func() { nothing.name = "a nil pointer" }))
 }
 
-func TestWrongCommands(t *testing.T) {
+func TestCommandLine_RejectsInvalidArguments(t *testing.T) {
 	for want, args := range map[string][]string{
 		"The rows are:\n\tnames that another process holds": {"-row", "colt"},
 		"not defined":                {"-rows", "cold"},
@@ -74,23 +75,23 @@ func TestWrongCommands(t *testing.T) {
 		var out, errs bytes.Buffer
 		cmd := exec.CommandContext(t.Context(), must.Get(os.Executable()), args...)
 		cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), asCommand+"=1"), &out, &errs
-		_ = cmd.Run() // the exit code tells
+		_ = cmd.Run() // the exit code is checked below
 		if code := cmd.ProcessState.ExitCode(); code != 2 || strings.Count(errs.String(), want) != 1 || out.Len() > 0 {
-			t.Errorf("%q ends with %d, and says %q; want 2, and %q once", args, code, &errs, want)
+			t.Errorf("%q: exit code %d, stderr %q; want exit code 2 and %q exactly once", args, code, &errs, want)
 		}
 	}
 }
 
-func TestGrowth(t *testing.T) {
+func TestGrowth_ComparesCostPerItem(t *testing.T) {
 	few := result{Amount: 100, Time: time.Second}
 	tests := map[string]struct {
 		many result
 		want float64
 	}{
-		"ten times as many take ten times as long":    {result{Amount: 1000, Time: 10 * time.Second}, 1},
-		"they take a hundred times as long":           {result{Amount: 1000, Time: 100 * time.Second}, 10},
-		"so short that other work matters more":       {result{Amount: 1000, Time: time.Millisecond}, 0},
-		"memory is compared as well, with other rows": {result{Amount: 1000, Bytes: 1}, 0},
+		"linear cost":    {result{Amount: 1000, Time: 10 * time.Second}, 1},
+		"quadratic cost": {result{Amount: 1000, Time: 100 * time.Second}, 10},
+		"a time below the noise threshold is no growth": {result{Amount: 1000, Time: time.Millisecond}, 0},
+		"a result in bytes is compared too":             {result{Amount: 1000, Bytes: 1}, 0},
 	}
 	for name, tc := range tests {
 		if got := tc.many.growth(few); got > tc.want+0.01 || got < tc.want-0.01 {
@@ -99,10 +100,10 @@ func TestGrowth(t *testing.T) {
 	}
 }
 
-func TestTable(t *testing.T) {
+func TestResult_FormatsTableCells(t *testing.T) {
 	r := result{Amount: 1000, Time: 2 * time.Second, Note: "2 loads", Fault: "a lease was lost"}
-	text := strings.Join([]string{r.cost(), r.costOfOne(), r.times(result{Amount: 100, Time: 10 * time.Millisecond}), r.note(0), r.note(1)}, "|")
+	text := strings.Join([]string{r.cost(), r.costPerItem(), r.times(result{Amount: 100, Time: 10 * time.Millisecond}), r.note(0), r.note(1)}, "|")
 	if want := "2.00 s|2000.0 µs|20.0| (2 loads; FAULT: a lease was lost)| (old: 2 loads; FAULT: a lease was lost)"; text != want {
-		t.Errorf("%s, want %s", text, want)
+		t.Errorf("table cells = %s, want %s", text, want)
 	}
 }

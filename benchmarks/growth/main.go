@@ -26,10 +26,10 @@ import (
 func main() {
 	only := flag.String("row", "", "measure only rows whose name has this text")
 	old := flag.String("old", "", "a checkout of another version, which is measured beside this one")
-	amount := flag.Int("measure", 0, "measure the row -row once with this amount, and print the result as JSON")
+	size := flag.Int("measure", 0, "measure the row -row once with this amount, and print the result as JSON")
 	flag.Parse()
 	log.SetFlags(0)
-	chosen, err := rowsWith(*only, *amount > 0)
+	chosen, err := findWorkloads(*only, *size > 0)
 	if flag.NArg() > 0 {
 		err = fmt.Errorf("unexpected argument %q", flag.Arg(0))
 	}
@@ -38,17 +38,18 @@ func main() {
 		os.Exit(2)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err = run(ctx, chosen, *amount, *old)
+	err = run(ctx, chosen, *size, *old)
 	stop()
 	if err != nil {
 		log.Fatal("growth: ", err)
 	}
 }
 
-// run measures the first row if there is an amount. Otherwise it prints the table, with the checkout old if there is one.
-func run(ctx context.Context, chosen []row, amount int, old string) error {
-	if amount > 0 {
-		return json.NewEncoder(os.Stdout).Encode(chosen[0].measure(ctx, amount, false))
+// run measures the first workload once if size is set. Otherwise it prints the table, and compares with the checkout old
+// if that is set.
+func run(ctx context.Context, chosen []workload, size int, old string) error {
+	if size > 0 {
+		return json.NewEncoder(os.Stdout).Encode(chosen[0].measure(ctx, size, false))
 	}
 	this, err := os.Executable()
 	if err != nil {
@@ -69,8 +70,8 @@ func run(ctx context.Context, chosen []row, amount int, old string) error {
 	return compare(ctx, chosen, os.Stdout, this, other)
 }
 
-// buildIn builds this program with the packages of another checkout, in which it changes nothing. So this program must not
-// use what older checkouts lack, such as Sum, Sleep and Closers of package measure.
+// buildIn builds this program against the packages of another checkout, without modifying that checkout. This program
+// therefore must not use APIs that older checkouts lack, such as Sum, Sleep and Closers of package measure.
 func buildIn(ctx context.Context, checkout, folder string) (program string, err error) {
 	sources, err := filepath.Glob("benchmarks/growth/*.go")
 	if err != nil || len(sources) == 0 {
@@ -80,6 +81,11 @@ func buildIn(ctx context.Context, checkout, folder string) (program string, err 
 	here, err1 := os.Getwd()
 	checkout, err2 := filepath.Abs(checkout)
 	replace := make(map[string]string)
+	// Hide the other checkout's version of this program, whose files may have other names. ReadDir fails if it has none.
+	theirs, _ := os.ReadDir(filepath.Join(checkout, "benchmarks", "growth"))
+	for _, file := range theirs {
+		replace[filepath.Join(checkout, "benchmarks", "growth", file.Name())] = ""
+	}
 	for _, source := range sources {
 		replace[filepath.Join(checkout, source)] = filepath.Join(here, source)
 	}

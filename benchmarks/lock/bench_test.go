@@ -18,7 +18,7 @@ func BenchmarkInMemory(b *testing.B) { benchmark(b, InMemory()) }
 // BenchmarkServers measures the same on Redis servers. The time includes the library, the servers and the loopback
 // interface, which share the machine's cores.
 func BenchmarkServers(b *testing.B) {
-	quorumtest.RedisServer(b) // or skip
+	quorumtest.RedisServer(b) // skips the benchmark if Redis is not installed
 	benchmark(b, Redlock("redlock", "with its defaults"))
 }
 
@@ -28,14 +28,14 @@ func benchmark(b *testing.B, subject Subject) {
 	for _, nodes := range []int{1, 3, 5, 7} {
 		for _, callers := range []int{1, 64} {
 			b.Run(fmt.Sprintf("nodes=%d/callers=%d", nodes, callers), func(b *testing.B) {
-				_, err := with(b.Context(), nodes, 10*time.Second, []Subject{subject}, func(entrants []entrant) (any, error) {
+				_, err := with(b.Context(), nodes, 10*time.Second, []Subject{subject}, func(opened []openSubject) (any, error) {
 					b.ReportAllocs()
 					b.ResetTimer()
 					defer b.StopTimer()
 					var done atomic.Int64
 					return nil, measure.InParallel(callers, callers, func(caller int) (err error) {
 						for err == nil && done.Add(1) <= int64(b.N) {
-							err = once(b.Context(), entrants[0].client, "benchmark:"+strconv.Itoa(caller))
+							err = acquireAndRelease(b.Context(), opened[0].client, "benchmark:"+strconv.Itoa(caller))
 						}
 						return err
 					})

@@ -14,13 +14,13 @@ import (
 // does not is irrelevant.
 func (s *Suite) Check(ctx context.Context, nodes []int) error {
 	for _, n := range nodes {
-		names, err := with(ctx, n, s.TTL, s.fitting(n), func(entrants []entrant) ([]string, error) {
-			return measure.Each([]int{n}, "on %d nodes", entrants, func(_ int, e entrant) (string, error) {
+		names, err := with(ctx, n, s.TTL, s.fitting(n), func(opened []openSubject) ([]string, error) {
+			return measure.Each([]int{n}, "on %d nodes", opened, func(_ int, e openSubject) (string, error) {
 				second, err := e.Open(ctx, e.site)
 				if err != nil {
 					return "", err
 				}
-				return e.Name(), errors.Join(excludes(ctx, e.client, second), second.Close())
+				return e.Name(), errors.Join(checkExclusion(ctx, e.client, second), second.Close())
 			})
 		})
 		if err != nil {
@@ -34,19 +34,19 @@ func (s *Suite) Check(ctx context.Context, nodes []int) error {
 }
 
 const (
-	refusedFor = 100 * time.Millisecond // how long a held lock must be refused to another client
-	givenIn    = 10 * time.Second       // how long acquiring a free lock may take
+	refusedFor     = 100 * time.Millisecond // how long a held lock must be refused to another client
+	acquireTimeout = 10 * time.Second       // how long acquiring a free lock may take
 )
 
-// excludes verifies that the second client cannot acquire the lock while the first one holds it, and can do so
+// checkExclusion verifies that the second client cannot acquire the lock while the first one holds it, and can do so
 // afterwards.
-func excludes(ctx context.Context, first, second Client) error {
+func checkExclusion(ctx context.Context, first, second Client) error {
 	const name = "benchmark:check"
-	hold, err := within(ctx, givenIn, first, name)
+	hold, err := acquireWithin(ctx, acquireTimeout, first, name)
 	if err != nil {
 		return fmt.Errorf("cannot acquire a free lock: %w", err)
 	}
-	if _, err := within(ctx, refusedFor, second, name); err == nil {
+	if _, err := acquireWithin(ctx, refusedFor, second, name); err == nil {
 		return errors.New("two clients hold the same lock")
 	}
 	if err := hold.Extend(ctx); err != nil {
@@ -55,14 +55,14 @@ func excludes(ctx context.Context, first, second Client) error {
 	if err := hold.Release(ctx); err != nil {
 		return fmt.Errorf("cannot release a held lock: %w", err)
 	}
-	hold, err = within(ctx, givenIn, second, name)
+	hold, err = acquireWithin(ctx, acquireTimeout, second, name)
 	if err != nil {
 		return fmt.Errorf("cannot acquire a released lock: %w", err)
 	}
 	return hold.Release(ctx)
 }
 
-func within(ctx context.Context, limit time.Duration, client Client, name string) (Hold, error) {
+func acquireWithin(ctx context.Context, limit time.Duration, client Client, name string) (Hold, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	return client.Acquire(ctx, name)

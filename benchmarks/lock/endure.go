@@ -36,8 +36,8 @@ func (s *Suite) Endure(ctx context.Context, plan EndurePlan) ([]EndureRun, error
 	if len(subjects) == 0 {
 		return nil, nil
 	}
-	return with(ctx, plan.Nodes, s.TTL, subjects[:1], func(entrants []entrant) ([]EndureRun, error) {
-		e := entrants[0]
+	return with(ctx, plan.Nodes, s.TTL, subjects[:1], func(opened []openSubject) ([]EndureRun, error) {
+		e := opened[0]
 		r := EndureRun{Subject: e.Name(), Nodes: plan.Nodes, Callers: plan.Callers, Operations: plan.Operations}
 		// Connections and their buffers are created on demand and remain, so the warm-up creates them before the first
 		// measurement.
@@ -67,11 +67,11 @@ func (s *Suite) Endure(ctx context.Context, plan EndurePlan) ([]EndureRun, error
 // operate runs n operations, each with a new lock name.
 func operate(ctx context.Context, client Client, callers, n int) error {
 	return measure.InParallel(callers, n, func(i int) error {
-		return once(ctx, client, "benchmark:endure:"+strconv.Itoa(i))
+		return acquireAndRelease(ctx, client, "benchmark:endure:"+strconv.Itoa(i))
 	})
 }
 
-func once(ctx context.Context, client Client, name string) error {
+func acquireAndRelease(ctx context.Context, client Client, name string) error {
 	hold, err := client.Acquire(ctx, name)
 	if err != nil {
 		return err

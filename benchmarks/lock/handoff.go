@@ -11,8 +11,8 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// A HandOffPlan configures the measurement of rivals that compete for one lock, and hold it for Hold each time. Figures
-// are quoted for the first of Rivals.
+// A HandOffPlan configures the measurement of lock contention: callers compete for one lock, and hold it for Hold each
+// time. Each element of Rivals is one configuration of callers. The headline figures use the first.
 type HandOffPlan struct {
 	Nodes  int           `json:"nodes"`
 	Hold   time.Duration `json:"hold_ns"`
@@ -20,8 +20,10 @@ type HandOffPlan struct {
 	Rivals []Rivals      `json:"rivals"`
 }
 
-// Rivals are a number of Processes with a number of Callers each (0 means 1). Each caller requests the lock again after
-// a pause of Think. Without a pause, a caller often acquires the lock several times in a row, if the lock allows it.
+// Rivals describes the competing callers: a number of Processes with a number of Callers each (0 means 1). Each caller
+// requests the lock again after a pause of Think.
+//
+// Without a pause, a caller often acquires the lock several times in a row, if the lock allows it.
 // With a pause, every hold is a hand-over if the lock is fast enough, so that the comparison is fair.
 type Rivals struct {
 	Processes int           `json:"processes"`
@@ -32,7 +34,7 @@ type Rivals struct {
 // All returns the number of callers.
 func (r Rivals) All() int { return r.Processes * max(r.Callers, 1) }
 
-// A HandOffRun contains the measurements of one subject with one group of rivals, which compete for the same lock.
+// A HandOffRun contains the measurements of one subject with one configuration of callers that compete for the same lock.
 type HandOffRun struct {
 	Subject   string               `json:"subject"`
 	Nodes     int                  `json:"nodes"`
@@ -95,9 +97,9 @@ func (r HandOffRun) Median(of func(HandOffRound) float64) float64 {
 // gaps.
 func (r HandOffRun) Share() float64 { return r.Median(HandOffRound.PerSecond) * r.Hold / 1000 }
 
-// By reports whether the run used these rivals.
-func (r HandOffRun) By(rivals Rivals) bool {
-	return r.Processes == rivals.Processes && r.Callers == max(rivals.Callers, 1) && r.Think == measure.Milliseconds(rivals.Think)
+// By reports whether the run used this configuration of callers.
+func (r HandOffRun) By(competitors Rivals) bool {
+	return r.Processes == competitors.Processes && r.Callers == max(competitors.Callers, 1) && r.Think == measure.Milliseconds(competitors.Think)
 }
 
 // HandOff measures every subject with callers in separate processes: the program starts itself, see [Work]. It
@@ -106,28 +108,28 @@ func (s *Suite) HandOff(ctx context.Context, plan HandOffPlan) ([]HandOffRun, er
 	if runtime.GOOS != "linux" {
 		return nil, nil
 	}
-	round := func(rivals Rivals, subject Subject) (contest, error) {
-		return s.handOffRound(ctx, plan, subject, rivals)
+	round := func(competitors Rivals, subject Subject) (roundSamples, error) {
+		return s.handOffRound(ctx, plan, subject, competitors)
 	}
-	return measure.Compare(plan.Rivals, "handed over among %v", s.contenders(plan.Nodes), s.Rounds, round, func(rivals Rivals, subject Subject, contests []contest) HandOffRun {
+	return measure.Compare(plan.Rivals, "handed over among %v", s.contenders(plan.Nodes), s.Rounds, round, func(competitors Rivals, subject Subject, rounds []roundSamples) HandOffRun {
 		r := HandOffRun{
-			Subject: subject.Name(), Nodes: nodesOf(subject, plan.Nodes), Processes: rivals.Processes, Callers: max(rivals.Callers, 1),
-			Hold: measure.Milliseconds(plan.Hold), Think: measure.Milliseconds(rivals.Think),
+			Subject: subject.Name(), Nodes: nodesOf(subject, plan.Nodes), Processes: competitors.Processes, Callers: max(competitors.Callers, 1),
+			Hold: measure.Milliseconds(plan.Hold), Think: measure.Milliseconds(competitors.Think),
 		}
 		var gaps, waits []time.Duration
-		for _, c := range contests {
+		for _, c := range rounds {
 			r.Rounds, gaps, waits = append(r.Rounds, c.HandOffRound), append(gaps, c.gaps...), append(waits, c.waits...)
 		}
 		r.Gap, r.Wait = measure.NewHistogram(gaps...).Distribution(), measure.NewHistogram(waits...).Distribution()
 		s.Tell("%s, one lock, %d processes with %d %s, pause %v: %.0f handovers/s between processes (%.2f of the maximum), %.0f within; median gap %.2f ms",
-			r.Subject, r.Processes, r.Callers, measure.Plural("caller", r.Callers), rivals.Think,
+			r.Subject, r.Processes, r.Callers, measure.Plural("caller", r.Callers), competitors.Think,
 			r.Median(HandOffRound.PerSecond), r.Share(), r.Median(HandOffRound.LocalPerSecond), float64(r.Gap.P50)/1000)
 		return r
 	})
 }
 
-// A contest is a round with its gaps between processes and the waits of all callers.
-type contest struct {
+// A roundSamples is a round's summary with its raw samples: the gaps between processes and the waits of all callers.
+type roundSamples struct {
 	HandOffRound
 	gaps, waits []time.Duration
 }
@@ -148,14 +150,14 @@ func nodesOf(s Subject, nodes int) int {
 }
 
 // handOffRound runs one round.
-func (s *Suite) handOffRound(ctx context.Context, plan HandOffPlan, subject Subject, rivals Rivals) (c contest, err error) {
+func (s *Suite) handOffRound(ctx context.Context, plan HandOffPlan, subject Subject, competitors Rivals) (c roundSamples, err error) {
 	servers, err := measure.Serve(ctx, subject, nodesOf(subject, plan.Nodes))
 	if err != nil {
 		return c, err
 	}
 	defer func() { err = errors.Join(err, servers.Close()) }()
-	job := workerJob{Site: measure.Site{Addrs: servers.Addrs(), TTL: s.TTL}, Plan: plan, Rivals: rivals}
-	workers, err := measure.StartWorkers(ctx, rivals.Processes, subject.Name(), job)
+	job := workerJob{Site: measure.Site{Addrs: servers.Addrs(), TTL: s.TTL}, Plan: plan, Rivals: competitors}
+	workers, err := measure.StartWorkers(ctx, competitors.Processes, subject.Name(), job)
 	if err != nil {
 		return c, err
 	}
@@ -168,7 +170,7 @@ func (s *Suite) handOffRound(ctx context.Context, plan HandOffPlan, subject Subj
 		reports, err = measure.Reports[workerReport](workers)
 		return err
 	})
-	c.HandOffRound, c.gaps = judge(reports, plan)
+	c.HandOffRound, c.gaps = summarizeHandOffs(reports, plan)
 	for _, caller := range slices.Concat(reports...) {
 		c.waits = append(c.waits, caller.Waits...)
 	}
@@ -199,8 +201,8 @@ func gather(reports []workerReport, round *HandOffRound) []hold {
 	return holds
 }
 
-// judge combines the reports of the workers, and returns the gaps between processes.
-func judge(reports []workerReport, plan HandOffPlan) (HandOffRound, []time.Duration) {
+// summarizeHandOffs combines the reports of the workers, and returns the gaps between processes.
+func summarizeHandOffs(reports []workerReport, plan HandOffPlan) (HandOffRound, []time.Duration) {
 	round := HandOffRound{Seconds: plan.For.Seconds()}
 	holds := gather(reports, &round)
 	held := measure.Mapped(holds, func(h hold) time.Duration { return h.to.Sub(h.from) })

@@ -28,33 +28,33 @@ func HandOffPage(subjects []measure.Entry, rounds int, plan HandOffPlan, runs []
 			"The worst wait includes those that were cut off by the end of the round. An overlap would mean that two callers held the lock at once.",
 		Table: handOffTable(runs),
 	}
-	for i, rivals := range plan.Rivals {
-		again := fmt.Sprintf("want it again after %v", rivals.Think)
-		if rivals.Think == 0 {
+	for i, competitors := range plan.Rivals {
+		again := fmt.Sprintf("want it again after %v", competitors.Think)
+		if competitors.Think == 0 {
 			again = "want it again at once"
 		}
 		lines := func(points func(HandOffRun) []plot.Point) []plot.Series {
-			return page.Lines(subjects, runs, func(r HandOffRun) (string, bool) { return r.Subject, r.By(rivals) }, points)
+			return page.Lines(subjects, runs, func(r HandOffRun) (string, bool) { return r.Subject, r.By(competitors) }, points)
 		}
 		part.Charts = append(part.Charts, plot.Chart{
-			ID: fmt.Sprintf("hand-off-gap-%d", i+1), Title: "Hand-off gap between processes: " + rivals.String(),
+			ID: fmt.Sprintf("hand-off-gap-%d", i+1), Title: "Hand-off gap between processes: " + competitors.String(),
 			Note: fmt.Sprintf("They want one lock, hold it for %v and %s. The gap is the time from just before a release to just after the next process's acquisition.", plan.Hold, again),
 			X:    plot.Axis{Label: "time in which nobody held the lock", Scale: plot.Log, Format: plot.Micros},
 			Y:    plot.Axis{Label: "share of hand-overs", Scale: plot.Nines, Format: plot.Percent}, NoMarks: true,
 			Series: lines(func(run HandOffRun) []plot.Point { return page.Curve(run.Gap) }),
 		}, plot.Chart{
-			ID: fmt.Sprintf("hand-off-shares-%d", i+1), Title: "Share of each caller, from the luckiest to the unluckiest: " + rivals.String(),
-			Note: fmt.Sprintf("Medians of %d rounds of %v. All would have %s if turns were even.", rounds, plan.For, plot.Percent(1/float64(rivals.All()))),
-			X:    plot.Axis{Label: "caller, by rank", Ticks: page.Ticks(ranks(rivals.All()))},
-			Y:    plot.Axis{Label: "share of all holds", Format: plot.Percent}, NoMarks: rivals.All() > manyRanks,
+			ID: fmt.Sprintf("hand-off-shares-%d", i+1), Title: "Share of each caller, from the luckiest to the unluckiest: " + competitors.String(),
+			Note: fmt.Sprintf("Medians of %d rounds of %v. All would have %s if turns were even.", rounds, plan.For, plot.Percent(1/float64(competitors.All()))),
+			X:    plot.Axis{Label: "caller, by rank", Ticks: page.Ticks(ranks(competitors.All()))},
+			Y:    plot.Axis{Label: "share of all holds", Format: plot.Percent}, NoMarks: competitors.All() > manyRanks,
 			Series: lines(shares),
 		})
 	}
 	return page.Section{ID: "hand-off", Title: "Hand-off", Parts: []page.Part{part}}
 }
 
-// rivals describes who competed.
-func (r HandOffRun) rivals() string {
+// competitors formats the run's configuration as "processes × callers, pause".
+func (r HandOffRun) competitors() string {
 	return fmt.Sprintf("%d × %d, %v", r.Processes, r.Callers, time.Duration(math.Round(r.Think*float64(time.Millisecond))))
 }
 
@@ -62,10 +62,10 @@ func handOffTable(runs []HandOffRun) page.Table {
 	const columns = "<rivals | <lock | nodes | hand-overs/s | of 1/hold | × redsync | local/s | gap p50 | gap p99 | Jain index | " +
 		"worst wait | in rotations | scripts each | PUBLISH each | overlaps | failures"
 	return page.TableOf(columns, runs, func(run HandOffRun) []any {
-		redsync := measure.First(measure.Where(runs, func(r HandOffRun) bool { return r.Subject == "redsync" && r.rivals() == run.rivals() }))
+		redsync := measure.First(measure.Where(runs, func(r HandOffRun) bool { return r.Subject == "redsync" && r.competitors() == run.competitors() }))
 		rate := run.Median(HandOffRound.PerSecond)
 		return []any{
-			run.rivals(), run.Subject, run.Nodes, rate, fmt.Sprintf("%.2f", run.Share()), page.Times(rate, redsync.Median(HandOffRound.PerSecond)),
+			run.competitors(), run.Subject, run.Nodes, rate, fmt.Sprintf("%.2f", run.Share()), page.Times(rate, redsync.Median(HandOffRound.PerSecond)),
 			run.Median(HandOffRound.LocalPerSecond), run.Gap.P50, run.Gap.P99,
 			fmt.Sprintf("%.2f", run.Median(func(r HandOffRound) float64 { return r.Jain })),
 			measure.Median(run.Rounds, func(r HandOffRound) measure.Micros { return r.WorstWait }), page.Times(run.Median(HandOffRound.WaitShares), 1),
@@ -75,7 +75,7 @@ func handOffTable(runs []HandOffRun) page.Table {
 	})
 }
 
-// known returns a figure, or that there is none if it is 0.
+// known returns v, or the placeholder for a missing figure if v is 0.
 func known(v float64) any {
 	if v == 0 {
 		return page.None

@@ -43,11 +43,11 @@ func (s *Suite) Held(ctx context.Context, plan HeldPlan) ([]HeldRun, error) {
 	for _, subject := range slices.DeleteFunc(s.fitting(plan.Nodes), func(one Subject) bool { return measure.Is[LoadOnly](one) }) {
 		for i, count := range plan.Counts {
 			run := HeldRun{Subject: subject.Name(), Nodes: plan.Nodes, Leases: count, TTLSeconds: plan.TTL.Seconds(), Seconds: plan.For[i].Seconds()}
-			renews, err := with(ctx, plan.Nodes, plan.TTL, []Subject{subject}, func(entrants []entrant) (bool, error) {
-				if renews, err := probeRenewal(ctx, entrants[0].client); !renews || err != nil {
+			renews, err := with(ctx, plan.Nodes, plan.TTL, []Subject{subject}, func(opened []openSubject) (bool, error) {
+				if renews, err := probeRenewal(ctx, opened[0].client); !renews || err != nil {
 					return false, err
 				}
-				return true, run.measure(ctx, entrants[0], plan.For[i])
+				return true, run.measure(ctx, opened[0], plan.For[i])
 			})
 			if err != nil {
 				return runs, fmt.Errorf("%s holding %d: %w", subject.Name(), count, err)
@@ -62,19 +62,19 @@ func (s *Suite) Held(ctx context.Context, plan HeldPlan) ([]HeldRun, error) {
 	return runs, nil
 }
 
-// takers is the number of goroutines that acquire and release the locks.
-const takers = 64
+// heldCallers is the number of goroutines that acquire and release the locks.
+const heldCallers = 64
 
 // measure holds the locks for d.
-func (r *HeldRun) measure(ctx context.Context, e entrant, d time.Duration) error {
+func (r *HeldRun) measure(ctx context.Context, e openSubject, d time.Duration) error {
 	// A warm-up opens the connections, so that they are not counted as a cost of the locks.
-	callers := min(takers, r.Leases)
+	callers := min(heldCallers, r.Leases)
 	if err := operate(ctx, e.client, callers, 20*callers); err != nil {
 		return err
 	}
 	holds := make([]Renewed, r.Leases)
 	heap, goroutines := settledHeap(), runtime.NumGoroutine()
-	err := measure.InParallel(takers, len(holds), func(i int) error {
+	err := measure.InParallel(heldCallers, len(holds), func(i int) error {
 		hold, err := e.client.Acquire(ctx, "benchmark:held:"+strconv.Itoa(i))
 		if err == nil {
 			holds[i] = hold.(Renewed)
@@ -95,7 +95,7 @@ func (r *HeldRun) measure(ctx context.Context, e entrant, d time.Duration) error
 		r.KeysOnMedian = quantile.Of(keys, 0.5)
 	}
 	var lost, notReleased atomic.Int64
-	_ = measure.InParallel(takers, len(holds), func(i int) error {
+	_ = measure.InParallel(heldCallers, len(holds), func(i int) error {
 		if !holds[i].Valid() {
 			lost.Add(1)
 		} else if holds[i].Release(ctx) != nil {

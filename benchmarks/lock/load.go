@@ -66,8 +66,8 @@ func (c LoadCell) Failures() int64 {
 	return measure.Sum(c.Rounds, func(r LoadRound) int64 { return r.Failures })
 }
 
-// times returns how many times the throughput of other c has. It is the median over all rounds: a noisy machine slows
-// both within a round.
+// times returns the throughput of c relative to other. It is the median of the ratios of each round, because other load
+// on the machine slows both subjects within a round.
 func (c LoadCell) times(other LoadCell) float64 {
 	ratios := make([]float64, len(c.Rounds))
 	for i, round := range c.Rounds {
@@ -79,8 +79,8 @@ func (c LoadCell) times(other LoadCell) float64 {
 // Load measures every subject under every load of the plan.
 func (s *Suite) Load(ctx context.Context, plan LoadPlan) ([]LoadCell, error) {
 	return measure.All(plan.Nodes, func(nodes int) ([]LoadCell, error) {
-		return with(ctx, nodes, s.TTL, s.fitting(nodes), func(entrants []entrant) ([]LoadCell, error) {
-			return s.underLoads(ctx, plan, nodes, entrants)
+		return with(ctx, nodes, s.TTL, s.fitting(nodes), func(opened []openSubject) ([]LoadCell, error) {
+			return s.underLoads(ctx, plan, nodes, opened)
 		})
 	})
 }
@@ -88,34 +88,34 @@ func (s *Suite) Load(ctx context.Context, plan LoadPlan) ([]LoadCell, error) {
 // Own measures the cost of the library itself, without a network and Redis.
 func (s *Suite) Own(ctx context.Context, plan LoadPlan) ([]LoadCell, error) {
 	return measure.All(plan.Nodes, func(nodes int) ([]LoadCell, error) {
-		return with(ctx, nodes, s.TTL, []Subject{InMemory()}, func(entrants []entrant) ([]LoadCell, error) {
+		return with(ctx, nodes, s.TTL, []Subject{InMemory()}, func(opened []openSubject) ([]LoadCell, error) {
 			// The check uses a single client, because each client has its own nodes.
-			if err := excludes(ctx, entrants[0].client, entrants[0].client); err != nil {
+			if err := checkExclusion(ctx, opened[0].client, opened[0].client); err != nil {
 				return nil, err
 			}
-			return s.underLoads(ctx, plan, nodes, entrants)
+			return s.underLoads(ctx, plan, nodes, opened)
 		})
 	})
 }
 
-// underLoads measures the entrants with each number of callers, after a warm-up.
-func (s *Suite) underLoads(ctx context.Context, plan LoadPlan, nodes int, entrants []entrant) ([]LoadCell, error) {
+// underLoads measures the subjects with each number of callers, after a warm-up.
+func (s *Suite) underLoads(ctx context.Context, plan LoadPlan, nodes int, opened []openSubject) ([]LoadCell, error) {
 	stuck := cmp.Or(plan.Stuck, stuckAfter)
 	return measure.All(plan.Callers, func(callers int) (cells []LoadCell, err error) {
-		times := make([]operationTimes, len(entrants))
-		for i, e := range entrants {
+		times := make([]operationTimes, len(opened))
+		for i, e := range opened {
 			if _, err := e.round(ctx, callers, plan.WarmUp, stuck, newOperationTimes()); err != nil {
 				return nil, err
 			}
 			times[i] = newOperationTimes()
 		}
-		rounds, err := measure.Rounds(cmp.Or(plan.Rounds, s.Rounds), entrants, "load", func(i int, e entrant) (LoadRound, error) {
+		rounds, err := measure.Rounds(cmp.Or(plan.Rounds, s.Rounds), opened, "load", func(i int, e openSubject) (LoadRound, error) {
 			return e.round(ctx, callers, plan.For, stuck, times[i])
 		})
 		for i := range rounds {
 			all := times[i].merged()
 			c := LoadCell{
-				Subject: entrants[i].Name(), Callers: callers, Nodes: nodes, Rounds: rounds[i],
+				Subject: opened[i].Name(), Callers: callers, Nodes: nodes, Rounds: rounds[i],
 				Acquire: all.acquire.Summary(), Release: all.release.Summary(), Both: all.both.Distribution(),
 			}
 			compared := ""
@@ -133,8 +133,8 @@ func (s *Suite) underLoads(ctx context.Context, plan LoadPlan, nodes int, entran
 // stuckAfter is how much longer than planned operations may take before they are cancelled.
 const stuckAfter = time.Minute
 
-// round makes callers acquire and release for d, each a lock of its own.
-func (e entrant) round(ctx context.Context, callers int, d, stuck time.Duration, times operationTimes) (LoadRound, error) {
+// round makes each caller repeatedly acquire and release its own lock for d.
+func (e openSubject) round(ctx context.Context, callers int, d, stuck time.Duration, times operationTimes) (LoadRound, error) {
 	names := make([]string, callers)
 	for i := range names {
 		names[i] = fmt.Sprintf("benchmark:%s:%d", e.Name(), i)
@@ -168,8 +168,8 @@ func (e entrant) round(ctx context.Context, callers int, d, stuck time.Duration,
 	return r, ctx.Err()
 }
 
-// operationTimes are those of all callers, some of which share a stripe. One for each of hundreds of callers would need many
-// megabytes, and change how often garbage is collected; a single one would make them wait for each other.
+// operationTimes holds the latencies of all callers, in a few stripes that callers share. A stripe for each of hundreds of
+// callers would need many megabytes, and change how often garbage is collected. A single stripe would be contended.
 type operationTimes []*stripe
 
 type stripe struct {

@@ -52,7 +52,7 @@ func (p LoadPage) Throughput() page.Section {
 			Series: page.Lines(p.Subjects, p.Cells, func(c LoadCell) (string, bool) { return c.Subject, c.Callers == callers },
 				func(c LoadCell) []plot.Point { return page.Median(float64(c.Nodes), c.Rounds, LoadRound.PerSecond) }),
 		}},
-		Table: p.glance(),
+		Table: p.overview(),
 	}}}
 }
 
@@ -89,8 +89,8 @@ func (c LoadCell) figures() []any {
 	}
 }
 
-// glance compares all subjects on the quoted number of nodes.
-func (p LoadPage) glance() page.Table {
+// overview compares all subjects on the quoted number of nodes.
+func (p LoadPage) overview() page.Table {
 	quoted := measure.Where(p.Cells, func(c LoadCell) bool { return c.Nodes == p.nodes() })
 	return page.TableOf("callers | <lock | × redsync | "+loadColumns, quoted, func(c LoadCell) []any {
 		redsync := measure.First(measure.Where(quoted, func(other LoadCell) bool { return other.Subject == "redsync" && other.Callers == c.Callers }))
@@ -140,13 +140,13 @@ func (p LoadPage) Own() page.Section {
 	}}}
 }
 
-// SickPage shows the results of [Suite.Sick].
+// SickPage shows the latencies during node faults that [Suite.Sick] measured.
 func SickPage(subjects []measure.Entry, plan SickPlan, runs []SickRun) page.Section {
 	part := page.Part{
 		Text: "Callers start a cycle of acquire, extend and release at a constant rate, while one node is stopped (SIGSTOP), killed, or slow. " +
 			"The lines show the 99th percentile of the operations that started in each tenth of a second, for all rounds together. " +
 			"A line is interrupted while no operation could start. No operation can take longer than the fault lasts.",
-		Small: true, Table: sickTable(runs),
+		Small: true, Table: nodeFaultTable(runs),
 	}
 	begin, end := plan.Healthy.Seconds(), (plan.Healthy + plan.Sick).Seconds()
 	for _, fault := range Faults {
@@ -190,16 +190,16 @@ func p99(rounds []measure.Distribution) measure.Micros {
 	return measure.Median(rounds, func(d measure.Distribution) measure.Micros { return d.P99 })
 }
 
-func sickTable(runs []SickRun) page.Table {
+func nodeFaultTable(runs []SickRun) page.Table {
 	var rows [][]any
 	for _, run := range runs {
 		for _, operation := range Operations {
 			healthy := measure.Mapped(run.Rounds, func(r SickRound) measure.Distribution { return r.Healthy[operation] })
-			sick := measure.Mapped(run.Rounds, func(r SickRound) measure.Distribution { return r.Sick[operation] })
+			faulty := measure.Mapped(run.Rounds, func(r SickRound) measure.Distribution { return r.Sick[operation] })
 			rows = append(rows, []any{
-				describe(run.Fault), run.Subject, operation, p99(healthy), p99(sick), page.Times(run.Ratio(operation), 1),
-				slices.Max(measure.Mapped(sick, func(d measure.Distribution) measure.Micros { return d.Max })),
-				measure.Sum(sick, func(d measure.Distribution) int64 { return d.Count }),
+				describe(run.Fault), run.Subject, operation, p99(healthy), p99(faulty), page.Times(run.Ratio(operation), 1),
+				slices.Max(measure.Mapped(faulty, func(d measure.Distribution) measure.Micros { return d.Max })),
+				measure.Sum(faulty, func(d measure.Distribution) int64 { return d.Count }),
 				measure.Sum(run.Rounds, func(r SickRound) int { return r.Failures }),
 			})
 		}

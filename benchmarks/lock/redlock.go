@@ -37,7 +37,7 @@ func (s ours) options(site measure.Site) []redlock.Option {
 	return append([]redlock.Option{redlock.WithTTL(site.TTL)}, s.opts...)
 }
 
-// inMemory is ours without servers. Each client has its own nodes.
+// inMemory is this project's lock without servers. Each client has its own nodes.
 type inMemory struct{ ours }
 
 func (inMemory) Host(_ context.Context, nodes int) (measure.Servers, error) {
@@ -67,7 +67,7 @@ func (l locker) Acquire(ctx context.Context, name string) (Hold, error) {
 	return lease, nil
 }
 
-// noServers are that many nodes in memory.
+// noServers stands in for the servers of that many in-memory nodes.
 type noServers int
 
 func (n noServers) Addrs() []string { return make([]string, n) }

@@ -22,25 +22,25 @@ func (s *Suite) fitting(nodes int) []Subject {
 	return measure.Where(s.Subjects, func(subject Subject) bool { return subject.Fits(nodes) })
 }
 
-// An entrant is a subject with its servers and a client.
-type entrant struct {
+// An openSubject is a subject with its running servers and an open client.
+type openSubject struct {
 	Subject
 	servers measure.Servers
 	site    measure.Site
 	client  Client
 }
 
-// with starts the servers for some subjects, which share those that are Redis, opens a client for each, and closes all of it
-// after do.
-func with[R any](ctx context.Context, nodes int, ttl time.Duration, subjects []Subject, do func([]entrant) (R, error)) (none R, err error) {
+// with starts the servers and opens a client for each subject, calls do, and closes everything. Subjects that run on Redis
+// share one set of servers.
+func with[R any](ctx context.Context, nodes int, ttl time.Duration, subjects []Subject, do func([]openSubject) (R, error)) (none R, err error) {
 	var (
-		entrants []entrant
-		shared   measure.Servers
-		started  measure.Closers
+		opened  []openSubject
+		shared  measure.Servers
+		started measure.Closers
 	)
 	defer func() { err = errors.Join(err, started.Close()) }()
 	for _, subject := range subjects {
-		e := entrant{Subject: subject, servers: shared}
+		e := openSubject{Subject: subject, servers: shared}
 		hosts := measure.Is[Hoster](subject)
 		if hosts || shared == nil {
 			if e.servers, err = measure.Serve(ctx, subject, nodes); err != nil {
@@ -56,13 +56,13 @@ func with[R any](ctx context.Context, nodes int, ttl time.Duration, subjects []S
 			return none, fmt.Errorf("opening %s: %w", subject.Name(), err)
 		}
 		started.Add(e.client.Close)
-		entrants = append(entrants, e)
+		opened = append(opened, e)
 	}
-	return do(entrants)
+	return do(opened)
 }
 
 // keys returns the number of keys on each server, or nothing if these are not Redis.
-func (e entrant) keys(ctx context.Context) ([]int64, error) {
+func (e openSubject) keys(ctx context.Context) ([]int64, error) {
 	fleet, _ := e.servers.(*measure.Fleet)
 	return fleet.Keys(ctx)
 }

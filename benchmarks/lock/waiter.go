@@ -37,7 +37,7 @@ func (s withWaiter) Open(ctx context.Context, site measure.Site) (Client, error)
 		return nil, err
 	}
 	name := "benchmark:contended:" + rand.Text()
-	hold, err := within(ctx, givenIn, holder, name)
+	hold, err := acquireWithin(ctx, acquireTimeout, holder, name)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("acquiring the contended name: %w", err), holder.Close())
 	}

@@ -19,8 +19,8 @@ type workerJob struct {
 	Rivals Rivals
 }
 
-// contested is the name of the lock.
-const contested = "benchmark:hand-off"
+// contendedLock is the name of the lock.
+const contendedLock = "benchmark:hand-off"
 
 // A workerReport contains the reports of all callers of a worker.
 type workerReport []callerReport
@@ -48,7 +48,7 @@ func (j workerJob) Run(ctx context.Context, subject Subject, in *json.Decoder, o
 	defer client.Close() //nolint:errcheck // the process ends
 	warmUp, cancel := context.WithTimeout(ctx, stuckAfter)
 	defer cancel()
-	if err := errors.Join(once(warmUp, client, contested+":warm-up:"+strconv.Itoa(os.Getpid())), ready()); err != nil {
+	if err := errors.Join(acquireAndRelease(warmUp, client, contendedLock+":warm-up:"+strconv.Itoa(os.Getpid())), ready()); err != nil {
 		return err
 	}
 	clk := clock.System()
@@ -65,7 +65,7 @@ func (j workerJob) compete(ctx context.Context, client Client, clk clock.Clock) 
 	var r callerReport
 	for ctx.Err() == nil {
 		asked := clk.Now()
-		hold, err := client.Acquire(ctx, contested)
+		hold, err := client.Acquire(ctx, contendedLock)
 		from := clk.Now()
 		r.Waits, r.LongestWait = append(r.Waits, from.Sub(asked)), max(r.LongestWait, from.Sub(asked))
 		if err != nil {

@@ -41,7 +41,7 @@ type Load struct {
 
 // Repeat makes callers repeat an operation as fast as possible for d, with a minimum number of operations per caller. It
 // allocates nothing per operation.
-func Repeat(ctx context.Context, servers Servers, callers int, d time.Duration, least int, operation func(caller int) error) (l *Load, err error) {
+func Repeat(ctx context.Context, servers Servers, callers int, d time.Duration, minOps int, operation func(caller int) error) (l *Load, err error) {
 	var (
 		over atomic.Bool
 		all  sync.WaitGroup
@@ -49,7 +49,7 @@ func Repeat(ctx context.Context, servers Servers, callers int, d time.Duration, 
 	l = new(Load)
 	repeat := func(caller int) {
 		done := int64(0)
-		for n := 0; n < least || !over.Load(); n++ {
+		for n := 0; n < minOps || !over.Load(); n++ {
 			err := operation(caller)
 			if err == nil {
 				done++

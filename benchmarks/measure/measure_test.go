@@ -12,42 +12,43 @@ type named string
 
 func (n named) Name() string { return string(n) }
 
-func TestRoundsRotate(t *testing.T) {
-	var order strings.Builder
+func TestRounds_RotatesOrderOfSubjects(t *testing.T) {
+	var command strings.Builder
 	results, err := Rounds(4, []named{"a", "b", "c"}, "test", func(_ int, subject named) (int, error) {
-		fmt.Fprint(&order, subject)
-		return order.Len(), nil
+		fmt.Fprint(&command, subject)
+		return command.Len(), nil
 	})
-	if want := "abcbaccabacb"; order.String() != want || err != nil {
-		t.Errorf("measured %s, %v; want %s", order.String(), err, want)
+	if want := "abcbaccabacb"; command.String() != want || err != nil {
+		t.Errorf("measured %s, %v; want %s", command.String(), err, want)
 	}
 	if want := "[[1 5 8 10] [2 4 9 12] [3 6 7 11]]"; fmt.Sprint(results) != want {
 		t.Errorf("results by subject %v, want %s", results, want)
 	}
 	stop := errors.New("enough")
 	if _, err := Rounds(1, []named{"a"}, "test", func(int, named) (int, error) { return 0, stop }); !errors.Is(err, stop) || err.Error() != "a, test: enough" {
-		t.Error(err)
+		t.Errorf("Rounds() = %v, want the error of the measurement, prefixed with the subject and the scenario", err)
 	}
 }
 
-// What was measured before an error is kept, and the error says where it happened.
-func TestCompareKeepsEarlierWays(t *testing.T) {
+// Subject b fails in the second configuration. Compare returns the results of the first configuration, and an error that
+// names the subject and the configuration.
+func TestCompare_KeepsEarlierResultsAfterError(t *testing.T) {
 	stop := errors.New("enough")
-	round := func(way int, subject named) (int, error) {
-		if way == 2 && subject == "b" {
+	round := func(config int, subject named) (int, error) {
+		if config == 2 && subject == "b" {
 			return 0, stop
 		}
-		return way, nil
+		return config, nil
 	}
-	runs, err := Compare([]int{1, 2, 3}, "way %d", []named{"a", "b"}, 2, round, func(_ int, subject named, rounds []int) string {
+	runs, err := Compare([]int{1, 2, 3}, "config %d", []named{"a", "b"}, 2, round, func(_ int, subject named, rounds []int) string {
 		return fmt.Sprintf("%s%v", subject, rounds)
 	})
-	if want := "[a[1 1] b[1 1]]"; fmt.Sprint(runs) != want || !errors.Is(err, stop) || err.Error() != "b, way 2: enough" {
+	if want := "[a[1 1] b[1 1]]"; fmt.Sprint(runs) != want || !errors.Is(err, stop) || err.Error() != "b, config 2: enough" {
 		t.Errorf("Compare = %v, %v; want %s and the error of b", runs, err, want)
 	}
 }
 
-func TestRepeatCountsFailures(t *testing.T) {
+func TestRepeat_CountsSuccessesAndFailures(t *testing.T) {
 	broken := errors.New("broken")
 	load, err := Repeat(t.Context(), new(Fleet), 3, 0, 2, func(caller int) error {
 		if caller == 1 {
@@ -56,11 +57,11 @@ func TestRepeatCountsFailures(t *testing.T) {
 		return nil
 	})
 	if err != nil || load.Done.Load() < 4 || load.Failed.Load() < 2 || !errors.Is(load.Failure, broken) {
-		t.Errorf("%d done, %d failed with %v, error %v; want each caller twice at least", load.Done.Load(), load.Failed.Load(), load.Failure, err)
+		t.Errorf("%d done, %d failed with %v, error %v; want at least 4 done, at least 2 failed with the caller's error, and no error", load.Done.Load(), load.Failed.Load(), load.Failure, err)
 	}
 }
 
-func TestUsage(t *testing.T) {
+func TestServerUsage_ParsesInfoAndExcludesOwnCommands(t *testing.T) {
 	info := map[string]map[string]string{
 		"CPU": {"used_cpu_sys": "0.250000", "used_cpu_user": "1.5"}, "Stats": {"total_commands_processed": "12", "total_reads_processed": "7"},
 		"Commandstats": {"cmdstat_evalsha": "calls=5,usec=8,usec_per_call=8.00", "cmdstat_info": "calls=2,usec=1"},
@@ -72,14 +73,14 @@ func TestUsage(t *testing.T) {
 	d := twice.Sub(once)
 	if d.CPU != 1750*time.Millisecond || d.Commands != 12-2 || d.Reads != 7-2 || d.ScriptCalls() != 5 || d.Scripts != 8*time.Microsecond ||
 		len(d.ByName) != 1 {
-		t.Errorf("used %+v", d)
+		t.Errorf("Sub() = %+v, want the usage of one INFO reply without its two INFO commands", d)
 	}
 	if err := once.add(nil); err == nil {
-		t.Error("what is no INFO is read as one")
+		t.Error("add(nil) = nil, want an error for an empty INFO reply")
 	}
 }
 
-func TestLoadAverages(t *testing.T) {
+func TestLoadAverages_ReturnsFirstThreeFields(t *testing.T) {
 	for text, want := range map[string]string{"0.50 1.25 2.00 1/300 42\n": "0.50 1.25 2.00", "": ""} {
 		if got := loadAverages(text); got != want {
 			t.Errorf("loadAverages(%q) = %q, want %q", text, got, want)
@@ -87,7 +88,7 @@ func TestLoadAverages(t *testing.T) {
 	}
 }
 
-func TestMedianOf(t *testing.T) {
+func TestMedianOf_HandlesEmptyOddAndEvenInput(t *testing.T) {
 	for _, tc := range []struct {
 		values []float64
 		want   float64

@@ -21,30 +21,30 @@ func All[T, R any](values []T, measure func(T) ([]R, error)) (all []R, err error
 	return all, nil
 }
 
-// Compare measures the subjects with [Rounds], once for each configuration in ways. sum combines the rounds of one
+// Compare measures the subjects with [Rounds], once for each configuration in configs. sum combines the rounds of one
 // configuration and subject into a result. Compare stops at the first error, and returns the results so far. format formats
 // a configuration for error messages.
-func Compare[W any, S interface{ Name() string }, R, Run any](ways []W, format string, subjects []S, rounds int,
-	measure func(way W, subject S) (R, error), sum func(way W, subject S, rounds []R) Run,
+func Compare[W any, S interface{ Name() string }, R, Run any](configs []W, format string, subjects []S, rounds int,
+	measure func(config W, subject S) (R, error), sum func(config W, subject S, rounds []R) Run,
 ) ([]Run, error) {
-	return All(ways, func(way W) (runs []Run, err error) {
-		results, err := Rounds(rounds, subjects, fmt.Sprintf(format, way), func(_ int, subject S) (R, error) { return measure(way, subject) })
+	return All(configs, func(config W) (runs []Run, err error) {
+		results, err := Rounds(rounds, subjects, fmt.Sprintf(format, config), func(_ int, subject S) (R, error) { return measure(config, subject) })
 		for i := range results {
-			runs = append(runs, sum(way, subjects[i], results[i]))
+			runs = append(runs, sum(config, subjects[i], results[i]))
 		}
 		return runs, err
 	})
 }
 
-// Each calls measure once for every subject and every configuration in ways. It stops at the first error, and returns the
+// Each calls measure once for every subject and every configuration in configs. It stops at the first error, and returns the
 // results so far. format formats a configuration for error messages.
-func Each[W any, S interface{ Name() string }, R any](ways []W, format string, subjects []S, measure func(way W, subject S) (R, error)) ([]R, error) {
+func Each[W any, S interface{ Name() string }, R any](configs []W, format string, subjects []S, measure func(config W, subject S) (R, error)) ([]R, error) {
 	var results []R
-	for _, way := range ways {
+	for _, config := range configs {
 		for _, subject := range subjects {
-			result, err := measure(way, subject)
+			result, err := measure(config, subject)
 			if err != nil {
-				return results, fmt.Errorf("%s, "+format+": %w", subject.Name(), way, err)
+				return results, fmt.Errorf("%s, "+format+": %w", subject.Name(), config, err)
 			}
 			results = append(results, result)
 		}

@@ -77,11 +77,11 @@ func During(ctx context.Context, servers Servers, do func() error) (ServerUsage,
 // Sub returns the usage since an earlier call of Usage, without the INFO commands of those calls.
 func (u ServerUsage) Sub(earlier ServerUsage) ServerUsage {
 	// The later INFO includes the earlier one, but not itself.
-	looks := u.ByName[usageCommand] - earlier.ByName[usageCommand]
+	infoCalls := u.ByName[usageCommand] - earlier.ByName[usageCommand]
 	d := ServerUsage{
 		CPU:      u.CPU - earlier.CPU,
-		Commands: u.Commands - earlier.Commands - looks,
-		Reads:    u.Reads - earlier.Reads - looks,
+		Commands: u.Commands - earlier.Commands - infoCalls,
+		Reads:    u.Reads - earlier.Reads - infoCalls,
 		Scripts:  u.Scripts - earlier.Scripts,
 		ByName:   make(map[string]int64),
 	}

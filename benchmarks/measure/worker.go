@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/process"
 )
 
-// A Job is what a worker does with a subject of one kind. It gets orders from in, and writes reports to out.
+// A Job is what a worker process does with a subject of one kind. It reads commands from in, and writes reports to out.
 type Job[S any] interface {
 	// Run calls ready once the worker can begin.
 	Run(ctx context.Context, subject S, in *json.Decoder, out *json.Encoder, ready func() error) error
@@ -60,26 +60,26 @@ func Work[J Job[S], S interface{ Name() string }](subjects []S) (worked bool, er
 
 const readyLine = "ready"
 
-// Follow decodes orders from in and calls obey for each, until in is closed or an error occurs.
-func Follow[O any](in *json.Decoder, obey func(order O) error) (err error) {
+// Follow decodes commands from in and calls execute for each, until in is closed or an error occurs.
+func Follow[O any](in *json.Decoder, execute func(command O) error) (err error) {
 	for err == nil && in.More() {
-		var order O
-		if err := in.Decode(&order); err != nil {
+		var command O
+		if err := in.Decode(&command); err != nil {
 			return fmt.Errorf("reading an order: %w", err)
 		}
-		err = obey(order)
+		err = execute(command)
 	}
 	return err
 }
 
-// Meanwhile runs work, and cancels its context when in is closed. Until then it calls ordered for each order that arrives.
-func Meanwhile(ctx context.Context, in *json.Decoder, ordered func(), work func(context.Context) error) error {
+// Meanwhile runs work, and cancels its context when in is closed. Until then it calls onCommand for each command on in.
+func Meanwhile(ctx context.Context, in *json.Decoder, onCommand func(), work func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
 		defer cancel()
 		for in.Decode(new(any)) == nil {
-			ordered()
+			onCommand()
 		}
 	}()
 	if err := work(ctx); ctx.Err() == nil {
@@ -127,17 +127,17 @@ func (all Workers) Kill() {
 	}
 }
 
-// Order sends an order to all workers.
-func (all Workers) Order(order any) error {
+// Order sends a command to all workers, as JSON.
+func (all Workers) Order(command any) error {
 	for _, w := range all {
-		if err := json.NewEncoder(w.In).Encode(order); err != nil {
+		if err := json.NewEncoder(w.In).Encode(command); err != nil {
 			return w.Failed(err)
 		}
 	}
 	return nil
 }
 
-// Soon returns a time at which workers that get an order now can all begin.
+// Soon returns a start time that is late enough for all workers to receive a command that is sent now.
 func Soon() clock.Instant { return clock.System().Now().Add(20 * time.Millisecond) }
 
 // Reports returns the next report of each worker.

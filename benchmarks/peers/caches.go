@@ -172,7 +172,8 @@ func openRedsyncPoll(c *cacheClient) getter {
 // errTaken means that another client has the lock.
 var errTaken = errors.New("taken")
 
-// pollFor is how long a caller polls before it fails. Thousands of them can keep each other from a majority without end.
+// pollFor is how long a caller polls before it fails. Thousands of callers can split the votes indefinitely, so that none
+// gets a majority.
 const pollFor = 20 * time.Second
 
 // poll returns the cache around a lock. tryLock tries once to acquire it, and returns errTaken if another client has it.

@@ -25,21 +25,22 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/load"
 	"github.com/quorumlock/quorumlock/chaos/servers"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// TestLibrariesThroughFailingGateways judges what unchanged clients of lock libraries live through while lock servers and
-// gateways are frozen, killed and started again, and replies are lost. Each client has a gateway of its own.
-func TestLibrariesThroughFailingGateways(t *testing.T) {
+// Unmodified redsync and redis-py clients must keep the lock's invariants while lock servers and gateways are paused,
+// killed and restarted, and replies are lost. Each client has its own gateway.
+func TestGateway_OtherLibrariesKeepInvariantsUnderFaults(t *testing.T) {
 	d, seed := 6*time.Second, uint64(1)
-	if os.Getenv("REDLOCK_PROVE") != "" {
+	if testkit.FullRun() {
 		d, seed = time.Minute, rand.Uint64N(1000)
 	}
-	for name, open := range map[string]func(*redis.Options) (experiment.Lock, error){"redsync": openWholeRedsync, "redis-py": openPython} {
+	for name, open := range map[string]func(*redis.Options) (experiment.Lock, error){"redsync": openGatewayRedsync, "redis-py": openPython} {
 		t.Run(name, func(t *testing.T) {
 			const ttl = time.Second
 			s := experiment.Scenario{
-				Name: "libraries", About: "clients of " + name + " use gateways that fail, on servers that do",
+				Name: "libraries", About: "clients of " + name + " use gateways while both the gateways and the lock servers fail",
 				Nodes: 3, For: d, Quarantine: 2 * ttl, Apart: ttl / 4,
 				Load: experiment.Load{
 					Clients: 4, Locks: []string{"a", "b"}, TTL: ttl, Open: throughGateway(open),
@@ -58,55 +59,55 @@ func TestLibrariesThroughFailingGateways(t *testing.T) {
 			s.Holds = slices.DeleteFunc(
 				judge.Default(judge.Bounds{Nodes: s.Nodes, Lifetime: gatewayMaxTTL, Late: 3 * time.Second, Idle: 10 * time.Second}),
 				func(i experiment.Invariant) bool { return i.Name == judge.OnlyOwnersChangeKeys.Name }) // real servers do not report changes of keys
-			if !run(t, s, seed).OK() {
-				t.Errorf("the locks do not hold, seed %d", seed)
+			if !runScenario(t, s, seed).OK() {
+				t.Errorf("the report has violations, want none (seed %d)", seed)
 			}
 		})
 	}
 }
 
-// gatewayMaxTTL leaves room for a lock that was extended.
+// gatewayMaxTTL is twice the clients' TTL, so that an extended lock stays within the limit.
 const gatewayMaxTTL = 2 * time.Second
 
-// throughGateway returns a function for [experiment.Load].Open. It opens a lock whose client knows only a gateway, which fails now
-// and then.
+// throughGateway returns a function for [experiment.Load].Open. That function starts a gateway that fails at random times,
+// and opens a lock whose client connects only to that gateway.
 func throughGateway(open func(*redis.Options) (experiment.Lock, error)) func(experiment.Member) (experiment.Lock, error) {
 	return func(m experiment.Member) (experiment.Lock, error) {
-		d, err := openDoor()
+		d, err := newSharedListener()
 		if err != nil {
 			return nil, err
 		}
-		g := &failingGateway{servers: m.Redis, door: d, end: make(chan struct{})}
+		g := &failingGateway{servers: m.Redis, listener: d, end: make(chan struct{})}
 		if err := g.start(); err != nil {
 			return nil, err
 		}
 		proxy, err := faultproxy.Start(d.Addr().String(), uint64(m.Client))
 		if err != nil {
-			return nil, errors.Join(err, g.site.Close())
+			return nil, errors.Join(err, g.running.Close())
 		}
 		g.proxy = proxy
 		lock, err := open(&redis.Options{Addr: proxy.Addr(), DB: 1})
 		if err != nil {
-			return nil, errors.Join(err, proxy.Close(), g.site.Close())
+			return nil, errors.Join(err, proxy.Close(), g.running.Close())
 		}
 		g.failing.Go(g.fail)
 		return gatewayLock{lock, g}, nil
 	}
 }
 
-// A failingGateway is killed and replaced, freezes, and loses replies and connections.
+// A failingGateway is a gateway that, at random times, is killed and replaced, stalls, or loses replies and connections.
 type failingGateway struct {
-	servers []*redis.Options
-	site    *site
-	door    door
-	proxy   *faultproxy.Proxy // between the client and the gateway
-	failing sync.WaitGroup
-	end     chan struct{}
+	servers  []*redis.Options
+	running  *runningGateway
+	listener sharedListener
+	proxy    *faultproxy.Proxy // between the client and the gateway
+	failing  sync.WaitGroup
+	end      chan struct{}
 }
 
 func (g *failingGateway) start() (err error) {
-	faultsAreNoNews := redlock.WithHooks(redlock.Hooks{NodeDown: func(redlock.NodeEvent) {}, NodeQuarantined: func(redlock.QuarantinedEvent) {}})
-	g.site, err = serveGateway(g.door, g.servers, redlock.WithTTL(gatewayMaxTTL), redlock.WithMaxTTL(gatewayMaxTTL), faultsAreNoNews)
+	silenceWarnings := redlock.WithHooks(redlock.Hooks{NodeDown: func(redlock.NodeEvent) {}, NodeQuarantined: func(redlock.QuarantinedEvent) {}})
+	g.running, err = serveGateway(g.listener, g.servers, redlock.WithTTL(gatewayMaxTTL), redlock.WithMaxTTL(gatewayMaxTTL), silenceWarnings)
 	return err
 }
 
@@ -119,9 +120,9 @@ func (g *failingGateway) fail() {
 		}
 		switch rand.N(5) {
 		case 0:
-			_ = g.site.Close() // its locks stay
+			_ = g.running.Close() // its locks remain on the servers
 			if err := g.start(); err != nil {
-				panic(err) // the settings have worked before
+				panic(err) // cannot happen: the first gateway started with the same settings
 			}
 		case 1:
 			g.proxy.Stall(faultproxy.Both, rand.N(1500*time.Millisecond))
@@ -133,33 +134,33 @@ func (g *failingGateway) fail() {
 	}
 }
 
-// A gatewayLock is a lock of a library, with the gateway behind it.
+// A gatewayLock is another library's lock together with the gateway that it connects to.
 type gatewayLock struct {
 	experiment.Lock
 	g *failingGateway
 }
 
-// Close ends the client before its gateway.
+// Close stops injecting faults, and closes the client before its gateway.
 func (l gatewayLock) Close() error {
 	close(l.g.end)
 	l.g.failing.Wait()
-	return errors.Join(l.Lock.Close(), l.g.proxy.Close(), l.g.site.Close(), l.g.door.TCPListener.Close())
+	return errors.Join(l.Lock.Close(), l.g.proxy.Close(), l.g.running.Close(), l.g.listener.TCPListener.Close())
 }
 
-// Leases count for their whole expiry from before the call, because this machine may be too busy to read a reply in time. That
-// clients can count from the reply on is tested in package gateway, in virtual time.
+// The adapters below measure a lease's TTL from before the request, because a busy machine may read the reply late. Package
+// gateway tests, in virtual time, that clients may also measure the TTL from the reply.
 
-// openWholeRedsync opens redsync.
-func openWholeRedsync(gateway *redis.Options) (experiment.Lock, error) {
+// openGatewayRedsync opens redsync with the gateway as its only server.
+func openGatewayRedsync(gateway *redis.Options) (experiment.Lock, error) {
 	gateway.ContextTimeoutEnabled = true
-	return wholeRedsync{&redsyncLock{newRedsync([]*redis.Options{gateway})}}, nil
+	return gatewayRedsync{&redsyncLock{newRedsync([]*redis.Options{gateway})}}, nil
 }
 
-type wholeRedsync struct{ *redsyncLock }
+type gatewayRedsync struct{ *redsyncLock }
 
-// Acquire returns a lease.
-func (l wholeRedsync) Acquire(ctx context.Context, name string, terms experiment.Terms) (experiment.Lease, error) {
-	return repeat(ctx, terms, 10*time.Millisecond, func() (experiment.Lease, error) {
+// Acquire returns a lease that is valid for the full TTL, measured from before the request.
+func (l gatewayRedsync) Acquire(ctx context.Context, name string, terms experiment.Terms) (experiment.Lease, error) {
+	return retry(ctx, terms, 10*time.Millisecond, func() (experiment.Lease, error) {
 		mutex := l.locks.NewMutex(name, redsync.WithExpiry(terms.TTL), redsync.WithTimeoutFactor(0.5))
 		asked := time.Now()
 		if err := mutex.TryLockContext(ctx); err != nil {
@@ -169,11 +170,11 @@ func (l wholeRedsync) Acquire(ctx context.Context, name string, terms experiment
 			asked := time.Now()
 			return asked.Add(terms.TTL), redsyncHold{mutex}.Extend(ctx)
 		}
-		return newTimed(asked.Add(terms.TTL), 2, refresh, redsyncHold{mutex}.Release), nil
+		return newTimedLease(asked.Add(terms.TTL), 2, refresh, redsyncHold{mutex}.Release), nil
 	})
 }
 
-// pythonLock uses redis-py in a process of its own.
+// A pythonLock drives redis-py's lock in a Python child process.
 type pythonLock struct {
 	command *exec.Cmd
 	in      io.WriteCloser
@@ -192,12 +193,12 @@ func openPython(gateway *redis.Options) (experiment.Lock, error) {
 	}
 	l.in, l.out = in, bufio.NewReader(out)
 	if line, err := l.out.ReadString('\n'); line != "ready\n" { // Python may take seconds to start
-		return nil, errors.Join(fmt.Errorf("redis-py says %q: %w", line, err), l.Close())
+		return nil, errors.Join(fmt.Errorf("the redis-py process printed %q, want ready: %w", line, err), l.Close())
 	}
 	return l, nil
 }
 
-// call calls a method of the lock with that number, and returns when that began.
+// call invokes a method of the numbered redis-py lock object, and returns the time just before the request.
 func (l *pythonLock) call(method string, number int, name string, ttl time.Duration) (asked time.Time, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -212,9 +213,9 @@ func (l *pythonLock) call(method string, number int, name string, ttl time.Durat
 	return asked, err
 }
 
-// Acquire returns a lease.
+// Acquire returns a lease that is valid for the full TTL, measured from before the request.
 func (l *pythonLock) Acquire(ctx context.Context, name string, terms experiment.Terms) (experiment.Lease, error) {
-	return repeat(ctx, terms, 10*time.Millisecond, func() (experiment.Lease, error) {
+	return retry(ctx, terms, 10*time.Millisecond, func() (experiment.Lease, error) {
 		number := int(l.locks.Add(1))
 		at, err := l.call("acquire", number, name, terms.TTL)
 		if err != nil {
@@ -225,9 +226,9 @@ func (l *pythonLock) Acquire(ctx context.Context, name string, terms experiment.
 			return at.Add(terms.TTL), err
 		}
 		release := func(context.Context) error { _, err := l.call("release", number, name, 0); return err }
-		return newTimed(at.Add(terms.TTL), 2, refresh, release), nil
+		return newTimedLease(at.Add(terms.TTL), 2, refresh, release), nil
 	})
 }
 
-// Close ends the process.
+// Close closes the input of the Python process, and waits for it to exit.
 func (l *pythonLock) Close() error { return errors.Join(l.in.Close(), l.command.Wait()) }

@@ -10,7 +10,8 @@ import (
 
 const name = "invoice:42"
 
-// The tests must not leak goroutines. The test binary is also the program of the processes that suites start.
+// TestMain fails if the tests leak goroutines. It also runs the worker processes of a suite, which are started by
+// executing the test binary again.
 func TestMain(m *testing.M) {
 	suite := Suite()
 	if worked, err := suite.Work(); err != nil {
@@ -19,20 +20,4 @@ func TestMain(m *testing.M) {
 		os.Exit(0)
 	}
 	os.Exit(quorumtest.LeakFree(m))
-}
-
-// prove skips a test of performance figures, unless "make prove" runs it.
-func prove(t *testing.T) {
-	t.Helper()
-	if os.Getenv("REDLOCK_PROVE") == "" {
-		t.Skip("it checks performance figures: make prove")
-	}
-	quorumtest.RedisServer(t)
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -90,7 +90,7 @@ func (l *redislockLock) Acquire(ctx context.Context, name string, terms experime
 				asked := time.Now()
 				return asked.Add(terms.TTL), held.Refresh(ctx, terms.TTL, nil)
 			}
-			return newTimed(asked.Add(terms.TTL), 1, refresh, held.Release), nil
+			return newTimedLease(asked.Add(terms.TTL), 1, refresh, held.Release), nil
 		}
 		if !terms.Wait || !errors.Is(err, redislock.ErrNotObtained) || measure.Sleep(ctx, retryEvery) != nil {
 			return nil, err

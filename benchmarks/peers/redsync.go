@@ -126,11 +126,11 @@ func (l *redsyncLock) Acquire(ctx context.Context, name string, terms experiment
 	return redsyncHold{mutex}.lease(len(l.clients)/2 + 1), nil
 }
 
-// lease returns the lease of a lock that requires so many votes.
-func (h redsyncHold) lease(votes int) *timed {
+// lease returns the held mutex as a lease that reports the given number of votes.
+func (h redsyncHold) lease(votes int) *timedLease {
 	refresh := func(ctx context.Context) (time.Time, error) {
 		err := h.Extend(ctx)
 		return h.mutex.Until(), err
 	}
-	return newTimed(h.mutex.Until(), votes, refresh, h.Release)
+	return newTimedLease(h.mutex.Until(), votes, refresh, h.Release)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// Suite returns all that is compared.
+// Suite returns a suite with all the locks, caches, queues and elections that are compared.
 func Suite() benchmarks.Suite {
 	return benchmarks.Suite{Subjects: Subjects(), Caches: Caches(), Queues: Queues(), Leaders: Leaders()}
 }

@@ -198,7 +198,7 @@ func hitKey(callers, bytes int) string {
 	return fmt.Sprintf("cache-hits/%d callers/%d bytes/per second", callers, bytes)
 }
 
-func herdKey(h cache.Herd) string {
+func stampedeKey(h cache.Herd) string {
 	return fmt.Sprintf("cache-herds/%d processes/%d callers/%v load", h.Processes, h.Callers, h.Load)
 }
 
@@ -207,10 +207,10 @@ func (e *extraction) caches(r cache.Results) {
 		putRounds(e, key(hitKey(c.Callers, c.Bytes), c.Subject), c.Rounds, func(r cache.HitRound) float64 { return float64(r.Hits) / r.Seconds })
 	}
 	for _, run := range r.Herds {
-		k := func(quantity string) string { return key(herdKey(run.Herd), quantity, run.Subject) }
+		k := func(quantity string) string { return key(stampedeKey(run.Herd), quantity, run.Subject) }
 		putRounds(e, k("loads"), run.Rounds, func(r cache.HerdRound) int { return r.Loads })
 		putRounds(e, k("p99"), run.Rounds, func(r cache.HerdRound) measure.Micros { return r.P99 })
-		e.failures(herdKey(run.Herd), run.Subject, measure.Sum(run.Rounds, func(r cache.HerdRound) int64 { return int64(r.Failed) }),
+		e.failures(stampedeKey(run.Herd), run.Subject, measure.Sum(run.Rounds, func(r cache.HerdRound) int64 { return int64(r.Failed) }),
 			measure.Sum(run.Rounds, func(r cache.HerdRound) int64 { return int64(r.Failed + r.Served) }))
 	}
 }

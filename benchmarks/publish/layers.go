@@ -21,20 +21,20 @@ var (
 	caches = []subject{ourCache, goRedisCache, sturdyc, redislockPoll, redsyncPoll}
 )
 
-// herds are the published cache stampedes. The plot shows the first one.
-var herds = []cache.Herd{
+// stampedes are the published cache stampedes. The plot shows the first one.
+var stampedes = []cache.Herd{
 	{Processes: 10, Callers: 100, Load: 50 * time.Millisecond},
 	{Processes: 10, Callers: 1000, Load: 50 * time.Millisecond},
 }
 
 func (r *report) stampede() string {
 	var rows []row
-	for _, h := range herds {
+	for _, h := range stampedes {
 		callers := count(h.Processes*h.Callers, "caller")
-		rows = append(rows, row{"Database loads, " + callers, key(herdKey(h), "loads"), cost}, row{"p99 latency, " + callers, key(herdKey(h), "p99"), latency})
+		rows = append(rows, row{"Database loads, " + callers, key(stampedeKey(h), "loads"), cost}, row{"p99 latency, " + callers, key(stampedeKey(h), "p99"), latency})
 	}
-	h, rounds := herds[0], count(r.Plan.Cache.Rounds, "round")
-	loads, p99 := key(herdKey(h), "loads"), key(herdKey(h), "p99")
+	h, rounds := stampedes[0], count(r.Plan.Cache.Rounds, "round")
+	loads, p99 := key(stampedeKey(h), "loads"), key(stampedeKey(h), "p99")
 	return r.image("cache-stampede.svg", plot.Sheet{
 		Title: "Cache stampede on one missing key",
 		Subtitle: fmt.Sprintf("%d processes with %d callers each request the key at once. Loading it takes %s. Lower is better.",
@@ -46,7 +46,7 @@ func (r *report) stampede() string {
 	}) +
 		paragraph("The callers are spread over %d processes, and loading the value takes %s. Each figure is the median of %s.", h.Processes, duration(h.Load), rounds) +
 		r.table(comparison{topic: "Cache stampede", anchor: "cache-stampede", header: "One missing key", subjects: caches, rows: rows}) +
-		r.failures(measure.Mapped(herds, herdKey), caches)
+		r.failures(measure.Mapped(stampedes, stampedeKey), caches)
 }
 
 func (r *report) hits() string {

@@ -153,15 +153,15 @@ func stalls(s subject, points []plot.Point) (callouts []plot.Callout) {
 
 var contending = []subject{ourLock, redsync, failFast, redislock, rueidislock, etcd}
 
-func rivalsKey(rivals lock.Rivals) string {
-	return contentionKey(rivals.Processes, rivals.Callers, measure.Milliseconds(rivals.Think))
+func competitorsKey(competitors lock.Rivals) string {
+	return contentionKey(competitors.Processes, competitors.Callers, measure.Milliseconds(competitors.Think))
 }
 
-func describeRivals(rivals lock.Rivals) string {
-	if rivals.Think == 0 {
-		return rivals.String() + ", no pause"
+func describeCompetitors(competitors lock.Rivals) string {
+	if competitors.Think == 0 {
+		return competitors.String() + ", no pause"
 	}
-	return fmt.Sprintf("%v, %s pause", rivals, duration(rivals.Think))
+	return fmt.Sprintf("%v, %s pause", competitors, duration(competitors.Think))
 }
 
 func (r *report) contention() string {
@@ -169,7 +169,9 @@ func (r *report) contention() string {
 	table := func(title, quantity string, u unit) string {
 		return r.table(comparison{
 			topic: "Contended lock: " + strings.ToLower(title), anchor: "one-contended-lock", header: title, subjects: contending,
-			rows: measure.Mapped(plan.Rivals, func(rivals lock.Rivals) row { return row{describeRivals(rivals), key(rivalsKey(rivals), quantity), u} }),
+			rows: measure.Mapped(plan.Rivals, func(competitors lock.Rivals) row {
+				return row{describeCompetitors(competitors), key(competitorsKey(competitors), quantity), u}
+			}),
 		})
 	}
 	return r.image("contention.svg", r.contentionPlot()) +
@@ -184,14 +186,16 @@ func (r *report) contention() string {
 		table("Median wait", "median wait", latency) +
 		paragraph("A wait is cut off when its round ends. A longest wait of %s therefore means that a caller waited for the whole round.", duration(plan.For)) +
 		table("Longest wait", "longest wait", latency) +
-		r.failures(measure.Mapped(plan.Rivals, rivalsKey), contending) +
+		r.failures(measure.Mapped(plan.Rivals, competitorsKey), contending) +
 		r.overlaps()
 }
 
 // overlaps notes the locks that had two holders at once.
 func (r *report) overlaps() (text string) {
 	for _, s := range contending {
-		n := measure.Sum(r.Plan.HandOff.Rivals, func(rivals lock.Rivals) float64 { return r.of(key(rivalsKey(rivals), "overlaps"), s).high() })
+		n := measure.Sum(r.Plan.HandOff.Rivals, func(competitors lock.Rivals) float64 {
+			return r.of(key(competitorsKey(competitors), "overlaps"), s).high()
+		})
 		if n > 0 {
 			text += paragraph("With %s, the harness recorded %s between two callers' critical sections.", s.label, count(int(n), "overlap"))
 		}
@@ -202,8 +206,8 @@ func (r *report) overlaps() (text string) {
 // contentionPlot shows the callers that never pause, since they favor a lock that lets the previous holder win again.
 func (r *report) contentionPlot() plot.Sheet {
 	plan := r.Plan.HandOff
-	rivals := measure.First(measure.Where(plan.Rivals, func(rivals lock.Rivals) bool { return rivals.Think == 0 }))
-	k := rivalsKey(rivals)
+	competitors := measure.First(measure.Where(plan.Rivals, func(competitors lock.Rivals) bool { return competitors.Think == 0 }))
+	k := competitorsKey(competitors)
 	waits := plot.Chart{
 		Title: "Wait for the lock (lower is better)",
 		X:     plot.Axis{Label: "percentile of all calls", Scale: plot.Nines, Format: func(q float64) string { return "p" + number(100*q) }},
@@ -220,9 +224,9 @@ func (r *report) contentionPlot() plot.Sheet {
 	acquisitions.Tall = true
 	return plot.Sheet{
 		Title:    "Waiting for a contended lock",
-		Subtitle: fmt.Sprintf("%v compete for one lock. Each holds it for %s, releases it, and asks again at once.", rivals, duration(plan.Hold)),
+		Subtitle: fmt.Sprintf("%v compete for one lock. Each holds it for %s, releases it, and asks again at once.", competitors, duration(plan.Hold)),
 		Description: fmt.Sprintf("Charts of waiting times and acquisitions when %v compete for one lock. Longest wait: %s. Acquisitions per second: %s.",
-			rivals, r.medians(key(k, "longest wait"), latency, contending), r.medians(key(k, "per second"), rate, contending)),
+			competitors, r.medians(key(k, "longest wait"), latency, contending), r.medians(key(k, "per second"), rate, contending)),
 		Panels: []plot.Panel{waits, acquisitions}, Shares: []float64{0.57, 0.43},
 		Note: fmt.Sprintf("quorumlock and redsync use %d servers, the others one. Bars are medians of %s of %s; whiskers span all rounds.",
 			plan.Nodes, count(r.Plan.Rounds, "round"), duration(plan.For)),

@@ -15,16 +15,10 @@ import (
 
 	"github.com/quorumlock/quorumlock/benchmarks"
 	"github.com/quorumlock/quorumlock/benchmarks/internal/timeline"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 const root = "../.."
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func wantError(t *testing.T, err error, part string) {
 	t.Helper()
@@ -50,16 +44,16 @@ func same(path, a, b string) bool {
 		slices.EqualFunc(coordinate.FindAllString(a, -1), coordinate.FindAllString(b, -1), near)
 }
 
-func TestPagesMatchTheStoredFigures(t *testing.T) {
+func TestGenerate_MatchesCommittedPagesAndPlots(t *testing.T) {
 	files, err := generate(root, nil)
-	must(t, err)
+	testkit.Must(t, err)
 	for path, want := range files {
 		if got, err := os.ReadFile(filepath.Join(root, path)); err != nil || !same(path, string(got), want) {
 			t.Errorf("%s is not what the stored figures produce (read error: %v): run make publish RESULTS=", path, err)
 		}
 	}
 	plots, err := os.ReadDir(filepath.Join(root, plotsFolder))
-	must(t, err)
+	testkit.Must(t, err)
 	for _, plot := range plots {
 		svg := files[plotsFolder+"/"+plot.Name()]
 		var image struct {
@@ -75,11 +69,11 @@ func TestPagesMatchTheStoredFigures(t *testing.T) {
 	}
 }
 
-// sampleRun returns a real run of the tiny plan, with its rounds of throughput repeated until there are enough.
+// sampleRun returns stored results of the tiny plan, with the throughput rounds repeated to reach the minimum for publishing.
 func sampleRun(t *testing.T) *benchmarks.Results {
 	t.Helper()
 	r, err := benchmarks.ReadResults("../testdata/results.json")
-	must(t, err)
+	testkit.Must(t, err)
 	for i, cell := range r.Load {
 		r.Load[i].Rounds = slices.Repeat(cell.Rounds, leastRounds)
 	}
@@ -89,13 +83,13 @@ func sampleRun(t *testing.T) *benchmarks.Results {
 func store(t *testing.T, r *benchmarks.Results) string {
 	t.Helper()
 	text, err := json.Marshal(r)
-	must(t, err)
+	testkit.Must(t, err)
 	path := filepath.Join(t.TempDir(), benchmarks.JSONFile)
-	must(t, os.WriteFile(path, text, 0o600))
+	testkit.Must(t, os.WriteFile(path, text, 0o600))
 	return path
 }
 
-func TestUnfitRunsAreRefused(t *testing.T) {
+func TestGenerate_RejectsFailedOrIncompleteRuns(t *testing.T) {
 	for want, spoil := range map[string]func(*benchmarks.Results){
 		"the run failed: context canceled":                  func(r *benchmarks.Results) { r.Failure = "context canceled" },
 		"has 4 rounds of throughput, want at least 5":       func(r *benchmarks.Results) { r.Load[0].Rounds = r.Load[0].Rounds[:4] },
@@ -116,14 +110,14 @@ func TestUnfitRunsAreRefused(t *testing.T) {
 	}
 }
 
-func TestRunsOfDifferentScenariosAreCombined(t *testing.T) {
+func TestExtractAll_CombinesRunsOfDifferentScenarios(t *testing.T) {
 	locks, queues := sampleRun(t), sampleRun(t)
 	locks.Queue, queues.Load = benchmarks.QueueResults{}, nil
 	queues.Failure, queues.Failed, queues.Held[0].Lost = "a server died", []string{"held"}, 7
 	whole, err := extract(sampleRun(t))
-	must(t, err)
+	testkit.Must(t, err)
 	combined, err := extractAll([]string{store(t, locks), store(t, queues)})
-	must(t, err)
+	testkit.Must(t, err)
 	if !maps.EqualFunc(combined.Series, whole.Series, slices.Equal) {
 		t.Errorf("two partial runs have %d series, which differ from the %d of the whole run", len(combined.Series), len(whole.Series))
 	}
@@ -132,21 +126,21 @@ func TestRunsOfDifferentScenariosAreCombined(t *testing.T) {
 	wantError(t, err, "want the same plan, commit and machine")
 }
 
-func TestACompetitorsFailuresAreNoted(t *testing.T) {
+func TestReport_NotesFailedCallsOfCompetitor(t *testing.T) {
 	run := sampleRun(t)
 	run.Load = run.Load[:1]
 	cell := &run.Load[0]
 	cell.Subject, cell.Rounds[0].Failures = redsync.name, 1000
 	f, err := extract(run)
-	must(t, err)
+	testkit.Must(t, err)
 	if note := newReport(f).failures([]string{loadKey(cell.Nodes, cell.Callers)}, []subject{redsync}); !strings.Contains(note, "With redsync, 1,000 calls failed") {
 		t.Errorf("got the note %q, want one about 1,000 failed calls", note)
 	}
 }
 
-func TestExtractKeepsEveryRound(t *testing.T) {
+func TestExtract_KeepsOneValuePerRound(t *testing.T) {
 	f, err := extract(sampleRun(t))
-	must(t, err)
+	testkit.Must(t, err)
 	// The first round has 4 and 5 acquisitions in 0.3 s, and 7 handovers.
 	for quantity, want := range map[string]float64{"per second": 30, "handovers per second": 23.33} {
 		if got := f.Series[key(contentionKey(2, 1, 2), quantity, "redlock")]; len(got) != 2 || got[0] != want {
@@ -155,7 +149,7 @@ func TestExtractKeepsEveryRound(t *testing.T) {
 	}
 }
 
-func TestARowIsJudgedAgainstTheBestCompetitor(t *testing.T) {
+func TestTable_ComparesEachRowWithBestCompetitor(t *testing.T) {
 	for _, tc := range []struct {
 		unit                              unit
 		ours, redsync, redislock, minimum series
@@ -180,13 +174,13 @@ func TestARowIsJudgedAgainstTheBestCompetitor(t *testing.T) {
 		}
 		for o, verb := range map[outcome]string{wins: "beats", loses: "**loses**"} {
 			if listed := strings.Contains(r.summary(o), "the case"); listed != strings.HasPrefix(tc.want, verb) {
-				t.Errorf("%s: listed under %s: %v", tc.want, verb, listed)
+				t.Errorf("verdict %q: listed in the summary of %s = %v, want the opposite", tc.want, verb, listed)
 			}
 		}
 	}
 }
 
-func TestTheHeadlineIsBelowTheWorstRound(t *testing.T) {
+func TestLowerBound_IsBelowWorstRound(t *testing.T) {
 	for want, ratios := range map[float64]series{6: {9.1, 7.4, 8.8}, 1: {1.3, 1.15}, 2.5: {2.8}, 0.8: {0.95, 1.4}} {
 		if got := lowerBound(ratios); got != want {
 			t.Errorf("lowerBound(%v) = %v, want %v", ratios, got, want)
@@ -194,9 +188,9 @@ func TestTheHeadlineIsBelowTheWorstRound(t *testing.T) {
 	}
 }
 
-func TestTheHeadlineFollowsTheFigures(t *testing.T) {
+func TestHeadline_ReflectsMeasuredWinsAndLosses(t *testing.T) {
 	f, err := readFigures(filepath.Join(root, figuresFile))
-	must(t, err)
+	testkit.Must(t, err)
 	for k := range f.Series {
 		f.Series[k] = series{100, 100}
 	}
@@ -205,7 +199,7 @@ func TestTheHeadlineFollowsTheFigures(t *testing.T) {
 	const loss = "On one server with 2 callers, redislock was 1.4 times as fast"
 	headline := func() string { return strings.Join(strings.Fields(newReport(f).headline()), " ") }
 	if got := headline(); !strings.Contains(got, "at least 6 times") || !strings.Contains(got, "1.1 to 1.3") || strings.Contains(got, "as fast") {
-		t.Errorf("without a loss: %s", got)
+		t.Errorf("headline without a loss = %s; want \"at least 6 times\", \"1.1 to 1.3\" and no faster competitor", got)
 	}
 	f.Series[key(loadKey(1, 2), redislock.name)] = series{140, 140}
 	if got := headline(); !strings.Contains(got, loss) {
@@ -217,7 +211,7 @@ func TestTheHeadlineFollowsTheFigures(t *testing.T) {
 	}
 }
 
-func TestFormats(t *testing.T) {
+func TestFormat_RoundsNumbersAndAddsUnits(t *testing.T) {
 	for want, got := range map[string]string{
 		"1,230,000": number(1_234_567), "2.53": number(2.534), "0.21 ms": micros(214), "81.3 ms": micros(81_270), "1 s": micros(999_900),
 		"0.95×": times(0.951), "10×": times(9.99), "1,200×": times(1234), "100,000 leases": count(100_000, "lease"),
@@ -230,7 +224,7 @@ func TestFormats(t *testing.T) {
 	}
 }
 
-func TestReplaceRegions(t *testing.T) {
+func TestReplaceRegions_ReplacesMarkedTextAndRejectsBadMarkers(t *testing.T) {
 	const begin, end = "<!-- benchmark:a -->\n", "<!-- /benchmark:a -->\n"
 	regions := map[string]string{"a": "new\n\n"}
 	for _, newline := range []string{"\n", "\r\n"} {
@@ -249,7 +243,7 @@ func TestReplaceRegions(t *testing.T) {
 	}
 }
 
-func TestUnfitRecordingsAreRefused(t *testing.T) {
+func TestRecordingCheck_RequiresTwoHoldersOnlyWithRedsync(t *testing.T) {
 	// The second client of each library acquires the lock at the given time. The first ones hold it from 0 to 5 s.
 	recording := func(crash, withRedsync, withQuorumlock float64) timeline.Recording {
 		events := []timeline.Event{{At: crash, Kind: timeline.Killed}, {At: crash + 0.1, Kind: timeline.Restarted}}
@@ -262,7 +256,7 @@ func TestUnfitRecordingsAreRefused(t *testing.T) {
 		}
 		return timeline.Recording{Events: events}
 	}
-	must(t, recording(3, 4, 11).Check())
+	testkit.Must(t, recording(3, 4, 11).Check())
 	for want, r := range map[string]timeline.Recording{
 		"incomplete recording":                   {},
 		"did not lose its lock":                  recording(6, 4, 11),

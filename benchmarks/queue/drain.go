@@ -42,7 +42,7 @@ func (r DrainRun) Median(of func(DrainRound) float64) float64 { return measure.M
 func (s *Suite) Drains(ctx context.Context) ([]DrainRun, error) {
 	return measure.All(s.Plan.Handlers, func(handler time.Duration) ([]DrainRun, error) {
 		round := func(concurrency int, subject Subject) (DrainRound, error) {
-			return with(ctx, s, subject, concurrency, func(l *line) (DrainRound, error) { return l.drain(ctx, handler, concurrency) })
+			return with(ctx, s, subject, concurrency, func(f *fixture) (DrainRound, error) { return f.drain(ctx, handler, concurrency) })
 		}
 		return measure.Compare(s.Plan.Concurrency, "drain with %d", s.Subjects, s.Rounds, round, func(concurrency int, subject Subject, rounds []DrainRound) DrainRun {
 			run := DrainRun{Subject: subject.Name(), Concurrency: concurrency, Handler: measure.Milliseconds(handler), Rounds: rounds}
@@ -62,23 +62,23 @@ func doing(handler time.Duration) string {
 	return "take " + handler.String()
 }
 
-func (l *line) drain(ctx context.Context, handler time.Duration, concurrency int) (round DrainRound, err error) {
-	round.Tasks = l.Plan.tasksOf(handler, concurrency)
+func (f *fixture) drain(ctx context.Context, handler time.Duration, concurrency int) (round DrainRound, err error) {
+	round.Tasks = f.Plan.tasksOf(handler, concurrency)
 	began := time.Now()
-	if err := l.fill(ctx, round.Tasks, l.Plan.Publishers); err != nil {
+	if err := f.fill(ctx, round.Tasks, f.Plan.Publishers); err != nil {
 		return round, err
 	}
 	round.Published = measure.Ratio(float64(round.Tasks), time.Since(began).Seconds())
-	t := newTally(round.Tasks, handler)
-	used, err := measure.During(ctx, l.Data, func() error {
+	t := newRunCounter(round.Tasks, handler)
+	used, err := measure.During(ctx, f.Data, func() error {
 		allocated := allocations()
 		began = time.Now()
-		stop := l.consume(ctx, l.client, t)
-		if err := measure.Until(ctx, patience, t.complete); err != nil {
+		stop := f.consume(ctx, f.client, t)
+		if err := measure.Until(ctx, waitLimit, t.complete); err != nil {
 			return fmt.Errorf("%d of %d tasks ran: %w", t.distinct.Load(), round.Tasks, err)
 		}
 		round.Allocs = measure.Ratio(float64(allocations()-allocated), float64(round.Tasks))
-		if err := l.awaitSettled(ctx, patience); err != nil {
+		if err := f.awaitSettled(ctx, waitLimit); err != nil {
 			return err
 		}
 		round.Seconds = time.Since(began).Seconds()
@@ -95,20 +95,20 @@ func allocations() uint64 {
 	return m.Mallocs
 }
 
-// A tally counts the runs of the tasks that a line publishes.
-type tally struct {
-	takes         time.Duration // each run
+// A runCounter counts how often each published task has run.
+type runCounter struct {
+	takes         time.Duration // duration of each run
 	runs          []atomic.Int32
-	first         []time.Time // when each task first ran; to be read once the tally is complete
+	first         []time.Time // when each task first ran; read it only after complete returns true
 	all, distinct atomic.Int64
 }
 
-func newTally(tasks int, takes time.Duration) *tally {
-	return &tally{takes: takes, runs: make([]atomic.Int32, tasks), first: make([]time.Time, tasks)}
+func newRunCounter(tasks int, takes time.Duration) *runCounter {
+	return &runCounter{takes: takes, runs: make([]atomic.Int32, tasks), first: make([]time.Time, tasks)}
 }
 
 // handle runs a task.
-func (t *tally) handle(_ context.Context, payload string) error {
+func (t *runCounter) handle(_ context.Context, payload string) error {
 	time.Sleep(t.takes)
 	n, err := strconv.Atoi(payload)
 	if err != nil {
@@ -126,7 +126,7 @@ func (t *tally) handle(_ context.Context, payload string) error {
 }
 
 // complete reports whether each task has run.
-func (t *tally) complete() bool { return t.distinct.Load() == int64(len(t.runs)) }
+func (t *runCounter) complete() bool { return t.distinct.Load() == int64(len(t.runs)) }
 
 // twice returns the number of repeated runs of all tasks.
-func (t *tally) twice() int { return int(t.all.Load() - t.distinct.Load()) }
+func (t *runCounter) twice() int { return int(t.all.Load() - t.distinct.Load()) }

@@ -51,39 +51,39 @@ func (s *Suite) recovering() []Recovering {
 // Losses measures how long it takes until the outcome of a task is known after its acknowledgement was lost, and
 // how often the task runs.
 func (s *Suite) Losses(ctx context.Context) ([]LostRun, error) {
-	return eachAtOnce(ctx, s, Losses, "%s of an acknowledgement lost", s.recovering(), 1, (*line).loss)
+	return eachAtOnce(ctx, s, Losses, "%s of an acknowledgement lost", s.recovering(), 1, (*fixture).loss)
 }
 
-func (l *line) loss(ctx context.Context, loss string, subject Recovering) (run LostRun, err error) {
-	site := l.site(1)
+func (f *fixture) loss(ctx context.Context, loss string, subject Recovering) (run LostRun, err error) {
+	site := f.site(1)
 	proxy, err := faultproxy.Start(site.Data, 1)
 	if err != nil {
 		return run, err
 	}
-	l.started.Add(proxy.Close)
+	f.started.Add(proxy.Close)
 	site.Data = proxy.Addr()
 	worker, err := subject.OpenQueue(ctx, site)
 	if err != nil {
 		return run, err
 	}
-	l.started.Add(worker.Close)
-	t := newTally(2, 0)
-	l.consume(ctx, worker, t)
+	f.started.Add(worker.Close)
+	t := newRunCounter(2, 0)
+	f.consume(ctx, worker, t)
 	// After the first task the server has all scripts, so the acknowledgement of the second one is a single command.
-	if err := errors.Join(l.try(ctx, t, 0), l.awaitSettled(ctx, patience)); err != nil {
+	if err := errors.Join(f.publishAndWait(ctx, t, 0), f.awaitSettled(ctx, waitLimit)); err != nil {
 		return run, err
 	}
 	defer lose(proxy, loss, subject.Acknowledges)()
-	if err := l.try(ctx, t, 1); err != nil {
+	if err := f.publishAndWait(ctx, t, 1); err != nil {
 		return run, err
 	}
 	began := time.Now()
-	err = l.awaitSettled(ctx, l.Plan.Lost)
+	err = f.awaitSettled(ctx, f.Plan.Lost)
 	if failed(err) {
 		return run, err
 	}
 	run = LostRun{Subject: subject.Name(), Lost: loss, Settled: err == nil, Seconds: time.Since(began).Seconds(), Runs: int(t.runs[1].Load())}
-	l.Tell("%s, %s of an acknowledgement lost: outcome %v after %.2f s, %d %s", run.Subject, loss, run.Settled, run.Seconds,
+	f.Tell("%s, %s of an acknowledgement lost: outcome %v after %.2f s, %d %s", run.Subject, loss, run.Settled, run.Seconds,
 		run.Runs, measure.Plural("run", run.Runs))
 	return run, nil
 }
@@ -122,29 +122,29 @@ func lose(proxy *faultproxy.Proxy, loss string, match faultproxy.Match) (stop fu
 
 // Malformed measures how many tasks are done although there is a malformed entry among them.
 func (s *Suite) Malformed(ctx context.Context) ([]MalformedRun, error) {
-	return each(ctx, s, []int{s.Plan.Malformed.Tasks}, "a malformed entry among %d tasks", s.recovering(), 1, (*line).malformed)
+	return each(ctx, s, []int{s.Plan.Malformed.Tasks}, "a malformed entry among %d tasks", s.recovering(), 1, (*fixture).malformed)
 }
 
-func (l *line) malformed(ctx context.Context, tasks int, subject Recovering) (run MalformedRun, err error) {
-	data := redis.NewClient(&redis.Options{Addr: l.Data.Addrs()[0]})
-	l.started.Add(data.Close)
+func (f *fixture) malformed(ctx context.Context, tasks int, subject Recovering) (run MalformedRun, err error) {
+	data := redis.NewClient(&redis.Options{Addr: f.Data.Addrs()[0]})
+	f.started.Add(data.Close)
 	for task := range tasks {
 		if task == tasks/2 {
 			if err := subject.PublishMalformed(ctx, data); err != nil {
 				return run, err
 			}
 		}
-		if err := l.publish(ctx, task); err != nil {
+		if err := f.publish(ctx, task); err != nil {
 			return run, err
 		}
 	}
-	t, began := newTally(tasks, 0), time.Now()
-	l.consume(ctx, l.client, t)
-	if err := measure.Until(ctx, l.Plan.Malformed.Limit, t.complete); failed(err) {
+	t, began := newRunCounter(tasks, 0), time.Now()
+	f.consume(ctx, f.client, t)
+	if err := measure.Until(ctx, f.Plan.Malformed.Limit, t.complete); failed(err) {
 		return run, err
 	}
 	run = MalformedRun{Subject: subject.Name(), Tasks: tasks, Done: int(t.distinct.Load()), Seconds: time.Since(began).Seconds()}
-	l.Tell("%s, a malformed entry among %d tasks: %d done within %.2f s", run.Subject, run.Tasks, run.Done, run.Seconds)
+	f.Tell("%s, a malformed entry among %d tasks: %d done within %.2f s", run.Subject, run.Tasks, run.Done, run.Seconds)
 	return run, nil
 }
 
@@ -169,22 +169,22 @@ const settleLimit = 3 * time.Second
 // Recoveries measures how long the tasks of a killed process wait until another process handles them.
 func (s *Suite) Recoveries(ctx context.Context) ([]RecoveryRun, error) {
 	tasks := s.Plan.Killed.Tasks
-	return eachAtOnce(ctx, s, []int{tasks}, "killed with %d tasks", s.recovering(), tasks, (*line).recovery)
+	return eachAtOnce(ctx, s, []int{tasks}, "killed with %d tasks", s.recovering(), tasks, (*fixture).recovery)
 }
 
-func (l *line) recovery(ctx context.Context, tasks int, subject Recovering) (run RecoveryRun, err error) {
-	work := job{Site: l.site(tasks), Source: l.Tally.Addrs()[0], Hang: true}
+func (f *fixture) recovery(ctx context.Context, tasks int, subject Recovering) (run RecoveryRun, err error) {
+	work := job{Site: f.site(tasks), Source: f.Tally.Addrs()[0], Hang: true}
 	victim, err := measure.StartWorkers(ctx, 1, subject.Name(), work)
 	if err != nil {
 		return run, err
 	}
 	defer victim.Kill()
-	if err := l.fill(ctx, tasks, 1); err != nil {
+	if err := f.fill(ctx, tasks, 1); err != nil {
 		return run, err
 	}
 	// count waits until a set has all tasks, and returns how many it has by then, or by the limit.
 	count := func(key string, limit time.Duration) int {
-		size := func() int { return int(l.Counts.SCard(ctx, key).Val()) }
+		size := func() int { return int(f.Counts.SCard(ctx, key).Val()) }
 		_ = measure.Until(ctx, limit, func() bool { return size() == tasks })
 		return size()
 	}
@@ -193,17 +193,17 @@ func (l *line) recovery(ctx context.Context, tasks int, subject Recovering) (run
 		return run, fmt.Errorf("no task began: %w", measure.ErrTooLong)
 	}
 	work.Hang = false
-	heir, err := measure.StartWorkers(ctx, 1, subject.Name(), work)
+	successor, err := measure.StartWorkers(ctx, 1, subject.Name(), work)
 	if err != nil {
 		return run, err
 	}
-	defer heir.Kill()
+	defer successor.Kill()
 	victim.Kill()
 	died := time.Now()
-	round.Again, round.Seconds = count(doneKey, l.Plan.Killed.Limit), time.Since(died).Seconds()
+	round.Again, round.Seconds = count(doneKey, f.Plan.Killed.Limit), time.Since(died).Seconds()
 	if err := ctx.Err(); err != nil {
 		return run, err
 	}
-	l.Tell("%s, killed with %d tasks: %d redelivered and done after %.1f s", subject.Name(), round.Tasks, round.Again, round.Seconds)
+	f.Tell("%s, killed with %d tasks: %d redelivered and done after %.1f s", subject.Name(), round.Tasks, round.Again, round.Seconds)
 	return RecoveryRun{Subject: subject.Name(), Rounds: []RecoveryRound{round}}, nil
 }

@@ -21,16 +21,16 @@ type PacedRun struct {
 // Paced measures how long a task waits in an idle queue, and the load of the queue on its server while there are
 // no tasks.
 func (s *Suite) Paced(ctx context.Context) ([]PacedRun, error) {
-	return each(ctx, s, s.Plan.Rates, "%d tasks a second", s.Subjects, measure.First(s.Plan.Concurrency), (*line).paced)
+	return each(ctx, s, s.Plan.Rates, "%d tasks a second", s.Subjects, measure.First(s.Plan.Concurrency), (*fixture).paced)
 }
 
-func (l *line) paced(ctx context.Context, rate int, subject Subject) (run PacedRun, err error) {
-	plan := l.Plan
+func (f *fixture) paced(ctx context.Context, rate int, subject Subject) (run PacedRun, err error) {
+	plan := f.Plan
 	published := make([]time.Time, max(int(plan.For.Seconds()*float64(rate)), 1))
 	warmUp := len(published) // one more task
-	t := newTally(warmUp+1, 0)
-	l.consume(ctx, l.client, t)
-	if err := l.try(ctx, t, warmUp); err != nil {
+	t := newRunCounter(warmUp+1, 0)
+	f.consume(ctx, f.client, t)
+	if err := f.publishAndWait(ctx, t, warmUp); err != nil {
 		return run, err
 	}
 	pace := time.NewTicker(time.Second / time.Duration(rate))
@@ -38,11 +38,11 @@ func (l *line) paced(ctx context.Context, rate int, subject Subject) (run PacedR
 	for task := range published {
 		<-pace.C
 		published[task] = time.Now()
-		if err := l.publish(ctx, task); err != nil {
+		if err := f.publish(ctx, task); err != nil {
 			return run, err
 		}
 	}
-	if err := measure.Until(ctx, patience, t.complete); err != nil {
+	if err := measure.Until(ctx, waitLimit, t.complete); err != nil {
 		return run, err
 	}
 	waits := measure.NewHistogram()
@@ -50,7 +50,7 @@ func (l *line) paced(ctx context.Context, rate int, subject Subject) (run PacedR
 		waits.Note(t.first[task].Sub(at))
 	}
 	// Nothing is published any more.
-	data, locks, err := l.During(ctx, func() error { return measure.Sleep(ctx, plan.Idle) })
+	data, locks, err := f.During(ctx, func() error { return measure.Sleep(ctx, plan.Idle) })
 	if err != nil {
 		return run, err
 	}
@@ -58,7 +58,7 @@ func (l *line) paced(ctx context.Context, rate int, subject Subject) (run PacedR
 		Subject: subject.Name(), Rate: rate, Latency: waits.Distribution(),
 		Idle: measure.Ratio(float64(data.Commands), plan.Idle.Seconds()), Locks: measure.Ratio(float64(locks.Commands), plan.Idle.Seconds()),
 	}
-	l.Tell("%s, %d tasks a second: p50 %.2f ms, p99 %.2f ms; idle %.1f commands a second", run.Subject, rate,
+	f.Tell("%s, %d tasks a second: p50 %.2f ms, p99 %.2f ms; idle %.1f commands a second", run.Subject, rate,
 		float64(run.Latency.P50)/1000, float64(run.Latency.P99)/1000, run.Idle)
 	return run, nil
 }

@@ -18,11 +18,11 @@ func chart() Chart {
 			{Name: "one & only", Points: []Point{{1, 10, 9, 12}, {8, 100, 0, 0}, {64, 0, 0, 0}, {64, math.NaN(), 0, 0}}},
 			{Name: "empty", Class: 1, Dashed: true},
 		},
-		Bands: []Band{{From: 1, To: 8, Label: "sick"}},
+		Bands: []Band{{From: 1, To: 8, Label: "fault"}},
 	}
 }
 
-func TestFigureIsWellFormed(t *testing.T) {
+func TestFigure_IsWellFormedXMLWithExpectedElements(t *testing.T) {
 	figure := chart().Figure()
 	decoder := xml.NewDecoder(strings.NewReader(figure))
 	seen := make(map[string]int)
@@ -48,25 +48,25 @@ func TestFigureIsWellFormed(t *testing.T) {
 		"class=mark": 2 + 2, // two drawn points and two series in the legend
 	} {
 		if seen[attribute] != want {
-			t.Errorf("%s: %d times, want %d", attribute, seen[attribute], want)
+			t.Errorf("attribute %s occurs %d times, want %d", attribute, seen[attribute], want)
 		}
 	}
 }
 
-func TestTicks(t *testing.T) {
+func TestAxisFit_ChoosesTicks(t *testing.T) {
 	tests := map[string]struct {
 		axis   Axis
 		values []float64
 		want   []float64
 	}{
-		"within a decade":    {Axis{Scale: Log}, []float64{120, 700}, []float64{100, 200, 500, 1000}},
-		"many decades":       {Axis{Scale: Log}, []float64{3, 70_000}, []float64{1, 10, 100, 1000, 10_000, 100_000}},
-		"from nought":        {Axis{}, []float64{1.7}, []float64{0, 0.5, 1, 1.5, 2}},
-		"large":              {Axis{}, []float64{430}, []float64{0, 100, 200, 300, 400, 500}},
-		"of its own":         {Axis{Ticks: []float64{1, 3, 5}}, []float64{1, 5}, []float64{1, 3, 5}},
-		"shares":             {Axis{Scale: Nines}, []float64{0.001, 0.99}, []float64{0, 0.5, 0.9, 0.99}},
-		"nothing to show":    {Axis{}, nil, []float64{0, 0.2, 0.4, 0.6, 0.8, 1}},
-		"only what has none": {Axis{Scale: Log}, []float64{0, -1, math.NaN()}, []float64{1, 2}},
+		"logarithmic within one decade":       {Axis{Scale: Log}, []float64{120, 700}, []float64{100, 200, 500, 1000}},
+		"logarithmic over many decades":       {Axis{Scale: Log}, []float64{3, 70_000}, []float64{1, 10, 100, 1000, 10_000, 100_000}},
+		"linear starts at zero":               {Axis{}, []float64{1.7}, []float64{0, 0.5, 1, 1.5, 2}},
+		"linear with large values":            {Axis{}, []float64{430}, []float64{0, 100, 200, 300, 400, 500}},
+		"explicit ticks":                      {Axis{Ticks: []float64{1, 3, 5}}, []float64{1, 5}, []float64{1, 3, 5}},
+		"quantiles":                           {Axis{Scale: Nines}, []float64{0.001, 0.99}, []float64{0, 0.5, 0.9, 0.99}},
+		"no values":                           {Axis{}, nil, []float64{0, 0.2, 0.4, 0.6, 0.8, 1}},
+		"logarithmic without positive values": {Axis{Scale: Log}, []float64{0, -1, math.NaN()}, []float64{1, 2}},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -79,8 +79,8 @@ func TestTicks(t *testing.T) {
 	}
 }
 
-// Every value that the axis can show is within the frame.
-func TestValuesAreInside(t *testing.T) {
+// On every scale, each value that the axis was fitted to gets a relative position between 0 and 1.
+func TestAxisFit_KeepsValuesInsideFrame(t *testing.T) {
 	for _, scale := range []Scale{Linear, Log, Nines} {
 		values := []float64{0.001, 0.3, 0.5, 0.99}
 		f := Axis{Scale: scale}.fit(values)
@@ -92,7 +92,7 @@ func TestValuesAreInside(t *testing.T) {
 	}
 }
 
-func TestForPeople(t *testing.T) {
+func TestLabels_FormatNumbersDurationsAndPercentages(t *testing.T) {
 	for got, want := range map[string]string{
 		Number(0): "0", Number(0.05): "0.05", Number(12.34): "12.3", Number(123.4): "123", Number(1500): "1.5k",
 		Number(20_000): "20k", Number(1e6): "1M", Number(512): "512", Number(8): "8", Number(100): "100",

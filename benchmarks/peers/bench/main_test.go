@@ -10,8 +10,9 @@ import (
 	"testing"
 )
 
-// The commands in docs/benchmarks.md exist in the Makefile, and run this program.
-func TestThePagesCommands(t *testing.T) {
+// Each "make bench" command in docs/benchmarks.md must run this program with the documented plan. make -n prints the
+// recipe without running it.
+func TestDocumentedMakeCommands_RunThisProgram(t *testing.T) {
 	root := filepath.Join("..", "..", "..")
 	page, err := os.ReadFile(filepath.Join(root, "docs", "benchmarks.md"))
 	commands := regexp.MustCompile(`(?m)^make bench *(?:PLAN=(\w+))?`).FindAllStringSubmatch(string(page), -1)
@@ -22,7 +23,7 @@ func TestThePagesCommands(t *testing.T) {
 		args := append([]string{"-n", "-C", root}, strings.Fields(command[0])[1:]...)
 		out, err := exec.CommandContext(t.Context(), "make", args...).CombinedOutput()
 		if err != nil || !strings.Contains(string(out), "go run ./bench -plan "+cmp.Or(command[1], "full")+" ") {
-			t.Errorf("%s: %v\n%s", command[0], err, out)
+			t.Errorf("%s: want a recipe that runs ./bench with that plan; got error %v and\n%s", command[0], err, out)
 		}
 	}
 }

@@ -1,5 +1,5 @@
-// Command chaos locks with redsync or redislock, and writes down what happens, so that redlock-chaos can test them. To test a
-// lock of your own, copy this file and take yours in acquire.
+// Command chaos acquires locks with redsync or redislock and prints each event, so that redlock-chaos can test these
+// libraries. To test your own lock, copy this file and write an acquire function for it.
 //
 //	go build -o peer ./benchmarks/peers/chaos
 //	./redlock-chaos run --servers 5 --client "./peer redsync"
@@ -22,7 +22,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// An acquire takes a lock, and returns what extends and releases it.
+// An acquire function acquires a lock, and returns the functions that extend and release it.
 type acquire func(ctx context.Context, name string) (extend, release func() error, err error)
 
 func main() {
@@ -32,7 +32,7 @@ func main() {
 	}
 	servers := connect(strings.Split(os.Getenv("CHAOS_SERVERS"), ","), os.Getenv("CHAOS_TOPOLOGY"))
 	take := withRedsync(servers, ttl)
-	if os.Args[1] == "redislock" { // knows only one server
+	if os.Args[1] == "redislock" { // redislock supports only one server
 		take = withRedislock(servers[0], ttl)
 	}
 	names := strings.Split(os.Getenv("CHAOS_LOCKS"), ",")
@@ -40,14 +40,14 @@ func main() {
 		name := names[rand.N(len(names))]
 		ctx, cancel := context.WithTimeout(context.Background(), ttl)
 		if extend, release, err := take(ctx, name); err == nil {
-			tell(time.Now(), "granted", name)
+			printEvent(time.Now(), "granted", name)
 			time.Sleep(rand.N(100 * time.Millisecond)) // the work
 			before, end := time.Now(), "released"
-			if extend() != nil { // otherwise it was still held before that
+			if extend() != nil { // a successful extension proves that the lock was still held at the time before
 				end = "lost"
 			}
-			tell(before, end, name)
-			_ = release() // or it runs out
+			printEvent(before, end, name)
+			_ = release() // if the release fails, the lock expires
 		}
 		cancel()
 	}
@@ -68,7 +68,7 @@ func connect(addrs []string, topology string) (servers []redis.UniversalClient) 
 	return servers
 }
 
-func tell(at time.Time, event, lock string) {
+func printEvent(at time.Time, event, lock string) {
 	_, _ = fmt.Fprintf(os.Stdout, `{"time":%q,"event":%q,"lock":%q}`+"\n", at.Format(time.RFC3339Nano), event, lock)
 }
 

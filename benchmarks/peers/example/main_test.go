@@ -7,9 +7,9 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
-// The example that people copy can be measured.
-func TestTheExampleIsALock(t *testing.T) {
-	quorumtest.RedisServer(t) // or skip
+// Users copy the example to add their own lock, so it must pass the mutual exclusion check and run in the load scenario.
+func TestExampleLock_PassesCheckAndLoadScenario(t *testing.T) {
+	quorumtest.RedisServer(t) // skips the test if Redis is not installed
 	plan := benchmarks.TinyPlan()
 	suite := benchmarks.Suite{Subjects: []benchmarks.Subject{setNX{}}, Plan: plan, Tell: t.Logf}
 	if err := suite.Check(t.Context()); err != nil {
@@ -17,6 +17,6 @@ func TestTheExampleIsALock(t *testing.T) {
 	}
 	cells, err := suite.Load(t.Context())
 	if err != nil || len(cells) != len(plan.Load.Callers) {
-		t.Errorf("%d loads on one node, want %d; %v", len(cells), len(plan.Load.Callers), err)
+		t.Errorf("Load() returned %d cells, want %d (one node only); error: %v", len(cells), len(plan.Load.Callers), err)
 	}
 }

@@ -15,60 +15,60 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 )
 
 const librariesPage = "docs/existing-clients.md"
 
-// redsyncSuite are the tests of redsync's mutex.
+// redsyncSuite runs redsync's own tests of its mutex against a gateway.
 var redsyncSuite = suite{
 	name: "redsync, through the gateway",
 	prepare: func(t *testing.T) (string, []foreignTest) {
 		return libraryTests(t, "github.com/go-redsync/redsync/v4", "mutex_test.go", "redsync.go", "mutex.go", "error.go", "scripts.go")
 	},
-	different: map[string]says{"TestMutexQuorum": noOtherData},
+	expectedFailures: map[string]documentedDifference{"TestMutexQuorum": noOtherData},
 }
 
-// noOtherData is why the gateway refuses a SET that replaces a lock, with which some tests simulate another owner.
-var noOtherData = says{page: librariesPage, words: "Database 1 has only locks, so keep other data elsewhere"}
+// noOtherData explains the failure of tests that simulate another owner by overwriting a lock with SET, which the gateway
+// refuses.
+var noOtherData = documentedDifference{page: librariesPage, quotation: "Database 1 has only locks, so keep other data elsewhere"}
 
-// redislockSuite are the tests of redislock.
+// redislockSuite runs redislock's own tests against a gateway.
 var redislockSuite = suite{
 	name: "redislock, through the gateway",
 	prepare: func(t *testing.T) (string, []foreignTest) {
 		return libraryTests(t, "github.com/bsm/redislock", "redislock_test.go")
 	},
-	different: map[string]says{
-		"TestObtain_custom_token":        {page: librariesPage, words: "the same `Metadata` as in the first call"},
+	expectedFailures: map[string]documentedDifference{
+		"TestObtain_custom_token":        {page: librariesPage, quotation: "the same `Metadata` as in the first call"},
 		"TestLock_Release_not_own":       noOtherData,
-		"TestLock_Refresh_expired":       kept,
-		"TestLock_Refresh_retry_failure": kept,
-		"TestLock_Release_expired":       kept,
+		"TestLock_Refresh_expired":       keptLonger,
+		"TestLock_Refresh_retry_failure": keptLonger,
+		"TestLock_Release_expired":       keptLonger,
 	},
 }
 
-// kept is why a lock of 5 ms can still be extended and released after 10 ms.
-var kept = says{page: librariesPage, words: "for an extra 2% of the expiry, plus 20 ms", maybe: true}
+// keptLonger explains the failure of tests that expect a 5 ms lock to be gone after 10 ms. The gateway keeps a lock
+// slightly longer than requested, so it can still be extended and released.
+var keptLonger = documentedDifference{page: librariesPage, quotation: "for an extra 2% of the expiry, plus 20 ms", mayPass: true}
 
-// libraryTests builds the tests in one file of a library, as a package of this module whose files are elsewhere: the file
-// itself and others that it needs from the library's module, and testdata/NAME.go.txt, which connects them to a gateway.
+// libraryTests compiles one test file of a library and returns its tests. A build overlay presents these files as a package
+// of this module: the test file, the other files that it needs from the library's module, and testdata/NAME.go.txt, which
+// connects the tests to a gateway.
 func libraryTests(t *testing.T, module, file string, others ...string) (version string, tests []foreignTest) {
 	t.Helper()
 	version, dir := moduleOf(t, module)
 	here, err := os.Getwd()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	name := strings.Split(module, "/")[2]
 	files := map[string]string{filepath.Join(here, name, "gateway_test.go"): filepath.Join(here, "testdata", name+".go.txt")}
 	for _, f := range append(others, file) {
 		files[filepath.Join(here, name, f)] = filepath.Join(dir, f)
 	}
 	overlay, err := json.Marshal(map[string]any{"Replace": files})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	temporary := t.TempDir()
 	list, program := filepath.Join(temporary, "overlay.json"), filepath.Join(temporary, "tests")
 	if err := os.WriteFile(list, overlay, 0o600); err != nil {
@@ -79,12 +79,10 @@ func libraryTests(t *testing.T, module, file string, others ...string) (version 
 		t.Fatalf("%v\n%s", err, out)
 	}
 	source, err := os.ReadFile(filepath.Join(dir, file))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	url := "GATEWAY=" + startGateway(t)
 	for _, test := range regexp.MustCompile(`(?m)^func (Test\w+)\(`).FindAllStringSubmatch(string(source), -1) {
-		tests = append(tests, foreignTest{test[1], process(program, test[1], url)})
+		tests = append(tests, foreignTest{test[1], inChildProcess(program, test[1], url)})
 	}
 	return version, tests
 }
@@ -97,18 +95,12 @@ func startGateway(t *testing.T) string {
 		servers = append(servers, &redis.Options{Addr: s.Addr()})
 	}
 	locker, err := redlock.New(servers, redlock.WithMaxTTL(2*time.Hour))
-	if err != nil {
-		t.Fatal(err)
-	}
-	data := redis.NewClient(servers[0]) // no lock needs it
+	testkit.Must(t, err)
+	data := redis.NewClient(servers[0]) // locks never use the data client
 	g, err := gateway.New(locker, data)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	served := make(chan error, 1)
 	go func() { served <- g.Serve(listener) }()
 	t.Cleanup(func() {

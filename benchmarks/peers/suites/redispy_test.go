@@ -9,9 +9,12 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// redisPy are redis-py's tests of its lock, from the checkout that REDIS_PY names. They need Python with pytest.
+// redisPy runs redis-py's own lock tests against a gateway. It takes them from the checkout in the environment variable
+// REDIS_PY, and needs Python with pytest.
 var redisPy = suite{
 	name: "redis-py, through the gateway",
 	prepare: func(t *testing.T) (version string, tests []foreignTest) {
@@ -30,9 +33,7 @@ var redisPy = suite{
 			if err == nil {
 				err = os.WriteFile(filepath.Join(dir, "tests", name), text, 0o600)
 			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			testkit.Must(t, err)
 		}
 		env := append(os.Environ(), "PYTHONPATH="+checkout, "PYTHONDONTWRITEBYTECODE=1", "GATEWAY="+startGateway(t))
 		run := func(python string, args ...string) (string, error) {
@@ -41,7 +42,7 @@ var redisPy = suite{
 			out, err := cmd.CombinedOutput()
 			return string(out), err
 		}
-		python := "/usr/bin/python3" // Debian installs pytest for this one, even if there is another
+		python := "/usr/bin/python3" // Debian installs pytest for this interpreter, even if PATH has another one
 		version, err := run(python, "-c", "import pytest, redis; print(redis.__version__)")
 		if err != nil {
 			python = "python3"
@@ -50,30 +51,30 @@ var redisPy = suite{
 		if err != nil {
 			t.Fatalf("REDIS_PY=%s: %v\n%s", checkout, err, version)
 		}
-		said, _ := run(python, "-m", "pytest", "-v", "-p", "no:cacheprovider", "tests/test_lock.py") // fails if one test does
-		for _, test := range regexp.MustCompile(`(?m)^tests/test_lock.py::\w+::(\w+) (\w+)`).FindAllStringSubmatch(said, -1) {
+		output, _ := run(python, "-m", "pytest", "-v", "-p", "no:cacheprovider", "tests/test_lock.py") // any failed test is an error; the output is parsed instead
+		for _, test := range regexp.MustCompile(`(?m)^tests/test_lock.py::\w+::(\w+) (\w+)`).FindAllStringSubmatch(output, -1) {
 			tests = append(tests, foreignTest{test[1], func(context.Context) ([]byte, error) {
 				if test[2] == "PASSED" {
 					return nil, nil
 				}
-				_, why, _ := strings.Cut(said, "."+test[1]+" _")
+				_, why, _ := strings.Cut(output, "."+test[1]+" _")
 				why, _, _ = strings.Cut(why, "\n___")
 				return []byte(why), fmt.Errorf("pytest: %s", test[2])
 			}})
 		}
 		if len(tests) == 0 {
-			t.Fatal(said)
+			t.Fatal(output)
 		}
 		return strings.TrimSpace(version), tests
 	},
-	different: map[string]says{
-		"test_lock":                          expires,
-		"test_lock_token":                    expires,
-		"test_lock_token_thread_local_false": expires,
-		"test_extending_lock_with_no_timeout_raises_error":                   expires,
-		"test_reacquiring_lock_with_no_timeout_raises_error":                 expires,
-		"test_context_manager_reacquiring_lock_with_no_timeout_raises_error": expires,
-		"test_reacquire_lock": expires,
+	expectedFailures: map[string]documentedDifference{
+		"test_lock":                          expiryRequired,
+		"test_lock_token":                    expiryRequired,
+		"test_lock_token_thread_local_false": expiryRequired,
+		"test_extending_lock_with_no_timeout_raises_error":                   expiryRequired,
+		"test_reacquiring_lock_with_no_timeout_raises_error":                 expiryRequired,
+		"test_context_manager_reacquiring_lock_with_no_timeout_raises_error": expiryRequired,
+		"test_reacquire_lock": expiryRequired,
 		"test_context_manager_raises_when_locked_not_acquired":               noOtherData,
 		"test_releasing_lock_no_longer_owned_raises_error":                   noOtherData,
 		"test_extending_lock_no_longer_owned_raises_error":                   noOtherData,
@@ -83,5 +84,6 @@ var redisPy = suite{
 	},
 }
 
-// expires is why locks without a timeout get one from testdata/conftest.py, which these tests notice, and PEXPIRE is refused.
-var expires = says{page: librariesPage, words: "A lock without an expiry"}
+// expiryRequired explains the failure of tests that use a lock without a timeout, or PEXPIRE. The gateway refuses both.
+// testdata/conftest.py gives such locks a timeout, which these tests notice.
+var expiryRequired = documentedDifference{page: librariesPage, quotation: "A lock without an expiry"}

@@ -2,9 +2,8 @@
 //
 //	make suites
 //
-// No test of theirs is in this repository. Vault and watermill offer their suites as packages, which need a small adapter.
-// The tests of redsync, redislock and redis-py test those libraries themselves, unchanged: here, a gateway answers them in the
-// place of a Redis server.
+// None of their tests is copied into this repository. Vault and watermill publish their suites as packages, which need a
+// small adapter. The tests of redsync, redislock and redis-py run unmodified, with a gateway instead of a Redis server.
 package suites
 
 import (
@@ -18,36 +17,39 @@ import (
 	"testing"
 	"text/tabwriter"
 	"time"
+
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// A suite is one of another project.
+// A suite is the test suite of another project.
 type suite struct {
 	name string
 	// prepare returns the version of the suite, and its tests.
 	prepare func(t *testing.T) (version string, tests []foreignTest)
-	// different are the tests that must not pass, with the page that says otherwise and its words.
-	different map[string]says
+	// expectedFailures maps each test that must fail to the documentation that explains the difference in behavior.
+	expectedFailures map[string]documentedDifference
 }
 
-type says struct {
-	page, words string
-	maybe       bool // a slow machine lets the test pass
+// A documentedDifference is a quotation from one of our pages that contradicts what another project's test expects.
+type documentedDifference struct {
+	page, quotation string
+	mayPass         bool // the test may pass anyway on a slow machine
 }
 
-// A foreignTest is one test of another project. run returns what it says, and an error if it fails.
+// A foreignTest is one test of another project. run returns its output, and an error if it fails.
 type foreignTest struct {
 	name string
 	run  func(ctx context.Context) ([]byte, error)
 }
 
-// limit is how long one test may take. Those of watermill wait for up to a minute.
+// limit is the timeout of one test. Some of watermill's tests wait for up to a minute.
 const limit = 3 * time.Minute
 
-// The tests of others pass, but for those whose expectations our pages reject. One of these that passes is a mistake, too:
-// then the page is wrong, or the list.
+// Every test of the other projects must pass, except those that expect behavior which our documentation rules out. If
+// one of those passes, either the documentation or the list of expected failures is wrong.
 func TestProveSuites(t *testing.T) {
 	if testing.Short() {
-		t.Skip("the suites of others take minutes: make suites")
+		t.Skip("the suites of other projects take minutes: run make suites")
 	}
 	var table bytes.Buffer
 	rows := tabwriter.NewWriter(&table, 0, 0, 2, ' ', 0)
@@ -59,49 +61,50 @@ func TestProveSuites(t *testing.T) {
 			passed := 0
 			for _, test := range tests {
 				t.Run(test.name, func(t *testing.T) {
-					if test.judge(t, s.different[test.name]) {
+					if test.check(t, s.expectedFailures[test.name]) {
 						passed++
 					}
 				})
 			}
 			s.checkPages(t, tests)
-			_, _ = fmt.Fprintf(rows, "%s\t%s\t%d of %d\t%d\t%v\n", s.name, version, passed, len(tests), len(s.different), time.Since(began).Round(time.Second))
+			_, _ = fmt.Fprintf(rows, "%s\t%s\t%d of %d\t%d\t%v\n", s.name, version, passed, len(tests), len(s.expectedFailures), time.Since(began).Round(time.Second))
 		})
 	}
 	_ = rows.Flush()
 	fmt.Print("\n", table.String())
 }
 
-// judge runs the test, and reports whether it passes. It must if, and only if, no page says otherwise.
-func (f foreignTest) judge(t *testing.T, otherwise says) (passed bool) {
+// check runs the test, and reports whether it passed. It fails t unless the test fails exactly when a documented
+// difference says so.
+func (f foreignTest) check(t *testing.T, difference documentedDifference) (passed bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
 	out, err := f.run(ctx)
 	switch {
-	case err == nil && otherwise.page != "" && !otherwise.maybe:
-		t.Errorf("it passes, but %s says %q", otherwise.page, otherwise.words)
-	case err != nil && otherwise.page == "":
+	case err == nil && difference.page != "" && !difference.mayPass:
+		t.Errorf("the test passed, want it to fail because %s says %q", difference.page, difference.quotation)
+	case err != nil && difference.page == "":
 		t.Errorf("%v\n%s", err, out[max(0, len(out)-4000):])
 	}
 	return err == nil
 }
 
-// checkPages checks that the pages say what the list of differences claims, and that it names tests that exist.
+// checkPages checks that each expected failure names an existing test, and that its quotation is on the cited page.
 func (s suite) checkPages(t *testing.T, tests []foreignTest) {
 	t.Helper()
 	exists := make(map[string]bool)
 	for _, test := range tests {
 		exists[test.name] = true
 	}
-	for name, otherwise := range s.different {
-		page, err := os.ReadFile(filepath.Join("..", "..", "..", otherwise.page))
+	for name, difference := range s.expectedFailures {
+		page, err := os.ReadFile(filepath.Join("..", "..", "..", difference.page))
 		if err != nil {
 			t.Error(err)
 		}
 		text := strings.Join(strings.Fields(strings.ReplaceAll(string(page), "\n//", "\n")), " ")
-		if !strings.Contains(text, otherwise.words) {
-			t.Errorf("%s does not say %q", otherwise.page, otherwise.words)
+		if !strings.Contains(text, difference.quotation) {
+			t.Errorf("%s does not say %q", difference.page, difference.quotation)
 		}
 		if !exists[name] && len(tests) > 0 {
 			t.Errorf("%s has no test %s", s.name, name)
@@ -113,25 +116,24 @@ func (s suite) checkPages(t *testing.T, tests []foreignTest) {
 func moduleOf(t *testing.T, path string) (version, dir string) {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), "go", "list", "-mod=readonly", "-m", "-f", "{{.Version}} {{.Dir}}", path).Output()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	version, dir, _ = strings.Cut(strings.TrimSpace(string(out)), " ")
 	return version, dir
 }
 
-// adapted returns what an adapter here runs: test runs the one of all that a variable names.
-func adapted[T any](t *testing.T, module, test, variable string, all map[string]T) (version string, tests []foreignTest) {
+// adapterTests returns one test for each key of all. Each runs the Go test named test in a child process, with the
+// environment variable set to that key.
+func adapterTests[T any](t *testing.T, module, test, variable string, all map[string]T) (version string, tests []foreignTest) {
 	t.Helper()
 	version, _ = moduleOf(t, module)
 	for name := range all {
-		tests = append(tests, foreignTest{name, process(os.Args[0], test, variable+"="+name)})
+		tests = append(tests, foreignTest{name, inChildProcess(os.Args[0], test, variable+"="+name)})
 	}
 	return version, tests
 }
 
-// process returns how to run a test of a program in a process of its own, since it may panic.
-func process(program, test string, env ...string) func(ctx context.Context) ([]byte, error) {
+// inChildProcess returns a function that runs one test of a test binary in its own process, because the test may panic.
+func inChildProcess(program, test string, env ...string) func(ctx context.Context) ([]byte, error) {
 	return func(ctx context.Context) ([]byte, error) {
 		cmd := exec.CommandContext(ctx, program, "-test.run", "^"+test+"$")
 		cmd.Env, cmd.WaitDelay = append(os.Environ(), env...), time.Second

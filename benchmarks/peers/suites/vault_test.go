@@ -9,24 +9,25 @@ import (
 	"github.com/hashicorp/vault/sdk/physical"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// vault is the suite that every storage of HashiCorp Vault must pass to elect the active server.
+// vault is the suite that every HashiCorp Vault storage backend must pass to be used for electing the active server.
 var vault = suite{
 	name: "HashiCorp Vault, high availability",
 	prepare: func(t *testing.T) (string, []foreignTest) {
-		return adapted(t, "github.com/hashicorp/vault/sdk", "TestVault", "VAULT_SITE", vaultSites)
+		return adapterTests(t, "github.com/hashicorp/vault/sdk", "TestVault_PassesHABackendSuite", "VAULT_SITE", vaultSetups)
 	},
 }
 
-// A vaultSite is where the suite runs.
-type vaultSite struct {
+// A vaultSetup gives the number of Redis servers, how many of them are paused, and whether both backends share a Locker.
+type vaultSetup struct {
 	servers, hanging int
 	oneLocker        bool
 }
 
-var vaultSites = map[string]vaultSite{
+var vaultSetups = map[string]vaultSetup{
 	"two processes":                   {servers: 3},
 	"one process":                     {servers: 3, oneLocker: true},
 	"one of three servers hangs":      {servers: 3, hanging: 1},
@@ -35,31 +36,29 @@ var vaultSites = map[string]vaultSite{
 	"one server":                      {servers: 1},
 }
 
-// TestVault is one run of the suite, which TestProveSuites starts.
-func TestVault(t *testing.T) {
-	site, asked := vaultSites[os.Getenv("VAULT_SITE")]
+// TestProveSuites runs this test in a child process, once for each setup. VAULT_SITE names the setup.
+func TestVault_PassesHABackendSuite(t *testing.T) {
+	setup, asked := vaultSetups[os.Getenv("VAULT_SITE")]
 	if !asked {
 		t.Skip("TestProveSuites runs this")
 	}
-	servers := quorumtest.LockNodes(t, site.servers)
+	servers := quorumtest.LockNodes(t, setup.servers)
 	var addrs []string
 	for _, s := range servers {
 		addrs = append(addrs, s.Addr())
 	}
-	open := func() active {
+	open := func() haBackend {
 		locker, err := redlock.Open(t.Context(), addrs)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		t.Cleanup(func() { _ = locker.Close() })
-		return active{locker}
+		return haBackend{locker}
 	}
 	first := open()
 	second := first
-	if !site.oneLocker {
+	if !setup.oneLocker {
 		second = open()
 	}
-	for _, s := range servers[:site.hanging] {
+	for _, s := range servers[:setup.hanging] {
 		if err := s.Pause(); err != nil {
 			t.Fatal(err)
 		}
@@ -69,12 +68,12 @@ func TestVault(t *testing.T) {
 	}
 }
 
-// active gives Vault the locks with which it elects its active server.
-type active struct{ locker *redlock.Locker }
+// An haBackend implements Vault's physical.HABackend, whose locks elect the active Vault server.
+type haBackend struct{ locker *redlock.Locker }
 
-func (active) HAEnabled() bool { return true }
+func (haBackend) HAEnabled() bool { return true }
 
-func (a active) LockWith(name, server string) (physical.Lock, error) {
+func (a haBackend) LockWith(name, server string) (physical.Lock, error) {
 	return &vaultLock{locker: a.locker, name: name, server: server}, nil
 }
 
@@ -84,7 +83,8 @@ type vaultLock struct {
 	lease        *redlock.Lease
 }
 
-// Lock waits for the lock until stop is closed; then it returns nothing. The channel is closed when the lock is lost.
+// Lock waits for the lock, and returns a channel that is closed when the lock is lost. If stop is closed first, it returns
+// nil and no error.
 func (l *vaultLock) Lock(stop <-chan struct{}) (<-chan struct{}, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()

@@ -18,14 +18,14 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// watermillSuite is what watermill asks of every message broker. The task queue stands for the broker.
+// watermillSuite is watermill's conformance suite for message brokers. The task queue acts as the broker.
 var watermillSuite = suite{
 	name: "watermill, message brokers",
 	prepare: func(t *testing.T) (string, []foreignTest) {
-		return adapted(t, "github.com/ThreeDotsLabs/watermill", "TestWatermill", "WATERMILL_TEST", brokerTests)
+		return adapterTests(t, "github.com/ThreeDotsLabs/watermill", "TestWatermill_PassesBrokerTest", "WATERMILL_TEST", brokerTests)
 	},
-	different: map[string]says{
-		"NewSubscriberReceivesOldMessages": {page: "redlock/taskqueue/doc.go", words: "Finished tasks are deleted at once with one group"},
+	expectedFailures: map[string]documentedDifference{
+		"NewSubscriberReceivesOldMessages": {page: "redlock/taskqueue/doc.go", quotation: "Finished tasks are deleted at once with one group"},
 	},
 }
 
@@ -51,8 +51,8 @@ var brokerTests = map[string]func(*testing.T, tests.TestContext, tests.PubSubCon
 	},
 }
 
-// TestWatermill is one test of the suite, which TestProveSuites starts.
-func TestWatermill(t *testing.T) {
+// TestProveSuites runs this test in a child process, once for each of brokerTests. WATERMILL_TEST names the test.
+func TestWatermill_PassesBrokerTest(t *testing.T) {
 	test, asked := brokerTests[os.Getenv("WATERMILL_TEST")]
 	if !asked {
 		t.Skip("TestProveSuites runs this")
@@ -61,12 +61,12 @@ func TestWatermill(t *testing.T) {
 	switch os.Getenv("WATERMILL_TEST") {
 	case "NoAck", "PublishSubscribeInOrder":
 		b.inOrder = true
-	case "Reconnect": // it compares what has arrived with a list to which its publishers still add
-		b.late = 20 * time.Millisecond
+	case "Reconnect": // the test compares the received messages with a list to which its publishers are still appending
+		b.delay = 20 * time.Millisecond
 	}
 	all := tests.TestContext{TestID: tests.NewTestID(), Features: tests.Features{
 		ConsumerGroups: true, Persistent: true, GuaranteedOrder: true, NewSubscriberReceivesOldMessages: true,
-		// The server ends as if it had been killed, without an answer, and comes back.
+		// Redis crashes without replying, and then restarts.
 		RestartServiceCommand: []string{"sh", "-c", "redis-cli -p " + b.port + " debug crash-and-recover 100 || true"},
 	}}
 	test(t, all, func(t *testing.T) (message.Publisher, message.Subscriber) { return b.open(t, taskqueue.DefaultGroup) })
@@ -76,8 +76,8 @@ func TestWatermill(t *testing.T) {
 type broker struct {
 	client  *redis.Client
 	port    string
-	inOrder bool          // messages with the same payload
-	late    time.Duration // how long each message takes
+	inOrder bool          // deliver messages with the same payload one at a time, in order
+	delay   time.Duration // delay before each message is delivered
 }
 
 func newBroker(t *testing.T) broker {
@@ -96,8 +96,8 @@ func (b broker) open(_ *testing.T, group string) (message.Publisher, message.Sub
 	return publisher(b), s
 }
 
-// A letter is a message as the payload of a task.
-type letter struct {
+// An envelope is a watermill message encoded as the payload of a task.
+type envelope struct {
 	UUID     string
 	Metadata message.Metadata
 	Payload  message.Payload
@@ -106,21 +106,21 @@ type letter struct {
 type publisher broker
 
 func (p publisher) Publish(topic string, messages ...*message.Message) error {
-	producer, err := taskqueue.NewProducer[letter](p.client, topic)
+	producer, err := taskqueue.NewProducer[envelope](p.client, topic)
 	if err != nil {
 		return err
 	}
-	letters := make([]letter, len(messages))
+	envelopes := make([]envelope, len(messages))
 	for i, m := range messages {
-		letters[i] = letter{m.UUID, m.Metadata, m.Payload}
+		envelopes[i] = envelope{m.UUID, m.Metadata, m.Payload}
 		if p.inOrder {
-			if _, err := producer.Publish(context.Background(), letters[i], taskqueue.OneAtATime(string(m.Payload))); err != nil {
+			if _, err := producer.Publish(context.Background(), envelopes[i], taskqueue.OneAtATime(string(m.Payload))); err != nil {
 				return err
 			}
 		}
 	}
 	if !p.inOrder {
-		_, err = producer.PublishMany(context.Background(), letters)
+		_, err = producer.PublishMany(context.Background(), envelopes)
 	}
 	return err
 }
@@ -145,16 +145,16 @@ func (s *subscriber) SubscribeInitialize(topic string) error {
 	return err
 }
 
-// Subscribe passes tasks on as messages. A refused one is tried again at once, as often as it takes.
+// Subscribe delivers tasks as watermill messages. A message that is nacked is retried immediately until it is acked.
 func (s *subscriber) Subscribe(ctx context.Context, topic string) (<-chan *message.Message, error) {
 	out := make(chan *message.Message)
-	consumer, err := taskqueue.NewConsumer(s.client, topic, func(ctx context.Context, task taskqueue.Task[letter]) error {
+	consumer, err := taskqueue.NewConsumer(s.client, topic, func(ctx context.Context, task taskqueue.Task[envelope]) error {
 		ctx, done := context.WithCancel(ctx)
 		defer done()
 		m := message.NewMessage(task.Payload.UUID, task.Payload.Payload)
 		m.Metadata = task.Payload.Metadata
 		m.SetContext(ctx)
-		time.Sleep(s.late)
+		time.Sleep(s.delay)
 		select {
 		case out <- m:
 		case <-ctx.Done():

@@ -9,8 +9,8 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// A new run shows what the published one shows: two holders with redsync, and one with this project's lock. Both
-// scenarios need a quiet machine, because the fault must fall between two renewals.
+// A new recording must agree with the published one: two holders with redsync, and one with this project's lock. Both
+// scenarios need an idle machine, because the fault must fall between two renewals.
 func TestProveTimeline_IsReproducible(t *testing.T) {
 	testkit.SkipUnlessFullRun(t)
 	quorumtest.RedisServer(t) // skips the test if Redis is not installed

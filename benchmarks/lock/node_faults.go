@@ -17,14 +17,14 @@ import (
 // Operations are what a caller does with a lock, in this order.
 var Operations = []string{"acquire", "extend", "release"}
 
-// Faults are the faults of one node.
+// Faults names the faults that [Suite.Sick] injects into one node: it is paused (SIGSTOP), killed, or slow to respond.
 var Faults = []string{"stopped", "killed", "slow"}
 
 // SlowBy is the additional response time of a slow node.
 const SlowBy = 50 * time.Millisecond
 
-// A SickPlan configures the measurement of a node that is healthy, then faulty, then healthy again. Meanwhile, each of
-// Callers starts a cycle of acquire, extend and release every Pace.
+// A SickPlan configures the measurement of latency during a node fault. The node works normally for Healthy, is faulty for
+// Sick, and works again for Healed. Meanwhile, each of Callers starts a cycle of acquire, extend and release every Pace.
 type SickPlan struct {
 	Nodes   int           `json:"nodes"`
 	Callers int           `json:"callers"`
@@ -69,23 +69,25 @@ type SickBucket struct {
 func (r SickRun) Ratio(operation string) float64 {
 	var ratios []float64
 	for _, round := range r.Rounds {
-		healthy, sick := round.Healthy[operation], round.Sick[operation]
-		if healthy.Count > 0 && sick.Count > 0 {
-			ratios = append(ratios, float64(sick.P99)/float64(healthy.P99))
+		healthy, faulty := round.Healthy[operation], round.Sick[operation]
+		if healthy.Count > 0 && faulty.Count > 0 {
+			ratios = append(ratios, float64(faulty.P99)/float64(healthy.P99))
 		}
 	}
 	return measure.MedianOf(ratios)
 }
 
-// Sick measures every subject on Redis with every fault.
+// Sick measures the latency of every lock that runs on Redis while one node is faulty, for each of [Faults].
 func (s *Suite) Sick(ctx context.Context, plan SickPlan) ([]SickRun, error) {
-	round := func(fault string, subject Subject) (samples, error) { return s.sickRound(ctx, plan, subject, fault) }
+	round := func(fault string, subject Subject) (samples, error) {
+		return s.nodeFaultRound(ctx, plan, subject, fault)
+	}
 	subjects := slices.DeleteFunc(s.fitting(plan.Nodes), func(one Subject) bool { return measure.Is[LoadOnly](one) || measure.Is[Hoster](one) })
 	return measure.Compare(Faults, "a node %s", subjects, s.Rounds, round, func(fault string, subject Subject, rounds []samples) SickRun {
 		r := SickRun{
 			Subject: subject.Name(), Fault: fault, Nodes: plan.Nodes, Callers: plan.Callers,
 			Healthy: plan.Healthy.Seconds(), Sick: plan.Sick.Seconds(), Healed: plan.Healed.Seconds(),
-			Rounds: measure.Mapped(rounds, plan.judge), Timeline: slices.Concat(rounds...).timeline(),
+			Rounds: measure.Mapped(rounds, plan.summarize), Timeline: slices.Concat(rounds...).timeline(),
 		}
 		s.Tell("%s, one of %d nodes %s: p99 of acquire, extend, release %.2f, %.2f, %.2f times that without the fault", r.Subject,
 			r.Nodes, fault, r.Ratio("acquire"), r.Ratio("extend"), r.Ratio("release"))
@@ -93,14 +95,14 @@ func (s *Suite) Sick(ctx context.Context, plan SickPlan) ([]SickRun, error) {
 	})
 }
 
-// sickRound runs callers on new servers, one of which fails.
-func (s *Suite) sickRound(ctx context.Context, plan SickPlan, subject Subject, fault string) (seen samples, err error) {
+// nodeFaultRound runs callers on new servers, one of which fails.
+func (s *Suite) nodeFaultRound(ctx context.Context, plan SickPlan, subject Subject, fault string) (seen samples, err error) {
 	fleet, err := measure.StartFleet(ctx, plan.Nodes)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, fleet.Close()) }()
-	node, err := newSickNode(fault, fleet)
+	node, err := newFaultyNode(fault, fleet)
 	if err != nil {
 		return nil, err
 	}
@@ -113,14 +115,14 @@ func (s *Suite) sickRound(ctx context.Context, plan SickPlan, subject Subject, f
 	prefix := "benchmark:sick:" + subject.Name() + ":"
 	cycles(ctx, client, prefix, plan, plan.Healthy/4) // warm-up
 
-	healed := make(chan error, 1)
-	go func() { healed <- node.suffer(ctx, plan) }()
+	recovered := make(chan error, 1)
+	go func() { recovered <- node.injectFault(ctx, plan) }()
 	seen = cycles(ctx, client, prefix, plan, plan.Healthy+plan.Sick+plan.Healed)
-	return seen, <-healed
+	return seen, <-recovered
 }
 
-// A sickNode is the node that fails. Clients of a slow one have a proxy in front of it.
-type sickNode struct {
+// A faultyNode is the node into which the fault is injected. Clients reach a slow node through a proxy.
+type faultyNode struct {
 	measure.Closers
 	fault  string
 	server *redisserver.Server
@@ -128,24 +130,24 @@ type sickNode struct {
 	addrs  []string // of all nodes, for clients
 }
 
-// sickIndex is that of a node that is neither the first nor the last one that a subject contacts.
-const sickIndex = 1
+// faultyIndex selects a node that is neither the first nor the last one that a subject contacts.
+const faultyIndex = 1
 
-// newSickNode prepares a fault.
-func newSickNode(fault string, fleet *measure.Fleet) (n *sickNode, err error) {
-	n = &sickNode{fault: fault, server: fleet.Server(sickIndex), addrs: fleet.Addrs()}
+// newFaultyNode prepares a fault.
+func newFaultyNode(fault string, fleet *measure.Fleet) (n *faultyNode, err error) {
+	n = &faultyNode{fault: fault, server: fleet.Server(faultyIndex), addrs: fleet.Addrs()}
 	if fault == "slow" {
 		if n.proxy, err = faultproxy.Start(n.server.Addr(), 1); err != nil {
 			return nil, err
 		}
 		n.Add(n.proxy.Close)
-		n.addrs[sickIndex] = n.proxy.Addr()
+		n.addrs[faultyIndex] = n.proxy.Addr()
 	}
 	return n, nil
 }
 
-// suffer starts the fault, checks it halfway through, and ends it.
-func (n *sickNode) suffer(ctx context.Context, plan SickPlan) error {
+// injectFault starts the fault at its planned time, checks it halfway through, and ends it.
+func (n *faultyNode) injectFault(ctx context.Context, plan SickPlan) error {
 	end := time.Now().Add(plan.Healthy + plan.Sick)
 	last := func() error {
 		time.Sleep(plan.Sick / 2)
@@ -166,8 +168,8 @@ func (n *sickNode) suffer(ctx context.Context, plan SickPlan) error {
 }
 
 // check returns an error if the fault did not take effect.
-func (n *sickNode) check() error {
-	took, err := ping(n.addrs[sickIndex])
+func (n *faultyNode) check() error {
+	took, err := ping(n.addrs[faultyIndex])
 	shows := err != nil
 	if n.fault == "slow" {
 		shows = took >= SlowBy // on a busy machine, the ping may even time out
@@ -245,8 +247,8 @@ func (s samples) times(operation int, chosen func(sample) bool) measure.Distribu
 	return h.Summary()
 }
 
-// judge sorts the samples of one round into those before and those during the fault.
-func (p SickPlan) judge(s samples) SickRound {
+// summarize splits the samples of one round into those before and those during the fault.
+func (p SickPlan) summarize(s samples) SickRound {
 	round := SickRound{Healthy: make(map[string]measure.Distribution), Sick: make(map[string]measure.Distribution)}
 	begin, end := p.Healthy, p.Healthy+p.Sick
 	for i, operation := range Operations {

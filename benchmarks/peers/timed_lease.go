@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// timed is the lease of a lock that only knows its expiry time. It ends once, at that time or before.
-type timed struct {
+// timedLease is the lease of a lock that only knows its expiry time. It ends once, at that time or before.
+type timedLease struct {
 	votes   int // while it is valid
 	refresh func(context.Context) (until time.Time, err error)
 	unlock  func(context.Context) error
@@ -24,8 +24,8 @@ var (
 	errUnlocked = errors.New("peers: the mutex was unlocked")
 )
 
-func newTimed(until time.Time, votes int, refresh func(context.Context) (time.Time, error), unlock func(context.Context) error) *timed {
-	l := &timed{votes: votes, refresh: refresh, unlock: unlock}
+func newTimedLease(until time.Time, votes int, refresh func(context.Context) (time.Time, error), unlock func(context.Context) error) *timedLease {
+	l := &timedLease{votes: votes, refresh: refresh, unlock: unlock}
 	l.ctx, l.cancel = context.WithCancelCause(context.Background())
 	l.until.Store(&until)
 	l.end = time.AfterFunc(time.Until(until), func() { l.Remaining() })
@@ -33,10 +33,10 @@ func newTimed(until time.Time, votes int, refresh func(context.Context) (time.Ti
 }
 
 // Context returns a context that is cancelled when the lease ends.
-func (l *timed) Context() context.Context { return l.ctx }
+func (l *timedLease) Context() context.Context { return l.ctx }
 
 // Remaining returns how long the lock is still valid. When that time is over, it ends the lease.
-func (l *timed) Remaining() time.Duration {
+func (l *timedLease) Remaining() time.Duration {
 	left := time.Until(*l.until.Load())
 	if left <= 0 {
 		l.cancel(errExpired)
@@ -48,7 +48,7 @@ func (l *timed) Remaining() time.Duration {
 }
 
 // Votes returns the votes that the lock requires, while the lease is valid.
-func (l *timed) Votes() int {
+func (l *timedLease) Votes() int {
 	if l.Remaining() == 0 {
 		return 0
 	}
@@ -56,7 +56,7 @@ func (l *timed) Votes() int {
 }
 
 // Extend extends the lock. If the lease ends before the reply, it is not extended.
-func (l *timed) Extend(ctx context.Context) error {
+func (l *timedLease) Extend(ctx context.Context) error {
 	if l.Remaining() == 0 {
 		return context.Cause(l.ctx)
 	}
@@ -73,7 +73,7 @@ func (l *timed) Extend(ctx context.Context) error {
 }
 
 // Release ends the lease and unlocks the lock.
-func (l *timed) Release(ctx context.Context) error {
+func (l *timedLease) Release(ctx context.Context) error {
 	l.end.Stop()
 	l.cancel(errUnlocked)
 	return l.unlock(ctx)

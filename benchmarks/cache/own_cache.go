@@ -22,8 +22,8 @@ func (ownCache) About() string {
 	return "this project's cache with its defaults: a claim on the data server, a lock on all lock nodes, raw bytes"
 }
 
-// manners are the ways of keeping a hot key fresh.
-var manners = map[string][]stampede.Option{
+// strategies maps the name of each refresh strategy for a hot key to its options.
+var strategies = map[string][]stampede.Option{
 	"waits":       nil,
 	"stale":       {stampede.WithEarlyRefresh(0)},
 	"at 80 %":     {stampede.WithEarlyRefresh(0), stampede.WithEagerAt(0.8)},
@@ -45,7 +45,7 @@ func (ownCache) OpenCache(ctx context.Context, site Site) (Client, error) {
 	started := measure.Closers{locker.Close, client.Close}
 	opts := append([]stampede.Option{
 		stampede.WithTTL(site.TTL), stampede.WithLockTTL(site.LockTTL), stampede.WithCodec(stampede.Raw[string]()),
-	}, manners[site.Manner]...)
+	}, strategies[site.Manner]...)
 	if site.Manner != "" && site.Manner != "waits" {
 		opts = append(opts, stampede.WithStale(site.TTL))
 	}

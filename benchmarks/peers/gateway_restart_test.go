@@ -13,13 +13,14 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// A client has a lock when a server is killed and starts again without its data. On one Redis server, a second client gets the
-// lock at once: after 0.0 to 0.9 s. Through a gateway on three servers it waits until the lock of the first one has ended: for
-// 5.1 to 5.2 s.
-func TestProveARestartGivesNoLockAway(t *testing.T) {
-	prove(t)
+// A client holds a lock when a server is killed and restarts without its data. With a single Redis server, a second client
+// acquires the lock almost immediately (measured: after 0.0 to 0.9 s), so there are two holders. Through a gateway on three
+// servers, the second client waits until the first client's 5 s lock has expired (measured: 5.1 to 5.2 s).
+func TestProveGateway_KeepsMutualExclusionAcrossServerRestart(t *testing.T) {
+	testkit.SkipUnlessFullRun(t)
 	const expiry = 5 * time.Second
 	waits := map[string]func(ctx context.Context, server *redis.Options) error{
 		"Go, redsync":      waitWithRedsync(expiry),
@@ -33,9 +34,9 @@ func TestProveARestartGivesNoLockAway(t *testing.T) {
 					t.Skip(err)
 				}
 				began := time.Now()
-				must(t, restarted.Kill())
-				must(t, restarted.Restart(t.Context()))
-				must(t, wait(t.Context(), server))
+				testkit.Must(t, restarted.Kill())
+				testkit.Must(t, restarted.Restart(t.Context()))
+				testkit.Must(t, wait(t.Context(), server))
 				return time.Since(began)
 			}
 			alone, nodes := quorumtest.RedisServer(t), quorumtest.LockNodes(t, 3)
@@ -44,10 +45,10 @@ func TestProveARestartGivesNoLockAway(t *testing.T) {
 			t.Logf("%s: a lock of %v; the second client gets it after %.1f s on one Redis server, and after %.1f s through the gateway",
 				language, expiry, plain.Seconds(), through.Seconds())
 			if plain > expiry/2 {
-				t.Error("on one Redis server nothing went wrong, so this shows nothing")
+				t.Error("with one Redis server, the second client waited more than half the expiry; want the restart to lose the lock, or the comparison shows nothing")
 			}
-			if through < expiry-200*time.Millisecond { // the first one has started to count a moment before
-				t.Error("two clients had the lock at once")
+			if through < expiry-200*time.Millisecond { // the first lock's TTL started shortly before this measurement
+				t.Error("through the gateway, the second client acquired the lock before the first client's lock expired")
 			}
 		})
 	}

@@ -1,4 +1,4 @@
--- floor.lua: what a node of Redlock must at least do, for one key or for many.
+-- lock_baseline.lua: what a node of Redlock must at least do, for one key or for many.
 --
 -- KEYS[i]            lock key
 -- ARGV[1]            microseconds since the epoch after which nothing may be taken, or 0

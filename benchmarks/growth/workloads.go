@@ -8,12 +8,13 @@ import (
 	"github.com/quorumlock/quorumlock/benchmarks/measure"
 )
 
-// rowsWith returns the rows whose name has this text, or the one whose whole name it is. It is an error if there are none.
-func rowsWith(text string, whole bool) ([]row, error) {
-	found := slices.DeleteFunc(rows(), func(r row) bool { return !strings.Contains(r.name, text) })
+// findWorkloads returns the workloads whose name contains text. With whole, text must be a complete name. It returns an
+// error if nothing matches.
+func findWorkloads(text string, whole bool) ([]workload, error) {
+	found := slices.DeleteFunc(workloads(), func(w workload) bool { return !strings.Contains(w.name, text) })
 	switch {
 	case len(found) == 0:
-		all := measure.Mapped(rows(), func(r row) string { return r.name })
+		all := measure.Mapped(workloads(), func(w workload) string { return w.name })
 		return nil, fmt.Errorf("no row has %q in its name. The rows are:\n\t%s", text, strings.Join(all, "\n\t"))
 	case whole && found[0].name != text:
 		return nil, fmt.Errorf("-measure needs the whole name of a row, not %q", text)
@@ -21,12 +22,12 @@ func rowsWith(text string, whole bool) ([]row, error) {
 	return found, nil
 }
 
-// rows returns all kinds of work, in the order of the table. No name is a part of another one.
-func rows() []row {
-	return []row{
+// workloads returns all workloads, in the order of the table's rows. No name is a substring of another.
+func workloads() []workload {
+	return []workload{
 		{"names that another process holds and all of which one waits for", []int{300, 3_000, 30_000}, waitForNames},
-		{"processes that take turns at one name", []int{3, 30, 300}, takeTurns},
-		{"callers of one process that take turns at one name", []int{100, 1_000, 10_000}, takeTurnsInside},
+		{"processes that take turns at one name", []int{3, 30, 300}, contendAcrossProcesses},
+		{"callers of one process that take turns at one name", []int{100, 1_000, 10_000}, contendInOneProcess},
 		{"leases that are released at the same moment", []int{300, 3_000, 30_000}, releaseAtOnce},
 		{"leases that one process holds (processor time of the servers in 10 s)", []int{1_000, 10_000, 100_000}, holdLeases},
 		{"names that are used once (memory that they leave on a server)", []int{1_000, 10_000, 100_000}, useOnce},
