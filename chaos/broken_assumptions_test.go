@@ -13,7 +13,7 @@ import (
 
 // Each case breaks one assumption of the lock on purpose, and the checks of mutual exclusion must report a violation. This
 // shows that the checks can fail.
-func TestSimulatedBrokenAssumptions_AreDetected(t *testing.T) {
+func TestSimulatedBrokenAssumptions_CauseReportedMutualExclusionViolation(t *testing.T) {
 	skipUnderRace(t)
 	const ttl = 2 * time.Second
 	all := []int{0, 1, 2, 3, 4}
@@ -92,16 +92,17 @@ func violatingScenario(about string, ttl time.Duration, schedule experiment.Sche
 	return s
 }
 
-// Mutual exclusion fails at the clock rate that theory predicts, to within 0.1%. A client relies on a lease for TTL*(1-Rate)
-// - Granularity. Nodes therefore keep the key long enough if their clocks run at a rate of up to
+// Mutual exclusion must start to fail at the clock rate that theory predicts, to within 0.1%. A client treats its lease as
+// valid for TTL*(1-Rate) - Granularity, where Rate and Granularity make up the allowance for clock drift. A node with a fast
+// clock expires the key early. The key still outlives the lease as long as the node's clock rate is at most
 // TTL/(TTL*(1-Rate)-Granularity). The clients in this test do not check the nodes' clocks.
-func TestSimulatedDrift_FailsAtPredictedRate(t *testing.T) {
+func TestSimulatedDrift_BreaksMutualExclusionAtPredictedClockRate(t *testing.T) {
 	skipUnderRace(t)
 	findDriftBoundary(t, 1)
 }
 
 // This test looks for the clock rate at which mutual exclusion fails with 8 seeds instead of 1.
-func TestProveDrift_FailsAtPredictedRate(t *testing.T) {
+func TestProveDrift_BreaksMutualExclusionAtPredictedClockRate(t *testing.T) {
 	testkit.SkipUnlessFullRun(t)
 	findDriftBoundary(t, 8)
 }
@@ -131,7 +132,8 @@ func findDriftBoundary(t *testing.T, seedCount int) {
 	}
 }
 
-// fastNetwork has almost no delays, because every delay makes the lock a little safer and would hide the limit.
+// fastNetwork has almost no latency. Latency adds a safety margin between two holders, which would hide the exact clock rate
+// at which mutual exclusion fails.
 var fastNetwork = sim.Network{Least: time.Microsecond, Most: 10 * time.Microsecond}
 
 // drifting returns a scenario in which the clocks of all nodes run at the given rate. Leases are used until their end,

@@ -94,7 +94,7 @@ var cacheProperties = map[string]cacheProperty{
 	"C4 polling wakes waiters if notifications are lost": {
 		scenario: forAnySeed(herdScenario(10, 10, 20*time.Millisecond, 900*time.Millisecond,
 			experiment.Fault{Kind: experiment.LoseAnnouncements, Nodes: dataNode, Amount: 1})),
-		naive:  func(n *naiveCache) { n.poll = cacheTTL }, // the lock's TTL, because the naive cache does not know how long a load takes
+		naive:  func(n *naiveCache) { n.poll = cacheTTL }, // the naive cache does not know how long a load takes, so it waits for the lock's TTL
 		judges: []experiment.Invariant{judge.WaitersGetValues(stampede.DefaultPollFallback*11/10 + 50*time.Millisecond)},
 	},
 	"C5 a dead loader is replaced within its lock's TTL": {
@@ -164,7 +164,7 @@ var cacheProperties = map[string]cacheProperty{
 }
 
 // The real cache must satisfy each property, and the naive cache must violate the same invariants in the same scenario.
-func TestSimulatedCache_SatisfiesProperties(t *testing.T) {
+func TestSimulatedCache_KeepsInvariantsThatNaiveCacheViolates(t *testing.T) {
 	skipUnderRace(t)
 	playCaches(t, 2)
 }

@@ -107,7 +107,7 @@ func TestPausedClient_RecordsNoEvents(t *testing.T) {
 			t.Run(s.name+"/"+string(kind), func(t *testing.T) {
 				f := experiment.Fault{Kind: kind, At: 100 * time.Millisecond, On: experiment.Acquired, For: 800 * time.Millisecond}
 				scenario := contentionScenario(f)
-				scenario.For = 4 * time.Second // the fault waits for an acquisition, and then others wait for the TTL
+				scenario.For = 4 * time.Second // leaves time for an acquisition to trigger the fault, and for the paused holder's lease to expire
 				_, h := s.play(t, 1, scenario, sim.Network{})
 				var from experiment.Event
 				acquired := 0
@@ -240,8 +240,9 @@ func (s *sleepRecorder) Inject(_ context.Context, f experiment.Fault) (endFault 
 	return func() error { return nil }, nil
 }
 
-// A server cannot be woken from a Sleep fault, so Run must shorten the fault beforehand to end with the fault phase.
-func TestRun_LimitsSleepToFaultPhase(t *testing.T) {
+// A Sleep fault cannot be ended early, because a sleeping server cannot be woken. Run must therefore shorten the sleep
+// before injecting it, so that the server wakes up by the end of the scenario's fault phase.
+func TestRun_ShortensSleepFaultToEndWithFaultPhase(t *testing.T) {
 	for name, tc := range map[string]struct{ planned, want time.Duration }{
 		"a short sleep keeps its duration":               {time.Second, time.Second},
 		"a long sleep is shortened":                      {time.Hour, 3 * time.Second},

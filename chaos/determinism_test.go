@@ -31,9 +31,9 @@ const repeatedSeeds = 12
 // printHashes is the environment variable that makes the test print its hashes for another process.
 const printHashes = "REDLOCK_PRINT_HASHES"
 
-// A seed usually produces the same history again, also in another process. There are exceptions, because the scheduler may
-// change the order of events with the same time, which also affects the order in which the client library reuses
-// connections.
+// Running a seed again usually produces the same history, even in another process. The test tolerates some seeds that
+// differ, because the Go scheduler may reorder events that happen at the same virtual time. Such a reordering also changes
+// the order in which the Redis client reuses its connections.
 func TestProveSimulation_SameSeedRepeatsHistory(t *testing.T) {
 	if raceEnabled {
 		t.Skip("the race detector reorders goroutines on purpose")

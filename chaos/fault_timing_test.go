@@ -12,7 +12,7 @@ import (
 
 // With Scenario.Apart, a fault is postponed until the earlier faults have ended, even if they last longer than planned. A
 // fault that no longer fits into the run does not start.
-func TestApart_PostponesOverlappingFaults(t *testing.T) {
+func TestScenarioApart_PostponesFaultUntilEarlierFaultsEnd(t *testing.T) {
 	at := func(n int) time.Duration { return time.Duration(n) * 100 * time.Millisecond }
 	s := contentionScenario(
 		experiment.Fault{Kind: experiment.Pause, Nodes: []int{0}, At: at(2), For: at(4)},

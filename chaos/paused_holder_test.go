@@ -61,8 +61,8 @@ func TestSimulatedFencing_PreventsLostUpdates(t *testing.T) {
 	t.Logf("\n%s", table.String())
 }
 
-// The clients' wall clocks are wrong by hours or centuries. Fencing tokens must still stay within a second of the nodes'
-// clocks.
+// The clients' wall clocks are wrong by hours or centuries. Even so, no fencing token may be more than a second ahead of the
+// nodes' clocks, when the token is read as a timestamp in microseconds.
 func TestSimulatedTokens_IgnoreWrongClientClocks(t *testing.T) {
 	skipUnderRace(t)
 	for _, s := range simulators {

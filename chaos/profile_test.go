@@ -25,7 +25,7 @@ func (l neverWokenLock) Acquire(ctx context.Context, name string, terms experime
 
 // Each profile tests one mechanism of the lock. A lock without that mechanism must fail the profile within a few seeds;
 // otherwise the profile proves nothing.
-func TestSimulatedProfiles_DetectMissingMechanism(t *testing.T) {
+func TestSimulatedProfiles_DetectLockWithoutRestartGuardOrWakeUps(t *testing.T) {
 	skipUnderRace(t)
 	tests := map[string]struct {
 		without string

@@ -29,7 +29,8 @@ type simulator struct {
 	name        string
 	make        func(seed uint64, network sim.Network) experiment.Cluster
 	unsupported []experiment.FaultKind
-	// At most one in this many seeds may produce a different history when it is repeated.
+	// repeats sets the tolerance for nondeterminism. With a value of n, at most one seed in n may produce a different
+	// history when it is run again.
 	repeats int
 }
 
@@ -318,7 +319,7 @@ func TestSimulation(t *testing.T) {
 }
 
 // This test runs every profile on both simulators, like TestSimulation, but with 5,000 seeds in total.
-func TestProveSimulation_HoldsForThousandsOfSeeds(t *testing.T) {
+func TestProveSimulation_ViolatesNoInvariantInThousandsOfSeeds(t *testing.T) {
 	testkit.SkipUnlessFullRun(t)
 	const least, acquisitions = 5000, 200_000
 	all := simulateAll(t, least/(len(simulators)*len(profile.Profiles())))

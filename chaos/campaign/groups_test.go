@@ -17,7 +17,7 @@ import (
 
 // On real servers, the lock stays safe through the failovers and split brains of replicated groups. As a control, the same
 // split brain must produce two holders if the client uses a plain URL.
-func TestProveGroups_LockSurvivesFailovers(t *testing.T) {
+func TestProveGroups_LockStaysSafeThroughFailoversAndSplitBrains(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("this test needs Linux")
 	}
@@ -37,8 +37,9 @@ func TestProveGroups_LockSurvivesFailovers(t *testing.T) {
 	all.Wait()
 }
 
-// explainingStall maps each timing-dependent invariant to the shortest stall of the machine that excuses a violation. A
-// stall as long as the node timeout makes requests fail, which can violate the invariants about progress.
+// explainingStall maps each timing-dependent invariant to a duration. If the test machine stalled for at least that long, a
+// violation of the invariant is blamed on the stall and not on the lock. For example, a stall as long as the node timeout
+// makes requests fail, which can violate the invariants about progress.
 var explainingStall = map[string]time.Duration{
 	"punctual": late / 2, "lost-in-time": late / 2,
 	"liveness": nodeTimeout, grantedAgain.Name: nodeTimeout, faultsMet.Name: nodeTimeout,
@@ -73,14 +74,14 @@ func playGroup(t *testing.T, trial *quorumtest.Trial, p Plan, s experiment.Scena
 	if covered := run.Report.Covered; covered.Numbered != covered.Acquired {
 		t.Fatalf("%d of %d leases have a fencing token", covered.Numbered, covered.Acquired)
 	}
-	if !run.OK() { // also if the run has too little coverage, or lacks an expected violation
+	if !run.OK() { // OK is also false if the run has too little coverage, or lacks an expected violation
 		trial.Miss(nodeTimeout, "the run did not pass")
 	}
 }
 
-// A plan for another lock library omits the scenarios of replicated groups. Plan.Groups still returns them, always with one
-// node, regardless of Plan.Servers.
-func TestPlan_OmitsGroupsForOtherLocks(t *testing.T) {
+// Plan.Scenarios omits the scenarios with replicated groups if the plan tests another lock library. Plan.Groups still
+// returns those scenarios. Each of them has exactly one node, regardless of Plan.Servers.
+func TestPlan_OmitsReplicatedGroupScenariosForOtherLockLibraries(t *testing.T) {
 	isGroup := func(s experiment.Scenario) bool { return s.Topology != experiment.Independent }
 	if !slices.ContainsFunc(Plan{}.Scenarios(), isGroup) {
 		t.Error("this project's lock is not tested on groups")
@@ -105,7 +106,7 @@ func TestPlan_OmitsGroupsForOtherLocks(t *testing.T) {
 	}
 }
 
-func TestGrantedAgain_RequiresGrantAfterEachFault(t *testing.T) {
+func TestGrantedAgainInvariant_RequiresAcquisitionAfterEachFault(t *testing.T) {
 	for _, tc := range []struct {
 		grants []time.Duration
 		want   int

@@ -23,7 +23,7 @@ func TestPlan_RejectsShortDurationAndUnknownScenario(t *testing.T) {
 }
 
 // Scenario names are unique, and each name has a scenario and a workload.
-func TestNames_IdentifyOneScenarioEach(t *testing.T) {
+func TestScenarioNames_AreUniqueAndEachHasScenarioAndWorkload(t *testing.T) {
 	names := Names()
 	slices.Sort(names)
 	if n := len(slices.Compact(slices.Clone(names))); n != len(names) {
@@ -42,7 +42,7 @@ func TestNames_IdentifyOneScenarioEach(t *testing.T) {
 
 // Every scenario bootstraps its nodes once, before the run. After that, only the restart guard decides whether a node votes.
 // Nodes that another lock library uses are not bootstrapped.
-func TestPlan_BootstrapsNodesOnlyForOwnLock(t *testing.T) {
+func TestPlan_BootstrapsNodesUnlessTestingAnotherLockLibrary(t *testing.T) {
 	for _, name := range Names() {
 		if s, err := (Plan{}).Named(name); err != nil || s.Prepare == nil || s.Quarantine <= ttl {
 			t.Errorf("%s: nodes are not opened, or the quarantine is %v (%v)", name, s.Quarantine, err)
@@ -69,7 +69,7 @@ func TestPlan_FaultsAffectOnlyMinority(t *testing.T) {
 					t.Errorf("%s for %v has no faults, or expects violations", s.Name, d)
 				}
 				checkSchedule(t, s, supported)
-				// If every lease is held for its whole TTL, only this many fit into the run.
+				// most is the number of leases that fit into the run if every lease is held for its whole TTL.
 				if most := len(s.Load.Locks) * int(s.For/s.Load.TTL); s.Least.Contended > most {
 					t.Errorf("%s for %v requires %d contended leases, and there is time for %d", s.Name, d, s.Least.Contended, most)
 				}

@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/judge"
 )
 
-func TestPrograms_ScenarioDescriptionsFitAnyLock(t *testing.T) {
+func TestExternalPrograms_ScenarioDescriptionsOmitTermsOfThisLibrary(t *testing.T) {
 	for _, s := range (Plan{Servers: 1}).Scenarios() {
 		if strings.Contains(s.About, "guard") || strings.Contains(s.About, "the lock") {
 			t.Errorf("%s: %q", s.Name, s.About)
@@ -18,7 +18,7 @@ func TestPrograms_ScenarioDescriptionsFitAnyLock(t *testing.T) {
 	}
 }
 
-func TestPicture_ShowsUnreleasedLocksAndStaleWrites(t *testing.T) {
+func TestReportTimeline_ShowsUnreleasedLocksAndStaleWrites(t *testing.T) {
 	run := Witnessed("pause", 0, experiment.History{
 		{At: 1 * time.Second, Kind: experiment.Acquired, Client: "a", Lease: 1, Name: "job", Held: true},
 		{At: 2 * time.Second, Kind: experiment.Acquired, Client: "b", Lease: 1, Name: "job", Held: true},
@@ -68,7 +68,7 @@ func faultEvents(kind experiment.FaultKind, client, node string, from, to int) e
 	}
 }
 
-func TestPrograms_OnlyFaultsThatHitAHolderCount(t *testing.T) {
+func TestExternalPrograms_FaultCountsAsCoverageOnlyIfItHitsLockHolder(t *testing.T) {
 	const noLock, unreached = "hit the program while it held no lock", "did not reach the program"
 	unused := experiment.Event{At: 2 * time.Second, Kind: experiment.FaultMissed, Fault: experiment.Wipe, Node: "n1"}
 	killed := leaseEvents("c2", 7, 8, experiment.Lost)
@@ -98,7 +98,7 @@ func TestPrograms_OnlyFaultsThatHitAHolderCount(t *testing.T) {
 	}
 }
 
-func TestPrograms_ALossAfterTheNextGrantIsInconclusive(t *testing.T) {
+func TestExternalPrograms_LeaseLossLoggedAfterNextGrantIsInconclusive(t *testing.T) {
 	events := slices.Concat(faultEvents(experiment.StopClient, "c2", "", 7, 12), leaseEvents("c3", 10, 11, experiment.ReleaseInvoked),
 		leaseEvents("c2", 7, 12, experiment.Lost))
 	if run := programRun(t, "stop-client", events...); run.OK() || !strings.Contains(run.Doubt, "c2 and c3 both held the lock") {

@@ -59,7 +59,7 @@ func exampleHistory() experiment.History {
 	own("c1", 350, 400, false)
 	own("c2", 730, 60, true)   // while c2 is paused
 	own("c1", 1800, 7, true)   // after the faults
-	own("c1", 30000, 90, true) // so long after the faults that it counts as "before" again
+	own("c1", 30000, 90, true) // so long after the faults that the attempt is counted in the phase "before"
 	h = append(h, experiment.Event{At: ms(31000), Kind: experiment.Healed}, experiment.Event{At: ms(32000), Kind: experiment.Ended}, experiment.Event{At: ms(32001), Kind: experiment.Looked})
 	return experiment.MergeHistories(h)
 }
@@ -88,7 +88,7 @@ func example() *Results {
 	}
 }
 
-func TestPicture_ShowsLanesOverlapsAndFaults(t *testing.T) {
+func TestReportTimeline_ShowsNodeAndClientStatesOverlapsAndFaults(t *testing.T) {
 	p := exampleRun().Picture
 	if len(p.Nodes) != 5 || len(p.Clients) != 2 || p.Healed != 31_000_000 {
 		t.Fatalf("%d nodes and %d clients, healed at %d", len(p.Nodes), len(p.Clients), p.Healed)
@@ -134,7 +134,7 @@ func TestPicture_ShowsLanesOverlapsAndFaults(t *testing.T) {
 	}
 }
 
-func TestPhases_SplitAttemptsAroundFaults(t *testing.T) {
+func TestPhases_GroupAcquireAttemptsIntoBeforeDuringAndAfterFaults(t *testing.T) {
 	r := exampleRun()
 	for i, want := range []Phase{
 		{Name: "before", Attempts: 2, Won: 2, P50: ms(5), P90: ms(90), P99: ms(90), Max: ms(90)},
@@ -154,8 +154,8 @@ func TestPhases_SplitAttemptsAroundFaults(t *testing.T) {
 	}
 }
 
-// An attempt that is canceled at the end of the run does not count as a failure. A scenario that breaks a majority of the
-// nodes does not count at all.
+// Availability does not count an acquire attempt as a failure if the attempt was canceled because the run ended. A scenario
+// with a fault on a majority of the nodes is left out of the availability figure entirely.
 func TestAvailability_ExcludesCanceledAttemptsAndMajorityFaults(t *testing.T) {
 	h := append(exampleHistory(),
 		experiment.Event{At: ms(400), Kind: experiment.AcquireInvoked, Client: "c1", Lease: 99, Name: ownPrefix + "c1"},
@@ -170,7 +170,8 @@ func TestAvailability_ExcludesCanceledAttemptsAndMajorityFaults(t *testing.T) {
 	}
 }
 
-// The history of an aborted run has no end, so the invariants that need the end are left out of the report.
+// The history of an aborted run has no Ended event. Invariants that can be checked only on a finished run are therefore left
+// out of the report.
 func TestNewRun_SkipsEndChecksForAbortedRun(t *testing.T) {
 	s := experiment.Scenario{Nodes: 5, Holds: []experiment.Invariant{judge.MutualExclusion, judge.NoOrphans, judge.Liveness(time.Second)}}
 	h := exampleHistory()
@@ -184,8 +185,9 @@ func TestNewRun_SkipsEndChecksForAbortedRun(t *testing.T) {
 	}
 }
 
-// A run lacks coverage if no fault hit two nodes at once, unless its schedule was too short for that.
-func TestMissing_RequiresFaultOnTwoNodes(t *testing.T) {
+// If the schedule has faults on two nodes at once, but no such fault happened, missing reports that as a gap in the
+// coverage. A schedule with very few faults is exempt from this rule.
+func TestMissingCoverage_ReportsThatNoFaultHitTwoNodesAtOnce(t *testing.T) {
 	one, two := experiment.Fault{Kind: experiment.Kill, Nodes: []int{0}}, experiment.Fault{Kind: experiment.Kill, Nodes: []int{1, 2}}
 	bands := []Band{{Victims: []string{"n1"}}}
 	s := experiment.Scenario{Nodes: 5, Schedule: experiment.Schedule{one, two, one, two}}
@@ -201,8 +203,9 @@ func TestMissing_RequiresFaultOnTwoNodes(t *testing.T) {
 	}
 }
 
-// A network fault that affected no message is a violation, even if the same fault on another node did affect one.
-func TestFaultsMet_ReportsFaultWithoutEffect(t *testing.T) {
+// The invariant faultsMet requires each network fault to affect at least one message. A fault that affected none is a
+// violation, even if the same kind of fault on another node did affect a message.
+func TestFaultsMetInvariant_ReportsNetworkFaultThatAffectedNoMessage(t *testing.T) {
 	h := experiment.History{
 		{At: ms(10), Kind: experiment.FaultBegan, Fault: experiment.Cut, Node: "n1"},
 		{At: ms(10), Kind: experiment.FaultBegan, Fault: experiment.Cut, Node: "n2"},
@@ -224,7 +227,7 @@ func TestFaultsMet_ReportsFaultWithoutEffect(t *testing.T) {
 // JudgeAgain computes the same results from saved histories, even for an interrupted campaign. Faults that the original
 // cluster did not support, such as a full disk for local processes, must not be reported as missing. A missing history is an
 // error.
-func TestJudgeAgain_ReproducesResults(t *testing.T) {
+func TestJudgeAgain_ReproducesResultsFromSavedHistories(t *testing.T) {
 	unsupported := []experiment.FaultKind{experiment.Disconnect, experiment.KillByMemory, experiment.FullDisk}
 	p := Plan{For: 2 * time.Minute, Seed: 1, Makes: func(kind experiment.FaultKind) bool { return !slices.Contains(unsupported, kind) }}
 	old := &Results{For: p.For, Seed: p.Seed, Command: "as it was", Err: "interrupted", Runs: []Run{{Scenario: "aborted", Err: "no server"}}}
@@ -265,7 +268,7 @@ func TestNumberFormats_GroupDigitsAndRoundDown(t *testing.T) {
 	}
 }
 
-func TestViolations_ReturnsOneLineEach(t *testing.T) {
+func TestRunViolations_ReturnsOneLinePerViolationOrError(t *testing.T) {
 	run := exampleRun()
 	lines := run.Violations()
 	if run.OK() || len(lines) != 1 || !strings.HasPrefix(lines[0], "story: mutual-exclusion at 300ms:") ||

@@ -67,8 +67,8 @@ func TestAbandoned_DetectsDeadOwnerFromLabel(t *testing.T) {
 	}
 }
 
-// labelVariable makes the test binary print its own owner label, and whether it considers the label in the variable
-// abandoned.
+// labelVariable is an environment variable that holds an owner label. If it is set, the test binary runs no tests. It prints
+// its own owner label, and the result of abandoned for the label in the variable.
 const labelVariable = "REDLOCK_TEST_LABEL"
 
 // Campaigns in different containers may share a Docker Engine without seeing each other's processes. Neither may consider

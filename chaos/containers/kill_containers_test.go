@@ -83,8 +83,9 @@ func TestSentinelFailover_LockIsSafeAndGrantedAgain(t *testing.T) {
 	}
 }
 
-// firstKinds are the kinds of faults that must take effect. They come first in the schedule: on a busy machine, servers
-// take so long to restart that there is no time for the others.
+// firstKinds are the kinds of faults that must take effect in the mixed scenario. The schedule starts with these kinds.
+// Later kinds are not required, because on a busy machine servers restart so slowly that the run may end before those faults
+// begin.
 var firstKinds = []experiment.FaultKind{
 	experiment.Kill, experiment.StopClient, experiment.Pause, experiment.KillWiped, experiment.DropReply, experiment.Cut,
 	experiment.RefuseWrites, experiment.ClockStep,
@@ -106,12 +107,12 @@ func TestMixedContainerFaults_ViolateNoInvariant(t *testing.T) {
 	}
 }
 
-// The checks must detect a lock without a restart guard, without an allowance for clock drift, or without a check of the
-// owner. Detection needs two clients that compete within a few seconds or milliseconds, so a run is repeated if the machine
-// stalled.
-func TestBrokenLocks_AreDetected(t *testing.T) {
+// The invariant checks must detect three deliberately broken locks: one without a restart guard, one without an allowance
+// for clock drift, and one that does not check the owner of a key. A defect shows only if two clients compete within a short
+// window, of seconds or milliseconds. A run that detects nothing is therefore repeated if the test machine stalled.
+func TestBrokenLocks_CauseReportedOverlapOfHolders(t *testing.T) {
 	skipIfShort(t)
-	const stall = 20 * time.Millisecond // about half of the overlap that no-drift provokes
+	const stall = 20 * time.Millisecond // about half as long as the overlap of two holders in the scenario no-drift
 	for name, d := range map[string]time.Duration{"amnesia": 15 * time.Second, "no-drift": 20 * time.Second, "no-owner": 15 * time.Second} {
 		t.Run(name, func(t *testing.T) {
 			quorumtest.WatchStalls(t).Run(t, 3, func(trial *quorumtest.Trial) {

@@ -14,7 +14,8 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// The test binary is also the program of the clients. The tests must not leak goroutines.
+// Scenarios start this test binary again as their client processes. In such a process, TestMain runs the client instead of
+// the tests. The tests must not leak goroutines.
 func TestMain(m *testing.M) {
 	if ran, err := servers.RunClient(campaign.Loads(nil)); err != nil {
 		log.Fatal(err)

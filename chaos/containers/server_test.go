@@ -45,7 +45,7 @@ func clientOf(t *testing.T, s *server) *redis.Client {
 
 // After each kind of fault that stops a container, the server restarts with or without its data. The other server keeps
 // running.
-func TestDownAndUp_KeepOrWipeData(t *testing.T) {
+func TestContainerRestart_LosesDataOnlyIfWipeIsRequested(t *testing.T) {
 	_, servers := startFleet(t, 2)
 	s, other := servers[0], servers[1]
 	for _, tc := range []struct {

@@ -24,7 +24,7 @@ func ticker() func() time.Duration {
 	}
 }
 
-func TestRecorder_KeepsAndWritesEvents(t *testing.T) {
+func TestRecorder_StoresEventsInMemoryAndWritesThemToOutput(t *testing.T) {
 	var out bytes.Buffer
 	r := NewRecorder(ticker(), &out)
 	r.Append(Event{At: time.Hour, Kind: AcquireInvoked, Client: "c1", Lease: 1, Name: "job"})
@@ -42,10 +42,10 @@ func TestRecorder_KeepsAndWritesEvents(t *testing.T) {
 	}
 }
 
-// A client may be paused between checking its lease and recording the result. A valid lease is therefore recorded with the
-// time before the check, so that the client does not seem to have held it during the pause. An expired lease is recorded
-// with the time after the check.
-func TestObserve_ChoosesConservativeTimestamp(t *testing.T) {
+// A client may be paused between checking its lease and recording the result. If the check finds the lease valid, the event
+// gets the time from before the check. A later timestamp would wrongly claim that the client held the lease during the
+// pause. If the check finds the lease expired, the event gets the time from after the check.
+func TestObserve_TimestampsValidLeaseBeforeCheckAndExpiredLeaseAfter(t *testing.T) {
 	tests := map[string]struct {
 		left time.Duration
 		want Event

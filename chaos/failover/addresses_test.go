@@ -17,16 +17,19 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// In these trials, addresses move as they do in Kubernetes. The URL lists addresses that stay correct, like DNS names. A second
-// installation, with the same master name and no password either, may get the addresses that servers have announced before.
+// In the trials of this file, servers change their addresses, as pods do in Kubernetes. The addresses in the clients' URL
+// keep leading to the right servers, as DNS names would. An address that a server announced earlier may be reassigned to a
+// second, unrelated Redis installation. Both installations have the same master name and no password, so neither rejects the
+// other's clients.
 
 const (
 	// crowdSize is the number of Lockers in a trial. There are several, because a bug in discovery misdirects only some of
 	// them.
 	crowdSize = 6
-	// addressTTL is also the MaxTTL, and so about one quarantine.
+	// addressTTL is both the TTL and the MaxTTL of the Lockers. A quarantine therefore lasts about this long.
 	addressTTL = 5 * time.Second
-	// lookupAllowance is how long after the failover and its quarantine every Locker must have had a lock.
+	// lookupAllowance is the time that a Locker may need to find the new primary. Every Locker must acquire a lock within
+	// this time after the failover and its quarantine have ended.
 	lookupAllowance = 5 * time.Second
 	// concurrentAddressTrials limits the trials that run at once; each has up to twelve processes.
 	concurrentAddressTrials = 3
@@ -34,7 +37,7 @@ const (
 
 var addressScenarios = []struct {
 	name string
-	// main scenarios also run in the short form.
+	// main is true if the scenario also runs under -short.
 	main bool
 	run  func(*addressTrial)
 }{
@@ -135,13 +138,13 @@ func (t *addressTrial) open(url string) {
 	}
 }
 
-// observe is called when the servers have recovered. Each Locker acquires a name of its own, which shows that it works. Then
-// all compete for one name.
+// observe is called when the servers have recovered. First, each Locker must acquire a lock that no other Locker uses, which
+// shows that the Locker has found a primary. Then all Lockers compete for one lock, which must not get two holders.
 func (t *addressTrial) observe() {
 	recovered, bound := time.Now(), t.ttl+t.ttl/50+lookupAllowance
 	limit := stepTimeout
 	if fullForm() {
-		limit = 2 * bound // only the full form checks the bound, because the short form shares the machine with other tests
+		limit = 2 * bound // only a full run checks the bound, because shorter runs share the machine with other tests
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
@@ -260,7 +263,8 @@ func awaitPromotion(t *testing.T, s *topology.Sentinel, old *topology.Server, se
 	return primary
 }
 
-// All Sentinels move, and their old addresses go to the other installation. Then the primary dies with one Sentinel.
+// All Sentinels move to new addresses, and their old addresses now lead to the Sentinels of the second installation. Then
+// the primary and one Sentinel crash.
 func sentinelAddressReused(t *addressTrial) {
 	own, other := startSentinel(t.T), startSentinel(t.T)
 	t.foreign = other.Servers[0]
@@ -276,8 +280,9 @@ func sentinelAddressReused(t *addressTrial) {
 	t.observe()
 }
 
-// The URL lists one Sentinel. All Sentinels stop, and the addresses of the two others go to the other installation. Half of the
-// Lockers lose their connections before the listed Sentinel returns.
+// The URL lists only one of the three Sentinels. All three are paused, and the addresses that they announced now lead to the
+// second installation. Half of the Lockers lose their connections, and so have to look up the primary while the listed
+// Sentinel is still unreachable.
 func unlistedSentinelAddressReused(t *addressTrial) {
 	own, other := startSentinel(t.T), startSentinel(t.T)
 	t.foreign = other.Servers[0]
@@ -311,8 +316,8 @@ func closeEverySecondLocker(t *testing.T, server *topology.Server) {
 	}
 }
 
-// The primary and one Sentinel are cut off from the other servers, but clients reach them. That Sentinel goes on naming the old
-// primary.
+// The primary and one Sentinel are cut off from the other servers, but clients can still reach both. The other Sentinels
+// promote a replica, while the isolated Sentinel keeps reporting the old primary.
 func oneSentinelOutdated(t *addressTrial) {
 	own := startSentinel(t.T)
 	t.open(stableSentinelURL(own.Addrs()))
@@ -324,7 +329,7 @@ func oneSentinelOutdated(t *addressTrial) {
 	t.observe()
 }
 
-// One Sentinel names an address where nothing runs. The Lockers start afterwards.
+// One Sentinel reports a primary address that refuses connections. The Lockers are opened after this fault has begun.
 func oneSentinelNamesDeadAddress(t *addressTrial) {
 	own := startSentinel(t.T)
 	bootstrap(t.T, openLocker(t.T, t.ttl, stableSentinelURL(own.Addrs())))
@@ -338,7 +343,8 @@ func oneSentinelNamesDeadAddress(t *addressTrial) {
 	t.observe()
 }
 
-// The replicas of the other shards move, and their old addresses go to another Cluster. Then the tag's shard fails over.
+// The Lockers use a hash tag on shard 0. The replicas of the other shards move to new addresses, and their old addresses now
+// lead to another Cluster. Then shard 0 fails over.
 func clusterAddressReused(t *addressTrial) {
 	own, other := startCluster(t.T, 3), startCluster(t.T, 1)
 	t.foreign = other.Shards[0][0]
@@ -353,15 +359,15 @@ func clusterAddressReused(t *addressTrial) {
 	t.observe()
 }
 
-// The tag's primary restarts at a new address, and the primary of another Cluster gets the old one. One Locker starts
-// afterwards.
+// The primary that serves the Lockers' hash tag restarts at a new address. Its old address now leads to the primary of
+// another Cluster. One Locker is opened after this change.
 func clusterPrimaryAddressReused(t *addressTrial) {
 	own, other := startCluster(t.T, 3), startCluster(t.T, 1)
 	t.foreign = other.Shards[0][0]
 	primary, replica := own.Shards[0][0], own.Shards[0][1]
 	url := stableClusterURL(primaryAddrs(own), own.Tag(0, "locks"))
 	t.open(url)
-	testkit.Must(t, replica.Crash()) // it would replicate whatever server has the old address
+	testkit.Must(t, replica.Crash()) // a running replica would copy the other Cluster's primary, which gets the old address
 	reused := primary.Front
 	_, err := own.Move(t.Context(), primary)
 	testkit.Must(t, err)
@@ -372,7 +378,8 @@ func clusterPrimaryAddressReused(t *addressTrial) {
 	t.observe()
 }
 
-// All servers but those of the tag's shard move, and their old addresses time out. Then the tag's shard fails over on command.
+// The Lockers use a hash tag on shard 0. All servers of the other shards move to new addresses, and connections to their old
+// addresses time out. Then the test triggers a manual failover of shard 0.
 func clusterFailoverAfterMoves(t *addressTrial) {
 	t.ttl = 2 * addressTTL
 	own := startCluster(t.T, 3)

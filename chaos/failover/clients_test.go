@@ -104,7 +104,8 @@ func peerClient(t *testing.T, lock peerLock, rdb redis.UniversalClient, prefix s
 	}
 }
 
-// A peerLease is as careful as a user of the other libraries can be: it counts the TTL from before each request.
+// A peerLease is a lease of another lock library. It computes its expiry in the safest way that a user of that library
+// could: the TTL counts from the moment before each acquire or renewal request is sent.
 type peerLease struct{ expires atomic.Pointer[time.Time] }
 
 func (l *peerLease) Remaining() time.Duration { return time.Until(*l.expires.Load()) }

@@ -19,9 +19,10 @@ import (
 // costTTL is the library's default TTL.
 const costTTL = 10 * time.Second
 
-// A group with a local replica has at least 0.7 of the throughput of a plain node on the same primary. Both run in
-// alternating rounds, and each round gives one ratio, so that changes in the machine's load cancel out.
-func TestProveGroup_ThroughputComparedToPlainNode(t *testing.T) {
+// A replicated group whose replica is on the same machine must reach at least 70% of the throughput of a plain node on the
+// same primary. Each round measures both setups, one after the other, and yields one throughput ratio. Changes in the
+// machine's load therefore affect both setups alike. Only a full run checks the limit, with 64 callers.
+func TestProveGroup_ReachesSeventyPercentOfPlainNodeThroughput(t *testing.T) {
 	const minThroughput = 0.7
 	rounds, length := 1, 100*time.Millisecond
 	if fullForm() {
@@ -105,8 +106,9 @@ func ratios(figures [2][]float64) []float64 {
 	return result
 }
 
-// With one Locker for each of three tags on three shards, and names hashed over the Lockers, each shard executes a
-// third of the commands. Commands are counted and not timed, so the result does not depend on the machine.
+// The test opens one Locker for each of the three shards of a Cluster, and picks the Locker for a lock by hashing the lock's
+// name. Each shard must then execute about a third of the commands. The test counts commands instead of measuring time, so
+// the result does not depend on the machine.
 func TestProveCluster_SpreadsLoadOverShards(t *testing.T) {
 	const tolerance = 0.05
 	names := 600
@@ -138,7 +140,7 @@ func TestProveCluster_SpreadsLoadOverShards(t *testing.T) {
 		name := fmt.Sprint("order:", n)
 		held, err := lockers[crc32.ChecksumIEEE([]byte(name))%3].Acquire(ctx, name)
 		testkit.Must(t, err)
-		_ = held.Release(ctx) // a failed release has still cost its shard the work
+		_ = held.Release(ctx) // the shard executes the commands even if the release fails
 	}
 	executed := commands()
 	var total int64

@@ -17,8 +17,9 @@ import (
 )
 
 const (
-	// minUptime is how long servers run before the first lock. A promoted replica may work alone only if it started at
-	// least two seconds before the last batch that it replicated, and INFO reports the uptime in whole seconds.
+	// minUptime is how long the servers run before the first lock is acquired. A promoted replica may grant locks without a
+	// replica of its own only if it had been running for two seconds when it replicated its last batch of lock operations.
+	// minUptime is longer than two seconds, because INFO reports the uptime in whole seconds.
 	minUptime = 3500 * time.Millisecond
 	// failureTimeout is how long Sentinel and Cluster wait before they replace a primary. A scenario sets it just
 	// before its fault, so that a busy machine causes no failover during the setup.
@@ -65,8 +66,8 @@ func (t *trial) mustOpen(locker *redlock.Locker, err error) *redlock.Locker {
 	return closeAtEnd(t, locker)
 }
 
-// prepare gives the holder its lock, and makes the contender poll that lock. It returns once all replicas have the
-// lock, and the fault begins then. startedAt is when the servers were started.
+// prepare lets the holder acquire its lock, and makes the contender poll that lock. It returns once all replicas have the
+// lock, and records that moment as the start of the fault. startedAt is when the servers were started.
 func (t *trial) prepare(startedAt time.Duration, primary *topology.Server, replicas ...*topology.Server) {
 	t.Helper()
 	t.holdLeases()
@@ -229,8 +230,8 @@ type sentinelGroup struct {
 	network *holderNetwork
 }
 
-// sentinel starts a primary with replicas and three Sentinels. The group's contender opens a URL. Its holder needs a dialer,
-// and so passes a go-redis client.
+// sentinel starts a primary with replicas and three Sentinels. For the group subject, the contender opens its Locker from a
+// URL. The holder needs a custom dialer to simulate partitions, so its Locker is created from a go-redis client instead.
 func (t *trial) sentinel(replicas int) *sentinelGroup {
 	t.Helper()
 	servers, err := topology.StartSentinel(t.Context(), topology.Config{Replicas: replicas, Options: t.serverOptions})
@@ -286,7 +287,8 @@ type clusterGroup struct {
 // cluster starts a Cluster with one replica for each shard.
 func (t *trial) cluster() *clusterGroup { return t.clusterWith(1) }
 
-// clusterWith starts a Cluster. A plain node cannot use one, so its place is taken by a Locker with three tags.
+// clusterWith starts a Cluster with the given number of replicas per shard. A plain node cannot be used with a Cluster, so
+// the trial has another subject instead: a Locker with three hash tags, one on each shard.
 func (t *trial) clusterWith(replicas int) *clusterGroup {
 	t.Helper()
 	servers, err := topology.StartCluster(t.Context(), topology.Config{Shards: 3, Replicas: replicas, Options: t.serverOptions})

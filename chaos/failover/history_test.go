@@ -51,7 +51,8 @@ func (h *history) acquire(ctx context.Context, c client, name string) (lease, er
 	h.Adopt(event)
 	event.Kind, event.Token = experiment.Acquired, granted.Token()
 	h.Observe(event, granted.Remaining)
-	// Every overlap begins with a grant, so checking the older leases right now finds even the shortest one.
+	// Two leases can only start to overlap at the moment when the second one is granted. Checking the older leases at each
+	// grant therefore finds even the shortest overlap.
 	h.valid = slices.DeleteFunc(h.valid, func(old grant) bool { return !h.Observe(old.observed, old.Remaining) })
 	event.Kind = experiment.Observed
 	h.valid = append(h.valid, grant{granted, event})
@@ -72,7 +73,8 @@ func (h *history) firstGrant(name string) (at time.Duration, granted bool) {
 func (h *history) violations() (overlaps, misordered []experiment.Violation) {
 	events := h.History()
 	misordered = judge.TokensIncrease.Check(events)
-	// The judge takes a grant as proof that its lease was valid, but a lease may have expired before the client saw it.
+	// Package judge assumes that a lease was valid when its Acquired event was recorded. Here a lease may have expired
+	// before the client received it, so such grants are removed first.
 	events = slices.DeleteFunc(events, func(e experiment.Event) bool { return e.Kind == experiment.Acquired && !e.Held })
 	overlaps = judge.MutualExclusion.Check(events)
 	return onePerGrant(overlaps), onePerGrant(misordered)

@@ -55,8 +55,8 @@ func backOff(ctx context.Context, d time.Duration) bool {
 	return sleep(ctx, d) && sleep(ctx, min(20*time.Since(due), 10*time.Second))
 }
 
-// useMoreThreads runs the test with more threads than processors. One process plays all clients and proxies, and on a
-// busy machine each of its threads gets only the share of one server.
+// useMoreThreads raises GOMAXPROCS for the duration of the test. This one process runs all clients and proxies. On a busy
+// machine, each of its threads gets only as much CPU time as one Redis server, so the process needs more threads to keep up.
 func useMoreThreads(t *testing.T) {
 	before := runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0), concurrentTrials))
 	t.Cleanup(func() { runtime.GOMAXPROCS(before) })

@@ -29,7 +29,8 @@ var maintenanceScenarios = []scenario{
 	{"maintenance/full-primary", false, manualTTL, noCost, fullPrimary},
 	{"maintenance/replication-lag", false, 30 * time.Second, noCost, replicationLag},
 
-	// Here the primary cannot always know that a majority has stayed attached.
+	// In these scenarios, the primary cannot always tell that a majority of the group stayed connected to it, so a
+	// quarantine may follow.
 	{"limit/half-open-link", true, 3 * time.Second, oneQuarantine, halfOpenLink},
 	{"limit/both-replicas-reconnect", false, manualTTL, oneQuarantine, bothReplicasReconnect},
 	{"limit/replica-dies-before-reconnection", false, manualTTL, oneQuarantine, replicaDiesBeforeReconnection},
@@ -71,7 +72,8 @@ const (
 func (t *trial) loadSlowly(sync []string) {
 	t.serverOptions = []redisserver.Option{redisserver.WithConfig(slices.Concat(sync, []string{
 		"--key-load-delay", fmt.Sprint(loadTime.Microseconds() / dataKeys),
-		// A loading replica shows that it is alive after every 2 MB, so scale that down with the data.
+		// A replica that loads a snapshot signals that it is alive after every 2 MB by default. The test's data is much
+		// smaller, so the interval must be smaller too.
 		"--loading-process-events-interval-bytes", "1024", "--rdbcompression", "no",
 	})...)}
 }
@@ -150,11 +152,12 @@ func (t *trial) directoryOf(server *topology.Server) string {
 	return config["dir"]
 }
 
-// One of two replicas cannot create the file for the snapshot, and so asks for one full synchronization after the other.
+// One of two replicas cannot create the file for the snapshot. Each full synchronization therefore fails, and the replica
+// keeps requesting a new one.
 func replicaNeverSynchronizes(ctx context.Context, t *trial) {
 	g := t.groupWithData(2, defaultSync)
 	t.must(os.RemoveAll(t.directoryOf(g.b.Server)), g.b.Promote(ctx), g.b.Do(ctx, "SET", "diverged", ""), g.b.Follow(ctx, g.a))
-	sleep(ctx, 15*time.Second) // about three attempts, which Redis 8 does not count
+	sleep(ctx, 15*time.Second) // time for about three synchronization attempts; Redis 8 has no counter for them to wait on
 	if status, err := g.b.Admin().Info(ctx, "master_link_status"); err != nil || status != "down" {
 		t.Fatalf("the replica's link is %q (%v), but the scenario needs it to be down", status, err)
 	}
@@ -210,7 +213,8 @@ func fullPrimary(ctx context.Context, t *trial) {
 	t.observeRecovery(contender)
 }
 
-// Replication takes 600 ms for longer than the TTL. Every grant then takes longer than minPause.
+// A replication round trip takes 600 ms, and this lag lasts longer than the TTL. Each grant waits for the replica, so it
+// takes longer than minPause, and the meter counts it as a pause.
 func replicationLag(_ context.Context, t *trial) {
 	g := t.pair()
 	g.b.Link.Delay(faultproxy.Both, 300*time.Millisecond, 0)
@@ -229,7 +233,7 @@ func reconnectDirectly(ctx context.Context, t *trial, replica, primary *topology
 func halfOpenLink(ctx context.Context, t *trial) {
 	g := t.pair()
 	t.meterRenewals()
-	t.allowedPause = -reopenAllowance / 2 // too short to wait for a probe first
+	t.allowedPause = -reopenAllowance / 2 // lowers the limit, so that the trial fails if the Locker waits for a probe before the quarantine
 	reconnectDirectly(ctx, t, g.b, g.a)
 	t.awaitCounter(g.a, "connected_slaves", 2)
 	t.observeRecovery(contender)
@@ -244,7 +248,8 @@ func bothReplicasReconnect(ctx context.Context, t *trial) {
 	t.observeRecovery(contender)
 }
 
-// One replica dies silently, and the other reconnects before the primary can tell. The probe times out after two seconds.
+// One replica stops responding without closing its connection. The other replica reconnects before the primary has noticed
+// the failure. The Locker's probe of the replicas then times out after two seconds.
 func replicaDiesBeforeReconnection(ctx context.Context, t *trial) {
 	g := t.trio()
 	t.meterRenewals()
@@ -254,8 +259,8 @@ func replicaDiesBeforeReconnection(ctx context.Context, t *trial) {
 	t.observeRecovery(contender)
 }
 
-// restartReplica restarts one of the primary's replicas, and waits until it works. If it is the only one, that costs an outage
-// and a quarantine.
+// restartReplica restarts one of the primary's replicas, and waits until it replicates again. If the primary has no other
+// replica, the trial allows for an outage during the restart, and for one quarantine.
 func (t *trial) restartReplica(primary, replica *topology.Server, all []*topology.Server, start func() error) {
 	t.dropSnapshot(replica)
 	restart := func() {
@@ -321,8 +326,9 @@ func clusterRollingRestart(replicas int) func(context.Context, *trial) {
 	}
 }
 
-// A machine has the primary of shard 0, and one replica of as many other shards as each shard has replicas. It fails, and
-// returns after the quarantine.
+// One machine hosts the primary of shard 0 and some replicas of other shards: a replica of shard 1, and also a replica of
+// shard 2 if each shard has two replicas. All servers on the machine crash together, and restart after the quarantine has
+// ended.
 func machineFailsAndReturns(replicas int) func(context.Context, *trial) {
 	return func(ctx context.Context, t *trial) {
 		t.loadSlowly(defaultSync)

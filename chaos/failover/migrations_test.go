@@ -19,7 +19,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// migrationTTL is also the MaxTTL, and so about one quarantine.
+// migrationTTL is both the TTL and the MaxTTL of the Lockers. A quarantine therefore lasts about this long.
 const migrationTTL = 6 * time.Second
 
 // In these trials, the migration of the tag's slot goes wrong while one client holds a lock and another one wants it.
@@ -28,8 +28,9 @@ func TestProveBrokenMigrations_KeepMutualExclusion(t *testing.T) {
 	scenarios := map[string]func(*migrationTrial){"closed by --cluster fix": migrationClosedByFix}
 	trials := 1
 	if fullForm() {
-		// On a machine that stalls, this scenario turns into one that the library does not survive: the destination's
-		// quarantine ends before it notices the partition.
+		// This scenario runs only in a full run, because it needs a machine that does not stall. After a stall, the
+		// destination's quarantine may end before the destination notices the partition, and the library cannot keep the
+		// lock safe in that case.
 		scenarios["destination cut off"], trials = destinationCutOff, 10
 	}
 	for name, run := range scenarios {
@@ -88,7 +89,7 @@ func (t *migrationTrial) acquire(who string, locker *redlock.Locker) {
 	})
 }
 
-// awaitRefusal waits until the Locker is refused a lock with the given word.
+// awaitRefusal waits until an acquire attempt of the Locker fails with an error that contains word.
 func (t *migrationTrial) awaitRefusal(locker *redlock.Locker, word string) {
 	eventually(t, "a refusal with "+word, func() error {
 		if _, err := t.history.acquire(t.Context(), lockerClient(locker), "job"); !strings.Contains(fmt.Sprint(err), word) {
@@ -104,8 +105,9 @@ func (t *migrationTrial) expectOneHolder() {
 	}
 }
 
-// The lock's key moves, and is lost with the destination. Then "redis-cli --cluster fix" closes the slot on the source, whose
-// term has not changed.
+// A slot migration moves the lock's key to the destination, which then loses its data. The test cancels the migration as
+// "redis-cli --cluster fix" would, so the source serves the slot again. The source now lacks the key, although its term (its
+// period as the primary) has not changed.
 func migrationClosedByFix(t *migrationTrial) {
 	holder, contender := t.openBeside(t.source), t.openBeside(t.source)
 	bootstrap(t.T, holder)
@@ -123,9 +125,11 @@ func migrationClosedByFix(t *migrationTrial) {
 	t.expectOneHolder()
 }
 
-// The destination takes the slot while it is cut off from the Cluster, and the source stays the owner on the other side. An
-// atomic migration ends like that if a partition begins during the handover; CLUSTER SETSLOT does the same on any version. The
-// destination's quarantine would pass while it replies CLUSTERDOWN, and it wins the slot when the network heals.
+// The destination takes over the slot while it is cut off from the rest of the Cluster, where the source still owns the
+// slot. An atomic slot migration ends in this state if a partition begins during the handover. The test creates the state
+// with CLUSTER SETSLOT, which works on any Redis version. The destination then replies CLUSTERDOWN for as long as a
+// quarantine lasts, and wins the slot when the partition heals. If that time counted toward its quarantine, the destination
+// would grant a lock that the source has just granted.
 func destinationCutOff(t *migrationTrial) {
 	ctx, slot := t.Context(), topology.Slot(t.tag)
 	holder := t.openBeside(t.source)

@@ -63,7 +63,8 @@ type meter struct {
 	lockers [2]*redlock.Locker
 	// leases are held by the holder.
 	leases []*redlock.Lease
-	// side requests the new locks: the contender, until the scenario observes the recovery of the holder.
+	// side selects the Locker that requests new locks. It is the contender at first, and changes to the holder if the
+	// scenario calls observeRecovery(holder).
 	side             atomic.Int32
 	quarantined      atomic.Bool
 	grants, renewals gapCounter
@@ -98,8 +99,8 @@ func (t *trial) meters(yield func(*meter) bool) {
 	}
 }
 
-// pace waits between two requests of a meter, and reports whether ctx is still live. Only the full form bounds the gaps. The
-// other forms may run on a busy machine, which the meters must not overload.
+// pace waits between two requests of a meter, and reports whether ctx is still live. Only a full run checks the gaps between
+// grants, so only a full run uses the given interval. Other runs poll more slowly, because they may share a busy machine.
 func pace(ctx context.Context, interval time.Duration) bool {
 	if fullForm() {
 		return sleep(ctx, interval)
@@ -115,7 +116,8 @@ func (t *trial) meterGrants() {
 		m.grants.note()
 		t.pollers.Go(func() {
 			for n := 0; pace(t.Context(), meterInterval); n++ {
-				// A slow release is no pause. The names repeat, so that the token counters do not add to the servers' data.
+				// The meter reuses its lock names, because each new name would add a fencing token counter to the servers'
+				// data. It releases in the background, so that a slow release does not count as a pause between grants.
 				if granted := m.acquire(t.Context(), fmt.Sprint("meter-", n%meterNames)); granted != nil {
 					t.pollers.Go(func() { _ = granted.Release(t.Context()) }) // if the release fails, the key expires
 				}

@@ -18,9 +18,11 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// Servers and Sentinels move at random, between failovers and restarts of clients. Old addresses refuse, time out, or lead to a
-// second installation, and so does one address of the URL at a time. The faults leave out what no lookup can survive: a majority
-// of the URL that leads elsewhere, and Sentinels that name a reused address.
+// Servers and Sentinels move to new addresses at random, mixed with failovers and client restarts. An old address then
+// refuses connections, times out, or leads to a second, unrelated Redis installation. The addresses listed in the clients'
+// URL fail in these three ways too, but only one of them at a time. The test leaves out two faults from which no client
+// could find the right primary: a majority of the URL's addresses leading to the second installation, and Sentinels
+// reporting a primary address that now belongs to the second installation.
 func TestProveRandomMoves_LockStaysSafeAndRecovers(t *testing.T) {
 	quorumtest.NeedsRedis(t, 7, 0, "package topology")
 	t.Parallel()
@@ -41,12 +43,13 @@ func TestProveRandomMoves_LockStaysSafeAndRecovers(t *testing.T) {
 type movingSoak struct {
 	soak
 	url string
-	// listed holds the addresses of the URL, and informants the servers to which they should lead.
+	// listed holds the addresses in the clients' URL. informants holds the server behind each of these addresses: a Sentinel
+	// or Cluster node that clients ask for the primary.
 	listed     []topology.Address
 	informants []*topology.Server
 	// servers are the data servers.
 	servers []*topology.Server
-	// foreignInformant can name foreignPrimary; both belong to the second installation.
+	// foreignInformant is a server of the second installation. Asked for the primary, it reports foreignPrimary.
 	foreignInformant, foreignPrimary *topology.Server
 	clients                          [soakClients]soakClient
 }
@@ -98,7 +101,7 @@ func (s *movingSoak) report() {
 		sum.grants, sum.overlaps, sum.misordered, expectNoKeys(s.t, s.foreignPrimary), strings.TrimPrefix(fmt.Sprint(counts), "map"))
 }
 
-// startClient opens a Locker that remembers nothing, and lets it compete for the locks.
+// startClient opens a new Locker, which knows only the addresses in the URL, and lets it compete for the locks.
 func (s *movingSoak) startClient(i int) {
 	locker := openLocker(s.t, soakTTL, s.url)
 	ctx, cancel := context.WithCancel(s.t.Context())
@@ -126,7 +129,7 @@ func (s *movingSoak) list(newAddress func(*topology.Server) (topology.Address, e
 	return addrs
 }
 
-// spoilListedAddress repairs the addresses of the URL, and spoils one of them.
+// spoilListedAddress breaks one random address of the URL, and repairs all the others.
 func (s *movingSoak) spoilListedAddress() {
 	spoiled := s.rng.IntN(len(s.listed))
 	for i, address := range s.listed {
@@ -137,7 +140,8 @@ func (s *movingSoak) spoilListedAddress() {
 	s.note("url", "address %d %s", spoiled, s.abandon(s.listed[spoiled], s.foreignInformant))
 }
 
-// abandon chooses the fate of an address. foreign is the server that may get the address, or nil.
+// abandon makes an address refuse connections, time out, or lead to the server foreign, chosen at random. foreign may be
+// nil. The result describes the choice.
 func (s *movingSoak) abandon(address topology.Address, foreign *topology.Server) (fate string) {
 	switch n := s.rng.IntN(4); {
 	case n < 2 && foreign != nil:
@@ -216,8 +220,9 @@ func (s *movingSoak) startCluster() (fault func()) {
 	s.servers, s.foreignInformant, s.foreignPrimary = own.Servers(), other.Shards[0][0], other.Shards[0][0]
 	s.url = stableClusterURL(s.list(own.NewAddress, []*topology.Server{own.Shards[0][0], own.Shards[1][0], own.Shards[2][0]}), own.Tag(0, "locks"))
 	primary, replica := own.Shards[0][0], own.Shards[0][1]
-	// Redis refuses a second vote against the same primary for twice cluster-node-timeout, which is a minute here. Every second
-	// failover is against the same primary.
+	// After a Cluster node has voted to replace a primary, it refuses to vote on replacing that primary again for twice
+	// cluster-node-timeout. The timeout is a minute here. The two servers swap roles, so the same server is replaced in
+	// every second failover, and two intervals must be longer than the refusal lasts.
 	const failoverInterval = 65 * time.Second
 	var lastFailover time.Time
 	return func() {
@@ -227,7 +232,7 @@ func (s *movingSoak) startCluster() (fault func()) {
 			testkit.Must(t, own.Failover(ctx, replica))
 			primary, replica, lastFailover = replica, primary, time.Now()
 			testkit.Must(t, own.AwaitRoles(ctx, primary, replica))
-			moving = replica // without a restart, Redis would reuse the votes of this server's last election for its next one
+			moving = replica // moving restarts the server; otherwise Redis would reuse the votes of its last election in its next one
 		}
 		old, err := own.Move(ctx, moving)
 		testkit.Must(t, err)

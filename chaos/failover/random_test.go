@@ -27,7 +27,8 @@ const (
 	soakClients = 3
 )
 
-// soakReplicas has the number of replicas of each group. Most have one, because only then may a promoted replica work alone.
+// soakReplicas has the number of replicas of each group. Most groups have one replica, because only in such a group may a
+// promoted replica grant locks without a replica of its own.
 var soakReplicas = []int{1, 2, 1, 2, 1, 1}
 
 // soakLocks maps each name to the longest time for which it is held. One name changes hands often; the other is
@@ -53,9 +54,9 @@ func soakSettings(t *testing.T) (duration time.Duration, seed uint64) {
 	return duration, seed
 }
 
-// Servers are promoted, restarted and partitioned at random, whether or not they have the latest data, and each client is
-// routed to any of them. A group must stay safe, and must grant locks again after the faults. In the full form, all groups but
-// the first two also have a client of the released version.
+// Servers are promoted, restarted and partitioned at random, whether or not they have the latest data. Each client is routed
+// to a random server. A replicated group must never have two holders or fencing tokens out of order, and must grant locks
+// again after the faults. In a full run, every group except the first two also has a client built from the last release.
 func TestProveRandomFaults_GroupStaysSafeAndRecovers(t *testing.T) {
 	t.Parallel()
 	duration, seed := soakSettings(t)
@@ -309,7 +310,8 @@ func (s *soak) follow(i, primary int) {
 	s.reconfigure(func(ctx context.Context) error { return s.members[i].Follow(ctx, s.members[primary]) })
 }
 
-// route points a client at a server. Half of the time its open connections stay, and receive what a partition held.
+// route points a client's endpoint at a server. In half of the calls, it resets the client's open connections. In the other
+// half, they stay connected to the old server, and any data that a partition held back is delivered.
 func (s *soak) route(c, i int) {
 	if s.rng.IntN(2) == 0 {
 		s.note("route", "client %d to server %d, resetting its connections", c, i)

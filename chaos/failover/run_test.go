@@ -42,7 +42,8 @@ func TestProveScenarios_GroupsMeetExpectations(t *testing.T) {
 		}
 		running.Go(func() {
 			t.Run(s.name, func(t *testing.T) {
-				// One trial at a time, so that the slots are never all taken by Clusters, which need the most CPU.
+				// Each scenario runs one trial at a time. Otherwise Cluster trials, which need the most CPU, could take all
+				// the slots.
 				for n := range trials {
 					slots <- struct{}{}
 					runTrial(t, s, n+1, stalls, &rows[i])

@@ -15,7 +15,7 @@ type scenario struct {
 	name string
 	// short is true if the scenario also runs under -short.
 	short bool
-	// ttl is the TTL and MaxTTL of all locks, and so about the length of a quarantine.
+	// ttl is both the TTL and the MaxTTL of all locks. A quarantine therefore lasts about this long.
 	ttl  time.Duration
 	want expectation
 	// run starts the servers, injects the fault, and ends with [trial.observeRecovery].
@@ -52,7 +52,8 @@ const (
 )
 
 var (
-	// peers get two holders after a lost write. A plain node does not, if it notices the new server and waits out a quarantine.
+	// peers are the other lock libraries, which get two holders if a failover loses a write. A plain node of this library
+	// avoids two holders in that case, provided that it notices the new server and waits for a quarantine.
 	peers = map[string]bool{redislockSubject: true, redsyncSubject: true}
 	// allButGroups get two holders when two primaries serve clients for longer than a quarantine.
 	allButGroups = map[string]bool{redislockSubject: true, redsyncSubject: true, plainSubject: true}
@@ -101,7 +102,7 @@ var faultScenarios = []scenario{
 	{"sentinel/split-brain-two-replicas", false, automaticTTL, expectation{lost, afterQuarantine, allButGroups}, sentinelSplitBrain(2)},
 	{"sentinel/planned-failover", false, automaticTTL, expectation{kept, afterQuarantine, nil}, sentinelFailover},
 
-	// With three tags, new locks must be granted at once in all of these.
+	// In all Cluster scenarios, the Locker with three hash tags must grant new locks without waiting for a quarantine.
 	{"cluster/crash", true, automaticTTL, expectation{kept, afterQuarantine, nil}, clusterCrash},
 	{"cluster/primary-cut-off", false, automaticTTL, expectation{kept, afterQuarantine, nil}, clusterPrimaryCutOff},
 	{"cluster/planned-failover", false, automaticTTL, expectation{kept, afterQuarantine, nil}, clusterFailover},
@@ -188,8 +189,9 @@ func promotionUndone(ctx context.Context, t *trial) {
 	t.observeRecovery(holder)
 }
 
-// rejoinFromSnapshot restarts a server as a replica. It requires a partial resynchronization, after which
-// sync_partial_ok is the only sign on the primary that the replica was disconnected.
+// rejoinFromSnapshot restarts a server from its snapshot as a replica, and fails the trial if that causes a full
+// synchronization. The scenarios need a partial resynchronization, because it is the hardest case to detect: only the
+// primary's counter sync_partial_ok shows that the replica was disconnected.
 func rejoinFromSnapshot(ctx context.Context, t *trial, primary, replica *topology.Member) {
 	before, err := primary.Counter(ctx, "sync_full")
 	t.outage(func() { t.must(err, replica.RestartAsReplica(ctx, primary), primary.AwaitReplicas(ctx, replica)) })
@@ -209,7 +211,8 @@ func pairRestartUndoesPromotion(ctx context.Context, t *trial) {
 	t.observeRecovery(holder)
 }
 
-// Both replicas leave the primary and confirm a lock. One then restarts from a snapshot and rejoins the old primary.
+// Both replicas leave the primary. One is promoted and grants a lock, which the other acknowledges as its replica. That
+// second replica then restarts from an older snapshot and rejoins the old primary.
 func trioRestartUndoesPromotion(ctx context.Context, t *trial) {
 	g := t.trio()
 	t.must(g.c.Snapshot(ctx))
@@ -221,7 +224,8 @@ func trioRestartUndoesPromotion(ctx context.Context, t *trial) {
 	t.observeRecovery(holder)
 }
 
-// The promoted replica grants a lock, copies the old primary, and is promoted again. No client sees the steps between.
+// The promoted replica grants a lock. It then becomes a replica of the old primary again, which erases the lock, and is
+// promoted a second time. No client is connected during these steps, so no client sees the server as a replica.
 func promotionRepeated(ctx context.Context, t *trial) {
 	g := t.pair()
 	g.disconnect(holder)
@@ -275,7 +279,8 @@ func waitDenied(ctx context.Context, t *trial) {
 	t.observeRecovery(contender)
 }
 
-// An heir that grants locks without a replica gets a replica, which is promoted before any client has seen it.
+// The promoted replica (the heir) grants locks without a replica of its own. Then the old primary becomes a replica of the
+// heir and is promoted again, before any client has seen that the heir had a replica.
 func secondFailover(ctx context.Context, t *trial) {
 	g := t.pair()
 	g.disconnect(contender)
@@ -290,7 +295,8 @@ func secondFailover(ctx context.Context, t *trial) {
 	t.observeRecovery(contender)
 }
 
-// A replacement copies the heir before any client has connected to the heir, and is promoted too.
+// The primary crashes and its replica (the heir) is promoted. Before any client connects to the heir, a new server
+// replicates from the heir and is promoted too. The holder then uses the heir, and the contender uses the new server.
 func copyOfHeirPromoted(ctx context.Context, t *trial) {
 	g := t.pairAndSpare()
 	t.must(g.a.Crash(), g.b.Promote(ctx))
@@ -301,7 +307,8 @@ func copyOfHeirPromoted(ctx context.Context, t *trial) {
 	t.observeRecovery(contender)
 }
 
-// The old primary restarts from its snapshot, as a primary beside the heir.
+// The primary crashes and its replica is promoted. The old primary then restarts from its snapshot as a primary, so the
+// group has two primaries.
 func oldPrimaryRestarts(ctx context.Context, t *trial) {
 	g := t.pair()
 	t.must(g.a.Snapshot(ctx), g.a.Crash(), g.b.Promote(ctx))
@@ -311,7 +318,8 @@ func oldPrimaryRestarts(ctx context.Context, t *trial) {
 	t.observeRecovery(contender)
 }
 
-// A second replica joins a group that declares one. It is then promoted, while the pair stays intact.
+// A second replica joins a group whose URL declares only one replica. The extra replica is then promoted, while the original
+// primary and replica keep running.
 func undeclaredReplica(ctx context.Context, t *trial) {
 	g := t.pairAndSpare()
 	t.must(g.c.Follow(ctx, g.a), g.a.AwaitReplicas(ctx, g.b, g.c))
@@ -442,7 +450,8 @@ func clusterFailover(ctx context.Context, t *trial) {
 	awaitCluster(ctx, t, g)
 }
 
-// The slots move to another shard. For a while, one lock has moved and the rest has not.
+// The subjects' hash slots migrate to another shard. For a while, the keys of one lock are on the new shard, and all other
+// keys are still on the old shard.
 func migration(ctx context.Context, t *trial) {
 	g := t.cluster()
 	t.acquire(holder, lateName)

@@ -68,9 +68,11 @@ type trial struct {
 	subjects []*subject
 	// serverOptions apply to the data servers that the scenario starts.
 	serverOptions []redisserver.Option
-	// allowedPause is the time without new locks that the scenario allows besides the quarantine that want may imply.
+	// allowedPause is how long the scenario may go without granting new locks. If want expects a quarantine, its length is
+	// allowed in addition.
 	allowedPause time.Duration
-	// twoShardsFail is true if three tags are expected to pause like one.
+	// twoShardsFail is true if the fault affects two of the three shards. The Locker with three hash tags then loses its
+	// majority, and is expected to pause like the Locker with one tag.
 	twoShardsFail bool
 
 	// faultAt is when the fault began, and recoveredAt when the deployment was in its final state.
@@ -124,8 +126,9 @@ func (t *trial) acquire(by side, name string) {
 	t.must(t.acquireAll(t.subjects, by, name, stepTimeout))
 }
 
-// acquireUnreplicated lets the holder ask for lateName on a primary whose writes reach no replica. A group is expected
-// to refuse. The groups go first, so that the other subjects' leases are new when the scenario continues.
+// acquireUnreplicated lets the holder try to acquire lateName on a primary whose writes reach no replica. Subjects that use
+// a replicated group are expected to refuse the lock, which takes until the timeout. They are tried first, so that the
+// leases of the other subjects are still fresh when the scenario continues.
 func (t *trial) acquireUnreplicated() {
 	for _, groups := range []bool{true, false} {
 		subjects := slices.DeleteFunc(slices.Clone(t.subjects), func(s *subject) bool { return s.isGroup() != groups })
@@ -144,7 +147,8 @@ func (t *trial) poll(by side, name string) {
 	}
 }
 
-// pauseLimit is the longest acceptable pause after a new term: the quarantine, plus time to reconnect and to poll.
+// pauseLimit is the longest acceptable time without new locks after a change of the primary: the quarantine, plus time to
+// reconnect and to poll.
 func (t *trial) pauseLimit() time.Duration { return t.ttl + max(3*time.Second, t.ttl/2) }
 
 // waitOutQuarantine waits until every quarantine and every unrenewed lease that began before the call has ended.

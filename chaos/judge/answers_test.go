@@ -8,9 +8,10 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 )
 
-// TrueAnswers and PromptAnswers check calls that do not wait for the lock. Each case has a valid history that the invariant
-// must accept, and edits of that history with the violation that each must cause, if any.
-func TestAnswerInvariants_DetectWrongAndSlowRefusals(t *testing.T) {
+// The invariants TrueAnswers and PromptAnswers apply to acquire calls that do not wait for the lock. TrueAnswers checks the
+// reason given for a refusal, and PromptAnswers checks how long the call took. Each case has a valid history and several
+// edits of it. Each edit states the violation that the invariant must then report, or that the history stays valid.
+func TestTryAcquireInvariants_DetectWrongRefusalReasonsAndSlowCalls(t *testing.T) {
 	const (
 		ms   = time.Millisecond
 		held = `

@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 )
 
-func TestCover_CountsContendedLeases(t *testing.T) {
+func TestCover_CountsLeaseAsContendedOnlyIfAnotherClientWantsLock(t *testing.T) {
 	const alone = `
 		10ms c1/1 acquire-invoked
 		20ms c1/1 acquired
@@ -80,7 +80,7 @@ func TestCover_CountsLeasesHandOversAndEffectiveFaults(t *testing.T) {
 	}
 }
 
-func TestShort_ListsMissingCoverage(t *testing.T) {
+func TestCoverageShort_ListsEachCountBelowItsMinimum(t *testing.T) {
 	least := experiment.Coverage{Acquired: 10, Contended: 5, HandedOver: 1, Faults: map[experiment.FaultKind]int{experiment.Kill: 2, experiment.Delay: 1}}
 	tests := map[string]struct {
 		got  experiment.Coverage

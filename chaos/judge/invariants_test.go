@@ -10,8 +10,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 )
 
-// An edit replaces the text from by to in a history. want is part of the message of the only violation that must result, or
-// empty if the edited history is still valid.
+// An edit changes a history by replacing the text in from with the text in to. The edited history must have exactly one
+// violation, whose message contains want. If want is empty, the edited history must have no violation.
 type edit struct{ from, to, want string }
 
 // twoInTurn is a history in which clients hold a lock one after another. All invariants must accept it.
@@ -55,8 +55,8 @@ const (
 	`
 )
 
-// Each case has a valid history that the invariant must accept, and edits of that history with the violation that each must
-// cause, if any. See parse for the format of the histories.
+// Each case has a valid history, which the invariant must accept, and several edits of that history. Each edit states the
+// violation that the invariant must then report, or that the history stays valid. See parse for the format of the histories.
 func TestInvariants_DetectViolationsInEditedHistories(t *testing.T) {
 	tests := map[string]struct {
 		judge experiment.Invariant
@@ -579,7 +579,7 @@ func TestLinearizable_TimeoutIsViolation(t *testing.T) {
 	}
 }
 
-func TestChecksAgree_ReportsDisagreement(t *testing.T) {
+func TestChecksAgree_ReportsIfOverlapAndLinearizabilityChecksDiffer(t *testing.T) {
 	leases := leasesOf(attemptsByName(manyLeases(3))["job"])
 	tests := map[string]struct {
 		fits  bool
@@ -616,7 +616,7 @@ func TestMutualExclusion_LimitsReportedOverlaps(t *testing.T) {
 	}
 }
 
-func TestDefault_FollowsBounds(t *testing.T) {
+func TestDefaultInvariants_TakeLivenessLimitAndQuorumSizeFromBounds(t *testing.T) {
 	with := func(list []experiment.Invariant, name string) bool {
 		for _, i := range list {
 			if i.Name == name {

@@ -35,7 +35,7 @@ func drawLeases(t *rapid.T) history {
 
 // The sweep over lease intervals and the linearizability search are independent algorithms. They must reach the same verdict
 // on random histories, valid or not.
-func TestChecksAgree_OnRandomHistories(t *testing.T) {
+func TestOverlapAndLinearizabilityChecks_AgreeOnRandomHistories(t *testing.T) {
 	verdicts := make(map[bool]int)
 	rapid.Check(t, func(t *rapid.T) {
 		h := drawLeases(t)

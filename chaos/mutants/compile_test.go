@@ -8,8 +8,10 @@ import (
 	"time"
 )
 
-// The test that kills the mutants is in a package that imports the mutated one. A harmless mutant fills the compiler cache
-// first, so a cache key that omits one of the compiler's inputs would let a later mutant survive.
+// The mutants change package lib, but the test that kills them is in package app, which imports lib. The first mutant is
+// harmless, and its run fills the compiler cache. Each later mutant must cause the affected packages to be compiled again.
+// If the cache key omitted one of the compiler's inputs, the test would run stale code from the cache, and the mutant would
+// survive.
 func TestCompileCache_RebuildsImportersOfMutatedPackage(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("GOWORK", "off")

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-func TestFitLines_PadsOrJoinsLines(t *testing.T) {
+func TestFitLines_PadsOrJoinsMutatedCodeToKeepLineCount(t *testing.T) {
 	for name, tc := range map[string]struct {
 		before, code, after string
 		lines               int
@@ -28,7 +28,7 @@ func TestFitLines_PadsOrJoinsLines(t *testing.T) {
 	}
 }
 
-func TestFitLines_PreservesTokensOfEveryMutant(t *testing.T) {
+func TestFitLines_PreservesGoTokensOfEveryMutant(t *testing.T) {
 	mutants, err := readAll(".")
 	if err != nil {
 		t.Fatal(err)

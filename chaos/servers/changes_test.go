@@ -7,7 +7,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 )
 
-// The commands that MONITOR shows are translated into changes of lock keys. Each case follows a SET that takes the lock.
+// watchedKeys derives the changes of lock keys from the commands that MONITOR shows. In each case, a SET first acquires the
+// lock, and then the case's command is applied.
 func TestWatchedKeys_DeriveChangesFromCommands(t *testing.T) {
 	const taken = `+1700000000.000000 [0 lua] "SET" "job" "a" "NX" "PX" "10000"` + "\r\n"
 	change := func(op, before, next string, left time.Duration) *experiment.Event {
@@ -55,7 +56,7 @@ func TestWatchedKeys_ExpiredKeyCanBeSetAgain(t *testing.T) {
 
 // The wall clock may be stepped during a run, while MONITOR lines with timestamps from before the step are still in flight.
 // Timestamps from before and after the step must both map to the right time of the run.
-func TestStampReader_SurvivesWallClockStep(t *testing.T) {
+func TestStampReader_ConvertsTimestampsCorrectlyAcrossWallClockStep(t *testing.T) {
 	for _, by := range []time.Duration{-4 * time.Millisecond, 4 * time.Millisecond, time.Hour} {
 		var now, ahead time.Duration
 		day := func() time.Time { return time.Unix(1e9, 0).Add(now + ahead) }

@@ -19,7 +19,7 @@ import (
 
 // Some faults are injected with a Redis command. While such a fault lasts, the server replies with the corresponding error.
 // If two of the same kind overlap, the server recovers only when both have ended.
-func TestCommandFaults_LastUntilLastOneEnds(t *testing.T) {
+func TestCommandFaults_ServerRecoversOnlyAfterAllOverlappingFaultsEnd(t *testing.T) {
 	for kind, says := range map[experiment.FaultKind]string{
 		experiment.RefuseWrites: "OOM", experiment.MaxClients: tooManyClients, experiment.SlowCommand: "BUSY",
 	} {
@@ -108,7 +108,7 @@ func TestCommandFaults_FailIfServerIsDownOrPaused(t *testing.T) {
 
 // A server does not answer after a clean shutdown. It restarts with its data after Shutdown, and without after
 // ShutdownWiped.
-func TestShutdown_RestartsWithOrWithoutData(t *testing.T) {
+func TestShutdownFault_RestartKeepsDataUnlessWiped(t *testing.T) {
 	for _, kind := range []experiment.FaultKind{experiment.Shutdown, experiment.ShutdownWiped} {
 		t.Run(string(kind), func(t *testing.T) {
 			p, _ := startProcesses(t)

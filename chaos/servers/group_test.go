@@ -14,7 +14,7 @@ import (
 
 // Each of the two nodes is a replicated group. A failover fault points the expected clients at the promoted replica, and
 // does not affect the other node.
-func TestGroupFaults_MoveClientEndpoints(t *testing.T) {
+func TestFailoverFaults_RouteExpectedClientsToPromotedReplica(t *testing.T) {
 	testkit.NeedProgram(t, "redis-server")
 	p := NewProcesses(1)
 	s := experiment.Scenario{Nodes: 2, Topology: experiment.Replicated, Load: experiment.Load{Clients: 2}}

@@ -10,7 +10,8 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
-// The tests must not leak goroutines. The test binary is also the program of clients that run in separate processes.
+// Scenarios start this test binary again as their client processes. In such a process, TestMain runs the client instead of
+// the tests. The tests must not leak goroutines.
 func TestMain(m *testing.M) {
 	if ran, err := RunClient(processLoads()); err != nil {
 		log.Fatal(err)

@@ -104,8 +104,8 @@ func wantOK(t *testing.T, report judge.Report) {
 const shortestNodeTimeout = 50 * time.Millisecond
 
 // playEveryFault runs the scenario on a new cluster, and requires each planned fault to start and end on each target. Some
-// faults wait for an acquisition, so a run on a stalled machine may end before they start. It is then repeated for twice as
-// long.
+// faults start only when a client acquires a lock, so on a stalled machine the run may end before they start. In that case,
+// the run is repeated with twice the duration.
 func playEveryFault[C experiment.Cluster](t *testing.T, s experiment.Scenario, newCluster func(seed uint64) C, seed uint64) (r judge.Report, h experiment.History, cluster C) {
 	t.Helper()
 	quorumtest.WatchStalls(t, redisserver.WithPersistence()).Run(t, 4, func(trial *quorumtest.Trial) {
@@ -184,7 +184,7 @@ func TestProcesses_RunEveryFaultWithInProcessClients(t *testing.T) {
 }
 
 // The checks detect that a majority of real servers has lost its data.
-func TestProcesses_MajorityDataLossIsDetected(t *testing.T) {
+func TestProcesses_DataLossOnMajorityCausesMutualExclusionViolation(t *testing.T) {
 	testkit.NeedProgram(t, "redis-server")
 	s := mixed(0, 6*time.Second)
 	s.Name, s.About = "forgetful", "a majority forgets a lock the moment it was acquired"
@@ -346,7 +346,7 @@ func faultTookEffect(r *experiment.Recorder, kind experiment.FaultKind) bool {
 
 // A write fails while the fault lasts. If two faults of the same kind overlap, writes succeed again only when both have
 // ended. Only KillWiped loses earlier data.
-func TestProcessFaults_BlockWritesUntilLastOneEnds(t *testing.T) {
+func TestProcessFaults_BlockWritesUntilAllOverlappingFaultsEnd(t *testing.T) {
 	for _, kind := range []experiment.FaultKind{
 		experiment.Kill, experiment.KillWiped, experiment.Pause, experiment.Stall, experiment.CutAsks,
 		experiment.CutReply, experiment.Cut, experiment.DropReply,
@@ -429,7 +429,7 @@ func TestResetAndWipe_TakeEffectImmediately(t *testing.T) {
 }
 
 // A server that is killed during a pause is restarted, and stays paused until the pause ends.
-func TestPause_OutlastsOverlappingKill(t *testing.T) {
+func TestPause_ServerKilledAndRestartedDuringPauseStaysPaused(t *testing.T) {
 	p, _ := startProcesses(t)
 	c := proxiedClient(t, p)
 	if err := c.Set(t.Context(), "before", "x", 0).Err(); err != nil {
@@ -449,8 +449,9 @@ func TestPause_OutlastsOverlappingKill(t *testing.T) {
 	}
 }
 
-// A server that cannot be searched is an error, because it could have leftover keys.
-func TestLook_FailsIfServerIsDown(t *testing.T) {
+// Look searches all servers for leftover keys. It must return an error if a server is down, because that server could have
+// leftover keys.
+func TestLook_LeftoverKeySearchFailsIfServerIsDown(t *testing.T) {
 	p, _ := startProcesses(t)
 	endFault := inject(t, p, experiment.Fault{Kind: experiment.Kill, Nodes: []int{4}})
 	defer endFault()
@@ -459,8 +460,8 @@ func TestLook_FailsIfServerIsDown(t *testing.T) {
 	}
 }
 
-// Look reports the lock keys that outlive a TTL, but not those that expire earlier. It reports the library's metadata keys
-// only if they have no TTL, and never redlock:meta.
+// Look reports lock keys that are still there after the scenario's lock TTL has passed, but not keys that expire before
+// then. It reports the library's metadata keys only if they have no TTL, and never reports redlock:meta.
 func TestLook_ReportsLeftoverKeys(t *testing.T) {
 	p, r := startProcesses(t)
 	c := proxiedClient(t, p)
@@ -501,12 +502,13 @@ func overlappingPauses() experiment.Scenario {
 	return s
 }
 
-func TestStopClient_PausesInProcessClient(t *testing.T) {
+func TestStopClient_OverlappingPausesOfInProcessClientStartAndEnd(t *testing.T) {
 	testkit.NeedProgram(t, "redis-server")
 	playEveryFault(t, overlappingPauses(), NewProcesses, 1)
 }
 
-// When a client is killed, the history ends its open attempts and leases, and a new process takes its place.
+// When a client process is killed, the harness records the end of its pending acquire attempts and of its leases in the
+// history. It then starts a new process for that client.
 func TestKillClient_EndsLeasesAndRestartsClient(t *testing.T) {
 	needsSeparateProcesses(t)
 	s := mixed(1, 4*time.Second)
@@ -619,8 +621,8 @@ func TestProveProcesses_LongRunWithAllFaults(t *testing.T) {
 	}
 }
 
-// wantEveryClientServed checks that each client acquires locks after the faults. A client may have lost its connection
-// to the nodes for good, even if others can still reach them.
+// wantEveryClientServed checks that each client acquires a lock after the faults have ended. Checking the total would miss a
+// single client that has permanently lost its connections to the nodes.
 func wantEveryClientServed(t *testing.T, s experiment.Scenario, h experiment.History) {
 	t.Helper()
 	healed := h[slices.IndexFunc(h, func(e experiment.Event) bool { return e.Kind == experiment.Healed })].At

@@ -59,7 +59,7 @@ func playUnderFaults(t *testing.T, s experiment.Scenario) {
 	}
 	quorumtest.WatchStalls(t, redisserver.WithPersistence()).Run(t, 3, func(trial *quorumtest.Trial) {
 		s.Schedule = ProcessFaults(seed, s)
-		played := s.Without(experiment.StopClient) // a lease may end before a stopped client has seen it
+		played := s.Without(experiment.StopClient) // without client pauses, because a lease could expire before the paused client receives it
 		report, _, err := run(t.Context(), played, NewProcesses(seed), experiment.Settings{Seed: seed})
 		if err != nil {
 			t.Fatal(err)

@@ -9,8 +9,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/load"
 )
 
-// Readers and writers exclude each other, and neither overlapping nor dead readers starve a writer, while real servers are
-// frozen, killed, restarted and cut off.
+// Readers and writers must exclude each other while real servers are paused, killed, restarted and cut off. A writer must
+// not starve, even if the readers' leases keep overlapping, or if readers die without releasing.
 func TestProveSharedLeases_ExcludeWritersUnderFaults(t *testing.T) {
 	const ttl = 2 * time.Second
 	playUnderFaults(t, experiment.Scenario{

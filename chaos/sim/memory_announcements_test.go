@@ -105,9 +105,10 @@ func (s *pubSubFixture) met(kind experiment.FaultKind) bool {
 	return slices.ContainsFunc(s.record.History(), func(e experiment.Event) bool { return e.Kind == experiment.FaultMet && e.Fault == kind })
 }
 
-// Each case lists the announcements that the subscriber receives for a release during the fault, when the fault ends, and
-// for a later release. "listening" confirms a new subscription, and "freed" reports a release.
-func TestAnnouncements_AreDelayedOrLostByFaults(t *testing.T) {
+// Each case lists the Pub/Sub announcements that the subscriber must receive at three points: after a lock is released
+// during the fault, when the fault ends, and after a lock is released later. "listening" confirms a new subscription, and
+// "freed" reports a release.
+func TestReleaseNotifications_AreDeliveredDelayedOrLostDependingOnFault(t *testing.T) {
 	one, listener := []int{0}, []int{0}
 	type list = []string
 	tests := map[string]struct {

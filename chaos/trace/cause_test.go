@@ -10,9 +10,9 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/trace"
 )
 
-// A split brain is named as the likely cause of an overlap only if it was active between the two grants, and the first lease
-// had not expired.
-func TestExplained_BlamesSplitBrainOnlyWhileActive(t *testing.T) {
+// Two leases overlap. Explained must name a split brain as the likely cause only if the split brain was active between the
+// two grants, and if the first lease had not yet expired.
+func TestExplained_BlamesOverlapOnSplitBrainOnlyIfActiveBetweenGrants(t *testing.T) {
 	const s = time.Second
 	for name, tc := range map[string]struct {
 		from, to, ttl time.Duration

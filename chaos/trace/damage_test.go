@@ -99,7 +99,7 @@ var damages = map[string]func(*rand.Rand, []*logLine){
 			l.dropped = i < cuts[l.lease.client]
 		}
 	},
-	"sample": func(rng *rand.Rand, lines []*logLine) { // like zap: in each period the first lines, and then every nth
+	"sample": func(rng *rand.Rand, lines []*logLine) { // as zap's sampler does, keep the first lines of each period, and then every nth line
 		first, nth, counts := 2+rng.IntN(4), 3+rng.IntN(5), make(map[string]int)
 		for _, l := range lines {
 			key := fmt.Sprint(l.lease.client, l.at.Unix()/24)
@@ -117,7 +117,7 @@ var damages = map[string]func(*rand.Rand, []*logLine){
 			l.spelling = rng.IntN(len(spellings))
 		}
 	},
-	"step": func(rng *rand.Rand, lines []*logLine) { // the local time steps back by some seconds, as when summer time ends during an idle period of almost an hour
+	"step": func(rng *rand.Rand, lines []*logLine) { // the logged local time steps back by some seconds, as if daylight saving time had ended during an idle hour
 		step := -time.Duration(2+rng.IntN(30)) * time.Second
 		quiet := lines[0].at.Truncate(time.Minute).Add(time.Duration(1+rng.IntN(11)) * 4 * time.Second)
 		for _, l := range lines {
@@ -218,9 +218,10 @@ func outcome(v *trace.Verdict) string {
 	return "CANNOT TELL"
 }
 
-// hidesDamage reports whether the damaged lines could also be the complete log of another history. That is the case if a
-// client's lines of two leases look like those of one lease, or if the time has stepped without running backward in any
-// file. Merged leases are detectable after all if a client ends one lease twice, which shows that the log loses lines.
+// hidesDamage reports whether the damage is undetectable, because the damaged lines could also be the complete log of a
+// different history. That happens in two cases. First, missing lines can make two leases of a client look like one lease.
+// Second, the clock can step back without any timestamp in a file being earlier than the one before it. The first case is
+// still detectable if a client appears to end one lease twice, because that proves that the log loses lines.
 func (s logStyle) hidesDamage(lines []*logLine) bool {
 	var (
 		current                      = make(map[string]*trueLease)
@@ -257,8 +258,9 @@ func (s logStyle) hidesDamage(lines []*logLine) bool {
 	return merged && !losses || steps && !shown
 }
 
-// On random histories with damaged logs, visible damage must never make a correct history BROKEN, and unreadable lines must
-// never make an overlap ok. With -v, the test prints how often each verdict occurs.
+// The test generates random lock histories and damages their logs, for example by dropping or truncating lines. If the
+// damage is detectable, a correct history must never get the verdict BROKEN. A history with two overlapping holders must
+// never get the verdict ok because some lines are unreadable. With -v, the test prints how often each verdict occurs.
 func TestVerdict_DamagedLogsCauseNoFalseResult(t *testing.T) {
 	seeds := uint64(1000)
 	if testing.Short() {
@@ -281,7 +283,8 @@ func TestVerdict_DamagedLogsCauseNoFalseResult(t *testing.T) {
 
 		damages[damage](rng, other)
 		if damage == "step" && !style.own && !style.oneFile {
-			// A single step in a file looks like a step of its clock, which leaves the order between the files unknown.
+			// If the time steps back once in a file, the clock of that file's writer may have been changed. The order of
+			// events in different files is then unknown, so CANNOT TELL is acceptable.
 			check("overlap between files, local time steps in another lock", style.verdict(t, overlapping, other), "BROKEN", "CANNOT TELL")
 		} else {
 			check("overlap, another lock damaged", style.verdict(t, overlapping, other), "BROKEN")

@@ -100,10 +100,13 @@ var singleFileCases = map[string]gapCase{
 	"a token falls":      {files(jsonLines("1.5 a granted token=2, 2.5 a released, 3.1 b asked, 3.5 b granted token=1")), isBroken, "TOKEN FELL"},
 }
 
-func TestVerdict_HandlesMissingLogLines(t *testing.T) { checkVerdicts(t, singleFileCases) }
+func TestVerdict_IsUncertainIfMissingLogLinesCouldChangeResult(t *testing.T) {
+	checkVerdicts(t, singleFileCases)
+}
 
-// redlock-chaos run translates each line as it arrives, and checks the events with Invariants and Doubt.
-func TestInvariants_AgreeWithVerdict(t *testing.T) {
+// "redlock-chaos run" does not call Verdict. It translates each log line as it arrives, and checks the resulting events with
+// Invariants and Doubt. That path must reach the same result as Verdict for each log.
+func TestLineByLineChecks_ReachSameResultAsWholeLogVerdict(t *testing.T) {
 	for name, tc := range singleFileCases {
 		var (
 			h          experiment.History
@@ -200,7 +203,7 @@ func TestVerdict_UnreadableLinesMakeOverlapUncertain(t *testing.T) {
 	})
 }
 
-func TestVerdict_StatesItsAssumptions(t *testing.T) {
+func TestVerdict_ListsAssumptionsAboutUnreleasedLeasesAndMergedLogs(t *testing.T) {
 	got := scan(t, jsonLines("1.5 a granted ttl=10, 2.5 b granted, 3.5 b released")).Verdict(time.Time{}).Assumptions
 	if len(got) != 2 || !strings.Contains(got[0], "its ttl had not passed (1 of 2 leases, such as that of 1.log:1)") || got[1] != trace.Completeness {
 		t.Errorf("assumptions %q, want the unexpired lease and completeness", got)

@@ -82,10 +82,12 @@ var loggers = map[string]logger{
 	"JSON in a message": template(`{"timestamp":"ISO","message":"{\"client\":\"CLIENT\",\"event\":\"EVENT\",\"lock\":\"LOCK\"}"}`),
 }
 
-// runtimeTime is when a container runtime received the lines. It is the same for all, as if the program had buffered them.
+// runtimeTime is the timestamp that a container runtime adds to each line. All lines get the same timestamp, as if the
+// program had buffered its output and written it at once.
 const runtimeTime = "2026-12-21T03:00:00.000000001Z"
 
-// wrappers are what container runtimes do to a line, again from knowledge of their formats.
+// wrappers add the prefix or envelope that a container runtime puts around a log line. They were written from knowledge of
+// the runtimes' formats, and are not captured output.
 var wrappers = map[string]func(line string) string{
 	"plain": func(line string) string { return line },
 	"docker file": func(line string) string {
@@ -180,7 +182,7 @@ func TestScan_ReadsOutputOfRealLoggers(t *testing.T) {
 	}
 }
 
-// unreadable are shapes that the package does not read, and must not ignore either.
+// unreadable are log formats that package trace cannot parse. It must report such lines instead of silently ignoring them.
 var unreadable = []logger{
 	template(`{'time': UNIX, 'client': 'CLIENT', 'event': 'EVENT', 'lock': 'LOCK'}`),
 	template(`{"time":UNIX,FIELDS`),
@@ -196,8 +198,9 @@ var unreadable = []logger{
 	template(`ISO [info     ] EVENT    client=CLIENT lock=LOCK`),
 }
 
-// scramble writes a history to several files: each line by a random logger, among unrelated lines and copies. With
-// probability spoiled, a line gets a shape that cannot be read.
+// scramble writes a history to several files, and returns their contents. Each client gets a random log format, and the
+// events are mixed with unrelated lines and duplicates. spoiled is the probability that a line is written in an unreadable
+// format.
 func scramble(rng *rand.Rand, history []entry, spoiled float64) []string {
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(loggers)), func(name string) bool {
 		return name == "python asctime" || name == "python json" // without a zone, their times cannot be mixed with others
@@ -233,8 +236,9 @@ func scramble(rng *rand.Rand, history []entry, spoiled float64) []string {
 	return texts
 }
 
-// The verdict does not depend on how a history is formatted, split into files, duplicated or mixed with unrelated lines. A
-// correct history stays OK. An overlap is never OK, and is proven if all lines are readable.
+// The verdict must not depend on how a history is formatted, split into files, duplicated or mixed with unrelated lines. A
+// correct history is always OK. A history with two overlapping holders is never OK, and if all lines are readable, the
+// overlap is reported as a proven violation.
 func TestVerdict_IsIndependentOfLogLayout(t *testing.T) {
 	seeds := uint64(300)
 	if testing.Short() {

@@ -146,7 +146,7 @@ func TestJudge_NamesLikelyCauseOfOverlap(t *testing.T) {
 	}
 }
 
-func TestJudge_ChecksTokenOrderAndPermitCount(t *testing.T) {
+func TestJudge_ReportsNonIncreasingTokensAndTooManyPermitHolders(t *testing.T) {
 	for name, tc := range map[string]struct{ rows, want string }{
 		"tokens that rise": {"0 a granted token=7, 1 a released, 2 b asked, 3 b granted token=8", ""},
 		"a later token that is less": {
@@ -209,7 +209,8 @@ func TestJudge_OverlapWithinClockErrorIsUncertain(t *testing.T) {
 	}
 }
 
-// The same name in two files is one client if the second file continues the first, and two if both worked at once.
+// Two log files use the same client name. They count as one client if the second file continues where the first one ends.
+// They count as two clients if the files show activity at the same time.
 func TestRead_TellsApartClientsWithSameName(t *testing.T) {
 	lines := strings.SplitAfter(clean, "\n")
 	if judged := read(t, 0, strings.Join(lines[4:], ""), strings.Join(lines[:4], "")); findingsText(judged) != "" || judged.Clients != 2 {

@@ -123,7 +123,8 @@ func TestVerdict_HandlesIrregularLogs(t *testing.T) {
 	}
 }
 
-// The package has its own checks, which need little memory. They must find a violation if and only if package judge does.
+// Package trace implements its own checks, which need less memory than the invariants of package judge. On random histories,
+// both implementations must agree on whether there is a violation.
 func TestJudge_AgreesWithInvariantsOfPackageJudge(t *testing.T) {
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 4))
@@ -154,7 +155,8 @@ func TestJudge_AgreesWithInvariantsOfPackageJudge(t *testing.T) {
 	}
 }
 
-// If every lease overlaps all others, the findings are counted exactly and grouped, and the trace stays small.
+// In a log where every lease overlaps all others, Verdict must count the violations exactly and report them as one group.
+// The parsed trace may use at most twice as much memory as the log text.
 func TestVerdict_GroupsManyOverlapsInLittleMemory(t *testing.T) {
 	const leases = 10_500
 	var text strings.Builder
@@ -205,7 +207,7 @@ func TestScan_TruncatesLongLinesInMessages(t *testing.T) {
 
 // If the harness flushed a server between two grants, that fault is named as the cause of the overlap, and not the program's
 // locking.
-func TestExplained_BlamesInjectedFaultFirst(t *testing.T) {
+func TestExplained_BlamesOverlapOnInjectedWipeRatherThanOnProgram(t *testing.T) {
 	h := read(t, 0, jsonLines("0 a granted ttl=10, 0.05 b granted, 5 a valid, 6 b valid")).History
 	wipe := experiment.History{{At: 60 * time.Millisecond, Kind: experiment.FaultBegan, Fault: experiment.Wipe, Node: "n1"}}
 	violations := trace.Explained(judge.MutualExclusion, 0).Check(experiment.MergeHistories(h, wipe))

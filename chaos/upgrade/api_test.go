@@ -41,7 +41,7 @@ const releasedUser = releaseData + "/" + documentedUser
 
 // The ACL user in the test data must be exactly the one that the release documented. Otherwise somebody could make the
 // compatibility tests pass by granting more permissions.
-func TestReleasedUser_MatchesReleaseDocs(t *testing.T) {
+func TestACLUserFixture_EqualsUserDocumentedInLastRelease(t *testing.T) {
 	_, user, _ := strings.Cut(string(read(t, filepath.Join(releasedTree(t, release), "docs", "servers.md"))), "```\nACL SETUSER")
 	user, _, _ = strings.Cut("ACL SETUSER"+user, "```")
 	if *update {

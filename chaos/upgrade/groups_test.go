@@ -118,9 +118,10 @@ func hold(t *testing.T, l *redlock.Locker, name string) (renew func()) {
 	}
 }
 
-// A deployment moves from a plain URL to a replicated group and back, while clients of the last release keep running with
-// the plain URL. Only the first group client may cause a quarantine. The test waits for that quarantine in real time, which
-// is longer than the clients' TTL.
+// A deployment switches from a plain URL to a replicated-group URL (replicas=1) and back. Clients of the last release keep
+// running with the plain URL throughout. Starting the first client with the group URL causes one quarantine, and no later
+// step may cause another. The test waits for the quarantine to end in real time. The quarantine lasts longer than the lease
+// TTL, so a lock that is held throughout survives only if renewals keep working.
 func TestProveTopologyChange_PlainURLToGroupAndBack(t *testing.T) {
 	t.Parallel()
 	primary, _ := startPair(t)
@@ -181,7 +182,7 @@ func TestProveTopologyChange_PlainURLToGroupAndBack(t *testing.T) {
 	}
 }
 
-func TestProveGroup_RequiresWaitPermission(t *testing.T) {
+func TestProveGroup_RefusesLocksUntilACLUserMayRunWAIT(t *testing.T) {
 	t.Parallel()
 	primary, _ := startPair(t)
 	addUser(t, primary.Server.Server, releasedUser)
@@ -192,7 +193,7 @@ func TestProveGroup_RequiresWaitPermission(t *testing.T) {
 	hold(t, l, Prefix+"job")
 }
 
-func TestProveTopologyChange_OneReplicaToTwoAndBack(t *testing.T) {
+func TestProveTopologyChange_AddingAndRemovingReplicaKeepsLocksHeld(t *testing.T) {
 	t.Parallel()
 	primary, g := startPair(t)
 	url := "redis://" + primary.Addr() + "?replicas="
@@ -211,7 +212,8 @@ func TestProveTopologyChange_OneReplicaToTwoAndBack(t *testing.T) {
 	testkit.Must(t, err)
 	testkit.Must(t, errors.Join(added.Follow(t.Context(), primary), primary.AwaitReplicas(t.Context(), g.Members[1:]...)))
 	renewTwo()
-	// On a busy machine, the first replica may confirm too late that it has stayed attached. chaos/failover measures that step.
+	// On a busy machine, the first replica may confirm too late that it stayed connected while the second one was added. The
+	// group then enters a quarantine, which this test skips with Bootstrap. The tests in chaos/failover measure that step.
 	retryFor(t, withoutQuarantine, func() error {
 		if _, err := contenderOf(t, two)(unusedName()); err != nil {
 			return errors.Join(err, two.Bootstrap(t.Context(), redlock.Forced()))
@@ -227,7 +229,7 @@ func TestProveTopologyChange_OneReplicaToTwoAndBack(t *testing.T) {
 	renewTwo()
 }
 
-func TestProveTopologyChange_PlainSentinelClientToGroupAndBack(t *testing.T) {
+func TestProveTopologyChange_SentinelClientToGroupAndBackKeepsLocksHeld(t *testing.T) {
 	t.Parallel()
 	quorumtest.NeedsRedis(t, 7, 0, "the test's Sentinels")
 	s, err := topology.StartSentinel(t.Context(), topology.Config{Replicas: 2})
@@ -268,9 +270,10 @@ func doWithBoth(ctx context.Context, old, next *redlock.Locker, name string, wor
 	})
 }
 
-// During a move to a Redis Cluster, a client that holds the lock on both deployments excludes the clients of either. The
-// Cluster's ACL user is the one that the last release documented, plus the additions in docs/cluster.md.
-func TestProveTopologyChange_MoveToClusterHoldingBothLocks(t *testing.T) {
+// During a migration to a Redis Cluster, a client acquires each lock on both the old deployment and the Cluster. It must
+// then exclude clients that use only the old deployment, and clients that use only the Cluster. The Cluster's ACL user has
+// the permissions that the last release documented, plus the additions in docs/cluster.md.
+func TestProveTopologyChange_LockingOldServerAndClusterExcludesClientsOfBoth(t *testing.T) {
 	t.Parallel()
 	quorumtest.NeedsRedis(t, 7, 0, "the test's Cluster")
 	c, err := topology.StartCluster(t.Context(), topology.Config{Shards: 2, Replicas: 1})
@@ -298,7 +301,8 @@ func TestProveTopologyChange_MoveToClusterHoldingBothLocks(t *testing.T) {
 		return nil
 	}))
 
-	// Without the rollout that holds both locks, the two kinds of clients would not exclude each other.
+	// A client of only the old deployment and a client of only the Cluster can hold the same lock at once. That is why the
+	// migration needs the intermediate step in which clients hold both locks.
 	call[Held](released, "Locks.Acquire", job)
 	hold(t, moved, job)
 }

@@ -32,8 +32,9 @@ var inherited = map[string]struct {
 			return Facts{Token: held.Token}
 		},
 		find: func(b *peer, id string, left Facts) {
-			// Tokens also grow with the clock, which would hide a lost counter. Store a token that is an hour ahead, so that
-			// only a version that reads the counter can exceed it.
+			// Fencing tokens also increase with the clock, so a version that ignored the stored counter would still return a
+			// larger token. To detect that, set the counter an hour ahead of the clock. Only a version that reads the
+			// counter can then return a larger token.
 			last := left.Token + uint64(time.Hour/time.Microsecond)
 			for _, node := range b.at.Nodes {
 				addr := node[strings.LastIndexAny(node, "/@")+1:]

@@ -63,7 +63,7 @@ func startCommit(t *testing.T, at Addresses, commit string) *peer {
 
 // A uniqueness key stays taken while a worker of an earlier release retries its task. The key is free once that worker has
 // completed the task or moved it to the dead-letter queue.
-func TestUnique_WorksWithReleasedWorkers(t *testing.T) {
+func TestUnique_KeyStaysTakenUntilOldWorkerFinishesTask(t *testing.T) {
 	at := newServers(t, quorumtest.LockNodes(t, 3), releasedUser).addresses
 	data := connect(t, strings.TrimPrefix(at.Data, "redis://"))
 	for commit := range queueRights {
@@ -98,7 +98,7 @@ func TestUnique_WorksWithReleasedWorkers(t *testing.T) {
 
 // With the ACL permissions that any earlier release documented, this version can run tasks that have no ordering or
 // uniqueness key, including their retries and dead letters.
-func TestQueue_NeedsNoNewPermissionsWithoutKeys(t *testing.T) {
+func TestQueue_TasksWithoutOrderingOrUniquenessNeedNoNewACLPermissions(t *testing.T) {
 	at := newServers(t, quorumtest.LockNodes(t, 3), releasedUser).addresses
 	for commit := range queueRights {
 		t.Run(commit, func(t *testing.T) {
@@ -144,8 +144,9 @@ func TestOneAtATime_KeepsOrderAcrossVersions(t *testing.T) {
 	}
 }
 
-// With a worker of an earlier release, a key from UniqueUntilStarted is free once its task has started, and every task runs.
-func TestUniqueUntilStarted_WorksWithReleasedWorkers(t *testing.T) {
+// The current version publishes tasks with UniqueUntilStarted, and a worker of an earlier release runs them. The uniqueness
+// key must be free again as soon as its task has started, and every task that was added must run.
+func TestUniqueUntilStarted_KeyIsFreedWhenOldWorkerStartsTask(t *testing.T) {
 	at := newServers(t, quorumtest.LockNodes(t, 3), releasedUser).addresses
 	data := connect(t, strings.TrimPrefix(at.Data, "redis://"))
 	for commit := range queueRights {
@@ -182,10 +183,10 @@ func TestUniqueUntilStarted_WorksWithReleasedWorkers(t *testing.T) {
 	}
 }
 
-// The first task is published before any consumer group exists. The group "audit" runs ahead on this version, while both
-// versions publish. Then only workers of an earlier release serve the default group, as after a rollback. They must run all
-// tasks in order.
-func TestOneAtATime_ReleasedWorkersDrainSharedFIFO(t *testing.T) {
+// The test publishes tasks with one ordering key, using both an earlier release and the current version. The first task is
+// published before any consumer group exists. A current consumer in the group "audit" runs the tasks first. Then only a
+// worker of the earlier release serves the default group, as after a rollback. That worker must run all tasks in order.
+func TestOneAtATime_OldWorkersRunAllTasksInOrderAfterRollback(t *testing.T) {
 	at := newServers(t, quorumtest.LockNodes(t, 3), releasedUser).addresses
 	data := connect(t, strings.TrimPrefix(at.Data, "redis://"))
 	present := startPresent(t, withQueueUser(t, at, release))
@@ -207,7 +208,9 @@ func TestOneAtATime_ReleasedWorkersDrainSharedFIFO(t *testing.T) {
 				publish(present.in(t), payload)
 			}
 			auditAll(t, data, commit, slices.Compact(slices.Clone(want)))
-			// In a shared FIFO, released workers wait until audit has read each entry. Pretend that it has.
+			// The tasks of the key are in one FIFO that both groups share. Workers of earlier releases then wait until the
+			// group "audit" has read each stream entry. Move that group's position past all entries, so that they need not
+			// wait.
 			if err := data.XGroupSetID(t.Context(), stream, "audit", "99999999999999-0").Err(); err != nil {
 				t.Fatal(err)
 			}

@@ -36,7 +36,7 @@ type recording struct {
 
 // This version can use the data that any earlier release stored, with the ACL user that the release documented in
 // docs/servers.md.
-func TestRecordedData_IsUsableByCurrentVersion(t *testing.T) {
+func TestDataStoredByEarlierReleases_IsUsableByCurrentVersion(t *testing.T) {
 	if *update {
 		record(t)
 	}

@@ -13,10 +13,10 @@ import (
 // releaseWithoutOrder is the last release that lacks taskqueue.OneAtATime.
 const releaseWithoutOrder = "bd20a5018c0d"
 
-// After a rollback to a release without OneAtATime, its consumer must run every task that was waiting for an earlier task
-// with the same key, even if that earlier task awaits a retry or its consumer has died. After upgrading again, a new task
-// with the key must not wait for the tasks that have already run.
-func TestOneAtATime_RollbackRunsBlockedTasks(t *testing.T) {
+// Tasks are blocked behind an earlier task with the same ordering key. That earlier task is waiting for a retry, or its
+// consumer has died. After a rollback to a release without OneAtATime, the old consumer must still run all of these tasks.
+// After upgrading again, a new task with the same key must not wait for the tasks that have already run.
+func TestOneAtATime_BlockedTasksRunAfterRollbackToReleaseWithoutOrdering(t *testing.T) {
 	at := newServers(t, quorumtest.LockNodes(t, 3), releasedUser).addresses
 	released, present := start(t, "released", releasedClient(t, releaseWithoutOrder, "ordered.go"), nil, at), startPresent(t, at)
 	const queue = "turns"

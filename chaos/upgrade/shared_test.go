@@ -29,7 +29,8 @@ var shared = map[string]func(a, b *peer, id string){
 		}
 	},
 	"a release wakes the other version's waiter": func(a, b *peer, id string) {
-		// A waiter that is not woken polls half a second after its last refusal, at the earliest.
+		// Without a wake-up, a waiter polls no sooner than half a second after its last failed attempt. If it gets the lock
+		// within atOnce of the release, it must therefore have been woken.
 		const quiet, atOnce = 100 * time.Millisecond, 350 * time.Millisecond
 		quorumtest.WatchStalls(b.T).Run(b.T, 19, func(trial *quorumtest.Trial) {
 			name := fmt.Sprint(Prefix, id, " wake ", trial.Repeats)

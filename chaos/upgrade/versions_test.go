@@ -15,9 +15,9 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// Clients of the last release and of this version run every case in shared and inherited, in both roles. They connect as the
-// ACL user that the release documented.
-func TestVersions_ShareServers(t *testing.T) {
+// A client of the last release and a client of the current version use the same servers. They run every case in the tables
+// shared and inherited twice, swapping roles the second time. Both connect as the ACL user that the release documented.
+func TestLastReleaseAndCurrentClients_InteroperateOnSameServers(t *testing.T) {
 	s := newServers(t, quorumtest.LockNodes(t, 3), releasedUser)
 	rounds := 1
 	if testkit.FullRun() {
@@ -43,7 +43,7 @@ func TestVersions_ShareServers(t *testing.T) {
 }
 
 // Both versions see that a node is in quarantine after it has lost its data, and that it votes again after a bootstrap.
-func TestVersions_AgreeOnQuarantine(t *testing.T) {
+func TestLastReleaseAndCurrentClients_AgreeOnQuarantineAfterDataLoss(t *testing.T) {
 	s := newServers(t, quorumtest.Fleet(t, 3), releasedUser)
 	released, present := startReleased(t, s.addresses), startPresent(t, s.addresses)
 	agree := func(want ...string) {

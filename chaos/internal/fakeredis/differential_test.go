@@ -22,7 +22,7 @@ type serverPair struct {
 	*testing.T
 	fake         *fakeredis.Server
 	ours, theirs *respConn
-	behind       *respConn // another connection to the real server
+	behind       *respConn // a second connection to the real server, for commands that are not compared
 	exact        bool      // the real server has the version that the fake imitates
 }
 
@@ -395,8 +395,8 @@ func (a commandGenerator) operation() operation {
 	return o
 }
 
-// more returns the additional arguments of an operation. Token hints are small enough that the result does not depend on the
-// server's clock.
+// more returns the additional arguments of an operation. It keeps the proposed fencing tokens small, so that the result does
+// not depend on the server's clock.
 func (a commandGenerator) more(word string) (list []string) {
 	kind, flags, _ := strings.Cut(word, "/")
 	if kind == "handover" {

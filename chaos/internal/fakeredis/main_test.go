@@ -86,7 +86,7 @@ func inBubble(t *testing.T, test func(t *testing.T, s *fakeredis.Server, l *fake
 	})
 }
 
-// moment is longer than the delivery of a message without faults, including one that a held link has just let through.
+// moment is long enough for a message to arrive over a link without faults, or over a link whose Hold has just ended.
 const moment = time.Millisecond
 
 // pass waits in virtual time.

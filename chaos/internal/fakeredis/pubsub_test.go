@@ -57,8 +57,9 @@ func TestPubSub_MatchesRealServer(t *testing.T) {
 	}
 }
 
-// Published messages travel over the subscriber's link, and are lost with its connection.
-func TestPubSub_MessagesSufferFaultsOfSubscriberLink(t *testing.T) {
+// A published message reaches a subscriber over the subscriber's simulated network link, so a delay or hold of that link
+// delays the message. After a reset of the link, the subscriber no longer receives messages.
+func TestPubSub_FaultsOnSubscriberLinkDelayOrDropMessages(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *fakeredis.Server, l *fakeredis.Link) {
 		publisher, subscriber := dial(t, s.Link(1)), dial(t, l)
 		subscriber.want(t, `*[$"subscribe" $"news" :1]`, "SUBSCRIBE", "news")
@@ -79,7 +80,7 @@ func TestPubSub_MessagesSufferFaultsOfSubscriberLink(t *testing.T) {
 	})
 }
 
-func TestLoseAnnouncements_DropsGivenShareOfMessages(t *testing.T) {
+func TestLoseAnnouncements_DropsGivenFractionOfPubSubMessages(t *testing.T) {
 	for share, within := range map[float64][2]int{0: {0, 0}, 0.5: {400, 600}, 1: {1000, 1000}} {
 		inBubble(t, func(t *testing.T, s *fakeredis.Server, l *fakeredis.Link) {
 			publisher, subscriber := dial(t, s.Link(1)), dial(t, l)

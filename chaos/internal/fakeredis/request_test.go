@@ -15,8 +15,8 @@ func write(args []string) []byte {
 	return b
 }
 
-// FuzzParseRequest checks that the length of a request is correct, that the data after it does not matter, and that
-// encoding the arguments again gives an equivalent request.
+// FuzzParseRequest checks that parseRequest reports the correct length of a request, and that bytes after the request do not
+// change the result. Encoding the parsed arguments and parsing them again must give the same arguments.
 func FuzzParseRequest(f *testing.F) {
 	for _, seed := range []string{
 		"*1\r\n$4\r\nPING\r\n", "*2\r\n$3\r\nGET\r\n$3\r\nkey\r\n*1\r\n", "*3\r\n$3\r\nSET\r\n$0\r\n\r\n$2\r\n\r\n\r\n",

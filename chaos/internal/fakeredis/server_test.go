@@ -133,7 +133,7 @@ func TestClose_UnblocksDialsAndReads(t *testing.T) {
 	})
 }
 
-// Keys expire at an absolute time of the server's wall clock.
+// A key's expiry is stored as an absolute time on the server's wall clock, so stepping that clock changes the remaining TTL.
 func TestStepClock_ChangesRemainingTTL(t *testing.T) {
 	tests := map[string]struct {
 		step time.Duration
@@ -188,7 +188,7 @@ func TestSetClockRate_SpeedsUpExpiry(t *testing.T) {
 }
 
 // A key exists until the end of its last millisecond.
-func TestExpiry_HasMillisecondPrecision(t *testing.T) {
+func TestExpiry_KeyExistsUntilEndOfItsLastMillisecond(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *fakeredis.Server, _ *fakeredis.Link) {
 		pass(time.Millisecond - s.Time()%time.Millisecond)
 		s.Put("key", "value", 50*time.Millisecond)
@@ -221,7 +221,7 @@ func TestPutSpoilAndWipe_ChangeKeysWithoutClient(t *testing.T) {
 }
 
 // After a reply is dropped, no later reply arrives on the same connection.
-func TestDropReply_SilencesConnection(t *testing.T) {
+func TestDropReply_ExecutesCommandButSendsNoMoreRepliesOnConnection(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *fakeredis.Server, l *fakeredis.Link) {
 		drop := true
 		l.DropReply = func(command []string) bool { return drop && command[0] == "SET" }

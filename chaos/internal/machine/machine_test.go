@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// timeUntilFired returns the time until a timer of d fires, if treat is applied to the machine meanwhile.
+// timeUntilFired starts a timer of duration d on a new machine, calls disturb, and returns how long the timer took to fire.
 func timeUntilFired(t *testing.T, d time.Duration, disturb func(m *Machine)) (after time.Duration, m *Machine) {
 	t.Helper()
 	m = New()
@@ -62,7 +62,8 @@ func TestTimer_FiresLateAfterPauseOrSuspend(t *testing.T) {
 	}
 }
 
-// Goroutines that do not use the network keep running while the machine is suspended, and may start timers.
+// A simulated suspend does not stop goroutines that do not use the network, so they may start a timer during the suspend.
+// Such a timer must start counting only when the machine resumes.
 func TestTimer_StartedDuringSuspendCountsFromResume(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, begin := New(), time.Now()
@@ -104,7 +105,7 @@ func TestNow_IncludesSuspendedTime(t *testing.T) {
 	})
 }
 
-func TestTimer_StopAndResetReportPendingState(t *testing.T) {
+func TestTimer_StopAndResetReturnWhetherTimerWasActive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := New()
 		timer := m.NewTimer(time.Second)

@@ -16,8 +16,8 @@ type busyLine struct {
 
 func (l *busyLine) Hold(faultproxy.Direction) { l.command() }
 
-// A proxy calls Drops while it holds its own mutex, and starting a fault needs that mutex too. Drops must therefore not wait
-// for a fault that is starting.
+// A proxy calls Drops while it holds the proxy's mutex. Faults.Hold needs the same mutex to start a fault. If Drops waited
+// for a running Hold call, the two would deadlock.
 func TestFaults_DropsDoesNotDeadlockWithHold(t *testing.T) {
 	line := new(busyLine)
 	faults := NewFaults(line, "c1", "n1", experiment.NewRecorder(nil, nil))

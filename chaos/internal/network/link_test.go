@@ -19,7 +19,7 @@ import (
 
 const (
 	toServer, toClient, both = faultproxy.ToServer, faultproxy.ToClient, faultproxy.Both
-	// moment is longer than the delivery of a message without faults, including one that a held link has just let through.
+	// moment is long enough for a message to arrive over a link without faults, or over a link whose Hold has just ended.
 	moment = time.Millisecond
 )
 
@@ -106,7 +106,7 @@ func TestLink_AppliesLatencyAndJitter(t *testing.T) {
 
 // Bytes on one connection keep their order. Separate messages sent with Carry may overtake each other, but never arrive at
 // the same instant.
-func TestLink_OrdersStreamsButNotMessages(t *testing.T) {
+func TestLink_KeepsByteOrderOnConnectionButReordersSeparateMessages(t *testing.T) {
 	inBubble(t, func(t *testing.T, l *network.Link) {
 		client, server := connect(t, l)
 		l.Delay(toServer, 0, 10*time.Millisecond)
@@ -203,7 +203,7 @@ func TestReset_LosesDataInFlight(t *testing.T) {
 	})
 }
 
-func TestCarry_ReportsLostMessage(t *testing.T) {
+func TestCarry_ReturnsFalseForLostMessage(t *testing.T) {
 	inBubble(t, func(t *testing.T, l *network.Link) {
 		lost := make(chan struct{})
 		l.Hold(both)
@@ -215,7 +215,7 @@ func TestCarry_ReportsLostMessage(t *testing.T) {
 }
 
 // Dialing blocks while the link is held, until the context expires. A server that refuses causes ECONNREFUSED.
-func TestDial_TimesOutOrIsRefused(t *testing.T) {
+func TestDial_TimesOutOnBlockedLinkAndFailsIfServerRefuses(t *testing.T) {
 	inBubble(t, func(t *testing.T, l *network.Link) {
 		l.Hold(toServer)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -233,7 +233,8 @@ func TestDial_TimesOutOrIsRefused(t *testing.T) {
 	})
 }
 
-// Faults that overlap add up, and a direction is held until its last hold ends.
+// Two overlapping delays add up. If several faults block the same direction of a link, that direction stays blocked until
+// the last of them ends.
 func TestFaults_OverlappingFaultsAddUp(t *testing.T) {
 	inBubble(t, func(t *testing.T, l *network.Link) {
 		r := experiment.NewRecorder(func() time.Duration { return 0 }, nil)

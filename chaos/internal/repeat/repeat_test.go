@@ -25,7 +25,7 @@ func writeModule(t *testing.T, dir, tests string) {
 	}
 }
 
-func TestSelection_FindsTests(t *testing.T) {
+func TestSelection_FiltersTestsByChangeVirtualTimeNameAndPackage(t *testing.T) {
 	dir := t.TempDir()
 	writeModule(t, dir, `
 func bubble(t *testing.T) { synctest.Test(t, func(*testing.T) {}) }
@@ -107,7 +107,7 @@ func TestCrashes(t *testing.T) { os.Exit(3) }
 	}
 }
 
-func TestScheduler_RepeatsFastTestsMoreOften(t *testing.T) {
+func TestScheduler_GivesFastAndSlowTestsEqualTotalTime(t *testing.T) {
 	pkg := new(goPackage)
 	fast, slow := &test{pkg: pkg, name: "fast", weight: 1}, &test{pkg: pkg, name: "slow", weight: 1}
 	takes := map[*test]time.Duration{fast: 10 * time.Millisecond, slow: 20 * time.Second}
@@ -125,7 +125,7 @@ func TestScheduler_RepeatsFastTestsMoreOften(t *testing.T) {
 	}
 }
 
-func TestScheduler_LeavesWorkersForVirtualTime(t *testing.T) {
+func TestScheduler_ReservesWorkersForVirtualTimeTests(t *testing.T) {
 	s := new(scheduler)
 	for _, virtualTime := range []bool{false, false, false, true, true} {
 		s.tests = append(s.tests, &test{pkg: new(goPackage), weight: 1, virtualTime: virtualTime})
@@ -141,7 +141,7 @@ func TestScheduler_LeavesWorkersForVirtualTime(t *testing.T) {
 	}
 }
 
-func TestParseOptions_NeedsALimit(t *testing.T) {
+func TestParseOptions_RequiresCountOrDurationAndRejectsInvalidValues(t *testing.T) {
 	for args, valid := range map[string]bool{"-count 3": true, "-for 1m": true, "": false, "-count -1 -for 1m": false, "-count 1 -run (": false} {
 		if _, err := parseOptions(strings.Fields(args), io.Discard); (err == nil) != valid {
 			t.Errorf("%q: the error is %v, want valid = %v", args, err, valid)

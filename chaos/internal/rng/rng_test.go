@@ -23,7 +23,7 @@ func TestNew_DependsOnEverySeedPart(t *testing.T) {
 	}
 }
 
-func TestDraws_StayWithinBounds(t *testing.T) {
+func TestRandomValues_StayWithinRequestedBounds(t *testing.T) {
 	const rolls = 2000
 	d := rng.New(7)
 	shares, low, high := 0, false, false

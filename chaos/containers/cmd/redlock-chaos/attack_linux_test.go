@@ -41,7 +41,7 @@ esac
 	t.Setenv("PATH", folder+":"+os.Getenv("PATH"))
 	t.Setenv("TMPDIR", folder)
 	return func() string {
-		text, _ := os.ReadFile(log) // there is none before the first call
+		text, _ := os.ReadFile(log) // the log file does not exist before the first call
 		return string(text)
 	}
 }
@@ -99,16 +99,17 @@ func TestAttack_ReportsErrorsAndUndoesPartialFault(t *testing.T) {
 
 // With --history, attack checks the service's lock log for the time of the attack, and the report page shows the leases
 // beside the fault.
-func TestAttack_ChecksHistoryOfService(t *testing.T) {
+func TestAttack_HistoryFlagChecksServiceLockLogForViolations(t *testing.T) {
 	fakeDocker(t)
 	line := func(after time.Duration, client, event string) string {
 		return fmt.Sprintf(`{"time":"<%v>","client":%q,"event":%q,"lock":"job","ttl":1}`+"\n", after, client, event)
 	}
-	// The times are filled in just before each attack, which looks only ten seconds back.
+	// history replaces the time offsets in the lines by real timestamps. It is called just before each attack, because the
+	// attack command ignores events that are more than ten seconds older than the attack.
 	history := func(lines string) (path string) {
 		now := time.Now()
 		return write(t, "history", regexp.MustCompile(`<.*?>`).ReplaceAllStringFunc(lines, func(text string) string {
-			after, _ := time.ParseDuration(strings.Trim(text, "<>")) // line has formatted it
+			after, _ := time.ParseDuration(strings.Trim(text, "<>")) // cannot fail, because the function line formatted this duration
 			return now.Add(after).Format(time.RFC3339Nano)
 		}))
 	}
@@ -155,7 +156,7 @@ func TestAttack_ChecksHistoryOfService(t *testing.T) {
 
 // If the attack command is killed, its fault on a real container is still undone. Another container in the same network is
 // unaffected, and reaches the target by its alias again.
-func TestAttack_RestoresContainerAfterBeingKilled(t *testing.T) {
+func TestAttack_ContainerFaultIsUndoneIfAttackCommandIsKilled(t *testing.T) {
 	if err := containers.Available(t.Context()); err != nil {
 		testkit.SkipOutsideCI(t, "this test needs a Docker Engine: %v", err)
 	}
@@ -253,7 +254,7 @@ func await(t *testing.T, what string, is func() bool) {
 
 // If the attack command is killed, its guard process resumes the paused target. If the guard is killed too, the next attack
 // command reports the target, and --undo resumes it.
-func TestAttack_LeavesNoProcessPaused(t *testing.T) {
+func TestAttack_PausedProcessIsResumedIfAttackCommandIsKilled(t *testing.T) {
 	fakeDocker(t)
 	victim := exec.Command("sleep", "600")
 	if err := victim.Start(); err != nil {

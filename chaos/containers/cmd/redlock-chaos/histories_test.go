@@ -54,7 +54,7 @@ func TestJudge_PrintsOutputShownInDocs(t *testing.T) {
 	}
 }
 
-func TestJudge_ExitCodeAndMessage(t *testing.T) {
+func TestJudge_ExitCodeAndMessageDistinguishCleanViolatingAndInvalidLogs(t *testing.T) {
 	const held = `{"time":1,"client":"a","event":"granted","lock":"x"}` + "\n"
 	const another = `{"time":9,"client":"a","event":"granted","lock":"y"}` + "\n"
 	const ended = `{"time":9,"client":"a","event":"released","lock":"x"}` + "\n"

@@ -103,7 +103,7 @@ func TestScenarioFlag_RemovesDuplicates(t *testing.T) {
 	}
 }
 
-// A scenario on processes writes a page, its JSON and the history.
+// Running a scenario on local processes writes three files: the HTML report, the results as JSON, and the history.
 func TestRun_WritesReportFiles(t *testing.T) {
 	testkit.NeedProgram(t, "redis-server")
 	folder := t.TempDir()
@@ -143,7 +143,7 @@ func judgeAgain(t *testing.T, folder string) {
 
 // After a violation, the command exits with 1 and prints the command that repeats the run. A campaign that was interrupted,
 // or has a scenario that could not run, does not exit with 0 either.
-func TestVerdict_DeterminesExitCode(t *testing.T) {
+func TestVerdict_ExitsZeroOnlyForCompleteCampaignWithoutViolations(t *testing.T) {
 	good := campaign.Run{Scenario: "kill", Report: judge.Report{Covered: experiment.Coverage{Acquired: 1}, Verdicts: []judge.Verdict{{Invariant: "mutual-exclusion"}}}}
 	aborted, broken, silent := good, good, good
 	silent.Doubt, silent.Report.Short = "no events", []string{"acquired: 0, want at least 4"}

@@ -31,7 +31,7 @@ func program(t *testing.T, file string, needs ...string) string {
 
 // The Python worker does not check its lock after a pause, so it keeps working while another worker holds the lock. The run
 // must report that, in the JUnit file too.
-func TestRunClient_DetectsOverlapAfterPause(t *testing.T) {
+func TestRunClient_ReportsTwoHoldersIfWorkerIgnoresExpiryDuringPause(t *testing.T) {
 	python := "python3"
 	if exec.CommandContext(t.Context(), python, "-c", "import redis").Run() != nil {
 		python = "/usr/bin/python3" // the first python3 on the PATH may not see the distribution's redis package
@@ -58,7 +58,7 @@ func TestRunClient_DetectsOverlapAfterPause(t *testing.T) {
 	}
 }
 
-func TestRunClient_AcceptsShellWorker(t *testing.T) {
+func TestRunClient_ExampleShellWorkerPassesConnectionResetScenario(t *testing.T) {
 	worker := program(t, "worker.sh", "redis-cli --version")
 	if code, stdout, stderr := runCLI(t, "run", "--client", worker, "--scenario", "reset", "--for", "9s"); code != 0 {
 		t.Errorf("exit code %d\n%s%s", code, stdout, stderr)
