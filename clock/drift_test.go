@@ -16,7 +16,7 @@ func TestDriftDeadline_SubtractsRateStepAndGranularity(t *testing.T) {
 	tests := map[string]struct {
 		drift clock.Drift
 		ttl   time.Duration
-		want  time.Duration // after sent
+		want  time.Duration // the expected deadline, as an offset from sent
 	}{
 		"perfect clocks":                     {clock.Drift{}, 10 * time.Second, 9998 * time.Millisecond},
 		"the default rate":                   {clock.Drift{Rate: clock.DefaultRate}, 10 * time.Second, 9898 * time.Millisecond},
@@ -55,8 +55,8 @@ func TestDriftDeadline_SaturatesOnOverflow(t *testing.T) {
 }
 
 // checkValidity checks that Validity is never longer than the exact formula gives, and at most 1 ns shorter, so that
-// rounding is always on the safe side. Both bounds allow for the 53-bit precision of a float64, which a TTL of a hundred
-// days exceeds.
+// rounding is always on the safe side. Both bounds have a tolerance for floating-point error: a float64 has 53 bits of
+// precision, too few to count the nanoseconds in a TTL of more than about a hundred days.
 func checkValidity(t *testing.T, d clock.Drift, ttl time.Duration) {
 	t.Helper()
 	exact := func(n int64) *big.Float { return new(big.Float).SetPrec(256).SetInt64(n) }
@@ -111,11 +111,12 @@ func FuzzDrift(f *testing.F) {
 // This checks the package's guarantee in the worst case. The node's clock runs as fast as allowed and is stepped forward as
 // far as allowed, and the client's clock runs as slowly as allowed. The node must still have the key when the client's lease
 // expires.
-func TestDriftValidity_CoversWorstCaseClocks(t *testing.T) {
+func TestDriftValidity_EndsBeforeKeyExpiresWithWorstCaseClocks(t *testing.T) {
 	for _, rho := range []float64{0, 0.0005, 0.005, 0.05} {
 		drift := clock.Drift{Rate: 1 - (1-rho)/(1+rho), Step: 20 * time.Millisecond}
 		for _, ttl := range []time.Duration{30 * time.Millisecond, time.Second, 10 * time.Second, time.Hour} {
-			trusted := float64(drift.Validity(ttl)) / (1 - rho) // in real time
+			// the validity, converted from the client's slow clock to real time
+			trusted := float64(drift.Validity(ttl)) / (1 - rho)
 			kept := (float64(ttl) - float64(drift.Step)) / (1 + rho)
 			if trusted > kept {
 				t.Errorf("with clock rates off by %g and a TTL of %v, the client trusts the lease for %g ns, but the node keeps it for %g ns", rho, ttl, trusted, kept)

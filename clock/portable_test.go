@@ -9,7 +9,7 @@ import (
 	"unsafe"
 )
 
-func TestRatchet_SumsOnlyIncreasesOfWallClockLead(t *testing.T) {
+func TestRatchet_AccumulatesForwardWallClockJumpsAndIgnoresBackwardOnes(t *testing.T) {
 	const ms, s = time.Millisecond, time.Second
 	tests := map[string]struct {
 		leads []time.Duration
@@ -42,7 +42,7 @@ func TestRatchet_SumsOnlyIncreasesOfWallClockLead(t *testing.T) {
 	}
 }
 
-// A machine has a monotonic clock and a wall clock that a test sets separately.
+// A machine simulates a computer with a monotonic clock and a wall clock. A test can set the two clocks separately.
 type machine struct {
 	boot       time.Time
 	mono, wall time.Duration // since boot
@@ -67,7 +67,8 @@ func (m *machine) read() time.Time {
 
 func TestPortable_CountsSuspendsAndIgnoresBackwardSteps(t *testing.T) {
 	const ms, s = time.Millisecond, time.Second
-	type step struct{ mono, wall, want time.Duration } // how far each clock moves
+	// how far the monotonic and wall clocks move, and how far the portable clock must move as a result
+	type step struct{ mono, wall, want time.Duration }
 	tests := map[string][]step{
 		"both clocks agree":                                    {{s, s, s}, {1, 1, 1}, {0, 0, 0}},
 		"a suspend shows on the wall clock only":               {{s, s, s}, {ms, 8 * time.Hour, 8 * time.Hour}, {s, s, s}},

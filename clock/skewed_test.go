@@ -128,7 +128,8 @@ func TestSkewedTimer_NeverFiresAtRateZero(t *testing.T) {
 	}
 }
 
-// A suspend advances Now but does not fire timers, as on a real machine. That is why code that waits must also check Now.
+// As on a real machine, a suspend advances Now but does not bring timers closer to firing. Code that waits for a deadline
+// therefore cannot rely on a timer alone, and must also check Now.
 func TestSkewedTimer_IgnoresSuspend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		skewed := clock.NewSkewed(clock.Process())
@@ -142,9 +143,10 @@ func TestSkewedTimer_IgnoresSuspend(t *testing.T) {
 	})
 }
 
-// Code waits for an instant by setting a timer, checking Now and repeating, as [clock.Clock] requires. It must arrive within
-// three timers. Timers that fire slightly early could otherwise make it spin forever in virtual time.
-func TestSkewedTimer_WaitLoopReachesInstant(t *testing.T) {
+// As [clock.Clock] requires, code waits for an instant in a loop: it sets a timer, checks Now, and repeats if the instant
+// has not come. The loop must reach the instant with at most three timers. If timers always fired slightly early, the loop
+// could spin forever in virtual time.
+func TestSkewedTimer_WaitLoopReachesDeadlineWithinThreeTimers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		random := rand.New(rand.NewPCG(5, 6))
 		skewed := clock.NewSkewed(clock.Process())

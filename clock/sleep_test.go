@@ -37,7 +37,8 @@ func TestSleepOn_EndsOnTimerCancellationOrStop(t *testing.T) {
 	}
 }
 
-// Loops of the form "for Sleep(ctx, d) == nil" must end even if the timer is ready as well.
+// If the context is canceled and the timer has also fired, Sleep must return the context's error. Otherwise a loop of the
+// form "for Sleep(ctx, d) == nil" could continue after the cancellation.
 func TestSleep_CancellationWinsOverReadyTimer(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

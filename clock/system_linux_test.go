@@ -21,7 +21,7 @@ func (s *sleeper) set(d time.Duration)   { s.wall += d }
 func (s *sleeper) boottime() Instant     { s.asked++; return s.truth() }
 func (s *sleeper) truth() Instant        { return Instant(time.Hour + s.mono + s.asleep) }
 
-func TestAnchored_MatchesSourceAndRereadsItOnlyWhenNeeded(t *testing.T) {
+func TestAnchoredClock_MatchesBootTimeClockAndRereadsItOnlyWhenNeeded(t *testing.T) {
 	tests := map[string]struct {
 		happens func(s *sleeper)
 		asked   bool // whether Now must read the source clock again
@@ -54,9 +54,10 @@ func TestAnchored_MatchesSourceAndRereadsItOnlyWhenNeeded(t *testing.T) {
 	}
 }
 
-// With random suspends, wall clock steps, and preemptions between two readings, the anchored clock never goes backward, is
-// never ahead of its source, and is at most anchorWidth behind it.
-func TestAnchored_IsMonotonicAndStaysCloseToSource(t *testing.T) {
+// The anchored clock extrapolates from an earlier reading of its source, the boot-time clock. The test simulates random
+// suspends, wall clock steps, and preemptions between two readings. The anchored clock must never go backward, never be
+// ahead of its source, and be at most anchorWidth behind its source.
+func TestAnchoredClock_IsMonotonicAndStaysCloseToBootTimeClock(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	s := newSleeper()
 	wait := func() {

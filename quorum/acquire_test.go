@@ -83,8 +83,9 @@ func TestAcquire_ReturnsOnceQuorumHasVoted(t *testing.T) {
 	})
 }
 
-// The first sample includes connecting, so the second replaces it. After that, Latency moves toward a higher sample by an
-// eighth of the difference, and toward a lower one by half.
+// Latency is a moving average of the duration of rounds. The first sample includes the time to connect, so the second sample
+// replaces the first. After that, Latency moves toward a higher sample by an eighth of the difference, and toward a lower
+// sample by half of the difference.
 func TestLatency_RisesSlowlyAndFallsQuickly(t *testing.T) {
 	onFleet(t, 1, func(t *testing.T, f *fleet) {
 		for i, delay := range []time.Duration{240 * ms, 80 * ms, 160 * ms, 50 * ms} {
@@ -188,8 +189,9 @@ func put(value string, ttl time.Duration) func(n *memnode.Node) {
 	return func(n *memnode.Node) { n.Put(key, value, ttl) }
 }
 
-// Once a quorum is out of reach, Acquire removes its value at once, because other clients may want the lock. It still waits
-// for the last vote to tell a held lock from a split vote.
+// As soon as so many nodes have refused that a quorum is impossible, Acquire removes its value from the nodes that granted
+// the lock, because other clients may want the lock. Acquire still waits for the last vote before it returns. That vote
+// decides whether the error reports a held lock or a split vote.
 func TestAcquire_UndoesFailedAttemptBeforeLastVote(t *testing.T) {
 	onFleet(t, 5, func(t *testing.T, f *fleet) {
 		for i, value := range []string{"x", "x", "y"} {
@@ -213,7 +215,8 @@ func TestAcquire_UndoesFailedAttemptBeforeLastVote(t *testing.T) {
 	})
 }
 
-// Two nodes store the key, but their replies are lost. The client cannot know that, so it must send them a release anyway.
+// Two nodes store the key, but their replies are lost. The client cannot know whether these nodes have the key, so it must
+// send them a release anyway.
 func TestAcquire_ReleasesNodesWhoseReplyWasLost(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
 		f.each(func(n *memnode.Node) { n.DropReplies(1) }, 1, 2)
@@ -223,7 +226,8 @@ func TestAcquire_ReleasesNodesWhoseReplyWasLost(t *testing.T) {
 		f.wantValues("- - -", "when Acquire fails")
 		f.sleepUntil(20 * sec)
 		f.wantAsked("acquire release release", "acquire release release", "acquire release")
-		// The acquire request might only have been delayed, so a second release follows once its deadline has passed.
+		// The acquire request might only have been delayed, and could still run after the first release. The engine
+		// therefore sends a second release once the deadline of the acquire request has passed.
 		if got, want := f.taps[0].asked()[2].from, clock.Instant(510*ms); got <= want || got > want.Add(10*ms) {
 			t.Errorf("the second release was sent at %v, want just after %v", time.Duration(got), time.Duration(want))
 		}
@@ -276,8 +280,9 @@ func TestAcquire_ReturnsUnwrappedContextError(t *testing.T) {
 	})
 }
 
-// A Late reply includes the node's time. The engine corrects its estimate of the node's clock and retries once.
-func TestAcquire_RetriesOnceAfterLateReply(t *testing.T) {
+// A node replies Late if, by its own clock, the request's deadline has passed. The reply includes the node's time, so the
+// engine corrects its estimate of the node's clock and retries once.
+func TestAcquire_RetriesOnceWhenNodeSaysDeadlineHasPassed(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
 		f.each(func(n *memnode.Node) { n.StepClock(time.Hour) }, 1, 2) // these nodes now see every request's deadline as past
 		claim := f.acquire("a")
@@ -288,8 +293,9 @@ func TestAcquire_RetriesOnceAfterLateReply(t *testing.T) {
 	})
 }
 
-// A node that also replies Late to the retry counts as a vote against, and gets no third request.
-func TestAcquire_CountsSecondLateReplyAsRefusal(t *testing.T) {
+// If a node replies Late to both the request and the retry, the engine counts the node as having refused the lock, and sends
+// it no third request.
+func TestAcquire_CountsSecondDeadlineRejectionAsVoteAgainst(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
 		for _, i := range []int{1, 2} {
 			f.reply(i, func(quorum.Op, func() quorum.Answer) quorum.Answer {
@@ -323,7 +329,7 @@ func TestRelease_NeverOvertakesInFlightAcquire(t *testing.T) {
 	})
 }
 
-func TestAcquire_EnforcesMinValidity(t *testing.T) {
+func TestAcquire_FailsIfLessThanMinValidityRemains(t *testing.T) {
 	type test struct {
 		ttl, least, delay time.Duration
 		left              time.Duration // the expected MissError.Left, or -1 if Acquire succeeds
@@ -366,7 +372,8 @@ func TestValidUntil_SubtractsClockDrift(t *testing.T) {
 	})
 }
 
-// A Node that returns the wrong number of answers, or a failure without an error, counts as a failed node.
+// A Node implementation may be faulty: it may return the wrong number of answers, or an answer that has neither a verdict
+// nor an error. The engine must count such a node as failed.
 func TestAcquire_TreatsMalformedAnswersAsNodeFailure(t *testing.T) {
 	type test struct {
 		answers []quorum.Answer
@@ -395,8 +402,9 @@ func TestAcquire_TreatsMalformedAnswersAsNodeFailure(t *testing.T) {
 	})
 }
 
-// A node may still execute an unanswered acquire after a later request has found the key absent. Only a request sent after
-// the acquire's deadline proves that the node does not have the key.
+// An acquire request has failed on the client, but the node still executes it at the request's deadline. Before that, a
+// later request finds the key absent on that node. The release must still remove the key: only a request that is sent after
+// the acquire's deadline can prove that the node does not have the key.
 func TestRelease_RemovesKeyWrittenByDelayedAcquire(t *testing.T) {
 	for _, releaseAt := range []time.Duration{20 * ms, 2 * sec} {
 		t.Run(fmt.Sprint("released at ", releaseAt), func(t *testing.T) {

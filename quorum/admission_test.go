@@ -48,9 +48,9 @@ func newCountingEngine(t *testing.T, answer time.Duration) (*quorum.Engine, []*c
 	return newEngine(t, nodes, clk), counters
 }
 
-// Admission control bounds the concurrent acquire attempts on a node. Excess calls queue, and all eventually succeed.
-// Extend and Release bypass the queue.
-func TestAdmission_BoundsConcurrentAttempts(t *testing.T) {
+// Admission control limits the number of concurrent acquire attempts on a node. Calls beyond the limit wait in a queue, and
+// all of them eventually succeed. Extend and Release bypass the queue.
+func TestAdmission_LimitsConcurrentAcquiresButNotExtendOrRelease(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		const calls, trip = 2000, 20 * ms
 		e, nodes := newCountingEngine(t, trip)
@@ -69,16 +69,19 @@ func TestAdmission_BoundsConcurrentAttempts(t *testing.T) {
 		wantWithin(t, "a release", trip, func(ctx context.Context) error { return held.Release(ctx, 0) })
 		all.Wait()
 		for _, n := range nodes {
-			if most := n.most.Load(); most < 256 || most > 1024 { // the last vote may still be in flight after its attempt has returned
+			// An attempt returns once it has a quorum, while its request to the last node may still be in flight. A node can
+			// therefore see more requests than the admission limit.
+			if most := n.most.Load(); most < 256 || most > 1024 {
 				t.Errorf("%d attempts at once on one node, want 256 to 1024", most)
 			}
 		}
 	})
 }
 
-// The admission limit grows with the round-trip time, so that distant nodes are fully used. A round that ends without a
-// network round trip must not lower the estimate of that time.
-func TestAdmission_RaisesLimitForDistantNodes(t *testing.T) {
+// The limit on concurrent acquire attempts grows with the estimated round-trip time, so that latency does not cap the
+// throughput of distant nodes. Some operations finish without a network round trip, for example because the connection is
+// refused. Such an operation must not lower the estimate, and with it the limit.
+func TestAdmission_AllowsMoreConcurrentAcquiresWhenRoundTripIsLong(t *testing.T) {
 	type test struct {
 		nodes int
 		last  func(f *fleet, held *quorum.Claim) // runs just before the burst of attempts
@@ -138,7 +141,8 @@ func acquireMany(t *testing.T, e *quorum.Engine, calls int, every time.Duration)
 	return time.Since(start)
 }
 
-// When the first replies reveal a long round-trip time, the higher limit also applies to the calls that are already queued.
+// The engine starts with a low limit on concurrent attempts, and raises the limit when the first replies reveal a long
+// round-trip time. The higher limit must also apply to the calls that are already queued.
 func TestAdmission_RaisedLimitAppliesToQueuedCalls(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		const trip = 200 * ms
@@ -149,8 +153,9 @@ func TestAdmission_RaisedLimitAppliesToQueuedCalls(t *testing.T) {
 	})
 }
 
-// If rounds are slow because of connection setup or load, not distance, more concurrent attempts would make them slower.
-func TestAdmission_KeepsLimitWhenNodesAreSlowButNear(t *testing.T) {
+// Replies can be slow because of connection setup or server load instead of network distance. The engine must then keep its
+// limit on concurrent attempts, because more attempts would make the replies even slower.
+func TestAdmission_DoesNotRaiseLimitWhenSlownessIsNotNetworkLatency(t *testing.T) {
 	type test struct{ first, later, cost, every time.Duration }
 	inBubbles(t, map[string]test{
 		"the first round had to connect": {first: 200 * ms, later: ms},
@@ -166,7 +171,9 @@ func TestAdmission_KeepsLimitWhenNodesAreSlowButNear(t *testing.T) {
 		}
 		acquireMany(t, e, 2500, tc.every)
 		for _, n := range nodes {
-			if most := n.most.Load(); most > 1024 { // the last vote may still be in flight after its attempt has returned
+			// An attempt returns once it has a quorum, while its request to the last node may still be in flight. A node can
+			// therefore see up to twice the admission limit.
+			if most := n.most.Load(); most > 1024 {
 				t.Errorf("%d concurrent attempts on one node, want at most 512 admitted plus 512 whose vote is in flight", most)
 			}
 		}
@@ -174,7 +181,7 @@ func TestAdmission_KeepsLimitWhenNodesAreSlowButNear(t *testing.T) {
 }
 
 // While a majority of the nodes is unresponsive, every call fails within a few timeouts, however many calls are queued.
-func TestProveAdmission_QueueStaysBoundedDuringOutage(t *testing.T) {
+func TestProveAdmission_QueuedCallsFailWithinFourTimeoutsDuringOutage(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		e, nodes := newCountingEngine(t, ms)
 		for _, n := range nodes[1:] {
@@ -204,7 +211,8 @@ func wantWithin(t *testing.T, what string, limit time.Duration, ask func(context
 	}
 }
 
-// Polling attempts have a lower admission limit, which leaves room for calls that expect to get their lock.
+// Attempts that poll a held lock (Terms.Poll) have a lower concurrency limit than other attempts. The difference leaves room
+// for calls that expect to get their lock, so those calls do not queue behind the polls.
 func TestAdmission_PollsDoNotDelayOtherCalls(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		e, nodes := newCountingEngine(t, 20*ms)
@@ -226,7 +234,8 @@ func TestAdmission_PollsDoNotDelayOtherCalls(t *testing.T) {
 	})
 }
 
-// A call that is queued for admission sends nothing to the nodes if its context is canceled or the engine is retired.
+// A call is waiting in the admission queue when its context is canceled or Engine.Retire is called. The call must fail
+// without sending anything to the nodes.
 func TestAdmission_QueuedCallCanBeCanceled(t *testing.T) {
 	type test struct {
 		end  func(e *quorum.Engine, cancel func())
@@ -282,7 +291,8 @@ func TestErrBusy_DoesNotMarkNodesDown(t *testing.T) {
 		for range 5 {
 			_, err := f.Acquire(t.Context(), "another", "value", terms)
 			wantReason(t, "acquire", err, tc.want)
-			if _, err := f.Inspect(t.Context(), key, sec); err != nil { // Inspect reaches every node; Acquire may return before it has
+			// Inspect waits for every node, whereas Acquire may return before its request has reached all of them.
+			if _, err := f.Inspect(t.Context(), key, sec); err != nil {
 				t.Error(err)
 			}
 		}

@@ -12,8 +12,9 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// A deposed primary has been replaced in a failover, but still replies. These tests check that the engine does not rely on
-// its stale replies. A term identifies one server's time as the primary.
+// A deposed primary is a server that was replaced in a failover, but still replies as if it were the primary. These tests
+// check that the engine does not rely on the stale replies of such a server. A term is the period in which one server is the
+// primary, and each term has an ID.
 
 // A scriptedGroup is a replicated node that answers with a function.
 type scriptedGroup struct {
@@ -41,12 +42,13 @@ func engineOnGroups(t *testing.T, groups ...quorum.Node) *quorum.Engine {
 	})
 }
 
-func TestRuleOut_TrustsTheFirstReplyOnlyWithinOneTerm(t *testing.T) {
+func TestRuleOut_DoesNotReportLockFreeOnDeposedPrimarysReplyAlone(t *testing.T) {
 	type testCase struct {
-		// firstTerm is the term of the plain Inspect, which finds no key. All later answers are from the term "current".
+		// firstTerm is the term ID in the reply to the first, unguarded Inspect, which finds no key. All later replies carry
+		// the term ID "current".
 		firstTerm string
-		// guarded is the verdict of the guarded Inspect. Quarantined means that the quarantine has elapsed, but no client
-		// has opened the node yet.
+		// guarded is the verdict of the second Inspect, which RuleOut sends with the restart guard enabled. Here,
+		// Quarantined means that the quarantine period has elapsed, but no client has marked the node as open yet.
 		guarded  quorum.Verdict
 		wantFree bool
 	}
@@ -77,7 +79,7 @@ func TestRuleOut_TrustsTheFirstReplyOnlyWithinOneTerm(t *testing.T) {
 	})
 }
 
-func TestOpening_TakesNoTokenFloorFromADeposedPrimary(t *testing.T) {
+func TestEndOfQuarantine_DoesNotTrustFencingCounterOfDeposedPrimary(t *testing.T) {
 	const counter = 700
 	type testCase struct{ deposed, bootstrap bool }
 	inBubbles(t, map[string]testCase{
@@ -110,7 +112,8 @@ func TestOpening_TakesNoTokenFloorFromADeposedPrimary(t *testing.T) {
 		if tc.bootstrap {
 			testkit.Must(t, e.Bootstrap(t.Context(), true))
 		}
-		_, err := e.Acquire(t.Context(), key, "value", terms) // notices that the quarantine has elapsed, and opens the node
+		// Acquire notices that the quarantine period has elapsed, and makes the engine open the node.
+		_, err := e.Acquire(t.Context(), key, "value", terms)
 		testkit.Must(t, err)
 		synctest.Wait()
 		if len(floors) == 0 {

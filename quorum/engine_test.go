@@ -145,7 +145,7 @@ func TestReach_ReturnsOnceMajorityReplies(t *testing.T) {
 	})
 }
 
-// A round that the caller abandons is not a latency sample.
+// If the caller's context expires before the nodes have replied, the time spent waiting must not count as a latency sample.
 func TestLatency_IgnoresCanceledRounds(t *testing.T) {
 	onFleet(t, 1, func(t *testing.T, f *fleet) {
 		f.nodes[0].Pause()
@@ -254,9 +254,9 @@ type badCloser struct{ *memnode.Node }
 
 func (c badCloser) Close() error { return errors.New("stuck") }
 
-// Close attempts every pending undo (the removal of a failed attempt's value), but takes at most a few timeouts, even if
-// nodes do not reply.
-func TestClose_AttemptsPendingUndosWithinBoundedTime(t *testing.T) {
+// An undo is a background request that removes a failed attempt's value from a node. Close tries to send every pending undo.
+// Even if nodes do not reply, Close returns within a few request timeouts.
+func TestClose_CleansUpKeysOfFailedAcquireWithinBoundedTime(t *testing.T) {
 	type test struct {
 		fault func(f *fleet)
 		most  time.Duration
@@ -294,9 +294,10 @@ func TestClose_AttemptsPendingUndosWithinBoundedTime(t *testing.T) {
 	})
 }
 
-// An undo is scheduled for after the last moment at which the node could execute the acquire. Close waits for that moment
-// instead of sending the undo early, and sends it only once.
-func TestClose_WaitsForScheduledUndo(t *testing.T) {
+// The reply to an acquire is lost, so the engine schedules a second release (an undo) for just after the last moment at
+// which the node could execute the acquire. Close must wait for that moment instead of sending the undo early, and must send
+// the undo only once.
+func TestClose_WaitsForScheduledReleaseOfUnansweredAcquire(t *testing.T) {
 	onFleet(t, 1, func(t *testing.T, f *fleet) {
 		f.reply(1, func(op quorum.Op, ask func() quorum.Answer) quorum.Answer {
 			if answer := ask(); op.Kind != quorum.Acquire {
@@ -341,8 +342,8 @@ func TestClose_IsSafeDuringConcurrentCalls(t *testing.T) {
 	}
 }
 
-// Close is called while an extension waits for paused nodes. The bubble fails the test if a goroutine is left behind.
-func TestClose_EndsCallsAndJoinsTheirRequests(t *testing.T) {
+// Close is called while an extension waits for paused nodes. synctest fails the test if a goroutine is left behind.
+func TestClose_FailsPendingExtendAndWaitsForInFlightRequests(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
 		claim := f.acquire("a")
 		f.nodes[1].Pause()
@@ -401,8 +402,9 @@ func (n *openNode) Close() error {
 	return n.Node.Close()
 }
 
-// Resume runs a second round if it needs a new fencing token. The test closes the engine at each of the clock readings
-// between the two rounds.
+// If Resume needs a new fencing token, it sends two rounds of requests: an extension, and then a round that agrees on the
+// token. To close the engine at every point between the two rounds, the test calls Close from inside the clock's Now method,
+// at a later call of Now in each iteration.
 func TestClose_NoRequestReachesClosedNode(t *testing.T) {
 	for moment := range int32(8) {
 		clk := &closingClock{Clock: clock.Process()}
@@ -485,9 +487,10 @@ func TestLookAtAll_WaitsForSlowNodes(t *testing.T) {
 	})
 }
 
-// The first failure on quarantined nodes only estimates the remaining quarantine, and starts a background check for the
-// exact time. AwaitOpening must advise a retry even if that check finished before Acquire returned.
-func TestAwaitOpening_AdvisesRetryAfterFinishedCheck(t *testing.T) {
+// When Acquire first fails on quarantined nodes, its error contains only an estimate of the remaining quarantine, and the
+// engine starts a background check for the exact time. AwaitOpening reports whether a retry could have a different result.
+// It must return true after that check, even if the check finished before AwaitOpening was called.
+func TestAwaitOpening_AdvisesRetryOnlyIfQuarantineWasCheckedSinceAttempt(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		const left = 2 * sec
 		rules := &quorum.GuardRules{Guard: &quorum.Guard{MaxTTL: 30 * sec, Size: 3}}

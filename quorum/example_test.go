@@ -38,8 +38,9 @@ func ExampleEngine_Acquire() {
 	// Output: held by worker-1/7f3a
 }
 
-// Three nodes keep a key until the instants 15, 17 and 10. With a quorum of two, the claim is valid until the second latest
-// instant: the earliest expiry does not shorten it, and the latest does not extend it.
+// Three nodes keep a key until the instants 15, 17 and 10. With a quorum of two, the claim is valid until 15, because two
+// nodes have the key until then. Neither the earliest nor the latest expiry matters. With a quorum of three, the claim is
+// valid only until 10.
 func ExampleValidUntil() {
 	promises := []clock.Instant{15, 17, 10}
 	fmt.Println(quorum.ValidUntil(promises, 2))

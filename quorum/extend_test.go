@@ -37,9 +37,10 @@ func TestExtend_ResetsTTL(t *testing.T) {
 	})
 }
 
-// When renewals reach only some nodes, the claim is valid for as long as a quorum of nodes keeps the key. Renewing a
-// minority cannot extend the claim, and missing one node in each round does not shorten it.
-func TestExtend_PartialRenewalsAccumulatePerNode(t *testing.T) {
+// When renewals reach only some nodes, the claim is valid for as long as a quorum of nodes keeps the key. Renewing the same
+// minority again and again cannot extend the claim. Renewals that miss a different node in each round extend the claim as
+// far as complete renewals would.
+func TestExtend_PartialRenewalsKeepClaimValidWhileQuorumHasKey(t *testing.T) {
 	const gran = clock.Granularity
 	type round struct {
 		at    time.Duration
@@ -89,7 +90,8 @@ func allOf(n int) []int {
 	return all
 }
 
-// A node that replies that it no longer has the claim's value immediately stops counting toward the claim's validity.
+// If a node replies that it no longer has the claim's value, the node immediately stops counting toward the claim's
+// validity.
 func TestExtend_DropsVotesOfNodesThatLostKey(t *testing.T) {
 	type test struct {
 		size, votes int
@@ -140,8 +142,9 @@ func TestExtend_DropsVotesOfNodesThatLostKey(t *testing.T) {
 // stolen overwrites the key with another value, as an operator might by mistake.
 func stolen(n *memnode.Node) { n.Put(key, "x", time.Hour) }
 
-// A node's reply that it has another value invalidates the claim even if the reply arrives after Extend has returned.
-func TestExtend_AppliesDenialThatArrivesAfterReturn(t *testing.T) {
+// Extend times out while one node's reply is still in flight. That reply says that the node has another owner's value, which
+// leaves the claim without a majority. The reply must invalidate the claim, although Extend has already returned.
+func TestExtend_ReplyAfterTimeoutStillInvalidatesLostClaim(t *testing.T) {
 	onFleet(t, 5, func(t *testing.T, f *fleet) {
 		claim := f.acquire("a")
 		var moves []time.Duration
@@ -176,7 +179,8 @@ func TestExtend_AppliesDenialThatArrivesAfterReturn(t *testing.T) {
 	})
 }
 
-// Extend restores the key on a node that lost it, once a majority has confirmed in the same round that it has the key.
+// Healing means writing a claim's key back to a node that has lost it. Extend heals such a node only after a majority of the
+// nodes has confirmed, in the same round of requests, that they still have the key.
 func TestHeal_RestoresKeyAfterMajorityConfirms(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var healed []string
@@ -210,7 +214,7 @@ func TestHeal_RestoresKeyAfterMajorityConfirms(t *testing.T) {
 
 // Unless a majority confirms the key in the same round, Extend heals no node: another client may have acquired and released
 // the lock in the meantime.
-func TestHeal_RequiresMajorityInSameRound(t *testing.T) {
+func TestHeal_DoesNotRestoreKeyUnlessMajorityConfirmsItInSameExtend(t *testing.T) {
 	type test struct {
 		size  int
 		fault func(f *fleet)
@@ -241,9 +245,9 @@ func TestHeal_RequiresMajorityInSameRound(t *testing.T) {
 	})
 }
 
-// Suspended nodes are skipped after repeated failures. They do not count toward the majority that healing needs, and Extend
-// does not wait for them.
-func TestHeal_DoesNotCountSuspendedNodes(t *testing.T) {
+// After repeated failures, the engine suspends a node and stops sending it requests. Suspended nodes do not count toward the
+// majority that must confirm the key before another node is healed, and Extend does not wait for them.
+func TestHeal_SuspendedNodesDoNotCountTowardRequiredMajority(t *testing.T) {
 	onFleet(t, 5, func(t *testing.T, f *fleet) {
 		claim := f.acquire("a")
 		f.each((*memnode.Node).Cut, 4, 5)
@@ -264,8 +268,8 @@ func TestHeal_DoesNotCountSuspendedNodes(t *testing.T) {
 	})
 }
 
-// A healed node's vote counts only if it arrives before the claim would otherwise expire. A node rejects a heal that
-// reaches it after that instant.
+// A heal writes the key back to a node that has lost it. The healed node counts as a vote only if its reply arrives before
+// the claim expires. If the heal request itself arrives after the claim has expired, the node rejects it.
 func TestHeal_DoesNotReviveExpiredClaim(t *testing.T) {
 	short := quorum.Terms{TTL: sec, Timeout: 3 * sec}
 	setup := func(t *testing.T) (*fleet, *quorum.Claim) {
@@ -351,7 +355,8 @@ func TestExtend_AfterReleaseFailsWithoutRequests(t *testing.T) {
 	})
 }
 
-// A node may execute an unanswered heal until the heal's deadline, so the release is repeated after that deadline.
+// If a heal request gets no reply, the node may still execute it at any time until the request's deadline, and so write the
+// key back after a release. The engine therefore repeats the release after that deadline.
 func TestRelease_RemovesKeyWrittenByDelayedHeal(t *testing.T) {
 	onFleet(t, 3, func(_ *testing.T, f *fleet) {
 		claim := f.acquire("a")
@@ -372,8 +377,8 @@ func TestRelease_RemovesKeyWrittenByDelayedHeal(t *testing.T) {
 	})
 }
 
-// Concurrent extensions of one claim run in the same order on every node. They therefore cannot deadlock, even when some
-// nodes have lost the key and their heals wait for the other nodes' votes.
+// A heal of a node that has lost the key waits for the other nodes' votes, so concurrent extensions of one claim could wait
+// for each other. They must not deadlock. The engine prevents a deadlock by running them in the same order on every node.
 func TestExtend_ConcurrentCallsDoNotDeadlock(t *testing.T) {
 	tests := map[string]struct {
 		size      int
@@ -396,7 +401,9 @@ func TestExtend_ConcurrentCallsDoNotDeadlock(t *testing.T) {
 					f.each((*memnode.Node).Cut, tc.suspended...)
 					f.openBreakers(claim)
 					f.each((*memnode.Node).Wipe, tc.wiped...)
-					for _, p := range f.taps { // yield where the engine skips a node, so that the rounds interleave
+					// The engine calls Name when it skips a suspended node. Yielding in Name makes the concurrent extensions
+					// interleave.
+					for _, p := range f.taps {
 						p.set(func(p *tap) { p.named = yield })
 					}
 					var all sync.WaitGroup
@@ -447,7 +454,7 @@ func TestExtend_TimesOutBehindHungRequest(t *testing.T) {
 
 func TestResume_TakesOverExistingClaim(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
-		f.acquire("a") // in another process
+		f.acquire("a") // stands for the original owner, in another process
 		f.sleepUntil(sec)
 		f.nodes[0].Wipe()
 		claim := f.mustClaim(f.Resume(t.Context(), key, "a", 0, terms))
@@ -470,7 +477,7 @@ func TestResume_TakesOverExistingClaim(t *testing.T) {
 func TestResume_ReleaseRemovesOriginalOwnersLateWrite(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
 		f.taps[0].delayOnly(quorum.Acquire, 50*ms)
-		f.acquire("a") // in another process
+		f.acquire("a") // stands for the original owner, in another process
 		claim := f.mustClaim(f.Resume(t.Context(), key, "a", 0, terms))
 		f.release(claim)
 		f.sleepUntil(100 * ms)
@@ -524,8 +531,9 @@ func TestResume_ReleaseReachesNodesThatDidNotReply(t *testing.T) {
 	})
 }
 
-// Healing needs only a majority, even if the configured quorum is larger. An unreachable node's earlier vote stays valid,
-// and does not prevent another node from being healed.
+// The quorum is four of five nodes. One node has lost the key and another is unreachable, so only three confirm the key.
+// Three are enough to heal the first node, because healing needs only a majority even if the quorum is larger. The
+// unreachable node's earlier vote stays valid.
 func TestHeal_NeedsOnlyMajorityWithLargerQuorum(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		f := newFleet(t, 5, withVotes(4))
@@ -565,8 +573,8 @@ type replicatedNode struct{ *memnode.Node }
 
 func (replicatedNode) Replicated() bool { return true }
 
-// On a single server, a key that is still present proves that nobody else has held the lock. On a replicated group, the key
-// may be a stale copy.
+// The claim has expired, but its key is still on the node. On a single server, the key proves that nobody else has held the
+// lock since, so Extend succeeds. On a replicated group, the key may be a stale copy, so Extend must fail.
 func TestExtend_AfterExpirySucceedsOnlyOnUnreplicatedNode(t *testing.T) {
 	inBubbles(t, map[string]bool{"single server": false, "replicated group": true}, func(t *testing.T, replicated bool) {
 		clk := clock.Process()

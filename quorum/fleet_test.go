@@ -23,7 +23,8 @@ const (
 	key = "invoice:42"
 )
 
-// terms are the default lock parameters of these tests. With instant replies, they make a claim valid for validity.
+// terms are the default lock parameters of these tests. If the nodes reply instantly, a claim with these terms is valid for
+// the duration given by the constant validity.
 var terms = quorum.Terms{TTL: 10 * sec, MinValidity: 5 * sec, Timeout: 500 * ms}
 
 const validity = 10*sec - clock.Granularity
@@ -57,7 +58,7 @@ type fleet struct {
 	taps  []*tap
 }
 
-// newFleet makes a fleet of n nodes, called mem-1 and so on, which is closed when the bubble ends.
+// newFleet returns a fleet of n nodes, named mem-1, mem-2 and so on. The engine is closed when the test ends.
 func newFleet(t *testing.T, n int, configure ...func(*quorum.Config)) *fleet {
 	t.Helper()
 	f := &fleet{t: t, clock: clock.Process()}
@@ -184,7 +185,7 @@ func (f *fleet) sleepUntil(at time.Duration) {
 	synctest.Wait()
 }
 
-// each calls do with some nodes, counted from 1.
+// each calls do for each of the nodes listed in which, counted from 1.
 func (f *fleet) each(do func(n *memnode.Node), which ...int) {
 	for _, i := range which {
 		do(f.nodes[i-1])
@@ -217,7 +218,7 @@ type tap struct {
 // An asked records one operation that a node received.
 type asked struct {
 	op        quorum.Op
-	from, to  clock.Instant // to is Forever while there is no answer
+	from, to  clock.Instant // when the request and its answer arrived; to is Forever until the answer has arrived
 	got       quorum.Answer
 	remaining time.Duration // time until the context's deadline when the request was made
 }
@@ -272,7 +273,7 @@ func (p *tap) Close() error {
 	return p.Node.Close()
 }
 
-// asked returns a copy of what the node was asked, of the given kinds or of all of them.
+// asked returns a copy of the recorded operations of the given kinds. Without arguments, it returns all operations.
 func (p *tap) asked(kinds ...quorum.Kind) []asked {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -297,7 +298,7 @@ func (f *fleet) wantAsked(want ...string) {
 	}
 }
 
-// kinds lists what the node was asked for, in order: "acquire release".
+// kinds lists the kinds of the operations that the node received, in order, as in "acquire release".
 func (p *tap) kinds() string {
 	var text []string
 	for _, r := range p.asked() {
@@ -312,7 +313,8 @@ func (p *tap) set(change func(p *tap)) {
 	change(p)
 }
 
-// reply makes node i, counted from 1, answer each operation with how. Calling ask forwards the operation to the real node.
+// reply makes node i, counted from 1, answer each operation by calling the function how. That function can call ask to
+// forward the operation to the real node.
 func (f *fleet) reply(i int, how func(op quorum.Op, ask func() quorum.Answer) quorum.Answer) {
 	f.taps[i-1].set(func(p *tap) {
 		p.answer = func(ctx context.Context, ops []quorum.Op) []quorum.Answer {

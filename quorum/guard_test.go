@@ -5,9 +5,10 @@ import (
 	"time"
 )
 
-// Given every node's restart guard state, decide computes the first node's remaining quarantine and its token floor, the
-// value at which its fencing counters restart.
-func TestGuardRules_DecideQuarantineAndTokenFloor(t *testing.T) {
+// GuardRules.decide takes the restart guard state of every node. The test checks its decision for the first node: how long
+// the node stays in quarantine, and the node's token floor. The token floor is the value from which the node's fencing
+// counters continue after the quarantine.
+func TestGuardRules_ComputeRemainingQuarantineAndMinimumTokenFromNodeStates(t *testing.T) {
 	const wait, now = 10 * time.Second, time.Hour
 	var (
 		unknown = guardReport{}

@@ -18,7 +18,7 @@ type handedOver struct {
 	at    time.Duration
 }
 
-// handOver hands claim over to value, and waits for the outcome.
+// handOver transfers the lock from claim to a new claim with the given value, and waits for the outcome.
 func (f *fleet) handOver(claim *quorum.Claim, value string, terms quorum.Terms) handedOver {
 	f.t.Helper()
 	done := make(chan handedOver, 2)
@@ -35,7 +35,7 @@ func (f *fleet) handOver(claim *quorum.Claim, value string, terms quorum.Terms) 
 }
 
 // A hand-over replaces the claim's value "a" with "b". Whatever faults occur, the old claim ends and no node keeps "a".
-func TestHandOver_ReplacesOrRemovesOldValue(t *testing.T) {
+func TestHandOver_LeavesOldValueOnNoNodeDespiteFaults(t *testing.T) {
 	type test struct {
 		fault func(f *fleet)
 		took  time.Duration
@@ -113,14 +113,15 @@ func TestHandOver_FailsAfterRelease(t *testing.T) {
 	})
 }
 
-// An extension that is in flight when the hand-over begins runs first on each node, and cannot restore the old value later.
+// An extension is in flight when the hand-over begins. Each node must run the extension before the hand-over, so that the
+// extension cannot write the old value back after the hand-over has replaced it.
 func TestHandOver_WaitsForInFlightExtend(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
 		claim := f.acquire("a")
 		f.each(func(n *memnode.Node) { n.Wipe(); n.Delay(100*ms, 0) }, 1)
 		extended := make(chan struct{})
 		go func() {
-			_ = claim.Extend(t.Context()) // which heals the first node
+			_ = claim.Extend(t.Context()) // this extension heals the first node, which has lost the key
 			close(extended)
 		}()
 		synctest.Wait()
@@ -136,8 +137,8 @@ func TestHandOver_WaitsForInFlightExtend(t *testing.T) {
 	})
 }
 
-// The hand-over gives up on a node that is stuck on an earlier request. Once that node replies again, an extension heals it
-// with the new claim's value.
+// One node is stuck on an earlier request, so the hand-over completes without it. Once the node replies again, an extension
+// of the new claim writes the new value to the node.
 func TestHandOver_SkipsHungNodeAndHealsItLater(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
 		claim := f.acquire("a")

@@ -14,7 +14,8 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/memnode"
 )
 
-// ranked returns an engine and its three nodes, sorted by their rank for the key "job". The first is the key's home.
+// ranked returns an engine and its three nodes, sorted by their rank for the key "job". The first node is the key's home
+// node, which waiters try before the others.
 func ranked(t *testing.T) (*quorum.Engine, []*memnode.Node) {
 	t.Helper()
 	clk := clock.Process()
@@ -27,13 +28,13 @@ func ranked(t *testing.T) (*quorum.Engine, []*memnode.Node) {
 	return e, byRank
 }
 
-// A waiter tries the key's home node first, and sleeps if that node has another value. If the value belongs to an attempt
-// that then fails, undoing the attempt must wake the waiter.
+// A waiter first tries a single node, the key's home node, and goes to sleep if that node has another client's value. The
+// value may belong to an acquire attempt that then fails. When that attempt removes its value, it must wake the waiter.
 func TestAcquire_FailedAttemptWakesWaitersItBlocked(t *testing.T) {
 	const soon, later = 5 * time.Millisecond, 10 * time.Millisecond
 	waits := &quorum.Waiter{ID: "us"}
 	type test struct {
-		held   [3]string // values of others, by rank of the node
+		held   [3]string // the values that other clients have on the nodes, in order of rank
 		waiter *quorum.Waiter
 		down   bool // the home node is down
 		leaves bool // the caller gives up before the other nodes have answered
@@ -97,9 +98,10 @@ func TestAcquire_FailedAttemptWakesWaitersItBlocked(t *testing.T) {
 	})
 }
 
-// When a call retries, its previous value may still be on the home node, because the removal is in flight. A value listed
-// in Terms.Leftovers does not stop the attempt.
-func TestHomeFirst_IgnoresCallersOwnLeftoverValue(t *testing.T) {
+// When a caller retries, the value of its previous attempt may still be on the home node, because the request that removes
+// the value is in flight. If the caller lists that value in Terms.Leftovers, the new attempt must not mistake it for another
+// holder and give up.
+func TestHomeFirst_AcquireSucceedsDespiteCallersOwnLeftoverValue(t *testing.T) {
 	for leftover, free := range map[string]bool{"ours": true, "theirs": false, "": false} {
 		synctest.Test(t, func(t *testing.T) {
 			e, nodes := ranked(t)
@@ -114,9 +116,10 @@ func TestHomeFirst_IgnoresCallersOwnLeftoverValue(t *testing.T) {
 	}
 }
 
-// The home node is tried alone, replies too slowly, and is tried again together with the other nodes. Even if the second
-// request writes nothing, the first may have written the value, so the undo must include the home node.
-func TestHomeFirst_UndoesFirstRequestWhenSecondWritesNothing(t *testing.T) {
+// With HomeFirst, Acquire first sends a request to the key's home node alone. That node replies too slowly, so Acquire sends
+// a second request to all nodes, and then fails. The second request wrote nothing on the home node, but the first may have
+// written the value. The cleanup must therefore send a release to the home node too.
+func TestHomeFirst_FailedAcquireRemovesKeyWrittenBySlowFirstRequest(t *testing.T) {
 	inBubbles(t, map[string]quorum.Answer{
 		"the second request is not sent": {Err: fmt.Errorf("%w: %w", quorum.ErrUnsent, quorum.ErrBusy)},
 		"the second request is late":     {Verdict: quorum.Late},

@@ -25,10 +25,10 @@ type profile struct {
 	forgets     bool // restarts lose data, and some claims use longTTL
 }
 
-// This test checks the package's guarantee under random faults, on nodes that either keep their data or have the restart
-// guard. No two claims on a key are valid at once, a claim's operations on a node never overlap, and no key remains once
-// the faults have ended and all claims are released. Package chaos checks the same for leases, at the limits of the
-// assumptions.
+// This test checks the package's guarantees under random faults. The nodes either keep their data across restarts, or lose
+// it and are protected by the restart guard. Three things must hold: no two claims on a key are valid at once, a claim's
+// operations on a node never overlap, and no key remains once the faults have ended and all claims are released. Package
+// chaos checks these guarantees for leases, with faults as severe as the library's assumptions allow.
 func TestMutualExclusion_HoldsUnderRandomFaults(t *testing.T) {
 	for seed := range *seeds {
 		inBubbles(t, map[string]profile{
@@ -49,14 +49,14 @@ type world struct {
 	terms   quorum.Terms
 
 	mu                          sync.Mutex
-	claims                      []*quorum.Claim // won and not yet released
+	claims                      []*quorum.Claim // the claims that are acquired and not yet released
 	values, won, missed, faults int
 }
 
 const (
 	longTTL   = 8 * sec // the TTL of some claims in profiles that lose data
 	programs  = 3
-	claimants = 3 // in each program
+	claimants = 3 // the number of competing goroutines in each program
 )
 
 func newWorld(t *testing.T, p profile, seed uint64) *world {
@@ -187,8 +187,8 @@ func (w *world) note(err error) {
 	}
 }
 
-// enter registers a claim, and checks mutual exclusion whenever its validity changes. A claim cannot become valid at any
-// other moment.
+// enter registers a claim. It checks mutual exclusion now, and again whenever the claim's validity changes. These checks are
+// sufficient, because a claim cannot become valid at any other moment.
 func (w *world) enter(claim *quorum.Claim) {
 	w.mu.Lock()
 	w.won++
@@ -203,7 +203,7 @@ func (w *world) look(claim *quorum.Claim) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !slices.Contains(w.claims, claim) {
-		return // it was released: late answers may still move its validity
+		return // the claim was released, although late replies may still change its validity
 	}
 	now := w.clock.Now()
 	for _, other := range w.claims {

@@ -73,8 +73,9 @@ func TestRelease_ReturnsOnceMajorityHasReplied(t *testing.T) {
 	})
 }
 
-// Nodes that never had the claim's value do not count toward the majority that Release waits for: they may still have
-// another value of the same caller.
+// Release waits until a majority of the nodes has removed the claim's value. Nodes that never had the value do not count
+// toward that majority. They may still have the value of an earlier attempt by the same caller, so the lock is not
+// necessarily free on them.
 func TestRelease_WaitsForNodesThatHadKey(t *testing.T) {
 	onFleet(t, 5, func(t *testing.T, f *fleet) {
 		f.each(put("x", 0), 1, 2)
@@ -153,7 +154,8 @@ func TestRelease_RetriesUntilNodeReturns(t *testing.T) {
 				f.sleepUntil(back)
 				f.wantValues("- a -", "while the node is cut off")
 				f.nodes[1].Restore()
-				// The retry in flight must time out first. The backoff before the next one is at most a second.
+				// The retry that is in flight must time out first. The next retry follows after a backoff of at most a
+				// second.
 				f.sleepUntil(back + terms.Timeout + sec)
 				f.wantValues("- - -", "when it is back")
 				done := len(f.taps[1].asked())
@@ -183,8 +185,9 @@ func TestRelease_StopsRetryingOnceKeyHasExpired(t *testing.T) {
 	})
 }
 
-// An undo is a background retry of a release. The undos of many claims on one node share requests.
-func TestUndo_BatchesRetriesPerNode(t *testing.T) {
+// An undo is a background retry of a release. When many claims have undos for the same node, the engine sends them in a few
+// batches instead of one request each.
+func TestReleaseRetries_AreBatchedPerNode(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		const claims = 200
 		f := newFleet(t, 3)
@@ -216,8 +219,9 @@ func TestUndo_BatchesRetriesPerNode(t *testing.T) {
 	})
 }
 
-// While a node's undo goroutine sleeps until a distant undo is due, a new undo that is due sooner must wake it.
-func TestUndo_EarlierUndoIsNotDelayedByLaterOne(t *testing.T) {
+// Each node has one goroutine that sends its undos (background retries of releases). That goroutine is sleeping until an
+// undo is due in five seconds. A new undo that is due sooner must wake the goroutine.
+func TestReleaseRetries_RetryDueSoonIsNotDelayedByOneDueLater(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
 		f.reply(3, func(op quorum.Op, ask func() quorum.Answer) quorum.Answer {
 			if answer := ask(); op.Kind != quorum.Acquire || op.Key != key {
@@ -245,9 +249,9 @@ func TestUndo_EarlierUndoIsNotDelayedByLaterOne(t *testing.T) {
 	})
 }
 
-// Release with a keep duration shortens the key's TTL instead of deleting the key. The duration counts from the call, even
-// on a node that only a later retry reaches.
-func TestRelease_WithKeepExpiresKeyAfterDuration(t *testing.T) {
+// Release with a keep duration shortens the key's TTL instead of deleting the key. The duration counts from the call of
+// Release, even on a node that is unreachable at first and gets the release only in a later retry.
+func TestRelease_WithKeepDurationLetsKeyExpireAfterThatDuration(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
 		claim := f.acquire("a")
 		f.sleepUntil(sec)
@@ -268,9 +272,9 @@ func TestRelease_WithKeepExpiresKeyAfterDuration(t *testing.T) {
 	})
 }
 
-// A node may execute an unanswered extension after a release with a keep duration, which would restore the full TTL. The
-// release is therefore repeated.
-func TestRelease_WithKeepOverridesDelayedExtend(t *testing.T) {
+// Release with a keep duration shortens the key's TTL. An earlier extension that got no reply may reach the node after that
+// release, and restore the full TTL. The engine must therefore repeat the release.
+func TestRelease_ShortenedTTLIsNotUndoneByDelayedExtend(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
 		claim := f.acquire("a")
 		f.nodes[2].Delay(700*ms, 0)
@@ -309,14 +313,14 @@ func TestRelease_DeletesKeyWithNegativeClockReadings(t *testing.T) {
 	})
 }
 
-// early is a clock whose origin is an hour ahead.
+// early is a clock that reads one hour less than the clock it wraps, so its readings are negative in these tests.
 type early struct{ clock.Clock }
 
 func (c early) Now() clock.Instant { return c.Clock.Now().Add(-time.Hour) }
 
-// The connection breaks during an acquire, which the node executes just before its deadline. The release runs before the
-// acquire, but its reply arrives after the deadline. That reply does not prove the key gone, so the release must be
-// repeated.
+// The connection breaks during an acquire, but the node still executes the acquire just before the acquire's deadline. The
+// release overtakes the acquire on the node and finds no key, but the reply to the release arrives after the deadline. The
+// engine must not take that reply as proof that the key is gone, and must repeat the release.
 func TestRelease_IsRepeatedIfItMayHaveOvertakenAcquire(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
 		const moment = 200 * time.Microsecond
@@ -340,9 +344,9 @@ func TestRelease_IsRepeatedIfItMayHaveOvertakenAcquire(t *testing.T) {
 	})
 }
 
-// The key's home node is notified of a release even if it did not vote for the claim, so that it can wake waiters. Its
-// reply does not count toward the majority that Release waits for.
-func TestRelease_DoesNotCountNotifiedHomeAsVote(t *testing.T) {
+// The key's home node is the node that waiters try first. It is notified of a release even if it did not grant the lock, so
+// that it can wake the waiters. Its reply to that notification must not count toward the majority that Release waits for.
+func TestRelease_NodeThatOnlyNotifiesWaitersDoesNotCountTowardMajority(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		e, nodes := ranked(t)
 		for _, n := range nodes {

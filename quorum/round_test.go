@@ -7,8 +7,9 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// If nodes ran a claim's rounds in different orders, two heals could deadlock: each would wait for the votes of nodes that
-// must finish the other heal first.
+// A round is one operation that is sent to all nodes. Every node must run a claim's rounds in the same order. Otherwise two
+// extensions that each heal a node could deadlock: each would wait for the votes of nodes that have to finish the other
+// extension first.
 func TestClaim_QueuesRoundsInSameOrderOnAllNodes(t *testing.T) {
 	const size, rounds = 5, 5_000
 	e := &Engine{clock: clock.Process(), byName: []int{0, 1, 2, 3, 4}}

@@ -42,7 +42,8 @@ func (j *journal) want(t *testing.T, lines ...string) {
 	}
 }
 
-// openBreakers lets three extensions time out on the unreachable nodes. Their circuit breakers have just opened on return.
+// openBreakers lets three extensions time out on the unreachable nodes. When it returns, the circuit breakers of those nodes
+// have just opened, so the nodes are suspended.
 func (f *fleet) openBreakers(claim *quorum.Claim) {
 	f.t.Helper()
 	for range 3 {
@@ -54,7 +55,7 @@ func (f *fleet) openBreakers(claim *quorum.Claim) {
 
 // After three consecutive failures, a node is suspended: it gets no requests until its backoff has elapsed, and then a
 // single trial request. A successful reply ends the suspension.
-func TestSuspension_SkipsFailingNodeUntilTrialSucceeds(t *testing.T) {
+func TestSuspension_SkipsFailingNodeUntilTrialRequestSucceeds(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var j journal
 		f := newFleet(t, 3, withObserver(j.observer()))
@@ -95,9 +96,9 @@ func TestSuspension_SkipsFailingNodeUntilTrialSucceeds(t *testing.T) {
 	})
 }
 
-// If the remaining nodes cannot form a quorum, suspended nodes get the request too. They may have recovered, and skipping
-// them would certainly fail.
-func TestSuspension_IsIgnoredWhenQuorumNeedsNode(t *testing.T) {
+// The engine normally skips suspended nodes. If the other nodes are too few to form a quorum, the suspended nodes get the
+// request too: they may have recovered, and without them the operation would certainly fail.
+func TestSuspension_SuspendedNodeGetsRequestIfQuorumNeedsIt(t *testing.T) {
 	type test struct {
 		size, votes int
 		down        []int
@@ -173,8 +174,9 @@ func TestRelease_ReachesSuspendedNodes(t *testing.T) {
 	})
 }
 
-// A release that has nothing to remove from a suspended node must not consume the node's trial request. Otherwise a caller
-// that reacquires right after each release would never notice that the node has recovered.
+// A suspended node gets one trial request per backoff interval. A release that has nothing to remove from that node sends no
+// request, so it must not use up the trial. Otherwise a caller that reacquires right after each release would never send the
+// node a request, and would never notice that the node has recovered.
 func TestSuspension_ReleaseDoesNotConsumeTrialRequest(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var j journal
@@ -295,7 +297,8 @@ func TestSuspension_IsNotTriggeredByCanceledCalls(t *testing.T) {
 	})
 }
 
-// The error for a skipped node must not cite an old failure from which the node has since recovered.
+// A node fails once and recovers. Later it stalls, and the engine skips it. The error for the skipped node must not cite the
+// earlier, unrelated failure.
 func TestStalledNode_ErrorOmitsEarlierFailure(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		f := newFleet(t, 5, withVotes(3))

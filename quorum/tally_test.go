@@ -33,7 +33,8 @@ func naiveOutcome(size, need int, votes []bool) quorum.Outcome {
 	return quorum.Missed
 }
 
-// The test covers up to seven nodes, every quorum size and every order of votes, and compares after each vote.
+// The test covers up to seven nodes, every quorum size and every order of votes. After each vote, it compares the Tally's
+// outcome with the result of naiveOutcome.
 func TestTally_MatchesBruteForce(t *testing.T) {
 	for size := range 8 {
 		for need := range size + 2 {
@@ -55,8 +56,8 @@ func TestTally_MatchesBruteForce(t *testing.T) {
 	}
 }
 
-// Any two majorities share a node, and no smaller group size has that property.
-func TestMajority_IsSmallestIntersectingSize(t *testing.T) {
+// Any two sets of Majority(n) nodes out of n have a node in common. With one node fewer, two sets can be disjoint.
+func TestMajority_IsSmallestSizeAtWhichAnyTwoQuorumsOverlap(t *testing.T) {
 	for n := 1; n <= 9; n++ {
 		q := quorum.Majority(n)
 		if q > n {

@@ -71,7 +71,7 @@ func (f *fleet) onRaise(i int, do func()) {
 	})
 }
 
-// asked lists what each node was asked for, as in "acquire raise|acquire".
+// asked lists the operations that each node received, with "|" between nodes, as in "acquire raise|acquire".
 func (f *fleet) asked() string {
 	var list []string
 	for _, p := range f.taps {
@@ -80,9 +80,9 @@ func (f *fleet) asked() string {
 	return strings.Join(list, "|")
 }
 
-// A claim's fencing token is a counter value on which a majority agrees exactly. If the votes differ, the engine raises the
-// lower counters to the highest one.
-func TestToken_IsAgreedByMajority(t *testing.T) {
+// Each node that grants the lock returns its fencing counter. A claim's token is a counter value that a majority of the
+// nodes has exactly. If the returned counters differ, the engine raises the lower counters to the highest one.
+func TestToken_CountersAreRaisedUntilMajorityHasSameValue(t *testing.T) {
 	type test struct {
 		size     int
 		before   []uint64
@@ -170,7 +170,7 @@ func (f *fleet) omitTokens(which ...int) {
 	}
 }
 
-// answers changes what node i answers.
+// answers makes node i, counted from 1, pass each of its answers through change.
 func (f *fleet) answers(i int, change func(op quorum.Op, ans *quorum.Answer)) {
 	f.taps[i-1].set(func(p *tap) {
 		p.answer = func(ctx context.Context, ops []quorum.Op) []quorum.Answer {
@@ -184,7 +184,7 @@ func (f *fleet) answers(i int, change func(op quorum.Op, ans *quorum.Answer)) {
 }
 
 // If no majority can agree on a fencing token, Acquire fails and removes its value from the nodes.
-func TestToken_AcquireFailsWithoutAgreement(t *testing.T) {
+func TestToken_AcquireFailsAndCleansUpIfNoMajorityAgreesOnToken(t *testing.T) {
 	hangUp := func(f *fleet, i int) { f.nodes[i-1].Cut() }
 	type test struct {
 		terms quorum.Terms
@@ -260,8 +260,9 @@ func TestToken_AcquireFailsWithoutAgreement(t *testing.T) {
 	})
 }
 
-// Acquire needs a slow Raise to agree on the token. Cancellation or Close after 100ms ends that wait at once.
-func TestToken_WaitForRaiseEndsOnCancelOrClose(t *testing.T) {
+// The nodes' counters differ, so Acquire must wait for a slow Raise request before it has a fencing token. After 100ms, the
+// context is canceled or the engine is closed. Acquire must return at once.
+func TestToken_CancelOrCloseAbortsAcquireThatWaitsForCounterUpdate(t *testing.T) {
 	type test struct {
 		end  func(f *fleet, cancel func())
 		want error
@@ -339,7 +340,8 @@ func TestHandOver_ReleasesLockIfNoTokenIsAgreed(t *testing.T) {
 	})
 }
 
-// With HomeFirst, the token comes from the home node, and the other nodes' counters are brought up to it.
+// With HomeFirst, Acquire asks the key's home node before the others. The token then comes from the home node, and the other
+// nodes' counters are raised to that token.
 func TestHomeFirst_IssuesIncreasingTokens(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
 		home := withToken(100)
@@ -355,7 +357,8 @@ func TestHomeFirst_IssuesIncreasingTokens(t *testing.T) {
 	})
 }
 
-// A quorum larger than a majority applies to the lock only. A majority is enough to agree on the token.
+// If the configured quorum is larger than a majority, only the grant of the lock needs that quorum. A simple majority is
+// still enough to agree on the fencing token.
 func TestToken_NeedsOnlyMajorityWithLargerQuorum(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		f := newFleet(t, 5, withVotes(4))
@@ -373,7 +376,8 @@ func TestToken_NeedsOnlyMajorityWithLargerQuorum(t *testing.T) {
 	})
 }
 
-// A resumed claim keeps the token that the caller passes. If the caller has none and requests one, it gets a greater token.
+// A resumed claim keeps the fencing token that the caller passes to Resume. If the caller passes no token but its terms
+// request one, the claim gets a new token that is greater than the original claim's.
 func TestResume_KeepsTokenOrIssuesGreaterOne(t *testing.T) {
 	type test struct {
 		token uint64
@@ -405,7 +409,7 @@ func TestResume_KeepsTokenOrIssuesGreaterOne(t *testing.T) {
 		if claim.Token() != tc.want {
 			t.Errorf("token %d, want %d", claim.Token(), tc.want)
 		}
-		// The check that precedes the extension may reach the slowest node after it.
+		// Resume sends an Inspect and then an Extend. The slowest node may receive them in the opposite order.
 		if got := strings.ReplaceAll(f.asked(), "extend inspect", "inspect extend"); tc.asked != "" && got != tc.asked {
 			t.Errorf("the nodes were asked to %q, want %q", got, tc.asked)
 		}

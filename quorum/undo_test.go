@@ -39,7 +39,7 @@ func idlePeer(closing bool) *peer {
 	return &peer{engine: e, undos: undoQueue{serving: true, wake: make(chan struct{}, 1)}}
 }
 
-func TestDueUndos_SelectsDueAndDropsExpired(t *testing.T) {
+func TestDueUndos_ReturnsDueReleaseRetriesAndDropsExpiredOnes(t *testing.T) {
 	const now = clock.Instant(time.Hour)
 	due := undo{subject: subject{key: "due"}, notBefore: now, giveUp: clock.Forever}
 	tried := undo{subject: subject{key: "tried"}, notBefore: now, giveUp: clock.Forever, tried: true}

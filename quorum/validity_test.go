@@ -10,7 +10,8 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
-// naiveValidUntil is the largest promised instant that at least need promises reach.
+// naiveValidUntil computes ValidUntil by brute force. It returns the latest instant in promises such that the number of
+// promises that last until that instant or longer is at least need.
 func naiveValidUntil(promises []clock.Instant, need int) clock.Instant {
 	best := clock.Never
 	for _, t := range promises {
@@ -37,7 +38,8 @@ func checkValidUntil(t *testing.T, promises []clock.Instant, need int) {
 	if !slices.Equal(promises, before) {
 		t.Fatalf("ValidUntil(%d, need %d) turned its argument into %d", before, need, promises)
 	}
-	// Check the definition too: at least need promises are unexpired just before the result, and fewer at the result.
+	// Also check the definition of ValidUntil: just before the returned instant, enough promises for a quorum are unexpired,
+	// and at that instant too few are.
 	if got == clock.Never {
 		return
 	}

@@ -36,7 +36,8 @@ func refusal(i int) Answer {
 	return Answer{Err: &NodeError{Node: fmt.Sprintf("n%d", i+1), Err: errRefused}}
 }
 
-// play counts votes until the attempt is decided, and returns how many that took, or len(b)+1 if it stays undecided.
+// play counts the ballot's votes until the attempt is decided. It returns the count's state and the number of votes that
+// were needed, which is len(b)+1 if the attempt stays undecided.
 func (b ballot) play(need int) (a *votes, took int) {
 	a = newVotes(len(b), need)
 	for took = 0; !a.done() && took <= len(b); took++ {
@@ -89,7 +90,8 @@ func (v *votes) end() (end, holder string) {
 	return map[MissReason]string{Held: held, Split: split, NoQuorum: silent}[failure.Reason], failure.Holder
 }
 
-// settled reports whether every completion of the ballot to size votes has the same outcome, so that waiting is pointless.
+// settled reports whether the outcome is already certain: however the remaining nodes of a fleet of the given size vote, the
+// outcome is the same.
 func (b ballot) settled(size, need int) bool {
 	sorted := []byte(b)
 	slices.Sort(sorted)
@@ -106,7 +108,8 @@ func (b ballot) settled(size, need int) bool {
 	return len(ends) == 1
 }
 
-// votesIn yields every completion of b to size votes, drawn from letters and ignoring their order.
+// votesIn yields every way to extend b to size votes, using the votes in letters. Extensions that differ only in the order
+// of the added votes are yielded once.
 func votesIn(letters string, b ballot, size int, yield func(ballot)) {
 	if len(b) == size {
 		yield(b)
@@ -151,7 +154,7 @@ func checkBallot(t *testing.T, b ballot, need int) {
 	}
 }
 
-// naiveRetry is the first moment, in steps of a second, at which need nodes are free.
+// naiveRetry returns the shortest wait, in whole seconds, after which enough keys have expired that need nodes are free.
 func (b ballot) naiveRetry(need int) time.Duration {
 	for after := time.Duration(0); after <= time.Duration(len(b))*time.Second; after += time.Second {
 		free := 0
@@ -187,7 +190,7 @@ func ballots(n int, letters string, yield func(ballot)) {
 
 // The test covers up to five nodes, every valid quorum size and every order of votes. The outcome must be decided at the
 // first vote after which it cannot change.
-func TestAcquireVotes_MatchBruteForce(t *testing.T) {
+func TestAcquireVotes_DecideSameOutcomeAsBruteForceAtEarliestVote(t *testing.T) {
 	for n, letters := range []string{"", "MFLab-", "MFLab-", "MFLab-", "MFLab-", "MFab-"} {
 		for need := Majority(n); need <= n; need++ {
 			ballots(n, letters, func(b ballot) { checkBallot(t, b, need) })
@@ -210,8 +213,9 @@ func FuzzAttempt(f *testing.F) {
 	})
 }
 
-func TestReleaseVotes_WaitForNodesThatHadKey(t *testing.T) {
-	// R is a node that removed the key, C a clean node that never had it and got no request, and - a node that failed.
+func TestReleaseVotes_NodesWithoutKeyCountOnlyAfterOthersHaveReplied(t *testing.T) {
+	// Each letter is one node's result. R means that the node removed the key, and - that the node failed. C is a clean
+	// node, which never had the key and therefore got no request.
 	tests := map[string]struct {
 		votes   string
 		took    int

@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
-func TestConformance(t *testing.T) {
+func TestNode_PassesConformanceSuite(t *testing.T) {
 	t.Run("in real time", func(t *testing.T) { quorumtest.Conformance(t, fixture) })
 	t.Run("in bubbles", func(t *testing.T) { quorumtest.Conformance(t, fixture, quorumtest.InBubbles()) })
 	t.Run("through a Conn", func(t *testing.T) {

@@ -73,15 +73,18 @@ func TestTokens_NeverRepeat(t *testing.T) {
 	}
 }
 
-// Counters are tracked in periods of MaxTTL. A slightly longer MaxTTL can give the current period the same index, although
-// the boundaries differ. The counter then expires in what looks like the next period, and the floor must still cover it.
+// The node divides time into numbered periods of length MaxTTL, and raises its token floor as the periods pass, so that the
+// floor covers expired counters. With a slightly longer MaxTTL, the current period can keep its number although its
+// boundaries move. A counter then expires only one period later instead of two. The key's next token must still be greater
+// than the expired counter.
 func TestTokens_IncreaseAfterSlightlyLongerMaxTTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const maxTTL = 10 * time.Second
 		n := memnode.New("mem-1", clock.Process())
 		defer n.Close()
 		number := int64(n.Time()/maxTTL) + 1
-		time.Sleep(time.Duration(number*int64(maxTTL+1)) - n.Time()) // until the period with that index begins under the longer MaxTTL
+		// Sleep until the period with this number begins, as measured with the longer MaxTTL.
+		time.Sleep(time.Duration(number*int64(maxTTL+1)) - n.Time())
 		first := nextToken(t, n, "key", 1_000_000, maxTTL)
 		nextToken(t, n, "other", 1, maxTTL+1)
 		time.Sleep(quorum.CounterTTLFactor * maxTTL)
@@ -91,8 +94,9 @@ func TestTokens_IncreaseAfterSlightlyLongerMaxTTL(t *testing.T) {
 	})
 }
 
-// A new key's token only has to exceed counters that may have expired. Another key's live counter does not raise it.
-func TestTokens_NewKeyIgnoresUnexpiredCounters(t *testing.T) {
+// The first token of a new key must exceed every counter that may have expired, because one of them might have been this
+// key's. An unexpired counter belongs to another key, so it must not raise the new key's token.
+func TestTokens_NewKeysTokenIsNotRaisedByLiveCountersOfOtherKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const maxTTL = 10 * time.Second
 		n := memnode.New("mem-1", clock.Process())

@@ -49,7 +49,7 @@ func TestWithAudit_ReportsOnlyActualChanges(t *testing.T) {
 	}
 }
 
-func TestKeys_AreSortedAndIgnoreFaults(t *testing.T) {
+func TestKeys_ListsUnexpiredKeysSortedEvenWhileNodeIsCutOff(t *testing.T) {
 	onBench(t, func(b *bench) {
 		b.Put("b", "2", 0)
 		b.Put("a", "1", time.Minute)

@@ -167,7 +167,7 @@ func TestLoseAnnouncements_DropsMessagesButDequeuesWaiter(t *testing.T) {
 	})
 }
 
-func TestAnnouncements_CallbackMayCallNode(t *testing.T) {
+func TestAnnouncements_CallbackCanCallNodeWithoutDeadlock(t *testing.T) {
 	onBench(t, func(b *bench) {
 		var answers []quorum.Verdict
 		stop := b.Announcements("k", "", func(a quorum.Announcement) {
@@ -188,7 +188,7 @@ func TestAnnouncements_CallbackMayCallNode(t *testing.T) {
 	})
 }
 
-func TestWaiters_SurviveRestartsAndExpireLikeKeys(t *testing.T) {
+func TestWaiters_LastUntilWaiterTTLOrDataLoss(t *testing.T) {
 	for name, tc := range map[string]struct {
 		happens func(b *bench)
 		want    bool

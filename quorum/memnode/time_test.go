@@ -38,7 +38,7 @@ func TestNotAfter_LateRequestWritesNothing(t *testing.T) {
 
 // Slack is how long after NotAfter a node may still execute a request, because the client knows the node's clock only
 // approximately.
-func TestSlack_IsLatestRoundTripPlusDrift(t *testing.T) {
+func TestAnswerSlack_EqualsLatestRoundTripTimePlusClockDrift(t *testing.T) {
 	onBench(t, func(b *bench) {
 		const (
 			roundTrip = 300 * time.Millisecond
@@ -67,8 +67,8 @@ func (b *bench) wantSlack(want time.Duration, answer quorum.Answer) {
 	}
 }
 
-// The client knows the node's clock only to within a round trip. A node may therefore execute a request that long after
-// NotAfter, but no later.
+// NotAfter is a deadline on the client's clock, and the client knows the node's clock only to within one round trip. A node
+// may therefore execute a request up to one round-trip time after NotAfter (the slack), but no later.
 func TestNotAfter_IsExceededByAtMostSlack(t *testing.T) {
 	for name, tc := range map[string]struct {
 		beyond time.Duration
@@ -91,7 +91,7 @@ func TestNotAfter_IsExceededByAtMostSlack(t *testing.T) {
 }
 
 // A node whose clock runs slow, but within the drift allowance, still executes nothing after NotAfter plus the slack.
-func TestSlack_CoversSlowNodeClock(t *testing.T) {
+func TestNotAfter_SlowNodeClockRunsNoRequestAfterDeadlinePlusSlack(t *testing.T) {
 	onBench(t, func(b *bench) {
 		b.SetClockRate(1 - clock.DefaultRate)
 		b.want(quorum.Free, op(quorum.Inspect))
@@ -105,7 +105,7 @@ func TestSlack_CoversSlowNodeClock(t *testing.T) {
 	})
 }
 
-func TestStepClock_ForwardMakesNextAcquireLate(t *testing.T) {
+func TestStepClock_ForwardStepMakesNextAcquireMissItsDeadline(t *testing.T) {
 	onBench(t, func(b *bench) {
 		before := b.want(quorum.Free, op(quorum.Inspect)).NodeTime
 		b.StepClock(time.Minute)

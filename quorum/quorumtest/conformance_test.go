@@ -98,7 +98,7 @@ func addWaiter(n *memnode.Node, op quorum.Op) {
 	execute(n, quorum.Op{Kind: quorum.Acquire, Key: op.Key, Value: "nobody's", TTL: time.Minute, Waiter: op.Waiter})
 }
 
-// raise raises the counter of a key that is held, and returns it.
+// raise increases the fencing counter of a held key by the given amount, and returns the new counter.
 func raise(n *memnode.Node, key string, by uint64) uint64 {
 	op := quorum.Op{Kind: quorum.Raise, Key: key, Value: holder(n, key).Value, Token: 1, MaxTTL: time.Millisecond}
 	if op.Value == "" {
@@ -110,7 +110,8 @@ func raise(n *memnode.Node, key string, by uint64) uint64 {
 
 func raiseByOne(n *memnode.Node, op quorum.Op, _ *quorum.Answer) { raise(n, op.Key, 1) }
 
-// No mutant's failing checks are a subset of another mutant's, so none is redundant.
+// mutants are the faulty nodes that the conformance suite must reject. None is redundant: the set of checks that one mutant
+// fails is never a subset of the checks that another mutant fails.
 var mutants = map[string]mutation{
 	"an acquire steals":                    asking(quorum.Acquire, func(n *memnode.Node, op *quorum.Op) { n.Put(op.Key, op.Value, op.TTL) }),
 	"an extend shortens":                   asking(quorum.Extend, func(_ *memnode.Node, op *quorum.Op) { op.Kind = quorum.Release }),
@@ -328,7 +329,8 @@ func everyMutant() map[string]func(*memnode.Node) quorum.Node {
 	return all
 }
 
-// judged is the environment variable that makes the test binary run the suite on the mutants, which must fail.
+// judged names the environment variable that makes the test binary run the conformance suite on the mutants. Each of those
+// runs is expected to fail.
 const judged = "QUORUMTEST_MUTANTS"
 
 // The suite runs in a child process, so that its expected failures do not fail this test.

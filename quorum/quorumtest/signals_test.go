@@ -11,7 +11,8 @@ import (
 // ignoring is the environment variable that marks the test process that was started with SIGHUP ignored.
 const ignoring = "QUORUMTEST_IGNORES_HANGUPS"
 
-// A shell cannot trap a signal that it inherits as ignored. Shells that tests start must be able to, even under nohup.
+// Under nohup, child processes inherit SIGHUP as ignored, and a shell cannot trap a signal that it inherits as ignored.
+// Shells that tests start must be able to trap SIGHUP, even if the test binary itself runs under nohup.
 func TestChildProcess_CanTrapSIGHUPUnderNohup(t *testing.T) {
 	if os.Getenv(ignoring) == "" {
 		again := exec.Command("sh", "-c", `trap '' HUP; exec "$0" -test.run="$1"`, os.Args[0], "^"+t.Name()+"$")

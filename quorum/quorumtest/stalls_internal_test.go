@@ -17,7 +17,8 @@ func (r *failureRecorder) Failed() bool { return r.failed }
 func TestStallWatch_RepeatsTrialOnlyIfStallExplainsFailure(t *testing.T) {
 	const (
 		maxRepeats = 2
-		// brief is a stall that the test causes, and endless is one that even a busy machine never has.
+		// brief is the length of the stall that this test causes. endless is longer than any real stall, even on a busy
+		// machine.
 		brief, endless = 20 * time.Millisecond, time.Hour
 	)
 	for name, tc := range map[string]struct {

@@ -2,7 +2,7 @@ package quorumtest
 
 import "testing"
 
-func TestParseVersion_DetectsOldRedis(t *testing.T) {
+func TestParseVersion_RecognizesVersionsOlderThanGivenOne(t *testing.T) {
 	for text, old := range map[string]bool{
 		"Redis server v=6.0.16 sha=00000000:0 malloc=jemalloc-5.2.1 bits=64": true,
 		"Redis server v=5.0.14 sha=00000000:0":                               true,

@@ -134,8 +134,8 @@ func TestBatching_SendsAtOnceToIdleServer(t *testing.T) {
 	}
 }
 
-// An acquire that is sent after a release of the same key finds the key free. That holds even when the server rejects the
-// first batch with NOSCRIPT, so that the batch is resent.
+// An acquire that is sent after a release of the same key must find the key free. The order must also be preserved when the
+// server rejects the first batch with NOSCRIPT and the node has to resend that batch.
 func TestBatching_PreservesOrderPerKey(t *testing.T) {
 	_, plain, node := serve(t)
 	for round := range 5 {
@@ -188,7 +188,8 @@ func (b *burst) inARow(t *testing.T, op quorum.Op) {
 func TestBatchedReleases_CheckEachKeysOwner(t *testing.T) {
 	_, plain, node := serve(t)
 	tests := map[string]struct {
-		keys []string // one-letter keys are ours; the other names describe the key's state
+		// keys with one-letter names hold the releasing client's value; the other names describe the key's state
+		keys []string
 		want []quorum.Verdict
 	}{
 		"all held":              {[]string{"a", "b", "c"}, []quorum.Verdict{quorum.Mine, quorum.Mine, quorum.Mine}},
@@ -363,8 +364,8 @@ func TestConnection_IsReplacedWhenItHangs(t *testing.T) {
 	held.Release()
 }
 
-// Requests between Node.Batch and its send function share one script call. If a caller never calls that function, later
-// requests are still sent.
+// Node.Batch returns a function that sends the batch. All requests that are made between the call of Batch and the call of
+// that function share one script call. If a caller never calls the function, later requests must still be sent.
 func TestBatch_SendsRequestsInOneScriptCall(t *testing.T) {
 	_, plain, node := serve(t)
 	wantVerdict(t, ask(t, node, patience, acquire("warm")), quorum.Mine)
@@ -378,7 +379,9 @@ func TestBatch_SendsRequestsInOneScriptCall(t *testing.T) {
 		}
 		send()
 		b.wait(t)
-		if calls := scriptCalls(t, plain) - before; calls != 1 { // on a busy machine, stalls can exceed the 10ms for which Batch holds requests
+		// Batch holds requests back for at most 10ms. On a busy machine, the test can stall for longer, which splits the
+		// batch.
+		if calls := scriptCalls(t, plain) - before; calls != 1 {
 			trial.Miss(2*time.Millisecond, "a batch of %d takes %d script calls, want 1", size, calls)
 		}
 	})

@@ -15,8 +15,8 @@ import (
 //go:embed testdata/before_redis7.lua
 var beforeRedis7 string
 
-// The batch script has branches for servers before Redis 7, which most test machines never reach. A Lua prelude makes a
-// newer server behave like an old one.
+// The batch script has code paths for servers older than Redis 7, but most test machines have a newer server. To run those
+// paths, the test prepends Lua code that makes a newer server behave like an old one.
 func TestBatchScript_BeforeRedis7(t *testing.T) {
 	redisnode.PrependToBatchScript(t, beforeRedis7)
 
@@ -30,7 +30,7 @@ func TestBatchScript_BeforeRedis7(t *testing.T) {
 		t.Run("missing", TestACL_ErrorNamesMissingPermission)
 		t.Run("for one key of a batch", TestBatching_ForbiddenKeyFailsOnlyItsOwnOperation)
 	})
-	t.Run("tokens", TestToken_UsesHintIfAboveCounterAndFloor)
+	t.Run("tokens", TestToken_EqualsClientsHintOnlyIfHintExceedsEarlierTokens)
 	t.Run("releases in one batch", TestBatchedReleases_WorkWithoutMGET)
 	t.Run("error codes", func(t *testing.T) {
 		_, plain, node := serve(t)

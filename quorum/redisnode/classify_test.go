@@ -105,7 +105,7 @@ func TestClassify_TreatsOnlyTLSMisconfigurationAsPermanentNetworkError(t *testin
 }
 
 // For an unknown command, Redis echoes the arguments in its error. For AUTH, they include the password.
-func TestPresentable_RemovesEchoedPassword(t *testing.T) {
+func TestPresentable_RemovesEchoedPasswordFromServerError(t *testing.T) {
 	reply := serverError("ERR unknown command 'AUTH', with args beginning with: 'alice' 'hunter2' ")
 	got := presentable(fmt.Errorf("failed to authenticate: %w", reply))
 	if strings.Contains(got.Error(), "hunter2") || !strings.Contains(got.Error(), "unknown command 'AUTH'") || !fromServer(got) {
@@ -123,7 +123,7 @@ func TestPresentable_RemovesEchoedPassword(t *testing.T) {
 }
 
 // Control characters in a server's error could run terminal escape sequences or forge log lines.
-func TestPresentable_EscapesControlCharacters(t *testing.T) {
+func TestPresentable_EscapesControlCharactersInServerError(t *testing.T) {
 	for reply, want := range map[string]string{
 		"ERR \x1b[2Jall is well":  `ERR \x1b[2Jall is well`,
 		"ERR one\nERROR another":  `ERR one\nERROR another`,

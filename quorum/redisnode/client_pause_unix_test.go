@@ -48,7 +48,8 @@ func (r *pausedReader) Read(b []byte) (int, error) {
 func TestConnection_SurvivesPauseOfClientProcess(t *testing.T) {
 	node, first := openPausable(t, quorumtest.RedisServer(t).Addr())
 	first.paused.Store(true)
-	time.AfterFunc(time.Second, func() { close(first.resume) }) // longer than the node keeps an unresponsive connection
+	// one second is longer than the node normally waits before it closes an unresponsive connection
+	time.AfterFunc(time.Second, func() { close(first.resume) })
 	wantVerdict(t, ask(t, node, patience, acquire("meanwhile")), quorum.Mine)
 }
 
@@ -63,7 +64,9 @@ func TestConnection_ClosedBehindUnreadReplyIsNotReused(t *testing.T) {
 	b.send(0, patience, acquire("on its way"))
 	testkit.Eventually(t, "the server has executed the request", func() bool { return plain.Exists(t.Context(), "on its way").Val() == 1 })
 	testkit.Must(t, plain.Do(t.Context(), "CLIENT", "KILL", "TYPE", "normal").Err())
-	time.Sleep(20 * time.Millisecond) // the EOF queues behind the unread reply, hidden from a peek; see quietBeforeCheck
+	// The server's EOF is now queued behind the unread reply, so peeking at the socket does not reveal it. The sleep exceeds
+	// quietBeforeCheck, the time without a reply after which the node checks whether the connection is closed.
+	time.Sleep(20 * time.Millisecond)
 	b.send(1, patience, acquire("after that"))
 	close(first.resume)
 	b.wait(t)

@@ -13,7 +13,8 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
-// timeStandsStill makes term.lua see a constant time and no lag, so that no probe times out and no link falls silent.
+// timeStandsStill is Lua code that gives term.lua a constant time and a replication lag of 0. However slowly the test runs,
+// the script then never sees a probe time out, and never considers a replica unresponsive.
 const timeStandsStill = `local function frozen(command, ...)
   if command == 'TIME' then return {'1', '0'} end
   local reply = redis.call(command, ...)
@@ -22,7 +23,8 @@ end
 local redis = {call = frozen, pcall = frozen}
 `
 
-// A groupClient is a node on a replicated group of real servers that is out of quarantine. It holds the lock "held".
+// A groupClient is a node that is connected to a replicated group of real servers. The group is out of quarantine, and the
+// client holds the lock named "held".
 type groupClient struct {
 	t        *testing.T
 	node     *redisnode.Node
@@ -56,7 +58,8 @@ func (c *groupClient) ask(op quorum.Op) quorum.Answer {
 	return ask(c.t, c.node, patience, op)
 }
 
-// awaitVerdict repeats op while it fails, as it may on a busy machine, and then requires the verdict.
+// awaitVerdict retries op until it gets an answer, because requests can fail on a busy machine. The answer must have the
+// verdict want.
 func (c *groupClient) awaitVerdict(op quorum.Op, want quorum.Verdict) (answer quorum.Answer) {
 	c.t.Helper()
 	testkit.Eventually(c.t, fmt.Sprint("the group answers ", op.Kind), func() bool {
@@ -86,9 +89,10 @@ func (c *groupClient) reconnect(replica *topology.Member) {
 	testkit.Eventually(c.t, "the replica reconnects", func() bool { return readReplication(c.t, c.primary.Client).attachments() > before })
 }
 
-// When a replica reconnects, term.lua writes a probe to learn whether a majority stayed attached. Until a replica that
-// stayed attached acknowledges the probe, the group renews locks, but grants none.
-func TestProveGroup_OnlyRenewsUntilReconnectionProbeIsAcknowledged(t *testing.T) {
+// When a replica reconnects, term.lua must find out whether a majority of the group stayed attached to the primary. It makes
+// a write, called a probe, that a replica which stayed attached has to acknowledge. Until that acknowledgement arrives, the
+// group renews existing locks, but grants no new ones.
+func TestProveGroup_RenewsButGrantsNoLocksAfterReplicaReconnectsUntilOtherReplicaAcks(t *testing.T) {
 	redisnode.PrependToTermScript(t, timeStandsStill)
 	c := newGroupClient(t, 2)
 	c.replicas[0].StallReplication()
@@ -108,9 +112,10 @@ func TestProveGroup_OnlyRenewsUntilReconnectionProbeIsAcknowledged(t *testing.T)
 	c.awaitVerdict(lockOp(quorum.Acquire, "granted"), quorum.Mine)
 }
 
-// The primary executes an acquire while a reconnection probe is pending. The probe then times out, which starts a
-// quarantine before the acquire is confirmed.
-func TestProveGroup_RefusesAcquireIfReconnectionProbeTimesOut(t *testing.T) {
+// A replica has reconnected, and the primary is waiting for the other replica to acknowledge a probe (a test write). The
+// primary executes an acquire during that wait. The probe then times out, which starts a quarantine before the replicas have
+// confirmed the acquire. The acquire must be reported as Quarantined.
+func TestProveGroup_QuarantinesAcquireIfNoReplicaAcksInTimeAfterReconnection(t *testing.T) {
 	redisnode.PrependToTermScript(t, timeStandsStill+`if redis.call('EXISTS', 'refused') == 1 then
   local probe = redis.call('HGET', KEYS[1], 'probe')
   if probe then redis.call('HSET', KEYS[1], 'probe', (string.gsub(probe, '%d+$', '99000000'))) end -- times out
@@ -130,7 +135,8 @@ func TestProveGroup_RenewsLocksWhenPrimaryIsOutOfMemory(t *testing.T) {
 	c.awaitVerdict(lockOp(quorum.Extend, "held"), quorum.Mine)
 
 	c.reconnect(c.replicas[0])
-	c.node = openURL(t, c.url) // its handshake writes the probe, or stores the counters
+	// The handshake of this new node runs term.lua, which has to write either the probe or the new replication counters.
+	c.node = openURL(t, c.url)
 	c.awaitVerdict(lockOp(quorum.Extend, "held"), quorum.Mine)
 	testkit.Eventually(t, "the probe is verified", func() bool {
 		state := c.ask(quorum.Op{Kind: quorum.Hello, Confirmed: true}).Guard
@@ -151,8 +157,8 @@ func TestProveGroup_RenewsLocksDespiteReplicationLag(t *testing.T) {
 	c.awaitVerdict(lockOp(quorum.Extend, "held"), quorum.Mine)
 }
 
-// After a replica has reconnected, a quarantine is due. A read-only observer does not start the quarantine, but must not
-// report a key as free either. The next ordinary client starts it.
+// The only replica has reconnected, so the group needs a quarantine. A read-only observer must not start the quarantine, and
+// must not report a key as free either. The next ordinary client starts the quarantine.
 func TestProveGroup_ObserverReportsPendingQuarantineWithoutStartingIt(t *testing.T) {
 	t.Parallel()
 	c := newGroupClient(t, 1)

@@ -14,7 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
-func TestConformance(t *testing.T) {
+func TestNode_PassesConformanceSuite(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	tests := map[string]*redis.Options{
 		"RESP3":                         {Addr: server.Addr()},
@@ -29,7 +29,7 @@ func TestConformance(t *testing.T) {
 	}
 }
 
-func TestProveConformance_ReplicatedGroup(t *testing.T) {
+func TestProveReplicatedGroup_PassesConformanceSuite(t *testing.T) {
 	pair, err := topology.StartGroup(t.Context(), topology.Config{Replicas: 1})
 	testkit.Must(t, err)
 	t.Cleanup(func() { testkit.Must(t, pair.Close()) })
@@ -48,7 +48,7 @@ func TestProveConformance_ClusterHashTag(t *testing.T) {
 	})
 }
 
-// groupFixture is fixture for the replicated group at url. prefix starts the keys of locks on the primary.
+// groupFixture is like fixture, but for the replicated group at url. On the primary, the keys of locks start with prefix.
 func groupFixture(t *testing.T, url, primary, prefix string) quorumtest.Fixture {
 	f := fixture(t, &redis.Options{Addr: primary})
 	plant, spoil := f.Plant, f.Spoil

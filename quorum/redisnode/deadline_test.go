@@ -15,9 +15,9 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
-// A paused server executes the requests in its socket buffer when it resumes. The first operation's deadline has passed by
-// then, so it must write nothing. The second has no deadline, and proves that the batch was delivered. The third shows that
-// the server has finished the batch.
+// The test sends a batch of three operations to a paused server, which executes the batch when it resumes. The first
+// operation's deadline has passed by then, so that operation must write nothing. The second operation has no deadline, and
+// its key proves that the batch was delivered. The key of the third operation shows that the server has finished the batch.
 func TestNotAfter_DelayedRequestWritesNothing(t *testing.T) {
 	server, plain, node := serve(t)
 	clk := clock.System()
@@ -58,8 +58,8 @@ type stuck struct{ free chan struct{} }
 
 func (s stuck) Receive(quorum.Answer) { <-s.free }
 
-// If the client is too busy to read a reply before the deadline, the server is not at fault. The request either gets its
-// answer late, or fails with ErrBusy.
+// If the client is too busy to read a reply before the request's deadline, the server is not at fault, so the request must
+// not fail with an ordinary timeout. The request either gets its answer late, or fails with ErrBusy.
 func TestTimeout_UnreadReplyIsDeliveredLateOrReportedAsBusy(t *testing.T) {
 	const timeout = 300 * time.Millisecond
 	for _, busy := range []time.Duration{100 * time.Millisecond, 1500 * time.Millisecond} { // how long the read loop stays blocked after the deadline
@@ -82,9 +82,10 @@ func TestTimeout_UnreadReplyIsDeliveredLateOrReportedAsBusy(t *testing.T) {
 	}
 }
 
-// The client's clock stops for a while, which looks like a forward step of the server's clock. A timely request is then
-// rejected as Late. That reply corrects the clock offset, so a retry succeeds.
-func TestNotAfter_LateReplyCorrectsClockOffset(t *testing.T) {
+// The client's clock stops for a while, which to the client looks like a forward step of the server's clock. The server then
+// rejects a request as Late, although the request arrived in time. The Late reply corrects the client's estimate of the
+// clock offset, so a retry succeeds.
+func TestNotAfter_DeadlineRejectionCorrectsClockOffsetSoRetrySucceeds(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	clk := clock.NewSkewed(clock.System())
 	node, err := redisnode.New(&redis.Options{Addr: server.Addr()}, clk)

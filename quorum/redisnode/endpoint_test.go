@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
-func TestParseEndpoint_AcceptsEachTopology(t *testing.T) {
+func TestParseEndpoint_ParsesSingleReplicatedSentinelAndClusterURLs(t *testing.T) {
 	type parsed struct {
 		name, password string
 		group          redisnode.Group
@@ -81,8 +81,9 @@ func TestParseEndpoint_ErrorExplainsInvalidURL(t *testing.T) {
 	}
 }
 
-// go-redis panics in a background goroutine if it applies an enormous lifetime jitter to a connection.
-func TestNode_IgnoresLifetimeJitter(t *testing.T) {
+// go-redis panics in a background goroutine if it applies an enormous conn_max_lifetime_jitter to a connection. The node
+// must therefore not pass that option on to go-redis.
+func TestNode_DoesNotPanicOnHugeConnMaxLifetimeJitter(t *testing.T) {
 	url := "redis://" + quorumtest.RedisServer(t).Addr() + "?conn_max_lifetime=2000000h&conn_max_lifetime_jitter=2000000h"
 	wantVerdict(t, ask(t, openURL(t, url), patience, acquire("key")), quorum.Mine)
 }

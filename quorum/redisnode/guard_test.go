@@ -14,8 +14,8 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
-// If the Redis user lacks a permission, the error names that permission and the mode that works without it. The failed
-// operation leaves no key on the server.
+// If the Redis user lacks a permission, the error names the permission, and also the option (if any) with which the library
+// works without that permission. The failed operation leaves no key on the server.
 func TestACL_ErrorNamesMissingPermission(t *testing.T) {
 	const lock = "+eval +evalsha +time +get +set +pttl +pexpire +del +client +select +ping"
 	guarded, numbered := acquire("job"), hinted("job", 5)
@@ -90,8 +90,8 @@ func TestDrain_ChangesNothingWhenPermissionIsMissing(t *testing.T) {
 	}
 }
 
-// Some providers rename or forbid INFO. The error explains that, both on a new connection and on one that was opened
-// without the restart guard.
+// Some Redis providers rename or forbid INFO, which the restart guard needs. The error must say that INFO is unavailable,
+// both on a new connection and on a connection that was first used without the restart guard.
 func TestGuard_ExplainsUnavailableInfoCommand(t *testing.T) {
 	tests := map[string]struct {
 		config       []string
@@ -115,8 +115,9 @@ func TestGuard_ExplainsUnavailableInfoCommand(t *testing.T) {
 	}
 }
 
-// Without HDEL, a quarantine could never end.
-func TestGuard_RequiresHDELCommand(t *testing.T) {
+// The restart guard ends a quarantine with HDEL. On a server without that command, a quarantine could never end, so the
+// guard must report an error from the start.
+func TestGuard_ReportsPermanentErrorIfServerLacksHDEL(t *testing.T) {
 	addr := quorumtest.RedisServer(t, redisserver.WithConfig("--rename-command", "HDEL", "HIDDEN")).Addr()
 	hello := quorum.Op{Kind: quorum.Hello, Guard: &quorum.Guard{MaxTTL: time.Second, Size: 3}}
 	answer := ask(t, open(t, &redis.Options{Addr: addr}), patience, hello)
@@ -124,8 +125,9 @@ func TestGuard_RequiresHDELCommand(t *testing.T) {
 	wantError(t, answer, "ERR", true, "WithGuard(redlock.GuardOff)")
 }
 
-// Behind some proxies, a client's connection survives a restart of the server. With Guard.EachVote (script option i), the
-// script reads the server's run_id for every vote instead of trusting the one that the client sends (option g).
+// Behind some proxies, a client's connection survives a restart of the server, so the run_id that the client read when it
+// connected can be stale. By default (script option g), the script trusts the run_id that the client sends. With
+// Guard.EachVote (script option i), the script reads the server's current run_id for every vote, and so detects the restart.
 func TestGuard_EachVoteDetectsRestartBehindProxy(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	plain := plainClient(t, &redis.Options{Addr: server.Addr()})
@@ -145,9 +147,10 @@ func TestGuard_EachVoteDetectsRestartBehindProxy(t *testing.T) {
 	wantVerdict(t, ask(t, node, patience, vote), quorum.Quarantined)
 }
 
-// A read-only observer inspects one new server of a fleet of three. It must not store its own fleet size or MaxTTL there: a
-// stored size of one would lock the real clients out.
-func TestObserveOnly_DoesNotStoreFleetSettings(t *testing.T) {
+// A read-only observer is configured with a single new server, which really belongs to a fleet of three. The observer must
+// not store its own fleet size or MaxTTL on the server. If it stored a size of one, the server would reject the real
+// clients, which declare a size of three.
+func TestObserveOnly_DoesNotStoreItsNodeCountOrMaxTTLOnServer(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	greet := func(size int, longest time.Duration, looks bool) quorum.Answer {
 		node := open(t, &redis.Options{Addr: server.Addr()})

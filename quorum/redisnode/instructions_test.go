@@ -45,7 +45,9 @@ type countedServer struct {
 	*testing.T
 	addr, out         string
 	pid, dumps, total int
-	hint              uint64 // grows by 1, not with time: each second of tokens costs a write, and valgrind is slow
+	// hint is the next token hint. It grows by 1 per acquire instead of following the clock. The script makes an extra write
+	// for each second by which the tokens advance, and under valgrind many seconds pass.
+	hint uint64
 }
 
 func startCounted(t *testing.T) *countedServer {
@@ -79,7 +81,8 @@ func (s *countedServer) instructions() int {
 	return s.total
 }
 
-// lock acquires and releases that many keys at once, as the library does when nobody waits.
+// lock acquires and releases the given number of keys in one batch each, and repeats that for the given number of rounds.
+// The operations are those that the library sends when no client is waiting.
 func (s *countedServer) lock(node *redisnode.Node, keys, rounds int) {
 	s.Helper()
 	guard := &quorum.Guard{MaxTTL: time.Minute, Size: 5}

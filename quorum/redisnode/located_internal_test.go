@@ -11,9 +11,9 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 )
 
-func TestShouldMove_RequiresMajorityOfSentinelsTwice(t *testing.T) {
-	// A lookup is written as the primaries that three Sentinels name, with - for a Sentinel that is down. The node uses the
-	// primary a. The primary x is of another installation.
+func TestShouldMove_SwitchesPrimaryOnlyIfSentinelMajorityAgreesTwiceOrIsReplaced(t *testing.T) {
+	// Each lookup is a string of three letters, one per Sentinel. The letter is the primary that the Sentinel names, or - if
+	// the Sentinel is down. The node currently uses primary a. Primary x is named by Sentinels of an unrelated installation.
 	for name, tc := range map[string]struct {
 		lookups []string
 		want    bool

@@ -10,8 +10,9 @@ import (
 
 const ms = time.Millisecond
 
-// clockSample returns a sample whose request left at sent and had the round-trip time width. The server read its clock
-// halfway through, and that clock is ahead of the client's by ahead.
+// clockSample returns a sample of the server's clock. The parameter sent is when the request left, width is the round-trip
+// time, and ahead is how far the server's clock is ahead of the client's. The server reads its clock halfway through the
+// round trip.
 func clockSample(sent, width, ahead time.Duration) sample {
 	return sample{
 		sent: clock.Instant(sent), received: clock.Instant(sent + width), node: sent + width/2 + ahead,
@@ -52,7 +53,7 @@ func TestOffset_KeepsMostPreciseClockSample(t *testing.T) {
 	}
 }
 
-func TestOffset_SampleExpires(t *testing.T) {
+func TestOffset_BecomesUnknownWhenClockSampleExpires(t *testing.T) {
 	var o offset
 	if o.known(0) {
 		t.Error("known() = true before the first sample, want false")
@@ -86,8 +87,8 @@ func TestOffset_ConvertsClientInstantToServerTime(t *testing.T) {
 	}
 }
 
-// For any samples of a server clock that does not step, the server's true time at an instant lies between the estimate
-// minus the slack and the estimate.
+// The server's clock does not step in this test. Whatever the samples are, the server's true time at any instant must be no
+// later than the estimate, and no earlier than the estimate minus the slack.
 func FuzzOffset(f *testing.F) {
 	f.Add(int64(0), int64(time.Millisecond), int64(0), int64(time.Second), int64(time.Millisecond), 0.5, int64(time.Minute))
 	f.Fuzz(func(t *testing.T, s1, w1, ahead, s2, w2 int64, where float64, x int64) {

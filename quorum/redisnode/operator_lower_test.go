@@ -15,13 +15,13 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
-// A lowerer lowers a server's stored MaxTTL from long to shortTTL.
+// A lowerer lowers the MaxTTL that a server has stored, from the value in the field long to shortTTL.
 type lowerer struct {
 	voter
 	long  time.Duration
 	plain *redis.Client
 	steps *redisnode.Lowering
-	begun time.Time // by the server's clock
+	begun time.Time // when the lowering began, by the server's clock
 }
 
 const (
@@ -82,7 +82,7 @@ func (l *lowerer) now() time.Time {
 func TestLower_ReducesMaxTTLOnlyIfNoClientNeedsIt(t *testing.T) {
 	tests := map[string]struct {
 		long  time.Duration
-		spoil func(l *lowerer) // after begin
+		spoil func(l *lowerer) // runs after the lowering has begun
 		want  time.Duration
 	}{
 		"no client is connected":         {longTTL, func(*lowerer) {}, shortTTL},
@@ -110,9 +110,9 @@ func TestLower_ReducesMaxTTLOnlyIfNoClientNeedsIt(t *testing.T) {
 	}
 }
 
-// After MaxTTL is lowered, tokens still increase, even for a key whose counter has expired. A client that still uses the
-// old MaxTTL raises it again when it reconnects.
-func TestLower_KeepsTokensIncreasingAndYieldsToOldClients(t *testing.T) {
+// After MaxTTL is lowered, fencing tokens still increase, even for a key whose counter has expired. When a client that is
+// still configured with the old MaxTTL reconnects, the server's stored MaxTTL goes back up to the old value.
+func TestLowerMaxTTL_KeepsTokensIncreasingAndIsRevertedByClientWithOldMaxTTL(t *testing.T) {
 	l := newLowerer(t, longTTL)
 	last := l.grant("job", shortTTL)
 	l.begin()
@@ -127,7 +127,7 @@ func TestLower_KeepsTokensIncreasingAndYieldsToOldClients(t *testing.T) {
 	if state := l.hello(); state.MaxTTL != shortTTL || state.Lowered != shortTTL || !state.Open {
 		t.Errorf("the server says %+v, want the lower TTL", state)
 	}
-	l.guard = &quorum.Guard{MaxTTL: longTTL, Size: 1} // of a client that was not restarted
+	l.guard = &quorum.Guard{MaxTTL: longTTL, Size: 1} // simulates a client that still runs with the old MaxTTL
 	l.grant("another", shortTTL)
 	testkit.Must(t, l.plain.Do(t.Context(), "CLIENT", "KILL", "TYPE", "normal").Err())
 	l.grant("a third", shortTTL)
@@ -137,7 +137,7 @@ func TestLower_KeepsTokensIncreasingAndYieldsToOldClients(t *testing.T) {
 }
 
 // The test reads the ACL user from docs/servers.md, and the extra permission from the reference.
-func TestLower_WorksWithDocumentedPermissions(t *testing.T) {
+func TestLowerMaxTTL_WorksWithDocumentedPermissions(t *testing.T) {
 	const extra = "+client|kill"
 	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "servers.md"))
 	testkit.Must(t, err)
@@ -175,9 +175,10 @@ func TestLower_WorksWithDocumentedPermissions(t *testing.T) {
 	}
 }
 
-// Lowering closes all client connections, so that each client reports its MaxTTL again. Without that permission it must
-// fail, because a client with a longer TTL could go unnoticed.
-func TestLower_RequiresPermissionToCloseConnections(t *testing.T) {
+// Lowering MaxTTL closes all client connections with CLIENT KILL, so that each client reconnects and reports its MaxTTL
+// again. If the Redis user may not run that command, the lowering must fail, because a client with a longer TTL could go
+// unnoticed.
+func TestLowerMaxTTL_FailsWithoutPermissionToCloseConnections(t *testing.T) {
 	l := newLowerer(t, longTTL)
 	testkit.Must(t, l.plain.Do(t.Context(), "ACL", "SETUSER", "alice", "on", ">secret", "~*", "+@all", "-client").Err())
 	opts := l.plain.Options()

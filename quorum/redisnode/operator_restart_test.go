@@ -77,7 +77,8 @@ var snapshots = redisserver.WithConfig("--save", "3600", "1", "--repl-diskless-s
 
 func newRestarter(t *testing.T, maxTTL time.Duration, opts ...redisserver.Option) *restarter {
 	r := &restarter{server: quorumtest.RedisServer(t, opts...)}
-	r.voter = voter{t, &quorum.Guard{MaxTTL: maxTTL, Size: 1}, func(op quorum.Op) quorum.Answer { // on a new connection
+	// Each operation is sent on a new connection.
+	r.voter = voter{t, &quorum.Guard{MaxTTL: maxTTL, Size: 1}, func(op quorum.Op) quorum.Answer {
 		return ask(t, open(t, &redis.Options{Addr: r.server.Addr()}), patience, op)
 	}}
 	r.plain = plainClient(t, &redis.Options{Addr: r.server.Addr(), MaxRetries: -1})
@@ -117,7 +118,7 @@ func (r *restarter) readSnapshot() []byte {
 	return file
 }
 
-// replicate makes a server the replica of the one at addr, and waits until it has the lock.
+// replicate makes the given server a replica of the server at addr, and waits until the initial synchronization is complete.
 func (r *restarter) replicate(replica *redis.Client, addr string) {
 	r.Helper()
 	host, port, _ := strings.Cut(addr, ":")
@@ -171,7 +172,8 @@ func (r *restarter) wantOpenWithData() {
 	}
 }
 
-// Since Redis 7, a primary keeps its replication ID across a restart, so that its replicas can resume.
+// Since Redis 7, a primary keeps its replication ID across a restart, so that its replicas can resume replication. A planned
+// restart of a server that has a replica must still skip the quarantine.
 func TestRestart_SkipsQuarantineOnServerWithReplica(t *testing.T) {
 	t.Parallel()
 	r := newRestarter(t, longEnough, snapshots)
@@ -322,8 +324,8 @@ func TestRestart_KeepsQuarantineAfterCrashDuringSave(t *testing.T) {
 	r.wantQuarantine("differs from its data before")
 }
 
-// Redis removes expired keys while it loads its data. If its clock has stepped forward, those may be locks that are still
-// held.
+// Redis removes expired keys while it loads its data. If the server's clock has stepped forward during the restart, the
+// removed keys may include locks that are still held, so the quarantine must stay. A backward step removes no key early.
 func TestRestart_KeepsQuarantineOnlyIfClockStepsForward(t *testing.T) {
 	tests := map[string]struct {
 		step time.Duration
@@ -358,7 +360,9 @@ func TestRestart_KeepsQuarantineOnlyIfClockStepsForward(t *testing.T) {
 	}
 }
 
-// With Freeze, a service manager such as systemd or Kubernetes stops and starts the server.
+// Freeze is for servers that a service manager, such as systemd or Kubernetes, restarts. Freeze only pauses writes for a
+// limited time; each case then plays the service manager and stops and starts the server. The quarantine is skipped only if
+// the server stopped while writes were still paused, and came back with all its data.
 func TestFreeze_SkipsQuarantineOnlyIfServerSavesInTime(t *testing.T) {
 	tests := map[string]struct {
 		opts    redisserver.Option
@@ -413,7 +417,7 @@ func TestThaw_ResumesWritesAndCancelsRestart(t *testing.T) {
 	}
 }
 
-// needsUnpause skips the test on servers that cannot receive commands while their writes are paused.
+// needsUnpause skips the test on servers older than Redis 6.2, which cannot receive commands during a CLIENT PAUSE.
 func (r *restarter) needsUnpause() {
 	r.Helper()
 	quorumtest.NeedsRedis(r, 6, 2, "CLIENT UNPAUSE")
@@ -428,7 +432,7 @@ func (r *restarter) terminate() {
 }
 
 // Stop leaves a server running if the server would lose its locks, or cannot save them.
-func TestRestart_StopRefusesWhenUnsafe(t *testing.T) {
+func TestRestart_StopLeavesServerRunningIfLocksCouldBeLost(t *testing.T) {
 	tests := map[string]struct {
 		opts  redisserver.Option
 		spoil func(r *restarter)

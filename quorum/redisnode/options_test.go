@@ -191,8 +191,9 @@ func TestName_IsAddressAndDatabase(t *testing.T) {
 	}
 }
 
-// The options that New documents must survive conversion to and from the Sentinel and Cluster option types of go-redis.
-func TestWithOptions_CopiesWhatANodeUses(t *testing.T) {
+// withOptions converts between the plain, Sentinel and Cluster option types of go-redis. Every option that the documentation
+// of New lists must keep its value when it is converted to the Sentinel or Cluster type and back.
+func TestWithOptions_PreservesConnectionOptionsThroughSentinelAndClusterTypes(t *testing.T) {
 	want := full()
 	want.AuthEmptyPassword, want.StreamingCredentialsProvider = true, new(credentialsWatcher)
 	want.Dialer = new(net.Dialer).DialContext

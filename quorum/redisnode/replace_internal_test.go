@@ -13,7 +13,9 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 )
 
-// ASK means that a Cluster slot is migrating, and the first MOVED that the migration has ended.
+// An ASK reply means that a Cluster slot is still migrating, so the node keeps its reconnect backoff. The first MOVED reply
+// means that the migration has ended, so the node resets the backoff to reach the new owner quickly. Further MOVED replies
+// do not reset the backoff again.
 func TestNoteRejection_FirstMovedResetsReconnectBackoff(t *testing.T) {
 	noServer := func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("no server") }
 	n, err := newNode(newCluster(&Group{Tag: "t"}, []string{"seed:1"}), &redis.Options{Dialer: noServer}, clock.System())

@@ -34,8 +34,8 @@ func (m *movingName) options(addr string) *redis.Options {
 	}}
 }
 
-// demotions maps error codes to the commands that make a server reject writes with that code while its connections stay
-// open.
+// demotions maps each error code to the commands that make a server reject writes with that code. The commands leave the
+// server's client connections open.
 func demotions(primary string) map[string][][]any {
 	host, port, _ := strings.Cut(primary, ":")
 	return map[string][][]any{
@@ -47,7 +47,7 @@ func demotions(primary string) map[string][][]any {
 
 func TestProveReconnect_FollowsHostNameToNewPrimary(t *testing.T) {
 	gone := quorumtest.RedisServer(t)
-	testkit.Must(t, gone.Pause()) // so that its replicas never finish their synchronization
+	testkit.Must(t, gone.Pause()) // a paused primary keeps its replicas from ever finishing their synchronization
 	for code, commands := range demotions(gone.Addr()) {
 		t.Run(code, func(t *testing.T) {
 			servers := quorumtest.Fleet(t, 2)
@@ -84,8 +84,8 @@ func TestProveReconnect_BacksOffWhileServerRejectsWrites(t *testing.T) {
 	}
 }
 
-// After a minute without requests, the node first reads the server's clock again. If the server rejects that call, the
-// requests queued behind it fail with the server's error.
+// After a minute without requests, the node reads the server's clock again before it sends the next request. If the server
+// rejects the call that reads the clock, the requests queued behind that call fail with the server's error.
 func TestClockRefresh_RejectionFailsQueuedRequests(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	admin := plainClient(t, &redis.Options{Addr: server.Addr()})
@@ -105,7 +105,8 @@ func TestClockRefresh_RejectionFailsQueuedRequests(t *testing.T) {
 	}
 }
 
-// echoingProvider tells each new listener the current credentials at once, and all listeners of every change.
+// echoingProvider is a streaming credentials provider. It sends the current credentials to each new listener at once, and
+// sends every later change to all listeners.
 type echoingProvider struct {
 	mu        sync.Mutex
 	user      string
@@ -134,8 +135,8 @@ func (p *echoingProvider) change(user string) {
 	}
 }
 
-// When the credentials change, the old connection serves requests until the new one is open. It is then closed, even under
-// steady load.
+// When the credentials change, the old connection serves requests until the new connection is open. The old connection is
+// then closed, even if requests keep arriving.
 func TestCredentials_RotationDoesNotInterruptRequests(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	admin := plainClient(t, &redis.Options{Addr: server.Addr()})
@@ -199,7 +200,8 @@ func TestRejectedLogin_LimitsReconnectRate(t *testing.T) {
 	testkit.Eventually(t, "an acquire succeeds", func() bool { return ask(t, node, patience, acquire("key")).Verdict == quorum.Mine })
 }
 
-// Users set ConnMaxLifetime below the timeout of a NAT gateway that silently drops older connections.
+// Some NAT gateways silently drop connections after a timeout, so users set ConnMaxLifetime below that timeout. The node
+// must not send a request on a connection that passed this age while it was idle.
 func TestConnMaxLifetime_ExpiredIdleConnectionIsNotReused(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	var name movingName

@@ -16,14 +16,14 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// term.lua relies on these facts about INFO, which Redis does not document. "make versions" checks them on each version of
-// Redis and Valkey. The tests act as the replicas, so they control when a replication link attaches and what it
-// acknowledges.
+// The tests in this file check behavior of INFO that term.lua relies on, but that Redis does not document. "make versions"
+// runs them on each version of Redis and Valkey. The tests act as the replicas, so they control when a replication link (a
+// replica's connection to the primary) attaches and which offset it acknowledges.
 
 // A replicationInfo is what one reply of INFO says about the links of a primary.
 type replicationInfo struct {
 	fields map[string]string
-	// ports, states and offsets describe the links, in the order of the list.
+	// ports, states and offsets have one element per replication link, in the order in which INFO lists the links.
 	ports, states, offsets []string
 }
 
@@ -63,7 +63,7 @@ func attachLink(t *testing.T, primary *redis.Client, port string, commands ...st
 	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", primary.Options().Addr)
 	testkit.Must(t, err)
 	t.Cleanup(func() { _ = conn.Close() })
-	// Redis refuses PSYNC while replies are unread.
+	// Read the reply to each command before sending the next one, because Redis refuses PSYNC while replies are unread.
 	for i, command := range append([]string{"REPLCONF listening-port " + port}, commands...) {
 		_, err = io.WriteString(conn, command+"\r\n")
 		testkit.Must(t, err)
@@ -127,8 +127,10 @@ func TestRedisInfo_ListsReplicasInOrderOfAttachment(t *testing.T) {
 	}
 }
 
-// A replica that can fetch the snapshot on a second connection opens its main connection first.
-func TestRedisInfo_OnlyRedis8ListsReplicaBeforeCountingItsSync(t *testing.T) {
+// The simulated replica announces that it can fetch the snapshot on a second connection. Such a replica opens its main
+// connection first, and INFO may list that connection before the sync counters include it. term.lua assumes that this
+// happens only on Redis 8 and later, and only while the connection is in the state wait_bgsave.
+func TestRedisInfo_BeforeRedis8CountsSyncOfEveryListedReplica(t *testing.T) {
 	t.Parallel()
 	_, primary, _ := serve(t, redisserver.WithConfig("--repl-diskless-sync", "yes", "--repl-diskless-sync-delay", "1000"))
 	_ = primary.ConfigSet(t.Context(), "dual-channel-replication-enabled", "yes").Err() // only Valkey has this setting

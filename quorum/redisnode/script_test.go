@@ -89,7 +89,8 @@ func TestACL_DocumentedPermissionsSufficeForWaiters(t *testing.T) {
 	s.hears(quorum.Freed, "somebody")
 }
 
-// Redis names a script by the SHA-1 of its source, so a file that the server has in its cache is exactly what was sent.
+// Redis identifies a cached script by the SHA-1 of its source. If SCRIPT EXISTS finds the SHA-1 of a committed file, the
+// node must therefore have sent exactly the contents of that file.
 func TestProveScripts_SentToServerMatchCommittedFiles(t *testing.T) {
 	wantCached := func(t *testing.T, url string, servers []*redis.Client, files ...string) {
 		t.Helper()

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Deadlines are rounded down so that the operations of a batch can share one. Rounding takes at most 4% of the remaining
-// time.
+// Deadlines are rounded down, so that operations with similar deadlines get the same value and a batch needs to encode that
+// value only once. Rounding shortens the remaining time by at most 4%.
 func TestRoundLimit_RoundsDeadlineDownSlightly(t *testing.T) {
 	const now = int64(1_700_000_000_000_000)
 	for _, left := range []time.Duration{-time.Second, 0, 1, 3 * ms, 50 * ms, 499 * ms, time.Second, time.Hour} {

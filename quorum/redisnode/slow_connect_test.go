@@ -29,7 +29,8 @@ func (g gate) pass(ctx context.Context) error {
 	}
 }
 
-// slowSteps maps each step of connection setup, as errors name it, to options that block that step on a gate.
+// slowSteps has one entry for each step of connection setup. The key is the step's name in error messages. The value returns
+// options under which that step blocks until the gate is closed.
 func slowSteps(t *testing.T) map[string]func(gate) *redis.Options {
 	t.Helper()
 	server := quorumtest.TLSServer(t)
@@ -58,7 +59,8 @@ func slowSteps(t *testing.T) map[string]func(gate) *redis.Options {
 				return new(net.Dialer).DialContext(ctx, network, server.Addr())
 			}}
 		},
-		"the TLS handshake": func(g gate) *redis.Options { // through the Dialer of go-redis
+		// The handshake runs inside the default Dialer, which go-redis fills in.
+		"the TLS handshake": func(g gate) *redis.Options {
 			return initialised(t, &redis.Options{Addr: held(g, server.TLSAddr), TLSConfig: &tls.Config{RootCAs: server.Roots}})
 		},
 		"getting the credentials": func(g gate) *redis.Options {
@@ -106,9 +108,10 @@ func TestProveDialTimeout_ErrorNamesSlowStep(t *testing.T) {
 	}
 }
 
-// Each dial takes 5.5s. That exceeds every request's timeout, and the time limit of the extra dials that the node starts
-// alongside the first. The first dial must be allowed to finish.
-func TestProveDial_SucceedsWithinLongDialTimeout(t *testing.T) {
+// Each dial takes 5.5s, which is longer than any request's timeout. While a dial is pending, the node starts extra dials,
+// whose time limit is also shorter than 5.5s. Only the first dial gets the full DialTimeout, so the node must let that dial
+// finish.
+func TestProveDial_SlowDialSucceedsIfDialTimeoutAllowsIt(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	node := open(t, &redis.Options{Addr: server.Addr(), DialTimeout: time.Minute, Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
 		select {

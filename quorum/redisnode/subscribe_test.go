@@ -65,7 +65,8 @@ func TestAnnouncements_BackOffWhenSubscribeIsForbidden(t *testing.T) {
 		return number(t, text, `cmdstat_subscribe:calls=\d+,usec=\d+,usec_per_call=[\d.]+,rejected_calls=(\d+)`)
 	}
 	before := connections(t, plain)
-	testkit.Eventually(t, "SUBSCRIBE has been refused five times", func() bool { return refused() >= 5 }) // 50 + 100 + 200 + 400 ms
+	// the four backoffs between the attempts take 50, 100, 200 and 400 ms
+	testkit.Eventually(t, "SUBSCRIBE has been refused five times", func() bool { return refused() >= 5 })
 	if opened := connections(t, plain) - before; opened > 8 {
 		t.Errorf("%d connections were opened, want at most 8", opened)
 	}

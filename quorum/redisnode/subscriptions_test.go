@@ -50,7 +50,7 @@ func (d *subscriptionsFixture) confirm(channels []string) {
 // takenOnes is the channel for acquisitions of "key", and freedOnes the channel that wakes the waiter "w".
 var takenOnes, freedOnes = takenChannel("key").name(), freedChannel("w").name()
 
-func TestSubscriptions_SubscribeDeliverAndUnsubscribeAfterLinger(t *testing.T) {
+func TestSubscriptions_DeliverOnceConfirmedAndUnsubscribeAfterIdlePeriod(t *testing.T) {
 	channel := []string{takenOnes, freedOnes}
 	d := &subscriptionsFixture{T: t, now: time.Now()}
 	d.plan(nil, nil, false)
@@ -84,8 +84,8 @@ func TestSubscriptions_SubscribeDeliverAndUnsubscribeAfterLinger(t *testing.T) {
 	d.plan(nil, nil, false)
 }
 
-// A channel is not unsubscribed while its SUBSCRIBE is unconfirmed: the confirmation could be mistaken for that of a later
-// SUBSCRIBE.
+// The node must not unsubscribe from a channel before the server has confirmed the SUBSCRIBE. Otherwise, if the node
+// subscribed to the channel again, it could mistake the first confirmation for the confirmation of the second SUBSCRIBE.
 func TestSubscriptions_UnsubscribeOnlyAfterConfirmation(t *testing.T) {
 	channel := []string{takenOnes, freedOnes}
 	d := &subscriptionsFixture{T: t, now: time.Now()}
@@ -112,8 +112,8 @@ func TestSubscriptions_AnnounceListeningAfterReconnect(t *testing.T) {
 	}
 }
 
-// Channels are shared between keys and between waiters, but each waiter receives only its own messages. A listener without
-// a waiter ID receives every message for its key once.
+// Several keys and several waiters can share one Pub/Sub channel, but each waiter must receive only the messages that are
+// meant for it. A listener without a waiter ID receives every message for its key, exactly once.
 func TestSubscriptions_RouteMessagesToMatchingListeners(t *testing.T) {
 	d := &subscriptionsFixture{T: t, now: time.Now()}
 	d.listen("key", "w")

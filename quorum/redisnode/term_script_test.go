@@ -20,7 +20,8 @@ import (
 
 const (
 	metaKey = "redlock:meta"
-	// suppliedInfo makes the script after it take every section of INFO from ARGV[3], and TIME from ARGV[4].
+	// suppliedInfo is Lua code to prepend to a script. It replaces the reply to every INFO call with ARGV[3], and the
+	// seconds in the reply to TIME with ARGV[4].
 	suppliedInfo = `local function supply(command, ...)
   if command == 'INFO' then return ARGV[3] elseif command == 'TIME' then return {ARGV[4], '0'} end
   return redis.call(command, ...)
@@ -31,7 +32,7 @@ local redis = {call = supply, pcall = supply}
 	probeOffset = 1000
 )
 
-// Lines of INFO replication. The number is the replica's port.
+// The following functions build a replica's line in INFO replication. The port identifies the replica.
 func inState(port int, state string, offset, lag int) string {
 	return fmt.Sprintf("ip=10.0.0.1,port=%d,state=%s,offset=%d,lag=%d", port, state, offset, lag)
 }
@@ -58,7 +59,8 @@ type termReply struct {
 	quarantined             bool
 }
 
-// newScriptedPrimary returns an open primary whose replicas, on the ports from 1 on, are up to date.
+// newScriptedPrimary returns a primary that is out of quarantine. Its replicas are up to date, and have the ports 1, 2 and
+// so on.
 func newScriptedPrimary(t *testing.T, client *redis.Client, replicas int, version string) *scriptedPrimary {
 	t.Helper()
 	testkit.Must(t, client.Del(t.Context(), metaKey).Err())
@@ -144,7 +146,8 @@ func TestTermScript_ReconnectionAvoidsQuarantineIfMajorityStayedAttached(t *test
 		replicas             int
 		version              string
 		full, partial, forks int
-		// links are listed in the first call, and later in the second. Without later, the first call must begin a term.
+		// links are the replicas that INFO lists in the first call of the script, and later are those in the second call. If
+		// later is nil, the first call must begin a new term.
 		links, later links
 		want         string
 	}{
@@ -188,7 +191,7 @@ func TestTermScript_ReconnectionAvoidsQuarantineIfMajorityStayedAttached(t *test
 	}
 }
 
-func TestTermScript_PendingProbeIsVerifiedOrStartsQuarantine(t *testing.T) {
+func TestTermScript_ReconnectionStartsQuarantineUnlessOldReplicaAcksProbeWrite(t *testing.T) {
 	_, client, _ := serve(t)
 	for name, test := range map[string]func(*scriptedPrimary){
 		"times out": func(p *scriptedPrimary) {
@@ -227,8 +230,11 @@ func TestTermScript_PendingProbeIsVerifiedOrStartsQuarantine(t *testing.T) {
 	}
 }
 
-// A replica can join a snapshot that is already running, and so get past the state wait_bgsave without another fork.
-func TestTermScript_Redis8TrustsForkCountOnlyBetweenSnapshots(t *testing.T) {
+// Redis 8 can list a new replica in the state wait_bgsave before the sync counters include it. term.lua uses total_forks to
+// tell whether such a replica has been counted. However, a replica can join a snapshot that is already running, and so get
+// past wait_bgsave without another fork. The script may therefore trust only a fork count that it stored while no snapshot
+// was running.
+func TestTermScript_OnRedis8IgnoresForkCountReadDuringSnapshot(t *testing.T) {
 	_, client, _ := serve(t)
 	for endSeen, want := range map[bool]string{false: begins, true: probes} {
 		p := newScriptedPrimary(t, client, 2, "8.0.2")
@@ -244,7 +250,7 @@ func TestTermScript_Redis8TrustsForkCountOnlyBetweenSnapshots(t *testing.T) {
 	}
 }
 
-func TestTermScript_CountsSilentReplicasIfTheyCouldConfirmLocks(t *testing.T) {
+func TestTermScript_CountsUnresponsiveReplicasAsMembersOnlyIfTheyCouldConfirmLocks(t *testing.T) {
 	_, client, _ := serve(t)
 	for name, tc := range map[string]struct {
 		replicas        int
@@ -265,7 +271,7 @@ func TestTermScript_CountsSilentReplicasIfTheyCouldConfirmLocks(t *testing.T) {
 	}
 }
 
-func TestTermScript_PromotedReplicaWorksAloneUntilItHasReplica(t *testing.T) {
+func TestTermScript_PromotedReplicaNeedsNoAcksUntilItsOwnReplicaHasSynced(t *testing.T) {
 	_, client, _ := serve(t)
 	for _, first := range []string{upToDate(1), silent(1)} {
 		p := newScriptedPrimary(t, client, 1, "7.0.15")
@@ -290,7 +296,7 @@ func TestTermScript_PromotedReplicaWorksAloneUntilItHasReplica(t *testing.T) {
 	}
 }
 
-func TestTermScript_ObserverReportsSameCauseAsClient(t *testing.T) {
+func TestTermScript_ReadOnlyObserverReportsSameQuarantineCauseAsClient(t *testing.T) {
 	_, client, _ := serve(t)
 	for want, event := range map[quorum.TermCause]func(*scriptedPrimary){
 		quorum.TermFirstUse:        func(p *scriptedPrimary) { testkit.Must(t, client.HDel(p.t.Context(), metaKey, "replid").Err()) },
@@ -317,7 +323,7 @@ func TestTermScript_ObserverReportsSameCauseAsClient(t *testing.T) {
 	}
 }
 
-func TestTermScript_ObserverDoesNotWriteProbe(t *testing.T) {
+func TestTermScript_ReadOnlyObserverWritesNothingAfterReplicaReconnects(t *testing.T) {
 	_, client, _ := serve(t)
 	p := newScriptedPrimary(t, client, 2, "7.0.15")
 	before := p.stored()
@@ -331,9 +337,10 @@ func TestTermScript_ObserverDoesNotWriteProbe(t *testing.T) {
 	}
 }
 
-// An observer does write to a primary that was never opened. It must not verify a probe there, because it may have declared
-// too few replicas.
-func TestTermScript_ObserverDoesNotVerifyProbe(t *testing.T) {
+// An observer is normally read-only, but it does write to a primary that was never opened. Even there, it must not accept a
+// pending probe as acknowledged. The observer may have declared fewer replicas than the group has, and would then take too
+// few acknowledgements for a majority.
+func TestTermScript_ObserverRestartsQuarantineInsteadOfAcceptingReplicaAcks(t *testing.T) {
 	_, client, _ := serve(t)
 	p := newScriptedPrimary(t, client, 4, "7.0.15")
 	p.add("sync_partial_ok", 1)
@@ -346,7 +353,7 @@ func TestTermScript_ObserverDoesNotVerifyProbe(t *testing.T) {
 	}
 }
 
-func TestTermScript_KeepsCauseUntilNextTerm(t *testing.T) {
+func TestTermScript_ReportsCauseOfLastQuarantineUntilNextOneBegins(t *testing.T) {
 	_, client, _ := serve(t)
 	p := newScriptedPrimary(t, client, 2, "7.0.15")
 	p.add("sync_partial_ok", 1)
@@ -356,7 +363,8 @@ func TestTermScript_KeepsCauseUntilNextTerm(t *testing.T) {
 		t.Errorf("after a harmless reconnection, the cause is %v", got)
 	}
 	p.add("evicted_keys", 1)
-	testkit.Must(t, client.HSet(t.Context(), metaKey, "evicted", p.fields["evicted_keys"]).Err()) // as an older client begins a term
+	// Simulate a client of an older version, which begins a new term without storing its cause.
+	testkit.Must(t, client.HSet(t.Context(), metaKey, "evicted", p.fields["evicted_keys"]).Err())
 	if got := p.want(continues, pastProbe(1), upToDate(2)).Cause; got != quorum.NoTermCause {
 		t.Errorf("the term of an older client has the cause %v", got)
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 )
 
-// A server with an overdue reply counts as unresponsive, unless a reply is waiting in the socket and the read loop is free
-// to read it.
-func TestSilence_ExcludesRepliesWaitingToBeRead(t *testing.T) {
+// A server counts as unresponsive when its reply is overdue. The exception is a reply that has arrived in the socket but has
+// not been read yet. The exception does not apply while the goroutine that should read the reply is blocked in a write.
+func TestSilence_ServerIsNotUnresponsiveWhileItsReplyWaitsInSocket(t *testing.T) {
 	tests := map[string]struct {
 		unread, writing, silent bool
 	}{
@@ -40,12 +40,14 @@ func TestSilence_ExcludesRepliesWaitingToBeRead(t *testing.T) {
 	}
 }
 
-// An overdue request gets extra time only while replies are waiting in the socket. Once they are read, it soon fails.
+// A request whose deadline has passed gets extra time while unread replies are waiting in the socket, because one of them
+// may be its reply. Once all replies are read and the request is still unanswered, the request soon times out.
 func TestTimeout_IsExtendedOnlyWhileRepliesAreUnread(t *testing.T) {
 	here, there := loopback(t)
 	now := time.Now()
 	late := &request{deadline: now}
-	node := &Node{topology: single{}, link: &link{real: here}, dueAt: now, closed: true} // so that no timer fires
+	// closed keeps the node from starting timers
+	node := &Node{topology: single{}, link: &link{real: here}, dueAt: now, closed: true}
 	node.box.send(&batch{requests: []*request{late}}, now)
 	if _, err := there.Write([]byte("+")); err != nil {
 		t.Fatal(err)

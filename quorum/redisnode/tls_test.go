@@ -50,8 +50,9 @@ func TestTLS_VerifiesServerCertificate(t *testing.T) {
 	}
 }
 
-// With TLS 1.3, the client learns of the rejection only after its handshake, and sometimes only from a failed write. The
-// test repeats the attempt to cover those cases.
+// With TLS 1.3, the client learns that the server has rejected its certificate only after the client's side of the handshake
+// is complete, and sometimes only from a failed write. Which of these happens depends on timing, so the test makes 20
+// attempts.
 func TestTLS_ExplainsRejectedClientCertificate(t *testing.T) {
 	secure := quorumtest.TLSServer(t, redisserver.WithConfig("--tls-auth-clients", "yes"))
 	addr, roots := secure.TLSAddr, secure.Roots
@@ -87,7 +88,7 @@ func TestTLS_ExplainsRejectedClientCertificate(t *testing.T) {
 	}
 }
 
-func TestTLS_ExplainsMixedUpPorts(t *testing.T) {
+func TestTLS_ErrorSuggestsOtherURLSchemeIfOnlyOneSideUsesTLS(t *testing.T) {
 	secure := quorumtest.TLSServer(t)
 	server, addr, roots := secure.Server, secure.TLSAddr, secure.Roots
 	quorumtest.NoLeaks(t)
@@ -123,9 +124,10 @@ func TestTLS_RequestDeadlineAppliesDuringHandshake(t *testing.T) {
 	wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Mine)
 }
 
-// The Sentinel and the primary have a certificate for 127.0.0.1. That is the host in the URL, but the Sentinel names the primary
-// as localhost.
-func TestSentinelURL_VerifiesEachHostOnRequest(t *testing.T) {
+// The certificates of the Sentinel and the primary are valid for 127.0.0.1, which is the host in the URL. The Sentinel,
+// however, reports the primary's host as localhost. By default, the primary's certificate is verified against the URL's
+// host, and is accepted. With tls_verify_node_host=true, it is verified against localhost, and is rejected.
+func TestSentinelTLS_VerifiesPrimarysOwnHostNameOnlyWithVerifyNodeHost(t *testing.T) {
 	quorumtest.NeedsRedis(t, 6, 2, "host names in Sentinel")
 	primary := quorumtest.TLSServer(t)
 	_, port, _ := net.SplitHostPort(primary.TLSAddr)

@@ -60,7 +60,9 @@ func (m tokenServer) free(op quorum.Op) {
 	wantVerdict(m, ask(m, m.node, patience, op), quorum.Mine)
 }
 
-// setBounds stores the upper bounds of all counters (see tokens.lua), as if last written ago one-hour periods earlier.
+// setBounds stores the upper bounds of the fencing counters: cur for the current period, prev for the previous period, and
+// floor for all earlier periods (see tokens.lua). A period lasts one hour. The parameter ago is the number of periods that
+// have passed since the bounds were last written.
 func (m tokenServer) setBounds(ago int64, cur, prev, floor string) {
 	m.Helper()
 	testkit.Must(m, m.plain.Del(m.Context(), meta).Err())
@@ -86,9 +88,10 @@ func (m tokenServer) period() int64 {
 	}
 }
 
-// A key without a counter starts above every counter that may have expired. As periods of MaxTTL pass, that floor takes
-// over the bounds of the previous period (100) and then of the current one (1000).
-func TestToken_FloorCoversExpiredCounters(t *testing.T) {
+// A key without a counter must get a token above every counter that may have expired. The server keeps an upper bound of
+// those counters, called the floor, which starts at 10 here. After one period of MaxTTL, the floor rises to the previous
+// period's bound (100). After two periods, it rises to the current period's bound (1000).
+func TestToken_NewKeyGetsTokenAboveAllPossiblyExpiredCounters(t *testing.T) {
 	m := newTokenServer(t)
 	tests := map[string]struct {
 		ago  int64
@@ -110,7 +113,7 @@ func TestToken_FloorCoversExpiredCounters(t *testing.T) {
 
 // The hint becomes the token if it exceeds both the counter and the floor. The tokens here have as many digits as real
 // ones, which are microsecond timestamps.
-func TestToken_UsesHintIfAboveCounterAndFloor(t *testing.T) {
+func TestToken_EqualsClientsHintOnlyIfHintExceedsEarlierTokens(t *testing.T) {
 	m := newTokenServer(t)
 	const second, base = 1_000_000, 1_700_000_000_000_000 // 2023
 	tests := map[string]struct {
@@ -141,8 +144,9 @@ func TestToken_UsesHintIfAboveCounterAndFloor(t *testing.T) {
 	}
 }
 
-// The script stores the upper bound "cur" at most one second of tokens ahead of the latest token, and leaves the other
-// fields stable across calls.
+// The metadata field "cur" is an upper bound of the tokens of the current period. Tokens are microsecond timestamps, and the
+// script keeps "cur" between the latest token and one second (1,000,000) above it. Repeated calls must leave the other
+// metadata fields unchanged.
 func TestToken_StoredUpperBoundStaysAheadOfCounter(t *testing.T) {
 	m := newTokenServer(t)
 	m.setBounds(1, "1000", "2000", "10")
@@ -170,7 +174,8 @@ func TestToken_StoredUpperBoundStaysAheadOfCounter(t *testing.T) {
 func TestToken_CounterLifetimeFollowsLongestMaxTTL(t *testing.T) {
 	m := newTokenServer(t)
 	for i, maxTTL := range []time.Duration{time.Minute, time.Hour, time.Second} {
-		hint := uint64(i+1) * 10_000_000 // well above the floor, which rises when the period changes
+		// the hint is well above the floor, which rises when a new MaxTTL changes the period
+		hint := uint64(i+1) * 10_000_000
 		op := hinted(fmt.Sprint("key ", i), hint)
 		op.MaxTTL = maxTTL
 		m.wantToken(op, hint)
@@ -185,8 +190,9 @@ func TestToken_CounterLifetimeFollowsLongestMaxTTL(t *testing.T) {
 	}
 }
 
-// A longer MaxTTL renumbers the periods. The floor must still cover every counter that may have expired.
-func TestToken_FloorSurvivesLongerMaxTTL(t *testing.T) {
+// The server divides time into numbered periods of length MaxTTL, so a longer MaxTTL changes the number of the current
+// period. After that change, the token floor must still be at least as high as every counter that may have expired.
+func TestToken_StaysAboveExpiredCountersAfterMaxTTLIncreases(t *testing.T) {
 	m := newTokenServer(t)
 	m.setBounds(0, "1000", "100", "10")
 	op := hinted("key", 1)

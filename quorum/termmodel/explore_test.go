@@ -43,8 +43,9 @@ func TestProveRules_KeepMutualExclusionInLargeModels(t *testing.T) {
 	})
 }
 
-// holdIn explores each world. It fails if some schedule has two lock holders, or if an event that the world is large enough
-// for never occurs.
+// holdIn explores every schedule of each world. It fails the test if a schedule has two lock holders at once. It also fails
+// the test if an event never occurs although the world has enough replicas and faults for it, because the model would then
+// be missing a case.
 func holdIn(t *testing.T, worlds []termmodel.World) {
 	for _, w := range worlds {
 		t.Run(fmt.Sprintf("%d replicas, %d batches, %d faults", w.Replicas, w.Batches, w.Faults), func(t *testing.T) {
@@ -84,7 +85,7 @@ func explore(t *testing.T, w termmodel.World) termmodel.Report {
 	return report
 }
 
-func TestExplore_RejectsInvalidWorlds(t *testing.T) {
+func TestExplore_RejectsInvalidModelParameters(t *testing.T) {
 	for want, w := range map[string]termmodel.World{
 		"Replicas is 0":  {},
 		"Replicas is 4":  {Replicas: 4},

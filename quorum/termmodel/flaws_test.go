@@ -6,9 +6,9 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/termmodel"
 )
 
-// With any one rule switched off, some schedule has two lock holders; -v prints it. The tests in explore_test.go cover the
-// same worlds with all rules on.
-func TestFlaws_EachBreaksMutualExclusion(t *testing.T) {
+// Each case switches off one rule of the protocol, and the model checker must then find a schedule with two lock holders.
+// Run with -v to print that schedule. The tests in explore_test.go cover the same worlds with all rules on.
+func TestModel_FindsTwoLockHoldersIfAnyRuleIsDisabled(t *testing.T) {
 	const (
 		promote = termmodel.Promote
 		demote  = termmodel.Demote

@@ -9,7 +9,9 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/tokenmodel"
 )
 
-// The two sets of assumptions under which the protocol guarantees an order of tokens.
+// The protocol guarantees the order of tokens under two sets of assumptions. Without assumptions about clocks, an acquire
+// that begins after another has returned gets a larger token (BeginOrder). With reliable clocks, whichever acquire returns
+// later gets the larger token (ReturnOrder).
 var (
 	noClocks   = tokenmodel.World{HandOver: true, Order: tokenmodel.BeginOrder}
 	withClocks = tokenmodel.World{HandOver: true, Order: tokenmodel.ReturnOrder, Clocks: true}
@@ -121,7 +123,7 @@ func skipUnderRace(t *testing.T) {
 	}
 }
 
-func TestExplore_RejectsInvalidWorlds(t *testing.T) {
+func TestExplore_RejectsInvalidModelParameters(t *testing.T) {
 	tests := map[string]struct {
 		world tokenmodel.World
 		want  []string // parts of the error

@@ -12,7 +12,8 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
-// The base worlds for the flawed variants. They check BeginOrder, the weaker guarantee, so a violation is more significant.
+// The flawed variants are derived from these two worlds. Both check only BeginOrder, the weaker of the two ordering
+// guarantees, so a violation shows that a flaw breaks even the weaker guarantee.
 var (
 	clocks  = tokenmodel.World{Nodes: 3, Clients: 2, Clocks: true, Ceiling: 2}
 	anytime = tokenmodel.World{Nodes: 3, Clients: 2, Ceiling: 2}
@@ -35,14 +36,14 @@ var variants = map[string]tokenmodel.World{
 	"rejoin without floor":                flawed(forgetting(clocks, 1), tokenmodel.Flaws{NoFloor: true}),
 	"floor lost":                          flawed(clocks, tokenmodel.Flaws{LoseFloor: true}),
 
-	// The protocol as designed, checked for guarantees that it does not give.
+	// These variants have no flaw. They check the real protocol for guarantees that it does not claim to give.
 	"a node forgets without clocks":   forgetting(anytime, 1),
 	"order of returns without clocks": {Nodes: 3, Clients: 2, Ceiling: 2, Order: tokenmodel.ReturnOrder},
 }
 
-// Every variant violates a guarantee, so each rule is needed. The shortest counterexamples are kept as golden files for
-// readers.
-func TestFlaws_EachViolatesTokenGuarantee(t *testing.T) {
+// The model checker must find a violation in every variant, which shows that each rule and assumption of the protocol is
+// needed. The shortest counterexample of each variant is kept as a golden file in testdata, for people to read.
+func TestModel_FindsTokenOrderViolationInEveryFlawedVariant(t *testing.T) {
 	skipUnderRace(t)
 	for name, w := range variants {
 		t.Run(name, func(t *testing.T) {
@@ -74,8 +75,9 @@ func compare(t *testing.T, name, got string) {
 	}
 }
 
-// A Lean world skips some interleavings. It must still find the violation in each variant that it supports.
-func TestLean_StillFindsViolations(t *testing.T) {
+// With World.Lean, the model checker skips some interleavings to save time. It must still find the violation in each flawed
+// variant that Lean supports.
+func TestLeanModel_FindsViolationsDespiteSkippingInterleavings(t *testing.T) {
 	skipUnderRace(t)
 	for name, w := range variants {
 		if f := w.Flaws; f.NoWriteBack || f.RaiseAnywhere || f.AcceptLarger || f.CountExpired {

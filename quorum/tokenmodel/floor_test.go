@@ -2,10 +2,12 @@ package tokenmodel_test
 
 import "testing"
 
-// The model assumes that a node's floor covers a counter before that counter expires. This file checks the assumption
-// separately, for one node and one lock, with arbitrary traffic on other locks and arbitrary clock steps.
+// A node's floor is the value above which it starts a fencing counter that it does not have. The model assumes that the
+// floor has risen to a counter's value by the time that counter expires. This file checks the assumption separately, for one
+// node and one lock, with arbitrary traffic on other locks and arbitrary clock steps.
 //
-// Time is in units of half a tmax, so a counter is used either at the start of a period or in the middle.
+// A period lasts tmax (the longest TTL), which is two time units here. A counter is therefore used either at the start of a
+// period or in the middle.
 const (
 	tmax     = 2
 	lastTime = 11
@@ -92,7 +94,7 @@ func (r rotation) lowest() (least, states int) {
 	return least, len(seen)
 }
 
-func TestFloor_CoversCountersBeforeTheyExpire(t *testing.T) {
+func TestTokenFloor_KeepsTokensIncreasingAcrossCounterExpiry(t *testing.T) {
 	skipUnderRace(t)
 	tests := map[string]struct {
 		rule rotation

@@ -69,9 +69,9 @@ var walked = map[string]World{
 	"a ceiling":      {Nodes: 4, Clients: 3, Ceiling: 4},
 }
 
-// The explorer treats states that differ only in the numbering of nodes and clients as one. That is sound only if they have
-// the same canonical form and the same successors.
-func TestPack_IsInvariantUnderRenumbering(t *testing.T) {
+// The explorer treats two states as one if they differ only in the numbering of nodes and clients. This shortcut is sound
+// only if both states have the same canonical (packed) form and the same successors.
+func TestPack_GivesSameStateWhenNodesAndClientsAreRenumbered(t *testing.T) {
 	for name, w := range walked {
 		t.Run(name, func(t *testing.T) {
 			r := rand.New(rand.NewPCG(3, 4))
@@ -89,7 +89,7 @@ func TestPack_IsInvariantUnderRenumbering(t *testing.T) {
 }
 
 // The search queue stores packed states, so packing and unpacking must lose nothing.
-func TestPack_RoundTrips(t *testing.T) {
+func TestPack_UnpackRestoresEquivalentState(t *testing.T) {
 	for name, w := range walked {
 		t.Run(name, func(t *testing.T) {
 			walk(t, &w, func(s *state) {

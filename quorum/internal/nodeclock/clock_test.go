@@ -22,7 +22,8 @@ var drift = clock.Drift{Rate: rate}
 // epoch is the node's clock reading when the client's clock reads 0.
 const epoch = 1_763_769_600 * time.Second
 
-// sampleAt returns a clock sample with a round trip of 2ms, in the middle of which the node's clock is ahead by ahead.
+// sampleAt returns a clock sample whose request is sent at the client time at, with a round trip of 2ms. The node reads its
+// clock halfway through the round trip. The parameter ahead is how far the node's clock is ahead of the correct time.
 func sampleAt(at, ahead time.Duration) nodeclock.Sample {
 	return nodeclock.Sample{
 		Sent: clock.Instant(at), Received: clock.Instant(at + 2*ms), Node: epoch + at + ms + ahead,
@@ -36,9 +37,9 @@ func granted(c *nodeclock.Clock, s nodeclock.Sample) nodeclock.Promise {
 	return v
 }
 
-// A promise is the time until which a node keeps a key. If the node's clock runs ahead by more than the drift allowance,
-// the key expires early, and the promise shrinks accordingly.
-func TestLost_GrowsWhenNodeClockRunsAhead(t *testing.T) {
+// A promise is the time until which a node keeps a key. If the node's clock runs ahead by more than the drift allowance, the
+// key expires early. Lost reports by how much the promise has shrunk as a result.
+func TestLost_DeductsValidityWhenNodeClockRunsAhead(t *testing.T) {
 	tests := map[string]struct {
 		later []nodeclock.Sample
 		want  time.Duration
@@ -66,9 +67,9 @@ func TestLost_GrowsWhenNodeClockRunsAhead(t *testing.T) {
 	}
 }
 
-// The votes of one batch share one node time, but have different send times. That difference must not look like clock
-// drift.
-func TestLost_IsZeroForVotesOfOneBatch(t *testing.T) {
+// The votes in one batch carry the same reading of the node's clock, but their requests have different send times. The Clock
+// must not mistake the difference between the send times for clock drift.
+func TestLost_DeductsNoValidityForVotesThatShareOneClockReading(t *testing.T) {
 	c := nodeclock.New(rate)
 	s := sampleAt(0, 0)
 	first := granted(&c, s)
@@ -141,7 +142,7 @@ func TestReading_EstimatesOffsetAndRate(t *testing.T) {
 
 // naive is a reference implementation that keeps every sample and scans all of them.
 type naive struct {
-	samples []nodeclock.Sample // those that were not already known
+	samples []nodeclock.Sample // the samples for which Clock.Known was false on arrival
 	votes   []naiveVote
 }
 
@@ -224,7 +225,7 @@ func (s *simulation) receive(sample nodeclock.Sample) {
 	s.all.votes = append(s.all.votes, v)
 }
 
-// check compares the time that each unexpired vote has lost in the two implementations.
+// check compares, for each unexpired vote, how much validity the two implementations have deducted for clock drift.
 func (s *simulation) check() error {
 	for _, v := range s.all.votes {
 		if drift.Deadline(v.sent, life) < clock.Instant(s.now) {
@@ -254,9 +255,10 @@ func TestClock_MatchesNaiveImplementation(t *testing.T) {
 	}
 }
 
-// A node keeps a key until the TTL has passed on its own clock. As long as that clock stays within the drift allowance
-// after the newest sample, no promise outlasts its key, whatever the clock did earlier.
-func TestPromise_NeverOutlastsKeyOnNode(t *testing.T) {
+// A node keeps a key until the TTL has passed on the node's own clock. The client must never expect the key to last longer
+// (the promise). The test checks this rule under one assumption: since the newest sample, the node's clock has stayed within
+// the drift allowance. Before that sample, the clock may have stepped and drifted arbitrarily.
+func TestPromise_EstimatedExpiryIsNeverLaterThanKeysRealExpiry(t *testing.T) {
 	checked := 0
 	for seed := range uint64(100) {
 		s := &simulation{random: rand.New(rand.NewPCG(seed, 11)), clock: nodeclock.New(rate)}
@@ -299,7 +301,7 @@ func TestClock_KeepsBoundedNumberOfSamples(t *testing.T) {
 	}
 }
 
-// No time that a node reports can lengthen a promise or break the Clock's invariant.
+// Whatever times a node reports, a promise must never become longer, and the Clock's invariant must hold.
 func FuzzClock(f *testing.F) {
 	f.Add(int64(0), int64(epoch), int64(ms), int64(epoch), int64(2*ms), int64(epoch+time.Hour))
 	f.Add(int64(0), int64(math.MaxInt64), int64(ms), int64(math.MinInt64), int64(2*ms), int64(1))

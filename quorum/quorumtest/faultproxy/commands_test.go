@@ -110,7 +110,7 @@ func TestHeal_ReleasesHeldCommandsAndClearsFaults(t *testing.T) {
 	wantExecuted(t, e, "1", "2", "3")
 }
 
-func TestHoldCommand_HasNoEffectAfterRelease(t *testing.T) {
+func TestHoldCommand_HoldsNothingIfReleasedBeforeCommandArrives(t *testing.T) {
 	_, p := setup(t)
 	p.HoldCommand(1, faultproxy.Containing(""), 0).Release()
 	c := dial(t, p)

@@ -287,7 +287,8 @@ func TestHold_BuffersBoundedAmount(t *testing.T) {
 	}
 }
 
-// Simulated packet loss delays a chunk by TCP's retransmission time, and also delays the data behind it.
+// The proxy simulates packet loss as TCP would show it: a lost chunk of data arrives after the retransmission timeout, and
+// the data sent after that chunk waits for it.
 func TestLose_DelaysDataButPreservesOrder(t *testing.T) {
 	_, p := setup(t)
 	c := dial(t, p)

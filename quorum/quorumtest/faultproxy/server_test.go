@@ -64,7 +64,7 @@ func (e *echo) serve(conn net.Conn) {
 	defer conn.Close()
 	for r := bufio.NewReader(conn); ; {
 		var arg string
-		for range 5 { // lines of a command as client.send writes it
+		for range 5 { // client.send writes each command as five lines; the last is the argument
 			line, err := r.ReadString('\n')
 			if err != nil {
 				return

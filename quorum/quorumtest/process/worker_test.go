@@ -22,7 +22,7 @@ type job struct {
 	Greeting string
 	Deaf     bool // keep running after standard input is closed
 	Fail     bool
-	Tree     string // a script to start as a tree, whose first line replaces the greeting
+	Tree     string // a shell script to run with StartTree; the first line of its output replaces Greeting
 }
 
 func TestMain(m *testing.M) {
@@ -82,7 +82,7 @@ func TestWorker_ReceivesJobAndExchangesLines(t *testing.T) {
 	}
 }
 
-func TestWorker_RepliesOnlyAfterResume(t *testing.T) {
+func TestWorker_SuspendedProcessRepliesOnlyAfterResume(t *testing.T) {
 	w := start(t, job{})
 	if err := w.Suspend(); err != nil {
 		t.Skip(err)

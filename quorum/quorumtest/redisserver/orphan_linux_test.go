@@ -23,8 +23,9 @@ func TestMain(m *testing.M) {
 	if os.Getenv(parent) == "" {
 		os.Exit(quorumtest.LeakFree(m))
 	}
-	// A goroutine that exits while locked to its thread terminates that thread. The server must survive that, although
-	// Linux sends the parent-death signal when the starting thread exits.
+	// The server is started from a goroutine that is locked to its thread and then exits, which terminates the thread. Linux
+	// sends a child the parent-death signal as soon as the thread that started the child exits. The server must keep running
+	// nevertheless, until this whole process dies.
 	started := make(chan *redisserver.Server)
 	go func() {
 		runtime.LockOSThread()
@@ -40,7 +41,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestServer_DiesWithParentProcess(t *testing.T) {
-	quorumtest.RedisServer(t) // skips where there is no binary
+	quorumtest.RedisServer(t) // skips the test if redis-server is not installed
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), parent+"=1", "TMPDIR="+t.TempDir())
 	out, err := cmd.StdoutPipe()

@@ -144,7 +144,7 @@ func TestOptions_SetServerConfig(t *testing.T) {
 
 func TestStartFleet_FailureReportsCauseAndCleansUp(t *testing.T) {
 	quorumtest.NoLeaks(t)
-	quorumtest.RedisServer(t) // skips where there is no binary
+	quorumtest.RedisServer(t) // skips the test if redis-server is not installed
 	folders := t.TempDir()
 	t.Setenv("TMPDIR", folders)
 	_, err := redisserver.StartFleet(t.Context(), 2, redisserver.WithConfig("--no-such-directive", "1"))
@@ -158,7 +158,7 @@ func TestStartFleet_FailureReportsCauseAndCleansUp(t *testing.T) {
 
 func TestStart_FailsWithCanceledContext(t *testing.T) {
 	quorumtest.NoLeaks(t)
-	quorumtest.RedisServer(t) // skips where there is no binary
+	quorumtest.RedisServer(t) // skips the test if redis-server is not installed
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if s, err := redisserver.Start(ctx); err == nil {

@@ -24,7 +24,7 @@ func (r *recorder) Fatalf(format string, args ...any) { r.Fatal(fmt.Sprintf(form
 func (r *recorder) Skip(args ...any)                  { r.stop("skipped: " + fmt.Sprint(args...)) }
 func (r *recorder) Skipf(format string, args ...any)  { r.Skip(fmt.Sprintf(format, args...)) }
 
-func TestHelpers_PassFailOrSkip(t *testing.T) {
+func TestHelpers_PassFailOrSkipCallingTestAccordingToConditionAndEnvironment(t *testing.T) {
 	refused := errors.New("connection refused")
 	needMissingProgram := func(t testing.TB) { testkit.NeedProgram(t, "no-such-program") }
 	for _, tt := range []struct {

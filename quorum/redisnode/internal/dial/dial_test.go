@@ -15,7 +15,8 @@ import (
 
 const ms = time.Millisecond
 
-// dialing returns an unopened connection whose node dials with dial, for up to timeout.
+// dialing returns a Dialer and a connection that has not been dialed yet. On first use, the connection calls dial with the
+// given timeout.
 func dialing(t *testing.T, timeout time.Duration, dial Func) (*Dialer, net.Conn) {
 	t.Helper()
 	d := New(&redis.Options{Dialer: dial, DialTimeout: timeout})
@@ -31,7 +32,7 @@ func hangingDial(ctx context.Context, _, _ string) (net.Conn, error) {
 	return nil, ctx.Err()
 }
 
-func TestConn_RemembersFailedDial(t *testing.T) {
+func TestConn_RepeatsDialErrorWithoutDialingAgain(t *testing.T) {
 	broken := errors.New("broken")
 	var dials atomic.Int32
 	_, c := dialing(t, time.Minute, func(context.Context, string, string) (net.Conn, error) {

@@ -23,7 +23,8 @@ var (
 // A network maps each address to the reply of the server there. Other addresses refuse connections.
 type network map[string]Reply
 
-// own returns the reply of a Sentinel of the Finder's installation. Its peers have the addresses x and y.
+// own returns the reply of a Sentinel that belongs to the same installation (set of Sentinels) that the Finder uses. The
+// Sentinel reports the addresses x and y as its peers.
 func own(primary string, epoch int64) Reply {
 	return Reply{Primary: primary, Epoch: epoch, IDs: []string{"own-1", "own-2"}, Peers: []string{"x", "y"}}
 }
@@ -40,7 +41,8 @@ func recreated(primary string) Reply {
 
 var healthy = network{"a": own("p1", 1), "b": own("p1", 1), "c": own("p1", 1)}
 
-// A testFinder is a Finder that lists the addresses a, b and c of a network that the test can replace.
+// A testFinder is a Finder that is configured with the Sentinel addresses a, b and c. The test can replace the simulated
+// network behind those addresses.
 type testFinder struct {
 	*Finder
 	t *testing.T
@@ -77,7 +79,7 @@ func (f *testFinder) ask(ctx context.Context, addr string) (Reply, error) {
 	return reply, nil
 }
 
-// change replaces the network, and waits until the latest lookup is no longer reused.
+// change replaces the network. It first waits until the Finder's cached lookup result has expired.
 func (f *testFinder) change(n network) {
 	time.Sleep(reuseFor)
 	f.mu.Lock()
@@ -114,8 +116,10 @@ func (f *testFinder) tryAll() (offered []string) {
 	}
 }
 
-// An installation is one set of Sentinels that know each other. Listed addresses come from the URL, and learned addresses
-// from the Sentinels' replies. Either kind may since have been reassigned to a foreign installation.
+// An installation is one set of Sentinels that know each other. The Finder asks two kinds of Sentinel addresses: listed
+// addresses come from the URL, and learned addresses come from the Sentinels' replies. An address of either kind may have
+// been reassigned to a Sentinel of a foreign installation. In each case, want lists the primaries that the Finder offers, in
+// order.
 func TestFinder_OffersOnlyPrimariesOfItsOwnSentinels(t *testing.T) {
 	for name, tc := range map[string]struct {
 		// before is the network in which the Finder has connected earlier, or nil for a new Finder.
@@ -165,7 +169,8 @@ func TestFinder_OffersOnlyPrimariesOfItsOwnSentinels(t *testing.T) {
 func TestFinder_PolicyDecidesWhetherToTryMinoritysPrimary(t *testing.T) {
 	for _, tc := range []struct {
 		policy Minority
-		// epoch is that of the minority. The majority has the epoch 1, unless the minority has none.
+		// epoch is the configuration epoch that the minority reports. The majority reports epoch 1, except that it also
+		// reports NoEpoch if the minority does.
 		epoch int64
 		want  string
 	}{{NewerMinority, 1, "p1"}, {NewerMinority, 2, "p1 p2"}, {NoMinority, 2, "p1"}, {AnyMinority, NoEpoch, "p1 p2"}} {
@@ -220,7 +225,7 @@ func TestFinder_WaitsForUnresponsiveSentinelsOnlyWithoutMajority(t *testing.T) {
 	}
 }
 
-func TestFinder_AsksLearnedAddressesOnlyIfTheListedOnesFail(t *testing.T) {
+func TestFinder_AsksDiscoveredSentinelsOnlyIfConfiguredOnesFail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newTestFinder(t)
 		f.connect(healthy, "")
@@ -267,7 +272,7 @@ func TestFinder_ForgetsOldSentinelsAfterTheyAreReplaced(t *testing.T) {
 	})
 }
 
-func TestFinder_TriesTheTargetOfMovedOnce(t *testing.T) {
+func TestFinder_TriesTargetOfMOVEDRedirectOnceAndIgnoresASK(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newTestFinder(t)
 		primary := f.connect(healthy, "")
@@ -282,7 +287,7 @@ func TestFinder_TriesTheTargetOfMovedOnce(t *testing.T) {
 	})
 }
 
-func TestFinder_ErrorNamesEachListedAddress(t *testing.T) {
+func TestFinder_ErrorNamesEachConfiguredSentinelAndItsFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newTestFinder(t)
 		f.connect(healthy, "")

@@ -26,7 +26,7 @@ func TestMovedTo_ReturnsAnAddressThatTheClientCanDial(t *testing.T) {
 	}
 }
 
-func TestSlotReply_NamesTheOwnerAndAllServers(t *testing.T) {
+func TestSlotReply_ReturnsPrimaryOfHashSlotAndAllClusterServers(t *testing.T) {
 	slots := []redis.ClusterSlot{
 		{Start: 200, End: 299, Nodes: []redis.ClusterNode{{ID: "c", Addr: "?:1"}, {ID: "d", Addr: "replica:1"}}},
 		{Start: 0, End: 99, Nodes: []redis.ClusterNode{{ID: "a", Addr: ":7000"}, {ID: "b", Addr: "replica:2"}}},
@@ -36,7 +36,7 @@ func TestSlotReply_NamesTheOwnerAndAllServers(t *testing.T) {
 		!slices.Equal(r.Peers, []string{"replica:2", "seed:7000"}) {
 		t.Errorf("got %+v and the error %v", r, err)
 	}
-	for _, slot := range []int{100, 200} { // no server has the first, and the owner of the second has no address
+	for _, slot := range []int{100, 200} { // no server owns slot 100, and the owner of slot 200 has no known address
 		if _, err := SlotReply(slots, "seed:6379", slot); !errors.Is(err, ErrUnassigned) {
 			t.Errorf("slot %d: got %v, want ErrUnassigned", slot, err)
 		}
@@ -46,9 +46,10 @@ func TestSlotReply_NamesTheOwnerAndAllServers(t *testing.T) {
 	}
 }
 
-// SENTINEL SENTINELS omits the Sentinel that replies. With only two Sentinels, their replies therefore share an ID only if
-// SENTINEL MYID is available.
-func TestSentinelReply_TwoSentinelsDoNotContradictEachOther(t *testing.T) {
+// Two replies are known to come from the same set of Sentinels if they share a Sentinel ID. SENTINEL SENTINELS omits the
+// Sentinel that replies, so in a set of only two, the replies share an ID only if SENTINEL MYID is available. Without that
+// command, the replies must still not be taken for replies from different sets.
+func TestSentinelReply_PairOfSentinelsIsNotMistakenForSeparateDeploymentsWithoutMYID(t *testing.T) {
 	reply := func(peer, ownID string) Reply {
 		r, err := sentinelReply([]string{"primary", "6379"}, nil, []map[string]string{{"runid": peer, "ip": peer, "port": "1"}}, ownID)
 		if err != nil || r.Primary != "primary:6379" || r.Epoch != NoEpoch || !slices.Equal(r.Peers, []string{peer + ":1"}) {

@@ -15,8 +15,9 @@ var generated = map[string]string{
 	"generated/batch_cluster.lua": "redlock:{locks}:",
 }
 
-// The parts are read from disk instead of from the embedded files. A mutant changes only the embedded files, and must be
-// caught by a test of behavior, not by this test.
+// The test reads the Lua sources from disk instead of using the embedded copies. Mutation testing changes only the embedded
+// copies. If this test used them, it would fail for every Lua mutant, and hide whether any test of behavior catches the
+// mutant.
 func TestGeneratedScripts_AreCurrent(t *testing.T) {
 	folder := os.DirFS(".")
 	for file, prefix := range generated {
@@ -33,14 +34,15 @@ func TestGeneratedScripts_AreCurrent(t *testing.T) {
 	}
 }
 
-// The line numbers of the generated files hold for every hash tag.
+// The script for any Cluster hash tag differs from the generated files only in its key prefix. A line number in a script
+// error therefore matches the generated files, whichever tag is in use.
 func TestBatch_TagChangesOnlyTheNamesOfKeys(t *testing.T) {
 	const prefix = "redlock:{another.tag}:"
 	tagged := Batch(prefix).Source
 	if strings.ReplaceAll(tagged, prefix, "redlock:") != Batch("redlock:").Source {
 		t.Errorf("the script with a tag differs in more than the prefix %q:\n%s", prefix, tagged)
 	}
-	// Channels belong to no slot, so their names have no tag.
+	// Pub/Sub channels belong to no hash slot, so their names have no hash tag. Remove them before checking the keys.
 	keys := strings.NewReplacer("redlock:freed:", "", "redlock:taken:", "").Replace(tagged)
 	if !strings.Contains(keys, "'"+prefix+"meta'") || strings.Count(keys, "redlock:") != strings.Count(keys, prefix) {
 		t.Errorf("the script has keys without the prefix %q:\n%s", prefix, tagged)
