@@ -34,8 +34,8 @@ func documentedUser(t *testing.T) []any {
 	return quorumtest.SetUser(words...)
 }
 
-// restrictedServers starts three servers that have the documented user without the permissions in missing. An entry of
-// missing that ends with a star matches every permission with that prefix.
+// restrictedServers starts three servers, and creates the user from docs/servers.md on each, but without the permissions
+// listed in missing. An entry of missing that ends with a star matches every permission with that prefix.
 func restrictedServers(t *testing.T, missing ...string) (nodes []*redis.Options, admin []*redis.Client) {
 	t.Helper()
 	command := slices.DeleteFunc(documentedUser(t), func(word any) bool {
@@ -55,8 +55,8 @@ func restrictedServers(t *testing.T, missing ...string) (nodes []*redis.Options,
 	return nodes, admin
 }
 
-// The documented user can bootstrap new nodes, acquire, extend, wait and run Check, but cannot write the keys of other
-// locks.
+// The ACL user from docs/servers.md can bootstrap new nodes, acquire and extend a lock, wait for a lock and run Check.
+// That user cannot write the keys of locks whose names its ACL does not cover.
 func TestACL_DocumentedUserCanUseEveryFeature(t *testing.T) {
 	nodes, admin := restrictedServers(t)
 	open := func() *redlock.Locker {
@@ -98,7 +98,7 @@ func TestACL_DocumentedUserCanUseEveryFeature(t *testing.T) {
 	}
 }
 
-func TestACL_CheckAndAcquireNameMissingPermission(t *testing.T) {
+func TestACL_CheckAndAcquireErrorsSayWhichPermissionIsMissing(t *testing.T) {
 	tests := map[string]struct {
 		missing []string
 		code    string   // the expected code of the finding

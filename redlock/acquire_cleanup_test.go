@@ -47,8 +47,9 @@ func TestTryAcquire_FailedAttemptLeavesNoKeysOnRedis(t *testing.T) {
 	}
 }
 
-// Each attempt uses its own value, so a delayed cleanup of an earlier attempt cannot delete the key of a later one.
-// Libraries that use one value for all attempts of a call lose the lock in this scenario.
+// Each attempt writes its own random value to the lock's key, so the delayed cleanup of a failed attempt cannot delete the
+// key that a later attempt has written. Libraries that use one value for all attempts of a call lose the lock in this
+// scenario.
 func TestAcquire_DelayedCleanupDoesNotDeleteLaterKey(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		f.nodes = f.nodes[:1]

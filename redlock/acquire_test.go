@@ -18,7 +18,7 @@ import (
 )
 
 // Concurrent calls on one Locker share an attempt. The call that loses gets a HeldError whose RetryAfter is at most the TTL.
-func TestTryAcquire_LoserInSameLockerGetsRetryAfter(t *testing.T) {
+func TestTryAcquire_LoserOfConcurrentCallsOnOneLockerGetsRetryAfter(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		f.each(5, func(n *memnode.Node) { n.Delay(trip/2, trip/2) })
 		l := f.locker()
@@ -109,7 +109,8 @@ func TestTryAcquire_NoQuorumErrorNamesEachFailedNode(t *testing.T) {
 		start := time.Now()
 		_, err := f.locker().TryAcquire(t.Context(), "job")
 		wantIs(t, "TryAcquire", err, redlock.ErrNoQuorum)
-		// The engine adds the node's index, in nanoseconds, to the deadline, so that silent nodes time out in a fixed order.
+		// The engine adds each node's index, in nanoseconds, to that node's deadline, so that unresponsive nodes time out
+		// in a fixed order. The unresponsive node here has index 2, so 2ns are subtracted.
 		if took := time.Since(start) - 2*time.Nanosecond; took > 500*time.Millisecond {
 			t.Errorf("took %v, want at most the node deadline of 500ms", took)
 		}
@@ -171,7 +172,7 @@ func TestHooks_ReportLeaseLifecycleInOrder(t *testing.T) {
 		events := &eventLog{}
 		l := f.locker(redlock.WithHooks(events.hooks()), redlock.WithHolder("me"))
 		lease := mustTry(t, l, "job")
-		synctest.Wait() // all five nodes have the key, so none has to be healed
+		synctest.Wait() // waits until all five nodes have the key, so that no renewal has to restore it
 		_, _ = l.TryAcquire(t.Context(), "job")
 		sleep(4 * time.Second)
 		mustRelease(t, lease)
@@ -182,8 +183,9 @@ func TestHooks_ReportLeaseLifecycleInOrder(t *testing.T) {
 	})
 }
 
-// Of three nodes, one is unreachable and one has a long quarantine ahead. The Locker knows that after its first check of the
-// quarantine. Each later check takes a second because of the unreachable node, and TryAcquire must not wait for it.
+// Of three nodes, one is unreachable and one has just started a long quarantine, so no quorum is possible. The Locker
+// learns this when it first checks the nodes' quarantine state. Each later check takes a second because of the unreachable
+// node. TryAcquire must fail at once instead of waiting for such a check.
 func TestTryAcquire_FailsFastDuringLongQuarantine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t, 3)
@@ -211,8 +213,9 @@ func TestTryAcquire_FailsFastDuringLongQuarantine(t *testing.T) {
 	})
 }
 
-// Hosting providers close connections that have been idle for minutes (here: one second), and the client notices only on its
-// next request. That request must not fail. The same happens to a process that its platform freezes between two calls.
+// Hosting providers close connections that have been idle for minutes (here: one second), and the client notices only when
+// it sends its next request. TryAcquire must succeed anyway. A process also finds its connections closed if its platform
+// freezes it between two calls.
 func TestTryAcquire_SurvivesClosedIdleConnections(t *testing.T) {
 	withDelayedFleet(t, func(t *testing.T, f *delayedFleet) {
 		l := f.seen(func(n quorum.Node) quorum.Node {
@@ -232,8 +235,8 @@ func TestTryAcquire_SurvivesClosedIdleConnections(t *testing.T) {
 	})
 }
 
-// However many concurrent TryAcquire calls one Locker makes for a held lock, all are refused, and each waits for at most two
-// attempts: the one in flight and the next.
+// One Locker makes 100 concurrent TryAcquire calls for a held lock, and all must return ErrHeld. The calls share their
+// attempts, so each call waits for at most two: the attempt that is already in flight, and the next one.
 func TestTryAcquire_ConcurrentCallsWaitAtMostTwoRoundTrips(t *testing.T) {
 	intervals := map[string]time.Duration{"simultaneous calls": 0, "calls 1ms apart": time.Millisecond}
 	inBubbles(t, intervals, func(t *testing.T, f *fleet, interval time.Duration) {

@@ -18,7 +18,8 @@ func TestNewCheckReport_CopiesEveryField(t *testing.T) {
 	}
 }
 
-// fillExported sets all exported fields below v to values that differ from zero and, except for bools, from each other.
+// fillExported recursively sets all exported fields of v to nonzero values. Each field gets a different value, except for
+// bools, which are all true.
 func fillExported(v reflect.Value, counter *int) {
 	*counter++
 	switch v.Kind() {
@@ -43,7 +44,8 @@ func fillExported(v reflect.Value, counter *int) {
 	}
 }
 
-// exportedValues returns v without its types, so that values of two similar types can be compared.
+// exportedValues converts the exported contents of v to maps and strings, so that values of two different struct types
+// with the same fields can be compared.
 func exportedValues(v reflect.Value) any {
 	switch v.Kind() {
 	case reflect.Struct:

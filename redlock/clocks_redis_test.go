@@ -18,7 +18,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// skewedLab is a lab with servers whose clocks the test can set one by one.
+// skewedLab starts a lab of n servers, and also returns a clock for each server that the test can change.
 func skewedLab(t *testing.T, n int) (l *lab, clocks []*clockshim.Clock) {
 	t.Helper()
 	dir := t.TempDir()
@@ -38,10 +38,11 @@ func skewedLab(t *testing.T, n int) (l *lab, clocks []*clockshim.Clock) {
 	return labOn(t, servers), clocks
 }
 
-// The clock of one node jumps forward by two TTLs right after an acquisition, while a second client keeps trying. If the
-// holder has one vote more than a majority, the second client never gets the lock. If the holder has a bare majority, both
-// clients hold the lock until the holder notices the jump: for one interval between clock probes, or for up to a third of
-// the TTL without probes.
+// The clock of one node jumps forward by two TTLs right after an acquisition, which expires the key on that node.
+// Meanwhile a second client keeps trying to acquire the lock. If the holder has one vote more than a majority, the second
+// client never gets the lock. If the holder has a bare majority, both clients hold the lock until the holder notices the
+// jump. With clock probes (periodic requests for the nodes' time), that takes at most one probe interval. Without them, it
+// takes up to a third of the TTL.
 func TestProveClockStep_OverlapOfHoldersIsBounded(t *testing.T) {
 	const ttl = 3 * time.Second
 	lab, clocks := skewedLab(t, 5)
@@ -50,7 +51,7 @@ func TestProveClockStep_OverlapOfHoldersIsBounded(t *testing.T) {
 		name  string
 		votes int // the number of required votes, and of nodes that the holder can reach
 		opts  []redlock.Option
-		limit time.Duration // the longest overlap allowed; 0 means none
+		limit time.Duration // the longest allowed overlap of two leases; 0 allows no overlap
 	}{
 		{"one vote more than a majority", 4, nil, 0},
 		{"a majority", 3, nil, ttl/10 + 50*time.Millisecond},
@@ -88,8 +89,8 @@ func TestProveClockStep_OverlapOfHoldersIsBounded(t *testing.T) {
 	}
 }
 
-// overlap acquires the lock as holder, calls step, and lets rival try for the duration patience. It reports whether both
-// leases were valid at the same time, and for how long.
+// overlap acquires the lock with holder, and then calls step. After that, rival tries to acquire the lock until patience
+// has elapsed. overlap returns how long both leases were valid at the same time, and whether they ever were.
 func overlap(t *testing.T, holder, rival *redlock.Locker, name string, patience time.Duration, step func() error) (both time.Duration, won bool) {
 	t.Helper()
 	held := mustAcquire(t, holder, name) // Acquire instead of TryAcquire, because every reachable node must vote and one may time out

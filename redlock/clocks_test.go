@@ -16,7 +16,7 @@ import (
 // Three of five nodes hold a lease, and the clock of one of them jumps forward by three seconds. The next clock probe
 // shortens the lease by three seconds (less the allowance for drift), so that no other client gets the lock while the lease
 // is valid.
-func TestClockStep_ShortensLease(t *testing.T) {
+func TestClockStep_ForwardJumpOnNodeShortensLease(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		events := &eventLog{}
 		hooks := events.hooks()
@@ -91,13 +91,13 @@ func TestClockStep_LeaseWithSpareVoteSurvives(t *testing.T) {
 }
 
 // If a clock step shortens a lease so much that it would expire before its next renewal, the lease is renewed at once.
-func TestClockStep_TriggersEarlyRenewal(t *testing.T) {
+func TestClockStep_ForwardJumpOnNodeTriggersEarlyRenewal(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		events := &eventLog{}
 		l := f.locker(redlock.WithVotes(5), redlock.WithHooks(events.hooks()))
 		lease := mustTry(t, l, "job")
 		sleep(100 * time.Millisecond)
-		f.nodes[0].StepClock(7 * time.Second) // 2.9 s are left, and the renewal is due in 3.2 s
+		f.nodes[0].StepClock(7 * time.Second) // the lease now has 2.9 s left, but its next renewal is due only in 3.2 s
 		sleep(time.Second)
 		if got := events.take(); !slices.Contains(got, "jeopardy job") || !slices.Contains(got, "renewed job") {
 			t.Errorf("events %q, want a jeopardy and a renewal", got)
@@ -109,8 +109,8 @@ func TestClockStep_TriggersEarlyRenewal(t *testing.T) {
 	})
 }
 
-// A lease is not shortened by a node whose clock is fast within the allowed drift, is slow, or was set back.
-func TestClockProbes_HarmlessClocksDoNotShortenLease(t *testing.T) {
+// A lease is not shortened if a node's clock runs fast by less than the allowed drift, runs slow, or was set back.
+func TestClockProbes_SlowOrSlightlyFastNodeClocksDoNotShortenLease(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		events := &eventLog{}
 		hooks := events.hooks()
@@ -133,8 +133,9 @@ func TestClockProbes_HarmlessClocksDoNotShortenLease(t *testing.T) {
 	})
 }
 
-// While leases are held, each node is asked for its time once a second, or ten times per TTL, regardless of the number
-// of leases. Renewals count as well, since their replies contain the time.
+// While a Locker holds leases, it asks each node for its time once a second, or ten times per TTL if that is more often.
+// The number of leases does not change this rate. A renewal also serves as such a clock probe, because its reply contains
+// the node's time.
 func TestClockProbes_RateDependsOnTTLNotOnLeaseCount(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		var ops atomic.Int64
@@ -195,8 +196,9 @@ func TestStats_ReportNodeClockRateAndOffset(t *testing.T) {
 	})
 }
 
-// The Locker must update its estimate of a node's clock from a reply before it counts the vote in that reply. Otherwise a
-// reply from a clock that was set back would look old, and the new lease would be shortened by the size of the step.
+// A node's reply contains both a vote and the node's time. The Locker must update its estimate of the node's clock before
+// it counts the vote. Otherwise, after the node's clock was set back, the vote would seem to have been cast long ago, and
+// the new lease would be shortened by the size of the step.
 func TestClockStep_BackwardStepDoesNotShortenLaterLease(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()

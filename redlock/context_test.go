@@ -36,8 +36,8 @@ func TestLocker_MethodsReturnWhenContextExpires(t *testing.T) {
 	}
 }
 
-// After the Locker has found that two addresses lead to the same server, a later call checks whether that is still so. The
-// check must honor the caller's context even if a node is unreachable.
+// After the Locker has found that two addresses lead to the same server, a later TryAcquire asks the nodes whether the
+// addresses still do. That check must end when the caller's context expires, even if a node is unreachable.
 func TestTryAcquire_DuplicateServerRecheckHonorsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t, 3)

@@ -15,7 +15,7 @@ import (
 // A criticalSection runs work under a lock on l, and passes the name of that lock to work.
 type criticalSection func(ctx context.Context, l *redlock.Locker, work func(name string)) error
 
-// underLease returns the function for Do that calls work.
+// underLease adapts work to the callback type of Do. The callback passes the lease's name to work.
 func underLease(work func(name string)) func(context.Context, *redlock.Lease) error {
 	return func(_ context.Context, lease *redlock.Lease) error {
 		work(lease.Name())
@@ -62,7 +62,7 @@ var criticalSections = map[string]criticalSection{
 	},
 }
 
-func TestDo_ReportsLossThatOnlyReleaseReveals(t *testing.T) {
+func TestDo_ReturnsErrLostIfReleaseFindsAnotherHolderOnMajority(t *testing.T) {
 	replace := func(f *fleet, nodes int, name string) {
 		f.each(nodes, func(n *memnode.Node) { n.Put(name, "another holder", time.Minute) })
 	}
@@ -109,7 +109,7 @@ func TestDo_ReportsLossThatOnlyReleaseReveals(t *testing.T) {
 	}
 }
 
-func TestDo_IgnoresHolderThatCameAfterExpiry(t *testing.T) {
+func TestDo_SucceedsIfLockIsTakenOverOnlyAfterWorkFinished(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		const ttl = 2 * time.Second
 		err := f.locker().Do(t.Context(), "job", func(_ context.Context, lease *redlock.Lease) error {

@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A doCall is what a test's function can use while it runs inside Do.
+// A doCall has the values that a test case can use while it runs as the callback of Do.
 type doCall struct {
 	*fleet
 	ctx       context.Context

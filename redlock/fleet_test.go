@@ -64,7 +64,7 @@ func (f *fleet) locker(opts ...redlock.Option) *redlock.Locker {
 	return f.lockerOn(nodes, opts...)
 }
 
-// seen is like locker, but the Locker reaches each node through the wrapper that as returns for that node.
+// seen is like locker, but it calls as to wrap each node, and the Locker uses the wrappers.
 func (f *fleet) seen(as func(quorum.Node) quorum.Node, opts ...redlock.Option) *redlock.Locker {
 	f.t.Helper()
 	nodes := make([]quorum.Node, len(f.nodes))
@@ -252,8 +252,8 @@ func newMovableNode(name string, n *memnode.Node) *movableNode {
 	return a
 }
 
-// moveTo makes the node's address lead to n. It first waits for the requests that are under way, whose replies would
-// otherwise report the old node's identity after the new one's.
+// moveTo makes the node's address lead to n. It first waits for the requests in flight. Otherwise their replies, which
+// carry the old server's ID, could arrive after replies with the new server's ID.
 func (a *movableNode) moveTo(n *memnode.Node) {
 	synctest.Wait()
 	a.to.Store(n)

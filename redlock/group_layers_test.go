@@ -29,7 +29,8 @@ type groupSite struct {
 	primary, replica *topology.Server
 }
 
-// onGroupAndTag runs a test on a primary with a replica, and on a tag of a Cluster.
+// onGroupAndTag runs a test twice: with the locks on a primary that has one replica, and with the locks under a hash tag
+// of a Redis Cluster.
 func onGroupAndTag(t *testing.T, test func(t *testing.T, s *groupSite)) {
 	t.Helper()
 	quorumtest.NeedsRedis(t, 7, 0, "the test's Cluster")
@@ -126,7 +127,7 @@ func TestProveGroup_LeaderKeepsRoleDuringQuarantine(t *testing.T) {
 	})
 }
 
-func TestProveGroup_CacheLoadsEachKeyOnce(t *testing.T) {
+func TestProveGroup_CacheLoadsEachKeyOnceEvenDuringQuarantine(t *testing.T) {
 	t.Parallel()
 	onGroupAndTag(t, func(t *testing.T, s *groupSite) {
 		var caches []*stampede.Cache[string]

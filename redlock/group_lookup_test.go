@@ -20,8 +20,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/notice/noticetest"
 )
 
-// These tests cover how a Locker, and a client for data, find the primary under Sentinel and on a Cluster. The trials in which
-// addresses move are in chaos/failover.
+// These tests cover how a Locker, and a Redis client for application data, find the primary under Sentinel and on a
+// Cluster. The tests in which servers change their addresses are in chaos/failover.
 
 const anotherInstallation = "belongs to another Redis installation"
 
@@ -43,7 +43,7 @@ func startCluster(t *testing.T, config topology.Config) *topology.Cluster {
 	return c
 }
 
-// openDataClient returns the client that the command uses for --data.
+// openDataClient returns a Redis client for url, built as the redlock command builds the client for its --data flag.
 func openDataClient(t *testing.T, url string) redis.UniversalClient {
 	t.Helper()
 	d, err := redisnode.ParseDeployment(url)
@@ -83,7 +83,8 @@ func wantNoKeys(t *testing.T, s *topology.Server) {
 	}
 }
 
-// reuseAddress gives the announced address of s to another server.
+// reuseAddress redirects the address that s announces to the server other, and closes the open connections to that
+// address.
 func reuseAddress(s, other *topology.Server) {
 	s.Front.Retarget(other.Addr())
 	s.Front.Reset()
@@ -110,8 +111,9 @@ func TestProveLookup_WritesNothingToAServerOfAnotherCluster(t *testing.T) {
 	retry(t, write)
 }
 
-// While no Sentinel replies, a Locker reconnects to its primary, but not to another server at the same address.
-func TestProveLookup_RecognizesThePrimaryWithoutSentinels(t *testing.T) {
+// All Sentinels are down, so the Locker can only reconnect to the last known address of the primary. It must refuse a
+// different server that has taken over that address, and must accept the original primary when it is back.
+func TestProveLookup_ReconnectsOnlyToKnownPrimaryWhileSentinelsAreDown(t *testing.T) {
 	t.Parallel()
 	own := startSentinels(t, topology.Config{})
 	foreign, _ := startGroup(t, 0)
@@ -151,7 +153,8 @@ func TestProveLookup_FollowsTheURLToARebuiltInstallation(t *testing.T) {
 	})
 }
 
-// The only address in the URL is that of a server that has missed the failover, and the old primary replies MOVED.
+// The URL lists only one Cluster server. That server has missed a failover, so it still names the old primary, which
+// replies MOVED. The Locker must find the new primary anyway.
 func TestProveLookup_FindsThePrimaryThroughAnOutdatedServer(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, topology.Config{Shards: 1, Replicas: 2})
@@ -162,7 +165,7 @@ func TestProveLookup_FindsThePrimaryThroughAnOutdatedServer(t *testing.T) {
 	awaitGrant(t, openGroup(t, "redis+cluster://"+outdated.Addr()+"?replicas=2&tag=t"))
 }
 
-func TestProveLookup_NeedsNoNewPermission(t *testing.T) {
+func TestProveLookup_FindsPrimaryWithMinimalACLPermissions(t *testing.T) {
 	t.Parallel()
 	t.Run("Sentinel", func(t *testing.T) {
 		t.Parallel()
@@ -198,7 +201,7 @@ func TestProveLookup_NeedsNoNewPermission(t *testing.T) {
 	})
 }
 
-func TestProveLookup_ErrorsNameTheCause(t *testing.T) {
+func TestProveLookup_ErrorsExplainMisconfiguredSentinelOrClusterURL(t *testing.T) {
 	t.Parallel()
 	s := startSentinels(t, topology.Config{Replicas: 1, SentinelPassword: "watch"})
 	sentinel, server := s.Addrs()[0], s.Servers[0]
@@ -227,8 +230,9 @@ func TestProveLookup_ErrorsNameTheCause(t *testing.T) {
 	}
 }
 
-// The Cluster goes down because a slot of another tag has no owner.
-func TestProveClusterDown_RestartsOnlyARunningQuarantine(t *testing.T) {
+// The test takes the Cluster down by removing the owner of a slot that the locks do not use. If that happens during a
+// quarantine, the quarantine must start over. If there is no quarantine, the outage must not start one.
+func TestProveClusterDown_RestartsOngoingQuarantineButStartsNoNewOne(t *testing.T) {
 	t.Parallel()
 	primary := startCluster(t, topology.Config{Shards: 1}).Shards[0][0]
 	testkit.Must(t, primary.Do(t.Context(), "CONFIG", "SET", "cluster-require-full-coverage", "yes"))

@@ -40,7 +40,7 @@ func TestProveGroup_FirstResumeAfterQuarantineSucceeds(t *testing.T) {
 	})
 }
 
-func TestProveGroup_HangingSentinelIsReplaced(t *testing.T) {
+func TestProveGroup_ReconnectsThroughAnotherSentinelIfOneHangs(t *testing.T) {
 	t.Parallel()
 	s := startSentinels(t, topology.Config{Replicas: 1})
 	// ReadTimeout equals DialTimeout, as it does by default, so one read from the hanging Sentinel uses up the whole dial
@@ -65,14 +65,14 @@ func commandCalls(t *testing.T, server *topology.Member, command string) (calls 
 	return calls
 }
 
-func TestProveGroup_RefusedCallsRecheckReplicaAtLimitedRate(t *testing.T) {
+func TestProveGroup_ChecksForMissingReplicaAreRateLimited(t *testing.T) {
 	t.Parallel()
 	primary, g := startGroup(t, 1)
 	l := openGroup(t, groupURL(primary, 1))
 	testkit.Must(t, errors.Join(g.Members[1].Kill(), primary.AwaitReplicas(t.Context())))
 	awaitRefusal(t, l, "too few replicas are online")
-	// Each check for the replica makes two script calls. A new connection, counted by its HELLO, also makes one check, which
-	// is subtracted.
+	// The number of checks is derived from the server's command statistics. Each check for the replica makes two script
+	// calls. Opening a connection also causes one check, so the number of HELLO commands is subtracted.
 	checks := func() int { return commandCalls(t, primary, "evalsha")/2 - commandCalls(t, primary, "hello") }
 	retry(t, func() error {
 		start, before := time.Now(), checks()
@@ -101,7 +101,7 @@ func TestProveGroup_NotReadyWithoutReplica(t *testing.T) {
 	})
 }
 
-func TestProveGroup_WarningsGiveAdviceForGroups(t *testing.T) {
+func TestProveGroup_LogsWarningsOnReplicaReconnectAndReplicaLoss(t *testing.T) {
 	log := noticetest.Capture(t)
 	primary, g := startGroup(t, 1)
 	l := openGroup(t, groupURL(primary, 1))
@@ -138,9 +138,10 @@ func TestProveGroup_PermissionErrorDoesNotSuggestGuardOff(t *testing.T) {
 	})
 }
 
-// The old primary's quarantine has run out, but no client has marked it open yet, and it still lists its promoted replica as
-// online. Status and Ready must fail instead of trusting it.
-func TestProveGroup_DeposedPrimaryFailsStatusAndReady(t *testing.T) {
+// The replica is promoted, but the old primary still lists it as online. The old primary's quarantine has expired,
+// although no client has recorded the end of the quarantine yet. Status and Ready must fail instead of trusting the old
+// primary.
+func TestProveGroup_StatusAndReadyFailOnOldPrimaryAfterFailover(t *testing.T) {
 	t.Parallel()
 	primary, g := startGroup(t, 1)
 	l := openGroup(t, groupURL(primary, 1))

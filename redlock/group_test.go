@@ -16,7 +16,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/notice/noticetest"
 )
 
-// The fault trials of replicated groups are in chaos/failover. These tests cover what callers see.
+// These tests cover what callers of a Locker see on a replicated group, which is a primary with its replicas. The fault
+// injection tests for such groups are in chaos/failover.
 
 // startGroup starts a primary with replicas.
 func startGroup(t *testing.T, replicas int) (primary *topology.Member, all *topology.Group) {
@@ -27,8 +28,8 @@ func startGroup(t *testing.T, replicas int) (primary *topology.Member, all *topo
 	return g.Members[0], g
 }
 
-// openGroup returns a Locker whose nodes are bootstrapped. The long TTL selects the longest node timeout, which helps on a
-// busy machine.
+// openGroup returns a Locker whose nodes are bootstrapped. The node timeout grows with the TTL, so the Locker uses a long
+// TTL to avoid timeouts on a busy machine.
 func openGroup(t *testing.T, urls ...string) *redlock.Locker {
 	t.Helper()
 	l, err := redlock.Open(t.Context(), urls, redlock.WithTTL(30*time.Second))
@@ -55,7 +56,8 @@ func retry(t *testing.T, f func() error) {
 	}
 }
 
-// awaitRefusal tries to acquire new names until that fails with ErrNoQuorum and all the given words.
+// awaitRefusal calls TryAcquire with new names until it returns ErrNoQuorum with a message that contains all the given
+// words. It fails the test if a lock is granted.
 func awaitRefusal(t *testing.T, l *redlock.Locker, words ...string) {
 	t.Helper()
 	retry(t, func() error {
@@ -152,7 +154,7 @@ func TestProveGroup_DifferentMaxTTLsAreLogged(t *testing.T) {
 	}
 }
 
-func TestProveGroup_UnconfirmedWriteErrorNamesCause(t *testing.T) {
+func TestProveGroup_AcquireErrorSaysWhyReplicasDidNotConfirm(t *testing.T) {
 	for name, tc := range map[string]struct {
 		replicas int
 		fault    func(ctx context.Context, primary, replica *topology.Member) error
@@ -178,7 +180,7 @@ func TestProveGroup_UnconfirmedWriteErrorNamesCause(t *testing.T) {
 			l := openGroup(t, groupURL(primary, 1))
 			testkit.Must(t, tc.fault(t.Context(), primary, g.Members[1]))
 			awaitRefusal(t, l, tc.words...)
-			retry(t, func() error { // an unconfirmed grant is undone
+			retry(t, func() error { // the Locker must delete the keys of grants that the replicas did not confirm
 				if keys, err := primary.Client.Keys(t.Context(), "refused:*").Result(); err != nil || len(keys) > 0 {
 					return errors.Join(fmt.Errorf("keys %q are left", keys), err)
 				}
@@ -229,7 +231,7 @@ func TestProveGroup_HoldersKeepLeasesDuringQuarantine(t *testing.T) {
 
 // A Resume that the replicas do not confirm must not extend the key. Otherwise repeated attempts would keep the key of an
 // expired lease alive on a deposed primary.
-func TestProveGroup_UnconfirmedResumeDoesNotExtendKey(t *testing.T) {
+func TestProveGroup_ResumeWithoutReplicaConfirmationDoesNotExtendKey(t *testing.T) {
 	t.Parallel()
 	primary, g := startGroup(t, 1)
 	l := openGroup(t, groupURL(primary, 1))
@@ -279,7 +281,7 @@ func TestProveGroup_IdleLockerFollowsFailoverAndNewReplica(t *testing.T) {
 
 	testkit.Must(t, old.Follow(t.Context(), promoted))
 	awaitField(promoted, "alone", func(alone string) bool { return alone == "0" })
-	retry(t, lockOnce) // retry gives up before a quarantine would end, so this shows that none has started
+	retry(t, lockOnce) // shows that no new quarantine has started, because retry gives up before one would end
 	old.StallReplication()
 	awaitRefusal(t, l, "too few replicas")
 }

@@ -18,8 +18,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A guardScenario has three servers, a holder and a rival. The holder cannot reach the third server, so its lock is on the
-// first two. The second server then loses the lock, after which the second and third would give the rival a majority.
+// A guardScenario has three servers and two clients, a holder and a rival. The holder cannot reach the third server, so
+// its key is only on the first two. The second server then loses the key. Without the restart guard, the rival could now
+// get a majority from the second and the third server.
 type guardScenario struct {
 	*lab
 	holder, rival *redlock.Locker
@@ -38,8 +39,8 @@ func newGuardScenario(t *testing.T, policy redlock.GuardPolicy, f dataLoss) *gua
 		settings = append(settings, f.clients...)
 	}
 	s.holder = s.locker(settings...)
-	// The rival uses the same address for the second node, which leads to another server later. It reaches the others
-	// directly.
+	// The rival reaches the second server through the proxy, as the holder does, because the test later redirects that
+	// proxy to another server. The rival connects to the other two servers directly.
 	s.rival = s.open([]string{s.servers[0].Addr(), s.proxies[1].Addr(), s.servers[2].Addr()}, settings)
 	for _, l := range []*redlock.Locker{s.holder, s.rival} {
 		mustRelease(t, mustTry(t, l, "warm"))
@@ -95,7 +96,7 @@ func dataLosses() map[string]dataLoss {
 		}},
 		"REPLICAOF another server, and back": {before: func(s *guardScenario) func() {
 			l := s.open([]string{s.spare.Addr()}, []redlock.Option{redlock.WithNamespace("elsewhere"), redlock.WithHooks(quietHooks())})
-			bootstrap(s.t, l) // the spare server is a lock node of another fleet
+			bootstrap(s.t, l) // the spare server is in use as a lock node of an unrelated set of nodes
 			return s.follow
 		}},
 		"REPLICAOF its own replica from before, and back": {
@@ -143,14 +144,15 @@ func (s *guardScenario) awaitRivalConnected() {
 	})
 }
 
-// follow makes the second server a replica of the spare one until it has its data, and then a master again, while
-// clients are connected.
+// follow replaces the second server's data with that of the spare server, while clients stay connected. To do so, it makes
+// the second server a replica of the spare server, waits for the synchronization, and makes it a master again.
 func (s *guardScenario) follow() {
 	s.t.Helper()
 	copyOf(s.t, s.admin[1], s.spare.Addr(), func() bool { return s.admin[1].Exists(s.t.Context(), "job").Val() == 0 })
 }
 
-// copyOf makes a server a replica of the one at addr until it has its data, and then a master again.
+// copyOf makes server a replica of the server at addr. Once the synchronization is complete and copied returns true, it
+// makes server a master again.
 func copyOf(t *testing.T, server *redis.Client, addr string, copied func() bool) {
 	t.Helper()
 	host, port, err := net.SplitHostPort(addr)
@@ -163,8 +165,9 @@ func copyOf(t *testing.T, server *redis.Client, addr string, copied func() bool)
 	testkit.Must(t, server.Do(t.Context(), "REPLICAOF", "NO", "ONE").Err())
 }
 
-// A server loses a lock that is still held. With redsync and other libraries that trust a restarted server, a second client
-// then gets the lock, and so it does here with GuardOff. With the restart guard, the second client is refused.
+// A server loses the key of a lock that is still held. With redsync and other libraries that trust a restarted server, a
+// second client then gets the lock. This library behaves the same with GuardOff. With the restart guard on, the second
+// client must be refused.
 func TestProveGuard_PreventsSecondHolderAfterRedisLosesData(t *testing.T) {
 	for name, f := range dataLosses() {
 		for _, policy := range []redlock.GuardPolicy{redlock.GuardOff, redlock.GuardDefault} {

@@ -18,7 +18,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/notice/noticetest"
 )
 
-// lackGuard makes a node fail like a server without INFO.
+// lackGuard makes a node fail like a server that does not allow INFO, which the restart guard needs.
 func lackGuard(n *memnode.Node) {
 	n.Refuse(&quorum.NodeError{Node: n.Name(), Code: "ERR", Permanent: true, Err: quorum.ErrGuardUnsupported})
 }
@@ -42,7 +42,8 @@ func TestGuard_UnsupportedOnMajorityFailsAcquireAtOnce(t *testing.T) {
 	})
 }
 
-// The end of the third node's quarantine will not complete a quorum, so the error must not tell the caller to wait for it.
+// Two of three nodes do not support the restart guard, and the third is in quarantine. Even after that quarantine there
+// will be no quorum, so the error must not tell the caller to wait for its end.
 func TestGuard_UnsupportedOnMajorityIsNotReportedAsQuarantine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newUnopened(t, 3, 0)
@@ -82,7 +83,7 @@ func TestGuard_UnsupportedOnMinorityIsLoggedOnce(t *testing.T) {
 	}
 }
 
-func TestGuard_LockerRecoversOnceServerAllowsInfo(t *testing.T) {
+func TestGuard_AcquireFailsUntilServerAllowsINFOCommand(t *testing.T) {
 	server := quorumtest.LockNodes(t, 1)[0]
 	admin := connect(t, &redis.Options{Addr: server.Addr()})
 	testkit.Must(t, admin.Do(t.Context(), quorumtest.SetUser("default", "-info")...).Err())

@@ -21,12 +21,13 @@ import (
 // wholeQuarantine is the length of a quarantine with the default MaxTTL and drift: 30 s, plus one percent and 2 ms.
 const wholeQuarantine = 30*time.Second + 300*time.Millisecond + 2*time.Millisecond
 
-// newUnopened returns a fleet of n nodes that no client has used yet, with the uptime up.
+// newUnopened returns a fleet of n nodes that no client has used yet. The nodes have been running for the duration up.
 func newUnopened(t *testing.T, n int, up time.Duration) *fleet {
 	return newFleet(t, n, memnode.Unopened(up))
 }
 
-// wantQuarantine fails the test unless err is a QuarantineError whose quarantine ends after the duration until.
+// wantQuarantine fails the test unless err is a QuarantineError. until is the expected time from now to the end of the
+// quarantine.
 func wantQuarantine(t *testing.T, err error, until time.Duration) {
 	t.Helper()
 	var quarantine *redlock.QuarantineError
@@ -68,7 +69,7 @@ func TestGuard_PreventsSecondHolderAfterDataLoss(t *testing.T) {
 	}
 }
 
-func TestGuard_QuarantineOnFirstUseOfNodes(t *testing.T) {
+func TestGuard_NewNodesSkipQuarantineOnlyIfAllReplyWithLongUptime(t *testing.T) {
 	const long = time.Hour
 	tests := map[string]struct {
 		nodes   int
@@ -197,7 +198,7 @@ func TestBootstrap_ConcurrentCallsAllSucceed(t *testing.T) {
 	})
 }
 
-func TestBootstrap_RefusesUnsafeNodesUnlessForced(t *testing.T) {
+func TestBootstrap_RefusesNodesThatMayHaveLostLocksUnlessForced(t *testing.T) {
 	tests := map[string]struct {
 		fleet   func(t *testing.T) *fleet
 		disrupt func(f *fleet)
@@ -333,8 +334,9 @@ func TestGuardTrustPersistence_QuarantinesOnlyAfterDataLoss(t *testing.T) {
 	})
 }
 
-// Fencing tokens keep increasing after nodes have lost their counters. Only if a majority has lost them does the new minimum
-// come from the clock.
+// Fencing tokens keep increasing after nodes have lost their token counters. If a minority has lost them, those nodes
+// continue from the greatest token of the other nodes. Only if a majority has lost them is the lower bound for new tokens
+// derived from the clock.
 func TestToken_IncreasesAfterNodesLoseData(t *testing.T) {
 	for _, forgetful := range []int{1, 2, 3, 5} {
 		t.Run(fmt.Sprint(forgetful, " of five"), func(t *testing.T) {
@@ -359,12 +361,12 @@ func TestToken_IncreasesAfterNodesLoseData(t *testing.T) {
 						mustRelease(t, lease)
 					}
 					synctest.Wait()
-					if forgetful < 3 { // the others know the greatest token, so no clock is needed
+					if forgetful < 3 { // the other nodes know the greatest token, so setting the clocks back must do no harm
 						f.each(5, func(n *memnode.Node) { n.StepClock(-time.Hour) })
 					}
 					f.each(forgetful, func(n *memnode.Node) { n.NewRun(); n.Wipe() })
 					if forgetful < 3 {
-						lease := mustAcquire(t, l, "job") // from the other nodes, which still vote
+						lease := mustAcquire(t, l, "job") // granted by the nodes that kept their data
 						mustRelease(t, lease)
 						sleep(wholeQuarantine + 2*time.Second)
 					}
@@ -379,8 +381,8 @@ func TestToken_IncreasesAfterNodesLoseData(t *testing.T) {
 	}
 }
 
-// A node that has lost its data learns the greatest token from the other nodes when its quarantine ends. So later tokens are
-// greater, even if no other node in the quorum has seen that token.
+// A node that has lost its data learns the greatest token from the other nodes when its quarantine ends. Later tokens must
+// therefore be greater than that token, even in a quorum in which no other node has seen it.
 func TestToken_NodeLearnsGreatestTokenAfterQuarantine(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker(redlock.WithHooks(quietHooks()))
@@ -416,7 +418,7 @@ func TestToken_NodeLearnsGreatestTokenAfterQuarantine(t *testing.T) {
 	})
 }
 
-func TestStrictTokens_QuarantineLastsUntilBootstrap(t *testing.T) {
+func TestStrictTokens_QuarantineAfterMajorityDataLossLastsUntilBootstrap(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker(redlock.WithStrictTokens())
 		mustRelease(t, mustTry(t, l, "job"))

@@ -32,9 +32,10 @@ func lockerInMemory(t *testing.T) (l *Locker, nodes []*memnode.Node) {
 // KeysKnownTo returns the number of keys for which the Locker still has a wait queue.
 func KeysKnownTo(l *Locker) int { return l.queues.Keys() }
 
-// The successor of a hand-over may be unable to use the lock: its Locker was closed before the successor woke up, or so
-// little validity is left that the successor queues again. The lock must then be released.
-func TestAcceptHandOver_ReleasesUnusableLock(t *testing.T) {
+// In a hand-over, a released lock passes directly to a waiting call of the same Locker, the successor. The successor may
+// be unable to use the lock: the Locker was closed before the successor woke up, or the lease has so little time left that
+// the successor queues again. The lock must then be released.
+func TestAcceptHandOver_ReleasesLockIfLockerIsClosedOrLeaseNearlyExpired(t *testing.T) {
 	for why, tc := range map[string]struct {
 		disrupt func(l *Locker, c *call)
 		want    error
@@ -68,8 +69,8 @@ func wantNoKeys(t *testing.T, nodes []*memnode.Node) {
 	}
 }
 
-// The successor's context is canceled at the very moment when the lock is delivered to it. The next waiter gets the lock at
-// once.
+// A released lock is handed over to a waiting call, whose context is canceled at the very moment when it receives the
+// lock. The next waiter must get the lock at once.
 func TestHandOver_SuccessorCanceledAtDeliveryPassesLockOn(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		t.Run(fmt.Sprintf("announcements lost: %v", lost), func(t *testing.T) { cancelAtDelivery(t, lost) })

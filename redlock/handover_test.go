@@ -13,8 +13,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// startQueuedCalls starts n Acquire calls on l, one after the other. Each call sends its name to turns when it gets the
-// lock, and holds the lock for the duration hold.
+// startQueuedCalls starts n Acquire calls on l, one after the other. When a call gets the lock, it sends who and its own
+// index to turns, and releases the lock after the duration hold.
 func startQueuedCalls(t *testing.T, l *redlock.Locker, who string, n int, hold time.Duration, turns chan<- string, opts ...redlock.AcquireOption) {
 	t.Helper()
 	for i := range n {
@@ -62,8 +62,9 @@ func TestHandOver_ServesLocalWaitersInOrderWithoutFreeingLock(t *testing.T) {
 	})
 }
 
-// While other processes wait, a lock may stay with one Locker for a limited number of hand-overs and a limited time.
-func TestHandOver_IsLimitedWhileOtherProcessesWait(t *testing.T) {
+// A Locker hands a released lock directly to its own next waiter. While other processes wait too, the number and the total
+// duration of such consecutive hand-overs are limited, so that those processes do not starve.
+func TestHandOver_LocalWaitersDoNotStarveOtherProcesses(t *testing.T) {
 	type test struct {
 		hold, ttl time.Duration
 		most      int // the most consecutive leases that one Locker may get
@@ -104,8 +105,9 @@ func TestHandOver_IsLimitedWhileOtherProcessesWait(t *testing.T) {
 	})
 }
 
-// aroundAHandOver returns moments before, during and after a hand-over that begins at 0. It repeats the moment at which
-// the successor gets the lock, since the order of events is random then.
+// aroundAHandOver returns delays, counted from the start of a hand-over, that fall before, during and after the hand-over.
+// The delay at which the successor gets the lock is included many times, because events at that instant happen in random
+// order.
 func aroundAHandOver() []time.Duration {
 	moments := slices.Repeat([]time.Duration{trip}, 40)
 	for at := time.Duration(0); at <= 3*trip; at += trip / 8 {
@@ -161,7 +163,7 @@ func TestHandOver_CloseLeavesNoKeys(t *testing.T) {
 				t.Errorf("Close: %v", err)
 			}
 			if got.err == nil {
-				return // the successor got its lease before Close, and Close leaves the keys of leases
+				return // the successor got its lease before Close, and Close does not delete the keys of held leases
 			}
 			wantIs(t, "the successor", got.err, redlock.ErrClosed)
 			if after < trip/8 {
@@ -176,7 +178,7 @@ func TestHandOver_CloseLeavesNoKeys(t *testing.T) {
 }
 
 // After a failed hand-over the lock is free, and the successor acquires it on its own.
-func TestHandOver_SuccessorAcquiresNormallyAfterFailure(t *testing.T) {
+func TestHandOver_WaiterAcquiresLockItselfIfHandOverFails(t *testing.T) {
 	type test struct {
 		fault func(f *delayedFleet)
 		limit time.Duration
@@ -208,7 +210,8 @@ func TestHandOver_SuccessorAcquiresNormallyAfterFailure(t *testing.T) {
 	})
 }
 
-// A hand-over removes the previous holder's value even from nodes where it fails to write the new value, or that reply late.
+// A hand-over replaces the previous holder's value in the lock's key. The previous value must disappear from every node,
+// including nodes where writing the new value fails and nodes that reply late.
 func TestHandOver_RemovesPreviousValueFromAllNodes(t *testing.T) {
 	withDelayedFleet(t, func(t *testing.T, f *delayedFleet) {
 		l := f.locker()
@@ -241,7 +244,7 @@ func TestHandOver_SkippedForLostLeaseAndMinHold(t *testing.T) {
 	type test struct {
 		opts  []redlock.AcquireOption
 		hold  time.Duration
-		least time.Duration // time from the acquisition
+		least time.Duration // least and most bound the time from the first acquisition to the waiter's
 		most  time.Duration
 		err   error
 	}

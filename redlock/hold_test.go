@@ -40,7 +40,7 @@ func TestRenewedHold_KeepsLockAfterRelease(t *testing.T) {
 	})
 }
 
-func TestRenewedHold_KeepsSeveralLocksAndPermits(t *testing.T) {
+func TestRenewedHold_KeepsDoAllLocksAndPermitsAfterRelease(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l, end := f.locker(redlock.WithRenewedHold(time.Minute)), time.Now().Add(time.Minute)
 		testkit.Must(t, l.DoAll(t.Context(), []string{"job", "other"}, func(context.Context, *redlock.Leases) error { return nil }))
@@ -55,7 +55,7 @@ func TestRenewedHold_KeepsSeveralLocksAndPermits(t *testing.T) {
 	})
 }
 
-func TestRenewedHold_LeavesShortRestToNodes(t *testing.T) {
+func TestRenewedHold_KeepsLockWithoutRenewalsIfRemainingHoldFitsInMaxTTL(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l, end := f.locker(), time.Now().Add(time.Minute)
 		lease := mustTry(t, l, "job", redlock.WithRenewedHold(time.Minute))
@@ -68,7 +68,7 @@ func TestRenewedHold_LeavesShortRestToNodes(t *testing.T) {
 	})
 }
 
-func TestRenewedHold_ReportsOneLeaseToHooks(t *testing.T) {
+func TestRenewedHold_HooksSeeOneAcquisitionAndOneRelease(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		var events eventLog
 		l, start := f.locker(redlock.WithHooks(events.hooks())), time.Now()
@@ -87,7 +87,7 @@ func TestRenewedHold_ReportsOneLeaseToHooks(t *testing.T) {
 	})
 }
 
-func TestRenewedHold_CloseLeavesLockForMaxTTL(t *testing.T) {
+func TestRenewedHold_LockStaysHeldForMaxTTLAfterClose(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
 		mustRelease(t, mustTry(t, l, "job", redlock.WithRenewedHold(time.Hour)))
@@ -97,8 +97,10 @@ func TestRenewedHold_CloseLeavesLockForMaxTTL(t *testing.T) {
 	})
 }
 
-// A slow attempt keeps Close from closing the nodes, so that the release after the canceled work still reaches them.
-func TestMinHold_AppliesToWorkThatCloseHasStopped(t *testing.T) {
+// Close cancels the lease's context, and the holder then calls Release. The lock must stay held until its minimum hold
+// time ends. The slow attempt on another name delays Close, so that the connections are still open when the release is
+// sent.
+func TestMinHold_KeepsLockIfReleasedWhileLockerCloses(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.seen(func(n quorum.Node) quorum.Node {
 			return interceptedNode{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {

@@ -12,9 +12,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A waiter that can reach only the lock's home node keeps retrying, so its key is on that node most of the time. That key
-// must not stop other clients from acquiring the lock on the remaining nodes.
-func TestHomeFirst_KeyOnHomeNodeAloneDoesNotBlock(t *testing.T) {
+// Each lock has a home node, which waiters ask before the other nodes. A waiter that can reach only the home node keeps
+// retrying, so its key is on that node most of the time. That key must not stop other clients from acquiring the lock on
+// the remaining nodes.
+func TestHomeFirst_WaiterThatReachesOnlyHomeNodeDoesNotBlockOthers(t *testing.T) {
 	withDelayedFleet(t, func(t *testing.T, f *delayedFleet) {
 		home := f.home("job").Name()
 		cutOff := f.seen(func(n quorum.Node) quorum.Node {
@@ -39,7 +40,7 @@ func TestHomeFirst_KeyOnHomeNodeAloneDoesNotBlock(t *testing.T) {
 	})
 }
 
-func TestHomeFirst_HeldErrorIsConfirmedByMajority(t *testing.T) {
+func TestHomeFirst_AsksOnlyMajorityOfNodesBeforeReturningErrHeld(t *testing.T) {
 	withDelayedFleet(t, func(t *testing.T, f *delayedFleet) {
 		releaseAtEnd(t, mustTry(t, f.locker(redlock.WithHolder("owner")), "job"))
 		l := f.locker()
@@ -91,7 +92,8 @@ func TestHomeFirst_ConcurrentCallsHaveOneWinnerAndNoSplitVote(t *testing.T) {
 	})
 }
 
-// The other nodes can decide if the home node does not answer.
+// WithHomeFirst asks one node, the lock's home node, before the others. If that node does not reply, the call must get the
+// lock from the other nodes without waiting for the node timeout.
 func TestHomeFirst_UnreachableHomeNodeDoesNotDelayAcquire(t *testing.T) {
 	withDelayedFleet(t, func(t *testing.T, f *delayedFleet) {
 		l := f.locker(redlock.WithHomeFirst())

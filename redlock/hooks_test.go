@@ -66,7 +66,8 @@ func TestHooks_PanicDoesNotLeakLock(t *testing.T) {
 	})
 }
 
-// A stallingClock runs a function once, just after a reading, as if the goroutine were preempted there.
+// A stallingClock calls stall once, between reading the time and returning it. This simulates a goroutine that is
+// preempted right after it has read the clock.
 type stallingClock struct {
 	clock.Clock
 	// readings is the number of readings that remain until the stall.
@@ -99,7 +100,7 @@ func TestHooks_EventTimesNeverRunBackward(t *testing.T) {
 		start := time.Now()
 		lease := mustTry(t, l, "job", redlock.WithoutRenewal(), redlock.WithoutClockProbes())
 		sleep(time.Second)
-		synctest.Wait() // lets the scheduler's check at this instant finish, so that it does not get the stalled reading
+		synctest.Wait() // lets the scheduler read the clock first, so that the stall hits Release or Detach
 		// Release or Detach reads the clock and is then stalled, while a renewal completes with a later time.
 		clk.stall = func() {
 			sleep(time.Millisecond)
@@ -119,7 +120,7 @@ func TestHooks_EventTimesNeverRunBackward(t *testing.T) {
 
 func TestLeaseValid_DoesNotCallLostHookSynchronously(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
-		var mu sync.Mutex // held by the caller while it calls the Locker, and by the hook
+		var mu sync.Mutex // the test holds mu while it calls Valid, so a synchronous Lost hook would deadlock
 		told := make(chan struct{})
 		l := f.locker(redlock.WithHooks(redlock.Hooks{Lost: func(redlock.LostEvent) {
 			mu.Lock()

@@ -16,9 +16,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-func TestIdleLocker_EndsQuarantineAfterRestart(t *testing.T) {
+func TestIdleLocker_EndsQuarantineOfRestartedServerInBackground(t *testing.T) {
 	t.Parallel()
-	// After many consecutive calls on a single node, no goroutine reads from the idle connection.
+	// The case "after many calls" is special: after many consecutive calls on a single node, the Locker has no goroutine
+	// that reads from the idle connection, where it would notice the restart.
 	for name, locks := range map[string]int{"never used": 0, "after many calls": 40} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -61,7 +62,8 @@ func TestIdleLocker_ReconnectsWithBackoff(t *testing.T) {
 	}
 }
 
-// An idle Locker gets a lock at its first try, two quarantines after a restart.
+// The servers restart while the Locker is idle. After twice the length of a quarantine, the Locker's first attempt to
+// acquire a lock must succeed.
 func TestProveIdleLocker_IsReadyAfterRestart(t *testing.T) {
 	testkit.SkipUnlessFullRun(t) // a busy machine can miss the deadline
 	const maxTTL, rounds = 2 * time.Second, 10

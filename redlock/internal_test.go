@@ -119,11 +119,12 @@ func TestLogHooks_LogEveryEvent(t *testing.T) {
 	}
 }
 
-// A sweep reads the whole map, so sweeping on every insert would take quadratic time.
-func TestContendedNames_SweptWhenCountHasDoubled(t *testing.T) {
+// A sweep removes expired names by reading the whole map, so sweeping on every insert would take quadratic time. The map
+// is therefore swept only when its size has doubled.
+func TestContendedNames_ExpiredEntriesAreRemovedOnlyWhenMapHasDoubled(t *testing.T) {
 	var d contendedNames
 	for i := range 200 {
-		d.add("early "+strconv.Itoa(i), 0) // one sweep, at 128 names
+		d.add("early "+strconv.Itoa(i), 0) // the 128th name triggers a sweep, so the next one is due at 256
 	}
 	later := clock.Instant(0).Add(contendedFor)
 	for i := range 56 {

@@ -6,7 +6,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-func TestWithExclusive_CancelsEarlierKinds(t *testing.T) {
+func TestWithExclusive_OverridesEarlierSharedAndPermitsOptions(t *testing.T) {
 	tests := map[string][]redlock.AcquireOption{
 		"shared":             {redlock.WithShared()},
 		"permits":            {redlock.WithPermits(3)},

@@ -48,7 +48,7 @@ func TestLease_ValidityIsTTLMinusDriftAndRoundTrip(t *testing.T) {
 	})
 }
 
-func TestLease_WithoutRenewalExpiresAtDeadline(t *testing.T) {
+func TestLease_WithoutRenewalIsLostWhenValidityEnds(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		lease := mustTry(t, f.locker(), "job", redlock.WithTTL(time.Second), redlock.WithoutRenewal())
 		left, start := lease.Remaining(), time.Now()
@@ -111,8 +111,8 @@ func TestLease_ContextIsCanceledSoonAfterSuspend(t *testing.T) {
 func TestLease_LateRepliesDoNotReviveLostLease(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		lease := mustTry(t, f.locker(), "job", redlock.WithTTL(time.Second), redlock.WithGrace(10*time.Second))
-		// The nodes execute the renewals, but their replies arrive after the lease has ended. So the nodes have kept the key
-		// all the time.
+		// The nodes execute the renewals, so they keep the key the whole time. But their replies arrive only after the
+		// client has declared the lease lost.
 		f.each(5, func(n *memnode.Node) { n.Delay(0, 49*time.Millisecond) })
 		sleep(200 * time.Millisecond)
 		f.each(5, (*memnode.Node).Pause)
@@ -173,8 +173,8 @@ func TestHooks_JeopardyIsCalledOnceBeforeLost(t *testing.T) {
 	})
 }
 
-// A lease whose key is gone from a majority is lost. It is not healed, and its minimum hold time does not keep the remaining
-// keys.
+// A lease is lost if its key is gone from a majority of the nodes. Extend must not restore the key on those nodes. Release
+// must delete the remaining keys, although the lease has a minimum hold time.
 func TestExtend_LosesLeaseIfMajorityLacksKey(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		lease := mustTry(t, f.locker(), "job", redlock.WithMinHold(20*time.Second))
@@ -191,7 +191,7 @@ func TestExtend_LosesLeaseIfMajorityLacksKey(t *testing.T) {
 	})
 }
 
-func TestMaxHold_EndsLease(t *testing.T) {
+func TestMaxHold_LeaseIsLostWhenLimitElapses(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		lease := mustTry(t, f.locker(), "job", redlock.WithMaxHold(25*time.Second))
 		start := time.Now()
@@ -273,8 +273,8 @@ func TestWithParent_CancelsContextButKeepsLock(t *testing.T) {
 	})
 }
 
-// TryAcquire returns once a majority has granted the lock, but it sends the request to all nodes. So the lease keeps a
-// majority if any one node fails, even immediately after the call has returned.
+// TryAcquire returns once a majority has granted the lock, but it sends the request to all nodes, so the other nodes get
+// the key too. The lease therefore keeps a majority if any one node fails, even immediately after TryAcquire has returned.
 func TestLease_SurvivesSingleNodeFaultAtAnyTime(t *testing.T) {
 	faults := map[string]func(*memnode.Node){
 		"it is killed":            func(n *memnode.Node) { n.Kill(true) },

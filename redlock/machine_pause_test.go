@@ -22,9 +22,9 @@ func (d *adjustableWallClock) Wall() time.Time {
 	return time.Now().Add(time.Duration(d.ahead.Load()))
 }
 
-// While its host pauses a virtual machine, the machine's clocks stand still, so afterwards the nodes' clocks seem to have
-// jumped ahead. A lease that expired during the pause is reported lost at the nodes' next replies, or when the wall clock is
-// corrected.
+// While a host pauses a virtual machine, the machine's clocks stand still, so afterwards the nodes' clocks seem to have
+// jumped ahead. A lease that expired during the pause must be reported lost as soon as the Locker can detect the pause:
+// when the nodes next reply, or when the machine's wall clock is corrected.
 func TestLease_IsLostAfterVirtualMachinePause(t *testing.T) {
 	const pause = time.Minute
 	type test struct {
@@ -52,10 +52,10 @@ func TestLease_IsLostAfterVirtualMachinePause(t *testing.T) {
 	})
 }
 
-// Two events resemble a pause of the machine, but must not shorten the lease. One is the correction of a wall clock that the
-// nodes' replies have already shown to be wrong. The other is a stop of the process: its clocks keep running, so the stop
-// must not be subtracted from the lease a second time.
-func TestLease_IsNotShortenedWithoutMachinePause(t *testing.T) {
+// Two events look like a pause of the virtual machine, but must not shorten the lease. In the first, the client's wall
+// clock is corrected, but the nodes' replies have already shown that it was wrong. In the second, the process is stopped
+// for a while. Its clocks keep running meanwhile, so the lease has already lost that time, and must not lose it twice.
+func TestLease_IsNotShortenedByWallClockCorrectionOrProcessStop(t *testing.T) {
 	type test struct{ wallClockError, stop, wait time.Duration }
 	tests := map[string]test{
 		"wall clock was 1h behind":    {wallClockError: -time.Hour, wait: time.Second},

@@ -12,7 +12,7 @@ import (
 )
 
 // WithMaxWait limits only the wait for the lock: a call that may wait for 2 s can then work for 20 s.
-func TestMaxWait_DoesNotLimitWork(t *testing.T) {
+func TestMaxWait_DoesNotLimitDurationOfDoCallback(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
 		held := mustTry(t, f.locker(), "job")
@@ -121,7 +121,8 @@ func TestMaxWait_LeavesNoKeyOrQueueEntry(t *testing.T) {
 	})
 }
 
-// TryDo waits only to retry a split vote. WithMaxWait limits those retries.
+// TryDo does not wait for a holder, but it does retry after a split vote, in which no client got a majority. WithMaxWait
+// limits how long TryDo retries.
 func TestMaxWait_LimitsTryDoRetriesOfSplitVote(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		for i, value := range []string{"a", "a", "b", "b", "c"} {
@@ -140,7 +141,7 @@ func TestMaxWait_LimitsTryDoRetriesOfSplitVote(t *testing.T) {
 
 // If MaxWait expires while the lock is being handed over to the call, the call waits for the outcome of the hand-over, which
 // takes no longer than a normal request.
-func TestMaxWait_ExpiresDuringHandOver(t *testing.T) {
+func TestMaxWait_CallAwaitsResultOfHandOverInProgressAtDeadline(t *testing.T) {
 	type test struct {
 		disrupt func(*fleet)
 		want    error

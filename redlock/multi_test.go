@@ -70,7 +70,7 @@ func TestAcquireAll_ReturnsLeaseForEachName(t *testing.T) {
 }
 
 // AcquireAll acquires names in sorted order. While it waits for "m", it holds "a", but other clients can still get "z".
-func TestAcquireAll_HoldsOnlyEarlierNamesWhileWaiting(t *testing.T) {
+func TestAcquireAll_WhileWaitingHoldsOnlyNamesThatSortEarlier(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l, other := f.locker(), f.locker()
 		held := mustTry(t, other, "m")
@@ -97,8 +97,8 @@ func TestAcquireAll_HoldsOnlyEarlierNamesWhileWaiting(t *testing.T) {
 	})
 }
 
-// A lock that AcquireAll acquired before it had to wait is extended if less than MinValidity is left. Its MaxHold starts
-// only when the call returns.
+// AcquireAll gets "a" at once, and then has to wait for "b". Before it returns, it must extend the lease on "a" if that
+// lease has less than MinValidity left. The MaxHold of both leases starts only when AcquireAll returns.
 func TestAcquireAll_ExtendsEarlyLeasesBeforeReturning(t *testing.T) {
 	const least = redlock.DefaultTTL * 9 / 10
 	inBubble(t, func(t *testing.T, f *fleet) {
@@ -358,8 +358,8 @@ func TestAcquireAll_WaitsNoLongerForFourLocksThanForOne(t *testing.T) {
 	})
 }
 
-// A lock that keeps passing from one holder to the next counts as held, so TryAcquireAll returns ErrHeld instead of
-// retrying.
+// Two goroutines keep handing the lock "b" to each other, so its holder changes all the time. TryAcquireAll must treat
+// that lock as held, and return ErrHeld instead of retrying.
 func TestProveTryAcquireAll_ReturnsErrHeldWhileHoldersChange(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l, other := f.locker(), f.locker()
@@ -495,7 +495,8 @@ func TestAcquireAll_RejectsInvalidNamesBeforeAnyAttempt(t *testing.T) {
 	})
 }
 
-// A callbackContext calls a function whenever Done is called, which happens when a lease derives its context from it.
+// A callbackContext calls happens whenever its Done method is called. A test uses it as the parent context of a lease, to
+// run code at the moment when the lease's context is derived from the parent.
 type callbackContext struct {
 	context.Context
 	happens func()
@@ -506,8 +507,8 @@ func (s *callbackContext) Done() <-chan struct{} {
 	return s.Context.Done()
 }
 
-// A lease expires just before AcquireAll returns. AcquireAll must remove that lease's keys before it starts again, or it
-// would wait for its own keys to expire.
+// A lease expires just before AcquireAll would return, so AcquireAll starts over. It must first delete the keys of the
+// expired lease. Otherwise it would wait for its own keys to expire.
 func TestAcquireAll_RemovesKeysOfLeaseLostAtLastMoment(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		clk := clock.NewSkewed(f.clock)

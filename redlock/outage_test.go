@@ -16,7 +16,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// callsUnlessHeld has each call that WithOutageWait applies to. All of them lock "job".
+// callsUnlessHeld has one function for each kind of call that WithOutageWait applies to. All of them lock "job".
 var callsUnlessHeld = map[string]func(context.Context, *redlock.Locker, ...redlock.AcquireOption) error{
 	"TryDo": func(ctx context.Context, l *redlock.Locker, opts ...redlock.AcquireOption) error {
 		return l.TryDo(ctx, "job", noWork, opts...)
@@ -84,7 +84,7 @@ func TestOutageWait_GivesUpAtItsLimit(t *testing.T) {
 	})
 }
 
-func TestOutageWait_MakesLastAttempt(t *testing.T) {
+func TestOutageWait_AcquiresIfNodesReturnJustBeforeLimit(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
 		f.each(5, func(n *memnode.Node) { n.Refuse(errors.New("down")) })
@@ -93,7 +93,7 @@ func TestOutageWait_MakesLastAttempt(t *testing.T) {
 	})
 }
 
-func TestOutageWait_MakesNoAttemptAfterLongPause(t *testing.T) {
+func TestOutageWait_TimesOutIfMachineWasSuspendedPastLimit(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		machine := clock.NewSkewed(f.clock)
 		l := f.locker(redlock.WithClock(machine))
@@ -107,8 +107,9 @@ func TestOutageWait_MakesNoAttemptAfterLongPause(t *testing.T) {
 	})
 }
 
-// The attempt starts in time, but is slow: the process is too busy twice, and then the nodes take 900ms.
-func TestOutageWait_AcquiresNothingLongAfterItsLimit(t *testing.T) {
+// An attempt starts within the OutageWait of one second, but each of its requests takes 900ms, and the first two fail with
+// ErrBusy. The third would get the lock long after the limit, so TryDo must return DeadlineExceeded instead.
+func TestOutageWait_TimesOutIfSlowAttemptRunsFarPastLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var attempts atomic.Int32
 		l := newFleet(t, 1).seen(func(n quorum.Node) quorum.Node {
@@ -141,7 +142,8 @@ func TestOutageWait_ReturnsPermanentFailureAtOnce(t *testing.T) {
 	})
 }
 
-// The node executes the first attempt, but its reply and all releases are lost. The key then stays for its TTL.
+// The node executes the first attempt, but its reply and all release requests are lost, so the attempt's key stays for its
+// TTL. Later attempts find that key. The call must keep waiting instead of reporting that another client holds the lock.
 func TestOutageWait_DoesNotMistakeOwnAttemptForHolder(t *testing.T) {
 	inBubbles(t, callsUnlessHeld, func(t *testing.T, _ *fleet, call callUnlessHeld) {
 		var attempted atomic.Bool
@@ -161,7 +163,8 @@ func TestOutageWait_DoesNotMistakeOwnAttemptForHolder(t *testing.T) {
 	})
 }
 
-// The recipe of docs/scheduled-jobs.md. One machine reaches the nodes only after MaxTTL.
+// Three machines start the same job with the options that docs/scheduled-jobs.md recommends. One machine can reach the
+// nodes only after more than MaxTTL. It must still find the lock held, so that the job runs once.
 func TestOutageWait_WithRenewedHoldRunsJobOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		reachable := time.Now().Add(35 * time.Second)

@@ -29,8 +29,8 @@ func releaseAtEnd(t *testing.T, lease *redlock.Lease) {
 	})
 }
 
-// tryPermit is mustTry for a permit of "pool". It also waits until all nodes have granted the permit, because the next call
-// reads a single node to find a free one.
+// tryPermit acquires a permit of "pool" with mustTry. It then waits until all nodes have granted the permit, because the
+// next call looks for a free permit on a single node, which must be up to date.
 func tryPermit(t *testing.T, l *redlock.Locker, opts ...redlock.AcquireOption) *redlock.Lease {
 	t.Helper()
 	defer synctest.Wait()
@@ -148,7 +148,7 @@ func TestPermits_LastReleasedSlotIsTriedFirst(t *testing.T) {
 		for range 7 {
 			releaseAtEnd(t, tryPermit(t, other, eight))
 		}
-		for range 5 { // without the hint, each new Locker would start at a different slot
+		for range 5 { // each new Locker starts at a different slot, so one could find the free slot by chance
 			l := f.locker()
 			releasePermit(t, tryPermit(t, l, eight))
 			sleep(time.Second)
@@ -218,7 +218,7 @@ func TestPermits_RejectInvalidCountsAndNames(t *testing.T) {
 	})
 }
 
-func TestPermits_HookReportsDifferentPermitCounts(t *testing.T) {
+func TestPermits_HookReportsClientsThatDisagreeOnPermitCount(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		var events []redlock.PermitsEvent
 		few := f.locker(redlock.WithHooks(redlock.Hooks{PermitsDiffer: func(e redlock.PermitsEvent) { events = append(events, e) }}))
@@ -239,7 +239,7 @@ func TestPermits_HookReportsDifferentPermitCounts(t *testing.T) {
 }
 
 // A call without WithPermits, including a call from an older client, competes for slot 0.
-func TestPermits_OrdinaryLockIsSlotZero(t *testing.T) {
+func TestPermits_PlainLockOfSameNameOccupiesFirstPermit(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l, other := f.locker(), f.locker()
 		plain := tryPermit(t, other)
@@ -358,8 +358,9 @@ func (f *fleet) farLocker() *redlock.Locker {
 	return f.lockerOn(far)
 }
 
-// A permit is released at every stage of a waiter's first attempt. The waiter must either get the announcement or see the
-// free permit, and never depend on a poll.
+// The test releases a permit at many different moments during a waiter's first attempt. In each case, the waiter must
+// either receive the announcement of the release or find the free permit in that attempt. It must never have to wait for
+// its next poll.
 func TestPermits_WaiterMissesNoRelease(t *testing.T) {
 	for moment := time.Duration(0); moment < 16*farTrip; moment += farTrip / 4 {
 		inBubble(t, func(t *testing.T, f *fleet) {
@@ -375,9 +376,9 @@ func TestPermits_WaiterMissesNoRelease(t *testing.T) {
 	}
 }
 
-// Eight Lockers compete for three permits, and no slot may have two holders. A waiter that is woken but loses the race for
-// the permit is woken for the next one, too. So no waiter waits much longer than the others, however often permits change
-// hands.
+// Eight Lockers compete for three permits, and no permit may have two holders. If a waiter is woken but another client
+// gets the permit first, the next release wakes that waiter again. Therefore no waiter waits much longer than the others,
+// however often the permits are released and acquired.
 func TestPermits_NoWaiterStarves(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		const clients, n, turns, work = 8, 3, 150, time.Millisecond
@@ -422,8 +423,9 @@ func TestPermits_NoWaiterStarves(t *testing.T) {
 	})
 }
 
-// A call that acquires slot 0 removes its Locker from the nodes' waiter lists. The next queued call of that Locker must
-// register again, or it would miss the release of another slot.
+// Two calls of one Locker wait for permits. When the first call acquires slot 0, the nodes remove the Locker from their
+// waiter lists. The second call must add the Locker to those lists again, or it would not be woken when another slot is
+// released.
 func TestPermits_NextWaiterIsWokenAfterSlotZeroIsTaken(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		const ttl = 2 * time.Second
@@ -463,9 +465,10 @@ func TestPermits_NextWaiterIsWokenAfterHandOver(t *testing.T) {
 	})
 }
 
-// Of several waiters in one Locker, only the first scans for free slots, and the others reuse its result. Each of them needs
-// two round trips, because a waiter asks the slot's home node before the other nodes.
-func TestPermits_WaitersShareOneScan(t *testing.T) {
+// Several calls of one Locker wait for permits. Only the first call scans for free slots, and the others reuse its result.
+// The time limit allows two round trips for each call, because a waiter asks the slot's home node first, and then the
+// other nodes.
+func TestPermits_ManyWaitersOfOneLockerGetFreedPermitsInTwoRoundTripsEach(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		const n = 24
 		f.each(5, func(node *memnode.Node) { node.Delay(trip, trip) })
@@ -528,7 +531,7 @@ func TestPermits_ReturnNoQuorumWhenNodesAreDown(t *testing.T) {
 
 // If the scan for free slots fails because this process is overloaded, the call retries. If the overload lasts, it returns
 // ErrBusy instead of blaming the nodes.
-func TestPermits_ScanIsRetriedWhenProcessIsBusy(t *testing.T) {
+func TestPermits_SearchForFreePermitIsRetriedAfterErrBusy(t *testing.T) {
 	for times, want := range map[int32]error{3 * 5: redlock.ErrHeld, 1000: redlock.ErrBusy} { // 3*5 fails three scans on all five nodes
 		inBubble(t, func(t *testing.T, f *fleet) {
 			var busy atomic.Int32
@@ -552,7 +555,7 @@ func TestPermits_ScanIsRetriedWhenProcessIsBusy(t *testing.T) {
 
 // The scan for free slots must wait for nodes that have become much slower than before but still reply within the node
 // timeout.
-func TestPermits_ScanWaitsForNodesThatSlowDown(t *testing.T) {
+func TestPermits_TryAcquireStillReturnsErrHeldWhenNodesSlowDown(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
 		f.each(5, func(node *memnode.Node) { node.Delay(time.Millisecond, 0) })
@@ -565,9 +568,10 @@ func TestPermits_ScanWaitsForNodesThatSlowDown(t *testing.T) {
 	})
 }
 
-// The node that a waiter scans has lost the key of a held permit, so the permit looks free but cannot be acquired. The
-// holder might be in the middle of releasing it, so the waiter retries soon instead of sleeping until the next poll.
-func TestPermits_WaiterRetriesSoonIfSlotLooksFree(t *testing.T) {
+// A waiter scans one node for free permits, and that node has lost the key of a held permit. So the permit looks free, but
+// cannot be acquired. The waiter would see the same if the holder were in the middle of releasing the permit, so it must
+// retry soon instead of sleeping until the next poll.
+func TestPermits_WaiterRetriesSoonIfHeldPermitLooksFreeOnOneNode(t *testing.T) {
 	most := uint64(0)
 	for i := range 5 { // the test cannot know which node is scanned, so it tries each
 		inBubble(t, func(t *testing.T, f *fleet) {
@@ -588,8 +592,8 @@ func TestPermits_WaiterRetriesSoonIfSlotLooksFree(t *testing.T) {
 	}
 }
 
-// One node was unreachable while all permits were granted, so it reports them as free. A call that reads this node must
-// still return promptly with a HeldError that is not a split vote.
+// One node was unreachable while all permits were granted, so it reports them as free. A call that scans this node for
+// free permits must still return a HeldError promptly, and the error must not report a split vote.
 func TestPermits_HeldErrorAlthoughOneNodeMissedGrants(t *testing.T) {
 	calls := map[string]func(ctx context.Context, l *redlock.Locker) error{
 		"TryDo": func(ctx context.Context, l *redlock.Locker) error {

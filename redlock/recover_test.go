@@ -69,9 +69,9 @@ func TestRecover_LateReleaseOfOldLeaseHasNoEffect(t *testing.T) {
 	})
 }
 
-// The process is suspended after Recover has found the lease. Recover must then not take the lease over, because the owner
-// may have given up on the call in the meantime and acquired the lock again.
-func TestRecover_AbortsIfLookupIsStale(t *testing.T) {
+// Recover first looks up the owner's lease, and then takes it over. Here the process is suspended between the two steps.
+// Recover must fail, because during the suspension the owner may have given up on this call and acquired the lock again.
+func TestRecover_FailsIfProcessIsSuspendedAfterLookingUpLease(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		clk := clock.NewSkewed(f.clock)
 		stop := sync.OnceFunc(func() { clk.Suspend(time.Second) })
@@ -123,8 +123,8 @@ func TestRecover_RequiresSameHolderLabel(t *testing.T) {
 	})
 }
 
-// A Recover that fails half way does not weaken the earlier lease: nobody else gets the lock before its end, and the
-// owner gets it back as soon as a majority answers.
+// A Recover that fails halfway must leave the earlier lease in force: no other owner gets the lock before that lease
+// expires. A second Recover by the owner succeeds as soon as a majority of the nodes replies again.
 func TestRecover_PartialFailureDoesNotFreeLock(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l, rival := f.locker(redlock.WithGuard(redlock.GuardTrustPersistence)), f.locker(redlock.WithGuard(redlock.GuardTrustPersistence))
@@ -192,8 +192,8 @@ func TestRecover_ReplacesOldValueOnNodeThatReturns(t *testing.T) {
 	})
 }
 
-// An operator may have removed the key's TTL. Recover must still remove the old value from a node that was paused at the
-// time.
+// An operator may have removed the TTL of the lock's key, so the old value would never expire. One node is paused during
+// Recover. The old value must still be deleted from that node once it resumes.
 func TestRecover_RemovesOldValueWithoutTTL(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
@@ -210,7 +210,8 @@ func TestRecover_RemovesOldValueWithoutTTL(t *testing.T) {
 	})
 }
 
-// Permits are searched 128 at a time, so the last of 1,024 takes eight round trips.
+// Recover searches 128 permits per round trip for the owner's lease, so finding one of the last of 1,024 permits takes
+// eight round trips.
 func TestRecover_FindsAnyPermitOnSlowNodes(t *testing.T) {
 	inBubbles(t, map[string]int{"the first search": 5, "the last search": 1000}, func(t *testing.T, f *fleet, slot int) {
 		l := f.locker(redlock.WithHolder("worker"))
@@ -224,8 +225,10 @@ func TestRecover_FindsAnyPermitOnSlowNodes(t *testing.T) {
 	})
 }
 
-// The first node has missed a takeover, so it has an outdated value with the same label.
-func TestFindTicket_CountsOnlyReplies(t *testing.T) {
+// The first of three nodes has missed a Recover, so it still has the previous value, with the same holder label. The first
+// two nodes therefore disagree. FindTicket must wait for the third node, and return ErrNoQuorum if that node does not
+// reply.
+func TestFindTicket_WaitsForMajorityToAgreeIfOneNodeIsOutdated(t *testing.T) {
 	tests := map[string]struct {
 		lastNode func(*memnode.Node)
 		want     error

@@ -117,7 +117,7 @@ func TestReleaseIfHeld_ReportsHeldDespiteNodeFaults(t *testing.T) {
 
 // Workers acquire and release one lock, and hand it to each other, while another goroutine releases every lease that
 // Locker.Leases returns. That is allowed even before the call that acquired the lease has returned.
-func TestLeases_CanBeReleasedByAnotherGoroutine(t *testing.T) {
+func TestLockerLeases_CanBeReleasedConcurrentlyWithTheirHolders(t *testing.T) {
 	const workers, rounds = 4, 100
 	f := newFleet(t, 3)
 	l := f.locker()

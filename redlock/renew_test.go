@@ -17,7 +17,7 @@ import (
 )
 
 // A lease whose validity is shorter than a third of its TTL is renewed before it expires.
-func TestRenewal_IsScheduledByValidityNotTTL(t *testing.T) {
+func TestRenewal_KeepsLeaseWhoseValidityIsMuchShorterThanTTL(t *testing.T) {
 	tests := map[string]func(t *testing.T, f *fleet) *redlock.Lease{
 		"a large clock drift": func(t *testing.T, f *fleet) *redlock.Lease {
 			t.Helper()
@@ -48,7 +48,7 @@ func TestRenewal_IsScheduledByValidityNotTTL(t *testing.T) {
 	})
 }
 
-func TestStopRenewing_CauseSaysRenewalIsOff(t *testing.T) {
+func TestStopRenewing_ExpiredLeaseErrorSaysRenewalIsOff(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		lease := mustTry(t, f.locker(), "job")
 		lease.StopRenewing()
@@ -65,8 +65,8 @@ type countingClock struct {
 
 func (c *countingClock) Now() clock.Instant { c.n.Add(1); return c.Clock.Now() }
 
-// After StopRenewing and a clock step, the scheduler must not spin until the lease ends, which Extend can postpone
-// forever.
+// After StopRenewing, a node's clock steps forward. The scheduler must not then run in a busy loop. Such a loop would last
+// until the lease ends, and calls of Extend can postpone that end forever.
 func TestScheduler_DoesNotSpinAfterStopRenewingAndClockStep(t *testing.T) {
 	clk := &countingClock{Clock: clock.Process()}
 	f := newFleet(t, 3)
@@ -106,7 +106,8 @@ func TestRenewal_CountsDuplicateServerOnce(t *testing.T) {
 		rivals := f.lockerOn([]quorum.Node{newMovableNode("mem-1", f.nodes[0]), newMovableNode("mem-2", f.nodes[1]), newMovableNode("mem-3", f.nodes[2])})
 		sleep(7 * time.Second)
 		f.nodes[2].Restore()
-		// The holder does not reach node 3.
+		// The holder never got its key on node 3, and has not renewed the key on node 2 since that address moved. So the
+		// rival can get a majority from these two nodes, and the holder's lease must no longer be valid.
 		rival, err := rivals.TryAcquire(t.Context(), "job")
 		if err == nil && rival.Valid() && holder.Valid() {
 			t.Error("two leases are valid: renewals count one server twice")

@@ -45,7 +45,8 @@ var waitingWriters = map[string]waitingWriter{
 	},
 }
 
-// blockWriters makes all waitingWriters wait: another writer holds "doc" and the second permit. It returns the lease on "doc".
+// blockWriters acquires "doc" and its second permit with a new Locker, so that each of the waitingWriters has to wait. It
+// returns the lease on "doc".
 func blockWriters(t *testing.T, f *fleet) *redlock.Lease {
 	t.Helper()
 	l := f.locker()
@@ -54,9 +55,10 @@ func blockWriters(t *testing.T, f *fleet) *redlock.Lease {
 	return mustTry(t, l, "doc")
 }
 
-// Only one node has a reader, so the writer wins with the other nodes and never fails because of readers. The writer must
-// still withdraw the reservation that its attempt left on that node.
-func TestAcquire_WinnerLeavesNoReservation(t *testing.T) {
+// A node that refuses a writer because of a reader reserves the lock for that writer, and admits no new readers. Here only
+// one node has a reader, so the writer gets a majority from the other nodes, and none of its attempts fails because of
+// readers. The writer must still withdraw its reservation from that one node.
+func TestAcquire_WriterThatGotLockDoesNotBlockReadersAfterRelease(t *testing.T) {
 	// Each function delays the requests to the node with the reader, or that node's replies. One second exceeds the node
 	// timeout.
 	delays := map[string]func(slow *memnode.Node){
@@ -89,7 +91,7 @@ func TestAcquire_WinnerLeavesNoReservation(t *testing.T) {
 	}
 }
 
-func TestAcquire_WriterThatStopsWaitingLeavesNoReservation(t *testing.T) {
+func TestAcquire_WriterThatStopsWaitingDoesNotBlockNewReaders(t *testing.T) {
 	stops := map[string]func(*redlock.Locker, context.CancelFunc){
 		"canceled": func(_ *redlock.Locker, cancel context.CancelFunc) { cancel() },
 		"closed":   func(l *redlock.Locker, _ context.CancelFunc) { _ = l.Close() },
@@ -102,7 +104,8 @@ func TestAcquire_WriterThatStopsWaitingLeavesNoReservation(t *testing.T) {
 				mustTry(t, f.locker(), "doc", shared)
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
-				// The writer stops while its first attempt as a waiter is on the way, so a withdrawal can overtake the attempt.
+				// The writer is stopped while its first attempt as a waiter is in flight. The request that withdraws its
+				// reservation can therefore reach a node before the attempt that makes the reservation.
 				var writer *redlock.Locker
 				var stopping atomic.Bool
 				writer = f.seen(func(n quorum.Node) quorum.Node {
@@ -126,8 +129,9 @@ func TestAcquire_WriterThatStopsWaitingLeavesNoReservation(t *testing.T) {
 	}
 }
 
-// A release reserves the lock for the first writer on the waiter list if readers wait too.
-func TestRelease_ReservesNothingForWriterThatGaveUp(t *testing.T) {
+// If both readers and writers wait, a release reserves the lock for the first writer on the waiter list. A writer that has
+// already timed out must get no such reservation, because it would keep the readers out.
+func TestRelease_AdmitsReadersAtOnceIfWaitingWriterHasTimedOut(t *testing.T) {
 	inBubbles(t, waitingWriters, func(t *testing.T, f *fleet, acquire waitingWriter) {
 		holder := blockWriters(t, f)
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
@@ -142,7 +146,7 @@ func TestRelease_ReservesNothingForWriterThatGaveUp(t *testing.T) {
 	})
 }
 
-func TestAcquire_WithdrawsNothingWithoutReaders(t *testing.T) {
+func TestAcquire_SendsNoWithdrawRequestIfLockHasNoReaders(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.seen(func(n quorum.Node) quorum.Node {
 			return interceptedNode{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {

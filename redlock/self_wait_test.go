@@ -153,8 +153,8 @@ func TestDo_DetachedGoroutineMayWaitForSameLock(t *testing.T) {
 	})
 }
 
-// If the nodes are down, the nested call cannot see at first that its caller holds the lock. It reports the self-deadlock as
-// soon as they reply.
+// A callback of Do calls Do for the same lock while the nodes are down. Without the nodes, the inner call cannot see that
+// its own caller holds the lock. It must report the deadlock as soon as the nodes reply again.
 func TestAcquire_DetectsSelfDeadlockAfterOutage(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()

@@ -13,7 +13,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// slowHooks returns hooks that record the events of leases. The hook called slow blocks for d before it records.
+// slowHooks returns an option with hooks that record lease events in r. The hook whose name equals slow first blocks for
+// the duration d.
 func (r *eventLog) slowHooks(slow string, d time.Duration) redlock.Option {
 	call := func(hook string) {
 		if hook == slow {
@@ -72,7 +73,7 @@ func TestHooks_SlowHookDoesNotDelayExtend(t *testing.T) {
 	})
 }
 
-func TestHooks_SlowHookDelaysLostButNotContextCancellation(t *testing.T) {
+func TestHooks_SlowHookDelaysLostHookButNotLeaseContextCancellation(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		var events eventLog
 		l := f.locker(events.slowHooks("jeopardy", time.Minute))

@@ -57,7 +57,7 @@ func TestStats_MarshalToJSONInAnyNodeState(t *testing.T) {
 	type test struct {
 		disrupt func(n *memnode.Node)
 		after   time.Duration
-		want    string // for the first node
+		want    string // a substring of the JSON for the first node
 	}
 	tests := map[string]test{
 		"before the first answer": {want: `{"Node":"mem-1","Down":false,"Quarantined":false,"Asked":0,"Undos":0,"Err":null,` +

@@ -67,8 +67,9 @@ func TestDetach_FailsForReleasedOrLostLease(t *testing.T) {
 	})
 }
 
-// A call that waits behind a lease of its own Locker is not on the nodes' waiter lists, so the process that resumes the
-// lease could not wake it. After Detach, the waiter must therefore contact the nodes itself.
+// A call that waits for a lease of its own Locker expects a local hand-over, so it is not on the nodes' waiter lists. If
+// that lease is detached and released by another process, the release would not wake the call. After Detach, the waiting
+// call must therefore contact the nodes itself.
 func TestDetach_MakesLocalWaiterContactNodes(t *testing.T) {
 	withDelayedFleet(t, func(t *testing.T, f *delayedFleet) {
 		l := f.locker()
@@ -88,9 +89,9 @@ func TestDetach_MakesLocalWaiterContactNodes(t *testing.T) {
 	})
 }
 
-// A renewal that is under way when a lease is detached must not restore the key on any node: the new holder may have
-// released it.
-func TestDetach_StopsHealingByRenewalInFlight(t *testing.T) {
+// A renewal normally restores the lock's key on a node that has lost it. A renewal that is in flight during Detach must
+// not do that, because the new holder may already have released the lock.
+func TestDetach_RenewalInFlightDoesNotRestoreMissingKey(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		lease := mustTry(t, f.locker(), "job")
 		synctest.Wait()
@@ -106,8 +107,8 @@ func TestDetach_StopsHealingByRenewalInFlight(t *testing.T) {
 	})
 }
 
-// A failed Resume must not extend the keys that remain on a minority, because those nodes could then not vote for other
-// clients.
+// Resume fails because only a minority of the nodes confirms the lease. It must not extend the keys on that minority,
+// because those keys keep the nodes from granting the lock to other clients.
 func TestResume_FailureDoesNotExtendRemainingKeys(t *testing.T) {
 	type test struct {
 		fault func(*memnode.Node)

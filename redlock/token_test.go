@@ -131,8 +131,8 @@ type fixedWallClock struct {
 
 func (w fixedWallClock) Wall() time.Time { return w.wall }
 
-// A client proposes tokens from its wall clock. If that clock is wrong by centuries, it does no harm: nodes accept no
-// proposal that is more than a second ahead of their own time, and tokens keep increasing.
+// A client proposes a fencing token that it derives from its wall clock. Even a clock that is wrong by centuries does no
+// harm: a node accepts no proposal that is more than a second ahead of the node's own time, and tokens keep increasing.
 func TestToken_ToleratesWrongClientWallClock(t *testing.T) {
 	years := map[string]int{"the year 2300": 2300, "the year 1970": 1970, "before all time": 1601}
 	inBubbles(t, years, func(t *testing.T, f *fleet, year int) {
@@ -163,8 +163,9 @@ func TestToken_ToleratesWrongClientWallClock(t *testing.T) {
 	})
 }
 
-// Resume needs a new token if the ticket has none, like a ticket from Status. A wrong wall clock must not push that token
-// far ahead of the nodes' time.
+// If a ticket contains no fencing token, as is the case for a ticket from Status, Resume has to obtain a new token. Tokens
+// are derived from the time, but a wrong wall clock on the client must not push the new token far ahead of the nodes'
+// time.
 func TestToken_ResumeToleratesWrongClientWallClock(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		wrong, right := f.locker(redlock.WithClock(fixedWallClock{f.clock, time.Date(2300, 1, 1, 0, 0, 0, 0, time.UTC)})), f.locker()
@@ -182,9 +183,9 @@ func TestToken_ResumeToleratesWrongClientWallClock(t *testing.T) {
 	})
 }
 
-// A Locker whose wall clock is behind proposes one more than the greatest token that it has seen, so that all nodes agree on
-// the token.
-func TestToken_HintExceedsGreatestTokenSeen(t *testing.T) {
+// A Locker normally proposes a fencing token from its wall clock. If that clock is behind, the Locker proposes the
+// greatest token that it has seen plus one, so that all nodes still grant the same token.
+func TestToken_ClientWithLaggingClockGetsGreatestSeenTokenPlusOne(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		old := f.locker(redlock.WithClock(fixedWallClock{f.clock, time.Unix(1, 0)}))
 		first := mustTry(t, old, "a")
@@ -208,7 +209,8 @@ func TestToken_IsReportedInHooksAndStats(t *testing.T) {
 		ahead := quorum.Op{
 			Kind: quorum.Acquire, Key: "other", Value: "x", TTL: time.Second, TokenHint: quorum.MaxToken - 1, MaxTTL: time.Hour,
 		}
-		// The first node's clock is a second ahead, and the node is part of the majority.
+		// This request pushes the first node's token counter a second ahead of the time. Two other nodes are then cut off,
+		// so the next majority includes the first node, and the lease's token has to be raised to match that counter.
 		f.nodes[0].Ask(ctx, []quorum.Op{ahead, {Kind: quorum.Release, Key: "other", Value: "x"}})
 		f.nodes[3].Cut()
 		f.nodes[4].Cut()

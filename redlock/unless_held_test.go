@@ -13,8 +13,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// splitDuringQuarantine returns a Locker on three nodes. The third node is in quarantine, and the second has another client's
-// value under each of names, for the duration d.
+// splitDuringQuarantine returns a Locker on three nodes, of which only the first can grant the locks in names. The second
+// node has another client's key for each name, which expires after d. The third node is in quarantine.
 func splitDuringQuarantine(t *testing.T, d time.Duration, names []string, opts ...redlock.Option) *redlock.Locker {
 	f := newFleet(t, 3)
 	l := f.seen(func(n quorum.Node) quorum.Node {
@@ -54,8 +54,10 @@ func TestTryAcquire_ReportsSplitVoteDuringQuarantine(t *testing.T) {
 	})
 }
 
-// A competitor's values disappear after 20 ms, as those of a failed attempt do. A holder's values stay.
-func TestAcquireUnlessHeld_TellsCompetitorFromHolderDuringQuarantine(t *testing.T) {
+// One of three nodes is in quarantine, and another has a different client's keys. If those keys disappear after 20 ms,
+// like the keys of a competitor's failed attempt, the call must retry and get the lock. If the keys stay, like those of a
+// holder, the call must give up with ErrSplitVote.
+func TestAcquireUnlessHeld_RetriesBriefSplitVoteButNotLastingOneDuringQuarantine(t *testing.T) {
 	names := []string{"job", redlock.PermitName("job", 1)}
 	acquireWith := func(opts ...redlock.AcquireOption) func(context.Context, *redlock.Locker) error {
 		return func(ctx context.Context, l *redlock.Locker) error {
@@ -91,8 +93,9 @@ func TestAcquireUnlessHeld_TellsCompetitorFromHolderDuringQuarantine(t *testing.
 	}
 }
 
-// The holders of the permits have their keys on two of three nodes, and one of those nodes is down.
-func TestAcquireUnlessHeld_RecognizesHoldersOfPermits(t *testing.T) {
+// The holders of the permits have their keys on two of three nodes, and one of those two nodes is down. So each held
+// permit is visible on only one node, and AcquireUnlessHeld must still treat it as held.
+func TestAcquireUnlessHeld_TreatsPermitsAsHeldWhileOneOfTheirNodesIsDown(t *testing.T) {
 	tests := map[string]struct {
 		permits, held int
 		want          error
@@ -147,7 +150,7 @@ func TestAcquireUnlessHeld_GivesUpAfterMaxWait(t *testing.T) {
 
 // Two nodes have keys of different dead clients, and one node is in quarantine, so no client can win until a key expires or the
 // quarantine ends. Which failure an attempt sees depends on which node replies last.
-func TestAcquireUnlessHeld_ReportsAQuarantineBesideLeftoverKeys(t *testing.T) {
+func TestAcquireUnlessHeld_ReturnsQuarantineErrorIfStaleKeysAndQuarantinePreventMajority(t *testing.T) {
 	inBubbles(t, map[string]int{"a node with a key is slow": 1, "the node in quarantine is slow": 4}, func(t *testing.T, f *fleet, slow int) {
 		l := f.locker()
 		mustRelease(t, mustTry(t, l, "other"))

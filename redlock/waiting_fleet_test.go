@@ -89,7 +89,8 @@ func (noSubscriptionNode) Announcements(string, string, func(quorum.Announcement
 	return func() {}
 }
 
-// seen is like fleet.seen, but also counts the Locker's operations.
+// seen is like fleet.seen: it returns a Locker whose nodes are wrapped by as. The Locker's operations are counted in
+// f.asked.
 func (f *delayedFleet) seen(as func(quorum.Node) quorum.Node, opts ...redlock.Option) *redlock.Locker {
 	f.t.Helper()
 	return f.fleet.seen(func(n quorum.Node) quorum.Node { return as(countingNode{n.(sharedNode), &f.asked}) }, opts...)

@@ -11,9 +11,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A lock can become free in many ways. In each case a waiter acquires it within the documented time, because the waiter is
-// woken or its own timer fires.
-func TestAcquire_WaiterGetsFreedLockWithinBound(t *testing.T) {
+// A lock can become free in many ways. In each case, a waiter must acquire it within the documented time, either because
+// an announcement wakes the waiter or because the waiter's retry timer fires.
+func TestAcquire_WaiterGetsFreedLockWithinDocumentedTime(t *testing.T) {
 	const (
 		resent  = 250 * time.Millisecond // a failed release is retried within this time
 		timeout = 500 * time.Millisecond // the node timeout for the default TTL

@@ -11,7 +11,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// soon is shorter than the shortest polling interval for the default TTL, but long enough for a wake-up on a busy machine.
+// soon is the time limit for a woken waiter to get the lock. It is shorter than the shortest polling interval for the
+// default TTL, so polling cannot meet it, but it is long enough for a wake-up on a busy machine.
 const soon = 400 * time.Millisecond
 
 // startRealWaiter is startWaiter for tests in real time. It returns once the call is queued or has returned.

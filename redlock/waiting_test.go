@@ -18,10 +18,11 @@ const (
 	// themselves.
 	pollCap = time.Second
 	slack   = 50 * time.Millisecond
-	// atOnce bounds the time from a release to a woken waiter's acquisition: the announcement, the attempt, and two spare
-	// round trips. A poll takes longer.
+	// atOnce is the time limit from a release until a woken waiter has the lock. It allows one round trip for the
+	// announcement, one for the attempt, and two to spare. A waiter that had to poll would take longer.
 	atOnce = 4 * trip
-	// afterDeferral is atOnce plus the longest time for which a waiter defers to an older waiter before it tries itself.
+	// afterDeferral is atOnce plus the longest time for which a waiter lets an older waiter go first before it makes its
+	// own attempt.
 	afterDeferral = atOnce + trip + 8*time.Millisecond
 )
 
@@ -47,7 +48,7 @@ func TestRelease_WakesOldestWaiter(t *testing.T) {
 }
 
 // Announcements of releases are only an optimization. If all of them are lost, waiters find the free lock by polling.
-func TestAcquire_PollingFindsFreeLock(t *testing.T) {
+func TestAcquire_WaiterFindsFreeLockByPollingIfAnnouncementsAreLost(t *testing.T) {
 	for ttl, limit := range map[time.Duration]time.Duration{10 * time.Second: pollCap + slack, 400 * time.Millisecond: 200*time.Millisecond + slack} {
 		for held := time.Duration(0); held < 2*limit; held += limit / 7 {
 			withDelayedFleet(t, func(t *testing.T, f *delayedFleet) {
@@ -66,8 +67,10 @@ func TestAcquire_PollingFindsFreeLock(t *testing.T) {
 
 // The lock is released after a waiter's first attempt has failed, but before its subscriptions are active, so the waiter
 // misses the announcement. It must try again once the subscriptions are confirmed.
-func TestAcquire_RetriesAfterSubscriptionIsConfirmed(t *testing.T) {
-	const way = 20 * time.Millisecond // the one-way delay: the refusal arrives after 2*way; the subscription is active after 3*way, and confirmed after 4*way
+func TestAcquire_WaiterGetsLockReleasedBeforeItsSubscriptionWasActive(t *testing.T) {
+	// way is the one-way network delay. The refusal of the first attempt arrives after 2*way. The subscriptions are active
+	// after 3*way, and their confirmation arrives after 4*way.
+	const way = 20 * time.Millisecond
 	for released := 21 * time.Millisecond; released < 2*way; released += 3 * time.Millisecond {
 		withDelayedFleet(t, func(t *testing.T, f *delayedFleet) {
 			lease := mustTry(t, f.locker(), "job")
@@ -75,13 +78,16 @@ func TestAcquire_RetriesAfterSubscriptionIsConfirmed(t *testing.T) {
 			start, call := time.Now(), goAcquire(t.Context(), f.locker(), "job")
 			sleep(released)
 			mustRelease(t, lease)
-			wantAcquiredWithin(t, "the waiter", call, start, 4*way+4*way+trip) // the confirmation, then the home node and the others
+			// The limit allows 4*way until the subscriptions are confirmed, and then one round trip to the home node and
+			// one to the other nodes.
+			wantAcquiredWithin(t, "the waiter", call, start, 4*way+4*way+trip)
 		})
 	}
 }
 
-// The oldest waiter gives up just before the release, so the announcement still names it. The other waiters are delayed only
-// by the time for which they defer to it, and only for that one release.
+// The oldest waiter gives up just before the release, so the announcement of the release still names it as the next
+// holder. The other waiters first give it a short time to take the lock, and then try themselves. They must not be delayed
+// by more than that time, and the departed waiter must not delay them again at the next release.
 func TestRelease_NextWaiterProceedsIfOldestHasLeft(t *testing.T) {
 	type test struct {
 		fault func(home *memnode.Node)
@@ -119,7 +125,7 @@ type lateTimerClock struct{ clock.Clock }
 
 func (c lateTimerClock) NewTimer(d time.Duration) clock.Timer { return c.Clock.NewTimer(d + time.Hour) }
 
-func TestClose_DoesNotDependOnClockTimers(t *testing.T) {
+func TestClose_ReturnsPromptlyEvenIfInjectedClockTimersDoNotFire(t *testing.T) {
 	withDelayedFleet(t, func(t *testing.T, f *delayedFleet) {
 		mustTry(t, f.locker(), "job")
 		l := f.locker(redlock.WithClock(lateTimerClock{f.clock}))
@@ -174,8 +180,8 @@ func TestAcquire_WaiterToleratesFaultyHomeNode(t *testing.T) {
 	}
 }
 
-// If the home node lacks the holder's key, the lock looks free there. A waiter must not keep sending attempts because of
-// that.
+// The lock's home node, which waiters ask first, has lost the holder's key, so the lock looks free on that node. A waiter
+// must not react by sending attempts in a busy loop.
 func TestAcquire_WaiterDoesNotSpinIfHomeNodeLacksKey(t *testing.T) {
 	withDelayedFleet(t, func(t *testing.T, f *delayedFleet) {
 		lease := mustTry(t, f.locker(), "job", redlock.WithoutRenewal())
@@ -192,8 +198,8 @@ func TestAcquire_WaiterDoesNotSpinIfHomeNodeLacksKey(t *testing.T) {
 	})
 }
 
-// The home node has a leftover key, so the holder has the lock without that node's vote. A waiter that the leftover key
-// refused is only on the home node's waiter list, and must still be woken by the release.
+// The lock's home node has a leftover key, so the holder got its majority from the other nodes. A waiter asks the home
+// node first and is refused there, so it is on the waiter list of that node only. The release must still wake that waiter.
 func TestRelease_WakesWaiterOnHomeNodeThatLacksHoldersKey(t *testing.T) {
 	withDelayedFleet(t, func(t *testing.T, f *delayedFleet) {
 		for _, goes := range []bool{true, false} { // whether the leftover key on the home node disappears
@@ -208,8 +214,9 @@ func TestRelease_WakesWaiterOnHomeNodeThatLacksHoldersKey(t *testing.T) {
 	})
 }
 
-// A waiter that gets the lock without the home node's vote stays on that node's waiter list, so its own release is announced
-// to it. That must not delay the clients that are still waiting.
+// A waiter that gets the lock without the home node's vote stays on that node's waiter list. When it releases the lock,
+// the home node therefore names the releasing client itself as the next holder. That must not delay the clients that are
+// still waiting.
 func TestRelease_HoldersStaleWaiterEntryDoesNotDelayOthers(t *testing.T) {
 	for _, held := range []time.Duration{0, quorum.WaiterMoment / 2, 2 * quorum.WaiterMoment} {
 		withDelayedFleet(t, func(t *testing.T, f *delayedFleet) {
@@ -224,9 +231,10 @@ func TestRelease_HoldersStaleWaiterEntryDoesNotDelayOthers(t *testing.T) {
 	}
 }
 
-// The holder lacks the home node's vote, and hands the lock over to a call of its own Locker, which is canceled at that
-// moment. A waiter of another Locker, which is only on the home node's waiter list, must still be woken.
-func TestHandOver_CanceledSuccessorWakesWaiterOnHomeNode(t *testing.T) {
+// The holder got the lock without the home node's vote. It hands the lock over to a waiting call of its own Locker, and
+// that call is canceled at the same moment. A waiter of another Locker must still be woken, although it is on the waiter
+// list of the home node only.
+func TestHandOver_RemoteWaiterIsWokenIfLocalSuccessorIsCanceled(t *testing.T) {
 	for _, after := range []time.Duration{0, trip / 2, trip} {
 		withDelayedFleet(t, func(t *testing.T, f *delayedFleet) {
 			f.home("job").Put("job", "leftover", time.Hour)
@@ -248,9 +256,10 @@ func TestHandOver_CanceledSuccessorWakesWaiterOnHomeNode(t *testing.T) {
 	}
 }
 
-// If only the home node has refused an attempt, the next poll asks all nodes. So if the home node has a leftover key and the
-// announcement of the release is lost, a waiter needs at most two polls.
-func TestAcquire_LeftoverKeyOnHomeNodeCostsAtMostTwoPolls(t *testing.T) {
+// A waiter asks the lock's home node first. If only that node has refused an attempt, the waiter's next poll asks all
+// nodes. So even if the home node has a leftover key and the announcement of the release is lost, the waiter gets the lock
+// within two polls.
+func TestAcquire_StaleKeyOnHomeNodeDelaysWaiterByAtMostTwoPolls(t *testing.T) {
 	for held := time.Duration(0); held < 2*pollCap; held += pollCap / 9 {
 		withDelayedFleet(t, func(t *testing.T, f *delayedFleet) {
 			f.loseAnnouncements()
@@ -305,8 +314,8 @@ func TestAcquire_PollsFasterWithoutAnnouncements(t *testing.T) {
 		lease := mustTry(t, f.locker(), "job")
 		call := startWaiter(t.Context(), f.seen(as), "job")
 		sleep(3 * time.Second)
-		// The polling interval is at most 100ms here. Every second attempt asks only the home node, so this is the longest
-		// wait.
+		// Without announcements, the polling interval is at most 100ms, and every second attempt asks only the home node.
+		// The waiter must get the lock within one such interval.
 		mustRelease(t, wantAcquiredWithin(t, "the waiter", call, timedRelease(t, lease), 100*time.Millisecond+slack))
 	})
 }

@@ -22,8 +22,9 @@ const (
 	totalCallers = clients * callers
 )
 
-// runConcurrently starts a server, runs the commands in given, and then runs caller from many goroutines of several clients
-// at once. It returns another client of that server.
+// runConcurrently starts a server, and runs the Redis commands in given on it. It then calls caller concurrently from many
+// goroutines, which are spread over several clients. It returns a separate client of that server, for checking the
+// results.
 func runConcurrently(t *testing.T, given []string, caller func(ctx context.Context, r *atomic.Recipes, number int) error) *redis.Client {
 	t.Helper()
 	addr := quorumtest.RedisServer(t).Addr()
@@ -64,8 +65,9 @@ func (c *tally[T]) add(item T) {
 	c.all = append(c.all, item)
 }
 
-// Many callers call Hit while short windows expire. Each window returns the counts 1, 2, 3 and so on at most once each. So
-// no count may occur more often than the count below it, and none may exceed the limit.
+// Many callers call Hit concurrently, over many short rate limit windows. Within one window, the allowed hits get the
+// counts 1, 2, 3 and so on, each at most once. Over all windows, a count n can therefore not occur more often than n-1,
+// and no count may exceed the limit.
 func TestHit_NeverExceedsLimitUnderConcurrency(t *testing.T) {
 	const limit = 20
 	var allowed tally[int64]

@@ -15,8 +15,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/atomic"
 )
 
-// behindProxy returns the recipes on a client that has go-redis's default options, which include retries, with a proxy
-// between it and the server. It also returns a client that bypasses the proxy.
+// behindProxy returns Recipes whose client reaches a new server through a fault proxy. That client has the default options
+// of go-redis, which include automatic retries. behindProxy also returns the proxy, and a client that bypasses it.
 func behindProxy(t *testing.T) (*atomic.Recipes, *faultproxy.Proxy, *redis.Client) {
 	t.Helper()
 	server := quorumtest.RedisServer(t)
@@ -159,7 +159,7 @@ func TestDeadline_DuringCallReturnsErrUnknown(t *testing.T) {
 }
 
 // After these failures the script has certainly not changed anything, so the error must not be ErrUnknown.
-func TestDefiniteFailure_IsNotErrUnknown(t *testing.T) {
+func TestRecipes_DoNotReturnErrUnknownIfScriptCannotHaveWritten(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	closed := redis.NewClient(&redis.Options{Addr: server.Addr()})
 	testkit.Must(t, closed.Close())
@@ -178,7 +178,7 @@ func TestDefiniteFailure_IsNotErrUnknown(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			for recipe, call := range allRecipes() {
 				if name == "out of memory" && recipe == "reserve" {
-					continue // there is no stock to take from
+					continue // without stock, Reserve writes nothing, so it does not hit the memory limit
 				}
 				if _, err := call(t.Context(), recipes(t, c)); err == nil || errors.Is(err, atomic.ErrUnknown) {
 					t.Errorf("%s: error %v, want an error other than ErrUnknown", recipe, err)

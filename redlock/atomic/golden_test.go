@@ -16,8 +16,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/atomic"
 )
 
-// testdata/guide.golden lists calls with the raw Redis replies that a guide to these recipes shows. The typed methods must
-// return the same results.
+// testdata/guide.golden lists example calls from a guide to these recipes, each with the raw Redis reply that the guide
+// shows. The methods of Recipes must return equivalent results.
 func TestRecipes_MatchGoldenReplies(t *testing.T) {
 	text, err := os.ReadFile("testdata/guide.golden")
 	testkit.Must(t, err)

@@ -16,7 +16,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/atomic"
 )
 
-// A value is what a key of the model holds. Its kind is empty if the key does not exist.
+// A value is the content of one key in the model. kind is the key's Redis type, or "" if the key does not exist.
 type value struct {
 	kind string
 	text string
@@ -149,7 +149,8 @@ type pair struct {
 // There are few keys, so that different recipes use the same ones.
 var keys = []string{"a", "b", "a" + atomic.ReservedSuffix, "b" + atomic.ReservedSuffix}
 
-// The arguments of the calls: integers around every limit, and texts that are almost integers.
+// These generators produce the arguments of the calls, including integers around every limit, and strings that are almost
+// valid integers.
 var (
 	someKey     = rapid.SampledFrom(keys)
 	someElement = rapid.SampledFrom([]string{"", "x", "y", "1", "\x00\xff"})
@@ -268,7 +269,7 @@ func (p *pair) agree(t *rapid.T) {
 }
 
 // Random sequences of recipe calls, mixed with writes by other programs, must have the same effect on Redis as on the model.
-func TestRecipes_MatchModel(t *testing.T) {
+func TestRecipes_RandomCallsOnRedisMatchInMemoryModel(t *testing.T) {
 	r, plain := onServer(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		failOnError(rt, plain.FlushAll(t.Context()).Err())

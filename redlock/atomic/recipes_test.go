@@ -249,7 +249,7 @@ func TestHit_CountsAndRejectsWithinFixedWindow(t *testing.T) {
 		}
 	}
 	for want := int64(4); want <= 5; want++ {
-		_, err := r.Hit(ctx, "h", 3, 2*time.Hour) // another length does not extend the window
+		_, err := r.Hit(ctx, "h", 3, 2*time.Hour) // passing a longer window must not extend the current one
 		got, ok := errors.AsType[*atomic.LimitError](err)
 		if !ok || !errors.Is(err, atomic.ErrLimit) {
 			t.Fatalf("hit %d: error %v, want a LimitError", want, err)
@@ -289,8 +289,8 @@ func TestHit_RepairsMissingOrExcessiveTTL(t *testing.T) {
 	}
 }
 
-// A caller that waits for RetryAfter must land in a new window. RetryAfter has to allow for Redis keeping a key until the
-// end of its last millisecond.
+// A caller that waits for RetryAfter must find that a new window has begun. Redis keeps a key until the end of the last
+// millisecond of its TTL, so RetryAfter has to include that millisecond.
 func TestHit_SucceedsAfterRetryAfter(t *testing.T) {
 	r, _ := onServer(t)
 	for range 20 {

@@ -15,7 +15,7 @@ func TestDecode_ParsesRepliesAndRejectsMalformedOnes(t *testing.T) {
 	tests := map[string]struct {
 		raw  any
 		want reply
-		err  string // empty: none
+		err  string // the expected error message, or "" for no error
 	}{
 		"a code":                      {[]any{int64(1)}, reply{code: 1}, ""},
 		"a code and integers":         {[]any{int64(2), int64(7), int64(-8)}, reply{2, []int64{7, -8}}, ""},
@@ -48,7 +48,7 @@ func TestDecode_ParsesRepliesAndRejectsMalformedOnes(t *testing.T) {
 }
 
 // Each recipe rejects a reply that its script cannot return, such as an unknown code or an impossible count.
-func TestReply_RejectsImpossibleResults(t *testing.T) {
+func TestRecipes_RejectRepliesThatTheirScriptsCannotReturn(t *testing.T) {
 	order := Order{Stock: "s", Log: "l", ID: "o", Quantity: 2}
 	recipes := map[string]func(reply) error{
 		"increment": func(r reply) error { _, err := r.incremented("c", 3); return err },
@@ -82,8 +82,8 @@ func TestMilliseconds_SaturatesInsteadOfOverflowing(t *testing.T) {
 	}
 }
 
-// item makes one element of a reply from two bytes and a text: an integer close to those in real replies, the text, or
-// something that no reply contains.
+// item builds one element of a fuzzed script reply. kind selects what the element is: an integer derived from n, like
+// those in real replies; the string text; or a value that no real reply contains.
 func item(kind, n byte, text string) any {
 	switch kind % 8 {
 	case 0:

@@ -16,8 +16,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/redisscript/scripttest"
 )
 
-// repeatable returns one call of each recipe that can be repeated without an error, and the commands that its script
-// runs.
+// repeatable returns one call of each recipe, with arguments that let the call be repeated without an error. With each
+// call, it lists the Redis commands that the script runs when the call is repeated.
 func repeatable() map[string]struct {
 	call     call
 	commands []string
@@ -129,7 +129,8 @@ func TestScripts_WriteNothingWhenACommandIsDenied(t *testing.T) {
 	for name, call := range allRecipes() {
 		tested = append(tested, strings.ReplaceAll(name, " ", "_"))
 		t.Run(name, func(t *testing.T) {
-			if name == "hit" || name == "reserve" { // before Redis 7, these may write partially, as documented
+			// Before Redis 7, a denied command can leave these two recipes half done, as documented.
+			if name == "hit" || name == "reserve" {
 				quorumtest.NeedsRedis(t, 7, 0, "scripts that can ask for permissions")
 			}
 			stock := func() error { return admin.Set(t.Context(), "{shoe}:stock", 5, 0).Err() }

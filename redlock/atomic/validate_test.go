@@ -24,8 +24,8 @@ func TestNew_RejectsNilClient(t *testing.T) {
 	}
 }
 
-// One error lists all invalid arguments of a call, each with its value and its rule. Nothing is sent: there is no
-// server at the client's address.
+// A call with several invalid arguments returns one error that lists them all, each with its value and the rule that it
+// breaks. No server listens at the client's address, so the call must detect them without sending a request.
 func TestValidation_ReportsAllInvalidArgumentsInOneError(t *testing.T) {
 	const over = atomic.MaxInteger + 1
 	long := strings.Repeat("k", atomic.MaxKeyBytes+1)

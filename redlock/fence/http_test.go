@@ -24,7 +24,7 @@ func byPath(guard fence.WriteGuard, next http.HandlerFunc, opts ...fence.Handler
 	return fence.Handler(guard, func(r *http.Request) string { return r.URL.Path }, next, opts...)
 }
 
-func TestHandler_StatusDependsOnTokenAndMethod(t *testing.T) {
+func TestHandler_ReturnsHTTPStatusForValidStaleMissingOrMalformedToken(t *testing.T) {
 	guard := fence.NewMemory()
 	testkit.Must(t, guard.Register(t.Context(), "/a", 34))
 	strict := byPath(guard, func(http.ResponseWriter, *http.Request) {})
@@ -101,8 +101,9 @@ func put(t *testing.T, client *http.Client, ctx context.Context, url string) (*h
 	return guarded.Do(request)
 }
 
-// While Handler serves a write, a holder with a newer token has to wait. It does not have to wait for a read, however long
-// that takes, or for a RegisterHandler, whose inner handler presents the token with its own writes.
+// While Handler serves a write, a holder with a newer token has to wait until the write is done. The newer holder does not
+// wait while Handler serves a read, however long the read takes. It does not wait for a request to a RegisterHandler
+// either, because there the wrapped handler has to present the token with each of its own writes.
 func TestHandler_BlocksNewerTokenOnlyDuringWrite(t *testing.T) {
 	path := func(r *http.Request) string { return r.URL.Path }
 	tests := map[string]struct {
@@ -260,7 +261,7 @@ type closable struct {
 
 func (c *closable) Close() error { c.closed = true; return nil }
 
-func TestCheckResponse_RequiresStatus412AndValidHeader(t *testing.T) {
+func TestCheckResponse_ReportsStaleTokenOnlyForStatus412WithValidHeader(t *testing.T) {
 	request := httptest.NewRequest(http.MethodPut, "/a", http.NoBody)
 	for name, tc := range map[string]struct {
 		response http.Response

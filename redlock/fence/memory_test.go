@@ -19,7 +19,7 @@ func TestMemory_PassesConformanceSuite(t *testing.T) {
 	})
 }
 
-func TestMemory_StoresOnlyAdmittedResourcesUntilForget(t *testing.T) {
+func TestMemory_StoresResourceOnlyFromSuccessfulRegisterUntilForget(t *testing.T) {
 	m := fence.NewMemory()
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -82,8 +82,8 @@ func TestMemory_ForgetDuringWriteKeepsWritesExclusive(t *testing.T) {
 	})
 }
 
-// Two calls wait while a write with token 34 runs. The one with token 33 is rejected as stale once the write ends. The one
-// with token 35 times out, and its token must not be recorded.
+// Two Register calls wait while a write with token 34 runs. The call with token 33 is rejected as stale once the write
+// ends. The call with token 35 times out while it waits, so token 35 must not be recorded as the newest.
 func TestMemory_ChecksTokenOnlyAfterWaitingForWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := fence.NewMemory()

@@ -157,7 +157,8 @@ func TestLua_ChecksTokensInUserScript(t *testing.T) {
 	}
 }
 
-// If the key that stores the newest token holds anything else, every token is rejected.
+// The guard key stores the newest fencing token of a resource. If it contains anything other than a valid token, every
+// token is rejected.
 func TestRedis_RejectsAllTokensIfGuardKeyIsCorrupt(t *testing.T) {
 	client := connect(t, quorumtest.RedisServer(t))
 	guard := newRedis(t, client)
@@ -176,7 +177,7 @@ func TestRedis_RejectsAllTokensIfGuardKeyIsCorrupt(t *testing.T) {
 	}
 }
 
-func TestWithGuardTTL_AppliesOnEveryAdmittedToken(t *testing.T) {
+func TestWithGuardTTL_EveryAcceptedTokenResetsGuardKeyTTL(t *testing.T) {
 	client := connect(t, quorumtest.RedisServer(t))
 	forEver, forAnHour := newRedis(t, client), newRedis(t, client, fence.WithGuardTTL(time.Hour))
 	key, err := forEver.Key("stock")
@@ -260,7 +261,7 @@ func TestRedis_GuardKeySharesClusterSlotWithResource(t *testing.T) {
 		names = append(names, name.String())
 	}
 	refused := 0
-	owner := make(map[string]string) // resources by guard key
+	owner := make(map[string]string) // maps each guard key to its resource
 	for _, name := range names {
 		key, err := guard.Key(name)
 		if err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-func TestCheck_AdmitsTokensAtLeastAsNewAsNewest(t *testing.T) {
+func TestCheck_AcceptsOnlyValidTokensNotBelowNewestSeen(t *testing.T) {
 	tests := map[string]struct {
 		token, newest uint64
 		want          error
@@ -40,8 +40,8 @@ func TestStaleError_NamesResourceTokensAndCause(t *testing.T) {
 	}
 }
 
-// A register is a shared variable that holders read and then write. A write that overwrites a value that its writer has not
-// read is a lost update.
+// A register is a shared variable that lock holders read and then write. An update is lost if a holder overwrites a value
+// that it has not read.
 type register struct {
 	version int
 	newest  uint64
@@ -126,7 +126,8 @@ func TestCheck_OnReadsAndWritesLosesNoUpdateInAnyInterleaving(t *testing.T) {
 			if schedules != 34650 || lost > 0 != tc.loses {
 				t.Errorf("%d updates lost in %d orders, want some: %v", lost, schedules, tc.loses)
 			}
-			// A rule that refuses the holder's own write is safe, but useless.
+			// Rejecting an equal token loses no update, but only because it refuses every write: the holder's own read has
+			// already recorded that token.
 			if useless := name == "on both, rejecting an equal token"; writes == 0 != useless {
 				t.Errorf("%d writes were admitted, want none only if equal tokens are rejected", writes)
 			}

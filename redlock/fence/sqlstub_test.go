@@ -14,8 +14,9 @@ import (
 // databases are in the examples module.
 type sqlStub struct {
 	mu sync.Mutex
-	// For a statement, an answer is an int64, the number of rows changed. For a query, it is a []any, the only row, or nil
-	// for no row. For both, it may be an error, or a func() any that returns the answer.
+	// answers has the prepared answers, in order. For an Exec, an answer is an int64 with the number of changed rows. For
+	// a query, it is a []any with the only row, or nil for no row. Any answer may also be an error, or a func() any that
+	// returns the real answer.
 	answers []any
 	asked   []asked
 }

@@ -19,7 +19,7 @@ var writeGolden = flag.Bool("update", false, "update golden files instead of com
 
 var errDown = errors.New("the database is down")
 
-func TestTableRegister_SendsStatementsForEachRowState(t *testing.T) {
+func TestTableRegister_SendsExpectedSQLForMissingOlderOrNewerTokenRow(t *testing.T) {
 	row := func(token int64) []any { return []any{token} }
 	tests := map[string]struct {
 		dialect fence.Dialect

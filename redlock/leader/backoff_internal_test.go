@@ -10,7 +10,7 @@ func TestBackoff_PauseDependsOnWhyTermEnded(t *testing.T) {
 	type step struct {
 		end    endReason
 		lasted time.Duration
-		want   time.Duration // without the random part
+		want   time.Duration // the expected pause without jitter
 	}
 	tests := map[string][]step{
 		"a lost lease needs no pause":                         {{endLost, 0, 0}},

@@ -16,7 +16,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/leader"
 )
 
-// Schedulers such as gocron define an interface like this one.
+// An Elector must implement this interface, because schedulers such as gocron expect an IsLeader method of this form.
 var _ interface{ IsLeader(context.Context) error } = (*leader.Elector)(nil)
 
 func TestRun_CampaignsAgainAfterWorkReturns(t *testing.T) {
@@ -150,8 +150,8 @@ func TestLostLease_CancelsWorkBeforeAnotherElectorLeads(t *testing.T) {
 		wantWithin(t, "take-over after the cut", all[1].start.Sub(cut), 0, ttl+200*time.Millisecond)
 		wantIs(t, "IsLeader", a.IsLeader(t.Context()), leader.ErrNotLeader)
 
-		// Process a can reach the nodes again, and b shuts down. Still, a must not lead while its old leader function is
-		// running.
+		// Process "a" can reach the nodes again, and process "b" shuts down, so the role is free. Even so, "a" must not
+		// start a new term while the leader function of its old term is still running.
 		pa.cut.Store(false)
 		_ = b.Close()
 		sleep(5 * ttl)
@@ -278,7 +278,7 @@ func TestProveTerm_TokensIncreaseDespiteNodeDataLoss(t *testing.T) {
 	})
 }
 
-func TestRun_ReleasesRoleAndPropagatesPanic(t *testing.T) {
+func TestRun_ReleasesRoleAndPropagatesPanicOfLeaderFunction(t *testing.T) {
 	for name, fall := range map[string]func(){
 		"a panic":              func() { panic("fallen") },
 		"an exiting goroutine": runtime.Goexit,
@@ -525,8 +525,8 @@ func TestIsLeader_DetectsExpiryImmediatelyAfterSuspend(t *testing.T) {
 	})
 }
 
-// The leader function may call Resign with its own context. Resign must not wait for that function then, which would
-// deadlock.
+// The leader function may call Resign with its own context. Resign normally waits for the leader function to return. In
+// this case it must not wait, because that would deadlock.
 func TestResign_FromWithinWorkDoesNotDeadlock(t *testing.T) {
 	withFleet(t, func(t *testing.T, f *fleet) {
 		var h history
@@ -545,7 +545,8 @@ func TestResign_FromWithinWorkDoesNotDeadlock(t *testing.T) {
 	})
 }
 
-// WithLease options apply, except that the parent of a term's context is always the context of Run.
+// The options given to WithLease apply to the leader's lease. The exception is WithParent, which is ignored, because a
+// term's context is always derived from the context of Run.
 func TestWithLease_AppliesOptionsExceptParent(t *testing.T) {
 	withFleet(t, func(t *testing.T, f *fleet) {
 		ended, cancel := context.WithCancel(t.Context())

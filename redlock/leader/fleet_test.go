@@ -142,8 +142,8 @@ type history struct {
 	terms []*termRecord
 }
 
-// work returns a leader function that records each term of a process and then calls lead, or waits for the end of the
-// term if lead is nil.
+// work returns a leader function for the named process. That function records the term in h, and then calls lead. If lead
+// is nil, it waits for the end of the term instead.
 func (h *history) work(process string, lead func(context.Context, leader.Term) error) func(context.Context, leader.Term) error {
 	if lead == nil {
 		lead = leader.Idle
@@ -199,8 +199,8 @@ func (h *history) latest(t *testing.T) termRecord {
 	return all[len(all)-1]
 }
 
-// overlaps returns how often a term started before the context of an earlier one had ended, and how often a token was
-// not greater than the previous one.
+// overlaps counts two kinds of violations: terms that started before an earlier term's context was canceled, and terms
+// whose fencing token is not greater than that of the previous term.
 func overlaps(terms []termRecord) (overlaps, tokens int) {
 	for i, r := range terms {
 		for _, earlier := range terms[:i] {

@@ -59,8 +59,8 @@ func TestLog_ExplainsWhyElectorCannotCampaign(t *testing.T) {
 	}
 }
 
-// Run calls a failing leader function again and again without returning its error. That error must therefore be logged, at
-// most once a minute, unless WithEnded receives it.
+// If the leader function fails, Run calls it again instead of returning the error. The error must therefore be logged, at
+// most once a minute. If a WithEnded callback receives the error, nothing is logged.
 func TestLog_ReportsErrorOfWorkUnlessWithEndedIsSet(t *testing.T) {
 	fail := func(context.Context, leader.Term) error { return errors.New("no such table") }
 	tests := map[string]struct {
@@ -92,7 +92,7 @@ func TestLog_ReportsErrorOfWorkUnlessWithEndedIsSet(t *testing.T) {
 	}
 }
 
-func TestLog_ExplainsWhyRequestResignIsBlocked(t *testing.T) {
+func TestRequestResign_LogsWarningWhileMajorityOfNodesFails(t *testing.T) {
 	log := noticetest.Capture(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		if _, err := f.process("foreign").TryAcquire(t.Context(), role); err != nil { // the holder is not an Elector

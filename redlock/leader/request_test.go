@@ -44,7 +44,7 @@ func TestRequestResign_MakesRemoteLeaderStepDown(t *testing.T) {
 	})
 }
 
-func TestRequestResign_WorksOnOwnTerm(t *testing.T) {
+func TestRequestResign_CalledByLeaderEndsItsOwnTerm(t *testing.T) {
 	withFleet(t, func(t *testing.T, f *fleet) {
 		var h history
 		a := f.process("a").elector()
@@ -80,7 +80,8 @@ func TestRequestResign_LateRequestDoesNotEndLaterTerm(t *testing.T) {
 	})
 }
 
-// If the holder never reacts to a request to resign, the request's key is deleted when the caller's context expires.
+// RequestResign stores its request as a key on the nodes. If the role's holder never reacts, that key must be deleted when
+// the caller's context expires.
 func TestRequestResign_IsWithdrawnWhenContextExpires(t *testing.T) {
 	withFleet(t, func(t *testing.T, f *fleet) {
 		if _, err := f.process("foreign").TryAcquire(t.Context(), role); err != nil { // the holder is not an Elector

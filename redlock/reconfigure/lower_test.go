@@ -12,9 +12,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/reconfigure"
 )
 
-// Clients have used a MaxTTL of two seconds. LowerMaxTTL lowers the value that the nodes have recorded, but only if no
-// client still uses the longer one and all nodes are healthy.
-func TestLowerMaxTTL_SucceedsOnlyWhenSafe(t *testing.T) {
+// Clients have used a MaxTTL of two seconds, and the nodes have recorded that value. LowerMaxTTL lowers the recorded
+// value, but only if all nodes are healthy and no client still uses the longer MaxTTL.
+func TestLowerMaxTTL_FailsIfNodeIsUnhealthyOrClientUsesLongerMaxTTL(t *testing.T) {
 	const before = 2 * time.Second
 	tests := map[string]struct {
 		left    bool // a client still has the longer MaxTTL

@@ -11,8 +11,9 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
-// newFleet returns a fleet of nodes in the given phases. lists has a letter for each node: k if it is on both lists, a
-// if it is added, r if it is removed.
+// newFleet returns a fleet of nodes in the given phases of a reconfiguration. lists has one letter for each node: k (kept)
+// if the node is on both the old and the new node list, a (added) if it is only on the new list, and r (removed) if it is
+// only on the old list.
 func newFleet(lists string, phases ...redisnode.ReconfigurePhase) (f fleet) {
 	for i, list := range lists {
 		l := nodeState{node: fmt.Sprint(i), old: list != 'a', new: list != 'r'}
@@ -51,7 +52,7 @@ func TestUndrained_ListsNodesThatStillNeedDraining(t *testing.T) {
 	}
 }
 
-func TestOpening_SetsTokenFloorAboveAllTokensAndClocks(t *testing.T) {
+func TestOpening_NewNodesGetMinimumTokenCoveringAllTokensAndClocks(t *testing.T) {
 	f := newFleet("kra", 0, 0, 0)
 	f[0].Sizes, f[1].Sizes, f[2].Sizes = map[string]int{"cfg": 0, "cfg:jobs": 0}, map[string]int{"cfg": 2}, map[string]int{"cfg:strange": 0}
 	f[0].Top, f[1].Time = 3_000_000, 5*time.Second
@@ -65,7 +66,7 @@ func TestOpening_SetsTokenFloorAboveAllTokensAndClocks(t *testing.T) {
 	}
 }
 
-func TestWait_CoversLargestMaxTTLOfAnyNode(t *testing.T) {
+func TestWait_ForOldLeasesCoversLargestMaxTTLOfAnyNode(t *testing.T) {
 	f := newFleet("kk", redisnode.ReconfigureWaiting, redisnode.ReconfigureWaiting)
 	f[1].MaxTTL, f[0].Passed, f[1].Passed = 20*time.Second, 5*time.Second, time.Second
 	wait := f.wait(10*time.Second, clock.Drift{Rate: 0.1, Step: time.Second})

@@ -52,7 +52,7 @@ func settings(from, to []*redisserver.Server) reconfigure.Settings {
 	return s
 }
 
-func TestRun_MovesLocksToNewNodeList(t *testing.T) {
+func TestRun_NewNodeListGrantsLocksOnlyAfterOldLeasesEnd(t *testing.T) {
 	tests := map[string]struct {
 		from, to []int // indexes into six servers
 		down     []int
@@ -131,9 +131,10 @@ func isConfig(err error) bool {
 	return is
 }
 
-// Drain removes the field "open" from the node's marker, which stops the votes even for clients that are already connected.
-// Draining twice changes nothing, and Finish does not reopen the node before the wait is over.
-func TestDrain_ClosesNodeUntilWaitIsOver(t *testing.T) {
+// Drain deletes the field "open" from the node's hash redlock:meta. The node then grants no locks, even to clients that
+// are already connected. A second Drain does not restart the wait for old leases to expire, and Finish does not reopen the
+// node before that wait is over.
+func TestDrain_StopsNodeGrantingLocksUntilWaitIsOver(t *testing.T) {
 	server := quorumtest.Fleet(t, 1)[0]
 	testkit.Must(t, newLocker(t, server).Bootstrap(t.Context()))
 	client := redis.NewClient(&redis.Options{Addr: server.Addr()})
@@ -165,7 +166,7 @@ func TestDrain_ClosesNodeUntilWaitIsOver(t *testing.T) {
 
 // A node that was removed from the list grants no locks, even in a namespace that it has never seen. Otherwise clients with
 // the old list and clients with the new list could hold the same lock.
-func TestRun_RemovedNodesStayClosedForNewNamespaces(t *testing.T) {
+func TestRun_RemovedNodesGrantNoLocksEvenInNewNamespaces(t *testing.T) {
 	servers := quorumtest.Fleet(t, 6)
 	from, to := servers[:3], servers[3:]
 	testkit.Must(t, newLocker(t, from...).Bootstrap(t.Context()))
@@ -185,8 +186,8 @@ func TestRun_RemovedNodesStayClosedForNewNamespaces(t *testing.T) {
 	}
 }
 
-// Run is canceled after each of its progress events in turn. No two clients may hold the same lock, and a second Run
-// completes the change.
+// Each subtest cancels Run after a different number of progress events. Wherever Run is interrupted, no two clients may
+// hold the same lock, and a second Run must complete the reconfiguration.
 func TestRun_IsSafeToInterruptAndRepeat(t *testing.T) {
 	for _, events := range []int{1, 2, 3, 4, 5, 6, 7} {
 		t.Run(fmt.Sprint("after event ", events), func(t *testing.T) {
@@ -224,7 +225,8 @@ func TestRun_IsSafeToInterruptAndRepeat(t *testing.T) {
 	}
 }
 
-// A node that restarts and loses its marker while Run waits for the old leases to expire is drained again.
+// While Run waits for the old leases to expire, a node restarts and loses the record that it was drained. Run must drain
+// that node again.
 func TestRun_DrainsRestartedNodeAgain(t *testing.T) {
 	servers := quorumtest.Fleet(t, 4)
 	testkit.Must(t, newLocker(t, servers[:3]...).Bootstrap(t.Context()))
@@ -245,7 +247,7 @@ func TestRun_DrainsRestartedNodeAgain(t *testing.T) {
 	}
 }
 
-func TestRun_RejectsUnsafeChanges(t *testing.T) {
+func TestRun_RejectsInvalidOrUnavailableNodeLists(t *testing.T) {
 	servers := quorumtest.Fleet(t, 6)
 	testkit.Must(t, newLocker(t, servers[:3]...).Bootstrap(t.Context()))
 	testkit.Must(t, newLocker(t, servers[3:]...).Bootstrap(t.Context()))

@@ -53,7 +53,7 @@ func starts(server *redisserver.Server) func(context.Context) error {
 // Clients hold locks and take new ones while all servers are restarted, one after another.
 func TestProveRestart_RollingRestartDoesNotDisturbClients(t *testing.T) {
 	const clients = 8
-	rounds, longest := 1, 20*time.Second // less than a quarantine
+	rounds, longest := 1, 20*time.Second // longest is the longest allowed time without a grant; it is less than a quarantine
 	if testkit.FullRun() {
 		rounds, longest = 10, time.Second
 	}
@@ -177,7 +177,7 @@ func TestRestart_RefusesToBreakQuorumUnlessOutageIsAllowed(t *testing.T) {
 
 // A node that comes back without its data is put in quarantine. Restart reports that, and returns only when the node votes
 // again.
-func TestRestart_WaitsForQuarantineAfterDataLoss(t *testing.T) {
+func TestRestart_WaitsUntilQuarantineEndsIfNodeLostItsData(t *testing.T) {
 	t.Parallel()
 	servers := quorumtest.Fleet(t, 3, saving)
 	testkit.Must(t, newLocker(t, servers...).Bootstrap(t.Context()))
@@ -226,8 +226,8 @@ func TestRestart_FailsIfNodeDoesNotComeBack(t *testing.T) {
 	}
 }
 
-// With Stops, the Start function also stops the server, as Kubernetes and package managers do. The node must still avoid a
-// quarantine.
+// If Restarting.Stops is set, the Start function both stops and starts the server, as a restart by Kubernetes or a package
+// manager does. The node must still come back without a quarantine.
 func TestRestart_AvoidsQuarantineIfStartFunctionStopsServer(t *testing.T) {
 	t.Parallel()
 	servers := newSavingFleet(t, 3)

@@ -15,8 +15,9 @@ import (
 // defaultSentence finds the sentence of a doc comment that states the default, such as "Default: no limit."
 var defaultSentence = regexp.MustCompile(`(?:^|[.)] )Defaults?:? (.+?)\.(?: |$)`)
 
-// checkedDefault returns the default that an option's comment states, as Markdown. It returns an error if the comment states
-// none, or if it contradicts the constants with which the package initializes the fields that the option sets.
+// checkedDefault returns the default that an option's doc comment states, as Markdown. It returns an error if the comment
+// states no default, or a wrong one. To find the real default, it looks up the struct fields that the option sets, and
+// then the constants with which the package initializes those fields.
 func (p *sourcePackage) checkedDefault(o option) (string, error) {
 	found := defaultSentence.FindStringSubmatch(strings.Join(strings.Fields(o.Doc), " "))
 	if found == nil {
@@ -86,7 +87,7 @@ func (p *sourcePackage) initialValues(fields []types.Object) (values []string) {
 	return slices.DeleteFunc(values, func(value string) bool { return value == "-1" }) // -1 means "not set"
 }
 
-func TestCheckedDefault_RejectsMissingOrWrongDefault(t *testing.T) {
+func TestCheckedDefault_RejectsOptionCommentWithMissingOrWrongDefault(t *testing.T) {
 	pkg := newSources().load(t, "redlock/leader")
 	tests := []struct{ option, comment, want string }{
 		{"WithPoll", "Polls. Default [DefaultPoll].", ""},

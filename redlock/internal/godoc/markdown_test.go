@@ -63,7 +63,8 @@ func wrapped(text, first, rest string) string {
 		switch {
 		case i == 0:
 			line += word
-		case len(line)+1+len(word) > 120 && word != "-" && word != "+": // these would start a list
+		// At the start of a line, "-" or "+" would begin a Markdown list.
+		case len(line)+1+len(word) > 120 && word != "-" && word != "+":
 			out.WriteString(line + "\n")
 			line = rest + word
 		default:

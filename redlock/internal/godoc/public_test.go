@@ -16,8 +16,8 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// publicFiles parses the Go files of all packages that other modules can import. It returns either the test files or the
-// others, by directory.
+// publicFiles parses the Go files of all packages that other modules can import, and groups them by directory. If tests is
+// true, it returns the test files that contain examples. Otherwise it returns the files that are not tests.
 func publicFiles(t *testing.T, tests bool) map[string][]*ast.File {
 	t.Helper()
 	files := make(map[string][]*ast.File)
@@ -99,7 +99,7 @@ func aliasTarget(t *testing.T, sources *sources, dir, name string) *types.TypeNa
 	return nil
 }
 
-// unmentioned returns what a comment lacks: a link to the type, or names of its exported fields.
+// unmentioned returns what is missing from comment, out of a doc link to target and the names of target's exported fields.
 func unmentioned(target *types.TypeName, comment string) (missing []string) {
 	if link := "[" + target.Pkg().Name() + "." + target.Name() + "]"; !strings.Contains(comment, link) {
 		missing = append(missing, link)

@@ -35,8 +35,8 @@ const (
 	Hour = 60 * Minute
 )`
 
-// sources type-checks the packages of this repository without their dependencies. That takes a fraction of a second, and is
-// enough to evaluate constants and to match options with the calls that accept them.
+// sources type-checks the packages of this repository without loading their external dependencies. This takes only a
+// fraction of a second, and is enough to evaluate constants and to find the functions that accept each option.
 type sources struct {
 	positions *token.FileSet
 	packages  map[string]*sourcePackage // by import path
@@ -120,7 +120,7 @@ func (p *sourcePackage) typeNamed(name string) *doc.Type {
 	return nil
 }
 
-// An option is an exported function that returns an option type, its kind.
+// An option is an exported function such as WithTTL. kind is the option type that the function returns.
 type option struct {
 	*doc.Func
 	kind *doc.Type

@@ -44,8 +44,9 @@ func doUntilMaxWait(c *cell) string {
 	return c.outcome(c.client("worker").do, redlock.WithMaxWait(20*time.Millisecond))
 }
 
-// The work returns before the next renewal, so only the replies to the release show the takeover. Of several names, only the
-// last one is taken over.
+// doDuringTakeover lets another client take the lock over with Recover while the callback of Do runs. The callback returns
+// before the next renewal, so Do can learn of the takeover only from the replies to its release. If the call has locked
+// several names, only the last one is taken over.
 func doDuringTakeover(c *cell) string {
 	worker, successor := c.client("worker"), c.client("worker")
 	var takeover error
@@ -80,8 +81,9 @@ func doDuringNewHolder(c *cell) string {
 	}))
 }
 
-// waitBesideReader starts a call that waits for the returned leases. One node still has the key of an earlier reader, and so
-// reserves the lock for the waiting call. That node replies late, so the call never sees the reason for its refusal.
+// waitBesideReader fills the lock with the leases held, and starts a call that waits for their release. One node still has
+// the key of an earlier reader, so it refuses the waiting call and reserves the lock for it. That node replies late, so
+// the call never learns that a reader was the reason, or that it has a reservation.
 func (c *cell) waitBesideReader(opts ...redlock.AcquireOption) (waiter *client, outcome <-chan string, held holding) {
 	reader := c.clientOf(kindNamed(shared), "reader")
 	reading := reader.acquire()
@@ -95,7 +97,8 @@ func (c *cell) waitBesideReader(opts ...redlock.AcquireOption) (waiter *client, 
 	return waiter, outcome, held
 }
 
-// readAfter requests a shared lease that needs the vote of the node that has reserved the lock for waiter.
+// readAfter tries to acquire a shared lease, and describes the result. The reader can reach only a bare majority, which
+// includes the node that had reserved the lock for waiter. So the reader fails if that reservation still exists.
 func (c *cell) readAfter(waiter *client) string {
 	if c.settle(); !c.inMemory() {
 		c.must("Close", waiter.Close()) // waits for the requests that are still under way
@@ -140,7 +143,8 @@ func tryDoPartlyHidden(c *cell) string {
 	return c.outcome(worker.tryDo)
 }
 
-// The holder has a bare majority, of which one node then gets the fault. This also looks like a split vote.
+// The holder has a bare majority, and then one node of that majority fails. To the caller, the holder's remaining keys
+// look like a split vote.
 func tryDoHeldBeforeFault(c *cell) string {
 	rival := c.rival()
 	rival.cutFrom(c.firstVoters(1))

@@ -22,11 +22,11 @@ type cell struct {
 	kind kind
 	// name is the lock's name, or the first of several names.
 	name string
-	// ctx bounds all calls of the cell. In virtual time it expires before a lease can, so no call can succeed merely by
-	// waiting until the holder's lease expires.
+	// ctx is the context of all calls in the cell. In virtual time, ctx expires sooner than any lease, so no call can
+	// succeed merely by waiting until the holder's lease expires.
 	ctx     context.Context
 	clients []*client
-	// notes has the full text of errors, to explain a wrong result.
+	// notes collects the full text of errors, which is printed if the cell's result is wrong.
 	notes lines
 }
 
@@ -40,7 +40,8 @@ func newCell(t *testing.T, f *fleet, k kind, name string) *cell {
 	return &cell{fleet: f, t: t, kind: k, name: name, ctx: ctx}
 }
 
-// An earlyResult is the panic value with which a step ends its cell.
+// An earlyResult is a panic value that ends a cell's scenario early. play recovers it, and returns it as the cell's
+// result.
 type earlyResult string
 
 // play runs the row, and returns its result.
@@ -64,7 +65,7 @@ func (c *cell) must(step string, err error) {
 	}
 }
 
-// describe names the errors that a caller can test for.
+// describe summarizes err by the error types and sentinel errors that it matches, such as "ErrHeld".
 func (c *cell) describe(err error) string {
 	if err == nil {
 		return "nil"
@@ -126,7 +127,7 @@ type client struct {
 	links []*link
 	// hookCalls has a line with the lock's name and the hook's name for each call of a hook.
 	hookCalls lines
-	// history has the lines of package redlockhistory.
+	// history collects the log lines that the hooks of package redlockhistory write.
 	history lines
 }
 
@@ -169,7 +170,8 @@ func (cl *client) acquire() holding {
 	return h
 }
 
-// occupy acquires leases until the lock has room for only left more holders. Only a semaphore has room for more than one.
+// occupy acquires leases until the lock can admit only left more holders, so occupy(0) fills the lock. Only a semaphore
+// can need more than one lease for that.
 func (cl *client) occupy(left int) (h holding) {
 	for range cl.cell.kind.holders - left {
 		h = append(h, cl.acquire()...)
@@ -190,7 +192,8 @@ func (c *cell) detach(h holding) []string {
 	return tickets
 }
 
-// thenFree checks that the lock is entirely free by acquiring it, or all of its permits.
+// thenFree checks that the lock is entirely free by acquiring it, or all of its permits. It returns a suffix for the
+// cell's result.
 func (c *cell) thenFree() string {
 	c.settle()
 	c.rival().occupy(0)

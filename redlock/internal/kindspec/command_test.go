@@ -36,8 +36,8 @@ func TestProveCommand_MatchesSpecification(t *testing.T) {
 
 func buildCommand(t *testing.T) string {
 	const source = "../../../cmd/redlock"
-	// The walk makes go test notice changes to the command's source: it reuses a cached result unless a file that the test
-	// itself has opened changes.
+	// go test reuses a cached result unless a file that the test process itself has opened changes. The walk opens the
+	// command's source directories, so that a change to the command makes this test run again.
 	testkit.Must(t, filepath.WalkDir(source, func(_ string, _ fs.DirEntry, err error) error { return err }))
 	path := filepath.Join(t.TempDir(), "redlock")
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-o", path, source).CombinedOutput(); err != nil {
@@ -112,10 +112,11 @@ func runAfterRelease(c *cell) string {
 	return <-outcome
 }
 
-// runAfterSplitVote makes the command's first attempt end in a split vote. Processes cannot be started at the same instant,
-// so the test simulates the competitors: it writes a different key value to every healthy server but one. It deletes those
-// keys when the command undoes its own attempt. If a frozen server delays that, the test deletes them first, so that the
-// command's next attempt does not race with the deletion.
+// runAfterSplitVote makes the command's first attempt end in a split vote. Processes cannot be started at the same
+// instant, so the test simulates the competitors: it writes the lock's keys to every healthy server but one, with a
+// different value on each. The test deletes these keys as soon as the command deletes the keys of its own failed attempt.
+// A frozen server can delay the command's cleanup. In that case the test deletes its keys earlier, after 200 ms, so that
+// the command's next attempt does not race with the deletion.
 func runAfterSplitVote(c *cell) string {
 	if len(c.voters) == 0 {
 		return <-c.startRun()

@@ -18,12 +18,12 @@ import (
 )
 
 const (
-	// ttl is long enough to select the longest node timeout, one second.
+	// ttl is long enough for the node timeout, which grows with the TTL, to reach its maximum of one second.
 	ttl = 20 * time.Second
 	// maxTTL makes a quarantine outlast every test.
 	maxTTL = time.Hour
-	// latency is the one-way delay of a healthy in-memory node. A dead or quarantined node has no delay, so its reply is
-	// always among those that decide a request.
+	// latency is the one-way delay of a healthy in-memory node. A dead or quarantined node has no delay, so it replies
+	// first, and the client always sees its reply before a majority has answered.
 	latency = 100 * time.Microsecond
 )
 
@@ -34,7 +34,8 @@ type state struct {
 	// state has no fault.
 	breakNode   func(*memnode.Node)
 	breakServer func(*redisserver.Server) error
-	// start is set for a topology that in-memory nodes cannot stand in for. It starts the servers, and returns the nodes' URLs.
+	// start is set only for a topology that in-memory nodes cannot simulate. It starts real servers, and returns the
+	// nodes' URLs.
 	start func(*testing.T) []string
 }
 
@@ -43,10 +44,12 @@ type fleet struct {
 	clock clock.Clock
 	nodes []*memnode.Node
 	urls  []string
-	// voters has the indexes of the nodes without a fault. It is empty for a topology from state.start. Such a topology
-	// counts as one node, so its votes cannot split or disagree, and the cells run their scenarios without network faults.
+	// voters has the indexes of the nodes without a fault. It is empty for a topology that state.start has started. Such a
+	// topology counts as a single node, so there can be no split vote and no disagreement between nodes. The cells
+	// therefore run their scenarios on it without network faults.
 	voters []int
-	// injectFault puts in-memory nodes into the state. Real servers are in their state from the start.
+	// injectFault injects the state's fault into the in-memory nodes. For real servers it does nothing, because they get
+	// their fault when the fleet is created.
 	injectFault func()
 }
 

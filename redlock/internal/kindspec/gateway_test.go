@@ -20,16 +20,18 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 )
 
-// noCommand is the result for a kind that a protocol cannot express.
+// noCommand is a cell's result if the protocol has no command for the cell's kind of lock.
 const noCommand = "no such command"
 
-// commands are what an owner sends to acquire and release its locks, in the given database.
+// commands has the Redis commands that a gateway client sends to acquire and to release its locks, and the database that
+// it selects first.
 type commands struct {
 	database         string
 	acquire, release []string
 }
 
-// A protocol returns the commands for a kind of lock. It returns false if it has none.
+// A protocol returns the commands that acquire and release a kind of lock. It returns false if it does not support that
+// kind.
 type protocol func(k kind, names []string, owner string) (commands, bool)
 
 var ttlMillis = strconv.FormatInt(ttl.Milliseconds(), 10)
@@ -73,7 +75,8 @@ func (cl *client) connect(p protocol) *session {
 	if !exist {
 		panic(earlyResult(noCommand))
 	}
-	// Lock commands do not use the data server. Without an address, go-redis would look up "localhost", outside of virtual time.
+	// The gateway needs a client for a data server, although lock commands do not use it. The client gets a dummy address,
+	// because go-redis would otherwise resolve "localhost", which happens outside of virtual time.
 	data := redis.NewClient(&redis.Options{
 		Addr:   "127.0.0.1:0",
 		Dialer: func(context.Context, string, string) (net.Conn, error) { return nil, errUnreachable },
@@ -94,8 +97,8 @@ func (cl *client) connect(p protocol) *session {
 	return s
 }
 
-// send sends a command whose reply is one line. It returns success for OK or a positive number, "refused" for 0 or nil, and
-// otherwise the reply itself.
+// send sends a command whose reply is one line. If the reply is OK or a positive number, send returns its argument
+// success. If the reply is 0 or nil, it returns "refused". Otherwise it returns the reply itself.
 func (s *session) send(command []string, success string) string {
 	request := fmt.Appendf(nil, "*%d\r\n", len(command))
 	for _, arg := range command {

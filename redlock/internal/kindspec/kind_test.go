@@ -11,12 +11,14 @@ import (
 // A kind is a kind of lock.
 type kind struct {
 	name string
-	// rival names the kind whose leases conflict with this kind. holders is the number of such leases that fill the lock.
+	// rival is the name of the kind whose leases conflict with this kind. holders is how many leases of the rival kind it
+	// takes until the lock admits nobody else.
 	rival   string
 	holders int
 	// locks is the number of names that one call acquires.
 	locks int
-	// option, gateway and flags select the kind in package redlock, in LOCK.ACQUIRE and in redlock run.
+	// option, gateway and flags request this kind of lock: option in calls of package redlock, gateway as arguments of
+	// LOCK.ACQUIRE, and flags on the command line of redlock run.
 	option  redlock.AcquireOption
 	gateway string
 	flags   string

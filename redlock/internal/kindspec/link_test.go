@@ -19,7 +19,8 @@ type link struct {
 	cut atomic.Bool
 	// slow delays each reply by lateness.
 	slow atomic.Bool
-	// split, if set, schedules the client's acquires; see splitVote. near is true if the client wins this node's vote.
+	// split, if set, delays the client's acquire requests so that the vote is split; see splitVote. near is true if this
+	// client is the one that gets this node's vote.
 	split *splitVote
 	near  bool
 	owner *client
@@ -110,9 +111,9 @@ func (s *splitVote) contests(op quorum.Op) bool {
 	return op.Kind == quorum.Acquire && !slices.Contains(s.taken, op.Key)
 }
 
-// ask sends an acquire request. If all other clients send theirs at the same instant, each node executes the request of its
-// near client first. All replies are held back until every request has been executed, so that no client undoes its attempt
-// early.
+// ask sends an acquire request over l. If all clients send a request at the same instant, each node first executes the
+// request from the client whose link has near set, so each client wins one node. The replies are delayed until all
+// requests have been executed, so that no client deletes its key before the other clients have been refused.
 func (s *splitVote) ask(ctx context.Context, l *link, batch []quorum.Op) []quorum.Answer {
 	s.begin(l.owner)
 	select {

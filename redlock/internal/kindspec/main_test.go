@@ -30,13 +30,14 @@ type row struct {
 	lateFault bool
 }
 
-// An exception replaces a row's result for one kind, in one state, or both. The first exception that matches applies.
+// An exception replaces a row's expected result for one kind of lock, for one state of the nodes, or for a combination of
+// both. The first exception that matches applies.
 type exception struct {
 	kind, state string
 	want        string
-	// or is a second correct result, if the order of simultaneous requests decides between two.
+	// or is a second acceptable result, for cells whose outcome depends on the order of simultaneous requests.
 	or string
-	// because explains a result that does not explain itself.
+	// because gives the reason for a surprising result. It is printed if the cell fails.
 	because string
 }
 
@@ -50,7 +51,8 @@ func (r row) expected(k kind, s state) exception {
 	return exception{want: r.want}
 }
 
-// The library's rows run in virtual time, except in the states that only real servers can have.
+// This test checks the rows of the table library in every state of the nodes. It uses in-memory nodes and virtual time,
+// except for the states that only real servers can have.
 func TestLibrary_MatchesSpecification(t *testing.T) {
 	for _, s := range states {
 		t.Run(s.name, func(t *testing.T) {
@@ -120,11 +122,13 @@ func checkOnServers(t *testing.T, rows []row, s state) {
 	})
 }
 
-// shortestHarmfulStall is a third of the shortest deadline in a cell: the gateway has 250 ms for the up to three round trips
-// with which it finds a lock.
+// shortestHarmfulStall is the shortest stall of the test machine that can make a cell time out. The shortest deadline in
+// any cell is the gateway's: it has 250 ms to look up a lock, which takes up to three round trips. This constant is a
+// third of that deadline.
 const shortestHarmfulStall = 80 * time.Millisecond
 
-// reportsTimeout reports whether a result contains the library's, the gateway's or the command's word for late replies.
+// reportsTimeout reports whether a result contains one of the words with which the library, the gateway or the command
+// reports that nodes did not reply in time.
 func reportsTimeout(result string) bool {
 	return slices.ContainsFunc([]string{"ErrNoQuorum", "NOQUORUM", "TRYAGAIN", "unavailable"}, func(word string) bool {
 		return strings.Contains(result, word)

@@ -201,8 +201,8 @@ func historyAfter(act activity) func(*cell) string {
 	return func(c *cell) string { return c.judge(c.perform(act)) }
 }
 
-// A stallingClock jumps ahead once a lease has ended. Code that reads the time of day and then this clock sees the same as if
-// its goroutine had been preempted between the two readings.
+// A stallingClock jumps ahead once a lease has ended. For code that first reads the wall clock and then this clock, the
+// jump looks as if the goroutine had been preempted between the two readings.
 type stallingClock struct {
 	clock.Clock
 	lease atomic.Pointer[context.Context]
@@ -236,7 +236,7 @@ func historyOfWorkersAtOnce(c *cell) string {
 	server, first, second := c.client("server"), c.client("worker"), c.client("worker")
 	tickets := c.detach(server.acquire())
 	both := slices.Concat(first.mustResume(tickets), second.mustResume(tickets))
-	time.Sleep(lateness) // the overlap
+	time.Sleep(lateness) // both workers hold the lock during this time
 	c.release(both)
 	return c.judge(server, first, second)
 }

@@ -42,10 +42,12 @@ var states = []state{
 	{name: group, start: startGroup},
 }
 
-// Readers have no identity that another process could take over.
+// notTransferable is the error for an attempt to transfer a shared lease. Such a lease has no identity that another
+// process could take over.
 const notTransferable = "ConfigError: WithShared: such a lease cannot change its owner, so acquire a new one"
 
-// The vote of the node in quarantine would have decided, so the error reports both the quarantine and the split vote.
+// splitInQuarantine is the result of a split vote while one node is in quarantine. That node's vote would have given one
+// client a majority, so the error reports both the quarantine and the split vote.
 const splitInQuarantine = "QuarantineError and ErrSplitVote"
 
 // library specifies package redlock, package redlockhistory and the gateway. For several names, Do stands for DoAll, and
@@ -58,10 +60,12 @@ var library = []row{
 		name: "Do/Recover takes the lock over during the work", run: doDuringTakeover, want: "Recover: nil; Do: ErrLost",
 		except: []exception{{kind: shared, want: "Recover: " + notTransferable + "; Do: nil"}},
 	},
-	// A missing key is no evidence of a second holder, but another client's value is.
+	// If the release finds the lock's key missing, Do returns nil, because that does not show that there was a second
+	// holder. If the release finds another client's value in the key, Do returns ErrLost.
 	{name: "Do/forced release during the work", run: doDuringForcedRelease, want: "nil"},
 	{name: "Do/forced release and a new holder during the work", run: doDuringNewHolder, want: "ErrLost"},
-	// A node reserves a lock for a waiting writer, and refuses readers meanwhile.
+	// A node reserves a lock for a waiting writer, and refuses readers meanwhile. These rows check that the reservation
+	// ends when the writer stops waiting.
 	{name: "Do/reader after a waiting call has finished", run: readAfterWaiterFinished, nodes: 5, want: "reader: nil"},
 	{name: "Do/reader after a waiting call has given up", run: readAfterWaiterGaveUp, nodes: 5, want: "reader: nil"},
 

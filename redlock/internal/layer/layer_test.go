@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 )
 
-func TestErrorHelpers_FormatMessages(t *testing.T) {
+func TestConfigAndContextErrors_HaveExpectedMessages(t *testing.T) {
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	stopped, stop := context.WithCancelCause(t.Context())
@@ -46,7 +46,7 @@ type overdue struct{ context.Context }
 
 func (overdue) Deadline() (time.Time, bool) { return time.Unix(1, 0), true }
 
-func TestEndOf_ReportsCancellationAndPassedDeadline(t *testing.T) {
+func TestEndOf_ReturnsErrorIfContextIsCanceledOrPastDeadline(t *testing.T) {
 	reason := errors.New("the program stops")
 	stopped, stop := context.WithCancelCause(t.Context())
 	stop(reason)

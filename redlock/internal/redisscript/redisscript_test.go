@@ -16,7 +16,7 @@ import (
 )
 
 // After a failure, a script may have run on the server unless the error shows that the request was refused or never sent.
-func TestMayHaveRun_FalseOnlyIfRefusedOrNotSent(t *testing.T) {
+func TestMayHaveRun_FalseOnlyIfScriptWasRefusedOrNotSent(t *testing.T) {
 	tests := map[string]struct {
 		err  error
 		want bool

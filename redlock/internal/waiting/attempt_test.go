@@ -55,9 +55,10 @@ func TestBegin_SingleAttemptDoesNotWaitForQueuedPoll(t *testing.T) {
 	})
 }
 
-// Concurrent calls for one key normally share the result of one attempt. A refusal by the home node alone is shared only
-// with waiters, which will ask all nodes next. A call that tries once has no next attempt, so it must make its own.
-func TestBegin_SharesHomeNodeRefusalOnlyWithWaiters(t *testing.T) {
+// Concurrent calls for one key normally share the result of one attempt. An attempt that only the key's home node has
+// refused is inconclusive, because the other nodes were not asked. Waiting calls may share such a result, since their next
+// attempt asks all nodes. A call that tries only once has no next attempt, so it must make its own.
+func TestBegin_OnlyWaitingCallsReuseAttemptRefusedByHomeNode(t *testing.T) {
 	for who, waiter := range map[string]*quorum.Waiter{"a waiting call": {ID: "us"}, "a call that tries once": nil} {
 		synctest.Test(t, func(t *testing.T) {
 			q, asked := queues(), 0

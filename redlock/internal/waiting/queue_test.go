@@ -11,7 +11,7 @@ import (
 // queues returns Queues without an engine, which is enough for methods that do not block.
 func queues() *Queues { return New(Config{Clock: clock.Process(), Calls: new(sync.WaitGroup)}) }
 
-// joined creates a call for key with the start time started, and adds it to the key's queue.
+// joined creates a call for key that began at the time started, and adds it to the key's queue.
 func (q *Queues) joined(key string, started clock.Instant) *Call {
 	c := &Call{Key: key, Started: started}
 	q.join(c)
@@ -51,7 +51,7 @@ func TestQueue_IsFirstInFirstOut(t *testing.T) {
 	}
 }
 
-func TestQueue_OrdersCallsBehindHeadByStartTime(t *testing.T) {
+func TestQueue_KeepsHeadAndSortsOtherCallsByStartTime(t *testing.T) {
 	q := queues()
 	first, third, second := &Call{Started: 5}, &Call{Started: 3}, &Call{Started: 2}
 	if q.join(first) || !q.join(third) || !q.join(second) {
@@ -65,7 +65,7 @@ func TestQueue_OrdersCallsBehindHeadByStartTime(t *testing.T) {
 	}
 }
 
-func TestHandOver_GoesToIdleHeadOfQueue(t *testing.T) {
+func TestHandOver_GoesToFirstWaiterUnlessItHasAttemptInFlight(t *testing.T) {
 	claim := new(quorum.Claim)
 	tests := map[string]struct {
 		before    func(q *Queues, c *Call)
@@ -113,7 +113,7 @@ func TestHandOver_GoesToIdleHeadOfQueue(t *testing.T) {
 	}
 }
 
-func TestLeave_ReturnsUnusedHandedOverClaim(t *testing.T) {
+func TestLeave_ReturnsHandedOverLockThatDepartingWaiterDidNotUse(t *testing.T) {
 	q := queues()
 	claim := new(quorum.Claim)
 	c := q.joined("key", 0)
@@ -150,7 +150,7 @@ func TestMayTry_FalseWithWaitersOrDuringCooldown(t *testing.T) {
 	}
 }
 
-func TestCooldown_ExpiresAtLatestDeadline(t *testing.T) {
+func TestCooldown_BlocksAttemptsOnKeyUntilItsLatestDeadline(t *testing.T) {
 	q := queues()
 	q.startCooldown("a", 0, 10)
 	q.startCooldown("b", 5, 15)

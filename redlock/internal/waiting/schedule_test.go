@@ -27,8 +27,9 @@ func listening(at time.Duration, rank int) heard {
 	return heard{at, rank, quorum.Announcement{Kind: quorum.Listening}}
 }
 
-// The waiter "us" listens to five nodes with a round trip of 1 ms, and its next poll is at 500 ms. A node's announcement of
-// a release names the waiter that should try first. If that is another waiter, "us" holds back for 5 ms.
+// The waiter "us" is subscribed to five nodes with a round trip of 1 ms, and its next poll is at 500 ms. A node's
+// announcement of a release names the waiter that should try first. If it names another waiter, "us" delays its own
+// attempt by 5 ms, which the cases call holding back.
 func TestRetrySchedule_AnnouncementsDetermineNextAttempt(t *testing.T) {
 	const ms = time.Millisecond
 	const us, them = "us", "them"
@@ -119,7 +120,7 @@ func TestRetrySchedule_KeepsAnnouncementReceivedDuringAttempt(t *testing.T) {
 	}
 }
 
-func TestRetrySchedule_UnlistedWaiterRetriesWhenLockIsTaken(t *testing.T) {
+func TestRetrySchedule_WaiterOnNoWaiterListRetriesWhenAnotherTakesLock(t *testing.T) {
 	v := retrySchedule{self: "us", unlisted: true}
 	v.begin(1, 5)
 	v.sleepUntil(500)

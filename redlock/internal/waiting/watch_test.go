@@ -8,7 +8,8 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
-// watchOfTwo returns a watch of a key whose home is node 0. Two nodes have to confirm the subscription.
+// watchOfTwo returns a watch for a key whose home node is node 0. The watch counts as subscribed once two nodes have
+// confirmed the subscription.
 func watchOfTwo() *watch {
 	w := &watch{
 		clock: clock.Process(), rank: func(node int) int { return node },
@@ -28,7 +29,7 @@ func (w *watch) listensTo(nodes ...int) {
 
 // If the home node confirms the subscription after a majority has, the waiter may have missed a wake-up from the home node.
 // So the waiter must try again.
-func TestWatch_RetriesWhenHomeNodeSubscribesLate(t *testing.T) {
+func TestWatch_RetriesIfHomeNodeConfirmsSubscriptionLate(t *testing.T) {
 	w := watchOfTwo()
 	w.sleepUntil(clock.Forever)
 	w.listensTo(1, 2)
@@ -44,8 +45,9 @@ func TestWatch_RetriesWhenHomeNodeSubscribesLate(t *testing.T) {
 	}
 }
 
-// A subscription becomes active during an attempt, so the waiter may have missed a wake-up that removed it from the waiter
-// list. It must try again to get back on the list, even if another client takes the lock meanwhile.
+// A subscription becomes active during an attempt. Before that, a node may have sent a wake-up that the waiter missed, and
+// removed the waiter from its waiter list. The waiter must try again to get back on the list, even if another client takes
+// the lock meanwhile.
 func TestWatch_RetriesIfSubscriptionStartsDuringAttempt(t *testing.T) {
 	tests := map[string]struct {
 		sleeps         func(*watch, clock.Instant)
@@ -72,9 +74,10 @@ func TestWatch_RetriesIfSubscriptionStartsDuringAttempt(t *testing.T) {
 	}
 }
 
-// A call that yields the lock to other waiters has not contacted the nodes yet, so it cannot have missed a wake-up. A
-// confirmed subscription to the home node must not end the yield.
-func TestWatch_SubscriptionDoesNotEndYield(t *testing.T) {
+// A call yields when it delays its first attempt to let other waiters go first. Such a call has not contacted the nodes
+// yet, so it cannot have missed a wake-up. When the home node confirms the subscription, the call must therefore keep
+// yielding.
+func TestWatch_CallKeepsYieldingToOtherWaitersAfterSubscribing(t *testing.T) {
 	w := watchOfTwo()
 	w.listensTo(1, 2, 0)
 	w.yield(clock.Forever)
@@ -83,9 +86,11 @@ func TestWatch_SubscriptionDoesNotEndYield(t *testing.T) {
 	}
 }
 
-// After a release, other waiters defer to the waiter that the nodes have notified. If that waiter leaves, it has to pass the
-// wake-up on. takeWakeUp reports such a wake-up once, until the attempt after the notified one begins.
-func TestTakeWakeUp_TrueUntilAttemptAfterNotifiedOne(t *testing.T) {
+// After a release, the nodes notify one waiter, and the other waiters let it go first. If the notified waiter gives up, it
+// has to pass the wake-up on to them. takeWakeUp reports whether there is such a wake-up to pass on. It returns true
+// before and during the attempt that the notification triggered, but not once a further attempt has begun. It returns true
+// at most once per wake-up.
+func TestTakeWakeUp_ReportsWakeUpOnceUnlessSecondAttemptHasBegun(t *testing.T) {
 	tests := map[string]struct {
 		tries  int
 		wakeUp bool
@@ -110,9 +115,10 @@ func TestTakeWakeUp_TrueUntilAttemptAfterNotifiedOne(t *testing.T) {
 	}
 }
 
-// A queue that never empties keeps the same watch while the latency changes. The time for which a waiter holds back must
-// follow the current round-trip time.
-func TestWatch_HoldBackUsesCurrentRoundTripTime(t *testing.T) {
+// A queue that never empties keeps the same watch for a long time, during which the network latency can change. The time
+// for which a waiter lets another waiter go first must be computed from the current round-trip time, not from the initial
+// one.
+func TestWatch_DelayForAnotherWaitersTurnUsesCurrentRoundTripTime(t *testing.T) {
 	w := watchOfTwo()
 	for _, rtt := range []time.Duration{100 * time.Millisecond, time.Millisecond} {
 		w.rtt = func() time.Duration { return rtt }
