@@ -11,7 +11,7 @@ import (
 //
 //	# name: what is broken, and what that would do
 //	file: quorum/claim.go
-//	test: ./quorum TestAcquire
+//	test: ./quorum TestAcquire_WritesKeyToEveryNode
 //	seeds: memory/edge
 //	<<<<
 //	the lines to replace, which must occur exactly once in the file
