@@ -89,7 +89,7 @@ func (e *Engine) readQuarantines(ctx context.Context, timeout time.Duration, a *
 		case !found[i].known || found[i].Refusal != nil:
 			t.wait, t.err = 0, cmp.Or(answers[i].Err, found[i].Refusal)
 		case decision.left > 0:
-			t.wait = decision.left
+			t.wait, t.guard = decision.left, found[i].GuardState
 		case t.reply.Answered() && !t.isConfirmedBy(answers[i]):
 			t.wait, t.err = 0, errTermChanged
 		default:
@@ -115,6 +115,8 @@ type testimony struct {
 	witness bool
 	// wait is the node's remaining quarantine, or 0 if it is not in quarantine.
 	wait time.Duration
+	// guard is the state of a node in quarantine, which has the reason.
+	guard GuardState
 	// err is why the node did not reply.
 	err error
 }
@@ -171,7 +173,7 @@ func (a *absence) failure() *MissError {
 		case t.err != nil:
 			e.Nodes = append(e.Nodes, nodeError(t.node, t.err))
 		case t.quarantined():
-			e.Nodes = append(e.Nodes, &NodeError{Node: t.node, Code: quarantineCode, Err: &QuarantineError{Left: t.wait}})
+			e.Nodes = append(e.Nodes, &NodeError{Node: t.node, Code: quarantineCode, Err: t.guard.QuarantineError(t.wait)})
 			if t.wait < e.RetryAfter && a.provenAfter(t.wait) {
 				e.Reason, e.RetryAfter = InQuarantine, t.wait
 			}

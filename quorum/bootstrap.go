@@ -12,7 +12,8 @@ import (
 type NodeGuard struct {
 	Node string
 	GuardState
-	// Left is the remaining time of the node's quarantine, or NoExpiry if only an operator can end the quarantine.
+	// Left is the remaining time of the node's quarantine, or NoExpiry if only an operator can end the quarantine. If a
+	// term is due, its quarantine has yet to begin, and Left is the whole length.
 	Left time.Duration
 	// Err is why the node did not answer, or why it refuses this client. It is a [*NodeError].
 	Err error
@@ -44,11 +45,15 @@ func (e *Engine) guards(ctx context.Context, hello Op) ([]NodeGuard, error) {
 	}
 	m := e.monitor
 	m.mu.Lock()
-	decisions := m.rules.decide(found, m.quarantine())
+	length := m.quarantine()
+	decisions := m.rules.decide(found, length)
 	m.mu.Unlock()
 	list := make([]NodeGuard, len(found))
 	for i, p := range e.peers {
 		list[i] = NodeGuard{Node: p.node.Name(), GuardState: found[i].GuardState, Left: decisions[i].left}
+		if found[i].Term.IsDue() {
+			list[i].Left = max(list[i].Left, length)
+		}
 		if !found[i].known {
 			list[i].Err = nodeError(p.node.Name(), answers[i].Err)
 		}

@@ -16,6 +16,11 @@ type Examiner interface {
 	Examine(ctx context.Context) (Examination, error)
 }
 
+// A sentinelExaminer is a node that can ask its Sentinels about their state, even while it has no primary.
+type sentinelExaminer interface {
+	ExamineSentinels(ctx context.Context) []SentinelExamination
+}
+
 // A dialer is a node that can open a network connection in advance, within a time limit of its own.
 type dialer interface {
 	Dial(ctx context.Context) error
@@ -45,14 +50,20 @@ type Examination struct {
 	// Exposed is true if other machines can reach the server. NoLogin is true if it accepts commands without
 	// authentication, and PlainLogin if it accepts passwords over connections without TLS.
 	Exposed, NoLogin, PlainLogin bool
-	// Refused lists the commands that the server's user may not call: "INFO", "CONFIG GET" and, on a replicated group,
-	// "WAIT" and "CLUSTER NODES".
+	// Refused lists the commands that the server's user may not call: "INFO", "CONFIG GET", "PUBSUB NUMSUB" on a server that
+	// takes part in replication and, on a replicated group, "WAIT" and "CLUSTER NODES".
 	Refused []string
+	// NoInfoInScripts is true if the server provides INFO to clients, but not to Lua scripts.
+	NoInfoInScripts bool
+	// Unreported lists those of the fields connected_slaves, maxmemory_policy and aof_enabled that INFO lacks. Replicas, Policy
+	// and AppendOnly are then unknown.
+	Unreported []string
 	// IsSentinel is true if the server is a Sentinel. Watched is true if Sentinels monitor the server.
 	IsSentinel, Watched bool
 	// GroupURLs is set if the node is declared as a single server, but has replicas or belongs to a Sentinel or Cluster
-	// deployment. It holds the URL that declares the group, without credentials; a Sentinel has one for each primary that it
-	// monitors. Parts that the server does not reveal are placeholders in capitals.
+	// deployment, or if it is the fixed address of a group that Sentinels monitor. It holds the URL that declares the group,
+	// without credentials; a Sentinel has one for each primary that it monitors. Parts that the server does not reveal are
+	// placeholders in capitals.
 	GroupURLs []string
 	// OtherDatabases lists the server's other databases that have keys.
 	OtherDatabases OtherDatabases
@@ -66,13 +77,27 @@ type GroupExamination struct {
 	Primary string
 	// Declared is the number of replicas that the client has declared, and Online the number that are online.
 	Declared, Online int
+	// Loading lists the replicas that are receiving or loading a snapshot, and Silent those that have not been heard from for
+	// some seconds. Neither kind confirms locks, even if it is online. Working is the number of the other online replicas.
+	Loading, Silent []string
+	Working         int
+	// Duplicates is the number of responsive replicas that Online leaves out, because another replica has the same address.
+	Duplicates int
+	// Evicting lists the replicas whose maxmemory-policy allows evictions, and Unpromotable those with replica-priority 0.
+	Evicting, Unpromotable []string
+	// MinReplicasToWrite is the primary's min-replicas-to-write, or 0 if that is unknown.
+	MinReplicasToWrite int
+	// HiddenSentinels is true if the client finds the primary through Sentinels that cannot be examined, because the
+	// application's Sentinel client or Dialer connects to them.
+	HiddenSentinels bool
 	// Chained lists the replicas that have replicas of their own, and Unreachable those that could not be asked.
 	Chained, Unreachable []string
 	// MissingInfo lists the fields that the group needs and INFO does not report.
 	MissingInfo []string
 	// Unused is true if no client has connected to this primary with declared replicas yet.
 	Unused bool
-	// FailureTimeout is how long a primary must be unreachable before Sentinel or Cluster replaces it, or 0 if unknown.
+	// FailureTimeout is how long a primary must be unreachable before Sentinel or Cluster replaces it, or 0 if unknown. For
+	// Sentinel, only [Engine.Examine] sets it.
 	FailureTimeout time.Duration
 	// Unprotected is true if the client looks up the primary through Sentinels or a Cluster, and has no password for some of
 	// these servers. Another installation at a reused address would then accept the client too.
@@ -88,6 +113,20 @@ type GroupExamination struct {
 	FullCoverage, ReplicaMigration bool
 }
 
+// A SentinelExamination is what one Sentinel of a URL reports about the group.
+type SentinelExamination struct {
+	Addr string
+	// Err is why the Sentinel has named no primary. The remaining fields are then zero.
+	Err error
+	// Primary is the address that the Sentinel names.
+	Primary string
+	// FailureTimeout is the Sentinel's down-after-milliseconds, or 0 if it is unknown.
+	FailureTimeout time.Duration
+	// QuorumKnown is true if the Sentinel has answered SENTINEL CKQUORUM. NoQuorum is true if it reaches too few other
+	// Sentinels for a failover.
+	QuorumKnown, NoQuorum bool
+}
+
 // A NodeExamination is the result of [Engine.Examine] for one node.
 type NodeExamination struct {
 	Node string
@@ -97,6 +136,8 @@ type NodeExamination struct {
 	Told bool
 	Examination
 	Err error
+	// Sentinels has an entry for each Sentinel of the node's URL, even if the primary has not replied.
+	Sentinels []SentinelExamination
 	// Tried is the reply to a trial Acquire with a TokenHint, on a private key that is released again at once. If that
 	// trial failed, Plain is the reply to a second trial without a TokenHint.
 	Tried, Plain Answer
@@ -123,6 +164,7 @@ func (e *Engine) examineAll(ctx context.Context, key string, ttl, timeout time.D
 	for i, p := range e.peers {
 		all.Go(func() error {
 			found[i] = p.examine(ctx, key, ttl, timeout)
+			p.examineSentinels(ctx, timeout, &found[i])
 			return nil
 		})
 	}
@@ -156,6 +198,51 @@ func (p *peer) examine(ctx context.Context, key string, ttl, timeout time.Durati
 		x.Plain = p.try(key, 0, ttl, timeout)
 	}
 	return x
+}
+
+// examineSentinels adds to x what the node's Sentinels report, if it has any.
+func (p *peer) examineSentinels(ctx context.Context, timeout time.Duration, x *NodeExamination) {
+	examiner, ok := p.node.(sentinelExaminer)
+	if !ok {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	x.Sentinels = examiner.ExamineSentinels(ctx)
+	if g := x.Group; g != nil {
+		for _, s := range x.Sentinels {
+			g.FailureTimeout = max(g.FailureTimeout, s.FailureTimeout)
+		}
+	}
+}
+
+// TryLocks acquires and releases [ProbeKey] in one batch on each node that selected accepts, and waits for at most timeout. It
+// thus finds the servers that reply but refuse writes, such as a replica or a server whose memory is full. failures has the
+// error of each node, or nil. err is ctx's error or [ErrClosed].
+func (e *Engine) TryLocks(ctx context.Context, timeout time.Duration, selected func(node int) bool) (failures []error, err error) {
+	if err := e.begin(); err != nil {
+		return nil, err
+	}
+	defer e.calls.Done()
+	answers, err := e.gather(ctx, func(deliver func(int, Answer)) {
+		for i, p := range e.peers {
+			if selected(i) {
+				e.spawn(func() { deliver(i, p.try(ProbeKey, 0, time.Millisecond, timeout)) })
+			} else {
+				deliver(i, Answer{Verdict: Free})
+			}
+		}
+	}, nil)
+	if err != nil {
+		return nil, err
+	}
+	failures = make([]error, len(answers))
+	for i, ans := range answers {
+		if !ans.Answered() {
+			failures[i] = nodeError(e.peers[i].node.Name(), ans.Err)
+		}
+	}
+	return failures, nil
 }
 
 // try acquires and releases key on this node in one batch, and returns the reply to the acquire.

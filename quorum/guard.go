@@ -111,19 +111,29 @@ func (e *SameServerError) Error() string {
 type QuarantineError struct {
 	// Left is the remaining time of the quarantine, or NoExpiry if only an operator can end the quarantine.
 	Left time.Duration
+	// Reason is the result of [GuardState.QuarantineReason]. Remedy is empty unless quarantines keep recurring, and then says
+	// how to stop that.
+	Reason, Remedy string
 }
 
-// Error states the remaining time.
+// Error states the remaining time and the reason.
 func (e *QuarantineError) Error() string {
-	const why = ", because a new, restarted or flushed server may have lost locks"
-	switch {
-	case e.Left == NoExpiry:
-		return "in quarantine until Bootstrap is called" + why + " and fencing tokens"
-	case e.Left < time.Second:
-		return "in quarantine for less than a second" + why
+	why := "a new, restarted or flushed server may have lost locks"
+	if e.Reason != "" {
+		why = e.Reason + ", so the node may have lost locks"
 	}
 	// Whole seconds give nodes that restarted together the same text, so that JoinNodeErrors lists them together.
-	return fmt.Sprintf("in quarantine for another %v%s", e.Left.Round(time.Second), why)
+	length := fmt.Sprintf("for another %v", e.Left.Round(time.Second))
+	switch {
+	case e.Left == NoExpiry:
+		length, why = "until Bootstrap is called", why+" and fencing tokens"
+	case e.Left < time.Second:
+		length = "for less than a second"
+	}
+	if e.Remedy != "" {
+		why += " (quarantines keep recurring: " + e.Remedy + ")"
+	}
+	return "in quarantine " + length + ", because " + why
 }
 
 // GuardRules say how an [Engine] ends the quarantine of nodes.

@@ -136,8 +136,19 @@ func (p *peer) updateGuard(ans *Answer) {
 			p.recordQuarantine(now.Add(max(m.quarantine()-(ans.NodeTime-s.FirstAsked), 0)))
 		}
 		ans.Remaining = m.left(p.index, now)
-		ans.Err = &NodeError{Node: p.node.Name(), Code: quarantineCode, Err: &QuarantineError{Left: ans.Remaining}}
+		ans.Err = &NodeError{Node: p.node.Name(), Code: quarantineCode, Err: s.QuarantineError(ans.Remaining)}
 	}
+}
+
+// ExplainQuarantine returns the error for a quarantine of the named node that lasts for left, with the reason that the node has
+// reported last. It does no I/O.
+func (e *Engine) ExplainQuarantine(node string, left time.Duration) *QuarantineError {
+	for _, p := range e.peers {
+		if s := p.guard.Load(); s != nil && p.node.Name() == node {
+			return s.QuarantineError(left)
+		}
+	}
+	return &QuarantineError{Left: left}
 }
 
 // quarantineCode is the NodeError.Code for a node in quarantine.

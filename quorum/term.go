@@ -14,7 +14,19 @@ type Term struct {
 	// Avoidable is true if the pending term will probably not begin: a replica has connected, but enough others seem to have
 	// stayed attached, and only have to confirm that.
 	Avoidable bool
+	// Repeats is how many terms in a row have begun for Cause, each within ten minutes of the previous one. It is 0 once the
+	// latest of them is older than that.
+	Repeats int
 }
+
+// minRecurrences is the number of terms in a row that points to a lasting problem. Routine maintenance can cause two.
+const minRecurrences = 3
+
+// Recurs reports whether quarantines keep recurring for the same cause.
+func (t Term) Recurs() bool { return t.Repeats >= minRecurrences }
+
+// IsDue reports whether the next client that takes locks will begin a new term, and with it a quarantine.
+func (t Term) IsDue() bool { return t.Pending != NoTermCause && !t.Avoidable }
 
 // A TermCause is an event that begins a [Term].
 type TermCause uint8

@@ -35,8 +35,9 @@ func WithCheckName(name string) CheckOption {
 // its own on each node, and observes the clocks for a second; see [WithCheckTime].
 //
 // If a node is declared as a single server, but has replicas or belongs to a Sentinel or Cluster deployment, the finding
-// names the URL to use. On a replicated group, Check also examines the replicas, the commands that the group needs, and the
-// settings of Sentinel or Cluster.
+// names the URL to use. On a replicated group, Check also examines the replicas, the commands that the group needs, and whether
+// it would get through a failover: the Sentinels, and the settings of Sentinel or Cluster. What Check cannot see is a finding
+// with the code "unknown" or "rights".
 //
 // Problems with nodes are in the report, not in the error. Errors: [ErrClosed]; [*ConfigError]; the error of ctx.
 func (l *Locker) Check(ctx context.Context, opts ...CheckOption) (CheckReport, error) {

@@ -99,6 +99,8 @@ type GroupCheck struct {
 	Primary string
 	// Replicas is the declared number of replicas, and Online the number that are online.
 	Replicas, Online int
+	// Working is the number of online replicas that can confirm locks, because they are neither silent nor loading a snapshot.
+	Working int
 	// Tag is the hash tag of the node's keys on a Redis Cluster. It is empty elsewhere.
 	Tag string
 	// Slot is the hash slot of Tag.
@@ -120,7 +122,7 @@ func newCheckReport(from doctor.CheckReport) CheckReport {
 			RoundTrip: n.RoundTrip, Clock: n.Clock, Guard: newNodeGuard(n.Guard), Err: n.Err,
 		}
 		if g := n.Group; g != nil {
-			node.Group = &GroupCheck{Primary: g.Primary, Replicas: g.Replicas, Online: g.Online, Tag: g.Tag, Slot: g.Slot}
+			node.Group = &GroupCheck{Primary: g.Primary, Replicas: g.Replicas, Online: g.Online, Working: g.Working, Tag: g.Tag, Slot: g.Slot}
 		}
 		report.Nodes = append(report.Nodes, node)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/redlock/internal/doctor"
 	"github.com/quorumlock/quorumlock/redlock/safetext"
 )
 
@@ -260,7 +261,7 @@ func (e *QuarantineError) Error() string {
 	if e.Err != nil {
 		text += ": " + e.Err.Error()
 	}
-	return text + "; " + quarantineAdvice(e.onGroups, e.Until.IsZero())
+	return text + "; " + doctor.QuarantineAdvice(e.onGroups, e.Until.IsZero())
 }
 
 // Is makes errors.Is(err, ErrSplitVote) true if Split is set.

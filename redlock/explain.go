@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
+	"github.com/quorumlock/quorumlock/redlock/internal/doctor"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice"
 )
 
@@ -17,21 +18,6 @@ import (
 // are lost. Each reason has its own rate limit, so that one warning cannot suppress another. For example, a quarantine
 // warning often follows right after an outage warning.
 type notices struct{ unreachable, busy, late, quarantined, endless, lost, raised notice.Notice }
-
-// quarantineAdvice says what to do about a quarantine, in both the log warning and QuarantineError. onGroups says whether a
-// node is a replicated group, whose holders continue during a quarantine, and may be unknown to the new primary. endless
-// says whether only Bootstrap can end the quarantine.
-func quarantineAdvice(onGroups, endless bool) string {
-	const bootstrap = "run `redlock bootstrap` or Locker.Bootstrap if no client holds a lock"
-	switch {
-	case endless:
-		return bootstrap
-	case onGroups:
-		return "on a replicated group this also follows a failover, a replica reconnection, an eviction or a slot migration; " +
-			"holders keep their locks, so wait: a forced Bootstrap can give a lock a second holder"
-	}
-	return "wait, or " + bootstrap
-}
 
 // explainWait logs a warning if a waiting call is blocked by something other than normal contention, such as unreachable
 // nodes. failure is the result of the call's last attempt, or nil. Problems that a configured hook already reports are not
@@ -114,6 +100,19 @@ func (l *Locker) withAllFailures(failure *quorum.MissError) *quorum.MissError {
 	return &all
 }
 
+// whyNotRenewed says why a lease that was being renewed has expired.
+func (l *Lease) whyNotRenewed() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case l.lastFailure != nil:
+		return "the last renewal failed: " + l.lastFailure.Error()
+	case l.renewing:
+		return "the last renewal got no reply in time, or this process was paused"
+	}
+	return "no renewal was sent in time, because this process was paused or overloaded, or node clocks ran ahead"
+}
+
 // explainLoss logs a warning if a lease was lost although it should have been renewed. Without the warning the loss could
 // go unnoticed, because the holder might check neither the lease's context nor the error of Release.
 func (l *Lease) explainLoss(e LostEvent) {
@@ -136,14 +135,25 @@ func (l *Lease) explainLoss(e LostEvent) {
 // left is the time until they vote, or [quorum.NoExpiry] if they wait for Bootstrap.
 func (l *Locker) explainQuarantine(left time.Duration) {
 	var names []string
+	var causes []error
+	shown, differ := &quorum.QuarantineError{Left: left}, false
 	for _, node := range l.engine.Nodes() {
-		if node.Quarantined {
-			names = append(names, node.Name)
+		if !node.Quarantined {
+			continue
 		}
+		cause := l.engine.ExplainQuarantine(node.Name, left)
+		if len(names) == 0 {
+			shown = cause
+		}
+		differ = differ || *cause != *shown
+		names, causes = append(names, node.Name), append(causes, &NodeError{Node: node.Name, Err: cause})
+	}
+	attrs := []any{"nodes", strings.Join(names, ", ")}
+	if differ {
+		attrs = append(attrs, "causes", nodesText(causes))
 	}
 	l.notices.quarantined.Warn(fmt.Sprintf("redlock: nodes grant no locks while they are %v; %s",
-		&quorum.QuarantineError{Left: left}, quarantineAdvice(l.replicated, left == quorum.NoExpiry)),
-		"nodes", strings.Join(names, ", "))
+		shown, doctor.QuarantineAdvice(l.replicated, left == quorum.NoExpiry)), attrs...)
 }
 
 // inQuarantine reports whether a node's error means that the node is reachable but in quarantine.

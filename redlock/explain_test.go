@@ -10,11 +10,12 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice/noticetest"
 )
 
-func TestProveWaitingForNodesIsExplained(t *testing.T) {
+func TestProveAcquire_LogsWhyItWaitsForNodes(t *testing.T) {
 	refuse := func(n *memnode.Node) { n.Refuse(errors.New("connection refused")) }
 	healthy := func(n int) func(*testing.T) *fleet { return func(t *testing.T) *fleet { return newFleet(t, n) } }
 	unopened := func(t *testing.T) *fleet { return newUnopened(t, 3, 0) }
@@ -22,8 +23,8 @@ func TestProveWaitingForNodesIsExplained(t *testing.T) {
 		fleet func(*testing.T) *fleet
 		spoil func(*fleet)
 		hooks redlock.Hooks
-		want  []string // in each line
-		lines int      // in 150 seconds
+		want  []string // texts that each log line must contain
+		lines int      // the number of log lines in 150 seconds
 	}{
 		"all nodes are down": {
 			fleet: healthy(3), spoil: func(f *fleet) { f.each(3, refuse) }, lines: 3,
@@ -74,9 +75,9 @@ func TestProveWaitingForNodesIsExplained(t *testing.T) {
 			fleet: healthy(3), lines: 3, want: []string{"a lock whose key has no TTL", "name=job\n"},
 			spoil: func(f *fleet) { f.each(3, func(n *memnode.Node) { n.Put("job", "data", quorum.NoExpiry) }) },
 		},
-		"a minority is down":      {fleet: healthy(3), spoil: func(f *fleet) { f.each(1, refuse) }},
-		"somebody holds the lock": {fleet: healthy(3), spoil: func(f *fleet) { mustTry(f.t, f.locker(), "job") }},
-		"nothing is wrong":        {fleet: healthy(3)},
+		"a minority is down":            {fleet: healthy(3), spoil: func(f *fleet) { f.each(1, refuse) }},
+		"another client holds the lock": {fleet: healthy(3), spoil: func(f *fleet) { mustTry(f.t, f.locker(), "job") }},
+		"nothing is wrong":              {fleet: healthy(3)},
 	}
 	for sentence, tc := range tests {
 		t.Run(sentence, func(t *testing.T) {
@@ -105,8 +106,8 @@ func TestProveWaitingForNodesIsExplained(t *testing.T) {
 	}
 }
 
-// Nodes that answer, but so slowly that nothing is left of the lease, are as good as silent.
-func TestVotesThatAlwaysComeTooLateAreExplained(t *testing.T) {
+// If the nodes reply so slowly that no validity is left, every attempt fails although no node reports an error.
+func TestAcquire_LogsVotesThatAreAlwaysLate(t *testing.T) {
 	tests := map[string]struct {
 		trip time.Duration
 		want int // lines in 150 s
@@ -136,8 +137,8 @@ func TestVotesThatAlwaysComeTooLateAreExplained(t *testing.T) {
 	}
 }
 
-// A call that gives up soon has its error, but a warning must reach those who wait.
-func TestWaitingIsExplainedAtOnce(t *testing.T) {
+// The warning is logged within the first attempts, because a call that waits returns no error that could explain the wait.
+func TestAcquire_LogsOutageWithoutDelay(t *testing.T) {
 	log := noticetest.Capture(t)
 	inBubble(t, func(t *testing.T, f *fleet) {
 		f.each(5, func(n *memnode.Node) { n.Refuse(errors.New("connection refused")) })
@@ -151,8 +152,8 @@ func TestWaitingIsExplainedAtOnce(t *testing.T) {
 	}
 }
 
-// Who has not looked at the lease's context, nor at the error of Release, learns of the loss from the log.
-func TestALostLockIsTold(t *testing.T) {
+// A holder may check neither the lease's context nor the error of Release, so the loss is also logged.
+func TestLostLease_IsLoggedUnlessExpected(t *testing.T) {
 	cut := func(f *fleet, _ *redlock.Lease) { f.each(5, (*memnode.Node).Cut) }
 	tests := map[string]struct {
 		hooks redlock.Hooks
@@ -160,21 +161,21 @@ func TestALostLockIsTold(t *testing.T) {
 		spoil func(*fleet, *redlock.Lease)
 		lines int
 	}{
-		"no node answers any more": {spoil: cut, lines: 1},
-		"somebody has released it by force": {
+		"no node replies": {spoil: cut, lines: 1},
+		"the lock is released by force": {
 			spoil: func(f *fleet, _ *redlock.Lease) { f.each(5, func(n *memnode.Node) { n.Drop("job") }) }, lines: 1,
 		},
-		"a hook hears of it":              {spoil: cut, hooks: redlock.Hooks{Lost: func(redlock.LostEvent) {}}},
-		"the lease was not to be renewed": {opts: []redlock.AcquireOption{redlock.WithoutRenewal()}},
-		"the holder stopped the renewal":  {spoil: func(_ *fleet, l *redlock.Lease) { l.StopRenewing() }},
-		"its longest time is over":        {opts: []redlock.AcquireOption{redlock.WithMaxHold(15 * time.Second)}},
+		"a Lost hook is set":             {spoil: cut, hooks: redlock.Hooks{Lost: func(redlock.LostEvent) {}}},
+		"renewal is off":                 {opts: []redlock.AcquireOption{redlock.WithoutRenewal()}},
+		"the holder stopped the renewal": {spoil: func(_ *fleet, l *redlock.Lease) { l.StopRenewing() }},
+		"MaxHold has elapsed":            {opts: []redlock.AcquireOption{redlock.WithMaxHold(15 * time.Second)}},
 	}
 	for sentence, tc := range tests {
 		t.Run(sentence, func(t *testing.T) {
 			log := noticetest.Capture(t)
 			inBubble(t, func(t *testing.T, f *fleet) {
 				lease, err := f.locker(redlock.WithHooks(tc.hooks)).TryAcquire(t.Context(), "job", tc.opts...)
-				must(t, err)
+				testkit.Must(t, err)
 				if tc.spoil != nil {
 					tc.spoil(f, lease)
 				}
@@ -188,7 +189,7 @@ func TestALostLockIsTold(t *testing.T) {
 	}
 }
 
-func TestARefusalNamesTheHolder(t *testing.T) {
+func TestHeldError_NamesHolder(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker(redlock.WithHolder("me"))
 		for holder, want := range map[*redlock.Locker]string{

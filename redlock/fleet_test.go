@@ -269,6 +269,3 @@ func (a *movableNode) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answe
 	}
 	return a.to.Load().Ask(ctx, batch)
 }
-
-// must is the short name under which explain_test.go and status_test.go call testkit.Must.
-var must = testkit.Must

@@ -116,7 +116,7 @@ func TestProveGroup_LogsWarningsOnReplicaReconnectAndReplicaLoss(t *testing.T) {
 		})
 	}
 	reconnect(t, primary, g.Members[1])
-	awaitRefusal(t, l, "replica reconnection", "holders keep their locks")
+	awaitRefusal(t, l, "(cause: reconnection)", "holders keep their locks")
 	awaitWarning("holders keep their locks")
 	testkit.Must(t, g.Members[1].Kill())
 	awaitWarning("the only node failed")

@@ -135,7 +135,7 @@ func TestGroup_UndeclaredReplicasAreLoggedOnce(t *testing.T) {
 			testkit.Must(t, primary.Do(t.Context(), "CLIENT", "KILL", "TYPE", "normal"))
 		}
 		testkit.Must(t, l.Close())
-		if got := strings.Count(log.String(), "use "+groupURL(primary, 1)); got != want {
+		if got := strings.Count(log.String(), "replicas that are not declared"); got != want {
 			t.Errorf("Replicas %d: %d warnings, want %d: %s", declared, got, want, log)
 		}
 	}
@@ -162,7 +162,7 @@ func TestProveGroup_AcquireErrorSaysWhyReplicasDidNotConfirm(t *testing.T) {
 	}{
 		"replica away": {1, func(ctx context.Context, primary, replica *topology.Member) error {
 			return errors.Join(replica.Kill(), primary.AwaitReplicas(ctx))
-		}, []string{"too few replicas are online (0, and 1 needed)", "replicas=2", "conn_max_lifetime=1s"}},
+		}, []string{"too few replicas are online (0, and 1 needed)", "replicas=2", "never declare fewer"}},
 		"replication stalled": {1, func(_ context.Context, _, replica *topology.Member) error {
 			replica.StallReplication()
 			return nil

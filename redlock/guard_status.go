@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
@@ -29,6 +30,21 @@ type NodeGuard struct {
 	State VotingState
 	// Quarantine is the time until the node can grant locks. It is negative if the node waits for [Locker.Bootstrap].
 	Quarantine time.Duration
+	// Reason is the recorded reason for the quarantine, such as "the server has restarted". It says so if the cause keeps
+	// recurring. It is empty if the node can grant locks, or has no record of ever having been initialized.
+	Reason string
+	// Cause is why the latest quarantine of a replicated group began, or why the pending one will: "first-use", "new-primary",
+	// "eviction", "reconnection", "statistics-reset", "slot-migration" or "unknown". It is empty for other nodes.
+	Cause string
+	// Recurring is true if a replicated group has had at least three quarantines in a row for the same cause, each within ten
+	// minutes of the next, and the last one within the past ten minutes.
+	Recurring bool
+	// Pending is true if the next client that takes locks will start a quarantine on a replicated group. Quarantine is then its
+	// whole length. Only a Locker whose nodes merely observe, as in redlock doctor, sees that.
+	Pending bool
+	// Unconfirmed is true if a replica has connected to a group, which will probably need no quarantine. The next client that
+	// takes locks finds out.
+	Unconfirmed bool
 	// MaxTTL is the largest [WithMaxTTL] that any client has reported to the node.
 	MaxTTL time.Duration
 	// LoweredTo is the MaxTTL that the command redlock lower-ttl last set, or 0. If MaxTTL is longer, a client has raised
@@ -44,6 +60,7 @@ func newNodeGuard(g doctor.NodeGuard) NodeGuard {
 	return NodeGuard{
 		Node: g.Node, RunID: g.RunID, FirstAsked: g.FirstAsked, Uptime: g.Uptime, Open: g.Open, State: VotingState(g.State),
 		Quarantine: g.Quarantine, MaxTTL: g.MaxTTL, LoweredTo: g.LoweredTo, Nodes: g.Nodes, Err: g.Err,
+		Reason: g.Reason, Cause: g.Cause, Recurring: g.Recurring, Pending: g.Pending, Unconfirmed: g.Unconfirmed,
 	}
 }
 
@@ -58,7 +75,8 @@ const (
 	// NeverVoted means that the node has no record of ever having been initialized. It is new, or it has restarted
 	// without persistence.
 	NeverVoted VotingState = VotingState(doctor.NeverVoted)
-	// Restarted means that the node's process has restarted since the node was initialized.
+	// Restarted means that the node's process has restarted since the node was initialized. On a replicated group it stands
+	// for every cause of a quarantine; see [NodeGuard.Cause].
 	Restarted VotingState = VotingState(doctor.Restarted)
 	// DataLost means that the node has lost its data since it was initialized, for example by FLUSHALL or because the
 	// server was replaced.
@@ -87,9 +105,10 @@ func (l *Locker) Guards(ctx context.Context) ([]NodeGuard, error) {
 	return guards, nil
 }
 
-// Ready returns nil if locks can be acquired now: enough nodes reply and are not in quarantine. It is meant for readiness
-// probes. It queries every node, and waits for all of them, but at most for a second. A replicated group counts only if
-// enough of its replicas confirm a write in that time.
+// Ready returns nil if locks can be acquired now: enough nodes reply, are not in quarantine, and accept writes. It is meant for
+// readiness probes. It queries every node, and then acquires and releases the reserved key redlock:probe on those that vote. In
+// each of the two steps it waits for all nodes, but at most for a second. A replicated group counts only if enough of its
+// replicas confirm a write in that time.
 //
 // Errors: [*QuarantineError], whose Until is when enough nodes will vote; [ErrNoQuorum]; [*ConfigError] if the nodes
 // cannot be used together, since two addresses lead to the same server or one belongs to another fleet; [ErrClosed];
@@ -106,11 +125,20 @@ func (l *Locker) Ready(ctx context.Context) error {
 		states[i].Err = cmp.Or(s.Err, s.Refusal)
 	}
 	guards := doctor.Guards(states)
-	if l.cfg.guard.policy == GuardOff {
-		return l.checkReachable(ctx)
-	}
 	if err := l.engine.Conflict(ctx); err != nil {
 		return callError("ready", err)
+	}
+	refusals, err := l.tryLocks(ctx, guards)
+	if err != nil {
+		return callError("ready", err)
+	}
+	if l.cfg.guard.policy == GuardOff { // the nodes have no guard state
+		return l.orNoQuorum(len(refusals), slices.DeleteFunc(refusals, func(err error) bool { return err == nil }))
+	}
+	for i, refusal := range refusals {
+		if refusal != nil {
+			guards[i].State, guards[i].Err = doctor.VotingUnknown, refusal
+		}
 	}
 	left, quarantined, failed := doctor.UntilQuorum(guards, l.engine.Need())
 	if len(quarantined) == 0 {
@@ -124,22 +152,17 @@ func (l *Locker) Ready(ctx context.Context) error {
 	return e
 }
 
-// checkReachable returns nil if enough nodes reply. It is the whole readiness check under GuardOff, where the nodes have no
-// guard state to query.
-func (l *Locker) checkReachable(ctx context.Context) error {
-	replies, err := l.engine.Inspect(ctx, quorum.ProbeKey, connectTimeout)
-	if err != nil {
-		return callError("ready", err)
-	}
-	var failed []error
-	for _, reply := range replies {
-		node, is := errors.AsType[*NodeError](reply.Err)
-		// NOPERM counts as reachable: the server has replied, and the Redis user may have access to other keys.
-		if reply.Err != nil && !(is && node.Code == "NOPERM") {
-			failed = append(failed, reply.Err)
+// tryLocks makes a trial acquisition on each node that guards would let grant a lock, or on all nodes if guards is empty. It
+// returns for each node why that has failed, or nil.
+func (l *Locker) tryLocks(ctx context.Context, guards []doctor.NodeGuard) ([]error, error) {
+	refusals, err := l.engine.TryLocks(ctx, connectTimeout, func(i int) bool { return len(guards) == 0 || guards[i].MayGrant() })
+	for i, refusal := range refusals {
+		// NOPERM does not count, because the Redis user may have access to other keys.
+		if node, is := errors.AsType[*NodeError](refusal); is && node.Code == "NOPERM" {
+			refusals[i] = nil
 		}
 	}
-	return l.orNoQuorum(len(replies), failed)
+	return refusals, err
 }
 
 // orNoQuorum returns [ErrNoQuorum] if so many of the nodes have failed that no client can acquire a lock, otherwise nil.

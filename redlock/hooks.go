@@ -244,6 +244,8 @@ type QuarantinedEvent struct {
 	Node string
 	// Left is the time until the node can grant locks. It is negative if the node waits for [Locker.Bootstrap].
 	Left time.Duration
+	// Reason is the recorded reason for the quarantine, as in [NodeGuard].
+	Reason string
 }
 
 // An OpenedEvent describes a node whose quarantine has ended.
@@ -309,7 +311,11 @@ func LogHooks(logger *slog.Logger) Hooks {
 		NodeDown: func(e NodeEvent) { warn("lock node down", "node", e.Node, "err", e.Err) },
 		NodeUp:   func(e NodeEvent) { warn("lock node up", "node", e.Node) },
 		NodeQuarantined: func(e QuarantinedEvent) {
-			warn("lock node in quarantine: it is new or may have lost locks", "node", e.Node, "left", e.Left)
+			attrs := []any{"node", e.Node, "left", e.Left}
+			if e.Reason != "" {
+				attrs = append(attrs, "reason", e.Reason)
+			}
+			warn("lock node in quarantine: it is new or may have lost locks", attrs...)
 		},
 		NodeOpened: func(e OpenedEvent) {
 			warn("lock node left quarantine", "node", e.Node, "floor_by_clock", e.FloorByClock)
@@ -321,9 +327,10 @@ func LogHooks(logger *slog.Logger) Hooks {
 }
 
 // quarantinedEvent builds the public event from the engine's report, in which quorum.NoExpiry means "until Bootstrap".
-func quarantinedEvent(node string, left time.Duration) QuarantinedEvent {
+func (l *Locker) quarantinedEvent(node string, left time.Duration) QuarantinedEvent {
+	reason := l.engine.ExplainQuarantine(node, left).Reason
 	if left == quorum.NoExpiry {
 		left = -1
 	}
-	return QuarantinedEvent{Node: node, Left: left}
+	return QuarantinedEvent{Node: node, Left: left, Reason: reason}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -72,7 +73,7 @@ func fleetIn(t *testing.T, states string) *fleet {
 	return f
 }
 
-func TestProveALockIsFreeOnlyIfNoHolderCanHaveAMajority(t *testing.T) {
+func TestProveStatus_ReportsFreeOnlyIfNoHolderCanHaveMajority(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{1, 3, 5} {
 		for _, states := range fleetStates(size, nodeStates) {
@@ -95,7 +96,7 @@ func TestProveALockIsFreeOnlyIfNoHolderCanHaveAMajority(t *testing.T) {
 }
 
 // Reading a lock opens no node, so the node is still closed when its quarantine is over.
-func TestStatusTrustsANodeOnceItsQuarantineIsOver(t *testing.T) {
+func TestStatus_TrustsNodeAfterQuarantine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t, 3)
 		l := f.locker()
@@ -111,10 +112,10 @@ func TestStatusTrustsANodeOnceItsQuarantineIsOver(t *testing.T) {
 		wantIs(t, "Recover", err, redlock.ErrNoQuorum)
 		sleep(2 * time.Millisecond)
 		if mustStatus(t, l).Held {
-			t.Error("the lock is held")
+			t.Error("Status() reports a free lock as held")
 		}
 		guards, err := l.Guards(t.Context())
-		must(t, err)
+		testkit.Must(t, err)
 		if guards[0].State == guards[2].State {
 			t.Errorf("Status has opened a node: %+v", guards[0])
 		}

@@ -162,7 +162,7 @@ func TestCommands_DiagnosePrimaryWithOneReplica(t *testing.T) {
 	plain, u := userOf(t, primary.Addr()), userOf(t, url(primary, 1))
 	plain.says("bootstrap --force", 0)
 	plain.says("doctor --for 100ms --ttl 20s", 0, "use "+url(primary, 1)+" ", "docs/replicas.md")
-	u.finds("", 0, "note first-use")
+	u.finds("", cli.ExitFailed, "note first-use", "fault quarantine")
 	plain.says("run --ttl 20s --json job -- true", 0, `"level":"WARN"`) // succeeds, so doctor has not started a quarantine
 
 	u.says("bootstrap --force", 0)
@@ -192,7 +192,7 @@ func TestCommands_DiagnosePrimaryWithOneReplica(t *testing.T) {
 	u.says("list", 0, "job")
 	u.says("release --force job", 0, "was released")
 	holder.end()
-	u.finds("--nodes "+url(replica, 1), cli.ExitFailed, "warning alone", "warning restarted", "fault quarantine")
+	u.finds("--nodes "+url(replica, 1), cli.ExitFailed, "warning alone", "warning pending-quarantine", "fault quarantine")
 }
 
 func TestCommands_DiagnoseSentinelDeployment(t *testing.T) {

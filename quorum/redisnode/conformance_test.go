@@ -123,10 +123,3 @@ func initialised(t testing.TB, opts *redis.Options) *redis.Options {
 	t.Cleanup(func() { _ = client.Close() })
 	return client.Options()
 }
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}

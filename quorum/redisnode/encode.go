@@ -226,6 +226,10 @@ func (e *encoder) paramsIndex(r *request) int {
 
 // key appends the key of an operation, with the keyspace's prefix.
 func (e *encoder) key(key string) {
+	if key == quorum.ProbeKey {
+		e.bulk(e.keys.probeKey)
+		return
+	}
 	e.out = head(e.out, '$', len(e.keys.lockPrefix)+len(key))
 	e.out = append(append(append(e.out, e.keys.lockPrefix...), key...), '\r', '\n')
 }

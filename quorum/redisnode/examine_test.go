@@ -12,58 +12,59 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
-func TestExamine(t *testing.T) {
+func TestExamine_ReportsServerSettings(t *testing.T) {
 	server := quorumtest.RedisServer(t, redisserver.WithPersistence(),
 		redisserver.WithConfig("--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru", "--no-appendfsync-on-rewrite", "yes"))
 	x, err := open(t, &redis.Options{Addr: server.Addr()}).Examine(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	if x.Version == "" || len(x.RunID) != 40 || x.Role != "master" || x.Cluster || x.Replicas != 0 {
-		t.Errorf("who it is: %+v", x)
+		t.Errorf("Examine() = %+v, want the server's identity and role", x)
 	}
 	if x.Policy != "allkeys-lru" || x.MaxMemory != 100<<20 || x.Used == 0 || !x.AppendOnly || x.Fsync != "always" || !x.LazyRewrites {
-		t.Errorf("what it keeps: %+v", x)
+		t.Errorf("Examine() = %+v, want the configured memory and persistence settings", x)
 	}
 	if x.Uptime < 0 || x.Uptime > time.Hour || len(x.Refused) > 0 {
-		t.Errorf("the rest: %+v", x)
+		t.Errorf("Examine() = %+v, which has unexpected values in the remaining fields", x)
 	}
 }
 
-func TestExamineSaysWhatWasRefused(t *testing.T) {
+func TestExamine_ListsRefusedCommands(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	admin := plainClient(t, &redis.Options{Addr: server.Addr()})
-	must(t, admin.Do(t.Context(), "ACL", "SETUSER", "lock", "on", ">secret", "~*", "+@all", "-info", "-config").Err())
+	testkit.Must(t, admin.Do(t.Context(), "ACL", "SETUSER", "lock", "on", ">secret", "~*", "+@all", "-info", "-config").Err())
 	x, err := open(t, &redis.Options{Addr: server.Addr(), Username: "lock", Password: "secret"}).Examine(t.Context())
 	if got := strings.Join(x.Refused, ", "); err != nil || got != "INFO, CONFIG GET" {
 		t.Errorf("refused: %q, error %v; want INFO and CONFIG GET", got, err)
 	}
 }
 
-// Who else can use a server depends on its passwords, its addresses, and TLS.
-func TestExamineTellsWhoElseCanUseTheServer(t *testing.T) {
-	// An address that this machine does not have: the server only seems to listen there.
+// Examine derives a server's exposure from its passwords, its bind addresses and TLS.
+func TestExamine_ReportsExposure(t *testing.T) {
+	// This machine does not have the address, so the server lists it in its configuration without really being exposed.
 	bind := func(more ...string) []string { return append([]string{"--bind", "127.0.0.1", "-192.0.2.1"}, more...) }
 	tests := map[string]struct {
 		config []string
 		login  redis.Options
 		want   quorum.Examination
 	}{
-		"only this machine":                {nil, redis.Options{}, quorum.Examination{NoLogin: true}},
-		"everybody":                        {bind("--protected-mode", "no"), redis.Options{}, quorum.Examination{NoLogin: true, Exposed: true}},
-		"those whom protected mode admits": {bind("--protected-mode", "yes"), redis.Options{}, quorum.Examination{NoLogin: true}},
-		"those with the password, and who hears it": {
+		"bound to loopback":          {nil, redis.Options{}, quorum.Examination{NoLogin: true}},
+		"exposed without a password": {bind("--protected-mode", "no"), redis.Options{}, quorum.Examination{NoLogin: true, Exposed: true}},
+		"protected mode":             {bind("--protected-mode", "yes"), redis.Options{}, quorum.Examination{NoLogin: true}},
+		"password without TLS": {
 			bind("--requirepass", "secret"),
 			redis.Options{Password: "secret"},
 			quorum.Examination{Exposed: true, PlainLogin: true},
 		},
-		"everybody, though this client has a user": {
+		"default user has no password, although this client logs in": {
 			bind("--protected-mode", "no", "--user", "lock", "on", ">secret", "~*", "+@all"),
 			redis.Options{Username: "lock", Password: "secret"},
 			quorum.Examination{NoLogin: true, Exposed: true},
 		},
-		"nobody without a user": {
+		"login is required": {
 			bind("--user", "default", "off", "--user", "lock", "on", ">secret", "~*", "+@all"),
 			redis.Options{Username: "lock", Password: "secret"},
 			quorum.Examination{Exposed: true, PlainLogin: true},
@@ -85,21 +86,21 @@ func TestExamineTellsWhoElseCanUseTheServer(t *testing.T) {
 	}
 }
 
-func TestExamineOfAServerThatIsGone(t *testing.T) {
+func TestExamine_NamesUnreachableNode(t *testing.T) {
 	server := quorumtest.RedisServer(t)
-	must(t, server.Kill())
+	testkit.Must(t, server.Kill())
 	n := open(t, &redis.Options{Addr: server.Addr()})
 	if _, err := n.Examine(t.Context()); err == nil || !strings.Contains(err.Error(), server.Addr()) {
 		t.Errorf("error %v, want one that names the node", err)
 	}
 }
 
-func TestGroupsRefuseRestartAndReconfigure(t *testing.T) {
+func TestGroup_RefusesRestartAndReconfigure(t *testing.T) {
 	server := quorumtest.RedisServer(t, redisserver.WithPersistence())
 	e, err := redisnode.ParseEndpoint("redis://" + server.Addr() + "?replicas=0")
-	must(t, err)
+	testkit.Must(t, err)
 	n, err := e.NewNode(clock.System())
-	must(t, err)
+	testkit.Must(t, err)
 	defer n.Close()
 	r := n.Reconfigure("target")
 	defer r.Close()

@@ -1,9 +1,12 @@
 package redisnode
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum"
 )
@@ -15,13 +18,23 @@ const (
 	tooFewOnline replicasProblem = iota
 	tooFewConfirmed
 	tooManyOnline
+	sharedAddress
 )
 
 // A replicasError says that a group has the wrong number of working replicas. have is the number that is online, and want
-// the number that is needed. With tooManyOnline, want is the number that the client has declared.
+// the number that is needed. With tooManyOnline, want is the number that the client has declared. With sharedAddress, have
+// counts each address once.
 type replicasError struct {
 	problem    replicasProblem
 	have, want int
+}
+
+// tooFewOnline returns the error for a term that lacks replicas.
+func (t term) tooFewOnline() *replicasError {
+	if t.duplicates > 0 {
+		return &replicasError{problem: sharedAddress, have: t.online, want: t.needed}
+	}
+	return &replicasError{problem: tooFewOnline, have: t.online, want: t.needed}
 }
 
 func (e *replicasError) Error() string {
@@ -31,33 +44,38 @@ func (e *replicasError) Error() string {
 			e.have, e.want)
 	case tooFewConfirmed:
 		return fmt.Sprintf("too few replicas have confirmed in time (%d needed): the group grants and renews no locks "+
-			"while its replicas are away", e.want)
+			"while its replicas hang, load a snapshot or lag behind", e.want)
+	case sharedAddress:
+		return fmt.Sprintf("too few replicas are online (%d, and %d needed), because replicas that share an address count as one",
+			e.have, e.want)
 	}
 	return fmt.Sprintf("too few replicas are online (%d, and %d needed): the group grants and renews no locks "+
 		"while its replicas are away", e.have, e.want)
 }
 
-func (e *replicasError) diagnosis() diagnosis {
-	if e.problem == tooManyOnline {
-		return diagnosis{"REPLICAS", false, fmt.Sprintf("declare replicas=%d in all clients, or remove the extra replicas; "+
-			"the primary lists a dead replica until repl-timeout has passed", e.have)}
+// advice returns the remedy for a client that has declared that many replicas.
+func (e *replicasError) advice(declared int) string {
+	switch e.problem {
+	case tooManyOnline:
+		return quorum.ExtraReplicasAdvice(e.have)
+	case sharedAddress:
+		return quorum.SharedAddressAdvice
 	}
-	return diagnosis{"REPLICAS", false, "bring a replica back, or do not declare replicas if the server has none; to keep locking " +
-		"while one replica is down, run a second one and declare replicas=2, or use a plain URL with conn_max_lifetime=1s, which is less safe: see docs/replicated-groups.md"}
+	return quorum.MissingReplicasAdvice(declared)
 }
 
 // errNewTerm is the error of a request that was executed just when the group began a new term, as after a failover.
-var errNewTerm = serverError("TERM the group has begun a new term, after a failover, a replica's reconnection or an eviction, " +
-	"and grants no locks until its quarantine is over")
+var errNewTerm = serverError("TERM the group has begun a new term, and grants no locks until its quarantine is over")
 
 // A pendingTermError says that a group cannot vouch for an answer, because it may have to begin a new term first.
 type pendingTermError struct{ term quorum.Term }
 
 func (e *pendingTermError) Error() string {
 	if e.term.Avoidable {
-		return "a replica has connected, and the group grants no locks until the other replicas have confirmed that they stayed attached"
+		return "a replica has connected, and the group grants no locks until a client that takes locks has verified that the " +
+			"other replicas stayed attached; it probably needs no quarantine"
 	}
-	return fmt.Sprintf("the group may have lost locks (cause: %v), so the next client that takes locks starts a quarantine", e.term.Pending)
+	return "the next client that takes locks starts a quarantine, because " + quorum.GuardState{Term: e.term}.QuarantineReason()
 }
 
 // groupRights are the permissions that a replicated group needs in addition to those of a single server.
@@ -71,15 +89,23 @@ func explainGroupCommand(err error) error {
 	case classify(err).code == "NOPERM":
 		return &guardError{err: err, ofGroup: true, advice: "for a replicated group, grant the user " + scriptRights + " " + groupRights}
 	case strings.Contains(text, "unknown command"), strings.Contains(text, unknownInScript), lacksInfo(text):
-		return &guardError{err: err, ofGroup: true, advice: "a replicated group needs the command WAIT, and INFO with the " +
-			"sections server, replication and stats as Redis has them: use another service, or independent servers"}
+		return &guardError{err: err, ofGroup: true, advice: quorum.UnsupportedGroupAdvice}
 	}
 	return err
 }
 
-func (*group) diagnose(err error, d diagnosis) diagnosis {
+// explainTermHandshake is like explainGroupCommand for an error of term.lua on the new connection cn. If the error does not
+// reveal its cause, it finds out whether scripts may call INFO. key is the key of term.lua.
+func explainTermHandshake(ctx context.Context, cn *redis.Conn, key string, err error) error {
+	if err = presentable(err); isUnexplained(err) && refusesInfo(ctx, cn, key) {
+		return &guardError{err: err, ofGroup: true, unsupported: true, advice: quorum.UnsupportedGroupAdvice}
+	}
+	return explainGroupCommand(err)
+}
+
+func (g *group) diagnose(err error, d diagnosis) diagnosis {
 	if replicas, is := errors.AsType[*replicasError](err); is {
-		return replicas.diagnosis()
+		return diagnosis{code: "REPLICAS", advice: replicas.advice(g.declared.Replicas)}
 	}
 	if _, is := errors.AsType[*pendingTermError](err); is {
 		return diagnosis{code: "TERM"}

@@ -13,6 +13,8 @@ type keyspace struct {
 	lockPrefix string
 	// metaKey is the hash in which the scripts keep data about the node as a whole.
 	metaKey string
+	// probeKey is the key that stands for [quorum.ProbeKey]. It is among the library's own keys, which the Redis user may access.
+	probeKey string
 	// batch is the script that executes a batch of operations; see internal/lua/dispatch.lua.
 	batch lua.Script
 }
@@ -23,7 +25,7 @@ var plainKeyspace = newKeyspace("")
 // newKeyspace returns the keyspace in which the key of every lock starts with lockPrefix.
 func newKeyspace(lockPrefix string) *keyspace {
 	own := keyPrefix + lockPrefix
-	return &keyspace{lockPrefix: lockPrefix, metaKey: own + "meta", batch: lua.Batch(own)}
+	return &keyspace{lockPrefix: lockPrefix, metaKey: own + "meta", probeKey: own + "probe", batch: lua.Batch(own)}
 }
 
 // taggedKeyspace returns the keyspace in which all keys have the given Cluster hash tag, or no tag if tag is "".

@@ -82,7 +82,7 @@ func (g *located) checkPrimary(ctx context.Context, n *Node, l *link, cn *redis.
 	if l.target.Preferred && !g.finder.HasAlternative() {
 		return nil
 	}
-	return &replicasError{problem: tooFewOnline, have: l.term.online, want: l.term.needed}
+	return l.term.tooFewOnline()
 }
 
 // refresh repeats the lookup until the node is closed. That keeps the learned addresses current for the next failure, and it

@@ -2,9 +2,7 @@ package redisnode
 
 import (
 	"context"
-	"fmt"
 	"net/url"
-	"strconv"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -61,8 +59,9 @@ func (single) warning(n *Node, s *quorum.GuardState) string {
 		return "a Sentinel client is used as a single server, " + risk + ": pass the client to redlock.NewWithClients with " +
 			"its number of replicas, or use a redis+sentinel:// URL; read docs/topologies.md first"
 	case s != nil && s.Replicas > 0:
-		return fmt.Sprintf("the server has replicas that are not declared, %s: use %s, or set Replicas in "+
-			"redlock.NewWithClients; read docs/topologies.md first", risk, n.urlWith("", "replicas="+strconv.Itoa(s.Replicas)))
+		// The right URL depends on whether Sentinels monitor the server, which a client that only takes locks may not ask.
+		return "the server has replicas that are not declared, " + risk + ": run `redlock doctor` for the URL to use, or set " +
+			"Replicas in redlock.NewWithClients; read docs/topologies.md first"
 	}
 	return ""
 }

@@ -56,6 +56,7 @@ type scriptedPrimary struct {
 type termReply struct {
 	quorum.Term
 	needed, online, members int64
+	repeats                 int64
 	quarantined             bool
 }
 
@@ -100,7 +101,7 @@ func (p *scriptedPrimary) check(links ...string) termReply {
 	n := func(i int) int64 { return r[i].(int64) }
 	return termReply{
 		Term:   quorum.Term{ID: r[0].(string), Cause: quorum.TermCause(n(5)), Pending: quorum.TermCause(n(6)), Avoidable: n(7) == 1},
-		needed: n(1), online: n(2), members: n(3), quarantined: quarantined,
+		needed: n(1), online: n(2), members: n(3), repeats: n(8), quarantined: quarantined,
 	}
 }
 
@@ -367,5 +368,31 @@ func TestTermScript_ReportsCauseOfLastQuarantineUntilNextOneBegins(t *testing.T)
 	testkit.Must(t, client.HSet(t.Context(), metaKey, "evicted", p.fields["evicted_keys"]).Err())
 	if got := p.want(continues, pastProbe(1), upToDate(2)).Cause; got != quorum.NoTermCause {
 		t.Errorf("the term of an older client has the cause %v", got)
+	}
+}
+
+func TestTermScript_CountsRepeatsOfOneCauseWithinTenMinutes(t *testing.T) {
+	_, client, _ := serve(t)
+	p := newScriptedPrimary(t, client, 1, "7.0.15")
+	for i, step := range []struct {
+		after time.Duration
+		// counter is the field of INFO that grows, or "".
+		counter string
+		want    int64
+	}{
+		{0, "evicted_keys", 1},
+		{9 * time.Minute, "evicted_keys", 2},
+		{9 * time.Minute, "evicted_keys", 3},
+		{9 * time.Minute, "", 3},
+		{2 * time.Minute, "", 0},
+		{0, "evicted_keys", 1},
+		{0, "sync_partial_ok", 1},
+	} {
+		if p.now += step.after; step.counter != "" {
+			p.add(step.counter, 1)
+		}
+		if got := p.check(upToDate(1)).repeats; got != step.want {
+			t.Errorf("step %d: repeats = %d, want %d", i, got, step.want)
+		}
 	}
 }

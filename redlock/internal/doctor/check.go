@@ -168,6 +168,7 @@ type GroupCheck struct {
 
 	Primary          string
 	Replicas, Online int
+	Working          int
 	Tag              string
 	Slot             int
 }

@@ -13,14 +13,21 @@ import (
 
 // declareGroup returns the fix for a node that belongs to a group, but is declared as a single server.
 func (s nodeFacts) declareGroup() string {
+	if s.NoInfoInScripts {
+		return quorum.UnsupportedGroupAdvice
+	}
 	how := "pass its client to redlock.NewWithClients with the number of replicas"
 	if len(s.GroupURLs) > 0 && !strings.Contains(s.GroupURLs[0], "://FailoverClient") { // go-redis Sentinel clients have no real address
 		how = "use " + strings.Join(s.GroupURLs, " or ") + " with your credentials"
 	}
-	if s.Watched || s.IsSentinel {
+	switch {
+	case s.Watched || s.IsSentinel:
 		how += " (in a Sentinel URL, the primary's credentials go in the options username and password)"
+	case !s.Cluster:
+		how += ", if this address leads to the new primary after a failover (with Sentinel, use a redis+sentinel:// URL instead)"
 	}
-	return how + "; before you change running clients, read the steps for a rolling change in docs/replicas.md"
+	return how + "; raise the number by any replicas that are down now; before you change running clients, read the steps for a " +
+		"rolling change in docs/replicas.md"
 }
 
 func isNoSentinel(s nodeFacts) []Finding {
@@ -71,6 +78,8 @@ func (s nodeFacts) skippedWithout(command string) string {
 	switch {
 	case command == "CLUSTER NODES":
 		return "it is unknown whether the tag's slot is being migrated"
+	case command == "PUBSUB NUMSUB":
+		return "it is unknown whether Sentinel monitors the server, in which case clients need a redis+sentinel:// URL"
 	case command == "CONFIG GET" && tagOf(s.NodeExamination) != "":
 		return "check yourself that cluster-require-full-coverage and cluster-allow-replica-migration are no, and that " +
 			"cluster-node-timeout is well below the TTL"
@@ -78,37 +87,83 @@ func (s nodeFacts) skippedWithout(command string) string {
 	return "a part of this check was skipped"
 }
 
+const noInfoInScripts = "the server does not allow INFO inside Lua scripts"
+
 // neededReplicas returns how many replicas must confirm a grant.
 func neededReplicas(g *quorum.GroupExamination) int { return (g.Declared + 1) / 2 }
 
 // canConfirm finds the reasons for which a group grants and renews no locks.
 func canConfirm(s nodeFacts) []Finding {
 	const risk = "the group grants and renews no locks"
-	g, failed := s.Group, s.failed() != nil
+	g := s.Group
 	switch {
 	case slices.Contains(s.Refused, "INFO"):
 		return finding(Fault, "info", "the Redis user cannot run INFO, which a replicated group needs to notice failovers", risk,
 			"grant the user +info; if the service has no INFO, use another service or independent servers")
+	case s.NoInfoInScripts:
+		return finding(Fault, "info", noInfoInScripts, risk, quorum.UnsupportedGroupAdvice)
 	case len(g.MissingInfo) > 0:
-		return finding(Fault, "info", "INFO does not report "+strings.Join(g.MissingInfo, ", "), risk,
-			"use a service whose INFO has the sections server, replication and stats of Redis, or independent servers")
+		return finding(Fault, "info", "INFO does not report "+strings.Join(g.MissingInfo, ", "), risk, quorum.UnsupportedGroupAdvice)
 	case g.Declared > 0 && slices.Contains(s.Refused, "WAIT"):
 		return finding(Fault, "wait", "the Redis user cannot run WAIT, which is needed for replicas to confirm locks", risk,
 			"grant the user +wait; if the service has no WAIT, use another service or independent servers")
-	case failed && g.Online > g.Declared: // the group works if the extra replica is one that has died
+	case s.failed() == nil:
+		return nil
+	case g.Online > g.Declared: // the group works if the extra replica is one that has died
 		return finding(Fault, "extra-replicas", fmt.Sprintf("more replicas are online (%d) than are declared (%d)", g.Online, g.Declared),
-			risk, fmt.Sprintf("declare replicas=%d in all clients, or remove the extra replicas", g.Online))
-	case failed && g.Online < neededReplicas(g):
-		return finding(Fault, "missing-replicas", fmt.Sprintf("%d of %d declared replicas are online, and %d must confirm each lock",
-			g.Online, g.Declared, neededReplicas(g)), risk, "restore a replica, or correct the number if it is too high; "+
-			"with two replicas and replicas=2, one may be down: see docs/replicated-groups.md")
-	case failed && g.Migrating:
-		return finding(Fault, "migration", migrationFound(g), risk+" until the migration is complete", migrationFix)
+			risk, quorum.ExtraReplicasAdvice(g.Online+g.Duplicates))
+	case s.lacksReplicas() && g.Duplicates == 0:
+		return finding(Fault, "missing-replicas", fmt.Sprintf("%s, and %d must confirm each lock", replicasFound(g), neededReplicas(g)),
+			risk, quorum.MissingReplicasAdvice(g.Declared))
+	case g.Migrating:
+		return finding(Fault, "migration", migrationFound(g), risk+" until the migration is complete", quorum.TermSlotMigration.Remedy())
 	}
 	return nil
 }
 
-const migrationFix = "complete the migration; do not abandon it with CLUSTER SETSLOT STABLE, which strands the locks that have moved"
+// lacksReplicas reports whether the group fails, and has too few working replicas to confirm a lock.
+func (s nodeFacts) lacksReplicas() bool {
+	return s.failed() != nil && s.Group.Working < neededReplicas(s.Group)
+}
+
+func replicasFound(g *quorum.GroupExamination) string {
+	if g.Working < g.Online {
+		return fmt.Sprintf("%d of %d declared replicas are working", g.Working, g.Declared)
+	}
+	return fmt.Sprintf("%d of %d declared replicas are online", g.Online, g.Declared)
+}
+
+// hasDistinctReplicas reports replicas that share an address, and so count as one. It is a fault if that stops the group, or
+// hides that too few replicas are declared.
+func hasDistinctReplicas(s nodeFacts) []Finding {
+	g := s.Group
+	if g.Duplicates == 0 {
+		return nil
+	}
+	severity, risk := Warning, "the group tolerates fewer failures of replicas than it should"
+	switch {
+	case s.lacksReplicas():
+		severity, risk = Fault, "the group grants and renews no locks"
+	case g.Online+g.Duplicates > g.Declared:
+		severity, risk = Fault, "two clients can hold the same lock after a failover, because the group has more replicas than are declared"
+	}
+	return finding(severity, "shared-address", fmt.Sprintf("%d replicas count as %d, because the primary lists them under the same "+
+		"address; %d are declared", g.Online+g.Duplicates, g.Online, g.Declared), risk, quorum.SharedAddressAdvice)
+}
+
+// hasWorkingReplicas names the replicas that the primary lists, but that confirm no locks.
+func hasWorkingReplicas(s nodeFacts) (found []Finding) {
+	const risk = "they confirm no locks meanwhile"
+	if silent := s.Group.Silent; len(silent) > 0 {
+		found = finding(Warning, "silent-replicas", "these replicas are connected, but silent: "+strings.Join(silent, ", "), risk,
+			"check whether they hang, or are cut off from the primary")
+	}
+	if loading := s.Group.Loading; len(loading) > 0 {
+		found = append(found, finding(Warning, "loading-replicas", "these replicas are receiving or loading a snapshot: "+
+			strings.Join(loading, ", "), risk, "wait; if a replica starts over again and again, read its log, and repair or stop it")...)
+	}
+	return found
+}
 
 func migrationFound(g *quorum.GroupExamination) string {
 	return fmt.Sprintf("slot %d of the tag is being migrated to another shard", g.Slot)
@@ -117,14 +172,14 @@ func migrationFound(g *quorum.GroupExamination) string {
 // hasSpareReplicas reports a group that works, but has fewer replicas than it should.
 func hasSpareReplicas(s nodeFacts) []Finding {
 	switch g := s.Group; {
-	case len(canConfirm(s)) > 0:
+	case len(canConfirm(s)) > 0, g.Duplicates > 0:
 	case g.Declared == 1 && g.Online == 0:
 		return finding(Warning, "alone", "the primary was promoted in a failover, and has no replica yet",
 			"if it fails or restarts now, no lock can be acquired until a primary has a replica again", "restart the other server as its replica")
-	case g.Online < g.Declared:
-		return finding(Warning, "missing-replicas", fmt.Sprintf("%d of %d declared replicas are online", g.Online, g.Declared),
-			fmt.Sprintf("the group grants and renews no locks once fewer than %d are online, which a failover can cause", neededReplicas(g)),
-			"restore the missing replicas, unless the declared number allows for temporary replicas")
+	case g.Working < g.Declared:
+		return finding(Warning, "missing-replicas", replicasFound(g),
+			fmt.Sprintf("the group grants and renews no locks once fewer than %d are working, which a failover can cause", neededReplicas(g)),
+			"unless the declared number allows for temporary replicas, "+quorum.MissingReplicasAdvice(g.Declared))
 	case g.Declared == 0 && s.indispensable:
 		return finding(Note, "size", "the primary has no replicas", "no lock can be acquired while it is down", "add replicas, and declare them")
 	}
@@ -149,7 +204,7 @@ const evictionRisk = "each eviction, of any key, starts a quarantine in which th
 
 // evictsOnGroup returns the finding for a group whose policy allows evictions.
 func evictsOnGroup(s nodeFacts) []Finding {
-	const fix = "set maxmemory-policy noeviction on all servers of the group"
+	fix := quorum.TermEviction.Remedy()
 	if s.MaxMemory > 0 {
 		return finding(Fault, "eviction",
 			fmt.Sprintf("maxmemory-policy is %s, with maxmemory %d; %d keys were evicted", s.Policy, s.MaxMemory, s.Evicted), evictionRisk, fix)
@@ -167,33 +222,16 @@ func hasNotEvicted(s nodeFacts) []Finding {
 		"none needed if maxmemory-policy stays noeviction on all servers of the group")
 }
 
-// isInUse reports a voting server that clients have so far used only as a single server. The first client that uses it as a
+// isInUse reports a server that clients have so far used only as a single server. The first client that uses it as a
 // replicated group will start a quarantine.
 func isInUse(s nodeFacts) []Finding {
-	if !s.Group.Unused || s.guard.State != Voting {
+	if !s.Group.Unused || !s.guard.Pending {
 		return nil
 	}
 	quarantine := s.Drift.Quarantine(max(s.MaxTTL, s.guard.MaxTTL)).Round(100 * time.Millisecond)
 	return finding(Note, "first-use", "so far, clients have used the server only as a single server",
 		fmt.Sprintf("the first client that locks with this URL starts a quarantine of %v, in which the server grants no locks to any client", quarantine),
 		"follow the steps for a rolling change in docs/replicas.md")
-}
-
-// failsOverInTime checks that a failover can begin before leases expire. A lease is renewed after a third of its TTL, so two
-// thirds may be all that is left when the primary fails.
-func failsOverInTime(s nodeFacts) []Finding {
-	g := s.Group
-	if !s.indispensable || g.Declared == 0 || g.FailureTimeout == 0 || g.FailureTimeout < s.TTL*2/3 {
-		return nil
-	}
-	setting := "down-after-milliseconds"
-	if g.Tag != "" {
-		setting = "cluster-node-timeout"
-	}
-	return finding(Warning, "failure-detection",
-		fmt.Sprintf("a failed primary is detected after %v (%s), and the TTL is %v", g.FailureTimeout, setting, s.TTL),
-		"holders lose their locks when the primary fails, because leases expire before the failover",
-		"lower "+setting+" or raise the TTL, until detection and failover together take less than two thirds of the TTL")
 }
 
 func hasOwnPassword(s nodeFacts) []Finding {
@@ -223,7 +261,7 @@ func hasClusterSettings(s nodeFacts) (found []Finding) {
 	}
 	if g.Migrating && len(canConfirm(s)) == 0 {
 		found = append(found, finding(Warning, "migration", migrationFound(g),
-			"requests fail while keys move, and a quarantine follows", migrationFix)...)
+			"requests fail while keys move, and a quarantine follows", quorum.TermSlotMigration.Remedy())...)
 	}
 	return found
 }

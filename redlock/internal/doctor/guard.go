@@ -3,6 +3,7 @@ package doctor
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
@@ -23,6 +24,11 @@ type NodeGuard struct {
 	State VotingState
 	// Quarantine is how long until the node votes. It is negative if the node waits for Bootstrap.
 	Quarantine time.Duration
+	// Reason is the recorded reason for the quarantine, or "" if there is no quarantine or no record.
+	Reason string
+	// Package redlock documents these fields, which describe the term of a replicated group.
+	Cause                           string
+	Recurring, Pending, Unconfirmed bool
 	// MaxTTL is the largest MaxTTL that any client has reported to the node.
 	MaxTTL time.Duration
 	// LoweredTo is the MaxTTL that the command redlock lower-ttl last set, or 0. If MaxTTL is longer, a client has raised
@@ -32,6 +38,25 @@ type NodeGuard struct {
 	Nodes int
 	// Err is why the node has not replied, or does not accept this client: a [*quorum.NodeError].
 	Err error
+
+	term quorum.Term
+}
+
+// MayGrant reports whether the restart guard lets the node grant the next lock that a client requests.
+func (g NodeGuard) MayGrant() bool { return g.State == Voting || isDueToOpen(g) }
+
+// QuarantineAdvice says what to do about a quarantine, in errors, log warnings and findings. onGroups says whether a node is a
+// replicated group, whose holders continue during a quarantine, and may be unknown to the new primary. endless says whether
+// only Bootstrap can end the quarantine.
+func QuarantineAdvice(onGroups, endless bool) string {
+	const bootstrap = "run `redlock bootstrap` or Locker.Bootstrap if no client holds a lock"
+	switch {
+	case endless:
+		return bootstrap
+	case onGroups:
+		return "holders keep their locks, so wait: a forced Bootstrap can give a lock a second holder"
+	}
+	return "wait, or " + bootstrap
 }
 
 // A VotingState says whether a node votes, and if not, why.
@@ -59,7 +84,7 @@ func votingState(s quorum.NodeGuard) VotingState {
 	switch {
 	case s.Err != nil:
 		return VotingUnknown
-	case s.Open:
+	case s.Open && !s.Term.IsDue():
 		return Voting
 	case s.Opened:
 		return Restarted
@@ -79,7 +104,7 @@ func UntilQuorum(guards []NodeGuard, need int) (left time.Duration, quarantined,
 		switch {
 		case g.State == VotingUnknown:
 			failed = append(failed, g.Err)
-		case g.Open, isDueToOpen(g): // a node whose quarantine has expired votes from the next acquisition on
+		case g.MayGrant():
 			need--
 		default:
 			wait := g.Quarantine
@@ -87,7 +112,8 @@ func UntilQuorum(guards []NodeGuard, need int) (left time.Duration, quarantined,
 				wait = quorum.NoExpiry
 			}
 			waits = append(waits, wait)
-			quarantined = append(quarantined, &quorum.NodeError{Node: g.Node, Err: &quorum.QuarantineError{Left: wait}})
+			cause := &quorum.QuarantineError{Left: wait, Reason: g.Reason, Remedy: g.term.Remedy()}
+			quarantined = append(quarantined, &quorum.NodeError{Node: g.Node, Err: cause})
 		}
 	}
 	left, ok := quorum.QuarantineEnd(waits, need)
@@ -102,11 +128,15 @@ func Guards(states []quorum.NodeGuard) []NodeGuard {
 	guards := make([]NodeGuard, 0, len(states))
 	for _, s := range states {
 		g := NodeGuard{
-			Node: s.Node, RunID: s.RunID, Uptime: s.Uptime, Open: s.Open,
+			Node: s.Node, RunID: s.RunID, Uptime: s.Uptime, Open: s.Open && !s.Term.IsDue(), term: s.Term,
+			Cause: causeName(s.Term), Recurring: s.Term.Recurs(), Pending: s.Term.IsDue(), Unconfirmed: s.Term.Avoidable,
 			State: votingState(s), Quarantine: s.Left, MaxTTL: s.MaxTTL, LoweredTo: s.Lowered, Nodes: s.Size, Err: s.Err,
 		}
 		if s.Err == nil {
 			g.FirstAsked = time.Unix(0, int64(s.FirstAsked))
+		}
+		if s.Err == nil && !g.Open {
+			g.Reason = s.QuarantineReason()
 		}
 		if s.Left == quorum.NoExpiry {
 			g.Quarantine = -1
@@ -114,6 +144,17 @@ func Guards(states []quorum.NodeGuard) []NodeGuard {
 		guards = append(guards, g)
 	}
 	return guards
+}
+
+// causeName returns the name of the cause of a group's pending or latest quarantine, or "" for other nodes.
+func causeName(t quorum.Term) string {
+	switch {
+	case t.ID == "":
+		return ""
+	case t.IsDue():
+		return t.Pending.String()
+	}
+	return t.Cause.String()
 }
 
 // acceptsClient finds nodes that refuse this client, or whose restart guard state cannot be read.
@@ -127,6 +168,9 @@ func acceptsClient(s nodeFacts) []Finding {
 			"clients with this list of nodes are refused, because different lists would let two clients hold the same lock",
 			"give all clients the same list, and change it only with redlock reconfigure")
 	}
+	if s.NoInfoInScripts {
+		found, fix = noInfoInScripts, "use a service that allows it; without the restart guard, a lock can have two holders after a restart"
+	}
 	return finding(Fault, "guard", "unavailable: "+found, "the node grants no locks", fix)
 }
 
@@ -136,6 +180,9 @@ func mayVote(s nodeFacts) []Finding {
 		return finding(Note, "due", "the quarantine is over",
 			"none: the node grants the next lock that a client requests", "none needed")
 	}
+	if s.Replicated && (s.guard.State == Restarted || s.guard.Open && s.guard.Unconfirmed) {
+		return groupMayVote(s)
+	}
 	const risk = "the node grants no locks until then, so fewer failures are tolerated"
 	left := timeLeft(s.guard.Quarantine)
 	switch s.guard.State {
@@ -143,11 +190,6 @@ func mayVote(s nodeFacts) []Finding {
 		return finding(Warning, "never-voted", "in quarantine "+left+": new, or restarted without its data", risk,
 			"wait; or, if no client holds a lock, run redlock bootstrap (with --force if other nodes are in use)")
 	case Restarted:
-		if s.Replicated {
-			return finding(Warning, "restarted", "in quarantine "+left+", after a failover, a restart, a replica's "+
-				"reconnection, an eviction, a slot migration or its first use as a group", "the group grants no new locks until then; "+
-				"holders keep renewing theirs", "wait; if this happens often, find out why replicas reconnect or keys are evicted")
-		}
 		return finding(Warning, "restarted",
 			"in quarantine "+left+": restarted", risk,
 			"wait before you restart the next node")
@@ -158,6 +200,34 @@ func mayVote(s nodeFacts) []Finding {
 	case Voting, VotingUnknown:
 	}
 	return nil
+}
+
+// groupMayVote reports the quarantine of a group that has voted before, whether it is running, pending or probably avoidable.
+func groupMayVote(s nodeFacts) []Finding {
+	switch g := s.guard; {
+	case g.Open:
+		return finding(Note, "unconfirmed", "a replica has connected, and no client that takes locks has checked the group since",
+			"probably none: the next client starts a quarantine only if the other replicas have not stayed attached", "none needed")
+	case g.Pending && s.Group != nil && s.Group.Unused:
+		return nil // isInUse reports that, with the steps that spare the running clients
+	case g.Pending:
+		return finding(Warning, "pending-quarantine", "a quarantine is pending, because "+g.Reason,
+			"the next client that takes locks starts the quarantine, and gets no lock until it is over",
+			"start it now with redlock run --wait 5m ANY-NAME -- true, or let clients wait for it; to prevent more, "+g.term.Pending.Remedy())
+	default:
+		return finding(Warning, "restarted", "in quarantine "+timeLeft(g.Quarantine)+", because "+g.Reason,
+			"the group grants no new locks until then; holders keep renewing theirs", "wait; to prevent more, "+g.term.Cause.Remedy())
+	}
+}
+
+// staysOutOfQuarantine reports a group whose quarantines keep recurring, even between two of them.
+func staysOutOfQuarantine(s nodeFacts) []Finding {
+	t := s.guard.term
+	if !t.Recurs() {
+		return nil
+	}
+	return finding(Warning, "recurring-quarantine", fmt.Sprintf("quarantines keep recurring: %d in a row (cause: %v)", t.Repeats, t.Cause),
+		"waiting does not help, because each new quarantine stops new locks again", t.Remedy())
 }
 
 // isDueToOpen reports whether the node's quarantine has expired, so that the next client that acquires a lock will open the
@@ -182,16 +252,13 @@ func (x observations) quarantines() []Finding {
 			"two clients can hold the same lock after a node restarts or is flushed",
 			"turn the guard on, or set appendonly yes and appendfsync always on every server")
 	}
-	open, quarantined, command := 0, 0, "redlock bootstrap"
-	for _, g := range x.guards {
-		if g.State != NeverVoted {
-			command = "redlock bootstrap --force" // without --force, bootstrap accepts only nodes that have never voted
-		}
-		switch {
-		case g.State == Voting || isDueToOpen(g):
-			open++
-		case g.State != VotingUnknown:
+	open, quarantined := 0, 0
+	for i := range x.nodes {
+		switch s := x.nodeFacts(i); {
+		case !s.guard.MayGrant() && s.guard.State != VotingUnknown:
 			quarantined++
+		case s.guard.MayGrant() && s.failed() == nil:
+			open++
 		}
 	}
 	if open >= x.need || quarantined == 0 {
@@ -199,8 +266,20 @@ func (x observations) quarantines() []Finding {
 	}
 	return finding(Fault, "quarantine",
 		fmt.Sprintf("no quorum: %d of %d nodes are in quarantine, %d can grant locks, and the quorum is %d", quarantined, len(x.guards), open, x.need),
-		"no lock can be acquired until enough quarantines end",
-		"wait, or run "+command+" if no client holds a lock")
+		"no lock can be acquired until enough quarantines end", x.quarantineFix())
+}
+
+// quarantineFix says what to do if too many nodes are in quarantine.
+func (x observations) quarantineFix() string {
+	// Without --force, bootstrap accepts only nodes that have never voted.
+	if !slices.ContainsFunc(x.guards, func(g NodeGuard) bool { return g.State != NeverVoted }) {
+		return "wait, or run redlock bootstrap if no client holds a lock"
+	}
+	endless := slices.ContainsFunc(x.guards, func(g NodeGuard) bool { return g.Quarantine < 0 })
+	if !endless && slices.ContainsFunc(x.nodes, func(n quorum.NodeExamination) bool { return n.Replicated }) {
+		return QuarantineAdvice(true, false)
+	}
+	return "wait, or run redlock bootstrap --force if no client holds a lock"
 }
 
 // sameMaxTTL finds nodes that remember a longer MaxTTL than this client's.

@@ -54,8 +54,11 @@ func (s nodeFacts) failed() error {
 var nodeRules = []func(nodeFacts) []Finding{
 	takesPart, isMaster, isIndependent, keepsKeys, hasMemory, hasMemoryForNames, isPersistent, isNewEnough, allowsDiagnostics, clockRunsRight,
 	clockHasNotStepped, repliesInTime, acceptsClient, mayVote, asksForPassword, hidesPassword, usesOneDatabase,
-	onGroup(canConfirm), onGroup(hasSpareReplicas), onGroup(hasNoChains), onGroup(hasNotEvicted), onGroup(isInUse),
-	onGroup(failsOverInTime), onGroup(hasClusterSettings), onGroup(hasOwnPassword),
+	reportsFacts, staysOutOfQuarantine, sentinelsReply, sentinelsAgree, sentinelsHaveQuorum, listsEnoughSentinels,
+	onGroup(hasDistinctReplicas), onGroup(canConfirm), onGroup(hasWorkingReplicas), onGroup(hasSpareReplicas),
+	onGroup(hasNoChains), onGroup(hasNotEvicted), onGroup(isInUse), onGroup(followsPrimary), onGroup(canPromote),
+	onGroup(writesAfterFailover), onGroup(keepsKeysAfterFailover), onGroup(failsOverInTime),
+	onGroup(hasClusterSettings), onGroup(hasOwnPassword),
 }
 
 func finding(s Severity, code, found, risk, fix string) []Finding {
@@ -102,14 +105,14 @@ func (s nodeFacts) check() NodeCheck {
 		}
 	}
 	if g := s.Group; g != nil {
-		c.Group = &GroupCheck{Primary: g.Primary, Replicas: g.Declared, Online: g.Online, Tag: g.Tag, Slot: g.Slot}
+		c.Group = &GroupCheck{Primary: g.Primary, Replicas: g.Declared, Online: g.Online, Working: g.Working, Tag: g.Tag, Slot: g.Slot}
 	}
 	return c
 }
 
 func (s nodeFacts) persistence() string {
 	switch {
-	case !s.Told || s.IsSentinel || s.mayRun("INFO") != nil:
+	case !s.Told || s.IsSentinel || s.mayRun("INFO") != nil || slices.Contains(s.Unreported, "aof_enabled"):
 		return ""
 	case !s.AppendOnly:
 		return "none"
@@ -130,9 +133,14 @@ func (s nodeFacts) mayRun(command string) []Finding {
 		"grant the user "+rule+", or run the check as another user (neither helps if the command is renamed)")
 }
 
+// isExplained reports whether a rule for groups has found why the node fails, so that takesPart need not report it again.
+func (s nodeFacts) isExplained() bool {
+	return len(onGroup(canConfirm)(s)) > 0 || len(onGroup(hasDistinctReplicas)(s)) > 0 && s.lacksReplicas()
+}
+
 func takesPart(s nodeFacts) []Finding {
 	err := s.failed()
-	if err == nil || len(onGroup(canConfirm)(s)) > 0 { // if canConfirm has a finding, do not report the failure twice
+	if err == nil || s.isExplained() {
 		return nil
 	}
 	if s.Plain.Answered() {
@@ -158,8 +166,14 @@ func isMaster(s nodeFacts) []Finding {
 	if s.Role == "" || s.Role == "master" {
 		return nil
 	}
-	fix := "use the address of a primary, or flush this server and run REPLICAOF NO ONE on it"
-	if s.Replicated {
+	fix := "use the address of the primary, and declare its replicas; only if this server is meant to be an independent node, " +
+		"flush it and run REPLICAOF NO ONE on it"
+	switch {
+	case s.Watched:
+		fix = s.declareGroup()
+	case len(s.Sentinels) > 0:
+		fix = "wait until the failover is complete and the Sentinels name the new primary"
+	case s.Replicated:
 		fix = "use an address that always leads to the primary, or a redis+sentinel:// URL"
 	}
 	return finding(Fault, "replica", "not a primary: the role is "+s.Role,
@@ -282,7 +296,25 @@ func isNewEnough(s nodeFacts) []Finding {
 }
 
 func allowsDiagnostics(s nodeFacts) []Finding {
-	return slices.Concat(s.mayRun("INFO"), s.mayRun("CONFIG GET"), s.mayRun("CLUSTER NODES"))
+	return slices.Concat(s.mayRun("INFO"), s.mayRun("CONFIG GET"), s.mayRun("CLUSTER NODES"), s.mayRun("PUBSUB NUMSUB"))
+}
+
+// reportsFacts reports the facts that a service leaves out of INFO. An absent field does not mean that all is well.
+func reportsFacts(s nodeFacts) (found []Finding) {
+	if slices.Contains(s.Unreported, "connected_slaves") && !s.Replicated {
+		found = finding(Warning, "unknown", "INFO does not say whether the server has replicas",
+			"if the service fails over to a hidden replica, two clients can hold the same lock",
+			"use a plan without replicas, a service that lists its replicas in INFO, or independent servers")
+	}
+	if slices.Contains(s.Unreported, "maxmemory_policy") {
+		found = append(found, finding(Warning, "unknown", "INFO does not say whether the server evicts keys",
+			"if it does, held locks can be lost", "check in the service's settings that the eviction policy is noeviction")...)
+	}
+	if slices.Contains(s.Unreported, "aof_enabled") && s.Unguarded {
+		found = append(found, finding(Warning, "unknown", "INFO does not say whether the server has an append-only file",
+			"without one, two clients can hold the same lock after a restart", "use the default restart guard")...)
+	}
+	return found
 }
 
 // clockRunsRight checks the node's clock rate against the allowed drift. It subtracts the measurement error from the rate,

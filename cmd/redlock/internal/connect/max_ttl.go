@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/alecthomas/kong"
@@ -49,7 +48,7 @@ func ResolveMaxTTL(parsed *kong.Context, _ *kong.Path, flag *kong.Flag) (any, er
 // MaxTTLFromEnvironment returns the value of REDLOCK_MAX_TTL, or the default MaxTTL if the variable is empty. It logs a warning
 // and returns the default if the value is invalid, or shorter than ttl.
 func MaxTTLFromEnvironment(ttl time.Duration) time.Duration {
-	text := strings.Trim(os.Getenv(maxTTLVariable), " \t\r\n\"'") // env files leave quotes and line endings in values
+	text := trimVariable(os.Getenv(maxTTLVariable))
 	if text == "" {
 		return redlock.DefaultMaxTTL
 	}

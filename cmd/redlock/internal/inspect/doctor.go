@@ -112,18 +112,22 @@ type doctorNodeDocument struct {
 	RoundTrip   cli.Millis     `json:"round_trip_ms"`
 	Guard       string         `json:"guard"`
 	Quarantine  *cli.Millis    `json:"quarantine_ms,omitempty"`
+	Cause       *causeDocument `json:"cause,omitempty"`
 	Clock       *clockDocument `json:"clock,omitempty"`
 	Group       *groupDocument `json:"group,omitempty"`
 	Error       string         `json:"error,omitempty"`
 
 	// unavailable is true if the node fails, and quarantined if it works but grants no locks yet.
 	unavailable, quarantined bool
+	// unconfirmed is true if a group will probably, but not certainly, grant the next lock.
+	unconfirmed bool
 }
 
 type groupDocument struct {
 	Primary  string `json:"primary"`
 	Replicas int    `json:"replicas"`
 	Online   int    `json:"online"`
+	Working  int    `json:"working"`
 	Tag      string `json:"tag,omitempty"`
 	Slot     *int   `json:"slot,omitempty"`
 }
@@ -133,7 +137,7 @@ func newGroupDocument(g *redlock.GroupCheck) *groupDocument {
 	if g == nil {
 		return nil
 	}
-	d := &groupDocument{Primary: g.Primary, Replicas: g.Replicas, Online: g.Online, Tag: g.Tag}
+	d := &groupDocument{Primary: g.Primary, Replicas: g.Replicas, Online: g.Online, Working: g.Working, Tag: g.Tag}
 	if g.Tag != "" {
 		d.Slot = &g.Slot
 	}
@@ -161,6 +165,7 @@ func newDoctorDocument(r redlock.CheckReport) DoctorDocument {
 			Node: n.Node, Version: n.Version, Role: n.Role, Run: n.RunID, Up: cli.Millis(n.Uptime),
 			Persistence: n.Persistence, RoundTrip: cli.Millis(n.RoundTrip), Guard: n.Guard.State.String(), Quarantine: quarantineOf(n.Guard),
 			Group: newGroupDocument(n.Group), unavailable: n.Err != nil || n.Guard.Err != nil, quarantined: staysInQuarantine(n.Guard),
+			Cause: causeOf(n.Guard), unconfirmed: n.Guard.Unconfirmed,
 		}
 		if n.Err != nil {
 			node.Error = cli.NodeReason(n.Err)
@@ -194,6 +199,8 @@ func (d DoctorDocument) String() string {
 	summary := "Nothing is wrong."
 	if faults, warnings := counts[redlock.Fault.String()], counts[redlock.Warning.String()]; faults+warnings > 0 {
 		summary = fmt.Sprintf("%s, %s.", cli.Plural(faults, "fault"), cli.Plural(warnings, "warning"))
+	} else if slices.ContainsFunc(d.Findings, FindingDocument.isBlindSpot) {
+		summary = "No problem was found, but not everything could be checked."
 	}
 	if len(d.Nodes) == 1 {
 		return text.String() + summary + "\n"
@@ -211,7 +218,11 @@ func (d DoctorDocument) groupTable() string {
 			if g.Slot != nil {
 				slot = strconv.Itoa(*g.Slot)
 			}
-			t = append(t, []string{n.Node, orDash(g.Primary), fmt.Sprintf("%d of %d", g.Online, g.Replicas), slot})
+			online := fmt.Sprintf("%d of %d", g.Online, g.Replicas)
+			if g.Working < g.Online {
+				online += fmt.Sprintf(" (%d working)", g.Working)
+			}
+			t = append(t, []string{n.Node, orDash(g.Primary), online, slot})
 		}
 	}
 	if len(t) == 1 {
@@ -233,6 +244,11 @@ func writeFindings(text *strings.Builder, alike []FindingDocument) {
 		label = strings.Repeat(" ", len(label))
 	}
 	fmt.Fprintf(text, "    risk: %s\n    fix: %s\n\n", alike[0].Risk, alike[0].Fix)
+}
+
+// isBlindSpot reports whether f is a note about something that could not be checked.
+func (f FindingDocument) isBlindSpot() bool {
+	return f.Code == "unknown" || f.Code == "rights" || f.Code == "chained-replicas"
 }
 
 func (f FindingDocument) sameFix(g FindingDocument) bool {
@@ -267,8 +283,12 @@ func (n doctorNodeDocument) grantsCell() string {
 	switch {
 	case n.unavailable:
 		return "no"
+	case !n.quarantined && n.unconfirmed:
+		return "probably"
 	case !n.quarantined:
 		return "yes"
+	case n.Cause != nil && n.Cause.Pending:
+		return "no (quarantine pending)"
 	case n.Quarantine == nil:
 		return "no (quarantine)"
 	}

@@ -32,7 +32,7 @@ func exampleCheck() redlock.CheckReport {
 	return r
 }
 
-func TestWhatDoctorSays(t *testing.T) {
+func TestDoctorOutput_MatchesGoldenFiles(t *testing.T) {
 	var text strings.Builder
 	for _, report := range []redlock.CheckReport{exampleCheck(), {}} {
 		d := newDoctorDocument(report)
@@ -41,7 +41,7 @@ func TestWhatDoctorSays(t *testing.T) {
 	clitest.Golden(t, "doctor", text.String())
 }
 
-func TestClockColumns(t *testing.T) {
+func TestClockColumns_ShowDirectionOnlyBeyondMarginOfError(t *testing.T) {
 	const ms = cli.Millis(time.Millisecond)
 	for _, tc := range []struct {
 		clock         clockDocument

@@ -31,15 +31,36 @@ func describeQuarantine(g redlock.NodeGuard) string {
 	if !staysInQuarantine(g) {
 		return ""
 	}
-	why := map[redlock.VotingState]string{
+	why := " (" + map[redlock.VotingState]string{
 		redlock.NeverVoted: "new, or restarted without its data", // nothing on the server tells the two apart
-		redlock.Restarted:  "restarted or failed over",
+		redlock.Restarted:  "restarted",
 		redlock.DataLost:   "flushed or replaced",
-	}[g.State]
-	if g.Quarantine < 0 {
-		return fmt.Sprintf("in quarantine until you run redlock bootstrap --force (%s)", why)
+	}[g.State] + ")"
+	if g.State == redlock.Restarted && g.Cause != "" {
+		why = ", because " + g.Reason
 	}
-	return fmt.Sprintf("in quarantine for another %v (%s)", wholeSeconds(cli.Millis(g.Quarantine)), why)
+	switch {
+	case g.Pending:
+		return "the next client that takes locks starts a quarantine" + why
+	case g.Quarantine < 0:
+		return "in quarantine until you run redlock bootstrap --force" + why
+	}
+	return fmt.Sprintf("in quarantine for another %v%s", wholeSeconds(cli.Millis(g.Quarantine)), why)
+}
+
+// A causeDocument says why a replicated group is in quarantine.
+type causeDocument struct {
+	Name      string `json:"name"`
+	Pending   bool   `json:"pending"`
+	Recurring bool   `json:"recurring"`
+}
+
+// causeOf returns nil unless the node is a group that is in quarantine, or whose quarantines keep recurring.
+func causeOf(g redlock.NodeGuard) *causeDocument {
+	if g.Cause == "" || !staysInQuarantine(g) && !g.Recurring {
+		return nil
+	}
+	return &causeDocument{Name: g.Cause, Pending: g.Pending, Recurring: g.Recurring}
 }
 
 // wholeSeconds rounds a remaining time, so that nodes whose quarantines began together show the same one.

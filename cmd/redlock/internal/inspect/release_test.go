@@ -17,7 +17,7 @@ import (
 // ours is a lock value in the format of this library.
 const ours = "0123456789012345678901.host:1"
 
-// memoryNodes returns nodes in memory: as release uses them, and for direct access by the test.
+// memoryNodes returns in-memory nodes twice: as the interfaces that release takes, and as values that the test can inspect.
 func memoryNodes(t *testing.T) ([]quorum.Node, []*memnode.Node) {
 	var nodes []quorum.Node
 	var inside []*memnode.Node
@@ -29,22 +29,22 @@ func memoryNodes(t *testing.T) ([]quorum.Node, []*memnode.Node) {
 	return nodes, inside
 }
 
-func TestTakeAway(t *testing.T) {
+func TestRelease_ReportsEachNodeAndHolder(t *testing.T) {
 	tests := map[string]struct {
 		values   []string // by node
-		failing  int      // the first nodes, as many as this, fail
+		failing  int      // the number of nodes that fail, counted from the first
 		outcomes string
 		from     string
 		done     bool
 		says     string
 	}{
-		"held everywhere":         {[]string{ours, ours, ours}, 0, "released released released", "host:1", true, "on 3 of 3 nodes. It was held by host:1."},
-		"with dots in its label":  {[]string{ours + "..b.", ours + "..b.", ours + "..b."}, 0, "released released released", "host:1..b.", true, "on 3 of 3 nodes. It was held by host:1..b.."},
-		"free":                    {[]string{"", "", ""}, 0, "free free free", "", true, "was already free"},
-		"by a foreign library":    {[]string{"f00", "f00", ""}, 0, "released released free", "f00", true, "on 2 of 3 nodes. It was held by f00."},
-		"by two":                  {[]string{ours, "f00", ""}, 0, "released released free", "host:1 f00", true, "It was held by host:1, f00."},
-		"one node fails":          {[]string{ours, ours, ours}, 1, "error released released", "host:1", true, "on 2 of 3"},
-		"two nodes of three fail": {[]string{ours, ours, ours}, 2, "error error released", "host:1", false, "may still be held: 2 of 3 nodes failed"},
+		"held everywhere":            {[]string{ours, ours, ours}, 0, "released released released", "host:1", true, "on 3 of 3 nodes. It was held by host:1."},
+		"holder label contains dots": {[]string{ours + "..b.", ours + "..b.", ours + "..b."}, 0, "released released released", "host:1..b.", true, "on 3 of 3 nodes. It was held by host:1..b.."},
+		"free":                       {[]string{"", "", ""}, 0, "free free free", "", true, "was already free"},
+		"held by another library":    {[]string{"f00", "f00", ""}, 0, "released released free", "f00", true, "on 2 of 3 nodes. It was held by f00."},
+		"two holders":                {[]string{ours, "f00", ""}, 0, "released released free", "host:1 f00", true, "It was held by host:1, f00."},
+		"one node fails":             {[]string{ours, ours, ours}, 1, "error released released", "host:1", true, "on 2 of 3"},
+		"two nodes of three fail":    {[]string{ours, ours, ours}, 2, "error error released", "host:1", false, "may still be held: 2 of 3 nodes failed"},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -65,18 +65,18 @@ func TestTakeAway(t *testing.T) {
 			}
 			got, from := strings.Join(outcomes, " "), strings.Join(r.TakenFrom, " ")
 			if got != tc.outcomes || from != tc.from || r.Done() != tc.done || !strings.Contains(r.String(), tc.says) {
-				t.Errorf("removal is %+v, done: %v\n%s", r, r.Done(), r)
+				t.Errorf("release() = %+v with Done() = %v, which differs from the expected result:\n%s", r, r.Done(), r)
 			}
 			for i, node := range inside {
 				if keys := node.Keys(); i >= tc.failing && (len(keys) != 1 || keys[0].Key != "neighbour") {
-					t.Errorf("node %d has %v, want the neighbour alone", i, keys)
+					t.Errorf("node %d has the keys %v, want only the other lock's key", i, keys)
 				}
 			}
 		})
 	}
 }
 
-// releaseOf takes a lock away from nodes, and closes them.
+// releaseOf releases the lock by force, and closes the nodes.
 func releaseOf(t *testing.T, name string, nodes ...quorum.Node) ReleaseDocument {
 	t.Helper()
 	r, err := release(t.Context(), nodes, name)
@@ -98,25 +98,25 @@ func (m *meddler) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 
 func (*meddler) Close() error { return nil }
 
-func TestTakeAwayKeepsANewHolder(t *testing.T) {
+func TestRelease_KeepsNewHolder(t *testing.T) {
 	_, inside := memoryNodes(t)
 	node := inside[0]
 	node.Put("x", ours, time.Minute)
 	r := releaseOf(t, "x", &meddler{Node: node, meddle: func() { node.Put("x", "new", time.Minute) }})
 	if n := r.Nodes[0]; n.Outcome != outcomeChanged || n.Holder != "new" || !strings.Contains(r.String(), "another client, which keeps it") {
-		t.Errorf("removal is %+v:\n%s", r, r)
+		t.Errorf("release() = %+v, want the new holder to be left alone:\n%s", r, r)
 	}
 	if keys := node.Keys(); len(keys) != 1 || keys[0].Value != "new" {
 		t.Errorf("the node has %v, want only the new value", keys)
 	}
 }
 
-func TestTakeAwayOfAnExpiredLock(t *testing.T) {
+func TestRelease_HandlesLockThatExpiresMeanwhile(t *testing.T) {
 	_, inside := memoryNodes(t)
 	node := inside[0]
 	node.Put("x", ours, time.Minute)
 	r := releaseOf(t, "x", &meddler{Node: node, meddle: node.Wipe})
 	if r.Nodes[0].Outcome != outcomeGone || len(r.TakenFrom) != 0 {
-		t.Errorf("removal is %+v", r)
+		t.Errorf("release() = %+v, want an expired lock to count as gone", r)
 	}
 }

@@ -120,11 +120,14 @@ type nodeDocument struct {
 	Remaining *cli.Millis `json:"remaining_ms,omitempty"`
 	Guard     string      `json:"guard,omitempty"`
 	// Quarantine is nil unless the node is in a quarantine with a time limit.
-	Quarantine *cli.Millis `json:"quarantine_ms,omitempty"`
-	Error      string      `json:"error,omitempty"`
+	Quarantine *cli.Millis    `json:"quarantine_ms,omitempty"`
+	Cause      *causeDocument `json:"cause,omitempty"`
+	Error      string         `json:"error,omitempty"`
 
 	// quarantine describes the node's quarantine for people. It is empty if there is none.
 	quarantine string
+	// doubt says why the reply of a node does not count, such as missing replicas. It is empty if there is no such reason.
+	doubt string
 }
 
 // newStatusDocument derives the verdict from the replies of the nodes. The lock counts as free only if no client can have a
@@ -135,7 +138,7 @@ func newStatusDocument(s redlock.Status, err error) StatusDocument {
 	d.votes, d.thirdParty = votes, s.Held && !s.Shared && !redlock.IsOwnValue(value)
 	used := 0
 	for _, node := range s.Nodes {
-		n := nodeDocument{Node: node.Node, State: "free"}
+		n := nodeDocument{Node: node.Node, State: "free", doubt: doubtAbout(node.Node, err)}
 		switch {
 		case node.Err != nil:
 			n.State, n.Error = "error", cli.NodeReason(node.Err)
@@ -167,10 +170,24 @@ func newStatusDocument(s redlock.Status, err error) StatusDocument {
 	return d
 }
 
+// doubtAbout returns what err, the error of [redlock.Locker.Status], says about a node, or "". It leaves out a running
+// quarantine, which describeQuarantine explains.
+func doubtAbout(node string, err error) string {
+	if failure, is := errors.AsType[*quorum.MissError](err); is {
+		for _, failed := range failure.Nodes {
+			if _, quarantined := errors.AsType[*quorum.QuarantineError](failed); failed.Node == node && !quarantined {
+				return cli.NodeReason(failed)
+			}
+		}
+	}
+	return ""
+}
+
 func (d StatusDocument) addGuards(guards []redlock.NodeGuard) {
 	for i, g := range guards {
 		n := &d.Nodes[i]
 		n.Guard, n.Quarantine, n.quarantine = g.State.String(), quarantineOf(g), describeQuarantine(g)
+		n.Cause = causeOf(g)
 	}
 }
 
@@ -216,7 +233,7 @@ func (d StatusDocument) String() string {
 		default:
 			t = append(t, []string{n.Node, n.State})
 		}
-		causes.Add(n.Node, cmp.Or(n.Error, n.quarantine))
+		causes.Add(n.Node, cmp.Or(n.Error, n.doubt, n.quarantine))
 	}
 	if len(d.Permits) > 0 {
 		return PermitsDocument{Name: d.Name, Held: len(d.Permits), Permits: d.Permits}.String() + causes.String()

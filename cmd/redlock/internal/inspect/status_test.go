@@ -20,27 +20,27 @@ func heldBy(holder string) redlock.NodeStatus {
 	return redlock.NodeStatus{Node: "n", Held: true, Holder: holder, Value: "0123456789012345678901." + holder, Remaining: 1500 * time.Millisecond}
 }
 
-func TestVerdicts(t *testing.T) {
+func TestStatus_DerivesVerdictFromNodes(t *testing.T) {
 	type nodes = []redlock.NodeStatus
 	a, b := heldBy("a"), heldBy("b")
 	tests := map[string]struct {
 		nodes  nodes
-		holder string // of a majority
+		holder string // the holder that has a majority, if any
 		want   verdict
 	}{
-		"all nodes free":                                  {nodes{free, free, free}, "", VerdictFree},
-		"a majority free, one silent":                     {nodes{free, free, failed}, "", VerdictFree},
-		"all nodes held":                                  {nodes{a, a, a}, "a", VerdictHeld},
-		"a majority held, the rest silent":                {nodes{a, a, failed}, "a", VerdictHeld},
-		"a leftover":                                      {nodes{a, free, free}, "", VerdictFree},
-		"everybody has one":                               {nodes{a, b, heldBy("c")}, "", verdictContended},
-		"two of five each":                                {nodes{a, a, b, b, free}, "", verdictContended},
-		"a leftover and a silent node could be a holder":  {nodes{a, free, failed}, "", verdictUnknown},
-		"two leftovers and a silent node of five as well": {nodes{a, a, free, free, failed}, "", verdictUnknown},
-		"one leftover and a silent node of five are not":  {nodes{a, free, free, free, failed}, "", VerdictFree},
-		"a majority silent":                               {nodes{free, failed, failed}, "", verdictUnknown},
-		"all silent":                                      {nodes{failed, failed, failed}, "", verdictUnknown},
-		"half of an even number free":                     {nodes{free, free, a, a}, "", verdictContended},
+		"all nodes free":                                            {nodes{free, free, free}, "", VerdictFree},
+		"a majority free, one silent":                               {nodes{free, free, failed}, "", VerdictFree},
+		"all nodes held":                                            {nodes{a, a, a}, "a", VerdictHeld},
+		"a majority held, the rest silent":                          {nodes{a, a, failed}, "a", VerdictHeld},
+		"a leftover key on one node":                                {nodes{a, free, free}, "", VerdictFree},
+		"each node has another holder":                              {nodes{a, b, heldBy("c")}, "", verdictContended},
+		"two holders with two of five nodes each":                   {nodes{a, a, b, b, free}, "", verdictContended},
+		"a leftover and a silent node could be a holder":            {nodes{a, free, failed}, "", verdictUnknown},
+		"two leftovers and a silent node of five could be a holder": {nodes{a, a, free, free, failed}, "", verdictUnknown},
+		"one leftover and a silent node of five cannot be a holder": {nodes{a, free, free, free, failed}, "", VerdictFree},
+		"a majority silent":                                         {nodes{free, failed, failed}, "", verdictUnknown},
+		"all silent":                                                {nodes{failed, failed, failed}, "", verdictUnknown},
+		"half of an even number free":                               {nodes{free, free, a, a}, "", verdictContended},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -52,8 +52,8 @@ func TestVerdicts(t *testing.T) {
 	}
 }
 
-// Two attempts of a client can have the same label, and split the votes. What counts is the value, which is different.
-func TestVotesOfTwoAttemptsWithOneLabel(t *testing.T) {
+// Two attempts of a client can have the same label, and split the votes. Their lock values differ, so status counts values.
+func TestStatus_CountsValuesNotLabels(t *testing.T) {
 	one, other := heldBy("a"), heldBy("a")
 	other.Value = "9876543210987654321098.a"
 	tests := map[string]struct {
@@ -62,8 +62,8 @@ func TestVotesOfTwoAttemptsWithOneLabel(t *testing.T) {
 		want  string
 		list  int // how many nodes redlock list counts
 	}{
-		"two of five each":             {[]redlock.NodeStatus{one, one, other, other, free}, false, `"job" is contended: it is not free, but no client holds it on a quorum (3 of 5 nodes).`, 0},
-		"a majority beside a leftover": {[]redlock.NodeStatus{one, other, one, one, failed}, true, `"job" is held by a on 3 of 5 nodes (quorum: 3).`, 3},
+		"two attempts with two of five nodes each": {[]redlock.NodeStatus{one, one, other, other, free}, false, `"job" is contended: it is not free, but no client holds it on a quorum (3 of 5 nodes).`, 0},
+		"a majority beside a leftover":             {[]redlock.NodeStatus{one, other, one, one, failed}, true, `"job" is held by a on 3 of 5 nodes (quorum: 3).`, 3},
 		"a majority for an empty value": {[]redlock.NodeStatus{
 			{Held: true}, failed, free, {Held: true}, {Held: true},
 		}, true, `3 of 5 nodes (quorum: 3).`, 3},
@@ -84,9 +84,9 @@ func TestVotesOfTwoAttemptsWithOneLabel(t *testing.T) {
 	}
 }
 
-// What people and programs get to see of a lock with nodes in each state, and of one with permits.
-func TestWhatStatusSays(t *testing.T) {
-	// What other programs store must not control the terminal, and may be in any alphabet.
+// The golden files have the text and the JSON for a lock with nodes in each state, and for a semaphore.
+func TestStatusOutput_MatchesGoldenFiles(t *testing.T) {
+	// Values that other programs have stored may contain terminal control characters and non-ASCII text.
 	forever, foreign := heldBy("host:\x1b1\n\xff"), heldBy("Bücher 本")
 	forever.Remaining = -1
 	d := newStatusDocument(redlock.Status{

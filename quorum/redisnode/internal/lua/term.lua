@@ -28,7 +28,7 @@
 --          nothing, so that a diagnostic tool cannot start a quarantine, or deny the role of heir with a wrong number of
 --          replicas. On a new node, an observer starts the first term, so that its quarantine passes before clients arrive
 --
--- Returns {id, needed, online, members, working, cause, pending, avoidable}, or the error READONLY on a replica:
+-- Returns {id, needed, online, members, working, cause, pending, avoidable, repeats, duplicates}, or the error READONLY on a replica:
 --   id         the ID
 --   needed     how many replicas must confirm a batch
 --   online     how many replicas are online
@@ -37,6 +37,8 @@
 --   cause      why the stored term began, as an index of CAUSES; 0 if that is unknown
 --   pending    why a new term may be due, as an index of CAUSES; 0 if none is
 --   avoidable  1 if a probe can still avert the pending term
+--   repeats    how many terms in a row have had this cause, each within REPEAT_WINDOW of the next and the last one of now
+--   duplicates how many responsive replicas are not counted, because another one has the same address
 --
 -- Fields of KEYS[1], which clients with a plain URL ignore:
 --   primary  run_id of the process that wrote these fields; empty while more replicas are online than are declared
@@ -48,10 +50,12 @@
 --   forks    master_replid and total_forks, from a moment when syncs was current and no snapshot was running; or empty
 --   probe    the ID under which the probe was written, master_repl_offset before the probe, and the time
 --   cause    the stored ID, and why the term began. Older clients change the ID without this field, which makes it void
+--   repeats  the cause of the latest term, how many terms in a row have had it, and when the latest began. Only for diagnosis
 --   write    set by the client before WAIT, which from Redis 7.2 on covers only the connection's own writes
 local call, find, match, format = redis.call, string.find, string.match, string.format
 local META, declared, isObserver = KEYS[1], tonumber(ARGV[1]), ARGV[2] == '1'
 local BEAT_INTERVAL, MIN_HEIR_AGE, PROBE_TIMEOUT = 500000, 2000000, 2000000 -- microseconds
+local REPEAT_WINDOW = 600000000 -- microseconds
 local MAX_LAG = 3 -- seconds without a sign of life, after which a link is silent
 local CAUSES = {'first-use', 'new-primary', 'eviction', 'reconnection', 'statistics-reset', 'slot-migration'}
 local FIRST_USE, NEW_PRIMARY, EVICTION, RECONNECTION, STATISTICS_RESET, SLOT_MIGRATION = 1, 2, 3, 4, 5, 6
@@ -83,7 +87,7 @@ local id = replid .. ' ' .. evicted .. ' ' .. syncs
 -- links has the replicas' connections in the order of attachment. A replica whose old connection is half open is listed twice,
 -- so replicas are counted by address. Redis lists a replica as online, with offset 0, while it loads the snapshot.
 local links, isOnline, isHeard, isWorking = {}, {}, {}, {}
-local online, heard, working, acknowledged = 0, 0, 0, false
+local online, heard, working, duplicates, acknowledged = 0, 0, 0, 0, false
 for address, state, rest in string.gmatch(replication, 'ip=([^,]*,port=%d+),state=([%w_]*)([^\r\n]*)') do
   local offset, lag = tonumber(match(rest, ',offset=(%d+)') or nil), tonumber(match(rest, ',lag=(%-?%d+)') or nil)
   local responsive = state == 'online' and (lag or 0) <= MAX_LAG
@@ -93,6 +97,8 @@ for address, state, rest in string.gmatch(replication, 'ip=([^,]*,port=%d+),stat
   end
   if responsive and not isHeard[address] then
     heard, isHeard[address] = heard + 1, true
+  elseif responsive then
+    duplicates = duplicates + 1
   end
   if responsive and offset ~= 0 and not isWorking[address] then
     working, isWorking[address] = working + 1, true
@@ -105,8 +111,8 @@ if declared >= 2 and online - heard <= needed then
   members = heard
 end
 
-local primary, storedReplid, storedSyncs, storedEvicted, storedAlone, beat, open, storedForks, probe, storedCause =
-  unpack(call('HMGET', META, 'primary', 'replid', 'syncs', 'evicted', 'alone', 'beat', 'open', 'forks', 'probe', 'cause'))
+local primary, storedReplid, storedSyncs, storedEvicted, storedAlone, beat, open, storedForks, probe, storedCause, storedRepeats =
+  unpack(call('HMGET', META, 'primary', 'replid', 'syncs', 'evicted', 'alone', 'beat', 'open', 'forks', 'probe', 'cause', 'repeats'))
 local wasAlone, hasPrimary = storedAlone == '1', (primary or '') ~= ''
 local mayWrite = not isObserver or not open
 beat = tonumber(beat or nil) or 0
@@ -210,6 +216,9 @@ if causeID == format('%s %s %s', storedReplid or '', storedEvicted or '', stored
   end
 end
 
+local repeatedCause, repeats, repeatedAt = match(storedRepeats or '', '^(%S+) (%d+) (%d+)$')
+repeats = repeats and math.abs(micros - repeatedAt) <= REPEAT_WINDOW and tonumber(repeats) or 0
+
 -- A full server refuses HSET only as the first write of a script, so both branches begin their writes with HDEL.
 if mayWrite and lacksProbe then
   call('HDEL', META, 'probe')
@@ -228,6 +237,10 @@ elseif mayWrite and not avoidable then
       if open then
         call('HSET', META, 'open', '0')
       end
+      -- Every call during a slot migration begins a term, but they all belong to one event.
+      repeats = repeatedCause == CAUSES[pending] and pending ~= SLOT_MIGRATION and repeats + 1 or 1
+      repeatedCause = CAUSES[pending]
+      call('HSET', META, 'repeats', format('%s %d %.0f', repeatedCause, repeats, micros))
       cause, pending = pending, nil
     end
     call('HSET', META, 'primary', run, 'replid', replid, 'syncs', syncs, 'evicted', evicted, 'alone', alone and '1' or '0',
@@ -238,4 +251,5 @@ end
 if alone and declared == 1 then
   id, needed = replid .. ' ' .. evicted .. ' alone', 0
 end
-return {id, needed, online, members, working, cause, pending or 0, avoidable and 1 or 0}
+return {id, needed, online, members, working, cause, pending or 0, avoidable and 1 or 0,
+  repeatedCause == CAUSES[cause] and repeats or 0, duplicates}

@@ -53,6 +53,7 @@ func (s *Server) Examine(ctx context.Context) (quorum.Examination, error) {
 	default:
 		return x, s.Failure(err)
 	}
+	x.NoInfoInScripts = info != "" && s.refusesInfoInScripts(ctx, client)
 	socket := s.Socket(last)
 	s.examineAccess(ctx, client, socket, &x)
 	if s.Group != nil {
@@ -61,6 +62,12 @@ func (s *Server) Examine(ctx context.Context) (quorum.Examination, error) {
 		s.findUndeclaredGroup(ctx, client, &x)
 	}
 	return x, nil
+}
+
+// refusesInfoInScripts reports whether the server runs scripts, but not one that calls INFO, as Redis Cloud does.
+func (s *Server) refusesInfoInScripts(ctx context.Context, client *redis.Client) bool {
+	err := client.Eval(ctx, "redis.call('INFO', 'server') return 1", nil).Err()
+	return err != nil && s.Code(err) == "ERR" && client.Eval(ctx, "return 1", nil).Err() == nil
 }
 
 // RunID returns the run_id of the server's process.
@@ -102,6 +109,11 @@ func parseInfo(text string) quorum.Examination {
 		Evicted:    number(fields["evicted_keys"], math.MaxInt64),
 		AppendOnly: fields["aof_enabled"] == "1",
 		IsSentinel: fields["redis_mode"] == "sentinel" || fields["server_mode"] == "sentinel",
+	}
+	for _, field := range []string{"connected_slaves", "maxmemory_policy", "aof_enabled"} {
+		if fields[field] == "" {
+			x.Unreported = append(x.Unreported, field)
+		}
 	}
 	if name := fields["server_name"]; name != "" {
 		x.Product = name

@@ -2,25 +2,25 @@ package operator
 
 import "testing"
 
-func TestLoopback(t *testing.T) {
+func TestIsLoopback_AcceptsOnlyLoopbackIPs(t *testing.T) {
 	for address, want := range map[string]bool{
 		"127.0.0.1": true, "::1": true, "127.0.0.2:6379": true, "[::1]:6379": true,
 		"*": false, "::*": false, "0.0.0.0": false, "10.0.0.1:6379": false, "::": false, "": false,
 	} {
 		if got := isLoopback(address); got != want {
-			t.Errorf("%q is only for this machine: %v, want %v", address, got, want)
+			t.Errorf("isLoopback(%q) = %v, want %v", address, got, want)
 		}
 	}
 }
 
-func TestVersionsAreTheServersOwn(t *testing.T) {
+func TestParseInfo_PrefersProductVersion(t *testing.T) {
 	for info, want := range map[string]string{
 		"redis_version:7.0.15\r\n": "redis 7.0.15",
 		"redis_version:7.2.4\r\nserver_name:valkey\r\nvalkey_version:9.1.2\r\n": "valkey 9.1.2",
 		"redis_version:7.2.4\r\nserver_name:other\r\n":                          "other 7.2.4",
 	} {
 		if x := parseInfo(info); x.Product+" "+x.Version != want {
-			t.Errorf("%q is of %s %s, want %s", info, x.Product, x.Version, want)
+			t.Errorf("parseInfo(%q) has the product %s %s, want %s", info, x.Product, x.Version, want)
 		}
 	}
 }

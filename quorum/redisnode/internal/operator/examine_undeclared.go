@@ -39,23 +39,34 @@ func (s *Server) findUndeclaredGroup(ctx context.Context, client *redis.Client, 
 	if x.Role != "master" {
 		replicas = "N"
 	}
-	switch sentinels := countSentinels(ctx, client, x); {
-	case sentinels > 0:
-		name, addresses := listenForSentinels(ctx, client, int(sentinels))
-		x.Watched, x.GroupURLs = true, []string{s.watchedURL(name, addresses, replicas)}
-	case x.Role == "master" && x.Replicas > 0:
+	s.findSentinels(ctx, client, replicas, x)
+	if !x.Watched && x.Role == "master" && x.Replicas > 0 {
 		x.GroupURLs = []string{s.URL("", "replicas="+replicas)}
 	}
 }
 
-// countSentinels returns the number of Sentinels that monitor the server, or 0 if the user may not ask. On a server that takes
-// no part in replication, it first checks the permission, so that a routine check leaves no denial in the ACL LOG.
-func countSentinels(ctx context.Context, client *redis.Client, x *quorum.Examination) int64 {
-	const mayAsk = "return redis.acl_check_cmd and redis.acl_check_cmd('PUBSUB', 'NUMSUB')" // nil before Redis 7
-	if x.Role == "master" && x.Replicas == 0 && client.Eval(ctx, mayAsk, nil).Err() != nil {
-		return 0
+// findSentinels sets x.Watched and x.GroupURLs if Sentinels monitor the server. replicas is the number for the URL.
+func (s *Server) findSentinels(ctx context.Context, client *redis.Client, replicas string, x *quorum.Examination) {
+	replicates := x.Role != "master" || x.Replicas > 0
+	switch sentinels, known := countSentinels(ctx, client, replicates); {
+	case sentinels > 0:
+		name, addresses := listenForSentinels(ctx, client, int(sentinels))
+		x.Watched, x.GroupURLs = true, []string{s.watchedURL(name, addresses, replicas)}
+	case !known && replicates && x.Role != "":
+		x.Refused = append(x.Refused, "PUBSUB NUMSUB")
 	}
-	return client.PubSubNumSub(ctx, helloChannel).Val()[helloChannel]
+}
+
+// countSentinels returns the number of Sentinels that monitor the server, and false if the user may not ask. It first checks the
+// permission, so that a routine check leaves no denial in the ACL LOG. Servers before Redis 7 cannot check that, and are asked
+// only if they take part in replication.
+func countSentinels(ctx context.Context, client *redis.Client, replicates bool) (sentinels int64, known bool) {
+	const mayAsk = "return redis.acl_check_cmd and (redis.acl_check_cmd('PUBSUB', 'NUMSUB') and 1 or 0)" // nil before Redis 7
+	if allowed, err := client.Eval(ctx, mayAsk, nil).Bool(); !allowed && (err == nil || !replicates) {
+		return 0, false
+	}
+	subscribers, err := client.PubSubNumSub(ctx, helloChannel).Result()
+	return subscribers[helloChannel], err == nil
 }
 
 // clusterQuery returns the options of a Cluster URL: further seeds, and the replicas of the shard that has suggestedTag.

@@ -24,7 +24,7 @@ type Server struct {
 	LockPrefix, MetaKey string
 	// Group is nil for a single server.
 	Group *Group
-	// BehindSentinel is true if a node that is declared as a single server connects through a Sentinel client.
+	// BehindSentinel is true if the node connects through the application's Sentinel client.
 	BehindSentinel bool
 	// URL returns the URL of the server without credentials. discovery is "", "sentinel" or "cluster".
 	URL func(discovery, query string) string

@@ -1,0 +1,51 @@
+package redlock_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
+	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/internal/notice/noticetest"
+)
+
+// A node that replies with an error counts as reachable, so only the failed renewal knows the cause.
+func TestLostLease_NamesWhyRenewalFailed(t *testing.T) {
+	const cause = "too few replicas are online"
+	log := noticetest.Capture(t)
+	inBubble(t, func(t *testing.T, f *fleet) {
+		lease, err := f.locker().TryAcquire(t.Context(), "job")
+		testkit.Must(t, err)
+		for _, n := range f.nodes {
+			n.Refuse(&quorum.NodeError{Node: n.Name(), Code: "REPLICAS", Err: errors.New(cause)})
+		}
+		<-lease.Context().Done()
+		err = context.Cause(lease.Context())
+		if !errors.Is(err, redlock.ErrLost) || errors.Is(err, redlock.ErrNoQuorum) || !strings.Contains(err.Error(), cause) {
+			t.Errorf("the lease ended with %v, want only ErrLost, with the text %q", err, cause)
+		}
+	})
+	if !strings.Contains(log.String(), cause) {
+		t.Errorf("the log does not contain %q:\n%s", cause, log)
+	}
+}
+
+func TestQuarantine_NamesRestartInErrorAndLog(t *testing.T) {
+	const cause = "because the server has restarted"
+	log := noticetest.Capture(t)
+	inBubble(t, func(t *testing.T, f *fleet) {
+		for _, n := range f.nodes {
+			n.Kill(true)
+			n.Restart()
+		}
+		if _, err := f.locker().TryAcquire(t.Context(), "job"); err == nil || !strings.Contains(err.Error(), cause) {
+			t.Errorf("TryAcquire() = %v, want an error with the text %q", err, cause)
+		}
+	})
+	if !strings.Contains(log.String(), cause) {
+		t.Errorf("the log does not contain %q:\n%s", cause, log)
+	}
+}
