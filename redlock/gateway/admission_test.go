@@ -63,7 +63,8 @@ func TestProveMaxConnections_EvictionCancelsPendingLogin(t *testing.T) {
 	}
 }
 
-// The limit applies only to commands that have to wait. A blocking command that can succeed immediately still does.
+// WithMaxBlocked limits only the commands that actually have to wait. When the limit is reached, a command with a wait time
+// still succeeds if its lock, value or task is available immediately.
 func TestMaxBlocked_RejectsOnlyCommandsThatMustWait(t *testing.T) {
 	s := newFleet(t).gateway(gateway.WithMaxBlocked(1))
 	c := s.client()
@@ -90,8 +91,8 @@ func TestMaxBlocked_RejectsOnlyCommandsThatMustWait(t *testing.T) {
 	}
 }
 
-// A exhaustedListener simulates running out of file descriptors. Accept first returns the connections in waiting, then fails
-// with EMFILE as many times as fails says, and then works normally.
+// An exhaustedListener simulates running out of file descriptors. Accept first returns the connections in l.waiting, then
+// fails l.fails times with EMFILE, and then works normally.
 type exhaustedListener struct {
 	*pipeListener
 	waiting []net.Conn

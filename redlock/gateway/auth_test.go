@@ -109,7 +109,7 @@ func TestAuth_EnforcesCommandPermissions(t *testing.T) {
 	}
 }
 
-func TestAuth_WithoutUsersRepliesLikeRedis(t *testing.T) {
+func TestAuth_RepliesLikePasswordlessRedisIfNoUsersAreConfigured(t *testing.T) {
 	l := newFleet(t).gateway().dial()
 	for _, step := range [][2]string{
 		{"PING", "+PONG"},
@@ -276,7 +276,8 @@ func TestAuth_DisconnectsClientThatDoesNotLogIn(t *testing.T) {
 	user.want("PING", "+PONG")
 }
 
-// LOCK, TASK and forwarded commands cannot write to the keys of the CACHE commands, which need other permissions.
+// The CACHE commands have their own permissions. To keep users from bypassing those permissions, the LOCK and TASK commands,
+// and the commands that are forwarded to the data server, must not write to the cache's Redis keys.
 func TestCacheKeys_CannotBeWrittenByOtherCommands(t *testing.T) {
 	c := newFleet(t).gateway().client()
 	want(t, c, "CACHE.LOCK user:1 60000 0", "LOAD")

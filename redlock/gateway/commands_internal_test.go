@@ -21,7 +21,7 @@ const released = "testdata/released.txt"
 
 var update = flag.Bool("update", false, "rewrite testdata/released.txt")
 
-func TestCommandTable_KeepsReleasedCommandsAndOptions(t *testing.T) {
+func TestCommandTable_KeepsCommandsAndOptionsOfEarlierVersions(t *testing.T) {
 	if *update {
 		var text strings.Builder
 		for _, name := range slices.Sorted(maps.Keys(commands)) {
@@ -54,7 +54,8 @@ func TestCommandTable_KeepsReleasedCommandsAndOptions(t *testing.T) {
 	}
 }
 
-// accepts reports whether a command takes every number of arguments that it took before. A negative arity is the minimum.
+// accepts reports whether a command with the arity now accepts every number of arguments that the arity before allowed. As
+// in Redis, an arity of -n means at least n arguments.
 func accepts(now, before int) bool {
 	if now < 0 {
 		return -now <= max(before, -before)

@@ -9,7 +9,7 @@ import (
 var unixTime = regexp.MustCompile(`\b\d{10}\b`)
 
 // The steps send each syntactic form of the commands. ID stands for the task's entry ID, and NOW for a timestamp.
-func TestCommands_ReplyToEveryValidForm(t *testing.T) {
+func TestCommands_ReturnExpectedReplyForEveryValidSyntax(t *testing.T) {
 	c := newFleet(t).gateway().client()
 	id := do(c, "TASK.PUBLISH s payload")
 	for _, step := range [][2]string{

@@ -37,7 +37,7 @@ func (d dialog) check(t *testing.T) {
 
 // The gateway emulates the Lua scripts of lock libraries. Its replies must equal those of the original scripts on Redis,
 // whether the lock is free, held by the caller, or held by another owner.
-func TestEmulatedScripts_ReplyLikeTheOriginals(t *testing.T) {
+func TestEmulatedLockLibraryScripts_ReplyLikeOriginalScriptsOnRedis(t *testing.T) {
 	const nodeRedlock = `
 		EVAL {LIBRARY: acquire} 2 a b DB one 9000 -> :2
 		EVAL {LIBRARY: acquire} 2 a b DB one 9000 -> :0
@@ -115,7 +115,7 @@ func TestEmulatedScripts_ReplyLikeTheOriginals(t *testing.T) {
 
 // EXEC changes a lock only if the lock has not been acquired or released since WATCH. The only supported transaction is one
 // release or extension of the watched lock; any other is rejected as a whole.
-func TestWatch_AllowsOneCommandOnAnUnchangedLock(t *testing.T) {
+func TestWatch_TransactionRunsOneReleaseOrExtendOnlyIfLockIsUnchanged(t *testing.T) {
 	const (
 		begin    = "SET job one NX PX 9000 -> +OK\nWATCH job -> +OK\nGET job -> one\n"
 		multi    = "MULTI -> +OK\n"
@@ -160,8 +160,9 @@ func TestWatch_CannotChangeLockNotAcquiredThroughGateway(t *testing.T) {
 	})
 }
 
-// A lock's value may be any bytes, and every gateway recognizes the owner by it. GET returns the value if it is short enough
-// for the nodes to store, or if this gateway has seen it. Otherwise GET returns a digest.
+// A lock library may use any bytes as a lock's value, and every gateway must recognize the owner by that value. GET returns
+// the value itself if it is short enough for the lock nodes to store, or if a client has sent it to this gateway. Otherwise
+// GET returns a digest of the value.
 func TestLibraryLock_AcceptsAnyBytesAsValue(t *testing.T) {
 	for name, test := range map[string]struct {
 		value  string
@@ -207,7 +208,8 @@ func TestLibraryLock_AcceptsAnyBytesAsValue(t *testing.T) {
 	}
 }
 
-// Errors about the expiry suggest another expiry or --max-ttl. A gateway must accept each suggested value.
+// When the gateway rejects an expiry, its error suggests another expiry or another value for --max-ttl. The test follows
+// each suggestion and checks that the command then succeeds.
 func TestExpiryErrors_SuggestValuesThatWork(t *testing.T) {
 	advice := regexp.MustCompile(`such as PX (\d+), or timeout=([\d.]+) in redis-py`)
 	limits := regexp.MustCompile(`is over (\S+), .* --max-ttl (\S+)$`)
@@ -249,7 +251,7 @@ func TestExpiryErrors_SuggestValuesThatWork(t *testing.T) {
 	}
 }
 
-func TestLibraryErrors_NameTheLibrarySettingToChange(t *testing.T) {
+func TestErrorsForLockLibraries_NameTheLibrarySettingToChange(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		s := f.serve(f.locker(redlock.WithMaxTTL(30 * time.Second)))
 		l := s.dialDatabase1()
@@ -271,8 +273,9 @@ func TestLibraryErrors_NameTheLibrarySettingToChange(t *testing.T) {
 	})
 }
 
-// Each command acts on 20 locks, over nodes with a 20 ms round trip. The client measures every lock's expiry from the single
-// reply, so no key may expire earlier. A release must find all 20 locks within its short time limit.
+// Each command acts on 20 locks, and a round trip to a node takes 20 ms. The client gets one reply for all locks and
+// measures every lock's expiry from that reply. No lock may expire before that time, not even the lock that the gateway
+// handled first. A release has only a short time to look up its locks, and must still find all 20.
 func TestMultiKeyScripts_KeepFullExpiryOnSlowNodes(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		names := strings.Fields("a b c d e f g h i j k l m n o p q r s t")
@@ -290,7 +293,7 @@ func TestMultiKeyScripts_KeepFullExpiryOnSlowNodes(t *testing.T) {
 			{a, "EVAL {node-redlock: acquire} 20 ALL one 2000", ":20", 2 * time.Second},
 			{b, "EVAL {node-redlock: extend} 20 ALL one 9000", ":20", 9 * time.Second},
 			{a, "EVAL {node-redlock: extend} 20 ALL one 3000", ":20", 3 * time.Second},
-			{a, "EVAL {node-redlock: extend} 1 t one 20000", ":1", 0}, // next, shortening t takes longer than extending the others
+			{a, "EVAL {node-redlock: extend} 1 t one 20000", ":1", 0}, // so that the next step must shorten t, which is slower than extending the others
 			{a, "EVAL {node-redlock: extend} 20 ALL one 1100", ":20", 1100 * time.Millisecond},
 			{b, "EVAL {node-redlock: release} 21 ALL a one", ":20", 0},
 			{a, "EVAL {redislock: obtain} 21 ALL a two 3 9000", "+OK", 9 * time.Second},
@@ -324,8 +327,9 @@ func wantKeysInASecond(t *testing.T, f *fleet, after string) {
 	}
 }
 
-// The gateway cannot tell whether a client compared the value after WATCH, and a short expiry has the effect of a release.
-// PEXPIRE in a transaction therefore needs the LOCK.RELEASE permission.
+// In a transaction, the gateway cannot tell whether the client checked after WATCH that it owns the lock. Setting a very
+// short expiry has the same effect as releasing the lock. PEXPIRE in a transaction therefore needs the LOCK.RELEASE
+// permission.
 func TestWatch_ExpireNeedsReleasePermission(t *testing.T) {
 	s := newFleet(t).gateway(gateway.WithUsers(usersFile(t, "holder HASH LOCK.*\nextender HASH LOCK.STATUS LOCK.EXTEND\n")))
 	holder, extender := s.login("holder"), s.login("extender")
@@ -337,9 +341,9 @@ func TestWatch_ExpireNeedsReleasePermission(t *testing.T) {
 	extender.want("EXEC", "-NOPERM User extender has no permissions to run the 'lock.release' command")
 }
 
-// StackExchange.Redis reads the value before each extension and before the release, so the gateway must remember a value that
-// is too long for the nodes to store.
-func TestGet_ReturnsLongValueWhileLockIsHeld(t *testing.T) {
+// StackExchange.Redis reads the lock's value with GET before each extension and before the release. If the value is too long
+// for the lock nodes to store, the gateway must therefore remember it for as long as the lock is held.
+func TestGet_ReturnsLockValueTooLongForNodesWhileLockIsHeld(t *testing.T) {
 	dialog(strings.ReplaceAll(`
 		SET job LONG NX PX 9000 -> +OK
 		WATCH job -> +OK
@@ -361,8 +365,10 @@ func TestLockCommands_AcceptBinaryValueOfLibraryLock(t *testing.T) {
 		EXISTS job -> :0`)).check(t)
 }
 
-// A gateway that has just started does not know the latency of the nodes, so Status waits for the frozen one.
-func TestLibraryLock_NewGatewayReleasesWhileNodeIsFrozen(t *testing.T) {
+// To release a lock with a binary value, a gateway first has to look the lock up on the nodes. A gateway that has just
+// started has not measured the nodes' latency yet, so Locker.Status would wait for the frozen node for longer than a release
+// may take. The lookup must need only a majority of the nodes, so that the release succeeds.
+func TestReleaseScript_SucceedsOnNewlyStartedGatewayWhileOneNodeIsFrozen(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		a := f.gateway()
 		a.dialDatabase1().ask(a, "SET job \x00\xff NX PX 20000")
@@ -376,7 +382,7 @@ func TestLibraryLock_NewGatewayReleasesWhileNodeIsFrozen(t *testing.T) {
 	})
 }
 
-// Spring Integration 7.1 extends and releases with these commands of Redis 8.4.
+// Spring Integration 7.1 extends a lock with SET IFEQ and releases it with DELEX IFEQ. Redis added both in version 8.4.
 func TestIFEQ_ExtendsAndReleasesOnlyForMatchingValue(t *testing.T) {
 	dialog(`
 		SET job one IFEQ one PX 9000 -> nil
@@ -393,8 +399,8 @@ func TestIFEQ_ExtendsAndReleasesOnlyForMatchingValue(t *testing.T) {
 		EXISTS job -> :0`).check(t)
 }
 
-// The nodes that reply first missed an extension and still store the earlier value. Another gateway must find the holder's
-// current lease anyway.
+// Two nodes missed an extension of the lock and still store its earlier value, and these two nodes reply first. A gateway
+// that has not seen the lock before must still find the holder's current lease.
 func TestLockLookup_FindsHolderDespiteStaleNodes(t *testing.T) {
 	for _, command := range []string{
 		"EVAL {node-redlock: release} 1 job one", "EVAL {node-redlock: extend} 1 job one 5000", "LOCK.EXTEND job one 30000", "LOCK.TOKEN job one",

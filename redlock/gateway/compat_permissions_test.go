@@ -19,7 +19,7 @@ var lockPermissions = []string{"acquire", "extend", "release", "status"}
 // for a TTL in milliseconds, and $seconds for one in seconds. Semicolons separate the commands of a transaction.
 var emulatedCommands = []struct {
 	needs string
-	// needsToShorten is a further permission without which a TTL that would shorten the lock is refused.
+	// needsToShorten is an additional permission that the command needs if its TTL would make the lock expire earlier.
 	needsToShorten string
 	commands       []string
 	scripts        []string
@@ -83,7 +83,7 @@ func callOf(script string) string {
 
 // Each command is sent for a held lock, with a shorter and a longer TTL, by users who know the lock's owner. One user has
 // exactly the permissions that the command needs. Each of the other users lacks one permission.
-func TestEmulatedCommands_NeedThePermissionsOfTheirEffect(t *testing.T) {
+func TestEmulatedCommands_RequirePermissionsOfEquivalentLockCommands(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		f.nodes = f.nodes[:1]
 		var lackingOne []*limitedUser
@@ -179,7 +179,7 @@ func TestEmulatedCommands_AreAllInThePermissionTable(t *testing.T) {
 	}
 }
 
-func TestSetXX_WithoutReleasePermissionKeepsARenewedLock(t *testing.T) {
+func TestSetXX_ByUserWithoutReleasePermissionDoesNotStopLockRenewal(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		user := newLimitedUser(t, f, []string{"acquire", "extend"})
 		holder := f.gateway().dial()

@@ -60,7 +60,7 @@ func (l *rawConn) reply() string {
 }
 
 // Locks acquired by lock libraries, by LOCK.ACQUIRE and by Go programs exclude each other, through any gateway.
-func TestLibraryLock_ExcludesAllOtherKindsOfClient(t *testing.T) {
+func TestLockLibraryClients_ShareMutualExclusionWithLockCommandsAndGoPrograms(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		a, b := f.gateway(), f.gateway()
 		at, conns := map[string]*testGateway{"a": a, "b": b}, map[string]*rawConn{"a": a.dialDatabase1(), "b": b.dialDatabase1()}
@@ -143,9 +143,10 @@ func TestLibraryLock_ExcludesAllOtherKindsOfClient(t *testing.T) {
 	})
 }
 
-// A client that gets OK holds the lock for the full expiry, measured from the reply, whatever the nodes' latency and whichever
-// command set the expiry. Soon after the expiry, another client can acquire the lock.
-func TestLibraryLock_LastsFullExpiryFromReply(t *testing.T) {
+// After a successful reply, the client holds the lock for the full expiry, measured from the reply. This must hold for any
+// latency of the nodes and for every command that sets an expiry. Soon after the expiry, another client can acquire the
+// lock.
+func TestLibraryLock_IsHeldForFullTTLMeasuredFromReply(t *testing.T) {
 	const ttl = 300 * time.Millisecond
 	tests := map[string][]string{
 		"acquired":                      {"SET job one NX PX 300"},
@@ -184,8 +185,8 @@ func TestLibraryLock_LastsFullExpiryFromReply(t *testing.T) {
 	}
 }
 
-// A node is frozen while a lock is shortened, and the lock is then extended again. The delayed request to shorten the lock
-// must not make it expire early.
+// A client shortens its lock's expiry while one node is frozen, and then extends the lock again. When the frozen node
+// resumes, it receives the old request to shorten the expiry. That request must not make the lock expire early.
 func TestLibraryLock_DelayedShorteningDoesNotUndoExtension(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		f.nodes = f.nodes[:3]
@@ -293,7 +294,7 @@ func TestLibraryLock_IsReleasedIfClientDisconnectsBeforeReply(t *testing.T) {
 }
 
 // Commands in database 1 never reach the data server. This test has none, so a forwarded command would fail.
-func TestDatabase1_SupportsOnlyLockCommands(t *testing.T) {
+func TestLockLibraryDatabase_RejectsCommandsOtherThanLockOperations(t *testing.T) {
 	const (
 		only     = ": database 1 has only locks. Use database 0"
 		noExpiry = "-ERR a lock without an expiry would never be released if its holder crashed: add one, such as PX 30000, or timeout=30 in redis-py"
@@ -350,7 +351,7 @@ func TestDatabase1_SupportsOnlyLockCommands(t *testing.T) {
 }
 
 // Commands in database 1 need the permission of the corresponding LOCK.* command, and obey the same name patterns.
-func TestDatabase1_EnforcesLockPermissions(t *testing.T) {
+func TestLockLibraryDatabase_EnforcesCommandAndNamePermissions(t *testing.T) {
 	s := newFleet(t).gateway(gateway.WithUsers(usersFile(t, "worker HASH LOCK.ACQUIRE LOCK.RELEASE ~jobs:*\nviewer HASH LOCK.STATUS\nall HASH LOCK.*\n")))
 	const noPermission = "-NOPERM User % has no permissions to run the '"
 	for i, step := range []struct{ user, command, want string }{

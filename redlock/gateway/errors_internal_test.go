@@ -15,8 +15,9 @@ func (serverError) RedisError()     {}
 
 var _ redis.Error = serverError("")
 
-// If the data server refuses the gateway's credentials or permissions, the client gets UNAVAILABLE, because the mistake is not
-// the client's. Inside a script, such a refusal has only the generic code ERR. Other errors are passed on unchanged.
+// If the data server rejects the gateway's own credentials or permissions, the gateway's client gets UNAVAILABLE, because
+// the client has done nothing wrong. This includes a permission error inside a Lua script, which Redis reports with the
+// generic code ERR instead of NOPERM. Other errors are passed on unchanged.
 func TestReplyOf_ReportsDataServerAuthErrorsAsUnavailable(t *testing.T) {
 	for reply, ours := range map[string]bool{
 		"NOAUTH Authentication required.":                                                                  true,
@@ -32,7 +33,7 @@ func TestReplyOf_ReportsDataServerAuthErrorsAsUnavailable(t *testing.T) {
 	}
 }
 
-func TestErrorReply_ReplacesGoOptionWithGatewayFlag(t *testing.T) {
+func TestErrorReply_SuggestsCommandLineFlagInsteadOfGoOption(t *testing.T) {
 	got := errorReply("NOQUORUM", errors.New("redlock: disable the guard with redlock.WithGuard(redlock.GuardOff)"))
 	if want := "NOQUORUM disable the guard with the gateway's --guard off (GuardOff in Go)"; string(got) != want {
 		t.Errorf("got %q, want %q", got, want)

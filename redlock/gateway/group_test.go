@@ -139,7 +139,9 @@ func TestProveGroupQuarantine_HoldersCanExtendAndRelease(t *testing.T) {
 	f.b.expect(t, "LOCK.ACQUIRE new one 60000", inQuarantine)
 }
 
-// The promoted replica has missed that owner one released the lock and owner two acquired it.
+// A replica misses two writes: owner "one" releases the lock, and owner "two" acquires it. The replica is then promoted, so
+// the new primary still has the key of owner "one". The gateways must not treat that outdated key as a valid lease: commands
+// that would confirm or reacquire the lock get the quarantine error, and the key's TTL is not extended.
 func TestProveGroupFailover_StaleKeyIsNotTreatedAsLease(t *testing.T) {
 	t.Parallel()
 	f := newGroupFleet(t, 2)
@@ -190,9 +192,10 @@ func TestProveGroupQuarantine_ExtendIssuesNoToken(t *testing.T) {
 	}
 }
 
-// On a replicated group, a renewal keeps the lock's value, so a delayed request to shorten the lock could undo a later
-// renewal. The gateway therefore never shortens a lock there.
-func TestProveGroup_NeverShortensLibraryLocks(t *testing.T) {
+// On a replicated group, a renewal does not change the value of the lock's key. The server therefore cannot tell that a
+// delayed request to shorten the TTL is older than a renewal, and the request could undo that renewal. For this reason the
+// gateway never shortens a lock on a replicated group.
+func TestProveReplicatedGroup_GatewayNeverShortensTTLOfLibraryLock(t *testing.T) {
 	t.Parallel()
 	f := newGroupFleet(t, 1)
 	f.a.expect(t, "SET job one NX PX 200000", "+OK")
@@ -204,7 +207,7 @@ func TestProveGroup_NeverShortensLibraryLocks(t *testing.T) {
 	f.b.expect(t, "EVAL {redsync: extend or lock} 1 free one 50000", ":1")
 }
 
-func TestProveLibraryLock_WorksOnGroupAndCluster(t *testing.T) {
+func TestProveLibraryLock_IsAcquiredExtendedAndReleasedOnReplicatedGroupAndCluster(t *testing.T) {
 	t.Parallel()
 	for name, start := range map[string]func(t *testing.T) (a, b *groupClient){
 		"group": func(t *testing.T) (a, b *groupClient) {
@@ -243,8 +246,9 @@ func TestProveLibraryLock_WorksOnGroupAndCluster(t *testing.T) {
 	}
 }
 
-// inTransaction watches the lock "job" and sends a command for it, until the transaction succeeds. An attempt that has timed
-// out may have taken effect, so a lock that is already free counts too.
+// inTransaction watches the lock "job" and sends a command for it in a transaction, and repeats that until the transaction
+// succeeds. An attempt that timed out may still have released the lock, so the reply 0 (the lock is free) also counts as
+// success.
 func (c *groupClient) inTransaction(t *testing.T, command string) {
 	t.Helper()
 	testkit.Eventually(t, command, func() bool {

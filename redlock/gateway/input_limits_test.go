@@ -68,7 +68,7 @@ func TestInvalidInput_GetsErrorAndLeavesNoLease(t *testing.T) {
 }
 
 // A client that sends an oversized value must be able to read the error, instead of seeing only a connection reset.
-func TestMaxArgument_ClientReceivesTheError(t *testing.T) {
+func TestMaxArgument_ClientGetsErrorReplyForOversizedArgument(t *testing.T) {
 	s := newFleet(t).gateway(gateway.WithMaxArgument(2 << 20))
 	l := s.dial()
 	l.send(bulk("CACHE.SET", "key", strings.Repeat("x", 9<<20), "1000"))
@@ -77,9 +77,10 @@ func TestMaxArgument_ClientReceivesTheError(t *testing.T) {
 	}
 }
 
-// The memory for partly received large arguments is limited. While stalled clients use all of it, another large command either
-// waits for memory or gets BUSY on a connection that stays usable.
-func TestLargeArguments_ShareLimitedMemory(t *testing.T) {
+// All clients share a limited amount of memory for large arguments that the gateway has only partly received. Here stalled
+// clients use all of that memory. Another client's large command then waits for memory. If the data timeout expires first,
+// the client gets BUSY, and its connection stays usable.
+func TestLargeArguments_WaitOrGetBusyWhenInputMemoryIsFull(t *testing.T) {
 	t.Parallel()
 	const most = 128 << 10
 	value := strings.Repeat("x", most-len("ECHO"))
@@ -122,7 +123,8 @@ func TestLargeArguments_ShareLimitedMemory(t *testing.T) {
 	}
 }
 
-// While others wait, a client cannot keep the memory for large arguments by sending a byte now and then.
+// Slow clients hold all the memory for large arguments, and avoid the read timeout by sending one byte every few seconds.
+// When another client needs that memory, the slow clients must not be able to keep it.
 func TestLargeArguments_SlowSendersDoNotStarveOthers(t *testing.T) {
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
@@ -250,8 +252,9 @@ func TestPipeline_ContinuesAfterBlockedCommand(t *testing.T) {
 	}
 }
 
-// A waiting command resets the pipeline limit, because all earlier replies are sent before it waits.
-func TestMaxPipeline_ResetsAtBlockingCommand(t *testing.T) {
+// WithMaxPipeline limits how many commands a client may send ahead of its replies. Before a command with WAIT starts to
+// wait, the gateway sends all earlier replies, so the count of pipelined commands restarts at zero.
+func TestMaxPipeline_CountRestartsAtEachBlockingCommand(t *testing.T) {
 	const commands, ahead = 400, 20
 	s := newFleet(t).gateway(gateway.WithMaxPipeline(4 * ahead))
 	l := s.dial()

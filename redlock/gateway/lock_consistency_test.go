@@ -94,8 +94,9 @@ func TestLockToken_NeverDecreasesAcrossGateways(t *testing.T) {
 	}
 }
 
-// A holder that writes from several threads needs a token that does not change with each request.
-func TestLockToken_IsStableOnceGatewaysKnowTheLease(t *testing.T) {
+// Each gateway may issue a new fencing token when it first looks up a lease. After that, LOCK.TOKEN must keep returning the
+// same token, because a holder that writes from several threads needs a token that does not change with each request.
+func TestLockToken_RepeatedQueriesReturnSameTokenOnEveryGateway(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		a, b := f.gateway().dial(), f.gateway().dial()
 		a.want("LOCK.ACQUIRE job one 60000", ":1")
@@ -108,7 +109,7 @@ func TestLockToken_IsStableOnceGatewaysKnowTheLease(t *testing.T) {
 	})
 }
 
-func TestLockExtend_FindsPermitAfterOwnerChangesSlot(t *testing.T) {
+func TestLockExtend_SucceedsAfterOwnerReacquiresDifferentSemaphorePermit(t *testing.T) {
 	inVirtualTime(t, func(_ *testing.T, f *fleet) {
 		a, b := f.gateway().dial(), f.gateway().dial()
 		a.want("LOCK.ACQUIRE pool one 60000", ":1") // permit 0

@@ -19,7 +19,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 )
 
-func TestLock_BelongsToOwnerAcrossGateways(t *testing.T) {
+func TestLock_OnlyOwnerCanExtendOrReleaseThroughAnyGateway(t *testing.T) {
 	f := newFleet(t)
 	a, b := f.gateway().client(), f.gateway().client()
 	runSteps(t, []step{
@@ -101,9 +101,10 @@ func TestLockRelease_WorksThroughAnotherGatewayOnSlowNodes(t *testing.T) {
 	want(t, c, "LOCK.RELEASE job one", "1")
 }
 
-// A client disconnects while its release is queued behind a slow command. When the gateway reaches the release, the release is
-// too old to be executed safely.
-func TestLockRelease_IsDroppedIfStaleAfterDisconnect(t *testing.T) {
+// A client sends LOCK.RELEASE behind a slow command and disconnects. By the time the gateway gets to the release, the client
+// may have acquired the lock again over another connection. The gateway must drop the release, because executing it could
+// remove that newer lease.
+func TestLockRelease_IsNotExecutedIfDelayedAndClientHasDisconnected(t *testing.T) {
 	f := newFleet(t)
 	s := f.gateway()
 	l, other := s.dial(), s.client()
@@ -121,7 +122,8 @@ func TestLockRelease_IsDroppedIfStaleAfterDisconnect(t *testing.T) {
 	want(t, other, "LOCK.ACQUIRE job two 60000", "0")
 }
 
-// Owner names may be any bytes. Names that cannot be stored in a holder label must still be told apart.
+// An owner name may be any bytes. The gateway stores the name in the lock's holder label, which cannot hold long or binary
+// names as they are. The gateway must still distinguish all owners.
 func TestLock_AcceptsAnyBytesAsOwner(t *testing.T) {
 	f := newFleet(t)
 	owners := []string{
@@ -257,7 +259,8 @@ func TestRenew_ReleasesOnCloseButNotOnConnectionReset(t *testing.T) {
 	}
 }
 
-// Clients send a whole transaction at once and read the replies later, so each command in it must be rejected.
+// The gateway does not support this kind of transaction. Clients send a whole transaction before they read any reply, so
+// rejecting only MULTI would let the following commands run. The gateway must reject each command in the transaction.
 func TestMulti_RejectsEveryCommandInTransaction(t *testing.T) {
 	s := newFleet(t).gateway()
 	c := s.client()

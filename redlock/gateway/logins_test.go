@@ -283,7 +283,7 @@ func openGateway(e *loginEnv) func() bool {
 	}
 }
 
-func TestProveLogin_EveryMethodWorksForEveryConnectionType(t *testing.T) {
+func TestProveRedisAuthentication_EveryMethodWorksForEveryConnectionType(t *testing.T) {
 	for login, method := range loginMethods() {
 		for kind, connection := range connectionTypes() {
 			t.Run(fmt.Sprintf("%s/%s", login, kind), func(t *testing.T) {

@@ -67,7 +67,7 @@ func TestProveForwardedReply_MatchesDataServerAtAnyMemoryLimit(t *testing.T) {
 }
 
 // Clients that do not read their large replies are cut off, so they cannot exhaust the memory or block other clients.
-func TestMaxReplies_CutsOffClientsThatDoNotRead(t *testing.T) {
+func TestMaxReplies_TruncatesLargeRepliesOfClientsThatDoNotRead(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	f.fill("long", 150, 100_000)
@@ -140,7 +140,7 @@ func TestForwardedReply_ConvertsMapsAndNullsToRESP2(t *testing.T) {
 
 // The memory limit covers large replies of every command, not only forwarded ones. A client that does not read such a reply is
 // disconnected long before the write timeout.
-func TestMaxReplies_AppliesToEveryCommand(t *testing.T) {
+func TestMaxReplies_DisconnectsClientThatDoesNotReadLargeEchoReply(t *testing.T) {
 	t.Parallel()
 	s := newFleet(t).gateway(gateway.WithMaxArgument(64<<20), gateway.WithMaxReplies(1<<20),
 		gateway.WithWriteTimeout(time.Hour), gateway.WithDataTimeout(200*time.Millisecond))

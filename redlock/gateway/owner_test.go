@@ -68,7 +68,7 @@ func (f *fleet) gatewayBehind(g *gate, opts ...gateway.Option) *testGateway {
 	return f.serve(l, opts...)
 }
 
-func TestLockToken_ConcurrentQueriesKeepTheLock(t *testing.T) {
+func TestLockToken_ConcurrentQueriesDoNotMakeOwnerLoseLock(t *testing.T) {
 	f := newFleet(t)
 	a, b := f.gateway(), f.gateway()
 	clients := []func(string) string{}
@@ -147,8 +147,9 @@ func TestLockAcquire_DelayedCommandDoesNotTakeOverNewerLease(t *testing.T) {
 	want(t, b.client(), "LOCK.ACQUIRE job two 60000", "0")
 }
 
-// Closing a TLS connection sends a close_notify alert. That traffic must not make an earlier, delayed release look recent, or
-// the release would remove the owner's newer lease.
+// A client sends LOCK.RELEASE over TLS to a stalled gateway, closes the connection, and acquires the lock again through
+// another gateway. Closing a TLS connection sends a close_notify alert. The stalled gateway must not take that alert as a
+// sign that the release was sent recently, or it would execute the release and remove the newer lease.
 func TestLockRelease_DelayedOverTLSDoesNotReleaseNewerLease(t *testing.T) {
 	f := newFleet(t)
 	g := new(gate)
@@ -185,7 +186,8 @@ func certificate(t *testing.T) *tls.Config {
 	return &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}, MinVersion: tls.VersionTLS12}
 }
 
-// A release through another gateway also removes the key from nodes whose grant was still in flight.
+// An acquire returns once a majority of the nodes has granted the lock, so its requests to the other nodes may still be in
+// flight. A release through another gateway must remove the key from those nodes too.
 func TestLockRelease_ThroughAnotherGatewayLeavesNoKeys(t *testing.T) {
 	f := newFleet(t)
 	a, b := f.gateway().client(), f.gateway().client()

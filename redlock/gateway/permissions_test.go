@@ -53,7 +53,7 @@ var named = []string{
 var unnamed = strings.Fields("auth client command discard echo exec hello info module multi ping quit reset select")
 
 // A user may use only names that match one of the user's patterns, in every command and every argument position.
-func TestNamePatterns_ApplyToEveryNameArgument(t *testing.T) {
+func TestUserNamePatterns_RestrictEveryLockAndKeyArgument(t *testing.T) {
 	s := newFleet(t).gateway(gateway.WithUsers(usersFile(t, "jobs HASH * ~jobs:* ~other\nall HASH *\nsame HASH * ~*\n")))
 	limited, free, same := s.as("jobs"), s.as("all"), s.as("same")
 	refused := func(reply string) bool { return strings.HasPrefix(reply, "NOPERM ") }
@@ -92,7 +92,7 @@ func TestNamePatterns_ApplyToEveryNameArgument(t *testing.T) {
 }
 
 // Neither the informational commands nor the metrics reveal the lock names or owners of other users.
-func TestNamePatterns_HideNamesOfOtherUsers(t *testing.T) {
+func TestInfoCommandsAndMetrics_DoNotRevealLockNamesOfOtherUsers(t *testing.T) {
 	s := newFleet(t).gateway(gateway.WithUsers(usersFile(t, "jobs HASH * ~jobs:*\nall HASH *\n")))
 	all, limited := s.as("all"), s.as("jobs")
 	for _, line := range []string{"LOCK.ACQUIRE payroll payroll-owner 60000", "CACHE.LOCK payroll 60000 0", "TASK.PUBLISH payroll x"} {

@@ -48,7 +48,7 @@ func TestPermits_OwnerHoldsOnePermitAcrossGateways(t *testing.T) {
 
 // A command with PERMITS looks up every permit. The gateway limits these lookups across all clients, so that the nodes have
 // capacity left for other commands.
-func TestPermits_LimitsConcurrentLookups(t *testing.T) {
+func TestSemaphoreCommands_LimitConcurrentRequestsToNodes(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		for _, node := range f.nodes {
 			node.Delay(time.Millisecond, 0)
@@ -58,8 +58,8 @@ func TestPermits_LimitsConcurrentLookups(t *testing.T) {
 		for i := range 8 {
 			s.dial().send([]string{"LOCK.STATUS pool PERMITS 80\r\n", "LOCK.RELEASE pool one PERMITS 80\r\n"}[i%2])
 		}
-		// Count only while every goroutine is blocked. In between, a lookup can start before the replies that the previous
-		// lookup did not need have been delivered.
+		// Count the requests only while every goroutine is blocked. At other moments the count can be too high: a lookup
+		// ends once it has enough replies, so the next lookup can start before the remaining replies have been delivered.
 		var most int64
 		for range 1000 {
 			synctest.Wait()

@@ -29,9 +29,9 @@ func (f *fleet) loggedGateway(opts ...gateway.Option) (s *testGateway, refusals 
 	}
 }
 
-// Each command is sent twice, on separate connections as PHP would, and with a different number in place of #. The metric must
-// count both refusals, and the log must have only one line.
-func TestRefusals_AreAllCountedButLoggedOnce(t *testing.T) {
+// Each invalid or refused command is sent twice, with a different number in place of # each time. Each attempt uses a new
+// connection, as a PHP application would. The metric must count both refusals, but the log must have only one line.
+func TestRefusedCommands_AreCountedEachTimeButLoggedOnce(t *testing.T) {
 	tests := []struct {
 		kind, command string
 		fault         func(*memnode.Node)
@@ -71,7 +71,7 @@ func TestRefusals_AreAllCountedButLoggedOnce(t *testing.T) {
 }
 
 // Client libraries probe for optional features when they connect. The resulting errors are expected, and need no attention.
-func TestRefusals_ExcludeClientFeatureProbes(t *testing.T) {
+func TestClientFeatureProbes_AreNotCountedOrLoggedAsRefusedCommands(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		s, refusals := f.loggedGateway()
 		l := s.dialDatabase1()
@@ -98,7 +98,7 @@ func TestRefusals_ExcludeClientFeatureProbes(t *testing.T) {
 	})
 }
 
-func TestRefusals_LogLimitResetsEveryHour(t *testing.T) {
+func TestRefusedCommands_LogLimitResetsEveryHour(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		s, refusals := f.loggedGateway()
 		for _, want := range []int{16, 32} {
@@ -115,7 +115,7 @@ func TestRefusals_LogLimitResetsEveryHour(t *testing.T) {
 	})
 }
 
-func TestRefusals_AreLoggedPerUserAtSameAddress(t *testing.T) {
+func TestRefusedCommands_AreLoggedSeparatelyForUsersAtSameAddress(t *testing.T) {
 	hash, err := gateway.HashPassword(secret)
 	testkit.Must(t, err)
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
@@ -131,8 +131,9 @@ func TestRefusals_AreLoggedPerUserAtSameAddress(t *testing.T) {
 	})
 }
 
-// An application that uses the gateway as a cache by mistake sends many unknown commands.
-func TestRefusals_FloodOfOneKindDoesNotHideAnotherKind(t *testing.T) {
+// The number of logged refusals is limited. An application that uses the gateway as a cache by mistake sends many unknown
+// commands. Those commands must not use up the limit for other kinds of refusal, such as an expiry that is too long.
+func TestRefusedCommands_FloodOfOneKindDoesNotKeepOtherKindsOutOfLog(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		s, refusals := f.loggedGateway()
 		l := s.dialDatabase1()

@@ -16,8 +16,8 @@ func (s *testGateway) holder(ttl string) *rawConn {
 	return l
 }
 
-// A client that holds a lock with RENEW keeps working until its connection closes. The gateway must therefore close the
-// connection however the lease is lost.
+// A client that acquired a lock with RENEW assumes that it holds the lock for as long as its connection is open. Whatever
+// causes the loss of the lease, the gateway must therefore close the connection.
 func TestRenew_ClosesConnectionForEveryCauseOfLoss(t *testing.T) {
 	type scenario struct {
 		*fleet
@@ -80,7 +80,9 @@ func TestRenew_ClosesConnectionForEveryCauseOfLoss(t *testing.T) {
 	}
 }
 
-// The holder knows the effect of its own commands, so the gateway does not need to signal it by closing the connection.
+// The gateway closes a RENEW connection to tell the holder that its lease is gone. If the holder itself releases or replaces
+// the lease, the holder already knows, so the connection must stay open. The holder's other commands must not close it
+// either.
 func TestRenew_HoldersOwnCommandsKeepConnectionOpen(t *testing.T) {
 	tests := map[string][][2]string{ // commands of the holder and their replies
 		"it releases its lock": {{"LOCK.RELEASE job one", ":1"}},
@@ -106,8 +108,10 @@ func TestRenew_HoldersOwnCommandsKeepConnectionOpen(t *testing.T) {
 	}
 }
 
-// After a failed release or acquire under another owner name, the connection must still close when its own lease is released.
-func TestRenew_FailedCommandsKeepLeaseTiedToConnection(t *testing.T) {
+// A client holds a lock with RENEW. On the same connection, it sends a release and an acquire under another owner name, and
+// both fail. The lease must stay tied to the connection: when another client releases the lease, the gateway must still
+// close the connection.
+func TestRenew_LeaseLossStillClosesConnectionAfterHoldersFailedCommands(t *testing.T) {
 	s := newFleet(t).gateway()
 	holder := s.holder("60000")
 	for _, command := range []string{"LOCK.RELEASE job two", "LOCK.ACQUIRE job two 1000"} {

@@ -12,7 +12,7 @@ import (
 
 // Shutdown is blocked by a client that does not read its replies. Close, or a second Shutdown whose context expires, must
 // still stop the gateway immediately.
-func TestShutdown_CanBeInterrupted(t *testing.T) {
+func TestShutdown_StopsWaitingForClientsOnCloseOrExpiredSecondShutdown(t *testing.T) {
 	tests := map[string]func(g *gateway.Gateway) error{
 		"by Close": (*gateway.Gateway).Close,
 		"by a second Shutdown whose context expires": func(g *gateway.Gateway) error {

@@ -39,7 +39,7 @@ func (s *testGateway) closeSlowly() {
 
 // SetUsers applies new permissions to connected clients immediately. It disconnects only clients whose user was removed or
 // whose password changed.
-func TestSetUsers_UpdatesConnectedClients(t *testing.T) {
+func TestSetUsers_AppliesNewPermissionsAndDisconnectsRemovedOrChangedUsers(t *testing.T) {
 	s := newFleet(t).gateway(gateway.WithUsers(usersFile(t, "stays HASH LOCK.*\nloses HASH *\ngains HASH LOCK.*\ngone HASH *\nchanged HASH *\n")))
 	s.closeSlowly()
 	other, err := bcrypt.GenerateFromPassword([]byte(secret), bcrypt.MinCost) // a new hash counts as a password change
@@ -79,8 +79,9 @@ func TestSetUsers_UpdatesConnectedClients(t *testing.T) {
 	want(t, s.as("new"), "LOCK.ACQUIRE held two 60000", "0") // still held: the disconnected holder may still be working
 }
 
-// When a user loses a permission, a blocked command that needs it fails with NOPERM, and a connection that renews a lease
-// under it is closed.
+// SetUsers takes away a user's permission for a command or a name. If that user has a blocked command that needs the
+// permission, the command fails with NOPERM. If the user holds a lease with RENEW that needs the permission, the gateway
+// closes the connection.
 func TestSetUsers_RevokedPermissionStopsWaitsAndRenewals(t *testing.T) {
 	t.Parallel()
 	const before = "other HASH *\nuser HASH * ~jobs:* ~tasks ~key\n"
@@ -130,7 +131,7 @@ func TestSetUsers_RevokedPermissionStopsWaitsAndRenewals(t *testing.T) {
 	}
 }
 
-func TestSetUsers_RejectsInvalidCalls(t *testing.T) {
+func TestSetUsers_RejectsNilUsersAndGatewayWithoutAuthentication(t *testing.T) {
 	f := newFleet(t)
 	for name, tc := range map[string]struct {
 		s     *testGateway

@@ -64,7 +64,7 @@ func TestPutInvalidateRefresh_AreVisibleToOtherProcesses(t *testing.T) {
 
 // Processes of the released version subscribe to this Pub/Sub channel, so its name must not change. Without the announcement
 // they would find new values only by polling.
-func TestGetOrLoad_AnnouncesValueOnCompatibleChannel(t *testing.T) {
+func TestGetOrLoad_AnnouncesValueOnPubSubChannelThatEarlierVersionsUse(t *testing.T) {
 	s := newTestEnv(t)
 	heard := s.client().Subscribe(t.Context(), "rl:{k}:n")
 	defer heard.Close()
@@ -80,7 +80,7 @@ func TestGetOrLoad_AnnouncesValueOnCompatibleChannel(t *testing.T) {
 }
 
 // A caller that waits for another process's load gets the result of that load, even if the result is not stored in Redis.
-func TestGetOrLoad_WaiterGetsResultThatIsNotStored(t *testing.T) {
+func TestGetOrLoad_WaiterGetsOtherProcessResultEvenIfItIsNotCached(t *testing.T) {
 	broken := errors.New("database is down")
 	for name, tc := range map[string]struct {
 		value string
@@ -370,9 +370,10 @@ func TestGetOrLoad_ReplacesUndecodableValue(t *testing.T) {
 	}
 }
 
-// If a reload finds no value, or one that has already expired, the stored value is outdated and is deleted. After NoStore it
-// stays, because the loader's result may be just a fallback for one call.
-func TestRefresh_DeletesOldValueUnlessNoStore(t *testing.T) {
+// If Refresh's loader returns ErrNotFound, or a value that has already expired, the cached value is outdated and is deleted.
+// If the loader calls NoStore, the cached value is kept, because the loader's result may be just a fallback for this one
+// call.
+func TestRefresh_NotFoundOrExpiredResultDeletesOldValueButNoStoreKeepsIt(t *testing.T) {
 	c := newTestEnv(t).cache()
 	tests := map[string]struct {
 		load  stampede.Loader[string]

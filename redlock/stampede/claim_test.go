@@ -15,8 +15,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/stampede"
 )
 
-// The data server rejects the value of a loader that no longer holds its claim, however the claim was lost. A late loader
-// therefore neither overwrites a newer value nor restores an invalidated one.
+// A claim is the key on the data server that gives one loader the right to store a value. However the loader loses its
+// claim, the data server then rejects the loader's value. A late loader therefore neither overwrites a newer value nor
+// restores an invalidated one.
 func TestClaimSet_ReturnsErrFencedAfterClaimIsLost(t *testing.T) {
 	s := newTestEnv(t)
 	c, other, client := s.cache(), s.cache(), s.client()

@@ -9,7 +9,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/stampede"
 )
 
-// If a caller's context is canceled, the error wraps both ctx.Err() and the cancellation cause, such as errgroup sets.
+// If a caller's context is canceled, the returned error wraps both ctx.Err() and context.Cause(ctx). Packages such as
+// errgroup set a cause that differs from ctx.Err().
 func TestCanceledContext_ErrorWrapsErrAndCause(t *testing.T) {
 	s := newTestEnv(t)
 	mustLock(t, s.cache(stampede.WithLockTTL(30*time.Second)), "k")
@@ -52,8 +53,9 @@ type pastDeadlineContext struct{ context.Context }
 
 func (pastDeadlineContext) Deadline() (time.Time, bool) { return time.Unix(1, 0), true }
 
-// The connection to the data server inherits the caller's deadline, and may time out before the context does. The caller
-// must get DeadlineExceeded. The data server must not count as unavailable, which would start a local load.
+// The connection to the data server uses the caller's deadline, so a read may time out just before the context reports that
+// it has expired. The caller must still get context.DeadlineExceeded. The Cache must not conclude that the data server is
+// unavailable, because it would then call the loader without coordinating with other processes.
 func TestExpiredDeadline_IsNotReportedAsUnavailable(t *testing.T) {
 	s := newTestEnv(t)
 	client := s.client()

@@ -121,7 +121,7 @@ func (a *unreachableHook) ProcessPipelineHook(redis.ProcessPipelineHook) redis.P
 }
 
 // While the data server is unreachable, a process still runs only one load of a key at a time. A caller that arrives too
-// late for one load shares the next.
+// late to use the result of the running load waits for it to end, and shares the next load with other late callers.
 func TestUnreachableDataServer_ProcessRunsOneLoadAtATime(t *testing.T) {
 	s := newTestEnv(t)
 	client := s.client()
@@ -189,9 +189,9 @@ func (f *frozenHook) ProcessPipelineHook(redis.ProcessPipelineHook) redis.Proces
 	}
 }
 
-// While the data server does not respond, GetOrLoadMany waits for a few timeouts in total, like a call for a single key, and
-// not for one timeout per round trip.
-func TestProveGetOrLoadMany_HungDataServerCostsFewTimeouts(t *testing.T) {
+// While the data server does not respond, every round trip ends in a timeout. GetOrLoadMany with 2,000 keys would normally
+// make many round trips. It must wait for only a few timeouts in total, as a call for a single key does.
+func TestProveGetOrLoadMany_ReturnsWithinFiveTimeoutsIfDataServerHangs(t *testing.T) {
 	for name, hook := range map[string]*frozenHook{"from the beginning": {}, "after the values were read": {read: true}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -244,7 +244,7 @@ func (c panickingCodec) Unmarshal(data []byte) (string, error) {
 	return c.Codec.Unmarshal(data)
 }
 
-func TestCodec_PanicBecomesErrorOrReload(t *testing.T) {
+func TestCodec_EncodePanicReturnsErrorAndDecodePanicReloadsValue(t *testing.T) {
 	s := newTestEnv(t)
 	codec := panickingCodec{stampede.JSON[string](), new(atomic.Bool), new(atomic.Bool)}
 	c := s.cache(stampede.WithCodec[string](codec))
@@ -316,7 +316,7 @@ func TestProveSubscriber_FollowsClientToNewPrimary(t *testing.T) {
 	}
 }
 
-func TestWithUnavailable_AppliesWhenLockQuorumIsLost(t *testing.T) {
+func TestWithUnavailable_WithoutQuorumLoadLocallyLoadsOnceAndFailClosedFails(t *testing.T) {
 	s := newTestEnv(t)
 	for _, node := range s.nodes[:3] {
 		node.Cut()

@@ -16,8 +16,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A flight is one load that the callers of a process share. A caller that joins it too late must retry, because the flight's
-// value may have been invalidated before that call began.
+// A flight is one load whose result the concurrent callers of a process share. A caller must retry instead of using that
+// result if the key may have been invalidated between the start of the load and the start of the call. That is the case if
+// the load began before the call, and its value either was already being stored or was never stored.
 func TestAwaitFlight_LateCallerRetries(t *testing.T) {
 	tests := map[string]struct {
 		phase   phase
@@ -74,9 +75,10 @@ func answer(value string) Loader[string] {
 	return func(context.Context, *Load) (string, error) { return value, nil }
 }
 
-// A lookup that is in flight may return the value from before a Put or an Invalidate. A caller that starts after that change
-// must not share the lookup, even if the new value has already expired.
-func TestGetOrLoad_DoesNotJoinLookupFromBeforeChange(t *testing.T) {
+// A read of the cache that is still in flight may return the value from before a Put or an Invalidate. A caller that starts
+// after the Put or Invalidate must not share that read, even if the caller finds no cached value because the new one has
+// already expired.
+func TestGetOrLoad_DoesNotShareReadThatBeganBeforePutOrInvalidate(t *testing.T) {
 	c, client := newCache(t, quorumtest.RedisServer(t).Addr())
 	changes := map[string]func(key string) error{
 		"Put":        func(key string) error { return c.Put(t.Context(), key, "newer", time.Minute) },
@@ -143,9 +145,10 @@ func TestGetOrLoad_DoesNotShareErrorFromBeforeInvalidation(t *testing.T) {
 	<-done
 }
 
-// If a result cannot be stored, nobody has checked whether the key was invalidated during the load. The result is therefore
-// marked as fenced, so that callers who joined later do not get it.
-func TestLoadResult_IsFencedIfItCannotBeStored(t *testing.T) {
+// The data server checks for an invalidation when it stores a load's result. If storing fails, that check has not happened,
+// and the result may be outdated. The result is therefore marked as fenced, which means that only calls that began before
+// the load may use it.
+func TestLoadResult_IsWithheldFromLaterCallersIfItCannotBeStored(t *testing.T) {
 	c := newUnreachableCache(t)
 	request, err := c.newTask(t.Context(), "k", nil, nil, nil)
 	testkit.Must(t, err)
@@ -170,7 +173,7 @@ func TestLoadResult_IsFencedIfItCannotBeStored(t *testing.T) {
 
 // A batch waits until each of its keys is either found or claimed. If the Cache is closed before that, the batch loader is
 // not called.
-func TestBatch_IsNotLoadedAfterClose(t *testing.T) {
+func TestBatchLoader_IsNotCalledAfterClose(t *testing.T) {
 	c := newUnreachableCache(t)
 	b := &batch[string]{ctx: t.Context(), cache: c, undecided: map[string]bool{"k": true}, members: []*member[string]{{}}}
 	b.load = func(context.Context, []*Load) (map[string]string, error) {
@@ -182,8 +185,8 @@ func TestBatch_IsNotLoadedAfterClose(t *testing.T) {
 	c.wg.Wait()
 }
 
-// When Close cancels a load, most loaders return just context.Canceled. That must not be cached as a failed load: other
-// processes can load immediately, regardless of WithErrorTTL.
+// When Close cancels a load, most loaders return context.Canceled. The Cache must not store that error as a failed load,
+// even with WithErrorTTL, so that other processes can load the key immediately.
 func TestClose_CanceledLoadIsNotCachedAsError(t *testing.T) {
 	c, client := newCache(t, quorumtest.RedisServer(t).Addr())
 	request, err := c.newTask(t.Context(), "k", nil, []CallOption{WithErrorTTL(time.Minute)}, nil)
@@ -204,7 +207,7 @@ func TestClose_CanceledLoadIsNotCachedAsError(t *testing.T) {
 
 // While the data server is unreachable, a batch loads its other keys even if another caller is already loading one of them.
 // Otherwise two batches could deadlock, each waiting for the other.
-func TestGetOrLoadMany_DoesNotWaitForOverlappingLocalLoad(t *testing.T) {
+func TestGetOrLoadMany_WithoutDataServerLoadsOtherKeysWhileOneIsAlreadyLoading(t *testing.T) {
 	c := newUnreachableCache(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestFrame_SurvivesEncodeAndDecode(t *testing.T) {
+func TestStoredValueFrame_IsUnchangedByEncodeAndDecode(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		f := frame{
 			absent:  rapid.Bool().Draw(t, "absent"),
@@ -36,7 +36,7 @@ func TestFrame_SurvivesEncodeAndDecode(t *testing.T) {
 	})
 }
 
-func TestDecodeFrame_HandlesRandomBytes(t *testing.T) {
+func TestDecodeFrame_ReturnsValidFrameOrErrorForRandomBytes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		data := rapid.SliceOfN(rapid.Byte(), 0, 60).Draw(t, "data")
 		f, err := decodeFrame(data)

@@ -43,9 +43,10 @@ func TestClassify_DerivesFreshnessFromRemainingTTL(t *testing.T) {
 	}
 }
 
-// A value without a stale period is fresh until the moment it expires. If its key has no TTL, or a longer one than the Cache
-// set, its age is unknown, so it counts as missing.
-func TestClassify_WithoutStalePeriodUnknownAgeIsMiss(t *testing.T) {
+// A value without a stale period is fresh until its Redis key expires. The Cache computes a value's age from the key's
+// remaining TTL. If the key has no TTL, or a longer TTL than the Cache set, the age is unknown, and the value counts as
+// missing.
+func TestClassify_ValueOfUnknownAgeIsMissIfThereIsNoStalePeriod(t *testing.T) {
 	kept := frame{fresh: time.Second, hard: time.Second}
 	for ttl, want := range map[time.Duration]freshness{
 		time.Second: fresh, 0: fresh, -2: fresh, noTTL: missing, 2 * time.Second: missing, time.Hour: missing,
@@ -73,7 +74,7 @@ func TestClassify_EarlyRefreshProbabilityFollowsXFetch(t *testing.T) {
 	}
 }
 
-func TestSettingsTimes_AppliesJitterAndAddsStalePeriods(t *testing.T) {
+func TestTTLComputation_SubtractsJitterAndAddsStalePeriods(t *testing.T) {
 	s := settings{fresh: 10 * time.Second, stale: time.Second, staleIfError: time.Minute, jitter: 0.1}
 	if f, hard := s.times(0); f != 10*time.Second || hard != 71*time.Second {
 		t.Errorf("times(0) = %v, %v; want 10s and 71s", f, hard)

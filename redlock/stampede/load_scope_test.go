@@ -13,7 +13,7 @@ import (
 
 // A loader that asks for its own key, directly or indirectly, would wait for itself until the load timeout. The inner call
 // must fail immediately with a ConfigError that names the cycle.
-func TestGetOrLoad_DetectsLoaderCycle(t *testing.T) {
+func TestGetOrLoad_ReturnsConfigErrorIfLoaderRequestsItsOwnKey(t *testing.T) {
 	s := newTestEnv(t)
 	c, other := s.cache(), s.cache(stampede.WithPrefix("other:"))
 	get := func(c *stampede.Cache[string], key string, load stampede.Loader[string]) stampede.Loader[string] {

@@ -40,7 +40,7 @@ func TestProveGetOrLoadMany_LoadsEachKeyOnceAcrossProcesses(t *testing.T) {
 	if got := loaded.Load(); got != int64(len(keys)) {
 		t.Errorf("%d keys were loaded, want each of %d once", got, len(keys))
 	}
-	if got := trips.n.Load(); got > 4*int64(len(keys)) { // six round trips per key without batching; a busy machine needs two
+	if got := trips.n.Load(); got > 4*int64(len(keys)) { // without pipelining, each key takes six round trips; with it, up to two on a busy machine
 		t.Errorf("%d round trips to the data server for %d keys in two processes", got, len(keys))
 	}
 }

@@ -8,8 +8,9 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// Pub/Sub channels are shared by all Redis databases. A value or error that may come from another database is downgraded to
-// msgStored, which only makes the waiter read its own database again.
+// All numbered databases of a Redis server share the Pub/Sub channels. If an announced value or error may come from another
+// database, decodeMessage changes the message's kind to msgStored. A waiter that gets msgStored ignores the message's
+// content and reads the key from its own database.
 func TestDecodeMessage_IgnoresResultsFromOtherDatabases(t *testing.T) {
 	blob := frame{mark: 7, fresh: time.Minute, hard: time.Minute, delta: time.Second, payload: []byte("v")}.encode()
 	failed := func(database int) message {

@@ -139,7 +139,8 @@ func startGet(ctx context.Context, c *Cache[[]byte], key string) <-chan result[[
 	return got
 }
 
-// occupySenders starts a direct read of the key k and a shared read for each sender, so that the next shared read is queued.
+// occupySenders starts enough reads of the key "k" that the next read has to wait in the queue: one read that its caller
+// sends directly, and one shared read for each of the maxSenders goroutines that send pipelines.
 func occupySenders(ctx context.Context, c *Cache[[]byte]) {
 	for range 1 + maxSenders {
 		startGet(ctx, c, "k")
@@ -155,7 +156,7 @@ func wantValue(t *testing.T, got <-chan result[[]byte], want string) []byte {
 	return r.value
 }
 
-func TestSharedRead_IsNotJoinedAfterItIsSent(t *testing.T) {
+func TestGet_DoesNotShareReadThatWasAlreadySent(t *testing.T) {
 	withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
 		direct, shared := startGet(t.Context(), c, "k"), startGet(t.Context(), c, "k")
 		node.set("new")
@@ -214,7 +215,7 @@ func TestSharedRead_IsNotStartedWithCanceledContext(t *testing.T) {
 	})
 }
 
-func TestSharedRead_IsBypassedWhenStalled(t *testing.T) {
+func TestGet_SendsItsOwnReadWhenSharedReadsAreStalled(t *testing.T) {
 	withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
 		occupySenders(t.Context(), c)
 		defer node.hang()()
@@ -260,7 +261,7 @@ func TestSharedRead_DoesNotDelayClaimRenewal(t *testing.T) {
 	})
 }
 
-func TestSharedRead_LimitsReplySize(t *testing.T) {
+func TestSharedRead_LimitsValuesPerRoundTripByCountAndSize(t *testing.T) {
 	for name, tc := range map[string]struct{ size, keys, most int }{
 		"small values": {size: 1, keys: 2 * firstChunkSize, most: firstChunkSize},
 		"large values": {size: maxRequestBytes / 2, keys: 8, most: 2},
@@ -303,7 +304,7 @@ func TestSharedRead_CloseWaitsForReadInFlight(t *testing.T) {
 	})
 }
 
-func TestSharedRead_HonorsContextWhileClusterHangs(t *testing.T) {
+func TestSharedRead_ReturnsOnCancellationWhileClusterSlotLookupHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		end := make(chan struct{})
 		defer close(end)

@@ -10,8 +10,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/stampede"
 )
 
-// While a stale value is served, each process tries to acquire the reload lock only a few times a second, however many calls
-// it gets.
+// While a process serves a stale value, it tries to acquire the lock for reloading that value only a few times a second,
+// however often GetOrLoad is called.
 func TestWithStale_LimitsRateOfLockAttempts(t *testing.T) {
 	tests := map[string]func(t *testing.T, other *stampede.Cache[string]) stampede.Loader[string]{
 		"somebody else loads": func(t *testing.T, other *stampede.Cache[string]) stampede.Loader[string] {

@@ -50,8 +50,9 @@ func load(ctx context.Context, c *stampede.Cache[string], key string, set func(*
 	return err
 }
 
-// A TTL that a program computes, for example from the expiry of an access token, may be fractional, huge or negative.
-// Storing the value never fails because of that, and leaves no claim that the next caller would have to wait for.
+// A TTL that a program computes, for example from the expiry of an access token, may have a fraction of a millisecond, or be
+// huge or negative. Storing a value with such a TTL must not fail. It must also release the loader's claim on the key, so
+// that the next caller does not have to wait.
 func TestTTL_AcceptsFractionalHugeAndNegativeValues(t *testing.T) {
 	s := newTestEnv(t)
 	c, client := s.cache(stampede.WithJitter(0)), s.client()

@@ -74,9 +74,10 @@ func useInspector(t *testing.T, i *taskqueue.Inspector, letter string) {
 	}
 }
 
-// The ACL permissions in the package documentation are sufficient: Redis denies no command. Each of them is either listed in
-// docs/servers.md or has always been required, so users of earlier versions already have it. A program without ordering
-// keys, uniqueness keys and limits needs access only to the keys that the first releases documented.
+// A Redis user with only the ACL permissions from the package documentation can use the queue: Redis denies no command. Each
+// of those permissions is either listed in docs/servers.md or has always been required, so the Redis users of earlier
+// versions already have them all. The test also restricts the user to the Redis keys that the first releases documented.
+// Those keys are enough for a program that uses no ordering keys, uniqueness keys or limits.
 func TestACL_DocumentedPermissionsAreSufficient(t *testing.T) {
 	admin := newClient(t)
 	user := []any{"ACL", "SETUSER", "worker", "on", ">secret", "resetkeys", "resetchannels", "-@all"}
@@ -112,8 +113,8 @@ func TestACL_DocumentedPermissionsAreSufficient(t *testing.T) {
 	}
 }
 
-// A client that may not run XINFO cannot check whether a task's consumer group still exists. When it moves the task to the
-// stream, the task must stay addressed to that group.
+// A client that may not run XINFO cannot check whether a task's consumer group still exists. When such a client moves a due
+// retry or a dead letter to the stream, the task must therefore stay addressed to its group.
 func TestACL_WithoutXINFOTaskKeepsItsGroup(t *testing.T) {
 	moves := map[string]func(t *testing.T, admin, guest *redis.Client){
 		"a retry that is due": func(t *testing.T, admin, guest *redis.Client) {
@@ -143,8 +144,9 @@ func TestACL_WithoutXINFOTaskKeepsItsGroup(t *testing.T) {
 	}
 }
 
-// A client that may not run XINFO cannot list the consumer groups, so it cannot find the per-group FIFOs of an ordering key.
-// It must fail without writing, because otherwise a task could run at the same time as its predecessor.
+// Each consumer group has its own FIFO for an ordering key. A client that may not run XINFO cannot list the groups, so it
+// cannot find those FIFOs. Publish and Cancel must then fail without writing anything, because otherwise a task could run at
+// the same time as the previous task with its key.
 func TestACL_OrderingKeysRequireXINFO(t *testing.T) {
 	admin, turns := newClient(t), taskqueue.OneAtATime("ada")
 	createGroups(t, admin, "workers")
@@ -165,8 +167,8 @@ func TestACL_OrderingKeysRequireXINFO(t *testing.T) {
 		t.Errorf("the rejected calls changed the data to %q, want %q", after, before)
 	}
 
-	// A leader without XINFO advances no ordering key and leaves the delayed task where it is. It logs which permission to
-	// grant, and continues once that is granted.
+	// A leader that may not run XINFO starts the next task of no ordering key, and does not move the delayed task. The
+	// leader logs which permission to grant, and continues once the permission is granted.
 	log := noticetest.Capture(t)
 	publish(t, admin, "delayed", turns, taskqueue.Delay(time.Millisecond))
 	testkit.Eventually(t, "the delayed task is due", func() bool { return time.Now().After(stats(t, admin).NextDue) })
@@ -190,9 +192,10 @@ func TestACL_StatsWorksWithReadOnlyUser(t *testing.T) {
 	}
 }
 
-// A consumer whose Redis user may not move delayed tasks still runs other tasks, and logs the problem once. It never adds a
-// task to the stream without removing it from the delayed tasks.
-func TestACL_ConsumerThatCannotMoveDelayedTasksRunsOthers(t *testing.T) {
+// A consumer whose Redis user lacks a permission for moving delayed tasks still runs the tasks that have no delay, and logs
+// the problem once. The consumer never does half a move: it does not add a task to the stream unless it can also remove the
+// task from the set of delayed tasks.
+func TestACL_ConsumerDeniedMovingDelayedTasksStillRunsUndelayedTasks(t *testing.T) {
 	for _, denied := range []string{"-zrange", "-zrem", "-zrangebyscore", "-set"} {
 		t.Run(denied, func(t *testing.T) {
 			admin := newClient(t)

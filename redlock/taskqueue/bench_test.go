@@ -13,8 +13,9 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// BenchmarkDrain measures the time per task for one consumer whose handler does nothing, with heartbeat, reclaim and
-// codec. The queue is full at the start. Compare results of one run only.
+// BenchmarkDrain measures the time per task for one consumer whose handler does nothing. The time includes extending
+// visibility timeouts, searching for abandoned tasks and decoding payloads. The queue is full at the start. Compare results
+// only with others from the same benchmark run.
 func BenchmarkDrain(b *testing.B) {
 	for _, concurrency := range []int{1, 10, 100} {
 		b.Run(fmt.Sprint("concurrency=", concurrency), func(b *testing.B) {

@@ -17,8 +17,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// All keys of a queue are in one Cluster slot, and every operation works there.
-func TestCluster_SupportsAllOperations(t *testing.T) {
+// All Redis keys of a queue are in one hash slot, so every queue operation works on Redis Cluster.
+func TestRedisCluster_SupportsAllQueueOperations(t *testing.T) {
 	nodes := quorumtest.Cluster(t)
 	c := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{nodes[0].Options().Addr}})
 	t.Cleanup(func() { _ = c.Close() })
@@ -36,7 +36,7 @@ func TestCluster_SupportsAllOperations(t *testing.T) {
 	}
 }
 
-func TestRing_SupportsAllOperations(t *testing.T) {
+func TestRedisRingClient_SupportsAllQueueOperations(t *testing.T) {
 	addrs := make(map[string]string)
 	for i, s := range quorumtest.Fleet(t, 2) {
 		addrs[fmt.Sprint("shard ", i)] = s.Addr()

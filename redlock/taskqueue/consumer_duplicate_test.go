@@ -33,7 +33,7 @@ func TestDuplicateName_IsLoggedButNotAfterRestart(t *testing.T) {
 }
 
 // A consumer stops reporting a duplicate name once the other consumer with that name has stopped.
-func TestDuplicateName_ReportsEndWhenOtherConsumerStops(t *testing.T) {
+func TestDuplicateConsumerName_IsNoLongerReportedAfterOtherConsumerStops(t *testing.T) {
 	c := newClient(t)
 	var reported atomic.Int64
 	hooks := taskqueue.WithHooks(taskqueue.Hooks{Error: func(e taskqueue.ErrorEvent) {
@@ -60,8 +60,9 @@ func TestDuplicateName_ReportsEndWhenOtherConsumerStops(t *testing.T) {
 	}
 }
 
-// Both consumers with the same name report the duplicate. That includes the one with the shorter interval, which writes its
-// own process ID many times before the other one writes at all.
+// Consumers detect a duplicate name by periodically writing their process ID to a Redis key for that name. Both consumers
+// must report the duplicate. This test checks the consumer with the shorter interval, which writes its own ID many times
+// before the other consumer writes once.
 func TestDuplicateName_IsReportedByConsumerWithShorterInterval(t *testing.T) {
 	c := newClient(t)
 	var reported atomic.Bool

@@ -10,8 +10,9 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// Timers stop while a machine is suspended, but the server's time goes on, so the task may have been redelivered. The
-// handler's context must be canceled soon after the machine wakes up.
+// A machine's timers stop while the machine is suspended, but the Redis server's clock keeps running. The visibility timeout
+// may therefore have expired, and another consumer may have the task. The handler's context must be canceled soon after the
+// machine wakes up.
 func TestExpiryLoop_CancelsTaskSoonAfterMachineSuspend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clk := clock.NewSkewed(clock.Process())

@@ -30,9 +30,10 @@ func TestJobTable_FetchesForIdleWorkersOnceFirstBatchStarts(t *testing.T) {
 	}
 }
 
-// A consumer runs only one suspect (a task that may crash it) at a time. Releasing a second suspect must not make room for a
-// third while the first one still runs.
-func TestJobTable_ReleasedSuspectDoesNotAdmitAnother(t *testing.T) {
+// A suspect is a task that may crash its consumer, and a consumer runs only one suspect at a time. Here the consumer runs
+// one suspect and gives a second one back to the queue. Giving that one back must not allow a third suspect to start while
+// the first still runs.
+func TestJobTable_RunsOneCrashSuspectTaskAtATimeEvenAfterReleasingAnother(t *testing.T) {
 	table := newJobTable(10, 0)
 	suspect := func(id string) *job { return newJob(Attempt{ID: id, Deliveries: suspectDeliveries}, nil) }
 	first, second, third := suspect("1-0"), suspect("2-0"), suspect("3-0")
@@ -52,8 +53,8 @@ func TestJobTable_ReleasedSuspectDoesNotAdmitAnother(t *testing.T) {
 	}
 }
 
-// An extension can find a task missing on the server because its outcome has just been stored. The task must not count as
-// lost then.
+// When a consumer extends the visibility timeout of a task that it has just finished, the server may no longer have the
+// task, because the outcome is already stored. The consumer must not report such a task as lost.
 func TestJobTable_FinishedTaskIsNotReportedAsLost(t *testing.T) {
 	table := newJobTable(1, 0)
 	j := newJob(Attempt{ID: "1-0"}, nil)

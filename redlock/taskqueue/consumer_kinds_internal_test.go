@@ -7,7 +7,10 @@ import (
 	"time"
 )
 
-func TestPassOn_BacksOffOnceAllConsumersHaveTried(t *testing.T) {
+// A consumer that cannot handle a task passes it on to the other consumers. A round is enough passes to give every consumer
+// a chance at the task. Passes within a round have no delay. At the end of a round, a task of an unknown kind is delayed
+// with exponential backoff, and a task that cannot be decoded fails.
+func TestPassOn_DelaysUnhandledTaskOnlyAfterAllConsumersHaveTried(t *testing.T) {
 	otherKind, unreadable := error(&kindError{"x"}), error(&decodeError{errors.New("no JSON")})
 	tests := map[string]struct {
 		err       error
@@ -37,8 +40,8 @@ func TestPassOn_BacksOffOnceAllConsumersHaveTried(t *testing.T) {
 	}
 }
 
-// A task of an unknown kind or with an undecodable payload is passed to other consumers. An entry without a payload is not,
-// because no consumer can handle it, and neither is a task whose handler returned an error.
+// A task of an unknown kind or with an undecodable payload is passed to other consumers. Two kinds of task are not passed
+// on: an entry without a payload, because no consumer can handle it, and a task whose handler returned an error.
 func TestCannotHandle_TrueOnlyIfAnotherConsumerMightSucceed(t *testing.T) {
 	for err, want := range map[error]bool{
 		&kindError{"x"}: true, &decodeError{errors.New("no JSON")}: true, &decodeError{errNoPayload}: false, errors.New("broken"): false,

@@ -129,8 +129,8 @@ func TestTask_KeepsKindIDAndHeadersThroughRetryAndRequeue(t *testing.T) {
 	}
 }
 
-// A task whose kind has no handler is delayed without using up retries or deliveries. A consumer that starts later and has
-// the handler gets it as a first delivery.
+// If no running consumer has a handler for a task's kind, the task is delayed without using up retries or deliveries. When a
+// consumer with the handler starts later, the task arrives there with a delivery count of 1.
 func TestHandleKind_TaskWaitsForConsumerWithHandler(t *testing.T) {
 	c := newClient(t)
 	lines := noticetest.Capture(t)
@@ -196,8 +196,8 @@ type failingCodec struct{}
 func (failingCodec) Marshal(task string) ([]byte, error) { return []byte(task), nil }
 func (failingCodec) Unmarshal([]byte) (string, error)    { return "", errors.New("no idea") }
 
-// The JSON of an unrelated struct decodes without an error, and the handler gets a zero value. The consumer logs a warning
-// about that, once.
+// If a payload is the JSON of an unrelated struct type, decoding succeeds and the handler gets a zero value. The consumer
+// logs one warning about the mismatch, however many such tasks it gets.
 func TestConsumer_LogsPayloadWithOnlyUnknownFields(t *testing.T) {
 	c := newClient(t)
 	lines := noticetest.Capture(t)

@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// Four consumers together never hold more tasks than the limit, and they do reach it.
+// Four consumers together never hold more tasks than WithLimit allows, and at some point they run exactly that many.
 func TestWithLimit_CapsTasksAcrossConsumers(t *testing.T) {
 	const limit, tasks = 3, 120
 	c := newClient(t)
@@ -48,8 +48,9 @@ func TestWithLimit_CapsTasksAcrossConsumers(t *testing.T) {
 	}
 }
 
-// A consumer that waits for a task has reserved a permit, so no other consumer may reserve that permit.
-func TestWithLimit_CountsPermitsOfBlockedConsumers(t *testing.T) {
+// WithLimit gives a consumer group a fixed number of permits. A consumer reserves a permit before it blocks to wait for a
+// task. With a limit of 1, a second consumer therefore must not get a reservation, although no task is running.
+func TestWithLimit_ConsumerWaitingForTaskCountsTowardsLimit(t *testing.T) {
 	c := newClient(t)
 	var l journal
 	start(t, c, l.payloads, taskqueue.WithLimit(1))
@@ -71,8 +72,9 @@ func TestWithLimit_CountsPermitsOfBlockedConsumers(t *testing.T) {
 	}
 }
 
-// A running task uses exactly one permit, even if its consumer reserved a permit while waiting for it. A consumer takes no
-// permit for a task that none of its workers can start yet.
+// WithLimit gives a consumer group a fixed number of permits. A running task uses exactly one permit: the reservation that
+// its consumer made while waiting for the task must not count as a second one. A consumer also takes no permit for a task
+// that none of its workers is free to start.
 func TestWithLimit_UsesOnePermitPerRunningTask(t *testing.T) {
 	c := newClient(t)
 	long, begun := make(chan bool), make(chan bool, 1)
@@ -105,9 +107,9 @@ func TestWithLimit_UsesOnePermitPerRunningTask(t *testing.T) {
 	}
 }
 
-// The rate limit recipe in docs/queue-ordering.md stays within its rate, and neither runs a task twice nor adds it to the
-// stream again.
-func TestProveRateLimitRecipe_KeepsRateWithoutRepublishing(t *testing.T) {
+// docs/queue-ordering.md shows a handler that waits for a rate limiter (bookBills). That handler must stay within its rate.
+// No task may run twice or be added to the stream a second time.
+func TestProveRateLimitExample_StaysWithinRateWithoutRepublishingTasks(t *testing.T) {
 	tasks := scaled(210, 2000)
 	c := newClient(t)
 	p, err := taskqueue.NewProducer[Bill](c, "bills")

@@ -12,7 +12,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// moverKey names the one consumer that moves due delayed tasks to the stream on behalf of all consumers.
+// moverKey is the Redis key that identifies the mover: the one consumer that moves due delayed tasks to the stream on behalf
+// of all consumers.
 const moverKey = "tq:{mail}:mover"
 
 // Only one consumer moves the delayed tasks, and only one at a time searches for the tasks of dead consumers. The number of
@@ -40,7 +41,7 @@ func TestConsumer_BackgroundCommandsDoNotGrowWithConsumerCount(t *testing.T) {
 }
 
 // If the consumer that moves delayed tasks dies, another one takes its place.
-func TestMover_IsReplacedAfterItDies(t *testing.T) {
+func TestDelayedTasks_AreMovedByAnotherConsumerAfterMovingConsumerDies(t *testing.T) {
 	c := newClient(t)
 	testkit.Must(t, c.Set(t.Context(), moverKey, "~ the greatest ID, of a consumer that has died", 300*time.Millisecond).Err())
 	start(t, c, doNothing)
@@ -49,7 +50,7 @@ func TestMover_IsReplacedAfterItDies(t *testing.T) {
 }
 
 // A consumer that stops deletes the mover key, so that another consumer can start moving delayed tasks immediately.
-func TestMover_GivesUpRoleWhenConsumerStops(t *testing.T) {
+func TestShutdown_GivesUpRoleOfMovingDelayedTasks(t *testing.T) {
 	c := newClient(t)
 	stop := start(t, c, doNothing)
 	testkit.Eventually(t, "the consumer has become the mover", func() bool { return c.Exists(t.Context(), moverKey, tasksKey).Val() == 2 })

@@ -15,7 +15,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// A Consumer that stops does not first move all due delayed tasks. It leaves them to other consumers.
+// A Consumer that is told to stop while many delayed tasks are due does not finish moving them to the stream. It leaves the
+// rest to other consumers.
 func TestShutdown_DoesNotWaitForDelayedTasksToMove(t *testing.T) {
 	const n = 40_000
 	c := newClient(t)
@@ -60,8 +61,9 @@ func TestProveShutdown_DoesNotWaitForUnresponsiveServer(t *testing.T) {
 	}
 }
 
-// A consumer that stops lets running tasks finish, releases those that have not started, and cancels those that exceed the
-// grace period. None of that counts as a retry. This is guarantee Q8 in chaos/development.md.
+// A consumer that stops gives running tasks the grace period to finish, and then cancels them. It releases the canceled
+// tasks, and the tasks that have not started, back to the queue. Neither case increases a task's retry count. This is
+// guarantee Q8 in chaos/development.md.
 func TestShutdown_ReleasesTasksWithoutCountingRetries(t *testing.T) {
 	c := newClient(t)
 	var l journal
@@ -102,8 +104,9 @@ func TestShutdown_InterruptsBlockedRead(t *testing.T) {
 	}
 }
 
-// A consumer that stops must not delete its name from the group while entries that it does not know of are pending under
-// that name, because those tasks would be lost. This is guarantee Q9 in chaos/development.md.
+// A consumer that stops normally deletes its name from the consumer group. Here another reader has used the same name and
+// has an entry pending. The consumer must keep the name, because deleting it would lose the pending task. This is guarantee
+// Q9 in chaos/development.md.
 func TestShutdown_KeepsConsumerThatHasPendingEntries(t *testing.T) {
 	c := newClient(t)
 	var l journal

@@ -23,9 +23,10 @@ func addSuspects(t *testing.T, c *redis.Client, n int) {
 	}
 }
 
-// A suspect is a task that may have crashed two consumers. After a rolling restart, released suspects are new stream
-// entries. A consumer must still run them one at a time.
-func TestSuspects_RunOneAtATimeAfterRelease(t *testing.T) {
+// A suspect is a task that may have crashed two consumers. In a rolling restart, consumers release their suspects, which
+// adds them to the stream as new entries. The next consumer must still recognize these entries as suspects and run them one
+// at a time.
+func TestConsumer_RunsReleasedTasksSuspectedOfCrashesOneAtATime(t *testing.T) {
 	const n = 6
 	c := newClient(t)
 	addSuspects(t, c, n)
@@ -50,9 +51,9 @@ func TestSuspects_RunOneAtATimeAfterRelease(t *testing.T) {
 	}
 }
 
-// A suspect is a task that two consumers were holding when they died, so it may be what crashed them. The next consumer
-// reclaims and runs only one suspect at a time.
-func TestSuspects_AreReclaimedOneAtATime(t *testing.T) {
+// A suspect is a task that was held by two consumers in turn, both of which died, so the task may have caused the crashes.
+// The next consumer reclaims and runs only one suspect at a time.
+func TestConsumer_ReclaimsTasksSuspectedOfCrashesOneAtATime(t *testing.T) {
 	c := newClient(t)
 	q := newQueue(t, c)
 	for range 6 {

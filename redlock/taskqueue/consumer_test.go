@@ -141,7 +141,7 @@ func idle(t testing.TB, c redis.UniversalClient) bool {
 }
 
 // The handler's error determines what happens to the task.
-func TestConsumer_HandlerErrorDecidesOutcome(t *testing.T) {
+func TestConsumer_AcksRetriesOrDeadLettersDependingOnHandlerError(t *testing.T) {
 	broken := errors.New("broken")
 	tests := map[string]struct {
 		handle taskqueue.Handler[string]
@@ -227,7 +227,7 @@ func TestConsumer_DeadLettersEntryWithTooManyFields(t *testing.T) {
 
 // While Redis rejects the outcome of one task, the outcomes of other tasks are stored without delay. Each handler here waits
 // until the outcome of the previous task is stored, so any delay would add up.
-func TestSettle_RejectedOutcomeDoesNotDelayOthers(t *testing.T) {
+func TestConsumer_TaskResultRejectedByRedisDoesNotDelayOtherAcks(t *testing.T) {
 	const tasks = 60
 	c := newClient(t)
 	var l journal
@@ -353,8 +353,9 @@ func TestWithTaskTimeout_CancelsHandlerAndRetries(t *testing.T) {
 	}
 }
 
-// If a stream entry is deleted while its handler runs, the consumer must not conclude that another consumer has finished the
-// task. This also holds after an extension, which makes Redis 7 and later drop the entry from the pending list.
+// A task's stream entry is deleted while its handler runs. The consumer must not conclude that another consumer has finished
+// the task. The test lets the consumer extend the visibility timeout first, because on Redis 7 and later that extension
+// removes the deleted entry from the pending list.
 func TestConsumer_DeletedEntryIsNotReportedAsLost(t *testing.T) {
 	t.Parallel()
 	const visibility = time.Second // a busy machine can delay an extension by more than MinVisibility
@@ -404,8 +405,8 @@ func TestConsumer_DeletedEntryIsNotReportedAsLost(t *testing.T) {
 	}
 }
 
-// A handler can return Later any number of times without using up retries or deliveries. Later also resets the delivery
-// count that an earlier consumer's death had raised.
+// A handler can return Later any number of times without using up the task's retries or deliveries. Here the task was first
+// delivered to a consumer that died, so its delivery count is 2. Later resets the count to 1.
 func TestLater_UsesNoRetriesOrDeliveries(t *testing.T) {
 	t.Parallel()
 	const times = 3 // more than the maximum number of deliveries

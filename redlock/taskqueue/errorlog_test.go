@@ -15,7 +15,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// Run keeps running when Redis fails. Without an Error hook, one log line must explain why no tasks are processed.
+// When Redis fails, the Run methods of Consumer and Maintainer keep retrying instead of returning an error. If the program
+// has set no Error hook, one log line must therefore explain why no tasks are processed.
 func TestErrorLog_ExplainsConnectionAndPermissionErrors(t *testing.T) {
 	tests := map[string]struct {
 		client func(t *testing.T) *redis.Client

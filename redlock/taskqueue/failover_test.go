@@ -54,8 +54,8 @@ func (p *sentinelPair) client(poolSize int) *redis.Client {
 	return c
 }
 
-// failOver starts a planned failover and calls started. It returns when c has moved to the new primary. The old primary
-// still accepts writes then, until Sentinel demotes it some seconds later.
+// failOver starts a planned failover and calls started. It returns when the client c has switched to the new primary. At
+// that point the old primary still accepts writes, because Sentinel demotes it only some seconds later.
 func (p *sentinelPair) failOver(c *redis.Client, started func()) {
 	ctx := p.t.Context()
 	testkit.Eventually(p.t, "Sentinel accepts the failover", func() bool { return p.sentinel.Failover(ctx, "main").Err() == nil })
@@ -89,8 +89,9 @@ func TestProveSentinelFailover_ConsumerFollowsClientToNewPrimary(t *testing.T) {
 	}
 }
 
-// Each round publishes tasks, waits until the replica has them, and fails over while they run. Redis loses what the old
-// primary accepts between the promotion and the move of the client, so only tasks from that time may run twice.
+// Each round publishes tasks, waits until the replica has them, and starts a failover while they run. Between the replica's
+// promotion and the client's switch to it, acknowledgements still go to the old primary, and Redis loses them. Only the
+// tasks that the consumer held during that time may run twice.
 func TestProveSentinelFailover_LosesNoReplicatedTask(t *testing.T) {
 	const perRound, concurrency = 2000, 8
 	rounds := scaled(1, 10)

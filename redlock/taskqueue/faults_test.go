@@ -50,7 +50,8 @@ type fault struct {
 	extra  time.Duration // how long a worker is paused beyond the visibility timeout
 }
 
-// draw always takes the same number of random values, so that the next fault does not depend on how this one is used.
+// draw returns the next random fault. It always takes the same number of values from chance, whichever fields of the fault
+// are used later, so that a seed always produces the same sequence of faults.
 func (p *testbed) draw(chance *rand.Rand, every time.Duration) fault {
 	upTo := func(most time.Duration) time.Duration { return time.Duration(chance.Int64N(int64(most))) }
 	return fault{
@@ -59,8 +60,8 @@ func (p *testbed) draw(chance *rand.Rand, every time.Duration) fault {
 	}
 }
 
-// injectFaults kills and pauses workers. It also kills the server after each equal share of the tasks. This goes on
-// until stop is called, which returns the number of faults.
+// injectFaults kills and pauses workers at random. It also kills the queue's server f.crashes times, at evenly spaced points
+// in the progress through the tasks. The faults continue until stop is called. stop returns how many faults happened.
 func (p *testbed) injectFaults(f faults) (stop func() faults) {
 	ending, ended := make(chan struct{}), make(chan faults, 1)
 	go func() { ended <- p.runFaults(f, ending) }()

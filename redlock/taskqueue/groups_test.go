@@ -76,9 +76,10 @@ func TestGroups_ReplacementGetsTasksOfDestroyedGroup(t *testing.T) {
 	testkit.Eventually(t, "all tasks are done", func() bool { return l.count(dead) == 1 && l.count(waits) == 1 && l.count(back) == 1 })
 }
 
-// The new group is created while the old group is running, and skips a retry that is addressed to the old group. If the old
-// group then releases the task and is destroyed, the new group must still get it.
-func TestGroups_ReplacementGetsRetryThatItSkipped(t *testing.T) {
+// The group "new" is created while the group "old" is running a retry. The retry's stream entry is addressed to "old", so
+// "new" skips it. Then "old" releases the task and is destroyed. The group "new" must now get the task, although it skipped
+// the earlier entry.
+func TestGroups_NewGroupGetsPreviouslySkippedRetryAfterOldGroupIsDestroyed(t *testing.T) {
 	c := newClient(t)
 	var l journal
 	task, begun := publish(t, c, "p"), make(chan struct{})
@@ -97,7 +98,8 @@ func TestGroups_ReplacementGetsRetryThatItSkipped(t *testing.T) {
 	stop()
 	testkit.Must(t, c.XGroupDestroy(t.Context(), tasksKey, "old").Err())
 	start(t, c, handle, taskqueue.WithGroup("new"))
-	// The task runs twice if the old consumer fetched it again after releasing it, and released it a second time.
+	// The task may run twice: while the old consumer was stopping, it may have fetched the released task and released it
+	// again.
 	testkit.Eventually(t, "the new group has run the task", func() bool { return l.count(task) >= 1 })
 }
 

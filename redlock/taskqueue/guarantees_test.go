@@ -22,9 +22,10 @@ import (
 // comparison, they run the naive loop that many programs use. "make test" runs them with few tasks and checks correctness
 // only; "make prove" runs them at full size, and also checks and prints the figures.
 
-// Workers are killed and paused at random, the server is killed and restarted with its data, and its clock is set forward
-// and back by an hour. No task is lost, none has two outcomes, a fault repeats only the tasks that were running, and the
-// outcomes of workers that were paused for too long are rejected. These are guarantees Q1 to Q3 in chaos/development.md.
+// Workers are killed and paused at random, the server is killed and restarted with its data, and the server's clock is set
+// forward and back by an hour. No task may be lost or have two outcomes. A fault may repeat only the tasks that were running
+// when it happened. If a worker was paused past the visibility timeout and its task was redelivered, the server must reject
+// that worker's outcome. These are guarantees Q1 to Q3 in chaos/development.md.
 func TestProveDelivery_EachTaskHasOneOutcomeUnderFaults(t *testing.T) {
 	seed := faultSeed(t)
 	t.Run("taskqueue", func(t *testing.T) {
@@ -53,9 +54,9 @@ func TestProveDelivery_EachTaskHasOneOutcomeUnderFaults(t *testing.T) {
 // runUnderFaults runs the given number of tasks while faults happen, and fails the test if too many runs are repeated.
 func runUnderFaults(t *testing.T, seed uint64, tasks int, naive bool) totals {
 	t.Helper()
-	// A fault interrupts one in eight deliveries. With the default maximum, some of 100,000 tasks would have five such
-	// deliveries in a row and rightly become dead letters. With this maximum, that happens only if deliveries are
-	// counted although no consumer has died.
+	// The faults interrupt about one in eight deliveries. With the default maximum of five deliveries, some of 100,000 tasks
+	// would be interrupted five times in a row, and would correctly become dead letters. The test raises the maximum to 12,
+	// so that a dead letter indicates a bug: a delivery was counted although no consumer had died.
 	const workers, concurrency, deliveries = 4, 64, 12
 	ownClock, clock := settableClock(t)
 	p := newTestbed(t, workers, workerSpec{

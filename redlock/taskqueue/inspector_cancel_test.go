@@ -69,8 +69,8 @@ func TestCancel_RemovesTaskInEveryState(t *testing.T) {
 	testkit.Eventually(t, "the queue and its index are empty", func() bool { return idle(t, c) && c.Exists(t.Context(), turnsKey).Val() == 0 })
 }
 
-// A prefetched task that is canceled never runs. As soon as a worker is free, the consumer drops it, and the next task with
-// the same ordering key runs.
+// A consumer has prefetched a task, and the task is canceled before it starts. Its handler must never run. As soon as a
+// worker is free, the consumer discards the canceled task, and the next task with the same ordering key runs.
 func TestCancel_PrefetchedTaskNeverRuns(t *testing.T) {
 	c, turns := newClient(t), taskqueue.OneAtATime("ada")
 	var l journal
@@ -111,9 +111,9 @@ func TestCancel_TaskOfDeadConsumerIsNotRedelivered(t *testing.T) {
 	}
 }
 
-// A canceled task keeps its ordering key and its WithLimit permit for as long as its handler runs, and Inspector.Running
-// lists it.
-func TestProveCancel_KeepsKeyAndPermitUntilHandlerReturns(t *testing.T) {
+// A task is canceled while its handler runs. Until the handler returns, the task keeps its ordering key and its WithLimit
+// permit, so the next task cannot start. Inspector.Running still lists the canceled task during that time.
+func TestProveCancel_RunningTaskKeepsOrderingKeyAndLimitSlotUntilHandlerReturns(t *testing.T) {
 	const timeout = 2 * time.Second
 	for name, tc := range map[string]struct {
 		key   taskqueue.PublishOption
@@ -167,7 +167,7 @@ func commandsOf(t *testing.T, c *redis.Client, do func()) int {
 	return total
 }
 
-// Cancel finds a task that has not moved since Publish with a few commands, without scanning the queue.
+// If a task is still where Publish stored it, Cancel finds the task with a few commands, without scanning the queue.
 func TestCancel_DoesNotScanQueue(t *testing.T) {
 	for _, groups := range [][]string{nil, {"bills"}, {"bills", "audit"}} {
 		c, key := newClient(t), taskqueue.OneAtATime("ada")
@@ -188,7 +188,8 @@ func TestCancel_DoesNotScanQueue(t *testing.T) {
 	}
 }
 
-// Cancel finds a task that moves between the stream and the delayed tasks before every step of the search.
+// Cancel searches a large queue in several script calls. Before each call, the test moves the task from the stream to the
+// set of delayed tasks, or back. Cancel must still find the task.
 func TestCancel_FindsTaskThatMovesDuringSearch(t *testing.T) {
 	for phase := range 4 {
 		c := newClient(t)

@@ -22,8 +22,9 @@ func timed(t *testing.T, c *redis.Client, do func()) (from, to time.Time) {
 	return from, to
 }
 
-// Stats.Oldest reports the original time of the oldest task, whether that task is running, released, postponed or due.
-func TestStats_OldestFindsTaskInEveryState(t *testing.T) {
+// Stats.Oldest reports when the oldest task was first published or became due. It does so whether that task is running, was
+// released or postponed, or is a due delayed task that has not been moved to the stream yet.
+func TestStats_OldestIsTimeOfOldestTaskInAnyState(t *testing.T) {
 	key := taskqueue.OneAtATime("ada")
 	later := func(pause time.Duration) func(*testing.T, *redis.Client) {
 		return func(t *testing.T, c *redis.Client) {
@@ -58,8 +59,8 @@ func TestStats_OldestFindsTaskInEveryState(t *testing.T) {
 	}
 }
 
-// Stats.Oldest includes tasks that wait for their ordering key, even if their predecessor is gone. It ignores tasks that are
-// not due yet, and tasks that all groups have finished.
+// Stats.Oldest includes tasks that wait for an earlier task with the same ordering key, even if that earlier task is gone.
+// Stats.Oldest ignores tasks that are not due yet, and tasks that all groups have finished.
 func TestStats_OldestIgnoresFinishedAndFutureTasks(t *testing.T) {
 	c, key := newClient(t), taskqueue.OneAtATime("ada")
 	createGroups(t, c, taskqueue.DefaultGroup, "audit")

@@ -26,13 +26,13 @@ type modelTask struct {
 	long bool
 	// shared is true if the task waits until all groups have finished its predecessors.
 	shared bool
-	// followed is true once a task with the same key has become due while groups exist. A shared task may then stop waiting
-	// for other groups at any time.
+	// followed is true once a later task with the same ordering key has become due after the groups were created. If this
+	// task is shared, it may from then on stop waiting for the other groups at any time.
 	followed bool
 	copies   []*modelCopy
 }
 
-// A modelCopy is a task from the view of one group.
+// A modelCopy is the state of one task in one consumer group.
 type modelCopy struct {
 	task            *modelTask
 	group           string
@@ -78,7 +78,7 @@ func (m *keyModel) copies(meets func(*modelCopy) bool) (found []*modelCopy) {
 	return found
 }
 
-// isHeld reports whether a consumer has the copy, so that it counts towards the limit.
+// isHeld reports whether a consumer is running the copy. Such a copy counts towards the group's concurrency limit.
 func (c *modelCopy) isHeld() bool { return c.state == stateRunning || c.state == stateCanceled }
 
 // predecessor returns the copy that c has to wait for, or nil. With allGroups, the copies of other groups count too.

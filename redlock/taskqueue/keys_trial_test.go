@@ -17,10 +17,11 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// Random sequences of operations must have the same effect on Redis as on keyModel. They cover ordering keys, both kinds of
-// uniqueness keys, delays, retries, Later, cancellation, limits, several groups and crashes. The index is never repaired
-// here, so every script has to keep it correct.
-func TestProveOrderingAndUniqueness_MatchModel(t *testing.T) {
+// Random sequences of operations must have the same effect on Redis as on keyModel. The operations cover ordering keys, both
+// kinds of uniqueness keys, delays, retries, Later, cancellation, limits, several groups and crashes. No Maintainer runs
+// here to repair the index (the sorted set that records where each task with a key is), so every script has to keep the
+// index correct by itself.
+func TestProveOrderingAndUniqueness_RandomOperationsMatchReferenceModel(t *testing.T) {
 	c := newClient(t)
 	for seed := range scaled(40, 2_000) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { playKeys(t, c, seed) })

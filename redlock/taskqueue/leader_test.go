@@ -57,8 +57,8 @@ func (c *lockNodes) elector(opts ...leader.Option) *leader.Elector {
 	return e
 }
 
-// Without fencing tokens, no term could maintain the queue. Run returns that error at once instead of campaigning for
-// ever.
+// Every write of a Maintainer needs the leader's fencing token. If the elector issues no tokens, winning an election would
+// be useless, so Run returns a ConfigError immediately instead of campaigning forever.
 func TestMaintainer_RunRejectsElectorWithoutFencingTokens(t *testing.T) {
 	elector := newLockNodes(t).elector(leader.WithLease(redlock.WithoutToken()))
 	m, err := taskqueue.NewMaintainer(newClient(t), "mail", elector)
@@ -129,7 +129,8 @@ func TestProveMaintainer_SuspendedLeaderCannotWrite(t *testing.T) {
 	testkit.Eventually(t, "all delayed tasks are moved", func() bool { return stats(t, p.client).Delayed == 0 })
 	terms, writes, accepted := m.verdict(t, p.client)
 	t.Logf("%d leaders paused: %d terms, %d writes; stale maintenance tried %d times, accepted %d", rounds, terms, writes, p.totals(0).refused, accepted)
-	// The first term may have started before the monitor, and may not have written since.
+	// The first leader may have been elected before the monitor started, and may not have written since. The monitor may
+	// therefore see one term fewer than there were leaders.
 	if accepted != 0 || terms < rounds {
 		t.Errorf("%d stale writes accepted in %d terms; want 0 in at least %d", accepted, terms, rounds)
 	}
@@ -165,8 +166,9 @@ func TestProveIdleQueue_SendsFewCommands(t *testing.T) {
 	}
 }
 
-// Staging and production have separate data servers but share the lock servers, so only one of them gets a leader. The
-// Maintainer of the other environment logs advice to use WithNamespace.
+// Staging and production have separate data servers but share the lock servers. Their Maintainers therefore compete in one
+// election, and only one environment gets a leader. The Maintainer of the other environment logs advice to use
+// WithNamespace.
 func TestProveMaintainer_WarnsIfLeaderUsesAnotherDataServer(t *testing.T) {
 	locks, lines := newLockNodes(t), noticetest.Capture(t)
 	var running sync.WaitGroup

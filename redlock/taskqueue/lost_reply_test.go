@@ -101,9 +101,9 @@ func droppingClient(t *testing.T, c *redis.Client) (dropping *redis.Client, left
 	return dropping, left
 }
 
-// An outcome that has not reached the server is sent again. If that takes longer than the visibility timeout, another worker
-// may have finished the task. The first worker must then report its outcome as refused, not as done. This is guarantee Q4 in
-// chaos/development.md.
+// If a task's outcome does not reach the server, the worker sends it again. Here the resending takes longer than the
+// visibility timeout, and another worker reclaims and finishes the task meanwhile. The first worker must then call the
+// Refused hook, not the Done hook. This is guarantee Q4 in chaos/development.md.
 func TestSettle_LateOutcomeIsRefusedIfAnotherWorkerFinished(t *testing.T) {
 	outcomes := map[string]error{"done": nil, "failed": errors.New("no")}
 	for name, outcome := range outcomes {
@@ -139,9 +139,10 @@ func TestSettle_LateOutcomeIsRefusedIfAnotherWorkerFinished(t *testing.T) {
 	}
 }
 
-// Several lost replies in a row, as when the server is stalled for a while, do not count as deaths of consumers: the
-// number of deliveries does not grow, and the task does not become a dead letter.
-func TestLostReply_OfReadDoesNotCountAsDelivery(t *testing.T) {
+// The replies to several reads in a row are lost, as happens when the server stalls for a while. The consumer is still
+// alive, so the repeated reads must not count as redeliveries: the task's delivery count does not grow, and the task does
+// not become a dead letter.
+func TestConsumer_LostReadRepliesDoNotIncreaseDeliveryCount(t *testing.T) {
 	const lost = taskqueue.DefaultMaxDeliveries + 1
 	proxy, through, plain := behindProxy(t)
 	var l journal
@@ -164,7 +165,7 @@ func TestLostReply_OfReadDoesNotCountAsDelivery(t *testing.T) {
 
 // A Consumer starts and reclaims a dead consumer's task, but several replies in a row are lost. That counts as one delivery,
 // so the task is not dead-lettered.
-func TestLostReply_OfReclaimDoesNotCountAsDelivery(t *testing.T) {
+func TestConsumer_LostReclaimRepliesCountAsOneDelivery(t *testing.T) {
 	const lost = taskqueue.DefaultMaxDeliveries + 1
 	proxy, through, plain := behindProxy(t)
 	id := publish(t, plain, "p")
@@ -189,8 +190,8 @@ func TestLostReply_OfReclaimDoesNotCountAsDelivery(t *testing.T) {
 	}
 }
 
-// A publish whose reply is lost returns ErrUnknown and is not retried implicitly. With a deduplication key, a repeat is
-// safe.
+// If the reply to a publish is lost, Publish returns ErrUnknown and does not retry by itself. If the caller then publishes
+// again, the task is added a second time unless it has a deduplication key.
 func TestLostReply_PublishReturnsErrUnknown(t *testing.T) {
 	publishes := map[string]struct {
 		opts        []taskqueue.PublishOption

@@ -65,7 +65,7 @@ func stats(t testing.TB, c redis.UniversalClient) taskqueue.Stats {
 }
 
 // The leader is waiting for a task that is due in an hour. A new task that is due earlier must still be moved on time.
-func TestMaintainer_MovesNewTaskThatIsDueEarlier(t *testing.T) {
+func TestMaintainer_MovesNewDelayedTaskOnTimeWhileWaitingForLaterOne(t *testing.T) {
 	c := newClient(t)
 	publish(t, c, "late", taskqueue.Delay(time.Hour))
 	lead(t, c, 7)
@@ -194,8 +194,8 @@ func TestCron_AddsEachTickOnceWithOverlappingLeaders(t *testing.T) {
 	checkTicks(t, c, 20)
 }
 
-// After an outage, a schedule catches up on its missed ticks only if the schedule is unchanged, and if no leader ran without
-// it in between.
+// After an outage, the new leader adds the ticks that a schedule has missed, but only under two conditions: the schedule's
+// definition is unchanged, and every leader since the last tick had that schedule.
 func TestCron_CatchesUpOnlyIfScheduleIsUnchanged(t *testing.T) {
 	const every, outage = 250 * time.Millisecond, 10 * time.Second
 	const none, one, many = 0, 1, int(outage / every)
@@ -409,8 +409,9 @@ func TestPause_StopsDeliveryUntilResume(t *testing.T) {
 	testkit.Eventually(t, "both tasks are done", func() bool { return idle(t, c) })
 }
 
-// A step of the server's clock during a term does not delay a schedule. The test makes the first server time that the leader
-// reads an hour too old, as if the clock had then been set forward. This is guarantee Q7 in chaos/development.md.
+// If the server's clock jumps forward while a leader is running, the leader's schedules must not be delayed. To simulate the
+// jump, the test subtracts an hour from the first server time that the leader reads. This is guarantee Q7 in
+// chaos/development.md.
 func TestCron_IsNotDelayedByServerClockStep(t *testing.T) {
 	c, reported := newClient(t), false
 	stepped := client(t, c.Options())
@@ -432,8 +433,9 @@ func TestCron_IsNotDelayedByServerClockStep(t *testing.T) {
 	}
 }
 
-// A leader whose token is rejected reports ErrStale to its error hook. If it campaigns for a different role than the other
-// processes do, the queue may be left without a Maintainer.
+// If the server rejects a leader's fencing token, the Maintainer reports ErrStale to its error hook. Operators need to see
+// this error: if the process campaigns for a different role (election lock) than the other processes, the queue may be left
+// without a working Maintainer.
 func TestMaintainer_ReportsStaleTokenToErrorHook(t *testing.T) {
 	c := newClient(t)
 	lead(t, c, 8)

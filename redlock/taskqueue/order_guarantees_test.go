@@ -15,9 +15,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
-// Workers are killed and paused while they run the ordered tasks of twenty customers. No task is lost, has two outcomes, or
-// starts before its predecessor has finished. Only a worker that was paused for longer than the visibility timeout may still
-// be running a task when the next one starts, and its outcome is rejected.
+// Workers are killed and paused while they run the ordered tasks of twenty customers. No task may be lost, have two
+// outcomes, or start before the customer's previous task has finished. One overlap is allowed: a worker that was paused for
+// longer than the visibility timeout may still be running a task when the next task starts. The server rejects that worker's
+// outcome.
 func TestProveOneAtATime_KeepsOrderWhenWorkersCrash(t *testing.T) {
 	const customers = 20
 	each := scaled(12, 1000)
@@ -68,9 +69,9 @@ func TestProveOneAtATime_KeepsOrderWhenWorkersCrash(t *testing.T) {
 	}
 }
 
-// Ordering keys, and a limit that is not reached, cost little: ten workers with tasks of 5 ms keep at least 80% of their
-// throughput. The test compares the medians of several runs.
-func TestProveOrderingKeysAndLimit_KeepMostThroughput(t *testing.T) {
+// Ten workers run tasks that take 5 ms. With ordering keys, or with a WithLimit value that is never reached, the workers
+// must keep at least 80% of the throughput that they have without those features. The test uses the median of several runs.
+func TestProveOrderingKeysAndLimit_ReduceThroughputByAtMost20Percent(t *testing.T) {
 	const work = 5 * time.Millisecond
 	variants := map[string]struct {
 		key   func(n int) taskqueue.PublishOption
@@ -168,8 +169,8 @@ func rateOf(t testing.TB, tasks int, work time.Duration, key func(n int) taskque
 	return float64(tasks) / time.Since(began).Seconds()
 }
 
-// Each consumer group has to skip the task copies of all other groups. The commands per handler call may therefore grow with
-// the number of groups, but at most linearly.
+// A task with an ordering key gets one stream entry per consumer group, and each group has to skip the entries of all other
+// groups. The number of Redis commands per handler call may therefore grow with the number of groups, but at most linearly.
 func TestProveOneAtATime_CostGrowsLinearlyWithGroups(t *testing.T) {
 	tasks := scaled(100, 500)
 	for _, groups := range []int{1, 2, 5, 20}[:scaled(3, 4)] {

@@ -89,7 +89,8 @@ func TestOneAtATime_StalledGroupDoesNotBlockOtherGroup(t *testing.T) {
 	}
 }
 
-// The task copies that a destroyed group leaves behind do not block the group that was ahead of it.
+// Each consumer group has its own copy of a task with an ordering key. A lagging group is destroyed and leaves its
+// unfinished copies behind. Those copies must not block the remaining group.
 func TestOneAtATime_DestroyedGroupDoesNotBlockOtherGroup(t *testing.T) {
 	c := newClient(t)
 	ids := []string{publish(t, c, "early", taskqueue.OneAtATime("ada"))}
@@ -102,12 +103,14 @@ func TestOneAtATime_DestroyedGroupDoesNotBlockOtherGroup(t *testing.T) {
 	finishNext(t, c, taskqueue.DefaultGroup, ids[5:]...)
 }
 
-// sharedFIFO is the name of the FIFO that all groups share for the key "ada", and cursorPrefix begins its cursors.
+// sharedFIFO is the name of the FIFO that all groups share for the ordering key "ada". cursorPrefix is the prefix of the
+// index members that store each group's position (cursor) in that FIFO.
 const sharedFIFO, cursorPrefix = "3:ada0:", "0:0:%" + sharedFIFO
 
-// A group's cursor is its position in a shared FIFO, and is a timestamp. After the server's clock is set back, the cursor is
-// in the future. New tasks must still be placed after it, so that the group sees them.
-func TestOneAtATime_GroupSeesNewTasksWhenCursorIsAheadOfClock(t *testing.T) {
+// When groups share the FIFO of an ordering key, each group has a cursor: a timestamp that marks how far the group has got.
+// If the server's clock is set back, the cursor is in the future. New tasks must still be placed after the cursor, or the
+// group would never see them.
+func TestOneAtATime_GroupGetsNewTasksAfterServerClockIsSetBack(t *testing.T) {
 	c := newClient(t)
 	early := publish(t, c, "early", taskqueue.OneAtATime("ada"))
 	createGroups(t, c, taskqueue.DefaultGroup, "audit")
@@ -117,9 +120,10 @@ func TestOneAtATime_GroupSeesNewTasksWhenCursorIsAheadOfClock(t *testing.T) {
 	finishNext(t, c, taskqueue.DefaultGroup, publish(t, c, "second", taskqueue.OneAtATime("ada")), publish(t, c, "third", taskqueue.OneAtATime("ada")))
 }
 
-// A worker of an earlier version leaves the groups' cursors in the index when it finishes the last task of a shared FIFO.
-// The Maintainer's sweep must delete them.
-func TestSweep_RemovesCursorsOfEmptyFIFO(t *testing.T) {
+// When groups share the FIFO of an ordering key, the index stores each group's position in the FIFO as a cursor. A worker of
+// an earlier version does not delete these cursors when it finishes the FIFO's last task. The Maintainer's periodic cleanup
+// (the sweep) must delete them.
+func TestMaintainer_DeletesLeftoverGroupPositionsOfOrderingKeyWithoutTasks(t *testing.T) {
 	c := newClient(t)
 	testkit.Must(t, c.ZAdd(t.Context(), turnsKey, redis.Z{Member: cursorPrefix + "1797874600501168audit"}, redis.Z{Member: cursorPrefix + "1797874600501168audit2"}).Err())
 	lead(t, c, 1)

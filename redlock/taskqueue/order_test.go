@@ -117,9 +117,10 @@ func TestOneAtATime_RunsTasksInOrderInEveryGroup(t *testing.T) {
 	testkit.Eventually(t, "the index and the delayed tasks are empty", func() bool { return c.Exists(t.Context(), turnsKey, delayedKey).Val() == 0 })
 }
 
-// Each case does something while the first task of an ordering key is running, and checks the order of the tasks that
-// follow. The test uses only Queue methods, because programs with their own loop get ordering without extra calls.
-func TestOneAtATime_OrderAfterRetryDelayAndRequeue(t *testing.T) {
+// Each case fails, finishes or deletes the running first task of an ordering key, and publishes more tasks with that key.
+// The test then checks the order in which the tasks are delivered. It consumes with the low-level Queue methods instead of a
+// Consumer, to show that a program with its own loop gets this ordering without any extra calls.
+func TestOneAtATime_RetryKeepsItsPlaceWhileDelayedAndRequeuedTasksGoLast(t *testing.T) {
 	turns := taskqueue.OneAtATime("ada")
 	fail := func(reason string) func(*testing.T, *redis.Client, taskqueue.Attempt) {
 		return func(t *testing.T, c *redis.Client, first taskqueue.Attempt) {
@@ -192,9 +193,10 @@ func takeOnlyTask(t *testing.T, c *redis.Client) taskqueue.Entry {
 	})
 }
 
-// A consumer group does not wait for other groups. When one group is replaced, the new group still runs the tasks of a key
-// one at a time, and the remaining group does not get its finished tasks again.
-func TestOneAtATime_ReplacementGroupKeepsOrder(t *testing.T) {
+// The group "audit" runs its tasks without waiting for the group "bills", which has no consumer. Then "bills" is replaced by
+// the group "accounts". The new group must run the tasks of an ordering key one at a time, and "audit" must not get its
+// finished tasks again.
+func TestOneAtATime_GroupThatReplacesDestroyedGroupRunsTasksWithoutOverlap(t *testing.T) {
 	const tasks = 3
 	c := newClient(t)
 	createGroups(t, c, "bills", "audit")
@@ -210,7 +212,7 @@ func TestOneAtATime_ReplacementGroupKeepsOrder(t *testing.T) {
 		return nil
 	}, taskqueue.WithGroup("audit"))
 	testkit.Eventually(t, "the group audit has run its tasks", func() bool { return audited.Load() == tasks })
-	_, err := c.TxPipelined(t.Context(), func(both redis.Pipeliner) error { // atomic, because a sole group deletes the entries that it skips
+	_, err := c.TxPipelined(t.Context(), func(both redis.Pipeliner) error { // one transaction, because a group that is briefly the only one would delete the entries that it skips
 		both.XGroupDestroy(t.Context(), tasksKey, "bills")
 		return both.XGroupCreate(t.Context(), tasksKey, "accounts", "0").Err()
 	})
@@ -231,9 +233,9 @@ func TestOneAtATime_ReplacementGroupKeepsOrder(t *testing.T) {
 	}
 }
 
-// A program that acknowledges entries with plain XACK leaves their ordering and uniqueness keys in the index. The process
-// that moves delayed tasks must delete them.
-func TestSweep_RemovesKeysOfTasksAcknowledgedDirectly(t *testing.T) {
+// A program that acknowledges entries with plain XACK leaves their ordering and uniqueness keys in the queue's index. The
+// process that moves delayed tasks also cleans up the index (the sweep), and must delete those leftover keys.
+func TestMaintainer_FreesOrderingAndUniquenessKeysAfterPlainXACK(t *testing.T) {
 	c := newClient(t)
 	for n := range 3 {
 		publish(t, c, "task", taskqueue.OneAtATime(fmt.Sprint("customer-", n)), taskqueue.Unique(fmt.Sprint(n)))
@@ -287,9 +289,10 @@ func TestPromote_KeepsPublishOrderForEqualDueTimes(t *testing.T) {
 	}
 }
 
-// The sweep frees the ordering key of a delayed task that was deleted, even though another delayed task has the same due
-// time.
-func TestSweep_DistinguishesTasksWithEqualDueTimes(t *testing.T) {
+// Two delayed tasks with different ordering keys have the same due time, and one of them is deleted directly in Redis. The
+// Maintainer's cleanup of the index (the sweep) must not mistake the remaining task for the deleted one: it must free the
+// deleted task's ordering key, so that the next task with that key runs.
+func TestMaintainer_FreesOrderingKeyOfDeletedTaskDespiteOtherTaskWithSameDueTime(t *testing.T) {
 	c := newClient(t)
 	var attempts []taskqueue.Attempt
 	for _, key := range []string{"ada", "bob"} {
@@ -305,9 +308,10 @@ func TestSweep_DistinguishesTasksWithEqualDueTimes(t *testing.T) {
 	}
 }
 
-// In a FIFO that two groups share, a task keeps its ordering key until each group has finished its retry. Each retry
-// therefore needs its own index member, even if both are due at the same time.
-func TestOneAtATime_IndexesSimultaneousRetriesOfTwoGroups(t *testing.T) {
+// Two consumer groups share the FIFO of an ordering key, and both retry the same task. The next task must wait until both
+// retries have finished. The index, which identifies a delayed task by its due time, therefore needs a separate member for
+// each retry, even if both retries would be due at the same time.
+func TestOneAtATime_TracksRetriesOfTwoGroupsSeparatelyIfDueAtSameTime(t *testing.T) {
 	c := newClient(t)
 	steps, q := taskqueue.Steps{Client: c, Queue: queue}, newQueue(t, c)
 	publish(t, c, "first", taskqueue.OneAtATime("ada"))
@@ -323,14 +327,14 @@ func TestOneAtATime_IndexesSimultaneousRetriesOfTwoGroups(t *testing.T) {
 	testkit.Must(t, c.ZAdd(t.Context(), turnsKey, taken...).Err())
 	before := c.ZCard(t.Context(), turnsKey).Val()
 	testkit.Must(t, steps.Later(t.Context(), time.Hour, audited[0].Attempt))
-	if after := c.ZCard(t.Context(), turnsKey).Val(); after != before { // the entry's location is gone, and the retry's is new
+	if after := c.ZCard(t.Context(), turnsKey).Val(); after != before { // the member for the stream entry is replaced by one for the retry
 		t.Errorf("the index has %d members, want %d: the second retry has no location of its own", after, before)
 	}
 }
 
 // A consumer group that is created late gets only the current task of an ordering key, not those that the other groups have
 // finished.
-func TestOneAtATime_LateGroupStartsAtCurrentTask(t *testing.T) {
+func TestOneAtATime_GroupCreatedLaterSkipsTasksThatOtherGroupsFinished(t *testing.T) {
 	c := newClient(t)
 	q := newQueue(t, c)
 	_, err := producer(t, c).PublishMany(t.Context(), []string{"first", "second", "third"}, taskqueue.OneAtATime("ada"))
@@ -346,9 +350,10 @@ func TestOneAtATime_LateGroupStartsAtCurrentTask(t *testing.T) {
 	}
 }
 
-// Entries from other programs may happen to have fields named "key" and "turn". Consuming them must not require an ACL
-// permission for the index.
-func TestACL_ForeignEntryWithKeyFieldNeedsNoIndexPermission(t *testing.T) {
+// The queue marks ordered tasks with the fields "key" and "turn", but entries from other programs may happen to use the same
+// field names. A consumer must be able to process such an entry even if its Redis user has no access to the index of
+// ordering keys.
+func TestACL_ThirdPartyEntryWithKeyFieldIsConsumedWithoutAccessToOrderingIndex(t *testing.T) {
 	admin := newClient(t)
 	user := quorumtest.SetUser("worker", "on", ">s3cret", "+@all", "~tq:{mail}:[^t]*", "~"+tasksKey)
 	testkit.Must(t, admin.Do(t.Context(), user...).Err())

@@ -23,8 +23,8 @@ func fillMemory(t *testing.T, c *redis.Client, tx func(redis.Pipeliner)) {
 	testkit.Must(t, err)
 }
 
-// A server that is out of memory rejects new tasks, but trimming still works, even for a new leader. Otherwise it would
-// never have free memory again.
+// A server that is out of memory rejects new tasks. A Maintainer must still be able to trim finished entries, even if it
+// became the leader after the memory ran out. Otherwise the server would never regain free memory.
 func TestOutOfMemory_MaintainerStillTrims(t *testing.T) {
 	const tasks, groups = 300, 2
 	c := newClient(t)
@@ -81,8 +81,8 @@ func (o singleTick) Next(t time.Time) time.Time {
 	return time.Time{}
 }
 
-// A tick that Redis rejects for lack of memory is retried. It does not count as missed, so it is added even with catch-up
-// turned off.
+// If Redis is out of memory and rejects the task for a schedule's tick, the Maintainer retries the tick. The tick does not
+// count as missed, so its task is added even with WithCatchUp(0).
 func TestOutOfMemory_RejectedCronTickIsRetried(t *testing.T) {
 	c, refused := fullBeforeTick(t, 300*time.Millisecond)
 	for range 5 { // wait for five failed attempts of the Maintainer
@@ -116,8 +116,8 @@ func fullBeforeTick(t *testing.T, ahead time.Duration) (*redis.Client, <-chan st
 	return fullBeforeTick(t, 4*ahead)
 }
 
-// A server that has reached maxmemory rejects new tasks but accepts every outcome. Otherwise consumers could never drain the
-// queue to free memory.
+// A server that has reached maxmemory rejects new tasks, but consumers must still be able to acknowledge, retry and
+// dead-letter the existing ones. Otherwise they could never drain the queue to free memory.
 func TestOutOfMemory_ConsumerStillDrainsQueue(t *testing.T) {
 	c := newClient(t)
 	var l journal

@@ -116,8 +116,8 @@ func TestErrorLog_ReportsExhaustedPool(t *testing.T) {
 	stop()
 }
 
-// If the server hangs during a blocked read, the Consumer gives up soon after the read should have returned, because a
-// failover may have replaced that server.
+// If the server hangs during a blocking read, the Consumer abandons the read soon after the read's block time has passed.
+// The Consumer must not wait longer, because a failover may have replaced that server.
 func TestProveConsumer_BlockedReadTimesOutOnHungServer(t *testing.T) {
 	proxy, through, plain := behindProxy(t)
 	failed := make(chan time.Time, 1)

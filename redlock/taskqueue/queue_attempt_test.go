@@ -65,7 +65,7 @@ func TestQueue_ReturnsErrAttemptLostAfterStreamIsDeleted(t *testing.T) {
 	}
 }
 
-func TestFail_RetriesDelaysOrDeadLetters(t *testing.T) {
+func TestFail_RetriesTaskNowOrLaterOrDeadLettersItAsRequested(t *testing.T) {
 	tests := map[string]struct {
 		change func(*taskqueue.Failure)
 		want   taskqueue.FailResult
@@ -159,7 +159,7 @@ func TestReclaim_CursorCoversAllPendingEntries(t *testing.T) {
 
 // A retry that goes to another stream must not be addressed to the consumer group of the source stream, because the retry
 // stream has its own groups.
-func TestFail_RetryInOtherStreamRunsInThatStreamsGroup(t *testing.T) {
+func TestFail_RetrySentToAnotherStreamIsRunByThatStreamsConsumerGroup(t *testing.T) {
 	c := newClient(t)
 	q := newQueue(t, c)
 	for _, group := range []string{taskqueue.DefaultGroup, "audit"} {

@@ -14,7 +14,7 @@ import (
 
 // This test uses the low-level Queue methods: three tasks are published, and two consumers of one group read one each. One
 // task is acknowledged; the other is retried and then dead-lettered.
-func TestQueue_PublishConsumeAckAndRetry(t *testing.T) {
+func TestQueue_DeliversPublishedTasksAndAcksRetriesOrDeadLettersThem(t *testing.T) {
 	c := newClient(t)
 	q := newQueue(t, c)
 	testkit.Must(t, c.XGroupCreateMkStream(t.Context(), "tasks", "workers", "$").Err())

@@ -7,7 +7,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// Leaders notice a changed schedule by its digest.
+// A leader detects that a schedule has changed by comparing digests, so different schedules must have different digests.
 func TestDigest_DiffersBetweenSchedules(t *testing.T) {
 	seen := make(map[string]string)
 	add := func(name string, s Schedule) {
@@ -78,8 +78,8 @@ func TestMissedTicks_ReturnsLatestTicksSinceLastRun(t *testing.T) {
 	}
 }
 
-// The server stores the last tick in whole milliseconds. A tick with a fraction of a millisecond must not look missed, and
-// be added again, because of that rounding.
+// The server stores the time of the last tick rounded down to whole milliseconds. If the tick's real time has a fraction of
+// a millisecond, that time is later than the stored one. The tick must not therefore count as missed and be added again.
 func TestMissedTicks_DoesNotRepeatSubMillisecondTick(t *testing.T) {
 	noted := time.Unix(10, 0)
 	if again := missedTicks(subMillisecondSchedule{}, noted, noted.Add(9*time.Second), 5); len(again) != 0 {

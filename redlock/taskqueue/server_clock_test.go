@@ -83,8 +83,8 @@ func TestProveServerClock_StepBackDelaysNoTask(t *testing.T) {
 	}
 }
 
-// After the server's clock is set back by an hour, neither a retry nor a dead consumer's canceled task blocks its ordering
-// key for that hour.
+// One ordering key is held by a task that waits for its retry, and another by a canceled task whose consumer has died. Then
+// the server's clock is set back by an hour. The next tasks with those keys must run without waiting for that hour.
 func TestProveServerClock_StepBackBlocksNoOrderingKey(t *testing.T) {
 	c, clock := clockedClient(t, time.Hour)
 	canceled := publish(t, c, "canceled", taskqueue.OneAtATime("ada"))
@@ -104,8 +104,9 @@ func TestProveServerClock_StepBackBlocksNoOrderingKey(t *testing.T) {
 	}
 }
 
-// The server's clock is set forward, so that every running task looks abandoned. The tasks of live consumers must not be
-// redelivered. The task of a dead consumer is redelivered, but no earlier than it would be without the step.
+// The server's clock is set forward, so that the visibility timeout of every running task appears to have expired. The tasks
+// of live consumers must not be redelivered. The task of a dead consumer is redelivered, but only after its visibility
+// timeout has passed in real time.
 func TestProveServerClock_StepForwardRedeliversNoRunningTask(t *testing.T) {
 	const tasks, visibility = 5, 3 * time.Second
 	c, clock := clockedClient(t, 0)
@@ -166,8 +167,9 @@ func TestProveServerClock_SlowClockRunsNoTaskTwice(t *testing.T) {
 	}
 }
 
-// If the recorded last run of a schedule is in the future, the server's clock must have been ahead. The schedule then
-// restarts from the current time, unless the difference is small or the recorded run is the next one anyway.
+// If the recorded last run of a schedule is in the future, the server's clock must have been ahead when the run was
+// recorded. The schedule then restarts from the current time. There are two exceptions: the recorded run is only slightly in
+// the future, or it is the schedule's next tick anyway.
 func TestCron_RestartsIfLastRunIsFarInFuture(t *testing.T) {
 	tests := map[string]struct {
 		every, ahead time.Duration

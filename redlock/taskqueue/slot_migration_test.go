@@ -50,8 +50,8 @@ func (m *slotMover) move(key string) {
 	testkit.Must(m.t, m.from.Migrate(m.t.Context(), host, port, key, 0, time.Minute).Err())
 }
 
-// finish moves the remaining keys, and gives the slot to the other node. It pauses before each of the queue's main keys, so
-// that clients meet the slot in every state.
+// finish moves the remaining keys, and assigns the slot to the target node. It pauses before moving each key other than a
+// deduplication key, so that clients send commands at every stage of the migration.
 func (m *slotMover) finish(pause time.Duration) {
 	for {
 		keys, err := m.from.ClusterGetKeysInSlot(m.t.Context(), m.slot, 1).Result()
@@ -79,7 +79,8 @@ func infoField(node *redis.Client, name string) string {
 	return value
 }
 
-// While the queue's slot moves under load, no acknowledged task is lost, none runs twice, and every key keeps its order.
+// The queue's hash slot is migrated between Cluster nodes while tasks are published and run. No successfully published task
+// may be lost or run twice, and the tasks of each ordering key must stay in order.
 func TestProveSlotMigration_LosesAndRepeatsNoTask(t *testing.T) {
 	const customers = 20
 	tasks, migrations := scaled(1_000, 20_000), scaled(2, 10)
@@ -113,7 +114,7 @@ func TestProveSlotMigration_LosesAndRepeatsNoTask(t *testing.T) {
 			}
 		})
 	}
-	for n := range migrations { // each begins while the producers are in the middle of their next share
+	for n := range migrations { // each migration starts while the producers are publishing the next share of the tasks
 		share := int64(tasks / migrations)
 		allowed.Store(int64(n+1) * share)
 		testkit.Eventually(t, "more tasks are published", func() bool { return published.Load() >= int64(n)*share+share/3 })

@@ -92,8 +92,9 @@ func TestUniqueUntilStarted_RequeueDoesNotTakeKey(t *testing.T) {
 	wantAdded(t, c)
 }
 
-// The uniqueness key is freed as soon as the first group starts the task. The group "audit" lags behind: it still gets every
-// task, one at a time, and its waiting tasks never cause a new task to be skipped.
+// With UniqueUntilStarted, the uniqueness key is freed as soon as any one group starts the task. Here the group "audit" lags
+// behind the default group. It must still get every task, one at a time. The tasks that are still waiting for "audit" must
+// not cause Publish to skip a new task as a duplicate.
 func TestUniqueUntilStarted_FirstGroupToStartFreesKey(t *testing.T) {
 	const tasks = 5
 	c := newClient(t)
@@ -120,8 +121,9 @@ func TestUniqueUntilStarted_TaskThatWaitsInEveryGroupKeepsKey(t *testing.T) {
 	wantSkipped(t, c, wantAdded(t, c, taskqueue.OneAtATime("k")))
 }
 
-// A waiting task with an ordering key has no copy for a group that was created after it. The next task with the same
-// uniqueness key must therefore be added, or the new group would miss the update.
+// Publishing a task with an ordering key stores one copy of the task for each existing consumer group. A group that is
+// created while the task waits has no copy, and will not run the task. Publish must therefore not skip the next task with
+// the same uniqueness key as a duplicate, or the new group would miss the update.
 func TestUniqueUntilStarted_AddsTaskAgainForNewGroup(t *testing.T) {
 	c := newClient(t)
 	createGroups(t, c, taskqueue.DefaultGroup)
@@ -130,9 +132,10 @@ func TestUniqueUntilStarted_AddsTaskAgainForNewGroup(t *testing.T) {
 	wantSkipped(t, c, wantAdded(t, c, taskqueue.OneAtATime("k")))
 }
 
-// Workers of earlier versions move tasks without updating the index. Publish must find the moved task, which still holds its
-// uniqueness key only if it has not started yet.
-func TestUniqueUntilStarted_FollowsTaskThatWasMoved(t *testing.T) {
+// Workers of earlier versions move a task, for example to retry it, without updating the index that records where the task
+// is. Publish must find the task in its new place. The moved task still holds its uniqueness key only if it has never
+// started.
+func TestUniqueUntilStarted_TaskMovedByOlderVersionHoldsKeyOnlyIfNotStarted(t *testing.T) {
 	for name, tc := range map[string]struct {
 		fields []string
 		held   bool
@@ -155,8 +158,9 @@ func TestUniqueUntilStarted_FollowsTaskThatWasMoved(t *testing.T) {
 	}
 }
 
-// Two editors change a row at random times and publish as examples/reindex does. Two groups index the row, each with two
-// consumers whose handlers sometimes fail. When the queue is empty, both indexes must be current.
+// Two goroutines edit a database row at random times and publish a task after each edit, as examples/reindex does. Two
+// consumer groups each copy the row to their own search index. Each group has two consumers, whose handlers sometimes fail.
+// Whenever the queue is empty, both search indexes must have the row's latest version.
 func TestProveUniqueUntilStarted_ReindexingMissesNoEdit(t *testing.T) {
 	c := newClient(t)
 	groups := []string{"search", "reports"}

@@ -52,7 +52,7 @@ func TestUnique_HoldsKeyUntilTaskEnds(t *testing.T) {
 
 // Workers of earlier versions retry or finish a task without updating the index. The uniqueness key must stay held after
 // such a retry, and be free after such a finish.
-func TestUnique_FollowsTaskMovedByOlderWorker(t *testing.T) {
+func TestUnique_KeyIsHeldAfterRetryAndFreeAfterFinishByOlderVersion(t *testing.T) {
 	tests := map[string]struct {
 		// add stores the task again before its entry is acknowledged.
 		add  func(ctx context.Context, c *redis.Client, fields []string) error
@@ -85,7 +85,9 @@ func TestUnique_FollowsTaskMovedByOlderWorker(t *testing.T) {
 	}
 }
 
-// A group that finishes a task does not free the key for a group whose worker has retried the task without updating the index.
+// Two consumer groups get the same unique task. In the group "audit", a worker of an earlier version schedules a retry
+// without updating the index. The other group then finishes the task. The uniqueness key must stay held, because the retry
+// in "audit" has not run yet.
 func TestUnique_HoldsKeyUntilEveryGroupFinishes(t *testing.T) {
 	c := newClient(t)
 	createGroups(t, c, taskqueue.DefaultGroup, "audit")
@@ -112,8 +114,9 @@ func TestUnique_ConcurrentPublishesAddOneTask(t *testing.T) {
 	}
 }
 
-// A task that is skipped does not take its deduplication key, so it can be published once the uniqueness key is free.
-func TestUnique_SkippedTaskDoesNotUseDedupeKey(t *testing.T) {
+// A task has both a uniqueness key and a deduplication key, and Publish skips it because the uniqueness key is held. Publish
+// must not record the deduplication key, so that the same task can be published once the uniqueness key is free.
+func TestUnique_TaskSkippedAsDuplicateLeavesItsDedupeKeyFree(t *testing.T) {
 	c := newClient(t)
 	both := []taskqueue.PublishOption{taskqueue.Unique("k"), taskqueue.Dedupe("k", time.Hour)}
 	first := publish(t, c, "first", taskqueue.Unique("k"), taskqueue.Delay(time.Hour))
@@ -124,7 +127,7 @@ func TestUnique_SkippedTaskDoesNotUseDedupeKey(t *testing.T) {
 	wantHolder(t, c, publish(t, c, "second", both...))
 }
 
-func TestUnique_RejectsEmptyKeyAndBatches(t *testing.T) {
+func TestUnique_RejectsEmptyKeyAndPublishMany(t *testing.T) {
 	p := producer(t, newClient(t))
 	_, empty := p.Publish(t.Context(), "task", taskqueue.Unique(""))
 	_, many := p.PublishMany(t.Context(), []string{"a", "b"}, taskqueue.Unique("k"))

@@ -138,7 +138,8 @@ func TestValidation_ReportsAllInvalidArgumentsInOneError(t *testing.T) {
 	}
 }
 
-// If the server cannot be reached, the error is not ErrUnknown, and a Consumer keeps running.
+// If the server cannot be reached, Publish has certainly added nothing, so its error is not ErrUnknown. A Consumer keeps
+// retrying instead of returning from Run.
 func TestUnreachableServer_PublishFailsAndConsumerKeepsRetrying(t *testing.T) {
 	c := client(t, &redis.Options{Addr: "127.0.0.1:1", DialerRetries: 1, MaxRetries: -1})
 	if _, err := producer(t, c).Publish(t.Context(), "p"); err == nil || errors.Is(err, taskqueue.ErrUnknown) {

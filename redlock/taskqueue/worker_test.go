@@ -125,8 +125,8 @@ func (w *worker) consume(ctx context.Context) error {
 // lockTTL is the TTL of the leader's lease in worker processes.
 const lockTTL = 500 * time.Millisecond
 
-// maintain maintains the queue while this process leads. After a lost term it continues like a leader that has not
-// noticed, until the server rejects it.
+// maintain maintains the queue while this process is the leader. If the process loses the leader's lease, it deliberately
+// keeps writing with its old fencing token, like a leader that has not noticed the loss, until the server rejects the token.
 func (w *worker) maintain(ctx context.Context, resign <-chan struct{}) error {
 	urls := make([]string, len(w.Locks))
 	for i, addr := range w.Locks {
@@ -170,7 +170,8 @@ func (w *worker) maintain(ctx context.Context, resign <-chan struct{}) error {
 	})
 }
 
-// handle is the Handler. It writes its first and last line to the ledger synchronously.
+// handle is the worker's task handler. It writes the task's "start" and "end" lines directly to the ledger instead of
+// queuing them.
 func (w *worker) handle(ctx context.Context, a taskqueue.Attempt, task, payload string, retries int) error {
 	w.ledger.RPush(context.Background(), ledgerKey, ledgerLine(lineStart, a, task))
 	if strings.HasPrefix(payload, "poison") {
