@@ -37,7 +37,7 @@ source "$1"; shift; words=("$@"); CURRENT=$#; _redlock`,
 	"fish": `source $argv[1]; complete -C "$argv[2..-1]"`,
 }
 
-func TestCompletion_WorksInEveryShell(t *testing.T) {
+func TestCompletion_CompletesCommandsAndFlagsInBashZshAndFish(t *testing.T) {
 	programs := t.TempDir()
 	for shell, caller := range callers {
 		t.Run(shell, func(t *testing.T) {

@@ -57,7 +57,8 @@ func newChangedFleet(t *testing.T) *changedFleet {
 	return f
 }
 
-// state returns what the servers have stored about the fleet. It differs after each step of a change.
+// state returns the redlock:meta hash of every server, and whether reading it failed, as one text. Each step of an admin
+// command changes this text.
 func (f *changedFleet) state() string {
 	var text strings.Builder
 	for _, c := range f.clients {
@@ -81,7 +82,8 @@ func (f *changedFleet) run(args ...string) (stderr string, code int) {
 	return stderr, code
 }
 
-// lock acquires a lock, waiting for up to one quarantine. A lock that is then lost on a busy machine still counts as acquired.
+// lock runs redlock run, waits long enough for one quarantine to end, and reports whether the lock was acquired. On a busy
+// machine the lease may expire while the command runs, which still counts as acquired.
 func (f *changedFleet) lock(flags ...string) (stderr string, acquired bool) {
 	args := slices.Concat([]string{"run", "--nodes", f.now, "--wait=25s", "--ttl=2s"}, flags, []string{"job", "--", "true"})
 	stderr, code := f.run(args...)
@@ -132,8 +134,9 @@ func serverChanges() map[string]serverChange {
 	}
 }
 
-// bootstrap, reconfigure, restart and lower-ttl change the servers in several steps. If one is killed at any step, either
-// locks are available again after one quarantine, or the error says how to finish the change.
+// The commands bootstrap, reconfigure, restart and lower-ttl change the servers in several steps. The test kills each
+// command after one of its steps, and then tries to acquire a lock. Either that succeeds after at most one quarantine, or
+// the error tells the operator how to finish the change.
 func TestProveAdminCommands_AreRecoverableIfKilledAtAnyStep(t *testing.T) {
 	for name, change := range serverChanges() {
 		t.Run(name, func(t *testing.T) {
@@ -180,8 +183,8 @@ func TestProveAdminCommands_AreRecoverableIfKilledAtAnyStep(t *testing.T) {
 	}
 }
 
-// killAt starts a command, and kills it after it has changed the servers' state step times. It returns false if the command
-// exits first.
+// killAt starts a command, and kills it as soon as the servers' state has changed the number of times given by step. It
+// returns false if the command exits before that.
 func (f *changedFleet) killAt(step int, args []string) bool {
 	f.Helper()
 	seen := f.state()

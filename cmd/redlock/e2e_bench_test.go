@@ -35,13 +35,15 @@ func TestBench_LeavesNoKeys(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	f.put(t, "mine")
-	// A long TTL gives the nodes the longest possible timeout.
+	// The timeout of a request to a node grows with the TTL. A TTL of 20s gives the maximum timeout, which helps on a busy
+	// machine.
 	p := decoded[bench.Report](f.start(t, "bench", "--json", "--for", "1s", "--ttl", "20s", "--callers", "1,4", "--clients", "2"), 0)
 	if len(p.Nodes) != 3 || len(p.Loads) != 2 || p.Interrupted || p.HandOff == nil || p.HandOff.Failures != 0 || p.HandOff.HandOvers == 0 {
 		t.Errorf("got report %+v, want a complete run with 3 nodes, 2 loads and successful hand-overs", p)
 	}
 	for _, l := range p.Loads {
-		// A caller's last cycle is not counted if the measurement ends first.
+		// The measurement may stop in the middle of a caller's acquire-extend-release cycle. That cycle is not counted, so
+		// there may be more acquisitions and extensions than cycles.
 		if l.Failures != 0 || l.Cycles == 0 || l.Acquire.Count < l.Cycles || l.Extend.Count < l.Cycles || l.Release.Count != l.Cycles {
 			t.Errorf("%d callers: got %+v, want no failures and consistent counts", l.Callers, l)
 		}

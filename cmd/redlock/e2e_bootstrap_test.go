@@ -37,12 +37,13 @@ func addresses(servers []*redisserver.Server) []string {
 	return list
 }
 
-// New servers are in quarantine. Until bootstrap ends it, every command that acquires a lock must say how long the quarantine
-// lasts and suggest bootstrap.
+// New servers start in quarantine, during which they grant no locks. Until redlock bootstrap ends the quarantine, every
+// command that acquires a lock must fail with an error that gives the remaining time and suggests bootstrap.
 func TestBootstrap_EndsQuarantineOfNewServers(t *testing.T) {
 	t.Parallel()
 	servers, environ := newUnopened(t, 3)
-	// Read-only commands must not record on the server that it is the only node.
+	// status and doctor are called with only one of the three servers. They must not store that node count on the server, or
+	// the later commands, which list all three servers, would be rejected.
 	_, _, _ = start(t, environ, "status", "--nodes", servers[0].Addr(), "job").end()
 	_, _, _ = start(t, environ, "doctor", "--nodes", servers[0].Addr(), "--for", "100ms").end()
 	const advice = "wait, or run `redlock bootstrap` if no client holds a lock"
@@ -71,7 +72,7 @@ func TestBootstrap_EndsQuarantineOfNewServers(t *testing.T) {
 	start(t, environ, "run", "--ttl", "20s", "job", "--", "true").ends(0)
 }
 
-func TestBootstrap_RefusesWrongListAndDownOrRestartedNode(t *testing.T) {
+func TestBootstrap_FailsOnWrongNodeListOrDownOrRestartedNode(t *testing.T) {
 	t.Parallel()
 	servers, environ := newUnopened(t, 3)
 	bootstrap := func(want int, says string, args ...string) {
@@ -88,7 +89,8 @@ func TestBootstrap_RefusesWrongListAndDownOrRestartedNode(t *testing.T) {
 	bootstrap(0, "All nodes are ready to grant locks.", "--force")
 }
 
-// A compose file starts the servers and redlock bootstrap at the same moment.
+// Docker Compose starts the servers and redlock bootstrap at the same moment, so bootstrap --wait must retry until the
+// servers accept connections.
 func TestBootstrap_WaitsForServersToStart(t *testing.T) {
 	t.Parallel()
 	servers, environ := newUnopened(t, 3)

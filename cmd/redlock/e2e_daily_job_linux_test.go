@@ -60,8 +60,8 @@ func TestProveDailyJobRecipe_RunsOncePerDay(t *testing.T) {
 	}
 }
 
-// startPostgreSQL starts a server for this test alone, and returns the folder with its socket. PostgreSQL refuses to run as
-// root, so root starts it as nobody.
+// startPostgreSQL starts a server for this test alone, and returns the folder that contains the server's socket. PostgreSQL
+// refuses to run as root, so if the test runs as root, the server runs as the user "nobody".
 func startPostgreSQL(t *testing.T) string {
 	t.Helper()
 	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/postgres") // the pattern is valid

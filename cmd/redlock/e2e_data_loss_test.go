@@ -14,7 +14,8 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// A holder keeps working after the nodes have lost its key, so the commands must not report its lock as free.
+// When the nodes lose a lock's key, the holder does not notice immediately and keeps working. status, list and release must
+// therefore not report that lock as free.
 func TestCommands_DoNotReportLockFreeAfterDataLoss(t *testing.T) {
 	t.Parallel()
 	for name, flushed := range map[string]int{"a majority is flushed": 2, "all are flushed": 3} {

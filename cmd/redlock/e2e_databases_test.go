@@ -13,8 +13,8 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// Locks in different databases do not exclude each other, so a URL that lacks the database number of the old clients would
-// let two clients hold one lock.
+// Locks in different Redis databases do not exclude each other. If existing clients use database 5 and redlock's URL omits
+// that number, two clients could hold the same lock. The commands therefore warn if another database contains keys.
 func TestCommands_WarnIfAnotherDatabaseHasKeys(t *testing.T) {
 	t.Parallel()
 	const warning = "locks go to database"
@@ -22,7 +22,8 @@ func TestCommands_WarnIfAnotherDatabaseHasKeys(t *testing.T) {
 		used       []int
 		node, data string // what follows the address in the URLs
 		denyInfo   bool
-		// want is in the warnings of bootstrap, doctor and serve. ADDR stands for the address.
+		// want lists the texts that the warnings of bootstrap, doctor and serve must contain. ADDR stands for the server's
+		// address.
 		want []string
 	}{
 		"no other database has keys": {used: []int{0}},

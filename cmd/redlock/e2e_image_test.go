@@ -21,8 +21,8 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// The test builds the Dockerfile's image and uses it as docs/command.md describes. The first stage needs a base image from a
-// registry, so the test runs that stage's build command on the host instead.
+// The test builds the Dockerfile's image and uses it as docs/command.md describes. The Dockerfile's build stage would
+// download a base image from a registry. To avoid that download, the test runs the stage's go build command on the host.
 func TestDockerImage_RunsDoctorRunAndServe(t *testing.T) {
 	if testing.Short() {
 		t.Skip("compiling the command for an image takes a minute")
@@ -62,7 +62,7 @@ func buildImage(t *testing.T) string {
 	if out, err := compile.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %v\n%s", compile, err, out)
 	}
-	label := fmt.Sprintf("redlock.test=%d", os.Getpid()) // lets the cleanup find the first stage, which Docker keeps as an image
+	label := fmt.Sprintf("redlock.test=%d", os.Getpid()) // Docker keeps the build stage as an image, which the cleanup finds by this label
 	stage := "FROM scratch AS build\nLABEL " + label + "\nCOPY redlock /redlock\nCOPY ca.crt /etc/ssl/certs/ca-certificates.crt\n"
 	for name, content := range map[string]string{"ca.crt": "", "Dockerfile": stage + "\nFROM scratch\n" + last} {
 		testkit.Must(t, os.WriteFile(filepath.Join(folder, name), []byte(content), 0o600))

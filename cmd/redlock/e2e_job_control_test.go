@@ -51,7 +51,7 @@ func TestRun_LetsJobAndPipelineReadTheTerminal(t *testing.T) {
 	}
 }
 
-func TestRun_SupportsShellJobControl(t *testing.T) {
+func TestRun_JobCanBeSuspendedAndResumedFromShell(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	suspend := func(s *ptySession) {
@@ -126,8 +126,9 @@ func TestRun_CtrlZWithoutShellDoesNotSuspendJob(t *testing.T) {
 	testkit.Must(t, s.leader.Wait())
 }
 
-// A pager handles Ctrl-Z by restoring the terminal and then stopping itself, possibly after redlock has already continued the
-// process group. Without a shell, redlock must continue the pager again.
+// A pager such as less handles Ctrl-Z by restoring the terminal and then stopping itself. Without an interactive shell,
+// nobody can type fg, so redlock sends SIGCONT to the process group. The pager may stop itself only after that SIGCONT, and
+// redlock must then send another one.
 func TestRun_ContinuesSelfStoppedPagerWithoutShell(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
@@ -183,8 +184,8 @@ func TestRun_DoesNotResumeSuspendedJobAfterLockExpired(t *testing.T) {
 	}
 }
 
-// The watcher process stops a job at the lock's expiry if redlock itself is suspended. While redlock is running, the watcher
-// must not interfere, so that the job has the time of --kill-after to clean up.
+// The watcher is a helper process that stops the job when the lock expires while redlock itself is suspended. Here redlock
+// is not suspended, so the watcher must leave the job alone, and the job gets the full --kill-after period to clean up.
 func TestRun_LetsJobCleanUpAfterLockIsLost(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
@@ -210,7 +211,7 @@ func TestRun_OnLostWarnResumesSuspendedJobWithoutLock(t *testing.T) {
 }
 
 // With a TTL of 10 minutes, the next regular renewal is minutes away. redlock must check the lock as soon as it is resumed.
-func TestRun_ChecksLockWhenResumed(t *testing.T) {
+func TestRun_DetectsLostLockImmediatelyAfterSuspension(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	s := f.startBash(t)
@@ -251,8 +252,8 @@ func TestRun_DeliversEachSignalOnceAtTerminal(t *testing.T) {
 	}
 }
 
-// At a terminal, redlock lists the job's processes and then signals each one. This job starts more processes between those two
-// steps.
+// To forward a signal at a terminal, redlock first lists the job's processes and then signals each one. The job in this test
+// keeps starting processes, so some of them start after the listing. They must get the signal too.
 func TestRun_SIGTERMReachesNewlyStartedProcesses(t *testing.T) {
 	t.Parallel()
 	s := newFleet(t).startBash(t)
@@ -278,9 +279,10 @@ func TestRun_ForwardsSIGTERMAfterWitnessProcessIsKilled(t *testing.T) {
 	s.expectExit(0)
 }
 
-// An interactive shell gives the terminal to its own jobs, and cannot take it back when it is killed. redlock must return the
-// terminal to its caller.
-func TestRun_RestoresTerminalAfterInteractiveShellIsKilled(t *testing.T) {
+// The command is an interactive bash, which makes its own job the terminal's foreground process group. When that bash is
+// killed, it cannot undo this. redlock must restore the foreground process group, so that the calling script can read from
+// the terminal again.
+func TestRun_ReturnsTerminalToCallerAfterInteractiveShellIsKilled(t *testing.T) {
 	t.Parallel()
 	s := newFleet(t).startBash(t)
 	s.enter(`sh -c 'redlock run --wait 1m --ttl 30s "$LOCK" -- bash --norc -ic "work; exit"; prompt'`)
@@ -344,7 +346,7 @@ func isRunning(pid int) bool {
 	return len(child.Descendants(child.Processes(), func(p child.Process) bool { return p.ID == pid })) > 0
 }
 
-func TestRun_ReportsStoppedJob(t *testing.T) {
+func TestRun_WarnsIfJobIsSuspendedWhileLockIsHeld(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	t.Run("at a terminal", func(t *testing.T) {
@@ -396,7 +398,8 @@ func TestRun_KillsJobOnLossEvenIfTerminalOutputIsBlocked(t *testing.T) {
 	s.expectExit(cli.ExitLost)
 }
 
-// With stty tostop, a background redlock is stopped by its own output, between acquiring the lock and starting the job.
+// With stty tostop, the terminal stops a background process that writes to it. redlock prints its "acquired" event before it
+// starts the job, so it is stopped there, and the lock expires. When redlock is resumed, it must not start the job.
 func TestRun_DoesNotStartJobAfterLockExpired(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
@@ -456,7 +459,7 @@ func (s *ptySession) runPipeline(f *testFleet, line, how string) {
 	if how == "Ctrl-Z" {
 		s.press(ctrlZ)
 		time.Sleep(100 * time.Millisecond)
-		s.press(ctrlZ) // less may miss the first one while it starts
+		s.press(ctrlZ) // less may miss the first Ctrl-Z while it is starting
 	}
 	finish := time.AfterFunc(5*time.Second, s.finish)
 	defer finish.Stop()

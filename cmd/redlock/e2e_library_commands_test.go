@@ -26,7 +26,8 @@ import (
 type sender struct {
 	*testing.T
 	conn *redis.Conn
-	// name and ttl follow the library's settings on the page. value identifies this client as the holder.
+	// name and ttl are derived from the library's settings in docs/existing-clients.md. value identifies this client as the
+	// holder.
 	name, value string
 	ttl         time.Duration
 }
@@ -60,7 +61,8 @@ func (s *sender) call(args ...any) string {
 	return fmt.Sprint(reply)
 }
 
-// eval runs a script on the lock by its SHA-1, and sends the text if the server does not know the script.
+// eval runs a script with EVALSHA, with the lock's name as the only key. If the server replies NOSCRIPT, eval falls back to
+// EVAL.
 func (s *sender) eval(script string, args ...any) string {
 	rest := append([]any{1, s.name}, args...)
 	if reply := s.call(append([]any{"EVALSHA", redis.NewScript(script).Hash()}, rest...)...); !strings.HasPrefix(reply, "NOSCRIPT") {
@@ -110,8 +112,8 @@ func scriptWith(scripts []string, text string) string {
 	return ""
 }
 
-// connectLikeStackExchange sends the handshake of StackExchange.Redis, which the other .NET libraries use too. The client
-// ignores errors in it, except for the final ECHO. It returns the step that acquires the lock.
+// connectLikeStackExchange sends the handshake of StackExchange.Redis, on which the other .NET libraries are built. Like
+// that client, it ignores error replies to the handshake commands before ECHO. It returns a function that acquires the lock.
 func (s *sender) connectLikeStackExchange() (acquire func() string) {
 	s.Helper()
 	for _, command := range []string{
@@ -154,7 +156,7 @@ func sendDistributedLock(t *testing.T, s *sender, checkout string) lockClient {
 		"@key", "ARGV[1]", "@lockId", "ARGV[2]", "@expiryMillis", "ARGV[3]",
 	)
 	run := func(command string, args ...any) func() string {
-		if strings.Contains(source, "@key") { // up to 1.1.0, the key is an argument too
+		if strings.Contains(source, "@key") { // versions up to 1.1.0 also pass the key as the first script argument
 			args = append([]any{s.name}, args...)
 		}
 		return func() string { return s.eval(parameters.Replace(scriptWith(scripts, command)), args...) }
@@ -193,12 +195,13 @@ func sendSpring(t *testing.T, s *sender, checkout string) lockClient {
 			scripts = append(scripts, regexp.MustCompile(`"\s*\+\s*"`).ReplaceAllString(literal, ""))
 		}
 	}
-	// Since version 7.1, the library tries a command of Redis 8.4 first, and falls back to its script after certain errors.
+	// Since version 7.1, Spring Integration first tries a command that Redis 8.4 introduced. If the server replies with a
+	// syntax error or does not know the command, the library falls back to its Lua script.
 	orElse := func(fallback func() string, command ...any) func() string {
 		return func() string {
 			if strings.Contains(source, "ifEquals") {
 				switch reply := s.call(command...); {
-				case reply == "0": // the library's result is false, for which its script replies nil
+				case reply == "0": // the library treats 0 as false, and its script reports false as nil
 					return "nil"
 				case !regexp.MustCompile("ERR (syntax error|unknown command)").MatchString(reply):
 					return reply
@@ -208,7 +211,7 @@ func sendSpring(t *testing.T, s *sender, checkout string) lockClient {
 		}
 	}
 	acquire := func() string { return s.eval(scriptWith(scripts, "'SET'"), s.value, s.ttl.Milliseconds()) }
-	if len(scripts) == 1 { // version 5.5 cannot renew, but acquires its own lock again. It releases without a script.
+	if len(scripts) == 1 { // version 5.5 has only the acquire script: it extends by acquiring again, and releases with UNLINK
 		return steps(acquire, acquire, func() string { return s.call("UNLINK", s.name) })
 	}
 	renew := func() string { return s.eval(scriptWith(scripts, "PEXPIRE"), s.value, s.ttl.Milliseconds()) }

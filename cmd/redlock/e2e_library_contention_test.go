@@ -28,11 +28,11 @@ const libraryClients = "testdata/libraries/clients/"
 // A lockClient performs the step "acquire", "extend" or "release" on one lock. It returns "true" if the step succeeded.
 type lockClient func(step string) string
 
-// A library is a row of the table of supported libraries, and says how to test it.
+// A library describes how to test one of the lock libraries that docs/existing-clients.md lists as supported.
 type library struct {
-	// variable names the environment variable that lists where the library is.
+	// variable names an environment variable that lists the paths of installed copies of the library. Each copy is tested.
 	variable string
-	// variants are tested in addition to the entries of the variable.
+	// variants lists the versions or configurations that are always tested, even if that environment variable is not set.
 	variants []string
 	// program is the file in libraryClients that uses the library. command returns the command line that runs it.
 	program string
@@ -60,16 +60,17 @@ var libraries = map[string]library{
 	"rslock":                  {variable: "RSLOCK", send: sendRslock},
 }
 
-// A libraryRow holds what the page says about a library.
+// A libraryRow holds what the table in docs/existing-clients.md says about a library.
 type libraryRow struct {
 	// settings are the code spans in the Settings column.
 	settings []string
-	// tested is "run" or "sent".
+	// tested is "run" if the test runs the library itself, and "sent" if the test only sends the library's Redis commands.
 	tested string
 	inCI   bool
 }
 
-// libraryRows returns the rows of the table of supported libraries by name, and the gateway's flags that the table is for.
+// libraryRows parses the table of supported libraries in docs/existing-clients.md. It returns the rows by library name, and
+// the flags with which, according to that page, the gateway must run.
 func libraryRows(t *testing.T) (rows map[string]libraryRow, flags []string) {
 	t.Helper()
 	page := string(must(os.ReadFile(filepath.Join(root, librariesPage))))
@@ -99,7 +100,7 @@ func TestLibraryTable_MatchesTestedLibraries(t *testing.T) {
 		if (rows[name].tested == "sent") != (l.send != nil) {
 			t.Errorf("%s: the page says %q, which is not how the library is tested", name, rows[name].tested)
 		}
-		if inCI := len(l.variants) > 0; rows[name].inCI != inCI { // CI sets none of the variables
+		if inCI := len(l.variants) > 0; rows[name].inCI != inCI { // CI sets no library's environment variable, so it runs only the variants
 			t.Errorf("%s: the page says that CI runs it: %v, want %v", name, rows[name].inCI, inCI)
 		}
 		if l.program == "" {
@@ -251,7 +252,8 @@ func (c *contention) awaitTurns(when string) {
 	}
 }
 
-// needs skips the test if a command fails, except in CI, where it fails the test.
+// needs runs a command that checks or builds a prerequisite. If the command fails, needs skips the test, or fails the test
+// in CI.
 func needs(t *testing.T, remedy string, command ...string) {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), command[0], command[1:]...).CombinedOutput()
@@ -310,7 +312,7 @@ func withGo(t *testing.T, program, variant string) []string {
 
 // The gateway must recognize the release script of the workers in examples/anylock. Otherwise each acquisition would wait for
 // a 20 s expiry, and the test would time out.
-func TestExampleWorkers_ReleaseThroughGateway(t *testing.T) {
+func TestAnylockExample_WorkersCanReleaseLocksThroughGateway(t *testing.T) {
 	quorumtest.RedisServer(t) // skips the test if redis-server is not installed
 	for file, interpreter := range map[string]string{"worker.py": python(t), "worker.sh": "bash"} {
 		t.Run(file, func(t *testing.T) {

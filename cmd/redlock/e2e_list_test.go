@@ -19,7 +19,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// These values are not ours: an application's session data, and the lock of another library.
+// These values were not written by this library: one is an application's session data, and one is a lock of redsync.
 const (
 	session      = `{"user":"ada"}`
 	redsyncValue = "Zm9vYmFyYmF6cXV4cXV1eA=="
@@ -115,7 +115,8 @@ func TestList_ShowsHeldLocksMatchingPattern(t *testing.T) {
 		}
 	}
 
-	// A lock may be stored on only two of three nodes, so the list is complete with one node down, but not with two.
+	// A held lock may be stored on only two of the three nodes. With one node down, every lock is still on a reachable node,
+	// so the list is complete. With two nodes down, a lock may be missing from the list.
 	for down, complete := range []bool{true, true, false} {
 		if down > 0 {
 			testkit.Must(t, f.servers[down-1].Kill())
@@ -127,7 +128,7 @@ func TestList_ShowsHeldLocksMatchingPattern(t *testing.T) {
 	}
 }
 
-func TestList_WatchFollowsLockUntilReleased(t *testing.T) {
+func TestList_WatchShowsLockUntilItIsReleased(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	lease := f.hold(t)
@@ -149,7 +150,7 @@ func TestList_WatchFollowsLockUntilReleased(t *testing.T) {
 }
 
 // Ctrl-C is the normal way to stop --watch, so it must exit with 0 even during the first scan, which may take minutes.
-func TestList_WatchExitsCleanlyDuringFirstScan(t *testing.T) {
+func TestList_WatchExitsWithZeroOnCtrlCDuringFirstScan(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	testkit.Must(t, f.servers[1].Pause())

@@ -17,8 +17,9 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// Every command works with every login that a URL can express, and with a handshake that takes longer than any request
-// may. The logins that need Go code are tested in package gateway.
+// Every command works with every authentication method that a URL can express. One case also delays the TLS handshake for
+// longer than the request timeout. Authentication methods that can be configured only in Go code are tested in package
+// gateway.
 func TestCommands_WorkWithEveryURLLoginMethod(t *testing.T) {
 	type server struct {
 		*quorumtest.SecureServer

@@ -15,8 +15,8 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// A gateway raises the nodes' stored MaxTTL to ten minutes. doctor then suggests lower-ttl, which must fail while the gateway
-// still uses the longer value.
+// A gateway raises the MaxTTL that the nodes store to ten minutes. redlock doctor then suggests running redlock lower-ttl.
+// That command must fail as long as the gateway still uses the ten-minute MaxTTL.
 func TestLowerTTL_FailsWhileGatewayUsesLongerMaxTTL(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)

@@ -20,7 +20,8 @@ func storedMaxTTL(t *testing.T, server *redisserver.Server) time.Duration {
 	return time.Duration(must(client.HGet(t.Context(), "redlock:meta", "tmax").Int64())) * time.Millisecond
 }
 
-// In each case, the server has stored a MaxTTL of 8s.
+// Each case starts with a server that stores a MaxTTL of 8s, and runs one command with the given REDLOCK_MAX_TTL. The
+// command must warn that it has raised the stored MaxTTL if, and only if, it has done so.
 func TestCommands_RaiseMaxTTLOnlyWithWarning(t *testing.T) {
 	t.Parallel()
 	const (
@@ -51,7 +52,7 @@ func TestCommands_RaiseMaxTTLOnlyWithWarning(t *testing.T) {
 			nodes := "REDLOCK_NODES=" + server.Addr()
 			start(t, []string{nodes}, "bootstrap", "--wait", "1m", "--max-ttl", "8s").prints(0, whatever, "")
 			_, stderr, code := start(t, []string{nodes, "REDLOCK_MAX_TTL=" + tc.variable}, strings.Fields(tc.line)...).end()
-			if code != 0 && !strings.HasPrefix(tc.line, bench) { // bench makes single attempts, which a busy machine can fail
+			if code != 0 && !strings.HasPrefix(tc.line, bench) { // bench does not retry, so it may fail on a busy machine
 				t.Errorf("exit code %d", code)
 			}
 			if !strings.Contains(stderr, tc.warning) || tc.warning == "" && strings.Contains(stderr, "using a MaxTTL") ||

@@ -61,7 +61,7 @@ func (w *countingWorker) stop() int {
 type migration struct {
 	*testing.T
 	here *strings.Replacer
-	// commands holds the commands of the section, in order.
+	// commands holds the code blocks of the "Migrate" section of docs/existing-clients.md, in order.
 	commands []string
 }
 
@@ -84,7 +84,8 @@ func newMigration(t *testing.T, database, users string) (m migration, oldURL str
 	return m, m.here.Replace("redis://10.0.0.4:6379/5")
 }
 
-// args returns the arguments of a command, after the words that it must start with.
+// args returns the arguments that follow prefix in the command with the given index. It fails the test if the command does
+// not start with prefix.
 func (m migration) args(command int, prefix string) []string {
 	m.Helper()
 	rest, found := strings.CutPrefix(m.commands[command], prefix)

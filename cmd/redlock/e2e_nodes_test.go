@@ -35,8 +35,8 @@ func TestRelease_ForceFreesLockThatStatusShowsHeld(t *testing.T) {
 	f.start(t, "release", "--force", t.Name()).ends(0, "was already free")
 }
 
-// A server that is listed under two addresses would vote twice, so every command refuses the list. A node that is down cannot
-// be checked for that, and must not cause a refusal.
+// A server that is listed under two addresses would vote twice, so every command rejects such a node list. If a node is
+// down, the commands cannot check whether it duplicates another node, and must accept the list.
 func TestCommands_RejectServerListedUnderTwoAddresses(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)

@@ -13,8 +13,9 @@ import (
 // A pageStep is a shell block of a page, with the output that the page shows directly below it, if any.
 type pageStep struct {
 	script string
-	// kind is "output" for a block "```text output", which must match exactly, "sample" for "```text sample", in which
-	// numbers and spacing may differ, and empty if the page shows no output.
+	// kind says how the output is compared. It is "output" for a "```text output" block, which must match exactly. It is
+	// "sample" for a "```text sample" block, in which numbers and spacing may differ. It is empty if the page shows no
+	// output.
 	kind   string
 	output string
 }
@@ -80,7 +81,7 @@ func withoutNumbers(text string) string {
 	return spaces.ReplaceAllString(wordWithDigit.ReplaceAllString(text, "N"), " ")
 }
 
-func TestPageStep_MatchesShownOutput(t *testing.T) {
+func TestPageStep_MatchesOutputExactlyOrIgnoringNumbers(t *testing.T) {
 	for _, c := range []struct {
 		kind, shown, printed string
 		want                 bool

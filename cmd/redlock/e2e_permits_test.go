@@ -46,8 +46,8 @@ func TestRun_PermitsLimitConcurrentCommands(t *testing.T) {
 	run("exit 3", "--json").ends(3, `"slot":`)
 }
 
-// release --force frees only one permit of a semaphore, so it must list the permits that are still held and say how to free
-// them.
+// Given the name of a semaphore, release --force frees only permit 0. It must therefore list the other permits that are
+// still held, and say how to free them.
 func TestRelease_ListsPermitsThatAreStillHeld(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
@@ -67,7 +67,8 @@ func TestRelease_ListsPermitsThatAreStillHeld(t *testing.T) {
 	}
 }
 
-// Permits are looked up in several rounds. A hanging server must not add its one-second timeout to each round.
+// status and release look up a semaphore's permits in several rounds of requests. If one server hangs, they must not wait
+// for that server's one-second timeout in every round.
 func TestPermitLookup_IsNotSlowedByHangingServer(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)

@@ -41,7 +41,8 @@ func start(t *testing.T, environ []string, args ...string) *process {
 	return startBy(t, nil, environ, args...)
 }
 
-// startBy starts redlock through a wrapper command, starter, which gets redlock and args as its last arguments.
+// startBy starts redlock through the wrapper command starter. The path of redlock and args are appended to the wrapper's
+// arguments.
 func startBy(t *testing.T, starter, environ []string, args ...string) *process {
 	t.Helper()
 	binary, err := os.Executable()
@@ -106,11 +107,11 @@ func (p *process) ends(code int, texts ...string) {
 	}
 }
 
-// whatever stands for any output.
+// whatever is a wildcard for the method prints: it matches any output.
 const whatever = "*"
 
-// prints waits for the process to exit, and checks its exit code. The remaining standard output must equal stdout. Standard
-// error must contain stderr, or be empty if stderr is empty.
+// prints waits for the process to exit, and checks its exit code and its unread output. Standard output must equal the
+// argument stdout. Standard error must contain the argument stderr, or be empty if that argument is empty.
 func (p *process) prints(code int, stdout, stderr string) {
 	p.Helper()
 	out, errs, got := p.end()
@@ -129,7 +130,8 @@ func decoded[D any](p *process, code int) (d D) {
 	return d
 }
 
-// lineTo writes newlines until the reader exits, because a shell runs its trap only when its read returns.
+// lineTo writes newlines to w until the process that reads them exits. A shell that is blocked in read runs its signal trap
+// only after that read has returned.
 func (p *process) lineTo(w io.Writer) {
 	p.Helper()
 	for range time.Tick(time.Millisecond) {
@@ -177,7 +179,8 @@ func (f *testFleet) startBy(t *testing.T, starter []string, args ...string) *pro
 // shell runs a script under the lock named after the test.
 func (f *testFleet) shell(t *testing.T, script string, flags ...string) *process {
 	t.Helper()
-	// This TTL gives the nodes the longest possible timeout, one second, because the machine may be slow.
+	// The timeout of a request to a node grows with the TTL. A TTL of 20s gives the maximum of one second, which helps on a
+	// busy machine.
 	args := append([]string{"run", "--wait", "1m", "--ttl", "20s"}, flags...)
 	return f.start(t, append(args, t.Name(), "--", "sh", "-c", script)...)
 }

@@ -107,7 +107,7 @@ func document[D any](p mailQueue, args ...string) (d D) {
 }
 
 // The test follows an operator who inspects tasks in every state, requeues and purges dead letters, and pauses the queue.
-func TestQueue_InspectsTasksAndManagesDeadLetters(t *testing.T) {
+func TestQueue_ShowsTasksAndRequeuesOrPurgesDeadLetters(t *testing.T) {
 	p := newMailQueue(t)
 	p.wants([]string{"list"}, `has no queues whose keys begin with "tq:"`)
 	dead := p.bury("\x1b[2Jdead", "skip")
@@ -272,7 +272,7 @@ func TestQueue_ExplainsConnectionAndArgumentErrors(t *testing.T) {
 	}
 }
 
-// The data server comes from the same variable and the same settings file as that of redlock serve.
+// redlock queue reads the data server's address from the same sources as redlock serve: REDLOCK_DATA, or the config file.
 func TestQueue_ReadsSettingsFromEnvironmentAndConfigFile(t *testing.T) {
 	p := newMailQueue(t)
 	p.publish("p")

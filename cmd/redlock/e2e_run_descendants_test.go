@@ -63,7 +63,7 @@ func TestProveRun_NoDescendantOutlivesTheLock(t *testing.T) {
 						id := must(strconv.Atoi(p.line(p.stdout)))
 						end(t, p, name)
 						_, _ = p.cmd.Process.Wait()
-						alive := how != "SIGKILL" && slices.ContainsFunc(child.Processes(), func(o child.Process) bool { // checked immediately, because another client may get the lock now
+						alive := how != "SIGKILL" && slices.ContainsFunc(child.Processes(), func(o child.Process) bool { // checked as soon as redlock has exited, because another client may now acquire the lock
 							return o.ID == id && !o.Exited
 						})
 						stdout, _ := io.ReadAll(p.stdout) // returns when the last descendant has exited

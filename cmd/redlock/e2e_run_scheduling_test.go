@@ -34,7 +34,7 @@ func (f *testFleet) checkHeld(t *testing.T) {
 	f.start(t, "run", "--outage-wait", "1m", "--ttl", "20s", t.Name(), "--", "true").ends(cli.ExitNotAcquired, "is held by")
 }
 
-func TestRun_OutageWaitWaitsForQuarantine(t *testing.T) {
+func TestRun_OutageWaitRunsCommandAfterQuarantineEnds(t *testing.T) {
 	t.Parallel()
 	for name, flags := range map[string][]string{"one lock": nil, "several locks": {"--also", "other"}} {
 		t.Run(name, func(t *testing.T) {
@@ -50,7 +50,7 @@ func TestRun_OutageWaitWaitsForQuarantine(t *testing.T) {
 	}
 }
 
-func TestRun_OutageWaitStopsAtHeldLockOrTimeout(t *testing.T) {
+func TestRun_OutageWaitGivesUpIfLockIsHeldOrWaitElapses(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	defer f.hold(t).Release(t.Context())
@@ -63,7 +63,9 @@ func TestRun_OutageWaitStopsAtHeldLockOrTimeout(t *testing.T) {
 	f.start(t, "run", "--outage-wait", "1m", "--wait", "1m", "job", "--", "true").ends(cli.ExitUsage, "cannot be combined with --wait")
 }
 
-func TestRun_LongMinHoldSurvivesFirstSignal(t *testing.T) {
+// --min-hold is longer than MaxTTL here, so redlock keeps running after the command has exited, to renew the lock. The first
+// SIGTERM only prints a notice. The second one makes redlock exit without releasing the lock.
+func TestRun_ExitsOnlyOnSecondSIGTERMDuringLongMinHold(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	p := f.shell(t, "exit 4", "--min-hold", "1h", "--json")
@@ -83,7 +85,7 @@ func TestRun_LongMinHoldSurvivesFirstSignal(t *testing.T) {
 	}
 }
 
-func TestRun_LossDuringMinHoldKeepsExitCode(t *testing.T) {
+func TestRun_ReturnsCommandsExitCodeIfLockIsLostDuringMinHold(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	p := f.shell(t, "exit 4", "--min-hold", "1h", "--json")
@@ -92,7 +94,7 @@ func TestRun_LossDuringMinHoldKeepsExitCode(t *testing.T) {
 	p.ends(4, `"event":"hold_lost"`)
 }
 
-func TestRun_DoesNotStayAliveForCommandThatCannotStart(t *testing.T) {
+func TestRun_DoesNotWaitForMinHoldIfCommandCannotStart(t *testing.T) {
 	t.Parallel()
 	script := filepath.Join(t.TempDir(), "script")
 	clitest.WriteProgram(t, script, "#!/no/such/interpreter\n")
@@ -108,8 +110,9 @@ func TestRun_SkipHeldReportsReaders(t *testing.T) {
 		prints(0, "", `skipped: "`+t.Name()+`" is held by readers`)
 }
 
-// service is a program with one worker, which reports the signals that it gets and exits at the end of its input. The program
-// answers SIGHUP, and waits for its worker after SIGTERM.
+// service is a shell script that imitates a server with one worker process. The worker prints each signal that it gets, and
+// exits when standard input is closed. The main process prints "reloading" on SIGHUP and "stopping" on SIGTERM, and exits
+// only after the worker has exited.
 const service = `exec 3<&0
 trap 'echo reloading' HUP
 trap 'echo stopping' TERM
@@ -117,7 +120,7 @@ sh -c 'trap "echo worker got HUP" HUP; trap "echo worker got TERM" TERM; echo re
 until wait; do :; done
 exit 3`
 
-func TestRun_ServiceSignalsOnlyTheProgram(t *testing.T) {
+func TestRun_ServiceFlagForwardsSignalsOnlyToMainProcess(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	p := f.shell(t, service, "--service")
@@ -136,7 +139,7 @@ func TestRun_ServiceSignalsOnlyTheProgram(t *testing.T) {
 	f.checkFree(t)
 }
 
-func TestRun_ServiceTerminatesWorkersThatOutliveTheProgram(t *testing.T) {
+func TestRun_ServiceFlagTerminatesWorkersAfterMainProcessExits(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	p := f.shell(t, `sh -c 'trap "echo terminated; exit" TERM; echo ready; for i in $(seq 300); do sleep 0.1; done' & read line; exit 3`, "--service")
@@ -144,7 +147,7 @@ func TestRun_ServiceTerminatesWorkersThatOutliveTheProgram(t *testing.T) {
 	p.prints(3, "terminated\n", whatever)
 }
 
-func TestRun_ServiceKeepsWaitingAfterReload(t *testing.T) {
+func TestRun_ServiceFlagKeepsWaitingForLockAfterSIGHUP(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	lease := f.hold(t)
@@ -156,9 +159,9 @@ func TestRun_ServiceKeepsWaitingAfterReload(t *testing.T) {
 	p.prints(0, "ran\n", whatever)
 }
 
-// The crontab entries, the systemd unit, the entrypoint and the CronJob are not in shell blocks, so TestCommandsInDocs
-// skips them.
-func TestRun_AcceptsRecipesOfGuide(t *testing.T) {
+// The documentation shows redlock run in crontab entries, a systemd unit, a container entrypoint and a Kubernetes CronJob.
+// TestCommandsInDocs checks only shell code blocks, so this test checks that these other command lines can be parsed.
+func TestRun_ParsesDocumentedCronAndServiceCommandLines(t *testing.T) {
 	text := string(must(os.ReadFile(filepath.Join(root, "docs", "command.md")))) +
 		string(must(os.ReadFile(filepath.Join(root, "examples", "crontab", "cronjob.yaml"))))
 	text = strings.NewReplacer(`"`, "", ",", "", "]", " ").Replace(text)

@@ -75,7 +75,8 @@ func TestRun_MinHoldKeepsLockAfterCommandExits(t *testing.T) {
 	}
 }
 
-// Cron starts a job on several machines at the same instant, so each machine may win one server's vote and none a majority.
+// Cron starts a job on several machines at the same instant, so each machine may get the lock on one server, and no machine
+// gets a majority. redlock run must retry after such a split vote, even without --wait.
 func TestRun_RetriesAfterSplitVote(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)

@@ -20,7 +20,7 @@ import (
 
 // The watcher is the helper process between redlock and the command. If it is killed, redlock must still return the command's
 // exit code and forward signals to all of the command's processes.
-func TestRun_KeepsWorkingAfterWatcherIsKilled(t *testing.T) {
+func TestRun_ForwardsSignalsAndExitCodeAfterWatcherProcessIsKilled(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	tests := map[string]struct {
@@ -39,7 +39,7 @@ func TestRun_KeepsWorkingAfterWatcherIsKilled(t *testing.T) {
 			watcher := must(strconv.Atoi(p.line(p.stdout)))
 			clitest.Await(t, "the watcher has reported that the command started", func() bool {
 				input, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/0", watcher))
-				return input == os.DevNull // see releaseStreams
+				return input == os.DevNull // the watcher redirects its standard input after that report; see releaseStreams
 			})
 			testkit.Must(t, syscall.Kill(watcher, syscall.SIGKILL))
 			clitest.Await(t, "redlock has adopted the command", func() bool {
@@ -58,8 +58,8 @@ func TestRun_KeepsWorkingAfterWatcherIsKilled(t *testing.T) {
 	}
 }
 
-// If redlock is killed and the command belongs to a user that cannot be signaled, the watcher must report that the command
-// continues without the lock.
+// The command runs as another user, and the watcher process has no permission to signal it. When redlock is killed, the
+// watcher therefore cannot kill the command, and must report that the command continues without the lock.
 func TestRun_ReportsCommandThatCannotBeKilled(t *testing.T) {
 	t.Parallel()
 	if _, err := child.LookUp("setpriv"); err != nil || os.Getuid() != 0 {

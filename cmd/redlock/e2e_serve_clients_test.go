@@ -27,7 +27,7 @@ func python(t *testing.T) string {
 }
 
 // testdata/guide/clients.py sends the commands of the gateway guide with redis-py, and checks the replies.
-func TestServe_GuideWorksWithRedisPy(t *testing.T) {
+func TestServe_DocumentedCommandsWorkWithRedisPy(t *testing.T) {
 	quorumtest.RedisServer(t) // skips the test if redis-server is not installed
 	binary, g := python(t), startGateway(t, nil)
 	out, err := exec.CommandContext(t.Context(), binary, "testdata/guide/clients.py", "127.0.0.1", port(g.ready.Listen)).CombinedOutput()

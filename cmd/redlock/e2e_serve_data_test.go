@@ -48,8 +48,8 @@ func newSentinel(t *testing.T, master *redisserver.Server) string {
 	return onFreePort(t, func(address string) error { return startSentinel(t, master, address) })
 }
 
-// startSentinel starts a Sentinel and waits until it replies. It checks the process ID, because another server may have taken
-// the address.
+// startSentinel starts a Sentinel and waits until it replies. Another server may have bound the address first, so
+// startSentinel checks that the process ID in the INFO reply is the Sentinel's.
 func startSentinel(t *testing.T, master *redisserver.Server, address string) error {
 	t.Helper()
 	host, watched, _ := strings.Cut(master.Addr(), ":")
@@ -78,8 +78,8 @@ func startSentinel(t *testing.T, master *redisserver.Server, address string) err
 	return fmt.Errorf("the Sentinel exited: %w\n%s", sentinel.Err(), out.String())
 }
 
-// This tests the helpers above. If the Sentinel's port is taken, they must retry on another port, and not mistake the server
-// on that port for the Sentinel.
+// This is a test of the helpers onFreePort and startSentinel. If another server has the Sentinel's port, the helpers must
+// retry on another port, and must not mistake that server for the Sentinel.
 func TestOnFreePort_RetriesWhenPortIsTaken(t *testing.T) {
 	t.Parallel()
 	master := quorumtest.RedisServer(t)
@@ -95,7 +95,8 @@ func TestOnFreePort_RetriesWhenPortIsTaken(t *testing.T) {
 	}
 }
 
-// With --data behind a Sentinel, the gateway keeps working after a failover.
+// The gateway's data server (--data) is a primary that a Sentinel manages. After a failover, cache commands must work on the
+// new primary.
 func TestServe_SurvivesSentinelFailoverOfDataServer(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
@@ -153,7 +154,8 @@ func TestServe_WorksWithClusterAsDataServer(t *testing.T) {
 	wantSays(t, c, "TASK.ACK {mail}:new workers "+id, "1")
 }
 
-// Since Redis 7.2, CLIENT SETINFO from a restricted user would add two entries to the server's ACL log for each connection.
+// Since Redis 7.2, servers know CLIENT SETINFO, which go-redis sends twice on each new connection. If the user lacks the
+// permission for that command, every connection would add two entries to the server's ACL log.
 func TestOpenData_DisablesClientSetInfo(t *testing.T) {
 	node := must(connect.OpenData("redis://127.0.0.1:1", 1, connect.NodesTLS{}))
 	t.Cleanup(func() { _ = node.Client.Close() })

@@ -16,8 +16,9 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
 )
 
-// A gateway is paused while a client releases a lock. The client gives up and acquires the lock again through another
-// gateway. When the first gateway continues, the late release must not end the new lease.
+// A client sends LOCK.RELEASE to a gateway that is paused. The client gives up, and acquires the lock again under the same
+// owner name through a second gateway. When the first gateway resumes and reads the old LOCK.RELEASE, it must not release
+// the new lease.
 func TestServe_DelayedReleaseDoesNotReleaseNewerLease(t *testing.T) {
 	nodes, data := quorumtest.LockNodes(t, 3, redisserver.WithPersistence()), quorumtest.RedisServer(t)
 	environ := []string{

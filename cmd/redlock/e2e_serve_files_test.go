@@ -55,7 +55,7 @@ func TestServe_ReloadsUsersAndCertificate(t *testing.T) {
 	for !strings.Contains(log, refusal) { // bounded only by the test timeout
 		log += g.line(g.stderr)
 	}
-	time.Sleep(2 * serve.FilesInterval) // time in which the error must not be logged again
+	time.Sleep(2 * serve.FilesInterval) // lets the gateway check the file twice more; it must not log the error again
 	wantSays(t, app, "CACHE.GET key", "value")
 	wantSays(t, app, "CLIENT ID", id) // the client never had to reconnect
 	g.signal(syscall.SIGTERM)

@@ -178,8 +178,9 @@ func (b *gatewayBench) poll(ctx context.Context) {
 	}
 }
 
-// each returns the median duration of a lockCycle for each variant in sides; other load hardly affects a median. The callers
-// run concurrently, and each caller alternates between the variants.
+// each runs lock cycles for one second, and returns the median duration of a cycle for each element of sides. A side is one
+// way of locking, and has one lockCycle per caller. The callers run concurrently, and each caller alternates between the
+// sides. The median is used because other load on the machine hardly affects it.
 func (b *gatewayBench) each(sides ...[]lockCycle) []time.Duration {
 	const span = time.Second
 	var (
@@ -215,7 +216,8 @@ func (b *gatewayBench) each(sides ...[]lockCycle) []time.Duration {
 	return middle
 }
 
-// beside returns the median duration of callers while the given number of other clients run do.
+// beside returns the median duration of the callers' lock cycles under background load. To create that load, it runs do in
+// as many goroutines as others says.
 func (b *gatewayBench) beside(others int, do func(ctx context.Context), callers []lockCycle) time.Duration {
 	ctx, stop := context.WithCancel(b.Context())
 	var all sync.WaitGroup
@@ -229,9 +231,9 @@ func (b *gatewayBench) beside(others int, do func(ctx context.Context), callers 
 	return took
 }
 
-// Each case measures the gateway against a baseline, and bounds the ratio of the two durations. It runs only in a full run,
-// because other tests would distort the figures.
-func TestProveServe_LatencyOverheadIsBounded(t *testing.T) {
+// Each case measures the duration of an operation through the gateway and of a baseline, and checks that their ratio stays
+// below a limit. The test runs only with REDLOCK_PROVE=1, because concurrent tests would distort the measurements.
+func TestProveServe_LatencyStaysWithinFactorOfBaseline(t *testing.T) {
 	testkit.SkipUnlessFullRun(t)
 	const rounds = 7
 	b, libs := newGatewayBench(t, 5), newGatewayBench(t, 3) // the lock library cases use three nodes

@@ -76,7 +76,7 @@ func TestServe_FlagsOverrideEnvironmentAndConfigFile(t *testing.T) {
 			wantSays(t, c, fmt.Sprintf("LOCK.ACQUIRE job one %d", tc.want.Milliseconds()+1),
 				fmt.Sprintf("ERR ttl_ms must be between 10 and %d, got %d: shorten it, or restart the gateway with a greater --max-ttl",
 					tc.want.Milliseconds(), tc.want.Milliseconds()+1))
-			if got := says(g.client(t, redis.Options{}), "PING"); got == "PONG" { // the error may not arrive, so only a success is wrong
+			if got := says(g.client(t, redis.Options{}), "PING"); got == "PONG" { // the connection may close before the error reply arrives, so any failure is accepted
 				t.Error("a second client was accepted despite max-connections 1")
 			}
 		})
@@ -190,7 +190,7 @@ func TestServe_AnswersBlockedCommandsOnSIGTERM(t *testing.T) {
 }
 
 // Without --nodes, the output warns that the gateway is only for evaluation.
-func TestServe_WarnsWithoutNodes(t *testing.T) {
+func TestServe_WarnsThatMemoryModeIsOnlyForEvaluation(t *testing.T) {
 	p := start(t, nil, "serve", "--memory", "--listen", "127.0.0.1:0")
 	var said strings.Builder
 	for {

@@ -29,8 +29,8 @@ const (
 	ctrlZ = "\x1a"
 )
 
-// A ptySession is a program on a pseudo-terminal, in a folder that has redlock and terminalScripts. $LOCK is the name of
-// the test.
+// A ptySession is a program that runs on a pseudo-terminal. Its working directory contains redlock and the terminalScripts.
+// The environment variable LOCK holds the test's name, which the scripts use as the lock's name.
 type ptySession struct {
 	*testing.T
 	folder string
@@ -51,11 +51,12 @@ var terminalScripts = map[string]string{
 	"prompt": `stty -echo </dev/tty; echo "password:" >/dev/tty; read word </dev/tty; echo "got $word" >/dev/tty`,
 	// work appends to the file "log" until the file "finish" exists. The loop is bounded in case the test crashes.
 	"work": `echo $$ >pid; for i in $(seq 3000); do [ -e finish ] && break; echo work >>log; sleep 0.05; done`,
-	// stubborn runs work while ignoring SIGTERM and the terminal's stop signals.
+	// stubborn runs the script "work" while ignoring SIGTERM and the terminal's stop signals.
 	"stubborn": `trap '' TSTP TTIN TTOU TERM; exec work`,
-	// later runs a command once work has started.
+	// later runs a command once the script "work" has started.
 	"later": `until [ -s log ]; do sleep 0.02; done; exec "$@"`,
-	// count reports how often it gets a signal. wait returns as soon as a trap has run.
+	// count prints how often it has received the signal that its argument names. It sleeps in the background and calls the
+	// shell's wait, because wait returns as soon as a trap has run.
 	"count": `n=0; trap 'n=$((n+1))' $1; echo $$ >pid; echo counting
 		until [ $n -gt 0 ]; do sleep 0.02 & wait; done; for i in 1 2 3 4 5; do sleep 0.1 & wait; done; echo "signals: $n."`,
 }
@@ -169,7 +170,7 @@ func (s *ptySession) expectExit(code int) {
 	s.expect(fmt.Sprintf("exit %d.", code))
 }
 
-// awaitJob waits until the script work or count is running, and returns its process ID.
+// awaitJob waits until the script "work" or "count" is running, and returns the script's process ID.
 func (s *ptySession) awaitJob() int {
 	s.Helper()
 	clitest.Await(s.T, "the job runs", func() bool { return strings.HasSuffix(s.read("pid"), "\n") })
@@ -184,7 +185,7 @@ func (s *ptySession) awaitRedlock() (run, watcher int) {
 		if line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", p.ID)); strings.HasPrefix(string(line), child.WatcherName) {
 			clitest.Await(s.T, "the watcher has reported that the command started", func() bool {
 				input, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/0", p.ID))
-				return input == os.DevNull // see releaseStreams
+				return input == os.DevNull // the watcher redirects its standard input after that report; see releaseStreams
 			})
 			return p.Parent, p.ID
 		}
@@ -207,7 +208,7 @@ func (s *ptySession) awaitChild(parent int, except ...int) (pid int) {
 	return pid
 }
 
-// finish makes the script work exit.
+// finish creates the file that tells the script "work" to exit.
 func (s *ptySession) finish() {
 	s.Helper()
 	testkit.Must(s, os.WriteFile(s.path("finish"), nil, 0o600))

@@ -12,8 +12,8 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// asCommand is an environment variable that makes the test binary run as the command. So the end-to-end tests run the
-// same build, including the race detector.
+// asCommand is an environment variable that makes the test binary behave as the redlock command. The end-to-end tests start
+// the test binary this way, so the command has the same build flags as the tests, including the race detector.
 const asCommand = "REDLOCK_TEST_AS_COMMAND"
 
 func TestMain(m *testing.M) {

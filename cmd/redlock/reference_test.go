@@ -39,7 +39,8 @@ func TestReferenceOfCommands(t *testing.T) {
 	}
 }
 
-// The table of findings is written by hand, because one code can have several texts and severities.
+// The reference page's table of doctor findings is written by hand, because one finding code can have several texts and
+// severities. This test checks that the table lists exactly the codes that doctor's source contains.
 func TestReference_ListsEveryDoctorFinding(t *testing.T) {
 	var codes, listed []string
 	for _, file := range must(filepath.Glob("../../redlock/internal/doctor/*.go")) {
@@ -257,8 +258,8 @@ func (r *reference) table(rows [][]string, headings ...string) {
 	}
 }
 
-// literal matches what a reader would type: a quoted text, a redlock command with its flags, a flag, or a word with special
-// characters.
+// literal matches the parts of a help text that the reference page formats as code: a quoted text, a redlock command with
+// its flags, a flag, or a word with special characters.
 var literal = regexp.MustCompile(`"[^"]+"|\bredlock (?:queue (?:list|dead|purge|resume)|run|status|list|release|doctor|bootstrap|restart|` +
 	`lower-ttl|serve|password|queue)\b(?: --[a-z-]+)*|\B--[a-z][a-z-]*(?:=\w+| N\b| [0-9]+s\b)?|LOCK\.\*|\B--\B|#!|\B\+[a-z]+|[^\s(]*(?:[_*~$]|://)[^\s,;)]*[^\s,;).:]|\S+://|\*`)
 

@@ -28,7 +28,8 @@ import (
 // lines may be added but never removed. -update rewrites the file.
 const released = "testdata/released.txt"
 
-// documents maps each command to its JSON document. The key of a command's second document has a suffix.
+// documents maps each command to the type of its JSON output. If a command has a second kind of output, the key for that
+// output is the command's name with a suffix, such as "status --permits".
 var documents = map[string]any{
 	"an error": cli.ErrorDocument{}, "bench": bench.Report{}, "bootstrap": fleet.GuardsDocument{}, "demo": demo.Report{}, "doctor": inspect.DoctorDocument{},
 	"list": inspect.ListDocument{}, "lower-ttl": fleet.LoweredDocument{}, "reconfigure": fleet.PlanDocument{}, "release": inspect.ReleaseDocument{}, "restart": fleet.RestartsDocument{},

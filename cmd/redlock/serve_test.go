@@ -10,8 +10,8 @@ import (
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 )
 
-// A fullDisk is a standard output on which every write fails. Its log method stops the gateway once the gateway has logged
-// that failure.
+// A fullDisk is a standard output on which every write fails. Its log method serves as standard error: it records the
+// gateway's log, and shuts the gateway down once the log reports the failed write.
 type fullDisk struct {
 	bytes.Buffer
 	end context.CancelFunc

@@ -21,9 +21,9 @@ func called(t testing.TB, args ...string) (stdout, stderr string, code int) {
 	return out.String(), errs.String(), code
 }
 
-// An invalid command line is reported in one line on standard error or, with --json, in one document that has the exit code.
-// The golden file supplies the command lines, and -update rewrites only their results. In that file, an argument may be a
-// quoted Go string, and FILE:text stands for a file that contains text.
+// An invalid command line is reported in one line on standard error. With --json, that line is a JSON document that includes
+// the exit code. The test reads the command lines from the golden file, and -update rewrites only their expected results. In
+// that file, an argument may be a quoted Go string, and FILE:text stands for a file that contains text.
 func TestUsageErrors_MatchGoldenFile(t *testing.T) {
 	t.Setenv("REDLOCK_NODES", "")
 	var said strings.Builder
@@ -68,7 +68,7 @@ func TestUsageErrors_MatchGoldenFile(t *testing.T) {
 	clitest.Golden(t, "refused", said.String())
 }
 
-func TestHelpAndVersion_PrintForEverySpelling(t *testing.T) {
+func TestHelpAndVersion_WorkAsFlagsAndAsSubcommands(t *testing.T) {
 	for line, want := range map[string]string{
 		"--help": "Commands:", "help": "Commands:", "run --help": "Examples:\n\n    export", "help run": "Examples:\n\n    export", "status -h": "Examples:",
 		"version": "redlock ", "--version": "redlock ", "version --json": `"version": `, "--version --json": `"version": `,

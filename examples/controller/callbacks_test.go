@@ -118,7 +118,7 @@ func TestRunElection_SuccessorStartsAfterLeaderFinishes(t *testing.T) {
 	}
 }
 
-// Unlike client-go, a leader that loses its lease campaigns again.
+// A leader that loses its lease becomes a candidate again. This differs from the leader election of Kubernetes' client-go.
 func TestRunElection_CampaignsAgainAfterLostLease(t *testing.T) {
 	e := newElection(t)
 	e.join("a", func(ctx context.Context) {

@@ -20,8 +20,9 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// period is longer than in the trials of the Go schedulers. Each tick starts three processes, and the winner keeps running for
-// all of --min-hold. At one tick per second, that overloads a small machine.
+// period is the time between two ticks of the schedule. The tests of the Go schedulers use one second, but here each tick
+// starts three redlock processes, and the one that gets the lock keeps running until --min-hold has elapsed. At one tick per
+// second, these processes would overload a small machine.
 const period = 3 * time.Second
 
 func TestProveEachTickRunsOnce(t *testing.T) {
@@ -49,7 +50,8 @@ func TestProveEachTickRunsOnce(t *testing.T) {
 	})
 }
 
-// runTick does what cron does at a tick. The lock's name contains the tick, because --min-hold is longer than the period.
+// runTick starts redlock run, as cron does at a tick. The lock's name includes the tick's time, because --min-hold is longer
+// than the period: with a fixed name, the lock of one tick would still be held at the next tick.
 func runTick(ctx context.Context, binary string, m *ticktrial.Machine, tick time.Time) error {
 	name := "report:" + tick.UTC().Format(time.RFC3339Nano)
 	cmd := exec.CommandContext(ctx, binary, "run", "--json", "--ttl", m.MaxTTL.String(), "--outage-wait", m.Wait.String(),
@@ -64,7 +66,7 @@ func runTick(ctx context.Context, binary string, m *ticktrial.Machine, tick time
 		return err
 	}
 	record(output, m, tick)
-	_ = cmd.Wait() // the trial judges the runs, not the exit codes
+	_ = cmd.Wait() // the test checks how often the job ran, not the exit codes
 	return nil
 }
 

@@ -148,7 +148,8 @@ func TestLease_CanBeResumedAndRecovered(t *testing.T) {
 	acquire(t, second, "job")
 }
 
-// Keys on miniredis expire only in FastForward, and FastForward does not move the holder's clock.
+// Keys on miniredis do not expire as real time passes, but only when the test calls FastForward. FastForward does not
+// advance the holder's clock, so the holder notices the expiry only when it next contacts the server.
 func TestExpiry_HappensOnlyInFastForward(t *testing.T) {
 	server, first, second := twoClients(t)
 	abandoned := acquire(t, first, "abandoned", redlock.WithTTL(time.Second), redlock.WithoutRenewal())
@@ -177,7 +178,8 @@ func TestElector_BecomesLeader(t *testing.T) {
 	}
 }
 
-// miniredis cannot support the restart guard. A replicated group requires the guard, so the error must not recommend GuardOff.
+// The restart guard does not work on miniredis, and the usual error suggests GuardOff. A replicated group cannot run without
+// the guard, so for such a URL the error must not make that suggestion.
 func TestReplicatedGroup_FailsImmediatelyOnMiniredis(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
@@ -191,7 +193,7 @@ func TestReplicatedGroup_FailsImmediatelyOnMiniredis(t *testing.T) {
 	}
 }
 
-func TestRestartGuard_FailsImmediatelyAndSuggestsGuardOff(t *testing.T) {
+func TestRestartGuard_FailsOnMiniredisAndSuggestsGuardOff(t *testing.T) {
 	work := func(context.Context, *redlock.Lease) error { return nil }
 	acquireWith := func(opt redlock.AcquireOption) func(context.Context, *redlock.Locker) error {
 		return func(ctx context.Context, l *redlock.Locker) error {

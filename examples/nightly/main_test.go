@@ -37,7 +37,8 @@ func count(t *testing.T, db *sql.DB, query string) (n int) {
 	return n
 }
 
-// One process leads and then hands over to another. The fencing tokens of the reports must not decrease from night to night.
+// The first leader resigns, and a second one takes over. Each report is stored with its leader's fencing token. No report
+// may have a lower token than the report of an earlier night.
 func TestRun_KeepsReportsInTokenOrderAcrossHandover(t *testing.T) {
 	var nodes []string
 	for _, server := range quorumtest.LockNodes(t, 3) {

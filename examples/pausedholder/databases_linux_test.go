@@ -85,9 +85,10 @@ func find(t *testing.T, name string, folders ...string) string {
 	return path
 }
 
-// newFolder returns a folder whose path is short enough for a socket, and process attributes for programs that use it. Such a
-// program does not get the terminal's Ctrl-C, and gets the signal end when this process exits. Database servers refuse to run
-// as root, so root starts them as nobody.
+// newFolder returns a folder whose path is short enough for a Unix socket, and the process attributes for a server that uses
+// the folder. The server gets its own process group, so Ctrl-C at the terminal does not reach it. When the test process
+// exits, the server gets the signal given by end. Database servers refuse to run as root, so if the test runs as root, the
+// server runs as the user "nobody".
 func newFolder(t *testing.T, end syscall.Signal) (string, *syscall.SysProcAttr) {
 	t.Helper()
 	folder, err := os.MkdirTemp("", "sql-") //nolint:usetesting // the path of t.TempDir is too long for a socket

@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
 
-func TestFenceGuards_WorkOnPostgreSQL(t *testing.T) {
+func TestFenceGuards_PassConformanceSuiteOnPostgreSQL(t *testing.T) {
 	t.Parallel()
 	db := startPostgreSQL(t)
 	testGuards(t, db, fence.PostgreSQL, "VARCHAR(512)", createTogether)
@@ -25,7 +25,7 @@ func TestFenceGuards_WorkOnPostgreSQL(t *testing.T) {
 	})
 }
 
-func TestFenceGuards_WorkOnMariaDB(t *testing.T) {
+func TestFenceGuards_PassConformanceSuiteOnMariaDB(t *testing.T) {
 	t.Parallel()
 	testGuards(t, startMariaDB(t), fence.MySQL, "VARBINARY(512)", createTogether)
 }

@@ -20,7 +20,8 @@ import (
 // TestMain fails the tests if they leave a goroutine or a process behind.
 func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(m)) }
 
-// Unless both reads and writes are guarded, the database accepts the paused holder's write, and that update is then lost.
+// A holder is paused until its lock has expired, and then writes. Unless the database checks fencing tokens on both reads
+// and writes, it accepts that write, and the next holder then overwrites it.
 func Example_main() {
 	main()
 	// Output:
@@ -79,7 +80,7 @@ func newColumn(t *testing.T, db *sql.DB) *fence.Column {
 	return column
 }
 
-func TestFenceGuards_WorkOnSQLite(t *testing.T) {
+func TestFenceGuards_PassConformanceSuiteOnSQLite(t *testing.T) {
 	testGuards(t, open(t), fence.SQLite, "TEXT", func(t *testing.T, db *sql.DB, table *fence.Table) {
 		t.Helper()
 		run(t, db, table.DDL())
@@ -87,8 +88,9 @@ func TestFenceGuards_WorkOnSQLite(t *testing.T) {
 	})
 }
 
-// testGuards tests fence.Table and fence.Column on one database. text is the SQL type for IDs, which must compare them byte
-// for byte. create creates the table of tokens.
+// testGuards tests fence.Table and fence.Column on one database. The parameter text is the SQL type of the ID column; the
+// database must compare values of that type byte for byte. The function create must create the table that stores the fencing
+// tokens.
 func testGuards(t *testing.T, db *sql.DB, dialect fence.Dialect, text string, create func(*testing.T, *sql.DB, *fence.Table)) {
 	table, err := fence.NewTable(db, dialect, "fence")
 	testkit.Must(t, err)
@@ -161,7 +163,7 @@ func TestTableInTx_RollsBackDataAndTokenOnError(t *testing.T) {
 	}
 }
 
-func TestColumn_GuardsHandwrittenStatements(t *testing.T) {
+func TestColumn_RejectsStaleTokenInHandwrittenSQL(t *testing.T) {
 	db := open(t)
 	column := newColumn(t, db)
 	run(t, db, "INSERT INTO accounts (id, balance) VALUES ('42', 100), ('43', 100)")

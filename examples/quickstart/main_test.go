@@ -17,7 +17,8 @@ import (
 // TestMain fails the tests if they leave a goroutine or a process behind.
 func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(m)) }
 
-// The program waits for at most 10 seconds, and a quarantine lasts 30. A run without an error therefore did not wait for one.
+// The quickstart program gives up after 10 seconds, and a quarantine lasts 30 seconds. If the program succeeds, it therefore
+// cannot have waited for a quarantine to end.
 func TestQuickstart_NeverWaitsForQuarantine(t *testing.T) {
 	type step func(*testing.T, *redisserver.Server)
 	program := func(t *testing.T, _ *redisserver.Server) { testkit.Must(t, run(t.Context())) }
@@ -41,7 +42,8 @@ func TestQuickstart_NeverWaitsForQuarantine(t *testing.T) {
 	}
 }
 
-// Unlike a forced Bootstrap, the program's development setting does not end the quarantine for the server's other clients.
+// The quickstart program uses GuardOff, which skips the quarantine only for that program. Unlike a forced Bootstrap, it must
+// not end the quarantine for the server's other clients.
 func TestQuickstart_KeepsRestartGuardForOtherClients(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	t.Setenv("REDLOCK_NODES", server.Addr())

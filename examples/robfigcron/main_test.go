@@ -73,7 +73,8 @@ func serve(config childConfig) error {
 	return err
 }
 
-// No tick may run twice, and 20 consecutive ticks must run. On a busy machine, the test only waits longer for such a streak.
+// No tick may run twice, and 20 consecutive ticks must each run. A busy machine may miss ticks. That does not fail the test,
+// which keeps waiting for 20 ticks in a row, for up to two minutes.
 func TestTickJob_RunsEachTickOnceAcrossProcesses(t *testing.T) {
 	for name, work := range map[string]time.Duration{"short jobs": 0, "jobs longer than a tick": 5 * period / 2} {
 		t.Run(name, func(t *testing.T) {

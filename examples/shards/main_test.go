@@ -15,7 +15,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(m)) }
 
-func TestRun_StoresEachTagsLocksOnItsOwnShard(t *testing.T) {
+func TestRun_StoresLocksOfEachHashTagOnSeparateClusterShard(t *testing.T) {
 	quorumtest.NeedsRedis(t, 7, 0, "the test's Cluster")
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

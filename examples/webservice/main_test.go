@@ -150,7 +150,7 @@ func TestCharge_PaysInvoiceOnceAcrossInstances(t *testing.T) {
 	copies[0].wants("POST", "/invoices/x/charge", http.StatusBadRequest)
 }
 
-func TestCharge_Returns503WithRetryAfterWithoutLock(t *testing.T) {
+func TestCharge_Returns503WithRetryAfterIfLockIsUnavailable(t *testing.T) {
 	s := newSite(t)
 	c := s.start()
 	lease, err := s.locker().TryAcquire(t.Context(), "invoice:42")
@@ -202,7 +202,7 @@ func TestShutdown_FinishesPaymentInProgress(t *testing.T) {
 	if err := c.process.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	for status := 0; status != http.StatusServiceUnavailable; { // /readyz tells load balancers while requests are still served
+	for status := 0; status != http.StatusServiceUnavailable; { // during shutdown, /readyz returns 503 while other requests are still served
 		status, _, _ = c.call("GET", "/readyz")
 		if status == 0 {
 			break
@@ -220,7 +220,8 @@ func TestShutdown_FinishesPaymentInProgress(t *testing.T) {
 	}
 }
 
-// An instance that was paused until its lease expired charges after a newer holder has. The database must reject its token.
+// An instance is paused until its lease has expired, and a newer holder charges the invoice meanwhile. When the paused
+// instance then tries to charge the invoice, the database must reject its older fencing token.
 func TestCharge_RejectsStaleToken(t *testing.T) {
 	invoices, err := openInvoices(t.Context(), filepath.Join(t.TempDir(), "invoices.db"), 0)
 	testkit.Must(t, err)

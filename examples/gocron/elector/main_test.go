@@ -91,7 +91,8 @@ func awaitStreak(t *testing.T, processes []*process.Worker, n int) int {
 	return last
 }
 
-// A successor whose clock is behind reaches the predecessor's last tick after the handover, and must not run it.
+// If a new leader's clock is behind, the last tick that the old leader ran may become due again on the new leader. To avoid
+// running that tick twice, skewElector reports leadership only after maxSkew has passed.
 func TestSkewElector_NewLeaderWaitsForMaxSkew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		elector, err := leader.New(redlocktest.New(t).Locker, "scheduler")

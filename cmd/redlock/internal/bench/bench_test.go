@@ -29,7 +29,7 @@ func TestReport_TextMatchesGoldenFile(t *testing.T) {
 	clitest.Golden(t, "bench", p.String()+Report{Interrupted: true}.String()) // the second report was interrupted before any measurement
 }
 
-// A failingReleaseNode fails every release, and stops the measurement at the first one.
+// A failingReleaseNode fails every release request. At the first such request, it also cancels the benchmark's context.
 type failingReleaseNode struct {
 	quorum.Node
 	end context.CancelFunc

@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// The order tells the watcher process to start the command. redlock may be suspended right after sending it, so the order
-// itself must carry the lock's first deadline.
+// An order is the message with which redlock tells the watcher process to start the command. redlock may be suspended right
+// after sending the order, and then sends no deadline updates. The watcher must therefore enforce the lock's initial
+// deadline, which the order contains.
 func TestAwaitDeadline_UsesInitialDeadlineWithoutUpdates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		deadlines := make(chan time.Duration)

@@ -57,7 +57,7 @@ func TestReapOthers_ReapsOrphansButNotCommand(t *testing.T) {
 	}
 }
 
-func TestParseStat_ReadsProcStatLine(t *testing.T) {
+func TestParseStat_ReturnsIDsAndExitStateFromProcStat(t *testing.T) {
 	rest := strings.Repeat(" 0", 14) + " 1 0 99 0"
 	several := strings.Repeat(" 0", 14) + " 2 0 99 0"
 	tests := map[string]struct {

@@ -35,7 +35,7 @@ func TestExitCode_MapsErrorsToCodes(t *testing.T) {
 	}
 }
 
-func TestExplain_ReturnsOneSafeLine(t *testing.T) {
+func TestExplain_ReturnsOneLineWithoutPasswordsOrControlCharacters(t *testing.T) {
 	tests := map[string]struct {
 		err  error
 		want string

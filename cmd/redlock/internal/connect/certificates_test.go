@@ -70,8 +70,8 @@ func TestReadCertificates_AcceptsWindowsEncodings(t *testing.T) {
 	}
 }
 
-// A long-running process presents the client certificate that is currently in the files, as soon as the key matches it. It
-// presents no certificate to a server that accepts only other CAs.
+// A long-running process picks up a client certificate that was replaced on disk. It keeps presenting the old certificate
+// until the key file has been replaced too. If a server accepts only certificates of other CAs, the process presents none.
 func TestNodesTLS_ReloadsClientCertificate(t *testing.T) {
 	ca := clitest.NewAuthority(t)
 	cert, key := ca.Sign()

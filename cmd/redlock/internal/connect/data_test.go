@@ -25,12 +25,12 @@ func openData(t *testing.T, url string) DataNode {
 	return node
 }
 
-func TestOpenData_AcceptsURLs(t *testing.T) {
+func TestOpenData_ParsesServerSentinelAndClusterURLs(t *testing.T) {
 	for url, want := range map[string]string{
 		"h:1":                                                         "h:1",
 		"unix:///a.sock?db=1&replicas=1":                              "/a.sock",
 		"redis://h:1/2?replicas=many&tag={any}":                       "h:1",
-		"redis://h:1?protocol=4&pool_size=99999999999":                "h:1", // OpenData replaces both
+		"redis://h:1?protocol=4&pool_size=99999999999":                "h:1", // OpenData overrides both options, so their invalid values do not matter
 		"redis+sentinel://s:1?master_name=m":                          "sentinel m at s:1",
 		"rediss+sentinel://s:1/3?addr=t:2&master_name=m&replicas=2":   "sentinel m at s:1, t:2",
 		"redis+sentinel://s:1?master_name=m&route_randomly=false":     "sentinel m at s:1",
@@ -49,7 +49,7 @@ func TestOpenData_AcceptsURLs(t *testing.T) {
 	}
 }
 
-func TestOpenData_KeepsTheSentinelPassword(t *testing.T) {
+func TestOpenData_ParsesPasswordParameterOfSentinelURL(t *testing.T) {
 	const url = "redis+sentinel://:other@s:1?master_name=m&password="
 	for written, want := range map[string]string{
 		url + "p%26w":       "p&w",
@@ -93,7 +93,7 @@ func TestOpenData_PassesOptionsToTheClient(t *testing.T) {
 	}
 }
 
-func TestOpenData_RejectsSameURLsAsNodes(t *testing.T) {
+func TestOpenData_RejectsInvalidURLWithSameErrorAsForLockNode(t *testing.T) {
 	const sentinel, cluster = "redis+sentinel://:s3cret@s:1?replicas=1&master_name=m&", "redis+cluster://:s3cret@c:1?replicas=1&tag=t&"
 	for url, want := range map[string]string{
 		sentinel + "route_by_latency=true":             "route_by_latency=true sends commands to replicas",
@@ -125,7 +125,8 @@ func TestOpenData_RejectsSameURLsAsNodes(t *testing.T) {
 	}
 }
 
-// urlOptions returns a name for every field of the options of go-redis. Most of the names are valid in a URL.
+// urlOptions returns the snake_case name of every field in the option structs of go-redis. Most of these names are valid
+// query parameters in a Redis URL.
 func urlOptions() map[string]bool {
 	wordStart := regexp.MustCompile(`([a-z])([A-Z])`)
 	names := map[string]bool{}
@@ -137,7 +138,7 @@ func urlOptions() map[string]bool {
 	return names
 }
 
-func TestOpenData_NoOptionPanics(t *testing.T) {
+func TestOpenData_DoesNotPanicOnExtremeURLOptionValues(t *testing.T) {
 	addr := quorumtest.RedisServer(t).Addr()
 	const lifetime = "conn_max_lifetime=2562047h&" // without a lifetime, go-redis ignores the jitter
 	values := []string{"true", "-1", "-9223372036854775808", "2147483648", "9223372036854775807", "2562047h"}
@@ -146,7 +147,8 @@ func TestOpenData_NoOptionPanics(t *testing.T) {
 			for _, value := range values {
 				node, err := OpenData(start+lifetime+option+"="+value, 1, NodesTLS{})
 				if err != nil {
-					// The error for db says "database", and errors never quote an option that may contain a password.
+					// Two errors need not name their option. The error for db says "database" instead, and errors never
+					// quote an option that may contain a password.
 					if !strings.Contains(err.Error(), option) && option != "db" && option != "password" {
 						t.Errorf("%s%s=%s: the error %q does not name the option", start, option, value, err)
 					}
@@ -164,7 +166,7 @@ func TestOpenData_NoOptionPanics(t *testing.T) {
 	}
 }
 
-func TestUsesTLS_ReadsOnlyTheScheme(t *testing.T) {
+func TestUsesTLS_DependsOnlyOnURLScheme(t *testing.T) {
 	for url, want := range map[string]bool{
 		"rediss://h": true, "'REDISS+cluster://h?tag=t'": true, "redis://rediss": false, "rediss.example.com:6379": false, "": false,
 	} {

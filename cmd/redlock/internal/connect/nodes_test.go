@@ -30,7 +30,7 @@ func TestNodesFlag_ParsesAddressLists(t *testing.T) {
 	}
 }
 
-func TestNodesFlag_ExplainsCommaSeparatedHosts(t *testing.T) {
+func TestNodesFlag_RejectsCommaSeparatedHostsInOneURLWithAdvice(t *testing.T) {
 	for _, specs := range []string{
 		"redis+sentinel://:secret@a:26379,b:26379/mymaster/0",
 		"redis+sentinel://a:26379,b:26379?master_name=m&replicas=2",
@@ -43,9 +43,9 @@ func TestNodesFlag_ExplainsCommaSeparatedHosts(t *testing.T) {
 	}
 }
 
-// FuzzNodesKeepPasswords checks that no error reveals a password, however invalid the node list is. In the input, % marks the
+// FuzzNodesFlag_ErrorsNeverRevealPassword checks that no error reveals a password, however invalid the node list is. In the input, % marks the
 // password's position.
-func FuzzNodesKeepPasswords(f *testing.F) {
+func FuzzNodesFlag_ErrorsNeverRevealPassword(f *testing.F) {
 	for _, seed := range []string{"redis://u:%@h:1", "redis://:%@h:1,redis://h:2", "%@h:1", "redis://:a,%@h", "unix://:%@/x?db=y", "redis://:%@h/nodb"} {
 		f.Add(seed)
 	}

@@ -20,8 +20,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// exampleDemo returns the state of a scripted 15 s demo at the time until. In the script, worker 4 acquires the lock while
-// worker 6 holds it, and later loses it.
+// exampleDemo returns the state that a scripted 15 s demo has reached at the time given by until. In the script, worker 4
+// acquires the lock while worker 6 still holds it. Later, worker 4 loses its lease.
 func exampleDemo(until time.Duration) *demo {
 	const s, ms = time.Second, time.Millisecond
 	d := newDemo(15*s, 7)
@@ -76,7 +76,7 @@ func TestDemo_OutputMatchesGoldenFile(t *testing.T) {
 	clitest.Golden(t, "demo", text.String())
 }
 
-func TestReport_StatesVerdictOrProblems(t *testing.T) {
+func TestReport_ConfirmsMutualExclusionOrListsProblems(t *testing.T) {
 	overlap := experiment.Violation{Text: `"demo" was held twice for 100ms: by c8/2 [3s, 4s] and by c4/7 [3.5s, 3.6s]`}
 	twice := func(times int) []judge.Verdict {
 		return []judge.Verdict{{Invariant: judge.MutualExclusion.Name, Total: times, Violations: slices.Repeat([]experiment.Violation{overlap}, min(times, 7))}}
@@ -153,7 +153,8 @@ func TestScreen_FitsTerminalAndRestoresIt(t *testing.T) {
 	}
 }
 
-// For every seed, at least three of the five nodes are up at all times. The long job starts while exactly three are up.
+// For every seed, the planned faults leave at least three of the five nodes up at all times. The demo's long-running job
+// must start while two nodes are down.
 func TestPlanFaults_AlwaysLeavesQuorum(t *testing.T) {
 	for _, total := range []time.Duration{time.Second, 12 * time.Second, 15 * time.Second, 22 * time.Second, time.Minute, maxDemoTime} {
 		for seed := range uint64(200) {

@@ -15,7 +15,7 @@ import (
 
 var noon = time.Date(2026, 12, 20, 12, 0, 0, 0, time.UTC)
 
-func TestDocuments_MatchGoldenFile(t *testing.T) {
+func TestQueueOutput_TextAndJSONMatchGoldenFile(t *testing.T) {
 	mail := queueDocument{
 		Queue: "mail", Paused: true, Waiting: new(int64(120)), Running: 2, Delayed: 1, Dead: 1,
 		Oldest: noon.Add(-12 * time.Minute), NextDue: noon.Add(3 * time.Second), now: noon,
@@ -60,9 +60,10 @@ func TestRoughDuration_TruncatesToOneUnit(t *testing.T) {
 	}
 }
 
-// Redis may not report a group's number of unread tasks. With one group, the number follows from the stream's length. With
-// several groups, each of which gets every task, it is unknown.
-func TestQueueDocument_DerivesWaitingCountOnlyIfPossible(t *testing.T) {
+// Redis sometimes does not report how many tasks a consumer group has not read yet. If the queue has one group, the number
+// of waiting tasks can be calculated from the stream's length. If it has several groups, each of which gets every task, that
+// calculation is not possible, and the number is shown as unknown.
+func TestQueueDocument_DerivesMissingWaitingCountOnlyForSingleGroup(t *testing.T) {
 	one := taskqueue.GroupStats{Name: "one", Pending: 2, Unread: -1}
 	two := taskqueue.GroupStats{Name: "two", Unread: 7}
 	for name, tc := range map[string]struct {

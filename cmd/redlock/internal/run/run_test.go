@@ -30,7 +30,7 @@ func TestNotAcquired_MessagesAndExitCodesMatchGoldenFile(t *testing.T) {
 		fmt.Errorf("redlock: gave up: %w; the last one: %w", context.DeadlineExceeded, held),
 		&redlock.HeldError{Name: "x"},
 		&redlock.HeldError{Name: "x", Endless: true},
-		&redlock.HeldError{Name: "x", Split: true}, // after a split vote, the job may run nowhere
+		&redlock.HeldError{Name: "x", Split: true}, // no client has a majority, so possibly no machine runs the job
 		fmt.Errorf("%w: a\nb", redlock.ErrNoQuorum),
 		context.DeadlineExceeded,
 		&redlock.QuarantineError{Name: "x", Err: errors.New("a, b")},

@@ -12,7 +12,8 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// A file is reloaded when its content has changed, however it was replaced, but only once the content has stopped changing.
+// A file is reloaded when its content has changed, no matter whether it was overwritten, renamed or reached through a new
+// symbolic link. The reload waits until two checks see the same content, because the file may be only partly written.
 func TestFileSet_ReloadsOnceAfterContentChanges(t *testing.T) {
 	write := func(t *testing.T, file, text string) {
 		t.Helper()

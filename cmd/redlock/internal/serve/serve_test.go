@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
 )
 
-func TestReadPassword_HandlesWindowsEncodings(t *testing.T) {
+func TestReadPassword_DecodesWindowsEncodingsOrWarns(t *testing.T) {
 	tests := map[string]struct{ saved, password, warning string }{
 		"the first line":              {"hunter2\nignored", "hunter2", ""},
 		"UTF-8 with a BOM":            {"\ufeffhunter2\r\n", "hunter2", ""},
