@@ -37,8 +37,7 @@ func (s *Server) examineGroup(
 	g := &quorum.GroupExamination{Declared: s.Group.Replicas, Tag: s.Group.Tag}
 	x.Group = g
 	online := countReplicas(s.settledReplicas(ctx, client, info), g)
-	sentinel := s.Group.Sentinel
-	g.Unprotected = (sentinel != nil || g.Tag != "") && !s.logsIn() || sentinel != nil && sentinel.SentinelPassword == ""
+	g.Unprotected = s.looksUpWithoutPassword()
 	if socket != nil {
 		g.Primary = socket.RemoteAddr().String()
 	}
@@ -61,10 +60,23 @@ func (s *Server) examineGroup(
 		return
 	}
 	s.askReplicas(ctx, online, g)
-	g.HiddenSentinels = s.BehindSentinel || sentinel != nil && !s.Group.Direct
-	if sentinel == nil && !s.BehindSentinel {
+	switch {
+	case s.BehindSentinel:
+		g.HiddenSentinels = true
+	case s.Group.Sentinel != nil:
+		g.HiddenSentinels = !s.Group.Direct
+	default:
 		s.findSentinels(ctx, client, strconv.Itoa(max(g.Declared, x.Replicas)), x)
 	}
+}
+
+// looksUpWithoutPassword reports whether the client finds the primary through Sentinels or a Cluster, and lacks a password for
+// some of these servers.
+func (s *Server) looksUpWithoutPassword() bool {
+	if sentinel := s.Group.Sentinel; sentinel != nil {
+		return !s.logsIn() || sentinel.SentinelPassword == ""
+	}
+	return s.Group.Tag != "" && !s.logsIn()
 }
 
 // attributes parses a value of INFO of the form "ip=10.0.0.2,port=6379,state=online".
