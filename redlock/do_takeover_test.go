@@ -67,7 +67,7 @@ func TestDo_ReturnsErrLostIfReleaseFindsAnotherHolderOnMajority(t *testing.T) {
 		f.each(nodes, func(n *memnode.Node) { n.Put(name, "another holder", time.Minute) })
 	}
 	tests := map[string]struct {
-		// during changes the five nodes while the work runs.
+		// The function during changes the five nodes while the work runs.
 		during func(f *fleet, name string)
 		// resent marks all replies as replies to a resent request.
 		resent bool

@@ -38,7 +38,7 @@ var composePorts = []struct{ variable, port string }{
 func TestReplicasGuide_ProgramSurvivesFailover(t *testing.T) {
 	needsEngine(t)
 	g := newComposeGuide(t)
-	steps := regexp.MustCompile("```sh\n([^`]*)```\n(?:\n```text output\n(?:\\.\\.\\.\n)?([^`]*)```)?").FindAllStringSubmatch(g.page, -1)
+	steps := regexp.MustCompile("```sh\n([^`]*)```\n(?:\n```text output\n(?:\\.{3}\n)?([^`]*)```)?").FindAllStringSubmatch(g.page, -1)
 	if len(steps) != 4 {
 		t.Fatalf("the guide has %d shell blocks, want 4: start, lock, failover and removal", len(steps))
 	}

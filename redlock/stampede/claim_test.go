@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/stampede"
 )
 
-// A claim is the key on the data server that gives one loader the right to store a value. However the loader loses its
+// A claim is the key on the data server that gives one loader the right to store a value. No matter how the loader loses its
 // claim, the data server then rejects the loader's value. A late loader therefore neither overwrites a newer value nor
 // restores an invalidated one.
 func TestClaimSet_ReturnsErrFencedAfterClaimIsLost(t *testing.T) {
