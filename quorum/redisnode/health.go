@@ -38,7 +38,13 @@ func (h *health) noteGuard(s *quorum.GuardState, serverTime time.Duration) {
 		h.rejectedAt, h.unconfirmedAt = time.Time{}, time.Time{} // they concern another process
 	}
 	if !s.Open && s.FirstAsked != h.guard.FirstAsked {
-		h.quarantines.Add(s)
+		seen := *s
+		if s.Term.Cause == quorum.TermReconnection && h.guard.RunID != "" && s.RunID != h.guard.RunID {
+			// After a failover, the replicas can attach to the new primary before this node has a connection to it. That
+			// overwrites the recorded cause.
+			seen.Term.Cause = quorum.TermNewPrimary
+		}
+		h.quarantines.Add(&seen)
 	}
 	h.guard, h.guardAt, h.guardTime = *s, time.Now(), serverTime
 }
