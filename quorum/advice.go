@@ -71,7 +71,7 @@ func (c TermCause) Remedy() string {
 	case TermEviction:
 		return "set maxmemory-policy noeviction on all servers of the group"
 	case TermReconnection:
-		return "find the replica that reconnects in the primary's log, and repair or stop it; take backups from a replica"
+		return "unless a failover has just happened, find the replica that reconnects in the primary's log, and repair or stop it; take backups from a replica"
 	case TermStatisticsReset:
 		return "stop running CONFIG RESETSTAT on the primary"
 	case TermSlotMigration:

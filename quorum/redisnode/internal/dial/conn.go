@@ -93,7 +93,7 @@ func (c *Conn) explain(err error) error {
 	case c.heard, errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, net.ErrClosed):
 		return err
 	}
-	advice := "the server closed the connection without a reply: if the server uses TLS, write rediss://"
+	advice := "the server closed the connection without a reply: it may have stopped; if the server uses TLS, write rediss://"
 	if _, secure := c.Socket().(*tls.Conn); secure {
 		advice = "the server closed the connection without a reply: check whether it wants a client certificate"
 	}
