@@ -22,7 +22,7 @@ type lockServers struct {
 	urls []string
 	// data holds the servers that store locks. In a group, the first is the initial primary.
 	data []*topology.Server
-	// members is nil under Sentinel, and sentinel is nil elsewhere. Only groupBehindEndpoint sets endpoint.
+	// members is nil under Sentinel and on a Cluster. Only groupUnderSentinel sets sentinel, and only groupBehindEndpoint endpoint.
 	members  []*topology.Member
 	endpoint *topology.Endpoint
 	sentinel *topology.Sentinel
@@ -80,6 +80,15 @@ func groupUnderSentinel(t *testing.T) *lockServers {
 	return &lockServers{urls: []string{url}, data: s.Servers, sentinel: s}
 }
 
+// clusterShard starts a Cluster of one shard with one replica.
+func clusterShard(t *testing.T) *lockServers {
+	t.Helper()
+	c, err := topology.StartCluster(t.Context(), topology.Config{Shards: 1, Replicas: 1})
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, c.Close()) })
+	return &lockServers{urls: []string{"redis+cluster://" + c.Addrs()[0] + "?replicas=1&tag=locks"}, data: c.Shards[0]}
+}
+
 func settledStates() []settledState {
 	one, three, pair, group := independentServers(1), independentServers(3), groupAtFixedAddress(1), groupAtFixedAddress(2)
 	const noSentinelQuorum = "the Sentinels have no quorum"
@@ -114,6 +123,10 @@ func settledStates() []settledState {
 			fault: inOrder(crashTwoSentinels, crashServer(0)),
 		},
 		{name: "Sentinel has failed over", deploy: groupUnderSentinel, fault: failOverSentinel, firstContact: true, cause: "quarantine"},
+
+		{name: "a Cluster is healthy", deploy: clusterShard, grants: true},
+		{name: "a Cluster has lost its replica", deploy: clusterShard, fault: crashClusterReplica, cause: "replicas are online"},
+		{name: "a Cluster's replica may evict keys", deploy: clusterShard, fault: letReplicaEvict, grants: true, findings: []string{"maxmemory-policy"}},
 	}
 }
 
@@ -150,6 +163,14 @@ func crashReplicas(n int) serverFault {
 		}
 		return errors.Join(err, s.members[0].AwaitReplicas(ctx, s.members[1+n:]...))
 	}
+}
+
+func crashClusterReplica(ctx context.Context, s *lockServers) error {
+	return errors.Join(s.data[1].Crash(), awaitReply(ctx, s.data[0], "connected_slaves:0", 1, "INFO", "replication"))
+}
+
+func letReplicaEvict(ctx context.Context, s *lockServers) error {
+	return s.data[1].Do(ctx, "CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
 }
 
 // awaitReply waits until the server's reply to the command, or its error, matches the pattern n times.

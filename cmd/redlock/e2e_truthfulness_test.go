@@ -17,6 +17,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -31,6 +32,8 @@ const (
 	settledMaxTTL = time.Hour
 	// settledTTL gives requests their longest timeout.
 	settledTTL = 30 * time.Second
+	// answerDeadline is how long a tool is asked again for the right answer, and answerPause the time between two tries.
+	answerDeadline, answerPause = 2 * time.Minute, 250 * time.Millisecond
 )
 
 // A settledState is a state of the servers that lasts until an operator acts or a quarantine ends.
@@ -79,6 +82,9 @@ func (s settledState) verify(t *testing.T, running bool) {
 
 	before := s.storedState(t, servers)
 	report := s.expect(t, "doctor", s.grants, func() (bool, string) { return servers.doctor(t) })
+	if deniesLocks(report) == s.grants {
+		t.Errorf("doctor's table and its findings disagree on whether locks are granted:\n%s", report)
+	}
 	for _, want := range s.findings {
 		if !strings.Contains(report, want) {
 			t.Errorf("doctor does not print %q:\n%s", want, report)
@@ -101,26 +107,34 @@ func (s settledState) verify(t *testing.T, running bool) {
 	s.expect(t, "TryAcquire", s.grants, func() (bool, string) {
 		return succeeded(locker.TryDo(t.Context(), "job", func(context.Context, *redlock.Lease) error { return nil }))
 	})
+	testkit.EventuallySucceeds(t, "Stats, which the metrics export, agree with the acquisition", func() error {
+		if stats := locker.Stats(); stats.Available != s.grants {
+			return fmt.Errorf("got Available = %t, want %t: %+v", stats.Available, s.grants, stats.Nodes)
+		}
+		return nil
+	})
 }
 
 func succeeded(err error) (yes bool, text string) { return err == nil, fmt.Sprint(err) }
 
 // expect fails the test unless the tool gives the wanted answer and names the cause. On a busy machine a request can time out, so
-// the tool gets several tries. A single wrong yes fails the test at once.
+// the tool is asked again until answerDeadline. A single wrong yes fails the test at once.
 func (s settledState) expect(t *testing.T, tool string, want bool, ask func() (yes bool, text string)) string {
 	t.Helper()
-	for tries := 1; ; tries++ {
+	for deadline := time.Now().Add(answerDeadline); ; {
 		yes, text := ask()
+		late := time.Now().After(deadline)
 		switch {
 		case yes == want && strings.Contains(text, s.cause):
 			return text
-		case yes != want && (yes || tries == 10):
+		case yes != want && (yes || late):
 			t.Errorf("%s answers %t, want %t:\n%s", tool, yes, want, text)
 			return text
-		case tries == 10:
+		case late:
 			t.Errorf("%s does not name the cause %q:\n%s", tool, s.cause, text)
 			return text
 		}
+		testkit.Must(t, clock.Sleep(t.Context(), answerPause))
 	}
 }
 
@@ -193,14 +207,14 @@ func (s *lockServers) command(t *testing.T, args ...string) (output string, code
 // grantingRow matches a row of doctor's table of nodes whose column GRANTS LOCKS is affirmative.
 var grantingRow = regexp.MustCompile(`no AOF +(yes|probably) `)
 
-// doctor reports whether redlock doctor says that a majority of the nodes grants locks. Its table and its findings must agree.
+// doctor reports whether redlock doctor says that a majority of the nodes grants locks, according to its table.
 func (s *lockServers) doctor(t *testing.T) (grants bool, report string) {
 	t.Helper()
 	report, _ = s.command(t, "doctor", "--for", "100ms", "--ttl", settledTTL.String())
-	byTable := len(grantingRow.FindAllString(report, -1)) > len(s.urls)/2
-	byFindings := !strings.Contains(report, "risk: no lock can be acquired\n") && !strings.Contains(report, "until enough quarantines end")
-	if byTable != byFindings {
-		t.Errorf("doctor's table and its findings disagree on whether locks are granted:\n%s", report)
-	}
-	return byTable, report
+	return len(grantingRow.FindAllString(report, -1)) > len(s.urls)/2, report
+}
+
+// deniesLocks reports whether a finding in doctor's report says that no lock can be acquired.
+func deniesLocks(report string) bool {
+	return strings.Contains(report, "risk: no lock can be acquired\n") || strings.Contains(report, "until enough quarantines end")
 }
