@@ -91,10 +91,11 @@ func MissingReplicasAdvice(declared int) string {
 	return advice
 }
 
-// ExtraReplicasAdvice says what to do about a group that has more replicas online than are declared.
+// ExtraReplicasAdvice says what to do about a group that has more replicas online than are declared. online must include
+// silent replicas and those that share an address, because a failover can promote any of them.
 func ExtraReplicasAdvice(online int) string {
-	return fmt.Sprintf("declare replicas=%d in all clients, or remove the extra replicas; the primary lists a dead replica until "+
-		"repl-timeout has passed", online)
+	return fmt.Sprintf("declare replicas=%d in all clients, plus any replicas that are down, or remove the extra replicas; "+
+		"the primary lists a dead replica until repl-timeout has passed", online)
 }
 
 // SharedAddressAdvice says what to do if the primary lists several replicas under one address, as it does behind a sidecar

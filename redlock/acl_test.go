@@ -144,3 +144,21 @@ func TestACL_CheckAndAcquireErrorsSayWhichPermissionIsMissing(t *testing.T) {
 		})
 	}
 }
+
+func TestReady_IgnoresDeniedKeyButNotDeniedCommand(t *testing.T) {
+	for missing, ready := range map[string]bool{"~redlock:*": true, "+set": false} {
+		t.Run(missing, func(t *testing.T) {
+			nodes, _ := restrictedServers(t, missing)
+			l, err := redlock.New(nodes, redlock.WithGuard(redlock.GuardOff))
+			testkit.Must(t, err)
+			defer l.Close()
+			testkit.Eventually(t, "Ready reflects the user's permissions", func() bool {
+				err := l.Ready(t.Context())
+				if ready {
+					return err == nil
+				}
+				return errors.Is(err, redlock.ErrNoQuorum) && strings.Contains(err.Error(), "grant the user")
+			})
+		})
+	}
+}

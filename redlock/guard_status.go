@@ -3,13 +3,13 @@ package redlock
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/redisnode"
 	"github.com/quorumlock/quorumlock/redlock/internal/doctor"
 )
 
@@ -157,8 +157,8 @@ func (l *Locker) Ready(ctx context.Context) error {
 func (l *Locker) tryLocks(ctx context.Context, guards []doctor.NodeGuard) ([]error, error) {
 	refusals, err := l.engine.TryLocks(ctx, connectTimeout, func(i int) bool { return len(guards) == 0 || guards[i].MayGrant() })
 	for i, refusal := range refusals {
-		// NOPERM does not count, because the Redis user may have access to other keys.
-		if node, is := errors.AsType[*NodeError](refusal); is && node.Code == "NOPERM" {
+		// A denied key does not count, because the Redis user may have access to other keys.
+		if refusal != nil && redisnode.DeniesKey(refusal.Error()) {
 			refusals[i] = nil
 		}
 	}

@@ -33,6 +33,13 @@ const rights = "+eval +evalsha +time +get +set +pttl +pexpire +del on the lock k
 // deniedCommand matches the command in the error NOPERM. Servers before version 7 name only the first word of a command.
 var deniedCommand = regexp.MustCompile(`^-?NOPERM .* run the '([^']+)' command`)
 
+// deniedKey matches the ways in which Redis 6 and 7 deny access to a key, in a command or inside a script.
+var deniedKey = regexp.MustCompile(`(?:[Nn]o permissions to|script can't) access (?:a key|the '.*' key|(?:at least )?one of the keys)`)
+
+// DeniesKey reports whether the text of an error says that the Redis user may not access a key. Unlike a denied command, that
+// does not rule out locks with other names.
+func DeniesKey(text string) bool { return deniedKey.MatchString(text) }
+
 // passwordPlace shows where the password goes in a server's URL.
 const passwordPlace = "redis://:PASSWORD@host:port"
 

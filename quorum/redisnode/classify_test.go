@@ -135,3 +135,21 @@ func TestPresentable_EscapesControlCharactersInServerError(t *testing.T) {
 		}
 	}
 }
+
+func TestDeniesKey_TellsKeysFromCommands(t *testing.T) {
+	const script6 = "ERR Error running script (call to f_0): @user_script:8: @user_script: 8: The user executing the script "
+	for reply, want := range map[string]bool{
+		"NOPERM this user has no permissions to access one of the keys used as arguments":    true,
+		"NOPERM No permissions to access a key":                                              true,
+		"NOPERM User lock has no permissions to access the 'job' key":                        true,
+		"ERR ACL failure in script: No permissions to access a key":                          true,
+		script6 + "can't access at least one of the keys mentioned in the command arguments": true,
+		"NOPERM this user has no permissions to run the 'evalsha' command or its subcommand": false,
+		"ERR ACL failure in script: User lock has no permissions to run the 'set' command":   false,
+		script6 + "can't run this command or subcommand":                                     false,
+	} {
+		if key, every := DeniesKey(reply), rejectsEveryLock(reply); key != want || every == want {
+			t.Errorf("%q: DeniesKey = %t and rejectsEveryLock = %t, want %t and %t", reply, key, every, want, !want)
+		}
+	}
+}

@@ -88,8 +88,7 @@ func (h *health) noteConfirmation(plan confirmationPlan, c *confirmation, now ti
 // rejectsEveryLock reports whether an error reply is due to the state of the server, and not to the key of one lock.
 func rejectsEveryLock(reply string) bool {
 	code := classifyReply(reply).code
-	return slices.Contains(wrongServerCodes, code) || code == "OOM" || code == "BUSY" ||
-		code == "NOPERM" && strings.Contains(reply, "permissions to run")
+	return slices.Contains(wrongServerCodes, code) || code == "OOM" || code == "BUSY" || code == "NOPERM" && !DeniesKey(reply)
 }
 
 // Health implements [quorum.HealthReporter]. An idle node learns of a closed connection and, on a replicated group, of all that

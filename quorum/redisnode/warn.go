@@ -1,6 +1,7 @@
 package redisnode
 
 import (
+	"fmt"
 	"net/url"
 	"strconv"
 	"time"
@@ -10,12 +11,12 @@ import (
 )
 
 // OnWarning sets a function that receives at most one warning about an unsafe deployment: a single server that turns out to
-// have replicas or to be behind Sentinel, or a group whose clients differ in MaxTTL. Call OnWarning before the node is used.
-// warn runs in a goroutine that Close waits for.
+// have replicas or to be behind Sentinel, or a group whose clients differ in MaxTTL. It receives one more if a group has
+// undeclared replicas that share an address. Call OnWarning before the node is used. warn runs in a goroutine that Close waits for.
 func (n *Node) OnWarning(warn func(warning string)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.warn = warn
+	n.warn, n.warnOfHidden = warn, warn
 }
 
 // OnNewInstallation sets a function that is called when the node leaves the primary at from for a primary of another
@@ -65,6 +66,28 @@ func (n *Node) checkDeployment(s *quorum.GuardState) {
 	if warn, warning := n.warn, n.topology.warning(n, s); warning != "" {
 		n.warn = nil
 		n.spawn(func() { warn(warning) })
+	}
+}
+
+// hiddenReplicasDelay is how long replicas must share an address before the node warns. It is well above MAX_LAG of term.lua,
+// for which the half-open old link of a reconnected replica looks like a second replica.
+const hiddenReplicasDelay = 10 * time.Second
+
+// checkHiddenReplicas warns if the term checks on l keep showing more replicas than are declared, some of which share an
+// address. term.lua counts those as one, so the group goes on granting locks. The caller holds mu.
+func (n *Node) checkHiddenReplicas(l *link, declared int) {
+	switch t := l.term; {
+	case t.duplicates == 0 || t.listed() <= declared:
+		l.hiddenSince = time.Time{}
+	case l.hiddenSince.IsZero():
+		l.hiddenSince = l.termCheckedAt
+	case l.termCheckedAt.Sub(l.hiddenSince) >= hiddenReplicasDelay && n.warnOfHidden != nil && !n.closed:
+		warn := n.warnOfHidden
+		n.warnOfHidden = nil
+		n.spawn(func() {
+			warn(fmt.Sprintf("the primary has more replicas (%d) than are declared (replicas=%d), and some share an address, so a "+
+				"failover can give one lock to two holders: %s", t.listed(), declared, quorum.SharedAddressAdvice))
+		})
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
 )
@@ -107,5 +108,43 @@ func TestReport_SendsClientsOfDemotedPrimaryToSentinels(t *testing.T) {
 	n.Role, n.Watched, n.GroupURLs = "slave", true, []string{"redis+sentinel://s1"}
 	if f := x.report().Findings[0]; f.Code != "replica" || !strings.Contains(f.Fix, n.GroupURLs[0]) || strings.Contains(f.Fix, "REPLICAOF") {
 		t.Errorf("the first finding is %v, want the Sentinel URL as the only fix", f)
+	}
+}
+
+func TestReport_OffersForcedBootstrapOnlyForEndlessQuarantine(t *testing.T) {
+	for _, state := range []VotingState{Restarted, NeverVoted, DataLost} {
+		for left, want := range map[time.Duration]bool{time.Second: false, -1: true} {
+			x := healthy()
+			quarantined(3, state, left)(change{observations: &x})
+			findings := x.report().Findings
+			if strings.Contains(fmt.Sprint(findings), "--force") != want || strings.Contains(findings[0].Fix, "ends by itself") == want {
+				t.Errorf("%v, with %v left: findings %v, want --force instead of waiting: %t", state, left, findings, want)
+			}
+		}
+	}
+}
+
+func TestReport_StartsPendingQuarantineWithStoredMaxTTL(t *testing.T) {
+	for stored, want := range map[time.Duration]string{
+		5 * time.Second:  "start it now with redlock run --ttl 5s --max-ttl 5s ",
+		time.Minute:      "start it now with redlock run --ttl 10s --max-ttl 1m0s ",
+		time.Millisecond: "let clients wait",
+	} {
+		x := healthyUnderSentinel()
+		state := quorum.GuardState{Open: true, Opened: true, MaxTTL: stored, Term: quorum.Term{ID: "id", Pending: quorum.TermReconnection}}
+		x.guards = Guards([]quorum.NodeGuard{{GuardState: state, Left: x.MaxTTL}})
+		if fix := mayVote(x.nodeFacts(0))[0].Fix; !strings.HasPrefix(fix, want) {
+			t.Errorf("with a stored MaxTTL of %v, the fix is %q, want the prefix %q", stored, fix, want)
+		}
+	}
+}
+
+func TestReport_SaysWhatIsUnknownAboutUnreachableReplicas(t *testing.T) {
+	for tag, want := range map[string]string{"": "eviction policy and priority are unknown", "locks": "eviction policy is unknown"} {
+		x := healthyUnderSentinel()
+		x.nodes[0].Group.Tag, x.nodes[0].Group.Unreachable = tag, []string{"b"}
+		if text := fmt.Sprint(x.report().Findings); !strings.Contains(text, want) {
+			t.Errorf("with tag %q, the findings do not say %q: %s", tag, want, text)
+		}
 	}
 }

@@ -178,7 +178,8 @@ func hasSpareReplicas(s nodeFacts) []Finding {
 			"if it fails or restarts now, no lock can be acquired until a primary has a replica again", "restart the other server as its replica")
 	case g.Working < g.Declared:
 		return finding(Warning, "missing-replicas", replicasFound(g),
-			fmt.Sprintf("the group grants and renews no locks once fewer than %d are working, which a failover can cause", neededReplicas(g)),
+			fmt.Sprintf("a failover or another failure can stop all grants and renewals, because %d of the replicas must confirm each",
+				neededReplicas(g)),
 			"unless the declared number allows for temporary replicas, "+quorum.MissingReplicasAdvice(g.Declared))
 	case g.Declared == 0 && s.indispensable:
 		return finding(Note, "size", "the primary has no replicas", "no lock can be acquired while it is down", "add replicas, and declare them")
@@ -186,16 +187,22 @@ func hasSpareReplicas(s nodeFacts) []Finding {
 	return nil
 }
 
-// hasNoChains checks that no replica has replicas of its own. The primary cannot count such chained replicas.
+// hasNoChains checks that no replica has replicas of its own. The primary cannot count such chained replicas. It also
+// says what is unknown about replicas that could not be asked.
 func hasNoChains(s nodeFacts) []Finding {
 	const risk = "two clients can hold the same lock if a replica of a replica is promoted"
 	switch g := s.Group; {
 	case len(g.Chained) > 0:
 		return finding(Warning, "chained-replicas", "these replicas have replicas of their own: "+strings.Join(g.Chained, ", "), risk,
 			"attach all replicas directly to the primary and declare them, or make sure that chained replicas are never promoted")
+	case len(g.Unreachable) > 0 && g.Tag != "": // a Cluster has neither chained replicas nor priorities
+		return finding(Note, "chained-replicas", "these replicas could not be asked, so their eviction policy is unknown: "+
+			strings.Join(g.Unreachable, ", "), "a promoted replica may evict locks", "check yourself that their maxmemory-policy is noeviction")
 	case len(g.Unreachable) > 0:
-		return finding(Note, "chained-replicas", "these replicas could not be asked whether they have replicas of their own: "+
-			strings.Join(g.Unreachable, ", "), risk, "none needed if all replicas are attached directly to the primary")
+		return finding(Note, "chained-replicas", "these replicas could not be asked whether they have replicas of their own, and their "+
+			"eviction policy and priority are unknown: "+strings.Join(g.Unreachable, ", "), risk,
+			"check yourself that all replicas are attached directly to the primary, that their maxmemory-policy is noeviction, "+
+				"and that replica-priority is not 0 on all of them")
 	}
 	return nil
 }

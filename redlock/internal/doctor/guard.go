@@ -174,6 +174,8 @@ func acceptsClient(s nodeFacts) []Finding {
 	return finding(Fault, "guard", "unavailable: "+found, "the node grants no locks", fix)
 }
 
+const waitForQuarantine = "wait, because the quarantine ends by itself"
+
 // mayVote reports a node that is in quarantine. observations.quarantines checks whether the remaining nodes form a quorum.
 func mayVote(s nodeFacts) []Finding {
 	if isDueToOpen(s.guard) {
@@ -187,8 +189,11 @@ func mayVote(s nodeFacts) []Finding {
 	left := timeLeft(s.guard.Quarantine)
 	switch s.guard.State {
 	case NeverVoted:
-		return finding(Warning, "never-voted", "in quarantine "+left+": new, or restarted without its data", risk,
-			"wait; or, if no client holds a lock, run redlock bootstrap (with --force if other nodes are in use)")
+		fix := waitForQuarantine + "; if all nodes are new and no client holds a lock, redlock bootstrap ends it at once"
+		if s.guard.Quarantine < 0 {
+			fix = "if no client holds a lock, run redlock bootstrap (with --force if other nodes are in use)"
+		}
+		return finding(Warning, "never-voted", "in quarantine "+left+": new, or restarted without its data", risk, fix)
 	case Restarted:
 		return finding(Warning, "restarted",
 			"in quarantine "+left+": restarted", risk,
@@ -213,11 +218,22 @@ func groupMayVote(s nodeFacts) []Finding {
 	case g.Pending:
 		return finding(Warning, "pending-quarantine", "a quarantine is pending, because "+g.Reason,
 			"the next client that takes locks starts the quarantine, and gets no lock until it is over",
-			"start it now with redlock run --wait 5m ANY-NAME -- true, or let clients wait for it; to prevent more, "+g.term.Pending.Remedy())
+			pendingFix(g.MaxTTL)+"; to prevent more, "+g.term.Pending.Remedy())
 	default:
 		return finding(Warning, "restarted", "in quarantine "+timeLeft(g.Quarantine)+", because "+g.Reason,
 			"the group grants no new locks until then; holders keep renewing theirs", "wait; to prevent more, "+g.term.Cause.Remedy())
 	}
+}
+
+// pendingFix says how to start a pending quarantine on a group that has stored maxTTL. The command repeats that value, because
+// its default could raise the stored MaxTTL, and so lengthen every quarantine.
+func pendingFix(maxTTL time.Duration) string {
+	const wait = "let clients wait for it"
+	if maxTTL < time.Second { // a placeholder, or too short for a command
+		return wait
+	}
+	return fmt.Sprintf("start it now with redlock run --ttl %v --max-ttl %v --wait 5m ANY-NAME -- true, or %s",
+		min(maxTTL, 10*time.Second), maxTTL, wait)
 }
 
 // staysOutOfQuarantine reports a group whose quarantines keep recurring, even between two of them.
@@ -275,11 +291,21 @@ func (x observations) quarantineFix() string {
 	if !slices.ContainsFunc(x.guards, func(g NodeGuard) bool { return g.State != NeverVoted }) {
 		return "wait, or run redlock bootstrap if no client holds a lock"
 	}
-	endless := slices.ContainsFunc(x.guards, func(g NodeGuard) bool { return g.Quarantine < 0 })
-	if !endless && slices.ContainsFunc(x.nodes, func(n quorum.NodeExamination) bool { return n.Replicated }) {
-		return QuarantineAdvice(true, false)
+	switch {
+	case x.needsBootstrap():
+		return "run redlock bootstrap --force once no client holds a lock, because the quarantine does not end by itself"
+	case slices.ContainsFunc(x.nodes, func(n quorum.NodeExamination) bool { return n.Replicated }):
+		return QuarantineAdvice(true, false) + "; the quarantine ends by itself"
 	}
-	return "wait, or run redlock bootstrap --force if no client holds a lock"
+	return waitForQuarantine
+}
+
+// needsBootstrap reports whether a quarantine that never ends by itself stands in the way of a quorum.
+func (x observations) needsBootstrap() bool {
+	if left, quarantined, _ := UntilQuorum(x.guards, x.need); len(quarantined) > 0 {
+		return left == quorum.NoExpiry
+	}
+	return slices.ContainsFunc(x.guards, func(g NodeGuard) bool { return g.State != VotingUnknown && g.Quarantine < 0 })
 }
 
 // sameMaxTTL finds nodes that remember a longer MaxTTL than this client's.

@@ -55,11 +55,11 @@ func (s *Server) examineGroup(
 		const setting = "min-replicas-to-write"
 		g.MinReplicasToWrite = int(number(client.ConfigGet(ctx, setting).Val()[setting], math.MaxInt32))
 	}
+	s.askReplicas(ctx, online, g)
 	if g.Tag != "" {
-		s.examineShard(ctx, client, x) // a Cluster does not allow chained replicas
+		s.examineShard(ctx, client, x)
 		return
 	}
-	s.askReplicas(ctx, online, g)
 	switch {
 	case s.BehindSentinel:
 		g.HiddenSentinels = true

@@ -29,6 +29,8 @@ const (
 type replicaLink struct {
 	address        string
 	online, silent bool
+	// lag is the number of whole seconds since the replica's last sign of life.
+	lag int64
 	// unacknowledged is true if the primary has written something, and the replica has acknowledged none of it. Redis lists a
 	// replica as online while it loads the snapshot.
 	unacknowledged bool
@@ -37,29 +39,50 @@ type replicaLink struct {
 func parseReplicas(info map[string]string) (links []replicaLink) {
 	for i := 0; info["slave"+strconv.Itoa(i)] != ""; i++ {
 		replica := attributes(info["slave"+strconv.Itoa(i)])
+		lag := number(replica["lag"], math.MaxInt64)
 		links = append(links, replicaLink{
 			address:        net.JoinHostPort(replica["ip"], replica["port"]),
 			online:         replica["state"] == "online",
-			silent:         number(replica["lag"], math.MaxInt64) > maxLag,
+			silent:         lag > maxLag,
+			lag:            lag,
 			unacknowledged: replica["offset"] == "0" && info["master_repl_offset"] != "0",
 		})
 	}
 	return links
 }
 
-// settledReplicas returns the links in info. If a replica has acknowledged nothing, it may only have had no time for that, so
-// the links are read again after the replica's next acknowledgement is due.
+// settledReplicas returns the links in info. While they are ambiguous, it reads them again each time an acknowledgement is due,
+// at most four times.
 func (s *Server) settledReplicas(ctx context.Context, client *redis.Client, info map[string]string) []replicaLink {
 	links := parseReplicas(info)
-	mayBeNew := slices.ContainsFunc(links, func(l replicaLink) bool { return l.online && l.unacknowledged })
-	if !mayBeNew || clock.Sleep(ctx, acknowledgementTime) != nil {
-		return links
+	for waited := time.Duration(0); areAmbiguous(links, waited); waited += acknowledgementTime {
+		if clock.Sleep(ctx, acknowledgementTime) != nil {
+			break
+		}
+		later, err := client.Info(ctx, "replication").Result()
+		if err != nil {
+			break
+		}
+		links = parseReplicas(infoFields(later))
 	}
-	later, err := client.Info(ctx, "replication").Result()
-	if err != nil {
-		return links
+	return links
+}
+
+// areAmbiguous reports whether links, which were read the time waited after the first reading, could be misjudged. A replica
+// that has acknowledged nothing may only have had no time for that. A link that shares its address may be the half-open old link
+// of a reconnected replica, until it has either become silent or shown a sign of life after the first reading.
+func areAmbiguous(links []replicaLink, waited time.Duration) bool {
+	responsive := make(map[string]int)
+	for _, l := range links {
+		if l.online && !l.silent {
+			responsive[l.address]++
+		}
 	}
-	return parseReplicas(infoFields(later))
+	return slices.ContainsFunc(links, func(l replicaLink) bool {
+		mayBeNew := l.unacknowledged && waited == 0
+		mayBeStale := !l.silent && responsive[l.address] > 1 && l.lag >= int64(waited/time.Second)
+		return l.online && (mayBeNew || mayBeStale)
+	})
 }
 
 // countReplicas records the state of the links in g, and returns the addresses of the online replicas. Like term.lua, it counts
@@ -129,11 +152,12 @@ func (s *Server) askReplicas(ctx context.Context, replicas []string, g *quorum.G
 
 // replicaOptions returns the options for the replica that the primary lists at address. Behind a managed endpoint, that
 // address belongs to the provider's network, and in the client's network it may be an unrelated machine. So the password is
-// sent only if the client would send it there after a failover anyway, as with Sentinel, or if TLS verifies the server.
+// sent only if the client would send it there after a failover anyway, as with Sentinel or a Cluster, or if TLS
+// verifies the server.
 func (s *Server) replicaOptions(address string) *redis.Options {
 	o := &s.Options
 	opts := &redis.Options{Addr: address, TLSConfig: o.TLSConfig}
-	if s.Group.Sentinel != nil || verifiesName(o.TLSConfig) {
+	if s.Group.Sentinel != nil || s.Group.Tag != "" || verifiesName(o.TLSConfig) {
 		opts.Username, opts.Password = o.Username, o.Password
 	}
 	return opts

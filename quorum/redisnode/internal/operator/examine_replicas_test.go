@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
 )
@@ -39,5 +40,37 @@ func TestParseInfo_ListsAbsentFields(t *testing.T) {
 	x := parseInfo("role:master\r\nmaxmemory_policy:noeviction\r\n")
 	if want := []string{"connected_slaves", "aof_enabled"}; !slices.Equal(x.Unreported, want) {
 		t.Errorf("Unreported = %v, want %v", x.Unreported, want)
+	}
+}
+
+func TestAreAmbiguous_WaitsUntilSharedLinkIsSilentOrAlive(t *testing.T) {
+	for name, tc := range map[string]struct {
+		second  string
+		rereads int
+		want    bool
+	}{
+		"another address":            {"port=2,lag=3", 0, false},
+		"first reading":              {"port=1,lag=0", 0, true},
+		"lag grows":                  {"port=1,lag=2", 2, true},
+		"lag is at the limit":        {"port=1,lag=3", 3, true},
+		"link has become silent":     {"port=1,lag=4", 3, false},
+		"link has acknowledged anew": {"port=1,lag=1", 2, false},
+		"last reading":               {"port=1,lag=3", 4, false},
+	} {
+		const link = "ip=a,state=online,offset=9,"
+		links := parseReplicas(map[string]string{"slave0": link + "port=1,lag=0", "slave1": link + tc.second})
+		if got := areAmbiguous(links, time.Duration(tc.rereads)*acknowledgementTime); got != tc.want {
+			t.Errorf("%s: areAmbiguous = %t, want %t", name, got, tc.want)
+		}
+	}
+}
+
+func TestReplicaOptions_SendPasswordOnlyWhereClientWould(t *testing.T) {
+	for tag, want := range map[string]string{"locks": "secret", "": ""} {
+		s := Server{Group: &Group{Tag: tag}}
+		s.Options.Password = "secret"
+		if got := s.replicaOptions("a:1").Password; got != want {
+			t.Errorf("with tag %q, the password is %q, want %q", tag, got, want)
+		}
 	}
 }

@@ -1,0 +1,57 @@
+package redisnode
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
+)
+
+func TestGroup_WarnsOnceOfLastingHiddenReplicas(t *testing.T) {
+	for name, tc := range map[string]struct {
+		declared int
+		// duplicates has one entry for each term check. The checks are four seconds apart.
+		duplicates []int
+		warnings   int
+	}{
+		"two replicas, one declared":  {1, []int{1, 1, 1, 1, 1, 1}, 1},
+		"two replicas, both declared": {2, []int{1, 1, 1, 1, 1, 1}, 0},
+		"half-open old links":         {1, []int{1, 1, 0, 1, 1, 0}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n, err := New(&redis.Options{Addr: "127.0.0.1:27300"}, clock.System()) // the node never connects
+			testkit.Must(t, err)
+			warnings := make(chan string, len(tc.duplicates))
+			n.OnWarning(func(warning string) { warnings <- warning })
+			g, l := newGroup(&Group{Replicas: tc.declared}), &link{heard: time.Now()}
+			n.mu.Lock()
+			for _, duplicates := range tc.duplicates {
+				l.heard = l.heard.Add(4 * time.Second)
+				check := &confirmation{term: term{needed: 1, online: 1, members: 1, duplicates: duplicates}}
+				g.confirmed(n, l, &batch{plan: confirmationPlan{checksTerm: true}}, check)
+			}
+			n.mu.Unlock()
+			testkit.Must(t, n.Close()) // waits for the warnings
+			if len(warnings) != tc.warnings {
+				t.Fatalf("got %d warnings, want %d", len(warnings), tc.warnings)
+			}
+			if tc.warnings > 0 && !strings.Contains(<-warnings, quorum.SharedAddressAdvice) {
+				t.Error("the warning lacks the advice for a shared address")
+			}
+		})
+	}
+}
+
+func TestCheckReplicas_AdvisesToDeclareEveryListedReplica(t *testing.T) {
+	g := newGroup(&Group{Replicas: 2})
+	err := g.checkReplicas(nil, &link{term: term{members: 3, online: 4, duplicates: 1}})
+	const want = "declare replicas=5 in all clients, plus any replicas that are down"
+	if advice := g.diagnose(err, diagnosis{}).advice; !strings.Contains(advice, want) {
+		t.Errorf("the advice is %q, want %q", advice, want)
+	}
+}
