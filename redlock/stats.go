@@ -121,8 +121,12 @@ type ReplicaStats = quorum.ReplicaCounts
 //   - Failing: how many of them named no primary when they were last asked, which happens about every five seconds.
 type SentinelStats = quorum.SentinelCounts
 
-// QuarantineStats count quarantines by cause. The type is an alias of [quorum.QuarantineCounts]. It has a uint64 field for
-// each cause, and its method ByCause yields the counts with the names that metrics use.
+// QuarantineStats count quarantines by cause. The type is an alias of [quorum.QuarantineCounts]. Its method ByCause yields
+// the counts with the names that metrics use. It has these uint64 fields:
+//   - FirstUse: a server or group had no record of earlier use;
+//   - Restarted, DataLost: an independent server has restarted with its data, or has lost it;
+//   - NewPrimary, Eviction, Reconnection, StatisticsReset, SlotMigration: the causes on a group, see [quorum.TermCause];
+//   - Unknown: a client that records no cause has started the quarantine of a group.
 type QuarantineStats = quorum.QuarantineCounts
 
 // ClockStats compare a node's clock with this machine's. The type is an alias of [quorum.ClockState], with these fields:

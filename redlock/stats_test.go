@@ -60,8 +60,8 @@ func TestStats_MarshalToJSONInAnyNodeState(t *testing.T) {
 		want    string // a substring of the JSON for the first node
 	}
 	tests := map[string]test{
-		"before the first answer": {want: `{"Node":"mem-1","Down":false,"Quarantined":false,"Asked":0,"Undos":0,"Err":null,` +
-			`"Clock":{"Known":false,"Offset":0,"OffsetError":0,"Steps":0,"Age":0}}`},
+		"counters before the first answer": {want: `{"Node":"mem-1","Down":false,"Quarantined":false,"Asked":0,"Undos":0,"Err":null,`},
+		"clock before the first answer":    {want: `"Clock":{"Known":false,"Offset":0,"OffsetError":0,"Steps":0,"Age":0}}`},
 		"a node is down": {
 			disrupt: func(n *memnode.Node) { n.Refuse(errors.New("connection refused")) }, after: time.Second,
 			want: `"Error":"node mem-1: connection refused"`,
