@@ -73,7 +73,7 @@ func openTerminal(t *testing.T, address string, args ...string) *console {
 	cmd := exec.Command("redis-cli", append([]string{"--no-raw", "-p", port(address)}, args...)...)
 	cmd.Stderr = os.Stderr
 	in, out := must(cmd.StdinPipe()), must(cmd.StdoutPipe())
-	check(t, cmd.Start())
+	testkit.Must(t, cmd.Start())
 	t.Cleanup(func() {
 		_ = in.Close()
 		_ = cmd.Process.Kill()
@@ -131,7 +131,7 @@ var prompt = regexp.MustCompile(`^(\d+)(>&|>|<) ?(.*)$`)
 func readSession(t *testing.T, file string) []step {
 	t.Helper()
 	text, err := os.ReadFile(file)
-	check(t, err)
+	testkit.Must(t, err)
 	var steps []step
 	fresh := true
 	for i, line := range strings.Split(strings.TrimSpace(string(text)), "\n") {
@@ -246,8 +246,8 @@ func TestGatewaySessions_ReplyAsRecorded(t *testing.T) {
 		for i, file := range sessions(t) {
 			t.Run(filepath.Base(file), func(t *testing.T) {
 				node := nodes[i%len(nodes)]
-				play(t, g.ready.Listen, file, func() { check(t, node.Kill()) })
-				check(t, node.Restart(t.Context())) // the node keeps its data
+				play(t, g.ready.Listen, file, func() { testkit.Must(t, node.Kill()) })
+				testkit.Must(t, node.Restart(t.Context())) // the node keeps its data
 			})
 		}
 	})

@@ -57,7 +57,7 @@ func shellBlocks(t *testing.T, page string) []string {
 func codeBlocks(t *testing.T, page, language string) []string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(root, page))
-	check(t, err)
+	testkit.Must(t, err)
 	var blocks []string
 	for _, block := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(string(text), -1) {
 		blocks = append(blocks, block[1])
@@ -136,7 +136,7 @@ func newReader(t *testing.T, page string) reader {
 	tools, err1 := filepath.Abs(filepath.Join("testdata", "pages"))
 	project, err2 := filepath.Abs(root)
 	binary, err3 := os.Executable()
-	check(t, errors.Join(err1, err2, err3))
+	testkit.Must(t, errors.Join(err1, err2, err3))
 	pairs := []string{"/path/to/quorumlock", project}
 	for i, s := range servers {
 		pairs = append(pairs, fmt.Sprintf("10.0.0.%d:6379", i+1), s.Addr(), fmt.Sprintf("127.0.0.1:%d", 7001+i), s.Addr())
@@ -189,7 +189,7 @@ func published(t *testing.T) string {
 func isolatedEnviron(t *testing.T) []string {
 	t.Helper()
 	modules, err := exec.CommandContext(t.Context(), "go", "env", "GOMODCACHE").Output()
-	check(t, err)
+	testkit.Must(t, err)
 	folder := t.TempDir()
 	return []string{
 		"GIT_CONFIG_GLOBAL=" + filepath.Join(folder, "gitconfig"), "GOMODCACHE=" + filepath.Join(folder, "modules"),
@@ -213,10 +213,10 @@ func (r reader) runsIn(t *testing.T, folder, block string) string {
 func newProgram(t *testing.T) string {
 	t.Helper()
 	source, err := os.ReadFile(filepath.Join(root, "examples", "quickstart", "main.go"))
-	check(t, err)
+	testkit.Must(t, err)
 	folder := t.TempDir()
 	for name, text := range map[string]string{"main.go": string(source), "go.mod": "module example.com/program\n\ngo 1.26.0\n"} {
-		check(t, os.WriteFile(filepath.Join(folder, name), []byte(text), 0o600))
+		testkit.Must(t, os.WriteFile(filepath.Join(folder, name), []byte(text), 0o600))
 	}
 	return folder
 }
@@ -340,9 +340,9 @@ func TestServeExamples_UseExistingSettings(t *testing.T) {
 		t.Errorf("exit code %d, %q, want only the complaint that --users is missing", code, said)
 	}
 	unit, err := os.ReadFile(filepath.Join(examples, "redlock.service"))
-	check(t, err)
+	testkit.Must(t, err)
 	container, err := os.ReadFile(filepath.Join(root, "cmd", "redlock", "Dockerfile"))
-	check(t, err)
+	testkit.Must(t, err)
 	help, _, _ := startWith(t, "", "serve", "--help")
 	for _, name := range regexp.MustCompile(`REDLOCK_[A-Z_]+`).FindAllString(string(unit)+string(container), -1) {
 		if !strings.Contains(help, "$"+name) {

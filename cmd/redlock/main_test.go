@@ -27,12 +27,6 @@ func TestMain(m *testing.M) {
 	os.Exit(quorumtest.LeakFree(m))
 }
 
-// check fails the test at once if err is not nil.
-func check(t testing.TB, err error) {
-	t.Helper()
-	testkit.Must(t, err)
-}
-
 func must[T any](v T, err error) T { return clitest.Must(v, err) }
 
 // port returns the port of a valid address.

@@ -16,19 +16,13 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlockgocron"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
 
 func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(m)) }
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // shortMaxTTL are the options of a Locker whose MaxTTL is much shorter than any hold.
 var shortMaxTTL = []redlock.Option{redlock.WithMaxTTL(3 * time.Second), redlock.WithTTL(3 * time.Second)}
@@ -37,8 +31,8 @@ var shortMaxTTL = []redlock.Option{redlock.WithMaxTTL(3 * time.Second), redlock.
 func newScheduler(t *testing.T, options ...gocron.SchedulerOption) gocron.Scheduler {
 	t.Helper()
 	scheduler, err := gocron.NewScheduler(append(options, gocron.WithLocation(time.UTC))...)
-	must(t, err)
-	t.Cleanup(func() { must(t, scheduler.Shutdown()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, scheduler.Shutdown()) })
 	scheduler.Start()
 	return scheduler
 }
@@ -78,7 +72,7 @@ func (j *journal) add(t *testing.T, s gocron.Scheduler, l *redlock.Locker, job r
 	// gocron runs a tick again if its timer fires at the very instant of the tick, as it does only in virtual time.
 	nudge := gocron.BeforeJobRuns(func(uuid.UUID, string) { time.Sleep(time.Millisecond) })
 	added, err := redlockgocron.NewJob(s, l, job, append(options, gocron.WithEventListeners(listener, nudge))...)
-	must(t, err)
+	testkit.Must(t, err)
 	return added
 }
 
@@ -196,7 +190,7 @@ func TestNewJob_LockOutlivesCrashedHolderWithNoOutageWait(t *testing.T) {
 		job.NoOutageWait = true
 		j.add(t, newScheduler(t), holder, job)
 		time.Sleep(2 * time.Second)
-		must(t, holder.Close()) // like a crash, this ends the renewal of a running job's lock
+		testkit.Must(t, holder.Close()) // like a crash, this ends the renewal of a running job's lock
 		time.Sleep(25 * time.Second)
 		if _, err := lockers.TryAcquire(t.Context(), "report:2000-01-01T00:00:01Z"); !errors.Is(err, redlock.ErrHeld) {
 			t.Errorf("a late process got %v, want ErrHeld", err)
@@ -219,7 +213,7 @@ func TestNewJob_CancelsRunWhenLockIsLost(t *testing.T) {
 func TestNewJob_SkipsRunWithoutTick(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var j journal
-		must(t, j.add(t, newScheduler(t), redlocktest.New(t).Locker, j.job("report", "0 3 * * *", 0)).RunNow())
+		testkit.Must(t, j.add(t, newScheduler(t), redlocktest.New(t).Locker, j.job("report", "0 3 * * *", 0)).RunNow())
 		time.Sleep(time.Second)
 		j.wantRuns(t)
 		j.wantError(t, "not started by the schedule", redlockgocron.ErrSkipped)
@@ -229,10 +223,10 @@ func TestNewJob_SkipsRunWithoutTick(t *testing.T) {
 func TestNewJob_UsesTimeZoneOfScheduler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		india, err := time.LoadLocation("Asia/Kolkata")
-		must(t, err)
+		testkit.Must(t, err)
 		scheduler, err := gocron.NewScheduler(gocron.WithLocation(india))
-		must(t, err)
-		defer func() { must(t, scheduler.Shutdown()) }()
+		testkit.Must(t, err)
+		defer func() { testkit.Must(t, scheduler.Shutdown()) }()
 		var j journal
 		j.add(t, scheduler, redlocktest.New(t).Locker, j.job("report", "31 5 * * *", 0))
 		scheduler.Start()

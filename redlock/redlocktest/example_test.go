@@ -23,7 +23,7 @@ func (s *shop) charge(ctx context.Context) error {
 	}, redlock.WithMaxWait(2*time.Second))
 }
 
-func TestChargeStopsWhenTheLockIsLost(t *testing.T) {
+func TestCharge_StopsWhenLockIsLost(t *testing.T) {
 	locker := redlocktest.New(t)
 	s := &shop{locker: locker.Locker, pay: func(ctx context.Context) error {
 		locker.Lose("invoice:42") // in the middle of the payment
@@ -34,7 +34,7 @@ func TestChargeStopsWhenTheLockIsLost(t *testing.T) {
 	}
 }
 
-func TestChargeGivesUpIfSomebodyElseIsAtIt(t *testing.T) {
+func TestCharge_GivesUpIfLockIsHeld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // the two seconds pass at once
 		locker := redlocktest.New(t)
 		locker.HoldElsewhere("invoice:42")
@@ -45,7 +45,7 @@ func TestChargeGivesUpIfSomebodyElseIsAtIt(t *testing.T) {
 	})
 }
 
-func TestChargeWithoutServers(t *testing.T) {
+func TestCharge_FailsWithoutServers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locker := redlocktest.New(t)
 		locker.StopNodes(2) // of three

@@ -10,14 +10,6 @@ import (
 	"time"
 )
 
-// Check fails the test at once if err is not nil.
-func Check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // Must returns v, and panics if err is not nil.
 func Must[T any](v T, err error) T {
 	if err != nil {

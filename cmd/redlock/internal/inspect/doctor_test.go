@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -36,7 +37,7 @@ func TestDoctorOutput_MatchesGoldenFiles(t *testing.T) {
 	var text strings.Builder
 	for _, report := range []redlock.CheckReport{exampleCheck(), {}} {
 		d := newDoctorDocument(report)
-		clitest.Check(t, errors.Join(cli.JSONFlag{}.Print(&text, d), cli.JSONFlag{JSON: true}.Print(&text, d)))
+		testkit.Must(t, errors.Join(cli.JSONFlag{}.Print(&text, d), cli.JSONFlag{JSON: true}.Print(&text, d)))
 	}
 	clitest.Golden(t, "doctor", text.String())
 }

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // ours is a lock value in the format of this library.
@@ -80,7 +80,7 @@ func TestRelease_ReportsEachNodeAndHolder(t *testing.T) {
 func releaseOf(t *testing.T, name string, nodes ...quorum.Node) ReleaseDocument {
 	t.Helper()
 	r, err := release(t.Context(), nodes, name)
-	clitest.Check(t, err)
+	testkit.Must(t, err)
 	return r
 }
 

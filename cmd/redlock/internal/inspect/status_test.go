@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -94,6 +95,6 @@ func TestStatusOutput_MatchesGoldenFiles(t *testing.T) {
 		Nodes: []redlock.NodeStatus{heldBy("host:1"), heldBy("host:1"), heldBy("host:1"), heldBy("host:1"), forever, foreign, failed},
 	}, nil)
 	var text strings.Builder
-	clitest.Check(t, errors.Join(cli.JSONFlag{}.Print(&text, d), cli.JSONFlag{JSON: true}.Print(&text, d)))
+	testkit.Must(t, errors.Join(cli.JSONFlag{}.Print(&text, d), cli.JSONFlag{JSON: true}.Print(&text, d)))
 	clitest.Golden(t, "status", text.String())
 }
