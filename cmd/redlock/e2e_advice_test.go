@@ -41,7 +41,7 @@ func TestProveDoctor_RecommendedURLSurvivesFailover(t *testing.T) {
 			testkit.EventuallySucceeds(t, "doctor recommends a complete URL", func() error {
 				report, _ := servers.command(t, "doctor", "--for", "100ms")
 				found := recommendedURL.FindStringSubmatch(report)
-				if found == nil || servers.sentinel != nil && strings.Count(found[1], "addr=") != 2 {
+				if len(found) < 2 || servers.sentinel != nil && strings.Count(found[1], "addr=") != 2 {
 					return errors.New(report)
 				}
 				servers.urls = found[1:]

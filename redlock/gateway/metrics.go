@@ -78,18 +78,30 @@ var nodeGauges = []struct {
 	name, help string
 	value      func(redlock.NodeStats) (int, bool)
 }{
-	{"node_up", "Whether a lock node replies.",
-		func(n redlock.NodeStats) (int, bool) { return truth(n.Condition != redlock.NodeUnreachable), true }},
-	{"node_quarantined", "Whether a lock node is in quarantine and grants no locks.",
-		func(n redlock.NodeStats) (int, bool) { return truth(n.Quarantined), true }},
-	{"node_replicas_declared", "Replicas that are declared for a replicated group.",
-		func(n redlock.NodeStats) (int, bool) { return n.Replicas.Declared, n.Replicated }},
-	{"node_replicas_working", "Replicas of a replicated group that are online, and neither loading nor silent.",
-		func(n redlock.NodeStats) (int, bool) { return n.Replicas.Working, n.Replicated }},
-	{"node_sentinels_listed", "Sentinels in the URL of a lock node.",
-		func(n redlock.NodeStats) (int, bool) { return n.Sentinels.Listed, n.Sentinels.Listed > 0 }},
-	{"node_sentinels_failing", "Sentinels in the URL of a lock node that do not reply, or name no primary.",
-		func(n redlock.NodeStats) (int, bool) { return n.Sentinels.Failing, n.Sentinels.Listed > 0 }},
+	{
+		"node_up", "Whether a lock node replies.",
+		func(n redlock.NodeStats) (int, bool) { return truth(n.Condition != redlock.NodeUnreachable), true },
+	},
+	{
+		"node_quarantined", "Whether a lock node is in quarantine and grants no locks.",
+		func(n redlock.NodeStats) (int, bool) { return truth(n.Quarantined), true },
+	},
+	{
+		"node_replicas_declared", "Replicas that are declared for a replicated group.",
+		func(n redlock.NodeStats) (int, bool) { return n.Replicas.Declared, n.Replicated },
+	},
+	{
+		"node_replicas_working", "Replicas of a replicated group that are online, and neither loading nor silent.",
+		func(n redlock.NodeStats) (int, bool) { return n.Replicas.Working, n.Replicated },
+	},
+	{
+		"node_sentinels_listed", "Sentinels in the URL of a lock node.",
+		func(n redlock.NodeStats) (int, bool) { return n.Sentinels.Listed, n.Sentinels.Listed > 0 },
+	},
+	{
+		"node_sentinels_failing", "Sentinels in the URL of a lock node that do not reply, or name no primary.",
+		func(n redlock.NodeStats) (int, bool) { return n.Sentinels.Failing, n.Sentinels.Listed > 0 },
+	},
 }
 
 func (p *metricsPage) nodes(nodes []redlock.NodeStats) {

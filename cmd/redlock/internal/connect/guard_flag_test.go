@@ -9,7 +9,7 @@ import (
 )
 
 func TestGuardFlag_AcceptsValuesFromEnvFiles(t *testing.T) {
-	for value, valid := range map[string]bool{"strict\r": true, `"strict"`: true, "'strict' ": true, "stricter": false} {
+	for value, valid := range map[string]bool{"strict\r": true, `"strict"`: true, "'strict' \r": true, "stricter": false} {
 		t.Setenv("REDLOCK_GUARD", value)
 		var flags struct{ GuardFlag }
 		parser, err := kong.New(&flags)

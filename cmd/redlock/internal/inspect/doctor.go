@@ -213,17 +213,19 @@ func (d DoctorDocument) String() string {
 func (d DoctorDocument) groupTable() string {
 	t := cli.Table{{"GROUP", "PRIMARY", "REPLICAS ONLINE", "SLOT"}}
 	for _, n := range d.Nodes {
-		if g := n.Group; g != nil {
-			slot := "-"
-			if g.Slot != nil {
-				slot = strconv.Itoa(*g.Slot)
-			}
-			online := fmt.Sprintf("%d of %d", g.Online, g.Replicas)
-			if g.Working < g.Online {
-				online += fmt.Sprintf(" (%d working)", g.Working)
-			}
-			t = append(t, []string{n.Node, orDash(g.Primary), online, slot})
+		g := n.Group
+		if g == nil {
+			continue
 		}
+		slot := "-"
+		if g.Slot != nil {
+			slot = strconv.Itoa(*g.Slot)
+		}
+		online := fmt.Sprintf("%d of %d", g.Online, g.Replicas)
+		if g.Working < g.Online {
+			online += fmt.Sprintf(" (%d working)", g.Working)
+		}
+		t = append(t, []string{n.Node, orDash(g.Primary), online, slot})
 	}
 	if len(t) == 1 {
 		return ""
