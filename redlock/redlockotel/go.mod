@@ -5,7 +5,7 @@ go 1.26.0
 toolchain go1.26.8
 
 require (
-	github.com/quorumlock/quorumlock v0.0.0-20261227095713-18814958c041
+	github.com/quorumlock/quorumlock v0.0.0-20261227102245-7a4e783b51d5
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/metric v1.48.0
 	go.opentelemetry.io/otel/sdk v1.48.0
