@@ -115,7 +115,7 @@ var layering = map[string][]string{
 	// The command: main imports one package per command, and those import the shared packages but never each other.
 	"cmd/redlock":                  {"cmd/redlock/internal/..."},
 	"cmd/redlock/internal/cli":     {"clock", "redlock"},
-	"cmd/redlock/internal/clitest": {},
+	"cmd/redlock/internal/clitest": {"quorum/quorumtest/testkit"},
 	"cmd/redlock/internal/connect": {"clock", "quorum", "quorum/redisnode", "redlock", "redlock/gateway", cmdCLI},
 	"cmd/redlock/internal/child":   {cmdCLI},
 	"cmd/redlock/internal/run":     {"clock", "redlock", cmdCLI, cmdConnect, cmdChild},

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // Must returns v, and panics if err is not nil.
@@ -36,7 +38,7 @@ func Await(t *testing.T, what string, holds func() bool) {
 func WriteFile(t *testing.T, name, text string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), name)
-	Check(t, os.WriteFile(file, []byte(text), 0o600))
+	testkit.Must(t, os.WriteFile(file, []byte(text), 0o600))
 	return file
 }
 
@@ -51,7 +53,7 @@ func Golden(t *testing.T, name, got string) {
 	t.Helper()
 	file := "testdata/golden/" + name + ".txt"
 	if *Update {
-		Check(t, os.WriteFile(file, []byte(got), 0o600))
+		testkit.Must(t, os.WriteFile(file, []byte(got), 0o600))
 	}
 	if want := string(Must(os.ReadFile(file))); got != want {
 		t.Errorf("it says\n%s\nwant\n%s", got, want)

@@ -6,6 +6,8 @@ import (
 	"os"
 	"syscall"
 	"testing"
+
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // WriteProgram writes an executable file. It blocks forks in other tests meanwhile. A forked child would inherit the open
@@ -14,5 +16,5 @@ func WriteProgram(t *testing.T, path, text string) {
 	t.Helper()
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
-	Check(t, os.WriteFile(path, []byte(text), 0o700))
+	testkit.Must(t, os.WriteFile(path, []byte(text), 0o700))
 }
