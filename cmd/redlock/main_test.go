@@ -9,7 +9,6 @@ import (
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/run"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
-	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // asCommand is an environment variable that makes the test binary behave as the redlock command. The end-to-end tests start
