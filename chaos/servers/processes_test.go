@@ -679,6 +679,9 @@ func writeHistory(t *testing.T, path string, h experiment.History) {
 func TestKillClient_WorksWhileClientIsPaused(t *testing.T) {
 	needsSeparateProcesses(t)
 	s := overlappingPauses()
+	// The pause needs a grant. On a busy machine the first process can be killed before it has one, and its replacement can
+	// take seconds to start.
+	s.For = 6 * time.Second
 	s.Schedule = experiment.Schedule{
 		{Kind: experiment.StopClient, On: experiment.Acquired, Clients: []int{0}, For: time.Second},
 		{Kind: experiment.KillClient, At: 700 * time.Millisecond, Clients: []int{0}, For: 100 * time.Millisecond},
