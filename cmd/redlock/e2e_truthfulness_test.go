@@ -81,14 +81,9 @@ func (s settledState) verify(t *testing.T, running bool) {
 	}
 
 	before := s.storedState(t, servers)
-	report := s.expect(t, "doctor", s.grants, func() (bool, string) { return servers.doctor(t) })
+	report := s.expect(t, "doctor", s.grants, func() (bool, string) { return servers.doctor(t) }, s.findings...)
 	if deniesLocks(report) == s.grants {
 		t.Errorf("doctor's table and its findings disagree on whether locks are granted:\n%s", report)
-	}
-	for _, want := range s.findings {
-		if !strings.Contains(report, want) {
-			t.Errorf("doctor does not print %q:\n%s", want, report)
-		}
 	}
 	s.expect(t, "status", s.grants || s.readable, func() (bool, string) {
 		out, code := servers.command(t, "status", "job")
@@ -119,19 +114,21 @@ func succeeded(err error) (yes bool, text string) { return err == nil, fmt.Sprin
 
 // expect fails the test unless the tool gives the wanted answer and names the cause. On a busy machine a request can time out, so
 // the tool is asked again until answerDeadline. A single wrong yes fails the test at once.
-func (s settledState) expect(t *testing.T, tool string, want bool, ask func() (yes bool, text string)) string {
+func (s settledState) expect(t *testing.T, tool string, want bool, ask func() (yes bool, text string), findings ...string) string {
 	t.Helper()
+	texts := append([]string{s.cause}, findings...) // servers can take a moment to notice a fault, too
 	for deadline := time.Now().Add(answerDeadline); ; {
 		yes, text := ask()
 		late := time.Now().After(deadline)
+		missing := slices.IndexFunc(texts, func(part string) bool { return !strings.Contains(text, part) })
 		switch {
-		case yes == want && strings.Contains(text, s.cause):
+		case yes == want && missing < 0:
 			return text
 		case yes != want && (yes || late):
 			t.Errorf("%s answers %t, want %t:\n%s", tool, yes, want, text)
 			return text
 		case late:
-			t.Errorf("%s does not name the cause %q:\n%s", tool, s.cause, text)
+			t.Errorf("%s does not print %q:\n%s", tool, texts[missing], text)
 			return text
 		}
 		testkit.Must(t, clock.Sleep(t.Context(), answerPause))
