@@ -13,6 +13,13 @@ import (
 // errPortTaken means that somebody took the port before the server could.
 var errPortTaken = errors.New("the port was taken")
 
+const (
+	// startLimit bounds a start if ctx does not: no healthy server needs so long, even on a busy machine.
+	startLimit = 30 * time.Second
+	// pingTimeout bounds one PING to a starting server.
+	pingTimeout = time.Second
+)
+
 // readyMark is what Redis and Valkey of all versions print once they have bound their port and
 // loaded their memory.
 const readyMark = "Ready to accept connections"
@@ -22,8 +29,13 @@ const sentinelReadyMark = "Sentinel ID is"
 
 // awaitReady returns once the process has said that it is ready and answers. Its own word comes
 // first, since a server of somebody else might answer at an address that this one failed to bind.
+//
+// No single check counts for more than pingTimeout against startLimit. A check takes longer only if this process or the
+// whole machine is stalled, which says nothing about the server.
 func (p *launched) awaitReady(ctx context.Context, addr string) error {
-	for step := "start"; ; {
+	step := "start"
+	for waited := time.Duration(0); waited < startLimit; {
+		began := time.Now()
 		if out := p.out.String(); strings.Contains(out, readyMark) || strings.Contains(out, sentinelReadyMark) {
 			step = "ping"
 		}
@@ -37,7 +49,9 @@ func (p *launched) awaitReady(ctx context.Context, addr string) error {
 		case <-ctx.Done():
 			return p.failed(step, ctx.Err())
 		}
+		waited += min(time.Since(began), pingTimeout)
 	}
+	return p.failed(step, context.DeadlineExceeded)
 }
 
 func (p *launched) exitReason() error {
@@ -50,7 +64,7 @@ func (p *launched) exitReason() error {
 // answers reports whether the server answers a PING with anything but that it is still loading: one
 // that wants a password answers with an error.
 func answers(ctx context.Context, addr string) bool {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
 	said, err := say(ctx, addr, []string{"PING"})
 	return err == nil && !strings.HasPrefix(said[0], "-LOADING")

@@ -30,14 +30,10 @@ import (
 	"slices"
 	"strconv"
 	"sync"
-	"time"
 )
 
 // ErrNoBinary means that there is no redis-server on the PATH.
 var ErrNoBinary = errors.New("redisserver: no redis-server on the PATH")
-
-// startLimit bounds a start if ctx does not: no healthy server needs so long, even on a busy machine.
-const startLimit = 30 * time.Second
 
 // A Server manages one redis-server process, and keeps its address and directory across restarts.
 //
@@ -103,8 +99,6 @@ func (s *Server) startAnywhere(ctx context.Context) error {
 // run starts the process and waits until it answers. The caller holds mu, or is the only one to know
 // the server.
 func (s *Server) run(ctx context.Context, extra ...string) error {
-	ctx, cancel := context.WithTimeout(ctx, startLimit)
-	defer cancel()
 	proc, err := launch(s.binary, slices.Concat(s.args, extra), s.wanted.env)
 	if err != nil {
 		return fmt.Errorf("redisserver: %w", err)
