@@ -134,6 +134,28 @@ func TestBatching_SendsAtOnceToIdleServer(t *testing.T) {
 	}
 }
 
+// Requests to a distant server are pending because they are in transit. A few of them must not wait for each other.
+func TestBatching_SendsAtOnceToDistantServer(t *testing.T) {
+	server, plain, _ := serve(t)
+	proxy := startProxy(t, server)
+	proxy.Delay(faultproxy.Both, time.Millisecond, 0)
+	node := open(t, &redis.Options{Addr: proxy.Addr()})
+	wantVerdict(t, ask(t, node, patience, acquire("warm")), quorum.Mine)
+	const all = 20
+	// Requests do share a call if another goroutine is descheduled while it writes, so the test may need a second try.
+	testkit.Eventually(t, "each request gets its own script call", func() bool {
+		before := scriptCalls(t, plain)
+		testkit.Must(t, server.Pause())
+		b := newBurst(node, all)
+		for i := range all {
+			b.send(i, patience, acquire(fmt.Sprint("key ", i)))
+		}
+		testkit.Must(t, server.Resume())
+		b.wait(t)
+		return scriptCalls(t, plain)-before == all
+	})
+}
+
 // An acquire that is sent after a release of the same key must find the key free. The order must also be preserved when the
 // server rejects the first batch with NOSCRIPT and the node has to resend that batch.
 func TestBatching_PreservesOrderPerKey(t *testing.T) {
