@@ -6,7 +6,6 @@ import (
 	"io"
 	"runtime"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -76,15 +75,14 @@ func each(n, workers int, work func(i int)) {
 	must.Do(measure.InParallel(min(workers, n), n, func(i int) error { return must.Catch(func() { work(i) }) }))
 }
 
-// failures calls work with 0 to n-1 concurrently, and returns the number of calls that failed.
-func failures(n int, work func(i int) error) int64 {
-	var failed atomic.Int64
-	each(n, n, func(i int) {
-		if work(i) != nil {
-			failed.Add(1)
-		}
-	})
-	return failed.Load()
+// tryAll calls work with 0 to n-1 concurrently. If any call fails, the error says how many did, and why one of them did.
+func tryAll(n int, work func(i int) error) error {
+	errs := make([]error, n)
+	each(n, n, func(i int) { errs[i] = work(i) })
+	if errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil }); len(errs) > 0 {
+		return fmt.Errorf("%d of %d calls failed, for example: %w", len(errs), n, errs[0])
+	}
+	return nil
 }
 
 // inBackground starts work in a goroutine. wait blocks until it returns, and propagates its failure.

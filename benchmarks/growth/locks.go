@@ -19,9 +19,10 @@ func (f *fixture) acquireAll(l *redlock.Locker, names []string) []*redlock.Lease
 	return leases
 }
 
-// releaseAll releases leases at the same moment, and returns how many releases failed.
-func (f *fixture) releaseAll(leases []*redlock.Lease) int64 {
-	return failures(len(leases), func(i int) error { return leases[i].Release(f.ctx) })
+// releaseAll releases leases at the same moment. Every release must succeed.
+func (f *fixture) releaseAll(leases []*redlock.Lease) {
+	err := tryAll(len(leases), func(i int) error { return leases[i].Release(f.ctx) })
+	f.want(err == nil, "releasing: %v", err)
 }
 
 func waitForNames(f *fixture, n int) {
@@ -29,23 +30,23 @@ func waitForNames(f *fixture, n int) {
 	leases := f.acquireAll(holder, names(n))
 	ctx, cancel := context.WithTimeout(f.ctx, 5*time.Minute)
 	defer cancel()
-	var notGot int64
+	var waitErr error
 	wait := inBackground(func() {
-		notGot = failures(n, func(i int) error {
+		waitErr = tryAll(n, func(i int) error {
 			_, err := waiter.Acquire(ctx, leases[i].Name())
 			return err
 		})
 	})
 	f.await("all wait", func() bool { return waiter.Stats().Waiting == n })
-	idle, failed := f.cpu(f.locks), int64(0)
+	idle := f.cpu(f.locks)
 	f.Time = took(func() {
-		failed = f.releaseAll(leases)
+		f.releaseAll(leases)
 		wait()
 	})
 	f.Note = fmt.Sprintf("waiting uses %.0f %% of a core for %d servers", 100*idle.Seconds()/f.window.Seconds(), lockNodes)
 	lost, missed := holder.Stats().Lost, waiter.Stats().MissedNoQuorum
-	f.want(lost+missed == 0 && failed == 0 && notGot == 0,
-		"%d leases lost, %d attempts without a quorum, %d releases failed, %d names got", lost, missed, failed, int64(n)-notGot)
+	f.want(waitErr == nil, "waiting: %v", waitErr)
+	f.want(lost+missed == 0, "%d leases lost, %d attempts without a quorum", lost, missed)
 }
 
 func contendAcrossProcesses(f *fixture, n int) {
@@ -81,9 +82,7 @@ func (f *fixture) measureHandovers(first *redlock.Locker, processes []*redlock.L
 
 func releaseAtOnce(f *fixture, n int) {
 	leases := f.acquireAll(f.locker(), names(n))
-	failed := int64(0)
-	f.Time = took(func() { failed = f.releaseAll(leases) })
-	f.want(failed == 0, "%d releases failed", failed)
+	f.Time = took(func() { f.releaseAll(leases) })
 }
 
 func holdLeases(f *fixture, n int) {
