@@ -3,6 +3,7 @@ package campaign
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -186,4 +187,29 @@ func newPhase(name string, list []soloAttempt) Phase {
 		Name: name, Attempts: len(list), Won: len(took),
 		P50: quantile.Of(took, 0.5), P90: quantile.Of(took, 0.9), P99: quantile.Of(took, 0.99), Max: quantile.Of(took, 1),
 	}
+}
+
+// noGrant is the result of firstGrant if no lock was granted.
+const noGrant = -1
+
+// firstGrant returns the microseconds from since to the next grant. The phases cannot show this time, because they count
+// attempts by their start: an attempt that waits out a quarantine has begun before the fault ended.
+func firstGrant(h experiment.History, since int64) int64 {
+	for _, e := range h {
+		if at := e.At.Microseconds(); e.Kind == experiment.Acquired && at >= since {
+			return at - since
+		}
+	}
+	return noGrant
+}
+
+// slowestFirstGrant describes the longest time from the end of a fault to the next grant.
+func (p Picture) slowestFirstGrant() string {
+	switch {
+	case len(p.FirstGrants) == 0:
+		return "-"
+	case slices.Contains(p.FirstGrants, noGrant):
+		return "no grant"
+	}
+	return fmt.Sprint(rounded(time.Duration(slices.Max(p.FirstGrants)) * time.Microsecond))
 }

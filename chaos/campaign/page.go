@@ -25,7 +25,7 @@ func (r *Results) WritePage(w io.Writer) error {
 	page, err := template.New("page").Funcs(template.FuncMap{
 		"verdict": (*Results).verdict, "faults": (*Results).faults, "invariants": (*Results).invariants,
 		"outcome": Run.outcome, "verdictOn": Run.verdictOn, "problem": Run.problem, "victims": Picture.victims,
-		"grouped": grouped, "percent": percent, "rounded": rounded, "plural": plural,
+		"grouped": grouped, "percent": percent, "rounded": rounded, "plural": plural, "firstGrant": Picture.slowestFirstGrant,
 	}).Parse(pageSource)
 	if err != nil {
 		return err

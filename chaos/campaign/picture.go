@@ -23,6 +23,9 @@ type Picture struct {
 	Locks []string `json:"locks"`
 	// Bands are the times of the faults.
 	Bands []Band `json:"bands"`
+	// FirstGrants has, for each of Bands, the time from the end of the fault to the next grant of any lock, or -1 if no
+	// lock was granted afterwards.
+	FirstGrants []int64 `json:"first_grants,omitempty"`
 	// Overlaps are the times in which two clients held the same lock.
 	Overlaps []Overlap `json:"overlaps"`
 	// Marks are the stale writes, and the grants whose token did not increase.
@@ -139,6 +142,7 @@ func newPicture(s experiment.Scenario, nodes, clients []string, h experiment.His
 	p.Bands = bands(faults)
 	for i := range p.Bands {
 		p.Bands[i].measure(asked)
+		p.FirstGrants = append(p.FirstGrants, firstGrant(h, p.Bands[i].To))
 	}
 	p.Overlaps, p.Marks = overlaps(s, h), marks(s, h)
 	p.Latency = buckets(asked)
