@@ -13,8 +13,6 @@ import (
 type nodeClock struct {
 	mu    sync.Mutex
 	clock nodeclock.Clock
-	// unreportedLoss is how much earlier the node's keys expire, as found since the last call of Observer.Tightened.
-	unreportedLoss time.Duration
 	// probing is true while a request of Engine.Probe is in flight.
 	probing bool
 
@@ -28,13 +26,12 @@ type nodeClock struct {
 	unreportedSteps time.Duration
 }
 
-const (
-	// minReportedLoss is the value of nodeClock.unreportedLoss above which Observer.Tightened is called.
-	minReportedLoss = 2 * time.Millisecond
-	// stepReportInterval is the minimum time between two calls of Observer.Stepped for one node. A step at least twice as
-	// large as the last reported step is reported at once.
-	stepReportInterval = time.Minute
-)
+// MaxUnreportedLoss is the most validity that a claim can lose to node clocks without a call of [Observer.Shortened].
+const MaxUnreportedLoss = 2 * time.Millisecond
+
+// stepReportInterval is the minimum time between two calls of Observer.Stepped for one node. A step at least twice as large
+// as the last reported step is reported at once.
+const stepReportInterval = time.Minute
 
 func newNodeClock(rate float64) nodeClock {
 	return nodeClock{clock: nodeclock.New(rate), reportedAt: clock.Never}
@@ -58,19 +55,15 @@ func (p *peer) updateClock(ans *Answer, sent clock.Instant) {
 	news := c.clock.Learn(nodeclock.Sample{Sent: sent, Received: now, Node: ans.NodeTime})
 	if news.Lost > 0 {
 		p.engine.lossVersion.Add(1)
-		c.unreportedLoss += news.Lost
 	}
-	report := c.unreportedLoss > minReportedLoss
-	if report {
-		c.unreportedLoss = 0
-	}
+	lost := c.clock.TakeLoss(MaxUnreportedLoss)
 	ahead := time.Duration(0)
 	if news.Step != 0 {
 		ahead = c.step(now, news.Step)
 	}
 	c.mu.Unlock()
-	if report && p.engine.observer.Tightened != nil {
-		p.engine.observer.Tightened(news.Step > 0)
+	if lost > 0 {
+		p.notifyShortened(lost, news.Step > 0)
 	}
 	if ahead > 0 {
 		p.notifyStepped(ahead)
@@ -121,6 +114,15 @@ func (p *peer) promiseEnd(made promise) clock.Instant {
 	p.clock.mu.Lock()
 	defer p.clock.mu.Unlock()
 	return made.until.Add(-p.clock.clock.Lost(made.known))
+}
+
+func (p *peer) notifyShortened(by time.Duration, stepped bool) {
+	if shortened := p.engine.observer.Shortened; shortened != nil {
+		shortened(by)
+	}
+	if tightened := p.engine.observer.Tightened; tightened != nil {
+		tightened(stepped)
+	}
 }
 
 func (p *peer) notifyStepped(ahead time.Duration) {

@@ -28,9 +28,9 @@ type Config struct {
 	Observer Observer
 }
 
-// An Observer holds callbacks for engine events. Any of them may be nil. Except for Tightened, they are called
-// asynchronously, in order, and one at a time. [Engine.Close] waits for running callbacks, so a callback must not call
-// Close.
+// An Observer holds callbacks for engine events. Any of them may be nil. Except for Tightened and Shortened, they are
+// called asynchronously, in order, and one at a time. [Engine.Close] waits for running callbacks, so a callback must not
+// call Close.
 type Observer struct {
 	// Healed is called when the engine has restored a key on a node that had lost it.
 	Healed func(key, node string)
@@ -54,11 +54,15 @@ type Observer struct {
 	// excess since the previous call; the node's keys expire that much earlier. For a clock that keeps running ahead,
 	// Stepped is called once a minute, or sooner if the steps get much larger.
 	Stepped func(node string, ahead time.Duration)
-	// Tightened is called when a node's clock has run ahead, so that its keys expire more than a millisecond or two early.
-	// Claims may then expire earlier than their owners expect, without a call of their Watch func. urgent is true if the
-	// clock jumped. Unlike the other callbacks, Tightened is called synchronously by a goroutine that delivers replies, so
-	// it must not block.
+	// Tightened is called when a node's clock has run ahead, so that a key expires more than [MaxUnreportedLoss] earlier
+	// than was known at the previous call for that node. Claims may then expire earlier than their owners expect, without a
+	// call of their Watch func. urgent is true if the clock jumped. Tightened is called synchronously by a goroutine that
+	// delivers replies, so it must not block.
 	Tightened func(urgent bool)
+	// Shortened is called whenever Tightened is, and must not block either. by is the most that any key on the node has
+	// lost since the previous call for that node. So between two moments, node clocks move no claim's ValidUntil back by more
+	// than the sum of these durations plus [MaxUnreportedLoss].
+	Shortened func(by time.Duration)
 }
 
 // Terms are the parameters of one claim.

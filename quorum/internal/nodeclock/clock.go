@@ -106,6 +106,8 @@ type Clock struct {
 	number uint32
 	// high is the highest phase of any promise, after shortening. Only a sample with a lower phase can shorten a promise.
 	high Phase
+	// peak is the highest value of high since TakeLoss last returned a loss.
+	peak Phase
 	// latest is the latest key expiry that was registered with the method Promise.
 	latest    clock.Instant
 	rateMeter rateMeter
@@ -122,7 +124,7 @@ type low struct {
 // New returns a clock about which nothing is known. rate is the relative error delta of the client's clock
 // against the node's, as in [clock.Drift].
 func New(rate float64) Clock {
-	return Clock{rate: rate, high: math.MinInt64, latest: clock.Never}
+	return Clock{rate: rate, high: math.MinInt64, peak: math.MinInt64, latest: clock.Never}
 }
 
 // Known reports whether a sample with these times can be skipped, because it is no newer than the newest sample.
@@ -208,6 +210,7 @@ func (c *Clock) Promise(sent clock.Instant, node time.Duration, until clock.Inst
 		}
 	}
 	c.high = max(c.high, v.Phase)
+	c.peak = max(c.peak, c.high)
 	c.latest = max(c.latest, until)
 	return v, lost
 }
@@ -220,6 +223,20 @@ func (c *Clock) Lost(v Promise) time.Duration {
 		}
 	}
 	return 0
+}
+
+// TakeLoss returns the most by which any promise has been shortened since TakeLoss last returned a loss, or 0 if that is no
+// more than tolerance. Call it after each [Clock.Learn].
+//
+// The result can be much less than the sum of [News.Lost]. Every slow reply shortens the promises that were made just before
+// it, but these losses do not add up, because they hit different promises.
+func (c *Clock) TakeLoss(tolerance time.Duration) time.Duration {
+	lost := c.peak.sub(c.high)
+	if lost <= tolerance {
+		return 0
+	}
+	c.peak = c.high
+	return lost
 }
 
 // phase returns the phase of a sample or a promise.
