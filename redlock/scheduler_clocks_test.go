@@ -2,12 +2,16 @@ package redlock
 
 import (
 	"context"
+	"math"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
@@ -44,8 +48,7 @@ func gainInSteps(l *Locker, nodes []*memnode.Node, step time.Duration, done func
 
 func TestScheduler_CancelsContextOnTimeWhenNodeClocksGainInSmallSteps(t *testing.T) {
 	const ttl = time.Second
-	// The engine does not report a loss of up to 2 ms.
-	const tolerance = 2 * time.Millisecond
+	const tolerance = quorum.MaxUnreportedLoss
 	for name, tc := range map[string]struct {
 		leases           int
 		step, replyDelay time.Duration
@@ -93,6 +96,97 @@ func TestScheduler_RenewsEarlyWhenNodeClocksGainInSmallSteps(t *testing.T) {
 		gainInSteps(l, nodes, 20*time.Millisecond, func() bool { return !l.clock.Now().Before(regular) })
 		if s := l.Stats(); s.Lost != 0 || s.Held != len(leases) || s.Renewed < uint64(len(leases)) {
 			t.Errorf("%d leases are lost and %d held after %d renewals, want all held and renewed", s.Lost, s.Held, s.Renewed)
+		}
+	})
+}
+
+// stepAndSample moves the nodes' clocks forward, and lets the Locker see the step in a reply.
+func stepAndSample(t *testing.T, l *Locker, nodes []*memnode.Node, step time.Duration) {
+	t.Helper()
+	for _, node := range nodes {
+		node.StepClock(step)
+	}
+	_, err := l.Status(t.Context(), "other")
+	testkit.Must(t, err)
+	synctest.Wait()
+}
+
+func TestScheduler_CancelsContextOnTimeAfterUnreportedLoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, nodes := lockerInMemory(t)
+		lease := holdMany(t, l, 1, WithoutRenewal())[0]
+		promised := lease.until()
+		stepAndSample(t, l, nodes, quorum.MaxUnreportedLoss*3/4)
+		if lease.until() == promised {
+			t.Fatal("the step has not shortened the lease, so the test shows nothing")
+		}
+		<-lease.Context().Done()
+		if late := l.since(lease.until()); late != 0 {
+			t.Errorf("the context was canceled %v after the lease expired", late)
+		}
+	})
+}
+
+type readCountingClock struct {
+	clock.Clock
+	reads atomic.Int64
+}
+
+func (c *readCountingClock) Now() clock.Instant { c.reads.Add(1); return c.Clock.Now() }
+
+// The scheduler reads the clock for each lease that it visits, so the readings are a measure of its work.
+func TestScheduler_DoesNotVisitLeasesThatLossCannotHaveReached(t *testing.T) {
+	const held = 500
+	for name, opts := range map[string][]AcquireOption{"renewed": nil, "not renewed": {WithoutRenewal()}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				clk, node := &readCountingClock{Clock: clock.Process()}, memnode.New("a", clock.Process())
+				l, err := NewWithNodes([]quorum.Node{node.Connect()}, WithClock(clk))
+				testkit.Must(t, err)
+				defer l.Close()
+				holdMany(t, l, held, opts...)
+				before := clk.reads.Load()
+				stepAndSample(t, l, []*memnode.Node{node}, time.Second)
+				time.Sleep(2 * time.Second)
+				if reads := clk.reads.Load() - before; reads >= held {
+					t.Errorf("the clock was read %d times, want less than once for each of %d leases", reads, held)
+				}
+			})
+		})
+	}
+}
+
+// A reply can update a lease between the report of a loss and the scheduler's recheck.
+func TestScheduler_UpdateDoesNotCancelDueRecheck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := lockerInMemory(t)
+		lease, s := holdMany(t, l, 1)[0], l.sched
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.loss += DefaultTTL
+		s.schedule(lease, l.clock.Now())
+		if s.nextDue() != clock.Never {
+			t.Error("no recheck is due")
+		}
+	})
+}
+
+func TestScheduler_SurvivesLossesThatWouldOverflow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := lockerInMemory(t)
+		renewed := holdMany(t, l, 1)[0]
+		expiring, err := l.TryAcquire(t.Context(), "expiring", WithoutRenewal())
+		testkit.Must(t, err)
+		for _, by := range []time.Duration{maxLoss, time.Second, math.MaxInt64, maxLoss / 2, math.MaxInt64 - maxLoss/2} {
+			l.sched.shorten(by)
+			synctest.Wait()
+		}
+		<-expiring.Context().Done()
+		if late := l.since(expiring.until()); late != 0 {
+			t.Errorf("the context was canceled %v after the lease expired", late)
+		}
+		if time.Sleep(DefaultTTL); !renewed.Valid() {
+			t.Error("the other lease was not renewed")
 		}
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
@@ -47,4 +48,46 @@ func TestScheduler_ExpiresLeasesInDeadlineOrder(t *testing.T) {
 			t.Error("add() = true on a closed scheduler, want false")
 		}
 	})
+}
+
+func TestScheduler_ExpiresLeaseWhileItsRenewalHasToWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := lockerInMemory(t)
+		lease := holdMany(t, l, 1)[0]
+		l.counters.renewing.Add(maxRenewing)
+		select {
+		case <-lease.Context().Done():
+		case <-time.After(time.Minute):
+		}
+		if late := l.since(lease.until()); late != 0 {
+			t.Errorf("the context was canceled %v after the lease expired, want no renewal and no delay", late)
+		}
+	})
+}
+
+func TestNextRenewal_BatchesRenewalsButNeverPostponesThem(t *testing.T) {
+	for name, tc := range map[string]struct {
+		start   clock.Instant
+		ttl     time.Duration
+		batches int
+	}{
+		"a long TTL":        {start: 12345, ttl: 30 * time.Second, batches: 11},
+		"negative instants": {start: clock.Instant(-time.Hour + 12345), ttl: 30 * time.Second, batches: 11},
+		"a short TTL":       {ttl: 300 * time.Millisecond, batches: 101},
+	} {
+		t.Run(name, func(t *testing.T) {
+			batches := make(map[clock.Instant]bool)
+			for i := range 101 {
+				now := tc.start.Add(time.Duration(i) * renewalGrain / 10)
+				at := nextRenewal(now, tc.ttl, now.Add(tc.ttl))
+				if early := now.Add(tc.ttl / 3).Sub(at); early < 0 || early >= renewalGrain {
+					t.Fatalf("a renewal is due %v before a third of the TTL, want 0 to %v", early, renewalGrain)
+				}
+				batches[at] = true
+			}
+			if len(batches) != tc.batches {
+				t.Errorf("%d different renewal times, want %d", len(batches), tc.batches)
+			}
+		})
+	}
 }

@@ -1,0 +1,119 @@
+package redlock
+
+import (
+	"math"
+
+	"github.com/quorumlock/quorumlock/clock"
+)
+
+// A heapID names one of the scheduler's heaps.
+type heapID uint8
+
+const (
+	expiryHeap heapID = iota
+	renewalHeap
+	marginHeap
+	probeHeap
+	heapCount
+)
+
+// heapPositions has a lease's index in each heap plus one, so that the zero value means "not in the heap".
+type heapPositions [heapCount]int32
+
+// A leaseHeap is a binary min-heap of leases, in which a lease's key can be changed. Unlike container/heap, it can store the
+// keys beside the pointers without allocating, so a comparison does not have to load two leases from memory.
+type leaseHeap[K ~int64] struct {
+	id      heapID
+	entries []heapEntry[K]
+}
+
+type heapEntry[K ~int64] struct {
+	key   K
+	lease *Lease
+}
+
+// first returns the lease with the smallest key, and that key. For an empty heap it returns nil and the largest possible
+// key, which for an instant is [clock.Forever].
+func (h *leaseHeap[K]) first() (*Lease, K) {
+	if len(h.entries) == 0 {
+		return nil, math.MaxInt64
+	}
+	return h.entries[0].lease, h.entries[0].key
+}
+
+// key returns the key of l, or false if l is not in the heap.
+func (h *leaseHeap[K]) key(l *Lease) (K, bool) {
+	position := l.positions[h.id]
+	if position == 0 {
+		return 0, false
+	}
+	return h.entries[position-1].key, true
+}
+
+// set adds l with the given key, or changes its key.
+func (h *leaseHeap[K]) set(l *Lease, key K) {
+	i := int(l.positions[h.id]) - 1
+	switch {
+	case i < 0:
+		i = len(h.entries)
+		h.entries = append(h.entries, heapEntry[K]{})
+	case h.entries[i].key == key:
+		return
+	}
+	h.sift(i, heapEntry[K]{key, l})
+}
+
+// remove takes l out of the heap, if it is there.
+func (h *leaseHeap[K]) remove(l *Lease) {
+	i, last := int(l.positions[h.id])-1, len(h.entries)-1
+	if i < 0 {
+		return
+	}
+	moved := h.entries[last]
+	h.entries[last] = heapEntry[K]{}
+	h.entries = h.entries[:last]
+	l.positions[h.id] = 0
+	if i < last {
+		h.sift(i, moved)
+	}
+}
+
+// setAll gives every lease the same key.
+func (h *leaseHeap[K]) setAll(key K) {
+	for i := range h.entries {
+		h.entries[i].key = key
+	}
+}
+
+// sift stores e at the vacant index i, or as far above or below i as the heap order requires.
+func (h *leaseHeap[K]) sift(i int, e heapEntry[K]) {
+	for i > 0 && e.key < h.entries[(i-1)/2].key {
+		h.store(i, h.entries[(i-1)/2])
+		i = (i - 1) / 2
+	}
+	for child := 2*i + 1; child < len(h.entries); child = 2*i + 1 {
+		if child+1 < len(h.entries) && h.entries[child+1].key < h.entries[child].key {
+			child++
+		}
+		if e.key <= h.entries[child].key {
+			break
+		}
+		h.store(i, h.entries[child])
+		i = child
+	}
+	h.store(i, e)
+}
+
+func (h *leaseHeap[K]) store(i int, e heapEntry[K]) {
+	h.entries[i] = e
+	e.lease.positions[h.id] = int32(i + 1) //nolint:gosec // 2^31 leases would take terabytes
+}
+
+// leasesOf returns the leases of the entries.
+func leasesOf(entries []heapEntry[clock.Instant]) []*Lease {
+	leases := make([]*Lease, len(entries))
+	for i, e := range entries {
+		leases[i] = e.lease
+	}
+	return leases
+}
