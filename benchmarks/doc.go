@@ -18,14 +18,21 @@
 // queues wait for their timeouts after a fault at the same time, each on its own servers.
 //
 // Latencies are recorded in HDR histograms, with an error below 1 %. Allocations are those of the whole process,
-// including the harness, which allocates nothing per operation. Client CPU is measured with getrusage. Server CPU and
+// including the harness, which allocates nothing per operation of a caller.
+// Client CPU is measured with getrusage. Server CPU and
 // commands are reported by the servers (INFO), including commands run by scripts, and excluding the INFO itself.
 //
 // # Limits
 //
-// Everything runs on one machine: servers and clients share its cores, so throughput is limited by the sum of both, and
-// there is no network latency. Ratios within one run carry over to other machines far better than absolute figures. The
-// load is closed-loop: a caller starts an operation when its previous one has ended, so a stall delays the following
-// operations instead of counting against them. The hand-off and the fail-over compare clocks of several processes, which
-// only works on Linux.
+// Everything runs on one machine: servers and clients share its cores, so throughput is limited by the sum of both. There
+// is no network latency unless a workload has a distance, which is round-trip time that a proxy adds. The proxy shares the
+// cores too, and needs more of them for a subject that sends more packets. Ratios within one run say more than absolute
+// figures, but they depend on the distance.
+//
+// Callers form a closed loop: each starts an operation when its previous one has returned, so a stall delays the following
+// operations instead of counting against them. Random arrivals do not have that bias, because their latency is counted
+// from the scheduled time.
+//
+// Distances and arrival times are precise only on Linux. The hand-off and the fail-over compare clocks of several
+// processes, which also requires Linux.
 package benchmarks

@@ -23,6 +23,8 @@ func (r *Results) WritePage(out io.Writer) error {
 		Sections: []page.Section{
 			load.Throughput(),
 			load.Latency(),
+			r.Network.Page(),
+			lock.CapacityPage(r.Capacity),
 			lock.SickPage(r.Subjects, r.Plan.Sick, r.Sick),
 			lock.HandOffPage(r.Subjects, r.Plan.Rounds, r.Plan.HandOff, r.HandOff),
 			lock.HeldPage(r.Subjects, r.Plan.Held, r.Held),

@@ -147,7 +147,7 @@ func TestWritePage_OmitsScenariosThatDidNotRun(t *testing.T) {
 	r := &Results{Plan: all.Plan, Subjects: all.Subjects, Load: all.Load}
 	var page strings.Builder
 	testkit.Must(t, r.WritePage(&page))
-	for _, heading := range []string{"A sick node", "Hand-off", "Held leases", "After many operations", "Own cost", "Caches", "Task queues", "Leaders"} {
+	for _, heading := range []string{"Over a network", "Capacity of one shard", "A sick node", "Hand-off", "Held leases", "After many operations", "Own cost", "Caches", "Task queues", "Leaders"} {
 		if strings.Contains(page.String(), heading) {
 			t.Errorf("the page has the heading %q, want none for a scenario that did not run", heading)
 		}

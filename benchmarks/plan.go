@@ -3,6 +3,8 @@ package benchmarks
 import (
 	"slices"
 	"time"
+
+	"github.com/quorumlock/quorumlock/benchmarks/lock"
 )
 
 // A Plan configures all measurements. Quoted figures are measured with [FullPlan] or [PublishedPlan].
@@ -17,6 +19,10 @@ type Plan struct {
 	Endure  EndurePlan    `json:"endure"`
 	Cache   CachePlan     `json:"cache"`
 	Queue   QueuePlan     `json:"queue"`
+	// Network has the workloads on which locks are compared at a distance, and Capacity those on which the server's CPU time
+	// per lock is measured.
+	Network  lock.NetworkPlan `json:"network,omitzero"`
+	Capacity lock.NetworkPlan `json:"capacity,omitzero"`
 	// Failover configures the measurement of elections.
 	Failover FailoverPlan `json:"leader_failover"`
 	// Scenarios lists the scenarios to run unless [Suite.Only] names others. Default: all.
@@ -31,6 +37,8 @@ func FullPlan() Plan {
 			Callers: []int{1, 2, 4, 8, 64, 512}, Nodes: []int{1, 3, 5, 7},
 			For: 250 * time.Millisecond, WarmUp: 200 * time.Millisecond, Rounds: 15, Stuck: 3 * time.Second,
 		},
+		Network:  lock.NetworkPlan{Workloads: networkWorkloads(), For: 250 * time.Millisecond, WarmUp: 200 * time.Millisecond, Rounds: 15, MinArrivals: 200},
+		Capacity: lock.NetworkPlan{Workloads: capacityWorkloads(1, 8, 64, 512), For: 300 * time.Millisecond, WarmUp: 100 * time.Millisecond, Rounds: 5},
 		Sick: SickPlan{
 			Nodes: 5, Callers: 8, Pace: 10 * time.Millisecond,
 			Healthy: time.Second, Sick: 3 * time.Second, Healed: 500 * time.Millisecond,
@@ -47,11 +55,15 @@ func FullPlan() Plan {
 			Nodes: 5, TTL: 30 * time.Second,
 			Counts: []int{1_000, 10_000, 100_000},
 			For:    []time.Duration{40 * time.Second, 40 * time.Second, time.Minute},
+			Ramp:   10 * time.Second, ProbeRate: 500, ProbeFor: 10 * time.Second,
 		},
 		Endure: EndurePlan{Nodes: 5, Callers: 64, Operations: 200_000},
 		Cache: CachePlan{
 			Nodes: 5, TTL: time.Minute, LockTTL: 5 * time.Second, Rounds: 10,
-			Hits: HitPlan{Callers: []int{1, 16, 128}, Bytes: []int{100, 10 << 10}, For: 500 * time.Millisecond},
+			Hits: HitPlan{
+				Callers: []int{1, 16, 128}, Bytes: []int{100, 10 << 10}, For: 500 * time.Millisecond,
+				Distance: time.Millisecond, DistantCallers: []int{16, 128},
+			},
 			Herds: []Herd{
 				{Processes: 10, Callers: 10, Load: 5 * time.Millisecond},
 				{Processes: 10, Callers: 10, Load: 50 * time.Millisecond},
@@ -77,19 +89,49 @@ func FullPlan() Plan {
 	}
 }
 
+// networkWorkloads returns workloads at distances that are usual within one availability zone and between two. The rates
+// are moderate: several requests are in flight, but too few to fill a batch.
+func networkWorkloads() []lock.Workload {
+	const far = time.Millisecond
+	return []lock.Workload{
+		{Nodes: 1, Distance: 200 * time.Microsecond, Rate: 5000},
+		{Nodes: 1, Distance: 500 * time.Microsecond, Rate: 3000},
+		{Nodes: 1, Distance: far, Rate: 1000},
+		{Nodes: 1, Distance: far, Callers: 1},
+		{Nodes: 1, Distance: far, Callers: 16},
+		{Nodes: 1, Distance: far, Callers: 64},
+		{Nodes: 5, Distance: far, Callers: 1},
+		{Nodes: 5, Distance: far, Callers: 64},
+		{Nodes: 1, Group: true, Distance: far, Rate: 200},
+		{Nodes: 1, Group: true, Distance: far, Rate: 1000},
+		{Nodes: 1, Group: true, Distance: far, Callers: 64},
+	}
+}
+
+// capacityWorkloads returns a workload on a plain node and one on a replicated group for each number of callers.
+func capacityWorkloads(callers ...int) (workloads []lock.Workload) {
+	for _, n := range callers {
+		workloads = append(workloads, lock.Workload{Nodes: 1, Callers: n}, lock.Workload{Nodes: 1, Group: true, Callers: n})
+	}
+	return workloads
+}
+
 // PublishedPlan measures only the workloads of [FullPlan] that docs/benchmarks.md shows, with fewer rounds. It takes about
 // 20 minutes.
 func PublishedPlan() Plan {
 	p := FullPlan()
 	p.Name, p.Rounds = "published", 3
 	p.Scenarios = []string{
-		"load", "sick", "hand-off", "held", "cache-hits", "cache-herds", "queue-drain", "queue-paced", "queue-killed", "leader-failover",
+		"load", "network", "capacity", "sick", "hand-off", "held",
+		"cache-hits", "cache-herds", "queue-drain", "queue-paced", "queue-killed", "leader-failover",
 	}
 	p.Load.Nodes, p.Load.Rounds = []int{1, 5}, 7
+	p.Load.For, p.Load.WarmUp = 200*time.Millisecond, 100*time.Millisecond
+	p.Network.For, p.Network.WarmUp, p.Network.Rounds = 200*time.Millisecond, 100*time.Millisecond, 7
 	p.Sick.Sick = 2 * time.Second
 	p.HandOff.For = 2 * time.Second
-	p.Held.Counts, p.Held.For = []int{100_000}, []time.Duration{35 * time.Second}
-	p.Cache.Rounds, p.Cache.Hits.Bytes = 5, []int{100}
+	p.Held.Counts, p.Held.For, p.Held.FirstOnly = []int{100_000}, []time.Duration{35 * time.Second}, true
+	p.Cache.Rounds, p.Cache.Hits.Bytes, p.Cache.Hits.For = 5, []int{100}, 300*time.Millisecond
 	p.Cache.Herds = slices.DeleteFunc(p.Cache.Herds, func(h Herd) bool { return h.Processes != 10 || h.Callers < 100 })
 	p.Queue.Handlers, p.Queue.Concurrency, p.Queue.Rates = []time.Duration{time.Millisecond}, []int{10, 1}, []int{100}
 	p.Queue.For, p.Queue.Idle, p.Queue.Lost = 4*time.Second, time.Second, time.Second
@@ -102,10 +144,12 @@ func QuickPlan() Plan {
 	p := FullPlan()
 	p.Name, p.Rounds = "quick", 3
 	p.Load.For, p.Load.WarmUp, p.Load.Rounds = 200*time.Millisecond, 50*time.Millisecond, 0
+	p.Network.For, p.Network.WarmUp, p.Network.Rounds = 200*time.Millisecond, 50*time.Millisecond, 0
+	p.Capacity.For, p.Capacity.Rounds = 200*time.Millisecond, 0
 	p.Sick.Healthy, p.Sick.Sick, p.Sick.Healed = time.Second, 1500*time.Millisecond, 500*time.Millisecond
 	p.HandOff.For = 1500 * time.Millisecond
 	p.HandOff.Rivals[2].Processes, p.HandOff.Rivals[2].Callers = 3, 3
-	p.Held.TTL = 6 * time.Second
+	p.Held.TTL, p.Held.Ramp, p.Held.ProbeFor = 6*time.Second, 2*time.Second, 2*time.Second
 	p.Held.Counts, p.Held.For = []int{1_000, 10_000}, []time.Duration{8 * time.Second, 8 * time.Second}
 	p.Endure.Operations = 20_000
 	p.Cache.Rounds, p.Cache.Hits.For = 3, 200*time.Millisecond
@@ -124,7 +168,16 @@ func TinyPlan() Plan {
 	return Plan{
 		Name: "tiny", Rounds: 2, TTL: 10 * time.Second,
 		Load: LoadPlan{Callers: []int{1, 4}, Nodes: []int{1, 3}, For: 20 * time.Millisecond, WarmUp: 5 * time.Millisecond},
-		Sick: SickPlan{Nodes: 3, Callers: 2, Pace: 5 * time.Millisecond, Healthy: 200 * time.Millisecond, Sick: 200 * time.Millisecond, Healed: 100 * time.Millisecond},
+		Network: lock.NetworkPlan{
+			Workloads: []lock.Workload{
+				{Nodes: 1, Distance: time.Millisecond, Rate: 200},
+				{Nodes: 3, Distance: 200 * time.Microsecond, Callers: 4},
+				{Nodes: 1, Group: true, Distance: time.Millisecond, Callers: 2},
+			},
+			For: 20 * time.Millisecond, WarmUp: 5 * time.Millisecond, MinArrivals: 10,
+		},
+		Capacity: lock.NetworkPlan{Workloads: capacityWorkloads(4), For: 20 * time.Millisecond, WarmUp: 5 * time.Millisecond},
+		Sick:     SickPlan{Nodes: 3, Callers: 2, Pace: 5 * time.Millisecond, Healthy: 200 * time.Millisecond, Sick: 200 * time.Millisecond, Healed: 100 * time.Millisecond},
 		HandOff: HandOffPlan{
 			Nodes: 3, Hold: 2 * time.Millisecond, For: 300 * time.Millisecond,
 			Rivals: []Rivals{
@@ -132,11 +185,14 @@ func TinyPlan() Plan {
 				{Processes: 2, Callers: 2, Think: 2 * time.Millisecond},
 			},
 		},
-		Held:   HeldPlan{Nodes: 3, TTL: 4 * time.Second, Counts: []int{5, 10}, For: []time.Duration{time.Second, 4500 * time.Millisecond}},
+		Held: HeldPlan{
+			Nodes: 3, TTL: 4 * time.Second, Counts: []int{5, 10}, For: []time.Duration{time.Second, 4500 * time.Millisecond},
+			Ramp: 50 * time.Millisecond, ProbeRate: 200, ProbeFor: 50 * time.Millisecond,
+		},
 		Endure: EndurePlan{Nodes: 3, Callers: 2, Operations: 50},
 		Cache: CachePlan{
 			Nodes: 3, TTL: time.Minute, LockTTL: time.Second, Rounds: 2,
-			Hits: HitPlan{Callers: []int{1, 4}, Bytes: []int{100}, For: 20 * time.Millisecond},
+			Hits: HitPlan{Callers: []int{1, 4}, Bytes: []int{100}, For: 20 * time.Millisecond, Distance: time.Millisecond, DistantCallers: []int{4}},
 			Herds: []Herd{
 				{Processes: 2, Callers: 2, Load: 5 * time.Millisecond},
 				{Processes: 2, Callers: 2, Load: 20 * time.Millisecond},

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumlock/quorumlock/benchmarks/lock"
 	"github.com/quorumlock/quorumlock/benchmarks/measure"
 )
 
@@ -36,11 +37,15 @@ type Results struct {
 	Cache    CacheResults   `json:"cache"`
 	Queue    QueueResults   `json:"queue"`
 	Leader   LeaderResults  `json:"leader"`
+
+	Network  lock.NetworkResults `json:"network,omitzero"`
+	Capacity []lock.NetworkCell  `json:"capacity,omitempty"`
 }
 
 func newResults(ctx context.Context, s *Suite) *Results {
 	r := &Results{Machine: measure.ThisMachine(ctx), Started: time.Now().UTC().Truncate(time.Second), Plan: s.Plan, Grid: Grid}
 	r.Subjects = measure.Entries(append(s.Subjects[:len(s.Subjects):len(s.Subjects)], InMemory()))
+	r.Network.Subjects = measure.Entries(s.networkSubjects())
 	r.Cache.Subjects, r.Queue.Subjects, r.Leader.Subjects = measure.Entries(s.Caches), measure.Entries(s.Queues), measure.Entries(s.Leaders)
 	return r
 }

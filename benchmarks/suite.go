@@ -22,8 +22,10 @@ type Suite struct {
 	Queues   []QueueSubject
 	Leaders  []LeaderSubject
 	Plan     Plan
-	// Only lists the scenarios for Run. Default: those of the plan. The names are load, own, sick, hand-off, endure, held,
-	// cache-hits, cache-herds, cache-troubles, cache-steady, queue-drain, queue-paced, queue-killed, leader-failover.
+	// NetworkSubjects are the locks of the scenario network, where a library may need other settings than on the loopback
+	// interface. Default: Subjects.
+	NetworkSubjects []Subject
+	// Only lists the scenarios for Run. Default: those of the plan. [Scenarios] returns the names.
 	Only []string
 	// Tell receives progress messages. It may be nil.
 	Tell func(format string, args ...any)
@@ -45,6 +47,8 @@ func (s *Suite) scenarios(ctx context.Context, r *Results) []scenario {
 	}
 	return []scenario{
 		locks("load", into(ctx, &r.Load, s.Load), s.Plan.Load.Nodes...),
+		{"network", len(s.networkSubjects()) > 0, nil, into(ctx, &r.Network.Cells, s.Network)}, // checks mutual exclusion itself
+		{"capacity", len(s.Subjects) > 0, nil, into(ctx, &r.Capacity, s.Capacity)},
 		{"own", true, nil, into(ctx, &r.Own, s.Own)}, // always this project's lock
 		locks("sick", into(ctx, &r.Sick, s.Sick), s.Plan.Sick.Nodes),
 		locks("hand-off", into(ctx, &r.HandOff, s.HandOff), s.Plan.HandOff.Nodes, 1),
@@ -107,7 +111,7 @@ func (s *Suite) Run(ctx context.Context) (*Results, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, subjects := range [][]SubjectEntry{r.Subjects, r.Cache.Subjects, r.Queue.Subjects, r.Leader.Subjects} {
+	for _, subjects := range [][]SubjectEntry{r.Subjects, r.Network.Subjects, r.Cache.Subjects, r.Queue.Subjects, r.Leader.Subjects} {
 		for i, one := range subjects {
 			if slices.ContainsFunc(subjects[:i], func(other SubjectEntry) bool { return other.Name == one.Name }) {
 				return nil, fmt.Errorf("benchmarks: two subjects are called %q: names must be unique", one.Name)
@@ -164,6 +168,13 @@ func (s *Suite) locks() *lock.Suite {
 	return &lock.Suite{Subjects: s.Subjects, Rounds: s.Plan.Rounds, TTL: s.Plan.TTL, Tell: s.tell}
 }
 
+func (s *Suite) networkSubjects() []Subject {
+	if s.NetworkSubjects == nil {
+		return s.Subjects
+	}
+	return s.NetworkSubjects
+}
+
 func (s *Suite) caches() *cache.Suite {
 	return &cache.Suite{Subjects: s.Caches, Plan: s.Plan.Cache, Rounds: s.Plan.Rounds, Tell: s.tell}
 }
@@ -179,6 +190,21 @@ func (s *Suite) Check(ctx context.Context) error { return s.locks().Check(ctx, s
 // Load measures every lock under every load of the plan.
 func (s *Suite) Load(ctx context.Context) ([]LoadCell, error) {
 	return s.locks().Load(ctx, s.Plan.Load)
+}
+
+// Network measures locks whose servers are at a distance. The proxy that adds the distance runs in a separate process, see
+// [Suite.Work].
+func (s *Suite) Network(ctx context.Context) ([]lock.NetworkCell, error) {
+	locks := s.locks()
+	locks.Subjects = s.networkSubjects()
+	return locks.Network(ctx, s.Plan.Network)
+}
+
+// Capacity measures the server's CPU time per lock for the first of Subjects, on a plain node and on a replicated group.
+func (s *Suite) Capacity(ctx context.Context) ([]lock.NetworkCell, error) {
+	locks := s.locks()
+	locks.Subjects = s.Subjects[:min(len(s.Subjects), 1)]
+	return locks.Network(ctx, s.Plan.Capacity)
 }
 
 // Own measures the cost of the library itself, without a network and Redis.
@@ -201,7 +227,7 @@ func (s *Suite) Endure(ctx context.Context) ([]EndureRun, error) {
 	return s.locks().Endure(ctx, s.Plan.Endure)
 }
 
-// CacheHits measures the cost of a hit.
+// CacheHits measures the cost of a hit. If the plan has a distance, a proxy runs in a separate process, see [Suite.Work].
 func (s *Suite) CacheHits(ctx context.Context) ([]HitCell, error) { return s.caches().Hits(ctx) }
 
 // CacheHerds measures cache stampedes, in which all callers request one missing key at once.

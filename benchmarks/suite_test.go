@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/quorumlock/benchmarks/lock"
 	"github.com/quorumlock/quorumlock/benchmarks/measure"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
@@ -25,6 +26,7 @@ func TestRun_MeasuresEveryScenario(t *testing.T) {
 		exclusionChecks int // expected number of mutual exclusion checks
 	}{
 		"load,own,hand-off,endure,held": {checkLocks, 2},
+		"network,capacity":              {checkNetwork, 0},
 		"sick":                          {checkNodeFaults, 1},
 		"cache-hits,cache-herds,cache-troubles,cache-steady": {checkCaches, 0},
 		"queue-drain,queue-paced,queue-killed":               {checkQueues, 0},
@@ -107,6 +109,10 @@ func checkLocks(t *testing.T, r *Results) {
 	}
 	expect(t, len(r.Endure) == 1 && r.Endure[0].Operations == 50 && r.Endure[0].HeapAfter > 0, "one endurance run with 50 operations and a heap size", r.Endure)
 	expect(t, len(r.Held) == 2 && r.Held[1].Leases == 10 && r.Held[1].KeysOnMedian > 0, "two runs of held leases, the second with 10 leases and their keys", r.Held)
+	for _, run := range r.Held {
+		probes := int64(r.Plan.Held.ProbeFor.Seconds() * float64(r.Plan.Held.ProbeRate))
+		expect(t, run.Alone.Count == probes && run.Beside.Count == probes, "the planned acquires without the held leases and beside them", run)
+	}
 	wantCount(t, "hand-offs", len(r.HandOff), len(r.Plan.HandOff.Rivals))
 	for i, run := range r.HandOff {
 		rivals := r.Plan.HandOff.Rivals[i]
@@ -119,6 +125,27 @@ func checkLocks(t *testing.T, r *Results) {
 			expect(t, round.Scripts >= int64(holds), "at least one script call for each hold", round)
 			expect(t, round.HandOvers+round.Local < holds && (rivals.Callers > 1 || round.Local == 0), "fewer handovers than holds, and local handovers only with several callers per process", round)
 		}
+	}
+}
+
+func checkNetwork(t *testing.T, r *Results) {
+	t.Helper()
+	wantCount(t, "network results", len(r.Network.Cells), len(r.Plan.Network.Workloads))
+	wantCount(t, "capacity results", len(r.Capacity), len(r.Plan.Capacity.Workloads))
+	for _, cell := range append(r.Network.Cells, r.Capacity...) {
+		w := cell.Workload
+		expect(t, cell.RoundTrip.Duration() > w.Distance, "a round trip that includes the distance", cell)
+		least := 2 * w.Distance // an acquire and a release
+		if w.Group {
+			least += w.Distance // the replica's confirmation
+		}
+		wantCount(t, "rounds", len(cell.Rounds), r.Plan.Rounds)
+		for _, round := range cell.Rounds {
+			expect(t, round.Failures == 0 && round.ServerReads > 0, "requests and no failures with "+w.String(), round)
+			expect(t, round.Mean.Duration() > least && round.P50 <= round.P99, fmt.Sprintf("a mean latency above %v with %v", least, w), round)
+			expect(t, w.Rate == 0 || round.Operations == int64(r.Plan.Network.MinArrivals), "the planned number of arrivals", round)
+		}
+		wantCount(t, "operations that were timed", int(cell.Both.Count), int(measure.Sum(cell.Rounds, func(r lock.NetworkRound) int64 { return r.Operations })))
 	}
 }
 
@@ -138,8 +165,9 @@ func checkNodeFaults(t *testing.T, r *Results) {
 func checkCaches(t *testing.T, all *Results) {
 	t.Helper()
 	r, plan := all.Cache, all.Plan.Cache
-	wantCount(t, "hits", len(r.Hits), 2*len(plan.Hits.Callers))
+	wantCount(t, "hits", len(r.Hits), 2*(len(plan.Hits.Callers)+len(plan.Hits.DistantCallers)))
 	for _, c := range r.Hits {
+		expect(t, c.RoundTrip.Duration() > c.Distance, "a round trip that includes the distance", c)
 		for _, round := range c.Rounds {
 			commands := map[string]float64{"stampede": 2, BareGet().Name(): 1}[c.Subject]
 			counted := round.Commands >= commands || c.Callers > 1 && round.Commands > 0 // concurrent callers share reads
@@ -274,6 +302,9 @@ func TestRun_RejectsLockWithoutMutualExclusion(t *testing.T) {
 	s := &Suite{Subjects: []Subject{noopLock{}}, Plan: TinyPlan()}
 	if _, err := s.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "two clients hold the same lock") {
 		t.Errorf("Run() = %v, want an error that two clients hold the same lock", err)
+	}
+	if _, err := s.Network(t.Context()); err == nil || !strings.Contains(err.Error(), "two clients hold the same lock") {
+		t.Errorf("Network() = %v, want an error that two clients hold the same lock", err)
 	}
 	s = &Suite{Plan: TinyPlan(), Tell: func(format string, args ...any) { t.Errorf("Check() without locks reported: "+format, args...) }}
 	testkit.Must(t, s.Check(t.Context()))
@@ -425,6 +456,6 @@ func TestResultsWrite_RoundTripsAndProducesBenchstatFormat(t *testing.T) {
 		}
 	}
 	// Each of the two rounds has lines for: two subjects under load, the in-memory lock, each fault and operation, the
-	// hand-off scenario, and the leader events.
-	wantCount(t, "lines", count, 2*(2*2*2+2*2+2*3*3+2*2+9))
+	// hand-off scenario, the leader events, the cache hits, and the workloads of network and capacity. Held leases have no rounds.
+	wantCount(t, "lines", count, 2*(2*2*2+2*2+2*3*3+2*2+9+3*2+4+2)+2)
 }

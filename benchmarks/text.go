@@ -6,6 +6,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/quorumlock/quorumlock/benchmarks/lock"
+	"github.com/quorumlock/quorumlock/benchmarks/measure"
 )
 
 // writeText writes one line per round in the format of Go benchmarks, so that benchstat can compare subjects (benchstat
@@ -37,6 +40,18 @@ func (r *Results) writeText(w io.Writer) error {
 	for _, c := range r.Own {
 		writeLoad(w, "Own", c)
 	}
+	for _, c := range r.Network.Cells {
+		writeWorkload(w, "Network", c)
+	}
+	for _, c := range r.Capacity {
+		writeWorkload(w, "Capacity", c)
+	}
+	for _, h := range r.Held {
+		writeHeld(w, h)
+	}
+	for _, c := range r.Cache.Hits {
+		writeHits(w, c)
+	}
 	for _, s := range r.Sick {
 		writeNodeFault(w, s)
 	}
@@ -49,8 +64,8 @@ func (r *Results) writeText(w io.Writer) error {
 	return nil
 }
 
-// key converts a subject's name to the value of a benchmark key.
-func key(subject string) string { return strings.ReplaceAll(subject, " ", "-") }
+// key converts a subject's name to the value of a benchmark key, which ends at a space or a slash.
+func key(subject string) string { return strings.NewReplacer(" ", "-", "/", "-").Replace(subject) }
 
 func writeLoad(w io.Writer, family string, c LoadCell) {
 	for _, round := range c.Rounds {
@@ -58,6 +73,31 @@ func writeLoad(w io.Writer, family string, c LoadCell) {
 			"%.2f client-cpu-us/op %.2f server-cpu-us/op %.2f commands/op %.2f reads/op\n",
 			family, key(c.Subject), c.Nodes, c.Callers, round.Operations, float64(round.PerOp().Nanoseconds()), round.Bytes, round.Allocs,
 			float64(round.ClientCPU), float64(round.ServerCPU), round.Commands, round.ServerReads)
+	}
+}
+
+func writeWorkload(w io.Writer, family string, c lock.NetworkCell) {
+	load := fmt.Sprintf("callers=%d", c.Workload.Callers)
+	if c.Workload.Rate > 0 {
+		load = fmt.Sprintf("arrivals=%d", c.Workload.Rate)
+	}
+	for _, round := range c.Rounds {
+		_, _ = fmt.Fprintf(w, "Benchmark%s/subject=%s/nodes=%d/group=%t/distance=%gms/%s %d %.1f ns/op %.0f p50-ns %.0f mean-ns %.0f p99-ns "+
+			"%.0f round-trip-ns %.2f client-cpu-us/op %.2f server-cpu-us/op\n",
+			family, key(c.Subject), c.Workload.Nodes, c.Workload.Group, measure.Milliseconds(c.Workload.Distance), load, round.Operations,
+			float64(round.PerOp().Nanoseconds()), round.P50*1000, round.Mean*1000, round.P99*1000, c.RoundTrip*1000, round.ClientCPU, round.ServerCPU)
+	}
+}
+
+func writeHeld(w io.Writer, r HeldRun) {
+	_, _ = fmt.Fprintf(w, "BenchmarkHeld/subject=%s/leases=%d 1 %.0f B/lease %.3f client-cores %.3f server-cores %.0f alone-p99-ns %.0f beside-p99-ns\n",
+		key(r.Subject), r.Leases, max(r.BytesPerLease, 0), r.ClientCores, r.ServerCores, r.Alone.P99*1000, r.Beside.P99*1000)
+}
+
+func writeHits(w io.Writer, c HitCell) {
+	for _, round := range c.Rounds {
+		_, _ = fmt.Fprintf(w, "BenchmarkCacheHit/subject=%s/distance=%gms/callers=%d/bytes=%d %d %.1f ns/op %.1f allocs/op %.2f commands/op\n",
+			key(c.Subject), measure.Milliseconds(c.Distance), c.Callers, c.Bytes, round.Hits, round.PerHit()*1000, round.Allocs, round.Commands)
 	}
 }
 

@@ -21,7 +21,7 @@ func (bareGet) About() string {
 func (bareGet) HitsOnly() {}
 
 func (bareGet) OpenCache(_ context.Context, site Site) (Client, error) {
-	return bareClient{redis.NewClient(&redis.Options{Addr: site.Data})}, nil
+	return bareClient{redis.NewClient(&redis.Options{Addr: site.Data, PoolSize: site.PoolSize})}, nil
 }
 
 type bareClient struct{ *redis.Client }

@@ -16,6 +16,10 @@ type HitPlan struct {
 	Callers []int         `json:"callers"`
 	Bytes   []int         `json:"bytes"`
 	For     time.Duration `json:"for_ns"`
+	// Distance, if not 0, repeats the measurement with that much round-trip time added to the data server, and with
+	// DistantCallers instead of Callers.
+	Distance       time.Duration `json:"distance_ns,omitempty"`
+	DistantCallers []int         `json:"distant_callers,omitempty"`
 }
 
 // A HitCell contains the measurements of one subject whose callers request an existing value.
@@ -24,6 +28,9 @@ type HitCell struct {
 	Callers int        `json:"callers"`
 	Bytes   int        `json:"bytes"`
 	Rounds  []HitRound `json:"rounds"`
+	// Distance is the round-trip time that a proxy added, and RoundTrip the measured time of a PING to the data server.
+	Distance  time.Duration  `json:"distance_ns,omitempty"`
+	RoundTrip measure.Micros `json:"round_trip_us,omitempty"`
 }
 
 // A HitRound is the cost of one round.
@@ -41,17 +48,40 @@ func (r HitRound) PerHit() float64 { return measure.Ratio(r.Seconds*1e6, float64
 // Median returns the median of a figure over all rounds.
 func (c HitCell) Median(of func(HitRound) float64) float64 { return measure.Median(c.Rounds, of) }
 
-// Hits measures the cost of a hit.
+// Hits measures the cost of a hit, first on the loopback interface and then at the plan's distance.
 func (s *Suite) Hits(ctx context.Context) (cells []HitCell, err error) {
 	backend, err := measure.StartBackend(ctx, s.Plan.Nodes)
 	if err != nil {
 		return nil, err
 	}
-	started := measure.Closers{backend.Close}
+	defer func() { err = errors.Join(err, backend.Close()) }()
+	plan := s.Plan.Hits
+	if cells, err = s.hitsAt(ctx, backend, 0, plan.Callers); err != nil || plan.Distance == 0 {
+		return cells, err
+	}
+	distant, err := s.hitsAt(ctx, backend, plan.Distance, plan.DistantCallers)
+	return append(cells, distant...), err
+}
+
+// hitsAt measures hits with the data server at a distance. A hit does not use the lock nodes, so they stay where they are.
+func (s *Suite) hitsAt(ctx context.Context, backend *measure.Backend, distance time.Duration, callers []int) (cells []HitCell, err error) {
+	delay, err := measure.StartDelay(ctx, distance, backend.Data.Addrs())
+	if err != nil {
+		return nil, err
+	}
+	started := measure.Closers{delay.Close}
 	defer func() { err = errors.Join(err, started.Close()) }()
+	roundTrip, err := delay.RoundTrip(ctx)
+	if err != nil {
+		return nil, err
+	}
+	site := s.site().on(backend)
+	if distance > 0 {
+		site.Data, site.PoolSize = delay.Addrs[0], measure.PoolSize
+	}
 	var caches []openSubject
 	for _, subject := range s.Subjects {
-		client, err := subject.OpenCache(ctx, s.site().on(backend))
+		client, err := subject.OpenCache(ctx, site)
 		if err != nil {
 			return nil, fmt.Errorf("opening %s: %w", subject.Name(), err)
 		}
@@ -62,9 +92,9 @@ func (s *Suite) Hits(ctx context.Context) (cells []HitCell, err error) {
 		round := func(callers int, cache openSubject) (HitRound, error) {
 			return s.hitRound(ctx, backend, cache, size, callers)
 		}
-		return measure.Compare(s.Plan.Hits.Callers, "hits of %d callers", caches, s.Rounds, round, func(callers int, cache openSubject, rounds []HitRound) HitCell {
-			c := HitCell{Subject: cache.Name(), Callers: callers, Bytes: size, Rounds: rounds}
-			s.Tell("%s, %d callers, a hit of %d bytes: %.1f µs, %.1f allocations, %.2f commands", c.Subject, callers, size,
+		return measure.Compare(callers, "hits of %d callers", caches, s.Rounds, round, func(callers int, cache openSubject, rounds []HitRound) HitCell {
+			c := HitCell{Subject: cache.Name(), Callers: callers, Bytes: size, Distance: distance, RoundTrip: roundTrip, Rounds: rounds}
+			s.Tell("%s, %d callers, a hit of %d bytes, %g ms away: %.1f µs, %.1f allocations, %.2f commands", c.Subject, callers, size, measure.Milliseconds(distance),
 				c.Median(HitRound.PerHit), c.Median(func(r HitRound) float64 { return r.Allocs }), c.Median(func(r HitRound) float64 { return r.Commands }))
 			return c
 		})
@@ -105,6 +135,9 @@ func (s *Suite) hitRound(ctx context.Context, backend *measure.Backend, cache op
 			return HitRound{}, err
 		}
 		time.Sleep(2 * time.Millisecond)
+	}
+	if err := measure.InParallel(callers, 2*callers, get); err != nil { // opens the connections
+		return HitRound{}, err
 	}
 	hits := new(measure.Load)
 	locks, err := measure.During(ctx, backend.Locks, func() (err error) {

@@ -41,7 +41,7 @@ func (ownCache) OpenCache(ctx context.Context, site Site) (Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	client := redis.NewClient(&redis.Options{Addr: site.Data})
+	client := redis.NewClient(&redis.Options{Addr: site.Data, PoolSize: site.PoolSize})
 	started := measure.Closers{locker.Close, client.Close}
 	opts := append([]stampede.Option{
 		stampede.WithTTL(site.TTL), stampede.WithLockTTL(site.LockTTL), stampede.WithCodec(stampede.Raw[string]()),

@@ -26,6 +26,8 @@ type Site struct {
 	LockTTL time.Duration // TTL of the locks that protect loads
 	// Manner selects one of the subject's refresh strategies (see [Mannered]), or is empty for the default.
 	Manner string
+	// PoolSize is the number of connections that a client may open to the data server, or 0 for the default of its library.
+	PoolSize int
 }
 
 // A Client is a cache as one process uses it. Get is called from several goroutines.

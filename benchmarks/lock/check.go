@@ -16,11 +16,7 @@ func (s *Suite) Check(ctx context.Context, nodes []int) error {
 	for _, n := range nodes {
 		names, err := with(ctx, n, s.TTL, s.fitting(n), func(opened []openSubject) ([]string, error) {
 			return measure.Each([]int{n}, "on %d nodes", opened, func(_ int, e openSubject) (string, error) {
-				second, err := e.Open(ctx, e.site)
-				if err != nil {
-					return "", err
-				}
-				return e.Name(), errors.Join(checkExclusion(ctx, e.client, second), second.Close())
+				return e.Name(), e.check(ctx)
 			})
 		})
 		if err != nil {
@@ -31,6 +27,15 @@ func (s *Suite) Check(ctx context.Context, nodes []int) error {
 		}
 	}
 	return nil
+}
+
+// check verifies mutual exclusion between the subject's client and a second one.
+func (e openSubject) check(ctx context.Context) error {
+	second, err := e.Open(ctx, e.site)
+	if err != nil {
+		return err
+	}
+	return errors.Join(checkExclusion(ctx, e.client, second), second.Close())
 }
 
 const (

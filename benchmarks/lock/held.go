@@ -19,6 +19,15 @@ type HeldPlan struct {
 	TTL    time.Duration   `json:"ttl_ns"`
 	Counts []int           `json:"counts"`
 	For    []time.Duration `json:"for_ns"` // one for each of Counts, longer than TTL
+	// Ramp is the time over which the locks are acquired, at a constant rate. Locks that are acquired in one burst are also
+	// renewed in large batches, which hides much of their cost.
+	Ramp time.Duration `json:"ramp_ns,omitempty"`
+	// ProbeRate is the number of other locks per second that the client acquires at random times to measure their latency. It
+	// does so for ProbeFor before the ramp, and again after For. If ProbeRate is 0, the latency is not measured.
+	ProbeRate int           `json:"probes_per_second,omitempty"`
+	ProbeFor  time.Duration `json:"probe_for_ns,omitempty"`
+	// FirstOnly limits the measurement to the first subject that renews its locks.
+	FirstOnly bool `json:"first_only,omitempty"`
 }
 
 // A HeldRun contains the measurements of many locks that one client held and renewed at the same time.
@@ -35,6 +44,11 @@ type HeldRun struct {
 	Goroutines    int     `json:"goroutines"`              // additional goroutines while the locks are held
 	ClientCores   float64 `json:"client_cores"`            // CPU seconds per second
 	ServerCores   float64 `json:"server_cores"`            // the same for all servers together
+	// Alone and Beside are the latencies of other acquires by the same client, without the held locks and with them.
+	Alone  measure.Distribution `json:"acquire_alone,omitzero"`
+	Beside measure.Distribution `json:"acquire_beside,omitzero"`
+	// ProbeFailures is the number of those other locks whose acquire or release failed.
+	ProbeFailures int64 `json:"probe_failures,omitempty"`
 }
 
 // Held measures the cost of held locks for every subject that renews them automatically.
@@ -44,10 +58,10 @@ func (s *Suite) Held(ctx context.Context, plan HeldPlan) ([]HeldRun, error) {
 		for i, count := range plan.Counts {
 			run := HeldRun{Subject: subject.Name(), Nodes: plan.Nodes, Leases: count, TTLSeconds: plan.TTL.Seconds(), Seconds: plan.For[i].Seconds()}
 			renews, err := with(ctx, plan.Nodes, plan.TTL, []Subject{subject}, func(opened []openSubject) (bool, error) {
-				if renews, err := probeRenewal(ctx, opened[0].client); !renews || err != nil {
+				if renews, err := renewsItself(ctx, opened[0].client); !renews || err != nil {
 					return false, err
 				}
-				return true, run.measure(ctx, opened[0], plan.For[i])
+				return true, run.measure(ctx, opened[0], plan, plan.For[i])
 			})
 			if err != nil {
 				return runs, fmt.Errorf("%s holding %d: %w", subject.Name(), count, err)
@@ -55,8 +69,12 @@ func (s *Suite) Held(ctx context.Context, plan HeldPlan) ([]HeldRun, error) {
 			if !renews {
 				break
 			}
-			s.Tell("%s holding %d: %d lost, %.0f bytes each, %.2f cores", subject.Name(), count, run.Lost, run.BytesPerLease, run.ClientCores)
+			s.Tell("%s holding %d: %d lost, %.0f bytes each, %.2f cores; p99 of other acquires %.0f µs, and %.0f µs without them",
+				subject.Name(), count, run.Lost, run.BytesPerLease, run.ClientCores, run.Beside.P99, run.Alone.P99)
 			runs = append(runs, run)
+		}
+		if plan.FirstOnly && len(runs) > 0 {
+			break
 		}
 	}
 	return runs, nil
@@ -66,22 +84,18 @@ func (s *Suite) Held(ctx context.Context, plan HeldPlan) ([]HeldRun, error) {
 const heldCallers = 64
 
 // measure holds the locks for d.
-func (r *HeldRun) measure(ctx context.Context, e openSubject, d time.Duration) error {
+func (r *HeldRun) measure(ctx context.Context, e openSubject, plan HeldPlan, d time.Duration) (err error) {
 	// A warm-up opens the connections, so that they are not counted as a cost of the locks.
 	callers := min(heldCallers, r.Leases)
 	if err := operate(ctx, e.client, callers, 20*callers); err != nil {
 		return err
 	}
+	if r.Alone, err = r.probe(ctx, e, plan); err != nil {
+		return err
+	}
 	holds := make([]Renewed, r.Leases)
 	heap, goroutines := settledHeap(), runtime.NumGoroutine()
-	err := measure.InParallel(heldCallers, len(holds), func(i int) error {
-		hold, err := e.client.Acquire(ctx, "benchmark:held:"+strconv.Itoa(i))
-		if err == nil {
-			holds[i] = hold.(Renewed)
-		}
-		return err
-	})
-	if err != nil {
+	if err := acquireEvenly(ctx, e.client, holds, plan.Ramp); err != nil {
 		return err
 	}
 	r.BytesPerLease = float64(settledHeap()-heap) / float64(r.Leases)
@@ -91,6 +105,9 @@ func (r *HeldRun) measure(ctx context.Context, e openSubject, d time.Duration) e
 	}
 	r.ClientCores, r.ServerCores = cost.CPU.Seconds()/d.Seconds(), cost.Servers.CPU.Seconds()/d.Seconds()
 	r.Goroutines = runtime.NumGoroutine() - goroutines
+	if r.Beside, err = r.probe(ctx, e, plan); err != nil {
+		return err
+	}
 	if keys, err := e.keys(ctx); err == nil {
 		r.KeysOnMedian = quantile.Of(keys, 0.5)
 	}
@@ -107,8 +124,35 @@ func (r *HeldRun) measure(ctx context.Context, e openSubject, d time.Duration) e
 	return ctx.Err()
 }
 
-// probeRenewal reports whether the client's locks renew themselves.
-func probeRenewal(ctx context.Context, client Client) (bool, error) {
+// acquireEvenly fills holds with locks that it acquires at a constant rate within ramp.
+func acquireEvenly(ctx context.Context, client Client, holds []Renewed, ramp time.Duration) error {
+	start := time.Now()
+	return measure.InParallel(heldCallers, len(holds), func(i int) error {
+		due := start.Add(ramp * time.Duration(i) / time.Duration(len(holds)))
+		if err := measure.Sleep(ctx, time.Until(due)); err != nil {
+			return err
+		}
+		hold, err := client.Acquire(ctx, "benchmark:held:"+strconv.Itoa(i))
+		if err == nil {
+			holds[i] = hold.(Renewed)
+		}
+		return err
+	})
+}
+
+// probe returns the latency of acquires of other names. Every call uses the same arrival times.
+func (r *HeldRun) probe(ctx context.Context, e openSubject, plan HeldPlan) (measure.Distribution, error) {
+	if plan.ProbeRate == 0 {
+		return measure.Distribution{}, nil
+	}
+	times := newOperationTimes()
+	round, err := e.arrivals(ctx, plan.ProbeRate, plan.ProbeFor, 0, times)
+	r.ProbeFailures += round.Failures
+	return times.merged().acquire.Summary(), err
+}
+
+// renewsItself reports whether the client's locks renew themselves.
+func renewsItself(ctx context.Context, client Client) (bool, error) {
 	hold, err := client.Acquire(ctx, "benchmark:probe")
 	if err != nil {
 		return false, err

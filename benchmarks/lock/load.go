@@ -66,12 +66,17 @@ func (c LoadCell) Failures() int64 {
 	return measure.Sum(c.Rounds, func(r LoadRound) int64 { return r.Failures })
 }
 
-// times returns the throughput of c relative to other. It is the median of the ratios of each round, because other load
-// on the machine slows both subjects within a round.
+// times returns the throughput of c relative to other.
 func (c LoadCell) times(other LoadCell) float64 {
-	ratios := make([]float64, len(c.Rounds))
-	for i, round := range c.Rounds {
-		ratios[i] = measure.Ratio(round.PerSecond(), other.Rounds[i].PerSecond())
+	return medianRatio(c.Rounds, other.Rounds, LoadRound.PerSecond)
+}
+
+// medianRatio returns a figure of one subject relative to that of another. It is the median of the ratios of each round,
+// because other load on the machine slows both subjects within a round.
+func medianRatio[R any](rounds, others []R, of func(R) float64) float64 {
+	ratios := make([]float64, len(rounds))
+	for i, round := range rounds {
+		ratios[i] = measure.Ratio(of(round), of(others[i]))
 	}
 	return measure.MedianOf(ratios)
 }
@@ -142,13 +147,36 @@ func (e openSubject) round(ctx context.Context, callers int, d, stuck time.Durat
 	limited, cancel := context.WithTimeout(ctx, d+stuck)
 	defer cancel()
 	load, err := measure.Repeat(ctx, e.servers, callers, d, 1, func(caller int) error {
-		return times[caller%len(times)].time(limited, e.client, names[caller])
+		return times[caller%len(times)].time(limited, e.client, names[caller], time.Now())
 	})
 	if err != nil {
 		return LoadRound{}, err
 	}
+	return roundOf(ctx, load)
+}
+
+// arrivals acquires and releases locks at random times for d, each with a new name. seed selects the times and the names.
+func (e openSubject) arrivals(ctx context.Context, rate int, d time.Duration, seed uint64, times operationTimes) (LoadRound, error) {
+	schedule := measure.Poisson(rate, d, seed)
+	names := make([]string, len(schedule))
+	for i := range names {
+		names[i] = fmt.Sprintf("benchmark:%s:%d:%d", e.Name(), seed, i)
+	}
+	limited, cancel := context.WithTimeout(ctx, d+stuckAfter)
+	defer cancel()
+	load, err := measure.Arrive(ctx, e.servers, schedule, func(i int, due time.Time) error {
+		return times[i%len(times)].time(limited, e.client, names[i], due)
+	})
+	if err != nil {
+		return LoadRound{}, err
+	}
+	return roundOf(ctx, load)
+}
+
+// roundOf returns the cost per operation. It fails if no operation succeeded, or if ctx is done.
+func roundOf(ctx context.Context, load *measure.Load) (LoadRound, error) {
 	if load.Done.Load() == 0 {
-		return LoadRound{}, fmt.Errorf("not one operation in %v, with %d callers: %w", d, callers, load.Failure)
+		return LoadRound{}, fmt.Errorf("all %d operations failed: %w", load.Failed.Load(), load.Failure)
 	}
 	scripts := float64(load.Servers.ScriptCalls())
 	r := LoadRound{
@@ -184,9 +212,8 @@ func newOperationTimes() (t operationTimes) {
 	return t
 }
 
-// time acquires and releases a lock, and notes how long that takes if it succeeds.
-func (s *stripe) time(ctx context.Context, client Client, name string) error {
-	start := time.Now()
+// time acquires and releases a lock, and notes the time since start if it succeeds.
+func (s *stripe) time(ctx context.Context, client Client, name string, start time.Time) error {
 	hold, err := client.Acquire(ctx, name)
 	acquired := time.Since(start)
 	if err == nil {

@@ -217,9 +217,11 @@ func HeldPage(subjects []measure.Entry, plan HeldPlan, runs []HeldRun) page.Sect
 				func(r HeldRun) []plot.Point { return []plot.Point{{X: float64(r.Leases), Y: of(r)}} }),
 		}
 	}
-	const columns = "<lock | leases | held for | lost | not released | keys on the middle node | bytes each | goroutines | client cores | server cores"
+	const columns = "<lock | leases | held for | lost | not released | keys on the middle node | bytes each | goroutines | client cores | server cores | " +
+		"p99 alone | p99 beside | beside ÷ alone | failures"
 	return page.Section{ID: "held", Title: "Held leases", Parts: []page.Part{{
-		Text: "One client holds many locks at once and renews them, for longer than their TTL. Lost locks were not valid any more at the end. Locks without automatic renewal are not measured.",
+		Text: "One client holds many locks at once and renews them, for longer than their TTL. Lost locks were not valid any more at the end. Locks without automatic renewal are not measured. " +
+			"The last columns describe acquires of other names by the same client, before it held the locks and while it did.",
 		Charts: []plot.Chart{
 			chart("held-bytes", "Heap of a held lease", "bytes per lease", func(r HeldRun) float64 { return r.BytesPerLease }),
 			chart("held-cpu", "CPU of the client that renews them", "cores", func(r HeldRun) float64 { return r.ClientCores }),
@@ -228,6 +230,7 @@ func HeldPage(subjects []measure.Entry, plan HeldPlan, runs []HeldRun) page.Sect
 			return []any{
 				r.Subject, float64(r.Leases), time.Duration(r.Seconds * float64(time.Second)), r.Lost, r.NotReleased, r.KeysOnMedian,
 				r.BytesPerLease, r.Goroutines, fmt.Sprintf("%.3f", r.ClientCores), fmt.Sprintf("%.3f", r.ServerCores),
+				r.Alone.P99, r.Beside.P99, page.Times(float64(r.Beside.P99), float64(r.Alone.P99)), r.ProbeFailures,
 			}
 		}),
 	}}}

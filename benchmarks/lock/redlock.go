@@ -2,6 +2,7 @@ package lock
 
 import (
 	"context"
+	"errors"
 
 	"github.com/quorumlock/quorumlock/benchmarks/measure"
 	"github.com/quorumlock/quorumlock/clock"
@@ -31,6 +32,18 @@ func (ours) Fits(int) bool   { return true }
 
 func (s ours) Open(ctx context.Context, site measure.Site) (Client, error) {
 	return wrap(redlock.Open(ctx, measure.URLs(site.Addrs), s.options(site)...))
+}
+
+// OpenGroup implements [Replicated]. It ends the quarantine that the replica's first connection has started.
+func (s ours) OpenGroup(ctx context.Context, site measure.Site) (Client, error) {
+	l, err := redlock.Open(ctx, []string{"redis://" + site.Addrs[0] + "?replicas=1"}, s.options(site)...)
+	if err != nil {
+		return nil, err
+	}
+	if err := l.Bootstrap(ctx, redlock.Forced()); err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
+	return locker{l}, nil
 }
 
 func (s ours) options(site measure.Site) []redlock.Option {

@@ -47,5 +47,12 @@ type Hoster interface {
 	measure.Host
 }
 
+// A Replicated is a Subject that also runs on a replicated group: a primary with one replica, which confirms each acquire.
+type Replicated interface {
+	Subject
+	// OpenGroup opens a client for the group whose primary has the site's only address. ctx only limits the opening.
+	OpenGroup(ctx context.Context, site measure.Site) (Client, error)
+}
+
 // LoadOnly marks a Subject that is only measured under load, for example because it cannot wait for a held lock.
 type LoadOnly interface{ LoadOnly() }

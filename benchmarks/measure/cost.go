@@ -30,12 +30,13 @@ func CostOf(ctx context.Context, servers Servers, do func() error) (c Cost, err 
 	return c, err
 }
 
-// A Load is the result of [Repeat]: the operations that were done, and their cost.
+// A Load is the result of [Repeat] or [Arrive]: the operations that were done, and their cost.
 type Load struct {
 	Cost
 	Done, Failed atomic.Int64
 	Failure      error // the first error of an operation
 	// Goroutines is the number of goroutines halfway through, not counting the callers and goroutines that existed before.
+	// Only Repeat sets it.
 	Goroutines int
 }
 
@@ -55,9 +56,7 @@ func Repeat(ctx context.Context, servers Servers, callers int, d time.Duration, 
 				done++
 				continue
 			}
-			if l.Failed.Add(1) == 1 {
-				l.Failure = err
-			}
+			l.fail(err)
 			time.Sleep(time.Millisecond) // a subject that fails immediately must not use the whole CPU
 		}
 		l.Done.Add(done)
@@ -75,6 +74,13 @@ func Repeat(ctx context.Context, servers Servers, callers int, d time.Duration, 
 		return nil
 	})
 	return l, err
+}
+
+// fail counts a failed operation.
+func (l *Load) fail(err error) {
+	if l.Failed.Add(1) == 1 {
+		l.Failure = err
+	}
 }
 
 // Per divides a total by the number of completed operations.

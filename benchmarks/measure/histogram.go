@@ -9,11 +9,14 @@ import (
 const longest = 5 * time.Minute
 
 // A Histogram counts durations. It is not safe for concurrent use.
-type Histogram struct{ counts histogram.Histogram }
+type Histogram struct {
+	counts histogram.Histogram
+	sum    *time.Duration
+}
 
 // NewHistogram returns a histogram that contains the given durations.
 func NewHistogram(durations ...time.Duration) Histogram {
-	h := Histogram{histogram.New(longest)}
+	h := Histogram{histogram.New(longest), new(time.Duration)}
 	for _, d := range durations {
 		h.Note(d)
 	}
@@ -21,10 +24,16 @@ func NewHistogram(durations ...time.Duration) Histogram {
 }
 
 // Note adds a duration. A duration outside the histogram's range is clamped to that range.
-func (h Histogram) Note(d time.Duration) { h.counts.Record(d) }
+func (h Histogram) Note(d time.Duration) {
+	h.counts.Record(d)
+	*h.sum += min(max(d, 0), longest)
+}
 
 // Merge adds all durations of another histogram.
-func (h Histogram) Merge(other Histogram) { h.counts.Merge(other.counts) }
+func (h Histogram) Merge(other Histogram) {
+	h.counts.Merge(other.counts)
+	*h.sum += *other.sum
+}
 
 // Grid lists the quantiles that are stored for distributions. They are dense around the median and in the tail.
 var Grid = []float64{
@@ -35,6 +44,7 @@ var Grid = []float64{
 // A Distribution summarizes many durations.
 type Distribution struct {
 	Count int64    `json:"count"`
+	Mean  Micros   `json:"mean_us,omitempty"`
 	P50   Micros   `json:"p50_us"`
 	P99   Micros   `json:"p99_us"`
 	P999  Micros   `json:"p999_us"`
@@ -70,7 +80,10 @@ func (h Histogram) Summary() Distribution {
 	if h.counts.Count() == 0 {
 		return Distribution{}
 	}
-	return Distribution{Count: h.counts.Count(), P50: h.at(0.5), P99: h.at(0.99), P999: h.at(0.999), Max: MicrosOf(h.counts.Max())}
+	return Distribution{
+		Count: h.counts.Count(), Mean: MicrosOf(*h.sum / time.Duration(h.counts.Count())),
+		P50: h.at(0.5), P99: h.at(0.99), P999: h.at(0.999), Max: MicrosOf(h.counts.Max()),
+	}
 }
 
 func (h Histogram) at(q float64) Micros { return MicrosOf(h.counts.Quantile(q)) }

@@ -75,8 +75,20 @@ func TestServerUsage_ParsesInfoAndExcludesOwnCommands(t *testing.T) {
 		len(d.ByName) != 1 {
 		t.Errorf("Sub() = %+v, want the usage of one INFO reply without its two INFO commands", d)
 	}
+	twice.ByName[usageCommand] += 10 // the lock's script for replicated groups also calls INFO
+	if d := twice.Sub(once); d.Reads != 7-2 {
+		t.Errorf("Sub() counts %d reads after a subject's INFO commands, want %d", d.Reads, 7-2)
+	}
 	if err := once.add(nil); err == nil {
 		t.Error("add(nil) = nil, want an error for an empty INFO reply")
+	}
+}
+
+func TestHistogram_MeanIncludesMergedDurations(t *testing.T) {
+	h := NewHistogram(time.Millisecond, 2*time.Millisecond)
+	h.Merge(NewHistogram(9 * time.Millisecond))
+	if got := h.Summary().Mean; got != 4000 {
+		t.Errorf("Mean = %v µs, want 4000", got)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 )
 
 // A Site contains the addresses of the nodes, and the settings that all subjects share.
@@ -18,6 +19,10 @@ type Site struct {
 	Addrs []string      // host:port, one per node
 	TTL   time.Duration // TTL of a lock that is not extended
 }
+
+// PoolSize is the number of connections that go-redis may open to a server at a distance. Its default of ten per core would
+// limit a library that needs a connection for each concurrent request.
+const PoolSize = 128
 
 // URLs returns the addresses of Redis servers as URLs.
 func URLs(addrs []string) []string {
@@ -59,6 +64,9 @@ type ServerUsage struct {
 	Reads    int64            // reads from the network; one may contain many commands
 	ByName   map[string]int64 // calls by command name
 	Scripts  time.Duration    // time in scripts, including their commands
+
+	// servers is the number of servers that were asked for their usage.
+	servers int64
 }
 
 // During returns the resource usage of the servers while do runs.
@@ -76,8 +84,8 @@ func During(ctx context.Context, servers Servers, do func() error) (ServerUsage,
 
 // Sub returns the usage since an earlier call of Usage, without the INFO commands of those calls.
 func (u ServerUsage) Sub(earlier ServerUsage) ServerUsage {
-	// The later INFO includes the earlier one, but not itself.
-	infoCalls := u.ByName[usageCommand] - earlier.ByName[usageCommand]
+	// The later INFO includes the earlier one, but not itself. Any further ones are a subject's.
+	infoCalls := min(u.ByName[usageCommand]-earlier.ByName[usageCommand], u.servers)
 	d := ServerUsage{
 		CPU:      u.CPU - earlier.CPU,
 		Commands: u.Commands - earlier.Commands - infoCalls,
@@ -93,7 +101,7 @@ func (u ServerUsage) Sub(earlier ServerUsage) ServerUsage {
 	return d
 }
 
-// usageCommand is the command with which the harness reads the usage. No subject uses it.
+// usageCommand is the command with which the harness reads the usage.
 const usageCommand = "info"
 
 // add adds the usage of one server, which is its reply to INFO by section.
@@ -107,6 +115,7 @@ func (u *ServerUsage) add(info map[string]map[string]string) error {
 		return fmt.Errorf("benchmarks: unexpected totals %q in the reply to INFO: %w", totals, err)
 	}
 	u.CPU += time.Duration((system + user) * float64(time.Second))
+	u.servers++
 	u.Commands += commands
 	u.Reads += reads
 	if u.ByName == nil {
@@ -175,6 +184,23 @@ func StartFleet(ctx context.Context, n int) (*Fleet, error) {
 		}
 	}
 	return f, nil
+}
+
+// AddReplica starts a replica of the first server, and waits until it is in sync. The replica connects to addr, which may be
+// that of a proxy. Close stops the replica; the other methods ignore it.
+func (f *Fleet) AddReplica(ctx context.Context, addr string) error {
+	// After a diskless synchronization, the primary would send nothing until the replica's next periodic acknowledgment.
+	if err := f.clients[0].ConfigSet(ctx, "repl-diskless-sync", "no").Err(); err != nil {
+		return err
+	}
+	replica, err := redisserver.Start(ctx)
+	if err != nil {
+		return err
+	}
+	f.started.Add(replica.Close)
+	client := redis.NewClient(&redis.Options{Addr: replica.Addr(), DisableIdentity: true})
+	f.started.Add(client.Close)
+	return topology.Admin{Client: f.clients[0], PeerAddr: addr}.AttachReplicas(ctx, topology.Admin{Client: client, PeerAddr: replica.Addr()})
 }
 
 // Addrs returns the servers' addresses.

@@ -26,9 +26,15 @@ type assignment struct {
 	Job     json.RawMessage
 }
 
-// Work runs this process as a worker if it was started with a job of type J, or as a server if a subject started it as one.
-// It reports whether it did either.
+// Work runs this process as a worker if it was started with a job of type J, as a server if a subject started it as one, or
+// as the proxy of a [Delay]. It reports whether it did any of these.
 func Work[J Job[S], S interface{ Name() string }](subjects []S) (worked bool, err error) {
+	var delay delayJob
+	if asked, err := process.Job(delayVariable, &delay); err != nil {
+		return true, err
+	} else if asked {
+		return true, delay.run()
+	}
 	for _, subject := range subjects {
 		if server, is := any(subject).(Server); is {
 			if served, err := server.Serve(); served {

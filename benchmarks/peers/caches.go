@@ -39,7 +39,7 @@ type cacheSubject struct {
 
 func (s cacheSubject) OpenCache(_ context.Context, site cache.Site) (cache.Client, error) {
 	c := &cacheClient{site: site}
-	c.data = c.connect(&redis.Options{Addr: site.Data})
+	c.data = c.connect(&redis.Options{Addr: site.Data, PoolSize: site.PoolSize})
 	c.get = s.open(c)
 	return c, nil
 }

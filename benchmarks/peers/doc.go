@@ -5,6 +5,9 @@
 // that asks a majority. Each is used as its documentation shows, with the same TTL; the About method of each lists the
 // choices made. Program bench runs the suite.
 //
+// [NetworkSubjects] are measured with the servers at a distance. There redsync and redislock run on three configurations of
+// go-redis: a large pool, AutoPipeline, and AutoPipeline in full duplex. [SetAndWait] is the baseline for a replicated group.
+//
 // [Caches] compares this project's cache in the same way: with go-redis/cache, with sturdyc, and with what users write
 // around a lock (look, lock, look again, load), using redislock on the data server and redsync.
 //

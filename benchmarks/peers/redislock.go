@@ -14,25 +14,33 @@ import (
 )
 
 // Redislock returns bsm/redislock, which only supports a single node.
-func Redislock() lock.Subject {
-	return redislockSubject{described{
-		"redislock", "redislock, a lock on one node; it waits by trying every 50 ms, go-redis client with its defaults",
-	}}
+func Redislock() lock.Subject { return redislockOn(defaultClient) }
+
+func redislockOn(setup clientSetup) lock.Subject {
+	return redislockSubject{described{"redislock" + setup.name, "redislock, a lock on one node that waits by trying every 50 ms; " + setup.about}, setup}
 }
 
-type redislockSubject struct{ described }
+type redislockSubject struct {
+	described
+	setup clientSetup
+}
 
 func (redislockSubject) Fits(nodes int) bool { return nodes == 1 }
 
-func (redislockSubject) Open(_ context.Context, site measure.Site) (lock.Client, error) {
-	client := redis.NewClient(&redis.Options{Addr: site.Addrs[0]})
-	return &redislockClient{locks: redislock.New(client), client: client, ttl: site.TTL}, nil
+func (s redislockSubject) Open(_ context.Context, site measure.Site) (lock.Client, error) {
+	c := &redislockClient{ttl: site.TTL}
+	client, err := s.setup.open(&c.clients, site.Addrs[0])
+	if err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	c.locks = redislock.New(client)
+	return c, nil
 }
 
 type redislockClient struct {
-	locks  *redislock.Client
-	client *redis.Client
-	ttl    time.Duration
+	clients
+	locks *redislock.Client
+	ttl   time.Duration
 }
 
 // retryEvery is the pause between two tries, as in the examples of redislock's documentation.
@@ -45,8 +53,6 @@ func (c *redislockClient) Acquire(ctx context.Context, name string) (lock.Hold, 
 	}
 	return redislockHold{held, c.ttl}, nil
 }
-
-func (c *redislockClient) Close() error { return c.client.Close() }
 
 type redislockHold struct {
 	lock *redislock.Lock
@@ -74,7 +80,7 @@ func RedislockLock(m experiment.Member) (experiment.Lock, error) {
 	opts := m.Redis[0]
 	opts.ContextTimeoutEnabled = true
 	client := redis.NewClient(opts)
-	return &redislockLock{&redislockClient{locks: redislock.New(client), client: client}}, nil
+	return &redislockLock{&redislockClient{locks: redislock.New(client), clients: clients{client}}}, nil
 }
 
 // redislockLock is redislock as one client uses it.

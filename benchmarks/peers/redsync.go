@@ -1,6 +1,7 @@
 package peers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,21 +22,35 @@ import (
 // soon as a majority has decided.
 func Redsync(failFast bool) lock.Subject {
 	if failFast {
-		return redsyncSubject{described{"redsync fail-fast", "redsync v4 with WithFailFast, go-redis clients with their defaults"}, true}
+		return redsyncOn(defaultClient)
 	}
-	return redsyncSubject{described{"redsync", "redsync v4 with its defaults, go-redis clients with theirs"}, false}
+	return redsyncSubject{described{"redsync", "redsync v4 with its defaults; " + defaultClient.about}, defaultClient, false}
+}
+
+// redsyncOn returns redsync with WithFailFast.
+func redsyncOn(setup clientSetup) lock.Subject {
+	return redsyncSubject{described{"redsync" + cmp.Or(setup.name, " fail-fast"), "redsync v4 with WithFailFast; " + setup.about}, setup, true}
 }
 
 type redsyncSubject struct {
 	described
+	setup    clientSetup
 	failFast bool
 }
 
 func (redsyncSubject) Fits(int) bool { return true }
 
 func (s redsyncSubject) Open(_ context.Context, site measure.Site) (lock.Client, error) {
-	c := newRedsync(optionsOf(site.Addrs))
-	c.options = []redsync.Option{redsync.WithExpiry(site.TTL), redsync.WithFailFast(s.failFast)}
+	c := &redsyncClient{options: []redsync.Option{redsync.WithExpiry(site.TTL), redsync.WithFailFast(s.failFast)}}
+	var pools []redsyncredis.Pool
+	for _, addr := range site.Addrs {
+		client, err := s.setup.open(&c.clients, addr)
+		if err != nil {
+			return nil, errors.Join(err, c.Close())
+		}
+		pools = append(pools, goredis.NewPool(client))
+	}
+	c.locks = redsync.New(pools...)
 	return c, nil
 }
 

@@ -12,7 +12,7 @@ import (
 
 // Suite returns a suite with all the locks, caches, queues and elections that are compared.
 func Suite() benchmarks.Suite {
-	return benchmarks.Suite{Subjects: Subjects(), Caches: Caches(), Queues: Queues(), Leaders: Leaders()}
+	return benchmarks.Suite{Subjects: Subjects(), NetworkSubjects: NetworkSubjects(), Caches: Caches(), Queues: Queues(), Leaders: Leaders()}
 }
 
 // described has the methods with which every subject describes itself.
@@ -23,13 +23,34 @@ func (d described) About() string { return d.about }
 
 // Subjects returns this project's lock, which is the first one, and those with which it is compared.
 func Subjects() []lock.Subject {
-	ours := lock.Redlock("redlock", "this project's lock with its defaults: renewal is on, and leases have fencing tokens")
+	ours := ownLock()
 	return []lock.Subject{
 		ours,
 		lock.Redlock("redlock without token", "this project's lock with WithoutToken: leases have no fencing token", redlock.WithoutToken()),
 		Redsync(false), Redsync(true), Redislock(), Rueidislock(), Etcd(), Floor(false), Floor(true), lock.WithWaiter(ours),
+		loadOnly{redsyncOn(pipelinedClient)}, loadOnly{redislockOn(pipelinedClient)},
 	}
 }
+
+// NetworkSubjects returns this project's lock, and the others in each configuration that may be their fastest when the
+// servers are at a distance.
+func NetworkSubjects() []lock.Subject {
+	return []lock.Subject{
+		ownLock(),
+		redsyncOn(pooledClient), redsyncOn(pipelinedClient), redsyncOn(duplexClient),
+		redislockOn(pooledClient), redislockOn(pipelinedClient), redislockOn(duplexClient),
+		Rueidislock(), SetAndWait(),
+	}
+}
+
+func ownLock() lock.Subject {
+	return lock.Redlock("redlock", "this project's lock with its defaults: renewal is on, and leases have fencing tokens")
+}
+
+// loadOnly limits a subject to the scenario load. Automatic pipelining changes throughput, but not how a lock waits or renews.
+type loadOnly struct{ lock.Subject }
+
+func (loadOnly) LoadOnly() {}
 
 // clients are the Redis clients that an adapter has opened.
 type clients []*redis.Client

@@ -19,7 +19,8 @@ import (
 func TestSuite_MeasuresEveryComparedLibrary(t *testing.T) {
 	quorumtest.RedisServer(t) // skips the test if Redis is not installed
 	for scenarios, check := range map[string]func(t *testing.T, r *benchmarks.Results){
-		"load,hand-off": checkLocks, "cache-hits,cache-herds": checkCaches, "queue-drain,queue-paced,queue-killed": checkQueues, "leader-failover": checkElections,
+		"load,hand-off": checkLocks, "network": checkNetwork,
+		"cache-hits,cache-herds": checkCaches, "queue-drain,queue-paced,queue-killed": checkQueues, "leader-failover": checkElections,
 	} {
 		t.Run(scenarios, func(t *testing.T) {
 			t.Parallel() // the scenarios mostly wait
@@ -70,11 +71,22 @@ func checkLocks(t *testing.T, r *benchmarks.Results) {
 	}
 }
 
+// checkNetwork checks that every configuration of every lock is measured, each operation with two round trips or more.
+func checkNetwork(t *testing.T, r *benchmarks.Results) {
+	t.Helper()
+	measured := make(map[string]bool)
+	for _, cell := range r.Network.Cells {
+		measured[cell.Subject] = true
+		expect(t, cell.Failures() == 0 && cell.Both.Mean.Duration() > 2*cell.Workload.Distance, "no failures, and a latency that includes the distance", cell)
+	}
+	expect(t, len(measured) == len(NetworkSubjects()), "results of every subject", measured)
+}
+
 // checkCaches checks that a stampede causes one load in total, or at most one per process for the two caches that do not
 // coordinate processes.
 func checkCaches(t *testing.T, r *benchmarks.Results) {
 	t.Helper()
-	wantResults(t, "hits", r.Cache.Hits, len(Caches()), len(r.Plan.Cache.Hits.Callers))
+	wantResults(t, "hits", r.Cache.Hits, len(Caches()), len(r.Plan.Cache.Hits.Callers)+len(r.Plan.Cache.Hits.DistantCallers))
 	wantResults(t, "stampedes", r.Cache.Herds, len(Caches())-1, len(r.Plan.Cache.Herds)) // BareGet loads nothing
 	for _, run := range r.Cache.Herds {
 		most := 1
