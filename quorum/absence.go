@@ -45,15 +45,16 @@ func (e *Engine) RuleOut(ctx context.Context, key string, timeout time.Duration,
 	return a.failure()
 }
 
-// findWitnesses sends a guarded Inspect to all nodes, and waits until the proof is complete or all have replied. The earlier
-// replies keep their values if they can: a lock that was acquired in between must not spoil the proof that it was free before.
+// findWitnesses sends a guarded Inspect to all nodes, and waits until the proof is complete, but only briefly for a minority.
+// The earlier replies keep their values if they can: a lock that was acquired in between must not spoil the proof that it was
+// free before.
 func (e *Engine) findWitnesses(ctx context.Context, key string, timeout time.Duration, a *absence) error {
 	op := e.inspect(key)
 	op.Guarded = true
 	for i := range a.nodes {
 		a.nodes[i].witness = false
 	}
-	_, err := e.query(ctx, timeout, func(int) (Op, bool) { return op, true }, func(i int, ans Answer) bool {
+	_, err := e.queryPatiently(ctx, timeout, func(int) (Op, bool) { return op, true }, func(i int, ans Answer) bool {
 		t := &a.nodes[i]
 		switch ans.Verdict {
 		case Failed:
@@ -66,7 +67,7 @@ func (e *Engine) findWitnesses(ctx context.Context, key string, timeout time.Dur
 			}
 		}
 		return a.proven()
-	})
+	}, briefly)
 	return err
 }
 
@@ -74,7 +75,7 @@ func (e *Engine) findWitnesses(ctx context.Context, key string, timeout time.Dur
 // client requests its vote, but every lock that it may have forgotten has expired, so it becomes a witness.
 func (e *Engine) readQuarantines(ctx context.Context, timeout time.Duration, a *absence) error {
 	hello := e.confirmedHello()
-	answers, err := e.query(ctx, timeout, func(i int) (Op, bool) { return hello, a.nodes[i].err == nil }, nil)
+	answers, err := e.queryPatiently(ctx, timeout, func(i int) (Op, bool) { return hello, a.nodes[i].err == nil }, nil, briefly)
 	if err != nil {
 		return err
 	}

@@ -22,16 +22,16 @@ type NodeGuard struct {
 // Guards asks every node for its guard state. The error is that of ctx, or [ErrClosed]. Without [Config.Guard] it
 // returns nil, nil.
 func (e *Engine) Guards(ctx context.Context) ([]NodeGuard, error) {
-	return e.guards(ctx, e.plainHello())
+	return e.guards(ctx, e.plainHello(), true)
 }
 
 // ConfirmedGuards is like [Engine.Guards], but a replicated group has an Err or a Refusal unless its replicas confirm that the
-// server is still their primary.
+// server is still their primary. Once a quorum is open, it waits only briefly for the other nodes; see [Engine].
 func (e *Engine) ConfirmedGuards(ctx context.Context) ([]NodeGuard, error) {
-	return e.guards(ctx, e.confirmedHello())
+	return e.guards(ctx, e.confirmedHello(), false)
 }
 
-func (e *Engine) guards(ctx context.Context, hello Op) ([]NodeGuard, error) {
+func (e *Engine) guards(ctx context.Context, hello Op, all bool) ([]NodeGuard, error) {
 	if err := e.begin(); err != nil {
 		return nil, err
 	}
@@ -39,7 +39,7 @@ func (e *Engine) guards(ctx context.Context, hello Op) ([]NodeGuard, error) {
 	if e.guard == nil {
 		return nil, nil
 	}
-	found, answers, err := e.greet(ctx, hello)
+	found, answers, err := e.greet(ctx, hello, all)
 	if err != nil {
 		return nil, err
 	}

@@ -96,6 +96,12 @@ type Terms struct {
 	// Shared requests a reader's claim, which is valid together with other shared claims; see [Op.Shared]. It has no token,
 	// and cannot be handed over, taken over or resumed. The ID of its Waiter must come from [ReaderID].
 	Shared bool
+	// Yield lets an acquire give up if the votes of a majority are split and the remaining nodes are slower than usual, instead of
+	// blocking the competing clients until those nodes time out. The caller must retry; see [MissError.Undecided].
+	Yield bool
+	// Yielded is the error of the caller's previous attempt if that was undecided, and otherwise nil. If the same values refuse
+	// this attempt, it waits for the remaining nodes while those values stay.
+	Yielded *MissError
 	// Leftovers are values that may remain on the key's home (its preferred node) although no client holds the lock: the
 	// value of the caller's previous attempt, whose removal may still be in flight, and the value with which the home last
 	// refused the caller. If the home refuses with one of these values, the acquire is still sent to the other nodes.

@@ -66,6 +66,7 @@ package quorum
 //	fencing tokens          token.go                  tokens.lua
 //	waking waiters          waiting.go                waiters.lua
 //	running the operations  round.go, peer.go         dispatch.lua
+//	frozen nodes            silence.go, split.go
 //
 // # The path of an acquire
 //
@@ -77,7 +78,7 @@ package quorum
 //  3. quorum/acquire.go: Engine.Acquire takes an admission slot (admission.go), and creates a Claim and a round. With
 //     [Terms.HomeFirst], which by default only waiters use, it first tries the key's home alone (home.go).
 //  4. quorum/round.go: Claim.run calls request.send for each node, which gets the [Op] from acquireOp.operation and passes
-//     it to peer.send (peer.go). The caller then blocks in decision.await.
+//     it to peer.send (peer.go). The caller then blocks in decision.awaitPatiently (decision.go).
 //  5. quorum/redisnode: Node.Send (node.go) puts the Op in the node's outbox. The caller or the write loop takes a
 //     batch from the outbox (send.go), encodes it (encode.go), and writes it as one EVALSHA.
 //  6. quorum/redisnode/internal/lua: dispatch.lua runs each operation of the batch. acquire.lua stores the value with SET NX PX, and

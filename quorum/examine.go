@@ -218,12 +218,20 @@ func (p *peer) examineSentinels(ctx context.Context, timeout time.Duration, x *N
 
 // TryLocks acquires and releases [ProbeKey] in one batch on each node that selected accepts, and waits for at most timeout. It
 // thus finds the servers that reply but refuse writes, such as a replica or a server whose memory is full. failures has the
-// error of each node, or nil. err is ctx's error or [ErrClosed].
+// error of each node, or nil. Once the trial has succeeded on a quorum, the other nodes get only a few more round-trip times to
+// reply. err is ctx's error or [ErrClosed].
 func (e *Engine) TryLocks(ctx context.Context, timeout time.Duration, selected func(node int) bool) (failures []error, err error) {
 	if err := e.begin(); err != nil {
 		return nil, err
 	}
 	defer e.calls.Done()
+	passed := 0
+	count := func(i int, ans Answer) bool {
+		if selected(i) && ans.Answered() {
+			passed++
+		}
+		return false
+	}
 	answers, err := e.gather(ctx, func(deliver func(int, Answer)) {
 		for i, p := range e.peers {
 			if selected(i) {
@@ -232,7 +240,12 @@ func (e *Engine) TryLocks(ctx context.Context, timeout time.Duration, selected f
 				deliver(i, Answer{Verdict: Free})
 			}
 		}
-	}, nil)
+	}, count, func() patience {
+		if passed >= e.need {
+			return replyNotNeeded
+		}
+		return untilTimedOut
+	})
 	if err != nil {
 		return nil, err
 	}

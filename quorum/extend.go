@@ -20,7 +20,7 @@ func (c *Claim) Extend(ctx context.Context) error {
 	slot, _ := e.upkeep.begin(ctx) // if ctx is done, extend anyway, without a slot
 	defer slot.end()
 	r := c.extend(&extendOp{}, nil)
-	if err := r.await(ctx, nil); err != nil {
+	if err := r.awaitUpkeep(ctx); err != nil {
 		return err
 	}
 	return r.extended()
@@ -47,6 +47,11 @@ func (c *Claim) extend(t *extendOp, done func(error)) *round {
 	}
 	c.run(r, len(c.nodes), nil)
 	return r
+}
+
+// awaitUpkeep waits for the outcome of r, a round on a value that was granted earlier.
+func (r *round) awaitUpkeep(ctx context.Context) error {
+	return r.awaitPatiently(ctx, r.locked(r.votes.upkeepPatience))
 }
 
 // extended returns the result of the decided extension round r, and updates the engine's latency estimate.

@@ -26,6 +26,9 @@ type MissError struct {
 	// Contended is true if an acquire has failed with the Reason InQuarantine, although enough nodes vote: some of them hold
 	// another value. Such an attempt is a split vote.
 	Contended bool
+	// Undecided is true if an attempt with Terms.Yield has given up early, or was refused because of an earlier attempt that had.
+	// The other fields then prove nothing. Retry with this error as Terms.Yielded.
+	Undecided bool
 	// Readers is true if a node refused with [SharedValue]: the key has readers there, or is reserved for a writer.
 	Readers bool
 	// Replaced is true if a hand-over reached its quorum and failed only afterwards, because too little validity was left
@@ -49,6 +52,8 @@ type MissError struct {
 
 	// checks is the value of guardMonitor.checks when the attempt began. AwaitOpening uses it to detect later checks.
 	checks uint64
+	// splits is set if Undecided is true.
+	splits *splitHistory
 }
 
 // Cause classifies a failed acquire by what a retry has to wait for. It equals Reason, except that a split vote is [Split]

@@ -384,7 +384,7 @@ func (e *Engine) openDue() time.Duration {
 
 // decideOpenings sends hello to all nodes, and decides which may be opened. It returns nil if the engine closes.
 func (e *Engine) decideOpenings(hello Op) ([]openDecision, []guardReport) {
-	found, _, err := e.greet(context.Background(), hello)
+	found, _, err := e.greet(context.Background(), hello, false)
 	if err != nil { // the engine is closing
 		return nil, nil
 	}
@@ -420,14 +420,30 @@ func (p *peer) recordDecision(r openDecision, now clock.Instant) {
 func (e *Engine) plainHello() Op     { return Op{Kind: Hello, Guard: e.guard} }
 func (e *Engine) confirmedHello() Op { return Op{Kind: Hello, Guard: e.guard, Confirmed: true} }
 
-// hello greets every node with a Hello that no replica has to confirm.
+// hello greets every node with a Hello that no replica has to confirm, and waits for all replies.
 func (e *Engine) hello(ctx context.Context) ([]guardReport, []Answer, error) {
-	return e.greet(ctx, e.plainHello())
+	return e.greet(ctx, e.plainHello(), true)
 }
 
-// greet sends hello to every node, and waits for all replies. The error is ctx's error or [ErrClosed].
-func (e *Engine) greet(ctx context.Context, hello Op) ([]guardReport, []Answer, error) {
-	answers, err := e.query(ctx, guardTimeout, func(int) (Op, bool) { return hello, true }, nil)
+// greet sends hello to every node, and waits for the replies. Unless all is true, it waits only briefly once a quorum is open,
+// and does not wait again for a minority that has been silent for a whole timeout. The error is ctx's error or [ErrClosed].
+func (e *Engine) greet(ctx context.Context, hello Op, all bool) ([]guardReport, []Answer, error) {
+	open := 0
+	count := func(_ int, ans Answer) bool {
+		if s := ans.Guard; ans.Answered() && s != nil && s.Open && s.Refusal == nil {
+			open++
+		}
+		return false
+	}
+	answers, err := e.queryPatiently(ctx, guardTimeout, func(int) (Op, bool) { return hello, true }, count, func() patience {
+		switch {
+		case all:
+			return untilDeadline
+		case open >= e.need:
+			return untilStalled // a missing reply can still reveal that two nodes are the same server
+		}
+		return untilTimedOut
+	})
 	if err != nil {
 		return nil, nil, err
 	}

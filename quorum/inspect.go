@@ -3,7 +3,6 @@ package quorum
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 )
@@ -17,51 +16,46 @@ type NodeAnswer struct {
 // Inspect reads key on every node, and waits for all replies until timeout has passed or ctx is done. The replies are in
 // node order; a missing reply is Failed. The error is ctx's error or [ErrClosed].
 func (e *Engine) Inspect(ctx context.Context, key string, timeout time.Duration) ([]NodeAnswer, error) {
-	return e.InspectUntil(ctx, key, timeout, func(int, Answer) bool { return false })
+	return e.inspectAll(ctx, key, timeout, nil, nil)
 }
 
 // InspectUntil is like Inspect, but returns as soon as enough returns true. enough is called with each answer as it
-// arrives, one at a time, and must not block. Answers that are still missing then are Failed, with a nil Err.
+// arrives, one at a time, and must not block. Answers that are still missing then are Failed, with a nil Err. Once a majority
+// has replied, InspectUntil waits only briefly for the other nodes; see [Engine].
 func (e *Engine) InspectUntil(ctx context.Context, key string, timeout time.Duration, enough func(node int, ans Answer) bool) ([]NodeAnswer, error) {
+	return e.inspectAll(ctx, key, timeout, enough, briefly)
+}
+
+// InspectSoon is like Inspect, but waits only briefly once a majority has replied; see [Engine]. If the replies already show
+// whether some value has a majority, the remaining nodes get only a few more round-trip times to reply.
+func (e *Engine) InspectSoon(ctx context.Context, key string, timeout time.Duration) ([]NodeAnswer, error) {
+	votes := newVotes(len(e.peers), Majority(len(e.peers)))
+	count := func(node int, ans Answer) bool {
+		votes.add(node, ans)
+		return false
+	}
+	return e.inspectAll(ctx, key, timeout, count, func() patience {
+		if votes.holderKnown() {
+			return replyNotNeeded
+		}
+		return untilStalled
+	})
+}
+
+// inspectAll reads key on every node. For enough and limit, see gather.
+func (e *Engine) inspectAll(
+	ctx context.Context, key string, timeout time.Duration, enough func(node int, ans Answer) bool, limit func() patience,
+) ([]NodeAnswer, error) {
 	if err := e.begin(); err != nil {
 		return nil, err
 	}
 	defer e.calls.Done()
-	answers, err := e.query(ctx, timeout, func(int) (Op, bool) { return e.inspect(key), true }, enough)
+	answers, err := e.queryPatiently(ctx, timeout, func(int) (Op, bool) { return e.inspect(key), true }, enough, limit)
 	withNames := make([]NodeAnswer, len(answers))
 	for i, ans := range answers {
 		withNames[i] = NodeAnswer{Node: e.peers[i].node.Name(), Answer: ans}
 	}
 	return withNames, err
-}
-
-// InspectSoon is like Inspect, but does not wait long for a node that hangs. Once the replies show whether some value has a
-// majority, the remaining nodes get only a few more round-trip times to reply. Until the engine has measured its
-// [Engine.Latency], InspectSoon behaves like Inspect.
-func (e *Engine) InspectSoon(ctx context.Context, key string, timeout time.Duration) ([]NodeAnswer, error) {
-	if e.Latency() == 0 {
-		return e.Inspect(ctx, key, timeout)
-	}
-	soon, cancel := context.WithCancel(ctx)
-	defer cancel()
-	wait, votes := e.hedgeDelay(timeout), newVotes(len(e.peers), Majority(len(e.peers)))
-	answers, err := e.InspectUntil(soon, key, timeout, func(node int, ans Answer) bool {
-		before := votes.holderKnown()
-		votes.add(node, ans)
-		if !before && votes.holderKnown() {
-			time.AfterFunc(wait, cancel)
-		}
-		return false
-	})
-	if soon.Err() == nil || ctx.Err() != nil || errors.Is(err, ErrClosed) {
-		return answers, err
-	}
-	for i := range answers {
-		if ans := &answers[i]; ans.Verdict == Failed && ans.Err == nil {
-			ans.Err = &NodeError{Node: ans.Node, Err: fmt.Errorf("no reply within %v after the other nodes had replied", wait)}
-		}
-	}
-	return answers, nil
 }
 
 // keysPerPeek is the largest number of keys that are read in one request, so that a long read does not block the server's
@@ -191,7 +185,7 @@ func (e *Engine) peek(ctx context.Context, nodes []int, ops []Op, timeout, wait 
 				deliver(i, outcome)
 			})
 		}
-	}, nil)
+	}, nil, briefly)
 	for _, i := range nodes {
 		if outcomes[i].Answered() {
 			complete = append(complete, replies[i])

@@ -33,6 +33,7 @@ func (e *Engine) Resume(ctx context.Context, key, value string, token uint64, pa
 	if err := e.confirmHeldOnceOpen(ctx, key, value, params); err != nil {
 		return nil, err
 	}
+	e.adopted.Store(true)
 	c := newClaim(e, key, value, params)
 	c.token, c.search.unknown = token, token == 0
 	c.search.open = c.search.open && token == 0
@@ -40,7 +41,7 @@ func (e *Engine) Resume(ctx context.Context, key, value string, token uint64, pa
 		c.nodes[i].mayHold = true
 	}
 	r := c.extend(&extendOp{resumes: true}, nil)
-	if err := r.await(ctx, nil); err != nil {
+	if err := r.awaitUpkeep(ctx); err != nil {
 		return nil, err
 	}
 	if err := r.extended(); err != nil {
@@ -79,7 +80,7 @@ func (e *Engine) confirmHeld(ctx context.Context, key, value string, params Term
 	inspect := e.inspect(key)
 	inspect.Resumes, inspect.StillHeld = true, params.StillHeld
 	votes := newVotes(len(e.peers), e.need)
-	_, err := e.query(ctx, params.Timeout, func(int) (Op, bool) { return inspect, true }, func(node int, ans Answer) bool {
+	_, err := e.queryPatiently(ctx, params.Timeout, func(int) (Op, bool) { return inspect, true }, func(node int, ans Answer) bool {
 		if ans.Verdict == Other && ans.Holder == value {
 			ans.Verdict = Mine
 		}
@@ -88,7 +89,7 @@ func (e *Engine) confirmHeld(ctx context.Context, key, value string, params Term
 		}
 		votes.add(node, ans)
 		return votes.done()
-	})
+	}, func() patience { return min(votes.upkeepPatience(), untilTimedOut) })
 	if err != nil {
 		return err
 	}

@@ -36,11 +36,12 @@ func (e *Engine) TakeOver(ctx context.Context, key string, before []string, left
 	if err := e.recheckConflict(ctx); err != nil {
 		return nil, err
 	}
+	e.adopted.Store(true)
 	c := newClaim(e, key, value, params)
 	c.maxLifetime.Store(max(c.maxLifetime.Load(), int64(min(left, params.MaxTTL))))
 	r := c.newRound(&takeOverOp{extendOp{holders: e.majority()}, before})
 	c.run(r, len(c.nodes), nil)
-	if err := r.await(ctx, nil); err != nil {
+	if err := r.awaitUpkeep(ctx); err != nil {
 		return nil, err
 	}
 	e.updateLatency(r)

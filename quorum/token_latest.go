@@ -22,7 +22,7 @@ func (c *Claim) LatestToken(ctx context.Context, granted clock.Instant) (latest 
 	defer e.calls.Done()
 	op := c.raise(c.token)
 	need, missing, most, nodes := Majority(len(e.peers)), len(e.peers), 0, make(map[uint64]int)
-	_, err = e.query(ctx, c.timeout(), func(int) (Op, bool) { return op, c.token > 0 }, func(i int, ans Answer) bool {
+	_, err = e.queryPatiently(ctx, c.timeout(), func(int) (Op, bool) { return op, c.token > 0 }, func(i int, ans Answer) bool {
 		missing--
 		if ans.Verdict == Mine && e.monitor.sameRunSince(i, granted) {
 			nodes[ans.Token]++
@@ -31,7 +31,7 @@ func (c *Claim) LatestToken(ctx context.Context, granted clock.Instant) (latest 
 			}
 		}
 		return most >= need || most+missing < need
-	})
+	}, briefly)
 	if err != nil {
 		return 0, err
 	}

@@ -57,7 +57,7 @@ type undoQueue struct {
 	serving bool
 	// silent is true if the last batch sent during Close got no reply.
 	silent bool
-	// wake signals serveUndos that an undo was added. Its capacity is 1.
+	// wake signals serveUndos that an undo was added, or that Close has given up on the node. Its capacity is 1.
 	wake chan struct{}
 }
 
@@ -78,6 +78,11 @@ func (p *peer) undoLater(u undo) {
 		p.engine.spawn(p.serveUndos)
 		return
 	}
+	q.signal()
+}
+
+// signal makes serveUndos look at the queue again.
+func (q *undoQueue) signal() {
 	select {
 	case q.wake <- struct{}{}:
 	default:
@@ -110,6 +115,9 @@ func (p *peer) dueUndos(now clock.Instant, closing bool) (due []undo, next clock
 	defer p.mu.Unlock()
 	q := &p.undos
 	next = clock.Forever
+	if p.aborted.Load() {
+		q.pending = nil
+	}
 	keep := q.pending[:0]
 	for _, u := range q.pending {
 		switch {

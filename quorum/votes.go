@@ -73,6 +73,15 @@ func (v *votes) done() bool {
 	return false
 }
 
+// upkeepPatience is the limit of a round on a value that was granted earlier; see decision.awaitPatiently. Once such a round has
+// failed, it does not matter which competing value has a majority.
+func (v *votes) upkeepPatience() patience {
+	if v.mine.Outcome() == Missed && v.answered.Outcome() == Reached {
+		return replyNotNeeded
+	}
+	return untilDeadline
+}
+
 // holderKnown reports whether enough nodes have replied, and the remaining votes cannot change whether another value has a
 // majority.
 func (v *votes) holderKnown() bool { return v.answered.Outcome() == Reached && v.rivalKnown() }

@@ -7,10 +7,11 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/memnode"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// While a node is unreachable, each method returns as soon as its context expires instead of waiting for the node timeout.
+// While most nodes are unreachable, each method returns as soon as its context expires instead of waiting for the node timeout.
 func TestLocker_MethodsReturnWhenContextExpires(t *testing.T) {
 	calls := map[string]func(context.Context, *redlock.Locker) error{
 		"Guards":    func(ctx context.Context, l *redlock.Locker) error { _, err := l.Guards(ctx); return err },
@@ -23,7 +24,7 @@ func TestLocker_MethodsReturnWhenContextExpires(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, f *fleet) {
 				l := f.locker()
-				f.nodes[4].Cut()
+				f.each(3, (*memnode.Node).Cut)
 				ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 				defer cancel()
 				start := time.Now()

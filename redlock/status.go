@@ -47,7 +47,8 @@ type NodeStatus struct {
 }
 
 // Status queries every node for the holder of the lock called name. Once enough nodes have replied, it waits a few more
-// round trips for the remaining nodes.
+// round trips for the remaining nodes. If a majority has replied but the result depends on another node, Status waits until
+// that node has been silent for about 200 ms, or for two of its round trips if that is longer.
 //
 // If Held is false and the error is nil, the lock was not held. Proving that takes a second round trip, because a node in
 // quarantine may have forgotten the lock. Status counts such a node, and a node that does not reply, as if it had the key.

@@ -16,12 +16,18 @@ import (
 // Send returns. So every healthy node has executed a call's requests, in order, when the call returns.
 type Conn struct {
 	node *Node
+	// base is the parent context of all requests from Send. Abort cancels it.
+	base   context.Context
+	cancel context.CancelFunc
 	// waiting counts the goroutines that wait for replies which a fault has delayed or dropped.
 	waiting sync.WaitGroup
 }
 
 // Connect returns a new connection to the node.
-func (n *Node) Connect() *Conn { return &Conn{node: n} }
+func (n *Node) Connect() *Conn {
+	base, cancel := context.WithCancel(context.Background())
+	return &Conn{node: n, base: base, cancel: cancel}
+}
 
 // Name returns the node's name.
 func (c *Conn) Name() string { return c.node.Name() }
@@ -39,7 +45,7 @@ func (c *Conn) Announcements(key, waiter string, notify func(quorum.Announcement
 // Send implements [quorum.Sender]. Operations are executed in order, unless [Node.Delay] lowers the delay while some are
 // under way, or several are delayed until the same instant.
 func (c *Conn) Send(op quorum.Op, deadline time.Time, to quorum.Receiver) {
-	ctx, cancel := context.WithDeadline(context.Background(), deadline)
+	ctx, cancel := context.WithDeadline(c.base, deadline)
 	r := c.node.start(ctx, []quorum.Op{op})
 	receive := func() {
 		defer cancel()
@@ -52,7 +58,13 @@ func (c *Conn) Send(op quorum.Op, deadline time.Time, to quorum.Receiver) {
 	}
 }
 
-// Close waits until every request has been answered or has reached its deadline.
+// Abort implements [quorum.Aborter].
+func (c *Conn) Abort() { c.cancel() }
+
+// HasConnected implements [quorum.Aborter]. It always returns true.
+func (c *Conn) HasConnected() bool { return true }
+
+// Close waits until every request has been answered, has been aborted, or has reached its deadline.
 func (c *Conn) Close() error {
 	c.waiting.Wait()
 	return nil

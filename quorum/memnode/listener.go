@@ -1,6 +1,7 @@
 package memnode
 
 import (
+	"context"
 	"slices"
 
 	"github.com/quorumlock/quorumlock/quorum"
@@ -64,7 +65,7 @@ func (n *Node) connect() {
 		}
 		epoch := f.breaks
 		l.epoch, l.listening = epoch, false
-		n.after(f.requestDelay, func() { n.subscribe(l, epoch) })
+		n.after(context.Background(), f.requestDelay, func() { n.subscribe(l, epoch) })
 	}
 }
 
@@ -108,7 +109,7 @@ func (n *Node) announce(list []announcement) {
 // meantime.
 func (n *Node) deliverAnnouncements(messages []message) {
 	epoch := n.faults.breaks
-	n.after(n.faults.replyDelay, func() {
+	n.after(context.Background(), n.faults.replyDelay, func() {
 		if n.shut || epoch != n.faults.breaks {
 			return
 		}

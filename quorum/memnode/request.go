@@ -45,6 +45,17 @@ func (n *Node) start(ctx context.Context, batch []quorum.Op) *request {
 	return r
 }
 
+// transitContext returns the context that bounds the request's way to the node. Only a read is dropped when its caller gives up;
+// every other request is still executed.
+func (r *request) transitContext() context.Context {
+	for _, c := range r.commands {
+		if c.Kind != quorum.Inspect && c.Kind != quorum.Hello {
+			return context.Background()
+		}
+	}
+	return r.ctx
+}
+
 // answered reports whether the reply is ready.
 func (r *request) answered() bool { return len(r.reply) > 0 }
 
@@ -101,7 +112,7 @@ func (n *Node) send(r *request) {
 	case f.refuse != nil:
 		r.reject(f.refuse)
 	default:
-		n.after(f.requestDelay, func() { n.arrive(r) })
+		n.after(r.transitContext(), f.requestDelay, func() { n.arrive(r) })
 	}
 }
 
@@ -136,7 +147,7 @@ func (n *Node) execute(r *request) {
 		n.faults.dropReplies--
 		return
 	}
-	n.after(n.faults.replyDelay, func() { n.deliver(r, answers, now) })
+	n.after(r.ctx, n.faults.replyDelay, func() { n.deliver(r, answers, now) })
 }
 
 // deliver passes the answers to the caller of Ask, and updates the sample of the node's clock. The caller holds mu.
@@ -155,8 +166,9 @@ func (n *Node) deliver(r *request, answers []quorum.Answer, now clock.Instant) {
 }
 
 // after runs step with mu held: immediately if d <= 0, and otherwise in a goroutine, after d or when the node is closed.
-// The caller holds mu, and has checked that the node is not closed.
-func (n *Node) after(d time.Duration, step func()) {
+// If ctx is done first, the step is dropped, so that no goroutine outlives a client that has closed. The caller holds mu, and
+// has checked that the node is not closed.
+func (n *Node) after(ctx context.Context, d time.Duration, step func()) {
 	if d <= 0 {
 		step()
 		return
@@ -167,6 +179,8 @@ func (n *Node) after(d time.Duration, step func()) {
 		select {
 		case <-timer.C():
 		case <-n.closed:
+		case <-ctx.Done():
+			return
 		}
 		n.mu.Lock()
 		defer n.unlock()

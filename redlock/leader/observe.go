@@ -24,7 +24,7 @@ type Leader struct {
 	Token uint64
 }
 
-// Leader queries the nodes for the current leader. It waits for all nodes, for at most one node timeout.
+// Leader queries the nodes for the current leader. It waits for the nodes as [redlock.Locker.Status] does.
 //
 // Errors: [ErrNoLeader]; [redlock.ErrNoQuorum] if there may be a leader on nodes that do not reply or are in quarantine;
 // [redlock.ErrClosed]; [*redlock.ConfigError]; the error of ctx.

@@ -1,0 +1,89 @@
+package quorum
+
+import (
+	"context"
+	"slices"
+)
+
+// If two clients get one node each and the third node is frozen, both would keep their keys until its timeout, and the lock
+// would be idle for everybody. So an attempt with Terms.Yield gives up as soon as the missing nodes are overdue.
+//
+// Giving up does not help if the competing value stays, like the key of a dead client. Only the missing nodes can then complete
+// a quorum, and they may merely be slow. So a retry that meets the same values again waits for those nodes, for as long as the
+// values remain. Two attempts never wait for each other in this way, because an attempt waits only for values that are older
+// than its own.
+
+// yieldsToReaders is how often a call yields to SharedValue before it waits. That value does not identify a client, so it may
+// belong to a newer attempt each time. Many more requests would make a slow node count as stalled.
+const yieldsToReaders = stallRequests / 2
+
+// splitHistory is what a call has learned from its attempts that have yielded.
+type splitHistory struct {
+	// rivals are the competing values that these attempts have met.
+	rivals []string
+	// own are the values of these attempts, which a slow node may still have.
+	own []string
+}
+
+// acquirePatience returns how long the acquire round r waits for the nodes in missing.
+func (r *round) acquirePatience(ctx context.Context, missing []*peer) patience {
+	r.mu.Lock()
+	split := r.votes.answered.Outcome() == Reached && len(r.votes.others) > 0
+	others, refused := r.votes.others, r.votes.refused // later votes only append
+	r.mu.Unlock()
+	c := r.claim
+	switch {
+	case !split:
+		return untilDeadline
+	case !slices.ContainsFunc(missing, func(p *peer) bool { return !p.isDown() }):
+		return untilOverdue // only trial requests are missing, without which most attempts have to do anyway
+	case c.params.Yield && (r.engine.retired.Load() || !c.rivalsRemain(ctx, others, refused)):
+		return untilOverdue
+	}
+	return untilDeadline
+}
+
+// rivalsRemain reports whether earlier attempts have met all the values in others, and the nodes in refused still have them.
+func (c *Claim) rivalsRemain(ctx context.Context, others []Answer, refused []int) bool {
+	earlier := c.params.Yielded.history()
+	isNew := func(ans Answer) bool {
+		return ans.Holder == SharedValue && len(earlier.own) < yieldsToReaders || !slices.Contains(earlier.rivals, ans.Holder)
+	}
+	if slices.ContainsFunc(others, isNew) {
+		return false
+	}
+	e, changed := c.engine, false
+	soon, cancel := context.WithTimeout(ctx, e.hedgeDelay(c.timeout()))
+	defer cancel()
+	// A node that does not reply in time counts as unchanged, and the caller checks the errors of ctx and Close itself.
+	_, _ = e.query(soon, c.timeout(), func(i int) (Op, bool) { return e.inspect(c.key), slices.Contains(refused, i) },
+		func(i int, ans Answer) bool {
+			changed = ans.Answered() && (ans.Verdict != Other || ans.Holder != others[slices.Index(refused, i)].Holder)
+			return changed
+		})
+	return !changed
+}
+
+// noteYield sets failure.Undecided if the acquire round r has given up on a node that is not down, or if a value of an attempt
+// that had yielded was in its way.
+func (r *round) noteYield(failure *MissError) {
+	c := r.claim
+	earlier := c.params.Yielded.history()
+	isOwn := func(ans Answer) bool { return slices.Contains(earlier.own, ans.Holder) }
+	if !c.params.Yield || !r.gaveUp && !slices.ContainsFunc(r.votes.others, isOwn) {
+		return
+	}
+	next := &splitHistory{rivals: slices.Clone(earlier.rivals), own: append(slices.Clone(earlier.own), c.value)}
+	for _, ans := range r.votes.others {
+		next.rivals = append(next.rivals, ans.Holder)
+	}
+	failure.Undecided, failure.splits = true, next
+}
+
+// history returns the splitHistory up to the attempt that has failed with e, which may be nil.
+func (e *MissError) history() splitHistory {
+	if e == nil || e.splits == nil {
+		return splitHistory{}
+	}
+	return *e.splits
+}
