@@ -24,7 +24,7 @@ func (e *Engine) Together(ctx context.Context, n int, do func(ctx context.Contex
 		do(ctx, 0)
 		return
 	}
-	send := sync.OnceFunc(e.batch())
+	send := sync.OnceFunc(e.Batch())
 	defer send()
 	var (
 		calls    errgroup.Group
@@ -56,8 +56,9 @@ func (e *Engine) Together(ctx context.Context, n int, do func(ctx context.Contex
 	}
 }
 
-// batch makes every node that is a Batcher buffer its requests until send is called.
-func (e *Engine) batch() (send func()) {
+// Batch makes every node that is a [Batcher] buffer the requests of all callers until send is called. Call send exactly once,
+// and do not block before that.
+func (e *Engine) Batch() (send func()) {
 	var sends []func()
 	for _, p := range e.peers {
 		if node, can := p.node.(Batcher); can {

@@ -1,11 +1,14 @@
 package redlock
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/memnode"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
@@ -90,4 +93,30 @@ func TestNextRenewal_BatchesRenewalsButNeverPostponesThem(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A batchCounter is a node that counts the calls of Batch, and the calls of the functions that Batch returns.
+type batchCounter struct {
+	*memnode.Conn
+	begun, sent atomic.Int64
+}
+
+func (n *batchCounter) Batch() (send func()) {
+	n.begun.Add(1)
+	return func() { n.sent.Add(1) }
+}
+
+func TestScheduler_StartsDueRenewalsInOneBatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		clk := clock.Process()
+		node := &batchCounter{Conn: memnode.New("a", clk).Connect()}
+		l, err := NewWithNodes([]quorum.Node{node}, WithClock(clk))
+		testkit.Must(t, err)
+		defer l.Close()
+		leases := holdMany(t, l, maxSteps/2)
+		time.Sleep(DefaultTTL / 2)
+		if renewed := l.Stats().Renewed; renewed != uint64(len(leases)) || node.begun.Load() != 1 || node.sent.Load() != 1 {
+			t.Errorf("%d renewals in %d batches, of which %d were sent; want %d in one", renewed, node.begun.Load(), node.sent.Load(), len(leases))
+		}
+	})
 }
