@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -168,6 +169,33 @@ func TestGet_DoesNotShareReadThatWasAlreadySent(t *testing.T) {
 	})
 }
 
+func TestSharedRead_CallersOfHotKeyStayTogether(t *testing.T) {
+	// With one processor, the order of the goroutines does not depend on the load of the machine.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
+		const callers, rounds = 16, 300
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		for range callers {
+			go func() {
+				for ctx.Err() == nil {
+					_, _, _ = c.Get(ctx, "k")
+				}
+			}()
+		}
+		reads := 0
+		for range rounds {
+			for _, trip := range node.take() {
+				reads++
+				trip.reply <- nil
+			}
+		}
+		if reads >= 2*rounds {
+			t.Errorf("%d callers sent %d reads in %d rounds, want fewer than 2 per round", callers, reads, rounds)
+		}
+	})
+}
+
 func TestSharedRead_GivesEachCallerItsOwnBytes(t *testing.T) {
 	withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
 		occupySenders(t.Context(), c)
@@ -181,7 +209,7 @@ func TestSharedRead_GivesEachCallerItsOwnBytes(t *testing.T) {
 		for _, got := range callers {
 			clear(wantValue(t, got, "old"))
 		}
-		if n := len(c.reader.direct) + len(c.reader.unsent); n != 0 {
+		if n := len(c.reader.direct) + len(c.reader.unsent) + len(c.reader.answered); n != 0 {
 			t.Errorf("%d map entries are left", n)
 		}
 	})
