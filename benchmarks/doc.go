@@ -17,10 +17,10 @@
 // next. Slow scenarios are measured only once: held leases, a hot key as it expires, and the queues' waits and faults. The
 // queues wait for their timeouts after a fault at the same time, each on its own servers.
 //
-// Latencies are recorded in HDR histograms, with an error below 1 %. Allocations are those of the whole process,
-// including the harness, which allocates nothing per operation of a caller.
-// Client CPU is measured with getrusage. Server CPU and
-// commands are reported by the servers (INFO), including commands run by scripts, and excluding the INFO itself.
+// Latencies are recorded in HDR histograms, with an error below 1 %. Allocations and client CPU (from getrusage) are those
+// of the whole process. They include the harness, which allocates nothing per operation of a caller, but starts a goroutine
+// for each random arrival. Server CPU and commands are reported by the servers (INFO), including commands run by scripts,
+// and excluding the harness's own INFO.
 //
 // # Limits
 //

@@ -69,6 +69,7 @@ func TestWritePage_ShowsEveryChartAndTable(t *testing.T) {
 		"throughput-nodes":     "redlock 2, redsync 2",
 		"latency-1":            "redlock 23, redsync 24",
 		"latency-4":            "redlock 25, redsync 25",
+		"network-1":            "redlock 24, redislock 24",
 		"sick-stopped-acquire": "redlock 6, redsync 3",
 		"sick-stopped-extend":  "redlock 6, redsync 4",
 		"sick-stopped-release": "redlock 6, redsync 4",
@@ -107,6 +108,9 @@ func TestWritePage_ShowsEveryChartAndTable(t *testing.T) {
 	for _, output := range []string{
 		"A &lt;fast&gt; one", "made up &amp; never run", "acquire + release per second",
 		"1 | redlock | 0.61× | 271 | 3.24 ms | 9.96 ms | 42.9 | 4365 | 745 µs | 430 µs | 6 | 30.6 | 6",
+		"1 server, 1 ms away, 200 arrivals/s | 1.22 ms | redislock | 220 | ",
+		"replicated group, 1 ms away, 2 callers | 1.22 ms | baseline SET NX WAIT | 418 | ",
+		"replicated group, 4 callers | redlock | 129 µs | ",
 		"stopped | redlock | acquire | 20.8 ms | 19.1 ms | 0.97× | 22.4 ms | 35 | 0",
 		"2 × 1, 2ms | redlock | 3 | 40 | 0.08 | 12× | 0 | 9.63 ms | 61.3 ms | 0.99 | 72.1 ms | 2.19× | 11.2 | 1.07 | 0 | 0",
 		`<td class="word ours">redlock | 5 | 1s | 0 | 0 | 112 | 1131 | 1 | 0.004 | 0.006`,

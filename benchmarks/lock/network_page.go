@@ -1,7 +1,10 @@
 package lock
 
 import (
+	"fmt"
+
 	"github.com/quorumlock/quorumlock/benchmarks/internal/page"
+	"github.com/quorumlock/quorumlock/benchmarks/internal/plot"
 	"github.com/quorumlock/quorumlock/benchmarks/measure"
 )
 
@@ -13,6 +16,7 @@ func (r NetworkResults) Page() page.Section {
 			"The column \"round trip\" is the measured time of a PING. An operation is an acquire and its release. " +
 			"Callers repeat it as fast as possible. Arrivals start it at random times, and its latency is counted from the scheduled time. " +
 			"\"Median ÷ first\" compares a lock with the first lock of the same workload, round by round.",
+		Charts: r.latencyCharts(),
 		Table: page.TableOf(columns, r.Cells, func(c NetworkCell) []any {
 			first := measure.First(measure.Where(r.Cells, func(other NetworkCell) bool { return other.Workload == c.Workload }))
 			return []any{
@@ -22,6 +26,20 @@ func (r NetworkResults) Page() page.Section {
 			}
 		}),
 	}}}
+}
+
+// latencyCharts returns a chart for each workload with random arrivals.
+func (r NetworkResults) latencyCharts() (charts []plot.Chart) {
+	for i, first := range r.Cells {
+		w := first.Workload
+		if w.Rate == 0 || i > 0 && r.Cells[i-1].Workload == w {
+			continue
+		}
+		lines := page.Lines(r.Subjects, r.Cells, func(c NetworkCell) (string, bool) { return c.Subject, c.Workload == w },
+			func(c NetworkCell) []plot.Point { return page.Curve(c.Both) })
+		charts = append(charts, latencyChart(fmt.Sprintf("network-%d", len(charts)+1), w.String(), lines))
+	}
+	return charts
 }
 
 // CapacityPage shows how many locks per second one server could serve under each workload.

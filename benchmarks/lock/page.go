@@ -60,17 +60,23 @@ func (p LoadPage) Throughput() page.Section {
 func (p LoadPage) Latency() page.Section {
 	part := page.Part{Text: "The latency of the same operations. With many callers, most of it is the wait for the machine's cores."}
 	for _, callers := range []int{measure.First(p.Plan.Callers), closest(p.Plan.Callers, quotedCallers)} {
-		part.Charts = append(part.Charts, plot.Chart{
-			ID:    fmt.Sprintf("latency-%d", callers),
-			Title: fmt.Sprintf("Latency of acquire + release, %d %s, %d nodes", callers, measure.Plural("caller", callers), p.nodes()),
-			Note:  "How large a share of all operations took at most so long. The scale stretches the slowest ones.",
-			X:     plot.Axis{Label: "time of one acquire and its release", Scale: plot.Log, Format: plot.Micros},
-			Y:     plot.Axis{Label: "share of operations", Scale: plot.Nines, Format: plot.Percent}, NoMarks: true,
-			Series: page.Lines(p.Subjects, p.Cells, func(c LoadCell) (string, bool) { return c.Subject, c.Nodes == p.nodes() && c.Callers == callers },
-				func(c LoadCell) []plot.Point { return page.Curve(c.Both) }),
-		})
+		lines := page.Lines(p.Subjects, p.Cells, func(c LoadCell) (string, bool) { return c.Subject, c.Nodes == p.nodes() && c.Callers == callers },
+			func(c LoadCell) []plot.Point { return page.Curve(c.Both) })
+		workload := fmt.Sprintf("%d %s, %d nodes", callers, measure.Plural("caller", callers), p.nodes())
+		part.Charts = append(part.Charts, latencyChart(fmt.Sprintf("latency-%d", callers), workload, lines))
 	}
 	return page.Section{ID: "latency", Title: "Latency", Parts: []page.Part{part}}
+}
+
+// latencyChart shows the distributions of the time of an acquire and its release.
+func latencyChart(id, workload string, lines []plot.Series) plot.Chart {
+	return plot.Chart{
+		ID: id, Title: "Latency of acquire + release, " + workload,
+		Note: "How large a share of all operations took at most so long. The scale stretches the slowest ones.",
+		X:    plot.Axis{Label: "time of one acquire and its release", Scale: plot.Log, Format: plot.Micros},
+		Y:    plot.Axis{Label: "share of operations", Scale: plot.Nines, Format: plot.Percent}, NoMarks: true,
+		Series: lines,
+	}
 }
 
 const loadColumns = "op/s | p50 | p99 | allocs/op | bytes/op | client CPU/op | server CPU/op | scripts/op | commands/op | requests/op"
