@@ -196,6 +196,17 @@ func TestSharedRead_CallersOfHotKeyStayTogether(t *testing.T) {
 	})
 }
 
+func TestSharedRead_NobodyReadsDirectlyWhileItsCallersWakeUp(t *testing.T) {
+	for asleep, want := range []readRole{0: readsFirst, 1: startsShared} {
+		r, s := newSharedReader(data{}), &sharedRead{callers: 1 + asleep, done: make(chan struct{})}
+		r.finish("k", s)
+		r.leave("k", s)
+		if got, _ := r.assignRole("k"); got != want {
+			t.Errorf("role = %d while %d other callers have not woken up, want %d", got, asleep, want)
+		}
+	}
+}
+
 func TestSharedRead_GivesEachCallerItsOwnBytes(t *testing.T) {
 	withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
 		occupySenders(t.Context(), c)
