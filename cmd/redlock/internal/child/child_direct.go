@@ -33,5 +33,8 @@ func Start(cmd *exec.Cmd, signals *Signals, lock *Validity, _ Log) (*Child, erro
 // found.
 func (*Child) allExited(left []Process) bool { return len(left) == 0 }
 
+// mayHaveChildren reports true: only on Linux does Start need to know.
+func mayHaveChildren() bool { return true }
+
 // RunWatcher reports false: only Linux has a watcher, the helper process that kills the command if redlock dies.
 func RunWatcher([]string, io.Writer, NewLogFunc) bool { return false }

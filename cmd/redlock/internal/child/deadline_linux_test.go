@@ -20,8 +20,3 @@ func TestAwaitDeadline_UsesInitialDeadlineWithoutUpdates(t *testing.T) {
 		}
 	})
 }
-
-// A silentLog discards the only message that awaitDeadline writes.
-type silentLog struct{ Log }
-
-func (silentLog) Suspended(time.Duration) {}

@@ -7,11 +7,16 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync/atomic"
 )
+
+// listings counts the calls of Processes, so that tests can check when the list is not needed.
+var listings atomic.Int64
 
 // Processes returns all visible processes. It returns none if /proc is missing or belongs to another PID namespace, because
 // the IDs from such a /proc would identify the wrong processes.
 func Processes() []Process {
+	listings.Add(1)
 	if self, _ := os.Readlink("/proc/self"); self != strconv.Itoa(os.Getpid()) {
 		return nil
 	}

@@ -25,12 +25,14 @@ type Signals struct {
 	Terminating bool
 	// witnessWasDead is true if the last call of CheckWitness found that the witness process had died.
 	witnessWasDead bool
+	// hadChildren is false if redlock is known to have had no child process before it started the witness.
+	hadChildren bool
 }
 
 // CatchSignals starts catching the signals that redlock forwards or handles. Signals that were ignored when redlock started
 // stay ignored, in redlock and in the command. The caller must call Stop.
 func CatchSignals() *Signals {
-	s := &Signals{Caught: make(chan os.Signal, 16), tty: controllingTTY()}
+	s := &Signals{Caught: make(chan os.Signal, 16), tty: controllingTTY(), hadChildren: mayHaveChildren()}
 	signal.Notify(s.Caught, cli.NotIgnored(caughtSignals)...)
 	for _, sig := range s.tty.refusedStops() {
 		signal.Notify(s.Caught, sig)

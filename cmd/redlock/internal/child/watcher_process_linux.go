@@ -126,8 +126,10 @@ func reap(command int, link io.Writer, treeExited chan<- struct{}) {
 			_, _ = fmt.Fprintln(link, eventTreeExited, 0)
 			close(treeExited)
 			return
-		default:
+		case mayHaveChildren():
 			_, _ = fmt.Fprintln(link, eventExited, int(status)) // fails only if redlock has exited
+		default:
+			_, _ = fmt.Fprintln(link, eventExitedLast, int(status))
 		}
 	}
 }
