@@ -135,7 +135,7 @@ func (e *encoder) encode(requests []*request, run string, bySource bool) []byte 
 			longest = max(longest, milliseconds(r.op.MaxTTL))
 		}
 	}
-	command, script := e.keys.batch.Call(bySource)
+	command, script := e.keys.batch().Call(bySource)
 	e.plan = append(e.plan, byte('/'+len(e.params)), byte('/'+releases))
 	n := len(requests)
 	size := 4 + 2*n + 4*len(e.params)

@@ -1,6 +1,10 @@
 package redisnode
 
-import "github.com/quorumlock/quorumlock/quorum/redisnode/internal/lua"
+import (
+	"sync"
+
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lua"
+)
 
 // keyPrefix starts the names of the library's own keys and channels.
 const keyPrefix = "redlock:"
@@ -15,8 +19,8 @@ type keyspace struct {
 	metaKey string
 	// probeKey is the key that stands for [quorum.ProbeKey]. It is among the library's own keys, which the Redis user may access.
 	probeKey string
-	// batch is the script that executes a batch of operations; see internal/lua/dispatch.lua.
-	batch lua.Script
+	// batch returns the script that executes a batch of operations; see internal/lua/dispatch.lua. The first call assembles it.
+	batch func() lua.Script
 }
 
 // plainKeyspace is the keyspace of every node without a hash tag.
@@ -25,7 +29,8 @@ var plainKeyspace = newKeyspace("")
 // newKeyspace returns the keyspace in which the key of every lock starts with lockPrefix.
 func newKeyspace(lockPrefix string) *keyspace {
 	own := keyPrefix + lockPrefix
-	return &keyspace{lockPrefix: lockPrefix, metaKey: own + "meta", probeKey: own + "probe", batch: lua.Batch(own)}
+	batch := sync.OnceValue(func() lua.Script { return lua.Batch(own) })
+	return &keyspace{lockPrefix: lockPrefix, metaKey: own + "meta", probeKey: own + "probe", batch: batch}
 }
 
 // taggedKeyspace returns the keyspace in which all keys have the given Cluster hash tag, or no tag if tag is "".

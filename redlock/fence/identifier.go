@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"sync"
 
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 )
@@ -12,19 +13,21 @@ import (
 // Names of tables and columns cannot be arguments of a statement, so they are inserted into its text. Only names that
 // need no quotes are allowed.
 var (
-	columnPattern = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,62}$`)
-	tablePattern  = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,62}(\.[A-Za-z_][A-Za-z0-9_]{0,62})?$`)
+	columnPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,62}$`) })
+	tablePattern  = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,62}(\.[A-Za-z_][A-Za-z0-9_]{0,62})?$`)
+	})
 )
 
 func validateColumn(role, name string) error {
-	if !columnPattern.MatchString(name) {
+	if !columnPattern().MatchString(name) {
 		return fmt.Errorf("%s column %.80q: a name consists of a letter or _, and up to 62 letters, digits or _", role, name)
 	}
 	return nil
 }
 
 func validateTable(name string) error {
-	if !tablePattern.MatchString(name) {
+	if !tablePattern().MatchString(name) {
 		return fmt.Errorf("table %.160q: a name consists of a letter or _, and up to 62 letters, digits or _; "+
 			"it may begin with the name of a schema and a dot", name)
 	}

@@ -26,6 +26,7 @@ package script
 import (
 	"embed"
 	"slices"
+	"strings"
 
 	"github.com/quorumlock/quorumlock/redlock/internal/redisscript"
 )
@@ -92,11 +93,13 @@ var (
 
 // load returns the script in the file NAME.lua, preceded by the given libraries in order.
 func load(name string, libraries ...string) redisscript.Script {
-	var parts []string
-	for _, library := range libraries {
-		parts = append(parts, source("lib/"+library))
-	}
-	return redisscript.New(name, append(parts, source(name))...)
+	return redisscript.Lazy(name, func() string {
+		var parts []string
+		for _, library := range libraries {
+			parts = append(parts, source("lib/"+library))
+		}
+		return strings.Join(append(parts, source(name)), "")
+	})
 }
 
 // loadFenced is like load, but the script begins by checking the caller's fencing token.
