@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"math"
@@ -72,11 +73,11 @@ func (s *Server) refusesInfoInScripts(ctx context.Context, client *redis.Client)
 
 // RunID returns the run_id of the server's process.
 func (s *Server) RunID(ctx context.Context) (string, error) {
-	client := s.client()
-	defer func() { _ = client.Close() }() // a failure to close does not affect the result
+	client, closeClient := s.cancelableClient(ctx)
+	defer closeClient()
 	info, err := client.Info(ctx, "server").Result()
 	if err != nil {
-		return "", s.Failure(err)
+		return "", s.Failure(cmp.Or(ctx.Err(), err))
 	}
 	return infoFields(info)["run_id"], nil
 }

@@ -3,7 +3,9 @@ package operator
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"os"
 	"regexp"
 	"strconv"
 	"strings"
@@ -53,17 +55,21 @@ const (
 
 // Scan iterates over the server's keys and calls visit after each page.
 func (s *Server) Scan(ctx context.Context, scan Scan, visit func(ScanPage)) error {
-	client := s.client()
-	defer func() { _ = client.Close() }() // a failure to close does not affect the result
-	page, start := ScanPage{Total: databaseSize(client.Info(ctx, "keyspace").Val(), s.Options.DB)}, time.Now()
+	client, closeClient := s.cancelableClient(ctx)
+	defer closeClient()
+	info, err := client.Info(ctx, "keyspace").Result()
+	if errors.Is(err, os.ErrDeadlineExceeded) { // SCAN would only time out too; after other errors, it may still work
+		return s.Failure(err)
+	}
+	page, start := ScanPage{Total: databaseSize(info, s.Options.DB)}, time.Now()
 	for cursor := uint64(0); ; {
 		keys, next, err := client.Scan(ctx, cursor, s.LockPrefix+cmp.Or(scan.Match, "*"), scanPage).Result()
 		if err != nil {
-			return s.Failure(err, scanRights)
+			return s.Failure(cmp.Or(ctx.Err(), err), scanRights)
 		}
 		page.Found, page.Unreadable, err = s.readStrings(ctx, client, keys)
 		if err != nil {
-			return s.Failure(err, scanRights)
+			return s.Failure(cmp.Or(ctx.Err(), err), scanRights)
 		}
 		page.Looked += scanPage
 		visit(page)

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -45,6 +46,18 @@ type Server struct {
 func (s *Server) client() *redis.Client {
 	opts := s.Options
 	return redis.NewClient(&opts)
+}
+
+// cancelableClient returns a new go-redis client that is closed when ctx is canceled, and a function that closes it earlier.
+// go-redis itself honors only the deadline of a context while it waits for a reply.
+func (s *Server) cancelableClient(ctx context.Context) (client *redis.Client, closeClient func()) {
+	client = s.client()
+	closeOnce := sync.OnceFunc(func() { _ = client.Close() }) // a failure to close does not affect the result
+	stop := context.AfterFunc(ctx, closeOnce)
+	return client, func() {
+		stop()
+		closeOnce()
+	}
 }
 
 // ownPrefix starts the names of the library's own keys.
