@@ -4,6 +4,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -153,9 +154,9 @@ func TestList_WatchShowsLockUntilItIsReleased(t *testing.T) {
 func TestList_WatchExitsWithZeroOnCtrlCDuringFirstScan(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
-	testkit.Must(t, f.servers[1].Pause())
+	testkit.Must(t, errors.Join(f.servers[1].Pause(), f.servers[2].Pause()))
 	p := f.start(t, "list", "--watch", "--json")
-	p.line(p.stderr) // the message that list is waiting for the paused server
+	p.line(p.stderr) // the message that list is waiting for the paused servers
 	p.signal(syscall.SIGINT)
 	p.ends(0)
 }
@@ -224,11 +225,11 @@ func TestStatusAndRelease_RecognizeKeysThatAreNotLocks(t *testing.T) {
 	}
 }
 
-// list names an unresponsive server while it is still waiting for that server, not only in the final output.
+// list names an unresponsive server that it needs while it is still waiting for that server, not only in the final output.
 func TestList_ReportsUnresponsiveNodeWhileWaiting(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
-	testkit.Must(t, f.servers[1].Pause())
+	testkit.Must(t, errors.Join(f.servers[1].Pause(), f.servers[2].Pause()))
 	for _, flag := range []string{"--json=false", "--json"} {
 		p := f.start(t, "list", flag)
 		want := "waiting for a reply from "

@@ -4,9 +4,11 @@ import (
 	"net"
 	"os"
 	"testing"
+	"time"
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/child"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/quorumlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/run"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
@@ -15,7 +17,14 @@ import (
 // the test binary this way, so the command has the same build flags as the tests, including the race detector.
 const asCommand = "REDLOCK_TEST_AS_COMMAND"
 
+// realGrace is an environment variable without which the commands wait for all nodes. On a busy machine, they could otherwise
+// skip a healthy server that a test expects in the output.
+const realGrace = "REDLOCK_TEST_REAL_GRACE"
+
 func TestMain(m *testing.M) {
+	if os.Getenv(realGrace) == "" {
+		connect.MinGrace = time.Minute
+	}
 	switch {
 	case child.RunWatcher(os.Args, os.Stderr, run.NewLog): // an in-process redlock run starts this binary as its watcher
 		return

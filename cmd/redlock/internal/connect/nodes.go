@@ -10,7 +10,6 @@ import (
 	"unicode"
 
 	"github.com/redis/go-redis/v9"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
@@ -119,52 +118,6 @@ func (f NodesFlag) SingleServers(refusal string) ([]*redis.Options, error) {
 	return list, nil
 }
 
-// CheckDistinct returns an error if two nodes are the same server, whose vote would count twice. Different tags on one shard
-// of a Cluster are distinct nodes. CheckDistinct compares run IDs, and skips nodes that do not reply or do not report one.
-func CheckDistinct(ctx context.Context, nodes []*redisnode.Endpoint) error {
-	if len(nodes) == 1 {
-		return nil
-	}
-	type identity struct{ run, tag string }
-	ids := make([]identity, len(nodes))
-	var requests errgroup.Group
-	for i, node := range nodes {
-		if node.Group != nil {
-			ids[i].tag = node.Group.Tag
-		}
-		requests.Go(func() error {
-			ids[i].run = runIDOf(ctx, node)
-			return nil
-		})
-	}
-	_ = requests.Wait() // the goroutines return no errors
-	for i, id := range ids {
-		if first := slices.Index(ids, id); id.run != "" && first < i {
-			return cli.ExitWith(cli.ExitUsage, &quorum.SameServerError{Node: nodes[first].Name(), Other: nodes[i].Name(), RunID: id.run})
-		}
-	}
-	return nil
-}
-
-// runIDOf returns the run ID of a server or of a group's primary, or "" if it does not report one.
-func runIDOf(ctx context.Context, e *redisnode.Endpoint) string {
-	node, err := e.NewNode(clock.System())
-	if err != nil {
-		return ""
-	}
-	defer node.Close() //nolint:errcheck // a failed Close loses nothing: the node was only used to read
-	if node.Dial(ctx) != nil {
-		return ""
-	}
-	ctx, cancel := context.WithTimeout(ctx, runIDTimeout)
-	defer cancel()
-	run, _ := node.RunID(ctx) // error ignored: the command's later requests will report a failing node
-	return run
-}
-
-// runIDTimeout limits the request for a run ID, after the dial.
-const runIDTimeout = time.Second
-
 // Connect returns a Locker that is already connected to the nodes. Connecting first keeps a single attempt to acquire a lock
 // from failing just because the dial takes longer than the node timeout.
 func (f NodesFlag) Connect(ctx context.Context, opts ...redlock.Option) (*redlock.Locker, error) {
@@ -224,31 +177,6 @@ func newNodes(endpoints []*redisnode.Endpoint, observing bool) ([]quorum.Node, e
 			node.ObserveOnly()
 		}
 		nodes = append(nodes, node)
-	}
-	return nodes, nil
-}
-
-// OpenDistinct returns connected, observing clients (see Open), after checking that no server is listed twice. It is for
-// commands that count the replies of the nodes.
-func (f NodesFlag) OpenDistinct(ctx context.Context) ([]quorum.Node, error) {
-	endpoints, err := f.Endpoints()
-	if err != nil {
-		return nil, err
-	}
-	nodes, err := newNodes(endpoints, true)
-	if err != nil {
-		return nil, err
-	}
-	var dialing errgroup.Group
-	dialing.Go(func() error {
-		Dial(ctx, nodes, len(nodes))
-		return nil
-	})
-	err = CheckDistinct(ctx, endpoints)
-	_ = dialing.Wait() // the goroutines return no errors
-	if err != nil {
-		closeNodes(nodes)
-		return nil, err
 	}
 	return nodes, nil
 }

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/alecthomas/kong"
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/connect"
-	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -38,19 +38,15 @@ func (c ListCommand) Run(env *cli.Env, parsed *kong.Context) error {
 	if !c.Watch && connect.FlagOrigin(parsed, "every") == "--every" {
 		c.Warn(env.Stderr, "--every has no effect without --watch")
 	}
-	nodes, err := c.OpenDistinct(env.Ctx)
+	survey, err := c.NewSurvey(redlock.DefaultMaxTTL, c.GuardOption())
 	if err != nil {
 		return err
 	}
-	locker, err := connect.NewObserver(nodes, redlock.DefaultMaxTTL, c.GuardOption())
-	if err != nil {
-		return err
-	}
-	defer locker.Close() //nolint:errcheck // a failed Close loses nothing: the Locker was only used to read
+	defer survey.Close()
 	var found ListDocument
 	seen, messages := make(firstSeen), env.Stderr
 	err = c.PrintOrWatch(env, c.Watch, c.Every, func(ctx context.Context) (_ fmt.Stringer, err error) {
-		found, err = c.collect(ctx, locker, nodes, messages)
+		found, err = c.collect(ctx, survey, messages)
 		if c.Watch {
 			seen.update(found.Locks, time.Now())
 			messages = io.Discard // later scans show no progress, because the previous list stays on the screen
@@ -61,17 +57,32 @@ func (c ListCommand) Run(env *cli.Env, parsed *kong.Context) error {
 }
 
 // collect finds names that may be locks, and then reads the holder of each from the nodes.
-func (c ListCommand) collect(ctx context.Context, locker *redlock.Locker, nodes []quorum.Node, messages io.Writer) (ListDocument, error) {
-	names, searched := c.searchNodes(ctx, nodes, messages)
-	locks, unknown, err := c.holders(ctx, locker, names)
+func (c ListCommand) collect(ctx context.Context, survey *connect.Survey, messages io.Writer) (d ListDocument, err error) {
+	s := newSearch(c, messages)
+	err = survey.Read(ctx, func(v connect.View) (conclusive bool, err error) {
+		guards, err := v.Locker.Guards(ctx)
+		if err != nil {
+			return false, err
+		}
+		s.scanNodes(ctx, v.Nodes, guards)
+		return coversAllLocks(s.nodes), nil
+	})
 	if err != nil {
-		return ListDocument{}, err
+		return d, err
 	}
-	guards, err := locker.Guards(ctx)
-	for i, g := range guards {
-		searched[i].quarantine = describeQuarantine(g)
-	}
-	return newListDocument(locks, searched, unknown == 0), err
+	names := slices.Sorted(maps.Keys(s.names))
+	err = survey.Read(ctx, func(v connect.View) (conclusive bool, err error) {
+		locks, uncertain, err := c.holders(ctx, v.Locker, names)
+		if err != nil {
+			return false, err
+		}
+		guards, err := v.Locker.Guards(ctx)
+		s.noteQuarantines(guards)
+		s.noteAbsences(v.Nodes)
+		d = newListDocument(locks, uncertain, s.nodes)
+		return len(uncertain) == 0, err
+	})
+	return d, err
 }
 
 // firstSeen records when --watch first saw each lease. The key combines the lock's name and value.

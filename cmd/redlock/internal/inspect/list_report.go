@@ -40,24 +40,19 @@ func newHeldLock(s redlock.Status) (lock heldLock, held bool) {
 
 // A ListDocument is the list of held locks. It is the output of redlock list --json.
 type ListDocument struct {
-	Locks    []heldLock     `json:"locks"`
-	Majority int            `json:"majority"`
-	Complete bool           `json:"complete"`
-	Nodes    []searchedNode `json:"nodes"`
+	Locks []heldLock `json:"locks"`
+	// Uncertain has the names of the locks that may be held, as far as the nodes can tell.
+	Uncertain []string       `json:"uncertain,omitempty"`
+	Majority  int            `json:"majority"`
+	Complete  bool           `json:"complete"`
+	Nodes     []searchedNode `json:"nodes"`
 }
 
-// newListDocument builds the output of list. answered is true if the holder of every name that the scan found is known.
-func newListDocument(locks []heldLock, nodes []searchedNode, answered bool) ListDocument {
-	d := ListDocument{Locks: append([]heldLock{}, locks...), Majority: quorum.Majority(len(nodes)), Nodes: nodes}
-	failed := 0
-	for _, n := range nodes {
-		if n.Error != "" || n.quarantine != "" {
-			failed++
-		}
+func newListDocument(locks []heldLock, uncertain []string, nodes []searchedNode) ListDocument {
+	return ListDocument{
+		Locks: append([]heldLock{}, locks...), Uncertain: uncertain, Majority: quorum.Majority(len(nodes)), Nodes: nodes,
+		Complete: len(uncertain) == 0 && coversAllLocks(nodes),
 	}
-	// If less than a majority of the nodes have failed or may have lost locks, every held lock is on a node that was scanned.
-	d.Complete = answered && failed < d.Majority
-	return d
 }
 
 // String returns the table of locks, and warnings about locks that may be missing.
@@ -80,12 +75,19 @@ func (d ListDocument) String() string {
 		}
 		text.WriteString(t.String() + "\n")
 	}
+	if len(d.Uncertain) > 0 {
+		t := cli.Table{{"MAY BE HELD"}}
+		for _, name := range d.Uncertain {
+			t = append(t, []string{cli.Printable(name)})
+		}
+		text.WriteString(t.String() + "\n")
+	}
 	var causes cli.Causes
 	for _, n := range d.Nodes {
 		if n.Unreadable > 0 {
 			causes.Add(n.Node, fmt.Sprintf("the Redis user cannot read %s, so locks may be missing", cli.Plural(n.Unreadable, "key")))
 		}
-		causes.Add(n.Node, cmp.Or(n.Error, n.quarantine))
+		causes.Add(n.Node, cmp.Or(n.Error, n.absence, n.quarantine))
 	}
 	fmt.Fprintf(&text, "Found %s.", cli.Plural(len(d.Locks), "held lock"))
 	if !d.Complete {

@@ -31,12 +31,17 @@ func (c ReleaseCommand) Run(env *cli.Env) error {
 		return cli.ExitWith(cli.ExitUsage, fmt.Errorf(
 			"%q was not released: add --force to confirm, because its holder may keep working for a while", c.Name))
 	}
-	nodes, err := c.OpenDistinct(env.Ctx)
+	survey, err := c.NewSurvey(redlock.DefaultMaxTTL, c.GuardOption())
 	if err != nil {
 		return err
 	}
-	cli.SurviveHangup()
-	r, err := release(env.Ctx, nodes, c.Name, c.GuardOption())
+	defer survey.Close()
+	var r ReleaseDocument
+	err = survey.Read(env.Ctx, func(v connect.View) (attempted bool, err error) {
+		cli.SurviveHangup()
+		r, attempted, err = release(env.Ctx, v, c.Name)
+		return attempted, err
+	})
 	if err != nil {
 		return err
 	}
@@ -47,16 +52,16 @@ func (c ReleaseCommand) Run(env *cli.Env) error {
 	return cli.RequireQuorum(nil, r.Done())
 }
 
-// release releases the lock on all nodes, whoever holds it, and closes the nodes.
-func release(ctx context.Context, nodes []quorum.Node, name string, opts ...redlock.Option) (r ReleaseDocument, err error) {
-	locker, err := connect.NewObserver(nodes, redlock.DefaultMaxTTL, opts...)
-	if err != nil {
-		return r, err
-	}
-	defer locker.Close() //nolint:errcheck // a failed Close loses nothing: the Locker holds no lock
+// release releases the lock on all nodes that reply, whoever holds it. If the state of the lock depends on a node that may
+// still reply, release changes nothing, and attempted is false.
+func release(ctx context.Context, v connect.View, name string) (r ReleaseDocument, attempted bool, err error) {
+	locker, nodes := v.Locker, v.Nodes
 	found, err := locker.Status(ctx, name)
 	if err != nil && !errors.Is(err, redlock.ErrNoQuorum) { // without a quorum, go on: found.Nodes says which nodes failed
-		return r, err
+		return r, false, err
+	}
+	if !v.Final && !newStatusDocument(found, err).Verdict.isConclusive() {
+		return r, false, nil
 	}
 	r = ReleaseDocument{Name: name, TakenFrom: []string{}, Majority: quorum.Majority(len(nodes)), Nodes: make([]nodeRelease, len(nodes))}
 	r.unsure = err != nil
@@ -80,10 +85,10 @@ func release(ctx context.Context, nodes []quorum.Node, name string, opts ...redl
 		}
 	}
 	if r.Done() {
-		all, errs := permitStatuses(ctx, locker, nodes, name) // a permit whose status cannot be read is not listed
+		all, errs := permitStatuses(ctx, v, name)
 		r.Permits = slices.DeleteFunc(newPermitsDocument(name, all, errs, nil).Permits, func(p PermitDocument) bool { return p.Slot == 0 })
 	}
-	return r, nil
+	return r, true, nil
 }
 
 // A nodeOutcome is the result on one node.
@@ -154,7 +159,7 @@ type ReleaseDocument struct {
 	TakenFrom []string      `json:"taken_from"`
 	Majority  int           `json:"majority"`
 	Nodes     []nodeRelease `json:"nodes"`
-	// Permits lists the permits other than permit 0 that are still held.
+	// Permits lists the permits other than permit 0 that are or may be still held.
 	Permits []PermitDocument `json:"permits,omitempty"`
 
 	// unsure is true if the nodes could not confirm that the lock was free.
@@ -194,7 +199,11 @@ func (r ReleaseDocument) permitsLeft() string {
 	}
 	t := cli.Table{{"NAME", "HOLDER", "EXPIRES IN"}}
 	for _, p := range r.Permits {
-		t = append(t, []string{cli.Printable(cli.Redact(p.Name)), cli.HolderCell(p.Holder), formatRemaining(p.Remaining)})
+		row := []string{cli.Printable(cli.Redact(p.Name)), "(may be held)"}
+		if p.Verdict == VerdictHeld {
+			row = []string{row[0], cli.HolderCell(p.Holder), formatRemaining(p.Remaining)}
+		}
+		t = append(t, row)
 	}
 	return "That was only permit 0. These permits are still held; to release one, run redlock release --force with its name:\n\n" + t.String()
 }

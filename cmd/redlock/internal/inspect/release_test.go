@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
+	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // ours is a lock value in the format of this library.
@@ -79,8 +81,10 @@ func TestRelease_ReportsEachNodeAndHolder(t *testing.T) {
 // releaseOf releases the lock by force, and closes the nodes.
 func releaseOf(t *testing.T, name string, nodes ...quorum.Node) ReleaseDocument {
 	t.Helper()
-	r, err := release(t.Context(), nodes, name)
+	locker, err := connect.NewObserver(nodes, redlock.DefaultMaxTTL)
 	testkit.Must(t, err)
+	r, _, err := release(t.Context(), connect.View{Locker: locker, Nodes: nodes, Final: true}, name)
+	testkit.Must(t, errors.Join(err, locker.Close()))
 	return r
 }
 

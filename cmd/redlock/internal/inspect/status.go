@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -28,41 +29,53 @@ type StatusCommand struct {
 // Validate returns an error for each flag whose value is out of range.
 func (c StatusCommand) Validate() error { return connect.CheckPermits(c.Permits) }
 
-// Run reads the lock from every node and prints the result.
+// Run reads the lock from the nodes and prints the result.
 func (c StatusCommand) Run(env *cli.Env) error {
-	nodes, err := c.OpenDistinct(env.Ctx)
+	survey, err := c.NewSurvey(c.MaxTTL, c.GuardOption())
 	if err != nil {
 		return err
 	}
-	locker, err := connect.NewObserver(nodes, c.MaxTTL, c.GuardOption())
-	if err != nil {
+	defer survey.Close()
+	var (
+		lock    StatusDocument
+		permits PermitsDocument
+	)
+	err = survey.Read(env.Ctx, func(v connect.View) (conclusive bool, err error) {
+		lock, permits, err = c.read(env.Ctx, v)
+		return lock.Verdict.isConclusive() && permits.isConclusive(), err
+	})
+	switch {
+	case err != nil:
 		return err
+	case c.Permits != nil:
+		return cli.RequireQuorum(c.Print(env.Stdout, permits), permits.known)
 	}
-	defer locker.Close() //nolint:errcheck // a failed Close loses nothing: the Locker was only used to read
-	found, errs := permitStatuses(env.Ctx, locker, nodes, c.Name)
+	return cli.RequireQuorum(c.Print(env.Stdout, lock), lock.Verdict != verdictUnknown)
+}
+
+// read returns the state of the lock and of its permits.
+func (c StatusCommand) read(ctx context.Context, v connect.View) (lock StatusDocument, permits PermitsDocument, err error) {
+	found, errs := permitStatuses(ctx, v, c.Name)
 	asked := 1
 	if c.Permits != nil {
 		asked = *c.Permits
 	}
 	for _, err := range errs[:asked] {
 		if err != nil && !errors.Is(err, redlock.ErrNoQuorum) {
-			return err
+			return lock, permits, err
 		}
 	}
-	permits := newPermitsDocument(c.Name, found, errs, c.Permits)
+	lock, permits = newStatusDocument(found[0], errs[0]), newPermitsDocument(c.Name, found, errs, c.Permits)
 	if c.Permits != nil {
-		return cli.RequireQuorum(c.Print(env.Stdout, permits), permits.known)
+		permits.causes = lock.causes()
+		return lock, permits, nil
 	}
-	guards, err := locker.Guards(env.Ctx)
-	if err != nil {
-		return err
+	if slices.ContainsFunc(permits.Permits, func(p PermitDocument) bool { return p.Slot > 0 }) {
+		lock.Permits = permits.Permits
 	}
-	d := newStatusDocument(found[0], errs[0])
-	d.addGuards(guards)
-	if permits.Held > 0 && permits.Permits[permits.Held-1].Slot > 0 {
-		d.Permits = permits.Permits
-	}
-	return cli.RequireQuorum(c.Print(env.Stdout, d), d.Verdict != verdictUnknown)
+	guards, err := v.Locker.Guards(ctx)
+	lock.addGuards(guards)
+	return lock, permits, err
 }
 
 // statusesOf reads the status of several locks concurrently. The library batches the reads into a few requests per node.
@@ -90,6 +103,10 @@ const (
 	verdictUnknown   verdict = "unknown"
 )
 
+// isConclusive reports whether the verdict would stand if a failed node replied after all. A contended lock could turn out to
+// be free.
+func (v verdict) isConclusive() bool { return v != verdictUnknown && v != verdictContended }
+
 // A StatusDocument is the state of one lock on all nodes. It is the output of redlock status --json.
 type StatusDocument struct {
 	Name      string         `json:"name"`
@@ -99,7 +116,7 @@ type StatusDocument struct {
 	Shared    bool           `json:"shared,omitempty"`
 	Majority  int            `json:"majority"`
 	Nodes     []nodeDocument `json:"nodes"`
-	// Permits lists the held permits. It is empty unless a permit other than permit 0, the lock itself, is held.
+	// Permits lists the permits that are or may be held. It is empty unless one of them is not permit 0, the lock itself.
 	Permits []PermitDocument `json:"permits,omitempty"`
 
 	// votes is the number of nodes that store the most common value, which is the holder's if the lock is held.
@@ -223,7 +240,6 @@ func whyNoLock(node redlock.NodeStatus) string {
 // failed or are in quarantine follow.
 func (d StatusDocument) String() string {
 	t := cli.Table{{"NODE", "STATE", "HOLDER", "EXPIRES IN"}}
-	var causes cli.Causes
 	for _, n := range d.Nodes {
 		switch {
 		case n.State == "held":
@@ -233,12 +249,20 @@ func (d StatusDocument) String() string {
 		default:
 			t = append(t, []string{n.Node, n.State})
 		}
-		causes.Add(n.Node, cmp.Or(n.Error, n.doubt, n.quarantine))
 	}
 	if len(d.Permits) > 0 {
-		return PermitsDocument{Name: d.Name, Held: len(d.Permits), Permits: d.Permits}.String() + causes.String()
+		return PermitsDocument{Name: d.Name, Held: countPermits(d.Permits, VerdictHeld), Permits: d.Permits, causes: d.causes()}.String()
 	}
-	return fmt.Sprintf("%s\n%s\n%s", t.WithoutEmptyColumns(), d.summary(), &causes)
+	return fmt.Sprintf("%s\n%s\n%s", t.WithoutEmptyColumns(), d.summary(), d.causes())
+}
+
+// causes returns lines that name the nodes that have failed or are in quarantine.
+func (d StatusDocument) causes() string {
+	var causes cli.Causes
+	for _, n := range d.Nodes {
+		causes.Add(n.Node, cmp.Or(n.Error, n.doubt, n.quarantine))
+	}
+	return causes.String()
 }
 
 // summary returns the verdict as a sentence.

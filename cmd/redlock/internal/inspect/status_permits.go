@@ -7,29 +7,29 @@ import (
 	"strconv"
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
-	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // permitStatuses returns the status of every possible permit of the lock, indexed by slot. Each permit is a separate lock,
-// so only reading all of them shows whether any is held. nodes must be the nodes of locker. permitStatuses closes each node
-// that fails on the first permit, because a hung node would cost a second in every further batch.
-func permitStatuses(ctx context.Context, locker *redlock.Locker, nodes []quorum.Node, name string) ([]redlock.Status, []error) {
+// so only reading all of them shows whether any is held. If the first permit's status is unknown, permitStatuses closes the
+// nodes that have failed, because a hung node would cost a second in every further batch.
+func permitStatuses(ctx context.Context, v connect.View, name string) ([]redlock.Status, []error) {
 	names := make([]string, redlock.MaxPermits)
 	for slot := range names {
 		names[slot] = redlock.PermitName(name, slot)
 	}
 	// Read permit 0 on its own first, so that only this one call has to wait for the connections to the nodes.
-	found, errs := statusesOf(ctx, locker, names[:1])
+	found, errs := statusesOf(ctx, v.Locker, names[:1])
 	for i, node := range found[0].Nodes {
-		if node.Err != nil && whyNoLock(node) == "" {
+		if errs[0] != nil && node.Err != nil && whyNoLock(node) == "" {
 			// This relies on redisnode.Node, which fails requests at once after Close. The quorum.Node interface does not
 			// guarantee that behavior.
-			_ = nodes[i].Close()
+			_ = v.Nodes[i].Close()
 		}
 	}
 	for some := range slices.Chunk(names[1:], statusBatchSize) {
-		others, more := statusesOf(ctx, locker, some)
+		others, more := statusesOf(ctx, v.Locker, some)
 		found, errs = append(found, others...), append(errs, more...)
 	}
 	return found, errs
@@ -43,8 +43,10 @@ type PermitsDocument struct {
 
 	// limit is the value of --permits, or 0 without that flag.
 	limit int
-	// known is true if, for every listed permit, enough nodes replied to decide whether it is held.
+	// known is true if, for every permit below limit, enough nodes replied to decide whether it is held.
 	known bool
+	// causes names the nodes that have failed.
+	causes string
 }
 
 // A PermitDocument is the state of one permit of a lock.
@@ -56,7 +58,8 @@ type PermitDocument struct {
 	Remaining *cli.Millis `json:"remaining_ms,omitempty"`
 }
 
-// newPermitsDocument lists every permit whose slot is below limit, and the held permits with higher slots. limit may be nil.
+// newPermitsDocument lists every permit whose slot is below limit, and the permits with higher slots that are held, or that
+// a node stores and may be held. limit may be nil.
 func newPermitsDocument(name string, found []redlock.Status, errs []error, limit *int) PermitsDocument {
 	d := PermitsDocument{Name: name, Permits: []PermitDocument{}, known: true}
 	if limit != nil {
@@ -64,15 +67,31 @@ func newPermitsDocument(name string, found []redlock.Status, errs []error, limit
 	}
 	for slot, status := range found {
 		s := newStatusDocument(status, errs[slot])
-		if s.Verdict == VerdictHeld {
+		switch {
+		case s.Verdict == VerdictHeld:
 			d.Held++
-		} else if slot >= d.limit {
+		case slot < d.limit:
+			d.known = d.known && s.Verdict != verdictUnknown
+		case s.Verdict != verdictUnknown || s.votes == 0:
 			continue
 		}
-		d.known = d.known && s.Verdict != verdictUnknown
 		d.Permits = append(d.Permits, PermitDocument{slot, redlock.PermitName(name, slot), s.Verdict, s.Holder, s.Remaining})
 	}
 	return d
+}
+
+// isConclusive reports whether the verdicts of all listed permits are conclusive.
+func (d PermitsDocument) isConclusive() bool {
+	return !slices.ContainsFunc(d.Permits, func(p PermitDocument) bool { return !p.Verdict.isConclusive() })
+}
+
+func countPermits(permits []PermitDocument, v verdict) (count int) {
+	for _, p := range permits {
+		if p.Verdict == v {
+			count++
+		}
+	}
+	return count
 }
 
 // String returns a line for each permit, and how many are held.
@@ -91,8 +110,8 @@ func (d PermitsDocument) String() string {
 	} else if last >= d.limit {
 		text = fmt.Sprintf("%d permits of %q are held. A client uses a larger number than %d: at least %d.", d.Held, cli.Redact(d.Name), d.limit, last+1)
 	}
-	if !d.known && d.limit > 0 {
+	if countPermits(d.Permits, verdictUnknown) > 0 {
 		text += " More may be held: too many nodes have failed or are in quarantine to tell."
 	}
-	return fmt.Sprintf("%s\n%s\n", t, text)
+	return fmt.Sprintf("%s\n%s\n%s", t, text, d.causes)
 }
