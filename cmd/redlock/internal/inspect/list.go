@@ -72,7 +72,7 @@ func (c ListCommand) collect(ctx context.Context, survey *connect.Survey, messag
 	}
 	names := slices.Sorted(maps.Keys(s.names))
 	err = survey.Read(ctx, func(v connect.View) (conclusive bool, err error) {
-		locks, uncertain, err := c.holders(ctx, v.Locker, names)
+		locks, uncertain, err := c.holders(ctx, v, names)
 		if err != nil {
 			return false, err
 		}

@@ -219,14 +219,10 @@ func (s *search) String() string {
 	return "scanning for locks: " + strings.Join(parts, ", ")
 }
 
-// statusBatchSize is the number of locks whose status is read concurrently. The library batches these reads into a few
-// requests per node.
-const statusBatchSize = 200
-
 // holders returns the held locks among names, and the names for which too few nodes replied.
-func (c ListCommand) holders(ctx context.Context, locker *redlock.Locker, names []string) (locks []heldLock, uncertain []string, err error) {
+func (c ListCommand) holders(ctx context.Context, v connect.View, names []string) (locks []heldLock, uncertain []string, err error) {
 	for some := range slices.Chunk(names, statusBatchSize) {
-		found, errs := statusesOf(ctx, locker, some)
+		found, errs := statusesOf(ctx, v, some, len(names) <= statusBatchSize)
 		for i := range some {
 			switch lock, held := newHeldLock(found[i]); {
 			case errors.Is(errs[i], redlock.ErrNoQuorum):

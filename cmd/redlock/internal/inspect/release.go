@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -56,7 +55,8 @@ func (c ReleaseCommand) Run(env *cli.Env) error {
 // still reply, release changes nothing, and attempted is false.
 func release(ctx context.Context, v connect.View, name string) (r ReleaseDocument, attempted bool, err error) {
 	locker, nodes := v.Locker, v.Nodes
-	found, err := locker.Status(ctx, name)
+	statuses, errs := statusesOf(ctx, v, []string{name}, true)
+	found, err := statuses[0], errs[0]
 	if err != nil && !errors.Is(err, redlock.ErrNoQuorum) { // without a quorum, go on: found.Nodes says which nodes failed
 		return r, false, err
 	}
@@ -68,7 +68,7 @@ func release(ctx context.Context, v connect.View, name string) (r ReleaseDocumen
 	var requests errgroup.Group
 	for i, node := range nodes {
 		requests.Go(func() error {
-			r.Nodes[i] = releaseOnNode(ctx, node, name, found.Nodes[i])
+			r.Nodes[i] = releaseOnNode(ctx, node, name, expectedOn(node, found.Nodes[i], found))
 			return nil
 		})
 	}
@@ -117,6 +117,16 @@ type nodeRelease struct {
 	Error   string      `json:"error,omitempty"`
 }
 
+// expectedOn returns what node stores: its reply or, if it has merely lagged, what the majority stores. Guessing is safe,
+// because a node deletes only a value that matches.
+func expectedOn(node quorum.Node, reply redlock.NodeStatus, lock redlock.Status) redlock.NodeStatus {
+	if !lock.Held || !hasLagged(node, reply) {
+		return reply
+	}
+	value, _ := mostVotes(lock.Nodes)
+	return redlock.NodeStatus{Node: reply.Node, Held: true, Holder: lock.Holder, Value: value, Remaining: lock.Remaining}
+}
+
 // releaseOnNode deletes the lock from node, but only if the node still stores found.Value.
 func releaseOnNode(ctx context.Context, node quorum.Node, name string, found redlock.NodeStatus) nodeRelease {
 	r := nodeRelease{Node: found.Node, Outcome: outcomeFree, Holder: found.Holder}
@@ -129,7 +139,7 @@ func releaseOnNode(ctx context.Context, node quorum.Node, name string, found red
 	case !found.Held:
 		return r
 	}
-	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
+	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
 	op := quorum.Op{Kind: quorum.Release, Key: name, Value: found.Value}
 	switch left := node.Ask(ctx, []quorum.Op{op})[0]; left.Verdict {
@@ -144,9 +154,6 @@ func releaseOnNode(ctx context.Context, node quorum.Node, name string, found red
 	}
 	return r
 }
-
-// releaseTimeout is how long a node has to delete the value.
-const releaseTimeout = time.Second
 
 func (r nodeRelease) failed(err error) nodeRelease {
 	r.Outcome, r.Error = outcomeError, cli.NodeReason(err)

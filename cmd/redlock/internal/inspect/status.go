@@ -8,8 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/quorumlock/quorum"
@@ -76,20 +74,6 @@ func (c StatusCommand) read(ctx context.Context, v connect.View) (lock StatusDoc
 	guards, err := v.Locker.Guards(ctx)
 	lock.addGuards(guards)
 	return lock, permits, err
-}
-
-// statusesOf reads the status of several locks concurrently. The library batches the reads into a few requests per node.
-func statusesOf(ctx context.Context, locker *redlock.Locker, names []string) ([]redlock.Status, []error) {
-	found, errs := make([]redlock.Status, len(names)), make([]error, len(names))
-	var asked errgroup.Group
-	for i, name := range names {
-		asked.Go(func() error {
-			found[i], errs[i] = locker.Status(ctx, name)
-			return nil
-		})
-	}
-	_ = asked.Wait() // the goroutines return no errors
-	return found, errs
 }
 
 // A verdict says whether the lock is held, based on the replies of all nodes.

@@ -20,7 +20,7 @@ func permitStatuses(ctx context.Context, v connect.View, name string) ([]redlock
 		names[slot] = redlock.PermitName(name, slot)
 	}
 	// Read permit 0 on its own first, so that only this one call has to wait for the connections to the nodes.
-	found, errs := statusesOf(ctx, v.Locker, names[:1])
+	found, errs := statusesOf(ctx, v, names[:1], true)
 	for i, node := range found[0].Nodes {
 		if errs[0] != nil && node.Err != nil && whyNoLock(node) == "" {
 			// This relies on redisnode.Node, which fails requests at once after Close. The quorum.Node interface does not
@@ -29,7 +29,7 @@ func permitStatuses(ctx context.Context, v connect.View, name string) ([]redlock
 		}
 	}
 	for some := range slices.Chunk(names[1:], statusBatchSize) {
-		others, more := statusesOf(ctx, v.Locker, some)
+		others, more := statusesOf(ctx, v, some, false)
 		found, errs = append(found, others...), append(errs, more...)
 	}
 	return found, errs
