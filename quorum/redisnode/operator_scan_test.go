@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
@@ -73,5 +76,38 @@ func TestScan_StopsWhenContextIsCanceled(t *testing.T) {
 	err = open(t, &redis.Options{Addr: server.Addr()}).Scan(ctx, redisnode.Scan{Rate: 1}, func(redisnode.ScanPage) { cancel() })
 	if !errors.Is(err, context.Canceled) {
 		t.Errorf("Scan = %v, want context.Canceled", err)
+	}
+}
+
+func TestScanAndRunID_StopWaitingForSilentServerWhenCanceled(t *testing.T) {
+	t.Parallel()
+	calls := map[string]func(context.Context, *redisnode.Node) error{
+		"Scan": func(ctx context.Context, n *redisnode.Node) error {
+			return n.Scan(ctx, redisnode.Scan{Rate: 1}, func(redisnode.ScanPage) {})
+		},
+		"RunID": func(ctx context.Context, n *redisnode.Node) error {
+			_, err := n.RunID(ctx)
+			return err
+		},
+	}
+	for name, call := range calls {
+		t.Run(name, func(t *testing.T) {
+			ctx, cancel := context.WithCancel(t.Context())
+			client, server := net.Pipe()
+			go func() {
+				_, _ = server.Read(make([]byte, 1))
+				cancel()
+				_, _ = io.Copy(io.Discard, server)
+			}()
+			dial := func(context.Context, string, string) (net.Conn, error) { return client, nil }
+			node, err := redisnode.New(&redis.Options{Addr: "127.0.0.1:1", Dialer: dial, ReadTimeout: time.Minute}, clock.System())
+			testkit.Must(t, err)
+			began := time.Now()
+			err = call(ctx, node)
+			if took := time.Since(began); !errors.Is(err, context.Canceled) || took > 30*time.Second {
+				t.Errorf("got %v after %v, want context.Canceled long before the read timeout", err, took)
+			}
+			testkit.Must(t, errors.Join(node.Close(), client.Close()))
+		})
 	}
 }
