@@ -117,9 +117,14 @@ func (d *decision) await(ctx context.Context, late <-chan time.Time) error {
 // requests continue. limit is called with no mutex held.
 func (d *decision) awaitPatiently(ctx context.Context, limit func(missing []*peer) patience) error {
 	Waiting(ctx)
+	return d.stop(d.watch(ctx, limit))
+}
+
+// watch is awaitPatiently, except that votes are still counted after an error.
+func (d *decision) watch(ctx context.Context, limit func(missing []*peer) patience) error {
 	decided, err := d.next(ctx, nil)
 	if decided || err != nil {
-		return d.stop(err)
+		return err
 	}
 	e := d.engine
 	for began := e.clock.Now(); !decided && (err == nil || errors.Is(err, errTooLong)); {
@@ -130,14 +135,15 @@ func (d *decision) awaitPatiently(ctx context.Context, limit func(missing []*pee
 		}
 		if left <= 0 {
 			d.giveUpOn(missing)
-			return d.await(ctx, nil)
+			decided, err = d.next(ctx, nil)
+			continue
 		}
 		// Check again before the patience has run out, because the result of limit can change without a vote.
 		timer := e.clock.NewTimer(min(left, max(minHedgeDelay, waited/4)))
 		decided, err = d.next(ctx, timer.C())
 		timer.Stop()
 	}
-	return d.stop(err)
+	return err
 }
 
 // locked adapts a limit that reads the votes for awaitPatiently.

@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"context"
 	"errors"
 
 	"github.com/quorumlock/quorumlock/clock"
@@ -46,8 +47,34 @@ func (c *Claim) HandOver(next string, params Terms, done func(*Claim, error) (ta
 			c.noteOthers(r.votes.firstOthers())
 			n.handedOver(r, done)
 		}
+		if c.lacksNode() {
+			// The outcome may depend on a frozen node, while the new value blocks the lock on the other nodes. A hand-over only
+			// saves a round trip, so it can give up early.
+			e.spawn(func() { _ = r.watch(context.Background(), r.locked(r.votes.handOverPatience)) }) // r.decided reports the result
+		}
 		c.run(r, len(c.nodes), nil) // queue on the old claim, behind its unfinished rounds
 	})
+}
+
+// lacksNode reports whether some node certainly does not have the claim's value.
+func (c *Claim) lacksNode() bool {
+	now := c.engine.clock.Now()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i := range c.nodes {
+		if c.nodes[i].clean(now) {
+			return true
+		}
+	}
+	return false
+}
+
+// handOverPatience is the limit of a hand-over; see decision.awaitPatiently.
+func (v *votes) handOverPatience() patience {
+	if len(v.others) > 0 {
+		return untilStalled // the missing replies may be evidence for Claim.Displaced
+	}
+	return untilOverdue
 }
 
 // errReleased is the error of a hand-over after the claim's release.

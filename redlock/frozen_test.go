@@ -333,3 +333,19 @@ func TestAcquire_SplitVoteDoesNotWaitForFrozenNode(t *testing.T) {
 		})
 	})
 }
+
+// The lease lacks one live node, so its hand-over depends on the frozen node.
+func TestRelease_HandOverDoesNotWaitForFrozenNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newNearFleet(t, 3)
+		l := f.warmLocker()
+		f.plant(0, "job", "competitor")
+		lease := mustTry(t, l, "job")
+		sleep(trip)
+		f.removeKey(0, "job", "competitor")
+		waiter := startWaiter(t.Context(), l, "job")
+		sleep(50 * trip)
+		f.nodes[2].Pause()
+		wantAcquiredWithin(t, "the waiter", waiter, timedRelease(t, lease), 50*trip)
+	})
+}

@@ -365,9 +365,8 @@ func TestLockCommands_AcceptBinaryValueOfLibraryLock(t *testing.T) {
 		EXISTS job -> :0`)).check(t)
 }
 
-// To release a lock with a binary value, a gateway first has to look the lock up on the nodes. A gateway that has just
-// started has not measured the nodes' latency yet, so Locker.Status would wait for the frozen node for longer than a release
-// may take. The lookup must need only a majority of the nodes, so that the release succeeds.
+// To release a lock with a binary value, a gateway first has to look the lock up on the nodes. The lookup must need only a
+// majority of the nodes, so that it ends within the time that a release may take.
 func TestReleaseScript_SucceedsOnNewlyStartedGatewayWhileOneNodeIsFrozen(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		a := f.gateway()

@@ -158,9 +158,9 @@ func (m *Manager) acquireFree(ctx context.Context, r Request, limit time.Duratio
 // maxSlowSplits limits how often a command retries a split vote that has outlasted the whole time for retries.
 const maxSlowSplits = 3
 
-// acquireUnlessHeld calls Locker.AcquireUnlessHeld with the given MaxWait. While a node is frozen, a split vote ends only with
-// that node's timeout, which can be longer than limit. All competitors would then give up without a random backoff, and none
-// would get the lock. So a call that has taken at least twice its limit is repeated.
+// acquireUnlessHeld calls Locker.AcquireUnlessHeld with the given MaxWait. While a node is frozen, a split vote with a key that
+// stays lasts until that node's timeout, which can be longer than limit. All competitors would then give up without a random
+// backoff, and none would get the lock. So a call that has taken at least twice its limit is repeated.
 func (m *Manager) acquireUnlessHeld(ctx context.Context, r Request, limit time.Duration) (*redlock.Lease, error) {
 	for i := 0; ; i++ {
 		began := time.Now()

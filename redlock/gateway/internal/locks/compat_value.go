@@ -39,7 +39,7 @@ func (m *Manager) FindLabel(ctx context.Context, name, value string) (string, er
 	if label == ownerLabel || m.find(name, label) != nil {
 		return label, nil
 	}
-	// Status may wait for a frozen node for longer than a release may take. FindTicket needs only a majority.
+	// Unlike Status, FindTicket does not wait for the remaining nodes once a majority has decided.
 	_, _, err := m.locker.FindTicket(ctx, name, ownerLabel)
 	if notOwner(err) {
 		return label, nil
