@@ -46,7 +46,7 @@ type backend struct {
 	// nodes holds the addresses of the lock nodes.
 	nodes  []string
 	locker *redlock.Locker
-	// closers stop the servers that serve has started, and wait for the startup check. close calls them in order.
+	// closers stop the servers that serve has started. close calls them in order.
 	closers []func() error
 	connect.DataNode
 }
@@ -143,25 +143,15 @@ func (c Command) warnAboutNodes(nodes []*redisnode.Endpoint, dataAddress string,
 const checkTimeout = 2 * time.Second
 
 // check logs a warning if the lock nodes or the data server cannot be used yet. The gateway starts anyway, because the servers
-// may still be starting, or an operator may be reconfiguring them. The check of the lock nodes waits for all of them, so it
-// continues in the background if one is slow.
+// may still be starting, or an operator may be reconfiguring them.
 func (b *backend) check(ctx context.Context, log *slog.Logger) {
 	within := func(f func(context.Context) error) error {
 		ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 		defer cancel()
 		return f(ctx)
 	}
-	checked := make(chan struct{})
-	go func() {
-		defer close(checked)
-		if err := within(b.locker.Ready); err != nil && !errors.Is(err, redlock.ErrClosed) && ctx.Err() == nil {
-			log.Warn("locks are not available yet: " + cli.Explain(err))
-		}
-	}()
-	b.closers = append(b.closers, func() error { <-checked; return nil })
-	select {
-	case <-checked:
-	case <-time.After(connect.MinGrace):
+	if err := within(b.locker.Ready); err != nil {
+		log.Warn("locks are not available yet: " + cli.Explain(err))
 	}
 	err := within(func(ctx context.Context) error { return b.Client.Ping(ctx).Err() })
 	if err != nil && !redis.HasErrorPrefix(err, "NOPERM") { // a NOPERM reply still proves that the server is reachable
