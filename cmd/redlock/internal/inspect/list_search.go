@@ -76,12 +76,18 @@ func (s *search) noteQuarantines(guards []redlock.NodeGuard) {
 	}
 }
 
-// noteAbsences records which of the nodes are absent.
+// noteAbsences records which of the nodes are absent. The reason replaces the error of a failed scan, which may still say that
+// the node was not needed.
 func (s *search) noteAbsences(nodes []quorum.Node) {
 	for i, node := range nodes {
-		s.nodes[i].absence = ""
-		if absent, is := node.(connect.AbsentNode); is {
-			s.nodes[i].absence = cli.NodeReason(absent.Reason)
+		n := &s.nodes[i]
+		switch absent, is := node.(connect.AbsentNode); {
+		case !is:
+			n.absence = ""
+		case n.succeeded():
+			n.absence = cli.NodeReason(absent.Reason)
+		default:
+			n.Error = cli.NodeReason(absent.Reason)
 		}
 	}
 }
