@@ -143,6 +143,7 @@ var layering = map[string][]string{
 	"examples/multilock":    {"redlock"},
 	"examples/rwlock":       {"redlock"},
 	"examples/semaphore":    {"redlock"},
+	"examples/scaleout":     {"redlock"},
 	"examples/shards":       {"redlock"},
 	"examples/sentinel":     {"redlock"},
 
