@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/benchmarks/lock"
+	"github.com/quorumlock/quorumlock/benchmarks/queue"
 )
 
 // A Plan configures all measurements. Quoted figures are measured with [FullPlan] or [PublishedPlan].
@@ -44,7 +45,7 @@ func FullPlan() Plan {
 			Healthy: time.Second, Sick: 3 * time.Second, Healed: 500 * time.Millisecond,
 		},
 		HandOff: HandOffPlan{
-			Nodes: 5, Hold: 2 * time.Millisecond, For: 4 * time.Second,
+			Nodes: 5, AlsoOnOneNode: []string{"redlock", "redsync"}, Hold: 2 * time.Millisecond, For: 4 * time.Second,
 			Rivals: []Rivals{
 				{Processes: 8, Callers: 1, Think: 2 * time.Millisecond},
 				{Processes: 8, Callers: 1},
@@ -81,7 +82,8 @@ func FullPlan() Plan {
 		Queue: QueuePlan{
 			Nodes: 3, Tasks: 50_000, Handlers: []time.Duration{0, time.Millisecond, 100 * time.Millisecond}, Busy: time.Second,
 			Concurrency: []int{10, 1, 100}, Publishers: 8,
-			Rates: []int{100, 1000}, For: 10 * time.Second, Idle: 20 * time.Second,
+			Distant: queue.DistantPlan{Distance: time.Millisecond, Handler: time.Millisecond, Tasks: 2000},
+			Rates:   []int{100, 1000}, For: 10 * time.Second, Idle: 20 * time.Second,
 			Killed: KilledPlan{Tasks: 50, Limit: 3 * time.Minute}, Lost: 3 * time.Minute,
 			Malformed: MalformedPlan{Tasks: 100, Limit: 10 * time.Second},
 		},
@@ -205,7 +207,8 @@ func TinyPlan() Plan {
 		Queue: QueuePlan{
 			Nodes: 3, Tasks: 200, Handlers: []time.Duration{0, time.Millisecond}, Busy: 20 * time.Millisecond,
 			Concurrency: []int{2, 4}, Publishers: 2, Rates: []int{100},
-			For: 200 * time.Millisecond, Idle: 200 * time.Millisecond,
+			Distant: queue.DistantPlan{Distance: time.Millisecond, Tasks: 200},
+			For:     200 * time.Millisecond, Idle: 200 * time.Millisecond,
 			Killed: KilledPlan{Tasks: 3, Limit: 100 * time.Millisecond}, // too short for a recovery: it only shows that this can be measured
 			Lost:   10 * time.Second, Malformed: MalformedPlan{Tasks: 10, Limit: 10 * time.Second},
 		},

@@ -122,6 +122,7 @@ func checkLocks(t *testing.T, r *Results) {
 			holds := measure.Sum(round.Holds, func(n int) int { return n })
 			expect(t, round.Overlaps == 0, "no two callers holding the lock at once, in any process", round)
 			expect(t, round.Failures == 0 && len(round.Holds) == rivals.All() && holds > 0, "a count of holds for every caller, some holds, and no failures", round)
+			expect(t, round.WaitMean > 0 && round.WaitP99 > 0, "a mean and a p99 of the waits", round)
 			expect(t, round.Scripts >= int64(holds), "at least one script call for each hold", round)
 			expect(t, round.HandOvers+round.Local < holds && (rivals.Callers > 1 || round.Local == 0), "fewer handovers than holds, and local handovers only with several callers per process", round)
 		}
@@ -205,7 +206,9 @@ func checkCaches(t *testing.T, all *Results) {
 func checkQueues(t *testing.T, all *Results) {
 	t.Helper()
 	r, plan := all.Queue, all.Plan.Queue
-	wantCount(t, "drains", len(r.Drains), len(plan.Handlers)*len(plan.Concurrency))
+	wantCount(t, "drains", len(r.Drains), len(plan.Handlers)*len(plan.Concurrency)+1)
+	distant := measure.Where(r.Drains, func(run DrainRun) bool { return run.Distance == plan.Distant.Distance })
+	wantCount(t, "drains at a distance", len(distant), 1)
 	for _, run := range r.Drains {
 		for _, round := range run.Rounds {
 			expect(t, round.Tasks > 0 && (run.Handler > 0 || round.Tasks == plan.Tasks) && round.Twice == 0, "each task to run once", round)

@@ -8,7 +8,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// BareGet returns a baseline that is not a real cache, and shows the minimum cost of a hit: one GET. Only a miss also sends
+// BareGet returns a baseline that is not a real cache, and answers each hit with one GET. Only a miss also sends
 // a SET.
 func BareGet() Subject { return bareGet{} }
 
@@ -16,7 +16,7 @@ type bareGet struct{}
 
 func (bareGet) Name() string { return "baseline GET" }
 func (bareGet) About() string {
-	return "not a cache: a bare GET with go-redis, the minimum cost of a hit that asks the server"
+	return "not a cache: a bare GET with go-redis for each hit"
 }
 func (bareGet) HitsOnly() {}
 

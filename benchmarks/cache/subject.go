@@ -44,7 +44,7 @@ type Mannered interface {
 	Manners() []string
 }
 
-// HitsOnly marks a Subject that is measured only with hits, as a baseline for their minimum cost.
+// HitsOnly marks a Subject that is measured only with hits, as a baseline for their cost.
 type HitsOnly interface{ HitsOnly() }
 
 // A Suite measures caches.

@@ -18,6 +18,9 @@ type HandOffPlan struct {
 	Hold   time.Duration `json:"hold_ns"`
 	For    time.Duration `json:"for_ns"`
 	Rivals []Rivals      `json:"rivals"`
+	// AlsoOnOneNode names the subjects that are measured on one node as well as on Nodes, so that they can be compared with
+	// the subjects that support only one.
+	AlsoOnOneNode []string `json:"also_on_one_node,omitempty"`
 }
 
 // Rivals describes the competing callers: a number of Processes with a number of Callers each (0 means 1). Each caller
@@ -59,6 +62,8 @@ type HandOffRound struct {
 	GapP50    measure.Micros `json:"gap_p50_us"`
 	GapP99    measure.Micros `json:"gap_p99_us"`
 	HoldP50   measure.Micros `json:"hold_p50_us"`   // actual holding time: sleeping may take longer than requested
+	WaitMean  measure.Micros `json:"wait_mean_us"`  // including waits that were cut off by the end of the round
+	WaitP99   measure.Micros `json:"wait_p99_us"`   // including waits that were cut off by the end of the round
 	WorstWait measure.Micros `json:"worst_wait_us"` // including waits that were cut off by the end of the round
 	FairShare measure.Micros `json:"fair_share_us"` // one full rotation through all callers: number of callers × (planned hold + median of all gaps)
 	Jain      float64        `json:"jain"`          // Jain's fairness index: 1 if all held equally often, 1/callers if only one did
@@ -108,12 +113,12 @@ func (s *Suite) HandOff(ctx context.Context, plan HandOffPlan) ([]HandOffRun, er
 	if runtime.GOOS != "linux" {
 		return nil, nil
 	}
-	round := func(competitors Rivals, subject Subject) (roundSamples, error) {
+	round := func(competitors Rivals, subject contender) (roundSamples, error) {
 		return s.handOffRound(ctx, plan, subject, competitors)
 	}
-	return measure.Compare(plan.Rivals, "handed over among %v", s.contenders(plan.Nodes), s.Rounds, round, func(competitors Rivals, subject Subject, rounds []roundSamples) HandOffRun {
+	return measure.Compare(plan.Rivals, "handed over among %v", s.contenders(plan), s.Rounds, round, func(competitors Rivals, subject contender, rounds []roundSamples) HandOffRun {
 		r := HandOffRun{
-			Subject: subject.Name(), Nodes: nodesOf(subject, plan.Nodes), Processes: competitors.Processes, Callers: max(competitors.Callers, 1),
+			Subject: subject.Name(), Nodes: subject.nodes, Processes: competitors.Processes, Callers: max(competitors.Callers, 1),
 			Hold: measure.Milliseconds(plan.Hold), Think: measure.Milliseconds(competitors.Think),
 		}
 		var gaps, waits []time.Duration
@@ -121,8 +126,8 @@ func (s *Suite) HandOff(ctx context.Context, plan HandOffPlan) ([]HandOffRun, er
 			r.Rounds, gaps, waits = append(r.Rounds, c.HandOffRound), append(gaps, c.gaps...), append(waits, c.waits...)
 		}
 		r.Gap, r.Wait = measure.NewHistogram(gaps...).Distribution(), measure.NewHistogram(waits...).Distribution()
-		s.Tell("%s, one lock, %d processes with %d %s, pause %v: %.0f handovers/s between processes (%.2f of the maximum), %.0f within; median gap %.2f ms",
-			r.Subject, r.Processes, r.Callers, measure.Plural("caller", r.Callers), competitors.Think,
+		s.Tell("%s on %d %s, one lock, %d processes with %d %s, pause %v: %.0f handovers/s between processes (%.2f of the maximum), %.0f within; median gap %.2f ms",
+			r.Subject, r.Nodes, measure.Plural("node", r.Nodes), r.Processes, r.Callers, measure.Plural("caller", r.Callers), competitors.Think,
 			r.Median(HandOffRound.PerSecond), r.Share(), r.Median(HandOffRound.LocalPerSecond), float64(r.Gap.P50)/1000)
 		return r
 	})
@@ -134,24 +139,33 @@ type roundSamples struct {
 	gaps, waits []time.Duration
 }
 
-// contenders returns the subjects that support that number of nodes, or a single node.
-func (s *Suite) contenders(nodes int) []Subject {
-	return measure.Where(s.Subjects, func(subject Subject) bool {
-		return !measure.Is[LoadOnly](subject) && subject.Fits(nodesOf(subject, nodes))
-	})
+// A contender is a subject on a number of nodes.
+type contender struct {
+	Subject
+	nodes int
 }
 
-// nodesOf returns the number of nodes for a subject: the given one, or 1 if it does not support that.
-func nodesOf(s Subject, nodes int) int {
-	if s.Fits(nodes) {
-		return nodes
+// contenders returns each subject on the plan's number of nodes or, if it does not support that, on one node. The subjects
+// in AlsoOnOneNode appear on both.
+func (s *Suite) contenders(plan HandOffPlan) (all []contender) {
+	for _, subject := range s.Subjects {
+		if measure.Is[LoadOnly](subject) {
+			continue
+		}
+		several := plan.Nodes > 1 && subject.Fits(plan.Nodes)
+		if several {
+			all = append(all, contender{subject, plan.Nodes})
+		}
+		if subject.Fits(1) && (!several || slices.Contains(plan.AlsoOnOneNode, subject.Name())) {
+			all = append(all, contender{subject, 1})
+		}
 	}
-	return 1
+	return all
 }
 
 // handOffRound runs one round.
-func (s *Suite) handOffRound(ctx context.Context, plan HandOffPlan, subject Subject, competitors Rivals) (c roundSamples, err error) {
-	servers, err := measure.Serve(ctx, subject, nodesOf(subject, plan.Nodes))
+func (s *Suite) handOffRound(ctx context.Context, plan HandOffPlan, subject contender, competitors Rivals) (c roundSamples, err error) {
+	servers, err := measure.Serve(ctx, subject.Subject, subject.nodes)
 	if err != nil {
 		return c, err
 	}
@@ -174,6 +188,8 @@ func (s *Suite) handOffRound(ctx context.Context, plan HandOffPlan, subject Subj
 	for _, caller := range slices.Concat(reports...) {
 		c.waits = append(c.waits, caller.Waits...)
 	}
+	waits := measure.NewHistogram(c.waits...).Summary()
+	c.WaitMean, c.WaitP99 = waits.Mean, waits.P99
 	c.Scripts, c.Publishes = used.ScriptCalls(), used.ByName["publish"]
 	return c, err
 }

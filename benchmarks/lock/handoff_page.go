@@ -34,7 +34,10 @@ func HandOffPage(subjects []measure.Entry, rounds int, plan HandOffPlan, runs []
 			again = "want it again at once"
 		}
 		lines := func(points func(HandOffRun) []plot.Point) []plot.Series {
-			return page.Lines(subjects, runs, func(r HandOffRun) (string, bool) { return r.Subject, r.By(competitors) }, points)
+			return page.Lines(subjects, runs, func(r HandOffRun) (string, bool) {
+				second := r.Nodes != plan.Nodes && slices.Contains(plan.AlsoOnOneNode, r.Subject) // a subject has only one line
+				return r.Subject, r.By(competitors) && !second
+			}, points)
 		}
 		part.Charts = append(part.Charts, plot.Chart{
 			ID: fmt.Sprintf("hand-off-gap-%d", i+1), Title: "Hand-off gap between processes: " + competitors.String(),
@@ -60,9 +63,11 @@ func (r HandOffRun) competitors() string {
 
 func handOffTable(runs []HandOffRun) page.Table {
 	const columns = "<rivals | <lock | nodes | hand-overs/s | of 1/hold | × redsync | local/s | gap p50 | gap p99 | Jain index | " +
-		"worst wait | in rotations | scripts each | PUBLISH each | overlaps | failures"
+		"worst wait | in rotations | scripts each | PUBLISH each | overlaps | failures | mean wait | p99 wait"
 	return page.TableOf(columns, runs, func(run HandOffRun) []any {
-		redsync := measure.First(measure.Where(runs, func(r HandOffRun) bool { return r.Subject == "redsync" && r.competitors() == run.competitors() }))
+		redsync := measure.First(measure.Where(runs, func(r HandOffRun) bool {
+			return r.Subject == "redsync" && r.Nodes == run.Nodes && r.competitors() == run.competitors()
+		}))
 		rate := run.Median(HandOffRound.PerSecond)
 		return []any{
 			run.competitors(), run.Subject, run.Nodes, rate, fmt.Sprintf("%.2f", run.Share()), page.Times(rate, redsync.Median(HandOffRound.PerSecond)),
@@ -71,6 +76,7 @@ func handOffTable(runs []HandOffRun) page.Table {
 			measure.Median(run.Rounds, func(r HandOffRound) measure.Micros { return r.WorstWait }), page.Times(run.Median(HandOffRound.WaitShares), 1),
 			known(run.Median(HandOffRound.ScriptsPerHandOver)), known(run.Median(HandOffRound.PublishesPerHandOver)),
 			measure.Sum(run.Rounds, func(r HandOffRound) int { return r.Overlaps }), measure.Sum(run.Rounds, func(r HandOffRound) int { return r.Failures }),
+			run.Wait.Mean, run.Wait.P99,
 		}
 	})
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/benchmarks/queue"
 )
 
-// BareStream returns a subject with the minimum cost of a queue on a Redis stream: only XREADGROUP and XACK. It has no
+// BareStream returns a baseline for a queue on a Redis stream: only XREADGROUP and XACK. It has no
 // heartbeats, takeover, codec or retries, so it must not be used as a queue.
 func BareStream() queue.Subject {
 	return bareStream{described{
@@ -23,7 +23,8 @@ type bareStream struct{ described }
 
 func (bareStream) OpenQueue(ctx context.Context, site queue.Site) (queue.Client, error) {
 	c := bareClient{openStream(site)}
-	if err := c.client.XGroupCreateMkStream(ctx, streamKey, streamGroup, "0").Err(); err != nil {
+	err := c.client.XGroupCreateMkStream(ctx, streamKey, streamGroup, "0").Err()
+	if err != nil && !redis.HasErrorPrefix(err, "BUSYGROUP") { // another client has created the group
 		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil

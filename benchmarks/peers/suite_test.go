@@ -104,7 +104,7 @@ func checkCaches(t *testing.T, r *benchmarks.Results) {
 func checkQueues(t *testing.T, r *benchmarks.Results) {
 	t.Helper()
 	all, failing := len(Queues()), len(Queues())-1
-	wantResults(t, "drains", r.Queue.Drains, all, 1)
+	wantResults(t, "drains", r.Queue.Drains, all, 2) // with and without a distance
 	for _, run := range r.Queue.Drains {
 		for _, round := range run.Rounds {
 			expect(t, round.Tasks == r.Plan.Queue.Tasks && round.Twice == 0 && round.Commands > 0, "each task to run once with "+run.Subject, round)

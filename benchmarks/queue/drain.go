@@ -13,10 +13,11 @@ import (
 
 // A DrainRun contains the measurements of one subject that processes a full queue.
 type DrainRun struct {
-	Subject     string       `json:"subject"`
-	Concurrency int          `json:"concurrency"`
-	Handler     float64      `json:"handler_ms"` // duration of a task; 0 if it does nothing
-	Rounds      []DrainRound `json:"rounds"`
+	Subject     string        `json:"subject"`
+	Concurrency int           `json:"concurrency"`
+	Handler     float64       `json:"handler_ms"`            // duration of a task; 0 if it does nothing
+	Distance    time.Duration `json:"distance_ns,omitempty"` // round-trip time that a proxy adds for the consumer
+	Rounds      []DrainRound  `json:"rounds"`
 }
 
 // A DrainRound is the result of one round.
@@ -27,6 +28,8 @@ type DrainRound struct {
 	// Commands counts the commands on the queue's server, including those in scripts, from the first task until the
 	// consumer has stopped.
 	Commands float64 `json:"commands_per_task"`
+	// ServerCPU is the CPU time of the queue's server in the same period as Commands.
+	ServerCPU measure.Micros `json:"server_cpu_us_per_task"`
 	// Allocs counts the allocations in the consuming process until the last task has run.
 	Allocs float64 `json:"allocs_per_task"`
 	Twice  int     `json:"ran_more_than_once"` // repeated runs of tasks
@@ -38,19 +41,43 @@ func (r DrainRound) PerSecond() float64 { return measure.Ratio(float64(r.Tasks),
 // Median returns the median of a figure over all rounds.
 func (r DrainRun) Median(of func(DrainRound) float64) float64 { return measure.Median(r.Rounds, of) }
 
+// A backlog is the workload of a drain.
+type backlog struct {
+	tasks, concurrency int
+	handler, distance  time.Duration
+}
+
+func (b backlog) String() string {
+	text := fmt.Sprintf("%d at a time that %s", b.concurrency, doing(b.handler))
+	if b.distance > 0 {
+		text += fmt.Sprintf(", %v away", b.distance)
+	}
+	return text
+}
+
+func (p Plan) backlogs() (all []backlog) {
+	for _, handler := range p.Handlers {
+		for _, concurrency := range p.Concurrency {
+			all = append(all, backlog{tasks: p.tasksOf(handler, concurrency), concurrency: concurrency, handler: handler})
+		}
+	}
+	if d := p.Distant; d.Tasks > 0 {
+		all = append(all, backlog{tasks: d.Tasks, concurrency: measure.First(p.Concurrency), handler: d.Handler, distance: d.Distance})
+	}
+	return all
+}
+
 // Drains measures how fast a full queue is processed.
 func (s *Suite) Drains(ctx context.Context) ([]DrainRun, error) {
-	return measure.All(s.Plan.Handlers, func(handler time.Duration) ([]DrainRun, error) {
-		round := func(concurrency int, subject Subject) (DrainRound, error) {
-			return with(ctx, s, subject, concurrency, func(f *fixture) (DrainRound, error) { return f.drain(ctx, handler, concurrency) })
-		}
-		return measure.Compare(s.Plan.Concurrency, "drain with %d", s.Subjects, s.Rounds, round, func(concurrency int, subject Subject, rounds []DrainRound) DrainRun {
-			run := DrainRun{Subject: subject.Name(), Concurrency: concurrency, Handler: measure.Milliseconds(handler), Rounds: rounds}
-			s.Tell("%s, %d at a time that %s: %.0f tasks/s, published %.0f/s, %.1f commands and %.1f allocations a task", run.Subject,
-				concurrency, doing(handler), run.Median(DrainRound.PerSecond), run.Median(func(r DrainRound) float64 { return r.Published }),
-				run.Median(func(r DrainRound) float64 { return r.Commands }), run.Median(func(r DrainRound) float64 { return r.Allocs }))
-			return run
-		})
+	round := func(b backlog, subject Subject) (DrainRound, error) {
+		return with(ctx, s, subject, b.concurrency, func(f *fixture) (DrainRound, error) { return f.drain(ctx, b, subject) })
+	}
+	return measure.Compare(s.Plan.backlogs(), "drain with %v", s.Subjects, s.Rounds, round, func(b backlog, subject Subject, rounds []DrainRound) DrainRun {
+		run := DrainRun{Subject: subject.Name(), Concurrency: b.concurrency, Handler: measure.Milliseconds(b.handler), Distance: b.distance, Rounds: rounds}
+		s.Tell("%s, %v: %.0f tasks/s, published %.0f/s, %.1f commands and %.1f allocations a task", run.Subject, b,
+			run.Median(DrainRound.PerSecond), run.Median(func(r DrainRound) float64 { return r.Published }),
+			run.Median(func(r DrainRound) float64 { return r.Commands }), run.Median(func(r DrainRound) float64 { return r.Allocs }))
+		return run
 	})
 }
 
@@ -62,18 +89,42 @@ func doing(handler time.Duration) string {
 	return "take " + handler.String()
 }
 
-func (f *fixture) drain(ctx context.Context, handler time.Duration, concurrency int) (round DrainRound, err error) {
-	round.Tasks = f.Plan.tasksOf(handler, concurrency)
+// consumer returns the client that drains a backlog. The harness fills and watches the queue without a delay.
+func (f *fixture) consumer(ctx context.Context, b backlog, subject Subject) (Client, error) {
+	if b.distance == 0 {
+		return f.client, nil
+	}
+	proxy, err := measure.StartDelay(ctx, b.distance, f.Data.Addrs())
+	if err != nil {
+		return nil, err
+	}
+	f.started.Add(proxy.Close)
+	site := f.site(b.concurrency)
+	site.Data = proxy.Addrs[0]
+	client, err := subject.OpenQueue(ctx, site)
+	if err != nil {
+		return nil, err
+	}
+	f.started.Add(client.Close)
+	return client, nil
+}
+
+func (f *fixture) drain(ctx context.Context, b backlog, subject Subject) (round DrainRound, err error) {
+	consumer, err := f.consumer(ctx, b, subject)
+	if err != nil {
+		return round, err
+	}
+	round.Tasks = b.tasks
 	began := time.Now()
 	if err := f.fill(ctx, round.Tasks, f.Plan.Publishers); err != nil {
 		return round, err
 	}
 	round.Published = measure.Ratio(float64(round.Tasks), time.Since(began).Seconds())
-	t := newRunCounter(round.Tasks, handler)
+	t := newRunCounter(round.Tasks, b.handler)
 	used, err := measure.During(ctx, f.Data, func() error {
 		allocated := allocations()
 		began = time.Now()
-		stop := f.consume(ctx, f.client, t)
+		stop := f.consume(ctx, consumer, t)
 		if err := measure.Until(ctx, waitLimit, t.complete); err != nil {
 			return fmt.Errorf("%d of %d tasks ran: %w", t.distinct.Load(), round.Tasks, err)
 		}
@@ -85,6 +136,7 @@ func (f *fixture) drain(ctx context.Context, handler time.Duration, concurrency 
 		return stop()
 	})
 	round.Commands, round.Twice = measure.Ratio(float64(used.Commands), float64(round.Tasks)), t.twice()
+	round.ServerCPU = measure.MicrosOf(used.CPU) / measure.Micros(round.Tasks)
 	return round, err
 }
 

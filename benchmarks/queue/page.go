@@ -53,12 +53,13 @@ func (r Results) Page(plan Plan) page.Section {
 
 func (r Results) charts(plan Plan) []plot.Chart {
 	var charts []plot.Chart
+	nearby := measure.Where(r.Drains, func(run DrainRun) bool { return run.Distance == 0 })
 	for i, handler := range plan.Handlers {
 		charts = append(charts, plot.Chart{
 			ID: fmt.Sprintf("queue-drain-%d", i+1), Title: "A full queue and one process: tasks that " + doing(handler),
 			X: plot.Axis{Label: "tasks at a time", Scale: plot.Log, Ticks: page.Ticks(slices.Sorted(slices.Values(plan.Concurrency)))},
 			Y: plot.Axis{Label: "tasks per second", Scale: plot.Log},
-			Series: page.Lines(r.Subjects, r.Drains, func(run DrainRun) (string, bool) { return run.Subject, run.Handler == measure.Milliseconds(handler) },
+			Series: page.Lines(r.Subjects, nearby, func(run DrainRun) (string, bool) { return run.Subject, run.Handler == measure.Milliseconds(handler) },
 				func(run DrainRun) []plot.Point {
 					return page.Median(float64(run.Concurrency), run.Rounds, DrainRound.PerSecond)
 				}),
@@ -76,11 +77,16 @@ func (r Results) charts(plan Plan) []plot.Chart {
 }
 
 func (r Results) drainTable() page.Table {
-	return page.TableOf("at a time | <queue | tasks | tasks/s | published/s | commands/task | allocs/task | ran twice", r.Drains, func(run DrainRun) []any {
+	return page.TableOf("at a time | <queue | tasks | tasks/s | published/s | commands/task | allocs/task | ran twice | server CPU/task", r.Drains, func(run DrainRun) []any {
+		workload := fmt.Sprintf("%d × %gms", run.Concurrency, run.Handler)
+		if run.Distance > 0 {
+			workload += fmt.Sprintf(", %v away", run.Distance)
+		}
 		return []any{
-			fmt.Sprintf("%d × %gms", run.Concurrency, run.Handler), run.Subject, run.Rounds[0].Tasks, run.Median(DrainRound.PerSecond),
+			workload, run.Subject, run.Rounds[0].Tasks, run.Median(DrainRound.PerSecond),
 			run.Median(func(r DrainRound) float64 { return r.Published }), run.Median(func(r DrainRound) float64 { return r.Commands }),
 			run.Median(func(r DrainRound) float64 { return r.Allocs }), measure.Sum(run.Rounds, func(r DrainRound) int { return r.Twice }),
+			measure.Median(run.Rounds, func(r DrainRound) measure.Micros { return r.ServerCPU }),
 		}
 	})
 }

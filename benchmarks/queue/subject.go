@@ -65,6 +65,7 @@ type Plan struct {
 	Handlers    []time.Duration `json:"handlers_ns"` // durations of the handlers in drains
 	Busy        time.Duration   `json:"busy_ns"`     // for handlers that take time: how long a drain keeps each worker busy
 	Concurrency []int           `json:"concurrency"` // worker counts for drains; all other measurements use the first count
+	Distant     DistantPlan     `json:"distant"`
 	Publishers  int             `json:"publishers"`
 	Rates       []int           `json:"rates"` // published tasks per second
 	For         time.Duration   `json:"for_ns"`
@@ -80,6 +81,14 @@ func (p Plan) tasksOf(handler time.Duration, concurrency int) int {
 		return p.Tasks
 	}
 	return max(min(concurrency*int(p.Busy/handler), p.Tasks/5), 1)
+}
+
+// A DistantPlan configures one more drain, whose consumer has a round-trip time of Distance to the queue's server. It has
+// Tasks that take Handler each. Without Tasks, it is not measured.
+type DistantPlan struct {
+	Distance time.Duration `json:"distance_ns"`
+	Handler  time.Duration `json:"handler_ns"`
+	Tasks    int           `json:"tasks"`
 }
 
 // A KilledPlan configures the measurement of a process that is killed while it has Tasks. Limit is how long to wait
