@@ -83,6 +83,8 @@ type comparison struct {
 	header   string // of the first column
 	subjects []subject
 	rows     []row
+	// uncounted are further rows that are shown, but are neither wins nor losses. The page says why.
+	uncounted []row
 }
 
 // A finding is the verdict of a row.
@@ -93,29 +95,38 @@ type finding struct {
 
 // table returns a comparison as Markdown, and notes its findings for the summary.
 func (r *report) table(c comparison) string {
-	header := slices.Concat([]string{c.header}, measure.Mapped(c.subjects, func(s subject) string { return s.label }), []string{"Result for quorumlock"})
-	return markdownTable(header, measure.Mapped(c.rows, func(one row) []string {
-		cells := []string{one.label}
-		for _, s := range c.subjects {
-			cells = append(cells, withSpread(r.of(one.prefix, s), one.unit.format))
-		}
+	var lines [][]string
+	for _, one := range c.rows {
 		v := r.judge(one, c.subjects)
 		r.findings = append(r.findings, finding{v, c.topic, c.anchor, one.label})
-		return append(cells, v.String())
-	}))
+		lines = append(lines, append(r.cells(one, c.subjects), v.String()))
+	}
+	for _, one := range c.uncounted {
+		lines = append(lines, append(r.cells(one, c.subjects), "not counted"))
+	}
+	return markdownTable(slices.Concat([]string{c.header}, labels(c.subjects), []string{"Result for quorumlock"}), lines)
+}
+
+// cells returns the label of a row, and the figure of each subject.
+func (r *report) cells(one row, subjects []subject) []string {
+	return append([]string{one.label}, measure.Mapped(subjects, func(s subject) string { return withSpread(r.of(one.prefix, s), one.unit.format) })...)
 }
 
 // judge compares quorumlock, which is the first subject, with the best competitor.
 func (r *report) judge(one row, subjects []subject) verdict {
-	var best subject
-	var theirs series
-	for _, s := range measure.Where(subjects, func(s subject) bool { return s.role == competitor }) {
-		values := r.of(one.prefix, s)
-		if theirs == nil || one.unit.better(values.median(), theirs.median()) {
-			best, theirs = s, values
+	best := r.best(one, competitorsOf(subjects))
+	return compare(r.of(one.prefix, subjects[0]), r.of(one.prefix, best), best.label, one.unit)
+}
+
+// best returns the subject with the best median in a row. There must be at least one subject.
+func (r *report) best(one row, subjects []subject) subject {
+	best := subjects[0]
+	for _, s := range subjects[1:] {
+		if one.unit.better(r.of(one.prefix, s).median(), r.of(one.prefix, best).median()) {
+			best = s
 		}
 	}
-	return compare(r.of(one.prefix, subjects[0]), theirs, best.label, one.unit)
+	return best
 }
 
 // summary lists the rows of all tables that have an outcome.

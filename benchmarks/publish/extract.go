@@ -75,6 +75,8 @@ func extract(r *benchmarks.Results) (*figures, error) {
 	}
 	e := &extraction{figures: figures{Machine: r.Machine, Started: r.Started, Plan: r.Plan, Series: make(map[string]series)}, failed: r.Failed}
 	e.throughput(r.Load)
+	e.workloads(r.Network.Cells, networkKey)
+	e.workloads(r.Capacity, capacityKey)
 	e.faults(r.Sick, r.Plan.Sick)
 	e.contention(r.HandOff)
 	e.held(r.Held)
@@ -121,6 +123,21 @@ func (e *extraction) throughput(cells []lock.LoadCell) {
 	}
 }
 
+func networkKey(w lock.Workload) string  { return key("network", w) }
+func capacityKey(w lock.Workload) string { return key("capacity", w) }
+
+// workloads stores the cells of the scenario network or capacity.
+func (e *extraction) workloads(cells []lock.NetworkCell, keyOf func(lock.Workload) string) {
+	for _, c := range cells {
+		k := func(quantity string) string { return key(keyOf(c.Workload), quantity, c.Subject) }
+		putRounds(e, k("per second"), c.Rounds, lock.NetworkRound.PerSecond)
+		putRounds(e, k("median"), c.Rounds, func(r lock.NetworkRound) measure.Micros { return r.P50 })
+		putRounds(e, k("server CPU"), c.Rounds, func(r lock.NetworkRound) measure.Micros { return r.ServerCPU })
+		e.put(k("round trip"), float64(c.RoundTrip))
+		e.failures(keyOf(c.Workload), c.Subject, c.Failures(), measure.Sum(c.Rounds, func(r lock.NetworkRound) int64 { return r.Operations + r.Failures }))
+	}
+}
+
 // timeStep is the resolution of the curves of a fault.
 const timeStep = 100 * time.Millisecond
 
@@ -149,8 +166,8 @@ func (e *extraction) faults(runs []lock.SickRun, plan lock.SickPlan) {
 	}
 }
 
-func contentionKey(processes, callers int, pauseMillis float64) string {
-	return fmt.Sprintf("hand-off/%d processes/%d callers/%g ms pause", processes, max(callers, 1), pauseMillis)
+func contentionKey(nodes, processes, callers int, pauseMillis float64) string {
+	return fmt.Sprintf("hand-off/%d servers/%d processes/%d callers/%g ms pause", nodes, processes, max(callers, 1), pauseMillis)
 }
 
 // waitQuantiles are the points of a curve of waiting times. They are a subset of measure.Grid.
@@ -159,12 +176,12 @@ var waitQuantiles = []float64{0.25, 0.5, 0.75, 0.9, 0.95, 0.98, 0.99, 0.995, 0.9
 func (e *extraction) contention(runs []lock.HandOffRun) {
 	holds := func(r lock.HandOffRound) int { return measure.Sum(r.Holds, func(n int) int { return n }) }
 	for _, run := range runs {
-		workload := contentionKey(run.Processes, run.Callers, run.Think)
+		workload := contentionKey(run.Nodes, run.Processes, run.Callers, run.Think)
 		k := func(quantity string) string { return key(workload, quantity, run.Subject) }
 		putRounds(e, k("per second"), run.Rounds, func(r lock.HandOffRound) float64 { return float64(holds(r)) / r.Seconds })
-		putRounds(e, k("handovers per second"), run.Rounds, lock.HandOffRound.PerSecond)
+		putRounds(e, k("mean wait"), run.Rounds, func(r lock.HandOffRound) measure.Micros { return r.WaitMean })
+		putRounds(e, k("p99 wait"), run.Rounds, func(r lock.HandOffRound) measure.Micros { return r.WaitP99 })
 		putRounds(e, k("longest wait"), run.Rounds, func(r lock.HandOffRound) measure.Micros { return r.WorstWait })
-		e.put(k("median wait"), float64(run.Wait.P50))
 		e.put(k("wait by quantile"), atQuantiles(run.Wait, waitQuantiles)...)
 		failed := measure.Sum(run.Rounds, func(r lock.HandOffRound) int { return r.Failures })
 		e.failures(workload, run.Subject, int64(failed), int64(failed+measure.Sum(run.Rounds, holds)))
@@ -191,11 +208,14 @@ func (e *extraction) held(runs []lock.HeldRun) {
 		e.put(key("held", run.Leases, "bytes", run.Subject), run.BytesPerLease)
 		e.put(key("held", run.Leases, "cores", run.Subject), run.ClientCores)
 		e.put(key("held", run.Leases, "lost", run.Subject), float64(run.Lost))
+		e.put(key("held", run.Leases, "p99 alone", run.Subject), float64(run.Alone.P99))
+		e.put(key("held", run.Leases, "p99 beside", run.Subject), float64(run.Beside.P99))
+		e.put(key("held", run.Leases, "failed", run.Subject), float64(run.ProbeFailures))
 	}
 }
 
-func hitKey(callers, bytes int) string {
-	return fmt.Sprintf("cache-hits/%d callers/%d bytes/per second", callers, bytes)
+func hitKey(callers, bytes int, distance time.Duration) string {
+	return fmt.Sprintf("cache-hits/%d callers/%d bytes/%v away/per second", callers, bytes, distance)
 }
 
 func stampedeKey(h cache.Herd) string {
@@ -204,7 +224,7 @@ func stampedeKey(h cache.Herd) string {
 
 func (e *extraction) caches(r cache.Results) {
 	for _, c := range r.Hits {
-		putRounds(e, key(hitKey(c.Callers, c.Bytes), c.Subject), c.Rounds, func(r cache.HitRound) float64 { return float64(r.Hits) / r.Seconds })
+		putRounds(e, key(hitKey(c.Callers, c.Bytes, c.Distance), c.Subject), c.Rounds, func(r cache.HitRound) float64 { return float64(r.Hits) / r.Seconds })
 	}
 	for _, run := range r.Herds {
 		k := func(quantity string) string { return key(stampedeKey(run.Herd), quantity, run.Subject) }
@@ -215,15 +235,15 @@ func (e *extraction) caches(r cache.Results) {
 	}
 }
 
-func drainKey(workers int, taskMillis float64) string {
-	return fmt.Sprintf("queue-drain/%d workers/%g ms task", workers, taskMillis)
+func drainKey(workers int, taskMillis float64, distance time.Duration) string {
+	return fmt.Sprintf("queue-drain/%d workers/%g ms task/%v away", workers, taskMillis, distance)
 }
 
 func (e *extraction) queues(r queue.Results) {
 	for _, run := range r.Drains {
-		k := drainKey(run.Concurrency, run.Handler)
+		k := drainKey(run.Concurrency, run.Handler, run.Distance)
 		putRounds(e, key(k, "per second", run.Subject), run.Rounds, queue.DrainRound.PerSecond)
-		putRounds(e, key(k, "commands", run.Subject), run.Rounds, func(r queue.DrainRound) float64 { return r.Commands })
+		putRounds(e, key(k, "server CPU", run.Subject), run.Rounds, func(r queue.DrainRound) measure.Micros { return r.ServerCPU })
 	}
 	for _, run := range r.Paced {
 		e.put(key("queue-paced", run.Rate, "median wait", run.Subject), float64(run.Latency.P50))

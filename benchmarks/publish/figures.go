@@ -42,16 +42,6 @@ func (s series) median() float64 { return measure.MedianOf(s) }
 func (s series) low() float64    { return slices.Min(s) }
 func (s series) high() float64   { return slices.Max(s) }
 
-// over returns the ratio to another series in each round. Other load on the machine slows both subjects of a round, so
-// these ratios vary less than the values do.
-func (s series) over(other series) series {
-	ratios := make(series, min(len(s), len(other)))
-	for i := range ratios {
-		ratios[i] = measure.Ratio(s[i], other[i])
-	}
-	return ratios
-}
-
 // significant rounds v to a number of significant digits.
 func significant(v float64, digits int) float64 {
 	rounded, _ := strconv.ParseFloat(strconv.FormatFloat(v, 'g', digits, 64), 64) // what was just formatted is valid

@@ -23,10 +23,19 @@ func (u unit) better(a, b float64) bool {
 	return a > b
 }
 
+// speed returns how many times as good as b the value a is.
+func (u unit) speed(a, b float64) float64 {
+	if u.lowerIsBetter {
+		return measure.Ratio(b, a)
+	}
+	return measure.Ratio(a, b)
+}
+
 var (
 	rate    = unit{number, false}
 	cost    = unit{number, true}
 	latency = unit{micros, true}
+	cpuTime = unit{func(us float64) string { return number(us) + " µs" }, true}
 )
 
 // number formats v with three significant digits.

@@ -54,11 +54,14 @@ func (r *report) hits() string {
 	size := measure.First(plan.Bytes)
 	inMemory := sturdyc
 	inMemory.label, inMemory.role = "sturdyc (from memory)", reference
+	rows := func(where string, distance time.Duration, callers []int) []row {
+		return measure.Mapped(callers, func(n int) row { return row{where + ", " + count(n, "caller"), hitKey(n, size, distance), rate} })
+	}
 	return paragraph("The callers of one process read the same value of %d bytes in a loop. Each figure is the median of %s of %s.",
 		size, count(r.Plan.Rounds, "round"), duration(plan.For)) +
 		r.table(comparison{
 			topic: "Hits on a hot cache key", anchor: "hits-on-a-hot-key", header: "Hits per second", subjects: []subject{ourCache, goRedisCache, inMemory, bareGet},
-			rows: measure.Mapped(plan.Callers, func(callers int) row { return row{count(callers, "caller"), hitKey(callers, size), rate} }),
+			rows: append(rows(duration(plan.Distance)+" away", plan.Distance, plan.DistantCallers), rows("No network", 0, plan.Callers)...),
 		})
 }
 
@@ -71,22 +74,29 @@ func (r *report) queue() string {
 	plan := r.Plan.Queue
 	var rows []row
 	for _, workers := range []int{1, 10} {
-		k := drainKey(workers, measure.Milliseconds(task))
+		k := drainKey(workers, measure.Milliseconds(task), 0)
 		rows = append(rows,
 			row{"Tasks per second, " + count(workers, "worker"), key(k, "per second"), rate},
-			row{"Redis commands per task, " + count(workers, "worker"), key(k, "commands"), cost})
+			row{"Server CPU time per task, " + count(workers, "worker"), key(k, "server CPU"), cpuTime})
 	}
-	paced := measure.First(plan.Rates)
+	paced, workers, distance := measure.First(plan.Rates), measure.First(plan.Concurrency), plan.Distant.Distance
 	rows = append(rows,
+		row{
+			fmt.Sprintf("Tasks per second, %s, %s away", count(workers, "worker"), duration(distance)),
+			key(drainKey(workers, measure.Milliseconds(task), distance), "per second"), rate,
+		},
 		row{fmt.Sprintf("Median time from publishing a task to its start, at %d tasks per second", paced), key("queue-paced", paced, "median wait"), latency},
-		row{"Time until a killed worker's tasks are done", "queue-killed/redelivery", latency},
 		row{
 			fmt.Sprintf("Tasks done within %s, if the queue holds %d tasks and one malformed entry", duration(plan.Malformed.Limit), plan.Malformed.Tasks),
 			"queue-killed/done despite a malformed entry", rate,
 		})
-	return paragraph("For throughput and commands, one process drains a full queue of tasks that take %s each; these figures are medians of %s. "+
-		"The other rows were measured once. Every queue has its default settings, so the time to recover from a killed worker mostly reflects each queue's default timeout.", duration(task), count(r.Plan.Rounds, "round")) +
-		r.table(comparison{topic: "Task queue", anchor: "task-queue", header: "Measurement", subjects: queues, rows: rows}) +
+	return paragraph("For throughput and CPU time, one process drains a full queue of tasks that take %s each; these figures are medians of %s. "+
+		"The other rows were measured once. Every queue has its default settings. "+
+		"The time to recover from a killed worker is not counted, because it mostly reflects each queue's default timeout.", duration(task), count(r.Plan.Rounds, "round")) +
+		r.table(comparison{
+			topic: "Task queue", anchor: "task-queue", header: "Measurement", subjects: queues, rows: rows,
+			uncounted: []row{{"Time until a killed worker's tasks are done", "queue-killed/redelivery", latency}},
+		}) +
 		r.unrecovered()
 }
 
@@ -106,15 +116,13 @@ var ourLeader = subject{name: "leader", label: "quorumlock", role: own}
 func (r *report) election() string {
 	plan := r.Plan.Failover
 	return paragraph("%d processes campaign for one role with a TTL of %s. quorumlock and the loop around redsync use %d servers; etcd has one member. "+
-		"The figures are medians of %s and %s. After a kill, every library waits for the leader's TTL to expire, so that row mostly shows "+
+		"The figures are medians of %s and %s. After a kill, every library waits for the leader's TTL to expire. That row is not counted, because it mostly shows "+
 		"how long before the kill the leader happened to renew.", plan.Candidates, duration(plan.TTL), plan.Nodes,
 		count(plan.Rounds*plan.Resignations, "resignation"), count(plan.Rounds, "kill")) +
 		r.table(comparison{
 			topic: "Time without a leader", anchor: "leader-election", header: "Time without a leader",
-			subjects: []subject{ourLeader, {name: "etcd election", label: "etcd"}, {name: "redsync loop", label: "redsync loop"}},
-			rows: []row{
-				{"After the leader resigns", key("leader-failover", election.Resigned), latency},
-				{"After the leader is killed", key("leader-failover", election.Killed), latency},
-			},
+			subjects:  []subject{ourLeader, {name: "etcd election", label: "etcd"}, {name: "redsync loop", label: "redsync loop"}},
+			rows:      []row{{"After the leader resigns", key("leader-failover", election.Resigned), latency}},
+			uncounted: []row{{"After the leader is killed", key("leader-failover", election.Killed), latency}},
 		})
 }

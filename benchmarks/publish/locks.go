@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/benchmarks/internal/page"
@@ -13,80 +12,86 @@ import (
 	"github.com/quorumlock/quorumlock/benchmarks/measure"
 )
 
-// The workload of the headline.
+// The workload that stands for a busy quorum.
 const (
 	manyServers = 5
 	manyCallers = 64
 )
 
-var (
-	onOneServer   = []subject{ourLock, redsync, redislock, rueidislock, etcd, baseline}
-	onManyServers = []subject{ourLock, redsync, failFast, baseline}
-)
+// loadSubjects are the subjects of the throughput tables, by number of servers.
+var loadSubjects = map[int][]subject{
+	1:           {ourLock, redsync, failFast, redsyncPipelined, redislock, redislockPipelined, rueidislock, etcd, baseline},
+	manyServers: {ourLock, tokenless, redsync, failFast, redsyncPipelined, baseline},
+}
+
+func loadRow(nodes, callers int) row {
+	return row{count(callers, "caller"), loadKey(nodes, callers), rate}
+}
 
 func (r *report) throughput() string {
 	plan := r.Plan.Load
 	rounds := count(len(r.of(loadKey(1, 1), ourLock)), "round") + " of " + duration(plan.For)
-	table := func(nodes int, subjects []subject) string {
+	table := func(nodes int) string {
 		on := " on " + count(nodes, "server")
 		return r.table(comparison{
-			topic: "Throughput" + on, anchor: "throughput", header: "Locks per second" + on, subjects: subjects,
-			rows: measure.Mapped(plan.Callers, func(callers int) row { return row{count(callers, "caller"), loadKey(nodes, callers), rate} }),
-		}) + r.failures(measure.Mapped(plan.Callers, func(callers int) string { return loadKey(nodes, callers) }), subjects)
+			topic: "Throughput" + on + ", without a network", anchor: "without-a-network", header: "Locks per second" + on, subjects: loadSubjects[nodes],
+			rows: measure.Mapped(plan.Callers, func(callers int) row { return loadRow(nodes, callers) }),
+		}) + r.failures(measure.Mapped(plan.Callers, func(callers int) string { return loadKey(nodes, callers) }), loadSubjects[nodes])
 	}
-	return r.image("throughput.svg", r.throughputPlot(rounds)) +
-		paragraph("Each figure is the median of %s.", rounds) +
-		table(1, onOneServer) + table(manyServers, slices.Insert(slices.Clone(onManyServers), 1, tokenless)) +
-		paragraph("The next table divides quorumlock's throughput by that of redsync and of the baseline in the same round. Below 1×, quorumlock is slower.") +
-		r.ratios()
+	return r.image("throughput.svg", r.throughputPlot(rounds)) + paragraph("Each figure is the median of %s.", rounds) + table(1) + table(manyServers)
 }
 
-func (r *report) ratios() string {
-	header := []string{"Callers"}
-	rows := measure.Mapped(r.Plan.Load.Callers, func(callers int) []string { return []string{count(callers, "caller")} })
-	for _, other := range []subject{redsync, baseline} {
-		for _, nodes := range []int{1, manyServers} {
-			header = append(header, fmt.Sprintf("Relative to %s, %s", other.label, count(nodes, "server")))
-			for i, callers := range r.Plan.Load.Callers {
-				k := loadKey(nodes, callers)
-				rows[i] = append(rows[i], withSpread(r.of(k, ourLock).over(r.of(k, other)), times))
-			}
-		}
+// plottedLocks has one subject for each line of the throughput plot, by number of servers.
+var plottedLocks = map[int][]subject{
+	1:           {ourLock, redsync, redislock, rueidislock, etcd, baseline},
+	manyServers: {ourLock, redsync, baseline},
+}
+
+// fastest returns the configuration of a competitor's library that has the highest throughput. It returns other subjects
+// unchanged.
+func (r *report) fastest(s subject, nodes, callers int) subject {
+	if s.role != competitor {
+		return s
 	}
-	return markdownTable(header, rows)
+	return r.best(loadRow(nodes, callers), configurationsOf(s.library(), loadSubjects[nodes]))
 }
 
 func (r *report) throughputPlot(rounds string) plot.Sheet {
 	callers := r.Plan.Load.Callers
+	throughput := func(s subject, nodes, callers int) series {
+		return r.of(loadKey(nodes, callers), r.fastest(s, nodes, callers))
+	}
 	// Both charts have the same scale. It fits the medians, so that one slow round does not flatten the lines.
 	low, high := math.Inf(1), 1.0
 	for _, n := range callers {
-		for nodes, subjects := range map[int][]subject{1: onOneServer, manyServers: onManyServers} {
+		for nodes, subjects := range plottedLocks {
 			for _, s := range subjects {
-				median := max(r.of(loadKey(nodes, n), s).median(), 1)
+				median := max(throughput(s, nodes, n).median(), 1)
 				low, high = min(low, median), max(high, median)
 			}
 		}
 	}
 	ticks := plot.LogTicks(min(low, high), high, 1, 2, 5)
-	chart := func(nodes int, subjects []subject) plot.Chart {
+	chart := func(nodes int) plot.Chart {
 		return plot.Chart{
 			Title: count(nodes, "server"),
 			X:     plot.Axis{Label: "concurrent callers", Scale: plot.Log, Ticks: page.Ticks(callers)},
 			Y:     plot.Axis{Label: "locks per second (log scale)", Scale: plot.Log, Ticks: ticks},
-			Series: measure.Mapped(subjects, func(s subject) plot.Series {
+			Series: measure.Mapped(plottedLocks[nodes], func(s subject) plot.Series {
 				return s.line(measure.Mapped(callers, func(n int) plot.Point {
-					values := r.of(loadKey(nodes, n), s)
+					values := throughput(s, nodes, n)
 					return plot.Point{X: float64(n), Y: values.median(), Low: max(values.low(), ticks[0]), High: min(values.high(), slices.Max(ticks))}
 				}))
 			}),
 		}
 	}
+	described := measure.Mapped(plottedLocks[manyServers], func(s subject) subject { return r.fastest(s, manyServers, manyCallers) })
 	return plot.Sheet{
-		Title: "Throughput by number of callers", Subtitle: "Each caller acquires and releases its own lock in a loop. Higher is better.",
+		Title:    "Throughput by number of callers, without a network",
+		Subtitle: "Each caller acquires and releases its own lock. Each point shows a competitor's fastest configuration. Higher is better.",
 		Description: fmt.Sprintf("Line charts of locks per second by number of callers, on 1 and on %d servers. With %d callers on %d servers: %s.",
-			manyServers, manyCallers, manyServers, r.medians(loadKey(manyServers, manyCallers), rate, onManyServers)),
-		Panels: []plot.Panel{chart(1, onOneServer), chart(manyServers, onManyServers)},
+			manyServers, manyCallers, manyServers, r.medians(loadKey(manyServers, manyCallers), rate, described)),
+		Panels: []plot.Panel{chart(1), chart(manyServers)},
 		Note:   fmt.Sprintf("Medians of %s; whiskers span all rounds, up to the edge of the chart. The baseline is not a lock.", rounds),
 	}
 }
@@ -151,88 +156,6 @@ func stalls(s subject, points []plot.Point) (callouts []plot.Callout) {
 	return callouts
 }
 
-var contending = []subject{ourLock, redsync, failFast, redislock, rueidislock, etcd}
-
-func competitorsKey(competitors lock.Rivals) string {
-	return contentionKey(competitors.Processes, competitors.Callers, measure.Milliseconds(competitors.Think))
-}
-
-func describeCompetitors(competitors lock.Rivals) string {
-	if competitors.Think == 0 {
-		return competitors.String() + ", no pause"
-	}
-	return fmt.Sprintf("%v, %s pause", competitors, duration(competitors.Think))
-}
-
-func (r *report) contention() string {
-	plan := r.Plan.HandOff
-	table := func(title, quantity string, u unit) string {
-		return r.table(comparison{
-			topic: "Contended lock: " + strings.ToLower(title), anchor: "one-contended-lock", header: title, subjects: contending,
-			rows: measure.Mapped(plan.Rivals, func(competitors lock.Rivals) row {
-				return row{describeCompetitors(competitors), key(competitorsKey(competitors), quantity), u}
-			}),
-		})
-	}
-	return r.image("contention.svg", r.contentionPlot()) +
-		paragraph("Each caller holds the lock for %s, releases it, pauses or not, and asks again. quorumlock and redsync use %d servers; the others use one. "+
-			"Each figure is the median of %s of %s.", duration(plan.Hold), plan.Nodes, count(r.Plan.Rounds, "round"), duration(plan.For)) +
-		table("Acquisitions per second", "per second", rate) +
-		paragraph("A handover is an acquisition by a different process than the previous one. More handovers mean that the processes share the lock more evenly. "+
-			"Passing the lock between the callers of one process does not count.") +
-		table("Handovers per second", "handovers per second", rate) +
-		paragraph("The median wait is that of the calls of all rounds together. It is short if the previous holder usually wins again, "+
-			"and longer if the callers take turns.") +
-		table("Median wait", "median wait", latency) +
-		paragraph("A wait is cut off when its round ends. A longest wait of %s therefore means that a caller waited for the whole round.", duration(plan.For)) +
-		table("Longest wait", "longest wait", latency) +
-		r.failures(measure.Mapped(plan.Rivals, competitorsKey), contending) +
-		r.overlaps()
-}
-
-// overlaps notes the locks that had two holders at once.
-func (r *report) overlaps() (text string) {
-	for _, s := range contending {
-		n := measure.Sum(r.Plan.HandOff.Rivals, func(competitors lock.Rivals) float64 {
-			return r.of(key(competitorsKey(competitors), "overlaps"), s).high()
-		})
-		if n > 0 {
-			text += paragraph("With %s, the harness recorded %s between two callers' critical sections.", s.label, count(int(n), "overlap"))
-		}
-	}
-	return text
-}
-
-// contentionPlot shows the callers that never pause, since they favor a lock that lets the previous holder win again.
-func (r *report) contentionPlot() plot.Sheet {
-	plan := r.Plan.HandOff
-	competitors := measure.First(measure.Where(plan.Rivals, func(competitors lock.Rivals) bool { return competitors.Think == 0 }))
-	k := competitorsKey(competitors)
-	waits := plot.Chart{
-		Title: "Wait for the lock (lower is better)",
-		X:     plot.Axis{Label: "percentile of all calls", Scale: plot.Nines, Format: func(q float64) string { return "p" + number(100*q) }},
-		Y:     plot.Axis{Label: "wait (log scale)", Scale: plot.Log, Format: micros},
-	}
-	for _, s := range contending {
-		var points []plot.Point
-		for i, wait := range r.of(key(k, "wait by quantile"), s) {
-			points = append(points, plot.Point{X: waitQuantiles[i], Y: wait})
-		}
-		waits.Series = append(waits.Series, s.line(points))
-	}
-	acquisitions := r.bars("Acquisitions per second (higher is better)", key(k, "per second"), rate, contending)
-	acquisitions.Tall = true
-	return plot.Sheet{
-		Title:    "Waiting for a contended lock",
-		Subtitle: fmt.Sprintf("%v compete for one lock. Each holds it for %s, releases it, and asks again at once.", competitors, duration(plan.Hold)),
-		Description: fmt.Sprintf("Charts of waiting times and acquisitions when %v compete for one lock. Longest wait: %s. Acquisitions per second: %s.",
-			competitors, r.medians(key(k, "longest wait"), latency, contending), r.medians(key(k, "per second"), rate, contending)),
-		Panels: []plot.Panel{waits, acquisitions}, Shares: []float64{0.57, 0.43},
-		Note: fmt.Sprintf("quorumlock and redsync use %d servers, the others one. Bars are medians of %s of %s; whiskers span all rounds.",
-			plan.Nodes, count(r.Plan.Rounds, "round"), duration(plan.For)),
-	}
-}
-
 func (r *report) held() string {
 	plan := r.Plan.Held
 	var leases int
@@ -241,7 +164,14 @@ func (r *report) held() string {
 		leases, held = plan.Counts[i], plan.For[i]
 	}
 	get := func(quantity string) float64 { return r.of(key("held", leases, quantity), ourLock).median() }
-	return paragraph("One client held %s on %d servers for %s, with a TTL of %s, and lost %s of them. Each lease took %s bytes of heap, and renewing all of them took "+
-		"%.0f%% of one core in the client.",
-		count(leases, "lease"), plan.Nodes, duration(held), duration(plan.TTL), grouped(get("lost")), number(get("bytes")), 100*get("cores"))
+	return paragraph("One `Locker` acquired %s on %d servers within %s, and held them for %s with a TTL of %s. "+
+		"It also acquired and released %s other locks per second for %s, once without these leases and once beside them. This was measured once.",
+		count(leases, "lease"), plan.Nodes, duration(plan.Ramp), duration(held), duration(plan.TTL), grouped(float64(plan.ProbeRate)), duration(plan.ProbeFor)) +
+		markdownTable([]string{"Measurement", "quorumlock"}, [][]string{
+			{"Leases lost", grouped(get("lost"))},
+			{"Heap per lease", number(get("bytes")) + " bytes"},
+			{"Client CPU time for renewals", fmt.Sprintf("%.0f%% of one core", 100*get("cores"))},
+			{"p99 latency of other acquires, without the leases", micros(get("p99 alone"))},
+			{"p99 latency of other acquires, beside the leases", micros(get("p99 beside"))},
+		}) + r.failures([]string{key("held", leases)}, []subject{ourLock})
 }

@@ -91,14 +91,14 @@ func store(t *testing.T, r *benchmarks.Results) string {
 
 func TestGenerate_RejectsFailedOrIncompleteRuns(t *testing.T) {
 	for want, spoil := range map[string]func(*benchmarks.Results){
-		"the run failed: context canceled":                  func(r *benchmarks.Results) { r.Failure = "context canceled" },
-		"has 4 rounds of throughput, want at least 5":       func(r *benchmarks.Results) { r.Load[0].Rounds = r.Load[0].Rounds[:4] },
-		"operations failed, want at most 1%":                func(r *benchmarks.Results) { r.Load[0].Rounds[0].Failures = 1000 },
-		"two callers held the lock at once":                 func(r *benchmarks.Results) { r.HandOff[0].Rounds[0].Overlaps = 1 },
-		"sick/stopped/redlock: 1000 of":                     func(r *benchmarks.Results) { r.Sick[0].Rounds[0].Failures = 1000 },
-		"two leaders acted at once":                         func(r *benchmarks.Results) { r.Leader.Failovers[0].Rounds[0].Admitted = 1 },
-		"the run is incomplete":                             func(*benchmarks.Results) {}, // it has three servers, not five
-		"-plan tiny -only cache-herds,cache-hits,hand-off,": func(r *benchmarks.Results) { *r = benchmarks.Results{Grid: r.Grid, Plan: r.Plan} },
+		"the run failed: context canceled":            func(r *benchmarks.Results) { r.Failure = "context canceled" },
+		"has 4 rounds of throughput, want at least 5": func(r *benchmarks.Results) { r.Load[0].Rounds = r.Load[0].Rounds[:4] },
+		"operations failed, want at most 1%":          func(r *benchmarks.Results) { r.Load[0].Rounds[0].Failures = 1000 },
+		"two callers held the lock at once":           func(r *benchmarks.Results) { r.HandOff[0].Rounds[0].Overlaps = 1 },
+		"sick/stopped/redlock: 1000 of":               func(r *benchmarks.Results) { r.Sick[0].Rounds[0].Failures = 1000 },
+		"two leaders acted at once":                   func(r *benchmarks.Results) { r.Leader.Failovers[0].Rounds[0].Admitted = 1 },
+		"the run is incomplete":                       func(*benchmarks.Results) {}, // it has three servers, not five
+		"-plan tiny -only cache-herds,cache-hits,":    func(r *benchmarks.Results) { *r = benchmarks.Results{Grid: r.Grid, Plan: r.Plan} },
 		"it lacks": func(r *benchmarks.Results) { *r = benchmarks.Results{Grid: r.Grid} },
 	} {
 		t.Run(want, func(t *testing.T) {
@@ -141,11 +141,17 @@ func TestReport_NotesFailedCallsOfCompetitor(t *testing.T) {
 func TestExtract_KeepsOneValuePerRound(t *testing.T) {
 	f, err := extract(sampleRun(t))
 	testkit.Must(t, err)
-	// The first round has 4 and 5 acquisitions in 0.3 s, and 7 handovers.
-	for quantity, want := range map[string]float64{"per second": 30, "handovers per second": 23.33} {
-		if got := f.Series[key(contentionKey(2, 1, 2), quantity, "redlock")]; len(got) != 2 || got[0] != want {
-			t.Errorf("%s: %v, want two rounds, the first with %v", quantity, got, want)
-		}
+	// The first round has 4 and 5 acquisitions in 0.3 s.
+	if got := f.Series[key(contentionKey(3, 2, 1, 2), "per second", "redlock")]; len(got) != 2 || got[0] != 30 {
+		t.Errorf("acquisitions per second: %v, want two rounds, the first with 30", got)
+	}
+}
+
+func TestTable_LeavesUncountedRowsOutOfSummary(t *testing.T) {
+	r := newReport(&figures{Series: map[string]series{"x/redlock": {1, 1}, "x/redsync": {9, 9}}})
+	table := r.table(comparison{subjects: []subject{ourLock, redsync}, uncounted: []row{{"a loss", "x", rate}, {"a win", "x", cost}}})
+	if strings.Count(table, "| not counted |") != 2 || len(r.findings) != 0 {
+		t.Errorf("got the findings %v, want none, and two uncounted rows in\n%s", r.findings, table)
 	}
 }
 
@@ -180,34 +186,57 @@ func TestTable_ComparesEachRowWithBestCompetitor(t *testing.T) {
 	}
 }
 
-func TestLowerBound_IsBelowWorstRound(t *testing.T) {
-	for want, ratios := range map[float64]series{6: {9.1, 7.4, 8.8}, 1: {1.3, 1.15}, 2.5: {2.8}, 0.8: {0.95, 1.4}} {
-		if got := lowerBound(ratios); got != want {
-			t.Errorf("lowerBound(%v) = %v, want %v", ratios, got, want)
-		}
+func TestHeadline_ComparesWithFastestConfigurationWhicheverSideWins(t *testing.T) {
+	arrivals, _ := uncontended(headlineWorkloads[0])
+	for name, tc := range map[string]struct {
+		prefix  string
+		figures map[subject]float64 // all other figures are 100
+		want    []string
+		loses   bool
+	}{
+		"a win over the fastest configuration": {
+			loadKey(manyServers, manyCallers), map[subject]float64{ourLock: 800, redsyncPipelined: 500},
+			[]string{"5 servers on the same machine, 64 callers (throughput) | 1.6×<br><sub>fail-fast, AutoPipeline</sub> | not measured |"}, false,
+		},
+		"a loss in latency": {
+			arrivals.prefix, map[subject]float64{redislockFullDuplex: 50, redislockPipelined: 80},
+			[]string{"| 0.5×<br><sub>full-duplex AutoPipeline</sub> |", "1,000 arrivals per second (median latency), where redislock full-duplex was 2.0 times as fast"}, true,
+		},
+		"a loss that is not in the table": {
+			loadKey(1, 2), map[subject]float64{redislock: 140},
+			[]string{"1 server on the same machine, 2 callers (throughput), where redislock was 1.4 times as fast"}, true,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f, err := readFigures(filepath.Join(root, figuresFile))
+			testkit.Must(t, err)
+			for k := range f.Series {
+				f.Series[k] = series{100, 100}
+			}
+			for s, value := range tc.figures {
+				f.Series[key(tc.prefix, s.name)] = series{value, value}
+			}
+			got := strings.Join(strings.Fields(newReport(f).headline()), " ")
+			for _, want := range tc.want {
+				if !strings.Contains(got, want) {
+					t.Errorf("want %q in: %s", want, got)
+				}
+			}
+			if strings.Contains(got, "did worst") != tc.loses {
+				t.Errorf("want a loss to be named only if there is one (%t) in: %s", tc.loses, got)
+			}
+		})
 	}
 }
 
-func TestHeadline_ReflectsMeasuredWinsAndLosses(t *testing.T) {
-	f, err := readFigures(filepath.Join(root, figuresFile))
-	testkit.Must(t, err)
-	for k := range f.Series {
-		f.Series[k] = series{100, 100}
-	}
-	f.Series[key(loadKey(manyServers, manyCallers), ourLock.name)] = series{740, 910}
-	f.Series[key(loadKey(manyServers, 1), ourLock.name)] = series{110, 130}
-	const loss = "On one server with 2 callers, redislock was 1.4 times as fast"
-	headline := func() string { return strings.Join(strings.Fields(newReport(f).headline()), " ") }
-	if got := headline(); !strings.Contains(got, "at least 6 times") || !strings.Contains(got, "1.1 to 1.3") || strings.Contains(got, "as fast") {
-		t.Errorf("headline without a loss = %s; want \"at least 6 times\", \"1.1 to 1.3\" and no faster competitor", got)
-	}
-	f.Series[key(loadKey(1, 2), redislock.name)] = series{140, 140}
-	if got := headline(); !strings.Contains(got, loss) {
-		t.Errorf("want %q in: %s", loss, got)
-	}
-	f.Series[key(loadKey(manyServers, manyCallers), failFast.name)] = series{150, 150}
-	if got := headline(); !strings.Contains(got, "at least 4 times") {
-		t.Errorf("want the ratio to the faster configuration of redsync in: %s", got)
+// A run of the plan takes too long to find out afterwards that it lacks a row of the README.
+func TestPublishedPlan_MeasuresHeadlineWorkloads(t *testing.T) {
+	plan := benchmarks.PublishedPlan()
+	for _, w := range headlineWorkloads {
+		inLoad := w.Distance == 0 && slices.Contains(plan.Load.Nodes, w.Nodes) && slices.Contains(plan.Load.Callers, w.Callers)
+		if !inLoad && !slices.Contains(plan.Network.Workloads, w) {
+			t.Errorf("the plan lacks the workload %v", w)
+		}
 	}
 }
 

@@ -27,7 +27,10 @@ func newReport(f *figures) *report {
 // regions returns the generated parts of docs/benchmarks.md by name.
 func (r *report) regions(recording timeline.Recording) map[string]string {
 	regions := make(map[string]string)
+	regions["network"] = r.network()
 	regions["throughput"] = r.throughput()
+	regions["groups"] = r.groups()
+	regions["capacity"] = r.capacity()
 	regions["faults"] = r.faults()
 	regions["contention"] = r.contention()
 	regions["restart"] = r.restart(recording)
@@ -80,49 +83,12 @@ func (r *report) image(name string, sheet plot.Sheet) string {
 	return fmt.Sprintf("![%s](plots/%s)\n\n", sheet.Description, name)
 }
 
-// A role says how a subject takes part in a comparison.
-type role int
-
-const (
-	competitor role = iota
-	own
-	reference // shown, but neither wins nor loses
-)
-
-// A subject is a column of a table, or a series in a plot.
-type subject struct {
-	name  string // in the results
-	label string // on the pages
-	class int    // color and marker
-	role  role
-}
-
-var (
-	ourLock     = subject{"redlock", "quorumlock", 0, own}
-	tokenless   = subject{"redlock without token", "quorumlock without tokens", 0, reference}
-	redsync     = subject{"redsync", "redsync", 1, competitor}
-	failFast    = subject{"redsync fail-fast", "redsync fail-fast", 2, competitor}
-	redislock   = subject{"redislock", "redislock", 3, competitor}
-	rueidislock = subject{"rueidislock", "rueidislock", 4, competitor}
-	etcd        = subject{"etcd", "etcd", 5, competitor}
-	baseline    = subject{"baseline", "baseline", 6, reference}
-)
-
 // of returns a subject's series for a key that lacks only the subject. The lock baseline is the faster of its two variants.
 func (r *report) of(prefix string, s subject) series {
 	if s != baseline {
 		return r.get(prefix, s.name)
 	}
-	return r.faster(prefix, "baseline pipelined", "baseline batched")
-}
-
-// faster returns the throughput of whichever of two subjects has the higher median.
-func (r *report) faster(prefix, one, other string) series {
-	a, b := r.get(prefix, one), r.get(prefix, other)
-	if b.median() > a.median() {
-		return b
-	}
-	return a
+	return r.of(prefix, r.best(row{prefix: prefix, unit: rate}, []subject{{name: "baseline pipelined"}, {name: "baseline batched"}}))
 }
 
 // line returns a subject's line in a chart.
