@@ -10,9 +10,9 @@ import (
 // A Batcher is a Node that can hold requests back, so that several of them share one call of the server.
 type Batcher interface {
 	Node
-	// Batch makes the node buffer all new requests, from any caller, until send is called or a short time limit passes.
-	// send must be called exactly once. Requests already in flight are not affected. If several callers have called Batch,
-	// the buffer is flushed when the last of them calls send.
+	// Batch makes the node buffer all new requests, from any caller, until send is called, the buffer is full or a short time
+	// limit passes. send must be called exactly once. Requests already in flight are not affected. If several callers have
+	// called Batch, the buffer is flushed when the last of them calls send.
 	Batch() (send func())
 }
 

@@ -20,7 +20,8 @@ type hold struct {
 	until time.Time
 }
 
-// Batch makes the node hold back all requests until send is called, or for 10 ms at most.
+// Batch makes the node hold back all requests until send is called, or for 10 ms at most. Requests that fill a script call
+// (128 operations) are not held back.
 func (n *Node) Batch() (send func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -38,7 +39,7 @@ func (n *Node) Batch() (send func()) {
 
 // holds reports whether requests are held back now. The caller holds mu.
 func (n *Node) holds(now time.Time) bool {
-	if n.hold.batches == 0 || !now.Before(n.hold.until) {
+	if n.hold.batches == 0 || !now.Before(n.hold.until) || n.box.live >= maxBatch {
 		return false
 	}
 	n.wakeBy(n.hold.until, now)
