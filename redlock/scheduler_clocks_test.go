@@ -3,6 +3,8 @@ package redlock
 import (
 	"context"
 	"math"
+	"math/rand/v2"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -189,4 +191,45 @@ func TestScheduler_SurvivesLossesThatWouldOverflow(t *testing.T) {
 			t.Error("the other lease was not renewed")
 		}
 	})
+}
+
+// The clocks step independently, while leases of different lengths begin, are extended and are released.
+func TestScheduler_CancelsContextsOnTimeUnderRandomClockSteps(t *testing.T) {
+	for seed := range uint64(3) {
+		synctest.Test(t, func(t *testing.T) {
+			l, nodes := lockerInMemory(t)
+			random, ctx := rand.New(rand.NewPCG(seed, 1)), t.Context()
+			upTo := func(d time.Duration) time.Duration { return time.Duration(random.Int64N(int64(d))) }
+			var leases []*Lease
+			for tick := range 200 {
+				ttl := 100*time.Millisecond + upTo(300*time.Millisecond)
+				lease, err := l.TryAcquire(ctx, strconv.Itoa(tick), WithTTL(ttl), WithoutRenewal())
+				testkit.Must(t, err)
+				leases = append(leases, lease)
+				// The chosen lease may have expired, so errors are expected.
+				switch chosen := leases[random.IntN(len(leases))]; random.IntN(8) {
+				case 0:
+					_ = chosen.ExtendFor(ctx, ttl)
+				case 1:
+					_ = chosen.Release(ctx)
+				}
+				step := upTo(2*quorum.MaxUnreportedLoss) - time.Millisecond
+				if random.IntN(20) == 0 {
+					step = upTo(200 * time.Millisecond)
+				}
+				stepAndSample(t, l, nodes[random.IntN(len(nodes)):][:1], step)
+				time.Sleep(upTo(4 * time.Millisecond))
+				synctest.Wait()
+				leases = slices.DeleteFunc(leases, func(lease *Lease) bool { return lease.Context().Err() != nil })
+				for _, lease := range leases {
+					if late := l.since(lease.until()); late > quorum.MaxUnreportedLoss {
+						t.Fatalf("seed %d: the context of %q is not canceled %v after the lease expired", seed, lease.Name(), late)
+					}
+				}
+			}
+			if l.Stats().Lost == 0 {
+				t.Errorf("seed %d: no lease has expired, so the test shows nothing", seed)
+			}
+		})
+	}
 }
