@@ -73,9 +73,11 @@ func (e *Engine) findWitnesses(ctx context.Context, key string, timeout time.Dur
 
 // readQuarantines finds out how long the nodes in quarantine remain there. A node stays closed after its quarantine until a
 // client requests its vote, but every lock that it may have forgotten has expired, so it becomes a witness.
+//
+// readQuarantines waits for every node, because a slow one may be the only one that knows of a greater MaxTTL.
 func (e *Engine) readQuarantines(ctx context.Context, timeout time.Duration, a *absence) error {
 	hello := e.confirmedHello()
-	answers, err := e.queryPatiently(ctx, timeout, func(i int) (Op, bool) { return hello, a.nodes[i].err == nil }, nil, briefly)
+	answers, err := e.query(ctx, timeout, func(int) (Op, bool) { return hello, true }, nil)
 	if err != nil {
 		return err
 	}

@@ -14,8 +14,9 @@ func (e *Engine) Retire() { e.retired.Store(true) }
 //
 // Close cancels requests that only read. It waits for the other requests, such as releases, for as long as their node keeps
 // replying. It gives up on a node that has been silent for about 300 ms, or for two of its round trips if that is longer, and
-// leaves the keys on that node to expire. If so many nodes are silent that their keys could block a lock, Close waits for at most
-// about three node timeouts. Requests to a [Sender] that is not an [Aborter] cannot be canceled.
+// leaves the keys on that node to expire. A node that is connected but has never replied gets 450 ms. If so many nodes are silent
+// that their keys could block a lock, Close waits for at most about three node timeouts. Requests to a [Sender] that is not an
+// [Aborter] cannot be canceled.
 func (e *Engine) Close() error {
 	e.mu.Lock()
 	first := !e.closed
@@ -85,7 +86,7 @@ func (e *Engine) mayAbort(waited time.Duration) bool {
 			if length, _ := p.silent(e.clock.Now()); length < connectGrace {
 				return false
 			}
-		case waited < connectGrace || p.patienceLeft(closePatience, waited) > 0:
+		case waited < p.closeGrace() || p.patienceLeft(closePatience, waited) > 0:
 			return false
 		default:
 			silent++
@@ -101,11 +102,23 @@ func (p *peer) hasWrites() bool {
 	return (p.undos.serving || p.writes.Load() > 0) && !p.aborted.Load()
 }
 
-// isUntouched reports whether the node certainly has no value that the engine would have to remove.
-func (p *peer) isUntouched() bool {
-	node, can := p.node.(Aborter)
-	return can && !node.HasConnected() && !p.engine.adopted.Load()
+// closeGrace returns how long Close waits for a node with writes, however long that node has been silent. Before a node's first
+// reply, the silence includes the time to connect, and so says little about a request that was written afterwards.
+func (p *peer) closeGrace() time.Duration {
+	if _, roundTrip := p.silent(p.engine.clock.Now()); roundTrip == 0 && p.mayHaveConnected() {
+		return time.Duration(untilFirstReply)
+	}
+	return connectGrace
 }
+
+// mayHaveConnected reports whether a request may ever have reached the node.
+func (p *peer) mayHaveConnected() bool {
+	node, knows := p.node.(Aborter)
+	return !knows || node.HasConnected()
+}
+
+// isUntouched reports whether the node certainly has no value that the engine would have to remove.
+func (p *peer) isUntouched() bool { return !p.mayHaveConnected() && !p.engine.adopted.Load() }
 
 // abortIfBusy makes the node's pending and future requests fail, and drops its undos. It leaves an idle node alone.
 func (p *peer) abortIfBusy() {

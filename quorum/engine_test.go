@@ -223,8 +223,8 @@ func TestClose_IsIdempotentUnderConcurrentCalls(t *testing.T) {
 				if err := f.Close(); err != nil {
 					t.Errorf("Close = %v", err)
 				}
-				if got := f.now(); got != 350*ms {
-					t.Errorf("Close returned at %v, want 350ms: when it gives up on the hung node", got)
+				if got := f.now(); got != 450*ms {
+					t.Errorf("Close returned at %v, want 450ms: when it gives up on the hung node", got)
 				}
 			})
 		}

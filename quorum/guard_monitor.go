@@ -383,8 +383,11 @@ func (e *Engine) openDue() time.Duration {
 }
 
 // decideOpenings sends hello to all nodes, and decides which may be opened. It returns nil if the engine closes.
+//
+// A confirmed Hello is the last check before a quarantine ends, so it waits for every node: a slow one may be the only one that
+// knows of a greater MaxTTL or fencing counter.
 func (e *Engine) decideOpenings(hello Op) ([]openDecision, []guardReport) {
-	found, _, err := e.greet(context.Background(), hello, false)
+	found, _, err := e.greet(context.Background(), hello, hello.Confirmed)
 	if err != nil { // the engine is closing
 		return nil, nil
 	}
@@ -439,10 +442,12 @@ func (e *Engine) greet(ctx context.Context, hello Op, all bool) ([]guardReport, 
 		switch {
 		case all:
 			return untilDeadline
-		case open >= e.need:
-			return untilStalled // a missing reply can still reveal that two nodes are the same server
+		case open < e.need:
+			return untilTimedOut
+		case slices.ContainsFunc(e.peers, func(p *peer) bool { return p.guard.Load() == nil }):
+			return untilFirstReply // the node's run ID may reveal that two nodes are the same server
 		}
-		return untilTimedOut
+		return untilStalled
 	})
 	if err != nil {
 		return nil, nil, err

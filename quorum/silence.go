@@ -8,8 +8,8 @@ import (
 )
 
 // A frozen node looks like a slow one until its request times out. The engine tells them apart by the node's silence: the time
-// for which it has owed a reply without sending any. Silence continues across requests, so only the first calls after a freeze
-// have to wait before they give up on the node.
+// since its last reply during which it had requests in flight. Silence adds up across requests, so only the first calls after a
+// freeze have to wait before they give up on the node. Idle time does not count, because the node may have recovered meanwhile.
 
 // A patience is the silence after which a caller gives up on a node. The node's usual round-trip time always extends it; see
 // peer.patienceLeft.
@@ -23,6 +23,8 @@ const (
 	untilOverdue patience = 0
 	// untilStalled is for a caller that can report that it does not know the result.
 	untilStalled = patience(stallTime)
+	// untilFirstReply is for a node that has never replied, and may just be far away.
+	untilFirstReply = patience(450 * time.Millisecond)
 	// untilTimedOut gives up only on a node that has been silent for longer than any request may take.
 	untilTimedOut = patience(MaxTimeout)
 	// untilDeadline never gives up: the request fails at its own deadline.
@@ -32,33 +34,33 @@ const (
 // minHedgeDelay covers the scheduling delays of a healthy node and of this process.
 const minHedgeDelay = 5 * time.Millisecond
 
-// A silence tracks how long a node has owed a reply. The peer's mu guards it.
+// A silence tracks how long a node has been silent. The peer's mu guards it.
 type silence struct {
-	// owing is true from the first request after a reply until the next reply, even if requests time out meanwhile.
-	owing bool
+	// since is when the node last replied or ceased to be idle. It is meaningful only while requests are in flight.
 	since clock.Instant
+	// earlier is the silence before since. It comes from requests that have failed without a reply.
+	earlier time.Duration
 	// roundTrip is how long the node's latest reply took, or 0 before the first reply.
 	roundTrip time.Duration
 }
 
-// noteRequest records that a request is sent at now.
-func (s *silence) noteRequest(now clock.Instant) {
-	if !s.owing {
-		s.owing, s.since = true, now
+// update records the end of a request that was sent at sent. idle says whether no other request is in flight.
+func (s *silence) update(sent, now clock.Instant, replied, idle bool) {
+	switch {
+	case replied:
+		*s = silence{since: now, roundTrip: max(now.Sub(sent), 1)}
+	case idle:
+		s.earlier += now.Sub(s.since)
 	}
-}
-
-// noteReply records the reply to a request that was sent at sent. owesMore says whether other requests are in flight.
-func (s *silence) noteReply(sent, now clock.Instant, owesMore bool) {
-	*s = silence{owing: owesMore, since: now, roundTrip: now.Sub(sent)}
 }
 
 // silent returns the node's silence and its latest round-trip time.
 func (p *peer) silent(now clock.Instant) (length, roundTrip time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.silence.owing {
-		length = now.Sub(p.silence.since)
+	length = p.silence.earlier
+	if p.inFlight > 0 {
+		length += now.Sub(p.silence.since)
 	}
 	return length, p.silence.roundTrip
 }
@@ -68,16 +70,17 @@ func (p *peer) silent(now clock.Instant) (length, roundTrip time.Duration) {
 func (p *peer) patienceLeft(limit patience, waited time.Duration) time.Duration {
 	hedge := p.engine.hedgeDelay(MaxTimeout)
 	length, roundTrip := p.silent(p.engine.clock.Now())
-	least := hedge
+	// Even a node that was silent before the call gets this long to reply, because it may just have recovered.
+	chance := hedge
 	if length > stallTime+hedge {
-		least = minHedgeDelay // the node still gets a chance, because it may just have recovered
+		chance = minHedgeDelay
 	}
 	if limit == replyNotNeeded {
-		return least - waited
+		return chance - waited
 	}
 	left := max(time.Duration(limit), 2*roundTrip) + hedge - length
-	if limit != untilOverdue {
-		left = max(left, 2*roundTrip+least-waited)
+	if limit != untilOverdue { // a split vote blocks other clients, so it cannot afford that chance
+		left = max(left, 2*roundTrip+chance-waited)
 	}
 	if left <= 0 && p.hasUnreadReplies() {
 		return hedge

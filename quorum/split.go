@@ -13,8 +13,9 @@ import (
 // values remain. Two attempts never wait for each other in this way, because an attempt waits only for values that are older
 // than its own.
 
-// yieldsToReaders is how often a call yields to SharedValue before it waits. That value does not identify a client, so it may
-// belong to a newer attempt each time. Many more requests would make a slow node count as stalled.
+// yieldsToReaders is how often a call yields to SharedValue before it waits. All readers store that same value, so it may belong
+// to a newer attempt each time, which may in turn be waiting for this one. The limit keeps the abandoned requests from making a
+// slow node count as stalled. If both calls reach it, they wait for the node timeout, which costs time but not safety.
 const yieldsToReaders = stallRequests / 2
 
 // splitHistory is what a call has learned from its attempts that have yielded.
@@ -65,15 +66,19 @@ func (c *Claim) rivalsRemain(ctx context.Context, others []Answer, refused []int
 }
 
 // noteYield sets failure.Undecided if the acquire round r has given up on a node that is not down, or if a value of an attempt
-// that had yielded was in its way.
+// that had yielded was in its way. Without Terms.Yield, only the second case applies, and only once in a row, so that the
+// caller's retries end.
 func (r *round) noteYield(failure *MissError) {
 	c := r.claim
 	earlier := c.params.Yielded.history()
 	isOwn := func(ans Answer) bool { return slices.Contains(earlier.own, ans.Holder) }
-	if !c.params.Yield || !r.gaveUp && !slices.ContainsFunc(r.votes.others, isOwn) {
+	if yielded := c.params.Yield && r.gaveUp; !yielded && !slices.ContainsFunc(r.votes.others, isOwn) {
 		return
 	}
-	next := &splitHistory{rivals: slices.Clone(earlier.rivals), own: append(slices.Clone(earlier.own), c.value)}
+	next := &splitHistory{rivals: slices.Clone(earlier.rivals)}
+	if c.params.Yield {
+		next.own = append(slices.Clone(earlier.own), c.value)
+	}
 	for _, ans := range r.votes.others {
 		next.rivals = append(next.rivals, ans.Holder)
 	}

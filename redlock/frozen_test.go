@@ -149,7 +149,7 @@ func TestFrozenMinority_DelaysNoCallWhoseResultItCannotChange(t *testing.T) {
 						n.Pause()
 					}
 					wantWithin(t, name, limit, func() { wantIs(t, name, tc.call(t.Context(), l, ticket), tc.want) })
-					wantWithin(t, "Close", 400*trip, func() { f.close(l) })
+					wantWithin(t, "Close", limit+350*trip, func() { f.close(l) })
 				})
 			})
 		}

@@ -108,7 +108,8 @@ func (l *Locker) Guards(ctx context.Context) ([]NodeGuard, error) {
 // Ready returns nil if locks can be acquired now: enough nodes reply, are not in quarantine, and accept writes. It is meant for
 // readiness probes. It queries every node, and then acquires and releases the reserved key redlock:probe on those that vote. Each
 // of the two steps takes at most a second. A replicated group counts only if enough of its replicas confirm a write in that time.
-// Once a quorum is ready, Ready does not wait for a node that has been silent for about 200 ms.
+// Once a quorum is ready, Ready does not wait for a node that has been silent for about 200 ms, or 500 ms if it has never
+// replied.
 //
 // Errors: [*QuarantineError], whose Until is when enough nodes will vote; [ErrNoQuorum]; [*ConfigError] if the nodes
 // cannot be used together, since two addresses lead to the same server or one belongs to another fleet; [ErrClosed];

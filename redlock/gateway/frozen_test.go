@@ -1,6 +1,7 @@
 package gateway_test
 
 import (
+	"net/http"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -53,4 +54,19 @@ func TestFrozenMinority_DelaysNoCommandOfNewGateway(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestFrozenMinority_LeavesGatewayReady(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		f.nodes[0].Pause()
+		f.nodes[3].Pause()
+		s := f.gateway()
+		// /renewz checks the lock nodes as /readyz does, but needs no data server.
+		for _, limit := range []time.Duration{600 * time.Millisecond, 50 * time.Millisecond} {
+			start := time.Now()
+			if code, text := s.page("/renewz"); code != http.StatusOK || time.Since(start) > limit {
+				t.Errorf("/renewz = %d %s after %v, want 200 within %v", code, text, time.Since(start), limit)
+			}
+		}
+	})
 }
