@@ -23,7 +23,7 @@ const realGrace = "REDLOCK_TEST_REAL_GRACE"
 
 func TestMain(m *testing.M) {
 	if os.Getenv(realGrace) == "" {
-		connect.MinGrace = time.Minute
+		connect.MinGrace, connect.LoginTimeout = time.Minute, time.Second
 	}
 	switch {
 	case child.RunWatcher(os.Args, os.Stderr, run.NewLog): // an in-process redlock run starts this binary as its watcher

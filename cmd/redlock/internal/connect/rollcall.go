@@ -3,10 +3,14 @@ package connect
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
@@ -14,20 +18,26 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
-// MinGrace is the shortest time for which a command waits for a node whose reply it does not need. Only tests change it.
-var MinGrace = 200 * time.Millisecond
+// Only tests change these limits.
+var (
+	// MinGrace is the shortest time for which a command waits for a node whose reply it does not need.
+	MinGrace = 200 * time.Millisecond
+	// LoginTimeout is how long a [Survey] waits, after the dial, for the first reply of a node that it needs. A frozen server
+	// costs this time, because its kernel still accepts connections.
+	LoginTimeout = 700 * time.Millisecond
+)
 
 const (
-	// graceFactor prolongs MinGrace on a slow network: a node gets this multiple of the time that the majority of the nodes
-	// took to reply, or that its own dial took.
+	// graceFactor prolongs MinGrace on a slow network: the nodes get this multiple of the time that the majority took to reply,
+	// or that any node took to accept the connection or the login.
 	graceFactor = 4
-	// runIDTimeout limits the request for a run ID, after the dial.
-	runIDTimeout = time.Second
+	// runIDTimeout is the extra time for the request for a run ID, once the login has succeeded.
+	runIDTimeout = 2 * time.Second
 )
 
 var (
 	errSkipped = errors.New("no reply yet; skipped, because the replies of the other nodes are sufficient")
-	errSilent  = errors.New("no reply within " + runIDTimeout.String())
+	errSilent  = errors.New("no reply")
 )
 
 // A rollCall asks all nodes concurrently for their run IDs. That shows which nodes reply, and whether two nodes are the same
@@ -45,21 +55,22 @@ type rollCall struct {
 // A rollEntry is the state of one node in a roll call.
 type rollEntry struct {
 	index int
-	// dialTime is how long the dial took, or 0 if it has not succeeded.
-	dialTime time.Duration
+	// progress is the time from the start of the roll call until the node accepted the connection or, later, the login.
+	progress time.Duration
 	finished bool
 	// run is the server's run ID, or "" if the server has not reported one.
 	run string
-	// absence is the error of the dial, or errSilent.
+	// absence is the error of the dial, or wraps errSilent.
 	absence error
 }
 
-// A probeFunc returns the run and absence of a [rollEntry]. It calls dialed at most once.
-type probeFunc func(ctx context.Context, node *redisnode.Endpoint, dialed func()) (run string, absence error)
+// A probeFunc returns the run and absence of a [rollEntry]. It calls progressed at most twice: after the dial, and after
+// the login.
+type probeFunc func(ctx context.Context, node *redisnode.Endpoint, progressed func()) (run string, absence error)
 
 // startRollCall starts probe for each node. The caller must call stop.
 func startRollCall(ctx context.Context, nodes []*redisnode.Endpoint, probe probeFunc) *rollCall {
-	r := &rollCall{nodes: nodes, began: time.Now(), entries: make([]rollEntry, len(nodes)), updates: make(chan rollEntry, 2*len(nodes))}
+	r := &rollCall{nodes: nodes, began: time.Now(), entries: make([]rollEntry, len(nodes)), updates: make(chan rollEntry, 3*len(nodes))}
 	ctx, r.cancel = context.WithCancel(ctx)
 	if len(nodes) == 1 { // a single node has no duplicate, and its reply is always needed
 		r.entries[0].finished = true
@@ -67,36 +78,48 @@ func startRollCall(ctx context.Context, nodes []*redisnode.Endpoint, probe probe
 	}
 	for i, node := range nodes {
 		r.probes.Go(func() {
-			entry := rollEntry{index: i}
-			run, absence := probe(ctx, node, func() {
-				entry.dialTime = time.Since(r.began)
-				r.updates <- entry
-			})
-			entry.finished, entry.run, entry.absence = true, run, absence
-			r.updates <- entry
+			run, absence := probe(ctx, node, func() { r.updates <- rollEntry{index: i, progress: time.Since(r.began)} })
+			r.updates <- rollEntry{index: i, finished: true, run: run, absence: absence}
 		})
 	}
 	return r
 }
 
-// probeRunID is the [probeFunc] that asks a server, or a group's primary.
-func probeRunID(ctx context.Context, e *redisnode.Endpoint, dialed func()) (run string, absence error) {
-	node, err := e.NewNode(clock.System())
-	if err != nil {
-		return "", nil // the command reports this error when it creates its own client
+// runIDProbe returns the [probeFunc] that asks a server, or a group's primary. It limits the login and the request separately,
+// so that it detects a frozen server early, and still gives a distant server enough time.
+func runIDProbe(loginTimeout time.Duration) probeFunc {
+	return func(ctx context.Context, e *redisnode.Endpoint, progressed func()) (run string, absence error) {
+		var loggedIn atomic.Bool
+		endpoint, options := *e, *e.Options
+		endpoint.Options, options.OnConnect = &options, func(context.Context, *redis.Conn) error {
+			if !loggedIn.Swap(true) {
+				progressed()
+			}
+			return nil
+		}
+		node, err := endpoint.NewNode(clock.System())
+		if err != nil {
+			return "", nil // the command reports this error when it creates its own client
+		}
+		defer node.Close() //nolint:errcheck // a failed Close loses nothing: the node was only used to read
+		if err := node.Dial(ctx); err != nil {
+			return "", err
+		}
+		progressed()
+		dialed := time.Now()
+		ctx, cancel := context.WithTimeout(ctx, loginTimeout+runIDTimeout)
+		defer cancel()
+		defer time.AfterFunc(loginTimeout, func() {
+			if !loggedIn.Load() {
+				cancel()
+			}
+		}).Stop()
+		run, err = node.RunID(ctx)
+		if err != nil && (ctx.Err() != nil || errors.Is(err, os.ErrDeadlineExceeded)) {
+			return "", fmt.Errorf("%w within %v", errSilent, time.Since(dialed).Truncate(100*time.Millisecond))
+		}
+		return run, nil // other errors are ignored: a server may refuse only INFO
 	}
-	defer node.Close() //nolint:errcheck // a failed Close loses nothing: the node was only used to read
-	if err := node.Dial(ctx); err != nil {
-		return "", err
-	}
-	dialed()
-	ctx, cancel := context.WithTimeout(ctx, runIDTimeout)
-	defer cancel()
-	run, err = node.RunID(ctx)
-	if err != nil && (ctx.Err() != nil || errors.Is(err, os.ErrDeadlineExceeded)) {
-		return "", errSilent
-	}
-	return run, nil // other errors are ignored: a server may refuse only INFO
 }
 
 // stop cancels the probes that still run, and waits for them.
@@ -120,8 +143,14 @@ func (r *rollCall) awaitAll() { r.awaitUntil(0) }
 
 func (r *rollCall) awaitUntil(unfinished int) {
 	for r.unfinished() > unfinished {
-		entry := <-r.updates // probes return when the context is canceled
-		r.entries[entry.index] = entry
+		r.record(<-r.updates) // probes return when the context is canceled
+	}
+}
+
+// record stores an update. It ignores progress that a group's background connection reports after the probe has finished.
+func (r *rollCall) record(update rollEntry) {
+	if !r.entries[update.index].finished {
+		r.entries[update.index] = update
 	}
 }
 
@@ -130,11 +159,11 @@ func (r *rollCall) awaitMost() {
 	r.awaitUntil(len(r.nodes) - quorum.Majority(len(r.nodes)))
 	for slowest := time.Since(r.began); r.unfinished() > 0; {
 		for _, entry := range r.entries {
-			slowest = max(slowest, entry.dialTime)
+			slowest = max(slowest, entry.progress)
 		}
 		select {
 		case entry := <-r.updates:
-			r.entries[entry.index] = entry
+			r.record(entry)
 		case <-time.After(time.Until(r.began.Add(max(MinGrace, graceFactor*slowest)))):
 			return
 		}
@@ -182,7 +211,7 @@ func (r *rollCall) checkDistinct() error {
 // CheckDistinct returns an error if two nodes are the same server, whose vote would count twice. It waits for all nodes, and
 // skips those that do not reply or do not report a run ID.
 func CheckDistinct(ctx context.Context, nodes []*redisnode.Endpoint) error {
-	r := startRollCall(ctx, nodes, probeRunID)
+	r := startRollCall(ctx, nodes, runIDProbe(time.Second))
 	defer r.stop()
 	r.awaitAll()
 	return r.checkDistinct()

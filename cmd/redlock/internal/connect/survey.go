@@ -45,7 +45,7 @@ func (f NodesFlag) NewSurvey(maxTTL time.Duration, opts ...redlock.Option) (*Sur
 		return nil, err
 	}
 	// The commands name the failed nodes themselves, and a node that is skipped need not be down.
-	return &Survey{endpoints: endpoints, maxTTL: maxTTL, options: append(opts, QuietHooks(true)), probe: probeRunID}, nil
+	return &Survey{endpoints: endpoints, maxTTL: maxTTL, options: append(opts, QuietHooks(true)), probe: runIDProbe(LoginTimeout)}, nil
 }
 
 // rollCallLifetime is how long further calls of [Survey.Read] rely on a roll call.

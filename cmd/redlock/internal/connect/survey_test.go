@@ -31,7 +31,7 @@ type fakeServer struct {
 
 var (
 	near   = fakeServer{reply: ms}
-	frozen = fakeServer{reply: runIDTimeout, absence: errSilent}
+	frozen = fakeServer{reply: LoginTimeout, absence: errSilent}
 	down   = fakeServer{absence: errors.New("refused")}
 )
 
@@ -42,10 +42,10 @@ func fakeSurvey(t *testing.T, servers []fakeServer) *Survey {
 	for i := range servers {
 		s.endpoints = append(s.endpoints, &redisnode.Endpoint{Options: &redis.Options{Addr: fmt.Sprintf("127.0.0.1:%d", i+1), Dialer: refuse}})
 	}
-	s.probe = func(ctx context.Context, e *redisnode.Endpoint, dialed func()) (string, error) {
+	s.probe = func(ctx context.Context, e *redisnode.Endpoint, progressed func()) (string, error) {
 		server := servers[slices.Index(s.endpoints, e)]
 		_ = clock.Sleep(ctx, server.dial)
-		dialed()
+		progressed()
 		if err := errors.Join(clock.Sleep(ctx, server.reply), server.absence); err != nil {
 			return "", err
 		}
@@ -71,7 +71,7 @@ func presence(v View) (signs string) {
 }
 
 func TestSurvey_WaitsOnlyForNeededNodes(t *testing.T) {
-	slow, far := fakeServer{reply: 900 * ms}, fakeServer{dial: 150 * ms, reply: 300 * ms}
+	slow, far := fakeServer{reply: 600 * ms}, fakeServer{dial: 150 * ms, reply: 300 * ms}
 	tests := map[string]struct {
 		servers    []fakeServer
 		conclusive bool
@@ -83,11 +83,11 @@ func TestSurvey_WaitsOnlyForNeededNodes(t *testing.T) {
 		"a node is down":                {[]fakeServer{near, down, near}, false, []string{"+-+"}, ms},
 		"a frozen node is not needed":   {[]fakeServer{near, frozen, near}, true, []string{"+-+"}, MinGrace},
 		"two of five are not needed":    {[]fakeServer{frozen, near, frozen, near, near}, true, []string{"-+-++"}, MinGrace},
-		"a frozen node is needed":       {[]fakeServer{near, frozen, near}, false, []string{"+-+", "+-+"}, runIDTimeout},
+		"a frozen node is needed":       {[]fakeServer{near, frozen, near}, false, []string{"+-+", "+-+"}, LoginTimeout},
 		"a slow node is needed":         {[]fakeServer{near, near, slow}, false, []string{"++-", "+++"}, slow.reply},
 		"a distant node gets more time": {[]fakeServer{near, near, far}, true, []string{"+++"}, far.dial + far.reply},
 		"all nodes are slow":            {[]fakeServer{{reply: 300 * ms}, {reply: 300 * ms}, slow}, true, []string{"+++"}, slow.reply},
-		"a silent majority is used":     {[]fakeServer{near, frozen, frozen}, true, []string{"+++"}, runIDTimeout},
+		"a silent majority is used":     {[]fakeServer{near, frozen, frozen}, true, []string{"+++"}, LoginTimeout},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -109,7 +109,7 @@ func TestSurvey_WaitsOnlyForNeededNodes(t *testing.T) {
 
 func TestSurvey_NeverCountsSlowSecondAddressOfServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := fakeSurvey(t, []fakeServer{{run: "a"}, near, {run: "a", reply: 900 * ms}})
+		s := fakeSurvey(t, []fakeServer{{run: "a"}, near, {run: "a", reply: 600 * ms}})
 		err := s.Read(t.Context(), func(v View) (bool, error) {
 			if got := presence(v); got != "++-" {
 				t.Errorf("got the view %s, want the third node to be absent", got)
