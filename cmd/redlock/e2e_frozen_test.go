@@ -57,7 +57,8 @@ func TestProveCommands_TellWhatTheyKnowBesideFrozenServer(t *testing.T) {
 	f.storeOnFirst(t, "maybe")
 	f.storeOnFirst(t, "other:permit:5")
 	f.start(t, "status", "maybe").ends(cli.ExitNotAcquired, "may be held", named)
-	f.start(t, "status", "other").ends(0, "5     unknown", "More may be held", named)
+	f.start(t, "status", "other").ends(cli.ExitNotAcquired, "5     unknown", "More may be held", named)
+	f.start(t, "status", "--permits=2", "other").ends(cli.ExitNotAcquired, "5     unknown", named)
 	f.start(t, "release", "--force", "other").ends(0, "other:permit:5  (may be held)", named)
 	d := decoded[inspect.ListDocument](f.start(t, "list", "--json"), cli.ExitNotAcquired)
 	if d.Complete || !slices.Equal(d.Uncertain, []string{"maybe", "other:permit:5"}) {

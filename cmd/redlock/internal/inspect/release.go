@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -68,7 +69,7 @@ func release(ctx context.Context, v connect.View, name string) (r ReleaseDocumen
 	var requests errgroup.Group
 	for i, node := range nodes {
 		requests.Go(func() error {
-			r.Nodes[i] = releaseOnNode(ctx, node, name, expectedOn(node, found.Nodes[i], found))
+			r.Nodes[i] = releaseOnNode(ctx, node, name, found.Nodes[i])
 			return nil
 		})
 	}
@@ -117,16 +118,6 @@ type nodeRelease struct {
 	Error   string      `json:"error,omitempty"`
 }
 
-// expectedOn returns what node stores: its reply or, if it has merely lagged, what the majority stores. Guessing is safe,
-// because a node deletes only a value that matches.
-func expectedOn(node quorum.Node, reply redlock.NodeStatus, lock redlock.Status) redlock.NodeStatus {
-	if !lock.Held || !hasLagged(node, reply) {
-		return reply
-	}
-	value, _ := mostVotes(lock.Nodes)
-	return redlock.NodeStatus{Node: reply.Node, Held: true, Holder: lock.Holder, Value: value, Remaining: lock.Remaining}
-}
-
 // releaseOnNode deletes the lock from node, but only if the node still stores found.Value.
 func releaseOnNode(ctx context.Context, node quorum.Node, name string, found redlock.NodeStatus) nodeRelease {
 	r := nodeRelease{Node: found.Node, Outcome: outcomeFree, Holder: found.Holder}
@@ -139,7 +130,7 @@ func releaseOnNode(ctx context.Context, node quorum.Node, name string, found red
 	case !found.Held:
 		return r
 	}
-	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
 	op := quorum.Op{Kind: quorum.Release, Key: name, Value: found.Value}
 	switch left := node.Ask(ctx, []quorum.Op{op})[0]; left.Verdict {
@@ -154,6 +145,9 @@ func releaseOnNode(ctx context.Context, node quorum.Node, name string, found red
 	}
 	return r
 }
+
+// releaseTimeout is how long a node has to delete the value.
+const releaseTimeout = time.Second
 
 func (r nodeRelease) failed(err error) nodeRelease {
 	r.Outcome, r.Error = outcomeError, cli.NodeReason(err)
@@ -212,7 +206,7 @@ func (r ReleaseDocument) permitsLeft() string {
 		}
 		t = append(t, row)
 	}
-	return "That was only permit 0. These permits are still held; to release one, run redlock release --force with its name:\n\n" + t.String()
+	return "That was only permit 0. These permits are still held, or may be; to release one, run redlock release --force with its name:\n\n" + t.String()
 }
 
 func (r ReleaseDocument) summary() string {

@@ -46,9 +46,9 @@ func (c StatusCommand) Run(env *cli.Env) error {
 	case err != nil:
 		return err
 	case c.Permits != nil:
-		return cli.RequireQuorum(c.Print(env.Stdout, permits), permits.known)
+		return cli.RequireQuorum(c.Print(env.Stdout, permits), permits.isKnown())
 	}
-	return cli.RequireQuorum(c.Print(env.Stdout, lock), lock.Verdict != verdictUnknown)
+	return cli.RequireQuorum(c.Print(env.Stdout, lock), permits.isKnown()) // permit 0 is the lock itself
 }
 
 // read returns the state of the lock and of its permits.

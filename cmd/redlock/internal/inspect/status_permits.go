@@ -43,8 +43,6 @@ type PermitsDocument struct {
 
 	// limit is the value of --permits, or 0 without that flag.
 	limit int
-	// known is true if, for every permit below limit, enough nodes replied to decide whether it is held.
-	known bool
 	// causes names the nodes that have failed.
 	causes string
 }
@@ -58,27 +56,28 @@ type PermitDocument struct {
 	Remaining *cli.Millis `json:"remaining_ms,omitempty"`
 }
 
-// newPermitsDocument lists every permit whose slot is below limit, and the permits with higher slots that are held, or that
-// a node stores and may be held. limit may be nil.
+// newPermitsDocument lists every permit whose slot is below limit, and the permits with higher slots that are or may be
+// held. It leaves out an unknown permit above 0 that no node stores, because all of them are unknown during an outage. limit may
+// be nil.
 func newPermitsDocument(name string, found []redlock.Status, errs []error, limit *int) PermitsDocument {
-	d := PermitsDocument{Name: name, Permits: []PermitDocument{}, known: true}
+	d := PermitsDocument{Name: name, Permits: []PermitDocument{}}
 	if limit != nil {
 		d.limit = *limit
 	}
 	for slot, status := range found {
 		s := newStatusDocument(status, errs[slot])
-		switch {
-		case s.Verdict == VerdictHeld:
+		if s.Verdict == VerdictHeld {
 			d.Held++
-		case slot < d.limit:
-			d.known = d.known && s.Verdict != verdictUnknown
-		case s.Verdict != verdictUnknown || s.votes == 0:
+		} else if mayBeHeld := s.Verdict == verdictUnknown && (s.votes > 0 || slot == 0); !mayBeHeld && slot >= d.limit {
 			continue
 		}
 		d.Permits = append(d.Permits, PermitDocument{slot, redlock.PermitName(name, slot), s.Verdict, s.Holder, s.Remaining})
 	}
 	return d
 }
+
+// isKnown reports whether, for every listed permit, enough nodes replied to decide whether it is held.
+func (d PermitsDocument) isKnown() bool { return countPermits(d.Permits, verdictUnknown) == 0 }
 
 // isConclusive reports whether the verdicts of all listed permits are conclusive.
 func (d PermitsDocument) isConclusive() bool {
@@ -110,7 +109,7 @@ func (d PermitsDocument) String() string {
 	} else if last >= d.limit {
 		text = fmt.Sprintf("%d permits of %q are held. A client uses a larger number than %d: at least %d.", d.Held, cli.Redact(d.Name), d.limit, last+1)
 	}
-	if countPermits(d.Permits, verdictUnknown) > 0 {
+	if !d.isKnown() {
 		text += " More may be held: too many nodes have failed or are in quarantine to tell."
 	}
 	return fmt.Sprintf("%s\n%s\n%s", t, text, d.causes)

@@ -98,3 +98,27 @@ func TestStatusOutput_MatchesGoldenFiles(t *testing.T) {
 	testkit.Must(t, errors.Join(cli.JSONFlag{}.Print(&text, d), cli.JSONFlag{JSON: true}.Print(&text, d)))
 	clitest.Golden(t, "status", text.String())
 }
+
+func TestPermitsDocument_IsUnknownIfAnyPermitMayBeHeld(t *testing.T) {
+	unheld, doubtful := []redlock.NodeStatus{free, free, failed}, []redlock.NodeStatus{heldBy("a"), free, failed}
+	outage := []redlock.NodeStatus{free, failed, failed}
+	tests := map[string]struct {
+		first, second []redlock.NodeStatus
+		limit         *int
+		known         bool
+	}{
+		"no permit is held":                    {unheld, unheld, nil, true},
+		"the lock itself is unknown":           {outage, outage, nil, false},
+		"a higher permit may be held":          {unheld, doubtful, nil, false},
+		"a permit above --permits may be held": {unheld, doubtful, new(1), false},
+		"a permit below --permits is unknown":  {unheld, outage, new(2), false},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			d := newPermitsDocument("x", []redlock.Status{{Nodes: tc.first}, {Nodes: tc.second}}, make([]error, 2), tc.limit)
+			if d.isKnown() != tc.known {
+				t.Errorf("isKnown() = %v for %+v, want %v", d.isKnown(), d, tc.known)
+			}
+		})
+	}
+}
