@@ -42,10 +42,16 @@ func newGroupClient(t *testing.T, replicas int) *groupClient {
 	c := &groupClient{t: t, primary: g.Members[0], replicas: g.Members[1:], guard: &quorum.Guard{MaxTTL: time.Hour, Size: 1}}
 	c.url = fmt.Sprintf("redis://%s?replicas=%d", c.primary.Addr(), replicas)
 	c.node = openURL(t, c.url)
+	c.open()
+	return c
+}
+
+// open ends the quarantine of a new group, and acquires the lock named "held".
+func (c *groupClient) open() {
+	c.t.Helper()
 	state := c.awaitVerdict(quorum.Op{Kind: quorum.Hello}, quorum.Mine).Guard
 	c.awaitVerdict(quorum.Op{Kind: quorum.Open, Opening: &quorum.Opening{RunID: state.RunID, FirstAsked: state.FirstAsked}}, quorum.Mine)
 	c.awaitVerdict(lockOp(quorum.Acquire, "held"), quorum.Mine)
-	return c
 }
 
 func lockOp(kind quorum.Kind, key string) quorum.Op {

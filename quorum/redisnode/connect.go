@@ -84,7 +84,7 @@ func (n *Node) open(now time.Time) bool {
 
 // connected makes l the node's connection, or closes l if the node already has a usable connection.
 func (n *Node) connected(l *link) {
-	n.dropSilentLink()
+	n.dropSilentLinks()
 	n.mu.Lock()
 	for _, a := range n.attempts {
 		a.cancel()
@@ -104,16 +104,16 @@ func (n *Node) connected(l *link) {
 	n.sendMore(true)
 }
 
-// dropSilentLink drops the current connection if a reply has been pending on it for suspectAfter. It is called when a new
+// dropSilentLinks drops every connection on which a reply has been pending for suspectAfter. It is called when a new
 // connection has opened, which shows that the server itself is alive.
-func (n *Node) dropSilentLink() {
-	n.mu.Lock()
-	l := n.link
-	if silence, _ := n.silence(time.Now()); silence < suspectAfter {
-		l = nil
-	}
-	n.mu.Unlock()
-	if l != nil {
+func (n *Node) dropSilentLinks() {
+	for {
+		n.mu.Lock()
+		silence, l := n.silence(time.Now())
+		n.mu.Unlock()
+		if silence < suspectAfter {
+			return
+		}
 		n.drop(l, errSilent)
 	}
 }
@@ -193,7 +193,8 @@ func (n *Node) notConnected(now time.Time) error {
 // each step in p.
 func (n *Node) connect(ctx context.Context, p *dial.Progress) (*link, error) {
 	for tries := 1; ; tries++ {
-		l, err := n.connectOnce(ctx, p)
+		l := n.newLink(p)
+		err := n.connectOnce(ctx, l, p)
 		if err == nil {
 			return l, nil
 		}
@@ -204,9 +205,8 @@ func (n *Node) connect(ctx context.Context, p *dial.Progress) (*link, error) {
 	}
 }
 
-// connectOnce opens a connection to one server, and takes a first sample of the server's time on it.
-func (n *Node) connectOnce(ctx context.Context, p *dial.Progress) (*link, error) {
-	l := n.newLink(p)
+// connectOnce connects the new link l to one server, and takes a first sample of the server's time on it.
+func (n *Node) connectOnce(ctx context.Context, l *link, p *dial.Progress) error {
 	disarm := context.AfterFunc(ctx, func() { _ = l.conn.Close() }) // go-redis honors the deadline of ctx, but not its cancellation
 	var state *quorum.GuardState
 	prepared := false
@@ -231,7 +231,7 @@ func (n *Node) connectOnce(ctx context.Context, p *dial.Progress) (*link, error)
 	}
 	if err != nil {
 		l.close()
-		return nil, n.connectError(ctx, err, p)
+		return n.connectError(ctx, err, p)
 	}
 	l.sample.received, l.sample.node = n.clock.Now(), time.Duration(now.UnixNano())
 	_ = l.conn.SetDeadline(time.Time{}) // remove the deadline of go-redis; silent connections are dropped by onTimer
@@ -247,7 +247,7 @@ func (n *Node) connectOnce(ctx context.Context, p *dial.Progress) (*link, error)
 	} else {
 		n.checkDeployment(nil)
 	}
-	return l, nil
+	return nil
 }
 
 // admitServer runs the application's OnConnect on cn, an authenticated connection, and then checks the identity of the server.
@@ -268,10 +268,15 @@ func (n *Node) admitServer(ctx context.Context, cn *redis.Conn, p *dial.Progress
 }
 
 // prepare runs admitServer, the topology's handshake and the restart guard's handshake on cn, the authenticated connection of l.
-// The returned state is nil if the restart guard is off.
+// A lane also has to pass checkSameProcess. The returned state is nil if the restart guard is off.
 func (n *Node) prepare(ctx context.Context, l *link, cn *redis.Conn, p *dial.Progress) (*quorum.GuardState, error) {
 	if err := n.admitServer(ctx, cn, p); err != nil {
 		return nil, err
+	}
+	if l.main != nil {
+		if err := n.checkSameProcess(ctx, cn, l.main); err != nil {
+			return nil, &dial.LayerError{Err: err}
+		}
 	}
 	if err := n.topology.handshake(ctx, n, l, cn); err != nil {
 		return nil, &dial.LayerError{Err: err}

@@ -32,7 +32,8 @@ func TestSilence_ServerIsNotUnresponsiveWhileItsReplyWaitsInSocket(t *testing.T)
 				}
 				awaitData(t, here)
 			}
-			silence, owes := node.silence(now)
+			silence, l := node.silence(now)
+			owes := l != nil
 			if silent := silence >= maxSilence; !owes || silent != tc.silent {
 				t.Errorf("silent for %v (owes %v), want silent %v", silence, owes, tc.silent)
 			}

@@ -71,8 +71,8 @@ type handshaker interface {
 type confirmer interface {
 	// replicated reports whether a failover can replace the server; see [quorum.Replicated].
 	replicated() bool
-	// confirms reports whether further commands may follow a batch. The node then has one batch in flight at a time, and
-	// leaves all reading to the read loop.
+	// confirms reports whether further commands may follow a batch. The node then has one batch in flight on each
+	// connection, may open lanes, and leaves all reading to the read loops.
 	confirms() bool
 
 	// admit may adjust r before it is queued, or return a reason to refuse r. The caller holds mu.

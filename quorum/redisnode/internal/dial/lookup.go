@@ -18,10 +18,14 @@ const MaxCandidates = 4
 // FindWith makes the dialer connect to the primary that f finds, whatever address it is given. Call it before the first dial.
 func (d *Dialer) FindWith(f *lookup.Finder) { d.finder = f }
 
-// dialTarget dials addr, or else the candidates of the Finder until one accepts the connection.
+// dialTarget dials addr, or the candidate that p is pinned to, or else the candidates of the Finder until one accepts the connection.
 func (d *Dialer) dialTarget(ctx context.Context, network, addr string, p *Progress) (net.Conn, error) {
 	if d.finder == nil {
 		return d.dialAddress(ctx, network, addr, p)
+	}
+	if p.pinned != nil {
+		p.target.Store(p.pinned)
+		return d.dialAddress(ctx, network, p.pinned.Addr, p)
 	}
 	for tries := 1; ; tries++ {
 		p.target.Store(nil)

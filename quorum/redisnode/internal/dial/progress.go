@@ -33,7 +33,13 @@ func (s Step) IsDialing() bool {
 type Progress struct {
 	step   atomic.Value
 	target atomic.Pointer[lookup.Candidate]
+	// pinned is the candidate to dial without a lookup, or nil.
+	pinned *lookup.Candidate
 }
+
+// PinnedTo returns a Progress for a dial that goes to target, without asking the Finder or reporting a failure to it. With a nil
+// target, the dial is an ordinary one.
+func PinnedTo(target *lookup.Candidate) *Progress { return &Progress{pinned: target} }
 
 // Target returns the candidate that is being connected to, or nil if no Finder has chosen one.
 func (p *Progress) Target() *lookup.Candidate { return p.target.Load() }

@@ -1,0 +1,189 @@
+package redisnode
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
+)
+
+// WAIT blocks its connection, so on a replicated group a connection carries one batch at a time. If requests keep waiting for
+// distant replicas, the node opens lanes: extra connections to the same server process, which take the next batch while the main
+// connection (Node.link) is busy. This file opens and closes lanes; lanes_order.go decides which connection sends.
+//
+// To the servers, a lane is just another client. It passes the same identity check and handshakes as the main connection, and
+// confirms each batch with its own WAIT and its own term check; see confirm.go.
+//
+// Only the main connection follows a failover. Lanes belong to it and are closed with it. If a reply on a lane shows that the
+// server has lost its data or its role, the main connection is replaced as if it had received that reply. The node never
+// depends on a lane: requests wait in the node's one outbox, and are resent only on the main connection.
+
+const (
+	// maxLanes limits the lanes of a node.
+	maxLanes = 5
+	// minLaneDelay is the confirmation time from which lanes are opened. Below it, larger batches save more time than lanes do.
+	minLaneDelay = 500 * time.Microsecond
+	// A lane is opened once laneDemand batches have had to wait for a connection within laneDemandWindow. Occasional
+	// overlaps are not worth a connection.
+	laneDemand       = 8
+	laneDemandWindow = time.Second
+	// laneIdleTime is how long an unused lane stays open. No term check would notice that a router has dropped it.
+	laneIdleTime = 5 * time.Second
+	// laneBackoff is how long the node does without lanes after one has failed.
+	laneBackoff = 5 * time.Second
+)
+
+var errOtherProcess = errors.New("the connection leads to another server process than the main connection")
+
+// A laneSet holds the lanes of a main connection. The node's mu guards it.
+type laneSet struct {
+	// open holds the lanes, oldest first. The oldest idle lane is preferred, so that surplus lanes stay unused and are closed.
+	open []*link
+	// fastest is the shortest round-trip time of a batch that replicas had to confirm, or 0 if there was none.
+	fastest time.Duration
+	// waits counts the batches that have had to wait for a connection since waitsSince.
+	waits      int
+	waitsSince time.Time
+	// retryAt is the end of the backoff after a lane has failed.
+	retryAt time.Time
+	// blocked is true if the next batch has to wait for a reply; see mustWait.
+	blocked bool
+}
+
+// noteLaneReply is called after the reply to b has arrived on l, and has been applied. l is the main connection or one of its
+// lanes. The caller holds mu.
+func (n *Node) noteLaneReply(l *link, b *batch) {
+	if !n.topology.confirms() {
+		return
+	}
+	main, s := n.link, &n.link.lanes
+	s.blocked = false
+	if l != main && (l.stale || l.outdated) {
+		main.stale, main.outdated = main.stale || l.stale, main.outdated || l.outdated
+		n.openSuccessor(l.heard)
+	}
+	if took := l.heard.Sub(b.at); b.plan.replicas > 0 && (s.fastest == 0 || took < s.fastest) {
+		s.fastest = took
+	}
+	if n.box.live == 0 || n.busyConnections() < len(s.open) {
+		return // no request was waiting, or another connection was idle
+	}
+	if l.heard.Sub(s.waitsSince) > laneDemandWindow {
+		s.waits, s.waitsSince = 0, l.heard
+	}
+	if s.waits++; s.waits >= laneDemand {
+		n.openLane(l.heard)
+	}
+}
+
+// allowsLanes reports whether the main connection l may have lanes now. The caller holds mu.
+func (l *link) allowsLanes(now time.Time) bool {
+	return l.state != nil && !l.stale && !l.outdated && !l.term.isPending() &&
+		l.lanes.fastest >= minLaneDelay && !now.Before(l.lanes.retryAt)
+}
+
+// usableAsLane reports whether the idle lane l may carry another batch. The caller holds mu.
+func (l *link) usableAsLane(now time.Time) bool {
+	return l.main.allowsLanes(now) && l.term.ID == l.main.term.ID && !l.term.isPending() &&
+		now.Sub(l.heard) < laneIdleTime && !l.outdated && !l.unusable(now)
+}
+
+// openLane starts to open a lane, unless one is being opened already. The caller holds mu.
+func (n *Node) openLane(now time.Time) {
+	main := n.link
+	if n.closed || n.cancelLane != nil || len(main.lanes.open) == maxLanes || !main.allowsLanes(now) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(n.base, n.connectTimeout())
+	n.cancelLane = cancel
+	n.spawn(func() {
+		defer cancel()
+		p := dial.PinnedTo(main.target)
+		l := n.newLink(p)
+		l.main = main
+		n.laneOpened(l, n.connectOnce(ctx, l, p))
+	})
+}
+
+// checkSameProcess returns an error unless cn leads to the same server process as main. It writes nothing.
+func (n *Node) checkSameProcess(ctx context.Context, cn *redis.Conn, main *link) error {
+	runID, err := readRunID(ctx, cn)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if err == nil && runID != main.state.RunID {
+		return errOtherProcess
+	}
+	return err
+}
+
+// laneOpened handles the result of opening the lane l. A failure concerns no request, so it is not reported.
+func (n *Node) laneOpened(l *link, err error) {
+	n.mu.Lock()
+	n.cancelLane = nil
+	s := &l.main.lanes
+	s.waits = 0
+	use := err == nil && !n.closed && n.link == l.main
+	if use {
+		s.open = append(s.open, l)
+		n.spawn(func() { n.readLoop(l) })
+	} else {
+		// The server may have reached maxclients. The backoff also closes the other lanes, which leaves room for connections
+		// that this or another client cannot do without.
+		s.retryAt = time.Now().Add(laneBackoff)
+	}
+	n.pruneLanes(time.Now())
+	n.mu.Unlock()
+	if !use {
+		l.close()
+		return
+	}
+	n.sendMore(true)
+}
+
+// pruneLanes closes the idle lanes that are no longer usable, and sets the timer for its next call. The caller holds mu.
+func (n *Node) pruneLanes(now time.Time) {
+	if n.link == nil || n.closed {
+		return
+	}
+	for _, l := range slices.Clone(n.link.lanes.open) {
+		switch {
+		case !l.box.idle():
+			n.wakeBy(now.Add(laneIdleTime), now)
+		case l.usableAsLane(now):
+			n.wakeBy(l.heard.Add(laneIdleTime), now)
+		default:
+			n.closeLane(l)
+		}
+	}
+}
+
+// closeLane stops using the lane l, and closes it in the background. No batch may be in flight on l. The caller holds mu.
+func (n *Node) closeLane(l *link) {
+	s := &l.main.lanes
+	s.open = slices.DeleteFunc(s.open, func(other *link) bool { return other == l })
+	n.spawn(l.close)
+}
+
+// dropLane closes the broken lane l, and fails and returns its requests in flight. The caller holds mu.
+func (n *Node) dropLane(l *link, why error) []*request {
+	now := time.Now()
+	lost := n.failInFlight(nil, &l.box, why)
+	n.closeLane(l)
+	l.main.lanes.blocked, l.main.lanes.retryAt = false, now.Add(laneBackoff)
+	n.wakeBy(now, now) // the timer may have been set for this lane, although another connection is silent too
+	return lost
+}
+
+// closeLanes closes the lanes of main, and cancels the opening of another. No batch may be in flight. The caller holds mu.
+func (n *Node) closeLanes(main *link) {
+	if n.cancelLane != nil {
+		n.cancelLane()
+	}
+	for len(main.lanes.open) > 0 {
+		n.closeLane(main.lanes.open[0])
+	}
+}

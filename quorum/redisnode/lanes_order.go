@@ -1,0 +1,114 @@
+package redisnode
+
+import (
+	"slices"
+	"time"
+)
+
+// Lanes do not change the order in which requests leave the outbox. But the server may execute batches on different
+// connections in any order, so two batches are in flight together only if they have no key in common. A batch stays in flight
+// until its reply arrives or its connection is dropped, even if its requests have timed out. Operations on one key therefore keep
+// their order: a release never overtakes its acquire, nor a withdrawal its reservation, nor an acquire the previous release.
+//
+// Operations on different keys share only the bounds of the token counters and the guard state. The script reads and updates the
+// bounds atomically, as it has to for different clients. Calls that change the guard state run alone.
+
+// chooseConnection returns the connection for the next batch: main, or an idle lane while main is busy. It returns nil if
+// the batch has to wait for a reply to keep the order of operations. The caller holds mu.
+func (n *Node) chooseConnection(main *link, now time.Time) *link {
+	s := &main.lanes
+	switch {
+	case len(s.open) == 0:
+		return main
+	case s.blocked:
+		return nil
+	}
+	l := main
+	if !n.box.idle() {
+		if l = n.idleLane(now); l == nil {
+			return main
+		}
+	}
+	if s.blocked = n.mustWait(); s.blocked {
+		return nil
+	}
+	return l
+}
+
+// idleLane returns a lane that can take a batch, or nil. It closes the unusable lanes that it comes across. The caller holds mu.
+func (n *Node) idleLane(now time.Time) *link {
+	if len(n.attempts) > 0 {
+		return nil // the main connection may be about to be dropped, which would fail the batches on its lanes
+	}
+	s := &n.link.lanes
+	for {
+		i := slices.IndexFunc(s.open, func(l *link) bool { return l.box.idle() })
+		if i < 0 {
+			return nil
+		}
+		l := s.open[i]
+		if l.usableAsLane(now) {
+			return l
+		}
+		n.closeLane(l)
+	}
+}
+
+// mustWait reports whether the next batch must not be in flight together with those that are. The caller holds mu.
+func (n *Node) mustWait() bool {
+	switch {
+	case n.idle():
+		return false
+	case len(n.box.resend) > 0 || n.box.live > backlog:
+		return true // the next batch need not consist of the oldest waiting requests
+	}
+	if n.nextKeys == nil {
+		n.nextKeys = make(map[string]struct{})
+	}
+	defer clear(n.nextKeys)
+	size := 0
+	for _, r := range n.box.waiting {
+		if r.settled {
+			continue
+		}
+		if r.runsAlone() {
+			return true
+		}
+		n.nextKeys[r.op.Key] = struct{}{}
+		if size++; size == maxBatch {
+			break
+		}
+	}
+	return n.anyInFlight(func(r *request) bool {
+		_, shared := n.nextKeys[r.op.Key]
+		return shared || r.runsAlone()
+	})
+}
+
+// anyInFlight reports whether f is true for a request in flight on any connection. The caller holds mu.
+func (n *Node) anyInFlight(f func(*request) bool) bool {
+	for _, box := range n.connections {
+		for _, b := range box.flight {
+			if slices.ContainsFunc(b.requests, f) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// runsAlone reports whether r is sent only on the main connection, and only while no lane is in use. Ask keeps the order of its
+// operations across keys, and a call of guard.lua concerns all keys.
+func (r *request) runsAlone() bool { return !r.pooled || r.op.Kind.ConcernsGuard() }
+
+// take takes the next batch out of the outbox, and records that it is in flight on l. It returns nil if there is none. The caller
+// holds mu.
+func (n *Node) take(l *link, now time.Time) *batch {
+	if l == n.link {
+		return n.box.take(now, n.pace())
+	}
+	l.state = n.link.state // only the main connection sees a quarantine end
+	b := n.box.next()
+	l.box.send(b, now)
+	return b
+}
