@@ -6,6 +6,8 @@
 //     use the same servers and meet the same fault.
 //   - TestProveRandomFaults_GroupStaysSafeAndRecovers promotes, restarts, partitions and routes at random. In the full form,
 //     clients of the released version take part.
+//   - TestProveRandomFaults_GroupWithLanesStaysSafeAndRecovers does the same, for five minutes at most, with clients that are
+//     busy enough to open extra connections. It fails unless they use them.
 //   - TestProveMovingAddresses_LockersFindOwnPrimary moves servers to new addresses, and gives old addresses to a second
 //     installation. TestProveRandomMoves_LockStaysSafeAndRecovers does that at random.
 //   - TestProveBrokenMigrations_KeepMutualExclusion lets the migration of a Cluster slot go wrong.

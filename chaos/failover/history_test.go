@@ -59,6 +59,13 @@ func (h *history) acquire(ctx context.Context, c client, name string) (lease, er
 	return granted, nil
 }
 
+// granted returns the number of grants so far.
+func (h *history) granted() int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.grants
+}
+
 // firstGrant returns when the name was first granted.
 func (h *history) firstGrant(name string) (at time.Duration, granted bool) {
 	for _, e := range h.History() {

@@ -141,18 +141,27 @@ func (s *soak) run(t *testing.T, duration time.Duration) {
 	t.Cleanup(s.checkSafety) // runs after the clients have stopped, and also if a step fails
 	lockers := s.start()
 	s.awaitGrant(lockers[0], "before the faults")
+	s.injectFaults(duration)
+	s.awaitRecovery(lockers)
+}
+
+func (s *soak) injectFaults(duration time.Duration) {
 	for end := time.Now().Add(duration); time.Now().Before(end); {
 		s.injectFault()
 		s.pause(0, 600*time.Millisecond)
 	}
+}
+
+// awaitRecovery repairs the group, and waits until each Locker gets a lock.
+func (s *soak) awaitRecovery(lockers []*redlock.Locker) {
 	s.repair(0)
 	for i, locker := range lockers {
 		s.awaitGrant(locker, fmt.Sprint("after the faults, client ", i))
 	}
 }
 
-// start starts the servers and the clients' work, and returns the Lockers that use the servers as a group.
-func (s *soak) start() (lockers []*redlock.Locker) {
+// startServers starts the servers, and returns the address of an endpoint for each client.
+func (s *soak) startServers() (addrs []string) {
 	t := s.t
 	servers, err := topology.StartGroup(t.Context(), topology.Config{Replicas: s.replicas})
 	testkit.Must(t, err)
@@ -161,9 +170,17 @@ func (s *soak) start() (lockers []*redlock.Locker) {
 	for range soakClients {
 		endpoint, err := servers.NewEndpoint(s.members[0])
 		testkit.Must(t, err)
-		s.endpoints = append(s.endpoints, endpoint)
-		plain := openLocker(t, soakTTL, plainURL(endpoint.Addr()))
-		group := openLocker(t, soakTTL, groupURL(endpoint.Addr(), s.replicas))
+		s.endpoints, addrs = append(s.endpoints, endpoint), append(addrs, endpoint.Addr())
+	}
+	return addrs
+}
+
+// start starts the servers and the clients' work, and returns the Lockers that use the servers as a group.
+func (s *soak) start() (lockers []*redlock.Locker) {
+	t := s.t
+	for _, addr := range s.startServers() {
+		plain := openLocker(t, soakTTL, plainURL(addr))
+		group := openLocker(t, soakTTL, groupURL(addr, s.replicas))
 		lockers = append(lockers, group)
 		var workers sync.WaitGroup
 		t.Cleanup(workers.Wait)
@@ -201,10 +218,15 @@ func compete(ctx context.Context, h *history, locker *redlock.Locker, name strin
 // competeAs is compete for any client whose leases can be released.
 func competeAs(ctx context.Context, h *history, c client, name string, longest time.Duration) {
 	for backOff(ctx, pollInterval/2+rand.N(pollInterval)) {
-		if granted, err := h.acquire(ctx, c, name); err == nil {
-			sleep(ctx, rand.N(longest))
-			_ = granted.(interface{ Release(context.Context) error }).Release(ctx) // if the release fails, the key expires
-		}
+		holdOnce(ctx, h, c, name, longest)
+	}
+}
+
+// holdOnce makes one attempt to acquire a lock. It holds the lock for a random time up to longest, and releases it.
+func holdOnce(ctx context.Context, h *history, c client, name string, longest time.Duration) {
+	if granted, err := h.acquire(ctx, c, name); err == nil {
+		sleep(ctx, rand.N(longest))
+		_ = granted.(interface{ Release(context.Context) error }).Release(ctx) // if the release fails, the key expires
 	}
 }
 
