@@ -14,13 +14,13 @@ import (
 // bounds atomically, as it has to for different clients. Calls that change the guard state run alone.
 
 // chooseConnection returns the connection for the next batch: main, or an idle lane while main is busy. It returns nil if
-// the batch has to wait for a reply to keep the order of operations. The caller holds mu.
+// main is nil, or if the batch has to wait for a reply to keep the order of operations. The caller holds mu.
 func (n *Node) chooseConnection(main *link, now time.Time) *link {
-	s := &main.lanes
-	switch {
-	case len(s.open) == 0:
+	if main == nil || len(main.lanes.open) == 0 {
 		return main
-	case s.blocked:
+	}
+	s := &main.lanes
+	if s.blocked {
 		return nil
 	}
 	l := main
@@ -100,6 +100,16 @@ func (n *Node) anyInFlight(f func(*request) bool) bool {
 // runsAlone reports whether r is sent only on the main connection, and only while no lane is in use. Ask keeps the order of its
 // operations across keys, and a call of guard.lua concerns all keys.
 func (r *request) runsAlone() bool { return !r.pooled || r.op.Kind.ConcernsGuard() }
+
+// nextOnLane is the part of [Node.next] for the idle lane l. Lanes share the writer goroutine of the main connection. The caller
+// holds mu.
+func (n *Node) nextOnLane(l *link, now time.Time, mayBlock bool) *batch {
+	if !mayBlock && !l.buffered {
+		n.link.signal()
+		return nil
+	}
+	return n.takeBatch(l, now)
+}
 
 // take takes the next batch out of the outbox, and records that it is in flight on l. It returns nil if there is none. The caller
 // holds mu.

@@ -224,7 +224,7 @@ func TestProveLane_UndoWaitsForAcquireThatHasTimedOut(t *testing.T) {
 	t.Parallel()
 	c := newLaneClient(t, nil)
 	c.lane.hold()
-	answer := <-c.sendOnLane(lockOp(quorum.Acquire, "key"), 300*time.Millisecond)
+	answer := <-c.sendOnLane(lockOp(quorum.Acquire, "key"), time.Second)
 	if !errors.Is(answer.Err, context.DeadlineExceeded) {
 		t.Fatalf("the acquire returned %+v, want a timeout", answer)
 	}
