@@ -22,6 +22,8 @@ import (
 const (
 	// busyCallers is the number of goroutines of a busy client, each with a lock name of its own.
 	busyCallers = 8
+	// minOverlaps is the number of overlapping confirmations from which lanes count as used.
+	minOverlaps = 100
 	// maxBusySoak bounds the soak with busy clients, whose history is kept in memory.
 	maxBusySoak = 5 * time.Minute
 )
@@ -97,8 +99,9 @@ func openDistantLocker(t *testing.T, ttl time.Duration, replicas int, overlaps *
 
 // The faults are those of TestProveRandomFaults_GroupStaysSafeAndRecovers, but the clients are busy enough to open lanes. When an
 // endpoint is routed to another server, the lanes that its client opens afterwards lead there.
+//
+// The tests in this file are not parallel, because their load would delay the trials that depend on time.
 func TestProveRandomFaults_GroupWithLanesStaysSafeAndRecovers(t *testing.T) {
-	t.Parallel()
 	duration, seed := soakSettings(t)
 	for _, replicas := range []int{1, 2} {
 		t.Run(fmt.Sprint("replicas-", replicas), func(t *testing.T) {
@@ -117,10 +120,14 @@ func TestProveRandomFaults_GroupWithLanesStaysSafeAndRecovers(t *testing.T) {
 
 			before := overlaps.Load()
 			s.injectFaults(min(duration, maxBusySoak))
+			eventually(t, "the use of lanes during the faults", func() error {
+				err := checkOverlaps(&overlaps, before)
+				if err != nil {
+					s.injectFault() // the group may have been unavailable for most of a short soak
+				}
+				return err
+			})
 			during := overlaps.Load() - before
-			if during == 0 {
-				t.Error("no lane was used during the faults")
-			}
 			s.awaitRecovery(lockers)
 			awaitOverlaps(t, &overlaps)
 			t.Logf("%d faults with seed %d; %d confirmations overlapped meanwhile; %d grants", len(s.faults), seed, during, s.group.granted())
@@ -131,13 +138,16 @@ func TestProveRandomFaults_GroupWithLanesStaysSafeAndRecovers(t *testing.T) {
 // awaitOverlaps waits until lanes have been used many more times.
 func awaitOverlaps(t *testing.T, overlaps *atomic.Int64) {
 	t.Helper()
-	want := overlaps.Load() + 100
-	eventually(t, "the use of lanes", func() error {
-		if missing := want - overlaps.Load(); missing > 0 {
-			return fmt.Errorf("%d overlapping confirmations are missing", missing)
-		}
-		return nil
-	})
+	before := overlaps.Load()
+	eventually(t, "the use of lanes", func() error { return checkOverlaps(overlaps, before) })
+}
+
+// checkOverlaps returns an error unless overlaps has grown by minOverlaps since it had the value before.
+func checkOverlaps(overlaps *atomic.Int64, before int64) error {
+	if count := overlaps.Load() - before; count < minOverlaps {
+		return fmt.Errorf("%d confirmations have overlapped, want %d", count, minOverlaps)
+	}
+	return nil
 }
 
 // keepBusy lets locker compete for the locks of every soak, and for further ones that change hands many times a second.
@@ -159,7 +169,6 @@ func (s *soak) keepBusy(locker *redlock.Locker) {
 
 // With several groups, Release returns after a majority, so the next acquire can meet the release in flight on the last group.
 func TestProveLanes_TryAcquireAfterReleaseIsNotRefused(t *testing.T) {
-	t.Parallel()
 	for _, groups := range []int{1, 3} {
 		t.Run(fmt.Sprint("groups-", groups), func(t *testing.T) {
 			var addrs []string
