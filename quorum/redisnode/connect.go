@@ -84,7 +84,7 @@ func (n *Node) open(now time.Time) bool {
 
 // connected makes l the node's connection, or closes l if the node already has a usable connection.
 func (n *Node) connected(l *link) {
-	n.dropSilentLinks()
+	n.dropSilentLinks(l)
 	n.mu.Lock()
 	for _, a := range n.attempts {
 		a.cancel()
@@ -104,12 +104,19 @@ func (n *Node) connected(l *link) {
 	n.sendMore(true)
 }
 
-// dropSilentLinks drops every connection on which a reply has been pending for suspectAfter. It is called when a new
-// connection has opened, which shows that the server itself is alive.
-func (n *Node) dropSilentLinks() {
+// dropSilentLinks drops every connection on which a reply has been pending for suspectAfter. It is called with a connection
+// that has just opened, which shows that the server itself is alive.
+//
+// If a lane is silent and the main connection has had no recent reply, the main connection is dropped too, so that opened
+// replaces it. Both may lead to a primary that has vanished, and to find that out would take another suspectAfter.
+func (n *Node) dropSilentLinks(opened *link) {
 	for {
+		now := time.Now()
 		n.mu.Lock()
-		silence, l := n.silence(time.Now())
+		silence, l := n.silence(now)
+		if silence >= suspectAfter && l.main != nil && now.Sub(l.main.heard) >= recently {
+			l, opened.lanes.retryAt = l.main, now.Add(laneBackoff)
+		}
 		n.mu.Unlock()
 		if silence < suspectAfter {
 			return

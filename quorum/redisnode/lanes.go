@@ -31,7 +31,8 @@ const (
 	// overlaps are not worth a connection.
 	laneDemand       = 8
 	laneDemandWindow = time.Second
-	// laneIdleTime is how long an unused lane stays open. No term check would notice that a router has dropped it.
+	// laneIdleTime is how long an unused lane stays open. It is short, because the periodic term check uses only the main
+	// connection, so nothing would notice if a router dropped an idle lane.
 	laneIdleTime = 5 * time.Second
 	// laneBackoff is how long the node does without lanes after one has failed.
 	laneBackoff = 5 * time.Second
@@ -50,12 +51,13 @@ type laneSet struct {
 	waitsSince time.Time
 	// retryAt is the end of the backoff after a lane has failed.
 	retryAt time.Time
-	// blocked is true if the next batch has to wait for a reply; see mustWait.
+	// blocked is true from when mustWait has returned true until a batch in flight is answered or dropped. It saves
+	// repeating the check for each new request.
 	blocked bool
 }
 
-// noteLaneReply is called after the reply to b has arrived on l, and has been applied. l is the main connection or one of its
-// lanes. The caller holds mu.
+// noteLaneReply marks the main connection for replacement if l has been marked, and opens a lane if requests keep waiting. It
+// is called after the reply to b has been applied. l is the main connection or one of its lanes. The caller holds mu.
 func (n *Node) noteLaneReply(l *link, b *batch) {
 	if !n.topology.confirms() {
 		return

@@ -1,6 +1,7 @@
 package redisnode
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"testing"
@@ -14,9 +15,10 @@ func nodeWithLanes(t *testing.T, now time.Time) *Node {
 	n := &Node{topology: newGroup(nil), closed: true} // a closed node sets no timer and opens no connection
 	n.box.oneInFlight = true
 	n.link = &link{state: &quorum.GuardState{}, heard: now, lanes: laneSet{fastest: minLaneDelay}}
+	n.link.once.Do(func() {}) // there is nothing to close
 	for range 2 {
 		lane := &link{main: n.link, heard: now}
-		lane.once.Do(func() {}) // there is nothing to close
+		lane.once.Do(func() {})
 		n.link.lanes.open = append(n.link.lanes.open, lane)
 	}
 	t.Cleanup(func() { _ = n.work.Wait() })
@@ -149,5 +151,37 @@ func TestLane_UsesGuardStateOfMainConnection(t *testing.T) {
 	n.box.push(sendOn("a")[0])
 	if n.take(lane, now); lane.state != n.link.state {
 		t.Error("the lane's answers would carry the guard state of its own handshake")
+	}
+}
+
+// If the primary vanishes while only a lane is in use, the next batch must not spend another suspectAfter on the main connection.
+func TestSilentLane_TakesUnheardMainConnectionWithIt(t *testing.T) {
+	for name, tc := range map[string]struct {
+		// heard is when the latest reply has arrived on the main connection, relative to the start of the test.
+		heard    time.Duration
+		wantKept bool
+	}{
+		"main connection replies":  {time.Hour, true},
+		"main connection is quiet": {-recently, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			now := time.Now()
+			n := nodeWithLanes(t, now.Add(-suspectAfter))
+			n.writing = true // keeps the node from looking at the sockets
+			main, lane := n.link, n.link.lanes.open[0]
+			main.heard = now.Add(tc.heard)
+			lane.box.send(new(batch), lane.heard)
+			opened := new(link)
+			n.dropSilentLinks(opened)
+			if n.boxOf(lane) != nil {
+				t.Error("the silent lane is still in use")
+			}
+			if kept := n.link == main; kept != tc.wantKept {
+				t.Errorf("the main connection is kept: %v, want %v", kept, tc.wantKept)
+			}
+			if !cmp.Or(n.link, opened).lanes.retryAt.After(now) {
+				t.Error("the node may open another lane at once")
+			}
+		})
 	}
 }

@@ -9,12 +9,15 @@ import (
 // connections in any order, so two batches are in flight together only if they have no key in common. A batch stays in flight
 // until its reply arrives or its connection is dropped, even if its requests have timed out. Operations on one key therefore keep
 // their order: a release never overtakes its acquire, nor a withdrawal its reservation, nor an acquire the previous release.
+// The exception is the same as without lanes: the server may still execute a batch whose connection was dropped. Its requests
+// have failed, and the engine repeats their undo; see [quorum.Claim].
 //
 // Operations on different keys share only the bounds of the token counters and the guard state. The script reads and updates the
 // bounds atomically, as it has to for different clients. Calls that change the guard state run alone.
 
-// chooseConnection returns the connection for the next batch: main, or an idle lane while main is busy. It returns nil if
-// main is nil, or if the batch has to wait for a reply to keep the order of operations. The caller holds mu.
+// chooseConnection returns the connection for the next batch: an idle lane if main is busy and has one, and otherwise main, even
+// if it is busy. It returns nil if main is nil, or if the batch has to wait for a reply to keep the order of operations. The
+// caller holds mu.
 func (n *Node) chooseConnection(main *link, now time.Time) *link {
 	if main == nil || len(main.lanes.open) == 0 {
 		return main
@@ -54,7 +57,8 @@ func (n *Node) idleLane(now time.Time) *link {
 	}
 }
 
-// mustWait reports whether the next batch must not be in flight together with those that are. The caller holds mu.
+// mustWait reports whether the next batch must not be in flight together with those that are. It predicts the batch that
+// [outbox.next] will build, and returns true if it cannot. The caller holds mu.
 func (n *Node) mustWait() bool {
 	switch {
 	case n.idle():

@@ -3,6 +3,7 @@ package redisnode_test
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -232,7 +233,7 @@ func TestProveLane_UndoWaitsForAcquireThatHasTimedOut(t *testing.T) {
 	wantVerdict(t, c.ask(releaseOf("key")), quorum.Mine)
 }
 
-func TestProveLane_FailureLeavesMainConnectionWorking(t *testing.T) {
+func TestProveLane_FailureLeavesNodeWorking(t *testing.T) {
 	t.Parallel()
 	for name, breakLane := range map[string]func(c *laneClient){
 		"hangs":                            func(c *laneClient) { c.leadTo(c.primary.Addr()) },
@@ -252,10 +253,7 @@ func TestProveLane_FailureLeavesMainConnectionWorking(t *testing.T) {
 				t.Errorf("the acquire returned %+v, want an early failure that leaves it in doubt", answer)
 			}
 			c.awaitClosed(c.lane)
-			c.awaitVerdict(lockOp(quorum.Acquire, "key"), quorum.Mine)
-			if !c.main.carried("key") {
-				t.Error("the main connection is no longer used")
-			}
+			c.awaitVerdict(lockOp(quorum.Acquire, "key"), quorum.Mine) // while dials hang, only the main connection can carry it
 		})
 	}
 }
@@ -380,18 +378,25 @@ func (c *groupClient) burst() []quorum.Answer {
 	return answers
 }
 
-// awaitOverlap keeps the node busy until it has opened lanes, and has three batches in flight at once.
-func (c *groupClient) awaitOverlap() {
-	c.t.Helper()
+// keepBusy sends bursts until stop is called.
+func (c *groupClient) keepBusy() (stop func()) {
 	var done atomic.Bool
 	var load sync.WaitGroup
-	defer load.Wait()
-	defer done.Store(true)
 	load.Go(func() {
 		for !done.Load() {
 			c.burst()
 		}
 	})
+	return func() {
+		done.Store(true)
+		load.Wait()
+	}
+}
+
+// awaitOverlap keeps the node busy until it has opened lanes, and has three batches in flight at once.
+func (c *groupClient) awaitOverlap() {
+	c.t.Helper()
+	defer c.keepBusy()()
 	testkit.Eventually(c.t, "three batches are in flight", func() bool { return c.node.Lanes().Busy >= 3 })
 }
 
@@ -433,4 +438,63 @@ func TestProveLanes_OpenUnderLoadAndCloseWhenIdle(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestProveLanes_FollowFailover(t *testing.T) {
+	for name, start := range map[string]func(t *testing.T) (url string, servers []*topology.Server, failover func() error){
+		"Sentinel": func(t *testing.T) (string, []*topology.Server, func() error) {
+			s, err := topology.StartSentinel(t.Context(), topology.Config{Replicas: 2})
+			testkit.Must(t, err)
+			t.Cleanup(func() { testkit.Must(t, s.Close()) })
+			url := "redis+sentinel://" + s.Addrs()[0] + "?replicas=2&master_name=" + topology.MasterName
+			return url, s.Servers, func() error { return s.Failover(t.Context()) }
+		},
+		"Cluster": func(t *testing.T) (string, []*topology.Server, func() error) {
+			quorumtest.NeedsRedis(t, 7, 0, "the test's Cluster")
+			c, err := topology.StartCluster(t.Context(), topology.Config{Shards: 1, Replicas: 1})
+			testkit.Must(t, err)
+			t.Cleanup(func() { testkit.Must(t, c.Close()) })
+			url := "redis+cluster://" + c.Addrs()[1] + "?replicas=1&tag=a"
+			return url, c.Shards[0], func() error { return c.Failover(t.Context(), c.Shards[0][1]) }
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			url, servers, failover := start(t)
+			for _, s := range servers {
+				s.Front.Delay(faultproxy.Both, time.Millisecond, 0)
+			}
+			c := &groupClient{t: t, node: openURL(t, url), guard: &quorum.Guard{MaxTTL: time.Hour, Size: 1}}
+			c.open()
+			defer c.keepBusy()()
+			c.awaitOverlap()
+			testkit.Must(t, failover())
+			testkit.Eventually(t, "the new primary refuses locks", func() bool {
+				return (<-c.send(lockOp(quorum.Acquire, "key"), patience)).Verdict == quorum.Quarantined
+			})
+			c.awaitVerdict(lockOp(quorum.Extend, "held"), quorum.Mine)
+			c.awaitOverlap()
+		})
+	}
+}
+
+func TestProveLanes_WorkWithTLS(t *testing.T) {
+	t.Parallel()
+	primary, replica := quorumtest.TLSServer(t), quorumtest.RedisServer(t)
+	link, err := faultproxy.Start(primary.Addr(), 1)
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, link.Close()) })
+	link.Delay(faultproxy.Both, time.Millisecond, 0)
+	host, port, _ := strings.Cut(link.Addr(), ":")
+	admin := plainClient(t, &redis.Options{Addr: primary.Addr()})
+	testkit.Must(t, admin.ConfigSet(t.Context(), "repl-diskless-sync", "no").Err()) // which would begin after five seconds
+	testkit.Must(t, plainClient(t, &redis.Options{Addr: replica.Addr()}).Do(t.Context(), "REPLICAOF", host, port).Err())
+	testkit.Eventually(t, "the replica is online", func() bool { return slices.Contains(readReplication(t, admin).states, "online") })
+
+	opts := &redis.Options{Addr: primary.TLSAddr, TLSConfig: &tls.Config{RootCAs: primary.Roots, ServerName: host}}
+	node, err := (&redisnode.Endpoint{Options: opts, Group: &redisnode.Group{Replicas: 1}}).NewNode(clock.System())
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, node.Close()) })
+	c := &groupClient{t: t, node: node, guard: &quorum.Guard{MaxTTL: time.Hour, Size: 1}}
+	c.open()
+	c.awaitOverlap()
 }
