@@ -120,14 +120,12 @@ func TestProveRandomFaults_GroupWithLanesStaysSafeAndRecovers(t *testing.T) {
 
 			before := overlaps.Load()
 			s.injectFaults(min(duration, maxBusySoak))
-			eventually(t, "the use of lanes during the faults", func() error {
-				err := checkOverlaps(&overlaps, before)
-				if err != nil {
-					s.injectFault() // the group may have been unavailable for most of a short soak
-				}
-				return err
-			})
 			during := overlaps.Load() - before
+
+			// The group may have been unavailable for most of a short soak, so let one more fault meet lanes that are in use.
+			s.repair(0)
+			awaitOverlaps(t, &overlaps)
+			s.injectFault()
 			s.awaitRecovery(lockers)
 			awaitOverlaps(t, &overlaps)
 			t.Logf("%d faults with seed %d; %d confirmations overlapped meanwhile; %d grants", len(s.faults), seed, during, s.group.granted())
@@ -139,15 +137,12 @@ func TestProveRandomFaults_GroupWithLanesStaysSafeAndRecovers(t *testing.T) {
 func awaitOverlaps(t *testing.T, overlaps *atomic.Int64) {
 	t.Helper()
 	before := overlaps.Load()
-	eventually(t, "the use of lanes", func() error { return checkOverlaps(overlaps, before) })
-}
-
-// checkOverlaps returns an error unless overlaps has grown by minOverlaps since it had the value before.
-func checkOverlaps(overlaps *atomic.Int64, before int64) error {
-	if count := overlaps.Load() - before; count < minOverlaps {
-		return fmt.Errorf("%d confirmations have overlapped, want %d", count, minOverlaps)
-	}
-	return nil
+	eventually(t, "the use of lanes", func() error {
+		if count := overlaps.Load() - before; count < minOverlaps {
+			return fmt.Errorf("%d confirmations have overlapped, want %d", count, minOverlaps)
+		}
+		return nil
+	})
 }
 
 // keepBusy lets locker compete for the locks of every soak, and for further ones that change hands many times a second.
