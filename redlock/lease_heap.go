@@ -106,7 +106,7 @@ func (h *leaseHeap[K]) sift(i int, e heapEntry[K]) {
 
 func (h *leaseHeap[K]) store(i int, e heapEntry[K]) {
 	h.entries[i] = e
-	e.lease.positions[h.id] = int32(i + 1) //nolint:gosec // 2^31 leases would take terabytes
+	e.lease.positions[h.id] = int32(i + 1) // 2^31 leases would take terabytes
 }
 
 // leasesOf returns the leases of the entries.
