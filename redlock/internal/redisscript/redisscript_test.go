@@ -65,7 +65,7 @@ func TestRun_RetriesBrieflyDuringSlotMigration(t *testing.T) {
 	for refusals, fails := range map[int]bool{3: false, 100: true} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
-			_, err := redisscript.Run(t.Context(), &movingSlot{refusals: refusals}, redisscript.Call{})
+			_, err := redisscript.Run(t.Context(), &movingSlot{refusals: refusals}, redisscript.Call{Script: redisscript.New("noop", "return 1")})
 			if (err != nil) != fails || fails && redisscript.MayHaveRun(err) || time.Since(began) > time.Second {
 				t.Errorf("after %d refusals, Run returned %v after %v; want an error only for 100 refusals, and a return within a second", refusals, err, time.Since(began))
 			}
