@@ -15,10 +15,10 @@ import (
 	"github.com/quorumlock/quorumlock/benchmarks/measure"
 )
 
-// Floor returns the baseline, a lower bound for the cost of Redlock with this client library: concurrent requests to a node are
+// Floor returns the baseline, a point of reference for the cost of Redlock with this client library: concurrent requests to a node are
 // sent together, and the caller waits for a majority. It does not renew, clean up or limit anything, so it must not be
 // used as a lock. With batches, all requests share one script call; otherwise, each one is a separate call in a
-// pipeline. The faster variant is the minimum.
+// pipeline. The published tables show the faster variant.
 func Floor(batches bool) lock.Subject {
 	about := described{"baseline pipelined", "not a lock: one script call per request on every node, with concurrent requests in one pipeline"}
 	if batches {

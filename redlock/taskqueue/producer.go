@@ -137,6 +137,10 @@ func UniqueUntilStarted(key string) PublishOption {
 // A task with a key costs the server about five times as much as a plain task, mostly in Lua. With twenty keys and empty
 // handlers, a full queue drains at a fifth to a quarter of the rate without keys (BenchmarkKeys).
 //
+// The extra cost matters only with very short handlers: with handlers of a millisecond or more, a queue with many keys
+// drains almost as fast as one without keys. With few keys and a distant server it drains more slowly, because each key
+// waits for a round trip between its tasks.
+//
 // With G groups, a handler call for a task with a key takes about G + 3 commands, and each copy of the task lists the other
 // groups (TestProveOneAtATime_CostGrowsLinearlyWithGroups).
 //
