@@ -43,7 +43,8 @@ func (r *report) headline() string {
 		lines = append(lines, line)
 	}
 	return paragraph("The table shows how many times as fast as another library quorumlock acquires and releases uncontended locks: above 1×, quorumlock is faster, "+
-		"and within %.0f%% of 1× is a tie. Each ratio is to that library's fastest configuration in the same run, which is named below the ratio. "+
+		"and within %.0f%% of 1× is a tie. Each ratio is to the fastest of that library's configurations in the same run, which is named below the ratio. "+
+		"The benchmarks page [lists the configurations](docs/benchmarks.md#locks-and-configurations) that were tried. "+
 		"AutoPipeline is an experimental feature of go-redis.", 100*(noise-1)) +
 		markdownTable(append([]string{"Workload"}, headlineLibraries...), lines) +
 		paragraph("%sClients and servers shared %s, and a proxy simulated the distance, which is a round-trip time. [The benchmarks](docs/benchmarks.md) list all wins and losses, "+
