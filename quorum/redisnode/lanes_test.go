@@ -3,6 +3,7 @@ package redisnode_test
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -378,13 +379,20 @@ func (c *groupClient) burst() []quorum.Answer {
 	return answers
 }
 
-// keepBusy sends bursts until stop is called.
+// keepBusy sends acquires of different keys at a steady rate until stop is called. Callers that waited for their replies could
+// fall into step, and would then share one batch at a time.
 func (c *groupClient) keepBusy() (stop func()) {
 	var done atomic.Bool
 	var load sync.WaitGroup
+	prefix, pending := rand.Text(), make(chan struct{}, 64)
 	load.Go(func() {
-		for !done.Load() {
-			c.burst()
+		for i := 0; !done.Load(); i++ {
+			pending <- struct{}{}
+			load.Go(func() {
+				<-c.send(lockOp(quorum.Acquire, fmt.Sprint(prefix, i%1024)), patience)
+				<-pending
+			})
+			<-time.After(200 * time.Microsecond)
 		}
 	})
 	return func() {
