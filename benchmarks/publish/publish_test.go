@@ -195,16 +195,22 @@ func TestHeadline_ComparesWithFastestConfigurationWhicheverSideWins(t *testing.T
 		loses   bool
 	}{
 		"a win over the fastest configuration": {
-			loadKey(manyServers, manyCallers), map[subject]float64{ourLock: 800, redsyncPipelined: 500},
-			[]string{"5 servers on the same machine, 64 callers (throughput) | 1.6×<br><sub>fail-fast, AutoPipeline</sub> | not measured |"}, false,
+			loadKey(manyServers, manyCallers),
+			map[subject]float64{ourLock: 800, redsyncPipelined: 500},
+			[]string{"5 servers on the same machine, 64 callers (throughput) | 1.6×<br><sub>fail-fast, AutoPipeline</sub> | not measured |"},
+			false,
 		},
 		"a loss in latency": {
-			arrivals.prefix, map[subject]float64{redislockFullDuplex: 50, redislockPipelined: 80},
-			[]string{"| 0.5×<br><sub>full-duplex AutoPipeline</sub> |", "1,000 arrivals per second (median latency), where redislock full-duplex was 2.0 times as fast"}, true,
+			arrivals.prefix,
+			map[subject]float64{redislockFullDuplex: 50, redislockPipelined: 80},
+			[]string{"| 0.5×<br><sub>full-duplex AutoPipeline</sub> |", "1,000 arrivals per second (median latency), where redislock full-duplex was 2.0 times as fast"},
+			true,
 		},
 		"a loss that is not in the table": {
-			loadKey(1, 2), map[subject]float64{redislock: 140},
-			[]string{"1 server on the same machine, 2 callers (throughput), where redislock was 1.4 times as fast"}, true,
+			loadKey(1, 2),
+			map[subject]float64{redislock: 140},
+			[]string{"1 server on the same machine, 2 callers (throughput), where redislock was 1.4 times as fast"},
+			true,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -3,7 +3,6 @@ package campaign
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -211,5 +210,5 @@ func (p Picture) slowestFirstGrant() string {
 	case slices.Contains(p.FirstGrants, noGrant):
 		return "no grant"
 	}
-	return fmt.Sprint(rounded(time.Duration(slices.Max(p.FirstGrants)) * time.Microsecond))
+	return rounded(time.Duration(slices.Max(p.FirstGrants)) * time.Microsecond).String()
 }
