@@ -28,7 +28,8 @@ func Subjects() []lock.Subject {
 		ours,
 		lock.Redlock("redlock without token", "this project's lock with WithoutToken: leases have no fencing token", redlock.WithoutToken()),
 		Redsync(false), Redsync(true), Redislock(), Rueidislock(), Etcd(), Floor(false), Floor(true), lock.WithWaiter(ours),
-		loadOnly{redsyncOn(pipelinedClient)}, loadOnly{redislockOn(pipelinedClient)},
+		loadOnly{redsyncOn(pipelinedClient)},
+		loadOnly{redislockOn(pipelinedClient)},
 	}
 }
 
