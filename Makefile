@@ -24,7 +24,7 @@ SOAK ?= 30m
 RELEASE = $(shell sed -n 's/^const release = "\(.*\)"$$/\1/p' chaos/upgrade/release_test.go)
 
 # Packages of simulations take minutes under the race detector, and longer on a machine that others use too.
-TIMEOUT := -timeout 30m
+TIMEOUT := -timeout 45m
 
 # Suites that measure time do not share the machine.
 .NOTPARALLEL:

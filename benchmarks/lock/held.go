@@ -44,11 +44,17 @@ type HeldRun struct {
 	Goroutines    int     `json:"goroutines"`              // additional goroutines while the locks are held
 	ClientCores   float64 `json:"client_cores"`            // CPU seconds per second
 	ServerCores   float64 `json:"server_cores"`            // the same for all servers together
-	// Alone and Beside are the latencies of other acquires by the same client, without the held locks and with them.
-	Alone  measure.Distribution `json:"acquire_alone,omitzero"`
-	Beside measure.Distribution `json:"acquire_beside,omitzero"`
+	// Alone and Beside describe other acquires by the same client, without the held locks and with them.
+	Alone  Probes `json:"acquire_alone,omitzero"`
+	Beside Probes `json:"acquire_beside,omitzero"`
 	// ProbeFailures is the number of those other locks whose acquire or release failed.
 	ProbeFailures int64 `json:"probe_failures,omitempty"`
+}
+
+// Probes are the number and the latency of the acquires that measure how held locks affect other calls.
+type Probes struct {
+	Count int64          `json:"count"`
+	P99   measure.Micros `json:"p99_us"`
 }
 
 // Held measures the cost of held locks for every subject that renews them automatically.
@@ -141,14 +147,15 @@ func acquireEvenly(ctx context.Context, client Client, holds []Renewed, ramp tim
 }
 
 // probe returns the latency of acquires of other names. Every call uses the same arrival times.
-func (r *HeldRun) probe(ctx context.Context, e openSubject, plan HeldPlan) (measure.Distribution, error) {
+func (r *HeldRun) probe(ctx context.Context, e openSubject, plan HeldPlan) (Probes, error) {
 	if plan.ProbeRate == 0 {
-		return measure.Distribution{}, nil
+		return Probes{}, nil
 	}
 	times := newOperationTimes()
 	round, err := e.arrivals(ctx, plan.ProbeRate, plan.ProbeFor, 0, times)
 	r.ProbeFailures += round.Failures
-	return times.merged().acquire.Summary(), err
+	acquires := times.merged().acquire.Summary()
+	return Probes{Count: acquires.Count, P99: acquires.P99}, err
 }
 
 // renewsItself reports whether the client's locks renew themselves.
