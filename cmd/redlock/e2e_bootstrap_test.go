@@ -42,6 +42,7 @@ func addresses(servers []*redisserver.Server) []string {
 func TestBootstrap_EndsQuarantineOfNewServers(t *testing.T) {
 	t.Parallel()
 	servers, environ := newUnopened(t, 3)
+	environ = append(environ, "REDLOCK_MAX_TTL=10m") // so that the quarantine outlasts the test on a busy machine
 	// status and doctor are called with only one of the three servers. They must not store that node count on the server, or
 	// the later commands, which list all three servers, would be rejected.
 	_, _, _ = start(t, environ, "status", "--nodes", servers[0].Addr(), "job").end()

@@ -32,12 +32,16 @@ func run(ctx context.Context, list []string) error {
 		return errors.New("REDLOCK_SHARDS lists no shards")
 	}
 	var shards []*redlock.Locker
+	defer func() {
+		for _, locker := range shards {
+			_ = locker.Close()
+		}
+	}()
 	for _, urls := range list {
 		locker, err := redlock.Open(ctx, strings.Split(urls, ","))
 		if err != nil {
 			return err // never skip a shard: a shorter list sends names to other shards
 		}
-		defer locker.Close()
 		shards = append(shards, locker)
 	}
 

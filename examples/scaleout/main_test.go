@@ -24,7 +24,7 @@ func TestRun_StoresEachNameOnTheShardOfItsHash(t *testing.T) {
 	testkit.Must(t, run(t.Context(), list))
 	for i, addr := range list {
 		client := redis.NewClient(&redis.Options{Addr: addr})
-		defer client.Close()
+		t.Cleanup(func() { _ = client.Close() })
 		counters, err := client.Keys(t.Context(), "redlock:token:*").Result() // each released lock leaves its token counter behind
 		testkit.Must(t, err)
 		for j := range counters {
