@@ -189,6 +189,7 @@ func TestProveLanes_TryAcquireAfterReleaseIsNotRefused(t *testing.T) {
 }
 
 // reacquire acquires and releases a lock until the test ends. After a failure, which may leave a key behind, it takes a new name.
+// It holds the lock for a random time. Otherwise all callers can fall into step and share each batch, which needs no lane.
 func reacquire(t *testing.T, locker *redlock.Locker, prefix string) {
 	for failures := 0; t.Context().Err() == nil; {
 		granted, err := locker.TryAcquire(t.Context(), fmt.Sprint(prefix, "-", failures))
@@ -196,7 +197,11 @@ func reacquire(t *testing.T, locker *redlock.Locker, prefix string) {
 			t.Errorf("TryAcquire after Release: %v", err)
 			return
 		}
-		if err != nil || granted.Release(t.Context()) != nil {
+		if err == nil {
+			sleep(t.Context(), rand.N(10*time.Millisecond))
+			err = granted.Release(t.Context())
+		}
+		if err != nil {
 			failures++
 			backOff(t.Context(), pollInterval)
 		}
