@@ -89,7 +89,7 @@ type Timer interface {
 }
 
 // Process returns a clock that reads Go's monotonic time, counted from the call. That time stops while the machine is
-// suspended, so leases are not safe with it. Use it for tests in a synctest bubble, whose virtual time it follows, and
+// suspended, so leases are not safe with it. Use it for tests and simulations that need a clock which starts at zero, and
 // [System] for everything else.
 func Process() Clock { return process{origin: time.Now()} }
 

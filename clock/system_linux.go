@@ -18,7 +18,12 @@ import (
 // up to 10 ms later. On other platforms System uses the larger of monotonic and wall time elapsed.
 //
 // While a host pauses a virtual machine, all clocks of that machine stand still.
+//
+// Called in a [testing/synctest] bubble, System returns a clock that follows the bubble's virtual time.
 func System() Clock {
+	if isVirtual(time.Now()) {
+		return virtualClock
+	}
 	var ts unix.Timespec
 	if unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts) != nil {
 		return processClock()

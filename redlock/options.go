@@ -357,8 +357,8 @@ func WithHooks(hooks Hooks) Option {
 	return lockerOption(func(c *config) { c.hooks = hooks })
 }
 
-// WithClock sets the clock that measures leases, for tests. Default [clock.System]. In a synctest bubble use
-// [clock.Process].
+// WithClock sets the clock that measures leases, for tests. Default [clock.System], which follows the virtual time of a
+// synctest bubble.
 func WithClock(clk clock.Clock) Option {
 	return lockerOption(func(c *config) { c.clock = clk })
 }

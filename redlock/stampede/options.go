@@ -326,8 +326,8 @@ func WithCodec[V any](codec Codec[V]) Option {
 }
 
 // WithClock replaces the clock that times loads, renewals and waits, for tests. The deadlines of contexts still follow
-// package time, and the age of values follows the server's clock. Default [clock.System]. In a synctest bubble use
-// [clock.Process].
+// package time, and the age of values follows the server's clock. Default [clock.System], which follows the virtual time of a
+// synctest bubble.
 func WithClock(clk clock.Clock) Option {
 	return cacheOption(func(c *config) { c.clock = clk })
 }
