@@ -130,9 +130,15 @@ upgrade: redis history ## compatibility: share servers with the released version
 installs: redis history ## compatibility: install each module and the command from a git URL
 	GOWORK=off go test -count=1 -v $(TIMEOUT) -run '^TestModulesInstallFromGit$$' .
 
+TRIALS_FILE := benchmarks/results/trials.jsonl
+
+# The scenarios and the three long soaks mostly wait, so they run at the same time.
 .PHONY: failover
 failover: redis ## verify: fail over replicated Redis in 10 trials per scenario, then soak for SOAK (30m)
-	cd chaos/failover && REDLOCK_PROVE=1 REDLOCK_SOAK=$(SOAK) GOWORK=off go test -count=1 -v -timeout 0 .
+	mkdir -p $(dir $(TRIALS_FILE))
+	rm -f $(TRIALS_FILE)
+	cd chaos/failover && REDLOCK_PROVE=1 REDLOCK_SOAK=$(SOAK) REDLOCK_TRIALS='$(CURDIR)/$(TRIALS_FILE)' GOWORK=off \
+		go test -count=1 -v -timeout 0 -parallel 4 .
 
 .PHONY: versions
 versions: ## compatibility: test each Redis and Valkey version that Debian has, or those in SERVERS

@@ -96,6 +96,7 @@ var layering = map[string][]string{
 	"chaos/upgrade/api":                  {},              // lists the exported API of packages
 	"chaos/campaign":                     {"clock", "quorum/quorumtest/quantile", "redlock", "chaos", "chaos/experiment", "chaos/judge", "chaos/load", "chaos/trace", "chaos/internal/wait"},
 	"chaos/failover":                     {},
+	"chaos/trialreport":                  {}, // the results of chaos/failover, for benchmarks/publish
 	"chaos/containers":                   {"clock", "quorum/...", "redlock/...", "chaos/experiment", "chaos/servers", "chaos/clockshim", "chaos/campaign", "chaos/internal/..."},
 	"chaos/containers/cmd/redlock-chaos": {"chaos/experiment", "chaos/judge", "chaos/servers", "chaos/campaign", "chaos/attack", "chaos/containers", "chaos/trace", "quorum/quorumtest/faultproxy"},
 	"benchmarks":                         {"quorum/...", "redlock/...", "benchmarks/..."},
@@ -104,7 +105,7 @@ var layering = map[string][]string{
 	"benchmarks/cache":                   {"clock", "redlock/...", "benchmarks/measure", "benchmarks/internal/..."},
 	"benchmarks/queue":                   {"quorum/...", "redlock/...", "benchmarks/measure", "benchmarks/internal/..."},
 	"benchmarks/election":                {"clock", "redlock/...", "benchmarks/measure", "benchmarks/internal/..."},
-	"benchmarks/publish":                 {"benchmarks/..."},
+	"benchmarks/publish":                 {"benchmarks/...", "chaos/campaign", "chaos/judge", "chaos/trialreport"},
 	"benchmarks/growth":                  {"redlock/...", "benchmarks/measure", "benchmarks/internal/must"},
 	"benchmarks/peers":                   {"clock", "quorum/...", "redlock/...", "benchmarks/cache", "benchmarks/election", "benchmarks/lock", "benchmarks/measure", "benchmarks/queue", "benchmarks", "chaos/experiment"}, // runs the other libraries through the chaos harness
 	"benchmarks/peers/chaos":             {},                                                                                                                                                                               // a standalone program, like one that a user would write

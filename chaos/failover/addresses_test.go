@@ -11,6 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/chaos/trialreport"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
@@ -73,6 +74,7 @@ func TestProveMovingAddresses_LockersFindOwnPrimary(t *testing.T) {
 				t.Run(fmt.Sprint(scenario.name, "/", n), func(t *testing.T) {
 					trial := &addressTrial{T: t, history: newHistory(), addressOutcome: &outcomes[i][n], ttl: addressTTL}
 					trial.ran = true
+					t.Cleanup(func() { trial.failed = t.Failed() }) // runs last, after the checks of the scenario
 					scenario.run(trial)
 				})
 			})
@@ -82,7 +84,13 @@ func TestProveMovingAddresses_LockersFindOwnPrimary(t *testing.T) {
 	lines := []string{"scenario\ttrials\twith two holders\twith writes to the other installation\tleases lost\tlate Lockers\tlongest wait"}
 	for i, scenario := range addressScenarios {
 		if ran := slices.DeleteFunc(outcomes[i], func(o addressOutcome) bool { return !o.ran }); len(ran) > 0 {
-			lines = append(lines, scenario.name+"\t"+summarizeAddressOutcomes(ran))
+			sum := sumOfAddressOutcomes(ran)
+			lines = append(lines, fmt.Sprintf("%s\t%d\t%d\t%d\t%d\t%d\t%.1f s",
+				scenario.name, len(ran), sum.overlaps, sum.foreignKeys, sum.leasesLost, sum.late, sum.longestWait.Seconds()))
+			saveRecords(t, !sum.failed, trialreport.Record{
+				Kind: trialreport.Addresses, Scenario: scenario.name, Subject: groupSubject, Trials: len(ran), TTL: addressTTL,
+				TwoHolders: sum.overlaps, ForeignWrites: sum.foreignKeys, FirstGrant: sum.longestWait,
+			})
 		}
 	}
 	t.Logf("The wait for a lock counts from the end of the failover; one quarantine is about %v.\n%s", addressTTL, table(lines))
@@ -90,7 +98,7 @@ func TestProveMovingAddresses_LockersFindOwnPrimary(t *testing.T) {
 
 // An addressOutcome is the result of one trial.
 type addressOutcome struct {
-	ran                   bool
+	ran, failed           bool
 	overlaps, foreignKeys int
 	// leasesLost counts only in scenarios that promise to keep the leases.
 	leasesLost int
@@ -99,13 +107,14 @@ type addressOutcome struct {
 	longestWait time.Duration
 }
 
-func summarizeAddressOutcomes(outcomes []addressOutcome) string {
-	var sum addressOutcome
+// sumOfAddressOutcomes adds up several trials. In the result, overlaps and foreignKeys count the trials that had any.
+func sumOfAddressOutcomes(outcomes []addressOutcome) (sum addressOutcome) {
 	for _, o := range outcomes {
+		sum.failed = sum.failed || o.failed
 		sum.overlaps, sum.foreignKeys = sum.overlaps+min(o.overlaps, 1), sum.foreignKeys+min(o.foreignKeys, 1)
 		sum.leasesLost, sum.late, sum.longestWait = sum.leasesLost+o.leasesLost, sum.late+o.late, max(sum.longestWait, o.longestWait)
 	}
-	return fmt.Sprintf("%d\t%d\t%d\t%d\t%d\t%.1f s", len(outcomes), sum.overlaps, sum.foreignKeys, sum.leasesLost, sum.late, sum.longestWait.Seconds())
+	return sum
 }
 
 // An addressTrial is one run of a scenario with several Lockers that use the same URL.

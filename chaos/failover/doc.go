@@ -28,6 +28,9 @@
 // REDLOCK_SOAK sets the duration of the random faults, and REDLOCK_SOAK_SEED their seed. The seed fixes the sequence of
 // faults, but not how they interleave with the clients' requests.
 //
+// A full run appends its results to the file that REDLOCK_TRIALS names, in the format of package trialreport. "make failover"
+// starts a new file, from which "make publish" generates the published tables.
+//
 // # What fails a trial
 //
 // Two valid leases on one name, or a fencing token out of order, fail a trial of a group unconditionally. A scenario
@@ -44,6 +47,7 @@
 // Add a line to the table in scenarios_test.go, and a function that starts a deployment of deployments_test.go, injects the
 // fault, and calls observeRecovery. A subject is a lock implementation with two clients: the holder, which has a lock
 // before the fault, and the contender. A figure for all scenarios belongs in outcome, and its bound in expectation.
+// A routine event also needs a description in benchmarks/publish/trials.go.
 //
 // # Limits
 //

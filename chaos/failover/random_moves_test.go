@@ -34,7 +34,7 @@ func TestProveRandomMoves_LockStaysSafeAndRecovers(t *testing.T) {
 		t.Run(kind.name, func(t *testing.T) {
 			t.Parallel()
 			s := &movingSoak{soak: soak{t: t, rng: rand.New(rand.NewPCG(seed, uint64(i))), group: newHistory()}}
-			s.run(kind.start(s), duration)
+			s.run(kind.name, kind.start(s), duration)
 		})
 	}
 }
@@ -60,8 +60,8 @@ type soakClient struct {
 	stop   func()
 }
 
-func (s *movingSoak) run(serverFault func(), duration time.Duration) {
-	s.t.Cleanup(s.report) // runs after the clients have stopped, and also if a step fails
+func (s *movingSoak) run(name string, serverFault func(), duration time.Duration) {
+	s.t.Cleanup(func() { s.report(name, duration) }) // runs after the clients have stopped, and also if a step fails
 	for i := range s.clients {
 		s.startClient(i)
 	}
@@ -89,7 +89,7 @@ func (s *movingSoak) run(serverFault func(), duration time.Duration) {
 	}
 }
 
-func (s *movingSoak) report() {
+func (s *movingSoak) report(name string, duration time.Duration) {
 	s.checkSafety()
 	var sum totals
 	sum.add(s.group)
@@ -99,6 +99,7 @@ func (s *movingSoak) report() {
 	}
 	s.t.Logf("%d grants, %d overlaps, %d tokens out of order, %d keys in the other installation; faults: %s",
 		sum.grants, sum.overlaps, sum.misordered, expectNoKeys(s.t, s.foreignPrimary), strings.TrimPrefix(fmt.Sprint(counts), "map"))
+	saveRecords(s.t, !s.t.Failed(), sum.record("moves/"+name, groupSubject, duration, counts))
 }
 
 // startClient opens a new Locker, which knows only the addresses in the URL, and lets it compete for the locks.

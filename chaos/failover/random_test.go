@@ -15,6 +15,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/chaos/trialreport"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
@@ -99,6 +100,7 @@ func TestProveRandomFaults_GroupStaysSafeAndRecovers(t *testing.T) {
 	if duration >= 5*time.Minute && plain.overlaps == 0 {
 		t.Error("a plain node never had two holders, so the faults prove nothing")
 	}
+	saveRecords(t, !t.Failed(), plain.record("faults", plainSubject, duration, faults), group.record("faults", groupSubject, duration, faults))
 }
 
 // totals sums up the histories of one subject.
@@ -111,6 +113,13 @@ func (t *totals) add(h *history) {
 
 func (t *totals) line(subject string) string {
 	return fmt.Sprintf("%s\t%d\t%d\t%d", subject, t.grants, t.overlaps, t.misordered)
+}
+
+func (t *totals) record(scenario, subject string, lasted time.Duration, faults map[string]int) trialreport.Record {
+	return trialreport.Record{
+		Kind: trialreport.Soak, Scenario: scenario, Subject: subject, Trials: 1, TTL: soakTTL,
+		TwoHolders: t.overlaps, Misordered: t.misordered, Lasted: lasted, Grants: t.grants, Faults: faults,
+	}
 }
 
 // A soak is one group under random faults, with clients that use it as a group and as a plain node.

@@ -9,6 +9,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/quorumlock/quorumlock/chaos/trialreport"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/quantile"
 )
@@ -33,7 +34,7 @@ func TestProveScenarios_GroupsMeetExpectations(t *testing.T) {
 	}
 	stalls := quorumtest.WatchStalls(t)
 	slots := make(chan struct{}, concurrentTrials)
-	rows := make([]row, len(scenarios))
+	records := make([][]trialreport.Record, len(scenarios))
 	// Subtests run in goroutines, because t.Parallel would allow only one for each processor.
 	var running sync.WaitGroup
 	for i, s := range scenarios {
@@ -41,19 +42,22 @@ func TestProveScenarios_GroupsMeetExpectations(t *testing.T) {
 			continue
 		}
 		running.Go(func() {
-			t.Run(s.name, func(t *testing.T) {
+			var results row
+			passed := t.Run(s.name, func(t *testing.T) {
 				// Each scenario runs one trial at a time. Otherwise Cluster trials, which need the most CPU, could take all
 				// the slots.
 				for n := range trials {
 					slots <- struct{}{}
-					runTrial(t, s, n+1, stalls, &rows[i])
+					runTrial(t, s, n+1, stalls, &results)
 					<-slots
 				}
 			})
+			records[i] = results.records(s)
+			saveRecords(t, passed, records[i]...)
 		})
 	}
 	running.Wait()
-	t.Log("\n" + report(rows) + "\n" + priceReport(rows))
+	t.Log("\n" + report(records) + "\n" + priceReport(slices.Concat(records...)))
 }
 
 // runTrial runs a scenario once, and adds the result to the row. If the trial misses an expectation while the machine
@@ -85,30 +89,60 @@ type result struct {
 // A row collects the trials of one scenario.
 type row []result
 
-// cell summarizes the trials of one subject.
-func (r row) cell(subject string) string {
-	var twoHolders, misordered, keptLease int
-	var pauses []time.Duration
+// subjectNames has all subjects, in the order of the tables.
+var subjectNames = []string{redislockSubject, redsyncSubject, plainSubject, groupSubject, threeTagsSubject}
+
+// records summarizes the trials for each subject that has taken part.
+func (r row) records(s scenario) (records []trialreport.Record) {
+	for _, subject := range subjectNames {
+		if record := r.record(s, subject); record.Trials > 0 {
+			records = append(records, record)
+		}
+	}
+	return records
+}
+
+func (r row) record(s scenario, subject string) trialreport.Record {
+	record := trialreport.Record{Kind: s.kind(), Scenario: s.name, Subject: subject}
+	var ttls, firstGrants []time.Duration
 	for _, trial := range r {
 		o, tookPart := trial.outcomes[subject]
 		if !tookPart {
-			return "-"
+			return record
 		}
-		twoHolders += count(o.twoHolders)
-		misordered += count(o.misordered)
-		keptLease += count(o.keptLease)
+		record.Trials++
+		record.Repeats += trial.repeats
+		record.TwoHolders += count(o.twoHolders)
+		record.Misordered += count(o.misordered)
+		record.HolderKept += count(o.keptLease)
+		ttls = append(ttls, trial.ttl)
 		if o.granted {
-			pauses = append(pauses, o.pause)
+			firstGrants = append(firstGrants, o.pause)
 		}
 	}
-	tokens, pause := fmt.Sprint(misordered), "none"
-	if peers[subject] {
-		tokens = "-"
+	record.TTL = quantile.Of(ttls, 0.5)
+	if 2*len(firstGrants) > len(r) {
+		record.FirstGrant = max(quantile.Of(firstGrants, 0.5), 1) // zero would mean that there was no grant
 	}
-	if 2*len(pauses) > len(r) {
-		pause = fmt.Sprintf("%.1fs", quantile.Of(pauses, 0.5).Seconds())
+	if len(r) > 0 && (subject == groupSubject || subject == threeTagsSubject) {
+		record.Price = r.price(subject)
 	}
-	return fmt.Sprintf("%2d %2s %2d %5s", twoHolders, tokens, keptLease, pause)
+	return record
+}
+
+// price summarizes what the trials have cost a group.
+func (r row) price(subject string) trialreport.Price {
+	sum := trialreport.Price{Leases: len(r) * (meteredLeases + 1)}
+	var pauses []float64
+	for _, trial := range r {
+		p := trial.outcomes[subject].price
+		pauses = append(pauses, p.paused.Seconds()/trial.ttl.Seconds())
+		sum.Quarantined += count(p.quarantined)
+		sum.LeasesLost += p.leasesLost
+		sum.RenewalGap = max(sum.RenewalGap, p.renewalGap)
+	}
+	sum.Pause, sum.LongestPause = median(pauses), slices.Max(pauses)
+	return sum
 }
 
 func count(b bool) int {
@@ -118,62 +152,50 @@ func count(b bool) int {
 	return 0
 }
 
-// report returns the table of all scenarios that ran.
-func report(rows []row) string {
-	subjects := []string{redislockSubject, redsyncSubject, plainSubject, groupSubject, threeTagsSubject}
-	lines := []string{"scenario\ttrials\trepeated\tTTL\t" + strings.Join(subjects, "\t")}
-	for i, r := range rows {
-		if len(r) == 0 {
+// report returns the table of all scenarios that ran. It has a line for each list of records.
+func report(scenarios [][]trialreport.Record) string {
+	lines := []string{"scenario\ttrials\trepeated\tTTL\t" + strings.Join(subjectNames, "\t")}
+	for _, records := range scenarios {
+		if len(records) == 0 {
 			continue
 		}
-		repeats, ttls := 0, []time.Duration(nil)
-		for _, trial := range r {
-			repeats, ttls = repeats+trial.repeats, append(ttls, trial.ttl)
+		cells := slices.Repeat([]string{"-"}, len(subjectNames))
+		for _, r := range records {
+			cells[slices.Index(subjectNames, r.Subject)] = cell(r)
 		}
-		line := fmt.Sprintf("%s\t%d\t%d\t%v", scenarios[i].name, len(r), repeats, quantile.Of(ttls, 0.5))
-		for _, subject := range subjects {
-			line += "\t" + r.cell(subject)
-		}
-		lines = append(lines, line)
+		r := records[0]
+		lines = append(lines, fmt.Sprintf("%s\t%d\t%d\t%v\t%s", r.Scenario, r.Trials, r.Repeats, r.TTL, strings.Join(cells, "\t")))
 	}
 	return "Each cell: trials with two holders, trials with a token out of order, trials in which the holder kept its\n" +
 		"lease, and the median pause until the first new lock (none: most trials ended without one).\n" + table(lines)
 }
 
-// priceReport returns the table of what the scenarios have cost the groups.
-func priceReport(rows []row) string {
-	lines := []string{"scenario\tsubject\tno new locks: median\tin quarantines\tlongest\ttrials with a quarantine\tleases lost\tlongest renewal gap"}
-	for i, r := range rows {
-		for _, subject := range []string{groupSubject, threeTagsSubject} {
-			if cells := r.priceCells(subject); cells != "" {
-				lines = append(lines, scenarios[i].name+"\t"+subject+"\t"+cells)
-			}
-		}
+func cell(r trialreport.Record) string {
+	tokens, pause := fmt.Sprint(r.Misordered), "none"
+	if peers[r.Subject] {
+		tokens = "-"
 	}
-	return fmt.Sprintf("The time without new locks is the sum of all gaps of more than %v between grants.\n", minPause) + table(lines)
+	if r.FirstGrant > 0 {
+		pause = fmt.Sprintf("%.1fs", r.FirstGrant.Seconds())
+	}
+	return fmt.Sprintf("%2d %2s %2d %5s", r.TwoHolders, tokens, r.HolderKept, pause)
 }
 
-// priceCells summarizes the prices of one subject, or returns "" if it has taken no part.
-func (r row) priceCells(subject string) string {
-	var paused, inQuarantines []float64
-	var quarantined, lost int
-	var renewalGap time.Duration
-	for _, trial := range r {
-		if o, tookPart := trial.outcomes[subject]; tookPart {
-			p := o.price
-			paused, inQuarantines = append(paused, p.paused.Seconds()), append(inQuarantines, p.paused.Seconds()/trial.ttl.Seconds())
-			quarantined, lost, renewalGap = quarantined+count(p.quarantined), lost+p.leasesLost, max(renewalGap, p.renewalGap)
+// priceReport returns the table of what the scenarios have cost the groups.
+func priceReport(records []trialreport.Record) string {
+	lines := []string{"scenario\tsubject\tno new locks: median\tlongest\ttrials with a quarantine\tleases lost\tlongest renewal gap"}
+	for _, r := range records {
+		p, gap := r.Price, "-"
+		if p.Leases == 0 {
+			continue
 		}
+		if p.RenewalGap > 0 {
+			gap = p.RenewalGap.Round(time.Millisecond).String()
+		}
+		lines = append(lines, fmt.Sprintf("%s\t%s\t%.2f\t%.2f\t%d of %d\t%d of %d\t%s",
+			r.Scenario, r.Subject, p.Pause, p.LongestPause, p.Quarantined, r.Trials, p.LeasesLost, p.Leases, gap))
 	}
-	if len(paused) == 0 {
-		return ""
-	}
-	gap := "-"
-	if renewalGap > 0 {
-		gap = renewalGap.Round(time.Millisecond).String()
-	}
-	return fmt.Sprintf("%.1fs\t%.2f\t%.1fs\t%d of %d\t%d of %d\t%s",
-		median(paused), median(inQuarantines), slices.Max(paused), quarantined, len(r), lost, len(r)*(meteredLeases+1), gap)
+	return fmt.Sprintf("The time without new locks is the sum of all gaps of more than %v between grants, divided by the TTL.\n", minPause) + table(lines)
 }
 
 // table aligns lines of tab-separated cells.

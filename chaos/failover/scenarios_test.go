@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumlock/quorumlock/chaos/trialreport"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 )
@@ -20,6 +21,13 @@ type scenario struct {
 	want expectation
 	// run starts the servers, injects the fault, and ends with [trial.observeRecovery].
 	run func(context.Context, *trial)
+}
+
+func (s scenario) kind() trialreport.Kind {
+	if slices.ContainsFunc(maintenanceScenarios, func(m scenario) bool { return m.name == s.name }) {
+		return trialreport.Routine
+	}
+	return trialreport.Fault
 }
 
 // An expectation is what a scenario requires besides the safety of the groups.
