@@ -44,9 +44,17 @@ func TestReferencePage(t *testing.T) {
 	}
 	old, err := os.ReadFile(referencePage)
 	testkit.Must(t, err)
-	if remaining.ReplaceAllString(string(old), "") != remaining.ReplaceAllString(text.String(), "") {
-		t.Errorf("%s is stale: run this test with REDLOCK_UPDATE=1", referencePage)
+	stored, generated := comparableLines(string(old)), comparableLines(text.String())
+	for i := range min(len(stored), len(generated)) {
+		if stored[i] != generated[i] {
+			t.Fatalf("%s is stale: line %d is %q, want %q; run this test with REDLOCK_UPDATE=1", referencePage, i+1, stored[i], generated[i])
+		}
 	}
+}
+
+// comparableLines returns the lines of a page without the remaining times, and a last line that marks the end.
+func comparableLines(page string) []string {
+	return append(strings.Split(remaining.ReplaceAllString(page, ""), "\n"), "the end of the page")
 }
 
 // remaining matches a reply that is a remaining time, which depends on the speed of the machine.
@@ -137,10 +145,11 @@ func (d *transcript) say(command string) string {
 		args = append(args, strings.Trim(arg, `"`))
 	}
 	reply := ""
-	testkit.Eventually(d.t, command, func() bool { // the poll interval also lets tasks become idle for TASK.RECLAIM
+	testkit.Eventually(d.t, command, func() bool {
 		d.send(bulk(args...))
 		reply = d.reply()
-		return !timeoutReply.MatchString(strings.TrimPrefix(reply, "(error) "))
+		notIdleYet := args[0] == "TASK.RECLAIM" && strings.Contains(reply, "2) (empty array)")
+		return !notIdleYet && !timeoutReply.MatchString(strings.TrimPrefix(reply, "(error) "))
 	})
 	return fromClock.ReplaceAllStringFunc(reply, d.show)
 }
