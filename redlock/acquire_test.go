@@ -184,15 +184,24 @@ func TestHooks_ReportLeaseLifecycleInOrder(t *testing.T) {
 }
 
 // Of three nodes, one is unreachable and one has just started a long quarantine, so no quorum is possible. The Locker
-// learns this when it first checks the nodes' quarantine state. Each later check takes a second because of the unreachable
-// node. TryAcquire must fail at once instead of waiting for such a check.
+// learns this when it first checks the nodes' quarantine state. The nodes are slow to answer such checks, so a later
+// check is often in progress. TryAcquire must fail at once instead of waiting for it.
 func TestTryAcquire_FailsFastDuringLongQuarantine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t, 3)
 		f.each(3, func(n *memnode.Node) { n.Delay(trip/2, trip/2) })
-		l := f.locker()
+		var slowChecks atomic.Bool
+		l := f.seen(func(n quorum.Node) quorum.Node {
+			return interceptedNode{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+				if slowChecks.Load() && batch[0].Kind.ConcernsGuard() {
+					time.Sleep(150 * time.Millisecond)
+				}
+				return n.Ask(ctx, batch)
+			}}
+		})
 		mustRelease(t, mustTry(t, l, "job"))
-		synctest.Wait()
+		time.Sleep(fewTrips) // the release reaches every node
+		slowChecks.Store(true)
 		f.nodes[0].Cut()
 		f.nodes[1].Wipe()
 		_, _ = l.TryAcquire(t.Context(), "job")
