@@ -52,7 +52,8 @@ import (
 //	               lives longer
 //	               (TestProveServerClock_StepBackDelaysNoTask)
 //	set forward    delayed tasks are due, and keys of Dedupe expire, earlier by as much; live consumers keep their tasks,
-//	               unless another consumer starts just then; tasks of dead consumers wait for up to V + 1.2 R more
+//	               unless another consumer starts, or searches for tasks of dead consumers, just then; tasks of dead
+//	               consumers wait for up to V + 1.2 R more
 //	               (TestProveServerClock_StepForwardRedeliversNoRunningTask)
 //	slow or fast   all these times are longer or shorter by as much; the clock must gain less than 1 % (TestProveServerClock_SlowClockRunsNoTaskTwice)
 //	was ahead      a schedule whose last run is more than a minute ahead restarts from now, with a warning; the runs that

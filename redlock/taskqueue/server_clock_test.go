@@ -129,15 +129,34 @@ func TestProveServerClock_StepForwardRedeliversNoRunningTask(t *testing.T) {
 	}
 	publish(t, c, "of a dead consumer")
 	takeAs(t, c, "dead")
-	for range 2 {
-		start(t, c, handler, taskqueue.WithVisibility(visibility), taskqueue.WithReclaim(200*time.Millisecond))
+	// A consumer cannot notice a step between its look at the clock and its search. While this key exists, nobody searches.
+	const searchKey = "tq:{mail}:search:workers:3s:200ms"
+	testkit.Must(t, c.Set(t.Context(), searchKey, "", 0).Err())
+	var looks [2]atomic.Int64 // how often each consumer has begun to read the queue's state, and with it the server's clock
+	for i := range looks {
+		watched := client(t, &redis.Options{Addr: c.Options().Addr})
+		watched.AddHook(commandHook(func(ctx context.Context, cmd redis.Cmder, next redis.ProcessHook) error {
+			if slices.Contains(cmd.Args(), any(searchKey)) && slices.Contains(cmd.Args(), any(moverKey)) {
+				looks[i].Add(1)
+			}
+			return next(ctx, cmd)
+		}))
+		start(t, watched, handler, taskqueue.WithVisibility(visibility), taskqueue.WithReclaim(200*time.Millisecond))
+	}
+	awaitLooks := func() {
+		first, second := looks[0].Load(), looks[1].Load()
+		testkit.Eventually(t, "both consumers have read the server's clock", func() bool {
+			return looks[0].Load() > first+2 && looks[1].Load() > second+2 // the first look may take two commands, to load the script
+		})
 	}
 	for range tasks {
 		publish(t, c, "p")
 	}
 	testkit.Eventually(t, "all tasks are running", func() bool { return runs.Load() == tasks })
-	<-time.After(500 * time.Millisecond) // let both consumers read the server's clock
+	awaitLooks()
 	testkit.Must(t, clock.Step(time.Hour))
+	awaitLooks()
+	testkit.Must(t, c.Del(t.Context(), searchKey).Err())
 	testkit.Eventually(t, "the dead consumer's task is redelivered", func() bool { return dead.Load() == 1 })
 	<-time.After(visibility / 3) // give the other tasks time to be redelivered by mistake
 	if n := runs.Load(); n != tasks {
