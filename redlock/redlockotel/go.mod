@@ -5,7 +5,7 @@ go 1.26.0
 toolchain go1.26.8
 
 require (
-	github.com/quorumlock/quorumlock v0.0.0-20261227122215-9eb6d280d2c8
+	github.com/quorumlock/quorumlock v0.0.0-20261228012510-661a47178fbe
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/metric v1.48.0
 	go.opentelemetry.io/otel/sdk v1.48.0
