@@ -18,7 +18,6 @@ RACE = $(if $(filter 1,$(shell go env CGO_ENABLED)),-race,$(if $(filter true,$(C
 COUNT ?= 3
 BENCH ?= .
 PLAN ?= full
-RESULTS ?= benchmarks/results/results.json
 FUZZTIME ?= 1m
 SOAK ?= 30m
 RELEASE = $(shell sed -n 's/^const release = "\(.*\)"$$/\1/p' chaos/upgrade/release_test.go)
@@ -119,7 +118,7 @@ simulate: redis ## verify: run each simulation profile with the seeds FIRST (1) 
 	go test -skip '^TestProve' $(SIMULATORS)
 
 .PHONY: model
-model: ## verify: check the larger models of tokens and replicated groups; 7 minutes, 1 GB
+model: ## verify: check the larger models of tokens and replicated groups; 5 minutes, 1 GB
 	REDLOCK_PROVE=1 go test -count=1 -v -timeout 60m -p 1 ./quorum/termmodel ./quorum/tokenmodel
 
 .PHONY: upgrade
@@ -175,9 +174,14 @@ chaos-examples: redis docker ## generate: the two sample reports in chaos/exampl
 bench: redis ## measure: compare with other libraries; results in benchmarks/results; PLAN=quick is shortest
 	cd benchmarks/peers && go run ./bench -plan $(PLAN) -out ../results
 
+# The results of bench, failover and chaos. Where one is empty, the stored figures of that command are used.
+RESULTS ?= $(wildcard benchmarks/results/results.json)
+TRIALS ?= $(wildcard $(TRIALS_FILE))
+CAMPAIGN ?= $(wildcard chaos/report/results.json)
+
 .PHONY: publish
-publish: ## generate: the published tables and plots, from the last make bench or from RESULTS
-	go run ./benchmarks/publish $(RESULTS)
+publish: ## generate: the published tables and plots, from the last runs of bench, failover and chaos
+	go run ./benchmarks/publish -trials '$(TRIALS)' -campaign '$(CAMPAIGN)' $(RESULTS)
 
 .PHONY: timeline
 timeline: redis ## generate: the timelines of a restart and a failover, from new recordings

@@ -58,19 +58,20 @@ func (f *figures) only(wanted map[string]bool) *figures {
 
 var numberList = regexp.MustCompile(`\[[-+\d\s.,e]+]`)
 
-// encode returns the figures as JSON with one line per series, so that two runs can be compared with diff.
-func (f *figures) encode() (string, error) {
-	text, err := json.MarshalIndent(f, "", " ")
+// encode returns figures as JSON with one line per series, so that two runs can be compared with diff.
+func encode(figures any) (string, error) {
+	text, err := json.MarshalIndent(figures, "", " ")
 	oneLine := func(list string) string { return strings.Join(strings.Fields(list), "") }
 	return numberList.ReplaceAllStringFunc(string(text), oneLine) + "\n", err
 }
 
-func readFigures(path string) (*figures, error) {
+// readStored reads a file that encode has produced.
+func readStored[T any](path string) (*T, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("%w (run this program in the root of the repository)", err)
 	}
-	f := new(figures)
+	f := new(T)
 	if err := json.Unmarshal(text, f); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}

@@ -74,8 +74,14 @@ func times(ratio float64) string {
 	return grouped(ratio) + "×"
 }
 
+// whole formats a count with commas between thousands.
+func whole(n int) string { return grouped(float64(n)) }
+
+// outOf formats a part of a total, as in "2 of 10".
+func outOf(part, total int) string { return unbroken(whole(part) + " of " + whole(total)) }
+
 // count returns a number with its noun, as in "2 callers".
-func count(n int, noun string) string { return grouped(float64(n)) + " " + measure.Plural(noun, n) }
+func count(n int, noun string) string { return whole(n) + " " + measure.Plural(noun, n) }
 
 // withSpread formats the median of a series and, below it, the lowest and the highest value.
 func withSpread(s series, format func(float64) string) string {

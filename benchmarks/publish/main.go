@@ -1,18 +1,22 @@
-// Command publish generates the tables and plots of docs/benchmarks.md and the headline of README.md, so that no figure is
-// copied by hand. Run it in the root of the repository:
+// Command publish generates the published tables and plots, so that no figure is copied by hand: those of docs/benchmarks.md,
+// the headline of README.md, and the results of the chaos harness. Run it in the root of the repository:
 //
-//	go run ./benchmarks/publish benchmarks/results/results.json   # publishes a run of "make bench"
-//	go run ./benchmarks/publish                                   # generates the pages again from the stored figures
+//	go run ./benchmarks/publish benchmarks/results/results.json           # publishes a run of "make bench"
+//	go run ./benchmarks/publish -trials benchmarks/results/trials.jsonl   # publishes a run of "make failover"
+//	go run ./benchmarks/publish -campaign chaos/report/results.json       # publishes a run of "make chaos"
+//	go run ./benchmarks/publish                                           # generates the pages again from the stored figures
 //
-// Several files are combined if they were measured with the same plan, commit and machine. If two of them contain the
-// same scenario, the later argument wins.
+// Several files of "make bench" are combined if they were measured with the same plan, commit and machine. If two of them
+// contain the same scenario, the later argument wins.
 //
-// The figures that the pages use are stored in data/figures.json, and the events of the timelines are read from
-// data/restart.json and data/failover.json. In the pages, only the text between <!-- benchmark:NAME --> and
-// <!-- /benchmark:NAME --> is replaced. Nothing is written if a figure is missing, or if its scenario failed.
+// The figures that the pages use are stored in the folder data, beside the events of the timelines. In the pages, only the text
+// between <!-- benchmark:NAME --> and <!-- /benchmark:NAME --> is replaced. Nothing is written if a figure is missing, or if its
+// scenario failed.
 package main
 
 import (
+	"cmp"
+	"errors"
 	"flag"
 	"fmt"
 	"maps"
@@ -23,30 +27,53 @@ import (
 	"strings"
 
 	"github.com/quorumlock/quorumlock/benchmarks/internal/timeline"
+	"github.com/quorumlock/quorumlock/chaos/trialreport"
 )
 
 // Paths relative to the root of the repository.
 const (
 	figuresFile  = "benchmarks/publish/data/figures.json"
+	trialsFile   = "benchmarks/publish/data/trials.jsonl"
+	chaosFile    = "benchmarks/publish/data/chaos.json"
 	restartFile  = "benchmarks/publish/data/restart.json"
 	failoverFile = "benchmarks/publish/data/failover.json"
-	pageFile     = "docs/benchmarks.md"
-	readmeFile   = "README.md"
-	plotsFolder  = "docs/plots"
+
+	pageFile         = "docs/benchmarks.md"
+	readmeFile       = "README.md"
+	chaosReadmeFile  = "chaos/README.md"
+	chaosDetailsFile = "chaos/development.md"
+	plotsFolder      = "docs/plots"
 )
 
+// runs names the files with new results. For a command without a file, the stored figures are used.
+type runs struct {
+	bench    []string
+	trials   string
+	campaign string
+}
+
 func main() {
-	flag.Usage = func() { fmt.Fprintln(os.Stderr, "usage: go run ./benchmarks/publish [results.json ...]") }
+	var r runs
+	flag.StringVar(&r.trials, "trials", "", "the `file` with the results of make failover")
+	flag.StringVar(&r.campaign, "campaign", "", "the `file` with the results of make chaos")
+	flag.Usage = func() {
+		fmt.Fprintln(os.Stderr, "usage: go run ./benchmarks/publish [flags] [results.json ...]")
+		flag.PrintDefaults()
+	}
 	flag.Parse()
-	if err := publish(".", flag.Args()); err != nil {
+	r.bench = flag.Args()
+	if err := publish(".", r); err != nil {
 		fmt.Fprintln(os.Stderr, "publish:", err)
 		os.Exit(1)
 	}
+	for _, source := range [][2]string{{"bench", strings.Join(r.bench, " ")}, {"failover", r.trials}, {"chaos", r.campaign}} {
+		fmt.Printf("make %s: published %s\n", source[0], cmp.Or(source[1], "the stored figures"))
+	}
 }
 
-// publish writes everything that is generated from the results or, if there are none, from the stored figures.
-func publish(root string, results []string) error {
-	files, err := generate(root, results)
+// publish writes everything that is generated.
+func publish(root string, from runs) error {
+	files, err := generate(root, from)
 	if err != nil {
 		return err
 	}
@@ -62,48 +89,84 @@ func publish(root string, results []string) error {
 }
 
 // generate returns the content of every generated file by its path.
-func generate(root string, results []string) (map[string]string, error) {
-	f, err := loadFigures(root, results)
-	if err != nil {
+func generate(root string, from runs) (map[string]string, error) {
+	out := &output{files: make(map[string]string), pages: make(map[string]map[string]string)}
+	if err := errors.Join(out.addBench(root, from.bench), out.addTrials(root, from.trials), out.addChaos(root, from.campaign)); err != nil {
 		return nil, err
 	}
-	restart, err := timeline.Read(filepath.Join(root, restartFile))
-	if err != nil {
-		return nil, err
-	}
-	failover, err := timeline.Read(filepath.Join(root, failoverFile))
-	if err != nil {
-		return nil, err
-	}
-	r := newReport(f)
-	pages := map[string]map[string]string{
-		pageFile:   r.regions(restart),
-		readmeFile: {"headline": r.headline(), "failover": r.failover(failover)},
-	}
-	if err := r.err(); err != nil {
-		return nil, err
-	}
-	files := r.plots
-	if files[figuresFile], err = f.only(r.used).encode(); err != nil {
-		return nil, err
-	}
-	for path, regions := range pages {
+	for path, regions := range out.pages {
 		text, err := os.ReadFile(filepath.Join(root, path))
 		if err != nil {
 			return nil, err
 		}
-		if files[path], err = replaceRegions(string(text), regions); err != nil {
+		if out.files[path], err = replaceRegions(string(text), regions); err != nil {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}
 	}
-	return files, nil
+	return out.files, nil
 }
 
-func loadFigures(root string, results []string) (*figures, error) {
-	if len(results) == 0 {
-		return readFigures(filepath.Join(root, figuresFile))
+// An output collects what is generated, by path: whole files, and the regions of pages.
+type output struct {
+	files map[string]string
+	pages map[string]map[string]string
+}
+
+func (o *output) addRegions(page string, regions map[string]string) {
+	maps.Copy(regions, o.pages[page])
+	o.pages[page] = regions
+}
+
+func (o *output) addBench(root string, results []string) error {
+	f, err := readStored[figures](filepath.Join(root, figuresFile))
+	if len(results) > 0 {
+		f, err = extractAll(results)
 	}
-	return extractAll(results)
+	if err != nil {
+		return err
+	}
+	restart, err := timeline.Read(filepath.Join(root, restartFile))
+	if err != nil {
+		return err
+	}
+	failover, err := timeline.Read(filepath.Join(root, failoverFile))
+	if err != nil {
+		return err
+	}
+	r := newReport(f)
+	o.addRegions(pageFile, r.regions(restart))
+	o.addRegions(readmeFile, map[string]string{"headline": r.headline(), "failover": r.failover(failover)})
+	if err := r.err(); err != nil {
+		return err
+	}
+	maps.Copy(o.files, r.plots)
+	o.files[figuresFile], err = encode(f.only(r.used))
+	return err
+}
+
+func (o *output) addTrials(root, results string) error {
+	t, err := readTrials(cmp.Or(results, filepath.Join(root, trialsFile)))
+	if err != nil {
+		return err
+	}
+	o.addRegions(pageFile, t.regions())
+	text, err := trialreport.Encode(t)
+	o.files[trialsFile] = string(text)
+	return err
+}
+
+func (o *output) addChaos(root, results string) error {
+	f, err := readStored[chaosFigures](filepath.Join(root, chaosFile))
+	if results != "" {
+		f, err = extractChaos(results)
+	}
+	if err != nil {
+		return err
+	}
+	o.addRegions(chaosReadmeFile, map[string]string{"chaos": f.summary()})
+	o.addRegions(chaosDetailsFile, map[string]string{"chaos": f.byScenario()})
+	o.files[chaosFile], err = encode(f)
+	return err
 }
 
 var regionStart = regexp.MustCompile(`<!-- benchmark:(\S+) -->`)

@@ -45,11 +45,11 @@ func same(path, a, b string) bool {
 }
 
 func TestGenerate_MatchesCommittedPagesAndPlots(t *testing.T) {
-	files, err := generate(root, nil)
+	files, err := generate(root, runs{})
 	testkit.Must(t, err)
 	for path, want := range files {
 		if got, err := os.ReadFile(filepath.Join(root, path)); err != nil || !same(path, string(got), want) {
-			t.Errorf("%s is not what the stored figures produce (read error: %v): run make publish RESULTS=", path, err)
+			t.Errorf("%s is not what the stored figures produce (read error: %v): run go run ./benchmarks/publish", path, err)
 		}
 	}
 	plots, err := os.ReadDir(filepath.Join(root, plotsFolder))
@@ -104,7 +104,7 @@ func TestGenerate_RejectsFailedOrIncompleteRuns(t *testing.T) {
 		t.Run(want, func(t *testing.T) {
 			r := sampleRun(t)
 			spoil(r)
-			_, err := generate(root, []string{store(t, r)})
+			_, err := generate(root, runs{bench: []string{store(t, r)}})
 			wantError(t, err, want)
 		})
 	}
@@ -214,7 +214,7 @@ func TestHeadline_ComparesWithFastestConfigurationWhicheverSideWins(t *testing.T
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f, err := readFigures(filepath.Join(root, figuresFile))
+			f, err := readStored[figures](filepath.Join(root, figuresFile))
 			testkit.Must(t, err)
 			for k := range f.Series {
 				f.Series[k] = series{100, 100}
