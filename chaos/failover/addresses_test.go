@@ -72,8 +72,8 @@ func TestProveMovingAddresses_LockersFindOwnPrimary(t *testing.T) {
 				slots <- struct{}{}
 				defer func() { <-slots }()
 				t.Run(fmt.Sprint(scenario.name, "/", n), func(t *testing.T) {
-					trial := &addressTrial{T: t, history: newHistory(), addressOutcome: &outcomes[i][n], ttl: addressTTL}
-					trial.ran = true
+					trial := &addressTrial{T: t, history: newHistory(), addressOutcome: &outcomes[i][n]}
+					trial.ran, trial.ttl = true, addressTTL
 					t.Cleanup(func() { trial.failed = t.Failed() }) // runs last, after the checks of the scenario
 					scenario.run(trial)
 				})
@@ -81,23 +81,24 @@ func TestProveMovingAddresses_LockersFindOwnPrimary(t *testing.T) {
 		}
 	}
 	running.Wait()
-	lines := []string{"scenario\ttrials\twith two holders\twith writes to the other installation\tleases lost\tlate Lockers\tlongest wait"}
+	lines := []string{"scenario\ttrials\twith two holders\twith writes to the other installation\tleases lost\tlate Lockers\tlongest wait\tTTL"}
 	for i, scenario := range addressScenarios {
 		if ran := slices.DeleteFunc(outcomes[i], func(o addressOutcome) bool { return !o.ran }); len(ran) > 0 {
 			sum := sumOfAddressOutcomes(ran)
-			lines = append(lines, fmt.Sprintf("%s\t%d\t%d\t%d\t%d\t%d\t%.1f s",
-				scenario.name, len(ran), sum.overlaps, sum.foreignKeys, sum.leasesLost, sum.late, sum.longestWait.Seconds()))
+			lines = append(lines, fmt.Sprintf("%s\t%d\t%d\t%d\t%d\t%d\t%.1f s\t%v",
+				scenario.name, len(ran), sum.overlaps, sum.foreignKeys, sum.leasesLost, sum.late, sum.longestWait.Seconds(), ran[0].ttl))
 			saveRecords(t, !sum.failed, trialreport.Record{
-				Kind: trialreport.Addresses, Scenario: scenario.name, Subject: groupSubject, Trials: len(ran), TTL: addressTTL,
+				Kind: trialreport.Addresses, Scenario: scenario.name, Subject: groupSubject, Trials: len(ran), TTL: ran[0].ttl,
 				TwoHolders: sum.overlaps, ForeignWrites: sum.foreignKeys, FirstGrant: sum.longestWait,
 			})
 		}
 	}
-	t.Logf("The wait for a lock counts from the end of the failover; one quarantine is about %v.\n%s", addressTTL, table(lines))
+	t.Logf("The wait for a lock counts from the end of the failover; one quarantine lasts about as long as the TTL.\n%s", table(lines))
 }
 
 // An addressOutcome is the result of one trial.
 type addressOutcome struct {
+	ttl                   time.Duration
 	ran, failed           bool
 	overlaps, foreignKeys int
 	// leasesLost counts only in scenarios that promise to keep the leases.
@@ -122,7 +123,6 @@ type addressTrial struct {
 	*testing.T
 	*addressOutcome
 	history *history
-	ttl     time.Duration
 	lockers []*redlock.Locker
 	// leases has one lease of each Locker, from before the fault.
 	leases []lease
