@@ -55,7 +55,7 @@ func grouped(v float64) string {
 
 // micros formats a duration in microseconds as milliseconds or seconds.
 func micros(us float64) string {
-	if us = significant(us, 3); us >= 1e6 {
+	if significant(us, 3) >= 1e6 {
 		return number(us/1e6) + " s"
 	}
 	if us < 1e4 {

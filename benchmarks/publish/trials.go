@@ -14,6 +14,18 @@ import (
 // leastTrials of each scenario are needed for a median that says something about a rerun.
 const leastTrials = 10
 
+// leastScenarios says how many scenarios a whole run has, for the tables that add scenarios up. A partial run would make a
+// library look safer than it is.
+var leastScenarios = []struct {
+	kind    trialreport.Kind
+	subject string
+	n       int
+}{
+	{trialreport.Fault, groupSubject, 30}, {trialreport.Fault, threeTagsSubject, 5}, {trialreport.Fault, plainSubject, 25},
+	{trialreport.Fault, "redislock", 30}, {trialreport.Fault, "redsync", 30},
+	{trialreport.Addresses, groupSubject, 7}, {trialreport.Soak, plainSubject, 1},
+}
+
 // The subjects of the failover trials.
 const (
 	groupSubject     = "group"
@@ -40,8 +52,8 @@ var events = []struct {
 	{"limit/half-open-link", 1, "The only replica reconnects beside its half-open connection"},
 	{"limit/both-replicas-reconnect", 2, "Both replicas reconnect"},
 	{"limit/replica-dies-before-reconnection", 2, "One replica dies silently just before the other reconnects"},
-	{"maintenance/full-primary", 1, "The primary is out of memory for twice the TTL"},
-	{"maintenance/replication-lag", 1, "Replication lags by 600 ms for longer than the TTL, so that each grant counts as a gap"},
+	{"maintenance/full-primary", 1, "The primary is out of memory for twice the TTL; locks pause only for that time"},
+	{"maintenance/replication-lag", 1, "Replication lags by 600 ms; locks are still granted, but so slowly that the whole trial counts as a gap"},
 	{"sentinel/planned-failover", 1, "A planned failover under Sentinel"},
 	{"sentinel/crash", 1, "The primary crashes under Sentinel"},
 	{"rolling/sentinel-two-replicas", 2, "All servers restart under Sentinel"},
@@ -85,7 +97,12 @@ func (t trials) check() error {
 			problems = append(problems, fmt.Errorf("the scenario %q has no description in benchmarks/publish/trials.go", r.Scenario))
 		}
 	}
-	wanted := []string{"faults", "moves/sentinel", "moves/cluster", "sentinel/address-reused"}
+	for _, least := range leastScenarios {
+		if n := len(t.of(least.kind, least.subject)); n < least.n {
+			problems = append(problems, fmt.Errorf("%q has %d scenarios of the kind %q, want at least %d", least.subject, n, least.kind, least.n))
+		}
+	}
+	wanted := []string{"faults", "moves/sentinel", "moves/cluster"}
 	for _, e := range events {
 		wanted = append(wanted, e.scenario)
 	}
@@ -152,8 +169,8 @@ func (t trials) setup() string {
 	})
 	slices.Sort(setups)
 	timed := slices.Concat(t.of(trialreport.Fault, groupSubject), t.of(trialreport.Routine, groupSubject)).total()
-	return paragraph("The figures are from %s. A trial that misses an expectation while the machine measurably stalls is repeated with a "+
-		"longer TTL; %s needed %s.", strings.Join(slices.Compact(setups), ", and from "), count(timed.Trials, "trial"), count(timed.Repeats, "repetition"))
+	return paragraph("The figures are from %s. A trial that exceeds a time limit during a measured stall of the machine is repeated with a "+
+		"longer TTL; the %s of faults and maintenance needed %s.", strings.Join(slices.Compact(setups), ", and from "), count(timed.Trials, "trial"), count(timed.Repeats, "repetition"))
 }
 
 // faults compares the libraries in the scenarios of crashes, split brains, failbacks and slot migrations.
@@ -202,7 +219,7 @@ func (t trials) soaks() string {
 		}
 		rows = append(rows, []string{s.label, number(r.Lasted.Minutes()), whole(faults), whole(r.Grants), whole(r.TwoHolders), whole(r.Misordered)})
 	}
-	return markdownTable([]string{"Soak", "Minutes", "Faults", "Leases", "Overlaps of two leases", "Tokens out of order"}, rows)
+	return markdownTable([]string{"Soak", "Minutes", "Random events", "Leases", "Overlaps of two leases", "Tokens out of order"}, rows)
 }
 
 func (t trials) addresses() string {
@@ -213,7 +230,7 @@ func (t trials) addresses() string {
 		[]string{"Scenarios", "Trials with two holders", "Trials with a write to the other installation", "Longest wait for a lock after the failover"},
 		[][]string{{
 			whole(len(records)), outOf(sum.TwoHolders, sum.Trials), outOf(sum.ForeignWrites, sum.Trials),
-			fmt.Sprintf("%s, with a TTL of %s", duration(slowest.FirstGrant.Round(100*time.Millisecond)), duration(slowest.TTL)),
+			duration(slowest.FirstGrant.Round(100 * time.Millisecond)),
 		}})
 }
 

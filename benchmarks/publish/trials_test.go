@@ -48,3 +48,8 @@ func TestGenerate_RejectsFailedOrIncompleteTrials(t *testing.T) {
 		})
 	}
 }
+
+func TestGenerate_RejectsTrialsWithoutOneFaultScenario(t *testing.T) {
+	_, err := generate(root, runs{trials: changedTrials(t, "pair/crash", func(r *trialreport.Record) { r.Subject = "other" })})
+	wantError(t, err, `"group" has 29 scenarios of the kind "fault", want at least 30`)
+}
