@@ -48,7 +48,7 @@ func extractChaos(path string) (*chaosFigures, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer file.Close()
+	defer func() { _ = file.Close() }() // the file is only read
 	results, err := campaign.ReadResults(file)
 	if err == nil {
 		err = checkChaos(results)

@@ -67,7 +67,7 @@ func main() {
 		os.Exit(1)
 	}
 	for _, source := range [][2]string{{"bench", strings.Join(r.bench, " ")}, {"failover", r.trials}, {"chaos", r.campaign}} {
-		fmt.Printf("make %s: published %s\n", source[0], cmp.Or(source[1], "the stored figures"))
+		fmt.Fprintf(os.Stderr, "make %s: published %s\n", source[0], cmp.Or(source[1], "the stored figures"))
 	}
 }
 

@@ -21,9 +21,13 @@ var leastScenarios = []struct {
 	subject string
 	n       int
 }{
-	{trialreport.Fault, groupSubject, 30}, {trialreport.Fault, threeTagsSubject, 5}, {trialreport.Fault, plainSubject, 25},
-	{trialreport.Fault, "redislock", 30}, {trialreport.Fault, "redsync", 30},
-	{trialreport.Addresses, groupSubject, 7}, {trialreport.Soak, plainSubject, 1},
+	{trialreport.Fault, groupSubject, 30},
+	{trialreport.Fault, threeTagsSubject, 5},
+	{trialreport.Fault, plainSubject, 25},
+	{trialreport.Fault, "redislock", 30},
+	{trialreport.Fault, "redsync", 30},
+	{trialreport.Addresses, groupSubject, 7},
+	{trialreport.Soak, plainSubject, 1},
 }
 
 // The subjects of the failover trials.
@@ -165,7 +169,7 @@ func (t trials) regions() map[string]string {
 
 func (t trials) setup() string {
 	setups := measure.Mapped(t, func(r trialreport.Record) string {
-		return fmt.Sprintf("commit `%s`, with %s on %s", r.Setup.Commit, r.Setup.Server, count(r.Setup.Cores, "core"))
+		return fmt.Sprintf("commit %#q, with %s on %s", r.Setup.Commit, r.Setup.Server, count(r.Setup.Cores, "core"))
 	})
 	slices.Sort(setups)
 	timed := slices.Concat(t.of(trialreport.Fault, groupSubject), t.of(trialreport.Routine, groupSubject)).total()
@@ -180,8 +184,11 @@ func (t trials) faults() string {
 		name, label string
 		hasTokens   bool
 	}{
-		{groupSubject, "quorumlock, group URL", true}, {threeTagsSubject, "quorumlock, three tags", true},
-		{plainSubject, "quorumlock, plain URL", true}, {"redislock", "redislock", false}, {"redsync", "redsync", false},
+		{groupSubject, "quorumlock, group URL", true},
+		{threeTagsSubject, "quorumlock, three tags", true},
+		{plainSubject, "quorumlock, plain URL", true},
+		{"redislock", "redislock", false},
+		{"redsync", "redsync", false},
 	} {
 		records := t.of(trialreport.Fault, s.name)
 		sum, misordered := records.total(), "no tokens"
@@ -210,8 +217,10 @@ func (t trials) firstGrants() string {
 func (t trials) soaks() string {
 	var rows [][]string
 	for _, s := range []struct{ scenario, subject, label string }{
-		{"faults", groupSubject, "Random faults, group URL"}, {"faults", plainSubject, "Random faults, plain URL"},
-		{"moves/sentinel", groupSubject, "Random moves under Sentinel"}, {"moves/cluster", groupSubject, "Random moves on a Cluster"},
+		{"faults", groupSubject, "Random faults, group URL"},
+		{"faults", plainSubject, "Random faults, plain URL"},
+		{"moves/sentinel", groupSubject, "Random moves under Sentinel"},
+		{"moves/cluster", groupSubject, "Random moves on a Cluster"},
 	} {
 		r, faults := t.find(s.scenario, s.subject), 0
 		for _, n := range r.Faults {
