@@ -23,7 +23,7 @@ import (
 // index correct by itself.
 func TestProveOrderingAndUniqueness_RandomOperationsMatchReferenceModel(t *testing.T) {
 	c := newClient(t)
-	for seed := range scaled(40, 2_000) {
+	for seed := range scaled(50, 2_000) { // seed 46 is the first that catches the mutant passer-ends-the-turn
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { playKeys(t, c, seed) })
 	}
 }
