@@ -43,8 +43,8 @@ func (r *report) failover(rec timeline.Recording) string {
 		Note:   recordingNote(rec),
 	})
 	return strings.Replace(image, "](plots/", "]("+plotsFolder+"/", 1) +
-		paragraph("With redsync, the old and the new primary each granted the lock. quorumlock pauses instead, for about the longest TTL that you allow: "+
-			"%g s in this run, and 30 s by default. `make timeline` records such a run.", rec.TTL)
+		paragraph("With redsync, the old and the new primary each granted the lock. quorumlock instead grants no new lock after "+
+			"the failover for about the longest TTL that you allow: %g s in this run, and 30 s by default. `make timeline` records such a run.", rec.TTL)
 }
 
 // bothLibraries returns a panel that highlights redsync's overlap and our pause.
