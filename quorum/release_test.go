@@ -347,20 +347,31 @@ func TestRelease_IsRepeatedIfItMayHaveOvertakenAcquire(t *testing.T) {
 // The key's home node is the node that waiters try first. It is notified of a release even if it did not grant the lock, so
 // that it can wake the waiters. Its reply to that notification must not count toward the majority that Release waits for.
 func TestRelease_NodeThatOnlyNotifiesWaitersDoesNotCountTowardMajority(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		e, nodes := ranked(t)
-		for _, n := range nodes {
-			n.Delay(ms, 0)
+	inBubbles(t, map[string]int{
+		"3 nodes":  3,
+		"65 nodes": 65, // the engine tracks the votes of only the first 64 nodes in a bit set
+	}, func(t *testing.T, size int) {
+		clk := clock.Process()
+		nodes := memnode.Cluster(size, clk)
+		e := newEngine(t, nodes, clk)
+		key := "job"
+		for e.Rank(key, size-1) != 0 { // make the last node the key's home node
+			key += "+"
 		}
-		nodes[0].Put("job", "somebody else's", 200*ms)
-		claim, err := e.Acquire(t.Context(), "job", "mine", terms)
+		for i, n := range nodes {
+			n.(*memnode.Node).Delay(ms, 0)
+			if i >= quorum.Majority(size) {
+				n.(*memnode.Node).Put(key, "somebody else's", 200*ms)
+			}
+		}
+		claim, err := e.Acquire(t.Context(), key, "mine", terms)
 		testkit.Must(t, err)
-		time.Sleep(sec) // the other owner's key on the home node expires
-		nodes[1].Delay(100*ms, 0)
+		time.Sleep(sec) // the other owner's keys expire
+		nodes[0].(*memnode.Node).Delay(100*ms, 0)
 		claim.Announce(nil)
 		start := time.Now()
 		if err := claim.Release(t.Context(), 0); err != nil || time.Since(start) < 100*ms {
-			t.Errorf("Release returned after %v with %v, want nil after at least 100ms, when both voters have removed the key", time.Since(start), err)
+			t.Errorf("Release returned after %v with %v, want nil after at least 100ms, when all voters have removed the key", time.Since(start), err)
 		}
 	})
 }

@@ -3,6 +3,7 @@ package redlock_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -24,6 +25,8 @@ const (
 	// afterDeferral is atOnce plus the longest time for which a waiter lets an older waiter go first before it makes its
 	// own attempt.
 	afterDeferral = atOnce + trip + 8*time.Millisecond
+	// repeats is how often a test plays a case in which a randomly timed retry can hide a missing wake-up.
+	repeats = 10
 )
 
 func TestRelease_WakesOldestWaiter(t *testing.T) {
@@ -101,7 +104,7 @@ func TestRelease_NextWaiterProceedsIfOldestHasLeft(t *testing.T) {
 		"the home is in quarantine": {(*memnode.Node).Wipe, cancels, afterDeferral},
 		"its Locker is closed":      {func(*memnode.Node) {}, func(_ func(), l *redlock.Locker) { go func() { _ = l.Close() }() }, atOnce},
 	}
-	for range 10 {
+	for range repeats {
 		withDelayedFleets(t, tests, func(t *testing.T, f *delayedFleet, tc test) {
 			lease := mustTry(t, f.locker(), "job")
 			tc.fault(f.home("job"))
@@ -218,7 +221,7 @@ func TestRelease_WakesWaiterOnHomeNodeThatLacksHoldersKey(t *testing.T) {
 // the home node therefore names the releasing client itself as the next holder. That must not delay the clients that are
 // still waiting.
 func TestRelease_HoldersStaleWaiterEntryDoesNotDelayOthers(t *testing.T) {
-	for _, held := range []time.Duration{0, quorum.WaiterMoment / 2, 2 * quorum.WaiterMoment} {
+	for _, held := range slices.Repeat([]time.Duration{0, quorum.WaiterMoment / 2, 2 * quorum.WaiterMoment}, repeats) {
 		withDelayedFleet(t, func(t *testing.T, f *delayedFleet) {
 			f.home("job").Put("job", "leftover", time.Hour)
 			lease := mustTry(t, f.locker(), "job")
@@ -235,15 +238,19 @@ func TestRelease_HoldersStaleWaiterEntryDoesNotDelayOthers(t *testing.T) {
 // that call is canceled at the same moment. A waiter of another Locker must still be woken, although it is on the waiter
 // list of the home node only.
 func TestHandOver_RemoteWaiterIsWokenIfLocalSuccessorIsCanceled(t *testing.T) {
-	for _, after := range []time.Duration{0, trip / 2, trip} {
-		withDelayedFleet(t, func(t *testing.T, f *delayedFleet) {
+	leftoverStays := map[string]bool{"the home node grants the hand-over": false, "the home node refuses the hand-over": true}
+	for _, after := range slices.Repeat([]time.Duration{0, trip / 4, trip / 2, trip}, repeats) {
+		withDelayedFleets(t, leftoverStays, func(t *testing.T, f *delayedFleet, stays bool) {
 			f.home("job").Put("job", "leftover", time.Hour)
 			l := f.locker()
 			lease := mustTry(t, l, "job")
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			successor, call := startWaiter(ctx, l, "job"), startWaiter(t.Context(), f.locker(), "job")
-			f.home("job").Drop("job")
+			sleep(afterDeferral) // until the waiter's first retries are over
+			if !stays {
+				f.home("job").Drop("job")
+			}
 			freed := time.Now()
 			go func() { _ = lease.Release(context.Background()) }()
 			sleep(after)
