@@ -349,7 +349,7 @@ func TestRelease_IsRepeatedIfItMayHaveOvertakenAcquire(t *testing.T) {
 func TestRelease_NodeThatOnlyNotifiesWaitersDoesNotCountTowardMajority(t *testing.T) {
 	inBubbles(t, map[string]int{
 		"3 nodes":  3,
-		"65 nodes": 65, // the engine tracks the votes of only the first 64 nodes in a bit set
+		"65 nodes": 65, // a decision ignores a second vote from the first 64 nodes, so only a later node can vote twice
 	}, func(t *testing.T, size int) {
 		clk := clock.Process()
 		nodes := memnode.Cluster(size, clk)
@@ -360,7 +360,7 @@ func TestRelease_NodeThatOnlyNotifiesWaitersDoesNotCountTowardMajority(t *testin
 		}
 		for i, n := range nodes {
 			n.(*memnode.Node).Delay(ms, 0)
-			if i >= quorum.Majority(size) {
+			if i >= quorum.Majority(size) { // only a bare majority, without the home node, grants the lock
 				n.(*memnode.Node).Put(key, "somebody else's", 200*ms)
 			}
 		}

@@ -94,8 +94,8 @@ func TestAcquire_WaitingLeavesNoKeysOnRedis(t *testing.T) {
 	}
 }
 
-// A release is announced to the oldest waiter, even if that waiter has just given up. The waiter behind it must still be
-// woken. The test requires this only for most rounds, because the machine may be busy.
+// The oldest waiter gives up just before the release, so its withdrawal races with the release. The waiter behind it must be
+// woken either way. The test requires this only for most rounds, because the machine may be busy.
 func TestAcquire_RedisWakesNextWaiterAfterFirstGivesUp(t *testing.T) {
 	lab := newLab(t, 3)
 	holder, first, second := lab.direct(), lab.direct(), lab.direct()

@@ -25,7 +25,7 @@ const (
 	// afterDeferral is atOnce plus the longest time for which a waiter lets an older waiter go first before it makes its
 	// own attempt.
 	afterDeferral = atOnce + trip + 8*time.Millisecond
-	// repeats is how often a test plays a case in which a randomly timed retry can hide a missing wake-up.
+	// repeats is how many times a test runs a case in which a randomly timed retry can hide a missing wake-up.
 	repeats = 10
 )
 
@@ -88,9 +88,9 @@ func TestAcquire_WaiterGetsLockReleasedBeforeItsSubscriptionWasActive(t *testing
 	}
 }
 
-// The oldest waiter gives up just before the release, so the announcement of the release still names it as the next
-// holder. The other waiters first give it a short time to take the lock, and then try themselves. They must not be delayed
-// by more than that time, and the departed waiter must not delay them again at the next release.
+// The oldest waiter gives up just before the release. A node that has not received its withdrawal yet still names it as the
+// next holder. The other waiters then give it a short time to take the lock before they try themselves. They must not be
+// delayed by more than that time, and the departed waiter must not delay them again at the next release.
 func TestRelease_NextWaiterProceedsIfOldestHasLeft(t *testing.T) {
 	type test struct {
 		fault func(home *memnode.Node)
@@ -238,7 +238,7 @@ func TestRelease_HoldersStaleWaiterEntryDoesNotDelayOthers(t *testing.T) {
 // that call is canceled at the same moment. A waiter of another Locker must still be woken, although it is on the waiter
 // list of the home node only.
 func TestHandOver_RemoteWaiterIsWokenIfLocalSuccessorIsCanceled(t *testing.T) {
-	leftoverStays := map[string]bool{"the home node grants the hand-over": false, "the home node refuses the hand-over": true}
+	leftoverStays := map[string]bool{"the leftover key is removed": false, "the leftover key stays": true}
 	for _, after := range slices.Repeat([]time.Duration{0, trip / 4, trip / 2, trip}, repeats) {
 		withDelayedFleets(t, leftoverStays, func(t *testing.T, f *delayedFleet, stays bool) {
 			f.home("job").Put("job", "leftover", time.Hour)
@@ -247,7 +247,7 @@ func TestHandOver_RemoteWaiterIsWokenIfLocalSuccessorIsCanceled(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			successor, call := startWaiter(ctx, l, "job"), startWaiter(t.Context(), f.locker(), "job")
-			sleep(afterDeferral) // until the waiter's first retries are over
+			sleep(afterDeferral) // so that the remote waiter cannot find the lock free with one of its first retries
 			if !stays {
 				f.home("job").Drop("job")
 			}
