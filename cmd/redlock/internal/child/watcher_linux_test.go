@@ -1,9 +1,13 @@
 package child
 
 import (
+	"errors"
+	"io/fs"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
@@ -27,6 +31,29 @@ func TestStart_ListsNoProcessesForCommandWithoutDescendants(t *testing.T) {
 	}
 	if count := listings.Load() - before; count != 0 {
 		t.Errorf("the processes were listed %d times, want never", count)
+	}
+}
+
+// A command that is started after its deadline is killed at once, often before it has left any trace. The program in this
+// test does not exist, so the error shows whether the watcher tried to start the program.
+func TestStart_StartsCommandOnlyWhileLockIsValid(t *testing.T) {
+	for _, tt := range []struct {
+		name      string
+		remaining time.Duration
+		want      error
+	}{
+		{"valid lock", time.Hour, fs.ErrNotExist},
+		{"expired lock", 0, ErrExpired},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			signals := CatchSignals()
+			defer signals.Stop()
+			lock := &Validity{TTL: time.Hour, Remaining: func() time.Duration { return tt.remaining }}
+			missing := exec.Command(filepath.Join(t.TempDir(), "missing"))
+			if _, err := Start(missing, signals, lock, silentLog{}); !errors.Is(err, tt.want) {
+				t.Errorf("Start() = %v, want %v", err, tt.want)
+			}
+		})
 	}
 }
 
