@@ -64,19 +64,26 @@ func TestHandOver_ServesLocalWaitersInOrderWithoutFreeingLock(t *testing.T) {
 
 // A Locker hands a released lock directly to its own next waiter. While other processes wait too, the number and the total
 // duration of such consecutive hand-overs are limited, so that those processes do not starve.
+//
+// The order between processes is best effort. If a waiter's regular poll falls into the round trip of its own Locker's
+// release, the poll arrives before the notified process does, and a new series of hand-overs begins.
 func TestHandOver_LocalWaitersDoNotStarveOtherProcesses(t *testing.T) {
 	type test struct {
 		hold, ttl time.Duration
-		most      int // the most consecutive leases that one Locker may get
+		most      int  // the most consecutive leases that one Locker may get
+		polls     bool // whether the test lasts long enough for the waiters to poll
 	}
 	tests := map[string]test{
-		"by their number": {2 * time.Millisecond, 10 * time.Second, 9},
-		"by the TTL":      {400 * time.Millisecond, time.Second, 4},
+		"by their number": {2 * time.Millisecond, 10 * time.Second, 9, false},
+		"by the TTL":      {400 * time.Millisecond, time.Second, 4, true},
 	}
 	withDelayedFleets(t, tests, func(t *testing.T, f *delayedFleet, tc test) {
 		const calls = 30
-		a, b := f.locker(redlock.WithTTL(tc.ttl)), f.locker(redlock.WithTTL(tc.ttl))
+		handedOver := make(chan bool, 1+calls) // one value for each lease of a
+		hooks := redlock.Hooks{Acquired: func(e redlock.AcquiredEvent) { handedOver <- e.HandedOver }}
+		a, b := f.locker(redlock.WithTTL(tc.ttl), redlock.WithHooks(hooks)), f.locker(redlock.WithTTL(tc.ttl))
 		lease := mustTry(t, a, "job")
+		<-handedOver
 		turns := make(chan string, 2*calls)
 		startQueuedCalls(t, a, "a", calls, tc.hold, turns)
 		sleep(5 * trip)
@@ -86,6 +93,9 @@ func TestHandOver_LocalWaitersDoNotStarveOtherProcesses(t *testing.T) {
 		var inRow, most, served int
 		for i := range calls + 4 {
 			if turn := <-turns; turn[0] == 'a' {
+				if !<-handedOver && tc.polls {
+					inRow = 0
+				}
 				inRow++
 			} else {
 				inRow, served = 0, served+1
