@@ -53,11 +53,12 @@ GO_TEST := GOWORK=off go test -vet=off -p $(shell echo $$((2 * $$(getconf _NPROC
 test test-long test-containers test-all repeat lint: export GOFLAGS := $(shell go env GOFLAGS) $(RACE) '-gcflags=all=-dwarf=false -l'
 
 # What programs import. Its tests need nothing but Redis; those that take long are named TestProve. The queue comes first,
-# because its tests wait for a minute, and other packages can be compiled meanwhile.
-LIBRARY := ./redlock/taskqueue . ./clock/... ./quorum/... ./redlock/...
+# because its tests wait for a minute, and other packages can be compiled meanwhile. The tests of reconfigure and stampede
+# also mostly wait, and would leave the processors idle if they ran last.
+LIBRARY := ./redlock/taskqueue ./redlock/reconfigure . ./clock/... ./quorum/... ./redlock/stampede ./redlock/...
 
 .PHONY: test
-test: redis ## first: test the library with the race detector, in about three minutes; run this before a commit
+test: redis ## first: test the library with the race detector, in three to four minutes; run this before a commit
 	$(GO_TEST) -short -skip '^TestProve' $(LIBRARY)
 	@echo "All passed. The command, faults on real servers, databases and other languages are tested by: make test-long"
 
