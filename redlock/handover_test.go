@@ -66,16 +66,16 @@ func TestHandOver_ServesLocalWaitersInOrderWithoutFreeingLock(t *testing.T) {
 // duration of such consecutive hand-overs are limited, so that those processes do not starve.
 //
 // The order between processes is best effort. If a waiter's regular poll falls into the round trip of its own Locker's
-// release, the poll arrives before the notified process does, and a new series of hand-overs begins.
+// release, the poll overtakes the notified process, and a new series of hand-overs begins. Such overtakes must be rare.
 func TestHandOver_LocalWaitersDoNotStarveOtherProcesses(t *testing.T) {
 	type test struct {
 		hold, ttl time.Duration
-		most      int  // the most consecutive leases that one Locker may get
-		polls     bool // whether the test lasts long enough for the waiters to poll
+		most      int // the most consecutive leases that one Locker may get
+		overtakes int // how often a poll may overtake the other Locker; 0 if the test ends before the waiters poll
 	}
 	tests := map[string]test{
-		"by their number": {2 * time.Millisecond, 10 * time.Second, 9, false},
-		"by the TTL":      {400 * time.Millisecond, time.Second, 4, true},
+		"by their number": {2 * time.Millisecond, 10 * time.Second, 9, 0},
+		"by the TTL":      {400 * time.Millisecond, time.Second, 4, 2},
 	}
 	withDelayedFleets(t, tests, func(t *testing.T, f *delayedFleet, tc test) {
 		const calls = 30
@@ -90,11 +90,11 @@ func TestHandOver_LocalWaitersDoNotStarveOtherProcesses(t *testing.T) {
 		startQueuedCalls(t, b, "b", 4, tc.hold, turns)
 		sleep(5 * trip)
 		mustRelease(t, lease)
-		var inRow, most, served int
+		var inRow, most, served, overtakes int
 		for i := range calls + 4 {
 			if turn := <-turns; turn[0] == 'a' {
-				if !<-handedOver && tc.polls {
-					inRow = 0
+				if overtook := !<-handedOver && inRow > 0; overtook && overtakes < tc.overtakes {
+					inRow, overtakes = 0, overtakes+1
 				}
 				inRow++
 			} else {
