@@ -171,7 +171,7 @@ linters:
       - path: ^benchmarks/names\.go$
         linters: [revive] # each alias is described where its type is
         text: exported
-      - path: ^(cmd|chaos/mutants|examples)/
+      - path: ^(cmd|internal/checks/mutants|examples)/
         linters: [forbidigo] # a command writes to its user's terminal
       - path: example.*_test\.go$
         linters: [gocritic] # an Example ends with log.Fatal, and stops where the user's own code would go on

@@ -20,7 +20,7 @@ BENCH ?= .
 PLAN ?= full
 FUZZTIME ?= 1m
 SOAK ?= 30m
-RELEASE = $(shell sed -n 's/^const release = "\(.*\)"$$/\1/p' chaos/upgrade/release_test.go)
+RELEASE = $(shell sed -n 's/^const release = "\(.*\)"$$/\1/p' internal/checks/upgrade/release_test.go)
 
 # Packages of simulations take minutes under the race detector, and longer on a machine that others use too.
 TIMEOUT := -timeout 45m
@@ -65,7 +65,7 @@ test: redis ## first: test the library with the race detector, in three to four 
 .PHONY: test-long
 test-long: redis databases clients history ## first: test the command, the examples and faults on real servers, in short form
 	$(GO_TEST) -short -run '^TestProve' $(LIBRARY)
-	$(GO_TEST) -short ./cmd/... ./chaos/... ./benchmarks/...
+	$(GO_TEST) -short ./cmd/... ./chaos/... ./internal/... ./benchmarks/...
 	for module in examples redlock/redlockgocron redlock/redlockotel redlock/redlockprom; do (cd $$module && $(GO_TEST) -short ./...); done
 	cd benchmarks/peers && $(GO_TEST) -short . ./rollout
 	cd chaos/failover && $(GO_TEST) -short .
@@ -100,7 +100,7 @@ REPEAT_virtual = -virtual -count 300 -for $(or $(FOR),45m) -skip-packages '/(cha
 .PHONY: repeat race repeat-changed repeat-virtual
 repeat: ## test: find flaky tests by repeating them; WHICH=all, changed or virtual
 	for need in redis $(if $(filter-out virtual,$(WHICH)),databases clients history) $(if $(filter all,$(WHICH)),docker compose); do scripts/ensure $$need; done
-	go run ./chaos/internal/repeat $(or $(REPEAT_$(WHICH)),$(error WHICH is "$(WHICH)", but must be all, changed or virtual)) $(PACKAGES)
+	go run ./internal/checks/repeat $(or $(REPEAT_$(WHICH)),$(error WHICH is "$(WHICH)", but must be all, changed or virtual)) $(PACKAGES)
 
 race repeat-changed repeat-virtual: repeat
 repeat-changed: WHICH = changed
@@ -124,7 +124,7 @@ model: ## verify: check the larger models of tokens and replicated groups; 5 min
 
 .PHONY: upgrade
 upgrade: redis history ## compatibility: share servers with the released version, and compare the exported API
-	REDLOCK_PROVE=1 GOWORK=off go test $(RACE) -count=1 -v $(TIMEOUT) ./chaos/upgrade
+	REDLOCK_PROVE=1 GOWORK=off go test $(RACE) -count=1 -v $(TIMEOUT) ./internal/checks/upgrade
 
 .PHONY: installs
 installs: redis history ## compatibility: install each module and the command from a git URL
@@ -154,7 +154,7 @@ suites: redis ## compatibility: run the test suites of Vault, watermill, redsync
 mutants: export GOGC ?= 400
 mutants: export GOFLAGS := $(shell go env GOFLAGS) -gcflags=all=-dwarf=false '-ldflags=-s -w'
 mutants: redis ## verify: check that a test catches each broken variant of the code; FLAGS=-all names all
-	go run ./chaos/mutants -parallel $$(($$(getconf _NPROCESSORS_ONLN) + 1)) $(FLAGS)
+	go run ./internal/checks/mutants -parallel $$(($$(getconf _NPROCESSORS_ONLN) + 1)) $(FLAGS)
 
 # Chaos on real servers: SCENARIO names some, SEED chooses others' victims, CHAOS_FOR is how long each makes faults.
 SCENARIO ?= all,broken

@@ -90,10 +90,8 @@ var layering = map[string][]string{
 	"chaos/sim":                          {"clock", "quorum/...", "chaos/experiment", "chaos/internal/..."},
 	"chaos/servers":                      {"clock", "quorum/...", "chaos/experiment", "chaos/load", "chaos/clockshim", "chaos/trace", "chaos/internal/..."},
 	"chaos/profile":                      {"clock", "redlock", "chaos/experiment", "chaos/judge", "chaos/load", "chaos/sim", "chaos/internal/..."},
-	"chaos/clockshim":                    {},              // changes the clocks of child processes
-	"chaos/mutants":                      {},              // rewrites source files and runs their tests
-	"chaos/upgrade":                      {"redlock/..."}, // is also compiled against the previous release
-	"chaos/upgrade/api":                  {},              // lists the exported API of packages
+	"chaos/clockshim":                    {}, // changes the clocks of child processes
+	"chaos/upgrade/api":                  {}, // lists the exported API of packages
 	"chaos/campaign":                     {"clock", "quorum/quorumtest/quantile", "redlock", "chaos", "chaos/experiment", "chaos/judge", "chaos/load", "chaos/trace", "chaos/internal/wait"},
 	"chaos/failover":                     {},
 	"chaos/trialreport":                  {}, // the results of chaos/failover, for benchmarks/publish
@@ -112,6 +110,11 @@ var layering = map[string][]string{
 	"benchmarks/peers/timeline":          {"clock", "quorum/quorumtest/redisserver", "quorum/quorumtest/topology", "redlock", "benchmarks/measure", "benchmarks/internal/timeline"},
 	"benchmarks/peers/bench":             {"benchmarks", "benchmarks/peers"},
 	"benchmarks/peers/example":           {"benchmarks", "benchmarks/peers"},
+
+	// The project's own checks.
+	"internal/checks/mutants": {}, // rewrites source files and runs their tests
+	"internal/checks/repeat":  {},
+	"internal/checks/upgrade": {"redlock/..."}, // is also compiled against the previous release
 
 	// The command: main imports one package per command, and those import the shared packages but never each other.
 	"cmd/redlock":                  {"cmd/redlock/internal/..."},

@@ -14,7 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// release is the latest released commit, as in chaos/upgrade.
+// release is the latest released commit, as in internal/checks/upgrade.
 const release = "210aa2a67c45"
 
 // buildReleased builds testdata/released with the released version of the lock, and returns the program's path.

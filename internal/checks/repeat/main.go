@@ -4,7 +4,7 @@
 //
 // Usage, in the root of the checkout:
 //
-//	go run ./chaos/internal/repeat [flags] [packages]
+//	go run ./internal/checks/repeat [flags] [packages]
 //
 // Without packages, it looks at all modules. Tests run in their short form, and are compiled with the flags in GOFLAGS.
 // The Makefile's target repeat calls it with the race detector.

@@ -79,7 +79,7 @@ func TestMutants_FitTheCode(t *testing.T) {
 			t.Errorf("two mutants have the name %q", m.name)
 		}
 		seen[m.name] = true
-		source, err := os.ReadFile(filepath.Join("..", "..", m.file))
+		source, err := os.ReadFile(filepath.Join("..", "..", "..", m.file))
 		if err != nil {
 			t.Errorf("mutant %q: %v", m.name, err)
 			continue
@@ -105,7 +105,7 @@ var testFunction = regexp.MustCompile(`(?m)^func (Test\w+)`)
 func exists(t *testing.T, s suite, tests map[string][]string) bool {
 	t.Helper()
 	if tests[s.pkg] == nil {
-		files, err := filepath.Glob(filepath.Join("..", "..", s.pkg, "*_test.go"))
+		files, err := filepath.Glob(filepath.Join("..", "..", "..", s.pkg, "*_test.go"))
 		if err != nil {
 			t.Fatal(err)
 		}

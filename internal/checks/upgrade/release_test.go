@@ -23,7 +23,7 @@ const release = "210aa2a67c45"
 const releaseData = "testdata/" + release
 
 // root is the folder of the project.
-const root = "../.."
+const root = "../../.."
 
 // releasedClient returns the path of this program, built with a released commit and without the omitted files. It is built
 // once for this checkout.
@@ -49,13 +49,13 @@ func releasedClient(t *testing.T, commit string, omitted ...string) string {
 	}
 	tree := releasedTree(t, commit)
 	for file, text := range sources {
-		write(t, filepath.Join(tree, "chaos", "upgrade", file), text)
+		write(t, filepath.Join(tree, "internal", "checks", "upgrade", file), text)
 	}
 	if err := os.MkdirAll(tools, 0o755); err != nil {
 		t.Fatal(err)
 	}
 	unfinished := fmt.Sprint(binary, ".", os.Getpid()) // another test may build it at the same time
-	run(t, tree, nil, "go", append(append([]string{"build"}, raceFlags...), "-o", unfinished, "./chaos/upgrade")...)
+	run(t, tree, nil, "go", append(append([]string{"build"}, raceFlags...), "-o", unfinished, "./internal/checks/upgrade")...)
 	if err := os.Rename(unfinished, binary); err != nil {
 		t.Fatal(err)
 	}

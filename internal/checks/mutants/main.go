@@ -39,7 +39,7 @@ func main() {
 	defer stop()
 	o := options{selections: everyTest}
 	flag.StringVar(&o.pick, "run", "", "only mutants whose name matches this regular expression")
-	flag.StringVar(&o.dir, "dir", "chaos/mutants", "where the *.mutant files are")
+	flag.StringVar(&o.dir, "dir", "internal/checks/mutants", "where the *.mutant files are")
 	flag.Func("quick", "count only what go test -short -skip `regexp` notices, and print only the names of other mutants", func(skip string) error {
 		o.quick, o.selections = true, [][]string{{"-short", "-skip=" + skip}}
 		return nil

@@ -48,6 +48,6 @@ func TestACLUserFixture_EqualsUserDocumentedInLastRelease(t *testing.T) {
 		write(t, releasedUser, []byte(user))
 	}
 	if user != string(read(t, releasedUser)) {
-		t.Errorf("%s is not that of the release; go test ./chaos/upgrade -run %s -update writes it anew", releasedUser, t.Name())
+		t.Errorf("%s is not that of the release; go test ./internal/checks/upgrade -run %s -update writes it anew", releasedUser, t.Name())
 	}
 }
