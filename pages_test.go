@@ -13,7 +13,8 @@ import (
 	"testing"
 )
 
-// pages returns the text of each page of the manual, by its path. The shell commands on the pages are run by tests in cmd/redlock.
+// pages returns the text of each page of the manual, by its path. The shell commands on the pages are run by tests in
+// cmd/redlock/internal/e2e.
 func pages(t *testing.T) map[string]string {
 	t.Helper()
 	text := make(map[string]string)

@@ -14,7 +14,7 @@
 //
 // Package main parses the command line and prints the help. The commands are in the internal packages run, inspect, fleet,
 // queue, serve, bench and demo, which do not import each other. They share cli (output and exit codes), connect (flags and
-// clients for Redis) and child (the processes of the user's command).
+// clients for Redis) and child (the processes of the user's command). The end-to-end tests are in the internal package e2e.
 package main
 
 import (

@@ -3,8 +3,10 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"io"
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -107,5 +109,23 @@ func TestDemo_FallsBackToMemoryWithoutRedis(t *testing.T) {
 	out, errs, _ := called(t, "demo", "--for", "1s") // the exit code is ignored: under load, such short faults may have no effect
 	if !strings.Contains(out, "redis-server is not on the PATH, so the nodes are in memory") || !strings.Contains(out, "8 workers compete for one lock on 5 nodes in memory") {
 		t.Errorf("want a notice that the nodes are in memory, got:\n%s%s", out, errs)
+	}
+}
+
+// The documentation shows redlock run in crontab entries, a systemd unit, a container entrypoint and a Kubernetes CronJob.
+// TestCommandsInDocs checks only shell code blocks, so this test checks that these other command lines can be parsed.
+func TestRun_ParsesDocumentedCronAndServiceCommandLines(t *testing.T) {
+	text := string(must(os.ReadFile("../../docs/command.md"))) +
+		string(must(os.ReadFile("../../examples/crontab/cronjob.yaml")))
+	text = strings.NewReplacer(`"`, "", ",", "", "]", " ").Replace(text)
+	recipes := regexp.MustCompile(`(?m)(?:/usr/local/bin/|\[)redlock (run .* --) `).FindAllStringSubmatch(text, -1)
+	if len(recipes) != 5 {
+		t.Fatalf("found %d recipes, want 5: %q", len(recipes), recipes)
+	}
+	for _, recipe := range recipes {
+		args := slices.Insert(append(strings.Fields(recipe[1]), "true"), 1, "--nodes", "127.0.0.1:22000")
+		if _, err := parse(args, &cli.Env{Stdout: io.Discard, Stderr: io.Discard}); err != nil {
+			t.Errorf("%s: %v", recipe[1], err)
+		}
 	}
 }

@@ -135,6 +135,9 @@ func (t *tests) run(ctx context.Context, s suite, limit time.Duration, flags []s
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Stdout, cmd.Stderr = &buf, &buf
 	cmd.Env = append(os.Environ(), "REDLOCK_SHRINK=no", "GORACE=atexit_sleep_ms=0") // a wrapper with the race detector would sleep at each exit
+	if i := slices.Index(flags, "-overlay"); i >= 0 { // so that a program which a test builds has the mutant too
+		cmd.Env = append(cmd.Env, fmt.Sprintf("GOFLAGS=%s '-overlay=%s'", os.Getenv("GOFLAGS"), flags[i+1]))
+	}
 	if s.seed != "" {
 		cmd.Env = append(cmd.Env, "REDLOCK_SEEDS="+s.seed)
 	}

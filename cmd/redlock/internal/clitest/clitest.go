@@ -12,6 +12,14 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
+// AsCommand is an environment variable that makes the test binary of cmd/redlock behave as the redlock command. The end-to-end
+// tests start it this way.
+const AsCommand = "REDLOCK_TEST_AS_COMMAND"
+
+// RealGrace is an environment variable without which the commands in that binary wait for all nodes. On a busy machine, they
+// could otherwise skip a healthy server that a test expects in the output.
+const RealGrace = "REDLOCK_TEST_REAL_GRACE"
+
 // Must returns v, and panics if err is not nil.
 func Must[T any](v T, err error) T {
 	if err != nil {
