@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +14,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
+	"github.com/quorumlock/quorumlock/quorum/redisnode"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice/noticetest"
 )
@@ -381,5 +384,21 @@ func TestProveCluster_SupportsEveryLockKind(t *testing.T) {
 	defer twice.Close()
 	if _, err := twice.TryAcquire(t.Context(), "name"); err == nil || !strings.Contains(err.Error(), "vote twice") {
 		t.Errorf("one tag listed under two seed addresses: error %v, want one with \"vote twice\"", err)
+	}
+}
+
+func TestDocs_TopologyURLsParse(t *testing.T) {
+	page, err := os.ReadFile("../docs/topologies.md")
+	testkit.Must(t, err)
+	groups, err := os.ReadFile("../docs/replicated-groups.md")
+	testkit.Must(t, err)
+	urls := regexp.MustCompile("rediss?(\\+\\w+)?://[^\\s`\",]+").FindAllString(string(page)+string(groups), -1)
+	if len(urls) < 3 {
+		t.Fatalf("too few URLs: %q", urls)
+	}
+	for _, url := range urls {
+		if _, err := redisnode.ParseEndpoint(url); err != nil {
+			t.Errorf("%s: %v", url, err)
+		}
 	}
 }

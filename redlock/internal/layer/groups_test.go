@@ -1,10 +1,14 @@
-package redlock_test
+// These tests run the packages that are built on the lock on replicated groups. They are not in package redlock, whose
+// internal tests would make Go compile each of those packages a second time.
+
+package layer_test
 
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
-	"regexp"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -14,13 +18,14 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
-	"github.com/quorumlock/quorumlock/quorum/redisnode"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 	"github.com/quorumlock/quorumlock/redlock/leader"
 	"github.com/quorumlock/quorumlock/redlock/stampede"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
+
+func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(m)) }
 
 // A groupSite is one replicated deployment that stores both the locks and the data, and two Lockers on it.
 type groupSite struct {
@@ -40,8 +45,11 @@ func onGroupAndTag(t *testing.T, test func(t *testing.T, s *groupSite)) {
 	}
 	t.Run("group", func(t *testing.T) {
 		t.Parallel()
-		primary, g := startGroup(t, 1)
-		test(t, &groupSite{open(t, groupURL(primary, 1)), primary.Client, primary.Server, g.Members[1].Server})
+		g, err := topology.StartGroup(t.Context(), topology.Config{Replicas: 1})
+		testkit.Must(t, err)
+		t.Cleanup(func() { testkit.Must(t, g.Close()) })
+		primary := g.Members[0]
+		test(t, &groupSite{open(t, "redis://"+primary.Addr()+"?replicas=1"), primary.Client, primary.Server, g.Members[1].Server})
 	})
 	t.Run("tag", func(t *testing.T) {
 		t.Parallel()
@@ -54,19 +62,49 @@ func onGroupAndTag(t *testing.T, test func(t *testing.T, s *groupSite)) {
 	})
 }
 
+// openGroup returns a Locker whose group is bootstrapped. Its long TTL gives a long node timeout, which a busy machine needs,
+// and a quarantine that outlasts the 30 seconds for which a test waits for anything.
+func openGroup(t *testing.T, url string) *redlock.Locker {
+	t.Helper()
+	l, err := redlock.Open(t.Context(), []string{url}, redlock.WithTTL(time.Minute), redlock.WithMaxTTL(time.Minute))
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, l.Close()) })
+	testkit.EventuallySucceeds(t, "the group is bootstrapped", func() error { return l.Bootstrap(t.Context(), redlock.Forced()) })
+	return l
+}
+
+// awaitQuarantine waits until a new lock is refused because of a quarantine. It fails the test if a lock is granted.
+func awaitQuarantine(t *testing.T, l *redlock.Locker) {
+	t.Helper()
+	testkit.EventuallySucceeds(t, "a quarantine refuses a lock", func() error {
+		_, err := l.TryAcquire(t.Context(), fmt.Sprint("refused:", time.Now().UnixNano()))
+		if err == nil {
+			t.Fatal("a lock was granted, want a quarantine")
+		}
+		if errors.Is(err, redlock.ErrNoQuorum) && strings.Contains(err.Error(), "quarantine") {
+			return nil
+		}
+		return err
+	})
+}
+
 // beginTerm makes the replica reconnect, which starts a quarantine, and waits until both Lockers are refused new locks.
 func (s *groupSite) beginTerm(t *testing.T) {
 	t.Helper()
-	reconnect(t, &topology.Member{Server: s.primary}, &topology.Member{Server: s.replica})
+	syncs := func() string { return s.primary.Client.InfoMap(t.Context(), "stats").Item("Stats", "sync_partial_ok") }
+	before := syncs()
+	testkit.Must(t, s.replica.Do(t.Context(), "CLIENT", "KILL", "TYPE", "master"))
+	testkit.Eventually(t, "the replica has reconnected", func() bool { return syncs() != before })
+	testkit.Must(t, (&topology.Member{Server: s.primary}).AwaitReplicas(t.Context(), &topology.Member{Server: s.replica}))
 	for _, l := range s.lockers {
-		awaitRefusal(t, l, "quarantine")
+		awaitQuarantine(t, l)
 	}
 }
 
 func (s *groupSite) endQuarantine(t *testing.T) {
 	t.Helper()
 	for _, l := range s.lockers {
-		retry(t, func() error { return l.Bootstrap(t.Context(), redlock.Forced()) })
+		testkit.EventuallySucceeds(t, "the group is bootstrapped", func() error { return l.Bootstrap(t.Context(), redlock.Forced()) })
 	}
 }
 
@@ -100,7 +138,7 @@ func TestProveGroup_LeaderKeepsRoleDuringQuarantine(t *testing.T) {
 		first := newGroupElector(t, s.lockers[0], leader.WithLease(redlock.WithTTL(ttl)))
 		second := newGroupElector(t, s.lockers[1])
 		stopFirst := runUntilStopped(t, func(ctx context.Context) error { return first.Run(ctx, leader.Idle) })
-		retry(t, func() error { return first.IsLeader(t.Context()) })
+		testkit.EventuallySucceeds(t, "the first elector leads", func() error { return first.IsLeader(t.Context()) })
 		before, _ := first.Term()
 		runUntilStopped(t, func(ctx context.Context) error { return second.Run(ctx, leader.Idle) })
 
@@ -110,7 +148,7 @@ func TestProveGroup_LeaderKeepsRoleDuringQuarantine(t *testing.T) {
 			t.Fatalf("the leader has lost its role: %v", context.Cause(before.Context()))
 		case <-time.After(ttl): // the lease lasts this long only if it is renewed during the quarantine
 		}
-		awaitRefusal(t, s.lockers[1], "quarantine")
+		awaitQuarantine(t, s.lockers[1])
 		testkit.Must(t, first.IsLeader(t.Context()))
 		guard, err := fence.NewRedis(s.data)
 		testkit.Must(t, err)
@@ -118,7 +156,7 @@ func TestProveGroup_LeaderKeepsRoleDuringQuarantine(t *testing.T) {
 
 		s.endQuarantine(t)
 		stopFirst()
-		retry(t, func() error { return second.IsLeader(t.Context()) })
+		testkit.EventuallySucceeds(t, "the second elector leads", func() error { return second.IsLeader(t.Context()) })
 		after, _ := second.Term()
 		testkit.Must(t, guard.Set(t.Context(), "report", after.Token, "second", 0))
 		if err := guard.Set(t.Context(), "report", before.Token, "late", 0); !errors.Is(err, fence.ErrStale) {
@@ -196,7 +234,7 @@ func TestProveGroup_CronSchedulesContinueDuringQuarantine(t *testing.T) {
 		awaitNewTick := func() {
 			t.Helper()
 			now := time.Now().UnixMilli()
-			retry(t, func() error {
+			testkit.EventuallySucceeds(t, "a new tick has run", func() error {
 				for tick := range ticks.Range {
 					if tick.(int64) > now {
 						return nil
@@ -208,22 +246,6 @@ func TestProveGroup_CronSchedulesContinueDuringQuarantine(t *testing.T) {
 		awaitNewTick()
 		s.beginTerm(t)
 		awaitNewTick()
-		awaitRefusal(t, s.lockers[0], "quarantine")
+		awaitQuarantine(t, s.lockers[0])
 	})
-}
-
-func TestDocs_TopologyURLsParse(t *testing.T) {
-	page, err := os.ReadFile("../docs/topologies.md")
-	testkit.Must(t, err)
-	groups, err := os.ReadFile("../docs/replicated-groups.md")
-	testkit.Must(t, err)
-	urls := regexp.MustCompile("rediss?(\\+\\w+)?://[^\\s`\",]+").FindAllString(string(page)+string(groups), -1)
-	if len(urls) < 3 {
-		t.Fatalf("too few URLs: %q", urls)
-	}
-	for _, url := range urls {
-		if _, err := redisnode.ParseEndpoint(url); err != nil {
-			t.Errorf("%s: %v", url, err)
-		}
-	}
 }
