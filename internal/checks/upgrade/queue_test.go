@@ -20,6 +20,7 @@ var queueRights = map[string]struct{ keys, commands string }{
 	"a872b248f7ae":      {"*", "+@all"},
 	releaseWithoutOrder: {queueKeys, queueCommands},
 	"b47a82a52851":      {orderedQueueKeys, orderedQueueCommands},
+	"210aa2a67c45":      {orderedQueueKeys, orderedQueueCommands},
 	release:             {orderedQueueKeys, orderedQueueCommands},
 }
 
@@ -190,7 +191,7 @@ func TestOneAtATime_OldWorkersRunAllTasksInOrderAfterRollback(t *testing.T) {
 	at := newServers(t, quorumtest.LockNodes(t, 3), releasedUser).addresses
 	data := connect(t, strings.TrimPrefix(at.Data, "redis://"))
 	present := startPresent(t, withQueueUser(t, at, release))
-	for _, commit := range []string{"b47a82a52851", release} {
+	for _, commit := range []string{"b47a82a52851", "210aa2a67c45", release} {
 		t.Run(commit, func(t *testing.T) {
 			released, stream := startCommit(t, at, commit), "tq:{"+commit+"}:tasks"
 			var want []string
