@@ -204,6 +204,8 @@ func faultKindsOf(profileName string) []experiment.FaultKind {
 		return []experiment.FaultKind{experiment.Kill, experiment.Pause, experiment.Delay, experiment.SlowReply, experiment.Cut, experiment.CutReply}
 	case "edge":
 		return []experiment.FaultKind{experiment.ClockRate, experiment.SlowReply}
+	case "takeover":
+		return []experiment.FaultKind{experiment.Kill, experiment.RollBack, experiment.StandIn, experiment.Cut, experiment.DropReply}
 	case "forgetful":
 		return []experiment.FaultKind{
 			experiment.Kill, experiment.KillWiped, experiment.Wipe, experiment.RollBack, experiment.StandIn,

@@ -496,7 +496,8 @@ func (e *Engine) open(decisions []openDecision, found []guardReport) (opened int
 
 // AwaitOpening waits for the engine to open the nodes whose quarantine is over, such as those of a new fleet. Call it after
 // [Engine.Acquire] has failed with the reason [InQuarantine], and pass that error as failure. AwaitOpening reports whether a
-// retry could have a different result. It does not wait if the quarantine is already known to continue.
+// retry could have a different result. It does not wait if the quarantine is already known to continue. Opening a node takes
+// up to three round trips, so a deadline of ctx should allow for these.
 func (e *Engine) AwaitOpening(ctx context.Context, failure *MissError) bool {
 	m := e.monitor
 	m.mu.Lock()

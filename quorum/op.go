@@ -68,8 +68,9 @@ type Op struct {
 	// Acquire, a Heal or a HandOver. If Guard is nil, the node always votes. One client uses the same Guard for all its
 	// lock operations. Hello and Open require a Guard.
 	Guard *Guard
-	// Resumes marks the Inspect and the Extend of [Engine.Resume]. The flag matters only to a [Replicated] node, which
-	// replies Quarantined to these operations during a quarantine, unless StillHeld is set; see [Terms.StillHeld].
+	// Resumes marks an Inspect or an Extend with which a client takes over a value that it does not hold yet. A node in
+	// quarantine may have a stale copy of that value, so it replies Quarantined if the operation has a Guard, unless StillHeld
+	// is set; see [Terms.StillHeld].
 	Resumes, StillHeld bool
 	// Guarded makes an Inspect with a Guard obey the restart guard: a node in quarantine replies Quarantined, and a
 	// [Replicated] node replies only after its replicas have confirmed. Other kinds must not set it.
@@ -147,7 +148,7 @@ func (k Kind) String() string {
 }
 
 // Grants reports whether operations of this kind can store a value that was not on the node before. Only such operations
-// obey [Op.NotAfter] and are refused during a quarantine.
+// obey [Op.NotAfter], and a node in quarantine refuses all of them.
 func (k Kind) Grants() bool { return k == Acquire || k == Heal || k == HandOver }
 
 // ConcernsGuard reports whether operations of this kind are about the node's [Guard]. They have no key.

@@ -3,6 +3,7 @@ package quorum
 import (
 	"context"
 	"errors"
+	"slices"
 )
 
 // Resume returns a claim for a value that is already on the nodes, such as one acquired by another process. It extends the
@@ -13,7 +14,8 @@ import (
 // because extending the leftovers of a lost claim would keep those nodes from voting for other clients. If nodes fail after
 // the check, Resume also returns a MissError, but the remaining nodes may have extended the key.
 //
-// A [Replicated] node in quarantine does not count, unless params.StillHeld is set and no new token is needed.
+// A node in quarantine does not count, unless params.StillHeld is set and no new token is needed. After a crash or a failover
+// it may have the key of a claim that was released, although another client has acquired the lock since.
 func (e *Engine) Resume(ctx context.Context, key, value string, token uint64, params Terms) (*Claim, error) {
 	if params.Shared {
 		return nil, errSharedTransfer
@@ -30,7 +32,7 @@ func (e *Engine) Resume(ctx context.Context, key, value string, token uint64, pa
 	if token == 0 && params.TokenHint > 0 {
 		params.StillHeld = false // a new token would come from a counter that may be stale
 	}
-	if err := e.confirmHeldOnceOpen(ctx, key, value, params); err != nil {
+	if err := e.confirmHeldOnceOpen(ctx, key, slices.Repeat([]string{value}, len(e.peers)), e.need, params); err != nil {
 		return nil, err
 	}
 	e.adopted.Store(true)
@@ -58,40 +60,54 @@ func (e *Engine) Resume(ctx context.Context, key, value string, token uint64, pa
 
 // confirmHeldOnceOpen is like confirmHeld, but asks again if the engine can open the nodes at once. A node whose quarantine
 // is over stays closed until a request has been refused there.
-func (e *Engine) confirmHeldOnceOpen(ctx context.Context, key, value string, params Terms) error {
-	checks := e.monitor.checks.Load()
-	err := e.confirmHeld(ctx, key, value, params)
+func (e *Engine) confirmHeldOnceOpen(ctx context.Context, key string, values []string, need int, params Terms) error {
+	checks, began := e.monitor.checks.Load(), e.clock.Now()
+	err := e.confirmHeld(ctx, key, values, need, params)
 	failure, failed := errors.AsType[*MissError](err)
 	if !failed || failure.Reason != InQuarantine || failure.RetryAfter > 0 {
 		return err
 	}
 	failure.checks = checks
-	wait, cancel := context.WithTimeout(ctx, params.Timeout)
+	roundTrip := e.clock.Now().Sub(began)
+	wait, cancel := context.WithTimeout(ctx, params.Timeout+3*roundTrip) // see AwaitOpening
 	defer cancel()
 	if !e.AwaitOpening(wait, failure) {
 		return err
 	}
-	return e.confirmHeld(ctx, key, value, params)
+	return e.confirmHeld(ctx, key, values, need, params)
 }
 
-// confirmHeld returns nil if a quorum holds value under key. It changes nothing on the nodes, and returns the same errors
-// as [Claim.Extend].
-func (e *Engine) confirmHeld(ctx context.Context, key, value string, params Terms) error {
+// confirmHeld returns nil if at least need nodes hold their value under key, where values is indexed by node. It changes
+// nothing on the nodes, and returns the same errors as [Claim.Extend].
+func (e *Engine) confirmHeld(ctx context.Context, key string, values []string, need int, params Terms) error {
 	inspect := e.inspect(key)
 	inspect.Resumes, inspect.StillHeld = true, params.StillHeld
-	votes := newVotes(len(e.peers), e.need)
-	_, err := e.queryPatiently(ctx, params.Timeout, func(int) (Op, bool) { return inspect, true }, func(node int, ans Answer) bool {
-		if ans.Verdict == Other && ans.Holder == value {
+	votes := newVotes(len(e.peers), need)
+	count := func(node int, ans Answer) bool {
+		if ans.Verdict == Other && ans.Holder == values[node] && values[node] != "" {
 			ans.Verdict = Mine
 		}
 		if ans.Err != nil {
 			ans.Err = nodeError(e.peers[node].node.Name(), ans.Err)
 		}
 		votes.add(node, ans)
-		return votes.done()
-	}, func() patience { return min(votes.upkeepPatience(), untilTimedOut) })
-	if err != nil {
+		return votes.done() && !votes.mayBlameQuarantine()
+	}
+	limit := func() patience {
+		if votes.mayBlameQuarantine() {
+			return untilTimedOut
+		}
+		return min(votes.upkeepPatience(), untilTimedOut)
+	}
+	if _, err := e.queryPatiently(ctx, params.Timeout, func(int) (Op, bool) { return inspect, true }, count, limit); err != nil {
 		return err
 	}
 	return votes.stillHeld()
+}
+
+// mayBlameQuarantine reports whether the missing replies decide between the reasons [Gone] and [InQuarantine]. A caller that
+// is told Gone gives up a lock that it may still hold.
+func (v *votes) mayBlameQuarantine() bool {
+	possible, missing := v.mine.Yes+len(v.quarantined), v.mine.Size-v.mine.Yes-v.mine.No
+	return v.answered.Outcome() == Reached && possible < v.mine.Need && possible+missing >= v.mine.Need
 }

@@ -3,6 +3,8 @@ package quorum
 import (
 	"cmp"
 	"context"
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
@@ -19,7 +21,8 @@ import (
 // TakeOver needs as many votes as an acquire, and also obtains a fencing token. After an error nothing is undone, and value
 // must not be used again: each node keeps the old or the new value until it expires, so no other client can get a majority
 // before the old keys would have expired. The error is ctx's error, [ErrClosed], or a [*MissError] whose Reason is NoQuorum
-// or Busy if too few nodes replied, and Gone if too few still held the values in before.
+// or Busy if too few nodes replied, and Gone if too few still held the values in before. If nodes are known to be in
+// quarantine, TakeOver first checks that enough open nodes hold the old values, and otherwise changes nothing.
 func (e *Engine) TakeOver(ctx context.Context, key string, before []string, left time.Duration, value string, params Terms) (*Claim, error) {
 	if params.Shared {
 		return nil, errSharedTransfer
@@ -34,6 +37,9 @@ func (e *Engine) TakeOver(ctx context.Context, key string, before []string, left
 	}
 	defer slot.end()
 	if err := e.recheckConflict(ctx); err != nil {
+		return nil, err
+	}
+	if err := e.refusedByQuarantine(ctx, key, before, params); err != nil {
 		return nil, err
 	}
 	e.adopted.Store(true)
@@ -62,6 +68,24 @@ func (e *Engine) TakeOver(ctx context.Context, key string, before []string, left
 	}
 	c.removeEarlier(before, left)
 	return c, nil
+}
+
+// refusedByQuarantine returns the error of a takeover that nodes in quarantine would make fail, or nil. Such a takeover would
+// still replace the value on the open nodes. The holder could then no longer renew, although a quarantine allows renewals.
+func (e *Engine) refusedByQuarantine(ctx context.Context, key string, before []string, params Terms) error {
+	isClosed := func(p *peer) bool {
+		state := p.guard.Load()
+		return state != nil && !state.Open
+	}
+	if !slices.ContainsFunc(e.peers, isClosed) {
+		return nil
+	}
+	params.StillHeld = false
+	err := e.confirmHeldOnceOpen(ctx, key, before, Majority(len(e.peers)), params)
+	if failure, failed := errors.AsType[*MissError](err); failed && failure.Reason != InQuarantine {
+		return nil // the takeover finds the reason itself
+	}
+	return err
 }
 
 // takeOverOp is the roundOp that replaces the value before[i] on node i. It embeds extendOp to store the new value on the

@@ -78,15 +78,15 @@ func (l *Locker) FindTicket(ctx context.Context, name, holder string) (ticket st
 	if holder == "" {
 		return "", 0, errNoHolder
 	}
-	own, err := l.findOwn(ctx, name, cfg, (*ownVotes).valueKnown)
-	if err != nil {
-		return "", 0, err
+	s := l.searchOwn(ctx, name, cfg, (*ownVotes).valueKnown)
+	if !s.found() {
+		return "", 0, l.notOwn(ctx, cfg, s)
 	}
-	value, nodes := own.mostCommon()
-	if nodes < own.label.Need {
+	value, nodes := s.own.mostCommon()
+	if nodes < s.own.label.Need {
 		return "", 0, fmt.Errorf("%w for %q: the nodes store different leases with this holder label", ErrNoQuorum, name)
 	}
-	return newTicket(0, l.keyOf(name), value), own.left, nil
+	return newTicket(0, l.keyOf(name), value), s.own.left, nil
 }
 
 // errNoHolder rejects a call without an explicit holder label. An empty label would match the locks of other libraries, and
@@ -96,31 +96,37 @@ var errNoHolder = configError(errors.New("the holder's label is missing or empty
 // keysPerSearch is the number of permits that findAnyOwn reads in one batch.
 const keysPerSearch = 128
 
-// findAnyOwn runs findOwn on the name's permits, and returns the result for the lowest slot that is held under the caller's
-// label.
+// findAnyOwn searches the name's permits, and returns the lowest slot that is held under the caller's label. Explaining why a
+// permit is not held under the label takes further round trips, so findAnyOwn does that only if it has found none.
 func (l *Locker) findAnyOwn(ctx context.Context, name string, cfg *leaseConfig) (slot int, own *ownVotes, err error) {
-	var failed error
-	for first := 0; first < cfg.permits; first += keysPerSearch {
-		found := make([]struct {
-			own *ownVotes
-			err error
-		}, min(cfg.permits-first, keysPerSearch))
-		l.engine.Together(ctx, len(found), func(ctx context.Context, i int) {
-			found[i].own, found[i].err = l.findOwn(ctx, PermitName(name, first+i), cfg, (*ownVotes).labelKnown)
+	searches := make([]search, cfg.permits)
+	for slot := range searches {
+		searches[slot].name = PermitName(name, slot)
+	}
+	for batch := range slices.Chunk(searches, keysPerSearch) {
+		l.engine.Together(ctx, len(batch), func(ctx context.Context, i int) {
+			batch[i] = l.searchOwn(ctx, batch[i].name, cfg, (*ownVotes).labelKnown)
 		})
-		for i, f := range found {
-			if f.err == nil {
-				return first + i, f.own, nil
+		for _, s := range batch {
+			if s.found() {
+				return slot, s.own, nil
 			}
-			if searchRank(f.err) > searchRank(failed) {
-				failed = f.err
+			slot++
+		}
+	}
+	for batch := range slices.Chunk(searches, keysPerSearch) {
+		errs := make([]error, len(batch))
+		l.engine.Together(ctx, len(batch), func(ctx context.Context, i int) { errs[i] = l.notOwn(ctx, cfg, batch[i]) })
+		for _, failed := range errs {
+			if searchRank(failed) > searchRank(err) {
+				err = failed
 			}
 		}
 	}
-	return 0, nil, failed
+	return 0, nil, err
 }
 
-// searchRank ranks the errors of findOwn, so that findAnyOwn can report the least conclusive one. From lowest to highest:
+// searchRank ranks the errors of notOwn, so that findAnyOwn can report the least conclusive one. From lowest to highest:
 // another client holds the permit; the permit may be free; too few nodes replied to know.
 func searchRank(err error) int {
 	switch {
@@ -134,26 +140,35 @@ func searchRank(err error) int {
 	return 3
 }
 
-// findOwn checks that a majority of the nodes holds the lock under the caller's label. It reads the nodes until enough returns
-// true, or all have replied or failed.
-func (l *Locker) findOwn(ctx context.Context, name string, cfg *leaseConfig, enough func(*ownVotes) bool) (*ownVotes, error) {
+// A search is what the nodes have replied when asked whether they hold a lock under the caller's label.
+type search struct {
+	name    string
+	own     *ownVotes
+	replies []quorum.NodeAnswer
+	// err is the engine's error if the search was interrupted.
+	err error
+}
+
+// found reports whether a majority of the nodes holds the lock under the caller's label.
+func (s search) found() bool { return s.err == nil && s.own.label.Outcome() == quorum.Reached }
+
+// searchOwn reads a lock from the nodes until enough returns true, or all have replied or failed.
+func (l *Locker) searchOwn(ctx context.Context, name string, cfg *leaseConfig, enough func(*ownVotes) bool) search {
 	own := newOwnVotes(l.engine.Size(), cfg.holder)
 	replies, err := l.engine.InspectUntil(ctx, l.keyOf(name), nodeTimeout(cfg.ttl), func(node int, reply quorum.Answer) bool {
 		own.add(node, reply)
 		return enough(own)
 	})
-	if err != nil {
-		return nil, l.fromEngine(name, err)
-	}
-	if own.label.Outcome() != quorum.Reached {
-		return nil, l.notOwn(ctx, name, cfg, replies)
-	}
-	return own, nil
+	return search{name: name, own: own, replies: replies, err: err}
 }
 
-// notOwn returns the error for a lock that is not known to be held under the caller's label. It is an ErrLost or a HeldError
+// notOwn returns the error for a search that has not found the lock under the caller's label. It is an ErrLost or a HeldError
 // only if the nodes prove that the caller does not hold the lock.
-func (l *Locker) notOwn(ctx context.Context, name string, cfg *leaseConfig, replies []quorum.NodeAnswer) error {
+func (l *Locker) notOwn(ctx context.Context, cfg *leaseConfig, s search) error {
+	name, replies := s.name, s.replies
+	if s.err != nil {
+		return l.fromEngine(name, s.err)
+	}
 	if noQuorum := noQuorumError(replies); noQuorum != nil {
 		return fmt.Errorf("%w for %q: %w", ErrNoQuorum, name, noQuorum)
 	}

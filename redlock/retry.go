@@ -125,14 +125,14 @@ func (l *Locker) gaveUp(c *call, err error) error {
 		c.name, waited, err, c.attempts, nested(c.lastErr))
 }
 
-// awaitOpening reports whether an immediate retry may succeed. After a failure caused by quarantine, it first waits, for at
-// most one node timeout, until the engine has ended the quarantine of the nodes that need not wait, such as the nodes of a
-// new fleet. For any other failure it returns true.
+// awaitOpening reports whether an immediate retry may succeed. After a failure caused by quarantine, it first waits until the
+// engine has ended the quarantine of the nodes that need not wait, such as the nodes of a new fleet. That takes up to three
+// round trips, and a slow node may add one node timeout. For any other failure awaitOpening returns true.
 func (l *Locker) awaitOpening(ctx context.Context, c *call, failure *quorum.MissError) bool {
 	if failure.Reason != quorum.InQuarantine {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.Params.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, c.Params.Timeout+3*l.engine.Latency())
 	defer cancel()
 	return l.engine.AwaitOpening(ctx, failure)
 }

@@ -61,8 +61,8 @@ func (l *Lease) Detach() (ticket string, err error) {
 //
 // Resume takes two round trips: it extends the lease only after enough nodes have confirmed that they still have it.
 //
-// Errors: [ErrLost] if too few nodes still have the lease; [ErrNoQuorum], also as a [*QuarantineError] after the failover of a
-// replicated group (see [WithStillHeld]); [*ConfigError]; [ErrClosed]; the error of ctx.
+// Errors: [ErrLost] if too few nodes still have the lease; [ErrNoQuorum], also as a [*QuarantineError] if the lease has a
+// quorum only together with nodes in quarantine (see [WithStillHeld]); [*ConfigError]; [ErrClosed]; the error of ctx.
 func (l *Locker) Resume(ctx context.Context, ticket string, opts ...AcquireOption) (*Lease, error) {
 	token, key, value, err := parseTicket(ticket)
 	if err != nil {
@@ -115,12 +115,12 @@ func (l *Lease) LatestToken(ctx context.Context) (token uint64, ok bool, err err
 	return token, token > 0, nil
 }
 
-// WithStillHeld lets [Locker.Resume] continue a lease on a replicated group that is in quarantine after a failover. The caller
-// asserts that the lease has neither been released nor expired.
+// WithStillHeld lets [Locker.Resume] count the nodes that are in quarantine after a restart or a failover. The caller asserts
+// that the lease has neither been released nor expired.
 //
-// Resume cannot check that itself: the new primary may have missed the release, and the lock may have another holder by
-// now. Pass the option only on behalf of the holder, for example when the holder asks for a renewal. The option has no
-// effect on other calls, on single servers, or if Resume has to issue a new fencing token. Default: off.
+// Resume cannot check that itself: a server that has loaded a snapshot, or a new primary, may have missed the release, and the
+// lock may have another holder by now. Pass the option only on behalf of the holder, for example when the holder asks for a
+// renewal. The option has no effect on other calls, or if Resume has to issue a new fencing token. Default: off.
 func WithStillHeld() AcquireOption {
 	return acquireOption(func(c *leaseConfig) { c.stillHeld = true })
 }

@@ -56,6 +56,7 @@ func Profiles() []Profile {
 			Scenario: rushScenario, Network: quick,
 		},
 		{Name: "forgetful", About: "nodes that lose data at any time and return at once, with the restart guard on", Scenario: forgetfulScenario, Network: quick},
+		{Name: "takeover", About: "clients that resume and recover leases, while nodes restart with stale keys", Scenario: takeoverScenario, Network: quick},
 		{Name: "clocks", About: "one node's clock steps or runs too fast while leases are held", Scenario: clocksScenario, Network: quick},
 		{Name: "several", About: "overlapping sets of locks, each acquired with one call, while nodes fail", Scenario: severalScenario, Network: quick},
 		{Name: "permits", About: "locks that several clients may hold at once, while nodes and clients fail", Scenario: permitsScenario, Network: quick},
@@ -341,7 +342,7 @@ func withAnswerChecks(s experiment.Scenario, p Profile) experiment.Scenario {
 		return s
 	case "clocks":
 		a.Votes++ // in half of the scenarios
-	case "forgetful":
+	case "forgetful", "takeover":
 		a.Recovery += longQuarantine
 	}
 	for _, f := range s.Schedule {

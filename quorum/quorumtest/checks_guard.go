@@ -32,6 +32,21 @@ var guardChecks = given((*client).wipe, checks{
 		a.open(quorum.Opening{})
 		a.want(quorum.Free, a.guarded(inspect))
 	},
+	"a resumed value needs an open node, unless it is still held": func(a *client) {
+		a.store(own(endless))
+		resuming := []quorum.Op{a.op(quorum.Inspect, 0), a.op(quorum.Extend, long)}
+		for i := range resuming {
+			resuming[i].Resumes = true
+			a.wantClosed(resuming[i])
+			stillHeld := resuming[i]
+			stillHeld.StillHeld = true
+			a.want(quorum.Mine, a.guarded(stillHeld))
+		}
+		a.open(quorum.Opening{})
+		for _, op := range resuming {
+			a.want(quorum.Mine, a.guarded(op))
+		}
+	},
 	"an unguarded acquire works in quarantine": func(a *client) {
 		a.want(quorum.Mine, a.op(quorum.Acquire, long))
 	},

@@ -35,11 +35,7 @@ func (single) handshake(context.Context, *Node, *link, *redis.Conn) error { retu
 func (single) replicated() bool { return false }
 func (single) confirms() bool   { return false }
 
-func (single) admit(_ *Node, r *request) error {
-	r.op.Resumes = false // a single server has no stale copies of a key
-	return nil
-}
-
+func (single) admit(*Node, *request) error                           { return nil }
 func (single) planConfirmation(*link, *batch, time.Time)             {}
 func (single) appendConfirmation(*Node, *link, *batch)               {}
 func (single) readConfirmation(*Node, *link) error                   { return nil }

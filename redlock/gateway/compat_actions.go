@@ -1,8 +1,10 @@
 package gateway
 
 import (
+	"errors"
 	"time"
 
+	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gateway/internal/locks"
 	"github.com/quorumlock/quorumlock/redlock/gateway/internal/resp"
 )
@@ -70,17 +72,22 @@ func takeOrSetLockTTLs(done, failed resp.Value) scriptAction {
 	}
 }
 
-// renewOrTakeLocks is takeLocks for a script that a library sends only to renew its locks. If a node is a replicated group
-// (a primary with replicas), the action tries a renewal first, because such a group refuses every acquisition during its
-// quarantine after a failover.
+// renewOrTakeLocks is takeLocks for a script that a library sends only to renew its locks. A quarantine refuses every
+// acquisition, so the action then renews instead. On a replicated group it always tries that first, because only a renewal
+// keeps the lock's value; see [locks.Manager.SetTTL].
 func renewOrTakeLocks(kept, failed resp.Value) scriptAction {
+	take, renew := takeLocks(kept, failed), setLockTTLs(kept, nil)
 	return func(c *conn, r scriptRequest) (resp.Value, error) {
-		if c.g.locker.Replicated() {
-			if renewed, err := setLockTTLs(kept, nil)(c, r); renewed != nil || err != nil {
-				return renewed, err
+		if !c.g.locker.Replicated() {
+			reply, err := take(c, r)
+			if _, refused := errors.AsType[*redlock.QuarantineError](err); !refused {
+				return reply, err
 			}
 		}
-		return takeLocks(kept, failed)(c, r)
+		if renewed, err := renew(c, r); renewed != nil || err != nil {
+			return renewed, err
+		}
+		return take(c, r)
 	}
 }
 

@@ -90,36 +90,17 @@ func (f *groupFleet) reconnectReplica(t *testing.T) {
 func TestProveGroupQuarantine_HoldersCanExtendAndRelease(t *testing.T) {
 	t.Parallel()
 	f := newGroupFleet(t, 1)
-	// @ stands for the lock's name. Each lock is taken for 100 s and extended to at least 200 s.
-	const set = "SET @ one NX PX 100000"
-	clients := map[string]struct{ acquire, extend, release, yes string }{
-		"lock":      {"LOCK.ACQUIRE @ one 100000", "LOCK.EXTEND @ one 200000", "LOCK.RELEASE @ one", ":1"},
-		"permit":    {"LOCK.ACQUIRE @ one 100000 PERMITS 2", "LOCK.EXTEND @ one 200000 PERMITS 2", "LOCK.RELEASE @ one PERMITS 2", ":1"},
-		"redis-py":  {set, "EVAL {redis-py: extend} 1 @ one 200000 0", "EVAL {redis-py: release} 1 @ one", ":1"},
-		"reacquire": {set, "EVAL {redis-py: reacquire} 1 @ one 200000", "DEL @", ":1"},
-		"redsync":   {set, "EVAL {redsync: extend} 1 @ one 200000", "EVAL {redsync: unlock} 1 @ one", ":1"},
-		"setnx":     {set, "EVAL {redsync: extend or lock} 1 @ one 200000", "EVAL {Laravel: release} 1 @ one", ":1"},
-		"symfony":   {set, "EVAL {Symfony: refresh} 1 @ now one 200000", "EVAL {Symfony: release} 1 @ one", ":1"},
-		"redislock": {
-			"EVAL {redislock: obtain} 2 @ @2 one 3 100000", "EVAL {redislock: refresh} 2 @ @2 one 200000",
-			"EVAL {redislock: release} 2 @ @2 one", "+OK",
-		},
-	}
 	gateways := map[string]*groupClient{"same": f.a, "other": f.b}
 	for where := range gateways {
 		f.a.expect(t, "LOCK.ACQUIRE permit-"+where+" two 100000 PERMITS 2", ":1") // so that owner one usually gets slot 1
-		for client, c := range clients {
-			acquired := "+OK"
-			if strings.HasPrefix(c.acquire, "LOCK.") {
-				acquired = ":1"
-			}
-			f.a.expect(t, strings.ReplaceAll(c.acquire, "@", client+"-"+where), acquired)
+		for client, c := range holders {
+			f.a.expect(t, strings.ReplaceAll(c.acquire, "@", client+"-"+where), c.acquired())
 		}
 	}
 	f.reconnectReplica(t)
 
 	for where, at := range gateways {
-		for client, c := range clients {
+		for client, c := range holders {
 			name := client + "-" + where
 			key, extend := name, strings.ReplaceAll(c.extend, "@", name)
 			if client == "permit" && !strings.HasSuffix(f.Members[0].Client.Get(t.Context(), key).Val(), ":one") {

@@ -201,7 +201,7 @@ func (m *Manager) ReleaseAnyOwner(ctx context.Context, name string, began time.T
 		return false, errSlowLookup
 	}
 	// DEL is how the simplest clients release their own lock. WithStillHeld is safe here even if the key is a stale copy
-	// from before a failover, because the lease is resumed only to delete the key.
+	// from before a quarantine, because the lease is resumed only to delete the key.
 	opts := compatOptions(s.Holder, min(releaseTTL, m.locker.MaxTTL()), redlock.WithoutToken(), redlock.WithStillHeld())
 	lease, err := m.locker.Resume(ctx, s.Ticket, opts...)
 	if err == nil {

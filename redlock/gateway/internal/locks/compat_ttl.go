@@ -21,11 +21,13 @@ type TTLChange struct {
 	// MayShorten allows the change to make a lock expire earlier. Otherwise a lock that has more time left keeps that time.
 	MayShorten bool
 	// Renewal means that the holder itself asks to keep a lock that it has, as opposed to acquiring it again or changing
-	// anybody's lock. While a replicated group (a primary with replicas) is in quarantine after a failover, only a renewal
-	// succeeds.
+	// anybody's lock. While too many nodes are in quarantine, only a renewal succeeds.
 	Renewal bool
 	// Began is when the command started to execute; see [MaxFindTime].
 	Began time.Time
+
+	// keepsValue means that the change is applied without replacing the lock's value; see [Manager.SetTTL].
+	keepsValue bool
 }
 
 // SetTTL extends or shortens locks, and reports whether the owner holds all of them. It checks the ownership first, and
@@ -34,8 +36,9 @@ type TTLChange struct {
 // Each extension replaces the lock's value on the nodes. Otherwise an earlier request to shorten the lock, delayed at a
 // slow node, could take effect there after the extension and make the lock expire early.
 //
-// A replicated group in quarantine refuses to replace a value, and holders must still be able to renew. So with replicated
-// groups a renewal keeps the value, and SetTTL never shortens a lock.
+// A node in quarantine refuses to replace a value, and holders must still be able to renew. So a renewal that a quarantine
+// refuses is repeated without replacing the value, and without shortening the lock. With replicated groups every renewal
+// keeps the value, and SetTTL never shortens a lock.
 func (m *Manager) SetTTL(ctx context.Context, k TTLChange) (has bool, err error) {
 	if has, err := m.HoldsAll(ctx, k.Names, k.Label); !has {
 		return false, err
@@ -80,10 +83,21 @@ func (m *Manager) HoldsAll(ctx context.Context, names []string, label string) (b
 	})
 }
 
-// setOneTTL applies k to one lock, and retries while the votes are split or too few nodes reply.
+// setOneTTL applies k to one lock.
 func (m *Manager) setOneTTL(ctx context.Context, name string, k TTLChange) (has bool, err error) {
+	k.keepsValue = k.Renewal && m.locker.Replicated()
+	has, err = m.retrySetTTL(ctx, name, k)
+	if isQuarantine(err) && k.Renewal && !k.keepsValue {
+		k.keepsValue = true
+		return m.retrySetTTL(ctx, name, k)
+	}
+	return has, err
+}
+
+// retrySetTTL calls trySetTTL, and retries while the votes are split or too few nodes reply.
+func (m *Manager) retrySetTTL(ctx context.Context, name string, k TTLChange) (has bool, err error) {
 	began, mutex := time.Now(), name
-	if m.keepsValue(k) {
+	if k.keepsValue {
 		mutex = k.Label + " " + name // not name alone: m.renew locks that key itself, which would deadlock
 	}
 	for i := 0; ; i++ {
@@ -99,9 +113,6 @@ func (m *Manager) setOneTTL(ctx context.Context, name string, k TTLChange) (has 
 		}
 	}
 }
-
-// keepsValue reports whether k is applied without replacing the lock's value; see [Manager.SetTTL].
-func (m *Manager) keepsValue(k TTLChange) bool { return k.Renewal && m.locker.Replicated() }
 
 // addLess is the remedy if the remaining time plus the added TTL is too long. Only redis-py adds to the remaining time.
 const addLess = "pass replace_ttl=True to extend, which otherwise adds to the remaining time"
@@ -122,7 +133,7 @@ func (m *Manager) trySetTTL(ctx context.Context, name string, k TTLChange) (bool
 			return false, refusal
 		}
 	}
-	if m.keepsValue(k) {
+	if k.keepsValue {
 		return m.renew(ctx, OwnedLock{Name: name, Label: k.Label}, nodeTTL(ttl), func(lease *redlock.Lease) error {
 			return ensureValidity(ctx, ttl, lease)
 		})

@@ -23,12 +23,11 @@
 // A lock that another owner holds is a normal result (nil or false), not an error. An error of type [resp.Error] is the
 // finished reply for the client; all other errors come from package redlock or from the context.
 //
-// # Replicated groups
+// # Quarantines
 //
-// After a failover, a node that is a primary with replicas is in quarantine, and its keys may be stale copies of leases that
-// were released or have expired. The Manager passes [redlock.WithStillHeld] only for requests to renew or to release a lock.
-// For an acquisition or a query, the option would turn a stale key into a second holder, so the Manager never passes it
-// there.
+// After a restart or a failover, a node is in quarantine, and its keys may be stale copies of leases that were released or
+// have expired. The Manager passes [redlock.WithStillHeld] only for requests to renew or to release a lock. For an acquisition
+// or a query, the option would turn a stale key into a second holder, so the Manager never passes it there.
 //
 // # Limits
 //

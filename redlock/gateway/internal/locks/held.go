@@ -32,8 +32,8 @@ func (m *Manager) StatusFor(ctx context.Context, name, label string) (s redlock.
 }
 
 // renew extends the owner's lease to ttl without changing its value, and then calls finish with the lease. It reports whether
-// the owner holds the lock. Call renew only if the holder itself asks for a renewal: renew also works while a replicated
-// group is in quarantine after a failover, when the key on the nodes may be a stale copy.
+// the owner holds the lock. Call renew only if the holder itself asks for a renewal: renew also works during a
+// quarantine, when the key on the nodes may be a stale copy.
 func (m *Manager) renew(ctx context.Context, o OwnedLock, ttl time.Duration, finish func(*redlock.Lease) error) (bool, error) {
 	if entry := m.find(o.Name, o.Label); entry != nil {
 		err := entry.lease.ExtendFor(ctx, ttl)
@@ -46,7 +46,7 @@ func (m *Manager) renew(ctx context.Context, o OwnedLock, ttl time.Duration, fin
 		m.remove(entry)
 	}
 	lease, err := m.adopt(ctx, o, ttl)
-	if isQuarantine(err) && m.locker.Replicated() {
+	if isQuarantine(err) {
 		return m.renewInQuarantine(ctx, o, ttl, finish)
 	}
 	if lease != nil {
@@ -55,7 +55,7 @@ func (m *Manager) renew(ctx context.Context, o OwnedLock, ttl time.Duration, fin
 	return lease != nil && err == nil, err
 }
 
-// renewInQuarantine is renew for a lease that is not cached, while a replicated group is in quarantine. The group's token
+// renewInQuarantine is renew for a lease that is not cached, while too many nodes are in quarantine. Their token
 // counters may be stale, so the lease is resumed without a token. The resumed lease is not cached either, since the cache
 // orders leases by their fencing tokens.
 func (m *Manager) renewInQuarantine(
@@ -77,7 +77,7 @@ func (m *Manager) renewInQuarantine(
 // adopt resumes and caches a lease that the owner acquired through another gateway, or through this gateway before a
 // restart. It extends the lease to ttl; a ttl of 0 keeps the remaining time. The lease's value on the nodes does not
 // change, so another gateway that is renewing the lease can continue to do so. adopt returns nil if the owner does not hold
-// the lock. It fails in the quarantine of a replicated group.
+// the lock. It fails while too many nodes are in quarantine.
 func (m *Manager) adopt(ctx context.Context, o OwnedLock, ttl time.Duration) (*redlock.Lease, error) {
 	lease, err := m.withKeyedMutex(ctx, o.Name, func() (*redlock.Lease, error) {
 		lease, err := m.resume(ctx, o, ttl, neverLate)
@@ -169,8 +169,8 @@ func (m *Manager) release(ctx context.Context, o OwnedLock, late func() bool) (b
 // than a token that any gateway has returned to the owner before.
 //
 // Token always asks the nodes, because another gateway may have issued a greater token for a cached lease. If the lease is
-// not cached, or the nodes cannot confirm its latest token, resuming the lease issues a new token. Resuming fails while a
-// replicated group is in quarantine, because asking for a token, unlike a renewal, does not assert that the owner still holds
+// not cached, or the nodes cannot confirm its latest token, resuming the lease issues a new token. Resuming fails while too
+// many nodes are in quarantine, because asking for a token, unlike a renewal, does not assert that the owner still holds
 // the lock.
 func (m *Manager) Token(ctx context.Context, o OwnedLock) (token uint64, err error) {
 	_, err = m.onPermit(ctx, o, func(o OwnedLock) (held bool, err error) {

@@ -1,0 +1,142 @@
+package redlock_test
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
+	"github.com/quorumlock/quorumlock/redlock"
+)
+
+func isQuarantine(err error) bool {
+	_, is := errors.AsType[*redlock.QuarantineError](err)
+	return is
+}
+
+func TestResume_CountsOnlyOpenNodesUnlessStillHeld(t *testing.T) {
+	tests := map[string]struct {
+		// The first nodes restart with their data, and the last nodes lack the key.
+		restarted, lacking int
+		stillHeld          bool
+		refused            bool
+	}{
+		"all nodes restarted":                  {restarted: 5, refused: true},
+		"a majority restarted":                 {restarted: 3, refused: true},
+		"a minority restarted":                 {restarted: 2},
+		"a restarted node decides":             {restarted: 1, lacking: 2, refused: true},
+		"all nodes restarted, still held":      {restarted: 5, stillHeld: true},
+		"a restarted node decides, still held": {restarted: 1, lacking: 2, stillHeld: true},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, f *fleet) {
+				ticket := mustDetach(t, mustTry(t, f.locker(), "job"))
+				synctest.Wait()
+				f.each(tc.restarted, (*memnode.Node).NewRun)
+				for _, n := range f.nodes[5-tc.lacking:] {
+					n.Drop("job")
+				}
+				f.nodes[2].Delay(0, 50*time.Millisecond) // without this reply, the lease could look lost
+				var opts []redlock.AcquireOption
+				if tc.stillHeld {
+					opts = append(opts, redlock.WithStillHeld())
+				}
+				_, err := f.locker(redlock.WithHooks(quietHooks())).Resume(t.Context(), ticket, opts...)
+				if isQuarantine(err) != tc.refused || !tc.refused && err != nil {
+					t.Errorf("Resume: error %v, want a QuarantineError: %v", err, tc.refused)
+				}
+			})
+		})
+	}
+}
+
+func TestResume_DoesNotReviveReleasedLeaseFromSnapshot(t *testing.T) {
+	t.Parallel()
+	server := quorumtest.RedisServer(t)
+	open := func() *redlock.Locker {
+		l, err := redlock.Open(t.Context(), []string{server.Addr()}, redlock.WithTTL(redlock.DefaultMaxTTL), redlock.WithHooks(quietHooks()))
+		testkit.Must(t, err)
+		t.Cleanup(func() { _ = l.Close() })
+		return l
+	}
+	l := open()
+	bootstrap(t, l)
+	released := mustAcquire(t, l, "job")
+	admin := redis.NewClient(&redis.Options{Addr: server.Addr()})
+	defer admin.Close()
+	testkit.Must(t, admin.Save(t.Context()).Err())
+	mustRelease(t, released)
+	mustAcquire(t, l, "job")
+	testkit.Must(t, server.Kill())
+	testkit.Must(t, server.Restart(t.Context()))
+
+	l = open()
+	testkit.Eventually(t, "the server has loaded the stale key", func() bool {
+		status, err := l.Status(t.Context(), "job")
+		return err == nil && status.Held
+	})
+	if _, err := l.Resume(t.Context(), released.Ticket()); !isQuarantine(err) {
+		t.Errorf("Resume of a released lease: error %v, want a QuarantineError", err)
+	}
+}
+
+// The holder needs its key on the open node in order to renew until the quarantine is over.
+func TestRecover_LeavesLeaseWholeIfQuarantineRefusesIt(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		label, quiet := redlock.WithHolder("worker"), redlock.WithHooks(quietHooks())
+		holder := mustTry(t, f.locker(quiet), "job", label)
+		synctest.Wait()
+		f.each(3, (*memnode.Node).NewRun)
+		f.each(2, (*memnode.Node).Wipe)
+		if _, err := f.locker(quiet).Recover(t.Context(), "job", label); !isQuarantine(err) {
+			t.Errorf("Recover: error %v, want a QuarantineError", err)
+		}
+		testkit.Must(t, holder.Extend(t.Context()))
+	})
+}
+
+func TestDistantNodes_CallsWithSeveralRoundTripsSucceed(t *testing.T) {
+	const oneWay = 200 * time.Millisecond // the node timeout is 500 ms
+	label := redlock.WithHolder("worker")
+	// restartLongAgo leaves the nodes closed, although their quarantine is over.
+	restartLongAgo := func(t *testing.T, f *fleet) {
+		t.Helper()
+		f.each(5, (*memnode.Node).NewRun)
+		reader := f.locker()
+		_, err := reader.Status(t.Context(), "job")
+		testkit.Must(t, err)
+		sleep(wholeQuarantine + time.Second)
+	}
+	tests := map[string]func(t *testing.T, f *fleet, l *redlock.Locker) error{
+		"Recover of a permit": func(t *testing.T, f *fleet, l *redlock.Locker) error {
+			mustTry(t, l, "pool", redlock.WithPermits(3))
+			mustDetach(t, mustTry(t, l, "pool", label, redlock.WithPermits(3)))
+			f.each(5, func(n *memnode.Node) { n.Delay(oneWay, oneWay) })
+			_, err := l.Recover(t.Context(), "pool", label, redlock.WithPermits(3))
+			return err
+		},
+		"TryAcquire after a quarantine": func(t *testing.T, f *fleet, l *redlock.Locker) error {
+			mustTry(t, f.locker(redlock.WithHooks(quietHooks())), "job")
+			restartLongAgo(t, f)
+			f.each(5, func(n *memnode.Node) { n.Delay(oneWay, oneWay) })
+			_, err := l.TryAcquire(t.Context(), "other")
+			return err
+		},
+		"Resume after a quarantine": func(t *testing.T, f *fleet, l *redlock.Locker) error {
+			holder := mustTry(t, f.locker(redlock.WithHooks(quietHooks())), "job")
+			restartLongAgo(t, f)
+			f.each(5, func(n *memnode.Node) { n.Delay(oneWay, oneWay) })
+			_, err := l.Resume(t.Context(), mustDetach(t, holder))
+			return err
+		},
+	}
+	inBubbles(t, tests, func(t *testing.T, f *fleet, call func(*testing.T, *fleet, *redlock.Locker) error) {
+		testkit.Must(t, call(t, f, f.locker(redlock.WithHooks(quietHooks()))))
+	})
+}
