@@ -20,10 +20,18 @@ func (c *Claim) Extend(ctx context.Context) error {
 	slot, _ := e.upkeep.begin(ctx) // if ctx is done, extend anyway, without a slot
 	defer slot.end()
 	r := c.extend(&extendOp{}, nil)
-	if err := r.awaitUpkeep(ctx); err != nil {
+	if err := r.awaitPatiently(ctx, r.locked(r.votes.extendPatience)); err != nil {
 		return err
 	}
 	return r.extended()
+}
+
+// extendPatience is the limit of Extend; see decision.awaitPatiently.
+func (v *votes) extendPatience() patience {
+	if len(v.others) > 0 {
+		return max(v.upkeepPatience(), untilStalled) // the missing replies may be evidence for Claim.Displaced
+	}
+	return v.upkeepPatience()
 }
 
 // Renew is the non-blocking form of Extend. It calls done exactly once with the result, within about the node timeout. done
@@ -54,8 +62,10 @@ func (r *round) awaitUpkeep(ctx context.Context) error {
 	return r.awaitPatiently(ctx, r.locked(r.votes.upkeepPatience))
 }
 
-// extended returns the result of the decided extension round r, and updates the engine's latency estimate.
+// extended returns the result of the decided extension round r, and updates the engine's latency estimate. It also keeps the
+// evidence for Claim.Displaced, because a later release skips the nodes that have denied the value.
 func (r *round) extended() error {
+	r.claim.noteOthers(r.votes.firstOthers())
 	r.engine.updateLatency(r)
 	return r.votes.stillHeld()
 }

@@ -30,10 +30,18 @@ func doWith(opts ...redlock.AcquireOption) criticalSection {
 }
 
 var criticalSections = map[string]criticalSection{
-	"exclusive":    doWith(),
-	"shared":       doWith(redlock.WithShared()),
-	"permits":      doWith(redlock.WithPermits(3)),
-	"minimum hold": doWith(redlock.WithMinHold(5 * time.Second)),
+	"exclusive":            doWith(),
+	"shared":               doWith(redlock.WithShared()),
+	"permits":              doWith(redlock.WithPermits(3)),
+	"minimum hold":         doWith(redlock.WithMinHold(5 * time.Second)),
+	"renewed hold":         doWith(redlock.WithRenewedHold(3 * time.Minute)),
+	"shared, renewed hold": doWith(redlock.WithShared(), redlock.WithRenewedHold(3*time.Minute)),
+	"DoAll, renewed hold": func(ctx context.Context, l *redlock.Locker, work func(string)) error {
+		return l.DoAll(ctx, []string{"another job", "job"}, func(context.Context, *redlock.Leases) error {
+			work("job")
+			return nil
+		}, redlock.WithRenewedHold(3*time.Minute))
+	},
 	"TryDo": func(ctx context.Context, l *redlock.Locker, work func(string)) error {
 		return l.TryDo(ctx, "job", underLease(work))
 	},
@@ -78,6 +86,11 @@ func TestDo_ReturnsErrLostIfReleaseFindsAnotherHolderOnMajority(t *testing.T) {
 			replace(f, 3, name)
 			f.nodes[0].Delay(0, 10*time.Millisecond)
 		}},
+		"the deciding reply comes after a denial": {lost: true, during: func(f *fleet, name string) {
+			replace(f, 3, name)
+			f.nodes[3].Drop(name)
+			f.nodes[0].Delay(0, 100*time.Millisecond)
+		}},
 		"another value on a minority": {during: func(f *fleet, name string) { replace(f, 2, name) }},
 		"the key is missing":          {during: func(f *fleet, name string) { f.each(5, func(n *memnode.Node) { n.Drop(name) }) }},
 		"the deciding reply is lost": {during: func(f *fleet, name string) {
@@ -107,6 +120,23 @@ func TestDo_ReturnsErrLostIfReleaseFindsAnotherHolderOnMajority(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The replies to the renewal end the claim's validity, but they arrive only after the lease has been released.
+func TestDo_ReturnsErrLostIfRenewalInFlightFindsTakeoverFirst(t *testing.T) {
+	inBubbles(t, criticalSections, func(t *testing.T, f *fleet, run criticalSection) {
+		const ttl = 3 * time.Second
+		err := run(t.Context(), f.locker(redlock.WithTTL(ttl)), func(name string) {
+			sleep(time.Millisecond)
+			f.each(5, func(n *memnode.Node) {
+				n.Put(name, "another holder", time.Minute)
+				n.Delay(0, 40*time.Millisecond)
+			})
+			sleep(ttl / 3)
+		})
+		wantIs(t, "the result", err, redlock.ErrLost)
+		sleep(time.Second) // lets the delayed replies arrive
+	})
 }
 
 func TestDo_SucceedsIfLockIsTakenOverOnlyAfterWorkFinished(t *testing.T) {

@@ -21,15 +21,19 @@ func (l *Lease) handOver(ctx context.Context, successor *waiting.Call) (bool, er
 	case err := <-decided:
 		if failure, isFailure := errors.AsType[*quorum.MissError](err); isFailure && failure.Reason != quorum.NoQuorum && failure.Reason != quorum.Busy {
 			// The hand-over failed, but enough nodes replied, and the engine is removing both the old and the new value. So
-			// the release has succeeded. Report the lease as held unless so many nodes denied having it that the rest are no
-			// majority. Nodes that did not reply or are in quarantine count among the rest, since they may have had the old
-			// value.
-			return failure.Replaced || failure.Denied <= failure.Size-quorum.Majority(failure.Size), nil
+			// the release has succeeded.
+			return failure.Replaced || !isDenied(failure), nil
 		}
 		return err == nil, err
 	case <-ctx.Done():
 		return false, quorum.ContextError(ctx)
 	}
+}
+
+// isDenied reports whether so many nodes denied having a lease that the rest are no majority. Nodes that did not reply or
+// refused because of a quarantine count among the rest, since they may have had the lease.
+func isDenied(failure *quorum.MissError) bool {
+	return failure.Denied > failure.Size-quorum.Majority(failure.Size)
 }
 
 // startHandOver begins to transfer the held lock, claim, to the waiting call successor, and returns without waiting. decided

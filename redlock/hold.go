@@ -13,7 +13,7 @@ import (
 )
 
 // WithRenewedHold is [WithMinHold] for a duration that may exceed MaxTTL, up to a year. If more than MaxTTL of d is left when
-// the lease is released, Release returns at once, and the Locker keeps renewing the lock in the background until d has
+// the lease is released, Release renews the lock instead, and the Locker keeps renewing it in the background until d has
 // passed. Hooks, [Stats] and [Locker.Leases] report the lock as held until then. Releasing such a lease from Leases
 // shortens its hold to at most MaxTTL. Default 0.
 //
@@ -95,11 +95,11 @@ func (l *Lease) keepOnNodes(now moment) time.Duration {
 }
 
 // startHold continues a lease that was just released with an internal lease on the same claim, if the nodes cannot keep the
-// lock for the rest of its hold. It returns false if the caller has to release the claim.
-func (l *Lease) startHold(ctx context.Context, now moment) bool {
+// lock for the rest of its hold. It returns nil if the caller has to release the claim.
+func (l *Lease) startHold(ctx context.Context, now moment) *Lease {
 	locker := l.locker
 	if !l.cfg.renewsHold || l.holdLeft(now) <= locker.cfg.maxTTL || !locker.addCall() {
-		return false
+		return nil
 	}
 	cfg := *l.cfg
 	cfg.renew, cfg.renewsHold, cfg.maxHold, cfg.parent = true, false, 0, nil
@@ -107,14 +107,27 @@ func (l *Lease) startHold(ctx context.Context, now moment) bool {
 	next, err := locker.startLease(ctx, c, l.claim, origin{how: byHold, previous: l})
 	if err != nil {
 		locker.calls.Done()
-		return false
+		return nil
 	}
 	h := locker.holds.add()
 	go func() {
 		defer locker.calls.Done()
 		locker.holds.finish(h, next.finishHold())
 	}()
-	return true
+	return next
+}
+
+// confirmHold renews the internal lease of a hold that has just begun, and returns false if the nodes certainly no longer had
+// the lock. The renewal stands in for the release, from whose replies Do learns that the lock was taken over during the work.
+// If the renewal fails for another reason, the hold goes on.
+func (l *Lease) confirmHold(ctx context.Context) (held bool) {
+	if ctx.Err() != nil {
+		ctx = context.WithoutCancel(ctx)
+	}
+	err := l.claim.Extend(ctx)
+	_ = l.finishExtend(err) // hooks and AwaitHolds report what becomes of the hold
+	failure, failed := errors.AsType[*quorum.MissError](err)
+	return !failed || !isDenied(failure)
 }
 
 // finishHold releases the internal lease of a hold when the hold is over. It returns why the lease has ended earlier, or nil.

@@ -120,6 +120,28 @@ func TestMinHold_KeepsLockIfReleasedWhileLockerCloses(t *testing.T) {
 	})
 }
 
+func TestRenewedHold_ReleaseIfHeldAsksNodes(t *testing.T) {
+	tests := map[string]struct {
+		fault func(*memnode.Node)
+		held  bool
+	}{
+		"the nodes have the key":   {func(*memnode.Node) {}, true},
+		"the nodes do not reply":   {(*memnode.Node).Cut, true},
+		"the key has been removed": {func(n *memnode.Node) { n.Drop("job") }, false},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, f *fleet) {
+				lease := mustTry(t, f.locker(), "job", redlock.WithRenewedHold(time.Hour))
+				f.each(5, tc.fault)
+				if held, err := lease.ReleaseIfHeld(t.Context()); held != tc.held || err != nil {
+					t.Errorf("ReleaseIfHeld = %v, %v; want %v, nil", held, err, tc.held)
+				}
+			})
+		})
+	}
+}
+
 func TestAwaitHolds_ReportsLossAndHonorsContext(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		l := f.locker()
