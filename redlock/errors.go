@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
@@ -186,12 +185,18 @@ func (l *Locker) fromEngine(name string, err error) error {
 	case quorum.InQuarantine:
 		return l.quarantined(name, failure)
 	case quorum.Gone:
-		return fmt.Errorf("%w: %q: %w", ErrLost, name, failure)
+		return &lazyError{func() string { return fmt.Sprintf("%v: %q: %v", ErrLost, name, failure) }, []error{ErrLost, failure}}
 	case quorum.Busy:
-		return &rewordedError{fmt.Sprintf("%v (lock %q)", ErrBusy, name), []error{ErrBusy, failure}}
+		return &lazyError{func() string { return fmt.Sprintf("%v (lock %q)", ErrBusy, name) }, []error{ErrBusy, failure}}
 	}
 	failure = l.withAllFailures(failure)
-	return fmt.Errorf("%w for %q: %w%s", ErrNoQuorum, name, failure, outageAdvice(failure.Unwrap()))
+	return noQuorumFor(name, failure, outageAdvice(failure.Unwrap()))
+}
+
+// noQuorumFor returns the ErrNoQuorum of the named lock. Its text ends with advice.
+func noQuorumFor(name string, failure error, advice string) error {
+	text := func() string { return fmt.Sprintf("%v for %q: %v%s", ErrNoQuorum, name, failure, advice) }
+	return &lazyError{text, []error{ErrNoQuorum, failure}}
 }
 
 // outageAdvice returns the end of an error message about failed nodes. It is empty if the error of each node is a reply from
@@ -207,19 +212,15 @@ func outageAdvice(failed []error) string {
 	return ""
 }
 
-// A rewordedError wraps errors whose own texts would repeat each other.
-type rewordedError struct {
-	text string
+// A lazyError wraps errors, and formats its text only when it is read. The text of the nodes' errors is expensive. In an outage,
+// thousands of renewals and attempts fail at once, and nobody reads most of their errors.
+type lazyError struct {
+	text func() string
 	errs []error
 }
 
-func (e *rewordedError) Error() string   { return e.text }
-func (e *rewordedError) Unwrap() []error { return e.errs }
-
-// nested returns err without the package's name at the start of its text, for use inside another error of this package.
-func nested(err error) error {
-	return &rewordedError{strings.TrimPrefix(err.Error(), "redlock: "), []error{err}}
-}
+func (e *lazyError) Error() string   { return e.text() }
+func (e *lazyError) Unwrap() []error { return e.errs }
 
 // A QuarantineError is an [ErrNoQuorum] that the restart guard has caused. Enough nodes have replied, but so many of them
 // are in quarantine, because they may have forgotten locks, that the remaining nodes cannot form a quorum. A quarantine

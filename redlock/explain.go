@@ -68,6 +68,9 @@ func isEndless(failure *quorum.MissError) bool {
 
 // explainUnreachable logs a warning that lists all nodes that do not reply, or reply with an error.
 func (l *Locker) explainUnreachable(failure *quorum.MissError) {
+	if !l.notices.unreachable.Due() {
+		return
+	}
 	failed := slices.DeleteFunc(l.withAllFailures(failure).Unwrap(), inQuarantine)
 	who := fmt.Sprintf("%d of %d nodes failed, and the quorum is %d", len(failed), failure.Size, failure.Need)
 	if failure.Size == 1 {
@@ -100,23 +103,13 @@ func (l *Locker) withAllFailures(failure *quorum.MissError) *quorum.MissError {
 	return &all
 }
 
-// whyNotRenewed says why a lease that was being renewed has expired.
-func (l *Lease) whyNotRenewed() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	switch {
-	case l.lastFailure != nil:
-		return "the last renewal failed: " + l.lastFailure.Error()
-	case l.renewing:
-		return "the last renewal got no reply in time, or this process was paused"
-	}
-	return "no renewal was sent in time, because this process was paused or overloaded, or node clocks ran ahead"
-}
-
 // explainLoss logs a warning if a lease was lost although it should have been renewed. Without the warning the loss could
 // go unnoticed, because the holder might check neither the lease's context nor the error of Release.
 func (l *Lease) explainLoss(e LostEvent) {
-	if !l.renews() || l.cfg.maxHold > 0 && e.HeldFor >= l.cfg.maxHold {
+	l.mu.Lock()
+	renewed := l.cfg.renew && !l.renewalStopped
+	l.mu.Unlock()
+	if !renewed || l.cfg.maxHold > 0 && e.HeldFor >= l.cfg.maxHold || !l.locker.notices.lost.Due() {
 		return
 	}
 	var failed []error
@@ -134,6 +127,9 @@ func (l *Lease) explainLoss(e LostEvent) {
 // explainQuarantine logs one warning that lists all nodes in quarantine, although the engine reports them one at a time.
 // left is the time until they vote, or [quorum.NoExpiry] if they wait for Bootstrap.
 func (l *Locker) explainQuarantine(left time.Duration) {
+	if !l.notices.quarantined.Due() {
+		return
+	}
 	var names []string
 	var causes []error
 	shown, differ := &quorum.QuarantineError{Left: left}, false

@@ -16,11 +16,11 @@ import (
 )
 
 // lockerInMemory returns a Locker over three nodes, with a virtual clock.
-func lockerInMemory(t *testing.T) (l *Locker, nodes []*memnode.Node) {
+func lockerInMemory(t *testing.T, opts ...Option) (l *Locker, nodes []*memnode.Node) {
 	t.Helper()
 	clk := clock.Process()
 	cluster := memnode.Cluster(3, clk)
-	l, err := NewWithNodes(cluster, WithClock(clk))
+	l, err := NewWithNodes(cluster, append(opts, WithClock(clk))...)
 	testkit.Must(t, err)
 	t.Cleanup(func() { _ = l.Close() })
 	for _, node := range cluster {

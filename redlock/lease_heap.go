@@ -14,6 +14,7 @@ const (
 	renewalHeap
 	marginHeap
 	probeHeap
+	healHeap
 	heapCount
 )
 
@@ -76,6 +77,42 @@ func (h *leaseHeap[K]) remove(l *Lease) {
 	if i < last {
 		h.sift(i, moved)
 	}
+}
+
+// bulkShare is the share of a heap, as a divisor, above which removeAll rebuilds the heap instead of removing one by one.
+const bulkShare = 64
+
+// removeAll takes the leases out of the heap, as far as they are there.
+func (h *leaseHeap[K]) removeAll(leases []*Lease) {
+	if len(leases) <= len(h.entries)/bulkShare {
+		for _, l := range leases {
+			h.remove(l)
+		}
+		return
+	}
+	for _, l := range leases {
+		if position := l.positions[h.id]; position != 0 {
+			h.entries[position-1].lease, l.positions[h.id] = nil, 0
+		}
+	}
+	all := h.entries
+	h.entries = all[:0]
+	for _, e := range all {
+		if e.lease != nil {
+			h.entries = append(h.entries, heapEntry[K]{})
+			h.sift(len(h.entries)-1, e)
+		}
+	}
+	clear(all[len(h.entries):])
+}
+
+// appendUpTo appends to leases those whose key is at most limit, from the subtree with the root at index i.
+func (h *leaseHeap[K]) appendUpTo(leases []*Lease, limit K, i int) []*Lease {
+	if i >= len(h.entries) || h.entries[i].key > limit {
+		return leases
+	}
+	leases = append(leases, h.entries[i].lease)
+	return h.appendUpTo(h.appendUpTo(leases, limit, 2*i+1), limit, 2*i+2)
 }
 
 // setAll gives every lease the same key.

@@ -10,16 +10,21 @@ import (
 
 func TestLeaseHeap_MatchesMap(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
-	h, want, leases := leaseHeap[time.Duration]{id: marginHeap}, make(map[*Lease]time.Duration), make([]Lease, 40)
+	h, want, leases := leaseHeap[time.Duration]{id: marginHeap}, make(map[*Lease]time.Duration), make([]Lease, 3*bulkShare)
 	for step := range 5000 {
 		l := &leases[random.IntN(len(leases))]
 		if first, _ := h.first(); first != nil && step%3 == 0 {
 			l = first
 		}
-		if random.IntN(3) == 0 {
+		switch random.IntN(30) {
+		case 0:
+			limit := time.Duration(random.IntN(30))
+			h.removeAll(append(h.appendUpTo(nil, limit, 0), l))
+			maps.DeleteFunc(want, func(other *Lease, key time.Duration) bool { return key <= limit || other == l })
+		case 1, 2, 3, 4, 5:
 			h.remove(l)
 			delete(want, l)
-		} else {
+		default:
 			want[l] = time.Duration(random.IntN(100))
 			h.set(l, want[l])
 		}

@@ -59,8 +59,9 @@ func (l *Locker) DoAll(
 	work, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	leases.cancelAtEnd(cancel)
-	// Under WithParent, canceling the parent cancels the leases' context without ending them. Cancel fn's context then, too.
-	defer context.AfterFunc(leases.Context(), func() { cancel(context.Cause(leases.Context())) })()
+	if leases.list[0].cfg.parent != nil { // canceling the parent cancels the leases' context without ending them
+		defer context.AfterFunc(leases.Context(), func() { cancel(context.Cause(leases.Context())) })()
+	}
 	defer func() {
 		_ = leases.Release(context.WithoutCancel(ctx)) // does nothing if fn has already released the leases
 		err = errors.Join(err, leases.endedEarly())

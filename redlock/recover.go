@@ -170,7 +170,7 @@ func (l *Locker) notOwn(ctx context.Context, cfg *leaseConfig, s search) error {
 		return l.fromEngine(name, s.err)
 	}
 	if noQuorum := noQuorumError(replies); noQuorum != nil {
-		return fmt.Errorf("%w for %q: %w", ErrNoQuorum, name, noQuorum)
+		return noQuorumFor(name, noQuorum, "")
 	}
 	onlyOwn := func(value string) string {
 		if holderOf(value) != cfg.holder {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
@@ -121,8 +122,11 @@ func (l *Locker) gaveUp(c *call, err error) error {
 	if c.lastErr == nil {
 		return fmt.Errorf("redlock: gave up on %q after %v: %w", c.name, waited, err)
 	}
-	return fmt.Errorf("redlock: gave up on %q after %v: %w; last attempt (of %d): %w",
-		c.name, waited, err, c.attempts, nested(c.lastErr))
+	name, attempts, last := c.name, c.attempts, c.lastErr
+	return &lazyError{func() string {
+		return fmt.Sprintf("redlock: gave up on %q after %v: %v; last attempt (of %d): %s",
+			name, waited, err, attempts, strings.TrimPrefix(last.Error(), "redlock: "))
+	}, []error{err, last}}
 }
 
 // awaitOpening reports whether an immediate retry may succeed. After a failure caused by quarantine, it first waits until the

@@ -18,8 +18,8 @@ import (
 const (
 	// stopTime is how long Restarting.Restart may take until the node has stopped.
 	stopTime = 30 * time.Second
-	// noticeTime is enough for all clients to notice that a node is back: each asks one that was down, or did not vote,
-	// once a second.
+	// noticeTime is enough for all clients to notice that a node is back, and to restore the keys of their leases there. A
+	// client asks a node that was down, or did not vote, once a second.
 	noticeTime = 3 * time.Second
 	// openPause is the time between two questions whether a node votes now.
 	openPause = 50 * time.Millisecond

@@ -38,7 +38,7 @@ const (
 	// timeout bounds each request.
 	timeout = 2 * time.Second
 	// restartMargin is added to the length of a quarantine to get the spacing of a rolling restart. It allows time for the
-	// server to start, and for clients to notice the restart.
+	// server to start, for clients to notice the restart, and for them to restore the keys of their leases afterwards.
 	restartMargin = 5 * time.Second
 )
 

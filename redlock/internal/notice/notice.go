@@ -24,6 +24,14 @@ type Notice struct {
 	next time.Time
 }
 
+// Due reports whether Warn would log now. Call it before you compose an expensive warning on a path where many calls can fail
+// at once.
+func (n *Notice) Due() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return !time.Now().Before(n.next)
+}
+
 // Warn logs sentence, unless n has already logged a warning within the last minute. The arguments are attributes as in
 // [slog.Warn].
 func (n *Notice) Warn(sentence string, args ...any) {
