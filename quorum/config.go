@@ -90,8 +90,8 @@ type Terms struct {
 	// InTurn means that the caller already holds an admission slot from [Engine.AwaitTurn], so Acquire does not wait for
 	// one.
 	InTurn bool
-	// StillHeld lets [Engine.Resume] count the vote of a node in quarantine. The caller asserts that the value has neither
-	// been released nor expired.
+	// StillHeld lets [Engine.Resume] and [Engine.TakeOver] count the vote of a node in quarantine, unless they need a new token.
+	// The caller asserts that the value has neither been released nor expired.
 	StillHeld bool
 	// Shared requests a reader's claim, which is valid together with other shared claims; see [Op.Shared]. It has no token,
 	// and cannot be handed over, taken over or resumed. The ID of its Waiter must come from [ReaderID].

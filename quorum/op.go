@@ -68,9 +68,10 @@ type Op struct {
 	// Acquire, a Heal or a HandOver. If Guard is nil, the node always votes. One client uses the same Guard for all its
 	// lock operations. Hello and Open require a Guard.
 	Guard *Guard
-	// Resumes marks an Inspect or an Extend with which a client takes over a value that it does not hold yet. A node in
-	// quarantine may have a stale copy of that value, so it replies Quarantined if the operation has a Guard, unless StillHeld
-	// is set; see [Terms.StillHeld].
+	// Resumes marks an Inspect, an Extend or a HandOver with which a client takes over a value that it does not hold yet. A
+	// node in quarantine may have a stale copy of that value, so it replies Quarantined if the operation has a Guard. With
+	// StillHeld the node executes the operation in quarantine too; see [Terms.StillHeld]. None of these kinds creates a key.
+	// An operation that has StillHeld must not request a token.
 	Resumes, StillHeld bool
 	// Guarded makes an Inspect with a Guard obey the restart guard: a node in quarantine replies Quarantined, and a
 	// [Replicated] node replies only after its replicas have confirmed. Other kinds must not set it.
@@ -148,7 +149,7 @@ func (k Kind) String() string {
 }
 
 // Grants reports whether operations of this kind can store a value that was not on the node before. Only such operations
-// obey [Op.NotAfter], and a node in quarantine refuses all of them.
+// obey [Op.NotAfter]. A node in quarantine refuses them, except as [Op.Resumes] describes.
 func (k Kind) Grants() bool { return k == Acquire || k == Heal || k == HandOver }
 
 // ConcernsGuard reports whether operations of this kind are about the node's [Guard]. They have no key.
@@ -172,6 +173,8 @@ func (op *Op) Validate() error {
 		return fmt.Errorf("operation of unknown kind %d", op.Kind)
 	case op.Kind.ConcernsGuard():
 		return op.validateGuard()
+	case op.Resumes && (op.Kind == Acquire || op.Kind == Heal || op.StillHeld && op.WantsToken()):
+		return fmt.Errorf("%v that resumes a value: want no new key, and no token if the value is still held", op.Kind)
 	case op.Kind == Inspect:
 		return nil
 	case op.Kind == Withdraw && op.Waiter == nil:

@@ -32,7 +32,7 @@ func (e *Engine) Resume(ctx context.Context, key, value string, token uint64, pa
 	if token == 0 && params.TokenHint > 0 {
 		params.StillHeld = false // a new token would come from a counter that may be stale
 	}
-	if err := e.confirmHeldOnceOpen(ctx, key, slices.Repeat([]string{value}, len(e.peers)), e.need, params); err != nil {
+	if err := e.confirmHeldOnceOpen(ctx, key, slices.Repeat([]string{value}, len(e.peers)), params); err != nil {
 		return nil, err
 	}
 	e.adopted.Store(true)
@@ -60,9 +60,9 @@ func (e *Engine) Resume(ctx context.Context, key, value string, token uint64, pa
 
 // confirmHeldOnceOpen is like confirmHeld, but asks again if the engine can open the nodes at once. A node whose quarantine
 // is over stays closed until a request has been refused there.
-func (e *Engine) confirmHeldOnceOpen(ctx context.Context, key string, values []string, need int, params Terms) error {
+func (e *Engine) confirmHeldOnceOpen(ctx context.Context, key string, values []string, params Terms) error {
 	checks, began := e.monitor.checks.Load(), e.clock.Now()
-	err := e.confirmHeld(ctx, key, values, need, params)
+	err := e.confirmHeld(ctx, key, values, params)
 	failure, failed := errors.AsType[*MissError](err)
 	if !failed || failure.Reason != InQuarantine || failure.RetryAfter > 0 {
 		return err
@@ -74,15 +74,15 @@ func (e *Engine) confirmHeldOnceOpen(ctx context.Context, key string, values []s
 	if !e.AwaitOpening(wait, failure) {
 		return err
 	}
-	return e.confirmHeld(ctx, key, values, need, params)
+	return e.confirmHeld(ctx, key, values, params)
 }
 
-// confirmHeld returns nil if at least need nodes hold their value under key, where values is indexed by node. It changes
+// confirmHeld returns nil if a quorum of the nodes hold their value under key, where values is indexed by node. It changes
 // nothing on the nodes, and returns the same errors as [Claim.Extend].
-func (e *Engine) confirmHeld(ctx context.Context, key string, values []string, need int, params Terms) error {
+func (e *Engine) confirmHeld(ctx context.Context, key string, values []string, params Terms) error {
 	inspect := e.inspect(key)
 	inspect.Resumes, inspect.StillHeld = true, params.StillHeld
-	votes := newVotes(len(e.peers), need)
+	votes := newVotes(len(e.peers), e.need)
 	count := func(node int, ans Answer) bool {
 		if ans.Verdict == Other && ans.Holder == values[node] && values[node] != "" {
 			ans.Verdict = Mine

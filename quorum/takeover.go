@@ -22,7 +22,8 @@ import (
 // must not be used again: each node keeps the old or the new value until it expires, so no other client can get a majority
 // before the old keys would have expired. The error is ctx's error, [ErrClosed], or a [*MissError] whose Reason is NoQuorum
 // or Busy if too few nodes replied, and Gone if too few still held the values in before. If nodes are known to be in
-// quarantine, TakeOver first checks that enough open nodes hold the old values, and otherwise changes nothing.
+// quarantine, TakeOver first checks that enough open nodes hold the old values, and otherwise changes nothing. With
+// params.StillHeld and without a token, nodes in quarantine replace the value too, as they would extend it.
 func (e *Engine) TakeOver(ctx context.Context, key string, before []string, left time.Duration, value string, params Terms) (*Claim, error) {
 	if params.Shared {
 		return nil, errSharedTransfer
@@ -39,6 +40,7 @@ func (e *Engine) TakeOver(ctx context.Context, key string, before []string, left
 	if err := e.recheckConflict(ctx); err != nil {
 		return nil, err
 	}
+	params.StillHeld = params.StillHeld && params.TokenHint == 0 // a token would come from a counter that may be stale
 	if err := e.refusedByQuarantine(ctx, key, before, params); err != nil {
 		return nil, err
 	}
@@ -77,11 +79,10 @@ func (e *Engine) refusedByQuarantine(ctx context.Context, key string, before []s
 		state := p.guard.Load()
 		return state != nil && !state.Open
 	}
-	if !slices.ContainsFunc(e.peers, isClosed) {
+	if params.StillHeld || !slices.ContainsFunc(e.peers, isClosed) {
 		return nil
 	}
-	params.StillHeld = false
-	err := e.confirmHeldOnceOpen(ctx, key, before, Majority(len(e.peers)), params)
+	err := e.confirmHeldOnceOpen(ctx, key, before, params)
 	if failure, failed := errors.AsType[*MissError](err); failed && failure.Reason != InQuarantine {
 		return nil // the takeover finds the reason itself
 	}
@@ -101,6 +102,7 @@ func (t *takeOverOp) operation(q *request, now clock.Instant) (op Op, known *Ans
 		return Op{Kind: HandOver}, replyFree
 	}
 	op = c.replace(value, now)
+	op.Resumes, op.StillHeld = true, c.params.StillHeld
 	op.TTL = time.Duration(c.maxLifetime.Load()) // at least the old key's TTL, on which its holder may still rely
 	return op, nil
 }

@@ -29,7 +29,7 @@ import (
 // Errors: [ErrLost] if the lock is not held under this label: it may be free. [*HeldError] if another client holds it.
 // [ErrNoQuorum] or the error of ctx, after which you can call Recover again; no other client gets the lock before the
 // earlier lease would have expired. The ErrNoQuorum is a [*QuarantineError] if nodes in quarantine may have forgotten the
-// lease. [*ConfigError], also if there is no label or an empty one. [ErrClosed].
+// lease, or may have a stale copy of it (see [WithStillHeld]). [*ConfigError], also if there is no label or an empty one. [ErrClosed].
 func (l *Locker) Recover(ctx context.Context, name string, opts ...AcquireOption) (*Lease, error) {
 	c, err := l.begin(ctx, name, opts)
 	if err != nil {

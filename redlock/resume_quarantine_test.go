@@ -140,3 +140,27 @@ func TestDistantNodes_CallsWithSeveralRoundTripsSucceed(t *testing.T) {
 		testkit.Must(t, call(t, f, f.locker(redlock.WithHooks(quietHooks()))))
 	})
 }
+
+func TestRecover_CountsNodesInQuarantineOnlyIfStillHeldAndWithoutToken(t *testing.T) {
+	tests := map[string]struct {
+		opts    []redlock.AcquireOption
+		refused bool
+	}{
+		"without a token":             {[]redlock.AcquireOption{redlock.WithoutToken()}, true},
+		"still held":                  {[]redlock.AcquireOption{redlock.WithStillHeld()}, true},
+		"still held, without a token": {[]redlock.AcquireOption{redlock.WithStillHeld(), redlock.WithoutToken()}, false},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, f *fleet) {
+				label := redlock.WithHolder("worker")
+				mustDetach(t, mustTry(t, f.locker(), "job", label))
+				f.each(5, (*memnode.Node).NewRun)
+				_, err := f.locker(redlock.WithHooks(quietHooks())).Recover(t.Context(), "job", append(tc.opts, label)...)
+				if isQuarantine(err) != tc.refused || !tc.refused && err != nil {
+					t.Errorf("Recover: error %v, want a QuarantineError: %v", err, tc.refused)
+				}
+			})
+		})
+	}
+}

@@ -120,7 +120,8 @@ func (l *Lease) LatestToken(ctx context.Context) (token uint64, ok bool, err err
 //
 // Resume cannot check that itself: a server that has loaded a snapshot, or a new primary, may have missed the release, and the
 // lock may have another holder by now. Pass the option only on behalf of the holder, for example when the holder asks for a
-// renewal. The option has no effect on other calls, or if Resume has to issue a new fencing token. Default: off.
+// renewal. The option also applies to [Locker.Recover] together with [WithoutToken]. It has no effect on other calls, or if the call
+// has to issue a new fencing token. Default: off.
 func WithStillHeld() AcquireOption {
 	return acquireOption(func(c *leaseConfig) { c.stillHeld = true })
 }

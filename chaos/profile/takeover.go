@@ -1,6 +1,7 @@
 package profile
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 	"github.com/quorumlock/quorumlock/chaos/internal/rng"
 	"github.com/quorumlock/quorumlock/chaos/load"
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -43,7 +45,7 @@ func takeoverScenario(seed uint64) experiment.Scenario {
 		if !can {
 			return nil, errors.Join(errors.New("chaos: this lock cannot resume leases"), lock.Close())
 		}
-		return &takeoverLock{locker, experiment.ClientName(m.Client), rng.New(seed, uint64(m.Client), takeoverDraws)}, nil
+		return &takeoverLock{locker, m.Clock, experiment.ClientName(m.Client), rng.New(seed, uint64(m.Client), takeoverDraws)}, nil
 	}
 	return s
 }
@@ -63,6 +65,7 @@ type takeoverLocker interface {
 // acquisition, so the usual invariants apply. The client must make one call at a time, because its calls share a holder label.
 type takeoverLock struct {
 	takeoverLocker
+	clock clock.Clock
 	label string
 	rand  rng.Rand
 }
@@ -90,26 +93,51 @@ func (l *takeoverLock) Acquire(ctx context.Context, name string, terms experimen
 	}
 }
 
-// transfer detaches half of the leases, and takes each over again, as another process would.
+// A detachableLease is a lease with the methods of [redlock.Lease] that pass it on.
+type detachableLease interface {
+	Detach() (ticket string, err error)
+	Token() uint64
+}
+
+// transfer detaches half of the leases, and takes each over again a little later, as another process would. The lease is still
+// held then, so it may also be taken over during a quarantine, as the gateway does for a renewal.
 func (l *takeoverLock) transfer(ctx context.Context, name string, lease experiment.Lease, terms experiment.Terms) (experiment.Lease, error) {
-	detachable, can := lease.(interface{ Detach() (string, error) })
-	if !can || l.rand.Share(0.5) {
+	detachable, can := lease.(detachableLease)
+	deadline, _ := ctx.Deadline()
+	if !can || time.Until(deadline) < terms.TTL/2 || l.rand.Share(0.5) {
 		return lease, nil
 	}
 	ticket, err := detachable.Detach()
 	if err != nil {
 		return nil, err
 	}
-	taken, err := l.takeOver(ctx, name, ticket, terms)
-	if err != nil {
-		return nil, err // not a non-nil Lease that holds a nil pointer
+	ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline) // the end of the run must not leave the keys behind
+	defer cancel()
+	_ = clock.SleepOn(ctx, l.clock, l.rand.UpTo(terms.TTL/5), nil)
+	var opts []redlock.AcquireOption
+	if l.rand.Share(0.5) {
+		opts = append(opts, redlock.WithStillHeld(), redlock.WithoutToken())
 	}
-	return taken, nil
+	taken, err := l.takeOver(ctx, name, ticket, terms, opts...)
+	if err != nil {
+		return nil, err
+	}
+	return continuedLease{taken, cmp.Or(taken.Token(), detachable.Token())}, nil
 }
 
+// A continuedLease is a lease that was taken over. If it has no token of its own, it keeps the token of the earlier lease.
+type continuedLease struct {
+	*redlock.Lease
+	token uint64
+}
+
+func (l continuedLease) Token() uint64 { return l.token }
+
 // takeOver calls Recover or Resume, at random. If ticket is empty, it looks the ticket up by the client's label.
-func (l *takeoverLock) takeOver(ctx context.Context, name, ticket string, terms experiment.Terms) (lease *redlock.Lease, err error) {
-	opts := []redlock.AcquireOption{redlock.WithTTL(terms.TTL), redlock.WithHolder(l.label)}
+func (l *takeoverLock) takeOver(
+	ctx context.Context, name, ticket string, terms experiment.Terms, opts ...redlock.AcquireOption,
+) (lease *redlock.Lease, err error) {
+	opts = append(opts, redlock.WithTTL(terms.TTL), redlock.WithHolder(l.label))
 	if !terms.Renew {
 		opts = append(opts, redlock.WithoutRenewal())
 	}

@@ -115,7 +115,10 @@ func (s *store) executeGuardOp(op quorum.Op, now clock.Instant) quorum.Answer {
 // barred reports whether the restart guard forbids op, and if so returns the reply. A real client sends a Hello to a
 // restarted server before it requests a vote; barred simulates that Hello.
 func (s *store) barred(op quorum.Op, now clock.Instant) (quorum.Answer, bool) {
-	needsOpenNode := op.Kind.Grants() || op.Guarded || op.Resumes && !op.StillHeld
+	needsOpenNode := op.Kind.Grants() || op.Guarded
+	if op.Resumes {
+		needsOpenNode = !op.StillHeld
+	}
 	if g := &s.guard; op.Guard == nil || !needsOpenNode || g.open == g.present && g.greeted[op.Guard] {
 		return quorum.Answer{}, false
 	}

@@ -47,6 +47,17 @@ var guardChecks = given((*client).wipe, checks{
 			a.want(quorum.Mine, a.guarded(op))
 		}
 	},
+	"a value that is still held is replaced in quarantine, without a token": func(a *client) {
+		replace := a.handOver(long)
+		replace.Resumes = true
+		a.wantClosed(replace)
+		replace.StillHeld = true
+		a.want(quorum.Free, a.guarded(replace))
+		a.store(own(endless))
+		a.want(quorum.Failed, a.guarded(a.hinted(1000, replace)))
+		a.want(quorum.Mine, a.guarded(replace))
+		a.wantClosed(a.twin("other", quorum.Acquire, long))
+	},
 	"an unguarded acquire works in quarantine": func(a *client) {
 		a.want(quorum.Mine, a.op(quorum.Acquire, long))
 	},

@@ -52,7 +52,7 @@ func (h *health) noteGuard(s *quorum.GuardState, serverTime time.Duration) {
 // noteReply records what r, the reply to b that arrived at now, says about the server.
 func (h *health) noteReply(b *batch, r *reply, now time.Time) {
 	h.noteConfirmation(b.plan, &r.confirmation, now)
-	i := slices.IndexFunc(b.requests, func(q *request) bool { return q.op.Kind.Grants() })
+	i := slices.IndexFunc(b.requests, func(q *request) bool { return q.op.Kind.Grants() && !q.op.StillHeld })
 	switch {
 	case i < 0:
 	case r.refusal != "":

@@ -66,7 +66,10 @@ func (r *request) isPlainRelease() bool {
 // isRefusedInQuarantine reports whether r needs a server that is open for votes.
 func (r *request) isRefusedInQuarantine() bool {
 	op := &r.op
-	return op.Guard != nil && (op.Kind.Grants() || op.Guarded || op.Resumes && !op.StillHeld)
+	if op.Resumes {
+		return op.Guard != nil && !op.StillHeld
+	}
+	return op.Guard != nil && (op.Kind.Grants() || op.Guarded)
 }
 
 // milliseconds converts d to milliseconds. It rounds up, so that no key expires earlier than requested.

@@ -1,11 +1,17 @@
 package gateway_test
 
 import (
+	"context"
+	"errors"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -134,4 +140,49 @@ func TestQuarantineOfIndependentNodes_TTLIsShortenedOnlyWithOpenMajority(t *test
 			}
 		})
 	}
+}
+
+// A releaseDropper is a node that does not get releases while dropping is true.
+type releaseDropper struct {
+	quorum.Node
+	dropping atomic.Bool
+}
+
+func (n *releaseDropper) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+	if batch[0].Kind == quorum.Release && n.dropping.Load() {
+		return slices.Repeat([]quorum.Answer{{Err: errors.New("connection reset")}}, len(batch))
+	}
+	return n.Node.Ask(ctx, batch)
+}
+
+// The gateway shortens a lock with a release that keeps the key for a while, and repeats that release until the node replies.
+func TestQuarantineOfIndependentNodes_DelayedShorteningDoesNotUndoRenewal(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		var nodes []quorum.Node
+		for _, node := range f.nodes {
+			nodes = append(nodes, node.Connect())
+		}
+		late := &releaseDropper{Node: nodes[2]}
+		nodes[2] = late
+		l, err := redlock.NewWithNodes(nodes, redlock.WithMaxTTL(10*time.Minute), redlock.WithClock(f.clock))
+		testkit.Must(t, err)
+		t.Cleanup(func() { _ = l.Close() })
+		s := f.serve(l)
+		first, second := &groupClient{s.dialDatabase1(), s}, f.restartableClient()
+
+		first.expect(t, "SET job one NX PX 100000", "+OK")
+		f.restart(0, 2)
+		late.dropping.Store(true)
+		first.expect(t, "EVAL {redis-py: reacquire} 1 job one 5000", ":1")
+		f.restart(1, 0)
+		for _, node := range f.nodes[3:] {
+			node.Put("job", "keeps the renewal from healing", time.Second)
+		}
+		second.expect(t, "EVAL {redis-py: reacquire} 1 job one 200000", ":1")
+		late.dropping.Store(false)
+		time.Sleep(7 * time.Second)
+		if got := second.expect(t, "SET job two NX PX 100000", ""); got == "+OK" {
+			t.Error("another owner has acquired a lock that was extended for 200 s")
+		}
+	})
 }

@@ -26,8 +26,8 @@ type TTLChange struct {
 	// Began is when the command started to execute; see [MaxFindTime].
 	Began time.Time
 
-	// keepsValue means that the change is applied without replacing the lock's value; see [Manager.SetTTL].
-	keepsValue bool
+	// inQuarantine means that the change is a renewal which a quarantine of independent nodes has refused once.
+	inQuarantine bool
 }
 
 // SetTTL extends or shortens locks, and reports whether the owner holds all of them. It checks the ownership first, and
@@ -36,9 +36,9 @@ type TTLChange struct {
 // Each extension replaces the lock's value on the nodes. Otherwise an earlier request to shorten the lock, delayed at a
 // slow node, could take effect there after the extension and make the lock expire early.
 //
-// A node in quarantine refuses to replace a value, and holders must still be able to renew. So a renewal that a quarantine
-// refuses is repeated without replacing the value, and without shortening the lock. With replicated groups every renewal
-// keeps the value, and SetTTL never shortens a lock.
+// Holders must be able to renew during a quarantine. On independent nodes, a renewal that a quarantine refuses is therefore
+// repeated with [redlock.WithStillHeld]. It still replaces the value, but gets no token and does not shorten the lock. With
+// replicated groups every renewal keeps the value, and SetTTL never shortens a lock.
 func (m *Manager) SetTTL(ctx context.Context, k TTLChange) (has bool, err error) {
 	if has, err := m.HoldsAll(ctx, k.Names, k.Label); !has {
 		return false, err
@@ -85,10 +85,9 @@ func (m *Manager) HoldsAll(ctx context.Context, names []string, label string) (b
 
 // setOneTTL applies k to one lock.
 func (m *Manager) setOneTTL(ctx context.Context, name string, k TTLChange) (has bool, err error) {
-	k.keepsValue = k.Renewal && m.locker.Replicated()
 	has, err = m.retrySetTTL(ctx, name, k)
-	if isQuarantine(err) && k.Renewal && !k.keepsValue {
-		k.keepsValue = true
+	if isQuarantine(err) && k.Renewal && !m.keepsValue(k) {
+		k.inQuarantine, k.MayShorten = true, false
 		return m.retrySetTTL(ctx, name, k)
 	}
 	return has, err
@@ -97,7 +96,7 @@ func (m *Manager) setOneTTL(ctx context.Context, name string, k TTLChange) (has 
 // retrySetTTL calls trySetTTL, and retries while the votes are split or too few nodes reply.
 func (m *Manager) retrySetTTL(ctx context.Context, name string, k TTLChange) (has bool, err error) {
 	began, mutex := time.Now(), name
-	if k.keepsValue {
+	if m.keepsValue(k) {
 		mutex = k.Label + " " + name // not name alone: m.renew locks that key itself, which would deadlock
 	}
 	for i := 0; ; i++ {
@@ -114,6 +113,9 @@ func (m *Manager) retrySetTTL(ctx context.Context, name string, k TTLChange) (ha
 	}
 }
 
+// keepsValue reports whether k is applied without replacing the lock's value; see [Manager.SetTTL].
+func (m *Manager) keepsValue(k TTLChange) bool { return k.Renewal && m.locker.Replicated() }
+
 // addLess is the remedy if the remaining time plus the added TTL is too long. Only redis-py adds to the remaining time.
 const addLess = "pass replace_ttl=True to extend, which otherwise adds to the remaining time"
 
@@ -121,7 +123,8 @@ const addLess = "pass replace_ttl=True to extend, which otherwise adds to the re
 func (m *Manager) trySetTTL(ctx context.Context, name string, k TTLChange) (bool, error) {
 	ticket, left, err := m.locker.FindTicket(ctx, name, k.Label)
 	if errors.Is(err, redlock.ErrNoQuorum) {
-		m.repair(ctx, name, k.Label)
+		// An extension that failed halfway has left different values on the nodes. Let the next attempt find one lease.
+		_ = m.replace(ctx, name, k, min(releaseTTL, m.locker.MaxTTL()), func(*redlock.Lease) error { return nil })
 	}
 	if err != nil {
 		return false, err
@@ -133,7 +136,7 @@ func (m *Manager) trySetTTL(ctx context.Context, name string, k TTLChange) (bool
 			return false, refusal
 		}
 	}
-	if k.keepsValue {
+	if m.keepsValue(k) {
 		return m.renew(ctx, OwnedLock{Name: name, Label: k.Label}, nodeTTL(ttl), func(lease *redlock.Lease) error {
 			return ensureValidity(ctx, ttl, lease)
 		})
@@ -147,20 +150,35 @@ func (m *Manager) trySetTTL(ctx context.Context, name string, k TTLChange) (bool
 		// If shortening was slow, the lock would expire too soon: the client counts the new TTL from the reply, but the nodes
 		// started counting much earlier. Extend the lock again, which also caches a lease.
 	}
-	lease, err := m.locker.Recover(ctx, name, compatOptions(k.Label, nodeTTL(ttl))...)
-	if err != nil {
-		return false, err
-	}
-	m.remember(lease, k.Label)
-	err = ensureValidity(ctx, ttl, lease)
+	err = m.replace(ctx, name, k, nodeTTL(ttl), func(lease *redlock.Lease) error { return ensureValidity(ctx, ttl, lease) })
 	return err == nil, err
 }
 
-// repair replaces the different values that an extension has left on the nodes if it failed halfway, so that the next attempt
-// finds one lease.
-func (m *Manager) repair(ctx context.Context, name, label string) {
-	if lease, err := m.locker.Recover(ctx, name, compatOptions(label, min(releaseTTL, m.locker.MaxTTL()))...); err == nil {
-		m.remember(lease, label)
+// replace replaces the owner's lease by a lease with a new value, which the nodes keep for at least ttl, and then calls finish
+// with the new lease. During a quarantine that lease has no token. It is then not cached, since the cache orders leases by
+// their fencing tokens.
+func (m *Manager) replace(ctx context.Context, name string, k TTLChange, ttl time.Duration, finish func(*redlock.Lease) error) error {
+	opts := compatOptions(k.Label, ttl)
+	if k.inQuarantine {
+		opts = append(opts, redlock.WithStillHeld(), redlock.WithoutToken())
+	}
+	lease, err := m.locker.Recover(ctx, name, opts...)
+	if err != nil {
+		return err
+	}
+	if k.inQuarantine {
+		m.forget(OwnedLock{Name: name, Label: k.Label})
+		defer lease.Detach() //nolint:errcheck // fails only if the lease is already lost
+	} else {
+		m.remember(lease, k.Label)
+	}
+	return finish(lease)
+}
+
+// forget removes the owner's lease from the cache, if it is there, and leaves the lock on the nodes.
+func (m *Manager) forget(o OwnedLock) {
+	if entry := m.find(o.Name, o.Label); entry != nil && m.detach(entry) {
+		_, _ = entry.lease.Detach() // fails only if the lease is already lost or released
 	}
 }
 
@@ -171,9 +189,7 @@ func (m *Manager) shorten(ctx context.Context, o OwnedLock, ticket string, ttl t
 	if time.Since(began) > MaxFindTime { // the client may have given up and acquired the lock again
 		return false, errSlowLookup
 	}
-	if entry := m.find(o.Name, o.Label); entry != nil && m.detach(entry) {
-		_, _ = entry.lease.Detach() // fails only if the lease is already lost or released
-	}
+	m.forget(o)
 	opts := compatOptions(o.Label, min(releaseTTL, m.locker.MaxTTL()), redlock.WithoutToken(), redlock.WithMinHold(nodeTTL(ttl)))
 	lease, err := m.locker.Resume(ctx, ticket, opts...)
 	if err != nil {
