@@ -27,12 +27,13 @@ func WithRenewedHold(d time.Duration) LeaseOption {
 // wait for leases that their callers have not released yet.
 //
 // Errors: [ErrLost] or [ErrClosed] if one of these holds ends early during the call; the error of ctx, which does not end any
-// hold. To learn of every loss, use the Lost hook.
+// hold. If a hold could not begin because its lock was gone, the next call also returns ErrLost. To learn of every loss, use the
+// Lost hook.
 func (l *Locker) AwaitHolds(ctx context.Context) error {
 	if err := validateContext(ctx); err != nil {
 		return err
 	}
-	var errs []error
+	errs := []error{l.holds.takeNotBegun()}
 	for _, h := range l.holds.list() {
 		select {
 		case <-h.done:
@@ -56,6 +57,21 @@ type hold struct {
 type holdSet struct {
 	mu  sync.Mutex
 	all map[*hold]struct{}
+	// notBegun is the error of the latest hold that was lost before its Release returned, so that no AwaitHolds could see it.
+	notBegun error
+}
+
+func (s *holdSet) setNotBegun(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.notBegun = err
+}
+
+func (s *holdSet) takeNotBegun() (err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	err, s.notBegun = s.notBegun, nil
+	return err
 }
 
 func (s *holdSet) add() *hold {
@@ -125,7 +141,9 @@ func (l *Lease) confirmHold(ctx context.Context) (held bool) {
 		ctx = context.WithoutCancel(ctx)
 	}
 	err := l.claim.Extend(ctx)
-	_ = l.finishExtend(err) // hooks and AwaitHolds report what becomes of the hold
+	if ended := l.finishExtend(err); errors.Is(ended, ErrLost) {
+		l.locker.holds.setNotBegun(ended)
+	}
 	failure, failed := errors.AsType[*quorum.MissError](err)
 	return !failed || !isDenied(failure)
 }

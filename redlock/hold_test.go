@@ -132,10 +132,15 @@ func TestRenewedHold_ReleaseIfHeldAsksNodes(t *testing.T) {
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, f *fleet) {
-				lease := mustTry(t, f.locker(), "job", redlock.WithRenewedHold(time.Hour))
+				l := f.locker()
+				lease := mustTry(t, l, "job", redlock.WithRenewedHold(time.Hour))
 				f.each(5, tc.fault)
 				if held, err := lease.ReleaseIfHeld(t.Context()); held != tc.held || err != nil {
 					t.Errorf("ReleaseIfHeld = %v, %v; want %v, nil", held, err, tc.held)
+				}
+				if synctest.Wait(); !tc.held {
+					wantIs(t, "AwaitHolds", l.AwaitHolds(t.Context()), redlock.ErrLost)
+					testkit.Must(t, l.AwaitHolds(t.Context()))
 				}
 			})
 		})

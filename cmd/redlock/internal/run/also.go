@@ -3,6 +3,8 @@ package run
 import (
 	"context"
 	"errors"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
@@ -15,6 +17,7 @@ type heldLocks interface {
 	Votes() int
 	Extend(ctx context.Context) error
 	Release(ctx context.Context) error
+	ReleaseIfHeld(ctx context.Context) (held bool, err error)
 }
 
 // severalLeases combines the lease on NAME with the leases on the names of --also.
@@ -38,6 +41,18 @@ func (l severalLeases) Extend(ctx context.Context) (err error) {
 		err = errors.Join(err, l.Of(name).Extend(ctx))
 	}
 	return err
+}
+
+// ReleaseIfHeld releases all leases at the same time, and reports whether the nodes still held each of them.
+func (l severalLeases) ReleaseIfHeld(ctx context.Context) (held bool, err error) {
+	names := slices.Compact(slices.Sorted(slices.Values(l.names)))
+	each, errs := make([]bool, len(names)), make([]error, len(names))
+	var releases sync.WaitGroup
+	for i, name := range names {
+		releases.Go(func() { each[i], errs[i] = l.Of(name).ReleaseIfHeld(ctx) })
+	}
+	releases.Wait()
+	return !slices.Contains(each, false), errors.Join(errs...)
 }
 
 // acquireAll acquires all locks, or none. Without --wait it does not wait for a lock that another client holds.

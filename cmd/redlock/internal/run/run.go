@@ -268,9 +268,11 @@ func describeHeld(held *redlock.HeldError) string {
 	return text
 }
 
-// release releases the lock and reports a failure.
+// release releases the lock and reports a failure. Only the release can show that the lock was lost since its last renewal.
 func (c Command) release(lease heldLocks, log *runLog) {
-	switch err := lease.Release(context.Background()); {
+	switch held, err := lease.ReleaseIfHeld(context.Background()); {
+	case err == nil && !held:
+		log.lost(fmt.Errorf("%w: %q: at its release, the nodes no longer held the lock", redlock.ErrLost, c.Name), c.OnLost)
 	case errors.Is(err, redlock.ErrLost):
 		log.lost(err, c.OnLost)
 	case err != nil:
