@@ -120,3 +120,16 @@ func TestScheduler_StartsDueRenewalsInOneBatch(t *testing.T) {
 		}
 	})
 }
+
+func TestScheduler_StartsNoEarlyRenewalWhileRegularOnesHaveToWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, nodes := lockerInMemory(t)
+		nodes[0].Put("lease 0", "a rival's attempt", time.Millisecond)
+		holdMany(t, l, 1)
+		l.counters.renewing.Add(maxRenewing)
+		time.Sleep(time.Second)
+		if renewed := l.Stats().Renewed; renewed != 0 {
+			t.Errorf("%d renewals above the limit, want none", renewed)
+		}
+	})
+}

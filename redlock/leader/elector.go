@@ -109,7 +109,7 @@ func (e *Elector) Locker() *redlock.Locker { return e.locker }
 //
 // When a leader resigns, the next leader takes over after a few round trips. When a leader dies, the next leader takes over
 // after the TTL, as soon as another candidate notices. The failure of a minority of nodes has no effect once the lock is on
-// all nodes, which may take a third of the TTL after a contested election. While a majority of the nodes is down there is
+// all nodes, which takes about a quarter of a second after a contested election. While a majority of the nodes is down there is
 // no leader: the current leader's context is canceled before its lease expires, and no new term begins.
 //
 // Work that does not return keeps the role as long as its process lives, or until the limit of [redlock.WithMaxHold]; see
