@@ -99,7 +99,7 @@ func clusterLookup(
 		return convert(slots, client.Options().Addr)
 	}
 	ask := func(ctx context.Context, addr string) (lookup.Reply, error) { return i.ask(ctx, addr, request) }
-	return lookup.Config{Listed: seeds, Kind: "Cluster server", Ask: ask, Minority: lookup.AnyMinority}, i
+	return lookup.Config{Listed: seeds, Kind: "Cluster server", Ask: ask, AskTimeout: i.timeout, Minority: lookup.AnyMinority}, i
 }
 
 func readSlots(ctx context.Context, cn *redis.Conn) ([]redis.ClusterSlot, error) {

@@ -46,8 +46,11 @@ type attempt struct {
 	progress dial.Progress
 }
 
-// connectTimeout bounds an attempt: the dial has the DialTimeout, and the commands after it have the read timeout.
-func (n *Node) connectTimeout() time.Duration { return n.opts.DialTimeout + n.opts.ReadTimeout }
+// connectTimeout bounds an attempt: the dial has the DialTimeout, and the commands after it have the read timeout. The time
+// for a lookup of the primary comes on top.
+func (n *Node) connectTimeout() time.Duration {
+	return n.dialer.LookupTimeout() + n.opts.DialTimeout + n.opts.ReadTimeout
+}
 
 // open starts a connection attempt, unless the previous attempt is too recent or too many are running. It reports whether
 // it has started one. The caller holds mu.
@@ -308,7 +311,11 @@ func (n *Node) connectError(ctx context.Context, err error, p *dial.Progress) er
 	case step.IsDialing():
 		return err
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return fmt.Errorf("%s did not finish within %v (DialTimeout plus ReadTimeout): %w", step, n.connectTimeout(), ctx.Err())
+		limits := "DialTimeout plus ReadTimeout"
+		if n.dialer.LookupTimeout() > 0 {
+			limits += " plus the time for finding the primary"
+		}
+		return fmt.Errorf("%s did not finish within %v (%s): %w", step, n.connectTimeout(), limits, ctx.Err())
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return fmt.Errorf("%s got no reply in time: %w", step, err)
 	}

@@ -2,6 +2,7 @@ package redisnode
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"sync"
@@ -18,20 +19,24 @@ import (
 )
 
 // The clients of a [Deployment] are ordinary go-redis clients that find their servers with package lookup, as a node does.
+// go-redis does not report that a client is closed, so a slow request of a lookup can outlive the client, until its timeout.
 
 // newClient returns a Cluster client whose map of slots comes from a lookup, and which uses only servers of its own Cluster.
 func (l clusterLocator) newClient(opts *redis.Options) redis.UniversalClient {
 	config, _ := clusterLookup(l.parsed.Addrs, opts, lookup.MapReply)
 	finder, o := lookup.New(config), withOptions(l.parsed, opts)
+	var client *redis.ClusterClient
 	o.ClusterSlots = func(ctx context.Context) ([]redis.ClusterSlot, error) {
 		agreed, err := finder.Next(ctx)
 		if err != nil {
+			if ctx.Err() != nil {
+				client.ReloadState(ctx) // loads the map in the background, because no command may have time for a slow lookup
+			}
 			return nil, withLookupAdvice(err)
 		}
 		finder.Succeeded(agreed, "") // if the map is outdated, MOVED replies correct it
 		return agreed.Slots, nil
 	}
-	var client *redis.ClusterClient
 	onConnect := opts.OnConnect
 	o.OnConnect = func(ctx context.Context, cn *redis.Conn) error {
 		if onConnect != nil {
@@ -46,7 +51,32 @@ func (l clusterLocator) newClient(opts *redis.Options) redis.UniversalClient {
 		return nil
 	}
 	client = redis.NewClusterClient(o)
+	// A dead primary sends no MOVED reply, so only a failed dial shows that a map is outdated.
+	unreachable := onFailedDial(func(ctx context.Context, addr string) {
+		finder.FailedAddr(addr)
+		client.ReloadState(ctx)
+	})
+	client.OnNewNode(func(server *redis.Client) { server.AddHook(unreachable) })
 	return client
+}
+
+// onFailedDial is a go-redis hook that is called after each dial that has failed without being canceled.
+type onFailedDial func(ctx context.Context, addr string)
+
+func (report onFailedDial) DialHook(next redis.DialHook) redis.DialHook {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := next(ctx, network, addr)
+		if err != nil && !errors.Is(ctx.Err(), context.Canceled) {
+			report(ctx, addr)
+		}
+		return conn, err
+	}
+}
+
+func (onFailedDial) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+
+func (onFailedDial) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return next
 }
 
 // newClient returns a client of the primary that the Sentinels name.
@@ -57,6 +87,7 @@ func (l sentinelLocator) newClient(opts *redis.Options) redis.UniversalClient {
 	f.dialer.FindWith(f.finder)
 	own := *opts
 	own.Dialer = f.dial
+	own.DialTimeout = f.dialer.LookupTimeout() + dial.Timeout(opts) // go-redis applies it to all of f.dial
 	return redis.NewClient(&own)
 }
 

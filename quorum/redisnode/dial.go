@@ -6,9 +6,9 @@ import (
 )
 
 // Dial opens a network connection (name lookup, TCP and TLS) in advance, and keeps it for the next time that the node
-// connects. It returns within the DialTimeout. A process that makes only one request should call Dial first, because
-// dialing may take longer than the request can wait. The connection is closed if it stays unused for the length of the
-// DialTimeout.
+// connects. It returns within the DialTimeout, plus the time for the lookup under Sentinel and on a Cluster. A process that
+// makes only one request should call Dial first, because dialing may take longer than the request can wait. The connection
+// is closed if it stays unused for the length of the DialTimeout.
 //
 // The error is a [*quorum.NodeError] that names the step that failed.
 func (n *Node) Dial(ctx context.Context) error {

@@ -1,10 +1,10 @@
 package redisnode
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net"
+	"os"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -13,15 +13,19 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 )
 
-// The default timeouts of a lookup's requests. They are shorter than those of go-redis, since a server that hangs must not delay a
-// renewal until the lease expires.
-const lookupDialTimeout, lookupReadTimeout = 2 * time.Second, time.Second
+const (
+	// minLookupReadTimeout keeps a read timeout that was chosen for a data server from failing lookups.
+	minLookupReadTimeout = 2 * time.Second
+	// lookupRoundTrips is the number of replies that a lookup's request waits for: the login, and the command.
+	lookupRoundTrips = 2
+)
 
 // informants connects to the Sentinels or Cluster servers that a lookup asks. Each request has a new connection, so that it
 // reaches the server to which the address leads now.
 type informants struct {
-	opts    redis.Options
-	dialer  *dial.Dialer
+	opts   redis.Options
+	dialer *dial.Dialer
+	// timeout bounds a request, including its dial.
 	timeout time.Duration
 }
 
@@ -31,11 +35,14 @@ func newInformants(o *redis.Options) *informants {
 		Dialer: o.Dialer, TLSConfig: o.TLSConfig, Protocol: o.Protocol,
 		Username: o.Username, Password: o.Password, AuthEmptyPassword: o.AuthEmptyPassword,
 		CredentialsProvider: o.CredentialsProvider, CredentialsProviderContext: o.CredentialsProviderContext,
-		StreamingCredentialsProvider: o.StreamingCredentialsProvider,
-
-		DialTimeout: cmp.Or(o.DialTimeout, lookupDialTimeout), ReadTimeout: max(o.ReadTimeout, lookupReadTimeout),
+		StreamingCredentialsProvider: o.StreamingCredentialsProvider, DialTimeout: o.DialTimeout,
 	}
-	return &informants{opts: *tune(opts), dialer: dial.New(opts), timeout: dial.Timeout(opts) + min(opts.ReadTimeout, dial.MaxTimeout)}
+	i := &informants{opts: *tune(opts), dialer: dial.New(opts)}
+	if o.ReadTimeout > 0 {
+		i.opts.ReadTimeout = min(max(o.ReadTimeout, minLookupReadTimeout), dial.MaxTimeout)
+	}
+	i.timeout = i.opts.DialTimeout + lookupRoundTrips*i.opts.ReadTimeout
+	return i
 }
 
 // ask calls request with a client of the server at addr, and closes the client afterwards.
@@ -46,15 +53,17 @@ func (i *informants) ask(
 	defer cancel()
 	opts := i.opts
 	opts.Addr = addr
+	var progress dial.Progress
 	opts.Dialer = func(context.Context, string, string) (net.Conn, error) {
-		conn := i.dialer.Conn(opts.Network, addr, new(dial.Progress))
+		conn := i.dialer.Conn(opts.Network, addr, &progress)
 		context.AfterFunc(ctx, func() { _ = conn.Close() }) // go-redis honors the deadline of ctx, but not its cancellation
 		return conn, nil
 	}
 	client := redis.NewClient(&opts)
 	defer func() { _ = client.Close() }() // the client has written nothing, so an error does not matter
 	reply, err := request(ctx, client)
-	if deadline, _ := ctx.Deadline(); err != nil && !time.Now().Before(deadline) {
+	readTimedOut := errors.Is(err, os.ErrDeadlineExceeded) && !progress.Current().IsDialing()
+	if deadline, _ := ctx.Deadline(); readTimedOut || err != nil && !time.Now().Before(deadline) {
 		return reply, errNoReply
 	}
 	return reply, presentable(err)

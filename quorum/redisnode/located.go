@@ -30,13 +30,17 @@ type located struct {
 
 // findWith returns a dialer that connects with opts to the primary that the informants name.
 func (g *located) findWith(config lookup.Config, i *informants, opts *redis.Options) *dial.Dialer {
+	config.ChecksPrimary = true
 	g.finder, g.informants = lookup.New(config), i
 	d := g.group.newDialer(opts)
 	d.FindWith(g.finder)
 	return d
 }
 
-func (g *located) close() { g.informants.close() }
+func (g *located) close() {
+	g.finder.Close()
+	g.informants.close()
+}
 
 func (g *located) noteSlowServer(target *lookup.Candidate) {
 	if target != nil {
@@ -95,7 +99,9 @@ func (g *located) refresh(n *Node) {
 			n.moveFrom(current)
 		}
 		before = named
-		join()
+		if !n.start(join) { // a server that hangs must not delay the next lookup
+			join()
+		}
 	}
 }
 

@@ -142,7 +142,7 @@ func (l sentinelLocator) lookupConfig(opts *redis.Options) (lookup.Config, *info
 	})
 	sentinels := &lookup.Sentinels{MasterName: o.MasterName}
 	ask := func(ctx context.Context, addr string) (lookup.Reply, error) { return i.ask(ctx, addr, sentinels.Ask) }
-	return lookup.Config{Listed: o.SentinelAddrs, Kind: "Sentinel", Ask: ask}, i
+	return lookup.Config{Listed: o.SentinelAddrs, Kind: "Sentinel", Ask: ask, AskTimeout: i.timeout}, i
 }
 
 func (l sentinelLocator) topology(e *Endpoint) topology {

@@ -189,20 +189,15 @@ type dialed struct {
 	err  error
 }
 
-// open dials, and gives up when ctx is done, the dialer is stopped, or the deadline or the dial timeout passes. open does
-// not wait for a dial function that is still running at that point; a connection that arrives later is closed.
-func (d *Dialer) open(ctx context.Context, network, addr string, deadline time.Time, p *Progress) (net.Conn, error) {
+// openAddress dials addr, and gives up when ctx is done or the dial timeout passes. It does not wait for a dial function that
+// is still running at that point; a connection that arrives later is closed.
+func (d *Dialer) openAddress(ctx context.Context, network, addr string, p *Progress) (net.Conn, error) {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, d.timeout)
 	defer cancel()
-	if !deadline.IsZero() {
-		ctx, cancel = context.WithDeadline(ctx, deadline)
-		defer cancel()
-	}
-	defer context.AfterFunc(d.base, cancel)()
 	done := make(chan dialed)
 	started := d.start(func() error {
-		c, err := d.dialTarget(ctx, network, addr, p)
+		c, err := d.dialAddress(ctx, network, addr, p)
 		select {
 		case done <- dialed{c, err}:
 		case <-ctx.Done():
@@ -223,10 +218,11 @@ func (d *Dialer) open(ctx context.Context, network, addr string, deadline time.T
 		}
 	case <-ctx.Done():
 	}
-	if errors.Is(ctx.Err(), context.Canceled) {
-		return nil, &net.OpError{Op: "dial", Net: network, Err: net.ErrClosed}
+	within := by.Sub(began).Round(time.Millisecond).String()
+	if by.Sub(began) >= d.timeout {
+		within = "the DialTimeout of " + d.timeout.String()
 	}
-	return nil, d.timeoutError(network, p.Current(), by.Sub(began))
+	return nil, interrupted(ctx, network, p.Current(), within)
 }
 
 // dialAddress opens a connection to addr, with TLS if the options have it.
@@ -238,11 +234,10 @@ func (d *Dialer) dialAddress(ctx context.Context, network, addr string, p *Progr
 	return c, err
 }
 
-// timeoutError returns the error of a dial that timed out after limit, during the given step.
-func (d *Dialer) timeoutError(network string, step Step, limit time.Duration) error {
-	within := limit.Round(time.Millisecond).String()
-	if limit >= d.timeout {
-		within = "the DialTimeout of " + d.timeout.String()
+// interrupted returns the error of a dial that was canceled during the given step, or has timed out. within names the limit.
+func interrupted(ctx context.Context, network string, step Step, within string) error {
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return &net.OpError{Op: "dial", Net: network, Err: net.ErrClosed}
 	}
 	err := fmt.Errorf("%s did not finish within %s: %w", step, within, &net.OpError{Op: "dial", Net: network, Err: os.ErrDeadlineExceeded})
 	if step == stepTLS {

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"net"
+	"os"
 	"sync/atomic"
+	"time"
 
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 )
@@ -18,29 +20,56 @@ const MaxCandidates = 4
 // FindWith makes the dialer connect to the primary that f finds, whatever address it is given. Call it before the first dial.
 func (d *Dialer) FindWith(f *lookup.Finder) { d.finder = f }
 
-// dialTarget dials addr, or the candidate that p is pinned to, or else the candidates of the Finder until one accepts the connection.
-func (d *Dialer) dialTarget(ctx context.Context, network, addr string, p *Progress) (net.Conn, error) {
+// LookupTimeout returns the time that finding the primary may add to the dial timeout. It is 0 without a Finder.
+func (d *Dialer) LookupTimeout() time.Duration {
 	if d.finder == nil {
-		return d.dialAddress(ctx, network, addr, p)
+		return 0
 	}
-	if p.pinned != nil {
+	return d.finder.Timeout()
+}
+
+// open dials addr, or the candidate that p is pinned to, or else a candidate of the Finder. It gives up when ctx is done, the dialer
+// is stopped, or the deadline passes, if there is one.
+func (d *Dialer) open(ctx context.Context, network, addr string, deadline time.Time, p *Progress) (net.Conn, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if !deadline.IsZero() {
+		ctx, cancel = context.WithDeadline(ctx, deadline)
+		defer cancel()
+	}
+	defer context.AfterFunc(d.base, cancel)()
+	switch {
+	case d.finder == nil:
+		return d.openAddress(ctx, network, addr, p)
+	case p.pinned != nil:
 		p.target.Store(p.pinned)
-		return d.dialAddress(ctx, network, p.pinned.Addr, p)
+		return d.openAddress(ctx, network, p.pinned.Addr, p)
 	}
+	return d.openCandidate(ctx, network, p)
+}
+
+// openCandidate dials the candidates of the Finder until one accepts the connection. A lookup does not count against the dial
+// timeout, because its requests have dials of their own.
+func (d *Dialer) openCandidate(ctx context.Context, network string, p *Progress) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, d.LookupTimeout()+d.timeout)
+	defer cancel()
 	for tries := 1; ; tries++ {
+		began := time.Now()
 		p.target.Store(nil)
 		p.Reach(Step(d.finder.String()))
 		target, err := d.finder.Next(ctx)
-		if err != nil {
+		if err != nil && ctx.Err() != nil {
+			return nil, interrupted(ctx, network, p.Current(), time.Since(began).Round(time.Millisecond).String())
+		} else if err != nil {
 			return nil, err
 		}
 		p.target.Store(target)
-		c, err := d.dialAddress(ctx, network, target.Addr, p)
+		c, err := d.openAddress(ctx, network, target.Addr, p)
 		if err == nil || errors.Is(ctx.Err(), context.Canceled) {
 			return c, err
 		}
 		d.finder.Failed(target)
-		if tries == MaxCandidates || ctx.Err() != nil || !d.finder.HasAlternative() {
+		if tries == MaxCandidates || errors.Is(err, os.ErrDeadlineExceeded) || !d.finder.HasAlternative() {
 			return nil, err
 		}
 	}

@@ -23,6 +23,13 @@
 //
 // decide.go applies rules 1, 2 and 4 to a list of replies, and poll.go decides whom to ask and how long to wait.
 //
+// # Slow servers
+//
+// A lookup without a majority settles for the replies that it has after half a second, so that a server that hangs delays no
+// reconnection. Its other requests continue. A server that answers late counts as slow, and the following lookups wait for it,
+// until one of its requests fails. So a Finder hears every server that replies within [Config.AskTimeout], in its second lookup at
+// the latest. Waiting changes no rule, and a decision never uses the answers of an earlier lookup.
+//
 // # Limits
 //
 // The rule does not help if a majority of the listed addresses leads to another installation; if a new Finder gets timely

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 const (
@@ -14,6 +16,8 @@ const (
 	// failureMemory is how long a failure counts against an address. It is the default repl-timeout: for that long, a deposed
 	// primary still lists replicas, and so passes the handshake.
 	failureMemory = time.Minute
+	// slowMemory is how long a server still counts as slow although it replies quickly, because its speed may vary.
+	slowMemory = time.Minute
 )
 
 // Config describes whom a Finder asks.
@@ -22,10 +26,14 @@ type Config struct {
 	Listed []string
 	// Kind is what errors call the servers at those addresses, such as "Sentinel".
 	Kind string
-	// Ask asks one server over a new connection. It returns soon after ctx is done, and has a timeout of its own.
-	Ask func(ctx context.Context, addr string) (Reply, error)
+	// Ask asks one server over a new connection. It returns soon after ctx is done, and after AskTimeout at the latest.
+	Ask        func(ctx context.Context, addr string) (Reply, error)
+	AskTimeout time.Duration
 	// Minority says which other primaries are candidates while a majority agrees on one.
 	Minority Minority
+	// ChecksPrimary is true for a client that finds out whether a candidate is a working primary, and calls [Finder.Failed] if it
+	// is not. Such a client loses nothing by trying a candidate while slow servers have yet to reply.
+	ChecksPrimary bool
 }
 
 // A Minority is a policy for the primaries that only a minority names. Such an address may have been reused.
@@ -43,6 +51,12 @@ const (
 // A Finder looks up the primary of one installation. Its methods are safe for concurrent use.
 type Finder struct {
 	config Config
+	// base is the context of the requests of Next. Close cancels it.
+	base context.Context
+	stop context.CancelFunc
+	// lingering runs at most one goroutine, which waits for requests that have outlived their call of Next. It is started only
+	// while mu is held.
+	lingering errgroup.Group
 
 	mu     sync.Mutex
 	memory memory
@@ -50,10 +64,13 @@ type Finder struct {
 	latest result
 	// failed holds the time of the latest failure of each address.
 	failed map[string]time.Time
+	// slow holds, for each address whose server counts as slow, the time of its latest slow reply.
+	slow map[string]time.Time
 	// redirect is the target of a MOVED reply that has not been tried yet, or nil.
 	redirect *Candidate
-	// failing is the number of listed addresses that named no primary in the latest Refresh.
-	failing int
+	// failing is the number of listed addresses that named no primary in the latest Refresh, which began at failingAt.
+	failing   int
+	failingAt time.Time
 }
 
 // A result is a finished lookup.
@@ -67,8 +84,23 @@ type result struct {
 // New returns a Finder that remembers nothing yet. It does no I/O.
 func New(config Config) *Finder {
 	config.Listed = union(config.Listed) // an address that is listed twice has one vote
-	return &Finder{config: config, failed: make(map[string]time.Time)}
+	f := &Finder{config: config, failed: make(map[string]time.Time), slow: make(map[string]time.Time)}
+	f.base, f.stop = context.WithCancel(context.Background())
+	f.lingering.SetLimit(1)
+	return f
 }
+
+// Close cancels the requests that calls of Next have left running, and waits for them. Without Close, they end within the
+// AskTimeout.
+func (f *Finder) Close() {
+	f.mu.Lock()
+	f.stop()
+	f.mu.Unlock()
+	_ = f.lingering.Wait() // the goroutine returns no error
+}
+
+// Timeout returns the time that a caller of Next should allow, so that the slowest server can reply.
+func (f *Finder) Timeout() time.Duration { return firstPatience + f.config.AskTimeout }
 
 // String describes a lookup, as a step of connecting.
 func (f *Finder) String() string {
@@ -86,10 +118,13 @@ func (f *Finder) Next(ctx context.Context) (*Candidate, error) {
 		return redirect, nil
 	}
 	if !reusable {
-		ctx, p := f.startPoll(ctx)
+		p := f.startPoll(f.base)
+		p.hurried = f.config.ChecksPrimary
 		err := f.conclude(ctx, p)
-		p.cancel()
-		p.join()
+		if !f.linger(p) {
+			p.cancel()
+			p.join()
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -102,17 +137,42 @@ func (f *Finder) Next(ctx context.Context) (*Candidate, error) {
 	return slices.MinFunc(f.latest.candidates, func(a, b *Candidate) int { return f.failedAt(a).Compare(f.failedAt(b)) }), nil
 }
 
+// linger lets the pending requests of p finish in the background, so that the next lookup knows which servers are slow and which
+// hang. It reports false if their answers do not matter, or if the requests of another poll are lingering already.
+func (f *Finder) linger(p *poll) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return len(p.pending) > 0 && !p.conclusive && f.base.Err() == nil && f.lingering.TryGo(func() error {
+		p.join()
+		return nil
+	})
+}
+
+// noteSpeed records how long the server at addr has taken to answer with err. A server that fails is not waited for.
+func (f *Finder) noteSpeed(addr string, took time.Duration, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	switch {
+	case err == nil && took >= patience:
+		f.slow[addr] = time.Now()
+	case err != nil || time.Since(f.slow[addr]) >= slowMemory:
+		delete(f.slow, addr)
+	}
+}
+
 // Refresh does a lookup that keeps the remembered IDs and addresses current, and returns the preferred candidate, or nil.
-// Unlike Next, it lets slow requests continue, because servers log every TLS handshake that is abandoned. The caller must call
-// join, which waits for them.
+// Unlike Next, it lets all requests continue, because servers log every TLS handshake that is abandoned. The caller must call
+// join, which waits for them. A server whose answer comes too late for this lookup is waited for in the next.
 func (f *Finder) Refresh(ctx context.Context) (preferred *Candidate, join func()) {
-	ctx, p := f.startPoll(ctx)
+	p := f.startPoll(ctx)
 	err := f.conclude(ctx, p)
 	join = func() {
 		p.join()
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		f.failing = p.countFailedListed()
+		if !p.began.Before(f.failingAt) {
+			f.failing, f.failingAt = p.countFailedListed(), p.began
+		}
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -145,6 +205,9 @@ func (f *Finder) conclude(ctx context.Context, p *poll) error {
 		clear(f.failed)
 	}
 	f.memory, f.latest = d.memory, result{decision: d, began: p.began, ended: time.Now(), exhaustive: p.askedLearned}
+	maps.DeleteFunc(f.slow, func(addr string, _ time.Time) bool {
+		return !slices.Contains(f.config.Listed, addr) && !slices.Contains(f.memory.learned, addr)
+	})
 	return nil
 }
 
@@ -162,9 +225,16 @@ func (f *Finder) isUsable(d *decision) bool {
 	return slices.ContainsFunc(d.candidates, func(c *Candidate) bool { return len(c.namedBy) > 0 && f.failedAt(c).IsZero() })
 }
 
-// failedAt returns when c has failed last, or the zero time if no failure counts against it. The caller holds mu.
+// failedAt returns when c has failed last, or the zero time if no failure counts against it. A map of slots fails with any of its
+// primaries. The caller holds mu.
 func (f *Finder) failedAt(c *Candidate) time.Time {
-	if at := f.failed[c.Addr]; time.Since(at) < failureMemory {
+	at := f.failed[c.Addr]
+	for _, s := range c.Slots {
+		if primary := f.failed[s.Nodes[0].Addr]; primary.After(at) {
+			at = primary
+		}
+	}
+	if time.Since(at) < failureMemory {
 		return at
 	}
 	return time.Time{}
@@ -190,7 +260,7 @@ func (f *Finder) Belongs(ids []string) bool {
 func (f *Finder) Succeeded(c *Candidate, runID string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.forgetRedirect(c)
+	f.forgetRedirect(c.Addr)
 	delete(f.failed, c.Addr)
 	if c.generation != f.memory.generation {
 		return
@@ -204,16 +274,19 @@ func (f *Finder) Succeeded(c *Candidate, runID string) {
 }
 
 // Failed records that c is unreachable or no working primary. Next then prefers other candidates.
-func (f *Finder) Failed(c *Candidate) {
+func (f *Finder) Failed(c *Candidate) { f.FailedAddr(c.Addr) }
+
+// FailedAddr is like Failed, for the server at addr. Next then prefers maps of slots in which that server is no primary.
+func (f *Finder) FailedAddr(addr string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.forgetRedirect(c)
+	f.forgetRedirect(addr)
 	maps.DeleteFunc(f.failed, func(_ string, at time.Time) bool { return time.Since(at) >= failureMemory })
-	f.failed[c.Addr] = time.Now()
+	f.failed[addr] = time.Now()
 }
 
-func (f *Finder) forgetRedirect(tried *Candidate) {
-	if f.redirect != nil && f.redirect.Addr == tried.Addr {
+func (f *Finder) forgetRedirect(tried string) {
+	if f.redirect != nil && f.redirect.Addr == tried {
 		f.redirect = nil
 	}
 }

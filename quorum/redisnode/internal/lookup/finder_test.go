@@ -50,11 +50,16 @@ type testFinder struct {
 	mu      sync.Mutex
 	network network
 	asked   []string
+	// delays holds how long the servers at some addresses take to reply.
+	delays map[string]time.Duration
+	// running is the number of requests in progress.
+	running int
 }
 
 func newTestFinder(t *testing.T) *testFinder {
 	f := &testFinder{t: t}
 	f.Finder = New(Config{Listed: []string{"a", "b", "c"}, Kind: "Sentinel", Ask: f.ask})
+	t.Cleanup(f.Close)
 	return f
 }
 
@@ -62,9 +67,15 @@ func (f *testFinder) ask(ctx context.Context, addr string) (Reply, error) {
 	f.mu.Lock()
 	reply, exists := f.network[addr]
 	f.asked = append(f.asked, addr)
-	f.mu.Unlock()
 	// Replies arrive in the order of their addresses, so that the results do not depend on the scheduler.
-	delay := time.Duration(addr[0]) * time.Microsecond
+	delay := f.delays[addr] + time.Duration(addr[0])*time.Microsecond
+	f.running++
+	f.mu.Unlock()
+	defer func() {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.running--
+	}()
 	if reply.Primary == silent.Primary {
 		delay, exists = askTimeout, false
 	}

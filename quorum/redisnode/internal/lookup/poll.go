@@ -11,7 +11,7 @@ import (
 
 const (
 	// patience is how long a lookup waits for a majority of the listed addresses, and then again for the learned ones, before it
-	// settles for the replies that it has.
+	// settles for the replies that it has. It waits longer for servers that have shown that they are slow; see worthWaiting.
 	patience = 500 * time.Millisecond
 	// firstPatience replaces patience while the Finder cannot check replies, and counts from the first reply.
 	firstPatience = time.Second
@@ -23,32 +23,43 @@ const (
 type poll struct {
 	finder *Finder
 	began  time.Time
+	// ctx is the context of the requests, and cancel cancels it.
+	ctx    context.Context
 	cancel context.CancelFunc
+	// hurried is true if the caller would rather try a candidate than wait for a better one.
+	hurried bool
 	// asking runs a goroutine for each address, which sends one answer to arrivals and never blocks there.
 	asking   errgroup.Group
 	arrivals chan answer
-	pending  int
-	answers  []answer
+	// pending holds the addresses whose answers have not been received yet.
+	pending []string
+	answers []answer
 	// askedLearned is true once the listed addresses have failed to name a usable primary.
 	askedLearned bool
 	// timeout fires when the poll has waited long enough for the addresses that it has asked last, and overdue is true afterwards.
 	timeout <-chan time.Time
 	overdue bool
+	// conclusive is true if a majority has replied and there is a usable candidate, so that the pending requests do not matter.
+	conclusive bool
 }
 
-// startPoll asks the listed addresses. The caller must call join.
-func (f *Finder) startPoll(ctx context.Context) (context.Context, *poll) {
+// startPoll asks the listed addresses, until ctx is done at the latest. The caller must call join.
+func (f *Finder) startPoll(ctx context.Context) *poll {
 	p := &poll{finder: f, began: time.Now(), arrivals: make(chan answer, len(f.config.Listed)+maxLearned)}
-	ctx, p.cancel = context.WithCancel(ctx)
-	p.ask(ctx, f.config.Listed, true)
-	return ctx, p
+	p.ctx, p.cancel = context.WithCancel(ctx)
+	p.ask(f.config.Listed, true)
+	return p
 }
 
-func (p *poll) ask(ctx context.Context, addresses []string, listed bool) {
-	p.pending += len(addresses)
+func (p *poll) ask(addresses []string, listed bool) {
+	p.pending = append(p.pending, addresses...)
 	for _, addr := range addresses {
 		p.asking.Go(func() error {
-			reply, err := p.finder.config.Ask(ctx, addr)
+			began := time.Now()
+			reply, err := p.finder.config.Ask(p.ctx, addr)
+			if p.ctx.Err() == nil { // a canceled request says nothing about the server
+				p.finder.noteSpeed(addr, time.Since(began), err)
+			}
 			p.arrivals <- answer{Reply: reply, from: addr, listed: listed, err: err}
 			return nil
 		})
@@ -85,27 +96,48 @@ func (p *poll) await(ctx context.Context) error {
 			return err
 		}
 		d, usable := p.finder.evaluate(p.answers)
-		if !p.askedLearned && !d.hasMajority() && !p.overdue && p.pending > 0 {
+		if !p.askedLearned && !d.hasMajority() && !p.overdue && len(p.pending) > 0 {
 			continue // the listed addresses may still reach a majority
 		}
-		if usable {
+		if usable && d.hasMajority() {
+			p.conclusive = true
 			return nil
 		}
-		if !p.askedLearned {
-			p.ask(ctx, p.chooseLearned(d.memory.learned), false)
+		if !usable && !p.askedLearned {
+			p.ask(p.chooseLearned(d.memory.learned), false)
 			p.askedLearned, p.overdue, p.timeout = true, false, after(ctx, patience)
 		}
-		if p.pending == 0 || p.overdue && len(d.candidates) > 0 {
+		couldSettle := usable || p.overdue && len(d.candidates) > 0
+		if len(p.pending) == 0 || couldSettle && !p.worthWaiting(&d) {
 			return nil
 		}
 	}
+}
+
+// worthWaiting reports whether the poll should wait for its pending requests, although its patience would let it settle for d.
+//
+// Patience alone would never hear a server that always needs longer. Waiting for every request would let a server that hangs delay
+// each reconnection by a whole timeout. So a poll waits for the servers whose previous reply was slow, but did arrive.
+func (p *poll) worthWaiting(d *decision) bool {
+	f := p.finder
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	allFailed := !slices.ContainsFunc(d.candidates, func(c *Candidate) bool { return f.failedAt(c).IsZero() })
+	switch {
+	case p.hurried && !allFailed:
+		return false
+	case allFailed && !d.hasMajority() && f.memory.previous == nil:
+		return true // a new client has no leases to renew, and may not live to do another lookup
+	}
+	return slices.ContainsFunc(p.pending, func(addr string) bool { return !f.slow[addr].IsZero() })
 }
 
 // receive waits for the next answer or for the timeout. It fails only if ctx is done.
 func (p *poll) receive(ctx context.Context) error {
 	select {
 	case a := <-p.arrivals:
-		p.answers, p.pending = append(p.answers, a), p.pending-1
+		p.answers = append(p.answers, a)
+		p.pending = slices.DeleteFunc(p.pending, func(addr string) bool { return addr == a.from })
 		if p.timeout == nil && a.err == nil {
 			p.timeout = after(ctx, firstPatience)
 		}
