@@ -1,4 +1,4 @@
-// Package rollout_test follows docs/migrate.md from redsync to a replicated group, and then rolls back.
+// Package rollout_test follows docs/migrate.md from redsync and redislock to this lock, and then rolls back.
 package rollout_test
 
 import (
