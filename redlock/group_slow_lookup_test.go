@@ -31,6 +31,8 @@ type slowNetwork struct {
 	// dead holds the addresses that refuse connections.
 	dead  []string
 	conns map[net.Conn]string
+	// down is done when the test has ended, and all dials fail.
+	down context.Context
 }
 
 func (n *slowNetwork) dial(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -40,8 +42,12 @@ func (n *slowNetwork) dial(ctx context.Context, network, addr string) (net.Conn,
 		delay = 0
 	}
 	n.mu.Unlock()
-	if err := clock.Sleep(ctx, delay); err != nil {
-		return nil, err
+	select {
+	case <-time.After(delay):
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	case <-n.down.Done(): // go-redis lets its dials outlive a closed client
+		return nil, net.ErrClosed
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -87,7 +93,7 @@ type slowClients struct {
 // openSlowClients does not connect yet.
 func openSlowClients(t *testing.T, url string) *slowClients {
 	t.Helper()
-	c := &slowClients{slowNetwork: slowNetwork{conns: make(map[net.Conn]string)}}
+	c := &slowClients{slowNetwork: slowNetwork{conns: make(map[net.Conn]string), down: t.Context()}}
 	endpoint, err := redisnode.ParseEndpoint(url)
 	testkit.Must(t, err)
 	endpoint.Options.Dialer = c.dial
@@ -102,7 +108,10 @@ func openSlowClients(t *testing.T, url string) *slowClients {
 	deployment.Options.Dialer, deployment.Options.ContextTimeoutEnabled = c.dial, true
 	c.data, err = deployment.NewClient()
 	testkit.Must(t, err)
-	t.Cleanup(func() { _ = c.data.Close() }) // the test may have closed its sockets
+	t.Cleanup(func() {
+		_ = c.data.Close()      // the test may have closed its sockets
+		time.Sleep(time.Second) // go-redis retries its dials and reloads in goroutines that Close does not wait for
+	})
 	return c
 }
 
@@ -180,6 +189,7 @@ func TestProveSlowLookup_FollowsSentinelFailover(t *testing.T) {
 			testkit.Must(t, err)
 			testkit.Must(t, old.Admin().Do(t.Context(), "REPLICAOF", "127.0.0.1", portOf(promoted.AnnouncedAddr()))) // Sentinel takes 8 s
 			if tc.outdated {
+				old.Front.Refuse(true) // otherwise the Sentinel would learn of the failover there
 				testkit.Must(t, s.Misdirect(t.Context(), s.Sentinels[0], old.AnnouncedAddr()))
 				c.slowDown(tc.delay, s.Sentinels[0])
 			}
