@@ -22,7 +22,10 @@ type result struct {
 	what byte
 	// waiting is true if other clients wait for the key.
 	waiting bool
-	token   uint64
+	// raised is true if the operation has raised the stored MaxTTL, which was raisedFrom milliseconds.
+	raised     bool
+	raisedFrom int64
+	token      uint64
 }
 
 // A reply is the reply to one batch.
@@ -213,7 +216,7 @@ func (d *decoder) result() (result, error) {
 		r.number, err = integer(text)
 	case '*':
 		size := string(text)
-		if size != "2" && size != "3" {
+		if size != "2" && size != "3" && size != "4" {
 			return result{}, malformed("neither an answer nor a holder")
 		}
 		if r.number, err = d.number(); err != nil {
@@ -223,6 +226,9 @@ func (d *decoder) result() (result, error) {
 			err = d.holderOrFlag(&r)
 		} else {
 			err = d.waitersAndToken(&r)
+		}
+		if r.raised = size == "4"; r.raised && err == nil {
+			r.raisedFrom, err = d.number()
 		}
 	default:
 		err = malformed("an answer of no known type")
@@ -252,7 +258,7 @@ func (d *decoder) holderOrFlag(r *result) error {
 	return err
 }
 
-// waitersAndToken reads the last two elements of a three-element result: whether other clients wait, and the fencing token.
+// waitersAndToken reads the second and third elements of a result: whether other clients wait, and the fencing token.
 func (d *decoder) waitersAndToken(r *result) error {
 	waiting, err := d.number()
 	if err != nil {

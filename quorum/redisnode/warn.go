@@ -38,13 +38,26 @@ func (n *Node) OnRaisedMaxTTL(report func(from time.Duration)) {
 	n.raisedMaxTTL = report
 }
 
-// checkMaxTTL reports if the call of guard.lua that returned the valid reply r has raised the stored MaxTTL. Restoring the value
-// on a server that has lost its data does not count. The caller holds mu.
+// checkMaxTTL reports if the call of guard.lua that returned the valid reply r has raised the stored MaxTTL. The caller holds mu.
 func (n *Node) checkMaxTTL(r stateReply) {
-	if n.raisedMaxTTL == nil || len(r.numbers) <= guardRaisedFrom {
-		return
+	if len(r.numbers) > guardRaisedFrom {
+		n.reportRaisedMaxTTL(r.numbers[guardRaisedFrom])
 	}
-	if report, from := n.raisedMaxTTL, r.numbers[guardRaisedFrom]; from > 0 || !n.guardClient.sawOpen {
+}
+
+// checkMaxTTLOfToken reports that issuing a fencing token has raised the stored MaxTTL from that many milliseconds to maxTTL. A
+// client without the restart guard raises it only in this way. The caller holds mu.
+func (n *Node) checkMaxTTLOfToken(maxTTL time.Duration, from int64) {
+	// The trial lock of an examination stores a placeholder on a new server, which is not this client's MaxTTL.
+	if isPlaceholder := from == 0 && maxTTL < time.Second; !isPlaceholder {
+		n.reportRaisedMaxTTL(from)
+	}
+}
+
+// reportRaisedMaxTTL calls the function from OnRaisedMaxTTL. from is in milliseconds. Restoring the value on a server that has
+// lost its data does not count. The caller holds mu.
+func (n *Node) reportRaisedMaxTTL(from int64) {
+	if report := n.raisedMaxTTL; report != nil && !n.closed && (from > 0 || !n.guardClient.sawOpen) {
 		n.spawn(func() { report(remaining(from)) })
 	}
 }

@@ -38,6 +38,8 @@ func TestCommands_RaiseMaxTTLOnlyWithWarning(t *testing.T) {
 		"the variable allows a longer TTL": {"1m", run + "--ttl 45s job -- true", time.Minute, raised + "1m0s"},
 		"the flag overrides the variable":  {"1m", run + "--ttl 8s --max-ttl 8s job -- true", 8 * time.Second, ""},
 		"run without the variable":         {"", run + "job -- true", 30 * time.Second, raised + "30s, so after a restart or failover a node grants no locks to any client for 30.3s"},
+		"run without the guard":            {"1h", run + "--guard off job -- true", time.Hour, raised + "1h0m0s"},
+		"no guard, and the stored value":   {"8s", run + "--guard off --ttl 8s job -- true", 8 * time.Second, ""},
 		"a TTL over the variable":          {"8s", run + "job -- true", 30 * time.Second, "--ttl 10s exceeds its value of 8s"},
 		"an invalid variable":              {"8", run + "job -- true", 30 * time.Second, "is not a duration"},
 		"bootstrap reads the variable":     {"8s\r", "bootstrap --wait 1m", 8 * time.Second, ""},

@@ -42,7 +42,8 @@
 --   AS_REQUESTED      the key holds the value for the full TTL, or is deleted after a release; the token equals the hint
 --   ms                the key holds the value for ms more milliseconds, or -1 if the key has no TTL
 --   {ms, 1}           like ms, and other clients wait for the key
---   {ms, 0|1, token}  like ms, with the fencing token in digits; 1 if other clients wait
+--   {ms, 0|1, token}  like ms, with the fencing token in digits; 1 if other clients wait. If issuing the token has raised
+--                     the stored MaxTTL, a fourth element is the previous value in milliseconds, or 0 if there was none
 --   {pttl, holder}    the key holds another value; pttl is -1 if the key has no TTL
 --   FREE              the key does not exist; a release returns {FREE, 1} if other clients wait
 --   LATE              the limit has passed, and nothing was written
@@ -74,7 +75,9 @@ local function loadGeneralPath(now)
   -- held returns the reply for a key that holds the caller's value.
   local function held(msLeft, othersWait, token)
     if token then
-      return {msLeft, othersWait and 1 or 0, token}
+      local reply = {msLeft, othersWait and 1 or 0, token, raisedFrom}
+      raisedFrom = nil
+      return reply
     end
     return othersWait and {msLeft, 1} or msLeft
   end

@@ -75,10 +75,12 @@ end
 --@section general-helpers
 -- issueToken is the result of loadTokens. execute sets it for the first operation that needs a token.
 local issueToken
+-- raisedFrom is the previous tmax, or 0 if there was none, from the moment when issueToken has raised tmax until held reports that.
+local raisedFrom
 
 local function loadTokens(counterTTL)
   local max, min, format = math.max, math.min, string.format
-  local tmax, period, cur, prev, floor
+  local storedTmax, tmax, period, cur, prev, floor
 
   -- parseInteger converts text to an integer in [0, 2^53), or raises an error that names `what`.
   local function parseInteger(text, what)
@@ -95,8 +97,8 @@ local function loadTokens(counterTTL)
     for i = 1, 5 do
       fields[i] = fields[i] and parseInteger(fields[i], META_KEY) or 0
     end
-    local storedTmax, storedPeriod = fields[1], fields[2]
-    cur, floor, prev = fields[3], fields[4], fields[5]
+    local storedPeriod = fields[2]
+    storedTmax, cur, floor, prev = fields[1], fields[3], fields[4], fields[5]
     tmax = max(storedTmax, parseInteger(counterTTL, 'the time to keep counters') / 2, 1)
     period = math.floor(micros / (1000 * tmax))
     if tmax == storedTmax and storedPeriod == period - 1 then
@@ -136,6 +138,9 @@ local function loadTokens(counterTTL)
       cur = min(math.ceil(n / step) * step, 2^53 - 1)
       call('HSET', META_KEY, 'tmax', format('%.0f', tmax), 'period', format('%.0f', period),
         'cur', format('%.0f', cur), 'prev', format('%.0f', prev), 'floor', format('%.0f', floor))
+      if tmax > storedTmax then
+        raisedFrom, storedTmax = storedTmax, tmax
+      end
     end
     local digits = format('%.0f', n)
     call('SET', counter, digits, 'PX', format('%.0f', 2 * tmax))

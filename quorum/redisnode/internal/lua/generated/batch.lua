@@ -29,9 +29,10 @@ return {born, (2)}
 end
 -- tokens.lua: general-helpers
 local issueToken
+local raisedFrom
 local function loadTokens(counterTTL)
 local max, min, format = math.max, math.min, string.format
-local tmax, period, cur, prev, floor
+local storedTmax, tmax, period, cur, prev, floor
 local function parseInteger(text, what)
 local n = tonumber(text)
 if not n or n % 1 ~= 0 or n < 0 or n >= 2^53 then
@@ -44,8 +45,8 @@ local fields = call('HMGET', 'redlock:meta', 'tmax', 'period', 'cur', 'floor', '
 for i = 1, 5 do
 fields[i] = fields[i] and parseInteger(fields[i], 'redlock:meta') or 0
 end
-local storedTmax, storedPeriod = fields[1], fields[2]
-cur, floor, prev = fields[3], fields[4], fields[5]
+local storedPeriod = fields[2]
+storedTmax, cur, floor, prev = fields[1], fields[3], fields[4], fields[5]
 tmax = max(storedTmax, parseInteger(counterTTL, 'the time to keep counters') / 2, 1)
 period = math.floor(micros / (1000 * tmax))
 if tmax == storedTmax and storedPeriod == period - 1 then
@@ -81,6 +82,9 @@ local step = min(1000000, 125 * tmax)
 cur = min(math.ceil(n / step) * step, 2^53 - 1)
 call('HSET', 'redlock:meta', 'tmax', format('%.0f', tmax), 'period', format('%.0f', period),
 'cur', format('%.0f', cur), 'prev', format('%.0f', prev), 'floor', format('%.0f', floor))
+if tmax > storedTmax then
+raisedFrom, storedTmax = storedTmax, tmax
+end
 end
 local digits = format('%.0f', n)
 call('SET', counter, digits, 'PX', format('%.0f', 2 * tmax))
@@ -249,7 +253,9 @@ end
 -- dispatch.lua
 local function held(msLeft, othersWait, token)
 if token then
-return {msLeft, othersWait and 1 or 0, token}
+local reply = {msLeft, othersWait and 1 or 0, token, raisedFrom}
+raisedFrom = nil
+return reply
 end
 return othersWait and {msLeft, 1} or msLeft
 end
