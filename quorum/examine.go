@@ -99,8 +99,9 @@ type GroupExamination struct {
 	// FailureTimeout is how long a primary must be unreachable before Sentinel or Cluster replaces it, or 0 if unknown. For
 	// Sentinel, only [Engine.Examine] sets it.
 	FailureTimeout time.Duration
-	// Unprotected is true if the client looks up the primary through Sentinels or a Cluster, and has no password for some of
-	// these servers. Another installation at a reused address would then accept the client too.
+	// Unprotected is true if the client looks up the primary through Sentinels or a Cluster, and does not log in to all of
+	// these servers as a named user. Another installation at a reused address would then accept the client too, at least if it has
+	// no password.
 	Unprotected bool
 
 	// Tag is the hash tag on a Cluster, and Slot is the tag's slot. Without a Tag, the remaining fields are zero.

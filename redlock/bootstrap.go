@@ -27,6 +27,9 @@ func Forced() BootstrapOption {
 // nodes have been up for longer than any lock lasts. Bootstrap does not change nodes that are already open, nor locks that
 // are held. Fencing tokens continue from the nodes' clocks.
 //
+// Call it as a step of setting up the servers, and never when your program starts. A server that has restarted without its
+// data looks new, so Bootstrap would end its quarantine for all clients, and a held lock could get a second holder.
+//
 // Unless it is [Forced], Bootstrap refuses if a node that used to vote is in quarantine now, or if a node is new while
 // other nodes are open. It also fails unless all nodes reply within a second. With [GuardOff] it does nothing.
 //

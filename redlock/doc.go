@@ -22,13 +22,18 @@
 //
 // A server that has just started may have lost locks that are still held. The restart guard therefore keeps it in
 // quarantine, where it grants no locks, for about [WithMaxTTL]: 30 seconds by default. For development, and for miniredis,
-// turn that off with [WithGuard] and [GuardOff]. For new production servers, call [Locker.Bootstrap] once.
+// turn that off with [WithGuard] and [GuardOff]. In production, the command redlock bootstrap skips the first quarantine, as a
+// step of setting up new servers. Never call [Locker.Bootstrap] when your program starts: a server that has restarted without
+// its data looks new, and could then give a held lock to a second client.
 //
 // # Coming from redsync
 //
 // Lock is Acquire here, TryLock is TryAcquire, Unlock is Release, and WithExpiry is [WithTTL]. You need no goroutine that
-// extends the lock. Acquire waits until ctx is done, not for a number of tries. The keys on the servers are the same,
-// unless you use [WithNamespace], so both libraries exclude each other during a migration.
+// extends the lock. Acquire waits until ctx is done, not for a number of tries.
+//
+// On the same servers and database, a lock has the same key in both libraries, so they exclude each other during a migration.
+// There are two exceptions: [WithNamespace] prefixes the keys, and on a Cluster the key of lock NAME is {TAG}:NAME. If the keys
+// differ, both libraries grant the lock at once. Hold both locks during the rollout then, as docs/migrate.md shows.
 //
 // # Guarantees
 //
@@ -49,9 +54,12 @@
 //	locker, err := redlock.Open(ctx, []string{"redis://primary:6379?replicas=1"})
 //
 // Replicas then confirm each grant and renewal, and each failover is followed by a quarantine. Holders keep their leases if
-// the failover is shorter than the TTL. A primary with one replica grants and renews nothing while that replica is down, and
-// is in quarantine after its return. Give each Redis installation its own password: a Locker cannot detect every reused address
-// that leads to another installation, where a lock can have a second holder. [redisnode.NewGroup] lists the assumptions.
+// the failover is shorter than two thirds of the TTL. A primary with one replica grants and renews nothing while that replica
+// is down, and is in quarantine after its return.
+//
+// A Locker cannot detect every reused address that leads to another Redis installation, where a lock can have a second holder.
+// So log in as a Redis user that is named after your installation, such as payments-prod, on its Sentinels too. A password
+// alone is not enough, because a server without a password accepts any. [redisnode.NewGroup] lists the assumptions.
 //
 // Without the declaration, a failover can give one lock to two holders. The Locker logs a warning if it finds replicas when
 // it connects, which it cannot do with GuardOff.

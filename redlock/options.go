@@ -209,8 +209,8 @@ func (o leaseOption) applyLocker(c *config)         { o(&c.lease) }
 func (o leaseOption) applyAcquire(c *leaseConfig)   { o(c) }
 
 // WithTTL sets how long the nodes keep the lock if it is not renewed. The TTL is the longest time that other clients wait
-// after a holder has died, and about the longest time for which renewals may fail before the lease is lost. The range is
-// [MinTTL] to [WithMaxTTL]. Default [DefaultTTL].
+// after a holder has died. A lease is renewed after a third of its TTL, so it can be lost if renewals fail for two thirds
+// of the TTL, as in a failover. The range is [MinTTL] to [WithMaxTTL]. Default [DefaultTTL].
 //
 // Each node has TTL/20 to reply, but at least 50 ms and at most 1 s. So with a TTL under 50 ms, the lease can expire before
 // a reply times out.
@@ -309,7 +309,7 @@ func WithMaxWait(d time.Duration) AcquireOption {
 //
 // Use the same value for all clients. The nodes remember the largest value that any client has used: once a single client
 // has used one hour, every later quarantine lasts an hour, until the command redlock lower-ttl lowers the value. A Locker
-// that raises the value logs a warning, unless it has [GuardOff] and so does not read the value. The range is
+// that raises the value logs a warning. One with [GuardOff] raises it too, with its first fencing token. The range is
 // [MinTTL] to a year. Default [DefaultMaxTTL].
 func WithMaxTTL(d time.Duration) Option {
 	return lockerOption(func(c *config) { c.maxTTL = d })

@@ -241,18 +241,19 @@ func isInUse(s nodeFacts) []Finding {
 		"follow the steps for a rolling change in docs/replicas.md")
 }
 
-func hasOwnPassword(s nodeFacts) []Finding {
+func hasOwnUser(s nodeFacts) []Finding {
 	if !s.Group.Unprotected {
 		return nil
 	}
-	found, fix := "the URL has no password", "give this Cluster a password that no other installation has"
+	found, where := "the URL lacks a user name or a password", "every server"
 	if s.Group.Tag == "" {
-		found = "the URL lacks a password for the Sentinels or for the primary"
-		fix = "give the Sentinels and the data servers passwords that no other installation has"
+		found, where = found+" for the Sentinels or for the primary", "the Sentinels and the data servers"
 	}
 	return finding(Note, "reused-addresses", found,
 		"if addresses are reused, as in Kubernetes, servers and clients can mistake another installation for their own, "+
-			"and a lock can have two holders", fix)
+			"and a lock can have two holders; a password alone does not prevent that, because a server without a password accepts any",
+		"on "+where+", create a Redis user that is named after this installation, such as payments-prod, with a password "+
+			"of its own, and put both in the URL")
 }
 
 func hasClusterSettings(s nodeFacts) (found []Finding) {

@@ -58,7 +58,7 @@ var nodeRules = []func(nodeFacts) []Finding{
 	onGroup(hasDistinctReplicas), onGroup(canConfirm), onGroup(hasWorkingReplicas), onGroup(hasSpareReplicas),
 	onGroup(hasNoChains), onGroup(hasNotEvicted), onGroup(isInUse), onGroup(followsPrimary), onGroup(canPromote),
 	onGroup(writesAfterFailover), onGroup(keepsKeysAfterFailover), onGroup(failsOverInTime),
-	onGroup(hasClusterSettings), onGroup(hasOwnPassword),
+	onGroup(hasClusterSettings), onGroup(hasOwnUser),
 }
 
 func finding(s Severity, code, found, risk, fix string) []Finding {

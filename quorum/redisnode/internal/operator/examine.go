@@ -150,9 +150,10 @@ func (s *Server) examineAccess(ctx context.Context, client *redis.Client, socket
 }
 
 // logsIn reports whether connections send a password.
-func (s *Server) logsIn() bool {
-	o := &s.Options
-	return o.Password != "" || o.CredentialsProvider != nil || o.CredentialsProviderContext != nil || o.StreamingCredentialsProvider != nil
+func (s *Server) logsIn() bool { return s.Options.Password != "" || hasCredentialsProvider(&s.Options) }
+
+func hasCredentialsProvider(o *redis.Options) bool {
+	return o.CredentialsProvider != nil || o.CredentialsProviderContext != nil || o.StreamingCredentialsProvider != nil
 }
 
 // acceptsRemoteClients reports whether the server's settings admit clients from other machines. A server without a password

@@ -37,7 +37,7 @@ func (s *Server) examineGroup(
 	g := &quorum.GroupExamination{Declared: s.Group.Replicas, Tag: s.Group.Tag}
 	x.Group = g
 	online := countReplicas(s.settledReplicas(ctx, client, info), g)
-	g.Unprotected = s.looksUpWithoutPassword()
+	g.Unprotected = s.looksUpAsDefaultUser()
 	if socket != nil {
 		g.Primary = socket.RemoteAddr().String()
 	}
@@ -70,13 +70,20 @@ func (s *Server) examineGroup(
 	}
 }
 
-// looksUpWithoutPassword reports whether the client finds the primary through Sentinels or a Cluster, and lacks a password for
-// some of these servers.
-func (s *Server) looksUpWithoutPassword() bool {
+// looksUpAsDefaultUser reports whether the client finds the primary through Sentinels or a Cluster, and is the default user on
+// some of these servers. A server without a password accepts that user with any password.
+func (s *Server) looksUpAsDefaultUser() bool {
+	o := &s.Options
+	isDefault := !hasCredentialsProvider(o) && isDefaultUser(o.Username, o.Password)
 	if sentinel := s.Group.Sentinel; sentinel != nil {
-		return !s.logsIn() || sentinel.SentinelPassword == ""
+		return isDefault || isDefaultUser(sentinel.SentinelUsername, sentinel.SentinelPassword)
 	}
-	return s.Group.Tag != "" && !s.logsIn()
+	return s.Group.Tag != "" && isDefault
+}
+
+// isDefaultUser reports whether a client with these credentials is the default user. Without a password, it does not log in.
+func isDefaultUser(name, password string) bool {
+	return name == "" || name == "default" || password == ""
 }
 
 // attributes parses a value of INFO of the form "ip=10.0.0.2,port=6379,state=online".
