@@ -35,7 +35,8 @@ const details = `To hide the passwords of the Redis servers from the command, ru
 -u REDLOCK_DATA COMMAND".
 
 The time to connect does not count toward --wait. Name lookup, TCP and TLS may take up to 5 seconds, or
-dial_timeout in the URL, and the first replies another second. That time does count toward --outage-wait.
+dial_timeout in the URL, and the first replies another second. Asking Sentinels or Cluster servers for the
+primary comes on top. That time does count toward --outage-wait.
 
 A copy of a job that has waited for the nodes cannot know whether another copy has run meanwhile. So make
 --min-hold longer than --outage-wait plus the lateness of the slowest machine. Keep both flags together shorter
