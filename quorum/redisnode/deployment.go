@@ -88,6 +88,7 @@ func (d *Deployment) IsCluster() bool {
 }
 
 // NewClient returns a client, which the caller closes. The error names every option whose value would make go-redis panic.
+// Under Sentinel, each dial begins with a lookup of the primary, so the client's DialTimeout includes the time for that.
 func (d *Deployment) NewClient() (redis.UniversalClient, error) {
 	if err := checkRanges(d.Options); err != nil {
 		return nil, fmt.Errorf("redisnode: %w", err)

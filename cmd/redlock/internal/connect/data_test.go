@@ -79,6 +79,10 @@ func TestOpenData_PassesOptionsToTheClient(t *testing.T) {
 	} {
 		node := openData(t, url+options)
 		for field, value := range want {
+			if field == "DialTimeout" && strings.Contains(url, "sentinel") {
+				// One dial includes a lookup: a second of patience, a Sentinel's dial, and its two replies.
+				value = time.Second + dataTimeout + 2*4*time.Second + dataTimeout
+			}
 			if actual := reflect.ValueOf(got(node.Client)).FieldByName(field).Interface(); actual != value {
 				t.Errorf("%s: %s = %v, want %v", url, field, actual, value)
 			}
