@@ -107,11 +107,16 @@ func (p *poll) await(ctx context.Context) error {
 			p.ask(p.chooseLearned(d.memory.learned), false)
 			p.askedLearned, p.overdue, p.timeout = true, false, after(ctx, patience)
 		}
-		couldSettle := usable || p.overdue && len(d.candidates) > 0
-		if len(p.pending) == 0 || couldSettle && !p.worthWaiting(&d) {
+		if p.settlesFor(&d, usable) {
 			return nil
 		}
 	}
+}
+
+// settlesFor reports whether the poll ends with d, although d lacks a majority or a usable candidate.
+func (p *poll) settlesFor(d *decision, usable bool) bool {
+	couldSettle := usable || p.overdue && len(d.candidates) > 0
+	return len(p.pending) == 0 || couldSettle && !p.worthWaiting(d)
 }
 
 // worthWaiting reports whether the poll should wait for its pending requests, although its patience would let it settle for d.
