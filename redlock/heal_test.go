@@ -87,19 +87,19 @@ func TestEarlyRenewal_HealsLeaseThatBareMajorityGranted(t *testing.T) {
 
 func TestEarlyRenewal_HealsNodeThatReturns(t *testing.T) {
 	// Each outage begins when it is called. The function that it returns waits until the node grants locks again.
-	outages := map[string]func(t *testing.T, f *fleet) (end func()){
-		"a quarantine ends": func(t *testing.T, f *fleet) func() {
+	outages := map[string]func(f *fleet) (end func()){
+		"a quarantine ends": func(f *fleet) func() {
 			f.nodes[0].Wipe()
 			began := time.Now()
 			return func() { sleep(wholeQuarantine - time.Since(began)) }
 		},
-		"a node is reachable again": func(t *testing.T, f *fleet) func() {
+		"a node is reachable again": func(f *fleet) func() {
 			f.nodes[0].Kill(true)
 			return func() {
 				sleep(2 * time.Second)
 				f.nodes[0].Restore()
 				f.nodes[0].Restart()
-				_ = f.locker().Bootstrap(t.Context(), redlock.Forced()) // only the quarantine is skipped
+				_ = f.locker().Bootstrap(f.t.Context(), redlock.Forced()) // only the quarantine is skipped
 				sleep(2 * time.Second)                                  // until a clock probe reaches the node
 			}
 		},
@@ -108,7 +108,7 @@ func TestEarlyRenewal_HealsNodeThatReturns(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inBubbles(t, renewedKinds, func(t *testing.T, f *fleet, acquire func(*testing.T, *redlock.Locker)) {
 				l := f.locker(rareRenewals, redlock.WithHooks(quietHooks()))
-				end := begin(t, f)
+				end := begin(f)
 				acquire(t, l)
 				end()
 				sleep(500 * time.Millisecond)

@@ -117,7 +117,11 @@ func wantSurvivors(t *testing.T, lab *lab, node int, leases []*redlock.Lease) {
 	testkit.Must(t, lab.servers[node].Kill())
 	lost := 0
 	for _, lease := range leases {
-		if lease.Extend(t.Context()) != nil && lease.Extend(t.Context()) != nil { // one request may time out on a busy machine
+		err := lease.Extend(t.Context())
+		if err != nil { // a request may time out on a busy machine
+			err = lease.Extend(t.Context())
+		}
+		if err != nil {
 			lost++
 		}
 	}
