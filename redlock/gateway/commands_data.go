@@ -12,7 +12,8 @@ import (
 )
 
 // dataCommands are forwarded to the data server unchanged. They read or maintain keys and streams. None of them blocks, runs
-// scripts, or accesses keys other than those in its arguments.
+// scripts, or accesses keys other than those in its arguments. A command that can change a string must go through
+// [conn.changeKeys], because the string may be a lock.
 var dataCommands = []command{
 	passThrough(command{
 		name: "xadd", arity: -5, key: 1, flags: "write",
@@ -104,8 +105,9 @@ func passThrough(cmd command) command {
 		for i, arg := range a.rest {
 			args[1+i] = arg
 		}
+		names := cmd.names(append([][]byte{nil}, a.rest...))
 		if cmd.flags == "write" {
-			for _, name := range cmd.names(append([][]byte{nil}, a.rest...)) {
+			for _, name := range names {
 				a.unreserved(string(name))
 			}
 		}
@@ -114,6 +116,10 @@ func passThrough(cmd command) command {
 			switch cmd.name {
 			case "xrange", "xrevrange", "xpending", "xinfo":
 				return c.forwardLong(ctx, args)
+			case "del", "expire":
+				if !c.authDisabled {
+					return c.changeKeys(ctx, newKeyChange(args, names))
+				}
 			}
 			return c.forward(ctx, args)
 		})

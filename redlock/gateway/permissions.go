@@ -50,6 +50,11 @@ func (c *conn) mayRelease() bool {
 	return may
 }
 
+// checkRelease returns "" if the client may release the named lock, and the error reply otherwise.
+func (c *conn) checkRelease(name string) resp.Error {
+	return c.checkPermission(invocation{c.g.databases[0]["lock.release"].command, [][]byte{nil, []byte(name)}})
+}
+
 // allowedNames reports whether the client may access all lock, key and stream names in args. If not, it also returns the
 // error reply.
 func (c *conn) allowedNames(cmd *command, args [][]byte) (resp.Error, bool) {

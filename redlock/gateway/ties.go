@@ -104,14 +104,15 @@ func (c *conn) untie(o locks.OwnedLock) *tiedLease {
 }
 
 // untieAll detaches all RENEW leases from the connection. If closed is true, the client has closed the connection itself,
-// and the leases are released. Otherwise they only stop being renewed: after a TCP reset, for example from a load balancer
-// that restarts, the client may still be working without knowing that the connection is gone.
+// and the leases that its current user may release are released. The others only stop being renewed: after a TCP reset, for
+// example from a load balancer that restarts, the client may still be working without knowing that the connection is gone.
 func (c *conn) untieAll(closed bool) {
 	c.ties.mu.Lock()
 	defer c.ties.mu.Unlock()
 	for _, t := range c.ties.byName {
 		t.stopWatch()
-		c.g.locks.ConnectionEnded(t.lease, t.label, closed)
+		name := string(t.acquiredBy.args[1]) // for a permit, the name of the semaphore
+		c.g.locks.ConnectionEnded(t.lease, t.label, closed && c.checkRelease(name) == "")
 	}
 	c.ties.byName = nil
 }

@@ -18,7 +18,8 @@ import (
 // MaxPassword is the maximum length of a password in bytes, which is the limit of bcrypt.
 const MaxPassword = 72
 
-// Users is the set of users who may log in. Create it with [ParseUsers]. All methods may be called from several goroutines.
+// Users is the set of users who may log in. Create it with [ParseUsers]. The zero value has no users, and so refuses every login.
+// All methods may be called from several goroutines.
 //
 // The duration of a failed login reveals neither the password nor whether the user exists. A correct password is cached as
 // an HMAC with a random in-memory key, so that clients that reconnect often do not cost a bcrypt hash each time.
@@ -80,7 +81,7 @@ func (u *Users) makeDummyHash() error {
 // login returns the user if the password is correct, and nil otherwise. It returns an error if, before the password is
 // checked, ctx is done or gone reports that the client has disconnected.
 func (u *Users) login(ctx context.Context, name, password string, gone func() bool) (*user, error) {
-	if len(password) > MaxPassword {
+	if len(password) > MaxPassword || len(u.byName) == 0 {
 		return nil, nil // a wrong password is not an error
 	}
 	account := u.byName[name]

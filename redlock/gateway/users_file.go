@@ -18,6 +18,13 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/safetext"
 )
 
+// ErrNoUsers means that a users file has only comments and empty lines. [ParseUsers] returns it in a [*ConfigError]. To revoke
+// all logins of a running Gateway, pass new(Users) to [Gateway.SetUsers].
+var ErrNoUsers = errors.New("the file has no users")
+
+// lineEnds converts the line ends of all systems. Otherwise a comment that ends with a lone CR would hide the lines after it.
+var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
+
 // ParseUsers reads a users file. Each line has a user name, a bcrypt hash (from [HashPassword] or htpasswd -B) and the
 // allowed commands, such as LOCK.* or cache.get, or * for all commands. Words that start with ~, such as ~jobs:*, are Redis
 // glob patterns that restrict the user to matching names of locks, cache keys, streams and keys. A line without such
@@ -25,7 +32,8 @@ import (
 // are ignored.
 //
 // The file may be UTF-8 or UTF-16, and may be a concatenation of files that each start with a byte-order mark. Errors name
-// the line and the broken rule, but never contain a hash. A file of more than 16 MiB is refused.
+// the line and the broken rule, but never contain a hash. A file of more than 16 MiB is refused, and so is one
+// without users; see [ErrNoUsers].
 func ParseUsers(r io.Reader) (*Users, error) {
 	text, err := safetext.ReadAll(r)
 	if err != nil {
@@ -39,7 +47,7 @@ func ParseUsers(r io.Reader) (*Users, error) {
 	_, _ = rand.Read(users.key[:]) // never returns an error
 	var errs []error
 	number := 0
-	for line := range strings.Lines(string(PlainText(text))) {
+	for line := range strings.Lines(lineEnds.Replace(string(PlainText(text)))) {
 		if number++; len(errs) == maxInvalidLines {
 			break
 		}
@@ -58,7 +66,7 @@ func ParseUsers(r io.Reader) (*Users, error) {
 		users.byName[u.name] = u
 	}
 	if len(users.byName) == 0 && len(errs) == 0 {
-		errs = append(errs, errors.New("the file has no users"))
+		errs = append(errs, ErrNoUsers)
 	}
 	if err := configError(errs...); err != nil {
 		return nil, err
