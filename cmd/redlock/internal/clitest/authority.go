@@ -39,9 +39,14 @@ func NewAuthority(t *testing.T) *Authority {
 
 // Sign returns the files of a certificate and its key.
 func (a *Authority) Sign() (cert, key string) {
+	return a.SignFor(time.Time{}, time.Now().Add(time.Hour))
+}
+
+// SignFor is like Sign, for a certificate that is valid in the given period.
+func (a *Authority) SignFor(from, until time.Time) (cert, key string) {
 	private := Must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	template := &x509.Certificate{
-		SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: "somebody"}, NotAfter: time.Now().Add(time.Hour), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
+		SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: "somebody"}, NotBefore: from, NotAfter: until, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
 	der := Must(x509.CreateCertificate(rand.Reader, template, a.cert, &private.PublicKey, a.key))

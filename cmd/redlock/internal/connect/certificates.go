@@ -64,7 +64,7 @@ func (t NodesTLS) addTo(cfg *tls.Config) (err error) {
 
 // reloadingKeyPair returns a GetClientCertificate callback that rereads the files for each connection, so that a renewed
 // certificate is used without a restart. While the files are invalid, for example halfway through being replaced, the
-// callback returns the last valid certificate.
+// callback returns the last valid certificate. It does the same if [CheckRenewal] refuses the new one.
 func reloadingKeyPair(certFile, keyFile string) (func(*tls.CertificateRequestInfo) (*tls.Certificate, error), error) {
 	first, err := ReadKeyPair(certFile, keyFile)
 	if err != nil {
@@ -74,7 +74,7 @@ func reloadingKeyPair(certFile, keyFile string) (func(*tls.CertificateRequestInf
 	last.Store(&first)
 	return func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
 		if areRegularFiles(certFile, keyFile) {
-			if pair, err := ReadKeyPair(certFile, keyFile); err == nil {
+			if pair, err := ReadKeyPair(certFile, keyFile); err == nil && CheckRenewal(last.Load(), &pair) == nil {
 				last.Store(&pair)
 			}
 		}
@@ -100,12 +100,17 @@ func ReadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	if _, err := parseCertificates(gateway.PlainText(cert)); err != nil {
-		return tls.Certificate{}, fmt.Errorf("%s %w", certFile, err)
-	}
 	key, err := safetext.ReadFile(keyFile)
 	if err != nil {
 		return tls.Certificate{}, err
+	}
+	return ParseKeyPair(certFile, cert, key)
+}
+
+// ParseKeyPair is like [ReadKeyPair], for the content of the two files.
+func ParseKeyPair(certFile string, cert, key []byte) (tls.Certificate, error) {
+	if _, err := parseCertificates(gateway.PlainText(cert)); err != nil {
+		return tls.Certificate{}, fmt.Errorf("%s %w", certFile, err)
 	}
 	return tls.X509KeyPair(gateway.PlainText(cert), gateway.PlainText(key))
 }
@@ -116,15 +121,29 @@ func ReadAuthorities(file string) (*x509.CertPool, error) {
 	if err != nil {
 		return nil, err
 	}
+	all, err := ParseAuthorities(file, text)
+	return all.Pool(), err
+}
+
+// Authorities are the certificates of trusted certificate authorities.
+type Authorities []*x509.Certificate
+
+// ParseAuthorities parses the content of a PEM file of certificate authorities.
+func ParseAuthorities(file string, text []byte) (Authorities, error) {
 	all, err := parseCertificates(gateway.PlainText(text))
 	if err != nil {
 		return nil, fmt.Errorf("%s %w", file, err)
 	}
+	return all, nil
+}
+
+// Pool returns the authorities in the form that package tls needs.
+func (a Authorities) Pool() *x509.CertPool {
 	pool := x509.NewCertPool()
-	for _, certificate := range all {
+	for _, certificate := range a {
 		pool.AddCert(certificate)
 	}
-	return pool, nil
+	return pool
 }
 
 // pemMark matches the BEGIN and END lines of a PEM block, including those of malformed blocks that package pem skips.

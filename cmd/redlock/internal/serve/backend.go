@@ -2,7 +2,6 @@ package serve
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -223,21 +222,4 @@ func (b *backend) bootstrap(ctx context.Context, failed error) error {
 		return failed
 	}
 	return b.locker.Bootstrap(ctx)
-}
-
-// tlsConfig returns the TLS configuration with which the gateway accepts client connections.
-func (c Command) tlsConfig() (*tls.Config, error) {
-	cert, err := connect.ReadKeyPair(c.TLSCert, c.TLSKey)
-	if err != nil {
-		return nil, fmt.Errorf("--tls-cert: %w", err)
-	}
-	cfg := &tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS12}
-	if c.TLSClientCA == "" {
-		return cfg, nil
-	}
-	if cfg.ClientCAs, err = connect.ReadAuthorities(c.TLSClientCA); err != nil {
-		return nil, fmt.Errorf("--tls-client-ca: %w", err)
-	}
-	cfg.ClientAuth = tls.RequireAndVerifyClientCert
-	return cfg, nil
 }

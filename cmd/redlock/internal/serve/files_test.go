@@ -36,7 +36,7 @@ func TestFileSet_ReloadsOnceAfterContentChanges(t *testing.T) {
 			testkit.Must(t, os.Rename(filepath.Join(folder, "next"), filepath.Join(folder, "data")))
 		}, 1},
 		"rewritten with the same content": {func(t *testing.T, _, file string) { write(t, file, "old") }, 0},
-		"removed":                         {func(t *testing.T, _, file string) { testkit.Must(t, os.Remove(file)) }, 1},
+		"removed":                         {func(t *testing.T, _, file string) { testkit.Must(t, os.Remove(file)) }, 0},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -45,7 +45,9 @@ func TestFileSet_ReloadsOnceAfterContentChanges(t *testing.T) {
 			testkit.Must(t, os.Symlink("v1", filepath.Join(folder, "data")))
 			file, loads := filepath.Join(folder, "data", "file"), 0
 			write(t, file, "old")
-			files := newFileSet("file", func() error { loads++; return nil }, file)
+			files := &fileSet{what: "file", names: []string{file}, settle: 1, load: func([][]byte) error { loads++; return nil }}
+			testkit.Must(t, files.open())
+			loads = 0
 			log := slog.New(slog.DiscardHandler)
 			files.refresh(log)
 			tc.change(t, folder, file)
@@ -66,7 +68,10 @@ func TestFileSet_LogsInvalidFileOnce(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	var said bytes.Buffer
 	log := slog.New(slog.NewTextHandler(&said, nil))
-	files := newFileSet("file", func() error { return errors.New("broken") }, file)
+	files := &fileSet{what: "file", names: []string{file}, settle: 1, load: func([][]byte) error { return errors.New("broken") }}
+	if err := files.open(); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("open: got %v, want a missing file", err)
+	}
 	testkit.Must(t, os.WriteFile(file, []byte("new"), 0o600))
 	for range 5 {
 		files.refresh(log)

@@ -33,8 +33,9 @@ it ignores SIGHUP.
 
 The files of --users, --tls-cert, --tls-key and --tls-client-ca are reloaded within seconds of a change, without
 a signal. Clients stay connected unless their user was removed or has a new password. If the new files are
-invalid, the gateway logs an error and keeps the old users and certificates. --nodes-cert and --nodes-key are
-read for each connection to a node, and --nodes-ca only at startup.`,
+invalid, the gateway logs an error and keeps the old users and certificates. A users file that stays without users
+for three seconds revokes them all. --nodes-cert and --nodes-key are read for each connection to a node, and
+--nodes-ca only at startup. A certificate that has expired, or is not valid yet, does not replace a valid one.`,
 		Exits: []cli.Exit{
 			{Code: "0", Meaning: "The gateway shut down after a signal."},
 			{Code: "1", Meaning: "The gateway failed."},

@@ -8,7 +8,6 @@ import (
 	"math"
 	"net"
 	"net/http"
-	"os"
 	"os/signal"
 	"runtime"
 	"runtime/debug"
@@ -231,19 +230,6 @@ func (s *server) options() ([]gateway.Option, error) {
 		options = append(options, certificates)
 	}
 	return options, nil
-}
-
-func readUsers(file string) (*gateway.Users, error) {
-	f, err := os.Open(file)
-	if err != nil {
-		return nil, fmt.Errorf("--users: %w", err)
-	}
-	defer f.Close() //nolint:errcheck // closing a read-only file loses no data
-	users, err := gateway.ParseUsers(f)
-	if err != nil {
-		return nil, fmt.Errorf("--users %s: %w", file, err)
-	}
-	return users, nil
 }
 
 // serve serves until ctx is canceled, and then shuts down gracefully. Before the shutdown it calls restore, which restores
