@@ -209,7 +209,11 @@ func (r *Results) Broken() int {
 
 // WriteJSON writes the results as JSON.
 func (r *Results) WriteJSON(w io.Writer) error {
-	return json.NewEncoder(safetext.JSONWriter(w)).Encode(r)
+	text, err := json.Marshal(r)
+	if err == nil {
+		_, err = w.Write(append(safetext.EscapeJSON(safetext.KeepBytes(text, r)), '\n'))
+	}
+	return err
 }
 
 // ReadResults reads results written by [Results.WriteJSON].

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -114,6 +115,8 @@ func parse(args []string, env *cli.Env) (*kong.Context, error) {
 		kong.Exit(func(int) { printed = true }), // kong calls this instead of os.Exit after printing the help, and parses on
 		kong.Configuration(connect.ReadSettings),
 		kong.Resolvers(kong.ResolverFunc(connect.ResolveMaxTTL)),
+		kong.KindMapper(reflect.String, kong.MapperFunc(decodeString)),
+		kong.TypeMapper(reflect.TypeFor[[]string](), kong.MapperFunc(decodeStrings)),
 		kong.Help(printHelp),
 	)
 	if err != nil {

@@ -1,4 +1,5 @@
-// Package safetext keeps untrusted text from exhausting memory, flooding a log, or controlling a terminal.
+// Package safetext keeps untrusted text from exhausting memory, flooding a log, or controlling a terminal, and
+// keeps its exact bytes in JSON.
 //
 // It is exported because the command and the chaos tools share it with the library. It is not part of the stable API.
 package safetext

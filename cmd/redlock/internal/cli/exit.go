@@ -83,7 +83,7 @@ func Explain(err error) string {
 		return ""
 	}
 	text := safetext.Shorten(OneLine(Redact(WithFlagNames(err.Error()))), maxExplanation) // a URL that is cut could not be redacted
-	return strings.TrimPrefix(escaped(text), "redlock: ")
+	return strings.TrimPrefix(safetext.Printable(text), "redlock: ")
 }
 
 // maxExplanation is the length to which Explain shortens an error. It leaves room for the advice for several nodes.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -11,17 +12,25 @@ import (
 
 // writeJSON writes one indented document.
 func writeJSON(out io.Writer, document any) error {
-	enc := json.NewEncoder(safetext.JSONWriter(out))
-	enc.SetIndent("", "  ")
-	enc.SetEscapeHTML(false) // the output is not embedded in HTML
-	return enc.Encode(document)
+	var line, indented bytes.Buffer
+	if err := WriteJSONLine(&line, document); err != nil {
+		return err
+	}
+	_ = json.Indent(&indented, line.Bytes(), "", "  ") // line is valid JSON
+	_, err := indented.WriteTo(out)
+	return err
 }
 
-// WriteJSONLine writes one document on one line.
+// WriteJSONLine writes one document on one line. For strings that are not valid UTF-8, see [safetext.KeepBytes].
 func WriteJSONLine(out io.Writer, document any) error {
-	enc := json.NewEncoder(safetext.JSONWriter(out))
-	enc.SetEscapeHTML(false)
-	return enc.Encode(document)
+	var line bytes.Buffer
+	enc := json.NewEncoder(&line)
+	enc.SetEscapeHTML(false) // the output is not embedded in HTML
+	if err := enc.Encode(document); err != nil {
+		return err
+	}
+	_, err := out.Write(safetext.EscapeJSON(safetext.KeepBytes(line.Bytes(), document)))
+	return err
 }
 
 // Millis is a duration that is encoded in JSON as milliseconds, with up to three decimals.

@@ -7,10 +7,10 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/safetext"
 )
 
 // A Table is rows of cells. Rows may have different lengths.
@@ -55,24 +55,10 @@ func (t Table) WithoutEmptyColumns() Table {
 
 // Printable returns s unchanged if it is safe to print. It quotes s if s is invalid UTF-8 or could control a terminal.
 func Printable(s string) string {
-	if utf8.ValidString(s) && escaped(s) == s {
+	if safetext.Printable(s) == s {
 		return s
 	}
 	return strconv.Quote(s)
-}
-
-// escaped replaces each unprintable character of s with its Go escape, such as \x1b, so that s cannot control a terminal.
-func escaped(s string) string {
-	var text strings.Builder
-	for _, r := range s {
-		if unicode.IsPrint(r) {
-			text.WriteRune(r)
-			continue
-		}
-		quoted := strconv.QuoteRune(r)
-		text.WriteString(quoted[1 : len(quoted)-1])
-	}
-	return text.String()
 }
 
 // HolderCell formats a lock holder's label for a table. A value longer than any label, which another application must have

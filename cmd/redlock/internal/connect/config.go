@@ -50,9 +50,9 @@ func parseSettings(text []byte) (map[string]any, error) {
 	for in.More() {
 		token, err := in.Token()
 		key, _ := token.(string) // the decoder returns only strings as object keys
-		var value any
+		var encoded json.RawMessage
 		if err == nil {
-			err = in.Decode(&value)
+			err = in.Decode(&encoded)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("is not a JSON object: line %d: %w", lineAt(text, in), err)
@@ -60,7 +60,9 @@ func parseSettings(text []byte) (map[string]any, error) {
 		if _, twice := values[key]; twice {
 			return nil, fmt.Errorf("has %.100q twice, again in line %d: write each setting once", key, lineAt(text, in))
 		}
-		values[key] = value
+		if values[key], err = decodeValue(encoded); err != nil {
+			return nil, fmt.Errorf("has an invalid value for %.100q in line %d: %w", key, lineAt(text, in), err)
+		}
 	}
 	if _, err := in.Token(); err != nil {
 		return nil, fmt.Errorf("is not a JSON object: line %d: %w", lineAt(text, in), err)
@@ -73,6 +75,42 @@ func parseSettings(text []byte) (map[string]any, error) {
 		return nil, fmt.Errorf("has %s after its closing brace in line %d: put all settings in one object", what, lineAt(text, in))
 	}
 	return values, nil
+}
+
+// decodeValue decodes a valid JSON value. Unlike package json, it keeps the bytes of a string, or of the strings in a list, that are
+// not valid UTF-8, because they may be part of a path.
+func decodeValue(encoded json.RawMessage) (value any, err error) {
+	switch encoded[0] {
+	case '"':
+		return decodeString(encoded)
+	case '[':
+		var items []json.RawMessage
+		err = json.Unmarshal(encoded, &items)
+		list := make([]any, len(items))
+		for i := 0; i < len(items) && err == nil; i++ {
+			if list[i] = items[i]; items[i][0] == '"' { // no setting takes a list of anything else
+				list[i], err = decodeString(items[i])
+			}
+		}
+		return list, err
+	}
+	err = json.Unmarshal(encoded, &value)
+	return value, err
+}
+
+// jsonEscapes matches a run of escape sequences in a JSON string.
+var jsonEscapes = regexp.MustCompile(`(?:\\u.{4}|\\.)+`)
+
+// decodeString decodes the escape sequences of a valid JSON string, and leaves its other bytes unchanged.
+func decodeString(quoted []byte) (text string, err error) {
+	text = jsonEscapes.ReplaceAllStringFunc(string(quoted[1:len(quoted)-1]), func(escapes string) (decoded string) {
+		_ = json.Unmarshal([]byte(`"`+escapes+`"`), &decoded) // the escape sequences are valid
+		if strings.Count(decoded, "\ufffd") > strings.Count(strings.ToLower(escapes), `\ufffd`) {
+			err = errors.New(`a \u escape is half of a surrogate pair: write the character or the byte itself`)
+		}
+		return decoded
+	})
+	return text, err
 }
 
 // firstKey matches the first key in JSON text.

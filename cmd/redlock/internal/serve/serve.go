@@ -2,6 +2,7 @@ package serve
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -16,6 +17,7 @@ import (
 	"sync"
 	"syscall"
 	"time"
+	"unicode/utf8"
 
 	"github.com/alecthomas/kong"
 
@@ -141,6 +143,7 @@ func ballast() []byte {
 func (c Command) logger(env *cli.Env) *slog.Logger {
 	opts := &slog.HandlerOptions{Level: c.LogLevel, ReplaceAttr: withoutSecrets}
 	if c.JSON {
+		opts.ReplaceAttr = func(groups []string, a slog.Attr) slog.Attr { return withExactBytes(withoutSecrets(groups, a)) }
 		return slog.New(slog.NewJSONHandler(safetext.JSONWriter(env.Stderr), opts))
 	}
 	return slog.New(slog.NewTextHandler(env.Stderr, opts))
@@ -152,6 +155,16 @@ func withoutSecrets(_ []string, a slog.Attr) slog.Attr {
 		a.Value = slog.StringValue(cli.Redact(err.Error()))
 	}
 	return a
+}
+
+// withExactBytes adds an attribute with the exact bytes to a string that JSON cannot represent, as [safetext.KeepBytes] does.
+func withExactBytes(a slog.Attr) slog.Attr {
+	if a.Value.Kind() != slog.KindString || utf8.ValidString(a.Value.String()) {
+		return a
+	}
+	text := a.Value.String()
+	// The handler inlines a group without a name, and passes its members through this function again.
+	return slog.Group("", a.Key, string([]rune(text)), a.Key+"_base64", base64.StdEncoding.EncodeToString([]byte(text)))
 }
 
 // A server is a running redlock serve.
