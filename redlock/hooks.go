@@ -79,6 +79,8 @@ type Hooks struct {
 type AcquiredEvent struct {
 	// Name is the lock's name.
 	Name string
+	// Namespace is the namespace of the Locker, or ""; see [WithNamespace].
+	Namespace string
 	// Votes is the number of nodes that have granted the lease so far.
 	Votes int
 	// Validity is how long the lease is valid unless it is extended, counted from Time.
@@ -105,6 +107,8 @@ type AcquiredEvent struct {
 type ResumedEvent struct {
 	// Name is the lock's name.
 	Name string
+	// Namespace is the namespace of the Locker, or ""; see [WithNamespace].
+	Namespace string
 	// Votes is the number of nodes that have extended the lease so far.
 	Votes int
 	// Validity is how long the lease is valid unless it is extended, counted from Time.
@@ -155,6 +159,8 @@ type PermitsEvent struct {
 type RenewedEvent struct {
 	// Name is the lock's name.
 	Name string
+	// Namespace is the namespace of the Locker, or ""; see [WithNamespace].
+	Namespace string
 	// Votes is the number of nodes that are known to still hold the lock.
 	Votes int
 	// Validity is how long the lease is valid, counted from Time.
@@ -173,6 +179,8 @@ type RenewedEvent struct {
 type JeopardyEvent struct {
 	// Name is the lock's name.
 	Name string
+	// Namespace is the namespace of the Locker, or ""; see [WithNamespace].
+	Namespace string
 	// Validity is how long the lease is still valid, counted from Time.
 	Validity time.Duration
 	// Err is the error of the failed extension, or an error that says that node clocks have run ahead.
@@ -187,6 +195,8 @@ type JeopardyEvent struct {
 type LostEvent struct {
 	// Name is the lock's name.
 	Name string
+	// Namespace is the namespace of the Locker, or ""; see [WithNamespace].
+	Namespace string
 	// HeldFor is how long the lease was held.
 	HeldFor time.Duration
 	// Err wraps [ErrLost] and gives the reason.
@@ -205,6 +215,8 @@ type LostEvent struct {
 type ReleasedEvent struct {
 	// Name is the lock's name.
 	Name string
+	// Namespace is the namespace of the Locker, or ""; see [WithNamespace].
+	Namespace string
 	// HeldFor is how long the lease was held.
 	HeldFor time.Duration
 	// Detached is true if the lease ended by [Lease.Detach]. The nodes then keep the lock for the process that has the

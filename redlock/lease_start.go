@@ -139,6 +139,7 @@ func (l *Locker) acquired(c *call, lease *Lease, began moment, handedOver bool) 
 	}
 	reportStart(lease, hook, AcquiredEvent{
 		Name:        lease.Name(),
+		Namespace:   l.cfg.namespace,
 		Shared:      lease.Shared(),
 		Votes:       lease.claim.Votes(),
 		Validity:    lease.validityAt(began),

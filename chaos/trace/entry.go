@@ -58,7 +58,10 @@ const (
 )
 
 // formatKeys are the keys that the history format defines.
-var formatKeys = []string{"time", "event", "client", "lock", "token", "ttl", "permits", "shared", "lease_id", "granted_at", "text", "clock_error"}
+var formatKeys = []string{
+	"time", "event", "client", "lock", "token", "ttl", "permits", "shared", "lease_id", "granted_at", "text", "clock_error",
+	"lock_base64", "lock_namespace", "lock_namespace_base64",
+}
 
 // timeKeys are the keys under which loggers write the time, in order of preference.
 var timeKeys = []string{logrusTimeKey, "time", "ts", "timestamp", "@timestamp", "@t", "asctime", "datetime", "timemillis", shortTimeKey}

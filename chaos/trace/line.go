@@ -60,6 +60,8 @@ type Line struct {
 	LeaseID      string        // identifies the lease among those of the client, or is empty
 	GrantedAt    time.Time     // when the lease with that ID began, or zero
 
+	// key identifies the lock, or is empty if the line has only the lock's name; see locks.go.
+	key  string
 	form form
 	kind kindField
 	// unquoted is true if the name of the client or the lock is followed by text that may belong to it.
@@ -221,6 +223,11 @@ func (r *lineReader) required(defaultClient string) (l Line, err error) {
 		return l, r.missing("client")
 	case l.Lock == "" && l.Event != note:
 		return l, r.missing("lock")
+	}
+	if l.Lock != "" {
+		if l.key, err = r.key(l.Lock); err != nil {
+			return l, err
+		}
 	}
 	l.At, l.form, err = r.time()
 	return l, err

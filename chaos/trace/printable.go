@@ -1,25 +1,14 @@
 package trace
 
 import (
-	"strconv"
-	"strings"
-	"unicode"
 	"unicode/utf8"
+
+	"github.com/quorumlock/quorumlock/redlock/safetext"
 )
 
-// Printable returns the text with line breaks, terminal escape sequences and other unprintable characters replaced by Go
-// escapes, such as \n. Text from a log or a command then cannot forge a line of a report.
-func Printable(text string) string {
-	var out strings.Builder
-	for _, r := range text {
-		if unicode.IsPrint(r) {
-			out.WriteRune(r)
-		} else {
-			out.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))
-		}
-	}
-	return out.String()
-}
+// Printable returns the text with line breaks, terminal escape sequences, other unprintable characters and invalid UTF-8
+// replaced by Go escapes, such as \n. Text from a log or a command then cannot forge a line of a report.
+func Printable(text string) string { return safetext.Printable(text) }
 
 // brief shortens a value that a message quotes.
 func brief(text string) string {

@@ -18,6 +18,8 @@ type record struct {
 	ttl          time.Duration
 	client, lock int32
 	source, line int32
+	// logged is the name in the field "lock". It differs from lock if the lock's key does; see locks.go.
+	logged int32
 	// extra is the number of permits or, in a note, the index of its text.
 	extra int32
 	// identity is 0, or one more than the index of the lease's identity.
@@ -25,6 +27,8 @@ type record struct {
 	checksum         uint32
 	event            uint8
 	shared, unquoted bool
+	// keyed is true if the line states the key of its lock. duplicate is true for a copy that matchUnkeyed has made.
+	keyed, duplicate bool
 	// lateGrant is true for a grant that follows a slightly later line of its lock, in local time.
 	lateGrant bool
 	kind      kindField
@@ -98,6 +102,8 @@ type store struct {
 	unorderedLocks map[int32]unorderedPeriod
 	// began is the time of the first event of each source.
 	began map[int32]int64
+	// matched is the place of the first line without a key that was assigned to a lock with another name.
+	matched string
 	// stated is the largest clock error that a line states.
 	stated time.Duration
 	// unknownClients has, by client, the first line with a lock and an unknown event.
@@ -175,6 +181,9 @@ func (t *Trace) add(l *Line, file, number int) {
 		source: t.sources.number(source{file, l.container}), line: int32(number), extra: int32(l.Permits), checksum: l.checksum,
 		event: uint8(slices.Index(events, l.Event)), shared: l.Shared, unquoted: l.unquoted, kind: l.kind, form: l.form,
 	}
+	if r.logged, r.keyed = r.lock, l.key != ""; r.keyed {
+		r.lock = t.locks.number(l.key)
+	}
 	if l.LeaseID != "" {
 		id := identity{leaseID: l.LeaseID}
 		if !l.GrantedAt.IsZero() {
@@ -220,7 +229,7 @@ func (t *Trace) adoptUnknownEvents() {
 		client, hasEvents := t.clients.index[t.texts.values[r.client]]
 		lock, wasUsed := t.locks.index[t.texts.values[r.lock]]
 		if hasEvents && wasUsed && r.form.zone == t.zone {
-			r.client, r.lock = client, lock
+			r.client, r.lock, r.logged = client, lock, lock
 			t.records = append(t.records, r)
 		}
 	}

@@ -69,7 +69,7 @@ func (p *replay) translate(r *record, u *use) {
 	}
 	wasHolding := u.holds()
 	list, err := p.translator.Translate(p.trace.line(r), time.Duration(r.at-p.trace.Began.UnixNano()))
-	if err != nil && p.fault != nil {
+	if err != nil && p.fault != nil && !r.duplicate {
 		p.fault(r, err)
 	}
 	if err == nil && len(list) > 0 && provesHolding(r.name()) {
@@ -99,7 +99,7 @@ func (p *replay) gaps(r *record, e *experiment.Event, wasHolding bool) (h experi
 	if wasHolding {
 		needed++ // and the end before it
 	}
-	if place := p.trace.hiddenBetween(user{e.Client, e.Name}, start, r.at, needed); place != "" {
+	if place := p.trace.hiddenBetween(user{e.Client, p.trace.locks.values[r.logged]}, start, r.at, needed); place != "" {
 		h = append(h, gapEvent(gapUnreadable, place, e))
 	}
 	return h

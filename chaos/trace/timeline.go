@@ -60,7 +60,7 @@ func (t *Trace) dropIncomparable() {
 	t.records = slices.DeleteFunc(t.records, func(r record) bool {
 		if r.form.zone != t.zone {
 			t.faultAt(&r, fmt.Errorf("the timestamp has %s, but other timestamps have %s: %s", zoneNames[r.form.zone], zoneNames[t.zone], remedyForTimes))
-			t.addUnreadable(user{t.clients.values[r.client], t.locks.values[r.lock]}, t.sources.values[r.source].file, int(r.line))
+			t.addUnreadable(user{t.clients.values[r.client], t.locks.values[r.logged]}, t.sources.values[r.source].file, int(r.line))
 		}
 		return r.form.zone != t.zone
 	})

@@ -90,10 +90,11 @@ func Scan(clockError time.Duration, files ...File) (*Trace, error) {
 	t.alignTimes()
 	t.identifyClients()
 	t.adoptUnknownEvents()
+	t.matchUnkeyed()
 	t.clients.index, t.locks.index = nil, nil
 	t.sortByLock()
 	p := replay{trace: t, fault: t.faultAt, event: func(e experiment.Event, r *record) {
-		if e.Kind == experiment.Acquired {
+		if e.Kind == experiment.Acquired && !r.duplicate {
 			t.Granted++
 		}
 		if r.form.digits == 0 && e.Kind != experiment.Gap {

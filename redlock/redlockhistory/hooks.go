@@ -28,8 +28,9 @@ import (
 // released or lost, and then call the hooks in own. A detached lease is logged as released. If own.Lost is nil, a lost lock is
 // also logged to the default logger of package slog.
 //
-// Each line identifies its lease, and says when the lease began and whether it is shared. So a log that is rotated, or that
-// loses lines, never appears to prove an overlap that did not happen.
+// Each line identifies its lock, by the namespace and the exact bytes of the name. It also identifies its lease, and says when the
+// lease began and whether it is shared. So a log that is rotated, or that loses lines, never appears to prove an overlap that did
+// not happen.
 //
 // client identifies this process in the file, and must be unique. If it is empty, the host name and process ID are used.
 // Each line is one call of Write. Write errors are ignored, so that a full disk does not stop the application.
@@ -44,23 +45,23 @@ func Hooks(w io.Writer, client string, own redlock.Hooks) redlock.Hooks {
 	j := &journal{out: w, client: client, process: strings.ToLower(rand.Text()[:8])}
 	hooks := own
 	hooks.Acquired = func(e redlock.AcquiredEvent) {
-		j.write(e.LeaseID, line{Time: e.Time, Event: "granted", Lock: e.Name, Token: e.Token, TTL: e.Validity.Seconds(), Shared: e.Shared})
+		j.write(e.LeaseID, line{Time: e.Time, Event: "granted", Lock: e.Name, Namespace: e.Namespace, Token: e.Token, TTL: e.Validity.Seconds(), Shared: e.Shared})
 		call(own.Acquired, e)
 	}
 	hooks.Resumed = func(e redlock.ResumedEvent) {
-		j.write(e.LeaseID, line{Time: e.Time, Event: "resumed", Lock: e.Name, Token: e.Token, TTL: e.Validity.Seconds()})
+		j.write(e.LeaseID, line{Time: e.Time, Event: "resumed", Lock: e.Name, Namespace: e.Namespace, Token: e.Token, TTL: e.Validity.Seconds()})
 		call(own.Resumed, e)
 	}
 	hooks.Renewed = func(e redlock.RenewedEvent) {
-		j.write(e.LeaseID, line{Time: e.Time, Event: "renewed", Lock: e.Name, TTL: e.Validity.Seconds(), Shared: e.Shared, GrantedAt: e.Began})
+		j.write(e.LeaseID, line{Time: e.Time, Event: "renewed", Lock: e.Name, Namespace: e.Namespace, TTL: e.Validity.Seconds(), Shared: e.Shared, GrantedAt: e.Began})
 		call(own.Renewed, e)
 	}
 	hooks.Released = func(e redlock.ReleasedEvent) {
-		j.write(e.LeaseID, line{Time: e.Time, Event: "released", Lock: e.Name, Shared: e.Shared, GrantedAt: e.Began})
+		j.write(e.LeaseID, line{Time: e.Time, Event: "released", Lock: e.Name, Namespace: e.Namespace, Shared: e.Shared, GrantedAt: e.Began})
 		call(own.Released, e)
 	}
 	hooks.Lost = func(e redlock.LostEvent) {
-		j.write(e.LeaseID, line{Time: e.Time, Event: "lost", Lock: e.Name, Shared: e.Shared, GrantedAt: e.Began})
+		j.write(e.LeaseID, line{Time: e.Time, Event: "lost", Lock: e.Name, Namespace: e.Namespace, Shared: e.Shared, GrantedAt: e.Began})
 		call(own.Lost, e)
 	}
 	return hooks
@@ -87,6 +88,7 @@ type line struct {
 	Client    string    `json:"client"`
 	Event     string    `json:"event"`
 	Lock      string    `json:"lock"`
+	Namespace string    `json:"lock_namespace"` // even if empty, it tells the judge that the line identifies its lock
 	Token     uint64    `json:"token,omitempty"`
 	TTL       float64   `json:"ttl,omitempty"`
 	Shared    bool      `json:"shared"`
@@ -106,5 +108,5 @@ func (j *journal) write(leaseID uint64, l line) {
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	_, _ = j.out.Write(append(safetext.EscapeJSON(text), '\n'))
+	_, _ = j.out.Write(append(safetext.EscapeJSON(safetext.KeepBytes(text, l)), '\n'))
 }
