@@ -142,15 +142,15 @@ func errUnreachable(key string) resp.Error {
 // hasLockRecords reports whether the data server has the key that accompanies a lock such as s: the set of its readers, or else
 // the state of a lock node. It also reports true if the gateway's Redis user may not look.
 func (g *Gateway) hasLockRecords(ctx context.Context, s suspectKey) (bool, error) {
-	record := func(tag, name string) string {
+	record := func(tag string) string {
 		if s.value == sharedValue {
-			return "redlock:" + tag + "readers:" + name
+			return "redlock:" + tag + "readers:" + s.key
 		}
 		return "redlock:" + tag + "meta"
 	}
-	records := []string{record("", s.key)}
-	if tag, name, cut := strings.Cut(s.key, "}:"); cut && strings.HasPrefix(tag, "{") {
-		records = append(records, record(tag+"}:", name))
+	records := []string{record("")}
+	if tag, _, cut := strings.Cut(s.key, "}:"); cut && strings.HasPrefix(tag, "{") {
+		records = append(records, record(tag+"}:"))
 	}
 	for _, key := range records {
 		const missing = -2

@@ -9,6 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
@@ -76,7 +77,7 @@ func TestDataCommands_DoNotChangeLocksWithoutLockPermissions(t *testing.T) {
 	testkit.Must(t, err)
 	commands := []string{"DEL <a>", "DEL missing <a>", "EXPIRE <a> 0", "EXPIRE <a> -1 LT", "EXPIRE <a> 1", "EXPIRE <a> 500"}
 	for _, example := range named {
-		if !strings.HasPrefix(example, "LOCK.") {
+		if !strings.Contains(example, "LOCK") { // CACHE.LOCK acquires a lock of its own, which changes the node's counters
 			commands = append(commands, example)
 		}
 	}
@@ -161,22 +162,32 @@ func TestDataCommands_TreatNoKeyOfAnotherServerAsALock(t *testing.T) {
 	})
 }
 
-// The keys are those of a lock node with the hash tag "locks", which the gateway does not use itself.
-func TestDataCommands_RecognizeLocksWithAHashTag(t *testing.T) {
+func TestDataCommands_RecognizeLocksOnACluster(t *testing.T) {
 	t.Parallel()
-	s := newFleet(t).gateway(gateway.WithUsers(usersFile(t, dataUsers)))
-	cleaner, direct := s.as("cleaner"), s.dataClient()
-	runSteps(t, []step{
-		{direct, "HSET redlock:{locks}:meta tmax 30000", "1"},
-		{direct, "SET {locks}:job aaaaaaaaaaaaaaaaaaaaaa.worker EX 300", "OK"},
-		{direct, "ZADD redlock:{locks}:readers:read 1 reader", "1"},
-		{direct, "SET {locks}:read shared EX 300", "OK"},
-	})
-	for _, command := range []string{"DEL {locks}:job", "DEL {locks}:read"} {
-		if got := do(cleaner, command); !strings.HasPrefix(got, "NOPERM ") {
-			t.Errorf("%s: got %s, want NOPERM", command, got)
+	quorumtest.NeedsRedis(t, 7, 0, "a lock node on a Cluster")
+	f := &fleet{TB: t, data: quorumtest.RedisServer(t, redisserver.WithConfig("--cluster-enabled", "yes")).Addr(), protocol: 2}
+	admin := f.dataClient()
+	testkit.Must(t, admin.ClusterAddSlotsRange(t.Context(), 0, 16383).Err())
+	testkit.Eventually(t, "the Cluster is ready", func() bool { return strings.Contains(admin.ClusterInfo(t.Context()).Val(), "cluster_state:ok") })
+	other, own := f.groupClient(t, "redis+cluster://"+f.data+"?replicas=0&tag=other"), f.groupClient(t, "redis+cluster://"+f.data+"?replicas=0&tag=locks")
+	data := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{f.data}, ContextTimeoutEnabled: true})
+	t.Cleanup(func() { _ = data.Close() })
+	s := f.serveWith(own.gateway.locker, data, gateway.WithUsers(usersFile(t, dataUsers)))
+	all, cleaner := s.as("all"), s.as("cleaner")
+	want(t, other.gateway.client(), "LOCK.ACQUIRE job one 300000", "1")
+	want(t, all, "LOCK.ACQUIRE job one 300000", "1")
+	want(t, all, "LOCK.ACQUIRE read one 300000 SHARED", "1")
+	for _, refused := range []step{{cleaner, "DEL {locks}:job", "NOPERM"}, {all, "DEL {locks}:read", "NOPERM"}, {all, "DEL {other}:job", "NOPERM"}} {
+		if got := do(refused.at, refused.command); !strings.HasPrefix(got, refused.want) {
+			t.Errorf("%s: got %s, want %s", refused.command, got, refused.want)
 		}
 	}
+	runSteps(t, []step{
+		{admin, "SET job data EX 300", "OK"},
+		{cleaner, "DEL job", "1"},
+		{cleaner, "DEL a b", do(f.serveWith(own.gateway.locker, data).client(), "DEL a b")},
+		{all, "DEL {locks}:job", "1"},
+	})
 }
 
 func TestDataCommands_FailIfTheGatewayMayNotReadTheKey(t *testing.T) {

@@ -142,9 +142,15 @@ func (f *fleet) gateway(opts ...gateway.Option) *testGateway {
 // serve starts a gateway that uses the given Locker.
 func (f *fleet) serve(l *redlock.Locker, opts ...gateway.Option) *testGateway {
 	f.Helper()
+	return f.serveWith(l, f.dataClient(), opts...)
+}
+
+// serveWith starts a gateway that uses the given Locker and client of the data server.
+func (f *fleet) serveWith(l *redlock.Locker, data redis.UniversalClient, opts ...gateway.Option) *testGateway {
+	f.Helper()
 	s := &testGateway{fleet: f, locker: l, served: make(chan error, 1)}
 	var err error
-	if s.Gateway, err = gateway.New(s.locker, f.dataClient(), opts...); err != nil {
+	if s.Gateway, err = gateway.New(s.locker, data, opts...); err != nil {
 		f.Fatal(err)
 	}
 	f.Cleanup(func() { _ = s.Gateway.Close() })

@@ -13,6 +13,8 @@ import (
 type DataNode struct {
 	Client  redis.UniversalClient
 	Address string
+	// Database is the number of the selected database.
+	Database int
 	// Timeout is the time limit for one command.
 	Timeout time.Duration
 }
@@ -54,7 +56,7 @@ func tuneData(opts *redis.Options, blocked int, onCluster bool) {
 // same time. The pool has one connection for each of them, plus spareConnections.
 func NewStandalone(opts *redis.Options, blocked int) DataNode {
 	tuneData(opts, blocked, false)
-	return DataNode{redis.NewClient(opts), opts.Addr, commandTimeout(opts.ReadTimeout)}
+	return DataNode{redis.NewClient(opts), opts.Addr, opts.DB, commandTimeout(opts.ReadTimeout)}
 }
 
 // OpenData returns a client of the data server. blocked is the number of blocking commands that may wait at the same time.
@@ -73,5 +75,5 @@ func OpenData(url string, blocked int, certificates NodesTLS) (DataNode, error) 
 	if err != nil {
 		return DataNode{}, err
 	}
-	return DataNode{client, d.Address(), commandTimeout(d.Options.ReadTimeout)}, nil
+	return DataNode{client, d.Address(), d.Options.DB, commandTimeout(d.Options.ReadTimeout)}, nil
 }

@@ -103,7 +103,7 @@ func (b *backend) openNodes(ctx context.Context, c Command, log *slog.Logger) er
 	if b.locker, err = connect.NewLocker(ctx, endpoints, c.lockerOptions(log)...); err != nil {
 		return err
 	}
-	c.warnAboutNodes(endpoints, b.Address, log)
+	c.warnAboutNodes(endpoints, b.DataNode, log)
 	var checks sync.WaitGroup
 	if len(endpoints) == 1 {
 		checks.Go(func() { warnAboutDatabases(ctx, endpoints[0], log) })
@@ -122,12 +122,13 @@ func warnAboutDatabases(ctx context.Context, node *redisnode.Endpoint, log *slog
 	}
 }
 
-// warnAboutNodes logs the drawbacks of the configured nodes. dataAddress is the address of the data server.
-func (c Command) warnAboutNodes(nodes []*redisnode.Endpoint, dataAddress string, log *slog.Logger) {
+// warnAboutNodes logs the drawbacks of the configured nodes.
+func (c Command) warnAboutNodes(nodes []*redisnode.Endpoint, data connect.DataNode, log *slog.Logger) {
 	for i, e := range nodes {
 		hasPrefix := e.Group != nil && e.Group.Tag != ""
-		if !hasPrefix && (e.Options.Addr == dataAddress || c.Nodes[i] == c.Data) {
-			log.Warn("the data server is also a lock node: do not give a cache key or a stream the name of a lock")
+		if !hasPrefix && (e.Options.Addr == data.Address && e.Options.DB == data.Database || c.Nodes[i] == c.Data) {
+			log.Warn("the data server is also a lock node: do not give a cache key or a stream the name of a lock, " +
+				"or select another database in --data")
 			break
 		}
 	}
