@@ -80,8 +80,8 @@ func (c *conn) changeKeys(ctx context.Context, k keyChange) (resp.Value, error) 
 		}
 		for _, item := range suspects {
 			fields := item.([]any)
-			i := fields[0].(int64)
-			s := suspectKey{k.keys[i], fields[1].(string), time.Duration(fields[2].(int64)) * time.Millisecond}
+			i, millis := fields[0].(int64), fields[2].(int64)
+			s := suspectKey{k.keys[i], fields[1].(string), time.Duration(millis) * time.Millisecond}
 			err := c.checkKeyChange(ctx, k, s)
 			// The lookup of a lock also fails if its holder has just changed, so the refusal stands only if the value stays.
 			if s.left = 0; errors.Is(err, errUnreachable(s.key)) && !refused[s] {

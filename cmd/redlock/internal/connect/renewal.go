@@ -13,13 +13,14 @@ import (
 //
 // The certificate is compared first, and then the whole chain. Some chains contain an expired certificate that peers do not need.
 func CheckRenewal(current, next *tls.Certificate) error {
-	if current == nil || checkChain(current.Certificate[:1]) != nil {
-		return nil
-	}
-	if checkChain(current.Certificate) != nil {
+	switch {
+	case current == nil:
+	case checkChain(current.Certificate) == nil:
+		return checkChain(next.Certificate)
+	case checkChain(current.Certificate[:1]) == nil:
 		return checkChain(next.Certificate[:1])
 	}
-	return checkChain(next.Certificate)
+	return nil
 }
 
 // CheckRenewal returns an error if next must not replace a, because none of its authorities is valid now, while one in a is. next
