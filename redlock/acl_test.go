@@ -58,6 +58,7 @@ func restrictedServers(t *testing.T, missing ...string) (nodes []*redis.Options,
 // The ACL user from docs/servers.md can bootstrap new nodes, acquire and extend a lock, wait for a lock and run Check.
 // That user cannot write the keys of locks whose names its ACL does not cover.
 func TestACL_DocumentedUserCanUseEveryFeature(t *testing.T) {
+	t.Parallel()
 	nodes, admin := restrictedServers(t)
 	open := func() *redlock.Locker {
 		l, err := redlock.New(nodes)
@@ -99,6 +100,7 @@ func TestACL_DocumentedUserCanUseEveryFeature(t *testing.T) {
 }
 
 func TestACL_CheckAndAcquireErrorsSayWhichPermissionIsMissing(t *testing.T) {
+	t.Parallel()
 	tests := map[string]struct {
 		missing []string
 		code    string   // the expected code of the finding
@@ -146,6 +148,7 @@ func TestACL_CheckAndAcquireErrorsSayWhichPermissionIsMissing(t *testing.T) {
 }
 
 func TestReady_IgnoresDeniedKeyButNotDeniedCommand(t *testing.T) {
+	t.Parallel()
 	for missing, ready := range map[string]bool{"~redlock:*": true, "+set": false} {
 		t.Run(missing, func(t *testing.T) {
 			nodes, _ := restrictedServers(t, missing)

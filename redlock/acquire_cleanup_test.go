@@ -14,6 +14,7 @@ import (
 
 // A failed attempt leaves no key on any reachable server, whether its replies are lost or its requests arrive late.
 func TestTryAcquire_FailedAttemptLeavesNoKeysOnRedis(t *testing.T) {
+	// Not parallel: the outcome depends on which requests beat the node timeout.
 	const nodeTimeout = 500 * time.Millisecond // with the default TTL
 	faults := map[string]struct {
 		kind   faultproxy.Fault

@@ -45,6 +45,7 @@ func findingCodes(r redlock.CheckReport) []string {
 var isVersion = regexp.MustCompile(`^(redis|valkey) \d+\.\d+\.\d+$`)
 
 func TestCheck_FindsNothingOnHealthyServers(t *testing.T) {
+	t.Parallel()
 	lab := newLab(t, 3, redisserver.WithPersistence())
 	r, err := lab.direct().Check(t.Context())
 	testkit.Must(t, err)
@@ -65,6 +66,7 @@ func TestCheck_FindsNothingOnHealthyServers(t *testing.T) {
 }
 
 func TestCheck_ReportsMisconfiguredServers(t *testing.T) {
+	t.Parallel()
 	start := func(config ...string) *redis.Options {
 		server := quorumtest.RedisServer(t, redisserver.WithPersistence(), redisserver.WithConfig(config...))
 		return &redis.Options{Addr: server.Addr()}

@@ -115,6 +115,7 @@ func overlap(t *testing.T, holder, rival *redlock.Locker, name string, patience 
 
 // A server whose clock was set back to before its start reports a negative uptime. New clients still get locks there.
 func TestTryAcquire_SucceedsOnServersWithNegativeUptime(t *testing.T) {
+	t.Parallel()
 	lab, clocks := skewedLab(t, 3)
 	for i, admin := range lab.admin {
 		testkit.Must(t, clocks[i].Set(-time.Hour, 0))

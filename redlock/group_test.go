@@ -158,6 +158,7 @@ func TestProveGroup_DifferentMaxTTLsAreLogged(t *testing.T) {
 }
 
 func TestProveGroup_AcquireErrorSaysWhyReplicasDidNotConfirm(t *testing.T) {
+	t.Parallel()
 	for name, tc := range map[string]struct {
 		replicas int
 		fault    func(ctx context.Context, primary, replica *topology.Member) error

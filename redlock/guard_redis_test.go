@@ -169,6 +169,7 @@ func copyOf(t *testing.T, server *redis.Client, addr string, copied func() bool)
 // second client then gets the lock. This library behaves the same with GuardOff. With the restart guard on, the second
 // client must be refused.
 func TestProveGuard_PreventsSecondHolderAfterRedisLosesData(t *testing.T) {
+	t.Parallel()
 	for name, f := range dataLosses() {
 		for _, policy := range []redlock.GuardPolicy{redlock.GuardOff, redlock.GuardDefault} {
 			t.Run(fmt.Sprintf("%s, guard %v", name, policy), func(t *testing.T) {

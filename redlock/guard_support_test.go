@@ -84,6 +84,7 @@ func TestGuard_UnsupportedOnMinorityIsLoggedOnce(t *testing.T) {
 }
 
 func TestGuard_AcquireFailsUntilServerAllowsINFOCommand(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.LockNodes(t, 1)[0]
 	admin := connect(t, &redis.Options{Addr: server.Addr()})
 	testkit.Must(t, admin.Do(t.Context(), quorumtest.SetUser("default", "-info")...).Err())

@@ -72,6 +72,7 @@ func FuzzOptions(f *testing.F) {
 }
 
 func TestRenewalBackoff_DependsOnFailuresAndRemainingTime(t *testing.T) {
+	t.Parallel()
 	const ms = time.Millisecond
 	tests := map[string]struct {
 		failures             int

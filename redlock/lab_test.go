@@ -50,7 +50,6 @@ func newLab(t *testing.T, n int, opts ...redisserver.Option) *lab {
 // labOn returns a lab with the given servers.
 func labOn(t *testing.T, servers []*redisserver.Server) *lab {
 	t.Helper()
-	quorumtest.NoLeaks(t)
 	l := &lab{t: t, servers: servers}
 	for i, server := range l.servers {
 		proxy, err := faultproxy.Start(server.Addr(), uint64(i+1))

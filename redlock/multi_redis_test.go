@@ -11,6 +11,7 @@ import (
 
 // Several free locks are acquired with one script call per server, and released with one more.
 func TestTryAcquireAll_UsesOneScriptCall(t *testing.T) {
+	t.Parallel()
 	lab := newLab(t, 1) // with more servers, the call could return before the counted server has run the script
 	l := lab.direct(redlock.WithoutClockProbes())
 	calls := func() int {

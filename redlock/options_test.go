@@ -223,6 +223,7 @@ func TestOpen_SucceedsWithAllNodesDown(t *testing.T) {
 }
 
 func TestConnect_OpensConnections(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t)
 	l, err := redlock.New([]*redis.Options{{Addr: server.Addr(), ClientName: "ours"}})
 	testkit.Must(t, err)

@@ -68,6 +68,7 @@ func (c *countingClock) Now() clock.Instant { c.n.Add(1); return c.Clock.Now() }
 // After StopRenewing, a node's clock steps forward. The scheduler must not then run in a busy loop. Such a loop would last
 // until the lease ends, and calls of Extend can postpone that end forever.
 func TestScheduler_DoesNotSpinAfterStopRenewingAndClockStep(t *testing.T) {
+	t.Parallel()
 	clk := &countingClock{Clock: clock.Process()}
 	f := newFleet(t, 3)
 	f.clock = clk

@@ -26,6 +26,7 @@ func startRealWaiter(ctx context.Context, t *testing.T, l *redlock.Locker, name 
 // On real servers, the announcement of a release wakes a waiter much sooner than a poll would. The test requires this only
 // for most rounds, because the machine may be busy.
 func TestAcquire_RedisAnnouncementsWakeWaiters(t *testing.T) {
+	quorumtest.NoLeaks(t)
 	lab := newLab(t, 3)
 	const rounds = 20
 	lockers := []*redlock.Locker{lab.direct(), lab.direct()}
@@ -51,6 +52,7 @@ func TestAcquire_RedisAnnouncementsWakeWaiters(t *testing.T) {
 // A waiter gets a released lock even if it receives no announcement, because its subscriptions keep being closed, or because
 // it may neither subscribe nor write to the waiter lists.
 func TestAcquire_SucceedsOnRedisWithoutAnnouncements(t *testing.T) {
+	t.Parallel()
 	quorumtest.NeedsRedis(t, 6, 2, "permissions for channels")
 	for how, command := range map[string][]any{
 		"subscriptions are closed": {"CLIENT", "KILL", "TYPE", "pubsub"},
@@ -77,8 +79,9 @@ func TestAcquire_SucceedsOnRedisWithoutAnnouncements(t *testing.T) {
 
 // After two clients have waited for many names, no goroutines are left, and the token counters and waiter lists expire.
 func TestAcquire_WaitingLeavesNoKeysOnRedis(t *testing.T) {
+	t.Parallel()
 	const ttl = 4 * time.Second // also the lifetime of the token counters
-	lab := newLab(t, 3)         // fails the test if a goroutine is left
+	lab := newLab(t, 3)
 	a, b := lab.direct(redlock.WithTTL(ttl), redlock.WithMaxTTL(ttl)), lab.direct(redlock.WithTTL(ttl), redlock.WithMaxTTL(ttl))
 	for i := range scaled(50, 1000) {
 		name := fmt.Sprintf("job-%d", i)
@@ -97,6 +100,7 @@ func TestAcquire_WaitingLeavesNoKeysOnRedis(t *testing.T) {
 // The oldest waiter gives up just before the release, so its withdrawal races with the release. The waiter behind it must be
 // woken either way. The test requires this only for most rounds, because the machine may be busy.
 func TestAcquire_RedisWakesNextWaiterAfterFirstGivesUp(t *testing.T) {
+	quorumtest.NoLeaks(t)
 	lab := newLab(t, 3)
 	holder, first, second := lab.direct(), lab.direct(), lab.direct()
 	const rounds = 8

@@ -95,6 +95,7 @@ func connections(t *testing.T, plain *redis.Client) int {
 
 // Requests that arrive while the server is busy are combined into a few script calls, and each gets its own answer.
 func TestBatching_CombinesConcurrentRequests(t *testing.T) {
+	t.Parallel()
 	server, plain, node := serve(t)
 	wantVerdict(t, ask(t, node, patience, acquire("warm")), quorum.Mine)
 	const all = 2000
@@ -123,6 +124,7 @@ func TestBatching_CombinesConcurrentRequests(t *testing.T) {
 
 // Sequential requests each get their own script call: a request never waits for others to fill a batch.
 func TestBatching_SendsAtOnceToIdleServer(t *testing.T) {
+	t.Parallel()
 	_, plain, node := serve(t)
 	wantVerdict(t, ask(t, node, patience, acquire("warm")), quorum.Mine)
 	before := scriptCalls(t, plain)
@@ -136,6 +138,7 @@ func TestBatching_SendsAtOnceToIdleServer(t *testing.T) {
 
 // Requests to a distant server are pending because they are in transit. A few of them must not wait for each other.
 func TestBatching_SendsAtOnceToDistantServer(t *testing.T) {
+	t.Parallel()
 	server, plain, _ := serve(t)
 	proxy := startProxy(t, server)
 	proxy.Delay(faultproxy.Both, time.Millisecond, 0)
@@ -159,6 +162,7 @@ func TestBatching_SendsAtOnceToDistantServer(t *testing.T) {
 // An acquire that is sent after a release of the same key must find the key free. The order must also be preserved when the
 // server rejects the first batch with NOSCRIPT and the node has to resend that batch.
 func TestBatching_PreservesOrderPerKey(t *testing.T) {
+	t.Parallel()
 	_, plain, node := serve(t)
 	for round := range 5 {
 		testkit.Must(t, plain.ScriptFlush(t.Context()).Err())
@@ -208,6 +212,7 @@ func (b *burst) inARow(t *testing.T, op quorum.Op) {
 
 // Releases in one batch check each key's value and type just as a single release does.
 func TestBatchedReleases_CheckEachKeysOwner(t *testing.T) {
+	t.Parallel()
 	_, plain, node := serve(t)
 	tests := map[string]struct {
 		// keys with one-letter names hold the releasing client's value; the other names describe the key's state
@@ -242,6 +247,7 @@ func TestBatchedReleases_CheckEachKeysOwner(t *testing.T) {
 
 // Redis rejects a whole script call if the user's ACL forbids one of its keys. Only the operations on those keys may fail.
 func TestBatching_ForbiddenKeyFailsOnlyItsOwnOperation(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t)
 	plain := plainClient(t, &redis.Options{Addr: server.Addr()})
 	testkit.Must(t, plain.Do(t.Context(), "ACL", "SETUSER", "locker", "on", ">s3cret", "~lock:*", "+@all").Err())
@@ -269,6 +275,7 @@ func TestBatching_ForbiddenKeyFailsOnlyItsOwnOperation(t *testing.T) {
 
 // A reply that arrives after its request has timed out does not make the node reconnect.
 func TestTimeout_LateReplyKeepsConnectionOpen(t *testing.T) {
+	t.Parallel()
 	server, plain, node := serve(t)
 	wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Mine)
 	before := connections(t, plain)
@@ -341,6 +348,7 @@ func TestHungServer_QueueAndGoroutinesStayBounded(t *testing.T) {
 
 // A request that is canceled while the node is still connecting is never sent.
 func TestAsk_DoesNotSendRequestCanceledWhileConnecting(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t)
 	plain := plainClient(t, &redis.Options{Addr: server.Addr()})
 	dialing, gate := make(chan struct{}), make(chan struct{})
@@ -373,6 +381,7 @@ func TestAsk_DoesNotSendRequestCanceledWhileConnecting(t *testing.T) {
 // The proxy stalls one connection while the server stays healthy. The node must give up on that connection and open
 // another.
 func TestConnection_IsReplacedWhenItHangs(t *testing.T) {
+	t.Parallel()
 	proxy := startProxy(t, quorumtest.RedisServer(t))
 	node := open(t, &redis.Options{Addr: proxy.Addr()})
 	wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Mine)
@@ -389,6 +398,7 @@ func TestConnection_IsReplacedWhenItHangs(t *testing.T) {
 // Node.Batch returns a function that sends the batch. All requests that are made between the call of Batch and the call of
 // that function share one script call. If a caller never calls the function, later requests must still be sent.
 func TestBatch_SendsRequestsInOneScriptCall(t *testing.T) {
+	t.Parallel()
 	_, plain, node := serve(t)
 	wantVerdict(t, ask(t, node, patience, acquire("warm")), quorum.Mine)
 	const size = 32

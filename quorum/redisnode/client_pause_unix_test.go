@@ -46,6 +46,7 @@ func (r *pausedReader) Read(b []byte) (int, error) {
 // A client process that gets no CPU time for a while reads its replies late. It must not conclude that the server is
 // unresponsive, because closing the connection would lose those replies.
 func TestConnection_SurvivesPauseOfClientProcess(t *testing.T) {
+	t.Parallel()
 	node, first := openPausable(t, quorumtest.RedisServer(t).Addr())
 	first.paused.Store(true)
 	// one second is longer than the node normally waits before it closes an unresponsive connection
@@ -56,6 +57,7 @@ func TestConnection_SurvivesPauseOfClientProcess(t *testing.T) {
 // The client process is frozen while a reply is in flight, and meanwhile the server closes the connection. The next request
 // must use a new connection.
 func TestConnection_ClosedBehindUnreadReplyIsNotReused(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t)
 	plain := plainClient(t, &redis.Options{Addr: server.Addr()})
 	node, first := openPausable(t, server.Addr())

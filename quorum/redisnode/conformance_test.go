@@ -14,11 +14,18 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
+// TestProveConformance_OtherClientOptions and TestBatchScript_BeforeRedis7 run the suite with RESP3, the default.
 func TestNode_PassesConformanceSuite(t *testing.T) {
+	opts := &redis.Options{Addr: quorumtest.RedisServer(t).Addr(), Protocol: 2}
+	t.Run("RESP2", func(t *testing.T) {
+		quorumtest.Conformance(t, func(t *testing.T) quorumtest.Fixture { return fixture(t, opts) })
+	})
+}
+
+func TestProveConformance_OtherClientOptions(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	tests := map[string]*redis.Options{
 		"RESP3":                         {Addr: server.Addr()},
-		"RESP2":                         {Addr: server.Addr(), Protocol: 2},
 		"another database":              {Addr: server.Addr(), DB: 3},
 		"options of an existing client": initialised(t, &redis.Options{Addr: server.Addr()}),
 	}

@@ -21,6 +21,7 @@ import (
 )
 
 func TestConnect_ErrorOmitsPassword(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t, redisserver.WithConfig(
 		"--rename-command", "HELLO", "HELLO2", "--rename-command", "AUTH", "AUTH2"))
 	node := open(t, &redis.Options{Addr: server.Addr(), Username: "alice", Password: "hunter2"})
@@ -32,6 +33,7 @@ func TestConnect_ErrorOmitsPassword(t *testing.T) {
 }
 
 func TestConnect_RunsOnConnectHook(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t)
 	broken := errors.New("broken")
 	var fail error
@@ -90,6 +92,7 @@ func TestClose_CancelsPendingDial(t *testing.T) {
 }
 
 func TestConnect_SupportsUnixSocket(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "redis.sock")
 	server := quorumtest.RedisServer(t, redisserver.WithConfig("--unixsocket", path))
 	node := open(t, &redis.Options{Addr: path, DB: 2})

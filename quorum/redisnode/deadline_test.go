@@ -19,6 +19,7 @@ import (
 // operation's deadline has passed by then, so that operation must write nothing. The second operation has no deadline, and
 // its key proves that the batch was delivered. The key of the third operation shows that the server has finished the batch.
 func TestNotAfter_DelayedRequestWritesNothing(t *testing.T) {
+	t.Parallel()
 	server, plain, node := serve(t)
 	clk := clock.System()
 	for _, kind := range []quorum.Kind{quorum.Acquire, quorum.Heal} {
@@ -53,26 +54,34 @@ func TestNotAfter_DelayedRequestWritesNothing(t *testing.T) {
 	}
 }
 
-// A stuck receiver blocks the node's read loop until free is closed.
-type stuck struct{ free chan struct{} }
+// A stuck receiver blocks the node's read loop until free is closed. It closes entered when it begins to block.
+type stuck struct {
+	entered chan struct{}
+	free    <-chan struct{}
+}
 
-func (s stuck) Receive(quorum.Answer) { <-s.free }
+func (s stuck) Receive(quorum.Answer) {
+	close(s.entered)
+	<-s.free
+}
 
 // If the client is too busy to read a reply before the request's deadline, the server is not at fault, so the request must
 // not fail with an ordinary timeout. The request either gets its answer late, or fails with ErrBusy.
 func TestTimeout_UnreadReplyIsDeliveredLateOrReportedAsBusy(t *testing.T) {
+	t.Parallel()
 	const timeout = 300 * time.Millisecond
 	for _, busy := range []time.Duration{100 * time.Millisecond, 1500 * time.Millisecond} { // how long the read loop stays blocked after the deadline
 		node := open(t, &redis.Options{Addr: quorumtest.RedisServer(t).Addr()})
 		wantVerdict(t, ask(t, node, patience, acquire("warm")), quorum.Mine)
-		s, b := stuck{make(chan struct{})}, newBurst(node, 1)
+		blocked, free := context.WithCancel(t.Context()) // also canceled if the test fails, or closing the node would hang
+		s, b := stuck{make(chan struct{}), blocked.Done()}, newBurst(node, 1)
 		node.Send(acquire("stuck"), time.Now().Add(patience), s)
-		time.Sleep(50 * time.Millisecond)
+		<-s.entered
 		deadline := time.Now().Add(timeout)
 		b.send(0, timeout, acquire("late"))
 		testkit.Eventually(t, "the node has unread replies", node.Behind)
 		time.Sleep(time.Until(deadline.Add(busy)))
-		close(s.free)
+		free()
 		took := time.Since(deadline)
 		b.wait(t)
 		ans := b.answers[0]
@@ -86,6 +95,7 @@ func TestTimeout_UnreadReplyIsDeliveredLateOrReportedAsBusy(t *testing.T) {
 // rejects a request as Late, although the request arrived in time. The Late reply corrects the client's estimate of the
 // clock offset, so a retry succeeds.
 func TestNotAfter_DeadlineRejectionCorrectsClockOffsetSoRetrySucceeds(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t)
 	clk := clock.NewSkewed(clock.System())
 	node, err := redisnode.New(&redis.Options{Addr: server.Addr()}, clk)

@@ -17,6 +17,7 @@ import (
 )
 
 func TestExamine_ReportsServerSettings(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t, redisserver.WithPersistence(),
 		redisserver.WithConfig("--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru", "--no-appendfsync-on-rewrite", "yes"))
 	x, err := open(t, &redis.Options{Addr: server.Addr()}).Examine(t.Context())
@@ -33,6 +34,7 @@ func TestExamine_ReportsServerSettings(t *testing.T) {
 }
 
 func TestExamine_ListsRefusedCommands(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t)
 	admin := plainClient(t, &redis.Options{Addr: server.Addr()})
 	testkit.Must(t, admin.Do(t.Context(), "ACL", "SETUSER", "lock", "on", ">secret", "~*", "+@all", "-info", "-config").Err())
@@ -44,6 +46,7 @@ func TestExamine_ListsRefusedCommands(t *testing.T) {
 
 // Examine derives a server's exposure from its passwords, its bind addresses and TLS.
 func TestExamine_ReportsExposure(t *testing.T) {
+	t.Parallel()
 	// This machine does not have the address, so the server lists it in its configuration without really being exposed.
 	bind := func(more ...string) []string { return append([]string{"--bind", "127.0.0.1", "-192.0.2.1"}, more...) }
 	tests := map[string]struct {
@@ -87,6 +90,7 @@ func TestExamine_ReportsExposure(t *testing.T) {
 }
 
 func TestExamine_NamesUnreachableNode(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t)
 	testkit.Must(t, server.Kill())
 	n := open(t, &redis.Options{Addr: server.Addr()})
@@ -96,6 +100,7 @@ func TestExamine_NamesUnreachableNode(t *testing.T) {
 }
 
 func TestGroup_RefusesRestartAndReconfigure(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t, redisserver.WithPersistence())
 	e, err := redisnode.ParseEndpoint("redis://" + server.Addr() + "?replicas=0")
 	testkit.Must(t, err)

@@ -160,6 +160,7 @@ func aclUser(rights ...string) func(*testing.T, *redis.Client, *redis.Options) {
 }
 
 func TestBusyServer_ReportsBusyUntilScriptIsKilled(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t, redisserver.WithConfig("--lua-time-limit", "1"))
 	plain := plainClient(t, &redis.Options{Addr: server.Addr(), ReadTimeout: -1})
 	node := open(t, &redis.Options{Addr: server.Addr()})
@@ -238,6 +239,7 @@ func TestConnect_SucceedsWhenSlowerThanRequestTimeout(t *testing.T) {
 // The handshake takes longer than a request's timeout, and then the network becomes fast again. Nothing that the node
 // measured during the slow handshake may keep it from sending requests.
 func TestConnect_SlowHandshakeDoesNotBlockLaterRequests(t *testing.T) {
+	t.Parallel()
 	p := startProxy(t, quorumtest.RedisServer(t))
 	n := open(t, &redis.Options{Addr: p.Addr()})
 	ask := func() error {

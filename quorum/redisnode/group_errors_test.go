@@ -19,6 +19,7 @@ import (
 
 // A permanent error ends a waiting call at once, so only a server that can never work may cause one.
 func TestGroup_DistinguishesUnsupportedServerFromOutage(t *testing.T) {
+	t.Parallel()
 	addr := quorumtest.RedisServer(t).Addr()
 	for name, tc := range map[string]struct {
 		words, reply string

@@ -32,6 +32,7 @@ func (c refusingConn) Write(command []byte) (int, error) {
 }
 
 func TestGuard_DistinguishesUnsupportedServerFromOutage(t *testing.T) {
+	t.Parallel()
 	tests := map[string]struct {
 		words, reply string
 		unsupported  bool

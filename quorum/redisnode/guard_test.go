@@ -17,6 +17,7 @@ import (
 // If the Redis user lacks a permission, the error names the permission, and also the option (if any) with which the library
 // works without that permission. The failed operation leaves no key on the server.
 func TestACL_ErrorNamesMissingPermission(t *testing.T) {
+	t.Parallel()
 	const lock = "+eval +evalsha +time +get +set +pttl +pexpire +del +client +select +ping"
 	guarded, numbered := acquire("job"), hinted("job", 5)
 	guarded.Guard = &quorum.Guard{MaxTTL: time.Second, Size: 3}
@@ -70,6 +71,7 @@ func TestACL_ErrorNamesMissingPermission(t *testing.T) {
 // If the user lacks one of the commands that Drain needs, Drain must change nothing. A half-drained server would keep
 // granting locks while the next step of the reconfiguration assumes that it is drained.
 func TestDrain_ChangesNothingWhenPermissionIsMissing(t *testing.T) {
+	t.Parallel()
 	for _, denied := range []string{"-hdel", "-hset"} {
 		t.Run(denied, func(t *testing.T) {
 			server := quorumtest.LockNodes(t, 1)[0]
@@ -93,6 +95,7 @@ func TestDrain_ChangesNothingWhenPermissionIsMissing(t *testing.T) {
 // Some Redis providers rename or forbid INFO, which the restart guard needs. The error must say that INFO is unavailable,
 // both on a new connection and on a connection that was first used without the restart guard.
 func TestGuard_ExplainsUnavailableInfoCommand(t *testing.T) {
+	t.Parallel()
 	tests := map[string]struct {
 		config       []string
 		code, advice string
@@ -118,6 +121,7 @@ func TestGuard_ExplainsUnavailableInfoCommand(t *testing.T) {
 // The restart guard ends a quarantine with HDEL. On a server without that command, a quarantine could never end, so the
 // guard must report an error from the start.
 func TestGuard_ReportsPermanentErrorIfServerLacksHDEL(t *testing.T) {
+	t.Parallel()
 	addr := quorumtest.RedisServer(t, redisserver.WithConfig("--rename-command", "HDEL", "HIDDEN")).Addr()
 	hello := quorum.Op{Kind: quorum.Hello, Guard: &quorum.Guard{MaxTTL: time.Second, Size: 3}}
 	answer := ask(t, open(t, &redis.Options{Addr: addr}), patience, hello)
@@ -129,6 +133,7 @@ func TestGuard_ReportsPermanentErrorIfServerLacksHDEL(t *testing.T) {
 // connected can be stale. By default (script option g), the script trusts the run_id that the client sends. With
 // Guard.EachVote (script option i), the script reads the server's current run_id for every vote, and so detects the restart.
 func TestGuard_EachVoteDetectsRestartBehindProxy(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t)
 	plain := plainClient(t, &redis.Options{Addr: server.Addr()})
 	testkit.Must(t, plain.HSet(t.Context(), "redlock:meta", "open", "of-another-life").Err())
@@ -151,6 +156,7 @@ func TestGuard_EachVoteDetectsRestartBehindProxy(t *testing.T) {
 // not store its own fleet size or MaxTTL on the server. If it stored a size of one, the server would reject the real
 // clients, which declare a size of three.
 func TestObserveOnly_DoesNotStoreItsNodeCountOrMaxTTLOnServer(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t)
 	greet := func(size int, longest time.Duration, looks bool) quorum.Answer {
 		node := open(t, &redis.Options{Addr: server.Addr()})

@@ -449,6 +449,7 @@ func TestProveLanes_OpenUnderLoadAndCloseWhenIdle(t *testing.T) {
 }
 
 func TestProveLanes_FollowFailover(t *testing.T) {
+	t.Parallel()
 	for name, start := range map[string]func(t *testing.T) (url string, servers []*topology.Server, failover func() error){
 		"Sentinel": func(t *testing.T) (string, []*topology.Server, func() error) {
 			s, err := topology.StartSentinel(t.Context(), topology.Config{Replicas: 2})

@@ -80,6 +80,7 @@ func (l *lowerer) now() time.Time {
 }
 
 func TestLower_ReducesMaxTTLOnlyIfNoClientNeedsIt(t *testing.T) {
+	t.Parallel()
 	tests := map[string]struct {
 		long  time.Duration
 		spoil func(l *lowerer) // runs after the lowering has begun
@@ -113,6 +114,7 @@ func TestLower_ReducesMaxTTLOnlyIfNoClientNeedsIt(t *testing.T) {
 // After MaxTTL is lowered, fencing tokens still increase, even for a key whose counter has expired. When a client that is
 // still configured with the old MaxTTL reconnects, the server's stored MaxTTL goes back up to the old value.
 func TestLowerMaxTTL_KeepsTokensIncreasingAndIsRevertedByClientWithOldMaxTTL(t *testing.T) {
+	t.Parallel()
 	l := newLowerer(t, longTTL)
 	last := l.grant("job", shortTTL)
 	l.begin()
@@ -138,6 +140,7 @@ func TestLowerMaxTTL_KeepsTokensIncreasingAndIsRevertedByClientWithOldMaxTTL(t *
 
 // The test reads the ACL user from docs/servers.md, and the extra permission from the reference.
 func TestLowerMaxTTL_WorksWithDocumentedPermissions(t *testing.T) {
+	t.Parallel()
 	const extra = "+client|kill"
 	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "servers.md"))
 	testkit.Must(t, err)
@@ -179,6 +182,7 @@ func TestLowerMaxTTL_WorksWithDocumentedPermissions(t *testing.T) {
 // again. If the Redis user may not run that command, the lowering must fail, because a client with a longer TTL could go
 // unnoticed.
 func TestLowerMaxTTL_FailsWithoutPermissionToCloseConnections(t *testing.T) {
+	t.Parallel()
 	l := newLowerer(t, longTTL)
 	testkit.Must(t, l.plain.Do(t.Context(), "ACL", "SETUSER", "alice", "on", ">secret", "~*", "+@all", "-client").Err())
 	opts := l.plain.Options()

@@ -129,6 +129,7 @@ func (r *restarter) replicate(replica *redis.Client, addr string) {
 }
 
 func TestRestart_SkipsQuarantineWhenDataIsIntact(t *testing.T) {
+	t.Parallel()
 	log := func(fsync string) redisserver.Option {
 		return redisserver.WithConfig("--appendonly", "yes", "--appendfsync", fsync)
 	}
@@ -206,6 +207,7 @@ func TestRestart_WorksWithDocumentedPermissions(t *testing.T) {
 
 // In each case, the planned restart begins normally, but the server that comes back may lack a lock that is still held.
 func TestRestart_KeepsQuarantineWhenDataMayBeLost(t *testing.T) {
+	t.Parallel()
 	log := redisserver.WithPersistence()
 	tests := map[string]struct {
 		opts   redisserver.Option
@@ -327,6 +329,7 @@ func TestRestart_KeepsQuarantineAfterCrashDuringSave(t *testing.T) {
 // Redis removes expired keys while it loads its data. If the server's clock has stepped forward during the restart, the
 // removed keys may include locks that are still held, so the quarantine must stay. A backward step removes no key early.
 func TestRestart_KeepsQuarantineOnlyIfClockStepsForward(t *testing.T) {
+	t.Parallel()
 	tests := map[string]struct {
 		step time.Duration
 		why  string // part of the error, or "" if the quarantine is skipped
@@ -364,6 +367,7 @@ func TestRestart_KeepsQuarantineOnlyIfClockStepsForward(t *testing.T) {
 // limited time; each case then plays the service manager and stops and starts the server. The quarantine is skipped only if
 // the server stopped while writes were still paused, and came back with all its data.
 func TestFreeze_SkipsQuarantineOnlyIfServerSavesInTime(t *testing.T) {
+	t.Parallel()
 	tests := map[string]struct {
 		opts    redisserver.Option
 		freeze  time.Duration
@@ -433,6 +437,7 @@ func (r *restarter) terminate() {
 
 // Stop leaves a server running if the server would lose its locks, or cannot save them.
 func TestRestart_StopLeavesServerRunningIfLocksCouldBeLost(t *testing.T) {
+	t.Parallel()
 	tests := map[string]struct {
 		opts  redisserver.Option
 		spoil func(r *restarter)

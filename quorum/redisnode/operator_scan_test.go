@@ -19,6 +19,7 @@ import (
 )
 
 func TestScan_FindsExpiringStringKeysAtLimitedRate(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t)
 	plain, ctx := plainClient(t, &redis.Options{Addr: server.Addr(), DB: 1}), t.Context()
 	pipe := plain.Pipeline()
@@ -64,6 +65,7 @@ func TestScan_FindsExpiringStringKeysAtLimitedRate(t *testing.T) {
 }
 
 func TestScan_StopsWhenContextIsCanceled(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t)
 	plain := plainClient(t, &redis.Options{Addr: server.Addr()})
 	pipe := plain.Pipeline()

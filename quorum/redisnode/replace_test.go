@@ -46,6 +46,7 @@ func demotions(primary string) map[string][][]any {
 }
 
 func TestProveReconnect_FollowsHostNameToNewPrimary(t *testing.T) {
+	t.Parallel()
 	gone := quorumtest.RedisServer(t)
 	testkit.Must(t, gone.Pause()) // a paused primary keeps its replicas from ever finishing their synchronization
 	for code, commands := range demotions(gone.Addr()) {
@@ -71,6 +72,7 @@ func TestProveReconnect_FollowsHostNameToNewPrimary(t *testing.T) {
 }
 
 func TestProveReconnect_BacksOffWhileServerRejectsWrites(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t)
 	testkit.Must(t, plainClient(t, &redis.Options{Addr: server.Addr()}).ConfigSet(t.Context(), "min-replicas-to-write", "1").Err())
 	var name movingName
@@ -87,6 +89,7 @@ func TestProveReconnect_BacksOffWhileServerRejectsWrites(t *testing.T) {
 // After a minute without requests, the node reads the server's clock again before it sends the next request. If the server
 // rejects the call that reads the clock, the requests queued behind that call fail with the server's error.
 func TestClockRefresh_RejectionFailsQueuedRequests(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t)
 	admin := plainClient(t, &redis.Options{Addr: server.Addr()})
 	testkit.Must(t, admin.Do(t.Context(), quorumtest.SetUser("locker", "on", ">s3cret", "~*", "+@all")...).Err())
@@ -138,6 +141,7 @@ func (p *echoingProvider) change(user string) {
 // When the credentials change, the old connection serves requests until the new connection is open. The old connection is
 // then closed, even if requests keep arriving.
 func TestCredentials_RotationDoesNotInterruptRequests(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t)
 	admin := plainClient(t, &redis.Options{Addr: server.Addr()})
 	for _, user := range []string{"first", "second"} {
@@ -184,6 +188,7 @@ func TestCredentials_RotationDoesNotInterruptRequests(t *testing.T) {
 }
 
 func TestRejectedLogin_LimitsReconnectRate(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t)
 	var name movingName
 	opts := name.options(server.Addr())
@@ -203,6 +208,7 @@ func TestRejectedLogin_LimitsReconnectRate(t *testing.T) {
 // Some NAT gateways silently drop connections after a timeout, so users set ConnMaxLifetime below that timeout. The node
 // must not send a request on a connection that passed this age while it was idle.
 func TestConnMaxLifetime_ExpiredIdleConnectionIsNotReused(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t)
 	var name movingName
 	opts := name.options(server.Addr())

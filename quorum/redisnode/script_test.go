@@ -17,6 +17,7 @@ import (
 )
 
 func TestScript_IsReloadedAfterScriptFlush(t *testing.T) {
+	t.Parallel()
 	_, plain, node := serve(t)
 	for range 2 {
 		testkit.Must(t, plain.ScriptFlush(t.Context()).Err())
@@ -41,6 +42,7 @@ func wantVerdicts(t *testing.T, node *redisnode.Node, batch []quorum.Op, want ..
 }
 
 func TestACL_DocumentedPermissionsSufficeForLocks(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t)
 	opts := &redis.Options{Addr: server.Addr()}
 	asUser := *opts
@@ -58,6 +60,7 @@ func TestACL_DocumentedPermissionsSufficeForLocks(t *testing.T) {
 
 // MGET is only an optimization for batched releases, so they must work on a server that has disabled it.
 func TestBatchedReleases_WorkWithoutMGET(t *testing.T) {
+	t.Parallel()
 	node := open(t, &redis.Options{Addr: quorumtest.RedisServer(t, redisserver.WithConfig("--rename-command", "MGET", "")).Addr()})
 	batch := []quorum.Op{acquire("one"), acquire("two")}
 	wantVerdicts(t, node, batch, quorum.Mine, quorum.Mine)
@@ -69,6 +72,7 @@ func TestBatchedReleases_WorkWithoutMGET(t *testing.T) {
 
 // The permissions in the package documentation are enough to publish and receive release announcements.
 func TestACL_DocumentedPermissionsSufficeForWaiters(t *testing.T) {
+	t.Parallel()
 	addr := quorumtest.RedisServer(t).Addr()
 	s := newWaitFixture(t, addr)
 	rights := strings.Fields("+eval +evalsha +time +get +set +pttl +pexpire +del +exists +zadd +zcard +zrange +zrangebyscore " +
@@ -92,6 +96,7 @@ func TestACL_DocumentedPermissionsSufficeForWaiters(t *testing.T) {
 // Redis identifies a cached script by the SHA-1 of its source. If SCRIPT EXISTS finds the SHA-1 of a committed file, the
 // node must therefore have sent exactly the contents of that file.
 func TestProveScripts_SentToServerMatchCommittedFiles(t *testing.T) {
+	t.Parallel()
 	wantCached := func(t *testing.T, url string, servers []*redis.Client, files ...string) {
 		t.Helper()
 		vote := acquire("key")

@@ -76,6 +76,7 @@ func slowSteps(t *testing.T) map[string]func(gate) *redis.Options {
 }
 
 func TestConnect_ErrorNamesSlowStepWhileConnectingContinues(t *testing.T) {
+	t.Parallel()
 	for step, options := range slowSteps(t) {
 		t.Run(step, func(t *testing.T) {
 			g := make(gate)
@@ -97,6 +98,7 @@ func TestConnect_ErrorNamesSlowStepWhileConnectingContinues(t *testing.T) {
 }
 
 func TestProveDialTimeout_ErrorNamesSlowStep(t *testing.T) {
+	t.Parallel()
 	steps := slowSteps(t)
 	for _, step := range []string{"the Dialer", "the name lookup", "the TLS handshake"} {
 		t.Run(step, func(t *testing.T) {
@@ -112,6 +114,7 @@ func TestProveDialTimeout_ErrorNamesSlowStep(t *testing.T) {
 // whose time limit is also shorter than 5.5s. Only the first dial gets the full DialTimeout, so the node must let that dial
 // finish.
 func TestProveDial_SlowDialSucceedsIfDialTimeoutAllowsIt(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t)
 	node := open(t, &redis.Options{Addr: server.Addr(), DialTimeout: time.Minute, Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
 		select {
@@ -125,6 +128,7 @@ func TestProveDial_SlowDialSucceedsIfDialTimeoutAllowsIt(t *testing.T) {
 
 // Dials that hang for their long DialTimeout do not keep the node from connecting once the network is back.
 func TestProveDial_HangingDialsDoNotBlockNewOnes(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t)
 	var dials, running, most atomic.Int64
 	node := open(t, &redis.Options{Addr: server.Addr(), DialTimeout: time.Hour, Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -143,6 +147,7 @@ func TestProveDial_HangingDialsDoNotBlockNewOnes(t *testing.T) {
 }
 
 func TestDial_OpensConnectionInAdvance(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t)
 	var dials atomic.Int64
 	node := open(t, &redis.Options{Addr: server.Addr(), DialTimeout: time.Minute, Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {

@@ -20,6 +20,7 @@ import (
 
 // After its Pub/Sub connection or the server fails, the node resubscribes, and announces Listening again.
 func TestAnnouncements_ResubscribeAfterFailure(t *testing.T) {
+	t.Parallel()
 	for name, fault := range map[string]func(t *testing.T, server *redisserver.Server, plain *redis.Client){
 		"the connection is killed": func(t *testing.T, _ *redisserver.Server, plain *redis.Client) {
 			testkit.Must(t, plain.ClientKillByFilter(t.Context(), "TYPE", "pubsub").Err())
@@ -53,6 +54,7 @@ func TestAnnouncements_ResubscribeAfterFailure(t *testing.T) {
 // If the ACL forbids the channels, the node delivers no announcements and retries SUBSCRIBE with backoff. Locking still
 // works.
 func TestAnnouncements_BackOffWhenSubscribeIsForbidden(t *testing.T) {
+	t.Parallel()
 	quorumtest.NeedsRedis(t, 6, 2, "permissions for channels")
 	server := quorumtest.RedisServer(t)
 	plain := plainClient(t, &redis.Options{Addr: server.Addr()})

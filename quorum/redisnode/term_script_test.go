@@ -140,6 +140,7 @@ func (p *scriptedPrimary) promote() {
 }
 
 func TestTermScript_ReconnectionAvoidsQuarantineIfMajorityStayedAttached(t *testing.T) {
+	t.Parallel()
 	_, client, _ := serve(t)
 	type links = []string
 	const redis7, redis8 = "7.2.4", "8.0.2"
@@ -193,6 +194,7 @@ func TestTermScript_ReconnectionAvoidsQuarantineIfMajorityStayedAttached(t *test
 }
 
 func TestTermScript_ReconnectionStartsQuarantineUnlessOldReplicaAcksProbeWrite(t *testing.T) {
+	t.Parallel()
 	_, client, _ := serve(t)
 	for name, test := range map[string]func(*scriptedPrimary){
 		"times out": func(p *scriptedPrimary) {
@@ -236,6 +238,7 @@ func TestTermScript_ReconnectionStartsQuarantineUnlessOldReplicaAcksProbeWrite(t
 // past wait_bgsave without another fork. The script may therefore trust only a fork count that it stored while no snapshot
 // was running.
 func TestTermScript_OnRedis8IgnoresForkCountReadDuringSnapshot(t *testing.T) {
+	t.Parallel()
 	_, client, _ := serve(t)
 	for endSeen, want := range map[bool]string{false: begins, true: probes} {
 		p := newScriptedPrimary(t, client, 2, "8.0.2")
@@ -252,6 +255,7 @@ func TestTermScript_OnRedis8IgnoresForkCountReadDuringSnapshot(t *testing.T) {
 }
 
 func TestTermScript_CountsUnresponsiveReplicasAsMembersOnlyIfTheyCouldConfirmLocks(t *testing.T) {
+	t.Parallel()
 	_, client, _ := serve(t)
 	for name, tc := range map[string]struct {
 		replicas        int
@@ -273,6 +277,7 @@ func TestTermScript_CountsUnresponsiveReplicasAsMembersOnlyIfTheyCouldConfirmLoc
 }
 
 func TestTermScript_PromotedReplicaNeedsNoAcksUntilItsOwnReplicaHasSynced(t *testing.T) {
+	t.Parallel()
 	_, client, _ := serve(t)
 	for _, first := range []string{upToDate(1), silent(1)} {
 		p := newScriptedPrimary(t, client, 1, "7.0.15")
@@ -298,6 +303,7 @@ func TestTermScript_PromotedReplicaNeedsNoAcksUntilItsOwnReplicaHasSynced(t *tes
 }
 
 func TestTermScript_ReadOnlyObserverReportsSameQuarantineCauseAsClient(t *testing.T) {
+	t.Parallel()
 	_, client, _ := serve(t)
 	for want, event := range map[quorum.TermCause]func(*scriptedPrimary){
 		quorum.TermFirstUse:        func(p *scriptedPrimary) { testkit.Must(t, client.HDel(p.t.Context(), metaKey, "replid").Err()) },
@@ -325,6 +331,7 @@ func TestTermScript_ReadOnlyObserverReportsSameQuarantineCauseAsClient(t *testin
 }
 
 func TestTermScript_ReadOnlyObserverWritesNothingAfterReplicaReconnects(t *testing.T) {
+	t.Parallel()
 	_, client, _ := serve(t)
 	p := newScriptedPrimary(t, client, 2, "7.0.15")
 	before := p.stored()
@@ -342,6 +349,7 @@ func TestTermScript_ReadOnlyObserverWritesNothingAfterReplicaReconnects(t *testi
 // pending probe as acknowledged. The observer may have declared fewer replicas than the group has, and would then take too
 // few acknowledgements for a majority.
 func TestTermScript_ObserverRestartsQuarantineInsteadOfAcceptingReplicaAcks(t *testing.T) {
+	t.Parallel()
 	_, client, _ := serve(t)
 	p := newScriptedPrimary(t, client, 4, "7.0.15")
 	p.add("sync_partial_ok", 1)
@@ -355,6 +363,7 @@ func TestTermScript_ObserverRestartsQuarantineInsteadOfAcceptingReplicaAcks(t *t
 }
 
 func TestTermScript_ReportsCauseOfLastQuarantineUntilNextOneBegins(t *testing.T) {
+	t.Parallel()
 	_, client, _ := serve(t)
 	p := newScriptedPrimary(t, client, 2, "7.0.15")
 	p.add("sync_partial_ok", 1)
@@ -372,6 +381,7 @@ func TestTermScript_ReportsCauseOfLastQuarantineUntilNextOneBegins(t *testing.T)
 }
 
 func TestTermScript_CountsRepeatsOfOneCauseWithinTenMinutes(t *testing.T) {
+	t.Parallel()
 	_, client, _ := serve(t)
 	p := newScriptedPrimary(t, client, 1, "7.0.15")
 	for i, step := range []struct {

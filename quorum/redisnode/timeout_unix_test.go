@@ -13,6 +13,7 @@ import (
 // A server counts as unresponsive when its reply is overdue. The exception is a reply that has arrived in the socket but has
 // not been read yet. The exception does not apply while the goroutine that should read the reply is blocked in a write.
 func TestSilence_ServerIsNotUnresponsiveWhileItsReplyWaitsInSocket(t *testing.T) {
+	t.Parallel()
 	tests := map[string]struct {
 		unread, writing, silent bool
 	}{
@@ -44,6 +45,7 @@ func TestSilence_ServerIsNotUnresponsiveWhileItsReplyWaitsInSocket(t *testing.T)
 // A request whose deadline has passed gets extra time while unread replies are waiting in the socket, because one of them
 // may be its reply. Once all replies are read and the request is still unanswered, the request soon times out.
 func TestTimeout_IsExtendedOnlyWhileRepliesAreUnread(t *testing.T) {
+	t.Parallel()
 	here, there := loopback(t)
 	now := time.Now()
 	late := &request{deadline: now}

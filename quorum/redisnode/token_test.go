@@ -92,6 +92,7 @@ func (m tokenServer) period() int64 {
 // those counters, called the floor, which starts at 10 here. After one period of MaxTTL, the floor rises to the previous
 // period's bound (100). After two periods, it rises to the current period's bound (1000).
 func TestToken_NewKeyGetsTokenAboveAllPossiblyExpiredCounters(t *testing.T) {
+	t.Parallel()
 	m := newTokenServer(t)
 	tests := map[string]struct {
 		ago  int64
@@ -114,6 +115,7 @@ func TestToken_NewKeyGetsTokenAboveAllPossiblyExpiredCounters(t *testing.T) {
 // The hint becomes the token if it exceeds both the counter and the floor. The tokens here have as many digits as real
 // ones, which are microsecond timestamps.
 func TestToken_EqualsClientsHintOnlyIfHintExceedsEarlierTokens(t *testing.T) {
+	t.Parallel()
 	m := newTokenServer(t)
 	const second, base = 1_000_000, 1_700_000_000_000_000 // 2023
 	tests := map[string]struct {
@@ -148,6 +150,7 @@ func TestToken_EqualsClientsHintOnlyIfHintExceedsEarlierTokens(t *testing.T) {
 // script keeps "cur" between the latest token and one second (1,000,000) above it. Repeated calls must leave the other
 // metadata fields unchanged.
 func TestToken_StoredUpperBoundStaysAheadOfCounter(t *testing.T) {
+	t.Parallel()
 	m := newTokenServer(t)
 	m.setBounds(1, "1000", "2000", "10")
 	m.set("run", "somebody else's")
@@ -172,6 +175,7 @@ func TestToken_StoredUpperBoundStaysAheadOfCounter(t *testing.T) {
 
 // The server keeps the longest MaxTTL that any client has sent, and every counter lives twice that long.
 func TestToken_CounterLifetimeFollowsLongestMaxTTL(t *testing.T) {
+	t.Parallel()
 	m := newTokenServer(t)
 	for i, maxTTL := range []time.Duration{time.Minute, time.Hour, time.Second} {
 		// the hint is well above the floor, which rises when a new MaxTTL changes the period
@@ -193,6 +197,7 @@ func TestToken_CounterLifetimeFollowsLongestMaxTTL(t *testing.T) {
 // The server divides time into numbered periods of length MaxTTL, so a longer MaxTTL changes the number of the current
 // period. After that change, the token floor must still be at least as high as every counter that may have expired.
 func TestToken_StaysAboveExpiredCountersAfterMaxTTLIncreases(t *testing.T) {
+	t.Parallel()
 	m := newTokenServer(t)
 	m.setBounds(0, "1000", "100", "10")
 	op := hinted("key", 1)
@@ -203,6 +208,7 @@ func TestToken_StaysAboveExpiredCountersAfterMaxTTLIncreases(t *testing.T) {
 // If a counter or the metadata key holds invalid data, operations that need a token fail and change nothing. Operations
 // without a token still work.
 func TestToken_CorruptCounterFailsWithoutAcquiring(t *testing.T) {
+	t.Parallel()
 	tests := map[string]struct {
 		spoil []any
 		words string
@@ -264,6 +270,7 @@ func (m tokenServer) dump() string {
 // A token costs one extra Redis command per acquire, plus a few per script call. An acquire without a token costs nothing
 // extra.
 func TestToken_CostsOneExtraCommandPerAcquire(t *testing.T) {
+	t.Parallel()
 	quorumtest.NeedsRedis(t, 7, 0, "a SET that returns what it finds")
 	m := newTokenServer(t)
 	m.token(hinted("warm", 1<<50)) // stores an upper bound slightly above 1<<50

@@ -14,6 +14,7 @@ import (
 )
 
 func TestCluster_SupportsAllRecipes(t *testing.T) {
+	t.Parallel()
 	nodes := quorumtest.Cluster(t)
 	c := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{nodes[0].Options().Addr}})
 	t.Cleanup(func() { c.Close() })
@@ -47,6 +48,7 @@ func TestCluster_SupportsAllRecipes(t *testing.T) {
 // If Recipes cannot tell that its client talks to a Cluster, it does not check hash tags itself. The server's CROSSSLOT
 // error must then lead to the same advice.
 func TestReserve_ExplainsCrossSlotErrorFromServer(t *testing.T) {
+	t.Parallel()
 	node := quorumtest.Cluster(t)[0]
 	_, err := recipes(t, node).Reserve(t.Context(), atomic.Order{Stock: "{a}s", Log: "{b}l", ID: "o1", Quantity: 1})
 	if err == nil || !strings.Contains(err.Error(), "need the same hash tag") {

@@ -69,6 +69,7 @@ func (c *tally[T]) add(item T) {
 // counts 1, 2, 3 and so on, each at most once. Over all windows, a count n can therefore not occur more often than n-1,
 // and no count may exceed the limit.
 func TestHit_NeverExceedsLimitUnderConcurrency(t *testing.T) {
+	t.Parallel()
 	const limit = 20
 	var allowed tally[int64]
 	runConcurrently(t, nil, func(ctx context.Context, r *atomic.Recipes, _ int) error {
@@ -102,6 +103,7 @@ func TestHit_NeverExceedsLimitUnderConcurrency(t *testing.T) {
 // Two callers race to reserve each order, and exactly one of them takes stock for it. At the end, the stock, the order log
 // and the hash of reserved orders must match what the callers were told.
 func TestReserve_KeepsStockAndLogConsistentUnderConcurrency(t *testing.T) {
+	t.Parallel()
 	const stock, rounds = 400, 20
 	var reserved tally[atomic.Order]
 	plain := runConcurrently(t, []string{fmt.Sprint("SET {shoe}:stock ", stock)}, func(ctx context.Context, r *atomic.Recipes, number int) error {

@@ -29,6 +29,7 @@ func behindProxy(t *testing.T) (*atomic.Recipes, *faultproxy.Proxy, *redis.Clien
 // A call whose reply is lost runs once and returns ErrUnknown. If the caller then repeats it, Increment and Hit count twice,
 // while PushUnique and Reserve are idempotent, as the documentation says.
 func TestLostReply_ReturnsErrUnknownWithoutRetrying(t *testing.T) {
+	t.Parallel()
 	tests := map[string]struct {
 		call   call
 		once   map[string]string // what the server holds after the lost call
@@ -91,6 +92,7 @@ func allRecipes() map[string]call {
 
 // No command is sent once the context is canceled. That includes the EVAL that follows EVALSHA if the server lacks the script.
 func TestCanceledContext_SendsNothing(t *testing.T) {
+	t.Parallel()
 	tests := map[string]func(c *redis.Client, cancel func()){
 		"canceled before the call": func(_ *redis.Client, cancel func()) { cancel() },
 		"canceled after EVALSHA":   func(c *redis.Client, cancel func()) { c.AddHook(afterHook{"evalsha", cancel}) },
@@ -138,6 +140,7 @@ func (h afterHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 // With ContextTimeoutEnabled, a call to a paused server returns at the deadline. The error includes ErrUnknown, because the
 // server may still run the script when it resumes.
 func TestDeadline_DuringCallReturnsErrUnknown(t *testing.T) {
+	t.Parallel()
 	for name, call := range allRecipes() {
 		server := quorumtest.RedisServer(t)
 		plain := client(t, &redis.Options{Addr: server.Addr()})
@@ -160,6 +163,7 @@ func TestDeadline_DuringCallReturnsErrUnknown(t *testing.T) {
 
 // After these failures the script has certainly not changed anything, so the error must not be ErrUnknown.
 func TestRecipes_DoNotReturnErrUnknownIfScriptCannotHaveWritten(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t)
 	closed := redis.NewClient(&redis.Options{Addr: server.Addr()})
 	testkit.Must(t, closed.Close())

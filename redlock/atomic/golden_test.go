@@ -19,6 +19,7 @@ import (
 // testdata/guide.golden lists example calls from a guide to these recipes, each with the raw Redis reply that the guide
 // shows. The methods of Recipes must return equivalent results.
 func TestRecipes_MatchGoldenReplies(t *testing.T) {
+	t.Parallel()
 	text, err := os.ReadFile("testdata/guide.golden")
 	testkit.Must(t, err)
 	r, plain := onServer(t)

@@ -270,6 +270,7 @@ func (p *pair) agree(t *rapid.T) {
 
 // Random sequences of recipe calls, mixed with writes by other programs, must have the same effect on Redis as on the model.
 func TestRecipes_RandomCallsOnRedisMatchInMemoryModel(t *testing.T) {
+	t.Parallel()
 	r, plain := onServer(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		failOnError(rt, plain.FlushAll(t.Context()).Err())

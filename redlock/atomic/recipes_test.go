@@ -72,6 +72,7 @@ func contents(t testing.TB, c *redis.Client) map[string]string {
 }
 
 func TestRecipes_ReturnResultAndUpdateKeys(t *testing.T) {
+	t.Parallel()
 	const most = atomic.MaxInteger
 	type stored = map[string]string
 	limit := func(key string, limit, count int64) error {
@@ -172,6 +173,7 @@ func TestRecipes_ReturnResultAndUpdateKeys(t *testing.T) {
 
 // If a key has the wrong type or an invalid value, the call returns a CorruptError and writes to no key.
 func TestRecipes_RejectCorruptValuesWithoutWriting(t *testing.T) {
+	t.Parallel()
 	tests := map[string]struct {
 		given []string
 		call  call
@@ -228,6 +230,7 @@ func TestRecipes_RejectCorruptValuesWithoutWriting(t *testing.T) {
 }
 
 func TestIncrement_KeepsTTLOfCounter(t *testing.T) {
+	t.Parallel()
 	r, plain := onServer(t)
 	testkit.Must(t, plain.Set(t.Context(), "c", 1, time.Hour).Err())
 	if got, err := r.Increment(t.Context(), "c", 5); got != 2 || err != nil {
@@ -239,6 +242,7 @@ func TestIncrement_KeepsTTLOfCounter(t *testing.T) {
 }
 
 func TestHit_CountsAndRejectsWithinFixedWindow(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	r, plain := onServer(t)
 	for want := int64(1); want <= 3; want++ {
@@ -270,6 +274,7 @@ func TestHit_CountsAndRejectsWithinFixedWindow(t *testing.T) {
 // If the key of a window has no TTL, or a longer one than the window, Hit resets the TTL. Otherwise it would reject hits for
 // too long.
 func TestHit_RepairsMissingOrExcessiveTTL(t *testing.T) {
+	t.Parallel()
 	r, plain := onServer(t)
 	for name, ttl := range map[string]int64{"no TTL": 0, "a longer TTL than any window": 1 << 61, "an hour more, as after a step of the clock": 3_660_000} {
 		t.Run(name, func(t *testing.T) {
@@ -292,6 +297,7 @@ func TestHit_RepairsMissingOrExcessiveTTL(t *testing.T) {
 // A caller that waits for RetryAfter must find that a new window has begun. Redis keeps a key until the end of the last
 // millisecond of its TTL, so RetryAfter has to include that millisecond.
 func TestHit_SucceedsAfterRetryAfter(t *testing.T) {
+	t.Parallel()
 	r, _ := onServer(t)
 	for range 20 {
 		_, err := r.Hit(t.Context(), "h", 1, 15*time.Millisecond)
@@ -337,6 +343,7 @@ func TestErrors_IncludeKeyAndValuesInMessage(t *testing.T) {
 // A computed window is rarely a whole number of milliseconds. Hit rounds it up, because a shorter window would allow too
 // many hits.
 func TestHit_RoundsWindowUpToMilliseconds(t *testing.T) {
+	t.Parallel()
 	r, _ := onServer(t)
 	for window, want := range map[time.Duration]time.Duration{
 		time.Nanosecond:              time.Millisecond,

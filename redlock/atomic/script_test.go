@@ -35,6 +35,7 @@ func repeatable() map[string]struct {
 
 // If the server has lost its script cache, as after a restart or a failover, the scripts are sent again.
 func TestScripts_AreResentAfterScriptFlush(t *testing.T) {
+	t.Parallel()
 	r, plain := onServer(t)
 	testkit.Must(t, plain.Set(t.Context(), "{shoe}:stock", 5, 0).Err())
 	for range 3 {
@@ -74,6 +75,7 @@ func commandStats(t *testing.T, plain *redis.Client) map[string]string {
 
 // If the server has the script, an operation is a single EVALSHA.
 func TestRecipes_SendOneEvalshaPerCall(t *testing.T) {
+	t.Parallel()
 	r, plain := onServer(t)
 	testkit.Must(t, plain.Set(t.Context(), "{shoe}:stock", 5, 0).Err())
 	for name, tc := range repeatable() {
@@ -99,6 +101,7 @@ func TestRecipes_SendOneEvalshaPerCall(t *testing.T) {
 
 // The permissions listed in the documentation of New are sufficient.
 func TestACL_DocumentedPermissionsAreSufficient(t *testing.T) {
+	t.Parallel()
 	addr := quorumtest.RedisServer(t).Addr()
 	plain := client(t, &redis.Options{Addr: addr})
 	testkit.Must(t, plain.Set(t.Context(), "{shoe}:stock", 5, 0).Err())
@@ -124,6 +127,7 @@ func TestACL_DocumentedPermissionsAreSufficient(t *testing.T) {
 // If the ACL denies one of a script's commands, the call fails and has written nothing. The test also checks that no script
 // accesses an undeclared key.
 func TestScripts_WriteNothingWhenACommandIsDenied(t *testing.T) {
+	t.Parallel()
 	admin := client(t, &redis.Options{Addr: quorumtest.RedisServer(t).Addr()})
 	var tested []string
 	for name, call := range allRecipes() {
@@ -140,7 +144,7 @@ func TestScripts_WriteNothingWhenACommandIsDenied(t *testing.T) {
 			})
 		})
 	}
-	scripttest.CoversAll(t, tested)
+	scripttest.CoversAll(t, ".", tested)
 }
 
 // The comment at the top of each script documents its arguments and replies.

@@ -17,6 +17,7 @@ import (
 // Each case changes the server's clock, and checks the effect on a Hit window and on a counter with a TTL. The cases are the
 // rows of the table in the doc comment of Recipes.
 func TestProveServerClock_AffectsWindowsAsDocumented(t *testing.T) {
+	t.Parallel()
 	tests := map[string]struct {
 		window time.Duration // window is also the TTL of the counter
 		rate   float64       // rate is the drift of the server's clock

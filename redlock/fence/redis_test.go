@@ -37,6 +37,7 @@ func newRedis(t *testing.T, client redis.UniversalClient, opts ...fence.RedisOpt
 }
 
 func TestRedis_PassesConformanceSuite(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t)
 	for name, opts := range map[string][]fence.RedisOption{"forever": nil, "with a TTL": {fence.WithGuardTTL(time.Hour)}} {
 		t.Run(name, func(t *testing.T) {
@@ -48,6 +49,7 @@ func TestRedis_PassesConformanceSuite(t *testing.T) {
 }
 
 func TestRedis_GetAndSetRejectStaleToken(t *testing.T) {
+	t.Parallel()
 	client := connect(t, quorumtest.RedisServer(t))
 	guard := newRedis(t, client)
 	ctx := t.Context()
@@ -83,6 +85,7 @@ func TestRedis_GetAndSetRejectStaleToken(t *testing.T) {
 // A script that runs under the guard sees only its own KEYS and ARGV, not those of the guard. Its reply or error is passed
 // through, and it does not run if the token is stale or invalid.
 func TestRedisRun_RunsScriptOnlyWithValidToken(t *testing.T) {
+	t.Parallel()
 	client := connect(t, quorumtest.RedisServer(t))
 	guard := newRedis(t, client)
 	script, err := fence.NewScript("local all = {#KEYS, #ARGV}\n" +
@@ -120,6 +123,7 @@ func TestRedisRun_RunsScriptOnlyWithValidToken(t *testing.T) {
 }
 
 func TestRedis_ResendsScriptAfterScriptFlush(t *testing.T) {
+	t.Parallel()
 	client := connect(t, quorumtest.RedisServer(t))
 	guard := newRedis(t, client)
 	for i := range uint64(3) {
@@ -130,6 +134,7 @@ func TestRedis_ResendsScriptAfterScriptFlush(t *testing.T) {
 
 // Users can prepend fence.Lua() to their own scripts, and check tokens there without any other code.
 func TestLua_ChecksTokensInUserScript(t *testing.T) {
+	t.Parallel()
 	client := connect(t, quorumtest.RedisServer(t))
 	guard := newRedis(t, client)
 	key, err := guard.Key("stock")
@@ -160,6 +165,7 @@ func TestLua_ChecksTokensInUserScript(t *testing.T) {
 // The guard key stores the newest fencing token of a resource. If it contains anything other than a valid token, every
 // token is rejected.
 func TestRedis_RejectsAllTokensIfGuardKeyIsCorrupt(t *testing.T) {
+	t.Parallel()
 	client := connect(t, quorumtest.RedisServer(t))
 	guard := newRedis(t, client)
 	key, err := guard.Key("stock")
@@ -178,6 +184,7 @@ func TestRedis_RejectsAllTokensIfGuardKeyIsCorrupt(t *testing.T) {
 }
 
 func TestWithGuardTTL_EveryAcceptedTokenResetsGuardKeyTTL(t *testing.T) {
+	t.Parallel()
 	client := connect(t, quorumtest.RedisServer(t))
 	forEver, forAnHour := newRedis(t, client), newRedis(t, client, fence.WithGuardTTL(time.Hour))
 	key, err := forEver.Key("stock")
@@ -245,6 +252,7 @@ func clusterOfOne(t *testing.T) *redis.ClusterClient {
 }
 
 func TestRedis_GuardKeySharesClusterSlotWithResource(t *testing.T) {
+	t.Parallel()
 	cluster := clusterOfOne(t)
 	guard := newRedis(t, cluster)
 
@@ -288,6 +296,7 @@ func TestRedis_GuardKeySharesClusterSlotWithResource(t *testing.T) {
 // Several holders concurrently read a number, add one and write it back, some of them with stale tokens. The final sum must
 // equal the number of admitted writes.
 func TestRedis_LosesNoConcurrentUpdate(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t)
 	client := connect(t, server)
 	guard := newRedis(t, client)

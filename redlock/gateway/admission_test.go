@@ -19,6 +19,7 @@ import (
 
 // At the connection limit, the gateway closes the oldest unauthenticated connection to admit a new one.
 func TestMaxConnections_EvictsOldestUnauthenticatedClient(t *testing.T) {
+	t.Parallel()
 	const most = 4
 	s := newFleet(t).gateway(gateway.WithUsers(users(t)), gateway.WithMaxConnections(most))
 	user := s.login("app")
@@ -49,6 +50,7 @@ func TestMaxConnections_EvictsOldestUnauthenticatedClient(t *testing.T) {
 
 // Password checks are slow, so logins queue up. When a connection is evicted, its queued login must be canceled.
 func TestProveMaxConnections_EvictionCancelsPendingLogin(t *testing.T) {
+	t.Parallel()
 	slow, err := bcrypt.GenerateFromPassword([]byte(secret), 10)
 	testkit.Must(t, err)
 	s := newFleet(t).gateway(gateway.WithUsers(usersFile(t, "default "+string(slow)+" *\n")), gateway.WithMaxConnections(1))
@@ -66,6 +68,7 @@ func TestProveMaxConnections_EvictionCancelsPendingLogin(t *testing.T) {
 // WithMaxBlocked limits only the commands that actually have to wait. When the limit is reached, a command with a wait time
 // still succeeds if its lock, value or task is available immediately.
 func TestMaxBlocked_RejectsOnlyCommandsThatMustWait(t *testing.T) {
+	t.Parallel()
 	s := newFleet(t).gateway(gateway.WithMaxBlocked(1))
 	c := s.client()
 	want(t, c, "LOCK.ACQUIRE job one 60000", "1")

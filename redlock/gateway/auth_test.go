@@ -23,6 +23,7 @@ func users(t *testing.T) *gateway.Users {
 }
 
 func TestAuth_OnlyLoginCommandsWorkBeforeLogin(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	s := f.gateway(gateway.WithUsers(users(t)))
 	const noAuth = "-NOAUTH Authentication required."
@@ -66,6 +67,7 @@ func TestAuth_OnlyLoginCommandsWorkBeforeLogin(t *testing.T) {
 
 // A client that is not logged in cannot make the gateway use much memory.
 func TestAuth_LimitsRequestSizeBeforeLogin(t *testing.T) {
+	t.Parallel()
 	s := newFleet(t).gateway(gateway.WithUsers(users(t)))
 	for _, in := range []string{"*17\r\n", "*2\r\n$4\r\nAUTH\r\n$1025\r\n"} {
 		l := s.dial()
@@ -82,6 +84,7 @@ func TestAuth_LimitsRequestSizeBeforeLogin(t *testing.T) {
 }
 
 func TestAuth_EnforcesCommandPermissions(t *testing.T) {
+	t.Parallel()
 	s := newFleet(t).gateway(gateway.WithUsers(users(t)))
 	l := s.dial()
 	const noPerm = "-NOPERM User app has no permissions to run the '%' command"
@@ -110,6 +113,7 @@ func TestAuth_EnforcesCommandPermissions(t *testing.T) {
 }
 
 func TestAuth_RepliesLikePasswordlessRedisIfNoUsersAreConfigured(t *testing.T) {
+	t.Parallel()
 	l := newFleet(t).gateway().dial()
 	for _, step := range [][2]string{
 		{"PING", "+PONG"},
@@ -123,6 +127,7 @@ func TestAuth_RepliesLikePasswordlessRedisIfNoUsersAreConfigured(t *testing.T) {
 
 // Passwords must not appear in replies, INFO, metrics, or the log at any level.
 func TestAuth_NeverRevealsPasswords(t *testing.T) {
+	t.Parallel()
 	var log bytes.Buffer
 	logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	s := newFleet(t).gateway(gateway.WithUsers(users(t)), gateway.WithLogger(logger))
@@ -209,6 +214,7 @@ func TestParseUsers_RejectsInvalidFiles(t *testing.T) {
 
 // The checks for common mistakes must not reject files that are unusual but valid.
 func TestParseUsers_AcceptsUnusualValidFiles(t *testing.T) {
+	t.Parallel()
 	hash, err := hashOfSecret()
 	testkit.Must(t, err)
 	tests := map[string]string{
@@ -231,6 +237,7 @@ func TestParseUsers_AcceptsUnusualValidFiles(t *testing.T) {
 
 // bcrypt is slow on purpose, so Close must not wait until all pending passwords are checked.
 func TestClose_DoesNotWaitForPendingLogins(t *testing.T) {
+	t.Parallel()
 	const clients, logins = 4, 4
 	hash, err := bcrypt.GenerateFromPassword([]byte(secret), 8) // slow, yet bearable with the race detector on a busy machine
 	testkit.Must(t, err)
@@ -248,6 +255,7 @@ func TestClose_DoesNotWaitForPendingLogins(t *testing.T) {
 // Checking a password is expensive, so a connection gets only a few login attempts, even if it pipelines many. The limit also
 // applies after a login, so that a user cannot guess other users' passwords.
 func TestAuth_LimitsAttemptsPerConnection(t *testing.T) {
+	t.Parallel()
 	s := newFleet(t).gateway(gateway.WithUsers(users(t)))
 	for name, l := range map[string]*rawConn{"before a login": s.dial(), "after a login": s.login("app")} {
 		l.send(strings.Repeat("AUTH x\r\n", 100) + "QUIT\r\n")
@@ -263,6 +271,7 @@ func TestAuth_LimitsAttemptsPerConnection(t *testing.T) {
 
 // A client that does not log in in time is disconnected, even if it keeps sending commands.
 func TestAuth_DisconnectsClientThatDoesNotLogIn(t *testing.T) {
+	t.Parallel()
 	s := newFleet(t).gateway(gateway.WithUsers(users(t)), gateway.WithReadTimeout(200*time.Millisecond))
 	user := s.login("default")
 	silent, busy := s.dial(), s.dial()
@@ -279,6 +288,7 @@ func TestAuth_DisconnectsClientThatDoesNotLogIn(t *testing.T) {
 // The CACHE commands have their own permissions. To keep users from bypassing those permissions, the LOCK and TASK commands,
 // and the commands that are forwarded to the data server, must not write to the cache's Redis keys.
 func TestCacheKeys_CannotBeWrittenByOtherCommands(t *testing.T) {
+	t.Parallel()
 	c := newFleet(t).gateway().client()
 	want(t, c, "CACHE.LOCK user:1 60000 0", "LOAD")
 	for _, command := range []string{

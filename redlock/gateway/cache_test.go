@@ -14,6 +14,7 @@ import (
 )
 
 func TestCache_SharesValuesBetweenGateways(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	a, b := f.gateway().client(), f.gateway().client()
 	want(t, a, "CACHE.GET user:1", "nil")
@@ -31,6 +32,7 @@ func TestCache_SharesValuesBetweenGateways(t *testing.T) {
 }
 
 func TestCacheLock_ExpiresAfterTTL(t *testing.T) {
+	t.Parallel()
 	c := newFleet(t).gateway().client()
 	for _, ttl := range []int{20, 300} { // below and above the minimum TTL of a claim
 		lock := fmt.Sprintf("CACHE.LOCK user:%d %d 0", ttl, ttl)
@@ -40,6 +42,7 @@ func TestCacheLock_ExpiresAfterTTL(t *testing.T) {
 }
 
 func TestCacheSet_RejectsStaleToken(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	a, b := f.gateway().client(), f.gateway().client()
 	tests := map[string]struct{ meanwhile, reply, value string }{
@@ -72,6 +75,7 @@ func TestCacheSet_RejectsStaleToken(t *testing.T) {
 
 // The lock that CACHE.LOCK grants belongs to the client, so it stays valid when the granting gateway shuts down.
 func TestCacheLock_SurvivesGatewayShutdown(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	first := f.gateway()
 	reply, err := first.client().Do(t.Context(), "CACHE.LOCK", "user:1", 60000, 0, "TOKEN").Slice()
@@ -86,6 +90,7 @@ func TestCacheLock_SurvivesGatewayShutdown(t *testing.T) {
 }
 
 func TestCache_IsBinarySafe(t *testing.T) {
+	t.Parallel()
 	c := newFleet(t).gateway().client()
 	for _, value := range []string{"", "\x00\r\n\xff", strings.Repeat("v", 1<<20)} {
 		testkit.Must(t, c.Do(t.Context(), "CACHE.SET", "k\x00\r\n", value, 60000).Err())
@@ -98,6 +103,7 @@ func TestCache_IsBinarySafe(t *testing.T) {
 // With a data server that never replies, commands end after the data timeout, not after the longer timeout of the Redis
 // client.
 func TestDataTimeout_BoundsCommandsWhenDataServerHangs(t *testing.T) {
+	t.Parallel()
 	silent, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	testkit.Must(t, err)
 	defer silent.Close()

@@ -10,6 +10,7 @@ var unixTime = regexp.MustCompile(`\b\d{10}\b`)
 
 // The steps send each syntactic form of the commands. ID stands for the task's entry ID, and NOW for a timestamp.
 func TestCommands_ReturnExpectedReplyForEveryValidSyntax(t *testing.T) {
+	t.Parallel()
 	c := newFleet(t).gateway().client()
 	id := do(c, "TASK.PUBLISH s payload")
 	for _, step := range [][2]string{
@@ -84,6 +85,7 @@ func split(line string) []string {
 }
 
 func TestCommands_RejectInvalidArguments(t *testing.T) {
+	t.Parallel()
 	long := strings.Repeat("x", 1<<20)
 	const (
 		arity  = "ERR wrong number of arguments for '%' command"

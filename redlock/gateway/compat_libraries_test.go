@@ -331,6 +331,7 @@ func wantKeysInASecond(t *testing.T, f *fleet, after string) {
 // short expiry has the same effect as releasing the lock. PEXPIRE in a transaction therefore needs the LOCK.RELEASE
 // permission.
 func TestWatch_ExpireNeedsReleasePermission(t *testing.T) {
+	t.Parallel()
 	s := newFleet(t).gateway(gateway.WithUsers(usersFile(t, "holder HASH LOCK.*\nextender HASH LOCK.STATUS LOCK.EXTEND\n")))
 	holder, extender := s.login("holder"), s.login("extender")
 	testkit.Eventually(t, "the lock is acquired", func() bool { return holder.ask(s, "LOCK.ACQUIRE job one 500000") == ":1" })

@@ -280,6 +280,7 @@ func TestLibraryLock_IsNotReportedFreeWhileItMayBeHeld(t *testing.T) {
 // If a client disconnects before it gets the reply to SET NX, the gateway releases the lock. Otherwise the client's retry
 // would wait for a lock that the client itself holds.
 func TestLibraryLock_IsReleasedIfClientDisconnectsBeforeReply(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	s := f.gateway()
 	l, other := s.dialDatabase1(), s.dialDatabase1()
@@ -352,6 +353,7 @@ func TestLockLibraryDatabase_RejectsCommandsOtherThanLockOperations(t *testing.T
 
 // Commands in database 1 need the permission of the corresponding LOCK.* command, and obey the same name patterns.
 func TestLockLibraryDatabase_EnforcesCommandAndNamePermissions(t *testing.T) {
+	t.Parallel()
 	s := newFleet(t).gateway(gateway.WithUsers(usersFile(t, "worker HASH LOCK.ACQUIRE LOCK.RELEASE ~jobs:*\nviewer HASH LOCK.STATUS\nall HASH LOCK.*\n")))
 	const noPermission = "-NOPERM User % has no permissions to run the '"
 	for i, step := range []struct{ user, command, want string }{

@@ -88,7 +88,7 @@ func (f *groupFleet) reconnectReplica(t *testing.T) {
 }
 
 func TestProveGroupQuarantine_HoldersCanExtendAndRelease(t *testing.T) {
-	t.Parallel()
+	// Not parallel: the tests with large replies can stall this process for longer than the node timeout.
 	f := newGroupFleet(t, 1)
 	gateways := map[string]*groupClient{"same": f.a, "other": f.b}
 	for where := range gateways {

@@ -10,6 +10,7 @@ import (
 
 // Prometheus rejects a whole page if it has an escape sequence that it does not know, such as \t or \u200b.
 func TestMetrics_EscapesLabelsForPrometheus(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	f.nodes = []*memnode.Node{memnode.New("a\t\u200b\"\\\n", clock.System())}
 	_, page := f.gateway().page("/metrics")

@@ -24,6 +24,7 @@ func bulk(args ...string) string {
 
 // Invalid input gets an error in the style of Redis or closes the connection, and leaves no lease.
 func TestInvalidInput_GetsErrorAndLeavesNoLease(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	s := f.gateway(gateway.WithMaxArgument(2 << 20))
 	const silent = "half a command, then nothing"
@@ -69,6 +70,7 @@ func TestInvalidInput_GetsErrorAndLeavesNoLease(t *testing.T) {
 
 // A client that sends an oversized value must be able to read the error, instead of seeing only a connection reset.
 func TestMaxArgument_ClientGetsErrorReplyForOversizedArgument(t *testing.T) {
+	t.Parallel()
 	s := newFleet(t).gateway(gateway.WithMaxArgument(2 << 20))
 	l := s.dial()
 	l.send(bulk("CACHE.SET", "key", strings.Repeat("x", 9<<20), "1000"))
@@ -151,6 +153,7 @@ func TestLargeArguments_SlowSendersDoNotStarveOthers(t *testing.T) {
 }
 
 func TestInvalidInput_RandomBytesDoNotAffectOtherClients(t *testing.T) {
+	t.Parallel()
 	s := newFleet(t).gateway()
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 200 {
@@ -170,6 +173,7 @@ func TestInvalidInput_RandomBytesDoNotAffectOtherClients(t *testing.T) {
 }
 
 func TestMaxPipeline_DisconnectsClientOverLimit(t *testing.T) {
+	t.Parallel()
 	s := newFleet(t).gateway(gateway.WithMaxPipeline(3))
 	l := s.dial()
 	l.send(bulk("PING") + bulk("PING") + bulk("PING"))
@@ -185,6 +189,7 @@ func TestMaxPipeline_DisconnectsClientOverLimit(t *testing.T) {
 
 // A client that does not read its replies is disconnected, and does not delay others.
 func TestWriteTimeout_DisconnectsClientThatDoesNotRead(t *testing.T) {
+	t.Parallel()
 	s := newFleet(t).gateway(gateway.WithWriteTimeout(100*time.Millisecond), gateway.WithMaxPipeline(1<<30))
 	l := s.dial()
 	go func() {
@@ -200,6 +205,7 @@ func TestWriteTimeout_DisconnectsClientThatDoesNotRead(t *testing.T) {
 }
 
 func TestMaxConnections_RejectsClientOverLimit(t *testing.T) {
+	t.Parallel()
 	s := newFleet(t).gateway(gateway.WithMaxConnections(2))
 	first, second := s.dial(), s.dial()
 	first.want("PING", "+PONG")
@@ -214,6 +220,7 @@ func TestMaxConnections_RejectsClientOverLimit(t *testing.T) {
 }
 
 func TestIdleTimeout_ClosesConnectionUnlessItRenewsALease(t *testing.T) {
+	t.Parallel()
 	s := newFleet(t).gateway(gateway.WithIdleTimeout(100 * time.Millisecond))
 	tied := s.holder("60000")
 	idle := s.dial()
@@ -229,6 +236,7 @@ func TestIdleTimeout_ClosesConnectionUnlessItRenewsALease(t *testing.T) {
 
 // Commands that are pipelined behind a blocked command are executed after that command returns.
 func TestPipeline_ContinuesAfterBlockedCommand(t *testing.T) {
+	t.Parallel()
 	s := newFleet(t).gateway()
 	holder := s.client()
 	want(t, holder, "LOCK.ACQUIRE job one 60000", "1")
@@ -255,6 +263,7 @@ func TestPipeline_ContinuesAfterBlockedCommand(t *testing.T) {
 // WithMaxPipeline limits how many commands a client may send ahead of its replies. Before a command with WAIT starts to
 // wait, the gateway sends all earlier replies, so the count of pipelined commands restarts at zero.
 func TestMaxPipeline_CountRestartsAtEachBlockingCommand(t *testing.T) {
+	t.Parallel()
 	const commands, ahead = 400, 20
 	s := newFleet(t).gateway(gateway.WithMaxPipeline(4 * ahead))
 	l := s.dial()
@@ -270,6 +279,7 @@ func TestMaxPipeline_CountRestartsAtEachBlockingCommand(t *testing.T) {
 
 // A client that reads replies while it keeps sending commands never reaches the pipeline limit.
 func TestMaxPipeline_AllowsClientThatKeepsReading(t *testing.T) {
+	t.Parallel()
 	const commands, ahead = 20_000, 500
 	s := newFleet(t).gateway(gateway.WithMaxPipeline(2 * ahead))
 	l := s.dial()

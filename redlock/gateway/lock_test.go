@@ -20,6 +20,7 @@ import (
 )
 
 func TestLock_OnlyOwnerCanExtendOrReleaseThroughAnyGateway(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	a, b := f.gateway().client(), f.gateway().client()
 	runSteps(t, []step{
@@ -46,6 +47,7 @@ func TestLock_OnlyOwnerCanExtendOrReleaseThroughAnyGateway(t *testing.T) {
 }
 
 func TestLockAcquire_RepeatedByOwnerResetsTTLAndIncreasesToken(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	a, b := f.gateway(), f.gateway()
 	token := func(c *redis.Client, command string) int64 {
@@ -72,6 +74,7 @@ func TestLockAcquire_RepeatedByOwnerResetsTTLAndIncreasesToken(t *testing.T) {
 }
 
 func TestLease_SurvivesDisconnectAndGatewayShutdown(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	first := f.gateway()
 	c := first.client()
@@ -91,6 +94,7 @@ func TestLease_SurvivesDisconnectAndGatewayShutdown(t *testing.T) {
 
 // A gateway that does not know the lease can release it even if the nodes answer slowly.
 func TestLockRelease_WorksThroughAnotherGatewayOnSlowNodes(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	want(t, f.gateway().client(), "LOCK.ACQUIRE job one 60000", "1")
 	c := f.gateway().client()
@@ -105,6 +109,7 @@ func TestLockRelease_WorksThroughAnotherGatewayOnSlowNodes(t *testing.T) {
 // may have acquired the lock again over another connection. The gateway must drop the release, because executing it could
 // remove that newer lease.
 func TestLockRelease_IsNotExecutedIfDelayedAndClientHasDisconnected(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	s := f.gateway()
 	l, other := s.dial(), s.client()
@@ -125,6 +130,7 @@ func TestLockRelease_IsNotExecutedIfDelayedAndClientHasDisconnected(t *testing.T
 // An owner name may be any bytes. The gateway stores the name in the lock's holder label, which cannot hold long or binary
 // names as they are. The gateway must still distinguish all owners.
 func TestLock_AcceptsAnyBytesAsOwner(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	owners := []string{
 		"plain", "with space", "gw:plain", "sha256:plain", "\x00\xff\r\n", "\xfe", strings.Repeat("x", 200),
@@ -151,6 +157,7 @@ func TestLock_AcceptsAnyBytesAsOwner(t *testing.T) {
 
 // A client whose owner name equals the holder label of a Go program cannot take over that program's lease.
 func TestLock_ClientCannotTakeOverGoProgramsLease(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	lease, err := f.locker().TryAcquire(t.Context(), "job", redlock.WithHolder("one"))
 	testkit.Must(t, err)
@@ -177,6 +184,7 @@ func race(n int, f func(i int) string) []string {
 
 // If one owner acquires a lock concurrently through two gateways, no command reports that another owner has it.
 func TestProveLockAcquire_ConcurrentCallsBySameOwnerAreNotDenied(t *testing.T) {
+	t.Parallel()
 	const clients, rounds = 20, 50
 	f := newFleet(t)
 	a, b := f.gateway(), f.gateway()
@@ -204,6 +212,7 @@ func TestProveLockAcquire_ConcurrentCallsBySameOwnerAreNotDenied(t *testing.T) {
 
 // A client that disconnects while it waits does not acquire the lock.
 func TestLockAcquire_StopsWaitingOnDisconnect(t *testing.T) {
+	t.Parallel()
 	for name, behind := range map[string]int{"nothing else sent": 0, "more sent than is read ahead": 20_000} {
 		t.Run(name, func(t *testing.T) {
 			s := newFleet(t).gateway()
@@ -262,6 +271,7 @@ func TestRenew_ReleasesOnCloseButNotOnConnectionReset(t *testing.T) {
 // The gateway does not support this kind of transaction. Clients send a whole transaction before they read any reply, so
 // rejecting only MULTI would let the following commands run. The gateway must reject each command in the transaction.
 func TestMulti_RejectsEveryCommandInTransaction(t *testing.T) {
+	t.Parallel()
 	s := newFleet(t).gateway()
 	c := s.client()
 	_, err := c.TxPipelined(t.Context(), func(p redis.Pipeliner) error {
@@ -295,6 +305,7 @@ func TestMulti_RejectsEveryCommandInTransaction(t *testing.T) {
 
 // A gateway that shuts down does not release the leases of connected clients, which may still be working.
 func TestShutdown_DoesNotReleaseRenewedLeases(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	s := f.gateway()
 	l := s.holder("60000")
@@ -308,6 +319,7 @@ func TestShutdown_DoesNotReleaseRenewedLeases(t *testing.T) {
 }
 
 func TestLockCommands_ReturnNoQuorumWithoutMajority(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	c := f.gateway().client()
 	want(t, c, "LOCK.ACQUIRE job one 60000", "1")
@@ -327,6 +339,7 @@ func TestLockCommands_ReturnNoQuorumWithoutMajority(t *testing.T) {
 // While a majority of the nodes is in quarantine, owners can extend their leases, but nobody can acquire a lock. The error
 // says how long the quarantine lasts.
 func TestQuarantine_RefusesAcquireButAllowsExtend(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	s := f.gateway()
 	c := s.client()
@@ -353,6 +366,7 @@ func TestQuarantine_RefusesAcquireButAllowsExtend(t *testing.T) {
 
 // The cache and task commands do not use PING, so Ready must succeed even if the data server denies that command.
 func TestReady_DoesNotNeedPingPermission(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	s := f.gateway()
 	for _, rule := range []string{"+ping", "-ping"} {
@@ -364,6 +378,7 @@ func TestReady_DoesNotNeedPingPermission(t *testing.T) {
 }
 
 func TestShutdown_AnswersCommandsAlreadyReceived(t *testing.T) {
+	t.Parallel()
 	s := newFleet(t).gateway()
 	want(t, s.client(), "LOCK.ACQUIRE job one 60000", "1")
 	l, consumer, idle := s.dial(), s.dial(), s.dial()

@@ -30,6 +30,7 @@ func TestLogger_ReceivesDataServerWarnings(t *testing.T) {
 
 // If a load balancer sends a PROXY header, its clients only see a closed connection, so the log must tell the operator why.
 func TestProveLogger_ReportsPROXYHeader(t *testing.T) {
+	t.Parallel()
 	own := new(noticetest.Log)
 	log := gateway.WithLogger(slog.New(slog.NewJSONHandler(own, nil)))
 	f := newFleet(t)
@@ -54,6 +55,7 @@ func (unblocked blockedWriter) Write(line []byte) (int, error) {
 
 // A client that uses RENEW learns that it has lost the lock when its connection closes. A blocked logger must not delay that.
 func TestRenew_BlockedLoggerDoesNotDelayDisconnect(t *testing.T) {
+	t.Parallel()
 	unblock := make(chan struct{})
 	defer close(unblock)
 	s := newFleet(t).gateway(gateway.WithLogger(slog.New(slog.NewTextHandler(blockedWriter(unblock), nil))))

@@ -284,6 +284,7 @@ func openGateway(e *loginEnv) func() bool {
 }
 
 func TestProveRedisAuthentication_EveryMethodWorksForEveryConnectionType(t *testing.T) {
+	t.Parallel()
 	for login, method := range loginMethods() {
 		for kind, connection := range connectionTypes() {
 			t.Run(fmt.Sprintf("%s/%s", login, kind), func(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 )
 
 func TestNew_RejectsInvalidOptions(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	locker, data := f.locker(), f.dataClient()
 	tests := map[string]struct {

@@ -28,6 +28,7 @@ func (f *fleet) fill(stream string, entries, size int) {
 
 // A forwarded reply must equal the data server's reply byte for byte, even if the gateway has no memory to buffer it.
 func TestProveForwardedReply_MatchesDataServerAtAnyMemoryLimit(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	f.fill("long", 60, 100_000)
 	f.fill("many", 5_000, 1)
@@ -68,7 +69,7 @@ func TestProveForwardedReply_MatchesDataServerAtAnyMemoryLimit(t *testing.T) {
 
 // Clients that do not read their large replies are cut off, so they cannot exhaust the memory or block other clients.
 func TestMaxReplies_TruncatesLargeRepliesOfClientsThatDoNotRead(t *testing.T) {
-	t.Parallel()
+	// Not parallel: the test keeps the processors busy, which could make other tests time out.
 	f := newFleet(t)
 	f.fill("long", 150, 100_000)
 	s := f.gateway(gateway.WithMaxReplies(1<<20), gateway.WithDataTimeout(3*time.Second))
@@ -95,6 +96,7 @@ func TestMaxReplies_TruncatesLargeRepliesOfClientsThatDoNotRead(t *testing.T) {
 
 // RESP3 clients do not understand RESP2 nulls, so the gateway converts the nulls in replies from a RESP2 data server.
 func TestForwardedReply_ConvertsNullsToRESP3(t *testing.T) {
+	t.Parallel()
 	l := newFleet(t).gateway().dial()
 	for _, step := range [][]string{
 		{"XGROUP CREATE stream group 0 MKSTREAM", "+OK"},
@@ -121,6 +123,7 @@ func TestForwardedReply_ConvertsNullsToRESP3(t *testing.T) {
 
 // go-redis talks to the data server in RESP3 by default. RESP2 clients must not receive RESP3 maps or nulls.
 func TestForwardedReply_ConvertsMapsAndNullsToRESP2(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	f.protocol = 3
 	l := f.gateway().dial()
@@ -141,7 +144,7 @@ func TestForwardedReply_ConvertsMapsAndNullsToRESP2(t *testing.T) {
 // The memory limit covers large replies of every command, not only forwarded ones. A client that does not read such a reply is
 // disconnected long before the write timeout.
 func TestMaxReplies_DisconnectsClientThatDoesNotReadLargeEchoReply(t *testing.T) {
-	t.Parallel()
+	// Not parallel: the test keeps the processors busy, which could make other tests time out.
 	s := newFleet(t).gateway(gateway.WithMaxArgument(64<<20), gateway.WithMaxReplies(1<<20),
 		gateway.WithWriteTimeout(time.Hour), gateway.WithDataTimeout(200*time.Millisecond))
 	silent := s.dial()
@@ -151,7 +154,7 @@ func TestMaxReplies_DisconnectsClientThatDoesNotReadLargeEchoReply(t *testing.T)
 
 // TASK.CONSUME and TASK.RECLAIM return fewer tasks than requested if the tasks are large. No task appears twice in a reply.
 func TestTaskReplies_HoldFewerTasksWhenTasksAreLarge(t *testing.T) {
-	t.Parallel()
+	// Not parallel: the test keeps the processors busy, which could make other tests time out.
 	f := newFleet(t)
 	f.fill("large", 20, 1_100_000)
 	f.fill("small", 300, 10)

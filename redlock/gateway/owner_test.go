@@ -69,6 +69,7 @@ func (f *fleet) gatewayBehind(g *gate, opts ...gateway.Option) *testGateway {
 }
 
 func TestLockToken_ConcurrentQueriesDoNotMakeOwnerLoseLock(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	a, b := f.gateway(), f.gateway()
 	clients := []func(string) string{}
@@ -128,6 +129,7 @@ func TestRenew_ClosesConnectionWhenLeaseIsLost(t *testing.T) {
 // A gateway stalls in the middle of an acquire. Its client gives up and acquires the lock through another gateway. The
 // first gateway must not take over that lease when it continues.
 func TestLockAcquire_DelayedCommandDoesNotTakeOverNewerLease(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	g := new(gate)
 	a, b := f.gatewayBehind(g), f.gateway()
@@ -151,6 +153,7 @@ func TestLockAcquire_DelayedCommandDoesNotTakeOverNewerLease(t *testing.T) {
 // another gateway. Closing a TLS connection sends a close_notify alert. The stalled gateway must not take that alert as a
 // sign that the release was sent recently, or it would execute the release and remove the newer lease.
 func TestLockRelease_DelayedOverTLSDoesNotReleaseNewerLease(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	g := new(gate)
 	a, b := f.gatewayBehind(g, gateway.WithTLS(certificate(t))), f.gateway()
@@ -189,6 +192,7 @@ func certificate(t *testing.T) *tls.Config {
 // An acquire returns once a majority of the nodes has granted the lock, so its requests to the other nodes may still be in
 // flight. A release through another gateway must remove the key from those nodes too.
 func TestLockRelease_ThroughAnotherGatewayLeavesNoKeys(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	a, b := f.gateway().client(), f.gateway().client()
 	for round := range 40 {

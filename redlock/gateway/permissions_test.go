@@ -54,6 +54,7 @@ var unnamed = strings.Fields("auth client command discard echo exec hello info m
 
 // A user may use only names that match one of the user's patterns, in every command and every argument position.
 func TestUserNamePatterns_RestrictEveryLockAndKeyArgument(t *testing.T) {
+	t.Parallel()
 	s := newFleet(t).gateway(gateway.WithUsers(usersFile(t, "jobs HASH * ~jobs:* ~other\nall HASH *\nsame HASH * ~*\n")))
 	limited, free, same := s.as("jobs"), s.as("all"), s.as("same")
 	refused := func(reply string) bool { return strings.HasPrefix(reply, "NOPERM ") }
@@ -93,6 +94,7 @@ func TestUserNamePatterns_RestrictEveryLockAndKeyArgument(t *testing.T) {
 
 // Neither the informational commands nor the metrics reveal the lock names or owners of other users.
 func TestInfoCommandsAndMetrics_DoNotRevealLockNamesOfOtherUsers(t *testing.T) {
+	t.Parallel()
 	s := newFleet(t).gateway(gateway.WithUsers(usersFile(t, "jobs HASH * ~jobs:*\nall HASH *\n")))
 	all, limited := s.as("all"), s.as("jobs")
 	for _, line := range []string{"LOCK.ACQUIRE payroll payroll-owner 60000", "CACHE.LOCK payroll 60000 0", "TASK.PUBLISH payroll x"} {
@@ -109,6 +111,7 @@ func TestInfoCommandsAndMetrics_DoNotRevealLockNamesOfOtherUsers(t *testing.T) {
 
 // The owner name is enough to release a lock, so LOCK.STATUS shows it only to users who may run LOCK.RELEASE.
 func TestLockStatus_ShowsOwnerOnlyWithReleasePermission(t *testing.T) {
+	t.Parallel()
 	s := newFleet(t).gateway(gateway.WithUsers(usersFile(t, "all HASH *\nviewer HASH LOCK.STATUS\n")))
 	want(t, s.as("all"), "LOCK.ACQUIRE job payroll-worker 60000", "1")
 	for user, sees := range map[string]bool{"all": true, "viewer": false} {
@@ -121,6 +124,7 @@ func TestLockStatus_ShowsOwnerOnlyWithReleasePermission(t *testing.T) {
 
 // Random patterns must match the same names as the KEYS command of a real Redis server.
 func TestMatchGlob_AgreesWithRedis(t *testing.T) {
+	t.Parallel()
 	client := redis.NewClient(&redis.Options{Addr: quorumtest.RedisServer(t).Addr()})
 	defer client.Close()
 	random := rand.New(rand.NewPCG(1, 2))

@@ -9,6 +9,7 @@ import (
 
 // An owner holds at most one permit of a semaphore, whichever gateways it uses.
 func TestPermits_OwnerHoldsOnePermitAcrossGateways(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	a, b := f.gateway().client(), f.gateway().client()
 	runSteps(t, []step{

@@ -8,6 +8,7 @@ import (
 )
 
 func TestRenewz_SucceedsWhileLeasesCanBeRenewed(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	s := f.gateway()
 	c := s.client()
@@ -32,6 +33,7 @@ func TestRenewz_SucceedsWhileLeasesCanBeRenewed(t *testing.T) {
 
 // OpenMetrics parsers name the family of a counter without its suffix _total.
 func TestMetrics_HaveDistinctFamilyNames(t *testing.T) {
+	t.Parallel()
 	_, page := newFleet(t).gateway().page("/metrics")
 	seen := make(map[string]bool)
 	for _, declared := range regexp.MustCompile(`# TYPE (\S+) (\w+)`).FindAllStringSubmatch(page, -1) {

@@ -84,6 +84,7 @@ func TestRenew_ClosesConnectionForEveryCauseOfLoss(t *testing.T) {
 // the lease, the holder already knows, so the connection must stay open. The holder's other commands must not close it
 // either.
 func TestRenew_HoldersOwnCommandsKeepConnectionOpen(t *testing.T) {
+	t.Parallel()
 	tests := map[string][][2]string{ // commands of the holder and their replies
 		"it releases its lock": {{"LOCK.RELEASE job one", ":1"}},
 		"it releases its lock, and acquires it again": {
@@ -112,6 +113,7 @@ func TestRenew_HoldersOwnCommandsKeepConnectionOpen(t *testing.T) {
 // both fail. The lease must stay tied to the connection: when another client releases the lease, the gateway must still
 // close the connection.
 func TestRenew_LeaseLossStillClosesConnectionAfterHoldersFailedCommands(t *testing.T) {
+	t.Parallel()
 	s := newFleet(t).gateway()
 	holder := s.holder("60000")
 	for _, command := range []string{"LOCK.RELEASE job two", "LOCK.ACQUIRE job two 1000"} {

@@ -13,6 +13,7 @@ import (
 )
 
 func TestTasks_AreDistributedAmongConsumers(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	a, b := f.gateway().client(), f.gateway().client()
 	want(t, a, "XGROUP CREATE tasks workers $ MKSTREAM", "OK")
@@ -40,6 +41,7 @@ func TestTasks_AreDistributedAmongConsumers(t *testing.T) {
 }
 
 func TestTaskConsume_RepliesInXREADGROUPFormat(t *testing.T) {
+	t.Parallel()
 	s := newFleet(t).gateway()
 	l := s.dial()
 	l.send("TASK.PUBLISH s hello\r\nTASK.CONSUME g c s 1 0\r\nTASK.CONSUME g c s 1 0\r\n")
@@ -57,6 +59,7 @@ func TestTaskConsume_RepliesInXREADGROUPFormat(t *testing.T) {
 }
 
 func TestTaskCommands_RejectStaleConsumerOrDeliveryCount(t *testing.T) {
+	t.Parallel()
 	c := newFleet(t).gateway().client()
 	publish := func() string {
 		id := do(c, "TASK.PUBLISH s hello")
@@ -96,6 +99,7 @@ func TestTaskCommands_RejectStaleConsumerOrDeliveryCount(t *testing.T) {
 
 // If more tasks are idle than the requested count, the returned cursor continues with the remaining tasks.
 func TestTaskReclaim_ContinuesFromCursor(t *testing.T) {
+	t.Parallel()
 	c := newFleet(t).gateway().client()
 	ids := make([]string, 3)
 	for i := range ids {
@@ -112,6 +116,7 @@ func TestTaskReclaim_ContinuesFromCursor(t *testing.T) {
 }
 
 func TestForwarding_PassesOnlyAllowedCommandsToDataServer(t *testing.T) {
+	t.Parallel()
 	c := newFleet(t).gateway().client()
 	id := do(c, "XADD s * a b")
 	want(t, c, "XRANGE s - +", fmt.Sprintf("[[%s [a b]]]", id))
@@ -135,6 +140,7 @@ func TestForwarding_PassesOnlyAllowedCommandsToDataServer(t *testing.T) {
 
 // A task published after a waiting consumer has disconnected goes to the next consumer.
 func TestTaskConsume_DisconnectedConsumerTakesNoTask(t *testing.T) {
+	t.Parallel()
 	s := newFleet(t).gateway()
 	c := s.client()
 	for range 10 {
@@ -153,6 +159,7 @@ func TestTaskConsume_DisconnectedConsumerTakesNoTask(t *testing.T) {
 // Tasks that share a OneAtATime key are delivered in order. The gateway itself must queue the next task when one finishes,
 // fails or is canceled, because there may be no Go worker to do so.
 func TestTaskConsume_DeliversTasksWithSameKeyOneAtATime(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	c := f.gateway().client()
 	data := redis.NewClient(&redis.Options{Addr: f.data})

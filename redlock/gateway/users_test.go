@@ -40,6 +40,7 @@ func (s *testGateway) closeSlowly() {
 // SetUsers applies new permissions to connected clients immediately. It disconnects only clients whose user was removed or
 // whose password changed.
 func TestSetUsers_AppliesNewPermissionsAndDisconnectsRemovedOrChangedUsers(t *testing.T) {
+	t.Parallel()
 	s := newFleet(t).gateway(gateway.WithUsers(usersFile(t, "stays HASH LOCK.*\nloses HASH *\ngains HASH LOCK.*\ngone HASH *\nchanged HASH *\n")))
 	s.closeSlowly()
 	other, err := bcrypt.GenerateFromPassword([]byte(secret), bcrypt.MinCost) // a new hash counts as a password change
@@ -132,6 +133,7 @@ func TestSetUsers_RevokedPermissionStopsWaitsAndRenewals(t *testing.T) {
 }
 
 func TestSetUsers_RejectsNilUsersAndGatewayWithoutAuthentication(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	for name, tc := range map[string]struct {
 		s     *testGateway
@@ -148,6 +150,7 @@ func TestSetUsers_RejectsNilUsersAndGatewayWithoutAuthentication(t *testing.T) {
 
 // A user who is removed while the password check is pending must not be logged in.
 func TestSetUsers_RejectsPendingLoginOfRemovedUser(t *testing.T) {
+	t.Parallel()
 	users := usersFile(t, "gone HASH *\n")
 	s := newFleet(t).gateway(gateway.WithUsers(users))
 	resume := gateway.HoldLogins(users)

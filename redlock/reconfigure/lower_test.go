@@ -15,6 +15,7 @@ import (
 // Clients have used a MaxTTL of two seconds, and the nodes have recorded that value. LowerMaxTTL lowers the recorded
 // value, but only if all nodes are healthy and no client still uses the longer MaxTTL.
 func TestLowerMaxTTL_FailsIfNodeIsUnhealthyOrClientUsesLongerMaxTTL(t *testing.T) {
+	t.Parallel()
 	const before = 2 * time.Second
 	tests := map[string]struct {
 		left    bool // a client still has the longer MaxTTL

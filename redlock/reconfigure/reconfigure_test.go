@@ -53,6 +53,7 @@ func settings(from, to []*redisserver.Server) reconfigure.Settings {
 }
 
 func TestRun_NewNodeListGrantsLocksOnlyAfterOldLeasesEnd(t *testing.T) {
+	t.Parallel()
 	tests := map[string]struct {
 		from, to []int // indexes into six servers
 		down     []int
@@ -135,6 +136,7 @@ func isConfig(err error) bool {
 // are already connected. A second Drain does not restart the wait for old leases to expire, and Finish does not reopen the
 // node before that wait is over.
 func TestDrain_StopsNodeGrantingLocksUntilWaitIsOver(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.Fleet(t, 1)[0]
 	testkit.Must(t, newLocker(t, server).Bootstrap(t.Context()))
 	client := redis.NewClient(&redis.Options{Addr: server.Addr()})
@@ -167,6 +169,7 @@ func TestDrain_StopsNodeGrantingLocksUntilWaitIsOver(t *testing.T) {
 // A node that was removed from the list grants no locks, even in a namespace that it has never seen. Otherwise clients with
 // the old list and clients with the new list could hold the same lock.
 func TestRun_RemovedNodesGrantNoLocksEvenInNewNamespaces(t *testing.T) {
+	t.Parallel()
 	servers := quorumtest.Fleet(t, 6)
 	from, to := servers[:3], servers[3:]
 	testkit.Must(t, newLocker(t, from...).Bootstrap(t.Context()))
@@ -189,6 +192,7 @@ func TestRun_RemovedNodesGrantNoLocksEvenInNewNamespaces(t *testing.T) {
 // Each subtest cancels Run after a different number of progress events. Wherever Run is interrupted, no two clients may
 // hold the same lock, and a second Run must complete the reconfiguration.
 func TestRun_IsSafeToInterruptAndRepeat(t *testing.T) {
+	t.Parallel()
 	for _, events := range []int{1, 2, 3, 4, 5, 6, 7} {
 		t.Run(fmt.Sprint("after event ", events), func(t *testing.T) {
 			t.Parallel()
@@ -228,6 +232,7 @@ func TestRun_IsSafeToInterruptAndRepeat(t *testing.T) {
 // While Run waits for the old leases to expire, a node restarts and loses the record that it was drained. Run must drain
 // that node again.
 func TestRun_DrainsRestartedNodeAgain(t *testing.T) {
+	t.Parallel()
 	servers := quorumtest.Fleet(t, 4)
 	testkit.Must(t, newLocker(t, servers[:3]...).Bootstrap(t.Context()))
 	s := settings(servers[:3], []*redisserver.Server{servers[0], servers[1], servers[3]})
@@ -248,6 +253,7 @@ func TestRun_DrainsRestartedNodeAgain(t *testing.T) {
 }
 
 func TestRun_RejectsInvalidOrUnavailableNodeLists(t *testing.T) {
+	t.Parallel()
 	servers := quorumtest.Fleet(t, 6)
 	testkit.Must(t, newLocker(t, servers[:3]...).Bootstrap(t.Context()))
 	testkit.Must(t, newLocker(t, servers[3:]...).Bootstrap(t.Context()))

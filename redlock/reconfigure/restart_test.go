@@ -52,6 +52,9 @@ func starts(server *redisserver.Server) func(context.Context) error {
 
 // Clients hold locks and take new ones while all servers are restarted, one after another.
 func TestProveRestart_RollingRestartDoesNotDisturbClients(t *testing.T) {
+	if !testkit.FullRun() { // a full run measures time
+		t.Parallel()
+	}
 	const clients = 8
 	rounds, longest := 1, 20*time.Second // longest is the longest allowed time without a grant; it is less than a quarantine
 	if testkit.FullRun() {
@@ -136,6 +139,7 @@ func (g *grants) add(now time.Time) {
 }
 
 func TestRestart_RefusesToBreakQuorumUnlessOutageIsAllowed(t *testing.T) {
+	t.Parallel()
 	tests := map[string]struct {
 		nodes   int
 		disrupt func(t *testing.T, servers []*redisserver.Server)
@@ -206,6 +210,7 @@ func TestRestart_WaitsUntilQuarantineEndsIfNodeLostItsData(t *testing.T) {
 }
 
 func TestRestart_FailsIfNodeDoesNotComeBack(t *testing.T) {
+	t.Parallel()
 	tests := map[string]struct {
 		start    func(context.Context) error
 		patience time.Duration

@@ -12,6 +12,7 @@ import (
 )
 
 func TestWithServers(t *testing.T) {
+	t.Parallel()
 	var nodes []string
 	for _, server := range quorumtest.LockNodes(t, 3) { // redis-server processes that end with the test
 		nodes = append(nodes, server.Addr())
@@ -41,6 +42,7 @@ func flush(ctx context.Context, locker *redlock.Locker, servers []*redis.Client)
 // A flushed server grants no locks until all locks that it may have lost have expired. A forced Bootstrap ends that
 // quarantine.
 func TestBootstrap_EndsQuarantineAfterFlushBetweenTests(t *testing.T) {
+	t.Parallel()
 	var nodes []string
 	var servers []*redis.Client
 	for _, server := range quorumtest.LockNodes(t, 3) {

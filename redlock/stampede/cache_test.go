@@ -16,6 +16,7 @@ import (
 )
 
 func TestGetOrLoad_ConcurrentMissesLoadOnce(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	a, b := s.cache(), s.cache()
 	src := &source{slow: 20 * time.Millisecond}
@@ -47,6 +48,7 @@ func TestGetOrLoad_ConcurrentMissesLoadOnce(t *testing.T) {
 }
 
 func TestPutInvalidateRefresh_AreVisibleToOtherProcesses(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	a, b := s.cache(), s.cache()
 	src := &source{}
@@ -65,6 +67,7 @@ func TestPutInvalidateRefresh_AreVisibleToOtherProcesses(t *testing.T) {
 // Processes of the released version subscribe to this Pub/Sub channel, so its name must not change. Without the announcement
 // they would find new values only by polling.
 func TestGetOrLoad_AnnouncesValueOnPubSubChannelThatEarlierVersionsUse(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	heard := s.client().Subscribe(t.Context(), "rl:{k}:n")
 	defer heard.Close()
@@ -81,6 +84,7 @@ func TestGetOrLoad_AnnouncesValueOnPubSubChannelThatEarlierVersionsUse(t *testin
 
 // A caller that waits for another process's load gets the result of that load, even if the result is not stored in Redis.
 func TestGetOrLoad_WaiterGetsOtherProcessResultEvenIfItIsNotCached(t *testing.T) {
+	t.Parallel()
 	broken := errors.New("database is down")
 	for name, tc := range map[string]struct {
 		value string
@@ -110,6 +114,7 @@ func TestGetOrLoad_WaiterGetsOtherProcessResultEvenIfItIsNotCached(t *testing.T)
 }
 
 func TestGetOrLoad_CachesErrorsAndNotFound(t *testing.T) {
+	t.Parallel()
 	for _, failure := range []error{errors.New("boom"), stampede.ErrNotFound} {
 		t.Run(failure.Error(), func(t *testing.T) {
 			s := newTestEnv(t)
@@ -136,6 +141,7 @@ func TestGetOrLoad_CachesErrorsAndNotFound(t *testing.T) {
 }
 
 func TestGetOrLoad_CancelingOneCallerDoesNotCancelLoad(t *testing.T) {
+	t.Parallel()
 	c := newTestEnv(t).cache()
 	begun, goOn := make(chan struct{}), make(chan struct{})
 	load := func(ctx context.Context, _ *stampede.Load) (string, error) {
@@ -168,6 +174,7 @@ func TestGetOrLoad_CancelingOneCallerDoesNotCancelLoad(t *testing.T) {
 }
 
 func TestGetOrLoad_LoaderPanicReturnsErrorAndFreesKey(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	a, b := s.cache(), s.cache()
 	_, err := a.GetOrLoad(t.Context(), "k", func(context.Context, *stampede.Load) (string, error) { panic("ouch") })
@@ -182,6 +189,7 @@ func TestGetOrLoad_LoaderPanicReturnsErrorAndFreesKey(t *testing.T) {
 }
 
 func TestInvalidate_DiscardsResultOfRunningLoad(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	a, b := s.cache(), s.cache()
 	old := newBlockedLoad(t, a, stampede.WithOnFenced(stampede.ReturnUncached)) // this loader ignores the cancellation of its context
@@ -202,6 +210,7 @@ func TestInvalidate_DiscardsResultOfRunningLoad(t *testing.T) {
 }
 
 func TestInvalidate_CancelsContextOfRunningLoader(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	a, b := s.cache(), s.cache()
 	begun, cause := make(chan struct{}), make(chan error, 1)
@@ -228,6 +237,7 @@ func TestInvalidate_CancelsContextOfRunningLoader(t *testing.T) {
 }
 
 func TestLoad_SetTTLSetStaleAndNoStoreControlStorage(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	c, client := s.cache(stampede.WithJitter(0)), s.client()
 	_, err := c.GetOrLoad(t.Context(), "ttl", func(_ context.Context, l *stampede.Load) (string, error) {
@@ -253,6 +263,7 @@ func TestLoad_SetTTLSetStaleAndNoStoreControlStorage(t *testing.T) {
 }
 
 func TestCache_RejectsInvalidArguments(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	c := s.cache()
 	src := &source{}
@@ -309,6 +320,7 @@ func TestCache_RejectsInvalidArguments(t *testing.T) {
 }
 
 func TestClose_CancelsRunningLoads(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	c := s.cache()
 	begun := make(chan struct{})
@@ -335,6 +347,7 @@ func TestClose_CancelsRunningLoads(t *testing.T) {
 
 // A cache hit takes two commands in one round trip, and does not contact the lock nodes.
 func TestGetOrLoad_HitTakesOneRoundTrip(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	client, trips, src := s.client(), &roundTripCounter{}, &source{}
 	client.AddHook(trips)
@@ -357,6 +370,7 @@ func TestGetOrLoad_HitTakesOneRoundTrip(t *testing.T) {
 // A string that the Cache cannot decode counts as a miss, and is replaced. If the Redis key has another type, such as a
 // list, the error names the key.
 func TestGetOrLoad_ReplacesUndecodableValue(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	c, client := s.cache(), s.client()
 	for i, text := range []string{"", "x", "shorter than a header", strings.Repeat("\x00", 64), "\x01\x00" + strings.Repeat("\x00", 32) + "{no json"} {
@@ -374,6 +388,7 @@ func TestGetOrLoad_ReplacesUndecodableValue(t *testing.T) {
 // If the loader calls NoStore, the cached value is kept, because the loader's result may be just a fallback for this one
 // call.
 func TestRefresh_NotFoundOrExpiredResultDeletesOldValueButNoStoreKeepsIt(t *testing.T) {
+	t.Parallel()
 	c := newTestEnv(t).cache()
 	tests := map[string]struct {
 		load  stampede.Loader[string]
@@ -405,6 +420,7 @@ func TestRefresh_NotFoundOrExpiredResultDeletesOldValueButNoStoreKeepsIt(t *test
 }
 
 func TestWithLoadTimeout_FailsSlowLoadAndFreesKey(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	c := s.cache(stampede.WithLoadTimeout(30 * time.Millisecond))
 	goOn := make(chan struct{})

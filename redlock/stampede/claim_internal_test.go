@@ -12,6 +12,7 @@ import (
 // A claim is the key on the data server that names the current loader. Each case sets the stored value, claim and cached
 // failure, and checks the reply of claim.lua to a caller with the fencing token 5.
 func TestClaimScript_GrantsLoadUnlessNewerValueCachedErrorOrOtherLoaderExists(t *testing.T) {
+	t.Parallel()
 	client := redis.NewClient(&redis.Options{Addr: quorumtest.RedisServer(t).Addr()})
 	t.Cleanup(func() { client.Close() })
 	d, n := newData(client), namesOf(DefaultPrefix, "k")

@@ -19,6 +19,7 @@ import (
 // claim, the data server then rejects the loader's value. A late loader therefore neither overwrites a newer value nor
 // restores an invalidated one.
 func TestClaimSet_ReturnsErrFencedAfterClaimIsLost(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	c, other, client := s.cache(), s.cache(), s.client()
 	tests := map[string]func(key string, late *stampede.Claim[string]) error{
@@ -48,6 +49,7 @@ func TestClaimSet_ReturnsErrFencedAfterClaimIsLost(t *testing.T) {
 
 // If the lease on the lock nodes is lost while a loader runs, the loader's context is canceled.
 func TestGetOrLoad_LostLeaseCancelsLoader(t *testing.T) {
+	// Not parallel: a stall would let the claim expire before the lease.
 	s := newTestEnv(t)
 	var fenced atomic.Int64
 	hooks := stampede.Hooks{Fenced: func(stampede.FencedEvent) { fenced.Add(1) }}
@@ -86,6 +88,7 @@ func isClosed(c <-chan struct{}) bool {
 }
 
 func TestLock_FirstCallerLoadsAndOthersWait(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	one, two := s.cache(), s.cache()
 	claim := mustLock(t, one, "user:1234")
@@ -114,6 +117,7 @@ func TestLock_FirstCallerLoadsAndOthersWait(t *testing.T) {
 }
 
 func TestLock_WaitEndsAtTimeoutOrLoadFailure(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	claim := mustLock(t, s.cache(), "k")
 	other := s.cache()
@@ -138,6 +142,7 @@ func TestLock_WaitEndsAtTimeoutOrLoadFailure(t *testing.T) {
 
 // Set ends a claim and cancels its context, so later calls with that context fail with context.Canceled.
 func TestClaim_ContextIsCanceledAfterSet(t *testing.T) {
+	t.Parallel()
 	c := newTestEnv(t).cache()
 	claim := mustLock(t, c, "k")
 	ctx := claim.Context()
@@ -149,6 +154,7 @@ func TestClaim_ContextIsCanceledAfterSet(t *testing.T) {
 
 // A claim on which neither Set nor Fail is called expires after the load timeout.
 func TestClaim_ExpiresAfterLoadTimeout(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	c := s.cache(stampede.WithLoadTimeout(50 * time.Millisecond))
 	claim := mustLock(t, c, "k")
@@ -167,6 +173,7 @@ func TestClaim_ExpiresAfterLoadTimeout(t *testing.T) {
 
 // If Claim.Set or Claim.Fail returns an error, the claim is still released, so that the next caller can load immediately.
 func TestClaim_IsReleasedWhenSetOrFailReturnsError(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	client := s.client()
 	full := func(limit string) { testkit.Must(t, client.ConfigSet(t.Context(), "maxmemory", limit).Err()) }

@@ -12,6 +12,7 @@ import (
 )
 
 func TestCluster_SupportsLoadingWaitingAndInvalidation(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	nodes := quorumtest.Cluster(t)
 	client := func() *redis.ClusterClient {

@@ -12,6 +12,7 @@ import (
 // If a caller's context is canceled, the returned error wraps both ctx.Err() and context.Cause(ctx). Packages such as
 // errgroup set a cause that differs from ctx.Err().
 func TestCanceledContext_ErrorWrapsErrAndCause(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	mustLock(t, s.cache(stampede.WithLockTTL(30*time.Second)), "k")
 	c, src, shutdown := s.cache(), &source{}, errors.New("shutdown")
@@ -57,6 +58,7 @@ func (pastDeadlineContext) Deadline() (time.Time, bool) { return time.Unix(1, 0)
 // it has expired. The caller must still get context.DeadlineExceeded. The Cache must not conclude that the data server is
 // unavailable, because it would then call the loader without coordinating with other processes.
 func TestExpiredDeadline_IsNotReportedAsUnavailable(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	client := s.client()
 	client.AddHook(&unreachableHook{})

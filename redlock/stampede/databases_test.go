@@ -21,6 +21,7 @@ func (s *testEnv) database(number int, opts ...stampede.Option) *stampede.Cache[
 // The numbered databases of one Redis server share Pub/Sub channels, and their Caches may share lock nodes. A caller must
 // still get results only from its own database: a load in staging must not answer a caller in production.
 func TestCachesInDifferentRedisDatabases_DoNotShareLoadResults(t *testing.T) {
+	t.Parallel()
 	staged := map[string]struct {
 		value string
 		err   error

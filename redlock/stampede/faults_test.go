@@ -27,6 +27,7 @@ import (
 // A load starts without a lease, because the lock nodes have no quorum. When the quorum returns, a second caller can acquire
 // the lease, but must still wait for the running load.
 func TestGetOrLoad_WaitsForLoadThatBeganWithoutQuorum(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	events := make(chan string, 10)
 	a := s.cache()
@@ -80,6 +81,7 @@ func (n busyNode) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 // If a process is too overloaded to send its lock requests in time, it retries them. It must not treat the lock nodes as
 // unavailable.
 func TestGetOrLoad_RetriesLockWhenProcessIsOverloaded(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	left := new(atomic.Int64)
 	nodes := make([]quorum.Node, len(s.nodes))
@@ -123,6 +125,7 @@ func (a *unreachableHook) ProcessPipelineHook(redis.ProcessPipelineHook) redis.P
 // While the data server is unreachable, a process still runs only one load of a key at a time. A caller that arrives too
 // late to use the result of the running load waits for it to end, and shares the next load with other late callers.
 func TestUnreachableDataServer_ProcessRunsOneLoadAtATime(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	client := s.client()
 	client.AddHook(&unreachableHook{})
@@ -245,6 +248,7 @@ func (c panickingCodec) Unmarshal(data []byte) (string, error) {
 }
 
 func TestCodec_EncodePanicReturnsErrorAndDecodePanicReloadsValue(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	codec := panickingCodec{stampede.JSON[string](), new(atomic.Bool), new(atomic.Bool)}
 	c := s.cache(stampede.WithCodec[string](codec))
@@ -265,6 +269,7 @@ func TestCodec_EncodePanicReturnsErrorAndDecodePanicReloadsValue(t *testing.T) {
 
 // An authentication error from the data server must be returned, and not look like a cache miss.
 func TestGet_ReturnsAuthenticationError(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	testkit.Must(t, cacheOn(t, s.client(), s.locker()).Put(t.Context(), "k", "v", time.Minute))
 	stranger := connect(t, &redis.Options{Addr: s.data.Addr(), Username: "nobody", Password: "wrong"})
@@ -276,6 +281,7 @@ func TestGet_ReturnsAuthenticationError(t *testing.T) {
 // After a failover, the Pub/Sub connection can stay on a former primary that still responds, while the client's commands go
 // to the new primary. The subscriber must notice that and reconnect.
 func TestProveSubscriber_FollowsClientToNewPrimary(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	former := quorumtest.RedisServer(t)
 	var addr atomic.Value
@@ -317,6 +323,7 @@ func TestProveSubscriber_FollowsClientToNewPrimary(t *testing.T) {
 }
 
 func TestWithUnavailable_WithoutQuorumLoadLocallyLoadsOnceAndFailClosedFails(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	for _, node := range s.nodes[:3] {
 		node.Cut()
@@ -343,6 +350,7 @@ func TestWithUnavailable_WithoutQuorumLoadLocallyLoadsOnceAndFailClosedFails(t *
 
 // Values are stored and invalidated even if the Redis user may not use Pub/Sub channels.
 func TestACL_CacheWorksWithoutPubSubPermission(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	admin := s.client()
 	testkit.Must(t, admin.Do(t.Context(), "ACL", "SETUSER", "mute", "on", "nopass", "~*", "+@all", "resetchannels").Err())

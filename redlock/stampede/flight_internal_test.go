@@ -79,6 +79,7 @@ func answer(value string) Loader[string] {
 // after the Put or Invalidate must not share that read, even if the caller finds no cached value because the new one has
 // already expired.
 func TestGetOrLoad_DoesNotShareReadThatBeganBeforePutOrInvalidate(t *testing.T) {
+	t.Parallel()
 	c, client := newCache(t, quorumtest.RedisServer(t).Addr())
 	changes := map[string]func(key string) error{
 		"Put":        func(key string) error { return c.Put(t.Context(), key, "newer", time.Minute) },
@@ -112,6 +113,7 @@ func TestGetOrLoad_DoesNotShareReadThatBeganBeforePutOrInvalidate(t *testing.T) 
 // A load starts, the key is invalidated, and then the load fails. A caller that arrives after the invalidation must get the
 // result of a new load, not the old load's error.
 func TestGetOrLoad_DoesNotShareErrorFromBeforeInvalidation(t *testing.T) {
+	t.Parallel()
 	addr := quorumtest.RedisServer(t).Addr()
 	c, _ := newCache(t, addr)
 	other, _ := newCache(t, addr)
@@ -188,6 +190,7 @@ func TestBatchLoader_IsNotCalledAfterClose(t *testing.T) {
 // When Close cancels a load, most loaders return context.Canceled. The Cache must not store that error as a failed load,
 // even with WithErrorTTL, so that other processes can load the key immediately.
 func TestClose_CanceledLoadIsNotCachedAsError(t *testing.T) {
+	t.Parallel()
 	c, client := newCache(t, quorumtest.RedisServer(t).Addr())
 	request, err := c.newTask(t.Context(), "k", nil, []CallOption{WithErrorTTL(time.Minute)}, nil)
 	testkit.Must(t, err)

@@ -29,6 +29,7 @@ func (f *failingPipelines) ProcessPipelineHook(next redis.ProcessPipelineHook) r
 }
 
 func TestHooks_BlockedErrorHookDoesNotStopClaimRenewal(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	client, admin, faults := s.client(), s.client(), new(failingPipelines)
 	client.AddHook(faults)
@@ -57,6 +58,7 @@ func TestHooks_BlockedErrorHookDoesNotStopClaimRenewal(t *testing.T) {
 }
 
 func TestHooks_ReportEveryEventInOrder(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	events := make(chan string, 100)
 	c := s.cache(stampede.WithHooks(stampede.Hooks{

@@ -14,6 +14,7 @@ import (
 // A loader that asks for its own key, directly or indirectly, would wait for itself until the load timeout. The inner call
 // must fail immediately with a ConfigError that names the cycle.
 func TestGetOrLoad_ReturnsConfigErrorIfLoaderRequestsItsOwnKey(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	c, other := s.cache(), s.cache(stampede.WithPrefix("other:"))
 	get := func(c *stampede.Cache[string], key string, load stampede.Loader[string]) stampede.Loader[string] {
@@ -76,6 +77,7 @@ func TestGetOrLoad_ReturnsConfigErrorIfLoaderRequestsItsOwnKey(t *testing.T) {
 // These are not cycles: a loader may read the old value of its key, load the same key in another Cache, and start a
 // goroutine that asks for the key after the loader has returned.
 func TestGetOrLoad_AllowsNestedCallsThatAreNotCycles(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	c, other := s.cache(), s.cache(stampede.WithPrefix("other:"))
 	src := &source{}

@@ -14,6 +14,7 @@ import (
 // Two processes request the same 200 uncached keys. Each key is loaded once, and the commands for different keys share round
 // trips.
 func TestProveGetOrLoadMany_LoadsEachKeyOnceAcrossProcesses(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	keys := make([]string, 200)
 	for i := range keys {
@@ -47,6 +48,7 @@ func TestProveGetOrLoadMany_LoadsEachKeyOnceAcrossProcesses(t *testing.T) {
 
 // When another process abandons its claims on many keys, the waiting process loads those keys in batches, not one by one.
 func TestGetOrLoadMany_BatchesKeysAbandonedByOtherProcess(t *testing.T) {
+	// Not parallel: 100 claims have to be renewed in time.
 	s := newTestEnv(t)
 	failing, c, client := s.cache(), s.cache(), s.client()
 	keys := make([]string, 100)
@@ -85,6 +87,7 @@ func TestGetOrLoadMany_BatchesKeysAbandonedByOtherProcess(t *testing.T) {
 }
 
 func TestGetOrLoadMany_LoadsOnlyMissingKeysInOneBatch(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	c, other := s.cache(), s.cache()
 	src := &source{}
@@ -134,6 +137,7 @@ func TestGetOrLoadMany_LoadsOnlyMissingKeysInOneBatch(t *testing.T) {
 
 // Stale values are reloaded in one batch, like missing ones.
 func TestGetOrLoadMany_ReloadsStaleValuesInOneBatch(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	c := s.cache(stampede.WithTTL(time.Millisecond), stampede.WithStale(time.Minute), stampede.WithEarlyRefresh(0))
 	client := s.client()
@@ -159,6 +163,7 @@ func TestGetOrLoadMany_ReloadsStaleValuesInOneBatch(t *testing.T) {
 }
 
 func TestGetOrLoadMany_UsesPerCallLoadTimeout(t *testing.T) {
+	t.Parallel()
 	c := newTestEnv(t).cache(stampede.WithLoadTimeout(time.Minute))
 	_, err := c.GetOrLoadMany(t.Context(), []string{"a"}, func(ctx context.Context, _ []*stampede.Load) (map[string]string, error) {
 		if end, ok := ctx.Deadline(); !ok || time.Until(end) < time.Minute {

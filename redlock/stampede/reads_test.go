@@ -10,6 +10,7 @@ import (
 // Concurrent callers share one GET, but never a GET that was sent before their call began. A Get therefore always sees a Put
 // that has already returned.
 func TestSharedRead_NeverReturnsOutdatedValue(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	client, counter := s.client(), new(roundTripCounter)
 	client.AddHook(counter)

@@ -17,6 +17,7 @@ import (
 // Redis does not roll back a script. If a script fails because the ACL denies one of its commands, it must have written
 // nothing. The test also checks that no script accesses an undeclared key.
 func TestScripts_WriteNothingWhenACommandIsDenied(t *testing.T) {
+	t.Parallel()
 	admin := redis.NewClient(&redis.Options{Addr: quorumtest.RedisServer(t).Addr()})
 	t.Cleanup(func() { _ = admin.Close() })
 	n := namesOf(DefaultPrefix, "k")
@@ -42,7 +43,7 @@ func TestScripts_WriteNothingWhenACommandIsDenied(t *testing.T) {
 		"put":        func(ctx context.Context, d data) error { return d.put(ctx, n, value, time.Minute) },
 		"invalidate": func(ctx context.Context, d data) error { return d.invalidate(ctx, n) },
 	}
-	scripttest.CoversAll(t, slices.Collect(maps.Keys(calls)))
+	scripttest.CoversAll(t, ".", slices.Collect(maps.Keys(calls)))
 	for name, call := range calls {
 		t.Run(name, func(t *testing.T) {
 			prepare := func() error {

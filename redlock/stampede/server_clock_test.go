@@ -34,6 +34,7 @@ func newClockEnv(t *testing.T) (*testEnv, *clockshim.Clock) {
 // Each case sets the data server's clock back or forward, or slows it down, and checks the effect on values, cached errors
 // and the claims of crashed loaders. The table about the server's clock in options.go refers to these cases by name.
 func TestProveServerClock_CacheSurvivesStepsAndDrift(t *testing.T) {
+	t.Parallel()
 	const day = 24 * time.Hour
 	boom := &source{answer: func(int64) (string, error) { return "", errors.New("boom") }}
 	// soon calls GetOrLoad, and fails the test if that takes much longer than the lock TTL of a crashed loader.

@@ -13,6 +13,7 @@ import (
 // While a process serves a stale value, it tries to acquire the lock for reloading that value only a few times a second,
 // however often GetOrLoad is called.
 func TestWithStale_LimitsRateOfLockAttempts(t *testing.T) {
+	t.Parallel()
 	tests := map[string]func(t *testing.T, other *stampede.Cache[string]) stampede.Loader[string]{
 		"somebody else loads": func(t *testing.T, other *stampede.Cache[string]) stampede.Loader[string] {
 			_, claim, err := other.Lock(t.Context(), "k", 0)
@@ -48,6 +49,7 @@ func TestWithStale_LimitsRateOfLockAttempts(t *testing.T) {
 }
 
 func TestWithStale_ServesOldValueWhileReloading(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	c := s.cache(stampede.WithTTL(20*time.Millisecond), stampede.WithStale(time.Minute), stampede.WithEarlyRefresh(0))
 	src := &source{}
@@ -76,6 +78,7 @@ func TestWithStale_ServesOldValueWhileReloading(t *testing.T) {
 }
 
 func TestWithStaleIfError_ServesOldValueWhenLoadFails(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	c := s.cache(stampede.WithTTL(5*time.Millisecond), stampede.WithStaleIfError(time.Minute))
 	src := &source{}

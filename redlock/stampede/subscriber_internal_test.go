@@ -49,6 +49,7 @@ func (c *blackholeConn) Read(p []byte) (int, error) {
 
 // A subscriber detects a connection that was dropped without an error, and subscribes again on a new one.
 func TestSubscriber_ReplacesSilentlyDroppedConnection(t *testing.T) {
+	t.Parallel()
 	addr := quorumtest.RedisServer(t).Addr()
 	publisher := redis.NewClient(&redis.Options{Addr: addr})
 	t.Cleanup(func() { publisher.Close() })
@@ -84,6 +85,7 @@ func TestSubscriber_ReplacesSilentlyDroppedConnection(t *testing.T) {
 
 // While the server replies, the subscriber keeps its connection.
 func TestProveSubscriber_KeepsHealthyConnection(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t)
 	client := redis.NewClient(&redis.Options{Addr: server.Addr()})
 	t.Cleanup(func() { client.Close() })
@@ -103,6 +105,7 @@ func TestProveSubscriber_KeepsHealthyConnection(t *testing.T) {
 // A subscriber receives announcements again after its connection was cut, and unsubscribes from channels without
 // listeners.
 func TestSubscriber_ResubscribesAfterDisconnect(t *testing.T) {
+	t.Parallel()
 	client := redis.NewClient(&redis.Options{Addr: quorumtest.RedisServer(t).Addr()})
 	t.Cleanup(func() { client.Close() })
 	s := newSubscriber(client, clock.Process())

@@ -54,6 +54,7 @@ func load(ctx context.Context, c *stampede.Cache[string], key string, set func(*
 // huge or negative. Storing a value with such a TTL must not fail. It must also release the loader's claim on the key, so
 // that the next caller does not have to wait.
 func TestTTL_AcceptsFractionalHugeAndNegativeValues(t *testing.T) {
+	t.Parallel()
 	s := newTestEnv(t)
 	c, client := s.cache(stampede.WithJitter(0)), s.client()
 	tests := map[string]struct{ ttl, kept time.Duration }{
@@ -94,6 +95,7 @@ func checkFree(t *testing.T, c *stampede.Cache[string], key string, stored bool)
 
 // Put with a negative TTL stores nothing, but still deletes the previous value.
 func TestPut_NegativeTTLDeletesOldValue(t *testing.T) {
+	t.Parallel()
 	c := newTestEnv(t).cache()
 	testkit.Must(t, c.Put(t.Context(), "k", "old", time.Hour))
 	testkit.Must(t, c.Put(t.Context(), "k", "new", -time.Second))
@@ -103,6 +105,7 @@ func TestPut_NegativeTTLDeletesOldValue(t *testing.T) {
 }
 
 func TestOptions_RoundDurationsDownToMilliseconds(t *testing.T) {
+	t.Parallel()
 	const bit = time.Microsecond
 	s := newTestEnv(t)
 	c := s.cache(stampede.WithTTL(time.Minute+bit), stampede.WithStale(time.Minute+bit), stampede.WithStaleIfError(time.Minute+bit),

@@ -116,6 +116,7 @@ func TestACL_DocumentedPermissionsAreSufficient(t *testing.T) {
 // A client that may not run XINFO cannot check whether a task's consumer group still exists. When such a client moves a due
 // retry or a dead letter to the stream, the task must therefore stay addressed to its group.
 func TestACL_WithoutXINFOTaskKeepsItsGroup(t *testing.T) {
+	t.Parallel()
 	moves := map[string]func(t *testing.T, admin, guest *redis.Client){
 		"a retry that is due": func(t *testing.T, admin, guest *redis.Client) {
 			testkit.Must(t, admin.ZAdd(t.Context(), delayedKey, redis.Z{Score: 1, Member: packed("payload", `"p"`, "group", "workers")}).Err())
@@ -183,6 +184,7 @@ func TestACL_OrderingKeysRequireXINFO(t *testing.T) {
 
 // A program that only monitors a queue can use a read-only Redis user.
 func TestACL_StatsWorksWithReadOnlyUser(t *testing.T) {
+	t.Parallel()
 	admin := newClient(t)
 	testkit.Must(t, admin.Do(t.Context(), "ACL", "SETUSER", "watcher", "on", "nopass", "~*", "+@read", "+@connection").Err())
 	publish(t, admin, "task")

@@ -19,6 +19,7 @@ import (
 
 // All Redis keys of a queue are in one hash slot, so every queue operation works on Redis Cluster.
 func TestRedisCluster_SupportsAllQueueOperations(t *testing.T) {
+	t.Parallel()
 	nodes := quorumtest.Cluster(t)
 	c := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{nodes[0].Options().Addr}})
 	t.Cleanup(func() { _ = c.Close() })
@@ -37,6 +38,7 @@ func TestRedisCluster_SupportsAllQueueOperations(t *testing.T) {
 }
 
 func TestRedisRingClient_SupportsAllQueueOperations(t *testing.T) {
+	t.Parallel()
 	addrs := make(map[string]string)
 	for i, s := range quorumtest.Fleet(t, 2) {
 		addrs[fmt.Sprint("shard ", i)] = s.Addr()

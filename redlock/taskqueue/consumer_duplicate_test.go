@@ -34,6 +34,7 @@ func TestDuplicateName_IsLoggedButNotAfterRestart(t *testing.T) {
 
 // A consumer stops reporting a duplicate name once the other consumer with that name has stopped.
 func TestDuplicateConsumerName_IsNoLongerReportedAfterOtherConsumerStops(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	var reported atomic.Int64
 	hooks := taskqueue.WithHooks(taskqueue.Hooks{Error: func(e taskqueue.ErrorEvent) {
@@ -64,6 +65,7 @@ func TestDuplicateConsumerName_IsNoLongerReportedAfterOtherConsumerStops(t *test
 // must report the duplicate. This test checks the consumer with the shorter interval, which writes its own ID many times
 // before the other consumer writes once.
 func TestDuplicateName_IsReportedByConsumerWithShorterInterval(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	var reported atomic.Bool
 	hooks := taskqueue.Hooks{Error: func(e taskqueue.ErrorEvent) {

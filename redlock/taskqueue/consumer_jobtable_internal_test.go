@@ -56,6 +56,7 @@ func TestJobTable_RunsOneCrashSuspectTaskAtATimeEvenAfterReleasingAnother(t *tes
 // When a consumer extends the visibility timeout of a task that it has just finished, the server may no longer have the
 // task, because the outcome is already stored. The consumer must not report such a task as lost.
 func TestJobTable_FinishedTaskIsNotReportedAsLost(t *testing.T) {
+	t.Parallel()
 	table := newJobTable(1, 0)
 	j := newJob(Attempt{ID: "1-0"}, nil)
 	table.add([]*job{j})

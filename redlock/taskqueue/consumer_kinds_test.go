@@ -21,6 +21,7 @@ type invoice struct{ Number, Cents int }
 
 // Each handler gets the tasks of its kind. A task whose kind has no handler is delayed, so that another consumer can run it.
 func TestHandleKind_RoutesTasksByKind(t *testing.T) {
+	t.Parallel()
 	tests := map[string]struct {
 		kinds []string // the argument of WithKind ("-" omits the option), then the arguments of HandleKind
 		want  []string // want names the handlers that get the tasks of the kinds "", mail and fax; "-" means none
@@ -72,6 +73,7 @@ func TestHandleKind_RoutesTasksByKind(t *testing.T) {
 
 // A task keeps its kind, ID and headers, however it was published, and through a retry, dead-lettering and a requeue.
 func TestTask_KeepsKindIDAndHeadersThroughRetryAndRequeue(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	other := taskqueue.WithCron("other", taskqueue.Every(time.Second), func(time.Time) string { return "tock" })
 	lead(t, c, 7, taskqueue.WithKind("tick"), reportSchedule(time.Second), other, taskqueue.WithCronKind("other", "tock"))
@@ -161,6 +163,7 @@ func TestHandleKind_TaskWaitsForConsumerWithHandler(t *testing.T) {
 // If only one of many consumers can handle a task, the others pass it on immediately. The task reaches that consumer without
 // backoff and without using up retries.
 func TestHandleKind_TaskReachesOnlyCapableConsumerWithoutDelay(t *testing.T) {
+	t.Parallel()
 	tests := map[string]struct{ others, one taskqueue.ConsumerOption }{
 		"the others have no handler for its kind": {taskqueue.WithKind("mail"), taskqueue.WithKind("fax")},
 		"the others cannot read it":               {taskqueue.WithCodec[string](failingCodec{}), nil},

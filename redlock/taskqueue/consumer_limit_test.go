@@ -17,6 +17,7 @@ import (
 
 // Four consumers together never hold more tasks than WithLimit allows, and at some point they run exactly that many.
 func TestWithLimit_CapsTasksAcrossConsumers(t *testing.T) {
+	t.Parallel()
 	const limit, tasks = 3, 120
 	c := newClient(t)
 	var running, most, done atomic.Int64
@@ -51,6 +52,7 @@ func TestWithLimit_CapsTasksAcrossConsumers(t *testing.T) {
 // WithLimit gives a consumer group a fixed number of permits. A consumer reserves a permit before it blocks to wait for a
 // task. With a limit of 1, a second consumer therefore must not get a reservation, although no task is running.
 func TestWithLimit_ConsumerWaitingForTaskCountsTowardsLimit(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	var l journal
 	start(t, c, l.payloads, taskqueue.WithLimit(1))
@@ -76,6 +78,7 @@ func TestWithLimit_ConsumerWaitingForTaskCountsTowardsLimit(t *testing.T) {
 // its consumer made while waiting for the task must not count as a second one. A consumer also takes no permit for a task
 // that none of its workers is free to start.
 func TestWithLimit_UsesOnePermitPerRunningTask(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	long, begun := make(chan bool), make(chan bool, 1)
 	defer close(long)
@@ -110,6 +113,7 @@ func TestWithLimit_UsesOnePermitPerRunningTask(t *testing.T) {
 // docs/queue-ordering.md shows a handler that waits for a rate limiter (bookBills). That handler must stay within its rate.
 // No task may run twice or be added to the stream a second time.
 func TestProveRateLimitExample_StaysWithinRateWithoutRepublishingTasks(t *testing.T) {
+	t.Parallel()
 	tasks := scaled(210, 2000)
 	c := newClient(t)
 	p, err := taskqueue.NewProducer[Bill](c, "bills")

@@ -19,6 +19,7 @@ const moverKey = "tq:{mail}:mover"
 // Only one consumer moves the delayed tasks, and only one at a time searches for the tasks of dead consumers. The number of
 // commands for these two jobs therefore does not grow with the number of consumers.
 func TestConsumer_BackgroundCommandsDoNotGrowWithConsumerCount(t *testing.T) {
+	t.Parallel()
 	const consumers, reclaim = 30, time.Second
 	c := client(t, &redis.Options{Addr: quorumtest.RedisServer(t).Addr(), PoolSize: 4 * consumers})
 	for range consumers {
@@ -42,6 +43,7 @@ func TestConsumer_BackgroundCommandsDoNotGrowWithConsumerCount(t *testing.T) {
 
 // If the consumer that moves delayed tasks dies, another one takes its place.
 func TestDelayedTasks_AreMovedByAnotherConsumerAfterMovingConsumerDies(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	testkit.Must(t, c.Set(t.Context(), moverKey, "~ the greatest ID, of a consumer that has died", 300*time.Millisecond).Err())
 	start(t, c, doNothing)
@@ -51,6 +53,7 @@ func TestDelayedTasks_AreMovedByAnotherConsumerAfterMovingConsumerDies(t *testin
 
 // A consumer that stops deletes the mover key, so that another consumer can start moving delayed tasks immediately.
 func TestShutdown_GivesUpRoleOfMovingDelayedTasks(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	stop := start(t, c, doNothing)
 	testkit.Eventually(t, "the consumer has become the mover", func() bool { return c.Exists(t.Context(), moverKey, tasksKey).Val() == 2 })

@@ -18,6 +18,7 @@ import (
 // A Consumer that is told to stop while many delayed tasks are due does not finish moving them to the stream. It leaves the
 // rest to other consumers.
 func TestShutdown_DoesNotWaitForDelayedTasksToMove(t *testing.T) {
+	// Not parallel: the test keeps the processors busy, which could make other tests time out.
 	const n = 40_000
 	c := newClient(t)
 	delayMany(t, c, n, 1)
@@ -33,6 +34,7 @@ func TestShutdown_DoesNotWaitForDelayedTasksToMove(t *testing.T) {
 // An unresponsive server delays the shutdown of a Consumer by only a few seconds, so that the process exits before
 // Kubernetes kills it.
 func TestProveShutdown_DoesNotWaitForUnresponsiveServer(t *testing.T) {
+	t.Parallel()
 	for name, tasks := range map[string]int{"an idle consumer": 0, "one with tasks": 3} {
 		t.Run(name, func(t *testing.T) {
 			proxy, err := faultproxy.Start(quorumtest.RedisServer(t).Addr(), 1)
@@ -65,6 +67,7 @@ func TestProveShutdown_DoesNotWaitForUnresponsiveServer(t *testing.T) {
 // tasks, and the tasks that have not started, back to the queue. Neither case increases a task's retry count. This is
 // guarantee Q8 in chaos/development.md.
 func TestShutdown_ReleasesTasksWithoutCountingRetries(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	var l journal
 	for range 5 {
@@ -94,6 +97,7 @@ func TestShutdown_ReleasesTasksWithoutCountingRetries(t *testing.T) {
 
 // An idle consumer stops immediately, even while it is blocked in XREADGROUP.
 func TestShutdown_InterruptsBlockedRead(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	stop := start(t, c, doNothing, taskqueue.WithReclaim(time.Hour))
 	awaitBlocked(t, c, 1)
@@ -108,6 +112,7 @@ func TestShutdown_InterruptsBlockedRead(t *testing.T) {
 // has an entry pending. The consumer must keep the name, because deleting it would lose the pending task. This is guarantee
 // Q9 in chaos/development.md.
 func TestShutdown_KeepsConsumerThatHasPendingEntries(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	var l journal
 	begun := make(chan struct{})
@@ -128,6 +133,7 @@ func TestShutdown_KeepsConsumerThatHasPendingEntries(t *testing.T) {
 
 // When a Consumer stops, it cancels its handlers after the grace period, even if the server does not respond.
 func TestShutdown_UnresponsiveServerDoesNotExtendGracePeriod(t *testing.T) {
+	t.Parallel()
 	server := quorumtest.RedisServer(t)
 	c := client(t, &redis.Options{Addr: server.Addr()})
 	publish(t, c, "p")

@@ -27,6 +27,7 @@ func addSuspects(t *testing.T, c *redis.Client, n int) {
 // adds them to the stream as new entries. The next consumer must still recognize these entries as suspects and run them one
 // at a time.
 func TestConsumer_RunsReleasedTasksSuspectedOfCrashesOneAtATime(t *testing.T) {
+	t.Parallel()
 	const n = 6
 	c := newClient(t)
 	addSuspects(t, c, n)
@@ -54,6 +55,7 @@ func TestConsumer_RunsReleasedTasksSuspectedOfCrashesOneAtATime(t *testing.T) {
 // A suspect is a task that was held by two consumers in turn, both of which died, so the task may have caused the crashes.
 // The next consumer reclaims and runs only one suspect at a time.
 func TestConsumer_ReclaimsTasksSuspectedOfCrashesOneAtATime(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	q := newQueue(t, c)
 	for range 6 {

@@ -142,6 +142,7 @@ func idle(t testing.TB, c redis.UniversalClient) bool {
 
 // The handler's error determines what happens to the task.
 func TestConsumer_AcksRetriesOrDeadLettersDependingOnHandlerError(t *testing.T) {
+	t.Parallel()
 	broken := errors.New("broken")
 	tests := map[string]struct {
 		handle taskqueue.Handler[string]
@@ -190,6 +191,7 @@ func TestConsumer_AcksRetriesOrDeadLettersDependingOnHandlerError(t *testing.T) 
 
 // Entries that no consumer can decode become dead letters once their retries are used up, and do not delay others.
 func TestConsumer_DeadLettersUndecodableEntries(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	var l journal
 	testkit.Must(t, c.XAdd(t.Context(), &redis.XAddArgs{Stream: tasksKey, Values: []any{"payload", "{not json"}}).Err())
@@ -210,6 +212,7 @@ func TestConsumer_DeadLettersUndecodableEntries(t *testing.T) {
 // An entry with more fields than a Lua script can pass to XADD is still dead-lettered, with all fields packed into the
 // payload.
 func TestConsumer_DeadLettersEntryWithTooManyFields(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	fields := make([]any, 20_000)
 	for i := range fields {
@@ -228,6 +231,7 @@ func TestConsumer_DeadLettersEntryWithTooManyFields(t *testing.T) {
 // While Redis rejects the outcome of one task, the outcomes of other tasks are stored without delay. Each handler here waits
 // until the outcome of the previous task is stored, so any delay would add up.
 func TestConsumer_TaskResultRejectedByRedisDoesNotDelayOtherAcks(t *testing.T) {
+	t.Parallel()
 	const tasks = 60
 	c := newClient(t)
 	var l journal
@@ -257,6 +261,7 @@ func TestConsumer_TaskResultRejectedByRedisDoesNotDelayOtherAcks(t *testing.T) {
 
 // A task that runs for longer than the visibility timeout is not redelivered, because its consumer extends the timeout.
 func TestConsumer_ExtendsVisibilityOfLongTask(t *testing.T) {
+	t.Parallel()
 	const visibility = time.Second // long enough for extensions to arrive in time on a busy machine
 	c := newClient(t)
 	var l journal
@@ -281,6 +286,7 @@ func TestConsumer_ExtendsVisibilityOfLongTask(t *testing.T) {
 
 // A consumer that restarts under the same name resumes its tasks.
 func TestConsumer_ResumesOwnTasksAfterRestart(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	var l journal
 	publish(t, c, "p")
@@ -302,6 +308,7 @@ func awaitBlocked(t *testing.T, c redis.UniversalClient, consumers int) {
 
 // Prefetched tasks that wait behind long ones are released, so that other consumers can run them.
 func TestPrefetch_ReleasesTasksStuckBehindLongOnes(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	var l journal
 	blocked := make(chan struct{})
@@ -339,6 +346,7 @@ func TestPrefetch_ReleasesTasksStuckBehindLongOnes(t *testing.T) {
 }
 
 func TestWithTaskTimeout_CancelsHandlerAndRetries(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	var l journal
 	publish(t, c, "p", taskqueue.MaxRetries(1))
@@ -431,6 +439,7 @@ func TestLater_UsesNoRetriesOrDeliveries(t *testing.T) {
 // Without a Maintainer, consumers delete the entries that all groups have finished, and remove consumers that died long ago.
 // A group that is created later therefore runs no old tasks.
 func TestConsumer_TrimsFinishedEntriesWithoutMaintainer(t *testing.T) {
+	t.Parallel()
 	const tasks = 250
 	c := newClient(t)
 	ctx := t.Context()

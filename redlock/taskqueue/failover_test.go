@@ -66,6 +66,7 @@ func (p *sentinelPair) failOver(c *redis.Client, started func()) {
 }
 
 func TestProveSentinelFailover_ConsumerFollowsClientToNewPrimary(t *testing.T) {
+	t.Parallel()
 	for name, poolSize := range map[string]int{"waiting on the pool": 10, "polling, since the pool is too small": 1} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -93,6 +94,7 @@ func TestProveSentinelFailover_ConsumerFollowsClientToNewPrimary(t *testing.T) {
 // promotion and the client's switch to it, acknowledgements still go to the old primary, and Redis loses them. Only the
 // tasks that the consumer held during that time may run twice.
 func TestProveSentinelFailover_LosesNoReplicatedTask(t *testing.T) {
+	t.Parallel()
 	const perRound, concurrency = 2000, 8
 	rounds := scaled(1, 10)
 	pair := newSentinelPair(t)
@@ -145,6 +147,7 @@ func TestProveSentinelFailover_LosesNoReplicatedTask(t *testing.T) {
 // On its own, go-redis reloads the Cluster's slot map only once a minute. The consumer must force a reload to find the new
 // primary sooner.
 func TestProveClusterFailover_ConsumerFindsNewPrimary(t *testing.T) {
+	t.Parallel()
 	tests := map[string]func(*redisserver.Server) error{
 		"the primary is killed": (*redisserver.Server).Kill,
 		"the primary hangs":     (*redisserver.Server).Pause,

@@ -15,6 +15,7 @@ import (
 // A group that is created before its first consumer starts gets every task from its start position on, even if another group
 // has already finished those tasks.
 func TestCreateGroup_KeepsTasksUntilFirstConsumerStarts(t *testing.T) {
+	t.Parallel()
 	for begin, want := range map[taskqueue.GroupStart]int{taskqueue.AllTasks: 2, taskqueue.NewTasks: 1} {
 		t.Run(string(begin), func(t *testing.T) {
 			c := newClient(t)
@@ -46,6 +47,7 @@ func TestCreateGroup_KeepsTasksUntilFirstConsumerStarts(t *testing.T) {
 // When a consumer group is replaced by one with a new name, the new group gets the old group's tasks: a requeued dead
 // letter, a task that waits for its retry, and a released task.
 func TestGroups_ReplacementGetsTasksOfDestroyedGroup(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	var l journal
 	dead, waits, back := publish(t, c, "dead"), publish(t, c, "waits"), publish(t, c, "back")
@@ -80,6 +82,7 @@ func TestGroups_ReplacementGetsTasksOfDestroyedGroup(t *testing.T) {
 // "new" skips it. Then "old" releases the task and is destroyed. The group "new" must now get the task, although it skipped
 // the earlier entry.
 func TestGroups_NewGroupGetsPreviouslySkippedRetryAfterOldGroupIsDestroyed(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	var l journal
 	task, begun := publish(t, c, "p"), make(chan struct{})
@@ -106,6 +109,7 @@ func TestGroups_NewGroupGetsPreviouslySkippedRetryAfterOldGroupIsDestroyed(t *te
 // A lagging group has not read the stream yet. Meanwhile another group retries a task, finishes it and is destroyed. The
 // lagging group must run the task once, and skip the other group's retry entries.
 func TestGroups_LaggingGroupSkipsRetriesOfDestroyedGroup(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	testkit.Must(t, c.XGroupCreateMkStream(t.Context(), tasksKey, "behind", "0").Err())
 	task := publish(t, c, "p")

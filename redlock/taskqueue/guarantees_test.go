@@ -27,6 +27,7 @@ import (
 // when it happened. If a worker was paused past the visibility timeout and its task was redelivered, the server must reject
 // that worker's outcome. These are guarantees Q1 to Q3 in chaos/development.md.
 func TestProveDelivery_EachTaskHasOneOutcomeUnderFaults(t *testing.T) {
+	t.Parallel()
 	seed := faultSeed(t)
 	t.Run("taskqueue", func(t *testing.T) {
 		a := runUnderFaults(t, seed, scaled(600, 100_000), false)
@@ -90,6 +91,7 @@ func runUnderFaults(t *testing.T, seed uint64, tasks int, naive bool) totals {
 // A poison task, which crashes the process that runs it, is dead-lettered after the maximum number of deliveries. The other
 // tasks are done at nearly their usual rate. This is guarantee Q5 in chaos/development.md.
 func TestProvePoisonTask_IsDeadLetteredWithoutSlowingOthers(t *testing.T) {
+	parallelUnlessFullRun(t)
 	tasks := scaled(400, 50_000)
 	var shares []float64
 	for range scaled(1, 7) { // compare consecutive runs, since the load of the machine varies
@@ -141,6 +143,7 @@ func rateWithPoison(t *testing.T, poison, tasks int) float64 {
 // Each delayed task is delivered once and never early, even while a stale leader runs beside the current one. This is
 // guarantee Q6 in chaos/development.md.
 func TestProveDelay_DeliversOnceAndNeverEarly(t *testing.T) {
+	parallelUnlessFullRun(t)
 	delay := time.Duration(scaled(200, 2_000)) * time.Millisecond
 	tasks := scaled(200, 5_000)
 	c := newClient(t)
@@ -206,6 +209,7 @@ func judgeDelays(t *testing.T, c *redis.Client, due []float64) (early, twice int
 // The tasks of a killed worker are redelivered within the visibility timeout plus about one reclaim interval. This is
 // guarantee Q8 in chaos/development.md.
 func TestProveReclaim_RedeliversTaskOfKilledWorkerInTime(t *testing.T) {
+	parallelUnlessFullRun(t)
 	p := newTestbed(t, 2, workerSpec{Visibility: time.Second, Reclaim: time.Second, Concurrency: 4})
 	limit := p.spec.Visibility + p.spec.Reclaim*12/10
 	var worst time.Duration

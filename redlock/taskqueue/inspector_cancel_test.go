@@ -24,6 +24,7 @@ func cancelTask(t *testing.T, i *taskqueue.Inspector, id string, want taskqueue.
 // A task can be canceled in every state: delayed, waiting for its ordering key, waiting for a consumer, or running. A second
 // Cancel finds nothing, no data is left behind, and the next task with the same ordering key runs.
 func TestCancel_RemovesTaskInEveryState(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	i, turns := inspector(t, c), taskqueue.OneAtATime("ada")
 	began, ended := make(chan string), make(chan error)
@@ -72,6 +73,7 @@ func TestCancel_RemovesTaskInEveryState(t *testing.T) {
 // A consumer has prefetched a task, and the task is canceled before it starts. Its handler must never run. As soon as a
 // worker is free, the consumer discards the canceled task, and the next task with the same ordering key runs.
 func TestCancel_PrefetchedTaskNeverRuns(t *testing.T) {
+	t.Parallel()
 	c, turns := newClient(t), taskqueue.OneAtATime("ada")
 	var l journal
 	long, begun := make(chan bool), make(chan string)
@@ -99,6 +101,7 @@ func TestCancel_PrefetchedTaskNeverRuns(t *testing.T) {
 
 // A canceled task is not redelivered, even if its consumer has died.
 func TestCancel_TaskOfDeadConsumerIsNotRedelivered(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	id := publish(t, c, "cancelled")
 	takeAs(t, c, "dying")
@@ -114,6 +117,7 @@ func TestCancel_TaskOfDeadConsumerIsNotRedelivered(t *testing.T) {
 // A task is canceled while its handler runs. Until the handler returns, the task keeps its ordering key and its WithLimit
 // permit, so the next task cannot start. Inspector.Running still lists the canceled task during that time.
 func TestProveCancel_RunningTaskKeepsOrderingKeyAndLimitSlotUntilHandlerReturns(t *testing.T) {
+	t.Parallel()
 	const timeout = 2 * time.Second
 	for name, tc := range map[string]struct {
 		key   taskqueue.PublishOption
@@ -169,6 +173,7 @@ func commandsOf(t *testing.T, c *redis.Client, do func()) int {
 
 // If a task is still where Publish stored it, Cancel finds the task with a few commands, without scanning the queue.
 func TestCancel_DoesNotScanQueue(t *testing.T) {
+	t.Parallel()
 	for _, groups := range [][]string{nil, {"bills"}, {"bills", "audit"}} {
 		c, key := newClient(t), taskqueue.OneAtATime("ada")
 		createGroups(t, c, groups...)
@@ -191,6 +196,7 @@ func TestCancel_DoesNotScanQueue(t *testing.T) {
 // Cancel searches a large queue in several script calls. Before each call, the test moves the task from the stream to the
 // set of delayed tasks, or back. Cancel must still find the task.
 func TestCancel_FindsTaskThatMovesDuringSearch(t *testing.T) {
+	t.Parallel()
 	for phase := range 4 {
 		c := newClient(t)
 		steps := taskqueue.Steps{Client: c, Queue: queue}
@@ -231,6 +237,7 @@ func TestCancel_FindsTaskThatMovesDuringSearch(t *testing.T) {
 
 // Cancel finds a retried task behind many delayed ones, also among others with the same due time.
 func TestCancel_FindsTaskAmongThousandsOfDelayedTasks(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	for n := range 3 {
 		delayMany(t, c, 2500*(3-n), float64(4e12-n)) // the lowest numbers get the earliest time

@@ -25,6 +25,7 @@ func timed(t *testing.T, c *redis.Client, do func()) (from, to time.Time) {
 // Stats.Oldest reports when the oldest task was first published or became due. It does so whether that task is running, was
 // released or postponed, or is a due delayed task that has not been moved to the stream yet.
 func TestStats_OldestIsTimeOfOldestTaskInAnyState(t *testing.T) {
+	t.Parallel()
 	key := taskqueue.OneAtATime("ada")
 	later := func(pause time.Duration) func(*testing.T, *redis.Client) {
 		return func(t *testing.T, c *redis.Client) {
@@ -62,6 +63,7 @@ func TestStats_OldestIsTimeOfOldestTaskInAnyState(t *testing.T) {
 // Stats.Oldest includes tasks that wait for an earlier task with the same ordering key, even if that earlier task is gone.
 // Stats.Oldest ignores tasks that are not due yet, and tasks that all groups have finished.
 func TestStats_OldestIgnoresFinishedAndFutureTasks(t *testing.T) {
+	t.Parallel()
 	c, key := newClient(t), taskqueue.OneAtATime("ada")
 	createGroups(t, c, taskqueue.DefaultGroup, "audit")
 	publish(t, c, "not due", taskqueue.Delay(time.Hour))
@@ -87,6 +89,7 @@ func TestStats_OldestIgnoresFinishedAndFutureTasks(t *testing.T) {
 
 // Task.Published comes from the server's clock and has millisecond precision, with every publish option and after a retry.
 func TestTask_PublishedIsServerTimeInMilliseconds(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	lead(t, c, 1)
 	published := make(chan time.Time, 1)

@@ -27,6 +27,7 @@ func addDead(t *testing.T, c redis.UniversalClient, n int, reason, payload strin
 }
 
 func TestQueues_ListsOnlyQueuesWithPrefix(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	for _, key := range []string{
 		"tq:{tasks only}:tasks", "tq:{dead only}:dead", "tq:{a\nb}:delayed", "tq:{led}:fence", "tq:{planned}:cron",
@@ -57,6 +58,7 @@ func TestQueues_ListsOnlyQueuesWithPrefix(t *testing.T) {
 // Find locates a task by its ID in every state. Waiting, Running, Delayed and Consumers list the tasks and the consumers
 // that hold them.
 func TestInspector_FindsAndListsTasksInEveryState(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	i := inspector(t, c)
 	if waiting, err := i.Waiting(t.Context(), "workers", 10); len(waiting) != 0 || err != nil {
@@ -141,6 +143,7 @@ func TestInspector_FindsAndListsTasksInEveryState(t *testing.T) {
 
 // Find does not match a task whose payload contains the wanted ID, and does not treat the ID as a glob pattern.
 func TestFind_MatchesOnlyExactTaskID(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	id := publish(t, c, "x", taskqueue.Delay(time.Hour))
 	publish(t, c, fmt.Sprintf("4:task%d:%s", len(id), id), taskqueue.Delay(time.Hour))
@@ -154,6 +157,7 @@ func TestFind_MatchesOnlyExactTaskID(t *testing.T) {
 // Delayed lists a malformed member of the delayed set with its raw text as the payload. Such a member is dead-lettered when
 // it is due.
 func TestDelayed_ListsMalformedTasks(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	for _, member := range []string{"x", "3:ab", "1:a", "0", "1:a1:b1:c"} {
 		testkit.Must(t, c.ZAdd(t.Context(), delayedKey, redis.Z{Score: 1, Member: member}).Err())
@@ -168,6 +172,7 @@ func TestDelayed_ListsMalformedTasks(t *testing.T) {
 // RequeueAll and PurgeAll process thousands of dead letters in batches. A task that fails again during RequeueAll is not
 // requeued a second time by the same call.
 func TestRequeueAllAndPurgeAll_ProcessEachDeadLetterOnce(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	i := inspector(t, c)
 	addDead(t, c, 1200, "decode", `"a"`)
@@ -204,6 +209,7 @@ func TestRequeueAllAndPurgeAll_ProcessEachDeadLetterOnce(t *testing.T) {
 // If RequeueAll is interrupted between two batches, the remaining dead letters are unchanged, and a second call requeues
 // them.
 func TestRequeueAll_CanBeRepeatedAfterInterruption(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	addDead(t, c, 1500, "skip", "p")
 	i := inspector(t, c)

@@ -22,6 +22,7 @@ import (
 // here to repair the index (the sorted set that records where each task with a key is), so every script has to keep the
 // index correct by itself.
 func TestProveOrderingAndUniqueness_RandomOperationsMatchReferenceModel(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	for seed := range scaled(50, 2_000) { // seed 46 is the first that catches the mutant passer-ends-the-turn
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { playKeys(t, c, seed) })
@@ -30,6 +31,7 @@ func TestProveOrderingAndUniqueness_RandomOperationsMatchReferenceModel(t *testi
 
 // In the random sequences of the model test, every script accesses only the Redis keys that it declares in KEYS.
 func TestProveScripts_AccessOnlyDeclaredKeys(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	for seed := range scaled(4, 100) {
 		scripttest.OnlyDeclaredKeys(t, c, func() { playKeys(t, c, seed) })

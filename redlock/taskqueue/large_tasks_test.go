@@ -16,6 +16,7 @@ const megabyte = 1 << 20
 
 // The size limit applies to the total of one Publish or PublishMany call, not only to each payload.
 func TestPublish_RejectsCallOver512MiB(t *testing.T) {
+	t.Parallel()
 	p, err := taskqueue.NewProducer[string](newClient(t), queue, taskqueue.WithCodec(taskqueue.Raw[string]()))
 	testkit.Must(t, err)
 	large := strings.Repeat("x", taskqueue.MaxPayloadBytes)
@@ -34,6 +35,7 @@ func TestPublish_RejectsCallOver512MiB(t *testing.T) {
 
 // Large tasks are moved and listed in several batches, and none is lost or truncated.
 func TestLargeTasks_AreMovedAndListedCompletely(t *testing.T) {
+	// Not parallel: the test keeps the processors busy, which could make other tests time out.
 	client := newClient(t)
 	p, err := taskqueue.NewProducer[string](client, queue, taskqueue.WithCodec(taskqueue.Raw[string]()))
 	testkit.Must(t, err)

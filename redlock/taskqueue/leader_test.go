@@ -60,6 +60,7 @@ func (c *lockNodes) elector(opts ...leader.Option) *leader.Elector {
 // Every write of a Maintainer needs the leader's fencing token. If the elector issues no tokens, winning an election would
 // be useless, so Run returns a ConfigError immediately instead of campaigning forever.
 func TestMaintainer_RunRejectsElectorWithoutFencingTokens(t *testing.T) {
+	t.Parallel()
 	elector := newLockNodes(t).elector(leader.WithLease(redlock.WithoutToken()))
 	m, err := taskqueue.NewMaintainer(newClient(t), "mail", elector)
 	testkit.Must(t, err)
@@ -82,6 +83,7 @@ func newMaintained(t *testing.T, spec workerSpec) *testbed {
 // Each tick of a schedule adds exactly one task, while successive leaders are alternately killed and made to resign. This is
 // guarantee Q7 in chaos/development.md.
 func TestProveCron_AddsEachTickOnceAcrossLeaderChanges(t *testing.T) {
+	t.Parallel()
 	const every = 100 * time.Millisecond
 	reign, ticks := scaled(4, 20), scaled(8, 1_000)
 	p := newMaintained(t, workerSpec{Cron: every})
@@ -113,6 +115,7 @@ func TestProveCron_AddsEachTickOnceAcrossLeaderChanges(t *testing.T) {
 // A leader whose process was suspended until another one took over can no longer change the queue. The test checks every
 // command that the server runs, using MONITOR. This is guarantee L2 in chaos/development.md.
 func TestProveMaintainer_SuspendedLeaderCannotWrite(t *testing.T) {
+	t.Parallel()
 	p := newMaintained(t, workerSpec{})
 	m := newMonitor(t, p.data.Addr())
 	rounds := scaled(4, 100)
@@ -138,6 +141,7 @@ func TestProveMaintainer_SuspendedLeaderCannotWrite(t *testing.T) {
 
 // A consumer and a Maintainer of an empty queue together cause at most five commands per second.
 func TestProveIdleQueue_SendsFewCommands(t *testing.T) {
+	t.Parallel()
 	c, lockNodes := newClient(t), newLockNodes(t)
 	m, err := taskqueue.NewMaintainer(c, queue, lockNodes.elector())
 	testkit.Must(t, err)

@@ -45,6 +45,7 @@ func scriptCallWith(words ...string) faultproxy.Match {
 // If the reply to a task's outcome is lost, the consumer sends the outcome again, and the task does not run again. This is
 // guarantee Q4 in chaos/development.md.
 func TestLostReply_OutcomeIsResentWithoutRerunningTask(t *testing.T) {
+	t.Parallel()
 	outcomes := map[string]struct {
 		err  error
 		hook string
@@ -105,6 +106,7 @@ func droppingClient(t *testing.T, c *redis.Client) (dropping *redis.Client, left
 // visibility timeout, and another worker reclaims and finishes the task meanwhile. The first worker must then call the
 // Refused hook, not the Done hook. This is guarantee Q4 in chaos/development.md.
 func TestSettle_LateOutcomeIsRefusedIfAnotherWorkerFinished(t *testing.T) {
+	t.Parallel()
 	outcomes := map[string]error{"done": nil, "failed": errors.New("no")}
 	for name, outcome := range outcomes {
 		t.Run(name, func(t *testing.T) {
@@ -143,6 +145,7 @@ func TestSettle_LateOutcomeIsRefusedIfAnotherWorkerFinished(t *testing.T) {
 // alive, so the repeated reads must not count as redeliveries: the task's delivery count does not grow, and the task does
 // not become a dead letter.
 func TestConsumer_LostReadRepliesDoNotIncreaseDeliveryCount(t *testing.T) {
+	t.Parallel()
 	const lost = taskqueue.DefaultMaxDeliveries + 1
 	proxy, through, plain := behindProxy(t)
 	var l journal
@@ -166,6 +169,7 @@ func TestConsumer_LostReadRepliesDoNotIncreaseDeliveryCount(t *testing.T) {
 // A Consumer starts and reclaims a dead consumer's task, but several replies in a row are lost. That counts as one delivery,
 // so the task is not dead-lettered.
 func TestConsumer_LostReclaimRepliesCountAsOneDelivery(t *testing.T) {
+	t.Parallel()
 	const lost = taskqueue.DefaultMaxDeliveries + 1
 	proxy, through, plain := behindProxy(t)
 	id := publish(t, plain, "p")
@@ -193,6 +197,7 @@ func TestConsumer_LostReclaimRepliesCountAsOneDelivery(t *testing.T) {
 // If the reply to a publish is lost, Publish returns ErrUnknown and does not retry by itself. If the caller then publishes
 // again, the task is added a second time unless it has a deduplication key.
 func TestLostReply_PublishReturnsErrUnknown(t *testing.T) {
+	t.Parallel()
 	publishes := map[string]struct {
 		opts        []taskqueue.PublishOption
 		after       string // the reply to the first command that contains this is lost
@@ -243,6 +248,7 @@ func TestLostReply_PublishReturnsErrUnknown(t *testing.T) {
 // If the server is unreachable for longer than the visibility timeout, the handlers' contexts are canceled, even if the
 // client's read timeout is longer.
 func TestConsumer_CancelsHandlersWhenServerIsUnreachable(t *testing.T) {
+	t.Parallel()
 	proxy, _, plain := behindProxy(t)
 	through := client(t, &redis.Options{Addr: proxy.Addr(), ReadTimeout: time.Hour})
 	var l journal

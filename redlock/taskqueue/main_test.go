@@ -118,3 +118,10 @@ func scaled(few, all int) int {
 	}
 	return few
 }
+
+// parallelUnlessFullRun makes a test parallel, except in a full run, where it measures times that other tests would distort.
+func parallelUnlessFullRun(t *testing.T) {
+	if !testkit.FullRun() {
+		t.Parallel()
+	}
+}

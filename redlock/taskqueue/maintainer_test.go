@@ -66,6 +66,7 @@ func stats(t testing.TB, c redis.UniversalClient) taskqueue.Stats {
 
 // The leader is waiting for a task that is due in an hour. A new task that is due earlier must still be moved on time.
 func TestMaintainer_MovesNewDelayedTaskOnTimeWhileWaitingForLaterOne(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	publish(t, c, "late", taskqueue.Delay(time.Hour))
 	lead(t, c, 7)
@@ -76,6 +77,7 @@ func TestMaintainer_MovesNewDelayedTaskOnTimeWhileWaitingForLaterOne(t *testing.
 
 // Invalid members among the delayed tasks become dead letters.
 func TestMaintainer_DeadLettersMalformedDelayedTasks(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	for _, member := range []string{"", "x", "3:ab", "1:a", "99999999999999999999:a", "-1:a", "1:a1", ":", "1:a1:b1:c"} {
 		testkit.Must(t, c.ZAdd(t.Context(), delayedKey, redis.Z{Score: 1, Member: member}).Err())
@@ -144,6 +146,7 @@ func contents(t testing.TB, c redis.UniversalClient) map[string]string {
 
 // Once a newer leader has acted, every action of the old one is rejected and writes nothing.
 func TestFencing_RejectsEveryActionOfStaleLeader(t *testing.T) {
+	t.Parallel()
 	for name := range leaderActions(t, nil) {
 		t.Run(name, func(t *testing.T) {
 			c := newClient(t)
@@ -179,6 +182,7 @@ func reportSchedule(every time.Duration) taskqueue.MaintainerOption {
 
 // Each tick is added once, regardless of which leader adds it. This is guarantee Q7 in chaos/development.md.
 func TestCron_AddsEachTickOnceWithOverlappingLeaders(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	// Two leaders overlap, so that one of them is stale at any moment. A third one follows.
 	cron := reportSchedule(20 * time.Millisecond)
@@ -264,6 +268,7 @@ func TestCron_CatchesUpOnlyIfScheduleIsUnchanged(t *testing.T) {
 // Two Maintainers with different schedules can share one leader term. The next leader must recognize both schedules and
 // catch up on their missed ticks.
 func TestCron_CatchesUpSchedulesOfTwoMaintainersInOneTerm(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	lead2 := func(token uint64) (stop func()) {
 		first := lead(t, c, token, reportSchedule(time.Hour))
@@ -313,6 +318,7 @@ func parseMilliseconds(id string) (ms, number int64, err error) {
 
 // Trimming deletes no entry that a group still has to work on. This is guarantee Q9 in chaos/development.md.
 func TestTrim_KeepsUnreadAndPendingEntries(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	const tasks = 1000
 	for range tasks {
@@ -363,6 +369,7 @@ func TestTrim_KeepsUnreadAndPendingEntries(t *testing.T) {
 }
 
 func TestWithRetention_TrimsDeadLettersByAgeAndCount(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	for n := range 10 {
 		id := fmt.Sprint(time.Now().Add(time.Duration(n-5)*time.Hour).UnixMilli(), "-1")
@@ -376,6 +383,7 @@ func TestWithRetention_TrimsDeadLettersByAgeAndCount(t *testing.T) {
 
 // While a queue is paused, consumers neither read new tasks nor reclaim the tasks of dead consumers.
 func TestPause_StopsDeliveryUntilResume(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	var l journal
 	start(t, c, func(context.Context, taskqueue.Task[string]) error {
@@ -413,6 +421,7 @@ func TestPause_StopsDeliveryUntilResume(t *testing.T) {
 // jump, the test subtracts an hour from the first server time that the leader reads. This is guarantee Q7 in
 // chaos/development.md.
 func TestCron_IsNotDelayedByServerClockStep(t *testing.T) {
+	t.Parallel()
 	c, reported := newClient(t), false
 	stepped := client(t, c.Options())
 	stepped.AddHook(commandHook(func(ctx context.Context, cmd redis.Cmder, next redis.ProcessHook) error {
@@ -437,6 +446,7 @@ func TestCron_IsNotDelayedByServerClockStep(t *testing.T) {
 // this error: if the process campaigns for a different role (election lock) than the other processes, the queue may be left
 // without a working Maintainer.
 func TestMaintainer_ReportsStaleTokenToErrorHook(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	lead(t, c, 8)
 	testkit.Eventually(t, "the first leader has started", func() bool { return stats(t, c).Token == 8 })
@@ -448,6 +458,7 @@ func TestMaintainer_ReportsStaleTokenToErrorHook(t *testing.T) {
 }
 
 func TestCron_EncodingErrorDoesNotBlockOtherSchedules(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	lead(t, c, 7,
 		taskqueue.WithCron("bad", taskqueue.Every(10*time.Millisecond), func(time.Time) float64 { return math.NaN() }),
@@ -458,6 +469,7 @@ func TestCron_EncodingErrorDoesNotBlockOtherSchedules(t *testing.T) {
 // A delayed task for a consumer group that no longer exists loses its group field. Every group then runs it, including
 // programs that read the stream directly.
 func TestPromote_TaskOfDestroyedGroupGoesToAllGroups(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	testkit.Must(t, c.XGroupCreateMkStream(t.Context(), tasksKey, "workers", "0").Err())
 	testkit.Must(t, c.ZAdd(t.Context(), delayedKey, redis.Z{Score: 1, Member: packed("payload", `"p"`, "group", "old")}).Err())

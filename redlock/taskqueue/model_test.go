@@ -83,6 +83,7 @@ var consumers = []string{"one", "two", "three"}
 // outdated Attempt are rejected, and a task that was delivered too often is dead-lettered. These are guarantees Q3 and Q5 in
 // chaos/development.md.
 func TestQueue_MatchesModel(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	for seed := range scaled(30, 1_000) {
 		testkit.Must(t, c.FlushAll(t.Context()).Err())

@@ -20,6 +20,7 @@ import (
 // longer than the visibility timeout may still be running a task when the next task starts. The server rejects that worker's
 // outcome.
 func TestProveOneAtATime_KeepsOrderWhenWorkersCrash(t *testing.T) {
+	t.Parallel()
 	const customers = 20
 	each := scaled(12, 1000)
 	p := newTestbed(t, 10, workerSpec{
@@ -72,6 +73,7 @@ func TestProveOneAtATime_KeepsOrderWhenWorkersCrash(t *testing.T) {
 // Ten workers run tasks that take 5 ms. With ordering keys, or with a WithLimit value that is never reached, the workers
 // must keep at least 80% of the throughput that they have without those features. The test uses the median of several runs.
 func TestProveOrderingKeysAndLimit_ReduceThroughputByAtMost20Percent(t *testing.T) {
+	parallelUnlessFullRun(t)
 	const work = 5 * time.Millisecond
 	variants := map[string]struct {
 		key   func(n int) taskqueue.PublishOption
@@ -172,6 +174,7 @@ func rateOf(t testing.TB, tasks int, work time.Duration, key func(n int) taskque
 // A task with an ordering key gets one stream entry per consumer group, and each group has to skip the entries of all other
 // groups. The number of Redis commands per handler call may therefore grow with the number of groups, but at most linearly.
 func TestProveOneAtATime_CostGrowsLinearlyWithGroups(t *testing.T) {
+	parallelUnlessFullRun(t)
 	tasks := scaled(100, 500)
 	for _, groups := range []int{1, 2, 5, 20}[:scaled(3, 4)] {
 		c := newClient(t)

@@ -49,6 +49,7 @@ func finishNext(t *testing.T, c *redis.Client, group string, ids ...string) {
 // Three tasks with an ordering key are published before any group exists, so the groups share one FIFO for them. The group
 // "workers" must be able to run all tasks even while the group "audit" is stalled.
 func TestOneAtATime_StalledGroupDoesNotBlockOtherGroup(t *testing.T) {
+	t.Parallel()
 	ordered := taskqueue.OneAtATime("ada")
 	// Each case stalls audit, and returns a function that lets it continue and reports how many tasks it has finished.
 	for name, stall := range map[string]func(t *testing.T, c *redis.Client, ids []string) (resume func() int){
@@ -92,6 +93,7 @@ func TestOneAtATime_StalledGroupDoesNotBlockOtherGroup(t *testing.T) {
 // Each consumer group has its own copy of a task with an ordering key. A lagging group is destroyed and leaves its
 // unfinished copies behind. Those copies must not block the remaining group.
 func TestOneAtATime_DestroyedGroupDoesNotBlockOtherGroup(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	ids := []string{publish(t, c, "early", taskqueue.OneAtATime("ada"))}
 	createGroups(t, c, taskqueue.DefaultGroup, "audit")
@@ -111,6 +113,7 @@ const sharedFIFO, cursorPrefix = "3:ada0:", "0:0:%" + sharedFIFO
 // If the server's clock is set back, the cursor is in the future. New tasks must still be placed after the cursor, or the
 // group would never see them.
 func TestOneAtATime_GroupGetsNewTasksAfterServerClockIsSetBack(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	early := publish(t, c, "early", taskqueue.OneAtATime("ada"))
 	createGroups(t, c, taskqueue.DefaultGroup, "audit")
@@ -124,6 +127,7 @@ func TestOneAtATime_GroupGetsNewTasksAfterServerClockIsSetBack(t *testing.T) {
 // an earlier version does not delete these cursors when it finishes the FIFO's last task. The Maintainer's periodic cleanup
 // (the sweep) must delete them.
 func TestMaintainer_DeletesLeftoverGroupPositionsOfOrderingKeyWithoutTasks(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	testkit.Must(t, c.ZAdd(t.Context(), turnsKey, redis.Z{Member: cursorPrefix + "1797874600501168audit"}, redis.Z{Member: cursorPrefix + "1797874600501168audit2"}).Err())
 	lead(t, c, 1)

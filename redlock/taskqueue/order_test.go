@@ -90,6 +90,7 @@ func (r *orderChecker) isDone(tasks int) func() bool {
 // In each consumer group, tasks with the same ordering key run one at a time and in order, despite retries, Later and Skip.
 // Afterwards the index is empty.
 func TestOneAtATime_RunsTasksInOrderInEveryGroup(t *testing.T) {
+	t.Parallel()
 	const customers, tasks = 7, 20
 	c := newClient(t)
 	publishFrom := func(number int) {
@@ -121,6 +122,7 @@ func TestOneAtATime_RunsTasksInOrderInEveryGroup(t *testing.T) {
 // The test then checks the order in which the tasks are delivered. It consumes with the low-level Queue methods instead of a
 // Consumer, to show that a program with its own loop gets this ordering without any extra calls.
 func TestOneAtATime_RetryKeepsItsPlaceWhileDelayedAndRequeuedTasksGoLast(t *testing.T) {
+	t.Parallel()
 	turns := taskqueue.OneAtATime("ada")
 	fail := func(reason string) func(*testing.T, *redis.Client, taskqueue.Attempt) {
 		return func(t *testing.T, c *redis.Client, first taskqueue.Attempt) {
@@ -197,6 +199,7 @@ func takeOnlyTask(t *testing.T, c *redis.Client) taskqueue.Entry {
 // the group "accounts". The new group must run the tasks of an ordering key one at a time, and "audit" must not get its
 // finished tasks again.
 func TestOneAtATime_GroupThatReplacesDestroyedGroupRunsTasksWithoutOverlap(t *testing.T) {
+	t.Parallel()
 	const tasks = 3
 	c := newClient(t)
 	createGroups(t, c, "bills", "audit")
@@ -236,6 +239,7 @@ func TestOneAtATime_GroupThatReplacesDestroyedGroupRunsTasksWithoutOverlap(t *te
 // A program that acknowledges entries with plain XACK leaves their ordering and uniqueness keys in the queue's index. The
 // process that moves delayed tasks also cleans up the index (the sweep), and must delete those leftover keys.
 func TestMaintainer_FreesOrderingAndUniquenessKeysAfterPlainXACK(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	for n := range 3 {
 		publish(t, c, "task", taskqueue.OneAtATime(fmt.Sprint("customer-", n)), taskqueue.Unique(fmt.Sprint(n)))
@@ -251,6 +255,7 @@ func TestMaintainer_FreesOrderingAndUniquenessKeysAfterPlainXACK(t *testing.T) {
 // A new task goes to the end of its ordering key's FIFO, even if the server's clock was set back after the previous task was
 // added.
 func TestOneAtATime_KeepsOrderWhenServerClockIsSetBack(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	publish(t, c, "first", taskqueue.OneAtATime("ada"))
 	first, _, _ := strings.Cut(c.ZRange(t.Context(), turnsKey, 0, -1).Val()[0], " ")
@@ -267,6 +272,7 @@ func TestOneAtATime_KeepsOrderWhenServerClockIsSetBack(t *testing.T) {
 
 // Tasks that are due in the same millisecond keep the order of their publication, whatever their payloads.
 func TestPromote_KeepsPublishOrderForEqualDueTimes(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	steps := taskqueue.Steps{Client: c, Queue: queue}
 	var want []string
@@ -293,6 +299,7 @@ func TestPromote_KeepsPublishOrderForEqualDueTimes(t *testing.T) {
 // Maintainer's cleanup of the index (the sweep) must not mistake the remaining task for the deleted one: it must free the
 // deleted task's ordering key, so that the next task with that key runs.
 func TestMaintainer_FreesOrderingKeyOfDeletedTaskDespiteOtherTaskWithSameDueTime(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	var attempts []taskqueue.Attempt
 	for _, key := range []string{"ada", "bob"} {
@@ -312,6 +319,7 @@ func TestMaintainer_FreesOrderingKeyOfDeletedTaskDespiteOtherTaskWithSameDueTime
 // retries have finished. The index, which identifies a delayed task by its due time, therefore needs a separate member for
 // each retry, even if both retries would be due at the same time.
 func TestOneAtATime_TracksRetriesOfTwoGroupsSeparatelyIfDueAtSameTime(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	steps, q := taskqueue.Steps{Client: c, Queue: queue}, newQueue(t, c)
 	publish(t, c, "first", taskqueue.OneAtATime("ada"))
@@ -335,6 +343,7 @@ func TestOneAtATime_TracksRetriesOfTwoGroupsSeparatelyIfDueAtSameTime(t *testing
 // A consumer group that is created late gets only the current task of an ordering key, not those that the other groups have
 // finished.
 func TestOneAtATime_GroupCreatedLaterSkipsTasksThatOtherGroupsFinished(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	q := newQueue(t, c)
 	_, err := producer(t, c).PublishMany(t.Context(), []string{"first", "second", "third"}, taskqueue.OneAtATime("ada"))
@@ -354,6 +363,7 @@ func TestOneAtATime_GroupCreatedLaterSkipsTasksThatOtherGroupsFinished(t *testin
 // field names. A consumer must be able to process such an entry even if its Redis user has no access to the index of
 // ordering keys.
 func TestACL_ThirdPartyEntryWithKeyFieldIsConsumedWithoutAccessToOrderingIndex(t *testing.T) {
+	t.Parallel()
 	admin := newClient(t)
 	user := quorumtest.SetUser("worker", "on", ">s3cret", "+@all", "~tq:{mail}:[^t]*", "~"+tasksKey)
 	testkit.Must(t, admin.Do(t.Context(), user...).Err())

@@ -26,6 +26,7 @@ func fillMemory(t *testing.T, c *redis.Client, tx func(redis.Pipeliner)) {
 // A server that is out of memory rejects new tasks. A Maintainer must still be able to trim finished entries, even if it
 // became the leader after the memory ran out. Otherwise the server would never regain free memory.
 func TestOutOfMemory_MaintainerStillTrims(t *testing.T) {
+	t.Parallel()
 	const tasks, groups = 300, 2
 	c := newClient(t)
 	ctx := t.Context()
@@ -84,6 +85,7 @@ func (o singleTick) Next(t time.Time) time.Time {
 // If Redis is out of memory and rejects the task for a schedule's tick, the Maintainer retries the tick. The tick does not
 // count as missed, so its task is added even with WithCatchUp(0).
 func TestOutOfMemory_RejectedCronTickIsRetried(t *testing.T) {
+	t.Parallel()
 	c, refused := fullBeforeTick(t, 300*time.Millisecond)
 	for range 5 { // wait for five failed attempts of the Maintainer
 		<-refused
@@ -119,6 +121,7 @@ func fullBeforeTick(t *testing.T, ahead time.Duration) (*redis.Client, <-chan st
 // A server that has reached maxmemory rejects new tasks, but consumers must still be able to acknowledge, retry and
 // dead-letter the existing ones. Otherwise they could never drain the queue to free memory.
 func TestOutOfMemory_ConsumerStillDrainsQueue(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	var l journal
 	for _, task := range []string{"bad", "again", "good"} {

@@ -39,6 +39,7 @@ func sentinel(t *testing.T, master string) string {
 // Many consumers share a client with a small pool, such as go-redis creates in a container with one CPU. Each consumer
 // blocks on a dedicated connection, so the pool stays free for other commands.
 func TestConsumer_BlockedReadsDoNotExhaustPool(t *testing.T) {
+	// Not parallel: the test keeps the processors busy, which could make other tests time out.
 	tests := map[string]struct {
 		consumers int
 		client    func(t *testing.T) redis.UniversalClient
@@ -119,6 +120,7 @@ func TestErrorLog_ReportsExhaustedPool(t *testing.T) {
 // If the server hangs during a blocking read, the Consumer abandons the read soon after the read's block time has passed.
 // The Consumer must not wait longer, because a failover may have replaced that server.
 func TestProveConsumer_BlockedReadTimesOutOnHungServer(t *testing.T) {
+	t.Parallel()
 	proxy, through, plain := behindProxy(t)
 	failed := make(chan time.Time, 1)
 	start(t, through, doNothing, taskqueue.WithReclaim(time.Second), taskqueue.WithHooks(taskqueue.Hooks{Error: func(e taskqueue.ErrorEvent) {
@@ -144,6 +146,7 @@ func TestProveConsumer_BlockedReadTimesOutOnHungServer(t *testing.T) {
 // Redis rejects only XREADGROUP here, so the commands between two reads succeed. Those successes must not reset the backoff,
 // because each failed read costs a new connection.
 func TestProveConsumer_BacksOffWhenReadsAreRejected(t *testing.T) {
+	t.Parallel()
 	admin := newClient(t)
 	testkit.Must(t, admin.Do(t.Context(), quorumtest.SetUser("worker", "on", ">s3cret", "~*", "+@all", "-xreadgroup")...).Err())
 	var l journal

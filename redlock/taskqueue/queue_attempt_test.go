@@ -52,6 +52,7 @@ func attemptCalls(q *taskqueue.Queue) map[string]func(t *testing.T, a taskqueue.
 }
 
 func TestQueue_ReturnsErrAttemptLostAfterStreamIsDeleted(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	q, a := deliverOne(t, c)
 	testkit.Must(t, c.FlushAll(t.Context()).Err())
@@ -66,6 +67,7 @@ func TestQueue_ReturnsErrAttemptLostAfterStreamIsDeleted(t *testing.T) {
 }
 
 func TestFail_RetriesTaskNowOrLaterOrDeadLettersItAsRequested(t *testing.T) {
+	t.Parallel()
 	tests := map[string]struct {
 		change func(*taskqueue.Failure)
 		want   taskqueue.FailResult
@@ -115,6 +117,7 @@ func TestFail_RetriesTaskNowOrLaterOrDeadLettersItAsRequested(t *testing.T) {
 }
 
 func TestReclaim_AcknowledgesDeletedEntries(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	q, a := deliverOne(t, c)
 	expire(t, c, a)
@@ -127,6 +130,7 @@ func TestReclaim_AcknowledgesDeletedEntries(t *testing.T) {
 
 // Following the cursor of Reclaim reaches every pending entry, whether Count is large or small.
 func TestReclaim_CursorCoversAllPendingEntries(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	q := newQueue(t, c)
 	const tasks = 700
@@ -160,6 +164,7 @@ func TestReclaim_CursorCoversAllPendingEntries(t *testing.T) {
 // A retry that goes to another stream must not be addressed to the consumer group of the source stream, because the retry
 // stream has its own groups.
 func TestFail_RetrySentToAnotherStreamIsRunByThatStreamsConsumerGroup(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	q := newQueue(t, c)
 	for _, group := range []string{taskqueue.DefaultGroup, "audit"} {

@@ -15,6 +15,7 @@ import (
 // This test uses the low-level Queue methods: three tasks are published, and two consumers of one group read one each. One
 // task is acknowledged; the other is retried and then dead-lettered.
 func TestQueue_DeliversPublishedTasksAndAcksRetriesOrDeadLettersThem(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	q := newQueue(t, c)
 	testkit.Must(t, c.XGroupCreateMkStream(t.Context(), "tasks", "workers", "$").Err())
@@ -73,6 +74,7 @@ func retry(t *testing.T, q *taskqueue.Queue, r taskqueue.RetryArgs, wantDead boo
 
 // Consume waits for a task for the given time, and creates a missing group.
 func TestConsume_BlocksUntilTaskOrTimeout(t *testing.T) {
+	t.Parallel()
 	q := newQueue(t, newClient(t))
 	ask := taskqueue.ConsumeArgs{Stream: "tasks", Group: "workers", Consumer: "one", Count: 10, Block: 20 * time.Millisecond}
 	began := time.Now()
@@ -94,6 +96,7 @@ func TestConsume_BlocksUntilTaskOrTimeout(t *testing.T) {
 
 // Canceling a blocked Consume also ends its read on the server, so that a task published later goes to another consumer.
 func TestConsume_CancellationUnblocksReadOnServer(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	q := newQueue(t, c)
 	ask := taskqueue.ConsumeArgs{Stream: "tasks", Group: "workers", Consumer: "one", Count: 1, Block: time.Minute}

@@ -50,6 +50,7 @@ func clockedClient(t *testing.T, ahead time.Duration) (*redis.Client, *clockshim
 // The server's clock is set back by an hour. A dead consumer's task, a delayed task and a retry still run without waiting
 // for that hour, and Pause still takes effect.
 func TestProveServerClock_StepBackDelaysNoTask(t *testing.T) {
+	t.Parallel()
 	c, clock := clockedClient(t, time.Hour)
 	publish(t, c, "of a dead consumer")
 	takeAs(t, c, "dead")
@@ -86,6 +87,7 @@ func TestProveServerClock_StepBackDelaysNoTask(t *testing.T) {
 // One ordering key is held by a task that waits for its retry, and another by a canceled task whose consumer has died. Then
 // the server's clock is set back by an hour. The next tasks with those keys must run without waiting for that hour.
 func TestProveServerClock_StepBackBlocksNoOrderingKey(t *testing.T) {
+	t.Parallel()
 	c, clock := clockedClient(t, time.Hour)
 	canceled := publish(t, c, "canceled", taskqueue.OneAtATime("ada"))
 	takeAs(t, c, "dead")
@@ -108,6 +110,7 @@ func TestProveServerClock_StepBackBlocksNoOrderingKey(t *testing.T) {
 // of live consumers must not be redelivered. The task of a dead consumer is redelivered, but only after its visibility
 // timeout has passed in real time.
 func TestProveServerClock_StepForwardRedeliversNoRunningTask(t *testing.T) {
+	t.Parallel()
 	const tasks, visibility = 5, 3 * time.Second
 	c, clock := clockedClient(t, 0)
 	var runs, dead atomic.Int64
@@ -168,6 +171,7 @@ func TestProveServerClock_StepForwardRedeliversNoRunningTask(t *testing.T) {
 
 // If the server's clock runs at half speed, delays and redelivery take longer, but no task runs twice.
 func TestProveServerClock_SlowClockRunsNoTaskTwice(t *testing.T) {
+	t.Parallel()
 	c, clock := clockedClient(t, 0)
 	testkit.Must(t, clock.Set(0, -0.5))
 	publish(t, c, "of a dead consumer")

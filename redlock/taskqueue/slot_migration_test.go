@@ -82,6 +82,7 @@ func infoField(node *redis.Client, name string) string {
 // The queue's hash slot is migrated between Cluster nodes while tasks are published and run. No successfully published task
 // may be lost or run twice, and the tasks of each ordering key must stay in order.
 func TestProveSlotMigration_LosesAndRepeatsNoTask(t *testing.T) {
+	t.Parallel()
 	const customers = 20
 	tasks, migrations := scaled(1_000, 20_000), scaled(2, 10)
 	mover, c := newSlotMover(t)
@@ -167,6 +168,7 @@ func publishRound(t *testing.T, p *taskqueue.Producer[string], customer string, 
 // During a slot migration, publishing with an ordering key is rejected while the stream is on one node and the index is on
 // the other.
 func TestProveSlotMigration_RejectsOrderedPublishWhileKeysAreSplit(t *testing.T) {
+	t.Parallel()
 	mover, c := newSlotMover(t)
 	p, key := producer(t, c), taskqueue.OneAtATime("ada")
 	_, err := p.PublishMany(t.Context(), []string{"0", "1", "2"}, key)

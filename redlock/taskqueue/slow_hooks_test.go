@@ -19,6 +19,7 @@ import (
 // A blocked hook delays neither the visibility extensions of a running task nor the outcomes of other tasks. When the hook
 // returns, the queued hook calls follow in order.
 func TestProveHooks_BlockedHookDoesNotStallTasks(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	var failNext atomic.Bool
 	var extensions atomic.Int64

@@ -37,6 +37,7 @@ func wantSkipped(t *testing.T, c *redis.Client, holder string) {
 }
 
 func TestUniqueUntilStarted_PublishesDuringRunCauseOneMoreRun(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	first := wantAdded(t, c)
 	wantSkipped(t, c, first)
@@ -64,6 +65,7 @@ func TestUniqueUntilStarted_PublishesDuringRunCauseOneMoreRun(t *testing.T) {
 }
 
 func TestUniqueUntilStarted_RetryNeitherTakesNorFreesKey(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	q := newQueue(t, c)
 	retry := taskqueue.Failure{RetryStream: tasksKey, DeadStream: deadKey, Delayed: delayedKey, MaxRetries: 5}
@@ -82,6 +84,7 @@ func TestUniqueUntilStarted_RetryNeitherTakesNorFreesKey(t *testing.T) {
 }
 
 func TestUniqueUntilStarted_RequeueDoesNotTakeKey(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	wantAdded(t, c)
 	_, err := newQueue(t, c).Fail(t.Context(), takeAs(t, c, "one"), taskqueue.Failure{RetryStream: tasksKey, DeadStream: deadKey, Delayed: delayedKey})
@@ -96,6 +99,7 @@ func TestUniqueUntilStarted_RequeueDoesNotTakeKey(t *testing.T) {
 // behind the default group. It must still get every task, one at a time. The tasks that are still waiting for "audit" must
 // not cause Publish to skip a new task as a duplicate.
 func TestUniqueUntilStarted_FirstGroupToStartFreesKey(t *testing.T) {
+	t.Parallel()
 	const tasks = 5
 	c := newClient(t)
 	createGroups(t, c, taskqueue.DefaultGroup, "audit")
@@ -115,6 +119,7 @@ func TestUniqueUntilStarted_FirstGroupToStartFreesKey(t *testing.T) {
 }
 
 func TestUniqueUntilStarted_TaskThatWaitsInEveryGroupKeepsKey(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	createGroups(t, c, taskqueue.DefaultGroup, "audit")
 	publish(t, c, "predecessor", taskqueue.OneAtATime("k"))
@@ -125,6 +130,7 @@ func TestUniqueUntilStarted_TaskThatWaitsInEveryGroupKeepsKey(t *testing.T) {
 // created while the task waits has no copy, and will not run the task. Publish must therefore not skip the next task with
 // the same uniqueness key as a duplicate, or the new group would miss the update.
 func TestUniqueUntilStarted_AddsTaskAgainForNewGroup(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	createGroups(t, c, taskqueue.DefaultGroup)
 	wantAdded(t, c, taskqueue.OneAtATime("k"))
@@ -136,6 +142,7 @@ func TestUniqueUntilStarted_AddsTaskAgainForNewGroup(t *testing.T) {
 // is. Publish must find the task in its new place. The moved task still holds its uniqueness key only if it has never
 // started.
 func TestUniqueUntilStarted_TaskMovedByOlderVersionHoldsKeyOnlyIfNotStarted(t *testing.T) {
+	t.Parallel()
 	for name, tc := range map[string]struct {
 		fields []string
 		held   bool
@@ -162,6 +169,7 @@ func TestUniqueUntilStarted_TaskMovedByOlderVersionHoldsKeyOnlyIfNotStarted(t *t
 // consumer groups each copy the row to their own search index. Each group has two consumers, whose handlers sometimes fail.
 // Whenever the queue is empty, both search indexes must have the row's latest version.
 func TestProveUniqueUntilStarted_ReindexingMissesNoEdit(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	groups := []string{"search", "reports"}
 	createGroups(t, c, groups...)

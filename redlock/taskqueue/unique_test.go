@@ -26,6 +26,7 @@ func wantHolder(t *testing.T, c redis.UniversalClient, holder string) {
 
 // A task keeps its uniqueness key while it runs and is retried. The key is freed when the task is done or dead-lettered.
 func TestUnique_HoldsKeyUntilTaskEnds(t *testing.T) {
+	t.Parallel()
 	for name, last := range map[string]error{"done": nil, "dead": taskqueue.Skip(errors.New("no"))} {
 		t.Run(name, func(t *testing.T) {
 			c := newClient(t)
@@ -53,6 +54,7 @@ func TestUnique_HoldsKeyUntilTaskEnds(t *testing.T) {
 // Workers of earlier versions retry or finish a task without updating the index. The uniqueness key must stay held after
 // such a retry, and be free after such a finish.
 func TestUnique_KeyIsHeldAfterRetryAndFreeAfterFinishByOlderVersion(t *testing.T) {
+	t.Parallel()
 	tests := map[string]struct {
 		// add stores the task again before its entry is acknowledged.
 		add  func(ctx context.Context, c *redis.Client, fields []string) error
@@ -89,6 +91,7 @@ func TestUnique_KeyIsHeldAfterRetryAndFreeAfterFinishByOlderVersion(t *testing.T
 // without updating the index. The other group then finishes the task. The uniqueness key must stay held, because the retry
 // in "audit" has not run yet.
 func TestUnique_HoldsKeyUntilEveryGroupFinishes(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	createGroups(t, c, taskqueue.DefaultGroup, "audit")
 	id := publish(t, c, "task", taskqueue.Unique("k"))
@@ -99,6 +102,7 @@ func TestUnique_HoldsKeyUntilEveryGroupFinishes(t *testing.T) {
 }
 
 func TestUnique_ConcurrentPublishesAddOneTask(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	var publishers sync.WaitGroup
 	for range 20 {
@@ -117,6 +121,7 @@ func TestUnique_ConcurrentPublishesAddOneTask(t *testing.T) {
 // A task has both a uniqueness key and a deduplication key, and Publish skips it because the uniqueness key is held. Publish
 // must not record the deduplication key, so that the same task can be published once the uniqueness key is free.
 func TestUnique_TaskSkippedAsDuplicateLeavesItsDedupeKeyFree(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	both := []taskqueue.PublishOption{taskqueue.Unique("k"), taskqueue.Dedupe("k", time.Hour)}
 	first := publish(t, c, "first", taskqueue.Unique("k"), taskqueue.Delay(time.Hour))
@@ -128,6 +133,7 @@ func TestUnique_TaskSkippedAsDuplicateLeavesItsDedupeKeyFree(t *testing.T) {
 }
 
 func TestUnique_RejectsEmptyKeyAndPublishMany(t *testing.T) {
+	t.Parallel()
 	p := producer(t, newClient(t))
 	_, empty := p.Publish(t.Context(), "task", taskqueue.Unique(""))
 	_, many := p.PublishMany(t.Context(), []string{"a", "b"}, taskqueue.Unique("k"))
@@ -143,6 +149,7 @@ func TestUnique_RejectsEmptyKeyAndPublishMany(t *testing.T) {
 // Delayed tasks that are due at the same time have the same score in the sorted set. Publish and Cancel must find one of
 // them without reading all the others.
 func TestDelayedTaskLookup_DoesNotReadAllTasksWithSameDueTime(t *testing.T) {
+	t.Parallel()
 	c := newClient(t)
 	id := publish(t, c, "reminder", taskqueue.Unique("ada"), taskqueue.Delay(time.Hour))
 	due := c.ZRangeWithScores(t.Context(), delayedKey, 0, 0).Val()[0].Score

@@ -141,6 +141,7 @@ func TestValidation_ReportsAllInvalidArgumentsInOneError(t *testing.T) {
 // If the server cannot be reached, Publish has certainly added nothing, so its error is not ErrUnknown. A Consumer keeps
 // retrying instead of returning from Run.
 func TestUnreachableServer_PublishFailsAndConsumerKeepsRetrying(t *testing.T) {
+	t.Parallel()
 	c := client(t, &redis.Options{Addr: "127.0.0.1:1", DialerRetries: 1, MaxRetries: -1})
 	if _, err := producer(t, c).Publish(t.Context(), "p"); err == nil || errors.Is(err, taskqueue.ErrUnknown) {
 		t.Errorf("Publish() = %v, want an error other than ErrUnknown", err)
@@ -151,6 +152,7 @@ func TestUnreachableServer_PublishFailsAndConsumerKeepsRetrying(t *testing.T) {
 }
 
 func TestConsumer_SecondRunReturnsErrRunning(t *testing.T) {
+	t.Parallel()
 	consumer, err := taskqueue.NewConsumer(newClient(t), "q", doNothing)
 	testkit.Must(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)

@@ -8,6 +8,7 @@ import (
 )
 
 func TestDropReply_ServerStillExecutesCommand(t *testing.T) {
+	t.Parallel()
 	t.Run("then the connection is reset", func(t *testing.T) {
 		e, p := setup(t)
 		p.DropReply(1, faultproxy.Containing("lose"), faultproxy.ThenReset)
@@ -39,6 +40,7 @@ func TestDropReply_ServerStillExecutesCommand(t *testing.T) {
 }
 
 func TestDropReply_DropsRequestedNumberOfReplies(t *testing.T) {
+	t.Parallel()
 	_, p := setup(t)
 	p.DropReply(2, faultproxy.Named("echo"), faultproxy.ThenReset)
 	for range 2 {
@@ -54,6 +56,7 @@ func TestDropReply_DropsRequestedNumberOfReplies(t *testing.T) {
 }
 
 func TestNilMatch_SelectsEveryCommand(t *testing.T) {
+	t.Parallel()
 	_, p := setup(t)
 	p.HoldCommand(1, nil, time.Millisecond)
 	p.DropReply(1, nil, faultproxy.ThenReset)
@@ -64,6 +67,7 @@ func TestNilMatch_SelectsEveryCommand(t *testing.T) {
 }
 
 func TestHoldCommand_DeliversAfterClientHasClosed(t *testing.T) {
+	t.Parallel()
 	e, p := setup(t)
 	held := p.HoldCommand(1, faultproxy.Containing("late"), 0)
 	first := dial(t, p)
@@ -83,6 +87,7 @@ func TestHoldCommand_DeliversAfterClientHasClosed(t *testing.T) {
 }
 
 func TestHoldCommand_DeliversWhenDurationElapses(t *testing.T) {
+	t.Parallel()
 	_, p := setup(t)
 	p.HoldCommand(1, faultproxy.Named("ECHO"), 50*time.Millisecond)
 	c := dial(t, p)
@@ -94,6 +99,7 @@ func TestHoldCommand_DeliversWhenDurationElapses(t *testing.T) {
 }
 
 func TestHeal_ReleasesHeldCommandsAndClearsFaults(t *testing.T) {
+	t.Parallel()
 	e, p := setup(t)
 	held := p.HoldCommand(1, faultproxy.Containing("1"), 0)
 	p.DropReply(1, faultproxy.Containing("2"), faultproxy.ThenReset)
@@ -111,6 +117,7 @@ func TestHeal_ReleasesHeldCommandsAndClearsFaults(t *testing.T) {
 }
 
 func TestHoldCommand_HoldsNothingIfReleasedBeforeCommandArrives(t *testing.T) {
+	t.Parallel()
 	_, p := setup(t)
 	p.HoldCommand(1, faultproxy.Containing(""), 0).Release()
 	c := dial(t, p)

@@ -17,6 +17,7 @@ import (
 )
 
 func TestProxy_ForwardsCommandsAndRepliesWithoutFaults(t *testing.T) {
+	t.Parallel()
 	e, p := setup(t)
 	a, b := dial(t, p), dial(t, p)
 	a.echoes("1", "2")
@@ -70,6 +71,7 @@ func mirror(t *testing.T) string {
 
 // A primary sends a snapshot to its replica as a bulk string without the final CRLF. The proxy must not wait for one.
 func TestProxy_ForwardsSnapshotWithoutTrailingCRLF(t *testing.T) {
+	t.Parallel()
 	stream := []byte("*1\r\n$5\r\nPSYNC\r\n$6\r\nREDIS\n")
 	c := dial(t, startProxy(t, mirror(t)))
 	_, err := c.Write(stream)
@@ -82,6 +84,7 @@ func TestProxy_ForwardsSnapshotWithoutTrailingCRLF(t *testing.T) {
 }
 
 func TestDelay_AddsLatencyAndPreservesOrder(t *testing.T) {
+	t.Parallel()
 	tests := map[string]struct {
 		dir  faultproxy.Direction
 		want time.Duration
@@ -111,6 +114,7 @@ func TestDelay_AddsLatencyAndPreservesOrder(t *testing.T) {
 }
 
 func TestHold_DeliversRequestsAfterClientHasClosed(t *testing.T) {
+	t.Parallel()
 	e, p := setup(t)
 	c := dial(t, p)
 	c.echoes("before")
@@ -124,6 +128,7 @@ func TestHold_DeliversRequestsAfterClientHasClosed(t *testing.T) {
 }
 
 func TestHold_DefersRepliesUntilRelease(t *testing.T) {
+	t.Parallel()
 	e, p := setup(t)
 	c := dial(t, p)
 	p.Hold(faultproxy.ToClient)
@@ -136,6 +141,7 @@ func TestHold_DefersRepliesUntilRelease(t *testing.T) {
 }
 
 func TestHold_DefersServersEOF(t *testing.T) {
+	t.Parallel()
 	e, p := setup(t)
 	c := dial(t, p)
 	c.echoes("1")
@@ -150,6 +156,7 @@ func TestHold_DefersServersEOF(t *testing.T) {
 }
 
 func TestStall_EndsAfterItsDuration(t *testing.T) {
+	t.Parallel()
 	_, p := setup(t)
 	c := dial(t, p)
 	start := time.Now()
@@ -164,6 +171,7 @@ func TestStall_EndsAfterItsDuration(t *testing.T) {
 }
 
 func TestReset_ClosesEveryConnection(t *testing.T) {
+	t.Parallel()
 	_, p := setup(t)
 	clients := []*client{dial(t, p), dial(t, p), dial(t, p)}
 	for _, c := range clients {
@@ -188,6 +196,7 @@ func (c *client) wantReset() {
 }
 
 func TestRefuse_RejectsOnlyNewConnections(t *testing.T) {
+	t.Parallel()
 	_, p := setup(t)
 	old := dial(t, p)
 	old.echoes("1")
@@ -216,6 +225,7 @@ func wantTurnedAway(t *testing.T, p *faultproxy.Proxy) {
 }
 
 func TestProxy_PropagatesServerFailureToClient(t *testing.T) {
+	t.Parallel()
 	t.Run("a server that closes ends the stream", func(t *testing.T) {
 		e, p := setup(t)
 		c := dial(t, p)
@@ -236,6 +246,7 @@ func TestProxy_PropagatesServerFailureToClient(t *testing.T) {
 }
 
 func TestClose_EndsConnectionsDespiteActiveFaults(t *testing.T) {
+	t.Parallel()
 	everything := faultproxy.Containing("")
 	states := map[string]func(p *faultproxy.Proxy){
 		"nothing":         func(*faultproxy.Proxy) {},
@@ -290,6 +301,7 @@ func TestHold_BuffersBoundedAmount(t *testing.T) {
 // The proxy simulates packet loss as TCP would show it: a lost chunk of data arrives after the retransmission timeout, and
 // the data sent after that chunk waits for it.
 func TestLose_DelaysDataButPreservesOrder(t *testing.T) {
+	t.Parallel()
 	_, p := setup(t)
 	c := dial(t, p)
 	c.echoes("1")
@@ -316,6 +328,7 @@ func TestLose_DelaysDataButPreservesOrder(t *testing.T) {
 }
 
 func TestRetarget_SendsNewConnectionsToNewServer(t *testing.T) {
+	t.Parallel()
 	p := startProxy(t, "127.0.0.1:1")
 	e, there := setup(t)
 	p.Retarget(there.Addr())

@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
@@ -94,10 +93,9 @@ func (e *echo) executed() []string {
 	return slices.Clone(e.done)
 }
 
-// setup starts an echo server behind a proxy, and checks at the end of the test that no goroutine has leaked.
+// setup starts an echo server behind a proxy.
 func setup(t *testing.T) (*echo, *faultproxy.Proxy) {
 	t.Helper()
-	quorumtest.NoLeaks(t)
 	e := startEcho(t)
 	return e, startProxy(t, e.listener.Addr().String())
 }

@@ -41,6 +41,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestServer_DiesWithParentProcess(t *testing.T) {
+	t.Parallel()
 	quorumtest.RedisServer(t) // skips the test if redis-server is not installed
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), parent+"=1", "TMPDIR="+t.TempDir())

@@ -38,6 +38,7 @@ func folder(t *testing.T, c *redis.Client) string {
 func gone(pid int) bool { return errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) }
 
 func TestRestart_KeepsAddressAndOnlyPersistedData(t *testing.T) {
+	t.Parallel()
 	tests := map[string]struct {
 		opts []redisserver.Option
 		want string
@@ -73,6 +74,7 @@ func TestRestart_KeepsAddressAndOnlyPersistedData(t *testing.T) {
 }
 
 func TestPause_DefersCommandsUntilResume(t *testing.T) {
+	t.Parallel()
 	s := quorumtest.RedisServer(t)
 	c := client(t, s)
 	if err := c.Ping(t.Context()).Err(); err != nil { // connect first: a new connection would block in its handshake
@@ -122,6 +124,7 @@ func TestClose_RemovesProcessAndDirectory(t *testing.T) {
 }
 
 func TestOptions_SetServerConfig(t *testing.T) {
+	t.Parallel()
 	tests := map[string]struct {
 		opts        []redisserver.Option
 		name, value string

@@ -40,6 +40,7 @@ func wantValue(t *testing.T, client *redis.Client, key, want string) {
 }
 
 func TestStart_RejectsInvalidConfig(t *testing.T) {
+	t.Parallel()
 	if _, err := topology.StartGroup(t.Context(), topology.Config{Replicas: -1}); err == nil || !strings.Contains(err.Error(), "Replicas is -1") {
 		t.Errorf("StartGroup with -1 replicas: %v", err)
 	}

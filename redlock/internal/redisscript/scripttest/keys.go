@@ -2,6 +2,7 @@ package scripttest
 
 import (
 	"bufio"
+	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
@@ -91,16 +92,16 @@ func monitor(t *testing.T, admin *redis.Client, do func()) (lines []string) {
 	return lines
 }
 
-// CoversAll checks that tested has the name of every script in the package's folder, without ".lua". It skips fragments that
+// CoversAll checks that tested has the name of every script in folder, without ".lua". It skips fragments that
 // are only included in other scripts, which say "head of" in their first line.
-func CoversAll(t *testing.T, tested []string) {
+func CoversAll(t *testing.T, folder string, tested []string) {
 	t.Helper()
-	files, err := filepath.Glob("*.lua")
+	files, err := fs.Glob(os.DirFS(folder), "*.lua")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no scripts found: %v", err)
 	}
 	for _, file := range files {
-		source, err := os.ReadFile(file)
+		source, err := os.ReadFile(filepath.Join(folder, file))
 		if err != nil {
 			t.Fatal(err)
 		}
