@@ -138,6 +138,7 @@ func serverChanges() map[string]serverChange {
 // command after one of its steps, and then tries to acquire a lock. Either that succeeds after at most one quarantine, or
 // the error tells the operator how to finish the change.
 func TestProveAdminCommands_AreRecoverableIfKilledAtAnyStep(t *testing.T) {
+	t.Parallel()
 	for name, change := range serverChanges() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -215,6 +216,7 @@ func (f *changedFleet) killAt(step int, args []string) bool {
 
 // A command that changes the servers finishes even if it gets SIGHUP and its output pipe is closed.
 func TestProveAdminCommands_FinishAfterTerminalCloses(t *testing.T) {
+	t.Parallel()
 	for name, change := range serverChanges() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

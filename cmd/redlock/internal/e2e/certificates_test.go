@@ -17,6 +17,7 @@ import (
 
 // Every command can connect to servers that require a client certificate and whose own certificate is from a private CA.
 func TestCommands_ConnectWithMutualTLS(t *testing.T) {
+	t.Parallel()
 	quorumtest.RedisServer(t) // skips the test if redis-server is not installed
 	ca := clitest.NewAuthority(t)
 	cert, key := ca.Sign()

@@ -228,6 +228,7 @@ func sessions(t *testing.T) []string {
 
 // Each session in testdata/guide runs against a gateway, with the real redis-cli in two terminals at once.
 func TestGatewaySessions_ReplyAsRecorded(t *testing.T) {
+	t.Parallel()
 	quorumtest.RedisServer(t) // skips the test if redis-server is not installed
 	for mode, args := range map[string][]string{serve.ModeServers: nil, serve.ModeMemory: {"--memory"}} {
 		t.Run(mode, func(t *testing.T) {

@@ -22,6 +22,7 @@ const librariesPage = "docs/existing-clients.md"
 
 // Each program exercises a lock library, first against a Redis server as the baseline, and then against a gateway.
 func TestLockLibraries_WorkOnGatewayAsOnRedis(t *testing.T) {
+	t.Parallel()
 	server, g, stalls := quorumtest.RedisServer(t), startGateway(t, nil), quorumtest.WatchStalls(t)
 	for program, interpreter := range map[string]func(t *testing.T, program, variant string) []string{
 		"redis_py.py":     withPython("redis"),
@@ -58,6 +59,7 @@ func TestLockLibraries_WorkOnGatewayAsOnRedis(t *testing.T) {
 
 // The test runs the Python program in docs/existing-clients.md, against a gateway with the flags from that page.
 func TestLibrariesPage_PythonProgramPrintsShownOutput(t *testing.T) {
+	t.Parallel()
 	quorumtest.RedisServer(t) // skips the test if redis-server is not installed
 	programs, texts := codeBlocks(t, librariesPage, "python"), codeBlocks(t, librariesPage, "text")
 	commands, output := texts[0], texts[1]
@@ -74,6 +76,7 @@ func TestLibrariesPage_PythonProgramPrintsShownOutput(t *testing.T) {
 
 // For each long expiry, docs/existing-clients.md gives the same --max-ttl that the gateway's error suggests.
 func TestLibrariesPage_MaxTTLTableMatchesGatewayAdvice(t *testing.T) {
+	t.Parallel()
 	c := startGateway(t, nil, "--memory", "--max-ttl=30s").client(t, redis.Options{DB: 1})
 	page := string(must(os.ReadFile(filepath.Join(root, librariesPage))))
 	rows := regexp.MustCompile("(?m)^\\| (\\d+) s \\|.+\\| `(.+)` \\|$").FindAllStringSubmatch(page, -1)

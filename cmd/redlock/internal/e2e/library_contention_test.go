@@ -313,6 +313,7 @@ func withGo(t *testing.T, program, variant string) []string {
 // The gateway must recognize the release script of the workers in examples/anylock. Otherwise each acquisition would wait for
 // a 20 s expiry, and the test would time out.
 func TestAnylockExample_WorkersCanReleaseLocksThroughGateway(t *testing.T) {
+	t.Parallel()
 	quorumtest.RedisServer(t) // skips the test if redis-server is not installed
 	for file, interpreter := range map[string]string{"worker.py": python(t), "worker.sh": "bash"} {
 		t.Run(file, func(t *testing.T) {

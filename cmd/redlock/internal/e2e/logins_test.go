@@ -21,6 +21,7 @@ import (
 // longer than the request timeout. Authentication methods that can be configured only in Go code are tested in package
 // gateway.
 func TestCommands_WorkWithEveryURLLoginMethod(t *testing.T) {
+	t.Parallel()
 	type server struct {
 		*quorumtest.SecureServer
 		socket string

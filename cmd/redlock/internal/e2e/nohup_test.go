@@ -26,6 +26,7 @@ func (p *process) endTerminal() {
 }
 
 func TestServe_KeepsRunningUnderNohup(t *testing.T) {
+	t.Parallel()
 	g := serveBy(t, inBackground, nil, "--memory")
 	c := g.client(t, redis.Options{})
 	wantSays(t, c, "LOCK.ACQUIRE job one 60000", "1")
@@ -36,6 +37,7 @@ func TestServe_KeepsRunningUnderNohup(t *testing.T) {
 
 // The gateway keeps serving when writes to its log fail with a broken pipe.
 func TestServe_SurvivesClosedLogPipe(t *testing.T) {
+	t.Parallel()
 	log := filepath.Join(t.TempDir(), "log")
 	testkit.Must(t, syscall.Mkfifo(log, 0o600))
 	reader, err := os.OpenFile(log, os.O_RDWR, 0) // O_RDWR, so that opening the FIFO does not block

@@ -65,6 +65,7 @@ func codeBlocks(t *testing.T, page, language string) []string {
 // TestCommandsInDocs runs the shell blocks of all pages, and compares what they print with the output that the pages show.
 // Wrappers in testdata/pages replace go, make, redis-server and redlock, so that the commands end quickly.
 func TestCommandsInDocs(t *testing.T) {
+	t.Parallel()
 	for _, page := range pages(t) {
 		list := pageSteps(t, page)
 		if len(list) == 0 || page == gatewayPage || page == replicasPage {
@@ -218,6 +219,7 @@ func newProgram(t *testing.T) string {
 }
 
 func TestGatewayPage_CommandsWork(t *testing.T) {
+	t.Parallel()
 	quorumtest.RedisServer(t) // skips the test if redis-server is not installed
 	blocks := shellBlocks(t, gatewayPage)
 	if len(blocks) != 3 || blocks[0] != "go run ./cmd/redlock serve --memory\n" {
@@ -291,6 +293,7 @@ func checkProductionCommands(t *testing.T, block string) {
 
 // The program runs once while the lock is free, and once while it is held.
 func TestGatewayPage_PythonProgramWorks(t *testing.T) {
+	t.Parallel()
 	quorumtest.RedisServer(t) // skips the test if redis-server is not installed
 	g := startGateway(t, nil)
 	wantOutput := func(arguments, want string) {
@@ -330,6 +333,7 @@ func startWith(t *testing.T, input string, args ...string) (stdout, stderr strin
 
 // The examples are the files in examples/serve and the Dockerfile.
 func TestServeExamples_UseExistingSettings(t *testing.T) {
+	t.Parallel()
 	examples := filepath.Join(root, "examples", "serve")
 	_, said, code := called(t, "serve", "--config="+filepath.Join(examples, "serve.json"))
 	if code != cli.ExitUsage || !strings.Contains(said, "it needs --users or --tls-client-ca") {

@@ -21,6 +21,7 @@ import (
 // The Python program in the gateway guide must have stopped working before another client gets its lock through a second
 // gateway, even if nothing can notify the program that the lock is lost.
 func TestProveGatewayGuide_PythonHolderStopsBeforeLockExpires(t *testing.T) {
+	t.Parallel()
 	quorumtest.RedisServer(t) // skips the test if redis-server is not installed
 	python(t)                 // skips the test if Python is not installed
 	type scenario struct {

@@ -108,6 +108,7 @@ func document[D any](p mailQueue, args ...string) (d D) {
 
 // The test follows an operator who inspects tasks in every state, requeues and purges dead letters, and pauses the queue.
 func TestQueue_ShowsTasksAndRequeuesOrPurgesDeadLetters(t *testing.T) {
+	t.Parallel()
 	p := newMailQueue(t)
 	p.wants([]string{"list"}, `has no queues whose keys begin with "tq:"`)
 	dead := p.bury("\x1b[2Jdead", "skip")
@@ -171,6 +172,7 @@ func TestQueue_ShowsTasksAndRequeuesOrPurgesDeadLetters(t *testing.T) {
 
 // Canceling removes a waiting task and interrupts a running one. Canceling either again is an error.
 func TestQueueCancel_ReportsOutcomeForWaitingAndRunningTasks(t *testing.T) {
+	t.Parallel()
 	p := newMailQueue(t)
 	runs := p.publish("runs", taskqueue.OneAtATime("ada"))
 	p.take("web-1")
@@ -191,6 +193,7 @@ func TestQueueCancel_ReportsOutcomeForWaitingAndRunningTasks(t *testing.T) {
 
 // One command handles thousands of dead letters, and repeating the command is harmless.
 func TestQueue_RequeuesAndPurgesDeadLettersInBulk(t *testing.T) {
+	t.Parallel()
 	p := newMailQueue(t)
 	for n := range 3000 {
 		reason := []string{"decode", "skip", "max_retries"}[n%3]
@@ -219,6 +222,7 @@ func TestQueue_RequeuesAndPurgesDeadLettersInBulk(t *testing.T) {
 
 // Every subcommand reports a misspelled queue as unknown instead of empty, and lists the queues that exist.
 func TestQueue_RejectsUnknownQueue(t *testing.T) {
+	t.Parallel()
 	p := newMailQueue(t)
 	p.publish("p")
 	for _, args := range [][]string{
@@ -251,6 +255,7 @@ func TestQueue_RejectsUnknownQueue(t *testing.T) {
 }
 
 func TestQueue_ExplainsConnectionAndArgumentErrors(t *testing.T) {
+	t.Parallel()
 	p := newMailQueue(t)
 	p.publish("p")
 	address := p.client.Options().Addr
@@ -274,6 +279,7 @@ func TestQueue_ExplainsConnectionAndArgumentErrors(t *testing.T) {
 
 // redlock queue reads the data server's address from the same sources as redlock serve: REDLOCK_DATA, or the config file.
 func TestQueue_ReadsSettingsFromEnvironmentAndConfigFile(t *testing.T) {
+	t.Parallel()
 	p := newMailQueue(t)
 	p.publish("p")
 	address := p.client.Options().Addr
@@ -281,8 +287,7 @@ func TestQueue_ReadsSettingsFromEnvironmentAndConfigFile(t *testing.T) {
 		"REDLOCK_DATA": "redis://" + address, "REDLOCK_CONFIG": clitest.WriteFile(t, "serve.json", `{"listen": ":6380", "data": "`+address+`"}`),
 	} {
 		t.Run(variable, func(t *testing.T) {
-			t.Setenv(variable, value)
-			if out, errs, code := called(t, "queue"); code != 0 || !strings.Contains(out, "mail") {
+			if out, errs, code := start(t, []string{variable + "=" + value}, "queue").end(); code != 0 || !strings.Contains(out, "mail") {
 				t.Errorf("exit code %d\n%s%s", code, out, errs)
 			}
 		})

@@ -28,6 +28,7 @@ func python(t *testing.T) string {
 
 // testdata/guide/clients.py sends the commands of the gateway guide with redis-py, and checks the replies.
 func TestServe_DocumentedCommandsWorkWithRedisPy(t *testing.T) {
+	t.Parallel()
 	quorumtest.RedisServer(t) // skips the test if redis-server is not installed
 	binary, g := python(t), startGateway(t, nil)
 	out, err := exec.CommandContext(t.Context(), binary, "testdata/guide/clients.py", "127.0.0.1", port(g.ready.Listen)).CombinedOutput()
@@ -39,6 +40,7 @@ func TestServe_DocumentedCommandsWorkWithRedisPy(t *testing.T) {
 // go-redis can parse the gateway's replies in RESP2 and RESP3, including those that imitate a Redis command, such as
 // XREADGROUP.
 func TestServe_RepliesParseInGoRedis(t *testing.T) {
+	t.Parallel()
 	g := startGateway(t, nil, "--memory")
 	for _, protocol := range []int{2, 3} {
 		ctx, c := t.Context(), g.client(t, redis.Options{Protocol: protocol, ClientName: "guide"})

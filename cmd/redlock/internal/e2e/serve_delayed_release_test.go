@@ -20,6 +20,7 @@ import (
 // owner name through a second gateway. When the first gateway resumes and reads the old LOCK.RELEASE, it must not release
 // the new lease.
 func TestServe_DelayedReleaseDoesNotReleaseNewerLease(t *testing.T) {
+	t.Parallel()
 	nodes, data := quorumtest.LockNodes(t, 3, redisserver.WithPersistence()), quorumtest.RedisServer(t)
 	environ := []string{
 		"REDLOCK_NODES=" + strings.Join(addresses(nodes), ","),

@@ -21,6 +21,7 @@ import (
 
 // A gateway reloads its users file and its certificate when they change, without a signal and without disconnecting clients.
 func TestServe_ReloadsUsersAndCertificate(t *testing.T) {
+	t.Parallel()
 	const password = "hunter2-hunter2"
 	hash := string(must(bcrypt.GenerateFromPassword([]byte(password), bcrypt.MinCost)))
 	replace := func(file, text string) {
@@ -68,6 +69,7 @@ func TestServe_ReloadsUsersAndCertificate(t *testing.T) {
 // After a CA is removed from --tls-client-ca, its clients cannot open new connections. That includes resumed TLS sessions, in
 // which clients do not present their certificate again.
 func TestServe_RejectsClientsOfRemovedCA(t *testing.T) {
+	t.Parallel()
 	first, second := clitest.NewAuthority(t), clitest.NewAuthority(t)
 	cert, key := first.Sign()
 	trusted := clitest.WriteFile(t, "trusted.pem", string(must(os.ReadFile(first.File))))

@@ -55,6 +55,7 @@ func wantSays(t *testing.T, c *redis.Client, command, want string) {
 // Flags take precedence over the environment, and the environment over the config file. The file may also contain settings of
 // redlock queue, such as prefix.
 func TestServe_FlagsOverrideEnvironmentAndConfigFile(t *testing.T) {
+	t.Parallel()
 	config := clitest.WriteFile(t, "config.json", `{"max-ttl": "1m", "max-connections": 1, "http": "127.0.0.1:0", "memory": true, "prefix": "jobs:"}`)
 	tests := map[string]struct {
 		environ []string
@@ -84,6 +85,7 @@ func TestServe_FlagsOverrideEnvironmentAndConfigFile(t *testing.T) {
 }
 
 func TestServe_OffersHealthAndMetricsEndpoints(t *testing.T) {
+	t.Parallel()
 	g := startGateway(t, nil, "--http", "127.0.0.1:0", "--memory")
 	for path, want := range map[string]string{"/healthz": "alive", "/readyz": "ready", "/metrics": "redlock_gateway_lock_acquired_total 0"} {
 		request := must(http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+g.ready.HTTP+path, http.NoBody))
@@ -98,6 +100,7 @@ func TestServe_OffersHealthAndMetricsEndpoints(t *testing.T) {
 
 // A gateway at a public address rejects clients without a valid certificate or password.
 func TestServe_RequiresClientCertificateAndPassword(t *testing.T) {
+	t.Parallel()
 	const password = "hunter2-hunter2"
 	hash := string(must(bcrypt.GenerateFromPassword([]byte(password), bcrypt.MinCost))) // slow under the race detector
 	users := clitest.WriteFile(t, "users", "app "+hash+" LOCK.* PING\n")
@@ -155,6 +158,7 @@ func TestServe_RequiresClientCertificateAndPassword(t *testing.T) {
 
 // Passwords in command-line arguments are masked in the process list.
 func TestServe_MasksPasswordsInProcessList(t *testing.T) {
+	t.Parallel()
 	const password = "hunter2-hunter2"
 	secured := redisserver.WithConfig("--requirepass", password)
 	var urls []string
@@ -174,6 +178,7 @@ func TestServe_MasksPasswordsInProcessList(t *testing.T) {
 
 // On SIGTERM, blocked commands get a reply before the gateway exits.
 func TestServe_AnswersBlockedCommandsOnSIGTERM(t *testing.T) {
+	t.Parallel()
 	g := startGateway(t, nil, "--memory")
 	c := g.client(t, redis.Options{ReadTimeout: time.Minute})
 	wantSays(t, c, "LOCK.ACQUIRE job one 60000", "1")
@@ -191,6 +196,7 @@ func TestServe_AnswersBlockedCommandsOnSIGTERM(t *testing.T) {
 
 // Without --nodes, the output warns that the gateway is only for evaluation.
 func TestServe_WarnsThatMemoryModeIsOnlyForEvaluation(t *testing.T) {
+	t.Parallel()
 	p := start(t, nil, "serve", "--memory", "--listen", "127.0.0.1:0")
 	var said strings.Builder
 	for {
