@@ -12,7 +12,6 @@ import (
 )
 
 func TestWithServers(t *testing.T) {
-	t.Parallel()
 	var nodes []string
 	for _, server := range quorumtest.LockNodes(t, 3) { // redis-server processes that end with the test
 		nodes = append(nodes, server.Addr())
