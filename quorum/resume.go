@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 )
 
 // Resume returns a claim for a value that is already on the nodes, such as one acquired by another process. It extends the
@@ -32,7 +33,7 @@ func (e *Engine) Resume(ctx context.Context, key, value string, token uint64, pa
 	if token == 0 && params.TokenHint > 0 {
 		params.StillHeld = false // a new token would come from a counter that may be stale
 	}
-	if err := e.confirmHeldOnceOpen(ctx, key, slices.Repeat([]string{value}, len(e.peers)), params); err != nil {
+	if _, err := e.confirmHeldOnceOpen(ctx, key, slices.Repeat([]string{value}, len(e.peers)), params); err != nil {
 		return nil, err
 	}
 	e.adopted.Store(true)
@@ -60,32 +61,32 @@ func (e *Engine) Resume(ctx context.Context, key, value string, token uint64, pa
 
 // confirmHeldOnceOpen is like confirmHeld, but asks again if the engine can open the nodes at once. A node whose quarantine
 // is over stays closed until a request has been refused there.
-func (e *Engine) confirmHeldOnceOpen(ctx context.Context, key string, values []string, params Terms) error {
+func (e *Engine) confirmHeldOnceOpen(ctx context.Context, key string, values []string, params Terms) (left time.Duration, err error) {
 	checks, began := e.monitor.checks.Load(), e.clock.Now()
-	err := e.confirmHeld(ctx, key, values, params)
+	left, err = e.confirmHeld(ctx, key, values, params)
 	failure, failed := errors.AsType[*MissError](err)
 	if !failed || failure.Reason != InQuarantine || failure.RetryAfter > 0 {
-		return err
+		return left, err
 	}
 	failure.checks = checks
 	roundTrip := e.clock.Now().Sub(began)
 	wait, cancel := context.WithTimeout(ctx, params.Timeout+3*roundTrip) // see AwaitOpening
 	defer cancel()
 	if !e.AwaitOpening(wait, failure) {
-		return err
+		return left, err
 	}
 	return e.confirmHeld(ctx, key, values, params)
 }
 
-// confirmHeld returns nil if a quorum of the nodes hold their value under key, where values is indexed by node. It changes
-// nothing on the nodes, and returns the same errors as [Claim.Extend].
-func (e *Engine) confirmHeld(ctx context.Context, key string, values []string, params Terms) error {
+// confirmHeld succeeds if a quorum of the nodes hold their value under key, where values is indexed by node. left is the longest
+// remaining TTL among them. confirmHeld changes nothing on the nodes, and returns the same errors as [Claim.Extend].
+func (e *Engine) confirmHeld(ctx context.Context, key string, values []string, params Terms) (left time.Duration, err error) {
 	inspect := e.inspect(key)
 	inspect.Resumes, inspect.StillHeld = true, params.StillHeld
 	votes := newVotes(len(e.peers), e.need)
 	count := func(node int, ans Answer) bool {
 		if ans.Verdict == Other && ans.Holder == values[node] && values[node] != "" {
-			ans.Verdict = Mine
+			ans.Verdict, left = Mine, max(left, ans.Remaining)
 		}
 		if ans.Err != nil {
 			ans.Err = nodeError(e.peers[node].node.Name(), ans.Err)
@@ -100,9 +101,9 @@ func (e *Engine) confirmHeld(ctx context.Context, key string, values []string, p
 		return min(votes.upkeepPatience(), untilTimedOut)
 	}
 	if _, err := e.queryPatiently(ctx, params.Timeout, func(int) (Op, bool) { return inspect, true }, count, limit); err != nil {
-		return err
+		return 0, err
 	}
-	return votes.stillHeld()
+	return left, votes.stillHeld()
 }
 
 // mayBlameQuarantine reports whether the missing replies decide between the reasons [Gone] and [InQuarantine]. A caller that

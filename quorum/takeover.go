@@ -41,9 +41,11 @@ func (e *Engine) TakeOver(ctx context.Context, key string, before []string, left
 		return nil, err
 	}
 	params.StillHeld = params.StillHeld && params.TokenHint == 0 // a token would come from a counter that may be stale
-	if err := e.refusedByQuarantine(ctx, key, before, params); err != nil {
+	leftOnOpen, err := e.askOpenNodes(ctx, key, before, params)
+	if err != nil {
 		return nil, err
 	}
+	left = max(left, leftOnOpen)
 	e.adopted.Store(true)
 	c := newClaim(e, key, value, params)
 	c.maxLifetime.Store(max(c.maxLifetime.Load(), int64(min(left, params.MaxTTL))))
@@ -72,21 +74,26 @@ func (e *Engine) TakeOver(ctx context.Context, key string, before []string, left
 	return c, nil
 }
 
-// refusedByQuarantine returns the error of a takeover that nodes in quarantine would make fail, or nil. Such a takeover would
-// still replace the value on the open nodes. The holder could then no longer renew, although a quarantine allows renewals.
-func (e *Engine) refusedByQuarantine(ctx context.Context, key string, before []string, params Terms) error {
+// askOpenNodes prepares a takeover while nodes are known to be in quarantine, and otherwise does nothing.
+//
+// It returns an error if the quarantine would make the takeover fail. Such a takeover would still replace the value on the open
+// nodes. The holder could then no longer renew, although a quarantine allows renewals.
+//
+// left is the longest remaining TTL on a quorum of open nodes. The caller may have read a shorter one, because a node in
+// quarantine can have lost the latest extension.
+func (e *Engine) askOpenNodes(ctx context.Context, key string, before []string, params Terms) (left time.Duration, err error) {
 	isClosed := func(p *peer) bool {
 		state := p.guard.Load()
 		return state != nil && !state.Open
 	}
 	if params.StillHeld || !slices.ContainsFunc(e.peers, isClosed) {
-		return nil
+		return 0, nil
 	}
-	err := e.confirmHeldOnceOpen(ctx, key, before, params)
+	left, err = e.confirmHeldOnceOpen(ctx, key, before, params)
 	if failure, failed := errors.AsType[*MissError](err); failed && failure.Reason != InQuarantine {
-		return nil // the takeover finds the reason itself
+		return left, nil // the takeover finds the reason itself
 	}
-	return err
+	return left, err
 }
 
 // takeOverOp is the roundOp that replaces the value before[i] on node i. It embeds extendOp to store the new value on the

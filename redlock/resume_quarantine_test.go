@@ -164,3 +164,23 @@ func TestRecover_CountsNodesInQuarantineOnlyIfStillHeldAndWithoutToken(t *testin
 		})
 	}
 }
+
+// The first three replies show a short TTL: one node has lost the latest extension in its crash, and two have missed it.
+func TestRecover_KeepsTimeThatOnlyOpenNodesKnowOf(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		label := redlock.WithHolder("worker")
+		mustDetach(t, mustTry(t, f.locker(), "job", label, redlock.WithTTL(30*time.Second)))
+		synctest.Wait()
+		f.each(3, func(n *memnode.Node) { n.Put("job", n.Keys()[0].Value, 3*time.Second) })
+		f.nodes[0].NewRun()
+		for _, n := range f.nodes[3:] {
+			n.Delay(0, 5*time.Millisecond)
+		}
+		lease, err := f.locker(redlock.WithHooks(quietHooks())).Recover(t.Context(), "job", label, redlock.WithTTL(5*time.Second))
+		testkit.Must(t, err)
+		mustDetach(t, lease)
+		sleep(25 * time.Second)
+		_, err = f.locker(redlock.WithHooks(quietHooks())).TryAcquire(t.Context(), "job")
+		wantIs(t, "TryAcquire before the earlier lease would have expired", err, redlock.ErrHeld)
+	})
+}

@@ -186,3 +186,21 @@ func TestQuarantineOfIndependentNodes_DelayedShorteningDoesNotUndoRenewal(t *tes
 		}
 	})
 }
+
+func TestQuarantineOfIndependentNodes_AddedTimeCountsFromExtensionThatNodesLost(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		at := f.restartableClient()
+		at.expect(t, "SET job one NX PX 100000", "+OK")
+		synctest.Wait()
+		snapshot := f.nodes[0].Keys()[0]
+		at.expect(t, "EVAL {redis-py: extend} 1 job one 100000 0", ":1")
+		f.restart(5, 0)
+		for _, node := range f.nodes {
+			node.Put(snapshot.Key, snapshot.Value, snapshot.Remaining)
+		}
+		at.expect(t, "EVAL {redis-py: extend} 1 job one 100000 0", ":1")
+		if n := f.nodesKeeping(295 * time.Second); n != 5 {
+			t.Errorf("%d nodes keep the lock for three times 100 s, want all", n)
+		}
+	})
+}

@@ -131,6 +131,9 @@ func (m *Manager) trySetTTL(ctx context.Context, name string, k TTLChange) (bool
 	}
 	ttl := k.TTL
 	if k.Add {
+		if entry := m.find(name, k.Label); entry != nil && (k.inQuarantine || m.keepsValue(k)) {
+			left = max(left, entry.lease.Remaining()) // nodes in quarantine may have lost the latest extension
+		}
 		ttl += ClientTTL(left)
 		if _, refusal := ExpiryOf(ttl.Milliseconds(), time.Millisecond, m.locker.MaxTTL(), addLess); refusal != "" {
 			return false, refusal
