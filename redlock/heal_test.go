@@ -18,6 +18,10 @@ import (
 // rareRenewals puts the first regular renewal ten seconds after the grant.
 var rareRenewals = redlock.WithTTL(30 * time.Second)
 
+// earlyOpening is the time until a lease is healed after Bootstrap has ended a quarantine: the engine asks a node in quarantine
+// once a second, and the scheduler wakes up four times a second.
+const earlyOpening = 1500 * time.Millisecond
+
 // renewedKinds acquires the lock "job" in each way that gives a lease with automatic renewal.
 var renewedKinds = map[string]func(t *testing.T, l *redlock.Locker){
 	"exclusive": func(t *testing.T, l *redlock.Locker) { mustTry(t, l, "job") },
@@ -128,7 +132,7 @@ func TestEarlyRenewal_RestoresKeyThatNodeLostInItsRestart(t *testing.T) {
 		mustRelease(t, mustTry(t, l, "notices the quarantine"))
 		sleep(time.Second)
 		testkit.Must(t, l.Bootstrap(t.Context(), redlock.Forced()))
-		sleep(time.Second)
+		sleep(earlyOpening)
 		if n := f.nodesWithKeys(); n != 5 {
 			t.Errorf("%d nodes have the key, want all 5", n)
 		}
@@ -207,7 +211,7 @@ func TestEarlyRenewal_OfManyLeasesIsPacedBySlowestNode(t *testing.T) {
 		sleep(time.Second)
 		f.nodes[0].Delay(10*time.Millisecond, 10*time.Millisecond)
 		testkit.Must(t, l.Bootstrap(t.Context(), redlock.Forced()))
-		sleep(time.Second)
+		sleep(earlyOpening)
 		wantRenewals(t, l, leases)
 		if healed := len(f.nodes[0].Keys()); healed != leases || most.Load() > 0 {
 			t.Errorf("%d of %d keys are healed; %d requests were in flight, want at most %d", healed, leases, most.Load(), limit)
