@@ -34,7 +34,7 @@ func TestFitLines_PreservesGoTokensOfEveryMutant(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, m := range mutants {
-		source, err := os.ReadFile(filepath.Join("..", "..", m.file))
+		source, err := os.ReadFile(filepath.Join("..", "..", "..", m.file))
 		if err != nil {
 			t.Fatal(err)
 		}
