@@ -32,7 +32,8 @@ func buildReleased(t *testing.T) string {
 	run("../..", "git", "checkout-index", "--all", "--prefix="+tree+"/")
 	testkit.Must(t, os.CopyFS(filepath.Join(tree, "released"), os.DirFS("testdata/released")))
 	program := filepath.Join(tree, "released-client")
-	run(tree, "go", "build", "-o", program, "./released")
+	// With -trimpath, the build cache does not depend on the temporary folder, so the release is compiled once per machine.
+	run(tree, "go", "build", "-trimpath", "-race=false", "-o", program, "./released")
 	return program
 }
 

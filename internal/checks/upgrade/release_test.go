@@ -40,11 +40,11 @@ func releasedClient(t *testing.T, commit string, omitted ...string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	binary := filepath.Join(tools, fmt.Sprintf("client-%s-%x%s", commit, sum.Sum(nil)[:6], raceSuffix))
+	binary := filepath.Join(tools, fmt.Sprintf("client-%s-%x", commit, sum.Sum(nil)[:6]))
 	if _, err := os.Stat(binary); err == nil {
 		return binary
 	}
-	for _, old := range glob(t, filepath.Join(tools, "client-"+commit+"-*"+raceSuffix)) {
+	for _, old := range glob(t, filepath.Join(tools, "client-"+commit+"-????????????")) {
 		_ = os.Remove(old) // built from other sources
 	}
 	tree := releasedTree(t, commit)
@@ -55,7 +55,8 @@ func releasedClient(t *testing.T, commit string, omitted ...string) string {
 		t.Fatal(err)
 	}
 	unfinished := fmt.Sprint(binary, ".", os.Getpid()) // another test may build it at the same time
-	run(t, tree, nil, "go", append(append([]string{"build"}, raceFlags...), "-o", unfinished, "./internal/checks/upgrade")...)
+	// With -trimpath, the build cache does not depend on the temporary folder, so a release is compiled once per machine.
+	run(t, tree, nil, "go", "build", "-trimpath", "-race=false", "-o", unfinished, "./internal/checks/upgrade")
 	if err := os.Rename(unfinished, binary); err != nil {
 		t.Fatal(err)
 	}
