@@ -40,7 +40,7 @@ func upTo(w tokenmodel.World, ceiling int) tokenmodel.World {
 
 // The protocol as designed issues unique, increasing tokens in every reachable state.
 func TestProtocol_IssuesIncreasingTokensInSmallModels(t *testing.T) {
-	skipUnderRace(t)
+	skipIfShortOrUnderRace(t)
 	holdsIn(t, map[string]tokenmodel.World{
 		"no clocks, up to token 3": upTo(sized(noClocks, 3, 2), 3),
 		"one forgets":              forgetting(sized(withClocks, 3, 2), 1),
@@ -58,7 +58,7 @@ func TestProtocol_IssuesIncreasingTokensInSmallModels(t *testing.T) {
 // These larger worlds take minutes to explore; make model runs them.
 func TestProveProtocol_IssuesIncreasingTokensInLargeModels(t *testing.T) {
 	testkit.SkipUnlessFullRun(t)
-	skipUnderRace(t)
+	skipIfShortOrUnderRace(t)
 	holdsIn(t, map[string]tokenmodel.World{
 		"no clocks, up to token 4":        upTo(sized(noClocks, 3, 2), 4),
 		"two forget, up to token 3":       upTo(forgetting(sized(withClocks, 3, 2), 2), 3),
@@ -116,10 +116,10 @@ func explore(t *testing.T, w tokenmodel.World) tokenmodel.Report {
 	return report
 }
 
-func skipUnderRace(t *testing.T) {
+func skipIfShortOrUnderRace(t *testing.T) {
 	t.Helper()
-	if raceEnabled {
-		t.Skip("the exploration is single-threaded, and ten times slower with the race detector")
+	if testing.Short() || raceEnabled {
+		t.Skip("make simulate runs it: the exploration is single-threaded, and ten times slower with the race detector")
 	}
 }
 

@@ -44,7 +44,7 @@ var variants = map[string]tokenmodel.World{
 // The model checker must find a violation in every variant, which shows that each rule and assumption of the protocol is
 // needed. The shortest counterexample of each variant is kept as a golden file in testdata, for people to read.
 func TestModel_FindsTokenOrderViolationInEveryFlawedVariant(t *testing.T) {
-	skipUnderRace(t)
+	skipIfShortOrUnderRace(t)
 	for name, w := range variants {
 		t.Run(name, func(t *testing.T) {
 			report := explore(t, w)
@@ -78,7 +78,7 @@ func compare(t *testing.T, name, got string) {
 // With World.Lean, the model checker skips some interleavings to save time. It must still find the violation in each flawed
 // variant that Lean supports.
 func TestLeanModel_FindsViolationsDespiteSkippingInterleavings(t *testing.T) {
-	skipUnderRace(t)
+	skipIfShortOrUnderRace(t)
 	for name, w := range variants {
 		if f := w.Flaws; f.NoWriteBack || f.RaiseAnywhere || f.AcceptLarger || f.CountExpired {
 			continue // Lean does not support these flaws

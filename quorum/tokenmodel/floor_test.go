@@ -95,7 +95,7 @@ func (r rotation) lowest() (least, states int) {
 }
 
 func TestTokenFloor_KeepsTokensIncreasingAcrossCounterExpiry(t *testing.T) {
-	skipUnderRace(t)
+	skipIfShortOrUnderRace(t)
 	tests := map[string]struct {
 		rule rotation
 		want bool // whether the lock's tokens always increase
