@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
@@ -108,7 +109,7 @@ func TestModules_RequireSameExistingCoreCommit(t *testing.T) {
 
 	shallow, err := exec.CommandContext(t.Context(), "git", "rev-parse", "--is-shallow-repository").Output()
 	if err != nil || string(shallow) != "false\n" {
-		t.Skip("the rest of this test needs the complete git history")
+		testenv.Skipf(t, "the rest of this test needs the complete git history")
 	}
 	if err := exec.CommandContext(t.Context(), "git", "merge-base", "--is-ancestor", commit, "HEAD").Run(); err != nil {
 		t.Fatalf("the required commit %s is not an ancestor of HEAD (%v): %s", commit, err, fix)

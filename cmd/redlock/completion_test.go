@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
@@ -45,9 +46,9 @@ func TestCompletion_CompletesCommandsAndFlagsInBashZshAndFish(t *testing.T) {
 			if code := execute(context.Background(), []string{"completion", shell}, nil, &script, &errs); code != 0 {
 				t.Fatalf("exit code %d: %s", code, &errs)
 			}
-			binary, err := exec.LookPath(shell)
+			binary, err := testenv.LookPath(shell)
 			if err != nil {
-				t.Skip(err)
+				testenv.Skipf(t, "this test needs %s: %v", shell, err)
 			}
 			file := programs + "/" + shell
 			err = errors.Join(os.WriteFile(file, script.Bytes(), 0o600),

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
 )
 
@@ -47,7 +48,12 @@ func (r exampleRunner) Run() int {
 
 func startExampleServers() ([]*redisserver.Server, error) {
 	if _, err := exec.LookPath("redis-server"); err != nil && os.Getenv("CI") != "true" {
-		return nil, flag.Set("test.skip", "^Example")
+		testenv.NoteSkip("the examples need redis-server")
+		skip := "^Example"
+		if others := flag.Lookup("test.skip").Value.String(); others != "" {
+			skip += "|" + others
+		}
+		return nil, flag.Set("test.skip", skip)
 	}
 	fleet, err := redisserver.StartFleet(context.Background(), 4, redisserver.Opened())
 	if err != nil {

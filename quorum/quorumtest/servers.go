@@ -7,6 +7,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 )
@@ -61,7 +62,7 @@ func Cluster(t testing.TB) []*redis.Client {
 func giveUp(t testing.TB, err error) {
 	t.Helper()
 	if errors.Is(err, redisserver.ErrNoBinary) && os.Getenv("CI") != "true" {
-		t.Skipf("this test needs redis-server (apt install redis-server, brew install redis): %v", err)
+		testenv.Skipf(t, "this test needs redis-server (apt install redis-server, brew install redis): %v", err)
 	}
 	t.Fatal(err)
 }

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
 )
 
@@ -49,7 +50,7 @@ func TLSServer(t testing.TB, opts ...redisserver.Option) *SecureServer {
 		"--tls-cert-file", s.CertificateFile, "--tls-key-file", s.KeyFile, "--tls-ca-cert-file", s.CertificateFile)
 	if s.Server, err = redisserver.Start(t.Context(), append([]redisserver.Option{config}, opts...)...); err != nil {
 		if strings.Contains(err.Error(), "Bad directive") {
-			t.Skipf("this redis-server was built without TLS: %v", err)
+			testenv.Skipf(t, "this redis-server was built without TLS\n%v", err)
 		}
 		giveUp(t, err)
 	}

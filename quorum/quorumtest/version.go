@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 // NeedsRedis skips the test if the installed server is older than Redis major.minor. what names the feature that the test
@@ -14,7 +16,7 @@ import (
 func NeedsRedis(t testing.TB, major, minor int, what string) {
 	t.Helper()
 	if have := serverVersion(); have.olderThan(major, minor) {
-		t.Skipf("needs Redis %d.%d for %s, and this is %d.%d", major, minor, what, have.major, have.minor)
+		testenv.Skipf(t, "needs Redis %d.%d for %s, and this is %d.%d", major, minor, what, have.major, have.minor)
 	}
 }
 
@@ -38,7 +40,8 @@ func (v version) olderThan(major, minor int) bool {
 
 // serverVersion is that of the redis-server on the PATH, or the newest of all if it does not tell.
 var serverVersion = sync.OnceValue(func() version {
-	out, _ := exec.Command("redis-server", "--version").Output()
+	binary, _ := testenv.LookPath("redis-server") // without it, the command fails and prints nothing
+	out, _ := exec.Command(binary, "--version").Output()
 	return parseVersion(string(out))
 })
 

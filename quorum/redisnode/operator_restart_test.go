@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/chaos/clockshim"
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
@@ -343,7 +344,7 @@ func TestRestart_KeepsQuarantineOnlyIfClockStepsForward(t *testing.T) {
 			dir := t.TempDir()
 			library, err := clockshim.Build(t.Context(), dir)
 			if errors.Is(err, clockshim.ErrNoCompiler) || errors.Is(err, errors.ErrUnsupported) {
-				t.Skip(err)
+				testenv.Skipf(t, "%v", err)
 			}
 			testkit.Must(t, err)
 			wall, err := clockshim.NewClock(filepath.Join(dir, "clock"))

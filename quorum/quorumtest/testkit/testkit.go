@@ -1,13 +1,15 @@
 // Package testkit has the helpers that tests in all of this project's modules share: failing on an error, waiting for a
-// condition, and the rules for skipping a test. It imports only the standard library, so any package can use it.
+// condition, and the rules for skipping a test. It depends on no other module and on no part of the lock, so any package can
+// use it.
 package testkit
 
 import (
 	"errors"
 	"os"
-	"os/exec"
 	"testing"
 	"time"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 const (
@@ -68,19 +70,21 @@ func SkipUnlessFullRun(t testing.TB) {
 func InCI() bool { return os.Getenv("CI") == "true" }
 
 // SkipOutsideCI skips a test because the machine lacks something that the test needs. CI installs everything, so there
-// the test fails instead: a skip would hide that the test never runs.
+// the test fails instead: a skip would hide that the test never runs. The go command does not cache a result with such a
+// skip, so the test runs as soon as the machine has what it needs.
 func SkipOutsideCI(t testing.TB, format string, args ...any) {
 	t.Helper()
 	if InCI() {
 		t.Fatalf(format, args...)
 	}
-	t.Skipf(format, args...)
+	testenv.Skipf(t, format, args...)
 }
 
-// NeedProgram calls [SkipOutsideCI] if the program is not in PATH.
+// NeedProgram calls [SkipOutsideCI] if the program is not in PATH. Otherwise, a cached result of the test is reused only
+// until the program is replaced.
 func NeedProgram(t testing.TB, name string) {
 	t.Helper()
-	if _, err := exec.LookPath(name); err != nil {
+	if _, err := testenv.LookPath(name); err != nil {
 		SkipOutsideCI(t, "this test needs %s: %v", name, err)
 	}
 }

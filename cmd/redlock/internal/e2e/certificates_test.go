@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
@@ -28,7 +29,7 @@ func TestCommands_ConnectWithMutualTLS(t *testing.T) {
 		case err == nil:
 			t.Cleanup(func() { _ = server.Close() })
 		case strings.Contains(err.Error(), "Bad directive"):
-			t.Skipf("this redis-server was built without TLS: %v", err)
+			testenv.Skipf(t, "this redis-server was built without TLS\n%v", err)
 		case strings.Contains(err.Error(), errPortTaken.Error()):
 			return errPortTaken
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/serve"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
@@ -28,7 +29,7 @@ func TestDockerImage_RunsDoctorRunAndServe(t *testing.T) {
 		t.Skip("compiling the command for an image takes a minute")
 	}
 	if out, err := exec.CommandContext(t.Context(), "docker", "version").CombinedOutput(); err != nil {
-		t.Skipf("no Docker Engine answers: %v\n%s", err, out)
+		testenv.Skipf(t, "no Docker Engine answers: %v\n%s", err, out)
 	}
 	var nodes []string
 	for _, s := range quorumtest.LockNodes(t, 3, redisserver.WithPersistence()) {

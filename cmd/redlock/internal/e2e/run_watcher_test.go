@@ -15,6 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/child"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
@@ -63,7 +64,7 @@ func TestRun_ForwardsSignalsAndExitCodeAfterWatcherProcessIsKilled(t *testing.T)
 func TestRun_ReportsCommandThatCannotBeKilled(t *testing.T) {
 	t.Parallel()
 	if _, err := child.LookUp("setpriv"); err != nil || os.Getuid() != 0 {
-		t.Skip("this test needs setpriv and root")
+		testenv.Skipf(t, "this test needs setpriv and root")
 	}
 	f := newFleet(t)
 	p := f.startBy(t, []string{"setpriv", "--bounding-set=-kill", "--inh-caps=-kill"}, "run", "--wait", "1m", "--ttl", "20s", t.Name(), "--",

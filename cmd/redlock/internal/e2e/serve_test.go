@@ -18,6 +18,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
 )
@@ -137,7 +138,7 @@ func TestServe_RequiresClientCertificateAndPassword(t *testing.T) {
 		out, err := exec.CommandContext(t.Context(), "redis-cli", "-h", "127.0.0.1", "-p", port(g.ready.Listen), "--tls", "--cacert", ca.File,
 			"--cert", clientCert, "--key", clientKey, "--user", "app", "--pass", password, "--no-auth-warning", "LOCK.EXTEND", "job", "one", "60000").CombinedOutput()
 		if err != nil && strings.Contains(string(out), "Unrecognized option") {
-			t.Skip("this redis-cli was built without TLS")
+			testenv.Skipf(t, "this redis-cli was built without TLS")
 		}
 		if string(out) != "1\n" {
 			t.Errorf("redis-cli printed %q (%v), want 1", out, err)
