@@ -23,6 +23,9 @@ const (
 	// safeText has no dependencies, and every package may import it.
 	safeText = "redlock/safetext"
 
+	// testEnv tells Go's test cache about the programs that tests need.
+	testEnv = "internal/testenv"
+
 	// The packages that the commands of cmd/redlock share.
 	cmdCLI     = "cmd/redlock/internal/cli"
 	cmdConnect = "cmd/redlock/internal/connect"
@@ -38,19 +41,20 @@ const (
 var layering = map[string][]string{
 	".":                             {}, // only the module's documentation
 	"clock":                         {},
+	testEnv:                         {},
 	safeText:                        {},
 	"quorum":                        {"clock"},
 	"quorum/memnode":                {"clock", "quorum"},
 	"quorum/redisnode":              {"clock", "quorum"},
 	"quorum/termmodel":              {}, // a model of the rules for replicated groups, not of the code
 	"quorum/tokenmodel":             {}, // a model of the protocol, not of the code
-	"quorum/quorumtest":             {"clock", "quorum", "quorum/quorumtest/..."},
+	"quorum/quorumtest":             {"clock", "quorum", "quorum/quorumtest/...", testEnv},
 	"quorum/quorumtest/process":     {}, // manages child processes of tests and benchmarks
 	"quorum/quorumtest/quantile":    {},
-	"quorum/quorumtest/testkit":     {},
+	"quorum/quorumtest/testkit":     {testEnv},
 	"quorum/quorumtest/histogram":   {},
 	"quorum/quorumtest/faultproxy":  {},
-	"quorum/quorumtest/redisserver": {"quorum/quorumtest/process"},
+	"quorum/quorumtest/redisserver": {"quorum/quorumtest/process", testEnv},
 	"quorum/quorumtest/topology":    {"quorum/quorumtest/faultproxy", "quorum/quorumtest/redisserver"},
 
 	"redlock/internal/callbacks": {},
@@ -90,8 +94,8 @@ var layering = map[string][]string{
 	"chaos/sim":                          {"clock", "quorum/...", "chaos/experiment", "chaos/internal/..."},
 	"chaos/servers":                      {"clock", "quorum/...", "chaos/experiment", "chaos/load", "chaos/clockshim", "chaos/trace", "chaos/internal/..."},
 	"chaos/profile":                      {"clock", "redlock", "chaos/experiment", "chaos/judge", "chaos/load", "chaos/sim", "chaos/internal/..."},
-	"chaos/clockshim":                    {}, // changes the clocks of child processes
-	"chaos/upgrade/api":                  {}, // lists the exported API of packages
+	"chaos/clockshim":                    {testEnv}, // changes the clocks of child processes
+	"chaos/upgrade/api":                  {},        // lists the exported API of packages
 	"chaos/campaign":                     {"clock", "quorum/quorumtest/quantile", "redlock", "chaos", "chaos/experiment", "chaos/judge", "chaos/load", "chaos/trace", "chaos/internal/wait"},
 	"chaos/failover":                     {},
 	"chaos/trialreport":                  {}, // the results of chaos/failover, for benchmarks/publish
@@ -112,9 +116,14 @@ var layering = map[string][]string{
 	"benchmarks/peers/example":           {"benchmarks", "benchmarks/peers"},
 
 	// The project's own checks.
-	"internal/checks/mutants": {}, // rewrites source files and runs their tests
-	"internal/checks/repeat":  {},
-	"internal/checks/upgrade": {"redlock/..."}, // is also compiled against the previous release
+	"internal/checks":              {},
+	"internal/checks/change":       {},
+	"internal/checks/gotest":       {},
+	"internal/checks/checkouttest": {"quorum/quorumtest/testkit"},
+	"internal/checks/affected":     {"internal/checks/change"},
+	"internal/checks/mutants":      {"internal/checks/change", "internal/checks/gotest"},
+	"internal/checks/repeat":       {"internal/checks/change", "internal/checks/gotest"},
+	"internal/checks/upgrade":      {"redlock/..."}, // is also compiled against the previous release
 
 	// The command: main imports one package per command, and those import the shared packages but never each other.
 	"cmd/redlock":                  {"cmd/redlock/internal/..."},

@@ -10,6 +10,9 @@
 // The exit code is not 0 if a mutant survives, does not build, or no longer matches the code. With -quick, surviving is
 // no failure, because such a run leaves tests out.
 //
+// With -since, only the mutants that a change can affect are tried. With -for, the run stops after a fixed time, and reports
+// how many mutants are left. That is no failure.
+//
 // With -all, the table names every test that notices a mutant, and so tells what each test is good for. That takes hours:
 // after an interruption, the next run goes on with the mutants that are left, unless code has changed.
 package main
@@ -24,9 +27,8 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
-	"regexp"
-	"slices"
 	"sync"
+	"syscall"
 	"text/tabwriter"
 	"time"
 )
@@ -35,10 +37,12 @@ func main() {
 	if code, isWrapper := wrapTool(); isWrapper {
 		os.Exit(code)
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
 	o := options{selections: everyTest}
 	flag.StringVar(&o.pick, "run", "", "only mutants whose name matches this regular expression")
+	flag.StringVar(&o.since, "since", "", "only mutants whose entry, file or test has changed since this `commit`, without their simulations")
+	flag.DurationVar(&o.duration, "for", 0, "stop after this time, which includes compiling; 0 means no limit")
 	flag.StringVar(&o.dir, "dir", "internal/checks/mutants", "where the *.mutant files are")
 	flag.Func("quick", "count only what go test -short -skip `regexp` notices, and print only the names of other mutants", func(skip string) error {
 		o.quick, o.selections = true, [][]string{{"-short", "-skip=" + skip}}
@@ -63,12 +67,13 @@ func main() {
 }
 
 type options struct {
-	pick, dir        string
+	pick, dir, since string
 	sample, parallel int
 	quick            bool          // one selection of tests, without simulations, which some mutants may survive
 	selections       [][]string    // flags of go test; each selection is for the mutants that survive the one before
 	all              bool          // name every test that notices a mutant
 	limit            time.Duration // for the tests of one suite; 0 means the usual one
+	duration         time.Duration // for the whole run; 0 means no limit
 }
 
 // everyTest runs the quick tests first: most mutants die there.
@@ -76,9 +81,18 @@ var everyTest = [][]string{{"-short", "-skip=^TestProve"}, nil}
 
 // run tries the selected mutants, and reports whether the result is as it should be.
 func run(ctx context.Context, o options, stdout, stderr io.Writer) (bool, error) {
-	mutants, err := o.choose()
+	if o.duration > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, o.duration)
+		defer cancel()
+	}
+	mutants, err := o.choose(context.WithoutCancel(ctx)) // even if the time runs out, the report says what is left
 	if err != nil {
 		return false, err
+	}
+	if len(mutants) == 0 {
+		_, err := fmt.Fprintf(stdout, "mutants: none is affected by the changes since %s\n", o.since)
+		return err == nil, err
 	}
 	if o.limit == 0 {
 		o.limit = time.Minute
@@ -103,13 +117,24 @@ func run(ctx context.Context, o options, stdout, stderr io.Writer) (bool, error)
 		}
 		defer func() { _ = r.notes.file.Close() }()
 	}
+	t.tryAll(ctx, mutants, r)
+	if errors.Is(r.err, context.DeadlineExceeded) {
+		r.err = nil
+		_, _ = fmt.Fprintf(stdout, "mutants: the time ran out after %v, so %d of %d were not tried\n", o.duration, len(mutants)-r.tried, len(mutants))
+	}
+	_, _ = fmt.Fprintf(stdout, "mutants: %d killed of %d\n", r.killed, r.tried)
+	return !r.failed && r.err == nil, r.err
+}
+
+// tryAll tries the mutants in their order, several at once, until r stops the run.
+func (t *tests) tryAll(ctx context.Context, mutants []mutant, r *results) {
 	left := make(chan mutant, len(mutants))
 	for _, m := range mutants {
 		left <- m
 	}
 	close(left)
 	var workers sync.WaitGroup
-	for range o.parallel {
+	for range t.parallel {
 		workers.Go(func() {
 			for m := range left {
 				start := time.Now()
@@ -125,8 +150,6 @@ func run(ctx context.Context, o options, stdout, stderr io.Writer) (bool, error)
 		})
 	}
 	workers.Wait()
-	_, _ = fmt.Fprintf(stdout, "mutants: %d killed of %d\n", r.killed, r.tried)
-	return !r.failed && r.err == nil, r.err
 }
 
 // results collects the verdicts of all workers, and prints them.
@@ -163,33 +186,6 @@ func (r *results) add(m mutant, v verdict, err error, took time.Duration) bool {
 	return r.err == nil
 }
 
-// choose returns the mutants to try. It is an error if there are none.
-func (o options) choose() ([]mutant, error) {
-	if o.sample < 0 || o.parallel < 1 {
-		return nil, errors.New("-sample must not be negative, and -parallel must be at least 1")
-	}
-	wanted, err := regexp.Compile(o.pick)
-	if err != nil {
-		return nil, fmt.Errorf("-run %q: %w", o.pick, err)
-	}
-	all, err := readAll(o.dir)
-	if err != nil {
-		return nil, err
-	}
-	all = slices.DeleteFunc(all, func(m mutant) bool { return !wanted.MatchString(m.name) })
-	if len(all) == 0 {
-		return nil, fmt.Errorf("-run %q matches no mutant", o.pick)
-	}
-	if o.sample == 0 || o.sample >= len(all) {
-		return all, nil
-	}
-	var some []mutant
-	for i := range o.sample {
-		some = append(some, all[i*len(all)/o.sample])
-	}
-	return some, nil
-}
-
 // readAll reads all mutants in dir, ordered by file name and position.
 func readAll(dir string) ([]mutant, error) {
 	files, err := filepath.Glob(filepath.Join(dir, "*.mutant"))
@@ -209,7 +205,10 @@ func readAll(dir string) ([]mutant, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", file, err)
 		}
-		all = append(all, mutants...)
+		for _, m := range mutants {
+			m.origin = filepath.ToSlash(file)
+			all = append(all, m)
+		}
 	}
 	return all, nil
 }

@@ -119,8 +119,7 @@ func exists(t *testing.T, s suite, tests map[string][]string) bool {
 			}
 		}
 	}
-	name, _, _ := strings.Cut(s.tests, "/")
-	return slices.ContainsFunc(tests[s.pkg], regexp.MustCompile(name).MatchString)
+	return slices.ContainsFunc(tests[s.pkg], s.selects)
 }
 
 const (
@@ -218,7 +217,15 @@ func TestRun_CountsKilledAndSurvivingMutants(t *testing.T) {
 			suite: "TestSum", change: func(o *options) { o.quick, o.selections = true, [][]string{{"-skip=^TestSum$"}} },
 			ok: true, out: "mutants: 0 killed of 2\n",
 		},
-		"no such mutant": {suite: "TestSum", change: func(o *options) { o.pick = "wrong-name" }, err: "matches no mutant"},
+		"running out of time is no failure": {
+			suite: "TestHangs", change: func(o *options) { o.duration = 2 * time.Second }, ok: true,
+			out: "the time ran out after 2s, so 2 of 2 were not tried\nmutants: 0 killed of 0\n",
+		},
+		"a survivor fails a run with a time limit": {
+			suite: "TestNothing", change: func(o *options) { o.duration = time.Hour }, out: "mutants: 0 killed of 2\n", detail: `"wrong-sum" passes`,
+		},
+		"an unknown base": {suite: "TestSum", change: func(o *options) { o.since = "yesterday" }, err: `the base "yesterday" must be a commit`},
+		"no such mutant":  {suite: "TestSum", change: func(o *options) { o.pick = "wrong-name" }, err: "matches no mutant"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			setUpModule(t, tc.suite, sumTests)
@@ -281,12 +288,12 @@ func TestRunAll_ListsEveryKillingTest(t *testing.T) {
 
 // A sample has mutants from the whole list, at equal distances.
 func TestSample_SpreadsEvenlyOverMutants(t *testing.T) {
-	all, err := options{dir: ".", parallel: 1}.choose()
+	all, err := options{dir: ".", parallel: 1}.choose(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, size := range []int{1, 7, 50, len(all), len(all) + 1} {
-		some, err := options{dir: ".", parallel: 1, sample: size}.choose()
+		some, err := options{dir: ".", parallel: 1, sample: size}.choose(t.Context())
 		if err != nil || len(some) != min(size, len(all)) {
 			t.Fatalf("a sample of %d has %d mutants, error %v", size, len(some), err)
 		}

@@ -23,6 +23,7 @@ import (
 // fail, too. Lines between mutants are comments.
 type mutant struct {
 	name, about string
+	origin      string // the *.mutant file
 	file        string
 	tests       []suite
 	seeds       string

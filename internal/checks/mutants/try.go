@@ -1,16 +1,16 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/quorumlock/quorumlock/internal/checks/gotest"
 )
 
 // A verdict is the result of trying a mutant.
@@ -49,7 +49,7 @@ func (t *tests) try(ctx context.Context, m mutant) (verdict, error) {
 		noticed = t.every
 	}
 	v, err := noticed(ctx, m, overlay)
-	if err == nil && v.killed && m.seeds != "" && !t.quick {
+	if err == nil && v.killed && m.seeds != "" && !t.quick && t.since == "" {
 		v, err = t.simulated(ctx, m, overlay, v)
 	}
 	return v, err
@@ -126,23 +126,23 @@ func (t *tests) pass(ctx context.Context, s suite, selection []string) (time.Dur
 
 // run runs a suite with further flags, and reports whether it failed.
 func (t *tests) run(ctx context.Context, s suite, limit time.Duration, flags []string) (out string, failed bool) {
-	var buf bytes.Buffer
-	if s.pkg != "./chaos" { // simulations compute for long; other tests take less time to run than to optimize
-		flags = append(slices.Clip(flags), "-gcflags=./...=-dwarf=false -N -l")
+	// Most tests take less time to run than to optimize. Their dependencies keep the flags in GOFLAGS, and so come from the
+	// build cache of make test.
+	compilerFlags := "-gcflags=./...=-dwarf=false -N -l"
+	if s.pkg == "./chaos" { // simulations compute for long
+		compilerFlags = "-gcflags=all=-dwarf=false"
 	}
-	args := slices.Concat([]string{"test", t.toolexec, "-vet=off", "-count=1", "-failfast", "-timeout", limit.String()}, flags,
+	args := slices.Concat([]string{t.toolexec, compilerFlags, "-count=1", "-failfast", "-timeout", limit.String()}, flags,
 		[]string{"-run", s.tests, s.pkg})
-	cmd := exec.CommandContext(ctx, "go", args...)
-	cmd.Stdout, cmd.Stderr = &buf, &buf
-	cmd.Env = append(os.Environ(), "REDLOCK_SHRINK=no", "GORACE=atexit_sleep_ms=0") // a wrapper with the race detector would sleep at each exit
-	if i := slices.Index(flags, "-overlay"); i >= 0 { // so that a program which a test builds has the mutant too
-		cmd.Env = append(cmd.Env, fmt.Sprintf("GOFLAGS=%s '-overlay=%s'", os.Getenv("GOFLAGS"), flags[i+1]))
+	environ := []string{"REDLOCK_SHRINK=no", "GOWORK="} // some suites are in nested modules
+	if i := slices.Index(flags, "-overlay"); i >= 0 {   // so that a program which a test builds has the mutant too
+		environ = append(environ, fmt.Sprintf("GOFLAGS=%s '-overlay=%s'", os.Getenv("GOFLAGS"), flags[i+1]))
 	}
 	if s.seed != "" {
-		cmd.Env = append(cmd.Env, "REDLOCK_SEEDS="+s.seed)
+		environ = append(environ, "REDLOCK_SEEDS="+s.seed)
 	}
-	err := cmd.Run()
-	return buf.String(), err != nil
+	out, err := gotest.Run(ctx, ".", environ, args...)
+	return out, err != nil
 }
 
 var (

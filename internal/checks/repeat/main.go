@@ -1,6 +1,6 @@
-// Repeat finds flaky tests. It runs tests many times, in random order and with 1, 2 and 8 processors, and prints the
-// failure rate of each test that failed. Virtual time fixes the clock but not the order of goroutines, so a test that
-// depends on that order passes most of the time, and only repetition reveals it.
+// Repeat finds flaky tests. It selects tests, lets go test run them many times, in random order and with 1, 2 and 8
+// processors, and prints the failure rate of each test that failed. Virtual time fixes the clock but not the order of
+// goroutines, so a test that depends on that order passes most of the time, and only repetition reveals it.
 //
 // Usage, in the root of the checkout:
 //
@@ -9,7 +9,8 @@
 // Without packages, it looks at all modules. Tests run in their short form, and are compiled with the flags in GOFLAGS.
 // The Makefile's target repeat calls it with the race detector.
 //
-// The exit code is 1 if a test failed or could not be run, and 2 if the command line is wrong.
+// The exit code is 1 if a test failed or could not be run, and 2 if the command line is wrong. Running out of time is
+// reported, but is no failure.
 package main
 
 import (
@@ -23,6 +24,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -33,8 +36,9 @@ const failuresFile = "repeat-tests.out"
 // options are the parsed command line.
 type options struct {
 	selection selection
-	// count and duration limit the runs of each test and the total time. Zero means no limit.
-	count    int
+	// count is the number of runs of each test.
+	count int
+	// duration limits the total time. Zero means no limit.
 	duration time.Duration
 	busy     bool
 }
@@ -44,7 +48,7 @@ func main() {
 	if err != nil {
 		os.Exit(2)
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	err = run(ctx, ".", opts, os.Stdout)
 	stop()
 	if err != nil {
@@ -64,19 +68,19 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	}
 	flags := flag.NewFlagSet("repeat", flag.ContinueOnError)
 	flags.SetOutput(stderr)
-	flags.IntVar(&o.count, "count", 0, "run each test this many times")
+	flags.IntVar(&o.count, "count", 100, "run each test at least this many times")
 	flags.DurationVar(&o.duration, "for", 0, "stop after this time, which includes compiling")
 	flags.BoolVar(&o.busy, "busy", false, "keep every processor busy meanwhile")
 	flags.StringVar(&o.selection.changedSince, "changed-since", "", "only tests that were added or changed since this `commit`")
 	flags.BoolVar(&o.selection.virtualTime, "virtual", false, "only tests that use virtual time (testing/synctest)")
 	flags.Func("run", "only tests whose name matches this `regexp`", pattern(&o.selection.names))
-	flags.Func("skip-packages", "leave out packages whose import path matches this `regexp`", pattern(&o.selection.skipPackages))
+	flags.Func("skip-packages", "leave out packages whose folder, with a leading slash, matches this `regexp`", pattern(&o.selection.skipPackages))
 	if err := flags.Parse(args); err != nil {
 		return o, err
 	}
 	o.selection.packages = flags.Args()
-	if o.count < 0 || o.duration < 0 || o.count == 0 && o.duration == 0 {
-		err := fmt.Errorf("-count is %d and -for is %v, but one must be positive and neither negative", o.count, o.duration)
+	if o.count < 1 || o.duration < 0 {
+		err := fmt.Errorf("-count is %d and -for is %v, but -count must be positive and -for must not be negative", o.count, o.duration)
 		_, _ = fmt.Fprintln(stderr, "repeat:", err)
 		return o, err
 	}
@@ -86,36 +90,42 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 // run repeats the selected tests of the checkout in root, and writes the report to out.
 func run(ctx context.Context, root string, o options, out io.Writer) error {
 	began := time.Now()
-	tests, err := o.selection.find(ctx, root)
+	batches, err := o.selection.find(ctx, root)
 	switch {
 	case err != nil:
 		return err
-	case len(tests) == 0 && o.selection.changedSince != "":
+	case len(batches) == 0 && o.selection.changedSince != "":
 		_, err := fmt.Fprintf(out, "no test was added or changed since %s\n", o.selection.changedSince)
 		return err
-	case len(tests) == 0:
+	case len(batches) == 0:
 		return errors.New("no test matches the packages and flags")
-	}
-
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	if o.duration > 0 {
-		limit := time.AfterFunc(o.duration-time.Since(began), cancel)
-		defer limit.Stop()
-	}
-	if o.busy {
-		for range runtime.NumCPU() {
-			go spin(ctx)
-		}
 	}
 	logPath := filepath.Join(root, failuresFile)
 	if err := os.Remove(logPath); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	if err := repeat(ctx, tests, o.count, logPath); err != nil {
+
+	limited, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if o.duration > 0 {
+		limited, cancel = context.WithDeadline(limited, began.Add(o.duration))
+		defer cancel()
+	}
+	if o.busy {
+		for range runtime.NumCPU() {
+			go spin(limited)
+		}
+	}
+	failures := repeat(limited, root, batches, o.count)
+	log := strings.Join(failures, "")
+	if _, err := io.WriteString(out, excerpt(log)+report(slices.Concat(batches...))); err != nil {
 		return err
 	}
-	return report(out, tests)
+	if len(failures) > 0 {
+		failed := fmt.Errorf("go test failed %d times; its whole output is in %s", len(failures), failuresFile)
+		return errors.Join(failed, os.WriteFile(logPath, []byte(log), 0o666))
+	}
+	return ctx.Err()
 }
 
 // spin keeps one processor busy until ctx is canceled.

@@ -1,31 +1,29 @@
 package main
 
 import (
-	"errors"
 	"fmt"
-	"io"
+	"regexp"
 	"slices"
 	"strings"
 )
 
-// report prints the failure rate of each failed test and a summary. It returns an error if a test has failed.
-func report(out io.Writer, tests []*test) error {
+// report returns the failure rate of each failed test, and a summary.
+func report(tests []*test) string {
 	var text strings.Builder
 	var runs []int
-	var total, failed, skipped, unfinished int
+	var total, skipped, unfinished int
 	for _, t := range tests {
 		switch {
 		case t.runs > 0:
 			runs = append(runs, t.runs)
 			total += t.runs
-		case t.retired:
+		case t.skips > 0:
 			skipped++
 		default:
 			unfinished++
 		}
 		if t.failures > 0 {
-			failed++
-			fmt.Fprintf(&text, "failed %d of %d\t%s %s\n", t.failures, t.runs, t.pkg.ImportPath, t.name)
+			fmt.Fprintf(&text, "failed %d of %d\t%s %s\n", t.failures, t.runs, t.dir, t.name)
 		}
 	}
 	if len(runs) > 0 {
@@ -33,18 +31,24 @@ func report(out io.Writer, tests []*test) error {
 		fmt.Fprintf(&text, "%d runs of %d tests; runs of each test: least %d, median %d, most %d\n",
 			total, len(runs), runs[0], runs[len(runs)/2], runs[len(runs)-1])
 	}
-	if skipped+unfinished > 0 {
-		fmt.Fprintf(&text, "%d tests skipped themselves, and the time ran out before the first result of %d\n", skipped, unfinished)
+	if skipped > 0 {
+		fmt.Fprintf(&text, "%d tests skipped themselves\n", skipped)
 	}
-	if _, err := io.WriteString(out, text.String()); err != nil {
-		return err
+	if unfinished > 0 {
+		fmt.Fprintf(&text, "%d of %d tests have no result, because the time ran out or their process failed\n", unfinished, len(tests))
 	}
+	return text.String()
+}
 
-	switch {
-	case failed > 0:
-		return fmt.Errorf("%d of %d tests failed; their output is in %s", failed, len(tests), failuresFile)
-	case total == 0 && unfinished > 0:
-		return errors.New("the time ran out before any test had finished")
+// progressLine matches the lines of go test -v that say nothing about a failure.
+var progressLine = regexp.MustCompile(`(?m)^ *(=== [A-Z]+|--- PASS:|--- SKIP:) .*\n`)
+
+// excerpt returns enough of the output of failed commands to diagnose them in CI, which keeps no files.
+func excerpt(log string) string {
+	const half = 100
+	lines := slices.Collect(strings.Lines(progressLine.ReplaceAllString(log, "")))
+	if len(lines) > 2*half {
+		lines = slices.Concat(lines[:half], []string{"...\n"}, lines[len(lines)-half:])
 	}
-	return nil
+	return strings.Join(lines, "")
 }

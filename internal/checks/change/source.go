@@ -1,4 +1,4 @@
-package main
+package change
 
 import (
 	"go/ast"
@@ -13,8 +13,8 @@ import (
 
 // A declaration is a top-level function, method, type, variable or constant in a test file.
 type declaration struct {
-	name   string
-	isTest bool
+	name, file string
+	isTest     bool
 	// code is the declaration without its comments and layout, which do not change what a test does.
 	code string
 	// identifiers are all names that occur in the declaration.
@@ -23,34 +23,20 @@ type declaration struct {
 
 func (d *declaration) usesVirtualTime() bool { return d.identifiers["synctest"] }
 
-// declarations are the declarations in the test files of one folder, by name. Methods of different types can share a name.
+// declarations are the declarations in some test files, by name. Methods of different types can share a name.
 type declarations map[string][]*declaration
 
 // testName matches the names that go test accepts for a test function.
 var testName = regexp.MustCompile(`^Test($|\P{Ll})`)
 
-func parseFiles(names []string, read func(name string) ([]byte, error)) (declarations, error) {
-	all := declarations{}
-	for _, name := range names {
-		source, err := read(name)
-		if err != nil {
-			return nil, err
-		}
-		if err := all.addFile(name, source); err != nil {
-			return nil, err
-		}
-	}
-	return all, nil
-}
-
-func (all declarations) addFile(name string, source []byte) error {
-	file, err := parser.ParseFile(token.NewFileSet(), name, source, parser.SkipObjectResolution)
+func (all declarations) addFile(path string, source []byte) error {
+	file, err := parser.ParseFile(token.NewFileSet(), path, source, parser.SkipObjectResolution)
 	if err != nil {
 		return err
 	}
 	add := func(name *ast.Ident, node ast.Node, isTest bool) {
 		d := scan(source[node.Pos()-file.FileStart : node.End()-file.FileStart])
-		d.name, d.isTest = name.Name, isTest
+		d.name, d.file, d.isTest = name.Name, path, isTest
 		all[d.name] = append(all[d.name], d)
 	}
 	ast.Inspect(file, func(node ast.Node) bool {

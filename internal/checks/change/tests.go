@@ -1,0 +1,58 @@
+package change
+
+import (
+	"go/build"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// A Test is a top-level test function.
+type Test struct {
+	Name string
+	// VirtualTime is true if the test uses testing/synctest.
+	VirtualTime bool
+
+	// uses are the test's declaration and those of its helpers in test files.
+	uses []*declaration
+}
+
+// Tests returns the tests that the package in dir has on this platform, sorted by name.
+func Tests(root, dir string) ([]Test, error) {
+	folder := filepath.Join(root, dir)
+	entries, err := os.ReadDir(folder)
+	if err != nil {
+		return nil, err
+	}
+	all := declarations{}
+	for _, entry := range entries {
+		name := entry.Name()
+		if !strings.HasSuffix(name, "_test.go") {
+			continue
+		}
+		if matches, err := build.Default.MatchFile(folder, name); err == nil && !matches { // addFile reports syntax errors
+			continue
+		}
+		source, err := os.ReadFile(filepath.Join(folder, name))
+		if err != nil {
+			return nil, err
+		}
+		if err := all.addFile(path.Join(dir, name), source); err != nil {
+			return nil, err
+		}
+	}
+	var tests []Test
+	for _, d := range all.tests() {
+		uses := all.usedBy(d)
+		tests = append(tests, Test{Name: d.name, VirtualTime: slices.ContainsFunc(uses, (*declaration).usesVirtualTime), uses: uses})
+	}
+	return tests, nil
+}
+
+// HasTest reports whether a test was added or edited, also through a helper in a test file. Comments, layout and a move to
+// another file or package do not count.
+func (s *Set) HasTest(t Test) bool {
+	return slices.ContainsFunc(t.uses, func(d *declaration) bool { return s.Has(d.file) && !s.old.contains(d) })
+}
