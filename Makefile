@@ -7,20 +7,28 @@ SHELL := bash
 
 EACH := scripts/each-module
 
+# scripts/steps runs targets of this file.
+export MAKE
+MAKEFLAGS += --no-print-directory
+
 # golangci-lint is built from source once per version, for this checkout alone.
 LINT_VERSION := v2.15.0
 LINT := $(CURDIR)/.bin/golangci-lint-$(LINT_VERSION)
 
 # The race detector needs a C compiler. Without one, tests run without it, but not in CI.
 NO_RACE = no C compiler, so no race detector (CGO_ENABLED=0)
-RACE = $(if $(filter 1,$(shell go env CGO_ENABLED)),-race,$(if $(filter true,$(CI)),$(error $(NO_RACE)),$(warning $(NO_RACE))))
+CGO := $(shell go env CGO_ENABLED)
+RACE = $(if $(filter 1,$(CGO)),-race,$(if $(filter true,$(CI)),$(error $(NO_RACE)),$(warning $(NO_RACE))))
 
 COUNT ?= 3
 BENCH ?= .
 PLAN ?= full
 FUZZTIME ?= 1m
 SOAK ?= 30m
-RELEASE = $(shell sed -n 's/^const release = "\(.*\)"$$/\1/p' internal/checks/upgrade/release_test.go)
+
+# The commit with which check and the targets *-changed compare the working tree. scripts/base has the default.
+BASE ?= $(SINCE)
+BASE_COMMIT = "$$(scripts/base '$(BASE)')"
 
 # Packages of simulations take minutes under the race detector, and longer on a machine that others use too.
 TIMEOUT := -timeout 45m
@@ -33,55 +41,112 @@ list = @echo "$(2)"; awk -F ':.*\#\# $(1): ' 'NF == 2 && /^[a-z-]+:/ { printf " 
 
 .PHONY: help help-all
 help:
-	$(call list,first,Before a commit:)
+	$(call list,first,Everyday targets:)
 	@echo "make help-all also lists the targets that verify, measure and generate."
 
 help-all:
-	$(call list,first,Before a commit:)
+	$(call list,first,Everyday targets:)
 	$(call list,test,More tests:)
 	$(call list,verify,Verify the guarantees:)
 	$(call list,compatibility,Check compatibility:)
 	$(call list,measure,Measure performance:)
 	$(call list,generate,Generate files:)
 
+# Every set of flags compiles the standard library and go-redis anew, so the everyday targets have only two: with and without
+# the race detector. Programs that tests build inherit them. Nobody debugs these binaries, and compiling takes two thirds of
+# the time without inlined calls and without debug information.
+QUICK_BUILD := $(shell go env GOFLAGS) '-gcflags=all=-dwarf=false -l'
+WITHOUT_RACE := demo test simulate-seeds simulate-models mutants mutants-changed
+WITH_RACE := test-race test-changed test-long-library test-long-command test-long-modules test-containers test-all upgrade lint lint-changed
+$(WITHOUT_RACE): export GOFLAGS := $(QUICK_BUILD)
+$(WITH_RACE) repeat: export GOFLAGS = $(QUICK_BUILD) $(RACE)
+
+# The compiler is a third faster with fewer garbage collections.
+$(WITHOUT_RACE) $(WITH_RACE): export GOGC ?= 400
+
+# By default, the race detector sleeps for a second before a program exits.
+export GORACE ?= atexit_sleep_ms=0
+
+PROCESSORS := $(shell getconf _NPROCESSORS_ONLN)
+
+# Tests get the default garbage collector back. Go reuses a cached result only for the same -exec, and so only for the same
+# build of Redis, even if redis-server is a version manager's wrapper. Package internal/testenv has the other rules.
+TEST_ENV = env GOGC=100 TEST_REDIS_BUILD=$(firstword $(shell redis-server --version 2>/dev/null | cksum))
+
 # Each module alone, as its users get it, without the versions that the workspace agrees on. Lint runs vet. Most tests
-# wait more than they compute, so more packages are tested at once than there are processors.
-GO_TEST := GOWORK=off go test -vet=off -p $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN)))) $(TIMEOUT)
+# wait more than they compute, so more packages and tests run at once than there are processors.
+GO_TEST = env GOWORK=off go test -vet=off -exec '$(TEST_ENV)' -p $$((2 * $(PROCESSORS))) -parallel 8 $(TIMEOUT)
 
-# Programs that tests build, and lint, use the same flags, or everything would be compiled a second time. Nobody debugs
-# these binaries, and compiling takes two thirds of the time without inlined calls and without debug information.
-test test-long test-containers test-all repeat lint: export GOFLAGS := $(shell go env GOFLAGS) $(RACE) '-gcflags=all=-dwarf=false -l'
+# The long tests start more processes, and measure time. They are never cached, because Go cannot tell when a database, a
+# client in another language or a program that a test builds has changed.
+LONG_TEST = $(GO_TEST) -short -count=1 -parallel 4
 
-# What programs import. Its tests need nothing but Redis; those that take long are named TestProve. The queue comes first,
-# because its tests wait for a minute, and other packages can be compiled meanwhile. The tests of reconfigure and stampede
-# also mostly wait, and would leave the processors idle if they ran last.
+# What programs import. Its tests need nothing but Redis; those that take long are named TestProve. The packages whose tests
+# wait longest come first, so that other packages are compiled meanwhile.
 LIBRARY := ./redlock/taskqueue ./redlock/reconfigure . ./clock/... ./quorum/... ./redlock/stampede ./redlock/...
 
-.PHONY: test
-test: redis ## first: test the library with the race detector, in three to four minutes; run this before a commit
-	$(GO_TEST) -short -skip '^TestProve' $(LIBRARY)
-	@echo "All passed. The command, faults on real servers, databases and other languages are tested by: make test-long"
+.PHONY: demo
+demo: ## first: let eight workers share a lock while servers fail, for 15 seconds
+	@echo "Compiling the demo. The first time, that takes about a minute."
+	GOWORK=off go run ./cmd/redlock demo
 
-.PHONY: test-long
+.PHONY: test test-race
+test: redis ## first: test every package of the library
+test-race: redis ## first: test every package of the library with the race detector
+test test-race:
+	@echo "Compiling and testing the library."
+	@scripts/report-skips "All passed. The command, faults on real servers, databases and other languages are tested by: make test-long" \
+		$(GO_TEST) -short -skip '^TestProve' $(LIBRARY)
+
+.PHONY: check
+check: ## first: test, repeat, mutate and lint what differs from the commit BASE; run this before a commit
+	@scripts/check '$(BASE)'
+
+AFFECTED = go run -race=false ./internal/checks/affected -since $(BASE_COMMIT)
+
+# A change to any file can fail the last two commands, which read the sources, the pages and the mutants.
+.PHONY: test-changed
+test-changed: export REDLOCK_REDIS_IMAGE ?= local
+test-changed: redis ## test: the part of check that tests the changed packages with the race detector
+	@$(AFFECTED) -parents $(GO_TEST) -short -skip '^TestProve'
+	@$(AFFECTED) -tests TestProve $(LONG_TEST)
+	@$(GO_TEST) -race=false -short -skip '^TestProve' . ./internal/checks
+	@$(GO_TEST) -race=false -run FitTheCode ./internal/checks/mutants
+
+# Its three parts mostly wait, so they run at the same time.
+.PHONY: test-long test-long-command test-long-library test-long-modules
 test-long: redis databases clients history ## first: test the command, the examples and faults on real servers, in short form
-	$(GO_TEST) -short -run '^TestProve' $(LIBRARY)
-	$(GO_TEST) -short ./cmd/... ./chaos/... ./internal/... ./benchmarks/...
-	for module in examples redlock/redlockgocron redlock/redlockotel redlock/redlockprom; do (cd $$module && $(GO_TEST) -short ./...); done
-	cd benchmarks/peers && $(GO_TEST) -short . ./rollout
-	cd chaos/failover && $(GO_TEST) -short .
+	@scripts/report-skips "All passed." scripts/steps test-long-command+test-long-library+test-long-modules
+
+test-long-command:
+	$(LONG_TEST) ./cmd/... ./chaos/... ./internal/... ./benchmarks/...
+
+# Linking a package's tests takes seconds, so this leaves out the packages without a slow test.
+test-long-library:
+	packages=$$(GOWORK=off go list -find $(LIBRARY) | sed 's|^github.com/quorumlock/quorumlock|.|'); \
+	$(LONG_TEST) -p $(PROCESSORS) -run '^TestProve' \
+		$$(for folder in $$packages; do if grep -qs '^func TestProve' $$folder/*_test.go; then echo $$folder; fi; done)
+
+test-long-modules:
+	status=0; \
+	in_module() { (cd $$1 && shift && $(LONG_TEST) "$$@") || status=1; }; \
+	in_module chaos/failover .; \
+	in_module benchmarks/peers . ./rollout; \
+	for module in examples redlock/redlockgocron redlock/redlockotel redlock/redlockprom; do in_module $$module ./...; done; \
+	exit $$status
 
 # The image is built from this machine's redis-server, so that the result does not depend on a registry.
 .PHONY: test-containers
 test-containers: redis docker compose ## test: kill and restart Redis containers under load, in short form
-	cd chaos/containers && REDLOCK_REDIS_IMAGE=$${REDLOCK_REDIS_IMAGE:-local} $(GO_TEST) -short ./...
+	cd chaos/containers && REDLOCK_REDIS_IMAGE=$${REDLOCK_REDIS_IMAGE:-local} \
+		../../scripts/report-skips "All passed." $(LONG_TEST) -parallel $(PROCESSORS) ./...
 
-# These do not inherit the race detector from test-all: under it some simulations skip themselves, and a test of watermill
-# has a race of its own.
-simulate suites: export GOFLAGS := $(shell go env GOFLAGS)
+# It does not inherit the race detector from test-all, because a test of watermill has a race of its own.
+suites: export GOFLAGS := $(shell go env GOFLAGS)
 
 .PHONY: test-all
 test-all: redis databases clients history docker compose simulate suites ## test: run every test of every module in its long form; run this before a release
-	$(EACH) env $(GO_TEST) -skip '^TestProveSuites' ./...
+	scripts/report-skips "All passed." $(EACH) $(GO_TEST) -count=1 -parallel $(PROCESSORS) -skip '^TestProveSuites' ./...
 
 # The target repeat runs tests in random order with 1, 2 and 8 processors, and prints how often each test failed. PACKAGES
 # narrows the selection.
@@ -90,17 +155,17 @@ WHICH ?= all
 # Each test that matches TESTS, COUNT times, beside busy loops.
 REPEAT_all = -busy -count $(COUNT) -run '$(TESTS)'
 
-# The tests that were added or changed since the release, or since the commit SINCE. This leaves out the tests that start
-# containers, which would outlive a test that is killed when the time is up, and the suites of other projects.
-REPEAT_changed = -changed-since $(or $(SINCE),$(RELEASE)) -for $(or $(FOR),4m) -skip-packages '/chaos/containers|/peers/suites'
+# The tests that were added or changed since BASE. This leaves out the tests that start containers, which would outlive a
+# test that is killed when the time is up, and the suites of other projects.
+REPEAT_changed = -changed-since $(BASE_COMMIT) -for $(or $(FOR),4m) -skip-packages '/chaos/containers|/peers/suites'
 
 # Each test in virtual time, except simulations and models, 100 times with each number of processors.
 REPEAT_virtual = -virtual -count 300 -for $(or $(FOR),45m) -skip-packages '/(chaos|sim|fakeredis|quorumtest|termmodel|tokenmodel)$$'
 
 .PHONY: repeat race repeat-changed repeat-virtual
 repeat: ## test: find flaky tests by repeating them; WHICH=all, changed or virtual
-	for need in redis $(if $(filter-out virtual,$(WHICH)),databases clients history) $(if $(filter all,$(WHICH)),docker compose); do scripts/ensure $$need; done
-	go run ./internal/checks/repeat $(or $(REPEAT_$(WHICH)),$(error WHICH is "$(WHICH)", but must be all, changed or virtual)) $(PACKAGES)
+	@scripts/ensure redis $(if $(filter all,$(WHICH)),databases clients history docker compose)
+	go run -race=false ./internal/checks/repeat $(or $(REPEAT_$(WHICH)),$(error WHICH is "$(WHICH)", but must be all, changed or virtual)) $(PACKAGES)
 
 race repeat-changed repeat-virtual: repeat
 repeat-changed: WHICH = changed
@@ -113,10 +178,14 @@ prove: redis docker browser prometheus ## verify: run the tests behind the publi
 # Packages that only simulate: one goroutine at a time does all of it, so the race detector would find nothing, in minutes.
 SIMULATORS := ./quorum/termmodel ./quorum/tokenmodel ./quorum/quorumtest ./chaos/internal/fakeredis
 
-.PHONY: simulate
-simulate: redis ## verify: run each simulation profile with the seeds FIRST (1) to LAST (100)
+.PHONY: simulate simulate-seeds simulate-models
+simulate: simulate-seeds simulate-models ## verify: run each simulation profile with the seeds FIRST (1) to LAST (100)
+
+simulate-seeds: redis
 	scripts/simulate
-	go test -skip '^TestProve' $(SIMULATORS)
+
+simulate-models: redis
+	$(GO_TEST) -skip '^TestProve' $(SIMULATORS)
 
 .PHONY: model
 model: ## verify: check the larger models of tokens and replicated groups; 5 minutes, 1 GB
@@ -124,7 +193,7 @@ model: ## verify: check the larger models of tokens and replicated groups; 5 min
 
 .PHONY: upgrade
 upgrade: redis history ## compatibility: share servers with the released version, and compare the exported API
-	REDLOCK_PROVE=1 GOWORK=off go test $(RACE) -count=1 -v $(TIMEOUT) ./internal/checks/upgrade
+	REDLOCK_PROVE=1 GOWORK=off go test -count=1 -v $(TIMEOUT) ./internal/checks/upgrade
 
 .PHONY: installs
 installs: redis history ## compatibility: install each module and the command from a git URL
@@ -148,13 +217,16 @@ versions: ## compatibility: test each Redis and Valkey version that Debian has, 
 suites: redis ## compatibility: run the test suites of Vault, watermill, redsync, redislock and, with REDIS_PY, redis-py
 	cd benchmarks/peers/suites && GOWORK=off go test -count=1 $(TIMEOUT)
 
-# Compiling is most of its time, and a third faster with fewer garbage collections. Some tests wait, so one more mutant is
-# tried at once than there are processors.
-.PHONY: mutants
-mutants: export GOGC ?= 400
-mutants: export GOFLAGS := $(shell go env GOFLAGS) -gcflags=all=-dwarf=false '-ldflags=-s -w'
+# Some tests wait, so one more mutant is tried at once than there are processors.
+MUTANTS = go run ./internal/checks/mutants -parallel $$(($(PROCESSORS) + 1))
+MUTANTS_FOR ?= 2m
+
+.PHONY: mutants mutants-changed
 mutants: redis ## verify: check that a test catches each broken variant of the code; FLAGS=-all names all
-	go run ./internal/checks/mutants -parallel $$(($$(getconf _NPROCESSORS_ONLN) + 1)) $(FLAGS)
+	$(MUTANTS) $(FLAGS)
+
+mutants-changed: redis ## verify: the part of check that tries the mutants whose file or test has changed, for MUTANTS_FOR (2m)
+	$(MUTANTS) -since $(BASE_COMMIT) -for $(MUTANTS_FOR) $(FLAGS)
 
 # Chaos on real servers: SCENARIO names some, SEED chooses others' victims, CHAOS_FOR is how long each makes faults.
 SCENARIO ?= all,broken
@@ -223,14 +295,26 @@ dist: ## generate: the command for each system, with checksums, in dist
 	cd dist && sha256sum redlock-* > SHA256SUMS
 	ls -l dist
 
-.PHONY: lint
+# These rules take seconds for the whole project. TestProveOtherSystems also finds a change that breaks an importer.
+define LINT_FILES
+@unformatted=$$(gofmt -l .); \
+	if [[ -n "$$unformatted" ]]; then echo "not formatted, run gofmt -w on:" $$unformatted >&2; exit 1; fi
+if command -v luacheck >/dev/null; then luacheck --quiet --no-color .; fi
+@$(GO_TEST) -race=false -run '^TestProveOtherSystems$$' .
+endef
+
+RUN_LINTER := $(LINT) run --allow-parallel-runners
+
+.PHONY: lint lint-changed
 lint: $(LINT) luacheck ## first: check formatting, vet and lint rules, Lua, go.mod files, and builds for other systems
-	@unformatted=$$(gofmt -l .); \
-		if [[ -n "$$unformatted" ]]; then echo "not formatted, run gofmt -w on:" $$unformatted >&2; exit 1; fi
-	if command -v luacheck >/dev/null; then luacheck --quiet --no-color .; fi
-	$(EACH) $(LINT) run
+	$(EACH) $(RUN_LINTER)
 	$(EACH) go mod tidy -diff
-	GOFLAGS= go test -run '^TestProveOtherSystems$$' .
+	$(LINT_FILES)
+
+lint-changed: $(LINT) luacheck ## test: the part of check that lints the changed packages
+	@$(AFFECTED) $(RUN_LINTER)
+	@$(AFFECTED) sh -c 'go mod tidy -diff'
+	$(LINT_FILES)
 
 .PHONY: fmt
 fmt: $(LINT) ## first: format the code as lint requires

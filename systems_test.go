@@ -1,6 +1,6 @@
 //go:build !race
 
-// The race detector would make this test six times as slow, so make lint runs it instead of make test.
+// The race detector would make this test six times as slow, so make lint runs it instead of make test-long.
 
 package quorumlock_test
 

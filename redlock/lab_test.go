@@ -16,8 +16,8 @@ import (
 )
 
 // The tests whose names start with TestProve check the promises of docs/guarantees.md on real redis-server processes, with
-// injected faults. Under "make test" they are short and check only correctness. Under "make prove" they run in full, and
-// also check and print timing figures.
+// injected faults. Under "make test-long" they are short and check only correctness. Under "make prove" they run in full,
+// and also check and print timing figures.
 
 // scaled returns the number of rounds to run: all in a full run, otherwise few.
 func scaled(few, all int) int {
