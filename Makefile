@@ -54,28 +54,26 @@ help-all:
 
 # Every set of flags compiles the standard library and go-redis anew, so the everyday targets have only two: with and without
 # the race detector. Programs that tests build inherit them. Nobody debugs these binaries, and compiling takes two thirds of
-# the time without inlined calls and without debug information.
-QUICK_BUILD := $(shell go env GOFLAGS) '-gcflags=all=-dwarf=false -l'
+# the time without inlined calls and without debug information. Fewer garbage collections make the compiler faster still;
+# -toolexec keeps that setting from the tests.
+QUICK_BUILD := $(shell go env GOFLAGS) '-gcflags=all=-dwarf=false -l' '-toolexec=env GOGC=400'
 WITHOUT_RACE := demo test simulate-seeds simulate-models mutants mutants-changed
 WITH_RACE := test-race test-changed test-long-library test-long-command test-long-modules test-containers test-all upgrade lint lint-changed
 $(WITHOUT_RACE): export GOFLAGS := $(QUICK_BUILD)
 $(WITH_RACE) repeat: export GOFLAGS = $(QUICK_BUILD) $(RACE)
-
-# The compiler is a third faster with fewer garbage collections.
-$(WITHOUT_RACE) $(WITH_RACE): export GOGC ?= 400
 
 # By default, the race detector sleeps for a second before a program exits.
 export GORACE ?= atexit_sleep_ms=0
 
 PROCESSORS := $(shell getconf _NPROCESSORS_ONLN)
 
-# Tests get the default garbage collector back. Go reuses a cached result only for the same -exec, and so only for the same
-# build of Redis, even if redis-server is a version manager's wrapper. Package internal/testenv has the other rules.
-TEST_ENV = env GOGC=100 TEST_REDIS_BUILD=$(firstword $(shell redis-server --version 2>/dev/null | cksum))
+# Go reuses a cached result only if this value is the same. Package internal/testenv reads it. It notices by itself when
+# redis-server is replaced, but not when a version manager's wrapper starts another version.
+VERSIONS = TEST_PROGRAM_VERSIONS=$(firstword $(shell { redis-server --version || true; } 2>/dev/null | cksum))
 
 # Each module alone, as its users get it, without the versions that the workspace agrees on. Lint runs vet. Most tests
 # wait more than they compute, so more packages and tests run at once than there are processors.
-GO_TEST = env GOWORK=off go test -vet=off -exec '$(TEST_ENV)' -p $$((2 * $(PROCESSORS))) -parallel 8 $(TIMEOUT)
+GO_TEST = env GOWORK=off $(VERSIONS) go test -vet=off -p $$((2 * $(PROCESSORS))) -parallel 8 $(TIMEOUT)
 
 # The long tests start more processes, and measure time. They are never cached, because Go cannot tell when a database, a
 # client in another language or a program that a test builds has changed.
@@ -217,11 +215,13 @@ versions: ## compatibility: test each Redis and Valkey version that Debian has, 
 suites: redis ## compatibility: run the test suites of Vault, watermill, redsync, redislock and, with REDIS_PY, redis-py
 	cd benchmarks/peers/suites && GOWORK=off go test -count=1 $(TIMEOUT)
 
-# Some tests wait, so one more mutant is tried at once than there are processors.
+# Some tests wait, so one more mutant is tried at once than there are processors. The program has a -toolexec of its own, so
+# the compiler gets GOGC from the environment.
 MUTANTS = go run ./internal/checks/mutants -parallel $$(($(PROCESSORS) + 1))
 MUTANTS_FOR ?= 2m
 
 .PHONY: mutants mutants-changed
+mutants mutants-changed: export GOGC ?= 400
 mutants: redis ## verify: check that a test catches each broken variant of the code; FLAGS=-all names all
 	$(MUTANTS) $(FLAGS)
 

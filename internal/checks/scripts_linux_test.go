@@ -165,6 +165,8 @@ func TestCheck_ComparesWorkingTreeWithBase(t *testing.T) {
 	checkouttest.Git(t, c.dir, "switch", "--create", "feature")
 	checkouttest.Commit(t, c.dir, nil)
 	c.want(0, check, "base "+first)
+	later := checkouttest.Git(t, c.dir, "commit-tree", "-p", first, "-m", "on another branch", first+"^{tree}")
+	c.want(0, append(check, later), "base "+first)
 	c.want(0, append(check, "HEAD"), "^Nothing differs")
 
 	checkouttest.Write(t, c.dir, checkouttest.Files{"broken": "new"})

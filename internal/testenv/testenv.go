@@ -71,7 +71,7 @@ func LookPath(name string) (string, error) {
 		for _, dir := range filepath.SplitList(os.Getenv("PATH")) {
 			_, _ = os.Stat(rootFromModule + filepath.Join(dir, name)) // only the go command needs the result
 		}
-		_, _ = os.Stat(rootFromModule + path)
+		_ = os.Getenv("TEST_PROGRAM_VERSIONS") // the go command also notices each variable that a test has read; see the Makefile
 	}
 	return path, err
 }

@@ -27,11 +27,13 @@ func TestCachedResult_IsReusedOnlyWithSameProgram(t *testing.T) {
 			t.Parallel()
 			first, second, log := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "skips")
 			run := tc.run + "|" + rand.Text() // another process that runs this test must not replace the entry in the cache
+			versions := "old"
 			goTest := func(when string, wantCached, wantSkip bool) {
 				t.Helper()
 				testkit.Must(t, os.WriteFile(log, nil, 0o600))
 				cmd := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-run", run, "./testdata/sample")
-				cmd.Env = append(os.Environ(), "CI=", "TEST_SKIP_LOG="+log, "PATH="+first+":"+second+":"+os.Getenv("PATH"))
+				cmd.Env = append(os.Environ(), "CI=", "TEST_SKIP_LOG="+log, "PATH="+first+":"+second+":"+os.Getenv("PATH"),
+					"TEST_PROGRAM_VERSIONS="+versions)
 				out, err := cmd.CombinedOutput()
 				if err != nil || strings.Contains(string(out), "(cached)") != wantCached {
 					t.Errorf("%s: go test printed %q with the error %v, want cached = %v", when, out, err, wantCached)
@@ -55,6 +57,8 @@ func TestCachedResult_IsReusedOnlyWithSameProgram(t *testing.T) {
 			goTest("after an upgrade in place", false, false)
 			install(first, time.Unix(2e9, 0))
 			goTest("with another program earlier on the PATH", false, false)
+			versions = "new"
+			goTest("after the program has begun to start another version", false, false)
 		})
 	}
 }
