@@ -337,6 +337,11 @@ reference: redis ## generate: docs/reference, from the code
 redis databases clients history docker compose browser prometheus luacheck:
 	@scripts/ensure $@
 
+# go mod tidy downloads every module that the tests and the linter load. lint reports its findings.
+.PHONY: downloads
+downloads:
+	@$(EACH) go mod tidy -diff >/dev/null || true
+
 .PHONY: linter
 linter: $(LINT)
 

@@ -23,7 +23,8 @@ await() { until [[ -e state/$1 ]]; do sleep 0.01; done; }
 [[ ! -e state/$1 ]] || . "state/$1"
 `
 
-// A checkout has the project's scripts, and fakes of make, go and redis-server.
+// A checkout has the project's scripts, and fakes of make, go and redis-server. Its chrt keeps the priority, because an idle
+// process can wait for minutes on a busy machine.
 type checkout struct {
 	t   *testing.T
 	dir string
@@ -35,6 +36,7 @@ func newCheckout(t *testing.T, targets map[string]string) checkout {
 	files := checkouttest.Files{
 		".gitignore": "/state\n", "state/calls": "\n", "bin/make": fakeMake,
 		"bin/go": "#!/bin/sh\necho \"go $*\" >>state/calls\n", "bin/redis-server": "#!/bin/sh\n",
+		"bin/chrt": "#!/bin/sh\nshift 2\nexec \"$@\"\n",
 	}
 	for _, name := range []string{".ci/run", "scripts/steps", "scripts/base", "scripts/check", "scripts/report-skips"} {
 		text, err := os.ReadFile(filepath.Join("..", "..", name))
