@@ -6,6 +6,7 @@
 package testenv
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -13,6 +14,14 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+)
+
+const (
+	// inputLogFlag names the file in which a test binary lists the files and variables that its tests have read.
+	inputLogFlag = "test.testlogfile"
+
+	// versionsVariable is set by the Makefile, to a value that changes with the version of Redis.
+	versionsVariable = "TEST_PROGRAM_VERSIONS"
 )
 
 // T is the part of testing.TB that [Skipf] needs.
@@ -43,37 +52,67 @@ func NoteSkip(reason string) {
 		return
 	}
 	line, _, _ := strings.Cut(reason, "\n")
-	log, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
-	if err == nil {
-		defer log.Close() //nolint:errcheck // the write is not buffered
-		_, err = fmt.Fprintln(log, line)
-	}
-	if err != nil {
+	if err := appendLine(path, line); err != nil {
 		panic(fmt.Sprintf("cannot record a skipped test, which would then count as passed: %v", err))
 	}
 }
 
-// disableCache removes the log in which a test binary lists its inputs. The go command caches no result without that log.
+// appendLine appends to an existing file in one write, so that several processes can share the file.
+func appendLine(path, line string) error {
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		return err
+	}
+	_, err = file.WriteString(line + "\n")
+	return errors.Join(err, file.Close())
+}
+
+// disableCache removes the log of inputs. The go command caches no result without that log.
 var disableCache = sync.OnceFunc(func() {
-	if logFlag := flag.Lookup("test.testlogfile"); logFlag != nil {
+	if logFlag := flag.Lookup(inputLogFlag); logFlag != nil {
 		_ = os.Remove(logFlag.Value.String()) // there is none before the tests start, or if caching is off
 		_ = logFlag.Value.Set("")             // a string flag accepts any value
 	}
 })
 
-// LookPath is [exec.LookPath]. In a test, it also makes the cached result depend on the program that it finds, so that the
-// test runs again after that program is replaced.
+// LookPath is [exec.LookPath]. In a test, it also makes the cached result depend on the program, so that the test runs again
+// after the program is replaced.
 func LookPath(name string) (string, error) {
-	path, err := exec.LookPath(name)
-	if err == nil && filepath.IsAbs(path) && flag.Lookup("test.testlogfile") != nil {
-		// The go command notices the size and time of each file that a test has inspected, if the path starts with the
-		// module's folder. It does not resolve "..". All folders of PATH count, because a new file can take precedence.
-		for _, dir := range filepath.SplitList(os.Getenv("PATH")) {
-			_, _ = os.Stat(rootFromModule + filepath.Join(dir, name)) // only the go command needs the result
+	if flag.Lookup(inputLogFlag) != nil {
+		// The test binary adds these two calls to its log of inputs.
+		for _, file := range candidates(name) {
+			_, _ = os.Stat(file)
 		}
-		_ = os.Getenv("TEST_PROGRAM_VERSIONS") // the go command also notices each variable that a test has read; see the Makefile
+		_ = os.Getenv(versionsVariable)
 	}
-	return path, err
+	return exec.LookPath(name)
+}
+
+// NoteProgram does for TestMain what [LookPath] does for a test. Call it after the tests have run. It writes the log of
+// inputs itself, because a test binary logs only while its tests run.
+func NoteProgram(name string) {
+	logFlag := flag.Lookup(inputLogFlag)
+	if logFlag == nil || logFlag.Value.String() == "" {
+		return
+	}
+	lines := []string{"getenv " + versionsVariable}
+	for _, file := range candidates(name) {
+		lines = append(lines, "stat "+file)
+	}
+	if appendLine(logFlag.Value.String(), strings.Join(lines, "\n")) != nil {
+		disableCache()
+	}
+}
+
+// candidates returns the files in which the PATH can have a program. All of them count, because a new one can take precedence.
+// The go command notices a change of a file's size or time only if its path starts with the module's folder, but it does
+// not resolve "..", so each path starts there.
+func candidates(name string) []string {
+	var files []string
+	for _, dir := range filepath.SplitList(os.Getenv("PATH")) {
+		files = append(files, rootFromModule+filepath.Join(dir, name))
+	}
+	return files
 }
 
 // rootFromModule leads from the folder of the tested package to the root of the file system. Surplus ".." stay at the root.

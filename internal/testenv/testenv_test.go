@@ -20,8 +20,8 @@ func TestCachedResult_IsReusedOnlyWithSameProgram(t *testing.T) {
 		t.Skip("the programs of this test are shell scripts")
 	}
 	for name, tc := range map[string]struct{ run, reason string }{
-		"a test needs the program":    {"TestNeedsProgram", "this test needs sample-program"},
-		"TestMain skips the examples": {"Example|TestFindsProgram", "the examples need sample-program"},
+		"a test needs the program":   {"TestNeedsProgram", "this test needs sample-program"},
+		"TestMain needs the program": {"Example", "the examples need sample-program"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -12,15 +12,16 @@ import (
 
 const program = "sample-program"
 
-// TestMain skips examples as quorumtest.WithExampleServers does, before the test binary begins to log its inputs.
+// TestMain provides the program for the examples, as quorumtest.WithExampleServers does.
 func TestMain(m *testing.M) {
 	flag.Parse()
-	if _, err := exec.LookPath(program); err != nil && strings.Contains(flag.Lookup("test.run").Value.String(), "Example") {
-		testenv.NoteSkip("the examples need " + program)
+	if strings.Contains(flag.Lookup("test.run").Value.String(), "Example") {
+		if _, err := exec.LookPath(program); err != nil {
+			testenv.NoteSkip("the examples need " + program)
+		}
+		defer testenv.NoteProgram(program)
 	}
 	m.Run()
 }
 
 func TestNeedsProgram(t *testing.T) { testkit.NeedProgram(t, program) }
-
-func TestFindsProgram(t *testing.T) { t.Log(testenv.LookPath(program)) }
