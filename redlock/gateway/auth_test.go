@@ -271,7 +271,7 @@ func TestAuth_LimitsAttemptsPerConnection(t *testing.T) {
 
 // A client that does not log in in time is disconnected, even if it keeps sending commands.
 func TestAuth_DisconnectsClientThatDoesNotLogIn(t *testing.T) {
-	t.Parallel()
+	// Not parallel: the gateway has a short timeout, which a stall could trigger too early.
 	s := newFleet(t).gateway(gateway.WithUsers(users(t)), gateway.WithReadTimeout(200*time.Millisecond))
 	user := s.login("default")
 	silent, busy := s.dial(), s.dial()

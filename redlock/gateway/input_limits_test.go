@@ -24,7 +24,7 @@ func bulk(args ...string) string {
 
 // Invalid input gets an error in the style of Redis or closes the connection, and leaves no lease.
 func TestInvalidInput_GetsErrorAndLeavesNoLease(t *testing.T) {
-	t.Parallel()
+	// Not parallel: the gateway has a short timeout, which a stall could trigger too early.
 	f := newFleet(t)
 	s := f.gateway(gateway.WithMaxArgument(2 << 20))
 	const silent = "half a command, then nothing"
@@ -189,7 +189,7 @@ func TestMaxPipeline_DisconnectsClientOverLimit(t *testing.T) {
 
 // A client that does not read its replies is disconnected, and does not delay others.
 func TestWriteTimeout_DisconnectsClientThatDoesNotRead(t *testing.T) {
-	t.Parallel()
+	// Not parallel: the gateway has a short timeout, which a stall could trigger too early.
 	s := newFleet(t).gateway(gateway.WithWriteTimeout(100*time.Millisecond), gateway.WithMaxPipeline(1<<30))
 	l := s.dial()
 	go func() {
@@ -220,18 +220,19 @@ func TestMaxConnections_RejectsClientOverLimit(t *testing.T) {
 }
 
 func TestIdleTimeout_ClosesConnectionUnlessItRenewsALease(t *testing.T) {
-	t.Parallel()
-	s := newFleet(t).gateway(gateway.WithIdleTimeout(100 * time.Millisecond))
-	tied := s.holder("60000")
-	idle := s.dial()
-	if got := idle.read(); got != "closed" {
-		t.Errorf("the idle connection read %q, want closed", got)
-	}
-	tied.want("PING", "+PONG")
-	tied.want("LOCK.RELEASE job one", ":1")
-	if got := tied.read(); got != "closed" {
-		t.Errorf("after the release, the connection read %q, want closed", got)
-	}
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		s := f.gateway(gateway.WithIdleTimeout(100 * time.Millisecond))
+		tied := s.holder("60000")
+		idle := s.dial()
+		if got := idle.read(); got != "closed" {
+			t.Errorf("the idle connection read %q, want closed", got)
+		}
+		tied.want("PING", "+PONG")
+		tied.want("LOCK.RELEASE job one", ":1")
+		if got := tied.read(); got != "closed" {
+			t.Errorf("after the release, the connection read %q, want closed", got)
+		}
+	})
 }
 
 // Commands that are pipelined behind a blocked command are executed after that command returns.
