@@ -179,8 +179,6 @@ type RenewedEvent struct {
 type JeopardyEvent struct {
 	// Name is the lock's name.
 	Name string
-	// Namespace is the namespace of the Locker, or ""; see [WithNamespace].
-	Namespace string
 	// Validity is how long the lease is still valid, counted from Time.
 	Validity time.Duration
 	// Err is the error of the failed extension, or an error that says that node clocks have run ahead.
