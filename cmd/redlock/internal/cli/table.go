@@ -53,9 +53,10 @@ func (t Table) WithoutEmptyColumns() Table {
 	return kept
 }
 
-// Printable returns s unchanged if it is safe to print. It quotes s if s is invalid UTF-8 or could control a terminal.
+// Printable returns s unchanged if it is safe to print. It quotes s if s is invalid UTF-8 or could control a terminal. It
+// also quotes a string that begins with a quotation mark, which could otherwise be mistaken for the quoted form of another.
 func Printable(s string) string {
-	if safetext.Printable(s) == s {
+	if safetext.Printable(s) == s && !strings.HasPrefix(s, `"`) {
 		return s
 	}
 	return strconv.Quote(s)
