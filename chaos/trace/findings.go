@@ -57,7 +57,7 @@ func (t *Trace) Judge() []Finding {
 
 // eachViolation calls found for each violation, lock by lock, and adds the history to counts, unless that is nil.
 func (t *Trace) eachViolation(counts *eventCounts, found func(violation)) {
-	g, c := newLedger(), checker{clocks: t.Clocks, wholeSeconds: t.wholeSeconds, releasers: t.releasers(), found: found}
+	g, c := newLedger(), checker{clocks: t.Clocks, wholeSeconds: t.wholeSeconds, releasers: t.releasers(), found: t.withoutRepeats(found)}
 	t.eachEvent(func(e experiment.Event) {
 		if g.add(e); counts != nil {
 			counts.add(e)
@@ -75,7 +75,7 @@ func (t *Trace) eachViolation(counts *eventCounts, found func(violation)) {
 
 func (t *Trace) finding(v violation) Finding {
 	f := Finding{
-		What: v.what, Lock: v.first.lock.name, Client: v.first.id.Client, Next: v.next.id.Client,
+		What: v.what, Lock: t.lockOf(v), Client: v.first.id.Client, Next: v.next.id.Client,
 		From: t.Began.Add(v.from), To: t.Began.Add(max(v.from, v.to)), Cause: Printable(v.cause),
 		about: v.what, permits: v.permits, tokens: [2]uint64{v.first.token, v.next.token}, zone: t.zone,
 	}

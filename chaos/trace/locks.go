@@ -6,12 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 )
 
 // The field "lock" does not always identify a lock: it lacks the namespace, and JSON has U+FFFD in place of each byte that is not
 // valid UTF-8. Further fields can state the lock's key, which does identify it. Lines with different keys are never compared. A
 // line without a key is compared with every lock that it may mean, so a history in which only some clients state keys hides no
-// overlap.
+// overlap. Two lines without a key are compared only if they have the same name.
 
 // key returns the key of the lock with the given name, or "" if the line does not state it. Only fields next to "lock" count.
 func (r *lineReader) key(name string) (key string, err error) {
@@ -39,18 +40,24 @@ func (r *lineReader) key(name string) (key string, err error) {
 // maxMatchedCopies bounds the memory for the copies that matchUnkeyed makes, to about 100 MB.
 const maxMatchedCopies = 1 << 20
 
-var errTooManyMatches = errors.New(`the line has no "lock_namespace", and too many locks of other lines have its name: ` +
+var errTooManyMatches = errors.New(`too many locks have this name, and some of their lines have no "lock_namespace": ` +
 	"judge the files of each namespace separately")
 
+// A match is the lines with one key, together with the lines without a key that have one name. They are checked as one lock.
+type match struct{ key, name string }
+
 // matchUnkeyed assigns each record without a key to the locks that it may mean: those that other lines log under the same name,
-// or whose key has that name in JSON. If there are several, all but the first get a copy of the record.
+// or whose key has that name in JSON. A record that belongs to several matches is copied.
 func (t *Trace) matchUnkeyed() {
-	meanings := t.meaningsOfNames()
+	byName, byKey := t.findMatches()
 	copies := 0
 	for i := range len(t.records) {
 		r := t.records[i]
-		locks := meanings[r.logged]
-		if r.keyed || len(locks) == 0 {
+		own, locks := r.lock, byName[r.lock]
+		if r.keyed {
+			locks = byKey[r.lock]
+		}
+		if len(locks) == 0 {
 			continue
 		}
 		if copies += len(locks) - 1; copies > maxMatchedCopies && len(locks) > 1 {
@@ -58,9 +65,11 @@ func (t *Trace) matchUnkeyed() {
 			continue
 		}
 		for n, lock := range locks {
-			if lock != r.logged {
-				t.matched = cmp.Or(t.matched, t.place(&r))
-				t.unorderedLocks[lock] = t.unorderedLocks[lock].union(t.unorderedLocks[r.logged])
+			if lock != own {
+				t.unorderedLocks[lock] = t.unorderedLocks[lock].union(t.unorderedLocks[own])
+				if !r.keyed && t.matched == "" {
+					t.matched = t.place(&r)
+				}
 			}
 			if r.lock, r.duplicate = lock, n > 0; r.duplicate {
 				t.records = append(t.records, r)
@@ -71,25 +80,75 @@ func (t *Trace) matchUnkeyed() {
 	}
 }
 
-// meaningsOfNames returns, for each logged name, the locks with a key that the name may mean.
-func (t *Trace) meaningsOfNames() map[int32][]int32 {
-	meanings := make(map[int32][]int32)
-	if !slices.ContainsFunc(t.records, func(r record) bool { return !r.keyed }) {
-		return meanings
+// findMatches sets t.matches and t.keyedClients. It returns the locks under which the matches of each name and of each key are
+// checked. The first match of a key is checked under the key itself, and each further one under a lock that is made up.
+func (t *Trace) findMatches() (byName, byKey map[int32][]int32) {
+	byName, byKey = make(map[int32][]int32), make(map[int32][]int32)
+	t.matches, t.keyedClients = make(map[string]match), make(map[string]bool)
+	unkeyed := make([]bool, len(t.locks.values))
+	for i := range t.records {
+		if r := &t.records[i]; !r.keyed {
+			unkeyed[r.logged] = true
+		}
+	}
+	if !slices.Contains(unkeyed, true) {
+		return nil, nil
 	}
 	known := make(map[[2]int32]bool)
-	add := func(name, lock int32) {
-		if pair := [2]int32{name, lock}; !known[pair] {
-			known[pair], meanings[name] = true, append(meanings[name], lock)
+	add := func(name, key int32) {
+		pair := [2]int32{name, key}
+		if int(name) >= len(unkeyed) || !unkeyed[name] || known[pair] {
+			return
 		}
+		m, lock := match{key: t.locks.values[key], name: t.locks.values[name]}, key
+		if len(byKey[key]) > 0 {
+			lock = t.locks.number(fmt.Sprintf("%s (logged as %q)", m.key, m.name))
+		}
+		known[pair], t.matches[t.locks.values[lock]] = true, m
+		byName[name], byKey[key] = append(byName[name], lock), append(byKey[key], lock)
 	}
 	for i := range t.records {
 		if r := &t.records[i]; r.keyed {
+			t.keyedClients[t.clients.values[r.client]] = true
 			add(r.logged, r.lock)
 			if name, isLogged := t.locks.index[string([]rune(t.locks.values[r.lock]))]; isLogged {
 				add(name, r.lock)
 			}
 		}
 	}
-	return meanings
+	return byName, byKey
+}
+
+// lockOf returns the name under which a violation is reported: the lock's key, unless neither client states keys.
+func (t *Trace) lockOf(v violation) string {
+	m, matched := t.matches[v.first.lock.name]
+	switch {
+	case !matched:
+		return v.first.lock.name
+	case t.keyedClients[v.first.id.Client] || t.keyedClients[v.next.id.Client]:
+		return m.key
+	}
+	return m.name
+}
+
+// withoutRepeats returns a function that calls found, except for a violation that another match has shown with the same lines.
+func (t *Trace) withoutRepeats(found func(violation)) func(violation) {
+	type lines struct {
+		what        Fact
+		sure        bool
+		first, next string
+		to          time.Duration
+	}
+	shownBy := make(map[lines]string)
+	return func(v violation) {
+		lock := v.first.lock.name
+		if _, matched := t.matches[lock]; matched {
+			l := lines{v.what, v.sure, v.first.place, v.next.place, v.to}
+			if other, shown := shownBy[l]; shown && other != lock {
+				return
+			}
+			shownBy[l] = lock
+		}
+		found(v)
+	}
 }

@@ -102,6 +102,9 @@ type store struct {
 	unorderedLocks map[int32]unorderedPeriod
 	// began is the time of the first event of each source.
 	began map[int32]int64
+	// matches has the match that is checked under each lock, and keyedClients the clients that state keys; see locks.go.
+	matches      map[string]match
+	keyedClients map[string]bool
 	// matched is the place of the first line without a key that was assigned to a lock with another name.
 	matched string
 	// stated is the largest clock error that a line states.

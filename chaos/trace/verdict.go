@@ -66,7 +66,7 @@ func (t *Trace) Verdict(since time.Time) *Verdict {
 			return
 		}
 		*totals[found.sure]++
-		key := kind{found.first.lock.name, found.what, found.sure}
+		key := kind{t.lockOf(found), found.what, found.sure}
 		n, known := groups[key]
 		if !known {
 			if sizes[found.sure]++; sizes[found.sure] > maxGroups {
