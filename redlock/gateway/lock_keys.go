@@ -8,9 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
-	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gateway/internal/locks"
 	"github.com/quorumlock/quorumlock/redlock/gateway/internal/resp"
 	"github.com/quorumlock/quorumlock/redlock/internal/redisscript"
@@ -28,12 +25,11 @@ var lockKeysSource string
 var unlessLocks = redisscript.New("unless-locks", lockKeysSource)
 
 const (
-	// sharedValue is the value of a lock's key while readers hold the lock.
-	sharedValue = "shared"
 	// maxKeyChecks limits how often one command checks its keys, because a busy lock has a new value each time.
 	maxKeyChecks = 4
 
 	errLockChanges resp.Error = "TRYAGAIN the key is a lock whose holder keeps changing: try again"
+	errLockUnknown resp.Error = "TRYAGAIN the key may be a held lock, and too few lock nodes can tell: try again"
 )
 
 // A keyChange is a DEL or EXPIRE in database 0.
@@ -62,6 +58,8 @@ func newKeyChange(args []any, keys [][]byte) keyChange {
 type suspectKey struct {
 	key, value string
 	left       time.Duration
+	// recorded is true if another key of the data server shows that this one is a lock.
+	recorded bool
 }
 
 // changeKeys executes k, unless it would do something to a lock that the client cannot do with the lock commands.
@@ -71,7 +69,7 @@ func (c *conn) changeKeys(ctx context.Context, k keyChange) (resp.Value, error) 
 		args[i] = ""
 	}
 	args = append(append(args, k.command), k.rest...)
-	refused := make(map[suspectKey]bool)
+	refusedValues := make([]string, len(k.keys))
 	for range maxKeyChecks {
 		reply, err := redisscript.Run(ctx, c.g.data, redisscript.Call{Script: unlessLocks, Keys: k.keys, Args: args})
 		suspects, is := reply.([]any)
@@ -81,11 +79,11 @@ func (c *conn) changeKeys(ctx context.Context, k keyChange) (resp.Value, error) 
 		for _, item := range suspects {
 			fields := item.([]any)
 			i, millis := fields[0].(int64), fields[2].(int64)
-			s := suspectKey{k.keys[i], fields[1].(string), time.Duration(millis) * time.Millisecond}
+			s := suspectKey{k.keys[i], fields[1].(string), time.Duration(millis) * time.Millisecond, fields[3].(int64) == 1}
 			err := c.checkKeyChange(ctx, k, s)
 			// The lookup of a lock also fails if its holder has just changed, so the refusal stands only if the value stays.
-			if s.left = 0; errors.Is(err, errUnreachable(s.key)) && !refused[s] {
-				refused[s] = true
+			if errors.Is(err, errUnreachable(s.key)) && refusedValues[i] != s.value {
+				refusedValues[i] = s.value
 				continue
 			}
 			if err != nil {
@@ -99,19 +97,16 @@ func (c *conn) changeKeys(ctx context.Context, k keyChange) (resp.Value, error) 
 
 // checkKeyChange returns nil if s is no lock, or if the client could make the change k with the lock commands.
 func (c *conn) checkKeyChange(ctx context.Context, k keyChange, s suspectKey) error {
-	name, holder, found := "", "", false
+	name, holder, err := c.g.locks.FindByKey(ctx, s.key, s.value)
 	switch {
-	case redlock.IsOwnValue(s.value):
-		name, holder, found = c.g.locks.FindByKey(ctx, s.key, s.value)
-	case s.value != sharedValue:
+	case err != nil:
+		c.g.cfg.log.Debug("cannot tell whether a key of the data server is a lock", "client", c.id, "err", err)
+		return errLockUnknown
+	case name == "" && !s.recorded:
 		return nil
 	}
-	if !found {
-		if isLock, err := c.g.hasLockRecords(ctx, s); !isLock || err != nil {
-			return err
-		}
-	}
-	needs := []string{"lock.release"} // a command that names no owner is as powerful as DEL in database 1
+	// Any DEL or EXPIRE can free the lock, whoever owns it. DEL in database 1 needs the same permission for that.
+	needs := []string{"lock.release"}
 	if k.seconds > int64(s.left/time.Second) {
 		needs = append(needs, "lock.extend")
 	}
@@ -137,30 +132,4 @@ func (c *conn) checkKeyChange(ctx context.Context, k keyChange, s suspectKey) er
 func errUnreachable(key string) resp.Error {
 	return resp.Error("NOPERM " + quoteArg([]byte(key)) +
 		" is a held lock that the lock commands of this gateway cannot release: use redlock release, or choose another name")
-}
-
-// hasLockRecords reports whether the data server has the key that accompanies a lock such as s: the set of its readers, or else
-// the state of a lock node. It also reports true if the gateway's Redis user may not look.
-func (g *Gateway) hasLockRecords(ctx context.Context, s suspectKey) (bool, error) {
-	record := func(tag string) string {
-		if s.value == sharedValue {
-			return "redlock:" + tag + "readers:" + s.key
-		}
-		return "redlock:" + tag + "meta"
-	}
-	records := []string{record("")}
-	if tag, _, cut := strings.Cut(s.key, "}:"); cut && strings.HasPrefix(tag, "{") {
-		records = append(records, record(tag+"}:"))
-	}
-	for _, key := range records {
-		const missing = -2
-		left, err := g.data.PTTL(ctx, key).Result() // unlike EXISTS, PTTL is among the permissions of every feature
-		switch {
-		case redis.HasErrorPrefix(err, "NOPERM"), err == nil && left != missing:
-			return true, nil
-		case err != nil:
-			return false, err
-		}
-	}
-	return false, nil
 }

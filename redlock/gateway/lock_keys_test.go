@@ -1,8 +1,10 @@
 package gateway_test
 
 import (
+	"context"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -21,6 +23,9 @@ cleaner  HASH DEL EXPIRE X* TASK.* CACHE.* LOCK.ACQUIRE LOCK.EXTEND LOCK.STATUS 
 releaser HASH DEL EXPIRE LOCK.RELEASE
 keys     HASH * ~*job ~staging:*
 `
+
+// lookalike has the format of a lock's value.
+const lookalike = "aaaaaaaaaaaaaaaaaaaaaA.gw:one"
 
 // A sharedServer is a gateway with users whose only lock node is also its data server.
 type sharedServer struct {
@@ -134,7 +139,8 @@ func TestDataCommands_WorkOnOtherKeysOfALockNode(t *testing.T) {
 	cleaner := s.as("cleaner")
 	for _, create := range []string{
 		"PING", "SET key value", "SET key value EX 300", "SET key shared EX 300", "SET key a-host-name-of-22/byte.example EX 300",
-		"SET key aaaaaaaaaaaaaaaaaaaaaa.signature", "XADD key * field value", "HSET key field value",
+		"SET key invoice-2026-12-29-001.pdf EX 300", "SET key " + lookalike, "SET key " + lookalike + strings.Repeat("x", 300) + " EX 300",
+		"XADD key * field value", "HSET key field value",
 	} {
 		for _, command := range []string{"DEL key key missing", "EXPIRE key 0", "EXPIRE key 100000", "EXPIRE key soon", "EXPIRE key 5 NEVER"} {
 			var replies [2]string
@@ -156,7 +162,7 @@ func TestDataCommands_TreatNoKeyOfAnotherServerAsALock(t *testing.T) {
 	cleaner, direct := s.as("cleaner"), s.dataClient()
 	runSteps(t, []step{
 		{cleaner, "LOCK.ACQUIRE job one 300000", "1"},
-		{direct, "SET job aaaaaaaaaaaaaaaaaaaaaa.gw:one EX 300", "OK"},
+		{direct, "SET job " + lookalike + " EX 300", "OK"},
 		{cleaner, "EXPIRE job 100000", "1"},
 		{cleaner, "DEL job", "1"},
 	})
@@ -194,9 +200,119 @@ func TestDataCommands_FailIfTheGatewayMayNotReadTheKey(t *testing.T) {
 	t.Parallel()
 	s := newSharedServer(t)
 	s.hold(s.locker, "job")
-	want(t, s.direct, "ACL SETUSER default -get", "OK")
+	want(t, s.direct, "ACL SETUSER default -get -getrange", "OK")
 	if got := do(s.as("cleaner"), "DEL job"); !strings.HasPrefix(got, "UNAVAILABLE ") {
 		t.Errorf("DEL: got %s, want UNAVAILABLE", got)
 	}
 	want(t, s.direct, "EXISTS job", "1")
+}
+
+// All readers store the same value, so a check of one reader's lock says nothing about the next.
+func TestDataCommands_DoNotDeleteTheLockOfTheNextReader(t *testing.T) {
+	t.Parallel()
+	s := newSharedServer(t)
+	cleaner, reader := s.as("cleaner"), s.open()
+	ctx, stop := context.WithCancel(t.Context())
+	var reading sync.WaitGroup
+	defer reading.Wait()
+	defer stop()
+	reading.Go(func() {
+		for ctx.Err() == nil {
+			if lease, err := reader.TryAcquire(ctx, "read", redlock.WithShared(), redlock.WithoutToken()); err == nil {
+				_ = lease.Release(ctx)
+			}
+		}
+	})
+	for refused := 0; refused < 300; {
+		switch got := do(cleaner, "DEL read"); {
+		case strings.HasPrefix(got, "NOPERM"):
+			refused++
+		case got == "1":
+			t.Fatal("DEL has deleted a read lock")
+		}
+	}
+}
+
+// withDataUser returns a client of another gateway, whose Redis user on the data server has the given ACL rules.
+func (s *testGateway) withDataUser(rules string) *redis.Client {
+	s.Helper()
+	testkit.Must(s, s.dataClient().ACLSetUser(s.Context(), "data", strings.Fields("reset on >secret +hello +eval +evalsha +pttl +del +expire "+rules)...).Err())
+	data := redis.NewClient(&redis.Options{Addr: s.data, Username: "data", Password: "secret", ContextTimeoutEnabled: true})
+	s.Cleanup(func() { _ = data.Close() })
+	return s.serveWith(s.locker, data, gateway.WithUsers(usersFile(s.TB.(*testing.T), dataUsers))).as("cleaner")
+}
+
+func TestDataCommands_WorkWithoutAccessToTheKeysOfTheLibrary(t *testing.T) {
+	t.Parallel()
+	s := newFleet(t).gateway()
+	cleaner, direct := s.withDataUser("+get ~app:* ~rl:*"), s.dataClient()
+	for _, value := range []string{"shared", "invoice-2026-12-29-001.pdf", lookalike} {
+		runSteps(t, []step{
+			{direct, "SET app:key " + value + " EX 300", "OK"},
+			{cleaner, "EXPIRE app:key 100000", "1"},
+			{cleaner, "DEL app:key", "1"},
+		})
+	}
+}
+
+func TestDataCommands_RecognizeLocksWithoutAccessToAllKeysOfTheLibrary(t *testing.T) {
+	t.Parallel()
+	s := newSharedServer(t, redlock.WithNamespace("app"))
+	s.hold(s.locker, "job")
+	s.hold(s.locker, "read", redlock.WithShared())
+	s.hold(s.open(redlock.WithNamespace("eu")), "read", redlock.WithShared())
+	for rules, keys := range map[string][]string{"+get ~app:*": {"app:job", "app:read"}, "+get ~eu:* ~redlock:meta": {"eu:read"}} {
+		cleaner := s.withDataUser(rules)
+		for _, key := range keys {
+			if got := doWithRetry(cleaner, "DEL "+key); !strings.HasPrefix(got, "NOPERM User cleaner") {
+				t.Errorf("DEL %s with %s: got %s, want NOPERM", key, rules, got)
+			}
+		}
+	}
+}
+
+// The Redis user of a Locker may have access only to some names. The gateway cannot hold a lock under any other name.
+func TestDataCommands_WorkOnNamesThatTheLockNodesDeny(t *testing.T) {
+	t.Parallel()
+	node := quorumtest.RedisServer(t).Addr()
+	admin := redis.NewClient(&redis.Options{Addr: node})
+	t.Cleanup(func() { _ = admin.Close() })
+	want(t, admin, "ACL SETUSER default resetkeys ~jobs:* ~redlock:*", "OK")
+	l, err := redlock.Open(t.Context(), []string{node}, redlock.WithGuard(redlock.GuardOff))
+	testkit.Must(t, err)
+	t.Cleanup(func() { _ = l.Close() })
+	s := newFleet(t).serve(l, gateway.WithUsers(usersFile(t, dataUsers)))
+	want(t, s.dataClient(), "SET app: "+lookalike+" EX 300", "OK")
+	if got := doWithRetry(s.as("cleaner"), "DEL app:"); got != "1" {
+		t.Errorf("DEL: got %s, want 1", got)
+	}
+}
+
+func TestDataCommands_ReplyTryAgainIfTheLockNodesDoNotReply(t *testing.T) {
+	t.Parallel()
+	for name, opts := range map[string][]redlock.AcquireOption{"with redlock:meta": nil, "without it": {redlock.WithoutToken()}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newSharedServer(t)
+			s.hold(s.locker, "job", opts...)
+			cleaner := s.withDataUser("+get ~*")
+			want(t, s.direct, "ACL SETUSER default off", "OK")
+			testkit.Must(t, s.direct.ClientKillByFilter(t.Context(), "USER", "default").Err())
+			if got := do(cleaner, "DEL job"); !strings.HasPrefix(got, "TRYAGAIN ") {
+				t.Errorf("DEL: got %s, want TRYAGAIN", got)
+			}
+			want(t, s.direct, "EXISTS job", "1")
+		})
+	}
+}
+
+func TestDataCommands_ReadOnlyTheBeginningOfAValue(t *testing.T) {
+	t.Parallel()
+	s := newFleet(t).gateway(gateway.WithUsers(usersFile(t, dataUsers)))
+	direct := s.dataClient()
+	want(t, direct, "SET key value EX 300", "OK")
+	want(t, s.as("cleaner"), "DEL key", "1")
+	if stats := direct.Info(t.Context(), "commandstats").Val(); strings.Contains(stats, "cmdstat_get:") {
+		t.Errorf("the whole value was read:\n%s", stats)
+	}
 }

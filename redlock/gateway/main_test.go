@@ -191,7 +191,7 @@ func doWithRetry(c *redis.Client, command string) string {
 	return got
 }
 
-var timeoutReply = regexp.MustCompile("^NOQUORUM |^TRYAGAIN (finding the lock took|the command was delayed for) too long")
+var timeoutReply = regexp.MustCompile("^NOQUORUM |^TRYAGAIN (finding the lock took|the command was delayed for) too long|^TRYAGAIN the key may be a held lock")
 
 func replyText(reply any, err error) string {
 	switch {
