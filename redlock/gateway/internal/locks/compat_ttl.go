@@ -131,10 +131,7 @@ func (m *Manager) trySetTTL(ctx context.Context, name string, k TTLChange) (bool
 	}
 	ttl := k.TTL
 	if k.Add {
-		if entry := m.find(name, k.Label); entry != nil && (k.inQuarantine || m.keepsValue(k)) {
-			left = max(left, entry.lease.Remaining()) // nodes in quarantine may have lost the latest extension
-		}
-		ttl += ClientTTL(left)
+		ttl += ClientTTL(max(left, m.promised(name, k)))
 		if _, refusal := ExpiryOf(ttl.Milliseconds(), time.Millisecond, m.locker.MaxTTL(), addLess); refusal != "" {
 			return false, refusal
 		}
@@ -155,6 +152,15 @@ func (m *Manager) trySetTTL(ctx context.Context, name string, k TTLChange) (bool
 	}
 	err = m.replace(ctx, name, k, nodeTTL(ttl), func(lease *redlock.Lease) error { return ensureValidity(ctx, ttl, lease) })
 	return err == nil, err
+}
+
+// promised returns how long the owner may rely on the lock according to the cached lease, or 0. Nodes in quarantine may have
+// lost the latest extension, and report less. Otherwise only the nodes count, because another gateway may have shortened the lock.
+func (m *Manager) promised(name string, k TTLChange) time.Duration {
+	if entry := m.find(name, k.Label); entry != nil && (k.inQuarantine || m.keepsValue(k)) {
+		return entry.lease.Remaining()
+	}
+	return 0
 }
 
 // replace replaces the owner's lease by a lease with a new value, which the nodes keep for at least ttl, and then calls finish
