@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A noopLock lock takes one round trip to acquire and one to release, whatever the network latency. Proxies add the latency.
+// A free lock takes one round trip to acquire and one to release, whatever the network latency. Proxies add the latency.
 func TestProveFreeLock_TakesTwoRoundTrips(t *testing.T) {
 	needFullRun(t)
 	var (

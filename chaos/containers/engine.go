@@ -75,7 +75,8 @@ func connect(ctx context.Context) (*testcontainers.DockerClient, error) {
 	return engine, nil
 }
 
-// owner identifies this process by its id and start time, because process ids are reused, and by where they are valid.
+// owner identifies this process by its PID, its start time and processScope. A PID alone is not enough: PIDs are reused,
+// and other machines and namespaces have the same ones.
 func owner() string {
 	return fmt.Sprintf("%d-%s@%s", os.Getpid(), startOf(os.Getpid()), processScope())
 }

@@ -40,7 +40,7 @@ func TestRecipes_MatchGoldenReplies(t *testing.T) {
 	}
 }
 
-// callFromGuide runs a line of the file and returns the reply in the form that the guide uses.
+// callFromGuide runs the call on one line of testdata/guide.golden, and formats its result as that file does.
 func callFromGuide(ctx context.Context, r *atomic.Recipes, plain *redis.Client, line []string) (string, error) {
 	number := func(at int) int64 {
 		n, err := strconv.ParseInt(line[at], 10, 64)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 )
@@ -31,13 +32,23 @@ func TestCache_SharesValuesBetweenGateways(t *testing.T) {
 	testkit.Eventually(t, "a client may load the expired key", func() bool { return do(b, "CACHE.LOCK user:1 60000 0") == "LOAD" })
 }
 
+// Other clients are told to wait until the TTL has passed, and may load soon after that.
 func TestCacheLock_ExpiresAfterTTL(t *testing.T) {
 	t.Parallel()
-	c := newFleet(t).gateway().client()
-	for _, ttl := range []int{20, 300} { // below and above the minimum TTL of a claim
-		lock := fmt.Sprintf("CACHE.LOCK user:%d %d 0", ttl, ttl)
-		want(t, c, lock, "LOAD")
-		testkit.Eventually(t, "the next client may load", func() bool { return do(c, lock) == "LOAD" })
+	c, stalls := newFleet(t).gateway().client(), quorumtest.WatchStalls(t)
+	for _, ttl := range []time.Duration{20 * time.Millisecond, time.Second} { // below and above the minimum TTL of a claim
+		stalls.Run(t, 10, func(trial *quorumtest.Trial) {
+			lock := fmt.Sprintf("CACHE.LOCK user:%v:%d %d 0", ttl, trial.Repeats, ttl.Milliseconds())
+			began := time.Now()
+			want(t, c, lock, "LOAD")
+			testkit.Eventually(t, "the next client may load", func() bool { return do(c, lock) == "LOAD" })
+			switch took := time.Since(began); {
+			case took < ttl*9/10: // a claim also ends early if its lock cannot be renewed in time
+				trial.Miss(ttl/20, "the next client could load after %v, want it to wait for the TTL of %v", took, ttl)
+			case took > ttl+time.Second: // several round trips take part, so short stalls add up
+				trial.Miss((took-ttl)/20, "the next client could load only after %v, want about the TTL of %v", took, ttl)
+			}
+		})
 	}
 }
 

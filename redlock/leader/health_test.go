@@ -55,7 +55,8 @@ func TestHealthCheck_FailureEndsTermAndBlocksReelection(t *testing.T) {
 	})
 }
 
-// A health check that hangs and ignores its context counts as failed.
+// A health check that hangs and ignores its context counts as failed. The check runs twice before the term and then once a
+// second, so its fifth call begins 3 s into the term, and times out at 4 s.
 func TestHealthCheck_HangCountsAsFailure(t *testing.T) {
 	withFleet(t, func(t *testing.T, f *fleet) {
 		var h history

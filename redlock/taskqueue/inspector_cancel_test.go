@@ -235,7 +235,7 @@ func TestCancel_FindsTaskThatMovesDuringSearch(t *testing.T) {
 	}
 }
 
-// Cancel finds a retried task behind many delayed ones, also among others with the same due time.
+// Cancel finds a delayed task at any position among thousands, many of which have the same due time.
 func TestCancel_FindsTaskAmongThousandsOfDelayedTasks(t *testing.T) {
 	t.Parallel()
 	c := newClient(t)

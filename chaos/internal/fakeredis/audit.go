@@ -59,7 +59,7 @@ func (s store) watch(keys []string, now int64, tell keyObserver) (done func()) {
 	}
 }
 
-// auditor returns a observer that reports to the audit. Its caller holds mu.
+// auditor returns an observer that passes each change of a key to s.audit. The observer must be called with s.mu held.
 func (s *Server) auditor(client int, op, asked string) keyObserver {
 	return func(key string, before, after State) {
 		if s.audit != nil {

@@ -155,13 +155,11 @@ func TestProveAdminCommands_AreRecoverableIfKilledAtAnyStep(t *testing.T) {
 				}
 				killed++
 				reconfigured := change.after != nil
+				client := *f
 				if reconfigured {
-					f.now, f.new = f.new, f.now // clients switch to the new node list
+					client.now = f.new // clients switch to the new node list
 				}
-				stderr, acquired := f.lock(shortTTL)
-				if reconfigured {
-					f.now, f.new = f.new, f.now
-				}
+				stderr, acquired := client.lock(shortTTL)
 				if !acquired && !strings.Contains(stderr, "run it again with the same lists") {
 					t.Errorf("killed at step %d: no lock, and no advice: %s", step, stderr)
 				}

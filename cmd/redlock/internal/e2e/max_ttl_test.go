@@ -72,7 +72,8 @@ func TestCommands_RaiseMaxTTLOnlyWithWarning(t *testing.T) {
 // would raise that value and print a warning.
 func TestDoctor_DoesNotCauseLaterMaxTTLWarning(t *testing.T) {
 	t.Parallel()
-	environ := []string{"REDLOCK_NODES=" + quorumtest.LockNodes(t, 1)[0].Addr()}
-	start(t, environ, "doctor", "--for", "100ms").end()
+	server := quorumtest.LockNodes(t, 1, redisserver.WithPersistence())[0]
+	environ := []string{"REDLOCK_NODES=" + server.Addr()}
+	start(t, environ, "doctor", "--for", "100ms").ends(0, "Nothing is wrong.")
 	start(t, environ, "bootstrap", "--wait", "1m").prints(0, whatever, "")
 }
