@@ -326,8 +326,8 @@ tidy: ## generate: go.mod and go.sum of each module
 
 .PHONY: golden
 golden: ## generate: the assembled Lua script, and the list of the dependencies of the lock
-	go test -run '^TestGeneratedScripts_AreCurrent$$' ./quorum/redisnode/internal/lua -update
-	go test -run '^TestLockDependencies$$' . -update
+	REDLOCK_UPDATE=1 go test -count=1 -run '^TestGeneratedScripts_AreCurrent$$' ./quorum/redisnode/internal/lua
+	REDLOCK_UPDATE=1 go test -count=1 -run '^TestLockDependencies$$' .
 
 .PHONY: reference
 reference: redis ## generate: docs/reference, from the code

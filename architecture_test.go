@@ -43,6 +43,7 @@ var layering = map[string][]string{
 	"clock":                         {},
 	testEnv:                         {},
 	safeText:                        {},
+	"internal/doctest":              {}, // for the tests of the manual
 	"quorum":                        {"clock"},
 	"quorum/memnode":                {"clock", "quorum"},
 	"quorum/redisnode":              {"clock", "quorum"},

@@ -1,37 +1,22 @@
 package quorumlock_test
 
 import (
-	"flag"
 	"maps"
 	"os"
 	"os/exec"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/quorumlock/internal/doctest"
 )
 
 const dependenciesFile = "testdata/redlock-deps.golden"
 
-var update = flag.Bool("update", false, "write golden files anew instead of comparing with them")
-
 // A program that imports package redlock also gets these modules, in these versions. The list is a golden file, so that
 // every change of it is deliberate. Accept a change with `make golden`.
 func TestLockDependencies(t *testing.T) {
-	got := lockDependencies(t)
-	if *update {
-		if err := os.WriteFile(dependenciesFile, []byte(got), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		return
-	}
-	want, err := os.ReadFile(dependenciesFile)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got != string(want) {
-		t.Errorf("modules that package redlock depends on:\n%s\nwant, by %s:\n%s\nIf that is meant, run: make golden",
-			got, dependenciesFile, want)
-	}
+	doctest.Golden(t, dependenciesFile, lockDependencies(t))
 }
 
 // lockDependencies returns the modules that package redlock depends on, one "path version" per line. It asks for one fixed

@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/quorumlock/internal/doctest"
 )
 
 // pages returns the text of each page of the manual, by its path. The shell commands on the pages are run by tests in
@@ -109,9 +111,9 @@ func TestPages_QuoteExistingGoCode(t *testing.T) {
 		t.Fatal(err)
 	}
 	for path, text := range pages(t) {
-		for _, block := range regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(text, -1) {
-			if !strings.Contains(code.String(), "\n"+withoutIndent(block[1])) {
-				t.Errorf("%s shows code that is in no Go file:\n%s", path, block[1])
+		for _, block := range doctest.Blocks(text, "go") {
+			if !strings.Contains(code.String(), "\n"+withoutIndent(block)) {
+				t.Errorf("%s shows code that is in no Go file:\n%s", path, block)
 			}
 		}
 		for _, test := range regexp.MustCompile(`\bTest[A-Z]\w+`).FindAllString(text, -1) {

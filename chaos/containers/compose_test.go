@@ -17,6 +17,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/internal/doctest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -38,20 +39,20 @@ var composePorts = []struct{ variable, port string }{
 func TestReplicasGuide_ProgramSurvivesFailover(t *testing.T) {
 	needsEngine(t)
 	g := newComposeGuide(t)
-	steps := regexp.MustCompile("```sh\n([^`]*)```\n(?:\n```text output\n(?:\\.{3}\n)?([^`]*)```)?").FindAllStringSubmatch(g.page, -1)
+	steps := doctest.Steps(t, filepath.Join(projectRoot, "docs", "replicas.md"))
 	if len(steps) != 4 {
 		t.Fatalf("the guide has %d shell blocks, want 4: start, lock, failover and removal", len(steps))
 	}
 	start, lock, failover, remove := steps[0], steps[1], steps[2], steps[3]
-	export := regexp.MustCompile(`export REDLOCK_NODES='(.*)'`).FindStringSubmatch(start[1])
+	export := regexp.MustCompile(`export REDLOCK_NODES='(.*)'`).FindStringSubmatch(g.here.Replace(start.Script))
 	if export == nil {
-		t.Fatalf("the first block does not export REDLOCK_NODES:\n%s", start[1])
+		t.Fatalf("the first block does not export REDLOCK_NODES:\n%s", start.Script)
 	}
 	g.environ = append(g.environ, "REDLOCK_NODES="+export[1])
 
-	t.Cleanup(func() { g.run(t, remove[1], remove[2]) })
-	g.run(t, start[1], start[2])
-	g.run(t, lock[1], lock[2])
+	t.Cleanup(func() { g.run(t, remove) })
+	g.run(t, start)
+	g.run(t, lock)
 	g.awaitDiscovery(t)
 
 	ctx, cancel := context.WithCancel(t.Context())
@@ -64,7 +65,7 @@ func TestReplicasGuide_ProgramSurvivesFailover(t *testing.T) {
 		defer locker.Close()
 		endQuarantines(ctx, locker)
 	})
-	g.run(t, failover[1], failover[2])
+	g.run(t, failover)
 }
 
 // endQuarantines spares the test the 30 seconds after the failover. That is safe, because nobody held a lock before it.
@@ -78,7 +79,7 @@ func endQuarantines(ctx context.Context, locker *redlock.Locker) {
 
 // A composeGuide runs the commands of the guide with free ports, and with the image of the other tests.
 type composeGuide struct {
-	page      string
+	here      *strings.Replacer // replaces the ports of the guide
 	environ   []string
 	sentinels []string
 }
@@ -111,9 +112,7 @@ func newComposeGuide(t *testing.T) *composeGuide {
 	}
 	const file = " -f examples/sentinel/compose.yaml"
 	pairs = append(pairs, "docker compose"+file, compose+" -p "+project+file+" -f "+writeOverride(t, image))
-	page, err := os.ReadFile(filepath.Join(projectRoot, "docs", "replicas.md"))
-	testkit.Must(t, err)
-	g.page = strings.NewReplacer(pairs...).Replace(string(page))
+	g.here = strings.NewReplacer(pairs...)
 	return g
 }
 
@@ -140,8 +139,9 @@ func writeOverride(t *testing.T, image string) string {
 }
 
 // run runs a shell block in the project's root, and checks the end of its standard output.
-func (g *composeGuide) run(t *testing.T, script, want string) {
+func (g *composeGuide) run(t *testing.T, step doctest.Step) {
 	t.Helper()
+	script, want := g.here.Replace(step.Script), strings.TrimPrefix(step.Output, "...\n")
 	// The context of the test is canceled before the cleanup, which removes the containers with this method.
 	shell := exec.CommandContext(context.WithoutCancel(t.Context()), "sh", "-eu", "-c", script)
 	var stderr strings.Builder

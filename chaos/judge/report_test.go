@@ -4,18 +4,14 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"flag"
-	"os"
-	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
+	"github.com/quorumlock/quorumlock/internal/doctest"
 )
-
-var updateGolden = flag.Bool("update", false, "write the golden files instead of comparing with them")
 
 // paused is a run in which a client is paused for longer than its lease lasts, and writes when it continues.
 const paused = `
@@ -82,29 +78,7 @@ func TestWriteText_MatchesGoldenFile(t *testing.T) {
 		}
 		text.WriteString("\n")
 	}
-	golden(t, "report.golden", text.Bytes())
-}
-
-// golden compares got with a golden file, or writes the file with -update.
-func golden(t *testing.T, name string, got []byte) {
-	t.Helper()
-	path := filepath.Join("testdata", name)
-	if *updateGolden {
-		if err := os.MkdirAll("testdata", 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, got, 0o644); err != nil {
-			t.Fatal(err)
-		}
-		return
-	}
-	want, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !bytes.Equal(got, want) {
-		t.Errorf("got\n%s\nwant, by %s,\n%s\nIf that is meant, run the test with -update.", got, path, want)
-	}
+	doctest.Golden(t, "testdata/report.golden", text.String())
 }
 
 func TestReportOK_RequiresExpectedVerdictsAndCoverage(t *testing.T) {

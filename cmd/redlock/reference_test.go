@@ -15,7 +15,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/connect"
-	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
+	"github.com/quorumlock/quorumlock/internal/doctest"
 )
 
 const referencePage = "../../docs/reference/commands.md"
@@ -31,12 +31,7 @@ func TestReferenceOfCommands(t *testing.T) {
 	for _, command := range r.commands {
 		r.command(command)
 	}
-	if os.Getenv("REDLOCK_UPDATE") == "1" {
-		testkit.Must(t, os.WriteFile(referencePage, []byte(r.String()), 0o600))
-	}
-	if string(must(os.ReadFile(referencePage))) != r.String() {
-		t.Errorf("%s is stale: run REDLOCK_UPDATE=1 go test ./cmd/redlock -run TestReferenceOfCommands", referencePage)
-	}
+	doctest.Golden(t, referencePage, r.String())
 }
 
 // The reference page's table of doctor findings is written by hand, because one finding code can have several texts and
@@ -92,10 +87,10 @@ func (r *reference) overview() {
 				shared = append(shared, flag)
 			}
 			for _, variable := range flag.Envs {
-				if at := slices.IndexFunc(variables, func(row []string) bool { return row[0] == code(variable) }); at >= 0 {
+				if at := slices.IndexFunc(variables, func(row []string) bool { return row[0] == doctest.Code(variable) }); at >= 0 {
 					variables[at][2] += ", " + linkTo(command)
 				} else {
-					variables = append(variables, []string{code(variable), code("--" + flag.Name), linkTo(command)})
+					variables = append(variables, []string{doctest.Code(variable), doctest.Code("--" + flag.Name), linkTo(command)})
 				}
 			}
 		}
@@ -123,14 +118,14 @@ func (r *reference) command(command *kong.Node) {
 	fmt.Fprintf(&r.Builder, "\n```text\n%s\n```\n\nExamples:\n\n```text\n%s\n```\n", usageOf(command), strings.Join(help.Examples, "\n"))
 	var rows [][]string
 	for _, e := range argumentEntries(command) {
-		rows = append(rows, []string{code(e.name), markdown(e.text)})
+		rows = append(rows, []string{doctest.Code(e.name), markdown(e.text)})
 	}
 	r.table(rows, "Argument", "Meaning")
 	r.flags(slices.DeleteFunc(slices.Clone(command.Flags), isConnectionFlag))
 	var shared []string
 	for _, flag := range command.Flags {
 		if isConnectionFlag(flag) {
-			shared = append(shared, code("--"+flag.Name))
+			shared = append(shared, doctest.Code("--"+flag.Name))
 		}
 	}
 	if len(shared) > 0 {
@@ -162,9 +157,9 @@ func (r *reference) flags(flags []*kong.Flag) {
 		}
 		text := markdown(flag.Help)
 		for _, variable := range flag.Envs {
-			text += " Variable: " + code(variable) + "."
+			text += " Variable: " + doctest.Code(variable) + "."
 		}
-		rows = append(rows, []string{code(flagName(flag)), code(flag.Default), text})
+		rows = append(rows, []string{doctest.Code(flagName(flag)), doctest.Code(flag.Default), text})
 	}
 	r.table(rows, "Flag", "Default", "Meaning")
 }
@@ -182,7 +177,7 @@ func (r *reference) output(command *kong.Node, output cli.Output) {
 		if used[key] = true; output.Fields[key] == "" {
 			r.Errorf("%s does not describe the JSON field %s", command.FullPath(), field.path)
 		}
-		rows = append(rows, []string{code(field.path), field.kind, markdown(output.Fields[key])})
+		rows = append(rows, []string{doctest.Code(field.path), field.kind, markdown(output.Fields[key])})
 	}
 	for key := range output.Fields {
 		if !used[key] {
@@ -252,9 +247,9 @@ func (r *reference) table(rows [][]string, headings ...string) {
 	if len(rows) == 0 {
 		return
 	}
-	r.WriteString("\n| " + strings.Join(headings, " | ") + " |\n|" + strings.Repeat(" --- |", len(headings)) + "\n")
+	r.WriteString("\n" + doctest.TableHead(headings...))
 	for _, row := range rows {
-		r.WriteString("| " + strings.Join(row, " | ") + " |\n")
+		r.WriteString(doctest.TableRow(row...))
 	}
 }
 
@@ -265,14 +260,7 @@ var literal = regexp.MustCompile(`"[^"]+"|\bredlock (?:queue (?:list|dead|purge|
 
 // markdown marks up the literals in a plain text as code.
 func markdown(text string) string {
-	return literal.ReplaceAllStringFunc(text, func(s string) string { return code(strings.Trim(s, `"`)) })
-}
-
-func code(text string) string {
-	if text == "" {
-		return ""
-	}
-	return "`" + text + "`"
+	return literal.ReplaceAllStringFunc(text, func(s string) string { return doctest.Code(strings.Trim(s, `"`)) })
 }
 
 // The help of every command starts with its usage and an example, and leaves the JSON fields to the reference.

@@ -3,7 +3,6 @@ package main
 import (
 	"encoding"
 	"fmt"
-	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -13,7 +12,6 @@ import (
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/bench"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
-	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/demo"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/fleet"
@@ -21,11 +19,12 @@ import (
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/queue"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/run"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/serve"
+	"github.com/quorumlock/quorumlock/internal/doctest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 // released is the file that lists the commands, arguments, flags and JSON fields of released versions. Users rely on them, so
-// lines may be added but never removed. -update rewrites the file.
+// lines may be added but never removed.
 const released = "testdata/released.txt"
 
 // documents maps each command to the type of its JSON output. If a command has a second kind of output, the key for that
@@ -70,13 +69,8 @@ func TestCommandLine_KeepsReleasedFlagsAndJSONFields(t *testing.T) {
 		now = append(now, jsonFields("JSON of "+name+": ", reflect.TypeOf(document))...)
 	}
 	slices.Sort(now)
-	if *clitest.Update {
-		testkit.Must(t, os.WriteFile(released, []byte(strings.Join(now, "\n")+"\n"), 0o600))
-	}
-	text, err := os.ReadFile(released)
-	testkit.Must(t, err)
-	for line := range strings.Lines(string(text)) {
-		if line = strings.TrimSuffix(line, "\n"); !slices.Contains(now, line) {
+	for _, line := range doctest.Released(t, released, now) {
+		if !slices.Contains(now, line) {
 			t.Errorf("a released part of the interface was removed or changed: %s", line)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/quorumlock/internal/doctest"
 )
 
 // called runs a command line in this process.
@@ -24,8 +25,8 @@ func called(t testing.TB, args ...string) (stdout, stderr string, code int) {
 }
 
 // An invalid command line is reported in one line on standard error. With --json, that line is a JSON document that includes
-// the exit code. The test reads the command lines from the golden file, and -update rewrites only their expected results. In
-// that file, an argument may be a quoted Go string, and FILE:text stands for a file that contains text.
+// the exit code. The test reads the command lines from the golden file, and REDLOCK_UPDATE=1 rewrites only their results.
+// In that file, an argument may be a quoted Go string, and FILE:text stands for a file that contains text.
 func TestUsageErrors_MatchGoldenFile(t *testing.T) {
 	t.Setenv("REDLOCK_NODES", "")
 	var said strings.Builder
@@ -67,7 +68,7 @@ func TestUsageErrors_MatchGoldenFile(t *testing.T) {
 			t.Errorf("with --json, %swants %d and %s%s%v", line, code, text, inJSON, err)
 		}
 	}
-	clitest.Golden(t, "refused", said.String())
+	doctest.Golden(t, "testdata/golden/refused.txt", said.String())
 }
 
 func TestHelpAndVersion_WorkAsFlagsAndAsSubcommands(t *testing.T) {

@@ -11,7 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -20,6 +19,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/quorumlock/quorumlock/internal/doctest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/process"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
@@ -106,11 +106,11 @@ func createSecrets(t *testing.T, folder, dataAddr string) {
 	root, err := filepath.Abs("../..")
 	testkit.Must(t, err)
 	const dataOnPage = ":PASSWORD@my-redis:6379"
-	blocks := regexp.MustCompile("(?s)```bash\n(.*?)```").FindAllStringSubmatch(readFile(t, root, "docs/kubernetes.md"), -1)
-	if len(blocks) != 1 || !strings.Contains(blocks[0][1], dataOnPage) {
+	blocks := doctest.Blocks(readFile(t, root, "docs/kubernetes.md"), "bash")
+	if len(blocks) != 1 || !strings.Contains(blocks[0], dataOnPage) {
 		t.Fatalf("want one bash block, with the data server %s: %q", dataOnPage, blocks)
 	}
-	script := strings.NewReplacer("/path/to/quorumlock", root, dataOnPage, dataAddr).Replace(blocks[0][1])
+	script := strings.NewReplacer("/path/to/quorumlock", root, dataOnPage, dataAddr).Replace(blocks[0])
 	execute(t, folder, "sh", "-euc", fakeKubectl+script)
 }
 

@@ -1,16 +1,13 @@
 package tokenmodel_test
 
 import (
-	"flag"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/quorumlock/quorumlock/internal/doctest"
 	"github.com/quorumlock/quorumlock/quorum/tokenmodel"
 )
-
-var update = flag.Bool("update", false, "write the golden files anew")
 
 // The flawed variants are derived from these two worlds. Both check only BeginOrder, the weaker of the two ordering
 // guarantees, so a violation shows that a flaw breaks even the weaker guarantee.
@@ -61,18 +58,7 @@ func TestModel_FindsTokenOrderViolationInEveryFlawedVariant(t *testing.T) {
 func compare(t *testing.T, name, got string) {
 	t.Helper()
 	file := filepath.Join("testdata", strings.ReplaceAll(name, " ", "-")+".golden")
-	if *update {
-		if err := os.WriteFile(file, []byte(got), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	want, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got != string(want) {
-		t.Errorf("trace is\n%s\nwant, from %s,\n%s", got, file, want)
-	}
+	doctest.Golden(t, file, got)
 }
 
 // With World.Lean, the model checker skips some interleavings to save time. It must still find the violation in each flawed

@@ -4,18 +4,15 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"flag"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/quorumlock/quorumlock/internal/doctest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/fence"
 )
-
-var writeGolden = flag.Bool("update", false, "update golden files instead of comparing with them")
 
 var errDown = errors.New("the database is down")
 
@@ -160,15 +157,7 @@ func TestStatements_MatchGoldenFile(t *testing.T) {
 		}
 		fmt.Fprintf(&got, "%s, %s\n\n", column.Assign(2), column.Admits(4))
 	}
-	const file = "testdata/statements.golden"
-	if *writeGolden {
-		testkit.Must(t, os.WriteFile(file, []byte(got.String()), 0o644))
-	}
-	want, err := os.ReadFile(file)
-	testkit.Must(t, err)
-	if got.String() != string(want) {
-		t.Errorf("statements:\n%s\nwant, by %s (-update rewrites it):\n%s", got.String(), file, want)
-	}
+	doctest.Golden(t, "testdata/statements.golden", got.String())
 }
 
 // Table and column names are inserted into SQL text, so anything but a plain identifier must be rejected to prevent SQL

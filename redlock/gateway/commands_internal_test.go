@@ -1,10 +1,8 @@
 package gateway
 
 import (
-	"flag"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +10,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/quorumlock/quorumlock/internal/doctest"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -19,23 +18,12 @@ import (
 // but never removed.
 const released = "testdata/released.txt"
 
-var update = flag.Bool("update", false, "rewrite testdata/released.txt")
-
 func TestCommandTable_KeepsCommandsAndOptionsOfEarlierVersions(t *testing.T) {
-	if *update {
-		var text strings.Builder
-		for _, name := range slices.Sorted(maps.Keys(commands)) {
-			_, _ = fmt.Fprintln(&text, commands[name].arity, name, commands[name].usage)
-		}
-		if err := os.WriteFile(released, []byte(text.String()), 0o600); err != nil {
-			t.Fatal(err)
-		}
+	var current []string
+	for _, name := range slices.Sorted(maps.Keys(commands)) {
+		current = append(current, fmt.Sprintf("%d %s %s", commands[name].arity, name, commands[name].usage))
 	}
-	text, err := os.ReadFile(released)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for line := range strings.Lines(string(text)) {
+	for _, line := range doctest.Released(t, released, current) {
 		words := strings.Fields(line)
 		cmd := commands[words[1]]
 		if cmd == nil {

@@ -2,7 +2,6 @@ package gateway_test
 
 import (
 	"fmt"
-	"os"
 	"regexp"
 	"strconv"
 	"strings"
@@ -10,6 +9,7 @@ import (
 	"text/template"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/doctest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
@@ -39,22 +39,7 @@ func TestReferencePage(t *testing.T) {
 	for name := range r.kinds {
 		t.Errorf("testdata/reference.tmpl lacks the kind of refusal %q", name)
 	}
-	if os.Getenv("REDLOCK_UPDATE") == "1" {
-		testkit.Must(t, os.WriteFile(referencePage, []byte(text.String()), 0o600))
-	}
-	old, err := os.ReadFile(referencePage)
-	testkit.Must(t, err)
-	stored, generated := comparableLines(string(old)), comparableLines(text.String())
-	for i := range min(len(stored), len(generated)) {
-		if stored[i] != generated[i] {
-			t.Fatalf("%s is stale: line %d is %q, want %q; run this test with REDLOCK_UPDATE=1", referencePage, i+1, stored[i], generated[i])
-		}
-	}
-}
-
-// comparableLines returns the lines of a page without the remaining times, and a last line that marks the end.
-func comparableLines(page string) []string {
-	return append(strings.Split(remaining.ReplaceAllString(page, ""), "\n"), "the end of the page")
+	doctest.GoldenFunc(t, referencePage, text.String(), func(page string) string { return remaining.ReplaceAllString(page, "") })
 }
 
 // remaining matches a reply that is a remaining time, which depends on the speed of the machine.

@@ -3,9 +3,7 @@ package redlockotel_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -16,6 +14,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/doctest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlockotel"
@@ -58,19 +57,13 @@ func TestReferenceOpenTelemetry(t *testing.T) {
 		s.writeInstruments(&section)
 		s.writeSpans(&section)
 	})
-	section.WriteString("\n### Attributes\n\n| attribute | meaning |\n| --- | --- |\n")
+	section.WriteString("\n### Attributes\n\n" + doctest.TableHead("attribute", "meaning"))
 	for _, key := range slices.Sorted(maps.Keys(attributeMeanings)) {
-		fmt.Fprintf(&section, "| `%s` | %s |\n", key, attributeMeanings[key])
+		section.WriteString(doctest.TableRow(doctest.Code(key), attributeMeanings[key]))
 	}
 
-	page, err := os.ReadFile(referenceFile)
-	testkit.Must(t, err)
-	before, _, _ := strings.Cut(string(page), referenceHeading)
-	if want := before + section.String(); os.Getenv("REDLOCK_UPDATE") == "1" {
-		testkit.Must(t, os.WriteFile(referenceFile, []byte(want), 0o644))
-	} else if string(page) != want {
-		t.Errorf("%s is stale; run: REDLOCK_UPDATE=1 go test -run TestReference ./redlock/redlockotel", referenceFile)
-	}
+	before, _, _ := strings.Cut(doctest.Read(t, referenceFile), referenceHeading)
+	doctest.Golden(t, referenceFile, before+section.String())
 }
 
 func (s *telemetry) useEveryAttribute() {
@@ -92,7 +85,7 @@ func (s *telemetry) useEveryAttribute() {
 }
 
 func (s *telemetry) writeInstruments(out *strings.Builder) {
-	out.WriteString("\n### Instruments\n\n| instrument | type | unit | attributes | meaning |\n| --- | --- | --- | --- | --- |\n")
+	out.WriteString("\n### Instruments\n\n" + doctest.TableHead("instrument", "type", "unit", "attributes", "meaning"))
 	instruments := s.metrics()
 	slices.SortFunc(instruments, func(a, b metricdata.Metrics) int { return strings.Compare(a.Name, b.Name) })
 	for _, m := range instruments {
@@ -115,12 +108,12 @@ func (s *telemetry) writeInstruments(out *strings.Builder) {
 		for _, point := range points {
 			seen = append(seen, point.Attributes.ToSlice()...)
 		}
-		fmt.Fprintf(out, "| `%s` | %s | `%s` | %s | %s |\n", m.Name, kind, m.Unit, s.attributeCell(m.Name, seen), m.Description)
+		out.WriteString(doctest.TableRow(doctest.Code(m.Name), kind, doctest.Code(m.Unit), s.attributeCell(m.Name, seen), m.Description))
 	}
 }
 
 func (s *telemetry) writeSpans(out *strings.Builder) {
-	out.WriteString("\n### Spans\n\n| span | kind | attributes | meaning |\n| --- | --- | --- | --- |\n")
+	out.WriteString("\n### Spans\n\n" + doctest.TableHead("span", "kind", "attributes", "meaning"))
 	seen := make(map[string][]attribute.KeyValue)
 	for _, span := range s.spans.GetSpans() {
 		seen[span.Name] = append(seen[span.Name], span.Attributes...)
@@ -129,7 +122,7 @@ func (s *telemetry) writeSpans(out *strings.Builder) {
 		if spanMeanings[name] == "" {
 			s.t.Errorf("add the span %q to spanMeanings", name)
 		}
-		fmt.Fprintf(out, "| `%s` | %v | %s | %s |\n", name, s.span(name).SpanKind, s.attributeCell(name, seen[name]), spanMeanings[name])
+		out.WriteString(doctest.TableRow(doctest.Code(name), s.span(name).SpanKind.String(), s.attributeCell(name, seen[name]), spanMeanings[name]))
 	}
 }
 

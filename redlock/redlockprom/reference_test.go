@@ -15,6 +15,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/internal/doctest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gateway"
@@ -82,14 +83,8 @@ func TestReferenceMetrics(t *testing.T) {
 		}
 	}
 
-	page, err := os.ReadFile(referenceFile)
-	testkit.Must(t, err)
-	_, otel, _ := strings.Cut(string(page), otelHeading)
-	if want := referenceText(t, families) + otelHeading + otel; os.Getenv("REDLOCK_UPDATE") == "1" {
-		testkit.Must(t, os.WriteFile(referenceFile, []byte(want), 0o644))
-	} else if string(page) != want {
-		t.Errorf("%s is stale; run: REDLOCK_UPDATE=1 go test -run TestReference ./redlock/redlockprom", referenceFile)
-	}
+	_, otel, _ := strings.Cut(doctest.Read(t, referenceFile), otelHeading)
+	doctest.Golden(t, referenceFile, referenceText(t, families)+otelHeading+otel)
 }
 
 func referenceText(t *testing.T, families map[string]*family) string {
@@ -99,10 +94,10 @@ func referenceText(t *testing.T, families map[string]*family) string {
 	out.WriteString(code.Replace(referenceIntro))
 	for _, section := range referenceSections {
 		fmt.Fprintf(&out, "\n## %s\n\n%s\n\n", section.title, code.Replace(section.intro))
-		out.WriteString("| metric | type | labels | meaning |\n| --- | --- | --- | --- |\n")
+		out.WriteString(doctest.TableHead("metric", "type", "labels", "meaning"))
 		for _, name := range slices.Sorted(maps.Keys(families)) {
 			if f := families[name]; strings.HasPrefix(name, section.prefix) {
-				fmt.Fprintf(&out, "| `%s` | %s | %s | %s |\n", name, f.kind, f.labelCell(), f.help)
+				out.WriteString(doctest.TableRow(doctest.Code(name), f.kind, f.labelCell(), f.help))
 				delete(families, name)
 			}
 		}
@@ -110,9 +105,9 @@ func referenceText(t *testing.T, families map[string]*family) string {
 	for name := range families {
 		t.Errorf("add a section for %s to referenceSections", name)
 	}
-	out.WriteString("\n## Labels\n\n| label | value |\n| --- | --- |\n")
+	out.WriteString("\n## Labels\n\n" + doctest.TableHead("label", "value"))
 	for _, label := range slices.Sorted(maps.Keys(openLabels)) {
-		fmt.Fprintf(&out, "| `%s` | %s |\n", label, code.Replace(openLabels[label]))
+		out.WriteString(doctest.TableRow(doctest.Code(label), code.Replace(openLabels[label])))
 	}
 	return out.String() + "\n"
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/quorumlock/quorumlock/chaos/upgrade/api"
+	"github.com/quorumlock/quorumlock/internal/doctest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
@@ -44,10 +45,10 @@ const releasedUser = releaseData + "/" + documentedUser
 func TestACLUserFixture_EqualsUserDocumentedInLastRelease(t *testing.T) {
 	_, user, _ := strings.Cut(string(read(t, filepath.Join(releasedTree(t, release), "docs", "servers.md"))), "```\nACL SETUSER")
 	user, _, _ = strings.Cut("ACL SETUSER"+user, "```")
-	if *update {
+	if doctest.Updating() {
 		write(t, releasedUser, []byte(user))
 	}
 	if user != string(read(t, releasedUser)) {
-		t.Errorf("%s is not that of the release; go test ./internal/checks/upgrade -run %s -update writes it anew", releasedUser, t.Name())
+		t.Errorf("%s is not that of the release; run this test with REDLOCK_UPDATE=1 to rewrite it", releasedUser)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/json"
-	"flag"
 	"fmt"
 	"io"
 	"maps"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/internal/doctest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
@@ -27,8 +27,6 @@ import (
 // recordedID is the id with which the cases in inherited were recorded.
 const recordedID = "recorded"
 
-var update = flag.Bool("update", false, "record the release's data anew")
-
 type recording struct {
 	Unix  int64 // when it was made, in milliseconds
 	Facts map[string]Facts
@@ -37,7 +35,7 @@ type recording struct {
 // This version can use the data that any earlier release stored, with the ACL user that the release documented in
 // docs/servers.md.
 func TestDataStoredByEarlierReleases_IsUsableByCurrentVersion(t *testing.T) {
-	if *update {
+	if doctest.Updating() {
 		record(t)
 	}
 	for _, folder := range glob(t, "testdata/*") {

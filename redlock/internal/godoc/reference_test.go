@@ -5,14 +5,13 @@ import (
 	"go/ast"
 	"go/doc"
 	"go/types"
-	"os"
 	"path"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
+	"github.com/quorumlock/quorumlock/internal/doctest"
 )
 
 // A referencePackage is a package that gets a page docs/reference/go-NAME.md.
@@ -46,8 +45,6 @@ Metrics are in the [metrics reference](metrics.md).
 Test for an error value with ` + "`errors.Is`" + `, and for an error type with ` + "`errors.As`" + `. Do not compare messages: their
 wording may change.
 
-| package | purpose | contents |
-| --- | --- | --- |
 `
 
 const referenceTerms = "A *node* is one Redis server, or one primary with its replicas, that grants locks. A *lease* is one " +
@@ -57,7 +54,7 @@ const referenceTerms = "A *node* is one Redis server, or one primary with its re
 func TestReferenceGo(t *testing.T) {
 	sources := newSources()
 	var index strings.Builder
-	index.WriteString(generatedNotice + referenceIndex)
+	index.WriteString(generatedNotice + referenceIndex + doctest.TableHead("package", "purpose", "contents"))
 	for _, listed := range referencePackages {
 		page := &referencePage{t: t, pkg: sources.load(t, listed.dir)}
 		name := path.Base(listed.dir)
@@ -73,20 +70,10 @@ func TestReferenceGo(t *testing.T) {
 		for _, section := range page.sections {
 			contents = append(contents, fmt.Sprintf("[%s](%s#%[1]s)", strings.ToLower(section), file))
 		}
-		fmt.Fprintf(&index, "| [`%s`](%s) | %s | %s |\n", name, file, listed.about, strings.Join(contents, ", "))
-		checkGenerated(t, "docs/reference/"+file, strings.TrimSpace(page.text.String())+"\n")
+		index.WriteString(doctest.TableRow(fmt.Sprintf("[`%s`](%s)", name, file), listed.about, strings.Join(contents, ", ")))
+		doctest.Golden(t, "docs/reference/"+file, strings.TrimSpace(page.text.String())+"\n")
 	}
-	checkGenerated(t, "docs/reference/go.md", index.String())
-}
-
-// checkGenerated fails if a file does not have the wanted text. With REDLOCK_UPDATE=1 it writes the file instead.
-func checkGenerated(t *testing.T, file, want string) {
-	t.Helper()
-	if os.Getenv("REDLOCK_UPDATE") == "1" {
-		testkit.Must(t, os.WriteFile(file, []byte(want), 0o644))
-	} else if readText(t, file) != want {
-		t.Errorf("%s is stale; run: REDLOCK_UPDATE=1 go test -run TestReferenceGo ./redlock/internal/godoc", file)
-	}
+	doctest.Golden(t, "docs/reference/go.md", index.String())
 }
 
 // A referencePage is the Markdown page of one package.
@@ -98,6 +85,8 @@ type referencePage struct {
 }
 
 func (p *referencePage) printf(format string, args ...any) { fmt.Fprintf(&p.text, format, args...) }
+
+func (p *referencePage) row(cells ...string) { p.text.WriteString(doctest.TableRow(cells...)) }
 
 // section writes a heading, unless it has been written before.
 func (p *referencePage) section(title string) {
@@ -121,18 +110,18 @@ func (p *referencePage) writeOptions() {
 		return
 	}
 	p.section("Options")
-	p.printf("| option | type | default |\n| --- | --- | --- |\n")
+	p.printf("%s", doctest.TableHead("option", "type", "default"))
 	for _, o := range options {
 		stated, err := p.pkg.checkedDefault(o)
 		if err != nil {
 			p.t.Errorf("%s.%s: %v", p.pkg.doc.Name, o.Name, err)
 		}
-		p.printf("| [`%s`](#%s) | `%s` | %s |\n", o.Name, strings.ToLower(o.Name), o.kind.Name, stated)
+		p.row(fmt.Sprintf("[`%s`](#%s)", o.Name, strings.ToLower(o.Name)), doctest.Code(o.kind.Name), stated)
 	}
-	p.printf("\nThe type of an option determines which calls accept it:\n\n| type | accepted by |\n| --- | --- |\n")
+	p.printf("\nThe type of an option determines which calls accept it:\n\n%s", doctest.TableHead("type", "accepted by"))
 	for _, kind := range p.pkg.doc.Types {
 		if slices.ContainsFunc(options, func(o option) bool { return o.kind == kind }) {
-			p.printf("| `%s` | `%s` |\n", kind.Name, strings.Join(p.pkg.acceptors(kind), "`, `"))
+			p.row(doctest.Code(kind.Name), doctest.Code(strings.Join(p.pkg.acceptors(kind), "`, `")))
 		}
 	}
 	p.printf("\n")
@@ -149,9 +138,9 @@ func (p *referencePage) writeValues(enum *doc.Type) {
 	if enum == nil || len(enum.Consts) == 0 {
 		return
 	}
-	p.printf("%s| value | meaning |\n| --- | --- |\n", p.pkg.markdown(enum.Doc))
+	p.printf("%s%s", p.pkg.markdown(enum.Doc), doctest.TableHead("value", "meaning"))
 	for _, v := range declaredValues(enum.Consts) {
-		p.printf("| `%s` | %s |\n", v.name, p.pkg.inline(p.required(v.name, v.comment)))
+		p.row(doctest.Code(v.name), p.pkg.inline(p.required(v.name, v.comment)))
 	}
 	p.printf("\n")
 }
@@ -222,14 +211,14 @@ func (p *referencePage) writeFields(typ *doc.Type) {
 	if len(fields) == 0 {
 		return
 	}
-	p.printf("| field | type | meaning |\n| --- | --- | --- |\n")
+	p.printf("%s", doctest.TableHead("field", "type", "meaning"))
 	for _, field := range fields {
 		var names []string
 		for _, name := range field.Names {
 			names = append(names, name.Name)
 		}
 		meaning := p.pkg.inline(p.required(typ.Name+"."+names[0], field.Doc.Text()))
-		p.printf("| `%s` | `%s` | %s |\n", strings.Join(names, "`, `"), types.ExprString(field.Type), meaning)
+		p.row(doctest.Code(strings.Join(names, "`, `")), doctest.Code(types.ExprString(field.Type)), meaning)
 	}
 	p.printf("\n")
 }
@@ -242,8 +231,8 @@ func (p *referencePage) writeLimits() {
 		return
 	}
 	p.section("Limits")
-	p.printf("| constant | value | meaning |\n| --- | --- | --- |\n")
+	p.printf("%s", doctest.TableHead("constant", "value", "meaning"))
 	for _, v := range limits {
-		p.printf("| `%s` | %s | %s |\n", v.name, p.pkg.constant("", v.name), p.pkg.inline(p.required(v.name, v.comment)))
+		p.row(doctest.Code(v.name), p.pkg.constant("", v.name), p.pkg.inline(p.required(v.name, v.comment)))
 	}
 }

@@ -6,24 +6,17 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/quorumlock/internal/doctest"
 )
 
-func readPage(t *testing.T, page string) string {
-	t.Helper()
-	text, err := os.ReadFile("../../../" + page)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
-}
+// pageFolder is the folder chaos, which has the pages about this program.
+const pageFolder = "../../../"
 
-// blocks returns the fenced code blocks of the given kind on a page in the folder chaos.
-func blocks(t *testing.T, page, kind string) (list []string) {
+// blocks returns the fenced code blocks of the given kind on a page in pageFolder.
+func blocks(t *testing.T, page, kind string) []string {
 	t.Helper()
-	for _, block := range regexp.MustCompile("(?ms)^```"+kind+"\n(.*?)^```").FindAllStringSubmatch(readPage(t, page), -1) {
-		list = append(list, block[1])
-	}
-	return list
+	return doctest.Blocks(doctest.Read(t, pageFolder+page), kind)
 }
 
 func write(t *testing.T, name, text string) (path string) {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorumlock/quorumlock/internal/doctest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
@@ -22,28 +23,6 @@ func freeAddress(t *testing.T) string {
 	}
 	defer l.Close()
 	return l.Addr().String()
-}
-
-// steps returns the shell blocks of a page. Element 1 of each is the script, and element 2 the output that the page shows, if any.
-func steps(t *testing.T, page string) [][]string {
-	t.Helper()
-	return regexp.MustCompile("```sh\n([^`]*)```\n(?:\n```text \\w+\n([^`]*)```)?").FindAllStringSubmatch(readPage(t, page), -1)
-}
-
-// looksLike reports whether the output matches a sample. Quoted names and words with digits may differ, and "..." stands for any text.
-func looksLike(output, sample string) bool {
-	words := strings.Fields(sample)
-	for i, word := range words {
-		switch {
-		case word == "...":
-			words[i] = ".*"
-		case strings.ContainsAny(word, `"0123456789`):
-			words[i] = `\S+`
-		default:
-			words[i] = regexp.QuoteMeta(word)
-		}
-	}
-	return regexp.MustCompile(`(?s)^` + strings.Join(words, `\s+`) + `\n$`).MatchString(output)
 }
 
 func TestFaultTestingPage_ShowsExampleWorker(t *testing.T) {
@@ -75,8 +54,8 @@ func TestFaultTestingPage_CommandsWorkAsShown(t *testing.T) {
 	ports := strings.NewReplacer("127.0.0.1:7001", quorumtest.RedisServer(t).Addr(), "127.0.0.1:7100", freeAddress(t), "127.0.0.1:7101", freeAddress(t),
 		"curl", "curl -sS --retry 9 --retry-connrefused", "python3 ", "/usr/bin/python3 ")
 	ran := 0
-	for _, step := range steps(t, "fault-testing.md") {
-		block, want := step[1], 0
+	for _, step := range doctest.Steps(t, pageFolder+"fault-testing.md") {
+		block, want := step.Script, 0
 		switch {
 		case !strings.Contains(block, "./redlock-chaos"), strings.Contains(block, "./peer "): // benchmarks/peers builds and tests that client
 			continue
@@ -87,13 +66,7 @@ func TestFaultTestingPage_CommandsWorkAsShown(t *testing.T) {
 		script := regexp.MustCompile(`(?m)^(sudo|go) .*\n`).ReplaceAllString(ports.Replace(block), "")
 		cmd := exec.CommandContext(t.Context(), "bash", "-c", script+"\ncode=$?; kill $(jobs -p) 2>/dev/null; exit $code")
 		cmd.Dir = folder
-		out, err := cmd.CombinedOutput()
-		if code := cmd.ProcessState.ExitCode(); code != want {
-			t.Errorf("exit code %d, %v, want %d:\n%s\n%s", code, err, want, script, out)
-		}
-		if step[2] != "" && !looksLike(string(out), step[2]) {
-			t.Errorf("%s\nprinted:\n%s\nbut the page shows:\n%s", block, out, step[2])
-		}
+		step.Check(t, doctest.Run(t, cmd, want))
 	}
 	if ran != 3 || calls() != "pause redis-1\nunpause redis-1\n" {
 		t.Errorf("%d blocks ran, want 3; docker was asked for\n%s", ran, calls())

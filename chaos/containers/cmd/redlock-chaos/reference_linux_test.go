@@ -3,7 +3,6 @@ package main
 import (
 	"flag"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +11,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/campaign"
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 	"github.com/quorumlock/quorumlock/chaos/servers"
+	"github.com/quorumlock/quorumlock/internal/doctest"
 )
 
 const referencePage = "../../../../docs/reference/redlock-chaos.md"
@@ -48,31 +48,24 @@ func referenceFlags() map[string]*flag.FlagSet {
 func TestReferenceOfRedlockChaos(t *testing.T) {
 	var page strings.Builder
 	page.WriteString(strings.ReplaceAll(referenceHead, "'", "`"))
-	writeTableHead(&page, "command", "purpose")
+	page.WriteString("\n" + doctest.TableHead("command", "purpose"))
 	for _, c := range subcommands {
-		writeRow(&page, fmt.Sprintf("[%#q](#%[1]s)", c.name), c.summary)
+		page.WriteString(doctest.TableRow(fmt.Sprintf("[%#q](#%[1]s)", c.name), c.summary))
 	}
 	for _, c := range subcommands {
 		writeCommand(&page, c, referenceFlags()[c.name])
 	}
 	writeScenarios(&page)
-	if os.Getenv("REDLOCK_UPDATE") == "1" {
-		if err := os.WriteFile(referencePage, []byte(page.String()), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if text, err := os.ReadFile(referencePage); err != nil || string(text) != page.String() {
-		t.Errorf("%s is stale (%v): run this test with REDLOCK_UPDATE=1", referencePage, err)
-	}
+	doctest.Golden(t, referencePage, page.String())
 }
 
 func writeCommand(page *strings.Builder, c command, flags *flag.FlagSet) {
 	fmt.Fprintf(page, "\n## %s\n\n%s\n\n```text\n%s\n```\n", c.name, c.summary, c.usage())
 	fmt.Fprintf(page, "\nFor example:\n\n```text\nredlock-chaos %s %s\n```\n", c.name, c.example)
-	writeTableHead(page, "flag", "default", "meaning")
+	page.WriteString("\n" + doctest.TableHead("flag", "default", "meaning"))
 	flags.VisitAll(func(f *flag.Flag) {
 		syntax, meaning, byDefault := describe(f)
-		writeRow(page, "`"+syntax+"`", byDefault, sentence(meaning))
+		page.WriteString(doctest.TableRow(doctest.Code(syntax), byDefault, sentence(meaning)))
 	})
 	for _, s := range c.sections {
 		fmt.Fprintf(page, "\n### %s\n", s.title)
@@ -80,17 +73,17 @@ func writeCommand(page *strings.Builder, c command, flags *flag.FlagSet) {
 			fmt.Fprintf(page, "\n%s\n", strings.ReplaceAll(paragraph, "chaos/histories.md", "[Checking logs](../../chaos/histories.md#events)"))
 		}
 		if len(s.rows) > 0 {
-			writeTableHead(page, s.columns[:]...)
+			page.WriteString("\n" + doctest.TableHead(s.columns[:]...))
 		}
 		for _, row := range s.rows {
-			writeRow(page, "`"+row[0]+"`", row[1])
+			page.WriteString(doctest.TableRow(doctest.Code(row[0]), row[1]))
 		}
 	}
 }
 
 func writeScenarios(page *strings.Builder) {
 	page.WriteString(strings.ReplaceAll(scenariosHead, "'", "`"))
-	writeTableHead(page, "scenario", "what happens", "set", "runs with `--client`", "needs Docker")
+	page.WriteString("\n" + doctest.TableHead("scenario", "what happens", "set", "runs with `--client`", "needs Docker"))
 	var plan campaign.Plan
 	local := campaign.Plan{Makes: servers.NewSeparateServers(0, servers.LocalFleet()).Makes}
 	yes := map[bool]string{true: "yes", false: "no"}
@@ -103,21 +96,8 @@ func writeScenarios(page *strings.Builder) {
 			set += ", `groups`"
 		}
 		_, err := campaign.Plan{Servers: 1}.Named(s.Name)
-		writeRow(page, "`"+s.Name+"`", sentence(s.About), set, yes[err == nil], yes[slices.Contains(local.Omitted(), s.Name)])
+		page.WriteString(doctest.TableRow(doctest.Code(s.Name), sentence(s.About), set, yes[err == nil], yes[slices.Contains(local.Omitted(), s.Name)]))
 	}
-}
-
-func writeTableHead(page *strings.Builder, titles ...string) {
-	page.WriteString("\n")
-	writeRow(page, titles...)
-	writeRow(page, slices.Repeat([]string{"---"}, len(titles))...)
-}
-
-func writeRow(page *strings.Builder, cells ...string) {
-	for _, cell := range cells {
-		page.WriteString("|" + strings.TrimRight(" "+cell, " ") + " ")
-	}
-	page.WriteString("|\n")
 }
 
 func sentence(text string) string { return strings.ToUpper(text[:1]) + text[1:] + "." }

@@ -14,6 +14,7 @@ import (
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/quorumlock/internal/doctest"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -26,7 +27,7 @@ func TestReport_TextMatchesGoldenFile(t *testing.T) {
 		Loads:   []loadResult{{Callers: 64, PerSecond: 1234.4, Cycles: 10, Failures: 1, Failure: "no quorum", Acquire: times, Release: times}},
 		HandOff: &handOffResult{Clients: 8, PerSecond: 250, HandOvers: 10, Gap: times},
 	}
-	clitest.Golden(t, "bench", p.String()+Report{Interrupted: true}.String()) // the second report was interrupted before any measurement
+	doctest.Golden(t, "testdata/golden/bench.txt", p.String()+Report{Interrupted: true}.String()) // the second report was interrupted before any measurement
 }
 
 // A failingReleaseNode fails every release request. At the first such request, it also cancels the benchmark's context.

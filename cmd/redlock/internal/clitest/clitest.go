@@ -2,7 +2,6 @@
 package clitest
 
 import (
-	"flag"
 	"os"
 	"path/filepath"
 	"strings"
@@ -52,18 +51,3 @@ func WriteFile(t *testing.T, name, text string) string {
 
 // AsUTF16 returns ASCII text in UTF-16, little endian.
 func AsUTF16(text string) string { return strings.Join(strings.Split(text, ""), "\x00") + "\x00" }
-
-// Update is the test flag -update, which rewrites the recorded files in testdata.
-var Update = flag.Bool("update", false, "record the commands, flags and JSON fields anew")
-
-// Golden compares got with testdata/golden/NAME.txt. With -update, it rewrites that file first.
-func Golden(t *testing.T, name, got string) {
-	t.Helper()
-	file := "testdata/golden/" + name + ".txt"
-	if *Update {
-		testkit.Must(t, os.WriteFile(file, []byte(got), 0o600))
-	}
-	if want := string(Must(os.ReadFile(file))); got != want {
-		t.Errorf("it says\n%s\nwant\n%s", got, want)
-	}
-}

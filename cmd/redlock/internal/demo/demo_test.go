@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 	"github.com/quorumlock/quorumlock/chaos/judge"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
-	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/quorumlock/internal/doctest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -73,7 +73,7 @@ func TestDemo_OutputMatchesGoldenFile(t *testing.T) {
 	}
 	p := newReport(exampleDemo(15*time.Second), false, nil)
 	testkit.Must(t, errors.Join(cli.JSONFlag{}.Print(&text, p), cli.JSONFlag{JSON: true}.Print(&text, p)))
-	clitest.Golden(t, "demo", text.String())
+	doctest.Golden(t, "testdata/golden/demo.txt", text.String())
 }
 
 func TestReport_ConfirmsMutualExclusionOrListsProblems(t *testing.T) {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/serve"
+	"github.com/quorumlock/quorumlock/internal/doctest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
@@ -44,22 +45,10 @@ func pages(t *testing.T) []string {
 	return list
 }
 
-// shellBlocks returns the shell code blocks of a page.
-func shellBlocks(t *testing.T, page string) []string {
-	t.Helper()
-	return codeBlocks(t, page, "sh")
-}
-
 // codeBlocks returns the code blocks of a page in one language.
 func codeBlocks(t *testing.T, page, language string) []string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(root, page))
-	testkit.Must(t, err)
-	var blocks []string
-	for _, block := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(string(text), -1) {
-		blocks = append(blocks, block[1])
-	}
-	return blocks
+	return doctest.Blocks(doctest.Read(t, filepath.Join(root, page)), language)
 }
 
 // TestCommandsInDocs runs the shell blocks of all pages, and compares what they print with the output that the pages show.
@@ -67,7 +56,7 @@ func codeBlocks(t *testing.T, page, language string) []string {
 func TestCommandsInDocs(t *testing.T) {
 	t.Parallel()
 	for _, page := range pages(t) {
-		list := pageSteps(t, page)
+		list := doctest.Steps(t, filepath.Join(root, page))
 		if len(list) == 0 || page == gatewayPage || page == replicasPage {
 			continue
 		}
@@ -75,13 +64,11 @@ func TestCommandsInDocs(t *testing.T) {
 			t.Parallel()
 			r := newReader(t, page)
 			for _, s := range list {
-				if strings.Contains(s.script, "redlock-chaos") { // the tests of redlock-chaos run these blocks
+				if strings.Contains(s.Script, "redlock-chaos") { // the tests of redlock-chaos run these blocks
 					continue
 				}
-				s.output = r.here.Replace(s.output)
-				if printed := r.runs(t, s.script); !s.matches(printed) {
-					t.Errorf("%s\nprinted:\n%s\nbut the page shows:\n%s", s.script, printed, s.output)
-				}
+				s.Output = r.here.Replace(s.Output)
+				s.Check(t, r.runs(t, s.Script))
 			}
 		})
 	}
@@ -199,11 +186,7 @@ func (r reader) runsIn(t *testing.T, folder, block string) string {
 	t.Helper()
 	shell := exec.CommandContext(t.Context(), "sh", "-eu", "-c", r.here.Replace(block))
 	shell.Dir, shell.Env = folder, r.environ
-	out, err := shell.CombinedOutput()
-	if err != nil {
-		t.Errorf("%s\n%v:\n%s", block, err, out)
-	}
-	return string(out)
+	return doctest.Run(t, shell, 0)
 }
 
 // newProgram returns the folder of a new module with the quick start program.
@@ -221,9 +204,9 @@ func newProgram(t *testing.T) string {
 func TestGatewayPage_CommandsWork(t *testing.T) {
 	t.Parallel()
 	quorumtest.RedisServer(t) // skips the test if redis-server is not installed
-	blocks := shellBlocks(t, gatewayPage)
-	if len(blocks) != 3 || blocks[0] != "go run ./cmd/redlock serve --memory\n" {
-		t.Fatalf("the shell blocks are %q, want three, of which the first starts a gateway with --memory", blocks)
+	steps := doctest.Steps(t, filepath.Join(root, gatewayPage))
+	if len(steps) != 3 || steps[0].Script != "go run ./cmd/redlock serve --memory\n" || steps[1].Kind == "" {
+		t.Fatalf("the shell blocks are %q, want three: the first starts a gateway with --memory, and the second shows its output", steps)
 	}
 	// The reader's shell may still have the variables that earlier pages export.
 	g := startGateway(t, append(newFleet(t).environ, "REDLOCK_DATA="+quorumtest.RedisServer(t).Addr()), "--memory")
@@ -232,7 +215,7 @@ func TestGatewayPage_CommandsWork(t *testing.T) {
 	}
 	c := openTerminal(t, g.ready.Listen)
 	var replies []string
-	for line := range strings.Lines(blocks[1]) {
+	for line := range strings.Lines(steps[1].Script) {
 		command, ok := strings.CutPrefix(strings.TrimSpace(line), "redis-cli -p 6380 ")
 		if !ok {
 			t.Errorf("%q is not a redis-cli command", line)
@@ -241,10 +224,8 @@ func TestGatewayPage_CommandsWork(t *testing.T) {
 		c.send(command)
 		replies = append(replies, c.answer()...)
 	}
-	if shown, printed := pageSteps(t, gatewayPage)[1], strings.Join(replies, "\n")+"\n"; shown.kind == "" || !shown.matches(printed) {
-		t.Errorf("the gateway replied:\n%s\nbut the page shows:\n%s", printed, shown.output)
-	}
-	checkProductionCommands(t, blocks[2])
+	steps[1].Check(t, strings.Join(replies, "\n")+"\n")
+	checkProductionCommands(t, steps[2].Script)
 }
 
 // checkProductionCommands runs the commands for production, with the nodes and addresses of the test, and uses the gateway as the

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
-	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/quorumlock/internal/doctest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -39,7 +39,7 @@ func TestDoctorOutput_MatchesGoldenFiles(t *testing.T) {
 		d := newDoctorDocument(report)
 		testkit.Must(t, errors.Join(cli.JSONFlag{}.Print(&text, d), cli.JSONFlag{JSON: true}.Print(&text, d)))
 	}
-	clitest.Golden(t, "doctor", text.String())
+	doctest.Golden(t, "testdata/golden/doctor.txt", text.String())
 }
 
 func TestClockColumns_ShowDirectionOnlyBeyondMarginOfError(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
-	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/quorumlock/internal/doctest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -96,7 +96,7 @@ func TestStatusOutput_MatchesGoldenFiles(t *testing.T) {
 	}, nil)
 	var text strings.Builder
 	testkit.Must(t, errors.Join(cli.JSONFlag{}.Print(&text, d), cli.JSONFlag{JSON: true}.Print(&text, d)))
-	clitest.Golden(t, "status", text.String())
+	doctest.Golden(t, "testdata/golden/status.txt", text.String())
 }
 
 func TestPermitsDocument_IsUnknownIfAnyPermitMayBeHeld(t *testing.T) {

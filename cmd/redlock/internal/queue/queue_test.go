@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
-	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/quorumlock/internal/doctest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
@@ -46,7 +46,7 @@ func TestQueueOutput_TextAndJSONMatchGoldenFile(t *testing.T) {
 		fmt.Fprintf(&said, "# %T\n", d)
 		testkit.Must(t, errors.Join(cli.JSONFlag{}.Print(&said, d), cli.WriteJSONLine(&said, d)))
 	}
-	clitest.Golden(t, "queue", said.String())
+	doctest.Golden(t, "testdata/golden/queue.txt", said.String())
 }
 
 func TestRoughDuration_TruncatesToOneUnit(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
-	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/quorumlock/internal/doctest"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -46,5 +46,5 @@ func TestNotAcquired_MessagesAndExitCodesMatchGoldenFile(t *testing.T) {
 			}
 		}
 	}
-	clitest.Golden(t, "not-acquired", said.String())
+	doctest.Golden(t, "testdata/golden/not-acquired.txt", said.String())
 }

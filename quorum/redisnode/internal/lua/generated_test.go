@@ -1,13 +1,12 @@
 package lua
 
 import (
-	"flag"
 	"os"
 	"strings"
 	"testing"
-)
 
-var update = flag.Bool("update", false, "rewrite the files in the folder generated")
+	"github.com/quorumlock/quorumlock/internal/doctest"
+)
 
 // generated maps each generated file to the prefix of the library's keys in it.
 var generated = map[string]string{
@@ -22,15 +21,10 @@ func TestGeneratedScripts_AreCurrent(t *testing.T) {
 	folder := os.DirFS(".")
 	for file, prefix := range generated {
 		want, err := assemble(folder, partsIn(folder), prefix)
-		if err == nil && *update {
-			err = os.WriteFile(file, []byte(want), 0o644)
-		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := os.ReadFile(file); err != nil || string(got) != want {
-			t.Errorf("%s is missing or stale (read error: %v): run make golden", file, err)
-		}
+		doctest.Golden(t, file, want)
 	}
 }
 
