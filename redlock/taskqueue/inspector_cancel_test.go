@@ -24,7 +24,7 @@ func cancelTask(t *testing.T, i *taskqueue.Inspector, id string, want taskqueue.
 // A task can be canceled in every state: delayed, waiting for its ordering key, waiting for a consumer, or running. A second
 // Cancel finds nothing, no data is left behind, and the next task with the same ordering key runs.
 func TestCancel_RemovesTaskInEveryState(t *testing.T) {
-	t.Parallel()
+	// Not parallel: a stall longer than the visibility timeout would end the running tasks.
 	c := newClient(t)
 	i, turns := inspector(t, c), taskqueue.OneAtATime("ada")
 	began, ended := make(chan string), make(chan error)
