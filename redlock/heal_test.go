@@ -104,7 +104,7 @@ func TestEarlyRenewal_HealsNodeThatReturns(t *testing.T) {
 				f.nodes[0].Restore()
 				f.nodes[0].Restart()
 				_ = f.locker().Bootstrap(f.t.Context(), redlock.Forced()) // only the quarantine is skipped
-				sleep(2 * time.Second)                                  // until a clock probe reaches the node
+				sleep(2 * time.Second)                                    // until a clock probe reaches the node
 			}
 		},
 	}
@@ -189,7 +189,7 @@ func TestEarlyRenewal_KeepsScheduleOfRegularRenewals(t *testing.T) {
 
 func TestEarlyRenewal_OfManyLeasesIsPacedBySlowestNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const leases, limit = 4000, 1024 + 2*128 // the backlog, and what can be sent between two looks at it
+		const leases, limit = 4000, 2 * 1024 // twice the backlog, because a heal follows its extension without a pause
 		f := newFleet(t, 3)
 		var inFlight, most atomic.Int64
 		l := f.seen(func(n quorum.Node) quorum.Node {
