@@ -11,6 +11,7 @@ import (
 	"github.com/go-redsync/redsync/v4"
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
@@ -31,7 +32,7 @@ func TestProveGateway_KeepsMutualExclusionAcrossServerRestart(t *testing.T) {
 		t.Run(language, func(t *testing.T) {
 			second := func(server *redis.Options, restarted *redisserver.Server) time.Duration {
 				if err := wait(t.Context(), server); err != nil {
-					t.Skip(err)
+					testenv.Skipf(t, "%v", err)
 				}
 				began := time.Now()
 				testkit.Must(t, restarted.Kill())

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/moby/moby/client"
+
+	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 // Sweep keeps the Docker objects of a running process, and removes those of a process that no longer exists.
@@ -79,7 +81,7 @@ func TestAbandoned_IgnoresOwnerInOtherPIDNamespace(t *testing.T) {
 		elsewhere.Env = append(os.Environ(), labelVariable+"="+owner())
 		out, err := elsewhere.Output()
 		if err != nil {
-			t.Skipf("no new namespace for processes: %v", err)
+			testenv.Skipf(t, "no new namespace for processes: %v", err)
 		}
 		theirs, gone, _ := strings.Cut(strings.TrimSpace(string(out)), " ")
 		if gone != "false" || abandoned(map[string]string{Label: theirs}) || strings.HasSuffix(theirs, processScope()) {

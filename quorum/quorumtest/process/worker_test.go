@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/process"
 )
@@ -85,7 +86,7 @@ func TestWorker_ReceivesJobAndExchangesLines(t *testing.T) {
 func TestWorker_SuspendedProcessRepliesOnlyAfterResume(t *testing.T) {
 	w := start(t, job{})
 	if err := w.Suspend(); err != nil {
-		t.Skip(err)
+		testenv.Skipf(t, "%v", err)
 	}
 	_, _ = fmt.Fprintln(w.In, "late")
 	answer := make(chan string, 1)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/containers"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
@@ -284,7 +285,7 @@ func TestAttack_PausedProcessIsResumedIfAttackCommandIsKilled(t *testing.T) {
 	second := attack()
 	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", second.Process.Pid))
 	if err != nil || len(threads) == 0 {
-		t.Skip("this kernel does not tell the children of a process")
+		testenv.Skipf(t, "this kernel does not tell the children of a process")
 	}
 	var children []byte
 	for _, thread := range threads {

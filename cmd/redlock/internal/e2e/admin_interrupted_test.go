@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
@@ -251,7 +252,7 @@ func TestProveAdminCommands_FinishAfterTerminalCloses(t *testing.T) {
 func TestAdminCommands_SucceedIfOutputCannotBeWritten(t *testing.T) {
 	t.Parallel()
 	if _, err := os.Stat("/dev/full"); err != nil {
-		t.Skip(err)
+		testenv.Skipf(t, "this test needs /dev/full: %v", err)
 	}
 	full := []string{"sh", "-c", `exec "$0" "$@" >/dev/full`}
 	servers, environ := newUnopened(t, 3)

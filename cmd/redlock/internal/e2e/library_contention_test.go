@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
@@ -122,7 +123,7 @@ func TestLockLibraries_KeepMutualExclusionDuringNodeRestart(t *testing.T) {
 	for name, l := range libraries {
 		variants := slices.Concat(l.variants, filepath.SplitList(os.Getenv(l.variable)))
 		if len(variants) == 0 {
-			t.Run(name, func(t *testing.T) { t.Skipf("%s does not say where the library is", l.variable) })
+			t.Run(name, func(t *testing.T) { testenv.Skipf(t, "%s does not say where the library is", l.variable) })
 		}
 		for _, variant := range variants {
 			t.Run(name+"/"+filepath.Base(variant), func(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/child"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
@@ -54,7 +55,7 @@ func TestProveRun_NoDescendantOutlivesTheLock(t *testing.T) {
 				t.Run(what+" and "+how, func(t *testing.T) {
 					t.Parallel()
 					if what == "su" && os.Getuid() != 0 {
-						t.Skip("only root may become another user")
+						testenv.Skipf(t, "only root may become another user")
 					}
 					for round := range rounds {
 						name := fmt.Sprint(t.Name(), round)

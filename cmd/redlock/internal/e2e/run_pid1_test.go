@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 // inContainer returns a command prefix that starts a program as PID 1 of a new namespace, where it inherits all orphans.
@@ -15,7 +16,7 @@ func inContainer(t *testing.T) []string {
 	t.Helper()
 	starter := []string{"unshare", "--pid", "--kill-child", "--mount-proc"}
 	if out, err := exec.CommandContext(t.Context(), starter[0], append(starter[1:], "true")...).CombinedOutput(); err != nil {
-		t.Skipf("this test needs a PID namespace: %v: %s", err, out)
+		testenv.Skipf(t, "this test needs a PID namespace: %v: %s", err, out)
 	}
 	return starter
 }

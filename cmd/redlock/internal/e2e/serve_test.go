@@ -170,7 +170,7 @@ func TestServe_MasksPasswordsInProcessList(t *testing.T) {
 	wantSays(t, g.client(t, redis.Options{}), "LOCK.ACQUIRE job one 60000", "1")
 	cmdline, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", g.cmd.Process.Pid))
 	if err != nil {
-		t.Skipf("this test needs /proc: %v", err)
+		testenv.Skipf(t, "this test needs /proc: %v", err)
 	}
 	if !strings.Contains(string(cmdline), "redis://***") || strings.Contains(string(cmdline), password) {
 		t.Errorf("the command line is %q, want the password masked", cmdline)
