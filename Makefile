@@ -11,9 +11,10 @@ EACH := scripts/each-module
 export MAKE
 MAKEFLAGS += --no-print-directory
 
-# golangci-lint is built from source once per version, for this checkout alone.
+# golangci-lint is built from source once per version, for this checkout alone. The path is relative, because make would
+# split it at a space in the name of the checkout.
 LINT_VERSION := v2.15.0
-LINT := $(CURDIR)/.bin/golangci-lint-$(LINT_VERSION)
+LINT := .bin/golangci-lint-$(LINT_VERSION)
 
 # The race detector needs a C compiler. Without one, tests run without it, but not in CI.
 NO_RACE = no C compiler, so no race detector (CGO_ENABLED=0)
@@ -28,7 +29,7 @@ SOAK ?= 30m
 
 # The commit with which check and the targets *-changed compare the working tree. scripts/base has the default.
 BASE ?= $(SINCE)
-BASE_COMMIT = "$$(scripts/base '$(BASE)')"
+BASE_COMMIT = $(or $(shell scripts/base '$(BASE)'),$(error no base commit))
 
 # Packages of simulations take minutes under the race detector, and longer on a machine that others use too.
 TIMEOUT := -timeout 45m
@@ -272,7 +273,7 @@ microbench: redis ## measure: run the Go benchmarks that match BENCH
 
 .PHONY: fuzz
 fuzz: redis ## test: run every fuzz target for FUZZTIME (1m)
-	FUZZTIME=$(FUZZTIME) $(EACH) $(CURDIR)/scripts/fuzz
+	FUZZTIME=$(FUZZTIME) $(EACH) "$(CURDIR)/scripts/fuzz"
 
 .PHONY: cover
 cover: redis ## test: measure the statement coverage of the root module; details in cover.out
@@ -295,15 +296,16 @@ dist: ## generate: the command for each system, with checksums, in dist
 	cd dist && sha256sum redlock-* > SHA256SUMS
 	ls -l dist
 
-# These rules take seconds for the whole project. TestProveOtherSystems also finds a change that breaks an importer.
+# These rules take seconds for the whole project. TestProveOtherSystems type-checks the library and the command, but no
+# tests and no other packages; make test and make test-long compile those. It is not cached, because Go would miss a new file.
 define LINT_FILES
 @unformatted=$$(gofmt -l .); \
 	if [[ -n "$$unformatted" ]]; then echo "not formatted, run gofmt -w on:" $$unformatted >&2; exit 1; fi
 if command -v luacheck >/dev/null; then luacheck --quiet --no-color .; fi
-@$(GO_TEST) -race=false -run '^TestProveOtherSystems$$' .
+@$(GO_TEST) -race=false -count=1 -run '^TestProveOtherSystems$$' .
 endef
 
-RUN_LINTER := $(LINT) run --allow-parallel-runners
+RUN_LINTER := "$(CURDIR)/$(LINT)" run --allow-parallel-runners
 
 .PHONY: lint lint-changed
 lint: $(LINT) luacheck ## first: check formatting, vet and lint rules, Lua, go.mod files, and builds for other systems
@@ -318,7 +320,7 @@ lint-changed: $(LINT) luacheck ## test: the part of check that lints the changed
 
 .PHONY: fmt
 fmt: $(LINT) ## first: format the code as lint requires
-	$(EACH) $(LINT) fmt
+	$(EACH) "$(CURDIR)/$(LINT)" fmt
 
 .PHONY: tidy
 tidy: ## generate: go.mod and go.sum of each module
@@ -347,5 +349,5 @@ linter: $(LINT)
 
 $(LINT):
 	@echo "building golangci-lint $(LINT_VERSION), once, in about three minutes"
-	GOFLAGS= GOBIN=$(@D) go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(LINT_VERSION)
+	GOFLAGS= GOBIN="$(CURDIR)/$(@D)" go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(LINT_VERSION)
 	mv $(@D)/golangci-lint $@
