@@ -104,6 +104,11 @@ func TestCI_RunsChosenStepsAndFailsIfAnyFails(t *testing.T) {
 		"an idle step fails":         {targets: map[string]string{"lint": "echo why >&2; exit 2"}, code: 1, ran: allTargets, prints: "why\n#### lint FAILED"},
 		"an overlapping step fails":  {targets: map[string]string{"mutants-changed": "exit 2"}, code: 1, ran: allTargets, prints: "mutants-changed +FAILED"},
 		"a step writes a stray file": {targets: map[string]string{"test": "touch stray"}, code: 1, ran: allTargets, prints: "changed the checkout"},
+		"a step skips tests": {
+			steps: []string{"test", "lint"}, ran: []string{"test", "lint"},
+			targets: map[string]string{"test": `scripts/report-skips "All passed" sh -c 'echo no zsh >>"$TEST_SKIP_LOG"'`},
+			prints:  `lint +passed in \d+ s\ntest +passed in \d+ s, but INCOMPLETE\n`,
+		},
 		"no step ignores SIGINT": {
 			steps: []string{"test"}, targets: map[string]string{"test": "trap 'echo heard' INT; kill -INT $$"}, ran: []string{"test"}, prints: "heard",
 		},
@@ -173,6 +178,17 @@ func TestCheck_ComparesWorkingTreeWithBase(t *testing.T) {
 
 	checkouttest.Write(t, c.dir, checkouttest.Files{"broken": "new"})
 	c.want(1, check, `test-changed +FAILED in \d+ s\n$`)
+}
+
+func TestCheck_EndsWithWhatWasLeftOut(t *testing.T) {
+	for target, tc := range map[string]struct{ commands, ending string }{
+		"mutants-changed": {`echo time >"$INCOMPLETE_LOG"`, `\nINCOMPLETE: .* make mutants-changed BASE=\w+ FOR=1h MUTANTS_FOR=1h\n$`},
+		"test-changed":    {`echo no zsh >>"$TEST_SKIP_LOG"`, `\nINCOMPLETE: .*\n +1 no zsh\n$`},
+	} {
+		c := newCheckout(t, map[string]string{target: tc.commands})
+		checkouttest.Write(t, c.dir, checkouttest.Files{"untracked": "new"})
+		c.want(0, []string{"scripts/check"}, tc.ending)
+	}
 }
 
 func TestReportSkips_PrintsMessageOnlyIfEveryTestRan(t *testing.T) {

@@ -56,3 +56,17 @@ func Tests(root, dir string) ([]Test, error) {
 func (s *Set) HasTest(t Test) bool {
 	return slices.ContainsFunc(t.uses, func(d *declaration) bool { return s.Has(d.file) && !s.old.contains(d) })
 }
+
+// DeletedTests returns the names of the tests that the changed files in dir had at the base commit, and that are not among
+// current, the result of [Tests] for dir.
+func (s *Set) DeletedTests(dir string, current []Test) []string {
+	var names []string
+	for name, old := range s.old {
+		existed := slices.ContainsFunc(old, func(d *declaration) bool { return d.isTest && path.Dir(d.file) == path.Clean(dir) })
+		if existed && !slices.ContainsFunc(current, func(t Test) bool { return t.Name == name }) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}

@@ -8,6 +8,17 @@ import (
 	"time"
 )
 
+// IncompleteVariable names the file in which scripts/steps learns that a step has left something out.
+const IncompleteVariable = "INCOMPLETE_LOG"
+
+// NoteIncomplete records in file, the value of [IncompleteVariable], that the time ran out. It does nothing if file is empty.
+func NoteIncomplete(file string) error {
+	if file == "" {
+		return nil
+	}
+	return os.WriteFile(file, []byte("the time ran out\n"), 0o600)
+}
+
 // Run runs go test with args in dir, with additions to the environment, and returns all its output. If ctx is canceled, Run
 // kills the go command, its compilers and its test binaries, and removes their temporary files.
 func Run(ctx context.Context, dir string, environ []string, args ...string) (string, error) {

@@ -78,7 +78,7 @@ func affectedSince(ctx context.Context, commit string, all []mutant) ([]mutant, 
 	return slices.Concat(edited, byTest, byFile), nil
 }
 
-// changedTestsOf returns the names of the new and changed tests in each package that the mutants name.
+// changedTestsOf returns the names of the new, changed and deleted tests in each package that the mutants name.
 func changedTestsOf(changes *change.Set, mutants []mutant) (map[string][]string, error) {
 	names := make(map[string][]string)
 	for _, m := range mutants {
@@ -90,7 +90,7 @@ func changedTestsOf(changes *change.Set, mutants []mutant) (map[string][]string,
 			if err != nil {
 				return nil, fmt.Errorf("mutant %q: %w", m.name, err)
 			}
-			names[s.pkg] = nil
+			names[s.pkg] = changes.DeletedTests(s.pkg, tests)
 			for _, t := range tests {
 				if changes.HasTest(t) {
 					names[s.pkg] = append(names[s.pkg], t.Name)

@@ -23,6 +23,7 @@ func TestChoose_SinceSelectsMutantsByEntryTestAndFile(t *testing.T) {
 		"a Go file":              {files{"a/a.go": "edited"}, "go"},
 		"a Lua file":             {files{"a/a.lua": "edited"}, "lua"},
 		"a test":                 {files{"a/a_test.go": edit("TestB")}, "lua"},
+		"a deleted test":         {files{"a/a_test.go": strings.Replace(tests, "func TestB() {}\n", "", 1)}, "lua"},
 		"another test":           {files{"a/a_test.go": edit("TestOther")}, ""},
 		"an edited mutant":       {files{"a.mutant": strings.Replace(mutants, "new", "newer", 1)}, "go"},
 		"moved mutants":          {files{"a.mutant": "", "b.mutant": mutants}, ""},

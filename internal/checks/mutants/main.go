@@ -11,7 +11,7 @@
 // no failure, because such a run leaves tests out.
 //
 // With -since, only the mutants that a change can affect are tried. With -for, the run stops after a fixed time, and reports
-// how many mutants are left. That is no failure.
+// how many mutants are left. That is no failure. Such a run also leaves out a mutant whose tests are too slow without it.
 //
 // With -all, the table names every test that notices a mutant, and so tells what each test is good for. That takes hours:
 // after an interruption, the next run goes on with the mutants that are left, unless code has changed.
@@ -27,10 +27,13 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"strings"
 	"sync"
 	"syscall"
 	"text/tabwriter"
 	"time"
+
+	"github.com/quorumlock/quorumlock/internal/checks/gotest"
 )
 
 func main() {
@@ -39,7 +42,7 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
-	o := options{selections: everyTest}
+	o := options{selections: everyTest, incompleteLog: os.Getenv(gotest.IncompleteVariable)}
 	flag.StringVar(&o.pick, "run", "", "only mutants whose name matches this regular expression")
 	flag.StringVar(&o.since, "since", "", "only mutants whose entry, file or test has changed since this `commit`, without their simulations")
 	flag.DurationVar(&o.duration, "for", 0, "stop after this time, which includes compiling; 0 means no limit")
@@ -74,6 +77,7 @@ type options struct {
 	all              bool          // name every test that notices a mutant
 	limit            time.Duration // for the tests of one suite; 0 means the usual one
 	duration         time.Duration // for the whole run; 0 means no limit
+	incompleteLog    string        // the file for [gotest.NoteIncomplete]
 }
 
 // everyTest runs the quick tests first: most mutants die there.
@@ -100,7 +104,7 @@ func run(ctx context.Context, o options, stdout, stderr io.Writer) (bool, error)
 			o.limit = 10 * time.Minute
 		}
 	}
-	r := &results{table: tabwriter.NewWriter(stdout, 0, 0, 2, ' ', 0), stderr: stderr, lenient: o.quick}
+	r := &results{table: tabwriter.NewWriter(stdout, 0, 0, 2, ' ', 0), stderr: stderr, lenient: o.quick, limited: o.duration > 0}
 	_, _ = fmt.Fprintln(r.table, "MUTANT\tVERDICT\tBY\tSEEDS\tTOOK")
 	cache, err := os.MkdirTemp(os.Getenv("GOTMPDIR"), "mutants-") // on the file system of the compiler's output
 	if err != nil {
@@ -118,9 +122,15 @@ func run(ctx context.Context, o options, stdout, stderr io.Writer) (bool, error)
 		defer func() { _ = r.notes.file.Close() }()
 	}
 	t.tryAll(ctx, mutants, r)
+	for _, line := range r.abandoned {
+		_, _ = fmt.Fprintln(stdout, "mutants:", line)
+	}
 	if errors.Is(r.err, context.DeadlineExceeded) {
 		r.err = nil
 		_, _ = fmt.Fprintf(stdout, "mutants: the time ran out after %v, so %d of %d were not tried\n", o.duration, len(mutants)-r.tried, len(mutants))
+	}
+	if r.err == nil && r.tried < len(mutants) {
+		r.err = gotest.NoteIncomplete(o.incompleteLog)
 	}
 	_, _ = fmt.Fprintf(stdout, "mutants: %d killed of %d\n", r.killed, r.tried)
 	return !r.failed && r.err == nil, r.err
@@ -160,7 +170,9 @@ type results struct {
 	err           error // ends the run
 	table         *tabwriter.Writer
 	stderr        io.Writer
-	lenient       bool // mutants may survive
+	lenient       bool     // mutants may survive
+	limited       bool     // the run has a time limit, so slow tests are no failure
+	abandoned     []string // says which mutants were begun but have no verdict, and why
 	notes         *checkpoint
 }
 
@@ -168,6 +180,14 @@ type results struct {
 func (r *results) add(m mutant, v verdict, err error, took time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.limited && errors.Is(err, errTooSlow) {
+		reason, _, _ := strings.Cut(err.Error(), ":\n")
+		r.abandoned = append(r.abandoned, m.name+" was not tried, because "+reason)
+		return r.err == nil
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		r.abandoned = append(r.abandoned, m.name+" was interrupted")
+	}
 	if err != nil {
 		r.err = cmp.Or(r.err, err)
 		return false

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"regexp"
@@ -101,6 +102,9 @@ func (t *tests) simulated(ctx context.Context, m mutant, overlay string, v verdi
 	return v, err
 }
 
+// errTooSlow means that a suite has run out of time without a mutant.
+var errTooSlow = errors.New("takes longer")
+
 // pass runs the suite without a mutant, once for each selection. It returns an error if the suite fails, or needs more
 // than half of the time that it has with a mutant: then its failure would not show that it noticed the mutant. It
 // returns how long it took, or 0 if there are no such tests.
@@ -109,11 +113,11 @@ func (t *tests) pass(ctx context.Context, s suite, selection []string) (time.Dur
 		start := time.Now()
 		out, failed := t.run(ctx, s, t.limit/2, selection)
 		if failed {
-			why := "fails"
+			why := errors.New("fails")
 			if short, _, slow := strings.Cut(out, "\n\ngoroutine "); slow && strings.Contains(out, "panic: test timed out") {
-				why, out = fmt.Sprintf("takes longer than %v, half of -timeout,", t.limit/2), short
+				why, out = fmt.Errorf("%w than %v, half of -timeout,", errTooSlow, t.limit/2), short
 			}
-			return 0, fmt.Errorf("go test %s -run '%s' %s %s without a mutant:\n%s",
+			return 0, fmt.Errorf("go test %s -run '%s' %s %w without a mutant:\n%s",
 				strings.Join(selection, " "), s.tests, s.pkg, why, out)
 		}
 		if strings.Contains(out, "[no tests to run]") || strings.Contains(out, "[no test files]") {

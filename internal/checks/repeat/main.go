@@ -10,7 +10,8 @@
 // The Makefile's target repeat calls it with the race detector.
 //
 // The exit code is 1 if a test failed or could not be run, and 2 if the command line is wrong. Running out of time is
-// reported, but is no failure.
+// reported, but is no failure, unless a test has clearly hung: it has passed before, and has now run for more than 30 seconds
+// and more than 10 times as long as its slowest run.
 package main
 
 import (
@@ -28,6 +29,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/quorumlock/quorumlock/internal/checks/gotest"
 )
 
 // failuresFile receives the output of the failed runs.
@@ -41,6 +44,8 @@ type options struct {
 	// duration limits the total time. Zero means no limit.
 	duration time.Duration
 	busy     bool
+	// incompleteLog is the file for [gotest.NoteIncomplete].
+	incompleteLog string
 }
 
 func main() {
@@ -48,6 +53,7 @@ func main() {
 	if err != nil {
 		os.Exit(2)
 	}
+	opts.incompleteLog = os.Getenv(gotest.IncompleteVariable)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	err = run(ctx, ".", opts, os.Stdout)
 	stop()
@@ -124,6 +130,9 @@ func run(ctx context.Context, root string, o options, out io.Writer) error {
 	if len(failures) > 0 {
 		failed := fmt.Errorf("go test failed %d times; its whole output is in %s", len(failures), failuresFile)
 		return errors.Join(failed, os.WriteFile(logPath, []byte(log), 0o666))
+	}
+	if slices.ContainsFunc(slices.Concat(batches...), func(t *test) bool { return t.runs+t.skips == 0 }) {
+		return errors.Join(ctx.Err(), gotest.NoteIncomplete(o.incompleteLog))
 	}
 	return ctx.Err()
 }

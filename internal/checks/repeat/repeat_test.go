@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -87,12 +88,52 @@ func TestRun_ReportsFailuresSkipsAndLackOfTime(t *testing.T) {
 			dir := t.TempDir()
 			checkouttest.Write(t, dir, sample(tc.tests))
 			var out strings.Builder
+			tc.options.incompleteLog = filepath.Join(dir, "incomplete")
 			err := run(t.Context(), dir, tc.options, &out)
+			if _, missing := os.Stat(tc.options.incompleteLog); (missing == nil) != (name == "the time runs out") {
+				t.Errorf("the run is marked as incomplete = %v", missing == nil)
+			}
 			if (err == nil) != (tc.logged == "") || !strings.Contains(out.String(), tc.want) {
 				t.Errorf("run returned %v and printed\n%s\nwant %q", err, &out, tc.want)
 			}
 			if log, _ := os.ReadFile(filepath.Join(dir, failuresFile)); !strings.Contains(string(log), tc.logged) {
 				t.Errorf("%s lacks %q:\n%s", failuresFile, tc.logged, log)
+			}
+		})
+	}
+}
+
+func TestReport_TellsHungTestsFromSlowOnes(t *testing.T) {
+	const passed, hung, running = "0 run TestA,1 pass TestA,", "hung for", "still running"
+	for name, tc := range map[string]struct {
+		events string // each has a second, an action and a test; the deadline is at second 100
+		want   string // how the report starts
+	}{
+		"hangs after a pass":             {passed + "1 run TestA", hung},
+		"hangs in a subtest":             {passed + "1 run TestA,1 run TestA/a,1 pause TestA/a,2 cont TestA/a", hung},
+		"has never passed":               {"0 run TestA", running},
+		"has run for only 30 s":          {passed + "70 run TestA", running},
+		"was slow before":                {"0 run TestA,9 pass TestA,9 run TestA,10 pass TestA,10 run TestA", running},
+		"has a subtest that waits":       {passed + "1 run TestA,1 run TestA/a,1 pause TestA/a", running},
+		"has a subtest that has waited":  {passed + "1 run TestA,1 run TestA/a,1 pause TestA/a,98 cont TestA/a,99 pass TestA/a", running},
+		"waits for the sequential tests": {passed + "1 run TestA,1 pause TestA", "1 runs"},
+		"has ended":                      {passed + "1 run TestA,99 pass TestA", "2 runs"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var events strings.Builder
+			for event := range strings.SplitSeq(tc.events, ",") {
+				var second int64
+				var action, test string
+				if _, err := fmt.Sscan(event, &second, &action, &test); err != nil {
+					t.Fatal(err)
+				}
+				fmt.Fprintf(&events, `{"Time":%q,"Action":%q,"Test":%q}`+"\n", time.Unix(second, 0).Format(time.RFC3339), action, test)
+			}
+			tests := map[string]*test{"TestA": {name: "TestA"}}
+			_, open, _ := record(events.String(), tests)
+			open.interrupt(tests, time.Unix(100, 0))
+			if got := report([]*test{tests["TestA"]}); !strings.HasPrefix(got, tc.want) {
+				t.Errorf("the report is %q, want it to start with %q", got, tc.want)
 			}
 		})
 	}

@@ -5,9 +5,10 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 )
 
-// report returns the failure rate of each failed test, and a summary.
+// report returns the failure rate of each failed test, the tests that were running at the deadline, and a summary.
 func report(tests []*test) string {
 	var text strings.Builder
 	var runs []int
@@ -24,6 +25,12 @@ func report(tests []*test) string {
 		}
 		if t.failures > 0 {
 			fmt.Fprintf(&text, "failed %d of %d\t%s %s\n", t.failures, t.runs, t.dir, t.name)
+		}
+		if t.hung() {
+			fmt.Fprintf(&text, "hung for %v, but its slowest run took %v\t%s %s\n",
+				t.stuck.Round(time.Second), t.slowest.Round(time.Millisecond), t.dir, t.name)
+		} else if t.interrupted {
+			fmt.Fprintf(&text, "still running when the time ran out\t%s %s\n", t.dir, t.name)
 		}
 	}
 	if len(runs) > 0 {

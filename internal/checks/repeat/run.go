@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"runtime"
@@ -21,13 +22,31 @@ const (
 
 	// growth is the factor by which -count grows from round to round.
 	growth = 6
+
+	// A test has hung if it runs for longer than hangMinimum, and hangFactor times as long as its slowest run.
+	hangMinimum = 30 * time.Second
+	hangFactor  = 10
+
+	// Without a deadline, go test gets baseTimeout, and timeoutPerCount more for each unit of -count. Both are generous, because
+	// they apply to a whole package on a busy machine.
+	baseTimeout     = 2 * time.Hour
+	timeoutPerCount = time.Minute
 )
 
 // A test is a test function, with its results so far.
 type test struct {
 	dir, name             string
 	runs, failures, skips int
-	spent                 time.Duration
+	spent, slowest        time.Duration
+	// interrupted is true if the test had started but not ended at the deadline.
+	interrupted bool
+	// stuck is how long the interrupted test, or one of its subtests, had been running by then.
+	stuck time.Duration
+}
+
+// hung reports whether slowness cannot explain that the test was still running at the deadline.
+func (t *test) hung() bool {
+	return t.runs > t.failures && t.stuck > max(hangMinimum, hangFactor*t.slowest)
 }
 
 // A batch has tests of one package, which one go test command runs.
@@ -76,19 +95,29 @@ func runRound(ctx context.Context, root string, batches []batch, count int) (fai
 	return slices.DeleteFunc(outputs, func(output string) bool { return output == "" })
 }
 
-// run runs go test and records its results. It returns the output if a test failed, or if the command failed for another
-// reason than ctx, such as a crash, a leak or a compile error.
+// run runs go test and records its results. It returns the output if a test failed or hung, or if the command failed for
+// another reason than ctx, such as a crash, a leak or a compile error.
 func (b batch) run(ctx context.Context, root string, count int) (failure string) {
 	tests, names := make(map[string]*test), make([]string, len(b))
 	for i, t := range b {
 		tests[t.name], names[i] = t, t.name
 	}
+	timeout := baseTimeout + time.Duration(count)*timeoutPerCount
+	deadline, limited := ctx.Deadline()
+	if limited {
+		timeout = 0
+	}
 	args := []string{
-		"-json", "-short", "-shuffle=on", "-timeout=0", processorFlag, fmt.Sprint("-count=", count), "-run=^(" + strings.Join(names, "|") + ")$",
+		"-json", "-short", "-shuffle=on", fmt.Sprint("-timeout=", timeout), processorFlag, fmt.Sprint("-count=", count),
+		"-run=^(" + strings.Join(names, "|") + ")$",
 	}
 	// Like make test-race, it builds each module without the workspace.
 	events, err := gotest.Run(ctx, filepath.Join(root, b[0].dir), []string{"GOWORK=off"}, args...)
-	output, anyFailed := record(events, tests)
+	output, open, anyFailed := record(events, tests)
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		open.interrupt(tests, deadline)
+		anyFailed = anyFailed || slices.ContainsFunc(b, (*test).hung)
+	}
 	if anyFailed || err != nil && ctx.Err() == nil {
 		return fmt.Sprintf("### in %s: go test %s: %v\n%s", b[0].dir, strings.Join(args, " "), err, output)
 	}
@@ -96,7 +125,8 @@ func (b batch) run(ctx context.Context, root string, count int) (failure string)
 }
 
 // record adds the results in the output of go test -json to tests, and returns that output as plain text.
-func record(events string, tests map[string]*test) (output string, anyFailed bool) {
+func record(events string, tests map[string]*test) (output string, open openTests, anyFailed bool) {
+	open = openTests{}
 	var text strings.Builder
 	started := make(map[*test]time.Time) // the time that a test reports leaves out its parallel subtests
 	for line := range strings.Lines(events) {
@@ -108,6 +138,7 @@ func record(events string, tests map[string]*test) (output string, anyFailed boo
 			event.Output = line // a message of the go command
 		}
 		text.WriteString(event.Output)
+		open.update(event.Action, event.Test, event.Time)
 		t := tests[event.Test]
 		if t == nil {
 			continue
@@ -123,7 +154,8 @@ func record(events string, tests map[string]*test) (output string, anyFailed boo
 		case "pass":
 			t.runs++
 			t.spent += event.Time.Sub(started[t])
+			t.slowest = max(t.slowest, event.Time.Sub(started[t]))
 		}
 	}
-	return text.String(), anyFailed
+	return text.String(), open, anyFailed
 }
