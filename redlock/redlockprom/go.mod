@@ -6,7 +6,7 @@ toolchain go1.26.8
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/quorumlock v0.0.0-20261228012510-661a47178fbe
+	github.com/quorumlock/quorumlock v0.0.0-20261229080644-e8bb8ccd0235
 	github.com/redis/go-redis/v9 v9.24.1
 	golang.org/x/sync v0.25.0
 )
