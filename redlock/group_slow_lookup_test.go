@@ -21,16 +21,18 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// A slowNetwork is the Dialer of a test's clients. It delays dials, as slow DNS does, and it can make a server unreachable.
-// The connections between the servers are not affected.
+// A slowNetwork is the Dialer of a test's clients. It delays dials, as slow DNS does, and it can make a server unreachable
+// or frozen. The connections between the servers are not affected.
 type slowNetwork struct {
 	mu sync.Mutex
 	// delay applies to all addresses except those in fast.
 	delay time.Duration
 	fast  []string
 	// dead holds the addresses that refuse connections.
-	dead  []string
-	conns map[net.Conn]string
+	dead []string
+	// frozen holds the addresses that accept connections and never reply.
+	frozen []string
+	conns  map[net.Conn]string
 	// down is done when the test has ended, and all dials fail.
 	down context.Context
 }
@@ -55,10 +57,35 @@ func (n *slowNetwork) dial(ctx context.Context, network, addr string) (net.Conn,
 		return nil, &net.OpError{Op: "dial", Net: network, Err: errors.New("connection refused")}
 	}
 	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
-	if err == nil {
-		n.conns[conn] = addr
+	if err != nil {
+		return nil, err
 	}
-	return conn, err
+	n.conns[conn] = addr
+	return freezableConn{conn.(*net.TCPConn), n, addr}, nil
+}
+
+// A freezableConn discards what the client writes while its server is frozen.
+type freezableConn struct {
+	*net.TCPConn
+	network *slowNetwork
+	addr    string
+}
+
+func (c freezableConn) Write(b []byte) (int, error) {
+	c.network.mu.Lock()
+	frozen := slices.Contains(c.network.frozen, c.addr)
+	c.network.mu.Unlock()
+	if frozen {
+		return len(b), nil
+	}
+	return c.TCPConn.Write(b)
+}
+
+// freeze makes s look like a stopped process, whose kernel still accepts connections.
+func (n *slowNetwork) freeze(s *topology.Server) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.frozen = append(n.frozen, s.Addr(), s.AnnouncedAddr())
 }
 
 // slowDown delays the dials of all servers except the fast ones.
@@ -168,9 +195,11 @@ func TestProveSlowLookup_FollowsSentinelFailover(t *testing.T) {
 		delay    time.Duration
 		options  string
 		outdated bool
+		frozen   bool
 	}{
 		"all Sentinels are slow":      {delay: 1200 * time.Millisecond},
 		"a fast Sentinel is outdated": {delay: 1200 * time.Millisecond, outdated: true},
+		"the old primary is frozen":   {frozen: true},
 		// The dial of a Sentinel and the dial of the primary together exceed the dial timeout.
 		"each dial takes most of the default timeout": {delay: 3 * time.Second},
 		"each dial takes most of the URL's timeout":   {delay: 1200 * time.Millisecond, options: "&dial_timeout=2s"},
@@ -183,7 +212,11 @@ func TestProveSlowLookup_FollowsSentinelFailover(t *testing.T) {
 			c.awaitUseOf(t, old)
 
 			c.slowDown(tc.delay)
-			c.cutOff(old)
+			if tc.frozen {
+				c.freeze(old)
+			} else {
+				c.cutOff(old)
+			}
 			testkit.Must(t, s.Failover(t.Context()))
 			_, err := s.AwaitFailover(t.Context(), old)
 			testkit.Must(t, err)
@@ -200,21 +233,45 @@ func TestProveSlowLookup_FollowsSentinelFailover(t *testing.T) {
 
 func portOf(addr string) string { return addr[strings.LastIndex(addr, ":")+1:] }
 
-// The URL lists the old primary, which is unreachable, a fast server that has missed the failover, and the slow new primary. So
-// there is no majority.
+// A fast server has missed the failover, and the new primary is slow. If the URL lists both and the old primary, there is no majority.
+// If it lists only the fast server, the clients ask the others only after they have noticed that the old primary has failed.
 func TestProveSlowLookup_FollowsClusterFailoverDespiteFastOutdatedServer(t *testing.T) {
 	t.Parallel()
-	cluster := startCluster(t, topology.Config{Shards: 1, Replicas: 2})
-	old, promoted, outdated := cluster.Shards[0][0], cluster.Shards[0][1], cluster.Shards[0][2]
-	c := openSlowClients(t, "redis+cluster://"+addrOptions(old, promoted, outdated)+"&replicas=2&tag=t")
-	c.awaitUseOf(t, old)
+	for name, tc := range map[string]struct {
+		fail    func(*slowNetwork, *topology.Server)
+		oneSeed bool
+	}{
+		"the old primary is unreachable": {fail: (*slowNetwork).cutOff},
+		"the old primary is frozen":      {fail: (*slowNetwork).freeze, oneSeed: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cluster := startCluster(t, topology.Config{Shards: 1, Replicas: 2})
+			old, promoted, outdated := cluster.Shards[0][0], cluster.Shards[0][1], cluster.Shards[0][2]
+			seeds := addrOptions(old, promoted, outdated) + "&"
+			if tc.oneSeed {
+				seeds = outdated.Addr() + "?"
+				// CLUSTER SLOTS omits a replica until the server has heard that it has replicated something.
+				testkit.Must(t, old.Client.Set(t.Context(), "replicated", "value", 0).Err())
+				testkit.EventuallySucceeds(t, "the seed reports the other replica", func() error {
+					slots, err := outdated.Client.Do(t.Context(), "CLUSTER", "SLOTS").Result()
+					if !strings.Contains(fmt.Sprint(slots), " "+portOf(promoted.AnnouncedAddr())+" ") {
+						return errors.Join(err, fmt.Errorf("the seed reports %v", slots))
+					}
+					return nil
+				})
+			}
+			c := openSlowClients(t, "redis+cluster://"+seeds+"replicas=2&tag=t")
+			c.awaitUseOf(t, old)
 
-	c.slowDown(1500*time.Millisecond, outdated)
-	c.cutOff(old)
-	cluster.SetBusCut(outdated, true)
-	testkit.Must(t, cluster.Failover(t.Context(), promoted))
-	testkit.Must(t, promoted.AwaitReplicas(t.Context(), old))
-	c.awaitUseOf(t, promoted)
+			c.slowDown(1500*time.Millisecond, old, outdated)
+			tc.fail(&c.slowNetwork, old)
+			cluster.SetBusCut(outdated, true)
+			testkit.Must(t, cluster.Failover(t.Context(), promoted))
+			testkit.Must(t, promoted.AwaitReplicas(t.Context(), old))
+			c.awaitUseOf(t, promoted)
+		})
+	}
 }
 
 // Each dial takes 3 s of the default dial timeout, which is 5 s.

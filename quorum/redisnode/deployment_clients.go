@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -21,10 +22,14 @@ import (
 // The clients of a [Deployment] are ordinary go-redis clients that find their servers with package lookup, as a node does.
 // go-redis does not report that a client is closed, so a slow request of a lookup can outlive the client, until its timeout.
 
+// slotsReloadInterval is the age at which a command reloads the map of slots in the background. The default of go-redis is a minute.
+const slotsReloadInterval = 5 * time.Second
+
 // newClient returns a Cluster client whose map of slots comes from a lookup, and which uses only servers of its own Cluster.
 func (l clusterLocator) newClient(opts *redis.Options) redis.UniversalClient {
 	config, _ := clusterLookup(l.parsed.Addrs, opts, lookup.MapReply)
 	finder, o := lookup.New(config), withOptions(l.parsed, opts)
+	o.ClusterStateReloadInterval = slotsReloadInterval
 	var client *redis.ClusterClient
 	o.ClusterSlots = func(ctx context.Context) ([]redis.ClusterSlot, error) {
 		agreed, err := finder.Next(ctx)
@@ -51,32 +56,63 @@ func (l clusterLocator) newClient(opts *redis.Options) redis.UniversalClient {
 		return nil
 	}
 	client = redis.NewClusterClient(o)
-	// A dead primary sends no MOVED reply, so only a failed dial shows that a map is outdated.
-	unreachable := onFailedDial(func(ctx context.Context, addr string) {
-		finder.FailedAddr(addr)
-		client.ReloadState(ctx)
+	client.OnNewNode(func(server *redis.Client) {
+		server.AddHook(&serverMonitor{addr: server.Options().Addr, finder: finder, reload: client.ReloadState})
 	})
-	client.OnNewNode(func(server *redis.Client) { server.AddHook(unreachable) })
 	return client
 }
 
-// onFailedDial is a go-redis hook that is called after each dial that has failed without being canceled.
-type onFailedDial func(ctx context.Context, addr string)
+// A serverMonitor is a go-redis hook that tells the Finder of a Cluster client whether one server works. A dead or frozen primary
+// sends no MOVED reply, so only a failed dial or a timeout shows that a map of slots is outdated.
+type serverMonitor struct {
+	addr   string
+	finder *lookup.Finder
+	// reload loads the map of slots in the background.
+	reload func(context.Context)
+}
 
-func (report onFailedDial) DialHook(next redis.DialHook) redis.DialHook {
+func (m *serverMonitor) DialHook(next redis.DialHook) redis.DialHook {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := next(ctx, network, addr)
-		if err != nil && !errors.Is(ctx.Err(), context.Canceled) {
-			report(ctx, addr)
+		if err != nil {
+			m.reportFailure(ctx)
 		}
 		return conn, err
 	}
 }
 
-func (onFailedDial) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+func (m *serverMonitor) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		return m.observe(ctx, func() error { return next(ctx, cmd) })
+	}
+}
 
-func (onFailedDial) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
-	return next
+func (m *serverMonitor) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		return m.observe(ctx, func() error { return next(ctx, cmds) })
+	}
+}
+
+// observe calls send, which includes the handshake of a new connection, and reports a success or a timeout. A deadline of ctx that
+// passes meanwhile counts as a timeout, because callers may always allow less time than the read timeout.
+func (m *serverMonitor) observe(ctx context.Context, send func() error) error {
+	hadTime := ctx.Err() == nil
+	err := send()
+	switch {
+	case err == nil || errors.Is(err, redis.Nil): // a blocking read that finds nothing ends with redis.Nil
+		m.finder.SucceededAddr(m.addr)
+	case hadTime && (errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded)):
+		m.reportFailure(ctx)
+	}
+	return err
+}
+
+// reportFailure makes the client look for a map in which the server is no primary, unless the caller has canceled ctx.
+func (m *serverMonitor) reportFailure(ctx context.Context) {
+	if !errors.Is(ctx.Err(), context.Canceled) {
+		m.finder.FailedAddr(m.addr)
+		m.reload(ctx)
+	}
 }
 
 // newClient returns a client of the primary that the Sentinels name.

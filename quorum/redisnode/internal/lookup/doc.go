@@ -26,9 +26,10 @@
 // # Slow servers
 //
 // A lookup without a majority settles for the replies that it has after half a second, so that a server that hangs delays no
-// reconnection. Its other requests continue. A server that answers late counts as slow, and the following lookups wait for it,
-// until one of its requests fails. So a Finder hears every server that replies within [Config.AskTimeout], in its second lookup at
-// the latest. Waiting changes no rule, and a decision never uses the answers of an earlier lookup.
+// reconnection. Its other requests continue, at most one for each address. A server that answers late counts as slow, and the
+// lookups that follow wait for it, until one of its requests fails. So a Finder hears every server that replies within
+// [Config.AskTimeout], at the latest in the first lookup after such a late answer. A slow server that then hangs can delay a lookup
+// by the AskTimeout. Waiting changes no rule, and a decision never uses the answers of an earlier lookup.
 //
 // # Limits
 //

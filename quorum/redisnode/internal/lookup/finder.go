@@ -54,7 +54,7 @@ type Finder struct {
 	// base is the context of the requests of Next. Close cancels it.
 	base context.Context
 	stop context.CancelFunc
-	// lingering runs at most one goroutine, which waits for requests that have outlived their call of Next. It is started only
+	// lingering runs the goroutines that wait for requests that have outlived their call of Next. They are started only
 	// while mu is held.
 	lingering errgroup.Group
 
@@ -66,6 +66,8 @@ type Finder struct {
 	failed map[string]time.Time
 	// slow holds, for each address whose server counts as slow, the time of its latest slow reply.
 	slow map[string]time.Time
+	// lingeringAt holds, for each address, the request that has outlived its call of Next. It may have finished since.
+	lingeringAt map[string]request
 	// redirect is the target of a MOVED reply that has not been tried yet, or nil.
 	redirect *Candidate
 	// failing is the number of listed addresses that named no primary in the latest Refresh, which began at failingAt.
@@ -84,9 +86,10 @@ type result struct {
 // New returns a Finder that remembers nothing yet. It does no I/O.
 func New(config Config) *Finder {
 	config.Listed = union(config.Listed) // an address that is listed twice has one vote
-	f := &Finder{config: config, failed: make(map[string]time.Time), slow: make(map[string]time.Time)}
+	f := &Finder{
+		config: config, failed: make(map[string]time.Time), slow: make(map[string]time.Time), lingeringAt: make(map[string]request),
+	}
 	f.base, f.stop = context.WithCancel(context.Background())
-	f.lingering.SetLimit(1)
 	return f
 }
 
@@ -96,7 +99,7 @@ func (f *Finder) Close() {
 	f.mu.Lock()
 	f.stop()
 	f.mu.Unlock()
-	_ = f.lingering.Wait() // the goroutine returns no error
+	_ = f.lingering.Wait() // the goroutines return no errors
 }
 
 // Timeout returns the time that a caller of Next should allow, so that the slowest server can reply.
@@ -138,14 +141,28 @@ func (f *Finder) Next(ctx context.Context) (*Candidate, error) {
 }
 
 // linger lets the pending requests of p finish in the background, so that the next lookup knows which servers are slow and which
-// hang. It reports false if their answers do not matter, or if the requests of another poll are lingering already.
-func (f *Finder) linger(p *poll) bool {
+// hang. It cancels those to an address that has a lingering request already. It reports false if no request of p needs to continue.
+func (f *Finder) linger(p *poll) (continues bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return len(p.pending) > 0 && !p.conclusive && f.base.Err() == nil && f.lingering.TryGo(func() error {
-		p.join()
-		return nil
-	})
+	if p.conclusive || f.base.Err() != nil {
+		return false
+	}
+	maps.DeleteFunc(f.lingeringAt, func(_ string, r request) bool { return r.ctx.Err() != nil })
+	for _, addr := range p.pending {
+		if _, taken := f.lingeringAt[addr]; taken {
+			p.requests[addr].cancel()
+		} else {
+			f.lingeringAt[addr], continues = p.requests[addr], true
+		}
+	}
+	if continues {
+		f.lingering.Go(func() error {
+			p.join()
+			return nil
+		})
+	}
+	return continues
 }
 
 // noteSpeed records how long the server at addr has taken to answer with err. A server that fails is not waited for.
@@ -283,6 +300,13 @@ func (f *Finder) FailedAddr(addr string) {
 	f.forgetRedirect(addr)
 	maps.DeleteFunc(f.failed, func(_ string, at time.Time) bool { return time.Since(at) >= failureMemory })
 	f.failed[addr] = time.Now()
+}
+
+// SucceededAddr records that the server at addr has executed a command, so that its earlier failure no longer counts against a map.
+func (f *Finder) SucceededAddr(addr string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.failed, addr)
 }
 
 func (f *Finder) forgetRedirect(tried string) {

@@ -31,6 +31,8 @@ type poll struct {
 	// asking runs a goroutine for each address, which sends one answer to arrivals and never blocks there.
 	asking   errgroup.Group
 	arrivals chan answer
+	// requests holds the request to each address that has been asked.
+	requests map[string]request
 	// pending holds the addresses whose answers have not been received yet.
 	pending []string
 	answers []answer
@@ -43,9 +45,15 @@ type poll struct {
 	conclusive bool
 }
 
+// A request asks one server. Its ctx is done once it has finished or has been canceled.
+type request struct {
+	ctx    context.Context
+	cancel context.CancelFunc
+}
+
 // startPoll asks the listed addresses, until ctx is done at the latest. The caller must call join.
 func (f *Finder) startPoll(ctx context.Context) *poll {
-	p := &poll{finder: f, began: time.Now(), arrivals: make(chan answer, len(f.config.Listed)+maxLearned)}
+	p := &poll{finder: f, began: time.Now(), requests: make(map[string]request), arrivals: make(chan answer, len(f.config.Listed)+maxLearned)}
 	p.ctx, p.cancel = context.WithCancel(ctx)
 	p.ask(f.config.Listed, true)
 	return p
@@ -54,10 +62,13 @@ func (f *Finder) startPoll(ctx context.Context) *poll {
 func (p *poll) ask(addresses []string, listed bool) {
 	p.pending = append(p.pending, addresses...)
 	for _, addr := range addresses {
+		ctx, cancel := context.WithCancel(p.ctx)
+		p.requests[addr] = request{ctx, cancel}
 		p.asking.Go(func() error {
+			defer cancel()
 			began := time.Now()
-			reply, err := p.finder.config.Ask(p.ctx, addr)
-			if p.ctx.Err() == nil { // a canceled request says nothing about the server
+			reply, err := p.finder.config.Ask(ctx, addr)
+			if ctx.Err() == nil { // a canceled request says nothing about the server
 				p.finder.noteSpeed(addr, time.Since(began), err)
 			}
 			p.arrivals <- answer{Reply: reply, from: addr, listed: listed, err: err}

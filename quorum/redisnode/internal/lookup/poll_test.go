@@ -185,7 +185,7 @@ func TestFinder_StopsWaitingForServersThatAreNoLongerSlow(t *testing.T) {
 	}
 }
 
-func TestFinder_LeavesRequestsOfOneLookupRunningUntilClose(t *testing.T) {
+func TestFinder_LeavesOneRequestPerAddressRunningUntilClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newTestFinder(t)
 		f.connect(network{"a": own("p1", 1), "b": own("p1", 1), "c": silent}, "")
@@ -199,10 +199,34 @@ func TestFinder_LeavesRequestsOfOneLookupRunningUntilClose(t *testing.T) {
 		if n := f.countRunning(); n != 2 {
 			t.Errorf("%d requests are running, want the 2 of the first lookup", n)
 		}
+		f.slowDown("bcx", time.Hour)
+		f.Failed(f.next())
+		f.change(network{"a": own("p1", 1), "b": silent, "c": silent, "x": silent})
+		f.next()
+		if n := f.countRunning(); n != 3 {
+			t.Errorf("%d requests are running after a learned address was asked too, want 3", n)
+		}
 		f.Close()
 		if n := f.countRunning(); n != 0 {
 			t.Errorf("%d requests are running after Close, want 0", n)
 		}
+	})
+}
+
+// The request to c outlasts the test, and must not keep later lookups from learning that x is slow.
+func TestFinder_HearsSlowServerWhileAnotherRequestLingers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newTestFinder(t)
+		primary := f.connect(healthy, "process")
+		f.slowDown("bc", time.Hour)
+		f.connect(healthy, "process")
+
+		f.change(network{"a": own("p1", 1), "b": own("p1", 1), "c": silent, "x": own("p2", 2)})
+		f.slowDown("x", slowReply)
+		f.Failed(primary)
+		f.wantNext("p1", patience)
+		time.Sleep(slowReply)
+		f.wantNext("p2", slowReply)
 	})
 }
 
