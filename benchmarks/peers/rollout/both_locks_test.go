@@ -34,6 +34,9 @@ func doWithRedsync(ctx context.Context, locker *redlock.Locker, mutex *redsync.M
 		defer mutex.UnlockContext(context.WithoutCancel(ctx))
 		ctx, cancel := context.WithDeadline(ctx, mutex.Until()) // nothing renews the mutex
 		defer cancel()
+		if err := ctx.Err(); err != nil { // one of the locks has expired already
+			return err
+		}
 		return work(ctx)
 	})
 }
@@ -54,12 +57,16 @@ func doWithRedislock(ctx context.Context, locker *redlock.Locker, locks *redislo
 		}
 		ctx, cancel := context.WithDeadline(ctx, asked.Add(left)) // nothing renews the old lock
 		defer cancel()
+		if err := ctx.Err(); err != nil { // one of the locks has expired already
+			return err
+		}
 		return work(ctx)
 	})
 }
 
 const (
-	// oldExpiry is the expiry of the old lock. As with the defaults, the TTL of the new lock is more than twice as long.
+	// oldExpiry is the expiry of the old lock. The TTL of the new lock is more than twice as long, as when a service with redsync's
+	// default of 8 s takes the 20 s that step 5 of the guide advises with replicas.
 	oldExpiry = time.Second
 	newTTL    = 4 * time.Second
 	// holderVariable makes the test binary a service that holds both locks. Its value is the library, its URL and the Locker's URL.
