@@ -66,15 +66,18 @@ spec:
             - --tls-key=/etc/redlock/key.pem
             - --json
           env:
+            # The same as in lock-servers.yaml.
+            - name: LOCK_USER
+              value: payments-prod
             - name: LOCK_PASSWORD
               valueFrom:
                 secretKeyRef:
                   name: redlock-servers
                   key: lock-password
             - name: REDLOCK_NODES
-              value: "redis://:$(LOCK_PASSWORD)@redlock-node-0.redlock-node:6379,\
-                redis://:$(LOCK_PASSWORD)@redlock-node-1.redlock-node:6379,\
-                redis://:$(LOCK_PASSWORD)@redlock-node-2.redlock-node:6379"
+              value: "redis://$(LOCK_USER):$(LOCK_PASSWORD)@redlock-node-0.redlock-node:6379,\
+                redis://$(LOCK_USER):$(LOCK_PASSWORD)@redlock-node-1.redlock-node:6379,\
+                redis://$(LOCK_USER):$(LOCK_PASSWORD)@redlock-node-2.redlock-node:6379"
             - name: REDLOCK_DATA
               valueFrom:
                 secretKeyRef:

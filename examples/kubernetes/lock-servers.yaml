@@ -60,8 +60,17 @@ spec:
           workingDir: /data
           command: [redis-server]
           args:
+            # Without this, the default user would need no password.
             - --requirepass
             - $(LOCK_PASSWORD)
+            # Clients log in as this user, so that another installation refuses them if it gets the address of one of these pods.
+            - --user
+            - $(LOCK_USER)
+            - "on"
+            - ">$(LOCK_PASSWORD)"
+            - allkeys
+            - allchannels
+            - allcommands
             # An evicted lock could be granted to a second client.
             - --maxmemory-policy
             - noeviction
@@ -73,6 +82,10 @@ spec:
             - --save
             - ""
           env:
+            # Name the user after your installation, here and in gateway.yaml.
+            # See docs/servers.md#a-user-named-after-the-installation.
+            - name: LOCK_USER
+              value: payments-prod
             - name: LOCK_PASSWORD
               valueFrom:
                 secretKeyRef:

@@ -105,7 +105,7 @@ func createSecrets(t *testing.T, folder, dataAddr string) {
 	t.Helper()
 	root, err := filepath.Abs("../..")
 	testkit.Must(t, err)
-	const dataOnPage = ":PASSWORD@my-redis:6379"
+	const dataOnPage = "USER:PASSWORD@my-redis:6379"
 	blocks := doctest.Blocks(readFile(t, root, "docs/kubernetes.md"), "bash")
 	if len(blocks) != 1 || !strings.Contains(blocks[0], dataOnPage) {
 		t.Fatalf("want one bash block, with the data server %s: %q", dataOnPage, blocks)

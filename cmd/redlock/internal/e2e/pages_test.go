@@ -238,7 +238,7 @@ func checkProductionCommands(t *testing.T, block string) {
 	}
 	testkit.NeedProgram(t, "openssl")
 	r, data, folder := newReader(t, gatewayPage), quorumtest.RedisServer(t), t.TempDir()
-	before = strings.ReplaceAll(strings.ReplaceAll(before, "10.0.0.8", "127.0.0.1"), ":PASSWORD@", "") // the test's servers have no password
+	before = strings.ReplaceAll(strings.ReplaceAll(before, "10.0.0.8", "127.0.0.1"), "payments-prod:PASSWORD@", "") // these servers have no users
 	r.runsIn(t, folder, before)
 	file := func(name string) string { return filepath.Join(folder, name) }
 	here := strings.NewReplacer(
