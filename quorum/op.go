@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"time"
@@ -173,8 +174,6 @@ func (op *Op) Validate() error {
 		return fmt.Errorf("operation of unknown kind %d", op.Kind)
 	case op.Kind.ConcernsGuard():
 		return op.validateGuard()
-	case op.Resumes && (op.Kind == Acquire || op.Kind == Heal || op.StillHeld && op.WantsToken()):
-		return fmt.Errorf("%v that resumes a value: want no new key, and no token if the value is still held", op.Kind)
 	case op.Kind == Inspect:
 		return nil
 	case op.Kind == Withdraw && op.Waiter == nil:
@@ -199,11 +198,19 @@ func (op *Op) validateChange() error {
 	case op.Kind != Raise && op.TTL < time.Millisecond && !(op.Kind == Release && op.TTL == 0):
 		return fmt.Errorf("%v with a TTL of %v: want at least a millisecond", op.Kind, op.TTL)
 	}
-	if err := op.validateToken(); err != nil {
+	if err := cmp.Or(op.validateResumes(), op.validateToken()); err != nil {
 		return err
 	}
 	if op.UsesWaiter() {
 		return op.Waiter.validate()
+	}
+	return nil
+}
+
+// validateResumes keeps StillHeld from opening a node in quarantine to a new key or a token.
+func (op *Op) validateResumes() error {
+	if op.Resumes && (op.Kind == Acquire || op.Kind == Heal || op.StillHeld && op.WantsToken()) {
+		return fmt.Errorf("%v that resumes a value: want no new key, and no token if the value is still held", op.Kind)
 	}
 	return nil
 }

@@ -70,7 +70,7 @@ func TestReferenceGo(t *testing.T) {
 		for _, section := range page.sections {
 			contents = append(contents, fmt.Sprintf("[%s](%s#%[1]s)", strings.ToLower(section), file))
 		}
-		index.WriteString(doctest.TableRow(fmt.Sprintf("[`%s`](%s)", name, file), listed.about, strings.Join(contents, ", ")))
+		index.WriteString(doctest.TableRow(fmt.Sprintf("[%s](%s)", doctest.Code(name), file), listed.about, strings.Join(contents, ", ")))
 		doctest.Golden(t, "docs/reference/"+file, strings.TrimSpace(page.text.String())+"\n")
 	}
 	doctest.Golden(t, "docs/reference/go.md", index.String())
@@ -116,7 +116,7 @@ func (p *referencePage) writeOptions() {
 		if err != nil {
 			p.t.Errorf("%s.%s: %v", p.pkg.doc.Name, o.Name, err)
 		}
-		p.row(fmt.Sprintf("[`%s`](#%s)", o.Name, strings.ToLower(o.Name)), doctest.Code(o.kind.Name), stated)
+		p.row(fmt.Sprintf("[%s](#%s)", doctest.Code(o.Name), strings.ToLower(o.Name)), doctest.Code(o.kind.Name), stated)
 	}
 	p.printf("\nThe type of an option determines which calls accept it:\n\n%s", doctest.TableHead("type", "accepted by"))
 	for _, kind := range p.pkg.doc.Types {
