@@ -58,8 +58,8 @@ help-all:
 # the time without inlined calls and without debug information. Fewer garbage collections make the compiler faster still;
 # -toolexec keeps that setting from the tests.
 QUICK_BUILD := $(shell go env GOFLAGS) '-gcflags=all=-dwarf=false -l' '-toolexec=env GOGC=400'
-WITHOUT_RACE := demo test simulate-seeds simulate-models mutants mutants-changed
-WITH_RACE := test-race test-changed test-long-library test-long-command test-long-modules test-containers test-all upgrade lint lint-changed
+WITHOUT_RACE := demo test test-long-e2e simulate-seeds simulate-models mutants mutants-changed
+WITH_RACE := test-race test-changed test-long-library test-long-tools test-long-modules test-containers test-all upgrade lint lint-changed
 $(WITHOUT_RACE): export GOFLAGS := $(QUICK_BUILD)
 $(WITH_RACE) repeat: export GOFLAGS = $(QUICK_BUILD) $(RACE)
 
@@ -77,8 +77,9 @@ VERSIONS = TEST_PROGRAM_VERSIONS=$(firstword $(shell { redis-server --version ||
 GO_TEST = env GOWORK=off $(VERSIONS) go test -vet=off -p $$((2 * $(PROCESSORS))) -parallel 8 $(TIMEOUT)
 
 # The long tests start more processes, and measure time. They are never cached, because Go cannot tell when a database, a
-# client in another language or a program that a test builds has changed.
-LONG_TEST = $(GO_TEST) -short -count=1 -parallel 4
+# client in another language or a program that a test builds has changed. If more of them run at once than this allows, they
+# starve each other, and fail.
+LONG_TEST = $(GO_TEST) -short -count=1 -p $(PROCESSORS) -parallel $(PROCESSORS)
 
 # What programs import. Its tests need nothing but Redis; those that take long are named TestProve. The packages whose tests
 # wait longest come first, so that other packages are compiled meanwhile.
@@ -112,18 +113,31 @@ test-changed: redis ## test: the part of check that tests the changed packages w
 	@$(GO_TEST) -race=false -short -skip '^TestProve' . ./internal/checks
 	@$(GO_TEST) -race=false -run FitTheCode ./internal/checks/mutants
 
-# Its three parts mostly wait, so they run at the same time.
-.PHONY: test-long test-long-command test-long-library test-long-modules
+# Its parts wait about half of the time, so they run in two chains beside each other.
+.PHONY: test-long test-long-first test-long-second test-long-e2e test-long-tools test-long-library test-long-modules
 test-long: redis databases clients history ## first: test the command, the examples and faults on real servers, in short form
-	@scripts/report-skips "All passed." scripts/steps test-long-command+test-long-library+test-long-modules
+	@scripts/report-skips "All passed." scripts/steps test-long-first+test-long-second
 
-test-long-command:
-	$(LONG_TEST) ./cmd/... ./chaos/... ./internal/... ./benchmarks/...
+test-long-first:
+	@$(MAKE) --keep-going test-long-e2e test-long-tools
+
+test-long-second:
+	@$(MAKE) --keep-going test-long-library test-long-modules
+
+# These tests start the command thousands of times, which the race detector makes several times as slow. The packages of the
+# command are tested with it below, and test-changed and test-all use it for these tests too.
+E2E := ./cmd/redlock/internal/e2e
+
+test-long-e2e:
+	$(LONG_TEST) -parallel $$((2 * $(PROCESSORS))) $(E2E)
+
+test-long-tools:
+	$(LONG_TEST) $$(GOWORK=off go list -find ./chaos/... ./internal/... ./cmd/... ./benchmarks/... | grep -v '$(E2E:.%=%)$$')
 
 # Linking a package's tests takes seconds, so this leaves out the packages without a slow test.
 test-long-library:
 	packages=$$(GOWORK=off go list -find $(LIBRARY) | sed 's|^github.com/quorumlock/quorumlock|.|'); \
-	$(LONG_TEST) -p $(PROCESSORS) -run '^TestProve' \
+	$(LONG_TEST) -run '^TestProve' \
 		$$(for folder in $$packages; do if grep -qs '^func TestProve' $$folder/*_test.go; then echo $$folder; fi; done)
 
 test-long-modules:
@@ -138,7 +152,7 @@ test-long-modules:
 .PHONY: test-containers
 test-containers: redis docker compose ## test: kill and restart Redis containers under load, in short form
 	cd chaos/containers && REDLOCK_REDIS_IMAGE=$${REDLOCK_REDIS_IMAGE:-local} \
-		../../scripts/report-skips "All passed." $(LONG_TEST) -parallel $(PROCESSORS) ./...
+		../../scripts/report-skips "All passed." $(LONG_TEST) ./...
 
 # It does not inherit the race detector from test-all, because a test of watermill has a race of its own.
 suites: export GOFLAGS := $(shell go env GOFLAGS)
