@@ -2,6 +2,9 @@ package redlock
 
 import (
 	"fmt"
+	"runtime"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
@@ -16,7 +19,7 @@ import (
 // expireIfDue ends the lease as lost if its validity has run out, and reports the loss. It returns false if the lease is valid
 // or had already ended. It does not block.
 func (l *Lease) expireIfDue(now clock.Instant) bool {
-	if !l.lockIfExpired(now) {
+	if now.Before(l.until()) || !l.lockIfExpired(l.locker.now()) {
 		return false
 	}
 	l.reportLoss()
@@ -24,38 +27,82 @@ func (l *Lease) expireIfDue(now clock.Instant) bool {
 	return true
 }
 
-// cancelIfExpired is expireIfDue without the report. If it returns true, the caller must pass the lease to Locker.reportLosses.
-func (l *Lease) cancelIfExpired(now clock.Instant) bool {
-	if !l.lockIfExpired(now) {
-		return false
+const (
+	// leasesPerReading is the number of leases for which cancelInTurn reads the clock once.
+	leasesPerReading = 256
+	// minLeasesPerWorker is the number of leases, about 4 ms of work, from which another goroutine is worth starting.
+	minLeasesPerWorker = 4096
+)
+
+// cancelExpired is expireIfDue for many leases of one Locker, without the reports. It returns the leases that it has ended and
+// the others. The caller must pass the former to Locker.reportLosses.
+//
+// A cancellation takes about a microsecond, most of it waiting for memory, so all processors share a long list.
+func cancelExpired(leases []*Lease) (lost, others []*Lease) {
+	workers := len(leases) / minLeasesPerWorker
+	if workers < 2 {
+		return cancelInTurn(leases)
 	}
-	l.unlockAndCancel()
-	return true
+	var (
+		all sync.WaitGroup
+		mu  sync.Mutex
+	)
+	for part := range slices.Chunk(leases, len(leases)/min(workers, runtime.GOMAXPROCS(0))+1) {
+		all.Go(func() {
+			ended, valid := cancelInTurn(part)
+			mu.Lock()
+			defer mu.Unlock()
+			lost, others = append(lost, ended...), append(others, valid...)
+		})
+	}
+	all.Wait()
+	return lost, others
+}
+
+// cancelInTurn is cancelExpired on the calling goroutine. It reorders leases.
+func cancelInTurn(leases []*Lease) (lost, others []*Lease) {
+	var now moment
+	ended := 0
+	for i, l := range leases {
+		if i%leasesPerReading == 0 {
+			now = l.locker.now()
+		}
+		if l.lockIfExpired(now) {
+			l.unlockAndCancel()
+			leases[ended], leases[i] = l, leases[ended]
+			ended++
+		}
+	}
+	return leases[:ended], leases[ended:]
 }
 
 // lockIfExpired changes the state of a held lease to stateLost if its validity has run out. It then returns true with mu locked.
-func (l *Lease) lockIfExpired(now clock.Instant) bool {
-	until := l.claim.ValidUntil()
-	if now.Before(min(until, l.maxHoldEnd)) {
+func (l *Lease) lockIfExpired(now moment) bool {
+	until := l.maxHoldEnd
+	if now.instant.Before(until) {
+		until = l.claim.ValidUntil()
+	}
+	if now.instant.Before(until) {
 		return false
 	}
-	noticed := l.locker.now()
 	l.mu.Lock()
 	if l.state != stateHeld {
 		l.mu.Unlock()
 		return false
 	}
 	l.state, l.lossUnreported = stateLost, true
-	l.cause = &lossError{name: l.Name(), reason: l.lossReason(now, until), maxHold: l.cfg.maxHold, lastFailure: l.lastFailure}
-	l.stamp(noticed)
+	l.cause = &lossError{name: l.Name(), reason: l.lossReason(now.instant, until), maxHold: l.cfg.maxHold, lastFailure: l.lastFailure}
+	l.stamp(now)
 	l.locker.counters.lost.Add(1)
 	return true
 }
 
-// reportLosses reports the loss of leases in the background, so that the caller can go on to expire other leases.
+// reportLosses removes lost leases from the scheduler and reports them. It does that in the background, so that the caller can
+// go on to expire other leases.
 func (l *Locker) reportLosses(lost []*Lease) {
 	l.lossLog.Add(&l.hookCalls, func() {
 		for _, lease := range lost {
+			l.sched.remove(lease)
 			lease.mu.Lock()
 			lease.reportLoss()
 			lease.mu.Unlock()
@@ -75,7 +122,7 @@ const (
 	renewalNotSent
 )
 
-// lossReason returns why the lease has expired. until is the validity of its claim. The caller holds mu.
+// lossReason returns why the lease has expired. until is when its validity has ended. The caller holds mu.
 func (l *Lease) lossReason(now, until clock.Instant) lossReason {
 	switch {
 	case !now.Before(l.maxHoldEnd):

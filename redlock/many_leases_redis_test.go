@@ -37,29 +37,35 @@ func acquireMany(t *testing.T, l *redlock.Locker, n int, option func() redlock.A
 
 // cancellationDelay waits for all leases to expire. It returns the longest delay of a context, and that of a plain timer for the
 // same instants. No renewal may succeed any more.
+//
+// It times a thousand evenly chosen leases, each with a goroutine of its own. Reading all contexts in one loop would take as long
+// as canceling them, and a goroutine for each would mostly measure Go's scheduler.
 func cancellationDelay(leases []*redlock.Lease) (contexts, timer time.Duration) {
-	type expiry struct {
-		at   time.Time
-		done <-chan struct{}
-	}
-	var all []expiry
+	const timed = 1000
+	var (
+		waits                      sync.WaitGroup
+		contextDelays, timerDelays [timed]time.Duration
+	)
 	for _, lease := range leases {
-		all = append(all, expiry{lease.Expires(), lease.Context().Done()})
+		lease.Context().Done() // creates the channel, as a holder that watches its context does
 	}
-	slices.SortFunc(all, func(a, b expiry) int { return a.at.Compare(b.at) })
-	var waits sync.WaitGroup
-	waits.Go(func() {
-		for _, e := range all {
-			<-e.done
-			contexts = max(contexts, time.Since(e.at))
-		}
-	})
-	for _, e := range all {
-		time.Sleep(time.Until(e.at))
-		timer = max(timer, time.Since(e.at))
+	for i := range timed {
+		lease := leases[(i+1)*len(leases)/timed-1]
+		expiry := lease.Expires()
+		waits.Go(func() {
+			<-lease.Context().Done()
+			contextDelays[i] = time.Since(expiry)
+		})
+		waits.Go(func() {
+			time.Sleep(time.Until(expiry))
+			timerDelays[i] = time.Since(expiry)
+		})
 	}
 	waits.Wait()
-	return contexts, timer
+	for _, lease := range leases {
+		<-lease.Context().Done()
+	}
+	return slices.Max(contextDelays[:]), slices.Max(timerDelays[:])
 }
 
 func TestProveManyLeases_ContextsAreCanceledOnTime(t *testing.T) {
@@ -79,7 +85,7 @@ func TestProveManyLeases_ContextsAreCanceledOnTime(t *testing.T) {
 			lab := newLab(t, tc.nodes)
 			l := lab.direct(redlock.WithTTL(ttl))
 			var option func() redlock.AcquireOption
-			if end := time.Now().Add(ttl); tc.fault == nil {
+			if end := time.Now().Add(ttl * 4 / 5); tc.fault == nil { // before any lease needs its renewal to last that long
 				option = func() redlock.AcquireOption { return redlock.WithMaxHold(max(time.Until(end), ttl/10)) }
 			}
 			leases := acquireMany(t, l, count, option)
