@@ -84,7 +84,7 @@ func TestSuspend_CancelsAllContextsBeforeFirstReportOrRenewal(t *testing.T) {
 		batch, onLost := l.sched.batch, l.sched.onLost
 		l.sched.batch = func() func() { noteEarly(); return batch() }
 		l.sched.onLost = func(leases []*Lease) { noteEarly(); onLost(leases) }
-		held = holdMany(t, l, 3*maxSteps)
+		held = holdMany(t, l, 2*minLeasesPerWorker)
 		survivor, err := l.TryAcquire(t.Context(), "survivor", WithTTL(DefaultMaxTTL))
 		testkit.Must(t, err)
 		synctest.Wait()
