@@ -45,8 +45,8 @@ var layering = map[string][]string{
 	safeText:                        {},
 	"internal/doctest":              {}, // for the tests of the manual
 	"quorum":                        {"clock"},
-	"quorum/memnode":                {"clock", "quorum"},
-	"quorum/redisnode":              {"clock", "quorum"},
+	"quorum/memnode":                {"clock", "quorum", "quorum/internal/needs"},
+	"quorum/redisnode":              {"clock", "quorum", "quorum/internal/needs"},
 	"quorum/termmodel":              {}, // a model of the rules for replicated groups, not of the code
 	"quorum/tokenmodel":             {}, // a model of the protocol, not of the code
 	"quorum/quorumtest":             {"clock", "quorum", "quorum/quorumtest/...", testEnv},
@@ -57,6 +57,10 @@ var layering = map[string][]string{
 	"quorum/quorumtest/faultproxy":  {},
 	"quorum/quorumtest/redisserver": {"quorum/quorumtest/process", testEnv},
 	"quorum/quorumtest/topology":    {"quorum/quorumtest/faultproxy", "quorum/quorumtest/redisserver"},
+
+	// The safety rules depend on nothing that does I/O.
+	"quorum/internal/rules": {"clock", "quorum/internal/nodeclock"},
+	"quorum/internal/needs": {"quorum", "quorum/internal/rules"},
 
 	"redlock/internal/callbacks": {},
 	"redlock":                    {"clock", "quorum", "quorum/redisnode"},

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum/internal/rules"
 )
 
 // An Op is one operation on one key. If an Op breaks the rules documented on its fields, the node replies Failed without
@@ -92,34 +93,34 @@ type Kind uint8
 const (
 	// Acquire stores Value under Key with TTL if the key is free. If the key already holds Value, Acquire extends its
 	// expiry to TTL from now, but never shortens it. The reply is Mine, Other or Late.
-	Acquire Kind = iota + 1
+	Acquire Kind = Kind(rules.Acquire)
 	// Extend makes the key live for TTL from now if it holds Value. It never shortens the key's life, and stores
 	// nothing if Value is not there. It answers Mine, Free or Other.
-	Extend
+	Extend Kind = Kind(rules.Extend)
 	// Heal restores the key on a node that has lost it while a majority still holds Value. It acts like Acquire, but is not
 	// a new grant. The reply is Mine, Other or Late.
-	Heal
+	Heal Kind = Kind(rules.Heal)
 	// Release deletes the key if it holds Value. If TTL is not zero, Release instead sets the key to expire exactly TTL
 	// from now. The reply is Mine (the key was deleted, or its expiry set), Free or Other.
-	Release
+	Release Kind = Kind(rules.Release)
 	// Inspect changes nothing. It answers Mine if the key holds Value, else Free or Other.
-	Inspect
+	Inspect Kind = Kind(rules.Inspect)
 	// HandOver replaces Value by Next if the key holds Value, and sets the key to expire TTL from now. If the key already
 	// holds Next, HandOver acts like a repeated Acquire of Next. Otherwise it changes nothing. The reply is a vote for
 	// Next: Mine (the key now holds Next), Free, Other or Late.
-	HandOver
+	HandOver Kind = Kind(rules.HandOver)
 	// Raise raises the key's fencing counter to at least Token, if the key holds Value. It changes nothing else. It
 	// answers Mine with the resulting counter, Free or Other.
-	Raise
+	Raise Kind = Kind(rules.Raise)
 	// Hello asks for the node's [GuardState], and updates what the node stores about its guard; see [Guard]. It has
 	// no key and no value. It answers Mine, with [Answer.Guard].
-	Hello
+	Hello Kind = Kind(rules.Hello)
 	// Open ends the quarantine of a node under the conditions of its Opening. It has no key and no value. It answers
 	// Mine, or Quarantined if a condition is not met, with [Answer.Guard].
-	Open
+	Open Kind = Kind(rules.Open)
 	// Withdraw removes Waiter, a writer, from the key's wait list, and cancels its reservation; see [Op.Shared]. Unless a
 	// writer holds the key, the node then wakes the next waiters. Withdraw has no value, and answers Free.
-	Withdraw
+	Withdraw Kind = Kind(rules.Withdraw)
 )
 
 // String returns the operation's name in lower case.
@@ -151,7 +152,7 @@ func (k Kind) String() string {
 
 // Grants reports whether operations of this kind can store a value that was not on the node before. Only such operations
 // obey [Op.NotAfter]. A node in quarantine refuses them, except as [Op.Resumes] describes.
-func (k Kind) Grants() bool { return k == Acquire || k == Heal || k == HandOver }
+func (k Kind) Grants() bool { return rules.Op{Kind: rules.Kind(k)}.Needs().Deadline }
 
 // ConcernsGuard reports whether operations of this kind are about the node's [Guard]. They have no key.
 func (k Kind) ConcernsGuard() bool { return k == Hello || k == Open }
@@ -209,7 +210,7 @@ func (op *Op) validateChange() error {
 
 // validateResumes keeps StillHeld from opening a node in quarantine to a new key or a token.
 func (op *Op) validateResumes() error {
-	if op.Resumes && (op.Kind == Acquire || op.Kind == Heal || op.StillHeld && op.WantsToken()) {
+	if op.Resumes && (op.Kind == Acquire || op.Kind == Heal || op.StillHeld && !rules.MayAssertStillHeld(op.WantsToken())) {
 		return fmt.Errorf("%v that resumes a value: want no new key, and no token if the value is still held", op.Kind)
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/internal/needs"
 )
 
 // A guard simulates the node's side of the restart guard: the identity of the current run of the server process, and the
@@ -115,11 +116,7 @@ func (s *store) executeGuardOp(op quorum.Op, now clock.Instant) quorum.Answer {
 // barred reports whether the restart guard forbids op, and if so returns the reply. A real client sends a Hello to a
 // restarted server before it requests a vote; barred simulates that Hello.
 func (s *store) barred(op quorum.Op, now clock.Instant) (quorum.Answer, bool) {
-	needsOpenNode := op.Kind.Grants() || op.Guarded
-	if op.Resumes {
-		needsOpenNode = !op.StillHeld
-	}
-	if g := &s.guard; op.Guard == nil || !needsOpenNode || g.open == g.present && g.greeted[op.Guard] {
+	if g := &s.guard; !needs.Of(&op).OpenNode || g.open == g.present && g.greeted[op.Guard] {
 		return quorum.Answer{}, false
 	}
 	state, err := s.hello(op.Guard, now)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/internal/needs"
 )
 
 // A request is a batch in transit to the node and back. It passes through send, arrive, execute and deliver, and an
@@ -93,7 +94,7 @@ func (n *Node) write(ctx context.Context, batch []quorum.Op) *request {
 // command converts the operation's NotAfter to the node's time. The caller holds mu.
 func (n *Node) command(op quorum.Op) command {
 	c := command{Op: op, limit: clock.Forever}
-	if op.Kind.Grants() && op.NotAfter != 0 {
+	if needs.Of(&op).Deadline && op.NotAfter != 0 {
 		c.limit, c.slack = n.sample.toNode(op.NotAfter), n.sample.slack(op.NotAfter)
 	}
 	return c

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/internal/needs"
 )
 
 // A result is the script's reply to one operation: a number, a TTL with the value of another holder, or an error.
@@ -448,7 +449,7 @@ func (r result) isFree(kind quorum.Kind) bool {
 
 // refusal returns the answer for a vote that the server refused.
 func (r result) refusal(op *quorum.Op, now time.Duration) (quorum.Answer, error) {
-	if !op.Kind.Grants() && !op.Resumes && !op.Guarded {
+	if !needs.Of(op).OpenNode {
 		return quorum.Answer{}, malformed("not a result of " + op.Kind.String())
 	}
 	if r.what != quarantinedSince {

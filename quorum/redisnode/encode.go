@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/internal/needs"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lua"
 )
 
@@ -57,7 +58,7 @@ func (r *request) flags() (f flags) {
 	if f&withWaiter != 0 && op.Announce {
 		f |= withAnnounce
 	}
-	if r.isRefusedInQuarantine() {
+	if needs.Of(&r.op).OpenNode {
 		if f |= withGuard; op.Guard.EachVote {
 			f |= withEachVote
 		}

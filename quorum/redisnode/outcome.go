@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/internal/needs"
 )
 
 // An outcome is what a confirmation means for the requests of its batch. The zero value means that their answers count.
@@ -28,7 +29,7 @@ func (o outcome) apply(r *request, result result, resend []*request) (again bool
 		return false, errNewTerm // the first execution may have stored the value, so the engine has to undo it
 	case refused || o == outcome{}:
 		return false, nil
-	case !r.needsReplicas() || o.pending != nil && !r.isRefusedInQuarantine():
+	case !needs.Of(&r.op).Replicas || o.pending != nil && !needs.Of(&r.op).OpenNode:
 		// Keep the order of the operations on one value.
 		return slices.ContainsFunc(resend, func(earlier *request) bool { return earlier.op.Value == r.op.Value }), nil
 	case o.err != nil:

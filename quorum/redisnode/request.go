@@ -63,15 +63,6 @@ func (r *request) isPlainRelease() bool {
 	return op.Kind == quorum.Release && op.TTL == 0 && op.Announce && op.Waiter == nil && !op.Shared
 }
 
-// isRefusedInQuarantine reports whether r needs a server that is open for votes.
-func (r *request) isRefusedInQuarantine() bool {
-	op := &r.op
-	if op.Resumes {
-		return op.Guard != nil && !op.StillHeld
-	}
-	return op.Guard != nil && (op.Kind.Grants() || op.Guarded)
-}
-
 // milliseconds converts d to milliseconds. It rounds up, so that no key expires earlier than requested.
 func milliseconds(d time.Duration) int64 {
 	ms := d.Milliseconds()

@@ -1,0 +1,78 @@
+package rules
+
+// A Kind is a kind of operation. quorum.Kind has the same values, and describes what a node does for each.
+type Kind uint8
+
+// The kinds of operation.
+const (
+	Acquire Kind = iota + 1
+	Extend
+	Heal
+	Release
+	Inspect
+	HandOver
+	Raise
+	Hello
+	Open
+	Withdraw
+)
+
+// Needs are the conditions under which a node's reply to an operation counts.
+type Needs struct {
+	// OpenNode means that a node in quarantine must refuse the operation. Such a node may have forgotten a key, so it must not
+	// store a new value. It may also have a stale copy of a released key, so it must not vouch for a key either.
+	OpenNode bool
+	// Replicas means that a primary may reply only after its replicas have confirmed. Otherwise a failover could undo what the
+	// client relies on, or the reply could come from a primary that has been replaced.
+	Replicas bool
+	// Deadline means that the node must refuse the operation once the client has stopped waiting for it. Every operation that can
+	// store a value needs a deadline, or it could bring the value back after its release.
+	Deadline bool
+}
+
+// operations is the table of operations. Op.Needs has the variants of these operations.
+var operations = [Withdraw + 1]Needs{
+	Acquire:  {OpenNode: true, Replicas: true, Deadline: true},
+	Heal:     {OpenNode: true, Replicas: true, Deadline: true},
+	HandOver: {OpenNode: true, Replicas: true, Deadline: true},
+	Extend:   {Replicas: true}, // the holder knows that its key is not stale, so a quarantine does not end its lease
+	Raise:    {Replicas: true},
+	Release:  {}, // if a release is lost, the key expires
+	Inspect:  {},
+	Hello:    {},
+	Open:     {},
+	Withdraw: {},
+}
+
+// An Op has the fields of a quorum.Op that determine its [Needs].
+type Op struct {
+	Kind Kind
+	// Keeps is true for a Release that sets the key's expiry instead of deleting the key.
+	Keeps bool
+	// Guarded is true for an Inspect, and Confirmed for a Hello, whose reply serves as a proof.
+	Guarded, Confirmed bool
+	// Resumes is true if the client takes over a value that it does not hold yet. With StillHeld, the client asserts that the
+	// value has neither been released nor expired.
+	Resumes, StillHeld bool
+}
+
+// Needs returns the conditions under which the reply to op counts.
+func (op Op) Needs() (n Needs) {
+	if op.Kind <= Withdraw {
+		n = operations[op.Kind]
+	}
+	if op.Keeps || op.Confirmed {
+		n.Replicas = true
+	}
+	if op.Guarded {
+		n.OpenNode, n.Replicas = true, true
+	}
+	if op.Resumes {
+		n.OpenNode, n.Replicas = !op.StillHeld, true
+	}
+	return n
+}
+
+// MayAssertStillHeld reports whether a client that takes over a value may set [Op.StillHeld]. Its assertion covers the key, but
+// not the fencing counter, which may be stale on a node in quarantine. So it must not need a new token.
+func MayAssertStillHeld(needsToken bool) bool { return !needsToken }
