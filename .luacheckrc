@@ -17,6 +17,7 @@ files[batch .. 'generated'].ignore = {
   '542', -- an empty branch, which has only a comment in the source, stands for the continue that Lua lacks
   '311/microsLeft', '311/ownerSince', -- results of the section read-reservation, which not every place that inserts it needs
 }
+files[batch .. 'generated/reference.lua'].ignore = {'211', '221', '231'} -- variables that only the fast paths set or read
 
 -- library declares that the file at path is sent in front of other scripts in folder, which may use its top-level locals.
 local function library(folder, path)

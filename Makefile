@@ -341,8 +341,8 @@ tidy: ## generate: go.mod and go.sum of each module
 	$(EACH) go mod tidy
 
 .PHONY: golden
-golden: ## generate: the assembled Lua script, and the list of the dependencies of the lock
-	REDLOCK_UPDATE=1 go test -count=1 -run '^TestGeneratedScripts_AreCurrent$$' ./quorum/redisnode/internal/lua
+golden: ## generate: the assembled Lua scripts, and the list of the dependencies of the lock
+	REDLOCK_UPDATE=1 go test -count=1 -run '^TestGeneratedScripts_' ./quorum/redisnode/internal/lua
 	REDLOCK_UPDATE=1 go test -count=1 -run '^TestLockDependencies$$' .
 
 .PHONY: reference

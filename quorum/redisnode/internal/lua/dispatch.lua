@@ -10,6 +10,7 @@
 --   fast-path     handles the usual outcome with as few instructions as possible. It runs inside the loop at the end of
 --                 this file, where its variables are described.
 --   general-path  handles every outcome. It runs inside execute, if the fast path has not set `asRequested` or `reply`.
+-- generated/reference.lua is the script without the fast paths, and defines what they must do.
 -- To add an operation, write a file with a general-path section, and add its quorum.Kind on the Go side.
 --
 -- KEYS[i]    lock key of the i-th operation; a key may appear more than once
@@ -192,12 +193,7 @@ for i = firstPending, count do
         hint = hint, announce = announceOption ~= OPTION_OFF,
       }
       reply = execute(op, counterTTL, applied, token)
-      if type(reply) == 'table' and reply[3] ~= token then
-        meta, hintFloor = nil, nil -- issuing a token may have changed META_KEY
-      end
-      if waiter then
-        waitingFlag = nil -- the waiter may have joined a wait queue
-      end
+      --@insert forget-cached-reads
     end
     result[i + 2] = reply
   end
@@ -220,3 +216,11 @@ local META_TMAX = 2
 local META_PERIOD = 3
 local META_CUR = 4
 local META_FLOOR = 5
+
+--@section forget-cached-reads
+if type(reply) == 'table' and reply[3] ~= token then
+  meta, hintFloor = nil, nil -- issuing a token may have changed META_KEY
+end
+if waiter then
+  waitingFlag = nil -- the waiter may have joined a wait queue
+end

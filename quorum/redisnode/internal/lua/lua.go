@@ -4,7 +4,8 @@
 // operations: start with dispatch.lua. assemble.go has the rules by which the parts are joined.
 //
 // The folder generated has the batch script exactly as it is sent, for the linter and for looking up the line number in an
-// error of Redis. After changing a part, update that folder with "make golden".
+// error of Redis. It also has reference.lua, the same script without fast paths and with comments. After changing a part, update
+// that folder with "make golden".
 package lua
 
 import (

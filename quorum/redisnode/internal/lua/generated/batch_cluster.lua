@@ -643,12 +643,14 @@ kind = kind, key = key, value = value, ttl = ttl, newValue = newValue, waiter = 
 hint = hint, announce = announceOption ~= 45,
 }
 reply = execute(op, counterTTL, applied, token)
+-- dispatch.lua: forget-cached-reads
 if type(reply) == 'table' and reply[3] ~= token then
 meta, hintFloor = nil, nil
 end
 if waiter then
 waitingFlag = nil
 end
+-- dispatch.lua
 end
 result[i + 2] = reply
 end
