@@ -116,9 +116,6 @@ type Terms struct {
 	Reservation *Reservation
 }
 
-// MaxTimeout is the longest [Terms.Timeout] of any client. Nodes refuse every write that was sent longer ago.
-const MaxTimeout = time.Second
-
 // Lifetime is how long a node is asked to keep the key: TTL + Grace.
 func (t Terms) Lifetime() time.Duration { return t.TTL + t.Grace }
 

@@ -224,7 +224,4 @@ func (e *Engine) Reach(ctx context.Context, timeout time.Duration) error {
 	return err
 }
 
-// ProbeKey is the key with which a client checks whether a node replies, and accepts writes. No lock uses it, because its prefix is reserved.
-const ProbeKey = "redlock:probe"
-
 func (e *Engine) inspect(key string) Op { return Op{Kind: Inspect, Key: key, Guard: e.guard} }

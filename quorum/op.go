@@ -338,25 +338,3 @@ func (w *Waiter) validate() error {
 	}
 	return nil
 }
-
-const (
-	// MaxWaiterID is the longest ID of a waiter, in bytes.
-	MaxWaiterID = 64
-	// WaiterTTL is how long a wait list entry lasts unless it is renewed. A waiter that has died can therefore waste at
-	// most one wake-up, and only within this time.
-	WaiterTTL = 3 * time.Second
-	// WaiterMoment is the grace period after a waiter is added or renewed during which a node may assume that the waiter is
-	// alive, and wake only that waiter. A waiter that gives up within this period must keep listening, and forward a
-	// wake-up with [Engine.PassTurn].
-	WaiterMoment = 100 * time.Millisecond
-)
-
-const (
-	// MaxToken is greater than every fencing token. Integers up to MaxToken are exact in floating point, as used by Lua,
-	// JSON and JavaScript. The time in microseconds since 1970 reaches it in the year 2255. A node whose counter would
-	// reach MaxToken fails the operation and grants nothing.
-	MaxToken uint64 = 1 << 53
-	// CounterTTLFactor determines how long a node keeps a fencing counter after last raising it: this factor times the
-	// largest MaxTTL.
-	CounterTTLFactor = 2
-)

@@ -55,50 +55,9 @@ func (c *Claim) toRaise(i int, token uint64) (ask bool, given uint64) {
 	return given < token && (given > 0 || c.search.unknown), given
 }
 
-// countersRead sets minToken after a majority has returned its counters. latest is the largest node time in those replies.
-// The largest counter is at least the last token issued for this key, even if later holders used no token, so minToken is
-// set above it. As in a grant, the hint is capped at one second ahead of the nodes' time, because a hint from the far
-// future would exhaust the tokens of every key.
-func (c *Claim) countersRead(latest time.Duration) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.search.unknown = false
-	c.search.minToken = min(c.params.TokenHint, micros(latest+MaxTokenLead))
-	for i := range c.nodes {
-		c.search.minToken = max(c.search.minToken, c.nodes[i].counter+1)
-	}
-}
-
 // readCounters is the token to put in a Raise that should only read the counters. No counter is less than 1, so none
 // changes.
 const readCounters = 1
-
-// settleToken fixes the claim's token if a majority of the nodes has the largest known counter. Otherwise it returns the
-// value to which the nodes must raise their counters.
-func (c *Claim) settleToken() (raiseTo uint64, settled bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !c.search.open {
-		return 0, true
-	}
-	if c.search.unknown {
-		return readCounters, false
-	}
-	token, nodes, now := c.search.minToken, 0, c.engine.clock.Now()
-	for i := range c.nodes {
-		token = max(token, c.nodes[i].counter)
-	}
-	for i, p := range c.engine.peers {
-		if nc := &c.nodes[i]; nc.counter == token && now.Before(p.promiseEnd(nc.promise)) {
-			nodes++
-		}
-	}
-	if token != 0 && nodes < Majority(len(c.nodes)) {
-		return token, false
-	}
-	c.token, c.tokenRaised, c.search.open = token, c.search.raises > 0, false
-	return token, true
-}
 
 // findToken runs Raise rounds until the claim's token is settled, and then calls done. The error is a [*MissError] if too
 // few nodes still hold the value, or if nodes keep returning greater counters. done may be called before findToken returns,

@@ -33,9 +33,6 @@ type List struct {
 // NewList returns a List that is stored as the wait list of key.
 func NewList(key string) *List { return &List{key: key} }
 
-// announceOnlyValue is a value that no claim ever stores. Releasing it deletes nothing, and only wakes a waiter.
-const announceOnlyValue = "nobody's"
-
 // announceOnList wakes the next waiter on the claim's shared List after the node has executed the release q. It does
 // nothing if the release is unannounced, keeps the key, or is a cleanup that skipped this node.
 func (q *request) announceOnList(cleanup bool) {
