@@ -20,9 +20,6 @@ const (
 	module  = "github.com/quorumlock/quorumlock"
 	goRedis = "github.com/redis/go-redis"
 
-	// safeText has no dependencies, and every package may import it.
-	safeText = "redlock/safetext"
-
 	// testEnv tells Go's test cache about the programs that tests need.
 	testEnv = "internal/testenv"
 
@@ -31,6 +28,9 @@ const (
 	cmdConnect = "cmd/redlock/internal/connect"
 	cmdChild   = "cmd/redlock/internal/child"
 )
+
+// leaves are the packages that import nothing from this project, and that every package may import.
+var leaves = []string{"redlock/safetext", "internal/advice", "internal/backoff", "internal/plurality"}
 
 // layering maps each package of the project to the project's packages that it may import. "x/..." stands for x and all
 // packages below it. A package in x/internal follows the rule for x, unless it is listed itself. Test files may import
@@ -42,13 +42,12 @@ var layering = map[string][]string{
 	".":                             {}, // only the module's documentation
 	"clock":                         {},
 	testEnv:                         {},
-	safeText:                        {},
 	"internal/doctest":              {}, // for the tests of the manual
 	"quorum":                        {"clock"},
 	"quorum/memnode":                {"clock", "quorum", "quorum/internal/needs"},
 	"quorum/redisnode":              {"clock", "quorum", "quorum/internal/needs"},
 	"quorum/termmodel":              {}, // a model of the rules for replicated groups, not of the code
-	"quorum/tokenmodel":             {}, // a model of the protocol, not of the code
+	"quorum/tokenmodel":             {"quorum/internal/rules"},
 	"quorum/quorumtest":             {"clock", "quorum", "quorum/quorumtest/...", testEnv},
 	"quorum/quorumtest/process":     {}, // manages child processes of tests and benchmarks
 	"quorum/quorumtest/quantile":    {},
@@ -189,7 +188,7 @@ func checkImports(pkg string, imports []string) []string {
 		place, _, _ = strings.Cut(pkg, "/internal/")
 	}
 	allowed, known := layering[place]
-	if !known {
+	if !known && !slices.Contains(leaves, pkg) {
 		return []string{fmt.Sprintf("package %s has no place in the architecture yet: "+
 			"add it to layering in architecture_test.go with what it may import", pkg)}
 	}
@@ -197,7 +196,7 @@ func checkImports(pkg string, imports []string) []string {
 	for _, imported := range imports {
 		inner, ours := strings.CutPrefix(imported, module+"/")
 		switch {
-		case within(inner, place+"/internal"), inner == safeText:
+		case within(inner, place+"/internal"), slices.Contains(leaves, inner):
 		case ours && !covers(allowed, inner):
 			faults = append(faults, fmt.Sprintf("package %s imports %s, but may import only %q of this project",
 				pkg, inner, allowed))

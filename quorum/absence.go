@@ -6,6 +6,9 @@ import (
 	"errors"
 	"slices"
 	"time"
+
+	"github.com/quorumlock/quorumlock/internal/plurality"
+	"github.com/quorumlock/quorumlock/quorum/internal/rules"
 )
 
 // An OwnerFunc groups lock values for [Engine.RuleOut]. It returns the same owner for values that can be parts of one lease,
@@ -83,16 +86,16 @@ func (e *Engine) readQuarantines(ctx context.Context, timeout time.Duration, a *
 	}
 	found := guardReports(answers)
 	e.monitor.mu.Lock()
-	rules, length := *e.monitor.rules, e.monitor.quarantine()
+	policy, length := *e.monitor.rules, e.monitor.quarantine()
 	e.monitor.mu.Unlock()
-	rules.StrictTokens = false // lost tokens keep a node from voting, but do not hide a lock
-	for i, decision := range rules.decide(found, length) {
+	policy.StrictTokens = false // lost tokens keep a node from voting, but do not hide a lock
+	for i, decision := range policy.decide(found, length) {
 		switch t := &a.nodes[i]; {
 		case !t.quarantined():
 		case !found[i].known || found[i].Refusal != nil:
 			t.wait, t.err = 0, cmp.Or(answers[i].Err, found[i].Refusal)
-		case decision.left > 0:
-			t.wait, t.guard = decision.left, found[i].GuardState
+		case decision.Left > 0:
+			t.wait, t.guard = decision.Left, found[i].GuardState
 		case t.reply.Answered() && !t.isConfirmedBy(answers[i]):
 			t.wait, t.err = 0, errTermChanged
 		default:
@@ -126,6 +129,14 @@ type testimony struct {
 
 func (t testimony) quarantined() bool { return t.wait > 0 }
 
+// owner returns the owner of the value on the node, or "".
+func (t testimony) owner(of OwnerFunc) string {
+	if t.reply.Verdict != Other {
+		return ""
+	}
+	return of(t.reply.Holder)
+}
+
 // isConfirmedBy reports whether t.reply counts because the later answer does. No replica has confirmed t.reply itself, so it may
 // come from a deposed primary unless both answers are from the same term.
 func (t testimony) isConfirmedBy(later Answer) bool {
@@ -153,18 +164,14 @@ func (a *absence) proven() bool { return a.provenAfter(0) }
 
 // provenAfter reports whether the proof would be complete if the nodes whose quarantine ends within wait were witnesses.
 func (a *absence) provenAfter(wait time.Duration) bool {
-	unknown, most, keys := 0, 0, make(map[string]int)
+	var owners []string // of the nodes that are, or would be, witnesses
 	for _, t := range a.nodes {
-		if !t.witness && (!t.quarantined() || t.wait > wait) {
-			unknown++
-		} else if t.reply.Verdict == Other {
-			if owner := a.ownerOf(t.reply.Holder); owner != "" {
-				keys[owner]++
-				most = max(most, keys[owner])
-			}
+		if t.witness || t.quarantined() && t.wait <= wait {
+			owners = append(owners, t.owner(a.ownerOf))
 		}
 	}
-	return most+unknown < Majority(len(a.nodes))
+	_, most := plurality.Of(owners, func(owner string) (string, bool) { return owner, owner != "" })
+	return !rules.MayHaveMajority(most, len(a.nodes)-len(owners), len(a.nodes))
 }
 
 // failure returns the error for a proof that is incomplete.

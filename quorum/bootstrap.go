@@ -6,6 +6,8 @@ import (
 	"errors"
 	"slices"
 	"time"
+
+	"github.com/quorumlock/quorumlock/quorum/internal/rules"
 )
 
 // A NodeGuard is the guard state of one node.
@@ -50,7 +52,7 @@ func (e *Engine) guards(ctx context.Context, hello Op, all bool) ([]NodeGuard, e
 	m.mu.Unlock()
 	list := make([]NodeGuard, len(found))
 	for i, p := range e.peers {
-		list[i] = NodeGuard{Node: p.node.Name(), GuardState: found[i].GuardState, Left: decisions[i].left}
+		list[i] = NodeGuard{Node: p.node.Name(), GuardState: found[i].GuardState, Left: decisions[i].Left}
 		if found[i].Term.IsDue() {
 			list[i].Left = max(list[i].Left, length)
 		}
@@ -109,13 +111,12 @@ func (e *Engine) mayOpen(found []guardReport, answers []Answer, forced bool) err
 	e.monitor.mu.Lock()
 	wait := e.monitor.quarantine()
 	e.monitor.mu.Unlock()
-	inUse := slices.ContainsFunc(found, func(f guardReport) bool { return f.Open })
 	var errs []error
 	for i, p := range e.peers {
-		switch f := found[i]; {
-		case !f.known:
+		switch {
+		case !found[i].known:
 			errs = append(errs, nodeError(p.node.Name(), answers[i].Err))
-		case (f.Opened || (f.Forgot || inUse) && f.now-f.FirstAsked < wait) && !f.Open && !forced:
+		case !forced && rules.NeedsForce(facts(found), i, wait):
 			errs = append(errs, &NodeError{Node: p.node.Name(), Err: ErrOpened})
 		}
 	}
@@ -147,9 +148,9 @@ func (e *Engine) openAll(found []guardReport) error {
 	decisions := free.decide(found, 0)
 	quarantined := 0
 	for i := range decisions {
-		if decisions[i].quarantined {
+		if decisions[i].Quarantined {
 			quarantined++
-			decisions[i].left, decisions[i].fresh = 0, true
+			decisions[i].Left, decisions[i].Fresh = 0, true
 		}
 	}
 	if e.open(decisions, found) == quarantined {

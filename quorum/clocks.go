@@ -37,9 +37,12 @@ func newNodeClock(rate float64) nodeClock {
 	return nodeClock{clock: nodeclock.New(rate), reportedAt: clock.Never}
 }
 
-// step records a clock step of the given size. If a report is due, it returns the total of all steps since the last report,
+// step records a clock step of the given size, unless that is 0. If a report is due, it returns the total of all steps since the last report,
 // and otherwise 0. The caller holds mu.
 func (c *nodeClock) step(now clock.Instant, size time.Duration) (ahead time.Duration) {
+	if size == 0 {
+		return 0
+	}
 	c.steps++
 	c.unreportedSteps += size
 	if now.Before(c.reportedAt.Add(stepReportInterval)) && size < 2*c.reportedStep {
@@ -49,28 +52,6 @@ func (c *nodeClock) step(now clock.Instant, size time.Duration) (ahead time.Dura
 	c.reportedAt, c.reportedStep, c.unreportedSteps = now, size, 0
 	return ahead
 }
-
-// recordPromise registers the node's promise to keep a key until the given instant. The returned promise ends earlier if the
-// node's clock is already known to have run ahead.
-func (p *peer) recordPromise(sent clock.Instant, node time.Duration, until clock.Instant) promise {
-	if node <= 0 {
-		return promise{until, nodeclock.Unaffected}
-	}
-	p.clock.mu.Lock()
-	defer p.clock.mu.Unlock()
-	v, lost := p.clock.clock.Promise(sent, node, until)
-	return promise{until.Add(-lost), v}
-}
-
-// A promise is a node's commitment to keep a key. until is when the promise expires, as computed when the reply arrived. If
-// the node's clock jumps afterwards, promiseEnd uses the field known to compute how much earlier the promise expires.
-type promise struct {
-	until clock.Instant
-	known nodeclock.Promise
-}
-
-// noPromise is the value for a node that has not promised to keep the key.
-var noPromise = promise{clock.Never, nodeclock.Unaffected}
 
 func (p *peer) notifyShortened(by time.Duration, stepped bool) {
 	if shortened := p.engine.observer.Shortened; shortened != nil {
@@ -171,24 +152,24 @@ func (c *nodeClock) end() {
 	c.probing = false
 }
 
-// Stall detection. When a hypervisor pauses a virtual machine, all of the machine's clocks stop, while the nodes' clocks keep
+// Pause detection. When a hypervisor pauses a virtual machine, all of the machine's clocks stop, while the nodes' clocks keep
 // running. The nodes' next replies then show that their clocks have jumped ahead, which shortens the validity of all claims.
-// If no reply arrives, the stall shows only in the local wall clock, once the host or a time server has corrected that clock.
+// If no reply arrives, the pause shows only in the local wall clock, once the host or a time server has corrected that clock.
 //
-// A correction of the wall clock alone does not prove a stall. A wall clock that was simply wrong agrees with the last known
-// node clocks after the correction. After a stall, the wall clock agrees with them before the correction instead.
+// A correction of the wall clock alone does not prove a pause. A wall clock that was simply wrong agrees with the last known
+// node clocks after the correction. After a pause, the wall clock agrees with them before the correction instead.
 
 const (
-	// minStall is the shortest stall that is detected from the wall clock.
-	minStall = time.Second
+	// minPause is the shortest pause that is detected from the wall clock.
+	minPause = time.Second
 	// maxSampleGap is the longest time between two wall-clock samples that may still be compared.
 	maxSampleGap = time.Second
 	// maxSampleWidth is the longest time that taking one sample may last. A slower sample is discarded.
-	maxSampleWidth = minStall / 10
+	maxSampleWidth = minPause / 10
 )
 
-// A stallDetector holds the latest sample of the wall clock.
-type stallDetector struct {
+// A pauseDetector holds the latest sample of the wall clock.
+type pauseDetector struct {
 	mu    sync.Mutex
 	known bool
 	at    clock.Instant
@@ -199,7 +180,7 @@ type stallDetector struct {
 // sample reads the engine's clock (at) and the wall clock. The result ahead is the wall clock minus the engine's clock now,
 // and the result before is the same difference in the previous sample. The two results are equal if the samples cannot be
 // compared, because they are too far apart or one of them took too long.
-func (w *stallDetector) sample(clk clock.Clock) (at clock.Instant, before, ahead time.Duration) {
+func (w *pauseDetector) sample(clk clock.Clock) (at clock.Instant, before, ahead time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	at = clk.Now()
@@ -214,11 +195,11 @@ func (w *stallDetector) sample(clk clock.Clock) (at clock.Instant, before, ahead
 	return at, before, ahead
 }
 
-// NoticePause shortens the validity of all claims if a jump of the wall clock shows that this machine was stalled, as
-// happens when a virtual machine is paused. Call it a few times a second while claims are held.
+// NoticePause shortens the validity of all claims if a jump of the wall clock shows that this machine was paused, as
+// a virtual machine can be. Call it a few times a second while claims are held.
 func (e *Engine) NoticePause() {
-	now, before, ahead := e.stalls.sample(e.clock)
-	if ahead-before < minStall || e.begin() != nil {
+	now, before, ahead := e.pauses.sample(e.clock)
+	if ahead-before < minPause || e.begin() != nil {
 		return
 	}
 	defer e.calls.Done() // updateClock may start the observer's goroutine, so Close must wait for this call
@@ -226,9 +207,9 @@ func (e *Engine) NoticePause() {
 		p.clock.mu.Lock()
 		node, known := p.clock.clock.Reading()
 		p.clock.mu.Unlock()
-		stall := ahead - max(before, node.Offset)
-		if known && stall >= minStall {
-			p.updateClock(&Answer{Verdict: Free, NodeTime: time.Duration(now) + node.Offset + stall}, now)
+		pause := ahead - max(before, node.Offset)
+		if known && pause >= minPause {
+			p.updateClock(&Answer{Verdict: Free, NodeTime: time.Duration(now) + node.Offset + pause}, now)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum/internal/rules"
 )
 
 // Config configures an [Engine].
@@ -152,9 +153,9 @@ func validateNodes(nodes []Node) []error {
 
 func validate(nodes []Node, cfg Config) error {
 	errs := validateNodes(nodes)
-	if q := Majority(len(nodes)); len(nodes) > 0 && (cfg.Votes < q || cfg.Votes > len(nodes)) {
+	if len(nodes) > 0 && !rules.IsQuorumSize(cfg.Votes, len(nodes)) {
 		errs = append(errs, fmt.Errorf("%d votes: the quorum must be at least a majority (%d) and at most all %d nodes",
-			cfg.Votes, q, len(nodes)))
+			cfg.Votes, Majority(len(nodes)), len(nodes)))
 	}
 	if cfg.Clock == nil {
 		errs = append(errs, errors.New("no clock"))

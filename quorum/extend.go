@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum/internal/rules"
 )
 
 // Extend resets the key's TTL on every node. If a majority still holds the value, Extend also restores (heals) the key on
@@ -48,7 +49,7 @@ func (c *Claim) Renew(done func(error)) {
 
 // extend starts an extension round. If done is not nil, it is called with the outcome.
 func (c *Claim) extend(t *extendOp, done func(error)) *round {
-	t.lifetime, t.holders = c.lifetime(), c.engine.majority()
+	t.lifetime, t.healing = c.lifetime(), rules.NewHealing(len(c.nodes), t.resumes)
 	r := c.newRound(t)
 	if done != nil {
 		r.decided = func() { done(r.extended()) }
@@ -82,17 +83,14 @@ func (v *votes) stillHeld() error {
 	return failure
 }
 
-// extendOp is the roundOp of an extension. Nodes that have the key reset its TTL, and nodes that have lost it are healed. A
-// heal is sent only after a majority has confirmed the value in this same round, which proves that no other client has held
-// the lock in between. Without that proof, a heal would be a new acquire under an old value.
+// extendOp is the roundOp of an extension. Nodes that have the key reset its TTL, and nodes that have lost it are healed.
 type extendOp struct {
 	// lifetime is the key expiry to request, fixed when the extension began. A concurrent SetTTL does not change it.
 	lifetime time.Duration
-	// resumes is true for the extension made by Engine.Resume, which never restores the key on a node that lacks it.
+	// resumes is true for the extension made by Engine.Resume.
 	resumes bool
-	// holders counts the nodes that held the value by themselves, not counting nodes on which it was restored. It is guarded
-	// by Claim.mu.
-	holders Tally
+	// healing is guarded by Claim.mu.
+	healing rules.Healing
 }
 
 func (t *extendOp) operation(q *request, _ clock.Instant) (op Op, known *Answer) {
@@ -102,37 +100,27 @@ func (t *extendOp) operation(q *request, _ clock.Instant) (op Op, known *Answer)
 	return op, nil
 }
 
-// renewsExpiredClaim reports whether q extends a claim whose validity has expired. The extension of Resume is exempt.
-func (q *request) renewsExpiredClaim() bool {
-	t, extends := q.roundOp.(*extendOp)
-	return extends && !t.resumes && !q.round.engine.clock.Now().Before(q.round.claim.ValidUntil())
-}
-
 func (t *extendOp) handleReply(q *request, ans Answer) (vote Answer, done bool) {
 	c := q.round.claim
-	lost := ans.Verdict == Free
 	c.mu.Lock()
-	if lost && t.resumes {
-		// Do not restore the key: it may be missing because the previous owner is releasing it. A delayed request from the
-		// previous owner may also still write the key, so a later release must include this node.
+	lacks, proof := t.healing.Count(rules.Verdict(ans.Verdict))
+	if lacks {
+		c.parked = append(c.parked, parkedHeal{q, t})
+	} else if ans.Verdict == Free {
+		// A delayed request from the previous owner may still write the key, so a later release must include this node.
 		nc := &c.nodes[q.node]
 		nc.mayHold = true
 		nc.recordInDoubt(inDoubt{write: q.sent.Add(MaxTimeout), extend: clock.Never})
-		lost = false
 	}
-	if lost {
-		c.parked = append(c.parked, parkedHeal{q, t})
-	}
-	outcome := t.holders.Vote(ans.Verdict == Mine)
 	var heals []parkedHeal
-	if outcome != Undecided || c.ended.Load() {
+	if proof != rules.Undecided || c.ended.Load() {
 		heals = c.unpark(t)
 	}
 	c.mu.Unlock()
 	for _, h := range heals {
-		h.request.heal(outcome != Missed)
+		h.request.heal(proof != rules.Missed) // if the claim has ended, request.send sends nothing
 	}
-	return ans, !lost
+	return ans, !lacks
 }
 
 // A parkedHeal is the request of a node that has lost the key. It stays parked until the round shows whether a majority
@@ -173,12 +161,12 @@ type healOp struct{}
 
 func (*healOp) operation(q *request, now clock.Instant) (op Op, known *Answer) {
 	c := q.round.claim
-	limit := c.ValidUntil()
-	if !now.Before(limit) {
-		return Op{Kind: Heal}, replyFree // the claim has expired, so it must not be restored
+	notAfter, ok := rules.HealDeadline(now, c.ValidUntil(), c.timeout())
+	if !ok {
+		return Op{Kind: Heal}, replyFree
 	}
 	op = c.op(Heal)
-	op.TTL, op.NotAfter = c.lifetime(), min(now.Add(c.timeout()), limit)
+	op.TTL, op.NotAfter = c.lifetime(), notAfter
 	return op, nil
 }
 

@@ -149,82 +149,6 @@ type GuardRules struct {
 	StrictTokens bool
 }
 
-// A guardReport is one node's reply to a Hello that was sent to all nodes.
-type guardReport struct {
-	// known is false if the node did not reply; the other fields are then zero.
-	known bool
-	GuardState
-	// now is the node's clock at the time of the reply.
-	now time.Duration
-}
-
-// An openDecision says whether and when a node in quarantine may vote again.
-type openDecision struct {
-	quarantined bool
-	// left is the time until the node may be opened, or NoExpiry if only an operator can open it.
-	left time.Duration
-	// fresh is true if the node may skip the quarantine, because the fleet is new or Bootstrap is opening it.
-	fresh bool
-	floor uint64
-	// floorByClock is true if floor was derived from the nodes' clocks, because too few nodes are open to supply it.
-	floorByClock bool
-}
-
-func (r openDecision) due() bool { return r.quarantined && r.left <= 0 }
-
-// decide returns an openDecision for each node. It is a pure function of the reports and of wait, the length of a
-// quarantine.
-func (g *GuardRules) decide(found []guardReport, wait time.Duration) []openDecision {
-	open, top, clocks := 0, uint64(0), uint64(0)
-	for _, f := range found {
-		switch {
-		case !f.known:
-			continue
-		case f.Open:
-			if f.Refusal == nil { // otherwise the server may have been replaced, and lack the latest counters
-				open++
-			}
-			top = max(top, f.MaxCounter)
-		}
-		clocks = max(clocks, f.MaxCounter, micros(f.now+MaxTokenLead))
-	}
-	decisions := make([]openDecision, len(found))
-	fresh, soon := g.fresh(found, wait)
-	for i, f := range found {
-		if !f.known || f.Open {
-			continue
-		}
-		r := openDecision{quarantined: true, left: max(wait-(f.now-f.FirstAsked), 0), fresh: fresh && soon == 0, floor: top}
-		if fresh {
-			r.left = min(r.left, soon)
-		}
-		if open < Majority(len(found)) {
-			r.floor, r.floorByClock = clocks, true
-			if g.StrictTokens {
-				r.left = NoExpiry
-			}
-		}
-		decisions[i] = r
-	}
-	return decisions
-}
-
-// fresh reports whether the fleet looks new: every node replied, and none shows any sign of ever having been open. The
-// result named in is the time until every server has been up for longer than wait, after which no earlier lock can still be
-// held. A single node never counts as a new fleet, because a flushed node looks the same.
-func (g *GuardRules) fresh(found []guardReport, wait time.Duration) (is bool, in time.Duration) {
-	if g.Strict || len(found) == 1 {
-		return false, 0
-	}
-	for _, f := range found {
-		if !f.known || f.Open || f.Opened || f.Forgot {
-			return false, 0
-		}
-		in = max(in, wait-f.Uptime)
-	}
-	return true, in
-}
-
 // QuarantineEnd returns the time until enough nodes have left quarantine. missing is the number of nodes needed, and left
 // holds the remaining quarantine of each quarantined node. QuarantineEnd returns false if left has fewer than missing
 // entries.
@@ -233,11 +157,6 @@ func QuarantineEnd(left []time.Duration, missing int) (end time.Duration, ok boo
 		return 0, missing < 1
 	}
 	return slices.Sorted(slices.Values(left))[missing-1], true
-}
-
-// micros converts a time since 1970 to the unit of counters, microseconds.
-func micros(d time.Duration) uint64 {
-	return min(uint64(max(d, 0)/time.Microsecond), MaxToken-1)
 }
 
 // A Term describes the term of a [Replicated] node: a period in which one primary has had an unbroken history with a majority

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum/internal/rules"
 )
 
 // A guardMonitor opens nodes (lets them vote again) when their quarantine is over, and detects conflicts in the node
@@ -69,9 +70,9 @@ const (
 	minCheckInterval = 10 * time.Millisecond
 )
 
-func newGuardMonitor(rules *GuardRules, drift clock.Drift, size int) *guardMonitor {
+func newGuardMonitor(policy *GuardRules, drift clock.Drift, size int) *guardMonitor {
 	return &guardMonitor{
-		rules: rules, drift: drift, nodes: make([]guardedNode, size), lastRecheck: clock.Never, wake: make(chan struct{}, 1),
+		rules: policy, drift: drift, nodes: make([]guardedNode, size), lastRecheck: clock.Never, wake: make(chan struct{}, 1),
 	}
 }
 
@@ -290,18 +291,18 @@ func (m *guardMonitor) inQuarantine() (n int) {
 
 // recordDecision stores r as the node's quarantine status, and notifies the observer of a new quarantine. The caller holds
 // guardMonitor.mu.
-func (p *peer) recordDecision(r openDecision, now clock.Instant) {
+func (p *peer) recordDecision(r rules.Opening, now clock.Instant) {
 	at := &p.engine.monitor.nodes[p.index]
-	at.quarantined, at.until = r.quarantined, clock.Forever
-	if r.left != NoExpiry {
-		at.until = now.Add(r.left)
+	at.quarantined, at.until = r.Quarantined, clock.Forever
+	if r.Left != NoExpiry {
+		at.until = now.Add(r.Left)
 	}
 	switch {
-	case !r.quarantined:
+	case !r.Quarantined:
 		at.reported = false
-	case !r.due() && !at.reported:
+	case !r.Due() && !at.reported:
 		at.reported = true
-		p.notifyQuarantined(r.left)
+		p.notifyQuarantined(r.Left)
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"iter"
 	"slices"
 	"time"
+
+	"github.com/quorumlock/quorumlock/quorum/internal/rules"
 )
 
 // A HealthReporter is a Node that knows more about its servers than the answers to the engine's requests reveal, because it
@@ -167,7 +169,7 @@ func (e *Engine) Nodes() []NodeState {
 	for i, decision := range e.monitor.foresee(found) {
 		s := &states[i]
 		// A node whose quarantine is over counts as open, because the next attempt opens it.
-		s.Quarantined = s.Quarantined || decision.quarantined && !decision.due()
+		s.Quarantined = s.Quarantined || decision.Quarantined && !decision.Due()
 		if s.Quarantined && s.Condition == NodeGranting {
 			s.Condition = NodeQuarantined
 		}
@@ -176,7 +178,7 @@ func (e *Engine) Nodes() []NodeState {
 }
 
 // foresee returns what a check would decide about nodes with these reports, or nil without the restart guard.
-func (m *guardMonitor) foresee(found []guardReport) []openDecision {
+func (m *guardMonitor) foresee(found []guardReport) []rules.Opening {
 	if m.rules == nil {
 		return nil
 	}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"slices"
 	"time"
+
+	"github.com/quorumlock/quorumlock/internal/plurality"
 )
 
 // A NodeAnswer is an answer and the name of the node that gave it.
@@ -126,20 +128,11 @@ func (e *Engine) LookAtAll(ctx context.Context, keys []string, timeout time.Dura
 		}
 	}
 	for i := range keys {
-		for _, answers := range seen {
-			same := 0
-			for _, others := range seen {
-				if others[i].Verdict == Other && others[i].Holder == answers[i].Holder {
-					same++
-				}
-			}
-			if same >= Majority(len(order)) {
-				most[i] = answers[i]
-				break
-			}
-			if same > 0 {
-				most[i].Holder = answers[i].Holder
-			}
+		answers, nodes := plurality.Of(seen, func(answers []Answer) (string, bool) { return otherValue(answers[i]) })
+		if nodes >= Majority(len(order)) {
+			most[i] = answers[i]
+		} else if nodes > 0 {
+			most[i].Holder = answers[i].Holder
 		}
 	}
 	return most, nil
@@ -217,7 +210,7 @@ func (e *Engine) Reach(ctx context.Context, timeout time.Duration) error {
 		return err
 	}
 	defer e.calls.Done()
-	answered := e.majority()
+	answered := Tally{Size: len(e.peers), Need: Majority(len(e.peers))}
 	_, err := e.query(ctx, timeout, func(int) (Op, bool) { return e.inspect(ProbeKey), true }, func(_ int, ans Answer) bool {
 		return answered.Vote(ans.Answered()) == Reached
 	})

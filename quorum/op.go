@@ -246,18 +246,18 @@ type Verdict uint8
 const (
 	// Failed means that there was no reply; Answer.Err says why. The operation may have been executed, or may still be
 	// executed later. Failed is the zero Verdict, so that a missing reply never counts as a vote.
-	Failed Verdict = iota
+	Failed Verdict = Verdict(rules.Failed)
 	// Mine means the key held, or now holds, the operation's value.
-	Mine
+	Mine Verdict = Verdict(rules.Mine)
 	// Free means that the key does not exist.
-	Free
+	Free Verdict = Verdict(rules.Free)
 	// Other means that the key holds another value, which was left unchanged.
-	Other
+	Other Verdict = Verdict(rules.Other)
 	// Late means that the operation arrived after its NotAfter. Nothing was written.
-	Late
+	Late Verdict = Verdict(rules.Late)
 	// Quarantined means that the node may have forgotten earlier grants, and therefore grants nothing yet. Nothing was
 	// written. Answer.Guard says when the quarantine began.
-	Quarantined
+	Quarantined Verdict = Verdict(rules.Quarantined)
 )
 
 // String returns the verdict's name in lower case.

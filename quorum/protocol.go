@@ -1,6 +1,10 @@
 package quorum
 
-import "time"
+import (
+	"time"
+
+	"github.com/quorumlock/quorumlock/quorum/internal/rules"
+)
 
 // The constants in this file are part of the protocol: all clients of the same servers, and the Lua scripts, must agree on them.
 // Changing one breaks a rolling upgrade. All other constants of this package only tune waiting times and limits.
@@ -9,17 +13,17 @@ import "time"
 const MaxTimeout = time.Second
 
 const (
-	// MaxToken is greater than every fencing token. Integers up to MaxToken are exact in floating point, as used by Lua,
+	// MaxToken, 2^53, is greater than every fencing token. Integers up to MaxToken are exact in floating point, as used by Lua,
 	// JSON and JavaScript. The time in microseconds since 1970 reaches it in the year 2255. A node whose counter would
 	// reach MaxToken fails the operation and grants nothing.
-	MaxToken uint64 = 1 << 53
+	MaxToken uint64 = rules.MaxToken
 	// CounterTTLFactor determines how long a node keeps a fencing counter after last raising it: this factor times the
 	// largest MaxTTL.
 	CounterTTLFactor = 2
 )
 
-// MaxTokenLead is the most by which a token can exceed the node's time in microseconds; see [Op.TokenHint].
-const MaxTokenLead = time.Second
+// MaxTokenLead, one second, is the most by which a token can exceed the node's time in microseconds; see [Op.TokenHint].
+const MaxTokenLead = rules.MaxTokenLead
 
 const (
 	// MaxWaiterID is the longest ID of a waiter, in bytes.

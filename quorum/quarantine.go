@@ -6,7 +6,11 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum/internal/rules"
 )
+
+// This file decides which nodes may vote. It collects the nodes' guard states, passes them to package rules, and opens the nodes
+// whose quarantine is over. guard_monitor.go only determines when that happens.
 
 // updateGuardState records the node's guard state, and looks for conflicts again if the node has restarted or had refused
 // this client. The caller holds guardMonitor.mu.
@@ -17,10 +21,7 @@ func (p *peer) updateGuardState(s *GuardState) {
 	if !known {
 		at.runSeen = p.engine.clock.Now()
 	}
-	if s.Open {
-		at.maxTTL = 0 // start afresh, because an operator may have lowered the node's MaxTTL
-	}
-	at.maxTTL = max(at.maxTTL, s.MaxTTL)
+	at.maxTTL = rules.RememberMaxTTL(at.maxTTL, s.MaxTTL, s.Open)
 	if !known || at.fleetErr != nil {
 		at.fleetErr = nil
 		p.engine.findConflicts()
@@ -32,27 +33,19 @@ func (p *peer) updateGuardState(s *GuardState) {
 func (e *Engine) findConflicts() {
 	m := e.monitor
 	var errs []error
-	type identity struct{ run, tag string }
-	first := make(map[identity]int)
+	ids := make([]rules.Identity, len(m.nodes))
 	for i, at := range m.nodes {
-		if at.fleetErr != nil {
-			errs = append(errs, at.fleetErr)
+		errs = append(errs, at.fleetErr)
+		if at.state != nil {
+			ids[i] = rules.Identity{Run: at.state.RunID, Tag: at.state.Tag}
 		}
-		var other int
-		var duplicate bool
-		if at.state != nil && at.state.RunID != "" {
-			id := identity{at.state.RunID, at.state.Tag}
-			if other, duplicate = first[id]; !duplicate {
-				first[id] = i
-				e.reportSharedServer(i)
-			}
-		}
+		other := rules.SameNode(ids, i)
 		// Set the flag with a single store. Clearing all flags before this loop would briefly let a duplicate node vote.
-		e.peers[i].duplicate.Store(duplicate)
-		if duplicate {
-			errs = append(errs, &SameServerError{
-				Node: e.peers[other].node.Name(), Other: e.peers[i].node.Name(), RunID: at.state.RunID,
-			})
+		e.peers[i].duplicate.Store(other >= 0)
+		if other >= 0 {
+			errs = append(errs, &SameServerError{Node: e.peers[other].node.Name(), Other: e.peers[i].node.Name(), RunID: ids[i].Run})
+		} else if ids[i].Run != "" {
+			e.reportSharedServer(i)
 		}
 	}
 	if err := JoinNodeErrors(errs...); err != nil {
@@ -64,11 +57,11 @@ func (e *Engine) findConflicts() {
 
 // quarantine returns how long a node that has forgotten its grants must not vote. The caller holds mu.
 func (m *guardMonitor) quarantine() time.Duration {
-	longest := m.rules.Guard.MaxTTL
+	maxTTLs := []time.Duration{m.rules.Guard.MaxTTL}
 	for _, at := range m.nodes {
-		longest = max(longest, at.maxTTL)
+		maxTTLs = append(maxTTLs, at.maxTTL)
 	}
-	return m.drift.Quarantine(longest)
+	return rules.QuarantineLength(m.drift, maxTTLs)
 }
 
 // sameRunSince reports whether the node has been the same server process since t. Without the restart guard it is always true.
@@ -82,7 +75,7 @@ func (m *guardMonitor) sameRunSince(node int, t clock.Instant) bool {
 func (e *Engine) openDue() time.Duration {
 	decisions, found := e.decideOpenings(e.plainHello())
 	for _, r := range decisions {
-		if r.due() && !r.fresh {
+		if r.Due() && !r.Fresh {
 			// Read the fencing counters again now that the quarantine is over. Until this point, a grant from before the
 			// quarantine could still have raised them. A deposed primary must not supply them.
 			decisions, found = e.decideOpenings(e.confirmedHello())
@@ -94,8 +87,8 @@ func (e *Engine) openDue() time.Duration {
 	}
 	next := maxCheckInterval
 	for _, r := range decisions {
-		if r.quarantined && !r.due() {
-			next = min(next, r.left)
+		if r.Quarantined && !r.Due() {
+			next = min(next, r.Left)
 		}
 	}
 	e.open(decisions, found)
@@ -106,7 +99,7 @@ func (e *Engine) openDue() time.Duration {
 //
 // A confirmed Hello is the last check before a quarantine ends, so it waits for every node: a slow one may be the only one that
 // knows of a greater MaxTTL or fencing counter.
-func (e *Engine) decideOpenings(hello Op) ([]openDecision, []guardReport) {
+func (e *Engine) decideOpenings(hello Op) ([]rules.Opening, []guardReport) {
 	found, _, err := e.greet(context.Background(), hello, hello.Confirmed)
 	if err != nil { // the engine is closing
 		return nil, nil
@@ -158,6 +151,15 @@ func (e *Engine) greet(ctx context.Context, hello Op, all bool) ([]guardReport, 
 	return guardReports(answers), answers, nil
 }
 
+// A guardReport is one node's reply to a Hello that was sent to all nodes.
+type guardReport struct {
+	// known is false if the node did not reply; the other fields are then zero.
+	known bool
+	GuardState
+	// now is the node's clock at the time of the reply.
+	now time.Duration
+}
+
 // guardReports converts the replies to a Hello.
 func guardReports(answers []Answer) []guardReport {
 	found := make([]guardReport, len(answers))
@@ -169,20 +171,37 @@ func guardReports(answers []Answer) []guardReport {
 	return found
 }
 
+// facts returns what package rules needs to know of the reports.
+func facts(found []guardReport) []rules.Report {
+	reports := make([]rules.Report, len(found))
+	for i, f := range found {
+		reports[i] = rules.Report{
+			Known: f.known, Open: f.Open, Opened: f.Opened, Forgot: f.Forgot, Unconfirmed: f.Refusal != nil,
+			MaxCounter: f.MaxCounter, Now: f.now, FirstAsked: f.FirstAsked, Uptime: f.Uptime,
+		}
+	}
+	return reports
+}
+
+// decide returns for each node whether and when it may be opened. length is the length of a quarantine.
+func (g *GuardRules) decide(found []guardReport, length time.Duration) []rules.Opening {
+	return rules.Policy{Strict: g.Strict, StrictTokens: g.StrictTokens}.Decide(facts(found), length)
+}
+
 // open sends an Open to each node whose decision is due, and returns how many nodes were opened. A node whose state has
 // changed since its report in found stays in quarantine.
-func (e *Engine) open(decisions []openDecision, found []guardReport) (opened int) {
+func (e *Engine) open(decisions []rules.Opening, found []guardReport) (opened int) {
 	m := e.monitor
 	m.mu.Lock()
 	wait := m.quarantine()
 	m.mu.Unlock()
 	answers, _ := e.query(context.Background(), guardTimeout, func(i int) (Op, bool) {
 		r := decisions[i]
-		o := Opening{RunID: found[i].RunID, FirstAsked: found[i].FirstAsked, Wait: wait, Floor: r.floor}
-		if r.fresh {
+		o := Opening{RunID: found[i].RunID, FirstAsked: found[i].FirstAsked, Wait: wait, Floor: r.Floor}
+		if r.Fresh {
 			o.Wait = 0
 		}
-		return Op{Kind: Open, Guard: e.guard, Opening: &o}, r.due()
+		return Op{Kind: Open, Guard: e.guard, Opening: &o}, r.Due()
 	}, nil)
 	for i, ans := range answers {
 		if ans.Verdict != Mine {
@@ -192,7 +211,7 @@ func (e *Engine) open(decisions []openDecision, found []guardReport) (opened int
 		m.mu.Lock()
 		m.nodes[i].quarantined, m.nodes[i].reported = false, false
 		m.mu.Unlock()
-		e.peers[i].notifyOpened(decisions[i].floorByClock)
+		e.peers[i].notifyOpened(decisions[i].FloorByClock)
 	}
 	return opened
 }

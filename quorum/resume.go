@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum/internal/rules"
 )
 
 // Resume returns a claim for a value that is already on the nodes, such as one acquired by another process. It extends the
@@ -33,9 +34,7 @@ func (e *Engine) Resume(ctx context.Context, key, value string, token uint64, pa
 		return nil, err
 	}
 	defer slot.end()
-	if token == 0 && params.TokenHint > 0 {
-		params.StillHeld = false // a new token would come from a counter that may be stale
-	}
+	params.StillHeld = params.StillHeld && rules.MayAssertStillHeld(token == 0 && params.TokenHint > 0)
 	if _, err := e.confirmHeldOnceOpen(ctx, key, slices.Repeat([]string{value}, len(e.peers)), params); err != nil {
 		return nil, err
 	}
@@ -53,10 +52,7 @@ func (e *Engine) Resume(ctx context.Context, key, value string, token uint64, pa
 	if err := r.extended(); err != nil {
 		return nil, err
 	}
-	if err := c.awaitToken(ctx); err != nil {
-		return nil, err
-	}
-	if err := c.checkUsable(); err != nil {
+	if err := c.confirm(ctx); err != nil {
 		return nil, err
 	}
 	return c, nil
@@ -146,7 +142,7 @@ func (e *Engine) TakeOver(ctx context.Context, key string, before []string, left
 	if err := e.recheckConflict(ctx); err != nil {
 		return nil, err
 	}
-	params.StillHeld = params.StillHeld && params.TokenHint == 0 // a token would come from a counter that may be stale
+	params.StillHeld = params.StillHeld && rules.MayAssertStillHeld(params.TokenHint > 0)
 	leftOnOpen, err := e.askOpenNodes(ctx, key, before, params)
 	if err != nil {
 		return nil, err
@@ -155,7 +151,7 @@ func (e *Engine) TakeOver(ctx context.Context, key string, before []string, left
 	e.adopted.Store(true)
 	c := newClaim(e, key, value, params)
 	c.maxLifetime.Store(max(c.maxLifetime.Load(), int64(min(left, params.MaxTTL))))
-	r := c.newRound(&takeOverOp{extendOp{holders: e.majority()}, before})
+	r := c.newRound(&takeOverOp{extendOp{healing: rules.NewHealing(len(c.nodes), false)}, before})
 	c.run(r, len(c.nodes), nil)
 	if err := r.awaitUpkeep(ctx); err != nil {
 		return nil, err
@@ -170,10 +166,7 @@ func (e *Engine) TakeOver(ctx context.Context, key string, before []string, left
 		}
 		return nil, failure
 	}
-	if err := c.awaitToken(ctx); err != nil {
-		return nil, err
-	}
-	if err := c.checkUsable(); err != nil {
+	if err := c.confirm(ctx); err != nil {
 		return nil, err
 	}
 	c.removeEarlier(before, left)
@@ -226,7 +219,7 @@ func (t *takeOverOp) operation(q *request, now clock.Instant) (op Op, known *Ans
 func (c *Claim) removeEarlier(before []string, left time.Duration) {
 	now := c.engine.clock.Now()
 	c.mu.Lock()
-	promised := c.promiseEnds(nil)
+	promised := c.promises(nil)
 	c.mu.Unlock()
 	known := ""
 	for _, value := range before {

@@ -8,15 +8,8 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
-// A tokenSearch is the state of determining a claim's fencing token. Each node that grants the claim returns its own
-// counter. The token is a number that a majority of the nodes have as their exact counter while they hold the claim's
-// value. Any later claim needs a vote from one of those nodes, and so gets a greater counter. Package tokenmodel checks
-// these rules, and shows what breaks without each:
-//
-//   - A node raises its counter only while it holds the value.
-//   - If a node's counter is greater than the candidate token, that counter becomes the candidate, and the other nodes are
-//     asked to raise their counters to it.
-//   - A node on which the key may have expired does not count, because it may have forgotten the counter.
+// A tokenSearch is the state of determining a claim's fencing token. Each node that grants the claim returns its own counter.
+// Until Claim.settleToken (evidence.go) accepts the counters, the nodes are asked to raise them to the greatest one.
 type tokenSearch struct {
 	// open is true while a token is wanted and not yet determined.
 	open bool
@@ -48,10 +41,10 @@ func (c *Claim) toRaise(i int, token uint64) (ask bool, given uint64) {
 	if !c.search.open {
 		return false, c.token // another round has found the token
 	}
-	if !c.engine.clock.Now().Before(c.engine.peers[i].promiseEnd(c.nodes[i].promise)) {
+	if !c.engine.clock.Now().Before(c.promise(i)) {
 		return false, 0
 	}
-	given = c.nodes[i].counter
+	given = c.nodes[i].evidence.Counter
 	return given < token && (given > 0 || c.search.unknown), given
 }
 

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/plurality"
+	"github.com/quorumlock/quorumlock/quorum/internal/rules"
 )
 
 // An Outcome is the result of the votes counted so far.
@@ -13,11 +15,11 @@ type Outcome uint8
 
 const (
 	// Undecided means that missing votes can still change the result.
-	Undecided Outcome = iota
+	Undecided Outcome = Outcome(rules.Undecided)
 	// Reached means that enough nodes said yes. No later vote changes that.
-	Reached
+	Reached Outcome = Outcome(rules.Reached)
 	// Missed means that too many nodes said no. No later vote changes that.
-	Missed
+	Missed Outcome = Outcome(rules.Missed)
 )
 
 // String returns the outcome's name in lower case.
@@ -34,7 +36,7 @@ func (o Outcome) String() string {
 }
 
 // Majority returns the size of the smallest majority of n nodes, n/2+1: any two majorities share a node.
-func Majority(n int) int { return n/2 + 1 }
+func Majority(n int) int { return rules.Majority(n) }
 
 // A Tally counts the yes and no votes of Size nodes on one question, of which Need must say yes. It does no I/O and
 // reads no clock. Its zero value, with no nodes and no need, is Reached.
@@ -46,25 +48,10 @@ type Tally struct {
 }
 
 // Vote counts one node's vote and returns the outcome so far.
-func (t *Tally) Vote(yes bool) Outcome {
-	if yes {
-		t.Yes++
-	} else {
-		t.No++
-	}
-	return t.Outcome()
-}
+func (t *Tally) Vote(yes bool) Outcome { return Outcome((*rules.Tally)(t).Vote(yes)) }
 
 // Outcome returns the result of the votes so far.
-func (t Tally) Outcome() Outcome {
-	switch {
-	case t.Yes >= t.Need:
-		return Reached
-	case t.No > t.Size-t.Need:
-		return Missed
-	}
-	return Undecided
-}
+func (t Tally) Outcome() Outcome { return Outcome(rules.Tally(t).Outcome()) }
 
 // ValidUntil returns the instant until which at least need of the promises hold, which is the need-th largest promise. A
 // promise is the instant until which a node certainly keeps the key, or [clock.Never] for a node that has promised nothing.
@@ -74,13 +61,7 @@ func (t Tally) Outcome() Outcome {
 // lock before the result. If all requests are sent at the same time, this is the published Redlock formula, TTL - elapsed -
 // drift (https://redis.io/docs/latest/develop/clients/patterns/distributed-locks/).
 func ValidUntil(promises []clock.Instant, need int) clock.Instant {
-	if need < 1 || need > len(promises) {
-		return clock.Never
-	}
-	var inline [8]clock.Instant // no allocation for up to 8 nodes
-	sorted := append(inline[:0], promises...)
-	slices.Sort(sorted)
-	return sorted[len(sorted)-need]
+	return rules.ValidUntil(promises, need)
 }
 
 // Standing returns the number of promises that hold at now.
@@ -132,7 +113,7 @@ func (v *votes) count(x vote) (decided bool, then func()) {
 
 // add counts the answer of the node with this index. Each node votes once.
 func (v *votes) add(node int, ans Answer) {
-	v.mine.Vote(ans.Verdict == Mine)
+	v.mine.Vote(rules.Verdict(ans.Verdict).Holds())
 	v.answered.Vote(ans.Answered() && ans.Verdict != Quarantined)
 	switch ans.Verdict {
 	case Quarantined:
@@ -177,9 +158,7 @@ func (v *votes) holderKnown() bool { return v.answered.Outcome() == Reached && v
 // rivalKnown reports whether missing votes cannot change whether another value has a majority.
 func (v *votes) rivalKnown() bool {
 	_, most := v.rival()
-	out := v.mine.Size - v.mine.Yes - v.mine.No
-	q := Majority(v.mine.Size)
-	return most >= q || most+out < q
+	return most >= Majority(v.mine.Size) || !rules.MayHaveMajority(most, v.mine.Size-v.mine.Yes-v.mine.No, v.mine.Size)
 }
 
 // failure returns the error for a round that has finished without a quorum.
@@ -226,7 +205,8 @@ func (v *votes) upkeepFailure() *MissError {
 func (v *votes) suspects(every bool) (first string, all []string) {
 	unknown := v.answered.Size - v.answered.Yes
 	for _, ans := range v.others {
-		if (every || v.holders(ans.Holder)+unknown >= Majority(v.mine.Size)) && !slices.Contains(all, ans.Holder) {
+		holders := plurality.Count(v.others, ans.Holder, otherValue)
+		if (every || rules.MayHaveMajority(holders, unknown, v.mine.Size)) && !slices.Contains(all, ans.Holder) {
 			all = append(all, ans.Holder)
 		}
 	}
@@ -251,23 +231,12 @@ func (v *votes) lists(node int) bool {
 
 // rival returns the competing value that the most nodes hold, and the number of those nodes.
 func (v *votes) rival() (value string, nodes int) {
-	for _, ans := range v.others {
-		if n := v.holders(ans.Holder); n > nodes {
-			value, nodes = ans.Holder, n
-		}
-	}
-	return value, nodes
+	first, nodes := plurality.Of(v.others, otherValue)
+	return first.Holder, nodes
 }
 
-// holders returns the number of nodes that hold the competing value.
-func (v *votes) holders(value string) (nodes int) {
-	for _, ans := range v.others {
-		if ans.Holder == value {
-			nodes++
-		}
-	}
-	return nodes
-}
+// otherValue returns the value that a node holds, if its reply is Other.
+func otherValue(ans Answer) (string, bool) { return ans.Holder, ans.Verdict == Other }
 
 // firstOthers returns the number of nodes that answered with a competing value to a request that was sent only once.
 func (v *votes) firstOthers() (nodes int) {

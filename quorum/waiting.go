@@ -18,7 +18,7 @@ func (c *Claim) HasWaiters() bool {
 func (c *Claim) Listed() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.params.Waiter != nil && c.nodes[c.home].promise.until == clock.Never
+	return c.params.Waiter != nil && !c.nodes[c.home].evidence.Promised()
 }
 
 // A List is a wait list shared by a group of interchangeable keys, such as the permits of a semaphore, where any free key

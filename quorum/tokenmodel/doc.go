@@ -1,9 +1,10 @@
 // Package tokenmodel checks the protocol that gives leases their fencing tokens. It explores every state that a small
 // world of nodes and clients can reach, and looks for a broken promise in each.
 //
-// It is a model. It shares no code with the lock, knows neither Redis nor time, and proves nothing about an
-// implementation that differs from it. It exists because each rule of this protocol looks as if it could be left out,
-// and none can: [Flaws] lists the omissions that were tried, and their tests print how each one fails.
+// It is a model. It calls the lock's own rules for a majority, for settling a token and for a node's floor. It restates the
+// rest, knows neither Redis nor time, and proves nothing about an implementation that differs from it. It exists because each rule
+// of this protocol looks as if it could be left out, and none can:
+// [Flaws] lists the omissions that were tried, and their tests print how each one fails.
 //
 // Describe the nodes, clients and failures with a [World] and pass it to [Explore], whose documentation states the
 // protocol.

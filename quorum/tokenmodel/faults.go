@@ -3,6 +3,8 @@ package tokenmodel
 import (
 	"math/bits"
 	"slices"
+
+	"github.com/quorumlock/quorumlock/quorum/internal/rules"
 )
 
 // expire: a key vanishes, because its time is over or its client has released it.
@@ -82,12 +84,15 @@ func (x *expansion) reopen(j uint8) {
 		if bits.OnesCount8(others) != x.w.majority() || others>>j&1 == 1 {
 			continue
 		}
-		opened := next
+		var reports [maxNodes]rules.Report
 		for i, n := range x.from.nodes[:x.w.Nodes] {
 			if others>>i&1 == 1 {
-				opened.nodes[j].counter = max(opened.nodes[j].counter, n.counter)
+				reports[i] = rules.Report{Known: true, Open: true, MaxCounter: uint64(n.counter)}
 			}
 		}
+		reports[j] = rules.Report{Known: true}
+		opened := next
+		opened.nodes[j].counter = value(rules.Policy{}.Decide(reports[:x.w.Nodes], 0)[j].Floor)
 		x.emit(step{kind: reopens, node: j}, &opened)
 	}
 }

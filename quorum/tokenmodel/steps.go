@@ -1,5 +1,7 @@
 package tokenmodel
 
+import "github.com/quorumlock/quorumlock/quorum/internal/rules"
+
 // A kind of step, by what happens in it.
 type kind uint8
 
@@ -103,7 +105,7 @@ func (s *state) votesHeard(w *World, a uint8) int {
 	return s.count(w, a, func(v vote) bool { return v.voted })
 }
 
-// mayReturn decides whether a client may return its token now: a majority counts.
+// mayReturn decides whether a client may return its token now. Without flaws, it asks the lock's own rule.
 func (x *expansion) mayReturn(a uint8) bool {
 	most := func(such func(vote) bool) bool { return x.from.count(x.w, a, such) >= x.w.majority() }
 	exact := func(v vote) bool { return v.exact }
@@ -114,7 +116,13 @@ func (x *expansion) mayReturn(a uint8) bool {
 	case x.w.Flaws.CountExpired, x.w.Flaws.RaiseAnywhere:
 		return most(exact) && most(alive)
 	}
-	return most(func(v vote) bool { return exact(v) && alive(v) })
+	// The state only says whether a node's counter equals the client's token, so 1 stands for the token, and 0 for less.
+	var counters [maxNodes]rules.Counter
+	for j, v := range x.from.votes[a] {
+		counters[j] = rules.Counter{Value: uint64(bit(exact(v))), Held: alive(v)}
+	}
+	_, settled := rules.SettleToken(counters[:x.w.Nodes], 1)
+	return settled
 }
 
 // vote: a client's request for a vote arrives, for the first time or once more.

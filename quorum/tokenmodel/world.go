@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/quorumlock/quorumlock/quorum/internal/rules"
 )
 
 // An Order says which of two grants is the later one, whose token must be larger. In either order
@@ -141,7 +143,7 @@ func (w *World) validate() error {
 }
 
 // majority returns the smallest number of nodes of which any two such groups share one.
-func (w *World) majority() int { return w.Nodes/2 + 1 }
+func (w *World) majority() int { return rules.Majority(w.Nodes) }
 
 // permutations returns all orders of 0 to n-1.
 func permutations(n int) [][]uint8 {
