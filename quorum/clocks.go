@@ -121,7 +121,7 @@ func (e *Engine) Probe(key string, every, timeout time.Duration) (next clock.Ins
 			next = min(next, due)
 			return Op{}, false
 		}
-		return e.inspect(key), p.allow(now) && p.clock.begin()
+		return e.inspect(key), p.health.AllowsOptional(now) && p.clock.begin()
 	}, func(i int, _ Answer) { e.peers[i].clock.end() })
 	return next
 }

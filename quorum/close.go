@@ -3,6 +3,8 @@ package quorum
 import (
 	"errors"
 	"time"
+
+	"github.com/quorumlock/quorumlock/quorum/internal/liveness"
 )
 
 // Retire makes every acquire that has not started yet fail with [ErrClosed]. Use it for a graceful shutdown: retire the
@@ -42,9 +44,9 @@ func (e *Engine) Close() error {
 }
 
 const (
-	// closePatience is how long Close lets a node with undelivered writes be silent. It exceeds stallTime, because nothing repeats
+	// closePatience is how long Close lets a node with undelivered writes be silent. It exceeds UntilStalled, because nothing repeats
 	// a release that Close has dropped.
-	closePatience = patience(300 * time.Millisecond)
+	closePatience = liveness.Patience(300 * time.Millisecond)
 	// connectGrace is how long Close waits for a node with writes in any case, because the node may only have to connect.
 	connectGrace = 50 * time.Millisecond
 )
@@ -58,7 +60,7 @@ func (e *Engine) drain() {
 		return nil
 	})
 	began := e.clock.Now()
-	tick := time.NewTicker(minHedgeDelay) // real time, like the deadlines of the requests
+	tick := time.NewTicker(liveness.MinHedgeDelay) // real time, like the deadlines of the requests
 	defer tick.Stop()
 	for {
 		if e.mayAbort(e.clock.Now().Sub(began)) {
@@ -83,7 +85,7 @@ func (e *Engine) mayAbort(waited time.Duration) bool {
 		switch {
 		case !p.hasWrites():
 		case p.isUntouched():
-			if length, _ := p.silent(e.clock.Now()); length < connectGrace {
+			if length, _ := p.health.Silence(e.clock.Now()); length < connectGrace {
 				return false
 			}
 		case waited < p.closeGrace() || p.patienceLeft(closePatience, waited) > 0:
@@ -105,8 +107,8 @@ func (p *peer) hasWrites() bool {
 // closeGrace returns how long Close waits for a node with writes, however long that node has been silent. Before a node's first
 // reply, the silence includes the time to connect, and so says little about a request that was written afterwards.
 func (p *peer) closeGrace() time.Duration {
-	if _, roundTrip := p.silent(p.engine.clock.Now()); roundTrip == 0 && p.mayHaveConnected() {
-		return time.Duration(untilFirstReply)
+	if _, roundTrip := p.health.Silence(p.engine.clock.Now()); roundTrip == 0 && p.mayHaveConnected() {
+		return time.Duration(liveness.UntilFirstReply)
 	}
 	return connectGrace
 }
@@ -123,7 +125,7 @@ func (p *peer) isUntouched() bool { return !p.mayHaveConnected() && !p.engine.ad
 // abortIfBusy makes the node's pending and future requests fail, and drops its undos. It leaves an idle node alone.
 func (p *peer) abortIfBusy() {
 	p.mu.Lock()
-	busy := (p.inFlight > 0 || p.undos.serving) && !p.aborted.Load()
+	busy := (p.health.State().InFlight > 0 || p.undos.serving) && !p.aborted.Load()
 	if busy {
 		p.aborted.Store(true)
 		p.cancel()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum/internal/liveness"
 )
 
 // A decision collects votes until the outcome is known. Votes are posted by the goroutines that deliver replies, so nothing
@@ -115,13 +116,13 @@ func (d *decision) await(ctx context.Context, late <-chan time.Time) error {
 // awaitPatiently is await without a time limit. Once a majority has replied, it repeatedly asks limit how long to wait for the
 // missing nodes. When that patience has run out for all of them, it counts them as failed, as their timeouts would later. Their
 // requests continue. limit is called with no mutex held.
-func (d *decision) awaitPatiently(ctx context.Context, limit func(missing []*peer) patience) error {
+func (d *decision) awaitPatiently(ctx context.Context, limit func(missing []*peer) liveness.Patience) error {
 	Waiting(ctx)
 	return d.stop(d.watch(ctx, limit))
 }
 
 // watch is awaitPatiently, except that votes are still counted after an error.
-func (d *decision) watch(ctx context.Context, limit func(missing []*peer) patience) error {
+func (d *decision) watch(ctx context.Context, limit func(missing []*peer) liveness.Patience) error {
 	decided, err := d.next(ctx, nil)
 	if decided || err != nil {
 		return err
@@ -139,7 +140,7 @@ func (d *decision) watch(ctx context.Context, limit func(missing []*peer) patien
 			continue
 		}
 		// Check again before the patience has run out, because the result of limit can change without a vote.
-		timer := e.clock.NewTimer(min(left, max(minHedgeDelay, waited/4)))
+		timer := e.clock.NewTimer(min(left, max(liveness.MinHedgeDelay, waited/4)))
 		decided, err = d.next(ctx, timer.C())
 		timer.Stop()
 	}
@@ -147,8 +148,8 @@ func (d *decision) watch(ctx context.Context, limit func(missing []*peer) patien
 }
 
 // locked adapts a limit that reads the votes for awaitPatiently.
-func (d *decision) locked(limit func() patience) func([]*peer) patience {
-	return func([]*peer) patience {
+func (d *decision) locked(limit func() liveness.Patience) func([]*peer) liveness.Patience {
+	return func([]*peer) liveness.Patience {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		return limit()
@@ -195,8 +196,8 @@ func (d *decision) missing() (nodes []*peer) {
 func (d *decision) giveUpOn(nodes []*peer) {
 	now := d.engine.clock.Now()
 	for _, p := range nodes {
-		d.gaveUp = d.gaveUp || !p.isDown()
-		length, _ := p.silent(now)
+		d.gaveUp = d.gaveUp || !p.health.State().Down
+		length, _ := p.health.Silence(now)
 		err := fmt.Errorf("no reply for %v, while the other nodes have replied", length.Round(time.Millisecond))
 		d.post(vote{node: p.index, answer: Answer{Err: &NodeError{Node: p.node.Name(), Err: err}}})
 	}

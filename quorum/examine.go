@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumlock/quorumlock/quorum/internal/liveness"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -244,11 +245,11 @@ func (e *Engine) TryLocks(ctx context.Context, timeout time.Duration, selected f
 				deliver(i, Answer{Verdict: Free})
 			}
 		}
-	}, count, func() patience {
+	}, count, func() liveness.Patience {
 		if passed >= e.need {
-			return replyNotNeeded
+			return liveness.ReplyNotNeeded
 		}
-		return untilTimedOut
+		return liveness.UntilTimedOut
 	})
 	if err != nil {
 		return nil, err

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum/internal/liveness"
 	"github.com/quorumlock/quorumlock/quorum/internal/rules"
 )
 
@@ -18,8 +19,8 @@ func (c *Claim) Extend(ctx context.Context) error {
 		return err
 	}
 	defer e.calls.Done()
-	slot, _ := e.upkeep.begin(ctx) // if ctx is done, extend anyway, without a slot
-	defer slot.end()
+	slot, _ := awaitSlot(ctx, e.upkeep) // if ctx is done, extend anyway, without a slot
+	defer slot.End()
 	r := c.extend(&extendOp{}, nil)
 	if err := r.awaitPatiently(ctx, r.locked(r.votes.extendPatience)); err != nil {
 		return err
@@ -28,9 +29,9 @@ func (c *Claim) Extend(ctx context.Context) error {
 }
 
 // extendPatience is the limit of Extend; see decision.awaitPatiently.
-func (v *votes) extendPatience() patience {
+func (v *votes) extendPatience() liveness.Patience {
 	if len(v.others) > 0 {
-		return max(v.upkeepPatience(), untilStalled) // the missing replies may be evidence for Claim.Displaced
+		return max(v.upkeepPatience(), liveness.UntilStalled) // the missing replies may be evidence for Claim.Displaced
 	}
 	return v.upkeepPatience()
 }

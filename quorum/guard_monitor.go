@@ -347,14 +347,10 @@ func (p *peer) notifyOpened(byClock bool) {
 // a command that the guard needs, or does not allow this client to use it.
 var ErrGuardUnsupported = errors.New("the server does not support the restart guard")
 
-// guardSupport records that a node has failed with [ErrGuardUnsupported]. The node's next regular reply resets it.
-type guardSupport struct {
-	// err is the node's latest such error, or nil.
+// An unguardedFailure is a node's failure with [ErrGuardUnsupported], and when it was received.
+type unguardedFailure struct {
 	err *NodeError
-	// at is when err was received.
-	at clock.Instant
-	// reported is true once Observer.GuardUnsupported has been called.
-	reported bool
+	at  clock.Instant
 }
 
 // Unguarded returns the errors of the nodes that have failed with [ErrGuardUnsupported] at or after since, and have not
@@ -363,11 +359,9 @@ type guardSupport struct {
 func (e *Engine) Unguarded(since clock.Instant) []*NodeError {
 	var errs []*NodeError
 	for _, p := range e.peers {
-		p.mu.Lock()
-		if p.support.err != nil && !p.support.at.Before(since) {
-			errs = append(errs, p.support.err)
+		if f := p.unguarded.Load(); f != nil && !f.at.Before(since) {
+			errs = append(errs, f.err)
 		}
-		p.mu.Unlock()
 	}
 	return errs
 }
@@ -379,11 +373,7 @@ func (p *peer) reportUnguarded() {
 	if report == nil || len(e.Unguarded(clock.Never)) > len(e.peers)-e.need {
 		return
 	}
-	p.mu.Lock()
-	err, reported := p.support.err, p.support.reported
-	p.support.reported = err != nil
-	p.mu.Unlock()
-	if err != nil && !reported {
-		e.notify(func() { report(err) })
+	if f := p.unguarded.Load(); f != nil && !p.reportedUnguarded.Swap(true) {
+		e.notify(func() { report(f.err) })
 	}
 }

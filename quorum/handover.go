@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum/internal/liveness"
 )
 
 // HandOver ends the claim and replaces it by a new claim with the value next and the given params. Each node swaps the
@@ -40,10 +41,10 @@ func (c *Claim) HandOver(next string, params Terms, done func(*Claim, error) (ta
 		// hand-over.
 		n.nodes[i].busy = true
 	}
-	e.upkeep.schedule(func(now slot) {
+	e.withUpkeepSlot(func(slot liveness.Slot) {
 		r := n.newRound(&handOverOp{from: c})
 		r.decided = func() {
-			now.end()
+			slot.End()
 			c.noteOthers(r.votes.firstOthers())
 			n.handedOver(r, done)
 		}
@@ -70,11 +71,11 @@ func (c *Claim) lacksNode() bool {
 }
 
 // handOverPatience is the limit of a hand-over; see decision.awaitPatiently.
-func (v *votes) handOverPatience() patience {
+func (v *votes) handOverPatience() liveness.Patience {
 	if len(v.others) > 0 {
-		return untilStalled // the missing replies may be evidence for Claim.Displaced
+		return liveness.UntilStalled // the missing replies may be evidence for Claim.Displaced
 	}
-	return untilOverdue
+	return liveness.UntilOverdue
 }
 
 // errReleased is the error of a hand-over after the claim's release.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/internal/plurality"
+	"github.com/quorumlock/quorumlock/quorum/internal/liveness"
 )
 
 // A NodeAnswer is an answer and the name of the node that gave it.
@@ -36,17 +37,17 @@ func (e *Engine) InspectSoon(ctx context.Context, key string, timeout time.Durat
 		votes.add(node, ans)
 		return false
 	}
-	return e.inspectAll(ctx, key, timeout, count, func() patience {
+	return e.inspectAll(ctx, key, timeout, count, func() liveness.Patience {
 		if votes.holderKnown() {
-			return replyNotNeeded
+			return liveness.ReplyNotNeeded
 		}
-		return untilStalled
+		return liveness.UntilStalled
 	})
 }
 
 // inspectAll reads key on every node. For enough and limit, see gather.
 func (e *Engine) inspectAll(
-	ctx context.Context, key string, timeout time.Duration, enough func(node int, ans Answer) bool, limit func() patience,
+	ctx context.Context, key string, timeout time.Duration, enough func(node int, ans Answer) bool, limit func() liveness.Patience,
 ) ([]NodeAnswer, error) {
 	if err := e.begin(); err != nil {
 		return nil, err
@@ -81,7 +82,7 @@ func (e *Engine) Look(ctx context.Context, keys []string, timeout time.Duration)
 	ops, order, healthy := e.planPeek(keys)
 	var failed error
 	for at, i := range order {
-		wait := e.hedgeDelay(timeout)
+		wait := e.latency.HedgeDelay(timeout)
 		if at+1 == max(healthy, 1) { // the last healthy node gets the full timeout, in case it is only slower than usual
 			wait = timeout
 		}
@@ -114,7 +115,7 @@ func (e *Engine) LookAtAll(ctx context.Context, keys []string, timeout time.Dura
 	ops, order, _ := e.planPeek(keys)
 	var seen [][]Answer
 	// Wait only briefly at first. If no majority replies in that time, try again with the full timeout.
-	for _, wait := range []time.Duration{e.hedgeDelay(timeout), timeout} {
+	for _, wait := range []time.Duration{e.latency.HedgeDelay(timeout), timeout} {
 		var err error
 		seen, err = e.peek(ctx, order, ops, timeout, wait)
 		switch {
@@ -146,7 +147,7 @@ func (e *Engine) planPeek(keys []string) (ops []Op, order []int, healthy int) {
 	}
 	var others []int
 	for i := range e.order(keys[0]) {
-		if e.peers[i].suspended(e.clock.Now()) || e.monitor.quarantined(i) {
+		if e.peers[i].health.Suspended(e.clock.Now()) || e.monitor.quarantined(i) {
 			others = append(others, i)
 		} else {
 			order = append(order, i)

@@ -9,8 +9,8 @@ import (
 // The constants in this file are part of the protocol: all clients of the same servers, and the Lua scripts, must agree on them.
 // Changing one breaks a rolling upgrade. All other constants of this package only tune waiting times and limits.
 
-// MaxTimeout is the longest [Terms.Timeout] of any client. Nodes refuse every write that was sent longer ago.
-const MaxTimeout = time.Second
+// MaxTimeout, one second, is the longest [Terms.Timeout] of any client. Nodes refuse every write that was sent longer ago.
+const MaxTimeout = rules.MaxTimeout
 
 const (
 	// MaxToken, 2^53, is greater than every fencing token. Integers up to MaxToken are exact in floating point, as used by Lua,

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum/internal/liveness"
 	"github.com/quorumlock/quorumlock/quorum/internal/rules"
 )
 
@@ -134,16 +135,16 @@ func (e *Engine) greet(ctx context.Context, hello Op, all bool) ([]guardReport, 
 		}
 		return false
 	}
-	answers, err := e.queryPatiently(ctx, guardTimeout, func(int) (Op, bool) { return hello, true }, count, func() patience {
+	answers, err := e.queryPatiently(ctx, guardTimeout, func(int) (Op, bool) { return hello, true }, count, func() liveness.Patience {
 		switch {
 		case all:
-			return untilDeadline
+			return liveness.UntilDeadline
 		case open < e.need:
-			return untilTimedOut
+			return liveness.UntilTimedOut
 		case slices.ContainsFunc(e.peers, func(p *peer) bool { return p.guard.Load() == nil }):
-			return untilFirstReply // the node's run ID may reveal that two nodes are the same server
+			return liveness.UntilFirstReply // the node's run ID may reveal that two nodes are the same server
 		}
-		return untilStalled
+		return liveness.UntilStalled
 	})
 	if err != nil {
 		return nil, nil, err

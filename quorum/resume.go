@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum/internal/liveness"
 	"github.com/quorumlock/quorumlock/quorum/internal/rules"
 )
 
@@ -29,11 +30,11 @@ func (e *Engine) Resume(ctx context.Context, key, value string, token uint64, pa
 		return nil, err
 	}
 	defer e.calls.Done()
-	slot, err := e.upkeep.begin(ctx)
+	slot, err := awaitSlot(ctx, e.upkeep)
 	if err != nil {
 		return nil, err
 	}
-	defer slot.end()
+	defer slot.End()
 	params.StillHeld = params.StillHeld && rules.MayAssertStillHeld(token == 0 && params.TokenHint > 0)
 	if _, err := e.confirmHeldOnceOpen(ctx, key, slices.Repeat([]string{value}, len(e.peers)), params); err != nil {
 		return nil, err
@@ -93,11 +94,11 @@ func (e *Engine) confirmHeld(ctx context.Context, key string, values []string, p
 		votes.add(node, ans)
 		return votes.done() && !votes.mayBlameQuarantine()
 	}
-	limit := func() patience {
+	limit := func() liveness.Patience {
 		if votes.mayBlameQuarantine() {
-			return untilTimedOut
+			return liveness.UntilTimedOut
 		}
-		return min(votes.upkeepPatience(), untilTimedOut)
+		return min(votes.upkeepPatience(), liveness.UntilTimedOut)
 	}
 	if _, err := e.queryPatiently(ctx, params.Timeout, func(int) (Op, bool) { return inspect, true }, count, limit); err != nil {
 		return 0, err
@@ -134,11 +135,11 @@ func (e *Engine) TakeOver(ctx context.Context, key string, before []string, left
 		return nil, err
 	}
 	defer e.calls.Done()
-	slot, err := e.upkeep.begin(ctx)
+	slot, err := awaitSlot(ctx, e.upkeep)
 	if err != nil {
 		return nil, err
 	}
-	defer slot.end()
+	defer slot.End()
 	if err := e.recheckConflict(ctx); err != nil {
 		return nil, err
 	}

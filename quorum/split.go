@@ -3,6 +3,8 @@ package quorum
 import (
 	"context"
 	"slices"
+
+	"github.com/quorumlock/quorumlock/quorum/internal/liveness"
 )
 
 // If two clients get one node each and the third node is frozen, both would keep their keys until its timeout, and the lock
@@ -16,7 +18,7 @@ import (
 // yieldsToReaders is how often a call yields to SharedValue before it waits. All readers store that same value, so it may belong
 // to a newer attempt each time, which may in turn be waiting for this one. The limit keeps the abandoned requests from making a
 // slow node count as stalled. If both calls reach it, they wait for the node timeout, which costs time but not safety.
-const yieldsToReaders = stallRequests / 2
+const yieldsToReaders = liveness.StallRequests / 2
 
 // splitHistory is what a call has learned from its attempts that have yielded.
 type splitHistory struct {
@@ -27,7 +29,7 @@ type splitHistory struct {
 }
 
 // acquirePatience returns how long the acquire round r waits for the nodes in missing.
-func (r *round) acquirePatience(ctx context.Context, missing []*peer) patience {
+func (r *round) acquirePatience(ctx context.Context, missing []*peer) liveness.Patience {
 	r.mu.Lock()
 	split := r.votes.answered.Outcome() == Reached && len(r.votes.others) > 0
 	others, refused := r.votes.others, r.votes.refused // later votes only append
@@ -35,13 +37,13 @@ func (r *round) acquirePatience(ctx context.Context, missing []*peer) patience {
 	c := r.claim
 	switch {
 	case !split:
-		return untilDeadline
-	case !slices.ContainsFunc(missing, func(p *peer) bool { return !p.isDown() }):
-		return untilOverdue // only trial requests are missing, without which most attempts have to do anyway
+		return liveness.UntilDeadline
+	case !slices.ContainsFunc(missing, func(p *peer) bool { return !p.health.State().Down }):
+		return liveness.UntilOverdue // only trial requests are missing, without which most attempts have to do anyway
 	case c.params.Yield && (r.engine.retired.Load() || !c.rivalsRemain(ctx, others, refused)):
-		return untilOverdue
+		return liveness.UntilOverdue
 	}
-	return untilDeadline
+	return liveness.UntilDeadline
 }
 
 // rivalsRemain reports whether earlier attempts have met all the values in others, and the nodes in refused still have them.
@@ -54,7 +56,7 @@ func (c *Claim) rivalsRemain(ctx context.Context, others []Answer, refused []int
 		return false
 	}
 	e, changed := c.engine, false
-	soon, cancel := context.WithTimeout(ctx, e.hedgeDelay(c.timeout()))
+	soon, cancel := context.WithTimeout(ctx, e.latency.HedgeDelay(c.timeout()))
 	defer cancel()
 	// A node that does not reply in time counts as unchanged, and the caller checks the errors of ctx and Close itself.
 	_, _ = e.query(soon, c.timeout(), func(i int) (Op, bool) { return e.inspect(c.key), slices.Contains(refused, i) },

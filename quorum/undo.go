@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/backoff"
 )
 
 // An undo is a release that is queued for later delivery to one node: either the node has not confirmed the release, or a
@@ -162,7 +163,7 @@ func (p *peer) sendUndos(due []undo, now clock.Instant) {
 			continue
 		}
 		u.tried = true
-		u.backoff = min(max(2*u.backoff, undoBackoffMin), undoBackoffMax)
+		u.backoff = backoff.Next(u.backoff, undoBackoffMin, undoBackoffMax)
 		u.notBefore = now.Add(u.backoff)
 		p.undos.pending = append(p.undos.pending, u)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/plurality"
+	"github.com/quorumlock/quorumlock/quorum/internal/liveness"
 	"github.com/quorumlock/quorumlock/quorum/internal/rules"
 )
 
@@ -144,11 +145,11 @@ func (v *votes) done() bool {
 
 // upkeepPatience is the limit of a round on a value that was granted earlier; see decision.awaitPatiently. Once such a round has
 // failed, it does not matter which competing value has a majority.
-func (v *votes) upkeepPatience() patience {
+func (v *votes) upkeepPatience() liveness.Patience {
 	if v.mine.Outcome() == Missed && v.answered.Outcome() == Reached {
-		return replyNotNeeded
+		return liveness.ReplyNotNeeded
 	}
-	return untilDeadline
+	return liveness.UntilDeadline
 }
 
 // holderKnown reports whether enough nodes have replied, and the remaining votes cannot change whether another value has a

@@ -1,5 +1,7 @@
 package rules
 
+import "time"
+
 // A Kind is a kind of operation. quorum.Kind has the same values, and describes what a node does for each.
 type Kind uint8
 
@@ -16,6 +18,9 @@ const (
 	Open
 	Withdraw
 )
+
+// MaxTimeout is the longest time from sending an operation to its deadline.
+const MaxTimeout = time.Second
 
 // Needs are the conditions under which a node's reply to an operation counts.
 type Needs struct {

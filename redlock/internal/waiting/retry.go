@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/backoff"
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
@@ -75,26 +76,26 @@ const (
 	downBackoffMax  = time.Second
 )
 
-// A backoff computes how long a waiting call sleeps after a failed attempt. It counts the failures of each kind, and does
+// delays computes how long a waiting call sleeps after a failed attempt. It counts the failures of each kind, and does
 // not read a clock. The argument random of its methods is in [0, 1). The zero value is ready to use.
-type backoff struct{ splits, helds, downs int }
+type delays struct{ splits, helds, downs int }
 
 // split returns the delay after a split vote. The delay has full jitter, so that competing callers do not collide again.
 // Its upper bound starts at two round trips and doubles each time.
-func (b *backoff) split(roundTrip time.Duration, random float64) time.Duration {
+func (b *delays) split(roundTrip time.Duration, random float64) time.Duration {
 	b.splits++
-	bound := doubled(max(2*roundTrip, splitBackoffMin), b.splits, splitBackoffMax)
+	bound := backoff.After(b.splits, max(2*roundTrip, splitBackoffMin), splitBackoffMax)
 	return scale(bound, random)
 }
 
 // held returns the delay after an attempt that found the lock held. The delay grows exponentially, so that a long-held lock
 // gets fewer requests. It is cut short if the lock expires earlier: retryAfter is the time until the lock expires, or 0 if
 // unknown.
-func (b *backoff) held(retryAfter, roundTrip, ttl time.Duration, random float64) time.Duration {
+func (b *delays) held(retryAfter, roundTrip, ttl time.Duration, random float64) time.Duration {
 	b.splits = 0
 	b.helds++
 	limit := min(heldBackoffMax, ttl/2)
-	bound := doubled(max(2*roundTrip, heldBackoffMin), b.helds, limit)
+	bound := backoff.After(b.helds, max(2*roundTrip, heldBackoffMin), limit)
 	delay := bound/2 + scale(bound/2, random)
 	if retryAfter > 0 && retryAfter < delay {
 		return retryAfter + scale(max(2*roundTrip, splitBackoffMin), random)
@@ -103,9 +104,9 @@ func (b *backoff) held(retryAfter, roundTrip, ttl time.Duration, random float64)
 }
 
 // down returns the delay after an attempt to which too few nodes replied. An immediate retry would only add load.
-func (b *backoff) down(random float64) time.Duration {
+func (b *delays) down(random float64) time.Duration {
 	b.downs++
-	bound := doubled(downBackoffMin, b.downs, downBackoffMax)
+	bound := backoff.After(b.downs, downBackoffMin, downBackoffMax)
 	return bound/2 + scale(bound/2, random)
 }
 
@@ -113,14 +114,6 @@ func (b *backoff) down(random float64) time.Duration {
 // quarantine. The delay is capped near pollMax, because a call of Bootstrap can end the quarantine earlier.
 func quarantineBackoff(left time.Duration, random float64) time.Duration {
 	return min(left, pollMax) + scale(splitBackoffMax, random)
-}
-
-// doubled returns start * 2^(tries-1), but at most limit.
-func doubled(start time.Duration, tries int, limit time.Duration) time.Duration {
-	for ; tries > 1 && start < limit; tries-- {
-		start *= 2
-	}
-	return min(start, limit)
 }
 
 func scale(d time.Duration, random float64) time.Duration {
