@@ -1,6 +1,10 @@
 package quorum
 
-import "context"
+import (
+	"context"
+
+	"github.com/quorumlock/quorumlock/internal/advice"
+)
 
 // Admit is the former name of [Engine.AwaitOpening].
 //
@@ -13,3 +17,15 @@ func (e *Engine) Admit(ctx context.Context, failure *MissError) bool {
 //
 // Deprecated: use PassTurn.
 func (e *Engine) PassTurnOn(key string) { e.PassTurn(key, MaxTimeout) }
+
+// MissingReplicasAdvice says what to do about a group that has fewer working replicas than the declared number.
+func MissingReplicasAdvice(declared int) string { return advice.MissingReplicas(declared) }
+
+// ExtraReplicasAdvice says what to do about a group that has more replicas online than are declared.
+func ExtraReplicasAdvice(online int) string { return advice.ExtraReplicas(online) }
+
+// SharedAddressAdvice says what to do if the primary lists several replicas under one address.
+const SharedAddressAdvice = advice.SharedAddress
+
+// UnsupportedGroupAdvice says what to do about a service that lacks a command that a replicated group needs.
+const UnsupportedGroupAdvice = advice.UnsupportedGroup

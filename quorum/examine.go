@@ -3,11 +3,10 @@ package quorum
 import (
 	"context"
 	"crypto/rand"
-	"fmt"
 	"strconv"
-	"strings"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/advice"
 	"github.com/quorumlock/quorumlock/quorum/internal/liveness"
 	"golang.org/x/sync/errgroup"
 )
@@ -300,11 +299,5 @@ func (o OtherDatabases) Warning() (found, risk, fix string) {
 	for _, d := range o.Used {
 		numbers, urls = append(numbers, strconv.Itoa(d.Number)), append(urls, d.URL)
 	}
-	used, there := "database "+numbers[0]+" also has", "database "+numbers[0]
-	if last := len(numbers) - 1; last > 0 {
-		used, there = "databases "+strings.Join(numbers[:last], ", ")+" and "+numbers[last]+" also have", "one of them"
-	}
-	return fmt.Sprintf("locks go to database %d, but %s keys", o.Own, used),
-		"two clients can hold the same lock if they use different databases",
-		fmt.Sprintf("if existing clients lock in %s, put its number into the node's URL: %s", there, strings.Join(urls, " or "))
+	return advice.OtherDatabases(o.Own, numbers, urls)
 }

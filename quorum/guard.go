@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/quorumlock/quorumlock/internal/advice"
 )
 
 // A Guard configures the restart guard, which keeps a node that may have forgotten grants from voting until all those
@@ -226,3 +228,43 @@ func (c TermCause) String() string {
 	}
 	return "unknown"
 }
+
+// QuarantineReason returns the recorded reason for the node's latest quarantine, or for the one that is due, as a clause that can
+// follow "because". It returns "" for a node that has no record of ever having voted, which may be new, restarted or flushed.
+func (s GuardState) QuarantineReason() string {
+	switch t := s.Term; {
+	case t.IsDue():
+		return t.Pending.reason()
+	case s.Forgot:
+		return "the server was flushed or replaced"
+	case !s.Opened:
+		return ""
+	case t.ID == "":
+		return "the server has restarted"
+	case t.Recurs():
+		return fmt.Sprintf("%s, %d times in a row", t.Cause.reason(), t.Repeats)
+	default:
+		return t.Cause.reason()
+	}
+}
+
+// QuarantineError returns the error for a node in this state whose quarantine lasts for left.
+func (s GuardState) QuarantineError(left time.Duration) *QuarantineError {
+	return &QuarantineError{Left: left, Reason: s.QuarantineReason(), Remedy: s.Term.Remedy()}
+}
+
+// Remedy says how to stop quarantines that keep recurring. It returns "" if they do not.
+func (t Term) Remedy() string {
+	if !t.Recurs() {
+		return ""
+	}
+	return t.Cause.Remedy()
+}
+
+// reason describes the event, and ends with the name that metrics and JSON output use for it.
+func (c TermCause) reason() string {
+	return fmt.Sprintf("%s (cause: %v)", advice.ForTermCause(c.String()).Description, c)
+}
+
+// Remedy says how to prevent further quarantines with this cause.
+func (c TermCause) Remedy() string { return advice.ForTermCause(c.String()).Remedy }
