@@ -40,7 +40,7 @@ func TestAcceptHandOver_ReleasesLockIfLockerIsClosedOrLeaseNearlyExpired(t *test
 		disrupt func(l *Locker, c *call)
 		want    error
 	}{
-		"its Locker is closing": {func(l *Locker, _ *call) { l.sched.close() }, ErrClosed},
+		"its Locker is closing": {func(l *Locker, _ *call) { l.sched.Close() }, ErrClosed},
 		"it comes too late":     {func(_ *Locker, c *call) { time.Sleep(c.cfg.ttl * 3 / 4) }, errTooOld},
 	} {
 		synctest.Test(t, func(t *testing.T) {

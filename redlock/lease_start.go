@@ -33,8 +33,8 @@ const (
 func (l *Locker) startLease(ctx context.Context, c *call, claim *quorum.Claim, from origin) (*Lease, error) {
 	began := l.now()
 	lease := l.newLease(ctx, c, claim, from, began)
-	claim.Watch(func() { l.sched.update(lease) }) // must precede sched.add, or a change of expiry could be missed
-	if !l.sched.add(lease) {
+	claim.Watch(func() { l.sched.Update(lease) }) // must precede sched.add, or a change of expiry could be missed
+	if !l.sched.Add(lease) {
 		lease.cancel(ErrClosed)
 		switch from.how {
 		case byAttempt, byRestart:
@@ -80,6 +80,7 @@ func (l *Locker) newLease(ctx context.Context, c *call, claim *quorum.Claim, fro
 		lastEvent:  began,
 		identity:   newIdentity(began),
 	}
+	lease.entry.Lease, lease.entry.Heals = lease, c.cfg.renew
 	if c.cfg.maxHold > 0 {
 		lease.maxHoldEnd = now.Add(c.cfg.maxHold)
 	}

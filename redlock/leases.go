@@ -114,7 +114,7 @@ func (l *Lease) restart(ctx context.Context, cfg *leaseConfig) (*Lease, error) {
 	if !l.end(stateReleased, ErrReleased) {
 		return nil, l.ended()
 	}
-	l.locker.sched.remove(l)
+	l.locker.sched.Remove(l)
 	c := &call{cfg: cfg, Call: waiting.Call{Key: l.queue}}
 	return l.locker.startLease(ctx, c, l.claim, origin{how: byRestart, previous: l})
 }

@@ -102,7 +102,7 @@ func (l *Lease) lockIfExpired(now moment) bool {
 func (l *Locker) reportLosses(lost []*Lease) {
 	l.lossLog.Add(&l.hookCalls, func() {
 		for _, lease := range lost {
-			l.sched.remove(lease)
+			l.sched.Remove(lease)
 			lease.mu.Lock()
 			lease.reportLoss()
 			lease.mu.Unlock()

@@ -81,22 +81,22 @@ func TestSuspend_CancelsAllContextsBeforeFirstReportOrRenewal(t *testing.T) {
 				}
 			}
 		}
-		batch, onLost := l.sched.batch, l.sched.onLost
-		l.sched.batch = func() func() { noteEarly(); return batch() }
-		l.sched.onLost = func(leases []*Lease) { noteEarly(); onLost(leases) }
+		batch, onLost := l.sched.Batch, l.sched.OnLost
+		l.sched.Batch = func() func() { noteEarly(); return batch() }
+		l.sched.OnLost = func(leases []*Lease) { noteEarly(); onLost(leases) }
 		held = holdMany(t, l, 2*minLeasesPerWorker)
 		survivor, err := l.TryAcquire(t.Context(), "survivor", WithTTL(DefaultMaxTTL))
 		testkit.Must(t, err)
 		synctest.Wait()
 
 		clk.slept.Store(int64(2 * DefaultTTL))
-		time.Sleep(maxSleep)
+		time.Sleep(250 * time.Millisecond) // the longest sleep of the scheduler
 		synctest.Wait()
 		if early.Load() > 0 || lost.Load() != int64(len(held)) {
 			t.Errorf("%d contexts were live at a report or renewal, want 0; %d Lost hooks, want %d", early.Load(), lost.Load(), len(held))
 		}
-		if l.sched.size() != 1 || survivor.Remaining() < DefaultMaxTTL/2 {
-			t.Errorf("%d leases are scheduled, and the longer lease has %v left; want only that lease, renewed", l.sched.size(), survivor.Remaining())
+		if l.sched.Size() != 1 || survivor.Remaining() < DefaultMaxTTL/2 {
+			t.Errorf("%d leases are scheduled, and the longer lease has %v left; want only that lease, renewed", l.sched.Size(), survivor.Remaining())
 		}
 	})
 }
@@ -106,7 +106,7 @@ func TestRelease_WaitsForLostHookThatSchedulerHasNotQueuedYet(t *testing.T) {
 		var lost atomic.Int64
 		l, _ := lockerInMemory(t, WithHooks(Hooks{Lost: func(LostEvent) { lost.Add(1) }}))
 		postponed := make(chan []*Lease, 1)
-		l.sched.onLost = func(leases []*Lease) { postponed <- leases }
+		l.sched.OnLost = func(leases []*Lease) { postponed <- leases }
 		lease := holdMany(t, l, 1, WithoutRenewal())[0]
 		leases := <-postponed
 		if err := lease.Release(t.Context()); !errors.Is(err, ErrLost) || lost.Load() != 1 {

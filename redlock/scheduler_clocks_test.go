@@ -76,7 +76,7 @@ func TestScheduler_CancelsContextOnTimeWhenNodeClocksGainInSmallSteps(t *testing
 							return true
 						}
 					}
-					if l.sched.size() > 0 {
+					if l.sched.Size() > 0 {
 						return false
 					}
 					if early := -l.since(promised); early < 5*tolerance {
@@ -158,29 +158,15 @@ func TestScheduler_DoesNotVisitLeasesThatLossCannotHaveReached(t *testing.T) {
 	}
 }
 
-// A reply can update a lease between the report of a loss and the scheduler's recheck.
-func TestScheduler_UpdateDoesNotCancelDueRecheck(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l, _ := lockerInMemory(t)
-		lease, s := holdMany(t, l, 1)[0], l.sched
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.loss += DefaultTTL
-		s.schedule(lease, l.clock.Now())
-		if s.nextDue() != clock.Never {
-			t.Error("no recheck is due")
-		}
-	})
-}
-
 func TestScheduler_SurvivesLossesThatWouldOverflow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, _ := lockerInMemory(t)
 		renewed := holdMany(t, l, 1)[0]
 		expiring, err := l.TryAcquire(t.Context(), "expiring", WithoutRenewal())
 		testkit.Must(t, err)
+		const maxLoss = 1 << 60 // the limit of the scheduler's sum
 		for _, by := range []time.Duration{maxLoss, time.Second, math.MaxInt64, maxLoss / 2, math.MaxInt64 - maxLoss/2} {
-			l.sched.shorten(by)
+			l.sched.Shorten(by)
 			synctest.Wait()
 		}
 		<-expiring.Context().Done()

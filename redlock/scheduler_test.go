@@ -10,6 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
+	"github.com/quorumlock/quorumlock/redlock/internal/schedule"
 )
 
 func TestScheduler_ExpiresLeasesInDeadlineOrder(t *testing.T) {
@@ -28,8 +29,8 @@ func TestScheduler_ExpiresLeasesInDeadlineOrder(t *testing.T) {
 		released := hold("released", 150*time.Millisecond)
 		hold("second", time.Second)
 		testkit.Must(t, released.Release(t.Context()))
-		l.sched.remove(released)
-		l.sched.update(released)
+		l.sched.Remove(released)
+		l.sched.Update(released)
 		expect := func(name string, after time.Duration) {
 			if e := <-lost; e.Name != name || time.Since(start) != after {
 				t.Errorf("%s ended after %v, want %s after %v", e.Name, time.Since(start), name, after)
@@ -44,10 +45,10 @@ func TestScheduler_ExpiresLeasesInDeadlineOrder(t *testing.T) {
 		expect("late", 3100*time.Millisecond)
 		left := hold("left", time.Hour)
 		synctest.Wait() // lets the scheduler remove the lease "late"
-		if leases := l.sched.close(); len(leases) != 1 || leases[0] != left {
+		if leases := l.sched.Close(); len(leases) != 1 || leases[0] != left {
 			t.Errorf("close returned %v, want the lease that was left", leases)
 		}
-		if l.sched.add(left) {
+		if l.sched.Add(left) {
 			t.Error("add() = true on a closed scheduler, want false")
 		}
 	})
@@ -81,10 +82,10 @@ func TestNextRenewal_BatchesRenewalsButNeverPostponesThem(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			batches := make(map[clock.Instant]bool)
 			for i := range 101 {
-				now := tc.start.Add(time.Duration(i) * renewalGrain / 10)
+				now := tc.start.Add(time.Duration(i) * schedule.Grain / 10)
 				at := nextRenewal(now, tc.ttl, now.Add(tc.ttl))
-				if early := now.Add(tc.ttl / 3).Sub(at); early < 0 || early >= renewalGrain {
-					t.Fatalf("a renewal is due %v before a third of the TTL, want 0 to %v", early, renewalGrain)
+				if early := now.Add(tc.ttl / 3).Sub(at); early < 0 || early >= schedule.Grain {
+					t.Fatalf("a renewal is due %v before a third of the TTL, want 0 to %v", early, schedule.Grain)
 				}
 				batches[at] = true
 			}
@@ -113,7 +114,7 @@ func TestScheduler_StartsDueRenewalsInOneBatch(t *testing.T) {
 		l, err := NewWithNodes([]quorum.Node{node}, WithClock(clk))
 		testkit.Must(t, err)
 		defer l.Close()
-		leases := holdMany(t, l, maxSteps/2)
+		leases := holdMany(t, l, 50)
 		time.Sleep(DefaultTTL / 2)
 		if renewed := l.Stats().Renewed; renewed != uint64(len(leases)) || node.begun.Load() != 1 || node.sent.Load() != 1 {
 			t.Errorf("%d renewals in %d batches, of which %d were sent; want %d in one", renewed, node.begun.Load(), node.sent.Load(), len(leases))

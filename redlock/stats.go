@@ -164,7 +164,7 @@ func (n NodeStats) MarshalJSON() ([]byte, error) {
 func (l *Locker) Stats() Stats {
 	c := &l.counters
 	s := Stats{
-		Held:              l.sched.size(),
+		Held:              l.sched.Size(),
 		Renewing:          int(c.renewing.Load()),
 		Attempts:          c.attempts.Load(),
 		Waiting:           l.queues.Waiting(),

@@ -40,7 +40,7 @@ func (l *Lease) Detach() (ticket string, err error) {
 		return "", l.ended()
 	}
 	l.claim.Abandon()
-	l.locker.sched.remove(l)
+	l.locker.sched.Remove(l)
 	// Wake the next local waiter: it is not on the nodes' waiter lists yet, so no node would notify it of a release.
 	l.locker.queues.Wake(l.queue)
 	l.locker.counters.released.Add(1)

@@ -1,4 +1,4 @@
-package redlock
+package schedule
 
 import (
 	"math"
@@ -18,24 +18,30 @@ const (
 	heapCount
 )
 
-// heapPositions has a lease's index in each heap plus one, so that the zero value means "not in the heap".
-type heapPositions [heapCount]int32
+// An Entry is a lease's place in a [Scheduler]. The lease contains its Entry, and sets the exported fields before Add.
+type Entry[L any] struct {
+	Lease L
+	// positions has the lease's index in each heap plus one, so that the zero value means "not in the heap".
+	positions [heapCount]int32
+	// Heals is true if the lease is to be checked for missing keys.
+	Heals bool
+}
 
 // A leaseHeap is a binary min-heap of leases, in which a lease's key can be changed. Unlike container/heap, it can store the
 // keys beside the pointers without allocating, so a comparison does not have to load two leases from memory.
-type leaseHeap[K ~int64] struct {
+type leaseHeap[K ~int64, L any] struct {
 	id      heapID
-	entries []heapEntry[K]
+	entries []heapEntry[K, L]
 }
 
-type heapEntry[K ~int64] struct {
+type heapEntry[K ~int64, L any] struct {
 	key   K
-	lease *Lease
+	lease *Entry[L]
 }
 
 // first returns the lease with the smallest key, and that key. For an empty heap it returns nil and the largest possible
 // key, which for an instant is [clock.Forever].
-func (h *leaseHeap[K]) first() (*Lease, K) {
+func (h *leaseHeap[K, L]) first() (*Entry[L], K) {
 	if len(h.entries) == 0 {
 		return nil, math.MaxInt64
 	}
@@ -43,7 +49,7 @@ func (h *leaseHeap[K]) first() (*Lease, K) {
 }
 
 // key returns the key of l, or false if l is not in the heap.
-func (h *leaseHeap[K]) key(l *Lease) (K, bool) {
+func (h *leaseHeap[K, L]) key(l *Entry[L]) (K, bool) {
 	position := l.positions[h.id]
 	if position == 0 {
 		return 0, false
@@ -52,26 +58,26 @@ func (h *leaseHeap[K]) key(l *Lease) (K, bool) {
 }
 
 // set adds l with the given key, or changes its key.
-func (h *leaseHeap[K]) set(l *Lease, key K) {
+func (h *leaseHeap[K, L]) set(l *Entry[L], key K) {
 	i := int(l.positions[h.id]) - 1
 	switch {
 	case i < 0:
 		i = len(h.entries)
-		h.entries = append(h.entries, heapEntry[K]{})
+		h.entries = append(h.entries, heapEntry[K, L]{})
 	case h.entries[i].key == key:
 		return
 	}
-	h.sift(i, heapEntry[K]{key, l})
+	h.sift(i, heapEntry[K, L]{key, l})
 }
 
 // remove takes l out of the heap, if it is there.
-func (h *leaseHeap[K]) remove(l *Lease) {
+func (h *leaseHeap[K, L]) remove(l *Entry[L]) {
 	i, last := int(l.positions[h.id])-1, len(h.entries)-1
 	if i < 0 {
 		return
 	}
 	moved := h.entries[last]
-	h.entries[last] = heapEntry[K]{}
+	h.entries[last] = heapEntry[K, L]{}
 	h.entries = h.entries[:last]
 	l.positions[h.id] = 0
 	if i < last {
@@ -83,14 +89,15 @@ func (h *leaseHeap[K]) remove(l *Lease) {
 const bulkShare = 64
 
 // removeAll takes the leases out of the heap, as far as they are there.
-func (h *leaseHeap[K]) removeAll(leases []*Lease) {
+func (h *leaseHeap[K, L]) removeAll(leases []L, entryOf func(L) *Entry[L]) {
 	if len(leases) <= len(h.entries)/bulkShare {
 		for _, l := range leases {
-			h.remove(l)
+			h.remove(entryOf(l))
 		}
 		return
 	}
-	for _, l := range leases {
+	for _, lease := range leases {
+		l := entryOf(lease)
 		if position := l.positions[h.id]; position != 0 {
 			h.entries[position-1].lease, l.positions[h.id] = nil, 0
 		}
@@ -99,7 +106,7 @@ func (h *leaseHeap[K]) removeAll(leases []*Lease) {
 	h.entries = all[:0]
 	for _, e := range all {
 		if e.lease != nil {
-			h.entries = append(h.entries, heapEntry[K]{})
+			h.entries = append(h.entries, heapEntry[K, L]{})
 			h.sift(len(h.entries)-1, e)
 		}
 	}
@@ -107,23 +114,23 @@ func (h *leaseHeap[K]) removeAll(leases []*Lease) {
 }
 
 // appendUpTo appends to leases those whose key is at most limit, from the subtree with the root at index i.
-func (h *leaseHeap[K]) appendUpTo(leases []*Lease, limit K, i int) []*Lease {
+func (h *leaseHeap[K, L]) appendUpTo(leases []L, limit K, i int) []L {
 	if i >= len(h.entries) || h.entries[i].key > limit {
 		return leases
 	}
-	leases = append(leases, h.entries[i].lease)
+	leases = append(leases, h.entries[i].lease.Lease)
 	return h.appendUpTo(h.appendUpTo(leases, limit, 2*i+1), limit, 2*i+2)
 }
 
 // setAll gives every lease the same key.
-func (h *leaseHeap[K]) setAll(key K) {
+func (h *leaseHeap[K, L]) setAll(key K) {
 	for i := range h.entries {
 		h.entries[i].key = key
 	}
 }
 
 // sift stores e at the vacant index i, or as far above or below i as the heap order requires.
-func (h *leaseHeap[K]) sift(i int, e heapEntry[K]) {
+func (h *leaseHeap[K, L]) sift(i int, e heapEntry[K, L]) {
 	for i > 0 && e.key < h.entries[(i-1)/2].key {
 		h.store(i, h.entries[(i-1)/2])
 		i = (i - 1) / 2
@@ -141,16 +148,16 @@ func (h *leaseHeap[K]) sift(i int, e heapEntry[K]) {
 	h.store(i, e)
 }
 
-func (h *leaseHeap[K]) store(i int, e heapEntry[K]) {
+func (h *leaseHeap[K, L]) store(i int, e heapEntry[K, L]) {
 	h.entries[i] = e
 	e.lease.positions[h.id] = int32(i + 1) // 2^31 leases would take terabytes
 }
 
 // leasesOf returns the leases of the entries.
-func leasesOf(entries []heapEntry[clock.Instant]) []*Lease {
-	leases := make([]*Lease, len(entries))
+func leasesOf[L any](entries []heapEntry[clock.Instant, L]) []L {
+	leases := make([]L, len(entries))
 	for i, e := range entries {
-		leases[i] = e.lease
+		leases[i] = e.lease.Lease
 	}
 	return leases
 }

@@ -1,4 +1,4 @@
-package redlock
+package schedule
 
 import (
 	"time"
@@ -18,19 +18,17 @@ const (
 	// healDelay is the time from a grant to the first check, and between two checks. Most leases are released before then, and
 	// a rival's failed attempt has been undone.
 	healDelay = 250 * time.Millisecond
-	// maxEarlyRenewals limits the early renewals of a lease between two regular ones, because a node may keep refusing the key.
-	maxEarlyRenewals = 3
 	// maxHealBacklog is the number of requests in flight on one node above which early renewals wait. When a node returns,
 	// the leases are therefore healed only as fast as the slowest node replies, and other requests find short queues.
 	maxHealBacklog = 1024
 	// healPause is how long early renewals wait before the backlog is measured again.
 	healPause = 2 * time.Millisecond
-	// nodeWatchInterval is the age at which a nodeWatch is refreshed even if no lease is due for a check.
+	// nodeWatchInterval is the age at which a NodeWatch is refreshed even if no lease is due for a check.
 	nodeWatchInterval = 100 * time.Millisecond
 )
 
-// A nodeWatch follows the condition of the nodes, without any I/O. Only the scheduler's goroutine uses it.
-type nodeWatch struct {
+// A NodeWatch follows the condition of the nodes, without any I/O. Only the scheduler's goroutine uses it.
+type NodeWatch struct {
 	engine *quorum.Engine
 	drift  clock.Drift
 	nodes  []watchedNode // indexed by node
@@ -46,12 +44,12 @@ type watchedNode struct {
 	quarantinedAt clock.Instant
 }
 
-// newNodeWatch returns nil if a lease needs all nodes, and so can have no spare key.
-func newNodeWatch(engine *quorum.Engine, drift clock.Drift) *nodeWatch {
+// NewNodeWatch returns nil if a lease needs all nodes, and so can have no spare key.
+func NewNodeWatch(engine *quorum.Engine, drift clock.Drift) *NodeWatch {
 	if engine.Need() == engine.Size() {
 		return nil
 	}
-	w := &nodeWatch{engine: engine, drift: drift, nodes: make([]watchedNode, engine.Size()), refreshed: clock.Never}
+	w := &NodeWatch{engine: engine, drift: drift, nodes: make([]watchedNode, engine.Size()), refreshed: clock.Never}
 	for i := range w.nodes {
 		w.nodes[i] = watchedNode{granting: true, quarantinedAt: clock.Never}
 	}
@@ -59,7 +57,7 @@ func newNodeWatch(engine *quorum.Engine, drift clock.Drift) *nodeWatch {
 }
 
 // refresh reads the condition of the nodes, and reports whether a node has begun to grant locks again.
-func (w *nodeWatch) refresh(now clock.Instant) (returned bool) {
+func (w *NodeWatch) refresh(now clock.Instant) (returned bool) {
 	w.refreshed, w.backlogged = now, false
 	for i, state := range w.engine.Nodes() {
 		node := &w.nodes[i]
@@ -74,9 +72,9 @@ func (w *nodeWatch) refresh(now clock.Instant) (returned bool) {
 	return returned
 }
 
-// lacksKey reports whether a node that grants locks may not keep the key of claim until renewAt. If no such node is known,
+// LacksKey reports whether a node that grants locks may not keep the key of claim until renewAt. If no such node is known,
 // undecided reports whether a request in flight could still reveal one.
-func (w *nodeWatch) lacksKey(claim *quorum.Claim, renewAt clock.Instant) (lacks, undecided bool) {
+func (w *NodeWatch) LacksKey(claim *quorum.Claim, renewAt clock.Instant) (lacks, undecided bool) {
 	for i, node := range w.nodes {
 		until, pending := claim.Promise(i)
 		// A quarantine means that the node may have lost the keys that it had promised to keep before.
@@ -95,24 +93,64 @@ func (w *nodeWatch) lacksKey(claim *quorum.Claim, renewAt clock.Instant) (lacks,
 // nextHealCheck returns when to check a lease that was granted or checked just now. The time is rounded, so that early
 // renewals are sent in batches.
 func nextHealCheck(now clock.Instant) clock.Instant {
-	return roundToGrain(now.Add(healDelay + renewalGrain))
+	return RoundToGrain(now.Add(healDelay + Grain))
 }
 
-// healIfNeeded starts an early renewal if a node lacks the lease's key. It reports whether to check the lease again.
-func (l *Lease) healIfNeeded(nodes *nodeWatch) (again bool) {
-	l.mu.Lock()
-	if !l.awaitsRenewal() || l.earlyRenewals == maxEarlyRenewals {
-		defer l.mu.Unlock()
-		return l.renewing // the renewal in flight may have skipped the node
+// scheduleHealCheck makes the scheduler check a lease for missing keys at the given time, unless the lease has been removed, is
+// not renewed, or already waits for a check. The caller holds mu.
+func (s *Scheduler[L]) scheduleHealCheck(l *Entry[L], at clock.Instant) {
+	if s.Nodes == nil || s.closed || !l.Heals {
+		return
 	}
-	lacks, undecided := nodes.lacksKey(l.claim, l.renewAt)
-	if lacks {
-		l.renewing, l.renewingEarly = true, true
-		l.earlyRenewals++
+	_, scheduled := s.expiries.key(l)
+	if _, waits := s.heals.key(l); scheduled && !waits {
+		s.heals.set(l, at)
 	}
-	l.mu.Unlock()
-	if lacks {
-		l.renew()
+}
+
+// firstHealCheck returns the lease to check for missing keys next, and when. The time is [clock.Forever] while no renewal may
+// start. The caller holds mu.
+func (s *Scheduler[L]) firstHealCheck() (*Entry[L], clock.Instant) {
+	l, at := s.heals.first()
+	if l == nil || !s.MayRenew() {
+		return nil, clock.Forever
 	}
-	return lacks || undecided
+	return l, max(at, s.healsFrom)
+}
+
+// watchNodes keeps s.Nodes up to date. When a node has returned, every lease is due for a check of its keys.
+func (s *Scheduler[L]) watchNodes() {
+	if s.Nodes == nil {
+		return
+	}
+	now := s.Clock.Now()
+	s.mu.Lock()
+	_, heal := s.firstHealCheck()
+	s.mu.Unlock()
+	if now.Before(min(heal, s.Nodes.refreshed.Add(nodeWatchInterval))) {
+		return
+	}
+	if s.Nodes.refresh(now) {
+		for _, l := range s.List() {
+			s.mu.Lock()
+			s.scheduleHealCheck(s.Entry(l), now)
+			s.mu.Unlock()
+		}
+	}
+	if s.Nodes.backlogged {
+		s.mu.Lock()
+		s.healsFrom = now.Add(healPause)
+		s.mu.Unlock()
+	}
+}
+
+// checkKeys renews a lease early if a node lacks its key, and schedules the next check if one is needed.
+func (s *Scheduler[L]) checkKeys(l *Entry[L], now clock.Instant) {
+	if !s.Heal(l.Lease, s.Nodes) {
+		return
+	}
+	s.Update(l.Lease)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.scheduleHealCheck(l, nextHealCheck(now))
 }

@@ -1,4 +1,4 @@
-package redlock
+package schedule
 
 import (
 	"maps"
@@ -10,7 +10,10 @@ import (
 
 func TestLeaseHeap_MatchesMap(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
-	h, want, leases := leaseHeap[time.Duration]{id: marginHeap}, make(map[*Lease]time.Duration), make([]Lease, 3*bulkShare)
+	h, want, leases := leaseHeap[time.Duration, int]{id: marginHeap}, make(map[*Entry[int]]time.Duration), make([]Entry[int], 3*bulkShare)
+	for i := range leases {
+		leases[i].Lease = i
+	}
 	for step := range 5000 {
 		l := &leases[random.IntN(len(leases))]
 		if first, _ := h.first(); first != nil && step%3 == 0 {
@@ -19,8 +22,8 @@ func TestLeaseHeap_MatchesMap(t *testing.T) {
 		switch random.IntN(30) {
 		case 0:
 			limit := time.Duration(random.IntN(30))
-			h.removeAll(append(h.appendUpTo(nil, limit, 0), l))
-			maps.DeleteFunc(want, func(other *Lease, key time.Duration) bool { return key <= limit || other == l })
+			h.removeAll(append(h.appendUpTo(nil, limit, 0), l.Lease), func(i int) *Entry[int] { return &leases[i] })
+			maps.DeleteFunc(want, func(other *Entry[int], key time.Duration) bool { return key <= limit || other == l })
 		case 1, 2, 3, 4, 5:
 			h.remove(l)
 			delete(want, l)
