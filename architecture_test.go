@@ -62,6 +62,8 @@ var layering = map[string][]string{
 	"quorum/internal/needs": {"quorum", "quorum/internal/rules"},
 
 	"redlock/internal/callbacks": {},
+	"redlock/internal/schedule":  {"clock", "quorum"},
+	"redlock/internal/permits":   {"clock", "quorum", "redlock/internal/waiting"},
 	"redlock":                    {"clock", "quorum", "quorum/redisnode"},
 
 	// The parts of a Redis node that know nothing about locks.

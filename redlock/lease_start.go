@@ -75,7 +75,7 @@ func (l *Locker) newLease(ctx context.Context, c *call, claim *quorum.Claim, fro
 		acquired:   now,
 		maxHoldEnd: clock.Forever,
 		streak:     waiting.Streak{Since: now},
-		onRelease:  c.onRelease,
+		permits:    c.permits,
 		renewAt:    clock.Forever,
 		lastEvent:  began,
 		identity:   newIdentity(began),

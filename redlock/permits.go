@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/redlock/internal/notice"
+	"github.com/quorumlock/quorumlock/redlock/internal/permits"
 	"github.com/quorumlock/quorumlock/redlock/internal/waiting"
 )
 
@@ -85,12 +87,46 @@ func (semaphore) validate(l *Locker, name string, s kindSettings) (errs []error)
 
 // prepare puts c in the queue that all calls for the name's permits share.
 func (semaphore) prepare(l *Locker, c *call) {
-	p := l.permits.of(l, c.name, c.cfg.permits)
-	c.Key, c.Policy, c.permits, c.onRelease = p.queue, waiting.AnyOf, p, p.released
+	p := l.permits.Of(c.name, c.cfg.permits, func() permits.Config { return l.describePermits(c.name, c.cfg.permits) })
+	c.Key, c.Policy, c.permits = p.Queue, waiting.AnyOf, p
 }
 
-func (semaphore) attempt(ctx context.Context, _ *Locker, c *call) (*quorum.Claim, error) {
-	return c.permits.claim(ctx, c)
+// maxExtraSlots is the maximum number of slots from n upward that a scan also reads, to detect clients that use a greater n.
+const maxExtraSlots = 16
+
+// describePermits returns the configuration for n permits of name.
+func (l *Locker) describePermits(name string, n int) permits.Config {
+	cfg := permits.Config{
+		Clock: l.clock, Engine: l.engine, Queues: l.queues, N: n, Seed: l.id + name,
+		Queue: reservedPrefix + "permits:" + strconv.Itoa(n) + ":" + l.keyOf(name), // the prefix prevents a clash with a lock's key
+	}
+	for slot := range min(n+min(n, maxExtraSlots), MaxPermits) {
+		if key := l.keyOf(PermitName(name, slot)); len(key) <= MaxNameBytes {
+			cfg.Keys = append(cfg.Keys, key)
+		}
+	}
+	cfg.Keys, cfg.ExtraKeys = cfg.Keys[:n], cfg.Keys[n:]
+	var differs notice.Notice
+	cfg.Differs = func(slot int, value string) {
+		if hook := l.hooks.PermitsDiffer; hook != nil {
+			hook(PermitsEvent{Name: name, Permits: n, Slot: slot, Holder: holderOf(value)})
+			return
+		}
+		differs.Warn("redlock: clients use different numbers of permits, so a semaphore has more holders than this client "+
+			"allows: use the same number everywhere", "name", name, "permits", n, "slot", slot, "holder", holderOf(value))
+	}
+	return cfg
+}
+
+func (semaphore) attempt(ctx context.Context, l *Locker, c *call) (*quorum.Claim, error) {
+	a := permits.Attempt{Call: &c.Call, Holders: c.holders}
+	a.Acquire = func(ctx context.Context, key string, list *quorum.List) (*quorum.Claim, error) {
+		c.lock, c.list = key, list
+		return l.claim(ctx, c)
+	}
+	claim, err := c.permits.Claim(ctx, &a)
+	c.holders = a.Holders
+	return claim, err
 }
 
 func (semaphore) waitsForItself(ctx context.Context, _ *Locker, c *call, failure *quorum.MissError) error {
@@ -102,10 +138,12 @@ func (semaphore) waitsForItself(ctx context.Context, _ *Locker, c *call, failure
 
 func (semaphore) pin(l *Locker, c *call, name string) {
 	_, slot := splitPermitName(name)
-	c.lock, c.list = l.keyOf(name), c.permits.listOf(slot)
-	if slot >= c.permits.n { // calls that wait for permits 0 to n-1 cannot use this lock, so its lease gets its own queue
+	c.lock, c.list = l.keyOf(name), c.permits.ListOf(slot)
+	if slot >= c.permits.N { // calls that wait for permits 0 to n-1 cannot use this lock, so its lease gets its own queue
 		c.Key = c.lock
 	}
 }
 
-func (semaphore) started(c *call, lease *Lease) { c.permits.addLease(lease) }
+func (semaphore) started(c *call, lease *Lease) {
+	c.permits.Acquired(lease.Slot(), lease.claim, lease.maxHoldEnd)
+}

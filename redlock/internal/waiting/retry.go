@@ -177,3 +177,7 @@ func poll(ttl, retryAfter, rtt time.Duration, random float64) time.Duration {
 	}
 	return delay
 }
+
+// TriesWhileBusy is the maximum number of tries for a request that keeps failing with quorum.Busy, which means that this
+// process is too busy to send the request or to read the replies in time.
+const TriesWhileBusy = 4

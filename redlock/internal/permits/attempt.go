@@ -1,4 +1,4 @@
-package redlock
+package permits
 
 import (
 	"context"
@@ -7,9 +7,19 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/redlock/internal/waiting"
 )
 
-// claim makes one attempt to acquire any of the permits.
+// An Attempt is one attempt of a call to acquire any of the permits.
+type Attempt struct {
+	*waiting.Call
+	// Acquire makes one attempt on the lock with this key. list becomes the field of [quorum.Terms].
+	Acquire func(ctx context.Context, key string, list *quorum.List) (*quorum.Claim, error)
+	// Holders is set to the lock value of each permit's holder if all permits are taken.
+	Holders []string
+}
+
+// Claim makes one attempt to acquire any of the permits.
 //
 // A new call first tries the permit that is most likely to be free. A waiting call first tries permit 0, because a refusal
 // puts it on the waiter list of permit 0, which all permits share. If the first permit is refused, the call scans for free
@@ -18,11 +28,11 @@ import (
 // client gets the permit first.
 //
 // If a scan finds several free permits, the next calls in the queue try these permits first, without scanning again.
-func (p *permits) claim(ctx context.Context, c *call) (*quorum.Claim, error) {
+func (p *Set) Claim(ctx context.Context, c *Attempt) (*quorum.Claim, error) {
 	waits := c.Try.Waiter != nil
 	if waits {
 		if slot, found := p.reserveFree(); found {
-			claim, err := p.claimOne(ctx, c, slot)
+			claim, err := c.Acquire(ctx, p.Keys[slot], p.ListOf(slot))
 			if p.unreserve(slot); refusalOf(err) == nil {
 				c.MoreFree = true // more permits may have been released since the scan
 				return claim, err
@@ -32,11 +42,11 @@ func (p *permits) claim(ctx context.Context, c *call) (*quorum.Claim, error) {
 	}
 	slot, found := 0, true
 	if !waits {
-		slot, found = p.reserveAny(p.locker.clock.Now())
+		slot, found = p.reserveAny(p.Clock.Now())
 	}
 	var refusal *quorum.MissError
 	if found {
-		claim, err := p.claimOne(ctx, c, slot)
+		claim, err := c.Acquire(ctx, p.Keys[slot], p.ListOf(slot))
 		if !waits {
 			p.unreserve(slot)
 		}
@@ -46,15 +56,9 @@ func (p *permits) claim(ctx context.Context, c *call) (*quorum.Claim, error) {
 		}
 	}
 	if waits && !refusal.Unlisted {
-		p.locker.queues.Enlisted(&c.Call)
+		p.Queues.Enlisted(c.Call)
 	}
 	return p.claimFree(ctx, c, refusal)
-}
-
-// claimOne makes one attempt to acquire the permit with the given slot.
-func (p *permits) claimOne(ctx context.Context, c *call, slot int) (*quorum.Claim, error) {
-	c.lock, c.list = p.keys[slot], p.listOf(slot)
-	return p.locker.claim(ctx, c)
 }
 
 // refusalOf returns err as a MissError if another client holds the permit or competes for it, so that trying a different
@@ -73,7 +77,7 @@ const maxTries = 3
 // claimFree scans for free permits, and tries to acquire one of them. refusal is the error from the permit that the call
 // tried first, or nil. If the scan found free permits but other clients competed for them, the error is a split vote, which
 // makes a waiting call retry soon.
-func (p *permits) claimFree(ctx context.Context, c *call, refusal *quorum.MissError) (*quorum.Claim, error) {
+func (p *Set) claimFree(ctx context.Context, c *Attempt, refusal *quorum.MissError) (*quorum.Claim, error) {
 	scan, err := p.peek(ctx, c, refusal)
 	if err != nil {
 		return nil, err
@@ -81,7 +85,7 @@ func (p *permits) claimFree(ctx context.Context, c *call, refusal *quorum.MissEr
 	claim, err := p.claimScanned(ctx, c, scan)
 	// A call that does not wait gets no second attempt, so it must not rely on one node's view: scan all nodes.
 	if claim == nil && err == nil && c.Try.Waiter == nil {
-		replies, err := p.locker.engine.LookAtAll(ctx, p.keys[:p.n], c.Params.Timeout)
+		replies, err := p.Engine.LookAtAll(ctx, p.Keys, c.Params.Timeout)
 		if err != nil {
 			return nil, err
 		}
@@ -95,7 +99,7 @@ func (p *permits) claimFree(ctx context.Context, c *call, refusal *quorum.MissEr
 		return claim, err
 	}
 	if len(scan.free) == 0 && !(scan.reserved && c.Try.Waiter == nil) {
-		c.MoreFree, c.holders = false, scan.holders
+		c.MoreFree, c.Holders = false, scan.holders
 		return nil, scan.held
 	}
 	return nil, p.splitVote(scan.refusals)
@@ -103,7 +107,7 @@ func (p *permits) claimFree(ctx context.Context, c *call, refusal *quorum.MissEr
 
 // claimScanned tries up to maxTries of the permits that scan found free, until it acquires one. It returns nil, nil if all
 // of them are refused.
-func (p *permits) claimScanned(ctx context.Context, c *call, scan *permitScan) (*quorum.Claim, error) {
+func (p *Set) claimScanned(ctx context.Context, c *Attempt, scan *scanResult) (*quorum.Claim, error) {
 	free := scan.free
 	c.MoreFree = len(free) > 1
 	p.setFree(nil)
@@ -111,7 +115,7 @@ func (p *permits) claimScanned(ctx context.Context, c *call, scan *permitScan) (
 		if !p.reserve(slot) {
 			continue // another call of this Locker is already trying this permit
 		}
-		claim, err := p.claimOne(ctx, c, slot)
+		claim, err := c.Acquire(ctx, p.Keys[slot], p.ListOf(slot))
 		p.unreserve(slot)
 		refusal := refusalOf(err)
 		if refusal == nil {
@@ -131,13 +135,13 @@ func (p *permits) claimScanned(ctx context.Context, c *call, scan *permitScan) (
 }
 
 // failure returns the error for an attempt that failed for the reason why.
-func (p *permits) failure(why quorum.MissReason) *quorum.MissError {
-	return &quorum.MissError{Reason: why, RetryAfter: quorum.NoExpiry, Size: p.locker.engine.Size(), Need: p.locker.engine.Need()}
+func (p *Set) failure(why quorum.MissReason) *quorum.MissError {
+	return &quorum.MissError{Reason: why, RetryAfter: quorum.NoExpiry, Size: p.Engine.Size(), Need: p.Engine.Need()}
 }
 
 // splitVote returns the error for an attempt that got none of the permits that appeared to be free. It keeps what the
 // refusals of the individual permits say about possible holders, about readers, and about nodes in quarantine.
-func (p *permits) splitVote(refusals []*quorum.MissError) *quorum.MissError {
+func (p *Set) splitVote(refusals []*quorum.MissError) *quorum.MissError {
 	split := p.failure(quorum.Split)
 	for _, refusal := range refusals {
 		split.Suspects = append(split.Suspects, refusal.Suspects...)
@@ -149,8 +153,8 @@ func (p *permits) splitVote(refusals []*quorum.MissError) *quorum.MissError {
 	return split
 }
 
-// A permitScan is the result of reading the keys of all permits from the nodes.
-type permitScan struct {
+// A scanResult is the result of reading the keys of all permits from the nodes.
+type scanResult struct {
 	// free lists the slots that appear to be free, in random order. Slots whose key is on a minority of the nodes come last.
 	free []int
 	// refusals has the errors of the permits that the attempt has tried.
@@ -166,7 +170,7 @@ type permitScan struct {
 }
 
 // markTaken records that holder has the permit, which expires after left.
-func (s *permitScan) markTaken(slot int, holder string, left time.Duration) {
+func (s *scanResult) markTaken(slot int, holder string, left time.Duration) {
 	s.holders[slot] = holder
 	if s.held.Holder == "" || left < s.held.RetryAfter {
 		s.held.Holder, s.held.RetryAfter = holder, left
@@ -175,11 +179,11 @@ func (s *permitScan) markTaken(slot int, holder string, left time.Duration) {
 }
 
 // peek scans the permits on a single node. refusal is the error from the permit that the call tried first, or nil.
-func (p *permits) peek(ctx context.Context, c *call, refusal *quorum.MissError) (*permitScan, error) {
-	engine := p.locker.engine
-	replies, err := engine.Look(ctx, p.keys, c.Params.Timeout)
-	for tries := 1; errors.Is(err, quorum.ErrBusy) && tries < triesWhileBusy; tries++ {
-		replies, err = engine.Look(ctx, p.keys, c.Params.Timeout)
+func (p *Set) peek(ctx context.Context, c *Attempt, refusal *quorum.MissError) (*scanResult, error) {
+	engine := p.Engine
+	replies, err := engine.Look(ctx, p.scanned, c.Params.Timeout)
+	for tries := 1; errors.Is(err, quorum.ErrBusy) && tries < waiting.TriesWhileBusy; tries++ {
+		replies, err = engine.Look(ctx, p.scanned, c.Params.Timeout)
 	}
 	switch {
 	case err == nil:
@@ -190,23 +194,23 @@ func (p *permits) peek(ctx context.Context, c *call, refusal *quorum.MissError) 
 	default:
 		return nil, p.failure(quorum.NoQuorum) // no node has replied
 	}
-	scan := &permitScan{held: p.failure(quorum.Held)}
+	scan := &scanResult{held: p.failure(quorum.Held)}
 	p.recordReplies(scan, replies)
 	if refusal != nil { // keep whether a single node refused, and whether the call is on its waiter list
 		scan.held.AtHome, scan.held.Unlisted = refusal.AtHome, refusal.Unlisted
 		scan.refusals = append(scan.refusals, refusal)
 	}
 	if len(scan.free) == 0 {
-		p.checkPermitCount(c, replies)
+		p.checkPermitCount(replies)
 	}
 	return scan, nil
 }
 
 // recordReplies replaces the contents of scan with replies, which has one entry per permit.
-func (p *permits) recordReplies(scan *permitScan, replies []quorum.Answer) {
-	scan.reserved, scan.free, scan.holders, scan.held.Holder, scan.held.RetryAfter = false, nil, make([]string, p.n), "", quorum.NoExpiry
+func (p *Set) recordReplies(scan *scanResult, replies []quorum.Answer) {
+	scan.reserved, scan.free, scan.holders, scan.held.Holder, scan.held.RetryAfter = false, nil, make([]string, p.N), "", quorum.NoExpiry
 	var doubtful []int
-	for slot, reply := range replies[:p.n] {
+	for slot, reply := range replies[:p.N] {
 		switch {
 		case reply.Verdict != quorum.Free:
 			scan.markTaken(slot, reply.Holder, reply.Remaining)
@@ -218,28 +222,17 @@ func (p *permits) recordReplies(scan *permitScan, replies []quorum.Answer) {
 			scan.free = append(scan.free, slot)
 		}
 	}
-	p.locker.queues.Shuffle(scan.free)
-	p.locker.queues.Shuffle(doubtful)
+	p.Queues.Shuffle(scan.free)
+	p.Queues.Shuffle(doubtful)
 	scan.free = append(scan.free, doubtful...)
 	if scan.reserved && scan.held.RetryAfter == quorum.NoExpiry {
 		scan.held.RetryAfter = 0
 	}
 }
 
-// checkPermitCount calls the PermitsDiffer hook, or logs a warning, if a permit numbered p.n or higher is held. Its holder
-// then uses a greater number of permits than this call.
-func (p *permits) checkPermitCount(c *call, replies []quorum.Answer) {
-	for slot := p.n; slot < len(replies); slot++ {
-		if replies[slot].Verdict != quorum.Other {
-			continue
-		}
-		e := PermitsEvent{Name: c.name, Permits: p.n, Slot: slot, Holder: holderOf(replies[slot].Holder)}
-		if hook := p.locker.hooks.PermitsDiffer; hook != nil {
-			hook(e)
-			return
-		}
-		p.differNotice.Warn("redlock: clients use different numbers of permits, so a semaphore has more holders than this client "+
-			"allows: use the same number everywhere", "name", e.Name, "permits", e.Permits, "slot", e.Slot, "holder", e.Holder)
-		return
+// checkPermitCount calls Differs if a permit numbered N or higher is held. Its holder then uses more permits than this call.
+func (p *Set) checkPermitCount(replies []quorum.Answer) {
+	if i := slices.IndexFunc(replies[p.N:], func(reply quorum.Answer) bool { return reply.Verdict == quorum.Other }); i >= 0 {
+		p.Differs(p.N+i, replies[p.N+i].Holder)
 	}
 }
