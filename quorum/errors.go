@@ -65,7 +65,8 @@ func ContextError(ctx context.Context) error {
 
 // A MissError says why a round did not get the votes that it needed. It is always a pointer.
 type MissError struct {
-	// Reason is what the nodes' replies showed. To decide how to retry a failed acquire, use [MissError.Cause].
+	// Reason is what the nodes' replies showed. Callers should use [MissError.Cause], which also takes Contended into
+	// account.
 	Reason MissReason
 	// Holder is the value that a majority of the nodes holds. It is set if Reason is Held.
 	Holder string

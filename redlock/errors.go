@@ -167,14 +167,16 @@ func (l *Locker) fromEngine(name string, err error) error {
 	if !isFailure {
 		return fmt.Errorf("redlock: lock %q: %w", name, err)
 	}
-	if failure.Reason == quorum.InQuarantine {
+	if involvesQuarantine(failure) {
 		// Waiting for the quarantine is useless if the nodes that the attempt did not wait for can never grant the lock.
-		failure = l.orUnguarded(clock.Never, failure)
+		if failure = l.orUnguarded(clock.Never, failure); involvesQuarantine(failure) {
+			return l.quarantined(name, failure)
+		}
 	}
-	switch failure.Reason {
+	switch failure.Cause() {
 	case quorum.Held, quorum.Split:
 		held := &HeldError{
-			Name: name, Holder: holderOf(failure.Holder), Split: failure.Reason == quorum.Split, Endless: isEndless(failure),
+			Name: name, Holder: holderOf(failure.Holder), Split: failure.Cause() == quorum.Split, Endless: isEndless(failure),
 			oneNode: failure.AtHome, value: failure.Holder, Shared: failure.Holder == quorum.SharedValue,
 		}
 		if failure.RetryAfter != quorum.NoExpiry {
@@ -182,8 +184,6 @@ func (l *Locker) fromEngine(name string, err error) error {
 		}
 		held.ownLabel = held.Holder != "" && held.Holder == l.cfg.lease.holder
 		return held
-	case quorum.InQuarantine:
-		return l.quarantined(name, failure)
 	case quorum.Gone:
 		return &lazyError{func() string { return fmt.Sprintf("%v: %q: %v", ErrLost, name, failure) }, []error{ErrLost, failure}}
 	case quorum.Busy:

@@ -35,13 +35,13 @@ func (l *Locker) explainWait(c *call, failure *quorum.MissError) {
 	case isEndless(failure):
 		l.notices.endless.Warn("redlock: waiting for a lock whose key has no TTL: if the key is another program's data, use "+
 			"another lock name; if its holder is dead, delete the key on every node", "name", c.name)
-	case failure.Reason == quorum.Busy:
+	case failure.Cause() == quorum.Busy:
 		l.notices.busy.Warn("redlock: cannot acquire locks, retrying: this process is too busy to reach the nodes in time; "+
 			"make fewer concurrent calls, or give it more CPU time", "waiting", l.queues.Waiting())
-	case failure.Reason == quorum.NoQuorum && l.hooks.NodeDown == nil && c.attempts > 1:
+	case failure.Cause() == quorum.NoQuorum && l.hooks.NodeDown == nil && c.attempts > 1:
 		// Skip the first attempt: it returns before the last node has failed, so the warning would omit that node.
 		l.explainUnreachable(failure)
-	case failure.Reason == quorum.InQuarantine && l.hooks.NodeQuarantined == nil:
+	case failure.Cause() == quorum.InQuarantine && l.hooks.NodeQuarantined == nil:
 		l.explainQuarantine(failure.RetryAfter)
 	}
 }
@@ -52,7 +52,7 @@ const lateWarnThreshold = 3
 
 // cameLate reports whether the attempt would have got the lock if the nodes had replied earlier.
 func cameLate(failure *quorum.MissError) bool {
-	return failure.Reason == quorum.Slow || failure.Reason == quorum.Split && failure.Late > failure.Size-failure.Need
+	return failure.Cause() == quorum.Slow || failure.Cause() == quorum.Split && failure.Late > failure.Size-failure.Need
 }
 
 func (l *Locker) explainLateness(c *call) {
@@ -63,7 +63,7 @@ func (l *Locker) explainLateness(c *call) {
 
 // isEndless reports whether another client holds the lock without a TTL.
 func isEndless(failure *quorum.MissError) bool {
-	return failure.Reason == quorum.Held && failure.RetryAfter == quorum.NoExpiry
+	return failure.Cause() == quorum.Held && failure.RetryAfter == quorum.NoExpiry
 }
 
 // explainUnreachable logs a warning that lists all nodes that do not reply, or reply with an error.

@@ -19,7 +19,7 @@ func (l *Lease) handOver(ctx context.Context, successor *waiting.Call) (bool, er
 	quorum.Waiting(ctx)
 	select {
 	case err := <-decided:
-		if failure, isFailure := errors.AsType[*quorum.MissError](err); isFailure && failure.Reason != quorum.NoQuorum && failure.Reason != quorum.Busy {
+		if failure, isFailure := errors.AsType[*quorum.MissError](err); isFailure && failure.Cause() != quorum.NoQuorum && failure.Cause() != quorum.Busy {
 			// The hand-over failed, but enough nodes replied, and the engine is removing both the old and the new value. So
 			// the release has succeeded.
 			return failure.Replaced || !isDenied(failure), nil

@@ -33,49 +33,54 @@ const maxOversleep = time.Second
 
 var errOutageWaitOver = fmt.Errorf("the outage wait has elapsed: %w", context.DeadlineExceeded)
 
-// acquireAfterOutage is AcquireUnlessHeld for a call with an outage wait.
-func (l *Locker) acquireAfterOutage(ctx context.Context, c *call) (*Lease, error) {
+// outageRetry is the retryPolicy of a call with an outage wait. It retries every failure that may pass, except a held lock.
+type outageRetry struct {
+	limit time.Duration
+	// last is true once limit has elapsed, so that the next attempt is the last.
+	last bool
+}
+
+// newOutageRetry also returns the context for the call's attempts, and a function that frees the timers.
+func (l *Locker) newOutageRetry(ctx context.Context, c *call) (r *outageRetry, inTime context.Context, stop func()) {
 	c.sentValues = cmp.Or(c.cfg.sentValues, new([]string))
 	limit := c.cfg.outageWait
 	if c.cfg.limitsWait {
 		limit = min(limit, c.cfg.maxWait)
 	}
-	defer l.limitWait(c, limit)()
+	stopTimer := l.limitWait(c, limit)
 	inTime, cancel := context.WithTimeout(ctx, max(limit+maxOversleep, limit, maxOversleep)) // the sum may overflow
-	defer cancel()
-	for last := limit <= 0; ; {
-		lease, err := l.attempt(inTime, c)
-		if err == nil {
-			return lease, nil
-		}
-		failure, isFailure := errors.AsType[*quorum.MissError](err)
-		if !isFailure {
-			return nil, l.gaveUp(c, err)
-		}
-		failure = l.orUnguarded(c.Started, failure)
-		if c.blockedByOwnAttempt(failure) {
-			failure = &quorum.MissError{Reason: quorum.Split, RetryAfter: failure.RetryAfter, Size: failure.Size, Need: failure.Need}
-		}
-		if c.lastErr = l.fromEngine(c.name, failure); failure.Reason == quorum.Held || isHopeless(failure) {
-			return nil, c.lastErr
-		}
-		if last {
-			return nil, l.gaveUp(c, errOutageWaitOver)
-		}
-		l.explainWait(c, failure)
-		err = l.queues.Backoff(ctx, &c.Call, failure)
-		switch last = errors.Is(err, waiting.ErrWaitOver); {
-		case err != nil && !last:
-			return nil, l.gaveUp(c, err)
-		case l.since(c.Started)-limit > maxOversleep:
-			return nil, l.gaveUp(c, errOutageWaitOver)
-		}
+	return &outageRetry{limit: limit, last: limit <= 0}, inTime, func() { cancel(); stopTimer() }
+}
+
+func (r *outageRetry) await(ctx context.Context, l *Locker, c *call, err error) error {
+	failure, isFailure := errors.AsType[*quorum.MissError](err)
+	if !isFailure {
+		return l.gaveUp(c, err)
 	}
+	failure = l.orUnguarded(c.Started, failure)
+	if c.blockedByOwnAttempt(failure) {
+		failure = &quorum.MissError{Reason: quorum.Split, RetryAfter: failure.RetryAfter, Size: failure.Size, Need: failure.Need}
+	}
+	if c.lastErr = l.fromEngine(c.name, failure); failure.Cause() == quorum.Held || isHopeless(failure) {
+		return c.lastErr
+	}
+	if r.last {
+		return l.gaveUp(c, errOutageWaitOver)
+	}
+	l.explainWait(c, failure)
+	err = l.queues.Backoff(ctx, &c.Call, failure)
+	switch r.last = errors.Is(err, waiting.ErrWaitOver); {
+	case err != nil && !r.last:
+		return l.gaveUp(c, err)
+	case l.since(c.Started)-r.limit > maxOversleep:
+		return l.gaveUp(c, errOutageWaitOver)
+	}
+	return nil
 }
 
 // blockedByOwnAttempt reports whether the holder that failure names is an earlier attempt of c. Nodes can execute an attempt
 // whose replies are lost. Nobody works under such a lock, so the call must not give up.
 func (c *call) blockedByOwnAttempt(failure *quorum.MissError) bool {
 	isOwn := func(value string) bool { return slices.Contains(*c.sentValues, value) }
-	return failure.Reason == quorum.Held && (isOwn(failure.Holder) || slices.ContainsFunc(c.holders, isOwn))
+	return failure.Cause() == quorum.Held && (isOwn(failure.Holder) || slices.ContainsFunc(c.holders, isOwn))
 }

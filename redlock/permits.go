@@ -130,7 +130,7 @@ func (semaphore) attempt(ctx context.Context, l *Locker, c *call) (*quorum.Claim
 }
 
 func (semaphore) waitsForItself(ctx context.Context, _ *Locker, c *call, failure *quorum.MissError) error {
-	if failure.Reason != quorum.Held || c.holders == nil {
+	if failure.Cause() != quorum.Held || c.holders == nil {
 		return nil
 	}
 	return waitsForItself(ctx, c.name, c.holders)

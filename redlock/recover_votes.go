@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/plurality"
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
@@ -55,13 +56,7 @@ func (v *ownVotes) valueKnown() bool {
 
 // mostCommon returns the value that the most nodes have replied with, and the number of these nodes.
 func (v *ownVotes) mostCommon() (value string, nodes int) {
-	counts := make(map[string]int)
-	for _, candidate := range v.values {
-		if counts[candidate]++; candidate != "" && counts[candidate] > nodes {
-			value, nodes = candidate, counts[candidate]
-		}
-	}
-	return value, nodes
+	return plurality.Of(v.values, func(value string) (string, bool) { return value, value != "" })
 }
 
 // likelyValues returns values, with the most common value as a guess for each node that has not replied. A guess is no vote,

@@ -19,7 +19,7 @@ func (l *Locker) recordFailure(c *call, err error) {
 		return
 	}
 	l.counters.recordFailure(failure.Cause())
-	if hook := l.hooks.Held; hook != nil && failure.Reason == quorum.Held {
+	if hook := l.hooks.Held; hook != nil && failure.Cause() == quorum.Held {
 		event := HeldEvent{Name: c.name, Holder: holderOf(failure.Holder), Attempt: c.attempts}
 		if failure.RetryAfter != quorum.NoExpiry {
 			event.RetryAfter = failure.RetryAfter
@@ -65,7 +65,7 @@ func isHopeless(failure *quorum.MissError) bool {
 // that the others cannot form a quorum. Otherwise it returns failure. A single attempt may never show this, because it ends
 // as soon as too many nodes have failed, and a node that is down or in quarantine can be the first to fail every time.
 func (l *Locker) orUnguarded(since clock.Instant, failure *quorum.MissError) *quorum.MissError {
-	if failure.Reason != quorum.NoQuorum && failure.Reason != quorum.InQuarantine || failure.Permanent() {
+	if failure.Cause() != quorum.NoQuorum && !involvesQuarantine(failure) || failure.Permanent() {
 		return failure
 	}
 	unguarded := &quorum.MissError{
@@ -129,11 +129,44 @@ func (l *Locker) gaveUp(c *call, err error) error {
 	}, []error{err, last}}
 }
 
+// immediateRetries counts the retries that remain within one attempt, for failures whose cause may already be gone: this process
+// was too busy, nodes have just left quarantine, or idle connections had been closed.
+type immediateRetries struct{ busy, quarantine, idle int }
+
+func (l *Locker) immediateRetries(c *call) immediateRetries {
+	r := immediateRetries{busy: waiting.TriesWhileBusy - 1, quarantine: 1}
+	if c.Try.Waiter == nil && l.engine.IsQuiet() { // a waiting call retries anyway
+		r.idle = 1
+	}
+	return r
+}
+
+// take uses up a retry for failure. It returns false if there is none.
+func (r *immediateRetries) take(failure *quorum.MissError) bool {
+	left := new(int)
+	switch {
+	case failure.Permanent():
+	case failure.Cause() == quorum.Busy:
+		left = &r.busy
+	case failure.Cause() == quorum.NoQuorum:
+		left = &r.idle
+	case involvesQuarantine(failure):
+		left = &r.quarantine
+	}
+	*left--
+	return *left >= 0
+}
+
+// involvesQuarantine reports whether nodes in quarantine could have decided the attempt, even if its cause is a split vote.
+func involvesQuarantine(failure *quorum.MissError) bool {
+	return failure.Cause() == quorum.InQuarantine || failure.Contended
+}
+
 // awaitOpening reports whether an immediate retry may succeed. After a failure caused by quarantine, it first waits until the
 // engine has ended the quarantine of the nodes that need not wait, such as the nodes of a new fleet. That takes up to three
 // round trips, and a slow node may add one node timeout. For any other failure awaitOpening returns true.
 func (l *Locker) awaitOpening(ctx context.Context, c *call, failure *quorum.MissError) bool {
-	if failure.Reason != quorum.InQuarantine {
+	if !involvesQuarantine(failure) {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Params.Timeout+3*l.engine.Latency())

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/plurality"
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
@@ -121,24 +122,22 @@ func nodeStatus(reply quorum.NodeAnswer) NodeStatus {
 // resolveHolder sets Held, Shared, Holder, Ticket and Remaining if one lock value is on a majority of status.Nodes.
 func (l *Locker) resolveHolder(status *Status) {
 	q := quorum.Majority(len(status.Nodes))
-	left := make(map[string][]time.Duration)
+	first, nodes := plurality.Of(status.Nodes, func(node NodeStatus) (string, bool) { return node.Value, node.Held })
+	if nodes < q {
+		return
+	}
+	status.Held, status.Holder = true, first.Holder
+	if status.Shared = first.Value == quorum.SharedValue; !status.Shared {
+		status.Ticket = newTicket(0, l.keyOf(status.Name), first.Value)
+	}
+	var times []time.Duration
 	for _, node := range status.Nodes {
-		if node.Held {
-			left[node.Value] = append(left[node.Value], node.Remaining)
+		if node.Held && node.Value == first.Value {
+			times = append(times, node.Remaining)
 		}
 	}
-	for value, times := range left {
-		if len(times) < q {
-			continue
-		}
-		// The holder needs q keys for a majority, so it loses the majority when its q-th longest-lived key expires. Sort in
-		// descending order; as an unsigned number, the -1 of a key without TTL sorts first.
-		slices.SortFunc(times, func(a, b time.Duration) int { return cmp.Compare(uint64(b), uint64(a)) })
-		status.Held = true
-		status.Holder = holderLabel(value)
-		if status.Shared = value == quorum.SharedValue; !status.Shared {
-			status.Ticket = newTicket(0, l.keyOf(status.Name), value)
-		}
-		status.Remaining = times[q-1]
-	}
+	// The holder needs q keys for a majority, so it loses the majority when its q-th longest-lived key expires. Sort in
+	// descending order; as an unsigned number, the -1 of a key without TTL sorts first.
+	slices.SortFunc(times, func(a, b time.Duration) int { return cmp.Compare(uint64(b), uint64(a)) })
+	status.Remaining = times[q-1]
 }

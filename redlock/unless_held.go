@@ -30,55 +30,62 @@ func (l *Locker) AcquireUnlessHeld(ctx context.Context, name string, opts ...Acq
 		return nil, err
 	}
 	defer l.calls.Done()
+	attemptCtx, retry := ctx, retryPolicy(&splitRetry{})
 	if c.cfg.outageWait > 0 {
-		return l.acquireAfterOutage(ctx, c)
+		outage, inTime, stop := l.newOutageRetry(ctx, c)
+		defer stop()
+		attemptCtx, retry = inTime, outage
 	}
-	var seen suspects
-	var inQuarantine error // the last split vote that nodes in quarantine could have decided
 	for {
-		lease, err := l.attempt(ctx, c)
+		lease, err := l.attempt(attemptCtx, c)
 		if err == nil {
 			return lease, nil
 		}
-		failure, isFailure := errors.AsType[*quorum.MissError](err)
-		c.lastErr = l.fromEngine(name, err)
-		if isFailure && failure.Cause() == quorum.Split {
-			// Whether an attempt sees the quarantine depends on the order of the replies. Report it if any attempt has, because
-			// ErrHeld would let the caller assume that somebody else does the work.
-			if failure.Contended {
-				inQuarantine = c.lastErr
-			}
-			c.lastErr = cmp.Or(inQuarantine, c.lastErr)
-		}
-		if !isFailure || !l.retriesUnlessHeld(c, failure, &seen) {
-			return nil, c.lastErr
-		}
-		if err := l.backOff(ctx, c, failure); err != nil {
-			return nil, l.gaveUp(c, err)
+		if err := retry.await(ctx, l, c, err); err != nil {
+			return nil, err
 		}
 	}
 }
 
-// retriesUnlessHeld decides which failures a call retries if it does not wait for a holder. seen has the suspects of the
-// call's earlier attempts.
-func (l *Locker) retriesUnlessHeld(c *call, failure *quorum.MissError, seen *suspects) bool {
-	if failure.Cause() != quorum.Split {
-		return false
+// A retryPolicy decides which failures a call retries if it does not wait for a holder.
+type retryPolicy interface {
+	// await is called when an attempt has failed with err. It sleeps until the next attempt, or returns the call's final error.
+	await(ctx context.Context, l *Locker, c *call, err error) error
+}
+
+// splitRetry retries split votes, until a competing value has stayed for so long that it must be a holder's.
+type splitRetry struct {
+	seen suspects
+	// inQuarantine is the error of the last split vote that nodes in quarantine could have decided.
+	inQuarantine error
+}
+
+func (r *splitRetry) await(ctx context.Context, l *Locker, c *call, err error) error {
+	c.lastErr = l.fromEngine(c.name, err)
+	failure, isFailure := errors.AsType[*quorum.MissError](err)
+	if !isFailure || failure.Cause() != quorum.Split {
+		return c.lastErr
 	}
+	// Whether an attempt sees the quarantine depends on the order of the replies. Report it if any attempt has, because
+	// ErrHeld would let the caller assume that somebody else does the work.
+	if failure.Contended {
+		r.inQuarantine = c.lastErr
+	}
+	c.lastErr = cmp.Or(r.inQuarantine, c.lastErr)
 	// A competing attempt needs at most this long to write its value and to remove it again.
-	longestAttempt := 3 * nodeTimeout(c.cfg.ttl)
-	return seen.add(failure.Suspects, l.clock.Now()) < longestAttempt
-}
-
-// backOff sleeps until the next attempt of a call that joins no wait queue. It returns an error if the call has to give up.
-func (l *Locker) backOff(ctx context.Context, c *call, failure *quorum.MissError) error {
+	if longestAttempt := 3 * nodeTimeout(c.cfg.ttl); r.seen.add(failure.Suspects, l.clock.Now()) >= longestAttempt {
+		return c.lastErr
+	}
 	if c.cfg.limitsWait {
 		if l.since(c.Started) >= c.cfg.maxWait {
-			return waiting.ErrWaitOver
+			return l.gaveUp(c, waiting.ErrWaitOver)
 		}
 		defer l.limitWait(c, c.cfg.maxWait)()
 	}
-	return l.queues.Backoff(ctx, &c.Call, failure)
+	if err := l.queues.Backoff(ctx, &c.Call, failure); err != nil {
+		return l.gaveUp(c, err)
+	}
+	return nil
 }
 
 // suspects records when a call first saw each lock value that may belong to a holder; see [quorum.MissError.Suspects]. Each

@@ -123,7 +123,7 @@ func (p *Set) claimScanned(ctx context.Context, c *Attempt, scan *scanResult) (*
 			return claim, err
 		}
 		scan.refusals = append(scan.refusals, refusal)
-		if refusal.Reason == quorum.Held && !refusal.AtHome { // the permit is held, but the scanned node lacks its key
+		if refusal.Cause() == quorum.Held && !refusal.AtHome { // the permit is held, but the scanned node lacks its key
 			scan.free = slices.DeleteFunc(slices.Clone(scan.free), func(other int) bool { return other == slot })
 			scan.markTaken(slot, refusal.Holder, refusal.RetryAfter)
 			if c.Try.Waiter == nil && !scan.allNodes {
@@ -147,7 +147,7 @@ func (p *Set) splitVote(refusals []*quorum.MissError) *quorum.MissError {
 		split.Suspects = append(split.Suspects, refusal.Suspects...)
 		split.Readers = split.Readers || refusal.Readers
 		if refusal.Contended {
-			split.Reason, split.Contended, split.RetryAfter, split.Nodes = refusal.Reason, true, refusal.RetryAfter, refusal.Nodes
+			split.Reason, split.Contended, split.RetryAfter, split.Nodes = quorum.InQuarantine, true, refusal.RetryAfter, refusal.Nodes
 		}
 	}
 	return split

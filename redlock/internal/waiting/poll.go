@@ -32,7 +32,7 @@ func (q *Queues) pollAt(now clock.Instant, c *Call, failure *quorum.MissError, w
 	if failure != nil && failure.RetryAfter > 0 {
 		ends = failure.RetryAfter
 	}
-	isHeld := w.listens() && (failure == nil || failure.Reason == quorum.Held)
+	isHeld := w.listens() && (failure == nil || failure.Cause() == quorum.Held)
 	if !isHeld || keys < batchPollKeys || delay < 4*pollTick || delay >= ends {
 		return now.Add(delay)
 	}

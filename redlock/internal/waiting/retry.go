@@ -23,7 +23,7 @@ func (q *Queues) scheduleRetry(c *Call, failure *quorum.MissError) *watch {
 		w.yield(cooldown)
 	case !heldLocally && (failure == nil || listens && !listed): // try now, to get on the nodes' waiter lists
 		w.sleepUntil(now)
-	case listens && listed && failure != nil && failure.Reason == quorum.Held && failure.Unlisted:
+	case listens && listed && failure != nil && failure.Cause() == quorum.Held && failure.Unlisted:
 		// The key's home (preferred) node granted the attempt although another client holds the lock. So the home node has
 		// not put c on its waiter list, and c should retry soon to get on that list. But a home node that has lost the
 		// holder's key grants every attempt. To limit the load in that case, only every second delay is short.
