@@ -104,12 +104,6 @@ func (l *Lease) holdLeft(now moment) time.Duration {
 	return max(l.acquired.Add(l.cfg.minHold).Sub(now.instant), 0)
 }
 
-// keepOnNodes returns for how long a release asks the nodes to keep the lock. That is never longer than MaxTTL, or the lock
-// could outlast the quarantine of a node that forgets it.
-func (l *Lease) keepOnNodes(now moment) time.Duration {
-	return min(l.holdLeft(now), l.locker.cfg.maxTTL)
-}
-
 // startHold continues a lease that was just released with an internal lease on the same claim, if the nodes cannot keep the
 // lock for the rest of its hold. It returns nil if the caller has to release the claim.
 func (l *Lease) startHold(ctx context.Context, now moment) *Lease {

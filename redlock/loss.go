@@ -16,17 +16,6 @@ import (
 // cancellation: the cause formats its text only when it is read, and the scheduler cancels all expired leases before it
 // reports the first loss.
 
-// expireIfDue ends the lease as lost if its validity has run out, and reports the loss. It returns false if the lease is valid
-// or had already ended. It does not block.
-func (l *Lease) expireIfDue(now clock.Instant) bool {
-	if now.Before(l.until()) || !l.lockIfExpired(l.locker.now()) {
-		return false
-	}
-	l.reportLoss()
-	l.unlockAndCancel()
-	return true
-}
-
 const (
 	// leasesPerReading is the number of leases for which cancelInTurn reads the clock once.
 	leasesPerReading = 256
@@ -74,27 +63,6 @@ func cancelInTurn(leases []*Lease) (lost, others []*Lease) {
 		}
 	}
 	return leases[:ended], leases[ended:]
-}
-
-// lockIfExpired changes the state of a held lease to stateLost if its validity has run out. It then returns true with mu locked.
-func (l *Lease) lockIfExpired(now moment) bool {
-	until := l.maxHoldEnd
-	if now.instant.Before(until) {
-		until = l.claim.ValidUntil()
-	}
-	if now.instant.Before(until) {
-		return false
-	}
-	l.mu.Lock()
-	if l.state != stateHeld {
-		l.mu.Unlock()
-		return false
-	}
-	l.state, l.lossUnreported = stateLost, true
-	l.cause = &lossError{name: l.Name(), reason: l.lossReason(now.instant, until), maxHold: l.cfg.maxHold, lastFailure: l.lastFailure}
-	l.stamp(now)
-	l.locker.counters.lost.Add(1)
-	return true
 }
 
 // reportLosses removes lost leases from the scheduler and reports them. It does that in the background, so that the caller can

@@ -1,0 +1,95 @@
+package redlock
+
+import (
+	"time"
+
+	"github.com/quorumlock/quorumlock/clock"
+)
+
+// A lease is valid while its claim is, but at most until its MaxHold, and never again once it has ended. Every change of
+// Lease.state from stateHeld is in this file.
+
+// until returns when the lease expires unless it is extended.
+func (l *Lease) until() clock.Instant { return min(l.claim.ValidUntil(), l.maxHoldEnd) }
+
+// Valid reports whether the lease is held at this moment. It does no I/O: it compares the clock with the time until which
+// the nodes keep the lock. It is exact even when the cancellation of the context is delayed, for example after a suspend.
+func (l *Lease) Valid() bool { return l.Remaining() > 0 }
+
+// Remaining returns for how long the lease is valid if it is not extended, and 0 once it has ended.
+func (l *Lease) Remaining() time.Duration {
+	now := l.locker.clock.Now()
+	if !now.Before(l.until()) {
+		if l.expireIfDue(now) {
+			l.locker.sched.Update(l) // makes the scheduler remove the lease
+		}
+		return 0
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.state != stateHeld {
+		return 0
+	}
+	return max(l.until().Sub(now), 0)
+}
+
+// expireIfDue ends the lease as lost if its validity has run out, and reports the loss. It returns false if the lease is valid
+// or had already ended. It does not block.
+func (l *Lease) expireIfDue(now clock.Instant) bool {
+	if now.Before(l.until()) || !l.lockIfExpired(l.locker.now()) {
+		return false
+	}
+	l.reportLoss()
+	l.unlockAndCancel()
+	return true
+}
+
+// lockIfExpired changes the state of a held lease to stateLost if its validity has run out. It then returns true with mu locked.
+func (l *Lease) lockIfExpired(now moment) bool {
+	until := l.maxHoldEnd
+	if now.instant.Before(until) {
+		until = l.claim.ValidUntil()
+	}
+	if now.instant.Before(until) {
+		return false
+	}
+	l.mu.Lock()
+	if l.state != stateHeld {
+		l.mu.Unlock()
+		return false
+	}
+	l.state, l.lossUnreported = stateLost, true
+	l.cause = &lossError{name: l.Name(), reason: l.lossReason(now.instant, until), maxHold: l.cfg.maxHold, lastFailure: l.lastFailure}
+	l.stamp(now)
+	l.locker.counters.lost.Add(1)
+	return true
+}
+
+// end changes the state of a held lease to stateReleased or stateClosed, and cancels the lease's context with cause. It returns
+// false, and does nothing, if the lease had already ended. For stateLost, see lockIfExpired.
+func (l *Lease) end(to state, cause error) bool {
+	l.mu.Lock()
+	if l.state != stateHeld {
+		l.mu.Unlock()
+		return false
+	}
+	l.state, l.cause = to, cause
+	l.unlockAndCancel()
+	return true
+}
+
+// unlockAndCancel unlocks mu, and cancels the contexts of a lease that the caller has just ended.
+func (l *Lease) unlockAndCancel() {
+	cancelWork, cause := l.cancelWork, l.cause
+	l.mu.Unlock()
+	if cancelWork != nil {
+		cancelWork(cause)
+	}
+	l.cancel(cause)
+}
+
+// keepOnNodes returns for how long a release asks the nodes to keep the lock. That is never longer than MaxTTL, or the lock
+// could outlast the quarantine of a node that forgets it.
+func (l *Lease) keepOnNodes(now moment) time.Duration {
+	return min(l.holdLeft(now), l.locker.cfg.maxTTL)
+}
