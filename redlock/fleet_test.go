@@ -16,6 +16,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/memnode"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/internal/locktest"
 )
 
 // A fleet is a set of in-memory nodes that share one virtual clock, for tests in a synctest bubble.
@@ -140,30 +141,15 @@ func inBubbles[C any](t *testing.T, tests map[string]C, test func(t *testing.T, 
 	}
 }
 
-func mustTry(t *testing.T, l *redlock.Locker, name string, opts ...redlock.AcquireOption) *redlock.Lease {
-	t.Helper()
-	lease, err := l.TryAcquire(t.Context(), name, opts...)
-	if err != nil {
-		t.Fatalf("TryAcquire(%q): %v", name, err)
-	}
-	return lease
-}
-
-func mustAcquire(t *testing.T, l *redlock.Locker, name string, opts ...redlock.AcquireOption) *redlock.Lease {
-	t.Helper()
-	lease, err := l.Acquire(t.Context(), name, opts...)
-	testkit.Must(t, err)
-	return lease
-}
-
-func mustDetach(t *testing.T, lease *redlock.Lease) (ticket string) {
-	t.Helper()
-	ticket, err := lease.Detach()
-	if err != nil {
-		t.Fatalf("Detach: %v", err)
-	}
-	return ticket
-}
+var (
+	mustTry          = locktest.TryAcquire
+	mustAcquire      = locktest.Acquire
+	mustTryAll       = locktest.TryAcquireAll
+	mustDetach       = locktest.Detach
+	mustRelease      = locktest.Release
+	releaseOrTimeOut = locktest.ReleaseOrTimeOut
+	wantIs           = locktest.WantIs
+)
 
 // noWork is a function for Do and TryDo that returns immediately.
 func noWork(context.Context, *redlock.Lease) error { return nil }
@@ -171,20 +157,6 @@ func noWork(context.Context, *redlock.Lease) error { return nil }
 // A releaser is a *redlock.Lease or a *redlock.Leases.
 type releaser interface {
 	Release(ctx context.Context) error
-}
-
-func mustRelease(t *testing.T, lease releaser) {
-	t.Helper()
-	if err := lease.Release(t.Context()); err != nil {
-		t.Fatalf("Release: %v", err)
-	}
-}
-
-func wantIs(t *testing.T, what string, err, want error) {
-	t.Helper()
-	if !errors.Is(err, want) {
-		t.Errorf("%s: error %v, want one that is %v", what, err, want)
-	}
 }
 
 // An eventLog collects one line of text for each hook call.
@@ -231,14 +203,6 @@ func awaitCause(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// releaseOrTimeOut releases a lease and tolerates ErrNoQuorum, because on a busy machine the nodes may not confirm in time.
-func releaseOrTimeOut(t *testing.T, lease *redlock.Lease) {
-	t.Helper()
-	if err := lease.Release(context.Background()); err != nil && !errors.Is(err, redlock.ErrNoQuorum) {
-		t.Errorf("Release: %v", err)
-	}
-}
-
 // A movableNode is a node address that a test can point at another server, and that can drop hand-over requests.
 type movableNode struct {
 	name string
@@ -268,4 +232,9 @@ func (a *movableNode) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answe
 		return []quorum.Answer{{Err: errors.New("lost")}}
 	}
 	return a.to.Load().Ask(ctx, batch)
+}
+
+// quietHooks returns hooks that suppress the default warning about a quarantine.
+func quietHooks() redlock.Hooks {
+	return redlock.Hooks{NodeQuarantined: func(redlock.QuarantinedEvent) {}}
 }

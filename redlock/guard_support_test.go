@@ -8,12 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
-	"github.com/quorumlock/quorumlock/quorum/quorumtest"
-	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice/noticetest"
 )
@@ -81,20 +77,4 @@ func TestGuard_UnsupportedOnMinorityIsLoggedOnce(t *testing.T) {
 	if got := strings.Count(log.String(), `a node cannot grant locks, so the quorum tolerates one failure fewer" node=mem-1`); got != 1 {
 		t.Errorf("%d warnings, want 1:\n%s", got, log)
 	}
-}
-
-func TestGuard_AcquireFailsUntilServerAllowsINFOCommand(t *testing.T) {
-	t.Parallel()
-	server := quorumtest.LockNodes(t, 1)[0]
-	admin := connect(t, &redis.Options{Addr: server.Addr()})
-	testkit.Must(t, admin.Do(t.Context(), quorumtest.SetUser("default", "-info")...).Err())
-	l, err := redlock.Open(t.Context(), []string{server.Addr()})
-	testkit.Must(t, err)
-	defer l.Close()
-	_, err = l.Acquire(t.Context(), "job")
-	wantIs(t, "Acquire without INFO", err, redlock.ErrNoQuorum)
-	wantIs(t, "Acquire without INFO", err, quorum.ErrGuardUnsupported)
-	testkit.Must(t, admin.Do(t.Context(), quorumtest.SetUser("default", "+info")...).Err())
-	testkit.Eventually(t, "the Locker is ready", func() bool { return l.Ready(t.Context()) == nil })
-	mustRelease(t, mustAcquire(t, l, "job"))
 }

@@ -18,15 +18,6 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-func mustTryAll(t *testing.T, l *redlock.Locker, names []string, opts ...redlock.AcquireOption) *redlock.Leases {
-	t.Helper()
-	leases, err := l.TryAcquireAll(t.Context(), names, opts...)
-	if err != nil {
-		t.Fatalf("TryAcquireAll(%q): %v", names, err)
-	}
-	return leases
-}
-
 // goAcquireAll calls AcquireAll in a goroutine, and fails the test if that call fails.
 func goAcquireAll(t *testing.T, l *redlock.Locker, names []string, opts ...redlock.AcquireOption) <-chan *redlock.Leases {
 	got := make(chan *redlock.Leases)

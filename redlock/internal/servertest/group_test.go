@@ -1,11 +1,9 @@
-package redlock_test
+package servertest_test
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -14,7 +12,6 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
-	"github.com/quorumlock/quorumlock/quorum/redisnode"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice/noticetest"
 )
@@ -90,41 +87,6 @@ func reconnect(t *testing.T, primary, replica *topology.Member) {
 		return nil
 	})
 	testkit.Must(t, primary.AwaitReplicas(t.Context(), replica))
-}
-
-func TestNewWithClients_RejectsInvalidClients(t *testing.T) {
-	plain := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1"})
-	sentinel := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "m", SentinelAddrs: []string{"127.0.0.1:1"}})
-	routing := redis.NewFailoverClusterClient(&redis.FailoverOptions{MasterName: "m", SentinelAddrs: []string{"127.0.0.1:1"}})
-	cluster := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{"127.0.0.1:1"}})
-	ring := redis.NewRing(&redis.RingOptions{})
-	defer func() {
-		_ = errors.Join(plain.Close(), sentinel.Close(), routing.Close(), cluster.Close(), ring.Close())
-	}()
-	tag := redlock.Client{Redis: cluster, Replicas: 1, Tag: "t"}
-	for want, tc := range map[string]struct {
-		clients []redlock.Client
-		guard   redlock.GuardPolicy
-	}{
-		"no nodes":                       {},
-		"(<nil>) is nil":                 {clients: []redlock.Client{{}}},
-		"(*redis.Client) is nil":         {clients: []redlock.Client{{Redis: (*redis.Client)(nil)}}},
-		"Sentinel or Cluster client":     {clients: []redlock.Client{{Redis: sentinel}}},
-		"must state Replicas":            {clients: []redlock.Client{{Redis: cluster, Tag: "t"}}},
-		"needs a hash tag":               {clients: []redlock.Client{{Redis: cluster, Replicas: redlock.NoReplicas}}},
-		`tag "t" needs a Cluster`:        {clients: []redlock.Client{{Redis: plain, Tag: "t"}}},
-		"-2 replicas":                    {clients: []redlock.Client{{Redis: plain, Replicas: -2}}},
-		"Ring is not supported":          {clients: []redlock.Client{{Redis: ring}}},
-		"redis.NewFailoverClient":        {clients: []redlock.Client{{Redis: routing, Replicas: 1}}},
-		"listed twice":                   {clients: []redlock.Client{tag, tag, tag}},
-		`"off" cannot be used`:           {[]redlock.Client{{Redis: plain, Replicas: 1}}, redlock.GuardOff},
-		`"trust persistence" cannot be `: {[]redlock.Client{tag}, redlock.GuardTrustPersistence},
-	} {
-		_, err := redlock.NewWithClients(tc.clients, redlock.WithGuard(tc.guard))
-		if _, is := errors.AsType[*redlock.ConfigError](err); !is || !strings.Contains(err.Error(), want) {
-			t.Errorf("error %v, want a ConfigError with %q", err, want)
-		}
-	}
 }
 
 func TestGroup_UndeclaredReplicasAreLoggedOnce(t *testing.T) {
@@ -385,21 +347,5 @@ func TestProveCluster_SupportsEveryLockKind(t *testing.T) {
 	defer twice.Close()
 	if _, err := twice.TryAcquire(t.Context(), "name"); err == nil || !strings.Contains(err.Error(), "vote twice") {
 		t.Errorf("one tag listed under two seed addresses: error %v, want one with \"vote twice\"", err)
-	}
-}
-
-func TestDocs_TopologyURLsParse(t *testing.T) {
-	page, err := os.ReadFile("../docs/topologies.md")
-	testkit.Must(t, err)
-	groups, err := os.ReadFile("../docs/replicated-groups.md")
-	testkit.Must(t, err)
-	urls := regexp.MustCompile("rediss?(\\+\\w+)?://[^\\s`\",]+").FindAllString(string(page)+string(groups), -1)
-	if len(urls) < 3 {
-		t.Fatalf("too few URLs: %q", urls)
-	}
-	for _, url := range urls {
-		if _, err := redisnode.ParseEndpoint(url); err != nil {
-			t.Errorf("%s: %v", url, err)
-		}
 	}
 }

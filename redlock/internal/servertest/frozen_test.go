@@ -1,6 +1,6 @@
 //go:build unix
 
-package redlock_test
+package servertest_test
 
 import (
 	"slices"
