@@ -59,6 +59,8 @@ type Observer struct {
 	// than was known at the previous call for that node. Claims may then expire earlier than their owners expect, without a
 	// call of their Watch func. urgent is true if the clock jumped. Tightened is called synchronously by a goroutine that
 	// delivers replies, so it must not block.
+	//
+	// Deprecated: use Shortened.
 	Tightened func(urgent bool)
 	// Shortened is called whenever Tightened is, and must not block either. by is the most that any key on the node has
 	// lost since the previous call for that node. So between two moments, node clocks move no claim's ValidUntil back by more

@@ -30,8 +30,9 @@
 //
 // # Reading the source
 //
-// The file doc.go continues with a tour of the implementation: the concurrent fan-out, and the path of an acquire and a
-// release from the caller to the Lua scripts and back.
+// The file doc.go continues with a tour of the implementation: the concurrent fan-out, and the path of an acquire, a
+// renewal and a release from the caller to the Lua scripts and back. docs/audit.md lists the safety rules, which are pure functions
+// in the internal package rules.
 package quorum
 
 // # The fan-out
@@ -61,12 +62,14 @@ package quorum
 //	acquire                 acquire.go, home.go       acquire.lua
 //	release                 release.go, undo.go       release.lua
 //	extend                  extend.go                 extend.lua
-//	hand over               handover.go, takeover.go  handover.lua
+//	hand over               handover.go, resume.go    handover.lua
 //	shared claims           shared.go                 shared.lua, priority.lua
 //	fencing tokens          token.go                  tokens.lua
 //	waking waiters          waiting.go                waiters.lua
 //	running the operations  round.go, peer.go         dispatch.lua
-//	frozen nodes            silence.go, split.go
+//	validity                evidence.go
+//	restart guard           quarantine.go             quarantine.lua, guard.lua
+//	dead and frozen nodes   internal/liveness, split.go
 //
 // # The path of an acquire
 //
@@ -74,8 +77,8 @@ package quorum
 //
 //  1. redlock/do.go: Locker.Do calls Locker.Acquire.
 //  2. redlock/acquire.go: Locker.Acquire waits behind this process's other callers for the same lock, if any, and then loops
-//     over Locker.attempt. For each attempt, Locker.claim generates a unique value and calls [Engine.Acquire].
-//  3. quorum/acquire.go: Engine.Acquire takes an admission slot (admission.go), and creates a Claim and a round. With
+//     over Locker.attempt. For each attempt, Locker.requestClaim generates a unique value and calls [Engine.Acquire].
+//  3. quorum/acquire.go: Engine.Acquire takes an admission slot, and creates a Claim and a round. With
 //     [Terms.HomeFirst], which by default only waiters use, it first tries the key's home alone (home.go).
 //  4. quorum/round.go: Claim.run calls request.send for each node, which gets the [Op] from acquireOp.operation and passes
 //     it to peer.send (peer.go). The caller then blocks in decision.awaitPatiently (decision.go).
@@ -88,13 +91,26 @@ package quorum
 //
 //  1. quorum/redisnode: the read loop reads the reply (receive.go), decodes an Answer for each operation
 //     (decode.go), and passes it to the operation's [Receiver].
-//  2. quorum/round.go: request.Receive updates the node's health and clock, and stores the node's promise (Claim.record in
-//     claim.go). request.finish posts the vote. When votes.count (votes.go) finds the outcome decided, decision.post wakes
+//  2. quorum/round.go: request.Receive updates the node's health, and stores the node's time and promise (Claim.record in
+//     evidence.go). request.finish posts the vote. When votes.count (votes.go) finds the outcome decided, decision.post wakes
 //     the caller.
-//  3. quorum/acquire.go: Engine.Acquire settles the fencing token (Claim.awaitToken in token.go), checks the remaining
-//     validity, and returns the claim. On failure, Claim.undo (release.go) removes the value from the nodes.
+//  3. quorum/acquire.go: Engine.Acquire settles the fencing token and checks the remaining validity (Claim.confirm in
+//     evidence.go), and returns the claim. On failure, Claim.undo (release.go) removes the value from the nodes.
 //  4. redlock/lease_start.go: Locker.startLease wraps the claim in a Lease, which renews itself. Locker.Do runs the caller's
 //     function, and then releases the lease.
+//
+// # The path of a renewal
+//
+//  1. redlock/internal/schedule: the Locker's scheduler wakes up after a third of the TTL, and calls Lease.renewIfDue
+//     (redlock/renew.go), which calls [Claim.Renew] and does not wait. The lease's expiry stays scheduled meanwhile.
+//  2. quorum/extend.go: Claim.extend starts a round of extendOp, whose requests take the same path as those of an acquire.
+//  3. quorum/redisnode/internal/lua: extend.lua resets the key's expiry if the key holds the value.
+//  4. quorum/evidence.go: Claim.record stores each node's new promise. Whenever that moves [Claim.ValidUntil], the callback of
+//     [Claim.Watch] makes the scheduler postpone the expiry.
+//  5. quorum/extend.go: if a node lacks the key, extendOp.handleReply parks its request until a majority has confirmed the
+//     value, and then heals the node.
+//  6. redlock/renew.go: once the round is decided, Lease.renewed schedules the next renewal, or a retry with backoff. If no
+//     renewal succeeds in time, the scheduler cancels the lease's context (redlock/validity.go).
 //
 // # The path of a release
 //

@@ -75,6 +75,8 @@ type MissError struct {
 	// nodes probably belongs to a holder. If Contended is true, every competing value is a suspect.
 	Suspects []string
 	// Suspect is the element of Suspects that the most nodes hold, or empty if there is none.
+	//
+	// Deprecated: use Suspects.
 	Suspect string
 	// AtHome is true if Reason is Held on the evidence of a single node: the key's preferred node, or the node that stands
 	// in for it, holds Holder. The other nodes were not contacted, and may hold nothing.

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -146,4 +148,20 @@ func TestLockerLeases_CanBeReleasedConcurrentlyWithTheirHolders(t *testing.T) {
 		t.Errorf("%d leases were acquired, %d released, and %d are left; want %d, each released once",
 			s.Acquired, s.Released, len(l.Leases()), workers*rounds)
 	}
+}
+
+func TestRelease_EndsLeaseBeforeAnyNodeGetsRequest(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		var held atomic.Pointer[redlock.Lease]
+		l := f.seen(func(node quorum.Node) quorum.Node {
+			return interceptedNode{node, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+				if lease := held.Load(); batch[0].Kind == quorum.Release && (lease.Valid() || lease.Context().Err() == nil) {
+					t.Error("a node gets the release while the lease is valid")
+				}
+				return node.Ask(ctx, batch)
+			}}
+		})
+		held.Store(mustTry(t, l, "job"))
+		mustRelease(t, held.Load())
+	})
 }

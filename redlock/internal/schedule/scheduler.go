@@ -22,7 +22,7 @@ const maxLoss = 1 << 60
 // A Scheduler has a goroutine that runs while there are leases, and exits shortly after the last lease has been removed.
 //
 // Every acquire and release needs the scheduler's mutex, so the goroutine holds it for one lease at a time, except to find and
-// Remove the leases that expire together. Expiries, renewals and checks for missing keys (heal.go) have separate heaps, and
+// remove the leases that expire together. Expiries, renewals and checks for missing keys (heal.go) have separate heaps, and
 // are handled in that order of priority. So an expiry never waits behind a backlog of renewals.
 //
 // # Node clocks
