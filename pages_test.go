@@ -147,7 +147,7 @@ func TestTroubleshooting_QuotesRealMessages(t *testing.T) {
 func productTexts(t *testing.T) string {
 	t.Helper()
 	var texts strings.Builder
-	for _, folder := range []string{"quorum", "redlock"} {
+	for _, folder := range []string{"quorum", "redlock", "internal/advice"} {
 		err := filepath.WalkDir(folder, func(path string, _ fs.DirEntry, err error) error {
 			if err == nil && filepath.Ext(path) == ".go" && !strings.Contains(path, "test") {
 				writeLiterals(&texts, []byte(readText(t, path)))

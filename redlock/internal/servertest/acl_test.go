@@ -20,7 +20,7 @@ import (
 // documentedUser returns the command in docs/servers.md that creates a user with all permissions that the lock needs.
 func documentedUser(t *testing.T) []any {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "docs", "servers.md"))
+	text, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "servers.md"))
 	testkit.Must(t, err)
 	_, command, found := strings.Cut(string(text), "\nACL SETUSER ")
 	command, _, ended := strings.Cut(command, "```")
