@@ -120,16 +120,6 @@ func (t *handOverOp) handleReply(q *request, ans Answer) (vote Answer, done bool
 	return ans, true
 }
 
-// replace returns the HandOver operation that replaces value by c's value.
-func (c *Claim) replace(value string, now clock.Instant) Op {
-	op := c.op(HandOver)
-	op.Value, op.Next = value, c.value
-	op.TTL, op.NotAfter = c.lifetime(), now.Add(c.timeout())
-	op.TokenHint, op.MaxTTL = c.params.TokenHint, c.params.MaxTTL
-	op.Waiter = c.waiter
-	return op
-}
-
 // removeReplaced finishes a hand-over on node i for the old claim c. It releases c's value there, unless the node has
 // replaced the value and no delayed request can write the old value again.
 func (c *Claim) removeReplaced(i int, replaced bool) {

@@ -241,3 +241,13 @@ func (c *Claim) removeEarlier(before []string, left time.Duration) {
 		})
 	}
 }
+
+// replace returns the HandOver operation that replaces value by c's value.
+func (c *Claim) replace(value string, now clock.Instant) Op {
+	op := c.op(HandOver)
+	op.Value, op.Next = value, c.value
+	op.TTL, op.NotAfter = c.lifetime(), now.Add(c.timeout())
+	op.TokenHint, op.MaxTTL = c.params.TokenHint, c.params.MaxTTL
+	op.Waiter = c.waiter
+	return op
+}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock/internal/schedule"
 )
 
 // A lease is valid while its claim is, but at most until its MaxHold, and never again once it has ended. Every change of
@@ -92,4 +93,37 @@ func (l *Lease) unlockAndCancel() {
 // could outlast the quarantine of a node that forgets it.
 func (l *Lease) keepOnNodes(now moment) time.Duration {
 	return min(l.holdLeft(now), l.locker.cfg.maxTTL)
+}
+
+// newScheduler returns the scheduler that renews and expires the Locker's leases.
+func (l *Locker) newScheduler() *schedule.Scheduler[*Lease] {
+	return schedule.New(schedule.Config[*Lease]{
+		Clock: l.clock, Nodes: schedule.NewNodeWatch(l.engine, l.cfg.drift),
+		OnWake: l.engine.NoticePause, Batch: l.engine.Batch, Probe: l.probe,
+		MayRenew: func() bool { return l.counters.renewing.Load() < maxRenewing },
+		Entry:    func(lease *Lease) *schedule.Entry[*Lease] { return &lease.entry },
+		Plan:     (*Lease).plan, Renew: (*Lease).renewIfDue, Recheck: (*Lease).recheck, Heal: (*Lease).healIfNeeded,
+		Expire: cancelExpired, OnLost: l.reportLosses,
+	})
+}
+
+// Clocks: a node expires locks by its own clock, so a lease expires earlier if that clock steps forward or runs too fast.
+// Every reply of a node contains the node's time. While leases are held, the scheduler makes sure that each node's clock is
+// sampled often enough, with one probe for all leases. If the engine then finds that nodes will drop locks earlier than
+// they promised, the scheduler rechecks the leases that may have used up their margin.
+
+// probeInterval returns how often each node's clock must be sampled while the lease is held. The reply to any request
+// counts as a sample. Under WithoutClockProbes the interval is the TTL: renewals are more frequent than that, so no probes
+// are sent.
+func (l *Lease) probeInterval() time.Duration {
+	if !l.cfg.probes {
+		return l.claim.TTL()
+	}
+	return min(l.claim.TTL()/10, time.Second)
+}
+
+// probe samples the clock of each node that has not replied within the lease's probe interval, and returns when to probe
+// again. The request reads the lease's key, because the Redis user might not have access to other keys.
+func (l *Locker) probe(lease *Lease) (next clock.Instant) {
+	return l.engine.Probe(lease.claim.Key(), lease.probeInterval(), nodeTimeout(lease.claim.TTL()))
 }
