@@ -37,8 +37,8 @@ func newNodeClock(rate float64) nodeClock {
 	return nodeClock{clock: nodeclock.New(rate), reportedAt: clock.Never}
 }
 
-// step records a clock step of the given size, unless that is 0. If a report is due, it returns the total of all steps since the last report,
-// and otherwise 0. The caller holds mu.
+// step records a clock step of the given size, unless that is 0. If a report is due, it returns the total of all steps since
+// the last report, and otherwise 0. The caller holds mu.
 func (c *nodeClock) step(now clock.Instant, size time.Duration) (ahead time.Duration) {
 	if size == 0 {
 		return 0

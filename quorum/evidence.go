@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/internal/rules"
 )
 
-// A claim's validity and token follow from the nodes' replies alone. This file passes every reply to package rules, and asks that
+// A claim's validity and token follow from the nodes' replies alone. This file passes the replies to package rules, and asks that
 // package for the results. The votes of a round (votes.go) only decide when a call returns, and with which error.
 
 var (
@@ -24,7 +24,7 @@ func (c *Claim) record(q *request, ans Answer) Answer {
 	p := c.engine.peers[q.node]
 	p.updateClock(&ans, q.sent) // first, so that a step of the clock shortens the earlier promises, but not the new one
 	request := rules.Request{Kind: rules.Kind(q.kind), Resumes: q.resumes, Sent: q.sent, NotAfter: q.notAfter, Lifetime: q.ttl}
-	if ans.Verdict == Mine && (q.kind == Heal || q.kind == Extend) {
+	if ans.Verdict == Mine && (q.kind == Heal || q.kind == Extend && p.replicated) { // spare the other replies a look at the clock
 		if now := c.engine.clock.Now(); request.HealedTooLate(now) {
 			ans = Answer{Err: errHealedTooLate}
 		} else if request.RenewedTooLate(p.replicated, now, c.ValidUntil()) {
@@ -114,7 +114,8 @@ func (c *Claim) promise(i int) clock.Instant {
 	return c.nodes[i].evidence.Until(&node.clock)
 }
 
-// confirm finishes every new claim. It settles the token, and returns an error if the claim must not be given to the caller.
+// confirm settles the token of a new claim, and returns an error if the claim must not be given to the caller. Claim.handedOver
+// takes the same two steps without blocking.
 func (c *Claim) confirm(ctx context.Context) error {
 	if err := c.awaitToken(ctx); err != nil {
 		return err

@@ -351,6 +351,8 @@ var ErrGuardUnsupported = errors.New("the server does not support the restart gu
 type unguardedFailure struct {
 	err *NodeError
 	at  clock.Instant
+	// report is shared by consecutive failures, so that Observer.GuardUnsupported is called for only one of them.
+	report *sync.Once
 }
 
 // Unguarded returns the errors of the nodes that have failed with [ErrGuardUnsupported] at or after since, and have not
@@ -373,7 +375,7 @@ func (p *peer) reportUnguarded() {
 	if report == nil || len(e.Unguarded(clock.Never)) > len(e.peers)-e.need {
 		return
 	}
-	if f := p.unguarded.Load(); f != nil && !p.reportedUnguarded.Swap(true) {
-		e.notify(func() { report(f.err) })
+	if f := p.unguarded.Load(); f != nil {
+		f.report.Do(func() { e.notify(func() { report(f.err) }) })
 	}
 }

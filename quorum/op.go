@@ -3,7 +3,6 @@ package quorum
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
@@ -279,8 +278,8 @@ func (v Verdict) String() string {
 	return "unknown"
 }
 
-// NoExpiry is the value of Answer.Remaining for a key that has no TTL.
-const NoExpiry time.Duration = math.MaxInt64
+// NoExpiry is the value of Answer.Remaining for a key that has no TTL. It is the largest duration.
+const NoExpiry time.Duration = rules.Endless
 
 // An Answer is a node's reply to one [Op].
 type Answer struct {

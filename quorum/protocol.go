@@ -44,7 +44,8 @@ const SharedValue = "shared"
 // readerSuffix ends the ID of a [Waiter] that wants a shared claim.
 const readerSuffix = "-reader"
 
-// ProbeKey is the key with which a client checks whether a node replies, and accepts writes. No lock uses it, because its prefix is reserved.
+// ProbeKey is the key with which a client checks whether a node replies, and accepts writes. No lock uses it, because its
+// prefix is reserved.
 const ProbeKey = "redlock:probe"
 
 // announceOnlyValue is a value that no claim ever stores. Releasing it deletes nothing, and only wakes a waiter.

@@ -33,7 +33,7 @@ const (
 func (l *Locker) startLease(ctx context.Context, c *call, claim *quorum.Claim, from origin) (*Lease, error) {
 	began := l.now()
 	lease := l.newLease(ctx, c, claim, from, began)
-	claim.Watch(func() { l.sched.Update(lease) }) // must precede sched.add, or a change of expiry could be missed
+	claim.Watch(func() { l.sched.Update(lease) }) // must precede sched.Add, or a change of expiry could be missed
 	if !l.sched.Add(lease) {
 		lease.cancel(ErrClosed)
 		switch from.how {

@@ -33,7 +33,7 @@ const maxOversleep = time.Second
 
 var errOutageWaitOver = fmt.Errorf("the outage wait has elapsed: %w", context.DeadlineExceeded)
 
-// outageRetry is the retryPolicy of a call with an outage wait. It retries every failure that may pass, except a held lock.
+// outageRetry replaces splitRetry in a call with an outage wait. It retries every failure that may pass, except a held lock.
 type outageRetry struct {
 	limit time.Duration
 	// last is true once limit has elapsed, so that the next attempt is the last.

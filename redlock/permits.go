@@ -119,7 +119,7 @@ func (l *Locker) describePermits(name string, n int) permits.Config {
 }
 
 func (semaphore) attempt(ctx context.Context, l *Locker, c *call) (*quorum.Claim, error) {
-	a := permits.Attempt{Call: &c.Call, Holders: c.holders}
+	a := permits.Choice{Call: &c.Call, Holders: c.holders}
 	a.Acquire = func(ctx context.Context, key string, list *quorum.List) (*quorum.Claim, error) {
 		c.lock, c.list = key, list
 		return l.claim(ctx, c)

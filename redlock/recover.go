@@ -149,9 +149,6 @@ type search struct {
 	err error
 }
 
-// found reports whether a majority of the nodes holds the lock under the caller's label.
-func (s search) found() bool { return s.err == nil && s.own.label.Outcome() == quorum.Reached }
-
 // searchOwn reads a lock from the nodes until enough returns true, or all have replied or failed.
 func (l *Locker) searchOwn(ctx context.Context, name string, cfg *leaseConfig, enough func(*ownVotes) bool) search {
 	own := newOwnVotes(l.engine.Size(), cfg.holder)

@@ -71,3 +71,6 @@ func (v *ownVotes) likelyValues() []string {
 	}
 	return values
 }
+
+// found reports whether a majority of the nodes holds the lock under the caller's label.
+func (s search) found() bool { return s.err == nil && s.own.label.Outcome() == quorum.Reached }

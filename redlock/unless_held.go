@@ -30,27 +30,22 @@ func (l *Locker) AcquireUnlessHeld(ctx context.Context, name string, opts ...Acq
 		return nil, err
 	}
 	defer l.calls.Done()
-	attemptCtx, retry := ctx, retryPolicy(&splitRetry{})
+	var splits splitRetry
+	attemptCtx, awaitRetry := ctx, splits.await
 	if c.cfg.outageWait > 0 {
 		outage, inTime, stop := l.newOutageRetry(ctx, c)
 		defer stop()
-		attemptCtx, retry = inTime, outage
+		attemptCtx, awaitRetry = inTime, outage.await
 	}
 	for {
 		lease, err := l.attempt(attemptCtx, c)
 		if err == nil {
 			return lease, nil
 		}
-		if err := retry.await(ctx, l, c, err); err != nil {
+		if err := awaitRetry(ctx, l, c, err); err != nil {
 			return nil, err
 		}
 	}
-}
-
-// A retryPolicy decides which failures a call retries if it does not wait for a holder.
-type retryPolicy interface {
-	// await is called when an attempt has failed with err. It sleeps until the next attempt, or returns the call's final error.
-	await(ctx context.Context, l *Locker, c *call, err error) error
 }
 
 // splitRetry retries split votes, until a competing value has stayed for so long that it must be a holder's.
@@ -60,6 +55,7 @@ type splitRetry struct {
 	inQuarantine error
 }
 
+// await is called when an attempt has failed with err. It sleeps until the next attempt, or returns the call's final error.
 func (r *splitRetry) await(ctx context.Context, l *Locker, c *call, err error) error {
 	c.lastErr = l.fromEngine(c.name, err)
 	failure, isFailure := errors.AsType[*quorum.MissError](err)

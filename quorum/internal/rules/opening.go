@@ -26,8 +26,8 @@ type Report struct {
 // A Policy has the settings of quorum.GuardRules with the same names.
 type Policy struct{ Strict, StrictTokens bool }
 
-// ByOperator is the value of Opening.Left for a node that only an operator can open.
-const ByOperator time.Duration = math.MaxInt64
+// Endless is the value of Opening.Left for a node that only an operator can open.
+const Endless time.Duration = math.MaxInt64
 
 // An Opening says whether, when and how a node may vote again.
 type Opening struct {
@@ -91,7 +91,7 @@ func (p Policy) Decide(reports []Report, length time.Duration) []Opening {
 		if suppliers < Majority(len(reports)) {
 			o.Floor, o.FloorByClock = byClocks, true
 			if p.StrictTokens {
-				o.Left = ByOperator
+				o.Left = Endless
 			}
 		}
 		openings[i] = o

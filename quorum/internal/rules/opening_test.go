@@ -41,7 +41,7 @@ func TestDecide_RemainingQuarantineAndTokenFloor(t *testing.T) {
 		"full quarantine if a node is unreachable":                {found: []Report{fresh, fresh, unknown}, want: Opening{Quarantined: true, Left: wait, Floor: byClock, FloorByClock: true}},
 		"full quarantine for a single new node":                   {found: []Report{fresh}, want: Opening{Quarantined: true, Left: wait, Floor: byClock, FloorByClock: true}},
 		"full quarantine under the strict policy":                 {policy: Policy{Strict: true}, found: []Report{fresh, fresh, fresh}, want: Opening{Quarantined: true, Left: wait, Floor: byClock, FloorByClock: true}},
-		"StrictTokens waits if the floor would be the time":       {policy: Policy{StrictTokens: true}, found: []Report{rested, open, unknown}, want: Opening{Quarantined: true, Left: ByOperator, Floor: byClock, FloorByClock: true}},
+		"StrictTokens waits if the floor would be the time":       {policy: Policy{StrictTokens: true}, found: []Report{rested, open, unknown}, want: Opening{Quarantined: true, Left: Endless, Floor: byClock, FloorByClock: true}},
 		"StrictTokens opens with the other nodes' counters":       {policy: Policy{StrictTokens: true}, found: []Report{rested, open, older}, want: Opening{Quarantined: true, Floor: 700}},
 		"a clock that is set back prolongs the quarantine":        {found: []Report{{Known: true, Now: now, FirstAsked: now + time.Minute, Opened: true}, open, older}, want: Opening{Quarantined: true, Left: wait + time.Minute, Floor: 700}},
 		"a floor from the time uses the clock furthest ahead":     {found: []Report{rested, {Known: true, Now: 2 * now, Open: true}, unknown}, want: Opening{Quarantined: true, Floor: uint64((2*now + time.Second).Microseconds()), FloorByClock: true}},

@@ -11,7 +11,7 @@ import (
 // A Request is what a claim has sent to one node. A claim is a client's record of one value under one key.
 type Request struct {
 	Kind Kind
-	// Resumes is the field of [Op].
+	// Resumes is true if the client takes over a value that it does not hold yet.
 	Resumes bool
 	// Sent was read before the request left, so the node has executed the request later.
 	Sent clock.Instant

@@ -10,10 +10,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/waiting"
 )
 
-// An Attempt is one attempt of a call to acquire any of the permits.
-type Attempt struct {
+// A Choice is what one attempt of a call needs in order to choose among the permits.
+type Choice struct {
 	*waiting.Call
-	// Acquire makes one attempt on the lock with this key. list becomes the field of [quorum.Terms].
+	// Acquire makes one attempt on the lock with this key. list becomes [quorum.Terms.List].
 	Acquire func(ctx context.Context, key string, list *quorum.List) (*quorum.Claim, error)
 	// Holders is set to the lock value of each permit's holder if all permits are taken.
 	Holders []string
@@ -28,7 +28,7 @@ type Attempt struct {
 // client gets the permit first.
 //
 // If a scan finds several free permits, the next calls in the queue try these permits first, without scanning again.
-func (p *Set) Claim(ctx context.Context, c *Attempt) (*quorum.Claim, error) {
+func (p *Set) Claim(ctx context.Context, c *Choice) (*quorum.Claim, error) {
 	waits := c.Try.Waiter != nil
 	if waits {
 		if slot, found := p.reserveFree(); found {
@@ -77,7 +77,7 @@ const maxTries = 3
 // claimFree scans for free permits, and tries to acquire one of them. refusal is the error from the permit that the call
 // tried first, or nil. If the scan found free permits but other clients competed for them, the error is a split vote, which
 // makes a waiting call retry soon.
-func (p *Set) claimFree(ctx context.Context, c *Attempt, refusal *quorum.MissError) (*quorum.Claim, error) {
+func (p *Set) claimFree(ctx context.Context, c *Choice, refusal *quorum.MissError) (*quorum.Claim, error) {
 	scan, err := p.peek(ctx, c, refusal)
 	if err != nil {
 		return nil, err
@@ -107,7 +107,7 @@ func (p *Set) claimFree(ctx context.Context, c *Attempt, refusal *quorum.MissErr
 
 // claimScanned tries up to maxTries of the permits that scan found free, until it acquires one. It returns nil, nil if all
 // of them are refused.
-func (p *Set) claimScanned(ctx context.Context, c *Attempt, scan *scanResult) (*quorum.Claim, error) {
+func (p *Set) claimScanned(ctx context.Context, c *Choice, scan *scanResult) (*quorum.Claim, error) {
 	free := scan.free
 	c.MoreFree = len(free) > 1
 	p.setFree(nil)
@@ -179,7 +179,7 @@ func (s *scanResult) markTaken(slot int, holder string, left time.Duration) {
 }
 
 // peek scans the permits on a single node. refusal is the error from the permit that the call tried first, or nil.
-func (p *Set) peek(ctx context.Context, c *Attempt, refusal *quorum.MissError) (*scanResult, error) {
+func (p *Set) peek(ctx context.Context, c *Choice, refusal *quorum.MissError) (*scanResult, error) {
 	engine := p.Engine
 	replies, err := engine.Look(ctx, p.scanned, c.Params.Timeout)
 	for tries := 1; errors.Is(err, quorum.ErrBusy) && tries < waiting.TriesWhileBusy; tries++ {

@@ -59,7 +59,7 @@ type Scheduler[L any] struct {
 	closed    bool
 	// wakeAt is when the goroutine's timer fires next.
 	wakeAt clock.Instant
-	// probeAt is when to call probe next.
+	// probeAt is when to call Probe next.
 	probeAt clock.Instant
 	done    sync.WaitGroup
 }
