@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock/internal/doctor"
@@ -41,9 +42,11 @@ type Finding struct {
 
 // String returns the finding on one line.
 func (f Finding) String() string {
-	return doctor.Finding{
-		Severity: doctor.Severity(f.Severity), Code: f.Code, Node: f.Node, Found: f.Found, Risk: f.Risk, Fix: f.Fix,
-	}.String()
+	about := f.Found
+	if f.Node != "" {
+		about = f.Node + ": " + f.Found
+	}
+	return fmt.Sprintf("%v: %s; risk: %s; fix: %s", f.Severity, about, f.Risk, f.Fix)
 }
 
 // A Severity is how serious a [Finding] is.
@@ -117,12 +120,15 @@ func newCheckReport(from doctor.CheckReport) CheckReport {
 		})
 	}
 	for _, n := range from.Nodes {
-		node := NodeCheck{
-			Node: n.Node, Version: n.Version, Role: n.Role, RunID: n.RunID, Uptime: n.Uptime, Persistence: n.Persistence,
-			RoundTrip: n.RoundTrip, Clock: n.Clock, Guard: newNodeGuard(n.Guard), Err: n.Err,
+		node := NodeCheck{Node: n.Node, Persistence: n.Persistence, RoundTrip: n.RoundTrip, Clock: n.Clock, Guard: newNodeGuard(n.Guard), Err: n.Failure}
+		if n.Told {
+			node.Role, node.RunID, node.Uptime = n.Role, n.RunID, n.Uptime
+		}
+		if n.Told && n.Version != "" {
+			node.Version = n.Product + " " + n.Version
 		}
 		if g := n.Group; g != nil {
-			node.Group = &GroupCheck{Primary: g.Primary, Replicas: g.Replicas, Online: g.Online, Working: g.Working, Tag: g.Tag, Slot: g.Slot}
+			node.Group = &GroupCheck{Primary: g.Primary, Replicas: g.Declared, Online: g.Online, Working: g.Working, Tag: g.Tag, Slot: g.Slot}
 		}
 		report.Nodes = append(report.Nodes, node)
 	}

@@ -1,66 +1,74 @@
 package redlock
 
 import (
-	"fmt"
+	"errors"
 	"reflect"
 	"testing"
+	"time"
 
+	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/redlock/internal/doctor"
 )
 
-// A field that is added to the types of package doctor must also reach the public report.
-func TestNewCheckReport_CopiesEveryField(t *testing.T) {
-	var from doctor.CheckReport
-	fillExported(reflect.ValueOf(&from).Elem(), new(int))
-	got, want := exportedValues(reflect.ValueOf(newCheckReport(from))), exportedValues(reflect.ValueOf(from))
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("the public report is\n%v\nwant\n%v", got, want)
+func TestNewCheckReport_FillsEveryField(t *testing.T) {
+	failure, clk := errors.New("refused"), ClockStats{Known: true, Steps: 1}
+	from := doctor.CheckReport{
+		Spacing:  time.Minute,
+		Findings: []doctor.Finding{{Severity: doctor.Fault, Code: "code", Node: "a", Found: "found", Risk: "risk", Fix: "fix"}},
+		Nodes: []doctor.NodeReport{{
+			NodeExamination: quorum.NodeExamination{Node: "a", Told: true, Examination: quorum.Examination{
+				Product: "redis", Version: "7", Role: "master", RunID: "run", Uptime: time.Hour,
+				Group: &quorum.GroupExamination{Primary: "p", Declared: 3, Online: 2, Working: 1, Tag: "tag", Slot: 4},
+			}},
+			Persistence: "always", RoundTrip: time.Second, Clock: clk, Guard: doctor.NodeGuard{State: doctor.VotingUnknown}, Failure: failure,
+		}},
+	}
+	want := CheckReport{
+		Spacing:  time.Minute,
+		Findings: []Finding{{Severity: Fault, Code: "code", Node: "a", Found: "found", Risk: "risk", Fix: "fix"}},
+		Nodes: []NodeCheck{{
+			Node: "a", Version: "redis 7", Role: "master", RunID: "run", Uptime: time.Hour,
+			Group:       &GroupCheck{Primary: "p", Replicas: 3, Online: 2, Working: 1, Tag: "tag", Slot: 4},
+			Persistence: "always", RoundTrip: time.Second, Clock: clk, Err: failure,
+		}},
+	}
+	if got := newCheckReport(from); !reflect.DeepEqual(got, want) { //nolint:govet // the error must be the same value
+		t.Errorf("the public report is\n%+v\nwant\n%+v", got, want)
 	}
 }
 
-// fillExported recursively sets all exported fields of v to nonzero values. Each field gets a different value, except for
-// bools, which are all true.
-func fillExported(v reflect.Value, counter *int) {
-	*counter++
-	switch v.Kind() {
-	case reflect.Struct:
-		for field, value := range v.Fields() {
-			if field.IsExported() {
-				fillExported(value, counter)
-			}
-		}
-	case reflect.Slice:
-		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
-		fillExported(v.Index(0), counter)
-	case reflect.Pointer:
-		v.Set(reflect.New(v.Type().Elem()))
-		fillExported(v.Elem(), counter)
-	case reflect.Interface:
-		v.Set(reflect.ValueOf(fmt.Errorf("error %d", *counter)))
-	case reflect.Bool:
-		v.SetBool(true)
-	default:
-		v.Set(reflect.ValueOf(*counter).Convert(v.Type()))
+func TestNewNodeGuard_DescribesEachState(t *testing.T) {
+	failure, epoch := errors.New("no reply"), time.Unix(0, 0)
+	tests := map[string]struct {
+		from quorum.NodeGuard
+		want NodeGuard
+	}{
+		"silent": {quorum.NodeGuard{Node: "a", Err: failure}, NodeGuard{Node: "a", Err: failure}},
+		"open": {
+			quorum.NodeGuard{GuardState: quorum.GuardState{RunID: "run", FirstAsked: 1, Uptime: 2, Open: true, Opened: true, MaxTTL: 3, Lowered: 4, Size: 5}},
+			NodeGuard{RunID: "run", FirstAsked: epoch.Add(1), Uptime: 2, Open: true, State: Voting, MaxTTL: 3, LoweredTo: 4, Nodes: 5},
+		},
+		"waits for Bootstrap": {
+			quorum.NodeGuard{GuardState: quorum.GuardState{Opened: true}, Left: quorum.NoExpiry},
+			NodeGuard{FirstAsked: epoch, State: Restarted, Quarantine: -1, Reason: "the server has restarted"},
+		},
+		"a replica has connected": {
+			quorum.NodeGuard{GuardState: quorum.GuardState{Open: true, Term: quorum.Term{
+				ID: "id", Cause: quorum.TermEviction, Repeats: 3, Pending: quorum.TermReconnection, Avoidable: true,
+			}}},
+			NodeGuard{FirstAsked: epoch, Open: true, State: Voting, Cause: "eviction", Recurring: true, Unconfirmed: true},
+		},
+		"a term is due": {
+			quorum.NodeGuard{GuardState: quorum.GuardState{Open: true, Opened: true, Term: quorum.Term{ID: "id", Pending: quorum.TermEviction}}, Left: 7},
+			NodeGuard{
+				FirstAsked: epoch, State: Restarted, Quarantine: 7, Pending: true, Cause: "eviction",
+				Reason: "the primary has evicted keys (cause: eviction)",
+			},
+		},
 	}
-}
-
-// exportedValues converts the exported contents of v to maps and strings, so that values of two different struct types
-// with the same fields can be compared.
-func exportedValues(v reflect.Value) any {
-	switch v.Kind() {
-	case reflect.Struct:
-		fields := make(map[string]any)
-		for field, value := range v.Fields() {
-			if field.IsExported() {
-				fields[field.Name] = exportedValues(value)
-			}
+	for name, tc := range tests {
+		if got := newNodeGuard(doctor.Guards([]quorum.NodeGuard{tc.from})[0]); got != tc.want {
+			t.Errorf("%s:\n%+v\nwant\n%+v", name, got, tc.want)
 		}
-		return fields
-	case reflect.Slice:
-		return exportedValues(v.Index(0))
-	case reflect.Pointer:
-		return exportedValues(v.Elem())
-	default:
-		return fmt.Sprintf("%#v", v)
 	}
 }

@@ -56,12 +56,35 @@ type NodeGuard struct {
 	Err error
 }
 
-func newNodeGuard(g doctor.NodeGuard) NodeGuard {
-	return NodeGuard{
-		Node: g.Node, RunID: g.RunID, FirstAsked: g.FirstAsked, Uptime: g.Uptime, Open: g.Open, State: VotingState(g.State),
-		Quarantine: g.Quarantine, MaxTTL: g.MaxTTL, LoweredTo: g.LoweredTo, Nodes: g.Nodes, Err: g.Err,
-		Reason: g.Reason, Cause: g.Cause, Recurring: g.Recurring, Pending: g.Pending, Unconfirmed: g.Unconfirmed,
+func newNodeGuard(from doctor.NodeGuard) NodeGuard {
+	g := NodeGuard{
+		Node: from.Node, RunID: from.RunID, Uptime: from.Uptime, Open: from.State == doctor.Voting, State: VotingState(from.State),
+		Quarantine: publicDuration(from.Left), MaxTTL: from.MaxTTL, LoweredTo: from.Lowered, Nodes: from.Size, Err: from.Err,
+		Recurring: from.Term.Recurs(), Pending: from.Term.IsDue(), Unconfirmed: from.Term.Avoidable,
 	}
+	if g.State == VotingUnknown {
+		return g
+	}
+	g.FirstAsked = time.Unix(0, int64(from.FirstAsked))
+	if !g.Open {
+		g.Reason = from.QuarantineReason()
+	}
+	switch {
+	case from.Term.ID == "": // not a replicated group
+	case g.Pending:
+		g.Cause = from.Term.Pending.String()
+	default:
+		g.Cause = from.Term.Cause.String()
+	}
+	return g
+}
+
+// publicDuration replaces [quorum.NoExpiry] by the negative duration with which this package reports an endless time.
+func publicDuration(left time.Duration) time.Duration {
+	if left == quorum.NoExpiry {
+		return -1
+	}
+	return left
 }
 
 // A VotingState says whether a node can grant locks, and if not, why.
@@ -84,7 +107,10 @@ const (
 )
 
 // String returns "voting", "never-voted", "restarted", "data-lost" or "unknown".
-func (s VotingState) String() string { return doctor.VotingState(s).String() }
+func (s VotingState) String() string {
+	names := map[VotingState]string{Voting: "voting", NeverVoted: "never-voted", Restarted: "restarted", DataLost: "data-lost"}
+	return cmp.Or(names[s], "unknown")
+}
 
 // Guards returns the state of the restart guard on every node: whether the node votes, and if not, why. It waits for all
 // nodes, but at most for a second. With [GuardOff] the result is empty.

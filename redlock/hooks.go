@@ -4,8 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"time"
-
-	"github.com/quorumlock/quorumlock/quorum"
 )
 
 // Hooks are functions that are called when something happens to a lock or a node. Any hook may be nil, and then costs
@@ -334,13 +332,4 @@ func LogHooks(logger *slog.Logger) Hooks {
 			warn("lock node's clock has run ahead", "node", e.Node, "ahead", e.Ahead)
 		},
 	}
-}
-
-// quarantinedEvent builds the public event from the engine's report, in which quorum.NoExpiry means "until Bootstrap".
-func (l *Locker) quarantinedEvent(node string, left time.Duration) QuarantinedEvent {
-	reason := l.engine.ExplainQuarantine(node, left).Reason
-	if left == quorum.NoExpiry {
-		left = -1
-	}
-	return QuarantinedEvent{Node: node, Left: left, Reason: reason}
 }

@@ -109,10 +109,7 @@ func nodeStatus(reply quorum.NodeAnswer) NodeStatus {
 		node.Held = true
 		node.Value = reply.Holder
 		node.Holder = holderLabel(reply.Holder)
-		node.Remaining = reply.Remaining
-		if reply.Remaining == quorum.NoExpiry {
-			node.Remaining = -1
-		}
+		node.Remaining = publicDuration(reply.Remaining)
 	case quorum.Failed:
 		node.Err = reply.Err
 	}

@@ -4,7 +4,6 @@ package doctor
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
@@ -106,69 +105,26 @@ func (s Severity) String() string {
 	return "unknown"
 }
 
-// A Finding is a problem that a [Check] has found.
+// A Finding is a problem that a [Check] has found. Package redlock documents the fields.
 type Finding struct {
-	Severity Severity
-	// Code is a machine-readable identifier of the kind of finding, for example "eviction".
-	Code string
-	// Node is the node concerned. It is empty if the finding is about the whole fleet or this client.
-	Node string
-	// Found says what was found, Risk what may go wrong because of it, and Fix what to do.
-	Found, Risk, Fix string
+	Severity                     Severity
+	Code, Node, Found, Risk, Fix string
 }
 
-// String returns the finding on one line.
-func (f Finding) String() string {
-	about := f.Found
-	if f.Node != "" {
-		about = f.Node + ": " + f.Found
-	}
-	return fmt.Sprintf("%v: %s; risk: %s; fix: %s", f.Severity, about, f.Risk, f.Fix)
-}
-
-// A CheckReport is the result of a [Check].
+// A CheckReport is the result of a [Check]. Package redlock documents the fields.
 type CheckReport struct {
-	_ struct{}
-
-	// Findings are sorted by severity, the worst first.
 	Findings []Finding
-	// Nodes has what is known about each node, in the order in which they were given.
-	Nodes []NodeCheck
-	// Spacing is how long to wait between the restarts of two nodes in a rolling restart.
-	Spacing time.Duration
+	Nodes    []NodeReport
+	Spacing  time.Duration
 }
 
-// A NodeCheck is what is known about a node. Fields are empty if the node does not report them, or if the Redis user lacks
-// the permission to read them.
-type NodeCheck struct {
-	_ struct{}
-
-	Node string
-	// Version is the server's product and version, such as "redis 7.0.15". Role is "master" if it accepts writes. RunID
-	// identifies the current run of its process, and Uptime is how long the process has been running.
-	Version, Role, RunID string
-	Uptime               time.Duration
-	// Persistence is "none" for a server without an append-only file, even if it takes snapshots. Otherwise it is the
-	// value of appendfsync, "always", "everysec" or "no", or "unknown".
+// A NodeReport is a node's examination, and what else the check has learned about the node.
+type NodeReport struct {
+	quorum.NodeExamination
 	Persistence string
-	// RoundTrip is the shortest time in which the node has replied.
-	RoundTrip time.Duration
-	Clock     quorum.ClockState
-	// Guard says whether the node votes. Without the restart guard its State is VotingUnknown.
-	Guard NodeGuard
-	// Group is nil unless the node is a replicated group that has replied. The other fields then describe its primary.
-	Group *GroupCheck
-	// Err is why the node does not take part in locking, or has not replied: a [*quorum.NodeError].
-	Err error
-}
-
-// A GroupCheck is what is known about a replicated group. Package redlock documents the fields.
-type GroupCheck struct {
-	_ struct{}
-
-	Primary          string
-	Replicas, Online int
-	Working          int
-	Tag              string
-	Slot             int
+	RoundTrip   time.Duration
+	Clock       quorum.ClockState
+	Guard       NodeGuard
+	// Failure is why the node does not take part in locking, or has not replied: a [*quorum.NodeError].
+	Failure error
 }

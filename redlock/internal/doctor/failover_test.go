@@ -113,7 +113,7 @@ func TestReport_SendsClientsOfDemotedPrimaryToSentinels(t *testing.T) {
 
 func TestReport_OffersForcedBootstrapOnlyForEndlessQuarantine(t *testing.T) {
 	for _, state := range []VotingState{Restarted, NeverVoted, DataLost} {
-		for left, want := range map[time.Duration]bool{time.Second: false, -1: true} {
+		for left, want := range map[time.Duration]bool{time.Second: false, quorum.NoExpiry: true} {
 			x := healthy()
 			quarantined(3, state, left)(change{observations: &x})
 			findings := x.report().Findings

@@ -232,7 +232,7 @@ func hasNotEvicted(s nodeFacts) []Finding {
 // isInUse reports a server that clients have so far used only as a single server. The first client that uses it as a
 // replicated group will start a quarantine.
 func isInUse(s nodeFacts) []Finding {
-	if !s.Group.Unused || !s.guard.Pending {
+	if !s.Group.Unused || !s.guard.Term.IsDue() {
 		return nil
 	}
 	quarantine := s.Drift.Quarantine(max(s.MaxTTL, s.guard.MaxTTL)).Round(100 * time.Millisecond)

@@ -9,37 +9,10 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
-// A NodeGuard describes whether a node votes, and why.
+// A NodeGuard is a node's guard state, and what follows from it. The zero value has the State VotingUnknown.
 type NodeGuard struct {
-	Node string
-	// RunID is the run_id of the server's process.
-	RunID string
-	// FirstAsked is when the node got its first request after it started or lost its data, by its own clock. Uptime is how
-	// long its process has run.
-	FirstAsked time.Time
-	Uptime     time.Duration
-	// Open reports whether the node votes.
-	Open bool
-	// State says why the node votes or does not vote.
+	quorum.NodeGuard
 	State VotingState
-	// Quarantine is how long until the node votes. It is negative if the node waits for Bootstrap.
-	Quarantine time.Duration
-	// Reason is the recorded reason for the quarantine, or "" if there is no quarantine or no record.
-	Reason string
-	// Package redlock documents these fields, which describe the term of a replicated group.
-	Cause                           string
-	Recurring, Pending, Unconfirmed bool
-	// MaxTTL is the largest MaxTTL that any client has reported to the node.
-	MaxTTL time.Duration
-	// LoweredTo is the MaxTTL that the command redlock lower-ttl last set, or 0. If MaxTTL is longer, a client has raised
-	// it again.
-	LoweredTo time.Duration
-	// Nodes is the number of nodes in the fleet, as the first client reported it to the node.
-	Nodes int
-	// Err is why the node has not replied, or does not accept this client: a [*quorum.NodeError].
-	Err error
-
-	term quorum.Term
 }
 
 // MayGrant reports whether the restart guard lets the node grant the next lock that a client requests.
@@ -71,14 +44,6 @@ const (
 	DataLost
 )
 
-// String returns "voting", "never-voted", "restarted", "data-lost" or "unknown".
-func (s VotingState) String() string {
-	if names := [...]string{"unknown", "voting", "never-voted", "restarted", "data-lost"}; int(s) < len(names) {
-		return names[s]
-	}
-	return "unknown"
-}
-
 // votingState returns the state that follows from a node's reply.
 func votingState(s quorum.NodeGuard) VotingState {
 	switch {
@@ -107,13 +72,8 @@ func UntilQuorum(guards []NodeGuard, need int) (left time.Duration, quarantined,
 		case g.MayGrant():
 			need--
 		default:
-			wait := g.Quarantine
-			if wait < 0 {
-				wait = quorum.NoExpiry
-			}
-			waits = append(waits, wait)
-			cause := &quorum.QuarantineError{Left: wait, Reason: g.Reason, Remedy: g.term.Remedy()}
-			quarantined = append(quarantined, &quorum.NodeError{Node: g.Node, Err: cause})
+			waits = append(waits, g.Left)
+			quarantined = append(quarantined, &quorum.NodeError{Node: g.Node, Err: g.QuarantineError(g.Left)})
 		}
 	}
 	left, ok := quorum.QuarantineEnd(waits, need)
@@ -123,38 +83,12 @@ func UntilQuorum(guards []NodeGuard, need int) (left time.Duration, quarantined,
 	return left, quarantined, failed
 }
 
-// Guards converts the engine's guard states to the public NodeGuard type.
-func Guards(states []quorum.NodeGuard) []NodeGuard {
-	guards := make([]NodeGuard, 0, len(states))
+// Guards adds the voting state to each of the engine's guard states.
+func Guards(states []quorum.NodeGuard) (guards []NodeGuard) {
 	for _, s := range states {
-		g := NodeGuard{
-			Node: s.Node, RunID: s.RunID, Uptime: s.Uptime, Open: s.Open && !s.Term.IsDue(), term: s.Term,
-			Cause: causeName(s.Term), Recurring: s.Term.Recurs(), Pending: s.Term.IsDue(), Unconfirmed: s.Term.Avoidable,
-			State: votingState(s), Quarantine: s.Left, MaxTTL: s.MaxTTL, LoweredTo: s.Lowered, Nodes: s.Size, Err: s.Err,
-		}
-		if s.Err == nil {
-			g.FirstAsked = time.Unix(0, int64(s.FirstAsked))
-		}
-		if s.Err == nil && !g.Open {
-			g.Reason = s.QuarantineReason()
-		}
-		if s.Left == quorum.NoExpiry {
-			g.Quarantine = -1
-		}
-		guards = append(guards, g)
+		guards = append(guards, NodeGuard{s, votingState(s)})
 	}
 	return guards
-}
-
-// causeName returns the name of the cause of a group's pending or latest quarantine, or "" for other nodes.
-func causeName(t quorum.Term) string {
-	switch {
-	case t.ID == "":
-		return ""
-	case t.IsDue():
-		return t.Pending.String()
-	}
-	return t.Cause.String()
 }
 
 // acceptsClient finds nodes that refuse this client, or whose restart guard state cannot be read.
@@ -182,15 +116,15 @@ func mayVote(s nodeFacts) []Finding {
 		return finding(Note, "due", "the quarantine is over",
 			"none: the node grants the next lock that a client requests", "none needed")
 	}
-	if s.Replicated && (s.guard.State == Restarted || s.guard.Open && s.guard.Unconfirmed) {
+	if s.Replicated && (s.guard.State == Restarted || s.guard.State == Voting && s.guard.Term.Avoidable) {
 		return groupMayVote(s)
 	}
 	const risk = "the node grants no locks until then, so fewer failures are tolerated"
-	left := timeLeft(s.guard.Quarantine)
+	left := timeLeft(s.guard.Left)
 	switch s.guard.State {
 	case NeverVoted:
 		fix := waitForQuarantine + "; if all nodes are new and no client holds a lock, redlock bootstrap ends it at once"
-		if s.guard.Quarantine < 0 {
+		if s.guard.Left == quorum.NoExpiry {
 			fix = "if no client holds a lock, run redlock bootstrap (with --force if other nodes are in use)"
 		}
 		return finding(Warning, "never-voted", "in quarantine "+left+": new, or restarted without its data", risk, fix)
@@ -210,18 +144,18 @@ func mayVote(s nodeFacts) []Finding {
 // groupMayVote reports the quarantine of a group that has voted before, whether it is running, pending or probably avoidable.
 func groupMayVote(s nodeFacts) []Finding {
 	switch g := s.guard; {
-	case g.Open:
+	case g.State == Voting:
 		return finding(Note, "unconfirmed", "a replica has connected, and no client that takes locks has checked the group since",
 			"probably none: the next client starts a quarantine only if the other replicas have not stayed attached", "none needed")
-	case g.Pending && s.Group != nil && s.Group.Unused:
+	case g.Term.IsDue() && s.Group != nil && s.Group.Unused:
 		return nil // isInUse reports that, with the steps that spare the running clients
-	case g.Pending:
-		return finding(Warning, "pending-quarantine", "a quarantine is pending, because "+g.Reason,
+	case g.Term.IsDue():
+		return finding(Warning, "pending-quarantine", "a quarantine is pending, because "+g.QuarantineReason(),
 			"the next client that takes locks starts the quarantine, and gets no lock until it is over",
-			pendingFix(g.MaxTTL)+"; to prevent more, "+g.term.Pending.Remedy())
+			pendingFix(g.MaxTTL)+"; to prevent more, "+g.Term.Pending.Remedy())
 	default:
-		return finding(Warning, "restarted", "in quarantine "+timeLeft(g.Quarantine)+", because "+g.Reason,
-			"the group grants no new locks until then; holders keep renewing theirs", "wait; to prevent more, "+g.term.Cause.Remedy())
+		return finding(Warning, "restarted", "in quarantine "+timeLeft(g.Left)+", because "+g.QuarantineReason(),
+			"the group grants no new locks until then; holders keep renewing theirs", "wait; to prevent more, "+g.Term.Cause.Remedy())
 	}
 }
 
@@ -238,7 +172,7 @@ func pendingFix(maxTTL time.Duration) string {
 
 // staysOutOfQuarantine reports a group whose quarantines keep recurring, even between two of them.
 func staysOutOfQuarantine(s nodeFacts) []Finding {
-	t := s.guard.term
+	t := s.guard.Term
 	if !t.Recurs() {
 		return nil
 	}
@@ -249,12 +183,12 @@ func staysOutOfQuarantine(s nodeFacts) []Finding {
 // isDueToOpen reports whether the node's quarantine has expired, so that the next client that acquires a lock will open the
 // node for votes. A Check never opens a node.
 func isDueToOpen(g NodeGuard) bool {
-	return g.State != Voting && g.State != VotingUnknown && g.Quarantine == 0
+	return g.State != Voting && g.State != VotingUnknown && g.Left == 0
 }
 
 // timeLeft describes how long a quarantine lasts.
 func timeLeft(d time.Duration) string {
-	if d < 0 {
+	if d == quorum.NoExpiry {
 		return "until you run redlock bootstrap --force"
 	}
 	return fmt.Sprintf("for another %v", max(d.Round(time.Second), time.Second))
@@ -305,7 +239,7 @@ func (x observations) needsBootstrap() bool {
 	if left, quarantined, _ := UntilQuorum(x.guards, x.need); len(quarantined) > 0 {
 		return left == quorum.NoExpiry
 	}
-	return slices.ContainsFunc(x.guards, func(g NodeGuard) bool { return g.State != VotingUnknown && g.Quarantine < 0 })
+	return slices.ContainsFunc(x.guards, func(g NodeGuard) bool { return g.State != VotingUnknown && g.Left == quorum.NoExpiry })
 }
 
 // sameMaxTTL finds nodes that remember a longer MaxTTL than this client's.
@@ -313,7 +247,7 @@ func (x observations) sameMaxTTL() []Finding {
 	longest, lowered := time.Duration(0), time.Duration(0)
 	for _, g := range x.guards {
 		if g.MaxTTL > longest {
-			longest, lowered = g.MaxTTL, g.LoweredTo
+			longest, lowered = g.MaxTTL, g.Lowered
 		}
 	}
 	if longest <= x.MaxTTL {

@@ -69,7 +69,9 @@ func (x observations) report() CheckReport {
 	r := CheckReport{Spacing: x.spacing()}
 	for i := range x.nodes {
 		s := x.nodeFacts(i)
-		r.Nodes = append(r.Nodes, s.check())
+		r.Nodes = append(r.Nodes, NodeReport{
+			NodeExamination: s.NodeExamination, Persistence: s.persistence(), RoundTrip: s.rtt, Clock: s.clock, Guard: s.guard, Failure: s.failed(),
+		})
 		rules := nodeRules
 		if s.IsSentinel {
 			rules = []func(nodeFacts) []Finding{isNoSentinel} // the other rules are about servers that store data
@@ -94,20 +96,6 @@ func (x observations) nodeFacts(i int) nodeFacts {
 		s.guard = x.guards[i]
 	}
 	return s
-}
-
-func (s nodeFacts) check() NodeCheck {
-	c := NodeCheck{Node: s.Node, RoundTrip: s.rtt, Clock: s.clock, Guard: s.guard, Err: s.failed()}
-	if s.Told {
-		c.Role, c.RunID, c.Uptime, c.Persistence = s.Role, s.RunID, s.Uptime, s.persistence()
-		if s.Version != "" {
-			c.Version = s.Product + " " + s.Version
-		}
-	}
-	if g := s.Group; g != nil {
-		c.Group = &GroupCheck{Primary: g.Primary, Replicas: g.Declared, Online: g.Online, Working: g.Working, Tag: g.Tag, Slot: g.Slot}
-	}
-	return c
 }
 
 func (s nodeFacts) persistence() string {

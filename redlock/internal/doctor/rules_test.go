@@ -27,7 +27,7 @@ func healthy() observations {
 		}
 		x.nodes = append(x.nodes, n)
 		x.rtts = append(x.rtts, time.Millisecond)
-		x.guards = append(x.guards, NodeGuard{Node: name, RunID: n.RunID, Open: true, State: Voting, MaxTTL: x.MaxTTL, Nodes: 5})
+		x.guards = append(x.guards, NodeGuard{quorum.NodeGuard{Node: name, GuardState: quorum.GuardState{Open: true, MaxTTL: x.MaxTTL}}, Voting})
 		x.states = append(x.states, quorum.NodeState{Name: name, Clock: quorum.ClockState{
 			Known: true, OffsetError: time.Millisecond / 2, RateError: 0.001,
 		}})
@@ -62,13 +62,13 @@ func TestReport_FindsProblemsOfIndependentServers(t *testing.T) {
 		"a node that has never voted":          {quarantined(1, NeverVoted, time.Second), "[warning never-voted 1]"},
 		"new nodes whose quarantine is over":   {quarantined(3, NeverVoted, 0), "[note due 1 note due 2 note due 3]"},
 		"a node that has restarted":            {quarantined(1, Restarted, time.Second), "[warning restarted 1]"},
-		"a node that has lost its data":        {quarantined(1, DataLost, -1), "[warning data-lost 1]"},
+		"a node that has lost its data":        {quarantined(1, DataLost, quorum.NoExpiry), "[warning data-lost 1]"},
 		"a majority in quarantine":             {quarantined(3, Restarted, time.Second), "[fault quarantine 0 warning restarted 1 warning restarted 2 warning restarted 3]"},
 		"a node of another fleet": {func(x change) {
-			x.guards[1] = NodeGuard{Err: &quorum.NodeError{Err: &quorum.FleetError{Size: 3, Mine: 5}}}
+			x.guards[1] = NodeGuard{NodeGuard: quorum.NodeGuard{Err: &quorum.NodeError{Err: &quorum.FleetError{Size: 3, Mine: 5}}}}
 		}, "[fault fleet 2]"},
 		"a node on which the restart guard fails": {func(x change) {
-			x.guards[1] = NodeGuard{Err: &quorum.NodeError{Err: errors.New("NOPERM no")}}
+			x.guards[1] = NodeGuard{NodeGuard: quorum.NodeGuard{Err: &quorum.NodeError{Err: errors.New("NOPERM no")}}}
 		}, "[fault guard 2]"},
 		"another client with longer leases":              {func(x change) { x.guards[0].MaxTTL = time.Hour }, "[warning max-ttl 0]"},
 		"no guard":                                       {func(x change) { x.guards = nil }, "[warning guard-off 0]"},
@@ -135,7 +135,7 @@ func TestReport_FindsProblemsOfIndependentServers(t *testing.T) {
 func quarantined(nodes int, why VotingState, left time.Duration) func(change) {
 	return func(x change) {
 		for i := range nodes {
-			x.guards[i].Open, x.guards[i].State, x.guards[i].Quarantine = false, why, left
+			x.guards[i].Open, x.guards[i].State, x.guards[i].Left = false, why, left
 		}
 	}
 }
@@ -144,7 +144,7 @@ func TestReport_StatesQuarantineLength(t *testing.T) {
 	for _, tc := range []struct {
 		left time.Duration
 		want string
-	}{{12340 * time.Millisecond, "for another 12s"}, {-1, "until you run redlock bootstrap --force"}} {
+	}{{12340 * time.Millisecond, "for another 12s"}, {quorum.NoExpiry, "until you run redlock bootstrap --force"}} {
 		if got := timeLeft(tc.left); got != tc.want {
 			t.Errorf("%v is %q, want %q", tc.left, got, tc.want)
 		}
@@ -169,7 +169,7 @@ func TestReport_SaysHowToLowerMaxTTL(t *testing.T) {
 	for lowered, want := range map[time.Duration]string{
 		0: "the nodes remember a MaxTTL of 10m0s", 30 * time.Second: "to 10m0s again after it was lowered to 30s",
 	} {
-		x.guards[3].LoweredTo = lowered
+		x.guards[3].Lowered = lowered
 		if f := x.sameMaxTTL(); len(f) != 1 || !strings.Contains(f[0].Found, want) ||
 			!strings.Contains(f[0].Risk, "in quarantine for 10m6s") || !strings.Contains(f[0].Fix, "redlock lower-ttl --max-ttl 30s") {
 			t.Errorf("lowered to %v: %v, want %q, and how to lower it", lowered, f, want)
@@ -185,8 +185,8 @@ func TestSpacing_CoversQuarantineAndMargin(t *testing.T) {
 }
 
 func TestUntilQuorum_ReturnsTimeUntilEnoughNodesVote(t *testing.T) {
-	open, silent := NodeGuard{Open: true, State: Voting}, NodeGuard{}
-	quarantined := func(left time.Duration) NodeGuard { return NodeGuard{State: Restarted, Quarantine: left} }
+	open, silent := NodeGuard{State: Voting}, NodeGuard{}
+	quarantined := func(left time.Duration) NodeGuard { return NodeGuard{quorum.NodeGuard{Left: left}, Restarted} }
 	tests := map[string]struct {
 		guards              []NodeGuard
 		left                time.Duration
@@ -196,8 +196,8 @@ func TestUntilQuorum_ReturnsTimeUntilEnoughNodesVote(t *testing.T) {
 		"one in quarantine":       {guards: []NodeGuard{open, quarantined(5), open}},
 		"two in quarantine":       {guards: []NodeGuard{open, quarantined(5), quarantined(3)}, left: 3, quarantined: 2},
 		"all in quarantine":       {guards: []NodeGuard{quarantined(7), quarantined(5), quarantined(3)}, left: 5, quarantined: 3},
-		"one waits for Bootstrap": {guards: []NodeGuard{quarantined(-1), quarantined(5), quarantined(3)}, left: 5, quarantined: 3},
-		"two wait for Bootstrap":  {guards: []NodeGuard{quarantined(-1), quarantined(-1), quarantined(3)}, left: quorum.NoExpiry, quarantined: 3},
+		"one waits for Bootstrap": {guards: []NodeGuard{quarantined(quorum.NoExpiry), quarantined(5), quarantined(3)}, left: 5, quarantined: 3},
+		"two wait for Bootstrap":  {guards: []NodeGuard{quarantined(quorum.NoExpiry), quarantined(quorum.NoExpiry), quarantined(3)}, left: quorum.NoExpiry, quarantined: 3},
 		"too many do not answer":  {guards: []NodeGuard{silent, silent, quarantined(3)}, failed: 2},
 		"one does not answer":     {guards: []NodeGuard{silent, open, quarantined(3)}, left: 3, quarantined: 1, failed: 1},
 		"there is no guard":       {},
