@@ -212,21 +212,10 @@ const (
 
 // String returns "first-use", "new-primary", "eviction", "reconnection", "statistics-reset", "slot-migration" or "unknown".
 func (c TermCause) String() string {
-	switch c {
-	case TermFirstUse:
-		return "first-use"
-	case TermNewPrimary:
-		return "new-primary"
-	case TermEviction:
-		return "eviction"
-	case TermReconnection:
-		return "reconnection"
-	case TermStatisticsReset:
-		return "statistics-reset"
-	case TermSlotMigration:
-		return "slot-migration"
-	}
-	return "unknown"
+	return nameOf(c, []string{
+		TermFirstUse: "first-use", TermNewPrimary: "new-primary", TermEviction: "eviction",
+		TermReconnection: "reconnection", TermStatisticsReset: "statistics-reset", TermSlotMigration: "slot-migration",
+	})
 }
 
 // QuarantineReason returns the recorded reason for the node's latest quarantine, or for the one that is due, as a clause that can

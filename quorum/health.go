@@ -52,12 +52,7 @@ const (
 var conditionNames = [...]string{"granting", "unreachable", "rejecting", "extra-replicas", "missing-replicas", "quarantined"}
 
 // String returns "granting", "unreachable", "rejecting", "extra-replicas", "missing-replicas" or "quarantined".
-func (c Condition) String() string {
-	if int(c) < len(conditionNames) {
-		return conditionNames[c]
-	}
-	return "unknown"
-}
+func (c Condition) String() string { return nameOf(c, conditionNames[:]) }
 
 // OneHot yields the name of every Condition, with true for c and false for the others. Metrics represent a state in this way.
 func (c Condition) OneHot() iter.Seq2[string, bool] {

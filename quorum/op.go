@@ -124,29 +124,18 @@ const (
 
 // String returns the operation's name in lower case.
 func (k Kind) String() string {
-	switch k {
-	case Acquire:
-		return "acquire"
-	case Extend:
-		return "extend"
-	case Heal:
-		return "heal"
-	case Release:
-		return "release"
-	case Inspect:
-		return "inspect"
-	case HandOver:
-		return "handover"
-	case Raise:
-		return "raise"
-	case Hello:
-		return "hello"
-	case Open:
-		return "open"
-	case Withdraw:
-		return "withdraw"
+	return nameOf(k, []string{
+		Acquire: "acquire", Extend: "extend", Heal: "heal", Release: "release", Inspect: "inspect",
+		HandOver: "handover", Raise: "raise", Hello: "hello", Open: "open", Withdraw: "withdraw",
+	})
+}
+
+// nameOf returns the name of a constant from a table that is indexed by the constants, or "unknown".
+func nameOf[C ~uint8](constant C, names []string) string {
+	if int(constant) >= len(names) || names[constant] == "" {
+		return "unknown"
 	}
-	return "unknown"
+	return names[constant]
 }
 
 // Grants reports whether operations of this kind can store a value that was not on the node before. Only such operations
@@ -261,21 +250,7 @@ const (
 
 // String returns the verdict's name in lower case.
 func (v Verdict) String() string {
-	switch v {
-	case Failed:
-		return "failed"
-	case Mine:
-		return "mine"
-	case Free:
-		return "free"
-	case Other:
-		return "other"
-	case Late:
-		return "late"
-	case Quarantined:
-		return "quarantined"
-	}
-	return "unknown"
+	return nameOf(v, []string{Failed: "failed", Mine: "mine", Free: "free", Other: "other", Late: "late", Quarantined: "quarantined"})
 }
 
 // NoExpiry is the value of Answer.Remaining for a key that has no TTL. It is the largest duration.

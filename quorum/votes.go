@@ -25,15 +25,7 @@ const (
 
 // String returns the outcome's name in lower case.
 func (o Outcome) String() string {
-	switch o {
-	case Undecided:
-		return "undecided"
-	case Reached:
-		return "reached"
-	case Missed:
-		return "missed"
-	}
-	return "unknown"
+	return nameOf(o, []string{Undecided: "undecided", Reached: "reached", Missed: "missed"})
 }
 
 // Majority returns the size of the smallest majority of n nodes, n/2+1: any two majorities share a node.

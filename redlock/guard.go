@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -49,17 +50,8 @@ const (
 
 // String returns the policy's name in lower case.
 func (p GuardPolicy) String() string {
-	switch p {
-	case GuardDefault:
-		return "default"
-	case GuardStrict:
-		return "strict"
-	case GuardTrustPersistence:
-		return "trust persistence"
-	case GuardOff:
-		return "off"
-	}
-	return "unknown"
+	names := map[GuardPolicy]string{GuardDefault: "default", GuardStrict: "strict", GuardTrustPersistence: "trust persistence", GuardOff: "off"}
+	return cmp.Or(names[p], "unknown")
 }
 
 // WithGuard sets the policy of the restart guard. Use the same policy for all clients of a fleet. Default [GuardDefault].
