@@ -129,7 +129,7 @@ func (p *peer) abortIfBusy() {
 	if busy {
 		p.aborted.Store(true)
 		p.cancel()
-		p.undos.signal()
+		signal(p.undos.wake)
 	}
 	p.mu.Unlock()
 	if node, can := p.node.(Aborter); can && busy {

@@ -91,10 +91,7 @@ func (d *decision) noteOpen(replied bool) {
 		d.replies++
 	}
 	if size := len(d.engine.peers); int(d.replies) >= Majority(size) && size <= maxTracked {
-		select {
-		case d.done <- struct{}{}:
-		default:
-		}
+		signal(d.done)
 	}
 }
 

@@ -196,10 +196,7 @@ func (p *peer) recordQuarantine(until clock.Instant) {
 		p.engine.spawn(p.engine.monitorNodes)
 		return
 	}
-	select {
-	case m.wake <- struct{}{}:
-	default:
-	}
+	signal(m.wake)
 }
 
 // noticeQuarantine starts the monitor for a quarantine that the node has reported by itself. The monitor's first check finds

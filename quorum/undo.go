@@ -79,15 +79,7 @@ func (p *peer) undoLater(u undo) {
 		p.engine.spawn(p.serveUndos)
 		return
 	}
-	q.signal()
-}
-
-// signal makes serveUndos look at the queue again.
-func (q *undoQueue) signal() {
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
+	signal(q.wake)
 }
 
 // serveUndos sends undos as they become due, and returns when the queue is empty. Once the engine is closing, each undo gets

@@ -178,11 +178,7 @@ func (l *Locker) notOwn(ctx context.Context, cfg *leaseConfig, s search) error {
 	if err := l.engine.RuleOut(ctx, l.keyOf(name), nodeTimeout(cfg.ttl), replies, onlyOwn); err != nil {
 		return l.fromEngine(name, err)
 	}
-	status := Status{Name: name}
-	for _, reply := range replies {
-		status.Nodes = append(status.Nodes, nodeStatus(reply))
-	}
-	l.resolveHolder(&status)
+	status := l.statusOf(name, replies)
 	if !status.Held && mayHideHolder(replies) {
 		if all, err := l.Status(ctx, name); err == nil && all.Holder != cfg.holder {
 			status = all

@@ -64,11 +64,7 @@ func (l *Locker) Status(ctx context.Context, name string) (Status, error) {
 	if err != nil {
 		return Status{}, l.fromEngine(name, err)
 	}
-	status := Status{Name: name}
-	for _, reply := range replies {
-		status.Nodes = append(status.Nodes, nodeStatus(reply))
-	}
-	l.resolveHolder(&status)
+	status := l.statusOf(name, replies)
 	if noQuorum := noQuorumError(replies); noQuorum != nil {
 		return status, fmt.Errorf("%w for %q: %w", ErrNoQuorum, name, noQuorum)
 	}
@@ -116,16 +112,20 @@ func nodeStatus(reply quorum.NodeAnswer) NodeStatus {
 	return node
 }
 
-// resolveHolder sets Held, Shared, Holder, Ticket and Remaining if one lock value is on a majority of status.Nodes.
-func (l *Locker) resolveHolder(status *Status) {
+// statusOf returns the status that the replies show. The lock is held if one lock value is on a majority of the nodes.
+func (l *Locker) statusOf(name string, replies []quorum.NodeAnswer) Status {
+	status := Status{Name: name}
+	for _, reply := range replies {
+		status.Nodes = append(status.Nodes, nodeStatus(reply))
+	}
 	q := quorum.Majority(len(status.Nodes))
 	first, nodes := plurality.Of(status.Nodes, func(node NodeStatus) (string, bool) { return node.Value, node.Held })
 	if nodes < q {
-		return
+		return status
 	}
 	status.Held, status.Holder = true, first.Holder
 	if status.Shared = first.Value == quorum.SharedValue; !status.Shared {
-		status.Ticket = newTicket(0, l.keyOf(status.Name), first.Value)
+		status.Ticket = newTicket(0, l.keyOf(name), first.Value)
 	}
 	var times []time.Duration
 	for _, node := range status.Nodes {
@@ -137,4 +137,5 @@ func (l *Locker) resolveHolder(status *Status) {
 	// descending order; as an unsigned number, the -1 of a key without TTL sorts first.
 	slices.SortFunc(times, func(a, b time.Duration) int { return cmp.Compare(uint64(b), uint64(a)) })
 	status.Remaining = times[q-1]
+	return status
 }

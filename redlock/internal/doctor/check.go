@@ -64,14 +64,7 @@ func (c Check) Run(ctx context.Context, engine *quorum.Engine, key string) (Chec
 func (c Check) watchClocks(ctx context.Context, engine *quorum.Engine, key string) ([]time.Duration, error) {
 	until := c.Clock.Now().Add(c.WatchTime)
 	rtts := make([]time.Duration, engine.Size())
-	timer := c.Clock.NewTimer(0)
-	defer timer.Stop()
 	for {
-		select {
-		case <-timer.C():
-		case <-ctx.Done():
-			return nil, quorum.ContextError(ctx)
-		}
 		if _, err := engine.Inspect(ctx, key, min(timeout, max(c.WatchTime, sampleInterval))); err != nil {
 			return nil, err
 		}
@@ -83,7 +76,9 @@ func (c Check) watchClocks(ctx context.Context, engine *quorum.Engine, key strin
 		if !c.Clock.Now().Before(until) {
 			return rtts, nil
 		}
-		timer.Reset(sampleInterval)
+		if clock.SleepOn(ctx, c.Clock, sampleInterval, nil) != nil {
+			return nil, quorum.ContextError(ctx)
+		}
 	}
 }
 

@@ -209,17 +209,6 @@ func hasNoChains(s nodeFacts) []Finding {
 
 const evictionRisk = "each eviction, of any key, starts a quarantine in which the group grants no locks, and an evicted lock is lost"
 
-// evictsOnGroup returns the finding for a group whose policy allows evictions.
-func evictsOnGroup(s nodeFacts) []Finding {
-	fix := quorum.TermEviction.Remedy()
-	if s.MaxMemory > 0 {
-		return finding(Fault, "eviction",
-			fmt.Sprintf("maxmemory-policy is %s, with maxmemory %d; %d keys were evicted", s.Policy, s.MaxMemory, s.Evicted), evictionRisk, fix)
-	}
-	return finding(Warning, "eviction", fmt.Sprintf("maxmemory-policy is %s, but maxmemory is not set", s.Policy),
-		"once maxmemory is set, "+evictionRisk, fix)
-}
-
 // hasNotEvicted reports evictions that the current settings do not explain.
 func hasNotEvicted(s nodeFacts) []Finding {
 	if s.Evicted == 0 || len(keepsKeys(s)) > 0 && s.MaxMemory > 0 {

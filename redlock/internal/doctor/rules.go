@@ -169,18 +169,19 @@ func isMaster(s nodeFacts) []Finding {
 }
 
 func keepsKeys(s nodeFacts) []Finding {
-	switch {
-	case s.Policy == "" || s.Policy == "noeviction":
+	if s.Policy == "" || s.Policy == "noeviction" {
 		return nil
-	case s.Replicated:
-		return evictsOnGroup(s)
-	case s.MaxMemory > 0:
-		return finding(Fault, "eviction",
-			fmt.Sprintf("maxmemory-policy is %s, with maxmemory %d; %d keys were evicted", s.Policy, s.MaxMemory, s.Evicted),
-			"two clients can hold the same lock if the server evicts a held lock", "set maxmemory-policy noeviction")
 	}
-	return finding(Warning, "eviction", fmt.Sprintf("maxmemory-policy is %s, but maxmemory is not set", s.Policy),
-		"two clients can hold the same lock once maxmemory is set", "set maxmemory-policy noeviction")
+	const twoHolders = "two clients can hold the same lock "
+	risk, laterRisk, fix := twoHolders+"if the server evicts a held lock", twoHolders+"once maxmemory is set", "set maxmemory-policy noeviction"
+	if s.Replicated {
+		risk, laterRisk, fix = evictionRisk, "once maxmemory is set, "+evictionRisk, quorum.TermEviction.Remedy()
+	}
+	if s.MaxMemory > 0 {
+		return finding(Fault, "eviction",
+			fmt.Sprintf("maxmemory-policy is %s, with maxmemory %d; %d keys were evicted", s.Policy, s.MaxMemory, s.Evicted), risk, fix)
+	}
+	return finding(Warning, "eviction", fmt.Sprintf("maxmemory-policy is %s, but maxmemory is not set", s.Policy), laterRisk, fix)
 }
 
 // memoryWarnShare is the share of its maxmemory above which a node gets a warning.

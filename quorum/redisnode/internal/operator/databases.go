@@ -27,10 +27,13 @@ func (s *Server) otherDatabases(info map[string]string) quorum.OtherDatabases {
 	for field, value := range info {
 		suffix, isDatabase := strings.CutPrefix(field, "db")
 		db, err := strconv.Atoi(suffix)
-		if isDatabase && err == nil && db >= 0 && db != others.Own && number(attributes(value)["keys"], math.MaxInt64) > 0 {
+		if isDatabase && err == nil && db >= 0 && db != others.Own && keyCount(value) > 0 {
 			others.Used = append(others.Used, quorum.Database{Number: db, URL: s.DatabaseURL(db)})
 		}
 	}
 	slices.SortFunc(others.Used, func(a, b quorum.Database) int { return a.Number - b.Number })
 	return others
 }
+
+// keyCount returns the number of keys in a field of the keyspace section, or 0.
+func keyCount(field string) int { return int(number(attributes(field)["keys"], math.MaxInt)) }

@@ -100,8 +100,8 @@ func (r *Restart) freeze(ctx context.Context, d time.Duration, words []any) erro
 
 // Thaw ends a Freeze early if the server was not stopped. Before Redis 6.2 it has no effect.
 func (r *Restart) Thaw(ctx context.Context) {
-	client := r.server.client()
-	defer closeWith(ctx, client)()
+	client, closeClient := r.server.cancelableClient(ctx)
+	defer closeClient()
 	r.number = ""
 	_ = client.ClientUnpause(ctx) // if this fails, the pause expires by itself
 }
@@ -118,8 +118,8 @@ type lastCommand struct {
 // seal stores a new random number on the server, and immediately runs last, so that the number is the server's last write.
 func (r *Restart) seal(ctx context.Context, last lastCommand, endBy clock.Instant) error {
 	*r = Restart{server: r.server, drift: r.drift, endBy: endBy, sampledAt: r.server.Clock.Now()}
-	client := r.server.client()
-	defer closeWith(ctx, client)()
+	client, closeClient := r.server.cancelableClient(ctx)
+	defer closeClient()
 	before, err := r.step(ctx, client, "look")
 	if err == nil && !before.open {
 		err = errors.New("the server is in quarantine: wait until the quarantine is over, or restart the server yourself")
@@ -173,8 +173,8 @@ func keepsData(ctx context.Context, client *redis.Client) error {
 // Call Open as soon as Stop or Freeze has returned, because a server process that Open does not see could grant or extend
 // locks.
 func (r *Restart) Open(ctx context.Context) error {
-	client := r.server.client()
-	defer closeWith(ctx, client)()
+	client, closeClient := r.server.cancelableClient(ctx)
+	defer closeClient()
 	for r.number != "" {
 		votes, err := r.tryOpen(ctx, client)
 		switch {
@@ -291,16 +291,6 @@ func (r *Restart) checkClock(now time.Duration, uptime string) error {
 func isDown(err error) bool {
 	dns, unknown := errors.AsType[*net.DNSError](err)
 	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, fs.ErrNotExist) || unknown && dns.IsNotFound
-}
-
-// closeWith closes the client when ctx ends, which interrupts its requests, or when the returned func is called.
-func closeWith(ctx context.Context, client *redis.Client) (end func()) {
-	stop := context.AfterFunc(ctx, func() { _ = client.Close() })
-	return func() {
-		if stop() {
-			_ = client.Close()
-		}
-	}
 }
 
 // A processState is the reply of restart.lua, which describes the server's process.

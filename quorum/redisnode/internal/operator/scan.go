@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"os"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -61,7 +59,8 @@ func (s *Server) Scan(ctx context.Context, scan Scan, visit func(ScanPage)) erro
 	if errors.Is(err, os.ErrDeadlineExceeded) { // SCAN would only time out too; after other errors, it may still work
 		return s.Failure(err)
 	}
-	page, start := ScanPage{Total: databaseSize(info, s.Options.DB)}, time.Now()
+	total := keyCount(infoFields(info)["db"+strconv.Itoa(s.Options.DB)])
+	page, start := ScanPage{Total: total}, time.Now()
 	for cursor := uint64(0); ; {
 		keys, next, err := client.Scan(ctx, cursor, s.LockPrefix+cmp.Or(scan.Match, "*"), scanPage).Result()
 		if err != nil {
@@ -115,14 +114,4 @@ func (s *Server) readStrings(
 		}
 	}
 	return found, unreadable, nil
-}
-
-// databaseSize returns how many keys a database has, from the section keyspace of INFO, or 0.
-func databaseSize(info string, db int) int {
-	found := regexp.MustCompile(fmt.Sprintf(`(?m)^db%d:keys=(\d+)`, db)).FindStringSubmatch(info)
-	if found == nil {
-		return 0
-	}
-	keys, _ := strconv.Atoi(found[1])
-	return keys
 }
