@@ -13,8 +13,6 @@ import (
 type nodeClock struct {
 	mu    sync.Mutex
 	clock nodeclock.Clock
-	// probing is true while a request of Engine.Probe is in flight.
-	probing bool
 
 	// steps counts the forward jumps of the clock that have been detected.
 	steps uint64
@@ -121,8 +119,8 @@ func (e *Engine) Probe(key string, every, timeout time.Duration) (next clock.Ins
 			next = min(next, due)
 			return Op{}, false
 		}
-		return e.inspect(key), p.health.AllowsOptional(now) && p.clock.begin()
-	}, func(i int, _ Answer) { e.peers[i].clock.end() })
+		return e.inspect(key), p.health.AllowsOptional(now) && !p.probing.Swap(true)
+	}, func(i int, _ Answer) { e.peers[i].probing.Store(false) })
 	return next
 }
 
@@ -134,22 +132,6 @@ func (c *nodeClock) due(every time.Duration) clock.Instant {
 		return newest.Sent.Add(every)
 	}
 	return clock.Never
-}
-
-// begin marks a probe as in flight. It returns false if another probe already is.
-func (c *nodeClock) begin() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	begun := !c.probing
-	c.probing = true
-	return begun
-}
-
-// end marks the probe as answered.
-func (c *nodeClock) end() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.probing = false
 }
 
 // Pause detection. When a hypervisor pauses a virtual machine, all of the machine's clocks stop, while the nodes' clocks keep

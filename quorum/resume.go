@@ -222,17 +222,13 @@ func (c *Claim) removeEarlier(before []string, left time.Duration) {
 	c.mu.Lock()
 	promised := c.promises(nil)
 	c.mu.Unlock()
-	known := ""
-	for _, value := range before {
-		known = cmp.Or(known, value)
-	}
 	for i, p := range c.engine.peers {
 		if now.Before(promised[i]) {
 			continue
 		}
 		value, pending := before[i], c.timeout() // how long this take-over's own request may still be executed
 		if value == "" {
-			value, pending = known, MaxTimeout // how long a request of the previous holder may still be executed
+			value, pending = cmp.Or(before...), MaxTimeout // how long a request of the previous holder may still be executed
 		}
 		p.undoLater(undo{
 			subject: subject{key: c.key, value: value}, keepUntil: clock.Never, timeout: c.timeout(),

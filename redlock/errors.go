@@ -288,11 +288,9 @@ func (l *Locker) quarantined(name string, failure *quorum.MissError) error {
 // conflict returns a [*ConfigError] if err says that the nodes cannot be used together: one belongs to another fleet,
 // or two are the same server. Otherwise it returns nil.
 func conflict(err error) error {
-	var (
-		fleet  *quorum.FleetError
-		server *quorum.SameServerError
-	)
-	if errors.As(err, &fleet) || errors.As(err, &server) {
+	_, otherFleet := errors.AsType[*quorum.FleetError](err)
+	_, sameServer := errors.AsType[*quorum.SameServerError](err)
+	if otherFleet || sameServer {
 		return &ConfigError{Err: err}
 	}
 	return nil

@@ -40,13 +40,10 @@ type nodeFacts struct {
 
 // failed returns why the node cannot take part in locking, or nil.
 func (s nodeFacts) failed() error {
-	switch {
-	case s.Tried.Verdict == quorum.Failed && s.Tried.Err != nil:
-		return s.Tried.Err
-	case s.Err != nil:
+	if s.Tried.Answered() {
 		return s.Err
 	}
-	return nil
+	return cmp.Or(s.Tried.Err, s.Err)
 }
 
 // nodeRules are the checks that run on every node. Each rule is named after a property that a node should have. The rule

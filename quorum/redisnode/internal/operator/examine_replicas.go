@@ -7,10 +7,10 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
@@ -125,14 +125,13 @@ func (s *Server) askReplicas(ctx context.Context, replicas []string, g *quorum.G
 	ctx, cancel := context.WithTimeout(ctx, replicaTimeout)
 	defer cancel()
 	infos := make([]map[string]string, len(replicas))
-	var all errgroup.Group
+	var all sync.WaitGroup
 	for i, address := range replicas {
-		all.Go(func() error {
+		all.Go(func() {
 			s.Group.Ask(s.replicaOptions(address), func(replica *redis.Client) { infos[i] = infoFields(replica.Info(ctx).Val()) })
-			return nil
 		})
 	}
-	_ = all.Wait() // the goroutines return no errors
+	all.Wait()
 	for i, info := range infos {
 		if info["role"] != "slave" || info["connected_slaves"] == "" {
 			g.Unreachable = append(g.Unreachable, replicas[i])

@@ -6,9 +6,9 @@ import (
 	"math"
 	"net"
 	"strings"
+	"sync"
 
 	"github.com/redis/go-redis/v9"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
@@ -23,19 +23,18 @@ func (s *Server) ExamineSentinels(ctx context.Context) []quorum.SentinelExaminat
 	f := s.Group.Sentinel
 	addresses := distinct(f.SentinelAddrs)
 	found := make([]quorum.SentinelExamination, len(addresses))
-	var all errgroup.Group
+	var all sync.WaitGroup
 	for i, address := range addresses {
 		opts := &redis.Options{
 			Addr: address, TLSConfig: s.Options.TLSConfig,
 			Username: f.SentinelUsername, Password: f.SentinelPassword, AuthEmptyPassword: f.SentinelAuthEmptyPassword,
 		}
 		found[i] = quorum.SentinelExamination{Addr: address, Err: errors.New("the address or the options are invalid")}
-		all.Go(func() error {
+		all.Go(func() {
 			s.Group.Ask(opts, func(sentinel *redis.Client) { found[i].Err = s.askSentinel(ctx, sentinel, &found[i]) })
-			return nil
 		})
 	}
-	_ = all.Wait() // each Sentinel's error is in found
+	all.Wait()
 	return found
 }
 
