@@ -37,21 +37,3 @@ func (e *Engine) notifyAll() {
 		}
 	}
 }
-
-func (e *Engine) notifyHealed(key string, i int) {
-	if healed := e.observer.Healed; healed != nil {
-		e.notify(func() { healed(key, e.peers[i].node.Name()) })
-	}
-}
-
-func (p *peer) notifyDown(last error) {
-	if down := p.engine.observer.Down; down != nil {
-		p.engine.notify(func() { down(p.node.Name(), last) })
-	}
-}
-
-func (p *peer) notifyUp() {
-	if up := p.engine.observer.Up; up != nil {
-		p.engine.notify(func() { up(p.node.Name()) })
-	}
-}

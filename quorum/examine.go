@@ -155,25 +155,22 @@ func (e *Engine) Examine(ctx context.Context, key string, ttl, timeout time.Dura
 		return nil, err
 	}
 	defer e.calls.Done()
-	var found []NodeExamination
-	if err := e.callWithin(ctx, func() { found = e.examineAll(ctx, key, ttl, timeout) }); err != nil {
+	found := make([]NodeExamination, len(e.peers))
+	err := e.callWithin(ctx, func() {
+		var all errgroup.Group // has no context, so a node that fails does not cancel the others
+		for i, p := range e.peers {
+			all.Go(func() error {
+				found[i] = p.examine(ctx, key, ttl, timeout)
+				p.examineSentinels(ctx, timeout, &found[i])
+				return nil
+			})
+		}
+		_ = all.Wait() // each node's error is in found
+	})
+	if err != nil {
 		return nil, err
 	}
 	return found, nil
-}
-
-func (e *Engine) examineAll(ctx context.Context, key string, ttl, timeout time.Duration) []NodeExamination {
-	found := make([]NodeExamination, len(e.peers))
-	var all errgroup.Group // has no context, so a node that fails does not cancel the others
-	for i, p := range e.peers {
-		all.Go(func() error {
-			found[i] = p.examine(ctx, key, ttl, timeout)
-			p.examineSentinels(ctx, timeout, &found[i])
-			return nil
-		})
-	}
-	_ = all.Wait() // each node's error is in found
-	return found
 }
 
 // examinerSteps is how many request timeouts an Examiner gets. It may ask other servers of a group, or listen for Sentinels.

@@ -174,7 +174,9 @@ func (*healOp) operation(q *request, now clock.Instant) (op Op, known *Answer) {
 func (*healOp) handleReply(q *request, ans Answer) (vote Answer, done bool) {
 	switch ans.Verdict {
 	case Mine:
-		q.round.engine.notifyHealed(q.round.claim.key, q.node)
+		if e, key, node := q.round.engine, q.round.claim.key, q.node; e.observer.Healed != nil {
+			e.notify(func() { e.observer.Healed(key, e.peers[node].node.Name()) })
+		}
 	case Quarantined:
 		ans = Answer{Verdict: Free} // the node refused the heal, so its original Free reply stands
 	}

@@ -299,7 +299,9 @@ func (p *peer) recordDecision(r rules.Opening, now clock.Instant) {
 		at.reported = false
 	case !r.Due() && !at.reported:
 		at.reported = true
-		p.notifyQuarantined(r.Left)
+		if report := p.engine.observer.Quarantined; report != nil {
+			p.engine.notify(func() { report(p.node.Name(), r.Left) })
+		}
 	}
 }
 
@@ -326,12 +328,6 @@ func (e *Engine) AwaitOpening(ctx context.Context, failure *MissError) bool {
 	case <-e.closing:
 	}
 	return false
-}
-
-func (p *peer) notifyQuarantined(left time.Duration) {
-	if quarantined := p.engine.observer.Quarantined; quarantined != nil {
-		p.engine.notify(func() { quarantined(p.node.Name(), left) })
-	}
 }
 
 func (p *peer) notifyOpened(byClock bool) {

@@ -146,10 +146,10 @@ func (v *votes) upkeepPatience() liveness.Patience {
 
 // holderKnown reports whether enough nodes have replied, and the remaining votes cannot change whether another value has a
 // majority.
-func (v *votes) holderKnown() bool { return v.answered.Outcome() == Reached && v.rivalKnown() }
-
-// rivalKnown reports whether missing votes cannot change whether another value has a majority.
-func (v *votes) rivalKnown() bool {
+func (v *votes) holderKnown() bool {
+	if v.answered.Outcome() != Reached {
+		return false
+	}
 	_, most := v.rival()
 	return most >= Majority(v.mine.Size) || !rules.MayHaveMajority(most, v.mine.Size-v.mine.Yes-v.mine.No, v.mine.Size)
 }

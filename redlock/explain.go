@@ -25,7 +25,8 @@ type notices struct{ unreachable, busy, late, quarantined, endless, lost, raised
 func (l *Locker) explainWait(c *call, failure *quorum.MissError) {
 	if failure != nil && cameLate(failure) {
 		if c.lateAttempts++; c.lateAttempts >= lateWarnThreshold {
-			l.explainLateness(c)
+			l.notices.late.Warn(fmt.Sprintf("redlock: cannot acquire locks, retrying: the nodes reply too slowly for a TTL of %v; "+
+				"use a longer TTL, or find the slow nodes with `redlock doctor`", c.cfg.ttl), "round_trip", l.engine.Latency())
 		}
 		return
 	}
@@ -53,12 +54,6 @@ const lateWarnThreshold = 3
 // cameLate reports whether the attempt would have got the lock if the nodes had replied earlier.
 func cameLate(failure *quorum.MissError) bool {
 	return failure.Cause() == quorum.Slow || failure.Cause() == quorum.Split && failure.Late > failure.Size-failure.Need
-}
-
-func (l *Locker) explainLateness(c *call) {
-	l.notices.late.Warn(fmt.Sprintf("redlock: cannot acquire locks, retrying: the nodes reply too slowly for a TTL of %v; "+
-		"use a longer TTL, or find the slow nodes with `redlock doctor`", c.cfg.ttl),
-		"round_trip", l.engine.Latency())
 }
 
 // isEndless reports whether another client holds the lock without a TTL.

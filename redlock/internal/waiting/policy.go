@@ -23,6 +23,3 @@ func (p Policy) waiterID(lockerID string) string {
 	}
 	return lockerID
 }
-
-// writes reports whether the nodes treat waiting calls as writers, for which they reserve a lock that readers hold.
-func (p Policy) writes() bool { return p != AllAtOnce }

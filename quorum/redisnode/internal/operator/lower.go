@@ -48,7 +48,7 @@ func (l *Lowering) Close() error { return l.client.Close() }
 // Inspect returns the server's state and changes nothing.
 func (l *Lowering) Inspect(ctx context.Context) (LoweringState, error) {
 	look := func() *redis.Cmd {
-		return l.client.Eval(ctx, lowerSource, []string{l.server.MetaKey}, l.arguments("look", nil)...)
+		return l.client.Eval(ctx, lowerSource, []string{l.server.MetaKey}, "look", l.target)
 	}
 	reply := look()
 	if err := reply.Err(); err != nil && l.server.Group != nil && l.server.Code(err) == "" {
@@ -84,7 +84,7 @@ func (l *Lowering) stepAndDisconnect(ctx context.Context, step string, args ...a
 	}
 	var reply *redis.Cmd
 	_, err := l.client.Pipelined(ctx, func(both redis.Pipeliner) error {
-		reply = both.EvalSha(ctx, lowerSHA, []string{l.server.MetaKey}, l.arguments(step, args)...)
+		reply = both.EvalSha(ctx, lowerSHA, []string{l.server.MetaKey}, append([]any{step, l.target}, args...)...)
 		return both.ClientKillByFilter(ctx, "TYPE", "normal").Err()
 	})
 	if err != nil {
@@ -95,10 +95,6 @@ func (l *Lowering) stepAndDisconnect(ctx context.Context, step string, args ...a
 
 // unusedClientID is a client ID that no connection has.
 const unusedClientID = "9223372036854775807"
-
-func (l *Lowering) arguments(step string, more []any) []any {
-	return append([]any{step, l.target}, more...)
-}
 
 // state parses the reply of lower.lua.
 func (l *Lowering) state(reply *redis.Cmd) (LoweringState, error) {
