@@ -52,7 +52,7 @@ func keepFor(until, now clock.Instant) time.Duration {
 	return max(until.Sub(now), time.Millisecond)
 }
 
-// An undoQueue holds a node's outstanding undos. The peer's mu guards it.
+// An undoQueue holds a node's outstanding undos. The peer's mu guards all fields but wake.
 type undoQueue struct {
 	pending []undo
 	serving bool
@@ -75,7 +75,6 @@ func (p *peer) undoLater(u undo) {
 	q.pending = append(q.pending, u)
 	if !q.serving {
 		q.serving = true
-		q.wake = make(chan struct{}, 1)
 		p.engine.spawn(p.serveUndos)
 		return
 	}
@@ -170,12 +169,9 @@ func (p *peer) waitForUndo(d time.Duration, wasClosing bool) {
 	if wasClosing {
 		closing = nil // the channel is already closed, and would end the wait at once
 	}
-	p.mu.Lock()
-	wake := p.undos.wake
-	p.mu.Unlock()
 	select {
 	case <-timer.C():
-	case <-wake:
+	case <-p.undos.wake:
 	case <-closing:
 	}
 }

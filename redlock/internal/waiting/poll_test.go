@@ -37,7 +37,7 @@ func TestPollAt_IntervalGrowsWithNumberOfKeys(t *testing.T) {
 			for i := range tc.keys {
 				q.queueOf(fmt.Sprint("key-", i))
 			}
-			w := &watch{rank: func(node int) int { return node }, confirmed: true, listening: map[int]bool{0: true, 1: true}}
+			w := &watch{rank: func(node int) int { return node }, need: 1, listening: map[int]bool{0: true, 1: true}}
 			if tc.silent {
 				delete(w.listening, 0)
 			}

@@ -32,8 +32,6 @@ type watch struct {
 	tryOnceListening bool
 	// listening is the set of nodes that have confirmed the subscription.
 	listening map[int]bool
-	// confirmed is true once at least need nodes have confirmed the subscription.
-	confirmed bool
 	// tried is true once an attempt has begun. From then on this Locker may be on the waiter lists, and nodes may notify
 	// it.
 	tried bool
@@ -66,7 +64,7 @@ func (q *Queues) newWatch(kq *queue) *watch {
 func (w *watch) listens() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.confirmed
+	return len(w.listening) >= w.need
 }
 
 // listensToHome reports whether the key's home (preferred) node has confirmed the subscription.
@@ -92,7 +90,7 @@ func (w *watch) handle(node int, a quorum.Announcement) {
 			w.confirm()
 		// The key's home (preferred) node has confirmed late. Retry now, because that node may have notified this Locker
 		// before the subscription was active.
-		case w.confirmed && w.tried && w.rank(node) == 0:
+		case len(w.listening) > w.need && w.tried && w.rank(node) == 0:
 			w.schedule.markWakeUpLost(w.clock.Now())
 			w.wake()
 		}
@@ -112,7 +110,6 @@ func (w *watch) handle(node int, a quorum.Announcement) {
 // the call retries at once if it went to sleep before the confirmation, or has already made an attempt. The caller holds
 // mu.
 func (w *watch) confirm() {
-	w.confirmed = true
 	if w.tryOnceListening || w.tried {
 		w.tryOnceListening = false
 		w.schedule.markWakeUpLost(w.clock.Now())
@@ -146,7 +143,7 @@ func (w *watch) sleepUntil(poll clock.Instant) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.schedule.sleepUntil(poll)
-	w.tryOnceListening = !w.confirmed
+	w.tryOnceListening = len(w.listening) < w.need
 }
 
 // yield leaves the lock to other Lockers. It schedules the next attempt for the time until, or for the moment when another

@@ -96,9 +96,6 @@ func (s *Server) readStrings(
 			values, ttls = append(values, pipe.GetRange(ctx, key, 0, MaxScannedValue-1)), append(ttls, pipe.PTTL(ctx, key))
 		}
 	}
-	if len(asked) == 0 {
-		return nil, 0, nil
-	}
 	_, _ = pipe.Exec(ctx) // the error of each command is checked below
 	for i, key := range asked {
 		switch value, err := values[i].Result(); {
