@@ -2,7 +2,6 @@ package redlock
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -83,17 +82,6 @@ func WithStrictTokens() Option {
 type guardConfig struct {
 	policy                 GuardPolicy
 	eachVote, strictTokens bool
-}
-
-// validationErrors returns one error for each rule that the guard settings violate.
-func (g guardConfig) validationErrors() (errs []error) {
-	if g.policy > GuardOff {
-		errs = append(errs, fmt.Errorf("guard policy %d is not GuardDefault, GuardStrict, GuardTrustPersistence or GuardOff", g.policy))
-	}
-	if g.policy == GuardOff && (g.eachVote || g.strictTokens) {
-		errs = append(errs, errors.New("WithRunCheck and WithStrictTokens need the restart guard, so they cannot be combined with GuardOff"))
-	}
-	return errs
 }
 
 // validateFor returns an error if the policy is unsafe on one of the nodes.

@@ -2,7 +2,6 @@ package redlock
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -118,34 +117,33 @@ func defaultHolder() string {
 	return fmt.Sprintf("%s:%d", host, os.Getpid())
 }
 
+// violations collects an error for each rule that settings break.
+type violations []error
+
+func (v *violations) addIf(broken bool, format string, args ...any) {
+	if broken {
+		*v = append(*v, fmt.Errorf(format, args...))
+	}
+}
+
 // validate checks the settings of a Locker with n nodes. It returns all violations in one *ConfigError, or nil.
 func (c config) validate(n int) error {
-	var errs []error
-	if n == 0 {
-		errs = append(errs, errors.New("no nodes: pass the address of at least one Redis server"))
-	} else if n%2 == 0 && !c.even {
-		errs = append(errs, fmt.Errorf("%d nodes: an even number tolerates no more failures than %d would; "+
-			"use an odd number, or allow it with WithEvenNodes", n, n-1))
-	}
-	if q := quorum.Majority(n); c.votes != 0 && (c.votes < q || c.votes > n) {
-		errs = append(errs, fmt.Errorf("%d votes: the quorum must be at least a majority (%d) and at most all %d nodes", c.votes, q, n))
-	}
-	if c.maxTTL < MinTTL {
-		errs = append(errs, fmt.Errorf("MaxTTL %v is under %v", c.maxTTL, MinTTL))
-	} else if c.maxTTL > limitMaxTTL {
-		errs = append(errs, fmt.Errorf("MaxTTL %v is over a year, %v", c.maxTTL, limitMaxTTL))
-	}
-	if err := c.drift.Validate(); err != nil {
-		errs = append(errs, err)
-	}
-	errs = append(errs, c.guard.validationErrors()...)
-	if len(c.namespace) > MaxNameBytes/2 {
-		errs = append(errs, fmt.Errorf("namespace of %d bytes is over %d", len(c.namespace), MaxNameBytes/2))
-	}
-	if c.namespace != "" && strings.HasPrefix(c.namespace+":", reservedPrefix) {
-		errs = append(errs, fmt.Errorf("namespace %q makes keys that begin with %q, which is reserved",
-			c.namespace, reservedPrefix))
-	}
+	var errs violations
+	q, drift, g := quorum.Majority(n), c.drift.Validate(), c.guard
+	errs.addIf(n == 0, "no nodes: pass the address of at least one Redis server")
+	errs.addIf(n > 0 && n%2 == 0 && !c.even, "%d nodes: an even number tolerates no more failures than %d would; "+
+		"use an odd number, or allow it with WithEvenNodes", n, n-1)
+	errs.addIf(c.votes != 0 && (c.votes < q || c.votes > n),
+		"%d votes: the quorum must be at least a majority (%d) and at most all %d nodes", c.votes, q, n)
+	errs.addIf(c.maxTTL < MinTTL, "MaxTTL %v is under %v", c.maxTTL, MinTTL)
+	errs.addIf(c.maxTTL > limitMaxTTL, "MaxTTL %v is over a year, %v", c.maxTTL, limitMaxTTL)
+	errs.addIf(drift != nil, "%w", drift)
+	errs.addIf(g.policy > GuardOff, "guard policy %d is not GuardDefault, GuardStrict, GuardTrustPersistence or GuardOff", g.policy)
+	errs.addIf(g.policy == GuardOff && (g.eachVote || g.strictTokens),
+		"WithRunCheck and WithStrictTokens need the restart guard, so they cannot be combined with GuardOff")
+	errs.addIf(len(c.namespace) > MaxNameBytes/2, "namespace of %d bytes is over %d", len(c.namespace), MaxNameBytes/2)
+	errs.addIf(c.namespace != "" && strings.HasPrefix(c.namespace+":", reservedPrefix),
+		"namespace %q makes keys that begin with %q, which is reserved", c.namespace, reservedPrefix)
 	return configError(append(errs, c.lease.validationErrors(c)...)...)
 }
 
@@ -163,37 +161,32 @@ func (c leaseConfig) with(opts []AcquireOption) leaseConfig {
 // validationErrors returns one error for each rule that the lease settings violate. locker supplies the MaxTTL and the
 // drift.
 func (c leaseConfig) validationErrors(locker config) []error {
-	var errs []error
-	rule := func(broken bool, format string, args ...any) {
-		if broken {
-			errs = append(errs, fmt.Errorf(format, args...))
-		}
-	}
-	rule(c.ttl < MinTTL, "TTL %v is under %v", c.ttl, MinTTL)
-	rule(c.grace < 0, "grace %v is negative", c.grace)
+	var errs violations
+	errs.addIf(c.ttl < MinTTL, "TTL %v is under %v", c.ttl, MinTTL)
+	errs.addIf(c.grace < 0, "grace %v is negative", c.grace)
 	const overMaxTTL = " is over MaxTTL %v: use a shorter TTL (leases are renewed automatically), " +
 		"or raise WithMaxTTL in all clients, which also lengthens the pause after a Redis restart"
 	tooLong := c.ttl > locker.maxTTL || c.grace > locker.maxTTL-c.ttl
-	rule(tooLong && c.grace == 0, "TTL %v"+overMaxTTL, c.ttl, locker.maxTTL)
-	rule(tooLong && c.grace != 0, "TTL %v plus grace %v"+overMaxTTL, c.ttl, c.grace, locker.maxTTL)
-	rule(c.minValidity < 0, "MinValidity %v is negative", c.minValidity)
+	errs.addIf(tooLong && c.grace == 0, "TTL %v"+overMaxTTL, c.ttl, locker.maxTTL)
+	errs.addIf(tooLong && c.grace != 0, "TTL %v plus grace %v"+overMaxTTL, c.ttl, c.grace, locker.maxTTL)
+	errs.addIf(c.minValidity < 0, "MinValidity %v is negative", c.minValidity)
 	if valid := locker.drift.Validity(c.ttl); c.ttl >= MinTTL {
-		rule(c.effectiveMinValidity() > valid, "MinValidity %v is over the %v that TTL %v leaves after drift",
+		errs.addIf(c.effectiveMinValidity() > valid, "MinValidity %v is over the %v that TTL %v leaves after drift",
 			c.effectiveMinValidity(), valid, c.ttl)
 	}
-	rule(c.minHold < 0, "MinHold %v is negative", c.minHold)
-	rule(!c.renewsHold && c.minHold > locker.maxTTL, "MinHold %v is over MaxTTL %v: use WithRenewedHold", c.minHold, locker.maxTTL)
-	rule(c.renewsHold && c.minHold > limitMaxTTL, "RenewedHold %v is over a year, %v", c.minHold, limitMaxTTL)
-	rule(c.outageWait < 0, "OutageWait %v is negative", c.outageWait)
-	rule(c.maxHold < 0, "MaxHold %v is negative", c.maxHold)
-	rule(c.maxHold > 0 && c.maxHold < MinTTL, "MaxHold %v is under %v", c.maxHold, MinTTL)
-	rule(c.maxHold >= MinTTL && c.maxHold < c.effectiveMinValidity(), "MaxHold %v is under MinValidity %v",
+	errs.addIf(c.minHold < 0, "MinHold %v is negative", c.minHold)
+	errs.addIf(!c.renewsHold && c.minHold > locker.maxTTL, "MinHold %v is over MaxTTL %v: use WithRenewedHold", c.minHold, locker.maxTTL)
+	errs.addIf(c.renewsHold && c.minHold > limitMaxTTL, "RenewedHold %v is over a year, %v", c.minHold, limitMaxTTL)
+	errs.addIf(c.outageWait < 0, "OutageWait %v is negative", c.outageWait)
+	errs.addIf(c.maxHold < 0, "MaxHold %v is negative", c.maxHold)
+	errs.addIf(c.maxHold > 0 && c.maxHold < MinTTL, "MaxHold %v is under %v", c.maxHold, MinTTL)
+	errs.addIf(c.maxHold >= MinTTL && c.maxHold < c.effectiveMinValidity(), "MaxHold %v is under MinValidity %v",
 		c.maxHold, c.effectiveMinValidity())
-	rule(c.maxHold > 0 && c.maxHold < c.minHold, "MaxHold %v is under MinHold %v", c.maxHold, c.minHold)
-	rule(len(c.holder) > MaxHolderBytes, "holder label of %d bytes is over %d", len(c.holder), MaxHolderBytes)
-	rule(strings.ContainsFunc(c.holder, unicode.IsControl), "holder label %q has a control character", c.holder)
-	rule(c.permits < 1 || c.permits > MaxPermits, "%d permits are not in [1, %d]", c.permits, MaxPermits)
-	rule(c.kindErr != nil, "%w", c.kindErr)
+	errs.addIf(c.maxHold > 0 && c.maxHold < c.minHold, "MaxHold %v is under MinHold %v", c.maxHold, c.minHold)
+	errs.addIf(len(c.holder) > MaxHolderBytes, "holder label of %d bytes is over %d", len(c.holder), MaxHolderBytes)
+	errs.addIf(strings.ContainsFunc(c.holder, unicode.IsControl), "holder label %q has a control character", c.holder)
+	errs.addIf(c.permits < 1 || c.permits > MaxPermits, "%d permits are not in [1, %d]", c.permits, MaxPermits)
+	errs.addIf(c.kindErr != nil, "%w", c.kindErr)
 	return errs
 }
 
