@@ -33,8 +33,9 @@ func (l *Locker) AwaitHolds(ctx context.Context) error {
 	if err := validateContext(ctx); err != nil {
 		return err
 	}
-	errs := []error{l.holds.takeNotBegun()}
-	for _, h := range l.holds.list() {
+	holds, notBegun := l.holds.awaited()
+	errs := []error{notBegun}
+	for _, h := range holds {
 		select {
 		case <-h.done:
 			errs = append(errs, h.err)
@@ -67,13 +68,6 @@ func (s *holdSet) setNotBegun(err error) {
 	s.notBegun = err
 }
 
-func (s *holdSet) takeNotBegun() (err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	err, s.notBegun = s.notBegun, nil
-	return err
-}
-
 func (s *holdSet) add() *hold {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -93,10 +87,12 @@ func (s *holdSet) finish(h *hold, err error) {
 	close(h.done)
 }
 
-func (s *holdSet) list() []*hold {
+// awaited returns the holds in progress, and takes the error of a hold that has not begun.
+func (s *holdSet) awaited() (holds []*hold, notBegun error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Collect(maps.Keys(s.all))
+	notBegun, s.notBegun = s.notBegun, nil
+	return slices.Collect(maps.Keys(s.all)), notBegun
 }
 
 // holdLeft returns how much of the lease's minimum hold remains.
