@@ -119,7 +119,7 @@ func (x *expansion) mayReturn(a uint8) bool {
 	// The state only says whether a node's counter equals the client's token, so 1 stands for the token, and 0 for less.
 	var counters [maxNodes]rules.Counter
 	for j, v := range x.from.votes[a] {
-		counters[j] = rules.Counter{Value: uint64(bit(exact(v))), Held: alive(v)}
+		counters[j] = rules.Counter{Value: bit(exact(v)), Held: alive(v)}
 	}
 	_, settled := rules.SettleToken(counters[:x.w.Nodes], 1)
 	return settled

@@ -106,9 +106,15 @@ func TestSameNode_NeedsSameRunAndTag(t *testing.T) {
 		Identity
 		want int
 	}{
-		{Identity{}, -1}, {Identity{}, -1}, // have not replied
-		{Identity{Run: "a"}, -1}, {Identity{Run: "b"}, -1}, {Identity{Run: "a"}, 2}, {Identity{Run: "a"}, 2},
-		{Identity{Run: "c", Tag: "x"}, -1}, {Identity{Run: "c", Tag: "y"}, -1}, {Identity{Run: "c", Tag: "y"}, 7},
+		{Identity{}, -1},
+		{Identity{}, -1}, // have not replied
+		{Identity{Run: "a"}, -1},
+		{Identity{Run: "b"}, -1},
+		{Identity{Run: "a"}, 2},
+		{Identity{Run: "a"}, 2},
+		{Identity{Run: "c", Tag: "x"}, -1},
+		{Identity{Run: "c", Tag: "y"}, -1},
+		{Identity{Run: "c", Tag: "y"}, 7},
 	}
 	var ids []Identity
 	for i, node := range nodes {
