@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
+	"github.com/quorumlock/quorumlock/redlock/internal/notice"
 )
 
 // A Codec encodes and decodes tasks. It must be safe for concurrent use and must not keep the bytes.
@@ -16,11 +17,33 @@ type Codec[T any] interface {
 	Unmarshal(data []byte) (T, error)
 }
 
-// JSON returns the default codec, which uses package encoding/json.
+// JSON returns the default codec, which uses package encoding/json. That package changes strings that are not valid UTF-8.
+// A task with such a string is still added, and a warning is logged.
 func JSON[T any]() Codec[T] { return layer.JSON[T]{} }
 
 // Raw returns a codec that passes bytes and strings unchanged.
 func Raw[T ~[]byte | ~string]() Codec[T] { return layer.Raw[T]{} }
+
+// A warningCodec logs a warning if JSON changes a string of a task. The task is still added.
+type warningCodec[T any] struct {
+	Codec[T]
+	warnings *notice.Notice
+	// about has the attributes of the warning.
+	about []any
+}
+
+func withWarnings[T any](codec Codec[T], about ...any) Codec[T] {
+	return warningCodec[T]{codec, new(notice.Notice), about}
+}
+
+func (c warningCodec[T]) Marshal(task T) ([]byte, error) {
+	data, err := c.Codec.Marshal(task)
+	if changed := layer.CheckStrings(c.Codec, task, data); changed != nil {
+		c.warnings.Warn("taskqueue: a handler will get a changed task, because "+changed.Error()+
+			": use []byte for binary data, or the codec Raw (WithCodec)", c.about...)
+	}
+	return data, err
+}
 
 // codecs holds the codecs that were set with WithCodec, and tracks which of them are used.
 type codecs struct {

@@ -41,7 +41,7 @@ type cronTask struct {
 func WithCron[T any](name string, schedule Schedule, task func(tick time.Time) T) MaintainerOption {
 	return option(func(c *config) {
 		c.maintainer.crons = append(c.maintainer.crons, cronTask{name: name, schedule: schedule, bind: func(cfg config) (func(time.Time) (string, error), error) {
-			codec := codecOf[T](cfg.codecs)
+			codec := withWarnings(codecOf[T](cfg.codecs), "schedule", name)
 			if task == nil {
 				return nil, errors.New("the task function of a schedule is nil")
 			}

@@ -33,7 +33,7 @@ type Producer[T any] struct {
 // that lists all of them.
 func NewProducer[T any](client redis.UniversalClient, queue string, opts ...ProducerOption) (*Producer[T], error) {
 	cfg := configOf(opts, ProducerOption.applyProducer)
-	codec := codecOf[T](cfg.codecs)
+	codec := withWarnings(codecOf[T](cfg.codecs), "queue", queue)
 	err := configError(redisscript.CheckClient(client), checkQueueName(queue), checkPrefix(cfg.prefix), cfg.codecs.validate(), checkKind(cfg.taskKind()))
 	if err != nil {
 		return nil, err
