@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -124,8 +123,8 @@ func TestGetOrLoad_CachesErrorsAndNotFound(t *testing.T) {
 			src := &source{answer: func(int64) (string, error) { return "", failure }}
 			for i := range 6 {
 				_, err := caches[i%2].GetOrLoad(t.Context(), "k", src.load)
-				if err == nil || !strings.Contains(err.Error(), failure.Error()) {
-					t.Errorf("error = %v, want %v", err, failure)
+				if err == nil || !strings.Contains(err.Error(), failure.Error()) || strings.Contains(err.Error(), "another process") {
+					t.Errorf("error = %v, want %v, and no claim that another process has loaded", err, failure)
 				}
 			}
 			_, found, err := caches[0].Get(t.Context(), "k")
@@ -207,33 +206,6 @@ func TestInvalidate_DiscardsResultOfRunningLoad(t *testing.T) {
 		}
 	}
 	wantGetOrLoad(t, b, src, "k", "new")
-}
-
-func TestInvalidate_CancelsContextOfRunningLoader(t *testing.T) {
-	t.Parallel()
-	s := newTestEnv(t)
-	a, b := s.cache(), s.cache()
-	begun, cause := make(chan struct{}), make(chan error, 1)
-	var n atomic.Int64
-	load := func(ctx context.Context, _ *stampede.Load) (string, error) {
-		if n.Add(1) > 1 {
-			return "second", nil
-		}
-		close(begun)
-		<-ctx.Done()
-		cause <- context.Cause(ctx)
-		return "", ctx.Err()
-	}
-	got := make(chan string, 1)
-	go func() { entry, _ := a.GetOrLoad(t.Context(), "k", load); got <- entry.Value }()
-	<-begun
-	testkit.Must(t, b.Invalidate(t.Context(), "k"))
-	if err := <-cause; !errors.Is(err, stampede.ErrFenced) {
-		t.Errorf("cause = %v, want ErrFenced", err)
-	}
-	if v := <-got; v != "second" {
-		t.Errorf("the caller got %q, want the value of a second load", v)
-	}
 }
 
 func TestLoad_SetTTLSetStaleAndNoStoreControlStorage(t *testing.T) {
@@ -409,8 +381,9 @@ func TestRefresh_NotFoundOrExpiredResultDeletesOldValueButNoStoreKeepsIt(t *test
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			testkit.Must(t, c.Put(t.Context(), name, "old", time.Hour))
-			if entry, err := c.Refresh(t.Context(), name, tc.load); entry.Value != "new" && !errors.Is(err, stampede.ErrNotFound) {
-				t.Errorf("Refresh = %+v, %v; want what the loader returned", entry, err)
+			entry, err := c.Refresh(t.Context(), name, tc.load)
+			if !errors.Is(err, stampede.ErrNotFound) && (entry.Value != "new" || (err != nil) != tc.stays) {
+				t.Errorf("Refresh = %+v, %v; want what the loader returned, and an error only if the old value stays", entry, err)
 			}
 			if entry, found, err := c.Get(t.Context(), name); found != tc.stays || err != nil {
 				t.Errorf("Get = %+v, %v, %v; want found = %v", entry, found, err, tc.stays)

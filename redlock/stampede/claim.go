@@ -3,16 +3,12 @@ package stampede
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
-	"encoding/binary"
-	"encoding/hex"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -31,13 +27,15 @@ type Claim[V any] struct {
 	settings settings
 	id       string
 	mark     uint64
-	lease    *redlock.Lease // the lock; nil if too few lock nodes replied
+	replaces string         // mark of the value that was stored when the claim was granted, or ""
+	lease    *redlock.Lease // the lock; nil if too few lock nodes replied, and after releaseLease
 	batched  bool           // true if the key is loaded by GetOrLoadMany
+	flight   *flight[V]     // nil for a claim from Lock
 	began    clock.Instant
 
 	ctx    context.Context // returned by Context
 	cancel context.CancelCauseFunc
-	// unwatch stops propagating the loss of the lease to ctx. It is nil if there is no lease.
+	// unwatch stops propagating the loss of the lease to ctx. It is nil if the load does not depend on a lease.
 	unwatch func() bool
 	// renewing is true while a renewal is in flight. It is guarded by renewer.mu.
 	renewing bool
@@ -55,35 +53,47 @@ var errClaimEnded = fmt.Errorf("stampede: the claim to load the key was released
 
 // newClaim returns a claim that has not been written to the data server yet.
 func (c *Cache[V]) newClaim(ctx context.Context, t task[V], lease *redlock.Lease) *Claim[V] {
-	var random [16]byte
-	_, _ = rand.Read(random[:]) // never returns an error
 	cl := &Claim[V]{
 		cache:    c,
 		key:      t.key,
 		names:    t.names,
 		settings: t.settings,
-		mark:     randomMark | binary.BigEndian.Uint64(random[8:]),
+		mark:     randomMark | rand.Uint64(),
 		lease:    lease,
 		batched:  t.batch != nil,
+		flight:   t.flight,
 		began:    c.cfg.clock.Now(),
 	}
-	var token uint64
 	if lease != nil && lease.Token() > 0 {
-		token = lease.Token()
-		cl.mark = token
+		cl.mark = lease.Token()
 	}
-	cl.id = fmt.Sprintf("%d-%s-%d", token, hex.EncodeToString(random[:8]), t.settings.lockTTL.Milliseconds())
+	cl.id = claimID(cl.Token(), t.settings.lockTTL)
 	cl.ctx, cl.cancel = c.detach(ctx, t.settings.loadTimeout)
-	if lease != nil {
+	if lease != nil && (cl.flight == nil || t.settings.unavailable == FailClosed) {
 		cl.unwatch = context.AfterFunc(lease.Context(), func() { cl.cancel(context.Cause(lease.Context())) })
 	}
 	return cl
 }
 
+// claimID returns a new ID for a claim.
+func claimID(token uint64, ttl time.Duration) string {
+	return fmt.Sprintf("%d-%016x-%d", token, rand.Uint64(), ttl.Milliseconds())
+}
+
+// lost is called after each renewal that could not confirm the claim. It cancels the load, unless callers can still use the
+// result. The load of a batch goes on for its other keys anyway, so its keys stay locked until it ends.
+func (cl *Claim[V]) lost() {
+	wanted := cl.flight != nil && cl.settings.onFenced == ReturnUncached && cl.cache.hasEarlyCallers(cl.flight)
+	if !wanted && !cl.batched {
+		cl.cancel(fmt.Errorf("%w: %q", ErrFenced, cl.key))
+	}
+}
+
 // Key returns the key to load.
 func (cl *Claim[V]) Key() string { return cl.key }
 
-// Token returns the fencing token of the lease behind the claim, or 0 if there is none; see [Load].
+// Token returns the fencing token of the lease behind the claim, or 0 if there is none; see [Load]. [Cache.PutFor] needs a
+// token, so pass [FailClosed] to [Cache.Lock] if another process is to store the value.
 func (cl *Claim[V]) Token() uint64 { return tokenOf(cl.mark) }
 
 // Context returns a context that is canceled when the claim is no longer valid. The cause is [ErrFenced] if another caller
@@ -91,7 +101,7 @@ func (cl *Claim[V]) Token() uint64 { return tokenOf(cl.mark) }
 // [context.DeadlineExceeded] after the load timeout; or [ErrClosed]. Until Set, Fail or Leave, calling [Cache.GetOrLoad]
 // with this context and the claim's own key returns an error, because the call would wait for itself.
 func (cl *Claim[V]) Context() context.Context {
-	return cl.cache.withScope(cl.ctx, &cl.settled, cl.key)
+	return cl.cache.withScope(cl.ctx, &cl.settled, loadScope{keys: []string{cl.key}})
 }
 
 // Set stores the value for ttl, or for the time set by [WithTTL] if ttl is 0, releases the lock and wakes the waiters. If
@@ -109,14 +119,14 @@ func (cl *Claim[V]) Set(ctx context.Context, v V, ttl time.Duration) error {
 		return fmt.Errorf("%w: the claim of %q was already released", ErrFenced, cl.key)
 	}
 	defer cl.release(ctx)
-	payload, err := cl.cache.codec.Marshal(v)
+	w, err := cl.cache.encode(cl.key, v, cl.settings.withTTL(cmp.Or(ttl, cl.settings.fresh)))
 	if err != nil {
 		_, failed := cl.giveUp(ctx, err, 0)
 		cl.cache.cfg.hooks.reportError(cl.key, "fail", failed)
-		return fmt.Errorf("stampede: encoding the value of %q: %w", cl.key, err)
+		return encodingError(cl.key, err)
 	}
-	stored, err := cl.store(ctx, cl.settings.withTTL(cmp.Or(ttl, cl.settings.fresh)), frame{payload: payload})
-	return storeError(cl.key, stored, err)
+	stored, err := cl.store(ctx, w)
+	return w.result(cl.key, stored, err)
 }
 
 // Fail releases the claim and the lock because the load failed with err, and notifies the waiters. If err is [ErrNotFound],
@@ -135,7 +145,7 @@ func (cl *Claim[V]) Fail(ctx context.Context, err error) error {
 		err = errors.New("no reason given")
 	}
 	if errors.Is(err, ErrNotFound) {
-		_, failed := cl.storeNotFound(ctx, cl.settings)
+		_, failed := cl.store(ctx, absence(cl.settings, err))
 		return failed
 	}
 	_, failed := cl.giveUp(ctx, err, cl.settings.errorTTL)
@@ -157,23 +167,31 @@ func (cl *Claim[V]) Leave() {
 	})
 }
 
-// store writes a value and reports whether the data server accepted it.
-func (cl *Claim[V]) store(ctx context.Context, s settings, f frame) (bool, error) {
-	f.mark, f.delta = cl.mark, cl.cache.cfg.clock.Now().Sub(cl.began)
-	stored, err := cl.cache.store(context.WithoutCancel(ctx), cl.names, cl.id, s, f)
-	if _, refused := errors.AsType[redis.Error](err); refused {
+// store writes the result of the load and reports whether the data server accepted it.
+func (cl *Claim[V]) store(ctx context.Context, w write) (bool, error) {
+	w.frame.mark, w.frame.delta = cl.mark, cl.cache.cfg.clock.Now().Sub(cl.began)
+	stored, err := cl.cache.store(context.WithoutCancel(ctx), cl.names, cl.id, w)
+	switch {
+	case isNoReply(err):
+		cl.dropLater()
+	case err != nil:
 		cl.drop(ctx) // otherwise waiters would wait until the claim expires
-	}
-	if err == nil && !stored {
+	case !stored:
 		layer.CallHook(cl.cache.cfg.hooks.Fenced, FencedEvent{Key: cl.key, Token: cl.Token()})
 	}
 	return stored, err
 }
 
-// storeNotFound deletes any older value and notifies the waiters that the source has no value. With [WithNegativeTTL] it
-// also stores the absence. It reports whether the claim was still valid.
-func (cl *Claim[V]) storeNotFound(ctx context.Context, s settings) (bool, error) {
-	return cl.store(ctx, settings{fresh: s.negative}, frame{absent: true})
+// announceFenced sends a result that the data server has refused to the waiters in other processes, and reports whether it
+// could. Otherwise each process would need a load of its own while the key is invalidated faster than it loads.
+func (cl *Claim[V]) announceFenced(ctx context.Context, w write) bool {
+	d := cl.cache.data
+	w.frame.mark = cl.mark
+	m := valueMessage(msgFenced, w.frame.encode(), d.database)
+	if w.lossy != nil || m.kind != msgFenced || d.database == unknownDatabase {
+		return false
+	}
+	return d.announce(context.WithoutCancel(ctx), cl.names, m) == nil
 }
 
 // giveUp removes the claim, notifies the waiters that the load failed, and blocks new loads for holdOff. It reports whether
@@ -181,19 +199,52 @@ func (cl *Claim[V]) storeNotFound(ctx context.Context, s settings) (bool, error)
 func (cl *Claim[V]) giveUp(ctx context.Context, reason error, holdOff time.Duration) (bool, error) {
 	text := reason.Error()
 	f := failure{reason: text[:min(len(text), maxErrorText)], database: cl.cache.data.database, holdOff: holdOff}
-	return cl.cache.data.fail(context.WithoutCancel(ctx), cl.names, cl.id, holdOff, message{kind: msgFailed, body: []byte(f.String())})
+	return cl.remove(ctx, holdOff, message{kind: msgFailed, body: []byte(f.String())})
 }
 
 // drop removes a claim that is no longer valid or no longer needed. Waiters are woken without a result.
 func (cl *Claim[V]) drop(ctx context.Context) {
-	_, err := cl.cache.data.fail(context.WithoutCancel(ctx), cl.names, cl.id, 0, message{kind: msgInvalidated})
+	_, err := cl.remove(ctx, 0, message{kind: msgInvalidated})
 	cl.cache.cfg.hooks.reportError(cl.key, "fail", err)
+}
+
+// remove removes the claim, announces m, and reports whether the claim was still valid.
+func (cl *Claim[V]) remove(ctx context.Context, holdOff time.Duration, m message) (bool, error) {
+	valid, err := cl.cache.data.fail(context.WithoutCancel(ctx), cl.names, cl.id, holdOff, m)
+	if err != nil {
+		cl.dropLater()
+	}
+	return valid, err
+}
+
+// dropInterval is the pause between two attempts of dropLater.
+const dropInterval = 250 * time.Millisecond
+
+// dropLater removes a claim that a failed command may have left behind, once the data server works again. Nobody replaces a
+// claim, so the key would otherwise stay blocked for the lock TTL after even the shortest outage.
+func (cl *Claim[V]) dropLater() {
+	c := cl.cache
+	if !c.startWork() {
+		return
+	}
+	go func() {
+		defer c.wg.Done()
+		for left := cl.settings.lockTTL; left > 0 && clock.SleepOn(c.closeCtx, c.cfg.clock, dropInterval, nil) == nil; {
+			if c.data.shards.skips(cl.names.claim) != nil { // a frozen server may write the claim only when it resumes
+				continue
+			}
+			if _, err := c.data.fail(c.closeCtx, cl.names, cl.id, 0, message{kind: msgInvalidated}); err == nil {
+				return
+			}
+			left -= dropInterval
+		}
+	}()
 }
 
 // end stops the renewals and cancels the claim's context.
 func (cl *Claim[V]) end() {
 	cl.cancel(errClaimEnded)
-	if cl.lease != nil {
+	if cl.unwatch != nil {
 		cl.unwatch()
 	}
 	cl.cache.renewer.remove(cl)
@@ -204,8 +255,22 @@ func (cl *Claim[V]) end() {
 func (cl *Claim[V]) release(ctx context.Context) {
 	cl.endOnce.Do(func() {
 		cl.end()
-		cl.cache.releaseLease(context.WithoutCancel(ctx), cl.key, cl.lease)
+		cl.releaseLease(ctx)
 	})
+}
+
+// releaseLease releases the lease, if there is one. If that fails, the lease expires. The claim must not be in the renewer.
+func (cl *Claim[V]) releaseLease(ctx context.Context) {
+	if cl.lease == nil {
+		return
+	}
+	if cl.unwatch != nil {
+		cl.unwatch()
+	}
+	if err := cl.lease.Release(context.WithoutCancel(ctx)); err != nil && !errors.Is(err, redlock.ErrLost) {
+		cl.cache.cfg.hooks.reportError(cl.key, "release", err)
+	}
+	cl.lease = nil
 }
 
 // dropIfUnused waits until the claim's context is canceled, and then releases the claim unless its owner has called Set,

@@ -6,6 +6,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
@@ -15,40 +16,34 @@ func TestClaimScript_GrantsLoadUnlessNewerValueCachedErrorOrOtherLoaderExists(t 
 	t.Parallel()
 	client := redis.NewClient(&redis.Options{Addr: quorumtest.RedisServer(t).Addr()})
 	t.Cleanup(func() { client.Close() })
-	d, n := newData(client), namesOf(DefaultPrefix, "k")
+	d, n := newData(client, clock.Process()), namesOf(DefaultPrefix, "k")
 	value := frame{mark: 4, fresh: time.Minute, hard: time.Minute}.encode()
 	tests := map[string]struct {
-		value   []byte
-		claim   string
-		failed  string
-		seen    string
-		noLease bool // the caller has no token
-		noTTL   bool // the existing claim has no TTL
-		want    int64
+		value  []byte
+		claim  string
+		failed string
+		seen   string
+		noTTL  bool // the existing claim has no TTL
+		want   int64
 	}{
-		"nothing is stored":                                        {want: claimGranted},
-		"a value that was stored meanwhile":                        {value: value, want: claimHasValue},
-		"the value that the caller has seen":                       {value: value, seen: markOf(value), want: claimGranted},
-		"a newer value than the caller has seen":                   {value: value, seen: "12345678", want: claimHasValue},
-		"the value that the caller has seen is gone":               {seen: "12345678", want: claimGranted},
-		"a value, and the caller refreshes":                        {value: value, seen: "*", want: claimGranted},
-		"a recent failure":                                         {failed: "boom", want: claimLoadFailed},
-		"a recent failure, and the caller refreshes":               {failed: "boom", seen: "*", want: claimGranted},
-		"an older claim":                                           {claim: "4-x", want: claimGranted},
-		"a claim without a lease":                                  {claim: "0-x", want: claimHeld},
-		"a claim without a lease or TTL":                           {claim: "0-x", noTTL: true, want: claimGranted},
-		"a foreign claim without TTL, and the caller has no lease": {claim: "x", noTTL: true, noLease: true, want: claimGranted},
-		"a later claim without TTL":                                {claim: "99-x", noTTL: true, want: claimGranted},
-		"a later claim":                                            {claim: "6-x", want: claimOutdated},
-		"a later claim, compared as a number":                      {claim: "10-x", want: claimOutdated},
-		"the caller's claim, as after a lost reply":                {claim: "5-mine", want: claimGranted},
-		"a claim, and the caller has no lease":                     {claim: "4-x", noLease: true, want: claimHeld},
-		"the caller's claim, and the caller has no lease":          {claim: "5-mine", noLease: true, want: claimGranted},
-		"a later claim, and the clock was set back":                {claim: "6-ab-5000", want: claimOutdated},
-		"a claim without a lease, and the clock was set back":      {claim: "0-ab-5000", want: claimGranted},
-		"a claim with a TTL of its own, and no lease":              {claim: "0-ab-60000", noLease: true, want: claimHeld},
-		"a recent failure, and the clock was set back":             {failed: failure{reason: "boom", holdOff: time.Second}.String(), want: claimGranted},
-		"a recent failure with a TTL of its own":                   {failed: failure{reason: "boom", holdOff: time.Minute}.String(), want: claimLoadFailed},
+		"nothing is stored":                            {want: claimGranted},
+		"a value that was stored meanwhile":            {value: value, want: claimHasValue},
+		"the value that the caller has seen":           {value: value, seen: markOf(value), want: claimGranted},
+		"a newer value than the caller has seen":       {value: value, seen: "12345678", want: claimHasValue},
+		"the value that the caller has seen is gone":   {seen: "12345678", want: claimGranted},
+		"a value, and the caller refreshes":            {value: value, seen: "*", want: claimGranted},
+		"a recent failure":                             {failed: "boom", want: claimLoadFailed},
+		"a recent failure, and the caller refreshes":   {failed: "boom", seen: "*", want: claimGranted},
+		"a claim with a lower token":                   {claim: "4-ab-60000", want: claimHeld},
+		"a claim with a greater token":                 {claim: "6-ab-60000", want: claimHeld},
+		"a claim without a lease":                      {claim: "0-ab-60000", want: claimHeld},
+		"a claim of an older version":                  {claim: "4-x", want: claimHeld},
+		"a claim without a TTL":                        {claim: "99-x", noTTL: true, want: claimGranted},
+		"the caller's claim, as after a lost reply":    {claim: "5-mine", want: claimGranted},
+		"a claim that has yielded":                     {claim: claimID(6, 0), want: claimGranted},
+		"a claim, and the clock was set back":          {claim: "6-ab-5000", want: claimGranted},
+		"a recent failure, and the clock was set back": {failed: failure{reason: "boom", holdOff: time.Second}.String(), want: claimGranted},
+		"a recent failure with a TTL of its own":       {failed: failure{reason: "boom", holdOff: time.Minute}.String(), want: claimLoadFailed},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -61,11 +56,7 @@ func TestClaimScript_GrantsLoadUnlessNewerValueCachedErrorOrOtherLoaderExists(t 
 			if tc.noTTL {
 				client.Persist(t.Context(), n.claim)
 			}
-			token := uint64(5)
-			if tc.noLease {
-				token = 0
-			}
-			got, err := d.claim(t.Context(), n, "5-mine", token, tc.seen, time.Second)
+			got, err := d.claim(t.Context(), n, "5-mine", 5, tc.seen, time.Second)
 			if err != nil || got.code != tc.want {
 				t.Fatalf("claim = %+v, %v; want code %d", got, err, tc.want)
 			}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -44,46 +43,6 @@ func TestClaimSet_ReturnsErrFencedAfterClaimIsLost(t *testing.T) {
 				t.Errorf("then the value is %q, %v; want %q", got.Value, err, before.Value)
 			}
 		})
-	}
-}
-
-// If the lease on the lock nodes is lost while a loader runs, the loader's context is canceled.
-func TestGetOrLoad_LostLeaseCancelsLoader(t *testing.T) {
-	// Not parallel: a stall would let the claim expire before the lease.
-	s := newTestEnv(t)
-	var fenced atomic.Int64
-	hooks := stampede.Hooks{Fenced: func(stampede.FencedEvent) { fenced.Add(1) }}
-	c := s.cache(stampede.WithLockTTL(300*time.Millisecond), stampede.WithHooks(hooks))
-	begun, ended := make(chan struct{}), make(chan error, 1)
-	go func() {
-		_, _ = c.GetOrLoad(t.Context(), "k", func(ctx context.Context, _ *stampede.Load) (string, error) {
-			if isClosed(begun) {
-				return "again", nil
-			}
-			close(begun)
-			<-ctx.Done()
-			ended <- context.Cause(ctx)
-			return "late", nil
-		})
-	}()
-	<-begun
-	for _, node := range s.nodes {
-		node.Pause()
-	}
-	if err := <-ended; err == nil || !strings.Contains(err.Error(), "lost") {
-		t.Errorf("cause = %v, want that the lease was lost", err)
-	}
-	for _, node := range s.nodes {
-		node.Resume()
-	}
-}
-
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
 	}
 }
 

@@ -1,7 +1,11 @@
 package stampede_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -9,7 +13,43 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
+	"github.com/quorumlock/quorumlock/redlock/stampede"
 )
+
+// One shard of a Cluster stops replying. The Cache must skip only that shard, and use it again when it is back.
+func TestCluster_SkipsOnlyTheShardThatFails(t *testing.T) {
+	t.Parallel()
+	nodes, fault := quorumtest.Cluster(t), new(failingPipelines)
+	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{nodes[0].Options().Addr}, MaxRedirects: -1})
+	t.Cleanup(func() { client.Close() })
+	client.OnNewNode(func(node *redis.Client) {
+		if node.Options().Addr == nodes[1].Options().Addr {
+			node.AddHook(fault)
+		}
+	})
+	c := cacheOn(t, client, newTestEnv(t).locker(), stampede.WithUnavailable(stampede.RequireClaim), stampede.WithHooks(stampede.Hooks{Error: func(stampede.ErrorEvent) {}}))
+	keys := make([]string, len(nodes)) // one key of each shard
+	for i := 0; slices.Contains(keys, ""); i++ {
+		key := fmt.Sprint(i)
+		owner, err := client.MasterForKey(t.Context(), key)
+		testkit.Must(t, errors.Join(err, c.Put(t.Context(), key, "v", time.Hour)))
+		keys[slices.IndexFunc(nodes, func(n *redis.Client) bool { return n.Options().Addr == owner.Options().Addr })] = key
+	}
+	fault.on.Store(true)
+	testkit.Eventually(t, "the shard is skipped", func() bool {
+		_, _, err := c.Get(t.Context(), keys[1])
+		return err != nil && strings.Contains(err.Error(), "skipped")
+	})
+	wantGetOrLoad(t, c, &source{}, keys[0], "v")
+	entries, err := c.GetOrLoadMany(t.Context(), keys, func(context.Context, []*stampede.Load) (map[string]string, error) {
+		return nil, errors.New("loaded without a claim")
+	})
+	if len(entries) != 1 || entries[keys[0]].Value != "v" || !errors.Is(err, stampede.ErrUnavailable) || !strings.Contains(err.Error(), "skipped") {
+		t.Errorf("GetOrLoadMany = %v, %v; want the value of one shard, and the other shard skipped", entries, err)
+	}
+	fault.on.Store(false)
+	testkit.EventuallySucceeds(t, "the shard is back", func() error { _, _, err := c.Get(t.Context(), keys[1]); return err })
+}
 
 func TestCluster_SupportsLoadingWaitingAndInvalidation(t *testing.T) {
 	t.Parallel()

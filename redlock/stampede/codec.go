@@ -9,7 +9,8 @@ type Codec[V any] interface {
 	Unmarshal(data []byte) (V, error)
 }
 
-// JSON returns the default codec, which uses package encoding/json.
+// JSON returns the default codec, which uses package encoding/json. That package changes strings that are not valid UTF-8, so a
+// value with such a string is not cached: the callers of its load get it, and the Cache logs a warning.
 func JSON[V any]() Codec[V] { return layer.JSON[V]{} }
 
 // Raw returns a codec that stores bytes and strings unchanged.

@@ -5,12 +5,20 @@ import (
 	"errors"
 
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice"
 )
 
-// logError is the default Error hook. It logs a warning when the data server or the lock nodes fail. Callers usually still
-// get their values, so without the warning the only symptom would be more load on the source.
+// logError is the default Error hook. It logs a warning when the data server, the lock nodes or the codec fail. Callers usually
+// still get their values, so without the warning the only symptom would be more load on the source.
 func (c *Cache[V]) logError(e ErrorEvent) {
+	if problem := codecProblem(e); problem != "" {
+		c.codecWarnings.Warn("stampede: "+problem, "op", e.Op, "key", e.Key, "err", e.Err)
+		return
+	}
+	if !c.serverWarnings.Due() {
+		return
+	}
 	consequence := c.consequenceOf(e.Op)
 	if consequence == "" || c.closeCtx.Err() != nil || errors.Is(e.Err, context.Canceled) || isQuarantine(e.Err) {
 		return
@@ -22,22 +30,39 @@ func (c *Cache[V]) logError(e ErrorEvent) {
 	c.serverWarnings.Warn("stampede: "+consequence+": "+remedy, "op", e.Op, "key", e.Key, "err", notice.WithoutEcho(e.Err))
 }
 
-// logStaleServed logs a warning that a load failed while callers got a stale value and therefore no error. It does nothing
-// if the user has set an Error hook, which receives the error instead.
+// codecProblem describes an error that the codec has caused, and its remedy. It returns "" for other errors.
+func codecProblem(e ErrorEvent) string {
+	switch {
+	case e.Op == "decode":
+		return "a cached value cannot be decoded, so it is loaded again: " +
+			"use a type that the codec can decode, and a new prefix (WithPrefix) when the type changes"
+	case errors.Is(e.Err, layer.ErrChangedString):
+		return "a value is not cached, because JSON would change it: use []byte for binary data, or the codec Raw (WithCodec)"
+	}
+	return ""
+}
+
+// logStaleServed logs a warning that a load failed or was too slow while callers got a stale value and therefore no
+// error. It does nothing if the user has set an Error hook.
 func (c *Cache[V]) logStaleServed(key string, err error) {
-	if _, failed := errors.AsType[*LoadError](err); failed && c.logsErrors {
+	if !c.logsErrors {
+		return
+	}
+	if _, failed := errors.AsType[*LoadError](err); failed {
 		c.staleWarnings.Warn("stampede: refreshing a value failed, so callers get the stale value until it expires: "+
 			"fix the loader's error", "key", key, "err", err)
+	} else if errors.Is(err, errDeadlineNear) {
+		c.staleWarnings.Warn("stampede: a load takes longer than its callers can wait, so they get the stale value until it expires: "+
+			"check the source", "key", key)
 	}
 }
 
 // consequenceOf describes how a failure of op affects callers. It returns "" if the failure is harmless or is not caused by
 // a server.
 func (c *Cache[V]) consequenceOf(op string) string {
-	failClosed := c.cfg.unavailable == FailClosed
 	switch op {
 	case "read", "claim":
-		if failClosed {
+		if c.cfg.unavailable != LoadLocally {
 			return "the cache's Redis server is unavailable, so calls fail"
 		}
 		return "the cache's Redis server is unavailable, so values are loaded on every call"
@@ -46,7 +71,7 @@ func (c *Cache[V]) consequenceOf(op string) string {
 	case "renew", "fail":
 		return "the cache's Redis server cannot record which process is loading, so values may be loaded twice, or late"
 	case "lock":
-		if failClosed {
+		if c.cfg.unavailable == FailClosed {
 			return "too few lock servers are available for a quorum, so calls fail"
 		}
 		return "too few lock servers are available for a quorum, so the cache's Redis server alone decides which process loads a value"
@@ -63,5 +88,5 @@ func isQuarantine(err error) bool {
 
 var dataNode = notice.DataNode{
 	Rights: "grant the Redis user the permissions listed in the documentation of stampede.New",
-	Memory: "raise the server's maxmemory, or set a maxmemory-policy that evicts keys",
+	Memory: "raise the server's maxmemory or, only if the server holds no locks and no tasks, set the maxmemory-policy allkeys-lru",
 }

@@ -46,7 +46,7 @@ func TestErrorLog_ExplainsRedisErrorsOnce(t *testing.T) {
 				admin(t, s, "CONFIG", "SET", "maxmemory", "1")
 				return s.client()
 			},
-			[]string{"values are loaded on every call", "raise the server's maxmemory", "OOM"},
+			[]string{"values are loaded on every call", "raise the server's maxmemory", "only if the server holds no locks", "OOM"},
 		},
 		"a data server that is down": {
 			func(t *testing.T, s *testEnv) *redis.Client {

@@ -135,8 +135,11 @@ func TestUnreachableDataServer_ProcessRunsOneLoadAtATime(t *testing.T) {
 			_, err := c.GetOrLoad(t.Context(), "k", load)
 			return err
 		},
-		"Refresh": func(load stampede.Loader[string]) error {
-			_, err := c.Refresh(t.Context(), "k", load)
+		"GetOrLoad after a Refresh that fails": func(load stampede.Loader[string]) error {
+			if _, err := c.Refresh(t.Context(), "k", load); !errors.Is(err, stampede.ErrUnavailable) {
+				t.Errorf("Refresh = %v, want ErrUnavailable", err)
+			}
+			_, err := c.GetOrLoad(t.Context(), "k", load)
 			return err
 		},
 		"GetOrLoad after a Put that fails": func(load stampede.Loader[string]) error {
@@ -320,32 +323,6 @@ func TestProveSubscriber_FollowsClientToNewPrimary(t *testing.T) {
 	if rounds == 1 {
 		t.Error("the subscription was never on the former primary, so nothing was tested")
 	}
-}
-
-func TestWithUnavailable_WithoutQuorumLoadLocallyLoadsOnceAndFailClosedFails(t *testing.T) {
-	t.Parallel()
-	s := newTestEnv(t)
-	for _, node := range s.nodes[:3] {
-		node.Cut()
-	}
-	t.Run("LoadLocally: the claim on the data server decides", func(t *testing.T) {
-		src := &source{slow: 30 * time.Millisecond}
-		caches := []*stampede.Cache[string]{s.cache(), s.cache()}
-		concurrently(20, func(i int) { wantGetOrLoad(t, caches[i%2], src, "open", "v1") })
-		if n := src.loads.Load(); n != 1 {
-			t.Errorf("%d loads, want 1", n)
-		}
-	})
-	t.Run("FailClosed: nobody loads", func(t *testing.T) {
-		src := &source{}
-		_, err := s.cache(stampede.WithUnavailable(stampede.FailClosed)).GetOrLoad(t.Context(), "closed", src.load)
-		if !errors.Is(err, stampede.ErrUnavailable) || !errors.Is(err, redlock.ErrNoQuorum) {
-			t.Errorf("error = %v, want ErrUnavailable with ErrNoQuorum", err)
-		}
-		if n := src.loads.Load(); n != 0 {
-			t.Errorf("%d loads, want 0", n)
-		}
-	})
 }
 
 // Values are stored and invalidated even if the Redis user may not use Pub/Sub channels.

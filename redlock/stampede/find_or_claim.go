@@ -12,8 +12,8 @@ import (
 )
 
 // findOrClaim waits until the call has an outcome, such as a value that another process has stored, or until this process
-// gets the claim (the exclusive right to load the key). It returns neither a claim nor an outcome if the data server is
-// unavailable; the process then loads without a claim.
+// gets the claim (the exclusive right to load the key). It returns neither a claim nor an outcome if the process is to
+// load without a claim, because the data server is unavailable or the other process's value is of no use.
 func (c *Cache[V]) findOrClaim(ctx context.Context, t task[V], f foundValue[V]) (*Claim[V], outcome[V]) {
 	if f.err != nil {
 		return nil, outcome[V]{}
@@ -34,7 +34,7 @@ func (c *Cache[V]) findOrClaim(ctx context.Context, t task[V], f foundValue[V]) 
 		if t.background {
 			return nil, outcome[V]{retry: true}
 		}
-		if out := w.await(ctx); out.known() {
+		if out := w.await(ctx); out.known() || w.loadsAlone() {
 			return nil, out
 		}
 	}
@@ -50,11 +50,12 @@ func (c *Cache[V]) recentFailure(ctx context.Context, t task[V]) outcome[V] {
 	if err != nil || !failed {
 		return outcome[V]{}
 	}
-	return outcome[V]{err: remoteError(t.key, text)}
+	return cachedFailure[V](t.key, text)
 }
 
-func remoteError(key, text string) error {
-	return &LoadError{Key: key, Err: errors.New(parseFailure(text).reason), Remote: true}
+// cachedFailure returns the outcome for the text of an error that [WithErrorTTL] has kept.
+func cachedFailure[V any](key, text string) outcome[V] {
+	return outcome[V]{err: &LoadError{Key: key, Err: cachedError(parseFailure(text).reason), Remote: true}}
 }
 
 // tryClaim tries once to get the lock and to claim the key. It returns the claim or an outcome, whose error is
@@ -78,7 +79,10 @@ func (c *Cache[V]) tryClaim(ctx context.Context, t task[V], f foundValue[V], fir
 // node timeout, and a busy process could miss that timeout if it made many more attempts at once.
 const maxLockAttempts = 128
 
-// acquire waits for one of c.lockSlots, and then tries once to get the lock.
+// lockNodes is the name under which Cache.lockBreaker tracks the lock nodes, all together.
+const lockNodes = "lock nodes"
+
+// acquire waits for one of c.lockSlots, and then tries once to get the lock, unless the lock nodes are skipped.
 //
 // The first attempt for a key of GetOrLoadMany checks whether another caller has already claimed the key on the data server,
 // and if so does not try the lock. Without that check, two processes that need the same keys would send twice as many
@@ -87,16 +91,54 @@ func (c *Cache[V]) acquire(ctx context.Context, t task[V], first bool) (*redlock
 	select {
 	case c.lockSlots <- struct{}{}:
 		defer func() { <-c.lockSlots }()
-	case <-ctx.Done(): // TryAcquire reports the cancellation
+	case <-ctx.Done():
 	}
-	if first && t.batch != nil && c.data.isClaimed(ctx, t.names) {
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	if err := c.lockBreaker.skips(lockNodes); err != nil && !t.force {
+		return nil, err
+	}
+	if first && t.batch != nil && c.skipsData(t) == nil && c.data.isClaimed(ctx, t.names) {
 		return nil, redlock.ErrHeld
 	}
-	return c.tryLock(ctx, t)
+	if t.flight != nil {
+		// Finish the attempt even if all callers leave. Otherwise callers with short deadlines would keep the Cache from
+		// noticing that the lock nodes hang.
+		detached, cancel := c.detach(ctx, 0)
+		defer cancel(nil)
+		ctx = detached
+	}
+	lease, err := c.tryLock(ctx, t)
+	if isLockOutage(err) && ctx.Err() == nil {
+		c.lockBreaker.failed(lockNodes, err, c.lockProbe(t))
+	} else if err == nil {
+		c.lockBreaker.replied(lockNodes)
+	}
+	return lease, err
+}
+
+// isLockOutage reports whether err means that too many lock nodes have failed. Nodes in quarantine have not: they refuse at
+// once, so skipping them would save no time.
+func isLockOutage(err error) bool {
+	return errors.Is(err, redlock.ErrNoQuorum) && !errors.Is(err, redlock.ErrBusy) && !isQuarantine(err)
+}
+
+// lockProbe returns a probe that acquires and releases the lock of a task. It needs no permission that a load does not need.
+func (c *Cache[V]) lockProbe(t task[V]) probe {
+	return func(ctx context.Context) error {
+		lease, err := c.tryLock(ctx, t)
+		if err == nil {
+			_ = lease.Release(context.WithoutCancel(ctx)) // on failure, the lease expires
+		} else if isLockOutage(err) {
+			return err
+		}
+		return nil
+	}
 }
 
 // lockError converts the error of a lock attempt into the error of the call. It returns nil if the call may continue: with
-// the lease or, if there is no quorum and the policy is [LoadLocally], without a lease.
+// the lease or, if there is no quorum and the policy is not [FailClosed], without a lease.
 func (c *Cache[V]) lockError(ctx context.Context, t task[V], err error) error {
 	switch {
 	case err == nil, errors.Is(err, redlock.ErrHeld):
@@ -135,24 +177,28 @@ func (c *Cache[V]) tryLock(ctx context.Context, t task[V]) (*redlock.Lease, erro
 // was granted. Otherwise out is the outcome for tryClaim to return.
 func (c *Cache[V]) writeClaim(ctx context.Context, t task[V], cl *Claim[V], seen string) (out outcome[V], valid bool) {
 	if t.force {
-		seen = "*"
+		seen = anyMark
+	}
+	if t.flight != nil && ctx.Err() != nil { // all callers left during the lock attempt
+		return outcome[V]{err: context.Cause(ctx)}, false
+	}
+	if err := c.skipsData(t); err != nil {
+		return c.dataFailed(t, "claim", err), false
 	}
 	for {
-		reply, err := c.data.claim(context.WithoutCancel(ctx), t.names, cl.id, cl.Token(), seen, t.settings.lockTTL)
+		reply, err := c.data.claim(context.WithoutCancel(ctx), t.names, cl.id, cl.mark, seen, t.settings.lockTTL)
 		if err != nil {
-			c.cfg.hooks.reportError(t.key, "claim", err)
-			if t.settings.unavailable == FailClosed {
-				out.err = fmt.Errorf("%w: claiming %q: %w", ErrUnavailable, t.key, err)
+			if isNoReply(err) {
+				cl.dropLater()
 			}
-			return out, false
+			return c.dataFailed(t, "claim", err), false
 		}
 		switch reply.code {
 		case claimGranted:
+			cl.replaces = reply.text
 			return out, true
 		case claimLoadFailed:
-			return outcome[V]{err: remoteError(t.key, reply.text)}, false
-		case claimOutdated:
-			return outcome[V]{retry: true}, false
+			return cachedFailure[V](t.key, reply.text), false
 		case claimHeld:
 			return outcome[V]{err: redlock.ErrHeld}, false
 		}
@@ -172,14 +218,4 @@ func (t task[V]) outcomeOf(f foundValue[V]) outcome[V] {
 	}
 	f.entry.Source = Waited
 	return f.outcome(t.key)
-}
-
-// releaseLease releases a lease, which may be nil. If that fails, the lease expires.
-func (c *Cache[V]) releaseLease(ctx context.Context, key string, lease *redlock.Lease) {
-	if lease == nil {
-		return
-	}
-	if err := lease.Release(ctx); err != nil && !errors.Is(err, redlock.ErrLost) {
-		c.cfg.hooks.reportError(key, "release", err)
-	}
 }

@@ -24,7 +24,8 @@ type Hooks struct {
 	Fenced func(FencedEvent)
 	// Error is called when an operation fails. Callers might not notice the failure, or might get a value that is not
 	// cached. Without this hook, the Cache logs warnings, at most one a minute, for failures of the data server and the lock
-	// nodes, and for loads that fail while callers get a stale value; see [WithLogger].
+	// nodes, for values that the codec cannot handle, and for loads that fail or hang while callers get a stale value; see
+	// [WithLogger].
 	Error func(ErrorEvent)
 }
 
@@ -42,7 +43,8 @@ type StaleEvent struct {
 	Key string
 	// Age is how long ago the value was stored.
 	Age time.Duration
-	// Err is the reason why no fresh value could be loaded. It is nil if a reload runs in the background.
+	// Err is the reason why no fresh value could be loaded. It matches [context.DeadlineExceeded] if the call could not wait
+	// any longer. It is nil if the call did not wait at all, because a reload runs in the background.
 	Err error
 }
 

@@ -10,10 +10,12 @@ import (
 )
 
 // A Loader returns the value of a key from the source that the cache protects. If the source has no such value, it
-// returns [ErrNotFound], possibly wrapped, and an older value is deleted.
+// returns [ErrNotFound], possibly wrapped, and an older value is deleted. If the loader passes on the ErrNotFound of a nested
+// call to a Cache, its callers get that error too, but [WithNegativeTTL] does not apply, because the error is about another key.
 //
 // The loader's context inherits the values, but not the cancellation, of the call that began the load. The context is
-// canceled after the load timeout, when the lease is lost, when the key is put or invalidated, or when the Cache is closed.
+// canceled after the load timeout, and when the Cache is closed. It may be canceled when the key is put or invalidated; see
+// [OnFenced]. With [FailClosed] it is also canceled when the lease is lost.
 //
 // A loader cannot wait for its own value. If it requests its own key from the Cache with its context, directly or through
 // the loader of another key, it gets a [*ConfigError] at once. After the loader has returned, goroutines that it started
@@ -27,13 +29,14 @@ type Load struct {
 	Key string
 	// Token is the fencing token of the lease under which the load runs. It is greater than the token of every load of this
 	// key that finished earlier. Pass it to a source that rejects lower tokens; see package fence. It is 0 if there is no
-	// lease.
+	// lease, as during a quarantine of the lock nodes, and package fence rejects 0. [FailClosed] never loads without a lease.
 	Token uint64
 	// Stale reports whether the cache has an older value.
 	Stale bool
 
 	ttl, stale *time.Duration
 	noStore    bool
+	yield      func() // see Cache.yield
 }
 
 // SetTTL sets how long this value is fresh. It overrides [WithTTL]. If fresh is negative or under a millisecond, as for an
@@ -44,7 +47,8 @@ func (l *Load) SetTTL(fresh time.Duration) { l.ttl = &fresh }
 // counts as 0.
 func (l *Load) SetStale(extra time.Duration) { l.stale = &extra }
 
-// NoStore passes the value to the callers that wait for it, without storing it. An older value stays until it expires.
+// NoStore passes the value to the callers that wait for it, without storing it. An older value stays until it expires,
+// which [Cache.Refresh] reports as an error.
 // Callers of other processes get the new value only if its size is at most 16 KiB. Otherwise the processes load the value
 // one after another.
 func (l *Load) NoStore() { l.noStore = true }
@@ -91,19 +95,19 @@ func (c *Cache[V]) load(ctx context.Context, t task[V], l *Load) (v V, err error
 	if t.batch != nil {
 		v, err = t.load(ctx, l)
 	} else {
-		v, err = runLoader(ctx, c, []string{l.Key}, func(ctx context.Context) (V, error) { return t.load(ctx, l) })
+		v, err = runLoader(ctx, c, loadScope{keys: []string{l.Key}}, func(ctx context.Context) (V, error) { return t.load(ctx, l) })
 	}
 	layer.CallHook(c.cfg.hooks.Load, LoadEvent{Key: l.Key, Token: l.Token, Took: c.cfg.clock.Now().Sub(began), Err: err})
 	return v, err
 }
 
-// runLoader calls load in a new goroutine and returns its result. keys are the keys being loaded, in sorted order. If ctx
+// runLoader calls load in a new goroutine and returns its result. scope says what is being loaded. If ctx
 // is canceled first, runLoader returns the cause and discards the result, so a loader that ignores its context blocks only
 // [Cache.Close]. A panic in the loader becomes a [*PanicError].
-func runLoader[V, R any](ctx context.Context, c *Cache[V], keys []string, load func(context.Context) (R, error)) (R, error) {
+func runLoader[V, R any](ctx context.Context, c *Cache[V], scope loadScope, load func(context.Context) (R, error)) (R, error) {
 	done := make(chan result[R], 1)
 	ended := new(atomic.Bool)
-	loaderCtx := c.withScope(ctx, ended, keys...)
+	loaderCtx := c.withScope(ctx, ended, scope)
 	c.wg.Go(func() {
 		r := result[R]{err: &PanicError{}} // remains the result if the loader calls runtime.Goexit
 		defer func() {

@@ -10,23 +10,34 @@ import (
 
 // loadAndStore calls the loader while holding cl, the exclusive right to load the key, and stores the result. The caller
 // releases the claim.
-func (c *Cache[V]) loadAndStore(cl *Claim[V], fl *flight[V], t task[V], f foundValue[V]) outcome[V] {
-	l := &Load{Key: t.key, Token: cl.Token(), Stale: f.freshness != missing}
+func (c *Cache[V]) loadAndStore(cl *Claim[V], t task[V], f foundValue[V]) outcome[V] {
+	began := c.beginLoad(t.flight)
+	l := &Load{Key: t.key, Token: cl.Token(), Stale: f.freshness != missing, yield: func() { c.yield(t.flight, cl) }}
 	cl.began = c.cfg.clock.Now()
 	v, err := c.load(cl.ctx, t, l)
-	c.setPhase(fl, storing)
+	ended := c.sequence.next()
+
+	var (
+		out      outcome[V]
+		accepted bool
+	)
 	switch {
-	case !cl.settled.CompareAndSwap(false, true):
-		return outcome[V]{retry: true}
 	case err != nil && claimLost(cl.ctx):
 		cl.drop(cl.ctx)
 		return outcome[V]{retry: true}
 	case errors.Is(err, ErrNotFound):
-		return c.storeNotFound(cl, t, err)
+		out, accepted = c.storeResult(cl, t, notFound[V](t.key, err), absence(t.settings, err))
 	case err != nil:
-		return c.loadFailed(cl, t, err)
+		out, accepted = c.loadFailed(cl, t, err)
+	default:
+		out, accepted = c.storeLoaded(cl, t, l, v)
 	}
-	return c.storeLoaded(cl, t, l, v)
+	// If the data server has accepted the result, the claim was intact until then, which proves that the key was not put or
+	// invalidated during the load.
+	if out.asOf = began; accepted {
+		out.asOf = ended
+	}
+	return out
 }
 
 // claimLost reports whether the context of a claim was canceled because the claim or its lease was lost.
@@ -35,24 +46,17 @@ func claimLost(ctx context.Context) bool {
 	return errors.Is(cause, ErrFenced) || errors.Is(cause, redlock.ErrLost)
 }
 
-func (c *Cache[V]) storeNotFound(cl *Claim[V], t task[V], err error) outcome[V] {
-	valid, storeErr := cl.storeNotFound(cl.ctx, t.settings)
-	c.cfg.hooks.reportError(t.key, "store", storeErr)
-	if storeErr == nil && !valid && t.settings.onFenced == Reread {
-		return outcome[V]{retry: true}
-	}
-	return outcome[V]{err: fmt.Errorf("%q: %w", t.key, err), fenced: !valid}
-}
-
-func (c *Cache[V]) loadFailed(cl *Claim[V], t task[V], err error) outcome[V] {
+// loadFailed tells the waiters that the load failed. accepted is false if the claim is known to have been lost.
+func (c *Cache[V]) loadFailed(cl *Claim[V], t task[V], err error) (out outcome[V], accepted bool) {
 	c.cfg.hooks.reportError(t.key, "load", err)
 	if c.endedByClose(err) {
 		cl.drop(cl.ctx)
-		return outcome[V]{err: ErrClosed}
+		return outcome[V]{err: ErrClosed}, true
 	}
 	valid, failErr := cl.giveUp(cl.ctx, err, t.settings.errorTTL)
 	c.cfg.hooks.reportError(t.key, "fail", failErr)
-	return outcome[V]{err: &LoadError{Key: t.key, Err: err}, fenced: failErr == nil && !valid}
+	lost := failErr == nil && !valid
+	return outcome[V]{err: &LoadError{Key: t.key, Err: noAbsence(err)}, unshared: lost}, !lost
 }
 
 // endedByClose reports whether a load failed because of a Close, either of this Cache or of another Cache that the loader
@@ -62,73 +66,64 @@ func (c *Cache[V]) endedByClose(err error) bool {
 	return c.closeCtx.Err() != nil || errors.Is(err, ErrClosed)
 }
 
-// storeLoaded stores a loaded value. If storing fails, calls that began before the load still get the value. Later calls
-// must not use it, because the key may have been invalidated before they began.
-func (c *Cache[V]) storeLoaded(cl *Claim[V], t task[V], l *Load, v V) outcome[V] {
-	entry := Entry[V]{Value: v, Token: cl.Token(), Source: Loaded}
-	payload, err := c.codec.Marshal(v)
+// storeLoaded encodes and stores a loaded value.
+func (c *Cache[V]) storeLoaded(cl *Claim[V], t task[V], l *Load, v V) (out outcome[V], accepted bool) {
+	w, err := c.encode(t.key, v, l.settings(t.settings))
 	if err != nil {
 		return c.loadFailed(cl, t, fmt.Errorf("encoding the value: %w", err))
 	}
-	stored, err := cl.store(cl.ctx, l.settings(t.settings), frame{payload: payload})
+	return c.storeResult(cl, t, outcome[V]{entry: Entry[V]{Value: v, Token: cl.Token(), Source: Loaded}}, w)
+}
+
+// storeResult stores w, which is the result of a load, and completes the load's outcome.
+func (c *Cache[V]) storeResult(cl *Claim[V], t task[V], out outcome[V], w write) (_ outcome[V], accepted bool) {
+	accepted, err := cl.store(cl.ctx, w)
 	c.cfg.hooks.reportError(t.key, "store", err)
-	if err == nil && !stored && t.settings.onFenced == Reread {
-		return outcome[V]{retry: true}
+	switch {
+	case err != nil:
+		out.unwritten = fmt.Errorf("%w: storing %q: %w", ErrUnavailable, t.key, err)
+	case accepted && w.settings.noStore && cl.replaces != "":
+		out.unwritten = fmt.Errorf("stampede: the old value of %q stays, because the loader called NoStore", t.key)
+	case accepted:
+	case t.settings.onFenced == Reread, t.force && !c.isGone(cl.ctx, t, cl.replaces):
+		return outcome[V]{retry: true}, false
+	default:
+		out.fenced, out.unshared = true, !cl.announceFenced(cl.ctx, w)
 	}
-	return outcome[V]{entry: entry, fenced: !stored}
+	return out, accepted
 }
 
-// loadSerially loads a value without a claim (the exclusive right to load), as needed while the data server is unavailable. No
-// lock keeps such loads apart, so loadSerially first waits for any other such load of the key in this process.
-func (c *Cache[V]) loadSerially(ctx context.Context, fl *flight[V], t task[V]) outcome[V] {
-	ended := make(chan struct{})
-	for other := c.beginUnclaimedLoad(t.key, ended); other != nil; other = c.beginUnclaimedLoad(t.key, ended) {
-		// Tell the batch not to wait for this key. Otherwise two batches could wait for each other's keys.
-		t.batch.decided(t.key)
-		select {
-		case <-other:
-		case <-ctx.Done():
-			return outcome[V]{err: context.Cause(ctx)}
-		}
-	}
-	defer c.endUnclaimedLoad(t.key, ended)
-	c.setPhase(fl, loading)
-	return c.loadWithoutClaim(ctx, t)
+// anyMark stands for the mark of any stored value.
+const anyMark = "*"
+
+// isGone reports whether the value with the given mark is certainly no longer stored. Refresh needs to know that about a
+// load that has lost its claim: Put and Invalidate remove the old value with the claim, but an eviction does not.
+func (c *Cache[V]) isGone(ctx context.Context, t task[V], mark string) bool {
+	r, err := c.data.read(context.WithoutCancel(ctx), t.names)
+	c.cfg.hooks.reportError(t.key, "read", err)
+	return err == nil && (r.blob == nil || mark != anyMark && markOf(r.blob) != mark)
 }
 
-// beginUnclaimedLoad returns nil if the caller may load key now. The caller must then call endUnclaimedLoad, which closes
-// ended. If another flight is loading the key, beginUnclaimedLoad returns the channel that is closed after that load.
-func (c *Cache[V]) beginUnclaimedLoad(key string, ended chan struct{}) (other chan struct{}) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	other = c.unclaimed[key]
-	if other == nil {
-		c.unclaimed[key] = ended
-	}
-	return other
-}
-
-func (c *Cache[V]) endUnclaimedLoad(key string, ended chan struct{}) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(c.unclaimed, key)
-	close(ended)
-}
-
-// loadWithoutClaim loads a value while the data server cannot be used. The value is not stored, and only callers in this
-// process share it.
+// loadWithoutClaim loads a value for the callers of this process alone. The value is not stored.
 func (c *Cache[V]) loadWithoutClaim(ctx context.Context, t task[V]) outcome[V] {
+	began := c.beginLoad(t.flight)
+	if ctx.Err() != nil { // all callers have left, so another flight may already load the key
+		return outcome[V]{err: context.Cause(ctx)}
+	}
 	ctx, cancel := c.detach(ctx, t.settings.loadTimeout)
 	defer cancel(nil)
-	v, err := c.load(ctx, t, &Load{Key: t.key})
+	v, err := c.load(ctx, t, &Load{Key: t.key, yield: func() { c.yield(t.flight, nil) }})
+	out := outcome[V]{entry: Entry[V]{Value: v, Source: Loaded}}
 	switch {
 	case err == nil:
-		return outcome[V]{entry: Entry[V]{Value: v, Source: Loaded}, fenced: true}
 	case errors.Is(err, ErrNotFound):
-		return outcome[V]{err: fmt.Errorf("%q: %w", t.key, err), fenced: true}
+		out = notFound[V](t.key, err)
 	case c.endedByClose(err):
 		return outcome[V]{err: ErrClosed}
+	default:
+		c.cfg.hooks.reportError(t.key, "load", err)
+		return outcome[V]{err: &LoadError{Key: t.key, Err: err}}
 	}
-	c.cfg.hooks.reportError(t.key, "load", err)
-	return outcome[V]{err: &LoadError{Key: t.key, Err: err}}
+	out.asOf = began
+	return out
 }

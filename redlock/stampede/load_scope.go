@@ -15,6 +15,7 @@ type loadScope struct {
 	keys  []string     // sorted
 	ended *atomic.Bool // set when the loader has returned
 	outer *loadScope   // scope of the loader whose call started this load, or nil
+	yield func()       // lets other callers load the keys of a batch; nil for other loaders
 }
 
 type loadScopeKey struct{}
@@ -28,10 +29,10 @@ func scopeOf(ctx context.Context) *loadScope {
 	return nil
 }
 
-// withScope returns the context for a loader of the given keys, which are sorted. The caller sets ended when the loader has
-// returned.
-func (c *Cache[V]) withScope(ctx context.Context, ended *atomic.Bool, keys ...string) context.Context {
-	return context.WithValue(ctx, loadScopeKey{}, &loadScope{cache: c, keys: keys, ended: ended, outer: scopeOf(ctx)})
+// withScope returns the context for a loader, and completes its scope. The caller sets ended when the loader has returned.
+func (c *Cache[V]) withScope(ctx context.Context, ended *atomic.Bool, s loadScope) context.Context {
+	s.cache, s.ended, s.outer = c, ended, scopeOf(ctx)
+	return context.WithValue(ctx, loadScopeKey{}, &s)
 }
 
 // withoutScope returns ctx without its loadScope. It is for a background load, which no loader waits for.
@@ -44,10 +45,18 @@ func withoutScope(ctx context.Context) context.Context {
 func (c *Cache[V]) checkSelfWait(ctx context.Context, key string) error {
 	path := strconv.Quote(key)
 	for l := scopeOf(ctx); l != nil && !l.ended.Load(); l = l.outer {
-		if _, ownKey := slices.BinarySearch(l.keys, key); ownKey && l.cache == any(c) {
+		_, ownKey := slices.BinarySearch(l.keys, key)
+		switch ownKey = ownKey && l.cache == any(c); {
+		case ownKey && len(l.keys) > 1:
+			return configError(fmt.Errorf("deadlock: the loader of %q waits for its own value: a batch loader of %d keys "+
+				"requests a key of the same batch, and must read that key from the source instead", key, len(l.keys)))
+		case ownKey:
 			return configError(fmt.Errorf("deadlock: the loader of %q waits for its own value: %q needs %s", key, key, path))
+		case len(l.keys) > 1:
+			path = fmt.Sprintf("a batch of %d keys, which needs %s", len(l.keys), path)
+		default:
+			path = strconv.Quote(l.keys[0]) + ", which needs " + path
 		}
-		path = strconv.Quote(l.keys[0]) + ", which needs " + path
 	}
 	return nil
 }

@@ -55,7 +55,7 @@ func TestGetOrLoad_ReturnsConfigErrorIfLoaderRequestsItsOwnKey(t *testing.T) {
 				return nil, err
 			})
 			return err
-		}, `the loader of "e" waits for its own value`},
+		}, `the loader of "e" waits for its own value: a batch loader of 2 keys requests a key of the same batch`},
 		"with a claim": {func(ctx context.Context) error {
 			claim := mustLock(t, c, "f")
 			_, err := c.GetOrLoad(claim.Context(), "f", never)

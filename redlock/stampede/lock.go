@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 )
 
 // A Decision is the result of [Cache.Lock].
@@ -53,8 +52,8 @@ func (c *Cache[V]) Lock(ctx context.Context, key string, wait time.Duration, opt
 	defer c.wg.Done()
 	f := c.lookUp(ctx, t)
 	switch {
-	case f.err != nil && layer.EndOf(ctx) != nil:
-		return 0, nil, fmt.Errorf("stampede: reading %q: %w", key, layer.EndOf(ctx))
+	case f.err != nil && endOf(ctx) != nil:
+		return 0, nil, fmt.Errorf("stampede: reading %q: %w", key, endOf(ctx))
 	case f.err != nil:
 		return 0, nil, fmt.Errorf("%w: reading %q: %w", ErrUnavailable, key, f.err)
 	case f.freshness == fresh, f.freshness == early:
@@ -97,8 +96,8 @@ func (c *Cache[V]) lockMissing(ctx context.Context, t task[V], f foundValue[V], 
 		return ToLoad, cl, nil
 	case out.retry, out.entry.Source != 0, errors.Is(context.Cause(waiting), errWaitTimeout):
 		return ToWait, nil, nil
-	case layer.EndOf(ctx) != nil:
-		return 0, nil, fmt.Errorf("stampede: locking %q: %w", t.key, layer.EndOf(ctx))
+	case endOf(ctx) != nil:
+		return 0, nil, fmt.Errorf("stampede: locking %q: %w", t.key, endOf(ctx))
 	case out.err != nil:
 		return 0, nil, out.err
 	}

@@ -7,14 +7,18 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 )
 
-// A BatchLoader returns the values of several keys, for example with one query. A key that is missing from the map does not
-// exist in the source. The context has the values of the caller's context. It is canceled after the load timeout, or when
-// the Cache is closed.
+// A BatchLoader returns the values of several keys, for example with one query. To state that a key does not exist in the
+// source, it omits the key from the map and returns no error. Any error fails all keys, even [ErrNotFound], and the callers'
+// error then does not match ErrNotFound. The context has the values of the caller's context. It is canceled after the load
+// timeout, or when the Cache is closed.
+//
+// A BatchLoader may request other keys from the Cache with its context. For a key of its own batch it gets a [*ConfigError] at
+// once. If it waits for another caller's load for a second, other callers may load the batch's keys too, because that load
+// might be waiting for one of them.
 type BatchLoader[V any] func(ctx context.Context, loads []*Load) (map[string]V, error)
 
 // GetOrLoadMany is [Cache.GetOrLoad] for several keys. It reads all keys together, and calls load once for all keys that
@@ -34,7 +38,23 @@ func (c *Cache[V]) GetOrLoadMany(ctx context.Context, keys []string, load BatchL
 	for part := range slices.Chunk(tasks, MaxKeysPerLoad) {
 		errs = append(errs, c.getMany(ctx, part, load, entries)...)
 	}
-	return entries, errors.Join(errs...)
+	if len(errs) == 0 {
+		return entries, nil
+	}
+	return entries, keyErrors(errs)
+}
+
+// keyErrors joins the errors of several keys. Its text has only the first few, because one failed query fails every key.
+type keyErrors []error
+
+func (e keyErrors) Unwrap() []error { return e }
+
+func (e keyErrors) Error() string {
+	const shown = 3
+	if len(e) <= shown {
+		return errors.Join(e...).Error()
+	}
+	return fmt.Sprintf("%v\nand the errors of %d more keys", errors.Join(e[:shown]...), len(e)-shown)
 }
 
 // MaxKeysPerLoad is how many keys [Cache.GetOrLoadMany] passes to its loader at most. The limit exists because the keys that
@@ -44,6 +64,9 @@ const MaxKeysPerLoad = 10_000
 // getMany adds the values of the tasks to entries, and returns the errors.
 func (c *Cache[V]) getMany(ctx context.Context, tasks []task[V], load BatchLoader[V], entries map[string]Entry[V]) (errs []error) {
 	b := &batch[V]{ctx: ctx, cache: c, load: load, timeout: tasks[0].settings.loadTimeout, undecided: make(map[string]bool, len(tasks))}
+	if len(tasks) > 1 { // a batch of one key holds nothing that its loader does not need
+		b.yielded = make(chan struct{})
+	}
 	all := make([]names, len(tasks))
 	for i, t := range tasks {
 		all[i], b.undecided[t.key] = t.names, true
@@ -59,7 +82,7 @@ func (c *Cache[V]) getMany(ctx context.Context, tasks []task[V], load BatchLoade
 		switch {
 		case out.err == nil:
 			entries[key] = out.entry
-		case !errors.Is(out.err, ErrNotFound):
+		case !out.absent:
 			errs = append(errs, out.err)
 		}
 	}
@@ -81,7 +104,7 @@ func (c *Cache[V]) getMany(ctx context.Context, tasks []task[V], load BatchLoade
 			out := c.awaitFlight(ctx, &t, f)
 			b.decided(t.key)
 			if out.retry {
-				out.entry, out.err = c.get(ctx, t)
+				out = c.get(ctx, t)
 			}
 			collect(t.key, out)
 		})
@@ -106,120 +129,4 @@ func (c *Cache[V]) tasks(ctx context.Context, keys []string, opts []CallOption, 
 		}
 	}
 	return tasks, configError(errs...)
-}
-
-// A batch collects the keys that one call of GetOrLoadMany has to load. A key is decided once it is known whether this
-// batch loads the key. When all keys are decided, the batch loads its members with one call of the loader.
-//
-// Invariant: members does not change after the last key is decided.
-type batch[V any] struct {
-	ctx     context.Context // supplies the caller's context values to the loader
-	cache   *Cache[V]
-	load    BatchLoader[V]
-	timeout time.Duration // bounds each call of load
-
-	mu        sync.Mutex
-	undecided map[string]bool
-	members   []*member[V]
-	// late has the keys that joined too late for the batch's first load, usually because another loader stopped without a
-	// result.
-	late []*member[V]
-	// lateLoad is true while a goroutine runs loadLate.
-	lateLoad bool
-}
-
-// A member is one key that the batch loads.
-type member[V any] struct {
-	load *Load
-	done chan result[V]
-}
-
-// loadKey is the [Loader] of each key. It takes the value from the batch.
-func (b *batch[V]) loadKey(ctx context.Context, l *Load) (V, error) {
-	m := &member[V]{load: l, done: make(chan result[V], 1)}
-	b.addMember(m)
-	b.decided(l.Key)
-	select {
-	case r := <-m.done:
-		return r.value, r.err
-	case <-ctx.Done():
-		var none V
-		return none, context.Cause(ctx)
-	}
-}
-
-// addMember adds a key to the batch. If the batch's load has already begun, the key is loaded together with other late keys.
-// Adding a goroutine to Cache.wg is safe here even during [Cache.Close], because the calling goroutine is itself counted in
-// Cache.wg.
-func (b *batch[V]) addMember(m *member[V]) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if len(b.undecided) > 0 {
-		b.members = append(b.members, m)
-		return
-	}
-	b.late = append(b.late, m)
-	if !b.lateLoad {
-		b.lateLoad = true
-		b.cache.wg.Go(b.loadLate)
-	}
-}
-
-// loadLate loads the keys that joined too late for the batch's first load, until there are none left. Keys that arrive
-// during one load share the next load.
-func (b *batch[V]) loadLate() {
-	for {
-		b.mu.Lock()
-		members := b.late
-		b.late, b.lateLoad = nil, len(members) > 0
-		b.mu.Unlock()
-		if len(members) == 0 {
-			return
-		}
-		b.loadMembers(members)
-	}
-}
-
-// decided records that the batch need not wait for key, because the key is a member, is being loaded by another caller, or
-// has a result. Deciding the last key starts the load. decided does nothing if the key is already decided or b is nil.
-func (b *batch[V]) decided(key string) {
-	if b == nil {
-		return
-	}
-	b.mu.Lock()
-	last := b.undecided[key] && len(b.undecided) == 1
-	delete(b.undecided, key)
-	members := b.members
-	b.mu.Unlock()
-	// After Close, startWork reports false and nothing is loaded. The members then return because their contexts are
-	// canceled.
-	if last && len(members) > 0 && b.cache.startWork() {
-		go func() {
-			defer b.cache.wg.Done()
-			b.loadMembers(members)
-		}()
-	}
-}
-
-// loadMembers calls the batch loader, and gives each member its result.
-func (b *batch[V]) loadMembers(members []*member[V]) {
-	ctx, cancel := b.cache.detach(b.ctx, b.timeout)
-	defer cancel(nil)
-	loads, keys := make([]*Load, len(members)), make([]string, len(members))
-	for i, m := range members {
-		loads[i], keys[i] = m.load, m.load.Key
-	}
-	slices.Sort(keys)
-	values, err := runLoader(ctx, b.cache, keys, func(ctx context.Context) (map[string]V, error) { return b.load(ctx, loads) })
-	for _, m := range members {
-		v, ok := values[m.load.Key]
-		switch {
-		case err != nil:
-			m.done <- result[V]{err: err}
-		case !ok:
-			m.done <- result[V]{err: fmt.Errorf("%w: the batch loader returned no value for %q", ErrNotFound, m.load.Key)}
-		default:
-			m.done <- result[V]{value: v}
-		}
-	}
 }

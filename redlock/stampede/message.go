@@ -18,6 +18,8 @@ import (
 type message struct {
 	kind byte
 	body []byte
+	// began is when this process heard that the load of a msgFenced began, or 0 if it did not. It is not sent.
+	began seq
 }
 
 const (
@@ -25,7 +27,18 @@ const (
 	msgStored      = 'S' // a value was stored that is too large to be announced
 	msgInvalidated = 'X' // the value was invalidated, or its load stopped without a result
 	msgFailed      = 'F' // the load failed: the body is the result of failure.String
+
+	// Older versions of this package do not know the following kinds, and read the key again.
+
+	msgBegan    = 'B' // a load begins: the body is its mark
+	msgFenced   = 'L' // like msgValue, but the load had lost its claim, so only calls from before its msgBegan may use the value
+	msgUnusable = 'U' // like msgValue, but without a payload, because the codec would have changed the value
 )
+
+// beganMessage returns the message that announces a load with the given mark.
+func beganMessage(mark uint64) message {
+	return message{kind: msgBegan, body: binary.BigEndian.AppendUint64(nil, mark)}
+}
 
 // maxAnnounced is the size of the largest framed value that is announced, in bytes. Waiters read larger values from the
 // data server.
@@ -55,13 +68,14 @@ func databaseOf(client redis.UniversalClient) int {
 // duration is long enough to set this bit.
 const databaseMark = 1 << 63
 
-func valueMessage(blob []byte, database int) message {
+// valueMessage returns a message of the given kind with a framed value, or msgStored if the value is too large.
+func valueMessage(kind byte, blob []byte, database int) message {
 	if len(blob) > maxAnnounced {
 		return message{kind: msgStored}
 	}
 	body := slices.Clone(blob)
 	binary.BigEndian.PutUint64(body[frameDelta:], databaseMark|uint64(database)) // -1 matches no database
-	return message{kind: msgValue, body: body}
+	return message{kind: kind, body: body}
 }
 
 func (m message) encode() []byte { return append([]byte{m.kind}, m.body...) }
@@ -83,7 +97,7 @@ func decodeMessage(text string, database int) message {
 // Older versions of this package send no number; their messages yield unknownDatabase.
 func (m message) database() (number int, hasDatabase bool) {
 	switch m.kind {
-	case msgValue:
+	case msgValue, msgFenced, msgUnusable:
 		if len(m.body) >= frameHeader {
 			if n := binary.BigEndian.Uint64(m.body[frameDelta:]); n&databaseMark != 0 {
 				return int(n &^ databaseMark), true

@@ -21,12 +21,14 @@ func TestDecodeMessage_IgnoresResultsFromOtherDatabases(t *testing.T) {
 		database  int // of the waiter
 		want      byte
 	}{
-		"a value of the waiter's database":             {valueMessage(blob, 0), 0, msgValue},
-		"a value of the waiter's non-zero database":    {valueMessage(blob, 5), 5, msgValue},
-		"a value of another database":                  {valueMessage(blob, 1), 0, msgStored},
+		"a value of the waiter's database":             {valueMessage(msgValue, blob, 0), 0, msgValue},
+		"a value of the waiter's non-zero database":    {valueMessage(msgValue, blob, 5), 5, msgValue},
+		"a fenced value of another database":           {valueMessage(msgFenced, blob, 1), 0, msgStored},
+		"an unusable value of another database":        {valueMessage(msgUnusable, blob, 1), 0, msgStored},
+		"a value of another database":                  {valueMessage(msgValue, blob, 1), 0, msgStored},
 		"a value of an earlier version":                {message{kind: msgValue, body: blob}, 0, msgStored},
-		"a value of an unknown database":               {valueMessage(blob, unknownDatabase), 0, msgStored},
-		"a value, and nobody knows the database":       {valueMessage(blob, unknownDatabase), unknownDatabase, msgStored},
+		"a value of an unknown database":               {valueMessage(msgValue, blob, unknownDatabase), 0, msgStored},
+		"a value, and nobody knows the database":       {valueMessage(msgValue, blob, unknownDatabase), unknownDatabase, msgStored},
 		"no value":                                     {message{kind: msgValue, body: []byte("short")}, 0, msgStored},
 		"an error of the waiter's database":            {failed(0), 0, msgFailed},
 		"an error of another database":                 {failed(1), 0, msgStored},
@@ -34,7 +36,7 @@ func TestDecodeMessage_IgnoresResultsFromOtherDatabases(t *testing.T) {
 		"an error, and nobody knows the database":      {failed(unknownDatabase), unknownDatabase, msgStored},
 		"not found, in the format of an early version": {message{kind: 'N'}, 0, 'N'},
 		"an invalidation, from whichever database":     {message{kind: msgInvalidated}, 3, msgInvalidated},
-		"a value that is too large to be announced":    {valueMessage(make([]byte, maxAnnounced+1), 1), 0, msgStored},
+		"a value that is too large to be announced":    {valueMessage(msgValue, make([]byte, maxAnnounced+1), 1), 0, msgStored},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -43,7 +45,7 @@ func TestDecodeMessage_IgnoresResultsFromOtherDatabases(t *testing.T) {
 			}
 		})
 	}
-	if got, err := decodeFrame(valueMessage(blob, 2).body); err != nil || got.mark != 7 || string(got.payload) != "v" {
+	if got, err := decodeFrame(valueMessage(msgValue, blob, 2).body); err != nil || got.mark != 7 || string(got.payload) != "v" {
 		t.Errorf("earlier versions read %+v, %v; want the value and its mark", got, err)
 	}
 	if got := parseFailure(string(failed(0).body)).reason; got != "boom (again)\nand again" {

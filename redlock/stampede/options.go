@@ -30,27 +30,36 @@ const (
 	MaxPrefixBytes = 32
 )
 
-// Unavailable is the policy for when too few lock nodes reply, or the data server does not reply.
+// Unavailable is the policy for when the lock nodes have no quorum, or the data server does not reply or refuses a claim. A
+// server that the Cache skips after repeated failures counts as unavailable.
 type Unavailable uint8
 
 const (
 	// LoadLocally means that callers still get their value. Without a quorum of lock nodes, the claim on the data server
 	// alone decides who loads. Without the data server, each process loads for itself, one load at a time per key, and stores
-	// nothing.
+	// nothing. So does a process that has waited for a value which it cannot decode.
 	LoadLocally Unavailable = iota
-	// FailClosed means that callers get [ErrUnavailable], or a stale value if there is one. This is for sources that could
-	// not bear the additional loads.
+	// FailClosed means that a load needs both its lock and its claim. Otherwise callers get [ErrUnavailable], or a stale
+	// value if there is one. This is for loaders that need a fencing token. Nothing is loaded during a quarantine, which
+	// follows the restart or failover of a single lock node, and lasts about the Locker's [redlock.WithMaxTTL].
 	FailClosed
+	// RequireClaim means that a load needs its claim, but not its lock. Without a quorum of lock nodes, as during a
+	// quarantine, it is like LoadLocally. Without the data server, it is like FailClosed. This is for sources that could
+	// not bear one load from each process.
+	RequireClaim
 )
 
-// OnFenced is the policy for a loaded value that was not stored because its claim was no longer valid.
+// OnFenced is the policy for a load that loses its claim, as when the key is put or invalidated. The value of such a load is
+// never stored.
 type OnFenced uint8
 
 const (
-	// ReturnUncached means that calls that began before the load get the value although it was not stored. Calls that began
-	// later read the key again.
+	// ReturnUncached means that the load goes on, and that calls that began before the load get its value. Calls that began
+	// later wait until the load has ended, and read the key again. The load is canceled only if no earlier call of its process
+	// is still waiting.
 	ReturnUncached OnFenced = iota
-	// Reread means that the value is discarded, and all callers read the key again.
+	// Reread means that the load is canceled, its value is discarded, and all callers read the key again. A key that is
+	// invalidated faster than it loads cannot be read.
 	Reread
 )
 
@@ -161,7 +170,7 @@ func (s settings) validate() error {
 		inRange("jitter", s.jitter, 0, 0.9),
 		inRange("fraction of WithEagerAt", s.eagerAt, 0, 1),
 		inRange("beta of WithEarlyRefresh", s.beta, 0, 1000),
-		knownPolicy("WithUnavailable", uint8(s.unavailable), uint8(FailClosed)),
+		knownPolicy("WithUnavailable", uint8(s.unavailable), uint8(RequireClaim)),
 		knownPolicy("WithOnFenced", uint8(s.onFenced), uint8(Reread)),
 	)
 }
@@ -236,7 +245,9 @@ func WithStale(extra time.Duration) LoadOption {
 }
 
 // WithStaleIfError sets for how long after the time set by [WithStale] a value is still served if loading a new value
-// fails. Callers wait for that load. All readers and writers of a key must use the same setting. Default 0.
+// fails or hangs. Callers wait for that load. A caller whose context has a deadline gets the stale value when a tenth of its
+// time, but at most 250 ms, is left, and the load goes on. All readers and writers of a key must use the same setting.
+// Default 0.
 func WithStaleIfError(extra time.Duration) LoadOption {
 	return loadOption(func(s *settings) { s.staleIfError = extra })
 }
@@ -292,7 +303,7 @@ func WithJitter(most float64) LoadOption {
 	return loadOption(func(s *settings) { s.jitter = most })
 }
 
-// WithUnavailable sets what happens when too few lock nodes reply, or the data server does not reply. Default [LoadLocally].
+// WithUnavailable sets what happens when the lock nodes or the data server are unavailable. Default [LoadLocally].
 func WithUnavailable(policy Unavailable) LoadOption {
 	return loadOption(func(s *settings) { s.unavailable = policy })
 }

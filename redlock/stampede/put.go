@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"strconv"
 	"strings"
 	"time"
@@ -20,8 +19,8 @@ import (
 // If several processes change the source, their calls of Put may arrive in a different order than the changes were made. In
 // that case, call Invalidate instead of Put.
 //
-// Errors: [*ConfigError]; the error of the codec; the error of the data server, after which the value may or may not be
-// stored.
+// Errors: [*ConfigError]; the error of the codec; an error if [JSON] would change the value, after which the old value is
+// deleted; the error of the data server, after which the value may or may not be stored.
 func (c *Cache[V]) Put(ctx context.Context, key string, v V, ttl time.Duration) error {
 	t, err := c.newTask(ctx, key, nil, nil, nil)
 	if err != nil {
@@ -31,13 +30,13 @@ func (c *Cache[V]) Put(ctx context.Context, key string, v V, ttl time.Duration) 
 	if s.expired() {
 		return c.invalidate(ctx, t)
 	}
-	payload, err := c.codec.Marshal(v)
+	w, err := c.encode(key, v, s)
 	if err != nil {
-		return fmt.Errorf("stampede: encoding the value of %q: %w", key, err)
+		return encodingError(key, err)
 	}
-	stored, err := c.store(ctx, t.names, "", s, frame{payload: payload})
-	c.forgetFlight(key, err)
-	return storeError(key, stored, err)
+	stored, err := c.store(ctx, t.names, "", w)
+	c.markChanged(key)
+	return w.result(key, stored, err)
 }
 
 // PutFor stores a value for a claim that another process made, given the claim's token. The value is stored only if that
@@ -49,60 +48,26 @@ func (c *Cache[V]) Put(ctx context.Context, key string, v V, ttl time.Duration) 
 func (c *Cache[V]) PutFor(ctx context.Context, key string, v V, ttl time.Duration, token uint64) error {
 	var argErr error
 	if token == 0 {
-		argErr = errors.New("token is 0: pass the token of the claim")
+		argErr = errors.New("token is 0: pass the token of the claim, and use FailClosed so that every claim has one")
 	}
 	t, err := c.newTask(ctx, key, nil, nil, argErr)
 	if err != nil {
 		return err
 	}
-	payload, err := c.codec.Marshal(v)
+	w, err := c.encode(key, v, t.settings.withTTL(cmp.Or(ttl, t.settings.fresh)))
 	if err != nil {
-		return fmt.Errorf("stampede: encoding the value of %q: %w", key, err)
+		return encodingError(key, err)
 	}
 	stored := false
 	claim, err := c.data.claimID(ctx, t.names)
 	if strings.HasPrefix(claim, strconv.FormatUint(token, 10)+"-") {
-		stored, err = c.store(ctx, t.names, claim, t.settings.withTTL(cmp.Or(ttl, t.settings.fresh)), frame{payload: payload})
+		stored, err = c.store(ctx, t.names, claim, w)
 	}
-	c.forgetFlight(key, err)
+	c.markChanged(key)
 	if err == nil && !stored {
 		layer.CallHook(c.cfg.hooks.Fenced, FencedEvent{Key: key, Token: token})
 	}
-	return storeError(key, stored, err)
-}
-
-// storeError returns the error of a call that stores a value, given the results of [Cache.store].
-func storeError(key string, stored bool, err error) error {
-	switch {
-	case err != nil:
-		return fmt.Errorf("stampede: storing %q: %w", key, err)
-	case !stored:
-		return fmt.Errorf("%w: %q", ErrFenced, key)
-	}
-	return nil
-}
-
-// store writes a value with the TTL that the settings give, and announces it to the waiters. A value that has already
-// expired is only announced, and any older value is deleted, unless the loader called NoStore. If claim is not empty, store
-// writes only if claim is the ID of the key's current claim; stored is false if it is not.
-func (c *Cache[V]) store(ctx context.Context, n names, claim string, s settings, f frame) (stored bool, err error) {
-	// Put and PutFor identify their value by a random mark. If PutFor used the claim's mark, store.lua would mistake a later
-	// store by the claim's owner for a retry of this store, and report success.
-	if f.mark == 0 {
-		f.mark = randomMark | rand.Uint64()
-	}
-	f.fresh, f.hard = s.times(c.random())
-	blob, ttl := f.encode(), f.hard
-	switch {
-	case s.noStore:
-		ttl = leaveStored
-	case s.expired():
-		ttl = 0
-	}
-	if claim == "" {
-		return true, c.data.put(ctx, n, blob, ttl)
-	}
-	return c.data.store(ctx, n, claim, blob, ttl)
+	return w.result(key, stored, err)
 }
 
 // Invalidate deletes a value. Call it after the source has changed. If the key is being loaded, the result of that load is
@@ -128,7 +93,7 @@ func (c *Cache[V]) Invalidate(ctx context.Context, key string) error {
 
 func (c *Cache[V]) invalidate(ctx context.Context, t task[V]) error {
 	err := c.data.invalidate(ctx, t.names)
-	c.forgetFlight(t.key, err)
+	c.markChanged(t.key)
 	if err != nil {
 		return fmt.Errorf("stampede: invalidating %q: %w", t.key, err)
 	}

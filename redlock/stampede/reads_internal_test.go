@@ -283,6 +283,8 @@ func TestSharedRead_QueuedCallersGetServerErrorImmediately(t *testing.T) {
 				t.Errorf("Get = %v, want the error of the data server", err)
 			}
 		}
+		time.Sleep(probeInterval) // the server is skipped until it has replied to a probe
+		node.replyToAll(nil)
 		later := startGet(t.Context(), c, "k")
 		node.replyToAll(nil)
 		wantValue(t, later, "old")

@@ -1,7 +1,6 @@
 package stampede
 
 import (
-	"fmt"
 	"sync"
 	"time"
 
@@ -26,8 +25,8 @@ func newRenewer[V any](c *Cache[V]) *renewer[V] {
 }
 
 const (
-	// maxRenewInterval limits the time between two renewals, so that a load is canceled soon after its key is invalidated.
-	// Only a renewal notices the invalidation.
+	// maxRenewInterval limits the time between two renewals, so that a load that nobody can use is canceled soon after its key
+	// is invalidated. Only a renewal notices the invalidation.
 	maxRenewInterval = 250 * time.Millisecond
 	// renewAhead is how early a claim may be renewed, so that claims with similar due times are renewed together. This
 	// bounds how often the renewer scans all claims, however many there are.
@@ -120,7 +119,7 @@ func (r *renewer[V]) due() (due []*Claim[V], wait time.Duration) {
 	return due, next.Sub(now)
 }
 
-// renew renews the claim without waiting. If the claim is no longer valid, renew cancels the claim's context.
+// renew renews the claim without waiting.
 func (cl *Claim[V]) renew() {
 	c := cl.cache
 	c.data.renew(cl.ctx, cl.names, cl.id, cl.settings.lockTTL, func(valid bool, err error) {
@@ -129,8 +128,11 @@ func (cl *Claim[V]) renew() {
 		case cl.ctx.Err() != nil:
 		case err != nil: // keep loading: the next renewal may succeed, and store.lua checks the claim anyway
 			c.renewErrors.Add(&c.hookCalls, func() { c.cfg.hooks.reportError(cl.key, "renew", err) })
+			if cl.lease != nil && cl.lease.Context().Err() != nil { // neither the lock nor the claim keeps other loaders out
+				cl.lost()
+			}
 		case !valid:
-			cl.cancel(fmt.Errorf("%w: %q", ErrFenced, cl.key))
+			cl.lost()
 		}
 	})
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/redlock/internal/redisscript/scripttest"
 )
@@ -28,7 +29,7 @@ func TestScripts_WriteNothingWhenACommandIsDenied(t *testing.T) {
 			return err
 		},
 		"store": func(ctx context.Context, d data) error {
-			_, err := d.store(ctx, n, "5-mine", value, time.Minute)
+			_, err := d.store(ctx, n, "5-mine", value, time.Minute, msgValue)
 			return err
 		},
 		"fail": func(ctx context.Context, d data) error {
@@ -50,7 +51,7 @@ func TestScripts_WriteNothingWhenACommandIsDenied(t *testing.T) {
 				forgotten := admin.ScriptFlush(t.Context()).Err() // so that the client has to send the script again
 				return errors.Join(forgotten, admin.MSet(t.Context(), n.claim, "5-mine", n.failed, "an older error").Err())
 			}
-			scripttest.AllOrNothing(t, admin, prepare, func(ctx context.Context, c *redis.Client) error { return call(ctx, newData(c)) })
+			scripttest.AllOrNothing(t, admin, prepare, func(ctx context.Context, c *redis.Client) error { return call(ctx, newData(c, clock.Process())) })
 		})
 	}
 }

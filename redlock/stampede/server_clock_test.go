@@ -117,7 +117,7 @@ func TestProveServerClock_CacheSurvivesStepsAndDrift(t *testing.T) {
 					return "", ctx.Err()
 				}
 				return "again", nil
-			})
+			}, stampede.WithOnFenced(stampede.Reread))
 			if err != nil || entry.Value != "again" {
 				t.Errorf("GetOrLoad during the step = %q, %v; want the value of a second load", entry.Value, err)
 			}

@@ -30,6 +30,7 @@ type subscriber struct {
 	client   redis.UniversalClient
 	database int
 	clock    clock.Clock
+	sequence *sequence
 	wakeup   chan struct{}   // signals sendRequests that listeners have come or gone
 	ctx      context.Context // canceled by close
 	cancel   context.CancelFunc
@@ -66,13 +67,16 @@ type listener struct {
 	channel    string
 	topic      *topic
 	messages   chan message // holds the latest message that was not read
+	// began has the moments at which the listener heard of the start of loads, by their marks. subscriber.mu guards it.
+	began map[string]seq
 }
 
-func newSubscriber(client redis.UniversalClient, clk clock.Clock) *subscriber {
+func newSubscriber(client redis.UniversalClient, clk clock.Clock, order *sequence) *subscriber {
 	s := &subscriber{
 		client:      client,
 		database:    databaseOf(client),
 		clock:       clk,
+		sequence:    order,
 		wakeup:      make(chan struct{}, 1),
 		connected:   make(chan struct{}),
 		topics:      make(map[string]*topic),
@@ -99,7 +103,7 @@ func (s *subscriber) listen(channel string) *listener {
 			close(t.confirmed)
 		}
 	}
-	l := &listener{subscriber: s, channel: channel, topic: t, messages: make(chan message, 1)}
+	l := &listener{subscriber: s, channel: channel, topic: t, messages: make(chan message, 1), began: make(map[string]seq)}
 	t.listeners[l] = struct{}{}
 	s.start()
 	s.wakeSender()
@@ -363,7 +367,7 @@ func (s *subscriber) confirm(channel string) {
 	}
 }
 
-// deliver passes a message to all listeners of a channel. It replaces a message that a listener has not read yet.
+// deliver passes a message to all listeners of a channel.
 func (s *subscriber) deliver(channel string, m message) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -372,12 +376,33 @@ func (s *subscriber) deliver(channel string, m message) {
 		return
 	}
 	for l := range t.listeners {
-		select {
-		case <-l.messages:
-		default:
-		}
-		l.messages <- m // never blocks: the buffer was just emptied, and only this goroutine sends
+		l.deliver(m)
 	}
+}
+
+// maxBegan limits listener.began, in which loads stay that end without a msgFenced.
+const maxBegan = 64
+
+// deliver replaces the message that the listener has not read yet. The caller holds subscriber.mu.
+func (l *listener) deliver(m message) {
+	switch m.kind {
+	case msgBegan:
+		if len(l.began) >= maxBegan {
+			clear(l.began)
+		}
+		l.began[string(m.body)] = l.subscriber.sequence.next()
+		return
+	case msgFenced:
+		m.began = l.began[markOf(m.body)]
+	}
+	select {
+	case unread := <-l.messages:
+		if unread.began != 0 && m.kind == msgInvalidated { // an invalidation does not concern the calls that may use this value
+			m = unread
+		}
+	default:
+	}
+	l.messages <- m // never blocks: the buffer was just emptied, and only one goroutine sends
 }
 
 // close stops both goroutines and waits for them. Further calls of close also wait.

@@ -66,7 +66,7 @@ func TestSubscriber_ReplacesSilentlyDroppedConnection(t *testing.T) {
 				return &blackholeConn{nc, &dropped, dialed.Add(1)}, err
 			}})
 			t.Cleanup(func() { client.Close() })
-			s := newSubscriber(client, fastClock{clock.Process()})
+			s := newSubscriber(client, fastClock{clock.Process()}, new(sequence))
 			defer s.close()
 			l := s.listen("a")
 			l.awaitConfirmed(t.Context(), 100*time.Second)
@@ -89,7 +89,7 @@ func TestProveSubscriber_KeepsHealthyConnection(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	client := redis.NewClient(&redis.Options{Addr: server.Addr()})
 	t.Cleanup(func() { client.Close() })
-	s := newSubscriber(client, clock.Process())
+	s := newSubscriber(client, clock.Process(), new(sequence))
 	defer s.close()
 	l := s.listen("a")
 	l.awaitConfirmed(t.Context(), 10*time.Second)
@@ -108,7 +108,7 @@ func TestSubscriber_ResubscribesAfterDisconnect(t *testing.T) {
 	t.Parallel()
 	client := redis.NewClient(&redis.Options{Addr: quorumtest.RedisServer(t).Addr()})
 	t.Cleanup(func() { client.Close() })
-	s := newSubscriber(client, clock.Process())
+	s := newSubscriber(client, clock.Process(), new(sequence))
 	defer s.close()
 	l := s.listen("a")
 	for round := range 3 {

@@ -2,7 +2,7 @@ package stampede
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
@@ -19,6 +19,15 @@ type waiter[V any] struct {
 	emptyPolls int
 	// announced is true once the waiter has received a message.
 	announced bool
+	// unusable is true once another process has loaded a value that this process cannot decode or cannot be sent.
+	unusable bool
+}
+
+// loadsAlone reports whether the process should load without a claim instead of waiting for its turn. If no process can use
+// the value of another, the lock would only put all their loads in a row.
+func (w *waiter[V]) loadsAlone() bool {
+	t := w.task
+	return w.unusable && t.flight != nil && !t.force && t.settings.unavailable == LoadLocally
 }
 
 // minPollInterval is the first poll interval while the lock is held but no claim has been written yet. Jitter shortens a
@@ -26,8 +35,8 @@ type waiter[V any] struct {
 // needs to write its claim. Retrying the lock any earlier would fail.
 const minPollInterval = 10 * time.Millisecond
 
-// await blocks until there is an outcome, or until the claim is gone and the caller has to try the lock again. It
-// subscribes before it reads, so that it is notified of every value that is stored after the read.
+// await blocks until there is an outcome, until loadsAlone is true, or until the claim is gone and the caller has to try the
+// lock again. It subscribes before it reads, so that it is notified of every value that is stored after the read.
 func (w *waiter[V]) await(ctx context.Context) outcome[V] {
 	c, t := w.cache, w.task
 	if w.listener == nil {
@@ -37,25 +46,32 @@ func (w *waiter[V]) await(ctx context.Context) outcome[V] {
 		w.listener.awaitConfirmed(ctx, t.settings.fallback)
 	}
 	for slept := false; ; slept = true {
-		r, err := c.data.readChanged(ctx, t.names, w.seen)
-		if err != nil && ctx.Err() == nil {
-			c.cfg.hooks.reportError(t.key, "read", err)
-			if t.settings.unavailable == FailClosed {
-				return outcome[V]{err: fmt.Errorf("%w: reading %q: %w", ErrUnavailable, t.key, err)}
-			}
-		} else if out := t.outcomeOf(c.classify(t, r, err)); out.known() {
-			if slept && !w.announced {
-				w.listener.foundByPolling()
-			}
+		out, claimTTL := w.poll(ctx, slept)
+		if out.known() || w.loadsAlone() || slept && claimTTL == 0 {
 			return out
 		}
-		if slept && r.claimTTL == 0 {
-			return outcome[V]{}
-		}
-		if out := w.sleep(ctx, w.pollInterval(r.claimTTL)); out.known() {
+		if out := w.sleep(ctx, w.pollInterval(claimTTL)); out.known() || w.loadsAlone() {
 			return out
 		}
 	}
+}
+
+// poll reads the key. It returns an outcome if there is one, and otherwise the remaining TTL of the other loader's claim.
+func (w *waiter[V]) poll(ctx context.Context, slept bool) (out outcome[V], claimTTL time.Duration) {
+	c, t := w.cache, w.task
+	r, err := record{}, c.skipsData(t)
+	if err == nil {
+		r, err = c.data.readChanged(ctx, t.names, w.seen)
+	}
+	if err != nil && ctx.Err() == nil {
+		return c.dataFailed(t, "read", err), 0
+	}
+	f := c.classify(t, r, err)
+	w.unusable = w.unusable || f.undecodable
+	if out = t.outcomeOf(f); out.known() && slept && !w.announced {
+		w.listener.foundByPolling()
+	}
+	return out, r.claimTTL
 }
 
 // pollInterval returns how long to sleep at most, given the remaining TTL of the other loader's claim. A waiter polls at the
@@ -83,30 +99,47 @@ func (w *waiter[V]) sleep(ctx context.Context, d time.Duration) outcome[V] {
 		return outcome[V]{err: context.Cause(ctx)}
 	case m := <-w.listener.messages:
 		w.announced = true
-		return w.handleMessage(m)
+		return w.handleMessage(ctx, m)
 	}
 }
 
 // handleMessage returns the result that a message carries, or the zero outcome if the waiter has to read the key again. A
 // value is used even if its TTL ran out in transit: the value was stored during this wait, so it is recent enough.
-func (w *waiter[V]) handleMessage(m message) outcome[V] {
-	c, t := w.cache, w.task
-	if t.force {
-		return outcome[V]{}
-	}
-	switch m.kind {
-	case msgFailed:
-		return outcome[V]{err: remoteError(t.key, string(m.body))}
-	case msgValue:
-		f, err := decodeFrame(m.body)
-		if err != nil {
-			return outcome[V]{}
+func (w *waiter[V]) handleMessage(ctx context.Context, m message) outcome[V] {
+	t := w.task
+	switch {
+	case m.kind == msgFenced:
+		if m.began == 0 || t.flight == nil || t.settings.onFenced == Reread || t.force && !w.cache.isGone(ctx, t, anyMark) {
+			break
 		}
-		if entry, err := c.decodeEntry(f, Waited); err == nil {
-			return foundValue[V]{absent: f.absent, entry: entry}.outcome(t.key)
-		}
+		out := w.decode(m)
+		out.asOf, out.fenced = m.began, out.known()
+		return out
+	case t.force:
+	case m.kind == msgFailed:
+		return outcome[V]{err: &LoadError{Key: t.key, Err: errors.New(parseFailure(string(m.body)).reason), Remote: true}}
+	case m.kind == msgValue:
+		return w.decode(m)
+	case m.kind == msgUnusable:
+		w.unusable = true
 	}
 	return outcome[V]{}
+}
+
+// decode returns the result in a message, or the zero outcome if the result cannot be decoded.
+func (w *waiter[V]) decode(m message) outcome[V] {
+	c, key := w.cache, w.task.key
+	f, err := decodeFrame(m.body)
+	var entry Entry[V]
+	if err == nil {
+		entry, err = c.decodeEntry(f, Waited)
+	}
+	if err != nil {
+		c.cfg.hooks.reportError(key, "decode", err)
+		w.unusable = true
+		return outcome[V]{}
+	}
+	return foundValue[V]{absent: f.absent, entry: entry}.outcome(key)
 }
 
 func (w *waiter[V]) stop() {

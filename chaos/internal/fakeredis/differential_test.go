@@ -358,9 +358,9 @@ func (a commandGenerator) cacheScript() []string {
 	id := a.of("7-one", "8-two", "0-three", "mine")
 	blob := "xx" + a.of("\x00\x00\x00\x00\x00\x00\x00\x07", "mark of it", "", "short") + "value"
 	all := map[string][]string{
-		"claim":      {id, a.of("7", "8", "0"), a.of("", "*", blob[2:min(10, len(blob))]), a.ttl(), a.of("0", "1")},
+		"claim":      {id, a.of("", "*", blob[2:min(10, len(blob))]), a.ttl(), "channel", "B"},
 		"store":      {id, blob, a.of("0", a.ttl()), "channel", "V"},
-		"renew":      {id, a.ttl()},
+		"renew":      {id, a.ttl(), a.of(id, id, "mine")},
 		"fail":       {id, a.of("0", a.ttl()), "boom", "channel", "F"},
 		"put":        {blob, a.ttl(), "channel", "V"},
 		"invalidate": {"channel", "X"},

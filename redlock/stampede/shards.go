@@ -1,0 +1,83 @@
+package stampede
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/redlock/internal/layer"
+	"github.com/quorumlock/quorumlock/redlock/internal/redisscript"
+)
+
+// shards tracks which shards of the data server reply. A shard is a primary of a Cluster, or else the whole data server.
+type shards struct {
+	client  redis.UniversalClient
+	breaker *breaker
+}
+
+// probeTimeout is how long a shard may take to reply to a probe, if the client observes the deadlines of contexts.
+const probeTimeout = time.Second
+
+// of returns the name of the shard that has a Redis key. It does no I/O. The name is empty if the client is not a Cluster
+// client, or does not know the slots yet.
+func (s shards) of(key string) string {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel() // keeps the client from asking the Cluster for its slots
+	if server := serverOf(ctx, s.client, key); server != nil {
+		return server.Options().Addr
+	}
+	return ""
+}
+
+// skips returns an error if calls should not wait for the shard of a Redis key.
+func (s shards) skips(key string) error {
+	if !s.breaker.troubled.Load() {
+		return nil
+	}
+	return s.breaker.skips(s.of(key))
+}
+
+// observe records the result of one round trip, which was made with ctx, to the shard of a Redis key.
+func (s shards) observe(ctx context.Context, key string, err error) {
+	switch {
+	case !isNoReply(err):
+		if s.breaker.troubled.Load() {
+			s.breaker.replied(s.of(key))
+		}
+	case isSkipped(err), errors.Is(err, context.Canceled), errors.Is(err, redis.ErrClosed): // these say nothing about the shard
+	case errors.Is(layer.EndOf(ctx), context.DeadlineExceeded), errors.Is(err, redis.ErrPoolTimeout):
+		s.breaker.suspect(s.of(key), s.probe(key))
+	default:
+		s.breaker.failed(s.of(key), err, s.probe(key))
+	}
+}
+
+// observeAll is observe for a round trip with several keys. It counts at most one failure for each shard.
+func (s shards) observeAll(ctx context.Context, all []names, errs []error) {
+	seen := make(map[string]bool)
+	for i, n := range all {
+		if !isNoReply(errs[i]) && !s.breaker.troubled.Load() {
+			continue
+		}
+		if shard := s.of(n.value); !seen[shard] {
+			seen[shard] = true
+			s.observe(ctx, n.value, errs[i])
+		}
+	}
+}
+
+// probe returns a probe that asks for a key, and therefore follows the key's slot to a new primary.
+func (s shards) probe(key string) probe {
+	return func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+		defer cancel()
+		pipe := s.client.Pipeline()
+		pipe.PTTL(ctx, key)
+		if _, err := redisscript.Exec(ctx, s.client, pipe); isNoReply(err) && !errors.Is(err, redis.ErrClosed) {
+			return err
+		}
+		return nil
+	}
+}
