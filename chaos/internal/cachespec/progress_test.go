@@ -34,12 +34,13 @@ func TestSteadyInvalidation_EveryCallGetsTheValueOfALaterLoad(t *testing.T) {
 		interval  time.Duration
 		size      int
 		refresh   bool
-		// queries is how many queries may begin during one call.
+		// queries is how many queries may begin during one call. With several instances, a third begins if the call starts
+		// within a round trip of the first, and its instance then subscribes too late to hear the second begin.
 		queries int
 	}{
 		"one instance":                   {instances: 1, interval: 500 * time.Millisecond, queries: 2},
-		"five instances":                 {instances: 5, interval: 500 * time.Millisecond, queries: 2},
-		"five instances, every 20 ms":    {instances: 5, interval: 20 * time.Millisecond, queries: 2},
+		"five instances":                 {instances: 5, interval: 500 * time.Millisecond, queries: 3},
+		"three instances, every 50 ms":   {instances: 3, interval: 50 * time.Millisecond, queries: 3},
 		"Refresh":                        {instances: 3, interval: 500 * time.Millisecond, refresh: true, queries: 3},
 		"values too large for a message": {instances: 2, interval: 500 * time.Millisecond, size: 20 << 10, queries: 4},
 	}
@@ -84,6 +85,9 @@ func TestSteadyInvalidation_EveryCallGetsTheValueOfALaterLoad(t *testing.T) {
 					if cost > tc.queries {
 						t.Errorf("%d queries began during a call, want at most %d", cost, tc.queries)
 					}
+				}
+				if calls := 5 * len(costs); w.source.count() > calls {
+					t.Errorf("%d queries for %d calls, want each query to serve a call", w.source.count(), calls)
 				}
 				if got := w.stored(); got != "nothing" || w.source.most != 1 {
 					t.Errorf("%.20s is stored, and %d queries ran at once; want nothing and 1", got, w.source.most)
