@@ -75,7 +75,7 @@ func describeReply(cmd *redis.Cmd) string {
 func gatewayLoad(withToken bool) func(*world, []stampede.Option) string {
 	return func(w *world, _ []stampede.Option) string {
 		return each(w, []*redis.Client{w.gateway(), w.gateway()}, func(ctx context.Context, client *redis.Client) string {
-			lock, set := []any{"CACHE.LOCK", key, 1000, w.deadline.Milliseconds(), "BLOCK"}, []any{"CACHE.SET", key, "new", 60000}
+			lock, set := []any{"CACHE.LOCK", key, w.deadline.Milliseconds() / 2, w.deadline.Milliseconds(), "BLOCK"}, []any{"CACHE.SET", key, "new", 60000}
 			if withToken {
 				lock = append(lock, "TOKEN")
 			}

@@ -134,7 +134,7 @@ func TestProveCache_MatchesSpecificationOnRealServer(t *testing.T) {
 	eachCell(t, true, func(t *testing.T, v variant, s state, r row) {
 		stalls.Run(t, 5, func(trial *quorumtest.Trial) {
 			w := newRealWorld(t)
-			w.options = v.options
+			w.options = append([]stampede.Option{stampede.WithLockTTL(realPatience)}, v.options...) // for a long node timeout
 			if text := mismatch(r.play(w, s), r.expected(v, s), realPatience/2); text != "" {
 				trial.Miss(20*time.Millisecond, "%s", text)
 			}
