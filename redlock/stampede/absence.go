@@ -50,7 +50,7 @@ func (e noAbsenceError) Error() string      { return e.err.Error() }
 func (e noAbsenceError) As(target any) bool { return errors.As(e.err, target) }
 
 func (e noAbsenceError) Is(target error) bool {
-	return target != ErrNotFound && errors.Is(e.err, target) //nolint:errorlint // an Is method compares its target directly
+	return target != ErrNotFound && errors.Is(e.err, target)
 }
 
 // endOf returns why a caller's context is done, or nil. The cause may be the ErrNotFound of another call, as in an errgroup.
