@@ -11,6 +11,7 @@
 //   - TestProveMovingAddresses_LockersFindOwnPrimary moves servers to new addresses, and gives old addresses to a second
 //     installation. TestProveRandomMoves_LockStaysSafeAndRecovers does that at random.
 //   - TestProveBrokenMigrations_KeepMutualExclusion lets the migration of a Cluster slot go wrong.
+//   - The tests in backlog_test.go let requests queue up behind lagging replicas. No lease may be lost, and no caller starve.
 //   - The tests in cost_test.go measure a group without faults.
 //
 // Package topology runs the servers, and package judge checks the recorded grants. This is a separate module, so that
