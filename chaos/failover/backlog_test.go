@@ -96,7 +96,7 @@ func (t *backlogTrial) expectKept(leases []*redlock.Lease) {
 	}
 }
 
-// All renewals become due during the pause, which is much shorter than the 6 s that the default TTL has to spare.
+// Most renewals become due during the pause, which is much shorter than the 6 s that the default TTL has to spare.
 func TestProveBacklog_LeasesSurvivePauseOfReplication(t *testing.T) {
 	const pause = 2500 * time.Millisecond
 	count, lag := 2000, 120*time.Millisecond // a longer lag makes a backlog of fewer leases
@@ -106,15 +106,18 @@ func TestProveBacklog_LeasesSurvivePauseOfReplication(t *testing.T) {
 	runBacklogTrials(t, 10, func(t *backlogTrial) {
 		ttl := costTTL * t.allowance()
 		locker := t.open(ttl)
+		t.lag(lag)
 		firstRenewal := time.Now().Add(ttl / 3)
 		leases := t.hold(locker, count)
-		t.lag(lag)
 		sleep(t.Context(), time.Until(firstRenewal))
 		for _, r := range t.replicas {
 			r.Link.Stall(faultproxy.Both, pause)
 		}
 		sleep(t.Context(), pause)
 		t.awaitRenewal(leases)
+		if fullForm() {
+			sleep(t.Context(), ttl) // retries can keep a backlog alive
+		}
 		t.expectKept(leases)
 	})
 }

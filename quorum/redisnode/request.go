@@ -10,6 +10,8 @@ import (
 type request struct {
 	op       quorum.Op
 	deadline time.Time
+	// timeout is the time that the request had left when it was queued, at most quorum.MaxTimeout. It is 0 on a single server.
+	timeout time.Duration
 	// to receives the answer exactly once. It is called with no lock held.
 	to quorum.Receiver
 	// number is the request's position in the order of sending, or 0 if it was never sent.
@@ -49,6 +51,15 @@ func (r *request) fail(failure error) *request {
 	r.settled = true
 	r.answer = quorum.Answer{Err: failure, Slack: r.slack}
 	return r
+}
+
+// restartTimeout gives r its whole timeout again. It is called once, when r is first written, so that the time behind other
+// requests' confirmations is not taken from its own. Only the deadline moves, by one timeout at most: the server's limit and the
+// validity of a grant still count from the original time.
+func (r *request) restartTimeout(now time.Time) {
+	if left := max(r.deadline.Sub(now), 0); left < r.timeout {
+		r.deadline = r.deadline.Add(r.timeout - left)
+	}
 }
 
 // isUrgent reports whether an operation of this kind extends, releases or hands over a lock.

@@ -3,7 +3,6 @@ package redisnode
 import (
 	"context"
 	"net/url"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -36,11 +35,10 @@ func (single) replicated() bool { return false }
 func (single) confirms() bool   { return false }
 
 func (single) admit(*Node, *request) error                           { return nil }
-func (single) planConfirmation(*link, *batch, time.Time)             {}
+func (single) planConfirmation(*link, *batch)                        {}
 func (single) appendConfirmation(*Node, *link, *batch)               {}
 func (single) readConfirmation(*Node, *link) error                   { return nil }
 func (single) confirmed(*Node, *link, *batch, *confirmation) outcome { return outcome{} }
-func (single) overdueConfirmation(*Node, time.Time) error            { return nil }
 
 func (single) validate() error                         { return nil }
 func (single) diagnose(_ error, d diagnosis) diagnosis { return d }

@@ -3,7 +3,6 @@ package redisnode
 import (
 	"context"
 	"net/url"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -78,7 +77,7 @@ type confirmer interface {
 	// admit may adjust r before it is queued, or return a reason to refuse r. The caller holds mu.
 	admit(n *Node, r *request) error
 	// planConfirmation sets b.plan, before b is sent on l. The caller holds mu.
-	planConfirmation(l *link, b *batch, now time.Time)
+	planConfirmation(l *link, b *batch)
 	// appendConfirmation appends the commands of b.plan to l.encoder, which has just encoded b.
 	appendConfirmation(n *Node, l *link, b *batch)
 	// readConfirmation reads the replies to those commands from l.decoder, after the reply to the oldest batch in flight. An
@@ -86,8 +85,6 @@ type confirmer interface {
 	readConfirmation(n *Node, l *link) error
 	// confirmed returns what those replies, c, mean for the requests of b. The caller holds mu.
 	confirmed(n *Node, l *link, b *batch, c *confirmation) outcome
-	// overdueConfirmation returns an error if a confirmation is what requests are waiting for. The caller holds mu.
-	overdueConfirmation(n *Node, now time.Time) error
 }
 
 // An adviser is the part of a topology that helps operators.
