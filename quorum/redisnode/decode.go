@@ -27,14 +27,17 @@ type result struct {
 	raised     bool
 	raisedFrom int64
 	token      uint64
+	// time is the server's clock in the script call that has executed the operation.
+	time time.Duration
 }
 
 // A reply is the reply to one batch.
 type reply struct {
 	results []result
-	// time is the server's clock, as the time since the Unix epoch.
+	// time is the server's clock in the last script call, as the time since the Unix epoch.
 	time time.Duration
-	// refusal is the server's error if it has rejected the whole batch, and "" otherwise.
+	// refusal is the server's error if it has rejected a whole script call, and "" otherwise. results then holds only the
+	// results of the other calls.
 	refusal string
 	// guard is set instead of results and time if the batch was a call of guard.lua.
 	guard stateReply
@@ -72,11 +75,26 @@ func (d *decoder) begin() (what byte, text []byte, err error) {
 // text are the results of begin. isGuardCall is true for a reply of guard.lua.
 func (d *decoder) finish(what byte, text []byte, n int, isGuardCall bool) error {
 	d.reply = reply{results: d.reply.results[:0]}
-	switch {
-	case n < 0:
+	if n < 0 {
 		return malformed("no request is waiting for it")
+	}
+	for ; n > maxBatch; n -= maxBatch {
+		err := d.call(what, text, maxBatch, false)
+		if err == nil {
+			what, text, err = d.begin()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return d.call(what, text, n, isGuardCall)
+}
+
+// call reads the rest of the reply to one script call of n operations.
+func (d *decoder) call(what byte, text []byte, n int, isGuardCall bool) error {
+	switch {
 	case what == '-':
-		d.reply.refusal = string(text)
+		d.reply.refusal = cmp.Or(d.reply.refusal, string(text), "ERR")
 		return nil
 	case what == '$':
 		return d.allAsRequested(n)
@@ -98,6 +116,7 @@ func (d *decoder) finish(what byte, text []byte, n int, isGuardCall bool) error 
 		}
 		var r result
 		if r, err = d.result(); err == nil {
+			r.time = d.reply.time
 			d.reply.results = append(d.reply.results, r)
 		}
 	}
@@ -162,7 +181,7 @@ func (d *decoder) allAsRequested(n int) error {
 		return err
 	}
 	for range n {
-		d.reply.results = append(d.reply.results, result{what: ':', number: replyAsRequested})
+		d.reply.results = append(d.reply.results, result{what: ':', number: replyAsRequested, time: d.reply.time})
 	}
 	return nil
 }

@@ -110,12 +110,23 @@ type encoder struct {
 	params []opParams
 }
 
-// encode makes e.out the Redis command for the requests, and returns e.out. run is the run_id that guarded
+// encode makes e.out the Redis commands for the requests, and returns e.out. run is the run_id that guarded
 // votes expect the server to have. bySource selects EVAL instead of EVALSHA.
 func (e *encoder) encode(requests []*request, run string, bySource bool) []byte {
 	if len(requests) == 1 && requests[0].op.Kind.ConcernsGuard() {
 		return e.guard(requests[0].op, requests[0].guardClient, bySource)
 	}
+	e.out = e.out[:0]
+	for ; len(requests) > maxBatch; requests = requests[maxBatch:] {
+		e.appendCall(requests[:maxBatch], run, bySource)
+	}
+	e.appendCall(requests, run, bySource)
+	return e.out
+}
+
+// appendCall appends one call of the batch script. The plan has one byte for each count and index, so a call must not have more
+// than maxBatch operations.
+func (e *encoder) appendCall(requests []*request, run string, bySource bool) {
 	e.plan, e.params = e.plan[:0], e.params[:0]
 	more, votes := 0, false
 	longest := int64(0) // the longest MaxTTL, if the batch uses counters
@@ -143,7 +154,7 @@ func (e *encoder) encode(requests []*request, run string, bySource bool) []byte 
 	if votes || more > 0 {
 		size += 2 + more
 	}
-	e.out = head(e.out[:0], '*', size)
+	e.out = head(e.out, '*', size)
 	e.bulk(command)
 	e.bulk(script)
 	e.number(int64(n))
@@ -165,7 +176,6 @@ func (e *encoder) encode(requests []*request, run string, bySource bool) []byte 
 		e.bulk(run)
 		e.extras(requests)
 	}
-	return e.out
 }
 
 // guard encodes a call of guard.lua.

@@ -67,6 +67,10 @@ func (e *replicasError) advice(declared int) string {
 // errNewTerm is the error of a request that was executed just when the group began a new term, as after a failover.
 var errNewTerm = serverError("TERM the group has begun a new term, and grants no locks until its quarantine is over")
 
+// errRefusedAgain is the error of a request whose batch was rejected in part, and which was too late or met a quarantine when it
+// was resent.
+var errRefusedAgain = serverError("TRYAGAIN the request had to be sent again, and was then too late or met a quarantine")
+
 // A pendingTermError says that a group cannot vouch for an answer, because it may have to begin a new term first.
 type pendingTermError struct{ term quorum.Term }
 

@@ -57,20 +57,21 @@ func (n *Node) idleLane(now time.Time) *link {
 	}
 }
 
-// mustWait reports whether the next batch must not be in flight together with those that are. It predicts the batch that
-// [outbox.next] will build, and returns true if it cannot. The caller holds mu.
+// mustWait reports whether the next batch must not be in flight together with those that are. Any waiting request can be
+// in that batch, so it examines them all. The caller holds mu.
 func (n *Node) mustWait() bool {
 	switch {
 	case n.idle():
 		return false
-	case len(n.box.resend) > 0 || n.box.live > backlog:
-		return true // the next batch need not consist of the oldest waiting requests
+	case len(n.box.resend) > 0:
+		return true // resent requests go first, on the main connection
+	case n.box.live > backlog:
+		return true // examining so many would take long, and one confirmation covers them
 	}
 	if n.nextKeys == nil {
 		n.nextKeys = make(map[string]struct{})
 	}
 	defer clear(n.nextKeys)
-	size := 0
 	for _, r := range n.box.waiting {
 		if r.settled {
 			continue
@@ -79,9 +80,6 @@ func (n *Node) mustWait() bool {
 			return true
 		}
 		n.nextKeys[r.op.Key] = struct{}{}
-		if size++; size == maxBatch {
-			break
-		}
 	}
 	return n.anyInFlight(func(r *request) bool {
 		_, shared := n.nextKeys[r.op.Key]
@@ -108,7 +106,7 @@ func (r *request) runsAlone() bool { return !r.pooled || r.op.Kind.ConcernsGuard
 // nextOnLane is the part of [Node.next] for the idle lane l. Lanes share the writer goroutine of the main connection. The caller
 // holds mu.
 func (n *Node) nextOnLane(l *link, now time.Time, mayBlock bool) *batch {
-	if !mayBlock && !l.buffered {
+	if !mayBlock && (!l.buffered || n.box.nextIsLarge()) {
 		n.link.signal()
 		return nil
 	}

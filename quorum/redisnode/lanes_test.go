@@ -85,9 +85,8 @@ type laneClient struct {
 	wires  []*wire
 }
 
-// newLaneClient returns a client whose further dials hang, so that the node does not replace a connection that the test holds.
-// configure may be nil.
-func newLaneClient(t *testing.T, configure func(*laneClient, *redis.Options)) *laneClient {
+// newWiredClient returns a client that has no lane yet. configure may be nil.
+func newWiredClient(t *testing.T, configure func(*laneClient, *redis.Options)) *laneClient {
 	t.Helper()
 	g, err := topology.StartGroup(t.Context(), topology.Config{Replicas: 1})
 	testkit.Must(t, err)
@@ -104,6 +103,14 @@ func newLaneClient(t *testing.T, configure func(*laneClient, *redis.Options)) *l
 	t.Cleanup(func() { testkit.Must(t, c.node.Close()) })
 	c.node.SetGuard(c.guard)
 	c.open()
+	return c
+}
+
+// newLaneClient returns a client whose further dials hang, so that the node does not replace a connection that the test holds.
+// configure may be nil.
+func newLaneClient(t *testing.T, configure func(*laneClient, *redis.Options)) *laneClient {
+	t.Helper()
+	c := newWiredClient(t, configure)
 	testkit.Eventually(t, "a lane is open", func() bool {
 		c.awaitVerdict(lockOp(quorum.Extend, "held"), quorum.Mine)
 		if c.node.Lanes().Open == 1 && len(c.openWires()) == 2 {

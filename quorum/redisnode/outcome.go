@@ -25,8 +25,12 @@ type outcome struct {
 func (o outcome) apply(r *request, result result, resend []*request) (again bool, err error) {
 	refused := result.what == '-' || result.what == quarantinedSince || result.what == ':' && result.number == replyLate
 	switch {
-	case refused && r.termRetries > 0 && r.op.Kind.Grants() && result.what != '-':
-		return false, errNewTerm // the first execution may have stored the value, so the engine has to undo it
+	case refused && r.mayHaveStored && r.op.Kind.Grants() && result.what != '-':
+		// A refusal would tell the engine that nothing was written, but it has to undo the first execution.
+		if r.termRetries == 0 {
+			return false, errRefusedAgain
+		}
+		return false, errNewTerm
 	case refused || o == outcome{}:
 		return false, nil
 	case !needs.Of(&r.op).Replicas || o.pending != nil && !needs.Of(&r.op).OpenNode:
@@ -38,6 +42,7 @@ func (o outcome) apply(r *request, result result, resend []*request) (again bool
 		return false, o.refusal()
 	}
 	r.termRetries++
+	r.mayHaveStored = true
 	return true, nil
 }
 

@@ -30,6 +30,8 @@ type request struct {
 	resend bool
 	// mayHaveRun is true if the request is sent again although the script has already processed it; see quorum.Answer.Resent.
 	mayHaveRun bool
+	// mayHaveStored is true if an earlier execution, whose result did not count, may have stored the request's value.
+	mayHaveStored bool
 	// handshakeRetries counts how often the server has refused the request because of an unexpected run_id or lost data.
 	handshakeRetries uint8
 	// termRetries counts how often the request was sent again because the group's term had changed.

@@ -1,0 +1,60 @@
+package redisnode
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/quorumlock/quorum"
+)
+
+func TestPlanConfirmation_GivesWaitTheWholeTimeout(t *testing.T) {
+	for timeout, want := range map[time.Duration]time.Duration{ms: 50 * ms, 500 * ms: 500 * ms, time.Second: 800 * ms} {
+		resent := &request{op: quorum.Op{Kind: quorum.Extend}, timeout: timeout, deadline: time.Now(), sent: true}
+		b := &batch{requests: []*request{resent}}
+		if newGroup(nil).planConfirmation(&link{term: term{needed: 1}}, b); b.plan.timeout != want {
+			t.Errorf("with a timeout of %v, WAIT gets %v, want %v", timeout, b.plan.timeout, want)
+		}
+	}
+}
+
+func TestTimeout_BlamesReplicasOnlyIfTheyHadTheirTime(t *testing.T) {
+	for name, tc := range map[string]struct {
+		blocked            time.Duration
+		failedBefore, want bool
+	}{
+		"WAIT has just begun":              {blocked: ms},
+		"WAIT has had half of the timeout": {blocked: 250 * ms},
+		"WAIT has had the whole timeout":   {blocked: 500 * ms, want: true},
+		"the previous WAIT has failed too": {blocked: 250 * ms, failedBefore: true, want: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			now := time.Now()
+			n := nodeWithLanes(t, now)
+			n.box.send(new(batch), now.Add(-tc.blocked))
+			if n.link.inWait = true; tc.failedBefore {
+				n.health.unconfirmedAt = now
+			}
+			for _, sent := range []bool{false, true} {
+				err := n.timeouts(now).of(&request{timeout: 500 * ms, sent: sent})
+				failure, _ := errors.AsType[*quorum.NodeError](err)
+				if failure.Code == "REPLICAS" != tc.want || !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, quorum.ErrUnsent) == sent {
+					t.Errorf("sent: %v, error: %v; want a timeout that blames the replicas: %v", sent, err, tc.want)
+				}
+			}
+		})
+	}
+}
+
+func TestTermCheck_IsLeftToBatchInFlight(t *testing.T) {
+	now := time.Now()
+	n := nodeWithLanes(t, now)
+	if !n.needsTermCheck(time.Second) {
+		t.Error("an idle node does not check its term")
+	}
+	n.box.send(&batch{plan: confirmationPlan{checksTerm: true}}, now)
+	if n.needsTermCheck(time.Second) {
+		t.Error("the node checks its term although a check is in flight")
+	}
+}
