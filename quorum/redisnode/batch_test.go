@@ -420,3 +420,16 @@ func TestBatch_SendsRequestsInOneScriptCall(t *testing.T) {
 	node.Batch()
 	wantVerdict(t, ask(t, node, patience, acquire("after the hold")), quorum.Mine)
 }
+
+// The script repeats its reply to the first batch, as a broken proxy could.
+func TestBatching_RefusesReplyToAnotherBatch(t *testing.T) {
+	redisnode.PrependToBatchScript(t, `local first = redis.call('GET', 'first plan')
+if first then return '1 1 ' .. first end
+redis.call('SET', 'first plan', ARGV[1])
+`)
+	node := open(t, &redis.Options{Addr: quorumtest.RedisServer(t).Addr()})
+	op := acquire("key")
+	wantVerdict(t, ask(t, node, patience, op), quorum.Mine)
+	op.Value = "rival"
+	wantVerdict(t, ask(t, node, patience, op), quorum.Failed)
+}

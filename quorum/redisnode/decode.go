@@ -71,56 +71,77 @@ func (d *decoder) begin() (what byte, text []byte, err error) {
 	return what, text, err
 }
 
-// finish reads the rest of the reply to a batch of n operations into d.reply, which is valid until the next call. what and
-// text are the results of begin. isGuardCall is true for a reply of guard.lua.
-func (d *decoder) finish(what byte, text []byte, n int, isGuardCall bool) error {
+// An expectation describes the batch whose reply is due.
+type expectation struct {
+	// operations is the number of operations, or -1 if no batch is in flight.
+	operations int
+	number     batchNumber
+	// isGuardCall is true for a call of guard.lua.
+	isGuardCall bool
+}
+
+// finish reads the rest of the expected reply into d.reply, which is valid until the next call. what and text are the results of
+// begin.
+func (d *decoder) finish(what byte, text []byte, e expectation) (err error) {
 	d.reply = reply{results: d.reply.results[:0]}
-	if n < 0 {
+	switch {
+	case e.operations < 0:
 		return malformed("no request is waiting for it")
+	case e.isGuardCall && what == '*':
+		d.reply.guard, err = d.stateReply(text)
+		return err
 	}
-	for ; n > maxBatch; n -= maxBatch {
-		err := d.call(what, text, maxBatch, false)
-		if err == nil {
+	left := e.operations
+	for ; left > maxBatch; left -= maxBatch {
+		if err = d.call(what, text, maxBatch, e.number); err == nil {
 			what, text, err = d.begin()
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return d.call(what, text, n, isGuardCall)
+	return d.call(what, text, left, e.number)
 }
 
 // call reads the rest of the reply to one script call of n operations.
-func (d *decoder) call(what byte, text []byte, n int, isGuardCall bool) error {
-	switch {
-	case what == '-':
+func (d *decoder) call(what byte, text []byte, n int, number batchNumber) (err error) {
+	switch what {
+	case '-':
 		d.reply.refusal = cmp.Or(d.reply.refusal, string(text), "ERR")
 		return nil
-	case what == '$':
-		return d.allAsRequested(n)
-	case what != '*':
+	case '$':
+		text, err = d.allAsRequested(n)
+	case '*':
+		text, err = d.results(text, n)
+	default:
 		return malformed("neither a time nor a list")
-	case isGuardCall:
-		var err error
-		d.reply.guard, err = d.stateReply(text)
-		return err
 	}
-	if size, err := integer(text); err != nil || size != int64(n)+2 {
-		return malformed("wrong number of answers")
-	}
-	var err error
-	d.reply.time, err = d.time()
-	for range n {
-		if err != nil {
-			break
-		}
-		var r result
-		if r, err = d.result(); err == nil {
-			r.time = d.reply.time
-			d.reply.results = append(d.reply.results, r)
-		}
+	if err == nil && !bytes.HasSuffix(text, []byte{number.digit()}) {
+		return malformed("it belongs to another batch")
 	}
 	return err
+}
+
+// results reads the long form of a reply to n operations, and returns the echoed plan. length is the text of its first line.
+func (d *decoder) results(length []byte, n int) (plan []byte, err error) {
+	if size, err := integer(length); err != nil || size != int64(n)+3 {
+		return nil, malformed("wrong number of answers")
+	}
+	if d.reply.time, err = d.time(); err != nil {
+		return nil, err
+	}
+	for range n {
+		r, err := d.result()
+		if err != nil {
+			return nil, err
+		}
+		r.time = d.reply.time
+		d.reply.results = append(d.reply.results, r)
+	}
+	if what, _, err := d.line(); err != nil || what != '$' {
+		return nil, cmp.Or(err, malformed("not a plan"))
+	}
+	return d.content()
 }
 
 // stateReply reads a reply of guard.lua or term.lua. length is the text of its first line.
@@ -164,26 +185,27 @@ func (d *decoder) line() (what byte, text []byte, err error) {
 	return line[0], line[1 : len(line)-2], nil
 }
 
-// allAsRequested reads the short form of a reply, which is only the server's time. The script uses that form if all n
-// operations had their usual, successful outcome.
-func (d *decoder) allAsRequested(n int) error {
+// allAsRequested reads the short form of a reply, which is only the server's time and the echoed plan. The script uses that form
+// if all n operations had their usual, successful outcome.
+func (d *decoder) allAsRequested(n int) (plan []byte, err error) {
 	text, err := d.content()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	first, second, _ := bytes.Cut(text, []byte(" "))
+	first, text, _ := bytes.Cut(text, []byte(" "))
+	second, plan, _ := bytes.Cut(text, []byte(" "))
 	seconds, err1 := integer(first)
 	micros, err2 := integer(second)
 	if err := cmp.Or(err1, err2); err != nil {
-		return err
+		return nil, err
 	}
 	if d.reply.time, err = timeOf(seconds, micros); err != nil {
-		return err
+		return nil, err
 	}
 	for range n {
 		d.reply.results = append(d.reply.results, result{what: ':', number: replyAsRequested, time: d.reply.time})
 	}
-	return nil
+	return plan, nil
 }
 
 func (d *decoder) time() (time.Duration, error) {

@@ -102,6 +102,13 @@ func (t opParams) extraArgs() (n int) {
 	return n
 }
 
+// A batchNumber identifies a batch among those in flight on its connection. The script echoes it, so that a reply which
+// is matched to the wrong batch is refused, instead of granting another caller's lock.
+type batchNumber uint8
+
+// digit returns the lowest six bits of n as a printable byte. That suffices, because at most 40 batches are in flight.
+func (n batchNumber) digit() byte { return '0' + byte(n%64) }
+
 // An encoder encodes batches as Redis commands. It reuses its buffers.
 type encoder struct {
 	keys   *keyspace
@@ -112,21 +119,21 @@ type encoder struct {
 
 // encode makes e.out the Redis commands for the requests, and returns e.out. run is the run_id that guarded
 // votes expect the server to have. bySource selects EVAL instead of EVALSHA.
-func (e *encoder) encode(requests []*request, run string, bySource bool) []byte {
+func (e *encoder) encode(requests []*request, number batchNumber, run string, bySource bool) []byte {
 	if len(requests) == 1 && requests[0].op.Kind.ConcernsGuard() {
 		return e.guard(requests[0].op, requests[0].guardClient, bySource)
 	}
 	e.out = e.out[:0]
 	for ; len(requests) > maxBatch; requests = requests[maxBatch:] {
-		e.appendCall(requests[:maxBatch], run, bySource)
+		e.appendCall(requests[:maxBatch], number, run, bySource)
 	}
-	e.appendCall(requests, run, bySource)
+	e.appendCall(requests, number, run, bySource)
 	return e.out
 }
 
 // appendCall appends one call of the batch script. The plan has one byte for each count and index, so a call must not have more
 // than maxBatch operations.
-func (e *encoder) appendCall(requests []*request, run string, bySource bool) {
+func (e *encoder) appendCall(requests []*request, number batchNumber, run string, bySource bool) {
 	e.plan, e.params = e.plan[:0], e.params[:0]
 	more, votes := 0, false
 	longest := int64(0) // the longest MaxTTL, if the batch uses counters
@@ -148,7 +155,7 @@ func (e *encoder) appendCall(requests []*request, run string, bySource bool) {
 		}
 	}
 	command, script := e.keys.batch().Call(bySource)
-	e.plan = append(e.plan, byte('/'+len(e.params)), byte('/'+releases))
+	e.plan = append(e.plan, byte('/'+len(e.params)), byte('/'+releases), number.digit())
 	n := len(requests)
 	size := 4 + 2*n + 4*len(e.params)
 	if votes || more > 0 {

@@ -137,10 +137,10 @@ func near(a, b value, apart float64) bool {
 }
 
 // sameVerdicts compares two replies of the batch script. A reply is either a list of the time and the result of each
-// operation, or a string with only the time.
+// operation, or a string with only the time. Both end with the plan.
 func (d *serverPair) sameVerdicts(a, b value) bool {
 	if a.kind == '$' && b.kind == '$' {
-		return len(strings.Fields(a.text)) == 2 && len(strings.Fields(b.text)) == 2
+		return len(strings.Fields(a.text)) == 3 && len(strings.Fields(b.text)) == 3
 	}
 	if a.kind != '*' || b.kind != '*' || len(a.list) != len(b.list) || len(a.list) < 2 ||
 		!near(a.list[0], b.list[0], 5) || !near(a.list[1], b.list[1], 1e6) {

@@ -656,10 +656,10 @@ result[i + 2] = reply
 end
 end
 if #result == 2 then
-return result[1] .. ' ' .. result[2]
+return result[1] .. ' ' .. result[2] .. ' ' .. plan
 end
 for j = #result + 1, count + 2 do
 result[j] = (-5)
 end
-result[1], result[2] = tonumber(result[1]), tonumber(result[2])
+result[1], result[2], result[count + 3] = tonumber(result[1]), tonumber(result[2]), plan
 return result

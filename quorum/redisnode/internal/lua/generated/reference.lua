@@ -23,7 +23,8 @@ local PREFIX = 'redlock:'
 -- KEYS[i]    lock key of the i-th operation; a key may appear more than once
 -- ARGV[1]    the plan. Its i-th byte selects the parameter set of the i-th operation: "0" is the first set, "1" the
 --            second, and so on. "/" marks a plain release (0 ms, option t only), which needs no set. Two counts follow,
---            one byte each, with "/" for zero: the parameter sets, and the plain releases at the start of the batch
+--            one byte each, with "/" for zero: the parameter sets, and the plain releases at the start of the batch.
+--            The last byte is the number of the batch, by which the client recognizes the reply
 -- ARGV[1+i]  lock value of the i-th operation, which identifies the holder; only inspect and withdraw allow an empty value
 -- Then four arguments for each parameter set:
 --   kind     acquire, heal, release, extend, handover, inspect, raise, withdraw, or one of the kinds in shared.lua
@@ -41,12 +42,13 @@ local PREFIX = 'redlock:'
 --   has waited (w); the token hint in digits, or the token for raise (n)
 --
 -- For example, an acquire with the default options, and its release:
---   EVALSHA <sha> 1 invoice:42 00/ <value> acquire --ng 10000 <limit> 60000 <run_id> <hint>
---   EVALSHA <sha> 1 invoice:42 //0 <value>
+--   EVALSHA <sha> 1 invoice:42 00/7 <value> acquire --ng 10000 <limit> 60000 <run_id> <hint>
+--   EVALSHA <sha> 1 invoice:42 //08 <value>
 -- The plan "00/" means: uses the first set; one set; no leading release. "//0": a plain release; no set; one leading release.
+-- The batches have the numbers 7 and 8.
 --
--- If every operation was completed on its fast path, the script returns TIME as the string "s us". Otherwise it
--- returns {s, us, reply to the 1st operation, reply to the 2nd, ...}. The replies are:
+-- If every operation was completed on its fast path, the script returns TIME and the plan as the string "s us plan". Otherwise it
+-- returns {s, us, reply to the 1st operation, reply to the 2nd, ..., plan}. The replies are:
 --   AS_REQUESTED      the key holds the value for the full TTL, or is deleted after a release; the token equals the hint
 --   ms                the key holds the value for ms more milliseconds, or -1 if the key has no TTL
 --   {ms, 1}           like ms, and other clients wait for the key
@@ -905,10 +907,10 @@ for i = firstPending, count do
 end
 
 if #result == 2 then
-  return result[1] .. ' ' .. result[2]
+  return result[1] .. ' ' .. result[2] .. ' ' .. plan
 end
 for j = #result + 1, count + 2 do
   result[j] = AS_REQUESTED
 end
-result[1], result[2] = tonumber(result[1]), tonumber(result[2])
+result[1], result[2], result[count + 3] = tonumber(result[1]), tonumber(result[2]), plan
 return result
