@@ -31,7 +31,7 @@ type informants struct {
 
 // newInformants takes the Dialer, the TLS configuration, the credentials and the timeouts from o.
 func newInformants(o *redis.Options) *informants {
-	opts := &redis.Options{
+	opts := &redis.Options{ // without a recorder, so that lookups leave no trace in the application's metrics
 		Dialer: o.Dialer, TLSConfig: o.TLSConfig, Protocol: o.Protocol,
 		Username: o.Username, Password: o.Password, AuthEmptyPassword: o.AuthEmptyPassword,
 		CredentialsProvider: o.CredentialsProvider, CredentialsProviderContext: o.CredentialsProviderContext,

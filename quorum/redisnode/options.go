@@ -87,36 +87,36 @@ func nodeName(opts *redis.Options) string {
 	return name
 }
 
-// tune returns a copy of opts with the settings that a Node needs: ctx deadlines bound all I/O, go-redis retries nothing,
-// and no connection is opened in advance. Features are turned off explicitly, because opts may come from an existing client
-// that has filled in its defaults.
+// tune returns the options for a client that opens one connection of a node: ctx deadlines bound all I/O, go-redis retries
+// nothing, and no connection is opened in advance. It copies only the options that a node honors, so every other feature of
+// go-redis stays off, including those that a later version adds.
 func tune(opts *redis.Options) *redis.Options {
-	own := *opts
-	own.Network, own.Addr = endpoint(opts)
+	network, addr := endpoint(opts)
+	return &redis.Options{
+		Network: network, Addr: addr, NodeAddress: opts.NodeAddress, DB: opts.DB,
+		Dialer: opts.Dialer, TLSConfig: opts.TLSConfig, Protocol: opts.Protocol, OnConnect: opts.OnConnect,
+		Username: opts.Username, Password: opts.Password, AuthEmptyPassword: opts.AuthEmptyPassword,
+		CredentialsProvider: opts.CredentialsProvider, CredentialsProviderContext: opts.CredentialsProviderContext,
+		StreamingCredentialsProvider: opts.StreamingCredentialsProvider,
+		ConnMaxLifetime:              opts.ConnMaxLifetime, ConnMaxIdleTime: opts.ConnMaxIdleTime,
+		ClientName: opts.ClientName, IdentitySuffix: opts.IdentitySuffix,
+		// CLIENT SETINFO needs a permission that nothing else needs, so send it only if the application has set IdentitySuffix.
+		DisableIdentity: opts.DisableIdentity || opts.IdentitySuffix == "" ||
+			opts.DisableIndentity, //nolint:staticcheck // go-redis still honors the misspelled option
+		OTelRecorder: recorderFor(opts.OTelRecorder, addr),
 
-	own.ContextTimeoutEnabled = true
-	own.DialTimeout = dial.Timeout(opts)
-	own.ReadTimeout, own.PoolTimeout = min(max(opts.ReadTimeout, ioTimeout), dial.MaxTimeout), ioTimeout
-	own.WriteTimeout = own.DialTimeout + ioTimeout // includes the dial, which the first write triggers
-	own.MaxRetries = -1
-	own.DialerRetries, own.DialerRetryBackoff = 1, nil
+		DialTimeout:  dial.Timeout(opts),
+		ReadTimeout:  min(max(opts.ReadTimeout, ioTimeout), dial.MaxTimeout),
+		WriteTimeout: dial.Timeout(opts) + ioTimeout, // includes the dial, which the first write triggers
+		PoolTimeout:  ioTimeout,
 
-	own.PoolSize = 1
-	own.MinIdleConns, own.MaxIdleConns, own.MaxActiveConns, own.MaxConcurrentDials = 0, 0, 0, 0
-	own.PipelinePoolSize = -1
-	own.ReadBufferSize, own.WriteBufferSize = 0, 0
-	own.ConnMaxLifetimeJitter, own.ConnMaxLifetimeReapInterval = 0, 0 // the node replaces old connections itself
-
-	own.Limiter, own.AutoPipelineOptions = nil, nil
-	own.PushNotificationProcessor = nil // the processor in opts may belong to another client
-	own.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
-	own.ClientSideCacheConfig, own.ClientSideCache = nil, nil
-	own.ClientSideCacheRefreshOnInvalidate, own.ClientSideCacheCoalesceMisses = false, false
-	own.ClientSideCacheInvalidationBatchWindow = 0
-
-	// CLIENT SETINFO needs a permission that nothing else needs, so send it only if the application has set IdentitySuffix.
-	own.DisableIdentity = own.DisableIdentity || own.IdentitySuffix == ""
-	return &own
+		ContextTimeoutEnabled:    true,
+		MaxRetries:               -1,
+		DialerRetries:            1,
+		PoolSize:                 1,
+		PipelinePoolSize:         -1,
+		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
+	}
 }
 
 // goRedisOptions are the option types of go-redis, which repeat most of their fields without sharing a type.

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"net"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -30,7 +31,6 @@ func full() *redis.Options {
 		PoolSize: 3, MinIdleConns: 2, MaxIdleConns: 1, MaxActiveConns: 1, MaxConcurrentDials: 1, PipelinePoolSize: 5,
 		ReadBufferSize: 1, WriteBufferSize: 1, Limiter: limiter{},
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeEnabled},
-		ClientSideCacheConfig:    &redis.ClientSideCacheConfig{},
 	}
 }
 
@@ -76,34 +76,81 @@ func TestNew_OverridesRetryPoolAndTimeoutOptions(t *testing.T) {
 			if !got.DisableIdentity {
 				t.Error("DisableIdentity = false, want true: the server's ACL may deny CLIENT SETINFO")
 			}
-			if got.Limiter != nil || got.ClientSideCacheConfig != nil || got.ClientSideCache != nil ||
-				got.MaintNotificationsConfig.Mode != maintnotifications.ModeDisabled {
-				t.Error("limiter, cache or maintenance notifications are on")
+			if got.Limiter != nil || got.MaintNotificationsConfig.Mode != maintnotifications.ModeDisabled {
+				t.Error("the limiter or maintenance notifications are on")
 			}
 		})
 	}
 }
 
-func TestTune_PreservesCallersConnectionOptions(t *testing.T) {
-	opts := full()
-	changed := differences(*opts, *tune(opts))
-	for _, field := range []string{
-		"Addr", "Username", "Password", "DB", "ClientName", "Protocol", "TLSConfig", "IdentitySuffix",
-		"DisableIdentity", "ConnMaxIdleTime", "ConnMaxLifetime", "CredentialsProvider", "CredentialsProviderContext", "StreamingCredentialsProvider",
-	} {
-		if changed[field] {
-			t.Errorf("%s was not kept", field)
+// Each option of go-redis is in one of these lists. They hold names instead of fields, so that the test still compiles if
+// go-redis drops an experimental option.
+var (
+	// copiedOptions keep the application's value, and adaptedOptions depend on it.
+	copiedOptions = strings.Fields(`Network Addr NodeAddress DB Dialer TLSConfig Protocol OnConnect Username Password
+		AuthEmptyPassword CredentialsProvider CredentialsProviderContext StreamingCredentialsProvider ConnMaxLifetime
+		ConnMaxIdleTime ClientName IdentitySuffix DisableIdentity DialTimeout ReadTimeout`)
+	adaptedOptions = strings.Fields(`DisableIndentity OTelRecorder`)
+	// ignoredOptions concern retries, pools and commands, which a node leaves to no go-redis client.
+	ignoredOptions = strings.Fields(`MaxRetries MinRetryBackoff MaxRetryBackoff DialerRetries DialerRetryTimeout DialerRetryBackoff
+		WriteTimeout ContextTimeoutEnabled ReadBufferSize WriteBufferSize PipelineReadBufferSize PipelineWriteBufferSize
+		PipelinePoolSize PipelineMinIdleConns AutoPipelineOptions PoolFIFO PoolSize MaxConcurrentDials PoolTimeout MinIdleConns
+		MaxIdleConns MaxActiveConns ConnMaxLifetimeJitter ConnMaxLifetimeReapInterval Limiter UnstableResp3
+		PushNotificationProcessor FailingTimeoutSeconds MaintNotificationsConfig CommandMetadata ClientSideCacheConfig
+		ClientSideCacheTrackingMode ClientSideCacheable ClientSideCache ClientSideCacheStrategy
+		ClientSideCacheRefreshOnInvalidate ClientSideCacheCoalesceMisses ClientSideCacheInvalidationBatchWindow`)
+)
+
+func TestTune_TreatsEveryOptionAsClassified(t *testing.T) {
+	for field := range reflect.TypeFor[redis.Options]().Fields() {
+		if !field.IsExported() {
+			continue
+		}
+		base, opts := redis.Options{IdentitySuffix: "base"}, redis.Options{IdentitySuffix: "base"}
+		setExample(reflect.ValueOf(&opts).Elem().FieldByIndex(field.Index))
+		hasEffect := len(differences(*tune(&base), *tune(&opts))) > 0
+		switch name := field.Name; {
+		case slices.Contains(copiedOptions, name):
+			if !hasEffect || differences(opts, *tune(&opts))[name] {
+				t.Errorf("%s is not copied", name)
+			}
+		case slices.Contains(adaptedOptions, name), slices.Contains(ignoredOptions, name):
+			if want := slices.Contains(adaptedOptions, name); hasEffect != want {
+				t.Errorf("%s has an effect: %v, want %v", name, hasEffect, want)
+			}
+		default:
+			t.Errorf("go-redis has the new option %s: decide whether a node honors it, and add it to a list of this test", name)
 		}
 	}
-	if tune(&redis.Options{IdentitySuffix: "x"}).DisableIdentity {
-		t.Error("DisableIdentity = true with an IdentitySuffix, want false")
+}
+
+// setExample gives v a value other than the zero value, unless it is an interface for which the test has no implementation.
+func setExample(v reflect.Value) {
+	switch {
+	case v.Kind() == reflect.Bool:
+		v.SetBool(true)
+	case v.Kind() == reflect.String:
+		v.SetString("example")
+	case v.Type() == reflect.TypeFor[time.Duration]():
+		v.SetInt(int64(time.Minute))
+	case v.CanInt():
+		v.SetInt(2)
+	case v.CanUint():
+		v.SetUint(2)
+	case v.Kind() == reflect.Func:
+		v.Set(reflect.MakeFunc(v.Type(), nil))
+	case v.Kind() == reflect.Pointer:
+		v.Set(reflect.New(v.Type().Elem()))
 	}
-	opts.DialTimeout = 10 * ms
-	if own := tune(opts); own.DialTimeout != 10*ms {
-		t.Errorf("dial timeout %v; want the caller's 10ms", own.DialTimeout)
+	for _, example := range []any{limiter{}, new(credentialsWatcher), noRecorder{}} {
+		if reflect.TypeOf(example).AssignableTo(v.Type()) {
+			v.Set(reflect.ValueOf(example))
+		}
 	}
-	opts.DialTimeout = -1
-	if own := tune(opts); own.DialTimeout != time.Minute {
+}
+
+func TestTune_LimitsDialWithoutTimeout(t *testing.T) {
+	if own := tune(&redis.Options{DialTimeout: -1}); own.DialTimeout != time.Minute {
 		t.Errorf("without a limit of the caller's, dial timeout = %v", own.DialTimeout)
 	}
 }

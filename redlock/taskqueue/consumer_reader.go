@@ -218,8 +218,22 @@ func (r *reader) connection(ctx context.Context, server *redis.Client) (*redis.C
 // privateOptions returns the options for a private client with two connections: one for the blocking read, and one for
 // CLIENT UNBLOCK. opts come from an existing client, which has already applied its defaults, so a timeout of 0 in opts means
 // no timeout.
+//
+// It copies only the options that it needs, so that the client shares no cache or pipeline with the original one.
 func privateOptions(opts *redis.Options) *redis.Options {
-	own := *opts
+	own := redis.Options{
+		Network: opts.Network, Addr: opts.Addr, NodeAddress: opts.NodeAddress, DB: opts.DB,
+		Dialer: opts.Dialer, TLSConfig: opts.TLSConfig, Protocol: opts.Protocol, OnConnect: opts.OnConnect,
+		Username: opts.Username, Password: opts.Password, AuthEmptyPassword: opts.AuthEmptyPassword,
+		CredentialsProvider: opts.CredentialsProvider, CredentialsProviderContext: opts.CredentialsProviderContext,
+		StreamingCredentialsProvider: opts.StreamingCredentialsProvider,
+		ClientName:                   opts.ClientName, IdentitySuffix: opts.IdentitySuffix,
+		DisableIdentity: opts.DisableIdentity || opts.DisableIndentity, //nolint:staticcheck // go-redis still honors the misspelled option
+		DialTimeout:     opts.DialTimeout, ReadTimeout: opts.ReadTimeout, WriteTimeout: opts.WriteTimeout, PoolTimeout: opts.PoolTimeout,
+		DialerRetries: opts.DialerRetries, DialerRetryTimeout: opts.DialerRetryTimeout, DialerRetryBackoff: opts.DialerRetryBackoff,
+		ConnMaxIdleTime: opts.ConnMaxIdleTime, ConnMaxLifetime: opts.ConnMaxLifetime, ConnMaxLifetimeJitter: opts.ConnMaxLifetimeJitter,
+		ReadBufferSize: opts.ReadBufferSize, WriteBufferSize: opts.WriteBufferSize, Limiter: opts.Limiter, OTelRecorder: opts.OTelRecorder,
+	}
 	if own.ReadTimeout <= 0 {
 		own.ReadTimeout-- // restore the values that NewClient expects: -1 for no timeout, -2 for no deadline
 	}
@@ -228,9 +242,6 @@ func privateOptions(opts *redis.Options) *redis.Options {
 	}
 	own.MaxRetries, own.ContextTimeoutEnabled = -1, true
 	own.PoolSize, own.PipelinePoolSize = 2, -1
-	own.MinIdleConns, own.MaxIdleConns, own.MaxActiveConns, own.MaxConcurrentDials = 0, 0, 0, 0
-	own.AutoPipelineOptions, own.PushNotificationProcessor = nil, nil // do not share state with the original client
-	own.ClientSideCache, own.ClientSideCacheConfig = nil, nil
 	own.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 	return &own
 }
