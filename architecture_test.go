@@ -45,7 +45,7 @@ var layering = map[string][]string{
 	"internal/doctest":              {}, // for the tests of the manual
 	"quorum":                        {"clock"},
 	"quorum/memnode":                {"clock", "quorum", "quorum/internal/needs"},
-	"quorum/redisnode":              {"clock", "quorum", "quorum/internal/needs"},
+	"quorum/redisnode":              {"clock", "quorum", "quorum/internal/needs", "quorum/internal/terms"},
 	"quorum/termmodel":              {}, // a model of the rules for replicated groups, not of the code
 	"quorum/tokenmodel":             {"quorum/internal/rules"},
 	"quorum/quorumtest":             {"clock", "quorum", "quorum/quorumtest/...", testEnv},
@@ -60,6 +60,7 @@ var layering = map[string][]string{
 	// The safety rules depend on nothing that does I/O.
 	"quorum/internal/rules": {"clock", "quorum/internal/nodeclock"},
 	"quorum/internal/needs": {"quorum", "quorum/internal/rules"},
+	"quorum/internal/terms": {"quorum", "quorum/internal/needs"},
 
 	"redlock/internal/callbacks": {},
 	"redlock/internal/schedule":  {"clock", "quorum"},

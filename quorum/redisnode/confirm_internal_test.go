@@ -7,17 +7,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/internal/terms"
 )
-
-func TestPlanConfirmation_GivesWaitTheWholeTimeout(t *testing.T) {
-	for timeout, want := range map[time.Duration]time.Duration{ms: 50 * ms, 500 * ms: 500 * ms, time.Second: 800 * ms} {
-		resent := &request{op: quorum.Op{Kind: quorum.Extend}, timeout: timeout, deadline: time.Now(), sent: true}
-		b := &batch{requests: []*request{resent}}
-		if newGroup(nil).planConfirmation(&link{term: term{needed: 1}}, b); b.plan.timeout != want {
-			t.Errorf("with a timeout of %v, WAIT gets %v, want %v", timeout, b.plan.timeout, want)
-		}
-	}
-}
 
 func TestTimeout_BlamesReplicasOnlyIfTheyHadTheirTime(t *testing.T) {
 	for name, tc := range map[string]struct {
@@ -53,7 +44,7 @@ func TestTermCheck_IsLeftToBatchInFlight(t *testing.T) {
 	if !n.needsTermCheck(time.Second) {
 		t.Error("an idle node does not check its term")
 	}
-	n.box.send(&batch{plan: confirmationPlan{checksTerm: true}}, now)
+	n.box.send(&batch{plan: terms.Plan{ChecksTerm: true}}, now)
 	if n.needsTermCheck(time.Second) {
 		t.Error("the node checks its term although a check is in flight")
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/internal/needs"
+	"github.com/quorumlock/quorumlock/quorum/internal/terms"
 )
 
 // A result is the script's reply to one operation: a number, a TTL with the value of another holder, or an error.
@@ -42,7 +43,7 @@ type reply struct {
 	// guard is set instead of results and time if the batch was a call of guard.lua.
 	guard stateReply
 	// confirmation holds the replies that follow the batch on a replicated group.
-	confirmation confirmation
+	confirmation terms.Confirmation
 }
 
 // maxHolder bounds the length of a value in a reply. Redis has the same limit.
@@ -436,6 +437,17 @@ const (
 	replyUnknownServer = -4 // the server has restarted or lost its data since the handshake
 	replyAsRequested   = -5 // the key has the requested value and TTL, and the token equals Op.TokenHint
 )
+
+// kind says whether the script has executed the operation.
+func (r result) kind() terms.Result {
+	switch {
+	case r.what == '-':
+		return terms.Errored
+	case r.what == quarantinedSince || r.what == ':' && r.number == replyLate:
+		return terms.Refused
+	}
+	return terms.Executed
+}
 
 // answer converts a result to the answer for op. It handles replyAsRequested, the common case, and leaves all other results
 // to otherAnswer.

@@ -3,10 +3,10 @@ package redisnode
 import (
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/internal/terms"
 )
 
 var _ quorum.HealthReporter = (*Node)(nil)
@@ -69,16 +69,16 @@ func (h *health) noteReply(b *batch, r *reply, now time.Time) {
 	}
 }
 
-func (h *health) noteConfirmation(plan confirmationPlan, c *confirmation, now time.Time) {
-	if !plan.checksTerm || c.termErr != nil && strings.HasPrefix(c.termErr.Error(), "NOSCRIPT ") {
+func (h *health) noteConfirmation(plan terms.Plan, c *terms.Confirmation, now time.Time) {
+	if !plan.ChecksTerm || c.LacksScript() {
 		return
 	}
-	h.termErr = c.termErr
+	h.termErr = c.CheckErr
 	switch {
-	case plan.needed == 0 || plan.forProbe || c.termErr != nil:
-	case c.waitErr != nil:
+	case plan.Needed == 0 || plan.ForProbe || c.CheckErr != nil:
+	case c.WaitErr != nil:
 		h.rejectedAt = now
-	case c.acknowledged < plan.needed:
+	case c.Acknowledged < plan.Needed:
 		h.unconfirmedAt = now
 	default:
 		h.unconfirmedAt = time.Time{}
@@ -120,7 +120,7 @@ func (n *Node) condition(replicas quorum.ReplicaCounts, now time.Time) quorum.Co
 		return quorum.NodeUnreachable
 	case h.termErr != nil, now.Sub(h.rejectedAt) < symptomLifetime:
 		return quorum.NodeRejecting
-	case n.link.term.members > replicas.Declared:
+	case n.link.term.Members > replicas.Declared:
 		return quorum.NodeExtraReplicas
 	case replicas.Working < replicas.Needed, replicas.Needed > 0 && now.Sub(h.unconfirmedAt) < symptomLifetime:
 		return quorum.NodeMissingReplicas
@@ -132,7 +132,7 @@ func (n *Node) condition(replicas quorum.ReplicaCounts, now time.Time) quorum.Co
 // closes idle connections and opens one on demand. The caller holds mu.
 func (n *Node) conditionWithoutLink(now time.Time) quorum.Condition {
 	err := n.health.connectErr
-	_, lacksReplicas := errors.AsType[*replicasError](err)
+	_, lacksReplicas := errors.AsType[*terms.ReplicasError](err)
 	switch {
 	case lacksReplicas:
 		return quorum.NodeMissingReplicas
@@ -147,9 +147,9 @@ func (n *Node) conditionWithoutLink(now time.Time) quorum.Condition {
 func (single) countServers(*Node, *quorum.Health) {}
 
 func (g *group) countServers(n *Node, h *quorum.Health) {
-	h.Replicas = quorum.ReplicaCounts{Declared: g.declared.Replicas, Needed: quorum.Majority(g.declared.Replicas+1) - 1}
+	h.Replicas = quorum.ReplicaCounts{Declared: g.declared.Replicas, Needed: terms.Needed(g.declared.Replicas)}
 	if l := n.link; l != nil && n.health.termErr == nil {
-		h.Replicas.Needed, h.Replicas.Working = l.term.needed, l.term.working
+		h.Replicas.Needed, h.Replicas.Working = l.term.Needed, l.term.Working
 	}
 }
 

@@ -68,7 +68,7 @@ func (n *Node) noteLaneReply(l *link, b *batch) {
 		main.stale, main.outdated = main.stale || l.stale, main.outdated || l.outdated
 		n.openSuccessor(l.heard)
 	}
-	if took := l.heard.Sub(b.at); b.plan.replicas > 0 && (s.fastest == 0 || took < s.fastest) {
+	if took := l.heard.Sub(b.at); b.plan.Replicas > 0 && (s.fastest == 0 || took < s.fastest) {
 		s.fastest = took
 	}
 	if n.box.live == 0 || n.busyConnections() < len(s.open) {
@@ -84,13 +84,13 @@ func (n *Node) noteLaneReply(l *link, b *batch) {
 
 // allowsLanes reports whether the main connection l may have lanes now. The caller holds mu.
 func (l *link) allowsLanes(now time.Time) bool {
-	return l.state != nil && !l.stale && !l.outdated && !l.term.isPending() &&
+	return l.state != nil && !l.stale && !l.outdated && !l.term.IsPending() &&
 		l.lanes.fastest >= minLaneDelay && !now.Before(l.lanes.retryAt)
 }
 
 // usableAsLane reports whether the idle lane l may carry another batch. The caller holds mu.
 func (l *link) usableAsLane(now time.Time) bool {
-	return l.main.allowsLanes(now) && l.term.ID == l.main.term.ID && !l.term.isPending() &&
+	return l.main.allowsLanes(now) && l.term.ID == l.main.term.ID && !l.term.IsPending() &&
 		now.Sub(l.heard) < laneIdleTime && !l.outdated && !l.unusable(now)
 }
 

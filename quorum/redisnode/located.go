@@ -78,7 +78,7 @@ func (g *located) checkPrimary(ctx context.Context, n *Node, l *link, cn *redis.
 		return err
 	}
 	g.refreshing.Do(func() { n.start(func() { g.refresh(n) }) })
-	if !l.term.lacksReplicas() {
+	if !l.term.LacksReplicas() {
 		g.finder.Succeeded(l.target, runID)
 		return nil
 	}
@@ -86,7 +86,7 @@ func (g *located) checkPrimary(ctx context.Context, n *Node, l *link, cn *redis.
 	if l.target.Preferred && !g.finder.HasAlternative() {
 		return nil
 	}
-	return l.term.tooFewOnline()
+	return l.term.TooFewOnline()
 }
 
 // refresh repeats the lookup until the node is closed. That keeps the learned addresses current for the next failure, and it
@@ -126,7 +126,7 @@ func (n *Node) moveFrom(current *lookup.Candidate) {
 	if err != nil {
 		return // the next refresh tries again
 	}
-	if l.term.lacksReplicas() || l.target.Addr == current.Addr && l.target.SameInstallation(current) {
+	if l.term.LacksReplicas() || l.target.Addr == current.Addr && l.target.SameInstallation(current) {
 		l.close()
 		return
 	}

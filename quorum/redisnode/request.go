@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/internal/terms"
 )
 
 // A request is one operation and the state of its delivery. The node's mu guards it.
@@ -30,12 +31,10 @@ type request struct {
 	resend bool
 	// mayHaveRun is true if the request is sent again although the script has already processed it; see quorum.Answer.Resent.
 	mayHaveRun bool
-	// mayHaveStored is true if an earlier execution, whose result did not count, may have stored the request's value.
-	mayHaveStored bool
 	// handshakeRetries counts how often the server has refused the request because of an unexpected run_id or lost data.
 	handshakeRetries uint8
-	// termRetries counts how often the request was sent again because the group's term had changed.
-	termRetries uint8
+	// history records the executions whose results did not count.
+	history terms.History
 	// guardClient is a copy of Node.guardClient from when the request was queued.
 	guardClient guardClient
 	// limit is the server time, in microseconds, after which the script rejects the operation as late; 0 means no limit.

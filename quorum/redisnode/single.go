@@ -7,6 +7,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/internal/terms"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/operator"
@@ -34,11 +35,13 @@ func (single) handshake(context.Context, *Node, *link, *redis.Conn) error { retu
 func (single) replicated() bool { return false }
 func (single) confirms() bool   { return false }
 
-func (single) admit(*Node, *request) error                           { return nil }
-func (single) planConfirmation(*link, *batch)                        {}
-func (single) appendConfirmation(*Node, *link, *batch)               {}
-func (single) readConfirmation(*Node, *link) error                   { return nil }
-func (single) confirmed(*Node, *link, *batch, *confirmation) outcome { return outcome{} }
+func (single) admit(*Node, *request) error             { return nil }
+func (single) planConfirmation(*link, *batch)          {}
+func (single) appendConfirmation(*Node, *link, *batch) {}
+func (single) readConfirmation(*Node, *link) error     { return nil }
+func (single) confirmed(*Node, *link, *batch, *terms.Confirmation) terms.Outcome {
+	return terms.Outcome{}
+}
 
 func (single) validate() error                         { return nil }
 func (single) diagnose(_ error, d diagnosis) diagnosis { return d }

@@ -7,6 +7,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/internal/terms"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/operator"
@@ -84,7 +85,7 @@ type confirmer interface {
 	// error means that the connection is unusable.
 	readConfirmation(n *Node, l *link) error
 	// confirmed returns what those replies, c, mean for the requests of b. The caller holds mu.
-	confirmed(n *Node, l *link, b *batch, c *confirmation) outcome
+	confirmed(n *Node, l *link, b *batch, c *terms.Confirmation) terms.Outcome
 }
 
 // An adviser is the part of a topology that helps operators.

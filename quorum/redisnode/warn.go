@@ -90,7 +90,7 @@ const hiddenReplicasDelay = 10 * time.Second
 // address. term.lua counts those as one, so the group goes on granting locks. The caller holds mu.
 func (n *Node) checkHiddenReplicas(l *link, declared int) {
 	switch t := l.term; {
-	case t.duplicates == 0 || t.listed() <= declared:
+	case t.Duplicates == 0 || t.Listed() <= declared:
 		l.hiddenSince = time.Time{}
 	case l.hiddenSince.IsZero():
 		l.hiddenSince = l.termCheckedAt
@@ -99,7 +99,7 @@ func (n *Node) checkHiddenReplicas(l *link, declared int) {
 		n.warnOfHidden = nil
 		n.spawn(func() {
 			warn(fmt.Sprintf("the primary has more replicas (%d) than are declared (replicas=%d), and some share an address, so a "+
-				"failover can give one lock to two holders: %s", t.listed(), declared, quorum.SharedAddressAdvice))
+				"failover can give one lock to two holders: %s", t.Listed(), declared, quorum.SharedAddressAdvice))
 		})
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/internal/terms"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
@@ -32,8 +33,8 @@ func TestGroup_WarnsOnceOfLastingHiddenReplicas(t *testing.T) {
 			n.mu.Lock()
 			for _, duplicates := range tc.duplicates {
 				l.heard = l.heard.Add(4 * time.Second)
-				check := &confirmation{term: term{needed: 1, online: 1, members: 1, duplicates: duplicates}}
-				g.confirmed(n, l, &batch{plan: confirmationPlan{checksTerm: true}}, check)
+				check := &terms.Confirmation{After: terms.Check{Needed: 1, Online: 1, Members: 1, Duplicates: duplicates}}
+				g.confirmed(n, l, &batch{plan: terms.Plan{ChecksTerm: true}}, check)
 			}
 			n.mu.Unlock()
 			testkit.Must(t, n.Close()) // waits for the warnings
@@ -44,14 +45,5 @@ func TestGroup_WarnsOnceOfLastingHiddenReplicas(t *testing.T) {
 				t.Error("the warning lacks the advice for a shared address")
 			}
 		})
-	}
-}
-
-func TestCheckReplicas_AdvisesToDeclareEveryListedReplica(t *testing.T) {
-	g := newGroup(&Group{Replicas: 2})
-	err := g.checkReplicas(nil, &link{term: term{members: 3, online: 4, duplicates: 1}})
-	const want = "declare replicas=5 in all clients, plus any replicas that are down"
-	if advice := g.diagnose(err, diagnosis{}).advice; !strings.Contains(advice, want) {
-		t.Errorf("the advice is %q, want %q", advice, want)
 	}
 }
