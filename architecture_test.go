@@ -46,7 +46,7 @@ var layering = map[string][]string{
 	"quorum":                        {"clock"},
 	"quorum/memnode":                {"clock", "quorum", "quorum/internal/needs"},
 	"quorum/redisnode":              {"clock", "quorum", "quorum/internal/needs", "quorum/internal/terms"},
-	"quorum/termmodel":              {}, // a model of the rules for replicated groups, not of the code
+	"quorum/termmodel":              {"quorum", "quorum/internal/terms"},
 	"quorum/tokenmodel":             {"quorum/internal/rules"},
 	"quorum/quorumtest":             {"clock", "quorum", "quorum/quorumtest/...", testEnv},
 	"quorum/quorumtest/process":     {}, // manages child processes of tests and benchmarks

@@ -105,7 +105,7 @@ func describePromise(v *server, c client, renews bool) string {
 // confirm adds the confirmation of the request of c, which may come at any time after WAIT has returned.
 func (m *model) confirm(s *state, c client) {
 	r := s.requestOf(c)
-	if r.missing > 0 || !m.confirmable(s, r) {
+	if !m.confirmable(s, r, r.missing) {
 		return
 	}
 	t := m.add(s, step{text: "$server confirms, and $client holds the lock", client: c, server: r.server, event: r.event})

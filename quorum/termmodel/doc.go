@@ -2,8 +2,9 @@
 // any of which may be promoted at any time. [Explore] visits every state that a group can reach with a bounded number of
 // batches and faults, and looks for two clients with valid leases.
 //
-// It is a model. It shares no code with the lock, and proves nothing about an implementation that differs from it. Each
-// [Flaw] switches off one rule, and the tests print a schedule with two holders for each.
+// It is a model. It calls the functions with which clients judge a confirmation, but it restates the rules of the Lua scripts,
+// and proves nothing about a script that differs from them. Each [Flaw] switches off one rule, and the tests print a
+// schedule with two holders for each.
 //
 // Describe a group with a [World] and pass it to [Explore], whose documentation states the rules and why they work.
 //

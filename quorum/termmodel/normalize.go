@@ -53,7 +53,7 @@ func (m *model) relevant(v *server) changes {
 func (m *model) normalizeRequests(s *state) {
 	for c := client(1); c <= 2; c++ {
 		r := s.requestOf(c)
-		if s.valid&c.pending() == 0 || !m.confirmable(s, r) { // a request that would fail now would also fail later
+		if s.valid&c.pending() == 0 || !m.confirmable(s, r, 0) { // a request that would fail now would also fail later
 			*r = request{}
 			s.valid &^= c.pending()
 		}

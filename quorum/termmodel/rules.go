@@ -1,6 +1,12 @@
 package termmodel
 
-// This file holds the rules under test: the decisions of the guard script and of the confirm script.
+import (
+	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/internal/terms"
+)
+
+// This file holds the rules under test: the decisions of the guard script and of the confirm script, which it restates, and those
+// of the client, for which it calls package terms.
 
 // endsTerm reports whether the changes since a greeting end the term. alone says whether the server worked alone at
 // that greeting.
@@ -47,8 +53,33 @@ func (m *model) verified(p probe) bool {
 // probeSurvivesAttachment reports whether a probe still counts after a further link has attached.
 func (m *model) probeSurvivesAttachment() bool { return m.Flaw == StaleProbe }
 
+// The operations that make promises.
+var (
+	acquire = &quorum.Op{Kind: quorum.Acquire, Guard: new(quorum.Guard)}
+	renewal = &quorum.Op{Kind: quorum.Extend, Guard: new(quorum.Guard)}
+)
+
+// counts reports whether the client counts the answer to op, given the term checks around it and the number of acknowledgements
+// that WAIT has missed.
+func (m *model) counts(op *quorum.Op, before, after quorum.Term, alone bool, missing uint8) bool {
+	needed := int(m.acknowledgements(alone))
+	check := func(t quorum.Term) terms.Check {
+		return terms.Check{Term: t, Needed: needed, Online: m.Replicas, Members: m.Replicas}
+	}
+	plan := terms.Plan{}.With(op, 0, check(before))
+	confirmation := terms.Confirmation{Acknowledged: needed - int(missing), After: check(after)}
+	action, _ := terms.Judge(plan, check(before), &confirmation, m.Replicas).Apply(op, terms.Executed, terms.History{})
+	return action == terms.Count || action == terms.CountInOrder
+}
+
 // countsDuringProbe reports whether a promise can be confirmed if it was sent while a probe was pending.
-func (m *model) countsDuringProbe(renews bool) bool { return renews || m.Flaw == GrantDuringProbe }
+func (m *model) countsDuringProbe(renews bool) bool {
+	op, pending := acquire, quorum.Term{Pending: quorum.TermReconnection}
+	if renews {
+		op = renewal
+	}
+	return m.counts(op, pending, pending, false, 0) || m.Flaw == GrantDuringProbe
+}
 
 // mayWorkAlone reports whether the guard script lets the primary at a work alone, provided that INFO lists no replica
 // that has acknowledged anything.
@@ -77,7 +108,7 @@ func (m *model) acknowledgements(alone bool) uint8 {
 	if alone || m.Flaw == NoWait {
 		return 0
 	}
-	return uint8(m.servers / 2)
+	return uint8(terms.Needed(m.Replicas))
 }
 
 // termContinues reports whether the confirm script succeeds for r.
@@ -87,9 +118,13 @@ func (m *model) termContinues(s *state, r *request) bool {
 	return k.replID == v.replID && !m.endsTerm(r.changed, r.alone) && (k.alone == r.alone || m.Flaw == AloneNotRechecked)
 }
 
-// confirmable reports whether r is confirmed if its WAIT returns now.
-func (m *model) confirmable(s *state, r *request) bool {
-	return m.Flaw == CheckBeforeWait || m.termContinues(s, r)
+// confirmable reports whether r is confirmed if its WAIT returns now, with that many acknowledgements missing.
+func (m *model) confirmable(s *state, r *request, missing uint8) bool {
+	var before, after quorum.Term
+	if m.Flaw != CheckBeforeWait && !m.termContinues(s, r) {
+		after.ID = "another term"
+	}
+	return m.counts(acquire, before, after, r.alone, missing)
 }
 
 // mayRenew reports whether a server may confirm a renewal of c during quarantine.
