@@ -71,6 +71,7 @@ var layering = map[string][]string{
 	"quorum/redisnode/internal/lookup": {},
 	"quorum/redisnode/internal/dial":   {"quorum/redisnode/internal/lookup"},
 	"quorum/redisnode/internal/lua":    {},
+	"quorum/redisnode/internal/wire":   {"clock", "quorum", "quorum/internal/needs", "quorum/internal/terms", "quorum/redisnode/internal/lua"},
 
 	// Code for operators is kept apart from the code that acquires locks.
 	"quorum/redisnode/internal/operator": {"clock", "quorum", "quorum/redisnode/internal/lookup"},

@@ -29,7 +29,7 @@ func (c *groupClient) acquires(count int) []quorum.Op {
 func (c *laneClient) waits() (count int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, w := range c.wires {
+	for _, w := range c.taps {
 		w.mu.Lock()
 		count += bytes.Count(w.written, []byte("\r\nWAIT\r\n"))
 		w.mu.Unlock()
@@ -40,7 +40,7 @@ func (c *laneClient) waits() (count int) {
 // Each operation has its own parameter set, and the plan of one script call can number only about 200 of those.
 func TestProveGroup_ConfirmsBacklogWithOneWait(t *testing.T) {
 	t.Parallel()
-	c := newWiredClient(t, nil)
+	c := newTappedClient(t, nil)
 	ops := c.acquires(2048)
 	var answers []quorum.Answer
 	var waits int
@@ -68,7 +68,7 @@ func TestProveGroup_ConfirmsBacklogWithOneWait(t *testing.T) {
 // newRestrictedClient returns a client whose Redis user may not access the key "forbidden".
 func newRestrictedClient(t *testing.T) *laneClient {
 	quorumtest.NeedsRedis(t, 6, 0, "ACLs")
-	return newWiredClient(t, func(c *laneClient, opts *redis.Options) {
+	return newTappedClient(t, func(c *laneClient, opts *redis.Options) {
 		testkit.Must(t, c.primary.Do(t.Context(), "ACL", "SETUSER", "lock", "on", ">s3cret", "~held", "~key:*", "~redlock:*", "+@all"))
 		opts.Username, opts.Password = "lock", "s3cret"
 	})

@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
 // A diagnosis is what is known about an error.
@@ -223,15 +224,7 @@ func presentable(err error) error {
 		return err
 	}
 	if connecting, is := errors.AsType[*dial.TargetError](err); is {
-		return &dial.TargetError{Err: serverError(text), Target: connecting.Target}
+		return &dial.TargetError{Err: wire.ServerError(text), Target: connecting.Target}
 	}
-	return serverError(text)
+	return wire.ServerError(text)
 }
-
-// A serverError is an error reply, or the part of one that may be shown.
-type serverError string
-
-func (e serverError) Error() string { return string(e) }
-
-// RedisError implements [redis.Error], which marks an error as a reply from the server.
-func (e serverError) RedisError() {}

@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
 func TestClassify_GivesCodeAndPermanenceOfServerErrors(t *testing.T) {
@@ -62,8 +64,8 @@ func TestClassify_GivesCodeAndPermanenceOfServerErrors(t *testing.T) {
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			got := classify(fmt.Errorf("wrapped: %w", serverError(tc.reply)))
-			if alone := classify(serverError(tc.reply)); alone.code != tc.code || alone.permanent != tc.permanent {
+			got := classify(fmt.Errorf("wrapped: %w", wire.ServerError(tc.reply)))
+			if alone := classify(wire.ServerError(tc.reply)); alone.code != tc.code || alone.permanent != tc.permanent {
 				t.Errorf("classify(%q) = %q, permanent %v; want %q, %v", tc.reply, alone.code, alone.permanent, tc.code, tc.permanent)
 			}
 			if got.permanent && got.advice == "" {
@@ -106,16 +108,16 @@ func TestClassify_TreatsOnlyTLSMisconfigurationAsPermanentNetworkError(t *testin
 
 // For an unknown command, Redis echoes the arguments in its error. For AUTH, they include the password.
 func TestPresentable_RemovesEchoedPasswordFromServerError(t *testing.T) {
-	reply := serverError("ERR unknown command 'AUTH', with args beginning with: 'alice' 'hunter2' ")
+	reply := wire.ServerError("ERR unknown command 'AUTH', with args beginning with: 'alice' 'hunter2' ")
 	got := presentable(fmt.Errorf("failed to authenticate: %w", reply))
 	if strings.Contains(got.Error(), "hunter2") || !strings.Contains(got.Error(), "unknown command 'AUTH'") || !fromServer(got) {
 		t.Errorf("presentable(%q) = %q", reply, got)
 	}
-	var deep serverError
+	var deep wire.ServerError
 	if errors.As(got, &deep) && strings.Contains(string(deep), "hunter2") {
 		t.Errorf("the cause still holds the password: %q", deep)
 	}
-	for _, other := range []error{io.EOF, serverError("ERR other")} {
+	for _, other := range []error{io.EOF, wire.ServerError("ERR other")} {
 		if got := presentable(other); !errors.Is(got, other) || got.Error() != other.Error() {
 			t.Errorf("presentable(%q) = %q", other, got)
 		}
@@ -130,7 +132,7 @@ func TestPresentable_EscapesControlCharactersInServerError(t *testing.T) {
 		"ERR \u202eerif on \xff":  `ERR \u202eerif on \xff`,
 		"ERR 'größer', \"schön\"": "ERR 'größer', \"schön\"",
 	} {
-		if got := presentable(fmt.Errorf("greeting: %w", serverError(reply))); got.Error() != "greeting: "+want || !fromServer(got) {
+		if got := presentable(fmt.Errorf("greeting: %w", wire.ServerError(reply))); got.Error() != "greeting: "+want || !fromServer(got) {
 			t.Errorf("%q is shown as %s, want %s", reply, got, want)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lua"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
 // A quarantine assumes that the slot's previous owner has stopped granting locks. A server that replies CLUSTERDOWN may be cut
@@ -17,7 +18,7 @@ import (
 
 // noteClusterDown remembers the server at target if its reply is CLUSTERDOWN. Observers never change a quarantine.
 func (c *cluster) noteClusterDown(n *Node, target *lookup.Candidate, reply string) {
-	if serverCode(reply) == "CLUSTERDOWN" && !n.guardClient.observer {
+	if serverCode(reply) == "CLUSTERDOWN" && !n.guardClient.Observer {
 		c.wasDown.Store(target.Addr, true)
 	}
 }
@@ -27,7 +28,7 @@ func (c *cluster) prolongQuarantine(ctx context.Context, n *Node, l *link, cn *r
 	if _, wasDown := c.wasDown.Load(l.target.Addr); !wasDown {
 		return nil
 	}
-	if _, err := runScript(ctx, cn, lua.Prolong, n.keys.metaKey); err != nil {
+	if _, err := wire.RunScript(ctx, cn, lua.Prolong, n.keys.MetaKey); err != nil {
 		return explainGroupCommand(err)
 	}
 	c.wasDown.Delete(l.target.Addr)
@@ -40,7 +41,7 @@ func (c *cluster) admit(n *Node, r *request) error {
 		if _, wasDown := c.wasDown.Load(n.link.target.Addr); wasDown {
 			n.link.outdated = true
 			n.openSuccessor(time.Now())
-			return serverError("CLUSTERDOWN the server has not been checked since the Cluster was down")
+			return wire.ServerError("CLUSTERDOWN the server has not been checked since the Cluster was down")
 		}
 	}
 	return c.group.admit(n, r)

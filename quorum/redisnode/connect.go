@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
 // Connections are opened in the background, independently of the requests that need them: opening a connection takes up to
@@ -226,7 +227,7 @@ func (n *Node) connectOnce(ctx context.Context, l *link, p *dial.Progress) error
 		if state, err = n.prepare(ctx, l, cn, p); err != nil {
 			return explainSentinel(ctx, cn, err)
 		}
-		l.sample.sent = n.clock.Now() // TIME is the next command
+		l.sample.Sent = n.clock.Now() // TIME is the next command
 		prepared = true
 		return nil
 	}
@@ -243,17 +244,17 @@ func (n *Node) connectOnce(ctx context.Context, l *link, p *dial.Progress) error
 		l.close()
 		return n.connectError(ctx, err, p)
 	}
-	l.sample.received, l.sample.node = n.clock.Now(), time.Duration(now.UnixNano())
+	l.sample.Received, l.sample.Node = n.clock.Now(), time.Duration(now.UnixNano())
 	_ = l.conn.SetDeadline(time.Time{}) // remove the deadline of go-redis; silent connections are dropped by onTimer
 	l.real = l.conn.Socket()
-	l.buffered, l.decoder = isBuffered(l.real), newDecoder(l.real)
+	l.buffered, l.decoder = isBuffered(l.real), wire.NewDecoder(l.real)
 	l.opened = time.Now()
 	l.heard, l.termCheckedAt = l.opened, l.opened
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if state != nil {
 		n.noteGuardState(l, state)
-		n.health.noteGuard(state, l.sample.node)
+		n.health.noteGuard(state, l.sample.Node)
 	} else {
 		n.checkDeployment(nil)
 	}
@@ -299,7 +300,7 @@ func (n *Node) prepare(ctx context.Context, l *link, cn *redis.Conn, p *dial.Pro
 	}
 	state, err := n.guardHandshake(ctx, cn, guard)
 	if err != nil {
-		return nil, &dial.LayerError{Err: explainHandshake(ctx, cn, n.keys.metaKey, err)}
+		return nil, &dial.LayerError{Err: explainHandshake(ctx, cn, n.keys.MetaKey, err)}
 	}
 	return state, nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
 // The clients of a [Deployment] are ordinary go-redis clients that find their servers with package lookup, as a node does.
@@ -135,7 +136,7 @@ func withLookupAdvice(err error) error {
 	case !is || d.advice == "":
 		return err
 	case d.permanent && d.code != "":
-		return serverError(fmt.Sprintf("%s %v (%s)", d.code, err, d.advice))
+		return wire.ServerError(fmt.Sprintf("%s %v (%s)", d.code, err, d.advice))
 	}
 	return fmt.Errorf("%w (%s)", err, d.advice)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
 func TestServerMonitor_CountsTimeoutsUntilACommandSucceeds(t *testing.T) {
@@ -27,7 +28,7 @@ func TestServerMonitor_CountsTimeoutsUntilACommandSucceeds(t *testing.T) {
 		"the deadline passes before a retry":  {err: context.DeadlineExceeded, wantFailed: true, wantReload: true},
 		"the deadline had passed already":     {expired: true, err: context.DeadlineExceeded},
 		"the caller cancels before a timeout": {canceled: true, err: timeout},
-		"an error reply":                      {err: serverError("WRONGTYPE")},
+		"an error reply":                      {err: wire.ServerError("WRONGTYPE")},
 		"a success after a failed dial":       {afterFailedDial: true},
 		"an empty read after a failed dial":   {afterFailedDial: true, err: redis.Nil},
 		"a canceled call after a failed dial": {afterFailedDial: true, canceled: true, err: context.Canceled, wantFailed: true},

@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/internal/terms"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
 var _ quorum.HealthReporter = (*Node)(nil)
@@ -50,20 +51,20 @@ func (h *health) noteGuard(s *quorum.GuardState, serverTime time.Duration) {
 }
 
 // noteReply records what r, the reply to b that arrived at now, says about the server.
-func (h *health) noteReply(b *batch, r *reply, now time.Time) {
-	h.noteConfirmation(b.plan, &r.confirmation, now)
+func (h *health) noteReply(b *batch, r *wire.Reply, now time.Time) {
+	h.noteConfirmation(b.plan, &r.Confirmation, now)
 	i := slices.IndexFunc(b.requests, func(q *request) bool { return q.op.Kind.Grants() && !q.op.StillHeld })
 	switch {
 	case i < 0:
-	case r.refusal != "":
-		if rejectsEveryLock(r.refusal) {
+	case r.Refusal != "":
+		if rejectsEveryLock(r.Refusal) {
 			h.rejectedAt = now
 		}
-	case r.results[i].what == '-':
-		if rejectsEveryLock(r.results[i].holder) {
+	case r.Results[i].Kind() == terms.Errored:
+		if rejectsEveryLock(r.Results[i].ErrorText()) {
 			h.rejectedAt = now
 		}
-	case r.results[i].what != quarantinedSince && r.results[i].number != replyUnknownServer && r.results[i].number != replyLate:
+	case r.Results[i].Kind() == terms.Executed && !r.Results[i].IsUnknownServer():
 		// Another client may have ended the quarantine early, which a single server reveals only by voting.
 		h.rejectedAt, h.guard.Open = time.Time{}, true
 	}

@@ -27,8 +27,8 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
-// A wire is a connection whose requests a test can hold back.
-type wire struct {
+// A tap is a connection whose requests a test can hold back.
+type tap struct {
 	net.Conn
 	closed atomic.Bool
 
@@ -38,7 +38,7 @@ type wire struct {
 	written, held []byte
 }
 
-func (w *wire) Write(b []byte) (int, error) {
+func (w *tap) Write(b []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.written = append(w.written, b...)
@@ -49,25 +49,25 @@ func (w *wire) Write(b []byte) (int, error) {
 	return w.Conn.Write(b)
 }
 
-func (w *wire) Close() error {
+func (w *tap) Close() error {
 	w.closed.Store(true)
 	return w.Conn.Close()
 }
 
-func (w *wire) hold() {
+func (w *tap) hold() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.holding = true
 }
 
-func (w *wire) release() {
+func (w *tap) release() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	_, _ = w.Conn.Write(w.held) // if the node has closed the connection, its requests have failed
 	w.holding, w.held = false, nil
 }
 
-func (w *wire) carried(key string) bool {
+func (w *tap) carried(key string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return bytes.Contains(w.written, []byte("\r\n"+key+"\r\n"))
@@ -77,16 +77,16 @@ func (w *wire) carried(key string) bool {
 type laneClient struct {
 	*groupClient
 	group      *topology.Group
-	main, lane *wire
+	main, lane *tap
 
 	mu sync.Mutex
 	// target is where new connections lead. While it is "", dials hang.
 	target string
-	wires  []*wire
+	taps  []*tap
 }
 
-// newWiredClient returns a client that has no lane yet. configure may be nil.
-func newWiredClient(t *testing.T, configure func(*laneClient, *redis.Options)) *laneClient {
+// newTappedClient returns a client that has no lane yet. configure may be nil.
+func newTappedClient(t *testing.T, configure func(*laneClient, *redis.Options)) *laneClient {
 	t.Helper()
 	g, err := topology.StartGroup(t.Context(), topology.Config{Replicas: 1})
 	testkit.Must(t, err)
@@ -110,19 +110,19 @@ func newWiredClient(t *testing.T, configure func(*laneClient, *redis.Options)) *
 // configure may be nil.
 func newLaneClient(t *testing.T, configure func(*laneClient, *redis.Options)) *laneClient {
 	t.Helper()
-	c := newWiredClient(t, configure)
+	c := newTappedClient(t, configure)
 	testkit.Eventually(t, "a lane is open", func() bool {
 		c.awaitVerdict(lockOp(quorum.Extend, "held"), quorum.Mine)
-		if c.node.Lanes().Open == 1 && len(c.openWires()) == 2 {
+		if c.node.Lanes().Open == 1 && len(c.openTaps()) == 2 {
 			return true
 		}
-		if len(c.openWires()) == 1 {
+		if len(c.openTaps()) == 1 {
 			c.node.OpenLane()
 		}
 		return false
 	})
 	c.leadTo("")
-	c.main, c.lane = c.openWires()[0], c.openWires()[1]
+	c.main, c.lane = c.openTaps()[0], c.openTaps()[1]
 	return c
 }
 
@@ -140,8 +140,8 @@ func (c *laneClient) dial(ctx context.Context, network, _ string) (net.Conn, err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.wires = append(c.wires, &wire{Conn: conn})
-	return c.wires[len(c.wires)-1], nil
+	c.taps = append(c.taps, &tap{Conn: conn})
+	return c.taps[len(c.taps)-1], nil
 }
 
 func (c *laneClient) leadTo(addr string) {
@@ -150,10 +150,10 @@ func (c *laneClient) leadTo(addr string) {
 	c.target = addr
 }
 
-func (c *laneClient) openWires() []*wire {
+func (c *laneClient) openTaps() []*tap {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(c.wires), func(w *wire) bool { return w.closed.Load() })
+	return slices.DeleteFunc(slices.Clone(c.taps), func(w *tap) bool { return w.closed.Load() })
 }
 
 // A futureAnswer receives the answer to one operation.
@@ -181,10 +181,10 @@ func (c *laneClient) sendOnLane(op quorum.Op, timeout time.Duration) futureAnswe
 	return answer
 }
 
-func (c *laneClient) awaitClosed(wires ...*wire) {
+func (c *laneClient) awaitClosed(taps ...*tap) {
 	c.t.Helper()
 	testkit.Eventually(c.t, "the connections are closed", func() bool {
-		return !slices.ContainsFunc(wires, func(w *wire) bool { return !w.closed.Load() })
+		return !slices.ContainsFunc(taps, func(w *tap) bool { return !w.closed.Load() })
 	})
 }
 
@@ -346,8 +346,8 @@ func TestProveLanes_CloseFailsRequestsAndCancelsDial(t *testing.T) {
 	pending := c.sendOnLane(lockOp(quorum.Acquire, "key"), time.Hour)
 	c.node.OpenLane()
 	testkit.Must(t, c.node.Close())
-	if len(pending) == 0 || len(c.openWires()) > 0 {
-		t.Fatalf("after Close, there are %d answers and %d open connections, want 1 and 0", len(pending), len(c.openWires()))
+	if len(pending) == 0 || len(c.openTaps()) > 0 {
+		t.Fatalf("after Close, there are %d answers and %d open connections, want 1 and 0", len(pending), len(c.openTaps()))
 	}
 	wantVerdict(t, <-pending, quorum.Failed)
 }

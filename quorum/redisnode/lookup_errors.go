@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
 // sentinelRights are the permissions that a lookup uses on a Sentinel.
@@ -84,7 +85,7 @@ const isASentinel = "the server is a Sentinel, which stores no locks"
 // explainSentinel replaces err, the error of a command on cn, if the command is unknown because the server is a Sentinel.
 func explainSentinel(ctx context.Context, cn *redis.Conn, err error) error {
 	if strings.Contains(err.Error(), "unknown command") && strings.Contains(cn.Info(ctx, "server").Val(), "_mode:sentinel") {
-		return &dial.LayerError{Err: serverError("ERR " + isASentinel)}
+		return &dial.LayerError{Err: wire.ServerError("ERR " + isASentinel)}
 	}
 	return err
 }

@@ -45,7 +45,7 @@ func (n *Node) WatchQuarantine(quarantined func()) {
 // it sets the timer for its next check. The caller holds mu.
 func (n *Node) checkConnection(now time.Time) {
 	r := &n.reconnector
-	if r.quarantined == nil || n.guard == nil || n.guardClient.observer || n.topology.replicated() || n.closed {
+	if r.quarantined == nil || n.guard == nil || n.guardClient.Observer || n.topology.replicated() || n.closed {
 		return
 	}
 	if !now.Before(r.checkAt) {
@@ -58,7 +58,7 @@ func (n *Node) checkConnection(now time.Time) {
 			if !now.Before(r.dialAt) && n.open(now) {
 				r.backOff(now, interval, limit)
 			}
-		case l.state != nil && !l.state.Open && n.guardClient.sawOpen:
+		case l.state != nil && !l.state.Open && n.guardClient.SawOpen:
 			n.spawn(r.quarantined)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/internal/terms"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
 // A request is one operation and the state of its delivery. The node's mu guards it.
@@ -36,7 +37,7 @@ type request struct {
 	// history records the executions whose results did not count.
 	history terms.History
 	// guardClient is a copy of Node.guardClient from when the request was queued.
-	guardClient guardClient
+	guardClient wire.GuardClient
 	// limit is the server time, in microseconds, after which the script rejects the operation as late; 0 means no limit.
 	limit int64
 	// slack is the most by which limit can be later than op.NotAfter, given the uncertainty of the server's clock.
@@ -66,22 +67,6 @@ func (r *request) restartTimeout(now time.Time) {
 // isUrgent reports whether an operation of this kind extends, releases or hands over a lock.
 func isUrgent(kind quorum.Kind) bool {
 	return kind != quorum.Acquire && kind != quorum.Inspect && kind != quorum.Withdraw && !kind.ConcernsGuard()
-}
-
-// isPlainRelease reports whether r is the most common release: delete the key now and notify waiters, without joining the
-// wait queue.
-func (r *request) isPlainRelease() bool {
-	op := &r.op
-	return op.Kind == quorum.Release && op.TTL == 0 && op.Announce && op.Waiter == nil && !op.Shared
-}
-
-// milliseconds converts d to milliseconds. It rounds up, so that no key expires earlier than requested.
-func milliseconds(d time.Duration) int64 {
-	ms := d.Milliseconds()
-	if d%time.Millisecond > 0 {
-		ms++
-	}
-	return ms
 }
 
 // An unsentError is an error that occurred before the request was sent. It has the text of the wrapped error.

@@ -11,6 +11,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/operator"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
 // single is the topology of one independent server. It has no replicas, so the server's answers count as they are.
@@ -26,7 +27,7 @@ func (fixedAddress) identify(context.Context, *redis.Conn, *lookup.Candidate) er
 func (fixedAddress) close()                                                         {}
 
 func (single) name(opts *redis.Options) string { return nodeName(opts) }
-func (single) keyspace() *keyspace             { return plainKeyspace }
+func (single) keyspace() *wire.Keyspace        { return wire.PlainKeyspace }
 
 func (single) newDialer(opts *redis.Options) *dial.Dialer { return dial.New(opts) }
 
@@ -35,10 +36,10 @@ func (single) handshake(context.Context, *Node, *link, *redis.Conn) error { retu
 func (single) replicated() bool { return false }
 func (single) confirms() bool   { return false }
 
-func (single) admit(*Node, *request) error             { return nil }
-func (single) planConfirmation(*link, *batch)          {}
-func (single) appendConfirmation(*Node, *link, *batch) {}
-func (single) readConfirmation(*Node, *link) error     { return nil }
+func (single) admit(*Node, *request) error                                      { return nil }
+func (single) planConfirmation(*link, *batch)                                   {}
+func (single) appendConfirmation(_ *Node, _ *link, _ *batch, out []byte) []byte { return out }
+func (single) readConfirmation(*Node, *link) error                              { return nil }
 func (single) confirmed(*Node, *link, *batch, *terms.Confirmation) terms.Outcome {
 	return terms.Outcome{}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
 const (
@@ -63,7 +64,7 @@ func newSubscriber() *subscriber { return &subscriber{wake: make(chan struct{}, 
 // the same key in other databases.
 func (n *Node) Announcements(key, waiter string, notify func(quorum.Announcement)) (stop func()) {
 	s := n.subscriber
-	l := newListener(n.keys.lockPrefix+key, waiter, notify)
+	l := newListener(n.keys.LockPrefix+key, waiter, notify)
 	listening := false
 	s.update(func() []delivery {
 		s.subscriptions.add(l)
@@ -183,16 +184,16 @@ type subscriberConn struct {
 	// pendingSince is when the oldest unanswered command was sent, or zero if no reply is pending.
 	pendingSince time.Time
 	confirmed    bool
-	out          encoder
+	out          wire.Encoder
 }
 
 // read delivers announcements and passes other messages to run, until the connection ends or the server returns an
 // error.
 func (c *subscriberConn) read() error {
 	defer close(c.frames)
-	d := newDecoder(c.link.conn)
+	d := wire.NewDecoder(c.link.conn)
 	for {
-		words, err := d.words()
+		words, err := d.Words()
 		if err != nil {
 			return err
 		}
@@ -289,6 +290,6 @@ func (c *subscriberConn) send(now time.Time, name string, args ...string) error 
 		c.pendingSince = now
 	}
 	_ = c.link.conn.SetWriteDeadline(now.Add(replyTimeout))
-	_, err := c.link.conn.Write(c.out.command(name, args))
+	_, err := c.link.conn.Write(c.out.Command(name, args))
 	return err
 }

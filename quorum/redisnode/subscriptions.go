@@ -11,13 +11,14 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
 // shardCount is the number of channels over which announcements of each kind are spread.
 const shardCount = 64
 
 // The name of a channel is one of these prefixes, followed by the shard in two digits.
-const takenPrefix, freedPrefix = keyPrefix + "taken:", keyPrefix + "freed:"
+const takenPrefix, freedPrefix = wire.KeyPrefix + "taken:", wire.KeyPrefix + "freed:"
 
 // A channelID is the index of a Pub/Sub channel. The first shardCount IDs are the taken channels, which announce new
 // holders and are selected by key. The rest are the freed channels, which announce releases and are selected by waiter ID.

@@ -11,6 +11,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/operator"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
 // A topology is everything that depends on how the servers behind a node are deployed. A Node has exactly one, and never asks
@@ -37,7 +38,7 @@ type naming interface {
 	// name returns the name of a node with these options.
 	name(opts *redis.Options) string
 	// keyspace returns the names of the node's keys.
-	keyspace() *keyspace
+	keyspace() *wire.Keyspace
 }
 
 // discovery is the part of a topology that finds the server to connect to.
@@ -80,7 +81,7 @@ type confirmer interface {
 	// planConfirmation sets b.plan, before b is sent on l. The caller holds mu.
 	planConfirmation(l *link, b *batch)
 	// appendConfirmation appends the commands of b.plan to l.encoder, which has just encoded b.
-	appendConfirmation(n *Node, l *link, b *batch)
+	appendConfirmation(n *Node, l *link, b *batch, out []byte) []byte
 	// readConfirmation reads the replies to those commands from l.decoder, after the reply to the oldest batch in flight. An
 	// error means that the connection is unusable.
 	readConfirmation(n *Node, l *link) error

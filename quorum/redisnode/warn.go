@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
 // OnWarning sets a function that receives at most one warning about an unsafe deployment: a single server that turns out to
@@ -39,26 +40,26 @@ func (n *Node) OnRaisedMaxTTL(report func(from time.Duration)) {
 }
 
 // checkMaxTTL reports if the call of guard.lua that returned the valid reply r has raised the stored MaxTTL. The caller holds mu.
-func (n *Node) checkMaxTTL(r stateReply) {
-	if len(r.numbers) > guardRaisedFrom {
-		n.reportRaisedMaxTTL(r.numbers[guardRaisedFrom])
+func (n *Node) checkMaxTTL(r wire.StateReply) {
+	if from, raised := r.RaisedFrom(); raised {
+		n.reportRaisedMaxTTL(from)
 	}
 }
 
-// checkMaxTTLOfToken reports that issuing a fencing token has raised the stored MaxTTL from that many milliseconds to maxTTL. A
+// checkMaxTTLOfToken reports that issuing a fencing token has raised the stored MaxTTL to maxTTL. A
 // client without the restart guard raises it only in this way. The caller holds mu.
-func (n *Node) checkMaxTTLOfToken(maxTTL time.Duration, from int64) {
+func (n *Node) checkMaxTTLOfToken(maxTTL, from time.Duration) {
 	// The trial lock of an examination stores a placeholder on a new server, which is not this client's MaxTTL.
 	if isPlaceholder := from == 0 && maxTTL < time.Second; !isPlaceholder {
 		n.reportRaisedMaxTTL(from)
 	}
 }
 
-// reportRaisedMaxTTL calls the function from OnRaisedMaxTTL. from is in milliseconds. Restoring the value on a server that has
+// reportRaisedMaxTTL calls the function from OnRaisedMaxTTL. Restoring the value on a server that has
 // lost its data does not count. The caller holds mu.
-func (n *Node) reportRaisedMaxTTL(from int64) {
-	if report := n.raisedMaxTTL; report != nil && !n.closed && (from > 0 || !n.guardClient.sawOpen) {
-		n.spawn(func() { report(remaining(from)) })
+func (n *Node) reportRaisedMaxTTL(from time.Duration) {
+	if report := n.raisedMaxTTL; report != nil && !n.closed && (from > 0 || !n.guardClient.SawOpen) {
+		n.spawn(func() { report(from) })
 	}
 }
 

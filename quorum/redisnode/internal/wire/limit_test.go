@@ -1,4 +1,4 @@
-package redisnode
+package wire
 
 import (
 	"math"
@@ -13,9 +13,9 @@ const ms = time.Millisecond
 // clockSample returns a sample of the server's clock. The parameter sent is when the request left, width is the round-trip
 // time, and ahead is how far the server's clock is ahead of the client's. The server reads its clock halfway through the
 // round trip.
-func clockSample(sent, width, ahead time.Duration) sample {
-	return sample{
-		sent: clock.Instant(sent), received: clock.Instant(sent + width), node: sent + width/2 + ahead,
+func clockSample(sent, width, ahead time.Duration) Sample {
+	return Sample{
+		Sent: clock.Instant(sent), Received: clock.Instant(sent + width), Node: sent + width/2 + ahead,
 	}
 }
 
@@ -23,7 +23,7 @@ func TestOffset_KeepsMostPreciseClockSample(t *testing.T) {
 	const hour = time.Hour
 	first := clockSample(hour, 10*ms, hour)
 	tests := map[string]struct {
-		next sample
+		next Sample
 		kept bool // the first sample remains the best
 	}{
 		"a more precise sample":                     {clockSample(hour+20*ms, 5*ms, hour), false},
@@ -39,9 +39,9 @@ func TestOffset_KeepsMostPreciseClockSample(t *testing.T) {
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			var o offset
-			o.learn(first)
-			o.learn(tc.next)
+			var o Offset
+			o.Learn(first)
+			o.Learn(tc.next)
 			want := tc.next
 			if tc.kept {
 				want = first
@@ -54,19 +54,19 @@ func TestOffset_KeepsMostPreciseClockSample(t *testing.T) {
 }
 
 func TestOffset_BecomesUnknownWhenClockSampleExpires(t *testing.T) {
-	var o offset
-	if o.known(0) {
+	var o Offset
+	if o.Known(0) {
 		t.Error("known() = true before the first sample, want false")
 	}
-	o.learn(clockSample(0, ms, 0))
+	o.Learn(clockSample(0, ms, 0))
 	last := clock.Instant(ms).Add(sampleLife)
-	if !o.known(last) || o.known(last.Add(1)) {
-		t.Errorf("known at %v: %v, a nanosecond later: %v; want true, false", last, o.known(last), o.known(last.Add(1)))
+	if !o.Known(last) || o.Known(last.Add(1)) {
+		t.Errorf("known at %v: %v, a nanosecond later: %v; want true, false", last, o.Known(last), o.Known(last.Add(1)))
 	}
 }
 
 func TestOffset_ConvertsClientInstantToServerTime(t *testing.T) {
-	seen := sample{sent: 1000, received: 1000 + clock.Instant(4*ms), node: time.Hour}
+	seen := Sample{Sent: 1000, Received: 1000 + clock.Instant(4*ms), Node: time.Hour}
 	tests := map[string]struct {
 		at          clock.Instant
 		node, slack time.Duration
@@ -78,7 +78,7 @@ func TestOffset_ConvertsClientInstantToServerTime(t *testing.T) {
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			o := offset{best: seen, have: true}
+			o := Offset{best: seen, have: true}
 			node, slack := o.at(tc.at)
 			if node != tc.node || tc.slack >= 0 && slack != tc.slack {
 				t.Errorf("at(%d) = %v, slack %v; want %v, %v", tc.at, node, slack, tc.node, tc.slack)
@@ -98,11 +98,11 @@ func FuzzOffset(f *testing.F) {
 			t.Skip("where is not a fraction of the round trip")
 		}
 		epoch := 50*year + in(ahead, year)
-		var o offset
+		var o Offset
 		for _, v := range [][2]int64{{s1, w1}, {s2, w2}} {
 			sent, width := in(v[0], year), in(v[1], time.Hour)
 			read := sent + time.Duration(where*float64(width))
-			o.learn(sample{clock.Instant(sent), clock.Instant(sent + width), epoch + read})
+			o.Learn(Sample{clock.Instant(sent), clock.Instant(sent + width), epoch + read})
 		}
 		instant := in(x, year)
 		said, slack := o.at(clock.Instant(instant))
@@ -110,4 +110,23 @@ func FuzzOffset(f *testing.F) {
 			t.Errorf("at(%v) = %v, slack %v; the server's time is %v", instant, said, slack, truth)
 		}
 	})
+}
+
+// Deadlines are rounded down, so that operations with similar deadlines get the same value and a batch needs to encode that
+// value only once. Rounding shortens the remaining time by at most 4%.
+func TestRoundLimit_RoundsDeadlineDownSlightly(t *testing.T) {
+	const now = int64(1_700_000_000_000_000)
+	for _, left := range []time.Duration{-time.Second, 0, 1, 3 * ms, 50 * ms, 499 * ms, time.Second, time.Hour} {
+		at := now + left.Microseconds()
+		got := roundLimit(at, left)
+		if got > at || got < at-max(left, 0).Microseconds()/25 {
+			t.Errorf("roundLimit(now+%v) = now%+dus", left, got-now)
+		}
+	}
+	if a, b := roundLimit(now+500_000, 500*ms), roundLimit(now+500_900, 500*ms); a != b {
+		t.Errorf("limits 0.9 ms apart became %d us apart, want one", b-a)
+	}
+	if got := roundLimit(-5, -time.Hour); got != 1 {
+		t.Errorf("a limit before the epoch = %d, want 1: 0 is none", got)
+	}
 }

@@ -1,4 +1,4 @@
-package redisnode
+package wire
 
 import (
 	"strings"
@@ -10,13 +10,13 @@ func TestAwaitWholeReply_AcceptsOnlyCompleteReplies(t *testing.T) {
 		"$17\r\n1766724144 123456\r\n", "-NOSCRIPT unknown\r\n", "*3\r\n:1\r\n:2\r\n*2\r\n:9\r\n$4\r\na\r\nb\r\n",
 	} {
 		for n := range len(reply) + 1 {
-			if whole := newDecoder(strings.NewReader(reply[:n])).awaitWholeReply(); whole != (n == len(reply)) {
+			if whole := NewDecoder(strings.NewReader(reply[:n])).AwaitWholeReply(); whole != (n == len(reply)) {
 				t.Errorf("awaitWholeReply(%q) = %v, want true only for the complete reply", reply[:n], whole)
 			}
 		}
 	}
 	for _, other := range []string{">1\r\n:1\r\n", "$-1\r\n", "$9223372036854775807\r\n", "*9223372036854775807\r\n", "\r\n"} {
-		if newDecoder(strings.NewReader(other)).awaitWholeReply() {
+		if NewDecoder(strings.NewReader(other)).AwaitWholeReply() {
 			t.Errorf("%q is not left to the read loop", other)
 		}
 	}

@@ -1,4 +1,4 @@
-package redisnode
+package wire
 
 import (
 	"testing"
@@ -9,7 +9,7 @@ import (
 // The documented Redis user of a Cluster may access redlock:{tag}:*, but under {tag}: only its own lock names.
 func TestKeyspace_ProbeKeyIsAmongOwnKeys(t *testing.T) {
 	for tag, want := range map[string]string{"": "$13\r\nredlock:probe\r\n", "locks": "$21\r\nredlock:{locks}:probe\r\n"} {
-		e := encoder{keys: taggedKeyspace(tag)}
+		e := Encoder{Keys: TaggedKeyspace(tag)}
 		if e.key(quorum.ProbeKey); string(e.out) != want {
 			t.Errorf("with the tag %q, the probe key is encoded as %q, want %q", tag, e.out, want)
 		}

@@ -1,4 +1,4 @@
-package redisnode
+package wire
 
 import (
 	"bytes"
@@ -54,22 +54,24 @@ func TestEncode_ProducesScriptArguments(t *testing.T) {
 			"acquire --n- 1 0 acquire wtn- 1 0 handover --n- 1 0 raise --n- 0 0 acquire ---- 1 0 heal ---- 1 0 " +
 			"100 run-1 11 w-1 25000 9007199254740991 v4 13 14"},
 	}
-	e := encoder{keys: plainKeyspace} // all cases share one encoder, so they reuse its buffers
+	e := Encoder{Keys: PlainKeyspace} // all cases share one encoder, so they reuse its buffers
 	for name, tc := range tests {
-		requests := make([]*request, len(tc.ops))
-		for i, op := range tc.ops {
-			requests[i] = &request{op: op, limit: int64(op.NotAfter)}
+		encode := func(bySource bool) string {
+			for _, op := range tc.ops {
+				e.Add(&op, int64(op.NotAfter))
+			}
+			return string(e.Batch(64+7, tc.run, bySource))
 		}
-		args := strings.Fields("EVALSHA " + plainKeyspace.batch().SHA + " " + tc.want)
+		args := strings.Fields("EVALSHA " + PlainKeyspace.Batch().SHA + " " + tc.want)
 		want := fmt.Sprintf("*%d\r\n", len(args))
 		for _, arg := range args {
 			arg = strings.Trim(arg, "_")
 			want += fmt.Sprintf("$%d\r\n%s\r\n", len(arg), arg)
 		}
-		if got := string(e.encode(requests, 64+7, tc.run, false)); got != want {
+		if got := encode(false); got != want {
 			t.Errorf("%s: encoded %q, want %q", name, got, want)
 		}
-		if got := string(e.encode(requests, 64+7, tc.run, true)); !strings.Contains(got, plainKeyspace.batch().Source) || !strings.Contains(got, "\r\n$4\r\nEVAL\r\n") {
+		if got := encode(true); !strings.Contains(got, PlainKeyspace.Batch().Source) || !strings.Contains(got, "\r\n$4\r\nEVAL\r\n") {
 			t.Errorf("%s: encoded by source: %.60q", name, got)
 		}
 	}
@@ -77,13 +79,13 @@ func TestEncode_ProducesScriptArguments(t *testing.T) {
 
 // decoded decodes a reply to n operations. The parameter words is the reply in RESP, written with a space for each CRLF and
 // an underscore for each space.
-func decoded(n int, words string) (*reply, error) {
-	d := newDecoder(strings.NewReader(strings.ReplaceAll(strings.ReplaceAll(words, " ", "\r\n"), "_", " ") + "\r\n"))
-	what, text, err := d.begin()
+func decoded(n int, words string) (*Reply, error) {
+	d := NewDecoder(strings.NewReader(strings.ReplaceAll(strings.ReplaceAll(words, " ", "\r\n"), "_", " ") + "\r\n"))
+	what, text, err := d.Begin()
 	if err == nil {
-		err = d.finish(what, text, expectation{operations: n, number: 7})
+		err = d.Finish(what, text, Expectation{Operations: n, Number: 7})
 	}
-	return &d.reply, err
+	return &d.Reply, err
 }
 
 func TestDecode_ParsesBatchRepliesAndRejectsMalformedOnes(t *testing.T) {
@@ -131,19 +133,19 @@ func TestDecode_ParsesBatchRepliesAndRejectsMalformedOnes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got, err := decoded(tc.n, tc.words)
 			if (err == nil) != (tc.want != "") {
-				t.Fatalf("decoded %v, error %v; want %s", got.results, err, tc.want)
+				t.Fatalf("decoded %v, error %v; want %s", got.Results, err, tc.want)
 			}
-			if err == nil && (got.time != now || text(got.results) != tc.want) {
-				t.Errorf("decoded %s at %v, want %s at %v", text(got.results), got.time, tc.want, now)
+			if err == nil && (got.Time != now || text(got.Results) != tc.want) {
+				t.Errorf("decoded %s at %v, want %s at %v", text(got.Results), got.Time, tc.want, now)
 			}
 		})
 	}
-	if got, err := decoded(5, "-BUSY Redis is busy"); err != nil || !strings.HasPrefix(got.refusal, "BUSY") {
-		t.Errorf("refusal %q, error %v", got.refusal, err)
+	if got, err := decoded(5, "-BUSY Redis is busy"); err != nil || !strings.HasPrefix(got.Refusal, "BUSY") {
+		t.Errorf("refusal %q, error %v", got.Refusal, err)
 	}
 }
 
-func text(results []result) string {
+func text(results []Result) string {
 	words := make([]string, len(results))
 	for i, r := range results {
 		words[i] = fmt.Sprintf("{%d %s %c}", r.number, r.holder, r.what)
@@ -168,38 +170,39 @@ func TestResult_ConvertsToAnswerForEachOperation(t *testing.T) {
 	numbered.Token = 5
 	tests := map[string]struct {
 		kind quorum.Kind
-		r    result
+		r    Result
 		want quorum.Answer // the zero value if the conversion must fail
 	}{
-		"mine":                       {quorum.Acquire, result{number: 1500, what: ':'}, mine(1500 * ms)},
-		"all as asked":               {quorum.Acquire, result{number: -5, what: ':'}, numbered},
-		"extended as asked":          {quorum.Extend, result{number: -5, what: ':'}, mine(1500 * ms)},
-		"inspected as asked":         {quorum.Inspect, result{number: -5, what: ':'}, quorum.Answer{}},
-		"mine, and now gone":         {quorum.Release, result{number: 0, what: ':'}, mine(0)},
-		"mine, without expiry":       {quorum.Extend, result{number: -1, what: ':'}, mine(quorum.NoExpiry)},
-		"mine, with an enormous TTL": {quorum.Extend, result{number: 1 << 62, what: ':'}, mine(quorum.NoExpiry - 1)},
-		"free":                       {quorum.Extend, result{number: -2, what: ':'}, quorum.Answer{Verdict: quorum.Free, NodeTime: now}},
-		"late":                       {quorum.Heal, result{number: -3, what: ':'}, quorum.Answer{Verdict: quorum.Late, NodeTime: now}},
-		"other":                      {quorum.Release, result{number: 7, holder: "x", what: '*'}, quorum.Answer{Verdict: quorum.Other, Holder: "x", Remaining: 7 * ms, NodeTime: now}},
-		"other, without expiry":      {quorum.Heal, result{number: -1, holder: "x", what: '*'}, quorum.Answer{Verdict: quorum.Other, Holder: "x", Remaining: quorum.NoExpiry, NodeTime: now}},
-		"handed over":                {quorum.HandOver, result{number: 1500, what: ':', waiting: true}, waited},
-		"nothing to hand over":       {quorum.HandOver, result{number: -2, what: ':'}, quorum.Answer{Verdict: quorum.Free, NodeTime: now}},
-		"handed over late":           {quorum.HandOver, result{number: -3, what: ':'}, quorum.Answer{Verdict: quorum.Late, NodeTime: now}},
-		"mine, with a token":         {quorum.Acquire, result{number: 1500, what: ':', token: 5}, numbered},
-		"raised":                     {quorum.Raise, result{number: 1500, what: ':', token: 5}, numbered},
-		"nothing to raise":           {quorum.Raise, result{number: -2, what: ':'}, quorum.Answer{Verdict: quorum.Free, NodeTime: now}},
-		"raised late":                {quorum.Raise, result{number: -3, what: ':'}, quorum.Answer{}},
-		"free, with a token":         {quorum.HandOver, result{number: -2, what: ':', token: 5}, quorum.Answer{}},
-		"free, and others wait":      {quorum.HandOver, result{number: -2, what: ':', waiting: true}, quorum.Answer{}},
-		"free, for an acquire":       {quorum.Acquire, result{number: -2, what: ':'}, quorum.Answer{}},
-		"late, for an extend":        {quorum.Extend, result{number: -3, what: ':'}, quorum.Answer{}},
-		"an unknown code":            {quorum.Extend, result{number: -4, what: ':'}, quorum.Answer{}},
-		"other, but gone":            {quorum.Extend, result{number: -2, holder: "x", what: '*'}, quorum.Answer{}},
-		"an error":                   {quorum.Extend, result{what: '-', holder: "OOM"}, quorum.Answer{}},
+		"mine":                       {quorum.Acquire, Result{number: 1500, what: ':'}, mine(1500 * ms)},
+		"all as asked":               {quorum.Acquire, Result{number: -5, what: ':'}, numbered},
+		"extended as asked":          {quorum.Extend, Result{number: -5, what: ':'}, mine(1500 * ms)},
+		"inspected as asked":         {quorum.Inspect, Result{number: -5, what: ':'}, quorum.Answer{}},
+		"mine, and now gone":         {quorum.Release, Result{number: 0, what: ':'}, mine(0)},
+		"mine, without expiry":       {quorum.Extend, Result{number: -1, what: ':'}, mine(quorum.NoExpiry)},
+		"mine, with an enormous TTL": {quorum.Extend, Result{number: 1 << 62, what: ':'}, mine(quorum.NoExpiry - 1)},
+		"free":                       {quorum.Extend, Result{number: -2, what: ':'}, quorum.Answer{Verdict: quorum.Free, NodeTime: now}},
+		"late":                       {quorum.Heal, Result{number: -3, what: ':'}, quorum.Answer{Verdict: quorum.Late, NodeTime: now}},
+		"other":                      {quorum.Release, Result{number: 7, holder: "x", what: '*'}, quorum.Answer{Verdict: quorum.Other, Holder: "x", Remaining: 7 * ms, NodeTime: now}},
+		"other, without expiry":      {quorum.Heal, Result{number: -1, holder: "x", what: '*'}, quorum.Answer{Verdict: quorum.Other, Holder: "x", Remaining: quorum.NoExpiry, NodeTime: now}},
+		"handed over":                {quorum.HandOver, Result{number: 1500, what: ':', waiting: true}, waited},
+		"nothing to hand over":       {quorum.HandOver, Result{number: -2, what: ':'}, quorum.Answer{Verdict: quorum.Free, NodeTime: now}},
+		"handed over late":           {quorum.HandOver, Result{number: -3, what: ':'}, quorum.Answer{Verdict: quorum.Late, NodeTime: now}},
+		"mine, with a token":         {quorum.Acquire, Result{number: 1500, what: ':', token: 5}, numbered},
+		"raised":                     {quorum.Raise, Result{number: 1500, what: ':', token: 5}, numbered},
+		"nothing to raise":           {quorum.Raise, Result{number: -2, what: ':'}, quorum.Answer{Verdict: quorum.Free, NodeTime: now}},
+		"raised late":                {quorum.Raise, Result{number: -3, what: ':'}, quorum.Answer{}},
+		"free, with a token":         {quorum.HandOver, Result{number: -2, what: ':', token: 5}, quorum.Answer{}},
+		"free, and others wait":      {quorum.HandOver, Result{number: -2, what: ':', waiting: true}, quorum.Answer{}},
+		"free, for an acquire":       {quorum.Acquire, Result{number: -2, what: ':'}, quorum.Answer{}},
+		"late, for an extend":        {quorum.Extend, Result{number: -3, what: ':'}, quorum.Answer{}},
+		"an unknown code":            {quorum.Extend, Result{number: -4, what: ':'}, quorum.Answer{}},
+		"other, but gone":            {quorum.Extend, Result{number: -2, holder: "x", what: '*'}, quorum.Answer{}},
+		"an error":                   {quorum.Extend, Result{what: '-', holder: "OOM"}, quorum.Answer{}},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			got, err := tc.r.answer(&quorum.Op{Kind: tc.kind, TTL: 1500 * ms, TokenHint: 5}, now)
+			tc.r.time = now
+			got, err := tc.r.Answer(&quorum.Op{Kind: tc.kind, TTL: 1500 * ms, TokenHint: 5})
 			if got != tc.want || (err != nil) != (tc.want == quorum.Answer{}) {
 				t.Errorf("answer(%v) to %v = %+v, %v; want %+v", tc.r, tc.kind, got, err, tc.want)
 			}
@@ -230,14 +233,14 @@ func TestDecode_ParsesGuardState(t *testing.T) {
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			d := newDecoder(strings.NewReader(strings.ReplaceAll(tc.words, " ", "\r\n") + "\r\n"))
-			what, text, err := d.begin()
+			d := NewDecoder(strings.NewReader(strings.ReplaceAll(tc.words, " ", "\r\n") + "\r\n"))
+			what, text, err := d.Begin()
 			if err == nil {
-				err = d.finish(what, text, expectation{operations: 1, isGuardCall: true})
+				err = d.Finish(what, text, Expectation{Operations: 1, IsGuardCall: true})
 			}
 			var got *quorum.GuardState
 			if err == nil {
-				got, _, err = d.reply.guard.state(guard)
+				got, _, err = d.Reply.Guard.State(guard)
 			}
 			switch {
 			case tc.err != "" && (err == nil || !strings.Contains(err.Error(), tc.err)):
@@ -254,15 +257,15 @@ func FuzzDecodeGuard(f *testing.F) {
 	f.Add([]byte("*9\r\n$3\r\nabc\r\n:5\r\n:6\r\n:3\r\n:30000\r\n:5\r\n:9\r\n:100\r\n:200\r\n"))
 	f.Add([]byte("*1\r\n:3\r\n"))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		d := newDecoder(bytes.NewReader(text))
-		what, line, err := d.begin()
+		d := NewDecoder(bytes.NewReader(text))
+		what, line, err := d.Begin()
 		if err == nil {
-			err = d.finish(what, line, expectation{operations: 1, isGuardCall: true})
+			err = d.Finish(what, line, Expectation{Operations: 1, IsGuardCall: true})
 		}
-		if err != nil || d.reply.refusal != "" {
+		if err != nil || d.Reply.Refusal != "" {
 			return
 		}
-		s, now, err := d.reply.guard.state(&quorum.Guard{Size: 3})
+		s, now, err := d.Reply.Guard.State(&quorum.Guard{Size: 3})
 		if err == nil && (s.RunID == "" || s.FirstAsked < 0 || s.Uptime < 0 || s.MaxTTL < 0 || s.Size < 0 || now < 0) {
 			t.Errorf("state %+v at %v", s, now)
 		}
@@ -279,19 +282,19 @@ func FuzzDecode(f *testing.F) {
 		f.Add(uint8(quorum.Release), 0, []byte(reply+"$2\r\n00\r\n"))
 	}
 	f.Fuzz(func(t *testing.T, kind uint8, n int, text []byte) {
-		d := newDecoder(bytes.NewReader(text))
-		what, line, err := d.begin()
+		d := NewDecoder(bytes.NewReader(text))
+		what, line, err := d.Begin()
 		if err == nil {
-			err = d.finish(what, line, expectation{operations: n})
+			err = d.Finish(what, line, Expectation{Operations: n})
 		}
-		if err != nil || d.reply.refusal != "" || what == '-' {
+		if err != nil || d.Reply.Refusal != "" || what == '-' {
 			return
 		}
-		if len(d.reply.results) != n || d.reply.time < 0 {
-			t.Fatalf("%d answers to %d questions at %v", len(d.reply.results), n, d.reply.time)
+		if len(d.Reply.Results) != n || d.Reply.Time < 0 {
+			t.Fatalf("%d answers to %d questions at %v", len(d.Reply.Results), n, d.Reply.Time)
 		}
-		for _, r := range d.reply.results {
-			a, err := r.answer(&quorum.Op{Kind: quorum.Kind(kind)}, d.reply.time)
+		for _, r := range d.Reply.Results {
+			a, err := r.Answer(&quorum.Op{Kind: quorum.Kind(kind)})
 			if err == nil && (!a.Answered() || a.Remaining < 0 || a.Holder != "" && a.Verdict != quorum.Other ||
 				a.Token != 0 && a.Verdict != quorum.Mine || a.Token >= quorum.MaxToken) {
 				t.Errorf("answer %+v", a)

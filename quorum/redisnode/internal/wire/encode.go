@@ -1,16 +1,40 @@
-package redisnode
+package wire
 
 import (
 	"slices"
-	"strconv"
+	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/internal/needs"
-	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lua"
 )
 
+// MaxCall limits the operations in one script call. An operation takes about a microsecond, so a call blocks the server for at
+// most an eighth of a millisecond.
+const MaxCall = 128
+
+// A request is an operation with its limit.
+type request struct {
+	op    *quorum.Op
+	limit int64
+}
+
+// IsPlainRelease reports whether op is the most common release: delete the key now and notify waiters, without joining the
+// wait queue.
+func IsPlainRelease(op *quorum.Op) bool {
+	return op.Kind == quorum.Release && op.TTL == 0 && op.Announce && op.Waiter == nil && !op.Shared
+}
+
+// Milliseconds converts d to milliseconds. It rounds up, so that no key expires earlier than requested.
+func Milliseconds(d time.Duration) int64 {
+	ms := d.Milliseconds()
+	if d%time.Millisecond > 0 {
+		ms++
+	}
+	return ms
+}
+
 // opParams are the parameters that several operations of a batch can share, so that they are sent only once; see
-// internal/lua/dispatch.lua.
+// lua/dispatch.lua.
 type opParams struct {
 	kind   quorum.Kind
 	shared bool
@@ -30,7 +54,7 @@ const (
 	withEachVote                   // the server also checks its run_id with INFO
 )
 
-func (r *request) params() opParams {
+func (r request) params() opParams {
 	switch r.op.Kind {
 	case quorum.Inspect:
 		return opParams{kind: r.op.Kind, shared: r.op.Shared, flags: r.flags()}
@@ -39,11 +63,11 @@ func (r *request) params() opParams {
 	case quorum.Raise:
 		return opParams{kind: r.op.Kind, flags: withToken}
 	}
-	return opParams{kind: r.op.Kind, shared: r.op.Shared, flags: r.flags(), ttl: milliseconds(r.op.TTL), limit: r.limit}
+	return opParams{kind: r.op.Kind, shared: r.op.Shared, flags: r.flags(), ttl: Milliseconds(r.op.TTL), limit: r.limit}
 }
 
-func (r *request) flags() (f flags) {
-	op := &r.op
+func (r request) flags() (f flags) {
+	op := r.op
 	if op.WantsToken() {
 		f = withToken
 	}
@@ -58,7 +82,7 @@ func (r *request) flags() (f flags) {
 	if f&withWaiter != 0 && op.Announce {
 		f |= withAnnounce
 	}
-	if needs.Of(&r.op).OpenNode {
+	if needs.Of(op).OpenNode {
 		if f |= withGuard; op.Guard.EachVote {
 			f |= withEachVote
 		}
@@ -102,44 +126,48 @@ func (t opParams) extraArgs() (n int) {
 	return n
 }
 
-// A batchNumber identifies a batch among those in flight on its connection. The script echoes it, so that a reply which
+// A BatchNumber identifies a batch among those in flight on its connection. The script echoes it, so that a reply which
 // is matched to the wrong batch is refused, instead of granting another caller's lock.
-type batchNumber uint8
+type BatchNumber uint8
 
 // digit returns the lowest six bits of n as a printable byte. That suffices, because at most 40 batches are in flight.
-func (n batchNumber) digit() byte { return '0' + byte(n%64) }
+func (n BatchNumber) digit() byte { return '0' + byte(n%64) }
 
-// An encoder encodes batches as Redis commands. It reuses its buffers.
-type encoder struct {
-	keys   *keyspace
+// An Encoder encodes batches as Redis commands. It reuses its buffers.
+type Encoder struct {
+	Keys   *Keyspace
+	added  []request
 	out    []byte
 	plan   []byte
 	params []opParams
 }
 
-// encode makes e.out the Redis commands for the requests, and returns e.out. run is the run_id that guarded
-// votes expect the server to have. bySource selects EVAL instead of EVALSHA.
-func (e *encoder) encode(requests []*request, number batchNumber, run string, bySource bool) []byte {
-	if len(requests) == 1 && requests[0].op.Kind.ConcernsGuard() {
-		return e.guard(requests[0].op, requests[0].guardClient, bySource)
-	}
+// Add adds op to the next batch. limit is the result of [Offset.Limit], or 0. op must not change until Batch has returned.
+func (e *Encoder) Add(op *quorum.Op, limit int64) { e.added = append(e.added, request{op, limit}) }
+
+// Batch encodes the operations from Add, in order, as script calls of at most MaxCall operations. run is the run_id that guarded
+// votes expect the server to have. bySource selects EVAL instead of EVALSHA. The result is valid until the next call.
+func (e *Encoder) Batch(number BatchNumber, run string, bySource bool) []byte {
 	e.out = e.out[:0]
-	for ; len(requests) > maxBatch; requests = requests[maxBatch:] {
-		e.appendCall(requests[:maxBatch], number, run, bySource)
+	requests := e.added
+	for ; len(requests) > MaxCall; requests = requests[MaxCall:] {
+		e.appendCall(requests[:MaxCall], number, run, bySource)
 	}
 	e.appendCall(requests, number, run, bySource)
+	clear(e.added)
+	e.added = e.added[:0]
 	return e.out
 }
 
 // appendCall appends one call of the batch script. The plan has one byte for each count and index, so a call must not have more
-// than maxBatch operations.
-func (e *encoder) appendCall(requests []*request, number batchNumber, run string, bySource bool) {
+// than MaxCall operations.
+func (e *Encoder) appendCall(requests []request, number BatchNumber, run string, bySource bool) {
 	e.plan, e.params = e.plan[:0], e.params[:0]
 	more, votes := 0, false
 	longest := int64(0) // the longest MaxTTL, if the batch uses counters
 	releases := 0       // the number of plain releases at the start of the batch
 	for at, r := range requests {
-		if r.isPlainRelease() {
+		if IsPlainRelease(r.op) {
 			e.plan = append(e.plan, '/')
 			if releases == at {
 				releases++
@@ -151,10 +179,10 @@ func (e *encoder) appendCall(requests []*request, number batchNumber, run string
 		more += e.params[i].extraArgs()
 		votes = votes || e.params[i].flags&withGuard != 0
 		if e.params[i].flags&withToken != 0 {
-			longest = max(longest, milliseconds(r.op.MaxTTL))
+			longest = max(longest, Milliseconds(r.op.MaxTTL))
 		}
 	}
-	command, script := e.keys.batch().Call(bySource)
+	command, script := e.Keys.Batch().Call(bySource)
 	e.plan = append(e.plan, byte('/'+len(e.params)), byte('/'+releases), number.digit())
 	n := len(requests)
 	size := 4 + 2*n + 4*len(e.params)
@@ -185,16 +213,10 @@ func (e *encoder) appendCall(requests []*request, number batchNumber, run string
 	}
 }
 
-// guard encodes a call of guard.lua.
-func (e *encoder) guard(op quorum.Op, client guardClient, bySource bool) []byte {
-	command, script := lua.Guard.Call(bySource)
-	return e.command(command, append([]string{script, "1", e.keys.metaKey}, guardArguments(op.Guard, op.Opening, client)...))
-}
-
 // extras encodes the arguments at the end of the command: new values of hand-overs, waiters, and token hints.
-func (e *encoder) extras(requests []*request) {
+func (e *Encoder) extras(requests []request) {
 	for i, r := range requests {
-		if r.isPlainRelease() {
+		if IsPlainRelease(r.op) {
 			continue
 		}
 		t := e.params[e.plan[i]-'0']
@@ -214,24 +236,9 @@ func (e *encoder) extras(requests []*request) {
 	}
 }
 
-// command encodes a command. The result is valid until the next call.
-func (e *encoder) command(name string, args []string) []byte {
-	e.out = e.out[:0]
-	e.appendCommand(name, args...)
-	return e.out
-}
-
-func (e *encoder) appendCommand(name string, args ...string) {
-	e.out = head(e.out, '*', 1+len(args))
-	e.bulk(name)
-	for _, arg := range args {
-		e.bulk(arg)
-	}
-}
-
 // paramsIndex returns the index of the request's parameters in e.params, and appends them if they are new. A linear search
 // suffices, because most batches have few distinct parameter sets.
-func (e *encoder) paramsIndex(r *request) int {
+func (e *Encoder) paramsIndex(r request) int {
 	t := r.params()
 	for i, known := range slices.Backward(e.params) {
 		if known == t {
@@ -243,34 +250,11 @@ func (e *encoder) paramsIndex(r *request) int {
 }
 
 // key appends the key of an operation, with the keyspace's prefix.
-func (e *encoder) key(key string) {
+func (e *Encoder) key(key string) {
 	if key == quorum.ProbeKey {
-		e.bulk(e.keys.probeKey)
+		e.bulk(e.Keys.probeKey)
 		return
 	}
-	e.out = head(e.out, '$', len(e.keys.lockPrefix)+len(key))
-	e.out = append(append(append(e.out, e.keys.lockPrefix...), key...), '\r', '\n')
-}
-
-func (e *encoder) bulk(s string) {
-	e.out = head(e.out, '$', len(s))
-	e.out = append(append(e.out, s...), '\r', '\n')
-}
-
-func (e *encoder) number(n int64) {
-	var digits [20]byte
-	text := strconv.AppendInt(digits[:0], n, 10)
-	e.out = head(e.out, '$', len(text))
-	e.out = append(append(e.out, text...), '\r', '\n')
-}
-
-// head appends the first line of a RESP value: its type and its length.
-func head(b []byte, what byte, n int) []byte {
-	if n < 10 { // most lengths are short, and strconv takes ten times as long
-		return append(b, what, byte('0'+n), '\r', '\n')
-	}
-	if n < 100 {
-		return append(b, what, byte('0'+n/10), byte('0'+n%10), '\r', '\n')
-	}
-	return append(strconv.AppendInt(append(b, what), int64(n), 10), '\r', '\n')
+	e.out = head(e.out, '$', len(e.Keys.LockPrefix)+len(key))
+	e.out = append(append(append(e.out, e.Keys.LockPrefix...), key...), '\r', '\n')
 }
