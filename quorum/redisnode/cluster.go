@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 )
 
@@ -124,7 +125,7 @@ func checkMembership(ctx context.Context, cn *redis.Conn, f *lookup.Finder) erro
 
 func (c *cluster) handshake(ctx context.Context, n *Node, l *link, cn *redis.Conn) error {
 	if err := c.checkPrimary(ctx, n, l, cn, ""); err != nil { // identify recognizes the Cluster's servers without their run_id
-		c.noteClusterDown(n, l.target, serverReply(err))
+		c.noteClusterDown(n, l.target, explain.ServerReply(err))
 		return err
 	}
 	return c.prolongQuarantine(ctx, n, l, cn)
@@ -133,25 +134,10 @@ func (c *cluster) handshake(ctx context.Context, n *Node, l *link, cn *redis.Con
 func (c *cluster) noteWrongServer(n *Node, l *link, reply string) {
 	c.located.noteWrongServer(n, l, reply)
 	c.noteClusterDown(n, l.target, reply)
-	if serverCode(reply) == "MOVED" && !l.slotMoved {
+	if explain.Code(reply) == "MOVED" && !l.slotMoved {
 		// The slot has a new owner, so the backoff that has grown during the migration would only prolong the outage.
 		l.slotMoved, n.replaceAt = true, time.Time{}
 	}
-}
-
-func (c *cluster) diagnose(err error, d diagnosis) diagnosis {
-	d = c.group.diagnose(err, d)
-	switch _, ofLookup := errors.AsType[*lookup.Error](err); {
-	case strings.Contains(d.advice, "write redis"):
-		d.advice = strings.ReplaceAll(d.advice, "://", "+cluster://")
-	case ofLookup:
-	case d.code == "MOVED", d.code == "ASK", d.code == "TRYAGAIN":
-		return diagnosis{code: d.code, advice: "the tag's slot is moving to another server"}
-	case d.code == "CLUSTERDOWN":
-		return diagnosis{code: d.code, advice: "some shard has no primary, or this server cannot reach most of the primaries; " +
-			"with cluster-require-full-coverage no, the failure of another shard does not stop the tag's shard"}
-	}
-	return d
 }
 
 // A clusterLocator holds the seed addresses of a Cluster.
@@ -174,3 +160,5 @@ func (l clusterLocator) topology(e *Endpoint) topology { return newCluster(e.Gro
 func (l clusterLocator) address(*redis.Options) string {
 	return "cluster at " + strings.Join(l.parsed.Addrs, ", ")
 }
+
+func (c *cluster) kind() (explain.Topology, int) { return explain.Cluster, c.declared.Replicas }

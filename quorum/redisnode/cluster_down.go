@@ -7,6 +7,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lua"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
@@ -18,7 +19,7 @@ import (
 
 // noteClusterDown remembers the server at target if its reply is CLUSTERDOWN. Observers never change a quarantine.
 func (c *cluster) noteClusterDown(n *Node, target *lookup.Candidate, reply string) {
-	if serverCode(reply) == "CLUSTERDOWN" && !n.guardClient.Observer {
+	if explain.Code(reply) == "CLUSTERDOWN" && !n.guardClient.Observer {
 		c.wasDown.Store(target.Addr, true)
 	}
 }
@@ -29,7 +30,7 @@ func (c *cluster) prolongQuarantine(ctx context.Context, n *Node, l *link, cn *r
 		return nil
 	}
 	if _, err := wire.RunScript(ctx, cn, lua.Prolong, n.keys.MetaKey); err != nil {
-		return explainGroupCommand(err)
+		return explain.GroupCommand(err)
 	}
 	c.wasDown.Delete(l.target.Addr)
 	return nil

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
@@ -160,7 +161,7 @@ func (r *rejections) add(err error, now time.Time) {
 	if now.Sub(r.last) > 2*rejectionBackoff {
 		r.count = 0
 	}
-	if classify(err).code != "" {
+	if explain.Classify(err).Code != "" {
 		r.count, r.last, r.err = r.count+1, now, err
 	}
 }
@@ -179,8 +180,8 @@ func (n *Node) noteConnectError(err error) {
 	n.hint = ""
 	if advised, is := errors.AsType[*dial.AdvisedError](err); is {
 		n.hint = advised.Advice
-	} else if d, is := classifyLookup(err); is {
-		n.hint = d.advice
+	} else if d, is := explain.ClassifyLookup(err); is {
+		n.hint = d.Advice
 	}
 }
 
@@ -225,7 +226,7 @@ func (n *Node) connectOnce(ctx context.Context, l *link, p *dial.Progress) error
 	opts.OnConnect = func(ctx context.Context, cn *redis.Conn) (err error) {
 		l.target = p.Target()
 		if state, err = n.prepare(ctx, l, cn, p); err != nil {
-			return explainSentinel(ctx, cn, err)
+			return explain.IfSentinel(ctx, cn, err)
 		}
 		l.sample.Sent = n.clock.Now() // TIME is the next command
 		prepared = true
@@ -235,7 +236,7 @@ func (n *Node) connectOnce(ctx context.Context, l *link, p *dial.Progress) error
 	cn := l.client.Conn()
 	now, err := cn.Time(ctx).Result()
 	if err != nil && prepared {
-		err = explainSentinel(ctx, cn, err)
+		err = explain.IfSentinel(ctx, cn, err)
 	}
 	if !disarm() {
 		err = cmp.Or(err, ctx.Err())
@@ -300,7 +301,7 @@ func (n *Node) prepare(ctx context.Context, l *link, cn *redis.Conn, p *dial.Pro
 	}
 	state, err := n.guardHandshake(ctx, cn, guard)
 	if err != nil {
-		return nil, &dial.LayerError{Err: explainHandshake(ctx, cn, n.keys.MetaKey, err)}
+		return nil, &dial.LayerError{Err: explain.GuardHandshake(ctx, cn, n.keys.MetaKey, err)}
 	}
 	return state, nil
 }

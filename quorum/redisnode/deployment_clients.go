@@ -16,8 +16,8 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
-	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
 // The clients of a [Deployment] are ordinary go-redis clients that find their servers with package lookup, as a node does.
@@ -38,7 +38,7 @@ func (l clusterLocator) newClient(opts *redis.Options) redis.UniversalClient {
 			if ctx.Err() != nil {
 				client.ReloadState(ctx) // loads the map in the background, because no command may have time for a slow lookup
 			}
-			return nil, withLookupAdvice(err)
+			return nil, explain.WithLookupAdvice(err)
 		}
 		finder.Succeeded(agreed, "") // if the map is outdated, MOVED replies correct it
 		return agreed.Slots, nil
@@ -128,19 +128,6 @@ func (l sentinelLocator) newClient(opts *redis.Options) redis.UniversalClient {
 	return redis.NewClient(&own)
 }
 
-// withLookupAdvice adds the advice for a failed lookup to err. If all servers have refused the lookup for good, the result is an
-// error reply, so that callers can tell a wrong password from an outage.
-func withLookupAdvice(err error) error {
-	d, is := classifyLookup(err)
-	switch {
-	case !is || d.advice == "":
-		return err
-	case d.permanent && d.code != "":
-		return wire.ServerError(fmt.Sprintf("%s %v (%s)", d.code, err, d.advice))
-	}
-	return fmt.Errorf("%w (%s)", err, d.advice)
-}
-
 // followInterval is how often a primaryFollower asks the Sentinels. A deposed primary can get writes for that long.
 const followInterval = time.Second
 
@@ -162,7 +149,7 @@ func (f *primaryFollower) dial(ctx context.Context, network, addr string) (net.C
 	case err != nil && target != nil:
 		return nil, fmt.Errorf("primary %v: %w", target, err)
 	case err != nil:
-		return nil, withLookupAdvice(err)
+		return nil, explain.WithLookupAdvice(err)
 	}
 	f.finder.Succeeded(target, "")
 	c := &followedConn{Conn: conn, target: target, follower: f}

@@ -55,7 +55,7 @@ func (n *Node) ObserveOnly() {
 func (n *Node) guardAnswer(l *link, r *request, reply wire.StateReply) *request {
 	state, now, err := reply.State(r.op.Guard)
 	if err != nil {
-		return r.fail(n.failureOf(r.op, err))
+		return r.fail(n.explainer.FailureOf(&r.op, err, n.primary.Load()))
 	}
 	if l.state != nil && l.state.RunID != state.RunID {
 		l.stale = true // the connection now leads to a different server process

@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/internal/terms"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
@@ -57,11 +58,11 @@ func (h *health) noteReply(b *batch, r *wire.Reply, now time.Time) {
 	switch {
 	case i < 0:
 	case r.Refusal != "":
-		if rejectsEveryLock(r.Refusal) {
+		if explain.RejectsEveryLock(r.Refusal) {
 			h.rejectedAt = now
 		}
 	case r.Results[i].Kind() == terms.Errored:
-		if rejectsEveryLock(r.Results[i].ErrorText()) {
+		if explain.RejectsEveryLock(r.Results[i].ErrorText()) {
 			h.rejectedAt = now
 		}
 	case r.Results[i].Kind() == terms.Executed && !r.Results[i].IsUnknownServer():
@@ -84,12 +85,6 @@ func (h *health) noteConfirmation(plan terms.Plan, c *terms.Confirmation, now ti
 	default:
 		h.unconfirmedAt = time.Time{}
 	}
-}
-
-// rejectsEveryLock reports whether an error reply is due to the state of the server, and not to the key of one lock.
-func rejectsEveryLock(reply string) bool {
-	code := classifyReply(reply).code
-	return slices.Contains(wrongServerCodes, code) || code == "OOM" || code == "BUSY" || code == "NOPERM" && !DeniesKey(reply)
 }
 
 // Health implements [quorum.HealthReporter]. An idle node learns of a closed connection and, on a replicated group, of all that
@@ -137,7 +132,7 @@ func (n *Node) conditionWithoutLink(now time.Time) quorum.Condition {
 	switch {
 	case lacksReplicas:
 		return quorum.NodeMissingReplicas
-	case err != nil && classify(err).code != "":
+	case err != nil && explain.Classify(err).Code != "":
 		return quorum.NodeRejecting
 	case err != nil, len(n.attempts) > 0 && now.Sub(n.attempts[0].began) > quorum.MaxTimeout:
 		return quorum.NodeUnreachable

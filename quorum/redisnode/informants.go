@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 )
 
@@ -66,7 +67,7 @@ func (i *informants) ask(
 	if deadline, _ := ctx.Deadline(); readTimedOut || err != nil && !time.Now().Before(deadline) {
 		return reply, errNoReply
 	}
-	return reply, presentable(err)
+	return reply, explain.Presentable(err)
 }
 
 var errNoReply = errors.New("no reply in time")

@@ -2,7 +2,6 @@ package redisnode
 
 import (
 	"context"
-	"errors"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 )
 
@@ -53,21 +53,13 @@ func (g *located) noteFailedHandshake(target *lookup.Candidate, err error) bool 
 		return false
 	}
 	g.finder.Failed(target)
-	g.finder.Redirect(target, serverReply(err))
+	g.finder.Redirect(target, explain.ServerReply(err))
 	return g.finder.HasAlternative()
 }
 
 func (g *located) noteWrongServer(_ *Node, l *link, reply string) {
 	g.finder.Failed(l.target)
 	g.finder.Redirect(l.target, reply)
-}
-
-// serverReply returns the error reply inside err, or "".
-func serverReply(err error) string {
-	if reply, is := errors.AsType[redis.Error](err); is {
-		return reply.Error()
-	}
-	return ""
 }
 
 // checkPrimary runs the group's handshake, and tells the Finder whether the server works; runID is for [lookup.Finder.Succeeded].

@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/operator"
 )
@@ -24,7 +25,7 @@ type sentinel struct{ *group }
 
 func (s sentinel) newDialer(opts *redis.Options) *dial.Dialer {
 	d := s.group.newDialer(opts)
-	d.ExplainErrors(explainSentinelClient)
+	d.ExplainErrors(explain.SentinelClient)
 	d.OutlastHungSentinel()
 	return d
 }
@@ -58,7 +59,7 @@ func (*sentinelFromURL) identify(ctx context.Context, cn *redis.Conn, target *lo
 
 func (s *sentinelFromURL) handshake(ctx context.Context, n *Node, l *link, cn *redis.Conn) error {
 	runID, err := readRunID(ctx, cn)
-	if err != nil && !fromServer(err) { // term.lua meets any error reply too, and explains it
+	if err != nil && !explain.FromServer(err) { // term.lua meets any error reply too, and explains it
 		return err
 	}
 	return s.checkPrimary(ctx, n, l, cn, runID)
@@ -67,18 +68,6 @@ func (s *sentinelFromURL) handshake(ctx context.Context, n *Node, l *link, cn *r
 func readRunID(ctx context.Context, cn *redis.Conn) (string, error) {
 	info := cn.InfoMap(ctx, "server")
 	return info.Item("Server", "run_id"), info.Err()
-}
-
-func (s *sentinelFromURL) diagnose(err error, d diagnosis) diagnosis {
-	switch d = s.group.diagnose(err, d); {
-	case d.code == "NOAUTH" || d.code == "WRONGPASS":
-		d.advice = "in a Sentinel URL, the password before the @ is for the Sentinels, and the options username= and " +
-			"password= are for the primary; in these options, write a + as %2B"
-	case strings.Contains(d.advice, "write redis"):
-		d.advice = strings.ReplaceAll(d.advice, "://", "+sentinel://") +
-			"; a URL cannot mix the two, so the Sentinels and the primary must both use TLS, or neither"
-	}
-	return d
 }
 
 func (s *sentinelFromURL) describe(n *Node, server *operator.Server) {
@@ -151,4 +140,8 @@ func (l sentinelLocator) topology(e *Endpoint) topology {
 
 func (l sentinelLocator) address(*redis.Options) string {
 	return "sentinel " + l.parsed.MasterName + " at " + strings.Join(l.parsed.SentinelAddrs, ", ")
+}
+
+func (s *sentinelFromURL) kind() (explain.Topology, int) {
+	return explain.Sentinel, s.declared.Replicas
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/internal/terms"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/operator"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
@@ -44,9 +45,9 @@ func (single) confirmed(*Node, *link, *batch, *terms.Confirmation) terms.Outcome
 	return terms.Outcome{}
 }
 
-func (single) validate() error                         { return nil }
-func (single) diagnose(_ error, d diagnosis) diagnosis { return d }
-func (single) addToURL(*url.URL, url.Values)           {}
+func (single) validate() error               { return nil }
+func (single) kind() (explain.Topology, int) { return explain.Single, 0 }
+func (single) addToURL(*url.URL, url.Values) {}
 
 func (single) describe(n *Node, s *operator.Server) { s.BehindSentinel = IsSentinel(&n.opts) }
 

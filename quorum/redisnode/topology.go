@@ -9,6 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/internal/terms"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/operator"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
@@ -93,8 +94,8 @@ type confirmer interface {
 type adviser interface {
 	// validate returns an error that names every invalid setting of the topology, or nil.
 	validate() error
-	// diagnose corrects d, the diagnosis that err would have on a single server.
-	diagnose(err error, d diagnosis) diagnosis
+	// kind returns what the advice in errors depends on.
+	kind() (t explain.Topology, replicas int)
 	// warning returns a warning about an unsafe deployment, or "". s is the server's guard state, or nil without the restart
 	// guard. The caller holds mu.
 	warning(n *Node, s *quorum.GuardState) string

@@ -1,4 +1,4 @@
-package redisnode
+package explain
 
 import (
 	"context"
@@ -64,11 +64,11 @@ func TestClassify_GivesCodeAndPermanenceOfServerErrors(t *testing.T) {
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			got := classify(fmt.Errorf("wrapped: %w", wire.ServerError(tc.reply)))
-			if alone := classify(wire.ServerError(tc.reply)); alone.code != tc.code || alone.permanent != tc.permanent {
-				t.Errorf("classify(%q) = %q, permanent %v; want %q, %v", tc.reply, alone.code, alone.permanent, tc.code, tc.permanent)
+			got := Classify(fmt.Errorf("wrapped: %w", wire.ServerError(tc.reply)))
+			if alone := Classify(wire.ServerError(tc.reply)); alone.Code != tc.code || alone.Permanent != tc.permanent {
+				t.Errorf("classify(%q) = %q, permanent %v; want %q, %v", tc.reply, alone.Code, alone.Permanent, tc.code, tc.permanent)
 			}
-			if got.permanent && got.advice == "" {
+			if got.Permanent && got.Advice == "" {
 				t.Errorf("classify(%q) has no advice, want some for a permanent error", tc.reply)
 			}
 		})
@@ -98,8 +98,8 @@ func TestClassify_TreatsOnlyTLSMisconfigurationAsPermanentNetworkError(t *testin
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			got := classify(fmt.Errorf("wrapped: %w", tc.err))
-			if got.code != "" || got.permanent != tc.permanent || got.permanent && got.advice == "" {
+			got := Classify(fmt.Errorf("wrapped: %w", tc.err))
+			if got.Code != "" || got.Permanent != tc.permanent || got.Permanent && got.Advice == "" {
 				t.Errorf("classify(%v) = %+v; want no code, permanent %v, and advice if so", tc.err, got, tc.permanent)
 			}
 		})
@@ -109,8 +109,8 @@ func TestClassify_TreatsOnlyTLSMisconfigurationAsPermanentNetworkError(t *testin
 // For an unknown command, Redis echoes the arguments in its error. For AUTH, they include the password.
 func TestPresentable_RemovesEchoedPasswordFromServerError(t *testing.T) {
 	reply := wire.ServerError("ERR unknown command 'AUTH', with args beginning with: 'alice' 'hunter2' ")
-	got := presentable(fmt.Errorf("failed to authenticate: %w", reply))
-	if strings.Contains(got.Error(), "hunter2") || !strings.Contains(got.Error(), "unknown command 'AUTH'") || !fromServer(got) {
+	got := Presentable(fmt.Errorf("failed to authenticate: %w", reply))
+	if strings.Contains(got.Error(), "hunter2") || !strings.Contains(got.Error(), "unknown command 'AUTH'") || !FromServer(got) {
 		t.Errorf("presentable(%q) = %q", reply, got)
 	}
 	var deep wire.ServerError
@@ -118,7 +118,7 @@ func TestPresentable_RemovesEchoedPasswordFromServerError(t *testing.T) {
 		t.Errorf("the cause still holds the password: %q", deep)
 	}
 	for _, other := range []error{io.EOF, wire.ServerError("ERR other")} {
-		if got := presentable(other); !errors.Is(got, other) || got.Error() != other.Error() {
+		if got := Presentable(other); !errors.Is(got, other) || got.Error() != other.Error() {
 			t.Errorf("presentable(%q) = %q", other, got)
 		}
 	}
@@ -132,7 +132,7 @@ func TestPresentable_EscapesControlCharactersInServerError(t *testing.T) {
 		"ERR \u202eerif on \xff":  `ERR \u202eerif on \xff`,
 		"ERR 'größer', \"schön\"": "ERR 'größer', \"schön\"",
 	} {
-		if got := presentable(fmt.Errorf("greeting: %w", wire.ServerError(reply))); got.Error() != "greeting: "+want || !fromServer(got) {
+		if got := Presentable(fmt.Errorf("greeting: %w", wire.ServerError(reply))); got.Error() != "greeting: "+want || !FromServer(got) {
 			t.Errorf("%q is shown as %s, want %s", reply, got, want)
 		}
 	}
@@ -150,7 +150,7 @@ func TestDeniesKey_TellsKeysFromCommands(t *testing.T) {
 		"ERR ACL failure in script: User lock has no permissions to run the 'set' command":   false,
 		script6 + "can't run this command or subcommand":                                     false,
 	} {
-		if key, every := DeniesKey(reply), rejectsEveryLock(reply); key != want || every == want {
+		if key, every := DeniesKey(reply), RejectsEveryLock(reply); key != want || every == want {
 			t.Errorf("%q: DeniesKey = %t and rejectsEveryLock = %t, want %t and %t", reply, key, every, want, !want)
 		}
 	}

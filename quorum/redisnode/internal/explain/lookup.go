@@ -1,9 +1,10 @@
-package redisnode
+package explain
 
 import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/redis/go-redis/v9"
@@ -16,44 +17,44 @@ import (
 // sentinelRights are the permissions that a lookup uses on a Sentinel.
 const sentinelRights = "+sentinel|get-master-addr-by-name +sentinel|sentinels +sentinel|myid +sentinel|master"
 
-// classifyLookup diagnoses err if it says that the primary was not found, or belongs to another installation. The failure of a
+// ClassifyLookup diagnoses err if it says that the primary was not found, or belongs to another installation. The failure of a
 // lookup is permanent only if that is true of every address.
-func classifyLookup(err error) (d diagnosis, is bool) {
+func ClassifyLookup(err error) (d Diagnosis, is bool) {
 	if refusal, is := errors.AsType[*sentinelClientError](err); is {
-		return refusal.diagnosis, true
+		return refusal.Diagnosis, true
 	}
 	failed, is := errors.AsType[*lookup.Error](err)
 	if !is {
 		return classifyInformant(lookup.ErrForeign), errors.Is(err, lookup.ErrForeign)
 	}
-	d.permanent = true
+	d.Permanent = true
 	for _, f := range failed.Failures {
 		one := classifyInformant(f.Err)
-		d = diagnosis{cmp.Or(d.code, one.code), d.permanent && one.permanent, cmp.Or(d.advice, one.advice)}
+		d = Diagnosis{cmp.Or(d.Code, one.Code), d.Permanent && one.Permanent, cmp.Or(d.Advice, one.Advice)}
 	}
 	return d, true
 }
 
 // classifyInformant diagnoses the error of one Sentinel or Cluster server that was asked for the primary.
-func classifyInformant(err error) diagnosis {
+func classifyInformant(err error) Diagnosis {
 	switch {
 	case errors.Is(err, lookup.ErrUnknownName):
-		return diagnosis{"ERR", false, "check master_name"}
+		return Diagnosis{"ERR", false, "check master_name"}
 	case errors.Is(err, lookup.ErrNoSlots):
-		return diagnosis{"CLUSTERDOWN", false, "the servers are running, but the Cluster has not been created: see redis-cli --cluster create"}
+		return Diagnosis{"CLUSTERDOWN", false, "the servers are running, but the Cluster has not been created: see redis-cli --cluster create"}
 	case errors.Is(err, lookup.ErrUnassigned):
-		return diagnosis{"CLUSTERDOWN", false, "see redis-cli --cluster check"}
+		return Diagnosis{"CLUSTERDOWN", false, "see redis-cli --cluster check"}
 	case errors.Is(err, lookup.ErrForeign):
-		return diagnosis{advice: "the address may have been reused: check that all addresses of the URL lead to one installation"}
+		return Diagnosis{Advice: "the address may have been reused: check that all addresses of the URL lead to one installation"}
 	}
-	d := classify(err)
+	d := Classify(err)
 	switch text := err.Error(); {
-	case d.code == "NOAUTH":
-		d.advice = "the Sentinels or Cluster servers require a password: write it before the @ of the URL"
-	case d.code == "NOPERM" && strings.Contains(text, "'cluster"):
-		d.advice = "grant the user +cluster|slots"
-	case d.code == "NOPERM" && strings.Contains(text, "'sentinel"):
-		d.advice = "grant the Sentinels' user " + sentinelRights
+	case d.Code == "NOAUTH":
+		d.Advice = "the Sentinels or Cluster servers require a password: write it before the @ of the URL"
+	case d.Code == "NOPERM" && strings.Contains(text, "'cluster"):
+		d.Advice = "grant the user +cluster|slots"
+	case d.Code == "NOPERM" && strings.Contains(text, "'sentinel"):
+		d.Advice = "grant the Sentinels' user " + sentinelRights
 	}
 	return d
 }
@@ -62,13 +63,13 @@ func classifyInformant(err error) diagnosis {
 // the reply, which would be mistaken for a reply of the primary.
 type sentinelClientError struct {
 	text string
-	diagnosis
+	Diagnosis
 }
 
 func (e *sentinelClientError) Error() string { return "finding the primary: " + e.text }
 
-// explainSentinelClient converts an error reply in the dial of a Sentinel client to a sentinelClientError.
-func explainSentinelClient(err error) error {
+// SentinelClient converts an error reply in the dial of a Sentinel client to a sentinelClientError.
+func SentinelClient(err error) error {
 	reply, is := errors.AsType[redis.Error](err)
 	switch {
 	case !is:
@@ -76,16 +77,29 @@ func explainSentinelClient(err error) error {
 	case errors.Is(err, redis.Nil):
 		return &sentinelClientError{lookup.ErrUnknownName.Error(), classifyInformant(lookup.ErrUnknownName)}
 	}
-	return &sentinelClientError{presentable(err).Error(), classifyInformant(reply)}
+	return &sentinelClientError{Presentable(err).Error(), classifyInformant(reply)}
 }
 
 // isASentinel is the error of a connection that was meant for a server with data.
 const isASentinel = "the server is a Sentinel, which stores no locks"
 
-// explainSentinel replaces err, the error of a command on cn, if the command is unknown because the server is a Sentinel.
-func explainSentinel(ctx context.Context, cn *redis.Conn, err error) error {
+// IfSentinel replaces err, the error of a command on cn, if the command is unknown because the server is a Sentinel.
+func IfSentinel(ctx context.Context, cn *redis.Conn, err error) error {
 	if strings.Contains(err.Error(), "unknown command") && strings.Contains(cn.Info(ctx, "server").Val(), "_mode:sentinel") {
 		return &dial.LayerError{Err: wire.ServerError("ERR " + isASentinel)}
 	}
 	return err
+}
+
+// WithLookupAdvice adds the advice for a failed lookup to err. If all servers have refused the lookup for good, the result is an
+// error reply, so that callers can tell a wrong password from an outage.
+func WithLookupAdvice(err error) error {
+	d, is := ClassifyLookup(err)
+	switch {
+	case !is || d.Advice == "":
+		return err
+	case d.Permanent && d.Code != "":
+		return wire.ServerError(fmt.Sprintf("%s %v (%s)", d.Code, err, d.Advice))
+	}
+	return fmt.Errorf("%w (%s)", err, d.Advice)
 }

@@ -1,4 +1,4 @@
-package redisnode
+package explain
 
 import (
 	"context"
@@ -69,11 +69,13 @@ func lacksInfo(text string) bool {
 		strings.Contains(text, infoReplicationMissing)
 }
 
-// explainGuard wraps an error of guard.lua, and adds advice if the error reveals the cause.
-func explainGuard(err error) *guardError {
-	err = presentable(err)
+// GuardCall wraps an error of guard.lua, and adds advice if the error reveals the cause.
+func GuardCall(err error) error { return guardCall(err) }
+
+func guardCall(err error) *guardError {
+	err = Presentable(err)
 	switch text := err.Error(); {
-	case classify(err).code == "NOPERM":
+	case Classify(err).Code == "NOPERM":
 		return unsupportedGuard(err, grant(scriptRights+" +time "+infoRights+" "+metaRights))
 	case strings.Contains(text, unknownInScript), lacksInfo(text):
 		return unsupportedGuard(err, needsInfo)
@@ -81,12 +83,12 @@ func explainGuard(err error) *guardError {
 	return &guardError{err: err}
 }
 
-// explainHandshake is like explainGuard, but also sends commands on cn to find out which permission or command is missing.
+// GuardHandshake is like GuardCall, but also sends commands on cn to find out which permission or command is missing.
 // key is the key of guard.lua.
-func explainHandshake(ctx context.Context, cn *redis.Conn, key string, err error) error {
-	e := explainGuard(err)
+func GuardHandshake(ctx context.Context, cn *redis.Conn, key string, err error) error {
+	e := guardCall(err)
 	switch text := e.err.Error(); {
-	case classify(e.err).code == "NOPERM":
+	case Classify(e.err).Code == "NOPERM":
 		return explainDenial(ctx, cn, e.err)
 	case lacksInfo(text):
 		return e
@@ -106,7 +108,7 @@ func explainDenial(ctx context.Context, cn *redis.Conn, err error) error {
 	if strings.Contains(err.Error(), "'eval") {
 		return &guardError{err: err, advice: "grant the user " + scriptRights + ": no mode works without scripts"}
 	}
-	denied := func(err error) bool { return err != nil && classify(err).code == "NOPERM" }
+	denied := func(err error) bool { return err != nil && Classify(err).Code == "NOPERM" }
 	if denied(cn.Time(ctx).Err()) {
 		return &guardError{err: err, advice: "grant the user +time: no mode works without it"}
 	}
@@ -118,8 +120,8 @@ func explainDenial(ctx context.Context, cn *redis.Conn, err error) error {
 
 // isUnexplained reports whether err is an error reply that has no specific code, and that no rule matches.
 func isUnexplained(err error) bool {
-	d := classify(err)
-	return fromServer(err) && (d == diagnosis{code: "ERR"} || d == diagnosis{})
+	d := Classify(err)
+	return FromServer(err) && (d == Diagnosis{Code: "ERR"} || d == Diagnosis{})
 }
 
 // refusesInfo reports whether the server runs scripts, but not one that calls INFO. Servers and proxies word that refusal in
@@ -129,5 +131,5 @@ func refusesInfo(ctx context.Context, cn *redis.Conn, key string) bool {
 		return false
 	}
 	err := cn.Eval(ctx, "redis.call('INFO', 'server') redis.call('INFO', 'replication') return 1", []string{key}).Err()
-	return fromServer(err) && (isUnexplained(err) || classify(err).permanent)
+	return FromServer(err) && (isUnexplained(err) || Classify(err).Permanent)
 }
