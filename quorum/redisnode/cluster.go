@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/conn"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
@@ -41,7 +42,7 @@ func newClusterNode(client *redis.ClusterClient, g *Group, clk clock.Clock) (*No
 	case len(o.Addrs) == 0:
 		return nil, errors.New("redisnode: the Cluster client has no address: set Addrs in its options")
 	}
-	opts := withOptions(&redis.Options{Addr: o.Addrs[0]}, o)
+	opts := conn.WithOptions(&redis.Options{Addr: o.Addrs[0]}, o)
 	opts.Dialer = dialLikeClusterClient(*opts, o.NewClient)
 	return newNode(newCluster(g, o.Addrs), opts, clk)
 }
@@ -53,7 +54,7 @@ func dialLikeClusterClient(base redis.Options, newClient func(*redis.Options) *r
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		entry, found := known.Load(addr)
 		if !found {
-			opts := tune(&base)
+			opts := conn.Tune(&base)
 			opts.Addr, opts.NodeAddress, opts.TLSConfig = addr, addr, base.TLSConfig.Clone()
 			client := newClient(opts)
 			entry, _ = known.LoadOrStore(addr, client.Options())
@@ -152,7 +153,7 @@ func parseCluster(u *url.URL) (*redis.Options, locator, error) {
 	case db != "" && db != "0":
 		return nil, nil, fmt.Errorf("a Cluster has only database 0, not %.20q", db)
 	}
-	return withOptions(&redis.Options{Addr: o.Addrs[0]}, o), clusterLocator{o}, nil
+	return conn.WithOptions(&redis.Options{Addr: o.Addrs[0]}, o), clusterLocator{o}, nil
 }
 
 func (l clusterLocator) topology(e *Endpoint) topology { return newCluster(e.Group, l.parsed.Addrs) }

@@ -1,17 +1,16 @@
 package redisnode
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/conn"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
@@ -48,12 +47,6 @@ type attempt struct {
 	progress dial.Progress
 }
 
-// connectTimeout bounds an attempt: the dial has the DialTimeout, and the commands after it have the read timeout. The time
-// for a lookup of the primary comes on top.
-func (n *Node) connectTimeout() time.Duration {
-	return n.dialer.LookupTimeout() + n.opts.DialTimeout + n.opts.ReadTimeout
-}
-
 // open starts a connection attempt, unless the previous attempt is too recent or too many are running. It reports whether
 // it has started one. The caller holds mu.
 func (n *Node) open(now time.Time) bool {
@@ -71,7 +64,7 @@ func (n *Node) open(now time.Time) bool {
 		n.attempts[1].cancel()
 		n.attempts = slices.Delete(n.attempts, 1, 2)
 	}
-	ctx, cancel := context.WithTimeout(n.base, n.connectTimeout())
+	ctx, cancel := context.WithTimeout(n.base, n.connector.Timeout())
 	a := &attempt{began: now, cancel: cancel}
 	n.attempts = append(n.attempts, a)
 	n.attemptGoroutines.Add(1)
@@ -103,7 +96,7 @@ func (n *Node) connected(l *link) {
 	}
 	n.mu.Unlock()
 	if !use {
-		l.close()
+		l.Close()
 		return
 	}
 	n.sendMore(true)
@@ -193,7 +186,7 @@ func (n *Node) notConnected(now time.Time) error {
 		a := n.attempts[0]
 		progress = &a.progress
 		err = fmt.Errorf("no connection was ready: %s has not finished after %v, and continues in the background (DialTimeout is %v): %w",
-			a.progress.Current(), now.Sub(a.began).Round(time.Millisecond), n.opts.DialTimeout, context.DeadlineExceeded)
+			a.progress.Current(), now.Sub(a.began).Round(time.Millisecond), n.connector.Options.DialTimeout, context.DeadlineExceeded)
 	}
 	if n.hint != "" {
 		err = &dial.AdvisedError{Err: err, Advice: n.hint}
@@ -205,7 +198,7 @@ func (n *Node) notConnected(now time.Time) error {
 // each step in p.
 func (n *Node) connect(ctx context.Context, p *dial.Progress) (*link, error) {
 	for tries := 1; ; tries++ {
-		l := n.newLink(p)
+		l := n.newLink()
 		err := n.connectOnce(ctx, l, p)
 		if err == nil {
 			return l, nil
@@ -217,74 +210,36 @@ func (n *Node) connect(ctx context.Context, p *dial.Progress) (*link, error) {
 	}
 }
 
-// connectOnce connects the new link l to one server, and takes a first sample of the server's time on it.
+// connectOnce connects the new link l to one server.
 func (n *Node) connectOnce(ctx context.Context, l *link, p *dial.Progress) error {
-	disarm := context.AfterFunc(ctx, func() { _ = l.conn.Close() }) // go-redis honors the deadline of ctx, but not its cancellation
 	var state *quorum.GuardState
-	prepared := false
-	opts := n.linkOptions(l)
-	opts.OnConnect = func(ctx context.Context, cn *redis.Conn) (err error) {
-		l.target = p.Target()
-		if state, err = n.prepare(ctx, l, cn, p); err != nil {
-			return explain.IfSentinel(ctx, cn, err)
-		}
-		l.sample.Sent = n.clock.Now() // TIME is the next command
-		prepared = true
-		return nil
-	}
-	l.client = redis.NewClient(opts)
-	cn := l.client.Conn()
-	now, err := cn.Time(ctx).Result()
-	if err != nil && prepared {
-		err = explain.IfSentinel(ctx, cn, err)
-	}
-	if !disarm() {
-		err = cmp.Or(err, ctx.Err())
-	}
+	err := n.connector.Open(ctx, &l.Conn, p, conn.Hooks{
+		Handshake: func(ctx context.Context, cn *redis.Conn) (err error) {
+			l.target = p.Target()
+			state, err = n.prepare(ctx, l, cn)
+			return err
+		},
+		CredentialsChanged: func() { n.credentialsChanged(l) },
+	})
 	if err != nil {
-		l.close()
-		return n.connectError(ctx, err, p)
+		return err
 	}
-	l.sample.Received, l.sample.Node = n.clock.Now(), time.Duration(now.UnixNano())
-	_ = l.conn.SetDeadline(time.Time{}) // remove the deadline of go-redis; silent connections are dropped by onTimer
-	l.real = l.conn.Socket()
-	l.buffered, l.decoder = isBuffered(l.real), wire.NewDecoder(l.real)
-	l.opened = time.Now()
-	l.heard, l.termCheckedAt = l.opened, l.opened
+	l.decoder = wire.NewDecoder(l.Socket)
+	l.heard, l.termCheckedAt = l.Opened, l.Opened
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if state != nil {
 		n.noteGuardState(l, state)
-		n.health.noteGuard(state, l.sample.Node)
+		n.health.noteGuard(state, l.Sample.Node)
 	} else {
 		n.checkDeployment(nil)
 	}
 	return nil
 }
 
-// admitServer runs the application's OnConnect on cn, an authenticated connection, and then checks the identity of the server.
-// Every connection passes it before the library writes anything.
-func (n *Node) admitServer(ctx context.Context, cn *redis.Conn, p *dial.Progress) error {
-	if onConnect := n.opts.OnConnect; onConnect != nil {
-		p.Reach(dial.StepOnConnect)
-		if err := onConnect(ctx, cn); err != nil {
-			// go-redis unwraps the returned error once, so wrap err to keep it intact.
-			return fmt.Errorf("OnConnect: %w", err)
-		}
-	}
-	p.Reach(dial.StepFirstReply)
-	if err := n.topology.identify(ctx, cn, p.Target()); err != nil {
-		return &dial.LayerError{Err: err}
-	}
-	return nil
-}
-
-// prepare runs admitServer, the topology's handshake and the restart guard's handshake on cn, the authenticated connection of l.
+// prepare runs the topology's handshake and the restart guard's handshake on cn, the authenticated connection of l.
 // A lane also has to pass checkSameProcess. The returned state is nil if the restart guard is off.
-func (n *Node) prepare(ctx context.Context, l *link, cn *redis.Conn, p *dial.Progress) (*quorum.GuardState, error) {
-	if err := n.admitServer(ctx, cn, p); err != nil {
-		return nil, err
-	}
+func (n *Node) prepare(ctx context.Context, l *link, cn *redis.Conn) (*quorum.GuardState, error) {
 	if l.main != nil {
 		if err := n.checkSameProcess(ctx, cn, l.main); err != nil {
 			return nil, &dial.LayerError{Err: err}
@@ -304,22 +259,4 @@ func (n *Node) prepare(ctx context.Context, l *link, cn *redis.Conn, p *dial.Pro
 		return nil, &dial.LayerError{Err: explain.GuardHandshake(ctx, cn, n.keys.MetaKey, err)}
 	}
 	return state, nil
-}
-
-// connectError adds the name of the unfinished step to the error of an attempt that has timed out. Errors of the dialer
-// name their step already.
-func (n *Node) connectError(ctx context.Context, err error, p *dial.Progress) error {
-	switch step := p.Current(); {
-	case step.IsDialing():
-		return err
-	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		limits := "DialTimeout plus ReadTimeout"
-		if n.dialer.LookupTimeout() > 0 {
-			limits += " plus the time for finding the primary"
-		}
-		return fmt.Errorf("%s did not finish within %v (%s): %w", step, n.connectTimeout(), limits, ctx.Err())
-	case errors.Is(err, os.ErrDeadlineExceeded):
-		return fmt.Errorf("%s got no reply in time: %w", step, err)
-	}
-	return err
 }

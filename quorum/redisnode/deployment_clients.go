@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/conn"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
@@ -29,7 +30,7 @@ const slotsReloadInterval = 5 * time.Second
 // newClient returns a Cluster client whose map of slots comes from a lookup, and which uses only servers of its own Cluster.
 func (l clusterLocator) newClient(opts *redis.Options) redis.UniversalClient {
 	config, _ := clusterLookup(l.parsed.Addrs, opts, lookup.MapReply)
-	finder, o := lookup.New(config), withOptions(l.parsed, opts)
+	finder, o := lookup.New(config), conn.WithOptions(l.parsed, opts)
 	o.ClusterStateReloadInterval = slotsReloadInterval
 	var client *redis.ClusterClient
 	o.ClusterSlots = func(ctx context.Context) ([]redis.ClusterSlot, error) {
@@ -74,11 +75,11 @@ type serverMonitor struct {
 
 func (m *serverMonitor) DialHook(next redis.DialHook) redis.DialHook {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		conn, err := next(ctx, network, addr)
+		socket, err := next(ctx, network, addr)
 		if err != nil {
 			m.reportFailure(ctx)
 		}
-		return conn, err
+		return socket, err
 	}
 }
 
@@ -144,7 +145,7 @@ type primaryFollower struct {
 }
 
 func (f *primaryFollower) dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	conn, target, err := f.dialer.Dial(ctx, network, addr)
+	socket, target, err := f.dialer.Dial(ctx, network, addr)
 	switch {
 	case err != nil && target != nil:
 		return nil, fmt.Errorf("primary %v: %w", target, err)
@@ -152,7 +153,7 @@ func (f *primaryFollower) dial(ctx context.Context, network, addr string) (net.C
 		return nil, explain.WithLookupAdvice(err)
 	}
 	f.finder.Succeeded(target, "")
-	c := &followedConn{Conn: conn, target: target, follower: f}
+	c := &followedConn{Conn: socket, target: target, follower: f}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(f.conns) == 0 {

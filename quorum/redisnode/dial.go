@@ -12,7 +12,7 @@ import (
 //
 // The error is a [*quorum.NodeError] that names the step that failed.
 func (n *Node) Dial(ctx context.Context) error {
-	if err := n.dialer.DialAhead(ctx, n.opts.Network, n.opts.Addr); err != nil {
+	if err := n.connector.Dialer.DialAhead(ctx, n.connector.Options.Network, n.connector.Options.Addr); err != nil {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		n.noteConnectError(err)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/conn"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
@@ -38,7 +39,7 @@ func newInformants(o *redis.Options) *informants {
 		CredentialsProvider: o.CredentialsProvider, CredentialsProviderContext: o.CredentialsProviderContext,
 		StreamingCredentialsProvider: o.StreamingCredentialsProvider, DialTimeout: o.DialTimeout,
 	}
-	i := &informants{opts: *tune(opts), dialer: dial.New(opts)}
+	i := &informants{opts: *conn.Tune(opts), dialer: dial.New(opts)}
 	if o.ReadTimeout > 0 {
 		i.opts.ReadTimeout = min(max(o.ReadTimeout, minLookupReadTimeout), dial.MaxTimeout)
 	}
@@ -56,9 +57,9 @@ func (i *informants) ask(
 	opts.Addr = addr
 	var progress dial.Progress
 	opts.Dialer = func(context.Context, string, string) (net.Conn, error) {
-		conn := i.dialer.Conn(opts.Network, addr, &progress)
-		context.AfterFunc(ctx, func() { _ = conn.Close() }) // go-redis honors the deadline of ctx, but not its cancellation
-		return conn, nil
+		socket := i.dialer.Conn(opts.Network, addr, &progress)
+		context.AfterFunc(ctx, func() { _ = socket.Close() }) // go-redis honors the deadline of ctx, but not its cancellation
+		return socket, nil
 	}
 	client := redis.NewClient(&opts)
 	defer func() { _ = client.Close() }() // the client has written nothing, so an error does not matter

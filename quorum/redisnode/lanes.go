@@ -8,6 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/conn"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 )
 
@@ -100,12 +101,12 @@ func (n *Node) openLane(now time.Time) {
 	if n.closed || n.cancelLane != nil || len(main.lanes.open) == maxLanes || !main.allowsLanes(now) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(n.base, n.connectTimeout())
+	ctx, cancel := context.WithTimeout(n.base, n.connector.Timeout())
 	n.cancelLane = cancel
 	n.spawn(func() {
 		defer cancel()
 		p := dial.PinnedTo(main.target)
-		l := n.newLink(p)
+		l := n.newLink()
 		l.main = main
 		n.laneOpened(l, n.connectOnce(ctx, l, p))
 	})
@@ -113,7 +114,7 @@ func (n *Node) openLane(now time.Time) {
 
 // checkSameProcess returns an error unless cn leads to the same server process as main. It writes nothing.
 func (n *Node) checkSameProcess(ctx context.Context, cn *redis.Conn, main *link) error {
-	runID, err := readRunID(ctx, cn)
+	runID, err := conn.ReadRunID(ctx, cn)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if err == nil && runID != main.state.RunID {
@@ -140,7 +141,7 @@ func (n *Node) laneOpened(l *link, err error) {
 	n.pruneLanes(time.Now())
 	n.mu.Unlock()
 	if !use {
-		l.close()
+		l.Close()
 		return
 	}
 	n.sendMore(true)
@@ -167,7 +168,7 @@ func (n *Node) pruneLanes(now time.Time) {
 func (n *Node) closeLane(l *link) {
 	s := &l.main.lanes
 	s.open = slices.DeleteFunc(s.open, func(other *link) bool { return other == l })
-	n.spawn(l.close)
+	n.spawn(l.Close)
 }
 
 // dropLane closes the broken lane l, and fails and returns its requests in flight. The caller holds mu.

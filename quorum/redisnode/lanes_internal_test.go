@@ -15,10 +15,8 @@ func nodeWithLanes(t *testing.T, now time.Time) *Node {
 	n := &Node{topology: newGroup(nil), closed: true} // a closed node sets no timer and opens no connection
 	n.box.oneInFlight = true
 	n.link = &link{state: &quorum.GuardState{}, heard: now, lanes: laneSet{fastest: minLaneDelay}}
-	n.link.once.Do(func() {}) // there is nothing to close
 	for range 2 {
 		lane := &link{main: n.link, heard: now}
-		lane.once.Do(func() {})
 		n.link.lanes.open = append(n.link.lanes.open, lane)
 	}
 	t.Cleanup(func() { _ = n.work.Wait() })

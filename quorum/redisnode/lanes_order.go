@@ -106,7 +106,7 @@ func (r *request) runsAlone() bool { return !r.pooled || r.op.Kind.ConcernsGuard
 // nextOnLane is the part of [Node.next] for the idle lane l. Lanes share the writer goroutine of the main connection. The caller
 // holds mu.
 func (n *Node) nextOnLane(l *link, now time.Time, mayBlock bool) *batch {
-	if !mayBlock && (!l.buffered || n.box.nextIsLarge()) {
+	if !mayBlock && (!l.Buffered || n.box.nextIsLarge()) {
 		n.link.signal()
 		return nil
 	}

@@ -112,14 +112,14 @@ func (g *located) shouldMove(current, before, named *lookup.Candidate) bool {
 
 // moveFrom replaces the connection to current, but only with a connection to another primary that has enough replicas.
 func (n *Node) moveFrom(current *lookup.Candidate) {
-	ctx, cancel := context.WithTimeout(n.base, n.connectTimeout())
+	ctx, cancel := context.WithTimeout(n.base, n.connector.Timeout())
 	defer cancel()
 	l, err := n.connect(ctx, new(dial.Progress))
 	if err != nil {
 		return // the next refresh tries again
 	}
 	if l.term.LacksReplicas() || l.target.Addr == current.Addr && l.target.SameInstallation(current) {
-		l.close()
+		l.Close()
 		return
 	}
 	n.mu.Lock()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/conn"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
@@ -50,7 +51,7 @@ func (*sentinelFromURL) identify(ctx context.Context, cn *redis.Conn, target *lo
 	if target.RunID == "" {
 		return nil
 	}
-	runID, err := readRunID(ctx, cn)
+	runID, err := conn.ReadRunID(ctx, cn)
 	if err == nil && runID != target.RunID {
 		return lookup.ErrForeign
 	}
@@ -58,16 +59,11 @@ func (*sentinelFromURL) identify(ctx context.Context, cn *redis.Conn, target *lo
 }
 
 func (s *sentinelFromURL) handshake(ctx context.Context, n *Node, l *link, cn *redis.Conn) error {
-	runID, err := readRunID(ctx, cn)
+	runID, err := conn.ReadRunID(ctx, cn)
 	if err != nil && !explain.FromServer(err) { // term.lua meets any error reply too, and explains it
 		return err
 	}
 	return s.checkPrimary(ctx, n, l, cn, runID)
-}
-
-func readRunID(ctx context.Context, cn *redis.Conn) (string, error) {
-	info := cn.InfoMap(ctx, "server")
-	return info.Item("Server", "run_id"), info.Err()
 }
 
 func (s *sentinelFromURL) describe(n *Node, server *operator.Server) {
@@ -100,7 +96,7 @@ func parseSentinel(u *url.URL) (*redis.Options, locator, error) {
 	case verifiesEachHost && o.TLSConfig != nil:
 		o.TLSConfig.ServerName = "" // each connection then verifies the host that it has dialed
 	}
-	return withOptions(&redis.Options{Addr: o.SentinelAddrs[0]}, o), sentinelLocator{o}, nil
+	return conn.WithOptions(&redis.Options{Addr: o.SentinelAddrs[0]}, o), sentinelLocator{o}, nil
 }
 
 // cutVerifyNodeHost removes the option tls_verify_node_host from u, and returns its value. go-redis knows the option only in

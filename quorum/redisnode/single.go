@@ -49,12 +49,14 @@ func (single) validate() error               { return nil }
 func (single) kind() (explain.Topology, int) { return explain.Single, 0 }
 func (single) addToURL(*url.URL, url.Values) {}
 
-func (single) describe(n *Node, s *operator.Server) { s.BehindSentinel = IsSentinel(&n.opts) }
+func (single) describe(n *Node, s *operator.Server) {
+	s.BehindSentinel = IsSentinel(&n.connector.Options)
+}
 
 func (single) warning(n *Node, s *quorum.GuardState) string {
 	const risk = "so a failover can give one lock to two holders"
 	switch {
-	case IsSentinel(&n.opts):
+	case IsSentinel(&n.connector.Options):
 		return "a Sentinel client is used as a single server, " + risk + ": pass the client to redlock.NewWithClients with " +
 			"its number of replicas, or use a redis+sentinel:// URL; read docs/topologies.md first"
 	case s != nil && s.Replicas > 0:

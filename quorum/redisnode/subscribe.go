@@ -140,7 +140,7 @@ func (s *subscriber) lost() {
 // listenOnce opens a connection and receives announcements on it, until it breaks or is no longer wanted. It reports
 // whether any subscription was confirmed.
 func (n *Node) listenOnce() (confirmed bool) {
-	ctx, cancel := context.WithTimeout(n.base, n.connectTimeout())
+	ctx, cancel := context.WithTimeout(n.base, n.connector.Timeout())
 	l, err := n.connect(ctx, new(dial.Progress))
 	cancel()
 	if err != nil {
@@ -152,7 +152,7 @@ func (n *Node) listenOnce() (confirmed bool) {
 	var reader errgroup.Group
 	reader.Go(c.read)
 	c.run()
-	l.close()
+	l.Close()
 	_ = reader.Wait() // the error is ignored, because the caller reconnects whatever the cause
 	return c.confirmed
 }
@@ -191,7 +191,7 @@ type subscriberConn struct {
 // error.
 func (c *subscriberConn) read() error {
 	defer close(c.frames)
-	d := wire.NewDecoder(c.link.conn)
+	d := wire.NewDecoder(c.link.Socket)
 	for {
 		words, err := d.Words()
 		if err != nil {
@@ -204,7 +204,7 @@ func (c *subscriberConn) read() error {
 		}
 		select {
 		case c.frames <- words:
-		case <-c.link.gone:
+		case <-c.link.Gone:
 			return nil
 		}
 	}
@@ -269,7 +269,7 @@ func (c *subscriberConn) handleReply(words []string) {
 // quiet for pingAfter. next is the time until the next check.
 func (c *subscriberConn) checkConnection(now time.Time) (next time.Duration, err error) {
 	switch {
-	case c.link.tooOld(now) || c.node.isOutdated(c.link):
+	case c.link.TooOld(now) || c.node.isOutdated(c.link):
 		return 0, errConnExpired
 	case !c.pendingSince.IsZero() && now.Sub(c.pendingSince) >= replyTimeout:
 		return 0, errSilent
@@ -289,7 +289,7 @@ func (c *subscriberConn) send(now time.Time, name string, args ...string) error 
 	if c.pendingSince.IsZero() {
 		c.pendingSince = now
 	}
-	_ = c.link.conn.SetWriteDeadline(now.Add(replyTimeout))
-	_, err := c.link.conn.Write(c.out.Command(name, args))
+	_ = c.link.Socket.SetWriteDeadline(now.Add(replyTimeout))
+	_, err := c.link.Socket.Write(c.out.Command(name, args))
 	return err
 }

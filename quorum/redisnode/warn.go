@@ -107,22 +107,22 @@ func (n *Node) checkHiddenReplicas(l *link, declared int) {
 
 // urlWith returns the node's URL with the given options, and without credentials. discovery is "", "sentinel" or "cluster".
 func (n *Node) urlWith(discovery, query string) string {
-	u := url.URL{Scheme: "redis", Host: n.opts.Addr, RawQuery: query}
+	u := url.URL{Scheme: "redis", Host: n.connector.Options.Addr, RawQuery: query}
 	switch {
-	case n.opts.Network == "unix" && discovery == "":
-		u.Scheme, u.Host, u.Path = "unix", "", n.opts.Addr
-		u.RawQuery += "&db=" + strconv.Itoa(n.opts.DB)
+	case n.connector.Options.Network == "unix" && discovery == "":
+		u.Scheme, u.Host, u.Path = "unix", "", n.connector.Options.Addr
+		u.RawQuery += "&db=" + strconv.Itoa(n.connector.Options.DB)
 		return u.String()
-	case n.opts.Network == "unix":
+	case n.connector.Options.Network == "unix":
 		u.Host = "HOST:PORT" // Sentinel and Cluster need TCP
-	case n.opts.TLSConfig != nil:
+	case n.connector.Options.TLSConfig != nil:
 		u.Scheme = "rediss"
 	}
 	if discovery != "" {
 		u.Scheme += "+" + discovery
 	}
-	if n.opts.DB != 0 {
-		u.Path = "/" + strconv.Itoa(n.opts.DB)
+	if n.connector.Options.DB != 0 {
+		u.Path = "/" + strconv.Itoa(n.connector.Options.DB)
 	}
 	return u.String()
 }

@@ -1,4 +1,4 @@
-package redisnode
+package conn
 
 import (
 	"context"
@@ -8,8 +8,8 @@ import (
 )
 
 // A credentialsWatcher wraps the application's streaming credentials provider for one connection. go-redis re-authenticates
-// a connection only when it returns to the pool, which a link never does. So the watcher calls changed when the credentials
-// change, and the node replaces the link.
+// a connection only when it returns to the pool, which a Conn never does. So the watcher calls changed when the credentials
+// change, and the node replaces the connection.
 type credentialsWatcher struct {
 	provider auth.StreamingCredentialsProvider
 	changed  func()
