@@ -74,6 +74,7 @@ var layering = map[string][]string{
 	"quorum/redisnode/internal/wire":    {"clock", "quorum", "quorum/internal/needs", "quorum/internal/terms", "quorum/redisnode/internal/lua"},
 	"quorum/redisnode/internal/explain": {"quorum", "quorum/internal/terms", "quorum/redisnode/internal/wire", "quorum/redisnode/internal/dial", "quorum/redisnode/internal/lookup"},
 	"quorum/redisnode/internal/conn":    {"clock", "quorum/redisnode/internal/wire", "quorum/redisnode/internal/explain", "quorum/redisnode/internal/dial", "quorum/redisnode/internal/lookup"},
+	"quorum/redisnode/internal/pubsub":  {"clock", "quorum", "quorum/redisnode/internal/wire", "quorum/redisnode/internal/conn"},
 
 	// Code for operators is kept apart from the code that acquires locks.
 	"quorum/redisnode/internal/operator": {"clock", "quorum", "quorum/redisnode/internal/lookup"},

@@ -1,4 +1,6 @@
-package redisnode
+// Package pubsub delivers the announcements of the batch script, which wake the clients that wait for a lock. A lost or wrong
+// announcement only makes a client poll, so nothing here decides whether a lock is granted.
+package pubsub
 
 import (
 	"context"
@@ -11,7 +13,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
-	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/conn"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
@@ -27,11 +29,19 @@ const (
 	maxSubscribeBackoff = 5 * time.Second
 )
 
-var _ quorum.Announcer = (*Node)(nil)
+// An Owner provides a Subscriber with connections and a goroutine.
+type Owner interface {
+	// Start runs f in a goroutine, and reports false instead if the owner is closed. To close, the owner cancels ctx, and waits
+	// for f.
+	Start(f func(ctx context.Context)) bool
+	// Connect opens a connection. isOutdated reports whether the connection has to be replaced.
+	Connect(ctx context.Context) (c *conn.Conn, isOutdated func() bool, err error)
+}
 
-// A subscriber manages the Pub/Sub connection for announcements. The connection is open while there are listeners, and stays
+// A Subscriber manages the Pub/Sub connection for announcements. The connection is open while there are listeners, and stays
 // open for a while (linger) after the last listener has stopped.
-type subscriber struct {
+type Subscriber struct {
+	owner Owner
 	// wake signals that a new listener may need a subscription. Its capacity is 1.
 	wake chan struct{}
 
@@ -43,33 +53,18 @@ type subscriber struct {
 	running       bool
 }
 
-func newSubscriber() *subscriber { return &subscriber{wake: make(chan struct{}, 1)} }
+// New returns a Subscriber without listeners. It does no I/O.
+func New(owner Owner) *Subscriber { return &Subscriber{owner: owner, wake: make(chan struct{}, 1)} }
 
-// Announcements implements [quorum.Announcer]. All listeners of a Node share one Pub/Sub connection. The first listener
-// opens the connection, and it is closed five seconds after the last listener has stopped. A broken connection is reopened
-// with exponential backoff from 50 ms to 5 s. A dead connection is detected within 2 s. If the Redis user may not
-// subscribe, or the server is unreachable, notify is never called.
-//
-// notify may be called before Announcements returns, and must not call Announcements.
-//
-// The server keeps a key's wait queue under redlock:since:<key> and redlock:until:<key>, and the flag redlock:waiting while
-// any queue exists. These keys expire [quorum.WaiterTTL] after their last update. A release wakes the longest waiter, and
-// the next waiter as a backup. Each waiter is notified on one of 64 channels, redlock:freed:00 to 63, selected by the
-// waiter's ID. A waiter that PUBLISH does not reach is skipped. A new holder is announced to all waiters for the key, on
-// one of redlock:taken:00 to 63, or only to the next waiter if more than 16 wait.
-//
-// If no client waits, a release only checks redlock:waiting. If clients wait for other keys, it also checks whether its own
-// key has a queue. Errors in the wait queues never fail an operation: a Redis user without the permissions receives no
-// announcements, and polls instead. Channels are shared by all databases, so a listener also receives announcements about
-// the same key in other databases.
-func (n *Node) Announcements(key, waiter string, notify func(quorum.Announcement)) (stop func()) {
-	s := n.subscriber
-	l := newListener(n.keys.LockPrefix+key, waiter, notify)
+// Listen calls notify with the announcements for the waiter of key, or for all its waiters if waiter is "", until stop is
+// called. notify may be called before Listen returns, and must not call Listen.
+func (s *Subscriber) Listen(key, waiter string, notify func(quorum.Announcement)) (stop func()) {
+	l := newListener(key, waiter, notify)
 	listening := false
 	s.update(func() []delivery {
 		s.subscriptions.add(l)
 		if !s.running {
-			s.running = n.start(n.subscribe)
+			s.running = s.owner.Start(s.subscribe)
 		}
 		notified := s.subscriptions.listening()
 		listening = l.notified
@@ -87,7 +82,7 @@ func (n *Node) Announcements(key, waiter string, notify func(quorum.Announcement
 }
 
 // update calls f with mu held, and then delivers the announcements that f returns.
-func (s *subscriber) update(f func() []delivery) {
+func (s *Subscriber) update(f func() []delivery) {
 	s.deliverMu.Lock()
 	defer s.deliverMu.Unlock()
 	s.mu.Lock()
@@ -96,42 +91,41 @@ func (s *subscriber) update(f func() []delivery) {
 	deliver(list)
 }
 
-func (s *subscriber) signal() {
+func (s *Subscriber) signal() {
 	select {
 	case s.wake <- struct{}{}:
 	default:
 	}
 }
 
-// subscribe keeps a Pub/Sub connection open, reconnecting with backoff, until no listener needs it or the node is closed.
-func (n *Node) subscribe() {
-	s := n.subscriber
+// subscribe keeps a Pub/Sub connection open, reconnecting with backoff, until no listener needs it or ctx is done.
+func (s *Subscriber) subscribe(ctx context.Context) {
 	backoff := minSubscribeBackoff
-	for n.base.Err() == nil {
+	for ctx.Err() == nil {
 		if s.stopIfUnwanted() {
 			return
 		}
-		if n.listenOnce() {
+		if s.listenOnce(ctx) {
 			backoff = minSubscribeBackoff
 		}
 		s.lost()
 		if s.stopIfUnwanted() {
 			return
 		}
-		_ = clock.Sleep(n.base, backoff) // the loop ends if the node was closed
+		_ = clock.Sleep(ctx, backoff) // the loop ends if ctx is done
 		backoff = min(2*backoff, maxSubscribeBackoff)
 	}
 }
 
 // stopIfUnwanted returns true if no connection is wanted any more. The next listener then restarts the subscribe goroutine.
-func (s *subscriber) stopIfUnwanted() bool {
+func (s *Subscriber) stopIfUnwanted() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.running = s.subscriptions.wanted(time.Now(), linger)
 	return !s.running
 }
 
-func (s *subscriber) lost() {
+func (s *Subscriber) lost() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.subscriptions.lost()
@@ -139,16 +133,12 @@ func (s *subscriber) lost() {
 
 // listenOnce opens a connection and receives announcements on it, until it breaks or is no longer wanted. It reports
 // whether any subscription was confirmed.
-func (n *Node) listenOnce() (confirmed bool) {
-	ctx, cancel := context.WithTimeout(n.base, n.connector.Timeout())
-	l, err := n.connect(ctx, new(dial.Progress))
-	cancel()
+func (s *Subscriber) listenOnce(ctx context.Context) (confirmed bool) {
+	l, isOutdated, err := s.owner.Connect(ctx)
 	if err != nil {
 		return false
 	}
-	n.setSubscription(l)
-	defer n.setSubscription(nil)
-	c := &subscriberConn{subscriber: n.subscriber, node: n, link: l, frames: make(chan []string), began: time.Now()}
+	c := &subscriberConn{Subscriber: s, link: l, isOutdated: isOutdated, frames: make(chan []string), began: time.Now()}
 	var reader errgroup.Group
 	reader.Go(c.read)
 	c.run()
@@ -157,24 +147,12 @@ func (n *Node) listenOnce() (confirmed bool) {
 	return c.confirmed
 }
 
-func (n *Node) setSubscription(l *link) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.subscription = l
-}
-
-func (n *Node) isOutdated(l *link) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return l.outdated
-}
-
 // A subscriberConn is one connection of a subscriber. The goroutine in read delivers announcements. The goroutine in run
 // subscribes, unsubscribes and sends pings.
 type subscriberConn struct {
-	*subscriber
-	node *Node
-	link *link
+	*Subscriber
+	link       *conn.Conn
+	isOutdated func() bool
 	// frames carries command replies from the goroutine in read to the goroutine in run. It is closed when read returns.
 	frames chan []string
 	// heard is when the server last sent anything, in nanoseconds after began.
@@ -269,7 +247,7 @@ func (c *subscriberConn) handleReply(words []string) {
 // quiet for pingAfter. next is the time until the next check.
 func (c *subscriberConn) checkConnection(now time.Time) (next time.Duration, err error) {
 	switch {
-	case c.link.TooOld(now) || c.node.isOutdated(c.link):
+	case c.link.TooOld(now) || c.isOutdated():
 		return 0, errConnExpired
 	case !c.pendingSince.IsZero() && now.Sub(c.pendingSince) >= replyTimeout:
 		return 0, errSilent
@@ -282,7 +260,10 @@ func (c *subscriberConn) checkConnection(now time.Time) (next time.Duration, err
 	return replyTimeout, c.send(now, "PING")
 }
 
-var errConnExpired = errors.New("the connection has to be replaced")
+var (
+	errConnExpired = errors.New("the connection has to be replaced")
+	errSilent      = errors.New("the server has been silent for too long")
+)
 
 // send writes a command, and records that a reply is pending.
 func (c *subscriberConn) send(now time.Time, name string, args ...string) error {

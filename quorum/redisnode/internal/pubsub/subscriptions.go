@@ -1,4 +1,4 @@
-package redisnode
+package pubsub
 
 import (
 	"crypto/sha1"
@@ -30,7 +30,7 @@ const channelCount = 2 * shardCount
 func takenChannel(key string) channelID    { return channelID(shardOf(key)) }
 func freedChannel(waiter string) channelID { return channelID(shardCount + shardOf(waiter)) }
 
-// shardOf returns the shard of a key or a waiter ID. It must match the function channel in internal/lua/waiters.lua.
+// shardOf returns the shard of a key or a waiter ID. It must match the function channel in lua/waiters.lua.
 func shardOf(what string) int { return int(sha1.Sum([]byte(what))[0]) % shardCount }
 
 // name returns the channel's name on the server.
@@ -87,7 +87,7 @@ type delivery struct {
 }
 
 // deliver calls the listeners, except those that have stopped meanwhile. The caller holds deliverMu but not mu. A notify
-// callback must not take a lock that is held around a call of Announcements, because Announcements also calls deliver.
+// callback must not take a lock that is held around a call of Listen, because Listen also calls deliver.
 func deliver(deliveries []delivery) {
 	for _, d := range deliveries {
 		if !d.to.stopped.Load() {
@@ -239,7 +239,7 @@ func (s *subscriptions) message(channel, text string) []delivery {
 	return list
 }
 
-// A message is a Pub/Sub message from the batch script; see internal/lua/waiters.lua.
+// A message is a Pub/Sub message from the batch script; see lua/waiters.lua.
 type message struct {
 	key  string
 	what quorum.Announcement
