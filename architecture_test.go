@@ -75,6 +75,10 @@ var layering = map[string][]string{
 	"quorum/redisnode/internal/explain": {"quorum", "quorum/internal/terms", "quorum/redisnode/internal/wire", "quorum/redisnode/internal/dial", "quorum/redisnode/internal/lookup"},
 	"quorum/redisnode/internal/conn":    {"clock", "quorum/redisnode/internal/wire", "quorum/redisnode/internal/explain", "quorum/redisnode/internal/dial", "quorum/redisnode/internal/lookup"},
 	"quorum/redisnode/internal/pubsub":  {"clock", "quorum", "quorum/redisnode/internal/wire", "quorum/redisnode/internal/conn"},
+	"quorum/redisnode/internal/locate": {
+		"clock", "quorum/internal/terms", "quorum/redisnode/internal/wire", "quorum/redisnode/internal/explain",
+		"quorum/redisnode/internal/conn", "quorum/redisnode/internal/dial", "quorum/redisnode/internal/lookup",
+	},
 
 	// Code for operators is kept apart from the code that acquires locks.
 	"quorum/redisnode/internal/operator": {"clock", "quorum", "quorum/redisnode/internal/lookup"},

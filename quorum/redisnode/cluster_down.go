@@ -18,32 +18,32 @@ import (
 // restarts the quarantine that is running there. CLUSTERDOWN never starts a quarantine on a server that is open.
 
 // noteClusterDown remembers the server at target if its reply is CLUSTERDOWN. Observers never change a quarantine.
-func (c *cluster) noteClusterDown(n *Node, target *lookup.Candidate, reply string) {
+func (g *group) noteClusterDown(n *Node, target *lookup.Candidate, reply string) {
 	if explain.Code(reply) == "CLUSTERDOWN" && !n.guardClient.Observer {
-		c.wasDown.Store(target.Addr, true)
+		g.wasDown.Store(target.Addr, true)
 	}
 }
 
 // prolongQuarantine restarts a running quarantine on cn, the new connection of l, if its server has replied CLUSTERDOWN.
-func (c *cluster) prolongQuarantine(ctx context.Context, n *Node, l *link, cn *redis.Conn) error {
-	if _, wasDown := c.wasDown.Load(l.target.Addr); !wasDown {
+func (g *group) prolongQuarantine(ctx context.Context, n *Node, l *link, cn *redis.Conn) error {
+	if _, wasDown := g.wasDown.Load(l.target.Addr); !wasDown {
 		return nil
 	}
 	if _, err := wire.RunScript(ctx, cn, lua.Prolong, n.keys.MetaKey); err != nil {
 		return explain.GroupCommand(err)
 	}
-	c.wasDown.Delete(l.target.Addr)
+	g.wasDown.Delete(l.target.Addr)
 	return nil
 }
 
-// admit keeps the old connection from ending a quarantine that its successor has yet to restart.
-func (c *cluster) admit(n *Node, r *request) error {
-	if r.op.Kind == quorum.Open && n.link != nil {
-		if _, wasDown := c.wasDown.Load(n.link.target.Addr); wasDown {
+// admitOnCluster keeps the old connection from ending a quarantine that its successor has yet to restart.
+func (g *group) admitOnCluster(n *Node, r *request) error {
+	if r.op.Kind == quorum.Open && n.keys.Tag != "" && n.link != nil {
+		if _, wasDown := g.wasDown.Load(n.link.target.Addr); wasDown {
 			n.link.outdated = true
 			n.openSuccessor(time.Now())
 			return wire.ServerError("CLUSTERDOWN the server has not been checked since the Cluster was down")
 		}
 	}
-	return c.group.admit(n, r)
+	return nil
 }

@@ -58,7 +58,7 @@ func (n *Node) open(now time.Time) bool {
 		return false
 	}
 	if running > 0 {
-		n.topology.noteSlowServer(n.attempts[running-1].progress.Target())
+		n.source.Failed(n.attempts[running-1].progress.Target(), "")
 	}
 	if running == maxAttempts {
 		n.attempts[1].cancel()
@@ -194,7 +194,7 @@ func (n *Node) notConnected(now time.Time) error {
 	return progress.Attribute(err)
 }
 
-// connect opens a connection. If a server fails the handshake and the topology knows another one, it tries that. It records
+// connect opens a connection. If a server fails the handshake and the source knows another one, it tries that. It records
 // each step in p.
 func (n *Node) connect(ctx context.Context, p *dial.Progress) (*link, error) {
 	for tries := 1; ; tries++ {
@@ -204,7 +204,7 @@ func (n *Node) connect(ctx context.Context, p *dial.Progress) (*link, error) {
 			return l, nil
 		}
 		reachedServer := !p.Current().IsDialing() && !errors.Is(ctx.Err(), context.Canceled)
-		if !reachedServer || !n.topology.noteFailedHandshake(p.Target(), err) || tries == dial.MaxCandidates || ctx.Err() != nil {
+		if !reachedServer || !n.source.Failed(p.Target(), explain.ServerReply(err)) || tries == dial.MaxCandidates || ctx.Err() != nil {
 			return nil, p.Attribute(err)
 		}
 	}
@@ -237,7 +237,7 @@ func (n *Node) connectOnce(ctx context.Context, l *link, p *dial.Progress) error
 	return nil
 }
 
-// prepare runs the topology's handshake and the restart guard's handshake on cn, the authenticated connection of l.
+// prepare runs a group's handshake and the restart guard's handshake on cn, the authenticated connection of l.
 // A lane also has to pass checkSameProcess. The returned state is nil if the restart guard is off.
 func (n *Node) prepare(ctx context.Context, l *link, cn *redis.Conn) (*quorum.GuardState, error) {
 	if l.main != nil {
@@ -245,8 +245,10 @@ func (n *Node) prepare(ctx context.Context, l *link, cn *redis.Conn) (*quorum.Gu
 			return nil, &dial.LayerError{Err: err}
 		}
 	}
-	if err := n.topology.handshake(ctx, n, l, cn); err != nil {
-		return nil, &dial.LayerError{Err: err}
+	if n.group != nil {
+		if err := n.group.handshake(ctx, n, l, cn); err != nil {
+			return nil, &dial.LayerError{Err: err}
+		}
 	}
 	n.mu.Lock()
 	guard := n.guard

@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
 )
 
 // An Endpoint says how to reach one node: a single server, or a replicated group.
@@ -80,21 +81,29 @@ func cutGroup(u *url.URL, s scheme) (*Group, error) {
 }
 
 // Name returns the name of the endpoint's node. It contains no credentials.
-func (e *Endpoint) Name() string { return e.topology().name(e.Options) }
+func (e *Endpoint) Name() string { return cmp.Or(e.declared().Name, e.locatorOrDirect().name(e)) }
 
 // NewNode returns a node for the endpoint, without doing any I/O. See [New] for clk.
 func (e *Endpoint) NewNode(clk clock.Clock) (*Node, error) {
-	t := e.topology()
-	if t.replicated() && (e.Group == nil || e.Options == nil) {
+	topology := e.topology()
+	if topology != explain.Single && (e.Group == nil || e.Options == nil) {
 		return nil, errors.New("redisnode: the endpoint of a replicated group needs Options and a Group")
 	}
-	if e.Group != nil && !t.replicated() { // such a node would not wait for the replicas that the user has declared
-		return nil, errors.New("redisnode: the endpoint declares replicas, but its topology does not support them")
+	if err := errors.Join(e.declared().validate(topology == explain.Cluster), validate(e.Options, clk)); err != nil {
+		return nil, fmt.Errorf("redisnode: %w", err)
 	}
-	return newNode(t, e.Options, clk)
+	return newNode(e, clk), nil
 }
 
-// topology returns a new topology for the endpoint's current settings.
-func (e *Endpoint) topology() topology {
-	return cmp.Or[locator](e.locator, directLocator{}).topology(e)
+func (e *Endpoint) locatorOrDirect() locator { return cmp.Or[locator](e.locator, directLocator{}) }
+
+// declared returns a copy of the endpoint's Group, or the zero Group.
+func (e *Endpoint) declared() Group { return *cmp.Or(e.Group, new(Group)) }
+
+// topology returns the kind of deployment. An endpoint with a Group is never a single server, which would not wait for replicas.
+func (e *Endpoint) topology() explain.Topology {
+	if t := e.locatorOrDirect().topology(); t != explain.Single || e.Group == nil {
+		return t
+	}
+	return explain.Group
 }

@@ -95,7 +95,9 @@ func (n *Node) Health() quorum.Health {
 	defer n.mu.Unlock()
 	now, h := time.Now(), &n.health
 	report := quorum.Health{Quarantines: h.quarantines}
-	n.topology.countServers(n, &report)
+	if n.group != nil {
+		n.group.countServers(n, &report)
+	}
 	report.Condition = n.condition(report.Replicas, now)
 	if !h.guardAt.IsZero() {
 		guard, age := h.guard, now.Sub(h.guardAt)
@@ -140,16 +142,10 @@ func (n *Node) conditionWithoutLink(now time.Time) quorum.Condition {
 	return quorum.NodeGranting
 }
 
-func (single) countServers(*Node, *quorum.Health) {}
-
 func (g *group) countServers(n *Node, h *quorum.Health) {
-	h.Replicas = quorum.ReplicaCounts{Declared: g.declared.Replicas, Needed: terms.Needed(g.declared.Replicas)}
+	h.Replicas = quorum.ReplicaCounts{Declared: g.replicas, Needed: terms.Needed(g.replicas)}
 	if l := n.link; l != nil && n.health.termErr == nil {
 		h.Replicas.Needed, h.Replicas.Working = l.term.Needed, l.term.Working
 	}
-}
-
-func (s *sentinelFromURL) countServers(n *Node, h *quorum.Health) {
-	s.group.countServers(n, h)
-	h.Sentinels.Listed, h.Sentinels.Failing = s.finder.CountListed()
+	h.Sentinels.Listed, h.Sentinels.Failing = n.source.CountSentinels()
 }

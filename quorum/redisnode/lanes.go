@@ -60,7 +60,7 @@ type laneSet struct {
 // noteLaneReply marks the main connection for replacement if l has been marked, and opens a lane if requests keep waiting. It
 // is called after the reply to b has been applied. l is the main connection or one of its lanes. The caller holds mu.
 func (n *Node) noteLaneReply(l *link, b *batch) {
-	if !n.topology.confirms() {
+	if n.group == nil {
 		return
 	}
 	main, s := n.link, &n.link.lanes

@@ -12,7 +12,7 @@ import (
 
 // nodeWithLanes returns a group's node with a main connection and two lanes. None of them has a socket.
 func nodeWithLanes(t *testing.T, now time.Time) *Node {
-	n := &Node{topology: newGroup(nil), closed: true} // a closed node sets no timer and opens no connection
+	n := &Node{group: newGroup(0), closed: true} // a closed node sets no timer and opens no connection
 	n.box.oneInFlight = true
 	n.link = &link{state: &quorum.GuardState{}, heard: now, lanes: laneSet{fastest: minLaneDelay}}
 	for range 2 {

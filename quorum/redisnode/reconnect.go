@@ -45,7 +45,7 @@ func (n *Node) WatchQuarantine(quarantined func()) {
 // it sets the timer for its next check. The caller holds mu.
 func (n *Node) checkConnection(now time.Time) {
 	r := &n.reconnector
-	if r.quarantined == nil || n.guard == nil || n.guardClient.Observer || n.topology.replicated() || n.closed {
+	if r.quarantined == nil || n.guard == nil || n.guardClient.Observer || n.group != nil || n.closed {
 		return
 	}
 	if !now.Before(r.checkAt) {

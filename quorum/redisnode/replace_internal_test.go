@@ -18,7 +18,7 @@ import (
 // do not reset the backoff again.
 func TestNoteRejection_FirstMovedResetsReconnectBackoff(t *testing.T) {
 	noServer := func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("no server") }
-	n, err := newNode(newCluster(&Group{Tag: "t"}, []string{"seed:1"}), &redis.Options{Dialer: noServer}, clock.System())
+	n, err := (&Endpoint{Options: &redis.Options{Dialer: noServer}, Group: &Group{Tag: "t"}, locator: clusterLocator{&redis.ClusterOptions{Addrs: []string{"seed:1"}}}}).NewNode(clock.System())
 	if err != nil {
 		t.Fatal(err)
 	}

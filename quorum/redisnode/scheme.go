@@ -8,6 +8,9 @@ import (
 	"strings"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/locate"
 )
 
 // A scheme is one kind of URL.
@@ -32,8 +35,12 @@ var lookupSchemes = []scheme{
 
 // A locator holds the part of a URL that redis.Options has no fields for, such as the addresses of Sentinels.
 type locator interface {
-	// topology returns a new topology for a node of e.
-	topology(e *Endpoint) topology
+	// topology returns the kind of deployment, unless the endpoint adds a Group to a single address.
+	topology() explain.Topology
+	// name returns the name of e's node, unless the application has chosen one.
+	name(e *Endpoint) string
+	// newSource returns the source of the server for a node of e, which is valid. It does no I/O.
+	newSource(e *Endpoint) *locate.Source
 	// newClient returns an ordinary go-redis client with the settings in opts.
 	newClient(opts *redis.Options) redis.UniversalClient
 	// address says where such a client connects, without credentials.
@@ -103,14 +110,15 @@ func parseDirect(u *url.URL) (*redis.Options, locator, error) {
 	return opts, directLocator{}, err
 }
 
-func (directLocator) topology(e *Endpoint) topology {
-	switch {
-	case e.Group == nil:
-		return single{}
-	case e.Options != nil && IsSentinel(e.Options):
-		return sentinel{newGroup(e.Group)}
+func (directLocator) topology() explain.Topology { return explain.Single }
+
+func (directLocator) name(e *Endpoint) string { return nodeName(e.Options) }
+
+func (directLocator) newSource(e *Endpoint) *locate.Source {
+	if e.Group != nil && IsSentinel(e.Options) {
+		return locate.BehindSentinelClient(e.Options)
 	}
-	return newGroup(e.Group)
+	return locate.Fixed(e.Options)
 }
 
 func (directLocator) newClient(opts *redis.Options) redis.UniversalClient {

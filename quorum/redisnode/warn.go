@@ -2,8 +2,6 @@ package redisnode
 
 import (
 	"fmt"
-	"net/url"
-	"strconv"
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
@@ -77,10 +75,30 @@ func (n *Node) checkDeployment(s *quorum.GuardState) {
 	if n.warn == nil || n.closed {
 		return
 	}
-	if warn, warning := n.warn, n.topology.warning(n, s); warning != "" {
+	if warn, warning := n.warn, n.deploymentWarning(s); warning != "" {
 		n.warn = nil
 		n.spawn(func() { warn(warning) })
 	}
+}
+
+// deploymentWarning returns a warning about an unsafe deployment, or "". The caller holds mu.
+func (n *Node) deploymentWarning(s *quorum.GuardState) string {
+	const risk = "so a failover can give one lock to two holders"
+	switch {
+	case n.group != nil:
+		if s != nil && !n.guardClient.Observer && n.guard != nil && wire.Milliseconds(s.MaxTTL) > wire.Milliseconds(n.guard.MaxTTL) {
+			return fmt.Sprintf("this client has a MaxTTL of %v, but another client of the replicated group has used %v: give all "+
+				"clients the same MaxTTL, or the quarantine after a failover can be too short", n.guard.MaxTTL, s.MaxTTL)
+		}
+	case IsSentinel(&n.connector.Options):
+		return "a Sentinel client is used as a single server, " + risk + ": pass the client to redlock.NewWithClients with " +
+			"its number of replicas, or use a redis+sentinel:// URL; read docs/topologies.md first"
+	case s != nil && s.Replicas > 0:
+		// The right URL depends on whether Sentinels monitor the server, which a client that only takes locks may not ask.
+		return "the server has replicas that are not declared, " + risk + ": run `redlock doctor` for the URL to use, or set " +
+			"Replicas in redlock.NewWithClients; read docs/topologies.md first"
+	}
+	return ""
 }
 
 // hiddenReplicasDelay is how long replicas must share an address before the node warns. It is well above MAX_LAG of term.lua,
@@ -103,26 +121,4 @@ func (n *Node) checkHiddenReplicas(l *link, declared int) {
 				"failover can give one lock to two holders: %s", t.Listed(), declared, quorum.SharedAddressAdvice))
 		})
 	}
-}
-
-// urlWith returns the node's URL with the given options, and without credentials. discovery is "", "sentinel" or "cluster".
-func (n *Node) urlWith(discovery, query string) string {
-	u := url.URL{Scheme: "redis", Host: n.connector.Options.Addr, RawQuery: query}
-	switch {
-	case n.connector.Options.Network == "unix" && discovery == "":
-		u.Scheme, u.Host, u.Path = "unix", "", n.connector.Options.Addr
-		u.RawQuery += "&db=" + strconv.Itoa(n.connector.Options.DB)
-		return u.String()
-	case n.connector.Options.Network == "unix":
-		u.Host = "HOST:PORT" // Sentinel and Cluster need TCP
-	case n.connector.Options.TLSConfig != nil:
-		u.Scheme = "rediss"
-	}
-	if discovery != "" {
-		u.Scheme += "+" + discovery
-	}
-	if n.connector.Options.DB != 0 {
-		u.Path = "/" + strconv.Itoa(n.connector.Options.DB)
-	}
-	return u.String()
 }

@@ -29,7 +29,7 @@ func TestGroup_WarnsOnceOfLastingHiddenReplicas(t *testing.T) {
 			testkit.Must(t, err)
 			warnings := make(chan string, len(tc.duplicates))
 			n.OnWarning(func(warning string) { warnings <- warning })
-			g, l := newGroup(&Group{Replicas: tc.declared}), &link{heard: time.Now()}
+			g, l := newGroup(tc.declared), &link{heard: time.Now()}
 			n.mu.Lock()
 			for _, duplicates := range tc.duplicates {
 				l.heard = l.heard.Add(4 * time.Second)

@@ -1,4 +1,4 @@
-package redisnode
+package locate
 
 import (
 	"context"
@@ -21,16 +21,16 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 )
 
-// The clients of a [Deployment] are ordinary go-redis clients that find their servers with package lookup, as a node does.
+// The clients of a redisnode.Deployment are ordinary go-redis clients that find their servers with package lookup, as a node does.
 // go-redis does not report that a client is closed, so a slow request of a lookup can outlive the client, until its timeout.
 
 // slotsReloadInterval is the age at which a command reloads the map of slots in the background. The default of go-redis is a minute.
 const slotsReloadInterval = 5 * time.Second
 
-// newClient returns a Cluster client whose map of slots comes from a lookup, and which uses only servers of its own Cluster.
-func (l clusterLocator) newClient(opts *redis.Options) redis.UniversalClient {
-	config, _ := clusterLookup(l.parsed.Addrs, opts, lookup.MapReply)
-	finder, o := lookup.New(config), conn.WithOptions(l.parsed, opts)
+// NewClusterClient returns a Cluster client whose map of slots comes from a lookup, and which uses only servers of its own Cluster.
+func NewClusterClient(parsed *redis.ClusterOptions, opts *redis.Options) redis.UniversalClient {
+	config, _ := clusterLookup(parsed.Addrs, opts, lookup.MapReply)
+	finder, o := lookup.New(config), conn.WithOptions(parsed, opts)
 	o.ClusterStateReloadInterval = slotsReloadInterval
 	var client *redis.ClusterClient
 	o.ClusterSlots = func(ctx context.Context) ([]redis.ClusterSlot, error) {
@@ -117,9 +117,9 @@ func (m *serverMonitor) reportFailure(ctx context.Context) {
 	}
 }
 
-// newClient returns a client of the primary that the Sentinels name.
-func (l sentinelLocator) newClient(opts *redis.Options) redis.UniversalClient {
-	config, _ := l.lookupConfig(opts)
+// NewSentinelClient returns a client of the primary that the Sentinels name.
+func NewSentinelClient(parsed *redis.FailoverOptions, opts *redis.Options) redis.UniversalClient {
+	config, _ := sentinelLookup(parsed, opts)
 	config.Minority = lookup.NoMinority // nothing confirms this client's writes, so a deposed primary would accept and lose them
 	f := &primaryFollower{finder: lookup.New(config), dialer: dial.New(opts), conns: make(map[*followedConn]bool)}
 	f.dialer.FindWith(f.finder)

@@ -1,4 +1,4 @@
-package redisnode
+package locate
 
 import (
 	"context"
@@ -40,7 +40,7 @@ func TestShouldMove_SwitchesPrimaryOnlyIfSentinelMajorityAgreesTwiceOrIsReplaced
 						return lookup.Reply{Primary: primary, IDs: []string{"own"}, Epoch: int64(primary[0])}, nil
 					}
 				}
-				g := located{finder: lookup.New(lookup.Config{Listed: []string{"1", "2", "3"}, Ask: ask})}
+				g := Source{finder: lookup.New(lookup.Config{Listed: []string{"1", "2", "3"}, Ask: ask})}
 				refresh := func() *lookup.Candidate {
 					preferred, join := g.finder.Refresh(t.Context())
 					join()
