@@ -45,7 +45,7 @@ var layering = map[string][]string{
 	"internal/doctest":              {}, // for the tests of the manual
 	"quorum":                        {"clock"},
 	"quorum/memnode":                {"clock", "quorum", "quorum/internal/needs"},
-	"quorum/redisnode":              {"clock", "quorum", "quorum/internal/needs", "quorum/internal/terms"},
+	"quorum/redisnode":              {"clock", "quorum"},
 	"quorum/termmodel":              {"quorum", "quorum/internal/terms"},
 	"quorum/tokenmodel":             {"quorum/internal/rules"},
 	"quorum/quorumtest":             {"clock", "quorum", "quorum/quorumtest/...", testEnv},
@@ -67,7 +67,7 @@ var layering = map[string][]string{
 	"redlock/internal/permits":   {"clock", "quorum", "redlock/internal/waiting"},
 	"redlock":                    {"clock", "quorum", "quorum/redisnode"},
 
-	// The parts of a Redis node that know nothing about locks.
+	// The parts of a Redis node. None imports package redisnode, which assembles them.
 	"quorum/redisnode/internal/lookup":  {},
 	"quorum/redisnode/internal/dial":    {"quorum/redisnode/internal/lookup"},
 	"quorum/redisnode/internal/lua":     {},
@@ -78,6 +78,11 @@ var layering = map[string][]string{
 	"quorum/redisnode/internal/locate": {
 		"clock", "quorum/internal/terms", "quorum/redisnode/internal/wire", "quorum/redisnode/internal/explain",
 		"quorum/redisnode/internal/conn", "quorum/redisnode/internal/dial", "quorum/redisnode/internal/lookup",
+	},
+	"quorum/redisnode/internal/pipe": {
+		"clock", "quorum", "quorum/internal/needs", "quorum/internal/terms", "quorum/redisnode/internal/lua",
+		"quorum/redisnode/internal/wire", "quorum/redisnode/internal/explain", "quorum/redisnode/internal/conn",
+		"quorum/redisnode/internal/locate", "quorum/redisnode/internal/dial", "quorum/redisnode/internal/lookup",
 	},
 
 	// Code for operators is kept apart from the code that acquires locks.

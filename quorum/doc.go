@@ -41,7 +41,7 @@ package quorum
 // reply. Goroutines of an errgroup carry the requests from there, on one of two paths (peer.send in peer.go):
 //
 //   - A [Sender], such as redisnode.Node, accepts the operation without blocking. Each connection has two long-lived
-//     goroutines in the node's errgroup.Group (Node.startLoops in redisnode/link.go). The write loop sends queued
+//     goroutines in the node's errgroup.Group (Pipe.startLoops in redisnode/internal/pipe). The write loop sends queued
 //     operations to Redis, one script call per batch. The read loop reads the replies, counts each vote, and wakes the
 //     caller once, when the outcome is decided. Under light load the write loop stays idle: the caller writes to each
 //     node's socket itself, without waiting for replies. With a single node it may also read the reply ([Fetcher]).

@@ -11,15 +11,7 @@ import (
 // is closed if it stays unused for the length of the DialTimeout.
 //
 // The error is a [*quorum.NodeError] that names the step that failed.
-func (n *Node) Dial(ctx context.Context) error {
-	if err := n.connector.Dialer.DialAhead(ctx, n.connector.Options.Network, n.connector.Options.Addr); err != nil {
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		n.noteConnectError(err)
-		return n.failure(&unsentError{err})
-	}
-	return nil
-}
+func (n *Node) Dial(ctx context.Context) error { return n.pipe.Dial(ctx) }
 
 // DialAll calls [Node.Dial] on all nodes concurrently, each in its node's errgroup. It returns when need nodes are
 // connected, when all dials have finished, or when ctx is done. The remaining dials continue in the background, until their
@@ -27,7 +19,7 @@ func (n *Node) Dial(ctx context.Context) error {
 func DialAll(ctx context.Context, nodes []*Node, need int) {
 	results := make(chan error, len(nodes))
 	for _, n := range nodes {
-		if !n.start(func() { results <- n.Dial(n.base) }) {
+		if !n.pipe.Start(func(open context.Context) { results <- n.Dial(open) }) {
 			results <- net.ErrClosed
 		}
 	}

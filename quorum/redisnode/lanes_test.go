@@ -101,7 +101,7 @@ func newTappedClient(t *testing.T, configure func(*laneClient, *redis.Options)) 
 	c.node, err = (&redisnode.Endpoint{Options: opts, Group: &redisnode.Group{Replicas: 1}}).NewNode(clock.System())
 	testkit.Must(t, err)
 	t.Cleanup(func() { testkit.Must(t, c.node.Close()) })
-	c.node.SetGuard(c.guard)
+	c.node.Pipe().SetGuard(c.guard)
 	c.open()
 	return c
 }
@@ -113,11 +113,11 @@ func newLaneClient(t *testing.T, configure func(*laneClient, *redis.Options)) *l
 	c := newTappedClient(t, configure)
 	testkit.Eventually(t, "a lane is open", func() bool {
 		c.awaitVerdict(lockOp(quorum.Extend, "held"), quorum.Mine)
-		if c.node.Lanes().Open == 1 && len(c.openTaps()) == 2 {
+		if c.node.Pipe().Lanes().Open == 1 && len(c.openTaps()) == 2 {
 			return true
 		}
 		if len(c.openTaps()) == 1 {
-			c.node.OpenLane()
+			c.node.Pipe().OpenLane()
 		}
 		return false
 	})
@@ -309,8 +309,8 @@ func TestProveLane_WritesNothingToAnotherServer(t *testing.T) {
 	other, err := c.group.AddMember(t.Context())
 	testkit.Must(t, err)
 	c.leadTo(other.Addr())
-	c.node.OpenLane()
-	testkit.Eventually(t, "the attempt has ended", func() bool { s := c.node.Lanes(); return s.Failed || s.Open > 1 })
+	c.node.Pipe().OpenLane()
+	testkit.Eventually(t, "the attempt has ended", func() bool { s := c.node.Pipe().Lanes(); return s.Failed || s.Open > 1 })
 	if keys, err := other.Client.Keys(t.Context(), "*").Result(); err != nil || len(keys) > 0 {
 		t.Errorf("the other server has the keys %q (error %v), want none", keys, err)
 	}
@@ -322,9 +322,9 @@ func TestProveLanes_AreGivenUpAtMaxClients(t *testing.T) {
 	c := newLaneClient(t, nil)
 	testkit.Must(t, c.primary.Do(t.Context(), "CONFIG", "SET", "maxclients", 1))
 	c.leadTo(c.primary.Addr())
-	c.node.OpenLane()
-	testkit.Eventually(t, "the server has refused a lane", func() bool { return c.node.Lanes().Failed })
-	if open := c.node.Lanes().Open; open > 0 {
+	c.node.Pipe().OpenLane()
+	testkit.Eventually(t, "the server has refused a lane", func() bool { return c.node.Pipe().Lanes().Failed })
+	if open := c.node.Pipe().Lanes().Open; open > 0 {
 		t.Errorf("the node keeps %d lanes", open)
 	}
 	for range 20 {
@@ -344,7 +344,7 @@ func TestProveLanes_CloseFailsRequestsAndCancelsDial(t *testing.T) {
 	c := newLaneClient(t, func(_ *laneClient, opts *redis.Options) { opts.DialTimeout = time.Hour })
 	c.lane.hold()
 	pending := c.sendOnLane(lockOp(quorum.Acquire, "key"), time.Hour)
-	c.node.OpenLane()
+	c.node.Pipe().OpenLane()
 	testkit.Must(t, c.node.Close())
 	if len(pending) == 0 || len(c.openTaps()) > 0 {
 		t.Fatalf("after Close, there are %d answers and %d open connections, want 1 and 0", len(pending), len(c.openTaps()))
@@ -412,7 +412,7 @@ func (c *groupClient) keepBusy() (stop func()) {
 func (c *groupClient) awaitOverlap() {
 	c.t.Helper()
 	defer c.keepBusy()()
-	testkit.Eventually(c.t, "three batches are in flight", func() bool { return c.node.Lanes().Busy >= 3 })
+	testkit.Eventually(c.t, "three batches are in flight", func() bool { return c.node.Pipe().Lanes().Busy >= 3 })
 }
 
 func TestProveLanes_OpenUnderLoadAndCloseWhenIdle(t *testing.T) {

@@ -1,4 +1,4 @@
-package redisnode
+package pipe
 
 import (
 	"context"
@@ -20,62 +20,62 @@ const (
 	suspectAfter = 500 * time.Millisecond
 	// recently is the maximum age of the latest reply for the server to count as responsive.
 	recently = 100 * time.Millisecond
+	// slowReplicas is how long WAIT may take before the error of a timeout mentions it.
+	slowReplicas = 20 * time.Millisecond
 	// readGrace extends the deadline of requests in flight while this process is too busy to read replies that have
 	// arrived.
 	readGrace = time.Second
 )
 
-var _ quorum.Reader = (*Node)(nil)
-
 var errSilent = errors.New("the server has been silent for too long")
 
 // onTimer fails overdue requests, sends a batch that is due, and checks for a silent connection.
-func (n *Node) onTimer() {
+func (p *Pipe) onTimer() {
 	now := time.Now()
-	n.mu.Lock()
-	n.timerAt = time.Time{}
-	late := n.takeLate(now)
-	silence, silent := n.silence(now)
+	p.mu.Lock()
+	p.timerAt = time.Time{}
+	late := p.takeLate(now)
+	silence, silent := p.silence(now)
 	if silence < maxSilence {
 		pending := silent != nil
 		silent = nil
 		if silence >= suspectAfter {
-			n.open(now)
-			n.wakeBy(now.Add(maxSilence-silence), now)
+			p.open(now)
+			p.wakeBy(now.Add(maxSilence-silence), now)
 		} else if pending {
-			n.wakeBy(now.Add(suspectAfter-silence), now)
+			p.wakeBy(now.Add(suspectAfter-silence), now)
 		}
 	}
-	n.openSuccessor(now)
-	n.checkConnection(now)
-	n.pruneLanes(now)
-	l, b := n.next(now, false)
-	n.mu.Unlock()
+	p.openSuccessor(now)
+	p.checkConnection(now)
+	p.pruneLanes(now)
+	l, b := p.next(now, false)
+	p.mu.Unlock()
 	deliverAnswers(late)
-	n.send(l, b, false)
+	p.send(l, b, false)
 	if silent != nil {
-		n.drop(silent, errSilent)
+		p.drop(silent, errSilent)
 	}
 }
 
 // takeLate fails and returns the requests whose deadline has passed. The caller holds mu.
-func (n *Node) takeLate(now time.Time) []*request {
-	if n.dueAt.IsZero() || now.Before(n.dueAt) {
-		if !n.dueAt.IsZero() {
-			n.wakeBy(n.dueAt, now)
+func (p *Pipe) takeLate(now time.Time) []*request {
+	if p.dueAt.IsZero() || now.Before(p.dueAt) {
+		if !p.dueAt.IsZero() {
+			p.wakeBy(p.dueAt, now)
 		}
 		return nil
 	}
-	failures, grace := n.timeouts(now), time.Duration(0)
+	failures, grace := p.timeouts(now), time.Duration(0)
 	if failures.lagging {
 		grace = readGrace
 	}
-	late, next := n.overdue(now, grace)
+	late, next := p.overdue(now, grace)
 	if soon := now.Add(recently); failures.lagging && next.After(soon) {
 		next = soon // the replies may have been read by then
 	}
-	if n.dueAt = next; !next.IsZero() {
-		n.wakeBy(next, now)
+	if p.dueAt = next; !next.IsZero() {
+		p.wakeBy(next, now)
 	}
 	for _, r := range late {
 		r.fail(failures.of(r))
@@ -84,12 +84,12 @@ func (n *Node) takeLate(now time.Time) []*request {
 }
 
 // overdue is like [outbox.overdue], and includes the requests in flight on lanes. The caller holds mu.
-func (n *Node) overdue(now time.Time, grace time.Duration) (late []*request, next time.Time) {
-	late, next = n.box.overdue(now, grace)
-	if n.link == nil {
+func (p *Pipe) overdue(now time.Time, grace time.Duration) (late []*request, next time.Time) {
+	late, next = p.box.overdue(now, grace)
+	if p.link == nil {
 		return late, next
 	}
-	for _, l := range n.link.lanes.open {
+	for _, l := range p.link.lanes.open {
 		more, due := l.box.overdue(now, grace)
 		if late = append(late, more...); next.IsZero() || !due.IsZero() && due.Before(next) {
 			next = due
@@ -98,17 +98,17 @@ func (n *Node) overdue(now time.Time, grace time.Duration) (late []*request, nex
 	return late, next
 }
 
-// Behind reports whether this process lags behind in reading the server's replies; see [quorum.Reader].
-func (n *Node) Behind() bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.isLagging(time.Now())
+// Behind reports whether this process lags behind in reading the server's replies.
+func (p *Pipe) Behind() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.isLagging(time.Now())
 }
 
 // isLagging reports whether a reply is waiting in the socket although none has been read recently. That means this process
 // is overloaded or short of CPU time, and the delay is not the server's fault. The caller holds mu.
-func (n *Node) isLagging(now time.Time) bool {
-	for l, box := range n.connections {
+func (p *Pipe) isLagging(now time.Time) bool {
+	for l, box := range p.connections {
 		if !box.idle() && now.Sub(l.heard) >= recently && dial.Peek(l.Socket) == dial.HasData {
 			return true
 		}
@@ -118,12 +118,12 @@ func (n *Node) isLagging(now time.Time) bool {
 
 // silence returns the longest silence of the connections on which a reply is pending, and that connection. It returns 0 and nil
 // if no reply is pending. The caller holds mu.
-func (n *Node) silence(now time.Time) (longest time.Duration, silent *link) {
-	for l, box := range n.connections {
+func (p *Pipe) silence(now time.Time) (longest time.Duration, silent *link) {
+	for l, box := range p.connections {
 		if box.idle() {
 			continue
 		}
-		if silence := n.silenceOf(l, box.flight[0], now); silent == nil || silence > longest {
+		if silence := p.silenceOf(l, box.flight[0], now); silent == nil || silence > longest {
 			longest, silent = silence, l
 		}
 	}
@@ -134,7 +134,7 @@ func (n *Node) silence(now time.Time) (longest time.Duration, silent *link) {
 // waiting in the socket, because after a stall this process's timers may fire before the reply is read. That exception does
 // not apply during a write, because the reader goroutine may itself be blocked in the write. The time for which the server
 // may block in WAIT is no silence, and makes the result negative. The caller holds mu.
-func (n *Node) silenceOf(l *link, b *batch, now time.Time) time.Duration {
+func (p *Pipe) silenceOf(l *link, b *batch, now time.Time) time.Duration {
 	since := b.at
 	if l.heard.After(since) {
 		since = l.heard
@@ -143,7 +143,7 @@ func (n *Node) silenceOf(l *link, b *batch, now time.Time) time.Duration {
 		since = since.Add(b.plan.Timeout)
 	}
 	silence := now.Sub(since)
-	if silence >= suspectAfter && !n.writing && dial.Peek(l.Socket) == dial.HasData {
+	if silence >= suspectAfter && !p.writing && dial.Peek(l.Socket) == dial.HasData {
 		return 0
 	}
 	return silence
@@ -152,7 +152,7 @@ func (n *Node) silenceOf(l *link, b *batch, now time.Time) time.Duration {
 // timeouts makes the errors of the requests whose deadline has passed at one instant. An error takes microseconds to build, and
 // thousands of requests can be late at once, so requests with the same cause share one.
 type timeouts struct {
-	node *Node
+	pipe *Pipe
 	now  time.Time
 	// lagging is the result of isLagging, and blocked that of blockedFor.
 	lagging bool
@@ -163,25 +163,25 @@ type timeouts struct {
 type timeoutCause struct{ sent, replicas bool }
 
 // timeouts returns the timeouts of this instant. The caller holds mu for as long as it uses them.
-func (n *Node) timeouts(now time.Time) timeouts {
-	return timeouts{n, now, n.isLagging(now), n.blockedFor(now), make(map[timeoutCause]error)}
+func (p *Pipe) timeouts(now time.Time) timeouts {
+	return timeouts{p, now, p.isLagging(now), p.blockedFor(now), make(map[timeoutCause]error)}
 }
 
 // of returns the error for r.
 func (t timeouts) of(r *request) error {
-	cause := timeoutCause{r.sent, t.node.blamesReplicas(r, t.blocked)}
+	cause := timeoutCause{r.sent, t.pipe.blamesReplicas(r, t.blocked)}
 	if t.known[cause] == nil {
 		err := t.describe(cause)
 		if !r.sent {
 			err = &unsentError{err}
 		}
-		t.known[cause] = t.node.failure(err)
+		t.known[cause] = t.pipe.failure(err)
 	}
 	return t.known[cause]
 }
 
 func (t timeouts) describe(cause timeoutCause) error {
-	switch l := t.node.link; {
+	switch l := t.pipe.link; {
 	case cause.sent && t.lagging:
 		return fmt.Errorf("%w: the reply was not read in time: %w", quorum.ErrBusy, context.DeadlineExceeded)
 	case !t.lagging && cause.replicas:
@@ -191,9 +191,26 @@ func (t timeouts) describe(cause timeoutCause) error {
 	case cause.sent:
 		return fmt.Errorf("no reply: %w", context.DeadlineExceeded)
 	case l == nil:
-		return t.node.notConnected(t.now)
+		return t.pipe.notConnected(t.now)
 	case t.lagging || t.now.Sub(l.heard) < recently:
 		return fmt.Errorf("%w: %w", quorum.ErrBusy, context.DeadlineExceeded)
 	}
 	return fmt.Errorf("no reply to earlier requests: %w", context.DeadlineExceeded)
+}
+
+// blockedFor returns the longest time for which a connection has been blocked in WAIT, or 0. The caller holds mu.
+func (p *Pipe) blockedFor(now time.Time) (longest time.Duration) {
+	for l, box := range p.connections {
+		if l.inWait && !box.idle() {
+			longest = max(longest, now.Sub(box.flight[0].at))
+		}
+	}
+	return longest
+}
+
+// blamesReplicas reports whether the replicas are at fault if r times out while a WAIT has been blocked for that long. They are
+// only if they have had about all the time that r allows them, or have failed the latest confirmation too. A request can run out
+// of time much sooner: in the queue, after a resend, or when the context of Ask ends. The caller holds mu.
+func (p *Pipe) blamesReplicas(r *request, blocked time.Duration) bool {
+	return blocked >= terms.WaitFor(r.timeout)*9/10 || blocked > slowReplicas && !p.health.unconfirmedAt.IsZero()
 }

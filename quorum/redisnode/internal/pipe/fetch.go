@@ -1,4 +1,4 @@
-package redisnode
+package pipe
 
 import (
 	"context"
@@ -11,8 +11,6 @@ import (
 // Normally the connection's read loop reads each reply and wakes the caller. For a single caller those
 // two wake-ups cost a quarter of the time of a lock on a local server. So a caller that keeps finding the connection idle
 // reads its own reply, while the read loop sleeps. Exactly one goroutine reads whenever a batch is in flight.
-
-var _ quorum.Fetcher = (*Node)(nil)
 
 const (
 	// maxCallerRead limits how long a caller of Fetch reads from the connection before the read loop takes over. The limit
@@ -32,7 +30,7 @@ const (
 	noReader               // nothing is in flight, and the read loop sleeps
 )
 
-// reading is the state of a connection's reading side. The node's mu guards role and idleStreak.
+// reading is the state of a connection's reading side. The pipe's mu guards role and idleStreak.
 type reading struct {
 	role readerRole
 	// idleStreak counts the calls of Fetch in a row that found the connection idle, up to minIdleStreak.
@@ -41,36 +39,34 @@ type reading struct {
 	resume chan struct{}
 }
 
-// Fetch implements [quorum.Fetcher]. The caller reads only if the connection is idle, and only a reply that has arrived in
-// one piece, which excludes replicated groups. All remaining replies are left to the read loop: a caller must be able to
-// give up, and decoding a partial reply cannot be interrupted.
-func (n *Node) Fetch(ctx context.Context, op quorum.Op, deadline time.Time, to quorum.Receiver) {
-	n.mu.Lock()
-	l := n.link
-	if l == nil || n.group != nil || !n.takeReaderRole(l, deadline) {
-		n.submitOne(op, deadline, to)
+// Fetch implements the method of redisnode.Node.
+func (p *Pipe) Fetch(ctx context.Context, op quorum.Op, deadline time.Time, to quorum.Receiver) {
+	p.mu.Lock()
+	l := p.link
+	if l == nil || p.group != nil || !p.takeReaderRole(l, deadline) {
+		p.submitOne(op, deadline, to)
 		return
 	}
-	n.submitOne(op, deadline, to)
+	p.submitOne(op, deadline, to)
 	if ctx.Done() != nil {
-		defer context.AfterFunc(ctx, func() { n.interruptRead(l) })()
+		defer context.AfterFunc(ctx, func() { p.interruptRead(l) })()
 	}
-	if n.expected(l).Operations > 0 && l.decoder.AwaitWholeReply() {
-		n.readReply(l, false)
+	if p.expected(l).Operations > 0 && l.decoder.AwaitWholeReply() {
+		p.readReply(l, false)
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if !n.leaveReaderRole(l) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.leaveReaderRole(l) {
 		l.resumeReadLoop()
 	}
 }
 
 // takeReaderRole makes the calling goroutine the reader of l, if the last minIdleStreak calls found the connection idle and
 // the read loop sleeps. The caller holds mu.
-func (n *Node) takeReaderRole(l *link, deadline time.Time) bool {
+func (p *Pipe) takeReaderRole(l *link, deadline time.Time) bool {
 	r := &l.reading
 	r.idleStreak = min(r.idleStreak+1, minIdleStreak)
-	if !dial.CanPeek || !l.Buffered || !n.box.idle() || !n.box.empty() || n.hold.batches > 0 {
+	if !dial.CanPeek || !l.Buffered || !p.box.idle() || !p.box.empty() || p.hold.batches > 0 {
 		r.idleStreak = 0
 	}
 	if r.idleStreak < minIdleStreak || r.role != noReader {
@@ -83,11 +79,11 @@ func (n *Node) takeReaderRole(l *link, deadline time.Time) bool {
 
 // leaveReaderRole is called by the reader after each reply. It reports whether l is idle and now has no reader. If the
 // result is false, the read loop must read the next reply. The caller holds mu.
-func (n *Node) leaveReaderRole(l *link) bool {
-	n.box.recycle(l.settled)
+func (p *Pipe) leaveReaderRole(l *link) bool {
+	p.box.recycle(l.settled)
 	clear(l.settled)
 	l.settled = l.settled[:0]
-	if l.reading.idleStreak < minIdleStreak || n.link != l || !n.box.idle() || l.decoder.HasBuffered() {
+	if l.reading.idleStreak < minIdleStreak || p.link != l || !p.box.idle() || l.decoder.HasBuffered() {
 		return false
 	}
 	l.reading.role = noReader
@@ -95,10 +91,10 @@ func (n *Node) leaveReaderRole(l *link) bool {
 }
 
 // awaitReaderRole blocks the read loop until it has to read the next reply. It returns false if l is closed first.
-func (n *Node) awaitReaderRole(l *link) bool {
-	n.mu.Lock()
-	sleeps := n.leaveReaderRole(l)
-	n.mu.Unlock()
+func (p *Pipe) awaitReaderRole(l *link) bool {
+	p.mu.Lock()
+	sleeps := p.leaveReaderRole(l)
+	p.mu.Unlock()
 	if !sleeps {
 		return true
 	}
@@ -110,7 +106,7 @@ func (n *Node) awaitReaderRole(l *link) bool {
 	}
 }
 
-// resumeReadLoop makes the sleeping read loop the reader. The caller holds the node's mu.
+// resumeReadLoop makes the sleeping read loop the reader. The caller holds the pipe's mu.
 func (l *link) resumeReadLoop() {
 	l.reading.role = loopReads
 	_ = l.Socket.SetReadDeadline(time.Time{})
@@ -119,9 +115,9 @@ func (l *link) resumeReadLoop() {
 
 // interruptRead ends the read of a caller whose ctx is done. If a later caller is reading by now, the read loop takes over
 // from that caller, which is harmless.
-func (n *Node) interruptRead(l *link) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
+func (p *Pipe) interruptRead(l *link) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	if l.reading.role == callerReads {
 		_ = l.Socket.SetReadDeadline(time.Unix(1, 0))
 	}
@@ -129,7 +125,7 @@ func (n *Node) interruptRead(l *link) {
 
 // hasEnded reports whether the server has closed an idle connection. While the read loop sleeps, unrequested data is also
 // taken to mean that the connection is closed, since a TLS server sends an alert before it closes. The caller holds the
-// node's mu.
+// pipe's mu.
 func (l *link) hasEnded() bool {
 	state := dial.Peek(l.Socket)
 	return state == dial.HasEnded || state == dial.HasData && l.reading.role != loopReads

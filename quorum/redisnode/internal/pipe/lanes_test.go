@@ -1,4 +1,4 @@
-package redisnode
+package pipe
 
 import (
 	"cmp"
@@ -10,17 +10,17 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
-// nodeWithLanes returns a group's node with a main connection and two lanes. None of them has a socket.
-func nodeWithLanes(t *testing.T, now time.Time) *Node {
-	n := &Node{group: newGroup(0), closed: true} // a closed node sets no timer and opens no connection
-	n.box.oneInFlight = true
-	n.link = &link{state: &quorum.GuardState{}, heard: now, lanes: laneSet{fastest: minLaneDelay}}
+// pipeWithLanes returns a group's node with a main connection and two lanes. None of them has a socket.
+func pipeWithLanes(t *testing.T, now time.Time) *Pipe {
+	p := &Pipe{group: newGroup(0), closed: true} // a closed node sets no timer and opens no connection
+	p.box.oneInFlight = true
+	p.link = &link{state: &quorum.GuardState{}, heard: now, lanes: laneSet{fastest: minLaneDelay}}
 	for range 2 {
-		lane := &link{main: n.link, heard: now}
-		n.link.lanes.open = append(n.link.lanes.open, lane)
+		lane := &link{main: p.link, heard: now}
+		p.link.lanes.open = append(p.link.lanes.open, lane)
 	}
-	t.Cleanup(func() { _ = n.work.Wait() })
-	return n
+	t.Cleanup(func() { _ = p.work.Wait() })
+	return p
 }
 
 func sendOn(keys ...string) (requests []*request) {
@@ -67,20 +67,20 @@ func TestChooseConnection_KeepsOrderOfEachKey(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			now := time.Now()
-			n := nodeWithLanes(t, now)
-			links := append([]*link{n.link}, n.link.lanes.open...)
+			p := pipeWithLanes(t, now)
+			links := append([]*link{p.link}, p.link.lanes.open...)
 			for i, requests := range [][]*request{tc.onMain, tc.onLane} {
 				if requests != nil {
-					n.boxOf(links[i]).send(&batch{requests: requests}, now)
+					p.boxOf(links[i]).send(&batch{requests: requests}, now)
 				}
 			}
 			for _, r := range tc.waiting {
-				if n.box.push(r); r.settled {
-					n.box.live--
+				if p.box.push(r); r.settled {
+					p.box.live--
 				}
 			}
-			n.box.repeat(tc.resend, false)
-			if got := slices.Index(links, n.chooseConnection(n.link, now)); got != tc.want {
+			p.box.repeat(tc.resend, false)
+			if got := slices.Index(links, p.chooseConnection(p.link, now)); got != tc.want {
 				t.Errorf("chose connection %d, want %d", got, tc.want)
 			}
 		})
@@ -101,12 +101,12 @@ func TestChooseConnection_ClosesUnusableLane(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			now := time.Now()
-			n := nodeWithLanes(t, now)
-			lane := n.link.lanes.open[0]
-			n.box.send(&batch{requests: sendOn("a")}, now)
-			n.box.push(sendOn("b")[0])
-			spoil(n.link, lane)
-			if n.chooseConnection(n.link, now) == lane || n.boxOf(lane) != nil {
+			p := pipeWithLanes(t, now)
+			lane := p.link.lanes.open[0]
+			p.box.send(&batch{requests: sendOn("a")}, now)
+			p.box.push(sendOn("b")[0])
+			spoil(p.link, lane)
+			if p.chooseConnection(p.link, now) == lane || p.boxOf(lane) != nil {
 				t.Error("the lane is still in use")
 			}
 		})
@@ -115,19 +115,19 @@ func TestChooseConnection_ClosesUnusableLane(t *testing.T) {
 
 // Otherwise the next connection could overtake the batch on the lane, whose requests would never be answered either.
 func TestReplacement_WaitsForLanes(t *testing.T) {
-	for name, spoil := range map[string]func(n *Node){
-		"stale connection": func(n *Node) { n.link.stale = true },
-		"successor":        func(n *Node) { n.successor = new(link) },
+	for name, spoil := range map[string]func(p *Pipe){
+		"stale connection": func(p *Pipe) { p.link.stale = true },
+		"successor":        func(p *Pipe) { p.replacement.successor = new(link) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			now := time.Now()
-			n := nodeWithLanes(t, now)
-			n.closed = false
-			main := n.link
+			p := pipeWithLanes(t, now)
+			p.closed = false
+			main := p.link
 			main.lanes.open[0].box.send(&batch{requests: sendOn("a")}, now)
-			n.box.push(sendOn("b")[0])
-			spoil(n)
-			if _, b := n.next(now, true); b != nil || n.link != main {
+			p.box.push(sendOn("b")[0])
+			spoil(p)
+			if _, b := p.next(now, true); b != nil || p.link != main {
 				t.Error("the node has sent a batch or replaced the connection")
 			}
 		})
@@ -135,21 +135,21 @@ func TestReplacement_WaitsForLanes(t *testing.T) {
 }
 
 func TestLaneReply_MarksMainConnection(t *testing.T) {
-	n := nodeWithLanes(t, time.Now())
-	lane := n.link.lanes.open[0]
+	p := pipeWithLanes(t, time.Now())
+	lane := p.link.lanes.open[0]
 	lane.stale, lane.outdated = true, true
-	n.noteLaneReply(lane, new(batch))
-	if !n.link.stale || !n.link.outdated {
-		t.Errorf("the main connection has stale = %v and outdated = %v, want both", n.link.stale, n.link.outdated)
+	p.noteLaneReply(lane, new(batch))
+	if !p.link.stale || !p.link.outdated {
+		t.Errorf("the main connection has stale = %v and outdated = %v, want both", p.link.stale, p.link.outdated)
 	}
 }
 
 func TestLane_UsesGuardStateOfMainConnection(t *testing.T) {
 	now := time.Now()
-	n := nodeWithLanes(t, now)
-	lane := n.link.lanes.open[0]
-	n.box.push(sendOn("a")[0])
-	if n.take(lane, now); lane.state != n.link.state {
+	p := pipeWithLanes(t, now)
+	lane := p.link.lanes.open[0]
+	p.box.push(sendOn("a")[0])
+	if p.take(lane, now); lane.state != p.link.state {
 		t.Error("the lane's answers would carry the guard state of its own handshake")
 	}
 }
@@ -166,20 +166,20 @@ func TestSilentLane_TakesUnheardMainConnectionWithIt(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			now := time.Now()
-			n := nodeWithLanes(t, now.Add(-suspectAfter))
-			n.writing = true // keeps the node from looking at the sockets
-			main, lane := n.link, n.link.lanes.open[0]
+			p := pipeWithLanes(t, now.Add(-suspectAfter))
+			p.writing = true // keeps the node from looking at the sockets
+			main, lane := p.link, p.link.lanes.open[0]
 			main.heard = now.Add(tc.heard)
 			lane.box.send(new(batch), lane.heard)
 			opened := new(link)
-			n.dropSilentLinks(opened)
-			if n.boxOf(lane) != nil {
+			p.dropSilentLinks(opened)
+			if p.boxOf(lane) != nil {
 				t.Error("the silent lane is still in use")
 			}
-			if kept := n.link == main; kept != tc.wantKept {
+			if kept := p.link == main; kept != tc.wantKept {
 				t.Errorf("the main connection is kept: %v, want %v", kept, tc.wantKept)
 			}
-			if !cmp.Or(n.link, opened).lanes.retryAt.After(now) {
+			if !cmp.Or(p.link, opened).lanes.retryAt.After(now) {
 				t.Error("the node may open another lane at once")
 			}
 		})

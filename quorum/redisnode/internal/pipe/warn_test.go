@@ -1,13 +1,10 @@
-package redisnode
+package pipe
 
 import (
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
-	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/internal/terms"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
@@ -25,19 +22,18 @@ func TestGroup_WarnsOnceOfLastingHiddenReplicas(t *testing.T) {
 		"half-open old links":         {1, []int{1, 1, 0, 1, 1, 0}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n, err := New(&redis.Options{Addr: "127.0.0.1:27300"}, clock.System()) // the node never connects
-			testkit.Must(t, err)
+			p := new(Pipe)
 			warnings := make(chan string, len(tc.duplicates))
-			n.OnWarning(func(warning string) { warnings <- warning })
+			p.listeners.HiddenReplicas = func(warning string) { warnings <- warning }
 			g, l := newGroup(tc.declared), &link{heard: time.Now()}
-			n.mu.Lock()
+			p.mu.Lock()
 			for _, duplicates := range tc.duplicates {
 				l.heard = l.heard.Add(4 * time.Second)
 				check := &terms.Confirmation{After: terms.Check{Needed: 1, Online: 1, Members: 1, Duplicates: duplicates}}
-				g.confirmed(n, l, &batch{plan: terms.Plan{ChecksTerm: true}}, check)
+				g.confirmed(p, l, &batch{plan: terms.Plan{ChecksTerm: true}}, check)
 			}
-			n.mu.Unlock()
-			testkit.Must(t, n.Close()) // waits for the warnings
+			p.mu.Unlock()
+			testkit.Must(t, p.work.Wait()) // waits for the warnings
 			if len(warnings) != tc.warnings {
 				t.Fatalf("got %d warnings, want %d", len(warnings), tc.warnings)
 			}

@@ -1,4 +1,4 @@
-package redisnode
+package pipe
 
 import (
 	"context"
@@ -22,13 +22,13 @@ func TestTimeout_BlamesReplicasOnlyIfTheyHadTheirTime(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			now := time.Now()
-			n := nodeWithLanes(t, now)
-			n.box.send(new(batch), now.Add(-tc.blocked))
-			if n.link.inWait = true; tc.failedBefore {
-				n.health.unconfirmedAt = now
+			p := pipeWithLanes(t, now)
+			p.box.send(new(batch), now.Add(-tc.blocked))
+			if p.link.inWait = true; tc.failedBefore {
+				p.health.unconfirmedAt = now
 			}
 			for _, sent := range []bool{false, true} {
-				err := n.timeouts(now).of(&request{timeout: 500 * ms, sent: sent})
+				err := p.timeouts(now).of(&request{timeout: 500 * ms, sent: sent})
 				failure, _ := errors.AsType[*quorum.NodeError](err)
 				if failure.Code == "REPLICAS" != tc.want || !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, quorum.ErrUnsent) == sent {
 					t.Errorf("sent: %v, error: %v; want a timeout that blames the replicas: %v", sent, err, tc.want)
@@ -40,12 +40,12 @@ func TestTimeout_BlamesReplicasOnlyIfTheyHadTheirTime(t *testing.T) {
 
 func TestTermCheck_IsLeftToBatchInFlight(t *testing.T) {
 	now := time.Now()
-	n := nodeWithLanes(t, now)
-	if !n.needsTermCheck(time.Second) {
+	p := pipeWithLanes(t, now)
+	if !p.needsTermCheck(time.Second) {
 		t.Error("an idle node does not check its term")
 	}
-	n.box.send(&batch{plan: terms.Plan{ChecksTerm: true}}, now)
-	if n.needsTermCheck(time.Second) {
+	p.box.send(&batch{plan: terms.Plan{ChecksTerm: true}}, now)
+	if p.needsTermCheck(time.Second) {
 		t.Error("the node checks its term although a check is in flight")
 	}
 }

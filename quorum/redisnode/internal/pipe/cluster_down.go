@@ -1,4 +1,4 @@
-package redisnode
+package pipe
 
 import (
 	"context"
@@ -18,18 +18,18 @@ import (
 // restarts the quarantine that is running there. CLUSTERDOWN never starts a quarantine on a server that is open.
 
 // noteClusterDown remembers the server at target if its reply is CLUSTERDOWN. Observers never change a quarantine.
-func (g *group) noteClusterDown(n *Node, target *lookup.Candidate, reply string) {
-	if explain.Code(reply) == "CLUSTERDOWN" && !n.guardClient.Observer {
+func (g *group) noteClusterDown(p *Pipe, target *lookup.Candidate, reply string) {
+	if explain.Code(reply) == "CLUSTERDOWN" && !p.guardClient.Observer {
 		g.wasDown.Store(target.Addr, true)
 	}
 }
 
 // prolongQuarantine restarts a running quarantine on cn, the new connection of l, if its server has replied CLUSTERDOWN.
-func (g *group) prolongQuarantine(ctx context.Context, n *Node, l *link, cn *redis.Conn) error {
+func (g *group) prolongQuarantine(ctx context.Context, p *Pipe, l *link, cn *redis.Conn) error {
 	if _, wasDown := g.wasDown.Load(l.target.Addr); !wasDown {
 		return nil
 	}
-	if _, err := wire.RunScript(ctx, cn, lua.Prolong, n.keys.MetaKey); err != nil {
+	if _, err := wire.RunScript(ctx, cn, lua.Prolong, p.Keys.MetaKey); err != nil {
 		return explain.GroupCommand(err)
 	}
 	g.wasDown.Delete(l.target.Addr)
@@ -37,11 +37,11 @@ func (g *group) prolongQuarantine(ctx context.Context, n *Node, l *link, cn *red
 }
 
 // admitOnCluster keeps the old connection from ending a quarantine that its successor has yet to restart.
-func (g *group) admitOnCluster(n *Node, r *request) error {
-	if r.op.Kind == quorum.Open && n.keys.Tag != "" && n.link != nil {
-		if _, wasDown := g.wasDown.Load(n.link.target.Addr); wasDown {
-			n.link.outdated = true
-			n.openSuccessor(time.Now())
+func (g *group) admitOnCluster(p *Pipe, r *request) error {
+	if r.op.Kind == quorum.Open && p.Keys.Tag != "" && p.link != nil {
+		if _, wasDown := g.wasDown.Load(p.link.target.Addr); wasDown {
+			p.link.outdated = true
+			p.openSuccessor(time.Now())
 			return wire.ServerError("CLUSTERDOWN the server has not been checked since the Cluster was down")
 		}
 	}

@@ -1,4 +1,4 @@
-package redisnode
+package pipe
 
 import (
 	"slices"
@@ -18,7 +18,7 @@ import (
 // chooseConnection returns the connection for the next batch: an idle lane if main is busy and has one, and otherwise main, even
 // if it is busy. It returns nil if main is nil, or if the batch has to wait for a reply to keep the order of operations. The
 // caller holds mu.
-func (n *Node) chooseConnection(main *link, now time.Time) *link {
+func (p *Pipe) chooseConnection(main *link, now time.Time) *link {
 	if main == nil || len(main.lanes.open) == 0 {
 		return main
 	}
@@ -27,23 +27,23 @@ func (n *Node) chooseConnection(main *link, now time.Time) *link {
 		return nil
 	}
 	l := main
-	if !n.box.idle() {
-		if l = n.idleLane(now); l == nil {
+	if !p.box.idle() {
+		if l = p.idleLane(now); l == nil {
 			return main
 		}
 	}
-	if s.blocked = n.mustWait(); s.blocked {
+	if s.blocked = p.mustWait(); s.blocked {
 		return nil
 	}
 	return l
 }
 
 // idleLane returns a lane that can take a batch, or nil. It closes the unusable lanes that it comes across. The caller holds mu.
-func (n *Node) idleLane(now time.Time) *link {
-	if len(n.attempts) > 0 {
+func (p *Pipe) idleLane(now time.Time) *link {
+	if len(p.opening.attempts) > 0 {
 		return nil // the main connection may be about to be dropped, which would fail the batches on its lanes
 	}
-	s := &n.link.lanes
+	s := &p.link.lanes
 	for {
 		i := slices.IndexFunc(s.open, func(l *link) bool { return l.box.idle() })
 		if i < 0 {
@@ -53,43 +53,41 @@ func (n *Node) idleLane(now time.Time) *link {
 		if l.usableAsLane(now) {
 			return l
 		}
-		n.closeLane(l)
+		p.closeLane(l)
 	}
 }
 
 // mustWait reports whether the next batch must not be in flight together with those that are. Any waiting request can be
 // in that batch, so it examines them all. The caller holds mu.
-func (n *Node) mustWait() bool {
+func (p *Pipe) mustWait() bool {
 	switch {
-	case n.idle():
+	case p.idle():
 		return false
-	case len(n.box.resend) > 0:
+	case len(p.box.resend) > 0:
 		return true // resent requests go first, on the main connection
-	case n.box.live > backlog:
+	case p.box.live > backlog:
 		return true // examining so many would take long, and one confirmation covers them
 	}
-	if n.nextKeys == nil {
-		n.nextKeys = make(map[string]struct{})
-	}
-	defer clear(n.nextKeys)
-	for _, r := range n.box.waiting {
+	keys := p.group.nextKeys
+	defer clear(keys)
+	for _, r := range p.box.waiting {
 		if r.settled {
 			continue
 		}
 		if r.runsAlone() {
 			return true
 		}
-		n.nextKeys[r.op.Key] = struct{}{}
+		keys[r.op.Key] = struct{}{}
 	}
-	return n.anyInFlight(func(r *request) bool {
-		_, shared := n.nextKeys[r.op.Key]
+	return p.anyInFlight(func(r *request) bool {
+		_, shared := keys[r.op.Key]
 		return shared || r.runsAlone()
 	})
 }
 
 // anyInFlight reports whether f is true for a request in flight on any connection. The caller holds mu.
-func (n *Node) anyInFlight(f func(*request) bool) bool {
-	for _, box := range n.connections {
+func (p *Pipe) anyInFlight(f func(*request) bool) bool {
+	for _, box := range p.connections {
 		for _, b := range box.flight {
 			if slices.ContainsFunc(b.requests, f) {
 				return true
@@ -103,24 +101,24 @@ func (n *Node) anyInFlight(f func(*request) bool) bool {
 // operations across keys, and a call of guard.lua concerns all keys.
 func (r *request) runsAlone() bool { return !r.pooled || r.op.Kind.ConcernsGuard() }
 
-// nextOnLane is the part of [Node.next] for the idle lane l. Lanes share the writer goroutine of the main connection. The caller
+// nextOnLane is the part of [Pipe.next] for the idle lane l. Lanes share the writer goroutine of the main connection. The caller
 // holds mu.
-func (n *Node) nextOnLane(l *link, now time.Time, mayBlock bool) *batch {
-	if !mayBlock && (!l.Buffered || n.box.nextIsLarge()) {
-		n.link.signal()
+func (p *Pipe) nextOnLane(l *link, now time.Time, mayBlock bool) *batch {
+	if !mayBlock && (!l.Buffered || p.box.nextIsLarge()) {
+		p.link.signal()
 		return nil
 	}
-	return n.takeBatch(l, now)
+	return p.takeBatch(l, now)
 }
 
 // take takes the next batch out of the outbox, and records that it is in flight on l. It returns nil if there is none. The caller
 // holds mu.
-func (n *Node) take(l *link, now time.Time) *batch {
-	if l == n.link {
-		return n.box.take(now, n.pace())
+func (p *Pipe) take(l *link, now time.Time) *batch {
+	if l == p.link {
+		return p.box.take(now, p.pace())
 	}
-	l.state = n.link.state // only the main connection sees a quarantine end
-	b := n.box.next()
+	l.state = p.link.state // only the main connection sees a quarantine end
+	b := p.box.next()
 	l.box.send(b, now)
 	return b
 }

@@ -1,4 +1,4 @@
-package redisnode
+package pipe
 
 import (
 	"time"
@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
-// A request is one operation and the state of its delivery. The node's mu guards it.
+// A request is one operation and the state of its delivery. The pipe's mu guards it.
 type request struct {
 	op       quorum.Op
 	deadline time.Time
@@ -36,7 +36,7 @@ type request struct {
 	handshakeRetries uint8
 	// history records the executions whose results did not count.
 	history terms.History
-	// guardClient is a copy of Node.guardClient from when the request was queued.
+	// guardClient is a copy of Pipe.guardClient from when the request was queued.
 	guardClient wire.GuardClient
 	// limit is the server time, in microseconds, after which the script rejects the operation as late; 0 means no limit.
 	limit int64

@@ -1,4 +1,4 @@
-package redisnode
+package pipe
 
 import (
 	"errors"
@@ -11,13 +11,11 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
-var _ quorum.HealthReporter = (*Node)(nil)
-
 // symptomLifetime is how long a failure counts if only another lock operation can show that it is over. Without a limit, an
 // application that has become idle would report the failure forever.
 const symptomLifetime = 30 * time.Second
 
-// health holds the observations from which [Node.Health] is computed. No request depends on them. The node's mu guards it.
+// health holds the observations from which [Node.Health] is computed. No request depends on them. The pipe's mu guards it.
 type health struct {
 	// connectErr is the error of the latest attempt to connect, and termErr that of the latest term check on a connection. A new
 	// connection resets both.
@@ -87,18 +85,16 @@ func (h *health) noteConfirmation(plan terms.Plan, c *terms.Confirmation, now ti
 	}
 }
 
-// Health implements [quorum.HealthReporter]. An idle node learns of a closed connection and, on a replicated group, of all that
-// the term check shows. It takes a lock operation to learn that an independent server hangs or has become a replica, that a
-// server's memory is full, or that replicas lag by less than a few seconds.
-func (n *Node) Health() quorum.Health {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	now, h := time.Now(), &n.health
+// Health returns what the pipe has observed of its server.
+func (p *Pipe) Health() quorum.Health {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now, h := time.Now(), &p.health
 	report := quorum.Health{Quarantines: h.quarantines}
-	if n.group != nil {
-		n.group.countServers(n, &report)
+	if p.group != nil {
+		p.group.countServers(p, &report)
 	}
-	report.Condition = n.condition(report.Replicas, now)
+	report.Condition = p.condition(report.Replicas, now)
 	if !h.guardAt.IsZero() {
 		guard, age := h.guard, now.Sub(h.guardAt)
 		guard.Uptime += age
@@ -108,17 +104,17 @@ func (n *Node) Health() quorum.Health {
 }
 
 // condition returns the node's condition apart from quarantines. The caller holds mu.
-func (n *Node) condition(replicas quorum.ReplicaCounts, now time.Time) quorum.Condition {
-	if n.link == nil {
-		return n.conditionWithoutLink(now)
+func (p *Pipe) condition(replicas quorum.ReplicaCounts, now time.Time) quorum.Condition {
+	if p.link == nil {
+		return p.conditionWithoutLink(now)
 	}
-	h := &n.health
-	switch silence, _ := n.silence(now); {
+	h := &p.health
+	switch silence, _ := p.silence(now); {
 	case silence > quorum.MaxTimeout:
 		return quorum.NodeUnreachable
 	case h.termErr != nil, now.Sub(h.rejectedAt) < symptomLifetime:
 		return quorum.NodeRejecting
-	case n.link.term.Members > replicas.Declared:
+	case p.link.term.Members > replicas.Declared:
 		return quorum.NodeExtraReplicas
 	case replicas.Working < replicas.Needed, replicas.Needed > 0 && now.Sub(h.unconfirmedAt) < symptomLifetime:
 		return quorum.NodeMissingReplicas
@@ -128,24 +124,24 @@ func (n *Node) condition(replicas quorum.ReplicaCounts, now time.Time) quorum.Co
 
 // conditionWithoutLink judges by the attempts to connect. The lack of a connection is no failure in itself, because the node
 // closes idle connections and opens one on demand. The caller holds mu.
-func (n *Node) conditionWithoutLink(now time.Time) quorum.Condition {
-	err := n.health.connectErr
+func (p *Pipe) conditionWithoutLink(now time.Time) quorum.Condition {
+	err := p.health.connectErr
 	_, lacksReplicas := errors.AsType[*terms.ReplicasError](err)
 	switch {
 	case lacksReplicas:
 		return quorum.NodeMissingReplicas
 	case err != nil && explain.Classify(err).Code != "":
 		return quorum.NodeRejecting
-	case err != nil, len(n.attempts) > 0 && now.Sub(n.attempts[0].began) > quorum.MaxTimeout:
+	case err != nil, len(p.opening.attempts) > 0 && now.Sub(p.opening.attempts[0].began) > quorum.MaxTimeout:
 		return quorum.NodeUnreachable
 	}
 	return quorum.NodeGranting
 }
 
-func (g *group) countServers(n *Node, h *quorum.Health) {
+func (g *group) countServers(p *Pipe, h *quorum.Health) {
 	h.Replicas = quorum.ReplicaCounts{Declared: g.replicas, Needed: terms.Needed(g.replicas)}
-	if l := n.link; l != nil && n.health.termErr == nil {
+	if l := p.link; l != nil && p.health.termErr == nil {
 		h.Replicas.Needed, h.Replicas.Working = l.term.Needed, l.term.Working
 	}
-	h.Sentinels.Listed, h.Sentinels.Failing = n.source.CountSentinels()
+	h.Sentinels.Listed, h.Sentinels.Failing = p.Source.CountSentinels()
 }

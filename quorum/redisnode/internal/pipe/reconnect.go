@@ -1,17 +1,11 @@
-package redisnode
+package pipe
 
-import (
-	"time"
-
-	"github.com/quorumlock/quorumlock/quorum"
-)
+import "time"
 
 // The quarantine of a restarted server begins with the first handshake. If an idle node waited for its next request to
 // reconnect, that request would start the quarantine and fail, however long ago the restart was. So a node whose engine has
 // called WatchQuarantine checks its connection periodically, and opens a new one if it has none. The check sends nothing.
 // Replicated groups do not need it, because they check their term once a second.
-
-var _ quorum.QuarantineWatcher = (*Node)(nil)
 
 const (
 	// The longest backoff between two reconnections is half of MaxTTL, so that a restart is noticed within one quarantine, but
@@ -22,7 +16,7 @@ const (
 	maxIdleCheckInterval = time.Second
 )
 
-// A reconnector holds the state of the periodic check of a node's connection. The node's mu guards it.
+// A reconnector holds the state of the periodic check of a node's connection. The pipe's mu guards it.
 type reconnector struct {
 	// quarantined is the function from WatchQuarantine, or nil.
 	quarantined func()
@@ -33,43 +27,42 @@ type reconnector struct {
 	backoff time.Duration
 }
 
-// WatchQuarantine implements [quorum.QuarantineWatcher]. It has no effect on a replicated group, without the restart guard,
-// and after [Node.ObserveOnly].
-func (n *Node) WatchQuarantine(quarantined func()) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.reconnector.quarantined = quarantined
+// WatchQuarantine makes the pipe reconnect while it is idle, and call quarantined while its server is in quarantine.
+func (p *Pipe) WatchQuarantine(quarantined func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.reconnector.quarantined = quarantined
 }
 
 // checkConnection reconnects if the server has closed the connection, and reports a quarantine. The node's timer calls it, and
 // it sets the timer for its next check. The caller holds mu.
-func (n *Node) checkConnection(now time.Time) {
-	r := &n.reconnector
-	if r.quarantined == nil || n.guard == nil || n.guardClient.Observer || n.group != nil || n.closed {
+func (p *Pipe) checkConnection(now time.Time) {
+	r := &p.reconnector
+	if r.quarantined == nil || p.guard == nil || p.guardClient.Observer || p.group != nil || p.closed {
 		return
 	}
 	if !now.Before(r.checkAt) {
-		limit := min(max(n.guard.MaxTTL/2, minReconnectLimit), maxReconnectLimit)
+		limit := min(max(p.guard.MaxTTL/2, minReconnectLimit), maxReconnectLimit)
 		interval := min(limit/4, maxIdleCheckInterval)
 		r.checkAt = now.Add(interval)
-		n.detachIfClosed()
-		switch l := n.link; {
+		p.detachIfClosed()
+		switch l := p.link; {
 		case l == nil:
-			if !now.Before(r.dialAt) && n.open(now) {
+			if !now.Before(r.dialAt) && p.open(now) {
 				r.backOff(now, interval, limit)
 			}
-		case l.state != nil && !l.state.Open && n.guardClient.SawOpen:
-			n.spawn(r.quarantined)
+		case l.state != nil && !l.state.Open && p.guardClient.SawOpen:
+			p.spawn(r.quarantined)
 		}
 	}
-	n.wakeBy(r.checkAt, now)
+	p.wakeBy(r.checkAt, now)
 }
 
 // detachIfClosed discards an idle connection that the server has closed while the read loop sleeps. A read loop that is awake
 // notices the end of its connection itself. The caller holds mu.
-func (n *Node) detachIfClosed() {
-	if l := n.link; l != nil && l.reading.role == noReader && n.box.empty() && l.hasEnded() {
-		n.detach()
+func (p *Pipe) detachIfClosed() {
+	if l := p.link; l != nil && l.reading.role == noReader && p.box.empty() && l.hasEnded() {
+		p.detach()
 	}
 }
 

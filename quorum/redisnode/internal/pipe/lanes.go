@@ -1,4 +1,4 @@
-package redisnode
+package pipe
 
 import (
 	"context"
@@ -14,7 +14,7 @@ import (
 
 // WAIT blocks its connection, so on a replicated group a connection carries one batch at a time. If requests keep waiting for
 // distant replicas, the node opens lanes: extra connections to the same server process, which take the next batch while the main
-// connection (Node.link) is busy. This file opens and closes lanes; lanes_order.go decides which connection sends.
+// connection (Pipe.link) is busy. This file opens and closes lanes; lanes_order.go decides which connection sends.
 //
 // To the servers, a lane is just another client. It passes the same identity check and handshakes as the main connection, and
 // confirms each batch with its own WAIT and its own term check; see confirm.go.
@@ -41,7 +41,7 @@ const (
 
 var errOtherProcess = errors.New("the connection leads to another server process than the main connection")
 
-// A laneSet holds the lanes of a main connection. The node's mu guards it.
+// A laneSet holds the lanes of a main connection. The pipe's mu guards it.
 type laneSet struct {
 	// open holds the lanes, oldest first. The oldest idle lane is preferred, so that surplus lanes stay unused and are closed.
 	open []*link
@@ -59,27 +59,27 @@ type laneSet struct {
 
 // noteLaneReply marks the main connection for replacement if l has been marked, and opens a lane if requests keep waiting. It
 // is called after the reply to b has been applied. l is the main connection or one of its lanes. The caller holds mu.
-func (n *Node) noteLaneReply(l *link, b *batch) {
-	if n.group == nil {
+func (p *Pipe) noteLaneReply(l *link, b *batch) {
+	if p.group == nil {
 		return
 	}
-	main, s := n.link, &n.link.lanes
+	main, s := p.link, &p.link.lanes
 	s.blocked = false
 	if l != main && (l.stale || l.outdated) {
 		main.stale, main.outdated = main.stale || l.stale, main.outdated || l.outdated
-		n.openSuccessor(l.heard)
+		p.openSuccessor(l.heard)
 	}
 	if took := l.heard.Sub(b.at); b.plan.Replicas > 0 && (s.fastest == 0 || took < s.fastest) {
 		s.fastest = took
 	}
-	if n.box.live == 0 || n.busyConnections() < len(s.open) {
+	if p.box.live == 0 || p.busyConnections() < len(s.open) {
 		return // no request was waiting, or another connection was idle
 	}
 	if l.heard.Sub(s.waitsSince) > laneDemandWindow {
 		s.waits, s.waitsSince = 0, l.heard
 	}
 	if s.waits++; s.waits >= laneDemand {
-		n.openLane(l.heard)
+		p.openLane(l.heard)
 	}
 }
 
@@ -96,27 +96,27 @@ func (l *link) usableAsLane(now time.Time) bool {
 }
 
 // openLane starts to open a lane, unless one is being opened already. The caller holds mu.
-func (n *Node) openLane(now time.Time) {
-	main := n.link
-	if n.closed || n.cancelLane != nil || len(main.lanes.open) == maxLanes || !main.allowsLanes(now) {
+func (p *Pipe) openLane(now time.Time) {
+	main := p.link
+	if p.closed || p.group.cancelLane != nil || len(main.lanes.open) == maxLanes || !main.allowsLanes(now) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(n.base, n.connector.Timeout())
-	n.cancelLane = cancel
-	n.spawn(func() {
+	ctx, cancel := context.WithTimeout(p.base, p.Connector.Timeout())
+	p.group.cancelLane = cancel
+	p.spawn(func() {
 		defer cancel()
-		p := dial.PinnedTo(main.target)
-		l := n.newLink()
+		progress := dial.PinnedTo(main.target)
+		l := p.newLink()
 		l.main = main
-		n.laneOpened(l, n.connectOnce(ctx, l, p))
+		p.laneOpened(l, p.connectOnce(ctx, l, progress))
 	})
 }
 
 // checkSameProcess returns an error unless cn leads to the same server process as main. It writes nothing.
-func (n *Node) checkSameProcess(ctx context.Context, cn *redis.Conn, main *link) error {
+func (p *Pipe) checkSameProcess(ctx context.Context, cn *redis.Conn, main *link) error {
 	runID, err := conn.ReadRunID(ctx, cn)
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	if err == nil && runID != main.state.RunID {
 		return errOtherProcess
 	}
@@ -124,69 +124,69 @@ func (n *Node) checkSameProcess(ctx context.Context, cn *redis.Conn, main *link)
 }
 
 // laneOpened handles the result of opening the lane l. A failure concerns no request, so it is not reported.
-func (n *Node) laneOpened(l *link, err error) {
-	n.mu.Lock()
-	n.cancelLane = nil
+func (p *Pipe) laneOpened(l *link, err error) {
+	p.mu.Lock()
+	p.group.cancelLane = nil
 	s := &l.main.lanes
 	s.waits = 0
-	use := err == nil && !n.closed && n.link == l.main
+	use := err == nil && !p.closed && p.link == l.main
 	if use {
 		s.open = append(s.open, l)
-		n.spawn(func() { n.readLoop(l) })
+		p.spawn(func() { p.readLoop(l) })
 	} else {
 		// The server may have reached maxclients. The backoff also closes the other lanes, which leaves room for connections
 		// that this or another client cannot do without.
 		s.retryAt = time.Now().Add(laneBackoff)
 	}
-	n.pruneLanes(time.Now())
-	n.mu.Unlock()
+	p.pruneLanes(time.Now())
+	p.mu.Unlock()
 	if !use {
 		l.Close()
 		return
 	}
-	n.sendMore(true)
+	p.sendMore(true)
 }
 
 // pruneLanes closes the idle lanes that are no longer usable, and sets the timer for its next call. The caller holds mu.
-func (n *Node) pruneLanes(now time.Time) {
-	if n.link == nil || n.closed {
+func (p *Pipe) pruneLanes(now time.Time) {
+	if p.link == nil || p.closed {
 		return
 	}
-	for _, l := range slices.Clone(n.link.lanes.open) {
+	for _, l := range slices.Clone(p.link.lanes.open) {
 		switch {
 		case !l.box.idle():
-			n.wakeBy(now.Add(laneIdleTime), now)
+			p.wakeBy(now.Add(laneIdleTime), now)
 		case l.usableAsLane(now):
-			n.wakeBy(l.heard.Add(laneIdleTime), now)
+			p.wakeBy(l.heard.Add(laneIdleTime), now)
 		default:
-			n.closeLane(l)
+			p.closeLane(l)
 		}
 	}
 }
 
 // closeLane stops using the lane l, and closes it in the background. No batch may be in flight on l. The caller holds mu.
-func (n *Node) closeLane(l *link) {
+func (p *Pipe) closeLane(l *link) {
 	s := &l.main.lanes
 	s.open = slices.DeleteFunc(s.open, func(other *link) bool { return other == l })
-	n.spawn(l.Close)
+	p.spawn(l.Close)
 }
 
 // dropLane closes the broken lane l, and fails and returns its requests in flight. The caller holds mu.
-func (n *Node) dropLane(l *link, why error) []*request {
+func (p *Pipe) dropLane(l *link, why error) []*request {
 	now := time.Now()
-	lost := n.failInFlight(nil, &l.box, why)
-	n.closeLane(l)
+	lost := p.failInFlight(nil, &l.box, why)
+	p.closeLane(l)
 	l.main.lanes.blocked, l.main.lanes.retryAt = false, now.Add(laneBackoff)
-	n.wakeBy(now, now) // the timer may have been set for this lane, although another connection is silent too
+	p.wakeBy(now, now) // the timer may have been set for this lane, although another connection is silent too
 	return lost
 }
 
 // closeLanes closes the lanes of main, and cancels the opening of another. No batch may be in flight. The caller holds mu.
-func (n *Node) closeLanes(main *link) {
-	if n.cancelLane != nil {
-		n.cancelLane()
+func (p *Pipe) closeLanes(main *link) {
+	if p.group != nil && p.group.cancelLane != nil {
+		p.group.cancelLane()
 	}
 	for len(main.lanes.open) > 0 {
-		n.closeLane(main.lanes.open[0])
+		p.closeLane(main.lanes.open[0])
 	}
 }

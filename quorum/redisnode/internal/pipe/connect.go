@@ -1,19 +1,16 @@
-package redisnode
+package pipe
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
-	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/conn"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
-	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
 // Connections are opened in the background, independently of the requests that need them: opening a connection takes up to
@@ -40,6 +37,16 @@ const (
 	rejectionBackoff = 100 * time.Millisecond
 )
 
+// opening is the state of the attempts to connect. The pipe's mu guards it, except goroutines.
+type opening struct {
+	// attempts are the connections that are being opened, oldest first.
+	attempts   []*attempt
+	goroutines atomic.Int32
+	rejections rejections
+	// hint is advice about the probable reason why no connection can be opened, or "".
+	hint string
+}
+
 // An attempt is the opening of one connection.
 type attempt struct {
 	began    time.Time
@@ -49,57 +56,57 @@ type attempt struct {
 
 // open starts a connection attempt, unless the previous attempt is too recent or too many are running. It reports whether
 // it has started one. The caller holds mu.
-func (n *Node) open(now time.Time) bool {
-	running, interval := len(n.attempts), nextAttemptAfter
+func (p *Pipe) open(now time.Time) bool {
+	running, interval := len(p.opening.attempts), nextAttemptAfter
 	if running == 1 {
 		interval = secondAttemptAfter
 	}
-	if n.closed || n.attemptGoroutines.Load() >= maxAttemptGoroutines || running > 0 && now.Sub(n.attempts[running-1].began) < interval {
+	if p.closed || p.opening.goroutines.Load() >= maxAttemptGoroutines || running > 0 && now.Sub(p.opening.attempts[running-1].began) < interval {
 		return false
 	}
 	if running > 0 {
-		n.source.Failed(n.attempts[running-1].progress.Target(), "")
+		p.Source.Failed(p.opening.attempts[running-1].progress.Target(), "")
 	}
 	if running == maxAttempts {
-		n.attempts[1].cancel()
-		n.attempts = slices.Delete(n.attempts, 1, 2)
+		p.opening.attempts[1].cancel()
+		p.opening.attempts = slices.Delete(p.opening.attempts, 1, 2)
 	}
-	ctx, cancel := context.WithTimeout(n.base, n.connector.Timeout())
+	ctx, cancel := context.WithTimeout(p.base, p.Connector.Timeout())
 	a := &attempt{began: now, cancel: cancel}
-	n.attempts = append(n.attempts, a)
-	n.attemptGoroutines.Add(1)
-	n.spawn(func() {
-		defer n.attemptGoroutines.Add(-1)
+	p.opening.attempts = append(p.opening.attempts, a)
+	p.opening.goroutines.Add(1)
+	p.spawn(func() {
+		defer p.opening.goroutines.Add(-1)
 		defer cancel()
-		if l, err := n.connect(ctx, &a.progress); err != nil {
-			n.connectFailed(a, err)
+		if l, err := p.connect(ctx, &a.progress); err != nil {
+			p.connectFailed(a, err)
 		} else {
-			n.connected(l)
+			p.connected(l)
 		}
 	})
 	return true
 }
 
 // connected makes l the node's connection, or closes l if the node already has a usable connection.
-func (n *Node) connected(l *link) {
-	n.dropSilentLinks(l)
-	n.mu.Lock()
-	for _, a := range n.attempts {
+func (p *Pipe) connected(l *link) {
+	p.dropSilentLinks(l)
+	p.mu.Lock()
+	for _, a := range p.opening.attempts {
 		a.cancel()
 	}
-	n.attempts, n.hint, n.rejections = nil, "", rejections{}
-	n.health.connectErr, n.health.termErr = nil, nil
-	use := !n.closed && n.successor == nil && (n.link == nil || n.link.outdated)
+	p.opening.attempts, p.opening.hint, p.opening.rejections = nil, "", rejections{}
+	p.health.connectErr, p.health.termErr = nil, nil
+	use := !p.closed && p.replacement.successor == nil && (p.link == nil || p.link.outdated)
 	if use {
-		n.successor = l
-		n.promoteSuccessor(time.Now())
+		p.replacement.successor = l
+		p.promoteSuccessor(time.Now())
 	}
-	n.mu.Unlock()
+	p.mu.Unlock()
 	if !use {
 		l.Close()
 		return
 	}
-	n.sendMore(true)
+	p.sendMore(true)
 }
 
 // dropSilentLinks drops every connection on which a reply has been pending for suspectAfter. It is called with a connection
@@ -107,37 +114,37 @@ func (n *Node) connected(l *link) {
 //
 // If a lane is silent and the main connection has had no recent reply, the main connection is dropped too, so that opened
 // replaces it. Both may lead to a primary that has vanished, and to find that out would take another suspectAfter.
-func (n *Node) dropSilentLinks(opened *link) {
+func (p *Pipe) dropSilentLinks(opened *link) {
 	for {
 		now := time.Now()
-		n.mu.Lock()
-		silence, l := n.silence(now)
+		p.mu.Lock()
+		silence, l := p.silence(now)
 		if silence >= suspectAfter && l.main != nil && now.Sub(l.main.heard) >= recently {
 			l, opened.lanes.retryAt = l.main, now.Add(laneBackoff)
 		}
-		n.mu.Unlock()
+		p.mu.Unlock()
 		if silence < suspectAfter {
 			return
 		}
-		n.drop(l, errSilent)
+		p.drop(l, errSilent)
 	}
 }
 
 // connectFailed records a failed attempt. If the node has neither a connection nor another attempt, all waiting requests
 // fail.
-func (n *Node) connectFailed(a *attempt, err error) {
+func (p *Pipe) connectFailed(a *attempt, err error) {
 	var lost []*request
-	n.mu.Lock()
-	if i := slices.Index(n.attempts, a); i >= 0 { // a canceled attempt is no longer in the list
-		n.attempts = slices.Delete(n.attempts, i, i+1)
-		n.noteConnectError(err)
-		n.rejections.add(err, time.Now())
-		n.health.connectErr = err
-		if len(n.attempts) == 0 && n.link == nil {
-			lost = n.failAll(n.box.takeWaiting(), err)
+	p.mu.Lock()
+	if i := slices.Index(p.opening.attempts, a); i >= 0 { // a canceled attempt is no longer in the list
+		p.opening.attempts = slices.Delete(p.opening.attempts, i, i+1)
+		p.noteConnectError(err)
+		p.opening.rejections.add(err, time.Now())
+		p.health.connectErr = err
+		if len(p.opening.attempts) == 0 && p.link == nil {
+			lost = p.failAll(p.box.takeWaiting(), err)
 		}
 	}
-	n.mu.Unlock()
+	p.mu.Unlock()
 	deliverAnswers(lost)
 }
 
@@ -169,96 +176,72 @@ func (r *rejections) current() error {
 
 // noteConnectError keeps the advice in err, to add it to the errors of requests that time out during later attempts. The
 // caller holds mu.
-func (n *Node) noteConnectError(err error) {
-	n.hint = ""
+func (p *Pipe) noteConnectError(err error) {
+	p.opening.hint = ""
 	if advised, is := errors.AsType[*dial.AdvisedError](err); is {
-		n.hint = advised.Advice
+		p.opening.hint = advised.Advice
 	} else if d, is := explain.ClassifyLookup(err); is {
-		n.hint = d.Advice
+		p.opening.hint = d.Advice
 	}
 }
 
 // notConnected is the error of a request whose deadline has passed while the node had no connection. The caller holds mu.
-func (n *Node) notConnected(now time.Time) error {
+func (p *Pipe) notConnected(now time.Time) error {
 	err := fmt.Errorf("no connection was ready: %w", context.DeadlineExceeded)
 	progress := new(dial.Progress)
-	if len(n.attempts) > 0 {
-		a := n.attempts[0]
+	if len(p.opening.attempts) > 0 {
+		a := p.opening.attempts[0]
 		progress = &a.progress
 		err = fmt.Errorf("no connection was ready: %s has not finished after %v, and continues in the background (DialTimeout is %v): %w",
-			a.progress.Current(), now.Sub(a.began).Round(time.Millisecond), n.connector.Options.DialTimeout, context.DeadlineExceeded)
+			a.progress.Current(), now.Sub(a.began).Round(time.Millisecond), p.Connector.Options.DialTimeout, context.DeadlineExceeded)
 	}
-	if n.hint != "" {
-		err = &dial.AdvisedError{Err: err, Advice: n.hint}
+	if p.opening.hint != "" {
+		err = &dial.AdvisedError{Err: err, Advice: p.opening.hint}
 	}
 	return progress.Attribute(err)
 }
 
 // connect opens a connection. If a server fails the handshake and the source knows another one, it tries that. It records
-// each step in p.
-func (n *Node) connect(ctx context.Context, p *dial.Progress) (*link, error) {
+// each step with progress.
+func (p *Pipe) connect(ctx context.Context, progress *dial.Progress) (*link, error) {
 	for tries := 1; ; tries++ {
-		l := n.newLink()
-		err := n.connectOnce(ctx, l, p)
+		l := p.newLink()
+		err := p.connectOnce(ctx, l, progress)
 		if err == nil {
 			return l, nil
 		}
-		reachedServer := !p.Current().IsDialing() && !errors.Is(ctx.Err(), context.Canceled)
-		if !reachedServer || !n.source.Failed(p.Target(), explain.ServerReply(err)) || tries == dial.MaxCandidates || ctx.Err() != nil {
-			return nil, p.Attribute(err)
+		reachedServer := !progress.Current().IsDialing() && !errors.Is(ctx.Err(), context.Canceled)
+		if !reachedServer || !p.Source.Failed(progress.Target(), explain.ServerReply(err)) || tries == dial.MaxCandidates || ctx.Err() != nil {
+			return nil, progress.Attribute(err)
 		}
 	}
 }
 
-// connectOnce connects the new link l to one server.
-func (n *Node) connectOnce(ctx context.Context, l *link, p *dial.Progress) error {
-	var state *quorum.GuardState
-	err := n.connector.Open(ctx, &l.Conn, p, conn.Hooks{
-		Handshake: func(ctx context.Context, cn *redis.Conn) (err error) {
-			l.target = p.Target()
-			state, err = n.prepare(ctx, l, cn)
-			return err
-		},
-		CredentialsChanged: func() { n.credentialsChanged(l) },
-	})
-	if err != nil {
-		return err
-	}
-	l.decoder = wire.NewDecoder(l.Socket)
-	l.heard, l.termCheckedAt = l.Opened, l.Opened
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if state != nil {
-		n.noteGuardState(l, state)
-		n.health.noteGuard(state, l.Sample.Node)
-	} else {
-		n.checkDeployment(nil)
+// Dial opens a network connection in advance, and keeps it for the next attempt.
+func (p *Pipe) Dial(ctx context.Context) error {
+	if err := p.Connector.Dialer.DialAhead(ctx, p.Connector.Options.Network, p.Connector.Options.Addr); err != nil {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.noteConnectError(err)
+		return p.failure(&unsentError{err})
 	}
 	return nil
 }
 
-// prepare runs a group's handshake and the restart guard's handshake on cn, the authenticated connection of l.
-// A lane also has to pass checkSameProcess. The returned state is nil if the restart guard is off.
-func (n *Node) prepare(ctx context.Context, l *link, cn *redis.Conn) (*quorum.GuardState, error) {
-	if l.main != nil {
-		if err := n.checkSameProcess(ctx, cn, l.main); err != nil {
-			return nil, &dial.LayerError{Err: err}
-		}
-	}
-	if n.group != nil {
-		if err := n.group.handshake(ctx, n, l, cn); err != nil {
-			return nil, &dial.LayerError{Err: err}
-		}
-	}
-	n.mu.Lock()
-	guard := n.guard
-	n.mu.Unlock()
-	if guard == nil {
-		return nil, nil // without a guard there is no state
-	}
-	state, err := n.guardHandshake(ctx, cn, guard)
+// Connect opens a connection for announcements. It is marked as outdated whenever the main connection is replaced.
+func (p *Pipe) Connect(ctx context.Context) (c *conn.Conn, isOutdated func() bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, p.Connector.Timeout())
+	defer cancel()
+	l, err := p.connect(ctx, new(dial.Progress))
 	if err != nil {
-		return nil, &dial.LayerError{Err: explain.GuardHandshake(ctx, cn, n.keys.MetaKey, err)}
+		return nil, nil, err
 	}
-	return state, nil
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.subscription = l
+	return &l.Conn, func() bool {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		return l.outdated
+	}, nil
 }

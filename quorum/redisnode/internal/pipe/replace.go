@@ -1,4 +1,4 @@
-package redisnode
+package pipe
 
 import (
 	"context"
@@ -22,97 +22,106 @@ const (
 	maxReplaceBackoff = 2 * time.Second
 )
 
+// replacement is the state of the replacement of the main connection. The pipe's mu guards it.
+type replacement struct {
+	// successor is an open connection that takes over as soon as the main connection is idle, or nil.
+	successor *link
+	// at is the earliest time for the next replacement: backoff after the previous one.
+	at      time.Time
+	backoff time.Duration
+}
+
 // noteRejection marks l for replacement if a new connection might avoid the error reply. wholeBatch means that the script
 // did not run at all. The caller holds mu.
-func (n *Node) noteRejection(l *link, reply string, wholeBatch bool) {
+func (p *Pipe) noteRejection(l *link, reply string, wholeBatch bool) {
 	code := explain.Classify(wire.ServerError(reply)).Code
 	switch {
 	case explain.IsWrongServer(code):
-	case code == "NOPERM" && n.connector.HasCredentialsProvider():
+	case code == "NOPERM" && p.Connector.HasCredentialsProvider():
 	case (code == "ERR" || code == "") && wholeBatch: // as from a proxy that has lost its server
 	default:
 		return
 	}
-	n.leave(l, reply)
+	p.leave(l, reply)
 }
 
 // leave starts to replace l because of an error reply, or with "" because its server lacks replicas. The caller holds mu.
-func (n *Node) leave(l *link, reply string) {
-	n.source.Failed(l.target, reply)
-	if n.keys.Tag != "" {
-		n.group.noteClusterDown(n, l.target, reply)
+func (p *Pipe) leave(l *link, reply string) {
+	p.Source.Failed(l.target, reply)
+	if p.Keys.Tag != "" {
+		p.group.noteClusterDown(p, l.target, reply)
 		if explain.Code(reply) == "MOVED" && !l.slotMoved {
 			// The slot has a new owner, so the backoff that has grown during the migration would only prolong the outage.
-			l.slotMoved, n.replaceAt = true, time.Time{}
+			l.slotMoved, p.replacement.at = true, time.Time{}
 		}
 	}
 	l.outdated = true
-	n.openSuccessor(time.Now())
+	p.openSuccessor(time.Now())
 }
 
 // credentialsChanged marks l for replacement. The replacement starts at once, because by the time of the next request the
 // server may have revoked the old credentials.
-func (n *Node) credentialsChanged(l *link) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
+func (p *Pipe) credentialsChanged(l *link) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	l.outdated = true
-	n.openSuccessor(time.Now())
+	p.openSuccessor(time.Now())
 }
 
 // openSuccessor starts to open a new connection if the current connection is marked for replacement, as soon as the backoff
 // allows. If the attempt fails, the next request triggers a new attempt. The caller holds mu.
-func (n *Node) openSuccessor(now time.Time) {
-	if n.link == nil || !n.link.outdated || n.successor != nil {
+func (p *Pipe) openSuccessor(now time.Time) {
+	if p.link == nil || !p.link.outdated || p.replacement.successor != nil {
 		return
 	}
-	if now.Before(n.replaceAt) {
-		n.wakeBy(n.replaceAt, now)
+	if now.Before(p.replacement.at) {
+		p.wakeBy(p.replacement.at, now)
 		return
 	}
-	if !n.open(now) {
+	if !p.open(now) {
 		return
 	}
-	if now.Sub(n.replaceAt) > maxReplaceBackoff {
-		n.replaceBackoff = 0 // the previous replacement has lasted, so restart the backoff
+	if now.Sub(p.replacement.at) > maxReplaceBackoff {
+		p.replacement.backoff = 0 // the previous replacement has lasted, so restart the backoff
 	}
-	n.replaceBackoff = min(max(2*n.replaceBackoff, minReplaceBackoff), maxReplaceBackoff)
-	n.replaceAt = now.Add(n.replaceBackoff)
+	p.replacement.backoff = min(max(2*p.replacement.backoff, minReplaceBackoff), maxReplaceBackoff)
+	p.replacement.at = now.Add(p.replacement.backoff)
 }
 
-// promoteSuccessor switches to n.successor, if it exists and the current connection is idle, and starts its
+// promoteSuccessor switches to the successor, if it exists and the current connection is idle, and starts its
 // goroutines. The first connection also arrives as a successor. The caller holds mu.
-func (n *Node) promoteSuccessor(now time.Time) {
-	l := n.successor
-	if l == nil || n.closed || n.link != nil && (n.writing || !n.idle()) {
+func (p *Pipe) promoteSuccessor(now time.Time) {
+	l := p.replacement.successor
+	if l == nil || p.closed || p.link != nil && (p.writing || !p.idle()) {
 		return
 	}
-	if n.link != nil {
-		n.detach()
-		n.replaceSubscription()
+	if p.link != nil {
+		p.detach()
+		p.replaceSubscription()
 	}
-	n.link, n.successor = l, nil
-	n.hasConnected = true
-	n.checkInstallation(n.primary.Swap(l.target), l.target)
-	n.offset = wire.Offset{} // the connection may lead to another server, with another clock
-	n.offset.Learn(l.Sample)
-	n.box.distance = l.Sample.Width()
-	n.startLoops(l)
-	n.openSuccessor(now) // the credentials may have changed again
+	p.link, p.replacement.successor = l, nil
+	p.hasConnected = true
+	p.checkInstallation(p.primary.Swap(l.target), l.target)
+	p.offset = wire.Offset{} // the connection may lead to another server, with another clock
+	p.offset.Learn(l.Sample)
+	p.box.distance = l.Sample.Width()
+	p.startLoops(l)
+	p.openSuccessor(now) // the credentials may have changed again
 }
 
 // replaceSubscription marks the connection for announcements for replacement, since it may lead to the same wrong server
 // as the connection for requests did. The caller holds mu.
-func (n *Node) replaceSubscription() {
-	if n.subscription != nil {
-		n.subscription.outdated = true
+func (p *Pipe) replaceSubscription() {
+	if p.subscription != nil {
+		p.subscription.outdated = true
 	}
 }
 
 // MoveFrom replaces the connection to current, but only with a connection to another primary that has enough replicas.
-func (n owner) MoveFrom(current *lookup.Candidate) {
-	ctx, cancel := context.WithTimeout(n.base, n.connector.Timeout())
+func (p *Pipe) MoveFrom(current *lookup.Candidate) {
+	ctx, cancel := context.WithTimeout(p.base, p.Connector.Timeout())
 	defer cancel()
-	l, err := n.connect(ctx, new(dial.Progress))
+	l, err := p.connect(ctx, new(dial.Progress))
 	if err != nil {
 		return // the next refresh tries again
 	}
@@ -120,13 +129,13 @@ func (n owner) MoveFrom(current *lookup.Candidate) {
 		l.Close()
 		return
 	}
-	n.mu.Lock()
-	if n.link != nil && n.link.target == current {
-		n.link.outdated = true
+	p.mu.Lock()
+	if p.link != nil && p.link.target == current {
+		p.link.outdated = true
 	}
-	n.mu.Unlock()
-	n.connected(l)
+	p.mu.Unlock()
+	p.connected(l)
 }
 
 // Primary returns the target of the latest connection for requests, or nil if the address is fixed.
-func (n owner) Primary() *lookup.Candidate { return n.primary.Load() }
+func (p *Pipe) Primary() *lookup.Candidate { return p.primary.Load() }

@@ -1,4 +1,4 @@
-package redisnode
+package pipe
 
 import (
 	"time"
@@ -27,7 +27,7 @@ type link struct {
 	// settled holds the requests whose reply is being handled. Only the current reader uses it.
 	settled []*request
 
-	// The node's mu guards the remaining fields.
+	// The pipe's mu guards the remaining fields.
 
 	// batches counts the batches that have been written.
 	batches wire.BatchNumber
@@ -64,11 +64,11 @@ type link struct {
 
 // connections yields the main connection and its lanes, each with the outbox that holds its batches in flight. The caller
 // holds mu.
-func (n *Node) connections(yield func(*link, *outbox) bool) {
-	if n.link == nil || !yield(n.link, &n.box) {
+func (p *Pipe) connections(yield func(*link, *outbox) bool) {
+	if p.link == nil || !yield(p.link, &p.box) {
 		return
 	}
-	for _, l := range n.link.lanes.open {
+	for _, l := range p.link.lanes.open {
 		if !yield(l, &l.box) {
 			return
 		}
@@ -76,8 +76,8 @@ func (n *Node) connections(yield func(*link, *outbox) bool) {
 }
 
 // boxOf returns the outbox that holds the batches in flight on l, or nil if the node does not use l. The caller holds mu.
-func (n *Node) boxOf(l *link) *outbox {
-	for open, box := range n.connections {
+func (p *Pipe) boxOf(l *link) *outbox {
+	for open, box := range p.connections {
 		if open == l {
 			return box
 		}
@@ -86,16 +86,16 @@ func (n *Node) boxOf(l *link) *outbox {
 }
 
 // awaited returns the oldest batch in flight on l, or nil. The caller holds mu.
-func (n *Node) awaited(l *link) *batch {
-	if box := n.boxOf(l); box != nil && !box.idle() {
+func (p *Pipe) awaited(l *link) *batch {
+	if box := p.boxOf(l); box != nil && !box.idle() {
 		return box.flight[0]
 	}
 	return nil
 }
 
 // busyConnections returns the number of connections that have a batch in flight. The caller holds mu.
-func (n *Node) busyConnections() (busy int) {
-	for _, box := range n.connections {
+func (p *Pipe) busyConnections() (busy int) {
+	for _, box := range p.connections {
 		if !box.idle() {
 			busy++
 		}
@@ -104,7 +104,7 @@ func (n *Node) busyConnections() (busy int) {
 }
 
 // idle reports whether no batch is in flight on any connection. The caller holds mu.
-func (n *Node) idle() bool { return n.busyConnections() == 0 }
+func (p *Pipe) idle() bool { return p.busyConnections() == 0 }
 
 // signal wakes writeLoop to write the batches that are ready.
 func (l *link) signal() {
@@ -116,7 +116,7 @@ func (l *link) signal() {
 
 // unusable reports whether an idle connection must not carry another batch. This includes a connection that has stayed
 // unused well past ConnMaxLifetime, because a NAT gateway or load balancer may have dropped it silently. The caller holds
-// the node's mu.
+// the pipe's mu.
 func (l *link) unusable(now time.Time) bool {
 	return l.stale || l.IdleTooLong(now.Sub(l.heard)) || !l.outdated && l.FarTooOld(now) ||
 		(l.unread || now.Sub(l.heard) > quietBeforeCheck) && l.hasEnded()
@@ -124,7 +124,7 @@ func (l *link) unusable(now time.Time) bool {
 
 // hasUnreadData reports whether a connection that has been quiet has data or an EOF waiting to be read. It asks the kernel
 // at most once per quietBeforeCheck: with hundreds of callers, a system call per request took a third of the client's CPU
-// time. The caller holds the node's mu.
+// time. The caller holds the pipe's mu.
 func (l *link) hasUnreadData(now time.Time) bool {
 	if now.Sub(l.heard) <= quietBeforeCheck {
 		return false
@@ -137,17 +137,17 @@ func (l *link) hasUnreadData(now time.Time) bool {
 
 // startLoops starts, in the node's errgroup, the two goroutines that carry the batches of all callers on l. The caller holds
 // mu.
-func (n *Node) startLoops(l *link) {
-	n.spawn(func() { l.writeLoop(n) })
-	n.spawn(func() { n.readLoop(l) })
+func (p *Pipe) startLoops(l *link) {
+	p.spawn(func() { l.writeLoop(p) })
+	p.spawn(func() { p.readLoop(l) })
 }
 
 // writeLoop is the writer goroutine of a connection. It writes batches when signaled, until the connection is closed.
-func (l *link) writeLoop(n *Node) {
+func (l *link) writeLoop(p *Pipe) {
 	for {
 		select {
 		case <-l.wake:
-			n.sendMore(true)
+			p.sendMore(true)
 		case <-l.Gone:
 			return
 		}
@@ -155,8 +155,8 @@ func (l *link) writeLoop(n *Node) {
 }
 
 // newLink returns a link that is not open yet.
-func (n *Node) newLink() *link {
+func (p *Pipe) newLink() *link {
 	l := &link{wake: make(chan struct{}, 1)}
-	l.reading.resume, l.encoder.Keys = make(chan struct{}, 1), n.keys
+	l.reading.resume, l.encoder.Keys = make(chan struct{}, 1), p.Keys
 	return l
 }
