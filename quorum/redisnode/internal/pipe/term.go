@@ -63,7 +63,7 @@ func (p *Pipe) noteTerm(l *link, t terms.Check) {
 
 // watchTerm runs term.lua periodically while no requests run it, until the node is closed. An idle node thus follows a
 // failover and starts the quarantine without delay. It also notices when a promoted replica that works alone (the heir; see
-// internal/lua/term.lua) has a replica again, and refreshes the timestamp that a future heir needs.
+// lua/term.lua) has a replica again, and refreshes the timestamp that a future heir needs.
 func (g *group) watchTerm(p *Pipe) {
 	ticker := time.NewTicker(termCheckInterval)
 	defer ticker.Stop()
