@@ -82,7 +82,7 @@ type laneClient struct {
 	mu sync.Mutex
 	// target is where new connections lead. While it is "", dials hang.
 	target string
-	taps  []*tap
+	taps   []*tap
 }
 
 // newTappedClient returns a client that has no lane yet. configure may be nil.

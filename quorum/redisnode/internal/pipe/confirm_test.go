@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/internal/terms"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
 )
 
 func TestTimeout_BlamesReplicasOnlyIfTheyHadTheirTime(t *testing.T) {
@@ -23,6 +24,7 @@ func TestTimeout_BlamesReplicasOnlyIfTheyHadTheirTime(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			now := time.Now()
 			p := pipeWithLanes(t, now)
+			p.Explainer.Topology = explain.Group
 			p.box.send(new(batch), now.Add(-tc.blocked))
 			if p.link.inWait = true; tc.failedBefore {
 				p.health.unconfirmedAt = now

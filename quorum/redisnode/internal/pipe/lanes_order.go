@@ -104,7 +104,7 @@ func (r *request) runsAlone() bool { return !r.pooled || r.op.Kind.ConcernsGuard
 // nextOnLane is the part of [Pipe.next] for the idle lane l. Lanes share the writer goroutine of the main connection. The caller
 // holds mu.
 func (p *Pipe) nextOnLane(l *link, now time.Time, mayBlock bool) *batch {
-	if !mayBlock && (!l.Buffered || p.box.nextIsLarge()) {
+	if !mayBlock && p.writeMayBlock(l, &l.box) {
 		p.link.signal()
 		return nil
 	}

@@ -40,11 +40,17 @@ func (p *Pipe) next(now time.Time, mayBlock bool) (*link, *batch) {
 			p.wakeBy(due, now)
 		}
 		return nil, nil
-	case !mayBlock && (!l.Buffered || p.box.nextIsLarge() || !p.box.idle() && !p.box.light()):
+	case !mayBlock && p.writeMayBlock(l, &p.box):
 		l.signal()
 		return nil, nil
 	}
 	return l, p.takeBatch(l, now)
+}
+
+// writeMayBlock reports whether the socket's buffers may lack room for the next batch. inFlight holds the batches in flight on l.
+// The caller holds mu.
+func (p *Pipe) writeMayBlock(l *link, inFlight *outbox) bool {
+	return !l.Buffered || p.box.nextIsLarge() || !inFlight.idle() && !inFlight.light()
 }
 
 // currentLink returns the main connection. If there is no usable one, it starts to open one and returns nil. It also returns
