@@ -15,7 +15,7 @@ import (
 // application that has become idle would report the failure forever.
 const symptomLifetime = 30 * time.Second
 
-// health holds the observations from which [Node.Health] is computed. No request depends on them. The pipe's mu guards it.
+// health holds the observations from which [Pipe.Health] is computed. No request depends on them. The pipe's mu guards it.
 type health struct {
 	// connectErr is the error of the latest attempt to connect, and termErr that of the latest term check on a connection. A new
 	// connection resets both.
