@@ -92,7 +92,7 @@ func oneOf[T any](w *scriptWorkload, choices ...T) T { return choices[w.IntN(len
 
 // passTime advances now, sometimes far enough for keys, waiters or counters to expire.
 func (w *scriptWorkload) passTime() time.Duration {
-	passed := oneOf[time.Duration](w, 0, 0, 1, 1, 1, 20, 20, 150, 150, 700, 5000) * time.Millisecond
+	passed := time.Duration(oneOf(w, 0, 0, 1, 1, 1, 20, 20, 150, 150, 700, 5000)) * time.Millisecond
 	w.now += passed
 	return passed
 }
