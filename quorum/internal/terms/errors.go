@@ -3,6 +3,7 @@ package terms
 import (
 	"fmt"
 
+	"github.com/quorumlock/quorumlock/internal/advice"
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
@@ -53,11 +54,11 @@ func (e *ReplicasError) Error() string {
 func (e *ReplicasError) Advice(declared int) string {
 	switch e.Problem {
 	case TooManyOnline:
-		return quorum.ExtraReplicasAdvice(e.Have)
+		return advice.ExtraReplicas(e.Have)
 	case SharedAddress:
-		return quorum.SharedAddressAdvice
+		return advice.SharedAddress
 	}
-	return quorum.MissingReplicasAdvice(declared)
+	return advice.MissingReplicas(declared)
 }
 
 // ErrNewTerm is the error of a request that was executed just when the group began a new term, as after a failover.

@@ -65,9 +65,9 @@ const (
 	maxWait = quorum.MaxTimeout * 4 / 5
 	// minWait is the least time that WAIT gets. A caller whose own time is nearly up says nothing about the replicas.
 	minWait = 50 * time.Millisecond
-	// probeWait bounds the one WAIT for all working replicas that follows a probe. If one of them has just died, renewals are
+	// replicaProbeWait bounds the one WAIT for all working replicas that follows a probe. If one of them has just died, renewals are
 	// delayed by that time.
-	probeWait = 50 * time.Millisecond
+	replicaProbeWait = 50 * time.Millisecond
 	// maxRetries limits how often an operation is sent again because the term has changed or is pending. A probe takes two.
 	maxRetries = 3
 )
@@ -83,8 +83,8 @@ type Plan struct {
 	// Replicas and Timeout are the arguments of WAIT. If Replicas is 0, the dummy write and WAIT are left out.
 	Replicas int
 	Timeout  time.Duration
-	// ForProbe is true if WAIT has the arguments that suit a new probe.
-	ForProbe bool
+	// ForReplicaProbe is true if WAIT has the arguments that suit a new probe.
+	ForReplicaProbe bool
 }
 
 // With returns the plan for a batch that also has op. before is the connection's latest check.
@@ -102,10 +102,10 @@ func (p Plan) With(op *quorum.Op, timeout time.Duration, before Check) Plan {
 	return p
 }
 
-// WithProbe returns the plan for the first batch after term.lua has written a probe. Only old links verify the probe, and a new
+// WithReplicaProbe returns the plan for the first batch after term.lua has written a probe. Only old links verify the probe, and a new
 // link may acknowledge first. So that batch waits for all replicas, but briefly. The number that it needs stays the same.
-func (p Plan) WithProbe(before Check) Plan {
-	p.ForProbe, p.Replicas, p.Timeout = true, max(before.Working, before.Needed), probeWait
+func (p Plan) WithReplicaProbe(before Check) Plan {
+	p.ForReplicaProbe, p.Replicas, p.Timeout = true, max(before.Working, before.Needed), replicaProbeWait
 	return p
 }
 
@@ -160,7 +160,7 @@ func Judge(p Plan, before Check, c *Confirmation, declared int) Outcome {
 		return Outcome{Retry: true}
 	case c.WaitErr != nil:
 		return Outcome{Err: c.WaitErr}
-	case c.Acknowledged < p.Needed && p.ForProbe:
+	case c.Acknowledged < p.Needed && p.ForReplicaProbe:
 		return Outcome{Retry: true} // the replicas have not had the usual time
 	case c.Acknowledged < p.Needed:
 		return Outcome{Err: &ReplicasError{Problem: TooFewConfirmed, Want: p.Needed}}

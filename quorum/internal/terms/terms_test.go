@@ -45,8 +45,8 @@ func TestPlan_ConfirmsWhatCallersRelyOn(t *testing.T) {
 			t.Errorf("%s: the plan is %+v, want %+v", name, got, tc.want)
 		}
 	}
-	want := Plan{ChecksTerm: true, Needed: 2, Replicas: 3, Timeout: 50 * ms, ForProbe: true}
-	if got := waits(time.Second).WithProbe(Check{Needed: 2, Working: 3}); got != want {
+	want := Plan{ChecksTerm: true, Needed: 2, Replicas: 3, Timeout: 50 * ms, ForReplicaProbe: true}
+	if got := waits(time.Second).WithReplicaProbe(Check{Needed: 2, Working: 3}); got != want {
 		t.Errorf("after a probe, the plan is %+v, want %+v", got, want)
 	}
 }
@@ -70,7 +70,7 @@ func TestJudge_CountsOnlyConfirmedBatchesOfOneTerm(t *testing.T) {
 	}{
 		"confirmed in one term":          {func(*batch) {}, "counts", "counts"},
 		"one acknowledgement too few":    {func(b *batch) { b.Acknowledged = 1 }, "fails", "fails"},
-		"too few in the time of a probe": {func(b *batch) { b.Acknowledged, b.ForProbe = 1, true }, "resent", "resent"},
+		"too few in the time of a probe": {func(b *batch) { b.Acknowledged, b.ForReplicaProbe = 1, true }, "resent", "resent"},
 		"WAIT has failed":                {func(b *batch) { b.WaitErr = errors.New("NOPERM") }, "fails", "fails"},
 		"the term check has failed":      {func(b *batch) { b.CheckErr = errors.New("READONLY") }, "fails", "fails"},
 		"term.lua was not cached":        {func(b *batch) { b.CheckErr = errors.New("NOSCRIPT no") }, "resent", "resent"},

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/advice"
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
@@ -14,7 +15,7 @@ import (
 // declareGroup returns the fix for a node that belongs to a group, but is declared as a single server.
 func (s nodeFacts) declareGroup() string {
 	if s.NoInfoInScripts {
-		return quorum.UnsupportedGroupAdvice
+		return advice.UnsupportedGroup
 	}
 	how := "pass its client to redlock.NewWithClients with the number of replicas"
 	if len(s.GroupURLs) > 0 && !strings.Contains(s.GroupURLs[0], "://FailoverClient") { // go-redis Sentinel clients have no real address
@@ -101,9 +102,9 @@ func canConfirm(s nodeFacts) []Finding {
 		return finding(Fault, "info", "the Redis user cannot run INFO, which a replicated group needs to notice failovers", risk,
 			"grant the user +info; if the service has no INFO, use another service or independent servers")
 	case s.NoInfoInScripts:
-		return finding(Fault, "info", noInfoInScripts, risk, quorum.UnsupportedGroupAdvice)
+		return finding(Fault, "info", noInfoInScripts, risk, advice.UnsupportedGroup)
 	case len(g.MissingInfo) > 0:
-		return finding(Fault, "info", "INFO does not report "+strings.Join(g.MissingInfo, ", "), risk, quorum.UnsupportedGroupAdvice)
+		return finding(Fault, "info", "INFO does not report "+strings.Join(g.MissingInfo, ", "), risk, advice.UnsupportedGroup)
 	case g.Declared > 0 && slices.Contains(s.Refused, "WAIT"):
 		return finding(Fault, "wait", "the Redis user cannot run WAIT, which is needed for replicas to confirm locks", risk,
 			"grant the user +wait; if the service has no WAIT, use another service or independent servers")
@@ -111,10 +112,10 @@ func canConfirm(s nodeFacts) []Finding {
 		return nil
 	case g.Online > g.Declared: // the group works if the extra replica is one that has died
 		return finding(Fault, "extra-replicas", fmt.Sprintf("more replicas are online (%d) than are declared (%d)", g.Online, g.Declared),
-			risk, quorum.ExtraReplicasAdvice(g.Online+g.Duplicates))
+			risk, advice.ExtraReplicas(g.Online+g.Duplicates))
 	case s.lacksReplicas() && g.Duplicates == 0:
 		return finding(Fault, "missing-replicas", fmt.Sprintf("%s, and %d must confirm each lock", replicasFound(g), neededReplicas(g)),
-			risk, quorum.MissingReplicasAdvice(g.Declared))
+			risk, advice.MissingReplicas(g.Declared))
 	case g.Migrating:
 		return finding(Fault, "migration", migrationFound(g), risk+" until the migration is complete", quorum.TermSlotMigration.Remedy())
 	}
@@ -148,7 +149,7 @@ func hasDistinctReplicas(s nodeFacts) []Finding {
 		severity, risk = Fault, "two clients can hold the same lock after a failover, because the group has more replicas than are declared"
 	}
 	return finding(severity, "shared-address", fmt.Sprintf("%d replicas count as %d, because the primary lists them under the same "+
-		"address; %d are declared", g.Online+g.Duplicates, g.Online, g.Declared), risk, quorum.SharedAddressAdvice)
+		"address; %d are declared", g.Online+g.Duplicates, g.Online, g.Declared), risk, advice.SharedAddress)
 }
 
 // hasWorkingReplicas names the replicas that the primary lists, but that confirm no locks.
@@ -180,7 +181,7 @@ func hasSpareReplicas(s nodeFacts) []Finding {
 		return finding(Warning, "missing-replicas", replicasFound(g),
 			fmt.Sprintf("a failover or another failure can stop all grants and renewals, because %d of the replicas must confirm each",
 				neededReplicas(g)),
-			"unless the declared number allows for temporary replicas, "+quorum.MissingReplicasAdvice(g.Declared))
+			"unless the declared number allows for temporary replicas, "+advice.MissingReplicas(g.Declared))
 	case g.Declared == 0 && s.indispensable:
 		return finding(Note, "size", "the primary has no replicas", "no lock can be acquired while it is down", "add replicas, and declare them")
 	}

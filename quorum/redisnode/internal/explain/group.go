@@ -4,9 +4,8 @@ import (
 	"context"
 	"strings"
 
+	"github.com/quorumlock/quorumlock/internal/advice"
 	"github.com/redis/go-redis/v9"
-
-	"github.com/quorumlock/quorumlock/quorum"
 )
 
 // groupRights are the permissions that a replicated group needs in addition to those of a single server.
@@ -20,7 +19,7 @@ func GroupCommand(err error) error {
 	case Classify(err).Code == "NOPERM":
 		return &guardError{err: err, ofGroup: true, advice: "for a replicated group, grant the user " + scriptRights + " " + groupRights}
 	case strings.Contains(text, "unknown command"), strings.Contains(text, unknownInScript), lacksInfo(text):
-		return &guardError{err: err, ofGroup: true, advice: quorum.UnsupportedGroupAdvice}
+		return &guardError{err: err, ofGroup: true, advice: advice.UnsupportedGroup}
 	}
 	return err
 }
@@ -29,7 +28,7 @@ func GroupCommand(err error) error {
 // reveal its cause, it finds out whether scripts may call INFO. key is the key of term.lua.
 func TermHandshake(ctx context.Context, cn *redis.Conn, key string, err error) error {
 	if err = Presentable(err); isUnexplained(err) && refusesInfo(ctx, cn, key) {
-		return &guardError{err: err, ofGroup: true, unsupported: true, advice: quorum.UnsupportedGroupAdvice}
+		return &guardError{err: err, ofGroup: true, unsupported: true, advice: advice.UnsupportedGroup}
 	}
 	return GroupCommand(err)
 }

@@ -70,8 +70,8 @@ func (*group) planConfirmation(l *link, b *batch) {
 	for _, r := range b.requests {
 		b.plan = b.plan.With(&r.op, r.timeout, l.term)
 	}
-	if b.plan.ChecksTerm && l.probeIsNew {
-		b.plan, l.probeIsNew = b.plan.WithProbe(l.term), false
+	if b.plan.ChecksTerm && l.replicaProbeIsNew {
+		b.plan, l.replicaProbeIsNew = b.plan.WithReplicaProbe(l.term), false
 	}
 }
 

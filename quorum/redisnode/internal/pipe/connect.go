@@ -40,15 +40,15 @@ const (
 // opening is the state of the attempts to connect. The pipe's mu guards it, except goroutines.
 type opening struct {
 	// attempts are the connections that are being opened, oldest first.
-	attempts   []*attempt
+	attempts   []*dialAttempt
 	goroutines atomic.Int32
 	rejections rejections
 	// hint is advice about the probable reason why no connection can be opened, or "".
 	hint string
 }
 
-// An attempt is the opening of one connection.
-type attempt struct {
+// A dialAttempt is the opening of one connection.
+type dialAttempt struct {
 	began    time.Time
 	cancel   context.CancelFunc
 	progress dial.Progress
@@ -72,7 +72,7 @@ func (p *Pipe) open(now time.Time) bool {
 		p.opening.attempts = slices.Delete(p.opening.attempts, 1, 2)
 	}
 	ctx, cancel := context.WithTimeout(p.base, p.Connector.Timeout())
-	a := &attempt{began: now, cancel: cancel}
+	a := &dialAttempt{began: now, cancel: cancel}
 	p.opening.attempts = append(p.opening.attempts, a)
 	p.opening.goroutines.Add(1)
 	p.spawn(func() {
@@ -132,7 +132,7 @@ func (p *Pipe) dropSilentLinks(opened *link) {
 
 // connectFailed records a failed attempt. If the node has neither a connection nor another attempt, all waiting requests
 // fail.
-func (p *Pipe) connectFailed(a *attempt, err error) {
+func (p *Pipe) connectFailed(a *dialAttempt, err error) {
 	var lost []*request
 	p.mu.Lock()
 	if i := slices.Index(p.opening.attempts, a); i >= 0 { // a canceled attempt is no longer in the list

@@ -66,7 +66,7 @@ func (p *Pipe) Fetch(ctx context.Context, op quorum.Op, deadline time.Time, to q
 func (p *Pipe) takeReaderRole(l *link, deadline time.Time) bool {
 	r := &l.reading
 	r.idleStreak = min(r.idleStreak+1, minIdleStreak)
-	if !dial.CanPeek || !l.Buffered || !p.box.idle() || !p.box.empty() || p.hold.batches > 0 {
+	if !dial.CanPeek || !l.Buffered || !p.box.idle() || !p.box.empty() || p.buffering.batches > 0 {
 		r.idleStreak = 0
 	}
 	if r.idleStreak < minIdleStreak || r.role != noReader {

@@ -75,7 +75,7 @@ func (h *health) noteConfirmation(plan terms.Plan, c *terms.Confirmation, now ti
 	}
 	h.termErr = c.CheckErr
 	switch {
-	case plan.Needed == 0 || plan.ForProbe || c.CheckErr != nil:
+	case plan.Needed == 0 || plan.ForReplicaProbe || c.CheckErr != nil:
 	case c.WaitErr != nil:
 		h.rejectedAt = now
 	case c.Acknowledged < plan.Needed:

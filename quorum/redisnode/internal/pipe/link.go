@@ -50,8 +50,8 @@ type link struct {
 	termCheckedAt time.Time
 	// hiddenSince is since when every term check has shown undeclared replicas behind a shared address, or the zero time.
 	hiddenSince time.Time
-	// probeIsNew is true if term has a pending probe for which no batch has waited yet.
-	probeIsNew bool
+	// replicaProbeIsNew is true if term has a pending probe for which no batch has waited yet.
+	replicaProbeIsNew bool
 	// inWait is true while the reply to a batch has arrived, but the reply to its WAIT has not.
 	inWait bool
 	// slotMoved is true once the server of a Cluster has replied MOVED.

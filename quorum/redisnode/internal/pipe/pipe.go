@@ -60,11 +60,11 @@ type Pipe struct {
 	primary atomic.Pointer[lookup.Candidate]
 
 	// mu guards all fields below.
-	mu     sync.Mutex
-	closed bool
-	offset wire.Offset
-	box    outbox
-	hold   hold
+	mu        sync.Mutex
+	closed    bool
+	offset    wire.Offset
+	box       outbox
+	buffering buffering
 	// link is the main connection for requests, or nil while no connection is open.
 	link *link
 	// hasConnected is true once link has been set.

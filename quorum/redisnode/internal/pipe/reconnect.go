@@ -1,6 +1,10 @@
 package pipe
 
-import "time"
+import (
+	"time"
+
+	"github.com/quorumlock/quorumlock/internal/backoff"
+)
 
 // The quarantine of a restarted server begins with the first handshake. If an idle node waited for its next request to
 // reconnect, that request would start the quarantine and fail, however long ago the restart was. So a node whose engine has
@@ -71,6 +75,6 @@ func (r *reconnector) backOff(now time.Time, least, limit time.Duration) {
 	if now.Sub(r.dialAt) > limit {
 		r.backoff = 0 // the previous connection has lasted
 	}
-	r.backoff = min(max(2*r.backoff, least), limit)
+	r.backoff = backoff.Next(r.backoff, least, limit)
 	r.dialAt = now.Add(r.backoff)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/backoff"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
@@ -84,7 +85,7 @@ func (p *Pipe) openSuccessor(now time.Time) {
 	if now.Sub(p.replacement.at) > maxReplaceBackoff {
 		p.replacement.backoff = 0 // the previous replacement has lasted, so restart the backoff
 	}
-	p.replacement.backoff = min(max(2*p.replacement.backoff, minReplaceBackoff), maxReplaceBackoff)
+	p.replacement.backoff = backoff.Next(p.replacement.backoff, minReplaceBackoff, maxReplaceBackoff)
 	p.replacement.at = now.Add(p.replacement.backoff)
 }
 

@@ -20,7 +20,7 @@ const quietBeforeCheck = time.Millisecond
 // writer goroutine sends the batch.
 func (p *Pipe) next(now time.Time, mayBlock bool) (*link, *batch) {
 	p.promoteSuccessor(now)
-	if p.writing || p.closed || p.box.empty() || p.holds(now) {
+	if p.writing || p.closed || p.box.empty() || p.buffers(now) {
 		return nil, nil
 	}
 	l := p.chooseConnection(p.currentLink(now), now)

@@ -52,7 +52,7 @@ func (g *group) handshake(ctx context.Context, p *Pipe, l *link, cn *redis.Conn)
 // noteTerm records a reply of term.lua on l. The caller holds mu, unless l is still being opened.
 func (p *Pipe) noteTerm(l *link, t terms.Check) {
 	if t.Term != l.term.Term {
-		l.probeIsNew = t.Avoidable && !p.guardClient.Observer
+		l.replicaProbeIsNew = t.Avoidable && !p.guardClient.Observer
 		if l.state != nil {
 			state := *l.state // earlier answers refer to the original
 			state.Term, l.state = t.Term, &state

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/advice"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
@@ -106,7 +107,7 @@ func (p *Pipe) checkHiddenReplicas(l *link, declared int) {
 		p.listeners.HiddenReplicas = nil
 		p.spawn(func() {
 			warn(fmt.Sprintf("the primary has more replicas (%d) than are declared (replicas=%d), and some share an address, so a "+
-				"failover can give one lock to two holders: %s", t.Listed(), declared, quorum.SharedAddressAdvice))
+				"failover can give one lock to two holders: %s", t.Listed(), declared, advice.SharedAddress))
 		})
 	}
 }

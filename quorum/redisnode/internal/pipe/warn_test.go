@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/internal/advice"
 	"github.com/quorumlock/quorumlock/quorum/internal/terms"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
@@ -37,7 +37,7 @@ func TestGroup_WarnsOnceOfLastingHiddenReplicas(t *testing.T) {
 			if len(warnings) != tc.warnings {
 				t.Fatalf("got %d warnings, want %d", len(warnings), tc.warnings)
 			}
-			if tc.warnings > 0 && !strings.Contains(<-warnings, quorum.SharedAddressAdvice) {
+			if tc.warnings > 0 && !strings.Contains(<-warnings, advice.SharedAddress) {
 				t.Error("the warning lacks the advice for a shared address")
 			}
 		})

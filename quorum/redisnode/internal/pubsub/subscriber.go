@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/backoff"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/conn"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
@@ -100,20 +101,20 @@ func (s *Subscriber) signal() {
 
 // subscribe keeps a Pub/Sub connection open, reconnecting with backoff, until no listener needs it or ctx is done.
 func (s *Subscriber) subscribe(ctx context.Context) {
-	backoff := minSubscribeBackoff
+	delay := minSubscribeBackoff
 	for ctx.Err() == nil {
 		if s.stopIfUnwanted() {
 			return
 		}
 		if s.listenOnce(ctx) {
-			backoff = minSubscribeBackoff
+			delay = minSubscribeBackoff
 		}
 		s.lost()
 		if s.stopIfUnwanted() {
 			return
 		}
-		_ = clock.Sleep(ctx, backoff) // the loop ends if ctx is done
-		backoff = min(2*backoff, maxSubscribeBackoff)
+		_ = clock.Sleep(ctx, delay) // the loop ends if ctx is done
+		delay = backoff.Next(delay, minSubscribeBackoff, maxSubscribeBackoff)
 	}
 }
 
