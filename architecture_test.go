@@ -89,6 +89,9 @@ var layering = map[string][]string{
 	"quorum/redisnode/internal/operator": {"clock", "quorum", "quorum/redisnode/internal/lookup"},
 	"redlock/internal/doctor":            {"clock", "quorum"},
 
+	// For the tests of the packages that are built on the lock.
+	"redlock/internal/layer/layertest": {"redlock"},
+
 	// The packages that are built on the lock use its public API, like any other program.
 	"redlock/internal/locktest": {"quorum/quorumtest/testkit", "redlock"},
 	"redlock/internal/layer":    {"quorum", "redlock"}, // code that these packages share
@@ -102,7 +105,7 @@ var layering = map[string][]string{
 	"redlock/atomic":            {"redlock", "redlock/internal/layer", "redlock/internal/redisscript"},
 	"redlock/redlockprom":       {"redlock", "redlock/leader", "redlock/stampede", "redlock/taskqueue"},
 	"redlock/redlockotel":       {"redlock"},
-	"redlock/redlockgocron":     {"clock", "redlock"},
+	"redlock/redlockgocron":     {"clock", "redlock", "redlock/internal/layer"},
 	"redlock/redlockhistory":    {"redlock"},
 	"redlock/gateway":           {"clock", "redlock/..."},
 

@@ -100,7 +100,8 @@ type Client struct {
 const NoReplicas = -1
 
 // NewWithClients returns a Locker over the servers of existing go-redis clients, without connecting to them yet; see
-// [Locker.Connect]. Most applications have one client, of any type that implements [redis.UniversalClient]:
+// [Locker.Connect]. Most applications have one client. A wrapper, such as [redis.AutoPipeliner], hides the options that the Locker
+// needs, and is refused: pass the client that it wraps.
 //
 //	locker, err := redlock.NewWithClients([]redlock.Client{{Redis: rdb}})
 //

@@ -41,7 +41,8 @@ type Option interface{ applyLocker(*config) }
 // An AcquireOption configures a single lease, and overrides the Locker's setting.
 type AcquireOption interface{ applyAcquire(*leaseConfig) }
 
-// A LeaseOption can be given to a Locker, as the default of all its leases, and to a single call.
+// A LeaseOption can be given to a Locker, as the default of all its leases, and to a single call. The packages that
+// share the Locker, such as stampede and leader, override some of these defaults; see docs/leases.md.
 type LeaseOption interface {
 	Option
 	AcquireOption
@@ -250,6 +251,16 @@ func WithHolder(label string) LeaseOption {
 // leases are renewed in the background.
 func WithoutRenewal() LeaseOption {
 	return leaseOption(func(c *leaseConfig) { c.renew = false })
+}
+
+// WithRenewal cancels an earlier [WithoutRenewal], such as a default of the Locker. Default: leases are renewed in the background.
+func WithRenewal() AcquireOption {
+	return acquireOption(func(c *leaseConfig) { c.renew = true })
+}
+
+// WithToken cancels an earlier [WithoutToken], such as a default of the Locker. Default: every exclusive lease has a token.
+func WithToken() AcquireOption {
+	return acquireOption(func(c *leaseConfig) { c.token = true })
 }
 
 // WithoutToken gives the lease no fencing token. This saves the nodes some work, and the server's user needs no rights to

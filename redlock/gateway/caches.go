@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 	"github.com/quorumlock/quorumlock/redlock/stampede"
 )
 
@@ -68,6 +69,7 @@ func (c *caches) lock(ctx context.Context, r loadRequest) (stampede.Decision, ui
 		stampede.WithLoadTimeout(r.ttl),
 	}
 	if r.token {
+		ctx = layer.RequireToken(ctx)
 		opts = append(opts, stampede.WithUnavailable(stampede.FailClosed)) // fail rather than load without a lock, which would leave no token
 	}
 	decision, claim, err := c.await(ctx, r.key, r.wait, opts)

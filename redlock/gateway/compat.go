@@ -56,7 +56,7 @@ func (c *conn) valueOf(s redlock.Status) resp.Value {
 // unknownCommand returns the error reply for a command that the selected database does not have.
 func (c *conn) unknownCommand(command []byte) resp.Error {
 	text, name := "ERR unknown command "+quoteArg(command), strings.ToLower(string(command))
-	hint := unsupportedHint(name, c.g.locker.MaxTTL())
+	hint := unsupportedHint(name, c.g.maxTTL)
 	inOtherDatabase := find(c.g.databases[compatDatabase-c.database], command)
 	switch {
 	case c.database == compatDatabase && (hint != "" || inOtherDatabase != nil):

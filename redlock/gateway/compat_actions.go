@@ -143,7 +143,7 @@ func timeLeft(failed resp.Value) scriptAction {
 			if !held {
 				return failed, err
 			}
-			if left := locks.ClientTTL(s.Remaining); i == 0 || left < shortest {
+			if left := locks.ClientTTL(s.Remaining - c.g.locker.Grace()); i == 0 || left < shortest {
 				shortest = left
 			}
 		}
@@ -154,7 +154,7 @@ func timeLeft(failed resp.Value) scriptAction {
 // valueAndTimeLeft is the action that replies with what GET and PTTL would reply for the first lock, from a single lookup.
 func valueAndTimeLeft(c *conn, r scriptRequest) (resp.Value, error) {
 	s, err := c.g.locks.Status(c.g.commandCtx, r.names[0])
-	return resp.Array{c.valueOf(s), ttlReply(s, time.Millisecond)}, err
+	return resp.Array{c.valueOf(s), ttlReply(c.g.locks.RemainingOf(s), time.Millisecond)}, err
 }
 
 // hasLocks returns an action that reports whether the owner holds all of the locks.

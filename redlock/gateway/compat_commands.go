@@ -240,14 +240,13 @@ func readTTLCommand(unit time.Duration) func(a *arguments) action {
 		name := a.lockName()
 		return func(c *conn) (resp.Value, error) {
 			s, err := c.g.locks.Status(c.g.commandCtx, name)
-			return ttlReply(s, unit), err
+			return ttlReply(c.g.locks.RemainingOf(s), unit), err
 		}
 	}
 }
 
-// ttlReply returns the reply to PTTL or TTL for a lock, in the given unit.
-func ttlReply(s redlock.Status, unit time.Duration) resp.Int {
-	left := locks.RemainingOf(s)
+// ttlReply returns the reply to PTTL or TTL for a lock's remaining time, in the given unit.
+func ttlReply(left, unit time.Duration) resp.Int {
 	if left > 0 {
 		return resp.Int((left + unit/2) / unit) // rounded, as Redis does
 	}

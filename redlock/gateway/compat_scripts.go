@@ -38,7 +38,7 @@ func (s *compatScript) run(c *conn, names []string, args [][]byte) (resp.Value, 
 	if refusal, ok := c.mayRun(s.requires); !ok {
 		return nil, refusal
 	}
-	r, refusal := s.parse(names, args, c.g.locker.MaxTTL())
+	r, refusal := s.parse(names, args, c.g.maxTTL)
 	if refusal != "" {
 		return nil, refusal
 	}

@@ -108,7 +108,7 @@ func (c *conn) queue(args [][]byte) resp.Value {
 	if cmd == nil {
 		return errTransaction
 	}
-	do, refusal := cmd.prepare(args, c.g.locker.MaxTTL(), c.g.cfg.maxWait)
+	do, refusal := cmd.prepare(args, c.g.maxTTL, c.g.cfg.maxWait)
 	if refusal != "" {
 		return refusal
 	}

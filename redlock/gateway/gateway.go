@@ -20,6 +20,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gateway/internal/locks"
 	"github.com/quorumlock/quorumlock/redlock/internal/callbacks"
+	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 	"github.com/quorumlock/quorumlock/redlock/stampede"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
@@ -30,6 +31,8 @@ import (
 type Gateway struct {
 	cfg    config
 	locker *redlock.Locker
+	// maxTTL is the longest TTL that a client may ask for.
+	maxTTL time.Duration
 	data   redis.UniversalClient
 	locks  *locks.Manager
 	caches *caches
@@ -80,8 +83,9 @@ type Gateway struct {
 
 // New returns a Gateway that serves locks from locker, and the cache and tasks from data. data is the client of the data
 // node, which may be a single server, a server behind Sentinel, or a Cluster. The caller closes locker and data after the
-// Gateway. The Locker's MaxTTL limits the TTL of locks and of the right to load a cache value. New does no I/O. Any error
-// is a [*ConfigError].
+// Gateway. The Locker's MaxTTL, minus its grace, limits the TTL of locks and of the right to load a cache value. The Locker's
+// defaults WithMinHold, WithRenewedHold, WithMaxHold, WithMinValidity, WithoutRenewal and WithoutToken do not apply to the clients'
+// locks. New does no I/O. Any error is a [*ConfigError].
 func New(locker *redlock.Locker, data redis.UniversalClient, opts ...Option) (*Gateway, error) {
 	cfg := newConfig(opts)
 	var missing error
@@ -103,6 +107,7 @@ func New(locker *redlock.Locker, data redis.UniversalClient, opts ...Option) (*G
 	g := &Gateway{
 		cfg:       cfg,
 		locker:    locker,
+		maxTTL:    layer.LongestTTL(locker),
 		data:      data,
 		locks:     locks.New(locker),
 		caches:    newCaches(cache),

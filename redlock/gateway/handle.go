@@ -47,7 +47,7 @@ func (g *Gateway) dispatch(c *conn, args [][]byte) (resp.Value, error) {
 		cmd.rejected.Add(1)
 		return nil, refusal
 	}
-	do, refusal := cmd.prepare(args, g.locker.MaxTTL(), g.cfg.maxWait)
+	do, refusal := cmd.prepare(args, g.maxTTL, g.cfg.maxWait)
 	if refusal != "" {
 		cmd.rejected.Add(1)
 		return nil, refusal

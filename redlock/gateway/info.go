@@ -76,7 +76,7 @@ func (g *Gateway) infoLocks(s Stats, line func(string, ...any)) {
 	line("leases_known:%d", s.Leases)
 	line("loads_under_way:%d", s.Loads)
 	line("waiting:%d", l.Waiting)
-	line("max_ttl_ms:%d", g.locker.MaxTTL().Milliseconds())
+	line("max_ttl_ms:%d", g.maxTTL.Milliseconds())
 	for i, n := range l.Nodes {
 		state := "up"
 		switch {

@@ -122,7 +122,7 @@ func (c *conn) checkKeyChange(ctx context.Context, k keyChange, s suspectKey) er
 	if refusal := c.checkRelease(name); refusal != "" {
 		return refusal + because
 	}
-	if maxTTL := c.g.locker.MaxTTL(); k.seconds > int64(maxTTL/time.Second) {
+	if maxTTL := c.g.maxTTL; k.seconds > int64(maxTTL/time.Second) {
 		return resp.Error(fmt.Sprintf("ERR %s is a held lock, so its expiry must be at most %v, got %ds", quoteArg([]byte(s.key)), maxTTL, k.seconds))
 	}
 	return nil

@@ -46,9 +46,8 @@ func (c *campaign) runTerm(ctx context.Context) error {
 
 // acquire blocks until the Elector holds the role. The lease's context is a child of termCtx.
 func (e *Elector) acquire(ctx, termCtx context.Context) (*redlock.Lease, error) {
-	opts := make([]redlock.AcquireOption, 0, len(e.cfg.lease)+2)
 	// WithExclusive overrides the user's options, because a role has only one leader.
-	opts = append(append(opts, e.cfg.lease...), redlock.WithParent(termCtx), redlock.WithExclusive())
+	opts := append(layer.OwnLease(ctx, e.cfg.lease...), redlock.WithParent(termCtx), redlock.WithExclusive())
 	return e.locker.Acquire(ctx, e.role, opts...)
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice"
 )
 
@@ -112,8 +113,8 @@ func (e *Elector) Locker() *redlock.Locker { return e.locker }
 // all nodes, which takes about a quarter of a second after a contested election. While a majority of the nodes is down there is
 // no leader: the current leader's context is canceled before its lease expires, and no new term begins.
 //
-// Work that does not return keeps the role as long as its process lives, or until the limit of [redlock.WithMaxHold]; see
-// [Elector.Healthy]. Work that continues after its lease was lost runs concurrently with the next leader's work.
+// Work that does not return keeps the role as long as its process lives, or until the limit of a [redlock.WithMaxHold] in
+// [WithLease]; see [Elector.Healthy]. Work that continues after its lease was lost runs concurrently with the next leader's.
 func (e *Elector) Run(ctx context.Context, lead func(ctx context.Context, term Term) error) error {
 	if lead == nil {
 		return configError(errors.New("the leader function is nil: pass leader.Idle if the leader has no work of its own"))
@@ -226,12 +227,12 @@ func (e *Elector) Close() error {
 // Errors: the error of ctx; [redlock.ErrNoQuorum] if the nodes did not confirm the release, in which case the role may stay
 // taken for up to the TTL; [redlock.ErrLost] if the lease was already lost.
 func (e *Elector) Resign(ctx context.Context) error {
-	if err := checkContext(ctx); err != nil {
+	if err := configError(layer.CheckContext(ctx)); err != nil {
 		return err
 	}
 	t, _ := e.current()
 	if t == nil {
-		return nil
+		return contextError(ctx)
 	}
 	t.cancel(ErrResigned)
 	select {
@@ -279,14 +280,15 @@ func (e *Elector) Term() (Term, bool) {
 	return t.term, true
 }
 
-// Healthy returns nil, or a reason for a supervisor to restart this process:
+// Healthy returns nil, or the reason why this process cannot take part in the election:
 //   - [ErrNotRunning];
-//   - the work is still running more than timeout after its context was canceled, which keeps other candidates from
-//     leading;
+//   - [ErrStuck]: the work is still running more than timeout after its context was canceled, which keeps other candidates
+//     from leading;
 //   - the nodes reject the campaign for a reason that will not resolve itself;
 //   - the health check fails.
 //
-// Unreachable nodes do not make Healthy return an error. Healthy does no I/O.
+// A liveness probe should fail only for ErrStuck. The other reasons can affect all candidates at once, and a restart does not
+// cure them. Healthy returns nil for unreachable nodes, and for work that hangs while its context is live. It does no I/O.
 func (e *Elector) Healthy(timeout time.Duration) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -295,8 +297,8 @@ func (e *Elector) Healthy(timeout time.Duration) error {
 		return ErrNotRunning
 	case t != nil && !t.endedAt.IsZero():
 		if late := time.Since(t.endedAt); late > timeout {
-			return fmt.Errorf("leader: the leader function for %q is still running %v after its context was canceled (%w): restart the process",
-				e.role, late.Round(time.Millisecond), context.Cause(t.term.Context()))
+			return fmt.Errorf("%w: the function for %q is still running %v after its context was canceled (%w): restart the process",
+				ErrStuck, e.role, late.Round(time.Millisecond), context.Cause(t.term.Context()))
 		}
 	}
 	return e.campaignErr

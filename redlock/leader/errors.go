@@ -17,8 +17,10 @@ var (
 	// ErrResigned is the cause with which a term's context is canceled by Resign or RequestResign.
 	ErrResigned = errors.New("leader: resigned")
 	// ErrUnhealthy is the cause with which a term's context is canceled if the health check fails. It is wrapped with the
-	// check's error.
+	// check's error. The work can return it too, to step down in favor of a healthy candidate without a growing backoff.
 	ErrUnhealthy = errors.New("leader: health check failed")
+	// ErrStuck means that the work has not returned in time after its context was canceled; see [Elector.Healthy].
+	ErrStuck = errors.New("leader: the leader function is stuck")
 	// ErrRunning means that Run is already running on this Elector.
 	ErrRunning = errors.New("leader: Run is already running on this Elector")
 	// ErrNotRunning means that Run is not running, so this Elector cannot lead.

@@ -122,6 +122,7 @@ func TestHealthy_ReportsStuckWorkAndPermanentErrors(t *testing.T) {
 			t.Errorf("work that is late, but not yet too late: %v", err)
 		}
 		wantIs(t, "work that is too late", e.Healthy(29*time.Second), leader.ErrResigned)
+		wantIs(t, "work that is too late", e.Healthy(29*time.Second), leader.ErrStuck)
 		sleep(40 * time.Second)
 		if err := e.Healthy(0); err != nil {
 			t.Errorf("after the work has returned: %v", err)

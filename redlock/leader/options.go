@@ -77,11 +77,11 @@ func (c config) validate(role string) error {
 
 // WithLease sets options for the lease with which the leader holds the role. redlock.WithTTL sets how long other candidates
 // wait after a leader has died, redlock.WithHolder sets the label that observers see, and redlock.WithMaxHold limits the
-// length of a term. Repeated calls of WithLease accumulate. Default: the options of the Locker.
+// length of a term. Repeated calls of WithLease accumulate. Default: the options of the Locker, except for WithMinHold,
+// WithRenewedHold, WithMaxHold, WithMinValidity and WithoutRenewal, which apply to a term only if they are given here.
 //
 // redlock.WithParent has no effect here, because a term's context is always a child of Run's context. With
-// redlock.WithoutToken, Term.Token is 0. With redlock.WithoutRenewal, each term expires after one TTL; that also applies if
-// the option is one of the Locker's defaults.
+// redlock.WithoutToken, Term.Token is 0. With redlock.WithoutRenewal, each term expires after one TTL.
 //
 // [New] refuses redlock.WithShared. If another of opts is invalid, Run returns the error.
 func WithLease(opts ...redlock.AcquireOption) Option {
@@ -90,9 +90,9 @@ func WithLease(opts ...redlock.AcquireOption) Option {
 }
 
 // WithBackoff sets how long the Elector waits after a term before it campaigns again, which lets other candidates win. The
-// backoff equals the argument initial if the leader resigned or became unhealthy, or if the work returned nil on its own. If
-// the work fails several times in a row, the backoff doubles each time, up to limit. A term that lasts longer than limit
-// resets the backoff to initial. After a lost lease there is no backoff.
+// backoff equals the argument initial if the leader resigned or became unhealthy, or if the work returned nil or [ErrUnhealthy]
+// on its own. If the work fails several times in a row, the backoff doubles each time, up to limit. A term that lasts longer
+// than limit resets the backoff to initial. After a lost lease there is no backoff.
 //
 // Random jitter shortens each backoff by up to half. With a backoff under 300 ms, a leader that has resigned may win again
 // before the other candidates. Both arguments must be positive. Defaults: [DefaultBackoff] and [DefaultMaxBackoff].

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice"
 )
 
@@ -82,8 +83,7 @@ func (r *resignRequest) place(ctx context.Context) error {
 	}
 	r.withdraw()
 	e := r.elector
-	lease, err := e.locker.TryAcquire(ctx, e.role+requestSuffix,
-		redlock.WithHolder(r.target), redlock.WithoutToken(), redlock.WithMinHold(0))
+	lease, err := e.locker.TryAcquire(ctx, e.role+requestSuffix, layer.OwnLease(ctx, redlock.WithHolder(r.target), redlock.WithoutToken())...)
 	if err != nil {
 		r.lastErr = fmt.Errorf("leader: asking the leader of %q to resign: %w", e.role, err)
 		return err

@@ -67,7 +67,7 @@ func (e Ended) endReason() endReason {
 	switch {
 	case errors.Is(e.Cause, redlock.ErrLost):
 		return endLost
-	case e.Cause != nil:
+	case e.Cause != nil, errors.Is(e.Err, ErrUnhealthy):
 		return endYielded
 	case e.Err != nil:
 		return endFailed

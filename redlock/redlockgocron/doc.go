@@ -25,6 +25,8 @@
 //   - A run that the schedule has not started, such as one from RunNow, never adds to the ticks. It is skipped, unless it can
 //     take a tick that is due, or is less than MaxSkew and a tenth of the period away. DaylightSavingsTimeRunAfterTransition
 //     therefore has no effect.
+//   - When daylight saving time ends, a time such as 02:30 occurs twice. A process that starts between the two runs the job
+//     again, as a separate tick. A scheduler in UTC has no such times.
 //   - All processes need the same time zone. The package uses the real clock, so test it with testing/synctest instead of
 //     gocron.WithClock.
 //

@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 )
 
 // ErrSkipped means that this process has not called [Job.Run]. gocron passes it to the listener AfterJobRunsWithError. It is
@@ -36,8 +37,8 @@ type Job struct {
 	// MaxSkew is the largest difference between the clocks of the processes. The default is 30 seconds.
 	MaxSkew time.Duration
 	// NoOutageWait makes a process skip a tick at once if the lock servers are down or in quarantine. Set it for jobs that had
-	// better be skipped than repeated. The lock's TTL is then MaxTTL, so that the death of a holder causes no second run as long as
-	// MaxDelay plus MaxSkew is less than MaxTTL.
+	// better be skipped than repeated. The lock's TTL plus grace is then MaxTTL, so that the death of a holder causes no second run as
+	// long as MaxDelay plus MaxSkew is less than MaxTTL.
 	NoOutageWait bool
 }
 
@@ -50,7 +51,8 @@ const (
 )
 
 // NewJob adds job to scheduler, with the given options of gocron. It overrides gocron.WithCronImplementation, and turns off any
-// gocron.Locker for this job.
+// gocron.Locker for this job. The Locker's defaults WithMinHold, WithRenewedHold, WithMaxHold, WithMinValidity and WithoutRenewal
+// do not apply to the job. To limit a run, set a timeout in [Job.Run].
 //
 // Errors: [*redlock.ConfigError]; the errors of the scheduler's NewJob, for example for an invalid cron expression.
 func NewJob(scheduler gocron.Scheduler, locker *redlock.Locker, job Job, options ...gocron.JobOption) (gocron.Job, error) {
@@ -116,9 +118,9 @@ func (r *runner) runTick(ctx context.Context) (ran bool, err error) {
 		return false, fmt.Errorf("no tick of the last %v (MaxDelay) is left to run: the run has waited too long in gocron's queue, "+
 			"or was not started by the schedule", r.job.MaxDelay)
 	}
-	options := []redlock.AcquireOption{redlock.WithOutageWait(left)}
+	options := layer.OwnLease(ctx, redlock.WithOutageWait(left))
 	if r.job.NoOutageWait {
-		options = []redlock.AcquireOption{redlock.WithMaxWait(left), redlock.WithTTL(r.locker.MaxTTL()), redlock.WithGrace(0)}
+		options = layer.OwnLease(ctx, redlock.WithMaxWait(left), redlock.WithTTL(layer.LongestTTL(r.locker)))
 	}
 	options = append(options, redlock.WithRenewedHold(left+r.job.MaxSkew+lastAttemptTime))
 	name := r.job.Name + ":" + tick.UTC().Format(time.RFC3339Nano)

@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/internal/layer/layertest"
 	"github.com/quorumlock/quorumlock/redlock/redlockgocron"
 	"github.com/quorumlock/quorumlock/redlock/redlocktest"
 )
@@ -253,4 +255,30 @@ func TestNewJob_RejectsInvalidJobs(t *testing.T) {
 			t.Errorf("got %v, want an error with %q", err, want)
 		}
 	}
+}
+
+func TestLockerDefaults_DoNotDisturbJobs(t *testing.T) {
+	layertest.Each(t, func(t *testing.T, row layertest.Row) {
+		for _, noOutageWait := range []bool{false, true} {
+			var j journal
+			var finished atomic.Int64
+			locker, scheduler := redlocktest.New(t, row.Options...).Locker, newScheduler(t)
+			j.add(t, scheduler, locker, redlockgocron.Job{
+				Name: "report", Schedule: "1 0,5 * * * *", MaxDelay: time.Minute, NoOutageWait: noOutageWait,
+				Run: func(ctx context.Context, _ time.Time) error {
+					err := row.Work(ctx, t, locker)
+					if err == nil {
+						finished.Add(1)
+					}
+					return err
+				},
+			})
+			time.Sleep(5 * time.Minute)
+			testkit.Must(t, scheduler.StopJobs())
+			if finished.Load() != 1 || len(locker.Leases()) > 0 {
+				t.Errorf("NoOutageWait %v: %d runs have finished and %d locks are left, want 1 and 0; errors: %v",
+					noOutageWait, finished.Load(), len(locker.Leases()), j.errs)
+			}
+		}
+	})
 }

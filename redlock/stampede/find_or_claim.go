@@ -165,7 +165,10 @@ const maxBusyBackoff = 640 * time.Millisecond
 func (c *Cache[V]) tryLock(ctx context.Context, t task[V]) (*redlock.Lease, error) {
 	for backoff := minPollInterval; ; backoff *= 2 {
 		lease, err := c.locker.TryAcquire(ctx, t.names.lock,
-			redlock.WithTTL(t.settings.lockTTL), redlock.WithHomeFirst(), redlock.WithoutClockProbes())
+			layer.OwnLease(ctx, redlock.WithTTL(t.settings.lockTTL), redlock.WithHomeFirst(), redlock.WithoutClockProbes())...)
+		if err != nil && t.settings.lockTTL > layer.LongestTTL(c.locker) {
+			return nil, fmt.Errorf("WithLockTTL: %w", err)
+		}
 		if !errors.Is(err, redlock.ErrBusy) || backoff > maxBusyBackoff {
 			return lease, err
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 )
 
 const (
@@ -254,9 +255,17 @@ func WithStaleIfError(extra time.Duration) LoadOption {
 
 // WithLockTTL sets the TTL of the lock and of the claim: how long the next loader has to wait after a loader has died. The
 // TTL does not limit how long a load takes, because the lock and the claim are renewed during the load. The range is 100 ms
-// to the Locker's [redlock.WithMaxTTL]. Default [DefaultLockTTL].
+// to the Locker's [redlock.WithMaxTTL] minus its [redlock.WithGrace]. Default [DefaultLockTTL], or that limit if it is shorter.
 func WithLockTTL(ttl time.Duration) LoadOption {
 	return loadOption(func(s *settings) { s.lockTTL = ttl })
+}
+
+// defaultLockTTL returns the option that fits DefaultLockTTL to the limits of locker, which may be nil.
+func defaultLockTTL(locker *redlock.Locker) Option {
+	if locker == nil {
+		return nil
+	}
+	return WithLockTTL(max(min(DefaultLockTTL, layer.LongestTTL(locker)), 10*redlock.MinTTL))
 }
 
 // WithLoadTimeout limits how long a load may take. The contexts of the callers do not cancel a load. A loader that ignores

@@ -59,7 +59,7 @@ func (m *Manager) AcquireWaiting(ctx context.Context, r Request, gone func() boo
 
 // options returns the redlock options for the requested lease.
 func (r Request) options() []redlock.AcquireOption {
-	opts := []redlock.AcquireOption{redlock.WithTTL(r.TTL), redlock.WithHolder(r.Label), redlock.WithPermits(max(r.Permits, 1))}
+	opts := leaseOptions(redlock.WithTTL(r.TTL), redlock.WithHolder(r.Label), redlock.WithPermits(max(r.Permits, 1)))
 	if r.Shared {
 		opts = append(opts, redlock.WithShared())
 	}

@@ -122,7 +122,7 @@ func (m *Manager) takeOnce(ctx context.Context, t TakeRequest, limit time.Durati
 // declare a lease lost before its TTL is over, are disabled, because the gateway has no way to notify such a client that its
 // lease was lost early.
 func compatOptions(label string, ttl time.Duration, more ...redlock.AcquireOption) []redlock.AcquireOption {
-	return append(more, redlock.WithHolder(label), redlock.WithTTL(ttl), redlock.WithMinValidity(time.Nanosecond),
+	return append(leaseOptions(more...), redlock.WithHolder(label), redlock.WithTTL(ttl), redlock.WithMinValidity(time.Nanosecond),
 		redlock.WithoutRenewal(), redlock.WithoutClockProbes())
 }
 
@@ -178,14 +178,14 @@ func (m *Manager) Status(ctx context.Context, name string) (redlock.Status, erro
 
 // RemainingOf returns how long the owner of a lock can still rely on it. Like the PTTL command of Redis, it returns -1 for a
 // lock without an expiry and -2 for a free lock.
-func RemainingOf(s redlock.Status) time.Duration {
+func (m *Manager) RemainingOf(s redlock.Status) time.Duration {
 	switch {
 	case !s.Held:
 		return -2
 	case s.Remaining < 0:
 		return -1
 	}
-	return ClientTTL(s.Remaining)
+	return ClientTTL(s.Remaining - m.locker.Grace())
 }
 
 // ReleaseAnyOwner releases a lock that was acquired through a gateway, whoever owns it, and reports whether the lock was
@@ -202,7 +202,7 @@ func (m *Manager) ReleaseAnyOwner(ctx context.Context, name string, began time.T
 	}
 	// DEL is how the simplest clients release their own lock. WithStillHeld is safe here even if the key is a stale copy
 	// from before a quarantine, because the lease is resumed only to delete the key.
-	opts := compatOptions(s.Holder, min(releaseTTL, m.locker.MaxTTL()), redlock.WithoutToken(), redlock.WithStillHeld())
+	opts := compatOptions(s.Holder, m.limitTTL(releaseTTL), redlock.WithoutToken(), redlock.WithStillHeld())
 	lease, err := m.locker.Resume(ctx, s.Ticket, opts...)
 	if err == nil {
 		err = lease.Release(ctx)

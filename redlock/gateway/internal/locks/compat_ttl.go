@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 )
 
 // A TTLChange is a lock library's request to set the TTL of locks that an owner holds.
@@ -124,15 +125,16 @@ func (m *Manager) trySetTTL(ctx context.Context, name string, k TTLChange) (bool
 	ticket, left, err := m.locker.FindTicket(ctx, name, k.Label)
 	if errors.Is(err, redlock.ErrNoQuorum) {
 		// An extension that failed halfway has left different values on the nodes. Let the next attempt find one lease.
-		_ = m.replace(ctx, name, k, min(releaseTTL, m.locker.MaxTTL()), func(*redlock.Lease) error { return nil })
+		_ = m.replace(ctx, name, k, m.limitTTL(releaseTTL), func(*redlock.Lease) error { return nil })
 	}
 	if err != nil {
 		return false, err
 	}
+	left -= m.locker.Grace() // the owner cannot rely on that part
 	ttl := k.TTL
 	if k.Add {
 		ttl += ClientTTL(max(left, m.promised(name, k)))
-		if _, refusal := ExpiryOf(ttl.Milliseconds(), time.Millisecond, m.locker.MaxTTL(), addLess); refusal != "" {
+		if _, refusal := ExpiryOf(ttl.Milliseconds(), time.Millisecond, layer.LongestTTL(m.locker), addLess); refusal != "" {
 			return false, refusal
 		}
 	}
@@ -199,7 +201,7 @@ func (m *Manager) shorten(ctx context.Context, o OwnedLock, ticket string, ttl t
 		return false, errSlowLookup
 	}
 	m.forget(o)
-	opts := compatOptions(o.Label, min(releaseTTL, m.locker.MaxTTL()), redlock.WithoutToken(), redlock.WithMinHold(nodeTTL(ttl)))
+	opts := compatOptions(o.Label, m.limitTTL(releaseTTL), redlock.WithoutToken(), redlock.WithMinHold(nodeTTL(ttl)+m.locker.Grace()))
 	lease, err := m.locker.Resume(ctx, ticket, opts...)
 	if err != nil {
 		return false, err
@@ -222,7 +224,7 @@ func (m *Manager) SetTTLAnyOwner(ctx context.Context, k TTLChange) (bool, error)
 		k.Label = s.Holder
 		return m.SetTTL(ctx, k)
 	}
-	if k.TTL < RemainingOf(s) {
+	if k.TTL < m.RemainingOf(s) {
 		return false, ErrWouldShorten
 	}
 	// SetTTL would replace the lease. That ends the renewal of a lock with RENEW, and so frees the lock early too.

@@ -105,9 +105,10 @@ func (m *Manager) resume(
 		return nil, errSlowLookup
 	}
 	if ttl == 0 {
-		ttl = min(max(left, redlock.MinTTL), m.locker.MaxTTL())
+		ttl = m.limitTTL(max(left, redlock.MinTTL))
 	}
-	opts = append(opts, redlock.WithHolder(o.Label), redlock.WithTTL(ttl), redlock.WithMinValidity(time.Nanosecond), redlock.WithoutRenewal())
+	opts = append(leaseOptions(opts...),
+		redlock.WithHolder(o.Label), redlock.WithTTL(ttl), redlock.WithMinValidity(time.Nanosecond), redlock.WithoutRenewal())
 	if errors.Is(err, redlock.ErrNoQuorum) && !isQuarantine(err) {
 		return m.locker.Recover(ctx, o.Name, opts...)
 	}
@@ -151,7 +152,7 @@ func (m *Manager) release(ctx context.Context, o OwnedLock, late func() bool) (b
 		}
 	}
 	lease, err := m.withKeyedMutex(ctx, o.Name, func() (*redlock.Lease, error) {
-		return m.resume(ctx, o, min(releaseTTL, m.locker.MaxTTL()), late, redlock.WithoutToken(), redlock.WithStillHeld())
+		return m.resume(ctx, o, m.limitTTL(releaseTTL), late, redlock.WithoutToken(), redlock.WithStillHeld())
 	})
 	switch {
 	case notOwner(err):

@@ -2,9 +2,12 @@ package locks
 
 import (
 	"context"
+	"slices"
 	"sync"
+	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 )
 
 // A Manager acquires, extends and releases locks on behalf of the gateway's clients. All methods may be called from several
@@ -60,6 +63,19 @@ func New(locker *redlock.Locker) *Manager {
 		locker: locker, permitLookups: make(chan struct{}, maxPermitLookups),
 		leases: make(map[string]*cachedLease), readers: make(map[reader][]*redlock.Lease), mutexes: make(map[string]*keyedMutex),
 	}
+}
+
+// baseOptions come first in the options of every lease. They ask for a token because the Manager orders leases by their tokens.
+var baseOptions = layer.OwnLease(context.Background(), redlock.WithToken())
+
+// leaseOptions returns the options for a client's lease, in which own overrides the Locker's defaults.
+func leaseOptions(own ...redlock.AcquireOption) []redlock.AcquireOption {
+	return slices.Concat(baseOptions, own)
+}
+
+// limitTTL returns ttl, or the longest TTL that the Locker allows if that is shorter.
+func (m *Manager) limitTTL(ttl time.Duration) time.Duration {
+	return min(ttl, layer.LongestTTL(m.locker))
 }
 
 // Close waits for background releases. It does not release the cached leases, because they belong to their owners.
