@@ -100,7 +100,7 @@ var groupGauges = []reading[taskqueue.GroupStats]{
 		func(g taskqueue.GroupStats) float64 { return float64(g.Consumers) }, "queue", "group"),
 	gauge("redlock_queue_group_pending", "Tasks delivered to the consumer group and not acknowledged yet.",
 		func(g taskqueue.GroupStats) float64 { return float64(g.Pending) }, "queue", "group"),
-	gauge("redlock_queue_group_unread", "Tasks not delivered to the consumer group yet (its lag), or -1 if Redis does not report it.",
+	gauge("redlock_queue_group_unread", "Tasks not delivered to the consumer group yet (its lag), or -1 if unknown.",
 		func(g taskqueue.GroupStats) float64 { return float64(g.Unread) }, "queue", "group"),
 }
 

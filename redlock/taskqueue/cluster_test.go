@@ -30,6 +30,15 @@ func TestRedisCluster_SupportsAllQueueOperations(t *testing.T) {
 	if found, err := taskqueue.Queues(t.Context(), c); err != nil || !slices.Equal(found, names) {
 		t.Errorf("Queues() = %q, %v; want %q", found, err, names)
 	}
+	if found, err := taskqueue.Queues(t.Context(), struct{ *redis.ClusterClient }{c}); err != nil || !slices.Equal(found, names) {
+		t.Errorf("Queues() through a wrapper that embeds the client = %q, %v; want %q", found, err, names)
+	}
+	auto, err := c.AutoPipeline()
+	testkit.Must(t, err)
+	if found, err := taskqueue.Queues(t.Context(), auto); err == nil || !strings.Contains(err.Error(), "AutoPipeliner") {
+		t.Errorf("Queues() through an AutoPipeliner = %q, %v; want an error that names it", found, err)
+	}
+	exerciseQueue(t, auto, "through a wrapper")
 	for i, node := range nodes {
 		if node.DBSize(t.Context()).Val() == 0 {
 			t.Errorf("node %d has no keys, want queues on both nodes", i)

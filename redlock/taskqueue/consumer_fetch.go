@@ -296,11 +296,13 @@ func (f *fetcher) reclaimPending(ctx context.Context, room int, holder string) b
 
 // reportReclaimed calls the hooks for the dead letters, deleted entries and reclaimed tasks in a reply of reclaim.lua.
 func (f *fetcher) reportReclaimed(reply reclaimReply) {
-	for _, a := range reply.DeadLettered {
+	for i, a := range reply.DeadLettered {
+		task := reply.deadTasks[i]
 		if f.cfg.hooks.Poisoned == nil {
-			f.log.deadLetter(errors.New("the maximum number of deliveries was reached: each consumer crashed or stalled while it had the task"), "entry", a.ID)
+			f.log.deadLetter(errors.New("the maximum number of deliveries was reached: each consumer crashed or stalled while it had the task"),
+				"task", task, "entry", a.ID)
 		}
-		layer.CallHook(f.cfg.hooks.Poisoned, PoisonedEvent{Attempt: a})
+		layer.CallHook(f.cfg.hooks.Poisoned, PoisonedEvent{Task: task, Attempt: a})
 	}
 	for _, id := range reply.Deleted {
 		layer.CallHook(f.cfg.hooks.Deleted, DeletedEvent{Stream: f.member.stream, ID: id})

@@ -125,6 +125,8 @@ type ReclaimedEvent struct {
 // A PoisonedEvent describes a task that became a dead letter because its consumers kept dying. Attempt is the last attempt;
 // its Deliveries include deliveries under earlier entry IDs.
 type PoisonedEvent struct {
+	// Task is the [Task.ID] of the task.
+	Task string
 	// Attempt is the last delivery.
 	Attempt Attempt
 }

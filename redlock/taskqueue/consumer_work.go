@@ -59,12 +59,34 @@ func (e *engine) callHandler(ctx context.Context, j *job) (err error) {
 		ctx, cancel = context.WithTimeout(ctx, e.cfg.timeout)
 		defer cancel()
 	}
+	defer e.watchHandler(ctx, j)()
 	defer func() {
 		if r := recover(); r != nil {
 			err = &PanicError{Value: r, Stack: debug.Stack()}
 		}
 	}()
 	return e.handle(ctx, j)
+}
+
+// stuckAfter is how long a handler may continue after its context was canceled before a warning is logged.
+const stuckAfter = 2 * time.Second
+
+// watchHandler logs a warning if the handler of j ignores the cancellation of ctx. Call returned when the handler has returned.
+func (e *engine) watchHandler(ctx context.Context, j *job) (returned func()) {
+	done := make(chan struct{})
+	stop := context.AfterFunc(ctx, func() {
+		select {
+		case <-done:
+		case <-time.After(stuckAfter):
+			e.log.stuckHandler(j, context.Cause(ctx))
+			<-done
+		}
+	})
+	return func() {
+		if !stop() {
+			done <- struct{}{}
+		}
+	}
 }
 
 // outcomeOf returns the outcome of a job that has run. A job that failed because the Consumer canceled its context is

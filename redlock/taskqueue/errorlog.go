@@ -1,8 +1,10 @@
 package taskqueue
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 
 	"github.com/quorumlock/quorumlock/redlock/internal/notice"
 )
@@ -65,6 +67,19 @@ func (l *errorLog) deadLetter(err error, attrs ...any) {
 	l.calls.add(func() {
 		l.dead.Warn(fmt.Sprintf("taskqueue: tasks of queue %s were moved to the dead-letter queue, and will not be retried: "+
 			"list them with redlock queue dead, and retry them with redlock queue requeue", l.queue), append(attrs, "err", err)...)
+	})
+}
+
+// stuckHandler logs a handler that has not returned after its context was canceled with cause. The warning is not rate-limited, so
+// that it names every such task. Each one occupies a worker, which limits their number.
+func (l *errorLog) stuckHandler(j *job, cause error) {
+	if errors.Is(cause, context.DeadlineExceeded) {
+		cause = fmt.Errorf("the task timeout has elapsed: %w", cause)
+	}
+	attrs := []any{"task", j.taskID(), "cause", cause}
+	l.calls.add(func() {
+		slog.Warn(fmt.Sprintf("taskqueue: a handler of queue %s is still running %v after its context was canceled, so it occupies a worker "+
+			"and delays a shutdown: make the handler return when its context is done", l.queue, stuckAfter), attrs...)
 	})
 }
 

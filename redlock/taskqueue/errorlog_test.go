@@ -153,3 +153,46 @@ func TestErrorLog_ReportsFailedExtensionAndAcknowledgement(t *testing.T) {
 		})
 	}
 }
+
+func TestErrorLog_NamesEachTaskWhoseHandlerIgnoresItsContext(t *testing.T) {
+	for cause, opt := range map[string]taskqueue.ConsumerOption{
+		"the task timeout has elapsed": taskqueue.WithTaskTimeout(time.Millisecond),
+		"is shutting down":             taskqueue.WithGrace(time.Millisecond),
+	} {
+		t.Run(cause, func(t *testing.T) {
+			c, log := newClient(t), noticetest.Capture(t)
+			stuck, obedient := []string{publish(t, c, "stuck"), publish(t, c, "stuck")}, publish(t, c, "obedient")
+			var l journal
+			stop := start(t, c, func(ctx context.Context, task taskqueue.Task[string]) error {
+				l.add("started")
+				if task.Payload == "stuck" {
+					ctx = t.Context()
+				}
+				<-ctx.Done()
+				return nil
+			}, opt)
+			testkit.Eventually(t, "all handlers have started", func() bool { return len(l.all()) == 3 })
+			go stop()
+			testkit.Eventually(t, "both stuck tasks are logged", func() bool {
+				return strings.Contains(log.String(), "task="+stuck[0]+" ") && strings.Contains(log.String(), "task="+stuck[1]+" ")
+			})
+			if text := log.String(); !strings.Contains(text, cause) || strings.Contains(text, "task="+obedient+" ") {
+				t.Errorf("the log is %q, want the cause %q, and nothing about task %s", text, cause, obedient)
+			}
+		})
+	}
+}
+
+func TestPoisonedHook_IdentifiesRetriedTask(t *testing.T) {
+	t.Parallel()
+	c, events := newClient(t), make(chan taskqueue.PoisonedEvent, 1)
+	id := publish(t, c, "p")
+	testkit.Must(t, newQueue(t, c).Release(t.Context(), takeAs(t, c, "first"))) // gives the task a new entry
+	last := takeAs(t, c, "dead")
+	testkit.Must(t, c.Do(t.Context(), "XCLAIM", tasksKey, taskqueue.DefaultGroup, "dead", 0, last.ID, "IDLE", 60_000, "RETRYCOUNT", 5, "JUSTID").Err())
+	start(t, c, doNothing, taskqueue.WithHooks(taskqueue.Hooks{Poisoned: func(e taskqueue.PoisonedEvent) { events <- e }}))
+	e := <-events
+	if _, dead, err := inspector(t, c).Find(t.Context(), e.Task); e.Task != id || e.Attempt.ID == id || len(dead) != 1 {
+		t.Errorf("the event is %+v, and Find returns %v, %v; want the dead letter of task %s", e, dead, err, id)
+	}
+}

@@ -2,6 +2,7 @@ package taskqueue
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -16,21 +17,19 @@ import (
 // Queues returns the names of the queues on a server, sorted. It examines all keys with SCAN, a thousand at a time, so it
 // takes a while on a server with many keys, but does not block other clients. [WithPrefix] selects queues with another
 // prefix.
+//
+// On a Cluster or a Ring, Queues searches every shard. It returns a [*ConfigError] for a wrapper that gives no access to the
+// shards, such as [redis.AutoPipeliner].
 func Queues(ctx context.Context, client redis.UniversalClient, opts ...AdminOption) ([]string, error) {
 	cfg := configOf(opts, AdminOption.applyAdmin)
 	if err := configError(layer.CheckContext(ctx), redisscript.CheckClient(client), checkPrefix(cfg.prefix)); err != nil {
 		return nil, err
 	}
 	found := foundQueues{prefix: cfg.prefix, names: make(map[string]bool)}
-	scan := func(ctx context.Context, node *redis.Client) error { return found.scan(ctx, node) }
-	var err error
-	switch c := client.(type) {
-	case *redis.ClusterClient:
-		err = c.ForEachMaster(ctx, scan)
-	case *redis.Ring:
-		err = c.ForEachShard(ctx, scan)
-	default:
-		err = found.scan(ctx, client)
+	ok, err := redisscript.ForEachServer(ctx, client, found.scan)
+	if !ok {
+		return nil, configError(fmt.Errorf("the client (%T) hides the shards of the Cluster or Ring client that it wraps, and Queues has to "+
+			"search all of them: pass the *redis.ClusterClient or *redis.Ring itself", client))
 	}
 	if err != nil {
 		return nil, commandError("search for", found.pattern(), err)

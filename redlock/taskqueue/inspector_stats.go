@@ -47,8 +47,9 @@ type GroupStats struct {
 	Consumers int64
 	// Pending is the number of entries being worked on.
 	Pending int64
-	// Unread is the number of entries that were not delivered to the group yet, or -1 if the server does not report the
-	// number: before Redis 7, and after some deletions.
+	// Unread is the number of entries that were not delivered to the group yet, or -1 if it is unknown. That can happen if
+	// the stream has hundreds of entries or large ones, or if the Redis user may not run scripts, because Redis then has to
+	// supply the number: it does not before version 7, and its number can be wrong once entries have been deleted.
 	Unread int64
 }
 
@@ -60,6 +61,9 @@ func (i *Inspector) Stats(ctx context.Context) (Stats, error) {
 	s, err := i.counts(ctx)
 	if err == nil && s.Entries+s.Delayed+s.InTurn > 0 {
 		s.Oldest, err = i.oldest(ctx)
+	}
+	if err == nil {
+		err = i.correctUnread(ctx, &s)
 	}
 	if err != nil {
 		return Stats{}, commandError("inspect", i.names.tasks, err)

@@ -9,11 +9,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 	"github.com/quorumlock/quorumlock/redlock/internal/redisscript"
 	"github.com/quorumlock/quorumlock/redlock/leader"
-	"github.com/quorumlock/quorumlock/redlock/taskqueue/internal/script"
 )
 
 const (
@@ -65,15 +63,15 @@ func WithRetention(age time.Duration, most int) MaintainerOption {
 // WithCatchUp sets how many missed ticks of a schedule are added later if there was no leader when they were due. The
 // latest ticks are added, from the last 24 hours at most. With 1 there is one late run, which is right for most tasks:
 // newsletters, reports, cleanup. Higher values suit schedules in which each task processes the data of its own period.
-// Adding more than one tick logs a warning. 0 adds none. Default [DefaultCatchUp].
+// Adding more than one tick logs a warning, and so does dropping one. 0 adds none. Default [DefaultCatchUp].
 func WithCatchUp(most int) MaintainerOption {
 	return option(func(c *config) { c.maintainer.catchUp = most })
 }
 
-// WithMaintainerError sets a function that a Maintainer calls when a command failed. The command is retried, except after
-// [ErrStale], which ends the term. If ErrStale occurs in every term, the queue was once maintained under another role, which
-// had greater fencing tokens; see [Maintainer]. Default: a warning in the default logger of package slog, at most one a
-// minute.
+// WithMaintainerError sets a function that a Maintainer calls when a command failed. The command is retried for up to
+// 10 seconds, and then the leader steps down. [ErrStale] ends the term at once. If ErrStale occurs in every term, the queue was once
+// maintained under another role, which had greater fencing tokens; see [Maintainer]. Default: a warning in the default logger of
+// package slog, at most one a minute.
 func WithMaintainerError(report func(error)) MaintainerOption {
 	return option(func(c *config) { c.maintainer.onError = report })
 }
@@ -114,6 +112,7 @@ type Maintainer struct {
 	names   names
 	elector *leader.Elector
 	cfg     maintainerConfig
+	memory  *tickMemory
 }
 
 // NewMaintainer returns a Maintainer of a queue. It does no I/O. If settings are invalid, it returns a [*ConfigError]
@@ -132,11 +131,17 @@ func NewMaintainer(client redis.UniversalClient, queue string, elector *leader.E
 		log := &errorLog{queue: queue}
 		cfg.maintainer.onError = log.maintainerFailed
 	}
-	return &Maintainer{client: client, queue: queue, names: namesOf(cfg.prefix, queue), elector: elector, cfg: cfg.maintainer}, nil
+	return &Maintainer{
+		client: client, queue: queue, names: namesOf(cfg.prefix, queue), elector: elector, cfg: cfg.maintainer,
+		memory: &tickMemory{last: make(map[string]seenTick)},
+	}, nil
 }
 
 // Run campaigns for the Elector's role, and maintains the queue while it leads, until ctx is canceled or the Elector is
-// closed. Errors are those of [leader.Elector.Run], and a [*ConfigError] if the role's lock has no fencing tokens.
+// closed. If it cannot do its work for 10 seconds, it steps down, and campaigns again after the Elector's initial backoff.
+//
+// The terms have fencing tokens even if the Locker's default is redlock.WithoutToken. Errors are those of [leader.Elector.Run], and a
+// [*ConfigError] if that option was passed to [leader.WithLease].
 func (m *Maintainer) Run(ctx context.Context) error {
 	if m.elector == nil {
 		return configError(errors.New("the elector is nil"))
@@ -145,12 +150,13 @@ func (m *Maintainer) Run(ctx context.Context) error {
 		return err
 	}
 	ctx, stop := context.WithCancelCause(ctx)
-	var watch sync.WaitGroup
-	watch.Go(func() { m.watchLeader(ctx) })
-	defer watch.Wait()
+	var background sync.WaitGroup
+	background.Go(func() { m.watchLeader(ctx) })
+	background.Go(func() { m.watchSchedules(ctx) })
+	defer background.Wait()
 	defer stop(nil)
-	err := m.elector.Run(ctx, func(term context.Context, t leader.Term) error {
-		err := m.Lead(term, t)
+	err := m.elector.Run(layer.RequireToken(ctx), func(term context.Context, t leader.Term) error {
+		err := m.lead(term, t, &background)
 		if _, permanent := errors.AsType[*ConfigError](err); permanent {
 			stop(err) // stop campaigning: the next term would fail as well
 		}
@@ -163,100 +169,50 @@ func (m *Maintainer) Run(ctx context.Context) error {
 }
 
 // Lead maintains the queue until ctx, the context of the term, is canceled. Pass Lead to [leader.Elector.Run], or call it
-// from a leader function that also does other work.
+// from a leader function that also does other work, and that returns when Lead does.
 //
-// Errors: the error of ctx; [ErrStale] if a newer leader has acted; [*ConfigError] if the term has no token.
+// If the work has failed or hung for 10 seconds, Lead returns so that a healthy process can take over. It does not wait for a
+// command that hangs. Such a command ends with the client's timeout, and is rejected once a newer leader has acted.
+//
+// Errors: the error of ctx; [ErrStale] if a newer leader has acted; [leader.ErrUnhealthy], with the last error of the work;
+// [*ConfigError] if the term has no token.
 func (m *Maintainer) Lead(ctx context.Context, term leader.Term) error {
+	return m.lead(ctx, term, new(sync.WaitGroup))
+}
+
+// lead implements Lead. It runs the work in a goroutine of workers, because go-redis does not return from a read when its context is
+// canceled.
+func (m *Maintainer) lead(ctx context.Context, term leader.Term, workers *sync.WaitGroup) error {
 	if err := configError(layer.CheckContext(ctx), checkToken(term)); err != nil {
 		return err
 	}
-	w := &maintainerTerm{promoter: promoter{fencedClient: fencedClient{m.client, m.names, term.Token}}, cfg: m.cfg}
-	for {
-		wait, err := w.runDue(ctx)
-		switch {
-		case ctx.Err() != nil:
-			return layer.ContextError(ctx, "taskqueue")
-		case err != nil:
-			m.cfg.onError(err)
-		}
-		if errors.Is(err, ErrStale) {
-			return err
-		}
-		_ = clock.Sleep(ctx, wait)
+	t := m.newTerm(term.Token)
+	defer t.watchdog.timer.Stop()
+	work, stop := context.WithCancel(ctx)
+	defer stop()
+	result := goForwardingPanic(workers, func() error { return t.work(work) })
+	select {
+	case finish := <-result:
+		return finish()
+	case <-t.watchdog.timer.C:
 	}
+	stop()
+	select {
+	case finish := <-result:
+		_ = finish() // only says that the work was stopped
+	case <-time.After(abandonAfter):
+	}
+	if ctx.Err() != nil {
+		return layer.ContextError(ctx, "taskqueue")
+	}
+	m.memory.stepDown()
+	return fmt.Errorf("%w: the maintainer of queue %s has not been able to work for %v: %w",
+		leader.ErrUnhealthy, m.queue, stepDownAfter, t.watchdog.reason())
 }
 
 func checkToken(term leader.Term) error {
 	if term.Token == 0 {
 		return errors.New("the term has no fencing token: remove redlock.WithoutToken from the options of the Elector and its Locker")
-	}
-	return nil
-}
-
-// A maintainerTerm is the state of a Maintainer during one term.
-type maintainerTerm struct {
-	promoter
-	cfg maintainerConfig
-	// nextTrim is when the next housekeeping is due.
-	nextTrim  time.Time
-	schedules []*activeSchedule
-	clock     serverClock
-}
-
-// runDue does all work that is due, and returns how long to wait until the next call. After an error it waits a full
-// tick, to spare the server.
-func (t *maintainerTerm) runDue(ctx context.Context) (time.Duration, error) {
-	_, err := t.promote(ctx, ctx)
-	if err == nil {
-		err = t.addTicks(ctx)
-	}
-	// Trim even if the server refused to add tasks: the server may be out of memory, and trimming frees some.
-	if err == nil || isCodecError(err) || isServerError(err) {
-		err = errors.Join(err, t.trim(ctx))
-	}
-	if err != nil {
-		return t.cfg.tick, err
-	}
-	return max(time.Until(t.nextDue()), 0), nil
-}
-
-// nextDue returns when runDue has work again: at the next poll, delayed task or scheduled tick, whichever comes first.
-func (t *maintainerTerm) nextDue() time.Time {
-	next := time.Now().Add(t.cfg.tick)
-	if due := t.firstDue; !due.IsZero() && due.Before(next) {
-		next = due
-	}
-	for _, c := range t.schedules {
-		if wait, ok := c.untilNext(t.clock.now()); ok && wait < time.Until(next) {
-			next = time.Now().Add(wait)
-		}
-	}
-	return next
-}
-
-// trim runs the housekeeping when it is due.
-func (t *maintainerTerm) trim(ctx context.Context) error {
-	now := time.Now()
-	if now.Before(t.nextTrim) {
-		return nil
-	}
-	oldestDead, mostDead := "", ""
-	if t.cfg.retainFor > 0 {
-		server, err := t.client.Time(ctx).Result()
-		if err != nil {
-			return commandError("read the server time for", t.names.dead, err)
-		}
-		oldestDead = fmt.Sprint(server.Add(-t.cfg.retainFor).UnixMilli())
-	}
-	if t.cfg.retainMax > 0 {
-		mostDead = fmt.Sprint(t.cfg.retainMax)
-	}
-	n, err := t.run(ctx, 3, script.Trim, []string{t.names.tasks, t.names.dead}, idleConsumerAge.Milliseconds(), oldestDead, mostDead)
-	if err != nil {
-		return err
-	}
-	if n[0] < manyTrimmed {
-		t.nextTrim = now.Add(t.cfg.housekeeping)
 	}
 	return nil
 }

@@ -34,7 +34,8 @@ type cronTask struct {
 //
 // The name identifies the schedule: a new leader continues after the last tick stored under this name, and adds those that
 // were missed. If one late run is enough however many ticks were missed, as for most tasks, set [WithCatchUp] to 1. A
-// schedule that is new, has changed, or was absent under the previous leader starts now, without catching up.
+// schedule that is new, has changed, or was absent under the previous leader starts now, without catching up. Dropped ticks are
+// logged, and so is a schedule that the leader lacks. If the server loses its data, the leader restores the last ticks from memory.
 //
 // Each task has two headers: cron, the name, and tick, the time in RFC 3339 format. Ticks follow the server's clock.
 // Default: no schedules.
@@ -99,6 +100,7 @@ type activeSchedule struct {
 	last time.Time
 	// notBefore limits catching up: missed ticks that are earlier than notBefore are skipped.
 	notBefore time.Time
+	dropped   droppedTicks
 }
 
 // setLast sets c.last to the last tick that the server has recorded, or to c.notBefore if that is later.
@@ -125,13 +127,13 @@ const clockRefreshTicks = 10
 
 // addTicks adds the tasks of all schedules that are due.
 func (t *maintainerTerm) addTicks(ctx context.Context) error {
-	if t.schedules == nil {
-		if err := t.startSchedules(ctx); err != nil {
+	if t.recorded && len(t.schedules) > 0 && time.Since(t.clock.received) > clockRefreshTicks*t.cfg.tick {
+		if err := t.readLastTick(ctx, t.schedules[0]); err != nil {
 			return err
 		}
 	}
-	if len(t.schedules) > 0 && time.Since(t.clock.received) > clockRefreshTicks*t.cfg.tick {
-		if err := t.addTick(ctx, t.schedules[0], "", nil); err != nil {
+	if !t.recorded {
+		if err := t.syncSchedules(ctx); err != nil {
 			return err
 		}
 	}
@@ -146,35 +148,52 @@ func (t *maintainerTerm) addTicks(ctx context.Context) error {
 	return errors.Join(codecErrs...)
 }
 
-// startSchedules initializes t.schedules with the last ticks that earlier leaders have recorded on the server.
-func (t *maintainerTerm) startSchedules(ctx context.Context) error {
+// syncSchedules records the schedules on the server, and reads their last ticks. It runs at the start of a term, and again after the
+// server has lost its data, so that the next leader also finds the schedules whose next tick is far away.
+func (t *maintainerTerm) syncSchedules(ctx context.Context) error {
 	var args []any
-	for _, c := range t.cfg.crons {
+	for _, c := range t.schedules {
 		args = append(args, c.name, digest(c.schedule))
+		t.watchdog.progress()
 	}
-	begun, err := t.run(ctx, 2, script.Schedules, []string{t.names.cron, t.names.schedules}, args...)
+	reply, err := t.run(ctx, 1+len(t.schedules), script.Schedules, []string{t.names.cron, t.names.schedules}, args...)
 	if err != nil {
 		return err
 	}
-	if changed := begun[1]; changed > 0 {
-		c := t.cfg.crons[changed-1]
-		c.restarted.Warn(fmt.Sprintf("taskqueue: schedule %s of queue %s has changed since the last leader, so it restarts from now: if nobody has "+
-			"changed it, the leaders' machines have different time zones", c.name, c.queue))
+	for i, c := range t.schedules {
+		switch discarded := reply[1+i]; {
+		case discarded < 0:
+			c.restarted.Warn(fmt.Sprintf("taskqueue: schedule %s of queue %s has changed since the last leader, so it restarts from now: if nobody has "+
+				"changed it, the leaders' machines have different time zones", c.name, c.queue))
+		case discarded > 0:
+			c.drop(time.UnixMilli(discarded), time.UnixMilli(reply[0]), droppedAbsent)
+		}
 	}
-	schedules := make([]*activeSchedule, 0, len(t.cfg.crons))
-	for _, c := range t.cfg.crons {
-		active := &activeSchedule{cronTask: c}
-		if err := t.addTick(ctx, active, "", nil); err != nil { // reads the last tick that was added
+	for _, c := range t.schedules {
+		starts := c.last.IsZero()
+		if err := t.readLastTick(ctx, c); err != nil {
 			return err
 		}
-		if t.cfg.catchUp == 0 {
-			active.notBefore = t.clock.now().Add(-t.cfg.tick) // keep a tick that fell due during the change of leaders
-			active.setLast(active.last)
+		if starts && t.cfg.catchUp == 0 {
+			c.skipUntil(t.clock.now().Add(-t.cfg.tick)) // keep a tick that fell due during the change of leaders
 		}
-		schedules = append(schedules, active)
 	}
-	t.schedules = schedules
+	t.recorded = true
 	return nil
+}
+
+// readLastTick updates c.last from the server. If the server has no last tick, the schedule continues after the one that this process
+// knows for certain, and otherwise starts now.
+func (t *maintainerTerm) readLastTick(ctx context.Context, c *activeSchedule) error {
+	seen, known := t.memory.get(c.name), any("")
+	if seen.certain {
+		known = seen.time.UnixMilli()
+	}
+	missing, err := t.runCron(ctx, c, "", "", known)
+	if missing && !seen.certain && !seen.time.IsZero() {
+		c.drop(seen.time, c.last, droppedLost)
+	}
+	return err
 }
 
 // isCodecError reports whether err is a codec's failure to encode a task, as opposed to a failure of the server.
@@ -201,7 +220,7 @@ func (c *activeSchedule) wasAhead(now time.Time) bool {
 func (t *maintainerTerm) restartSchedule(ctx context.Context, c *activeSchedule) error {
 	wrong := c.last
 	c.notBefore = time.Time{}
-	if err := t.addTick(ctx, c, "", []any{wrong.UnixMilli()}); err != nil {
+	if _, err := t.runCron(ctx, c, "", wrong.UnixMilli()); err != nil {
 		return err
 	}
 	c.restarted.Warn(fmt.Sprintf("taskqueue: schedule %s of queue %s restarts from now: its last run, at %s, is in the future, so the "+
@@ -219,32 +238,44 @@ func (t *maintainerTerm) catchUp(ctx context.Context, c *activeSchedule) error {
 	now := t.clock.now()
 	ticks := missedTicks(c.schedule, c.last, now, max(t.cfg.catchUp, 1))
 	shouldWarn := len(ticks) > 1 && now.Sub(nextTick(c.schedule, c.last)) > lateTickThreshold
+	if len(ticks) > 0 {
+		c.skipUntil(ticks[0].Add(-time.Millisecond))
+	} else {
+		c.skipUntil(now) // all missed ticks, if any, are too old
+	}
+	c.logDropped(false)
 	for _, tick := range ticks {
 		payload, err := c.encode(tick)
 		if err != nil {
 			return &CodecError{err}
 		}
 		headers := []any{headerPrefix + "cron", c.name, headerPrefix + "tick", tick.UTC().Format(time.RFC3339Nano)}
-		if err := t.addTick(ctx, c, tick.UnixMilli(), slices.Concat(newFields(payload, 0), c.kind, headers)); err != nil {
+		if _, err := t.runCron(ctx, c, slices.Concat([]any{tick.UnixMilli()}, newFields(payload, 0), c.kind, headers)...); err != nil {
 			return err
 		}
 	}
 	if shouldWarn {
-		c.late.Warn(fmt.Sprintf("taskqueue: schedule %s of queue %s has added %d late runs, because the queue had no leader when they were due: "+
+		c.late.Warn(fmt.Sprintf("taskqueue: schedule %s of queue %s has added %d late runs, because the queue had no working leader when they were due: "+
 			"set WithCatchUp(1) if one is enough", c.name, c.queue, len(ticks)))
 	}
 	return nil
 }
 
-// addTick adds the task for one tick, and updates c.last and t.clock from the reply. If tick is "", no task is added.
-func (t *maintainerTerm) addTick(ctx context.Context, c *activeSchedule, tick any, fields []any) error {
-	n, err := t.run(ctx, 3, script.Cron, []string{t.names.cron, t.names.tasks}, append([]any{c.name, tick}, fields...)...)
+// runCron calls cron.lua for one schedule, and updates c.last and t.clock from the reply. missing is true if the server had no last
+// tick of the schedule.
+func (t *maintainerTerm) runCron(ctx context.Context, c *activeSchedule, args ...any) (missing bool, err error) {
+	n, err := t.run(ctx, 3, script.Cron, []string{t.names.cron, t.names.tasks}, append([]any{c.name}, args...)...)
 	if err != nil {
-		return err
+		return false, err
 	}
+	t.watchdog.progress()
 	// The server's time is slightly old when the reply arrives. So t.clock lags behind the server, and never requests a tick
 	// early.
 	t.clock = serverClock{time: time.UnixMilli(min(n[2], lastSecond*1000)), received: time.Now()}
 	c.setLast(time.UnixMilli(n[1]))
-	return nil
+	t.memory.set(c.name, seenTick{time: c.last, certain: true})
+	if missing = n[0] == 1; missing {
+		t.recorded = false
+	}
+	return missing, nil
 }

@@ -262,7 +262,8 @@ func WithReclaim(every time.Duration) ConsumerOption {
 	return option(func(c *config) { c.reclaim = every })
 }
 
-// WithTaskTimeout sets how long a handler may run before its context is canceled. Default 0: no limit.
+// WithTaskTimeout sets how long a handler may run before its context is canceled. A handler that is still running two seconds
+// later is logged with its task, and keeps its worker until it returns. Default 0: no limit.
 func WithTaskTimeout(d time.Duration) ConsumerOption {
 	return option(func(c *config) { c.timeout = d })
 }

@@ -20,6 +20,8 @@ type promoter struct {
 	firstDue time.Time
 
 	repairer repairer
+	// progress, if not nil, is called after each batch of moved tasks that is not the last.
+	progress func()
 
 	// needsRedelay is true if the server's clock may have been set back, and the method redelay has not yet corrected the
 	// due times of all delayed tasks.
@@ -61,6 +63,9 @@ func (p *promoter) moveDue(stop, ctx context.Context, first string) error {
 		}
 		moved, wait := n[0], n[1]
 		if (moved == promoteBatch || moved > 0 && wait == 0) && stop.Err() == nil {
+			if p.progress != nil {
+				p.progress()
+			}
 			continue
 		}
 		p.first, p.firstDue = "", time.Time{}

@@ -135,6 +135,8 @@ func (c reclaimCall) call() redisscript.Call {
 type reclaimReply struct {
 	ReclaimResult
 	jobs []*job
+	// deadTasks has the Task.ID for each element of DeadLettered.
+	deadTasks []string
 }
 
 func parseReclaimReply(raw any, m member) (reclaimReply, error) {
@@ -152,10 +154,13 @@ func parseReclaimReply(raw any, m member) (reclaimReply, error) {
 	jobs, areJobs := parseJobs(taken, m)
 	reply.jobs, ok = jobs, ok && areJobs
 	for _, item := range dead {
-		a, holder, isAttempt := parseAttempt[string](item, m)
-		a.Consumer = holder
-		ok = ok && isAttempt
-		reply.DeadLettered = append(reply.DeadLettered, a)
+		a, more, isAttempt := parseAttempt[any](item, m)
+		names, areNames := listOf[string](more)
+		if !isAttempt || !areNames || len(names) != 2 {
+			return reclaimReply{}, replyError("reclaim", raw)
+		}
+		a.Consumer = names[0]
+		reply.DeadLettered, reply.deadTasks = append(reply.DeadLettered, a), append(reply.deadTasks, cmp.Or(names[1], a.ID))
 	}
 	if !ok {
 		return reclaimReply{}, replyError("reclaim", raw)

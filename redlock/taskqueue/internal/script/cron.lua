@@ -6,21 +6,25 @@
 --                                            ARGV[4...]  with a tick: names and values of the entry's fields
 --                                            ARGV[4]  without a tick, optional: a last tick to discard, because the server's
 --                                                     clock was ahead when it was stored
+--                                            ARGV[5]  without a tick, optional: the last tick to store if there is none
 --
--- Returns {1, last, now}  added; last is this tick, and now is the server's time
---         {0, last, now}  not added. For a new schedule, or if the last tick was discarded, last equals now
---         {-1, newest}    the caller's token is outdated
+-- Returns {missing, last, now}  missing is 1 if no last tick was stored, and otherwise 0. last is the last tick after this call; for a
+--                               new schedule, or if the last tick was discarded, it equals now. now is the server's time
+--         {-1, newest}          the caller's token is outdated
+--
+-- A leader reads the last tick before it adds one. So if a call with a tick finds none, the server has lost its data, and the
+-- schedule is not new.
 --
 -- Retry-safe: only a tick after the last one is added.
 local now = milliseconds()
 local last = tonumber(redis.call('HGET', KEYS[2], ARGV[2]) or nil)
+local tick, missing = tonumber(ARGV[3]), last and 0 or 1
 if not last or ARGV[3] == '' and last == tonumber(ARGV[4] or nil) then
-  last = now
+  last = tick and tick - 1 or tonumber(ARGV[5] or nil) or now
   redis.call('HSET', KEYS[2], ARGV[2], string.format('%.0f', last))
 end
-local tick = tonumber(ARGV[3])
 if not tick or tick <= last or tick > now then
-  return {0, last, now}
+  return {missing, last, now}
 end
 redis.call('HSET', KEYS[2], ARGV[2], string.format('%.0f', last)) -- changes nothing; fails early if the server rejects HSET
 local fields = {}
@@ -29,4 +33,4 @@ for i = 4, #ARGV do
 end
 redis.call('XADD', KEYS[3], '*', unpack(fields)) -- before HSET: if XADD fails, the tick can still be added later
 redis.call('HSET', KEYS[2], ARGV[2], ARGV[3])
-return {1, tick, now}
+return {missing, tick, now}

@@ -1,9 +1,10 @@
--- oldest.lua: estimate when the oldest unfinished task began to wait, in the stream or among the delayed tasks.
+-- oldest.lua: sample a queue's backlog. It estimates when the oldest unfinished task began to wait, in the stream or among the
+-- delayed tasks, or counts the unread entries of the stream.
 --
--- KEYS[1]  stream, or delayed tasks    ARGV[1]  'stream' or 'delayed', whichever KEYS[1] is
+-- KEYS[1]  stream, or delayed tasks    ARGV[1]  'stream' or 'delayed', whichever KEYS[1] is; or 'unread' with the stream
 --                                      ARGV[2]  sample size: how many tasks to read from each list
 --
--- Returns the time in Unix milliseconds, or 0 if no task waits
+-- Returns the time in Unix milliseconds, or 0 if no task waits. For 'unread', see count_unread in unread.lua
 --
 -- A retry moves a task away from its original position, and no index is sorted by age. So the script samples the beginning
 -- of each list of tasks, and also the end of the delayed tasks, where the tasks with the longest backoff are.
@@ -84,7 +85,9 @@ local function consider_delayed()
   each(sample, function(i) return read(redis.call('ZRANGE', key, -i - 1, -i - 1, 'WITHSCORES')) end)
 end
 
-if ARGV[1] == 'stream' then
+if ARGV[1] == 'unread' then
+  return count_unread(key, sample)
+elseif ARGV[1] == 'stream' then
   consider_stream()
 else
   consider_delayed()

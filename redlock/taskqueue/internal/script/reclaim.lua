@@ -24,7 +24,7 @@
 --         next    cursor for the next call, '' at the end. A call returns early if it has taken ARGV[6] entries, if entries
 --                 are large, or if the next entry needs the index and the call has not declared it
 --         taken   the entries taken over, a list of {id, deliveries, fields}
---         dead    the new dead letters, a list of {id, deliveries, last consumer}
+--         dead    the new dead letters, a list of {id, deliveries, {last consumer, task's id}}
 --         gone    the ids of pending entries that had been deleted, and are now acknowledged
 --
 -- Not retry-safe. If the reply is lost, the caller owns the entries without knowing, and must recover them by passing its
@@ -100,7 +100,7 @@ local function take(id, holder, count)
     leave(stream, fields, id, group)
     add_dead_letter(stream, KEYS[2], group, holder, id, fields, deliveries, 'max_deliveries', '')
     settle(stream, group, id)
-    dead[#dead + 1] = {id, deliveries, holder}
+    dead[#dead + 1] = {id, deliveries, {holder, field(fields, 'task') or id}}
   elseif room > 0 and (deliveries + increment < suspect_from or suspects > 0) then
     redis.call('XCLAIM', stream, group, consumer, 0, id, 'RETRYCOUNT', count + increment, 'JUSTID')
     taken[#taken + 1] = {id, count + increment, fields}

@@ -10,32 +10,33 @@
 -- versions do not write this key. The first leader that writes it has nothing to compare with, and lets all schedules
 -- continue.
 --
--- Returns {n, changed}  n schedules start now. changed is the position, from 1, of the first changed schedule, or 0
---         {-1, newest}  the caller's token is outdated
+-- Returns {now, discarded...}  the server's time, and for each schedule: 0 if it continues or is new, -1 if it has changed, and its
+--                              discarded last tick if the previous leader did not have it
+--         {-1, newest}         the caller's token is outdated
 --
--- Retry-safe: a repeated call returns {0, 0}.
-local token = ARGV[1]
+-- Retry-safe: a repeated call returns 0 for each schedule.
+local token, now = ARGV[1], milliseconds()
+local reply = {now}
 local newest, previous = string.match(redis.call('HGET', KEYS[3], '') or '', '^(%d+) (%d*)$')
 if newest ~= token then
   previous = newest or ''
   redis.call('HSET', KEYS[3], '', token .. ' ' .. previous)
 end
-local begun, changed = 0, 0
 for i = 2, #ARGV, 2 do
   local name, digest = ARGV[i], ARGV[i + 1]
-  local known = redis.call('HGET', KEYS[3], name)
+  local known, discarded = redis.call('HGET', KEYS[3], name), 0
   if known ~= token .. ' ' .. digest then
     if known and known ~= previous .. ' ' .. digest or not known and previous ~= '' then
-      local now = milliseconds()
-      if now > (tonumber(redis.call('HGET', KEYS[2], name) or nil) or 0) then
+      discarded = tonumber(redis.call('HGET', KEYS[2], name) or nil) or 0
+      if now > discarded then
         redis.call('HSET', KEYS[2], name, string.format('%.0f', now))
       end
-      begun = begun + 1
-      if changed == 0 and known and string.match(known, ' (.*)$') ~= digest then
-        changed = i / 2
+      if known and string.match(known, ' (.*)$') ~= digest then
+        discarded = -1
       end
     end
     redis.call('HSET', KEYS[3], name, token .. ' ' .. digest)
   end
+  reply[#reply + 1] = discarded
 end
-return {begun, changed}
+return reply

@@ -67,7 +67,7 @@ var (
 // Scripts that only read, for an Inspector.
 var (
 	Search = load("search")
-	Oldest = load("oldest", reading...)
+	Oldest = load("oldest", with(reading, "unread")...)
 )
 
 // Scripts that repair the index.
