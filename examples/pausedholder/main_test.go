@@ -39,7 +39,13 @@ func Example_main() {
 // open returns a database in a file, which several connections can share.
 func open(t *testing.T) *sql.DB {
 	t.Helper()
-	db, err := sql.Open("sqlite", "file:"+filepath.Join(t.TempDir(), "test.db")+"?_pragma=busy_timeout(4000)&_pragma=journal_mode(wal)&_pragma=synchronous(off)")
+	return openWaiting(t, "4000")
+}
+
+// openWaiting is like open, but a statement waits for another writer for the given number of milliseconds.
+func openWaiting(t *testing.T, milliseconds string) *sql.DB {
+	t.Helper()
+	db, err := sql.Open("sqlite", "file:"+filepath.Join(t.TempDir(), "test.db")+"?_pragma=busy_timeout("+milliseconds+")&_pragma=journal_mode(wal)&_pragma=synchronous(off)")
 	testkit.Must(t, err)
 	t.Cleanup(func() {
 		if err := db.Close(); err != nil {
@@ -86,6 +92,7 @@ func TestFenceGuards_PassConformanceSuiteOnSQLite(t *testing.T) {
 		run(t, db, table.DDL())
 		run(t, db, table.DDL()) // the DDL is idempotent
 	})
+	testTransactions(t, openWaiting(t, "60000"), fence.SQLite)
 }
 
 // testGuards tests fence.Table and fence.Column on one database. The parameter text is the SQL type of the ID column; the
@@ -108,6 +115,7 @@ func testGuards(t *testing.T, db *sql.DB, dialect fence.Dialect, text string, cr
 			return fencetest.Fixture{Guard: column.On(db), Prepare: addAccount}
 		})
 	})
+	t.Run("quoted names", func(t *testing.T) { testQuotedNames(t, db, dialect) })
 	t.Run("no update is lost", func(t *testing.T) {
 		addAccount("42")
 		if err := table.Register(t.Context(), "account 42", 1); err != nil { // creates the resource's row; see fence.Table

@@ -12,7 +12,8 @@ import (
 
 // A Column guards the rows of a table of yours. A column of each row keeps the newest token that the row has admitted.
 // Declare it BIGINT NOT NULL DEFAULT 0 (INTEGER in SQLite, NUMBER(16) in Oracle). The check needs no extra statement:
-// it is a condition of the UPDATE that you run anyway.
+// it is a condition of the UPDATE that you run anyway. Only the first few calls read their token back, and return an
+// error if the column cannot hold it.
 //
 // For a read-modify-write, call [Column.Register] before the read, and [Column.Update] for the write: in one
 // transaction, with Register first, or in two. With two, register either without a transaction or in the one that
@@ -27,28 +28,30 @@ import (
 // clientFoundRows=true for the connection, or an Update that changes nothing returns an error.
 type Column struct {
 	dialect Dialect
-	table   string
-	key     string
-	column  string
+	// table, key and column are the names as they go into SQL.
+	table, key, column string
+	tokens             *tokenColumn
 }
 
 // NewColumn returns a guard for the rows of a table. key is the column that identifies a row, its primary key or
 // another unique one, and column keeps the row's newest token. NewColumn does no I/O. Its error names all invalid
 // arguments.
 func NewColumn(dialect Dialect, table, key, column string) (*Column, error) {
-	err := argumentError("NewColumn", dialect.validate(), validateTable(table), validateColumn("key", key),
-		validateColumn("token", column), dialect.validateNames(table, key, column))
-	if err != nil {
+	table, tableErr := dialect.tableName(table)
+	key, keyErr := dialect.columnName("key", key)
+	column, columnErr := dialect.columnName("token", column)
+	if err := argumentError("NewColumn", dialect.validate(), tableErr, keyErr, columnErr); err != nil {
 		return nil, err
 	}
-	return &Column{dialect: dialect, table: table, key: key, column: column}, nil
+	return &Column{dialect: dialect, table: table, key: key, column: column, tokens: newTokenColumn(dialect, table, key, column)}, nil
 }
 
 // Values are the columns that an UPDATE sets, with their new values.
 type Values map[string]any
 
 // Register presents a token for the row with that key. Call it before you read the row. The error wraps sql.ErrNoRows
-// if there is no such row.
+// if there is no such row. In that case, MySQL at repeatable read blocks the insertion of neighboring keys until the transaction
+// ends. So insert a new row before you register a token for it.
 func (c *Column) Register(ctx context.Context, s Session, key any, token uint64) error {
 	if err := errors.Join(validateContext(ctx), validateToken(token)); err != nil {
 		return err
@@ -74,9 +77,18 @@ func (c *Column) Update(ctx context.Context, s Session, key any, token uint64, v
 	if err != nil {
 		return err
 	}
+	registered := token > c.tokens.capacity.Load() // write no values until the column has shown that it holds the token
+	if registered {
+		if err := c.Register(ctx, s, key, token); err != nil {
+			return err
+		}
+	}
 	result, err := s.ExecContext(ctx, statement, args...)
 	if err != nil {
 		return c.cell(key).fail("updating", err)
+	}
+	if rows, err := result.RowsAffected(); err == nil && rows == 0 && registered && c.dialect.database() == MySQL {
+		return c.Register(ctx, s, key, token) // the row may be unchanged only because Register has stored the token already
 	}
 	return c.Judge(ctx, s, key, token, result)
 }
@@ -87,12 +99,13 @@ func (c *Column) update(key any, token uint64, values Values) (statement string,
 		faults []error
 	)
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		faults = append(faults, validateColumn("updated", name), c.dialect.validateNames(name))
-		if strings.EqualFold(name, c.column) {
+		column, err := c.dialect.columnName("updated", name)
+		faults = append(faults, err)
+		if strings.EqualFold(column, c.column) {
 			faults = append(faults, fmt.Errorf("column %q stores the fencing token, and cannot be set as a value", name))
 		}
 		args = append(args, values[name])
-		sets = append(sets, name+" = "+c.dialect.Placeholder(len(args)))
+		sets = append(sets, column+" = "+c.dialect.Placeholder(len(args)))
 	}
 	if len(values) == 0 {
 		faults = append(faults, errors.New("no values to set: use Register to present a token alone"))
@@ -121,7 +134,7 @@ func (c *Column) Judge(ctx context.Context, s Session, key any, token uint64, re
 		return at.fail("counting the rows written", err)
 	}
 	if rows > 0 {
-		return nil
+		return at.verify(ctx, s, token)
 	}
 	newest, found, err := at.newest(ctx, s)
 	switch {
@@ -153,14 +166,7 @@ func (g columnGuard) Register(ctx context.Context, resource string, token uint64
 }
 
 func (c *Column) cell(key any) cell {
-	where := " WHERE " + c.key + " = ?"
-	return cell{
-		dialect:  c.dialect,
-		resource: fmt.Sprint(key),
-		key:      key,
-		raise:    c.dialect.fill("UPDATE " + c.table + " SET " + c.column + " = ?" + where + " AND " + c.column + " <= ?"),
-		read:     c.dialect.fill("SELECT " + c.column + " FROM " + c.table + where + c.dialect.locking()),
-	}
+	return cell{tokenColumn: c.tokens, resource: fmt.Sprint(key), key: key}
 }
 
 // notUpdated returns the error of an UPDATE that matched no row, although the row has no newer token.
@@ -169,5 +175,5 @@ func (c cell) notUpdated(got outcome) error {
 		return c.fail("finding the row", sql.ErrNoRows)
 	}
 	return c.fail("updating", errors.New("no row was updated, although the token is valid: the row was added or "+
-		"changed concurrently, so retry; with MySQL, set clientFoundRows=true, so that unchanged rows count, too"))
+		"changed concurrently, so retry; with MySQL, set clientFoundRows=true, so that unchanged rows count, too, and "+tooSmall))
 }

@@ -23,9 +23,24 @@ const (
 	SQLServer
 )
 
+// quotesNames is the flag that Quoted adds to a Dialect.
+const quotesNames Dialect = 1 << 16
+
+// Quoted returns a dialect that puts quotes around all names of tables and columns, and escapes the quotes in them. Use it for names
+// that need quotes, such as "Account" and "paidAt" in PostgreSQL, or a reserved word:
+//
+//	fence.NewColumn(fence.PostgreSQL.Quoted(), "Account", "id", "fenceToken")
+//
+// Pass the names without quotes, and spell them as the database stores them: with quotes, case matters in PostgreSQL and Oracle. The
+// first dot in a table's name separates the schema. Without Quoted, only plain names are accepted, and go into the SQL unchanged.
+func (d Dialect) Quoted() Dialect { return d | quotesNames }
+
+// database returns d without the flag of Quoted. Compare only its result with the constants.
+func (d Dialect) database() Dialect { return d &^ quotesNames }
+
 // String returns the database's name.
 func (d Dialect) String() string {
-	switch d {
+	switch d.database() {
 	case PostgreSQL:
 		return "PostgreSQL"
 	case MySQL:
@@ -41,7 +56,7 @@ func (d Dialect) String() string {
 }
 
 func (d Dialect) validate() error {
-	if d < PostgreSQL || d > SQLServer {
+	if d.database() < PostgreSQL || d.database() > SQLServer {
 		return fmt.Errorf("%v is not a dialect of this package", d)
 	}
 	return nil
@@ -49,7 +64,7 @@ func (d Dialect) validate() error {
 
 // Placeholder returns the placeholder of the n-th argument of a statement, counted from 1.
 func (d Dialect) Placeholder(n int) string {
-	switch d {
+	switch d.database() {
 	case PostgreSQL:
 		return "$" + strconv.Itoa(n)
 	case Oracle:
@@ -60,23 +75,10 @@ func (d Dialect) Placeholder(n int) string {
 	return "?"
 }
 
-// fill replaces each ? in a statement by the placeholder of its argument.
-func (d Dialect) fill(statement string) string {
-	parts := strings.Split(statement, "?")
-	var filled strings.Builder
-	for i, part := range parts {
-		if i > 0 {
-			filled.WriteString(d.Placeholder(i))
-		}
-		filled.WriteString(part)
-	}
-	return filled.String()
-}
-
 // locking returns the end of a SELECT that must return the newest committed row, regardless of the transaction's
 // snapshot, and lock it.
 func (d Dialect) locking() string {
-	switch d {
+	switch d.database() {
 	case PostgreSQL, MySQL, Oracle:
 		return " FOR UPDATE"
 	}
@@ -86,7 +88,7 @@ func (d Dialect) locking() string {
 // resourceColumn returns the name of the column for the resource. It needs quotes in Oracle, where it is a reserved
 // word.
 func (d Dialect) resourceColumn() string {
-	if d == Oracle {
+	if d.database() == Oracle {
 		return `"RESOURCE"`
 	}
 	return "resource"
@@ -95,7 +97,7 @@ func (d Dialect) resourceColumn() string {
 // exists reports whether err says that the row to insert exists. In Oracle two statements may both find that there is
 // none, and one of them then fails. A transaction can go on after that.
 func (d Dialect) exists(err error) bool {
-	return d == Oracle && strings.Contains(err.Error(), "ORA-00001")
+	return d.database() == Oracle && strings.Contains(err.Error(), "ORA-00001")
 }
 
 // insert returns a statement that adds a row for a resource unless there is one, with token 0, which means that no
@@ -103,21 +105,22 @@ func (d Dialect) exists(err error) bool {
 func (d Dialect) insert(table string) (statement string, args int) {
 	into := "INSERT INTO " + table + " (" + d.resourceColumn() + ", token) "
 	const missing = "WHERE NOT EXISTS (SELECT 1 FROM "
-	switch d {
+	first, second := d.Placeholder(1), d.Placeholder(2)
+	switch d.database() {
 	case MySQL:
 		return into + "VALUES (?, 0) ON DUPLICATE KEY UPDATE resource = resource", 1
 	case Oracle:
-		return into + "SELECT ?, 0 FROM DUAL " + missing + table + ` WHERE "RESOURCE" = ?)`, 2
+		return into + "SELECT " + first + ", 0 FROM DUAL " + missing + table + ` WHERE "RESOURCE" = ` + second + ")", 2
 	case SQLServer:
-		return into + "SELECT ?, 0 " + missing + table + " WITH (UPDLOCK, HOLDLOCK) WHERE resource = ?)", 2
+		return into + "SELECT " + first + ", 0 " + missing + table + " WITH (UPDLOCK, HOLDLOCK) WHERE resource = " + second + ")", 2
 	}
-	return into + "VALUES (?, 0) ON CONFLICT (resource) DO NOTHING", 1
+	return into + "VALUES (" + first + ", 0) ON CONFLICT (resource) DO NOTHING", 1
 }
 
 // create returns the statement that creates the table of tokens. Its resource names are compared byte by byte.
 func (d Dialect) create(table string) string {
 	kind, number, unique, ifMissing := "VARCHAR", "BIGINT", "PRIMARY KEY", "IF NOT EXISTS "
-	switch d {
+	switch d.database() {
 	case MySQL:
 		kind = "VARBINARY"
 	case SQLite:
@@ -128,7 +131,7 @@ func (d Dialect) create(table string) string {
 		kind, ifMissing = "NVARCHAR", ""
 	}
 	text := fmt.Sprintf("%s(%d)", kind, MaxResourceBytes)
-	switch d {
+	switch d.database() {
 	case SQLite:
 		text = kind
 	case SQLServer:
@@ -137,11 +140,15 @@ func (d Dialect) create(table string) string {
 	}
 	statement := fmt.Sprintf("CREATE TABLE %s%s (%s %s NOT NULL %s, token %s NOT NULL)",
 		ifMissing, table, d.resourceColumn(), text, unique, number)
-	if d == PostgreSQL {
+	if d.database() == PostgreSQL {
 		// Of several who create it at once, all but one fail in spite of IF NOT EXISTS, with one of three errors. By then the
 		// table exists. If it does not, something else has its name, and the second attempt fails for that reason.
-		return "DO $$ BEGIN " + statement + "; EXCEPTION WHEN unique_violation OR duplicate_table OR duplicate_object THEN " +
-			statement + "; END $$"
+		quote := "$$"
+		for strings.Contains(statement, quote) { // a quoted name must not end the block
+			quote = "$x" + quote[1:]
+		}
+		return "DO " + quote + " BEGIN " + statement + "; EXCEPTION WHEN unique_violation OR duplicate_table OR duplicate_object THEN " +
+			statement + "; END " + quote
 	}
 	return statement
 }

@@ -25,8 +25,12 @@ import (
 // on the same resource. So may MySQL if two of them add the row of a resource, unless Register has added it before. You
 // get that error: run the transaction again, with the same token.
 //
-// With SQLite, set a busy_timeout; some drivers wait that long even if ctx ends. SQL Server ignores spaces at the end
-// of names when it compares them, so resources that differ only in these share their newest token.
+// Transactions on different resources do not wait for each other, with two exceptions. SQLite has one writer at a time, so set a
+// busy_timeout; some drivers wait that long even if ctx ends. In SQL Server, adding a resource's row blocks the addition of its
+// neighbors until the transaction ends, so call Register before the first transaction.
+//
+// SQL Server ignores spaces at the end of names when it compares them, so resources that differ only in these share their newest
+// token.
 //
 // The tests of this project run on PostgreSQL, MariaDB and SQLite. Nobody has run the statements for Oracle and SQL Server
 // yet: run fencetest.Conformance on yours first.
@@ -34,8 +38,7 @@ type Table struct {
 	db         *sql.DB
 	dialect    Dialect
 	name       string
-	raise      string
-	read       string
+	tokens     *tokenColumn
 	insert     string
 	insertArgs int
 	forget     string
@@ -44,22 +47,21 @@ type Table struct {
 // NewTable returns a guard that uses the table with that name, which may begin with a schema. It does no I/O, so it
 // does not create the table. Its error names all invalid arguments.
 func NewTable(db *sql.DB, dialect Dialect, name string) (*Table, error) {
-	faults := []error{dialect.validate(), validateTable(name), dialect.validateNames(name)}
+	name, err := dialect.tableName(name)
+	faults := []error{dialect.validate(), err}
 	if db == nil {
 		faults = append(faults, errors.New("the database is nil"))
 	}
 	if err := argumentError("NewTable", faults...); err != nil {
 		return nil, err
 	}
-	where := " WHERE " + dialect.resourceColumn() + " = ?"
 	insert, insertArgs := dialect.insert(name)
 	return &Table{
 		db: db, dialect: dialect, name: name,
-		raise:      dialect.fill("UPDATE " + name + " SET token = ?" + where + " AND token <= ?"),
-		read:       dialect.fill("SELECT token FROM " + name + where + dialect.locking()),
-		insert:     dialect.fill(insert),
+		tokens:     newTokenColumn(dialect, name, dialect.resourceColumn(), "token"),
+		insert:     insert,
 		insertArgs: insertArgs,
-		forget:     dialect.fill("DELETE FROM " + name + where),
+		forget:     "DELETE FROM " + name + " WHERE " + dialect.resourceColumn() + " = " + dialect.Placeholder(1),
 	}, nil
 }
 
@@ -78,7 +80,14 @@ func (t *Table) RegisterIn(ctx context.Context, s Session, resource string, toke
 	if err := validate(ctx, resource, token); err != nil {
 		return err
 	}
-	c := cell{dialect: t.dialect, resource: resource, raise: t.raise, read: t.read, key: resource}
+	c := cell{tokenColumn: t.tokens, resource: resource, key: resource}
+	// In MySQL, searching for a missing row locks the gap between its neighbors until the transaction ends. That would block the
+	// first use of other resources, and deadlock with it. An INSERT locks only its own row.
+	if t.dialect.database() == MySQL {
+		if err := t.add(ctx, s, c); err != nil {
+			return err
+		}
+	}
 	const tries = 4 // others may add or change the row at the same time
 	for range tries {
 		got, err := c.present(ctx, s, token)
@@ -92,7 +101,7 @@ func (t *Table) RegisterIn(ctx context.Context, s Session, resource string, toke
 		}
 	}
 	return c.fail("storing the token",
-		fmt.Errorf("the row was changed concurrently %d times: retry the transaction", tries))
+		fmt.Errorf("the row was changed concurrently %d times: retry the transaction; if that does not help, %s", tries, tooSmall))
 }
 
 // add inserts the row of a resource, unless it exists by now. It does not register a token.

@@ -30,9 +30,9 @@ func TestTableRegister_SendsExpectedSQLForMissingOlderOrNewerTokenRow(t *testing
 		"a concurrent insert with an older token":   {fence.PostgreSQL, []any{int64(0), nil, int64(0), int64(1)}, nil, "UPDATE SELECT INSERT UPDATE"},
 		"a concurrent insert with a newer token":    {fence.PostgreSQL, []any{int64(0), nil, int64(0), int64(0), row(35)}, fence.ErrStale, "UPDATE SELECT INSERT UPDATE SELECT"},
 		"the row appears between UPDATE and SELECT": {fence.PostgreSQL, []any{int64(0), row(34), int64(1)}, nil, "UPDATE SELECT UPDATE"},
-		"the row count of INSERT is not trusted":    {fence.MySQL, []any{int64(0), nil, int64(1), int64(0), row(35)}, fence.ErrStale, "UPDATE SELECT INSERT UPDATE SELECT"},
+		"the row count of INSERT is not trusted":    {fence.MySQL, []any{int64(1), int64(0), row(35)}, fence.ErrStale, "INSERT UPDATE SELECT"},
 		"MySQL does not count an unchanged row": {
-			fence.MySQL, []any{int64(0), row(34)}, nil, "UPDATE SELECT",
+			fence.MySQL, []any{int64(0), int64(0), row(34)}, nil, "INSERT UPDATE SELECT",
 		},
 		"a concurrent insert is an error in Oracle": {
 			fence.Oracle, []any{int64(0), nil, errors.New("ORA-00001: unique constraint violated"), int64(1)}, nil, "UPDATE SELECT INSERT UPDATE",
@@ -138,6 +138,9 @@ func TestStatements_MatchGoldenFile(t *testing.T) {
 	var got strings.Builder
 	for _, dialect := range []fence.Dialect{fence.PostgreSQL, fence.MySQL, fence.SQLite, fence.Oracle, fence.SQLServer} {
 		stub := &sqlStub{answers: []any{int64(0), nil, int64(1), int64(1), int64(1), int64(1), int64(1)}}
+		if dialect == fence.MySQL { // begins with the INSERT
+			stub.answers = stub.answers[2:]
+		}
 		db := stub.open(t)
 		table, err := fence.NewTable(db, dialect, "app.fence")
 		testkit.Must(t, err)
@@ -216,6 +219,58 @@ func TestIdentifiers_MustStartWithLetterInOracle(t *testing.T) {
 	}
 	if _, err := fence.NewColumn(fence.Oracle, "accounts", "id", "_fence"); err == nil {
 		t.Error("column _fence was accepted")
+	}
+}
+
+func TestQuoted_EscapesNamesOrRefusesThem(t *testing.T) {
+	const odd = "a\"`]?"
+	for _, tc := range []struct {
+		dialect    fence.Dialect
+		name, want string // want is empty for an error
+	}{
+		{fence.PostgreSQL, odd, "\"a\"\"`]?\" <= $1"},
+		{fence.MySQL, odd, "`a\"``]?` <= ?"},
+		{fence.SQLite, odd, "`a\"``]?` <= ?"},
+		{fence.SQLServer, odd, "[a\"`]]?] <= @p1"},
+		{fence.Oracle, "_a", `"_a" <= :1`},
+		{fence.Oracle, odd, ""},
+		{fence.PostgreSQL, strings.Repeat("ä", 32), ""},
+		{fence.MySQL, "", ""},
+		{fence.MySQL, "a\x00", ""},
+		{fence.MySQL, "a\xbf", ""},
+	} {
+		got := ""
+		column, err := fence.NewColumn(tc.dialect.Quoted(), "app.Account", "key", tc.name)
+		if err == nil {
+			got = column.Admits(1)
+		}
+		if got != tc.want {
+			t.Errorf("%v, column %q: condition %q and error %v, want %q", tc.dialect, tc.name, got, err, tc.want)
+		}
+	}
+}
+
+// A token is read back only until the column has held one of its size.
+func TestColumn_ReadsLargeTokenBack(t *testing.T) {
+	const token = 1798288496184321
+	for name, tc := range map[string]struct {
+		answers []any
+		fails   bool
+		verbs   string
+	}{
+		"the column holds the token": {[]any{int64(1), []any{int64(token)}, int64(1), int64(1)}, false, "UPDATE SELECT UPDATE UPDATE"},
+		"the column clips the token": {[]any{int64(1), []any{int64(1<<31 - 1)}}, true, "UPDATE SELECT"},
+	} {
+		stub := &sqlStub{answers: tc.answers}
+		db := stub.open(t)
+		column, err := fence.NewColumn(fence.MySQL, "accounts", "id", "fence")
+		testkit.Must(t, err)
+		if err = column.Update(t.Context(), db, 42, token, fence.Values{"x": 1}); err == nil {
+			err = column.Update(t.Context(), db, 42, token+1, fence.Values{"x": 2})
+		}
+		if (err != nil) != tc.fails || stub.verbs() != tc.verbs {
+			t.Errorf("%s: error %v after %s, want an error: %v, after %s", name, err, stub.verbs(), tc.fails, tc.verbs)
+		}
 	}
 }
 

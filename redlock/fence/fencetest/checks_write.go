@@ -2,6 +2,7 @@ package fencetest
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"sync"
 	"sync/atomic"
@@ -39,6 +40,45 @@ var togetherChecks = checks{
 		all.Wait()
 		g.refuses(g.register(1), 1, sure.Load())
 	},
+	"concurrent first uses of different names all succeed": func(g *guarded) {
+		const workers, each = 8, 5
+		names := make(chan string, workers*each)
+		for range cap(names) {
+			names <- g.fresh("")
+		}
+		close(names)
+		var all sync.WaitGroup
+		for range workers {
+			all.Go(func() {
+				for name := range names {
+					if err := g.use(name, 34); err != nil {
+						g.Errorf("the first use of %q: %v", name, err)
+					}
+				}
+			})
+		}
+		all.Wait()
+	},
+}
+
+// A transactor is a guard that can present a token in a transaction, as [fence.Table] does.
+type transactor interface {
+	InTx(ctx context.Context, resource string, token uint64, do func(context.Context, *sql.Tx) error) error
+}
+
+// use presents a token in the way that keeps the guard's locks longest.
+func (g *guarded) use(name string, token uint64) error {
+	work := func(context.Context) error {
+		time.Sleep(5 * time.Millisecond)
+		return nil
+	}
+	switch guard := g.fixture.Guard.(type) {
+	case transactor:
+		return guard.InTx(g.Context(), name, token, func(ctx context.Context, _ *sql.Tx) error { return work(ctx) })
+	case fence.WriteGuard:
+		return guard.Write(g.Context(), name, token, work)
+	}
+	return g.fixture.Guard.Register(g.Context(), name, token)
 }
 
 func raise(to *atomic.Uint64, token uint64) {
