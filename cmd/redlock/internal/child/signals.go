@@ -5,6 +5,7 @@ import (
 	"context"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 	"time"
 
@@ -23,6 +24,11 @@ type Signals struct {
 	HangupReloads bool
 	// Terminating is true once NoteTermination has been called with a termination signal.
 	Terminating bool
+	// requested is when the latest request to terminate began, and inRequest has its signals; see [cli.SameEvent].
+	requested time.Time
+	inRequest []os.Signal
+	// requests counts the requests to terminate.
+	requests int
 	// witnessWasDead is true if the last call of CheckWitness found that the witness process had died.
 	witnessWasDead bool
 	// hadChildren is false if redlock is known to have had no child process before it started the witness.
@@ -45,7 +51,11 @@ func CatchSignals() *Signals {
 
 // Stop stops catching signals, kills the witness (the helper process that detects group signals) and closes the terminal.
 func (s *Signals) Stop() {
-	signal.Stop(s.Caught)
+	if left := cli.SameEvent - time.Since(s.requested); left > 0 { // the request's second signal must not change the exit code
+		time.AfterFunc(left, func() { signal.Stop(s.Caught) })
+	} else {
+		signal.Stop(s.Caught)
+	}
 	s.witness.close()
 	s.tty.close()
 }
@@ -85,8 +95,41 @@ func (s *Signals) ReachedGroup(sig os.Signal) bool {
 func (s *Signals) NoteTermination(sig os.Signal) bool {
 	_, terminates := terminationCode(sig)
 	terminates = terminates && !(s.HangupReloads && sig == syscall.SIGHUP)
-	s.Terminating = s.Terminating || terminates
-	return terminates
+	if !terminates {
+		return false
+	}
+	if time.Since(s.requested) >= cli.SameEvent {
+		s.requested, s.inRequest = time.Now(), nil
+		s.requests++
+	}
+	s.Terminating, s.inRequest = true, append(s.inRequest, sig)
+	return true
+}
+
+// Requests returns the number of requests to terminate. Signals that arrive within [cli.SameEvent] of the first are one request.
+func (s *Signals) Requests() int { return s.requests }
+
+// Repeats reports whether the current request to terminate already includes sig. Call it before NoteTermination.
+func (s *Signals) Repeats(sig os.Signal) bool {
+	return time.Since(s.requested) < cli.SameEvent && slices.Contains(s.inRequest, sig)
+}
+
+// Drain notes the signals that are waiting in Caught. They may have waited for long, so their time of arrival is unknown.
+func (s *Signals) Drain() {
+	for len(s.Caught) > 0 {
+		sig := <-s.Caught
+		s.ReachedGroup(sig) // called to set s.Interrupted after Ctrl-C
+		s.NoteTermination(sig)
+	}
+}
+
+// ReleasePipes closes redlock's standard input and output, and the other pipes that it has inherited, so that the processes at their
+// other ends need not wait for redlock. Standard error stays open for redlock's own messages.
+func (s *Signals) ReleasePipes() {
+	if releasePipes() && s.tty.exists() { // the witness has inherited them too
+		s.witness.close()
+		s.witness = startWitness()
+	}
 }
 
 // Pending returns a termination signal that the process group has received but redlock has not handled yet, or nil. The

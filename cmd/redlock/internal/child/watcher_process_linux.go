@@ -77,6 +77,7 @@ func (o order) execute(link io.Writer, deadlines <-chan time.Duration, out io.Wr
 	}
 	_, _ = fmt.Fprintln(link, eventStarted, pid)
 	releaseStreams()
+	_ = os.Chdir("/") // do not keep the working directory busy
 	treeExited := make(chan struct{})
 	go reap(pid, link, treeExited)
 	if o.awaitDeadline(deadlines, link, log) {
@@ -101,17 +102,6 @@ func (o order) start() (pid int, err error) {
 	signal.Ignore(stopSignals...)
 	_ = syscall.Setpgid(0, 0) // see inheritsGroup
 	return pid, err
-}
-
-// releaseStreams redirects the watcher's standard input and output to /dev/null, because other processes of a pipeline may
-// wait for them to close. It also leaves the working directory, so that the watcher does not keep it busy.
-func releaseStreams() {
-	if null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0); err == nil {
-		_ = unix.Dup3(int(null.Fd()), 0, 0) // cannot fail on open descriptors
-		_ = unix.Dup3(int(null.Fd()), 1, 0)
-		_ = null.Close()
-	}
-	_ = os.Chdir("/")
 }
 
 // reap reaps the watcher's children as they exit, and reports the command's exit status to redlock. When no child is left,

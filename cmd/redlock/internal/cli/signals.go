@@ -7,11 +7,28 @@ import (
 	"os/signal"
 	"slices"
 	"syscall"
+	"time"
 )
 
-// UntilSignal returns a context that is canceled when one of the signals arrives. Ignored signals stay ignored.
+// SameEvent is how long after a termination signal further signals count as the same request. One event often arrives as two signals:
+// timeout signals its child and then its process group, and when a terminal closes, both the shell and the kernel send SIGHUP.
+const SameEvent = time.Second
+
+// UntilSignal returns a context that is canceled when one of the signals arrives. Ignored signals stay ignored. The returned function
+// restores the default handling of the signals: at once, or after [SameEvent] if one has arrived.
 func UntilSignal(ctx context.Context, signals ...os.Signal) (context.Context, context.CancelFunc) {
-	return signal.NotifyContext(ctx, NotIgnored(signals)...)
+	signals = NotIgnored(signals)
+	arrived := make(chan os.Signal, 1)
+	signal.Notify(arrived, signals...)
+	ctx, stop := signal.NotifyContext(ctx, signals...)
+	return ctx, func() {
+		stop()
+		if len(arrived) == 0 {
+			signal.Stop(arrived)
+			return
+		}
+		time.AfterFunc(SameEvent, func() { signal.Stop(arrived) })
+	}
 }
 
 // SurviveHangup keeps the process running after SIGHUP (the terminal was closed) and SIGPIPE (the reader of the output

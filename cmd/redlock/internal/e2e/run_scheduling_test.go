@@ -71,6 +71,7 @@ func TestRun_ExitsOnlyOnSecondSIGTERMDuringLongMinHold(t *testing.T) {
 		t.Fatalf("after the first signal, redlock wrote %s", line)
 	}
 	f.checkHeld(t)
+	<-time.After(cli.SameEvent)
 	p.signal(syscall.SIGTERM)
 	p.ends(4)
 	f.checkHeld(t)

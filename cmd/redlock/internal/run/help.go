@@ -44,8 +44,8 @@ than the job's period, or put the scheduled time into NAME. The job can still ru
 loses the lock during --min-hold.
 
 Once the command has exited, redlock exits with the command's code, even if the lock is lost while it is renewed
-for --min-hold. A signal does not end that time. A second signal ends redlock, and leaves the lock on the nodes
-for up to --max-ttl.
+for --min-hold. Standard input and output are closed during that time, and a signal does not end it. Another
+signal, at least a second later, ends redlock, and leaves the lock on the nodes for up to --max-ttl.
 
 If --ttl is longer than REDLOCK_MAX_TTL, redlock warns and uses the default of --max-ttl.
 
@@ -93,7 +93,7 @@ var messageFields = map[string]string{
 	"waited_ms":   `For "acquired": how long it took to acquire the lock.`,
 	"slot":        `For "acquired" with --permits: the number of the permit.`,
 	"action":      `For "lost": "kill" or "warn".`,
-	"reason":      `For "not_acquired": "held", "contended" (several clients tried at once, and none got a majority), "unavailable" (too few nodes replied) or "quarantine" (too many nodes are in quarantine).`,
+	"reason":      `For "not_acquired": "held", "contended" (several clients tried at once, and none got a majority), "unknown" (the lock may be held, but a node that would decide that does not reply), "unavailable" (too few nodes replied) or "quarantine" (too many nodes are in quarantine).`,
 	"error":       "The message for people.",
 	"exit":        "For the last event: the exit code.",
 }

@@ -72,7 +72,7 @@ func (l *runLog) holding(terminating bool) {
 	text := ""
 	if terminating {
 		text = "the command has exited, but the lock is renewed until --min-hold has passed; " +
-			"another signal ends redlock, and lets the lock expire within --max-ttl"
+			"after a second, another signal ends redlock, and lets the lock expire within --max-ttl"
 	}
 	l.write(text, Message{Event: "holding", Error: text})
 }

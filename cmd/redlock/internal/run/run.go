@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"syscall"
 	"time"
 
@@ -105,7 +106,7 @@ func (c Command) run(env *cli.Env, signals *child.Signals, log *runLog) error {
 		return cli.ExitWith(cli.ExitLost, nil)
 	}
 	if ran {
-		awaitMinHold(env.Ctx, locker, signals, log)
+		awaitMinHold(env, locker, signals, log)
 	}
 	return err
 }
@@ -159,7 +160,7 @@ func (c Command) acquire(ctx context.Context, locker *redlock.Locker, signals *c
 	started := time.Now()
 	err = signals.RunUntilSignal(ctx, func(ctx context.Context) (err error) {
 		lease, err = c.acquireLocks(ctx, locker)
-		return err
+		return explainSplitVote(ctx, locker, err)
 	})
 	if err != nil {
 		if lease != nil { // the lock was acquired just as the signal arrived
@@ -201,6 +202,7 @@ func (c Command) modeOption() redlock.AcquireOption {
 const (
 	reasonHeld        = "held"        // another client holds the lock
 	reasonContended   = "contended"   // several clients tried at once, and none got a majority
+	reasonUnknown     = "unknown"     // the lock may be held, but a node that would decide that does not reply
 	reasonUnavailable = "unavailable" // too few nodes replied
 	reasonQuarantine  = "quarantine"  // too many nodes are in quarantine, and do not vote
 )
@@ -235,11 +237,36 @@ func notAcquired(err error) error {
 	return cli.ExitWith(cli.ExitNotAcquired, failure)
 }
 
+// explainSplitVote returns err, the error of acquiring the lock, unless it is a split vote while a node does not reply. The usual cause
+// is then not a race between clients, but a holder whose majority includes that node.
+func explainSplitVote(ctx context.Context, locker *redlock.Locker, err error) error {
+	held, isHeld := errors.AsType[*redlock.HeldError](err)
+	if !isHeld || !held.Split {
+		return err
+	}
+	status, _ := locker.Status(ctx, held.Name) // the status is partial if it comes with an error
+	var silent []string
+	holder := "another client"
+	for _, node := range status.Nodes {
+		if node.Err != nil {
+			silent = append(silent, node.Node)
+		} else if node.Held {
+			holder = cli.HolderName(node.Holder)
+		}
+	}
+	if len(silent) == 0 {
+		return err
+	}
+	text := fmt.Sprintf("%q may be held by %s: the nodes that reply cannot decide that without %s; check the nodes with redlock doctor",
+		held.Name, holder, strings.Join(silent, " and "))
+	return cli.ExitWith(cli.ExitNotAcquired, &notAcquiredError{reason: reasonUnknown, text: text})
+}
+
 // chooseExit changes the exit code as --skip-held and --exit-unavailable demand.
 func (c Command) chooseExit(err error) error {
 	failure, failed := errors.AsType[*notAcquiredError](err)
 	switch {
-	case !failed, failure.reason == reasonContended:
+	case !failed, failure.reason == reasonContended, failure.reason == reasonUnknown:
 		return err
 	case failure.reason != reasonHeld:
 		return cli.ExitWith(c.ExitUnavailable, failure)

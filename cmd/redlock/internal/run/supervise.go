@@ -140,6 +140,10 @@ func (c Command) leavesDaemons(job *child.Child) bool { return !job.Signalled &&
 
 // forward sends a caught signal on, and reports whether it has told all processes of the command to terminate.
 func (c Command) forward(job *child.Child, sig os.Signal, signals *child.Signals) (terminates bool) {
+	if signals.Repeats(sig) { // many programs skip their cleanup if a signal arrives twice
+		signals.ReachedGroup(sig) // called to replace the witness that the signal may have killed
+		return !c.Service
+	}
 	signals.NoteTermination(sig)
 	if !c.Service {
 		return job.Forward(sig, signals.ReachedGroup(sig))

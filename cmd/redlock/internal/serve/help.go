@@ -28,8 +28,8 @@ locks, so a gateway without --nodes only serves this machine, unless you add --m
 A gateway with a single node warns if other databases of that server have keys, apart from the database of
 --data. Clients that lock in another database would not exclude the gateway's clients.
 
-SIGTERM, SIGINT and SIGHUP shut the gateway down gracefully, and a second signal stops it at once. Under nohup,
-it ignores SIGHUP.
+SIGTERM, SIGINT and SIGHUP shut the gateway down gracefully. Another signal, at least a second later, stops it at
+once. Under nohup, it ignores SIGHUP.
 
 The files of --users, --tls-cert, --tls-key and --tls-client-ca are reloaded within seconds of a change, without
 a signal. Clients stay connected unless their user was removed or has a new password. If the new files are

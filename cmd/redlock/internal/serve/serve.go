@@ -246,7 +246,7 @@ func (s *server) options() ([]gateway.Option, error) {
 }
 
 // serve serves until ctx is canceled, and then shuts down gracefully. Before the shutdown it calls restore, which restores
-// the default signal handling, so that a second signal kills the process at once.
+// the default signal handling, so that a second request kills the process at once; see [cli.SameEvent].
 func (s *server) serve(ctx context.Context, restore func()) error {
 	ctx, cancel := context.WithCancel(ctx)
 	failed := make(chan error, 2)
