@@ -173,11 +173,10 @@ func TestErrorLog_NamesEachTaskWhoseHandlerIgnoresItsContext(t *testing.T) {
 			}, opt)
 			testkit.Eventually(t, "all handlers have started", func() bool { return len(l.all()) == 3 })
 			go stop()
-			testkit.Eventually(t, "both stuck tasks are logged", func() bool {
-				return strings.Contains(log.String(), "task="+stuck[0]+" ") && strings.Contains(log.String(), "task="+stuck[1]+" ")
-			})
-			if text := log.String(); !strings.Contains(text, cause) || strings.Contains(text, "task="+obedient+" ") {
-				t.Errorf("the log is %q, want the cause %q, and nothing about task %s", text, cause, obedient)
+			testkit.Eventually(t, "two handlers are logged", func() bool { return strings.Count(log.String(), "is still running") >= 2 })
+			names := func(task string) bool { return strings.Contains(log.String(), "task="+task+" ") }
+			if !strings.Contains(log.String(), cause) || !names(stuck[0]) || !names(stuck[1]) || names(obedient) {
+				t.Errorf("the log is %q, want the cause %q and exactly the tasks %v", log, cause, stuck)
 			}
 		})
 	}
