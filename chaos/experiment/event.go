@@ -85,6 +85,11 @@ const (
 	FaultMet Kind = "fault-met"
 	// FaultMissed: the fault began on a Node that no client had used so far.
 	FaultMissed Kind = "fault-missed"
+	// Promoted: the clients of Node can use a new primary, which lacks the writes of the last Remaining. Count is how often
+	// clients waited for replicas (WAIT) in that time.
+	Promoted Kind = "promoted"
+	// FoundMaxTTL: after the run of external programs, Node stored Remaining as the longest MaxTTL of this project's clients.
+	FoundMaxTTL Kind = "found-max-ttl"
 	// Gap: the log of an external program is incomplete or ambiguous. Op is the kind of gap, and Data the file and line that
 	// show it; see package trace.
 	Gap Kind = "gap"
@@ -150,6 +155,11 @@ type Event struct {
 	// Count is a number of operations, locks or permits, depending on Kind. In an Acquired event, it is the number of
 	// leases that the name may have at once, if that is more than one.
 	Count int `json:"count,omitempty"`
+	// Began and Applied are how long before At the action of an external program began and took effect, or 0 if the program
+	// does not say so. Fenced means that the resource checked the fencing token of its write.
+	Began   time.Duration `json:"began,omitempty"`
+	Applied time.Duration `json:"applied,omitempty"`
+	Fenced  bool          `json:"fenced,omitempty"`
 	// Err is the text of an error.
 	Err string `json:"err,omitempty"`
 }

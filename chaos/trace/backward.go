@@ -49,9 +49,10 @@ func (t *Trace) findLocalSteps() {
 		lastStep   = make(map[lockInSource]int64)
 		lagging    = make(map[int32]bool)
 	)
+	seen := make(seenLines)
 	for i := range t.records {
 		r := &t.records[i]
-		if t.orders[r.source].newestFirst() || r.is(note) {
+		if t.orders[r.source].newestFirst() || r.is(note) || t.orders[r.source].backward > 0 && seen.repeats(r) {
 			continue
 		}
 		key := lockInSource{r.lock, r.source}
@@ -76,6 +77,18 @@ func (t *Trace) findLocalSteps() {
 			t.unordered = t.unordered.union(clockSteps[lock])
 		}
 	}
+}
+
+// seenLines finds the lines that a log shipper has sent twice. They go back in time although no clock does.
+type seenLines map[record]bool
+
+// repeats reports whether the same line has been passed before. With whole seconds and no lease ID, two events can look
+// the same, so such a line is never taken for a repeat.
+func (seen seenLines) repeats(r *record) bool {
+	key := record{at: r.at, source: r.source, client: r.client, lock: r.lock, event: r.event, checksum: r.checksum}
+	repeated := seen[key] && (r.identity > 0 || r.form.digits > 0)
+	seen[key] = true
+	return repeated
 }
 
 // A lineOrder counts how the time changes from line to line in one source.
@@ -123,7 +136,8 @@ func (t *Trace) findClockSteps(own []record) {
 	if !slices.ContainsFunc(own, func(r record) bool { return t.orders[r.source].backward > 0 }) {
 		return
 	}
-	own = slices.DeleteFunc(slices.Clone(own), func(r record) bool { return !provesHolding(events[r.event]) })
+	seen := make(seenLines)
+	own = slices.DeleteFunc(slices.Clone(own), func(r record) bool { return !provesHolding(events[r.event]) || seen.repeats(&r) })
 	slices.SortStableFunc(own, func(a, b record) int { return cmp.Or(cmp.Compare(a.source, b.source), cmp.Compare(a.line, b.line)) })
 	runs(own, func(a, b *record) bool { return a.source == b.source }, func(lines []record) {
 		var step *record

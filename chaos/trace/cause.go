@@ -17,7 +17,7 @@ type causeFinder struct {
 }
 
 func newCauseFinder(h experiment.History, clocks time.Duration) causeFinder {
-	g := newLedger()
+	g := newLedger(pausesOf(h))
 	d := causeFinder{leases: g.leases, faults: injectionsOf(h), clocks: clocks}
 	for _, e := range h {
 		g.add(e)

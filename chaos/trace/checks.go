@@ -38,6 +38,7 @@ const (
 )
 
 func (c checker) check(k *lockLeases) {
+	k.leases = slices.DeleteFunc(k.leases, (*lease).provesNothing)
 	least, most := k.permits()
 	if most > 1 {
 		k.countWritesAsUse()
@@ -53,12 +54,7 @@ func (c checker) check(k *lockLeases) {
 	if most == 1 {
 		c.tokens(k.leases)
 	}
-	// A client may have gone on until it noticed that its lease was lost.
-	c.overlaps(k.leases, most, asLogged.until(func(l *lease) time.Duration { return max(l.last, l.lost) }), func(v violation) {
-		if v.remedy = remedyForLateLoss; v.first.lost-v.next.granted > c.clocks {
-			c.report(v)
-		}
-	})
+	c.suspectLateUse(k, most)
 	if least < most {
 		c.overlaps(k.leases, least, asLogged, func(v violation) {
 			v.cause = v.next.locate(causePermits)
@@ -75,6 +71,30 @@ func (c checker) check(k *lockLeases) {
 	}
 }
 
+// suspectLateUse reports the overlaps that depend on what a client did after its last certain use of the lock.
+func (c checker) suspectLateUse(k *lockLeases, permits int) {
+	suspect := func(remedy string, end func(*lease) time.Duration) {
+		c.overlaps(k.leases, permits, asLogged.until(func(l *lease) time.Duration { return max(l.last, end(l)) }), func(v violation) {
+			if v.remedy = remedy; end(v.first)-v.next.granted > c.clocks {
+				c.report(v)
+			}
+		})
+	}
+	remedy := remedyForPause
+	if permits > 1 {
+		remedy = remedyForWrites
+	}
+	suspect(remedy, func(l *lease) time.Duration { return l.perhaps })
+	// A client may have gone on until it noticed that its lease was lost. If its writes are fenced, that does no harm.
+	fencers := k.fencers()
+	suspect(remedyForLateLoss, func(l *lease) time.Duration {
+		if fencers[l.id.Client] {
+			return 0
+		}
+		return l.lost
+	})
+}
+
 // prove reports the overlaps and stale writes of the narrowest reading. They are certain if they exceed the clock error.
 func (c checker) prove(leases []*lease, permits int) {
 	r := narrowest(permits)
@@ -83,17 +103,14 @@ func (c checker) prove(leases []*lease, permits int) {
 		c.report(v)
 	})
 	if permits == 1 {
-		c.staleWrites(leases, r, func(v violation) {
-			v.sure, v.remedy = v.from+c.clocks < v.to, remedyForClocks
-			c.report(v)
-		})
+		c.staleWrites(leases, r, c.report)
 	}
 }
 
 // suspect reports the overlaps and stale writes of the widest reading as doubtful, each with the gap that allows it.
 func (c checker) suspect(k *lockLeases, permits int) {
 	doubt := func(v violation) {
-		v.from = max(v.from, min(v.first.granted, v.next.granted)) // the reading may have no start
+		v.sure, v.from = false, max(v.from, min(v.first.granted, v.next.granted)) // the reading may have no start
 		v.cause = cmp.Or(v.first.anyGap(), v.next.anyGap(), k.firstGap).String()
 		c.report(v)
 	}
@@ -174,32 +191,6 @@ func (h *leaseHeap) Pop() any {
 	l := h.leases[len(h.leases)-1]
 	h.leases = h.leases[:len(h.leases)-1]
 	return l
-}
-
-// maxReordered is how many later leases with smaller tokens can be explained by clients that learned of their grants late.
-const maxReordered = 64
-
-// staleWrites calls found for each write after the next grant to another client.
-func (checker) staleWrites(leases []*lease, r reading, found func(violation)) {
-	other := 0 // the next lease of another client
-	for i, own := range leases {
-		for other < len(leases) && (other <= i || leases[other].id.Client == own.id.Client) {
-			other++
-		}
-		if len(own.writes) == 0 {
-			continue
-		}
-		later := leases[other:min(other+maxReordered, len(leases))]
-		n := slices.IndexFunc(later, func(l *lease) bool {
-			return l.id.Client != own.id.Client && !(r.shared(l) && r.shared(own)) && (l.token >= own.token || l.token == 0)
-		})
-		for _, at := range own.writes {
-			if n >= 0 && later[n].granted < at {
-				next := later[n]
-				found(violation{what: StaleWrite, first: own, next: next, from: next.granted, to: at})
-			}
-		}
-	}
 }
 
 // tokens reports each lease whose token is not greater than that of an earlier one.

@@ -6,7 +6,7 @@
 //
 // A client counts as holding a lock from its "granted" or "resumed" line to the last line that shows it still relying on the
 // lock: "valid", "renewed", "released" or, under a semaphore, "written". An overlap that clock differences between machines could explain is reported as
-// [Unsure].
+// [Unsure]. So is a write that may have taken effect either before or after the next grant: a line is logged after its action.
 //
 // # Guarantees
 //

@@ -54,13 +54,13 @@ type valueKind uint8
 const (
 	textValue valueKind = iota
 	numberValue
-	otherValue // an object, an array, or a boolean that is not "shared"
+	otherValue // an object, an array, or a boolean other than "shared" and "fenced"
 )
 
 // formatKeys are the keys that the history format defines.
 var formatKeys = []string{
 	"time", "event", "client", "lock", "token", "ttl", "permits", "shared", "lease_id", "granted_at", "text", "clock_error",
-	"lock_base64", "lock_namespace", "lock_namespace_base64",
+	"lock_base64", "lock_namespace", "lock_namespace_base64", "began_at", "applied_at", "fenced",
 }
 
 // timeKeys are the keys under which loggers write the time, in order of preference.
@@ -157,7 +157,7 @@ func (e *entry) value(s *scope, key string, text []byte) []byte {
 	case 'n':
 	case 't', 'f':
 		kind := otherValue
-		if strings.EqualFold(key[strings.LastIndexByte(key, '.')+1:], "shared") {
+		if name := key[strings.LastIndexByte(key, '.')+1:]; strings.EqualFold(name, "shared") || strings.EqualFold(name, "fenced") {
 			kind = textValue
 		}
 		e.add(s, key, string(text[:end]), kind)

@@ -26,6 +26,7 @@ type Finding struct {
 	permits int       // of the lock
 	tokens  [2]uint64 // of the two clients
 	zone    zone
+	inRun   bool // the times are shown as durations since the start of a run
 }
 
 // A Fact is the kind of a [Finding].
@@ -39,8 +40,9 @@ const (
 	TooMany Fact = "TOO MANY"
 	// TokenFell means that a later acquisition did not get a greater token, so stale writes may be accepted.
 	TokenFell Fact = "TOKEN FELL"
-	// Unsure replaces any other Fact if the violation is not certain: the clocks may differ by more than its duration, the
-	// first client may have been stalled from its last line until it noticed that the lock was lost, or the log has a gap.
+	// Unsure replaces any other Fact if the violation is not certain: the clocks may differ by more than its duration, an
+	// action may have happened long before its line, the first client may have been stalled from its last line until it
+	// noticed that the lock was lost, or the log has a gap.
 	Unsure Fact = "CANNOT TELL"
 )
 
@@ -57,14 +59,14 @@ func (t *Trace) Judge() []Finding {
 
 // eachViolation calls found for each violation, lock by lock, and adds the history to counts, unless that is nil.
 func (t *Trace) eachViolation(counts *eventCounts, found func(violation)) {
-	g, c := newLedger(), checker{clocks: t.Clocks, wholeSeconds: t.wholeSeconds, releasers: t.releasers(), found: t.withoutRepeats(found)}
+	g, c := newLedger(pausesOf(t.History)), checker{clocks: t.Clocks, wholeSeconds: t.wholeSeconds, releasers: t.releasers(), found: t.withoutRepeats(found)}
 	t.eachEvent(func(e experiment.Event) {
 		if g.add(e); counts != nil {
 			counts.add(e)
 		}
 	}, func() {
 		locks := g.locks
-		g = newLedger()
+		g = newLedger(g.pauses)
 		for _, name := range slices.Sorted(maps.Keys(locks)) {
 			if c.check(locks[name]); counts != nil {
 				counts.addCutShort(locks[name], t.Clocks)
@@ -77,7 +79,7 @@ func (t *Trace) finding(v violation) Finding {
 	f := Finding{
 		What: v.what, Lock: t.lockOf(v), Client: v.first.id.Client, Next: v.next.id.Client,
 		From: t.Began.Add(v.from), To: t.Began.Add(max(v.from, v.to)), Cause: Printable(v.cause),
-		about: v.what, permits: v.permits, tokens: [2]uint64{v.first.token, v.next.token}, zone: t.zone,
+		about: v.what, permits: v.permits, tokens: [2]uint64{v.first.token, v.next.token}, zone: t.zone, inRun: t.inRun,
 	}
 	if f.Cause == "" {
 		f.Cause = Printable(causeFinder{clocks: t.Clocks}.cause(v.first, v.next))
@@ -98,17 +100,24 @@ func (f Finding) String() string { return fmt.Sprintf("%s %s", f.What, f.descrip
 func (f Finding) description() string {
 	layout := map[zone]string{undated: "15:04:05.000", counted: "15:04:05.000", unzoned: "2006-01-02 15:04:05.000", absolute: "2006-01-02 15:04:05.000Z"}[f.zone]
 	from, to, lasted := f.From.Format(layout), f.To.Format(layout), f.To.Sub(f.From)
+	if f.inRun {
+		from, to, lasted = readable(f.From.Sub(time.Time{})).String(), readable(f.To.Sub(time.Time{})).String(), readable(lasted)
+	}
+	wrote, held, wereHeld := "wrote at", "both held", "were held"
+	if f.What == Unsure {
+		wrote, held, wereHeld = "may have written as late as", "may both have held", "may have been held"
+	}
 	f.Client, f.Next = brief(f.Client), brief(f.Next)
 	var text string
 	switch f.about {
 	case StaleWrite:
-		text = fmt.Sprintf("%s wrote at %s, %v after %s acquired the lock", f.Client, to, lasted, f.Next)
+		text = fmt.Sprintf("%s %s %s, %v after %s acquired the lock", f.Client, wrote, to, lasted, f.Next)
 	case TooMany:
-		text = fmt.Sprintf("%s acquired a permit at %s, while all %d were held for another %v; %s was the first to finish", f.Next, from, f.permits, lasted, f.Client)
+		text = fmt.Sprintf("%s acquired a permit at %s, while all %d %s for another %v; %s was the first to finish", f.Next, from, f.permits, wereHeld, lasted, f.Client)
 	case TokenFell:
 		text = fmt.Sprintf("%s received token %d at %s, after %s had received token %d", f.Next, f.tokens[1], from, f.Client, f.tokens[0])
 	default:
-		if text = fmt.Sprintf("%s and %s both held the lock from %s, for %v", f.Client, f.Next, from, lasted); f.Client == f.Next {
+		if text = fmt.Sprintf("%s and %s %s the lock from %s, for %v", f.Client, f.Next, held, from, lasted); f.Client == f.Next {
 			text = fmt.Sprintf("%s acquired the lock at %s, while it already held it", f.Client, from)
 		}
 	}

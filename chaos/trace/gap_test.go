@@ -90,10 +90,10 @@ var singleFileCases = map[string]gapCase{
 	},
 	"a message during a lease": {files(jsonLines(`1.5 a granted, 2.5 a heartbeat level="info", 3.5 a released, 4.5 b granted, 5.5 a done level="info"`)), isOK, ""},
 	"three writes under two permits": {
-		files(jsonLines("1.5 a granted permits=2, 2.5 b granted permits=2, 3.5 c granted permits=2, 4.5 a written, 5.5 b released, 6.5 c released")), isBroken, "TOO MANY",
+		files(jsonLines("1.5 a granted permits=2, 2.5 b granted permits=2, 3.5 c granted permits=2, 4.5 a written began_at=4.4, 5.5 b released, 6.5 c released")), isBroken, "TOO MANY",
 	},
 	"a write after the loss of a permit": {
-		files(jsonLines("1.5 a granted permits=2, 2.5 b granted permits=2, 3.1 a lost, 3.5 c granted permits=2, 4.5 a written, 5.5 b released, 6.5 c released")), isBroken, "TOO MANY",
+		files(jsonLines("1.5 a granted permits=2, 2.5 b granted permits=2, 3.1 a lost, 3.5 c granted permits=2, 4.5 a written began_at=4.4, 5.5 b released, 6.5 c released")), isBroken, "TOO MANY",
 	},
 	"readers that log 1": {files(jsonLines("1.5 a granted shared=1, 2.5 b granted shared=1, 3.5 a released, 4.5 b released")), isOK, ""},
 	"permits as a float": {files(jsonLines("1.5 a granted permits=2.0, 2.5 b granted permits=2.0, 3.5 a released, 4.5 b released")), isOK, ""},

@@ -51,7 +51,7 @@ func Assumptions(h experiment.History, clocks time.Duration) []string {
 
 // traceOf returns a Trace that has only events.
 func traceOf(h experiment.History, clocks time.Duration) *Trace {
-	return &Trace{History: h, Clocks: clocks, zone: counted}
+	return &Trace{History: h, Clocks: clocks, zone: counted, inRun: true}
 }
 
 // ofInvariant converts a violation. Its events are in the order in which the invariants of package judge list them.

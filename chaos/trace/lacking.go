@@ -32,6 +32,7 @@ type eventCounts struct {
 	lasted map[string]bool
 	// tokens counts the grants of exclusive locks with a token, and writes the writes under such locks.
 	tokens, writes int
+	fenced         bool // whether any write is
 	// cutShort counts the exclusive leases without an end that had not expired when the lock was granted again. firstCutShort
 	// is the place of the first one's grant.
 	cutShort      int
@@ -50,7 +51,7 @@ func (c *eventCounts) add(e experiment.Event) {
 		}
 	case e.Held:
 		if c.lasted[e.Client] = true; e.Kind == experiment.Wrote && e.Count < 2 {
-			c.writes++
+			c.writes, c.fenced = c.writes+1, c.fenced || e.Fenced
 		}
 	}
 }

@@ -18,11 +18,17 @@ type lease struct {
 	granted time.Duration
 	// last is the time of the last event that shows the lease valid.
 	last time.Duration
+	// perhaps is a later time at which the lease may have been used, or 0.
+	perhaps time.Duration
+	// checked and renewed are the times of the last such events. step is the time of the last event that the next write must
+	// follow. That is not true of a renewal or a loss, which another thread may log during a write.
+	checked, renewed, step time.Duration
 	// until is when the lease expires, or 0 if that is not known.
 	until time.Duration
 	ttl   time.Duration
-	// seen are the times of the lease's events after the grant, and writes those of its writes.
-	seen, writes []time.Duration
+	// seen are the times of the lease's events after the grant.
+	seen   []time.Duration
+	writes []write
 	// released and lost are 0 unless the lease ended in that way.
 	released, lost time.Duration
 	gaps           *leaseGaps // never nil
@@ -33,6 +39,8 @@ type lease struct {
 	identified, guessed bool
 	// reported is true once a finding names the lease as the later one.
 	reported bool
+	// delayed is true if the grant was logged as an injected pause ended.
+	delayed bool
 }
 
 // A lockLeases has the leases of one lock.
@@ -50,11 +58,13 @@ type ledger struct {
 	asked  map[experiment.LeaseID]time.Duration
 	leases map[experiment.LeaseID]*lease
 	locks  map[string]*lockLeases
+	pauses pauses
 }
 
-func newLedger() *ledger {
+func newLedger(pauses pauses) *ledger {
 	return &ledger{
 		asked: make(map[experiment.LeaseID]time.Duration), leases: make(map[experiment.LeaseID]*lease), locks: make(map[string]*lockLeases),
+		pauses: pauses,
 	}
 }
 
@@ -71,7 +81,7 @@ func (g *ledger) add(e experiment.Event) {
 		g.lock(e.Name).addGap(&gap{kind: gapKind(e.Op), place: e.Data, at: e.At}, g.leases[e.ID()])
 	default:
 		if l := g.leases[e.ID()]; l != nil {
-			l.add(&e)
+			l.add(&e, g.pauses)
 		}
 	}
 }
@@ -87,6 +97,7 @@ func (g *ledger) grant(e *experiment.Event) {
 	l := &lease{
 		id: e.ID(), lock: g.lock(e.Name), place: e.Data, token: e.Token, asked: e.At, granted: e.At, gaps: noGaps,
 		shared: e.Shared, permits: int32(max(e.Count, 1)), identified: e.Value != "",
+		last: e.At, step: e.At, delayed: g.pauses.delayed(e.Client, 0, e.At),
 	}
 	if at, known := g.asked[l.id]; known {
 		l.asked = at
@@ -97,32 +108,57 @@ func (g *ledger) grant(e *experiment.Event) {
 }
 
 func (l *lease) extend(e *experiment.Event) {
-	if l.last, l.ttl = e.At, cmp.Or(e.Remaining, l.ttl); l.ttl > 0 {
+	if l.ttl = cmp.Or(e.Remaining, l.ttl); l.ttl > 0 {
 		l.until = e.At + l.ttl
 	}
 }
 
-func (l *lease) add(e *experiment.Event) {
+func (l *lease) add(e *experiment.Event, pauses pauses) {
 	switch e.Kind {
 	case experiment.Released:
 		return // it has the time of ReleaseInvoked
 	case experiment.Extended:
 		l.extend(e)
+		l.confirm(e, &l.renewed, pauses)
+	case experiment.Observed:
+		if e.Held {
+			l.confirm(e, &l.checked, pauses)
+			l.step = max(l.step, e.At-e.Began)
+		}
 	case experiment.Wrote:
 		if e.Held {
-			l.writes = append(l.writes, e.At)
+			l.writes, l.step = append(l.writes, l.writeOf(e, pauses)), e.At
 		}
 	case experiment.Lost:
-		if l.ended = true; e.Err == "" { // otherwise the harness has killed the client
-			l.lost = e.At
-		}
+		l.lose(e, pauses)
 	case experiment.ReleaseInvoked:
-		l.ended, l.released, l.lock.releases = true, e.At, append(l.lock.releases, l)
-	}
-	if e.Held && (e.Kind == experiment.Observed || e.Kind == experiment.ReleaseInvoked) {
-		l.last = e.At
+		l.ended, l.released, l.step, l.lock.releases = true, e.At, e.At, append(l.lock.releases, l)
+		if e.Held {
+			l.last = e.At
+		}
 	}
 	l.seen, l.guessed = append(l.seen, e.At), l.guessed || e.Value == ""
+}
+
+// confirm takes a check or a renewal. previous is the time of the last event of that kind, which confirm updates.
+func (l *lease) confirm(e *experiment.Event, previous *time.Duration, pauses pauses) {
+	if e.Began == 0 && pauses.delayed(l.id.Client, max(*previous, l.granted), e.At) {
+		l.perhaps = e.At
+	} else {
+		l.last = max(l.last, e.At-e.Began)
+	}
+	*previous = e.At
+}
+
+// lose takes the loss of the lease. A paused client cannot work, and cannot notice the loss either.
+func (l *lease) lose(e *experiment.Event, pauses pauses) {
+	if l.ended = true; e.Err != "" { // the harness has killed the client
+		return
+	}
+	l.lost = e.At
+	if p := pauses.between(l.id.Client, l.last, e.At); p != nil {
+		l.lost = p.from
+	}
 }
 
 // locate puts the place of the lease's grant before a text, if that place is known.
@@ -148,13 +184,4 @@ func (k *lockLeases) permits() (least, most int) {
 		}
 	}
 	return max(least, 1), max(most, 1)
-}
-
-// countWritesAsUse makes each lease last until its last write. A semaphore has no single next holder to compare a write with.
-func (k *lockLeases) countWritesAsUse() {
-	for _, l := range k.leases {
-		if len(l.writes) > 0 {
-			l.last = max(l.last, l.writes[len(l.writes)-1])
-		}
-	}
 }

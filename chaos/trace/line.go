@@ -61,9 +61,10 @@ type Line struct {
 	GrantedAt    time.Time     // when the lease with that ID began, or zero
 
 	// key identifies the lock, or is empty if the line has only the lock's name; see locks.go.
-	key  string
-	form form
-	kind kindField
+	key   string
+	form  form
+	kind  kindField
+	times actionTimes
 	// unquoted is true if the name of the client or the lock is followed by text that may belong to it.
 	unquoted bool
 	// clockError is the bound that a line without an event states.
@@ -238,7 +239,7 @@ func (r *lineReader) required(defaultClient string) (l Line, err error) {
 func (r *lineReader) optional(l *Line) error {
 	all := r.others
 	r.others = slices.DeleteFunc(slices.Clone(all), func(s *scope) bool { return s != r.lockScope && !s.mdc })
-	var errs [5]error
+	var errs [6]error
 	get := func(key string) string {
 		f, err := r.find(key)
 		if err != nil {
@@ -251,7 +252,7 @@ func (r *lineReader) optional(l *Line) error {
 	l.TTL, errs[1] = parseTTL(get("ttl"))
 	l.Token, errs[2] = parseToken(get("token"))
 	l.Permits, errs[3] = parsePermits(permits)
-	l.Shared, errs[4] = parseShared(shared)
+	l.Shared, errs[4] = parseBool("shared", shared)
 	switch all = append(all[:len(all):len(all)], r.scope); {
 	case errs[3] != nil || permits == "" && mentions(all, "permits"):
 		l.kind = permitsUnreadable
@@ -264,6 +265,7 @@ func (r *lineReader) optional(l *Line) error {
 		l.Text = get("text")
 	}
 	r.identity(l)
+	errs[5] = l.action(get)
 	return cmp.Or(errs[:]...)
 }
 

@@ -23,7 +23,9 @@ type record struct {
 	// extra is the number of permits or, in a note, the index of its text.
 	extra int32
 	// identity is 0, or one more than the index of the lease's identity.
-	identity         int32
+	identity int32
+	// action is 0, or one more than the index of the line's actionTimes.
+	action           int32
 	checksum         uint32
 	event            uint8
 	shared, unquoted bool
@@ -90,6 +92,7 @@ type store struct {
 	clients, locks, texts table[string]
 	sources               table[source]
 	identities            table[identity]
+	actions               []actionTimes
 	// unknownEvents are the lines with a lock and an unknown event. Their client and lock are indexes into texts.
 	unknownEvents []record
 	unreadable    unreadableLines
@@ -194,6 +197,10 @@ func (t *Trace) add(l *Line, file, number int) {
 		}
 		r.identity = 1 + t.identities.number(id)
 	}
+	if l.times != (actionTimes{}) {
+		t.actions = append(t.actions, l.times)
+		r.action = int32(len(t.actions))
+	}
 	if l.Event == note {
 		r.extra = t.texts.number(l.Text)
 	} else {
@@ -213,6 +220,9 @@ func (t *Trace) line(r *record) Line {
 		if l.LeaseID = id.leaseID; id.grantedAt != 0 {
 			l.GrantedAt = time.Unix(0, id.grantedAt)
 		}
+	}
+	if r.action > 0 {
+		l.times = t.actions[r.action-1]
 	}
 	if l.Event == note {
 		l.Text = t.texts.values[r.extra]

@@ -152,6 +152,7 @@ func (p *rowParser) entry(e *entry, source []byte, depth int) {
 func (p *rowParser) add(l *Line) {
 	if p.count++; p.earlier > 0 {
 		last, repeated := &p.pending[p.earlier-1], *l
+		repeated.times = last.times // they count from At
 		if repeated.At, repeated.form, repeated.checksum = last.At, last.form, last.checksum; repeated == *last && (l.form.zone != last.form.zone || l.At.Sub(last.At).Abs() < time.Second) {
 			if l.form.zone > last.form.zone {
 				*last = *l

@@ -28,6 +28,8 @@ type Trace struct {
 
 	store
 	zone zone
+	// inRun is true for the history of a run, whose times count from its start.
+	inRun bool
 	// wholeSeconds has the clients whose times have no fraction.
 	wholeSeconds map[string]bool
 }

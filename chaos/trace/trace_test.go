@@ -172,7 +172,7 @@ func TestJudge_ReportsNonIncreasingTokensAndTooManyPermitHolders(t *testing.T) {
 		},
 		"perhaps three of two permits": {
 			"0 a granted permits=2, 1 b granted permits=2, 2 c granted permits=2, 2.2 a released, 5 b released, 6 c released",
-			`CANNOT TELL "job": c acquired a permit at 00:00:02.000, while all 2 were held for another 200ms; a was the first to finish`,
+			`CANNOT TELL "job": c acquired a permit at 00:00:02.000, while all 2 may have been held for another 200ms; a was the first to finish`,
 		},
 		"a write beside other permits": {"0 a granted permits=2, 1 b granted permits=2, 2 a written, 3 a released", ""},
 	} {
@@ -312,7 +312,7 @@ func (w *logSimulator) play(rounds, harm, kind int) {
 			w.write(next, at, "granted", "job", "")
 			long := at.Add(2*w.clocks + 3*time.Millisecond + time.Duration(w.rng.Int64N(int64(time.Second))))
 			if kind == stale {
-				w.write(client, long, "written", "job", "")
+				w.write(client, long, "written", "job", `,"began_at":`+formats[w.format[client]](long.Add(w.errors[client])))
 			} else {
 				w.write(client, long, "released", "job", "")
 			}

@@ -215,6 +215,7 @@ func (t *Translator) live(u *use, l *Line, e experiment.Event) (h experiment.His
 		return nil, nil
 	}
 	e.Kind, e.Lease, e.Token, e.Held = kinds[l.Event], own.lease, own.token, l.Event != lost
+	e.Began, e.Applied, e.Fenced = l.times.began, l.times.applied, l.times.fenced
 	if e.Value = ""; identified {
 		e.Value = cmp.Or(l.LeaseID, "token")
 	}

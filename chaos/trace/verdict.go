@@ -110,6 +110,9 @@ func (t *Trace) addLimits(v *Verdict, c *eventCounts) {
 		v.Assumptions = append(v.Assumptions, fmt.Sprintf("a lease without an end was over when the lock was granted again, although its ttl had not passed (%d of %d leases, such as that of %s)",
 			c.cutShort, c.total, c.firstCutShort))
 	}
+	if c.fenced {
+		v.Assumptions = append(v.Assumptions, assumedFence)
+	}
 	if t.matched != "" {
 		v.Assumptions = append(v.Assumptions, Printable(`a line without "lock_namespace", such as `+t.matched+", is about every lock with its name, in any namespace"))
 	}

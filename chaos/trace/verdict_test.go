@@ -95,7 +95,7 @@ func TestVerdict_HandlesIrregularLogs(t *testing.T) {
 		"a release without a grant":  {[]string{jsonLines("2.5 b granted, 3.5 b released, 5.5 a released")}, `no earlier "granted" event`},
 		"a log that begins later":    {[]string{jsonLines("2.5 b granted, 3.5 b released"), jsonLines("5.5 a released")}, `2.log:1: the client has no earlier "granted" event`},
 		"two streams of one client": {
-			[]string{jsonLines("1.5 a granted, 2.5 a valid, 4.5 b granted, 5.5 b released, 9.5 a asked"), jsonLines("3.5 a lost, 6.5 a written")}, `STALE WRITE "job": a wrote`,
+			[]string{jsonLines("1.5 a granted, 2.5 a valid, 4.5 b granted, 5.5 b released, 9.5 a asked"), jsonLines("3.5 a lost, 6.5 a written began_at=6.4")}, `STALE WRITE "job": a wrote`,
 		},
 		"a copy":                   {[]string{clean, clean}, "ok"},
 		"a copy in the same file":  {[]string{clean + clean}, "ok"},
@@ -135,7 +135,7 @@ func TestJudge_AgreesWithInvariantsOfPackageJudge(t *testing.T) {
 			use := map[int]string{1: "written", 2: "valid"}[permits] // package judge ignores the writes under a semaphore
 			for _, event := range []string{"asked", fmt.Sprintf("granted token=%d permits=%d", rng.IntN(9), permits), "valid", use, "released"}[:2+rng.IntN(4)] {
 				at += 0.001 + rng.Float64()
-				rows = append(rows, fmt.Sprintf("%.6f c%d %s", at, client, event))
+				rows = append(rows, fmt.Sprintf("%.6f c%d %s applied_at=%.6[1]f", at, client, event)) // package judge takes the time as exact
 			}
 		}
 		judged := read(t, 0, jsonLines(strings.Join(rows, ",")))
