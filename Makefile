@@ -259,7 +259,8 @@ chaos-examples: redis docker ## generate: the two sample reports in chaos/exampl
 	$(CHAOS) --scenario broken --for 20s --out chaos/examples/broken
 
 .PHONY: bench
-bench: redis ## measure: compare with other libraries; results in benchmarks/results; PLAN=quick is shortest
+bench: redis ## measure: compare with other libraries; results in benchmarks/results; PLAN=quick is shorter, and tiny only checks that it runs
+	@echo "Compiling the benchmarks and the other libraries. The first time, that takes several minutes."
 	cd benchmarks/peers && go run ./bench -plan $(PLAN) -out ../results
 
 # The results of bench, failover and chaos. Where one is empty, the stored figures of that command are used.

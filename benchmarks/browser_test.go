@@ -52,6 +52,7 @@ func pageWithSizeProbe(t *testing.T) string {
 	var page strings.Builder
 	testkit.Must(t, storedResults(t).WritePage(&page))
 	return strings.Replace(page.String(), "</body>", `<script>
+document.getElementById("unfold").click();
 document.querySelectorAll("figure > svg .series").forEach(function (s) {
   var box = s.querySelector(".line").getBoundingClientRect();
   var note = document.createElement("i");

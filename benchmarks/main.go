@@ -65,7 +65,7 @@ func (s *Suite) command(ctx context.Context, args []string) error {
 	}
 	start := time.Now()
 	s.Tell = func(format string, args ...any) {
-		fmt.Fprintf(os.Stderr, "%7s  %s\n", time.Since(start).Round(time.Second), fmt.Sprintf(format, args...))
+		fmt.Fprintf(os.Stderr, "%7s  %s%s\n", time.Since(start).Round(time.Second), s.progress.prefix(), fmt.Sprintf(format, args...))
 	}
 	if *page != "" {
 		results, err := ReadResults(*page)

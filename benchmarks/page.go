@@ -17,9 +17,11 @@ func (r *Results) WritePage(out io.Writer) error {
 	own := load
 	own.Cells = r.Own
 	return page.Page{
-		Facts:   r.facts(),
-		Command: r.Command,
-		Locks:   r.Subjects,
+		Warnings: r.warnings(),
+		Summary:  r.summary(),
+		Facts:    r.facts(),
+		Command:  r.Command,
+		Locks:    r.Subjects,
 		Sections: []page.Section{
 			load.Throughput(),
 			load.Latency(),
@@ -44,7 +46,6 @@ func (r *Results) facts() []page.Fact {
 	facts := []page.Fact{
 		{Name: "measured", Value: r.Started.Format("2 January 2006, 15:04 UTC")},
 		{Name: "duration", Value: r.Took},
-		{Name: "incomplete", Value: r.Failure},
 		{Name: "plan", Value: r.Plan.Name},
 		{Name: "machine", Value: fmt.Sprintf("%s, %d cores, %s/%s %s", m.CPU, m.Cores, m.OS, m.Arch, m.Kernel)},
 		{Name: "load average at the start", Value: m.Load},

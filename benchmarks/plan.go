@@ -165,7 +165,7 @@ func QuickPlan() Plan {
 	return p
 }
 
-// TinyPlan takes seconds, and only shows that everything can be measured.
+// TinyPlan takes a few minutes with all other libraries, and only shows that everything can be measured.
 func TinyPlan() Plan {
 	return Plan{
 		Name: "tiny", Rounds: 2, TTL: 10 * time.Second,

@@ -29,6 +29,8 @@ type Suite struct {
 	Only []string
 	// Tell receives progress messages. It may be nil.
 	Tell func(format string, args ...any)
+
+	progress progress // of Run
 }
 
 // A scenario is one part of a run.
@@ -127,10 +129,13 @@ func (s *Suite) Run(ctx context.Context) (*Results, error) {
 		return nil, err
 	}
 	var errs []error
-	for _, scenario := range chosen {
+	defer func() { s.progress = progress{} }()
+	for i, scenario := range chosen {
 		if ctx.Err() != nil {
 			break
 		}
+		s.progress.begin(s.Plan.Name, chosen, i)
+		s.tell("starting")
 		if err := scenario.run(); err != nil || ctx.Err() != nil {
 			errs, r.Failed = append(errs, err), append(r.Failed, scenario.name)
 		}

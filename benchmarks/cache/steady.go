@@ -2,6 +2,7 @@ package cache
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/benchmarks/measure"
@@ -69,7 +70,7 @@ func (s *Suite) steady(ctx context.Context, g *workerGroup, subject Subject, str
 		Blocked: len(measure.Where(report.Waits, func(wait time.Duration) bool { return wait >= plan.Load/2 })),
 	}
 	r.PerTTL = float64(r.Loads) / (plan.For.Seconds() / plan.TTL.Seconds())
-	s.Tell("%s, hot key, %s: %.2f loads per TTL, p99.9 %.2f ms, %d of %d calls blocked",
-		r.Subject, strategy, r.PerTTL, float64(r.P999)/1000, r.Blocked, r.Calls)
+	s.Tell("%s, %s: %.2f loads per TTL, p99.9 %.2f ms, %d of %d calls blocked",
+		r.Subject, strings.TrimSuffix("hot key, "+strategy, ", "), r.PerTTL, float64(r.P999)/1000, r.Blocked, r.Calls)
 	return r, nil
 }

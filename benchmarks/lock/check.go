@@ -16,13 +16,16 @@ func (s *Suite) Check(ctx context.Context, nodes []int) error {
 	for _, n := range nodes {
 		names, err := with(ctx, n, s.TTL, s.fitting(n), func(opened []openSubject) ([]string, error) {
 			return measure.Each([]int{n}, "on %d nodes", opened, func(_ int, e openSubject) (string, error) {
+				if strings.HasPrefix(e.About(), "not a lock") { // a baseline must do the work of a lock, but is none
+					return "", e.check(ctx)
+				}
 				return e.Name(), e.check(ctx)
 			})
 		})
 		if err != nil {
 			return err
 		}
-		if len(names) > 0 {
+		if names = measure.Where(names, func(name string) bool { return name != "" }); len(names) > 0 {
 			s.Tell("on %d %s, mutual exclusion is provided by %s", n, measure.Plural("node", n), strings.Join(names, ", "))
 		}
 	}

@@ -15,7 +15,7 @@ func (r NetworkResults) Page() page.Section {
 		Text: "A proxy adds round-trip time between the client and the servers, and between a primary and its replica. " +
 			"The column \"round trip\" is the measured time of a PING. An operation is an acquire and its release. " +
 			"Callers repeat it as fast as possible. Arrivals start it at random times, and its latency is counted from the scheduled time. " +
-			"\"Median ÷ first\" compares a lock with the first lock of the same workload, round by round.",
+			"\"Median ÷ first\" compares a lock with the first lock of the same workload. It is the median of the ratios within each round, so it can differ from the ratio of the two medians.",
 		Charts: r.latencyCharts(),
 		Table: page.TableOf(columns, r.Cells, func(c NetworkCell) []any {
 			first := measure.First(measure.Where(r.Cells, func(other NetworkCell) bool { return other.Workload == c.Workload }))

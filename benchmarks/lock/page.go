@@ -40,7 +40,8 @@ func (p LoadPage) Throughput() page.Section {
 	spread := fmt.Sprintf("Medians of %d rounds of %v; bars reach from the slowest to the fastest round.", p.Rounds, p.Plan.For)
 	return page.Section{ID: "load", Title: "Throughput", Parts: []page.Part{{
 		Text: "Every caller acquires and releases its own lock as fast as possible. CPU is the CPU time of the client and the servers for one acquire and its release. " +
-			"Requests are reads from sockets by all servers, so a request with many operations counts once.",
+			"Requests are reads from sockets by all servers, so a request with many operations counts once. " +
+			"\"× redsync\" is the median of the ratios within each round, so it can differ from the ratio of the two medians in \"op/s\".",
 		Charts: []plot.Chart{{
 			ID: "throughput-callers", Title: fmt.Sprintf("Throughput against callers, %d nodes", p.nodes()), Note: spread,
 			X: plot.Axis{Label: "callers, each with a lock of its own", Scale: plot.Log, Ticks: page.Ticks(p.Plan.Callers)}, Y: y,
@@ -151,7 +152,8 @@ func SickPage(subjects []measure.Entry, plan SickPlan, runs []SickRun) page.Sect
 	part := page.Part{
 		Text: "Callers start a cycle of acquire, extend and release at a constant rate, while one node is stopped (SIGSTOP), killed, or slow. " +
 			"The lines show the 99th percentile of the operations that started in each tenth of a second, for all rounds together. " +
-			"A line is interrupted while no operation could start. No operation can take longer than the fault lasts.",
+			"A line is interrupted while no operation could start. No operation can take longer than the fault lasts. " +
+			"\"Sick ÷ healthy\" is the median of the ratios within each round.",
 		Small: true, Table: nodeFaultTable(runs),
 	}
 	begin, end := plan.Healthy.Seconds(), (plan.Healthy + plan.Sick).Seconds()

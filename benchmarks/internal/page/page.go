@@ -16,11 +16,23 @@ var source string
 
 // A Page shows results. It does not load anything else.
 type Page struct {
+	Warnings []string // why the figures should not be trusted
+	Summary  []Highlight
 	Facts    []Fact
 	Command  string // the command that produced the results; omitted if unknown
 	Locks    []measure.Entry
 	Sections []Section
 }
+
+// A Highlight compares this project with the best other subject in one figure.
+type Highlight struct {
+	Section    string // the ID of the section with the details
+	What       string
+	Own, Other Figure // Other is zero if no other subject was measured
+}
+
+// A Figure is the formatted result of one subject.
+type Figure struct{ Subject, Value string }
 
 // A Fact is one line that describes the conditions of the measurement. It is omitted if it has no value.
 type Fact struct{ Name, Value string }

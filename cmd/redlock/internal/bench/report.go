@@ -78,7 +78,7 @@ func (p Report) String() string {
 	}
 	reasons = slices.DeleteFunc(reasons, func(reason string) bool { return reason == "" })
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s\n%d nodes, TTL %v. Each caller has its own lock", t, len(p.Nodes), time.Duration(p.TTL))
+	fmt.Fprintf(&b, "%s\n%s, TTL %v. Each caller has its own lock", t, cli.Plural(len(p.Nodes), "node"), time.Duration(p.TTL))
 	if p.HandOff != nil {
 		b.WriteString("; a handover is the time\nfrom the release of a lock to its acquisition by another client")
 	}

@@ -1,0 +1,51 @@
+package benchmarks
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/quorumlock/benchmarks/internal/page"
+	"github.com/quorumlock/quorumlock/benchmarks/measure"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
+)
+
+func TestWritePage_BeginsWithWarningsAndSummary(t *testing.T) {
+	r := storedResults(t)
+	r.Failure = "no server"
+	var out strings.Builder
+	testkit.Must(t, r.WritePage(&out))
+	start, _, _ := strings.Cut(out.String(), "<details")
+	for _, want := range []string{"These figures mean nothing", "This run is incomplete: no server", "Locks per second, 1 node, 4 callers"} {
+		expect(t, strings.Contains(start, want), want+" before the first section", "none")
+	}
+	wantCount(t, "highlights", strings.Count(start, "<li>"), 8)
+	r.Plan.Name, r.Failure = "full", ""
+	wantCount(t, "warnings about a complete run of the full plan", len(r.warnings()), 0)
+}
+
+func TestHighlight_ComparesWithBestOtherLibrary(t *testing.T) {
+	figures := map[string]float64{"redlock": 5, "redlock, no token": 9, "baseline batched": 10, "redsync": 2, "redislock": 7, "failed": 0}
+	names := []string{"baseline batched", "failed", "redsync", "redlock", "redlock, no token", "redislock"}
+	for want, s := range map[page.Figure]scale{{Subject: "redislock", Value: "7"}: higher, {Subject: "redsync", Value: "2"}: fewer} {
+		got := measure.First(highlight("load", "", s, names, func(name string) (string, float64, bool) { return name, figures[name], true }))
+		expect(t, got.Own == page.Figure{Subject: "redlock", Value: "5"} && got.Other == want, "redlock beside "+want.Subject, got)
+	}
+}
+
+func TestProgress_NamesScenarioAndAdjustsTimeLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var p progress
+		all := new(Suite).scenarios(t.Context(), new(Results))
+		for _, s := range all {
+			expect(t, shares[s.name] > 0, "a share for "+s.name, shares)
+		}
+		expect(t, p.prefix() == "", "no prefix before the first scenario", p.prefix())
+		p.begin("full", all, 0)
+		expect(t, p.prefix() == "[1/16 load, about 60m left] ", "the usual length of the plan", p.prefix())
+		time.Sleep(26 * time.Minute) // twice as long as usual
+		p.begin("full", all, 1)
+		expect(t, p.prefix() == "[2/16 network, about 78m left] ", "a longer estimate", p.prefix())
+	})
+}
