@@ -185,6 +185,7 @@ var layering = map[string][]string{
 	"examples/sentinel":     {"redlock"},
 
 	// Examples for other tools and libraries.
+	"examples/anylock/fenced":           {"redlock", "redlock/redlockhistory"},
 	"examples/migrate/before":           {},
 	"examples/migrate/after":            {"redlock"},
 	"examples/migrate/gradual":          {"redlock"},

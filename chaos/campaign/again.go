@@ -1,6 +1,7 @@
 package campaign
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -43,19 +44,21 @@ func judgeAgain(p Plan, old Run, history func(scenario string) (io.ReadCloser, e
 	if err := errors.Join(err, file.Close()); err != nil {
 		return old, err
 	}
+	planned := s
 	s.Least, s.Schedule = old.Report.Least, nil
 	report := judge.Judge(s, h)
 	report.Seed, report.Cluster, report.Replay = old.Report.Seed, old.Report.Cluster, old.Report.Replay
+	var checks []judge.Verdict
 	for _, v := range old.Report.Verdicts {
 		if strings.HasPrefix(v.About, CheckPrefix) { // an external check cannot be repeated, so keep its old verdict
-			report.Verdicts = append(report.Verdicts, v)
+			checks = append(checks, v)
 		}
 	}
 	run := newRun(s, report, h)
-	run.Err, run.Doubt, run.Faults = old.Err, old.Doubt, old.Faults
-	if p.Servers > 0 {
-		run.addDoubts(h)
-	}
+	run.Err, run.Faults, run.Output = old.Err, old.Faults, old.Output
+	run.addCoverage(p, planned, h)
+	run.AddChecks(checks)
+	run.Doubt = cmp.Or(run.Doubt, p.whyTooFewEvents(run, h))
 	for _, line := range old.Report.Short {
 		if strings.HasPrefix(line, tooFewVictims) {
 			run.Report.Short = append(run.Report.Short, line)

@@ -43,6 +43,10 @@ var catalogue = []entry{
 	single(experiment.Sleep, "nodes block (DEBUG SLEEP)"),
 	single(experiment.SlowCommand, "nodes run an endless script and reply with BUSY"),
 	single(experiment.StopClient, "clients are paused (SIGSTOP) for longer than the TTL"),
+	{
+		name: "cut-holder", about: "the client that has just acquired a lock is cut off from all nodes for longer than the TTL, while the other clients reach them",
+		kinds: []experiment.FaultKind{experiment.Cut}, faultGenerator: cutHolders, lockUse: useRenewed,
+	},
 	single(experiment.KillClient, "clients are killed with SIGKILL and replaced"),
 	{
 		name: "mixed", about: "faults of many kinds, one after the other",
@@ -57,7 +61,7 @@ var catalogue = []entry{
 		kinds: []experiment.FaultKind{experiment.KillWiped}, faultGenerator: amnesia, opts: longLeases(clock.DefaultRate), shared: true,
 		lockUse: useWhole,
 	},
-	ofGroup(experiment.Failover, "a primary is killed while replication lags, and its replica is promoted without the last writes"),
+	ofGroup(experiment.Failover, "a replica that has missed a grant is promoted, and the primary is killed"),
 	ofGroup(experiment.SplitBrain, "a replica is promoted while half of the clients keep using the old primary"),
 	ofGroup(experiment.Failback, "a replica is promoted, and then all clients return to the old primary, which has missed the newer writes"),
 	ofGroup(experiment.SlotMigration, "the locks' hash slot migrates to another Redis Cluster shard, half of its keys at a time"),
@@ -87,6 +91,9 @@ var (
 	useToEnd = load.LockUse{Rest: 2 * time.Millisecond, Whole: 1, Abandon: 1, Watch: true}
 	useWhole = load.LockUse{Rest: 20 * time.Millisecond, Whole: 1, Watch: true}
 )
+
+// useRenewed makes many leases outlast their TTL, so that they depend on renewals.
+var useRenewed = load.LockUse{Wait: 0.5, Renew: 0.3, Whole: 0.1, Watch: true}
 
 // longLeases returns options with an allowance for drift and with leases twice as long as in other scenarios, which
 // doubles the effect of wrong clocks.
@@ -182,6 +189,15 @@ func clockJumps(p Plan, s *experiment.Scenario) {
 	d := newFaultGenerator(p, "clock-jump")
 	for _, at := range d.times() {
 		s.Schedule = append(s.Schedule, experiment.Fault{Kind: experiment.ClockStep, At: at, Nodes: d.victims(0, nodes), By: ttl + ttl/2})
+	}
+}
+
+// cutHolders cuts off one holder after the other. Only a holder that works for longer than its TTL can miss that its lock
+// has expired, so the faults follow each other closely.
+func cutHolders(_ Plan, s *experiment.Scenario) {
+	s.Least.Contended = 1 // a lock stays with a client that is cut off until it expires
+	for at := time.Second; at+faultTime <= s.For; at += faultTime + ttl/4 {
+		s.Schedule = append(s.Schedule, experiment.Fault{Kind: experiment.Cut, On: experiment.Acquired, At: at, For: faultTime, Nodes: []int{0, 1, 2, 3, 4}})
 	}
 }
 

@@ -13,7 +13,7 @@ const (
 	// groupWarmUp is the time before the first fault of a group. A promoted replica works alone only if it has been
 	// running for two seconds, which Redis reports in whole seconds.
 	groupWarmUp = 3 * time.Second
-	// replicationLag is how long replication stalls before a promotion. The writes of that time are lost.
+	// replicationLag is how long replication stalls at least before a promotion. The writes of that time are lost.
 	replicationLag = 300 * time.Millisecond
 	// promotedTime is how long the faults of a replicated node last. It is longer than the quarantine, so the promoted
 	// server grants locks during the fault. Otherwise a split brain could not produce two holders.
@@ -21,8 +21,9 @@ const (
 	// migrationTime is how long a slot's keys are divided between two shards. It is shorter than a TTL, so some leases
 	// outlast the migration.
 	migrationTime = ttl / 2
-	// electionTime is how long Sentinels usually take to notice that the primary is dead, and to replace it.
-	electionTime = 3 * time.Second
+	// sentinelTTL is the TTL of the scenario sentinel. The Sentinels take about a second to promote a replica, and a lock
+	// that has expired by then is not lost.
+	sentinelTTL = 2 * ttl
 )
 
 // ofGroup returns the scenario for one kind of fault of a group. It has a single node, so no other vote hides a mistake.
@@ -30,12 +31,12 @@ func ofGroup(kind experiment.FaultKind, about string) entry {
 	faultGenerator := func(_ Plan, s *experiment.Scenario) {
 		s.Nodes, s.Topology = 1, kind.Topology()
 		f := experiment.Fault{Kind: kind, At: groupWarmUp, For: promotedTime, By: replicationLag, Nodes: []int{0}}
-		rest := quarantine + healthyTime
+		rest := s.Quarantine + healthyTime
 		switch kind {
 		case experiment.SlotMigration:
 			f.For, f.By = migrationTime, 0
-		case experiment.SentinelFailover:
-			rest += electionTime
+		case experiment.Failover, experiment.Failback, experiment.SentinelFailover: // in a split brain, both primaries go on granting
+			f.LoseGrant = 3 * s.Load.TTL
 		}
 		for ; f.At+f.By+f.For <= s.For; f.At += f.By + f.For + rest {
 			s.Schedule = append(s.Schedule, f)
@@ -46,8 +47,10 @@ func ofGroup(kind experiment.FaultKind, about string) entry {
 
 // sentinel returns the scenario in which real Sentinels replace the primary.
 func sentinel() entry {
-	e := ofGroup(experiment.SentinelFailover, "a primary is killed while replication lags, and three Sentinels promote one of its two replicas")
-	e.name = "sentinel"
+	e := ofGroup(experiment.SentinelFailover, "three Sentinels promote one of two replicas, which has missed a grant, and the primary is killed")
+	e.name, e.ttl = "sentinel", sentinelTTL
+	// Every lease outlasts the failover, so only the quarantine keeps a lost one exclusive.
+	e.lockUse = load.LockUse{Wait: 0.5, Renew: 0.3, Whole: 0.7, Watch: true}
 	return e
 }
 
@@ -81,10 +84,14 @@ func withoutTopology(open func(experiment.Member) (experiment.Lock, error)) func
 }
 
 // grantedAgain holds if a lock is acquired after each fault, before the next fault begins or the run ends. Liveness does
-// not show that: it looks only at the time after the last fault, and requires clients to report their attempts.
+// not show that: it looks only at the time after the last fault, and requires clients to report their attempts. A client
+// that never gets a lock does not violate it, because no fault is to blame for that.
 var grantedAgain = experiment.Invariant{
 	Name: "granted-again", About: "locks are granted again after each fault",
 	Check: func(h experiment.History) (violations []experiment.Violation) {
+		if !slices.ContainsFunc(h, func(e experiment.Event) bool { return e.Kind == experiment.Acquired }) {
+			return nil
+		}
 		faults := intervals(h)
 		for i, f := range faults {
 			until := h[len(h)-1].At

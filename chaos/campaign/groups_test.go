@@ -114,6 +114,7 @@ func TestGrantedAgainInvariant_RequiresAcquisitionAfterEachFault(t *testing.T) {
 		{[]time.Duration{25, 45}, 0},
 		{[]time.Duration{45}, 1},
 		{[]time.Duration{25}, 1},
+		{nil, 0},                        // a client that never gets a lock has another problem
 		{[]time.Duration{5, 15, 35}, 2}, // grants before or during a fault do not count
 	} {
 		h := experiment.History{

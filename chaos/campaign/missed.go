@@ -12,8 +12,9 @@ import (
 
 // A holding is the period from a client's grant to its release or loss. Without either, it lasts until the lease expires.
 type holding struct {
-	client   string
-	from, to time.Duration
+	client, lock string
+	from, to     time.Duration
+	ttl          time.Duration
 	// killed is true if the harness has ended the period by killing the client.
 	killed bool
 }
@@ -23,8 +24,8 @@ func holdings(h experiment.History) (list []holding) {
 	for _, e := range h {
 		i, isOpen := open[e.ID()]
 		switch {
-		case e.Kind == experiment.Acquired:
-			open[e.ID()], list = len(list), append(list, holding{client: e.Client, from: e.At, to: e.At + e.Remaining})
+		case e.Kind == experiment.Acquired && !isOwn(e.Name):
+			open[e.ID()], list = len(list), append(list, holding{client: e.Client, lock: e.Name, from: e.At, to: e.At + e.Remaining, ttl: e.Remaining})
 		case !isOpen:
 		case e.Kind == experiment.ReleaseInvoked || e.Kind == experiment.Lost:
 			list[i].to, list[i].killed = e.At, e.Err != ""
@@ -71,19 +72,89 @@ func (f interval) reached(h experiment.History) bool {
 	return judge.Cover(own).Faults[f.kind] > 0
 }
 
-// discountMisses removes from the coverage the faults that did not hit a program while it held a lock, and lists them in
-// Missed. It returns the number of the other faults.
+// Why a fault does not count as coverage.
+const (
+	missUnreached = "did not reach the program"
+	missNoLock    = "hit the program while it held no lock"
+	missTTL       = "ended before the lock's TTL had passed"
+	missNoLoss    = "lost no lock that was still held afterward"
+	// missFinished does not keep a scenario from passing: a program that always finishes within its TTL is correct.
+	missFinished = "hit a holder that finished before its lock could expire"
+)
+
+// miss returns why the fault does not count as coverage, or "" if it does.
+func (f interval) miss(h experiment.History, held []holding, onlyAvailability bool) string {
+	if !f.reached(h) {
+		return missUnreached
+	}
+	promotion := slices.IndexFunc(h, func(e experiment.Event) bool {
+		return e.Kind == experiment.Promoted && e.Node == f.node && f.from <= e.At && e.At <= f.to
+	})
+	if promotion >= 0 && f.kind != experiment.SplitBrain {
+		if f.losesGrant(&h[promotion], held) {
+			return ""
+		}
+		return missNoLoss
+	}
+	hit := slices.DeleteFunc(slices.Clone(held), func(l holding) bool { return !f.hits(l) })
+	switch {
+	case len(hit) == 0:
+		return missNoLock
+	case losesKeys(f.kind) && !onlyAvailability && !f.testsGuard(hit, held):
+		return missNoLoss
+	case f.client == "" || f.kind == experiment.KillClient:
+		return ""
+	case !slices.ContainsFunc(hit, func(l holding) bool { return l.ttl < f.to-f.from }):
+		return missTTL
+	case !slices.ContainsFunc(hit, func(l holding) bool { return l.to-l.from > l.ttl*9/10 }): // a careful holder gives up a little early
+		return missFinished
+	}
+	return ""
+}
+
+// testsGuard reports whether a server that has lost its keys returned while a lost lock was still held. It also returns true
+// if the program then got no lock for a TTL, because such a quarantine is a correct way to survive.
+func (f interval) testsGuard(lost, held []holding) bool {
+	return slices.ContainsFunc(lost, func(l holding) bool {
+		granted := slices.ContainsFunc(held, func(next holding) bool { return f.to < next.from && next.from < f.to+l.ttl*9/10 })
+		return l.from <= f.to && f.to <= l.to || !granted
+	})
+}
+
+// takeover is how long after a promotion a lost lock must still be held, so that another client has time to acquire it.
+const takeover = 500 * time.Millisecond
+
+// losesGrant reports whether the promotion, or the return of a failback, has lost a lock that was still held. It also returns
+// true if the lock waits for replicas and has granted nothing that could be lost, because that is a correct way to survive.
+func (f interval) losesGrant(promotion *experiment.Event, held []holding) bool {
+	margin, waits := takeover, promotion.Count > 0
+	if waits {
+		margin = 0 // such a lock does not depend on being slow to take over
+	}
+	lost := func(from, to time.Duration) bool {
+		return slices.ContainsFunc(held, func(l holding) bool {
+			taken := func(next holding) bool { return next.lock == l.lock && l.from < next.from && next.from < l.to }
+			return from <= l.from && l.from <= to && (l.to >= to+margin || slices.ContainsFunc(held, taken))
+		})
+	}
+	stall := promotion.At - promotion.Remaining
+	granted := slices.ContainsFunc(held, func(l holding) bool { return stall+replicationLag <= l.from && l.from <= promotion.At })
+	return lost(stall, promotion.At) || f.kind == experiment.Failback && lost(promotion.At, f.to) ||
+		waits && (!granted || f.kind.Topology() == experiment.Replicated)
+}
+
+// discountMisses removes from the coverage the faults that put no held lock at risk, and lists them in Missed. It returns the
+// number of faults that let the scenario pass.
 func (r *Run) discountMisses(h experiment.History) (total int) {
 	held, hits := holdings(h), make(map[experiment.FaultKind]int)
 	for _, f := range intervals(h) {
-		reason := "did not reach the program"
-		if f.reached(h) {
-			if slices.ContainsFunc(held, f.hits) {
-				hits[f.kind]++
-				total++
-				continue
-			}
-			reason = "hit the program while it held no lock"
+		reason := f.miss(h, held, r.OnlyAvailability)
+		if reason == "" || reason == missFinished {
+			total++
+		}
+		if reason == "" {
+			hits[f.kind]++
+			continue
 		}
 		r.Missed = append(r.Missed, fmt.Sprintf("%s of %s at %v %s", f.kind, strings.TrimSpace(f.client+" "+f.node), f.from.Round(time.Millisecond), reason))
 	}
@@ -91,4 +162,16 @@ func (r *Run) discountMisses(h experiment.History) (total int) {
 		r.Report.Covered.Faults[kind] = min(n, hits[kind])
 	}
 	return total
+}
+
+// addCoverage completes the run of a plan with what only the history as a whole shows.
+func (r *Run) addCoverage(p Plan, s experiment.Scenario, h experiment.History) {
+	switch {
+	case p.Servers > 0:
+		r.addDoubts(h)
+	case slices.ContainsFunc(s.Schedule, func(f experiment.Fault) bool { return f.LoseGrant > 0 }):
+		if r.discountMisses(h) == 0 && len(r.Missed) > 0 {
+			r.Report.Short = append(r.Report.Short, "failovers that lost a held lock: 0, want at least 1")
+		}
+	}
 }

@@ -1,7 +1,6 @@
 package campaign
 
 import (
-	"cmp"
 	_ "embed" // the page
 	"fmt"
 	"html/template"
@@ -24,7 +23,7 @@ var pageSource string
 func (r *Results) WritePage(w io.Writer) error {
 	page, err := template.New("page").Funcs(template.FuncMap{
 		"verdict": (*Results).verdict, "faults": (*Results).faults, "invariants": (*Results).invariants,
-		"outcome": Run.outcome, "verdictOn": Run.verdictOn, "problem": Run.problem, "victims": Picture.victims,
+		"outcome": Run.outcome, "verdictOn": Run.verdictOn, "problem": Run.problem, "tally": (*Results).tally, "victims": Picture.victims,
 		"grouped": grouped, "percent": percent, "rounded": rounded, "plural": plural, "firstGrant": Picture.slowestFirstGrant,
 	}).Parse(pageSource)
 	if err != nil {
@@ -43,15 +42,18 @@ func (r *Results) verdict() string {
 	if r.Err != "" {
 		parts = append(parts, "This report is incomplete: "+r.Err)
 	}
-	if r.Attack && len(outcomes[outcomeFailed]) > 0 {
-		return "An invariant was violated around the time of the attack: " + outcomes[outcomeFailed][0]
-	}
-	if failed := outcomes[outcomeFailed]; len(failed) > 0 {
-		parts = append(parts, fmt.Sprintf("%d of %d scenarios failed: %s", len(failed), len(r.Runs), strings.Join(failed, ", ")))
+	failed, unsure := outcomes[outcomeFailed], outcomes[outcomeUnsure]
+	switch {
+	case r.Attack && len(failed) > 0:
+		return "An invariant was violated around the time of the attack: " + failed[0]
+	case len(failed) > 0:
+		parts = append(parts, fmt.Sprintf("%d of %d scenario%s failed: %s", len(failed), len(r.Runs), plural(len(r.Runs)), strings.Join(failed, ", ")))
+		if len(unsure) > 0 {
+			parts = append(parts, "The result is inconclusive for: "+strings.Join(unsure, ", "))
+		}
 		return strings.Join(parts, ". ")
-	}
-	if unsure := outcomes[outcomeUnsure]; len(unsure) > 0 {
-		return strings.Join(append(parts, "No violation was found, but the result is inconclusive for: "+strings.Join(unsure, ", ")), ". ")
+	case len(unsure) > 0:
+		return strings.Join(append(parts, "No violation is proven, but the result is inconclusive for: "+strings.Join(unsure, ", ")), ". ")
 	}
 	if len(outcomes[outcomeHeld]) > 0 && (r.Attack || r.Servers > 0) {
 		parts = append(parts, "The programs' events show no lock with two holders")
@@ -74,14 +76,32 @@ const (
 
 func (r Run) outcome() string {
 	switch {
-	case r.Doubt != "" && len(r.Violations()) == 0:
-		return outcomeUnsure
-	case !r.OK():
+	case r.Failed():
 		return outcomeFailed
+	case !r.OK():
+		return outcomeUnsure
 	case slices.ContainsFunc(r.Report.Verdicts, func(v judge.Verdict) bool { return v.MustBreak }):
 		return outcomeSeen
 	}
 	return outcomeHeld
+}
+
+// tally counts the runs by their outcome.
+func (r *Results) tally() (sum struct{ Passed, OnlyAvailability, Failed, Unsure int }) {
+	for _, run := range r.Runs {
+		switch {
+		case run.Failed():
+			sum.Failed++
+		case !run.OK():
+			sum.Unsure++
+		case run.OnlyAvailability:
+			sum.OnlyAvailability++
+			fallthrough
+		default:
+			sum.Passed++
+		}
+	}
+	return sum
 }
 
 // faults counts the faults of all runs, and their kinds.
@@ -120,16 +140,12 @@ func (r Run) verdictOn(invariant string) *judge.Verdict {
 	return nil
 }
 
-// problem returns why the run is inconclusive, if it is.
+// problem returns the main reason why the run is not OK.
 func (r Run) problem() string {
-	if r.Err != "" {
-		return firstLine(r.Err)
+	if lines := r.Violations(); len(lines) > 0 {
+		return strings.TrimPrefix(lines[0], r.Scenario+": ")
 	}
-	problem := cmp.Or(r.Doubt, strings.Join(r.Report.Short, "; "))
-	if len(r.Missed) == 0 {
-		return problem
-	}
-	return strings.TrimPrefix(problem+"; not counted: "+strings.Join(r.Missed, "; "), "; ")
+	return r.Doubt
 }
 
 func firstLine(text string) string {

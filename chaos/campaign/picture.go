@@ -28,6 +28,8 @@ type Picture struct {
 	FirstGrants []int64 `json:"first_grants,omitempty"`
 	// Overlaps are the times in which two clients held the same lock.
 	Overlaps []Overlap `json:"overlaps"`
+	// Suspected are the times of violations that the events of client programs suggest, but do not prove.
+	Suspected []Overlap `json:"suspected,omitempty"`
 	// Marks are the stale writes, and the grants whose token did not increase.
 	Marks []Mark `json:"marks,omitempty"`
 	// Latency is the latency of uncontended locks over time.
@@ -235,6 +237,8 @@ func clientLane(name string, locks []string, h experiment.History, faults []inte
 	for _, f := range faults {
 		if f.stops(name) {
 			l.Spans = append(l.Spans, span(f.from, f.to, stateStopped, string(f.kind)))
+		} else if f.client == name && states[f.kind] == stateCut {
+			l.Spans = append(l.Spans, span(f.from, f.to, stateCut, "from "+f.node))
 		}
 	}
 	for _, e := range h {
@@ -339,15 +343,17 @@ func unreleased(client string, locks []string, h experiment.History) (list []Spa
 	return list
 }
 
+// mostMarks limits the violations of one kind that are drawn.
+const mostMarks = 1000
+
 // marks returns the violations of the scenario's invariants about writes and tokens.
 func marks(s experiment.Scenario, h experiment.History) (list []Mark) {
-	const most = 1000
 	for _, invariant := range s.Holds {
 		if invariant.Name != judge.NoStaleWrites(0).Name && invariant.Name != judge.TokensIncrease.Name {
 			continue
 		}
 		violations := invariant.Check(h)
-		for _, v := range violations[:min(len(violations), most)] { // the second event is the write, or the later grant
+		for _, v := range violations[:min(len(violations), mostMarks)] { // the second event is the write, or the later grant
 			list = append(list, Mark{At: v.At.Microseconds(), Client: v.Events[1].Client, Invariant: v.Invariant, Text: truncate(v.Text)})
 		}
 	}

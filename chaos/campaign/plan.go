@@ -53,9 +53,6 @@ const (
 	downTime, wipedDownTime = 1500 * time.Millisecond, 100 * time.Millisecond
 	// minHealthyTime is the minimum time between two faults, in case that servers take long to restart.
 	minHealthyTime = time.Second
-	// quarantine is how long a node does not vote after a restart, according to [redlock.GuardPolicy], plus the time
-	// until a client checks it again.
-	quarantine = ttl + ttl/100 + step + 2*time.Millisecond + 1500*time.Millisecond
 	// step is the largest step of a node's clock within one TTL, and rate the rate of a fast clock, which is within the
 	// lock's default drift of 1 %.
 	step = 100 * time.Millisecond
@@ -65,6 +62,12 @@ const (
 	// bootstrapLimit is how long a bootstrap is repeated while it fails.
 	bootstrapLimit = 30 * time.Second
 )
+
+// quarantine returns how long a node does not vote after a restart, according to [redlock.GuardPolicy], plus the time until a
+// client checks it again.
+func quarantine(maxTTL time.Duration) time.Duration {
+	return maxTTL + maxTTL/100 + step + 2*time.Millisecond + 1500*time.Millisecond
+}
 
 func (p Plan) orDefault() Plan {
 	p.For = cmp.Or(p.For, 30*time.Second)
@@ -92,9 +95,10 @@ type entry struct {
 	votes   int
 	open    func(experiment.Member) (experiment.Lock, error)
 	lockUse load.LockUse
-	breaks  bool // breaks an assumption or the lock on purpose, without the restart guard unless plain is set
-	plain   bool // the lock is not told that its node is a group
-	shared  bool // clients use no uncontended locks
+	ttl     time.Duration // if it differs from the usual one
+	breaks  bool          // breaks an assumption or the lock on purpose, without the restart guard unless plain is set
+	plain   bool          // the lock is not told that its node is a group
+	shared  bool          // clients use no uncontended locks
 }
 
 // defaultLockUse is the default behaviour of the clients, which includes everything.
@@ -187,15 +191,17 @@ func (e entry) load(open func(experiment.Member) (experiment.Lock, error)) exper
 	if e.shared {
 		does = load.Contend(lockUse)
 	}
-	return experiment.Load{Clients: clients, Locks: []string{"invoice:42", "report"}, TTL: ttl, Open: open, Work: does}
+	return experiment.Load{Clients: clients, Locks: []string{"invoice:42", "report"}, TTL: e.leaseTTL(), Open: open, Work: does}
 }
+
+func (e entry) leaseTTL() time.Duration { return cmp.Or(e.ttl, ttl) }
 
 // options returns the options of this project's lock, which are the same for all clients. By default, there is only one
 // TTL, and the nodes' clocks may step.
 func (e entry) options() []redlock.Option {
 	opts := e.opts
 	if opts == nil {
-		opts = []redlock.Option{redlock.WithTTL(ttl), redlock.WithMaxTTL(ttl), redlock.WithDrift(clock.DefaultRate, step)}
+		opts = []redlock.Option{redlock.WithTTL(e.leaseTTL()), redlock.WithMaxTTL(e.leaseTTL()), redlock.WithDrift(clock.DefaultRate, step)}
 	}
 	if e.votes > 0 {
 		opts = append(slices.Clip(opts), redlock.WithVotes(e.votes))
@@ -208,8 +214,9 @@ func (e entry) options() []redlock.Option {
 }
 
 // bootstrap ends the quarantine of the new servers before the first client starts. It is not repeated after a restart.
+// An external program may use this project's lock, and any other lock ignores the record that bootstrap leaves.
 func (e entry) bootstrap(ctx context.Context, servers []*redis.Options) error {
-	locker, err := e.lockTopology().NewLocker(ctx, servers, e.options()...)
+	locker, err := e.lockTopology().NewLocker(ctx, servers, append(e.options(), redlock.WithEvenNodes())...)
 	if err != nil {
 		return err
 	}
@@ -224,9 +231,9 @@ func guaranteedFaults(s experiment.Schedule) experiment.Schedule { return s[:(le
 // scenario generates the scenario of the entry.
 func (e entry) scenario(p Plan) experiment.Scenario {
 	s := experiment.Scenario{
-		Name: e.name, About: e.about, Nodes: nodes, Load: e.load(p.Open), For: p.For, Apart: minHealthyTime, Quarantine: quarantine,
+		Name: e.name, About: e.about, Nodes: nodes, Load: e.load(p.Open), For: p.For, Apart: minHealthyTime, Quarantine: quarantine(e.leaseTTL()),
 		Least: experiment.Coverage{
-			Acquired: clients * int(p.For/time.Second), Contended: int(p.For / (2 * time.Second)),
+			Acquired: clients * int(p.For/time.Second), Contended: int(p.For / e.leaseTTL()),
 			Faults: make(map[experiment.FaultKind]int),
 		},
 	}
@@ -247,7 +254,7 @@ func (e entry) scenario(p Plan) experiment.Scenario {
 	default:
 		s.Holds = e.invariants(s)
 	}
-	if e.isGroup() {
+	if e.isGroup() && p.Servers <= 0 {
 		s.Holds = append(s.Holds, grantedAgain)
 	}
 	return s

@@ -90,7 +90,7 @@ func checkSchedule(t *testing.T, s experiment.Scenario, supported map[experiment
 	t.Helper()
 	for i, f := range s.Schedule {
 		victims := max(len(f.Nodes), len(f.Clients))
-		if s.Name == "drift" || s.Name == "amnesia-guarded" || s.Topology != experiment.Independent { // these scenarios affect more than a minority on purpose
+		if s.Name == "drift" || s.Name == "amnesia-guarded" || s.Name == "cut-holder" || s.Topology != experiment.Independent { // these scenarios affect more than a minority on purpose
 			continue
 		}
 		if victims < 1 || victims > 2 || f.At+f.For > s.For {

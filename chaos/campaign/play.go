@@ -1,13 +1,11 @@
 package campaign
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"sync"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos"
@@ -35,21 +33,6 @@ type Stage struct {
 	History func(scenario string) (io.WriteCloser, error)
 }
 
-// Progress is the progress of a scenario.
-type Progress struct {
-	_ struct{}
-
-	// Scenario is the name of the scenario, which is the Number-th of Count, from 1.
-	Scenario      string
-	Number, Count int
-	// Since is the time since the scenario started. A scenario takes a little longer than For.
-	Since, For time.Duration
-	// Acquired, Lost and Faults are the numbers of acquired leases, lost leases and faults so far.
-	Acquired, Lost, Faults int
-	// Run is the result. It is nil until the scenario has ended.
-	Run *Run
-}
-
 // Play runs the scenarios one after the other. It returns an error if a scenario could not be played as described, for
 // instance because a fault did not take effect. The other scenarios still run, and the results contain all of them. If
 // ctx ends, Play returns early with its error, and the results are not OK.
@@ -64,15 +47,16 @@ func Play(ctx context.Context, p Plan, scenarios []experiment.Scenario, stage St
 		if ctx.Err() != nil {
 			break
 		}
-		watched := &watch{stage: stage, progress: Progress{Scenario: s.Name, Number: i + 1, Count: len(scenarios), For: s.For}}
-		run, h, err := watched.play(ctx, p.Seed, s)
-		if err != nil {
-			run.Err = err.Error()
+		watched := newWatch(scenarios, i, stage.Progress)
+		run, h, err := stage.play(ctx, p, s, watched)
+		switch {
+		case err != nil && ctx.Err() != nil: // the interruption has caused the error
+			run.Err, run.Doubt = interrupted, ""
+		case err != nil:
 			errs = append(errs, fmt.Errorf("campaign: scenario %s: %w", s.Name, err))
-		}
-		if p.Servers > 0 {
-			run.addDoubts(h)
-			results.Err = whyTooFewEvents(run, h)
+			fallthrough
+		default:
+			results.Err = p.whyTooFewEvents(run, h)
 			run.Doubt = cmp.Or(results.Err, run.Doubt)
 		}
 		results.Runs = append(results.Runs, run)
@@ -81,104 +65,59 @@ func Play(ctx context.Context, p Plan, scenarios []experiment.Scenario, stage St
 		}
 	}
 	if err := ctx.Err(); err != nil {
-		err = fmt.Errorf("interrupted after the start of %d of %d scenarios: %w", len(results.Runs), len(scenarios), err)
-		results.Err = err.Error()
-		errs = append(errs, fmt.Errorf("campaign: %w", err))
+		results.Err = fmt.Sprintf("%s after the start of %d of %d scenarios", interrupted, len(results.Runs), len(scenarios))
+		errs = append(errs, fmt.Errorf("campaign: %s: %w", results.Err, err))
 	}
 	results.Took = time.Since(results.Started)
 	return results, errors.Join(errs...)
 }
 
-// whyTooFewEvents returns why the programs logged too little to be checked, or "" if they logged enough.
-func whyTooFewEvents(run Run, h experiment.History) string {
+// interrupted is the Err of a run whose context was canceled.
+const interrupted = "interrupted"
+
+// whyTooFewEvents returns why external programs logged too little to be checked, or "" if they logged enough.
+func (p Plan) whyTooFewEvents(run Run, h experiment.History) string {
 	switch {
+	case p.Servers <= 0 || run.Err == interrupted:
+		return ""
 	case run.Report.Covered.Acquired > 0:
 		return trace.Lacking(h)
 	case run.Err != "":
-		return "the client program failed before it acquired a lock"
+		return "the scenario failed before a client acquired a lock"
 	}
-	return `the client program printed no "granted" event: it must print the events of chaos/histories.md to standard output, and flush each line`
+	return `no client logged a "granted" event: either the program got no lock, or it does not print and flush the events of ` +
+		"chaos/histories.md to standard output" + maxTTLAdvice(h, run.TTL)
 }
 
-// A watch runs one scenario and reports its progress. As the writer of the history, it counts events and passes them
-// on.
-type watch struct {
-	stage Stage
-	out   io.WriteCloser // or nil
-
-	mu       sync.Mutex
-	progress Progress
-	start    time.Time
-}
-
-func (w *watch) play(ctx context.Context, seed uint64, s experiment.Scenario) (Run, experiment.History, error) {
-	w.start = time.Now()
-	if w.stage.History != nil {
-		var err error
-		if w.out, err = w.stage.History(s.Name); err != nil {
-			return Run{Scenario: s.Name, About: s.About}, nil, err
+// play runs one scenario.
+func (stage Stage) play(ctx context.Context, p Plan, s experiment.Scenario, w *watch) (_ Run, _ experiment.History, err error) {
+	settings := experiment.Settings{Seed: p.Seed, Spectator: w}
+	if stage.Replay != nil {
+		settings.Replay = stage.Replay(s.Name)
+	}
+	var out io.WriteCloser
+	if stage.History != nil {
+		if out, err = stage.History(s.Name); err != nil {
+			return Run{Scenario: s.Name, About: s.About, Err: err.Error()}, nil, err
 		}
+		settings.Out = out
 	}
-	settings := experiment.Settings{Seed: seed, Out: w}
-	if w.stage.Replay != nil {
-		settings.Replay = w.stage.Replay(s.Name)
-	}
-	stop := w.everySecond()
-	report, h, err := chaos.Run(ctx, s, w.stage.Cluster(seed), settings)
-	stop()
-	if w.out != nil {
-		err = errors.Join(err, w.out.Close())
+	s.Prepare = w.after(s.Prepare)
+	stop, cluster := w.everySecond(), stage.Cluster(p.Seed)
+	report, h, err := chaos.Run(ctx, s, cluster, settings)
+	if stop(); out != nil {
+		err = errors.Join(err, out.Close())
 	}
 	run := newRun(s, report, h)
-	if w.stage.Check != nil && err == nil {
-		run.AddChecks(w.stage.Check(ctx, s.Name))
+	if err != nil {
+		run.Err = err.Error()
+	}
+	run.addCoverage(p, s, h)
+	if programs, ok := cluster.(interface{ OutputTail() []string }); ok && stalled(h) {
+		run.Output = programs.OutputTail()
+	}
+	if stage.Check != nil && err == nil {
+		run.AddChecks(stage.Check(ctx, s.Name))
 	}
 	return run, h, err
-}
-
-// everySecond reports the progress every second until stop is called.
-func (w *watch) everySecond() (stop func()) {
-	done := make(chan struct{})
-	var telling sync.WaitGroup
-	telling.Go(func() {
-		for ticks := time.Tick(time.Second); ; {
-			w.reportProgress(nil)
-			select {
-			case <-ticks:
-			case <-done:
-				return
-			}
-		}
-	})
-	return func() {
-		close(done)
-		telling.Wait()
-	}
-}
-
-func (w *watch) reportProgress(run *Run) {
-	if w.stage.Progress == nil {
-		return
-	}
-	w.mu.Lock()
-	p := w.progress
-	w.mu.Unlock()
-	p.Since, p.Run = time.Since(w.start), run
-	w.stage.Progress(p)
-}
-
-// Write counts the event in line, which is one complete event.
-func (w *watch) Write(line []byte) (int, error) {
-	w.mu.Lock()
-	p := &w.progress
-	for kind, count := range map[experiment.Kind]*int{experiment.Acquired: &p.Acquired, experiment.Lost: &p.Lost, experiment.FaultBegan: &p.Faults} {
-		if bytes.Contains(line, []byte(`"kind":"`+string(kind)+`"`)) {
-			*count++
-		}
-	}
-	w.mu.Unlock()
-	if w.out == nil {
-		return len(line), nil
-	}
-	return w.out.Write(line)
 }

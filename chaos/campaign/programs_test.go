@@ -77,15 +77,19 @@ func TestExternalPrograms_FaultCountsAsCoverageOnlyIfItHitsLockHolder(t *testing
 		events experiment.History
 		missed string
 	}{
-		"a pause of the holder":          {faultEvents(experiment.StopClient, "c1", "", 2, 5), ""},
-		"a pause of another client":      {faultEvents(experiment.StopClient, "c2", "", 2, 5), noLock},
-		"a release as the pause begins":  {faultEvents(experiment.StopClient, "c1", "", 6, 9), noLock},
-		"a kill of the holder":           {append(faultEvents(experiment.KillClient, "c2", "", 8, 9), killed...), ""},
-		"a release as the kill begins":   {faultEvents(experiment.KillClient, "c1", "", 6, 9), noLock},
-		"a wipe during a lease":          {faultEvents(experiment.Wipe, "", "n1", 2, 2), ""},
-		"a wipe between leases":          {faultEvents(experiment.Wipe, "", "n1", 7, 7), noLock},
-		"a wipe of a server without use": {append(faultEvents(experiment.Wipe, "", "n1", 2, 2), unused), unreached},
-		"a pause that met no command":    {faultEvents(experiment.Pause, "", "n1", 2, 5), unreached},
+		"a pause of the holder":             {faultEvents(experiment.StopClient, "c1", "", 2, 5), ""},
+		"a pause of another client":         {faultEvents(experiment.StopClient, "c2", "", 2, 5), noLock},
+		"a release as the pause begins":     {faultEvents(experiment.StopClient, "c1", "", 6, 9), noLock},
+		"a pause within the TTL":            {faultEvents(experiment.StopClient, "c1", "", 2, 3), missTTL},
+		"a kill of the holder":              {append(faultEvents(experiment.KillClient, "c2", "", 8, 9), killed...), ""},
+		"a release as the kill begins":      {faultEvents(experiment.KillClient, "c1", "", 6, 9), noLock},
+		"a wipe during a lease":             {faultEvents(experiment.Wipe, "", "n1", 2, 2), ""},
+		"a restart during a lease":          {faultEvents(experiment.KillWiped, "", "n1", 4, 5), ""},
+		"a restart that outlasts the lease": {append(faultEvents(experiment.KillWiped, "", "n1", 5, 7), leaseEvents("c2", 8, 9, experiment.ReleaseInvoked)...), missNoLoss},
+		"a restart and a quarantine":        {append(faultEvents(experiment.KillWiped, "", "n1", 5, 7), leaseEvents("c2", 10, 11, experiment.ReleaseInvoked)...), ""},
+		"a wipe between leases":             {faultEvents(experiment.Wipe, "", "n1", 7, 7), noLock},
+		"a wipe of a server without use":    {append(faultEvents(experiment.Wipe, "", "n1", 2, 2), unused), unreached},
+		"a pause that met no command":       {faultEvents(experiment.Pause, "", "n1", 2, 5), unreached},
 	} {
 		kind := tc.events[0].Fault
 		run, counts := programRun(t, string(kind), tc.events...), tc.missed == ""
@@ -99,13 +103,72 @@ func TestExternalPrograms_FaultCountsAsCoverageOnlyIfItHitsLockHolder(t *testing
 }
 
 func TestExternalPrograms_LeaseLossLoggedAfterNextGrantIsInconclusive(t *testing.T) {
-	events := slices.Concat(faultEvents(experiment.StopClient, "c2", "", 7, 12), leaseEvents("c3", 10, 11, experiment.ReleaseInvoked),
-		leaseEvents("c2", 7, 12, experiment.Lost))
-	if run := programRun(t, "stop-client", events...); run.OK() || !strings.Contains(run.Doubt, "c2 and c3 both held the lock") {
-		t.Errorf("ok is %t with the doubt %q, want a doubt about c2 and c3", run.OK(), run.Doubt)
+	leases := slices.Concat(leaseEvents("c3", 10, 11, experiment.ReleaseInvoked), leaseEvents("c2", 7, 12, experiment.Lost))
+	if run := programRun(t, "stop-client", slices.Concat(faultEvents(experiment.StopClient, "c2", "", 7, 12), leases)...); !run.OK() {
+		t.Errorf("a client that was paused until its loss is in doubt: %q, %q", run.Doubt, run.Violations())
+	}
+	events := slices.Concat(faultEvents(experiment.StopClient, "c1", "", 2, 5), leases)
+	run := programRun(t, "stop-client", events...)
+	if run.OK() || run.Failed() || !strings.Contains(run.Doubt, "c2 and c3 may both have held the lock from 10s") || len(run.Picture.Suspected) != 1 {
+		t.Errorf("ok is %t with the doubt %q, drawn as %v; want a doubt about c2 and c3", run.OK(), run.Doubt, run.Picture.Suspected)
 	}
 	events[len(events)-1].Err = "the client was killed"
 	if run := programRun(t, "stop-client", events...); !run.OK() {
 		t.Errorf("a client that the harness has killed is in doubt: %q, %q", run.Doubt, run.Violations())
+	}
+}
+
+func TestExternalPrograms_FailoverCountsOnlyIfItLosesHeldLock(t *testing.T) {
+	for name, tc := range map[string]struct {
+		lease  experiment.History
+		waits  int
+		counts bool
+	}{
+		"a grant during the stall":            {leaseEvents("c2", 8, 11, experiment.ReleaseInvoked), 0, true},
+		"a grant that the replica has":        {leaseEvents("c2", 6, 11, experiment.ReleaseInvoked), 0, false},
+		"a release before the promotion":      {leaseEvents("c2", 8, 9, experiment.ReleaseInvoked), 0, false},
+		"a release as the promotion happens":  {leaseEvents("c2", 8, 10, experiment.ReleaseInvoked), 0, false},
+		"no grant":                            {nil, 0, false},
+		"no grant, because the lock has WAIT": {nil, 1, true},
+	} {
+		for scenario, kind := range map[string]experiment.FaultKind{"failover": experiment.Failover, "sentinel": experiment.SentinelFailover} {
+			run := programRun(t, scenario, slices.Concat(tc.lease, faultEvents(kind, "", "n1", 7, 15), leaseEvents("c3", 16, 17, experiment.ReleaseInvoked), experiment.History{
+				{At: 10 * time.Second, Kind: experiment.Promoted, Fault: kind, Node: "n1", Remaining: 3 * time.Second, Count: tc.waits},
+				{At: 14 * time.Second, Kind: experiment.FaultMet, Fault: kind, Node: "n1"},
+			})...)
+			if run.OK() != tc.counts || run.Failed() || (len(run.Missed) == 0) != tc.counts {
+				t.Errorf("%s, %s: ok is %t with the doubt %q and the misses %q", scenario, name, run.OK(), run.Doubt, run.Missed)
+			}
+		}
+	}
+}
+
+// A program that gets no lock after a fault does not pass. If the cause is its MaxTTL, it is told what to set.
+func TestExternalPrograms_MustRecoverToPass(t *testing.T) {
+	for _, kind := range []experiment.FaultKind{experiment.Wipe, experiment.SplitBrain} {
+		for _, maxTTL := range []time.Duration{ttl, 30 * time.Second} {
+			run := programRun(t, string(kind), append(faultEvents(kind, "", "n1", 2, 7),
+				experiment.Event{At: 3 * time.Second, Kind: experiment.FaultMet, Fault: kind, Node: "n1"},
+				experiment.Event{At: 15 * time.Second, Kind: experiment.Ended},
+				experiment.Event{At: 15 * time.Second, Kind: experiment.FoundMaxTTL, Node: "n1", Remaining: maxTTL},
+				experiment.Event{At: 15 * time.Second, Kind: experiment.Looked})...)
+			if run.OK() || run.Failed() || strings.Contains(run.Doubt, "WithMaxTTL") != (maxTTL > ttl) {
+				t.Errorf("%s with a MaxTTL of %v: the doubt is %q, and the violations are %q", kind, maxTTL, run.Doubt, run.Violations())
+			}
+		}
+	}
+}
+
+func TestExternalPrograms_CutHolderCutsEveryServer(t *testing.T) {
+	for _, servers := range []int{1, 3, 7} {
+		s, err := Plan{Servers: servers}.Named("cut-holder")
+		if err != nil || len(s.Schedule) == 0 {
+			t.Fatalf("%d faults: %v", len(s.Schedule), err)
+		}
+		for _, f := range s.Schedule {
+			if len(f.Nodes) != servers || f.On != experiment.Acquired || f.For <= s.Load.TTL {
+				t.Errorf("with %d servers: %v", servers, f)
+			}
+		}
 	}
 }

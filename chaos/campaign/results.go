@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
@@ -43,11 +44,17 @@ type Run struct {
 	About    string       `json:"about"`
 	Err      string       `json:"err,omitempty"` // why the scenario could not be played as described
 	Report   judge.Report `json:"report"`
+	// TTL is the TTL of the scenario's locks.
+	TTL time.Duration `json:"ttl,omitempty"`
+	// OnlyAvailability is true if no fault of the scenario is designed to give the lock of a client program two holders.
+	OnlyAvailability bool `json:"only_availability,omitempty"`
+	// Output has a heading and the last lines that a client program printed, if it got no lock at all or none after the faults.
+	Output []string `json:"output,omitempty"`
 	// Doubt says why the absence of violations proves nothing, if so: a history is incomplete, or a check could not run.
 	Doubt string `json:"doubt,omitempty"`
 	// Faults is the schedule, one line per fault.
 	Faults []string `json:"faults"`
-	// Missed lists the faults that do not count as coverage of a client program, each with the reason.
+	// Missed lists the faults that do not count as coverage, each with the reason.
 	Missed []string `json:"missed,omitempty"`
 	// Assumed lists what the verdicts on a client program assume about its output.
 	Assumed []string `json:"assumed,omitempty"`
@@ -69,6 +76,7 @@ func newRun(s experiment.Scenario, report judge.Report, h experiment.History) Ru
 		others = append(others, experiment.ClientName(client))
 	}
 	r := Run{Scenario: s.Name, About: s.About, Report: report, Picture: newPicture(s, nodes, others, h)}
+	r.TTL, r.OnlyAvailability = s.Load.TTL, strings.HasSuffix(s.About, onlyAvailability)
 	r.Report.Short = append(r.Report.Short, missing(s, r.Picture.Bands)...)
 	if !slices.ContainsFunc(h, func(e experiment.Event) bool { return e.Kind == experiment.Looked }) {
 		r.Report.Verdicts = slices.DeleteFunc(r.Report.Verdicts, needsEnd)
@@ -103,11 +111,21 @@ func missing(s experiment.Scenario, bands []Band) []string {
 
 // needsEnd reports whether the verdict depends on the end of the run, which an aborted run does not have.
 func needsEnd(v judge.Verdict) bool {
-	return v.Invariant == judge.NoOrphans.Name || v.Invariant == judge.Liveness(0).Name
+	return v.Invariant == judge.NoOrphans.Name || v.Invariant == judge.Liveness(0).Name || v.Invariant == grantedAgain.Name
 }
 
 // OK reports whether the scenario was played as described, without a Doubt, and all verdicts are OK.
 func (r Run) OK() bool { return r.Err == "" && r.Doubt == "" && r.Report.OK() }
+
+// Failed reports whether the run shows a violation, or was played to its end and lacks the coverage or the expected violation
+// that its scenario requires. A run that is neither OK nor Failed is inconclusive.
+func (r Run) Failed() bool {
+	return slices.ContainsFunc(r.Report.Verdicts, func(v judge.Verdict) bool { return !v.MustBreak && !v.OK() }) ||
+		r.Err == "" && r.Doubt == "" && !r.OK()
+}
+
+// Interrupted reports whether the run was cut short because its context was canceled.
+func (r Run) Interrupted() bool { return r.Err == interrupted }
 
 // AddChecks adds the verdicts of additional checks, such as those of [Stage].Check. A check that could not run is a Doubt.
 func (r *Run) AddChecks(verdicts []judge.Verdict) {
@@ -156,13 +174,13 @@ func (r Run) Violations() []string {
 			}
 		}
 	}
-	if r.Err != "" {
+	if r.Err != "" || r.Doubt != "" { // each explains a lack of coverage
 		return lines
 	}
 	for _, missing := range r.Report.Short {
 		add("too little coverage: %s", missing)
 	}
-	if len(lines) == 0 && r.Doubt == "" && !r.OK() {
+	if len(lines) == 0 && !r.OK() {
 		add("no lock was acquired, or no invariant was checked")
 	}
 	return lines

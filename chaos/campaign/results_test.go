@@ -393,3 +393,46 @@ func TestPlay_InterruptedCampaignIsNotOK(t *testing.T) {
 type nopCloser struct{ io.Writer }
 
 func (nopCloser) Close() error { return nil }
+
+func TestProgress_NamesPhaseAndTimeLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := experiment.Scenario{
+			Name: "pause", Nodes: 5, For: 4500 * time.Millisecond, Calm: 2 * time.Second, Holds: []experiment.Invariant{judge.MutualExclusion},
+			Schedule: experiment.Schedule{{Kind: experiment.Pause, At: time.Second, For: time.Second, Nodes: []int{0, 1}}},
+		}
+		s.Load.Clients = 1
+		at := make(map[time.Duration]Progress)
+		_, err := Play(t.Context(), Plan{}, []experiment.Scenario{s, s}, Stage{
+			Cluster: func(seed uint64) experiment.Cluster { return sim.NewMemory(seed, sim.Network{}) },
+			Progress: func(p Progress) {
+				if p.Number == 1 {
+					at[p.Since] = p
+				}
+			},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for since, want := range map[time.Duration]string{3 * time.Second: "faults", 5 * time.Second: "recovery", 7 * time.Second: "checking"} {
+			p := at[since]
+			if left := ms(9500) - since; p.Phase != want || (p.Left-left).Abs() > ms(400) || p.AllLeft-p.Left != ms(10500) || p.Faults != 1 {
+				t.Errorf("after %v: %+v, want the phase %s with %v left, and one fault", since, p, want, left)
+			}
+		}
+	})
+}
+
+func TestWritePage_SummaryNamesFailedAndInconclusiveScenarios(t *testing.T) {
+	r := example()
+	r.Runs[0].Doubt, r.Runs[0].Output = "no client held a lock", []string{"wrong password"}
+	var page strings.Builder
+	if err := r.WritePage(&page); err != nil {
+		t.Fatal(err)
+	}
+	summary, _, _ := strings.Cut(page.String(), `<section id="viewer">`)
+	for _, want := range []string{"failed: story. The result is inconclusive for: quiet", "no client held a lock", "wrong password", "mutual-exclusion at 300ms"} {
+		if !strings.Contains(summary, want) {
+			t.Errorf("the summary does not contain %q", want)
+		}
+	}
+}

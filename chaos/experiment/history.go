@@ -95,6 +95,20 @@ func (r *Recorder) react(f func(Event) bool) {
 	r.reactive = append(r.reactive, f)
 }
 
+// Next returns a channel that receives the first later event for which wanted returns true. wanted must not block, and must
+// not call the Recorder.
+func (r *Recorder) Next(wanted func(Event) bool) <-chan Event {
+	found := make(chan Event, 1)
+	r.react(func(e Event) bool {
+		if !wanted(e) {
+			return false
+		}
+		found <- e
+		return true
+	})
+	return found
+}
+
 // History returns the events recorded so far, ordered by time.
 func (r *Recorder) History() History {
 	r.mu.Lock()

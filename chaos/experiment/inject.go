@@ -172,16 +172,11 @@ const orderStep = 97 * time.Nanosecond
 
 // firstTrigger returns a channel that receives the first event that triggers the reactive fault.
 func (p *play) firstTrigger(f Fault) <-chan Event {
-	found := make(chan Event, 1)
-	p.recorder.react(func(e Event) bool {
+	return p.recorder.Next(func(e Event) bool {
 		client, known := clientNumber(e.Client)
-		if e.Kind != f.On || !known || e.At < f.At || f.Kind.Target() == TargetNodes && len(f.Clients) > 0 && !slices.Contains(f.Clients, client) {
-			return false
-		}
-		found <- e
-		return true
+		selected := f.Kind.Target() != TargetNodes || len(f.Clients) == 0 || slices.Contains(f.Clients, client)
+		return e.Kind == f.On && known && e.At >= f.At && selected
 	})
-	return found
 }
 
 // clientNumber returns the number of the client with that name.

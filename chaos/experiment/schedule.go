@@ -44,7 +44,7 @@ const (
 	// promoted without the writes of that time. For counts from the promotion. A client's connections are reset when its
 	// endpoint moves to another server.
 	//
-	// Failover: the primary is killed before the promotion, and all endpoints move to the promoted server. At the end,
+	// Failover: all endpoints move to the promoted server, and the old primary is killed. At the end,
 	// the old primary restarts as its replica.
 	Failover FaultKind = "failover"
 	// SplitBrain: the old primary keeps running, and the clients 1, 3, 5 and so on ("c2", "c4", "c6") keep using it. At
@@ -58,9 +58,9 @@ const (
 	// are moved. At the end, the remaining keys are moved and the slot changes its owner.
 	SlotMigration FaultKind = "slot-migration"
 
-	// SentinelFailover is the fault of a [Sentinel] node. Replication stalls for By, the primary is killed, and the Sentinels
-	// promote a replica that lacks the writes of that time. For counts from when all Sentinels name the new primary. At the
-	// end, the old primary restarts as a replica.
+	// SentinelFailover is the fault of a [Sentinel] node. One replica is cut off from the primary. After By, the
+	// Sentinels are told to promote that replica, and the primary is killed as soon as they have done so. For counts from
+	// when all Sentinels name the new primary. At the end, the old primary restarts as a replica.
 	SentinelFailover FaultKind = "sentinel-failover"
 
 	// Faults of the link between a node and one or all clients.
@@ -96,6 +96,9 @@ type Fault struct {
 	// AwaitGrant postpones a fault that is not reactive until any client acquires a lock, for at most this long. The fault
 	// keeps its victims.
 	AwaitGrant time.Duration `json:"await_grant,omitempty"`
+	// LoseGrant prolongs the stall of replication before a promotion, for at most this long, so that the promotion loses a
+	// grant: until the replica's copies of earlier locks have expired, and a client has then acquired one of the load's locks.
+	LoseGrant time.Duration `json:"lose_grant,omitempty"`
 	// For is how long the fault lasts. Default: until the scenario's For. Faults that are over at once, such as
 	// [Wipe], ignore it.
 	For time.Duration `json:"for,omitempty"`

@@ -46,8 +46,8 @@ func (p *SeparateProcesses) startChild(spec clientSpec, failed func()) (c *child
 		attempts: spec.Attempts, open: make(map[int]experiment.Event),
 	}
 	if p.programs {
-		c.program = newProgram(c.name, spec)
-		c.worker, err = process.StartTree(slices.Concat(spec.environment(), p.command)...)
+		c.program = newProgram(c.name, spec, p.outputs[spec.Client])
+		c.worker, err = process.StartTreeWithStderr(c.program.output.errorWriter(), slices.Concat(spec.environment(), p.command)...)
 	} else {
 		c.worker, err = process.StartWorker(context.Background(), clientSpecVariable, spec, p.command...)
 	}
@@ -85,6 +85,9 @@ func (c *child) adopt() error {
 	var failed error
 	for {
 		text, err := trace.ReadLine(c.worker.Out)
+		if c.program != nil && len(text) > 0 {
+			c.program.output.addLine(text)
+		}
 		switch {
 		case failed != nil && c.program != nil && err == nil: // the program is being killed, and only its first error matters
 		case errors.Is(err, trace.ErrLineTooLong):

@@ -57,6 +57,9 @@ func (p *Processes) start(ctx context.Context, f experiment.Fault, v experiment.
 		if p.programs && p.scenario.Topology == experiment.Independent && !n.wasUsed() {
 			p.recorder.Append(experiment.Event{Kind: experiment.FaultMissed, Fault: f.Kind, Node: n.name})
 		}
+		if f.Kind.Topology() != experiment.Independent {
+			return n.groupFault(ctx, &loss{node: n, fault: f, load: p.scenario.Load.WithDefaults(), now: p.Now, interrupted: ctx.Done()})
+		}
 		return n.fault(ctx, f)
 	case experiment.TargetClients:
 		if endFault, err = p.clients[v.Client].fault(ctx, f.Kind); err != nil {

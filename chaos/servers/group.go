@@ -16,7 +16,8 @@ type group struct {
 	topology experiment.Topology
 	// active is the primary, or the shard that owns the node's slot. standby is the replica, or the other shard.
 	active, standby Peer
-	// spare is the second replica of an [experiment.Sentinel] node, and sentinels are its Sentinels. Other groups have neither.
+	// spare is the second replica of an [experiment.Sentinel] node, which is never promoted, and sentinels are its Sentinels.
+	// Other groups have neither.
 	spare     Peer
 	sentinels []Peer
 	// faulty is true while a fault lasts.
@@ -110,8 +111,15 @@ func (n *processNode) swap() {
 	n.server = g.active
 }
 
-// groupFault starts a fault of the node's group. The caller holds mu, also for the returned function.
-func (n *processNode) groupFault(ctx context.Context, f experiment.Fault) (endFault func() error, err error) {
+// groupFault starts the fault of a loss on the node's group.
+func (n *processNode) groupFault(ctx context.Context, l *loss) (endFault func() error, err error) {
+	ctx = context.WithoutCancel(ctx) // faults are also ended if the run was cancelled
+	return guarded(&n.mu, func() (func() error, error) { return n.startGroupFault(ctx, l) })
+}
+
+// startGroupFault implements groupFault. The caller holds mu, also for the returned function.
+func (n *processNode) startGroupFault(ctx context.Context, l *loss) (endFault func() error, err error) {
+	f := l.fault
 	switch {
 	case n.group == nil || n.group.topology != f.Kind.Topology():
 		return nil, fmt.Errorf("%w: %s, on a node whose topology is not %q", experiment.ErrUnsupported, f.Kind, f.Kind.Topology())
@@ -122,13 +130,13 @@ func (n *processNode) groupFault(ctx context.Context, f experiment.Fault) (endFa
 	err = n.group.administer(ctx, func(active, standby topology.Admin) (err error) {
 		switch f.Kind {
 		case experiment.Failover:
-			end, err = n.failover(ctx, active, standby, f.By)
+			end, err = n.failover(ctx, active, standby, l)
 		case experiment.SplitBrain:
-			end, err = n.splitBrain(ctx, active, standby, f.By)
+			end, err = n.splitBrain(ctx, active, standby, l)
 		case experiment.Failback:
-			end, err = n.failback(ctx, active, standby, f.By)
+			end, err = n.failback(ctx, active, standby, l)
 		case experiment.SentinelFailover:
-			end, err = n.sentinelFailover(ctx, active, f.By)
+			end, err = n.sentinelFailover(ctx, active, standby, l)
 		default:
 			end, err = n.migrateSlot(ctx, active, standby)
 		}

@@ -56,8 +56,6 @@ func (n *processNode) fault(ctx context.Context, f experiment.Fault) (endFault f
 		case experiment.Kill, experiment.KillWiped, experiment.Shutdown, experiment.ShutdownWiped,
 			experiment.KillByMemory, experiment.FullDisk:
 			return n.kill(ctx, f.Kind)
-		case experiment.Failover, experiment.SplitBrain, experiment.Failback, experiment.SlotMigration, experiment.SentinelFailover:
-			return n.groupFault(ctx, f)
 		case experiment.Wipe:
 			return noop, n.wipeData(ctx)
 		case experiment.Pause:
@@ -207,6 +205,23 @@ const (
 	nodeRecord    = recordPrefix + "meta"
 	clusterRecord = recordPrefix + "{" + experiment.ClusterTag + "}:meta"
 )
+
+// recordMaxTTL records the longest MaxTTL that the node's record has, if there is one.
+func (n *processNode) recordMaxTTL(ctx context.Context) error {
+	record := nodeRecord
+	if n.group != nil && n.group.topology == experiment.Sharded {
+		record = clusterRecord
+	}
+	return askServer(ctx, n.server, func(ctx context.Context, c *redis.Client) error {
+		stored, err := c.HGet(ctx, record, "tmax").Result()
+		if err == nil {
+			n.recorder.Append(experiment.Event{Kind: experiment.FoundMaxTTL, Node: n.name, Remaining: millis(stored)})
+		} else if errors.Is(err, redis.Nil) {
+			return nil
+		}
+		return err
+	})
+}
 
 // keys returns a [experiment.Found] event for each lock, and for each record that has no TTL but should have one.
 func (n *processNode) keys(ctx context.Context) (found []experiment.Event, err error) {

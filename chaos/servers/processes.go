@@ -31,7 +31,8 @@ import (
 // primary has accepted. A fault ends once the replica acknowledges writes again, or once both shards report the slot's new
 // owner. FaultMet is recorded if clients sent commands to the promoted server, in a split brain also to the old primary,
 // and in a migration if the source shard has answered a command with a redirection or another error. With Sentinels, it is
-// recorded if clients wrote to the old primary while replication stalled, or to the promoted server.
+// recorded if clients wrote to the old primary while the replica was cut off, or to the promoted server. Each promotion is
+// recorded as [experiment.Promoted].
 //
 // # Requirements
 //
@@ -191,7 +192,12 @@ func redisOptions(addresses []string) (list []*redis.Options) {
 // Look implements [experiment.Cluster]. It asks the servers directly, not through the proxies. A release that did not
 // reach a server legitimately leaves its key there until its TTL, so Look waits for up to the load's TTL until no lock
 // is left. It ignores the lock's internal records.
+//
+// The keys of external programs have no known format, so for them Look records only [experiment.FoundMaxTTL].
 func (p *Processes) Look(ctx context.Context) error {
+	if p.programs {
+		return wait.All(len(p.nodes), func(i int) error { return p.nodes[i].recordMaxTTL(ctx) })
+	}
 	for patience := p.Now() + p.scenario.Load.TTL + searchInterval; ; {
 		found, err := p.foundKeys(ctx)
 		if err != nil {

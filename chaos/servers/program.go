@@ -48,12 +48,12 @@ type program struct {
 	began  time.Time // of the run
 	ttl    time.Duration
 	lines  *trace.Translator
-	number int // of the last line
+	output *output
 	whole  int // lines in a row whose time has no fraction
 }
 
-func newProgram(client string, spec clientSpec) *program {
-	p := &program{client: client, ttl: spec.TTL, began: time.Now().Add(spec.Origin - monotonic()), lines: trace.NewTranslator()}
+func newProgram(client string, spec clientSpec, o *output) *program {
+	p := &program{client: client, ttl: spec.TTL, began: time.Now().Add(spec.Origin - monotonic()), lines: trace.NewTranslator(), output: o}
 	p.lines.Continue(client, spec.Attempts)
 	return p
 }
@@ -64,14 +64,15 @@ const maxWhole = 3
 // timeSlack is how far a program's times may lie outside the run, for example because they are rounded.
 const timeSlack = 2 * time.Second
 
-// read returns the events of a line. It ignores lines that are not about a lock. If it returns an error, any events describe
+// read returns the events of the last line of the output. It ignores lines that are not about a lock. If it returns an error, any events describe
 // the gap in the program's output.
 func (p *program) read(text []byte) (experiment.History, error) {
 	line, err := trace.ParseLine(text, p.client)
-	if p.number++; err != nil || line.At.IsZero() {
+	if err != nil || line.At.IsZero() {
+		_, _ = p.output.otherTail.Write(text) // it cannot fail
 		return nil, err
 	}
-	line.File, line.Number, line.Client = "the output of "+p.client, p.number, p.client
+	line.File, line.Number, line.Client = p.output.name, p.output.lines, p.client
 	if line.Event == "" { // an unknown event, which may be any message: its time is not checked
 		return p.lines.Translate(line, max(min(line.At.Sub(p.began), time.Since(p.began)), 0))
 	}

@@ -5,37 +5,29 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 	"github.com/quorumlock/quorumlock/chaos/internal/wait"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 )
 
-// failover kills the primary and promotes the replica. At the end, the restarted old primary becomes the replica.
-func (n *processNode) failover(ctx context.Context, primary, replica topology.Admin, lag time.Duration) (end groupStep, err error) {
-	lost, err := stallReplication(ctx, primary, lag, replica)
-	if err != nil {
+// failover promotes the replica for all clients, and kills the primary. At the end, the restarted old primary becomes the
+// replica. The kill comes last, because it can take longer than a program holds the lock that the promotion loses.
+func (n *processNode) failover(ctx context.Context, primary, replica topology.Admin, l *loss) (end groupStep, err error) {
+	if err := n.promote(ctx, primary, replica, l, n.links); err != nil {
 		return nil, err
 	}
-	if err := n.killPrimary(ctx); err != nil {
-		return nil, err
-	}
-	if err := n.promote(ctx, replica, lost); err != nil {
-		return nil, err
-	}
-	repoint(n.links, n.group.active)
 	record := n.watch(experiment.Failover, (*processLink).commands)
 	return func(promoted, old topology.Admin) error {
 		record()
 		return replicate(ctx, promoted, old)
-	}, nil
+	}, n.killOldPrimary(ctx)
 }
 
-// killPrimary kills the active server, and verifies that it is gone.
-func (n *processNode) killPrimary(ctx context.Context) error {
-	err := n.group.active.Down(ctx, experiment.Kill)
-	if err == nil && n.group.active.Alive() {
+// killOldPrimary kills the standby server after a promotion, and verifies that it is gone.
+func (n *processNode) killOldPrimary(ctx context.Context) error {
+	err := n.group.standby.Down(ctx, experiment.Kill)
+	if err == nil && n.group.standby.Alive() {
 		err = errors.New("the primary was killed and is alive")
 	}
 	return err
@@ -43,16 +35,15 @@ func (n *processNode) killPrimary(ctx context.Context) error {
 
 // splitBrain promotes the replica, and leaves every second client with the old primary. At the end, these clients
 // follow the others, and the old primary becomes the replica.
-func (n *processNode) splitBrain(ctx context.Context, primary, replica topology.Admin, lag time.Duration) (end groupStep, err error) {
-	if err := n.promoteBesidePrimary(ctx, primary, replica, lag); err != nil {
-		return nil, err
-	}
+func (n *processNode) splitBrain(ctx context.Context, primary, replica topology.Admin, l *loss) (end groupStep, err error) {
 	var sides [2][]*processLink
 	for client, l := range n.links {
 		sides[client%2] = append(sides[client%2], l)
 	}
 	moved, stayed := sides[0], sides[1]
-	repoint(moved, n.group.active)
+	if err := n.promote(ctx, primary, replica, l, moved); err != nil {
+		return nil, err
+	}
 	movedBefore, stayedBefore := commandsOf(moved), commandsOf(stayed)
 	return func(promoted, old topology.Admin) error {
 		if err := errors.Join(verifyPrimary(ctx, old), verifyPrimary(ctx, promoted)); err != nil {
@@ -68,11 +59,10 @@ func (n *processNode) splitBrain(ctx context.Context, primary, replica topology.
 
 // failback promotes the replica for all clients. At the end, they return to the old primary, and the promoted server
 // becomes its replica again.
-func (n *processNode) failback(ctx context.Context, primary, replica topology.Admin, lag time.Duration) (end groupStep, err error) {
-	if err := n.promoteBesidePrimary(ctx, primary, replica, lag); err != nil {
+func (n *processNode) failback(ctx context.Context, primary, replica topology.Admin, l *loss) (end groupStep, err error) {
+	if err := n.promote(ctx, primary, replica, l, n.links); err != nil {
 		return nil, err
 	}
-	repoint(n.links, n.group.active)
 	record := n.watch(experiment.Failback, (*processLink).commands)
 	return func(promoted, old topology.Admin) error {
 		record()
@@ -89,38 +79,30 @@ func (n *processNode) failback(ctx context.Context, primary, replica topology.Ad
 	}, nil
 }
 
-// promoteBesidePrimary promotes a replica that lags behind, and does not tell the primary.
-func (n *processNode) promoteBesidePrimary(ctx context.Context, primary, replica topology.Admin, lag time.Duration) error {
-	lost, err := stallReplication(ctx, primary, lag, replica)
-	if err != nil {
-		return err
-	}
-	return n.promote(ctx, replica, lost)
-}
-
-// stallReplication stops the replicas from applying and acknowledging writes, and waits for lag. The primary still lists
-// them as online, as it does at the start of a network partition. lost is a key that only the primary has.
-func stallReplication(ctx context.Context, primary topology.Admin, lag time.Duration, replicas ...topology.Admin) (lost string, err error) {
+// stallReplication stops the replica from applying and acknowledging writes, and runs the loss. The primary still lists the
+// replica as online, as it does at the start of a network partition.
+func stallReplication(ctx context.Context, primary, replica topology.Admin, l *loss) error {
 	// No proxy stands between the servers of a fleet, but a pause also holds the commands from the primary. The promotion
 	// discards them, and ends the pause.
-	for _, replica := range replicas {
-		if err := replica.Do(ctx, "CLIENT", "PAUSE", (lag + 10*answerLimit).Milliseconds(), "WRITE"); err != nil {
-			return "", err
-		}
+	if err := replica.Do(ctx, "CLIENT", "PAUSE", (l.fault.By + l.fault.LoseGrant + 10*answerLimit).Milliseconds(), "WRITE"); err != nil {
+		return err
 	}
-	if lost, err = writeProbe(ctx, primary); err != nil {
-		return "", err
-	}
-	return lost, wait.For(ctx, lag)
+	return l.run(ctx, primary)
 }
 
-// promote makes the stalled replica the node's primary, and verifies that it has missed the write of the key lost.
-func (n *processNode) promote(ctx context.Context, replica topology.Admin, lost string) error {
+// promote makes a replica that lags behind the node's primary, without telling the old one, and moves the links to it. It
+// verifies that the replica has missed the writes of the loss.
+func (n *processNode) promote(ctx context.Context, primary, replica topology.Admin, l *loss, links []*processLink) error {
+	if err := stallReplication(ctx, primary, replica, l); err != nil {
+		return err
+	}
 	if err := errors.Join(replica.Promote(ctx), replica.Do(ctx, "CLIENT", "UNPAUSE")); err != nil {
 		return err
 	}
 	n.swap()
-	return errors.Join(verifyPrimary(ctx, replica), verifyLacks(ctx, replica, lost))
+	repoint(links, n.group.active)
+	l.end()
+	return errors.Join(verifyPrimary(ctx, replica), verifyLacks(ctx, replica, l.probe))
 }
 
 // replicate attaches the replicas to the primary, and returns once they have applied a new write.

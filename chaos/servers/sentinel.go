@@ -17,12 +17,9 @@ import (
 )
 
 const (
-	// downAfter is how long the primary must be silent before the Sentinels replace it. It applies only during a fault. At
-	// other times they wait for answerLimit, so that a busy machine causes no failover that the schedule lacks.
-	downAfter = time.Second
-	// failoverTimeout is Sentinel's failover-timeout. A split vote is repeated after twice this time.
+	// failoverTimeout is Sentinel's failover-timeout, after which it stops waiting for the second replica.
 	failoverTimeout = 4 * time.Second
-	// failoverLimit is how long the Sentinels may take to agree on a new primary. It allows for several split votes.
+	// failoverLimit is how long the Sentinels may take to agree on a new primary.
 	failoverLimit = 2 * answerLimit
 )
 
@@ -44,33 +41,32 @@ func (g *group) formSentinel(ctx context.Context, primary, replica topology.Admi
 		{"SENTINEL", "DEBUG", "tilt-trigger", answerLimit.Milliseconds()}, // by default, a stall of 2s suspends a Sentinel for 30s
 		{"SENTINEL", "MONITOR", experiment.MasterName, host, port, quorum},
 		{"SENTINEL", "SET", experiment.MasterName, "failover-timeout", failoverTimeout.Milliseconds()},
+		// A busy machine must not cause a failover that the schedule lacks.
+		{"SENTINEL", "SET", experiment.MasterName, "down-after-milliseconds", answerLimit.Milliseconds()},
 	} {
 		if err := g.tellSentinels(ctx, command...); err != nil {
 			return err
 		}
 	}
-	return errors.Join(g.setDownAfter(ctx, answerLimit), g.awaitDiscovery(ctx))
+	return g.awaitDiscovery(ctx)
 }
 
 // replicateToBoth makes replica and the spare server the replicas of primary.
 func (g *group) replicateToBoth(ctx context.Context, primary, replica topology.Admin) error {
 	return administer(ctx, []Peer{g.spare}, func(spare []topology.Admin) error {
-		replicas := []topology.Admin{replica, spare[0]}
-		for _, r := range replicas { // the Sentinels may promote either
-			if err := syncWithoutDelay(ctx, r); err != nil {
-				return err
-			}
+		if err := errors.Join(
+			replica.Do(ctx, "CONFIG", "SET", "masterauth", ""), // a restart may bring back that of cutOff
+			spare[0].Do(ctx, "CONFIG", "SET", "replica-priority", 0),
+			syncWithoutDelay(ctx, replica),
+		); err != nil {
+			return err
 		}
-		return replicate(ctx, primary, replicas...)
+		return replicate(ctx, primary, replica, spare[0])
 	})
 }
 
 func (g *group) tellSentinels(ctx context.Context, command ...any) error {
 	return wait.All(len(g.sentinels), func(i int) error { return tellServer(ctx, g.sentinels[i], command...) })
-}
-
-func (g *group) setDownAfter(ctx context.Context, d time.Duration) error {
-	return g.tellSentinels(ctx, "SENTINEL", "SET", experiment.MasterName, "down-after-milliseconds", d.Milliseconds())
 }
 
 // A sentinelReport is what one Sentinel knows about the primary.
@@ -83,10 +79,13 @@ type sentinelReport struct {
 	Others   int `redis:"num-other-sentinels"`
 }
 
-// names returns the index of the server that the Sentinel names as the primary, or -1.
-func (r sentinelReport) names(servers []topology.Admin) int {
-	return slices.IndexFunc(servers, func(s topology.Admin) bool { return s.PeerAddr == net.JoinHostPort(r.IP, r.Port) })
+// names reports whether the Sentinel names the server as the primary.
+func (r sentinelReport) names(server topology.Admin) bool {
+	return server.PeerAddr == net.JoinHostPort(r.IP, r.Port)
 }
+
+// idle reports whether the Sentinel considers the primary healthy, and is not in a failover.
+func (r sentinelReport) idle() bool { return r.Flags == "master" }
 
 // awaitReports polls the Sentinels until done accepts their reports. what says what the caller waits for.
 func (g *group) awaitReports(ctx context.Context, what string, done func([]sentinelReport) bool) error {
@@ -114,75 +113,64 @@ func (g *group) awaitDiscovery(ctx context.Context) error {
 	})
 }
 
-// sentinelFailover kills the primary while both replicas lag behind, and returns once the Sentinels have promoted one of
-// them. At the end, the restarted old primary becomes a replica.
-func (n *processNode) sentinelFailover(ctx context.Context, primary topology.Admin, lag time.Duration) (end groupStep, err error) {
-	var lostWrites int64
-	var newWrites func(topology.Admin) (int64, error)
-	err = administer(ctx, []Peer{n.group.standby, n.group.spare}, func(replicas []topology.Admin) error {
-		lost, err := stallReplication(ctx, primary, 0, replicas...)
-		if err != nil {
-			return err
-		}
-		if lostWrites, err = n.killAheadOfReplicas(ctx, primary, replicas, lag); err != nil {
-			return err
-		}
-		promoted, err := n.group.awaitFailover(ctx, replicas)
-		if err != nil {
-			return err
-		}
-		if promoted == 1 {
-			n.group.standby, n.group.spare = n.group.spare, n.group.standby
-		}
-		n.swap()
-		newWrites, err = countWrites(ctx, replicas[promoted])
-		return errors.Join(err, verifyPrimary(ctx, replicas[promoted]), verifyLacks(ctx, replicas[promoted], lost))
-	})
+// sentinelFailover makes the Sentinels promote a replica that is cut off, and kills the primary. At the end, the restarted old
+// primary becomes a replica.
+//
+// The primary dies last, as if the Sentinels had lost contact with it before its clients did. If it died first, the election
+// would take seconds, and most programs would have finished with the locks that it loses. The other replica keeps acknowledging
+// writes, so a lock that waits for one replica loses grants too.
+func (n *processNode) sentinelFailover(ctx context.Context, primary, replica topology.Admin, l *loss) (end groupStep, err error) {
+	if err := cutOff(ctx, replica); err != nil {
+		return nil, err
+	}
+	writesSince, err := countWrites(ctx, primary)
+	if err := errors.Join(err, l.run(ctx, primary)); err != nil {
+		return nil, err
+	}
+	lostWrites, err := writesSince(primary)
+	if err := cmp.Or(err, n.group.awaitPromotion(ctx, replica)); err != nil {
+		return nil, err
+	}
+	n.swap()
+	if err := n.killOldPrimary(ctx); err != nil {
+		return nil, err
+	}
+	l.end()
+	if err := n.group.awaitReports(ctx, "agreement on the new primary", func(reports []sentinelReport) bool {
+		return !slices.ContainsFunc(reports, func(r sentinelReport) bool { return !r.names(replica) || !r.idle() })
+	}); err != nil {
+		return nil, err
+	}
+	newWrites, err := countWrites(ctx, replica)
 	return func(promoted, old topology.Admin) error {
 		writes, err := newWrites(promoted)
-		if lostWrites > 0 || writes > 0 {
+		if lostWrites > 1 || writes > 0 { // the probe is one of the lost writes
 			n.recorder.Append(experiment.Event{Kind: experiment.FaultMet, Fault: experiment.SentinelFailover, Node: n.name})
 		}
 		return errors.Join(err, n.group.replicateToBoth(ctx, promoted, old))
-	}, err
+	}, errors.Join(err, verifyPrimary(ctx, replica), verifyLacks(ctx, replica, l.probe))
 }
 
-// killAheadOfReplicas lets the primary run for lag while its replicas are stalled, and then kills it. It returns the number
-// of writes in that time, which the replicas never receive.
-func (n *processNode) killAheadOfReplicas(ctx context.Context, primary topology.Admin, replicas []topology.Admin, lag time.Duration) (int64, error) {
-	writesSince, err := countWrites(ctx, primary)
-	if err := errors.Join(err, wait.For(ctx, lag)); err != nil {
-		return 0, err
-	}
-	writes, err := writesSince(primary)
-	if err := errors.Join(err, n.killPrimary(ctx)); err != nil {
-		return 0, err
-	}
-	for _, r := range replicas { // closing the link discards the writes that the pause has held
-		if err := errors.Join(r.Do(ctx, "CLIENT", "KILL", "TYPE", "master"), r.Do(ctx, "CLIENT", "UNPAUSE")); err != nil {
-			return 0, err
+// cutOff disconnects a replica from its primary, and gives it a wrong password so that it cannot reconnect. A pause, as in
+// stallReplication, would also block the Sentinels.
+func cutOff(ctx context.Context, replica topology.Admin) error {
+	return errors.Join(replica.Do(ctx, "CONFIG", "SET", "masterauth", "cut-off"), replica.Do(ctx, "CLIENT", "KILL", "TYPE", "master"))
+}
+
+// awaitPromotion tells the first Sentinel to fail over, and returns once any Sentinel names the replica as the primary.
+func (g *group) awaitPromotion(ctx context.Context, replica topology.Admin) error {
+	var refusal error
+	err := g.awaitReports(ctx, "a promotion", func(reports []sentinelReport) bool {
+		promoted := slices.ContainsFunc(reports, func(r sentinelReport) bool { return r.names(replica) })
+		if !promoted && reports[0].idle() { // it refuses until it has heard from a restarted replica
+			refusal = tellServer(ctx, g.sentinels[0], "SENTINEL", "FAILOVER", experiment.MasterName)
 		}
-	}
-	return writes, nil
-}
-
-// awaitFailover lets the Sentinels replace the dead primary, and returns the index of the replica that all of them name.
-func (g *group) awaitFailover(ctx context.Context, replicas []topology.Admin) (promoted int, err error) {
-	if err := g.setDownAfter(ctx, downAfter); err != nil {
-		return 0, err
-	}
-	err = g.awaitReports(ctx, "a promotion", func(reports []sentinelReport) bool {
-		return slices.ContainsFunc(reports, func(r sentinelReport) bool { return r.names(replicas) >= 0 })
+		return promoted
 	})
-	if err := errors.Join(err, g.setDownAfter(ctx, answerLimit)); err != nil {
-		return 0, err
+	if err != nil {
+		return errors.Join(err, refusal)
 	}
-	// On a busy machine, a second failover may have begun. The flags of a Sentinel show it until it is over.
-	err = g.awaitReports(ctx, "agreement on the new primary", func(reports []sentinelReport) bool {
-		promoted = reports[0].names(replicas)
-		return promoted >= 0 && !slices.ContainsFunc(reports, func(r sentinelReport) bool { return r.names(replicas) != promoted || r.Flags != "master" })
-	})
-	return promoted, err
+	return nil
 }
 
 // countWrites returns a function that returns the number of writes to the server since. The server has to count them,

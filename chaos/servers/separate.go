@@ -32,6 +32,8 @@ type SeparateProcesses struct {
 	Processes
 
 	command []string
+	folder  string    // for the outputs, or none
+	outputs []*output // of the programs, by client
 }
 
 // NewSeparateProcesses returns a cluster whose clients are processes that run the command, which must call
@@ -55,6 +57,11 @@ func (p *SeparateProcesses) Kind() string { return "separate " + p.Processes.Kin
 func (p *SeparateProcesses) Start(ctx context.Context, s experiment.Scenario, r *experiment.Recorder) error {
 	if errNoSharedClock != nil {
 		return errNoSharedClock
+	}
+	if p.programs {
+		if err := p.openOutputs(s); err != nil {
+			return err
+		}
 	}
 	if err := p.Processes.Start(ctx, s, r); err != nil {
 		return err

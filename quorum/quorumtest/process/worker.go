@@ -69,6 +69,12 @@ func StartWorker(ctx context.Context, variable string, job any, command ...strin
 // all of them, even those in other process groups or sessions, and they are killed if this process dies. The caller must call
 // Kill or End. StartTree requires Linux, and does not reach processes of other users or those that a daemon starts.
 func StartTree(command ...string) (*Worker, error) {
+	return StartTreeWithStderr(io.Discard, command...)
+}
+
+// StartTreeWithStderr is like [StartTree], and also copies the worker's standard error to stderr until Kill or End returns.
+// stderr must not fail, or the worker loses its standard error.
+func StartTreeWithStderr(stderr io.Writer, command ...string) (*Worker, error) {
 	cmd := exec.Command(command[0], command[1:]...)
 	cmd.Env = os.Environ()
 	var pipes [3]struct{ ours, theirs *os.File }
@@ -96,7 +102,7 @@ func StartTree(command ...string) (*Worker, error) {
 	w.Process = w.tree.root
 	go func() {
 		defer close(w.silent)
-		_, _ = io.Copy(&w.stderr, pipes[2].ours) // it ends with the processes, or at the deadline that Kill sets
+		_, _ = io.Copy(io.MultiWriter(&w.stderr, stderr), pipes[2].ours) // it ends with the processes, or at the deadline that Kill sets
 		_ = pipes[2].ours.Close()
 	}()
 	return w, nil

@@ -175,6 +175,10 @@ func (a attackOptions) judge(stdout io.Writer, name string, began, ended time.Ti
 	if run.Doubt = cmp.Or(doubt(t, verdict), trace.Lacking(h)); len(verdict.Faults) > 0 {
 		return run, nil
 	}
+	// Only h has the pause, which explains a late loss. Only the verdict knows of timestamps with whole seconds.
+	if a.Fault == string(experiment.Pause) && t.Clocks < time.Second {
+		run.Doubt = cmp.Or(trace.Doubt(h, t.Clocks), trace.Lacking(h))
+	}
 	if slices.ContainsFunc(run.Report.Verdicts, func(v judge.Verdict) bool { return !v.OK() }) {
 		run.Doubt = ""
 	} else if run.Report.Covered.Acquired == 0 {

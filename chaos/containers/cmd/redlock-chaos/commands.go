@@ -17,6 +17,8 @@ var runCommand = command{
 				"For each event, the program prints a line to standard output and flushes it, such as " +
 					"`{\"time\":1797818400.123,\"event\":\"granted\",\"lock\":\"report\"}`. The time must be the current time, " +
 					"with fractions of a second. Other output is ignored. The events are listed in chaos/histories.md.",
+				"With `--out`, the output of each copy is saved in files such as `stop-client.c1.stdout` and `stop-client.c1.stderr`. If the " +
+					"program gets no lock, the end of its standard error is printed.",
 				"Pauses and kills reach every process that the command starts, including those in the background or in another " +
 					"session, and none outlives the run. They do not reach containers or the processes of other users.",
 			},
@@ -28,7 +30,7 @@ var runCommand = command{
 				{"REDIS_URL", "The first server, such as `redis://127.0.0.1:7001`."},
 				{"CHAOS_SERVERS", "All servers, such as `127.0.0.1:7001,127.0.0.1:7002`."},
 				{"CHAOS_LOCKS", "The lock names to use, separated by commas."},
-				{"CHAOS_TTL_MS", "The TTL to give each lock, in milliseconds. Some pauses last longer."},
+				{"CHAOS_TTL_MS", "The TTL to give each lock, in milliseconds, and the MaxTTL for quorumlock. It depends on the scenario. Some faults last longer."},
 				{"CHAOS_CLIENT", "The name of this copy of the program, such as `c1`."},
 				{"CHAOS_TOPOLOGY", "The topology of the scenario: `independent`, `replicated`, `sentinel` or `cluster`."},
 				{"CHAOS_MASTER_NAME", "The name under which the Sentinels monitor the primary. Set only in the scenario `sentinel`."},
@@ -61,9 +63,10 @@ var runCommand = command{
 		},
 		exitCodes(
 			"All scenarios passed.",
-			"An invariant was violated, a `--check` command failed, or a scenario had too few acquisitions or faults to count.",
+			"An invariant was violated, a `--check` command failed, or a scenario of the built-in clients had too few acquisitions or faults to count.",
 			"The command line is invalid.",
-			"Inconclusive: a scenario or a `--check` command could not run, the run was interrupted, or the report could not be written.",
+			"Inconclusive: a scenario or a `--check` command could not run, the run was interrupted, or the report could not be written. "+
+				"With `--client` also: the events leave a doubt, the program got too few locks, or no fault put a held lock at risk.",
 		),
 	},
 }

@@ -142,7 +142,7 @@ func (o *options) flags() *flag.FlagSet {
 	flags.StringVar(&o.scenarios, "scenario", "all", "comma-separated `names` of scenarios or sets: `all` (those that a lock must pass), `groups` (failover and slot migration), `broken` (locks that are broken on purpose)")
 	flags.DurationVar(&o.plan.For, "for", 30*time.Second, "how long each scenario injects faults, at least "+campaign.Shortest.String())
 	flags.Uint64Var(&o.plan.Seed, "seed", 1, "`number` that seeds the random choice of targets, delays and client actions")
-	flags.StringVar(&o.folder, "out", "", "`directory` for the HTML report, the results as JSON, and the histories (default: no report)")
+	flags.StringVar(&o.folder, "out", "", "`directory` for the HTML report, the results as JSON, the histories, and the output of each `--client` program (default: no report)")
 	flags.StringVar(&o.cluster, "cluster", anyCluster, "`mode` in which the servers run: `containers`, `process`, or `auto` for containers if Docker is available (default: `auto`, or `process` with `--client`)")
 	flags.BoolVar(&o.list, "list", false, "list the scenarios and exit")
 	flags.StringVar(&o.judge, "judge", "", "`directory` of an earlier report: check its histories again and rewrite it, without running anything")

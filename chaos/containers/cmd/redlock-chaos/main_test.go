@@ -145,7 +145,8 @@ func judgeAgain(t *testing.T, folder string) {
 // or has a scenario that could not run, does not exit with 0 either.
 func TestVerdict_ExitsZeroOnlyForCompleteCampaignWithoutViolations(t *testing.T) {
 	good := campaign.Run{Scenario: "kill", Report: judge.Report{Covered: experiment.Coverage{Acquired: 1}, Verdicts: []judge.Verdict{{Invariant: "mutual-exclusion"}}}}
-	aborted, broken, silent := good, good, good
+	aborted, broken, silent, stopped := good, good, good, good
+	stopped.Err, stopped.Report.Replay = "interrupted", "again"
 	silent.Doubt, silent.Report.Short = "no events", []string{"acquired: 0, want at least 4"}
 	aborted.Err, broken.Report.Replay = "no server", "again"
 	broken.Report.Verdicts = []judge.Verdict{{Invariant: "mutual-exclusion", Total: 1, Violations: []experiment.Violation{{Text: "two held it"}}}}
@@ -155,11 +156,13 @@ func TestVerdict_ExitsZeroOnlyForCompleteCampaignWithoutViolations(t *testing.T)
 		code    int
 		says    string
 	}{
-		"complete":                        {campaign.Results{Runs: []campaign.Run{good}}, nil, 0, "ok"},
-		"interrupted":                     {campaign.Results{Runs: []campaign.Run{good}, Err: "interrupted"}, nil, exitFailed, "INCOMPLETE interrupted"},
-		"a program that logs nothing":     {campaign.Results{Runs: []campaign.Run{silent}, Err: "no events"}, nil, exitFailed, "INCOMPLETE no events\n1 scenario"},
-		"a scenario could not be played":  {campaign.Results{Runs: []campaign.Run{good, aborted}}, nil, exitFailed, "ERROR kill: the scenario could not run: no server"},
-		"the report could not be written": {campaign.Results{Runs: []campaign.Run{good}}, os.ErrPermission, exitFailed, ""},
+		"complete":                         {campaign.Results{Runs: []campaign.Run{good}}, nil, 0, "ok"},
+		"interrupted":                      {campaign.Results{Runs: []campaign.Run{good}, Err: "interrupted"}, nil, exitFailed, "INCOMPLETE interrupted"},
+		"a program that logs nothing":      {campaign.Results{Runs: []campaign.Run{silent}, Err: "no events"}, nil, exitFailed, "INCOMPLETE no events\n1 scenario"},
+		"an interrupted scenario":          {campaign.Results{Runs: []campaign.Run{stopped}, Err: "interrupted"}, nil, exitFailed, "INCOMPLETE interrupted\n1 scenario in 0s, 1 acquisition, seed 0: CANNOT TELL"},
+		"too little coverage of a program": {campaign.Results{Runs: []campaign.Run{silent}}, nil, exitFailed, "CANNOT TELL kill: no events\n1 scenario"},
+		"a scenario could not be played":   {campaign.Results{Runs: []campaign.Run{good, aborted}}, nil, exitFailed, "ERROR kill: the scenario could not run: no server"},
+		"the report could not be written":  {campaign.Results{Runs: []campaign.Run{good}}, os.ErrPermission, exitFailed, ""},
 		"a violation": {
 			campaign.Results{Runs: []campaign.Run{broken}},
 			nil, exitBroken,

@@ -59,6 +59,8 @@ func TestFaultTestingPage_CommandsWorkAsShown(t *testing.T) {
 		switch {
 		case !strings.Contains(block, "./redlock-chaos"), strings.Contains(block, "./peer "): // benchmarks/peers builds and tests that client
 			continue
+		case strings.Contains(block, "./fenced "): // the test of the table builds and tests that client
+			continue
 		case strings.Contains(block, "run --client"):
 			want = exitBroken
 		}

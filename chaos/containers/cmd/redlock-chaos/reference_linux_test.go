@@ -33,7 +33,8 @@ in the scenarios with a failover or a slot migration, which use one. The [glossa
 guard and the quarantine, and [the harness README](../../chaos/README.md#invariants) lists the invariants that are checked.
 
 The column *set* shows which value of '--scenario' includes the scenario. With '--client', 'all' does not include 'groups'.
-A scenario in 'broken' passes only if the checks find two holders of a lock.
+A scenario in 'broken' passes only if the checks find two holders of a lock. [Fault testing](../../chaos/fault-testing.md#what-each-scenario-catches)
+shows which broken programs each scenario convicts.
 
 On local processes, the scenarios that change clocks need a C compiler.
 `
@@ -95,8 +96,12 @@ func writeScenarios(page *strings.Builder) {
 		} else if slices.ContainsFunc(plan.Groups(), same) {
 			set += ", `groups`"
 		}
-		_, err := campaign.Plan{Servers: 1}.Named(s.Name)
-		page.WriteString(doctest.TableRow(doctest.Code(s.Name), sentence(s.About), set, yes[err == nil], yes[slices.Contains(local.Omitted(), s.Name)]))
+		adapted, err := campaign.Plan{Servers: 1}.Named(s.Name)
+		withClient := yes[err == nil]
+		if strings.HasSuffix(adapted.About, "only availability") {
+			withClient += ", tests only availability"
+		}
+		page.WriteString(doctest.TableRow(doctest.Code(s.Name), sentence(s.About), set, withClient, yes[slices.Contains(local.Omitted(), s.Name)]))
 	}
 }
 

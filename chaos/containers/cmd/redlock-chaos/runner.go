@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,7 +16,6 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/containers"
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 	"github.com/quorumlock/quorumlock/chaos/servers"
-	"github.com/quorumlock/quorumlock/chaos/trace"
 )
 
 // A runner runs the scenarios that the options select.
@@ -25,6 +25,7 @@ type runner struct {
 	live    bool     // progress lines are overwritten
 	omitted []string // skipped scenarios, with the reasons
 	fleet   func() servers.Fleet
+	phase   string // of the last progress line
 }
 
 // choose selects the kind of cluster.
@@ -98,6 +99,9 @@ func (r *runner) run(ctx context.Context, scenarios []experiment.Scenario, stder
 		return report(stderr, failed)
 	}
 	results.Command, results.Omitted, results.Machine = r.command(r.scenarios), r.omitted, machine(played)
+	if ctx.Err() != nil { // the verdict says so, and names the scenarios that failed before
+		failed = nil
+	}
 	failed = errors.Join(failed, r.write(results))
 	report(stderr, failed)
 	return r.verdict(results, failed)
@@ -105,7 +109,7 @@ func (r *runner) run(ctx context.Context, scenarios []experiment.Scenario, stder
 
 func (r *runner) newCluster(seed uint64) experiment.Cluster {
 	if r.client != "" {
-		return servers.NewPrograms(seed, r.fleet(), r.client)
+		return servers.NewPrograms(seed, r.fleet(), r.client).KeepOutput(r.folder)
 	}
 	return servers.NewSeparateServers(seed, r.fleet())
 }
@@ -115,16 +119,13 @@ func (r *runner) verdict(results *campaign.Results, failed error) int {
 	if results.Err != "" {
 		r.say("INCOMPLETE " + results.Err)
 	}
-	incomplete := failed != nil || results.Err != ""
 	for _, run := range results.Runs {
-		incomplete = incomplete || run.Err != "" || run.Doubt != ""
 		r.printProblems(run, results.Err)
 	}
-	if results.Servers > 0 {
-		r.say("assumed: " + trace.Completeness)
-	}
-	r.say(fmt.Sprintf("%s in %v, %d acquisitions, seed %d: %s", count(len(results.Runs), "scenario"),
-		results.Took.Round(time.Second), results.Acquired(), results.Seed, map[bool]string{true: "ok", false: "FAILED"}[results.OK()]))
+	r.printAssumptions(results.Runs)
+	code := exitCode(results, failed)
+	r.say(fmt.Sprintf("%s in %v, %s, seed %d: %s", count(len(results.Runs), "scenario"), results.Took.Round(time.Second),
+		count(results.Acquired(), "acquisition"), results.Seed, map[int]string{0: "ok", exitBroken: "FAILED", exitFailed: "CANNOT TELL"}[code]))
 	if a := results.Available(); a.Attempts > 0 {
 		r.say(fmt.Sprintf("availability of uncontended locks: %.3f%% of %d attempts while a minority of the nodes was faulty, %.3f%% of %d before the faults",
 			100*a.Share(), a.Attempts, 100*a.HealthyShare(), a.Healthy))
@@ -132,10 +133,15 @@ func (r *runner) verdict(results *campaign.Results, failed error) int {
 	if r.folder != "" {
 		r.say("report: " + filepath.Join(r.folder, pageName))
 	}
+	return code
+}
+
+// exitCode returns the exit code of a campaign. failed is an error that is not in the results.
+func exitCode(results *campaign.Results, failed error) int {
 	switch {
 	case results.Broken() > 0: // also if another scenario could not be played
 		return exitBroken
-	case incomplete:
+	case failed != nil || results.Err != "" || slices.ContainsFunc(results.Runs, func(run campaign.Run) bool { return run.Err != "" || run.Doubt != "" }):
 		return exitFailed
 	case !results.OK():
 		return exitBroken
@@ -148,53 +154,90 @@ func (r *runner) printProblems(run campaign.Run, told string) {
 	if run.Doubt != "" && run.Doubt != told {
 		r.say(fmt.Sprintf("CANNOT TELL %s: %s", run.Scenario, run.Doubt))
 	}
-	for _, assumption := range run.Assumed {
-		if assumption != trace.Completeness { // that one is printed once for all scenarios
-			r.say(fmt.Sprintf("assumed in %s: %s", run.Scenario, assumption))
+	indent := ""
+	for _, line := range run.Output {
+		r.say(indent + line)
+		indent = "    " // the output of a user's program must not look like a line of the report
+	}
+	for i, line := range run.Violations() {
+		switch {
+		case i > 0 || run.Err == "":
+			r.say("VIOLATION " + line)
+		case !run.Interrupted(): // the harness or the program failed, which says nothing about the lock
+			r.say("ERROR " + line)
 		}
+	}
+	if run.Interrupted() {
+		return
 	}
 	for _, missed := range run.Missed {
 		r.say(fmt.Sprintf("not counted as coverage in %s: %s", run.Scenario, missed))
-	}
-	if told != "" && run.Doubt == told {
-		run.Report.Short = nil // the program logged too little, which explains the missing coverage
-	}
-	for i, line := range run.Violations() {
-		if i == 0 && run.Err != "" { // the harness or the program failed, which says nothing about the lock
-			r.say("ERROR " + line)
-		} else {
-			r.say("VIOLATION " + line)
-		}
 	}
 	if !run.OK() && run.Report.Replay != "" {
 		r.say("to repeat it: " + run.Report.Replay)
 	}
 }
 
-// progress prints the progress of a scenario: on a terminal it overwrites the last line, and otherwise it prints one
-// line at the end.
-func (r *runner) progress(p campaign.Progress) {
-	text := fmt.Sprintf("[%2d/%d] %-16s %3.0fs of %3.0fs  %6d acquired  %2d lost  %2d faults",
-		p.Number, p.Count, p.Scenario, p.Since.Seconds(), p.For.Seconds(), p.Acquired, p.Lost, p.Faults)
-	switch {
-	case p.Run == nil && r.live:
-		_, _ = fmt.Fprint(r.stdout, clearLine+text)
-	case p.Run == nil:
-	case p.Run.OK():
-		if names := p.Run.Unchecked(); len(names) > 0 {
-			r.say(text + "  ok; not checked: " + strings.Join(names, ", "))
-		} else {
-			r.say(text + "  ok")
-		}
-	case len(p.Run.Violations()) == 0:
-		r.say(text + "  CANNOT TELL")
-	default:
-		r.say(text + "  FAILED")
-		if p.Number == p.Count {
-			return // the verdict says why
-		}
-		for _, line := range p.Run.Violations() { // the whole run may take another hour
-			r.say("        " + line)
+// printAssumptions prints each assumption once, with its scenarios unless all of them make it.
+func (r *runner) printAssumptions(runs []campaign.Run) {
+	var texts []string
+	scenarios := make(map[string][]string)
+	for _, run := range runs {
+		for _, text := range run.Assumed {
+			if scenarios[text] = append(scenarios[text], run.Scenario); len(scenarios[text]) == 1 {
+				texts = append(texts, text)
+			}
 		}
 	}
+	for _, text := range texts {
+		if len(scenarios[text]) == len(runs) {
+			r.say("assumed: " + text)
+		} else {
+			r.say(fmt.Sprintf("assumed in %s: %s", strings.Join(scenarios[text], ", "), text))
+		}
+	}
+}
+
+// progress prints the progress of a scenario. On a terminal it overwrites the last line, and otherwise it prints one line for
+// each phase. The last line of a scenario has its result.
+func (r *runner) progress(p campaign.Progress) {
+	scenario := fmt.Sprintf("[%2d/%d] %-15s", p.Number, p.Count, p.Scenario)
+	if p.Run != nil {
+		r.phase = ""
+		r.say(fmt.Sprintf("%s took %3.0fs  %6d acquired  %2d lost  %2d faults  %s", scenario, p.Since.Seconds(), p.Acquired, p.Lost, p.Faults, outcome(*p.Run)))
+		if p.Run.Failed() && p.Number < p.Count { // the whole run may take another hour
+			for _, line := range p.Run.Violations() {
+				r.say("        " + line)
+			}
+		}
+		return
+	}
+	text := fmt.Sprintf("%s %-8s %3.0fs left", scenario, p.Phase, p.Left.Seconds())
+	if p.Number < p.Count {
+		text += fmt.Sprintf(", %.0fm in all", math.Ceil(p.AllLeft.Minutes()))
+	}
+	if r.live {
+		_, _ = fmt.Fprintf(r.stdout, "%s%s %5d acquired %2d faults", clearLine, text, p.Acquired, p.Faults)
+	} else if p.Phase != r.phase {
+		r.say(text)
+	}
+	r.phase = p.Phase
+}
+
+// outcome returns the result of a run in a few words.
+func outcome(run campaign.Run) string {
+	switch {
+	case run.Failed():
+		return "FAILED"
+	case !run.OK():
+		return "CANNOT TELL"
+	}
+	text := "ok"
+	if run.OnlyAvailability {
+		text += "; tests only availability"
+	}
+	if names := run.Unchecked(); len(names) > 0 {
+		text += "; not checked: " + strings.Join(names, ", ")
+	}
+	return text
 }
