@@ -117,12 +117,17 @@ func (f interval) miss(h experiment.History, held []holding, onlyAvailability bo
 func (f interval) testsGuard(lost, held []holding) bool {
 	return slices.ContainsFunc(lost, func(l holding) bool {
 		granted := slices.ContainsFunc(held, func(next holding) bool { return f.to < next.from && next.from < f.to+l.ttl*9/10 })
-		return l.from <= f.to && f.to <= l.to || !granted
+		return l.from <= f.to && l.atRisk(f.to+takeover, held) || !granted
 	})
 }
 
-// takeover is how long after a promotion a lost lock must still be held, so that another client has time to acquire it.
+// takeover is how long after a promotion or a restart a lost lock must still be held, so that another client has time to acquire it.
 const takeover = 500 * time.Millisecond
+
+// atRisk reports whether a lost lock was held until the given time, or was granted again while it was held.
+func (l holding) atRisk(until time.Duration, held []holding) bool {
+	return l.to >= until || slices.ContainsFunc(held, func(next holding) bool { return next.lock == l.lock && l.from < next.from && next.from < l.to })
+}
 
 // losesGrant reports whether the promotion, or the return of a failback, has lost a lock that was still held. It also returns
 // true if the lock waits for replicas and has granted nothing that could be lost, because that is a correct way to survive.
@@ -132,10 +137,7 @@ func (f interval) losesGrant(promotion *experiment.Event, held []holding) bool {
 		margin = 0 // such a lock does not depend on being slow to take over
 	}
 	lost := func(from, to time.Duration) bool {
-		return slices.ContainsFunc(held, func(l holding) bool {
-			taken := func(next holding) bool { return next.lock == l.lock && l.from < next.from && next.from < l.to }
-			return from <= l.from && l.from <= to && (l.to >= to+margin || slices.ContainsFunc(held, taken))
-		})
+		return slices.ContainsFunc(held, func(l holding) bool { return from <= l.from && l.from <= to && l.atRisk(to+margin, held) })
 	}
 	stall := promotion.At - promotion.Remaining
 	granted := slices.ContainsFunc(held, func(l holding) bool { return stall+replicationLag <= l.from && l.from <= promotion.At })
