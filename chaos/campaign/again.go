@@ -44,7 +44,6 @@ func judgeAgain(p Plan, old Run, history func(scenario string) (io.ReadCloser, e
 	if err := errors.Join(err, file.Close()); err != nil {
 		return old, err
 	}
-	planned := s
 	s.Least, s.Schedule = old.Report.Least, nil
 	report := judge.Judge(s, h)
 	report.Seed, report.Cluster, report.Replay = old.Report.Seed, old.Report.Cluster, old.Report.Replay
@@ -56,7 +55,7 @@ func judgeAgain(p Plan, old Run, history func(scenario string) (io.ReadCloser, e
 	}
 	run := newRun(s, report, h)
 	run.Err, run.Faults, run.Output = old.Err, old.Faults, old.Output
-	run.addCoverage(p, planned, h)
+	run.addCoverage(p, h)
 	run.AddChecks(checks)
 	run.Doubt = cmp.Or(run.Doubt, p.whyTooFewEvents(run, h))
 	for _, line := range old.Report.Short {

@@ -167,12 +167,12 @@ func (r *Run) discountMisses(h experiment.History) (total int) {
 }
 
 // addCoverage completes the run of a plan with what only the history as a whole shows.
-func (r *Run) addCoverage(p Plan, s experiment.Scenario, h experiment.History) {
+func (r *Run) addCoverage(p Plan, h experiment.History) {
 	switch {
 	case p.Servers > 0:
 		r.addDoubts(h)
-	case slices.ContainsFunc(s.Schedule, func(f experiment.Fault) bool { return f.LoseGrant > 0 }):
-		if r.discountMisses(h) == 0 && len(r.Missed) > 0 {
+	case slices.ContainsFunc(h, func(e experiment.Event) bool { return e.Kind == experiment.Promoted && e.Fault != experiment.SplitBrain }):
+		if r.discountMisses(h) == 0 {
 			r.Report.Short = append(r.Report.Short, "failovers that lost a held lock: 0, want at least 1")
 		}
 	}

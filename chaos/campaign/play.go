@@ -112,7 +112,7 @@ func (stage Stage) play(ctx context.Context, p Plan, s experiment.Scenario, w *w
 	if err != nil {
 		run.Err = err.Error()
 	}
-	run.addCoverage(p, s, h)
+	run.addCoverage(p, h)
 	if programs, ok := cluster.(interface{ OutputTail() []string }); ok && stalled(h) {
 		run.Output = programs.OutputTail()
 	}

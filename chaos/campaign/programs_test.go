@@ -22,7 +22,7 @@ func TestReportTimeline_ShowsUnreleasedLocksAndStaleWrites(t *testing.T) {
 	run := Witnessed("pause", 0, experiment.History{
 		{At: 1 * time.Second, Kind: experiment.Acquired, Client: "a", Lease: 1, Name: "job", Held: true},
 		{At: 2 * time.Second, Kind: experiment.Acquired, Client: "b", Lease: 1, Name: "job", Held: true},
-		{At: 3 * time.Second, Kind: experiment.Wrote, Client: "a", Lease: 1, Name: "job", Held: true},
+		{At: 3 * time.Second, Kind: experiment.Wrote, Client: "a", Lease: 1, Name: "job", Held: true, Began: time.Millisecond},
 	})
 	for _, lane := range run.Picture.Clients {
 		if !slices.ContainsFunc(lane.Spans, func(s Span) bool { return s.State == stateUnreleased && s.To == 3e6 }) {
