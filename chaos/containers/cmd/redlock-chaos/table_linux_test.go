@@ -179,7 +179,7 @@ func (b bench) showsWhyNoLockWasAcquired(t *testing.T) {
 	t.Helper()
 	eventually(t, func(int) bool {
 		folder := t.TempDir()
-		code, out := b.run(t, "--client", "echo starting; echo wrong password >&2; cat", "--scenario", "failover,cut", "--for", "9s", "--out", folder)
+		code, out := b.run(t, "--client", "echo starting; echo wrong password >&2; cat >/dev/null", "--scenario", "failover,cut", "--for", "9s", "--out", folder)
 		if t.Log(out); code != exitFailed || strings.Contains(out, "VIOLATION") || strings.Contains(out, "FAILED") {
 			t.Fatalf("exit code %d, want %d and no violation", code, exitFailed)
 		}
