@@ -104,6 +104,13 @@ func (f interval) miss(h experiment.History, held []holding, onlyAvailability bo
 		return missNoLoss
 	case f.client == "" || f.kind == experiment.KillClient:
 		return ""
+	}
+	return f.missOfExpiry(hit)
+}
+
+// missOfExpiry returns why a pause or a partition of a holder has not made one of its locks expire, or "" if it has.
+func (f interval) missOfExpiry(hit []holding) string {
+	switch {
 	case !slices.ContainsFunc(hit, func(l holding) bool { return l.ttl < f.to-f.from }):
 		return missTTL
 	case !slices.ContainsFunc(hit, func(l holding) bool { return l.to-l.from > l.ttl*9/10 }): // a careful holder gives up a little early
@@ -168,10 +175,13 @@ func (r *Run) discountMisses(h experiment.History) (total int) {
 
 // addCoverage completes the run of a plan with what only the history as a whole shows.
 func (r *Run) addCoverage(p Plan, h experiment.History) {
+	losesGrant := func(e experiment.Event) bool {
+		return e.Kind == experiment.Promoted && e.Fault != experiment.SplitBrain
+	}
 	switch {
 	case p.Servers > 0:
 		r.addDoubts(h)
-	case slices.ContainsFunc(h, func(e experiment.Event) bool { return e.Kind == experiment.Promoted && e.Fault != experiment.SplitBrain }):
+	case slices.ContainsFunc(h, losesGrant):
 		if r.discountMisses(h) == 0 {
 			r.Report.Short = append(r.Report.Short, "failovers that lost a held lock: 0, want at least 1")
 		}
