@@ -35,6 +35,7 @@ func (c *Cache[V]) findOrClaim(ctx context.Context, t task[V], f foundValue[V]) 
 			return nil, outcome[V]{retry: true}
 		}
 		if out := w.await(ctx); out.known() || w.loadsAlone() {
+			c.keepListening(t, out)
 			return nil, out
 		}
 	}

@@ -179,7 +179,9 @@ func (c *Cache[V]) findOrLoad(ctx context.Context, t task[V], f foundValue[V]) (
 	cl, out := c.findOrClaim(ctx, t, f)
 	switch {
 	case cl != nil:
-		return cl, c.loadAndStore(cl, t, f)
+		out = c.loadAndStore(cl, t, f)
+		c.keepListening(t, out)
+		return cl, out
 	case out.known():
 		return nil, out
 	case t.background: // a load without a claim is not stored, so nobody would get its value

@@ -24,7 +24,9 @@ func (c *Cache[V]) loadAndStore(cl *Claim[V], t task[V], f foundValue[V]) outcom
 	switch {
 	case err != nil && claimLost(cl.ctx):
 		cl.drop(cl.ctx)
-		return outcome[V]{retry: true}
+		// If this process's callers have given up, those of other processes may be more patient, and need a turn.
+		abandoned := !t.background && t.settings.onFenced == ReturnUncached && errors.Is(context.Cause(cl.ctx), ErrFenced)
+		return outcome[V]{retry: true, unshared: abandoned}
 	case errors.Is(err, ErrNotFound):
 		out, accepted = c.storeResult(cl, t, notFound[V](t.key, err), absence(t.settings, err))
 	case err != nil:

@@ -23,7 +23,7 @@ type outcome[V any] struct {
 	asOf seq
 	// fenced is true if the data server refused the result, because the load had lost its claim.
 	fenced bool
-	// unshared is true if the result was fenced, and could not be announced to other processes either.
+	// unshared is true if the load has lost its claim, and the waiters in other processes have got no result from it.
 	unshared bool
 	// unwritten says why an older value may still be stored. It is the error of Refresh, and other calls ignore it.
 	unwritten error

@@ -59,6 +59,8 @@ type subscriber struct {
 type topic struct {
 	confirmed chan struct{} // closed once the server has confirmed the subscription
 	listeners map[*listener]struct{}
+	// began has the moments at which this process heard of the start of loads, by their marks.
+	began map[string]seq
 }
 
 // A listener receives the Pub/Sub messages that announce the results of one key's loads.
@@ -67,8 +69,6 @@ type listener struct {
 	channel    string
 	topic      *topic
 	messages   chan message // holds the latest message that was not read
-	// began has the moments at which the listener heard of the start of loads, by their marks. subscriber.mu guards it.
-	began map[string]seq
 }
 
 func newSubscriber(client redis.UniversalClient, clk clock.Clock, order *sequence) *subscriber {
@@ -96,14 +96,14 @@ func (s *subscriber) listen(channel string) *listener {
 	defer s.mu.Unlock()
 	t := s.topics[channel]
 	if t == nil {
-		t = &topic{confirmed: make(chan struct{}), listeners: make(map[*listener]struct{})}
+		t = &topic{confirmed: make(chan struct{}), listeners: make(map[*listener]struct{}), began: make(map[string]seq)}
 		s.topics[channel] = t
 		s.changed = append(s.changed, channel)
 		if pending, requested := s.requested[channel]; requested && pending == 0 {
 			close(t.confirmed)
 		}
 	}
-	l := &listener{subscriber: s, channel: channel, topic: t, messages: make(chan message, 1), began: make(map[string]seq)}
+	l := &listener{subscriber: s, channel: channel, topic: t, messages: make(chan message, 1)}
 	t.listeners[l] = struct{}{}
 	s.start()
 	s.wakeSender()
@@ -375,26 +375,27 @@ func (s *subscriber) deliver(channel string, m message) {
 	if t == nil {
 		return
 	}
+	switch m.kind {
+	case msgBegan:
+		if len(t.began) >= maxBegan {
+			clear(t.began)
+		}
+		t.began[string(m.body)] = s.sequence.next()
+		return
+	case msgFenced:
+		m.began = t.began[markOf(m.body)]
+		delete(t.began, markOf(m.body))
+	}
 	for l := range t.listeners {
 		l.deliver(m)
 	}
 }
 
-// maxBegan limits listener.began, in which loads stay that end without a msgFenced.
+// maxBegan limits topic.began, in which loads stay that end without a msgFenced.
 const maxBegan = 64
 
 // deliver replaces the message that the listener has not read yet. The caller holds subscriber.mu.
 func (l *listener) deliver(m message) {
-	switch m.kind {
-	case msgBegan:
-		if len(l.began) >= maxBegan {
-			clear(l.began)
-		}
-		l.began[string(m.body)] = l.subscriber.sequence.next()
-		return
-	case msgFenced:
-		m.began = l.began[markOf(m.body)]
-	}
 	select {
 	case unread := <-l.messages:
 		if unread.began != 0 && m.kind == msgInvalidated { // an invalidation does not concern the calls that may use this value

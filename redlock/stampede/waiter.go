@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 )
 
@@ -140,6 +141,23 @@ func (w *waiter[V]) decode(m message) outcome[V] {
 		return outcome[V]{}
 	}
 	return foundValue[V]{absent: f.absent, entry: entry}.outcome(key)
+}
+
+// keepListeningFor is how long keepListening holds a subscription. It exceeds a cooldown.
+const keepListeningFor = 2 * DefaultPollFallback
+
+// keepListening subscribes to a key's channel for a moment if a flight's load has lost its claim. The calls that began too late
+// for that load are about to start another flight. If that flight subscribed only after it had found the lock held, it could
+// miss the msgBegan of the next load, and the calls would have to wait for a third load.
+func (c *Cache[V]) keepListening(t task[V], out outcome[V]) {
+	if !out.fenced && !out.unshared {
+		return
+	}
+	l := c.subscriber.listen(t.names.channel)
+	c.wg.Go(func() {
+		defer l.stop()
+		_ = clock.SleepOn(c.closeCtx, c.cfg.clock, keepListeningFor, nil) // returns early only on Close
+	})
 }
 
 func (w *waiter[V]) stop() {

@@ -34,14 +34,13 @@ func TestSteadyInvalidation_EveryCallGetsTheValueOfALaterLoad(t *testing.T) {
 		interval  time.Duration
 		size      int
 		refresh   bool
-		// queries is how many queries may begin during one call. With several instances, a third begins if the call starts
-		// within a round trip of the first, and its instance then subscribes too late to hear the second begin.
+		// queries is how many queries may begin during one call. Instances take turns if they cannot share a value.
 		queries int
 	}{
 		"one instance":                   {instances: 1, interval: 500 * time.Millisecond, queries: 2},
-		"five instances":                 {instances: 5, interval: 500 * time.Millisecond, queries: 3},
-		"three instances, every 50 ms":   {instances: 3, interval: 50 * time.Millisecond, queries: 3},
-		"Refresh":                        {instances: 3, interval: 500 * time.Millisecond, refresh: true, queries: 3},
+		"five instances":                 {instances: 5, interval: 500 * time.Millisecond, queries: 2},
+		"three instances, every 50 ms":   {instances: 3, interval: 50 * time.Millisecond, queries: 2},
+		"Refresh":                        {instances: 3, interval: 500 * time.Millisecond, refresh: true, queries: 2},
 		"values too large for a message": {instances: 2, interval: 500 * time.Millisecond, size: 20 << 10, queries: 4},
 	}
 	for name, tc := range tests {
@@ -50,13 +49,10 @@ func TestSteadyInvalidation_EveryCallGetsTheValueOfALaterLoad(t *testing.T) {
 				var version atomic.Int64
 				w.source.takes = time.Second
 				w.source.value = func() string { return fmt.Sprint(version.Load(), strings.Repeat(" ", tc.size)) }
-				caches, writer := w.caches(tc.instances), w.cache()
-				if tc.instances == 1 {
-					writer = caches[0]
-				}
+				caches := w.caches(tc.instances)
 				w.every(tc.interval, func() {
 					version.Add(1)
-					_ = writer.Invalidate(w.t.Context(), key) // fails only when the test ends
+					_ = caches[0].Invalidate(w.t.Context(), key) // fails only when the test ends
 				})
 				var (
 					callers sync.WaitGroup
@@ -95,6 +91,42 @@ func TestSteadyInvalidation_EveryCallGetsTheValueOfALaterLoad(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The next load may begin at once, so an instance that subscribed again only then could not tell whether that load is recent enough.
+func TestFencedLoad_InstanceKeepsListeningForTheNextLoad(t *testing.T) {
+	simulate(t, func(w *world) {
+		admin := w.client()
+		listeners := func() int64 { return admin.Publish(w.t.Context(), "rl:{"+key+"}:n", "X").Val() }
+		w.source.began = func(string) { admin.Del(w.t.Context(), claimKey(key)) }
+		w.get(w.cache(), key)
+		time.Sleep(10 * time.Millisecond)
+		soon := listeners()
+		time.Sleep(time.Second)
+		if later := listeners(); soon != 1 || later != 0 {
+			t.Errorf("%d listeners just after the load, and %d a second later; want 1 and 0", soon, later)
+		}
+	})
+}
+
+// The callers of one instance give up before each load ends, so its loads are canceled. It must not keep the lock to itself.
+func TestSteadyInvalidation_ImpatientInstanceDoesNotStarveAnother(t *testing.T) {
+	simulate(t, func(w *world) {
+		w.source.takes, w.deadline = time.Second, 3*time.Second
+		impatient, patient := w.cache(), w.cache()
+		w.every(500*time.Millisecond, func() { _ = patient.Invalidate(w.t.Context(), key) }) // fails only when the test ends
+		for i := range 2 {
+			w.every(time.Millisecond, func() {
+				ctx, cancel := context.WithTimeout(w.t.Context(), time.Duration(330+80*i)*time.Millisecond)
+				defer cancel()
+				_, _ = impatient.GetOrLoad(ctx, key, w.source.load)
+			})
+		}
+		time.Sleep(100 * time.Millisecond)
+		if got := w.get(patient, key); got != "new" {
+			t.Errorf("got %s after %d loads, want new", got, w.source.count())
+		}
+	})
 }
 
 // A load of 8 s loses its claim or its lock after a second. The result has the value of each load, which is its number.
