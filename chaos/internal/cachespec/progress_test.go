@@ -85,8 +85,9 @@ func TestSteadyInvalidation_EveryCallGetsTheValueOfALaterLoad(t *testing.T) {
 				if calls := 5 * len(costs); w.source.count() > calls {
 					t.Errorf("%d queries for %d calls, want each query to serve a call", w.source.count(), calls)
 				}
-				if got := w.stored(); got != "nothing" || w.source.most != 1 {
-					t.Errorf("%.20s is stored, and %d queries ran at once; want nothing and 1", got, w.source.most)
+				got := w.stored()
+				if most, _ := w.source.queries(); got != "nothing" || most != 1 {
+					t.Errorf("%.20s is stored, and %d queries ran at once; want nothing and 1", got, most)
 				}
 			})
 		})
@@ -206,8 +207,9 @@ func TestLoad_SurvivesLossOfClaimOrLockIfItsResultIsOfUse(t *testing.T) {
 				time.Sleep(time.Second)
 				tc.loss(w)
 				got := <-result + ", then " + w.stored()
-				if got = fmt.Sprintf("%s; %d canceled", got, w.source.canceled); got != tc.want || w.source.most != 1 {
-					t.Errorf("got %q with %d queries at once, want %q with 1", got, w.source.most, tc.want)
+				most, canceled := w.source.queries()
+				if got = fmt.Sprintf("%s; %d canceled", got, canceled); got != tc.want || most != 1 {
+					t.Errorf("got %q with %d queries at once, want %q with 1", got, most, tc.want)
 				}
 			})
 		})

@@ -36,6 +36,13 @@ func (s *source) count() int {
 	return s.loads
 }
 
+// queries returns how many queries have run at once, and how many were canceled. No caller waits for a canceled query.
+func (s *source) queries() (most, canceled int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.most, s.canceled
+}
+
 // query reads the value of some keys.
 func (s *source) query(ctx context.Context, keys ...string) (string, error) {
 	s.mu.Lock()
