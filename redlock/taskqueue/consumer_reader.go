@@ -232,6 +232,7 @@ func privateOptions(opts *redis.Options) *redis.Options {
 		DialTimeout:     opts.DialTimeout, ReadTimeout: opts.ReadTimeout, WriteTimeout: opts.WriteTimeout, PoolTimeout: opts.PoolTimeout,
 		DialerRetries: opts.DialerRetries, DialerRetryTimeout: opts.DialerRetryTimeout, DialerRetryBackoff: opts.DialerRetryBackoff,
 		ConnMaxIdleTime: opts.ConnMaxIdleTime, ConnMaxLifetime: opts.ConnMaxLifetime, ConnMaxLifetimeJitter: opts.ConnMaxLifetimeJitter,
+		ConnMaxLifetimeReapInterval: opts.ConnMaxLifetimeReapInterval, PoolFIFO: opts.PoolFIFO,
 		ReadBufferSize: opts.ReadBufferSize, WriteBufferSize: opts.WriteBufferSize, Limiter: opts.Limiter, OTelRecorder: opts.OTelRecorder,
 	}
 	if own.ReadTimeout <= 0 {
