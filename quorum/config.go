@@ -78,6 +78,8 @@ type Terms struct {
 	// MinValidity is the least time for which a new claim must still be valid when it is returned to the caller.
 	MinValidity time.Duration
 	// Timeout bounds each request to a node, measured from when the request is sent. It is at most [MaxTimeout].
+	// A node that waits for replicas may take twice as long (see [Sender]), and so may every call whose duration is stated
+	// in node timeouts. A request to store a value is still refused after one Timeout.
 	Timeout time.Duration
 	// TokenHint, if not 0, requests a fencing token and suggests its value: for example, the time in microseconds since
 	// 1970, raised above every token seen so far. MaxTTL is the longest key lifetime that any client requests; see [Op].

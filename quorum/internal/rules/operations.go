@@ -30,7 +30,7 @@ type Needs struct {
 	// Replicas means that a primary may reply only after its replicas have confirmed. Otherwise a failover could undo what the
 	// client relies on, or the reply could come from a primary that has been replaced.
 	Replicas bool
-	// Deadline means that the node must refuse the operation once the client has stopped waiting for it. Every operation that can
+	// Deadline means that the node must refuse the operation once its timeout has passed. Every operation that can
 	// store a value needs a deadline, or it could bring the value back after its release.
 	Deadline bool
 }

@@ -1,6 +1,7 @@
 package terms
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/quorumlock/quorumlock/internal/advice"
@@ -64,9 +65,12 @@ func (e *ReplicasError) Advice(declared int) string {
 // ErrNewTerm is the error of a request that was executed just when the group began a new term, as after a failover.
 var ErrNewTerm error = reply("TERM the group has begun a new term, and grants no locks until its quarantine is over")
 
-// ErrRefusedAgain is the error of a request whose batch was rejected in part, and which was too late or met a quarantine when it
-// was resent.
-var ErrRefusedAgain error = reply("TRYAGAIN the request had to be sent again, and was then too late or met a quarantine")
+// ErrNoTimeLeft is the cause of a timeout during a WAIT that has not failed: the request has spent its time behind others.
+var ErrNoTimeLeft = errors.New("no time was left to wait for a confirmation")
+
+// ErrRefusedAgain is the error of a request that may have stored its value, was resent because the server had rejected another
+// request, and was then too late or met a quarantine.
+var ErrRefusedAgain error = reply("RESENT the request had to be sent again, and was then too late or met a quarantine")
 
 // A PendingError says that a group cannot vouch for an answer, because it may have to begin a new term first.
 type PendingError struct{ Term quorum.Term }

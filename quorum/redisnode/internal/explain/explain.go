@@ -104,6 +104,9 @@ func (n *Node) onGroup(err error, d Diagnosis) Diagnosis {
 	if _, is := errors.AsType[*terms.PendingError](err); is {
 		return Diagnosis{Code: "TERM"}
 	}
+	if errors.Is(err, terms.ErrNoTimeLeft) {
+		return Diagnosis{Code: "LAG"} // without a code, the engine would take the server for down, although it has replied
+	}
 	d.Advice = strings.TrimSuffix(d.Advice, withoutGuard) // a group cannot do without the restart guard
 	return d
 }

@@ -4,8 +4,9 @@ import (
 	"context"
 	"strings"
 
-	"github.com/quorumlock/quorumlock/internal/advice"
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/internal/advice"
 )
 
 // groupRights are the permissions that a replicated group needs in addition to those of a single server.

@@ -35,6 +35,9 @@ func TestTimeout_BlamesReplicasOnlyIfTheyHadTheirTime(t *testing.T) {
 				if failure.Code == "REPLICAS" != tc.want || !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, quorum.ErrUnsent) == sent {
 					t.Errorf("sent: %v, error: %v; want a timeout that blames the replicas: %v", sent, err, tc.want)
 				}
+				if tc.blocked > slowReplicas && failure.Code == "" {
+					t.Errorf("sent: %v, error: %v; want a code, or the engine reports a server that has replied as down", sent, err)
+				}
 			}
 		})
 	}

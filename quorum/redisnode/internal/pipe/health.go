@@ -63,7 +63,7 @@ func (h *health) noteReply(b *batch, r *wire.Reply, now time.Time) {
 		if explain.RejectsEveryLock(r.Results[i].ErrorText()) {
 			h.rejectedAt = now
 		}
-	case r.Results[i].Kind() == terms.Executed && !r.Results[i].IsUnknownServer():
+	case r.Results[i].HasRun():
 		// Another client may have ended the quarantine early, which a single server reveals only by voting.
 		h.rejectedAt, h.guard.Open = time.Time{}, true
 	}

@@ -123,6 +123,7 @@ func (p *Pipe) settleBatch(l *link, b *batch, results []wire.Result, confirmed t
 		switch {
 		case again:
 			request.mayHaveRun = true
+			request.history.MayHaveStored = request.history.MayHaveStored || results[i].HasRun()
 			resend = append(resend, request)
 		case err != nil:
 			settled = append(settled, request.fail(p.failure(err)))

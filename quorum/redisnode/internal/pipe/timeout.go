@@ -187,7 +187,7 @@ func (t timeouts) describe(cause timeoutCause) error {
 	case !t.lagging && cause.replicas:
 		return fmt.Errorf("%w: %w", &terms.ReplicasError{Problem: terms.TooFewConfirmed, Want: l.term.Needed}, context.DeadlineExceeded)
 	case !t.lagging && t.blocked > slowReplicas:
-		return fmt.Errorf("no time was left to wait for a confirmation: %w", context.DeadlineExceeded)
+		return fmt.Errorf("%w: %w", terms.ErrNoTimeLeft, context.DeadlineExceeded)
 	case cause.sent:
 		return fmt.Errorf("no reply: %w", context.DeadlineExceeded)
 	case l == nil:

@@ -274,6 +274,9 @@ func (r Result) Kind() terms.Result {
 	return terms.Executed
 }
 
+// HasRun reports whether the operation may have changed its key, because the script has not refused it.
+func (r Result) HasRun() bool { return r.Kind() == terms.Executed && !r.IsUnknownServer() }
+
 // ErrorText returns the server's error, if the result's Kind is terms.Errored.
 func (r Result) ErrorText() string { return r.holder }
 

@@ -252,7 +252,7 @@ func (e *Encoder) paramsIndex(r request) int {
 // key appends the key of an operation, with the keyspace's prefix.
 func (e *Encoder) key(key string) {
 	if key == quorum.ProbeKey {
-		e.bulk(e.Keys.replicaProbeKey)
+		e.bulk(e.Keys.probeKey)
 		return
 	}
 	e.out = head(e.out, '$', len(e.Keys.LockPrefix)+len(key))

@@ -17,8 +17,8 @@ type Keyspace struct {
 	LockPrefix string
 	// MetaKey is the hash in which the scripts keep data about the node as a whole.
 	MetaKey string
-	// replicaProbeKey is the key that stands for [quorum.ProbeKey]. It is among the library's own keys, which the Redis user may access.
-	replicaProbeKey string
+	// probeKey is the key that stands for [quorum.ProbeKey]. It is among the library's own keys, which the Redis user may access.
+	probeKey string
 	// Batch returns the script that executes a batch of operations; see lua/dispatch.lua. The first call assembles it.
 	Batch func() lua.Script
 }
@@ -30,7 +30,7 @@ var PlainKeyspace = newKeyspace("")
 func newKeyspace(lockPrefix string) *Keyspace {
 	own := KeyPrefix + lockPrefix
 	batch := sync.OnceValue(func() lua.Script { return lua.Batch(own) })
-	return &Keyspace{LockPrefix: lockPrefix, MetaKey: own + "meta", replicaProbeKey: own + "probe", Batch: batch}
+	return &Keyspace{LockPrefix: lockPrefix, MetaKey: own + "meta", probeKey: own + "probe", Batch: batch}
 }
 
 // TaggedKeyspace returns the keyspace in which all keys have the given Cluster hash tag, or no tag if tag is "".
