@@ -172,7 +172,8 @@ func (m *Maintainer) Run(ctx context.Context) error {
 // from a leader function that also does other work, and that returns when Lead does.
 //
 // If the work has failed or hung for 10 seconds, Lead returns so that a healthy process can take over. It does not wait for a
-// command that hangs. Such a command ends with the client's timeout, and is rejected once a newer leader has acted.
+// command that hangs. Such a command ends with the client's timeout, and is rejected once a newer leader has acted. Unlike
+// [Maintainer.Run], Lead does nothing while another process leads, so it cannot warn about a schedule that the leader lacks.
 //
 // Errors: the error of ctx; [ErrStale] if a newer leader has acted; [leader.ErrUnhealthy], with the last error of the work;
 // [*ConfigError] if the term has no token.

@@ -120,7 +120,16 @@ func (c *activeSchedule) untilNext(now time.Time) (wait time.Duration, ok bool) 
 // machine does not matter, and a change of the server's clock is noticed with the next reply.
 type serverClock struct{ time, received time.Time }
 
-func (c serverClock) now() time.Time { return c.time.Add(time.Since(c.received)) }
+func (c serverClock) now() time.Time { return c.at(time.Now()) }
+
+// at converts a time of this machine to the server's clock.
+func (c serverClock) at(local time.Time) time.Time { return c.time.Add(local.Sub(c.received)) }
+
+// setClock sets t.clock from the time in a reply, in Unix milliseconds. That time is slightly old when the reply arrives. So t.clock
+// lags behind the server, and never requests a tick early.
+func (t *maintainerTerm) setClock(now int64) {
+	t.clock = serverClock{time: time.UnixMilli(min(now, lastSecond*1000)), received: time.Now()}
+}
 
 // clockRefreshTicks is the number of WithTick intervals after which a Maintainer reads the server's time again.
 const clockRefreshTicks = 10
@@ -160,6 +169,7 @@ func (t *maintainerTerm) syncSchedules(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	t.setClock(reply[0])
 	for i, c := range t.schedules {
 		switch discarded := reply[1+i]; {
 		case discarded < 0:
@@ -183,11 +193,15 @@ func (t *maintainerTerm) syncSchedules(ctx context.Context) error {
 }
 
 // readLastTick updates c.last from the server. If the server has no last tick, the schedule continues after the one that this process
-// knows for certain, and otherwise starts now.
+// knows for certain. If another leader may have added later ticks, it continues at the start of this term. A schedule that this process
+// has never seen on the server starts now.
 func (t *maintainerTerm) readLastTick(ctx context.Context, c *activeSchedule) error {
 	seen, known := t.memory.get(c.name), any("")
-	if seen.certain {
+	switch {
+	case seen.certain:
 		known = seen.time.UnixMilli()
+	case !seen.time.IsZero():
+		known = max(seen.time.UnixMilli(), t.clock.at(t.started).UnixMilli())
 	}
 	missing, err := t.runCron(ctx, c, "", "", known)
 	if missing && !seen.certain && !seen.time.IsZero() {
@@ -269,9 +283,7 @@ func (t *maintainerTerm) runCron(ctx context.Context, c *activeSchedule, args ..
 		return false, err
 	}
 	t.watchdog.progress()
-	// The server's time is slightly old when the reply arrives. So t.clock lags behind the server, and never requests a tick
-	// early.
-	t.clock = serverClock{time: time.UnixMilli(min(n[2], lastSecond*1000)), received: time.Now()}
+	t.setClock(n[2])
 	c.setLast(time.UnixMilli(n[1]))
 	t.memory.set(c.name, seenTick{time: c.last, certain: true})
 	if missing = n[0] == 1; missing {

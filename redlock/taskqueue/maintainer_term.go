@@ -17,6 +17,8 @@ type maintainerTerm struct {
 	cfg      maintainerConfig
 	memory   *tickMemory
 	watchdog *watchdog
+	// started is when the work of this term began, by the clock of this machine.
+	started time.Time
 	// nextTrim is when the next housekeeping is due.
 	nextTrim  time.Time
 	schedules []*activeSchedule
@@ -27,7 +29,7 @@ type maintainerTerm struct {
 
 func (m *Maintainer) newTerm(token uint64) *maintainerTerm {
 	m.memory.beginTerm()
-	t := &maintainerTerm{cfg: m.cfg, memory: m.memory, watchdog: newWatchdog()}
+	t := &maintainerTerm{cfg: m.cfg, memory: m.memory, watchdog: newWatchdog(), started: time.Now()}
 	t.promoter = promoter{fencedClient: fencedClient{m.client, m.names, token}, progress: t.watchdog.progress}
 	for _, c := range m.cfg.crons {
 		t.schedules = append(t.schedules, &activeSchedule{cronTask: c})

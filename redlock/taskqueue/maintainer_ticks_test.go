@@ -133,6 +133,33 @@ func TestCron_RestoresLostTicksOnlyIfNoOtherLeaderCanHaveAddedMore(t *testing.T)
 	}
 }
 
+// A follower is elected during an outage, and then finds the server empty. No other leader can have added a tick of its term.
+func TestCron_AddsTicksOfOwnTermAfterLossOfData(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, locks *redlocktest.Locker, c *redis.Client) {
+		var broken atomic.Bool
+		ctx, daily := t.Context(), schedule("daily", ticksAt{})
+		first := runInstance(t, locks.Locker, c, daily)
+		time.Sleep(time.Second)
+		testkit.Must(t, c.HSet(ctx, cronKey, "daily", c.Time(ctx).Val().Add(-time.Hour).UnixMilli()).Err())
+		second := runInstance(t, locks.Elsewhere(), faulty(t, c, &broken, unreachable), daily)
+		time.Sleep(6 * time.Second) // the follower reads the last tick
+		broken.Store(true)
+		first.stop()
+		time.Sleep(7500 * time.Millisecond)
+		term, _ := second.Term()
+		testkit.Must(t, c.FlushAll(ctx).Err())
+		before := c.Time(ctx).Val()
+		broken.Store(false)
+		led := time.Since(term.Started) // the next attempt follows within a second
+		time.Sleep(2 * time.Second)
+		last, err := c.HGet(ctx, cronKey, "daily").Int64()
+		earliest, latest := before.Add(-led-2*time.Second), c.Time(ctx).Val().Add(-led)
+		if got := time.UnixMilli(last); err != nil || got.Before(earliest) || got.After(latest) {
+			t.Errorf("the schedule continues after %v (%v), want the start of the term, between %v and %v", got, err, earliest, latest)
+		}
+	})
+}
+
 func TestCron_LogsDroppedTicks(t *testing.T) {
 	const late = "beyond the limit of WithCatchUp"
 	for name, tc := range map[string]struct {
