@@ -56,6 +56,8 @@ func (c *Column) Register(ctx context.Context, s Session, key any, token uint64)
 	if err := errors.Join(validateContext(ctx), validateToken(token)); err != nil {
 		return err
 	}
+	// A plain SELECT could find out without a gap lock that the row is missing. But in MySQL it would also fix the transaction's
+	// snapshot before the row is locked, and the caller could then read data that the previous holder has changed since.
 	at := c.cell(key)
 	got, err := at.present(ctx, s, token)
 	switch {
@@ -67,7 +69,7 @@ func (c *Column) Register(ctx context.Context, s Session, key any, token uint64)
 	return nil
 }
 
-// Update sets columns of the row with that key, and its token, if the token is admitted. This is a single statement, so
+// Update sets columns of the row with that key, and its token, if the token is admitted. One statement checks and writes, so
 // no other holder can write in between. The error wraps sql.ErrNoRows if there is no such row.
 func (c *Column) Update(ctx context.Context, s Session, key any, token uint64, values Values) error {
 	if err := errors.Join(validateContext(ctx), validateToken(token)); err != nil {

@@ -82,6 +82,9 @@ func (witness) close()                  {}
 // DieOfInterrupt does nothing, because signals do not kill processes on this system.
 func DieOfInterrupt() {}
 
+// ReleaseStderr closes standard error.
+func ReleaseStderr() { _ = os.Stderr.Close() }
+
 // releasePipes closes standard input and output. This system passes no other pipes to a process.
 func releasePipes() (found bool) {
 	_, _ = os.Stdin.Close(), os.Stdout.Close()

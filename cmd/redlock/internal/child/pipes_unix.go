@@ -11,10 +11,16 @@ import (
 )
 
 // releaseStreams redirects standard input and output to /dev/null, because other processes of a pipeline may wait for them to close.
-func releaseStreams() {
+func releaseStreams() { redirectToNull(syscall.Stdin, syscall.Stdout) }
+
+// ReleaseStderr redirects standard error to /dev/null.
+func ReleaseStderr() { redirectToNull(syscall.Stderr) }
+
+func redirectToNull(fds ...int) {
 	if null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0); err == nil {
-		_ = unix.Dup2(int(null.Fd()), 0) // cannot fail on open descriptors
-		_ = unix.Dup2(int(null.Fd()), 1)
+		for _, fd := range fds {
+			_ = unix.Dup2(int(null.Fd()), fd) // cannot fail on open descriptors
+		}
 		_ = null.Close()
 	}
 }

@@ -124,7 +124,7 @@ func (s *Signals) Drain() {
 }
 
 // ReleasePipes closes redlock's standard input and output, and the other pipes that it has inherited, so that the processes at their
-// other ends need not wait for redlock. Standard error stays open for redlock's own messages.
+// other ends need not wait for redlock. Standard error stays open; see [ReleaseStderr].
 func (s *Signals) ReleasePipes() {
 	if releasePipes() && s.tty.exists() { // the witness has inherited them too
 		s.witness.close()

@@ -107,6 +107,22 @@ func TestRun_ClosesPipesDuringHold(t *testing.T) {
 	p.awaitEvent("holding")
 }
 
+// The shell gives redlock one pipe for both streams, as in "2>&1 | mail".
+func TestRun_ClosesMergedOutputDuringHold(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	p := f.startBy(t, []string{"sh", "-c", `exec "$0" "$@" 2>&1`},
+		"run", "--json", "--wait", "1m", "--ttl", "20s", "--min-hold", "1h", t.Name(), "--", "sh", "-c", "echo err >&2")
+	testkit.Eventually(t, "standard error is closed", func() bool {
+		target, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/2", p.cmd.Process.Pid))
+		return target == os.DevNull
+	})
+	if got := string(must(io.ReadAll(p.stdout))); !strings.Contains(got, "\nerr\n") || !strings.Contains(got, `"holding"`) {
+		t.Errorf("read %q, want the command's output, and the message that the hold has begun", got)
+	}
+	f.checkHeld(t)
+}
+
 func TestRun_ReportsHolderBesideDeadNode(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)

@@ -20,11 +20,7 @@ func awaitMinHold(env *cli.Env, locker *redlock.Locker, signals *child.Signals, 
 	if len(locker.Leases()) == 0 {
 		return
 	}
-	if env.Stdout == io.Writer(os.Stdout) {
-		signals.ReleasePipes()
-	}
-	signals.Drain()
-	log.holding(signals.Terminating)
+	beginHold(env, signals, log)
 	for tolerated := max(signals.Requests(), 1); ; {
 		answered := signals.Terminating
 		var ended error
@@ -42,4 +38,27 @@ func awaitMinHold(env *cli.Env, locker *redlock.Locker, signals *child.Signals, 
 			log.holding(true)
 		}
 	}
+}
+
+// beginHold reports the hold, and closes the pipes that the command has finished with. Standard error stays open for redlock's own
+// messages, unless it would keep the pipe of standard output open, as in "2>&1 | mail".
+func beginHold(env *cli.Env, signals *child.Signals, log *runLog) {
+	merged := false
+	if env.Stdout == io.Writer(os.Stdout) {
+		merged = isSamePipe(os.Stdout, os.Stderr)
+		signals.ReleasePipes()
+	}
+	signals.Drain()
+	log.holding(signals.Terminating)
+	if merged {
+		log.flush()
+		child.ReleaseStderr()
+	}
+}
+
+// isSamePipe reports whether a and b are one pipe. It is false for a socket, such as that of systemd's journal.
+func isSamePipe(a, b *os.File) bool {
+	first, firstErr := a.Stat()
+	second, secondErr := b.Stat()
+	return firstErr == nil && secondErr == nil && first.Mode()&os.ModeNamedPipe != 0 && os.SameFile(first, second)
 }
