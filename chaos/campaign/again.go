@@ -55,9 +55,9 @@ func judgeAgain(p Plan, old Run, history func(scenario string) (io.ReadCloser, e
 	}
 	run := newRun(s, report, h)
 	run.Err, run.Faults, run.Output = old.Err, old.Faults, old.Output
-	run.addCoverage(p, h)
+	run.addCoverage(p, s, h)
 	run.AddChecks(checks)
-	run.Doubt = cmp.Or(run.Doubt, p.whyTooFewEvents(run, h))
+	run.Doubt = cmp.Or(run.Doubt, p.whyTooFewEvents(s, run, h))
 	for _, line := range old.Report.Short {
 		if strings.HasPrefix(line, tooFewVictims) {
 			run.Report.Short = append(run.Report.Short, line)

@@ -174,13 +174,13 @@ func (r *Run) discountMisses(h experiment.History) (total int) {
 }
 
 // addCoverage completes the run of a plan with what only the history as a whole shows.
-func (r *Run) addCoverage(p Plan, h experiment.History) {
+func (r *Run) addCoverage(p Plan, s experiment.Scenario, h experiment.History) {
 	losesGrant := func(e experiment.Event) bool {
 		return e.Kind == experiment.Promoted && e.Fault != experiment.SplitBrain
 	}
 	switch {
 	case p.Servers > 0:
-		r.addDoubts(h)
+		r.addDoubts(h, s.Load.TTL)
 	case slices.ContainsFunc(h, losesGrant):
 		if r.discountMisses(h) == 0 {
 			r.Report.Short = append(r.Report.Short, "failovers that lost a held lock: 0, want at least 1")

@@ -56,7 +56,7 @@ func Play(ctx context.Context, p Plan, scenarios []experiment.Scenario, stage St
 			errs = append(errs, fmt.Errorf("campaign: scenario %s: %w", s.Name, err))
 			fallthrough
 		default:
-			results.Err = p.whyTooFewEvents(run, h)
+			results.Err = p.whyTooFewEvents(s, run, h)
 			run.Doubt = cmp.Or(results.Err, run.Doubt)
 		}
 		results.Runs = append(results.Runs, run)
@@ -76,7 +76,7 @@ func Play(ctx context.Context, p Plan, scenarios []experiment.Scenario, stage St
 const interrupted = "interrupted"
 
 // whyTooFewEvents returns why external programs logged too little to be checked, or "" if they logged enough.
-func (p Plan) whyTooFewEvents(run Run, h experiment.History) string {
+func (p Plan) whyTooFewEvents(s experiment.Scenario, run Run, h experiment.History) string {
 	switch {
 	case p.Servers <= 0 || run.Err == interrupted:
 		return ""
@@ -86,7 +86,7 @@ func (p Plan) whyTooFewEvents(run Run, h experiment.History) string {
 		return "the scenario failed before a client acquired a lock"
 	}
 	return `no client logged a "granted" event: either the program got no lock, or it does not print and flush the events of ` +
-		"chaos/histories.md to standard output" + maxTTLAdvice(h, run.TTL)
+		"chaos/histories.md to standard output" + maxTTLAdvice(h, s.Load.TTL)
 }
 
 // play runs one scenario.
@@ -112,7 +112,7 @@ func (stage Stage) play(ctx context.Context, p Plan, s experiment.Scenario, w *w
 	if err != nil {
 		run.Err = err.Error()
 	}
-	run.addCoverage(p, h)
+	run.addCoverage(p, s, h)
 	if programs, ok := cluster.(interface{ OutputTail() []string }); ok && stalled(h) {
 		run.Output = programs.OutputTail()
 	}

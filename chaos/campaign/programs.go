@@ -83,7 +83,7 @@ func endangersHolder(f experiment.Fault, nodes int) bool {
 
 // addDoubts adds to the run of a program what its invariants do not report: suspected violations, faults that show nothing,
 // and a program that does not recover.
-func (r *Run) addDoubts(h experiment.History) {
+func (r *Run) addDoubts(h experiment.History, ttl time.Duration) {
 	hits := r.discountMisses(h)
 	r.Assumed = trace.Assumptions(h, trace.DefaultClockError)
 	if r.Err != "" || slices.ContainsFunc(r.Report.Verdicts, func(v judge.Verdict) bool { return !v.OK() && !strings.HasPrefix(v.About, CheckPrefix) }) {
@@ -92,7 +92,7 @@ func (r *Run) addDoubts(h experiment.History) {
 	if suspicion := trace.Doubt(h, trace.DefaultClockError); suspicion != "" {
 		r.Doubt, r.Picture.Suspected = suspicion, suspected(h, trace.DefaultClockError)
 	} else if why := r.whyUntested(h, hits); why != "" {
-		r.Doubt = why + maxTTLAdvice(h, r.TTL)
+		r.Doubt = why + maxTTLAdvice(h, ttl)
 	}
 }
 

@@ -47,7 +47,7 @@ func programRun(t *testing.T, scenario string, more ...experiment.Event) Run {
 	s.Schedule, s.Least.Acquired = nil, 1
 	h := experiment.MergeHistories(leaseEvents("c1", 1, 6, experiment.ReleaseInvoked), more)
 	run := newRun(s, judge.Judge(s, h), h)
-	run.addDoubts(h)
+	run.addDoubts(h, s.Load.TTL)
 	return run
 }
 

@@ -23,8 +23,8 @@ type Progress struct {
 	// Phase is "starting" until the servers are ready, then "faults", then "recovery" while the clients work on healthy
 	// servers, and finally "checking".
 	Phase string
-	// Left estimates the time until the end of the scenario, and AllLeft until the end of the last scenario.
-	Left, AllLeft time.Duration
+	// Left estimates the time until the end of the last scenario.
+	Left time.Duration
 	// Acquired, Lost and Faults are the numbers of acquired leases, lost leases and faults so far. A fault with several
 	// targets counts once.
 	Acquired, Lost, Faults int
@@ -152,15 +152,14 @@ func (w *watch) reportProgress(run *Run) {
 	w.mu.Lock()
 	p, phase, inPhase := w.progress, w.phase, time.Since(w.phaseBegan)
 	w.mu.Unlock()
-	p.Since, p.Phase, p.Run = time.Since(w.start), progressPhases[phase], run
+	p.Since, p.Phase, p.Left, p.Run = time.Since(w.start), progressPhases[phase], w.later, run
 	if run == nil {
-		p.Left = max(w.lengths[phase]-inPhase, 0)
+		p.Left += max(w.lengths[phase]-inPhase, 0)
 		for _, length := range w.lengths[phase+1:] {
 			p.Left += length
 		}
 	} else {
 		p.Faults = len(run.Picture.Bands)
 	}
-	p.AllLeft = p.Left + w.later
 	w.report(p)
 }

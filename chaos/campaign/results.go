@@ -44,8 +44,6 @@ type Run struct {
 	About    string       `json:"about"`
 	Err      string       `json:"err,omitempty"` // why the scenario could not be played as described
 	Report   judge.Report `json:"report"`
-	// TTL is the TTL of the scenario's locks.
-	TTL time.Duration `json:"ttl,omitempty"`
 	// OnlyAvailability is true if no fault of the scenario is designed to give the lock of a client program two holders.
 	OnlyAvailability bool `json:"only_availability,omitempty"`
 	// Output has a heading and the last lines that a client program printed, if it got no lock at all or none after the faults.
@@ -76,7 +74,7 @@ func newRun(s experiment.Scenario, report judge.Report, h experiment.History) Ru
 		others = append(others, experiment.ClientName(client))
 	}
 	r := Run{Scenario: s.Name, About: s.About, Report: report, Picture: newPicture(s, nodes, others, h)}
-	r.TTL, r.OnlyAvailability = s.Load.TTL, strings.HasSuffix(s.About, onlyAvailability)
+	r.OnlyAvailability = strings.HasSuffix(s.About, onlyAvailability)
 	r.Report.Short = append(r.Report.Short, missing(s, r.Picture.Bands)...)
 	if !slices.ContainsFunc(h, func(e experiment.Event) bool { return e.Kind == experiment.Looked }) {
 		r.Report.Verdicts = slices.DeleteFunc(r.Report.Verdicts, needsEnd)
@@ -123,9 +121,6 @@ func (r Run) Failed() bool {
 	return slices.ContainsFunc(r.Report.Verdicts, func(v judge.Verdict) bool { return !v.MustBreak && !v.OK() }) ||
 		r.Err == "" && r.Doubt == "" && !r.OK()
 }
-
-// Interrupted reports whether the run was cut short because its context was canceled.
-func (r Run) Interrupted() bool { return r.Err == interrupted }
 
 // AddChecks adds the verdicts of additional checks, such as those of [Stage].Check. A check that could not run is a Doubt.
 func (r *Run) AddChecks(verdicts []judge.Verdict) {

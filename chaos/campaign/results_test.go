@@ -415,7 +415,7 @@ func TestProgress_NamesPhaseAndTimeLeft(t *testing.T) {
 		}
 		for since, want := range map[time.Duration]string{3 * time.Second: "faults", 5 * time.Second: "recovery"} {
 			p := at[since]
-			if left := ms(9500) - since; p.Phase != want || (p.Left-left).Abs() > ms(400) || p.AllLeft-p.Left != ms(10500) || p.Faults != 1 {
+			if left := ms(20000) - since; p.Phase != want || (p.Left-left).Abs() > ms(400) || p.Faults != 1 {
 				t.Errorf("after %v: %+v, want the phase %s with %v left, and one fault", since, p, want, left)
 			}
 		}

@@ -117,6 +117,7 @@ func TestAttack_HistoryFlagChecksServiceLockLogForViolations(t *testing.T) {
 	long := line(-time.Hour, "former worker", "granted") + line(-time.Hour, "former worker", "released") + line(-time.Minute, "worker 1", "granted")
 	now := line(time.Second, "worker 2", "granted") + line(2*time.Second, "worker 1", "released") + line(3*time.Second, "worker 2", "released")
 	folder := t.TempDir()
+	// A loss that is logged as the pause ends is no evidence. So the late loss is far from the attack, however slowly that starts.
 	for name, tc := range map[string]struct {
 		history string
 		code    int
@@ -126,7 +127,7 @@ func TestAttack_HistoryFlagChecksServiceLockLogForViolations(t *testing.T) {
 		"held once":                   {long + line(0, "worker 1", "valid"), 0, "ok: mutual-exclusion"},
 		"a line that is wrong":        {long + line(0, "worker 1", "valid") + `{"event":"valid"` + "\n", exitFailed, "cannot tell: 1 line invalid or ambiguous"},
 		"no tokens":                   {long + line(0, "worker 1", "valid"), 0, "not checked: token-order"},
-		"a loss noticed late":         {line(0, "worker 1", "granted") + line(0, "worker 1", "valid") + line(time.Second, "worker 2", "granted") + line(2*time.Second, "worker 1", "lost"), exitFailed, "cannot tell: mutual-exclusion"},
+		"a loss noticed late":         {line(0, "worker 1", "granted") + line(0, "worker 1", "valid") + line(time.Second, "worker 2", "granted") + line(time.Hour, "worker 1", "lost"), exitFailed, "cannot tell: mutual-exclusion"},
 		"nothing but grants":          {line(0, "worker 1", "granted") + line(0, "worker 2", "granted"), exitFailed, "how long a lock was held"},
 		"releases only long ago":      {line(-time.Hour, "worker 2", "granted") + line(-time.Hour, "worker 2", "released") + line(0, "worker 1", "granted") + line(0, "worker 2", "granted"), exitFailed, "how long a lock was held"},
 		"no events during the attack": {line(-time.Hour, "former worker", "granted"), exitFailed, "during the attack"},

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -154,6 +153,7 @@ func (r *runner) printProblems(run campaign.Run, told string) {
 	if run.Doubt != "" && run.Doubt != told {
 		r.say(fmt.Sprintf("CANNOT TELL %s: %s", run.Scenario, run.Doubt))
 	}
+	cutShort := run.Err != "" && strings.HasPrefix(told, run.Err) // by an interruption, which is reported once
 	indent := ""
 	for _, line := range run.Output {
 		r.say(indent + line)
@@ -163,11 +163,11 @@ func (r *runner) printProblems(run campaign.Run, told string) {
 		switch {
 		case i > 0 || run.Err == "":
 			r.say("VIOLATION " + line)
-		case !run.Interrupted(): // the harness or the program failed, which says nothing about the lock
+		case !cutShort: // the harness or the program failed, which says nothing about the lock
 			r.say("ERROR " + line)
 		}
 	}
-	if run.Interrupted() {
+	if cutShort {
 		return
 	}
 	for _, missed := range run.Missed {
@@ -212,10 +212,7 @@ func (r *runner) progress(p campaign.Progress) {
 		}
 		return
 	}
-	text := fmt.Sprintf("%s %-8s %3.0fs left", scenario, p.Phase, p.Left.Seconds())
-	if p.Number < p.Count {
-		text += fmt.Sprintf(", %.0fm in all", math.Ceil(p.AllLeft.Minutes()))
-	}
+	text := fmt.Sprintf("%s %-8s %6v left", scenario, p.Phase, p.Left.Round(time.Second))
 	if r.live {
 		_, _ = fmt.Fprintf(r.stdout, "%s%s %5d acquired %2d faults", clearLine, text, p.Acquired, p.Faults)
 	} else if p.Phase != r.phase {

@@ -107,8 +107,9 @@ func (b bench) reaches(t *testing.T, c cell, length string, seed int) bool {
 }
 
 // shortTable has the cells of the short form: each broken program in its own scenario, and the correct one beside it.
+// sentinel is missing because a short run has only one failover, whose takeover may come after the end of the lost job.
 var shortTable = []string{
-	"setnx/wipe", "setnx/failover", "setnx/sentinel", "renewal/cut-holder", "unfenced/stop-client", "fenced/cut-holder", "fenced/stop-client",
+	"setnx/wipe", "setnx/failover", "renewal/cut-holder", "unfenced/stop-client", "fenced/cut-holder", "fenced/stop-client",
 }
 
 // attempts is how often the short form may run a case. A short run has only one or two faults, and each can miss its moment.
