@@ -39,7 +39,8 @@ type lease struct {
 	identified, guessed bool
 	// reported is true once a finding names the lease as the later one.
 	reported bool
-	// delayed is true if the grant was logged as an injected pause ended.
+	// delayed is true if the grant was logged as an injected pause of its client ended. If a pause does not name its client,
+	// only a loss shows that: otherwise the grant may well be that of the paused client's successor.
 	delayed bool
 }
 
@@ -97,7 +98,7 @@ func (g *ledger) grant(e *experiment.Event) {
 	l := &lease{
 		id: e.ID(), lock: g.lock(e.Name), place: e.Data, token: e.Token, asked: e.At, granted: e.At, gaps: noGaps,
 		shared: e.Shared, permits: int32(max(e.Count, 1)), identified: e.Value != "",
-		last: e.At, step: e.At, delayed: g.pauses.delayed(e.Client, 0, e.At),
+		last: e.At, step: e.At, delayed: g.pauses.names(e.Client) && g.pauses.delayed(e.Client, 0, e.At),
 	}
 	if at, known := g.asked[l.id]; known {
 		l.asked = at
@@ -155,7 +156,7 @@ func (l *lease) lose(e *experiment.Event, pauses pauses) {
 	if l.ended = true; e.Err != "" { // the harness has killed the client
 		return
 	}
-	l.lost = e.At
+	l.lost, l.delayed = e.At, pauses.delayed(l.id.Client, 0, l.granted)
 	if p := pauses.between(l.id.Client, l.last, e.At); p != nil {
 		l.lost = p.from
 	}

@@ -29,6 +29,11 @@ func pausesOf(h experiment.History) pauses {
 	})
 }
 
+// names reports whether a pause is known to have hit the client.
+func (list pauses) names(client string) bool {
+	return slices.ContainsFunc(list, func(p injection) bool { return p.client == client })
+}
+
 // between returns a pause of the client between two of its lines, or nil. A pause is recorded a little before and after its
 // effect, so only its middle is certain. A pause of an unknown client counts if the second line comes as the pause ends.
 func (list pauses) between(client string, first, second time.Duration) *injection {

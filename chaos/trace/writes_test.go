@@ -78,6 +78,20 @@ func TestInvariants_InjectedPauseIsNoEvidence(t *testing.T) {
 	}
 }
 
+// An attack pauses an unknown client from 2 s to 6 s. b acquires the lock near the end of the pause, and logs nothing more.
+func TestInvariants_GrantDuringAttackStillConvictsPausedHolder(t *testing.T) {
+	pause := experiment.History{
+		{At: 2 * time.Second, Kind: experiment.FaultBegan, Fault: experiment.Pause, Node: "pid:4711"},
+		{At: 6 * time.Second, Kind: experiment.FaultEnded, Fault: experiment.Pause, Node: "pid:4711"},
+	}
+	for _, late := range []string{"6.1 a released", "6.1 a written applied_at=6.05", "6.1 a written, 6.2 a written"} {
+		h := experiment.MergeHistories(read(t, 0, jsonLines("0.0 b note, 1.5 a granted, 5.5 b granted, "+late)).History, pause)
+		if !slices.ContainsFunc(trace.Invariants(0), func(i experiment.Invariant) bool { return len(i.Check(h)) > 0 }) {
+			t.Errorf("%s: no violation, want one", late)
+		}
+	}
+}
+
 // A log shipper may send a block of lines again. That is not a clock that was set back.
 func TestVerdict_IgnoresRepeatedBlockOfLines(t *testing.T) {
 	rows := []string{
