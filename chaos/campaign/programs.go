@@ -91,16 +91,16 @@ func (r *Run) addDoubts(h experiment.History, ttl time.Duration) {
 	}
 	if suspicion := trace.Doubt(h, trace.DefaultClockError); suspicion != "" {
 		r.Doubt, r.Picture.Suspected = suspicion, suspected(h, trace.DefaultClockError)
-	} else if why := r.whyUntested(h, hits); why != "" {
+	} else if why := r.whyUntested(h, hits, ttl); why != "" {
 		r.Doubt = why + maxTTLAdvice(h, ttl)
 	}
 }
 
 // whyUntested returns why a run without violations does not clear the program, or "". hits is the number of faults that count.
-func (r *Run) whyUntested(h experiment.History, hits int) string {
+func (r *Run) whyUntested(h experiment.History, hits int, ttl time.Duration) string {
 	switch {
-	case stalled(h):
-		return "no client held a lock after the last fault"
+	case stalled(h, ttl):
+		return "no client got a lock after the last fault"
 	case hits == 0 && len(r.Report.Least.Faults) > 0:
 		return "no fault put a held lock at risk: make the program lock on the servers in REDIS_URL or CHAOS_SERVERS with the TTL " +
 			"in CHAOS_TTL_MS, hold each lock for longer, or raise --for"
@@ -110,19 +110,23 @@ func (r *Run) whyUntested(h experiment.History, hits int) string {
 	return ""
 }
 
-// stalled reports whether the run was completed, and no program held a lock after its last fault. That is no violation: a
-// correct lock may refuse grants for a long time, or a busy machine may make its requests time out.
-func stalled(h experiment.History) bool {
-	completed := false
-	for _, e := range slices.Backward(h) {
-		if completed = completed || e.Kind == experiment.Ended; e.Held {
-			return false
-		}
-		if e.Kind == experiment.FaultEnded {
-			break
+// stalled reports whether the run was completed, and no program got a lock after its last fault. A lease from before counts only
+// if it lasts for another TTL, which takes a renewal. A stall is no violation: a correct lock may refuse grants for a long
+// time, or a busy machine may make its requests time out.
+func stalled(h experiment.History, ttl time.Duration) bool {
+	var lastFault time.Duration
+	completed, recovered := false, false
+	for _, e := range h {
+		switch {
+		case e.Kind == experiment.FaultEnded:
+			lastFault, recovered = e.At, false
+		case e.Kind == experiment.Ended:
+			completed = true
+		case e.Kind == experiment.Acquired, e.Held && e.At > lastFault+ttl:
+			recovered = true
 		}
 	}
-	return completed
+	return completed && !recovered
 }
 
 // maxTTLAdvice returns the end of a sentence that says what to set, if the servers show that the program uses this project's

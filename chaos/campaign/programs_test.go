@@ -172,3 +172,22 @@ func TestExternalPrograms_CutHolderCutsEveryServer(t *testing.T) {
 		}
 	}
 }
+
+// The server is wiped at 7 s, and the TTL is 2 s.
+func TestExternalPrograms_FinishingAnEarlierJobIsNoRecovery(t *testing.T) {
+	for name, tc := range map[string]struct {
+		from, to  int
+		recovered bool
+	}{
+		"a job from before the fault": {6, 8, false},
+		"a job that outlasts the TTL": {6, 10, true},
+		"a new job":                   {8, 9, true},
+	} {
+		run := programRun(t, "wipe", slices.Concat(
+			faultEvents(experiment.Wipe, "", "n1", 7, 7), leaseEvents("c2", tc.from, tc.to, experiment.ReleaseInvoked),
+			experiment.History{{At: 15 * time.Second, Kind: experiment.Ended}})...)
+		if strings.Contains(run.Doubt, "after the last fault") == tc.recovered {
+			t.Errorf("%s: the doubt is %q, want a recovery: %t", name, run.Doubt, tc.recovered)
+		}
+	}
+}

@@ -171,7 +171,7 @@ func (b bench) advisesOnMaxTTL(t *testing.T) {
 	eventually(t, func(int) bool {
 		code, out := b.run(t, "--client", b.client(t, "defaults"), "--scenario", "kill-wiped", "--for", "9s")
 		t.Log(out)
-		return code == exitFailed && strings.Contains(out, "CANNOT TELL kill-wiped: no client held a lock after the last fault") &&
+		return code == exitFailed && strings.Contains(out, "CANNOT TELL kill-wiped: no client got a lock after the last fault") &&
 			strings.Contains(out, "redlock.WithMaxTTL(ttl)")
 	})
 }
