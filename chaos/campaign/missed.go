@@ -131,6 +131,16 @@ func (f interval) testsGuard(lost, held []holding) bool {
 // takeover is how long after a promotion or a restart a lost lock must still be held, so that another client has time to acquire it.
 const takeover = 500 * time.Millisecond
 
+// takenOver returns when other clients could acquire the locks that were lost at the given time. That is not before the next grant,
+// which shows that they have found the new primary, unless they got none for a TTL, as in a quarantine.
+func takenOver(loss time.Duration, held []holding) time.Duration {
+	next := slices.IndexFunc(held, func(l holding) bool { return l.from > loss })
+	if next >= 0 && held[next].from < loss+held[next].ttl*9/10 {
+		return max(loss+takeover, held[next].from)
+	}
+	return loss + takeover
+}
+
 // atRisk reports whether a lost lock was held until the given time, or was granted again while it was held.
 func (l holding) atRisk(until time.Duration, held []holding) bool {
 	return l.to >= until || slices.ContainsFunc(held, func(next holding) bool { return next.lock == l.lock && l.from < next.from && next.from < l.to })
@@ -139,12 +149,13 @@ func (l holding) atRisk(until time.Duration, held []holding) bool {
 // losesGrant reports whether the promotion, or the return of a failback, has lost a lock that was still held. It also returns
 // true if the lock waits for replicas and has granted nothing that could be lost, because that is a correct way to survive.
 func (f interval) losesGrant(promotion *experiment.Event, held []holding) bool {
-	margin, waits := takeover, promotion.Count > 0
-	if waits {
-		margin = 0 // such a lock does not depend on being slow to take over
-	}
+	waits := promotion.Count > 0
 	lost := func(from, to time.Duration) bool {
-		return slices.ContainsFunc(held, func(l holding) bool { return from <= l.from && l.from <= to && l.atRisk(to+margin, held) })
+		until := to // a lock that waits does not depend on being slow to take over
+		if !waits {
+			until = takenOver(to, held)
+		}
+		return slices.ContainsFunc(held, func(l holding) bool { return from <= l.from && l.from <= to && l.atRisk(until, held) })
 	}
 	stall := promotion.At - promotion.Remaining
 	granted := slices.ContainsFunc(held, func(l holding) bool { return stall+replicationLag <= l.from && l.from <= promotion.At })

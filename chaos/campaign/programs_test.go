@@ -119,6 +119,8 @@ func TestExternalPrograms_LeaseLossLoggedAfterNextGrantIsInconclusive(t *testing
 }
 
 func TestExternalPrograms_FailoverCountsOnlyIfItLosesHeldLock(t *testing.T) {
+	slow := leaseEvents("c4", 12, 13, experiment.ReleaseInvoked)
+	slow[1].Remaining = sentinelTTL
 	for name, tc := range map[string]struct {
 		lease  experiment.History
 		waits  int
@@ -128,6 +130,7 @@ func TestExternalPrograms_FailoverCountsOnlyIfItLosesHeldLock(t *testing.T) {
 		"a grant that the replica has":        {leaseEvents("c2", 6, 11, experiment.ReleaseInvoked), 0, false},
 		"a release before the promotion":      {leaseEvents("c2", 8, 9, experiment.ReleaseInvoked), 0, false},
 		"a release as the promotion happens":  {leaseEvents("c2", 8, 10, experiment.ReleaseInvoked), 0, false},
+		"a release before the first takeover": {append(slow, leaseEvents("c2", 8, 11, experiment.ReleaseInvoked)...), 0, false},
 		"no grant":                            {nil, 0, false},
 		"no grant, because the lock has WAIT": {nil, 1, true},
 	} {

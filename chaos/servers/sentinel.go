@@ -157,13 +157,17 @@ func cutOff(ctx context.Context, replica topology.Admin) error {
 	return errors.Join(replica.Do(ctx, "CONFIG", "SET", "masterauth", "cut-off"), replica.Do(ctx, "CLIENT", "KILL", "TYPE", "master"))
 }
 
-// awaitPromotion tells the first Sentinel to fail over, and returns once any Sentinel names the replica as the primary.
+// awaitPromotion tells the last Sentinel to fail over, and returns once any Sentinel names the replica as the primary.
+//
+// The Sentinel that leads a failover lists the old primary for another second or more, until the other replica has followed.
+// Many clients, such as redis-py, ask only the first Sentinel, and would find the new primary too late if that one led.
 func (g *group) awaitPromotion(ctx context.Context, replica topology.Admin) error {
 	var refusal error
+	leader := len(g.sentinels) - 1
 	err := g.awaitReports(ctx, "a promotion", func(reports []sentinelReport) bool {
 		promoted := slices.ContainsFunc(reports, func(r sentinelReport) bool { return r.names(replica) })
-		if !promoted && reports[0].idle() { // it refuses until it has heard from a restarted replica
-			refusal = tellServer(ctx, g.sentinels[0], "SENTINEL", "FAILOVER", experiment.MasterName)
+		if !promoted && reports[leader].idle() { // it refuses until it has heard from a restarted replica
+			refusal = tellServer(ctx, g.sentinels[leader], "SENTINEL", "FAILOVER", experiment.MasterName)
 		}
 		return promoted
 	})
