@@ -35,7 +35,7 @@ func TestProvePage_RendersEveryLineInBrowser(t *testing.T) {
 			t.Errorf("figure %s: the line of %s is %d pixels wide and %d high, want at least 50 in one direction and a height of at most 1000", size[1], size[2], width, height)
 		}
 	}
-	if want := 20 + len(Faults)*len(Operations); len(figures) != want {
+	if want := 21 + len(Faults)*len(Operations); len(figures) != want {
 		t.Errorf("lines were drawn in %d figures, want %d", len(figures), want)
 	}
 	t.Logf("%d lines in %d figures", len(sizes), len(figures))
