@@ -12,7 +12,7 @@ require (
 	github.com/go-redsync/redsync/v4 v4.18.0
 	github.com/hashicorp/vault/sdk v0.25.1
 	github.com/hibiken/asynq v0.26.0
-	github.com/quorumlock/quorumlock v0.0.0-20261229080644-e8bb8ccd0235
+	github.com/quorumlock/quorumlock v0.0.0-20261229114606-ba28426656dd
 	github.com/redis/go-redis/v9 v9.24.1
 	github.com/redis/rueidis v1.0.79
 	github.com/viccon/sturdyc v1.1.5
