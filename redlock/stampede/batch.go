@@ -46,7 +46,7 @@ func (b *batch[V]) loadKey(ctx context.Context, l *Load) (V, error) {
 		case r := <-m.done:
 			return r.value, r.err
 		case <-yielded:
-			l.yield()
+			(*l.yield)()
 			yielded = nil
 		case <-ctx.Done():
 			var none V

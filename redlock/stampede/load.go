@@ -36,7 +36,7 @@ type Load struct {
 
 	ttl, stale *time.Duration
 	noStore    bool
-	yield      func() // see Cache.yield
+	yield      *func() // see Cache.yield; a pointer, so that a Load can be compared
 }
 
 // SetTTL sets how long this value is fresh. It overrides [WithTTL]. If fresh is negative or under a millisecond, as for an

@@ -12,7 +12,7 @@ import (
 // releases the claim.
 func (c *Cache[V]) loadAndStore(cl *Claim[V], t task[V], f foundValue[V]) outcome[V] {
 	began := c.beginLoad(t.flight)
-	l := &Load{Key: t.key, Token: cl.Token(), Stale: f.freshness != missing, yield: func() { c.yield(t.flight, cl) }}
+	l := &Load{Key: t.key, Token: cl.Token(), Stale: f.freshness != missing, yield: new(func() { c.yield(t.flight, cl) })}
 	cl.began = c.cfg.clock.Now()
 	v, err := c.load(cl.ctx, t, l)
 	ended := c.sequence.next()
@@ -114,7 +114,7 @@ func (c *Cache[V]) loadWithoutClaim(ctx context.Context, t task[V]) outcome[V] {
 	}
 	ctx, cancel := c.detach(ctx, t.settings.loadTimeout)
 	defer cancel(nil)
-	v, err := c.load(ctx, t, &Load{Key: t.key, yield: func() { c.yield(t.flight, nil) }})
+	v, err := c.load(ctx, t, &Load{Key: t.key, yield: new(func() { c.yield(t.flight, nil) })})
 	out := outcome[V]{entry: Entry[V]{Value: v, Source: Loaded}}
 	switch {
 	case err == nil:
