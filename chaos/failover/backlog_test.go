@@ -52,7 +52,7 @@ func runBacklogTrials(t *testing.T, trials int, trial func(*backlogTrial)) {
 }
 
 // allowance is the factor by which a trial relaxes its times after stalls of the machine. The full form keeps its times.
-func (t *backlogTrial) allowance() time.Duration {
+func (t *backlogTrial) allowance() int {
 	if fullForm() {
 		return 1
 	}
@@ -104,7 +104,7 @@ func TestProveBacklog_LeasesSurvivePauseOfReplication(t *testing.T) {
 		count, lag = 6000, 30*time.Millisecond
 	}
 	runBacklogTrials(t, 10, func(t *backlogTrial) {
-		ttl := costTTL * t.allowance()
+		ttl := costTTL * time.Duration(t.allowance())
 		locker := t.open(ttl)
 		t.lag(lag)
 		firstRenewal := time.Now().Add(ttl / 3)
@@ -153,14 +153,14 @@ func TestProveBacklog_CallersDoNotStarveUnderLag(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			runBacklogTrials(t, 1, func(t *backlogTrial) {
-				locker := t.open(tc.ttl * t.allowance())
+				locker := t.open(tc.ttl * time.Duration(t.allowance()))
 				leases := t.hold(locker, 20)
-				t.lag(tc.lag / t.allowance())
+				t.lag(tc.lag / time.Duration(t.allowance()))
 				t.endpoint.Refuse(tc.refuses)
 				waits := t.measureWaits(locker, tc.callers, length)
 				longest := slices.Max(waits)
 				t.Logf("%d grants; the longest wait was %v", len(waits), longest.Round(time.Millisecond))
-				if longest > longestWait*t.allowance() {
+				if longest > longestWait*time.Duration(t.allowance()) {
 					// A stall of this length makes a confirmation fail at the highest lag.
 					t.timing.Miss(stallThreshold/2, "a caller has waited for %v, want at most %v", longest, longestWait)
 				}
@@ -199,7 +199,7 @@ func (t *backlogTrial) measureWaits(locker *redlock.Locker, callers int, length 
 func TestProveBacklog_BusyLockerFollowsEndpointThatMoves(t *testing.T) {
 	runBacklogTrials(t, 10, func(t *backlogTrial) {
 		var overlaps atomic.Int64
-		locker := openDistantLocker(t.T, costTTL*t.allowance(), len(t.replicas), &overlaps, t.endpoint.Addr())
+		locker := openDistantLocker(t.T, costTTL*time.Duration(t.allowance()), len(t.replicas), &overlaps, t.endpoint.Addr())
 		bootstrap(t.T, locker)
 		leases := t.hold(locker, 20)
 		for _, r := range t.replicas {
