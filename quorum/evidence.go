@@ -108,6 +108,9 @@ func (c *Claim) promises(list []clock.Instant) []clock.Instant {
 
 // promise returns the instant until which node i will keep the value, as currently known. The caller holds mu.
 func (c *Claim) promise(i int) clock.Instant {
+	if !c.nodes[i].evidence.Promised() { // spares a mutex that all claims share
+		return clock.Never
+	}
 	node := &c.engine.peers[i].clock
 	node.mu.Lock()
 	defer node.mu.Unlock()
