@@ -69,7 +69,7 @@ const (
 	// default of 8 s takes the 20 s that step 5 of the guide advises with replicas.
 	oldExpiry = time.Second
 	newTTL    = 4 * time.Second
-	// holderVariable makes the test binary a service that holds both locks. Its value is the library, its URL and the Locker's URL.
+	// holderVariable makes the test binary a service that holds both locks. Its value is the library, its URL and the Locker's URLs.
 	holderVariable = "ROLLOUT_HOLDER"
 )
 
@@ -135,11 +135,11 @@ func forEachMigration(t *testing.T, test func(ctx context.Context, t *testing.T,
 	for reason, start := range map[string]func(*testing.T) string{
 		"on a Cluster": func(t *testing.T) string {
 			quorumtest.NeedsRedis(t, 7, 0, "the test's Cluster")
-			c, err := topology.StartCluster(t.Context(), topology.Config{Shards: 1})
+			c, err := topology.StartCluster(t.Context(), topology.Config{Shards: 3})
 			testkit.Must(t, err)
 			t.Cleanup(func() { testkit.Must(t, c.Close()) })
 			url := "redis+cluster://" + c.Addrs()[0] + "?replicas=0&tag=locks"
-			return url + " " + url
+			return strings.Join([]string{url, url + "-a", url + "-b", url + "-c"}, " ")
 		},
 		"to another server": func(t *testing.T) string {
 			return "redis://" + quorumtest.RedisServer(t).Addr() + " redis://" + quorumtest.RedisServer(t).Addr()
