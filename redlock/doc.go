@@ -12,19 +12,30 @@
 //		return charge(ctx, lease.Token()) // ctx is canceled if the lock is lost
 //	})
 //
-// Each server is called a node. A [Lease] is one acquisition of a lock. It is renewed in the background until it is
-// released, and expires after its TTL if its holder dies.
-//   - [Locker.TryDo] skips the work if the lock is held. With [WithOutageWait], it still waits for the nodes.
-//   - [Locker.Acquire] and [Locker.TryAcquire] return a Lease that you release yourself.
-//   - [Locker.DoAll] acquires several locks without deadlocks.
-//   - [WithShared] makes a read-write lock, and [WithPermits] a semaphore.
-//   - [Lease.Detach] and [Locker.Resume] hand a lease over to another process.
+// # The names that most programs need
+//
+//   - [Open] connects to the servers, which are called nodes, and returns a [Locker]. [Locker.Close] disconnects.
+//   - [Locker.Do] waits for a lock, runs a function, and releases the lock. [WithMaxWait] limits the wait.
+//   - [Locker.TryDo] does not wait for another holder, and returns [ErrHeld] instead.
+//   - A [Lease] is one acquisition of a lock, and is renewed until it is released. [Lease.Token] is its fencing token.
+//   - [WithTTL] sets how long a lock outlives a holder that has died: 10 seconds by default.
+//   - [ErrLost] means that the lock was lost during the work, and [ErrNoQuorum] that too few nodes could vote.
+//
+// The rest of the package is for special cases. [Locker.Acquire] and [Locker.TryAcquire] return a Lease that you release
+// yourself, and [Locker.DoAll] acquires several locks without deadlocks. [WithShared] makes a read-write lock, and [WithPermits] a
+// semaphore. [WithOutageWait] makes TryDo wait for the nodes. [Lease.Detach] and [Locker.Resume] hand a lease over to another
+// process.
+//
+// # The wait after a server starts
 //
 // A server that has just started may have lost locks that are still held. The restart guard therefore keeps it in
 // quarantine, where it grants no locks, for about [WithMaxTTL]: 30 seconds by default. For development, and for miniredis,
-// turn that off with [WithGuard] and [GuardOff]. In production, the command redlock bootstrap skips the first quarantine, as a
-// step of setting up new servers. Never call [Locker.Bootstrap] when your program starts: a server that has restarted without
-// its data looks new, and could then give a held lock to a second client.
+// turn that off with [WithGuard] and [GuardOff]. Choose GuardOff by an environment variable, so that it cannot be left in the
+// code by mistake.
+//
+// In production, the command redlock bootstrap skips the first quarantine, as a step of setting up new servers. Never call
+// [Locker.Bootstrap] when your program starts: a server that has restarted without its data looks new, and could then give a
+// held lock to a second client.
 //
 // # Coming from redsync
 //
