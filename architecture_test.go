@@ -131,7 +131,7 @@ var layering = map[string][]string{
 	"benchmarks/cache":                   {"clock", "redlock/...", "benchmarks/measure", "benchmarks/internal/..."},
 	"benchmarks/queue":                   {"quorum/...", "redlock/...", "benchmarks/measure", "benchmarks/internal/..."},
 	"benchmarks/election":                {"clock", "redlock/...", "benchmarks/measure", "benchmarks/internal/..."},
-	"benchmarks/publish":                 {"benchmarks/...", "chaos/campaign", "chaos/experiment", "chaos/judge", "chaos/trialreport"},
+	"benchmarks/publish":                 {"redlock", "benchmarks/...", "chaos/campaign", "chaos/experiment", "chaos/judge", "chaos/trialreport"},
 	"benchmarks/growth":                  {"redlock/...", "benchmarks/measure", "benchmarks/internal/must"},
 	"benchmarks/peers":                   {"clock", "quorum/...", "redlock/...", "benchmarks/cache", "benchmarks/election", "benchmarks/lock", "benchmarks/measure", "benchmarks/queue", "benchmarks", "chaos/experiment"}, // runs the other libraries through the chaos harness
 	"benchmarks/peers/chaos":             {},                                                                                                                                                                               // a standalone program, like one that a user would write

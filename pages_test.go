@@ -21,7 +21,7 @@ func pages(t *testing.T) map[string]string {
 	t.Helper()
 	text := make(map[string]string)
 	for _, pattern := range []string{
-		"*.md", "docs/*.md", "docs/reference/*.md", "chaos/*.md", "internal/checks/upgrade/README.md", "benchmarks/README.md", "redlock/atomic/README.md",
+		"*.md", "docs/*.md", "docs/reference/*.md", "chaos/*.md", "internal/checks/upgrade/*.md", "benchmarks/README.md", "redlock/atomic/README.md",
 	} {
 		found, err := filepath.Glob(pattern)
 		if err != nil || len(found) == 0 {
@@ -60,6 +60,19 @@ func TestPages_LinkToExistingFilesAndHeadings(t *testing.T) {
 			} else if to[2] != "" && !hasHeading(readText(t, target), to[2]) {
 				t.Errorf("%s: %s has no heading #%s", path, target, to[2])
 			}
+		}
+	}
+}
+
+// The README links to few pages, so readers find the others only through the index.
+func TestPages_AreListedInIndex(t *testing.T) {
+	const index = "docs/README.md"
+	all := pages(t)
+	for path := range all {
+		name, inManual := strings.CutPrefix(filepath.ToSlash(path), "docs/")
+		listedElsewhere := strings.HasPrefix(name, "reference/go-") // in reference/go.md
+		if inManual && !listedElsewhere && name != "README.md" && !strings.Contains(all[filepath.FromSlash(index)], "]("+name+")") {
+			t.Errorf("%s does not link to %s", index, name)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -129,15 +130,34 @@ func (r *report) best(one row, subjects []subject) subject {
 	return best
 }
 
-// summary lists the rows of all tables that have an outcome.
-func (r *report) summary(o outcome) string {
-	found := measure.Where(r.findings, func(f finding) bool { return f.outcome == o })
-	verb := map[outcome]string{wins: "beats", loses: "loses to"}[o]
-	text := paragraph("quorumlock %s the best competitor in %d of the %d comparisons on this page.", verb, len(found), len(r.findings))
-	if len(found) == 0 {
-		return text
+// summary counts the outcomes of each table, and names its largest win and loss.
+func (r *report) summary() string {
+	var lines [][]string
+	for i, first := range r.findings {
+		if i > 0 && r.findings[i-1].topic == first.topic {
+			continue
+		}
+		found := measure.Where(r.findings, func(f finding) bool { return f.topic == first.topic })
+		lines = append(lines, []string{
+			fmt.Sprintf("[%s](#%s)", first.topic, first.anchor),
+			tally(found, wins), whole(len(withOutcome(found, ties))), tally(found, loses),
+		})
 	}
-	return text + markdownTable([]string{"Benchmark", "Case", "quorumlock " + verb}, measure.Mapped(found, func(f finding) []string {
-		return []string{fmt.Sprintf("[%s](#%s)", f.topic, f.anchor), f.label, f.margin()}
-	}))
+	return paragraph("Of the %d comparisons with the best competitor on this page, quorumlock wins %d and loses %d.",
+		len(r.findings), len(withOutcome(r.findings, wins)), len(withOutcome(r.findings, loses))) +
+		markdownTable([]string{"Benchmark", "Wins", "Ties", "Losses"}, lines)
+}
+
+func withOutcome(all []finding, o outcome) []finding {
+	return measure.Where(all, func(f finding) bool { return f.outcome == o })
+}
+
+// tally counts the findings that have an outcome, and describes the one with the largest margin below the count.
+func tally(all []finding, o outcome) string {
+	found := withOutcome(all, o)
+	if len(found) == 0 {
+		return "0"
+	}
+	largest := slices.MaxFunc(found, func(a, b finding) int { return cmp.Compare(a.factor, b.factor) })
+	return fmt.Sprintf("%d<br><sub>%s: %s</sub>", len(found), largest.label, largest.margin())
 }

@@ -59,11 +59,14 @@ func (r *report) contentionTable(nodes int) string {
 	return text + overlaps.String()
 }
 
-// contentionPlot shows one server, which every lock supports, and the callers that never pause, since they favor a lock that
-// lets the previous holder win again.
+// plottedRivals returns the callers that never pause, since they favor a lock that lets the previous holder win again.
+func (r *report) plottedRivals() lock.Rivals {
+	return measure.First(measure.Where(r.Plan.HandOff.Rivals, func(one lock.Rivals) bool { return one.Think == 0 }))
+}
+
+// contentionPlot shows one server, which every lock supports.
 func (r *report) contentionPlot() plot.Sheet {
-	plan := r.Plan.HandOff
-	rivals := measure.First(measure.Where(plan.Rivals, func(one lock.Rivals) bool { return one.Think == 0 }))
+	plan, rivals := r.Plan.HandOff, r.plottedRivals()
 	k, subjects := rivalsKey(1, rivals), contending(1)
 	waits := plot.Chart{
 		Title: "Wait for the lock (lower is better)",

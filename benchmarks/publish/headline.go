@@ -7,92 +7,72 @@ import (
 	"github.com/quorumlock/quorumlock/benchmarks/lock"
 )
 
-// headlineWorkloads are fixed, so that a run cannot select those in which quorumlock did best.
-var headlineWorkloads = []lock.Workload{
-	{Nodes: 1, Distance: time.Millisecond, Rate: 1000},
-	{Nodes: 1, Distance: time.Millisecond, Callers: manyCallers},
-	{Nodes: manyServers, Distance: time.Millisecond, Callers: manyCallers},
-	{Nodes: 1, Callers: manyCallers},
-	{Nodes: manyServers, Callers: manyCallers},
-}
+// The workloads of the README are fixed, so that a run cannot select those in which quorumlock did best. Several distant servers
+// are not among them, because that workload mostly measures the CPU time of the proxy.
+var (
+	onOneServer     = lock.Workload{Nodes: 1, Callers: manyCallers}
+	onDistantServer = lock.Workload{Nodes: 1, Distance: time.Millisecond, Callers: manyCallers}
+	onManyServers   = lock.Workload{Nodes: manyServers, Callers: manyCallers}
+)
 
-// headlineLibraries are the columns of the README's table.
-var headlineLibraries = []string{redsync.library(), redislock.library(), rueidislock.library()}
-
-// configurationNames say what distinguishes a subject from the other configurations of its library.
-var configurationNames = map[subject]string{
-	redsync:             "defaults",
-	failFast:            "fail-fast",
-	redsyncPipelined:    "fail-fast, AutoPipeline",
-	redsyncFullDuplex:   "fail-fast, full-duplex AutoPipeline",
-	redislock:           "no pipelining",
-	redislockPipelined:  "AutoPipeline",
-	redislockFullDuplex: "full-duplex AutoPipeline",
-	rueidislock:         "built-in pipelining",
-}
-
-// headline returns the comparison for the README. It states only ratios, so that it is true whichever library is faster.
+// headline returns the figures for the README. It states only ratios, so that it is true whichever library is faster.
 func (r *report) headline() string {
-	var lines [][]string
-	for _, w := range headlineWorkloads {
-		one, subjects := uncontended(w)
-		line := []string{one.label}
-		for _, library := range headlineLibraries {
-			line = append(line, r.headlineCell(one, configurationsOf(library, subjects)))
-		}
-		lines = append(lines, line)
-	}
-	return paragraph("The table shows how many times as fast as another library quorumlock acquires and releases uncontended locks: above 1×, quorumlock is faster, "+
-		"and within %.0f%% of 1× is a tie. Each ratio is to the fastest of that library's configurations in the same run, which is named below the ratio. "+
-		"The benchmarks page [lists the configurations](docs/benchmarks.md#locks-and-configurations) that were tried. "+
-		"AutoPipeline is an experimental feature of go-redis.", 100*(noise-1)) +
-		markdownTable(append([]string{"Workload"}, headlineLibraries...), lines) +
-		paragraph("%sClients and servers shared %s, and a proxy simulated the distance, which is a round-trip time. [The benchmarks](docs/benchmarks.md) list all wins and losses, "+
-			"also for contended locks.", r.worstLoss(), count(r.Machine.Cores, "core"))
+	worst, p99 := r.slowest(), key(rivalsKey(1, r.plottedRivals()), "p99 wait")
+	return paragraph("With %s on separate locks, quorumlock has %s the throughput of the fastest competitor on one server, "+
+		"%s if that server is %s away, and %s on %d servers. Its worst uncontended result is %s, with %s. "+
+		"[The benchmarks](docs/benchmarks.md) ran on %s, and show every win and loss.",
+		count(manyCallers, "goroutine"), times(r.speed(onOneServer)), times(r.speed(onDistantServer)), duration(onDistantServer.Distance),
+		times(r.speed(onManyServers)), manyServers, times(r.speed(worst)), describeWorkload(worst), count(r.Machine.Cores, "core")) +
+		paragraph("Processes that compete for one lock take turns. The 99th percentile of their wait is %s, against %s with redsync:",
+			micros(r.of(p99, ourLock).median()), micros(r.of(p99, redsync).median())) +
+		readmeImage("contention.svg", "Waits for a contended lock, by library")
+}
+
+// readmeImage returns the Markdown with which the README shows a plot.
+func readmeImage(name, description string) string {
+	return fmt.Sprintf("![%s](%s/%s)\n\n", description, plotsFolder, name)
 }
 
 // uncontended returns the row of a workload and its subjects, from the scenario network or, without a distance, from load.
 func uncontended(w lock.Workload) (row, []subject) {
-	servers := count(w.Nodes, "server")
 	if w.Distance == 0 {
-		one := loadRow(w.Nodes, w.Callers)
-		one.label = fmt.Sprintf("%s on the same machine, %s (throughput)", servers, one.label)
-		return one, loadSubjects[w.Nodes]
+		return loadRow(w.Nodes, w.Callers), loadSubjects[w.Nodes]
 	}
-	one, quantity := networkRow(w), "throughput"
-	if one.unit.lowerIsBetter {
-		quantity = "median latency"
-	}
-	one.label = fmt.Sprintf("%s %s (%s)", servers, describeLoad(w), quantity)
-	return one, networkSubjects[w.Nodes]
+	return networkRow(w), networkSubjects[w.Nodes]
 }
 
-// headlineCell compares quorumlock with the fastest of a library's configurations, and names that configuration.
-func (r *report) headlineCell(one row, configurations []subject) string {
-	if len(configurations) == 0 {
-		return "not measured"
+// describeWorkload returns the load and the servers of a workload, as in "4 goroutines on 1 server".
+func describeWorkload(w lock.Workload) string {
+	load := count(w.Callers, "goroutine")
+	if w.Rate > 0 {
+		load = count(w.Rate, "lock") + " per second"
 	}
-	fastest := r.best(one, configurations)
-	speed := one.unit.speed(r.of(one.prefix, ourLock).median(), r.of(one.prefix, fastest).median())
-	return fmt.Sprintf("%s<br><sub>%s</sub>", times(speed), configurationNames[fastest])
+	text := load + " on " + count(w.Nodes, "server")
+	if w.Distance > 0 {
+		text += " " + duration(w.Distance) + " away"
+	}
+	return text
 }
 
-// worstLoss describes the published uncontended workload in which quorumlock loses by most. It is empty if there is no loss.
-func (r *report) worstLoss() (text string) {
-	var workloads []lock.Workload
+// speed returns how many times as fast quorumlock is as the fastest configuration of any competitor.
+func (r *report) speed(w lock.Workload) float64 {
+	one, subjects := uncontended(w)
+	return one.unit.speed(r.of(one.prefix, ourLock).median(), r.of(one.prefix, r.best(one, competitorsOf(subjects))).median())
+}
+
+// slowest returns the published uncontended workload in which quorumlock compares worst.
+func (r *report) slowest() lock.Workload {
+	worst := onOneServer
 	for _, nodes := range []int{1, manyServers} {
-		workloads = append(workloads, r.independent(nodes)...)
+		workloads := r.independent(nodes)
 		for _, callers := range r.Plan.Load.Callers {
 			workloads = append(workloads, lock.Workload{Nodes: nodes, Callers: callers})
 		}
-	}
-	worst := 0.0
-	for _, w := range workloads {
-		one, subjects := uncontended(w)
-		if v := r.judge(one, subjects); v.outcome == loses && v.factor > worst {
-			worst = v.factor
-			text = fmt.Sprintf("Of all %d workloads of this kind, quorumlock did worst with %s, where %s was %.1f times as fast. ", len(workloads), one.label, v.competitor, v.factor)
+		for _, w := range workloads {
+			if r.speed(w) < r.speed(worst) {
+				worst = w
+			}
 		}
 	}
-	return text
+	return worst
 }

@@ -2,11 +2,9 @@ package main
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
-	"github.com/quorumlock/quorumlock/benchmarks/internal/page"
 	"github.com/quorumlock/quorumlock/benchmarks/internal/plot"
 	"github.com/quorumlock/quorumlock/benchmarks/lock"
 	"github.com/quorumlock/quorumlock/benchmarks/measure"
@@ -41,10 +39,10 @@ func (r *report) throughput() string {
 	return r.image("throughput.svg", r.throughputPlot(rounds)) + paragraph("Each figure is the median of %s.", rounds) + table(1) + table(manyServers)
 }
 
-// plottedLocks has one subject for each line of the throughput plot, by number of servers.
+// plottedLocks has one subject for each bar of the throughput plot, by number of servers.
 var plottedLocks = map[int][]subject{
-	1:           {ourLock, redsync, redislock, rueidislock, etcd, baseline},
-	manyServers: {ourLock, redsync, baseline},
+	1:           {ourLock, redsync, redislock, rueidislock, etcd},
+	manyServers: {ourLock, redsync},
 }
 
 // fastest returns the configuration of a competitor's library that has the highest throughput. It returns other subjects
@@ -56,43 +54,29 @@ func (r *report) fastest(s subject, nodes, callers int) subject {
 	return r.best(loadRow(nodes, callers), configurationsOf(s.library(), loadSubjects[nodes]))
 }
 
+// throughputPlot has bars, because the libraries are so close on one server that lines would hide each other.
 func (r *report) throughputPlot(rounds string) plot.Sheet {
-	callers := r.Plan.Load.Callers
-	throughput := func(s subject, nodes, callers int) series {
-		return r.of(loadKey(nodes, callers), r.fastest(s, nodes, callers))
-	}
-	// Both charts have the same scale. It fits the medians, so that one slow round does not flatten the lines.
-	low, high := math.Inf(1), 1.0
-	for _, n := range callers {
-		for nodes, subjects := range plottedLocks {
-			for _, s := range subjects {
-				median := max(throughput(s, nodes, n).median(), 1)
-				low, high = min(low, median), max(high, median)
-			}
-		}
-	}
-	ticks := plot.LogTicks(min(low, high), high, 1, 2, 5)
-	chart := func(nodes int) plot.Chart {
-		return plot.Chart{
-			Title: count(nodes, "server"),
-			X:     plot.Axis{Label: "concurrent callers", Scale: plot.Log, Ticks: page.Ticks(callers)},
-			Y:     plot.Axis{Label: "locks per second (log scale)", Scale: plot.Log, Ticks: ticks},
-			Series: measure.Mapped(plottedLocks[nodes], func(s subject) plot.Series {
-				return s.line(measure.Mapped(callers, func(n int) plot.Point {
-					values := throughput(s, nodes, n)
-					return plot.Point{X: float64(n), Y: values.median(), Low: max(values.low(), ticks[0]), High: min(values.high(), slices.Max(ticks))}
-				}))
-			}),
+	var panels []plot.Panel
+	for _, callers := range r.Plan.Load.Callers {
+		for _, nodes := range []int{1, manyServers} {
+			fastest := measure.Mapped(plottedLocks[nodes], func(s subject) subject {
+				best := r.fastest(s, nodes, callers)
+				best.label, best.class = s.label, s.class
+				return best
+			})
+			panel := r.bars(count(nodes, "server")+", "+count(callers, "caller"), loadKey(nodes, callers), rate, fastest)
+			panel.Thin = true
+			panels = append(panels, panel)
 		}
 	}
 	described := measure.Mapped(plottedLocks[manyServers], func(s subject) subject { return r.fastest(s, manyServers, manyCallers) })
 	return plot.Sheet{
-		Title:    "Throughput by number of callers, without a network",
-		Subtitle: "Each caller acquires and releases its own lock. Each point shows a competitor's fastest configuration. Higher is better.",
-		Description: fmt.Sprintf("Line charts of locks per second by number of callers, on 1 and on %d servers. With %d callers on %d servers: %s.",
+		Title:    "Locks per second by number of callers, without a network",
+		Subtitle: "Each caller acquires and releases its own lock. Each bar shows a competitor's fastest configuration. Higher is better.",
+		Description: fmt.Sprintf("Bar charts of locks per second by number of callers, on 1 and on %d servers. With %d callers on %d servers: %s.",
 			manyServers, manyCallers, manyServers, r.medians(loadKey(manyServers, manyCallers), rate, described)),
-		Panels: []plot.Panel{chart(1), chart(manyServers)},
-		Note:   fmt.Sprintf("Medians of %s; whiskers span all rounds, up to the edge of the chart. The baseline is not a lock.", rounds),
+		Panels: panels, Columns: 2,
+		Note: fmt.Sprintf("Medians of %s; whiskers span all rounds. Each chart has its own scale.", rounds),
 	}
 }
 

@@ -40,6 +40,7 @@ const (
 
 	pageFile         = "docs/benchmarks.md"
 	readmeFile       = "README.md"
+	suiteReadmeFile  = "benchmarks/README.md"
 	chaosReadmeFile  = "chaos/README.md"
 	chaosDetailsFile = "chaos/development.md"
 	plotsFolder      = "docs/plots"
@@ -150,6 +151,7 @@ func (o *output) addTrials(root, results string) error {
 		return err
 	}
 	o.addRegions(pageFile, t.regions())
+	o.addRegions(suiteReadmeFile, map[string]string{"trials-origin": t.origin()})
 	text, err := trialreport.Encode(t)
 	o.files[trialsFile] = string(text)
 	return err

@@ -12,9 +12,11 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorumlock/quorumlock/benchmarks"
 	"github.com/quorumlock/quorumlock/benchmarks/internal/timeline"
+	"github.com/quorumlock/quorumlock/benchmarks/lock"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
@@ -178,39 +180,48 @@ func TestTable_ComparesEachRowWithBestCompetitor(t *testing.T) {
 		if !strings.Contains(table, "| "+tc.want+" |\n") {
 			t.Errorf("want %q in\n%s", tc.want, table)
 		}
-		for o, verb := range map[outcome]string{wins: "beats", loses: "**loses**"} {
-			if listed := strings.Contains(r.summary(o), "the case"); listed != strings.HasPrefix(tc.want, verb) {
-				t.Errorf("verdict %q: listed in the summary of %s = %v, want the opposite", tc.want, verb, listed)
-			}
+	}
+}
+
+func TestSummary_CountsOutcomesAndNamesLargestMargins(t *testing.T) {
+	r := newReport(&figures{})
+	r.findings = []finding{
+		{verdict{outcome: wins, competitor: "a", factor: 2}, "Speed", "speed", "small win"},
+		{verdict{outcome: wins, competitor: "b", factor: 3}, "Speed", "speed", "large win"},
+		{verdict{outcome: loses, competitor: "c", factor: 1.5}, "Speed", "speed", "loss"},
+		{verdict{outcome: ties}, "Size", "size", "tie"},
+	}
+	for _, want := range []string{
+		"Of the 4 comparisons with the best competitor on this page, quorumlock wins 2 and loses 1.",
+		"| --- |\n| [Speed](#speed) | 2<br><sub>large win: b by 3.0×</sub> | 0 | 1<br><sub>loss: c by 1.5×</sub> |\n| [Size](#size) | 0 | 1 | 0 |\n\n",
+	} {
+		if got := r.summary(); !strings.Contains(got, want) {
+			t.Errorf("want %q in\n%s", want, got)
 		}
 	}
 }
 
 func TestHeadline_ComparesWithFastestConfigurationWhicheverSideWins(t *testing.T) {
-	arrivals, _ := uncontended(headlineWorkloads[0])
+	arrivals, _ := uncontended(lock.Workload{Nodes: 1, Distance: time.Millisecond, Rate: 1000})
 	for name, tc := range map[string]struct {
 		prefix  string
 		figures map[subject]float64 // all other figures are 100
 		want    []string
-		loses   bool
 	}{
 		"a win over the fastest configuration": {
 			loadKey(manyServers, manyCallers),
 			map[subject]float64{ourLock: 800, redsyncPipelined: 500},
-			[]string{"5 servers on the same machine, 64 callers (throughput) | 1.6×<br><sub>fail-fast, AutoPipeline</sub> | not measured |"},
-			false,
+			[]string{"1.6× on 5 servers", "worst uncontended result is 1.0×"},
 		},
 		"a loss in latency": {
 			arrivals.prefix,
 			map[subject]float64{redislockFullDuplex: 50, redislockPipelined: 80},
-			[]string{"| 0.5×<br><sub>full-duplex AutoPipeline</sub> |", "1,000 arrivals per second (median latency), where redislock full-duplex was 2.0 times as fast"},
-			true,
+			[]string{"worst uncontended result is 0.5×, with 1,000 locks per second on 1 server 1 ms away"},
 		},
-		"a loss that is not in the table": {
+		"a loss in another workload": {
 			loadKey(1, 2),
-			map[subject]float64{redislock: 140},
-			[]string{"1 server on the same machine, 2 callers (throughput), where redislock was 1.4 times as fast"},
-			true,
+			map[subject]float64{redislock: 125},
+			[]string{"has 1.0× the throughput", "worst uncontended result is 0.8×, with 2 goroutines on 1 server."},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -228,9 +239,6 @@ func TestHeadline_ComparesWithFastestConfigurationWhicheverSideWins(t *testing.T
 					t.Errorf("want %q in: %s", want, got)
 				}
 			}
-			if strings.Contains(got, "did worst") != tc.loses {
-				t.Errorf("want a loss to be named only if there is one (%t) in: %s", tc.loses, got)
-			}
 		})
 	}
 }
@@ -238,7 +246,7 @@ func TestHeadline_ComparesWithFastestConfigurationWhicheverSideWins(t *testing.T
 // A run of the plan takes too long to find out afterwards that it lacks a row of the README.
 func TestPublishedPlan_MeasuresHeadlineWorkloads(t *testing.T) {
 	plan := benchmarks.PublishedPlan()
-	for _, w := range headlineWorkloads {
+	for _, w := range []lock.Workload{onOneServer, onDistantServer, onManyServers} {
 		inLoad := w.Distance == 0 && slices.Contains(plan.Load.Nodes, w.Nodes) && slices.Contains(plan.Load.Callers, w.Callers)
 		if !inLoad && !slices.Contains(plan.Network.Workloads, w) {
 			t.Errorf("the plan lacks the workload %v", w)

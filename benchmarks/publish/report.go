@@ -40,7 +40,7 @@ func (r *report) regions(recording timeline.Recording) map[string]string {
 	regions["queue"] = r.queue()
 	regions["election"] = r.election()
 	regions["setup"] = r.setup()
-	regions["losses"], regions["wins"] = r.summary(loses), r.summary(wins)
+	regions["summary"] = r.summary()
 	return regions
 }
 

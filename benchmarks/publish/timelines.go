@@ -3,10 +3,10 @@ package main
 import (
 	"fmt"
 	"math"
-	"strings"
 
 	"github.com/quorumlock/quorumlock/benchmarks/internal/plot"
 	"github.com/quorumlock/quorumlock/benchmarks/internal/timeline"
+	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // shortestDrawnWait, in seconds, leaves out the waits that are too narrow for their label.
@@ -34,17 +34,18 @@ func (r *report) restart(rec timeline.Recording) string {
 // failover draws and describes a recording that has passed its check, for the README.
 func (r *report) failover(rec timeline.Recording) string {
 	overlap, pause := seconds(rec.Overlap(timeline.Redsync)), seconds(rec.Pause(timeline.Quorumlock))
-	image := r.image("failover-timeline.svg", plot.Sheet{
+	r.image("failover-timeline.svg", plot.Sheet{
 		Title:    "Who holds the lock during a Sentinel failover",
 		Subtitle: "SENTINEL FAILOVER with healthy servers. Client A asks before the Sentinels announce the new primary, and client B after.",
 		Description: fmt.Sprintf("Timeline of a Sentinel failover. With redsync, clients A and B both hold the lock for %s. "+
-			"With quorumlock, nobody holds it for %s, and there are never two holders.", overlap, pause),
+			"With quorumlock, A loses its lock, nobody holds it for %s, and there are never two holders.", overlap, pause),
 		Panels: []plot.Panel{bothLibraries(rec, plot.Period{From: rec.Failover().From, Label: "A replica is promoted"})},
 		Note:   recordingNote(rec),
 	})
-	return strings.Replace(image, "](plots/", "]("+plotsFolder+"/", 1) +
-		paragraph("With redsync, the old and the new primary each granted the lock. quorumlock instead grants no new lock after "+
-			"the failover for about the longest TTL that you allow: %g s in this run, and 30 s by default. `make timeline` records such a run.", rec.TTL)
+	return readmeImage("failover-timeline.svg", "In a failover, redsync has two holders for "+overlap+", and quorumlock never") +
+		paragraph("With redsync, the old and the new primary both granted the lock. With quorumlock, a promoted or restarted server first waits "+
+			"until every lock that it may have lost has expired. This *quarantine* lasts as long as the longest TTL that you allow: "+
+			"%g s in this run, and %s by default.", rec.TTL, duration(redlock.DefaultMaxTTL))
 }
 
 // bothLibraries returns a panel that highlights redsync's overlap and our pause.
@@ -61,7 +62,7 @@ func bothLibraries(rec timeline.Recording, fault plot.Period) plot.Lanes {
 }
 
 func recordingNote(rec timeline.Recording) string {
-	return fmt.Sprintf("Recorded on Redis %s. Each holder renews its TTL of %g s every %.1f s, and stops when it learns that the lock is lost.",
+	return fmt.Sprintf("Recorded on Redis %s with make timeline. Each holder renews its TTL of %g s every %.1f s.",
 		rec.Machine.Redis, rec.TTL, rec.TTL/3)
 }
 
@@ -76,6 +77,9 @@ func lanes(rec timeline.Recording, library string, s subject, highlight plot.Per
 		lane := plot.Lane{Name: "client " + client, Busy: period(rec.Hold(library, client), "holding")}
 		if wait := rec.Wait(library, client); wait.Seconds() >= shortestDrawnWait {
 			lane.Waiting = period(wait, "waiting")
+		}
+		if rec.HasLost(library, client) {
+			lane.Ending = "finds its lock lost, and stops"
 		}
 		group.Lanes = append(group.Lanes, lane)
 	}

@@ -3,12 +3,14 @@ package main
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/benchmarks/measure"
 	"github.com/quorumlock/quorumlock/chaos/trialreport"
+	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // leastTrials of each scenario are needed for a median that says something about a rerun.
@@ -167,14 +169,23 @@ func (t trials) regions() map[string]string {
 	}
 }
 
+// distinct returns the different descriptions of the records' setups.
+func (t trials) distinct(describe func(trialreport.Setup) string) string {
+	all := measure.Mapped(t, func(r trialreport.Record) string { return describe(r.Setup) })
+	slices.Sort(all)
+	return strings.Join(slices.Compact(all), " and ")
+}
+
 func (t trials) setup() string {
-	setups := measure.Mapped(t, func(r trialreport.Record) string {
-		return fmt.Sprintf("commit %#q, with %s on %s", r.Setup.Commit, r.Setup.Server, count(r.Setup.Cores, "core"))
-	})
-	slices.Sort(setups)
+	return paragraph("The trials ran with %s.", t.distinct(func(s trialreport.Setup) string { return s.Server + " on " + count(s.Cores, "core") }))
+}
+
+// origin says which commits the trials have tested, and how many trials were repeated.
+func (t trials) origin() string {
 	timed := slices.Concat(t.of(trialreport.Fault, groupSubject), t.of(trialreport.Routine, groupSubject)).total()
-	return paragraph("The figures are from %s. A trial that exceeds a time limit during a measured stall of the machine is repeated with a "+
-		"longer TTL; the %s of faults and maintenance needed %s.", strings.Join(slices.Compact(setups), ", and from "), count(timed.Trials, "trial"), count(timed.Repeats, "repetition"))
+	return paragraph("The stored failover trials are from %s. A trial that exceeds a time limit during a measured stall of the machine is repeated with a "+
+		"longer TTL; the %s of faults and maintenance needed %s.",
+		t.distinct(func(s trialreport.Setup) string { return fmt.Sprintf("commit %#q", s.Commit) }), count(timed.Trials, "trial"), count(timed.Repeats, "repetition"))
 }
 
 // faults compares the libraries in the scenarios of crashes, split brains, failbacks and slot migrations.
@@ -197,7 +208,7 @@ func (t trials) faults() string {
 		}
 		rows = append(rows, []string{s.label, whole(len(records)), outOf(sum.TwoHolders, sum.Trials), misordered, records.firstGrants()})
 	}
-	return markdownTable([]string{"Library", "Scenarios", "Trials with two holders", "Trials with a token out of order", "First new lock after the failover"}, rows)
+	return markdownTable([]string{"Library", "Scenarios", "Trials with two holders", "Trials with a token out of order", "First new lock after the failover, with the default MaxTTL"}, rows)
 }
 
 // firstGrants formats the median and the range of the scenarios' times to the first new lock.
@@ -205,13 +216,21 @@ func (t trials) firstGrants() string {
 	var pauses series
 	for _, r := range t {
 		if r.FirstGrant > 0 {
-			pauses = append(pauses, r.FirstGrant.Seconds()/r.TTL.Seconds())
+			pauses = append(pauses, firstGrantByDefault(r).Seconds())
 		}
 	}
 	if len(pauses) == 0 {
 		return "none"
 	}
-	return withSpread(pauses, inQuarantines)
+	return withSpread(pauses, inSeconds)
+}
+
+// firstGrantByDefault returns how long the first new lock would have taken with the default MaxTTL.
+func firstGrantByDefault(r trialreport.Record) time.Duration {
+	if r.FirstGrant <= r.TTL/2 { // too soon for a quarantine
+		return r.FirstGrant
+	}
+	return withDefaultMaxTTL(r.FirstGrant, r.TTL)
 }
 
 func (t trials) soaks() string {
@@ -234,13 +253,15 @@ func (t trials) soaks() string {
 func (t trials) addresses() string {
 	records := t.of(trialreport.Addresses, groupSubject)
 	sum := records.total()
-	slowest := slices.MaxFunc(records, func(a, b trialreport.Record) int { return int(a.FirstGrant - b.FirstGrant) })
-	return markdownTable(
-		[]string{"Scenarios", "Trials with two holders", "Trials with a write to the other installation", "Longest wait for a lock after the failover"},
-		[][]string{{
-			whole(len(records)), outOf(sum.TwoHolders, sum.Trials), outOf(sum.ForeignWrites, sum.Trials),
-			duration(slowest.FirstGrant.Round(100 * time.Millisecond)),
-		}})
+	slowest := slices.Max(measure.Mapped(records, func(r trialreport.Record) time.Duration { return r.FirstGrant }))
+	byDefault := slices.Max(measure.Mapped(records, firstGrantByDefault))
+	return markdownTable([]string{
+		"Scenarios", "Trials with two holders", "Trials with a write to the other installation",
+		"Longest wait for a lock after the failover", "Longest wait with the default MaxTTL",
+	}, [][]string{{
+		whole(len(records)), outOf(sum.TwoHolders, sum.Trials), outOf(sum.ForeignWrites, sum.Trials),
+		inSeconds(slowest.Seconds()), inSeconds(byDefault.Seconds()),
+	}})
 }
 
 // pauses returns the table of pauses and lost leases.
@@ -249,15 +270,29 @@ func (t trials) pauses() string {
 	for _, e := range events {
 		for _, s := range []struct{ name, suffix string }{{groupSubject, ""}, {threeTagsSubject, ", with three tags"}} {
 			if r := t.find(e.scenario, s.name); r.Trials > 0 {
+				pause := time.Duration(r.Price.Pause * float64(r.TTL))
+				byDefault := pause
+				if 2*r.Price.Quarantined > r.Trials { // so the median trial had a quarantine
+					byDefault = withDefaultMaxTTL(pause, r.TTL)
+				}
 				rows = append(rows, []string{
 					e.text + s.suffix, whole(e.replicas), unbroken(duration(r.TTL)), outOf(r.Price.Quarantined, r.Trials),
-					unbroken(inQuarantines(r.Price.Pause)), unbroken(inQuarantines(r.Price.LongestPause)), outOf(r.Price.LeasesLost, r.Price.Leases),
+					unbroken(inSeconds(pause.Seconds())), unbroken(inSeconds(r.Price.LongestPause * r.TTL.Seconds())),
+					unbroken(inSeconds(byDefault.Round(time.Second).Seconds())), outOf(r.Price.LeasesLost, r.Price.Leases),
 				})
 			}
 		}
 	}
-	return markdownTable([]string{"Event", "`replicas`", "TTL", "Trials with a quarantine", "No new locks, median", "No new locks, longest", "Leases lost"}, rows)
+	return markdownTable([]string{
+		"Event", "`replicas`", "MaxTTL", "Trials with a quarantine", "Median pause", "Longest pause", "Median pause with the default MaxTTL", "Leases lost",
+	}, rows)
 }
 
-// inQuarantines formats a time that is given as a multiple of one quarantine.
-func inQuarantines(multiple float64) string { return fmt.Sprintf("%.1f Q", multiple) }
+// withDefaultMaxTTL converts a pause that ended with a quarantine of maxTTL. The failure itself takes the same time with any
+// MaxTTL, and an event during a quarantine restarts that quarantine, so the difference counts once.
+func withDefaultMaxTTL(pause, maxTTL time.Duration) time.Duration {
+	return pause + redlock.DefaultMaxTTL - maxTTL
+}
+
+// inSeconds formats a number of seconds to a tenth.
+func inSeconds(s float64) string { return grouped(math.Round(10*s)/10) + " s" }

@@ -22,16 +22,21 @@ func changedTrials(t *testing.T, scenario string, change func(*trialreport.Recor
 	return path
 }
 
-func TestGenerate_WritesPausesAndLostLeasesOfNewTrials(t *testing.T) {
-	path := changedTrials(t, "limit/both-replicas-reconnect", func(r *trialreport.Record) {
-		r.Trials, r.TTL = 12, 4*time.Second
-		r.Price = trialreport.Price{Quarantined: 7, Pause: 1.26, LongestPause: 2, Leases: 60, LeasesLost: 3}
-	})
-	files, err := generate(root, runs{trials: path})
-	testkit.Must(t, err)
-	const want = "| Both replicas reconnect | 2 | 4 s | 7 of 12 | 1.3 Q | 2.0 Q | 3 of 60 |"
-	if page := strings.ReplaceAll(files[pageFile], "\u00a0", " "); !strings.Contains(page, want) {
-		t.Errorf("the page lacks the row %q", want)
+// The pause grows with MaxTTL only if the median trial, which is the lower of the two middle ones, had a quarantine.
+func TestGenerate_WritesPausesInSecondsAlsoForDefaultMaxTTL(t *testing.T) {
+	for quarantined, want := range map[int]string{
+		7: "| Both replicas reconnect | 2 | 4 s | 7 of 12 | 5.2 s | 8 s | 31 s | 3 of 60 |",
+		6: "| Both replicas reconnect | 2 | 4 s | 6 of 12 | 5.2 s | 8 s | 5 s | 3 of 60 |",
+	} {
+		path := changedTrials(t, "limit/both-replicas-reconnect", func(r *trialreport.Record) {
+			r.Trials, r.TTL = 12, 4*time.Second
+			r.Price = trialreport.Price{Quarantined: quarantined, Pause: 1.3, LongestPause: 2, Leases: 60, LeasesLost: 3}
+		})
+		files, err := generate(root, runs{trials: path})
+		testkit.Must(t, err)
+		if page := strings.ReplaceAll(files[pageFile], "\u00a0", " "); !strings.Contains(page, want) {
+			t.Errorf("the page lacks the row %q", want)
+		}
 	}
 }
 

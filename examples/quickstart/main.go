@@ -1,5 +1,4 @@
-// Quickstart charges an invoice while it holds a distributed lock. It uses the Redis server at localhost:6379, or the
-// comma-separated servers in REDLOCK_NODES.
+// Quickstart charges an invoice while it holds a distributed lock.
 package main
 
 import (
@@ -22,17 +21,19 @@ func main() {
 
 func run(ctx context.Context) error {
 	nodes := strings.Split(cmp.Or(os.Getenv("REDLOCK_NODES"), "localhost:6379"), ",")
-	locker, err := redlock.Open(ctx, nodes,
-		redlock.WithGuard(redlock.GuardOff), // development only: skips the 30 s safety wait after Redis starts
-	)
+	guard := redlock.GuardDefault
+	if os.Getenv("REDLOCK_GUARD") == "off" { // development only: no 30 s wait after Redis starts
+		guard = redlock.GuardOff
+	}
+	locker, err := redlock.Open(ctx, nodes, redlock.WithGuard(guard))
 	if err != nil {
 		return err
 	}
 	defer locker.Close()
 
-	// Do acquires the lock, renews it while the function runs, and releases it afterwards.
+	// Do acquires the lock, renews it while the function runs, and releases it.
 	return locker.Do(ctx, "invoice:42", func(ctx context.Context, _ *redlock.Lease) error {
 		fmt.Println("charging invoice 42") // pass ctx to your work: it is canceled if the lock is lost
 		return ctx.Err()
-	}, redlock.WithMaxWait(10*time.Second))
+	}, redlock.WithMaxWait(time.Minute))
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -17,16 +18,24 @@ import (
 // TestMain fails the tests if they leave a goroutine or a process behind.
 func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(m)) }
 
-// The quickstart program gives up after 10 seconds, and a quarantine lasts 30 seconds. If the program succeeds, it therefore
-// cannot have waited for a quarantine to end.
-func TestQuickstart_NeverWaitsForQuarantine(t *testing.T) {
+// develop runs the program as in development. It gets 10 seconds, and a quarantine lasts 30 seconds. If the program succeeds, it
+// therefore cannot have waited for a quarantine to end.
+func develop(t *testing.T, server *redisserver.Server) {
+	t.Helper()
+	t.Setenv("REDLOCK_NODES", server.Addr())
+	t.Setenv("REDLOCK_GUARD", "off")
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	testkit.Must(t, run(ctx))
+}
+
+func TestQuickstart_NeverWaitsForQuarantineInDevelopment(t *testing.T) {
 	type step func(*testing.T, *redisserver.Server)
-	program := func(t *testing.T, _ *redisserver.Server) { testkit.Must(t, run(t.Context())) }
 	guardedClient := func(t *testing.T, s *redisserver.Server) { lockWithGuard(t, openGuarded(t, s)) }
 	tests := map[string][]step{
 		"a new server":                          nil,
-		"restarted without a dump":              {program, restart},
-		"restarted with a dump":                 {program, save, restart},
+		"restarted without a dump":              {develop, restart},
+		"restarted with a dump":                 {develop, save, restart},
 		"used by a client with the guard":       {guardedClient},
 		"used with the guard, then restarted":   {guardedClient, save, restart},
 		"in quarantine for clients with guards": {wantQuarantine},
@@ -34,22 +43,35 @@ func TestQuickstart_NeverWaitsForQuarantine(t *testing.T) {
 	for name, steps := range tests {
 		t.Run(name, func(t *testing.T) {
 			server := quorumtest.RedisServer(t)
-			t.Setenv("REDLOCK_NODES", server.Addr())
-			for _, step := range append(steps, program) {
+			for _, step := range append(steps, develop) {
 				step(t, server)
 			}
 		})
 	}
 }
 
-// The quickstart program uses GuardOff, which skips the quarantine only for that program. Unlike a forced Bootstrap, it must
-// not end the quarantine for the server's other clients.
+// GuardOff skips the quarantine only for one program. Unlike a forced Bootstrap, it must not end the quarantine for the
+// server's other clients.
 func TestQuickstart_KeepsRestartGuardForOtherClients(t *testing.T) {
 	server := quorumtest.RedisServer(t)
-	t.Setenv("REDLOCK_NODES", server.Addr())
-	testkit.Must(t, run(t.Context()))
+	develop(t, server)
 	wantQuarantine(t, server)
 	lockWithGuard(t, openGuarded(t, server))
+}
+
+func TestQuickstart_WaitsForQuarantineUnlessGuardIsOff(t *testing.T) {
+	server := quorumtest.RedisServer(t)
+	t.Setenv("REDLOCK_NODES", server.Addr())
+	for _, value := range []string{"", "default", "0"} {
+		t.Setenv("REDLOCK_GUARD", value)
+		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+		if err := run(ctx); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("with REDLOCK_GUARD=%q on a new server: %v, want the program to wait until its deadline", value, err)
+		}
+		cancel()
+	}
+	lockWithGuard(t, openGuarded(t, server))
+	testkit.Must(t, run(t.Context()))
 }
 
 func openGuarded(t *testing.T, server *redisserver.Server) *redlock.Locker {

@@ -6,6 +6,7 @@ type Bars struct {
 	Format func(float64) string
 	Bars   []Bar
 	Tall   bool // as tall as a line chart, to stand beside one
+	Thin   bool // for a sheet with several rows of panels
 }
 
 // A Bar is a value with its range from Low to High.
@@ -18,10 +19,13 @@ type Bar struct {
 func (Bars) legend() []Series { return nil }
 
 func (b Bars) panel(width float64) (*markup, float64) {
-	const top, left, valueWidth, thickness = 32.0, 128.0, 62.0, 22.0
-	pitch := 36.0
-	if b.Tall {
+	const left, valueWidth = 128.0, 62.0
+	top, pitch, thickness := 32.0, 36.0, 22.0
+	switch {
+	case b.Tall:
 		pitch = (chartHeight - top - 46) / float64(len(b.Bars))
+	case b.Thin:
+		top, pitch, thickness = 22, 17, 12
 	}
 	longest := 0.0
 	for _, bar := range b.Bars {

@@ -12,13 +12,14 @@ type Group struct {
 	Title     string
 	Class     int // see Series
 	Lanes     []Lane
-	Highlight Period // framed across all lanes of the group
+	Highlight Period // framed behind all lanes of the group
 }
 
 // A Lane shows when one actor was busy, and when it waited.
 type Lane struct {
 	Name          string
 	Busy, Waiting Period
+	Ending        string // why the busy period ended; it is written after that period
 }
 
 // A Period is a labeled part of the time axis. It is not drawn if it is empty.
@@ -30,7 +31,7 @@ type Period struct {
 // The layout of lanes.
 const (
 	lanesLeft     = 170.0
-	lanePitch     = 34.0
+	lanePitch     = 38.0
 	laneThickness = 26.0
 	groupGap      = 46.0
 )
@@ -68,6 +69,10 @@ func (l Lanes) panel(width float64) (*markup, float64) {
 func (c *canvas) drawGroup(g Group, top float64) {
 	height := float64(len(g.Lanes)) * lanePitch
 	c.add(textElement, "heading", 0.0, top+height/2+5, g.Title)
+	if h := g.Highlight; h.To > h.From { // first, so that the frame crosses no label
+		c.add(rectElement, "frame", c.x(h.From), top, c.x(h.To)-c.x(h.From), height)
+		c.add(textElement, "strong", c.x(h.From)+4, top+height+18, h.Label)
+	}
 	for i, lane := range g.Lanes {
 		y := top + (float64(i)+0.5)*lanePitch
 		c.add(textElement, "subtitle end", c.left-10, y+4.5, lane.Name)
@@ -75,10 +80,9 @@ func (c *canvas) drawGroup(g Group, top float64) {
 		c.add(`<g class="s%d">`, g.Class)
 		c.drawPeriod(lane.Busy, y, "bar", "on-bar")
 		c.add("</g>")
-	}
-	if h := g.Highlight; h.To > h.From {
-		c.add(rectElement, "frame", c.x(h.From), top, c.x(h.To)-c.x(h.From), height)
-		c.add(textElement, "strong", c.x(h.From)+4, top+height+18, h.Label)
+		if lane.Ending != "" {
+			c.add(textElement, "subtitle", c.x(lane.Busy.To)+8, y+4.5, lane.Ending)
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package plot
 
 import (
+	"cmp"
 	_ "embed" // the style sheet
 	"slices"
 	"unicode/utf8"
@@ -16,7 +17,8 @@ type Sheet struct {
 	Title, Subtitle string
 	Description     string // for readers who cannot see the image
 	Panels          []Panel
-	Shares          []float64 // of the width, one for each panel; default: equal
+	Columns         int       // the number of panels in a row; default: all
+	Shares          []float64 // of the width, one for each column; default: equal
 	Note            string    // one line below the panels
 }
 
@@ -33,6 +35,7 @@ const (
 	sheetWidth  = 880.0
 	sheetMargin = 24.0
 	panelGap    = 24.0
+	rowGap      = 14.0
 	chartHeight = 316.0
 	letterWidth = 7.0 // a generous average, since the font is not known
 )
@@ -47,16 +50,10 @@ func (s Sheet) SVG() string {
 		body.legend(legend, top+6)
 		top += 30
 	}
-	count, left, height := float64(len(s.Panels)), sheetMargin, top
-	for i, p := range s.Panels {
-		share := 1 / count
-		if len(s.Shares) > 0 {
-			share = s.Shares[i]
-		}
-		width := share * (sheetWidth - 2*sheetMargin - (count-1)*panelGap)
-		elements, panelHeight := p.panel(width)
-		body.add(`<g transform="translate(%.1f %.1f)">%s</g>`+"\n", left, top, elements)
-		left, height = left+width+panelGap, max(height, top+panelHeight)
+	height := top
+	for row := range slices.Chunk(s.Panels, cmp.Or(s.Columns, len(s.Panels), 1)) {
+		height = top + body.row(row, s.Shares, top)
+		top = height + rowGap
 	}
 	body.add(textElement+"\n", "note", sheetMargin, height+24, s.Note)
 	height += 42
@@ -67,6 +64,22 @@ func (s Sheet) SVG() string {
 	svg.WriteString("<style>\n" + sheetStyle + "</style>\n")
 	svg.add(`<rect class="card" x="0.5" y="0.5" width="%.0f" height="%.0f" rx="8"/>`+"\n%s</svg>\n", sheetWidth-1, height-1, &body)
 	return svg.String()
+}
+
+// row draws panels side by side, and returns the height of the tallest.
+func (m *markup) row(panels []Panel, shares []float64, top float64) (height float64) {
+	count, left := float64(len(panels)), sheetMargin
+	for i, p := range panels {
+		share := 1 / count
+		if len(shares) > 0 {
+			share = shares[i]
+		}
+		width := share * (sheetWidth - 2*sheetMargin - (count-1)*panelGap)
+		elements, panelHeight := p.panel(width)
+		m.add(`<g transform="translate(%.1f %.1f)">%s</g>`+"\n", left, top, elements)
+		left, height = left+width+panelGap, max(height, panelHeight)
+	}
+	return height
 }
 
 // legend returns the series of all panels, each name once, ordered by class.

@@ -107,6 +107,12 @@ func (r Recording) Hold(library, client string) Span {
 	return r.span(library, client, Acquired, Lost, Released)
 }
 
+// HasLost reports whether a client left the critical section because its lock was lost.
+func (r Recording) HasLost(library, client string) bool {
+	_, lost := r.find(library, client, Lost)
+	return lost
+}
+
 // Overlap returns when both clients of a library were in the critical section.
 func (r Recording) Overlap(library string) Span {
 	first, second := r.Hold(library, First), r.Hold(library, Second)
@@ -134,11 +140,10 @@ func (r Recording) Check() error {
 	down := r.Down()
 	for _, library := range []string{Redsync, Quorumlock} {
 		first, second := r.Hold(library, First), r.Hold(library, Second)
-		_, lost := r.find(library, First, Lost)
 		switch {
 		case down.Seconds()+r.Failover().Seconds() == 0 || first.Seconds() == 0 || second.Seconds() == 0:
 			return fmt.Errorf("incomplete recording: want a restart or a failover, and a hold by each client of %s", library)
-		case down.Seconds() > 0 && (!lost || first.From > down.From || first.To < down.From):
+		case down.Seconds() > 0 && (!r.HasLost(library, First) || first.From > down.From || first.To < down.From):
 			return fmt.Errorf("inconclusive recording: client %s of %s did not lose its lock through the crash", First, library)
 		}
 	}

@@ -102,7 +102,6 @@ type reader struct {
 // inUse says how many of the six servers are already initialized when a page begins. It lists the pages that bootstrap
 // servers themselves; for the other pages, all six are initialized.
 var inUse = map[string]int{
-	"README.md":               0,
 	"docs/getting-started.md": 0,
 	"docs/migrate.md":         4,
 	"docs/restarts.md":        0,
