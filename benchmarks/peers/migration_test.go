@@ -17,7 +17,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// docs/migrate.md quotes the last two of these functions. All three charge an invoice under the same lock, with different libraries.
+// These three functions charge an invoice under the same lock, with different libraries.
 
 func chargeWithRedsync(ctx context.Context, locks *redsync.Redsync, charge func(context.Context) error) error {
 	mutex := locks.NewMutex("invoice:42", redsync.WithExpiry(30*time.Second))
