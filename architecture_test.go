@@ -62,6 +62,8 @@ var layering = map[string][]string{
 	"quorum/internal/needs": {"quorum", "quorum/internal/rules"},
 	"quorum/internal/terms": {"quorum", "quorum/internal/needs"},
 
+	"redlock/stampede/internal/memory": {"clock"},
+
 	"redlock/internal/callbacks": {},
 	"redlock/internal/schedule":  {"clock", "quorum"},
 	"redlock/internal/permits":   {"clock", "quorum", "redlock/internal/waiting"},
@@ -98,7 +100,7 @@ var layering = map[string][]string{
 	"redlock/redlocktest":       {"clock", "quorum", "quorum/memnode", "redlock"},
 	"redlock/fence":             {"redlock", "redlock/internal/layer", "redlock/internal/redisscript"},
 	"redlock/fence/fencetest":   {"redlock/fence"},
-	"redlock/stampede":          {"clock", "redlock", "redlock/internal/callbacks", "redlock/internal/layer", "redlock/internal/notice", "redlock/internal/redisscript"},
+	"redlock/stampede":          {"clock", "redlock", "redlock/internal/callbacks", "redlock/internal/layer", "redlock/internal/notice", "redlock/internal/redisscript", "redlock/stampede/internal/memory"},
 	"redlock/leader":            {"clock", "redlock", "redlock/internal/layer", "redlock/internal/notice"},
 	"redlock/reconfigure":       {"clock", "quorum", "quorum/redisnode", "redlock/internal/layer"},
 	"redlock/taskqueue":         {"clock", "redlock", "redlock/leader", "redlock/internal/callbacks", "redlock/internal/layer", "redlock/internal/notice", "redlock/internal/redisscript"},

@@ -58,7 +58,7 @@ func (c *Cache[V]) newClaim(ctx context.Context, t task[V], lease *redlock.Lease
 		key:      t.key,
 		names:    t.names,
 		settings: t.settings,
-		mark:     randomMark | rand.Uint64(),
+		mark:     newMark(),
 		lease:    lease,
 		batched:  t.batch != nil,
 		flight:   t.flight,
@@ -170,7 +170,7 @@ func (cl *Claim[V]) Leave() {
 // store writes the result of the load and reports whether the data server accepted it.
 func (cl *Claim[V]) store(ctx context.Context, w write) (bool, error) {
 	w.frame.mark, w.frame.delta = cl.mark, cl.cache.cfg.clock.Now().Sub(cl.began)
-	stored, err := cl.cache.store(context.WithoutCancel(ctx), cl.names, cl.id, w)
+	stored, err := cl.cache.store(context.WithoutCancel(ctx), cl.key, cl.names, cl.id, w)
 	switch {
 	case isNoReply(err):
 		cl.dropLater()

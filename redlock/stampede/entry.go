@@ -2,8 +2,8 @@ package stampede
 
 import "time"
 
-// An Entry is a value and its origin. Callers of one process that shared a load share the loaded value: treat any memory
-// that Value refers to as read-only, or copy it.
+// An Entry is a value and its origin. Callers of one process that shared a load share the loaded value, and with [WithLocal] so
+// do the callers of hits: treat any memory that Value refers to as read-only, or copy it.
 type Entry[V any] struct {
 	Value V
 	// Token is the fencing token of the lease under which the value was loaded, see [Load]. It is 0 for values that
@@ -19,9 +19,9 @@ type Entry[V any] struct {
 type Source uint8
 
 const (
-	// Hit means that the data server had a fresh value.
+	// Hit means that the data server, or the memory of [WithLocal], had a fresh value.
 	Hit Source = iota + 1
-	// Stale means that the stored value had expired, and was served anyway.
+	// Stale means that the stored value, or its copy in memory, had expired, and was served anyway.
 	Stale
 	// Loaded means that this call's loader returned the value.
 	Loaded

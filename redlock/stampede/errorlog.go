@@ -65,7 +65,12 @@ func (c *Cache[V]) consequenceOf(op string) string {
 		if c.cfg.unavailable != LoadLocally {
 			return "the cache's Redis server is unavailable, so calls fail"
 		}
+		if c.cfg.local != nil {
+			return "the cache's Redis server is unavailable, so values are loaded on every call that memory cannot answer"
+		}
 		return "the cache's Redis server is unavailable, so values are loaded on every call"
+	case "subscribe":
+		return "the cache's Redis server refuses Pub/Sub commands, so hits are not served from memory"
 	case "store":
 		return "the cache's Redis server does not store values, so they are loaded on every call"
 	case "renew", "fail":

@@ -3,18 +3,33 @@ package stampede
 import (
 	"context"
 	"math/rand/v2"
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock/stampede/internal/memory"
 )
 
-// A foundValue is what the data server has for a key, decoded and classified.
+// A foundValue is what the data server or the local tier has for a key, decoded and classified.
 type foundValue[V any] struct {
 	freshness freshness
 	// absent is true if the cache remembers that the source has no value for the key.
 	absent bool
 	// undecodable is true if a value is stored that this Cache cannot decode. It counts as missing.
 	undecodable bool
-	entry       Entry[V]
-	mark        string // identifies the load or Put that stored the value; see markOf
-	err         error  // error of the read from the data server
+	// local is true if the value is a copy from the memory of this process.
+	local bool
+	entry Entry[V]
+	frame frame
+	mark  string // identifies the load or Put that stored the value; see markOf
+	// err is the error of the read from the data server. A value that comes with an error is a local one, and overdue.
+	err error
+}
+
+// classify sets how the value may be used, given its remaining TTL.
+func (f *foundValue[V]) classify(s *settings, ttl time.Duration) {
+	f.freshness, f.entry.Age = s.classify(f.frame, ttl, rand.Float64())
+	if f.freshness == stale || f.freshness == overdue {
+		f.entry.Source = Stale
+	}
 }
 
 // outcome converts the value to the result of a call.
@@ -25,7 +40,46 @@ func (f foundValue[V]) outcome(key string) outcome[V] {
 	return outcome[V]{entry: f.entry}
 }
 
+// lookUp returns what the local tier has for a key, or else what the data server has. Refresh uses no copies.
 func (c *Cache[V]) lookUp(ctx context.Context, t task[V]) foundValue[V] {
+	local := c.local.usedBy(ctx)
+	if local == nil || t.force {
+		return c.read(ctx, t)
+	}
+	if f := local.find(t.key, &t.settings); f.local {
+		return f
+	}
+	ticket := local.beginRead(t.key)
+	return local.endRead(ctx, t, ticket, c.read(ctx, t))
+}
+
+// lookUpMany is lookUp for several keys, whose reads share round trips.
+func (c *Cache[V]) lookUpMany(ctx context.Context, tasks []task[V]) []foundValue[V] {
+	var (
+		local   = c.local.usedBy(ctx)
+		found   = make([]foundValue[V], len(tasks))
+		unread  = make([]names, 0, len(tasks))
+		tickets = make([]memory.Ticket[localValue[V]], 0, len(tasks))
+	)
+	for i := range tasks {
+		t := &tasks[i]
+		if found[i] = local.find(t.key, &t.settings); !found[i].local {
+			unread, tickets = append(unread, t.names), append(tickets, local.beginRead(t.key))
+		}
+	}
+	records, errs := c.data.readMany(ctx, unread)
+	next := 0
+	for i, t := range tasks {
+		if !found[i].local {
+			found[i] = local.endRead(ctx, t, tickets[next], c.classify(t, records[next], errs[next]))
+			next++
+		}
+	}
+	return found
+}
+
+// read returns what the data server has for a key.
+func (c *Cache[V]) read(ctx context.Context, t task[V]) foundValue[V] {
 	if err := c.skipsData(t); err != nil {
 		return foundValue[V]{err: err}
 	}
@@ -43,7 +97,7 @@ func (c *Cache[V]) classify(t task[V], r record, err error) foundValue[V] {
 	out := foundValue[V]{mark: markOf(r.blob)}
 	f, err := decodeFrame(r.blob)
 	if err == nil {
-		out.absent = f.absent
+		out.absent, out.frame = f.absent, f
 		out.entry, err = c.decodeEntry(f, Hit)
 	}
 	if err != nil { // the value counts as missing, and the next load replaces it
@@ -51,10 +105,7 @@ func (c *Cache[V]) classify(t task[V], r record, err error) foundValue[V] {
 		out.undecodable = true
 		return out
 	}
-	out.freshness, out.entry.Age = t.settings.classify(f, r.ttl, c.random())
-	if out.freshness == stale || out.freshness == overdue {
-		out.entry.Source = Stale
-	}
+	out.classify(&t.settings, r.ttl)
 	return out
 }
 

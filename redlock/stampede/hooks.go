@@ -35,6 +35,8 @@ type HitEvent struct {
 	Key string
 	// Age is how long ago the value was stored.
 	Age time.Duration
+	// Local reports whether the value came from the memory of this process; see [WithLocal].
+	Local bool
 }
 
 // A StaleEvent describes an expired value that was served.
@@ -86,9 +88,9 @@ type FencedEvent struct {
 
 // An ErrorEvent describes an operation that failed.
 type ErrorEvent struct {
-	// Key is the cache key.
+	// Key is the cache key. It is empty if the data server has refused the subscriptions of [WithLocal].
 	Key string
-	// Op is the operation that failed: "read", "lock", "claim", "renew", "store", "fail", "release", "decode" or "load".
+	// Op is the operation that failed: "read", "lock", "claim", "renew", "store", "fail", "release", "decode", "load" or "subscribe".
 	Op string
 	// Err is the reason for the failure.
 	Err error

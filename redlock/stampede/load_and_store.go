@@ -106,7 +106,7 @@ func (c *Cache[V]) isGone(ctx context.Context, t task[V], mark string) bool {
 	return err == nil && (r.blob == nil || mark != anyMark && markOf(r.blob) != mark)
 }
 
-// loadWithoutClaim loads a value for the callers of this process alone. The value is not stored.
+// loadWithoutClaim loads a value for the callers of this process alone. The value is not stored, except in the local tier.
 func (c *Cache[V]) loadWithoutClaim(ctx context.Context, t task[V]) outcome[V] {
 	began := c.beginLoad(t.flight)
 	if ctx.Err() != nil { // all callers have left, so another flight may already load the key
@@ -114,7 +114,8 @@ func (c *Cache[V]) loadWithoutClaim(ctx context.Context, t task[V]) outcome[V] {
 	}
 	ctx, cancel := c.detach(ctx, t.settings.loadTimeout)
 	defer cancel(nil)
-	v, err := c.load(ctx, t, &Load{Key: t.key, yield: new(func() { c.yield(t.flight, nil) })})
+	l, ticket := &Load{Key: t.key, yield: new(func() { c.yield(t.flight, nil) })}, c.local.beginWrite(t.key, newMark())
+	v, err := c.load(ctx, t, l)
 	out := outcome[V]{entry: Entry[V]{Value: v, Source: Loaded}}
 	switch {
 	case err == nil:
@@ -126,6 +127,7 @@ func (c *Cache[V]) loadWithoutClaim(ctx context.Context, t task[V]) outcome[V] {
 		c.cfg.hooks.reportError(t.key, "load", err)
 		return outcome[V]{err: &LoadError{Key: t.key, Err: err}}
 	}
+	c.local.endLoad(t, ticket, l, v, err)
 	out.asOf = began
 	return out
 }

@@ -50,7 +50,7 @@ func (c *Cache[V]) Lock(ctx context.Context, key string, wait time.Duration, opt
 		return 0, nil, ErrClosed
 	}
 	defer c.wg.Done()
-	f := c.lookUp(ctx, t)
+	f := c.read(ctx, t)
 	switch {
 	case f.err != nil && endOf(ctx) != nil:
 		return 0, nil, fmt.Errorf("stampede: reading %q: %w", key, endOf(ctx))

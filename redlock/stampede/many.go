@@ -67,11 +67,10 @@ func (c *Cache[V]) getMany(ctx context.Context, tasks []task[V], load BatchLoade
 	if len(tasks) > 1 { // a batch of one key holds nothing that its loader does not need
 		b.yielded = make(chan struct{})
 	}
-	all := make([]names, len(tasks))
-	for i, t := range tasks {
-		all[i], b.undecided[t.key] = t.names, true
+	for _, t := range tasks {
+		b.undecided[t.key] = true
 	}
-	records, readErrs := c.data.readMany(ctx, all)
+	found := c.lookUpMany(ctx, tasks)
 	var (
 		mu    sync.Mutex
 		calls sync.WaitGroup
@@ -89,7 +88,7 @@ func (c *Cache[V]) getMany(ctx context.Context, tasks []task[V], load BatchLoade
 	first := rand.IntN(len(tasks)) // processes with the same keys should start at different keys
 	for i := range tasks {
 		i = (i + first) % len(tasks)
-		t, f := tasks[i], c.classify(tasks[i], records[i], readErrs[i])
+		t, f := tasks[i], found[i]
 		// The batch applies the load timeout itself, because its load begins only when it is known for every key who loads
 		// it.
 		t.batch, t.load, t.settings.loadTimeout = b, b.loadKey, 0

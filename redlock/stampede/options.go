@@ -99,6 +99,13 @@ type config struct {
 	codec  any
 	clock  clock.Clock
 	log    *slog.Logger
+	local  *localLimits // nil without WithLocal
+}
+
+// localLimits has the arguments of WithLocal.
+type localLimits struct {
+	entries int
+	maxAge  time.Duration
 }
 
 func newConfig(opts []Option) config {
@@ -186,6 +193,12 @@ func (c config) validate() error {
 	}
 	if c.clock == nil {
 		errs = append(errs, errors.New("the clock is nil"))
+	}
+	if c.local != nil {
+		if c.local.entries < 1 {
+			errs = append(errs, fmt.Errorf("maxEntries %d of WithLocal is under 1", c.local.entries))
+		}
+		errs = append(errs, atLeast(time.Millisecond, "WithLocal's maxAge", c.local.maxAge))
 	}
 	return errors.Join(append(errs, atLeast(time.Millisecond, "TTL", c.fresh), c.settings.validate())...)
 }
@@ -321,6 +334,27 @@ func WithUnavailable(policy Unavailable) LoadOption {
 // example after an invalidation. Default [ReturnUncached].
 func WithOnFenced(policy OnFenced) LoadOption {
 	return loadOption(func(s *settings) { s.onFenced = policy })
+}
+
+// WithLocal keeps up to maxEntries decoded values in the memory of this process, and serves each from there for at most maxAge.
+// Such a hit needs no round trip. maxEntries is at least 1, and maxAge at least 1 ms. Default: no values are kept in memory.
+//
+// The Cache subscribes to the channel of each key that it keeps. Every Cache announces its writes there, with or without this
+// option.
+//
+//   - A Cache reads its own Put, Refresh and Invalidate at once.
+//   - After a write by any other Cache, also in this process, the old value is served until the notification arrives. A read
+//     that races with the write does not bring it back.
+//   - If the notification is lost, the old value is served for at most maxAge after the write, and not beyond its own TTL. Only
+//     [WithStale] extends the TTL, and only [WithStaleIfError] extends maxAge.
+//   - While the Cache knows that it has no subscription, it reads from the data server.
+//
+// While the data server is unavailable, values in memory are served until maxAge, and values that [LoadLocally] loads are kept
+// likewise. After that, WithStaleIfError can serve them for its duration.
+//
+// All hits of a key get the same decoded value. Treat its maps, slices and pointers as read-only, or copy them.
+func WithLocal(maxEntries int, maxAge time.Duration) Option {
+	return cacheOption(func(c *config) { c.local = &localLimits{maxEntries, maxAge} })
 }
 
 // WithPrefix sets the prefix of all key and lock names: at most [MaxPrefixBytes], without braces. Caches with different

@@ -34,7 +34,7 @@ func (c *Cache[V]) Put(ctx context.Context, key string, v V, ttl time.Duration) 
 	if err != nil {
 		return encodingError(key, err)
 	}
-	stored, err := c.store(ctx, t.names, "", w)
+	stored, err := c.store(ctx, key, t.names, "", w)
 	c.markChanged(key)
 	return w.result(key, stored, err)
 }
@@ -61,7 +61,7 @@ func (c *Cache[V]) PutFor(ctx context.Context, key string, v V, ttl time.Duratio
 	stored := false
 	claim, err := c.data.claimID(ctx, t.names)
 	if strings.HasPrefix(claim, strconv.FormatUint(token, 10)+"-") {
-		stored, err = c.store(ctx, t.names, claim, w)
+		stored, err = c.store(ctx, key, t.names, claim, w)
 	}
 	c.markChanged(key)
 	if err == nil && !stored {
@@ -92,6 +92,7 @@ func (c *Cache[V]) Invalidate(ctx context.Context, key string) error {
 }
 
 func (c *Cache[V]) invalidate(ctx context.Context, t task[V]) error {
+	defer c.local.forget(t.key)
 	err := c.data.invalidate(ctx, t.names)
 	c.markChanged(t.key)
 	if err != nil {

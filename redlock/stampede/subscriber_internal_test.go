@@ -3,6 +3,7 @@ package stampede
 import (
 	"context"
 	"net"
+	"strconv"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -141,4 +142,51 @@ func TestSubscriber_ResubscribesAfterDisconnect(t *testing.T) {
 	testkit.Eventually(t, "the server has no subscriber", func() bool {
 		return client.PubSubNumSub(t.Context(), "a").Val()["a"] == 0
 	})
+}
+
+// Channels that come and go leave nothing behind, even if the server never confirms them.
+func TestSubscriber_ForgetsChannelsThatWereNeverConfirmed(t *testing.T) {
+	t.Parallel()
+	client := redis.NewClient(&redis.Options{Dialer: func(context.Context, string, string) (net.Conn, error) {
+		near, far := net.Pipe()
+		t.Cleanup(func() { far.Close() })
+		return near, nil
+	}, ReadTimeout: 100 * time.Millisecond, MaxRetries: -1})
+	t.Cleanup(func() { client.Close() })
+	s := newSubscriber(client, clock.Process(), new(sequence))
+	defer s.close()
+	for i := range 10 * maxUnanswered {
+		s.listen(strconv.Itoa(i)).stop()
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	left := len(s.topics) + len(s.unsent)
+	if s.conn != nil {
+		left += len(s.conn.subscribed) + len(s.conn.unwanted)
+	}
+	if left > 1 { // the first request may be under way
+		t.Errorf("%d channels are left", left)
+	}
+}
+
+// The reply to an earlier SUBSCRIBE does not confirm a channel: messages between it and the last one would be lost.
+func TestSubscriber_ConfirmsOnlyTheLastRequest(t *testing.T) {
+	client := redis.NewClient(&redis.Options{}) // never connects, because the test plays the part of the goroutines
+	t.Cleanup(func() { client.Close() })
+	s := newSubscriber(client, clock.Process(), new(sequence))
+	defer s.close()
+	s.started = true
+	c := s.open()
+	l := s.listen("a")
+	s.nextRequests(c)
+	l.stop()
+	s.nextRequests(c)
+	l = s.listen("a")
+	s.nextRequests(c)
+	// The fourth reply has no request, as after a reconnect by go-redis.
+	for i, want := range []bool{false, false, true, false} {
+		if s.received(c, &redis.Subscription{Channel: "a"}, nil); isClosed(l.topic.confirmed) != want {
+			t.Errorf("after reply %d, confirmed is %v", i+1, !want)
+		}
+	}
 }

@@ -30,18 +30,37 @@ func (c *Cache[V]) encode(key string, v V, s settings) (write, error) {
 	return write{settings: s, frame: frame{payload: payload}}, nil
 }
 
+// encode returns the frame as the data server stores it. random in [0, 1) selects the jitter of its TTL.
+func (w *write) encode(random float64) []byte {
+	w.frame.fresh, w.frame.hard = w.settings.times(random)
+	return w.frame.encode()
+}
+
+// newMark returns the mark for a value that has no fencing token.
+func newMark() uint64 { return randomMark | rand.Uint64() }
+
 // store writes a value with the TTL that its settings give, and announces it to the waiters. A value that has already
 // expired is only announced, and any older value is deleted, unless the loader called NoStore. If claim is not empty, store
 // writes only if claim is the ID of the key's current claim; stored is false if it is not.
-func (c *Cache[V]) store(ctx context.Context, n names, claim string, w write) (stored bool, err error) {
+func (c *Cache[V]) store(ctx context.Context, key string, n names, claim string, w write) (stored bool, err error) {
 	// Put and PutFor identify their value by a random mark. If PutFor used the claim's mark, store.lua would mistake a later
 	// store by the claim's owner for a retry of this store, and report success.
-	f := w.frame
-	if f.mark == 0 {
-		f.mark = randomMark | rand.Uint64()
+	if w.frame.mark == 0 {
+		w.frame.mark = newMark()
 	}
-	f.fresh, f.hard = w.settings.times(c.random())
-	blob, ttl := f.encode(), f.hard
+	blob := w.encode(c.random())
+	ticket := c.local.beginWrite(key, w.frame.mark)
+	if stored, err = c.send(ctx, n, claim, w, blob); stored && err == nil {
+		c.local.endWrite(key, ticket, w.settings, blob)
+	} else {
+		c.local.forget(key)
+	}
+	return stored, err
+}
+
+// send sends the write of [Cache.store], whose encoded frame is blob, to the data server.
+func (c *Cache[V]) send(ctx context.Context, n names, claim string, w write, blob []byte) (stored bool, err error) {
+	ttl := w.frame.hard
 	switch {
 	case w.settings.noStore:
 		ttl = leaveStored

@@ -85,7 +85,10 @@ func getOrLoadMany(w *world, opts []stampede.Option) string {
 }
 
 func readRepeatedly(w *world, opts []stampede.Option) string {
-	c, results := w.cache(opts...), make([]string, 10)
+	c, results := w.hot, make([]string, 10)
+	if c == nil {
+		c = w.cache(opts...)
+	}
 	for i := range results {
 		results[i] = w.get(c, key)
 		time.Sleep(80 * time.Millisecond)

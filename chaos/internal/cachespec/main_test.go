@@ -25,6 +25,13 @@ func TestMain(m *testing.M) {
 type variant struct {
 	name    string
 	options []stampede.Option
+	// maxAge is the age that the options give to stampede.WithLocal, or 0.
+	maxAge time.Duration
+}
+
+// local returns the variant with a local tier. The tier has room for fewer keys than the random test uses.
+func local(maxAge time.Duration) variant {
+	return variant{name: withLocal, options: []stampede.Option{stampede.WithLocal(len(modelKeys)-1, maxAge)}, maxAge: maxAge}
 }
 
 // A state is a condition of the source, the data server or the lock nodes.
@@ -41,6 +48,8 @@ type row struct {
 	options []stampede.Option
 	// stored is the TTL with which the value "old" is stored before the fault begins, or 0 for no value.
 	stored time.Duration
+	// hot is true if world.hot reads the value before the fault begins.
+	hot bool
 	// run runs the scenario, and describes the result.
 	run func(*world, []stampede.Option) string
 	// want is the cell of every state to which no exception applies.
@@ -72,6 +81,11 @@ type exception struct {
 
 func in(want cell, states ...string) exception { return exception{states: states, want: want} }
 
+// inLocal is like in, but only for the variant with a local tier.
+func inLocal(want cell, states ...string) exception {
+	return exception{variant: withLocal, states: states, want: want}
+}
+
 func (r row) expected(v variant, s state) cell {
 	for _, e := range r.except {
 		if cmp.Or(e.variant, v.name) == v.name && slices.Contains(e.states, s.name) {
@@ -87,7 +101,18 @@ func (r row) play(w *world, s state) cell {
 		testkit.Must(w.t, w.cache(r.options...).Put(w.t.Context(), key, "old", r.stored))
 		time.Sleep(5 * expired)
 	}
+	if r.hot {
+		w.hot = w.cache(r.options...)
+		for range 2 { // a local tier subscribes at the first read, and keeps the second
+			_, _, err := w.hot.Get(w.t.Context(), key)
+			testkit.Must(w.t, err)
+			time.Sleep(10 * time.Millisecond)
+		}
+	}
 	s.inject(w)
+	if r.hot {
+		time.Sleep(10 * time.Millisecond) // lets the instance notice a closed connection
+	}
 	result := r.run(w, r.options)
 	return cell{result, w.source.count(), int(w.longestWait().Milliseconds()), w.log.summary()}
 }

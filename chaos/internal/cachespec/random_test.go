@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -20,8 +22,11 @@ import (
 const inTransit = time.Millisecond
 
 // Four instances read and change a few keys at random, while loads and servers fail. The source has a version counter for each
-// key. No call may get a version from before a change that had ended when the call began, or a false ErrNotFound. The seed
-// selects the options, the calls and the faults, but not the order of goroutines.
+// key. No call may get a version from before a change that had ended when the call began, or a false ErrNotFound; model.slack has
+// the exceptions. The seed selects the options, the calls and the faults, but not the order of goroutines.
+//
+// TestProveLocalTier_KeepsItsGuaranteeBesideTheRelease in internal/checks/upgrade does the like on real servers, with a Sentinel
+// failover and an instance of the last release.
 func TestProveRandomCalls_NeverGetAnOutdatedOrFalseAnswer(t *testing.T) {
 	seeds, lasts := uint64(8), 3*time.Second
 	if testkit.FullRun() {
@@ -33,23 +38,32 @@ func TestProveRandomCalls_NeverGetAnOutdatedOrFalseAnswer(t *testing.T) {
 				t.Parallel()
 				simulate(t, func(w *world) {
 					w.options = v.options
-					playRandomly(w, seed, lasts)
+					playRandomly(w, v, seed, lasts)
 				})
 			})
 		}
 	}
 }
 
-func playRandomly(w *world, seed uint64, lasts time.Duration) {
+// staleIfError is the argument of WithStaleIfError for the seeds that set it.
+const staleIfError = time.Second
+
+func playRandomly(w *world, v variant, seed uint64, lasts time.Duration) {
 	opts := []stampede.Option{stampede.WithTTL(300 * time.Millisecond), stampede.WithNegativeTTL(100 * time.Millisecond)}
 	if seed&1 != 0 {
 		opts = append(opts, stampede.WithTTL(40*time.Millisecond), stampede.WithStale(100*time.Millisecond),
-			stampede.WithStaleIfError(time.Second), stampede.WithErrorTTL(20*time.Millisecond))
+			stampede.WithStaleIfError(staleIfError), stampede.WithErrorTTL(20*time.Millisecond))
 	}
 	if seed&2 != 0 {
 		opts = append(opts, stampede.WithOnFenced(stampede.Reread))
 	}
-	m := &model{t: w.t, faulty: seed&4 != 0, rows: make(map[string]*modelRow)}
+	m := &model{t: w.t, faulty: seed&4 != 0, maxAge: v.maxAge, rows: make(map[string]*modelRow)}
+	var localHits atomic.Int64
+	opts = append(opts, stampede.WithHooks(stampede.Hooks{Hit: func(e stampede.HitEvent) {
+		if e.Local {
+			localHits.Add(1)
+		}
+	}}))
 	for _, key := range modelKeys {
 		m.rows[key] = &modelRow{version: 1, writing: make(chan struct{}, 1)}
 	}
@@ -67,33 +81,12 @@ func playRandomly(w *world, seed uint64, lasts time.Duration) {
 		}
 	}
 	for random := rand.New(rand.NewPCG(seed, 1000)); m.faulty && time.Now().Before(end); {
-		randomFault(w, random)
+		m.randomFault(w, random)
 	}
 	callers.Wait()
-	w.t.Logf("%d answers were checked", m.checked)
-	if m.checked < 100 {
-		w.t.Errorf("only %d answers were checked", m.checked)
-	}
-}
-
-// randomFault injects one fault for a while. None of them loses or delays a write that the data server has confirmed.
-func randomFault(w *world, random *rand.Rand) {
-	pause := func() { time.Sleep(time.Duration(random.IntN(400)) * time.Millisecond) }
-	pause()
-	switch random.IntN(5) {
-	case 0:
-		w.killData()
-		pause()
-		w.heal()
-	case 1:
-		w.freezeLocks()
-		pause()
-		w.locks[0].Resume()
-		w.locks[1].Resume()
-	case 2:
-		w.link.CutSubscribers()
-	default:
-		w.client().Del(w.t.Context(), claimKey(modelKeys[random.IntN(len(modelKeys))]))
+	w.t.Logf("%d answers were checked, and %d hits were local", m.checked, localHits.Load())
+	if m.checked < 100 || (localHits.Load() > 0) != (v.maxAge > 0) {
+		w.t.Error("want at least 100 answers, and local hits only and always with a local tier")
 	}
 }
 
@@ -104,10 +97,66 @@ type model struct {
 	t *testing.T
 	// faulty is true if servers fail.
 	faulty bool
+	// maxAge is that of the local tier, or 0.
+	maxAge time.Duration
 
 	mu      sync.Mutex
 	rows    map[string]*modelRow
 	checked int
+	// outages are the periods in which a Cache may find the data server unavailable, and silences those in which notifications are
+	// lost without a sign.
+	outages, silences []*period
+}
+
+// randomFault injects one fault for a while. None of them loses or delays a write that the data server has confirmed.
+func (m *model) randomFault(w *world, random *rand.Rand) {
+	pause := func() { time.Sleep(time.Duration(random.IntN(400)) * time.Millisecond) }
+	pause()
+	switch random.IntN(6) {
+	case 0:
+		end := m.begin(&m.outages)
+		w.killData()
+		pause()
+		w.heal()
+		end(recovery)
+	case 1:
+		w.freezeLocks()
+		pause()
+		w.locks[0].Resume()
+		w.locks[1].Resume()
+	case 2:
+		w.link.CutSubscribers()
+	case 3: // as when the subscriptions are on a former primary
+		end := m.begin(&m.silences)
+		w.fake.LoseAnnouncements(1)
+		pause()
+		w.fake.LoseAnnouncements(0)
+		end(inTransit)
+	default:
+		w.client().Del(w.t.Context(), claimKey(modelKeys[random.IntN(len(modelKeys))]))
+	}
+}
+
+// recovery is how long a Cache may go on skipping a data server that is back.
+const recovery = 250 * time.Millisecond
+
+type period struct{ from, to time.Time }
+
+// begin adds a period that begins now. It ends some time after the result is called.
+func (m *model) begin(periods *[]*period) (end func(after time.Duration)) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	p := &period{time.Now(), time.Now().Add(forever)}
+	*periods = append(*periods, p)
+	return func(after time.Duration) {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		p.to = time.Now().Add(after)
+	}
+}
+
+func overlaps(periods []*period, from, to time.Time) bool {
+	return slices.ContainsFunc(periods, func(p *period) bool { return !to.Before(p.from) && !p.to.Before(from) })
 }
 
 type modelRow struct {
@@ -120,7 +169,9 @@ type modelRow struct {
 
 type floor struct {
 	version int
-	since   time.Time
+	// began and since are the start and the end of the call that made the change.
+	began, since time.Time
+	by           *stampede.Cache[string]
 }
 
 // isDeleted reports whether the source has no value in a version.
@@ -134,10 +185,10 @@ func (m *model) read(key string, change int) int {
 	return m.rows[key].version
 }
 
-func (m *model) raise(key string, version int) {
+func (m *model) raise(c *stampede.Cache[string], key string, version int, began time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.rows[key].floors = append(m.rows[key].floors, floor{version, time.Now()})
+	m.rows[key].floors = append(m.rows[key].floors, floor{version, began, time.Now(), c})
 }
 
 // step makes one random call.
@@ -163,7 +214,7 @@ func (m *model) step(c *stampede.Cache[string], random *rand.Rand) {
 	case op < 70:
 		var entry stampede.Entry[string]
 		entry, err = c.GetOrLoad(ctx, key, q.load)
-		m.check(key, began, entry, err)
+		m.check(c, key, began, entry, err)
 	default:
 		err = m.getMany(ctx, c, []string{key, other}, q)
 	}
@@ -176,25 +227,25 @@ func (m *model) change(c *stampede.Cache[string], key string, put bool) {
 	m.rows[key].writing <- struct{}{}
 	defer func() { <-m.rows[key].writing }()
 	var err error
-	version := m.read(key, 1)
+	version, began := m.read(key, 1), time.Now()
 	if put && !isDeleted(version) {
 		err = c.Put(m.t.Context(), key, strconv.Itoa(version), 0)
 	} else {
 		err = c.Invalidate(m.t.Context(), key)
 	}
 	if err == nil {
-		m.raise(key, version)
+		m.raise(c, key, version, began)
 	}
 }
 
 // refresh changes a key, and leaves it to Refresh to tell the cache.
 func (m *model) refresh(ctx context.Context, c *stampede.Cache[string], key string, q query) error {
 	m.rows[key].writing <- struct{}{}
-	version := m.read(key, 1)
+	version, began := m.read(key, 1), time.Now()
 	<-m.rows[key].writing
 	entry, err := c.Refresh(ctx, key, q.load)
 	if err == nil || errors.Is(err, stampede.ErrNotFound) {
-		m.raise(key, version)
+		m.raise(c, key, version, began)
 		m.checkAtLeast(key, version, entry, err)
 	}
 	return err
@@ -208,28 +259,40 @@ func (m *model) getMany(ctx context.Context, c *stampede.Cache[string], keys []s
 	}
 	for _, key := range keys {
 		if entry, found := entries[key]; found {
-			m.check(key, began, entry, nil)
+			m.check(c, key, began, entry, nil)
 		} else if err == nil {
-			m.check(key, began, entry, stampede.ErrNotFound)
+			m.check(c, key, began, entry, stampede.ErrNotFound)
 		}
 	}
 	return err
 }
 
 // check checks the answer to a call that began at the given time.
-func (m *model) check(key string, began time.Time, entry stampede.Entry[string], err error) {
-	if entry.Source == stampede.Waited || err != nil {
-		began = began.Add(-inTransit)
-	}
+func (m *model) check(c *stampede.Cache[string], key string, began time.Time, entry stampede.Entry[string], err error) {
 	least := 1
 	m.mu.Lock()
 	for _, f := range m.rows[key].floors {
-		if f.since.Before(began) {
+		if f.since.Add(m.slack(c, f, began, entry.Source)).Before(began) {
 			least = max(least, f.version)
 		}
 	}
 	m.mu.Unlock()
 	m.checkAtLeast(key, least, entry, err)
+}
+
+// slack returns how long after a change a call may begin and still miss it. source is 0 for an absence. The caller holds m.mu.
+func (m *model) slack(c *stampede.Cache[string], f floor, began time.Time, source stampede.Source) time.Duration {
+	mayBeCopy := m.maxAge > 0 && f.by != c && source != stampede.Loaded && source != stampede.Waited
+	outage := overlaps(m.outages, began, time.Now())
+	switch {
+	case mayBeCopy && outage && source == stampede.Stale:
+		return m.maxAge + staleIfError
+	case mayBeCopy && (outage || overlaps(m.silences, f.began, f.since)):
+		return m.maxAge
+	case mayBeCopy, source == stampede.Waited, source == 0:
+		return inTransit
+	}
+	return 0
 }
 
 func (m *model) checkAtLeast(key string, least int, entry stampede.Entry[string], err error) {

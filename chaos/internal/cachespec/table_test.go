@@ -9,13 +9,20 @@
 // timeouts of 300 ms. Two instances make each call that can load, 10 ms apart. The source has the value "new".
 package cachespec_test
 
-import "github.com/quorumlock/quorumlock/redlock/stampede"
+import (
+	"time"
+
+	"github.com/quorumlock/quorumlock/redlock/stampede"
+)
 
 // variants has the sets of options with which the table and the random test are run. To check another option of the cache,
 // add a variant, and an exception with its name to each row whose result differs.
 var variants = []variant{
 	{name: "default"},
+	local(250 * time.Millisecond),
 }
+
+const withLocal = "WithLocal"
 
 // The names of the states.
 const (
@@ -174,6 +181,8 @@ var rows = []row{
 		except: []exception{
 			in(cell{"old to old", 2, 0, loadFails}, sourceErrs...),
 			in(cell{"old to old", 1, 0, quiet}, sourceHangs),
+			inLocal(cell{"new to new", 5, 100, notCached}, dataRefuses),
+			inLocal(cell{"new to new", 6, 400, notCached}, dataHangs...),
 			in(cell{"new to new", 10, 100, notCached}, dataRefuses),
 			in(cell{"new to new", 10, 400, notCached}, dataHangs...),
 			in(cell{"old to old", 0, 0, notCached}, noWrites...),
@@ -181,6 +190,21 @@ var rows = []row{
 			in(cell{"new to new", 1, 100, quiet}, dataRestarted),
 			in(cell{"old to new", 1, 0, claimDecides}, lockDown, lockFrozen),
 			in(cell{"new to new", 10, 100, cannotDecode}, undecodable),
+		},
+	},
+	// An instance that has read a fresh value before the fault reads it ten more times, for longer than the age of WithLocal.
+	{
+		name: "hot key", stored: fresh, hot: true,
+		options: []stampede.Option{stampede.WithStaleIfError(time.Hour), stampede.WithUnavailable(stampede.RequireClaim)},
+		run:     readRepeatedly, want: cell{"old to old", 0, 0, quiet},
+		except: []exception{
+			inLocal(cell{"old to old", 0, 0, dataFails}, dataRefuses),
+			inLocal(cell{"old to old", 0, 300, dataFails}, dataHangs...),
+			inLocal(cell{"old to new", 1, 100, cannotDecode}, undecodable),
+			in(cell{"ErrUnavailable to ErrUnavailable", 0, 0, dataFails}, dataRefuses),
+			in(cell{"ErrUnavailable to ErrUnavailable", 0, 300, dataFails}, dataHangs...),
+			in(cell{"new to new", 1, 100, quiet}, dataRestarted),
+			in(cell{"new to new", 1, 100, cannotDecode}, undecodable),
 		},
 	},
 	// The second Refresh needs a load that begins after it.

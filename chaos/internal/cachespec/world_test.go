@@ -53,6 +53,8 @@ type world struct {
 	ownLocks bool
 	// spoiled keeps new caches from decoding any value.
 	spoiled bool
+	// hot is the instance of a row with the field hot, or nil.
+	hot *stampede.Cache[string]
 	// heal ends the fault of the data server.
 	heal func()
 

@@ -1,0 +1,178 @@
+package stampede
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"github.com/quorumlock/quorumlock/redlock/stampede/internal/memory"
+)
+
+// A localTier connects a Cache to the copies in its memory; see [WithLocal]. Package memory decides what may be kept and served.
+// A Cache without the option has a nil *localTier, which keeps nothing.
+type localTier[V any] struct {
+	cache  *Cache[V]
+	copies *memory.Tier[localValue[V]]
+}
+
+// A localValue is a value or an absence in memory.
+type localValue[V any] struct {
+	frame frame  // without its payload
+	mark  string // see foundValue
+	// entry returns the decoded value. A value that this Cache has written is decoded at its first hit. So a miss does not pay
+	// for that, no hit shares memory with the caller of Put or with a loader, and a hit is the same as one from the data server.
+	entry func() (Entry[V], error)
+}
+
+func newLocalTier[V any](c *Cache[V]) *localTier[V] {
+	if c.cfg.local == nil {
+		return nil
+	}
+	c.subscriber.refused = func(err error) { c.cfg.hooks.reportError("", "subscribe", err) }
+	return &localTier[V]{cache: c, copies: memory.New[localValue[V]](memory.Config{
+		Capacity: c.cfg.local.entries, MaxAge: c.cfg.local.maxAge, Clock: c.cfg.clock,
+		Subscribe: func(key string, w memory.Watcher) func() {
+			return c.subscriber.watch(namesOf(c.cfg.prefix, key).channel, w)
+		},
+	})}
+}
+
+// usedBy returns l, or nil if a call that begins now must not get a copy because its context is nil or done.
+func (l *localTier[V]) usedBy(ctx context.Context) *localTier[V] {
+	if l == nil || ctx == nil || ctx.Err() != nil {
+		return nil
+	}
+	return l
+}
+
+// find returns a copy that may be served without asking the data server, or the zero foundValue.
+func (l *localTier[V]) find(key string, s *settings) foundValue[V] {
+	if l == nil {
+		return foundValue[V]{}
+	}
+	if f, trust := l.get(key, s); trust == memory.Current && f.freshness != overdue {
+		return f
+	}
+	return foundValue[V]{}
+}
+
+// get returns the copy of a key, classified like a value of the data server.
+func (l *localTier[V]) get(key string, s *settings) (foundValue[V], memory.Trust) {
+	v, ttl, trust := l.copies.Get(key, s.staleIfError)
+	if trust == memory.None {
+		return foundValue[V]{}, memory.None
+	}
+	entry, err := v.entry()
+	if err != nil { // the read that follows reports the error
+		return foundValue[V]{}, memory.None
+	}
+	f := foundValue[V]{absent: v.frame.absent, entry: entry, frame: v.frame, mark: v.mark, local: true}
+	f.classify(s, ttl)
+	return f, trust
+}
+
+// beginRead must be called before the read is sent whose result endRead gets.
+func (l *localTier[V]) beginRead(key string) (ticket memory.Ticket[localValue[V]]) {
+	if l != nil {
+		ticket = l.copies.BeginRead(key)
+	}
+	return ticket
+}
+
+// endRead keeps what the data server has for a key, and returns what the call should use: f or, if the read has failed, a copy.
+func (l *localTier[V]) endRead(ctx context.Context, t task[V], ticket memory.Ticket[localValue[V]], f foundValue[V]) foundValue[V] {
+	switch {
+	case l == nil:
+	case f.err != nil:
+		return l.duringOutage(ctx, t, f)
+	case f.freshness == missing:
+		l.copies.EndRead(ticket, nil)
+	default:
+		header, entry := f.frame, f.entry
+		header.payload, entry.Source = nil, Hit
+		l.copies.EndRead(ticket, &memory.Copy[localValue[V]]{
+			Value: localValue[V]{header, f.mark, func() (Entry[V], error) { return entry, nil }},
+			TTL:   header.hard - entry.Age, Grace: t.settings.staleIfError,
+		})
+	}
+	return f
+}
+
+// duringOutage returns what a call should use after a failed read. A copy that is young enough replaces the read. An older one
+// is added to the failure as an overdue value, for [WithStaleIfError]. A read that outlasts the caller's deadline has failed too.
+func (l *localTier[V]) duringOutage(ctx context.Context, t task[V], failed foundValue[V]) foundValue[V] {
+	f, trust := l.get(t.key, &t.settings)
+	switch {
+	case trust == memory.None, errors.Is(ctx.Err(), context.Canceled):
+		return failed
+	case trust == memory.Fallback, f.freshness == overdue:
+		f.err, f.freshness, f.entry.Source = failed.err, overdue, Stale
+	default:
+		l.cache.cfg.hooks.reportError(t.key, "read", failed.err)
+	}
+	return f
+}
+
+// beginWrite must be called before a value with the given mark is sent to the data server, or is loaded without a claim.
+func (l *localTier[V]) beginWrite(key string, mark uint64) (ticket memory.Ticket[localValue[V]]) {
+	if l != nil {
+		ticket = l.copies.BeginWrite(key, mark)
+	}
+	return ticket
+}
+
+// endWrite replaces the copy of a key with the value of a write, whose encoded frame is blob.
+func (l *localTier[V]) endWrite(key string, ticket memory.Ticket[localValue[V]], s settings, blob []byte) {
+	f, err := decodeFrame(blob)
+	if l == nil || err != nil || s.expired() {
+		l.forget(key)
+		return
+	}
+	header := f
+	header.payload = nil
+	l.copies.EndWrite(key, ticket, &memory.Copy[localValue[V]]{
+		Value: localValue[V]{header, markOf(blob), sync.OnceValues(func() (Entry[V], error) { return l.cache.decodeEntry(f, Hit) })},
+		TTL:   f.hard, Grace: s.staleIfError,
+	})
+}
+
+// endLoad keeps the result of a load without a claim. err is nil, or matches ErrNotFound.
+func (l *localTier[V]) endLoad(t task[V], ticket memory.Ticket[localValue[V]], load *Load, v V, err error) {
+	if l == nil {
+		return
+	}
+	w := absence(t.settings, err)
+	if err == nil {
+		if w, err = l.cache.encode(t.key, v, load.settings(t.settings)); err != nil {
+			l.forget(t.key)
+			return
+		}
+	}
+	w.frame.mark = randomMark // the load has no token
+	l.endWrite(t.key, ticket, w.settings, w.encode(l.cache.random()))
+}
+
+// forget deletes the copy of a key, and keeps running reads and writes from leaving another.
+func (l *localTier[V]) forget(key string) {
+	if l != nil {
+		l.copies.Forget(key)
+	}
+}
+
+func (l *localTier[V]) close() {
+	if l != nil {
+		l.copies.Close()
+	}
+}
+
+// notify tells a watcher about a message, unless the message says that the stored value is still the same.
+func notify(w memory.Watcher, m message) {
+	switch m.kind {
+	case msgBegan, msgFailed:
+	case msgValue:
+		f, _ := decodeFrame(m.body) // after an error the mark is 0, which stands for any write
+		w.Changed(f.mark)
+	default:
+		w.Changed(0)
+	}
+}
