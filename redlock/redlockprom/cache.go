@@ -11,6 +11,7 @@ import (
 func (m *Metrics) CacheHooks(cache string, own stampede.Hooks) stampede.Hooks {
 	cache = text(cache)
 	hits, stale, waits := m.hits.WithLabelValues(cache), m.stale.WithLabelValues(cache), m.loadWaits.WithLabelValues(cache)
+	localHits := m.localHits.WithLabelValues(cache)
 	takeovers, fenced := m.takeovers.WithLabelValues(cache), m.fenced.WithLabelValues(cache)
 	loaded, failed := m.loads.WithLabelValues(cache, "loaded"), m.loads.WithLabelValues(cache, "failed")
 	if own.Error == nil {
@@ -18,7 +19,11 @@ func (m *Metrics) CacheHooks(cache string, own stampede.Hooks) stampede.Hooks {
 		own.Error = func(e stampede.ErrorEvent) { log.write(e.Op, e.Err) }
 	}
 	return stampede.Hooks{
-		Hit:   both(func(stampede.HitEvent) { hits.Inc() }, own.Hit),
+		Hit: both(func(e stampede.HitEvent) {
+			if hits.Inc(); e.Local {
+				localHits.Inc()
+			}
+		}, own.Hit),
 		Stale: both(func(stampede.StaleEvent) { stale.Inc() }, own.Stale),
 		Wait:  both(func(stampede.WaitEvent) { waits.Inc() }, own.Wait),
 		Load: both(func(e stampede.LoadEvent) {
@@ -36,13 +41,14 @@ func (m *Metrics) CacheHooks(cache string, own stampede.Hooks) stampede.Hooks {
 
 // cacheEvents are the metrics that the hooks of a cache count.
 type cacheEvents struct {
-	hits, stale, loadWaits, takeovers, fenced, cacheErrors *prometheus.CounterVec
-	loads                                                  *prometheus.HistogramVec
+	hits, localHits, stale, loadWaits, takeovers, fenced, cacheErrors *prometheus.CounterVec
+	loads                                                             *prometheus.HistogramVec
 }
 
 func newCacheEvents() cacheEvents {
 	return cacheEvents{
 		hits:      count("redlock_cache_hits_total", "Cache hits: fresh values that were served without waiting.", "cache"),
+		localHits: count("redlock_cache_local_hits_total", "Cache hits that were served from the memory of the process (WithLocal).", "cache"),
 		stale:     count("redlock_cache_stale_total", "Stale values that were served after their TTL had expired.", "cache"),
 		loadWaits: count("redlock_cache_waits_total", "Cache misses for which this process waited for a load in another process.", "cache"),
 		loads:     times("redlock_cache_load_seconds", "Duration of loader calls in this process.", "cache", "outcome"),
@@ -54,5 +60,5 @@ func newCacheEvents() cacheEvents {
 }
 
 func (e cacheEvents) vectors() []prometheus.Collector {
-	return []prometheus.Collector{e.hits, e.stale, e.loadWaits, e.loads, e.takeovers, e.fenced, e.cacheErrors}
+	return []prometheus.Collector{e.hits, e.localHits, e.stale, e.loadWaits, e.loads, e.takeovers, e.fenced, e.cacheErrors}
 }

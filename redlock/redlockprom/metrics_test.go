@@ -313,6 +313,18 @@ func TestAddLocker_SumsSeveralLockers(t *testing.T) {
 	wantSeries(t, scrape(t, s.metrics), map[string]string{"redlock_lock_held": "2", "redlock_lock_acquired_shared_total": "2", `redlock_node_up{node="` + nodes[0] + `"}`: "1"})
 }
 
+func TestCacheHooks_CountLocalHitsAsHitsToo(t *testing.T) {
+	metrics := redlockprom.New()
+	hooks := metrics.CacheHooks("prices", stampede.Hooks{})
+	for _, local := range []bool{true, false, true} {
+		hooks.Hit(stampede.HitEvent{Local: local})
+	}
+	wantSeries(t, scrape(t, metrics), map[string]string{
+		`redlock_cache_hits_total{cache="prices"}`:       "3",
+		`redlock_cache_local_hits_total{cache="prices"}`: "2",
+	})
+}
+
 // Setting an Error hook turns off the default log of a cache or a consumer, so the hook of the metrics has to log instead.
 func TestErrorHooks_KeepLoggingErrors(t *testing.T) {
 	log := noticetest.Capture(t)
