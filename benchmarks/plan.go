@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumlock/quorumlock/benchmarks/cache"
 	"github.com/quorumlock/quorumlock/benchmarks/lock"
 	"github.com/quorumlock/quorumlock/benchmarks/queue"
 )
@@ -74,6 +75,9 @@ func FullPlan() Plan {
 				{Processes: 10, Callers: 1000, Load: 50 * time.Millisecond},
 				{Processes: 50, Callers: 20, Load: 50 * time.Millisecond},
 			},
+			Local: cache.LocalPlan{
+				Distance: time.Millisecond, Callers: 16, Keys: 1000, Bytes: 100, MaxAge: time.Second, For: time.Second, Invalidations: 50, Rounds: 5,
+			},
 			Trouble: TroublePlan{Processes: 10, Callers: 10, LockTTL: 3 * time.Second, Slow: 7 * time.Second},
 			Steady: SteadyPlan{
 				Processes: 4, Callers: 8, Pace: 5 * time.Millisecond, TTL: 2 * time.Second, Load: 50 * time.Millisecond, For: 20 * time.Second,
@@ -125,7 +129,7 @@ func PublishedPlan() Plan {
 	p.Name, p.Rounds = "published", 3
 	p.Scenarios = []string{
 		"load", "network", "capacity", "sick", "hand-off", "held",
-		"cache-hits", "cache-herds", "queue-drain", "queue-paced", "queue-killed", "leader-failover",
+		"cache-hits", "cache-local", "cache-herds", "queue-drain", "queue-paced", "queue-killed", "leader-failover",
 	}
 	p.Load.Nodes, p.Load.Rounds = []int{1, 5}, 7
 	p.Load.For, p.Load.WarmUp = 200*time.Millisecond, 100*time.Millisecond
@@ -157,7 +161,7 @@ func QuickPlan() Plan {
 	p.Cache.Rounds, p.Cache.Hits.For = 3, 200*time.Millisecond
 	p.Cache.Herds = slices.DeleteFunc(p.Cache.Herds, func(h Herd) bool { return h.Processes != 10 || h.Callers > 100 })
 	p.Cache.Trouble.LockTTL, p.Cache.Trouble.Slow = time.Second, 2500*time.Millisecond
-	p.Cache.Steady.For, p.Cache.Steady.TTL = 6*time.Second, time.Second
+	p.Cache.Steady.For, p.Cache.Steady.TTL, p.Cache.Local.Rounds = 6*time.Second, time.Second, 2
 	p.Queue.Tasks, p.Queue.Concurrency, p.Queue.Rates = 10_000, []int{10}, []int{100}
 	p.Queue.For, p.Queue.Idle, p.Queue.Killed.Limit = 3*time.Second, 5*time.Second, 40*time.Second
 	p.Queue.Lost, p.Queue.Malformed.Limit = 10*time.Second, 3*time.Second
@@ -198,6 +202,9 @@ func TinyPlan() Plan {
 			Herds: []Herd{
 				{Processes: 2, Callers: 2, Load: 5 * time.Millisecond},
 				{Processes: 2, Callers: 2, Load: 20 * time.Millisecond},
+			},
+			Local: cache.LocalPlan{
+				Distance: time.Millisecond, Callers: 2, Keys: 20, Bytes: 100, MaxAge: 50 * time.Millisecond, For: 20 * time.Millisecond, Invalidations: 2, Rounds: 2,
 			},
 			Trouble: TroublePlan{Processes: 2, Callers: 3, LockTTL: 200 * time.Millisecond, Slow: 300 * time.Millisecond},
 			Steady: SteadyPlan{

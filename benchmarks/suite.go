@@ -57,6 +57,7 @@ func (s *Suite) scenarios(ctx context.Context, r *Results) []scenario {
 		locks("endure", into(ctx, &r.Endure, s.Endure), s.Plan.Endure.Nodes),
 		locks("held", into(ctx, &r.Held, s.Held), s.Plan.Held.Nodes),
 		{"cache-hits", caches, nil, into(ctx, &r.Cache.Hits, s.CacheHits)},
+		{"cache-local", caches, nil, into(ctx, &r.Cache.Local, s.caches().Local)},
 		{"cache-herds", caches, nil, into(ctx, &r.Cache.Herds, s.CacheHerds)},
 		{"cache-troubles", caches, nil, into(ctx, &r.Cache.Troubles, s.CacheTroubles)},
 		{"cache-steady", caches, nil, into(ctx, &r.Cache.Steady, s.CacheSteady)},

@@ -36,7 +36,16 @@ func (ownCache) Manners() []string {
 	return []string{"waits", "stale", "at 80 %", "XFetch, 0.5", "XFetch, 1", "XFetch, 2"}
 }
 
-func (ownCache) OpenCache(ctx context.Context, site Site) (Client, error) {
+func (c ownCache) OpenCache(ctx context.Context, site Site) (Client, error) {
+	client, err := c.open(ctx, site, nil)
+	if err != nil {
+		return nil, err
+	}
+	return client, nil
+}
+
+// open opens a client with one more option, which may be nil.
+func (ownCache) open(ctx context.Context, site Site, extra stampede.Option) (*ownCacheClient, error) {
 	locker, err := redlock.Open(ctx, measure.URLs(site.Locks))
 	if err != nil {
 		return nil, err
@@ -44,7 +53,7 @@ func (ownCache) OpenCache(ctx context.Context, site Site) (Client, error) {
 	client := redis.NewClient(&redis.Options{Addr: site.Data, PoolSize: site.PoolSize})
 	started := measure.Closers{locker.Close, client.Close}
 	opts := append([]stampede.Option{
-		stampede.WithTTL(site.TTL), stampede.WithLockTTL(site.LockTTL), stampede.WithCodec(stampede.Raw[string]()),
+		stampede.WithTTL(site.TTL), stampede.WithLockTTL(site.LockTTL), stampede.WithCodec(stampede.Raw[string]()), extra,
 	}, strategies[site.Manner]...)
 	if site.Manner != "" && site.Manner != "waits" {
 		opts = append(opts, stampede.WithStale(site.TTL))

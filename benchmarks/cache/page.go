@@ -43,6 +43,7 @@ func (r Results) Page(plan Plan) page.Section {
 			},
 			Table: r.hitTable(),
 		},
+		r.localPart(plan.Local),
 		{Table: page.TableOf("<herd | <cache | "+stampedeColumns+" | data commands | lock scripts", r.Herds, func(run HerdRun) []any {
 			cells := append([]any{run.Herd, run.Subject}, stampedeCells(run.Rounds)...)
 			return append(cells, run.Median(func(r HerdRound) float64 { return float64(r.Data) }),

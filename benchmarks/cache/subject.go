@@ -63,6 +63,7 @@ type Plan struct {
 	Rounds  int           `json:"rounds"` // rounds for each stampede in Herds
 	Trouble TroublePlan   `json:"trouble"`
 	Steady  SteadyPlan    `json:"steady"`
+	Local   LocalPlan     `json:"local,omitzero"`
 	TTL     time.Duration `json:"ttl_ns"`
 	LockTTL time.Duration `json:"lock_ttl_ns"`
 }
@@ -74,4 +75,5 @@ type Results struct {
 	Herds    []HerdRun       `json:"herds"`
 	Troubles []TroubleRun    `json:"troubles"`
 	Steady   []SteadyRun     `json:"steady"`
+	Local    []LocalRun      `json:"local,omitempty"`
 }

@@ -57,13 +57,17 @@ func (c *cacheClient) Get(ctx context.Context, key string, load loader) (string,
 
 // GoRedisCache returns go-redis/cache without its local cache, so that it always serves the value from the server.
 func GoRedisCache() cache.Subject {
-	return cacheSubject{described{
+	return goRedisCacheSubject{cacheSubject{described{
 		"go-redis/cache", "go-redis/cache v9 without a local cache: callers of one process share a call of Once, processes know nothing of each other",
-	}, openGoRedisCache}
+	}, openGoRedisCache}}
 }
 
 func openGoRedisCache(c *cacheClient) getter {
-	values := rediscache.New(&rediscache.Options{Redis: c.data})
+	return c.once(rediscache.New(&rediscache.Options{Redis: c.data}))
+}
+
+// once returns a getter that calls the method Once of go-redis/cache.
+func (c *cacheClient) once(values *rediscache.Cache) getter {
 	return func(ctx context.Context, key string, load loader) (value string, err error) {
 		err = values.Once(&rediscache.Item{
 			Ctx: ctx, Key: key, Value: &value, TTL: c.site.TTL,

@@ -20,7 +20,7 @@ func TestSuite_MeasuresEveryComparedLibrary(t *testing.T) {
 	quorumtest.RedisServer(t) // skips the test if Redis is not installed
 	for scenarios, check := range map[string]func(t *testing.T, r *benchmarks.Results){
 		"load,hand-off": checkLocks, "network": checkNetwork,
-		"cache-hits,cache-herds": checkCaches, "queue-drain,queue-paced,queue-killed": checkQueues, "leader-failover": checkElections,
+		"cache-hits,cache-local,cache-herds": checkCaches, "queue-drain,queue-paced,queue-killed": checkQueues, "leader-failover": checkElections,
 	} {
 		t.Run(scenarios, func(t *testing.T) {
 			t.Parallel() // the scenarios mostly wait
@@ -87,6 +87,7 @@ func checkNetwork(t *testing.T, r *benchmarks.Results) {
 func checkCaches(t *testing.T, r *benchmarks.Results) {
 	t.Helper()
 	wantResults(t, "hits", r.Cache.Hits, len(Caches()), len(r.Plan.Cache.Hits.Callers)+len(r.Plan.Cache.Hits.DistantCallers))
+	wantResults(t, "values in memory", r.Cache.Local, 3, 1)                              // this project's cache with and without them, and go-redis/cache
 	wantResults(t, "stampedes", r.Cache.Herds, len(Caches())-1, len(r.Plan.Cache.Herds)) // BareGet loads nothing
 	for _, run := range r.Cache.Herds {
 		most := 1
