@@ -84,6 +84,7 @@ func (s *subscriber) listen(channel string) *listener {
 	}
 	l := &listener{subscriber: s, channel: channel, topic: t, messages: make(chan message, 1)}
 	t.listeners[l] = struct{}{}
+	s.wakeSender() // at once, because a caller waits for the confirmation
 	return l
 }
 
@@ -125,7 +126,7 @@ func (s *subscriber) openTopic(channel string) *topic {
 		delete(c.unwanted, channel)
 		c.subscribed[channel] = struct{}{}
 		s.confirmIfAnswered(channel)
-		s.wakeSender() // for its health checks
+		s.wakeSenderIfIdle() // for its health checks
 		return t
 	}
 	s.unsent[channel] = struct{}{}
@@ -133,7 +134,7 @@ func (s *subscriber) openTopic(channel string) *topic {
 		s.started = true
 		s.running.Go(s.run)
 	}
-	s.wakeSender()
+	s.wakeSenderIfIdle()
 	return t
 }
 
@@ -147,7 +148,7 @@ func (s *subscriber) closeTopic(channel string, t *topic) {
 	if c := s.conn; c != nil && has(c.subscribed, channel) {
 		delete(c.subscribed, channel)
 		c.unwanted[channel] = struct{}{}
-		s.wakeSender()
+		s.wakeSenderIfIdle()
 	}
 }
 

@@ -95,6 +95,14 @@ func (s *subscriber) wakeSender() {
 	}
 }
 
+// wakeSenderIfIdle wakes the sender unless a request is in flight. In that case the last reply wakes it, so that all keys that
+// come and go during a round trip share one command. The caller holds s.mu.
+func (s *subscriber) wakeSenderIfIdle() {
+	if s.conn == nil || len(s.conn.unanswered) == 0 {
+		s.wakeSender()
+	}
+}
+
 // open makes a new connection the current one. It does no I/O: go-redis connects when it sends the first request.
 func (s *subscriber) open() *connection {
 	c := &connection{
@@ -273,8 +281,8 @@ func (s *subscriber) received(c *connection, reply any, err error) bool {
 			delete(c.unanswered, answer.Channel)
 			s.confirmIfAnswered(answer.Channel)
 		}
-		if len(c.unanswered) <= maxUnanswered/2 && len(s.unsent)+len(c.unwanted) > 0 {
-			s.wakeSender()
+		if len(s.unsent)+len(c.unwanted) > 0 {
+			s.wakeSenderIfIdle()
 		}
 	}
 	return true
