@@ -26,6 +26,7 @@ func (r *Results) WritePage(out io.Writer) error {
 			load.Throughput(),
 			load.Latency(),
 			r.Network.Page(),
+			lock.NetworkResults{Subjects: r.Network.Subjects, Cells: r.Usage}.UsagePage(),
 			lock.CapacityPage(r.Capacity),
 			lock.SickPage(r.Subjects, r.Plan.Sick, r.Sick),
 			lock.HandOffPage(r.Subjects, r.Plan.Rounds, r.Plan.HandOff, r.HandOff),

@@ -25,6 +25,8 @@ type Plan struct {
 	// per lock is measured.
 	Network  lock.NetworkPlan `json:"network,omitzero"`
 	Capacity lock.NetworkPlan `json:"capacity,omitzero"`
+	// Usage has the workloads that call Do, use new lock names, or run in a busy process.
+	Usage lock.NetworkPlan `json:"usage,omitzero"`
 	// Failover configures the measurement of elections.
 	Failover FailoverPlan `json:"leader_failover"`
 	// Scenarios lists the scenarios to run unless [Suite.Only] names others. Default: all.
@@ -40,6 +42,7 @@ func FullPlan() Plan {
 			For: 250 * time.Millisecond, WarmUp: 200 * time.Millisecond, Rounds: 15, Stuck: 3 * time.Second,
 		},
 		Network:  lock.NetworkPlan{Workloads: networkWorkloads(), For: 250 * time.Millisecond, WarmUp: 200 * time.Millisecond, Rounds: 15, MinArrivals: 200},
+		Usage:    lock.NetworkPlan{Workloads: usageWorkloads(), For: 250 * time.Millisecond, WarmUp: 200 * time.Millisecond, Rounds: 15, MinArrivals: 200},
 		Capacity: lock.NetworkPlan{Workloads: capacityWorkloads(1, 8, 64, 512), For: 300 * time.Millisecond, WarmUp: 100 * time.Millisecond, Rounds: 5},
 		Sick: SickPlan{
 			Nodes: 5, Callers: 8, Pace: 10 * time.Millisecond,
@@ -64,7 +67,7 @@ func FullPlan() Plan {
 			Nodes: 5, TTL: time.Minute, LockTTL: 5 * time.Second, Rounds: 10,
 			Hits: HitPlan{
 				Callers: []int{1, 16, 128}, Bytes: []int{100, 10 << 10}, For: 500 * time.Millisecond,
-				Distance: time.Millisecond, DistantCallers: []int{16, 128},
+				Distance: time.Millisecond, DistantCallers: []int{16, 128}, Keys: 128,
 			},
 			Herds: []Herd{
 				{Processes: 10, Callers: 10, Load: 5 * time.Millisecond},
@@ -106,6 +109,7 @@ func networkWorkloads() []lock.Workload {
 		{Nodes: 1, Distance: far, Callers: 1},
 		{Nodes: 1, Distance: far, Callers: 16},
 		{Nodes: 1, Distance: far, Callers: 64},
+		{Nodes: 1, Distance: far, Callers: 256},
 		{Nodes: 5, Distance: far, Callers: 1},
 		{Nodes: 5, Distance: far, Callers: 64},
 		{Nodes: 1, Group: true, Distance: far, Rate: 200},
@@ -114,26 +118,40 @@ func networkWorkloads() []lock.Workload {
 	}
 }
 
-// capacityWorkloads returns a workload on a plain node and one on a replicated group for each number of callers.
+// usageWorkloads returns the workloads in which services differ from a loop that acquires and releases one name.
+func usageWorkloads() []lock.Workload {
+	return []lock.Workload{
+		{Nodes: 1, Callers: 1, Do: true},
+		{Nodes: 1, Callers: 64, Do: true},
+		{Nodes: 1, Callers: 64, NewNames: true},
+		{Nodes: 1, Callers: 8, Busy: true},
+		{Nodes: 1, Rate: 500, Busy: true},
+	}
+}
+
+// capacityWorkloads returns three workloads for each number of callers: a plain node, a plain node with new lock names, and a
+// replicated group.
 func capacityWorkloads(callers ...int) (workloads []lock.Workload) {
 	for _, n := range callers {
-		workloads = append(workloads, lock.Workload{Nodes: 1, Callers: n}, lock.Workload{Nodes: 1, Group: true, Callers: n})
+		workloads = append(workloads,
+			lock.Workload{Nodes: 1, Callers: n}, lock.Workload{Nodes: 1, Callers: n, NewNames: true}, lock.Workload{Nodes: 1, Group: true, Callers: n})
 	}
 	return workloads
 }
 
 // PublishedPlan measures only the workloads of [FullPlan] that docs/benchmarks.md shows, with fewer rounds. It takes about
-// 20 minutes.
+// 27 minutes.
 func PublishedPlan() Plan {
 	p := FullPlan()
 	p.Name, p.Rounds = "published", 3
 	p.Scenarios = []string{
-		"load", "network", "capacity", "sick", "hand-off", "held",
+		"load", "network", "usage", "capacity", "sick", "hand-off", "held",
 		"cache-hits", "cache-local", "cache-herds", "queue-drain", "queue-paced", "queue-killed", "leader-failover",
 	}
 	p.Load.Nodes, p.Load.Rounds = []int{1, 5}, 7
 	p.Load.For, p.Load.WarmUp = 200*time.Millisecond, 100*time.Millisecond
 	p.Network.For, p.Network.WarmUp, p.Network.Rounds = 200*time.Millisecond, 100*time.Millisecond, 7
+	p.Usage.For, p.Usage.WarmUp, p.Usage.Rounds = 200*time.Millisecond, 100*time.Millisecond, 7
 	p.Sick.Sick = 2 * time.Second
 	p.HandOff.For = 2 * time.Second
 	p.Held.Counts, p.Held.For, p.Held.FirstOnly = []int{100_000}, []time.Duration{35 * time.Second}, true
@@ -151,6 +169,7 @@ func QuickPlan() Plan {
 	p.Name, p.Rounds = "quick", 3
 	p.Load.For, p.Load.WarmUp, p.Load.Rounds = 200*time.Millisecond, 50*time.Millisecond, 0
 	p.Network.For, p.Network.WarmUp, p.Network.Rounds = 200*time.Millisecond, 50*time.Millisecond, 0
+	p.Usage.For, p.Usage.WarmUp, p.Usage.Rounds = 200*time.Millisecond, 50*time.Millisecond, 0
 	p.Capacity.For, p.Capacity.Rounds = 200*time.Millisecond, 0
 	p.Sick.Healthy, p.Sick.Sick, p.Sick.Healed = time.Second, 1500*time.Millisecond, 500*time.Millisecond
 	p.HandOff.For = 1500 * time.Millisecond
@@ -182,6 +201,10 @@ func TinyPlan() Plan {
 			},
 			For: 20 * time.Millisecond, WarmUp: 5 * time.Millisecond, MinArrivals: 10,
 		},
+		Usage: lock.NetworkPlan{
+			Workloads: []lock.Workload{{Nodes: 1, Callers: 2, Do: true, NewNames: true}, {Nodes: 1, Rate: 200, Busy: true}},
+			For:       10 * time.Millisecond, WarmUp: 5 * time.Millisecond, MinArrivals: 10,
+		},
 		Capacity: lock.NetworkPlan{Workloads: capacityWorkloads(4), For: 20 * time.Millisecond, WarmUp: 5 * time.Millisecond},
 		Sick:     SickPlan{Nodes: 3, Callers: 2, Pace: 5 * time.Millisecond, Healthy: 200 * time.Millisecond, Sick: 200 * time.Millisecond, Healed: 100 * time.Millisecond},
 		HandOff: HandOffPlan{
@@ -198,7 +221,7 @@ func TinyPlan() Plan {
 		Endure: EndurePlan{Nodes: 3, Callers: 2, Operations: 50},
 		Cache: CachePlan{
 			Nodes: 3, TTL: time.Minute, LockTTL: time.Second, Rounds: 2,
-			Hits: HitPlan{Callers: []int{1, 4}, Bytes: []int{100}, For: 20 * time.Millisecond, Distance: time.Millisecond, DistantCallers: []int{4}},
+			Hits: HitPlan{Callers: []int{1, 4}, Bytes: []int{100}, For: 20 * time.Millisecond, Distance: time.Millisecond, DistantCallers: []int{4}, Keys: 12},
 			Herds: []Herd{
 				{Processes: 2, Callers: 2, Load: 5 * time.Millisecond},
 				{Processes: 2, Callers: 2, Load: 20 * time.Millisecond},

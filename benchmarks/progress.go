@@ -9,12 +9,12 @@ import (
 
 // shares are the percentages of a run that each scenario roughly takes. They only serve to estimate the time left.
 var shares = map[string]float64{
-	"load": 22, "network": 10, "capacity": 1, "own": 3, "sick": 8, "hand-off": 10, "endure": 1, "held": 7, "cache-hits": 6, "cache-herds": 6,
+	"load": 20, "network": 10, "usage": 5, "capacity": 1, "own": 2, "sick": 7, "hand-off": 9, "endure": 1, "held": 7, "cache-hits": 6, "cache-herds": 6,
 	"cache-local": 1, "cache-troubles": 2, "cache-steady": 2, "queue-drain": 8, "queue-paced": 3, "queue-killed": 7, "leader-failover": 3,
 }
 
 // planLengths are the usual durations of the plans, with all scenarios and all other libraries.
-var planLengths = map[string]time.Duration{"full": time.Hour, "published": 20 * time.Minute, "quick": 15 * time.Minute, "tiny": 3 * time.Minute}
+var planLengths = map[string]time.Duration{"full": time.Hour, "published": 27 * time.Minute, "quick": 15 * time.Minute, "tiny": 3 * time.Minute}
 
 // A progress is the position of a run among its scenarios. The zero value means that no scenario is running.
 type progress struct {

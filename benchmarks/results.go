@@ -40,6 +40,7 @@ type Results struct {
 
 	Network  lock.NetworkResults `json:"network,omitzero"`
 	Capacity []lock.NetworkCell  `json:"capacity,omitempty"`
+	Usage    []lock.NetworkCell  `json:"usage,omitempty"` // its subjects are those of Network
 }
 
 func newResults(ctx context.Context, s *Suite) *Results {

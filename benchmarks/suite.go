@@ -22,8 +22,8 @@ type Suite struct {
 	Queues   []QueueSubject
 	Leaders  []LeaderSubject
 	Plan     Plan
-	// NetworkSubjects are the locks of the scenario network, where a library may need other settings than on the loopback
-	// interface. Default: Subjects.
+	// NetworkSubjects are the locks of the scenarios network and usage, where a library may need other settings than in the
+	// scenario load. Default: Subjects.
 	NetworkSubjects []Subject
 	// Only lists the scenarios for Run. Default: those of the plan. [Scenarios] returns the names.
 	Only []string
@@ -50,6 +50,7 @@ func (s *Suite) scenarios(ctx context.Context, r *Results) []scenario {
 	return []scenario{
 		locks("load", into(ctx, &r.Load, s.Load), s.Plan.Load.Nodes...),
 		{"network", len(s.networkSubjects()) > 0, nil, into(ctx, &r.Network.Cells, s.Network)}, // checks mutual exclusion itself
+		{"usage", len(s.networkSubjects()) > 0, nil, into(ctx, &r.Usage, s.usage)},
 		{"capacity", len(s.Subjects) > 0, nil, into(ctx, &r.Capacity, s.Capacity)},
 		{"own", true, nil, into(ctx, &r.Own, s.Own)}, // always this project's lock
 		locks("sick", into(ctx, &r.Sick, s.Sick), s.Plan.Sick.Nodes),
@@ -201,9 +202,18 @@ func (s *Suite) Load(ctx context.Context) ([]LoadCell, error) {
 // Network measures locks whose servers are at a distance. The proxy that adds the distance runs in a separate process, see
 // [Suite.Work].
 func (s *Suite) Network(ctx context.Context) ([]lock.NetworkCell, error) {
+	return s.workloads(ctx, s.Plan.Network)
+}
+
+// usage measures locks as services use them.
+func (s *Suite) usage(ctx context.Context) ([]lock.NetworkCell, error) {
+	return s.workloads(ctx, s.Plan.Usage)
+}
+
+func (s *Suite) workloads(ctx context.Context, plan lock.NetworkPlan) ([]lock.NetworkCell, error) {
 	locks := s.locks()
 	locks.Subjects = s.networkSubjects()
-	return locks.Network(ctx, s.Plan.Network)
+	return locks.Network(ctx, plan)
 }
 
 // Capacity measures the server's CPU time per lock for the first of Subjects, on a plain node and on a replicated group.

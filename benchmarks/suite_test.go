@@ -26,7 +26,7 @@ func TestRun_MeasuresEveryScenario(t *testing.T) {
 		exclusionChecks int // expected number of mutual exclusion checks
 	}{
 		"load,own,hand-off,endure,held": {checkLocks, 2},
-		"network,capacity":              {checkNetwork, 0},
+		"network,usage,capacity":        {checkNetwork, 0},
 		"sick":                          {checkNodeFaults, 1},
 		"cache-hits,cache-herds,cache-troubles,cache-steady": {checkCaches, 0},
 		"queue-drain,queue-paced,queue-killed":               {checkQueues, 0},
@@ -133,7 +133,8 @@ func checkNetwork(t *testing.T, r *Results) {
 	t.Helper()
 	wantCount(t, "network results", len(r.Network.Cells), len(r.Plan.Network.Workloads))
 	wantCount(t, "capacity results", len(r.Capacity), len(r.Plan.Capacity.Workloads))
-	for _, cell := range append(r.Network.Cells, r.Capacity...) {
+	wantCount(t, "usage results", len(r.Usage), len(r.Plan.Usage.Workloads))
+	for _, cell := range slices.Concat(r.Network.Cells, r.Usage, r.Capacity) {
 		w := cell.Workload
 		expect(t, cell.RoundTrip.Duration() > w.Distance, "a round trip that includes the distance", cell)
 		least := 2 * w.Distance // an acquire and a release
@@ -166,12 +167,12 @@ func checkNodeFaults(t *testing.T, r *Results) {
 func checkCaches(t *testing.T, all *Results) {
 	t.Helper()
 	r, plan := all.Cache, all.Plan.Cache
-	wantCount(t, "hits", len(r.Hits), 2*(len(plan.Hits.Callers)+len(plan.Hits.DistantCallers)))
+	wantCount(t, "hits", len(r.Hits), 2*(len(plan.Hits.Callers)+len(plan.Hits.DistantCallers)+2)) // and many keys, at both distances
 	for _, c := range r.Hits {
 		expect(t, c.RoundTrip.Duration() > c.Distance, "a round trip that includes the distance", c)
 		for _, round := range c.Rounds {
 			commands := map[string]float64{"stampede": 2, BareGet().Name(): 1}[c.Subject]
-			counted := round.Commands >= commands || c.Callers > 1 && round.Commands > 0 // concurrent callers share reads
+			counted := round.Commands >= commands || c.Callers > 1 && c.Keys == 0 && round.Commands > 0 // concurrent callers of a key share reads
 			expect(t, round.Hits > 0 && round.Locks == 0 && counted && round.Commands <= commands+0.1,
 				fmt.Sprintf("hits of %s with %v data commands each and no lock commands", c.Subject, commands), round)
 		}

@@ -46,6 +46,9 @@ func (r *Results) writeText(w io.Writer) error {
 	for _, c := range r.Capacity {
 		writeWorkload(w, "Capacity", c)
 	}
+	for _, c := range r.Usage {
+		writeWorkload(w, "Usage", c)
+	}
 	for _, h := range r.Held {
 		writeHeld(w, h)
 	}
@@ -81,6 +84,15 @@ func writeWorkload(w io.Writer, family string, c lock.NetworkCell) {
 	if c.Workload.Rate > 0 {
 		load = fmt.Sprintf("arrivals=%d", c.Workload.Rate)
 	}
+	if c.Workload.Do {
+		load += "/call=Do"
+	}
+	if c.Workload.NewNames {
+		load += "/names=new"
+	}
+	if c.Workload.Busy {
+		load += "/processors=busy"
+	}
 	for _, round := range c.Rounds {
 		_, _ = fmt.Fprintf(w, "Benchmark%s/subject=%s/nodes=%d/group=%t/distance=%gms/%s %d %.1f ns/op %.0f p50-ns %.0f mean-ns %.0f p99-ns "+
 			"%.0f round-trip-ns %.2f client-cpu-us/op %.2f server-cpu-us/op\n",
@@ -95,9 +107,13 @@ func writeHeld(w io.Writer, r HeldRun) {
 }
 
 func writeHits(w io.Writer, c HitCell) {
+	keys := ""
+	if c.Keys > 0 {
+		keys = fmt.Sprintf("/keys=%d", c.Keys)
+	}
 	for _, round := range c.Rounds {
-		_, _ = fmt.Fprintf(w, "BenchmarkCacheHit/subject=%s/distance=%gms/callers=%d/bytes=%d %d %.1f ns/op %.1f allocs/op %.2f commands/op\n",
-			key(c.Subject), measure.Milliseconds(c.Distance), c.Callers, c.Bytes, round.Hits, round.PerHit()*1000, round.Allocs, round.Commands)
+		_, _ = fmt.Fprintf(w, "BenchmarkCacheHit/subject=%s/distance=%gms/callers=%d/bytes=%d%s %d %.1f ns/op %.1f allocs/op %.2f commands/op\n",
+			key(c.Subject), measure.Milliseconds(c.Distance), c.Callers, c.Bytes, keys, round.Hits, round.PerHit()*1000, round.Allocs, round.Commands)
 	}
 }
 

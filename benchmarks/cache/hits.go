@@ -20,6 +20,8 @@ type HitPlan struct {
 	// DistantCallers instead of Callers.
 	Distance       time.Duration `json:"distance_ns,omitempty"`
 	DistantCallers []int         `json:"distant_callers,omitempty"`
+	// Keys, if not 0, adds a measurement in which that number of callers request a key each, without and with Distance.
+	Keys int `json:"keys,omitempty"`
 }
 
 // A HitCell contains the measurements of one subject whose callers request an existing value.
@@ -31,6 +33,8 @@ type HitCell struct {
 	// Distance is the round-trip time that a proxy added, and RoundTrip the measured time of a PING to the data server.
 	Distance  time.Duration  `json:"distance_ns,omitempty"`
 	RoundTrip measure.Micros `json:"round_trip_us,omitempty"`
+	// Keys is the number of keys that the callers request, or 0 if all request the same key.
+	Keys int `json:"keys,omitempty"`
 }
 
 // A HitRound is the cost of one round.
@@ -88,17 +92,31 @@ func (s *Suite) hitsAt(ctx context.Context, backend *measure.Backend, distance t
 		started.Add(client.Close)
 		caches = append(caches, openSubject{subject, client})
 	}
+	loads := measure.Mapped(callers, func(n int) hitLoad { return hitLoad{callers: n} })
+	if keys := s.Plan.Hits.Keys; keys > 0 {
+		loads = append(loads, hitLoad{callers: keys, keys: keys})
+	}
 	return measure.All(s.Plan.Hits.Bytes, func(size int) ([]HitCell, error) {
-		round := func(callers int, cache openSubject) (HitRound, error) {
-			return s.hitRound(ctx, backend, cache, size, callers)
+		round := func(load hitLoad, cache openSubject) (HitRound, error) {
+			return s.hitRound(ctx, backend, cache, size, load)
 		}
-		return measure.Compare(callers, "hits of %d callers", caches, s.Rounds, round, func(callers int, cache openSubject, rounds []HitRound) HitCell {
-			c := HitCell{Subject: cache.Name(), Callers: callers, Bytes: size, Distance: distance, RoundTrip: roundTrip, Rounds: rounds}
-			s.Tell("%s, %d callers, a hit of %d bytes, %g ms away: %.1f µs, %.1f allocations, %.2f commands", c.Subject, callers, size, measure.Milliseconds(distance),
+		return measure.Compare(loads, "hits of %v", caches, s.Rounds, round, func(load hitLoad, cache openSubject, rounds []HitRound) HitCell {
+			c := HitCell{Subject: cache.Name(), Callers: load.callers, Keys: load.keys, Bytes: size, Distance: distance, RoundTrip: roundTrip, Rounds: rounds}
+			s.Tell("%s, %v, a hit of %d bytes, %g ms away: %.1f µs, %.1f allocations, %.2f commands", c.Subject, load, size, measure.Milliseconds(distance),
 				c.Median(HitRound.PerHit), c.Median(func(r HitRound) float64 { return r.Allocs }), c.Median(func(r HitRound) float64 { return r.Commands }))
 			return c
 		})
 	})
+}
+
+// A hitLoad says who requests which keys. keys is 0 if all callers request the same key.
+type hitLoad struct{ callers, keys int }
+
+func (l hitLoad) String() string {
+	if l.keys == 0 {
+		return fmt.Sprintf("%d callers", l.callers)
+	}
+	return fmt.Sprintf("%d callers on %d keys", l.callers, l.keys)
 }
 
 // openSubject is a subject with a client.
@@ -120,15 +138,21 @@ func (s Site) on(b *measure.Backend) Site {
 // caller's connection.
 const minHits = 16
 
-// hitRound measures callers that request a value of that size, after the first call has loaded it.
-func (s *Suite) hitRound(ctx context.Context, backend *measure.Backend, cache openSubject, size, callers int) (HitRound, error) {
-	key, value := fmt.Sprintf("%s:hot:%d", cache.Name(), size), strings.Repeat("x", size)
-	get := func(int) error {
-		got, err := cache.client.Get(ctx, key, func(context.Context) (string, error) { return value, nil })
+// hitRound measures callers that request values of that size, after the first calls have loaded them.
+func (s *Suite) hitRound(ctx context.Context, backend *measure.Backend, cache openSubject, size int, load hitLoad) (HitRound, error) {
+	callers, keys, value := load.callers, make([]string, max(load.keys, 1)), strings.Repeat("x", size)
+	for i := range keys {
+		keys[i] = fmt.Sprintf("%s:hot:%d:%d", cache.Name(), size, i)
+	}
+	get := func(caller int) error {
+		got, err := cache.client.Get(ctx, keys[caller%len(keys)], func(context.Context) (string, error) { return value, nil })
 		if err == nil && len(got) != size {
 			err = fmt.Errorf("got %d bytes, want %d", len(got), size)
 		}
 		return err
+	}
+	if err := measure.InParallel(len(keys), len(keys), get); err != nil {
+		return HitRound{}, err
 	}
 	for range 10 { // give background work time to finish
 		if err := get(0); err != nil {

@@ -34,7 +34,7 @@ func (r Results) Page(plan Plan) page.Section {
 					Note: "A cache that keeps values in the memory of its process asks no server.",
 					X:    plot.Axis{Label: "callers", Scale: plot.Log, Ticks: page.Ticks(plan.Hits.Callers)},
 					Y:    plot.Axis{Label: "time per hit, all callers together", Scale: plot.Log, Format: plot.Micros},
-					Series: page.Lines(r.Subjects, r.Hits, func(c HitCell) (string, bool) { return c.Subject, c.Bytes == size && c.Distance == 0 },
+					Series: page.Lines(r.Subjects, r.Hits, func(c HitCell) (string, bool) { return c.Subject, c.Bytes == size && c.Distance == 0 && c.Keys == 0 },
 						func(c HitCell) []plot.Point { return page.Median(float64(c.Callers), c.Rounds, HitRound.PerHit) }),
 				},
 				stampedeChart("cache-loads", "Loads", plot.Axis{Label: "loads a round"}, func(r HerdRound) float64 { return float64(r.Loads) }),
@@ -66,13 +66,13 @@ func (r Results) Page(plan Plan) page.Section {
 }
 
 func (r Results) hitTable() page.Table {
-	return page.TableOf("callers | bytes | <cache | per hit | × GET | allocs/hit | commands/hit | on lock nodes | distance | round trip", r.Hits, func(c HitCell) []any {
+	return page.TableOf("callers | keys | bytes | <cache | per hit | × GET | allocs/hit | commands/hit | on lock nodes | distance | round trip", r.Hits, func(c HitCell) []any {
 		baseline := measure.First(measure.Where(r.Hits, func(other HitCell) bool {
-			return other.Subject == BareGet().Name() && other.Callers == c.Callers && other.Bytes == c.Bytes && other.Distance == c.Distance
+			return other.Subject == BareGet().Name() && other.Callers == c.Callers && other.Keys == c.Keys && other.Bytes == c.Bytes && other.Distance == c.Distance
 		}))
 		per := c.Median(HitRound.PerHit)
 		return []any{
-			float64(c.Callers), float64(c.Bytes), c.Subject, measure.Micros(per), page.Times(per, baseline.Median(HitRound.PerHit)),
+			float64(c.Callers), float64(max(c.Keys, 1)), float64(c.Bytes), c.Subject, measure.Micros(per), page.Times(per, baseline.Median(HitRound.PerHit)),
 			c.Median(func(r HitRound) float64 { return r.Allocs }), c.Median(func(r HitRound) float64 { return r.Commands }),
 			measure.Sum(c.Rounds, func(r HitRound) int64 { return r.Locks }), measure.MicrosOf(c.Distance), c.RoundTrip,
 		}

@@ -152,7 +152,7 @@ func (r *HeldRun) probe(ctx context.Context, e openSubject, plan HeldPlan) (Prob
 		return Probes{}, nil
 	}
 	times := newOperationTimes()
-	round, err := e.arrivals(ctx, plan.ProbeRate, plan.ProbeFor, 0, times)
+	round, err := e.arrivals(ctx, Workload{Rate: plan.ProbeRate}, plan.ProbeFor, 0, times)
 	r.ProbeFailures += round.Failures
 	acquires := times.merged().acquire.Summary()
 	return Probes{Count: acquires.Count, P99: acquires.P99}, err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strconv"
 	"sync"
 	"time"
 
@@ -109,13 +110,13 @@ func (s *Suite) underLoads(ctx context.Context, plan LoadPlan, nodes int, opened
 	return measure.All(plan.Callers, func(callers int) (cells []LoadCell, err error) {
 		times := make([]operationTimes, len(opened))
 		for i, e := range opened {
-			if _, err := e.round(ctx, callers, plan.WarmUp, stuck, newOperationTimes()); err != nil {
+			if _, err := e.round(ctx, Workload{Callers: callers}, plan.WarmUp, stuck, newOperationTimes()); err != nil {
 				return nil, err
 			}
 			times[i] = newOperationTimes()
 		}
 		rounds, err := measure.Rounds(cmp.Or(plan.Rounds, s.Rounds), opened, "load", func(i int, e openSubject) (LoadRound, error) {
-			return e.round(ctx, callers, plan.For, stuck, times[i])
+			return e.round(ctx, Workload{Callers: callers}, plan.For, stuck, times[i])
 		})
 		for i := range rounds {
 			all := times[i].merged()
@@ -138,34 +139,65 @@ func (s *Suite) underLoads(ctx context.Context, plan LoadPlan, nodes int, opened
 // stuckAfter is how much longer than planned operations may take before they are cancelled.
 const stuckAfter = time.Minute
 
-// round makes each caller repeatedly acquire and release its own lock for d.
-func (e openSubject) round(ctx context.Context, callers int, d, stuck time.Duration, times operationTimes) (LoadRound, error) {
-	names := make([]string, callers)
+// round makes each caller of the workload repeatedly acquire and release a lock for d.
+func (e openSubject) round(ctx context.Context, w Workload, d, stuck time.Duration, times operationTimes) (LoadRound, error) {
+	names, operations := make([]string, w.Callers), make([]int, w.Callers)
 	for i := range names {
 		names[i] = fmt.Sprintf("benchmark:%s:%d", e.Name(), i)
 	}
 	limited, cancel := context.WithTimeout(ctx, d+stuck)
 	defer cancel()
-	load, err := measure.Repeat(ctx, e.servers, callers, d, 1, func(caller int) error {
-		return times[caller%len(times)].time(limited, e.client, names[caller], time.Now())
+	lock := e.operation(w)
+	load, err := measure.Repeat(ctx, e.servers, w.Callers, d, 1, func(caller int) error {
+		name := names[caller]
+		if w.NewNames {
+			operations[caller]++
+			name += ":" + strconv.Itoa(operations[caller])
+		}
+		return times[caller%len(times)].time(limited, lock, name, time.Now())
 	})
 	if err != nil {
 		return LoadRound{}, err
 	}
+	if fleet, isRedis := e.servers.(*measure.Fleet); isRedis && w.NewNames {
+		expiry, err := fleet.Expire(ctx, "*benchmark:*")
+		if err != nil {
+			return LoadRound{}, err
+		}
+		load.Servers.CPU += expiry.CPU
+	}
 	return roundOf(ctx, load)
 }
 
+// An operation acquires and releases a lock. acquired is the time from start until it had the lock.
+type operation func(ctx context.Context, name string, start time.Time) (acquired time.Duration, err error)
+
+// operation returns the operation that the workload measures.
+func (e openSubject) operation(w Workload) operation {
+	if own, isOwn := e.client.(locker); isOwn && w.Do {
+		return own.do
+	}
+	return func(ctx context.Context, name string, start time.Time) (time.Duration, error) {
+		hold, err := e.client.Acquire(ctx, name)
+		if err != nil {
+			return 0, err
+		}
+		return time.Since(start), hold.Release(ctx)
+	}
+}
+
 // arrivals acquires and releases locks at random times for d, each with a new name. seed selects the times and the names.
-func (e openSubject) arrivals(ctx context.Context, rate int, d time.Duration, seed uint64, times operationTimes) (LoadRound, error) {
-	schedule := measure.Poisson(rate, d, seed)
+func (e openSubject) arrivals(ctx context.Context, w Workload, d time.Duration, seed uint64, times operationTimes) (LoadRound, error) {
+	schedule := measure.Poisson(w.Rate, d, seed)
 	names := make([]string, len(schedule))
 	for i := range names {
 		names[i] = fmt.Sprintf("benchmark:%s:%d:%d", e.Name(), seed, i)
 	}
 	limited, cancel := context.WithTimeout(ctx, d+stuckAfter)
 	defer cancel()
+	lock := e.operation(w)
 	load, err := measure.Arrive(ctx, e.servers, schedule, func(i int, due time.Time) error {
-		return times[i%len(times)].time(limited, e.client, names[i], due)
+		return times[i%len(times)].time(limited, lock, names[i], due)
 	})
 	if err != nil {
 		return LoadRound{}, err
@@ -212,13 +244,9 @@ func newOperationTimes() (t operationTimes) {
 	return t
 }
 
-// time acquires and releases a lock, and notes the time since start if it succeeds.
-func (s *stripe) time(ctx context.Context, client Client, name string, start time.Time) error {
-	hold, err := client.Acquire(ctx, name)
-	acquired := time.Since(start)
-	if err == nil {
-		err = hold.Release(ctx)
-	}
+// time runs an operation, and notes the time since start if it succeeds.
+func (s *stripe) time(ctx context.Context, lock operation, name string, start time.Time) error {
+	acquired, err := lock(ctx, name, start)
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/quorumlock/benchmarks/measure"
@@ -22,6 +25,13 @@ type Workload struct {
 	Callers int `json:"callers,omitempty"`
 	// Rate is the number of operations per second that start at random times.
 	Rate int `json:"arrivals_per_second,omitempty"`
+	// Do makes this project's lock use its method Do instead of Acquire and Release. Other locks are measured as usual.
+	Do bool `json:"do,omitempty"`
+	// NewNames makes callers use a new lock name for each operation, as arrivals always do. The servers' CPU time then includes
+	// the expiry of the keys that the operations leave behind.
+	NewNames bool `json:"new_names,omitempty"`
+	// Busy keeps each processor of this process busy with a goroutine that never blocks.
+	Busy bool `json:"busy,omitempty"`
 }
 
 // String describes the workload, as in "1 server, 1 ms away, 16 callers".
@@ -34,9 +44,20 @@ func (w Workload) String() string {
 		text += fmt.Sprintf(", %g ms away", measure.Milliseconds(w.Distance))
 	}
 	if w.Rate > 0 {
-		return fmt.Sprintf("%s, %d arrivals/s", text, w.Rate)
+		text += fmt.Sprintf(", %d arrivals/s", w.Rate)
+	} else {
+		text += fmt.Sprintf(", %d %s", w.Callers, measure.Plural("caller", w.Callers))
 	}
-	return fmt.Sprintf("%s, %d %s", text, w.Callers, measure.Plural("caller", w.Callers))
+	if w.Do {
+		text += ", with Do"
+	}
+	if w.NewNames {
+		text += ", new names"
+	}
+	if w.Busy {
+		text += ", all processors busy"
+	}
+	return text
 }
 
 // fits reports whether the subject can run on the workload's servers, which are always Redis servers.
@@ -62,10 +83,14 @@ type NetworkPlan struct {
 
 // roundTime returns how long a round of the workload lasts.
 func (p NetworkPlan) roundTime(w Workload) time.Duration {
-	if w.Rate == 0 {
-		return p.For
+	d := p.For
+	if w.Busy {
+		d *= 2 // a single operation can take several time slices of the scheduler
 	}
-	return max(p.For, time.Duration(p.MinArrivals)*time.Second/time.Duration(w.Rate))
+	if w.Rate > 0 {
+		d = max(d, time.Duration(p.MinArrivals)*time.Second/time.Duration(w.Rate))
+	}
+	return d
 }
 
 // NetworkResults are the measurements of locks whose servers are at a distance.
@@ -204,14 +229,35 @@ func (c NetworkCell) serverCPU() measure.Micros {
 // workloadRound runs the round with the given number for d, and adds its latencies to all.
 func (e openSubject) workloadRound(ctx context.Context, w Workload, d time.Duration, number uint64, all measure.Histogram) (r NetworkRound, err error) {
 	times := newOperationTimes()
+	if w.Busy {
+		defer occupyProcessors()()
+	}
 	if w.Rate > 0 {
-		r.LoadRound, err = e.arrivals(ctx, w.Rate, d, number, times)
+		r.LoadRound, err = e.arrivals(ctx, w, d, number, times)
 	} else {
-		r.LoadRound, err = e.round(ctx, w.Callers, d, stuckAfter, times)
+		r.LoadRound, err = e.round(ctx, w, d, stuckAfter, times)
 	}
 	both := times.merged().both
 	all.Merge(both)
 	latency := both.Summary()
 	r.P50, r.Mean, r.P99 = latency.P50, latency.Mean, latency.P99
 	return r, err
+}
+
+// occupyProcessors runs a loop on each processor until stop is called.
+func occupyProcessors() (stop func()) {
+	var (
+		over  atomic.Bool
+		loops sync.WaitGroup
+	)
+	for range runtime.GOMAXPROCS(0) {
+		loops.Go(func() {
+			for !over.Load() { //nolint:revive // spinning is the purpose
+			}
+		})
+	}
+	return func() {
+		over.Store(true)
+		loops.Wait()
+	}
 }

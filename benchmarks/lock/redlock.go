@@ -3,6 +3,7 @@ package lock
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/quorumlock/quorumlock/benchmarks/measure"
 	"github.com/quorumlock/quorumlock/clock"
@@ -78,6 +79,15 @@ func (l locker) Acquire(ctx context.Context, name string) (Hold, error) {
 		return nil, err
 	}
 	return lease, nil
+}
+
+// do is an operation that uses [redlock.Locker.Do].
+func (l locker) do(ctx context.Context, name string, start time.Time) (acquired time.Duration, err error) {
+	err = l.Do(ctx, name, func(context.Context, *redlock.Lease) error {
+		acquired = time.Since(start)
+		return nil
+	})
+	return acquired, err
 }
 
 // noServers stands in for the servers of that many in-memory nodes.

@@ -22,6 +22,7 @@ import (
 func Caches() []cache.Subject {
 	return []cache.Subject{
 		cache.Stampede(), GoRedisCache(), Sturdyc(), RedislockPoll(), RedsyncPoll(), cache.BareGet(),
+		pipelinedCache{setup: pipelinedClient}, pipelinedCache{setup: duplexClient},
 	}
 }
 
@@ -64,6 +65,25 @@ func GoRedisCache() cache.Subject {
 
 func openGoRedisCache(c *cacheClient) getter {
 	return c.once(rediscache.New(&rediscache.Options{Redis: c.data}))
+}
+
+// A pipelinedCache is go-redis/cache on a client with automatic pipelining, which changes only the cost of hits.
+type pipelinedCache struct{ setup clientSetup }
+
+func (s pipelinedCache) Name() string { return GoRedisCache().Name() + s.setup.name }
+func (s pipelinedCache) About() string {
+	return "go-redis/cache v9 without a local cache; " + s.setup.about
+}
+func (pipelinedCache) HitsOnly() {}
+
+func (s pipelinedCache) OpenCache(_ context.Context, site cache.Site) (cache.Client, error) {
+	c := &cacheClient{site: site}
+	data, err := s.setup.open(&c.clients, site.Data)
+	if err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	c.get = c.once(rediscache.New(&rediscache.Options{Redis: data}))
+	return c, nil
 }
 
 // once returns a getter that calls the method Once of go-redis/cache.

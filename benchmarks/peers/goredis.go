@@ -14,8 +14,8 @@ type clientSetup struct {
 	name  string
 	about string
 	// poolSize is the maximum number of connections to a server, or 0 for the default.
-	poolSize                 int
-	autoPipeline, fullDuplex bool
+	poolSize                            int
+	autoPipeline, fullDuplex, unordered bool
 }
 
 var (
@@ -23,6 +23,10 @@ var (
 	pooledClient  = clientSetup{about: fmt.Sprintf("go-redis with a pool of %d connections", measure.PoolSize), poolSize: measure.PoolSize}
 	// pipelinedClient sends concurrent commands together, and has one batch in flight.
 	pipelinedClient = clientSetup{name: " AutoPipeline", about: "go-redis with its experimental AutoPipeline", autoPipeline: true}
+	// unorderedClient has two batches in flight, so that the server executes one while the client prepares the other.
+	unorderedClient = clientSetup{
+		name: " unordered", about: "go-redis with its experimental AutoPipeline, Unordered and MaxConcurrentBatches 2", autoPipeline: true, unordered: true,
+	}
 	// duplexClient sends commands without waiting for earlier replies, which go-redis recommends for servers at a distance.
 	duplexClient = clientSetup{
 		name: " full-duplex", about: "go-redis with its experimental AutoPipeline and the option FullDuplex", autoPipeline: true, fullDuplex: true,
@@ -37,5 +41,8 @@ func (s clientSetup) open(all *clients, addr string) (redis.UniversalClient, err
 	}
 	options := redis.DefaultBlockingAutoPipelineOptions()
 	options.FullDuplex = s.fullDuplex
+	if s.unordered {
+		options.Unordered, options.MaxConcurrentBatches = true, 2
+	}
 	return client.AutoPipelineWithOptions(options)
 }

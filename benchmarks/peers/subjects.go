@@ -28,18 +28,18 @@ func Subjects() []lock.Subject {
 		ours,
 		lock.Redlock("redlock without token", "this project's lock with WithoutToken: leases have no fencing token", redlock.WithoutToken()),
 		Redsync(false), Redsync(true), Redislock(), Rueidislock(), Etcd(), Floor(false), Floor(true), lock.WithWaiter(ours),
-		loadOnly{redsyncOn(pipelinedClient)},
-		loadOnly{redislockOn(pipelinedClient)},
+		loadOnly{redsyncOn(pipelinedClient)}, loadOnly{redsyncOn(unorderedClient)}, loadOnly{redsyncOn(duplexClient)}, loadOnly{redsyncOnRueidis()},
+		loadOnly{redislockOn(pipelinedClient)}, loadOnly{redislockOn(unorderedClient)}, loadOnly{redislockOn(duplexClient)},
 	}
 }
 
-// NetworkSubjects returns this project's lock, and the others in each configuration that may be their fastest when the
-// servers are at a distance.
+// NetworkSubjects returns this project's lock, and the others in each configuration that may be their fastest in the
+// scenarios network and usage.
 func NetworkSubjects() []lock.Subject {
 	return []lock.Subject{
 		ownLock(),
-		redsyncOn(pooledClient), redsyncOn(pipelinedClient), redsyncOn(duplexClient),
-		redislockOn(pooledClient), redislockOn(pipelinedClient), redislockOn(duplexClient),
+		redsyncOn(pooledClient), redsyncOn(pipelinedClient), redsyncOn(unorderedClient), redsyncOn(duplexClient), redsyncOnRueidis(),
+		redislockOn(pooledClient), redislockOn(pipelinedClient), redislockOn(unorderedClient), redislockOn(duplexClient),
 		Rueidislock(), SetAndWait(),
 	}
 }

@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/benchmarks"
+	"github.com/quorumlock/quorumlock/benchmarks/cache"
 	"github.com/quorumlock/quorumlock/benchmarks/election"
 	"github.com/quorumlock/quorumlock/benchmarks/lock"
+	"github.com/quorumlock/quorumlock/benchmarks/measure"
 	"github.com/quorumlock/quorumlock/benchmarks/queue"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
@@ -19,7 +21,7 @@ import (
 func TestSuite_MeasuresEveryComparedLibrary(t *testing.T) {
 	quorumtest.RedisServer(t) // skips the test if Redis is not installed
 	for scenarios, check := range map[string]func(t *testing.T, r *benchmarks.Results){
-		"load,hand-off": checkLocks, "network": checkNetwork,
+		"load,hand-off": checkLocks, "network,usage": checkNetwork,
 		"cache-hits,cache-local,cache-herds": checkCaches, "queue-drain,queue-paced,queue-killed": checkQueues, "leader-failover": checkElections,
 	} {
 		t.Run(scenarios, func(t *testing.T) {
@@ -79,6 +81,10 @@ func checkNetwork(t *testing.T, r *benchmarks.Results) {
 		measured[cell.Subject] = true
 		expect(t, cell.Failures() == 0 && cell.Both.Mean.Duration() > 2*cell.Workload.Distance, "no failures, and a latency that includes the distance", cell)
 	}
+	wantResults(t, "usage", r.Usage, len(NetworkSubjects()), len(r.Plan.Usage.Workloads))
+	for _, cell := range r.Usage {
+		expect(t, cell.Failures() == 0, "no failures", cell)
+	}
 	expect(t, len(measured) == len(NetworkSubjects()), "results of every subject", measured)
 }
 
@@ -86,9 +92,9 @@ func checkNetwork(t *testing.T, r *benchmarks.Results) {
 // coordinate processes.
 func checkCaches(t *testing.T, r *benchmarks.Results) {
 	t.Helper()
-	wantResults(t, "hits", r.Cache.Hits, len(Caches()), len(r.Plan.Cache.Hits.Callers)+len(r.Plan.Cache.Hits.DistantCallers))
-	wantResults(t, "values in memory", r.Cache.Local, 3, 1)                              // this project's cache with and without them, and go-redis/cache
-	wantResults(t, "stampedes", r.Cache.Herds, len(Caches())-1, len(r.Plan.Cache.Herds)) // BareGet loads nothing
+	wantResults(t, "hits", r.Cache.Hits, len(Caches()), len(r.Plan.Cache.Hits.Callers)+len(r.Plan.Cache.Hits.DistantCallers)+2) // and many keys, at both distances
+	wantResults(t, "values in memory", r.Cache.Local, 3, 1)                                                                     // this project's cache with and without them, and go-redis/cache
+	wantResults(t, "stampedes", r.Cache.Herds, len(slices.DeleteFunc(Caches(), measure.Is[cache.HitsOnly])), len(r.Plan.Cache.Herds))
 	for _, run := range r.Cache.Herds {
 		most := 1
 		if run.Subject == "go-redis/cache" || run.Subject == "sturdyc" {
