@@ -30,7 +30,7 @@ const (
 )
 
 // leaves are the packages that import nothing from this project, and that every package may import.
-var leaves = []string{"redlock/safetext", "internal/advice", "internal/backoff", "internal/plurality"}
+var leaves = []string{"redlock/safetext", "internal/advice", "internal/backoff", "internal/plurality", "internal/starvation"}
 
 // layering maps each package of the project to the project's packages that it may import. "x/..." stands for x and all
 // packages below it. A package in x/internal follows the rule for x, unless it is listed itself. Test files may import

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"net"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -15,14 +16,7 @@ const CanPeek = true
 
 // Peek returns the state of a connection's socket. It does not disturb a concurrent read.
 func Peek(conn net.Conn) SocketState {
-	if secure, ok := conn.(*tls.Conn); ok {
-		conn = secure.NetConn()
-	}
-	socket, ok := conn.(syscall.Conn)
-	if !ok {
-		return HasNothing
-	}
-	raw, err := socket.SyscallConn()
+	raw, err := socketOf(conn)
 	if err != nil {
 		return HasEnded
 	}
@@ -40,4 +34,22 @@ func Peek(conn net.Conn) SocketState {
 		return HasNothing
 	}
 	return state
+}
+
+// AwaitData blocks the calling thread until a connection's socket has data or has ended, for at most limit in whole milliseconds.
+// It may return sooner. Unlike a read, it does not give the processor to another goroutine.
+func AwaitData(conn net.Conn, limit time.Duration) {
+	if raw, err := socketOf(conn); err == nil {
+		_ = raw.Control(func(fd uintptr) { // the read that follows reports any error
+			_, _ = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, int(limit.Milliseconds()))
+		})
+	}
+}
+
+// socketOf is RawConn, and also finds the socket below a TLS connection.
+func socketOf(conn net.Conn) (syscall.RawConn, error) {
+	if secure, ok := conn.(*tls.Conn); ok {
+		conn = secure.NetConn()
+	}
+	return RawConn(conn)
 }

@@ -11,6 +11,9 @@ import (
 // Normally the connection's read loop reads each reply and wakes the caller. For a single caller those
 // two wake-ups cost a quarter of the time of a lock on a local server. So a caller that keeps finding the connection idle
 // reads its own reply, while the read loop sleeps. Exactly one goroutine reads whenever a batch is in flight.
+//
+// In a process that is short of CPU time, each wake-up can cost a time slice of 10 ms. There, every caller that finds the
+// connection idle reads its own reply.
 
 const (
 	// maxCallerRead limits how long a caller of Fetch reads from the connection before the read loop takes over. The limit
@@ -42,12 +45,15 @@ type reading struct {
 // Fetch implements the method of redisnode.Node.
 func (p *Pipe) Fetch(ctx context.Context, op quorum.Op, deadline time.Time, to quorum.Receiver) {
 	p.mu.Lock()
+	p.box.onlyNode = true // see quorum.Fetcher
 	l := p.link
 	if l == nil || p.group != nil || !p.takeReaderRole(l, deadline) {
 		p.submitOne(op, deadline, to)
 		return
 	}
+	wait := p.chooseWait(l)
 	p.submitOne(op, deadline, to)
+	l.awaitData(wait)
 	if ctx.Done() != nil {
 		defer context.AfterFunc(ctx, func() { p.interruptRead(l) })()
 	}
@@ -61,15 +67,16 @@ func (p *Pipe) Fetch(ctx context.Context, op quorum.Op, deadline time.Time, to q
 	}
 }
 
-// takeReaderRole makes the calling goroutine the reader of l, if the last minIdleStreak calls found the connection idle and
-// the read loop sleeps. The caller holds mu.
+// takeReaderRole makes the calling goroutine the reader of l, if the connection is idle and the read loop sleeps. The caller holds
+// mu.
 func (p *Pipe) takeReaderRole(l *link, deadline time.Time) bool {
 	r := &l.reading
-	r.idleStreak = min(r.idleStreak+1, minIdleStreak)
-	if !dial.CanPeek || !l.Buffered || !p.box.idle() || !p.box.empty() || p.buffering.batches > 0 {
+	if !p.box.idle() || !p.box.empty() || p.buffering.batches > 0 {
 		r.idleStreak = 0
+		return false
 	}
-	if r.idleStreak < minIdleStreak || r.role != noReader {
+	r.idleStreak = min(r.idleStreak+1, minIdleStreak)
+	if r.role != noReader || !p.readsOnDemand(l) {
 		return false
 	}
 	r.role = callerReads
@@ -83,7 +90,7 @@ func (p *Pipe) leaveReaderRole(l *link) bool {
 	p.box.recycle(l.settled)
 	clear(l.settled)
 	l.settled = l.settled[:0]
-	if l.reading.idleStreak < minIdleStreak || p.link != l || !p.box.idle() || l.decoder.HasBuffered() {
+	if !p.readsOnDemand(l) || p.link != l || !p.box.idle() || l.decoder.HasBuffered() {
 		return false
 	}
 	l.reading.role = noReader
@@ -94,16 +101,22 @@ func (p *Pipe) leaveReaderRole(l *link) bool {
 func (p *Pipe) awaitReaderRole(l *link) bool {
 	p.mu.Lock()
 	sleeps := p.leaveReaderRole(l)
+	wait := p.chooseWait(l)
 	p.mu.Unlock()
-	if !sleeps {
-		return true
+	if sleeps {
+		select {
+		case <-l.reading.resume:
+		case <-l.Gone:
+			return false
+		}
 	}
-	select {
-	case <-l.reading.resume:
-		return true
-	case <-l.Gone:
-		return false
-	}
+	l.awaitData(wait)
+	return true
+}
+
+// readsOnDemand reports whether l has a reader only while a batch is in flight. The caller holds mu.
+func (p *Pipe) readsOnDemand(l *link) bool {
+	return p.canPeek(l) && (l.reading.idleStreak == minIdleStreak || p.starvation.Starved())
 }
 
 // resumeReadLoop makes the sleeping read loop the reader. The caller holds the pipe's mu.

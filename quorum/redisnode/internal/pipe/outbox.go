@@ -45,8 +45,6 @@ const (
 	// minPace is the minimum interval between batches while an earlier batch is unanswered. A nearby server replies sooner
 	// than that, and each reply triggers the next batch.
 	minPace = 500 * time.Microsecond
-	// busyBatch is the batch size that indicates concurrent callers: after a batch this large, more requests are expected.
-	busyBatch = 4
 )
 
 // A batch holds requests that are written together, in order, as script calls of at most maxBatch operations. It has one
@@ -96,6 +94,9 @@ type outbox struct {
 	// oneInFlight is true for a replicated group. WAIT blocks the connection, so further batches would only queue up in the
 	// server. Requests that wait here instead can join one larger batch.
 	oneInFlight bool
+	// onlyNode is true if the server is its client's only node. Its load is then divided into at least two batches, so that the
+	// server executes one while this process handles the answers to the other. Several nodes overlap in any case.
+	onlyNode bool
 	// distance is the shortest round-trip time that the current connection has had. Unlike an average, it does not grow
 	// with the load.
 	distance time.Duration
@@ -116,8 +117,8 @@ type outbox struct {
 	repeatable int
 	// last is when the latest batch was sent.
 	last time.Time
-	// size is the number of requests in the latest batch.
-	size int
+	// returning is the number of callers that have been given an answer, and may be about to send their next request.
+	returning int
 	// crowded is set to crowdedFor whenever the load is heavy, and counts down with each batch. The load can count as light
 	// only at 0.
 	crowded int
@@ -162,6 +163,7 @@ func (o *outbox) push(r *request) bool {
 	o.needsReorder = o.needsReorder || r.urgent && len(o.waiting) > 0
 	o.waiting = append(o.waiting, r)
 	o.live++
+	o.returning = max(o.returning-1, 0)
 	return true
 }
 
@@ -199,7 +201,13 @@ func (o *outbox) heavy() bool {
 // shareStep of a round trip. The pacing interval alone would leave a distant server's connection idle for much of the time,
 // because the timers of an idle process fire up to a millisecond late.
 func (o *outbox) hasShare() bool {
-	return o.live*int(min(o.distance/shareStep, pacedBatches)) >= o.load()
+	shares := max(int(min(o.distance/shareStep, pacedBatches)), 1)
+	if o.oneInFlight {
+		shares = 1
+	} else if o.onlyNode {
+		shares = max(shares, 2)
+	}
+	return o.live*shares >= o.load()+o.returning
 }
 
 // load returns the number of requests that are in flight or wait to be sent for the first time.
@@ -221,9 +229,14 @@ func (o *outbox) flightIsFull() bool {
 // empty reports whether no request waits to be sent.
 func (o *outbox) empty() bool { return len(o.resend)+o.live == 0 }
 
-// busy reports whether it is worth waiting briefly for more requests: the latest batch indicates concurrent callers, and
-// the next batch still has room.
-func (o *outbox) busy() bool { return o.size >= busyBatch && o.live < maxBatch/2 }
+// expectsMore reports whether it is worth waiting briefly for more requests: callers are returning, and the next batch lacks
+// its share.
+func (o *outbox) expectsMore() bool { return o.returning > 0 && o.live < maxBatch && !o.hasShare() }
+
+// hasRoom reports whether the socket's buffers certainly have room for the next batch.
+func (o *outbox) hasRoom() bool {
+	return o.idle() || o.light() || o.onlyNode && len(o.resend) == 0 && o.load() <= maxBatch
+}
 
 // ready reports whether a batch may be sent now.
 func (o *outbox) ready(now time.Time, pace time.Duration) bool {
@@ -354,7 +367,7 @@ func touchesValue(requests []*request, value string) bool {
 
 // send records that a batch is in flight.
 func (o *outbox) send(b *batch, now time.Time) {
-	b.at, o.last, o.size = now, now, len(b.requests)
+	b.at, o.last = now, now
 	for _, r := range b.requests {
 		if !r.sent {
 			r.restartTimeout(now)

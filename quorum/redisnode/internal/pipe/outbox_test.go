@@ -301,30 +301,28 @@ func TestOutbox_DoesNotResendAbandonedRequests(t *testing.T) {
 	want(t, "with nobody left", taken(&o, 0), "nothing")
 }
 
-// If outbox.busy returns true, the sender waits briefly for more requests before it sends a batch. Waiting is worthwhile
-// only if the previous batch was large enough to indicate concurrent callers, and the next batch is less than half full.
-func TestOutbox_WaitsForMoreRequestsOnlyAfterLargeBatch(t *testing.T) {
+// If outbox.expectsMore returns true, the sender waits briefly for more requests before it sends a batch.
+func TestOutbox_WaitsUntilItsShareOfAnsweredCallersHasReturned(t *testing.T) {
 	tests := map[string]struct {
-		before, waiting int
-		want            bool
+		box     outbox
+		waiting int
+		want    bool
 	}{
-		"nothing was sent yet":                     {0, 1, false},
-		"a lone request came before":               {1, 1, false},
-		"one less than a busy batch came before":   {busyBatch - 1, 1, false},
-		"a busy batch came before":                 {busyBatch, 1, true},
-		"a busy batch came before, none asks yet":  {busyBatch, 0, true},
-		"a busy batch came before, half the batch": {busyBatch, maxBatch / 2, false},
+		"nothing was sent yet":                   {outbox{}, 1, false},
+		"a lone caller has returned":             {outbox{returning: 1}, 1, false},
+		"only node, nearly half have returned":   {outbox{returning: 32, onlyNode: true}, 15, true},
+		"only node, half have returned":          {outbox{returning: 32, onlyNode: true}, 16, false},
+		"one of several, all but one":            {outbox{returning: 32}, 31, true},
+		"one of several, all have returned":      {outbox{returning: 32}, 32, false},
+		"only node and a group, all but one":     {outbox{returning: 32, onlyNode: true, oneInFlight: true}, 31, true},
+		"distant node, a quarter have returned":  {outbox{returning: 32, distance: 4 * shareStep}, 8, false},
+		"the batch is full before half are back": {outbox{returning: 8 * maxBatch, onlyNode: true}, maxBatch, false},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			var o outbox
-			pushed(t, &o, many(tc.before)...)
-			if o.take(start, pace) != nil {
-				o.answered()
-			}
-			pushed(t, &o, many(tc.waiting)...)
-			if got := o.busy(); got != tc.want {
-				t.Errorf("busy() after %d with %d waiting = %t, want %t", tc.before, tc.waiting, got, tc.want)
+			pushed(t, &tc.box, many(tc.waiting)...)
+			if got := tc.box.expectsMore(); got != tc.want {
+				t.Errorf("expectsMore() = %t, want %t", got, tc.want)
 			}
 		})
 	}

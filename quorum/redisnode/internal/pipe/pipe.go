@@ -2,7 +2,8 @@
 // states what it guarantees.
 //
 // A request enters in submit.go, and waits in the outbox (outbox.go). send.go writes it as part of a batch. receive.go matches each
-// reply to the oldest batch in flight on its connection, and delivers the answers. timeout.go and drop.go fail the requests that
+// reply to the oldest batch in flight on its connection, and delivers the answers; fetch.go and await.go decide which goroutine
+// reads, and how it waits. timeout.go and drop.go fail the requests that
 // get none. connect.go, handshake.go, replace.go and reconnect.go keep a connection open.
 //
 // On a replicated group, confirm.go follows each batch with its confirmation, and term.go checks the term between batches.
@@ -22,6 +23,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/starvation"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/conn"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
@@ -57,7 +59,8 @@ type Pipe struct {
 	// errgroup has no context, so one goroutine's failure cancels no other goroutine. See spawn.
 	work errgroup.Group
 	// primary is the target of the latest connection for requests, which errors name. It is nil if the address is fixed.
-	primary atomic.Pointer[lookup.Candidate]
+	primary    atomic.Pointer[lookup.Candidate]
+	starvation starvation.Detector
 
 	// mu guards all fields below.
 	mu        sync.Mutex
@@ -71,6 +74,8 @@ type Pipe struct {
 	hasConnected bool
 	// writing is true while a goroutine has the exclusive right to write a batch to link or one of its lanes.
 	writing bool
+	// joining is true while a goroutine yields in joinRequests.
+	joining bool
 	timer   *time.Timer
 	// timerAt is when timer fires, or zero if timer is not set.
 	timerAt time.Time
@@ -136,6 +141,7 @@ func (p *Pipe) Close() {
 	}
 	_ = p.work.Wait() // always nil; see spawn
 	p.Connector.Dialer.Join()
+	p.starvation.Close()
 }
 
 // spawn runs f in a goroutine that Close waits for. f reports failures to the affected requests rather than to the errgroup.

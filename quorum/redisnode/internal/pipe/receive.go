@@ -36,7 +36,10 @@ func (p *Pipe) readReply(l *link, mayBlock bool) bool {
 	}
 	l.settled = p.answered(l, &d.Reply, l.settled[:0])
 	p.mu.Lock()
-	busy := p.box.busy()
+	if !p.starvation.Starved() { // otherwise, waiting for these callers would cost a time slice
+		p.box.returning += len(l.settled)
+	}
+	busy := p.box.expectsMore()
 	mayBlock = mayBlock && !p.box.nextIsLarge() // the answers must not wait for a long write
 	p.mu.Unlock()
 	if busy {
@@ -74,6 +77,9 @@ func (p *Pipe) answered(l *link, r *wire.Reply, settled []*request) []*request {
 	b := box.answered()
 	defer p.noteLaneReply(l, b)
 	p.box.distance = min(p.box.distance, received.Sub(b.sent))
+	if l.Buffered { // only the network poller makes replies late in a busy process, and only a real socket uses it
+		p.starvation.Observe(l.heard.Sub(b.at) - p.box.distance)
+	}
 	p.health.noteReply(b, r, l.heard)
 	var confirmed terms.Outcome // the answers of a single server count as they are
 	if p.group != nil {

@@ -12,6 +12,12 @@ import (
 // whether the server has closed it.
 const quietBeforeCheck = time.Millisecond
 
+// joinRequests gives up on returning callers after maxIdleYields yields in a row, or maxIdleTime, without a new request.
+const (
+	maxIdleYields = 8
+	maxIdleTime   = 25 * time.Microsecond
+)
+
 // next returns the batch to write now and its connection, or nil. If requests have to wait, next sets the timer, opens a
 // connection or signals the writer goroutine. The caller holds mu, and passes the batch to send after unlocking mu.
 //
@@ -20,7 +26,7 @@ const quietBeforeCheck = time.Millisecond
 // writer goroutine sends the batch.
 func (p *Pipe) next(now time.Time, mayBlock bool) (*link, *batch) {
 	p.promoteSuccessor(now)
-	if p.writing || p.closed || p.box.empty() || p.buffers(now) {
+	if p.writing || p.closed || p.box.empty() || p.joining && p.box.expectsMore() || p.buffers(now) {
 		return nil, nil
 	}
 	l := p.chooseConnection(p.currentLink(now), now)
@@ -50,7 +56,7 @@ func (p *Pipe) next(now time.Time, mayBlock bool) (*link, *batch) {
 // writeMayBlock reports whether the socket's buffers may lack room for the next batch. inFlight holds the batches in flight on l.
 // The caller holds mu.
 func (p *Pipe) writeMayBlock(l *link, inFlight *outbox) bool {
-	return !l.Buffered || p.box.nextIsLarge() || !inFlight.idle() && !inFlight.light()
+	return !l.Buffered || p.box.nextIsLarge() || !inFlight.hasRoom()
 }
 
 // currentLink returns the main connection. If there is no usable one, it starts to open one and returns nil. It also returns
@@ -82,24 +88,29 @@ func (p *Pipe) currentLink(now time.Time) *link {
 	return l
 }
 
-// joinRequests yields to other runnable goroutines, so that their requests can join the next batch. This pays off because
-// the fixed cost of a batch exceeds the cost of its operations, on both server and client. joinRequests yields only under
-// load, and returns as soon as no further request arrives. The caller holds mu, which is unlocked while yielding.
+// joinRequests yields to the callers that have just been woken, so that their requests can join the next batch. This pays off
+// because the fixed cost of a batch exceeds the cost of its operations, on both server and client. The caller whose request
+// completes the batch sends it. While a batch is in flight, no goroutine has to yield, because the reply ends the wait. The caller
+// holds mu, which is unlocked while yielding.
 func (p *Pipe) joinRequests() {
-	if p.writing || p.link == nil || !p.box.idle() || !p.box.busy() {
+	if p.writing || p.joining || p.link == nil || p.box.live == 0 || !p.box.idle() || !p.box.expectsMore() {
 		return
 	}
-	l := p.link
-	p.writing = true
-	for before := -1; p.link == l && p.box.busy() && p.box.live > before; {
-		before = p.box.live
+	p.joining = true
+	for idle, since := 0, time.Now(); p.box.live > 0 && p.box.expectsMore(); {
+		before := p.box.live
 		p.mu.Unlock()
 		runtime.Gosched()
+		now := time.Now()
+		p.starvation.Observe(now.Sub(since))
 		p.mu.Lock()
+		if p.box.live != before && !p.starvation.Starved() {
+			idle, since = 0, now
+		} else if idle++; idle == maxIdleYields || now.Sub(since) > maxIdleTime {
+			p.box.returning = 0
+		}
 	}
-	if p.link == l {
-		p.writing = false
-	}
+	p.joining = false
 }
 
 // pace returns the minimum interval between two batches while a batch is in flight. For a distant server, this spreads
