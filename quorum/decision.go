@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
@@ -16,13 +17,15 @@ import (
 type decision struct {
 	engine  *Engine
 	started clock.Instant
-	// done is closed when the outcome is known. Before that, it receives a value for each vote that leaves the outcome open
-	// although a majority has replied. Its capacity is 1.
-	done chan struct{}
-	// decided, if not nil, is called after done is closed, with no mutex held.
+	// over is true once the outcome is known.
+	over atomic.Bool
+	// news wakes the caller when over is set, and for each vote that leaves the outcome open although a majority has replied. Its
+	// capacity is 1. A signal proves nothing, so the caller checks over.
+	news chan struct{}
+	// decided, if not nil, is called after over is set, with no mutex held.
 	decided func()
 	// timed is true if a real reply decided the outcome, so that the elapsed time measures a round trip. It is set before
-	// done is closed.
+	// over.
 	timed bool
 	// gaveUp is true if awaitPatiently has given up on a node that is not down.
 	gaveUp bool
@@ -79,7 +82,8 @@ func (d *decision) post(v vote) {
 	if !over {
 		return
 	}
-	close(d.done)
+	d.over.Store(true)
+	signal(d.news)
 	if d.decided != nil {
 		d.decided()
 	}
@@ -91,7 +95,7 @@ func (d *decision) noteOpen(replied bool) {
 		d.replies++
 	}
 	if size := len(d.engine.peers); int(d.replies) >= Majority(size) && size <= maxTracked {
-		signal(d.done)
+		signal(d.news)
 	}
 }
 
@@ -153,11 +157,14 @@ func (d *decision) locked(limit func() liveness.Patience) func([]*peer) liveness
 	}
 }
 
-// next blocks until done has news, or until one of the errors of await occurs.
+// next blocks until there is news, or until one of the errors of await occurs.
 func (d *decision) next(ctx context.Context, late <-chan time.Time) (decided bool, err error) {
+	if d.over.Load() {
+		return true, nil
+	}
 	select {
-	case _, open := <-d.done:
-		return !open, nil
+	case <-d.news:
+		return d.over.Load(), nil
 	case <-late:
 		return false, errTooLong
 	case <-ctx.Done():

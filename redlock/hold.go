@@ -146,9 +146,9 @@ func (l *Lease) finishHold() error {
 	select {
 	case <-timer.C():
 		_ = l.Release(context.Background())
-	case <-l.ctx.Done():
+	case <-l.Context().Done():
 		// A lost lease is not released: its remaining keys may still keep other clients out.
-		if errors.Is(context.Cause(l.ctx), ErrClosed) {
+		if errors.Is(context.Cause(l.Context()), ErrClosed) {
 			_ = l.claim.Release(context.Background(), l.keepOnNodes(l.locker.now()))
 		}
 	}

@@ -35,7 +35,7 @@ func (l *Locker) startLease(ctx context.Context, c *call, claim *quorum.Claim, f
 	lease := l.newLease(ctx, c, claim, from, began)
 	claim.Watch(func() { l.sched.Update(lease) }) // must precede sched.Add, or a change of expiry could be missed
 	if !l.sched.Add(lease) {
-		lease.cancel(ErrClosed)
+		lease.end(stateClosed, ErrClosed)
 		switch from.how {
 		case byAttempt, byRestart:
 			_ = claim.Release(ctx, 0) // the error can be ignored: an unreleased lock expires
@@ -72,6 +72,7 @@ func (l *Locker) newLease(ctx context.Context, c *call, claim *quorum.Claim, fro
 		queue:      c.Key,
 		cfg:        c.cfg,
 		claim:      claim,
+		values:     ctx,
 		acquired:   now,
 		maxHoldEnd: clock.Forever,
 		streak:     waiting.Streak{Since: now},
@@ -97,12 +98,9 @@ func (l *Locker) newLease(ctx context.Context, c *call, claim *quorum.Claim, fro
 		lease.acquired = from.previous.acquired
 	}
 	lease.hooks.TryPause()
-	parent := c.cfg.parent
-	if parent == nil {
-		parent = context.WithoutCancel(ctx)
+	if c.cfg.parent != nil {
+		lease.needContext() // its cause must be that of the parent or the lease, whichever ends first
 	}
-	work, cancel := context.WithCancelCause(parent)
-	lease.ctx, lease.cancel = &holderContext{work, lease}, cancel
 	return lease
 }
 

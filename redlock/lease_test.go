@@ -252,6 +252,25 @@ func TestLeaseContext_KeepsValuesButNotCancellationOfAcquire(t *testing.T) {
 	})
 }
 
+func TestLeaseContext_HasCauseOfEndEvenIfFirstRequestedAfterwards(t *testing.T) {
+	for want, end := range map[error]func(*testing.T, *redlock.Locker, *redlock.Lease){
+		redlock.ErrReleased: func(t *testing.T, _ *redlock.Locker, lease *redlock.Lease) { t.Helper(); mustRelease(t, lease) },
+		redlock.ErrLost:     func(*testing.T, *redlock.Locker, *redlock.Lease) { sleep(redlock.DefaultTTL) },
+		redlock.ErrClosed:   func(t *testing.T, l *redlock.Locker, _ *redlock.Lease) { t.Helper(); testkit.Must(t, l.Close()) },
+	} {
+		inBubble(t, func(t *testing.T, f *fleet) {
+			l := f.locker()
+			lease := mustTry(t, l, "job", redlock.WithoutRenewal())
+			end(t, l, lease)
+			first := lease.Context()
+			wantIs(t, "cause", context.Cause(first), want)
+			if lease.Context() != first {
+				t.Error("Context returned a different context the second time")
+			}
+		})
+	}
+}
+
 // Canceling the parent cancels the lease's context but does not release the lock. If the lease then expires, Extend and
 // Release still report ErrLost.
 func TestWithParent_CancelsContextButKeepsLock(t *testing.T) {

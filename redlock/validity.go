@@ -59,6 +59,7 @@ func (l *Lease) lockIfExpired(now moment) bool {
 		l.mu.Unlock()
 		return false
 	}
+	l.needContext() // the Lost hook waits for this context, which unlockAndCancel cancels last
 	l.state, l.lossUnreported = stateLost, true
 	l.cause = &lossError{name: l.Name(), reason: l.lossReason(now.instant, until), maxHold: l.cfg.maxHold, lastFailure: l.lastFailure}
 	l.stamp(now)
@@ -81,12 +82,14 @@ func (l *Lease) end(to state, cause error) bool {
 
 // unlockAndCancel unlocks mu, and cancels the contexts of a lease that the caller has just ended.
 func (l *Lease) unlockAndCancel() {
-	cancelWork, cause := l.cancelWork, l.cause
+	cancelWork, cancel, cause := l.cancelWork, l.cancel, l.cause
 	l.mu.Unlock()
 	if cancelWork != nil {
 		cancelWork(cause)
 	}
-	l.cancel(cause)
+	if cancel != nil {
+		cancel(cause)
+	}
 }
 
 // keepOnNodes returns for how long a release asks the nodes to keep the lock. That is never longer than MaxTTL, or the lock
