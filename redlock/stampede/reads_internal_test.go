@@ -271,6 +271,65 @@ func TestGet_SendsItsOwnReadWhenSharedReadsAreStalled(t *testing.T) {
 	})
 }
 
+// occupyWithKeys starts reads of as many different keys as it takes to make the read of a further key wait in the queue.
+func occupyWithKeys(ctx context.Context, c *Cache[[]byte]) {
+	for i := range maxDirect + maxSenders {
+		startGet(ctx, c, "occupied"+strconv.Itoa(i))
+	}
+}
+
+func TestGet_SharesRoundTripsBetweenKeysUnlessValuesAreLarge(t *testing.T) {
+	const further = 20
+	for name, tc := range map[string]struct{ size, trips int }{
+		"small values": {100, maxDirect + maxSenders + 1},
+		"large values": {minReadSize + 1, maxDirect + maxSenders + further},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
+				value := strings.Repeat("x", tc.size)
+				node.set(value)
+				startGet(t.Context(), c, "k")
+				node.replyToAll(nil)
+				occupyWithKeys(t.Context(), c)
+				var callers []<-chan result[[]byte]
+				for i := range further {
+					callers = append(callers, startGet(t.Context(), c, strconv.Itoa(i)))
+				}
+				if trips := len(node.replyToAll(nil)); trips != tc.trips {
+					t.Errorf("%d round trips, want %d", trips, tc.trips)
+				}
+				for _, got := range callers {
+					wantValue(t, got, value)
+				}
+			})
+		})
+	}
+}
+
+func TestGet_ReadsOtherKeysDirectlyOnlyWhileSharedReadIsStalled(t *testing.T) {
+	withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
+		occupyWithKeys(t.Context(), c)
+		release, began := node.hang(), time.Now()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := (<-startGet(ctx, c, "a")).err; !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != time.Second {
+			t.Errorf("Get = %v after %v, want context.DeadlineExceeded after 1s", err, time.Since(began))
+		}
+		startGet(t.Context(), c, "b")
+		if trips := len(node.replyToAll(nil)); trips != 1 {
+			t.Errorf("%d round trips while the pipeline hangs, want one direct read", trips)
+		}
+		release()
+		node.replyToAll(nil)
+		occupyWithKeys(t.Context(), c)
+		defer node.hang()()
+		startGet(t.Context(), c, "b")
+		if trips := len(node.take()); trips != 0 {
+			t.Errorf("%d round trips after the pipeline has recovered, want the read to wait for a sender", trips)
+		}
+	})
+}
+
 func TestSharedRead_QueuedCallersGetServerErrorImmediately(t *testing.T) {
 	withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
 		occupySenders(t.Context(), c)
