@@ -44,7 +44,7 @@ func (r *report) failover(rec timeline.Recording) string {
 	})
 	return readmeImage("failover-timeline.svg", "In a failover, redsync has two holders for "+overlap+", and quorumlock never") +
 		paragraph("With redsync, the old and the new primary both granted the lock. With quorumlock, a promoted or restarted server first waits "+
-			"until every lock that it may have lost has expired. This *quarantine* lasts as long as the longest TTL that you allow: "+
+			"until every lock that it may have lost has expired. This *quarantine* lasts about as long as the longest TTL that you allow with `WithMaxTTL`: "+
 			"%g s in this run, and %s by default.", rec.TTL, duration(redlock.DefaultMaxTTL))
 }
 
