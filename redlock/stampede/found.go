@@ -15,6 +15,8 @@ type foundValue[V any] struct {
 	absent bool
 	// undecodable is true if a value is stored that this Cache cannot decode. It counts as missing.
 	undecodable bool
+	// replaced is true if the value has changed during the read; see record.replaced.
+	replaced bool
 	// local is true if the value is a copy from the memory of this process.
 	local bool
 	entry Entry[V]
@@ -94,7 +96,7 @@ func (c *Cache[V]) classify(t task[V], r record, err error) foundValue[V] {
 	if r.blob == nil {
 		return foundValue[V]{}
 	}
-	out := foundValue[V]{mark: markOf(r.blob)}
+	out := foundValue[V]{mark: markOf(r.blob), replaced: r.replaced}
 	f, err := decodeFrame(r.blob)
 	if err == nil {
 		out.absent, out.frame = f.absent, f

@@ -85,7 +85,7 @@ func (l *localTier[V]) endRead(ctx context.Context, t task[V], ticket memory.Tic
 	case l == nil:
 	case f.err != nil:
 		return l.duringOutage(ctx, t, f)
-	case f.freshness == missing:
+	case f.freshness == missing, f.replaced:
 		l.copies.EndRead(ticket, nil)
 	default:
 		header, entry := f.frame, f.entry

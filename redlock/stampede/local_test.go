@@ -224,18 +224,20 @@ func (h *afterRead) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Pr
 	}
 }
 
+// readsOfOld has the ways to read the key "k", whose value is "old".
+var readsOfOld = map[string]func(*localCache){
+	"Get": func(c *localCache) { c.want("k", "old") },
+	"GetOrLoadMany": func(c *localCache) {
+		_, err := c.GetOrLoadMany(c.t.Context(), []string{"k"}, func(context.Context, []*stampede.Load) (map[string]string, error) {
+			return nil, errors.New("not a hit")
+		})
+		testkit.Must(c.t, err)
+	},
+}
+
 func TestLocal_ReadThatRacesWithAWriteLeavesNoCopy(t *testing.T) {
 	t.Parallel()
-	reads := map[string]func(*localCache){
-		"Get": func(c *localCache) { c.want("k", "old") },
-		"GetOrLoadMany": func(c *localCache) {
-			_, err := c.GetOrLoadMany(c.t.Context(), []string{"k"}, func(context.Context, []*stampede.Load) (map[string]string, error) {
-				return nil, errors.New("not a hit")
-			})
-			testkit.Must(c.t, err)
-		},
-	}
-	for name, read := range reads {
+	for name, read := range readsOfOld {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s, hook := newTestEnv(t), new(afterRead)
@@ -438,11 +440,11 @@ func TestLocal_ServesAStaleValueIfTheReadOutlastsTheDeadline(t *testing.T) {
 	})
 }
 
-// One connection carries the subscriptions for the keys of both shards, also while a slot moves.
-func TestLocal_LearnsOfWritesOnEveryShardOfACluster(t *testing.T) {
+// One connection carries the subscriptions for the keys of both shards, also after a slot has moved, and after failovers.
+func TestProveLocal_LearnsOfWritesOnEveryShardOfACluster(t *testing.T) {
 	t.Parallel()
 	s := newTestEnv(t)
-	cluster, err := topology.StartCluster(t.Context(), topology.Config{Shards: 2})
+	cluster, err := topology.StartCluster(t.Context(), topology.Config{Shards: 2, Replicas: 1})
 	testkit.Must(t, err)
 	t.Cleanup(func() { _ = cluster.Close() })
 	client := func() *redis.ClusterClient {
@@ -463,6 +465,11 @@ func TestLocal_LearnsOfWritesOnEveryShardOfACluster(t *testing.T) {
 	for i, key := range keys {
 		testkit.Must(t, cluster.Migrate(t.Context(), key, cluster.Shards[i][0], cluster.Shards[1-i][0]))
 		putAll("after moving " + key)
+	}
+	for _, shard := range cluster.Shards {
+		testkit.Must(t, cluster.Failover(t.Context(), shard[1]))
+		testkit.Must(t, cluster.AwaitRoles(t.Context(), shard[1], shard[0]))
+		putAll("after the promotion of " + shard[1].Addr())
 	}
 }
 
@@ -507,4 +514,68 @@ func TestWithLocal_RejectsBadLimits(t *testing.T) {
 	if _, is := errors.AsType[*stampede.ConfigError](err); !is || !strings.Contains(err.Error(), "maxEntries 0") || !strings.Contains(err.Error(), "maxAge 1µs") {
 		t.Errorf("got %v, want a ConfigError that names both values", err)
 	}
+}
+
+// A splitRead hook calls a function once, between the first command of the next pipeline and the others.
+type splitRead struct{ afterRead }
+
+func (h *splitRead) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		do := h.next.Swap(nil)
+		if do == nil {
+			return next(ctx, cmds)
+		}
+		err := next(ctx, cmds[:1])
+		(*do)()
+		return errors.Join(err, next(ctx, cmds[1:]))
+	}
+}
+
+// A write that nobody announces lands between GET and PTTL, so the old value comes with the TTL of the new one.
+func TestLocal_KeepsNoValueWithTheTTLOfAnother(t *testing.T) {
+	t.Parallel()
+	quorumtest.NeedsRedis(t, 6, 2, "channel permissions")
+	for name, read := range readsOfOld {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, hook := newTestEnv(t), new(splitRead)
+			client := s.client()
+			client.AddHook(hook)
+			c := s.localCache(client)
+			silent := cacheOn(t, s.clientAs("silent", "-publish"), s.locker(), stampede.WithTTL(24*localAge), stampede.WithJitter(0))
+			testkit.Must(t, silent.Put(t.Context(), "k", "old", 0))
+			c.awaitCopy("k", "old")
+			testkit.Must(t, s.client().PExpire(t.Context(), "rl:{k}:v", localAge/4).Err()) // as if most of its TTL had passed
+			c.clock.Suspend(localAge)
+			hook.next.Store(new(func() { testkit.Must(t, silent.Put(t.Context(), "k", "new", 0)) }))
+			read(c)
+			c.clock.Suspend(localAge / 2)
+			c.want("k", "new")
+		})
+	}
+}
+
+// The subscriber's server fails. The keys of the other shard are served from memory again, and so are, within their age, the keys
+// of the failed shard.
+func TestLocal_SurvivesTheShardOfItsSubscriptions(t *testing.T) {
+	t.Parallel()
+	s := newTestEnv(t)
+	cluster, err := topology.StartCluster(t.Context(), topology.Config{Shards: 2})
+	testkit.Must(t, err)
+	t.Cleanup(func() { _ = cluster.Close() })
+	testkit.Must(t, cluster.SetFailureTimeout(t.Context(), time.Hour))
+	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: cluster.Addrs(), MaxRedirects: -1, DialerRetries: 1})
+	t.Cleanup(func() { client.Close() })
+	c := s.localCache(client, stampede.WithUnavailable(stampede.RequireClaim))
+	lost, kept := cluster.Tag(0, "a"), cluster.Tag(1, "b")
+	for _, key := range []string{lost, kept} { // the first key selects the subscriber's server
+		testkit.Must(t, c.Put(t.Context(), key, "v", 0))
+		c.awaitCopy(key, "v")
+	}
+	testkit.Must(t, cluster.Shards[0][0].Crash())
+	survivor := connect(t, &redis.Options{Addr: cluster.Shards[1][0].Addr()})
+	testkit.Eventually(t, "the subscriptions have moved", func() bool { return len(survivor.PubSubChannels(t.Context(), "rl:*").Val()) == 2 })
+	testkit.Must(t, c.Put(t.Context(), kept, "new", 0))
+	c.awaitCopy(kept, "new")
+	wantGetOrLoad(t, c.Cache, &source{}, lost, "v")
 }

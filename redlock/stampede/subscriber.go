@@ -29,6 +29,8 @@ type subscriber struct {
 	cancel   context.CancelFunc
 	canceled context.Context // already canceled, for calls that must not connect
 	running  sync.WaitGroup
+	// cannotUnsubscribe is true once the server has refused UNSUBSCRIBE. Only the goroutine of run uses it.
+	cannotUnsubscribe bool
 
 	mu     sync.Mutex
 	topics map[string]*topic

@@ -3,6 +3,7 @@ package stampede
 import (
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -47,15 +48,19 @@ const (
 	// maxUnanswered is the number of channels for which requests may be in flight. Redis closes a Pub/Sub connection with too
 	// many unread replies.
 	maxUnanswered = 1024
+	// maxUnwanted is the number of channels that stay subscribed without a topic if the Redis user may not run UNSUBSCRIBE.
+	maxUnwanted = 1024
 )
 
 // run uses one connection after another, until the subscriber is closed.
 func (s *subscriber) run() {
-	for backoff := reconnectBackoff; s.awaitTopic(); {
+	for attempt, backoff := 0, reconnectBackoff; s.awaitTopic(); attempt++ {
 		c := s.open()
-		s.sendRequests(c)
+		s.sendRequests(c, attempt)
 		_, refused := errors.AsType[redis.Error](c.err)
-		if refused && s.refused != nil {
+		if refused && strings.Contains(c.err.Error(), "'unsubscribe'") {
+			s.cannotUnsubscribe = true
+		} else if refused && s.refused != nil {
 			s.refused(c.err)
 		}
 		switch {
@@ -128,7 +133,8 @@ func (s *subscriber) drop(c *connection, err error) {
 }
 
 // sendRequests connects, and then subscribes and unsubscribes as topics come and go. When it returns, the connection is closed.
-func (s *subscriber) sendRequests(c *connection) {
+// attempt is the number of earlier connections.
+func (s *subscriber) sendRequests(c *connection, attempt int) {
 	var (
 		receiver sync.WaitGroup
 		err      error
@@ -144,6 +150,10 @@ func (s *subscriber) sendRequests(c *connection) {
 	if len(first) == 0 {
 		return
 	}
+	// A Cluster client connects to the server of the first channel. Any server will do, so one that is down must not be the only
+	// one that is tried.
+	i := attempt % len(first)
+	first[0], first[i] = first[i], first[0]
 	if err = c.pubsub.Subscribe(s.ctx, first...); err != nil {
 		return
 	}
@@ -199,7 +209,9 @@ func (s *subscriber) nextRequests(c *connection) (remove, add []string) {
 		return nil, nil
 	}
 	now := s.clock.Now()
-	remove, c.unwanted = c.take(c.unwanted, now)
+	if !s.cannotUnsubscribe || len(c.unwanted) > maxUnwanted { // a refusal ends the connection, and so its subscriptions
+		remove, c.unwanted = c.take(c.unwanted, now)
+	}
 	add, s.unsent = c.take(s.unsent, now)
 	for _, channel := range add {
 		c.subscribed[channel] = struct{}{}

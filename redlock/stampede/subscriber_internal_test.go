@@ -190,3 +190,37 @@ func TestSubscriber_ConfirmsOnlyTheLastRequest(t *testing.T) {
 		}
 	}
 }
+
+// A user who may not run UNSUBSCRIBE must not lose the connection, and with it the messages of other channels, whenever a wait ends.
+func TestSubscriber_KeepsItsConnectionWithoutPermissionToUnsubscribe(t *testing.T) {
+	t.Parallel()
+	quorumtest.NeedsRedis(t, 6, 2, "channel permissions")
+	addr := quorumtest.RedisServer(t).Addr()
+	admin, client := redis.NewClient(&redis.Options{Addr: addr}), redis.NewClient(&redis.Options{Addr: addr, Username: "u", Password: "secret"})
+	t.Cleanup(func() { admin.Close(); client.Close() })
+	testkit.Must(t, admin.Do(t.Context(), "ACL", "SETUSER", "u", "on", ">secret", "+subscribe", "allchannels").Err())
+	s := newSubscriber(client, clock.Process(), new(sequence))
+	defer s.close()
+	s.listen("kept")
+	connections := make(map[*connection]bool)
+	wait := func(channel int) {
+		l := s.listen(strconv.Itoa(channel))
+		defer l.stop()
+		l.awaitConfirmed(t.Context(), time.Minute)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		connections[s.conn] = true
+	}
+	for i := range 50 {
+		wait(i)
+	}
+	if len(connections) > 10 { // two, unless the machine is so busy that a reply is late
+		t.Fatalf("50 waits used %d connections", len(connections))
+	}
+	for i := range maxUnwanted + 10 {
+		wait(i)
+	}
+	testkit.Eventually(t, "the unwanted subscriptions are gone", func() bool {
+		return len(admin.PubSubChannels(t.Context(), "*").Val()) <= maxUnwanted
+	})
+}

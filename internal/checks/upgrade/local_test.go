@@ -22,8 +22,9 @@ import (
 // A localInstance is a current Cache with a local tier.
 type localInstance struct {
 	*stampede.Cache[string]
-	maxAge    time.Duration
-	localHits atomic.Int64
+	maxAge time.Duration
+	// answers and failures count the calls, and localHits the answers from memory.
+	answers, failures, localHits atomic.Int64
 }
 
 // A versionedRow is a row of the source, whose value is its version.
@@ -49,8 +50,10 @@ func (r *versionedRow) check(t *testing.T, c *localInstance) int64 {
 		return fmt.Sprint(r.version.Load()), nil
 	})
 	if err != nil { // the data server has failed, or the key keeps changing
+		c.failures.Add(1)
 		return 0
 	}
+	c.answers.Add(1)
 	got, _ := strconv.ParseInt(entry.Value, 10, 64)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -136,6 +139,12 @@ func TestProveLocalTier_KeepsItsGuaranteeBesideTheRelease(t *testing.T) {
 			testkit.Must(t, err)
 			testkit.Must(t, primary.Crash())
 		}
+	}
+	for _, r := range rows {
+		t.Logf("row %s: %d changes", r.key, r.version.Load())
+	}
+	for _, c := range instances {
+		t.Logf("age %v: %d answers were checked, %d of them from memory; %d calls failed", c.maxAge, c.answers.Load(), c.localHits.Load(), c.failures.Load())
 	}
 }
 

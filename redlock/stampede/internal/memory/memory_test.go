@@ -107,12 +107,12 @@ func TestTier_TrustsACopyOnlyAsFarAsTheRulesAllow(t *testing.T) {
 	tests := map[string]struct{ script, want string }{
 		"a read with a subscription":          {ready + "read a, found a", "a"},
 		"a read without a subscription":       {"read a, found a", "a unwatched"},
-		"confirmed during the read":           {"read a, confirm, found a", "a as a fallback"},
-		"confirmed after the read":            {"read a, found a, confirm", "a as a fallback"},
+		"confirmed during the read":           {"read a, confirm, found a", "a unwatched"},
+		"confirmed after the read":            {"read a, found a, confirm", "a unwatched"},
 		"cut during the read":                 {ready + "read a, cut, found a", "a unwatched"},
 		"cut after the read":                  {ready + "read a, found a, cut", "a unwatched"},
-		"cut and confirmed again":             {ready + "read a, found a, cut, confirm", "a as a fallback"},
-		"read between cut and confirmation":   {ready + "cut, read a, confirm, found a", "a as a fallback"},
+		"cut and confirmed again":             {ready + "read a, found a, cut, confirm", "a unwatched"},
+		"read between cut and confirmation":   {ready + "cut, read a, confirm, found a", "a unwatched"},
 		"read after a new confirmation":       {ready + "cut, confirm, read a, found a", "a"},
 		"notified after the read":             {ready + "read a, found a, notify", "none"},
 		"notified during the read":            {ready + "read a, notify, found a", "none"},
@@ -151,12 +151,9 @@ func TestTier_TrustsACopyOnlyAsFarAsTheRulesAllow(t *testing.T) {
 
 func TestGet_ReturnsAFallbackOnlyWithinTheCallersGrace(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, f *fixture) {
-		f.play(t, "read a, found a, confirm")
-		if _, _, trust := f.Get("k", 0); trust != memory.None {
-			t.Errorf("without a grace, a copy that may have missed a change has the trust %d", trust)
-		}
+		f.play(t, "read a, found a")
 		time.Sleep(maxAge + time.Second)
-		for grace, want := range map[time.Duration]memory.Trust{time.Second: memory.None, 2 * time.Second: memory.Fallback} {
+		for grace, want := range map[time.Duration]memory.Trust{0: memory.None, time.Second: memory.None, 2 * time.Second: memory.Fallback} {
 			if _, _, trust := f.Get("k", grace); trust != want {
 				t.Errorf("with a grace of %v, the trust is %d, want %d", grace, trust, want)
 			}

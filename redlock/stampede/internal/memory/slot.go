@@ -14,11 +14,11 @@ type Trust uint8
 const (
 	// None means that there is no copy that may be served.
 	None Trust = iota
-	// Fallback means that the copy is too old, or may have missed a change. It may be served only as a stale value, if the
-	// server is unavailable and the load fails.
+	// Fallback means that the copy is too old. It may be served only as a stale value, if the server is unavailable and the load
+	// fails.
 	Fallback
-	// Unwatched means that the copy is young enough, but that no subscription has worked since. It may be served while the
-	// server is unavailable.
+	// Unwatched means that the copy is young enough, but may have missed a notification. It may be served while the server is
+	// unavailable.
 	Unwatched
 	// Current means that the copy may be served without asking the server.
 	Current
@@ -149,12 +149,12 @@ func (s *slot[T]) trust(k *kept[T], now clock.Instant, grace time.Duration) Trus
 	switch {
 	case !now.Before(k.useless):
 		return None
-	case now.Before(k.tooOld) && subscription|live == k.ticket.subscription|live:
-		if subscription&live != 0 {
+	case now.Before(k.tooOld):
+		if subscription&live != 0 && subscription == k.ticket.subscription {
 			return Current
 		}
 		return Unwatched
-	case grace > 0 && now.Before(k.tooOld.Add(grace)):
+	case now.Before(k.tooOld.Add(grace)):
 		return Fallback
 	}
 	return None
