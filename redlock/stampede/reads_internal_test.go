@@ -350,6 +350,31 @@ func TestSharedRead_QueuedCallersGetServerErrorImmediately(t *testing.T) {
 	})
 }
 
+// One round trip times out after a second, and another has had a reply meanwhile. The reads that wait for a sender fail too only if
+// that reply is so old that the whole server may hang.
+func TestSharedRead_QueuedCallersSurviveOneDeadConnection(t *testing.T) {
+	timeout := errors.New("i/o timeout")
+	for replyAfter, want := range map[time.Duration]error{time.Millisecond: timeout, 900 * time.Millisecond: nil} {
+		withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
+			occupyWithKeys(t.Context(), c)
+			trips := node.take()
+			startGet(t.Context(), c, "a")
+			time.Sleep(replyAfter)
+			trips[maxDirect].reply <- nil // its sender goes on with "a"
+			time.Sleep(time.Second - replyAfter)
+			queued := startGet(t.Context(), c, "b")
+			trips[maxDirect+1].reply <- timeout
+			node.replyToAll(nil)
+			for _, trip := range trips {
+				trip.reply <- nil
+			}
+			if err := (<-queued).err; !errors.Is(err, want) {
+				t.Errorf("with a reply after %v: Get = %v, want %v", replyAfter, err, want)
+			}
+		})
+	}
+}
+
 func TestSharedRead_DoesNotDelayClaimRenewal(t *testing.T) {
 	withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
 		occupySenders(t.Context(), c)
