@@ -577,5 +577,7 @@ func TestLocal_SurvivesTheShardOfItsSubscriptions(t *testing.T) {
 	testkit.Eventually(t, "the subscriptions have moved", func() bool { return len(survivor.PubSubChannels(t.Context(), "rl:*").Val()) == 2 })
 	testkit.Must(t, c.Put(t.Context(), kept, "new", 0))
 	c.awaitCopy(kept, "new")
-	wantGetOrLoad(t, c.Cache, &source{}, lost, "v")
+	if entry, err := c.GetOrLoad(t.Context(), lost, returning("wrong", nil)); entry.Value != "v" || entry.Source != stampede.Hit {
+		t.Errorf("the key of the failed shard: got %+v, %v; want a hit", entry, err)
+	}
 }
