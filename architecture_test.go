@@ -30,7 +30,7 @@ const (
 )
 
 // leaves are the packages that import nothing from this project, and that every package may import.
-var leaves = []string{"redlock/safetext", "internal/advice", "internal/backoff", "internal/plurality", "internal/starvation"}
+var leaves = []string{"redlock/safetext", "internal/advice", "internal/backoff", "internal/plurality", "internal/starvation", "internal/survey"}
 
 // layering maps each package of the project to the project's packages that it may import. "x/..." stands for x and all
 // packages below it. A package in x/internal follows the rule for x, unless it is listed itself. Test files may import
@@ -105,8 +105,8 @@ var layering = map[string][]string{
 	"redlock/reconfigure":       {"clock", "quorum", "quorum/redisnode", "redlock/internal/layer"},
 	"redlock/taskqueue":         {"clock", "redlock", "redlock/leader", "redlock/internal/callbacks", "redlock/internal/layer", "redlock/internal/notice", "redlock/internal/redisscript"},
 	"redlock/atomic":            {"redlock", "redlock/internal/layer", "redlock/internal/redisscript"},
-	"redlock/redlockprom":       {"redlock", "redlock/leader", "redlock/stampede", "redlock/taskqueue"},
-	"redlock/redlockotel":       {"redlock"},
+	"redlock/redlockprom":       {"redlock", "redlock/internal/layer", "redlock/leader", "redlock/stampede", "redlock/taskqueue"},
+	"redlock/redlockotel":       {"redlock", "redlock/internal/layer"},
 	"redlock/redlockgocron":     {"clock", "redlock", "redlock/internal/layer"},
 	"redlock/redlockhistory":    {"redlock"},
 	"redlock/gateway":           {"clock", "redlock/..."},

@@ -1,12 +1,13 @@
 package quorum
 
 import (
+	"cmp"
 	"context"
-	"crypto/rand"
 	"strconv"
 	"time"
 
 	"github.com/quorumlock/quorumlock/internal/advice"
+	"github.com/quorumlock/quorumlock/internal/survey"
 	"github.com/quorumlock/quorumlock/quorum/internal/liveness"
 	"golang.org/x/sync/errgroup"
 )
@@ -22,6 +23,16 @@ type Examiner interface {
 // A sentinelExaminer is a node that can ask its Sentinels about their state, even while it has no primary.
 type sentinelExaminer interface {
 	ExamineSentinels(ctx context.Context) []SentinelExamination
+}
+
+// A surveyor is a node that can find out more about its servers, once the trial lock has been tried.
+type surveyor interface {
+	Survey(ctx context.Context, request survey.Request, seen *NodeExamination) survey.Report
+}
+
+// A renewalTrier is a node that can find out whether it would renew a lock, without having granted one.
+type renewalTrier interface {
+	TryRenewal(ctx context.Context) error
 }
 
 // A dialer is a node that can open a network connection in advance, within a time limit of its own.
@@ -142,13 +153,15 @@ type NodeExamination struct {
 	Err error
 	// Sentinels has an entry for each Sentinel of the node's URL, even if the primary has not replied.
 	Sentinels []SentinelExamination
-	// Tried is the reply to a trial Acquire with a TokenHint, on a private key that is released again at once. If that
+	// Tried is the reply to a trial Acquire with a TokenHint, on a private key that is renewed and released at once. If that
 	// trial failed, Plain is the reply to a second trial without a TokenHint.
 	Tried, Plain Answer
+	// Survey holds further facts for redlock doctor. Its contents are not part of the API.
+	Survey survey.Report
 }
 
-// Examine reads each node's configuration, and makes a trial acquire of key with ttl on each node. It waits for all nodes:
-// at most timeout per request, plus the time to dial. A trial leaves behind only a fencing counter, which expires. The
+// Examine reads each node's configuration, and acquires key with ttl, renews and releases it on each node. It waits for all
+// nodes: at most timeout per request, plus the time to dial. A trial leaves behind only a fencing counter, which expires. The
 // error is ctx's error or [ErrClosed].
 func (e *Engine) Examine(ctx context.Context, key string, ttl, timeout time.Duration) ([]NodeExamination, error) {
 	if err := e.begin(); err != nil {
@@ -162,6 +175,7 @@ func (e *Engine) Examine(ctx context.Context, key string, ttl, timeout time.Dura
 			all.Go(func() error {
 				found[i] = p.examine(ctx, key, ttl, timeout)
 				p.examineSentinels(ctx, timeout, &found[i])
+				p.survey(ctx, key, timeout, &found[i])
 				return nil
 			})
 		}
@@ -194,11 +208,28 @@ func (p *peer) examine(ctx context.Context, key string, ttl, timeout time.Durati
 		x.Examination, x.Err = examiner.Examine(ctx)
 		x.Told = x.Err == nil
 	}
-	x.Tried = p.try(key, 1, ttl, timeout)
-	if !x.Tried.Answered() {
-		x.Plain = p.try(key, 0, ttl, timeout)
+	t := p.try(key, 1, ttl, timeout)
+	if x.Tried = t.acquired; !x.Tried.Answered() {
+		t = p.try(key, 0, ttl, timeout)
+		x.Plain = t.acquired
+	}
+	if t.acquired.Answered() {
+		x.Survey.RenewErr, x.Survey.ReleaseErr = t.renewErr, t.releaseErr
 	}
 	return x
+}
+
+// survey completes x.Survey, if the node is a surveyor.
+func (p *peer) survey(ctx context.Context, key string, timeout time.Duration, x *NodeExamination) {
+	node, ok := p.node.(surveyor)
+	if !ok {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, examinerSteps*timeout)
+	defer cancel()
+	r := node.Survey(ctx, survey.Request{Key: key, Guarded: p.engine.guard != nil}, x)
+	r.RenewErr, r.ReleaseErr = x.Survey.RenewErr, x.Survey.ReleaseErr
+	x.Survey = r
 }
 
 // examineSentinels adds to x what the node's Sentinels report, if it has any.
@@ -217,9 +248,10 @@ func (p *peer) examineSentinels(ctx context.Context, timeout time.Duration, x *N
 	}
 }
 
-// TryLocks acquires and releases [ProbeKey] in one batch on each node that selected accepts, and waits for at most timeout. It
-// thus finds the servers that reply but refuse writes, such as a replica or a server whose memory is full. failures has the
-// error of each node, or nil. Once the trial has succeeded on a quorum, the other nodes get only a few more round-trip times to
+// TryLocks acquires, renews and releases [ProbeKey] in one batch on each node that selected accepts, and waits for at most timeout.
+// It thus finds the servers that reply but refuse writes, such as a replica or a server whose memory is full. The restart guard
+// does not apply to the trial. failures has the error of each node, or nil.
+// Once the trial has succeeded on a quorum, the other nodes get only a few more round-trip times to
 // reply. err is ctx's error or [ErrClosed].
 func (e *Engine) TryLocks(ctx context.Context, timeout time.Duration, selected func(node int) bool) (failures []error, err error) {
 	if err := e.begin(); err != nil {
@@ -236,7 +268,7 @@ func (e *Engine) TryLocks(ctx context.Context, timeout time.Duration, selected f
 	answers, err := e.gather(ctx, func(deliver func(int, Answer)) {
 		for i, p := range e.peers {
 			if selected(i) {
-				e.spawn(func() { deliver(i, p.try(ProbeKey, 0, time.Millisecond, timeout)) })
+				e.spawn(func() { deliver(i, p.probe(ctx, timeout)) })
 			} else {
 				deliver(i, Answer{Verdict: Free})
 			}
@@ -259,14 +291,49 @@ func (e *Engine) TryLocks(ctx context.Context, timeout time.Duration, selected f
 	return failures, nil
 }
 
-// try acquires and releases key on this node in one batch, and returns the reply to the acquire.
-func (p *peer) try(key string, hint uint64, ttl, timeout time.Duration) Answer {
-	acquire := Op{Kind: Acquire, Key: key, Value: "examination:" + rand.Text(), TTL: ttl, TokenHint: hint, MaxTTL: ttl}
+// probe returns the answer that stands for a whole trial on ProbeKey. Its error says whether the node renews locks nevertheless.
+func (p *peer) probe(ctx context.Context, timeout time.Duration) Answer {
+	began := p.engine.clock.Now()
+	t := p.try(ProbeKey, 0, time.Millisecond, timeout)
+	err := cmp.Or(t.acquired.Err, t.renewErr, t.releaseErr)
+	if err == nil {
+		return t.acquired
+	}
+	renews := t.renewErr == nil
+	if node, can := p.node.(renewalTrier); can && renews && !t.acquired.Answered() { // the renewal has found no key to write to
+		ctx, cancel := context.WithTimeout(ctx, timeout-p.engine.clock.Now().Sub(began))
+		defer cancel()
+		defer context.AfterFunc(p.base, cancel)()
+		renews = node.TryRenewal(ctx) == nil
+	}
+	failure := *nodeError(p.node.Name(), err)
+	failure.Err = &survey.TrialError{Err: failure.Err, Renews: renews}
+	return Answer{Err: &failure}
+}
+
+// A trial holds the results of acquiring, renewing and releasing a lock on one node.
+type trial struct {
+	acquired             Answer
+	renewErr, releaseErr error
+}
+
+const (
+	// trialValue is the same in all trials, so that a key that one trial could not release does not make the next one skip its writes.
+	trialValue = "examination"
+	// trialRenewal is how much a trial adds to the TTL. A renewal that adds nothing writes nothing.
+	trialRenewal = 100 * time.Millisecond
+)
+
+// try acquires, renews and releases key on this node in one batch.
+func (p *peer) try(key string, hint uint64, ttl, timeout time.Duration) trial {
 	now := p.engine.clock.Now()
-	acquire.NotAfter = now.Add(timeout)
-	answers := p.sendBatch([]Op{acquire, {Kind: Release, Key: key, Value: acquire.Value}}, timeout)
+	answers := p.sendBatch([]Op{
+		{Kind: Acquire, Key: key, Value: trialValue, TTL: ttl, TokenHint: hint, MaxTTL: ttl, NotAfter: now.Add(timeout)},
+		{Kind: Extend, Key: key, Value: trialValue, TTL: ttl + trialRenewal},
+		{Kind: Release, Key: key, Value: trialValue},
+	}, timeout)
 	p.updateClock(&answers[0], now)
-	return answers[0]
+	return trial{answers[0], answers[1].Err, answers[2].Err}
 }
 
 // OtherDatabases lists the databases of a node's server that have keys but are not the node's own database. A lock in one

@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -167,16 +168,19 @@ type Term struct {
 	// ID identifies the primary and the state of its replication. If two replies have the same ID, they come from the same
 	// primary, and no replica has connected in between. A term can have several IDs, one after the other.
 	ID string
-	// Cause is why the latest term began, or NoTermCause if the client that began it has not recorded that.
+	// Cause is why the latest quarantine began, or NoTermCause if the client that began it has not recorded that. A term that
+	// begins during a quarantine restarts the quarantine, but keeps its Cause.
 	Cause TermCause
-	// Pending is why a new term is due, or NoTermCause if none is. A client that takes locks begins the term, whereas an
-	// observer only reports it. The group grants no lock while a term is pending, even if it is open.
+	// RestartedBy is the event that has restarted the quarantine last, or NoTermCause if there is none or it equals Cause.
+	RestartedBy TermCause
+	// Pending is why a new term is due, or NoTermCause if none is. During a quarantine it equals Cause. A client that takes locks
+	// begins the term, whereas an observer only reports it. The group grants no lock while a term is pending, even if it is open.
 	Pending TermCause
 	// Avoidable is true if the pending term will probably not begin: a replica has connected, but enough others seem to have
 	// stayed attached, and only have to confirm that.
 	Avoidable bool
-	// Repeats is how many terms in a row have begun for Cause, each within ten minutes of the previous one. It is 0 once the
-	// latest of them is older than that.
+	// Repeats is how many terms in a row have begun with the same event, which is RestartedBy or else Cause, each within ten
+	// minutes of the previous one. It is 0 once the latest of them is older than that.
 	Repeats int
 }
 
@@ -198,7 +202,7 @@ const (
 	// TermFirstUse means that the server had no record of a term: it is new, was flushed, or has had only clients that
 	// declare no replicas.
 	TermFirstUse
-	// TermNewPrimary means that the primary has a new replication ID, as after a failover, a restart or a finished slot migration.
+	// TermNewPrimary means that the primary has a new replication ID, as after a failover or a restart.
 	TermNewPrimary
 	// TermEviction means that the primary has evicted keys.
 	TermEviction
@@ -206,7 +210,7 @@ const (
 	TermReconnection
 	// TermStatisticsReset means that the primary's counters have fallen, as after CONFIG RESETSTAT.
 	TermStatisticsReset
-	// TermSlotMigration means that the slot of the group's hash tag is migrating away, or was until the migration was abandoned.
+	// TermSlotMigration means that the slot of the group's hash tag is migrating or has moved, or that its migration was abandoned.
 	TermSlotMigration
 )
 
@@ -230,6 +234,8 @@ func (s GuardState) QuarantineReason() string {
 		return ""
 	case t.ID == "":
 		return "the server has restarted"
+	case t.Recurs() && t.RestartedBy != NoTermCause:
+		return fmt.Sprintf("%s, and then %s, %d times in a row", t.Cause.reason(), t.RestartedBy.reason(), t.Repeats)
 	case t.Recurs():
 		return fmt.Sprintf("%s, %d times in a row", t.Cause.reason(), t.Repeats)
 	default:
@@ -247,7 +253,7 @@ func (t Term) Remedy() string {
 	if !t.Recurs() {
 		return ""
 	}
-	return t.Cause.Remedy()
+	return cmp.Or(t.RestartedBy, t.Cause).Remedy()
 }
 
 // reason describes the event, and ends with the name that metrics and JSON output use for it.

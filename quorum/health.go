@@ -85,7 +85,7 @@ type SentinelCounts struct {
 }
 
 // QuarantineCounts count the quarantines that a client has seen on a node, by cause. An event that restarts a running
-// quarantine counts again.
+// quarantine counts too if it has the quarantine's own cause, or keeps recurring; see [Term.Recurs].
 type QuarantineCounts struct {
 	// FirstUse counts the quarantines of a server or group that has no record of earlier use.
 	FirstUse uint64

@@ -23,7 +23,7 @@ func WithCheckTime(d time.Duration) CheckOption {
 	return checkOption(func(c *doctor.Check) { c.WatchTime = d })
 }
 
-// WithCheckName sets the name of the lock that Check acquires and releases on each node. You need it if the server's user
+// WithCheckName sets the name of the lock that Check tries on each node. You need it if the server's user
 // may only access certain names. If another client holds that lock on a node, Check does not touch it. Default: a random
 // name.
 func WithCheckName(name string) CheckOption {
@@ -31,13 +31,14 @@ func WithCheckName(name string) CheckOption {
 }
 
 // Check finds out whether the nodes meet the requirements of the lock: they are reachable, distinct and writable,
-// evict no keys, vote (see [GuardPolicy]), and their clocks run as they should. It acquires and releases a lock of
-// its own on each node, and observes the clocks for a second; see [WithCheckTime].
+// evict no keys, vote (see [GuardPolicy]), and their clocks run as they should. It acquires, renews and releases a lock
+// of its own on each node, and observes the clocks for a second; see [WithCheckTime].
 //
 // If a node is declared as a single server, but has replicas or belongs to a Sentinel or Cluster deployment, the finding
 // names the URL to use. On a replicated group, Check also examines the replicas, the commands that the group needs, and whether
-// it would get through a failover: the Sentinels, and the settings of Sentinel or Cluster. What Check cannot see is a finding
-// with the code "unknown" or "rights".
+// it would get through a failover. It asks the Sentinels what they think of each server, or the Cluster's servers whether they
+// could elect a replica. It logs in to each replica as the lock's user, and tries the masteruser and masterauth of each server
+// on the others. [CheckReport.Unchecked] lists what Check could not see.
 //
 // Problems with nodes are in the report, not in the error. Errors: [ErrClosed]; [*ConfigError]; the error of ctx.
 func (l *Locker) Check(ctx context.Context, opts ...CheckOption) (CheckReport, error) {

@@ -17,6 +17,8 @@ type CheckReport struct {
 	Nodes []NodeCheck
 	// Spacing is how long to wait between the restarts of two nodes in a rolling restart.
 	Spacing time.Duration
+	// Unchecked names, in words, what the check could not see. A report without findings says nothing about these things.
+	Unchecked []string
 }
 
 // Worst returns the highest severity of all findings, or 0 if there are none.
@@ -113,7 +115,7 @@ type GroupCheck struct {
 // newCheckReport copies a report into the public types. They are not aliases of package doctor's types, because go doc
 // would then show neither fields nor methods.
 func newCheckReport(from doctor.CheckReport) CheckReport {
-	report := CheckReport{Spacing: from.Spacing}
+	report := CheckReport{Spacing: from.Spacing, Unchecked: from.Unchecked}
 	for _, f := range from.Findings {
 		report.Findings = append(report.Findings, Finding{
 			Severity: Severity(f.Severity), Code: f.Code, Node: f.Node, Found: f.Found, Risk: f.Risk, Fix: f.Fix,

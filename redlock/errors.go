@@ -204,7 +204,7 @@ func noQuorumFor(name string, failure error, advice string) error {
 func outageAdvice(failed []error) string {
 	unreachable := func(err error) bool {
 		node, is := errors.AsType[*NodeError](err)
-		return is && node.Code == "" && node.Advice == ""
+		return is && !doctor.IsReply(err) && node.Advice == ""
 	}
 	if slices.ContainsFunc(failed, unreachable) {
 		return "; check that the servers are running and reachable"
@@ -239,8 +239,7 @@ type QuarantineError struct {
 	// Err joins the errors of the individual nodes.
 	Err error
 
-	// onGroups is true if one of the Locker's nodes is a replicated group.
-	onGroups bool
+	advice doctor.QuarantineAdvice
 }
 
 // Error says when the quarantine ends, which nodes it affects, and what to do.
@@ -262,7 +261,7 @@ func (e *QuarantineError) Error() string {
 	if e.Err != nil {
 		text += ": " + e.Err.Error()
 	}
-	return text + "; " + doctor.QuarantineAdvice(e.onGroups, e.Until.IsZero())
+	return text + "; " + e.advice.Text(e.Until.IsZero())
 }
 
 // Is makes errors.Is(err, ErrSplitVote) true if Split is set.
@@ -273,7 +272,7 @@ func (e *QuarantineError) Unwrap() []error { return []error{ErrNoQuorum, e.Err} 
 
 // quarantined returns the error of an attempt that failed because of nodes in quarantine.
 func (l *Locker) quarantined(name string, failure *quorum.MissError) error {
-	e := &QuarantineError{Name: name, Split: failure.Cause() == quorum.Split, Err: failure, onGroups: l.replicated}
+	e := &QuarantineError{Name: name, Split: failure.Cause() == quorum.Split, Err: failure, advice: l.quarantineAdvice()}
 	for _, node := range failure.Nodes {
 		if !inQuarantine(node) {
 			e.Failed++
@@ -283,6 +282,14 @@ func (l *Locker) quarantined(name string, failure *quorum.MissError) error {
 		e.Until = clock.Wall(l.clock).Add(failure.RetryAfter)
 	}
 	return e
+}
+
+// quarantineAdvice returns the advice for the nodes' last known state. A node has a reason for its quarantine unless it is new.
+func (l *Locker) quarantineAdvice() doctor.QuarantineAdvice {
+	isUsed := func(n quorum.NodeState) bool {
+		return !n.Quarantined || l.engine.ExplainQuarantine(n.Name, 0).Reason != ""
+	}
+	return doctor.QuarantineAdvice{OnGroups: l.replicated, NeedsForce: slices.ContainsFunc(l.engine.Nodes(), isUsed)}
 }
 
 // conflict returns a [*ConfigError] if err says that the nodes cannot be used together: one belongs to another fleet,

@@ -1,27 +1,40 @@
 package redlock
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/advice"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
-	"github.com/quorumlock/quorumlock/redlock/internal/doctor"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice"
 )
 
 // notices holds the rate-limited log warnings that explain why calls wait although no client holds the lock, and why leases
 // are lost. Each reason has its own rate limit, so that one warning cannot suppress another. For example, a quarantine
 // warning often follows right after an outage warning.
-type notices struct{ unreachable, busy, late, quarantined, endless, lost, raised notice.Notice }
+type notices struct {
+	busy, late, endless, lost, raised notice.Notice
+	// outages and quarantines have one rate limit for each cause.
+	outages, quarantines notice.ByCause
+	noCredentials        sync.Once
+}
+
+// reportTo sends the warnings that say why no lock can be acquired to log, unless it is nil.
+func (n *notices) reportTo(log *slog.Logger) {
+	n.busy.Log, n.late.Log, n.outages.Log, n.quarantines.Log = log, log, log, log
+}
 
 // explainWait logs a warning if a waiting call is blocked by something other than normal contention, such as unreachable
-// nodes. failure is the result of the call's last attempt, or nil. Problems that a configured hook already reports are not
-// logged.
+// nodes. failure is the result of the call's last attempt, or nil. No hook replaces these warnings, because none covers all
+// their causes.
 func (l *Locker) explainWait(c *call, failure *quorum.MissError) {
 	if failure != nil && cameLate(failure) {
 		if c.lateAttempts++; c.lateAttempts >= lateWarnThreshold {
@@ -39,11 +52,27 @@ func (l *Locker) explainWait(c *call, failure *quorum.MissError) {
 	case failure.Cause() == quorum.Busy:
 		l.notices.busy.Warn("redlock: cannot acquire locks, retrying: this process is too busy to reach the nodes in time; "+
 			"make fewer concurrent calls, or give it more CPU time", "waiting", l.queues.Waiting())
-	case failure.Cause() == quorum.NoQuorum && l.hooks.NodeDown == nil && c.attempts > 1:
+	case failure.Cause() == quorum.NoQuorum && c.attempts > 1:
 		// Skip the first attempt: it returns before the last node has failed, so the warning would omit that node.
-		l.explainUnreachable(failure)
-	case failure.Cause() == quorum.InQuarantine && l.hooks.NodeQuarantined == nil:
-		l.explainQuarantine(failure.RetryAfter)
+		l.explainOutage("redlock: cannot acquire locks, retrying: ", failure)
+	case failure.Cause() == quorum.InQuarantine:
+		if i := slices.IndexFunc(failure.Unwrap(), inQuarantine); i >= 0 {
+			l.explainQuarantine(failure.Nodes[i].Node, failure.RetryAfter)
+		}
+	}
+}
+
+// explainFailure logs a warning if err, the engine's error with which a call gives up, would stop any lock. The caller may
+// drop the error, as a job does that skips its run. The engine reports quarantines by itself.
+func (l *Locker) explainFailure(ctx context.Context, err error) {
+	const stopped = "redlock: cannot acquire locks: "
+	failure, is := errors.AsType[*quorum.MissError](err)
+	switch isOutage := is && failure.Cause() == quorum.NoQuorum; {
+	case is && !isOutage, notice.IsLeftToCaller(ctx):
+	case isOutage:
+		l.explainOutage(stopped, failure)
+	case conflict(err) != nil:
+		l.notices.outages.For("conflict").Warn(stopped+"the nodes cannot be used together", "err", err)
 	}
 }
 
@@ -61,9 +90,16 @@ func isEndless(failure *quorum.MissError) bool {
 	return failure.Cause() == quorum.Held && failure.RetryAfter == quorum.NoExpiry
 }
 
-// explainUnreachable logs a warning that lists all nodes that do not reply, or reply with an error.
-func (l *Locker) explainUnreachable(failure *quorum.MissError) {
-	if !l.notices.unreachable.Due() {
+// explainOutage logs a warning that begins with prefix, and lists all nodes that do not reply, or reply with an error.
+func (l *Locker) explainOutage(prefix string, failure *quorum.MissError) {
+	var code string // the greatest, so that the order of the replies does not matter
+	for _, node := range failure.Nodes {
+		if node.Code > code && !inQuarantine(node) {
+			code = node.Code
+		}
+	}
+	outage := l.notices.outages.For(code)
+	if !outage.Due() {
 		return
 	}
 	failed := slices.DeleteFunc(l.withAllFailures(failure).Unwrap(), inQuarantine)
@@ -71,7 +107,7 @@ func (l *Locker) explainUnreachable(failure *quorum.MissError) {
 	if failure.Size == 1 {
 		who = "the only node failed"
 	}
-	l.notices.unreachable.Warn("redlock: cannot acquire locks, retrying: "+who+outageAdvice(failed), "err", nodesText(failed))
+	outage.Warn(prefix+who+outageAdvice(failed), "err", nodesText(failed))
 }
 
 // nodesText returns the errors of nodes as one line, which is empty if there are none.
@@ -120,9 +156,11 @@ func (l *Lease) explainLoss(e LostEvent) {
 }
 
 // explainQuarantine logs one warning that lists all nodes in quarantine, although the engine reports them one at a time.
-// left is the time until they vote, or [quorum.NoExpiry] if they wait for Bootstrap.
-func (l *Locker) explainQuarantine(left time.Duration) {
-	if !l.notices.quarantined.Due() {
+// reported is one of them. left is the time until they vote, or [quorum.NoExpiry] if they wait for Bootstrap.
+func (l *Locker) explainQuarantine(reported string, left time.Duration) {
+	why := l.engine.ExplainQuarantine(reported, left)
+	warning := l.notices.quarantines.For(cmp.Or(why.Remedy, why.Reason)) // the reason of a recurring quarantine has a count
+	if !warning.Due() {
 		return
 	}
 	var names []string
@@ -143,8 +181,8 @@ func (l *Locker) explainQuarantine(left time.Duration) {
 	if differ {
 		attrs = append(attrs, "causes", nodesText(causes))
 	}
-	l.notices.quarantined.Warn(fmt.Sprintf("redlock: nodes grant no locks while they are %v; %s",
-		shown, doctor.QuarantineAdvice(l.replicated, left == quorum.NoExpiry)), attrs...)
+	warning.Warn(fmt.Sprintf("redlock: nodes grant no locks while they are %v; %s",
+		shown, l.quarantineAdvice().Text(left == quorum.NoExpiry)), attrs...)
 }
 
 // inQuarantine reports whether a node's error means that the node is reachable but in quarantine.
@@ -157,7 +195,14 @@ func inQuarantine(err error) bool {
 func (l *Locker) logWarnings(nodes []quorum.Node) {
 	for _, node := range nodes {
 		if n, is := node.(*redisnode.Node); is {
-			n.OnWarning(func(warning string) { slog.Warn("redlock: "+warning, "node", n.Name()) })
+			n.OnWarning(func(warning string) {
+				warn := func() { slog.Warn("redlock: "+warning, "node", n.Name()) }
+				if warning == advice.NoCredentials { // the nodes of a Cluster's tags would all repeat it
+					l.notices.noCredentials.Do(warn)
+				} else {
+					warn()
+				}
+			})
 			n.OnRaisedMaxTTL(l.warnOfRaisedMaxTTL)
 			n.OnNewInstallation(func(from, to string) {
 				slog.Error("redlock: the node's addresses now lead to another Redis installation: unless you have rebuilt it, "+

@@ -3,6 +3,7 @@ package redlock_test
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -53,6 +54,7 @@ func TestProveAcquire_LogsWhyItWaitsForNodes(t *testing.T) {
 		},
 		"all nodes are down, which a hook reports": {
 			fleet: healthy(3), spoil: func(f *fleet) { f.each(3, refuse) }, hooks: redlock.Hooks{NodeDown: func(redlock.NodeEvent) {}},
+			lines: 3, want: []string{"3 of 3 nodes failed"},
 		},
 		"all nodes are new": {
 			fleet: unopened, lines: 1,
@@ -62,7 +64,8 @@ func TestProveAcquire_LogsWhyItWaitsForNodes(t *testing.T) {
 			},
 		},
 		"one node has restarted": {
-			fleet: healthy(3), lines: 1, want: []string{"may have lost locks", "nodes=mem-2\n"},
+			fleet: healthy(3), lines: 1, want: []string{"may have lost locks; wait, because the quarantine ends by itself", "nodes=mem-2\n"},
+
 			spoil: func(f *fleet) {
 				f.nodes[1].Kill(false)
 				f.nodes[1].Restart()
@@ -70,6 +73,7 @@ func TestProveAcquire_LogsWhyItWaitsForNodes(t *testing.T) {
 		},
 		"all nodes are new, which a hook reports": {
 			fleet: unopened, hooks: redlock.Hooks{NodeQuarantined: func(redlock.QuarantinedEvent) {}},
+			lines: 1, want: []string{"in quarantine for another 30s"},
 		},
 		"the key of the lock has no TTL": {
 			fleet: healthy(3), lines: 3, want: []string{"a lock whose key has no TTL", "name=job\n"},
@@ -203,4 +207,80 @@ func TestHeldError_NamesHolder(t *testing.T) {
 			mustRelease(t, lease)
 		}
 	})
+}
+
+// Neither the hooks nor the way of calling may decide whether an outage is logged. One cause must not suppress the next.
+func TestOutage_IsLoggedOnceForEachCause(t *testing.T) {
+	type call = func(context.Context, *redlock.Locker) (*redlock.Lease, error)
+	calls := map[string]call{
+		"Acquire":    func(ctx context.Context, l *redlock.Locker) (*redlock.Lease, error) { return l.Acquire(ctx, "job") },
+		"TryAcquire": func(ctx context.Context, l *redlock.Locker) (*redlock.Lease, error) { return l.TryAcquire(ctx, "job") },
+		"MaxWait 0": func(ctx context.Context, l *redlock.Locker) (*redlock.Lease, error) {
+			return l.Acquire(ctx, "job", redlock.WithMaxWait(0))
+		},
+		"AcquireUnlessHeld": func(ctx context.Context, l *redlock.Locker) (*redlock.Lease, error) {
+			return l.AcquireUnlessHeld(ctx, "job")
+		},
+		"outage wait": func(ctx context.Context, l *redlock.Locker) (*redlock.Lease, error) {
+			return l.AcquireUnlessHeld(ctx, "job", redlock.WithOutageWait(time.Second))
+		},
+	}
+	for name, acquire := range calls {
+		for _, kind := range []string{"no hooks", "own hooks", "LogHooks"} {
+			t.Run(name+"/"+kind, func(t *testing.T) {
+				log, hooks := noticetest.Capture(t), redlock.Hooks{}
+				switch kind {
+				case "own hooks":
+					hooks.NodeDown = func(redlock.NodeEvent) {}
+				case "LogHooks":
+					log = new(noticetest.Log)
+					hooks = redlock.LogHooks(slog.New(slog.NewTextHandler(log, nil)))
+				}
+				synctest.Test(t, func(t *testing.T) {
+					f := newFleet(t, 1)
+					l := f.locker(redlock.WithHooks(hooks))
+					for _, code := range []string{"REPLICAS", "WRONGPASS", "REPLICAS", "WRONGPASS"} {
+						f.nodes[0].Refuse(&quorum.NodeError{Node: "mem-1", Code: code, Permanent: code == "WRONGPASS", Err: errors.New(code)})
+						ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+						_, err := acquire(ctx, l)
+						cancel()
+						wantIs(t, name, err, redlock.ErrNoQuorum)
+					}
+				})
+				if text := log.String(); strings.Count(text, "REPLICAS") != 1 || strings.Count(text, "WRONGPASS") != 1 {
+					t.Errorf("want each cause once:\n%s", text)
+				}
+			})
+		}
+	}
+}
+
+// The advice in an error must agree with what Bootstrap then does.
+func TestQuarantineError_AdvisesBootstrapOnlyIfItWouldSucceed(t *testing.T) {
+	restart := func(n int) func(*testing.T) *fleet {
+		return func(t *testing.T) *fleet {
+			f := newFleet(t, 3)
+			f.each(n, (*memnode.Node).NewRun)
+			return f
+		}
+	}
+	for name, start := range map[string]func(*testing.T) *fleet{
+		"all are new": func(t *testing.T) *fleet { return newUnopened(t, 3, 0) }, "two have restarted": restart(2), "all have restarted": restart(3),
+	} {
+		t.Run(name, func(t *testing.T) {
+			log := noticetest.Capture(t)
+			synctest.Test(t, func(t *testing.T) {
+				l := start(t).locker()
+				_, err := l.TryAcquire(t.Context(), "job")
+				synctest.Wait()
+				texts := []string{err.Error(), l.Ready(t.Context()).Error(), log.String()}
+				succeeds := l.Bootstrap(t.Context()) == nil
+				for _, text := range texts {
+					if strings.Contains(text, "redlock bootstrap") != succeeds {
+						t.Errorf("Bootstrap succeeds: %t, but the advice is: %s", succeeds, text)
+					}
+				}
+			})
+		})
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/survey"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 	"github.com/quorumlock/quorumlock/redlock/internal/doctor"
@@ -34,10 +35,11 @@ type NodeGuard struct {
 	// recurring. It is empty if the node can grant locks, or has no record of ever having been initialized.
 	Reason string
 	// Cause is why the latest quarantine of a replicated group began, or why the pending one will: "first-use", "new-primary",
-	// "eviction", "reconnection", "statistics-reset", "slot-migration" or "unknown". It is empty for other nodes.
+	// "eviction", "reconnection", "statistics-reset", "slot-migration" or "unknown". It is empty for other nodes. A later event
+	// restarts a running quarantine, but does not change its Cause.
 	Cause string
-	// Recurring is true if a replicated group has had at least three quarantines in a row for the same cause, each within ten
-	// minutes of the next, and the last one within the past ten minutes.
+	// Recurring is true if the same event has started or restarted a quarantine of a replicated group at least three times in a
+	// row, each within ten minutes of the next, and last within the past ten minutes. Reason names that event.
 	Recurring bool
 	// Pending is true if the next client that takes locks will start a quarantine on a replicated group. Quarantine is then its
 	// whole length. Only a Locker whose nodes merely observe, as in redlock doctor, sees that.
@@ -132,8 +134,8 @@ func (l *Locker) Guards(ctx context.Context) ([]NodeGuard, error) {
 }
 
 // Ready returns nil if locks can be acquired now: enough nodes reply, are not in quarantine, and accept writes. It is meant for
-// readiness probes. It queries every node, and then acquires and releases the reserved key redlock:probe on those that vote. Each
-// of the two steps takes at most a second. A replicated group counts only if enough of its replicas confirm a write in that time.
+// readiness probes. It queries every node, and then acquires, renews and releases the reserved key redlock:probe.
+// Each of the two steps takes at most a second. A replicated group counts only if enough of its replicas confirm a write in that time.
 // Once a quorum is ready, Ready does not wait for a node that has been silent for about 200 ms, or 500 ms if it has never
 // replied.
 //
@@ -148,30 +150,25 @@ func (l *Locker) Ready(ctx context.Context) error {
 	if err != nil {
 		return callError("guards", err)
 	}
-	for i, s := range states {
-		states[i].Err = cmp.Or(s.Err, s.Refusal)
-	}
-	guards := doctor.Guards(states)
 	if err := l.engine.Conflict(ctx); err != nil {
 		return callError("ready", err)
 	}
-	refusals, err := l.tryLocks(ctx, guards)
+	refusals, renewing, err := l.tryLocks(ctx, states)
 	if err != nil {
 		return callError("ready", err)
 	}
 	if l.cfg.guard.policy == GuardOff { // the nodes have no guard state
-		return l.orNoQuorum(len(refusals), slices.DeleteFunc(refusals, func(err error) bool { return err == nil }))
+		return l.orNoQuorum(len(refusals), renewing, slices.DeleteFunc(refusals, func(err error) bool { return err == nil }))
 	}
-	for i, refusal := range refusals {
-		if refusal != nil {
-			guards[i].State, guards[i].Err = doctor.VotingUnknown, refusal
-		}
+	for i, s := range states {
+		states[i].Err = cmp.Or(s.Err, s.Refusal, refusals[i])
 	}
+	guards := doctor.Guards(states)
 	left, quarantined, failed := doctor.UntilQuorum(guards, l.engine.Need())
 	if len(quarantined) == 0 {
-		return l.orNoQuorum(len(guards), failed)
+		return l.orNoQuorum(len(guards), renewing, failed)
 	}
-	e := &QuarantineError{Failed: len(failed), onGroups: l.replicated}
+	e := &QuarantineError{Failed: len(failed), advice: doctor.QuarantineAdvice{OnGroups: l.replicated, NeedsForce: !doctor.AllNew(guards)}}
 	e.Err = quorum.JoinNodeErrors(append(quarantined, failed...)...)
 	if left != quorum.NoExpiry {
 		e.Until = clock.Wall(l.clock).Add(left)
@@ -179,23 +176,34 @@ func (l *Locker) Ready(ctx context.Context) error {
 	return e
 }
 
-// tryLocks makes a trial acquisition on each node that guards would let grant a lock, or on all nodes if guards is empty. It
-// returns for each node why that has failed, or nil.
-func (l *Locker) tryLocks(ctx context.Context, guards []doctor.NodeGuard) ([]error, error) {
-	refusals, err := l.engine.TryLocks(ctx, connectTimeout, func(i int) bool { return len(guards) == 0 || guards[i].MayGrant() })
+// tryLocks makes a trial on each node that states would let grant a lock, or on all nodes if states is empty. If those nodes are no
+// quorum, it also tries the others that may still renew locks. It returns for each node why the trial has failed, or nil, and the
+// number of nodes that renew locks.
+func (l *Locker) tryLocks(ctx context.Context, states []quorum.NodeGuard) (refusals []error, renewing int, err error) {
+	prospects, granting := doctor.Prospects(states, l.engine.Size())
+	isTried := func(i int) bool { return prospects[i].MayGrant || prospects[i].MayRenew && granting < l.engine.Need() }
+	refusals, err = l.engine.TryLocks(ctx, connectTimeout, isTried)
 	for i, refusal := range refusals {
 		// A denied key does not count, because the Redis user may have access to other keys.
-		if refusal != nil && redisnode.DeniesKey(refusal.Error()) {
+		if refusal != nil && !prospects[i].Objects && redisnode.DeniesKey(refusal.Error()) {
 			refusals[i] = nil
 		}
+		if (isTried(i) || !prospects[i].Objects) && (refusals[i] == nil || survey.StillRenews(refusal)) {
+			renewing++
+			if !prospects[i].MayGrant {
+				refusals[i] = nil // the node's guard state says why it grants nothing
+			}
+		}
 	}
-	return refusals, err
+	return refusals, renewing, err
 }
 
-// orNoQuorum returns [ErrNoQuorum] if so many of the nodes have failed that no client can acquire a lock, otherwise nil.
-func (l *Locker) orNoQuorum(nodes int, failed []error) error {
+// orNoQuorum returns [ErrNoQuorum] if so many of the nodes have failed that no client can acquire a lock, otherwise nil. renewing
+// is the number of nodes that renew locks.
+func (l *Locker) orNoQuorum(nodes, renewing int, failed []error) error {
 	if nodes-len(failed) >= l.engine.Need() {
 		return nil
 	}
-	return fmt.Errorf("%w: %w%s", ErrNoQuorum, quorum.JoinNodeErrors(failed...), outageAdvice(failed))
+	err := fmt.Errorf("%w: %w%s", ErrNoQuorum, quorum.JoinNodeErrors(failed...), outageAdvice(failed))
+	return &survey.TrialError{Err: err, Renews: renewing >= l.engine.Need()}
 }

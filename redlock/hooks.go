@@ -24,8 +24,14 @@ import (
 //
 // A hook may use the Locker and the lease, but must not close the Locker. If Acquired or Resumed panics, the new lease is
 // released.
+//
+// Whichever hooks are set, the Locker logs a warning while no lock can be acquired, and when a node goes into quarantine: once a
+// minute for each cause, to the logger of [LogHooks] or else to the default logger of package slog.
 type Hooks struct {
 	_ struct{}
+
+	// log is the logger that was passed to LogHooks, or nil.
+	log *slog.Logger
 
 	// Acquired is called when a lease was acquired, also by [Locker.Recover].
 	Acquired func(AcquiredEvent)
@@ -56,14 +62,12 @@ type Hooks struct {
 	// key, or refused the lease because of another client's leftover key.
 	Healed func(HealedEvent)
 	// NodeDown is called when a node has failed to reply several times in a row. The node gets fewer requests until it
-	// replies. If the hook is nil, a call of Acquire that waits because too few nodes reply writes a warning to the default
-	// logger of package slog, at most once a minute.
+	// replies. A node that replies with an error is not down.
 	NodeDown func(NodeEvent)
 	// NodeUp is called when a node that was down has replied.
 	NodeUp func(NodeEvent)
 	// NodeQuarantined is called when a node is new or may have lost its locks, and grants no locks until its quarantine is
-	// over. If the hook is nil, a warning that names all such nodes is written to the default logger, at most once a
-	// minute.
+	// over.
 	NodeQuarantined func(QuarantinedEvent)
 	// NodeOpened is called when this Locker has ended a node's quarantine, so that the node can grant locks from now on.
 	NodeOpened func(OpenedEvent)
@@ -274,13 +278,15 @@ type ClockEvent struct {
 }
 
 // LogHooks returns hooks that write every event to logger: as a warning if the event needs an operator's attention,
-// otherwise at debug level. The attributes are named after the fields of the events.
+// otherwise at debug level. The attributes are named after the fields of the events. The Locker's own warnings about
+// why no lock can be acquired go to logger too.
 func LogHooks(logger *slog.Logger) Hooks {
 	warn := func(msg string, args ...any) { logger.Log(context.Background(), slog.LevelWarn, msg, args...) }
 	debug := func(msg string, args ...any) { logger.Log(context.Background(), slog.LevelDebug, msg, args...) }
 	// The attributes of frequent events are built only if they are logged.
 	debugging := func() bool { return logger.Enabled(context.Background(), slog.LevelDebug) }
 	return Hooks{
+		log: logger,
 		Acquired: func(e AcquiredEvent) {
 			if !debugging() {
 				return

@@ -72,7 +72,8 @@ func (l *Locker) Connect(ctx context.Context) error {
 	return nil
 }
 
-// New returns a Locker over Redis servers, without connecting to them yet; see [Locker.Connect]. The Locker opens its own
+// New returns a Locker over Redis servers, without connecting to them yet; see [Locker.Connect]. Until its first call, the
+// Locker only tries to log in every five seconds, for [Locker.Stats]. The Locker opens its own
 // connections. It takes address, Dialer, DialTimeout, TLS, credentials, database, client name and OnConnect from nodes, but
 // replaces the request timeouts and retries with values that are safe for a lock. You can pass the Options() of existing
 // clients; the go-redis hooks of these clients are not carried over. The error is a [*ConfigError].

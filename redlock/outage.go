@@ -62,9 +62,11 @@ func (r *outageRetry) await(ctx context.Context, l *Locker, c *call, err error) 
 		failure = &quorum.MissError{Reason: quorum.Split, RetryAfter: failure.RetryAfter, Size: failure.Size, Need: failure.Need}
 	}
 	if c.lastErr = l.fromEngine(c.name, failure); failure.Cause() == quorum.Held || isHopeless(failure) {
+		l.explainFailure(ctx, failure)
 		return c.lastErr
 	}
 	if r.last {
+		l.explainFailure(ctx, failure)
 		return l.gaveUp(c, errOutageWaitOver)
 	}
 	l.explainWait(c, failure)

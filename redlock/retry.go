@@ -43,8 +43,10 @@ func (l *Locker) mayRetry(ctx context.Context, c *call, err error) (*quorum.Miss
 	case errors.Is(err, errTooOld):
 		return nil, nil
 	case !isFailure:
+		l.explainFailure(ctx, err)
 		return nil, l.gaveUp(c, err)
 	case isHopeless(failure):
+		l.explainFailure(ctx, failure)
 		return nil, l.fromEngine(c.name, failure)
 	case c.cfg.limitsWait && c.cfg.maxWait <= 0: // the call does not wait, so it cannot wait for itself
 	default:
@@ -90,6 +92,7 @@ func (l *Locker) limitWait(c *call, limit time.Duration) (stop func()) {
 // that attempt if the previous attempt had no quorum, because unreachable nodes would delay the call further.
 func (l *Locker) stopWaiting(ctx context.Context, c *call, err error) (*Lease, error) {
 	if !errors.Is(err, waiting.ErrWaitOver) || errors.Is(c.lastErr, ErrNoQuorum) || ctx.Err() != nil {
+		l.explainFailure(ctx, c.lastErr)
 		return nil, l.gaveUp(c, err)
 	}
 	l.leave(c, nil)
@@ -110,6 +113,7 @@ func (l *Locker) tryLast(ctx context.Context, c *call) (*Lease, error) {
 	if _, err := l.mayRetry(ctx, c, err); err != nil {
 		return nil, err
 	}
+	l.explainFailure(ctx, err)
 	return nil, l.gaveUp(c, waiting.ErrWaitOver)
 }
 

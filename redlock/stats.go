@@ -88,7 +88,8 @@ type NodeStats struct {
 
 // A NodeCondition says whether a node can grant locks, and if not, why. The type is an alias of [quorum.Condition].
 //
-// An idle Locker notices closed connections, and checks a replicated group once a second. Only a lock operation reveals that an
+// An idle Locker notices closed connections, and checks a replicated group once a second. A Locker that has never connected
+// reports [NodeGranting] for five seconds, and then whether it can log in. Only a lock operation reveals that an
 // independent server hangs or has become a replica, that a server's memory is full, or that replicas lag by less than a few
 // seconds. An error reply or a lag counts until an operation succeeds, but for at most 30 seconds.
 type NodeCondition = quorum.Condition

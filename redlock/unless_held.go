@@ -57,6 +57,7 @@ type splitRetry struct {
 
 // await is called when an attempt has failed with err. It sleeps until the next attempt, or returns the call's final error.
 func (r *splitRetry) await(ctx context.Context, l *Locker, c *call, err error) error {
+	l.explainFailure(ctx, err)
 	c.lastErr = l.fromEngine(c.name, err)
 	failure, isFailure := errors.AsType[*quorum.MissError](err)
 	if !isFailure || failure.Cause() != quorum.Split {

@@ -30,19 +30,20 @@ var termEvents = map[string]TermEvent{
 	},
 	"eviction": {
 		"the primary has evicted keys",
-		"set maxmemory-policy noeviction on all servers of the group",
+		"set maxmemory-policy noeviction on all servers of the group; if they are a cache that has to evict, move the locks instead",
 	},
 	"reconnection": {
 		"a replica or a backup tool has connected to the primary",
-		"unless a failover has just happened, find the replica that reconnects in the primary's log, and repair or stop it; take backups from a replica",
+		"find the replica that reconnects in the primary's log, and repair or stop it; take backups from a replica",
 	},
 	"statistics-reset": {
 		"the primary's statistics were reset",
 		"stop running CONFIG RESETSTAT on the primary",
 	},
 	"slot-migration": {
-		"a migration of the tag's slot has begun",
-		"complete the migration; do not abandon it with CLUSTER SETSLOT STABLE, which strands the locks that have moved",
+		"the tag's slot is being migrated, or has moved to another shard",
+		"complete any open migration, and leave the slot out of rebalancing; do not abandon a migration with CLUSTER SETSLOT STABLE, " +
+			"which strands the locks that have moved",
 	},
 }
 
@@ -67,6 +68,17 @@ func ExtraReplicas(online int) string {
 // proxy. Such replicas count as one.
 const SharedAddress = "give each replica its own replica-announce-ip or replica-announce-port, and declare all of them; " +
 	"a lower number would let a promoted replica grant a lock twice"
+
+// These texts say why and how a client that looks up its primary should log in as a named user.
+const (
+	ReusedAddresses = "if addresses are reused, as in Kubernetes, servers and clients can mistake another installation for their own, " +
+		"and a lock can have two holders; a password alone does not prevent that, because a server without a password accepts any"
+	NamedUser = "create a Redis user that is named after this installation, such as payments-prod, with a password of its own, " +
+		"and put both in the URL"
+	// NoCredentials is the log warning for a Sentinel or Cluster URL without any credentials.
+	NoCredentials = "the URL has no credentials, so a reused address can lead to another installation and give a lock two holders: " +
+		"on every server, " + NamedUser
+)
 
 // UnsupportedGroup says what to do about a service that lacks a command that a replicated group needs.
 const UnsupportedGroup = "a replicated group needs the command WAIT, and INFO inside Lua scripts with the sections server, " +

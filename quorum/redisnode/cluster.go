@@ -25,7 +25,7 @@ func newClusterNode(client *redis.ClusterClient, g *Group, clk clock.Clock) (*No
 		return nil, errors.New("redisnode: the Cluster client has no address: set Addrs in its options")
 	}
 	opts := conn.WithOptions(&redis.Options{Addr: o.Addrs[0]}, o)
-	opts.Dialer = locate.DialLikeClusterClient(*opts, o.NewClient)
+	locate.ConnectLikeClusterClient(opts, o.NewClient)
 	return (&Endpoint{Options: opts, Group: g, locator: clusterLocator{o}}).NewNode(clk)
 }
 
@@ -39,7 +39,7 @@ func parseCluster(u *url.URL) (*redis.Options, locator, error) {
 	case err != nil:
 		return nil, nil, err
 	case db != "" && db != "0":
-		return nil, nil, fmt.Errorf("a Cluster has only database 0, not %.20q", db)
+		return nil, nil, fmt.Errorf("on a Cluster, this library uses only database 0, not %.20q", db)
 	}
 	return conn.WithOptions(&redis.Options{Addr: o.Addrs[0]}, o), clusterLocator{o}, nil
 }

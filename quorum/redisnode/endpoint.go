@@ -107,3 +107,14 @@ func (e *Endpoint) topology() explain.Topology {
 	}
 	return explain.Group
 }
+
+// lacksCredentials reports whether the node looks up its primary, and has no fixed means to prove to any server who it is.
+func (e *Endpoint) lacksCredentials() bool {
+	o, locator := e.Options, e.locatorOrDirect()
+	if l, is := locator.(sentinelLocator); is && l.parsed.SentinelPassword != "" {
+		return false
+	}
+	hasCertificate := o.TLSConfig != nil && (len(o.TLSConfig.Certificates) > 0 || o.TLSConfig.GetClientCertificate != nil)
+	mayLogIn := o.Password != "" || o.OnConnect != nil || o.Dialer != nil || hasCertificate
+	return !mayLogIn && (e.topology() == explain.Sentinel || e.topology() == explain.Cluster)
+}

@@ -28,15 +28,16 @@ func (n *Node) Announcements(key, waiter string, notify func(quorum.Announcement
 	return n.subscriber.Listen(n.keys.LockPrefix+key, waiter, notify)
 }
 
-// WatchQuarantine implements [quorum.QuarantineWatcher]. It has no effect on a replicated group, without the restart guard,
-// and after [Node.ObserveOnly].
+// WatchQuarantine implements [quorum.QuarantineWatcher]. It also keeps [Node.Health] current while the node is idle, with or
+// without the restart guard. It has no effect after [Node.ObserveOnly].
 func (n *Node) WatchQuarantine(quarantined func()) { n.pipe.WatchQuarantine(quarantined) }
 
 // OnWarning sets a function that receives at most one warning about an unsafe deployment: a single server that turns out to
 // have replicas or to be behind Sentinel, or a group whose clients differ in MaxTTL. It receives one more if a group has
-// undeclared replicas that share an address. Call OnWarning before the node is used. warn runs in a goroutine that Close waits for.
+// undeclared replicas that share an address, and one for a Sentinel or Cluster URL without any credentials. Call OnWarning before
+// the node is used. warn runs in a goroutine that Close waits for.
 func (n *Node) OnWarning(warn func(warning string)) {
-	n.pipe.SetListeners(func(l *pipe.Listeners) { l.Warning, l.HiddenReplicas = warn, warn })
+	n.pipe.SetListeners(func(l *pipe.Listeners) { l.Warning, l.HiddenReplicas, l.NoCredentials = warn, warn, warn })
 }
 
 // OnNewInstallation sets a function that is called when the node leaves the primary at from for a primary of another

@@ -80,3 +80,24 @@ func TestProveMetrics_GetNoNewSeries(t *testing.T) {
 		t.Errorf("the recorder in the options has the pools %q, want only %q", got, want)
 	}
 }
+
+// Each dial of a data client under Sentinel begins with a lookup. The test is not parallel, because it sets the global recorder.
+func TestProveMetrics_GetOneSeriesFromDataClient(t *testing.T) {
+	s, err := topology.StartSentinel(t.Context(), topology.Config{})
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, s.Close()) })
+	global := &poolNames{names: make(map[string]bool)}
+	redis.SetOTelRecorder(global)
+	defer redis.SetOTelRecorder(nil)
+	d, err := redisnode.ParseDeployment("redis+sentinel://" + s.Addrs()[0] + "?conn_max_lifetime=1ns&master_name=" + topology.MasterName)
+	testkit.Must(t, err)
+	client, err := d.NewClient()
+	testkit.Must(t, err)
+	for range 5 {
+		testkit.EventuallySucceeds(t, "the primary replies", func() error { return client.Ping(t.Context()).Err() })
+	}
+	testkit.Must(t, client.Close())
+	if len(global.names) != 1 {
+		t.Errorf("the global recorder has the pools %v, want only that of the client", global.names)
+	}
+}

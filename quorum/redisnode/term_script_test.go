@@ -48,8 +48,10 @@ type scriptedPrimary struct {
 	client   *redis.Client
 	declared int
 	observer bool
-	now      time.Duration
-	fields   map[string]any
+	// staysClosed keeps check from ending a quarantine.
+	staysClosed bool
+	now         time.Duration
+	fields      map[string]any
 }
 
 // A termReply is a reply of term.lua, and whether the call has started a quarantine.
@@ -97,10 +99,15 @@ func (p *scriptedPrimary) check(links ...string) termReply {
 		p.declared, p.observer, info.String()+"\r\n", int(p.now.Seconds())).Slice()
 	testkit.Must(p.t, err)
 	quarantined := p.stored()["open"] != "yes"
-	testkit.Must(p.t, p.client.HSet(ctx, metaKey, "open", "yes").Err())
+	if !p.staysClosed {
+		testkit.Must(p.t, p.client.HSet(ctx, metaKey, "open", "yes").Err())
+	}
 	n := func(i int) int64 { return r[i].(int64) }
 	return termReply{
-		Term:   quorum.Term{ID: r[0].(string), Cause: quorum.TermCause(n(5)), Pending: quorum.TermCause(n(6)), Avoidable: n(7) == 1},
+		Term: quorum.Term{
+			ID: r[0].(string), Cause: quorum.TermCause(n(5)), Pending: quorum.TermCause(n(6)), Avoidable: n(7) == 1,
+			RestartedBy: quorum.TermCause(n(10)),
+		},
 		needed: n(1), online: n(2), members: n(3), repeats: n(8), quarantined: quarantined,
 	}
 }
@@ -404,5 +411,52 @@ func TestTermScript_CountsRepeatsOfOneCauseWithinTenMinutes(t *testing.T) {
 		if got := p.check(upToDate(1)).repeats; got != step.want {
 			t.Errorf("step %d: repeats = %d, want %d", i, got, step.want)
 		}
+	}
+}
+
+func TestTermScript_KeepsCauseOfRunningQuarantineButRestartsIt(t *testing.T) {
+	t.Parallel()
+	_, client, _ := serve(t)
+	p := newScriptedPrimary(t, client, 2, "7.0.15")
+	testkit.Must(t, client.HSet(t.Context(), metaKey, "tmax", 30_000).Err())
+	p.staysClosed = true
+	p.promote()
+	p.check()
+	for i, step := range []struct {
+		after              time.Duration
+		counter            string
+		cause, restartedBy quorum.TermCause
+		repeats            int64
+	}{
+		{time.Second, "sync_partial_ok", quorum.TermNewPrimary, quorum.TermReconnection, 1},
+		{29 * time.Second, "evicted_keys", quorum.TermNewPrimary, quorum.TermEviction, 1},
+		{29 * time.Second, "evicted_keys", quorum.TermNewPrimary, quorum.TermEviction, 2},
+		{time.Minute, "evicted_keys", quorum.TermEviction, quorum.NoTermCause, 3}, // the quarantine was over, though nobody had ended it
+	} {
+		p.now += step.after
+		p.add(step.counter, 1)
+		p.observer = true
+		pending := p.check(upToDate(1)).Pending
+		p.observer = false
+		r := p.check(upToDate(1))
+		if pending != step.cause || r.Cause != step.cause || r.RestartedBy != step.restartedBy || r.repeats != step.repeats {
+			t.Errorf("step %d: the observer sees %v, and the client %+v, want %+v", i, pending, r, step)
+		}
+		if born := p.stored()["born"]; born != fmt.Sprint(p.now.Microseconds()) {
+			t.Errorf("step %d: the quarantine began at %s, want %d", i, born, p.now.Microseconds())
+		}
+	}
+}
+
+// An observer's call of guard.lua closes a new primary before any client has begun its term.
+func TestTermScript_DoesNotTakeObserversMarkForEarlierQuarantine(t *testing.T) {
+	t.Parallel()
+	_, client, _ := serve(t)
+	p := newScriptedPrimary(t, client, 2, "7.0.15")
+	p.promote()
+	p.now += time.Second
+	testkit.Must(t, client.HSet(t.Context(), metaKey, "open", 0, "born", p.now.Microseconds()).Err())
+	if got := p.check(upToDate(1)).Cause; got != quorum.TermNewPrimary {
+		t.Errorf("the cause is %v, want %v", got, quorum.TermNewPrimary)
 	}
 }

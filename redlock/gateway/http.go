@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/survey"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -54,32 +55,10 @@ func (g *Gateway) canRenew(ctx context.Context) error {
 		return errShuttingDown
 	}
 	err := g.locker.Ready(ctx)
-	if _, onlyQuarantined := errors.AsType[*redlock.QuarantineError](err); onlyQuarantined {
-		return nil
-	}
-	nodes := len(g.locker.Stats().Nodes)
-	if errors.Is(err, redlock.ErrNoQuorum) && nodes-countNotRenewing(err) > nodes/2 {
+	if _, onlyQuarantined := errors.AsType[*redlock.QuarantineError](err); onlyQuarantined || survey.StillRenews(err) {
 		return nil
 	}
 	return err
-}
-
-// countNotRenewing returns the number of node errors in err that also prevent renewals. A server whose memory is full grants no
-// locks, but renews them.
-func countNotRenewing(err error) (count int) {
-	switch e := err.(type) { //nolint:errorlint // errors.As would find only the first node
-	case *redlock.NodeError:
-		if e.Code != "OOM" {
-			count = 1
-		}
-	case interface{ Unwrap() []error }:
-		for _, part := range e.Unwrap() {
-			count += countNotRenewing(part)
-		}
-	case interface{ Unwrap() error }:
-		count = countNotRenewing(e.Unwrap())
-	}
-	return count
 }
 
 func writeText(w http.ResponseWriter, code int, text string) {

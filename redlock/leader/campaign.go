@@ -10,6 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
+	"github.com/quorumlock/quorumlock/redlock/internal/notice"
 )
 
 // A campaign is the state of one call of Run.
@@ -48,7 +49,7 @@ func (c *campaign) runTerm(ctx context.Context) error {
 func (e *Elector) acquire(ctx, termCtx context.Context) (*redlock.Lease, error) {
 	// WithExclusive overrides the user's options, because a role has only one leader.
 	opts := append(layer.OwnLease(ctx, e.cfg.lease...), redlock.WithParent(termCtx), redlock.WithExclusive())
-	return e.locker.Acquire(ctx, e.role, opts...)
+	return e.locker.Acquire(notice.LeaveToCaller(ctx), e.role, opts...)
 }
 
 // acquireFailed handles a failed campaign. It returns an error if Run has to return. Otherwise it records err and waits for

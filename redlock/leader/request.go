@@ -83,7 +83,8 @@ func (r *resignRequest) place(ctx context.Context) error {
 	}
 	r.withdraw()
 	e := r.elector
-	lease, err := e.locker.TryAcquire(ctx, e.role+requestSuffix, layer.OwnLease(ctx, redlock.WithHolder(r.target), redlock.WithoutToken())...)
+	lease, err := e.locker.TryAcquire(notice.LeaveToCaller(ctx), e.role+requestSuffix,
+		layer.OwnLease(ctx, redlock.WithHolder(r.target), redlock.WithoutToken())...)
 	if err != nil {
 		r.lastErr = fmt.Errorf("leader: asking the leader of %q to resign: %w", e.role, err)
 		return err

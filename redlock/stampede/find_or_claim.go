@@ -9,6 +9,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
+	"github.com/quorumlock/quorumlock/redlock/internal/notice"
 )
 
 // findOrClaim waits until the call has an outcome, such as a value that another process has stored, or until this process
@@ -165,7 +166,7 @@ const maxBusyBackoff = 640 * time.Millisecond
 // for about a second. Loading without a lease instead would add even more work.
 func (c *Cache[V]) tryLock(ctx context.Context, t task[V]) (*redlock.Lease, error) {
 	for backoff := minPollInterval; ; backoff *= 2 {
-		lease, err := c.locker.TryAcquire(ctx, t.names.lock,
+		lease, err := c.locker.TryAcquire(notice.LeaveToCaller(ctx), t.names.lock,
 			layer.OwnLease(ctx, redlock.WithTTL(t.settings.lockTTL), redlock.WithHomeFirst(), redlock.WithoutClockProbes())...)
 		if err != nil && t.settings.lockTTL > layer.LongestTTL(c.locker) {
 			return nil, fmt.Errorf("WithLockTTL: %w", err)

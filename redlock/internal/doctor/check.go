@@ -12,7 +12,7 @@ import (
 
 // A Check examines the nodes of a client, and evaluates them against the client's settings.
 type Check struct {
-	// Name is the name of the trial lock that is acquired and released on each node.
+	// Name is the name of the trial lock that is acquired, renewed and released on each node.
 	Name string
 	// WatchTime is how long the nodes' clocks are observed.
 	WatchTime time.Duration
@@ -29,8 +29,8 @@ type Check struct {
 }
 
 const (
-	// trialTTL is the TTL of the lock that Run acquires on each node, and releases in the same batch. It is shorter than any
-	// client's MaxTTL, because a node raises its stored MaxTTL to the TTL of a lock with a token.
+	// trialTTL is the TTL of the lock that Run acquires on each node, and renews and releases in the same batch. It is shorter
+	// than any client's MaxTTL, because a node raises its stored MaxTTL to the TTL of a lock with a token.
 	trialTTL = time.Millisecond
 	// sampleInterval is the time between two samples of the nodes' clocks.
 	sampleInterval = 50 * time.Millisecond
@@ -108,9 +108,10 @@ type Finding struct {
 
 // A CheckReport is the result of a [Check]. Package redlock documents the fields.
 type CheckReport struct {
-	Findings []Finding
-	Nodes    []NodeReport
-	Spacing  time.Duration
+	Findings  []Finding
+	Nodes     []NodeReport
+	Spacing   time.Duration
+	Unchecked []string
 }
 
 // A NodeReport is a node's examination, and what else the check has learned about the node.

@@ -2,20 +2,28 @@ package doctor
 
 import (
 	"fmt"
+	"maps"
+	"math"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/quorumlock/quorumlock/internal/survey"
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
 // This file has the rules that look one failure ahead: would a replica be promoted, would clients find it, and would holders keep
-// their locks? The rules about Sentinels also apply while the primary is down, when they explain why no failover happens.
+// their locks? sentinels.go, election.go and successors.go have more. The rules about Sentinels and elections also apply while the
+// primary is down, when they explain why no failover happens.
 
 const noFailoverRisk = "a failed primary is not replaced, and the group grants and renews no locks until it is back"
 
 // followsPrimary reports a fixed address of a primary that Sentinel monitors.
 func followsPrimary(s nodeFacts) []Finding {
 	if !s.Watched {
+		if g := s.Group; len(s.Sentinels) == 0 && !g.HiddenSentinels && g.Tag == "" && g.Declared > 0 {
+			return unchecked("whether anything promotes a replica and moves the address to it")
+		}
 		return nil
 	}
 	return finding(Warning, "fixed-address", "the server is monitored by Sentinel, but the URL has a fixed address",
@@ -26,8 +34,12 @@ func followsPrimary(s nodeFacts) []Finding {
 func sentinelsReply(s nodeFacts) (found []Finding) {
 	for _, sentinel := range s.Sentinels {
 		if sentinel.Err != nil {
-			found = append(found, finding(Warning, "sentinel-down", fmt.Sprintf("Sentinel %s is unavailable: %v", sentinel.Addr, sentinel.Err),
-				"without a majority of the Sentinels, "+noFailoverRisk, "restore the Sentinel, or correct its address or password in the URL")...)
+			state, fix := "names no primary", "restore the Sentinel, or correct its address or master_name in the URL"
+			if IsReply(sentinel.Err) {
+				state, fix = "refuses this client", "correct the user and password before the @ of the URL, or that user's permissions on the Sentinel"
+			}
+			found = append(found, finding(Warning, "sentinel-down", fmt.Sprintf("Sentinel %s %s: %v", sentinel.Addr, state, sentinel.Err),
+				"without a majority of the Sentinels, "+noFailoverRisk, fix)...)
 		}
 	}
 	return found
@@ -53,7 +65,7 @@ func sentinelsHaveQuorum(s nodeFacts) []Finding {
 	some := func(is func(quorum.SentinelExamination) bool) bool { return slices.ContainsFunc(s.Sentinels, is) }
 	switch {
 	case s.Group != nil && s.Group.HiddenSentinels:
-		return finding(Note, "unknown", "the Sentinels were not checked, because the application's client connects to them",
+		return blindSpot("unknown", "the Sentinels", "the Sentinels were not checked, because the application's client connects to them",
 			"if they lack a quorum, "+noFailoverRisk, "run redlock doctor with a redis+sentinel:// URL")
 	case some(func(x quorum.SentinelExamination) bool { return x.QuorumKnown && !x.NoQuorum && x.FailureTimeout > 0 }):
 		return nil
@@ -61,7 +73,8 @@ func sentinelsHaveQuorum(s nodeFacts) []Finding {
 		return finding(Warning, "sentinel-quorum", "the Sentinels have no quorum for a failover (SENTINEL CKQUORUM)", noFailoverRisk,
 			"restore the missing Sentinels; do not lower the quorum, and do not promote a replica by hand while the primary may be running")
 	case some(func(x quorum.SentinelExamination) bool { return x.Err == nil }):
-		return finding(Note, "unknown", "the Sentinels do not reveal their quorum or their settings", "if they lack a quorum, "+noFailoverRisk,
+		return blindSpot("unknown", "the Sentinels' quorum and settings", "the Sentinels do not reveal their quorum or their settings",
+			"if they lack a quorum, "+noFailoverRisk,
 			"grant the Sentinels' user +sentinel|ckquorum +sentinel|master, or run the check as another user")
 	}
 	return nil
@@ -78,24 +91,42 @@ func listsEnoughSentinels(s nodeFacts) []Finding {
 		"while one of them is down, new clients may not find the primary", "run three Sentinels, and list each further one as addr=host:port")
 }
 
-// canPromote reports a group in which Sentinel may promote none of the online replicas.
+// canPromote reports a group whose replicas are all configured never to be promoted.
 func canPromote(s nodeFacts) []Finding {
-	g := s.Group
-	if len(s.Sentinels) == 0 && !s.Watched || g.Online == 0 || len(g.Unpromotable) < g.Online {
-		return nil
+	all := func(is func(survey.Server) bool) bool {
+		return len(s.Survey.Replicas) > 0 && !slices.ContainsFunc(s.Survey.Replicas, func(r survey.Server) bool { return !is(r) })
 	}
-	return finding(Warning, "no-candidate", "all online replicas have replica-priority 0", noFailoverRisk,
-		"set replica-priority 100 on the replicas that may become the primary")
+	hasPriorityZero := func(replica survey.Server) bool {
+		return slices.ContainsFunc(s.Survey.Sentinels, func(view survey.Sentinel) bool {
+			return slices.ContainsFunc(view.Replicas, func(i survey.Instance) bool { return i.Addr == replica.Addr && i.HasPriorityZero })
+		})
+	}
+	g := s.Group
+	switch {
+	case all(func(r survey.Server) bool { return refusesFailover(r, s.Survey.Cluster) }):
+		return finding(Warning, "no-candidate", "all online replicas have cluster-replica-no-failover yes", noFailoverRisk,
+			"set cluster-replica-no-failover no on the replicas that may become the primary")
+	case all(hasPriorityZero), g != nil && (len(s.Sentinels) > 0 || s.Watched) && g.Online > 0 && len(g.Unpromotable) >= g.Online:
+		return finding(Warning, "no-candidate", "all online replicas have replica-priority 0", noFailoverRisk,
+			"set replica-priority 100 on the replicas that may become the primary")
+	}
+	return nil
 }
 
-// writesAfterFailover checks that a new primary, which has one replica fewer, accepts writes. It assumes that the replicas have
-// the primary's setting.
+// writesAfterFailover checks that a new primary, which has one replica fewer, accepts writes. The primary's own setting stands for
+// that of a replica that does not reveal it, and applies again when the primary is promoted later.
 func writesAfterFailover(s nodeFacts) []Finding {
 	g := s.Group
-	if g.Declared == 0 || g.MinReplicasToWrite < g.Declared {
+	least, where := int64(g.MinReplicasToWrite), ""
+	for _, replica := range s.Survey.Replicas {
+		if own := integer(replica.Config, "min-replicas-to-write"); own > least {
+			least, where = own, " on the replica "+replica.Addr
+		}
+	}
+	if g.Declared == 0 || least < int64(g.Declared) {
 		return nil
 	}
-	return finding(Warning, "min-replicas", fmt.Sprintf("min-replicas-to-write is %d, but a failover leaves only %d", g.MinReplicasToWrite, g.Declared-1),
+	return finding(Warning, "min-replicas", fmt.Sprintf("min-replicas-to-write is %d%s, but a failover leaves only %d", least, where, g.Declared-1),
 		"the new primary refuses renewals until the old one is back, so holders lose their locks",
 		"add a replica and declare it, or lower min-replicas-to-write if your other data allows that; locks do not need the setting")
 }
@@ -112,8 +143,13 @@ func keepsKeysAfterFailover(s nodeFacts) []Finding {
 // failsOverInTime checks that a failover can begin before leases expire. A lease is renewed after a third of its TTL, so two
 // thirds may be all that is left when the primary fails.
 func failsOverInTime(s nodeFacts) []Finding {
-	g := s.Group
-	if !s.indispensable || g.Declared == 0 || g.FailureTimeout == 0 || g.FailureTimeout < s.TTL*2/3 {
+	g, detection := s.Group, s.Group.FailureTimeout
+	if c := s.Survey.Cluster; c != nil { // the other primaries detect the failure, and the replica times its election
+		for _, server := range slices.Concat(slices.Collect(maps.Values(c.Voters)), s.Survey.Replicas) {
+			detection = max(detection, time.Duration(min(integer(server.Config, "cluster-node-timeout"), math.MaxInt32))*time.Millisecond)
+		}
+	}
+	if !s.indispensable || g.Declared == 0 || detection == 0 || detection < s.TTL*2/3 {
 		return nil
 	}
 	setting := "down-after-milliseconds"
@@ -121,7 +157,7 @@ func failsOverInTime(s nodeFacts) []Finding {
 		setting = "cluster-node-timeout"
 	}
 	return finding(Warning, "failure-detection",
-		fmt.Sprintf("a failed primary is detected after %v (%s), and the TTL is %v", g.FailureTimeout, setting, s.TTL),
+		fmt.Sprintf("a failed primary is detected after %v (%s), and the TTL is %v", detection, setting, s.TTL),
 		"holders lose their locks when the primary fails, because leases expire before the failover",
 		"lower "+setting+" or raise the TTL, until detection and failover together take less than two thirds of the TTL")
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/survey"
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
@@ -20,6 +21,20 @@ func healthyUnderSentinel() observations {
 		n.Sentinels = append(n.Sentinels, quorum.SentinelExamination{Addr: addr, Primary: "a", QuorumKnown: true, FailureTimeout: 1})
 	}
 	return x
+}
+
+func withReplica(replica survey.Server) func(*quorum.NodeExamination) {
+	return func(n *quorum.NodeExamination) { n.Survey.Replicas = []survey.Server{replica} }
+}
+
+// withVoters makes the group a shard of a Cluster that has these other primaries.
+func withVoters(voters ...survey.Server) func(*quorum.NodeExamination) {
+	return func(n *quorum.NodeExamination) {
+		n.Survey.Replicas, n.Survey.Cluster = []survey.Server{{HasLogin: true}}, &survey.Cluster{Voters: make(map[string]survey.Server)}
+		for i, voter := range voters {
+			n.Survey.Cluster.Voters[fmt.Sprint(i)] = voter
+		}
+	}
 }
 
 func TestReport_LooksOneFailureAhead(t *testing.T) {
@@ -65,7 +80,32 @@ func TestReport_LooksOneFailureAhead(t *testing.T) {
 		"three share an address, and one is declared": {
 			func(n node) { *n.Group = quorum.GroupExamination{Declared: 1, Online: 1, Working: 1, Duplicates: 2} }, "[fault shared-address]",
 		},
-		"no INFO in scripts": {func(n node) { n.NoInfoInScripts, n.Tried = true, failed }, "[fault info fault no-quorum]"},
+		"a Sentinel cannot log in to a replica": {func(n node) {
+			n.Survey.Replicas = []survey.Server{{Addr: "b", HasLogin: true}}
+			n.Survey.Sentinels = []survey.Sentinel{{Replicas: []survey.Instance{{Addr: "b", HasInfo: true, SinceValidPing: time.Second}}, ListsReplicas: true}}
+		}, "[warning sentinel-view]"},
+		"a Sentinel considers the primary down": {func(n node) {
+			n.Survey.Sentinels = []survey.Sentinel{{Primary: &survey.Instance{HasInfo: true, Flags: []string{"s_down"}}}}
+		}, "[warning sentinel-view]"},
+		"a Sentinel does not hear another": {func(n node) {
+			n.Survey.Sentinels = []survey.Sentinel{{Peers: []survey.Instance{{SinceHello: time.Minute}}}}
+		}, "[warning sentinel-view]"},
+		"a replica refuses the user":  {withReplica(survey.Server{HasLogin: true, Err: down.Err, Refusal: "WRONGPASS"}), "[warning replica-refuses]"},
+		"a replica was not logged in": {withReplica(survey.Server{Err: down.Err, Refusal: "NOAUTH"}), "[]"},
+		"a replica cannot save": {
+			withReplica(survey.Server{HasLogin: true, Info: map[string]string{"rdb_last_bgsave_status": "err"}}), "[warning replica-refuses]",
+		},
+		"a replica's clock is ahead": {func(n node) {
+			n.Survey.Primary.ClockError, n.Survey.Replicas = 1, []survey.Server{{HasLogin: true, ClockOffset: time.Minute, ClockError: 1}}
+		}, "[warning clock-offset]"},
+		"dual-channel replication without a delay": {func(n node) {
+			n.Survey.Primary.Config = map[string]string{"dual-channel-replication-enabled": "yes", "repl-diskless-sync-delay": "0"}
+		}, "[warning dual-channel]"},
+		"two shards":                {withVoters(survey.Server{}), "[warning no-election]"},
+		"three shards":              {withVoters(survey.Server{}, survey.Server{}), "[]"},
+		"three shards, one is down": {withVoters(survey.Server{}, survey.Server{Err: down.Err}), "[warning no-election]"},
+		"five shards, one is down":  {withVoters(survey.Server{}, survey.Server{}, survey.Server{}, survey.Server{Err: down.Err}), "[]"},
+		"no INFO in scripts":        {func(n node) { n.NoInfoInScripts, n.Tried = true, failed }, "[fault info fault no-quorum]"},
 		"a service hides its replicas": {
 			func(n node) {
 				n.Replicated, n.Replicas, n.Group, n.Sentinels, n.Unreported = false, 0, nil, nil, []string{"connected_slaves"}

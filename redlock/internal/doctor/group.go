@@ -1,12 +1,14 @@
 package doctor
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/internal/advice"
+	"github.com/quorumlock/quorumlock/internal/survey"
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
@@ -78,7 +80,7 @@ func tagOf(n quorum.NodeExamination) string {
 func (s nodeFacts) skippedWithout(command string) string {
 	switch {
 	case command == "CLUSTER NODES":
-		return "it is unknown whether the tag's slot is being migrated"
+		return "it is unknown whether the tag's slot is being migrated, and whether the servers reach each other for an election"
 	case command == "PUBSUB NUMSUB":
 		return "it is unknown whether Sentinel monitors the server, in which case clients need a redis+sentinel:// URL"
 	case command == "CONFIG GET" && tagOf(s.NodeExamination) != "":
@@ -113,8 +115,12 @@ func canConfirm(s nodeFacts) []Finding {
 	case g.Online > g.Declared: // the group works if the extra replica is one that has died
 		return finding(Fault, "extra-replicas", fmt.Sprintf("more replicas are online (%d) than are declared (%d)", g.Online, g.Declared),
 			risk, advice.ExtraReplicas(g.Online+g.Duplicates))
+	case s.lacksReplicasToWrite() && g.Duplicates == 0:
+		return finding(Fault, "missing-replicas", fmt.Sprintf("the primary replies NOREPLICAS, because %s, and its min-replicas-to-write "+
+			"demands more%s", replicasFound(g), s.absentReplicas()), risk,
+			"restore the missing replicas, or lower min-replicas-to-write if your other data allows that; locks do not need the setting")
 	case s.lacksReplicas() && g.Duplicates == 0:
-		return finding(Fault, "missing-replicas", fmt.Sprintf("%s, and %d must confirm each lock", replicasFound(g), neededReplicas(g)),
+		return finding(Fault, "missing-replicas", fmt.Sprintf("%s, and %d must confirm each lock%s", replicasFound(g), neededReplicas(g), s.absentReplicas()),
 			risk, advice.MissingReplicas(g.Declared))
 	case g.Migrating:
 		return finding(Fault, "migration", migrationFound(g), risk+" until the migration is complete", quorum.TermSlotMigration.Remedy())
@@ -125,6 +131,38 @@ func canConfirm(s nodeFacts) []Finding {
 // lacksReplicas reports whether the group fails, and has too few working replicas to confirm a lock.
 func (s nodeFacts) lacksReplicas() bool {
 	return s.failed() != nil && s.Group.Working < neededReplicas(s.Group)
+}
+
+// lacksReplicasToWrite reports whether only the primary's own setting keeps the group from working.
+func (s nodeFacts) lacksReplicasToWrite() bool {
+	node, is := errors.AsType[*quorum.NodeError](s.failed())
+	return is && node.Code == "NOREPLICAS" && !s.lacksReplicas()
+}
+
+// absentReplicas names the replicas that the Sentinels or the Cluster know, but that are not online, as the end of a text.
+func (s nodeFacts) absentReplicas() string {
+	var known []string
+	for _, view := range s.Survey.Sentinels {
+		for _, replica := range view.Replicas {
+			known = append(known, replica.Addr)
+		}
+	}
+	if c := s.Survey.Cluster; c != nil {
+		for _, member := range c.Views[c.PrimaryID] {
+			if member.PrimaryID == c.PrimaryID {
+				known = append(known, member.Addr)
+			}
+		}
+	}
+	absent := slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(known))), func(addr string) bool {
+		return slices.ContainsFunc(s.Survey.Replicas, func(r survey.Server) bool {
+			return r.Addr == addr && r.Info["master_link_status"] != "down" && r.Err == nil
+		})
+	})
+	if len(absent) == 0 {
+		return ""
+	}
+	return "; missing: " + strings.Join(absent, ", ")
 }
 
 func replicasFound(g *quorum.GroupExamination) string {
@@ -178,12 +216,15 @@ func hasSpareReplicas(s nodeFacts) []Finding {
 		return finding(Warning, "alone", "the primary was promoted in a failover, and has no replica yet",
 			"if it fails or restarts now, no lock can be acquired until a primary has a replica again", "restart the other server as its replica")
 	case g.Working < g.Declared:
-		return finding(Warning, "missing-replicas", replicasFound(g),
+		return finding(Warning, "missing-replicas", replicasFound(g)+s.absentReplicas(),
 			fmt.Sprintf("a failover or another failure can stop all grants and renewals, because %d of the replicas must confirm each",
 				neededReplicas(g)),
 			"unless the declared number allows for temporary replicas, "+advice.MissingReplicas(g.Declared))
 	case g.Declared == 0 && s.indispensable:
 		return finding(Note, "size", "the primary has no replicas", "no lock can be acquired while it is down", "add replicas, and declare them")
+	case g.Declared > 0 && g.Declared == neededReplicas(g):
+		return finding(Note, "size", "the primary has only one replica", "the group grants and renews no locks while that replica is down",
+			"run a second replica, and declare replicas=2")
 	}
 	return nil
 }
@@ -192,16 +233,23 @@ func hasSpareReplicas(s nodeFacts) []Finding {
 // says what is unknown about replicas that could not be asked.
 func hasNoChains(s nodeFacts) []Finding {
 	const risk = "two clients can hold the same lock if a replica of a replica is promoted"
-	switch g := s.Group; {
+	g := s.Group
+	unasked := slices.DeleteFunc(slices.Clone(g.Unreachable), func(addr string) bool { // acceptsLockUser reports those
+		return slices.ContainsFunc(s.Survey.Replicas, func(r survey.Server) bool {
+			return r.Addr == addr && r.HasLogin && (r.Refusal != "" || r.Err != nil && r.Followed)
+		})
+	})
+	const what = "the replicas' settings"
+	switch {
 	case len(g.Chained) > 0:
 		return finding(Warning, "chained-replicas", "these replicas have replicas of their own: "+strings.Join(g.Chained, ", "), risk,
 			"attach all replicas directly to the primary and declare them, or make sure that chained replicas are never promoted")
-	case len(g.Unreachable) > 0 && g.Tag != "": // a Cluster has neither chained replicas nor priorities
-		return finding(Note, "chained-replicas", "these replicas could not be asked, so their eviction policy is unknown: "+
-			strings.Join(g.Unreachable, ", "), "a promoted replica may evict locks", "check yourself that their maxmemory-policy is noeviction")
-	case len(g.Unreachable) > 0:
-		return finding(Note, "chained-replicas", "these replicas could not be asked whether they have replicas of their own, and their "+
-			"eviction policy and priority are unknown: "+strings.Join(g.Unreachable, ", "), risk,
+	case len(unasked) > 0 && g.Tag != "": // a Cluster has neither chained replicas nor priorities
+		return blindSpot("chained-replicas", what, "these replicas could not be asked, so their eviction policy is unknown: "+
+			strings.Join(unasked, ", "), "a promoted replica may evict locks", "check yourself that their maxmemory-policy is noeviction")
+	case len(unasked) > 0:
+		return blindSpot("chained-replicas", what, "these replicas could not be asked whether they have replicas of their own, and their "+
+			"eviction policy and priority are unknown: "+strings.Join(unasked, ", "), risk,
 			"check yourself that all replicas are attached directly to the primary, that their maxmemory-policy is noeviction, "+
 				"and that replica-priority is not 0 on all of them")
 	}
@@ -239,11 +287,7 @@ func hasOwnUser(s nodeFacts) []Finding {
 	if s.Group.Tag == "" {
 		found, where = found+" for the Sentinels or for the primary", "the Sentinels and the data servers"
 	}
-	return finding(Note, "reused-addresses", found,
-		"if addresses are reused, as in Kubernetes, servers and clients can mistake another installation for their own, "+
-			"and a lock can have two holders; a password alone does not prevent that, because a server without a password accepts any",
-		"on "+where+", create a Redis user that is named after this installation, such as payments-prod, with a password "+
-			"of its own, and put both in the URL")
+	return finding(Note, "reused-addresses", found, advice.ReusedAddresses, "on "+where+", "+advice.NamedUser)
 }
 
 func hasClusterSettings(s nodeFacts) (found []Finding) {

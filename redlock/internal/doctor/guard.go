@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -18,18 +19,34 @@ type NodeGuard struct {
 // MayGrant reports whether the restart guard lets the node grant the next lock that a client requests.
 func (g NodeGuard) MayGrant() bool { return g.State == Voting || isDueToOpen(g) }
 
-// QuarantineAdvice says what to do about a quarantine, in errors, log warnings and findings. onGroups says whether a node is a
-// replicated group, whose holders continue during a quarantine, and may be unknown to the new primary. endless says whether
-// only Bootstrap can end the quarantine.
-func QuarantineAdvice(onGroups, endless bool) string {
+// A QuarantineAdvice says what to do about a quarantine, in errors, log warnings and findings.
+type QuarantineAdvice struct {
+	// OnGroups is true if a node is a replicated group, whose holders continue during a quarantine, and may be unknown to the new
+	// primary.
+	OnGroups bool
+	// NeedsForce is true if Bootstrap would refuse unless it is forced, because the nodes are not all new.
+	NeedsForce bool
+}
+
+// Text returns the advice. endless says whether only Bootstrap can end the quarantine.
+func (a QuarantineAdvice) Text(endless bool) string {
 	const bootstrap = "run `redlock bootstrap` or Locker.Bootstrap if no client holds a lock"
 	switch {
+	case endless && a.NeedsForce:
+		return "run `redlock bootstrap --force` or Locker.Bootstrap with Forced once no client holds a lock"
 	case endless:
 		return bootstrap
-	case onGroups:
+	case a.OnGroups:
 		return "holders keep their locks, so wait: a forced Bootstrap can give a lock a second holder"
+	case a.NeedsForce:
+		return waitForQuarantine
 	}
 	return "wait, or " + bootstrap
+}
+
+// AllNew reports whether all nodes have replied and have never voted, so that Bootstrap needs no force.
+func AllNew(guards []NodeGuard) bool {
+	return !slices.ContainsFunc(guards, func(g NodeGuard) bool { return g.State != NeverVoted })
 }
 
 // A VotingState says whether a node votes, and if not, why.
@@ -105,7 +122,7 @@ func acceptsClient(s nodeFacts) []Finding {
 	if s.NoInfoInScripts {
 		found, fix = noInfoInScripts, "use a service that allows it; without the restart guard, a lock can have two holders after a restart"
 	}
-	return finding(Fault, "guard", "unavailable: "+found, "the node grants no locks", fix)
+	return finding(Fault, "guard", failureKind(s.guard.Err)+found, "the node grants no locks", fix)
 }
 
 const waitForQuarantine = "wait, because the quarantine ends by itself"
@@ -123,9 +140,14 @@ func mayVote(s nodeFacts) []Finding {
 	left := timeLeft(s.guard.Left)
 	switch s.guard.State {
 	case NeverVoted:
-		fix := waitForQuarantine + "; if all nodes are new and no client holds a lock, redlock bootstrap ends it at once"
-		if s.guard.Left == quorum.NoExpiry {
-			fix = "if no client holds a lock, run redlock bootstrap (with --force if other nodes are in use)"
+		fix := waitForQuarantine
+		switch endless := s.guard.Left == quorum.NoExpiry; {
+		case endless && s.allNew:
+			fix = "if no client holds a lock, run redlock bootstrap"
+		case endless:
+			fix = "once no client holds a lock, run redlock bootstrap --force"
+		case s.allNew:
+			fix += "; if all nodes are new and no client holds a lock, redlock bootstrap ends it at once"
 		}
 		return finding(Warning, "never-voted", "in quarantine "+left+": new, or restarted without its data", risk, fix)
 	case Restarted:
@@ -155,7 +177,8 @@ func groupMayVote(s nodeFacts) []Finding {
 			pendingFix(g.MaxTTL)+"; to prevent more, "+g.Term.Pending.Remedy())
 	default:
 		return finding(Warning, "restarted", "in quarantine "+timeLeft(g.Left)+", because "+g.QuarantineReason(),
-			"the group grants no new locks until then; holders keep renewing theirs", "wait; to prevent more, "+g.Term.Cause.Remedy())
+			"the group grants no new locks until then; holders keep renewing theirs",
+			"wait; to prevent more, "+cmp.Or(g.Term.Remedy(), g.Term.Cause.Remedy()))
 	}
 }
 
@@ -176,7 +199,8 @@ func staysOutOfQuarantine(s nodeFacts) []Finding {
 	if !t.Recurs() {
 		return nil
 	}
-	return finding(Warning, "recurring-quarantine", fmt.Sprintf("quarantines keep recurring: %d in a row (cause: %v)", t.Repeats, t.Cause),
+	return finding(Warning, "recurring-quarantine",
+		fmt.Sprintf("quarantines keep recurring: %d in a row (cause: %v)", t.Repeats, cmp.Or(t.RestartedBy, t.Cause)),
 		"waiting does not help, because each new quarantine stops new locks again", t.Remedy())
 }
 
@@ -221,15 +245,13 @@ func (x observations) quarantines() []Finding {
 
 // quarantineFix says what to do if too many nodes are in quarantine.
 func (x observations) quarantineFix() string {
-	// Without --force, bootstrap accepts only nodes that have never voted.
-	if !slices.ContainsFunc(x.guards, func(g NodeGuard) bool { return g.State != NeverVoted }) {
-		return "wait, or run redlock bootstrap if no client holds a lock"
-	}
 	switch {
+	case AllNew(x.guards):
+		return "wait, or run redlock bootstrap if no client holds a lock"
 	case x.needsBootstrap():
 		return "run redlock bootstrap --force once no client holds a lock, because the quarantine does not end by itself"
 	case slices.ContainsFunc(x.nodes, func(n quorum.NodeExamination) bool { return n.Replicated }):
-		return QuarantineAdvice(true, false) + "; the quarantine ends by itself"
+		return QuarantineAdvice{OnGroups: true}.Text(false) + "; the quarantine ends by itself"
 	}
 	return waitForQuarantine
 }

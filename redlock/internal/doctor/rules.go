@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -36,6 +35,8 @@ type nodeFacts struct {
 	rtt   time.Duration
 	// indispensable is true if the other nodes cannot form a quorum without this one.
 	indispensable bool
+	// allNew is true if no node has ever voted.
+	allNew bool
 }
 
 // failed returns why the node cannot take part in locking, or nil.
@@ -49,18 +50,30 @@ func (s nodeFacts) failed() error {
 // nodeRules are the checks that run on every node. Each rule is named after a property that a node should have. The rule
 // returns a finding only if the node is known to lack the property.
 var nodeRules = []func(nodeFacts) []Finding{
-	takesPart, isMaster, isIndependent, keepsKeys, hasMemory, hasMemoryForNames, isPersistent, isNewEnough, allowsDiagnostics, clockRunsRight,
-	clockHasNotStepped, repliesInTime, acceptsClient, mayVote, asksForPassword, hidesPassword, usesOneDatabase,
-	reportsFacts, staysOutOfQuarantine, sentinelsReply, sentinelsAgree, sentinelsHaveQuorum, listsEnoughSentinels,
+	takesPart, triesFreeLock, isMaster, isIndependent, keepsKeys, hasMemory, hasMemoryForNames, isPersistent, isNewEnough, allowsDiagnostics,
+	clockRunsRight, clockHasNotStepped, repliesInTime, acceptsClient, mayVote, asksForPassword, hidesPassword, usesOneDatabase,
+	reportsFacts, staysOutOfQuarantine,
 	onGroup(hasDistinctReplicas), onGroup(canConfirm), onGroup(hasWorkingReplicas), onGroup(hasSpareReplicas),
-	onGroup(hasNoChains), onGroup(hasNotEvicted), onGroup(isInUse), onGroup(followsPrimary), onGroup(canPromote),
-	onGroup(writesAfterFailover), onGroup(keepsKeysAfterFailover), onGroup(failsOverInTime),
-	onGroup(hasClusterSettings), onGroup(hasOwnUser),
+	onGroup(hasNoChains), onGroup(hasNotEvicted), onGroup(isInUse), onGroup(survivesReplicaRestart), onGroup(hasClusterSettings), onGroup(hasOwnUser),
+	// Would a failover begin, and promote a replica?
+	sentinelsReply, sentinelsAgree, sentinelsHaveQuorum, listsEnoughSentinels, sentinelsSeePrimary, sentinelsSeeReplicas, sentinelsCooperate,
+	replicasObeySentinels, sentinelsRevealViews, canElect, canPromote, onGroup(failsOverInTime),
+	// Would locks work on the new primary?
+	onGroup(followsPrimary), findsNewPrimary, onReplicas(acceptsLockUser), onReplicas(acceptsWrites), onReplicas(hasPrimarysTime),
+	acceptReplication, onGroup(writesAfterFailover), onGroup(keepsKeysAfterFailover),
 }
 
 func finding(s Severity, code, found, risk, fix string) []Finding {
 	return []Finding{{Severity: s, Code: code, Found: found, Risk: risk, Fix: fix}}
 }
+
+// blindSpot returns a note about something that the check could not see, and that the operator can make visible. what names it.
+func blindSpot(code, what, found, risk, fix string) []Finding {
+	return append(finding(Note, code, found, risk, fix), unchecked(what)...)
+}
+
+// unchecked returns an entry for CheckReport.Unchecked, which has no severity.
+func unchecked(what string) []Finding { return []Finding{{Found: what}} }
 
 func (x observations) report() CheckReport {
 	r := CheckReport{Spacing: x.spacing()}
@@ -75,20 +88,24 @@ func (x observations) report() CheckReport {
 		}
 		for _, rule := range rules {
 			for _, f := range rule(s) {
-				f.Node = s.Node
-				r.Findings = append(r.Findings, f)
+				if f.Node = s.Node; f.Severity != 0 {
+					r.Findings = append(r.Findings, f)
+				} else if !slices.Contains(r.Unchecked, f.Found) {
+					r.Unchecked = append(r.Unchecked, f.Found)
+				}
 			}
 		}
 	}
+	r.Unchecked = append(r.Unchecked, "the settings of other clients")
 	r.Findings = slices.Concat(r.Findings,
-		x.sameServers(), x.fleetSize(), x.quarantines(), x.sameMaxTTL(), x.clockOffsets(), x.oneHost())
+		x.trials(), x.sameServers(), x.fleetSize(), x.quarantines(), x.sameMaxTTL(), x.clockOffsets(), x.oneHost())
 	slices.SortStableFunc(r.Findings, func(a, b Finding) int { return cmp.Compare(b.Severity, a.Severity) })
 	return r
 }
 
 func (x observations) nodeFacts(i int) nodeFacts {
 	s := nodeFacts{Check: x.Check, NodeExamination: x.nodes[i], clock: x.states[i].Clock, rtt: x.rtts[i]}
-	s.indispensable = len(x.nodes) == x.need
+	s.indispensable, s.allNew = len(x.nodes) == x.need, AllNew(x.guards)
 	if i < len(x.guards) {
 		s.guard = x.guards[i]
 	}
@@ -113,38 +130,9 @@ func (s nodeFacts) mayRun(command string) []Finding {
 		return nil
 	}
 	rule := "+" + strings.ReplaceAll(strings.ToLower(command), " ", "|")
-	return finding(Note, "rights", "the Redis user cannot run "+command,
+	return blindSpot("rights", "what "+command+" would show", "the Redis user cannot run "+command,
 		"problems may be overlooked: "+s.skippedWithout(command),
 		"grant the user "+rule+", or run the check as another user (neither helps if the command is renamed)")
-}
-
-// isExplained reports whether a rule for groups has found why the node fails, so that takesPart need not report it again.
-func (s nodeFacts) isExplained() bool {
-	return len(onGroup(canConfirm)(s)) > 0 || len(onGroup(hasDistinctReplicas)(s)) > 0 && s.lacksReplicas()
-}
-
-func takesPart(s nodeFacts) []Finding {
-	err := s.failed()
-	if err == nil || s.isExplained() {
-		return nil
-	}
-	if s.Plain.Answered() {
-		found, fix := s.explain(err, "grant the Redis user the missing permission")
-		return finding(Fault, "rights", "cannot issue fencing tokens: "+found,
-			"the node grants no locks with fencing tokens", fix+", or use WithoutToken")
-	}
-	found, fix := s.explain(err, "check that the server is running, and check its address and the Redis user's permissions")
-	return finding(Fault, "silent", "unavailable: "+found, "the node grants no locks, so fewer failures are tolerated", fix)
-}
-
-// explain splits a node's error into the Found and Fix texts of a finding. fix is the error's own advice. If the error has
-// none, fix is the default text given in usual.
-func (s nodeFacts) explain(err error, usual string) (found, fix string) {
-	found = strings.TrimPrefix(err.Error(), "node "+s.Node+": ")
-	if node, is := errors.AsType[*quorum.NodeError](err); is && node.Advice != "" {
-		return strings.TrimSuffix(found, " ("+node.Advice+")"), node.Advice
-	}
-	return found, usual
 }
 
 func isMaster(s nodeFacts) []Finding {
@@ -161,8 +149,11 @@ func isMaster(s nodeFacts) []Finding {
 	case s.Replicated:
 		fix = "use an address that always leads to the primary, or a redis+sentinel:// URL"
 	}
-	return finding(Fault, "replica", "not a primary: the role is "+s.Role,
-		"the node grants no locks, because a replica accepts no writes", fix)
+	risk := "the node grants no locks, because a replica accepts no writes"
+	if s.Tried.Answered() || s.Plain.Answered() {
+		risk = "two clients can hold the same lock, because this replica accepts writes that its primary never sees"
+	}
+	return finding(Fault, "replica", "not a primary: the role is "+s.Role, risk, fix)
 }
 
 func keepsKeys(s nodeFacts) []Finding {
@@ -170,7 +161,8 @@ func keepsKeys(s nodeFacts) []Finding {
 		return nil
 	}
 	const twoHolders = "two clients can hold the same lock "
-	risk, laterRisk, fix := twoHolders+"if the server evicts a held lock", twoHolders+"once maxmemory is set", "set maxmemory-policy noeviction"
+	risk, laterRisk, fix := twoHolders+"if the server evicts a held lock", twoHolders+"once maxmemory is set",
+		"set maxmemory-policy noeviction; if the server is a cache that has to evict, move the locks instead"
 	if s.Replicated {
 		risk, laterRisk, fix = evictionRisk, "once maxmemory is set, "+evictionRisk, quorum.TermEviction.Remedy()
 	}
@@ -184,8 +176,12 @@ func keepsKeys(s nodeFacts) []Finding {
 // memoryWarnShare is the share of its maxmemory above which a node gets a warning.
 const memoryWarnShare = 0.9
 
+func isAlmostFull(used, limit int64) bool {
+	return limit > 0 && float64(used) >= memoryWarnShare*float64(limit)
+}
+
 func hasMemory(s nodeFacts) []Finding {
-	if s.MaxMemory <= 0 || float64(s.Used) < memoryWarnShare*float64(s.MaxMemory) {
+	if !isAlmostFull(s.Used, s.MaxMemory) {
 		return nil
 	}
 	return finding(Warning, "memory", fmt.Sprintf("memory is almost full: %d of %d bytes are used", s.Used, s.MaxMemory),
@@ -383,7 +379,7 @@ func (x observations) fleetSize() []Finding {
 	switch {
 	case n-failed < x.need:
 		return finding(Fault, "no-quorum", fmt.Sprintf("no quorum: %d of %d nodes are available, and the quorum is %d", n-failed, n, x.need),
-			"no lock can be acquired", "fix the unavailable nodes")
+			"no lock can be acquired", "fix the faults of the nodes")
 	case n == 1 && x.nodes[0].Replicated:
 		return nil // for a single replicated group, hasSpareReplicas reports the risk instead
 	case n == 1:

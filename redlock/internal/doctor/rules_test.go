@@ -59,11 +59,18 @@ func TestReport_FindsProblemsOfIndependentServers(t *testing.T) {
 			}
 		}, "[fault silent 1 fault silent 2 fault silent 3 fault no-quorum 0]"},
 		"a user without the rights for tokens": {func(x change) { x.Tried, x.Plain = refused, quorum.Answer{Verdict: quorum.Mine} }, "[fault rights 2]"},
-		"a node that has never voted":          {quarantined(1, NeverVoted, time.Second), "[warning never-voted 1]"},
-		"new nodes whose quarantine is over":   {quarantined(3, NeverVoted, 0), "[note due 1 note due 2 note due 3]"},
-		"a node that has restarted":            {quarantined(1, Restarted, time.Second), "[warning restarted 1]"},
-		"a node that has lost its data":        {quarantined(1, DataLost, quorum.NoExpiry), "[warning data-lost 1]"},
-		"a majority in quarantine":             {quarantined(3, Restarted, time.Second), "[fault quarantine 0 warning restarted 1 warning restarted 2 warning restarted 3]"},
+		"a node that cannot renew":             {func(x change) { x.Survey.RenewErr = refused.Err }, "[warning renewal 2]"},
+		"a majority that cannot release": {func(x change) {
+			for i := range 3 {
+				x.nodes[i].Survey.ReleaseErr = refused.Err
+			}
+		}, "[fault release 1 fault release 2 fault release 3]"},
+		"a user that cannot end a quarantine": {func(x change) { x.Survey.Primary.Denied = []string{"+hdel"} }, "[warning rights 2]"},
+		"a node that has never voted":         {quarantined(1, NeverVoted, time.Second), "[warning never-voted 1]"},
+		"new nodes whose quarantine is over":  {quarantined(3, NeverVoted, 0), "[note due 1 note due 2 note due 3]"},
+		"a node that has restarted":           {quarantined(1, Restarted, time.Second), "[warning restarted 1]"},
+		"a node that has lost its data":       {quarantined(1, DataLost, quorum.NoExpiry), "[warning data-lost 1]"},
+		"a majority in quarantine":            {quarantined(3, Restarted, time.Second), "[fault quarantine 0 warning restarted 1 warning restarted 2 warning restarted 3]"},
 		"a node of another fleet": {func(x change) {
 			x.guards[1] = NodeGuard{NodeGuard: quorum.NodeGuard{Err: &quorum.NodeError{Err: &quorum.FleetError{Size: 3, Mine: 5}}}}
 		}, "[fault fleet 2]"},
@@ -211,5 +218,29 @@ func TestUntilQuorum_ReturnsTimeUntilEnoughNodesVote(t *testing.T) {
 		if left != tc.left || len(quarantined) != tc.quarantined || len(failed) != tc.failed {
 			t.Errorf("%s: %v, %v, %v; want %+v", sentence, left, quarantined, failed, tc)
 		}
+	}
+}
+
+// A reply stands for an error reply that has no code, as some proxies send them.
+type reply string
+
+func (r reply) Error() string { return string(r) }
+func (reply) RedisError()     {}
+
+func TestReport_NeverTakesErrorReplyForUnreachableServer(t *testing.T) {
+	for _, err := range []error{&quorum.NodeError{Code: "NEWCODE", Err: errors.New("NEWCODE no")}, &quorum.NodeError{Err: reply("no backend")}} {
+		x := healthy()
+		x.nodes[0].Tried = quorum.Answer{Err: err}
+		if f := x.report().Findings[0]; !strings.HasPrefix(f.Found, "replies with an error") || strings.Contains(f.Fix, "check that the server") {
+			t.Errorf("the finding for %v is %+v", err, f)
+		}
+	}
+}
+
+func TestReport_SaysThatWritableReplicaGrantsLocks(t *testing.T) {
+	x := healthy()
+	x.nodes[0].Role = "slave"
+	if f := x.report().Findings[0]; !strings.Contains(f.Risk, "two clients") {
+		t.Errorf("the finding is %+v, want the risk of two holders", f)
 	}
 }

@@ -6,6 +6,7 @@ package notice
 
 import (
 	"cmp"
+	"context"
 	"log/slog"
 	"sync"
 	"time"
@@ -47,3 +48,42 @@ func (n *Notice) Warn(sentence string, args ...any) {
 	}
 	cmp.Or(n.Log, slog.Default()).Warn(sentence, args...)
 }
+
+// maxCauses bounds the Notices of a ByCause, because a server chooses its error codes.
+const maxCauses = 32
+
+// ByCause holds one Notice for each cause of a problem, so that a warning about one cause does not suppress the next cause. Its
+// zero value is ready to use.
+type ByCause struct {
+	// Log is the Log of all the Notices.
+	Log *slog.Logger
+
+	mu      sync.Mutex
+	notices map[string]*Notice
+}
+
+// For returns the Notice of cause.
+func (b *ByCause) For(cause string) *Notice {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.notices == nil {
+		b.notices = make(map[string]*Notice)
+	}
+	if b.notices[cause] == nil && len(b.notices) >= maxCauses {
+		cause = ""
+	}
+	if b.notices[cause] == nil {
+		b.notices[cause] = &Notice{Log: b.Log}
+	}
+	return b.notices[cause]
+}
+
+type leftToCaller struct{}
+
+// LeaveToCaller returns a context for a lock call whose caller logs the error itself, so that the Locker does not log it too.
+func LeaveToCaller(ctx context.Context) context.Context {
+	return context.WithValue(ctx, leftToCaller{}, true)
+}
+
+// IsLeftToCaller reports whether ctx comes from [LeaveToCaller].
+func IsLeftToCaller(ctx context.Context) bool { return ctx.Value(leftToCaller{}) != nil }

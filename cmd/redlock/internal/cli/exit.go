@@ -95,6 +95,7 @@ func WithFlagNames(text string) string { return flagNames.Replace(text) }
 var flagNames = strings.NewReplacer(
 	"redlock.WithGuard(redlock.GuardOff)", "--guard off",
 	"set Certificates in the client's TLSConfig", "set --nodes-cert and --nodes-key",
+	" or Locker.Bootstrap with Forced", "",
 	" or Locker.Bootstrap", "",
 	" without redlock.Forced()", "",
 	"a forced Bootstrap", "`redlock bootstrap --force`",

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/quorumlock/internal/advice"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 	"github.com/quorumlock/quorumlock/redlock"
@@ -125,11 +127,25 @@ func (f NodesFlag) Connect(ctx context.Context, opts ...redlock.Option) (*redloc
 	if err != nil {
 		return nil, err
 	}
-	return NewLocker(ctx, nodes, opts...)
+	return newLocker(ctx, nodes, omitAdvice, opts)
+}
+
+// omitAdvice keeps a node from logging its advice about credentials, which cron would mail after every run. doctor gives it too.
+func omitAdvice(node *redisnode.Node) {
+	node.OnWarning(func(warning string) {
+		if warning != advice.NoCredentials {
+			slog.Warn("redlock: "+warning, "node", node.Name())
+		}
+	})
 }
 
 // NewLocker is like [NodesFlag.Connect], for endpoints that the caller has prepared.
 func NewLocker(ctx context.Context, nodes []*redisnode.Endpoint, opts ...redlock.Option) (*redlock.Locker, error) {
+	return newLocker(ctx, nodes, func(*redisnode.Node) {}, opts)
+}
+
+// newLocker calls prepare for each node before it connects.
+func newLocker(ctx context.Context, nodes []*redisnode.Endpoint, prepare func(*redisnode.Node), opts []redlock.Option) (*redlock.Locker, error) {
 	clients, err := newNodes(nodes, false)
 	if err != nil {
 		return nil, err
@@ -137,6 +153,9 @@ func NewLocker(ctx context.Context, nodes []*redisnode.Endpoint, opts ...redlock
 	locker, err := redlock.NewWithNodes(clients, opts...)
 	if err != nil {
 		return nil, err
+	}
+	for _, client := range clients {
+		prepare(client.(*redisnode.Node))
 	}
 	Dial(ctx, clients, quorum.Majority(len(clients)))
 	if err := locker.Connect(ctx); err != nil {
@@ -203,7 +222,9 @@ const observerTTL = 20 * time.Second
 func QuietHooks(quiet bool) redlock.Option {
 	hooks := redlock.Hooks{Lost: func(redlock.LostEvent) {}}
 	if quiet {
-		hooks.NodeQuarantined, hooks.NodeDown = func(redlock.QuarantinedEvent) {}, func(redlock.NodeEvent) {}
+		hooks = redlock.LogHooks(slog.New(slog.DiscardHandler))
+		hooks.PermitsDiffer = nil                                                    // no error tells of that
+		hooks.Acquired, hooks.Released, hooks.Held, hooks.Split = nil, nil, nil, nil // they would only slow down redlock bench
 	}
 	return redlock.WithHooks(hooks)
 }

@@ -21,7 +21,7 @@ import (
 func TestDoctor_FailsIfNodeIsDown(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, redisserver.WithPersistence())
-	f.start(t, "doctor", "--for", "200ms").ends(0, "Nothing is wrong. In a rolling restart, wait 35s")
+	f.start(t, "doctor", "--for", "200ms").ends(0, "No problem was found. In a rolling restart, wait 35s")
 	testkit.Must(t, f.servers[0].Kill())
 	d := decoded[inspect.DoctorDocument](f.start(t, "doctor", "--for", "200ms", "--json"), cli.ExitFailed)
 	if d.Worst != "fault" || len(d.Nodes) != 3 || d.Nodes[0].Error == "" {

@@ -37,7 +37,7 @@ func TestDockerImage_RunsDoctorRunAndServe(t *testing.T) {
 	}
 	c := container{T: t, image: buildImage(t), nodes: strings.Join(nodes, ",")}
 
-	if out := c.run("doctor", "--for=200ms"); !strings.Contains(out, "Nothing is wrong.") {
+	if out := c.run("doctor", "--for=200ms"); !strings.Contains(out, "No problem was found.") {
 		t.Errorf("doctor printed %s, want no findings", out)
 	}
 	if out := c.run("run", "--wait=1m", "nightly", "--", "/redlock", "status", "nightly"); !strings.Contains(out, `"nightly" is held by `) {

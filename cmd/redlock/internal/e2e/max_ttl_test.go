@@ -74,6 +74,6 @@ func TestDoctor_DoesNotCauseLaterMaxTTLWarning(t *testing.T) {
 	t.Parallel()
 	server := quorumtest.LockNodes(t, 1, redisserver.WithPersistence())[0]
 	environ := []string{"REDLOCK_NODES=" + server.Addr()}
-	start(t, environ, "doctor", "--for", "100ms").ends(0, "Nothing is wrong.")
+	start(t, environ, "doctor", "--for", "100ms").ends(0, "No problem was found.")
 	start(t, environ, "bootstrap", "--wait", "1m").prints(0, whatever, "")
 }

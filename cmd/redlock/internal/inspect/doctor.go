@@ -86,10 +86,11 @@ func (c DoctorCommand) Run(env *cli.Env) error {
 
 // A DoctorDocument is the output of redlock doctor --json.
 type DoctorDocument struct {
-	Worst    string               `json:"worst"`
-	Findings []FindingDocument    `json:"findings"`
-	Spacing  cli.Millis           `json:"spacing_ms"`
-	Nodes    []doctorNodeDocument `json:"nodes"`
+	Worst     string               `json:"worst"`
+	Findings  []FindingDocument    `json:"findings"`
+	Unchecked []string             `json:"unchecked"`
+	Spacing   cli.Millis           `json:"spacing_ms"`
+	Nodes     []doctorNodeDocument `json:"nodes"`
 }
 
 // A FindingDocument is one finding of redlock doctor: what was found, its risk and its fix.
@@ -154,6 +155,7 @@ type clockDocument struct {
 
 func newDoctorDocument(r redlock.CheckReport) DoctorDocument {
 	d := DoctorDocument{Worst: "none", Findings: []FindingDocument{}, Spacing: cli.Millis(r.Spacing), Nodes: []doctorNodeDocument{}}
+	d.Unchecked = append([]string{}, r.Unchecked...)
 	if worst := r.Worst(); worst > 0 {
 		d.Worst = worst.String()
 	}
@@ -196,17 +198,17 @@ func (d DoctorDocument) String() string {
 			writeFindings(&text, slices.DeleteFunc(slices.Clone(d.Findings), func(g FindingDocument) bool { return !f.sameFix(g) }))
 		}
 	}
-	summary := "Nothing is wrong."
+	summary := "No problem was found."
 	if faults, warnings := counts[redlock.Fault.String()], counts[redlock.Warning.String()]; faults+warnings > 0 {
 		summary = fmt.Sprintf("%s, %s.", cli.Plural(faults, "fault"), cli.Plural(warnings, "warning"))
-	} else if slices.ContainsFunc(d.Findings, FindingDocument.isBlindSpot) {
-		summary = "No problem was found, but not everything could be checked."
 	}
-	if len(d.Nodes) == 1 {
-		return text.String() + summary + "\n"
+	if len(d.Nodes) != 1 {
+		summary += fmt.Sprintf(" In a rolling restart, wait %v between two nodes.", time.Duration(d.Spacing))
 	}
-	fmt.Fprintf(&text, "%s In a rolling restart, wait %v between two nodes.\n", summary, time.Duration(d.Spacing))
-	return text.String()
+	if len(d.Unchecked) > 0 {
+		summary += " Not checked: " + strings.Join(d.Unchecked, "; ") + "."
+	}
+	return text.String() + summary + "\n"
 }
 
 // groupTable returns the table of replicated groups, or "" if there are none.
@@ -246,11 +248,6 @@ func writeFindings(text *strings.Builder, alike []FindingDocument) {
 		label = strings.Repeat(" ", len(label))
 	}
 	fmt.Fprintf(text, "    risk: %s\n    fix: %s\n\n", alike[0].Risk, alike[0].Fix)
-}
-
-// isBlindSpot reports whether f is a note about something that could not be checked.
-func (f FindingDocument) isBlindSpot() bool {
-	return f.Code == "unknown" || f.Code == "rights" || f.Code == "chained-replicas"
 }
 
 func (f FindingDocument) sameFix(g FindingDocument) bool {

@@ -24,6 +24,7 @@ func exampleCheck() redlock.CheckReport {
 	silent.Clock.RateError = math.Inf(1)
 	r := redlock.CheckReport{}
 	r.Nodes, r.Spacing = []redlock.NodeCheck{good, silent}, 35*time.Second
+	r.Unchecked = []string{"the replicas' settings", "the settings of other clients"}
 	r.Findings = []redlock.Finding{
 		{Severity: redlock.Fault, Code: "silent", Node: "b:2", Found: "refused redis://u:secret@b:2", Risk: "votes", Fix: "repair it"},
 		{Severity: redlock.Note, Code: "persistence", Node: "a:1", Found: "no file", Risk: "few", Fix: "redlock.WithGuard(redlock.GuardOff)"},

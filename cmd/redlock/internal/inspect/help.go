@@ -43,7 +43,7 @@ var statusFields = map[string]string{
 	"nodes[].cause":           "Present if a replicated group is in quarantine, or its quarantines keep recurring.",
 	"nodes[].cause.name":      causeNames,
 	"nodes[].cause.pending":   "True if the quarantine has yet to begin. The next client that takes locks starts it.",
-	"nodes[].cause.recurring": "True after three or more quarantines in a row with one cause, each within ten minutes of the next.",
+	"nodes[].cause.recurring": "True if one event has started or restarted a quarantine three times in a row, each within ten minutes of the next.",
 	"nodes[].error":           "Why the node could not be read.",
 	"permits":                 "The permits that are or may be held, if one of them is not permit 0.",
 	".slot":                   slotField,
@@ -165,15 +165,21 @@ func (DoctorCommand) Describe() cli.Help {
 			`redlock doctor --for 1m --json | jq '.findings[] | select(.severity == "fault")'`,
 		},
 		About: `Checks each node's permissions, quarantine, eviction policy, persistence, replication, clock and latency. It
-acquires and releases one unused lock per node. Each finding comes with its risk and its fix.`,
+acquires, renews and releases one unused lock per node, and checks whether a replicated group would get through
+a failover. Each finding comes with its risk and its fix.`,
 		Details: `Clock offset and drift are relative to this machine's clock. A longer --for and a shorter round trip make the
 drift more precise: to about 0.1% with one second and a round trip of 1 ms. The last line says how long to wait
-between two nodes in a rolling restart. With --watch and --json, there is one document per line.
+between two nodes in a rolling restart, and what could not be checked. With --watch and --json, there is one document per line.
 
 For a replicated group, a second table shows the primary's address, the replicas that are online and, on a
-Cluster, the tag's slot. The command connects to each replica at the address that the primary lists. It sends
-the password there only with a Sentinel URL or with TLS, because behind a managed endpoint that address may
-belong to an unrelated machine. It also asks each Sentinel of the URL for the primary, and whether it has a quorum.
+Cluster, the tag's slot. The command logs in to each replica as the lock's user. It sends the password there only
+with a Sentinel or Cluster URL or with TLS, because behind a managed endpoint a replica's address may belong to an
+unrelated machine. It asks each Sentinel of the URL what it thinks of each server, and a Cluster's other primaries
+whether they could elect a replica.
+
+If the user may run CONFIG GET, the command reads each server's masteruser and masterauth, and tries them on the
+group's other servers, as a replica would after a failover. It sends them only to servers that have accepted the
+lock's user and have the primary's replication ID, and never prints them.
 
 To find the Sentinels of a server, the Redis user needs "+pubsub|numsub +subscribe &__sentinel__:hello", and the
 command listens for up to three seconds. Without these permissions, it reports only the replicas, or a URL with
@@ -199,6 +205,7 @@ var doctorFields = map[string]string{
 	"findings[].found":        "What was found.",
 	"findings[].risk":         "What can go wrong because of it.",
 	"findings[].fix":          "What to do.",
+	"unchecked":               "What the command could not check, in words.",
 	"spacing_ms":              "How long to wait between two nodes in a rolling restart.",
 	"nodes":                   "What is known about each node.",
 	"nodes[].node":            "Name of the node.",

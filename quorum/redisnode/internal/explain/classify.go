@@ -104,6 +104,9 @@ var rules = []rule{
 	{"", Diagnosis{"CROSSSLOT", true, inCluster}},
 	{"", Diagnosis{"CLUSTERDOWN", false, inCluster}},
 	{"", Diagnosis{"READONLY", false, "the server is a replica: use the address of the primary, or wait for the failover to finish"}},
+	{"", Diagnosis{"NOREPLICAS", false, "the server has fewer connected replicas than its min-replicas-to-write: restore the missing " +
+		"replicas, or lower that setting, which locks do not need"}},
+	{"", Diagnosis{"MASTERDOWN", false, "the server is a replica that has lost its primary: use the address of the primary"}},
 	{"", Diagnosis{"OOM", false, "raise the server's maxmemory"}},
 	{"", Diagnosis{"MISCONF", false, "the server cannot save to disk: see its log"}},
 	{"", Diagnosis{"BUSY", false, "a script blocks the server: end it with SCRIPT KILL"}},

@@ -129,6 +129,9 @@ func onCluster(err error, d Diagnosis) Diagnosis {
 	switch _, ofLookup := errors.AsType[*lookup.Error](err); {
 	case strings.Contains(d.Advice, "write redis"):
 		d.Advice = strings.ReplaceAll(d.Advice, "://", "+cluster://")
+		if !ofLookup && strings.Contains(d.Advice, "write redis+cluster://") {
+			d.Advice += "; if the URL's own addresses use TLS, set tls-cluster yes, so that the servers announce their TLS ports"
+		}
 	case ofLookup:
 	case d.Code == "MOVED", d.Code == "ASK", d.Code == "TRYAGAIN":
 		return Diagnosis{Code: d.Code, Advice: "the tag's slot is moving to another server"}

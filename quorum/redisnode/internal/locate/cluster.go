@@ -8,7 +8,6 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/conn"
-	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 )
 
@@ -51,20 +50,28 @@ func readSlots(ctx context.Context, cn *redis.Conn) ([]redis.ClusterSlot, error)
 	return cn.ClusterSlots(ctx).Result() //nolint:staticcheck // package lookup says why CLUSTER SHARDS will not do
 }
 
-// DialLikeClusterClient returns a function that dials a server as a Cluster client with these options does. Applications use its
-// option NewClient to change the address, the Dialer or the TLS configuration of each server.
-func DialLikeClusterClient(base redis.Options, newClient func(*redis.Options) *redis.Client) dial.Func {
+// ConnectLikeClusterClient makes opts connect to each server as a Cluster client with these options does. Applications use its
+// option NewClient to change the address, the Dialer or the TLS configuration of each server, or to set the credentials. The
+// credentials for the address in opts are used for all servers.
+func ConnectLikeClusterClient(opts *redis.Options, newClient func(*redis.Options) *redis.Client) {
+	base := *opts
 	var known sync.Map // from each address to its options, so that newClient is not called for every lookup
-	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+	optionsOf := func(addr string) *redis.Options {
 		entry, found := known.Load(addr)
 		if !found {
-			opts := conn.Tune(&base)
-			opts.Addr, opts.NodeAddress, opts.TLSConfig = addr, addr, base.TLSConfig.Clone()
-			client := newClient(opts)
+			own := conn.Tune(&base)
+			own.Addr, own.NodeAddress, own.TLSConfig = addr, addr, base.TLSConfig.Clone()
+			client := newClient(own)
 			entry, _ = known.LoadOrStore(addr, client.Options())
 			_ = client.Close() // the client has opened no connection
 		}
-		opts := entry.(*redis.Options)
-		return opts.Dialer(ctx, network, opts.Addr)
+		return entry.(*redis.Options)
+	}
+	first := optionsOf(base.Addr)
+	opts.Username, opts.Password, opts.StreamingCredentialsProvider = first.Username, first.Password, first.StreamingCredentialsProvider
+	opts.CredentialsProvider, opts.CredentialsProviderContext = first.CredentialsProvider, first.CredentialsProviderContext
+	opts.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		own := optionsOf(addr)
+		return own.Dialer(ctx, network, own.Addr)
 	}
 }

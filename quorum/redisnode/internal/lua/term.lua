@@ -28,17 +28,20 @@
 --          nothing, so that a diagnostic tool cannot start a quarantine, or deny the role of heir with a wrong number of
 --          replicas. On a new node, an observer starts the first term, so that its quarantine passes before clients arrive
 --
--- Returns {id, needed, online, members, working, cause, pending, avoidable, repeats, duplicates}, or the error READONLY on a replica:
+-- Returns {id, needed, online, members, working, cause, pending, avoidable, repeats, duplicates, latest}, or the error
+-- READONLY on a replica:
 --   id         the ID
 --   needed     how many replicas must confirm a batch
 --   online     how many replicas are online
 --   members    how many of them count towards the declared number
 --   working    how many of them have acknowledged something, and are not silent
---   cause      why the stored term began, as an index of CAUSES; 0 if that is unknown
---   pending    why a new term may be due, as an index of CAUSES; 0 if none is
+--   cause      why the latest quarantine began, as an index of CAUSES; 0 if that is unknown. A term that begins during a
+--              quarantine restarts it, but does not change its cause
+--   pending    the cause to report for a new term that may be due; 0 if none is
 --   avoidable  1 if a probe can still avert the pending term
---   repeats    how many terms in a row have had this cause, each within REPEAT_WINDOW of the next and the last one of now
+--   repeats    how many terms in a row have begun with the latest event, each within REPEAT_WINDOW of the next and the last one of now
 --   duplicates how many responsive replicas are not counted, because another one has the same address
+--   latest     the event that began the latest term, if that differs from cause; otherwise 0
 --
 -- Fields of KEYS[1], which clients with a plain URL ignore:
 --   primary  run_id of the process that wrote these fields; empty while more replicas are online than are declared
@@ -49,13 +52,14 @@
 --   beat     when this script last ran there, in microseconds since 1970 and to within half a second
 --   forks    master_replid and total_forks, from a moment when syncs was current and no snapshot was running; or empty
 --   probe    the ID under which the probe was written, master_repl_offset before the probe, and the time
---   cause    the stored ID, and why the term began. Older clients change the ID without this field, which makes it void
---   repeats  the cause of the latest term, how many terms in a row have had it, and when the latest began. Only for diagnosis
+--   cause    the stored ID, and why the quarantine began. Older clients change the ID without this field, which makes it void
+--   repeats  the event that began the latest term, how many terms in a row have had it, and when the latest began. Only for diagnosis
 --   write    set by the client before WAIT, which from Redis 7.2 on covers only the connection's own writes
 local call, find, match, format = redis.call, string.find, string.match, string.format
 local META, declared, isObserver = KEYS[1], tonumber(ARGV[1]), ARGV[2] == '1'
 local BEAT_INTERVAL, MIN_HEIR_AGE, PROBE_TIMEOUT = 500000, 2000000, 2000000 -- microseconds
 local REPEAT_WINDOW = 600000000 -- microseconds
+local QUARANTINE_PER_MAX_TTL = 1100 -- microseconds per millisecond of MaxTTL, with a margin for drift
 local MAX_LAG = 3 -- seconds without a sign of life, after which a link is silent
 local CAUSES = {'first-use', 'new-primary', 'eviction', 'reconnection', 'statistics-reset', 'slot-migration'}
 local FIRST_USE, NEW_PRIMARY, EVICTION, RECONNECTION, STATISTICS_RESET, SLOT_MIGRATION = 1, 2, 3, 4, 5, 6
@@ -111,13 +115,14 @@ if declared >= 2 and online - heard <= needed then
   members = heard
 end
 
-local primary, storedReplid, storedSyncs, storedEvicted, storedAlone, beat, open, storedForks, probe, storedCause, storedRepeats =
-  unpack(call('HMGET', META, 'primary', 'replid', 'syncs', 'evicted', 'alone', 'beat', 'open', 'forks', 'probe', 'cause', 'repeats'))
+local primary, storedReplid, storedSyncs, storedEvicted, storedAlone, beat, open, storedForks, probe, storedCause, storedRepeats,
+  born, tmax = unpack(call('HMGET', META, 'primary', 'replid', 'syncs', 'evicted', 'alone', 'beat', 'open', 'forks', 'probe', 'cause',
+  'repeats', 'born', 'tmax'))
 local wasAlone, hasPrimary = storedAlone == '1', (primary or '') ~= ''
 local mayWrite = not isObserver or not open
 beat = tonumber(beat or nil) or 0
 
-local run, mayBeAlone = primary, wasAlone
+local run, mayBeAlone, hasMovedHere = primary, wasAlone, false
 if not hasPrimary or storedReplid ~= replid then
   local server = call('INFO', 'server')
   run = field(server, 'run_id')
@@ -128,6 +133,8 @@ if not hasPrimary or storedReplid ~= replid then
     mayBeAlone = declared == 1 and hasPrimary and not wasAlone
       and storedReplid == field(replication, 'master_replid2')
       and started + MIN_HEIR_AGE < beat
+    -- On a Cluster, fields that came neither from the predecessor nor from a snapshot have come with their slot.
+    hasMovedHere = find(META, '{', 1, true) and storedReplid ~= optionalField(replication, 'master_replid2') and started < beat
   end
 end
 local alone = mayBeAlone and not acknowledged
@@ -199,7 +206,7 @@ end
 
 local pending, avoidable, lacksProbe
 if storedReplid ~= replid then
-  pending = storedReplid and NEW_PRIMARY or FIRST_USE
+  pending = storedReplid and (hasMovedHere and SLOT_MIGRATION or NEW_PRIMARY) or FIRST_USE
 elseif storedEvicted ~= evicted then
   pending = tonumber(evicted) < (tonumber(storedEvicted or nil) or 0) and STATISTICS_RESET or EVICTION
 elseif isMigrating() then
@@ -208,16 +215,27 @@ elseif storedSyncs ~= syncs and not (wasAlone and declared == 1) then
   pending, avoidable, lacksProbe = judgeReconnection()
 end
 
-local cause = 0
-local causeID, causeName = match(storedCause or '', '^(.*) (%S+)$')
-if causeID == format('%s %s %s', storedReplid or '', storedEvicted or '', storedSyncs or '') then
-  for index, name in ipairs(CAUSES) do
-    cause = name == causeName and index or cause
+local function causeNamed(name)
+  for index, known in ipairs(CAUSES) do
+    if name == known then
+      return index
+    end
   end
+  return 0
 end
 
-local repeatedCause, repeats, repeatedAt = match(storedRepeats or '', '^(%S+) (%d+) (%d+)$')
-repeats = repeats and math.abs(micros - repeatedAt) <= REPEAT_WINDOW and tonumber(repeats) or 0
+local causeID, causeName = match(storedCause or '', '^(.*) (%S+)$')
+local cause = causeID == format('%s %s %s', storedReplid or '', storedEvicted or '', storedSyncs or '') and causeNamed(causeName) or 0
+
+local latest, repeats, latestAt = match(storedRepeats or '', '^(%S+) (%d+) (%d+)$')
+local sinceLatest = latestAt and math.abs(micros - latestAt) or math.huge
+latest, repeats = causeNamed(latest), sinceLatest <= REPEAT_WINDOW and tonumber(repeats) or 0
+
+-- A quarantine that is still running keeps its cause, so that a consequence, such as the replicas that attach after a failover,
+-- does not hide it. That affects only the report. On a new primary, an observer's call of guard.lua may have closed the server
+-- already, which says nothing about an earlier quarantine.
+local keepsCause = cause ~= 0 and (not open or open == '0') and sinceLatest < QUARANTINE_PER_MAX_TTL * (tonumber(tmax or nil) or math.huge)
+  and (storedReplid == replid or (tonumber(born or nil) or 0) <= beat)
 
 -- A full server refuses HSET only as the first write of a script, so both branches begin their writes with HDEL.
 if mayWrite and lacksProbe then
@@ -238,10 +256,9 @@ elseif mayWrite and not avoidable then
         call('HSET', META, 'open', '0')
       end
       -- Every call during a slot migration begins a term, but they all belong to one event.
-      repeats = repeatedCause == CAUSES[pending] and pending ~= SLOT_MIGRATION and repeats + 1 or 1
-      repeatedCause = CAUSES[pending]
-      call('HSET', META, 'repeats', format('%s %d %.0f', repeatedCause, repeats, micros))
-      cause, pending = pending, nil
+      repeats = latest == pending and pending ~= SLOT_MIGRATION and repeats + 1 or 1
+      call('HSET', META, 'repeats', format('%s %d %.0f', CAUSES[pending], repeats, micros))
+      cause, latest, pending = keepsCause and cause or pending, pending, nil
     end
     call('HSET', META, 'primary', run, 'replid', replid, 'syncs', syncs, 'evicted', evicted, 'alone', alone and '1' or '0',
       'beat', format('%.0f', micros), 'forks', forks or '', 'cause', id .. ' ' .. (CAUSES[cause] or 'unknown'))
@@ -251,5 +268,5 @@ end
 if alone and declared == 1 then
   id, needed = replid .. ' ' .. evicted .. ' alone', 0
 end
-return {id, needed, online, members, working, cause, pending or 0, avoidable and 1 or 0,
-  repeatedCause == CAUSES[cause] and repeats or 0, duplicates}
+return {id, needed, online, members, working, cause, pending and (keepsCause and cause or pending) or 0, avoidable and 1 or 0,
+  cause ~= 0 and repeats or 0, duplicates, cause ~= 0 and latest ~= cause and latest or 0}

@@ -36,6 +36,8 @@ type clusterMember struct {
 	// primary is the ID of the member's primary, or "-" if the member is a primary.
 	primary string
 	flags   []string
+	// link is "connected" or "disconnected".
+	link string
 	// slots holds single slots and ranges, such as "0-5460".
 	slots []string
 }
@@ -44,7 +46,7 @@ func parseClusterNodes(text string) (members []clusterMember) {
 	for line := range strings.Lines(text) {
 		if f := strings.Fields(line); len(f) >= 8 {
 			address, _, _ := strings.Cut(f[1], "@")
-			members = append(members, clusterMember{id: f[0], address: address, flags: strings.Split(f[2], ","), primary: f[3], slots: f[8:]})
+			members = append(members, clusterMember{id: f[0], address: address, flags: strings.Split(f[2], ","), primary: f[3], link: f[7], slots: f[8:]})
 		}
 	}
 	return members

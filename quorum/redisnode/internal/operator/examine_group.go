@@ -19,6 +19,10 @@ type Group struct {
 	Tag      string
 	// Sentinel holds the options of a Sentinel URL, or is nil.
 	Sentinel *redis.FailoverOptions
+	// Seeds holds the addresses of a Cluster URL.
+	Seeds []string
+	// OnConnect is the application's function, in which it may log in. It may be nil.
+	OnConnect func(context.Context, *redis.Conn) error
 	// Ask calls f with a client of the server that opts describes, and closes the client afterwards.
 	Ask func(opts *redis.Options, f func(*redis.Client))
 	// Direct is true if the client reaches servers without a Dialer of the application, so that it can dial any address.

@@ -156,10 +156,20 @@ func (s *Server) askReplicas(ctx context.Context, replicas []string, g *quorum.G
 func (s *Server) replicaOptions(address string) *redis.Options {
 	o := &s.Options
 	opts := &redis.Options{Addr: address, TLSConfig: o.TLSConfig}
-	if s.Group.Sentinel != nil || s.Group.Tag != "" || verifiesName(o.TLSConfig) {
-		opts.Username, opts.Password = o.Username, o.Password
+	if s.sendsLogin() {
+		opts.Username, opts.Password, opts.StreamingCredentialsProvider = o.Username, o.Password, o.StreamingCredentialsProvider
+		opts.CredentialsProvider, opts.CredentialsProviderContext = o.CredentialsProvider, o.CredentialsProviderContext
+		opts.OnConnect = s.Group.OnConnect
+	}
+	if s.sendsLogin() || !s.logsIn() {
+		opts.DB, opts.ClientName = o.DB, o.ClientName
 	}
 	return opts
+}
+
+// sendsLogin reports whether replicaOptions includes the credentials.
+func (s *Server) sendsLogin() bool {
+	return s.Group.Sentinel != nil || s.Group.Tag != "" || verifiesName(s.Options.TLSConfig)
 }
 
 func verifiesName(c *tls.Config) bool { return c != nil && c.ServerName != "" && !c.InsecureSkipVerify }

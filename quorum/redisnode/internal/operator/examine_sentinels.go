@@ -3,7 +3,6 @@ package operator
 import (
 	"context"
 	"errors"
-	"math"
 	"net"
 	"strings"
 	"sync"
@@ -20,22 +19,26 @@ func (s *Server) ExamineSentinels(ctx context.Context) []quorum.SentinelExaminat
 	if s.Group == nil || s.Group.Sentinel == nil || !s.Group.Direct {
 		return nil
 	}
-	f := s.Group.Sentinel
-	addresses := distinct(f.SentinelAddrs)
+	addresses := distinct(s.Group.Sentinel.SentinelAddrs)
 	found := make([]quorum.SentinelExamination, len(addresses))
 	var all sync.WaitGroup
 	for i, address := range addresses {
-		opts := &redis.Options{
-			Addr: address, TLSConfig: s.Options.TLSConfig,
-			Username: f.SentinelUsername, Password: f.SentinelPassword, AuthEmptyPassword: f.SentinelAuthEmptyPassword,
-		}
-		found[i] = quorum.SentinelExamination{Addr: address, Err: errors.New("the address or the options are invalid")}
+		found[i] = quorum.SentinelExamination{Addr: address, Err: errInvalidAddress}
 		all.Go(func() {
-			s.Group.Ask(opts, func(sentinel *redis.Client) { found[i].Err = s.askSentinel(ctx, sentinel, &found[i]) })
+			s.Group.Ask(s.sentinelOptions(address), func(sentinel *redis.Client) { found[i].Err = s.askSentinel(ctx, sentinel, &found[i]) })
 		})
 	}
 	all.Wait()
 	return found
+}
+
+// sentinelOptions returns the options for the Sentinel at address.
+func (s *Server) sentinelOptions(address string) *redis.Options {
+	f := s.Group.Sentinel
+	return &redis.Options{
+		Addr: address, TLSConfig: s.Options.TLSConfig,
+		Username: f.SentinelUsername, Password: f.SentinelPassword, AuthEmptyPassword: f.SentinelAuthEmptyPassword,
+	}
 }
 
 // askSentinel fills in x, and returns why the Sentinel names no primary, or nil.
@@ -46,7 +49,7 @@ func (s *Server) askSentinel(ctx context.Context, sentinel *redis.Client, x *quo
 	case errors.Is(err, redis.Nil):
 		return lookup.ErrUnknownName
 	case err != nil && s.Code(err) != "":
-		return errors.New("it replies with the error " + s.Code(err)) // the text of the reply could quote a password
+		return refusal(s.Code(err))
 	case err != nil:
 		return err
 	case len(primary) != 2 || !validAddress.MatchString(net.JoinHostPort(primary[0], primary[1])):
@@ -56,10 +59,18 @@ func (s *Server) askSentinel(ctx context.Context, sentinel *redis.Client, x *quo
 
 	master := redis.NewMapStringStringCmd(ctx, "SENTINEL", "MASTER", name)
 	_ = sentinel.Process(ctx, master) // after an error, the timeout stays unknown
-	x.FailureTimeout = duration(number(master.Val()["down-after-milliseconds"], math.MaxInt64))
+	x.FailureTimeout = milliseconds(master.Val()["down-after-milliseconds"])
 
 	err = sentinel.Do(ctx, "SENTINEL", "CKQUORUM", name).Err()
 	x.NoQuorum = err != nil && strings.HasPrefix(err.Error(), "NOQUORUM")
 	x.QuorumKnown = err == nil || x.NoQuorum
 	return nil
 }
+
+// A refusal is the code of an error reply. It leaves out the text, which could quote a password.
+type refusal string
+
+func (r refusal) Error() string { return "it replies with the error " + string(r) }
+
+// RedisError marks the error as a reply.
+func (refusal) RedisError() {}

@@ -71,6 +71,7 @@ func (p *Pipe) open(now time.Time) bool {
 		p.opening.attempts[1].cancel()
 		p.opening.attempts = slices.Delete(p.opening.attempts, 1, 2)
 	}
+	p.reconnector.noteUse()
 	ctx, cancel := context.WithTimeout(p.base, p.Connector.Timeout())
 	a := &dialAttempt{began: now, cancel: cancel}
 	p.opening.attempts = append(p.opening.attempts, a)

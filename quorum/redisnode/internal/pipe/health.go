@@ -38,13 +38,13 @@ func (h *health) noteGuard(s *quorum.GuardState, serverTime time.Duration) {
 		h.rejectedAt, h.unconfirmedAt = time.Time{}, time.Time{} // they concern another process
 	}
 	if !s.Open && s.FirstAsked != h.guard.FirstAsked {
-		seen := *s
-		if s.Term.Cause == quorum.TermReconnection && h.guard.RunID != "" && s.RunID != h.guard.RunID {
-			// After a failover, the replicas can attach to the new primary before this node has a connection to it. That
-			// overwrites the recorded cause.
-			seen.Term.Cause = quorum.TermNewPrimary
+		continues := !h.guard.Open && s.RunID == h.guard.RunID && s.Term.Cause == h.guard.Term.Cause
+		switch {
+		case !continues || s.Term.RestartedBy == quorum.NoTermCause:
+			h.quarantines.Add(s)
+		case s.Term.Recurs():
+			h.quarantines.Add(&quorum.GuardState{Term: quorum.Term{ID: s.Term.ID, Cause: s.Term.RestartedBy}})
 		}
-		h.quarantines.Add(&seen)
 	}
 	h.guard, h.guardAt, h.guardTime = *s, time.Now(), serverTime
 }
@@ -130,7 +130,7 @@ func (p *Pipe) conditionWithoutLink(now time.Time) quorum.Condition {
 	switch {
 	case lacksReplicas:
 		return quorum.NodeMissingReplicas
-	case err != nil && explain.Classify(err).Code != "":
+	case err != nil && (explain.Classify(err).Code != "" || explain.FromServer(err)):
 		return quorum.NodeRejecting
 	case err != nil, len(p.opening.attempts) > 0 && now.Sub(p.opening.attempts[0].began) > quorum.MaxTimeout:
 		return quorum.NodeUnreachable

@@ -46,6 +46,8 @@ type Config struct {
 	Replicas   int
 	// BehindSentinelClient is true if the application's Sentinel client dials the server.
 	BehindSentinelClient bool
+	// LacksCredentials is true if the node looks up its primary, and logs in nowhere.
+	LacksCredentials bool
 }
 
 // A Pipe is the connections of one node, and the requests that wait for them. All methods are safe for concurrent use.

@@ -1,15 +1,22 @@
 package pipe
 
 import (
+	"context"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/quorumlock/quorumlock/internal/backoff"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/conn"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 )
 
 // The quarantine of a restarted server begins with the first handshake. If an idle node waited for its next request to
 // reconnect, that request would start the quarantine and fail, however long ago the restart was. So a node whose engine has
 // called WatchQuarantine checks its connection periodically, and opens a new one if it has none. The check sends nothing.
 // Replicated groups do not need it, because they check their term once a second.
+//
+// The same check keeps the node's health current, so it also runs without the restart guard.
 
 const (
 	// The longest backoff between two reconnections is half of MaxTTL, so that a restart is noticed within one quarantine, but
@@ -18,6 +25,8 @@ const (
 	maxReconnectLimit = 10 * time.Second
 	// maxIdleCheckInterval is the longest time between two checks of the connection.
 	maxIdleCheckInterval = time.Second
+	// trialLoginInterval is how often a node that has had no request yet tries to log in, and how long it waits before the first try.
+	trialLoginInterval = 5 * time.Second
 )
 
 // A reconnector holds the state of the periodic check of a node's connection. The pipe's mu guards it.
@@ -29,24 +38,35 @@ type reconnector struct {
 	// dialAt is the earliest time for the next reconnection: backoff after the previous one.
 	dialAt  time.Time
 	backoff time.Duration
+	// isUsed is true once a request has made the node connect, and isTrying while tryLogin runs.
+	isUsed, isTrying bool
 }
 
 // WatchQuarantine makes the pipe reconnect while it is idle, and call quarantined while its server is in quarantine.
 func (p *Pipe) WatchQuarantine(quarantined func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.reconnector.quarantined = quarantined
+	now := time.Now()
+	p.reconnector.quarantined, p.reconnector.dialAt = quarantined, now.Add(trialLoginInterval)
+	p.checkConnection(now)
 }
 
 // checkConnection reconnects if the server has closed the connection, and reports a quarantine. The node's timer calls it, and
 // it sets the timer for its next check. The caller holds mu.
 func (p *Pipe) checkConnection(now time.Time) {
 	r := &p.reconnector
-	if r.quarantined == nil || p.guard == nil || p.guardClient.Observer || p.group != nil || p.closed {
+	switch {
+	case r.quarantined == nil || p.guardClient.Observer || p.closed || r.isUsed && p.group != nil:
+		return
+	case !r.isUsed:
+		p.checkUnused(now)
 		return
 	}
 	if !now.Before(r.checkAt) {
-		limit := min(max(p.guard.MaxTTL/2, minReconnectLimit), maxReconnectLimit)
+		limit := maxReconnectLimit
+		if p.guard != nil {
+			limit = min(max(p.guard.MaxTTL/2, minReconnectLimit), limit)
+		}
 		interval := min(limit/4, maxIdleCheckInterval)
 		r.checkAt = now.Add(interval)
 		p.detachIfClosed()
@@ -60,6 +80,49 @@ func (p *Pipe) checkConnection(now time.Time) {
 		}
 	}
 	p.wakeBy(r.checkAt, now)
+}
+
+// noteUse records that the node connects for a request. The caller holds mu.
+func (r *reconnector) noteUse() {
+	if !r.isUsed {
+		r.isUsed, r.dialAt = true, time.Time{}
+	}
+}
+
+// checkUnused is checkConnection for a node that has had no request yet. The caller holds mu.
+func (p *Pipe) checkUnused(now time.Time) {
+	r := &p.reconnector
+	if !now.Before(r.dialAt) {
+		r.dialAt = now.Add(trialLoginInterval)
+		p.tryLogin()
+	}
+	p.wakeBy(r.dialAt, now)
+}
+
+// tryLogin finds out whether the server of an unused node accepts a connection. It skips the handshakes, which could start a
+// quarantine or raise the stored MaxTTL. The caller holds mu.
+func (p *Pipe) tryLogin() {
+	r := &p.reconnector
+	if r.isTrying {
+		return
+	}
+	r.isTrying = true
+	p.spawn(func() {
+		ctx, cancel := context.WithTimeout(p.base, p.Connector.Timeout())
+		defer cancel()
+		var c conn.Conn
+		err := p.Connector.Open(ctx, &c, new(dial.Progress), conn.Hooks{
+			Handshake: func(context.Context, *redis.Conn) error { return nil }, CredentialsChanged: func() {},
+		})
+		if err == nil {
+			c.Close()
+		}
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if r.isTrying = false; !r.isUsed {
+			p.health.connectErr = err
+		}
+	})
 }
 
 // detachIfClosed discards an idle connection that the server has closed while the read loop sleeps. A read loop that is awake

@@ -13,10 +13,11 @@ import (
 // Listeners are the functions that receive the pipe's reports, each in a goroutine that Close waits for. Any may be nil. The
 // methods OnWarning, OnNewInstallation and OnRaisedMaxTTL of redisnode.Node describe the reports.
 type Listeners struct {
-	// Warning and HiddenReplicas are each called at most once. They are separate, so that one warning does not suppress the other.
-	Warning, HiddenReplicas func(warning string)
-	NewInstallation         func(from, to string)
-	RaisedMaxTTL            func(from time.Duration)
+	// Warning, HiddenReplicas and NoCredentials are each called at most once. They are separate, so that one warning does not
+	// suppress another.
+	Warning, HiddenReplicas, NoCredentials func(warning string)
+	NewInstallation                        func(from, to string)
+	RaisedMaxTTL                           func(from time.Duration)
 }
 
 // SetListeners lets set change the listeners.
@@ -61,6 +62,10 @@ func (p *Pipe) checkInstallation(from, to *lookup.Candidate) {
 // checkDeployment issues the node's warning, if there is a reason. s is the server's guard state, or nil without the restart
 // guard. The caller holds mu.
 func (p *Pipe) checkDeployment(s *quorum.GuardState) {
+	if warn := p.listeners.NoCredentials; warn != nil && p.LacksCredentials && !p.guardClient.Observer && !p.closed {
+		p.listeners.NoCredentials = nil
+		p.spawn(func() { warn(advice.NoCredentials) })
+	}
 	if p.listeners.Warning == nil || p.closed {
 		return
 	}

@@ -95,6 +95,7 @@ const (
 	termAvoidable
 	termRepeats
 	termDuplicates
+	termLatest
 	termNumbers
 )
 
@@ -107,7 +108,7 @@ func (r StateReply) Check() (terms.Check, error) {
 	return terms.Check{
 		Term: quorum.Term{
 			ID: r.id, Cause: quorum.TermCause(n[termCause]), Pending: quorum.TermCause(n[termPending]), Avoidable: n[termAvoidable] == 1,
-			Repeats: int(n[termRepeats]),
+			Repeats: int(n[termRepeats]), RestartedBy: quorum.TermCause(n[termLatest]),
 		},
 		Needed: int(n[termNeeded]), Online: int(n[termOnline]), Members: int(n[termMembers]), Working: int(n[termWorking]),
 		Duplicates: int(n[termDuplicates]),

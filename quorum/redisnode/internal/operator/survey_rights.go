@@ -1,0 +1,167 @@
+package operator
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/quorumlock/internal/survey"
+)
+
+// This file finds out which commands a server would refuse, without changing anything. A replica rejects every write, so a trial
+// lock is impossible there. But Redis checks that a command exists, and that the user may run it, before it checks the server's
+// role, the key's slot or the values of the arguments.
+
+// A probe is a command whose arguments are invalid, or leave it nothing to do. key is the key whose permission it tests, or "".
+type probe struct {
+	key     string
+	command []any
+}
+
+// lockProbes returns a probe for each command and key that acquiring, renewing and releasing need.
+func (v *surveyor) lockProbes() []probe {
+	lock, meta := v.LockPrefix+v.Key, v.MetaKey
+	token := ownPrefix + v.LockPrefix + "token:" + lock
+	probes := []probe{
+		{lock, []any{"eval", "return 1", 1, lock}},
+		{lock, []any{"evalsha", strings.Repeat("0", 40), 1, lock}},
+		{"", []any{"time"}},
+		{lock, []any{"get", lock}},
+		{lock, []any{"set", lock, "", "px", 0}},
+		{lock, []any{"pttl", lock}},
+		{lock, []any{"pexpire", lock, "never"}},
+		{"", []any{"del", lock + ":" + rand.Text()}}, // the lock itself may be in use
+		{token, []any{"set", token, "", "px", 0}},
+		{meta, []any{"hmget", meta, ""}},
+		{meta, []any{"hset", meta, "a", "b", "without a value"}},
+	}
+	if v.Guarded {
+		probes = append(probes, probe{meta, []any{"hdel", meta, ""}}, probe{"", []any{"info", "cluster"}})
+	}
+	if v.Group != nil && v.Group.Replicas > 0 {
+		probes = append(probes, probe{"", []any{"wait", 0, 1}})
+	}
+	if v.Group != nil && v.Group.Tag != "" {
+		probes = append(probes, probe{"", []any{"cluster", "slots"}})
+	}
+	return probes
+}
+
+// send returns the error of each probe.
+func send(ctx context.Context, client *redis.Client, probes []probe) (errs []error) {
+	replies, _ := client.Pipelined(ctx, func(p redis.Pipeliner) error { // most probes fail by design
+		for _, probe := range probes {
+			p.Do(ctx, probe.command...)
+		}
+		return nil
+	})
+	for _, reply := range replies {
+		errs = append(errs, reply.Err())
+	}
+	return errs
+}
+
+// checkRights sets to.Denied and to.Unknown.
+func (v *surveyor) checkRights(ctx context.Context, client *redis.Client, to *survey.Server) {
+	probes := v.lockProbes()
+	for i, err := range send(ctx, client, probes) {
+		switch p := probes[i]; {
+		case isUnknownCommand(err):
+			to.Unknown = append(to.Unknown, strings.ToUpper(fmt.Sprint(p.command[0])))
+		case !redis.HasErrorPrefix(err, "NOPERM"):
+		case strings.Contains(err.Error(), "to run the"):
+			to.Denied = append(to.Denied, aclRule(p.command))
+		case p.key != "":
+			to.Denied = append(to.Denied, "~"+p.key)
+		}
+	}
+	to.Denied, to.Unknown = distinct(to.Denied), distinct(to.Unknown)
+}
+
+// aclRule returns the rule that allows a command.
+func aclRule(command []any) string {
+	if slices.Contains([]any{"client", "cluster", "config", "sentinel"}, command[0]) {
+		return fmt.Sprintf("+%s|%s", command[0], command[1])
+	}
+	return fmt.Sprintf("+%s", command[0])
+}
+
+// promotion is the transaction with which Sentinel promotes a replica. If the server refuses one command, it executes none.
+var promotion = [][]any{{"multi"}, {"slaveof", "no", "one"}, {"config", "rewrite"}, {"client", "kill", "type", "normal"}, {"exec"}}
+
+// monitoring has the commands with which Sentinel watches a server, and tells the other Sentinels of a new primary.
+var monitoring = [][]any{{"ping"}, {"info"}, {"publish", helloChannel, ""}, {"subscribe", helloChannel}}
+
+// checkPromotion sets replica.UnknownToSentinel and replica.SentinelRights.
+func (v *surveyor) checkPromotion(ctx context.Context, client *redis.Client, replica *survey.Server) {
+	// The number of arguments is wrong, which Redis notices before it checks a permission.
+	var probes []probe
+	for _, command := range [][]any{{"multi", ""}, {"slaveof"}, {"config"}, {"client"}, {"exec", ""}, {"publish"}, {"subscribe"}} {
+		probes = append(probes, probe{command: command})
+	}
+	for i, err := range send(ctx, client, probes) {
+		if isUnknownCommand(err) {
+			replica.UnknownToSentinel = append(replica.UnknownToSentinel, strings.ToUpper(fmt.Sprint(probes[i].command[0])))
+		}
+	}
+	if mayDryRun(ctx, client) {
+		replica.SentinelRights = rightsOfSentinels(ctx, client, slices.Concat(promotion, monitoring))
+	}
+}
+
+// mayDryRun reports whether the user may look up the permissions of other clients. It leaves no denial in the ACL LOG.
+func mayDryRun(ctx context.Context, client *redis.Client) bool {
+	const script = "return redis.acl_check_cmd('CLIENT', 'LIST') and redis.acl_check_cmd('ACL', 'DRYRUN', 'user', 'command') and 1 or 0"
+	allowed, _ := client.Eval(ctx, script, nil).Bool() // fails before Redis 7, which has no ACL DRYRUN either
+	return allowed
+}
+
+// sentinelUser matches the user of a Sentinel's connection in CLIENT LIST.
+var sentinelUser = regexp.MustCompile(` name=sentinel-\w+-cmd .* user=(\S+)`)
+
+// rightsOfSentinels returns which of the commands the Sentinels that are connected to a server may not run there.
+func rightsOfSentinels(ctx context.Context, client *redis.Client, commands [][]any) (rights survey.Rights) {
+	clients, _ := client.Do(ctx, "client", "list", "type", "normal").Text() // after an error, the rights stay unknown
+	var users []string
+	for _, found := range sentinelUser.FindAllStringSubmatch(clients, -1) {
+		users = append(users, found[1])
+	}
+	for _, user := range distinct(users) {
+		one := rightsOf(ctx, client, user, commands)
+		rights = survey.Rights{Known: one.Known, Denied: distinct(append(rights.Denied, one.Denied...))}
+	}
+	return rights
+}
+
+// rightsOf returns which of the commands user may not run.
+func rightsOf(ctx context.Context, client *redis.Client, user string, commands [][]any) (rights survey.Rights) {
+	for _, command := range commands {
+		verdict, err := client.Do(ctx, append([]any{"acl", "dryrun", user}, command...)...).Text()
+		switch {
+		case err != nil:
+			return rights
+		case strings.Contains(verdict, "channel"):
+			rights.Denied = append(rights.Denied, "&"+helloChannel)
+		case verdict != "OK":
+			rights.Denied = append(rights.Denied, aclRule(command))
+		}
+	}
+	rights.Known = true
+	return rights
+}
+
+// TryRenewal sets the expiry of the probe key in a script, as a renewal does. The key need not exist.
+func (s *Server) TryRenewal(ctx context.Context) error {
+	client, closeClient := s.cancelableClient(ctx)
+	defer closeClient()
+	const script = "redis.call('PTTL', KEYS[1]) return redis.call('PEXPIRE', KEYS[1], 1)"
+	if err := client.Eval(ctx, script, []string{ownPrefix + s.LockPrefix + "probe"}).Err(); err != nil {
+		return s.Failure(err)
+	}
+	return nil
+}
