@@ -139,7 +139,10 @@ groups:
           description: Make fewer calls at once, or give the process more CPU time. The servers are fine.
 
       - alert: RedlockLongWaits
-        expr: histogram_quantile(0.99, sum by (job, le) (rate(redlock_lock_wait_seconds_bucket[5m]))) > 30
+        # Prometheus stores either the classic or the native form of a histogram.
+        expr: >-
+          histogram_quantile(0.99, sum by (job, le) (rate(redlock_lock_wait_seconds_bucket[5m]))) > 30
+          or histogram_quantile(0.99, sum by (job) (rate(redlock_lock_wait_seconds[5m]))) > 30
         for: 10m
         annotations:
           runbook: docs/troubleshooting.md#redlocklongwaits

@@ -2,6 +2,7 @@ package redlockotel
 
 import (
 	"context"
+	"sync"
 
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/attribute"
@@ -13,7 +14,8 @@ import (
 // instruments are the metrics of one Locker.
 type instruments struct {
 	acquire, hold metric.Float64Histogram
-	reading       metric.Registration // of the values that are read from the Locker
+	// stop ends the reading of the Locker's values. Further calls do nothing.
+	stop func() error
 }
 
 // seconds are the bounds of the histograms, from a millisecond to over an hour.
@@ -30,8 +32,7 @@ func newInstruments(meter metric.Meter, locker *redlock.Locker) instruments {
 	i.hold, err = meter.Float64Histogram("redlock.hold.duration", metric.WithUnit("s"), seconds,
 		metric.WithDescription("Time that a lock was held."))
 	report(err)
-	i.reading, err = newGauges(meter).register(meter, locker)
-	report(err)
+	i.stop = sync.OnceValue(readFrom(meter, locker))
 	return i
 }
 
@@ -39,14 +40,6 @@ func report(err error) {
 	if err != nil {
 		otel.Handle(err)
 	}
-}
-
-// stop ends the reading of values.
-func (i instruments) stop() error {
-	if i.reading == nil {
-		return nil
-	}
-	return i.reading.Unregister()
 }
 
 // gauges are the values that are read from the Locker whenever metrics are exported.
@@ -100,9 +93,11 @@ func newGauges(meter metric.Meter) gauges {
 	}
 }
 
-func (g gauges) register(meter metric.Meter, locker *redlock.Locker) (metric.Registration, error) {
+func (g gauges) register(meter metric.Meter, stats func() (redlock.Stats, bool)) (metric.Registration, error) {
 	return meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
-		g.observe(o, locker.Stats())
+		if s, ok := stats(); ok {
+			g.observe(o, s)
+		}
 		return nil
 	}, g.held, g.waiting, g.lost, g.failed, g.renewals, g.up, g.quarantined, g.steps,
 		g.available, g.spare, g.condition, g.declared, g.working, g.sentinels, g.failingSentinels, g.quarantines)

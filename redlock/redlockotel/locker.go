@@ -52,7 +52,9 @@ func WithLockAttribute(value func(name string) string) Option {
 	return func(c *config) { c.attribute = value }
 }
 
-// Wrap returns a Locker that forwards all calls to locker, and records spans and metrics for them.
+// Wrap returns a Locker that forwards all calls to locker, and records spans and metrics for them. The values of several
+// Lockers with one provider are summed, except that redlock.lock.available and redlock.lock.spare_servers describe the Locker that is
+// worst off. A node that several Lockers use is reported once.
 func Wrap(locker *redlock.Locker, opts ...Option) *Locker {
 	c := config{tracers: otel.GetTracerProvider(), meters: otel.GetMeterProvider()}
 	for _, opt := range opts {
@@ -68,7 +70,7 @@ func Wrap(locker *redlock.Locker, opts ...Option) *Locker {
 	}
 }
 
-// Close is [redlock.Locker.Close]. It also unregisters the observable instruments.
+// Close is [redlock.Locker.Close]. It also removes the Locker from the observable instruments.
 func (l *Locker) Close() error { return errors.Join(l.metrics.stop(), l.Locker.Close()) }
 
 // Do is [redlock.Locker.Do].

@@ -403,3 +403,42 @@ func TestInstruments_ReportLockerStats(t *testing.T) {
 		}
 	}
 }
+
+func TestInstruments_CombineSeveralLockers(t *testing.T) {
+	s := &telemetry{t: t, reader: sdkmetric.NewManualReader()}
+	provider := redlockotel.WithMeterProvider(sdkmetric.NewMeterProvider(sdkmetric.WithReader(s.reader)))
+	wrap := func(node quorum.Node) *redlockotel.Locker {
+		inner, err := redlock.NewWithNodes([]quorum.Node{node})
+		testkit.Must(t, err)
+		locker := redlockotel.Wrap(inner, provider)
+		t.Cleanup(func() { _ = locker.Close() })
+		return locker
+	}
+	dead := memnode.New("dead", clock.System())
+	dead.Refuse(errors.New("connection refused"))
+	first := wrap(dead)
+	for range 2 {
+		wrap(degradedGroup{memnode.New("shared", clock.System())})
+	}
+	testkit.Eventually(t, "the first Locker knows of its outage", func() bool {
+		_, _ = first.TryAcquire(t.Context(), "job")
+		return !first.Stats().Available
+	})
+	want := func(available int64) {
+		t.Helper()
+		sums := make(map[string]int64)
+		for _, m := range s.metrics() {
+			gauge, _ := m.Data.(metricdata.Gauge[int64])
+			sum, _ := m.Data.(metricdata.Sum[int64])
+			for _, point := range append(gauge.DataPoints, sum.DataPoints...) {
+				sums[m.Name] += point.Value
+			}
+		}
+		if sums["redlock.lock.available"] != available || sums["redlock.node.quarantines"] != 4 || sums["redlock.attempt.failed"] == 0 {
+			t.Errorf("got %v, want available = %d, the 4 quarantines of the shared node, and failed attempts", sums, available)
+		}
+	}
+	want(0)
+	testkit.Must(t, first.Close())
+	want(1)
+}

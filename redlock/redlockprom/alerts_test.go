@@ -25,6 +25,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/process"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
+	"github.com/quorumlock/quorumlock/redlock"
 )
 
 const rulesFile = "../../examples/prometheus/redlock.rules.yml"
@@ -134,7 +135,7 @@ func (tc incident) run(t *testing.T) {
 // can stretch a quarantine into an outage.
 func (tc incident) rejectFalseAlarm(t *testing.T, alert string) {
 	t.Helper()
-	consequences := []string{"RedlockLocksUnavailable", "RedlockTooFewServersAnswer", "RedlockQuarantine", "RedlockQuarantineBegan reconnection"}
+	consequences := []string{"RedlockLocksUnavailable", "RedlockTooFewServersAnswer", "RedlockQuarantine"}
 	pauses := slices.ContainsFunc(tc.fires, func(name string) bool {
 		return name == "RedlockLocksUnavailable" || strings.HasPrefix(name, "RedlockQuarantineBegan")
 	})
@@ -164,7 +165,7 @@ func metricsHandler(metrics prometheus.Collector) http.Handler {
 type prometheusServer string
 
 // startPrometheus starts a Prometheus with the shipped rules, and returns once it has scraped target.
-func startPrometheus(t *testing.T, target http.Handler) (server prometheusServer) {
+func startPrometheus(t *testing.T, target http.Handler, flags ...string) (server prometheusServer) {
 	t.Helper()
 	exporter := httptest.NewServer(target)
 	t.Cleanup(exporter.Close)
@@ -177,6 +178,7 @@ func startPrometheus(t *testing.T, target http.Handler) (server prometheusServer
 
 	var log process.Tail
 	cmd := exec.CommandContext(t.Context(), "prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=data", "--web.listen-address=127.0.0.1:0")
+	cmd.Args = append(cmd.Args, flags...)
 	cmd.Dir, cmd.Stderr = folder, &log
 	running, err := process.Start(cmd)
 	testkit.Must(t, err)
@@ -244,6 +246,14 @@ func (s prometheusServer) firing(t *testing.T) (alerts []string) {
 // queryDashboard checks that Prometheus can evaluate the query of every panel.
 func (s prometheusServer) queryDashboard(t *testing.T) {
 	t.Helper()
+	for _, expression := range dashboardQueries(t) {
+		_, err := s.query(t.Context(), expression)
+		testkit.Must(t, err)
+	}
+}
+
+func dashboardQueries(t *testing.T) (expressions []string) {
+	t.Helper()
 	text, err := os.ReadFile("../../examples/grafana/redlock.json")
 	testkit.Must(t, err)
 	var dashboard struct {
@@ -253,8 +263,39 @@ func (s prometheusServer) queryDashboard(t *testing.T) {
 	variables := strings.NewReplacer("$job", "shop", "$__rate_interval", "1m")
 	for _, panel := range dashboard.Panels {
 		for _, target := range panel.Targets {
-			_, err := s.query(t.Context(), variables.Replace(target.Expr))
-			testkit.Must(t, err)
+			expressions = append(expressions, variables.Replace(target.Expr))
 		}
+	}
+	return expressions
+}
+
+// A Prometheus stores only one form of each histogram. Every query of a histogram must find data in either.
+func TestProveHistogramQueries_FindClassicAndNativeForm(t *testing.T) {
+	testkit.SkipUnlessFullRun(t)
+	testkit.NeedProgram(t, "prometheus")
+	rules, err := os.ReadFile(rulesFile)
+	testkit.Must(t, err)
+	alert := regexp.MustCompile(`(?s)expr: >-\s+(histogram_quantile.*?)\s+for:`).FindStringSubmatch(string(rules))[1]
+	isHistogram := regexp.MustCompile(`_seconds_(bucket|count|sum)`).MatchString
+	queries := slices.DeleteFunc(dashboardQueries(t), func(query string) bool { return !isHistogram(query) })
+	queries = append(queries, strings.ReplaceAll(alert, "> 30", "> 0"))
+	for form, flags := range map[string][]string{"classic": nil, "native": {"--enable-feature=native-histograms"}} {
+		t.Run(form, func(t *testing.T) {
+			t.Parallel()
+			s := newService(t, redlock.Hooks{})
+			s.useCache(t)
+			s.useQueue(t)
+			server := startPrometheus(t, metricsHandler(s.metrics), flags...)
+			for _, query := range queries {
+				testkit.EventuallySucceeds(t, "the query finds data", func() error {
+					_ = s.locker.TryDo(t.Context(), "job", func(context.Context, *redlock.Lease) error { return nil }) // one success is enough
+					series, err := server.query(t.Context(), query)
+					if len(series) == 0 {
+						return errors.Join(fmt.Errorf("%s finds nothing", query), err, clock.Sleep(t.Context(), pollInterval))
+					}
+					return nil
+				})
+			}
+		})
 	}
 }

@@ -7,10 +7,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 )
 
 // AddLocker exports the counters and gauges of a Locker. The values of several Lockers are summed, except that
-// redlock_lock_available and redlock_lock_spare_servers describe the Locker that is worst off.
+// redlock_lock_available and redlock_lock_spare_servers describe the Locker that is worst off. A node that several Lockers use
+// is reported once.
 func (m *Metrics) AddLocker(locker *redlock.Locker) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -99,7 +101,11 @@ func (m *Metrics) collectLockers(metrics chan<- prometheus.Metric) {
 	if len(lockers) == 0 {
 		return
 	}
-	s := total(lockers)
+	var all []redlock.Stats
+	for _, locker := range lockers {
+		all = append(all, locker.Stats())
+	}
+	s := layer.Total(all)
 	collect(metrics, lockerGauges, s)
 	for reason, missed := range map[string]uint64{
 		"held": s.MissedHeld, "split": s.MissedSplit, "no_quorum": s.MissedNoQuorum, "slow": s.MissedSlow, "quarantined": s.MissedQuarantined,
@@ -110,35 +116,4 @@ func (m *Metrics) collectLockers(metrics chan<- prometheus.Metric) {
 	for _, node := range s.Nodes {
 		collectNode(metrics, node)
 	}
-}
-
-// total adds up the counters and gauges of several Lockers. Of a node that several of them use, it has what the first
-// one says: Prometheus refuses all metrics of a program that tells one of them twice.
-func total(lockers []*redlock.Locker) redlock.Stats {
-	sum := lockers[0].Stats()
-	for _, locker := range lockers[1:] {
-		s := locker.Stats()
-		sum.Available, sum.SpareServers = sum.Available && s.Available, min(sum.SpareServers, s.SpareServers)
-		sum.Held += s.Held
-		sum.Waiting += s.Waiting
-		sum.Attempts += s.Attempts
-		sum.Acquired += s.Acquired
-		sum.AcquiredShared += s.AcquiredShared
-		sum.Released += s.Released
-		sum.Lost += s.Lost
-		sum.Renewed += s.Renewed
-		sum.RenewalsFailed += s.RenewalsFailed
-		sum.MissedHeld += s.MissedHeld
-		sum.MissedSplit += s.MissedSplit
-		sum.MissedNoQuorum += s.MissedNoQuorum
-		sum.MissedSlow += s.MissedSlow
-		sum.MissedQuarantined += s.MissedQuarantined
-		sum.MissedBusy += s.MissedBusy
-		for _, node := range s.Nodes {
-			if !slices.ContainsFunc(sum.Nodes, func(known redlock.NodeStats) bool { return known.Node == node.Node }) {
-				sum.Nodes = append(sum.Nodes, node)
-			}
-		}
-	}
-	return sum
 }
