@@ -3,6 +3,7 @@ package experiment
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -67,23 +68,20 @@ func Redlock(opts ...redlock.Option) func(Member) (Lock, error) {
 		if m.Topology != Independent {
 			guard = redlock.GuardDefault
 		}
+		hooks := unloggedHooks()
+		hooks.Renewed = func(e redlock.RenewedEvent) { m.Renewed(e.Name) }
+		hooks.Jeopardy = func(e redlock.JeopardyEvent) { m.Jeopardized(e.Name, e.Err) }
+		hooks.Acquired = func(e redlock.AcquiredEvent) {
+			if e.TokenRaised {
+				raised.Store(raisedToken{e.Name, e.Token}, true)
+			}
+		}
+		hooks.NodeQuarantined = func(e redlock.QuarantinedEvent) { m.Quarantined(e.Node, e.Left) }
 		all := slices.Concat([]redlock.Option{
 			redlock.WithHolder(ClientName(m.Client)), redlock.WithGuard(guard),
 		}, opts, []redlock.Option{
 			redlock.WithClock(m.Clock),
-			redlock.WithHooks(redlock.Hooks{
-				Renewed:  func(e redlock.RenewedEvent) { m.Renewed(e.Name) },
-				Jeopardy: func(e redlock.JeopardyEvent) { m.Jeopardized(e.Name, e.Err) },
-				Acquired: func(e redlock.AcquiredEvent) {
-					if e.TokenRaised {
-						raised.Store(raisedToken{e.Name, e.Token}, true)
-					}
-				},
-				NodeQuarantined: func(e redlock.QuarantinedEvent) { m.Quarantined(e.Node, e.Left) },
-				NodeDown:        func(redlock.NodeEvent) {}, // expected during faults, so not logged
-				Lost:            func(redlock.LostEvent) {},
-				PermitsDiffer:   func(redlock.PermitsEvent) {},
-			}),
+			redlock.WithHooks(hooks),
 		})
 		open := func() (*redlock.Locker, error) { return m.Topology.NewLocker(context.Background(), m.Redis, all...) }
 		if m.Nodes != nil {
@@ -183,3 +181,10 @@ func answerTo(name string, terms Terms, err error) Answer {
 
 // PermitName returns the name of the lock that implements a permit. The events of the permit's leases use this name.
 func PermitName(name string, slot int) string { return redlock.PermitName(name, slot) }
+
+// unloggedHooks returns hooks that discard the warnings about outages, quarantines and lost leases, which are expected during faults.
+func unloggedHooks() redlock.Hooks {
+	h := redlock.LogHooks(slog.New(slog.DiscardHandler))
+	h.Resumed, h.Held, h.Split, h.Released, h.Healed, h.NodeUp, h.NodeOpened, h.ClockStepped = nil, nil, nil, nil, nil, nil, nil, nil
+	return h
+}
