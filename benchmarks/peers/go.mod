@@ -12,9 +12,10 @@ require (
 	github.com/go-redsync/redsync/v4 v4.18.0
 	github.com/hashicorp/vault/sdk v0.25.1
 	github.com/hibiken/asynq v0.26.0
-	github.com/quorumlock/quorumlock v0.0.0-20261229114606-ba28426656dd
+	github.com/quorumlock/quorumlock v0.0.0-20261229144608-02acb354b61d
 	github.com/redis/go-redis/v9 v9.24.1
 	github.com/redis/rueidis v1.0.79
+	github.com/redis/rueidis/rueidiscompat v1.0.79
 	github.com/viccon/sturdyc v1.1.5
 	go.etcd.io/etcd/client/v3 v3.6.17
 	go.etcd.io/etcd/server/v3 v3.6.17
@@ -71,7 +72,6 @@ require (
 	github.com/prometheus/client_model v0.6.3 // indirect
 	github.com/prometheus/common v0.72.0 // indirect
 	github.com/prometheus/procfs v0.22.0 // indirect
-	github.com/redis/rueidis/rueidiscompat v1.0.79 // indirect
 	github.com/robfig/cron/v3 v3.0.1 // indirect
 	github.com/ryanuber/go-glob v1.0.0 // indirect
 	github.com/sasha-s/go-deadlock v0.3.5 // indirect
