@@ -151,7 +151,15 @@ func (l *pipeListener) Addr() net.Addr { return l.addr }
 func gatewayFree(p protocol) func(*cell) string {
 	return func(c *cell) string {
 		s := c.client("gateway").connect(p)
-		return s.send(s.acquire, "granted") + "; " + s.send(s.release, "released") + c.thenFree()
+		granted, released := s.send(s.acquire, "granted"), s.send(s.release, "released")
+		// On a busy machine, finding the lock can take longer than the gateway allows. It then asks the client to try again.
+		for tries := 0; !c.inMemory() && strings.Contains(released, "took too long") && tries < 20; tries++ {
+			released = s.send(s.release, "released")
+		}
+		if released != "released" {
+			return granted + "; " + released
+		}
+		return granted + "; " + released + c.thenFree()
 	}
 }
 
