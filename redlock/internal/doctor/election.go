@@ -30,18 +30,35 @@ func canElect(s nodeFacts) []Finding {
 				"and the failed one does not vote", shards, need),
 			noFailoverRisk, fmt.Sprintf("run at least %d primaries that have slots, or use Sentinel", minShards))
 	}
-	var missing []string // of the replica that would get the most votes
+	var best string      // the replica that would get the most votes
+	var missing []string // the votes that it would not get
 	for i, replica := range candidates(c) {
 		if lost := lostVotes(c, replica); i == 0 || len(lost) < len(missing) {
-			missing = lost
+			best, missing = replica, lost
 		}
 	}
-	if votes := len(c.Voters) - len(missing); votes < need {
-		return finding(Warning, "no-election", fmt.Sprintf("a replica needs the votes of %d primaries, but would get %d, because it and these "+
-			"primaries do not reach each other on the Cluster bus: %s", need, votes, strings.Join(missing, ", ")),
-			noFailoverRisk, "restore the servers that are down, and let all servers reach each other's Cluster bus port")
+	votes := len(c.Voters) - len(missing)
+	if votes >= need {
+		return nil
 	}
-	return nil
+	why := "it and these primaries do not reach each other on the Cluster bus"
+	fix := "restore the servers that are down, and let all servers reach each other's Cluster bus port"
+	if slices.Equal(missing, strangers(c, best)) {
+		why, fix = "these primaries do not know the replica", "introduce the replica to them with CLUSTER MEET; a CLUSTER FORGET lasts for a minute"
+	}
+	return finding(Warning, "no-election", fmt.Sprintf("a replica needs the votes of %d primaries, but would get %d, because %s: %s",
+		need, votes, why, strings.Join(missing, ", ")), noFailoverRisk, fix)
+}
+
+// strangers returns the sorted addresses of the primaries whose view of the Cluster lacks a replica.
+func strangers(c *survey.Cluster, replica string) (addresses []string) {
+	for id, voter := range c.Voters {
+		if _, isListed := c.Views[id][replica]; replica != "" && c.Views[id] != nil && !isListed {
+			addresses = append(addresses, voter.Addr)
+		}
+	}
+	slices.Sort(addresses)
+	return addresses
 }
 
 // findsNewPrimary reports a Cluster URL whose only working address is the primary's own.

@@ -70,14 +70,32 @@ func sentinelsHaveQuorum(s nodeFacts) []Finding {
 	case some(func(x quorum.SentinelExamination) bool { return x.QuorumKnown && !x.NoQuorum && x.FailureTimeout > 0 }):
 		return nil
 	case some(func(x quorum.SentinelExamination) bool { return x.NoQuorum }):
-		return finding(Warning, "sentinel-quorum", "the Sentinels have no quorum for a failover (SENTINEL CKQUORUM)", noFailoverRisk,
-			"restore the missing Sentinels; do not lower the quorum, and do not promote a replica by hand while the primary may be running")
+		return finding(Warning, "sentinel-quorum", "the Sentinels have no quorum for a failover (SENTINEL CKQUORUM)"+s.lostSentinels(), noFailoverRisk,
+			"restore the missing Sentinels or, if they are running, correct their announce-ip, announce-port and sentinel-pass; "+
+				"do not lower the quorum, and do not promote a replica by hand while the primary may be running")
 	case some(func(x quorum.SentinelExamination) bool { return x.Err == nil }):
 		return blindSpot("unknown", "the Sentinels' quorum and settings", "the Sentinels do not reveal their quorum or their settings",
 			"if they lack a quorum, "+noFailoverRisk,
 			"grant the Sentinels' user +sentinel|ckquorum +sentinel|master, or run the check as another user")
 	}
 	return nil
+}
+
+// lostSentinels names the Sentinels that others consider down, as the end of a text.
+func (s nodeFacts) lostSentinels() string {
+	var lost []string
+	for _, view := range s.Survey.Sentinels {
+		for _, peer := range view.Peers {
+			if slices.Contains(peer.Flags, "s_down") {
+				lost = append(lost, peer.Addr)
+			}
+		}
+	}
+	if len(lost) == 0 {
+		return ""
+	}
+	slices.Sort(lost)
+	return "; these Sentinels do not answer the others at the addresses that they announce: " + strings.Join(slices.Compact(lost), ", ")
 }
 
 // minSentinels is the smallest number of Sentinels of which a majority survives one failure.

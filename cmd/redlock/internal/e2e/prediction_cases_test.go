@@ -4,6 +4,8 @@ package e2e
 
 import (
 	"net"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -20,7 +22,8 @@ import (
 
 func breakages(t *testing.T) []breakage {
 	t.Helper()
-	return slices.Concat(healthySetups(), missingPermissions(t), brokenServers(), brokenSentinels(), brokenElections(), brokenSuccessors())
+	return slices.Concat(healthySetups(), missingPermissions(t), brokenServers(), brokenSentinels(), brokenElections(), brokenSuccessors(),
+		brokenAtRunTime())
 }
 
 // These functions choose the servers to which a case sends its commands.
@@ -155,7 +158,7 @@ func brokenSentinels() []breakage {
 		{name: "the link to the replicas is cut", setup: s, breaks: cutReplicas, cause: "cannot promote the replica"},
 		{name: "the replicas announce a wrong port", setup: s, breaks: announceClosedPort, cause: "cannot reach the replica"},
 		{name: "replica-priority 0", setup: s, breaks: on(replicas, "CONFIG SET replica-priority 0"), cause: "replica-priority 0"},
-		{name: "the replicas are detached", setup: s, breaks: inTurn(on(replicas, "CONFIG SET masterauth old"), on(primary, "CLIENT KILL TYPE replica")), cause: "refuses the masteruser and masterauth"},
+		{name: "the replicas are detached", setup: s, breaks: inTurn(on(replicas, "CONFIG SET masterauth "+outdatedPassword), on(primary, "CLIENT KILL TYPE replica")), cause: "refuses the masteruser and masterauth"},
 		{name: "two Sentinels are down", setup: s, breaks: func(in *installation) { in.crash(in.sentinels[1:]) }, cause: "no quorum"},
 		{name: "one Sentinel is down", setup: s, breaks: func(in *installation) { in.crash(in.sentinels[2:]) }, cause: "names no primary", survives: true},
 		{name: "quorum 4", setup: s, breaks: on(sentinels, "SENTINEL SET m quorum 4"), cause: "no quorum"},
@@ -188,11 +191,7 @@ func cutReplicas(in *installation) {
 // announceClosedPort makes the replicas announce ports that reset all connections, and the Sentinels forget the old ones.
 func announceClosedPort(in *installation) {
 	for _, replica := range in.replicas {
-		closed := must(faultproxy.Start("", 1))
-		in.t.Cleanup(func() { _ = closed.Close() })
-		_, port, err := net.SplitHostPort(closed.Addr())
-		testkit.Must(in.t, err)
-		in.send(servers{replica}, "CONFIG SET replica-announce-port "+port)
+		in.send(servers{replica}, "CONFIG SET replica-announce-port "+in.closedPort())
 		replica.Front.Retarget("")
 		replica.Front.Reset()
 	}
@@ -233,7 +232,7 @@ func brokenSuccessors() []breakage {
 		{name: "the replicas have no memory", setup: s, breaks: on(replicas, "CONFIG SET maxmemory 1"), cause: "maxmemory is 1"},
 		{name: "the replicas have min-replicas-to-write 2", setup: s, breaks: on(replicas, "CONFIG SET min-replicas-to-write 2"), cause: "min-replicas-to-write is 2"},
 		{name: "the replica has min-replicas-to-write 1", setup: c, breaks: on(replicas, "CONFIG SET min-replicas-to-write 1"), cause: "min-replicas-to-write is 1"},
-		{name: "masterauth is outdated", setup: s, breaks: on(replicas, "CONFIG SET masterauth old"), cause: "refuses the masteruser and masterauth"},
+		{name: "masterauth is outdated", setup: s, breaks: on(replicas, "CONFIG SET masterauth "+outdatedPassword), cause: "refuses the masteruser and masterauth"},
 		{name: "the replicas lack masteruser", setup: s, breaks: inTurn(ownUsers, on(replicas, "ACL DELUSER copier")), cause: "refuses the masteruser and masterauth"},
 		{name: "masteruser lacks PSYNC", setup: s, breaks: inTurn(ownUsers, mayLookUpRights, on(replicas, "ACL SETUSER copier -psync -sync")), cause: "refuses the masteruser"},
 		{
@@ -246,4 +245,63 @@ func brokenSuccessors() []breakage {
 		{name: "the primary lacks masterauth", setup: s, breaks: on(primary, `CONFIG SET masterauth ""`), cause: "refuses the masteruser and masterauth", survives: true},
 		{name: "one of two replicas is down", setup: s, breaks: crashReplica, cause: "1 of 2 declared replicas"},
 	}
+}
+
+// closedPort returns a port that resets all connections.
+func (in *installation) closedPort() string {
+	closed := must(faultproxy.Start("", 1))
+	in.t.Cleanup(func() { _ = closed.Close() })
+	_, port, err := net.SplitHostPort(closed.Addr())
+	testkit.Must(in.t, err)
+	return port
+}
+
+// brokenAtRunTime has mistakes that an operator's command or a server's surroundings make in a running installation.
+func brokenAtRunTime() []breakage {
+	s, c := underSentinel(2), onCluster(3)
+	return []breakage{
+		{name: "the replica cannot save", setup: c, breaks: failSnapshots, cause: "cannot save to its disk"},
+		{name: "Sentinel's user lacks EXEC", setup: s, breaks: inTurn(ownUsers, mayLookUpRights, on(replicas, "ACL SETUSER watcher -exec")), cause: "+exec"},
+		// No command of Sentinel reveals this setting.
+		{name: "the Sentinels rename SLAVEOF", setup: s, breaks: on(sentinels, "SENTINEL SET m rename-command SLAVEOF FOLLOW"), note: "rename-command"},
+		{name: "two Sentinels use another name", setup: s, breaks: monitorUnderAnotherName, cause: "names no primary"},
+		{name: "the replicas allow only reads", setup: s, breaks: on(replicas, "ACL SETUSER locker resetkeys %R~*"), cause: "jobs:check"},
+		{name: "the voters have forgotten the replica", setup: c, breaks: forgetReplica, cause: "do not know the replica"},
+		{name: "the Sentinels announce a wrong port", setup: s, breaks: announceClosedSentinelPort, cause: "at the addresses that they announce"},
+		{name: "the replicas are chained", setup: s, breaks: chainReplicas, cause: "replicas of their own", survives: true},
+		{name: "the replica has no free connection", setup: c, breaks: on(replicas, "CONFIG SET maxclients 1"), cause: "max number of clients"},
+		{name: "the replica has paused writes", setup: c, breaks: on(replicas, "CLIENT PAUSE 3600000 WRITE"), cause: "too few replicas have confirmed"},
+	}
+}
+
+// failSnapshots puts a directory in the place of the replicas' snapshots, so that saving fails as it does on a full disk.
+func failSnapshots(in *installation) {
+	ctx := in.t.Context()
+	for _, replica := range in.replicas {
+		dump := filepath.Join(must(replica.Client.ConfigGet(ctx, "dir").Result())["dir"], "dump.rdb")
+		testkit.Must(in.t, os.RemoveAll(dump))
+		testkit.Must(in.t, os.Mkdir(dump, 0o700))
+		testkit.Must(in.t, replica.Do(ctx, "CONFIG", "SET", "save", "3600 1", "replica-ignore-disk-write-errors", "yes"))
+	}
+	in.send(in.replicas, "BGSAVE")
+}
+
+func monitorUnderAnotherName(in *installation) {
+	address := strings.Replace(in.primary[0].AnnouncedAddr(), ":", " ", 1)
+	on(func(in *installation) servers { return in.sentinels[1:] },
+		"SENTINEL REMOVE m", "SENTINEL MONITOR other "+address+" 2", "SENTINEL SET other auth-pass "+adminPassword)(in)
+}
+
+func forgetReplica(in *installation) {
+	in.send(in.others, "CLUSTER FORGET "+must(in.replicas[0].Client.Do(in.t.Context(), "CLUSTER", "MYID").Text()))
+}
+
+func announceClosedSentinelPort(in *installation) {
+	for _, sentinel := range in.sentinels {
+		in.send(servers{sentinel}, "SENTINEL CONFIG SET announce-port "+in.closedPort())
+	}
+}
+
+func chainReplicas(in *installation) {
+	in.send(in.replicas[1:], "REPLICAOF "+strings.Replace(in.replicas[0].AnnouncedAddr(), ":", " ", 1))
 }

@@ -40,6 +40,9 @@ type servers = []*topology.Server
 // adminPassword is that of the default user, with which the servers and the Sentinels log in to each other.
 const adminPassword = "admin"
 
+// outdatedPassword is a masterauth that no server accepts, and that doctor must not print.
+const outdatedPassword = "last-years-secret"
+
 // send sends a command, whose words are separated by spaces, to each of the servers. Two quotes stand for an empty word.
 func (in *installation) send(to servers, command string) {
 	in.t.Helper()

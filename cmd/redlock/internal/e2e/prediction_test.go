@@ -158,6 +158,9 @@ func (in *installation) doctor() (report prediction, code int) {
 	if err := json.Unmarshal([]byte(stdout), &report); err != nil {
 		in.t.Fatalf("doctor has printed %q and %q: %v", stdout, stderr, err)
 	}
+	if strings.Contains(stdout+stderr, outdatedPassword) {
+		in.t.Errorf("doctor has printed a password: %s%s", stdout, stderr)
+	}
 	return report, code
 }
 
