@@ -105,7 +105,7 @@ var layering = map[string][]string{
 	"redlock/reconfigure":       {"clock", "quorum", "quorum/redisnode", "redlock/internal/layer"},
 	"redlock/taskqueue":         {"clock", "redlock", "redlock/leader", "redlock/internal/callbacks", "redlock/internal/layer", "redlock/internal/notice", "redlock/internal/redisscript"},
 	"redlock/atomic":            {"redlock", "redlock/internal/layer", "redlock/internal/redisscript"},
-	"redlock/redlockprom":       {"redlock", "redlock/internal/layer", "redlock/leader", "redlock/stampede", "redlock/taskqueue"},
+	"redlock/redlockprom":       {"redlock", "redlock/internal/layer", "redlock/internal/notice", "redlock/leader", "redlock/stampede", "redlock/taskqueue"},
 	"redlock/redlockotel":       {"redlock", "redlock/internal/layer"},
 	"redlock/redlockgocron":     {"clock", "redlock", "redlock/internal/layer"},
 	"redlock/redlockhistory":    {"redlock"},

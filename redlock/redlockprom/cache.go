@@ -7,7 +7,8 @@ import (
 )
 
 // CacheHooks returns hooks for [stampede.WithHooks] that count the events of a cache, and then call the hooks in own. The
-// argument cache is the value of the label "cache". If own.Error is nil, errors are logged, as they are without hooks.
+// argument cache is the value of the label "cache". If own.Error is nil, errors and the failed loads behind stale values are
+// logged, as they are without hooks.
 func (m *Metrics) CacheHooks(cache string, own stampede.Hooks) stampede.Hooks {
 	cache = text(cache)
 	hits, stale, waits := m.hits.WithLabelValues(cache), m.stale.WithLabelValues(cache), m.loadWaits.WithLabelValues(cache)
@@ -17,6 +18,8 @@ func (m *Metrics) CacheHooks(cache string, own stampede.Hooks) stampede.Hooks {
 	if own.Error == nil {
 		log := &warnings{about: "stampede: cache " + cache}
 		own.Error = func(e stampede.ErrorEvent) { log.write(e.Op, e.Err) }
+		stale := &staleWarnings{log: warnings{about: log.about}}
+		own.Stale, own.Load = both(stale.served, own.Stale), both(stale.loaded, own.Load)
 	}
 	return stampede.Hooks{
 		Hit: both(func(e stampede.HitEvent) {

@@ -2,6 +2,7 @@ package redlockprom
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"time"
 
@@ -12,8 +13,8 @@ import (
 )
 
 // TaskHooks returns hooks for [taskqueue.WithHooks] that count the events of a consumer, and then call the hooks in own.
-// The argument queue is the value of the label "queue". If own.Error or own.Failed is nil, errors or dead letters are
-// logged, as they are without hooks.
+// The argument queue is the value of the label "queue". If own.Error, own.Failed or own.Poisoned is nil, errors or dead
+// letters are logged, as they are without hooks.
 func (m *Metrics) TaskHooks(queue string, own taskqueue.Hooks) taskqueue.Hooks {
 	queue = text(queue)
 	done := m.tries.WithLabelValues(queue, "done")
@@ -23,13 +24,19 @@ func (m *Metrics) TaskHooks(queue string, own taskqueue.Hooks) taskqueue.Hooks {
 		log := &warnings{about: "taskqueue: a consumer of queue " + queue}
 		own.Error = func(e taskqueue.ErrorEvent) { log.write(e.Op, e.Err) }
 	}
+	log := &warnings{about: "taskqueue: a task of queue " + queue}
+	logDeadLetter := func(why error) {
+		log.say("was moved to the dead-letter queue, and will not be retried: run redlock queue dead "+queue, why)
+	}
 	if own.Failed == nil {
-		log := &warnings{about: "taskqueue: a task of queue " + queue}
 		own.Failed = func(e taskqueue.FailedEvent) {
 			if e.Result == taskqueue.DeadLettered {
-				log.say("was moved to the dead-letter queue, and will not be retried: run redlock queue dead "+queue, e.Err)
+				logDeadLetter(e.Err)
 			}
 		}
+	}
+	if own.Poisoned == nil {
+		own.Poisoned = func(taskqueue.PoisonedEvent) { logDeadLetter(errPoisoned) }
 	}
 	hooks := own
 	hooks.Done = both(func(e taskqueue.DoneEvent) { done.Observe(e.Took.Seconds()) }, own.Done)
@@ -43,6 +50,8 @@ func (m *Metrics) TaskHooks(queue string, own taskqueue.Hooks) taskqueue.Hooks {
 	hooks.Error = both(func(e taskqueue.ErrorEvent) { m.taskErrors.WithLabelValues(queue, e.Op).Inc() }, own.Error)
 	return hooks
 }
+
+var errPoisoned = errors.New("the maximum number of deliveries was reached: each consumer crashed or stalled while it had the task")
 
 // outcomes are the labels for what became of a failed task.
 var outcomes = map[taskqueue.FailResult]string{

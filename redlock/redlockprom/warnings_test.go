@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/redlockprom"
+	"github.com/quorumlock/quorumlock/redlock/stampede"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
@@ -24,6 +25,13 @@ func TestHooks_KeepDefaultWarnings(t *testing.T) {
 		"a lock was lost":                         func() { m.LockHooks(redlock.Hooks{}).Lost(redlock.LostEvent{Name: "job", Err: why}) },
 		"mail was moved to the dead-letter queue": func() { tasks.Failed(taskqueue.FailedEvent{Result: taskqueue.DeadLettered, Err: why}) },
 		"queue mail failed in operation read":     func() { tasks.Error(taskqueue.ErrorEvent{Op: "read", Err: why}) },
+		"queue mail failed in operation name":     func() { tasks.Error(taskqueue.ErrorEvent{Op: "name", Err: why}) },
+		"prices serves stale values":              func() { m.CacheHooks("prices", stampede.Hooks{}).Stale(stampede.StaleEvent{Err: why}) },
+		"rates serves stale values": func() { // the reload runs in the background
+			cache := m.CacheHooks("rates", stampede.Hooks{})
+			cache.Stale(stampede.StaleEvent{})
+			cache.Load(stampede.LoadEvent{Err: why})
+		},
 	} {
 		log.Reset()
 		if event(); !strings.Contains(log.String(), sentence) || !strings.Contains(log.String(), why.Error()) {
@@ -31,8 +39,13 @@ func TestHooks_KeepDefaultWarnings(t *testing.T) {
 		}
 	}
 	log.Reset()
+	if m.TaskHooks("fax", taskqueue.Hooks{}).Poisoned(taskqueue.PoisonedEvent{}); !strings.Contains(log.String(), "crashed or stalled") {
+		t.Errorf("a poisoned task logged %q, want the reason", log.String())
+	}
+	log.Reset()
 	tasks.Failed(taskqueue.FailedEvent{Result: taskqueue.Retried, Err: why})
+	m.CacheHooks("stock", stampede.Hooks{}).Load(stampede.LoadEvent{Err: why})
 	if log.Len() > 0 {
-		t.Errorf("a retried task logged %q, want nothing", log.String())
+		t.Errorf("a retried task and a load whose caller gets the error logged %q, want nothing", log.String())
 	}
 }

@@ -214,3 +214,14 @@ func TestConsumer_LogsPayloadWithOnlyUnknownFields(t *testing.T) {
 		t.Errorf("the log is %q, want one line about the fields of an invoice", text)
 	}
 }
+
+// A Failed hook, such as that of the metrics, replaces only the warning about dead letters.
+func TestConsumer_LogsUndecodableTaskDespiteFailedHook(t *testing.T) {
+	c := newClient(t)
+	lines := noticetest.Capture(t)
+	testkit.Must(t, c.XAdd(t.Context(), &redis.XAddArgs{Stream: tasksKey, Values: []any{"payload", "no JSON"}}).Err())
+	stop := start(t, c, func(context.Context, taskqueue.Task[invoice]) error { return nil },
+		taskqueue.WithHooks(taskqueue.Hooks{Failed: func(taskqueue.FailedEvent) {}}))
+	defer stop()
+	testkit.Eventually(t, "the task is logged", func() bool { return strings.Contains(lines.String(), "cannot be decoded, and will be retried") })
+}

@@ -106,7 +106,7 @@ func (e *engine) outcomeOf(ctx context.Context, j *job, err error) outcome {
 	random := rand.Float64()
 	if cannotHandle(err) {
 		delay, ok := passOn(j, err, e.countConsumers(ctx), random)
-		if delay > 0 || !ok && e.cfg.hooks.Failed == nil {
+		if delay > 0 || !ok {
 			e.log.unhandledTask(j, err)
 		}
 		if ok {
