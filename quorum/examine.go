@@ -30,11 +30,6 @@ type surveyor interface {
 	Survey(ctx context.Context, request survey.Request, seen *NodeExamination) survey.Report
 }
 
-// A renewalTrier is a node that can find out whether it would renew a lock, without having granted one.
-type renewalTrier interface {
-	TryRenewal(ctx context.Context) error
-}
-
 // A dialer is a node that can open a network connection in advance, within a time limit of its own.
 type dialer interface {
 	Dial(ctx context.Context) error
@@ -300,11 +295,11 @@ func (p *peer) probe(ctx context.Context, timeout time.Duration) Answer {
 		return t.acquired
 	}
 	renews := t.renewErr == nil
-	if node, can := p.node.(renewalTrier); can && renews && !t.acquired.Answered() { // the renewal has found no key to write to
+	if node, can := p.node.(surveyor); can && renews && !t.acquired.Answered() { // the renewal has found no key to write to
 		ctx, cancel := context.WithTimeout(ctx, timeout-p.engine.clock.Now().Sub(began))
 		defer cancel()
 		defer context.AfterFunc(p.base, cancel)()
-		renews = node.TryRenewal(ctx) == nil
+		renews = node.Survey(ctx, survey.Request{OnlyRenewal: true}, nil).RenewErr == nil
 	}
 	failure := *nodeError(p.node.Name(), err)
 	failure.Err = &survey.TrialError{Err: failure.Err, Renews: renews}

@@ -30,6 +30,8 @@ type Request struct {
 	Key string
 	// Guarded is true if the client uses the restart guard.
 	Guarded bool
+	// OnlyRenewal asks only for Report.RenewErr: whether the server accepts the write of a renewal, even if it grants no lock.
+	OnlyRenewal bool
 }
 
 // A Report is the result of a survey of one node.

@@ -1,7 +1,10 @@
 package servertest_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -111,4 +114,44 @@ func TestProveNewWithClients_UsesCredentialsFromClusterNewClient(t *testing.T) {
 	testkit.Must(t, err)
 	defer l.Close()
 	testkit.EventuallySucceeds(t, "the Locker logs in", func() error { return l.Bootstrap(t.Context()) })
+}
+
+func TestProveCheck_LeavesNoKeyAndEndsWhileServersHang(t *testing.T) {
+	t.Parallel()
+	quorumtest.NeedsRedis(t, 7, 0, "package topology")
+	s, err := topology.StartSentinel(t.Context(), topology.Config{Replicas: 2, FailureTimeout: time.Hour})
+	testkit.Must(t, err)
+	t.Cleanup(func() { _ = s.Close() })
+	url := "redis+sentinel://" + strings.Replace(strings.Join(s.Addrs(), "&addr="), "&", "?", 1) + "&replicas=2&master_name=m"
+	l, err := redlock.Open(t.Context(), []string{url})
+	testkit.Must(t, err)
+	defer l.Close()
+	testkit.EventuallySucceeds(t, "the node is bootstrapped", func() error { return l.Bootstrap(t.Context(), redlock.Forced()) })
+	_, err = l.Check(t.Context(), redlock.WithCheckTime(0))
+	testkit.Must(t, err)
+	for _, server := range s.Servers {
+		keys, err := server.Client.Keys(t.Context(), "*").Result()
+		testkit.Must(t, err)
+		for _, key := range keys {
+			if key != "redlock:meta" && server.Client.PTTL(t.Context(), key).Val() == -1 {
+				t.Errorf("Check has left the key %q on %s, and it does not expire", key, server.Addr())
+			}
+		}
+	}
+
+	for _, server := range []*topology.Server{s.Servers[1], s.Sentinels[0]} {
+		testkit.Must(t, server.Pause())
+		defer func() { testkit.Must(t, server.Resume()) }()
+	}
+	report, err := l.Check(t.Context(), redlock.WithCheckTime(0))
+	testkit.Must(t, err)
+	if !slices.ContainsFunc(report.Findings, func(f redlock.Finding) bool { return f.Code == "sentinel-down" }) {
+		t.Errorf("no finding names the Sentinel that hangs: %v", report.Findings)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	defer cancel()
+	if _, err := l.Check(ctx); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("Check returned %v, want the error of its context", err)
+	}
+	testkit.Must(t, l.Close()) // while the servers still hang
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // surveyedSettings are the patterns of the settings that a survey reads. Before Redis 7, CONFIG GET takes only one.
-var surveyedSettings = []string{"min-replicas-to-write", "cluster-*", "repl-diskless-sync*", "dual-channel-*", "masteruser", "masterauth"}
+var surveyedSettings = []string{"min-replicas-to-write", "cluster-*", "repl-diskless-sync*", "dual-channel-*", "tls-replication"}
 
 // A surveyor collects a survey.Report. Each of its steps asks its servers at the same time, and takes at most replyTimeout.
 type surveyor struct {
@@ -35,6 +35,9 @@ type surveyor struct {
 // Survey asks the node's server for the permissions of the lock's user. On a replicated group it also asks the replicas, and the
 // Sentinels or the Cluster's other primaries, even if the primary is down. It changes nothing.
 func (s *Server) Survey(ctx context.Context, request survey.Request, seen *quorum.NodeExamination) (r survey.Report) {
+	if request.OnlyRenewal {
+		return survey.Report{RenewErr: s.tryRenewal(ctx)}
+	}
 	v := &surveyor{Server: s, Request: request, seen: seen}
 	v.logins, v.views = make(map[string]replicationLogin), make(map[string]map[string]survey.Member)
 	var shard, shardOfSeeds shard
@@ -116,9 +119,14 @@ func (v *surveyor) listReplicas(online []string, sentinels []survey.Sentinel, sh
 
 var errInvalidAddress = errors.New("the address or the options are invalid")
 
+// hasLoginElsewhere reports whether the other servers get the same credentials as the node's own, which may be none.
+func (v *surveyor) hasLoginElsewhere() bool {
+	return v.sendsLogin() || !v.logsIn() && v.Group.OnConnect == nil
+}
+
 // visit logs in to another server of the deployment as the lock's user, and calls f unless that fails.
 func (v *surveyor) visit(ctx context.Context, to *survey.Server, f func(*redis.Client)) {
-	to.Err, to.HasLogin = errInvalidAddress, v.sendsLogin() || !v.logsIn() && v.Group.OnConnect == nil
+	to.Err, to.HasLogin = errInvalidAddress, v.hasLoginElsewhere()
 	if !validAddress.MatchString(to.Addr) { // a Cluster names a server "?" if it lacks the preferred kind of address
 		return
 	}
@@ -175,7 +183,7 @@ func (v *surveyor) readState(ctx context.Context, client *redis.Client, to *surv
 	for _, setting := range settings {
 		maps.Copy(to.Config, setting.Val())
 	}
-	v.takeReplicationLogin(to)
+	v.readReplicationLogin(ctx, client, to)
 	sent := time.Now()
 	if now, err := client.Time(ctx).Result(); err == nil {
 		to.ClockError = time.Since(sent) / 2

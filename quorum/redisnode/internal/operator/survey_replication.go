@@ -3,6 +3,7 @@ package operator
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"slices"
 
 	"github.com/redis/go-redis/v9"
@@ -16,15 +17,25 @@ import (
 // A replicationLogin is a server's masteruser and masterauth.
 type replicationLogin struct{ user, password string }
 
-// takeReplicationLogin moves the login out of from.Config, so that no report contains it.
-func (v *surveyor) takeReplicationLogin(from *survey.Server) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if password, known := from.Config["masterauth"]; known {
-		v.logins[from.Addr] = replicationLogin{from.Config["masteruser"], password}
+// readReplicationLogin records the login of a server whose settings have been read. It does not ask for a password that the survey
+// could not try, or would expose.
+func (v *surveyor) readReplicationLogin(ctx context.Context, client *redis.Client, from *survey.Server) {
+	isOfUse := v.Group.Direct && v.Group.Replicas > 0 && v.hasLoginElsewhere()
+	if !isOfUse || len(from.Config) == 0 || !protectsLikeReplication(v.Options.TLSConfig, from.Config) {
+		return
 	}
-	delete(from.Config, "masteruser")
-	delete(from.Config, "masterauth")
+	user, userErr := client.ConfigGet(ctx, "masteruser").Result()
+	if password, known := client.ConfigGet(ctx, "masterauth").Val()["masterauth"]; known && userErr == nil {
+		v.mu.Lock()
+		defer v.mu.Unlock()
+		v.logins[from.Addr] = replicationLogin{user["masteruser"], password}
+	}
+}
+
+// protectsLikeReplication reports whether a client with the TLS settings c protects a password as well as a server with these settings
+// does when it logs in to its primary. A server can replicate over TLS, and still have a plain port for clients.
+func protectsLikeReplication(c *tls.Config, settings map[string]string) bool {
+	return settings["tls-replication"] != "yes" || c != nil && !c.InsecureSkipVerify
 }
 
 // checkReplicationLogins sets Rejects for the servers of r. A login is sent only to a server that has accepted the lock's user and

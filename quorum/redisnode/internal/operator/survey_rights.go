@@ -155,8 +155,8 @@ func rightsOf(ctx context.Context, client *redis.Client, user string, commands [
 	return rights
 }
 
-// TryRenewal sets the expiry of the probe key in a script, as a renewal does. The key need not exist.
-func (s *Server) TryRenewal(ctx context.Context) error {
+// tryRenewal sets the expiry of the probe key in a script, as a renewal does. The key need not exist.
+func (s *Server) tryRenewal(ctx context.Context) error {
 	client, closeClient := s.cancelableClient(ctx)
 	defer closeClient()
 	const script = "redis.call('PTTL', KEYS[1]) return redis.call('PEXPIRE', KEYS[1], 1)"
