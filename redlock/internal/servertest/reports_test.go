@@ -141,7 +141,7 @@ func TestProveCheck_LeavesNoKeyAndEndsWhileServersHang(t *testing.T) {
 
 	for _, server := range []*topology.Server{s.Servers[1], s.Sentinels[0]} {
 		testkit.Must(t, server.Pause())
-		defer func() { testkit.Must(t, server.Resume()) }()
+		t.Cleanup(func() { testkit.Must(t, server.Resume()) })
 	}
 	report, err := l.Check(t.Context(), redlock.WithCheckTime(0))
 	testkit.Must(t, err)
