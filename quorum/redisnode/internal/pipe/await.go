@@ -7,18 +7,20 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 )
 
-// A read without data leaves the wait to Go's network poller. In two cases, being woken by that poller takes longer than the reply
-// itself, so the reader first waits for a short time in another way. The choice affects only speed.
+// A read that finds no data parks its goroutine until Go's network poller wakes it. That wake-up can take longer than the server's
+// reply, if the server is very close or all processors are busy. In these two cases, the reader first waits for a short time in
+// another way. The choice affects only speed.
 
 // A waitMode says how a reader waits for the next reply before it reads.
 type waitMode uint8
 
 const (
+	// inPoller reads at once, and so leaves the wait to the network poller.
 	inPoller waitMode = iota
 	// byYielding runs other goroutines, and checks the socket in between. With a few callers and a very close server, that needs less
 	// CPU time than putting the thread to sleep and waking it for each reply.
 	byYielding
-	// inKernel keeps the processor. While all processors are busy, the network poller runs only every 10 ms.
+	// inKernel blocks the thread in poll(2), and keeps the processor. While all processors are busy, the network poller runs only every 10 ms.
 	inKernel
 )
 
@@ -32,10 +34,10 @@ const (
 	maxKernelWait     = time.Millisecond
 )
 
-// chooseWait returns how the reader of l waits for the next reply. The caller holds mu, and is that reader.
+// chooseWait returns how the reader of l waits for the next reply. The caller holds mu.
 func (p *Pipe) chooseWait(l *link) waitMode {
 	switch box := &p.box; {
-	case !p.canPeek(l) || l.decoder.HasBuffered():
+	case !p.canPeek(l):
 	case p.starvation.Starved():
 		if box.distance <= maxKernelDistance {
 			return inKernel
@@ -51,8 +53,11 @@ func (p *Pipe) chooseWait(l *link) waitMode {
 // canPeek reports whether the socket of l shows that a reply has arrived. On a group it does not, because a reply has several parts.
 func (p *Pipe) canPeek(l *link) bool { return dial.CanPeek && l.Buffered && p.group == nil }
 
-// awaitData returns when l has data to read, or after a short time.
+// awaitData returns when l has data to read, or after a short time. The caller is the reader of l, and holds no mutex.
 func (l *link) awaitData(mode waitMode) {
+	if l.decoder.HasBuffered() {
+		return
+	}
 	switch mode {
 	case inPoller:
 	case byYielding:

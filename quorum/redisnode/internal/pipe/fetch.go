@@ -12,15 +12,15 @@ import (
 // two wake-ups cost a quarter of the time of a lock on a local server. So a caller that keeps finding the connection idle
 // reads its own reply, while the read loop sleeps. Exactly one goroutine reads whenever a batch is in flight.
 //
-// In a process that is short of CPU time, each wake-up can cost a time slice of 10 ms. There, every caller that finds the
-// connection idle reads its own reply.
+// In a process that is short of CPU time, each wake-up can cost a time slice of 10 ms. There, the read loop sleeps whenever the
+// connection is idle, and every caller of Fetch that finds it idle reads its own reply.
 
 const (
 	// maxCallerRead limits how long a caller of Fetch reads from the connection before the read loop takes over. The limit
 	// is needed because a caller that is reading does not notice that its engine is closing.
 	maxCallerRead = 100 * time.Millisecond
-	// minIdleStreak is how many calls in a row must find the connection idle before callers read their own replies.
-	// Concurrent callers are faster with the read loop.
+	// minIdleStreak is how many calls in a row must find the connection idle before callers read their own replies, unless the
+	// process is short of CPU time. Concurrent callers are faster with the read loop.
 	minIdleStreak = 16
 )
 
@@ -45,7 +45,7 @@ type reading struct {
 // Fetch implements the method of redisnode.Node.
 func (p *Pipe) Fetch(ctx context.Context, op quorum.Op, deadline time.Time, to quorum.Receiver) {
 	p.mu.Lock()
-	p.box.onlyNode = true // see quorum.Fetcher
+	p.box.onlyNode = true // an engine calls Fetch only on its only node
 	l := p.link
 	if l == nil || p.group != nil || !p.takeReaderRole(l, deadline) {
 		p.submitOne(op, deadline, to)

@@ -33,6 +33,9 @@ const (
 	// maxInFlight is the number of requests in flight at which no further batch is sent. Urgent requests can overtake others
 	// only while those wait in the outbox.
 	maxInFlight = pacedBatches * maxBatch
+	// maxUnreadBytes limits the keys and values that a goroutine which must not block may leave in the socket of an only node. It
+	// is the smallest send buffer that TCP has by default on Linux.
+	maxUnreadBytes = 16 << 10
 	// maxPooled limits the pool of unused requests.
 	maxPooled = 8 * maxBatch
 	// crowdedFor is the number of batches for which the load still counts as heavy after it has been heavy once. Without
@@ -117,7 +120,8 @@ type outbox struct {
 	repeatable int
 	// last is when the latest batch was sent.
 	last time.Time
-	// returning is the number of callers that have been given an answer, and may be about to send their next request.
+	// returning estimates the number of callers that have been given an answer, and are about to send their next request. Each
+	// answer adds one and each new request subtracts one. Pipe.joinRequests resets it if no request comes.
 	returning int
 	// crowded is set to crowdedFor whenever the load is heavy, and counts down with each batch. The load can count as light
 	// only at 0.
@@ -197,9 +201,10 @@ func (o *outbox) heavy() bool {
 	return o.load() > max(lightLoad, int(min(o.distance/lightStep, maxLightLoad)))
 }
 
-// hasShare reports whether the waiting requests are a full share of the load, when that is divided into one batch for each
-// shareStep of a round trip. The pacing interval alone would leave a distant server's connection idle for much of the time,
-// because the timers of an idle process fire up to a millisecond late.
+// hasShare reports whether the waiting requests are a full share of the load, including the callers that are expected to return.
+// The load is divided into one batch for each shareStep of a round trip, into at least two for an only node, and not at all on a
+// replicated group. The pacing interval alone would leave a distant server's connection idle for much of the time, because the
+// timers of an idle process fire up to a millisecond late.
 func (o *outbox) hasShare() bool {
 	shares := max(int(min(o.distance/shareStep, pacedBatches)), 1)
 	if o.oneInFlight {
@@ -233,9 +238,24 @@ func (o *outbox) empty() bool { return len(o.resend)+o.live == 0 }
 // its share.
 func (o *outbox) expectsMore() bool { return o.returning > 0 && o.live < maxBatch && !o.hasShare() }
 
-// hasRoom reports whether the socket's buffers certainly have room for the next batch.
+// hasRoom reports whether so little is pending that the socket's buffers have room for the next batch, even if the server has
+// stopped reading.
 func (o *outbox) hasRoom() bool {
-	return o.idle() || o.light() || o.onlyNode && len(o.resend) == 0 && o.load() <= maxBatch
+	return o.idle() || o.light() || o.onlyNode && len(o.resend) == 0 && o.load() <= maxBatch && o.pendingBytes() <= maxUnreadBytes
+}
+
+// pendingBytes returns the total length of the keys and values of the requests that wait or are in flight.
+func (o *outbox) pendingBytes() (n int) {
+	add := func(requests []*request) {
+		for _, r := range requests {
+			n += len(r.op.Key) + len(r.op.Value) + len(r.op.Next)
+		}
+	}
+	add(o.waiting)
+	for _, b := range o.flight {
+		add(b.requests)
+	}
+	return n
 }
 
 // ready reports whether a batch may be sent now.

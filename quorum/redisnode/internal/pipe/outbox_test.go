@@ -361,3 +361,33 @@ func TestOutbox_RestartsTimeoutOnlyAtFirstWrite(t *testing.T) {
 		})
 	}
 }
+
+// A caller must not block in a write, even if the server has stopped reading. So it leaves a batch to the writer goroutine unless
+// the socket has room.
+func TestOutbox_HasRoomOnlyWhileLittleIsPending(t *testing.T) {
+	long := slices.Repeat([]string{strings.Repeat("k", 512)}, maxUnreadBytes/512/2)
+	tests := map[string]struct {
+		onlyNode          bool
+		inFlight, waiting []string
+		want              bool
+	}{
+		"idle":                         {false, nil, many(maxBatch), true},
+		"light load":                   {false, many(1), many(1), true},
+		"heavy load":                   {false, many(8), many(8), false},
+		"only node, one batch in all":  {true, many(maxBatch / 2), many(maxBatch / 2), true},
+		"only node, more than a batch": {true, many(maxBatch / 2), many(maxBatch/2 + 1), false},
+		"only node, long keys fit":     {true, long, long, true},
+		"only node, one byte too many": {true, long, append(slices.Clone(long), "k"), false},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			o := outbox{onlyNode: tc.onlyNode}
+			pushed(t, &o, tc.inFlight...)
+			o.take(start, pace)
+			pushed(t, &o, tc.waiting...)
+			if got := o.hasRoom(); got != tc.want {
+				t.Errorf("hasRoom() = %t, want %t", got, tc.want)
+			}
+		})
+	}
+}

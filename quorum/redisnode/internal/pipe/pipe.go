@@ -3,8 +3,8 @@
 //
 // A request enters in submit.go, and waits in the outbox (outbox.go). send.go writes it as part of a batch. receive.go matches each
 // reply to the oldest batch in flight on its connection, and delivers the answers; fetch.go and await.go decide which goroutine
-// reads, and how it waits. timeout.go and drop.go fail the requests that
-// get none. connect.go, handshake.go, replace.go and reconnect.go keep a connection open.
+// reads, and how it waits. timeout.go and drop.go fail the requests that get no reply. connect.go, handshake.go, replace.go and
+// reconnect.go keep a connection open.
 //
 // On a replicated group, confirm.go follows each batch with its confirmation, and term.go checks the term between batches.
 // lanes.go and lanes_order.go add connections, so that requests do not wait for each other's confirmation.
@@ -61,7 +61,8 @@ type Pipe struct {
 	// errgroup has no context, so one goroutine's failure cancels no other goroutine. See spawn.
 	work errgroup.Group
 	// primary is the target of the latest connection for requests, which errors name. It is nil if the address is fixed.
-	primary    atomic.Pointer[lookup.Candidate]
+	primary atomic.Pointer[lookup.Candidate]
+	// starvation says whether this process is short of CPU time, which changes how batches are formed and replies are read.
 	starvation starvation.Detector
 
 	// mu guards all fields below.

@@ -12,10 +12,13 @@ import (
 // whether the server has closed it.
 const quietBeforeCheck = time.Millisecond
 
-// joinRequests gives up on returning callers after maxIdleYields yields in a row, or maxIdleTime, without a new request.
 const (
+	// joinRequests gives up on returning callers after maxIdleYields yields in a row, or maxIdleTime, without a new request.
 	maxIdleYields = 8
 	maxIdleTime   = 25 * time.Microsecond
+	// maxJoinTime limits joinRequests as a whole. Under steady load, new requests keep arriving long after the goroutine's own
+	// request has been sent.
+	maxJoinTime = time.Millisecond
 )
 
 // next returns the batch to write now and its connection, or nil. If requests have to wait, next sets the timer, opens a
@@ -90,14 +93,17 @@ func (p *Pipe) currentLink(now time.Time) *link {
 
 // joinRequests yields to the callers that have just been woken, so that their requests can join the next batch. This pays off
 // because the fixed cost of a batch exceeds the cost of its operations, on both server and client. The caller whose request
-// completes the batch sends it. While a batch is in flight, no goroutine has to yield, because the reply ends the wait. The caller
-// holds mu, which is unlocked while yielding.
+// completes the batch sends it. While a batch is in flight, no goroutine has to yield, because the reply ends the wait.
+//
+// The caller holds mu, which is unlocked while yielding. It must call next afterwards, unless another goroutine is writing,
+// because next holds requests back in the meantime and sets no timer for them.
 func (p *Pipe) joinRequests() {
 	if p.writing || p.joining || p.link == nil || p.box.live == 0 || !p.box.idle() || !p.box.expectsMore() {
 		return
 	}
 	p.joining = true
-	for idle, since := 0, time.Now(); p.box.live > 0 && p.box.expectsMore(); {
+	began := time.Now()
+	for idle, since := 0, began; p.box.live > 0 && p.box.expectsMore() && since.Sub(began) < maxJoinTime; {
 		before := p.box.live
 		p.mu.Unlock()
 		runtime.Gosched()
