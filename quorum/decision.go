@@ -20,7 +20,7 @@ type decision struct {
 	// over is true once the outcome is known.
 	over atomic.Bool
 	// news wakes the caller when over is set, and for each vote that leaves the outcome open although a majority has replied. Its
-	// capacity is 1. A signal proves nothing, so the caller checks over.
+	// capacity is 1, so only one goroutine may wait for a decision. That goroutine reads over to tell the two cases apart.
 	news chan struct{}
 	// decided, if not nil, is called after over is set, with no mutex held.
 	decided func()
