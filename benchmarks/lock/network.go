@@ -252,7 +252,7 @@ func occupyProcessors() (stop func()) {
 	)
 	for range runtime.GOMAXPROCS(0) {
 		loops.Go(func() {
-			for !over.Load() { //nolint:revive // spinning is the purpose
+			for !over.Load() { // spinning is the purpose
 			}
 		})
 	}

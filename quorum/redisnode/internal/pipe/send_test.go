@@ -20,7 +20,7 @@ func TestJoinRequests_ReturnsAlthoughRequestsKeepArriving(t *testing.T) {
 	defer p.mu.Unlock()
 	others.Go(func() {
 		for range 2 * limit {
-			for began := time.Now(); time.Since(began) < interval; { //nolint:revive // a sleep would give up the turn
+			for began := time.Now(); time.Since(began) < interval; { // a sleep would give up the turn
 			}
 			p.mu.Lock()
 			p.box.live++
