@@ -22,7 +22,8 @@ import (
 func Caches() []cache.Subject {
 	return []cache.Subject{
 		cache.Stampede(), GoRedisCache(), Sturdyc(), RedislockPoll(), RedsyncPoll(), cache.BareGet(),
-		pipelinedCache{setup: pipelinedClient}, pipelinedCache{setup: duplexClient},
+		pipelinedCache{setup: pipelinedClient},
+		pipelinedCache{setup: duplexClient},
 	}
 }
 

@@ -28,8 +28,13 @@ func Subjects() []lock.Subject {
 		ours,
 		lock.Redlock("redlock without token", "this project's lock with WithoutToken: leases have no fencing token", redlock.WithoutToken()),
 		Redsync(false), Redsync(true), Redislock(), Rueidislock(), Etcd(), Floor(false), Floor(true), lock.WithWaiter(ours),
-		loadOnly{redsyncOn(pipelinedClient)}, loadOnly{redsyncOn(unorderedClient)}, loadOnly{redsyncOn(duplexClient)}, loadOnly{redsyncOnRueidis()},
-		loadOnly{redislockOn(pipelinedClient)}, loadOnly{redislockOn(unorderedClient)}, loadOnly{redislockOn(duplexClient)},
+		loadOnly{redsyncOn(pipelinedClient)},
+		loadOnly{redsyncOn(unorderedClient)},
+		loadOnly{redsyncOn(duplexClient)},
+		loadOnly{redsyncOnRueidis()},
+		loadOnly{redislockOn(pipelinedClient)},
+		loadOnly{redislockOn(unorderedClient)},
+		loadOnly{redislockOn(duplexClient)},
 	}
 }
 
