@@ -166,8 +166,8 @@ func TestCommands_DiagnosePrimaryWithOneReplica(t *testing.T) {
 	plain.says("run --ttl 20s --json job -- true", 0, `"level":"WARN"`) // succeeds, so doctor has not started a quarantine
 
 	u.says("bootstrap --force", 0)
-	for _, f := range u.finds("", 0).Findings {
-		if strings.Contains(f.Code, "replica") || slices.Contains([]string{"size", "one-host", "first-use"}, f.Code) {
+	for _, f := range u.finds("", 0, "note size").Findings { // the note says that losing the only replica stops the group
+		if strings.Contains(f.Code, "replica") || slices.Contains([]string{"one-host", "first-use"}, f.Code) {
 			t.Errorf("a healthy pair has the finding %+v", f)
 		}
 	}
