@@ -82,9 +82,7 @@ func FullPlan() Plan {
 				Distance: time.Millisecond, Callers: 16, Keys: 1000, Bytes: 100, MaxAge: time.Second, For: time.Second, Invalidations: 50, Rounds: 5,
 			},
 			Trouble: TroublePlan{Processes: 10, Callers: 10, LockTTL: 3 * time.Second, Slow: 7 * time.Second},
-			Steady: SteadyPlan{
-				Processes: 4, Callers: 8, Pace: 5 * time.Millisecond, TTL: 2 * time.Second, Load: 50 * time.Millisecond, For: 20 * time.Second,
-			},
+			Steady:  SteadyPlan{Processes: 4, Callers: 8, Pace: 5 * time.Millisecond, TTL: 2 * time.Second, Load: 50 * time.Millisecond, For: 20 * time.Second},
 		},
 		Queue: QueuePlan{
 			Nodes: 3, Tasks: 50_000, Handlers: []time.Duration{0, time.Millisecond, 100 * time.Millisecond}, Busy: time.Second,

@@ -81,7 +81,7 @@ func checkNetwork(t *testing.T, r *benchmarks.Results) {
 		measured[cell.Subject] = true
 		expect(t, cell.Failures() == 0 && cell.Both.Mean.Duration() > 2*cell.Workload.Distance, "no failures, and a latency that includes the distance", cell)
 	}
-	wantResults(t, "usage", r.Usage, len(NetworkSubjects()), len(r.Plan.Usage.Workloads))
+	wantResults(t, "usage", r.Usage, len(NetworkSubjects())-1, len(r.Plan.Usage.Workloads)) // SetAndWait needs a group
 	for _, cell := range r.Usage {
 		expect(t, cell.Failures() == 0, "no failures", cell)
 	}
