@@ -64,7 +64,9 @@ func (p *testbed) draw(chance *rand.Rand, every time.Duration) fault {
 // in the progress through the tasks. The faults continue until stop is called. stop returns how many faults happened.
 func (p *testbed) injectFaults(f faults) (stop func() faults) {
 	ending, ended := make(chan struct{}), make(chan faults, 1)
-	go func() { ended <- p.runFaults(f, ending) }()
+	all, err := tasksLeft(p.t, p.client)
+	testkit.Must(p.t, err)
+	go func() { ended <- p.runFaults(f, all, ending) }()
 	stop = sync.OnceValue(func() faults {
 		close(ending)
 		return <-ended
@@ -73,15 +75,18 @@ func (p *testbed) injectFaults(f faults) (stop func() faults) {
 	return stop
 }
 
-func (p *testbed) runFaults(f faults, ending <-chan struct{}) (happened faults) {
+func (p *testbed) runFaults(f faults, all int64, ending <-chan struct{}) (happened faults) {
 	var waking sync.WaitGroup
 	defer waking.Wait()
 	chance := rand.New(rand.NewPCG(f.seed, 0))
-	all, _ := tasksLeft(p.t, p.client) // after an error the server is never killed, which fails the test later
 	for {
 		next := p.draw(chance, f.every)
 		select {
 		case <-ending:
+			if happened.crashes == f.crashes-1 { // on a busy machine, the last tasks can be done between two faults
+				happened.crashes++
+				p.crash(0)
+			}
 			return happened
 		case <-time.After(next.after):
 		}

@@ -73,6 +73,7 @@ func runUnderFaults(t *testing.T, seed uint64, tasks int, naive bool) totals {
 	p.publishSlowly(late)
 	p.awaitIdle("tasks")
 	f := stop()
+	p.awaitIdle("tasks") // stop may have restarted the server
 	p.end()
 	a := p.totals(tasks)
 	repeats := a.runs - tasks - flaky
