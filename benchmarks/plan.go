@@ -138,7 +138,7 @@ func capacityWorkloads(callers ...int) (workloads []lock.Workload) {
 }
 
 // PublishedPlan measures only the workloads of [FullPlan] that docs/benchmarks.md shows, with fewer rounds. It takes about
-// 27 minutes.
+// 25 minutes.
 func PublishedPlan() Plan {
 	p := FullPlan()
 	p.Name, p.Rounds = "published", 3

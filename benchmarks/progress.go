@@ -14,7 +14,7 @@ var shares = map[string]float64{
 }
 
 // planLengths are the usual durations of the plans, with all scenarios and all other libraries.
-var planLengths = map[string]time.Duration{"full": time.Hour, "published": 27 * time.Minute, "quick": 15 * time.Minute, "tiny": 3 * time.Minute}
+var planLengths = map[string]time.Duration{"full": time.Hour, "published": 25 * time.Minute, "quick": 15 * time.Minute, "tiny": 3 * time.Minute}
 
 // A progress is the position of a run among its scenarios. The zero value means that no scenario is running.
 type progress struct {

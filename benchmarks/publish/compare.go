@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/quorumlock/quorumlock/benchmarks/measure"
 )
@@ -108,9 +109,16 @@ func (r *report) table(c comparison) string {
 	return markdownTable(slices.Concat([]string{c.header}, labels(c.subjects), []string{"Result for quorumlock"}), lines)
 }
 
-// cells returns the label of a row, and the figure of each subject.
+// cells returns the label of a row, and the best figure of each column.
 func (r *report) cells(one row, subjects []subject) []string {
-	return append([]string{one.label}, measure.Mapped(subjects, func(s subject) string { return withSpread(r.of(one.prefix, s), one.unit.format) })...)
+	return append([]string{one.label}, measure.Mapped(columnsOf(subjects), func(column []subject) string {
+		best := r.best(one, column)
+		text := withSpread(r.of(one.prefix, best), one.unit.format)
+		if len(column) > 1 {
+			text += "<br><sub>" + strings.TrimPrefix(best.label, best.library()+" ") + "</sub>"
+		}
+		return text
+	})...)
 }
 
 // judge compares quorumlock, which is the first subject, with the best competitor.

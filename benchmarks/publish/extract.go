@@ -76,6 +76,7 @@ func extract(r *benchmarks.Results) (*figures, error) {
 	e := &extraction{figures: figures{Machine: r.Machine, Started: r.Started, Plan: r.Plan, Series: make(map[string]series)}, failed: r.Failed}
 	e.throughput(r.Load)
 	e.workloads(r.Network.Cells, networkKey)
+	e.workloads(r.Usage, usageKey)
 	e.workloads(r.Capacity, capacityKey)
 	e.faults(r.Sick, r.Plan.Sick)
 	e.contention(r.HandOff)
@@ -124,9 +125,10 @@ func (e *extraction) throughput(cells []lock.LoadCell) {
 }
 
 func networkKey(w lock.Workload) string  { return key("network", w) }
+func usageKey(w lock.Workload) string    { return key("usage", w) }
 func capacityKey(w lock.Workload) string { return key("capacity", w) }
 
-// workloads stores the cells of the scenario network or capacity.
+// workloads stores the cells of the scenario network, usage or capacity.
 func (e *extraction) workloads(cells []lock.NetworkCell, keyOf func(lock.Workload) string) {
 	for _, c := range cells {
 		k := func(quantity string) string { return key(keyOf(c.Workload), quantity, c.Subject) }
@@ -214,8 +216,17 @@ func (e *extraction) held(runs []lock.HeldRun) {
 	}
 }
 
-func hitKey(callers, bytes int, distance time.Duration) string {
-	return fmt.Sprintf("cache-hits/%d callers/%d bytes/%v away/per second", callers, bytes, distance)
+// hitKey names a workload of hits. keys is 0 if all callers read the same key.
+func hitKey(callers, keys, bytes int, distance time.Duration) string {
+	return fmt.Sprintf("cache-hits/%d callers/%d keys/%d bytes/%v away/per second", callers, max(keys, 1), bytes, distance)
+}
+
+// localName returns the name of a cache in the series of the scenario cache-local.
+func localName(subject string, inMemory bool) string {
+	if inMemory {
+		return subject + " in memory"
+	}
+	return subject
 }
 
 func stampedeKey(h cache.Herd) string {
@@ -224,7 +235,14 @@ func stampedeKey(h cache.Herd) string {
 
 func (e *extraction) caches(r cache.Results) {
 	for _, c := range r.Hits {
-		putRounds(e, key(hitKey(c.Callers, c.Bytes, c.Distance), c.Subject), c.Rounds, func(r cache.HitRound) float64 { return float64(r.Hits) / r.Seconds })
+		putRounds(e, key(hitKey(c.Callers, c.Keys, c.Bytes, c.Distance), c.Subject), c.Rounds, func(r cache.HitRound) float64 { return float64(r.Hits) / r.Seconds })
+	}
+	for _, run := range r.Local {
+		k := func(quantity string) string { return key("cache-local", quantity, localName(run.Subject, run.Local)) }
+		putRounds(e, k("per second"), run.Rounds, func(r cache.LocalRound) float64 { return r.HitsPerSecond })
+		putRounds(e, k("miss"), run.Rounds, func(r cache.LocalRound) measure.Micros { return r.Miss })
+		putRounds(e, k("median old"), run.Rounds, func(r cache.LocalRound) measure.Micros { return measure.MedianOf(r.Old) })
+		putRounds(e, k("longest old"), run.Rounds, func(r cache.LocalRound) measure.Micros { return slices.Max(append([]measure.Micros{0}, r.Old...)) })
 	}
 	for _, run := range r.Herds {
 		k := func(quantity string) string { return key(stampedeKey(run.Herd), quantity, run.Subject) }

@@ -11,12 +11,14 @@ import (
 )
 
 var (
-	ourCache      = subject{"stampede", "quorumlock", 0, own}
-	goRedisCache  = subject{"go-redis/cache", "go-redis/cache", 2, competitor}
-	sturdyc       = subject{"sturdyc", "sturdyc", 4, competitor}
-	redislockPoll = subject{"redislock-poll", "polling redislock", 3, competitor}
-	redsyncPoll   = subject{"redsync-poll", "polling redsync", 1, competitor}
-	bareGet       = subject{"baseline GET", "baseline", 6, reference}
+	ourCache        = subject{"stampede", "quorumlock", 0, own}
+	goRedisCache    = subject{"go-redis/cache", "go-redis/cache", 2, competitor}
+	cachePipelined  = subject{"go-redis/cache AutoPipeline", "go-redis/cache AutoPipeline", 2, pipelined}
+	cacheFullDuplex = subject{"go-redis/cache full-duplex", "go-redis/cache full-duplex", 2, pipelined}
+	sturdyc         = subject{"sturdyc", "sturdyc", 4, competitor}
+	redislockPoll   = subject{"redislock-poll", "polling redislock", 3, competitor}
+	redsyncPoll     = subject{"redsync-poll", "polling redsync", 1, competitor}
+	bareGet         = subject{"baseline GET", "baseline", 6, reference}
 
 	caches = []subject{ourCache, goRedisCache, sturdyc, redislockPoll, redsyncPoll}
 )
@@ -55,14 +57,36 @@ func (r *report) hits() string {
 	inMemory := sturdyc
 	inMemory.label, inMemory.role = "sturdyc (from memory)", reference
 	rows := func(where string, distance time.Duration, callers []int) []row {
-		return measure.Mapped(callers, func(n int) row { return row{where + ", " + count(n, "caller"), hitKey(n, size, distance), rate} })
+		return append(
+			measure.Mapped(callers, func(n int) row {
+				return row{where + ", " + count(n, "caller") + " on one key", hitKey(n, 0, size, distance), rate}
+			}),
+			row{where + ", " + count(plan.Keys, "caller") + " on a key each", hitKey(plan.Keys, plan.Keys, size, distance), rate})
 	}
-	return paragraph("The callers of one process read the same value of %d bytes in a loop. Each figure is the median of %s of %s.",
+	return paragraph("The callers of one process read values of %d bytes in a loop. Each figure is the median of %s of %s.",
 		size, count(r.Plan.Rounds, "round"), duration(plan.For)) +
 		r.table(comparison{
-			topic: "Hits on a hot cache key", anchor: "hits-on-a-hot-key", header: "Hits per second", subjects: []subject{ourCache, goRedisCache, inMemory, bareGet},
-			rows: append(rows(duration(plan.Distance)+" away", plan.Distance, plan.DistantCallers), rows("No network", 0, plan.Callers)...),
+			topic: "Cache hits", anchor: "cache-hits", header: "Hits per second",
+			subjects: []subject{ourCache, goRedisCache, cachePipelined, cacheFullDuplex, inMemory, bareGet},
+			rows:     append(rows(duration(plan.Distance)+" away", plan.Distance, plan.DistantCallers), rows("No network", 0, plan.Callers)...),
 		})
+}
+
+func (r *report) local() string {
+	plan := r.Plan.Cache.Local
+	subjects := []subject{
+		{name: localName(ourCache.name, true), label: "quorumlock with `WithLocal`", role: own},
+		{name: ourCache.name, label: "quorumlock without", role: reference},
+		{name: localName(goRedisCache.name, true), label: "go-redis/cache with its local cache", role: competitor},
+	}
+	return paragraph("%s read %s of %d bytes, with a Zipf distribution and the servers %s away. Copies stay in memory for at most %s. "+
+		"Each figure is the median of %s, with %s in each.", count(plan.Callers, "caller"), count(plan.Keys, "value"), plan.Bytes,
+		duration(plan.Distance), duration(plan.MaxAge), count(plan.Rounds, "round"), count(plan.Invalidations, "invalidation")) +
+		r.table(comparison{topic: "Hits from memory", anchor: "hits-from-memory", header: "Measurement", subjects: subjects, rows: []row{
+			{"Hits per second", "cache-local/per second", rate},
+			{"Time of a miss, with a loader that takes no time", "cache-local/miss", latency},
+			{"Longest time in a round for which another client serves an invalidated value", "cache-local/longest old", latency},
+		}, uncounted: []row{{"Median time for which another client serves an invalidated value", "cache-local/median old", latency}}})
 }
 
 var queues = []subject{

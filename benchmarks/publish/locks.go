@@ -18,8 +18,9 @@ const (
 
 // loadSubjects are the subjects of the throughput tables, by number of servers.
 var loadSubjects = map[int][]subject{
-	1:           {ourLock, redsync, failFast, redsyncPipelined, redislock, redislockPipelined, rueidislock, etcd, baseline},
-	manyServers: {ourLock, tokenless, redsync, failFast, redsyncPipelined, baseline},
+	1: slices.Concat([]subject{ourLock, redsync, failFast}, pipelinedRedsync,
+		[]subject{redislock}, pipelinedRedislock, []subject{rueidislock, etcd, baseline}),
+	manyServers: slices.Concat([]subject{ourLock, tokenless, redsync, failFast}, pipelinedRedsync, []subject{baseline}),
 }
 
 func loadRow(nodes, callers int) row {

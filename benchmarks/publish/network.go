@@ -12,8 +12,8 @@ import (
 
 // networkSubjects are the subjects of the network tables, by number of servers.
 var networkSubjects = map[int][]subject{
-	1:           {ourLock, failFast, redsyncPipelined, redsyncFullDuplex, redislock, redislockPipelined, redislockFullDuplex, rueidislock},
-	manyServers: {ourLock, failFast, redsyncPipelined, redsyncFullDuplex},
+	1:           slices.Concat([]subject{ourLock, failFast}, pipelinedRedsync, []subject{redislock}, pipelinedRedislock, []subject{rueidislock}),
+	manyServers: slices.Concat([]subject{ourLock, failFast}, pipelinedRedsync),
 }
 
 // describeLoad returns the distance and the load of a workload, as in "1 ms away, 16 callers".
@@ -49,6 +49,31 @@ func (r *report) network() string {
 		table(1) + table(manyServers)
 }
 
+// usage compares the locks as services use them, on one server without a network.
+func (r *report) usage() string {
+	workloads := r.Plan.Usage.Workloads
+	return paragraph("%s", r.medianOfRounds(r.Plan.Usage)) + r.table(comparison{
+		topic: "As services use a lock", anchor: "as-services-use-a-lock", header: "1 server", subjects: networkSubjects[1],
+		rows: measure.Mapped(workloads, usageRow),
+	}) + r.failures(measure.Mapped(workloads, usageKey), networkSubjects[1])
+}
+
+func usageRow(w lock.Workload) row {
+	var how string
+	switch {
+	case w.Do:
+		how = " with `Do`"
+	case w.NewNames:
+		how = ", a new name for each lock"
+	case w.Busy:
+		how = " in a busy process"
+	}
+	if w.Rate > 0 {
+		return row{"Median time of a lock, " + count(w.Rate, "arrival") + " per second" + how, key(usageKey(w), "median"), latency}
+	}
+	return row{"Locks per second, " + count(w.Callers, "caller") + how, key(usageKey(w), "per second"), rate}
+}
+
 func (r *report) medianOfRounds(plan lock.NetworkPlan) string {
 	return fmt.Sprintf("Each figure is the median of %s of at least %s.", count(cmp.Or(plan.Rounds, r.Plan.Rounds), "round"), duration(plan.For))
 }
@@ -80,9 +105,11 @@ func (r *report) groups() string {
 
 func (r *report) capacity() string {
 	var lines [][]string
-	for _, w := range measure.Where(r.Plan.Capacity.Workloads, func(w lock.Workload) bool { return !w.Group }) {
+	for _, w := range measure.Where(r.Plan.Capacity.Workloads, func(w lock.Workload) bool { return !w.Group && !w.NewNames }) {
 		line := []string{grouped(float64(w.Callers))}
-		for _, w.Group = range []bool{false, true} {
+		newNames, group := w, w
+		newNames.NewNames, group.Group = true, true
+		for _, w := range []lock.Workload{w, newNames, group} {
 			cpu := r.of(key(capacityKey(w), "server CPU"), ourLock)
 			line = append(line, withSpread(cpu, cpuTime.format), grouped(significant(measure.Ratio(1e6, cpu.median()), 2)))
 		}
@@ -90,6 +117,7 @@ func (r *report) capacity() string {
 	}
 	return paragraph("%s", r.medianOfRounds(r.Plan.Capacity)) + markdownTable([]string{
 		"Concurrent callers per process", "One server: CPU time per lock", "One server: locks per second",
+		"New names: CPU time per lock", "New names: locks per second",
 		"Group: CPU time of the primary per lock", "Group: locks per second",
 	}, lines)
 }
