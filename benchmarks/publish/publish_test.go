@@ -221,7 +221,7 @@ func TestHeadline_ComparesWithFastestConfigurationWhicheverSideWins(t *testing.T
 		"a loss in another workload": {
 			loadKey(1, 2),
 			map[subject]float64{redislock: 125},
-			[]string{"has 1.0× the throughput", "worst uncontended result is 0.8×, with 2 goroutines on 1 server."},
+			[]string{"get 1.0× the throughput", "worst uncontended result is 0.8×, with 2 goroutines on 1 server."},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
