@@ -12,6 +12,10 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
+// manyAnswers is the number of answers in a reply from which their callers are awaited even in a process that is short of CPU
+// time, where that can cost a time slice. So many callers may be what keeps the process busy, and smaller batches would make that worse.
+const manyAnswers = 16
+
 // readLoop is the reader goroutine of a connection. It reads all replies until the connection closes, except the replies that
 // callers of Fetch read themselves.
 func (p *Pipe) readLoop(l *link) {
@@ -36,7 +40,7 @@ func (p *Pipe) readReply(l *link, mayBlock bool) bool {
 	}
 	l.settled = p.answered(l, &d.Reply, l.settled[:0])
 	p.mu.Lock()
-	if !p.starvation.Starved() { // otherwise, waiting for these callers would cost a time slice
+	if !p.starvation.Starved() || len(l.settled) >= manyAnswers {
 		p.box.returning += len(l.settled)
 	}
 	busy := p.box.expectsMore()

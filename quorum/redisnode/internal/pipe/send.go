@@ -110,7 +110,7 @@ func (p *Pipe) joinRequests() {
 		now := time.Now()
 		p.starvation.Observe(now.Sub(since))
 		p.mu.Lock()
-		if p.box.live != before && !p.starvation.Starved() {
+		if p.box.live != before {
 			idle, since = 0, now
 		} else if idle++; idle == maxIdleYields || now.Sub(since) > maxIdleTime {
 			p.box.returning = 0
