@@ -76,7 +76,7 @@ func (p *Pipe) takeReaderRole(l *link, deadline time.Time) bool {
 		return false
 	}
 	r.idleStreak = min(r.idleStreak+1, minIdleStreak)
-	if r.role != noReader || !p.readsOnDemand(l) {
+	if r.role != noReader {
 		return false
 	}
 	r.role = callerReads
