@@ -469,6 +469,31 @@ func TestLook_ReturnsOneAnswerPerKey(t *testing.T) {
 	}
 }
 
+// One node fails before the engine knows of it, and the others become much slower than the measured latency. Look must return
+// a reply of the slow nodes, wherever the failed node is in the key's preference order.
+func TestLook_WaitsForSlowNodesIfOneNodeFails(t *testing.T) {
+	faults := map[string]func(*memnode.Node){"dead": func(n *memnode.Node) { n.Kill(false) }, "frozen": (*memnode.Node).Pause}
+	for name, inject := range faults {
+		for faulty := range 3 {
+			onFleet(t, 3, func(t *testing.T, f *fleet) {
+				for _, n := range f.nodes {
+					n.Delay(ms, 0)
+				}
+				f.release(f.acquire("first"))
+				f.acquire("holder")
+				for _, n := range f.nodes {
+					n.Delay(100*ms, 0)
+				}
+				f.nodes[faulty].Delay(0, 0)
+				inject(f.nodes[faulty])
+				if answers, err := f.Look(t.Context(), []string{key}, terms.Timeout); err != nil || answers[0].Holder != "holder" {
+					t.Errorf("node %d is %s: Look = %+v, %v, want the lock's holder", faulty, name, answers, err)
+				}
+			})
+		}
+	}
+}
+
 // LookAtAll reports the holder even if the nodes have become much slower than the measured latency.
 func TestLookAtAll_WaitsForSlowNodes(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {

@@ -65,12 +65,12 @@ func (e *Engine) inspectAll(
 // other clients.
 const keysPerPeek = 128
 
-// Look reads keys from a single node, so the result is only a hint. It tries the preferred node of keys[0] first, and falls
-// back to the other nodes in that key's order; suspended and quarantined nodes come last. timeout bounds each request. With
-// no keys, Look sends nothing.
+// Look returns a single node's view of keys, so the result is only a hint. It tries the healthy nodes one at a time, in the
+// preference order of keys[0], and waits only briefly for each. Its last try goes to all nodes, with the full timeout. timeout
+// bounds each request. With no keys, Look sends nothing.
 //
-// The error is ctx's error or [ErrClosed]. If no node replies, it is the last node's error, or an [ErrBusy] if any of the
-// requests failed because this process was too busy.
+// The error is ctx's error or [ErrClosed]. If no node replies, it joins the errors of the requests, so it is an [ErrBusy] if any
+// of them failed because this process was too busy.
 func (e *Engine) Look(ctx context.Context, keys []string, timeout time.Duration) ([]Answer, error) {
 	if len(keys) == 0 {
 		return nil, nil
@@ -81,23 +81,23 @@ func (e *Engine) Look(ctx context.Context, keys []string, timeout time.Duration)
 	defer e.calls.Done()
 	ops, order, healthy := e.planPeek(keys)
 	var failed error
-	for at, i := range order {
-		wait := e.latency.HedgeDelay(timeout)
-		if at+1 == max(healthy, 1) { // the last healthy node gets the full timeout, in case it is only slower than usual
-			wait = timeout
+	for at := 0; ; at++ {
+		nodes, wait := order[at:at+1], e.latency.HedgeDelay(timeout)
+		isLast := at+1 >= healthy
+		if isLast { // the nodes that were tried may only be slower than usual, and the remaining node may be dead
+			nodes, wait = order, timeout
 		}
-		replies, err := e.peek(ctx, []int{i}, ops, timeout, wait)
+		replies, err := e.peek(ctx, nodes, ops, timeout, wait)
 		if len(replies) > 0 {
 			return replies[0], nil
 		}
 		if ctx.Err() != nil || errors.Is(err, ErrClosed) {
 			return nil, err
 		}
-		if !errors.Is(failed, ErrBusy) {
-			failed = err
+		if failed = errors.Join(failed, err); isLast {
+			return nil, failed
 		}
 	}
-	return nil, failed
 }
 
 // LookAtAll is like Look, but reads keys from all nodes and combines the replies. The Answer for a key is [Other] if a
@@ -183,8 +183,8 @@ func (e *Engine) peek(ctx context.Context, nodes []int, ops []Op, timeout, wait 
 	for _, i := range nodes {
 		if outcomes[i].Answered() {
 			complete = append(complete, replies[i])
-		} else if err == nil {
-			err = outcomes[i].Err
+		} else {
+			err = errors.Join(err, outcomes[i].Err)
 		}
 	}
 	return complete, err
