@@ -2,8 +2,8 @@
 //
 // Each *.mutant file contains some broken variants; parse.go describes the format. A variant is built with go test
 // -overlay, so it does not affect production code. Tests that fail without any change prove nothing, so each selection
-// of tests first runs on the unchanged code, in half of the time limit; if it fails, the run stops. The last line of
-// output is
+// of tests first runs on the unchanged code, in half of the time limit. If it fails, its mutants are not tried, and
+// the run fails after it has tried the other mutants. The last line of output is
 //
 //	mutants: K killed of M
 //
@@ -129,7 +129,7 @@ func run(ctx context.Context, o options, stdout, stderr io.Writer) (bool, error)
 		r.err = nil
 		_, _ = fmt.Fprintf(stdout, "mutants: the time ran out after %v, so %d of %d were not tried\n", o.duration, len(mutants)-r.tried, len(mutants))
 	}
-	if r.err == nil && r.tried < len(mutants) {
+	if r.err = cmp.Or(r.err, r.brokenSuites); r.err == nil && r.tried < len(mutants) {
 		r.err = gotest.NoteIncomplete(o.incompleteLog)
 	}
 	_, _ = fmt.Fprintf(stdout, "mutants: %d killed of %d\n", r.killed, r.tried)
@@ -168,6 +168,7 @@ type results struct {
 	tried, killed int
 	failed        bool
 	err           error // ends the run
+	brokenSuites  error // the suites that have failed without a mutant
 	table         *tabwriter.Writer
 	stderr        io.Writer
 	lenient       bool     // mutants may survive
@@ -180,9 +181,12 @@ type results struct {
 func (r *results) add(m mutant, v verdict, err error, took time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.limited && errors.Is(err, errTooSlow) {
+	if tooSlow := errors.Is(err, errTooSlow); tooSlow || errors.Is(err, errFails) {
 		reason, _, _ := strings.Cut(err.Error(), ":\n")
 		r.abandoned = append(r.abandoned, m.name+" was not tried, because "+reason)
+		if excused := r.limited && tooSlow; !excused && !errors.Is(r.brokenSuites, err) { // several mutants can share a suite
+			r.brokenSuites = errors.Join(r.brokenSuites, err)
+		}
 		return r.err == nil
 	}
 	if errors.Is(err, context.DeadlineExceeded) {

@@ -102,8 +102,11 @@ func (t *tests) simulated(ctx context.Context, m mutant, overlay string, v verdi
 	return v, err
 }
 
-// errTooSlow means that a suite has run out of time without a mutant.
-var errTooSlow = errors.New("takes longer")
+// These errors say what is wrong with a suite without a mutant.
+var (
+	errFails   = errors.New("fails")
+	errTooSlow = errors.New("takes longer")
+)
 
 // pass runs the suite without a mutant, once for each selection. It returns an error if the suite fails, or needs more
 // than half of the time that it has with a mutant: then its failure would not show that it noticed the mutant. It
@@ -113,7 +116,7 @@ func (t *tests) pass(ctx context.Context, s suite, selection []string) (time.Dur
 		start := time.Now()
 		out, failed := t.run(ctx, s, t.limit/2, selection)
 		if failed {
-			why := errors.New("fails")
+			why := errFails
 			if short, _, slow := strings.Cut(out, "\n\ngoroutine "); slow && strings.Contains(out, "panic: test timed out") {
 				why, out = fmt.Errorf("%w than %v, half of -timeout,", errTooSlow, t.limit/2), short
 			}
