@@ -209,7 +209,10 @@ func TestRun_CountsKilledAndSurvivingMutants(t *testing.T) {
 		"parallel workers share the baseline run": {
 			suite: "TestSum", change: func(o *options) { o.parallel = 2 }, ok: true, out: "mutants: 2 killed of 2\n", testRuns: 3,
 		},
-		"a test that always fails kills nothing": {suite: "TestAlwaysFails", err: "no server", out: "mutants: 0 killed of 0\n"},
+		"a test that always fails kills nothing, and does not stop the run": {
+			suite: "TestAlwaysFails", err: "no server",
+			out: "wrong-result was not tried, because go test  -run 'TestAlwaysFails' . fails without a mutant\nmutants: 0 killed of 0\n",
+		},
 		"a test that always hangs kills nothing": {
 			suite: "TestHangs", change: func(o *options) { o.limit = 2 * time.Second }, err: "takes longer than 1s", out: "mutants: 0 killed of 0\n",
 		},
