@@ -185,8 +185,8 @@ func TestLibraryLock_IsHeldForFullTTLMeasuredFromReply(t *testing.T) {
 	}
 }
 
-// A client shortens its lock's expiry while one node is frozen, and then extends the lock again. When the frozen node
-// resumes, it receives the old request to shorten the expiry. That request must not make the lock expire early.
+// A client shortens its lock's expiry, and then extends the lock again while one node is frozen. Another node receives the
+// request to shorten the expiry only after the extension. That request must not make the lock expire early.
 func TestLibraryLock_DelayedShorteningDoesNotUndoExtension(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		f.nodes = f.nodes[:3]
@@ -205,13 +205,13 @@ func TestLibraryLock_DelayedShorteningDoesNotUndoExtension(t *testing.T) {
 		}
 		steps("SET job one NX PX 60000")
 		synctest.Wait() // wait until all nodes store the lock
-		f.nodes[2].Pause()
+		f.nodes[2].Delay(6*time.Second, 0)
 		steps("EVAL {redis-py: reacquire} 1 job one 10000")
-		time.Sleep(2 * time.Second) // the gateway keeps resending the shorter TTL to the frozen node
-		f.nodes[2].Resume()
+		time.Sleep(2 * time.Second) // the gateway keeps resending the shorter TTL to the slow node
+		f.nodes[2].Delay(0, 0)
 		f.nodes[1].Pause()
 		steps("EVAL {redis-py: reacquire} 1 job one 60000")
-		time.Sleep(10 * time.Second)
+		time.Sleep(20 * time.Second) // until the shorter TTL would have passed on the slow node too
 		f.nodes[1].Resume()
 		if got := other.ask(s, "SET job two NX PX 1000"); got != "nil" {
 			t.Errorf("SET NX by another owner: got %s, want nil because the lock is held", got)
