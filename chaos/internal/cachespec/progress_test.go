@@ -130,7 +130,8 @@ func TestSteadyInvalidation_ImpatientInstanceDoesNotStarveAnother(t *testing.T) 
 	})
 }
 
-// A load of 8 s, longer than the lock TTL, loses its claim or its lock after a second. The result has the value of each load, which is its number.
+// A load of 8 s, longer than the lock TTL, loses its claim or its lock after a second. The result has the value of each load,
+// which is its number.
 func TestLoad_SurvivesLossOfClaimOrLockIfItsResultIsOfUse(t *testing.T) {
 	invalidate := func(w *world) { testkit.Must(w.t, w.cache().Invalidate(w.t.Context(), key)) }
 	evict := func(w *world) { w.client().Del(w.t.Context(), claimKey(key)) }
